@@ -144,10 +144,12 @@ static char *by_image(const struct placing *placing, const struct host *host)
 
 	if (placing->pinned) {
 		/* A digest always identifies the same image, whereas a tag may have been
-		 * reassigned. */
+		 * reassigned. A relocation tries the tag, because the only machine with the image
+		 * may be the lost one; leased compares the id. */
 		if (host_has_digest(host, placing->pinned) ||
 		    (service->pull != PULL_NEVER &&
-		     (placing->source || strchr(service->image, '@'))))
+		     (placing->source || strchr(service->image, '@') ||
+		      placing->planning->input->relocation)))
 			return NULL;
 		return xasprintf("it does not have image %s, which the service must run, and %s "
 				 "cannot be pulled by digest",

@@ -82,6 +82,45 @@ static char *hint_room(const struct placing *placing, const struct host *host, c
 				  : "");
 }
 
+static bool mounts(const struct service *service, const char *volume)
+{
+	for (size_t i = 0; service && i < service->n_mounts; i++)
+		if (streq(service->mounts[i].volume, volume))
+			return true;
+	return false;
+}
+
+static char *hint_bring(const struct planning *planning, const char *volume, const char *to)
+{
+	const struct manifest *before = planning->input->before;
+
+	for (size_t i = 0; before && i < before->n_services; i++)
+		if (mounts(&before->services[i], volume))
+			return xasprintf("run `ployzctl migrate %s/%s --to %s` first",
+					 planning->plan->ns, before->services[i].name, to);
+	return xasprintf("first deploy a service that mounts only volume %s, and run `ployzctl "
+			 "migrate %s/SERVICE --to %s`",
+			 volume, planning->plan->ns, to);
+}
+
+/* The machine suits the service, but one of its volumes is recorded or planned elsewhere. */
+static char *hint_apart(const struct placing *placing, const struct host *host)
+{
+	const char *id = host->view->member->id;
+
+	for (size_t i = 0; i < placing->service->n_mounts; i++) {
+		const struct mount *mount = &placing->service->mounts[i];
+		const struct head_volume *record = volume_mounted(placing->planning, mount);
+
+		if (record && !streq(record->machine, id))
+			return hint_bring(placing->planning, record->name, id);
+	}
+	return xasprintf(
+		"give service %s and the services that share its new volumes a `placement` "
+		"with one machine that has room for all of them",
+		placing->service->name);
+}
+
 char *hint_filter(const struct placing *placing, const struct host *host, enum filter filter)
 {
 	const struct member *member = host->view->member;
@@ -102,9 +141,7 @@ char *hint_filter(const struct placing *placing, const struct host *host, enum f
 	case FILTER_ARCH:
 		return hint_placement(placing, host);
 	case FILTER_VOLUME:
-		return xasprintf("put the volumes of service %s on one machine: mount them in "
-				 "separate services, and move one with `ployzctl migrate`",
-				 placing->service->name);
+		return hint_apart(placing, host);
 	case FILTER_IMAGE:
 		return hint_image(placing, host);
 	case FILTER_PORT:
@@ -147,14 +184,6 @@ static const struct host *other_host(const struct placing *placing)
 		if (filter_host(&moved, &placing->planning->hosts[i], true, NULL) == FILTER_COUNT)
 			return &placing->planning->hosts[i];
 	return NULL;
-}
-
-static bool mounts(const struct service *service, const char *volume)
-{
-	for (size_t i = 0; service && i < service->n_mounts; i++)
-		if (streq(service->mounts[i].volume, volume))
-			return true;
-	return false;
 }
 
 /* A migration uses the committed manifest, whose `placement` must allow the target. */

@@ -48,7 +48,7 @@ static int migrate(struct placing *placing, const struct relocation *relocation,
 				   "that machine is not a member");
 	if (!move_changes(&move, relocation->to))
 		return 0;
-	r = move_check(&move, failure);
+	r = move_check_source(&move, failure);
 	if (r >= 0)
 		r = check_alone(&move, relocation->to, failure);
 	if (r < 0)

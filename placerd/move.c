@@ -150,7 +150,7 @@ static int check_source(const struct planning *planning, const struct head_volum
 	return check_feature(host_find(planning, record->machine), failure);
 }
 
-int move_check(const struct move *move, struct failure *failure)
+int move_check_source(const struct move *move, struct failure *failure)
 {
 	_cleanup_free_ char *hint = NULL;
 	int r = 0;
@@ -272,7 +272,7 @@ struct host *move_choose(const struct move *move, struct failure *failure)
 	struct host *best = NULL;
 	enum filter furthest = FILTER_LIFE_CYCLE;
 
-	if (move_check(move, failure) < 0)
+	if (move_check_source(move, failure) < 0)
 		return NULL;
 	failure_set(failure, FAILURE_REFUSED, NEXT_ADD_MACHINE, "the cluster has no other machine");
 	for (size_t i = 0; i < move->planning->n_hosts; i++) {

@@ -316,6 +316,9 @@ char *hint_bound(const struct placing *placing);
 bool volume_binds(const struct planning *planning, const struct mount *mount);
 /* Returns the record of an exclusive or colocated volume's data (borrowed), or NULL. */
 const struct head_volume *volume_home(const struct planning *planning, const char *name);
+/* Like volume_home(), for any mount. */
+const struct head_volume *volume_mounted(const struct planning *planning,
+					 const struct mount *mount);
 /* Returns the record of one of the service's exclusive and colocated volumes (borrowed), or NULL.
  * A volume on an unavailable machine is preferred. */
 const struct head_volume *volume_binding(const struct placing *placing);
@@ -415,7 +418,7 @@ void move_clear(struct move *move);
 bool move_changes(const struct move *move, const char *machine);
 /* Checks what does not depend on the target. Returns 0, or a negative errno and sets `failure`,
  * whose message is a reason. */
-int move_check(const struct move *move, struct failure *failure);
+int move_check_source(const struct move *move, struct failure *failure);
 /* Returns the filter that the target fails and sets `failure`, or returns FILTER_COUNT. */
 enum filter move_check_target(const struct move *move, struct host *host, struct failure *failure);
 /* Makes both checks and returns the best target, or returns NULL and sets `failure`. */

@@ -199,6 +199,7 @@ void slots_start(struct placing *placing, int64_t number, const struct slot *slo
 static void place(struct placing *placing, int64_t number, const struct slot *slot,
 		  struct host *host, const char *choice)
 {
+	const char *shared = volume_shared(placing);
 	_cleanup_free_ char *moved = slot ? why_moved(placing, slot) : NULL;
 	_cleanup_free_ char *why = xasprintf("%s; %s",
 					     moved	     ? moved
@@ -206,6 +207,13 @@ static void place(struct placing *placing, int64_t number, const struct slot *sl
 							     : "new service",
 					     choice);
 
+	if (slot && shared && !streq(slot->machine, host->view->member->id))
+		plan_warn(placing->planning,
+			  "slot %lld of service %s leaves the data of the shared volume %s on "
+			  "machine "
+			  "%s, and gets the volume of machine %s",
+			  (long long)number, placing->service->name, shared, slot->machine,
+			  host->view->member->id);
 	slots_start(placing, number, slot, host, why);
 }
 

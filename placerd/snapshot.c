@@ -136,6 +136,8 @@ static void complete(void *userdata)
 	struct snapshot *s = userdata;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *policy = subject_make(SUBJECT_POLICY, s->reading->ns, NULL);
+	_cleanup_free_ char *set_policy = xasprintf(
+		"set the policy again with `ployzctl ns policy %s KEY=VALUE`", s->reading->ns);
 	const char *policy_error = map_get(&s->view.errors, policy);
 
 	if (!is_complete(s))
@@ -150,8 +152,7 @@ static void complete(void *userdata)
 			    (unsigned long long)s->reading->last, s->reading->ns);
 	/* The default policy may permit more than the undecodable policy does. */
 	else if (policy_error)
-		failure_set(&failure, FAILURE_FAILED,
-			    "set the policy again with `ployzctl ns policy`",
+		failure_set(&failure, FAILURE_FAILED, set_policy,
 			    "cannot decode the policy of namespace %s: %s", s->reading->ns,
 			    policy_error);
 	else if (!s->n_members)

@@ -57,16 +57,18 @@ const struct head_volume *volume_home(const struct planning *planning, const cha
 	return record ? record : recorded(planning, name, NULL);
 }
 
+const struct head_volume *volume_mounted(const struct planning *planning, const struct mount *mount)
+{
+	return volume_binds(planning, mount) ? volume_home(planning, mount->volume) : NULL;
+}
+
 const struct head_volume *volume_binding(const struct placing *placing)
 {
 	const struct head_volume *first = NULL;
 
 	for (size_t i = 0; i < placing->service->n_mounts; i++) {
-		const struct mount *mount = &placing->service->mounts[i];
 		const struct head_volume *record =
-			volume_binds(placing->planning, mount)
-				? volume_home(placing->planning, mount->volume)
-				: NULL;
+			volume_mounted(placing->planning, &placing->service->mounts[i]);
 		_cleanup_free_ char *lost =
 			record ? lost_machine(placing->planning, record->machine) : NULL;
 

@@ -103,7 +103,7 @@ static struct plan *plan_request(struct world *world, const char *request)
 	return plan_make(&input);
 }
 
-static void try_row(const struct row *row)
+static inline void try_row(const struct row *row)
 {
 	struct world world = { .n_machines = 0 };
 	_cleanup_(plan_freep) struct plan *plan = NULL;

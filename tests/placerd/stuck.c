@@ -10,6 +10,7 @@
 	"replace web.0 m1\nvolume data m2\n"                                               \
 	"warning: slot 0 of service db stays on machine m2" running ": volume data is on " \
 	"machine m2, which " state "\n"
+#define SHARED SHOP(SERVICE("db", MOUNTS("data")), "'data':{'mode':'shared'}")
 #define DOWN " and may not be running"
 #define MIGRATE "run `ployzctl migrate shop/db --to m1`"
 #define START "start machine m2; if it is lost with its data, run `ployzctl machine rm m2 --force`"
@@ -116,6 +117,17 @@ static const struct row rows[] = {
 	{ ROW("after `volume adopt`, it starts on that machine", "m1; m3", DB_WEB("", ""), RUNS,
 	      DB_WEB("", ""), "start db.0 m3\nvolume data m3\n" LEFT "needs m1 m3"),
 	  .edit = adopt_volume },
+	{ ROW("a slot that leaves a shared volume is named", "m1; m2 life=draining", SHARED,
+	      "db.0@m2=ready", SHARED,
+	      "replace db.0 m1 from m2\nvolume data m1 new\nvolume data m2\nwarning: slot 0 of "
+	      "service db leaves the data of the shared volume data on machine m2, and gets the "
+	      "volume of machine m1\nneeds m1 m2") },
+	{ ROW("two volumes on different machines", "m1; m2; volume more=m1", DB_WEB("", ""), RUNS,
+	      SHOP(SERVICE("db", ",'mounts':[{'volume':'more','target':'/"
+				 "m'},{'volume':'data','target':'/v'}]"),
+		   "'data':{},'more':{}"),
+	      "refused: cannot place slot 0 of service db: m1: volume data is on machine m2; m2: "
+	      "volume more is on machine m1 => " MIGRATE " first\n") },
 	{ ROW("a once shared volume's other copies are not its data",
 	      "m1; m2 life=draining; volume data=m1:shared", DB_WEB("", ""), RUNS, DB_WEB("", ""),
 	      "keep db.0 m2: volume data is on machine m2, which is draining => run `ployzctl "

@@ -57,6 +57,34 @@ static void check_plan(const struct plan *plan, const char *expected, const char
 	strbuf_clear(&text);
 }
 
+static void test_moves(void)
+{
+	struct plan_slot slot = { .service = (char *)"db",
+				  .action = SLOT_KEEP,
+				  .machine = (char *)"m1",
+				  .stays = (char *)"its machine is away",
+				  .stays_hint = (char *)"start it" };
+	struct plan_volume volume = { .name = (char *)"files",
+				      .machine = (char *)"m3",
+				      .from = (char *)"m2" };
+	const struct plan plan = { .ns = (char *)"shop",
+				   .changes = true,
+				   .slots = &slot,
+				   .n_slots = 1,
+				   .volumes = &volume,
+				   .n_volumes = 1 };
+
+	check_plan(&plan,
+		   "namespace shop, nothing committed yet\n"
+		   "  db\n"
+		   "    = 0 keep on m1\n"
+		   "        stays: its machine is away; start it\n"
+		   "  volumes\n"
+		   "    ~ files on m3: moves from m2\n"
+		   "  0 to start, 0 to replace, 0 to remove, 1 kept\n",
+		   "a slot that stays, and a volume that moves");
+}
+
 static void test_plans(void)
 {
 	struct plan_slot slots[] = {
@@ -415,6 +443,7 @@ int main(void)
 	test_tables();
 	test_texts();
 	test_plans();
+	test_moves();
 	test_refusals();
 	test_progress();
 	test_live();
