@@ -1,0 +1,20 @@
+/* The removal and the adoption of volumes: rollouts without a manifest whose commit changes only
+ * the volume records of the head. */
+#ifndef PLOYZ_LEASED_ROLLOUT_CHANGE_H
+#define PLOYZ_LEASED_ROLLOUT_CHANGE_H
+
+#include "leased/rollout/rollout.h"
+
+/* Both return 0, or a negative errno and set `failure`. */
+int change_check_removal(const struct deploy_request *request, struct failure *failure);
+int change_check_adoption(const struct deploy_request *request, struct failure *failure);
+bool change_adopts(const struct rollout *rollout);
+/* Returns the first record of this volume that the change drops (borrowed), or NULL. */
+const struct head_volume *change_dropped(const struct rollout *rollout, const char *volume);
+/* Decides from the participants' answers to agentd.volume.list whether the change is safe, and sets
+ * the outcome and the generation to adopt. `manifest` is the committed one; NULL: not known. */
+enum phase_result change_judge(struct rollout *rollout, const struct manifest *manifest);
+/* Returns the commit: the next revision, with the same release and slots. The caller owns it. */
+struct head *change_head(const struct rollout *rollout, const char *now, const char *nonce);
+
+#endif
