@@ -58,6 +58,9 @@ static void execute(struct leased *leased, struct bus_call *call, struct deploy_
 
 	if (check != check_relocation)
 		relocation_free(steal(request->relocation));
+	/* Other subjects need other permissions. */
+	if (!volume_is_verb(verb))
+		volume_change_free(steal(request->change));
 	if (check(request, &failure) < 0) {
 		bus_call_fail(call, &failure);
 		return;
@@ -100,6 +103,16 @@ static void on_migrate(struct bus_call *call, void *request, void *userdata)
 static void on_sweep(struct bus_call *call, void *request, void *userdata)
 {
 	execute(userdata, call, request, "sweep", check_namespace);
+}
+
+static void on_volume_rm(struct bus_call *call, void *request, void *userdata)
+{
+	execute(userdata, call, request, VERB_VOLUME_RM, change_check_removal);
+}
+
+static void on_volume_adopt(struct bus_call *call, void *request, void *userdata)
+{
+	execute(userdata, call, request, VERB_VOLUME_ADOPT, change_check_adoption);
 }
 
 static void on_attach(struct bus_call *call, void *request, void *userdata)
@@ -331,6 +344,8 @@ int leased_serve(struct leased *leased)
 		{ SUBJECT_SWEEP, on_sweep },
 		{ SUBJECT_MIGRATE, on_migrate },
 		{ SUBJECT_ATTACH, on_attach },
+		{ SUBJECT_VOLUME_RM, on_volume_rm },
+		{ SUBJECT_VOLUME_ADOPT, on_volume_adopt },
 		{ SUBJECT_CANCEL, on_cancel },
 		{ SUBJECT_LEASE_LIST, on_lease_list },
 		{ SUBJECT_LEASE_SHOW, on_lease_show },

@@ -77,7 +77,7 @@ static void warn_open(struct planning *planning)
 /* Whether the namespace's committed manifest is no longer in the store. */
 static bool manifest_missing(const struct plan_input *input)
 {
-	return input->head && input->head->revision && !input->before;
+	return input->head && input->head->hash && input->head->revision && !input->before;
 }
 
 static void warn_missing(struct planning *planning)

@@ -32,13 +32,18 @@ static void on_answer(const struct failure *failure, void *answer, void *userdat
 int await_answer(struct ployzctl *ctl, enum subject_id subject, const void *request,
 		 uint64_t timeout_usec, void *ret, struct failure *failure)
 {
+	return await_machine(ctl, subject, ctl->machine, request, timeout_usec, ret, failure);
+}
+
+int await_machine(struct ployzctl *ctl, enum subject_id subject, const char *machine,
+		  const void *request, uint64_t timeout_usec, void *ret, struct failure *failure)
+{
 	struct awaited awaited = { .failure = failure,
 				   .schema = ret ? subjects[subject].reply : NULL };
 	struct bus_request *pending;
 	int r;
 
-	bus_ask(ctl->bus, subject, ctl->machine, request, timeout_usec, on_answer, &awaited,
-		&pending);
+	bus_ask(ctl->bus, subject, machine, request, timeout_usec, on_answer, &awaited, &pending);
 	r = run_until_done(ctl, &awaited);
 	if (!awaited.done)
 		bus_request_cancel(pending);
@@ -99,4 +104,26 @@ int await_report(struct ployzctl *ctl, const struct failure *failure)
 		return ctl->signalled ? EXIT_INTERRUPTED : EXIT_UNREACHABLE;
 	session_fail(ctl, failure);
 	return ctl->exit_code;
+}
+
+int await_flag(struct ployzctl *ctl, const bool *done)
+{
+	while (!*done)
+		if (sd_event_run(ctl->loop, UINT64_MAX) < 0)
+			return ctl->exit_code ? ctl->exit_code : EXIT_UNREACHABLE;
+	return 0;
+}
+
+static void on_paused(void *done)
+{
+	*(bool *)done = true;
+}
+
+int await_pause(struct ployzctl *ctl, uint64_t usec)
+{
+	bool done = false;
+	_cleanup_(timer_freep) struct timer *timer = timer_new(ctl->loop, on_paused, &done);
+
+	timer_arm(timer, usec);
+	return await_flag(ctl, &done);
 }

@@ -1,8 +1,8 @@
 /* ployzctl is the command-line client of a cluster. The files at the top are its lowest layer: the
  * session, the arguments, the tables, and the reads that many verbs share. It may use lib/.
  *
- * The verbs are in folders by task, lowest first: access/, deploy/, cluster/, inspect/, dev/ and
- * setup/. Only ployzctl.c and verbs.c stand above the folders. */
+ * The verbs are in folders by task, lowest first: access/, deploy/, volume/, cluster/, inspect/,
+ * dev/ and setup/. Only ployzctl.c and verbs.c stand above the folders. */
 #ifndef PLOYZ_PLOYZCTL_H
 #define PLOYZ_PLOYZCTL_H
 
@@ -348,6 +348,11 @@ void record_list_clear(struct record_list *list);
  * answer, which the caller owns. */
 int await_answer(struct ployzctl *ctl, enum subject_id subject, const void *request,
 		 uint64_t timeout_usec, void *ret, struct failure *failure);
+int await_machine(struct ployzctl *ctl, enum subject_id subject, const char *machine,
+		  const void *request, uint64_t timeout_usec, void *ret, struct failure *failure);
+/* Both return 0, or the exit code if the session ends first. */
+int await_flag(struct ployzctl *ctl, const bool *done);
+int await_pause(struct ployzctl *ctl, uint64_t usec);
 struct record_query {
 	const char *domain, *stream;
 	const enum subject_id *subjects; /* ends with SUBJECT_COUNT */

@@ -6,6 +6,7 @@
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/setup/setup.h"
+#include "ployzctl/volume/volume.h"
 
 const struct verb verbs[] = {
 	{ "dev", "[OPTION]...", "Run the whole cluster on this machine, in the foreground",
@@ -56,8 +57,20 @@ const struct verb verbs[] = {
 	{ "ns policy", "NS [KEY=VALUE]... [--why TEXT]",
 	  "Show or set what a namespace may use: instances, memory, cpus, log, secrets, ports",
 	  verb_ns_policy, 0 },
-	{ "ns rm", "NS [--yes] [--why TEXT] [-v]", "Remove all services and routes of a namespace",
-	  verb_ns_rm, VERB_WRITES },
+	{ "ns rm", "NS [--volumes] [--yes] [--why TEXT] [-v]",
+	  "Remove all services and routes of a namespace", verb_ns_rm, VERB_WRITES },
+	{ "volume ls", "[NS]", "List volumes and their copies", verb_volume_ls,
+	  VERB_NEEDS(FEATURE_VOLUMES) },
+	{ "volume show", "NS/VOLUME", "Show a volume's copies, and the evidence of its moves",
+	  verb_volume_show, VERB_NEEDS(FEATURE_VOLUMES) },
+	{ "volume rm", "NS/VOLUME [--on MACHINE] [--generation N] [--yes] [--why TEXT]",
+	  "Delete a volume's record and data", verb_volume_rm,
+	  VERB_WRITES | VERB_NEEDS(FEATURE_VOLUMES) },
+	{ "volume prune", "[NS] [--yes]", "Delete the copies that moves have replaced",
+	  verb_volume_prune, VERB_NEEDS(FEATURE_VOLUMES) },
+	{ "volume adopt", "NS/VOLUME --on MACHINE [--from ENGINE-VOLUME] [--why TEXT]",
+	  "Record data that a machine already has as a volume", verb_volume_adopt,
+	  VERB_WRITES | VERB_NEEDS(FEATURE_VOLUMES) },
 	{ "ps", "[NS]", "List the instances of all machines", verb_ps, 0 },
 	{ "logs", "[-f] [--since WHEN] [--tail N] [--raw] [--deploy ID] [TARGET]...",
 	  "Show the output of services or namespaces, such as web, shop/web or shop", verb_logs,

@@ -70,6 +70,8 @@ static void add_missing(struct catalog *catalog, const struct volume_copy *recor
 	if (volume_listed_find(&catalog->listed, record->ns, record->volume, record->generation))
 		return;
 	copy = add(catalog, record);
+	if (copy)
+		copy->absent = true;
 	if (copy && !copy->error)
 		copy->error = xasprintf("the engine has no volume %s", copy->engine_name);
 }

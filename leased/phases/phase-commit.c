@@ -5,13 +5,14 @@ enum phase_result phase_commit_start(struct rollout *r)
 {
 	_cleanup_free_ char *now = NULL, *nonce = NULL;
 
-	if (r->nothing || !r->manifest || !r->plan->changes)
+	if (r->nothing || !(r->request->change || (r->manifest && r->plan->changes)))
 		return PHASE_DONE;
 	rollout_supersede(r);
 	rollout_phase(r, DEPLOY_COMMITTING, NULL);
 	now = r->ops->now_text(r);
 	nonce = r->ops->nonce(r);
-	r->pending_head = head_next(r, now, nonce);
+	r->pending_head =
+		r->request->change ? change_head(r, now, nonce) : head_next(r, now, nonce);
 	r->committing = true;
 	rollout_append_head(r, r->pending_head, false);
 	return PHASE_WAIT;

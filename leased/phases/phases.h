@@ -3,6 +3,7 @@
 #ifndef PLOYZ_LEASED_PHASES_H
 #define PLOYZ_LEASED_PHASES_H
 
+#include "leased/rollout/change.h"
 #include "leased/rollout/rollout.h"
 
 /* --- lifetime.c */
@@ -35,8 +36,12 @@ PHASE(phase_preview);
 PHASE(phase_open);
 PHASE(phase_list);
 PHASE(phase_sweep);
+PHASE(phase_survey);
+PHASE(phase_adopt);
+PHASE(phase_announce);
 PHASE(phase_plan);
 PHASE(phase_lock);
+PHASE(phase_reuse);
 PHASE(phase_measure);
 PHASE(phase_claim);
 PHASE(phase_prepare);

@@ -265,7 +265,9 @@ static void adapt_hint(struct rollout *r)
 {
 	static const char advice[] = "deploy again";
 	_cleanup_free_ char *hint = steal(r->failure.hint);
-	const char *at = hint && r->request->relocation ? strstr(hint, advice) : NULL;
+	const char *at = hint && (r->request->relocation || r->request->change)
+				 ? strstr(hint, advice)
+				 : NULL;
 
 	r->failure.hint =
 		at ? xasprintf("%.*s" NEXT_REPEAT "%s", (int)(at - hint), hint, at + strlen(advice))

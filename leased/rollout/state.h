@@ -195,8 +195,12 @@ enum phase {
 	PHASE_OPEN,	/* append the opening entry, which fences earlier holders */
 	PHASE_LIST,	/* fence every reachable machine and list its instances */
 	PHASE_SWEEP,	/* remove candidates that were never committed */
+	PHASE_SURVEY,	/* volume.rm, volume.adopt: list the copies, and check the change */
+	PHASE_ADOPT,	/* volume.adopt: confirm the copy */
+	PHASE_ANNOUNCE, /* volume.rm, volume.adopt: append to the volumes' histories */
 	PHASE_PLAN,	/* request the final plan */
 	PHASE_LOCK,	/* take the participants' locks, all or none */
+	PHASE_REUSE,	/* refuse a new volume that would get old data */
 	PHASE_MEASURE,	/* check that the volumes can be moved */
 	PHASE_CLAIM,	/* claim the routes */
 	PHASE_PREPARE,	/* fetch the images */
@@ -364,6 +368,7 @@ struct rollout {
 	struct leftover *leftovers;
 	size_t n_leftovers;
 	struct pairs swept; /* removed instances of earlier deploys: instance → machine */
+	size_t next_volume; /* index of the volume that PHASE_ANNOUNCE or PHASE_REUSE is at */
 	struct claiming *claiming;
 	int releases; /* number of release appends that conflicted with another writer */
 	/* Expected last sequence for re-appending the committed release; 0: no copy is needed. */

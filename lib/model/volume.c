@@ -1,6 +1,8 @@
 /* Schemas of the copies of a volume, of the requests about them, and of the record of a move. */
 #include "lib/model/volume.h"
 
+#include <ctype.h>
+
 #include "lib/base/str.h"
 
 const char *const copy_state_names[] = {
@@ -37,6 +39,8 @@ static const struct codec_field volume_copy_fields[] = {
 	FIELD(struct volume_copy, files, CODEC_INT, OPTIONAL_COUNT, .note = "absent: not measured"),
 	FIELD(struct volume_copy, error, CODEC_STRING,
 	      .note = "why the copy cannot be measured or moved"),
+	FIELD(struct volume_copy, absent, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the engine has no such volume"),
 	FIELD_END,
 };
 const struct codec_schema volume_copy_schema = SCHEMA(volume_copy);
@@ -122,18 +126,19 @@ static const struct codec_field volume_remove_fields[] = {
 };
 const struct codec_schema volume_remove_schema = SCHEMA(volume_remove);
 
+static const char *const move_kind_names[] = { "move", "remove", "adopt", NULL };
 static const struct codec_field volume_move_fields[] = {
+	FIELD(struct volume_move, kind, CODEC_ENUM, .names = move_kind_names),
 	FIELD_KEY(struct volume_move, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct volume_move, volume, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct volume_move, deploy, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD_KEY(struct volume_move, operator_, "operator", CODEC_STRING),
-	FIELD(struct volume_move, from, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "machine of the old copy"),
+	FIELD(struct volume_move, from, CODEC_NAME, .note = "machine of the old copy"),
 	FIELD(struct volume_move, from_generation, CODEC_INT),
-	FIELD(struct volume_move, to, CODEC_NAME, .flags = CODEC_REQUIRED,
-	      .note = "machine of the new copy"),
+	FIELD(struct volume_move, to, CODEC_NAME, .note = "machine of the new copy"),
 	FIELD(struct volume_move, generation, CODEC_INT,
 	      .note = "the move took effect if a head has named this generation"),
+	FIELD(struct volume_move, source, CODEC_STRING, .note = "engine volume that was adopted"),
 	FIELD(struct volume_move, bytes, CODEC_INT, .note = "size of all files"),
 	FIELD(struct volume_move, files, CODEC_INT),
 	FIELD(struct volume_move, sent_bytes, CODEC_INT, .note = "bytes sent in all passes"),
@@ -162,4 +167,51 @@ const struct volume_copy *volume_listed_find(const struct volume_listed *listed,
 			return copy;
 	}
 	return NULL;
+}
+
+bool volume_is_verb(const char *verb)
+{
+	return streq(verb, VERB_VOLUME_RM) || streq(verb, VERB_VOLUME_ADOPT);
+}
+
+bool volume_copy_is_complete(const struct volume_copy *copy)
+{
+	return copy && !copy->absent && copy->state != COPY_RECEIVING;
+}
+
+bool volume_engine_name_valid(const char *name)
+{
+	for (const char *p = name; *p; p++)
+		if (!isalnum((unsigned char)*p) && (p == name || !strchr("_.-", *p)))
+			return false;
+	return *name && strlen(name) <= 255;
+}
+
+int volume_refuse_mounted(const char *ns, const char *service, const char *machine,
+			  struct failure *why)
+{
+	_cleanup_free_ char *hint =
+		xasprintf("first deploy a manifest without that mount; to remove the namespace "
+			  "with all its volumes, run `ployzctl ns rm %s --volumes`",
+			  ns);
+
+	return failure_set(why, FAILURE_REFUSED, hint, "service %s mounts it on machine %s",
+			   service, machine);
+}
+
+int volume_copy_check_unused(const struct volume_copy *copy, const struct head *head,
+			     const char *machine, struct failure *why)
+{
+	const struct head_service *service = NULL;
+	_cleanup_free_ char *hint = NULL;
+
+	if (!copy || !strv_count(copy->users))
+		return 0;
+	if (head && head_instance(head, copy->users[0], &service))
+		return volume_refuse_mounted(copy->ns, service->name, machine, why);
+	hint = xasprintf("if a deploy has left it, run `ployzctl deploy sweep %s`; otherwise run "
+			 "`docker rm -f %s` on that machine",
+			 copy->ns, copy->users[0]);
+	return failure_set(why, FAILURE_REFUSED, hint, "container %s mounts it on machine %s",
+			   copy->users[0], machine);
 }

@@ -3,6 +3,12 @@
 #define PLOYZ_MODEL_VOLUME_H
 
 #include "lib/model/agent.h"
+#include "lib/model/namespace.h"
+
+/* The verbs of the revisions that change only the records of volumes. */
+#define VERB_VOLUME_RM "volume-rm"
+#define VERB_VOLUME_ADOPT "volume-adopt"
+bool volume_is_verb(const char *verb);
 
 /* A copy goes from `receiving` through `confirmed` to `live`, and when it is moved, through
  * `sealed` to `replaced`. A sealed copy is live again if its move does not commit. */
@@ -30,6 +36,7 @@ struct volume_copy {
 	int64_t bytes; /* disk space in use; -1: not measured */
 	int64_t files; /* -1: not measured */
 	char *error;   /* why it cannot be measured or moved, or NULL */
+	bool absent;   /* only its state is left; the engine has no such volume */
 };
 /* agentd.volume.list is read-only. While the answer has `measuring`, the client repeats the
  * request. */
@@ -94,8 +101,11 @@ struct volume_remove {
 };
 
 /* ployz.v1.intent.volume.<ns>.<name>: the evidence of a move. It is appended before the commit, and
- * counts once a head names `generation`. */
+ * counts once a head names `generation`. A removal has no `to`, and an adoption has `from` only if
+ * it replaces a record; neither has figures. */
+enum move_kind { MOVE_COPY, MOVE_REMOVE, MOVE_ADOPT };
 struct volume_move {
+	int kind; /* enum move_kind */
 	char *ns;
 	char *volume;
 	char *deploy;
@@ -104,6 +114,7 @@ struct volume_move {
 	int64_t from_generation;
 	char *to;
 	int64_t generation;
+	char *source;  /* adoption: the engine volume that was copied, or NULL */
 	int64_t bytes; /* size of all files */
 	int64_t files;
 	int64_t sent_bytes; /* of all passes */
@@ -128,5 +139,17 @@ DEFINE_MODEL(volume_move);
 /* Returns the copy (borrowed), or NULL if the machine does not have it. */
 const struct volume_copy *volume_listed_find(const struct volume_listed *listed, const char *ns,
 					     const char *volume, int64_t generation);
+/* Whether the copy, which may be NULL, has all its data. */
+bool volume_copy_is_complete(const struct volume_copy *copy);
+/* Whether Docker and Podman accept this name for a volume. */
+bool volume_engine_name_valid(const char *name);
+/* Sets `why` to the reason and the next step for a volume that a committed service mounts, and
+ * returns a negative errno. */
+int volume_refuse_mounted(const char *ns, const char *service, const char *machine,
+			  struct failure *why);
+/* Returns 0 if no container mounts the copy, and otherwise a negative errno with `why`. `copy` and
+ * `head` may be NULL. */
+int volume_copy_check_unused(const struct volume_copy *copy, const struct head *head,
+			     const char *machine, struct failure *why);
 
 #endif

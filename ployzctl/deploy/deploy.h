@@ -269,7 +269,8 @@ int verb_diff(struct ployzctl *ctl, int argc, char **argv);
 int verb_ns_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_ns_show(struct ployzctl *ctl, int argc, char **argv);
 int verb_ns_history(struct ployzctl *ctl, int argc, char **argv);
-int verb_ns_rm(struct ployzctl *ctl, int argc, char **argv);
+/* Prints the volumes of a namespace without services on stderr, if it has any. */
+void ns_note_volumes(const struct head *head);
 
 /* --- policy.c */
 

@@ -1,4 +1,4 @@
-/* `ployzctl ns ls`, `show`, `history` and `rm`: inspect and remove namespaces. */
+/* `ployzctl ns ls`, `show` and `history`: inspect namespaces. */
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/older.h"
 
@@ -49,6 +49,23 @@ static size_t slot_count(const struct head *head)
 	return n;
 }
 
+void ns_note_volumes(const struct head *head)
+{
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	const struct head_volume *volume;
+
+	for (size_t i = 0; (volume = head_volume_at(head, i)); i++)
+		strbuf_printf(&text, "%s%s on machine %s%s", i ? ", " : "", volume->name,
+			      volume->machine, volume->uncommitted ? " (uncommitted)" : "");
+	if (!text.size)
+		return;
+	fflush(stdout);
+	terminal_line(stderr,
+		      "namespace %s has no services, and keeps its volumes: %s; to delete them, "
+		      "run `ployzctl ns rm %s --volumes`",
+		      head->ns, text.text, head->ns);
+}
+
 /* --- ls */
 
 static void on_list(const struct snapshot *snapshot, void *userdata)
@@ -63,7 +80,7 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 				    *age = age_of(head->at, time_now_usec());
 
 		/* A removed namespace remains in the log as an empty head, which is not listed. */
-		if (!head->n_services && !head->open)
+		if (!head->n_services && !head->open && !head_volume_at(head, 0))
 			continue;
 		if (view->ctl->options.json)
 			add_json(view, head, snapshot->heads[i].sequence);
@@ -74,6 +91,9 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 	}
 	view->snapshot = snapshot;
 	print_view(view);
+	for (size_t i = 0; !view->ctl->options.json && i < snapshot->n_heads; i++)
+		if (!snapshot->heads[i].head->n_services && !snapshot->heads[i].head->open)
+			ns_note_volumes(snapshot->heads[i].head);
 }
 
 int verb_ns_ls(struct ployzctl *ctl, int argc, char **argv)
@@ -285,43 +305,4 @@ int verb_ns_history(struct ployzctl *ctl, int argc, char **argv)
 	int code = session_begin(ctl, "ns history", argc, argv, 1, 1, namespace_argument, &words);
 
 	return code ? MAX2(code, 0) : history(ctl, words[0]);
-}
-
-/* --- rm, which deploys an empty manifest */
-
-static const struct config_row rm_rows[] = {
-	{ "yes", CONFIG_BOOL, offsetof(struct deploy_options, yes), NULL, NULL,
-	  "do not ask for confirmation", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct deploy_options, why), NULL, "TEXT",
-	  "reason, stored with the revision", 0, 0 },
-	{ "verbose", CONFIG_BOOL, offsetof(struct deploy_options, verbose), NULL, NULL,
-	  "print the duration of each phase (-v)", 0, 0 },
-	CONFIG_END,
-};
-static const struct short_option rm_shorts[] = { { 'v', "verbose" }, { 0, NULL } };
-
-int verb_ns_rm(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	struct deploy_options options = { 0 };
-	struct manifest nothing = { 0 };
-	struct deploy_task task = {
-		.ctl = ctl,
-		.options = &options,
-		.verb = "remove",
-		.subject = SUBJECT_DEPLOY,
-		.manifest = &nothing,
-	};
-	CLEANUP_OPTIONS(rm_rows, &options);
-	int code = arguments_take(ctl, "ns rm", rm_rows, rm_shorts, &options, argc, argv, 1, 1,
-				  &words);
-
-	if (!code)
-		code = namespace_argument(words[0]);
-	if (!code) {
-		nothing.ns = words[0];
-		options.plan_seq = -1;
-		code = deploy_task_run(&task);
-	}
-	return MAX2(code, 0);
 }

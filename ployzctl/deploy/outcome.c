@@ -145,6 +145,8 @@ static void report_done(FILE *to, const struct deploy *record)
 			"%s",
 			record->deploy, record->ns, (long long)record->revision,
 			(long long)record->sequence, time);
+	if (note && record->changed && volume_is_verb(record->verb))
+		terminal_line(to, "%s", note);
 }
 
 static int report_left(const struct deploy *record, int code)

@@ -19,7 +19,7 @@ void revision_list_add(struct revision_list *list, const struct head *head)
 	row->number = head->revision;
 	row->release = head->release;
 	row->deploy = xstrdup(head->deploy);
-	row->relocated = relocation_is_verb(head->verb);
+	row->relocated = relocation_is_verb(head->verb) || volume_is_verb(head->verb);
 }
 
 void revision_list_clear(struct revision_list *list)

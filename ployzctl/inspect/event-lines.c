@@ -1,13 +1,20 @@
 /* Formats log entries as text for `ployzctl events` (pure). */
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/volume/volume.h"
 
 static void free_instances(void *instances)
 {
 	instances_free(instances);
 }
 
+static void free_lines(void *lines)
+{
+	strv_free(lines);
+}
+
 void event_memory_clear(struct event_memory *memory)
 {
+	map_clear(&memory->moves, free_lines);
 	map_clear(&memory->facts, free_instances);
 }
 
@@ -84,6 +91,28 @@ static void head_lines(const struct head *head, char ***lines)
 			strbuf_puts(&text, "nothing was ever committed");
 	}
 	add_line(lines, &text);
+}
+
+/* A move is recorded before its deploy commits, and takes effect only with that commit. */
+static void move_lines(struct event_memory *memory, const struct volume_move *move, char ***lines)
+{
+	_cleanup_free_ char *subject = history_subject(move), *figures = history_figures(move);
+	char **pending = map_remove(&memory->moves, move->deploy);
+
+	strv_push(lines,
+		  xasprintf("volume %s: deploy %s prepared the %s%s%s", move->volume, move->deploy,
+			    subject, figures ? ": " : "", or_else(figures, "")));
+	strv_push(&pending, xasprintf("volume %s: the %s took effect", move->volume, subject));
+	map_put(&memory->moves, move->deploy, pending);
+}
+
+static void moved_lines(struct event_memory *memory, const struct head *head, char ***lines)
+{
+	_cleanup_(strv_freep) char **pending =
+		head->deploy ? map_remove(&memory->moves, head->deploy) : NULL;
+
+	for (char **line = pending; line && *line; line++)
+		strv_push(lines, xstrdup(*line));
 }
 
 static void instance_line(const char *machine, const struct instance *before,
@@ -283,6 +312,7 @@ static const struct kind {
 	{ SUBJECT_SUBNET, "subnet" },	      { SUBJECT_MACHINE_NAME, "machine" },
 	{ SUBJECT_ROUTE, "route" },	      { SUBJECT_POLICY, NULL },
 	{ SUBJECT_OPERATOR, "operator" },     { SUBJECT_INVITE_RECORD, "machine" },
+	{ SUBJECT_VOLUME_MOVE, NULL },
 };
 
 static void object_lines(struct event_memory *memory, enum subject_id kind, const char *subject,
@@ -291,6 +321,10 @@ static void object_lines(struct event_memory *memory, enum subject_id kind, cons
 	switch (kind) {
 	case SUBJECT_NAMESPACE:
 		head_lines(object, lines);
+		moved_lines(memory, object, lines);
+		return;
+	case SUBJECT_VOLUME_MOVE:
+		move_lines(memory, object, lines);
 		return;
 	case SUBJECT_INSTANCES:
 		instances_lines(memory, subject, object, lines);
@@ -332,6 +366,8 @@ static char *about_of(const struct kind *kind, const void *object, const char *a
 {
 	if (kind->subject == SUBJECT_ROUTE && object)
 		return xstrdup(((const struct route_claim *)object)->ns);
+	if (kind->subject == SUBJECT_VOLUME_MOVE)
+		return xstrdup(a);
 	return xstrdup(kind->about ? kind->about : b ? b : a);
 }
 

@@ -139,6 +139,7 @@ int verb_logs(struct ployzctl *ctl, int argc, char **argv);
 /* The previous entry of each subject, kept so that only changes are shown. */
 struct event_memory {
 	struct map facts; /* maps a subject to its struct instances */
+	struct map moves; /* maps a deploy to the lines that its commit adds */
 };
 void event_memory_clear(struct event_memory *memory);
 /* Returns one line for each change in the entry, or an error line if the entry cannot be decoded.

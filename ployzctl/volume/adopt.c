@@ -1,0 +1,69 @@
+/* `ployzctl volume adopt`: records data that a machine already has as a volume. */
+#include "ployzctl/volume/volume.h"
+
+struct adopt_options {
+	char *on;
+	char *from;
+	char *why;
+};
+static const struct config_row rows[] = {
+	{ "on", CONFIG_STRING, offsetof(struct adopt_options, on), NULL, "MACHINE",
+	  "machine that has the data", 0, 0 },
+	{ "from", CONFIG_STRING, offsetof(struct adopt_options, from), NULL, "ENGINE-VOLUME",
+	  "copy the data from this volume of the container engine", 0, 0 },
+	{ "why", CONFIG_STRING, offsetof(struct adopt_options, why), NULL, "TEXT",
+	  "reason, stored with the revision", 0, 0 },
+	CONFIG_END,
+};
+
+static int check_options(const struct adopt_options *options, const char *word)
+{
+	if (!options->on)
+		return session_refuse(FAILURE_INVALID, "specify one with --on MACHINE",
+				      "cannot adopt volume %s: no machine was given", word);
+	if (options->from && !volume_engine_name_valid(options->from))
+		return session_refuse(
+			FAILURE_INVALID,
+			"run `docker volume ls` or `podman volume ls` on the machine",
+			"cannot adopt '%s': not the name of a volume of the container engine",
+			options->from);
+	return machine_argument(options->on);
+}
+
+static int adopt(struct ployzctl *ctl, const struct adopt_options *options, char *ns, char *volume)
+{
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	char *volumes[] = { volume, NULL };
+	struct volume_change change = { .volumes = volumes, .source = options->from };
+	struct deploy_request request = {
+		.ns = ns, .why = options->why, .plan_seq = -1, .change = &change
+	};
+	const struct member *member;
+	int code = census_snapshot(ctl, &inventory);
+
+	if (code)
+		return code;
+	member = snapshot_member(inventory.snapshot, options->on);
+	if (!member || member->life_cycle == MACHINE_REMOVED)
+		return machine_unknown(options->on);
+	change.machine = member->id;
+	return submit_request(ctl, SUBJECT_VOLUME_ADOPT, &request, false).code;
+}
+
+int verb_volume_adopt(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_free_ char *ns = NULL, *volume = NULL;
+	struct adopt_options options = { 0 };
+	CLEANUP_OPTIONS(rows, &options);
+	int code =
+		arguments_take(ctl, "volume adopt", rows, NULL, &options, argc, argv, 1, 1, &words);
+
+	if (!code)
+		code = census_argument(words[0], &ns, &volume);
+	if (!code)
+		code = check_options(&options, words[0]);
+	if (!code)
+		code = session_open(ctl);
+	return code ? MAX2(code, 0) : adopt(ctl, &options, ns, volume);
+}

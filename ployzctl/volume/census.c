@@ -1,0 +1,238 @@
+/* Reads the records and moves of volumes from the store, and their copies from the machines. */
+#include "ployzctl/volume/volume.h"
+
+#define MEASURE_USEC (30 * 1000000ull) /* a size that takes longer is shown as unknown */
+#define MEASURE_POLL_USEC 100000ull
+
+int census_argument(const char *word, char **ret_ns, char **ret_volume)
+{
+	const char *slash = strchr(word, '/');
+	_cleanup_free_ char *ns = slash ? xstrndup(word, (size_t)(slash - word)) : NULL;
+
+	if (!slash || !name_valid(ns) || !name_valid(slash + 1))
+		return session_refuse(FAILURE_INVALID, "run `ployzctl volume ls`",
+				      "cannot use volume '%s': not of the form NS/VOLUME", word);
+	*ret_ns = steal(ns);
+	*ret_volume = xstrdup(slash + 1);
+	return 0;
+}
+
+/* --- the snapshot */
+
+struct reading {
+	bool done;
+	const struct snapshot *snapshot;
+};
+
+static void on_snapshot(const struct snapshot *snapshot, void *userdata)
+{
+	*(struct reading *)userdata = (struct reading){ true, snapshot };
+}
+
+int census_snapshot(struct ployzctl *ctl, struct inventory *inventory)
+{
+	struct reading reading = { 0 };
+	int code;
+
+	snapshot_read(ctl, on_snapshot, &reading);
+	code = await_flag(ctl, &reading.done);
+	inventory->snapshot = reading.snapshot;
+	return code;
+}
+
+/* --- the copies */
+
+struct asking {
+	struct ployzctl *ctl;
+	const struct volume_list *list;
+	struct inventory_machine *machine;
+	uint64_t deadline_usec;
+	struct bus_request *request;
+	struct timer *timer;
+	bool done;
+};
+
+static void on_listed(const struct failure *failure, void *answer, void *userdata)
+{
+	struct asking *asking = userdata;
+	struct inventory_machine *machine = asking->machine;
+
+	asking->request = NULL;
+	volume_listed_free(steal(machine->listed));
+	if (failure)
+		machine->error = xstrdup(failure->message);
+	else
+		machine->listed = codec_copy(&volume_listed_schema, answer);
+	if (!failure && machine->listed->measuring && boot_now_usec() < asking->deadline_usec)
+		timer_arm(asking->timer, MEASURE_POLL_USEC);
+	else
+		asking->done = true;
+}
+
+static void ask(void *userdata)
+{
+	struct asking *asking = userdata;
+
+	bus_ask(asking->ctl->bus, SUBJECT_COPY_LIST, asking->machine->id, asking->list,
+		REQUEST_USEC, on_listed, asking, &asking->request);
+}
+
+static int ask_machines(struct ployzctl *ctl, const struct volume_list *list,
+			struct inventory *inventory)
+{
+	_cleanup_free_ struct asking *askings =
+		xcalloc(inventory->n_machines + 1, sizeof(*askings));
+	int code = 0;
+
+	for (size_t i = 0; i < inventory->n_machines; i++) {
+		askings[i] = (struct asking){
+			.ctl = ctl,
+			.list = list,
+			.machine = &inventory->machines[i],
+			.deadline_usec = boot_now_usec() + MEASURE_USEC,
+			.timer = timer_new(ctl->loop, ask, &askings[i]),
+		};
+		ask(&askings[i]);
+	}
+	for (size_t i = 0; i < inventory->n_machines; i++) {
+		if (!code)
+			code = await_flag(ctl, &askings[i].done);
+		bus_request_cancel(askings[i].request);
+		timer_free(askings[i].timer);
+	}
+	return code;
+}
+
+int census_take(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret)
+{
+	char *volumes[] = { (char *)volume, NULL };
+	const struct volume_list list = { (char *)ns, volume ? volumes : NULL, true };
+	_cleanup_(strv_freep) char **members = NULL;
+	int code = census_snapshot(ctl, ret);
+
+	if (code)
+		return code;
+	members = snapshot_machines(ret->snapshot);
+	for (char **id = members; id && *id; id++)
+		array_add(ret->machines, ret->n_machines)->id = xstrdup(*id);
+	code = ask_machines(ctl, &list, ret);
+	if (!code)
+		inventory_join(ret, ns, volume);
+	return code;
+}
+
+bool census_report_silent(const struct inventory *inventory, const char *machine, const char *hint)
+{
+	bool found = false;
+
+	for (size_t i = 0; i < inventory->n_machines; i++) {
+		const struct inventory_machine *silent = &inventory->machines[i];
+
+		if (silent->listed || (machine && !streq(machine, silent->id)))
+			continue;
+		session_refuse(FAILURE_UNREACHABLE, hint,
+			       "cannot list the copies on machine %s: %s", silent->id,
+			       silent->error);
+		found = true;
+	}
+	return found;
+}
+
+int census_check_namespace(const struct inventory *inventory, const char *ns)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (!ns || inventory->n_holdings || snapshot_head(inventory->snapshot, ns))
+		return 0;
+	census_report_silent(inventory, NULL, NEXT_STATUS);
+	namespace_unknown(ns, &failure);
+	return session_report(&failure);
+}
+
+int census_not_found(const struct inventory *inventory, const char *ns, const char *volume,
+		     const char *machine)
+{
+	if (census_report_silent(inventory, machine, "repeat the command when the machine answers"))
+		return EXIT_UNREACHABLE;
+	return session_refuse(FAILURE_NOT_FOUND, "run `ployzctl volume ls -o wide`",
+			      "cannot find volume %s/%s%s%s: there is no such record or copy", ns,
+			      volume, machine ? " on machine " : "", machine ? machine : "");
+}
+
+const char *census_machine(const struct inventory *inventory, const char *machine)
+{
+	const struct member *member = snapshot_member(inventory->snapshot, machine);
+
+	if (member)
+		return member->id;
+	return names_id(machine) ? names_id(machine) : machine;
+}
+
+int64_t census_sequence(const struct inventory *inventory, const char *ns)
+{
+	const struct snapshot_head *at = snapshot_head(inventory->snapshot, ns);
+
+	return at ? (int64_t)head_committed(at->head, at->sequence) : 0;
+}
+
+/* --- the history */
+
+struct tracing {
+	struct history *history;
+	bool done;
+	int code;
+};
+
+static void on_entry(const struct stream_entry *entry, void *userdata)
+{
+	struct history *history = ((struct tracing *)userdata)->history;
+	bool is_head = subject_match(SUBJECT_NAMESPACE, entry->subject, NULL, NULL);
+	_cleanup_(strv_freep) char **errors = NULL;
+	void *object =
+		snapshot_decode(is_head ? &head_schema : &volume_move_schema, entry, &errors);
+
+	if (!object)
+		session_refuse(FAILURE_INVALID, "skipping it", "%s", errors[0]);
+	else if (is_head)
+		*array_add(history->heads, history->n_heads) =
+			(struct history_head){ object, entry->sequence };
+	else
+		*array_add(history->moves, history->n_moves) = object;
+}
+
+static void on_live(_unused_ uint64_t sequence, void *userdata)
+{
+	((struct tracing *)userdata)->done = true;
+}
+
+static void on_lost(const struct failure *why, void *userdata)
+{
+	struct tracing *tracing = userdata;
+
+	tracing->code = session_report(why);
+	tracing->done = true;
+}
+
+int census_history(struct ployzctl *ctl, const struct snapshot *snapshot, const char *ns,
+		   const char *volume, struct history *ret)
+{
+	static const struct stream_follow_ops ops = { .entry = on_entry,
+						      .live = on_live,
+						      .lost = on_lost };
+	_cleanup_free_ char *heads = subject_make(SUBJECT_NAMESPACE, ns, NULL);
+	_cleanup_free_ char *moves = subject_make(SUBJECT_VOLUME_MOVE, ns, volume);
+	const char *const filters[] = { heads, moves, NULL };
+	const struct stream_follow_options options = {
+		.domain = snapshot->mirror ? ctl->local : STORE_DOMAIN,
+		.stream = STREAM_INTENT,
+		.filters = filters,
+		.from = STREAM_FROM_ALL,
+		.once = true,
+	};
+	struct tracing tracing = { .history = ret };
+	struct stream_follow *follow = stream_follow_new(ctl->bus, &options, &ops, &tracing);
+	int code = await_flag(ctl, &tracing.done);
+
+	stream_follow_free(follow);
+	return code ? code : tracing.code;
+}

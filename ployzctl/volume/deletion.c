@@ -1,0 +1,147 @@
+/* Names the data that a command deletes, asks, and removes first the records and then the copies.
+ *
+ * Only the copies that were named are deleted, and agentd refuses one that a head still names. */
+#include "ployzctl/volume/volume.h"
+
+#define REMOVE_POLL_USEC 100000ull
+
+void deletion_clear(struct deletion *deletion)
+{
+	inventory_clear(&deletion->inventory);
+	free(steal(deletion->targets));
+}
+
+static char *describe(const struct holding *holding)
+{
+	_cleanup_free_ char *size = inventory_size(holding);
+
+	if (!holding->copy)
+		return xasprintf("the record of volume %s/%s on machine %s (%s)", holding->ns,
+				 holding->volume, holding->machine,
+				 holding->state == HOLDING_LOST
+					 ? "not a member; its disk is not touched"
+					 : "the machine has no data");
+	return xasprintf("volume %s/%s on machine %s (%s, %s)", holding->ns, holding->volume,
+			 holding->machine, holding_state_names[holding->state],
+			 size ? size : "size unknown");
+}
+
+static int refuse_unreachable(const struct holding *holding, const char *what)
+{
+	_cleanup_free_ char *hint =
+		xasprintf("repeat the command when the machine answers; if it is gone for good, "
+			  "first run `ployzctl machine rm --force %s`",
+			  holding->machine);
+
+	return session_refuse(FAILURE_UNREACHABLE, hint,
+			      "cannot %s: machine %s, which has volume %s/%s, does not answer",
+			      what, holding->machine, holding->ns, holding->volume);
+}
+
+int deletion_confirm(const struct deletion *deletion, const char *question, const char *what)
+{
+	int code = EXIT_DONE;
+
+	if (deletion->inventory.snapshot->mirror)
+		return session_refuse(FAILURE_NO_QUORUM, NEXT_STATUS,
+				      "cannot %s: the store does not answer", what);
+	for (size_t i = 0; i < deletion->n_targets; i++)
+		if (deletion->targets[i]->state == HOLDING_UNREACHABLE)
+			return refuse_unreachable(deletion->targets[i], what);
+	for (size_t i = 0; i < deletion->n_targets; i++) {
+		_cleanup_free_ char *text = describe(deletion->targets[i]);
+
+		terminal_line(stderr, "to delete: %s", text);
+	}
+	session_confirm(deletion->options->yes, question, what, &code);
+	return code;
+}
+
+static struct submitted remove_records(const struct deletion *deletion)
+{
+	_cleanup_(strv_freep) char **volumes = NULL;
+	struct volume_change change = { .machine = (char *)deletion->machine,
+					.generation = deletion->generation };
+	struct deploy_request request = { .why = deletion->options->why,
+					  .plan_seq = deletion->sequence,
+					  .change = &change };
+
+	for (size_t i = 0; i < deletion->n_targets; i++)
+		if (deletion->targets[i]->record) {
+			strv_push_unique(&volumes, xstrdup(deletion->targets[i]->volume));
+			request.ns = (char *)deletion->targets[i]->ns;
+		}
+	if (!volumes)
+		return (struct submitted){ .succeeded = true };
+	change.volumes = volumes;
+	return submit_request(deletion->ctl, SUBJECT_VOLUME_RM, &request,
+			      deletion->options->verbose);
+}
+
+/* Returns 0, -EINTR after a signal, or another negative errno with `failure`. */
+static int remove_copy(struct ployzctl *ctl, const struct holding *holding, struct failure *failure)
+{
+	const struct volume_remove request = { (char *)holding->ns, (char *)holding->volume,
+					       holding->generation };
+
+	for (;;) {
+		_cleanup_(volume_step_freep) struct volume_step *step = NULL;
+		int r = await_machine(ctl, SUBJECT_COPY_REMOVE, holding->machine, &request,
+				      CHANGE_USEC, &step, failure);
+
+		if (r < 0 || step->state == VOLUME_STEP_DONE)
+			return r;
+		if (step->state == VOLUME_STEP_FAILED)
+			return failure_set(failure, FAILURE_FAILED, step->hint, "%s",
+					   step->reason ? step->reason : "no reason given");
+		if (await_pause(ctl, REMOVE_POLL_USEC))
+			return -EINTR;
+	}
+}
+
+/* Returns the exit code. */
+static int delete_copy(struct ployzctl *ctl, const struct holding *holding)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *text = describe(holding), *command = inventory_rm_command(holding);
+	_cleanup_free_ char *hint = NULL;
+	int r = remove_copy(ctl, holding, &failure);
+	bool advised = failure.hint && failure.code != FAILURE_UNKNOWN;
+
+	if (r == 0 && ctl->options.json)
+		session_json_value(json_pack("{s:o}", "deleted", inventory_json(holding)));
+	else if (r == 0)
+		terminal_line(stdout, "deleted %s", text);
+	if (!failure_is_set(&failure))
+		return r == 0 ? EXIT_DONE : EXIT_INTERRUPTED;
+	hint = xasprintf("%s%srun `ployzctl %s`", advised ? failure.hint : "",
+			 advised ? "; then " : "", command);
+	return session_refuse((enum failure_code)failure.code, hint, "cannot delete %s: %s", text,
+			      failure.message);
+}
+
+int deletion_run(const struct deletion *deletion)
+{
+	struct submitted records = remove_records(deletion);
+	int code = EXIT_DONE;
+
+	if (!records.succeeded) {
+		terminal_line(stderr, "ployzctl: no data was deleted");
+		return records.code;
+	}
+	for (size_t i = 0; i < deletion->n_targets && code != EXIT_INTERRUPTED; i++) {
+		int result = deletion->targets[i]->copy
+				     ? delete_copy(deletion->ctl, deletion->targets[i])
+				     : EXIT_DONE;
+
+		if (result)
+			code = result;
+	}
+	if (census_report_silent(&deletion->inventory, deletion->machine,
+				 "its copies stay; repeat the command when the machine answers") &&
+	    !code)
+		code = EXIT_UNREACHABLE;
+	if (code && code != EXIT_INTERRUPTED && records.sequence)
+		return EXIT_CLEANUP_PENDING;
+	return code ? code : records.code;
+}

@@ -1,0 +1,138 @@
+/* `ployzctl volume rm` and `prune`: delete a volume, or the copies that moves have replaced. */
+#include "ployzctl/volume/volume.h"
+
+struct rm_options {
+	struct deploy_options deploy;
+	char *on;
+	int64_t generation;
+};
+#define YES_ROW                                    \
+	{ "yes",                                   \
+	  CONFIG_BOOL,                             \
+	  offsetof(struct rm_options, deploy.yes), \
+	  NULL,                                    \
+	  NULL,                                    \
+	  "do not ask for confirmation",           \
+	  0,                                       \
+	  0 }
+static const struct config_row rm_rows[] = {
+	{ "on", CONFIG_STRING, offsetof(struct rm_options, on), NULL, "MACHINE",
+	  "delete only what this machine has", 0, 0 },
+	{ "generation", CONFIG_INT, offsetof(struct rm_options, generation), NULL, "N",
+	  "delete only this generation", 1, INT64_MAX },
+	YES_ROW,
+	{ "why", CONFIG_STRING, offsetof(struct rm_options, deploy.why), NULL, "TEXT",
+	  "reason, stored with the revision", 0, 0 },
+	CONFIG_END,
+};
+static const struct config_row prune_rows[] = { YES_ROW, CONFIG_END };
+
+/* --- rm */
+
+/* leased refuses the same under its lease; this check comes before the question. */
+static int refuse_mounted(const struct deletion *deletion, const char *what)
+{
+	for (size_t i = 0; i < deletion->n_targets; i++) {
+		const struct holding *holding = deletion->targets[i];
+		_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+
+		if (volume_copy_check_unused(holding->copy, holding->head, holding->machine, &why) <
+		    0)
+			return session_refuse(FAILURE_REFUSED, why.hint, "cannot %s: %s", what,
+					      why.message);
+	}
+	return 0;
+}
+
+static int remove_volume(struct ployzctl *ctl, const struct rm_options *options, const char *ns,
+			 const char *volume)
+{
+	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl,
+							       .options = &options->deploy,
+							       .generation = options->generation };
+	_cleanup_free_ char *what = xasprintf("remove volume %s/%s", ns, volume);
+	const struct inventory *inventory = &deletion.inventory;
+	int code = census_take(ctl, ns, volume, &deletion.inventory);
+
+	if (code)
+		return code;
+	deletion.machine = options->on ? census_machine(inventory, options->on) : NULL;
+	deletion.sequence = census_sequence(inventory, ns);
+	for (size_t i = 0; i < inventory->n_holdings; i++) {
+		const struct holding *holding = &inventory->holdings[i];
+
+		if ((!deletion.machine || streq(holding->machine, deletion.machine)) &&
+		    (!deletion.generation || holding->generation == deletion.generation))
+			*array_add(deletion.targets, deletion.n_targets) = holding;
+	}
+	if (!deletion.n_targets)
+		return census_not_found(inventory, ns, volume, deletion.machine);
+	code = refuse_mounted(&deletion, what);
+	if (!code)
+		code = deletion_confirm(&deletion, "Delete this for good?", what);
+	return code ? code : deletion_run(&deletion);
+}
+
+int verb_volume_rm(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_free_ char *ns = NULL, *volume = NULL;
+	struct rm_options options = { 0 };
+	CLEANUP_OPTIONS(rm_rows, &options);
+	int code =
+		arguments_take(ctl, "volume rm", rm_rows, NULL, &options, argc, argv, 1, 1, &words);
+
+	if (!code)
+		code = census_argument(words[0], &ns, &volume);
+	if (!code && options.on)
+		code = machine_argument(options.on);
+	if (!code)
+		code = session_open(ctl);
+	return code ? MAX2(code, 0) : remove_volume(ctl, &options, ns, volume);
+}
+
+/* --- prune */
+
+static int prune(struct ployzctl *ctl, const struct rm_options *options, const char *ns)
+{
+	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl,
+							       .options = &options->deploy };
+	const struct inventory *inventory = &deletion.inventory;
+	int code = census_take(ctl, ns, NULL, &deletion.inventory);
+
+	if (!code)
+		code = census_check_namespace(inventory, ns);
+	if (code)
+		return code;
+	for (size_t i = 0; i < inventory->n_holdings; i++) {
+		const struct holding *holding = &inventory->holdings[i];
+		_cleanup_(failure_clear) struct failure kept = FAILURE_INIT;
+
+		if (inventory_may_prune(inventory, holding))
+			*array_add(deletion.targets, deletion.n_targets) = holding;
+		else if (holding->copy && inventory_problem(inventory, holding, &kept))
+			session_refuse(FAILURE_NOT_READY, kept.hint, "not pruned: %s",
+				       kept.message);
+	}
+	if (deletion.n_targets)
+		code = deletion_confirm(&deletion, "Delete these replaced copies for good?",
+					"delete the replaced copies");
+	else if (!ctl->options.json)
+		puts("nothing to prune");
+	return code ? code : deletion_run(&deletion);
+}
+
+int verb_volume_prune(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	struct rm_options options = { 0 };
+	CLEANUP_OPTIONS(prune_rows, &options);
+	int code = arguments_take(ctl, "volume prune", prune_rows, NULL, &options, argc, argv, 0, 1,
+				  &words);
+
+	if (!code && words)
+		code = namespace_argument(words[0]);
+	if (!code)
+		code = session_open(ctl);
+	return code ? MAX2(code, 0) : prune(ctl, &options, words ? words[0] : NULL);
+}

@@ -1,0 +1,159 @@
+/* `ployzctl volume ls` and `show`: the records, copies and moves of volumes. */
+#include "ployzctl/volume/volume.h"
+
+static void add_row(struct table *table, const struct holding *holding)
+{
+	const struct head_volume *record = holding->record;
+	_cleanup_free_ char *name = xasprintf("%s/%s", holding->ns, holding->volume);
+	_cleanup_free_ char *generation = xasprintf("%lld", (long long)holding->generation);
+	_cleanup_free_ char *size = inventory_size(holding), *users = inventory_users(holding);
+	int driver = record && record->driver != VOLUME_AUTO ? record->driver : VOLUME_DIR;
+
+	/* A narrow table takes only the first cells. */
+	table_row(table, name, holding->machine, holding_state_names[holding->state],
+		  volume_driver_names[driver], size, users, generation,
+		  record ? volume_mode_names[record->mode] : NULL,
+		  holding->copy ? holding->copy->engine_name : NULL);
+}
+
+static void print_table(const struct inventory *inventory, bool wide)
+{
+	const char *const heading[] = {
+		"VOLUME",
+		"MACHINE",
+		"STATE",
+		"DRIVER",
+		"SIZE",
+		"USERS",
+		wide ? "GENERATION" : NULL,
+		"MODE",
+		"ENGINE-VOLUME",
+		NULL,
+	};
+	_cleanup_(table_clear) struct table table = { 0 };
+
+	table_init(&table, heading);
+	table.optional = wide ? "MODE,DRIVER,ENGINE-VOLUME" : "DRIVER";
+	for (size_t i = 0; i < inventory->n_holdings; i++)
+		add_row(&table, &inventory->holdings[i]);
+	table_print(&table);
+}
+
+/* Returns EXIT_NO if the list may be incomplete, or a record has no data. */
+static int report_problems(const struct inventory *inventory)
+{
+	bool failed;
+
+	fflush(stdout);
+	failed = census_report_silent(inventory, NULL, NEXT_STATUS);
+	for (size_t i = 0; i < inventory->n_holdings; i++) {
+		const struct holding *holding = &inventory->holdings[i];
+		_cleanup_(failure_clear) struct failure problem = FAILURE_INIT;
+
+		if (inventory_problem(inventory, holding, &problem)) {
+			session_report(&problem);
+			failed |= holding->record != NULL;
+		} else if (holding->copy && holding->copy->error) {
+			session_refuse(FAILURE_NOT_READY, NULL, "volume %s/%s on machine %s: %s",
+				       holding->ns, holding->volume, holding->machine,
+				       holding->copy->error);
+		}
+	}
+	return failed ? EXIT_NO : EXIT_DONE;
+}
+
+int verb_volume_ls(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	int code = session_begin(ctl, "volume ls", argc, argv, 0, 1, namespace_argument, &words);
+	const char *ns = words ? words[0] : NULL;
+
+	if (!code)
+		code = census_take(ctl, ns, NULL, &inventory);
+	if (!code)
+		code = census_check_namespace(&inventory, ns);
+	if (code)
+		return MAX2(code, 0);
+	if (!ctl->options.json)
+		print_table(&inventory, streq(ctl->options.output, "wide"));
+	for (size_t i = 0; ctl->options.json && i < inventory.n_holdings; i++)
+		session_json_value(inventory_json(&inventory.holdings[i]));
+	return report_problems(&inventory);
+}
+
+/* --- show */
+
+static void print_move(const struct history *history, size_t index)
+{
+	static const char *const outcomes[] = {
+		[HISTORY_COMMITTED] = "committed",
+		[HISTORY_FAILED] = "not committed",
+		[HISTORY_OPEN] = "in progress",
+		[HISTORY_UNKNOWN] = "the log no longer has the outcome",
+	};
+	const struct volume_move *move = history->moves[index];
+	_cleanup_free_ char *subject = history_subject(move), *figures = history_figures(move);
+
+	terminal_line(stdout, "%s: %s", subject, outcomes[history_outcome(history, index)]);
+	terminal_line(stdout, "  deploy %s by %s at %s", move->deploy,
+		      move->operator_ ? move->operator_ : "-", move->at ? move->at : "-");
+	if (figures)
+		terminal_line(stdout, "  %s", figures);
+}
+
+static void print_json(const char *ns, const char *volume, const struct inventory *inventory,
+		       const struct history *history)
+{
+	json_t *copies = json_array(), *moves = json_array();
+
+	for (size_t i = 0; i < inventory->n_holdings; i++)
+		json_array_append_new(copies, inventory_json(&inventory->holdings[i]));
+	for (size_t i = 0; i < history->n_moves; i++) {
+		json_t *move = codec_encode(&volume_move_schema, history->moves[i]);
+
+		json_object_set_new(
+			move, "outcome",
+			json_string(history_outcome_names[history_outcome(history, i)]));
+		json_array_append_new(moves, move);
+	}
+	session_json_value(json_pack("{s:s, s:s, s:o, s:o}", "namespace", ns, "volume", volume,
+				     "copies", copies, "moves", moves));
+}
+
+static int show(struct ployzctl *ctl, const char *ns, const char *volume)
+{
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	_cleanup_(history_clear) struct history history = { 0 };
+	int code = census_take(ctl, ns, volume, &inventory);
+
+	if (!code)
+		code = census_history(ctl, inventory.snapshot, ns, volume, &history);
+	if (code)
+		return code;
+	if (!inventory.n_holdings && !history.n_moves)
+		return census_not_found(&inventory, ns, volume, NULL);
+	if (ctl->options.json) {
+		print_json(ns, volume, &inventory, &history);
+		return report_problems(&inventory);
+	}
+	print_table(&inventory, true);
+	if (history.n_moves)
+		putchar('\n');
+	for (size_t i = 0; i < history.n_moves; i++)
+		print_move(&history, i);
+	return report_problems(&inventory);
+}
+
+int verb_volume_show(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_free_ char *ns = NULL, *volume = NULL;
+	int code = arguments_take(ctl, "volume show", NULL, NULL, NULL, argc, argv, 1, 1, &words);
+
+	if (!code)
+		code = census_argument(words[0], &ns, &volume);
+	if (!code)
+		code = session_open(ctl);
+	return code ? MAX2(code, 0) : show(ctl, ns, volume);
+}

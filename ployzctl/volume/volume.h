@@ -1,0 +1,159 @@
+/* The verbs `volume` and `ns rm`: they show, delete and adopt the data of volumes.
+ *
+ * It may use ployzctl/, access/, deploy/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_VOLUME_H
+#define PLOYZ_PLOYZCTL_VOLUME_H
+
+#include "ployzctl/deploy/deploy.h"
+
+/* --- inventory.c (pure): joins the records in the heads with the copies on the machines */
+
+/* One member's answer to agentd.volume.list. */
+struct inventory_machine {
+	char *id;
+	struct volume_listed *listed; /* NULL: the machine has not answered */
+	char *error;		      /* why it has not answered */
+};
+enum holding_state {
+	/* A record names the copy. */
+	HOLDING_LIVE,
+	HOLDING_UNCOMMITTED, /* no commit has mounted it; it may not exist yet */
+	HOLDING_SEALED,
+	HOLDING_OUTDATED,    /* the machine knows that another copy has replaced it */
+	HOLDING_MISSING,     /* the machine does not have it */
+	HOLDING_UNREACHABLE, /* the machine does not answer */
+	HOLDING_LOST,	     /* the machine is not a member */
+	/* No record names the copy. */
+	HOLDING_INCOMING, /* the open deploy is creating it */
+	HOLDING_REPLACED,
+	HOLDING_UNRECORDED,
+};
+extern const char *const holding_state_names[];
+/* A record, a copy, or a record with the copy that it names. All pointers are borrowed. */
+struct holding {
+	const char *ns, *volume, *machine;
+	int64_t generation;
+	enum holding_state state;
+	const struct head *head;	  /* NULL: the namespace does not exist */
+	const struct head_volume *record; /* NULL: none */
+	const struct volume_copy *copy;	  /* NULL: none is known */
+};
+struct inventory {
+	const struct snapshot *snapshot; /* borrowed */
+	struct inventory_machine *machines;
+	size_t n_machines;
+	struct holding *holdings; /* sorted by volume, with records and then newer copies first */
+	size_t n_holdings;
+};
+/* Fills `holdings` from the snapshot and the machines. A NULL `ns` or `volume` matches all. */
+void inventory_join(struct inventory *inventory, const char *ns, const char *volume);
+void inventory_clear(struct inventory *inventory);
+/* Whether the copy is replaced, and a machine has shown the later copy that the head names. */
+bool inventory_may_prune(const struct inventory *inventory, const struct holding *holding);
+/* Sets `failure` and returns true if the holding needs the operator's attention. */
+bool inventory_problem(const struct inventory *inventory, const struct holding *holding,
+		       struct failure *failure);
+/* Returns the command that deletes only this holding, without `ployzctl`. The caller owns it. */
+char *inventory_rm_command(const struct holding *holding);
+/* Returns the size as text, or NULL if it is not known. The caller owns it. */
+char *inventory_size(const struct holding *holding);
+/* Returns the services and other containers that mount the copy, or NULL. The caller owns it. */
+char *inventory_users(const struct holding *holding);
+json_t *inventory_json(const struct holding *holding);
+
+/* --- history.c (pure): which of a volume's moves have taken effect */
+
+struct history {
+	struct history_head {
+		struct head *head;
+		uint64_t sequence;
+	} *heads; /* the namespace's entries that the log still has, oldest first */
+	size_t n_heads;
+	struct volume_move **moves; /* oldest first */
+	size_t n_moves;
+};
+enum history_outcome { HISTORY_COMMITTED, HISTORY_FAILED, HISTORY_OPEN, HISTORY_UNKNOWN };
+extern const char *const history_outcome_names[];
+enum history_outcome history_outcome(const struct history *history, size_t index);
+/* Returns what a move did or attempted, such as `move from a to b`. The caller owns it. */
+char *history_subject(const struct volume_move *move);
+/* Returns the figures of a move, or NULL for a removal or an adoption. The caller owns it. */
+char *history_figures(const struct volume_move *move);
+void history_clear(struct history *history);
+
+/* --- census.c: these functions run the loop. Those that return an int return 0, or an exit code
+ * after printing an error. */
+
+/* Splits NS/VOLUME; the caller owns both parts. */
+int census_argument(const char *word, char **ret_ns, char **ret_volume);
+/* Reads the snapshot into the inventory. May be called only once per session. */
+int census_snapshot(struct ployzctl *ctl, struct inventory *inventory);
+/* Calls census_snapshot(), lists and measures the copies on every member, and joins them. */
+int census_take(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret);
+/* Reports each member that has not answered, or only `machine` if that is not NULL. Returns true if
+ * there is one. */
+bool census_report_silent(const struct inventory *inventory, const char *machine, const char *hint);
+/* Refuses a namespace that has neither a head nor a copy. */
+int census_check_namespace(const struct inventory *inventory, const char *ns);
+/* Reports that no such volume was found, on `machine` if that is not NULL. */
+int census_not_found(const struct inventory *inventory, const char *ns, const char *volume,
+		     const char *machine);
+/* Returns the id (borrowed) of a member or a removed machine, or else `machine` itself. */
+const char *census_machine(const struct inventory *inventory, const char *machine);
+/* Returns the sequence of the namespace's last commit; 0: none. */
+int64_t census_sequence(const struct inventory *inventory, const char *ns);
+/* Reads a volume's moves and the entries of its namespace. */
+int census_history(struct ployzctl *ctl, const struct snapshot *snapshot, const char *ns,
+		   const char *volume, struct history *ret);
+
+/* --- submit.c */
+
+struct submitted {
+	int code;	  /* exit code of the deploy */
+	bool succeeded;	  /* it has committed, or had nothing to change */
+	int64_t sequence; /* of its commit; 0: none */
+};
+/* Completes the request with an id, submits it and follows it to its end. */
+struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
+				struct deploy_request *request, bool verbose);
+
+/* --- show.c */
+
+int verb_volume_ls(struct ployzctl *ctl, int argc, char **argv);
+int verb_volume_show(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- deletion.c */
+
+/* The holdings that one command deletes. */
+struct deletion {
+	struct ployzctl *ctl;
+	const struct deploy_options *options;
+	struct inventory inventory;
+	const struct holding **targets; /* point into the inventory */
+	size_t n_targets;
+	const char *machine; /* only this machine's holdings are deleted; NULL: any */
+	int64_t generation;  /* only this generation is deleted; 0: any */
+	int64_t sequence;    /* of the commit on which the operator's confirmation is based */
+};
+void deletion_clear(struct deletion *deletion);
+/* Refuses what cannot be deleted now, names the targets and asks `question`. `what` completes
+ * "cannot WHAT". Returns 0, or an exit code after printing an error. */
+int deletion_confirm(const struct deletion *deletion, const char *question, const char *what);
+/* Removes the targets' records, which must be in one namespace, and then their data. Returns the
+ * exit code. */
+int deletion_run(const struct deletion *deletion);
+
+/* --- remove.c */
+
+int verb_volume_rm(struct ployzctl *ctl, int argc, char **argv);
+int verb_volume_prune(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- ns-rm.c */
+
+int verb_ns_rm(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- adopt.c */
+
+int verb_volume_adopt(struct ployzctl *ctl, int argc, char **argv);
+
+#endif
