@@ -7,6 +7,7 @@
 
 #include "lib/daemon/check.h"
 #include "ployzctl/access/access.h"
+#include "ployzctl/census.h"
 #include "ployzctl/cluster/cluster.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/ployzctl.h"
@@ -51,6 +52,7 @@ struct status {
 	size_t n_observed;
 	struct observed_routes *routes;
 	size_t n_routes;
+	struct census census;
 
 	unsigned pending; /* number of outstanding answers */
 	uint64_t begun_usec;
@@ -65,19 +67,12 @@ struct status {
 
 /* Returns all problems. The caller owns the list. */
 struct problem_list *status_problems(const struct status *status);
-/* Counts the service's slots that have a ready instance, according to the facts. */
-size_t status_ready(const struct snapshot *snapshot, const struct head_service *service);
 /* Returns the problems that a daemon reports, or NULL if its answer has no valid list. The caller
  * owns the list. */
 struct problem_list *status_reported(const struct observed *observed);
 /* Describes where the store runs and whether it is available, or returns NULL if the local meshd
  * does not answer. The caller owns the result. */
 char *status_store_summary(const struct status *status);
-/* Returns a message that explains why a committed instance is not ready and gives the next step, or
- * NULL if the instance is ready. `seen` is NULL if the instance's state is unknown. The caller owns
- * the result. */
-char *instance_problem(const struct head *head, const struct head_service *service,
-		       const struct slot *slot, const struct instance *seen);
 
 /* --- status-show.c */
 
@@ -85,7 +80,7 @@ void status_print(const struct status *status, const struct problem_list *proble
 /* Prints the report as one line of JSON, and then ends the session with `code`. */
 void status_print_json(const struct status *status, const struct problem_list *problems, int code);
 
-/* Prints only the problems, for `doctor`. */
+/* Prints only the problems and the notes, for `doctor`. */
 void status_print_problems(const struct status *status, const struct problem_list *problems);
 
 /* --- status-local.c: both functions act only if the context is that of the installed system */

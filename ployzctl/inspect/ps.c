@@ -1,5 +1,5 @@
-/* `ployzctl ps`: lists the instances of all machines, using the stored facts for any machine that
- * is down. */
+/* `ployzctl ps`: lists the instances of all machines. An instance on a machine that does not answer
+ * is listed from the stored facts, with an unknown state. */
 #include "ployzctl/inspect/inspect.h"
 
 struct listing {
@@ -9,13 +9,15 @@ struct listing {
 	struct instance_row {
 		char *machine;
 		struct instance *instance;
+		bool unknown; /* `instance` is only the last report */
 	} *rows;
 	size_t n_rows;
-	int code;
+	struct census census;
 };
 
 static void add(struct listing *listing, const char *machine, const struct instance *instance)
 {
+	const struct slot_state state = shortfall_state(&listing->census, machine, instance->id);
 	struct instance_row *row;
 
 	if (listing->ns && !streq(listing->ns, instance->ns))
@@ -23,6 +25,13 @@ static void add(struct listing *listing, const char *machine, const struct insta
 	row = array_add(listing->rows, listing->n_rows);
 	row->machine = xstrdup(machine);
 	row->instance = codec_copy(&instance_schema, instance);
+	row->unknown = state.unknown;
+	if (state.unknown) {
+		free(row->instance->reason);
+		free(steal(row->instance->since));
+		row->instance->reason = xstrdup(state.reason);
+		return;
+	}
 	/* The engine does not record when the state changed, so the time comes from the facts. */
 	if (!row->instance->since) {
 		const struct instance *fact =
@@ -68,17 +77,12 @@ static void each_slot(struct listing *listing, slot_fn fn)
 	}
 }
 
-/* The engine does not list a committed instance whose container was removed. The last fact about
- * the instance records how it ended. That fact is kept until the namespace's next deploy locks the
- * machine. */
-static void add_gone(struct listing *listing, const struct head *head,
-		     const struct head_service *service, const struct slot *slot)
+/* Adds a committed instance that its machine has not listed. */
+static void add_unlisted(struct listing *listing, const struct head *head,
+			 const struct head_service *service, const struct slot *slot)
 {
-	const struct instance *fact =
-		snapshot_instance(listing->snapshot, slot->machine, slot->instance);
-	const struct member *member = snapshot_member(listing->snapshot, slot->machine);
-	bool removed = member && member->life_cycle == MACHINE_REMOVED;
-	bool ended = fact && (fact->state == INSTANCE_GONE || fact->state == INSTANCE_FAILED);
+	const struct slot_state state =
+		shortfall_state(&listing->census, slot->machine, slot->instance);
 	const struct instance gone = {
 		.id = slot->instance,
 		.ns = head->ns,
@@ -86,25 +90,12 @@ static void add_gone(struct listing *listing, const struct head *head,
 		.slot = slot->slot,
 		.deploy = slot->deploy,
 		.state = INSTANCE_GONE,
-		.reason = (char *)(removed ? "its machine was removed"
-					   : "its container no longer exists"),
+		.reason = (char *)state.reason,
 		.exit_code = -1,
 	};
 
 	if (!find(listing, slot))
-		add(listing, slot->machine, ended ? fact : &gone);
-}
-
-static void print_problem(struct listing *listing, const struct head *head,
-			  const struct head_service *service, const struct slot *slot)
-{
-	const struct instance *seen = find(listing, slot);
-	_cleanup_free_ char *problem = instance_problem(head, service, slot, seen);
-
-	if (!problem)
-		return;
-	session_refuse(FAILURE_NOT_READY, NULL, "%s", problem);
-	listing->code = EXIT_NO;
+		add(listing, slot->machine, state.last ? state.last : &gone);
 }
 
 static int compare(const void *a, const void *b)
@@ -135,6 +126,8 @@ static void print_json(const struct listing *listing)
 		const struct instance *instance = listing->rows[i].instance;
 		json_t *json = codec_encode(&instance_schema, instance);
 
+		if (listing->rows[i].unknown)
+			json_object_set_new(json, "state", json_string(STATE_UNKNOWN));
 		json_object_set_new(json, "committed",
 				    json_boolean(is_committed(listing, instance)));
 		json_object_set_new(json, "machine", json_string(listing->rows[i].machine));
@@ -142,11 +135,12 @@ static void print_json(const struct listing *listing)
 	}
 }
 
-static char *state_text(const struct listing *listing, const struct instance *instance)
+static char *state_text(const struct listing *listing, const struct instance_row *row)
 {
-	const char *state = instance_state_label(instance->state);
+	const struct instance *instance = row->instance;
+	const char *state = row->unknown ? STATE_UNKNOWN : instance_state_label(instance->state);
 
-	if (instance->slot == INSTANCE_RUN_SLOT)
+	if (instance->slot == INSTANCE_RUN_SLOT && !row->unknown)
 		return xasprintf("%s for deploy %s",
 				 instance->state == INSTANCE_STOPPED ? "ended" : "running",
 				 instance->deploy ? instance->deploy : "-");
@@ -177,7 +171,7 @@ static void print_table(const struct listing *listing)
 						    ? xstrdup("pre_deploy")
 						    : xasprintf("%lld", (long long)instance->slot);
 		_cleanup_free_ char *age = age_of(instance->since, time_now_usec());
-		_cleanup_free_ char *state = state_text(listing, instance);
+		_cleanup_free_ char *state = state_text(listing, &listing->rows[i]);
 		_cleanup_free_ char *restarts = xasprintf("%lld", (long long)instance->restarts);
 		_cleanup_free_ char *reason = reason_text(instance);
 
@@ -188,11 +182,22 @@ static void print_table(const struct listing *listing)
 	table_print(&table);
 }
 
-static void finish(struct listing *listing)
+static void add_sighting(struct listing *listing, const struct sighting *sighting)
 {
+	if (!sighting->listed)
+		add_facts(listing, sighting->machine);
+	for (size_t i = 0; sighting->listed && i < sighting->listed->n_instances; i++)
+		add(listing, sighting->machine, &sighting->listed->instances[i]);
+}
+
+static void on_census(void *userdata)
+{
+	struct listing *listing = userdata;
 	_cleanup_(failure_clear) struct failure unknown = FAILURE_INIT;
 
-	each_slot(listing, add_gone);
+	for (size_t i = 0; i < listing->census.n_sightings; i++)
+		add_sighting(listing, &listing->census.sightings[i]);
+	each_slot(listing, add_unlisted);
 	if (listing->ns && !listing->n_rows && !snapshot_head(listing->snapshot, listing->ns)) {
 		namespace_unknown(listing->ns, &unknown);
 		session_fail(listing->ctl, &unknown);
@@ -204,53 +209,20 @@ static void finish(struct listing *listing)
 		print_json(listing);
 	else
 		print_table(listing);
-	fflush(stdout);
-	each_slot(listing, print_problem);
-	session_end(listing->ctl, listing->code);
-}
-
-static const char *failure_reason(const struct listing *listing, const char *machine,
-				  const struct failure *failure)
-{
-	if (failure->code == FAILURE_UNREACHABLE &&
-	    snapshot_is_cut_off(listing->ctl, listing->snapshot, machine))
-		return "the store is unreachable";
-	return failure->message;
-}
-
-static void on_listed(const char *machine, const struct failure *failure, void *answer,
-		      void *userdata)
-{
-	struct listing *listing = userdata;
-	const struct agent_listed *listed = answer;
-
-	if (!machine) {
-		finish(listing);
-		return;
-	}
-	if (failure || !listed->engine) {
-		session_refuse(FAILURE_UNREACHABLE, "showing the last known state",
-			       "cannot list the instances of machine %s: %s", machine,
-			       failure		      ? failure_reason(listing, machine, failure)
-			       : listed->engine_error ? listed->engine_error
-						      : "its engine does not answer");
-		listing->code = EXIT_NO;
-		add_facts(listing, machine);
-		return;
-	}
-	for (size_t i = 0; i < listed->n_instances; i++)
-		add(listing, machine, &listed->instances[i]);
+	session_end(listing->ctl, census_report(&listing->census) ? EXIT_NO : EXIT_DONE);
 }
 
 static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 {
 	struct listing *listing = userdata;
-	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
-	const struct agent_list request = { .command = { .ns = (char *)listing->ns } };
 
 	listing->snapshot = snapshot;
-	bus_scatter(listing->ctl->bus, SUBJECT_AGENT_LIST, machines, &request, REQUEST_USEC,
-		    on_listed, listing, NULL);
+	listing->census = (struct census){ .ctl = listing->ctl,
+					   .snapshot = snapshot,
+					   .ns = listing->ns,
+					   .leftovers = true,
+					   .wait_usec = REQUEST_USEC };
+	census_take(&listing->census, on_census, listing);
 }
 
 static void listing_clear(struct listing *listing)
@@ -260,6 +232,7 @@ static void listing_clear(struct listing *listing)
 		instance_free(listing->rows[i].instance);
 	}
 	free(listing->rows);
+	census_clear(&listing->census);
 }
 
 int verb_ps(struct ployzctl *ctl, int argc, char **argv)

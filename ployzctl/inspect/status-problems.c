@@ -342,78 +342,6 @@ static void feature_problems(const struct status *status, struct problem_list *p
 		problem_add_failure(problems, &failure);
 }
 
-/* --- instances */
-
-static bool slot_ready(const struct snapshot *snapshot, const struct slot *slot)
-{
-	const struct instance *fact = snapshot_instance(snapshot, slot->machine, slot->instance);
-
-	return fact && fact->state == INSTANCE_READY;
-}
-
-size_t status_ready(const struct snapshot *snapshot, const struct head_service *service)
-{
-	size_t ready = 0;
-
-	for (size_t i = 0; i < service->n_slots; i++)
-		ready += slot_ready(snapshot, &service->slots[i]);
-	return ready;
-}
-
-char *instance_problem(const struct head *head, const struct head_service *service,
-		       const struct slot *slot, const struct instance *seen)
-{
-	_cleanup_free_ char *logs = NULL, *replace = NULL;
-	bool gone = seen && seen->state == INSTANCE_GONE;
-
-	if (seen && seen->state == INSTANCE_READY)
-		return NULL;
-	/* A removed container has no logs to show. */
-	if (!gone)
-		logs = xasprintf("run `ployzctl logs %s/%s`", head->ns, service->name);
-	/* A removed or failed instance is never restarted; redeploying the revision replaces it. */
-	if (gone || (seen && seen->state == INSTANCE_FAILED))
-		replace = xasprintf("%s`ployzctl rollback %s --to %lld` to replace the instance",
-				    gone ? "run " : ", then ", head->ns, (long long)head->revision);
-	return xasprintf("instance %s of %s/%s on machine %s %s%s%s; %s%s", slot->instance,
-			 head->ns, service->name, slot->machine,
-			 seen ? instance_state_label(seen->state) : "has no reported state",
-			 seen && seen->reason ? ": " : "", seen && seen->reason ? seen->reason : "",
-			 logs ? logs : "", replace ? replace : "");
-}
-
-static void slot_problem(const struct snapshot *snapshot, const struct head *head,
-			 const struct head_service *service, const struct slot *slot,
-			 struct problem_list *problems)
-{
-	const struct instance *fact = snapshot_instance(snapshot, slot->machine, slot->instance);
-	_cleanup_free_ char *problem = instance_problem(head, service, slot, fact);
-	const struct member *member = snapshot_member(snapshot, slot->machine);
-
-	if (member && member->life_cycle == MACHINE_REMOVED)
-		problem_add(problems,
-			    "instance %s of %s/%s lost: machine %s was removed; run `ployzctl "
-			    "rollback %s --to %lld` to replace the instance",
-			    slot->instance, head->ns, service->name, slot->machine, head->ns,
-			    (long long)head->revision);
-	else if (problem)
-		problem_date(problem_add(problems, "%s", problem), fact ? fact->since : NULL);
-}
-
-static void instance_problems(const struct status *status, struct problem_list *problems)
-{
-	const struct snapshot *snapshot = status->snapshot;
-
-	for (size_t i = 0; i < snapshot->n_heads; i++) {
-		const struct head *head = snapshot->heads[i].head;
-
-		for (size_t j = 0; j < head->n_services; j++)
-			for (size_t k = 0; k < head->services[j].n_slots; k++)
-				slot_problem(snapshot, head, &head->services[j],
-					     &head->services[j].slots[k], problems);
-	}
-}
-
 /* --- routes */
 
 static const struct route_view *view_of(const struct route_list *list, const char *ns,
@@ -425,18 +353,29 @@ static const struct route_view *view_of(const struct route_list *list, const cha
 	return NULL;
 }
 
-/* Whether the service has a ready instance according to the facts that the gateway has applied,
- * which end at sequence `facts`. */
-static bool has_ready_instance(const struct snapshot *snapshot, const struct head_service *service,
+static bool slot_ready(const struct census *census, const struct slot *slot)
+{
+	const struct instance *fact =
+		snapshot_instance(census->snapshot, slot->machine, slot->instance);
+
+	return fact && fact->state == INSTANCE_READY &&
+	       shortfall_state(census, slot->machine, slot->instance).ready;
+}
+
+/* Whether the service has an instance that is ready now, and also according to the facts that the
+ * gateway has applied, which end at sequence `facts`. */
+static bool has_ready_instance(const struct census *census, const struct head_service *service,
 			       int64_t facts)
 {
+	const struct snapshot *snapshot = census->snapshot;
+
 	for (size_t i = 0; service && i < service->n_slots; i++)
 		for (size_t j = 0; j < snapshot->n_instances; j++) {
 			const struct snapshot_facts *entry = &snapshot->instances[j];
 
 			if ((int64_t)entry->sequence <= facts &&
 			    streq(entry->list->machine, service->slots[i].machine) &&
-			    slot_ready(snapshot, &service->slots[i]) &&
+			    slot_ready(census, &service->slots[i]) &&
 			    instances_find(entry->list, service->slots[i].instance))
 				return true;
 		}
@@ -463,7 +402,7 @@ static void route_problem(const struct status *status, const struct observed_rou
 			    "%s; " NEXT_LOG("routed"),
 			    route->key, head->ns, routes->machine);
 	else if (!route_ready(view) &&
-		 has_ready_instance(status->snapshot, service, routes->list->applied.facts))
+		 has_ready_instance(&status->census, service, routes->list->applied.facts))
 		problem_add(problems,
 			    "route %s of namespace %s not served by the gateway of machine %s: "
 			    "%s; run `ployzctl route ls`",
@@ -610,7 +549,7 @@ struct problem_list *status_problems(const struct status *status)
 	feature_problems(status, problems);
 	custody_problems(&status->keyring, problems);
 	route_problems(status, problems);
-	instance_problems(status, problems);
+	shortfall_problems(&status->census, problems);
 	for (size_t i = 0; status->records && i < status->records->count; i++)
 		deploy_problem(status, status->records->items[i], problems);
 	for (size_t i = 0; i < status->snapshot->n_heads; i++)

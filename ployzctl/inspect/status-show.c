@@ -36,8 +36,8 @@ static void add_namespace(const struct status *status, const struct head *head, 
 
 	for (size_t i = 0; i < head->n_services; i++) {
 		const struct head_service *service = &head->services[i];
-		_cleanup_free_ char *ready = xasprintf(
-			"%zu/%zu", status_ready(status->snapshot, service), service->n_slots);
+		const struct tally tally = shortfall_service(&status->census, head, service, NULL);
+		_cleanup_free_ char *ready = xasprintf("%zu/%zu", tally.ready, tally.wanted);
 
 		table_row(table, ns, revision, service->name, ready, head->operator_, age, open);
 	}
@@ -270,6 +270,25 @@ static void print_problem(const struct problem *problem, uint64_t now_usec)
 		terminal_line(stdout, "  next   %s", problem->next);
 }
 
+/* A note is advice, and does not change the exit code. */
+static void print_notes(const struct status *status)
+{
+	_cleanup_(problem_list_clear) struct problem_list notes = { NULL, 0 };
+
+	shortfall_crowding(&status->census, &notes);
+	for (size_t i = 0; i < notes.n_problems; i++) {
+		const struct problem *note = &notes.problems[i];
+
+		if (status->ctl->options.json) {
+			session_json_value(json_pack("{s:s, s:s, s:b}", "what", note->what, "next",
+						     note->next, "note", true));
+		} else {
+			terminal_line(stdout, "note: %s", note->what);
+			terminal_line(stdout, "  next   %s", note->next);
+		}
+	}
+}
+
 void status_print_problems(const struct status *status, const struct problem_list *problems)
 {
 	bool json = status->ctl->options.json;
@@ -281,6 +300,8 @@ void status_print_problems(const struct status *status, const struct problem_lis
 			session_json(&problem_schema, &problems->problems[i]);
 		else
 			print_problem(&problems->problems[i], status->now_usec);
+	if (status->snapshot)
+		print_notes(status);
 }
 
 /* --- JSON */
@@ -351,6 +372,15 @@ static json_t *machines_json(const struct snapshot *snapshot)
 	return list;
 }
 
+static json_t *readiness_json(const struct status *status)
+{
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < status->snapshot->n_heads; i++)
+		shortfall_json(&status->census, status->snapshot->heads[i].head, list);
+	return list;
+}
+
 void status_print_json(const struct status *status, const struct problem_list *problems, int code)
 {
 	_cleanup_json_ json_t *lines = json_array();
@@ -370,6 +400,7 @@ void status_print_json(const struct status *status, const struct problem_list *p
 				    codec_encode(&store_usage_schema, status->usage));
 	if (status->leases)
 		json_object_update_new(json, codec_encode(&lease_list_schema, status->leases));
+	json_object_set_new(json, "readiness", readiness_json(status));
 	json_object_set_new(json, "whole", json_boolean(!problems->n_problems));
 	json_object_set_new(intent, "machines", machines_json(status->snapshot));
 	json_array_append_new(lines, older_fields(json));

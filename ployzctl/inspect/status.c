@@ -220,6 +220,10 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 		status->wait_usec = DOCTOR_MIRROR_USEC;
 	for (char **machine = machines; machine && *machine; machine++)
 		request_daemons(status, *machine);
+	status->census =
+		(struct census){ .ctl = ctl, .snapshot = snapshot, .wait_usec = status->wait_usec };
+	status->pending++;
+	census_take(&status->census, on_gathered, status);
 	if (asks_only_daemons(status))
 		return;
 	if (!status->doctor)
@@ -254,6 +258,7 @@ static void status_clear(struct status *status)
 		route_list_free(status->routes[i].list);
 	}
 	free(status->routes);
+	census_clear(&status->census);
 	problem_list_clear(&status->local);
 	free(status->records_error);
 	free(status->leases_error);

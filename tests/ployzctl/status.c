@@ -31,6 +31,8 @@ static struct deploy deploys[2], *records_of[] = { &deploys[0], &deploys[1] };
 static struct records records;
 static struct ployzctl ctl = { .machine = "m1", .local = "m1" };
 static struct observed observed[3];
+static struct agent_listed listed;
+static struct sighting sighting;
 static struct status status;
 
 static void build(const char *leased, const char *routed)
@@ -79,6 +81,8 @@ static void build(const char *leased, const char *routed)
 					 .daemon = (char *)"routed",
 					 .answer = json_loads(routed, 0, NULL) };
 	observed[2] = (struct observed){ .machine = M1, .daemon = (char *)"dnsd" };
+	listed = (struct agent_listed){ .instances = &instance, .n_instances = 1 };
+	sighting = (struct sighting){ .machine = M1, .sight = SIGHT_LISTED, .listed = &listed };
 	status = (struct status){ .ctl = &ctl,
 				  .snapshot = &snapshot,
 				  .records = &records,
@@ -87,6 +91,8 @@ static void build(const char *leased, const char *routed)
 				  .n_observed = 2,
 				  .routes = &observed_routes,
 				  .n_routes = 1 };
+	status.census =
+		(struct census){ .snapshot = &snapshot, .sightings = &sighting, .n_sightings = 1 };
 }
 
 static void nothing(void)
@@ -163,6 +169,7 @@ static void store_away(void)
 static void machine_removed(void)
 {
 	member.life_cycle = MACHINE_REMOVED;
+	status.census.n_sightings = 0;
 }
 static void self_removed(void)
 {
@@ -199,15 +206,12 @@ static void instance_failed(void)
 }
 static void instance_absent(void)
 {
-	instances.n_instances = 0;
+	listed.n_instances = 0;
 }
-static void instance_elsewhere(void)
+static void instance_unobserved(void)
 {
-	static struct instances other;
-
-	other = instances;
-	other.machine = (char *)"m2";
-	facts.list = &other;
+	sighting = (struct sighting){ .machine = M1, .sight = SIGHT_NO_ENGINE };
+	server.state = ROUTE_SERVER_DOWN;
 }
 static void route_error(void)
 {
@@ -363,8 +367,8 @@ static const struct {
 	  "{\"problems\":[],\"mesh\":{\"machines\":2,\"reachable\":1}}",
 	  "machine m1 can reach only 1 of 2 other machines; run `ployzctl machine rtt m1`" },
 	{ "an instance of a removed machine", machine_removed, IDLE, FINE,
-	  "instance i1 of shop/web lost: machine m1 was removed; run `ployzctl rollback shop --to "
-	  "3` to replace the instance" },
+	  I1 "gone: its machine was removed; add a machine that the service may use, or change its "
+	     "`placement`; then deploy namespace shop again" },
 	{ "a machine that the cluster does not have", machine_mistaken, IDLE, FINE,
 	  "machine m1 is not a member of the cluster; pass one of the machines listed above to "
 	  "--machine" },
@@ -392,10 +396,13 @@ static const struct {
 	     ", then `ployzctl rollback shop --to 3` to replace the instance" },
 	{ "an instance whose container is gone", instance_gone, IDLE, FINE,
 	  I1 "gone: no container; run `ployzctl rollback shop --to 3` to replace the instance" },
-	{ "an instance without facts", instance_absent, IDLE, FINE,
-	  I1 "has no reported state" LOGS },
-	{ "facts of another machine", instance_elsewhere, IDLE, FINE,
-	  I1 "has no reported state" LOGS },
+	{ "an instance that is ready only in the facts", instance_absent, IDLE, FINE,
+	  I1 "gone: its container no longer exists; run `ployzctl rollback shop --to 3` to replace "
+	     "the instance" },
+	{ "an instance whose engine is down, which explains its route", instance_unobserved, IDLE,
+	  FINE,
+	  I1 "unknown: its machine's container engine does not answer; start the container engine "
+	     "on machine m1" },
 	{ "a route with an error, listed once", route_error, IDLE,
 	  "{\"problems\":[{\"what\":\"a.test/ in use\",\"next\":\"free it\"}]}",
 	  "routed of machine m1: a.test/ in use; free it" },

@@ -1,0 +1,194 @@
+/* Takes the census: asks each agentd for its instances, and reads the committed manifests. */
+#include "ployzctl/census.h"
+
+/* An outstanding request. `index` refers to the sightings or to the heads. */
+struct query {
+	struct census *census;
+	size_t index;
+};
+
+static struct query *query_new(struct census *census, size_t index)
+{
+	struct query *query = xcalloc(1, sizeof(*query));
+
+	*query = (struct query){ census, index };
+	census->pending++;
+	return query;
+}
+
+static void finish(struct census *census)
+{
+	assert(census->pending > 0);
+	if (!--census->pending)
+		census->done(census->userdata);
+}
+
+/* --- instances */
+
+static void on_status(int error, const struct bus_message *reply, void *userdata)
+{
+	_cleanup_free_ struct query *query = userdata;
+	_cleanup_json_ json_t *json =
+		error < 0 ? NULL : json_bounded(reply->data, reply->size, JSON_ALLOW_NUL, NULL);
+	const json_t *engine = json_object_get(json_object_get(json, "ok"), "engine");
+
+	if (engine)
+		query->census->sightings[query->index].sight =
+			json_is_true(json_object_get(engine, "reachable")) ? SIGHT_FACTS
+									   : SIGHT_NO_ENGINE;
+	finish(query->census);
+}
+
+/* A machine without an operator may not list instances, but anyone may ask for a status. */
+static void ask_status(struct census *census, size_t index)
+{
+	_cleanup_free_ char *subject = subject_status(census->sightings[index].machine, "agentd");
+
+	bus_request(census->ctl->bus, subject, NULL, "{}", 2, census->wait_usec, on_status,
+		    query_new(census, index), NULL);
+}
+
+static void on_listed(const struct failure *failure, void *answer, void *userdata)
+{
+	_cleanup_free_ struct query *query = userdata;
+	struct census *census = query->census;
+	struct sighting *sighting = &census->sightings[query->index];
+	const struct agent_listed *listed = answer;
+
+	if (!failure && listed->engine) {
+		sighting->sight = SIGHT_LISTED;
+		sighting->listed = codec_copy(&agent_listed_schema, listed);
+	} else if (!failure) {
+		sighting->sight = SIGHT_NO_ENGINE;
+		sighting->error = xstrdup(listed->engine_error ? listed->engine_error
+							       : "its engine does not answer");
+	} else if (failure->code == FAILURE_UNREACHABLE &&
+		   snapshot_is_cut_off(census->ctl, census->snapshot, sighting->machine)) {
+		sighting->sight = SIGHT_CUT_OFF;
+		sighting->error = xstrdup("the store is unreachable");
+	} else {
+		sighting->error = xstrdup(failure->message);
+		if (failure->code == FAILURE_REFUSED)
+			ask_status(census, query->index);
+	}
+	finish(census);
+}
+
+static bool has_services(const struct census *census)
+{
+	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
+		const struct head *head = census->snapshot->heads[i].head;
+
+		if (head->n_services && shortfall_covers(census, head->ns))
+			return true;
+	}
+	return false;
+}
+
+static void ask_machines(struct census *census)
+{
+	_cleanup_(strv_freep) char **machines = snapshot_machines(census->snapshot);
+	const struct agent_list request = { .command = { .ns = (char *)census->ns } };
+	bool needed = census->leftovers || has_services(census);
+
+	for (size_t i = 0; machines && machines[i]; i++) {
+		*array_add(census->sightings, census->n_sightings) =
+			(struct sighting){ .machine = xstrdup(machines[i]) };
+		if (needed)
+			bus_ask(census->ctl->bus, SUBJECT_AGENT_LIST, machines[i], &request,
+				census->wait_usec, on_listed, query_new(census, i), NULL);
+	}
+}
+
+/* --- manifests */
+
+static void take_release(struct census *census, const struct head *head,
+			 const struct stream_entry *entry)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(release_freep) struct release *release = NULL;
+
+	if (codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&release,
+			&failure) < 0)
+		problem_add(&census->unread,
+			    "cannot check the replicas of namespace %s: this version cannot decode "
+			    "%s; %s",
+			    head->ns, failure.path ? failure.path : "its manifest",
+			    codec_is_unknown_key(&failure)
+				    ? "repeat the command with a newer version of ployzctl"
+				    : "deploy the namespace again");
+	/* A store that has lost manifests reuses their sequences. */
+	else if (streq(release->ns, head->ns) && release->revision <= head->revision)
+		map_put(&census->releases, head->ns, steal(release));
+}
+
+static void on_release(const struct failure *failure, const struct stream_entry *entry,
+		       void *userdata)
+{
+	_cleanup_free_ struct query *query = userdata;
+	struct census *census = query->census;
+
+	if (failure)
+		problem_add(&census->unread,
+			    "cannot compare the replicas with the manifests: they cannot be read; "
+			    "run `ployzctl quorum show` to check the store");
+	else if (entry)
+		take_release(census, census->snapshot->heads[query->index].head, entry);
+	finish(census);
+}
+
+static void read_releases(struct census *census)
+{
+	const struct snapshot *snapshot = census->snapshot;
+	const char *domain = snapshot->mirror ? census->ctl->local : STORE_DOMAIN;
+
+	for (size_t i = 0; i < snapshot->n_heads; i++) {
+		const struct head *head = snapshot->heads[i].head;
+
+		if (head->release && head->n_services && shortfall_covers(census, head->ns))
+			stream_at(census->ctl->bus, domain, STREAM_MANIFESTS,
+				  (uint64_t)head->release, census->wait_usec, on_release,
+				  query_new(census, i), NULL);
+	}
+}
+
+void census_take(struct census *census, loop_fn done, void *userdata)
+{
+	census->done = done;
+	census->userdata = userdata;
+	census->pending = 1;
+	ask_machines(census);
+	read_releases(census);
+	finish(census);
+}
+
+bool census_report(const struct census *census)
+{
+	_cleanup_(problem_list_clear) struct problem_list problems = { NULL, 0 };
+
+	for (size_t i = 0; census->leftovers && i < census->n_sightings; i++)
+		if (census->sightings[i].error)
+			problem_add(&problems, "cannot list the instances of machine %s: %s; %s",
+				    census->sightings[i].machine, census->sightings[i].error,
+				    "run `ployzctl doctor`");
+	shortfall_problems(census, &problems);
+	fflush(stdout);
+	for (size_t i = 0; i < problems.n_problems; i++)
+		session_refuse(FAILURE_NOT_READY, problems.problems[i].next, "%s",
+			       problems.problems[i].what);
+	return problems.n_problems > 0;
+}
+
+void census_clear(struct census *census)
+{
+	for (size_t i = 0; i < census->n_sightings; i++) {
+		free(census->sightings[i].machine);
+		free(census->sightings[i].error);
+		agent_listed_free(census->sightings[i].listed);
+	}
+	free(census->sightings);
+	for (struct map_item *i = NULL; (i = map_next(&census->releases, i));)
+		release_free(i->value);
+	map_clear(&census->releases, NULL);
+	problem_list_clear(&census->unread);
+}

@@ -1,0 +1,83 @@
+/* The census: what the committed manifests ask for, and what the machines run now. `status`,
+ * `doctor`, `ps`, `ns ls` and `ns show` share it. */
+#ifndef PLOYZ_PLOYZCTL_CENSUS_H
+#define PLOYZ_PLOYZCTL_CENSUS_H
+
+#include "lib/daemon/problem.h"
+#include "ployzctl/ployzctl.h"
+
+enum sight {
+	SIGHT_SILENT,	 /* agentd does not answer */
+	SIGHT_CUT_OFF,	 /* the machine cannot be asked, because the store is unreachable */
+	SIGHT_NO_ENGINE, /* agentd answers, but its engine does not */
+	SIGHT_FACTS,	 /* agentd refuses the request, but it and its engine run */
+	SIGHT_LISTED,
+};
+/* The answer of one machine. */
+struct sighting {
+	char *machine;
+	enum sight sight;
+	struct agent_listed *listed; /* set in SIGHT_LISTED */
+	char *error;		     /* set otherwise */
+};
+struct census {
+	const struct snapshot *snapshot;
+	const char *ns; /* NULL: all namespaces */
+	bool leftovers; /* instances that no head names are wanted too */
+	struct sighting *sightings;
+	size_t n_sightings;
+	struct map releases;	    /* namespace → its committed struct release, if it is kept */
+	struct problem_list unread; /* the releases that could not be read */
+
+	struct ployzctl *ctl;
+	uint64_t wait_usec;
+	unsigned pending; /* number of outstanding answers */
+	loop_fn done;
+	void *userdata;
+};
+
+/* --- census.c */
+
+/* Asks every member for its instances, reads the committed manifests, and calls `done` once. The
+ * caller sets `snapshot`, `ns`, `leftovers`, `ctl` and `wait_usec`. */
+void census_take(struct census *census, loop_fn done, void *userdata);
+/* Prints each shortfall on stderr, and with `leftovers` each machine that has not listed its
+ * instances. Returns whether it has printed anything. */
+bool census_report(const struct census *census);
+void census_clear(struct census *census);
+
+/* --- shortfall.c (pure): compares the manifests with the answers */
+
+#define STATE_UNKNOWN "unknown"
+
+/* What is known about an instance now. */
+struct slot_state {
+	const char *label;	     /* an instance_state_label(), or STATE_UNKNOWN */
+	const char *reason;	     /* why it is not ready, or NULL */
+	const struct instance *last; /* its last report, which may be out of date, or NULL */
+	bool ready, ended;	     /* an instance that has ended never runs again */
+	bool unknown;		     /* its machine cannot be observed */
+};
+struct tally {
+	size_t ready, wanted;
+};
+/* Whether the census includes this namespace. */
+bool shortfall_covers(const struct census *census, const char *ns);
+struct slot_state shortfall_state(const struct census *census, const char *machine,
+				  const char *instance);
+/* Counts the instances of a service, and adds each shortfall to `problems` (may be NULL). */
+struct tally shortfall_service(const struct census *census, const struct head *head,
+			       const struct head_service *service, struct problem_list *problems);
+/* The same for all services of a namespace, and for its lost volumes. */
+struct tally shortfall_namespace(const struct census *census, const struct head *head,
+				 struct problem_list *problems);
+/* Adds the shortfalls of all namespaces of the census. */
+void shortfall_problems(const struct census *census, struct problem_list *problems);
+/* Adds a note for each service whose replicas share one machine although another is eligible. */
+void shortfall_crowding(const struct census *census, struct problem_list *notes);
+/* Appends one object to the array `list` for each service of the namespace. */
+void shortfall_json(const struct census *census, const struct head *head, json_t *list);
+/* Adds that array as `readiness` to the encoded head `json`, and its shortfalls as `problems`. */
+void shortfall_annotate(const struct census *census, const struct head *head, json_t *json);
+
+#endif

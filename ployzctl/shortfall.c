@@ -1,0 +1,442 @@
+/* Compares what the manifests ask for with what the machines run, and describes each shortfall and
+ * its next step (pure). */
+#include "ployzctl/census.h"
+
+#define REDEPLOY "`ployzctl rollback %s --to %lld`"
+
+/* One service of one namespace. */
+struct service_case {
+	const struct census *census;
+	const struct head *head;
+	const struct head_service *service;
+	const struct service *spec; /* NULL: the manifest is not available */
+};
+
+static struct service_case service_of(const struct census *census, const struct head *head,
+				      const struct head_service *service)
+{
+	const struct release *release = map_get(&census->releases, head->ns);
+	const struct manifest *manifest = release ? release->manifest : NULL;
+
+	return (struct service_case){ census, head, service,
+				      manifest ? manifest_service(manifest, service->name) : NULL };
+}
+
+bool shortfall_covers(const struct census *census, const char *ns)
+{
+	return !census->ns || streq(census->ns, ns);
+}
+
+/* --- instances */
+
+/* Returns NULL for a machine that is not a member. */
+static const struct sighting *sighting_of(const struct census *census, const char *machine)
+{
+	for (size_t i = 0; i < census->n_sightings; i++)
+		if (streq(census->sightings[i].machine, machine))
+			return &census->sightings[i];
+	return NULL;
+}
+
+static const struct instance *listed_instance(const struct agent_listed *listed, const char *id)
+{
+	const struct instances all = { .instances = listed->instances,
+				       .n_instances = listed->n_instances };
+
+	return instances_find(&all, id);
+}
+
+static struct slot_state reported(const struct instance *instance)
+{
+	return (struct slot_state){
+		.label = instance_state_label(instance->state),
+		.reason = instance->reason,
+		.last = instance,
+		.ready = instance->state == INSTANCE_READY,
+		.ended = instance->state == INSTANCE_GONE || instance->state == INSTANCE_FAILED,
+	};
+}
+
+static struct slot_state gone(const char *reason)
+{
+	return (struct slot_state){ .label = instance_state_label(INSTANCE_GONE),
+				    .reason = reason,
+				    .ended = true };
+}
+
+struct slot_state shortfall_state(const struct census *census, const char *machine,
+				  const char *instance)
+{
+	static const char *const reasons[] = {
+		[SIGHT_SILENT] = "its machine's agentd does not answer",
+		[SIGHT_CUT_OFF] = "its machine cannot be asked without the store",
+		[SIGHT_NO_ENGINE] = "its machine's container engine does not answer",
+	};
+	const struct sighting *sighting = sighting_of(census, machine);
+	const struct instance *fact = snapshot_instance(census->snapshot, machine, instance);
+	const struct instance *seen =
+		sighting && sighting->listed ? listed_instance(sighting->listed, instance) : NULL;
+
+	if (!sighting)
+		return gone("its machine was removed");
+	if (seen)
+		return reported(seen);
+	if (sighting->sight < SIGHT_FACTS)
+		return (struct slot_state){ .label = STATE_UNKNOWN,
+					    .reason = reasons[sighting->sight],
+					    .last = fact,
+					    .unknown = true };
+	/* The engine does not list a removed container, but the last fact records how it ended. */
+	if (fact && (sighting->sight == SIGHT_FACTS || reported(fact).ended))
+		return reported(fact);
+	return gone("its container no longer exists");
+}
+
+/* --- machines */
+
+static bool is_among(const char *value, char *const *wanted)
+{
+	return !wanted || !*wanted || (value && strv_contains(wanted, value));
+}
+
+static bool has_labels(const struct census *census, const struct member *member,
+		       const struct pairs *wanted)
+{
+	const struct machine_facts *facts = snapshot_machine_facts(census->snapshot, member->id);
+	const struct agent_listed *listed = sighting_of(census, member->id)->listed;
+	const char *arch = listed ? listed->arch : facts ? facts->arch : NULL;
+
+	for (size_t i = 0; i < wanted->count; i++) {
+		const char *value = pairs_get(&member->labels, wanted->items[i].key);
+
+		if (!value && streq(wanted->items[i].key, "arch"))
+			value = arch;
+		if (!streq(value, wanted->items[i].value))
+			return false;
+	}
+	return true;
+}
+
+static bool is_region_closed(const struct snapshot *snapshot, const char *name)
+{
+	for (size_t i = 0; i < snapshot->n_regions; i++)
+		if (streq(snapshot->regions[i]->name, name))
+			return snapshot->regions[i]->role == REGION_DRAINING ||
+			       snapshot->regions[i]->role == REGION_DISABLED;
+	return false;
+}
+
+/* Whether a machine answers, and its state and `placement` admit the service. Only a plan can tell
+ * whether the machine also has room. */
+static bool is_eligible(const struct service_case *s, const struct sighting *sighting)
+{
+	static const struct placement anywhere;
+	const struct placement *placement = s->spec ? &s->spec->placement : &anywhere;
+	const struct member *member = snapshot_member(s->census->snapshot, sighting->machine);
+
+	return sighting->sight >= SIGHT_FACTS && member->life_cycle == MACHINE_ACTIVE &&
+	       !is_region_closed(s->census->snapshot, member->region) &&
+	       (is_among(member->id, placement->machines) ||
+		is_among(member_name(member), placement->machines)) &&
+	       is_among(member->region, placement->regions) &&
+	       is_among(member->zone, placement->zones) &&
+	       has_labels(s->census, member, &placement->labels);
+}
+
+static size_t slots_on(const struct head_service *service, const char *machine)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < service->n_slots; i++)
+		count += streq(service->slots[i].machine, machine);
+	return count;
+}
+
+/* Whether the service could run on a machine other than `machine`. */
+static bool has_alternative(const struct service_case *s, const char *machine)
+{
+	for (size_t i = 0; i < s->census->n_sightings; i++)
+		if (!streq(s->census->sightings[i].machine, machine) &&
+		    is_eligible(s, &s->census->sightings[i]))
+			return true;
+	return false;
+}
+
+/* --- volumes */
+
+/* Returns the first volume that the service mounts, or NULL. If `binding` is set, only volumes that
+ * exist on a single machine count. */
+static const struct head_volume *mounted_volume(const struct service_case *s, bool binding)
+{
+	for (size_t i = 0; s->spec && i < s->spec->n_mounts; i++) {
+		const char *name = s->spec->mounts[i].volume;
+		const struct head_volume *volume = name ? head_volume(s->head, name, NULL) : NULL;
+
+		if (volume && !(binding && volume->mode == VOLUME_SHARED))
+			return volume;
+	}
+	return NULL;
+}
+
+/* Whether no member holds the volume's data, so that no deploy can mount the volume. Beside a
+ * committed volume, an uncommitted one lacks the data. */
+static bool is_lost(const struct census *census, const struct head *head, const char *name)
+{
+	const struct head_volume *first = head_volume(head, name, NULL), *volume;
+
+	for (size_t i = 0; first && (volume = head_volume_at(head, i)); i++)
+		if (streq(volume->name, name) && sighting_of(census, volume->machine) &&
+		    (first->uncommitted || !volume->uncommitted))
+			return false;
+	return first && first->mode != VOLUME_SHARED;
+}
+
+static bool mounts(const struct service *spec, const char *volume)
+{
+	for (size_t i = 0; spec && i < spec->n_mounts; i++)
+		if (streq(spec->mounts[i].volume, volume))
+			return true;
+	return false;
+}
+
+static void add_lost_volume(const struct census *census, const struct head *head,
+			    const struct head_volume *volume, struct problem_list *problems)
+{
+	_cleanup_(strbuf_clear) struct strbuf users = STRBUF_INIT;
+
+	for (size_t i = 0; i < head->n_services; i++)
+		if (mounts(service_of(census, head, &head->services[i]).spec, volume->name))
+			strbuf_printf(&users, "%s%s/%s", users.size ? ", " : " of ", head->ns,
+				      head->services[i].name);
+	problem_add(problems,
+		    "volume %s/%s%s lost: machine %s was removed; if its disk returns in a member, "
+		    "run `ployzctl volume adopt %s/%s --on MACHINE`; to give up the data, run "
+		    "`ployzctl volume rm %s/%s --yes`; %s",
+		    head->ns, volume->name, users.size ? users.text : "", volume->machine, head->ns,
+		    volume->name, head->ns, volume->name,
+		    users.size ? "then deploy the namespace again"
+			       : "until then no deploy can mount it");
+}
+
+static const struct head_volume *lost_mount(const struct service_case *s)
+{
+	const struct head_volume *volume;
+
+	for (size_t i = 0; (volume = head_volume_at(s->head, i)); i++)
+		if (mounts(s->spec, volume->name) && is_lost(s->census, s->head, volume->name))
+			return volume;
+	return NULL;
+}
+
+/* --- next steps */
+
+static bool is_global(const struct service_case *s)
+{
+	return s->spec && s->spec->replicas == REPLICAS_GLOBAL;
+}
+
+static char *unobserved_step(const struct service_case *s, const struct sighting *sighting)
+{
+	const struct head_volume *volume = mounted_volume(s, true);
+	const char *machine = sighting->machine;
+	_cleanup_free_ char *start =
+		sighting->sight == SIGHT_NO_ENGINE
+			? xasprintf("start the container engine on machine %s", machine)
+			: xasprintf("start machine %s or its agentd", machine);
+
+	if (volume)
+		return xasprintf("%s: the service cannot run elsewhere, because volume %s/%s is "
+				 "there",
+				 start, s->head->ns, volume->name);
+	if (!has_alternative(s, machine))
+		return steal(start);
+	return xasprintf("%s, or run `ployzctl machine drain %s` to %s the instance", start,
+			 machine, is_global(s) ? "give up" : "replace");
+}
+
+/* Redeploying the revision replaces an instance that has ended. A removed container has no logs. */
+static char *next_step(const struct service_case *s, const struct slot *slot,
+		       const struct slot_state *state)
+{
+	const struct sighting *sighting = sighting_of(s->census, slot->machine);
+	const struct head_volume *lost = lost_mount(s);
+	const char *ns = s->head->ns;
+	long long revision = (long long)s->head->revision;
+
+	if (lost)
+		return xasprintf("adopt or remove the lost volume %s/%s first", ns, lost->name);
+	if (state->unknown)
+		return unobserved_step(s, sighting);
+	if (!state->ended)
+		return xasprintf("run `ployzctl logs %s/%s`", ns, s->service->name);
+	if (state->last && state->last->state == INSTANCE_FAILED)
+		return xasprintf("run `ployzctl logs %s/%s`, then " REDEPLOY
+				 " to replace the instance",
+				 ns, s->service->name, ns, revision);
+	if (!sighting && !has_alternative(s, slot->machine))
+		return xasprintf("add a machine that the service may use, or change its "
+				 "`placement`; then deploy namespace %s again",
+				 ns);
+	return xasprintf("run " REDEPLOY " to %s the instance", ns, revision,
+			 !sighting && is_global(s) ? "give up" : "replace");
+}
+
+/* --- shortfalls */
+
+/* The machines answer after the head was read. Meanwhile the open deploy may have committed, and
+ * begun to remove an instance that was ready. */
+static bool is_being_replaced(const struct service_case *s, const struct instance *fact,
+			      const struct slot_state *state)
+{
+	return s->head->open && fact && fact->state == INSTANCE_READY && !state->unknown &&
+	       (!state->last || state->last->state == INSTANCE_DRAINING ||
+		state->last->state == INSTANCE_STOPPED || state->last->state == INSTANCE_GONE);
+}
+
+/* Returns whether the slot's instance is ready. An unreachable store is one problem, and is not
+ * repeated for each instance that it hides. */
+static bool check_slot(const struct service_case *s, const struct slot *slot,
+		       struct problem_list *problems)
+{
+	const struct slot_state state = shortfall_state(s->census, slot->machine, slot->instance);
+	const struct sighting *sighting = sighting_of(s->census, slot->machine);
+	const struct instance *fact =
+		snapshot_instance(s->census->snapshot, slot->machine, slot->instance);
+	_cleanup_free_ char *next = NULL;
+	struct problem *problem;
+
+	if (state.ready || is_being_replaced(s, fact, &state) ||
+	    (sighting && sighting->sight == SIGHT_CUT_OFF))
+		return state.ready;
+	next = next_step(s, slot, &state);
+	problem = problem_add(problems, "instance %s of %s/%s on machine %s %s%s%s; %s",
+			      slot->instance, s->head->ns, s->service->name, slot->machine,
+			      state.label, state.reason ? ": " : "",
+			      state.reason ? state.reason : "", next);
+	if (fact && streq(instance_state_label(fact->state), state.label))
+		problem_date(problem, fact->since);
+	return false;
+}
+
+/* Returns the number of eligible machines on which a global service has no slot. */
+static size_t check_global(const struct service_case *s, struct problem_list *problems)
+{
+	size_t missing = 0;
+
+	for (size_t i = 0; !mounted_volume(s, true) && i < s->census->n_sightings; i++) {
+		const struct sighting *sighting = &s->census->sightings[i];
+
+		if (!is_eligible(s, sighting) || slots_on(s->service, sighting->machine))
+			continue;
+		missing++;
+		problem_add(problems,
+			    "global service %s/%s has no instance on machine %s; run " REDEPLOY
+			    " to start one, or to see why the machine cannot take it",
+			    s->head->ns, s->service->name, sighting->machine, s->head->ns,
+			    (long long)s->head->revision);
+	}
+	return missing;
+}
+
+struct tally shortfall_service(const struct census *census, const struct head *head,
+			       const struct head_service *service, struct problem_list *problems)
+{
+	_cleanup_(problem_list_clear) struct problem_list discarded = { NULL, 0 };
+	const struct service_case s = service_of(census, head, service);
+	struct tally tally = { .wanted = service->n_slots };
+
+	if (!problems)
+		problems = &discarded;
+	for (size_t i = 0; i < service->n_slots; i++)
+		tally.ready += check_slot(&s, &service->slots[i], problems);
+	if (is_global(&s)) {
+		tally.wanted += check_global(&s, problems);
+	} else if (s.spec && (size_t)s.spec->replicas > service->n_slots) {
+		tally.wanted = (size_t)s.spec->replicas;
+		problem_add(problems,
+			    "service %s/%s has only %zu of %zu replicas; run " REDEPLOY
+			    " to start the others",
+			    head->ns, service->name, service->n_slots, tally.wanted, head->ns,
+			    (long long)head->revision);
+	}
+	return tally;
+}
+
+struct tally shortfall_namespace(const struct census *census, const struct head *head,
+				 struct problem_list *problems)
+{
+	const struct head_volume *volume;
+	struct tally sum = { 0, 0 };
+
+	for (size_t i = 0; problems && (volume = head_volume_at(head, i)); i++)
+		if (volume == head_volume(head, volume->name, NULL) &&
+		    is_lost(census, head, volume->name))
+			add_lost_volume(census, head, volume, problems);
+	for (size_t i = 0; i < head->n_services; i++) {
+		struct tally tally = shortfall_service(census, head, &head->services[i], problems);
+
+		sum.ready += tally.ready;
+		sum.wanted += tally.wanted;
+	}
+	return sum;
+}
+
+void shortfall_problems(const struct census *census, struct problem_list *problems)
+{
+	problem_list_extend(problems, &census->unread);
+	for (size_t i = 0; i < census->snapshot->n_heads; i++)
+		if (shortfall_covers(census, census->snapshot->heads[i].head->ns))
+			shortfall_namespace(census, census->snapshot->heads[i].head, problems);
+}
+
+/* `rebalance` moves neither a slot that mounts a volume nor one on a machine that is down. */
+static void check_crowding(const struct service_case *s, struct problem_list *notes)
+{
+	const struct head_service *service = s->service;
+	const char *machine = service->n_slots > 1 ? service->slots[0].machine : NULL;
+	const struct sighting *sighting = machine ? sighting_of(s->census, machine) : NULL;
+
+	if (sighting && sighting->sight >= SIGHT_FACTS && s->spec && !mounted_volume(s, false) &&
+	    slots_on(service, machine) == service->n_slots && has_alternative(s, machine))
+		problem_add(notes,
+			    "all %zu replicas of %s/%s are on machine %s, although other machines "
+			    "are free; run `ployzctl rebalance %s`",
+			    service->n_slots, s->head->ns, service->name, machine, s->head->ns);
+}
+
+void shortfall_crowding(const struct census *census, struct problem_list *notes)
+{
+	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
+		const struct head *head = census->snapshot->heads[i].head;
+
+		for (size_t j = 0; j < head->n_services; j++) {
+			const struct service_case s = service_of(census, head, &head->services[j]);
+
+			check_crowding(&s, notes);
+		}
+	}
+}
+
+void shortfall_json(const struct census *census, const struct head *head, json_t *list)
+{
+	for (size_t i = 0; i < head->n_services; i++) {
+		struct tally tally = shortfall_service(census, head, &head->services[i], NULL);
+
+		json_array_append_new(list, json_pack("{s:s, s:s, s:I, s:I}", "namespace", head->ns,
+						      "service", head->services[i].name, "ready",
+						      (json_int_t)tally.ready, "wanted",
+						      (json_int_t)tally.wanted));
+	}
+}
+
+void shortfall_annotate(const struct census *census, const struct head *head, json_t *json)
+{
+	_cleanup_(problem_list_clear) struct problem_list problems = { NULL, 0 };
+	json_t *list = json_array();
+
+	shortfall_json(census, head, list);
+	json_object_set_new(json, "readiness", list);
+	problem_list_extend(&problems, &census->unread);
+	shortfall_namespace(census, head, &problems);
+	json_object_update_new(json, codec_encode(&problem_list_schema, &problems));
+}

@@ -1,0 +1,177 @@
+/* Tests the comparison of what a manifest asks for with what the machines run. */
+#include "ployzctl/census.h"
+#include "tests/tap.h"
+
+#define MACHINES 3
+#define SLOT(n, machine) "{'slot':" #n ",'instance':'i" #n "','machine':'" machine "'}"
+#define ON(slots) "'services':[{'name':'db','slots':[" slots "]}]"
+#define VOLUME(machine, mode) "{'name':'data','machine':'" machine "','mode':'" mode "'}"
+#define DATA(machine, mode) ",'volumes':[" VOLUME(machine, mode) "]"
+#define MOUNT ",'mounts':[{'volume':'data','target':'/data'}]"
+#define GLOBAL ",'replicas':'global'"
+#define ROLLBACK "run `ployzctl rollback shop --to 7` to "
+#define SILENT \
+	"instance i0 of shop/db on machine m1 unknown: its machine's agentd does not answer; "
+#define REMOVED "instance i0 of shop/db on machine m1 gone: its machine was removed; "
+#define LOST                                                                                     \
+	" lost: machine m1 was removed; if its disk returns in a member, run `ployzctl volume "  \
+	"adopt shop/data --on MACHINE`; to give up the data, run `ployzctl volume rm shop/data " \
+	"--yes`; "
+
+/* `machines` has one letter for each of m1, m2 and m3. The machine lists its instances as ready
+ * (r), also while it is draining (d), or lists none (n); it is silent (s), cut off (c), without an
+ * engine (e) or removed (x); or only its facts can be read (f). The facts always say `ready`. */
+static const struct row {
+	const char *name;
+	const char *machines, *head, *spec; /* `spec` NULL: the manifest is not kept */
+	const char *expected;		    /* the tally, the problems and the notes */
+} rows[] = {
+	{ "all is well", "rrr", ON(SLOT(0, "m1")), "", "1/1" },
+	{ "no manifest", "rrr", ON(SLOT(0, "m1")), NULL, "1/1" },
+	{ "no operator", "fff", ON(SLOT(0, "m1")), "", "1/1" },
+	{ "no store", "crr", ON(SLOT(0, "m1")), "", "0/1" },
+	{ "a silent machine", "srr", ON(SLOT(0, "m1")), "",
+	  "0/1 / " SILENT "start machine m1 or its agentd, or run `ployzctl machine drain m1` to "
+	  "replace the instance" },
+	{ "no machine to drain to", "sds", ON(SLOT(0, "m1")), "",
+	  "0/1 / " SILENT "start machine m1 or its agentd" },
+	{ "placement forbids the others", "srr", ON(SLOT(0, "m1")),
+	  ",'placement':{'machines':['m1']}", "0/1 / " SILENT "start machine m1 or its agentd" },
+	{ "a volume on a silent machine", "srr", ON(SLOT(0, "m1")) DATA("m1", "exclusive"), MOUNT,
+	  "0/1 / " SILENT "start machine m1 or its agentd: the service cannot run elsewhere, "
+	  "because volume shop/data is there" },
+	{ "no engine", "exx", ON(SLOT(0, "m1")), "",
+	  "0/1 / instance i0 of shop/db on machine m1 unknown: its machine's container engine does "
+	  "not answer; start the container engine on machine m1" },
+	{ "no container", "nrr", ON(SLOT(0, "m1")), "",
+	  "0/1 / instance i0 of shop/db on machine m1 gone: its container no longer "
+	  "exists; " ROLLBACK "replace the instance" },
+	{ "a deploy has just replaced it", "nrr",
+	  ON(SLOT(0, "m1")) ",'open':{'deploy':'d','epoch':1}", "", "0/1" },
+	{ "a removed machine", "xrr", ON(SLOT(0, "m1")), "",
+	  "0/1 / " REMOVED ROLLBACK "replace the instance" },
+	{ "a lost volume", "xrr", ON(SLOT(0, "m1")) DATA("m1", "exclusive"), MOUNT,
+	  "0/1 / volume shop/data of shop/db" LOST "then deploy the namespace again / " REMOVED
+	  "adopt or remove the lost volume shop/data first" },
+	{ "a lost volume that nothing mounts", "xrr", ON(SLOT(0, "m2")) DATA("m1", "colocated"), "",
+	  "1/1 / volume shop/data" LOST "until then no deploy can mount it" },
+	{ "a lost uncommitted volume", "xrr",
+	  "'uncommitted':[{'name':'data','machine':'m1','uncommitted':'d'}]", "",
+	  "0/0 / volume shop/data" LOST "until then no deploy can mount it" },
+	{ "a volume that a member also holds", "xrr",
+	  "'volumes':[" VOLUME("m1", "exclusive") "," VOLUME("m2", "exclusive") "]", "", "0/0" },
+	{ "a shared volume does not bind", "xrr", ON(SLOT(0, "m1")) DATA("m1", "shared"), MOUNT,
+	  "0/1 / " REMOVED ROLLBACK "replace the instance" },
+	{ "too few slots", "rrr", ON(SLOT(0, "m1")), ",'replicas':3",
+	  "1/3 / service shop/db has only 1 of 3 replicas; " ROLLBACK "start the others" },
+	{ "a global service", "rrd", ON(SLOT(0, "m1")), GLOBAL,
+	  "1/2 / global service shop/db has no instance on machine m2; " ROLLBACK
+	  "start one, or to see why the machine cannot take it" },
+	{ "a global service with labels", "rrr", ON(SLOT(0, "m1")),
+	  GLOBAL ",'placement':{'labels':{'gpu':'yes'}}", "1/1" },
+	{ "replicas on one machine", "rrx", ON(SLOT(0, "m1") "," SLOT(1, "m1")), ",'replicas':2",
+	  "2/2 / all 2 replicas of shop/db are on machine m1, although other machines are free; "
+	  "run `ployzctl rebalance shop`" },
+	{ "no other machine is free", "rds", ON(SLOT(0, "m1") "," SLOT(1, "m1")), ",'replicas':2",
+	  "2/2" },
+	{ "replicas that share a volume", "rrr",
+	  ON(SLOT(0, "m1") "," SLOT(1, "m1")) DATA("m1", "colocated"), MOUNT ",'replicas':2",
+	  "2/2" },
+	{ "replicas that are spread", "rrr", ON(SLOT(0, "m1") "," SLOT(1, "m2")), ",'replicas':2",
+	  "2/2" },
+};
+
+static void *parse(const struct codec_schema *schema, const char *before, const char *text,
+		   const char *after)
+{
+	_cleanup_free_ char *json = xasprintf("%s%s%s", before, text, after);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	void *object = NULL;
+
+	for (char *quote = json; (quote = strchr(quote, '\''));)
+		*quote = '"';
+	if (codec_parse(schema, json, strlen(json), CODEC_LENIENT, &object, &failure) < 0)
+		tap_show(failure.message, json);
+	assert(object);
+	return object;
+}
+
+static void add_sighting(struct census *census, const char *machine, char letter,
+			 const struct instances *facts)
+{
+	struct sighting *sighting = array_add(census->sightings, census->n_sightings);
+	const struct agent_listed listed = { .instances = facts->instances,
+					     .n_instances =
+						     letter == 'n' ? 0 : facts->n_instances };
+
+	sighting->machine = xstrdup(machine);
+	sighting->sight = letter == 's'	  ? SIGHT_SILENT
+			  : letter == 'c' ? SIGHT_CUT_OFF
+			  : letter == 'e' ? SIGHT_NO_ENGINE
+			  : letter == 'f' ? SIGHT_FACTS
+					  : SIGHT_LISTED;
+	if (sighting->sight == SIGHT_LISTED)
+		sighting->listed = codec_copy(&agent_listed_schema, &listed);
+}
+
+static char *describe(const struct census *census, const struct head *head)
+{
+	_cleanup_(problem_list_clear) struct problem_list problems = { NULL, 0 };
+	const struct tally tally = shortfall_namespace(census, head, &problems);
+	struct strbuf text = STRBUF_INIT;
+
+	shortfall_crowding(census, &problems);
+	strbuf_printf(&text, "%zu/%zu", tally.ready, tally.wanted);
+	for (size_t i = 0; i < problems.n_problems; i++)
+		strbuf_printf(&text, " / %s; %s", problems.problems[i].what,
+			      problems.problems[i].next);
+	return strbuf_steal(&text);
+}
+
+static void check(const struct row *row)
+{
+	static char ids[MACHINES][3] = { "m1", "m2", "m3" };
+	_cleanup_(head_freep) struct head *head =
+		parse(&head_schema, "{'namespace':'shop','revision':7,", row->head, "}");
+	struct instance ready[] = { { .id = (char *)"i0", .state = INSTANCE_READY },
+				    { .id = (char *)"i1", .state = INSTANCE_READY } };
+	struct instances list = { .machine = ids[0], .instances = ready, .n_instances = 2 };
+	struct snapshot_facts facts = { .list = &list };
+	struct snapshot_head at = { .head = head };
+	struct member records[MACHINES], *members[MACHINES];
+	const struct snapshot snapshot = { .heads = &at,
+					   .n_heads = 1,
+					   .members = members,
+					   .n_members = MACHINES,
+					   .instances = &facts,
+					   .n_instances = 1 };
+	_cleanup_(census_clear) struct census census = { .snapshot = &snapshot };
+	_cleanup_free_ char *text = NULL;
+
+	for (size_t i = 0; i < MACHINES; i++) {
+		char letter = row->machines[i];
+
+		records[i] = (struct member){ .id = ids[i],
+					      .life_cycle = letter == 'x'   ? MACHINE_REMOVED
+							    : letter == 'd' ? MACHINE_DRAINING
+									    : MACHINE_ACTIVE };
+		members[i] = &records[i];
+		if (letter != 'x')
+			add_sighting(&census, ids[i], letter, &list);
+	}
+	if (row->spec)
+		map_put(&census.releases, "shop",
+			parse(&release_schema,
+			      "{'namespace':'shop','revision':7,'manifest':{'namespace':'shop',"
+			      "'services':{'db':{'image':'db'",
+			      row->spec, "}}}}"));
+	text = describe(&census, head);
+	is(text, row->expected, row->name);
+}
+
+int main(void)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+		check(&rows[i]);
+	return tap_done();
+}
