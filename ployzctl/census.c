@@ -172,7 +172,8 @@ bool census_report(const struct census *census)
 				    census->sightings[i].machine, census->sightings[i].error,
 				    "run `ployzctl doctor`");
 	shortfall_problems(census, &problems);
-	fflush(stdout);
+	if (problems.n_problems)
+		fflush(stdout);
 	for (size_t i = 0; i < problems.n_problems; i++)
 		session_refuse(FAILURE_NOT_READY, problems.problems[i].next, "%s",
 			       problems.problems[i].what);

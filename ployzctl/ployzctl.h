@@ -332,6 +332,19 @@ const struct member *snapshot_member(const struct snapshot *snapshot, const char
 /* Returns the ids of the members that are not removed. The caller owns the list. */
 char **snapshot_machines(const struct snapshot *snapshot);
 
+/* --- stakes.c (pure): what the cluster loses with a machine */
+struct stakes {
+	char **volumes; /* NS/VOLUME, with a remark if it is shared or uncommitted */
+	size_t binding; /* number of these that are not shared, and bind services to the machine */
+	size_t instances;
+};
+/* Adds what a namespace has on the machine with this id. */
+void stakes_add(struct stakes *stakes, const struct head *head, const char *machine);
+/* Returns "volumes shop/data, shop/cache (shared)", or NULL if there is no volume. The caller owns
+ * the result. */
+char *stakes_text(const struct stakes *stakes);
+void stakes_clear(struct stakes *stakes);
+
 /* --- record-list.c (pure) */
 struct record_list {
 	struct backup_record *items;

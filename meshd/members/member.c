@@ -317,32 +317,43 @@ static char *cannot(int to, const struct member *member)
 			 to == MACHINE_STANDBY ? " in reserve" : "");
 }
 
-/* Names every volume, because the next step is --force. */
-static int check_volumes(const struct membership *membership, const char *machine, const char *what,
-			 struct failure *failure)
+/* Lists the machine's volumes in `list`. Returns the first one's NS/VOLUME, owned by the caller, or
+ * NULL if the machine has none. */
+static char *list_volumes(const struct membership *membership, const char *machine,
+			  struct strbuf *list)
 {
-	_cleanup_(strbuf_clear) struct strbuf list = STRBUF_INIT;
 	const struct head_volume *volume;
-	size_t count = 0;
+	char *first = NULL;
 
 	for (size_t i = 0; i < membership->n_heads; i++) {
 		const struct head_row *row = &membership->heads[i];
 
-		for (size_t j = 0; row->head && (volume = head_volume_at(row->head, j)); j++)
-			if (streq(volume->machine, machine))
-				strbuf_printf(&list, "%svolume %s of namespace %s",
-					      count++ ? ", " : "", volume->name, row->ns);
+		for (size_t j = 0; row->head && (volume = head_volume_at(row->head, j)); j++) {
+			if (!streq(volume->machine, machine))
+				continue;
+			strbuf_printf(list, "%svolume %s of namespace %s", first ? ", " : "",
+				      volume->name, row->ns);
+			if (!first)
+				first = xasprintf("%s/%s", row->ns, volume->name);
+		}
 	}
-	if (!count)
-		return 0;
-	return failure_set(failure, FAILURE_REFUSED,
-			   count == 1 ? "use --force if you accept losing the volume's data"
-				      : "use --force if you accept losing the volumes' data",
-			   "%s: it has %s", what, list.text);
+	return first;
+}
+
+/* Names every volume, because a next step is --force. */
+static int refuse_volumes(const struct member *member, const char *first, const char *list,
+			  const char *what, struct failure *failure)
+{
+	_cleanup_free_ char *hint = xasprintf(
+		"run `ployzctl machine drain %s --all`, and delete any volume that it leaves, as "
+		"in `ployzctl volume rm %s --on %s`; or use --force to give up the data",
+		member_name(member), first, member_name(member));
+
+	return failure_set(failure, FAILURE_REFUSED, hint, "%s: it has %s", what, list);
 }
 
 /* Describes how a namespace uses the machine or may still use it; returns NULL if it does not.
- * *ret_hint receives the next step. The caller owns both strings. */
+ * *ret_hint receives the next step, unless that is a drain. The caller owns both strings. */
 static char *find_use(const struct head_row *row, const char *machine, char **ret_hint)
 {
 	const struct head *head = row->head;
@@ -359,11 +370,9 @@ static char *find_use(const struct head_row *row, const char *machine, char **re
 		return xasprintf("deploy %s of namespace %s is still open and may use the machine",
 				 head->open->deploy, row->ns);
 	}
-	if (instances) {
-		*ret_hint = xasprintf("deploy namespace %s again to move its instances", row->ns);
+	if (instances)
 		return xasprintf("it has %zu instance%s of namespace %s", instances,
 				 instances == 1 ? "" : "s", row->ns);
-	}
 	return NULL;
 }
 
@@ -372,8 +381,12 @@ static char *find_use(const struct head_row *row, const char *machine, char **re
 static int check_empty(const struct membership *membership, const struct member *member, int to,
 		       struct failure *failure)
 {
-	_cleanup_free_ char *drain =
-		xasprintf("run `ployzctl machine drain %s` first", member_name(member));
+	_cleanup_(strbuf_clear) struct strbuf volumes = STRBUF_INIT;
+	_cleanup_free_ char *first = list_volumes(membership, member->id, &volumes);
+	_cleanup_free_ char *drain = xasprintf(
+		"run `ployzctl machine drain %s%s` first%s", member_name(member),
+		first ? " --all" : "",
+		first && to == MACHINE_REMOVED ? ", or use --force if the machine is lost" : "");
 	_cleanup_free_ char *what = cannot(to, member);
 
 	if (member->life_cycle == MACHINE_ACTIVE)
@@ -384,9 +397,12 @@ static int check_empty(const struct membership *membership, const struct member 
 		_cleanup_free_ char *use = find_use(&membership->heads[i], member->id, &hint);
 
 		if (use)
-			return failure_set(failure, FAILURE_REFUSED, hint, "%s: %s", what, use);
+			return failure_set(failure, FAILURE_REFUSED, hint ? hint : drain, "%s: %s",
+					   what, use);
 	}
-	return to == MACHINE_REMOVED ? check_volumes(membership, member->id, what, failure) : 0;
+	if (to == MACHINE_REMOVED && first)
+		return refuse_volumes(member, first, volumes.text, what, failure);
+	return 0;
 }
 
 static int refuse_kept_operator(const struct member *member, struct failure *failure)

@@ -82,6 +82,12 @@ int invite_issue(struct ployzctl *ctl, const struct invite_request *terms, char 
 		 struct failure *failure);
 int verb_machine_invite(struct ployzctl *ctl, int argc, char **argv);
 
+/* --- machine-stakes.c */
+
+/* Prints the volumes that the removal of a machine gives up, and fills `ret`. Runs the loop
+ * meanwhile. Returns 0, or an exit code after printing an error. */
+int machine_stakes_warn(struct ployzctl *ctl, const char *machine, bool force, struct stakes *ret);
+
 /* --- machine.c */
 
 /* Formats a member as `field value` lines. `facts` and `region` may be NULL. The caller owns the

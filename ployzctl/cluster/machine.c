@@ -17,6 +17,7 @@ struct machine_task {
 	struct quorum *current;	   /* the quorum according to the local meshd, or NULL */
 	int life_cycle;		   /* the requested state */
 	struct quorum_task quorum; /* moves the store off a machine before its removal */
+	struct stakes stakes;	   /* what a removal gives up */
 };
 
 static void machine_task_clear(struct machine_task *task)
@@ -25,6 +26,7 @@ static void machine_task_clear(struct machine_task *task)
 	member_free(task->changed);
 	free(task->note);
 	quorum_free(task->current);
+	stakes_clear(&task->stakes);
 }
 
 /* --- ls */
@@ -445,6 +447,9 @@ static void on_changed(const struct failure *failure, void *answer, void *userda
 	}
 	terminal_line(stdout, "machine %s: %s", member_name(member),
 		      life_cycle_names[member->life_cycle]);
+	if (task->stakes.instances || task->stakes.binding)
+		terminal_line(stdout, "  run `ployzctl doctor` for the steps that replace its %s",
+			      task->stakes.binding ? "volumes and instances" : "instances");
 	if (task->note)
 		terminal_line(stdout, "  %s", task->note);
 	if (member->life_cycle != MACHINE_DRAINING) {
@@ -482,6 +487,23 @@ static void check_successors(const struct snapshot *snapshot, void *userdata)
 	ask_state(task);
 }
 
+/* Names the volumes at stake, asks, and seals the secrets. Returns 0 or an exit code. */
+static int confirm_removal(struct machine_task *task)
+{
+	_cleanup_free_ char *what = xasprintf("remove machine %s", task->machine);
+	_cleanup_free_ char *question =
+		xasprintf("Remove machine %s from the cluster?%s", task->machine,
+			  task->options.force ? " Its instances will no longer receive traffic, "
+						"and the data in its volumes will be lost."
+					      : "");
+	int code =
+		machine_stakes_warn(task->ctl, task->machine, task->options.force, &task->stakes);
+
+	if (code || !session_confirm(task->options.yes, question, what, &code))
+		return code;
+	return machine_keys_release(task->ctl, task->machine, task->options.force, &task->note);
+}
+
 static int send_state(struct machine_task *task, int life_cycle)
 {
 	int code = machine_argument(task->machine);
@@ -489,8 +511,7 @@ static int send_state(struct machine_task *task, int life_cycle)
 	if (!code)
 		code = session_open(task->ctl);
 	if (!code && life_cycle == MACHINE_REMOVED)
-		code = machine_keys_release(task->ctl, task->machine, task->options.force,
-					    &task->note);
+		code = confirm_removal(task);
 	if (code)
 		return code;
 	task->life_cycle = life_cycle;
@@ -532,21 +553,6 @@ int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv)
 	return change_state(ctl, "machine drain", MACHINE_DRAINING, argc, argv);
 }
 
-static int remove_machine(struct machine_task *task)
-{
-	_cleanup_free_ char *what = xasprintf("remove machine %s", task->machine);
-	_cleanup_free_ char *question =
-		xasprintf("Remove machine %s from the cluster?%s", task->machine,
-			  task->options.force ? " Its instances will no longer receive traffic, "
-						"and the data in its volumes will be lost."
-					      : "");
-	int code = EXIT_DONE;
-
-	if (!session_confirm(task->options.yes, question, what, &code))
-		return code;
-	return send_state(task, MACHINE_REMOVED);
-}
-
 int verb_machine_rm(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
@@ -557,7 +563,7 @@ int verb_machine_rm(struct ployzctl *ctl, int argc, char **argv)
 
 	if (!code) {
 		task.machine = words[0];
-		code = remove_machine(&task);
+		code = send_state(&task, MACHINE_REMOVED);
 	}
 	return MAX2(code, 0);
 }

@@ -178,6 +178,8 @@ static bool confirm(const struct restore *restore, bool yes, int *ret_code)
 {
 	static const char on_new[] = "The machines in the backup will be marked as removed, and no "
 				     "instances will be started.\n"
+				     "Their volumes are lost to the cluster until you adopt them; "
+				     "`ployzctl doctor` names each one after the restore.\n"
 				     "Replace the store of this machine with the backup?";
 	static const char on_member[] =
 		"Deploys and changes to secrets made since the backup will be lost permanently.\n"

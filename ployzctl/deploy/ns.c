@@ -1,11 +1,15 @@
 /* `ployzctl ns ls`, `show` and `history`: inspect namespaces. */
+#include "ployzctl/census.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/older.h"
+
+#define CENSUS_USEC (3 * 1000000ull) /* how long `ls` and `show` wait for a machine */
 
 struct ns_view {
 	struct ployzctl *ctl;
 	const char *ns;
 	const struct snapshot *snapshot;
+	struct census census; /* taken by ls and show */
 	struct table table;
 	json_t *heads;	  /* with --json: the heads to print */
 	bool exists;	  /* history: the log has an entry */
@@ -16,12 +20,24 @@ static void ns_view_clear(struct ns_view *view)
 {
 	table_clear(&view->table);
 	json_decref(view->heads);
+	census_clear(&view->census);
+}
+
+static void take_census(struct ns_view *view, const struct snapshot *snapshot, loop_fn done)
+{
+	view->snapshot = snapshot;
+	view->census = (struct census){
+		.ctl = view->ctl, .snapshot = snapshot, .ns = view->ns, .wait_usec = CENSUS_USEC
+	};
+	census_take(&view->census, done, view);
 }
 
 static void add_json(struct ns_view *view, const struct head *head, uint64_t sequence)
 {
 	json_t *json = codec_encode(&head_schema, head);
 
+	if (view->census.snapshot && head->n_services + head->n_volumes)
+		shortfall_annotate(&view->census, head, json);
 	json_object_set_new(json, "sequence", json_integer((json_int_t)sequence));
 	if (!view->heads)
 		view->heads = json_array();
@@ -37,6 +53,8 @@ static void print_view(struct ns_view *view)
 		return;
 	}
 	table_print(&view->table);
+	if (view->census.snapshot)
+		census_report(&view->census);
 	session_end(view->ctl, EXIT_DONE);
 }
 
@@ -68,9 +86,10 @@ void ns_note_volumes(const struct head *head)
 
 /* --- ls */
 
-static void on_list(const struct snapshot *snapshot, void *userdata)
+static void print_list(void *userdata)
 {
 	struct ns_view *view = userdata;
+	const struct snapshot *snapshot = view->snapshot;
 
 	for (size_t i = 0; i < snapshot->n_heads; i++) {
 		const struct head *head = snapshot->heads[i].head;
@@ -78,6 +97,8 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 		_cleanup_free_ char *services = xasprintf("%zu", head->n_services);
 		_cleanup_free_ char *slots = xasprintf("%zu", slot_count(head)),
 				    *age = age_of(head->at, time_now_usec());
+		const struct tally tally = shortfall_namespace(&view->census, head, NULL);
+		_cleanup_free_ char *ready = xasprintf("%zu/%zu", tally.ready, tally.wanted);
 
 		/* A removed namespace remains in the log as an empty head, which is not listed. */
 		if (!head->n_services && !head->open && !head_volume_at(head, 0))
@@ -85,38 +106,43 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 		if (view->ctl->options.json)
 			add_json(view, head, snapshot->heads[i].sequence);
 		else
-			table_row(&view->table, head->ns, revision, services, slots,
+			table_row(&view->table, head->ns, revision, services, slots, ready,
 				  head->operator_, age, head->open ? head->open->deploy : NULL,
 				  head->why);
 	}
-	view->snapshot = snapshot;
 	print_view(view);
 	for (size_t i = 0; !view->ctl->options.json && i < snapshot->n_heads; i++)
 		if (!snapshot->heads[i].head->n_services && !snapshot->heads[i].head->open)
 			ns_note_volumes(snapshot->heads[i].head);
 }
 
+static void on_list(const struct snapshot *snapshot, void *userdata)
+{
+	take_census(userdata, snapshot, print_list);
+}
+
 int verb_ns_ls(struct ployzctl *ctl, int argc, char **argv)
 {
-	static const char *const heading[] = { "NAMESPACE",   "REVISION", "SERVICES",
-					       "SLOTS",	      "WHO",	  "AGE",
-					       "OPEN-DEPLOY", "WHY",	  NULL };
+	static const char *const heading[] = { "NAMESPACE", "REVISION", "SERVICES", "SLOTS",
+					       "READY",	    "WHO",	"AGE",	    "OPEN-DEPLOY",
+					       "WHY",	    NULL };
 	_cleanup_(ns_view_clear) struct ns_view view = { .ctl = ctl };
 	int code = session_begin(ctl, "ns ls", argc, argv, 0, 0, NULL, NULL);
 
 	if (code)
 		return MAX2(code, 0);
 	table_init(&view.table, heading);
-	view.table.optional = "WHY,WHO,SERVICES,AGE";
+	view.table.optional = "WHY,WHO,SERVICES,SLOTS,AGE";
 	snapshot_read(ctl, on_list, &view);
 	return session_run(ctl);
 }
 
 /* --- show */
 
-static void show_slots(const struct snapshot *snapshot, const struct head *head,
-		       const struct release *release)
+/* The head contains only image digests; the image names come from the release. */
+static void show_slots(const struct census *census, const struct head *head)
 {
+	const struct release *release = map_get(&census->releases, head->ns);
 	static const char *const heading[] = { "SERVICE", "SLOT",  "MACHINE",  "STATE",
 					       "ADDRESS", "IMAGE", "INSTANCE", NULL };
 	_cleanup_(table_clear) struct table table = { 0 };
@@ -130,12 +156,12 @@ static void show_slots(const struct snapshot *snapshot, const struct head *head,
 
 		for (size_t j = 0; j < service->n_slots; j++) {
 			const struct slot *slot = &service->slots[j];
-			const struct instance *fact =
-				snapshot_instance(snapshot, slot->machine, slot->instance);
+			const struct slot_state state =
+				shortfall_state(census, slot->machine, slot->instance);
+			const struct instance *fact = state.last;
 			_cleanup_free_ char *number = xasprintf("%lld", (long long)slot->slot);
 
-			table_row(&table, service->name, number, slot->machine,
-				  fact ? instance_state_label(fact->state) : "unknown",
+			table_row(&table, service->name, number, slot->machine, state.label,
 				  fact && fact->address ? fact->address : slot->address,
 				  spec ? spec->image : service->digest, slot->instance);
 		}
@@ -181,36 +207,30 @@ static void show_head(const struct head *head, uint64_t sequence)
 			      volume->uncommitted ? volume->uncommitted : "");
 }
 
-/* The head contains only image digests; the image names come from the release. */
-static void on_release(struct revision *revisions, _unused_ size_t count, void *userdata)
+static void print_namespace(void *userdata)
 {
-	const struct ns_view *view = userdata;
+	struct ns_view *view = userdata;
 	const struct snapshot_head *at = snapshot_head(view->snapshot, view->ns);
 
-	show_head(at->head, at->sequence);
-	show_slots(view->snapshot, at->head, revisions[0].content);
-	session_end(view->ctl, EXIT_DONE);
+	if (view->ctl->options.json) {
+		add_json(view, at->head, at->sequence);
+		print_view(view);
+	} else {
+		show_head(at->head, at->sequence);
+		show_slots(&view->census, at->head);
+		census_report(&view->census);
+		session_end(view->ctl, EXIT_DONE);
+	}
 }
 
 static void on_show(const struct snapshot *snapshot, void *userdata)
 {
-	static const int64_t wanted = REVISION_CURRENT;
 	struct ns_view *view = userdata;
-	const struct snapshot_head *at = snapshot_head(snapshot, view->ns);
 
-	view->snapshot = snapshot;
-	if (!at) {
+	if (snapshot_head(snapshot, view->ns))
+		take_census(view, snapshot, print_namespace);
+	else
 		no_namespace(view->ctl, view->ns);
-	} else if (view->ctl->options.json) {
-		add_json(view, at->head, at->sequence);
-		print_view(view);
-	} else if (at->head->release) {
-		revisions_read(view->ctl, view->ns, &wanted, 1, on_release, view);
-	} else {
-		show_head(at->head, at->sequence);
-		show_slots(snapshot, at->head, NULL);
-		session_end(view->ctl, EXIT_DONE);
-	}
 }
 
 int verb_ns_show(struct ployzctl *ctl, int argc, char **argv)

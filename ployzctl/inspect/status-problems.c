@@ -160,6 +160,29 @@ char *status_store_summary(const struct status *status)
 	return quorum_observed_summary(quorum, count, stores);
 }
 
+/* Reports a machine that does not answer while the store works. Its volumes are named before the
+ * advice to remove it. */
+static void add_removable(const struct status *status, const char *machine, const char *detail,
+			  struct problem_list *problems)
+{
+	_cleanup_(stakes_clear) struct stakes stakes = { NULL, 0, 0 };
+	_cleanup_(strbuf_clear) struct strbuf steps = STRBUF_INIT;
+	_cleanup_free_ char *volumes = NULL;
+
+	for (size_t i = 0; i < status->snapshot->n_heads; i++)
+		stakes_add(&stakes, status->snapshot->heads[i].head, machine);
+	volumes = stakes_text(&stakes);
+	strbuf_printf(&steps, "start the machine, or run `ployzctl doctor` there; ");
+	if (stakes.instances)
+		strbuf_printf(&steps, "`ployzctl machine drain %s` replaces its instances%s; ",
+			      machine, stakes.binding ? " that have no volume there" : "");
+	problem_add(problems,
+		    "machine %s does not answer%s%s%s; %sif it does not return, run `ployzctl "
+		    "machine rm --force %s`%s",
+		    machine, detail, volumes ? ", and it holds " : "", volumes ? volumes : "",
+		    steps.text, machine, volumes ? ", which gives up that data" : "");
+}
+
 static void add_unreachable(const struct status *status, const char *machine,
 			    struct problem_list *problems)
 {
@@ -167,6 +190,8 @@ static void add_unreachable(const struct status *status, const char *machine,
 	const struct snapshot *snapshot = status->snapshot;
 	const struct member *self = snapshot_member(snapshot, status->ctl->local);
 	bool seat = quorum_seat(quorum, machine);
+	_cleanup_free_ char *store =
+		seat ? xasprintf(" (it runs one of the %zu stores)", quorum->n_seats) : NULL;
 
 	if (self && self->life_cycle == MACHINE_REMOVED)
 		problem_add(problems,
@@ -191,22 +216,14 @@ static void add_unreachable(const struct status *status, const char *machine,
 		problem_add(problems,
 			    "the store has no quorum; start the machines that `ployzctl quorum "
 			    "show` cannot reach, or run `ployzctl recover` if they are lost");
-	else if (seat)
-		problem_add(problems,
-			    "machine %s does not answer (it runs one of the %zu stores); if it "
-			    "does not return, run `ployzctl machine rm --force %s`",
-			    machine, quorum->n_seats, machine);
 	else if (snapshot->mirror)
 		problem_add(problems,
 			    "cannot query other machines: the store is unreachable; run `ployzctl "
 			    "machine rtt %s` to see which machines are reachable",
 			    status->ctl->local);
 	else
-		problem_add(problems,
-			    "machine %s does not answer: its instances receive no traffic; run "
-			    "`ployzctl doctor` there; if the machine does not return, run "
-			    "`ployzctl machine rm --force %s`",
-			    machine, machine);
+		add_removable(status, machine, seat ? store : ": its instances receive no traffic",
+			      problems);
 }
 
 static void add_unanswered(const struct status *status, const struct observed *o,

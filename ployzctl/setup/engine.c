@@ -111,6 +111,22 @@ int engine_remove_containers(const struct setup *setup, struct failure *failure)
 	return r;
 }
 
+int engine_list_volumes(const struct setup *setup, char ***ret, struct failure *failure)
+{
+	_cleanup_(engine_reply_clear) struct engine_reply reply = { .body = NULL };
+	int r = ask(setup, "GET", "/volumes", VERSION_USEC, &reply, failure);
+	const json_t *list = json_object_get(reply.body, "Volumes");
+
+	for (size_t i = 0; r >= 0 && i < json_array_size(list); i++) {
+		const char *name =
+			json_string_value(json_object_get(json_array_get(list, i), "Name"));
+
+		if (name && (str_starts(name, "ployz.") || str_starts(name, "ployz-")))
+			strv_push(ret, xstrdup(name));
+	}
+	return r;
+}
+
 int engine_remove_network(const struct setup *setup, struct failure *failure)
 {
 	_cleanup_(engine_reply_clear) struct engine_reply list = { .body = NULL };

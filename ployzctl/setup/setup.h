@@ -174,6 +174,8 @@ void setup_print_json(const struct setup *setup, json_t *result);
 int engine_check(const struct setup *setup, struct failure *failure);
 /* These functions remove only objects that are labelled with this machine's id. */
 int engine_remove_containers(const struct setup *setup, struct failure *failure);
+/* Adds the names of the engine volumes that Ployz has created to *ret. */
+int engine_list_volumes(const struct setup *setup, char ***ret, struct failure *failure);
 int engine_remove_network(const struct setup *setup, struct failure *failure);
 
 /* --- remove.c: failure messages contain only the reason; a missing object is not an error */

@@ -13,12 +13,34 @@ static const struct config_row rows[] = {
 	CONFIG_END,
 };
 
+static void warn_of_volumes(const struct setup *setup)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(strv_freep) char **volumes = NULL;
+	_cleanup_free_ char *list = NULL, *machine = survey_machine();
+
+	if (engine_list_volumes(setup, &volumes, &failure) < 0)
+		terminal_line(stderr, "cannot list the volumes that the cluster loses: %s",
+			      failure.message);
+	if (!volumes)
+		return;
+	list = strv_join(volumes, ", ");
+	terminal_line(stderr, "the cluster loses these volumes, which stay in the engine: %s",
+		      list);
+	if (setup->survey.peers && machine)
+		terminal_line(stderr,
+			      "  if the machine is still a member, run `ployzctl machine drain %s "
+			      "--all` first to move them",
+			      machine);
+}
+
 static void warn(const struct setup *setup)
 {
 	const struct survey *survey = &setup->survey;
 
 	if (!survey->cluster)
 		return;
+	warn_of_volumes(setup);
 	if (survey->peers)
 		terminal_line(stderr,
 			      "cluster %s has other machines, which may need this machine's store "

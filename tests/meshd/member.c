@@ -129,17 +129,25 @@ static const struct {
 	{ "gamma", MACHINE_REMOVED, false,
 	  "{'namespace':'more','services':[{'name':'a','slots':[{'slot':0,'instance':'i','machine':"
 	  "'mc'},{'slot':1,'instance':'j','machine':'mc'}]}]}",
-	  "cannot remove machine gamma: it has 2 instances of namespace more; deploy namespace "
-	  "more again to move its instances" },
+	  "cannot remove machine gamma: it has 2 instances of namespace more; run `ployzctl "
+	  "machine drain gamma` first" },
+	{ "gamma", MACHINE_REMOVED, false,
+	  "{'namespace':'more','services':[{'name':'a','slots':[{'slot':0,'instance':'i','machine':"
+	  "'mc'}]}],'volumes':[{'name':'db','machine':'mc','generation':1}]}",
+	  "cannot remove machine gamma: it has 1 instance of namespace more; run `ployzctl machine "
+	  "drain gamma --all` first, or use --force if the machine is lost" },
 	{ "gamma", MACHINE_REMOVED, false,
 	  "{'namespace':'more','volumes':[{'name':'db','machine':'mc','generation':1}]}",
-	  "cannot remove machine gamma: it has volume db of namespace more; use --force if you "
-	  "accept losing the volume's data" },
+	  "cannot remove machine gamma: it has volume db of namespace more; run `ployzctl machine "
+	  "drain gamma --all`, and delete any volume that it leaves, as in `ployzctl volume rm "
+	  "more/db --on gamma`; or use --force to give up the data" },
 	{ "gamma", MACHINE_REMOVED, false,
 	  "{'namespace':'more','volumes':[{'name':'db','machine':'mc','generation':1},"
 	  "{'name':'logs','machine':'mc','generation':1}]}",
 	  "cannot remove machine gamma: it has volume db of namespace more, volume logs of "
-	  "namespace more; use --force if you accept losing the volumes' data" },
+	  "namespace more; run `ployzctl machine drain gamma --all`, and delete any volume that it "
+	  "leaves, as in `ployzctl volume rm more/db --on gamma`; or use --force to give up the "
+	  "data" },
 	{ "gamma", MACHINE_STANDBY, false,
 	  "{'namespace':'more','volumes':[{'name':'db','machine':'mc','generation':1}]}",
 	  "{'id':'mc','name':'gamma','region':'us','life_cycle':'standby','operator':'ada','why':"

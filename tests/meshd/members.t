@@ -124,7 +124,7 @@ ctl events
 like "$out" 'changed beta: draining, .*reason: new disk' 'the log shows who and why'
 ctl machine rm beta --yes
 exits 6 'nor is one with instances'
-like "$err" 'it has 1 instance of namespace shop; deploy namespace shop again' 'which are named'
+like "$err" 'it has 1 instance of namespace shop; run .ployzctl machine drain beta. first' 'which are named'
 ctl machine activate beta
 exits 0 'machine activate'
 ctl machine activate beta

@@ -153,6 +153,27 @@ static void machine_away(void)
 				       "cannot reach machine m3", "peer", "m3", "next", "wait");
 	status.n_observed = 3;
 }
+static void volumes_away(void)
+{
+	static struct head_volume volumes[] = {
+		{ .name = (char *)"data", .machine = (char *)"m2" },
+		{ .name = (char *)"here", .machine = M1 },
+		{ .name = (char *)"cache", .machine = (char *)"m2", .mode = VOLUME_SHARED },
+		{ .name = (char *)"new", .machine = (char *)"m2", .uncommitted = (char *)"d2" },
+	};
+	static struct sighting both[2];
+
+	machine_away();
+	json_array_clear(json_object_get(observed[2].answer, "problems"));
+	head.volumes = volumes;
+	head.n_volumes = 3;
+	head.uncommitted = &volumes[3];
+	head.n_uncommitted = 1;
+	both[0] = sighting;
+	both[1].machine = (char *)"m2";
+	status.census.sightings = both;
+	status.census.n_sightings = 2;
+}
 static void machine_alone(void)
 {
 	machine_away();
@@ -342,9 +363,14 @@ static const struct {
 	{ "a daemon that does not answer", daemon_silent, IDLE, FINE,
 	  "leased of machine m1 unreachable: does not answer; " NEXT_RESTART("leased") },
 	{ "a machine none of whose daemons answers, listed once", machine_away, IDLE, FINE,
-	  "machine m2 does not answer: its instances receive no traffic; run `ployzctl doctor` "
-	  "there; if the machine does not return, run "
-	  "`ployzctl machine rm --force m2` / dnsd of machine m1: cannot reach machine m3; wait" },
+	  "machine m2 does not answer: its instances receive no traffic; start the machine, or run "
+	  "`ployzctl doctor` there; if it does not return, run `ployzctl machine rm --force m2` / "
+	  "dnsd of machine m1: cannot reach machine m3; wait" },
+	{ "its volumes are named before its removal", volumes_away, IDLE, FINE,
+	  "machine m2 does not answer: its instances receive no traffic, and it holds volumes "
+	  "shop/data, shop/cache (shared), shop/new (uncommitted); start the machine, or run "
+	  "`ployzctl doctor` there; if it does not return, run `ployzctl machine rm --force m2`, "
+	  "which gives up that data" },
 	{ "a machine that reaches no other one", machine_alone, IDLE, FINE,
 	  "store unreachable: using the local mirrors of machine m1; on the machine that runs "
 	  "the store, " NEXT_RESTART(
