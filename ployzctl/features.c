@@ -27,6 +27,7 @@ struct requirement {
 	size_t n_questions, pending;
 	loop_fn fn;
 	void *userdata;
+	struct failure *failure; /* receives a refusal; NULL: a refusal ends the session */
 };
 
 static void requirement_free(struct requirement *requirement)
@@ -45,7 +46,10 @@ static void requirement_free(struct requirement *requirement)
 
 static void finish(struct requirement *requirement, const struct failure *failure)
 {
-	if (failure_is_set(failure))
+	if (failure_is_set(failure) && requirement->failure)
+		failure_set(requirement->failure, (enum failure_code)failure->code, failure->hint,
+			    "cannot %s: %s", requirement->action, failure->message);
+	else if (failure_is_set(failure))
 		session_end(requirement->ctl,
 			    session_refuse((enum failure_code)failure->code, failure->hint,
 					   "cannot %s: %s", requirement->action, failure->message));
@@ -111,8 +115,8 @@ static void on_members(const struct failure *failure, void *userdata)
 }
 
 /* Takes ownership of `action` and `needs`. */
-static void require(struct ployzctl *ctl, char *action, struct pairs needs, loop_fn fn,
-		    void *userdata)
+static struct requirement *require(struct ployzctl *ctl, char *action, struct pairs needs,
+				   loop_fn fn, void *userdata)
 {
 	struct requirement *requirement = xcalloc(1, sizeof(*requirement));
 
@@ -123,6 +127,7 @@ static void require(struct ployzctl *ctl, char *action, struct pairs needs, loop
 	requirement->userdata = userdata;
 	requirement->reading = keyring_read(ctl->bus, KEYRING_MACHINES, &requirement->keyring,
 					    on_members, requirement);
+	return requirement;
 }
 
 void features_require_manifest(struct ployzctl *ctl, const struct manifest *manifest, loop_fn fn,
@@ -156,4 +161,18 @@ int features_require(struct ployzctl *ctl, enum feature feature, const char *com
 		return 0;
 	/* Without an exit code, the loop has failed because the bus rejected the login. */
 	return ctl->exit_code ? ctl->exit_code : EXIT_UNREACHABLE;
+}
+
+int features_check(struct ployzctl *ctl, enum feature feature, const char *action,
+		   struct failure *failure)
+{
+	struct pairs needs = { NULL, 0 };
+	bool supported = false;
+
+	pairs_add(&needs, feature_name(feature), "it");
+	require(ctl, xstrdup(action), needs, on_supported, &supported)->failure = failure;
+	while (!supported && !failure_is_set(failure))
+		if (sd_event_run(ctl->loop, UINT64_MAX) < 0)
+			return -EINTR;
+	return supported ? 0 : -EREMOTEIO;
 }

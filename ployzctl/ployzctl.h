@@ -186,6 +186,10 @@ char *session_operator(void);
  * the user declines or there is no terminal. `what` names the action in the error message "cannot
  * WHAT". */
 bool session_confirm(bool yes, const char *question, const char *what, int *ret_code);
+/* Like session_confirm, for a command that has already changed something; `declined` describes the
+ * state in which a refusal leaves the cluster. */
+bool session_ask(bool yes, const char *question, const char *what, const char *declined,
+		 int *ret_code);
 /* Creates ctl->loop, which handles SIGINT and SIGTERM. Returns 0 or a negative errno. */
 int session_loop(struct ployzctl *ctl);
 /* Reads the context, creates the loop and connects to the bus. Returns 0, or an exit code after
@@ -208,6 +212,10 @@ void features_require_manifest(struct ployzctl *ctl, const struct manifest *mani
 /* Checks the feature of a command, such as `secret seal`, and runs the loop meanwhile. Returns 0,
  * or an exit code after printing an error. */
 int features_require(struct ployzctl *ctl, enum feature feature, const char *command);
+/* Like features_require, but the session continues. `action` completes "cannot". Returns like
+ * await_answer. */
+int features_check(struct ployzctl *ctl, enum feature feature, const char *action,
+		   struct failure *failure);
 
 /* --- names.c */
 /* Reads the names of all machines, and resolves ctl->machine to an id if it is a name. Returns

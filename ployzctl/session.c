@@ -104,7 +104,8 @@ char *session_operator(void)
 	return xstrdup(user ? user->pw_name : name && *name ? name : "unknown");
 }
 
-bool session_confirm(bool yes, const char *question, const char *what, int *ret_code)
+bool session_ask(bool yes, const char *question, const char *what, const char *declined,
+		 int *ret_code)
 {
 	char answer[16];
 
@@ -121,9 +122,14 @@ bool session_confirm(bool yes, const char *question, const char *what, int *ret_
 	fflush(stderr);
 	if (fgets(answer, sizeof(answer), stdin) && (answer[0] == 'y' || answer[0] == 'Y'))
 		return true;
-	fprintf(stderr, "ployzctl: declined, nothing changed\n");
+	fprintf(stderr, "ployzctl: declined, %s\n", declined);
 	*ret_code = EXIT_NO;
 	return false;
+}
+
+bool session_confirm(bool yes, const char *question, const char *what, int *ret_code)
+{
+	return session_ask(yes, question, what, "nothing changed", ret_code);
 }
 
 /* --- the context */

@@ -1,7 +1,7 @@
-/* The verbs `machine`, `region`, `quorum`, `recover`, `store`, `lease`, `backup` and `restore`:
- * they manage the machines and the store.
+/* The verbs `machine`, `region`, `rebalance`, `quorum`, `recover`, `store`, `lease`, `backup` and
+ * `restore`: they manage the machines and the store.
  *
- * It may use ployzctl/, access/ and lib/. */
+ * It may use ployzctl/, access/, deploy/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_CLUSTER_H
 #define PLOYZ_PLOYZCTL_CLUSTER_H
 
@@ -100,8 +100,15 @@ int verb_machine_label(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_rename(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_activate(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_standby(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv);
 int verb_machine_rm(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- drain.c; drain.h declares the rest of a drain */
+
+int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- rebalance.c */
+
+int verb_rebalance(struct ployzctl *ctl, int argc, char **argv);
 
 /* --- rtt.c */
 

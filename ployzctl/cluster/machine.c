@@ -12,7 +12,6 @@ struct machine_task {
 	struct ployzctl *ctl;
 	struct machine_options options;
 	const char *machine; /* id or name */
-	struct member *changed;
 	char *note;		   /* printed after a removal, or NULL */
 	struct quorum *current;	   /* the quorum according to the local meshd, or NULL */
 	int life_cycle;		   /* the requested state */
@@ -23,7 +22,6 @@ struct machine_task {
 static void machine_task_clear(struct machine_task *task)
 {
 	quorum_task_clear(&task->quorum);
-	member_free(task->changed);
 	free(task->note);
 	quorum_free(task->current);
 	stakes_clear(&task->stakes);
@@ -360,7 +358,7 @@ int verb_machine_rename(struct ployzctl *ctl, int argc, char **argv)
 	return MAX2(code, 0);
 }
 
-/* --- activate, standby, drain, rm */
+/* --- activate, standby, rm */
 
 static const struct config_row state_rows[] = {
 	{ "why", CONFIG_STRING, offsetof(struct machine_options, why), NULL, "TEXT",
@@ -378,37 +376,6 @@ static const struct config_row rm_rows[] = {
 	  "reason, recorded in the log", 0, 0 },
 	CONFIG_END,
 };
-
-static bool any_active(const struct snapshot *snapshot)
-{
-	for (size_t i = 0; i < snapshot->n_members; i++)
-		if (snapshot->members[i]->life_cycle == MACHINE_ACTIVE)
-			return true;
-	return false;
-}
-
-/* Lists the instances that remain on a drained machine, and warns if no machine is active. */
-static void on_drained(const struct snapshot *snapshot, void *userdata)
-{
-	struct machine_task *task = userdata;
-
-	names_show(false);
-	for (size_t i = 0; i < snapshot->n_heads; i++) {
-		const struct head *head = snapshot->heads[i].head;
-		size_t count = head_instances_on(head, task->changed->id);
-
-		if (count)
-			terminal_line(stdout,
-				      "  the machine keeps %zu instance%s of namespace %s until a "
-				      "deploy moves %s",
-				      count, count == 1 ? "" : "s", head->ns,
-				      count == 1 ? "it" : "them");
-	}
-	if (!any_active(snapshot))
-		terminal_line(stdout, "  no machine is active: deploys are refused until you run "
-				      "`ployzctl machine activate`");
-	session_end(task->ctl, EXIT_DONE);
-}
 
 static void ask_state(void *userdata);
 
@@ -452,12 +419,7 @@ static void on_changed(const struct failure *failure, void *answer, void *userda
 			      task->stakes.binding ? "volumes and instances" : "instances");
 	if (task->note)
 		terminal_line(stdout, "  %s", task->note);
-	if (member->life_cycle != MACHINE_DRAINING) {
-		session_end(task->ctl, EXIT_DONE);
-		return;
-	}
-	task->changed = codec_copy(&member_schema, member);
-	snapshot_read(task->ctl, on_drained, task);
+	session_end(task->ctl, EXIT_DONE);
 }
 
 static void ask_state(void *userdata)
@@ -546,11 +508,6 @@ int verb_machine_activate(struct ployzctl *ctl, int argc, char **argv)
 int verb_machine_standby(struct ployzctl *ctl, int argc, char **argv)
 {
 	return change_state(ctl, "machine standby", MACHINE_STANDBY, argc, argv);
-}
-
-int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv)
-{
-	return change_state(ctl, "machine drain", MACHINE_DRAINING, argc, argv);
 }
 
 int verb_machine_rm(struct ployzctl *ctl, int argc, char **argv)

@@ -1,5 +1,5 @@
 /* `ployzctl region ls`, `set` and `rm`: manage regions and their placement roles. */
-#include "ployzctl/cluster/cluster.h"
+#include "ployzctl/cluster/drain.h"
 
 /* --- ls */
 
@@ -89,21 +89,39 @@ static int role_argument(const char *word, int *ret)
 	return session_refuse(FAILURE_INVALID, hint, "cannot use role '%s': unknown role", word);
 }
 
+static int options_check(const struct drain_options *options, const struct region_set *request)
+{
+	if (request->role == REGION_DRAINING)
+		return drain_options_check(options);
+	if (!options->all && !options->yes && !options->no_move && !options->rate && !options->why)
+		return 0;
+	return session_refuse(FAILURE_INVALID, "leave them out",
+			      "cannot set role %s: the options apply only to the role draining",
+			      region_role_names[request->role]);
+}
+
 int verb_region_set(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	struct region_set request = { .name = NULL };
-	int code = arguments_take(ctl, "region set", NULL, NULL, NULL, argc, argv, 2, 2, &words);
+	struct drain_options options = { .all = false };
+	CLEANUP_OPTIONS(drain_rows, &options);
+	int code = arguments_take(ctl, "region set", drain_rows, NULL, &options, argc, argv, 2, 2,
+				  &words);
 
 	if (!code)
 		code = region_argument(words[0]);
 	if (!code)
 		code = role_argument(words[1], &request.role);
 	if (!code)
+		code = options_check(&options, &request);
+	if (!code)
 		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
 	request.name = words[0];
+	if (request.role == REGION_DRAINING)
+		return drain_region(ctl, &request, &options);
 	bus_ask(ctl->bus, SUBJECT_REGION_SET, ctl->machine, &request, CHANGE_USEC, on_changed, ctl,
 		NULL);
 	return session_run(ctl);

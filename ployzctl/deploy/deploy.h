@@ -101,6 +101,8 @@ struct live *live_new(FILE *to, bool animated, bool plan);
 /* Formats a progress event as one line, or returns NULL if the event is not shown. The caller owns
  * the line. */
 char *live_line(const struct progress *progress);
+/* Begins each further line with `label`, which is borrowed. */
+void live_label(struct live *live, const char *label);
 void live_tick(struct live *live);
 void live_print(struct live *live, const char *format, ...) _printf_(2, 3);
 void live_progress(struct live *live, const struct progress *progress);
@@ -120,6 +122,9 @@ struct follow_options {
 	const char *machine; /* machine whose leased receives the requests */
 	bool verbose;
 	bool report; /* print the outcome */
+	/* Other deploys are followed at the same time: each line of progress begins with `ns`, no
+	 * JSON is printed, and the caller handles signals. */
+	bool shared;
 };
 struct follow;
 /* Called when the deploy has ended or is no longer followed. `record` is the last record received,
@@ -128,6 +133,8 @@ typedef void (*follow_fn)(int exit_code, const struct deploy *record, void *user
 /* Submits the request and follows the deploy to its end; `fn` is called once. */
 struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *options, follow_fn fn,
 			  void *userdata);
+/* Returns why the deploy is no longer followed, or NULL if its record has the outcome. */
+const struct failure *follow_failure(const struct follow *follow);
 void follow_free(struct follow *follow);
 
 /* --- records.c: deploy records of PLOYZ_STATUS */

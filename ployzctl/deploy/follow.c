@@ -17,7 +17,9 @@ struct follow {
 	bool in_doubt;	       /* this process submitted or cancelled the deploy */
 	bool report;	       /* print the outcome */
 	bool verbose;
+	bool shared;
 	bool ended;
+	struct failure failure; /* why the deploy is no longer followed */
 
 	struct bus_subscription *progress;
 	struct live *live;   /* NULL with --json */
@@ -48,6 +50,17 @@ static void finish(struct follow *f, int code)
 	f->fn(code, f->record, f->userdata);
 }
 
+static void give_up(struct follow *f, const struct failure *failure)
+{
+	failure_copy(&f->failure, failure);
+	finish(f, session_report(failure));
+}
+
+const struct failure *follow_failure(const struct follow *f)
+{
+	return failure_is_set(&f->failure) ? &f->failure : NULL;
+}
+
 static void keep_record(struct follow *f, const struct deploy *record)
 {
 	struct deploy *copy = codec_copy(&deploy_schema, record);
@@ -62,7 +75,7 @@ static void finish_record(struct follow *f, const struct deploy *record)
 	int code = EXIT_DONE;
 
 	keep_record(f, record);
-	if (json)
+	if (json && !f->shared)
 		session_json(&deploy_schema, record);
 	if (f->live)
 		live_end(f->live, f->report && record->failure ? record->failure->message : NULL);
@@ -109,10 +122,10 @@ static void finish_unknown(struct follow *f, const char *reason)
 	failure_set(&failure, FAILURE_UNKNOWN, hint,
 		    "cannot determine the outcome of deploy %s: %s", f->deploy, reason);
 	record = record_with(f, DEPLOY_UNKNOWN, &failure);
-	if (f->ctl->options.json && record->ns)
+	if (f->ctl->options.json && record->ns && !f->shared)
 		session_json(&deploy_schema, record);
 	deploy_free(steal(f->record));
-	finish(f, session_report(&failure));
+	give_up(f, &failure);
 }
 
 static void wait_unresolved(struct follow *f, const char *reason)
@@ -222,7 +235,7 @@ static void no_answer(struct follow *f, const struct failure *failure)
 		if (f->in_doubt)
 			finish_unknown(f, failure->message);
 		else
-			finish(f, session_report(failure));
+			give_up(f, failure);
 		return;
 	}
 	timer_arm(f->quiet, POLL_USEC);
@@ -236,7 +249,7 @@ static void attach_failed(struct follow *f, const struct failure *failure)
 		read_log(f);
 	else if ((failure->code == FAILURE_NOT_FOUND && !f->in_doubt) ||
 		 (failure->code == FAILURE_INVALID && !f->submitted))
-		finish(f, session_report(failure));
+		give_up(f, failure);
 	else
 		no_answer(f, failure);
 }
@@ -318,7 +331,7 @@ static void on_progress(const struct bus_message *message, void *userdata)
 	timer_arm(f->quiet, POLL_USEC);
 	if (f->live)
 		live_progress(f->live, p);
-	else if (p->kind != PROGRESS_END)
+	else if (p->kind != PROGRESS_END && !f->shared)
 		session_json(&progress_schema, p);
 	if (p->kind == PROGRESS_END && p->record)
 		on_end(f, p->record);
@@ -334,7 +347,7 @@ static void on_accepted(const struct failure *failure, void *answer, void *userd
 		return;
 	/* A missing answer is not a refusal: the rollout may be running, so poll for its state. */
 	if (failure && failure->code != FAILURE_UNKNOWN && failure->code != FAILURE_TIMEOUT) {
-		finish(f, session_report(failure));
+		give_up(f, failure);
 		return;
 	}
 	if (accepted && accepted->record)
@@ -366,12 +379,14 @@ static void on_interrupted(void *userdata)
 static void open_display(struct follow *f)
 {
 	const char *term = getenv("TERM");
-	bool animated =
-		isatty(STDERR_FILENO) && !getenv("NO_COLOR") && term && !streq(term, "dumb");
+	bool animated = !f->shared && isatty(STDERR_FILENO) && !getenv("NO_COLOR") && term &&
+			!streq(term, "dumb");
 
 	if (f->ctl->options.json)
 		return;
 	f->live = live_new(stderr, animated, !f->submitted);
+	if (f->shared)
+		live_label(f->live, f->ns);
 	if (animated)
 		timer_arm(f->tick, TICK_USEC);
 }
@@ -394,12 +409,15 @@ struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *opt
 		ctl->exit_code = EXIT_UNKNOWN;
 	f->report = options->report;
 	f->verbose = options->verbose;
+	f->shared = options->shared;
 	f->quiet = timer_new(ctl->loop, poll_record, f);
 	f->tick = timer_new(ctl->loop, on_tick, f);
 	f->log_end = deferred_new(ctl->loop, on_log_end, f);
 	open_display(f);
-	ctl->interrupted = on_interrupted;
-	ctl->interrupted_data = f;
+	if (!f->shared) {
+		ctl->interrupted = on_interrupted;
+		ctl->interrupted_data = f;
+	}
 	bus_subscribe(ctl->bus, subject, on_progress, f, &f->progress);
 	if (options->request)
 		bus_ask(ctl->bus, options->subject, f->machine, options->request, REQUEST_USEC,
@@ -425,6 +443,7 @@ void follow_free(struct follow *f)
 	timer_free(f->tick);
 	live_free(f->live);
 	deploy_free(f->record);
+	failure_clear(&f->failure);
 	free(f->deploy);
 	free(f->ns);
 	free(f->machine);

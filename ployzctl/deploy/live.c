@@ -17,7 +17,8 @@ struct live_slot {
 struct live {
 	FILE *to;
 	bool animated;
-	bool plan; /* print the plan when it arrives */
+	bool plan;	   /* print the plan when it arrives */
+	const char *label; /* may be NULL */
 	struct live_slot *slots;
 	size_t n_slots;
 	struct pairs reasons; /* maps each unprinted failure reason to its output line */
@@ -35,6 +36,11 @@ struct live *live_new(FILE *to, bool animated, bool plan)
 	live->animated = animated;
 	live->plan = plan;
 	return live;
+}
+
+void live_label(struct live *live, const char *label)
+{
+	live->label = label;
 }
 
 static const char *live_state(enum progress_state state)
@@ -170,7 +176,8 @@ static void print_above(struct live *live, const char *line)
 {
 	if (live->animated)
 		erase(live);
-	fprintf(live->to, "%s\n", line);
+	fprintf(live->to, "%s%s%s\n", live->label ? live->label : "", live->label ? ": " : "",
+		line);
 	if (live->animated)
 		draw(live);
 	fflush(live->to);

@@ -51,7 +51,7 @@ like "$err" 'pre_deploy of service web on machine m. ran and succeeded' 'and the
 manifest shop 1
 plan
 like "$out" "= data on m2: existing, kept from deploy $id" 'the next plan knows the volume'
-on m1 machine drain m2 >"$work/out" 2>&1
+on m1 machine drain --no-move m2 >"$work/out" 2>&1
 deploy
 exits 6 'a deploy is refused while the machine of the volume is draining'
 like "$err" 'volume data is on machine m2' 'because of the volume'

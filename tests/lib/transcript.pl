@@ -14,6 +14,7 @@
 #   < SUBJECT VALUE             the answer to requests on ployz.v1.SUBJECT. Several answers before one command are
 #   < SUBJECT CODE TEXT; HINT   used in order, and the last one is repeated. `none`: no answer. `down`: no subscriber.
 #   << VALUE                    a progress event that follows the preceding answer; ID is the id in the request
+#   <+ SUBJECT VALUE            appends to the store before the preceding answer is sent
 #   < METHOD PATH STATUS VALUE  the answer of the engine on DIRECTORY/engine.sock; the default is 404
 #   ^C REGEX                    the next command gets SIGINT as soon as its results match
 #   $ COMMAND                   followed by its results: `> request`, `| stdout`, `! stderr`, and `[exit code]` unless 0
@@ -106,6 +107,8 @@ sub on_request {
 	spew('>', 'request.json', $data);
 	spew('>>', 'calls', ($subject =~ s/^ployz\.v1\.//r) . ' ' . describe_request($data) . "\n")
 		unless $subject =~ /\.status$/;
+	store(@$_) for grep { ref } @events;
+	@events = grep { !ref } @events;
 	s/\bID\b/$id/g for $id ? ($answer, @events) : ();
 	publish($reply, $answer) if $answer ne 'none';
 	publish("ployz.v1.progress.m1.$id", $_) for @events;
@@ -136,6 +139,11 @@ sub await_reply {
 		read_bus();
 	}
 	$replies--;
+}
+
+sub store {
+	publish("_R_.ployz.v1.$_[0]", $_[1], '_INBOX.stored');
+	await_reply();
 }
 
 # Returns when the server has processed everything sent so far, and its earlier messages are handled.
@@ -280,8 +288,9 @@ sub directive {
 	} elsif (/^= (\w+) (.*)/) {
 		$macros{"$1"} = expand("$2");
 	} elsif (/^\+ (\S+) (.*)/) {
-		publish("_R_.ployz.v1.$1", quote_words(expand("$2")), '_INBOX.stored');
-		await_reply();
+		store("$1", quote_words(expand("$2")));
+	} elsif (/^<\+ (\S+) (.*)/) {
+		push @$last_answer, ["$1", quote_words(expand("$2"))];
 	} elsif (/^< ([A-Z]+ \S+) (.*)/) {
 		add_answer("$1", quote_words(expand("$2")));
 	} elsif (/^< (\S+) (.*)/) {

@@ -116,7 +116,7 @@ ctl machine rm beta --yes
 exits 6 'an active machine is not removed'
 like "$err" 'it is active.*run .ployzctl machine drain beta. first' 'the next step is named'
 intent namespace shop '{"namespace":"shop","revision":1,"services":[{"name":"web","slots":[{"slot":0,"instance":"i","machine":"mbbbbbbbbbbb"}]}]}' leased
-ctl machine drain beta --why 'new disk'
+ctl machine drain beta --no-move --why 'new disk'
 exits 0 'machine drain'
 is "$out" 'machine beta: draining
   the machine keeps 1 instance of namespace shop until a deploy moves it' 'prints what it still has'

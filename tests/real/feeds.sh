@@ -8,6 +8,7 @@ change=0 # makes each manifest differ from the previous one
 period=0 # the number of times that the clients have been started
 db_password=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
 token=
+observer=m1 # a member, through which the state is read
 : >"$work/rows.api"
 : >"$work/rows.sql"
 : >"$work/lost"
@@ -21,7 +22,7 @@ tar -C "$client_root" -xf "$image_tar" || bail "cannot unpack $image_tar"
 
 # ready SERVICE FIELD: prints a field of each of the service's ready instances.
 ready() {
-	on m1 --json ps feeds | perl -MJSON::PP -e '
+	on "$observer" --json ps feeds | perl -MJSON::PP -e '
 		my ($service, $field) = @ARGV;
 		print "$_->{$field}\n"
 			for grep { $_->{service} eq $service && $_->{state} eq "ready" } map { decode_json($_) } <STDIN>' "$@" |
@@ -29,7 +30,7 @@ ready() {
 }
 
 db_machine() {
-	on m1 ps feeds | awk '$2 == "db" { print $4 }'
+	on "$observer" ps feeds | awk '$2 == "db" { print $4 }'
 }
 
 all_ready() {
@@ -163,7 +164,7 @@ clients_check() {
 # gateway are read through it. No client may be running.
 rows_check() {
 	{
-		http m1 /v1/categories -H "X-Auth-Token: $token" |
+		http "$observer" /v1/categories -H "X-Auth-Token: $token" |
 			perl -MJSON::PP -0777 -ne 'print "$_->{title}\n" for @{decode_json($_)}'
 		sql 'SELECT note FROM notes'
 	} | sort >"$work/found"
