@@ -513,6 +513,10 @@ static void line_state(struct script *s, char *line)
 		value = xstrdup(deploy_phase_names[r->record->phase]);
 	else if (streq(field, "effects"))
 		value = effects_text(r->record);
+	else if (streq(field, "generation") && r->pending_head && r->pending_head->n_volumes)
+		value = xasprintf("%lld", (long long)r->pending_head->volumes[0].generation);
+	else if (streq(field, "hint"))
+		value = xstrdup(r->failure.hint);
 	else if (streq(field, "volumes"))
 		value = volumes_text(r->pending_head);
 	if (!streq(value, line))
@@ -631,9 +635,12 @@ char *script_run(const struct script_options *options, const char *text)
 
 	if (options->manifest)
 		request.manifest = decode(&s, &manifest_schema, options->manifest);
+	if (options->relocation)
+		request.relocation = decode(&s, &relocation_schema, options->relocation);
 	s.members = strv_split("m1 m2", " ");
 	s.rollout = rollout_new(&ops, &s, "m1", &request);
 	manifest_free(request.manifest);
+	relocation_free(request.relocation);
 	prepare(&s, options);
 	for (char **line = lines; *line && !s.wrong; line++) {
 		_cleanup_free_ char *copy = xstrdup(*line + strspn(*line, "\t "));

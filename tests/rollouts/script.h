@@ -19,7 +19,7 @@
  * and its message contains the text notes TEXT             a progress note since the last `notes`
  * contains the text state FIELD VALUE      committed, unknown, lost, opened, left, unserved of the
  * rollout; record phase; supersedes: the first id in the record; effects: those of the record;
- * volumes: those of the head that is being appended */
+ * volumes: those of the head that is being appended; generation: that of its first volume; hint */
 #ifndef PLOYZ_TESTS_ROLLOUTS_SCRIPT_H
 #define PLOYZ_TESTS_ROLLOUTS_SCRIPT_H
 
@@ -30,6 +30,7 @@ struct script_options {
 	const char *verb;     /* NULL: deploy */
 	const char *head;     /* JSON of the head at sequence 4; NULL: none */
 	const char *plan;     /* JSON, taken before the phase; NULL: none */
+	const char *relocation; /* JSON; NULL: none */
 	int64_t plan_seq;     /* 0: any */
 	bool yes;
 	bool logins; /* the script answers reads of registry credentials; otherwise none exist */
