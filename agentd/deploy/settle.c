@@ -281,11 +281,12 @@ static void add_problem(const struct settle *settle, const struct copy_record *r
 			state, copy->deploy, copy->ns);
 		break;
 	case SETTLING_DOUBT:
-		problem_raise(
-			list,
-			"%s, and the store has lost the outcome of deploy %s; %s, or delete an "
-			"unused copy with `ployzctl volume prune`",
-			state, copy->deploy, hint);
+		problem_raise(list,
+			      "%s, and the store has lost the outcome of deploy %s; %s. If this "
+			      "copy is not the newest, then delete it with `ployzctl volume rm "
+			      "%s/%s --on %s --generation %lld`",
+			      state, copy->deploy, hint, copy->ns, copy->volume,
+			      settle->agentd->config->daemon.machine, (long long)copy->generation);
 		break;
 	case SETTLING_LIVE:
 	case SETTLING_REPLACE:

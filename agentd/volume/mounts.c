@@ -113,11 +113,14 @@ int mounts_permit(const struct agentd *agentd, const struct agent_command *comma
 	if (!copy)
 		return check_generations(service, volumes, failure);
 	state = mounts_state(agentd, copy);
-	hint = strv_contains(volumes->created, copy->volume)
-		       ? xstrdup("the new volume needs its name: delete the old copy with "
-				 "`ployzctl "
-				 "volume prune`, and deploy again")
-		       : mounts_hint(copy);
+	if (strv_contains(volumes->created, copy->volume))
+		hint = xasprintf(
+			"the new volume needs its name: delete the old copy with `ployzctl volume "
+			"rm %s/%s --on %s --generation %lld`, and deploy again",
+			copy->ns, copy->volume, agentd->config->daemon.machine,
+			(long long)copy->generation);
+	else
+		hint = mounts_hint(copy);
 	return failure_set(failure, FAILURE_REFUSED, hint, "cannot start service %s: %s",
 			   service->name, state);
 }

@@ -63,7 +63,7 @@ static void start(const struct deploy_of *deploy, const char *more)
 
 static const char *seal(void)
 {
-	ask(SUBJECT_COPY_SEAL, "{%s,'volume':'data','generation':1}", command(&d1));
+	ask(SUBJECT_COPY_SEAL, "{%s,'volume':'data','volume_generation':1}", command(&d1));
 	for (int i = 0; i < 300 && !answer.given; i++)
 		pass(10000);
 	return answer.text;
@@ -299,7 +299,8 @@ static void late_commit(void)
 	start(&d2, "");
 	has_part(answer.failure.hint, "volume adopt shop/data", "a start is refused");
 	start(&d2, ",'new_volumes':['data']");
-	has_part(answer.failure.hint, "volume prune", "a new volume does not get the old data");
+	has_part(answer.failure.hint, "volume rm shop/data --on m1 --generation 1",
+		 "a new volume does not get the old data");
 	ask_ref(SUBJECT_AGENT_RESUME, &d2, OLD);
 	pass(SECOND);
 	is_state(OLD, "failed", "a resume fails");
@@ -328,6 +329,9 @@ static void restored_while_sealed(void)
 	pass(LOCK_TERM_USEC + 10 * SECOND);
 	is_container(OLD, "exited no", "a restored store may lack the commit: the seal stays");
 	has_part(problems_after(1), "has lost the outcome of deploy d1", "that is a problem");
+	agentd_restart();
+	pass(10 * SECOND);
+	is_copy(1, "sealed", "also after a restart");
 	world_end();
 }
 
