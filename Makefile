@@ -12,8 +12,8 @@
 #
 #   make check           the gate: install the dependencies, build, and run the C tests, the tests without containers,
 #                        a deploy on one machine and a deploy over three
-#   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers, check-real and
-#                        check-release
+#   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers, check-real,
+#                        check-volumes-short and check-release
 #   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
@@ -21,6 +21,8 @@
 #   make check-lab       test the package on booted machines, from installation to purge; RELEASES="12 13"
 #   make check-hostile   run the attack tests, and print the protection that stops each attempt
 #   make check-real      run examples/feeds on three machines through redeploys, rollbacks and a reboot
+#   make check-volumes   copy random trees, and inject every fault into every step of a migration; CASES= selects some
+#                        faults, and check-volumes-short runs a selection
 #   make check-release   build the commits in tests/release/commits, and check that their commands still work and that
 #                        their clusters can be upgraded; COMMITS= and PARTS= select some
 #   make check-sanitizers  run the daemons under AddressSanitizer and UndefinedBehaviorSanitizer
@@ -34,8 +36,8 @@
 #   make fuzz            fuzz the parsers of untrusted input (tests/fuzz/NAME.c); make fuzz-corpus also saves the inputs
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, switch, propagate, start, footprint, filter, dns,
-#                        gateway, peers, lan, reach, stream, failover, lease, quorum or fleet; MACHINES=3 runs deploy
-#                        and switch on three machines
+#                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet or migrate; MACHINES=3 runs
+#                        deploy and switch on three machines
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.
 
@@ -92,7 +94,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 .PHONY: all tests tools fuzzers clean demo demo-end check check-quick check-thread check-crash check-rollouts check-model \
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
-	check-all check-suite check-sanitizers check-real check-release lint-new setup-gate
+	check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -230,7 +232,7 @@ check: setup-gate
 # The parts run one after the other, also after one has failed.
 check-all:
 	@$(MAKE) --no-print-directory --keep-going -j1 PARALLEL=-j$(shell nproc) RUNS=100000 \
-		check-suite check-rollouts check-system check-sanitizers check-real check-release
+		check-suite check-rollouts check-system check-sanitizers check-real check-volumes-short check-release
 
 check-suite: setup-check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
@@ -297,6 +299,17 @@ check-real:
 	@tests/setup/packages -l $(LOG) build run check example
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/real/run
+
+# Migrates volumes on real engines while faults are injected, then prints the totals. The random trees are not part of
+# these totals. The short form runs a selection of the faults.
+VOLUME_TESTS := $(patsubst %,tests/volumes/%.t,faults migrate engines oracle)
+check-volumes: export TREES ?= 200
+check-volumes-short: export FAULTS :=
+check-volumes check-volumes-short:
+	@tests/setup/packages -l $(LOG) build run check
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+	@$(if $(CASES),:,BUILD=$(BUILD) tests/run tests/ployz-volume/trees.t)
+	@BUILD=$(BUILD) COUNT=volumes tests/crash $(if $(CASES),tests/volumes/faults.t,$(VOLUME_TESTS))
 
 # Checks this tree against each released commit. The last line has the totals.
 check-release: setup-gate lab-deb
@@ -373,7 +386,7 @@ fuzz-corpus: setup-fuzz
 bench-peers: $(BUILD)/tests/meshd/device
 bench-failover bench-lease bench-quorum bench-fleet: setup-check
 bench-%: tests/bench/%
-	@tests/setup/packages -l $(LOG) build run bench
+	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate,$*),example)
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/bench/$*
 

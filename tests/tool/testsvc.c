@@ -3,6 +3,7 @@
  * request. Every response has the service's name in X-Name. */
 #include <arpa/inet.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <getopt.h>
 #include <inttypes.h>
 #include <netinet/in.h>
@@ -86,6 +87,23 @@ static void give_file(const char *rest, struct answer *answer)
 	answer->size = fread(answer->body, 1, sizeof(answer->body), file);
 	answer->status = 200;
 	fclose(file);
+}
+
+/* append/LINE/PATH: appends LINE to the file, and answers when it is on the disk. The line begins
+ * with a newline, so that an incomplete earlier write does not damage it. */
+static void give_append(const char *rest, struct answer *answer)
+{
+	const char *path = strchrnul(rest, '/');
+	char line[1024];
+	int size = snprintf(line, sizeof(line), "\n%.*s", (int)(path - rest), rest);
+	int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
+
+	if (fd >= 0 && write(fd, line, (size_t)size) == size && fsync(fd) == 0)
+		say(answer, 200, "stored\n");
+	else
+		say(answer, 500, "%s: %s\n", path, strerror(errno));
+	if (fd >= 0)
+		close(fd);
 }
 
 static void give_slow(const char *rest, struct answer *answer)
@@ -210,10 +228,10 @@ static void give_name(const char *rest, struct answer *answer)
 }
 
 static const struct page pages[] = {
-	{ "/env/", give_env },	   { "/file/", give_file },    { "/slow/", give_slow },
-	{ "/exit/", give_exit },   { "/health", give_health }, { "/sick", give_sick },
-	{ "/well", give_well },	   { "/fetch/", give_fetch },  { "/resolve/", give_resolve },
-	{ "/bytes/", give_bytes }, { "/", give_name },
+	{ "/env/", give_env },	   { "/file/", give_file },	{ "/slow/", give_slow },
+	{ "/exit/", give_exit },   { "/health", give_health },	{ "/sick", give_sick },
+	{ "/well", give_well },	   { "/fetch/", give_fetch },	{ "/resolve/", give_resolve },
+	{ "/bytes/", give_bytes }, { "/append/", give_append }, { "/", give_name },
 };
 
 static bool send_all(int fd, const char *data, size_t size)
