@@ -103,7 +103,7 @@ static int ask_machines(struct ployzctl *ctl, const struct volume_list *list,
 	return code;
 }
 
-int census_take(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret)
+int census_make(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret)
 {
 	char *volumes[] = { (char *)volume, NULL };
 	const struct volume_list list = { (char *)ns, volume ? volumes : NULL, true };

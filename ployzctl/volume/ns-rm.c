@@ -85,7 +85,7 @@ static int remove_all(struct ployzctl *ctl, const struct deploy_options *options
 	int code = features_require(ctl, FEATURE_VOLUMES, "ns rm --volumes");
 
 	if (!code)
-		code = census_take(ctl, ns, NULL, &deletion.inventory);
+		code = census_make(ctl, ns, NULL, &deletion.inventory);
 	if (!code)
 		code = census_check_namespace(&deletion.inventory, ns);
 	if (code)

@@ -52,7 +52,7 @@ static int remove_volume(struct ployzctl *ctl, const struct rm_options *options,
 							       .generation = options->generation };
 	_cleanup_free_ char *what = xasprintf("remove volume %s/%s", ns, volume);
 	const struct inventory *inventory = &deletion.inventory;
-	int code = census_take(ctl, ns, volume, &deletion.inventory);
+	int code = census_make(ctl, ns, volume, &deletion.inventory);
 
 	if (code)
 		return code;
@@ -98,7 +98,7 @@ static int prune(struct ployzctl *ctl, const struct rm_options *options, const c
 	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl,
 							       .options = &options->deploy };
 	const struct inventory *inventory = &deletion.inventory;
-	int code = census_take(ctl, ns, NULL, &deletion.inventory);
+	int code = census_make(ctl, ns, NULL, &deletion.inventory);
 
 	if (!code)
 		code = census_check_namespace(inventory, ns);

@@ -70,7 +70,7 @@ int verb_volume_ls(struct ployzctl *ctl, int argc, char **argv)
 	const char *ns = words ? words[0] : NULL;
 
 	if (!code)
-		code = census_take(ctl, ns, NULL, &inventory);
+		code = census_make(ctl, ns, NULL, &inventory);
 	if (!code)
 		code = census_check_namespace(&inventory, ns);
 	if (code)
@@ -125,7 +125,7 @@ static int show(struct ployzctl *ctl, const char *ns, const char *volume)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_(history_clear) struct history history = { 0 };
-	int code = census_take(ctl, ns, volume, &inventory);
+	int code = census_make(ctl, ns, volume, &inventory);
 
 	if (!code)
 		code = census_history(ctl, inventory.snapshot, ns, volume, &history);

@@ -89,7 +89,7 @@ int census_argument(const char *word, char **ret_ns, char **ret_volume);
 /* Reads the snapshot into the inventory. May be called only once per session. */
 int census_snapshot(struct ployzctl *ctl, struct inventory *inventory);
 /* Calls census_snapshot(), lists and measures the copies on every member, and joins them. */
-int census_take(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret);
+int census_make(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret);
 /* Reports each member that has not answered, or only `machine` if that is not NULL. Returns true if
  * there is one. */
 bool census_report_silent(const struct inventory *inventory, const char *machine, const char *hint);
