@@ -36,10 +36,10 @@
 #define UNTIL_DIGEST UNTIL_SEALED GET_TICKET SEND(DONE) \
 	"> m1 agentd.volume.confirm\n> m2 agentd.volume.confirm\n>\n"
 #define UNDO \
-	"= unseal\n> m1 agentd.volume.abort " COMMAND "\"volume\":\"data\",\"generation\":1}\n>\n" \
+	"= unseal\n> m1 agentd.volume.abort " COMMAND "\"volume\":\"data\",\"volume_generation\":1}\n>\n" \
 	"< m1 volume.abort " DONE "\n" \
 	"> m1 agentd.resume\n>\n< m1 resume " STATE("shop.web.0.d1", "ready") "\n" \
-	"> m2 agentd.volume.abort " COMMAND "\"volume\":\"data\",\"generation\":4}\n" \
+	"> m2 agentd.volume.abort " COMMAND "\"volume\":\"data\",\"volume_generation\":4}\n" \
 	"< m2 volume.abort " DONE "\n= close\nstate volumes data@m1:committed\n"
 
 static const struct script_row rows[] = {
@@ -83,7 +83,7 @@ static const struct script_row rows[] = {
 
 	{ "nothing stops until the target has synced the last pass", MIGRATION,
 	  "enter copy\n"
-	  "> m2 agentd.volume.receive " COMMAND "\"volume\":\"data\",\"generation\":4}\n"
+	  "> m2 agentd.volume.receive " COMMAND "\"volume\":\"data\",\"volume_generation\":4}\n"
 	  "< m2 volume.receive " TICKET "\n" SEND(DONE)
 	  "> m2 agentd.volume.receive\n< m2 volume.receive {\"state\":\"running\"}\n>\n= copy\n"
 	  "tick 1\n" GET_TICKET "= seal" },
@@ -103,7 +103,7 @@ static const struct script_row rows[] = {
 
 	{ "the service starts on the confirmed copy, and the evidence precedes the commit", MIGRATION,
 	  UNTIL_SEALED GET_TICKET
-	  "> m1 agentd.volume.send " COMMAND "\"volume\":\"data\",\"generation\":1,\"pass\":2,\"final\":true,"
+	  "> m1 agentd.volume.send " COMMAND "\"volume\":\"data\",\"volume_generation\":1,\"pass\":2,\"final\":true,"
 	  "\"ticket\":{\"address\":\"a:1\",\"token\":\"t\",\"pass\":1}}\n"
 	  "< m1 volume.send " DONE "\n"
 	  "> m1 agentd.volume.confirm\n> m2 agentd.volume.confirm\n"
@@ -134,7 +134,7 @@ static const struct script_row rows[] = {
 	  UNTIL_DIGEST "enter commit\n> append\nwrite unknown\n>\nstate unknown yes" },
 	{ "the next step repeats the migration, not the deploy", MIGRATION,
 	  "enter commit\nwrite conflict\n"
-	  "state hint run `ployzctl ns history shop` to find the other deploy, then run the command again" },
+	  "state hint run `ployzctl ns history` to find the other deploy, then run the command again" },
 };
 /* clang-format on */
 
