@@ -183,7 +183,7 @@ static int watch(struct job *job, struct failure *failure)
 	while (poll(events, ARRAY_SIZE(events), PROGRESS_MS) <= 0) {
 		if (!observe_stream(job))
 			return failure_set(failure, FAILURE_UNREACHABLE, verdict_hint(ETIMEDOUT),
-					   "cannot copy the volume: the other machine has been "
+					   "the other machine has been "
 					   "silent for %d s",
 					   SILENCE_S);
 		answer(job, VOLUME_STEP_RUNNING, failure);
@@ -192,7 +192,7 @@ static int watch(struct job *job, struct failure *failure)
 		return failure_set(failure, FAILURE_FAILED, NULL, "agentd has ended the job");
 	if (read(job->signals, &received, sizeof(received)) < 0 || received.ssi_signo != SIGCHLD)
 		return failure_set(failure, FAILURE_FAILED, "repeat the command",
-				   "cannot finish the job: ployz-volume was stopped");
+				   "ployz-volume was stopped");
 	observe_stream(job);
 	return 0;
 }
@@ -212,7 +212,7 @@ static int supervise(struct job *job, struct failure *failure)
 		return r;
 	if (!report->reason[0])
 		return failure_set(failure, FAILURE_FAILED, "repeat the command",
-				   "cannot finish the job: a process of ployz-volume was killed");
+				   "a process of ployz-volume was killed");
 	return failure_set(failure, FAILURE_FAILED, report->hint[0] ? report->hint : NULL, "%s",
 			   report->reason);
 }

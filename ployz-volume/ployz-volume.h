@@ -46,7 +46,8 @@ struct report {
 	char hint[256];
 };
 
-/* Unless noted otherwise, the int functions return 0, or a negative errno and set `failure`. */
+/* Unless noted otherwise, the int functions return 0, or a negative errno and set `failure`.
+ * Its message is a reason, to which agentd adds the operation and the volume. */
 
 /* Sets `failure` to "cannot WHAT: ERROR" with the next step for that error. Returns -error. */
 int fail_errno(struct failure *failure, int error, const char *format, ...) _printf_(3, 4);
@@ -183,9 +184,8 @@ struct verdict {
 	char *message; /* the line with `error`, or else the last line that may explain a failure */
 };
 void verdict_read(struct verdict *verdict, const char *line);
-/* Judges a pass by its messages and a wait status. `verb` is "send", "receive" or "copy". */
-int verdict_judge(const struct verdict *verdict, int status, const char *verb,
-		  struct failure *failure);
+/* Judges a pass by its messages and a wait status. */
+int verdict_judge(const struct verdict *verdict, int status, struct failure *failure);
 /* Returns the next step after an errno, or NULL. */
 const char *verdict_hint(int error);
 void verdict_clear(struct verdict *verdict);

@@ -29,7 +29,7 @@ int removal_send(FILE *list, int stream, struct failure *failure)
 		r = fd_write(stream, buffer, size);
 	if (r == 0)
 		r = ferror(list) ? -EIO : fd_write(stream, &(uint16_t){ 0 }, sizeof(uint16_t));
-	return r < 0 ? fail_errno(failure, -r, "send the volume") : 0;
+	return r < 0 ? fail_errno(failure, -r, "write to the stream") : 0;
 }
 
 /* Returns 0 or a negative errno. */
@@ -76,5 +76,5 @@ int removal_receive(int stream, struct failure *failure)
 		if (nftw(path, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS) < 0 &&
 		    !walk_is_race(errno))
 			return fail_errno(failure, errno, "remove %s", path);
-	return r < 0 ? fail_errno(failure, -r, "receive the volume") : 0;
+	return r < 0 ? fail_errno(failure, -r, "read from the stream") : 0;
 }

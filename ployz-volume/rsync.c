@@ -62,7 +62,7 @@ static void run_add(struct run *run, char *const *argv, uint64_t capabilities, i
 		run->pids[run->n_pids++] = pid;
 }
 
-static int run_wait(struct run *run, const char *verb, struct failure *failure)
+static int run_wait(struct run *run, struct failure *failure)
 {
 	_cleanup_(verdict_clear) struct verdict verdict = { 0 };
 	_cleanup_(fclosep) FILE *log = run->log;
@@ -80,7 +80,7 @@ static int run_wait(struct run *run, const char *verb, struct failure *failure)
 
 		if (waitpid(run->pids[i], &status, 0) < 0)
 			return fail_errno(failure, errno, "wait for rsync");
-		r = verdict_judge(&verdict, status, verb, failure);
+		r = verdict_judge(&verdict, status, failure);
 	}
 	return r;
 }
@@ -118,7 +118,7 @@ static int send_pass(struct run *run, const struct work *work, const struct chan
 	if (r < 0)
 		return fail_errno(failure, -r, "connect rsync to the stream");
 	run_add(run, argv, SENDER, fileno(changes->paths));
-	r = run_wait(run, job_kind_names[work->job->kind], failure);
+	r = run_wait(run, failure);
 	relay_finish(&relay, r == 0);
 	return r;
 }
@@ -143,7 +143,7 @@ int rsync_receive(const struct work *work, struct failure *failure)
 
 	run_open(&run);
 	add_receiver(&run, work->stream);
-	return run_wait(&run, "receive", failure);
+	return run_wait(&run, failure);
 }
 
 int rsync_copy(const struct work *work, const struct changes *changes, struct failure *failure)
@@ -168,5 +168,5 @@ int rsync_check(struct failure *failure)
 
 	run_open(&run);
 	run_add(&run, (char *[]){ "rsync", "--version", NULL }, RECEIVER, nothing);
-	return run_wait(&run, "copy", failure);
+	return run_wait(&run, failure);
 }

@@ -12,6 +12,8 @@
 
 #define FOR_PROGRAMS (MS_RDONLY | MS_NOSUID | MS_NODEV)
 #define FOR_DATA (MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_NOSYMFOLLOW | MS_NOATIME)
+/* The daemon closes its output before it opens its log, whose reader must not see an end. */
+#define SPARE_FD 3
 #define STATVFS_NOSYMFOLLOW 0x2000 /* ST_NOSYMFOLLOW, which glibc 2.36 lacks */
 
 /* Without `use chroot`, rsync would rewrite the targets of symbolic links. */
@@ -155,8 +157,9 @@ pid_t sandbox_spawn(char *const *argv, uint64_t capabilities, int input, int out
 		return pid < 0 ? -errno : pid;
 	signal(SIGTERM, SIG_DFL);
 	if (dup2(input, STDIN_FILENO) >= 0 && dup2(output, STDOUT_FILENO) >= 0 &&
-	    dup2(output, STDERR_FILENO) >= 0 && close_range(STDERR_FILENO + 1, ~0U, 0) == 0 &&
-	    chdir("/") == 0 && limit_capabilities(capabilities))
+	    dup2(output, STDERR_FILENO) >= 0 && dup2(STDERR_FILENO, SPARE_FD) >= 0 &&
+	    close_range(SPARE_FD + 1, ~0U, 0) == 0 && chdir("/") == 0 &&
+	    limit_capabilities(capabilities))
 		execve(SANDBOX_RSYNC, argv, (char *[]){ NULL });
 	dprintf(STDERR_FILENO, "cannot run rsync: %s (%d)\n", strerror(errno), errno);
 	_exit(127);

@@ -51,7 +51,7 @@ static bool is_race(const char *line, int error)
 		return true;
 	return str_starts(line, "rsync: [sender] ") &&
 	       (error == ENODATA || error == EISDIR || error == ENXIO || error == EINVAL ||
-		error == ERANGE);
+		error == ERANGE || error == EACCES);
 }
 
 void verdict_read(struct verdict *verdict, const char *line)
@@ -72,8 +72,7 @@ void verdict_read(struct verdict *verdict, const char *line)
 	verdict->error = error;
 }
 
-int verdict_judge(const struct verdict *verdict, int status, const char *verb,
-		  struct failure *failure)
+int verdict_judge(const struct verdict *verdict, int status, struct failure *failure)
 {
 	int code = WIFEXITED(status) ? WEXITSTATUS(status) : -1, error = verdict->error;
 
@@ -81,17 +80,14 @@ int verdict_judge(const struct verdict *verdict, int status, const char *verb,
 		return 0;
 	if (error == ENOSPC || error == EDQUOT)
 		return failure_set(failure, FAILURE_FAILED, verdict_hint(error),
-				   "cannot %s the volume: the disk of the new copy is full (%s)",
-				   verb, strerror(error));
+				   "the disk of the new copy is full (%s)", strerror(error));
 	if (code < 0)
 		return failure_set(failure, FAILURE_FAILED, "repeat the command",
-				   "cannot %s the volume: rsync was killed by signal %d", verb,
-				   WTERMSIG(status));
+				   "rsync was killed by signal %d", WTERMSIG(status));
 	if (!error && (code == RSYNC_SOCKET || code == RSYNC_STREAM))
 		error = ECONNRESET;
 	return failure_set(failure, FAILURE_FAILED, verdict_hint(error),
-			   "cannot %s the volume: rsync exited with code %d: %s", verb, code,
-			   verdict->message ?: "no message");
+			   "rsync exited with code %d: %s", code, verdict->message ?: "no message");
 }
 
 void verdict_clear(struct verdict *verdict)

@@ -26,7 +26,7 @@ static int refuse_memory(struct failure *failure)
 	if (fs.f_type == TMPFS_MAGIC || fs.f_type == RAMFS_MAGIC)
 		return failure_set(failure, FAILURE_REFUSED,
 				   "keep the data directory of the container engine on a disk",
-				   "cannot move the volume: it is on a tmpfs, where changes cannot "
+				   "the volume is on a tmpfs, where changes cannot "
 				   "be detected");
 	return 0;
 }
@@ -139,7 +139,7 @@ static int run_copy(const struct work *work, struct failure *failure)
 	if (r == 0 && !streq(source.digest, work->report->digest))
 		return failure_set(failure, FAILURE_FAILED,
 				   "stop the programs that write to it, and repeat the command",
-				   "cannot copy %s: the copy differs from it", work->job->source);
+				   "the copy differs from %s", work->job->source);
 	return r;
 }
 

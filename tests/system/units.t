@@ -7,6 +7,8 @@
 
 running='wireguard nats store meshd leased placerd routed dnsd agentd gateway'
 EXPOSURE_MAX=2.0
+# ployz-volume must be root to read and create the files of every user.
+VOLUME_EXPOSURE_MAX=4.0
 
 lab_begin
 lab_machine m1
@@ -110,6 +112,27 @@ ok 'also at a port of its own' within 20 on m1 curl -s -m 5 http://127.0.0.1:700
 ok 'for which HAProxy was reloaded' journal routed 'HAProxy has reloaded'
 is "$(pid_of gateway)" "$gateway" 'in its unit, by its master process'
 
+# --- ployz-volume copies a tree between two directories that its unit mounts read-only.
+
+cp "$BUILD/tool/volume-job" "$BUILD/tool/volume-tree" "$(lab_root m1)/usr/lib/ployz/"
+as_agentd() {
+	on m1 setpriv --reuid=ployz-agentd --regid=ployz-agentd --clear-groups /usr/lib/ployz/volume-job "$@"
+}
+digest_of() {
+	as_agentd $helper "{\"kind\":\"digest\",\"path\":\"$1\"}" | grep -o '"digest":.*'
+}
+helper=/run/ployz/volume.sock
+on m1 mkdir /srv/from /home/to
+for seed in 1 2; do
+	on m1 /usr/lib/ployz/volume-tree /srv/from $seed 400 /srv/none
+	ok "pass $seed of a volume" as_agentd $helper '{"kind":"send","path":"/srv/from","listing":"test"}' \
+		$helper '{"kind":"receive","path":"/home/to"}' || lab_explain m1
+	is "$(digest_of /home/to)" "$(digest_of /srv/from || echo failed)" 'the copy is equal'
+done
+run on m1 /usr/lib/ployz/volume-job $helper '{"kind":"check"}'
+like "$out" 'cannot accept a job from user 0' 'refused: a job from another user'
+is "$(lab_failed m1)" '' 'no unit has failed'
+
 # --- Processes that are killed.
 
 # killed NAME: checks that a new process has replaced the killed one.
@@ -144,6 +167,7 @@ port_80_is_free() {
 }
 on m1 systemctl stop ployz.target
 ok 'stopped' within 30 port_80_is_free
+ok 'with the socket of ployz-volume' within 30 on m1 test ! -e $helper
 is "$(lab_failed m1)" '' 'no unit has failed'
 on m1 systemd-run --quiet --unit=squatter perl -MIO::Socket::INET -e '
 	my $port = IO::Socket::INET->new(LocalPort => 80, Listen => 1, ReuseAddr => 1) or die "$!\n"; sleep 999'
@@ -203,7 +227,7 @@ on m1 sh -c '
 		name=${unit##*/ployz-}
 		name=${name%.service}
 		name=${name%@}
-		[ $name != podman ] || continue
+		[ $name != podman ] && [ $name != volume ] || continue
 		sed -e "s/%i/nats/g" -e "/^\(Condition\|ExecCondition\|ExecStart\|Type\|Restart\|WatchdogSec\|Requires\|After\|Wants\|PartOf\|RemainAfterExit\)/d" \
 			-e "s,^\[Service\],&\nType=oneshot\nStandardOutput=file:/run/attempts-$name\nExecStart=/usr/bin/sh /usr/lib/ployz/attempts $name," \
 			"$unit" >"/run/systemd/system/attempts-$name.service"
@@ -231,7 +255,8 @@ on m1 sh -c 'rm /run/systemd/system/attempts-*; systemctl daemon-reload; systemc
 units=0
 while read -r unit exposure; do
 	units=$((units + 1))
-	ok "$unit: exposure $exposure is at most $EXPOSURE_MAX" [ "$(echo "$exposure $EXPOSURE_MAX" |
+	case $unit in ployz-volume@*) limit=$VOLUME_EXPOSURE_MAX ;; *) limit=$EXPOSURE_MAX ;; esac
+	ok "$unit: exposure $exposure is at most $limit" [ "$(echo "$exposure $limit" |
 		awk '{ print $1 <= $2 }')" = 1 ]
 done <<END
 $(on m1 sh -c 'for unit in /usr/lib/systemd/system/ployz-*.service; do
@@ -283,6 +308,7 @@ ok "Debian's nats-server has its usual port again" within 20 stranger_listens
 ok 'every unit runs without help' within 120 all_run || lab_explain m1
 ok 'the gateway serves what it served' within 30 serves || lab_explain m1
 ok 'the machine is healthy' within 60 is_healthy || lab_explain m1
+ok 'ployz-volume answers' as_agentd $helper '{"kind":"check"}'
 is "$(connections_to_stranger)" '' "no program is connected to Debian's nats-server"
 is "$(lab_failed m1)" '' 'no unit has failed'
 done_testing

@@ -1,0 +1,110 @@
+#!/bin/sh
+# Interrupts passes in every way. Both jobs must fail, no rsync may stay, and the next pass must lose nothing.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/apart.sh
+
+apart "$0"
+. tests/lib/volume-helper.sh
+
+helper_start sender
+sender_pid=$started
+helper_start receiver
+receiver_pid=$started
+from=$disk/from to=$disk/to
+mkdir "$from" "$to"
+
+# below PID DEPTH: prints a descendant of a helper: its job (1), the working process (2) or rsync (3).
+below() {
+	[ "$2" -gt 0 ] || { echo "$1" && return; }
+	below "$(pgrep -o -P "$1")" $(($2 - 1))
+}
+
+# The test has its own pid namespace.
+no_rsync() {
+	! pgrep -x rsync
+}
+
+# Starts a pass that takes minutes, and waits until it has created a file that the source then loses.
+slow_pass() {
+	head -c 8M /dev/urandom >"$from/large"
+	echo short-lived >"$from/early"
+	copy_pass "$from" "$to" 50000 >"$work/pass" &
+	passing=$!
+	within 30 test -e "$to/early"
+	rm "$from/early"
+}
+
+# recovers NAME: checks the end of the slow pass, and the pass after it.
+recovers() {
+	wait $passing
+	is "$(grep -v '"running"' "$work/pass" | sed 's/{"state":"failed".*/ended/; s/closed/ended/' | sort | xargs)" \
+		"${2-1 ended 2 ended}" "$1: no job succeeds"
+	ok "$1: no rsync stays" within 30 no_rsync
+	ok "$1: the next pass succeeds" copy_pass "$from" "$to"
+	ok "$1: and loses nothing" same_trees "$from" "$to"
+}
+
+# --- the sandbox
+
+slow_pass
+# confined NAME PID CAPABILITIES ACCESS
+confined() {
+	is "$(sed -n 's/^\(CapBnd\|NoNewPrivs\):\t0*//p' "/proc/$2/status" | xargs)" "$3 1" "the $1 has few capabilities"
+	is "$(sed -n 's/:.*//p' "/proc/$2/net/dev" | xargs -n 1 | grep -cvx 'lo\|sit0\|tunl0\|ip6tnl0')" 0 'and no network'
+	isnt "$(readlink "/proc/$2/ns/net")" "$(readlink /proc/self/ns/net)" 'not even that of the machine'
+	like "$(cat "/proc/$2/mounts")" "/volume [^ ]* $4,nosuid,nodev,noexec,.*nosymfollow" 'the kernel follows no link in its volume'
+}
+confined sender "$(below "$sender_pid" 3)" 2 ro
+confined receiver "$(below "$receiver_pid" 3)" 880400db rw
+is "$(cut -d ' ' -f 2 "/proc/$(below "$sender_pid" 3)/mounts" | sort | xargs)" '/ /dev/null /main/volume /rsync /usr' \
+	'rsync sees nothing else'
+
+# --- processes that are killed
+
+kill "$(child_of $passing volume-job)"
+recovers 'agentd closes both connections' ''
+
+for side in sender receiver; do
+	for depth in 1 2 3; do
+		slow_pass
+		eval "helper=\$${side}_pid"
+		kill -KILL "$(below "$helper" $depth)"
+		recovers "process $depth of the $side is killed"
+	done
+done
+
+slow_pass
+kill -KILL "$receiver_pid"
+helper_start receiver
+recovers 'the listening process is killed'
+
+# --- the link
+
+slow_pass
+begun=$(uptime_s)
+ip link set lo down
+within 60 gone $passing
+ok 'a dead link ends both jobs within 25 s' [ $(($(uptime_s) - begun)) -le 25 ]
+ip link set lo up
+is "$(grep -c 'has been silent for.*ployzctl doctor' "$work/pass")" 2 'with the reason and a next step'
+recovers 'a dead link'
+
+# --- the disks
+
+small=$work/small
+mkdir "$small"
+mount -t tmpfs -o size=1M tmpfs "$small"
+at_end "umount $small"
+job forget '' '"listing":"from"' >/dev/null
+run copy_pass "$from" "$small"
+is "$(echo "$out" | grep -c '"failed".*the disk of the new copy is full.*free up space')" 2 'both sides name a full disk' ||
+	diag "$out"
+mount -o remount,size=20M,nr_inodes=5 "$small"
+mkdir "$from/1" "$from/2" "$from/3" "$from/4" "$from/5"
+run copy_pass "$from" "$small"
+is "$(echo "$out" | grep -c '"failed".*the disk of the new copy is full')" 2 'and one without free inodes' || diag "$out"
+mount -o remount,nr_inodes=100 "$small"
+ok 'the pass succeeds when there is room' copy_pass "$from" "$small"
+ok 'and loses nothing' same_trees "$from" "$small"
+done_testing

@@ -1,0 +1,85 @@
+#!/bin/sh
+# Copies random trees in several passes, with changes between and during the passes, and compares the copies.
+#
+# TREES is the number of trees, and SEED the seed of the first. Each tree is one check, whose name begins with "tree".
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/apart.sh
+
+apart "$0"
+. tests/lib/volume-helper.sh
+
+seeds=$(seq "${SEED:-1}" $((${SEED:-1} + ${TREES:-6} - 1)))
+outside=$disk/outside
+
+helper_start sender
+helper_start receiver
+mkdir "$outside"
+"$BUILD/tool/volume-tree" "$outside" 0 100 none
+describe "$outside" >"$work/outside.txt"
+
+# change SEED ROUND STEPS
+change() {
+	"$BUILD/tool/volume-tree" "$disk/from$1" $(($1 * 10 + $2)) "$3" "$outside"
+}
+
+copied() {
+	copy_pass "$disk/from$1" "$disk/to$1" && same_trees "$disk/from$1" "$disk/to$1"
+}
+
+# The receiver has no volume, so the sender fails after it has listed the changes.
+pass_fails() {
+	! copy_pass "$disk/from$1" "$disk/none"
+}
+
+copied_while_changing() {
+	"$BUILD/tool/volume-tree" "$disk/from$1" "$1" 1000000000 "$outside" &
+	changing=$!
+	copy_pass "$disk/from$1" "$disk/to$1"
+	changing_code=$?
+	kill $changing
+	wait $changing
+	return $changing_code
+}
+
+# each FUNCTION [ARGUMENT…]: runs the function for each tree that has not failed, and keeps the output of a failure.
+each() {
+	each_function=$1
+	shift
+	for seed in $seeds; do
+		[ -e "$work/failed$seed" ] || "$each_function" "$seed" "$@" >"$work/output" 2>&1 ||
+			{ echo "$each_function, after round $round:" && cat "$work/output"; } >"$work/failed$seed"
+	done
+}
+
+for seed in $seeds; do
+	mkdir "$disk/from$seed" "$disk/to$seed"
+done
+round=1
+each change $round 400
+let_age
+each copied
+round=2
+each change $round 40
+let_age
+each copied
+round=3
+each change $round 40
+let_age
+each pass_fails
+round=4
+each change $round 10
+each copied
+round=5
+each copied_while_changing
+each copied
+
+for seed in $seeds; do
+	if [ -e "$work/failed$seed" ]; then
+		fail "tree $seed arrives identical" "$(head -n 30 "$work/failed$seed" | cut -c 1-400)"
+	else
+		pass "tree $seed arrives identical"
+	fi
+done
+is "$(describe "$outside" | diff -a "$work/outside.txt" -)" '' 'the directory to which links point is unchanged'
+done_testing
