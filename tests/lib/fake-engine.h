@@ -430,12 +430,48 @@ static void image_request(struct http_request *request, const char *rest)
 	}
 }
 
+/* A volume with `nfs` in its name has another driver, and one with `bind` mounts a directory. */
+static json_t *volume_json(const char *name)
+{
+	return json_pack("{s:s, s:s, s:s+, s:{s:s*}}", "Name", name, "Driver",
+			 strstr(name, "nfs") ? "nfs" : "local", "Mountpoint", "/volumes/", name,
+			 "Options", "device", strstr(name, "bind") ? "/srv" : NULL);
+}
+
+static void list_volumes(struct http_request *request)
+{
+	json_t *all = json_array();
+
+	for (char **name = engine.volumes; name && *name; name++)
+		json_array_append_new(all, volume_json(*name));
+	respond(request, 200, json_pack("{s:o}", "Volumes", all));
+}
+
+static void engine_remove_volume(const char *name)
+{
+	_cleanup_(strv_freep) char **old = steal(engine.volumes);
+
+	for (char **other = old; other && *other; other++)
+		if (!streq(*other, name))
+			strv_push(&engine.volumes, xstrdup(*other));
+}
+
 static void volume_request(struct http_request *request, const char *name)
 {
-	if (strv_contains(engine.volumes, name))
-		respond(request, 200, json_pack("{s:s}", "Name", name));
-	else
+	if (streq(name, "create")) {
+		_cleanup_json_ json_t *body = json_loads(request->body, 0, NULL);
+		const char *created = json_string_value(json_object_get(body, "Name"));
+
+		strv_push_unique(&engine.volumes, xstrdup(created));
+		respond(request, 201, volume_json(created));
+	} else if (!strv_contains(engine.volumes, name)) {
 		respond_message(request, 404, "no such volume");
+	} else if (streq(request->method, "DELETE")) {
+		engine_remove_volume(name);
+		fake_end(request, 0, 204);
+	} else {
+		respond(request, 200, volume_json(name));
+	}
 }
 
 static void network_request(struct http_request *request)
@@ -469,8 +505,9 @@ static bool engine_respond(struct http_request *request, const char *path)
 		fake_end(request, 0, 200);
 	else if (str_starts(path, "/info"))
 		respond(request, 200,
-			json_pack("{s:s, s:I, s:I}", "Architecture", "x86_64", "MemTotal",
-				  (json_int_t)1 << 30, "NCPU", (json_int_t)4));
+			json_pack("{s:s, s:s, s:I, s:I}", "Architecture", "x86_64", "DockerRootDir",
+				  "/engine", "MemTotal", (json_int_t)1 << 30, "NCPU",
+				  (json_int_t)4));
 	else if (str_starts(path, "/networks/create")) {
 		engine.no_network = false;
 		engine.network = NULL;
@@ -483,6 +520,8 @@ static bool engine_respond(struct http_request *request, const char *path)
 		create(request, path);
 	else if (str_starts(path, "/containers/"))
 		return container_request(request, path + strlen("/containers/"));
+	else if (streq(path, "/volumes"))
+		list_volumes(request);
 	else if (str_starts(path, "/volumes/"))
 		volume_request(request, path + strlen("/volumes/"));
 	else if (str_starts(path, "/exec/"))

@@ -1,0 +1,219 @@
+/* Tests the requests that list, adopt and remove the copies of volumes. */
+#include "tests/lib/fake-helper.h"
+
+#define MEASURED "{'state':'done','total_bytes':4096,'files':3}"
+
+static void add_volumes(const char *names)
+{
+	_cleanup_(strv_freep) char **words = strv_split(names, " ");
+
+	for (char **word = words; *word; word++)
+		strv_push(&engine.volumes, xstrdup(*word));
+}
+
+static void list(const char *request, const char *check)
+{
+	ask(SUBJECT_COPY_LIST, "%s", request);
+	job_end(job_take("\"check\""), check);
+}
+
+static void listing(void)
+{
+	machine_begin();
+	add_volumes("other ployz.blog.nfs ployz.blog.bind ployz-old-db");
+	strv_push(&agentd->migrated, xstrdup("old"));
+	state_set("d0", 3, COPY_REPLACED);
+	mount_by("backup", OLD, "exited");
+	list("{}", "{'state':'done','total_bytes':77}");
+	is_int((long long)count(answer.text, "engine_name"), 5, "only Ployz's volumes are listed");
+	has_part(answer.text, "\"users\":[\"backup\"]", "with their users");
+	has_part(answer.text, "\"ployz-old-db\"", "with a name of format 1");
+	has_part(answer.text, "has no volume " OLD ".3", "with a state whose data is gone");
+	has_part(answer.text, "driver nfs", "a foreign driver cannot move");
+	has_part(answer.text, "mount of /srv", "nor can a bound directory");
+	has_part(answer.text, "\"free_bytes\":77", "the helper reports the free space");
+	lacks_part(answer.text, "\"bytes\"", "nothing is measured unasked");
+	list("{'namespace':'blog','volumes':['nfs']}", "{'state':'failed','reason':'no rsync'}");
+	is_int((long long)count(answer.text, "engine_name"), 1, "a request selects copies");
+	has_part(answer.text, "\"problem\":\"no rsync\"", "each request checks the helper");
+	helper_stop();
+	ask(SUBJECT_COPY_LIST, "{}");
+	pass(1);
+	has_part(answer.text, "ployz-volume.socket", "a missing helper is a problem with a hint");
+	engine.away = true;
+	ask(SUBJECT_COPY_LIST, "{}");
+	is_answer("ENGINE", "an engine that is down is a failure");
+	machine_end();
+}
+
+static void measuring(void)
+{
+	struct taken slow, second;
+
+	machine_begin();
+	add_volumes("ployz.shop.b ployz.shop.c");
+	ask(SUBJECT_COPY_LIST, "{'measure':true}");
+	job_end(job_take("\"check\""), DONE);
+	slow = job_take(OLD);
+	second = job_take("shop.b");
+	ok(!is_readable(helper), "two volumes are measured at a time");
+	job_end(second, MEASURED);
+	job_end(job_take("shop.c"), "{'state':'failed','reason':'it is a tmpfs'}");
+	pass(TRANSFER_WAIT_USEC);
+	has_part(answer.text, "\"measuring\":true", "a slow volume does not delay the answer");
+	pass(2 * SIZES_KEEP_USEC);
+	job_end(slow, MEASURED);
+	ask(SUBJECT_COPY_LIST, "{'measure':true}");
+	is_int((long long)count(answer.text, "\"bytes\":4096"), 2, "early sizes wait for it");
+	has_part(answer.text, "it is a tmpfs", "a failure belongs to its copy");
+	lacks_part(answer.text, "measuring", "the answer is complete");
+	pass(SIZES_KEEP_USEC);
+	list("{'measure':true,'volumes':['b']}", DONE);
+	job_end(job_take("shop.b"), "{'state':'done','total_bytes':1}");
+	has_part(answer.text, "\"bytes\":1,", "old sizes are measured again");
+	machine_end();
+}
+
+static const struct adoption {
+	const char *name, *source;
+	int generation;
+	int state;	     /* of generation 1 */
+	const char *user;    /* state of a container that mounts `compose` */
+	const char *refusal; /* NULL: it is adopted */
+} adoptions[] = {
+	{ "a copy that exists", NULL, 1, COPY_LIVE, NULL, NULL },
+	{ "a missing copy", NULL, 6, COPY_LIVE, NULL, "no volume " NEW },
+	{ "a replaced copy", NULL, 1, COPY_REPLACED, NULL, "--from " OLD },
+	{ "an incomplete copy", NULL, 1, COPY_RECEIVING, NULL, "incomplete" },
+	{ "a volume of Compose", "compose", 6, COPY_LIVE, "exited", NULL },
+	{ "a volume in use", "compose", 6, COPY_LIVE, "running", "docker stop app" },
+	{ "a volume of a paused container", "compose", 6, COPY_LIVE, "paused", "mounts compose" },
+	{ "a missing source", "../none", 6, COPY_LIVE, NULL, "no volume ../none" },
+	{ "a source with another driver", "nfs", 6, COPY_LIVE, NULL, "driver nfs" },
+	{ "another Ployz volume", "ployz.blog.db", 6, COPY_LIVE, NULL, "blog/db" },
+	{ "a replaced source", OLD, 6, COPY_REPLACED, NULL, NULL },
+	{ "an incomplete source", OLD, 6, COPY_RECEIVING, NULL, "incomplete" },
+	{ "a source for a name that exists", "compose", 1, COPY_LIVE, NULL, "already has" },
+};
+
+static void adopt(const struct adoption *row)
+{
+	_cleanup_free_ char *more =
+		row->source ? xasprintf(",'source':'%s'", row->source) : xstrdup("");
+
+	machine_begin();
+	add_volumes("compose nfs ployz.blog.db");
+	if (row->state != COPY_LIVE)
+		state_set("d1", 1, (enum copy_state)row->state);
+	if (row->user)
+		mount_by("app", "compose", row->user);
+	order(SUBJECT_COPY_ADOPT, row->generation, more);
+	if (row->source && !row->refusal) {
+		is(state_of(6), "receiving", "a copy is receiving while it is filled");
+		job_end(job_take(row->source), DONE);
+		order(SUBJECT_COPY_ADOPT, row->generation, more);
+	}
+	is_step(row->refusal ? "failed" : "done", row->refusal, row->name);
+	ok(streq(state_of(row->generation), "confirmed") == !row->refusal, "  with its state");
+	if (row->state != COPY_RECEIVING) {
+		order(SUBJECT_COPY_ABORT, row->generation, "");
+		is_int((long long)strv_count(engine.volumes), 4, "  an abort deletes no old data");
+	}
+	machine_end();
+}
+
+#define ROW(machine, generation) \
+	"[{'name':'data','machine':'" machine "','driver':'dir','generation':" #generation "}]"
+
+static const struct removal {
+	const char *name;
+	const char *head; /* more fields; NULL: the head is that of the open deploy d1 */
+	int state;
+	bool mounted;
+	const char *refusal; /* NULL: it is removed */
+} removals[] = {
+	{ "the current copy", "'volumes':" ROW("m1", 1), .refusal = "current copy" },
+	{ "an uncommitted copy", "'uncommitted':" ROW("m1", 1), .refusal = "current copy" },
+	{ "a replaced copy that a restored head names", "'volumes':" ROW("m1", 1), COPY_REPLACED,
+	  .refusal = "current copy" },
+	{ "a replaced copy with a reused name", "'uncommitted':" ROW("m1", 1),
+	  .state = COPY_REPLACED },
+	{ "an earlier generation", "'volumes':" ROW("m1", 6), .state = COPY_REPLACED },
+	{ "a copy of a volume on another machine", "'volumes':" ROW("m2", 1), .refusal = NULL },
+	{ "a mounted copy", "'volumes':[]", COPY_REPLACED, true, "docker rm -f backup" },
+	{ "a copy of the open deploy", NULL, COPY_CONFIRMED, .refusal = "deploy attach d1" },
+	{ "a replaced copy during a deploy", NULL, .state = COPY_REPLACED },
+};
+
+static void ask_remove(void)
+{
+	ask(SUBJECT_COPY_REMOVE, "{'namespace':'shop','volume':'data','generation':1}");
+}
+
+static void put_head(const char *fields)
+{
+	_cleanup_free_ char *row =
+		xasprintf("{'namespace':'shop','writer':'d1','epoch':5,'generation':1,%s}", fields);
+	_cleanup_json_ json_t *json = json_of(row);
+	_cleanup_free_ char *text = json_text(json);
+
+	store_put(STREAM_INTENT, "ployz.v1.intent.namespace.shop", text);
+}
+
+static void remove_copy(const struct removal *row)
+{
+	machine_begin();
+	if (row->state != COPY_LIVE)
+		state_set("d1", 1, (enum copy_state)row->state);
+	if (row->mounted)
+		mount_by("backup", OLD, "exited");
+	if (row->head)
+		put_head(row->head);
+	ask_remove();
+	is_step(row->refusal ? "failed" : "done", row->refusal, row->name);
+	ok(strv_contains(engine.volumes, OLD) == !!row->refusal, "  with its data");
+	is(state_of(1), row->refusal && row->state ? copy_state_names[row->state] : "none",
+	   "  and its state");
+	machine_end();
+}
+
+static void slow_removal(void)
+{
+	machine_begin();
+	state_set("d0", 1, COPY_REPLACED);
+	store_put(STREAM_INTENT, "ployz.v1.intent.namespace.shop", "[");
+	ask_remove();
+	ok(answer.given && !answer.text, "nothing is removed without a readable head");
+	put_head("'volumes':[]");
+	engine.refuse = "DELETE";
+	ask_remove();
+	pass(SECOND);
+	is_step("failed", NULL, "the engine's refusal is reported");
+	engine.refuse = NULL;
+	engine.hold = "DELETE";
+	ask_remove();
+	pass(TRANSFER_WAIT_USEC);
+	is_step("running", NULL, "a slow removal is repeated");
+	is(state_of(1), "replaced", "the state stays as long as the data");
+	engine.hold = NULL;
+	settle();
+	ask_remove();
+	is_step("done", NULL, "removing what is absent succeeds");
+	is(state_of(1), "none", "and the state is gone");
+	add_volumes("ployz.gone.data");
+	ask(SUBJECT_COPY_REMOVE, "{'namespace':'gone','volume':'data','generation':1}");
+	ok(!strv_count(engine.volumes), "a namespace needs no head");
+	machine_end();
+}
+
+int main(void)
+{
+	listing();
+	measuring();
+	for (size_t i = 0; i < ARRAY_SIZE(adoptions); i++)
+		adopt(&adoptions[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(removals); i++)
+		remove_copy(&removals[i]);
+	slow_removal();
+	return surroundings_done();
+}
