@@ -1,6 +1,6 @@
 /* Drain (pure): plans how a namespace leaves some machines. What cannot move stays, with the
  * reason; it never refuses the plan. */
-#include "placerd/placerd.h"
+#include "placerd/relocation.h"
 
 static bool is_drained(const struct planning *planning, const char *machine)
 {

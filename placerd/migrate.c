@@ -1,5 +1,5 @@
 /* Migrate (pure): plans the move of one service or slot to a machine that the operator names. */
-#include "placerd/placerd.h"
+#include "placerd/relocation.h"
 
 static struct placing *find_service(struct planning *planning, const char *name)
 {

@@ -1,6 +1,6 @@
 /* Move (pure): finds the services and volumes that must move together, checks their source and
  * target, and adds them to the plan. */
-#include "placerd/placerd.h"
+#include "placerd/relocation.h"
 
 /* Free disk space is compared in coarse steps, so that the executed plan has the target of the
  * previewed one. */

@@ -1,6 +1,6 @@
 /* Plan (pure): computes the actions of a deploy from a manifest, the committed state and the
  * machines. */
-#include "placerd/placerd.h"
+#include "placerd/relocation.h"
 
 static struct placing placing_of(struct planning *planning, const struct service *service)
 {

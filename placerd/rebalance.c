@@ -2,7 +2,7 @@
  *
  * It first changes only the number of slots of each service on each machine, one step at a time,
  * while a step improves the spread. Then it moves the difference, so no slot moves in vain. */
-#include "placerd/placerd.h"
+#include "placerd/relocation.h"
 
 /* The slots of one service on one machine. */
 struct share {

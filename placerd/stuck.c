@@ -1,6 +1,6 @@
 /* Stuck (pure): keeps the slots that cannot move or do not run, so that they do not block the rest
  * of their namespace. */
-#include "placerd/placerd.h"
+#include "placerd/relocation.h"
 
 void stuck_keep(struct placing *placing, const struct slot *slot, const char *stays,
 		const char *hint)
