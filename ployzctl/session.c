@@ -309,7 +309,7 @@ static int enter_network(const char *path, struct failure *failure)
 	return failure_set(failure, FAILURE_UNREACHABLE,
 			   r == -EPERM || r == -EACCES
 				   ? "run the command as root"
-				   : "start the machine with `ployzctl dev start`",
+				   : "start the machine with `ployzctl dev start MACHINE`",
 			   "cannot enter network namespace %s: %s", path,
 			   r == -EINVAL ? "the machine is off" : strerror(-r));
 }

@@ -39,7 +39,8 @@ static void transport_failure(const struct ask *ask, int error, struct failure *
 		return;
 	case -ETIMEDOUT:
 		waited = duration_human(ask->timeout_usec);
-		hint = xasprintf("see the daemon's log: journalctl -u ployz-%s", owner);
+		hint = xasprintf("on that machine, see the daemon's log: journalctl -u ployz-%s",
+				 owner);
 		failure_set(failure, FAILURE_TIMEOUT, hint,
 			    "%s of machine %s did not answer within %s", owner, machine, waited);
 		return;

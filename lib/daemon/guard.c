@@ -18,7 +18,7 @@
 #define OPERATOR_INBOX "_INBOX." USER_OPERATOR "."
 #define UNSIGNED_HINT                                                   \
 	"use a context with an operator's key (--context), or run the " \
-	"command as root on a machine that got an operator from `ployzctl init` or a join"
+	"command as root on a machine that got an operator from `ployzctl init NAME` or a join"
 #define GRANT_HINT "run `ployzctl operator grant %s` on a machine that has one"
 /* Limits on the number and total size of the requests that are being checked. Reading an operator's
  * record from the store may take seconds. */

@@ -108,9 +108,12 @@ void lease_refusal(const struct lease *lease, uint64_t quiet_usec, uint64_t now_
 			    lease->machine ? lease->machine : "unknown", age);
 		return;
 	}
-	hint = xasprintf("wait for the deploy to finish (`ployzctl deploy attach %s`), or run "
-			 "`ployzctl lease break %s`",
-			 lease->deploy ? lease->deploy : "ID", lease->ns);
+	hint = lease->deploy
+		       ? xasprintf("wait for the deploy to finish (`ployzctl deploy attach %s`), "
+				   "or run `ployzctl lease break %s`",
+				   lease->deploy, lease->ns)
+		       : xasprintf("wait until it is released, or run `ployzctl lease break %s`",
+				   lease->ns);
 	failure_set(failure, FAILURE_LEASE_HELD, hint,
 		    "cannot take the lease of namespace %s: %s has held it for %s %s on machine %s "
 		    "since %s (%s ago); if the holder has exited, the lease expires in at most %s",

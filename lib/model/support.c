@@ -58,7 +58,8 @@ static char *next_step(const struct support *support, char *const *machines)
 	strbuf_printf(&text,
 		      "run `ployzctl upgrade run %s` (add `--package FILE` unless apt has the new "
 		      "version), or `systemctl restart ployz.target` on a machine that already has "
-		      "the new package",
+		      "the new package, one machine at a time and only while `ployzctl upgrade "
+		      "plan` finds no problem",
 		      words);
 	return strbuf_steal(&text);
 }

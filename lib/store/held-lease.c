@@ -90,11 +90,17 @@ static void lose(struct held_lease *held, const char *hint, const char *format, 
 	enter(held, HELD_LOST);
 }
 
+static char *holder_hint(const struct held_lease *held)
+{
+	return xasprintf("check the holder with `ployzctl lease show %s`, then repeat the command",
+			 held->lease->ns);
+}
+
 static void on_deadline(void *userdata)
 {
 	struct held_lease *held = userdata;
 
-	lose(held, "check the store with `ployzctl status`, then deploy again",
+	lose(held, "check the store with `ployzctl status`, then repeat the command",
 	     "lease of namespace %s lost: it could not be renewed in time%s%s", held->lease->ns,
 	     failure_is_set(&held->failure) ? ": " : "",
 	     failure_is_set(&held->failure) ? held->failure.message : "");
@@ -159,13 +165,15 @@ static void on_taken(struct held_lease *held, enum cas_outcome outcome, uint64_t
 static void on_renewed(struct held_lease *held, enum cas_outcome outcome, uint64_t revision,
 		       const struct failure *failure)
 {
+	_cleanup_free_ char *hint = holder_hint(held);
+
 	if (outcome == CAS_DONE)
 		acknowledged(held, revision);
 	if (held->releasing) {
 		write_release(held);
 	} else if (outcome == CAS_CONFLICT || outcome == CAS_SUPERSEDED) {
-		lose(held, "check the holder with `ployzctl lease show`, then deploy again",
-		     "lease of namespace %s lost: another process changed it", held->lease->ns);
+		lose(held, hint, "lease of namespace %s lost: another process changed it",
+		     held->lease->ns);
 	} else if (outcome != CAS_DONE) {
 		/* The lease stays held until the deadline. */
 		failure_copy(&held->failure, failure);
@@ -378,10 +386,11 @@ void held_lease_raise(struct held_lease *held, int64_t above)
 void held_lease_observe(struct held_lease *held, const struct lease *lease, uint64_t revision)
 {
 	bool is_held = held->state == HELD_HELD || held->state == HELD_RAISING;
+	_cleanup_free_ char *hint = holder_hint(held);
 
 	if (!is_held || revision <= held->revision || streq(lease->nonce, held->lease->nonce))
 		return;
-	lose(held, "check the holder with `ployzctl lease show`, then deploy again",
+	lose(held, hint,
 	     lease->state == LEASE_FREE ? "lease of namespace %s lost: broken by %s"
 					: "lease of namespace %s lost: taken over by %s",
 	     held->lease->ns,

@@ -116,7 +116,8 @@ static int api_error(const json_t *json, const char *what, struct failure *failu
 		    : code == JS_ERR_ENTRY_TOO_LARGE
 			    ? "make the entry smaller; instances, ports, files and environment "
 			      "variables count towards the limit"
-			    : "read the store's log, and run `ployzctl status` to check its free "
+			    : "on a machine of the store, see `journalctl -u ployz-store`, and run "
+			      "`ployzctl status` to check its free "
 			      "disk space",
 		    "cannot use %s: the store refused the request: %s (JetStream error %d)", what,
 		    text ? text : "no reason given", code);
@@ -133,7 +134,8 @@ int stream_answer(int error, const struct bus_message *reply, const char *what, 
 	*ret = json_bounded(reply->data, reply->size, 0, NULL);
 	if (json_is_object(*ret))
 		return api_error(*ret, what, failure);
-	failure_set(failure, FAILURE_BUG, "read the store's log",
+	failure_set(failure, FAILURE_BUG,
+		    "on a machine of the store, see `journalctl -u ployz-store`",
 		    "cannot decode the store's answer for %s: it is not a JSON object", what);
 	return 0;
 }
@@ -176,7 +178,8 @@ static void on_appended(int error, const struct bus_message *reply, void *userda
 	} else if (!sequence) {
 		/* Neither an acknowledgement nor an error: treated as no answer. */
 		outcome = STREAM_UNKNOWN;
-		failure_set(&failure, FAILURE_NO_QUORUM, "read the store's log",
+		failure_set(&failure, FAILURE_NO_QUORUM,
+			    "on a machine of the store, see `journalctl -u ployz-store`",
 			    "cannot decode the store's answer for %s: it has no sequence number",
 			    call->what);
 	}
@@ -246,7 +249,8 @@ static void on_message(int error, const struct bus_message *reply, void *userdat
 		failure_clear(&failure);
 	else if (!failure_is_set(&failure) &&
 		 entry_decode(json_object_get(json, "message"), &entry, &data) < 0)
-		failure_set(&failure, FAILURE_BUG, "read the store's log",
+		failure_set(&failure, FAILURE_BUG,
+			    "on a machine of the store, see `journalctl -u ployz-store`",
 			    "cannot decode the store's answer for %s: the entry is malformed",
 			    call->what);
 	call->fn.entry(failure_is_set(&failure) ? &failure : NULL, data ? &entry : NULL,

@@ -68,9 +68,8 @@ static int open_directory(struct join_files *files, struct failure *failure)
 	if (flock(files->lock, LOCK_EX | LOCK_NB) == 0)
 		return 0;
 	free(steal(files->directory));
-	return failure_set(
-		failure, FAILURE_REFUSED, "wait until it has finished",
-		"cannot join a cluster: another `ployzctl join` is running on this machine");
+	return failure_set(failure, FAILURE_REFUSED, "wait until it has finished",
+			   "cannot join a cluster: another `join` is running on this machine");
 }
 
 int join_files_open(const struct meshd_config *config, struct join_files *ret,

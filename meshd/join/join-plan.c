@@ -21,9 +21,10 @@ int join_check(const struct marker *marker, const struct init_request *request, 
 	_cleanup_free_ char *hint = NULL;
 
 	if (marker) {
-		hint = xasprintf("to join as a new machine, remove this machine from that cluster "
-				 "with `ployzctl machine rm`, stop ployz.target and remove %s",
-				 state);
+		hint = xasprintf(
+			"to join as a new machine, remove this machine from that cluster "
+			"with `ployzctl machine rm MACHINE`, stop ployz.target and remove %s",
+			state);
 		return failure_set(failure, FAILURE_REFUSED, hint,
 				   "cannot join a cluster: this machine belongs to %s%s",
 				   marker->cluster ? "cluster " : "store ",
@@ -32,7 +33,7 @@ int join_check(const struct marker *marker, const struct init_request *request, 
 	if (request) {
 		hint = xasprintf("to join another cluster, stop ployz.target and remove %s", state);
 		return failure_set(failure, FAILURE_REFUSED, hint,
-				   "cannot join a cluster: `ployzctl init` has already made this "
+				   "cannot join a cluster: `init` has already made this "
 				   "the first machine of cluster %s",
 				   request->cluster);
 	}

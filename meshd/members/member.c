@@ -494,6 +494,7 @@ int member_state(const struct membership *membership, const struct machine_state
 	int to = request->life_cycle, r = 0;
 	_cleanup_free_ char *what = row ? cannot(to, row->member) : NULL;
 	struct member *wanted;
+	_cleanup_free_ char *hint = NULL;
 
 	if (!row)
 		return -ENOENT;
@@ -519,10 +520,11 @@ int member_state(const struct membership *membership, const struct machine_state
 		return r;
 	/* This is checked last, because on this error ployzctl moves the store and repeats the
 	 * request. */
-	if (to == MACHINE_REMOVED && row->member->seat)
-		return failure_set(failure, FAILURE_HAS_STORE,
-				   "run `ployzctl quorum replace` first", "%s: it has a store",
-				   what);
+	if (to == MACHINE_REMOVED && row->member->seat) {
+		hint = xasprintf("run `ployzctl quorum replace %s` first",
+				 member_name(row->member));
+		return failure_set(failure, FAILURE_HAS_STORE, hint, "%s: it has a store", what);
+	}
 	wanted = codec_copy(&member_schema, row->member);
 	wanted->life_cycle = to;
 	*ret = next_record(row->member, wanted, request->operator_, request->why);

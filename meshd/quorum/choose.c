@@ -574,10 +574,10 @@ static int choose_recover(struct choice *choice)
 				      "no mirror of %s is reachable on machine %s",
 				      streams_rows[i].name, choice->named->name);
 		if (!probed_machine_mirror(source, streams_rows[i].name))
-			return refuse(
-				choice, FAILURE_REFUSED,
-				"start another machine of the cluster, or run `ployzctl restore`",
-				"no mirror of %s is reachable", streams_rows[i].name);
+			return refuse(choice, FAILURE_REFUSED,
+				      "start another machine of the cluster, or run `ployzctl "
+				      "restore FILE --key FILE`",
+				      "no mirror of %s is reachable", streams_rows[i].name);
 		pairs_add(&order->sources, streams_rows[i].name, source->machine);
 	}
 	return 0;

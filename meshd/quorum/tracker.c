@@ -436,6 +436,9 @@ void tracker_polled(struct tracker *tracker)
 static void find_problem(const struct tracker *tracker, struct failure *failure)
 {
 	const struct quorum *current = tracker->note->current;
+	_cleanup_free_ char *replace = xasprintf("move the store with `ployzctl quorum replace "
+						 "%s`, or see its log: journalctl -u ployz-store",
+						 tracker->meshd->machine);
 
 	if (failure_is_set(&tracker->error)) {
 		failure_copy(failure, &tracker->error);
@@ -456,9 +459,7 @@ static void find_problem(const struct tracker *tracker, struct failure *failure)
 			    "upgrade the local nats-server to the same version",
 			    "cannot rebuild the local mirrors: the store runs a newer nats-server");
 	} else if (tracker->behind_confirmed) {
-		failure_set(failure, FAILURE_FAILED,
-			    "move the store with `ployzctl quorum replace`, or see its log: "
-			    "journalctl -u ployz-store",
+		failure_set(failure, FAILURE_FAILED, replace,
 			    "the replica of %s on this machine is not current", tracker->behind);
 	}
 }

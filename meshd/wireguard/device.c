@@ -74,6 +74,9 @@ static void notice_new_link(struct device *device, const struct local_link *link
 static int ensure_link(struct device *device, struct links *links, struct failure *failure)
 {
 	int r = links_read(device->name, links);
+	_cleanup_free_ char *hint =
+		xasprintf("remove it with `ip link del %s`, or change `wireguard` in ployz.conf",
+			  device->name);
 
 	if (r >= 0 && !links->device) {
 		if (device->mode == WIREGUARD_USERSPACE)
@@ -94,9 +97,7 @@ static int ensure_link(struct device *device, struct links *links, struct failur
 		streq(links->device->kind, "wireguard") ? &wireguard_kernel : &wireguard_userspace;
 	if ((device->mode == WIREGUARD_KERNEL && device->ops != &wireguard_kernel) ||
 	    (device->mode == WIREGUARD_USERSPACE && device->ops != &wireguard_userspace))
-		return failure_set(failure, FAILURE_REFUSED,
-				   "remove it with `ip link del`, or change `wireguard` in "
-				   "ployz.conf",
+		return failure_set(failure, FAILURE_REFUSED, hint,
 				   "cannot use %s: it is a %s device", device->name,
 				   device->ops->label);
 	notice_new_link(device, links->device);

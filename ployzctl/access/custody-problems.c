@@ -185,19 +185,17 @@ static char *where_to_run(const struct keyring *keyring, const char *fallback)
 /* Returns the step that must precede `secret seal`, or an empty string. The caller owns it. */
 static char *upgrade_first(const struct keyring *keyring)
 {
-	_cleanup_(strv_freep) char **older = NULL;
-	_cleanup_free_ char *words = NULL;
+	_cleanup_(support_clear) struct support support = { NULL, 0 };
+	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
+	pairs_add(&needs, feature_name(FEATURE_SECRET_SEAL), "it");
+	/* A machine that does not answer is a problem of its own. */
 	for (struct map_item *i = NULL; (i = map_next(&keyring->members, i));)
-		if (!strv_contains(keyring_features(keyring, i->key),
-				   feature_name(FEATURE_SECRET_SEAL)))
-			strv_push(&older, xstrdup(i->key));
-	words = strv_join(older, " ");
-	if (!older)
+		support_add(&support, i->key, keyring_features(keyring, i->key), true);
+	if (support_check(&support, &needs, &failure) == 0)
 		return xstrdup("");
-	return xasprintf("run `ployzctl upgrade run %s` (add `--package FILE` unless apt has the "
-			 "new version), then ",
-			 words);
+	return xasprintf("%s; then ", failure.hint);
 }
 
 static void check_secrets(const struct keyring *keyring, size_t losses, struct problem_list *list)

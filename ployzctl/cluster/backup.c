@@ -63,7 +63,7 @@ static int read_key(const char *path, char **ret, struct failure *failure)
 	}
 	if (!public_key)
 		return failure_set(failure, FAILURE_INVALID,
-				   "use a file created by `ployzctl backup key`",
+				   "use a file created by `ployzctl backup key FILE`",
 				   "cannot read key %s: %s", path,
 				   r < 0 ? strerror(-r) : "it is not a private key for backups");
 	*ret = xstrdup(text + strlen(KEY_PREFIX));

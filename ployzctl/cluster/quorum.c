@@ -55,6 +55,17 @@ static bool end_with_problem(struct quorum_task *task, const struct quorum_plan 
 	return false;
 }
 
+/* Whether meshd answers on a majority of the machines that run a replicated store. */
+static bool may_be_electing(const struct quorum_plan *plan)
+{
+	size_t up = 0;
+
+	for (size_t i = 0; i < plan->n_machines; i++)
+		up += plan->machines[i].probe &&
+		      quorum_seat(plan->current, plan->machines[i].machine);
+	return plan->current->n_seats > 1 && 2 * up > plan->current->n_seats;
+}
+
 static bool show(struct quorum_task *task, const struct quorum_plan *plan)
 {
 	_cleanup_free_ char *streams = quorum_streams_table(plan);
@@ -66,6 +77,11 @@ static bool show(struct quorum_task *task, const struct quorum_plan *plan)
 		puts("");
 		terminal_line(stdout, "%s", summary);
 	}
+	if (plan->n_streams < STREAMS_COUNT && !plan->running && may_be_electing(plan))
+		return end_with_problem(
+			task, plan,
+			"most of its machines are up, so it may be electing a leader; if it is "
+			"still down in 30 s, see `journalctl -u ployz-store` on them");
 	if (plan->n_streams < STREAMS_COUNT && !plan->running)
 		return end_with_problem(task, plan,
 					"start the machines that run the store; if they are lost, "

@@ -174,6 +174,19 @@ static int prepare(struct restore *restore, const struct quorum_request *request
 	return r < 0 ? r : share_secrets(restore);
 }
 
+/* `secret` is NS/NAME. */
+static void warn_unopened(const char *secret)
+{
+	_cleanup_free_ char *ns = xstrndup(secret, strcspn(secret, "/"));
+	_cleanup_free_ char *set = secret_set_command(ns, secret + strlen(ns) + 1);
+	_cleanup_free_ char *hint = xasprintf("run `%s` after the restore", set);
+
+	session_refuse(FAILURE_REFUSED, hint,
+		       "cannot seal secret %s to this machine: the backup's key cannot decrypt "
+		       "every version of the secret",
+		       secret);
+}
+
 static bool confirm(const struct restore *restore, bool yes, int *ret_code)
 {
 	static const char on_new[] = "The machines in the backup will be marked as removed, and no "
@@ -197,10 +210,7 @@ static bool confirm(const struct restore *restore, bool yes, int *ret_code)
 			      "lose fewer entries",
 			      freshest->name);
 	for (char **name = restore->unopened; name && *name; name++)
-		session_refuse(FAILURE_REFUSED, "run `ployzctl secret set` after the restore",
-			       "cannot seal secret %s to this machine: the backup's key cannot "
-			       "decrypt every version of the secret",
-			       *name);
+		warn_unopened(*name);
 	return session_confirm(yes, restore->new_machine ? on_new : on_member, "restore the backup",
 			       ret_code);
 }

@@ -46,6 +46,7 @@ struct status {
 	char *usage_error;
 	/* The lease, usage and route requests were refused because this machine has no operator. */
 	bool lacks_key;
+	bool leaderless;	/* one of these requests failed because the store has no quorum */
 	struct keyring keyring; /* empty if it could not be read */
 	char *keyring_error;
 	struct observed *observed;

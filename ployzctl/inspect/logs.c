@@ -237,7 +237,7 @@ static void renew_source(struct source *source)
 	if (source->ended)
 		return;
 	if (!source->logs->options.follow && ++source->quiet >= IDLE_RENEWALS_MAX) {
-		session_refuse(FAILURE_TIMEOUT, "run `ployzctl logs` again",
+		session_refuse(FAILURE_TIMEOUT, "repeat the command",
 			       "cannot show all output from machine %s: the stream was interrupted",
 			       source->machine);
 		source->logs->code = EXIT_NO;

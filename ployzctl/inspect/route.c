@@ -110,10 +110,9 @@ static void on_routes(const char *machine, const struct failure *failure, void *
 					    "follow the store and is serving the last known state",
 					    machine, list->stale_since));
 	if (list->proxy_error)
-		add_error(routes,
-			  xasprintf("cannot serve any route on machine %s: %s; " NEXT_RESTART(
-					    "gateway"),
-				    machine, list->proxy_error));
+		add_error(routes, xasprintf("cannot serve any route on machine %s: %s; on that "
+					    "machine, " NEXT_RESTART("gateway"),
+					    machine, list->proxy_error));
 	if (routes->ctl->options.json)
 		print_json(machine, list);
 	for (size_t i = 0; i < list->n_routes; i++)

@@ -3,33 +3,95 @@
 
 /* --- the store */
 
+#define NEXT_ELECTION \
+	"it may be electing a leader; if it is still down in 30 s, run `ployzctl quorum show`"
+
+/* Returns the count `key` ("machines" or "reachable") from the status of a meshd, or 0 for other
+ * daemons. */
+static int64_t mesh_count(const struct observed *observed, const char *key)
+{
+	return json_integer_value(json_object_get(json_object_get(observed->answer, "mesh"), key));
+}
+
+/* Returns the quorum according to the local meshd, or NULL if that meshd does not answer. */
+static struct quorum *status_quorum(const struct status *status)
+{
+	void *quorum = NULL;
+
+	for (size_t i = 0; !quorum && i < status->n_observed; i++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+		if (streq(status->observed[i].machine, status->ctl->local))
+			codec_decode_new(&quorum_schema,
+					 json_object_get(status->observed[i].answer, "quorum"),
+					 CODEC_LENIENT, &quorum, &failure);
+	}
+	return quorum;
+}
+
+/* Whether the mesh reaches so many machines that a majority of the store's machines must be up. A
+ * recovery is then refused, and not needed. */
+static bool majority_is_up(const struct status *status, const struct quorum *quorum)
+{
+	for (size_t i = 0; quorum && i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+		int64_t away = mesh_count(o, "machines") - mesh_count(o, "reachable");
+
+		if (streq(o->machine, status->ctl->local) && mesh_count(o, "machines"))
+			return 2 * away < (int64_t)quorum->n_seats;
+	}
+	return false;
+}
+
+static const char *outage_step(const struct status *status)
+{
+	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
+
+	if (!quorum || quorum->n_seats <= 1)
+		return "on the machine that runs the store, " NEXT_RESTART("store");
+	return majority_is_up(status, quorum)
+		       ? NEXT_ELECTION
+		       : "run `ployzctl quorum show` to see which of its machines answer";
+}
+
+/* `error` may already say what has failed. `log` is the next step unless the store is the cause. */
+static void add_unread(const struct status *status, const char *what, const char *error,
+		       const char *log, struct problem_list *problems)
+{
+	const char *next = status->snapshot->mirror || status->leaderless
+				   ? "run `ployzctl quorum show` to check the store"
+				   : log;
+
+	if (error && str_starts(error, what))
+		problem_add(problems, "%s; %s", error, next);
+	else if (error)
+		problem_add(problems, "%s: %s; %s", what, error, next);
+}
+
 static void store_problems(const struct status *status, struct problem_list *problems)
 {
 	const struct snapshot *snapshot = status->snapshot;
 
 	if (snapshot->mirror)
 		problem_add(problems,
-			    "store unreachable: using the local mirrors of machine %s; on the "
-			    "machine that runs the store, " NEXT_RESTART("store"),
-			    status->ctl->local);
+			    "store unreachable: using the local mirrors of machine %s; %s",
+			    status->ctl->local, outage_step(status));
 	for (char **error = snapshot->errors; error && *error; error++)
 		problem_add(problems, "%s; its last good entry stays in effect", *error);
-	if (status->records_error)
-		problem_add(problems, "cannot read the deploy records: %s; " NEXT_LOG("store"),
-			    status->records_error);
+	add_unread(status, "cannot read the deploy records", status->records_error,
+		   NEXT_LOG("store"), problems);
 	for (char **error = status->records ? status->records->errors : NULL; error && *error;
 	     error++)
 		problem_add(problems, "%s", *error);
-	if (status->keyring_error && !status->records_error)
-		problem_add(problems,
-			    "cannot check the keys of the machines: %s; " NEXT_LOG("store"),
-			    status->keyring_error);
-	if (status->leases_error && !status->lacks_key)
-		problem_add(problems, "cannot read the leases: %s; " NEXT_LOG("leased"),
-			    status->leases_error);
-	if (status->usage_error && !status->lacks_key)
-		problem_add(problems, "cannot read the store's usage: %s; " NEXT_LOG("meshd"),
-			    status->usage_error);
+	if (!status->records_error)
+		add_unread(status, "cannot check the keys of the machines", status->keyring_error,
+			   NEXT_LOG("store"), problems);
+	if (!status->lacks_key) {
+		add_unread(status, "cannot read the leases", status->leases_error,
+			   NEXT_LOG("leased"), problems);
+		add_unread(status, "cannot read the store's usage", status->usage_error,
+			   NEXT_LOG("meshd"), problems);
+	}
 	for (size_t i = 0; status->usage && i < status->usage->n_streams; i++) {
 		const struct stream_usage *stream = &status->usage->streams[i];
 
@@ -81,13 +143,6 @@ static bool is_unreachable(const struct status *status, const char *machine)
 	return asked > 1;
 }
 
-/* Returns the count `key` ("machines" or "reachable") from the status of a meshd, or 0 for other
- * daemons. */
-static int64_t mesh_count(const struct observed *observed, const char *key)
-{
-	return json_integer_value(json_object_get(json_object_get(observed->answer, "mesh"), key));
-}
-
 /* Whether this machine can reach neither the store nor any other machine. Either the network has
  * failed, or the machine was removed while it was offline; the two cases cannot be distinguished
  * here. */
@@ -107,22 +162,6 @@ static bool is_isolated(const struct status *status)
 		others = true;
 	}
 	return others && status->snapshot->mirror;
-}
-
-/* Returns the quorum according to the local meshd, or NULL if that meshd does not answer. */
-static struct quorum *status_quorum(const struct status *status)
-{
-	void *quorum = NULL;
-
-	for (size_t i = 0; !quorum && i < status->n_observed; i++) {
-		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-		if (streq(status->observed[i].machine, status->ctl->local))
-			codec_decode_new(&quorum_schema,
-					 json_object_get(status->observed[i].answer, "quorum"),
-					 CODEC_LENIENT, &quorum, &failure);
-	}
-	return quorum;
 }
 
 static bool stores_report_error(const struct status *status, const struct quorum *quorum)
@@ -207,6 +246,9 @@ static void add_unreachable(const struct status *status, const char *machine,
 			    "then run `ployzctl machine ls` on another machine; if all other "
 			    "machines are lost, run `ployzctl recover` here",
 			    status->ctl->local);
+	else if (snapshot->mirror && majority_is_up(status, quorum))
+		problem_add(problems, "cannot query other machines: the store is unreachable; %s",
+			    outage_step(status));
 	else if (seat && quorum->n_seats == 1)
 		problem_add(problems,
 			    "machine %s does not answer (it runs the store); restart the machine, "
@@ -226,6 +268,17 @@ static void add_unreachable(const struct status *status, const char *machine,
 			      problems);
 }
 
+/* Returns the words that put a step on the machine concerned, or an empty string. A command of
+ * ployzctl works on any machine. */
+static const char *where(const struct status *status, const char *machine, const char *next)
+{
+	const char *command = strchr(next, '`');
+	bool local = command ? !str_starts(command, "`ployzctl ") && str_starts(next, "run `")
+			     : str_starts(next, NEXT_LOG(""));
+
+	return local && !streq(machine, status->ctl->local) ? "on that machine, " : "";
+}
+
 static void add_unanswered(const struct status *status, const struct observed *o,
 			   struct problem_list *problems)
 {
@@ -240,19 +293,21 @@ static void add_unanswered(const struct status *status, const struct observed *o
 	else if (is_unreachable(status, o->machine) && !streq(o->machine, status->ctl->local))
 		add_unreachable(status, o->machine, problems);
 	else
-		problem_add(problems, "%s of machine %s unreachable: %s; " NEXT_RESTART("%s"),
-			    o->daemon, o->machine, o->error, o->daemon, o->daemon);
+		problem_add(problems, "%s of machine %s unreachable: %s; %s" NEXT_RESTART("%s"),
+			    o->daemon, o->machine, o->error,
+			    where(status, o->machine, NEXT_RESTART("")), o->daemon, o->daemon);
 }
 
 /* If the daemon's hint is to run `ployzctl status`, suggests reading the daemon's log instead. */
-static void add_reported(const struct observed *o, const struct problem *problem,
-			 struct problem_list *problems)
+static void add_reported(const struct status *status, const struct observed *o,
+			 const struct problem *problem, struct problem_list *problems)
 {
 	bool useful = problem->next && !str_starts(problem->next, NEXT_STATUS);
 	_cleanup_free_ char *log = xasprintf(NEXT_LOG("%s"), o->daemon);
+	const char *next = useful ? problem->next : log;
 
-	problem_date(problem_add(problems, "%s of machine %s: %s; %s", o->daemon, o->machine,
-				 problem->what, useful ? problem->next : log),
+	problem_date(problem_add(problems, "%s of machine %s: %s; %s%s", o->daemon, o->machine,
+				 problem->what, where(status, o->machine, next), next),
 		     problem->since);
 }
 
@@ -270,7 +325,7 @@ static void reported_problems(const struct status *status, const struct observed
 			    o->daemon, o->machine);
 	for (size_t i = 0; list && i < list->n_problems; i++)
 		if (!list->problems[i].peer || !is_unreachable(status, list->problems[i].peer))
-			add_reported(o, &list->problems[i], problems);
+			add_reported(status, o, &list->problems[i], problems);
 }
 
 /* meshd read its clock between `asked_usec` and `now_usec`, so only a time outside that interval
@@ -416,8 +471,9 @@ static void route_problem(const struct status *status, const struct observed_rou
 	if (!view)
 		problem_add(problems,
 			    "route %s of namespace %s missing from the gateway on machine "
-			    "%s; " NEXT_LOG("routed"),
-			    route->key, head->ns, routes->machine);
+			    "%s; %s" NEXT_LOG("routed"),
+			    route->key, head->ns, routes->machine,
+			    where(status, routes->machine, NEXT_LOG("")));
 	else if (!route_ready(view) &&
 		 has_ready_instance(&status->census, service, routes->list->applied.facts))
 		problem_add(problems,

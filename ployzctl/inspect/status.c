@@ -66,6 +66,7 @@ static void done(struct status *status)
 static void note_failure(struct status *status, const struct failure *failure, char **error)
 {
 	*error = xstrdup(failure->message);
+	status->leaderless |= failure->code == FAILURE_NO_QUORUM;
 	if (failure->code == FAILURE_REFUSED &&
 	    (!status->ctl->context.signing_key ||
 	     streq(status->ctl->context.operator_, status->ctl->local)))

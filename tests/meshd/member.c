@@ -115,16 +115,16 @@ static const struct {
 	  "that all machines run the same version" },
 	{ "beta", MACHINE_STANDBY, false, NULL,
 	  "cannot hold machine beta in reserve: it is active, and deploys may use it; run "
-	  "`ployzctl "
-	  "machine drain beta` first" },
+	  "`ployzctl machine drain beta --all` first" },
 	{ "beta", MACHINE_REMOVED, false, NULL,
 	  "cannot remove machine beta: it is active, and deploys may use it; run `ployzctl "
-	  "machine drain beta` first" },
+	  "machine drain beta --all` first, or use --force if the machine is lost" },
 	{ "beta", MACHINE_REMOVED, true, NULL,
 	  "{'id':'mb','name':'beta','region':'eu','labels':{'disk':'ssd'},'life_cycle':'removed',"
 	  "'operator':'ada','why':'disk'}" },
 	{ "alpha", MACHINE_REMOVED, true, NULL,
-	  "cannot remove machine alpha: it has a store; run `ployzctl quorum replace` first" },
+	  "cannot remove machine alpha: it has a store; run `ployzctl quorum replace alpha` "
+	  "first" },
 	/* gamma is not empty */
 	{ "gamma", MACHINE_REMOVED, false,
 	  "{'namespace':'more','services':[{'name':'a','slots':[{'slot':0,'instance':'i','machine':"

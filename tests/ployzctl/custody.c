@@ -43,7 +43,9 @@ static const struct {
 	{ "the command is not named for a machine without an operator",
 	  { TWO_MACHINES, OPERATOR("b", 2, ALL), MEMBER("c"), OLD_FACTS("c"), SECRET(TO("c")) },
 	  "only machine c can decrypt secret shop/db; run `ployzctl upgrade run c` (add `--package "
-	  "FILE` unless apt has the new version), then on "
+	  "FILE` unless apt has the new version), or `systemctl restart ployz.target` on a machine "
+	  "that already has the new package, one machine at a time and only while `ployzctl "
+	  "upgrade plan` finds no problem; then on "
 	  "machine a, run `ployzctl secret seal`\n" },
 	{ "a secret that is sealed to a replaced key",
 	  { TWO_MACHINES, OPERATOR("b", 2, ALL),

@@ -187,6 +187,40 @@ static void store_away(void)
 	observed[2].answer = json_pack("{s:[], s:{s:i, s:i}}", "problems", "mesh", "machines", 2,
 				       "reachable", 1);
 }
+/* m1, m2 and m3 run the store, and the mesh reaches `reachable` of m1's four peers. */
+static void outage(int reachable)
+{
+	_cleanup_(quorum_freep) struct quorum *quorum = quorum_of("abc", 2, 2);
+
+	store_away();
+	for (size_t i = 0; i < quorum->n_seats; i++) {
+		free(quorum->seats[i].machine);
+		quorum->seats[i].machine = xasprintf("m%zu", i + 1);
+	}
+	json_decref(observed[2].answer);
+	observed[2].answer =
+		json_pack("{s:[], s:{s:i, s:i}, s:o}", "problems", "mesh", "machines", 4,
+			  "reachable", reachable, "quorum", codec_encode(&quorum_schema, quorum));
+	observed[0].machine = observed[1].machine = (char *)"m2";
+}
+static void election(void)
+{
+	outage(3);
+}
+static void quorum_lost(void)
+{
+	outage(2);
+}
+static void leases_leaderless(void)
+{
+	status.leases_error = (char *)"cannot read the leases: the store does not answer";
+	status.leaderless = true;
+}
+static void daemon_elsewhere(void)
+{
+	daemon_silent();
+	observed[0].machine = observed[1].machine = (char *)"m2";
+}
 static void machine_removed(void)
 {
 	member.life_cycle = MACHINE_REMOVED;
@@ -336,6 +370,14 @@ static void open_after_lost_lease(void)
 	"routed of machine m1 cannot report its problems: it runs an older version; upgrade " \
 	"Ployz on that machine"
 #define I1 "instance i1 of shop/web on machine m1 "
+#define ELECTION \
+	"it may be electing a leader; if it is still down in 30 s, run `ployzctl quorum show`"
+#define MIRRORS "store unreachable: using the local mirrors of machine m1; "
+#define ELSEWHERE                                                                                  \
+	"leased of machine m2 unreachable: does not answer; on that machine, run `systemctl "      \
+	"restart ployz-leased`, or see its log: journalctl -u ployz-leased / routed of machine "   \
+	"m2: a; on that machine, see its log: journalctl -u ployz-routed / routed of machine m2: " \
+	"b; run `ployzctl ps`"
 #define LOGS "; run `ployzctl logs shop/web`"
 #define NOT_SERVED "not served by the gateway of machine m1: "
 
@@ -386,6 +428,19 @@ static const struct {
 	  "the store, " NEXT_RESTART("store") " / cannot query other machines: the store is "
 					      "unreachable; run `ployzctl machine rtt m1` to see "
 					      "which machines are reachable" },
+	{ "an election needs no recovery", election, IDLE, FINE,
+	  MIRRORS ELECTION " / cannot query other machines: the store is unreachable; " ELECTION },
+	{ "a lost majority may need one", quorum_lost, IDLE, FINE,
+	  MIRRORS "run `ployzctl quorum show` to see which of its machines answer / the store has "
+		  "no quorum; start the machines that `ployzctl quorum show` cannot reach, or run "
+		  "`ployzctl recover` if they are lost / machine m1 can reach only 2 of 4 other "
+		  "machines; run `ployzctl machine rtt m1`" },
+	{ "leases that the store does not serve", leases_leaderless, IDLE, FINE,
+	  "cannot read the leases: the store does not answer; run `ployzctl quorum show` to check "
+	  "the store" },
+	{ "steps on another machine say so", daemon_elsewhere, IDLE,
+	  "{\"problems\":[{\"what\":\"a\"},{\"what\":\"b\",\"next\":\"run `ployzctl ps`\"}]}",
+	  ELSEWHERE },
 	{ "a machine that knows of its removal", self_removed, IDLE, FINE,
 	  "machine m1 cannot reach any other machine: it was removed from the cluster; run the "
 	  "command on a member" },
