@@ -193,13 +193,26 @@ static bool may_be_mounted(const struct drain_job *job, const struct head *head,
 	return false;
 }
 
+/* Whether the text begins with "volume A " or "volumes A, B ", and one of these is `volume`. */
+static bool is_about(const char *text, const char *volume)
+{
+	_cleanup_(strv_freep) char **words = strv_split(text, " ");
+	_cleanup_free_ char *listed = xasprintf("%s,", volume);
+
+	for (size_t i = 1; str_starts(text, "volume") && words[i]; i++) {
+		if (streq(words[i], volume) || streq(words[i], listed))
+			return true;
+		if (!strchr(words[i], ','))
+			break;
+	}
+	return false;
+}
+
 /* A plan has no row for a volume that no slot mounts, so placerd explains it in a warning. */
 static const char *planned_warning(const struct drain_job *job, const char *volume)
 {
-	_cleanup_free_ char *start = xasprintf("volume %s ", volume);
-
 	for (char **text = job && job->plan ? job->plan->warnings : NULL; text && *text; text++)
-		if (str_starts(*text, start))
+		if (is_about(*text, volume))
 			return *text;
 	return NULL;
 }

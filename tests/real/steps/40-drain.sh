@@ -1,0 +1,44 @@
+# shellcheck shell=sh
+# shellcheck disable=SC2154 # tests/real/run and its libraries set the variables
+# Drains the database's machine with --all while rows are written, and removes the machine. The application cannot answer
+# during the database's pause, so the requests of that time are counted apart.
+
+# Each replica finds a broken connection to the database only when it uses it, so one good response is not enough.
+serves_again() {
+	all_ready && sql 'SELECT 1' || return
+	for member in $members; do
+		load -k 3 -n 3 -r 5 -s 2 -H "$HOST" "$(address "$member"):80" /healthcheck || return
+	done
+}
+
+has_no_problems() {
+	for member in $members; do
+		[ "$(problems_of "$member")" = none ] || return
+	done
+}
+
+drained=$(db_machine)
+remaining=$(others "$drained")
+clients_start
+drain_since=$(uptime_s)
+run on "$drained" machine drain "$drained" --all --yes
+exits 0 "$drained, which has the database, is drained through itself" || diag "$out$err"
+like "$out" "^machine $drained: .* and 1 volume moved off, nothing stays\$" 'the volume has moved, and nothing stays'
+drain_seconds=$(($(uptime_s) - drain_since))
+clients_stop
+echo "drain: machine=$drained seconds=$drain_seconds requests=$sent failed_requests=$unanswered"
+unlike "$(db_machine)" "^$drained\$" 'the database runs on another machine'
+
+members=$remaining
+observer=${members%% *}
+run on "$observer" machine rm "$drained" --yes
+exits 0 "$drained is removed without --force" || diag "$out$err"
+ok 'and turned off' fault kill "$drained"
+find_database
+ok 'the application serves on the remaining machines' within 120 serves_again
+rows_check 'after the drain'
+
+clients_start
+redeploy "$observer"
+clients_check 'after the drain'
+ok 'no machine reports a problem' within 60 has_no_problems || diag "$(problems_of "$observer")"
