@@ -98,7 +98,7 @@ inject() {
 	esac
 }
 
-# Ends a lasting fault, after the commands have ended. Without the store they cannot end, so it is away for a fixed time.
+# Ends a lasting fault, after the commands have ended. They cannot end without the store, so its outage is timed.
 repair() {
 	case $the_fault in
 	store-machine) sleep "$OUTAGE_S" && fault start "$store" ;;
@@ -200,7 +200,8 @@ has_more_writes() { # has_more_writes COUNT
 # Unless the migration has committed, the service must return while the target is still unusable.
 resumes_alone() {
 	case $step:$(ctl_code "$out") in commit:9 | confirm:* | *:0 | *:7) return ;; esac
-	within "$RECOVERY_S" has_more_writes $(($(acked "$ns") + 3)) || wrong 'the source does not resume while the fault lasts'
+	within "$RECOVERY_S" has_more_writes $(($(acked "$ns") + 3)) ||
+		wrong 'the source does not resume while the fault lasts'
 }
 
 # A client that was killed or left in doubt has no outcome, so `deploy attach` must have it. It runs only now, because
@@ -315,7 +316,8 @@ words_of() {
 for one in $cases; do
 	known=$ALL
 	for word in $(words_of "$one"); do
-		echo "$known" | xargs -n 1 | grep -qxF -e "$word" || bail "CASES has $word, which is not one of: $(echo "$known" | xargs)"
+		echo "$known" | xargs -n 1 | grep -qxF -e "$word" ||
+			bail "CASES has $word, which is not one of: $(echo "$known" | xargs)"
 		known=$STEPS
 	done
 done

@@ -62,7 +62,8 @@ changes_nothing() {
 
 reader_is_current() {
 	last=$(tail -n 1 "$spaces/shop/acked")
-	curl -sSf --noproxy '*' --max-time 5 -H 'Host: reader.test' "http://$(address m1)/file/data/journal" | grep -qxF "$last"
+	curl -sSf --noproxy '*' --max-time 5 -H 'Host: reader.test' "http://$(address m1)/file/data/journal" |
+		grep -qxF "$last"
 }
 
 disks_make m3
@@ -78,7 +79,7 @@ case_result 'two services share a volume on m2'
 changes_nothing 'a placement that forbids the target is named' 6 'placement.* next ' migrate shop/db --to m3 --yes
 deploy_on 'm2, m3'
 changes_nothing 'the machine where it runs' 0 'm2' migrate shop/db --to m2 --yes
-changes_nothing 'a dry run shows bytes, free space and the pause' 0 'Mi?B.*free.*pause' migrate shop/db --to m3 --dry-run
+changes_nothing 'a dry run shows size, space and pause' 0 'Mi?B.*free.*pause' migrate shop/db --to m3 --dry-run
 changes_nothing 'without a terminal, --yes is needed' 2 '--yes' migrate shop/db --to m3
 changes_nothing 'a rate that is no size' 2 'fast' migrate shop/db --to m3 --yes --rate fast
 changes_nothing 'an unknown machine' 1 'm9.* next ' migrate shop/db --to m9 --yes

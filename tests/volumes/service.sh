@@ -1,7 +1,7 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2154 # the test and its libraries set the variables
-# A lab with real engines, and namespaces whose service `db` appends to a journal in the volume `data`. Sourced by a test
-# that has called `apart`.
+# A lab with real engines, and namespaces whose service `db` appends to a journal in the volume `data`. Sourced by a
+# test that has called `apart`.
 . tests/lib/engine.sh
 . tests/lib/cluster.sh
 . tests/lib/crash.sh
