@@ -132,8 +132,11 @@ static int check_record(const struct rollout *r, const struct manifest *manifest
 		return -EHOSTUNREACH;
 	copy = volume_listed_find(p->rpc.answer, r->ns, record->name, record->generation);
 	usable = volume_copy_is_complete(copy) && copy->state != COPY_REPLACED;
+	/* A restored store leaves a sealed copy in doubt, and only an adoption ends that. */
 	if (change_adopts(r))
-		return usable ? refuse_second_copy(r, record, service, why) : 0;
+		return usable && copy->state != COPY_SEALED
+			       ? refuse_second_copy(r, record, service, why)
+			       : 0;
 	if (usable && service)
 		return volume_refuse_mounted(r->ns, service, record->machine, why);
 	return volume_copy_check_unused(copy, r->head, record->machine, why);
@@ -217,8 +220,12 @@ static bool is_adopted_already(const struct rollout *r)
 	const struct volume_change *change = r->request->change;
 	const struct head_volume *record =
 		head_volume(r->head, change->volumes[0], change->machine);
+	const struct volume_copy *copy =
+		volume_listed_find(rollout_participant(r, change->machine)->rpc.answer, r->ns,
+				   change->volumes[0], change->generation);
 
-	return record && record->generation == change->generation;
+	return record && record->generation == change->generation && copy &&
+	       copy->state == COPY_LIVE;
 }
 
 /* The commit keeps the release, so a rollback to the new revision deploys the same manifest. */

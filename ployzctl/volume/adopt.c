@@ -39,7 +39,7 @@ static int adopt(struct ployzctl *ctl, const struct adopt_options *options, char
 		.ns = ns, .why = options->why, .plan_seq = -1, .change = &change
 	};
 	const struct member *member;
-	int code = census_snapshot(ctl, &inventory);
+	int code = lookup_snapshot(ctl, &inventory);
 
 	if (code)
 		return code;
@@ -60,7 +60,7 @@ int verb_volume_adopt(struct ployzctl *ctl, int argc, char **argv)
 		arguments_take(ctl, "volume adopt", rows, NULL, &options, argc, argv, 1, 1, &words);
 
 	if (!code)
-		code = census_argument(words[0], &ns, &volume);
+		code = lookup_argument(words[0], &ns, &volume);
 	if (!code)
 		code = check_options(&options, words[0]);
 	if (!code)

@@ -137,7 +137,7 @@ int deletion_run(const struct deletion *deletion)
 		if (result)
 			code = result;
 	}
-	if (census_report_silent(&deletion->inventory, deletion->machine,
+	if (lookup_report_silent(&deletion->inventory, deletion->machine,
 				 "its copies stay; repeat the command when the machine answers") &&
 	    !code)
 		code = EXIT_UNREACHABLE;

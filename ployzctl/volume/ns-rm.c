@@ -85,12 +85,12 @@ static int remove_all(struct ployzctl *ctl, const struct deploy_options *options
 	int code = features_require(ctl, FEATURE_VOLUMES, "ns rm --volumes");
 
 	if (!code)
-		code = census_make(ctl, ns, NULL, &deletion.inventory);
+		code = lookup_copies(ctl, ns, NULL, &deletion.inventory);
 	if (!code)
-		code = census_check_namespace(&deletion.inventory, ns);
+		code = lookup_check_namespace(&deletion.inventory, ns);
 	if (code)
 		return code;
-	deletion.sequence = census_sequence(&deletion.inventory, ns);
+	deletion.sequence = lookup_sequence(&deletion.inventory, ns);
 	for (size_t i = 0; i < deletion.inventory.n_holdings; i++)
 		*array_add(deletion.targets, deletion.n_targets) = &deletion.inventory.holdings[i];
 	code = deletion_confirm(&deletion, question, what);

@@ -52,12 +52,12 @@ static int remove_volume(struct ployzctl *ctl, const struct rm_options *options,
 							       .generation = options->generation };
 	_cleanup_free_ char *what = xasprintf("remove volume %s/%s", ns, volume);
 	const struct inventory *inventory = &deletion.inventory;
-	int code = census_make(ctl, ns, volume, &deletion.inventory);
+	int code = lookup_copies(ctl, ns, volume, &deletion.inventory);
 
 	if (code)
 		return code;
-	deletion.machine = options->on ? census_machine(inventory, options->on) : NULL;
-	deletion.sequence = census_sequence(inventory, ns);
+	deletion.machine = options->on ? lookup_machine(inventory, options->on) : NULL;
+	deletion.sequence = lookup_sequence(inventory, ns);
 	for (size_t i = 0; i < inventory->n_holdings; i++) {
 		const struct holding *holding = &inventory->holdings[i];
 
@@ -66,7 +66,7 @@ static int remove_volume(struct ployzctl *ctl, const struct rm_options *options,
 			*array_add(deletion.targets, deletion.n_targets) = holding;
 	}
 	if (!deletion.n_targets)
-		return census_not_found(inventory, ns, volume, deletion.machine);
+		return lookup_not_found(inventory, ns, volume, deletion.machine);
 	code = refuse_mounted(&deletion, what);
 	if (!code)
 		code = deletion_confirm(&deletion, "Delete this for good?", what);
@@ -83,7 +83,7 @@ int verb_volume_rm(struct ployzctl *ctl, int argc, char **argv)
 		arguments_take(ctl, "volume rm", rm_rows, NULL, &options, argc, argv, 1, 1, &words);
 
 	if (!code)
-		code = census_argument(words[0], &ns, &volume);
+		code = lookup_argument(words[0], &ns, &volume);
 	if (!code && options.on)
 		code = machine_argument(options.on);
 	if (!code)
@@ -98,10 +98,10 @@ static int prune(struct ployzctl *ctl, const struct rm_options *options, const c
 	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl,
 							       .options = &options->deploy };
 	const struct inventory *inventory = &deletion.inventory;
-	int code = census_make(ctl, ns, NULL, &deletion.inventory);
+	int code = lookup_copies(ctl, ns, NULL, &deletion.inventory);
 
 	if (!code)
-		code = census_check_namespace(inventory, ns);
+		code = lookup_check_namespace(inventory, ns);
 	if (code)
 		return code;
 	for (size_t i = 0; i < inventory->n_holdings; i++) {

@@ -45,7 +45,7 @@ static int report_problems(const struct inventory *inventory)
 	bool failed;
 
 	fflush(stdout);
-	failed = census_report_silent(inventory, NULL, NEXT_STATUS);
+	failed = lookup_report_silent(inventory, NULL, NEXT_STATUS);
 	for (size_t i = 0; i < inventory->n_holdings; i++) {
 		const struct holding *holding = &inventory->holdings[i];
 		_cleanup_(failure_clear) struct failure problem = FAILURE_INIT;
@@ -70,9 +70,9 @@ int verb_volume_ls(struct ployzctl *ctl, int argc, char **argv)
 	const char *ns = words ? words[0] : NULL;
 
 	if (!code)
-		code = census_make(ctl, ns, NULL, &inventory);
+		code = lookup_copies(ctl, ns, NULL, &inventory);
 	if (!code)
-		code = census_check_namespace(&inventory, ns);
+		code = lookup_check_namespace(&inventory, ns);
 	if (code)
 		return MAX2(code, 0);
 	if (!ctl->options.json)
@@ -125,14 +125,14 @@ static int show(struct ployzctl *ctl, const char *ns, const char *volume)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_(history_clear) struct history history = { 0 };
-	int code = census_make(ctl, ns, volume, &inventory);
+	int code = lookup_copies(ctl, ns, volume, &inventory);
 
 	if (!code)
-		code = census_history(ctl, inventory.snapshot, ns, volume, &history);
+		code = lookup_history(ctl, inventory.snapshot, ns, volume, &history);
 	if (code)
 		return code;
 	if (!inventory.n_holdings && !history.n_moves)
-		return census_not_found(&inventory, ns, volume, NULL);
+		return lookup_not_found(&inventory, ns, volume, NULL);
 	if (ctl->options.json) {
 		print_json(ns, volume, &inventory, &history);
 		return report_problems(&inventory);
@@ -152,7 +152,7 @@ int verb_volume_show(struct ployzctl *ctl, int argc, char **argv)
 	int code = arguments_take(ctl, "volume show", NULL, NULL, NULL, argc, argv, 1, 1, &words);
 
 	if (!code)
-		code = census_argument(words[0], &ns, &volume);
+		code = lookup_argument(words[0], &ns, &volume);
 	if (!code)
 		code = session_open(ctl);
 	return code ? MAX2(code, 0) : show(ctl, ns, volume);

@@ -81,29 +81,29 @@ char *history_subject(const struct volume_move *move);
 char *history_figures(const struct volume_move *move);
 void history_clear(struct history *history);
 
-/* --- census.c: these functions run the loop. Those that return an int return 0, or an exit code
+/* --- lookup.c: these functions run the loop. Those that return an int return 0, or an exit code
  * after printing an error. */
 
 /* Splits NS/VOLUME; the caller owns both parts. */
-int census_argument(const char *word, char **ret_ns, char **ret_volume);
+int lookup_argument(const char *word, char **ret_ns, char **ret_volume);
 /* Reads the snapshot into the inventory. May be called only once per session. */
-int census_snapshot(struct ployzctl *ctl, struct inventory *inventory);
-/* Calls census_snapshot(), lists and measures the copies on every member, and joins them. */
-int census_make(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret);
+int lookup_snapshot(struct ployzctl *ctl, struct inventory *inventory);
+/* Calls lookup_snapshot(), lists and measures the copies on every member, and joins them. */
+int lookup_copies(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret);
 /* Reports each member that has not answered, or only `machine` if that is not NULL. Returns true if
  * there is one. */
-bool census_report_silent(const struct inventory *inventory, const char *machine, const char *hint);
+bool lookup_report_silent(const struct inventory *inventory, const char *machine, const char *hint);
 /* Refuses a namespace that has neither a head nor a copy. */
-int census_check_namespace(const struct inventory *inventory, const char *ns);
+int lookup_check_namespace(const struct inventory *inventory, const char *ns);
 /* Reports that no such volume was found, on `machine` if that is not NULL. */
-int census_not_found(const struct inventory *inventory, const char *ns, const char *volume,
+int lookup_not_found(const struct inventory *inventory, const char *ns, const char *volume,
 		     const char *machine);
 /* Returns the id (borrowed) of a member or a removed machine, or else `machine` itself. */
-const char *census_machine(const struct inventory *inventory, const char *machine);
+const char *lookup_machine(const struct inventory *inventory, const char *machine);
 /* Returns the sequence of the namespace's last commit; 0: none. */
-int64_t census_sequence(const struct inventory *inventory, const char *ns);
+int64_t lookup_sequence(const struct inventory *inventory, const char *ns);
 /* Reads a volume's moves and the entries of its namespace. */
-int census_history(struct ployzctl *ctl, const struct snapshot *snapshot, const char *ns,
+int lookup_history(struct ployzctl *ctl, const struct snapshot *snapshot, const char *ns,
 		   const char *volume, struct history *ret);
 
 /* --- submit.c */

@@ -4,7 +4,7 @@
 #define MEASURE_USEC (30 * 1000000ull) /* a size that takes longer is shown as unknown */
 #define MEASURE_POLL_USEC 100000ull
 
-int census_argument(const char *word, char **ret_ns, char **ret_volume)
+int lookup_argument(const char *word, char **ret_ns, char **ret_volume)
 {
 	const char *slash = strchr(word, '/');
 	_cleanup_free_ char *ns = slash ? xstrndup(word, (size_t)(slash - word)) : NULL;
@@ -29,7 +29,7 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 	*(struct reading *)userdata = (struct reading){ true, snapshot };
 }
 
-int census_snapshot(struct ployzctl *ctl, struct inventory *inventory)
+int lookup_snapshot(struct ployzctl *ctl, struct inventory *inventory)
 {
 	struct reading reading = { 0 };
 	int code;
@@ -103,12 +103,12 @@ static int ask_machines(struct ployzctl *ctl, const struct volume_list *list,
 	return code;
 }
 
-int census_make(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret)
+int lookup_copies(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret)
 {
 	char *volumes[] = { (char *)volume, NULL };
 	const struct volume_list list = { (char *)ns, volume ? volumes : NULL, true };
 	_cleanup_(strv_freep) char **members = NULL;
-	int code = census_snapshot(ctl, ret);
+	int code = lookup_snapshot(ctl, ret);
 
 	if (code)
 		return code;
@@ -121,7 +121,7 @@ int census_make(struct ployzctl *ctl, const char *ns, const char *volume, struct
 	return code;
 }
 
-bool census_report_silent(const struct inventory *inventory, const char *machine, const char *hint)
+bool lookup_report_silent(const struct inventory *inventory, const char *machine, const char *hint)
 {
 	bool found = false;
 
@@ -138,28 +138,28 @@ bool census_report_silent(const struct inventory *inventory, const char *machine
 	return found;
 }
 
-int census_check_namespace(const struct inventory *inventory, const char *ns)
+int lookup_check_namespace(const struct inventory *inventory, const char *ns)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (!ns || inventory->n_holdings || snapshot_head(inventory->snapshot, ns))
 		return 0;
-	census_report_silent(inventory, NULL, NEXT_STATUS);
+	lookup_report_silent(inventory, NULL, NEXT_STATUS);
 	namespace_unknown(ns, &failure);
 	return session_report(&failure);
 }
 
-int census_not_found(const struct inventory *inventory, const char *ns, const char *volume,
+int lookup_not_found(const struct inventory *inventory, const char *ns, const char *volume,
 		     const char *machine)
 {
-	if (census_report_silent(inventory, machine, "repeat the command when the machine answers"))
+	if (lookup_report_silent(inventory, machine, "repeat the command when the machine answers"))
 		return EXIT_UNREACHABLE;
 	return session_refuse(FAILURE_NOT_FOUND, "run `ployzctl volume ls -o wide`",
 			      "cannot find volume %s/%s%s%s: there is no such record or copy", ns,
 			      volume, machine ? " on machine " : "", machine ? machine : "");
 }
 
-const char *census_machine(const struct inventory *inventory, const char *machine)
+const char *lookup_machine(const struct inventory *inventory, const char *machine)
 {
 	const struct member *member = snapshot_member(inventory->snapshot, machine);
 
@@ -168,7 +168,7 @@ const char *census_machine(const struct inventory *inventory, const char *machin
 	return names_id(machine) ? names_id(machine) : machine;
 }
 
-int64_t census_sequence(const struct inventory *inventory, const char *ns)
+int64_t lookup_sequence(const struct inventory *inventory, const char *ns)
 {
 	const struct snapshot_head *at = snapshot_head(inventory->snapshot, ns);
 
@@ -213,7 +213,7 @@ static void on_lost(const struct failure *why, void *userdata)
 	tracing->done = true;
 }
 
-int census_history(struct ployzctl *ctl, const struct snapshot *snapshot, const char *ns,
+int lookup_history(struct ployzctl *ctl, const struct snapshot *snapshot, const char *ns,
 		   const char *volume, struct history *ret)
 {
 	static const struct stream_follow_ops ops = { .entry = on_entry,
