@@ -151,7 +151,7 @@ $(NEXT_BINARIES): $(NEXT)/bin/%: $$(call objects,$$*) $(NEXT_OBJECTS) $(BUILD)/l
 $(filter %/next,$(TESTS)): $(NEXT_OBJECTS)
 
 # These headers define fakes that replace functions of the library.
-$(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -slE "tests/(lib/surroundings|fuzz/fake/loop)\.h" $(TEST_SOURCES) /dev/null)): LDFLAGS += -Wl,--allow-multiple-definition
+$(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -slE "tests/(lib/(surroundings|fake-helper)|fuzz/fake/loop)\.h" $(TEST_SOURCES) /dev/null)): LDFLAGS += -Wl,--allow-multiple-definition
 # This test fakes the engines and the bus, and shortens the daemon's timers.
 $(BUILD)/tests/agentd/copy: LDFLAGS += -Wl,--allow-multiple-definition -Wl,--wrap=timer_arm
 

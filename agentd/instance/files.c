@@ -12,10 +12,10 @@ char *files_directory(const struct agentd *agentd, const char *instance)
 
 static int write_failure(const char *directory, int error, struct failure *failure)
 {
-	return failure_set(failure, FAILURE_FAILED, NULL,
-			   "cannot write the container's files under %s: %s%s", directory,
-			   strerror(-error),
-			   error == -ENOSPC ? "; free up space on that disk" : "");
+	return failure_set(
+		failure, FAILURE_FAILED, NULL, "cannot write the container's files under %s: %s%s",
+		directory, strerror(-error),
+		error == -ENOSPC ? "; free up space on that disk, then deploy again" : "");
 }
 
 int files_write_resolver(const struct agentd *agentd, const char *instance, const char *ns,

@@ -45,7 +45,8 @@ static void answer_ticket(struct transfer *transfer, struct bus_call *call)
 		return;
 	}
 	ticket.pass = transfer->passes + 1;
-	bus_call_ok(call, &(const struct volume_step){ .state = VOLUME_STEP_DONE, .ticket = &ticket });
+	bus_call_ok(call,
+		    &(const struct volume_step){ .state = VOLUME_STEP_DONE, .ticket = &ticket });
 	codec_clear(&ticket_schema, &ticket);
 }
 
@@ -179,7 +180,8 @@ static void on_digest(const struct volume_step *step, void *userdata)
 {
 	struct transfer *transfer = userdata;
 
-	if (step->state != VOLUME_STEP_DONE || transfer->send || transfer_store(transfer, COPY_CONFIRMED))
+	if (step->state != VOLUME_STEP_DONE || transfer->send ||
+	    transfer_store(transfer, COPY_CONFIRMED))
 		transfer_step(transfer, step);
 }
 

@@ -22,7 +22,6 @@
 #define REMOVAL_ATTEMPTS 4
 #define REMOVAL_RETRY_USEC 250000ull
 #define NEXT_ENGINE "run `docker info` on that machine to check the engine"
-#define NEXT_REPEAT "run the command again"
 
 struct agentd;
 

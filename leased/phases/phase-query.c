@@ -64,14 +64,14 @@ static struct candidate *candidate_of(const struct rollout *r, const char *insta
 static enum phase_result not_ready(struct rollout *r, const struct candidate *c,
 				   const struct instance *instance)
 {
-	return rollout_failf(r, FAILURE_FAILED, "correct the service, then deploy again",
-			     "cannot commit deploy %s: service %s (slot %lld) on machine %s was "
-			     "ready but is now %s%s%s",
-			     r->request->deploy, c->service->name, (long long)c->slot->slot,
-			     c->slot->machine,
-			     instance ? instance_state_names[instance->state] : "absent",
-			     instance && instance->reason ? ": " : "",
-			     instance && instance->reason ? instance->reason : "");
+	return rollout_fail_reason(
+		r, NEXT_SERVICE,
+		"cannot commit deploy %s: service %s (slot %lld) on machine %s was "
+		"ready but is now %s%s%s",
+		r->request->deploy, c->service->name, (long long)c->slot->slot, c->slot->machine,
+		instance ? instance_state_names[instance->state] : "absent",
+		instance && instance->reason ? ": " : "",
+		instance && instance->reason ? instance->reason : "");
 }
 
 static enum phase_result not_stored(struct rollout *r, const struct candidate *c)

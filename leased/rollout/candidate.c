@@ -119,9 +119,9 @@ static enum phase_result ended(struct rollout *r, const struct candidate *c,
 				   ? "no reason given"
 				   : "it was stopped or removed outside this deploy";
 
-	return rollout_failf(r, FAILURE_FAILED, "correct the service, then deploy again",
-			     "cannot start service %s, slot %lld on machine %s: %s",
-			     c->service->name, (long long)c->slot->slot, c->slot->machine, what);
+	return rollout_fail_reason(
+		r, NEXT_SERVICE, "cannot start service %s, slot %lld on machine %s: %s",
+		c->service->name, (long long)c->slot->slot, c->slot->machine, what);
 }
 
 static enum phase_result take_start(struct rollout *r, struct candidate *c)

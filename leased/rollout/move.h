@@ -8,8 +8,8 @@
 #define PASS_ATTEMPTS 2 /* a pass is repeated once */
 /* After a round this short, another one would not shorten the pause. */
 #define ROUND_SHORT_USEC 500000ull
-#define SEAL_USEC (30 * 1000000ull) /* time limit for sealing a copy whose instances have stopped \
-				     */
+/* Time limit for sealing a copy whose instances have stopped. */
+#define SEAL_USEC (30 * 1000000ull)
 #define EVIDENCE_ATTEMPTS 8 /* retries are needed if an earlier holder's entry arrives late */
 
 enum side { SIDE_SOURCE, SIDE_TARGET, SIDES };

@@ -24,7 +24,8 @@ void rollout_slot(struct rollout *r, const struct candidate *c, enum progress_st
 {
 	struct progress progress = {
 		.kind = PROGRESS_SLOT,
-		.machine = c->slot->machine,
+		.machine = state == PROGRESS_STOPPING ? (char *)candidate_old_machine(c)
+						      : c->slot->machine,
 		.service = c->slot->service,
 		.slot = c->slot->slot,
 		.instance = c->instance,
@@ -117,6 +118,35 @@ enum phase_result rollout_fenced(struct rollout *r, const char *why)
 		    "run `ployzctl ns history` to find the other deploy, then deploy again",
 		    "cannot continue deploy %s: %s", r->request->deploy, why);
 	return rollout_lose(r, &failure);
+}
+
+/* Returns the "; " before the next step with which agentd has ended a reason, or NULL. */
+static char *step_in(char *reason)
+{
+	char *last = NULL;
+
+	for (char *at = reason; (at = strstr(at, "; ")); at += 2)
+		last = at;
+	return last && strstr(last, " deploy again") ? last : NULL;
+}
+
+enum phase_result rollout_fail_reason(struct rollout *r, const char *hint, const char *format, ...)
+{
+	_cleanup_free_ char *message = NULL;
+	va_list args;
+	char *step;
+
+	va_start(args, format);
+	message = xvasprintf(format, args);
+	va_end(args);
+	step = step_in(message);
+	if (step) {
+		*step = '\0';
+		hint = step + 2;
+	} else if (strcasestr(message, strerror(ENOSPC))) {
+		hint = "free up space on that machine, then deploy again";
+	}
+	return rollout_failf(r, FAILURE_FAILED, hint, "%s", message);
 }
 
 enum phase_result rollout_rpc_error(struct rollout *r, const struct rpc *rpc)

@@ -17,6 +17,12 @@ const char *request_namespace(const struct deploy_request *request);
 enum phase_result rollout_fail(struct rollout *rollout, const struct failure *failure);
 enum phase_result rollout_failf(struct rollout *rollout, enum failure_code code, const char *hint,
 				const char *format, ...) _printf_(4, 5);
+#define NEXT_SERVICE \
+	"correct the service, or the machine if `ployzctl doctor` names it, then deploy again"
+/* For a message that ends in a reason from agentd. `hint` applies unless that reason has its own
+ * next step, or is a full disk. */
+enum phase_result rollout_fail_reason(struct rollout *rollout, const char *hint, const char *format,
+				      ...) _printf_(3, 4);
 /* Like rollout_fail(), for a failure that ends the rollout at once. Returns PHASE_LOST. */
 enum phase_result rollout_lose(struct rollout *rollout, const struct failure *failure);
 /* Like rollout_lose(), for a rollout that another deploy has superseded. */

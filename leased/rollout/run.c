@@ -86,10 +86,10 @@ static enum phase_result take(struct rollout *r, struct run *run)
 	else
 		run->result = ran->state == RAN_DONE ? EFFECT_DONE : EFFECT_UNFINISHED;
 	if (ran->state == RAN_FAILED)
-		return rollout_failf(r, FAILURE_FAILED,
-				     "correct the command or the image, then deploy again",
-				     "cannot deploy service %s: its pre_deploy command failed: %s",
-				     service, ran->reason ? ran->reason : "no reason given");
+		return rollout_fail_reason(
+			r, "correct the command or the image, then deploy again",
+			"cannot deploy service %s: its pre_deploy command failed: %s", service,
+			ran->reason ? ran->reason : "no reason given");
 	if (ran->state != RAN_DONE)
 		return PHASE_WAIT;
 	rollout_note(r, "pre_deploy of service %s succeeded", service);

@@ -66,8 +66,8 @@ struct failure {
 	bool in_doubt;
 };
 
-/* The hint for a failure of the store. `ployzctl status` replaces it when it lists problems. */
 #define NEXT_REPEAT "run the command again"
+/* The hint for a failure of the store. `ployzctl status` replaces it when it lists problems. */
 #define NEXT_STATUS "run `ployzctl status` to find the cause"
 
 #define FAILURE_INIT { FAILURE_NONE, NULL, NULL, NULL, false }

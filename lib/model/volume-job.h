@@ -2,8 +2,8 @@
  *
  * Each connection to the helper's SOCK_SEQPACKET socket carries one job. agentd sends one message,
  * with the stream's descriptor for JOB_SEND and JOB_RECEIVE. The helper answers with any number of
- * struct volume_step in VOLUME_STEP_RUNNING, and then with a final one. It ends the job and its processes
- * when agentd closes the connection. */
+ * struct volume_step in VOLUME_STEP_RUNNING, and then with a final one. It ends the job and its
+ * processes when agentd closes the connection. */
 #ifndef PLOYZ_MODEL_VOLUME_JOB_H
 #define PLOYZ_MODEL_VOLUME_JOB_H
 

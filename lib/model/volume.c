@@ -15,12 +15,12 @@ const char *const step_state_names[] = { "running", "done", "failed", NULL };
 #define COPY_FIELDS(type)                                                             \
 	FIELD(type, volume, CODEC_NAME, .flags = CODEC_REQUIRED),                     \
 		FIELD(type, generation, CODEC_INT, .flags = CODEC_REQUIRED, .min = 1, \
-		      .max = INT64_MAX)
+		      .max = EPOCH_MAX)
 /* The rows of a command about a copy. Its key `generation` is that of the store. */
 #define ORDER_FIELDS(type)                                                              \
 	COMMAND_FIELDS(type), FIELD(type, volume, CODEC_NAME, .flags = CODEC_REQUIRED), \
 		FIELD_KEY(type, generation, "volume_generation", CODEC_INT,             \
-			  .flags = CODEC_REQUIRED, .min = 1, .max = INT64_MAX)
+			  .flags = CODEC_REQUIRED, .min = 1, .max = EPOCH_MAX)
 #define OPTIONAL_COUNT .flags = CODEC_OMIT, .min = -1, .max = INT64_MAX, .initial = -1
 
 static const struct codec_field volume_copy_fields[] = {
@@ -136,7 +136,7 @@ static const struct codec_field volume_move_fields[] = {
 	FIELD(struct volume_move, from, CODEC_NAME, .note = "machine of the old copy"),
 	FIELD(struct volume_move, from_generation, CODEC_INT),
 	FIELD(struct volume_move, to, CODEC_NAME, .note = "machine of the new copy"),
-	FIELD(struct volume_move, generation, CODEC_INT,
+	FIELD(struct volume_move, generation, CODEC_INT, .max = EPOCH_MAX,
 	      .note = "the move took effect if a head has named this generation"),
 	FIELD(struct volume_move, source, CODEC_STRING, .note = "engine volume that was adopted"),
 	FIELD(struct volume_move, bytes, CODEC_INT, .note = "size of all files"),

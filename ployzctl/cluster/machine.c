@@ -11,7 +11,7 @@ struct machine_options {
 struct machine_task {
 	struct ployzctl *ctl;
 	struct machine_options options;
-	const char *machine; /* id or name */
+	const char *machine;	   /* id or name */
 	char *note;		   /* printed after a removal, or NULL */
 	struct quorum *current;	   /* the quorum according to the local meshd, or NULL */
 	int life_cycle;		   /* the requested state */

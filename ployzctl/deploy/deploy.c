@@ -39,6 +39,8 @@ static int refused(const struct deploy_task *task, const struct plan *plan)
 	_cleanup_free_ char *reasons = strv_join(lines, "\n");
 	const char *verb = streq(task->verb, "rollback") ? "roll back" : task->verb;
 
+	if (task->relocation && str_starts(reasons, "cannot migrate "))
+		return session_refuse(FAILURE_REFUSED, NULL, "%s", reasons);
 	if (task->relocation)
 		return session_refuse(FAILURE_REFUSED, NULL, "cannot migrate %s/%s: %s", plan->ns,
 				      task->relocation->service, reasons);

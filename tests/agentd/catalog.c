@@ -114,7 +114,9 @@ static void adopt(const struct adoption *row)
 		order(SUBJECT_COPY_ADOPT, row->generation, more);
 	}
 	is_step(row->refusal ? "failed" : "done", row->refusal, row->name);
-	ok(streq(state_of(row->generation), "confirmed") == !row->refusal, "  with its state");
+	/* A live copy stays live, so that a failed adoption leaves it usable. */
+	ok(streq(state_of(row->generation), "confirmed") == (row->source && !row->refusal),
+	   "  with its state");
 	if (row->state != COPY_RECEIVING) {
 		order(SUBJECT_COPY_ABORT, row->generation, "");
 		is_int((long long)strv_count(engine.volumes), 4, "  an abort deletes no old data");
@@ -163,6 +165,8 @@ static void put_head(const char *fields)
 static void remove_copy(const struct removal *row)
 {
 	machine_begin();
+	if (row->state == COPY_CONFIRMED)
+		state_set("d1", 1, COPY_RECEIVING);
 	if (row->state != COPY_LIVE)
 		state_set("d1", 1, (enum copy_state)row->state);
 	if (row->mounted)

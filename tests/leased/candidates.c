@@ -445,6 +445,20 @@ static const struct script_row rows[] = {
 	  "tick 1\n"
 	  "< m1 start " STATE("shop.web.0.d2", "unready") "\n"
 	  "fails FAILED it is still unready after" },
+	{ "the next step in agentd's reason replaces the general one",
+	  { .manifest = WEB, .plan = TWO_ON_M1 },
+	  "enter start\n"
+	  "< m1 start {\"instance\":{\"id\":\"shop.web.0.d2\",\"namespace\":\"shop\","
+	  "\"service\":\"web\",\"deploy\":\"d2\",\"state\":\"failed\","
+	  "\"reason\":\"a; b is full; free it, then deploy again\"}}\n"
+	  "state hint free it, then deploy again" },
+	{ "a full disk is not blamed on the service",
+	  { .manifest = WEB, .plan = TWO_ON_M1 },
+	  "enter start\n"
+	  "< m1 start {\"instance\":{\"id\":\"shop.web.0.d2\",\"namespace\":\"shop\","
+	  "\"service\":\"web\",\"deploy\":\"d2\",\"state\":\"failed\","
+	  "\"reason\":\"exited: no space left on device\"}}\n"
+	  "state hint free up space on that machine, then deploy again" },
 	{ "a machine that has seen a higher epoch ends the start",
 	  { .manifest = WEB, .plan = TWO_ON_M1 },
 	  "enter start\n"

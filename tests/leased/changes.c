@@ -133,6 +133,10 @@ static const struct change_row {
 	  "4 m2/5", "to start service db on it, run `ployzctl rollback shop --to 4`" },
 	{ "a store from before the move", "volume.adopt", ON_M2, AT("m1"), COPY(1, "replaced", ""),
 	  COPY(5, "live", ""), "4 m2/5", "ployzctl deploy -f FILE" },
+	{ "a store that has lost the outcome of a move", "volume.adopt", ON_M2, AT("m1"),
+	  COPY(1, "sealed", ""), COPY(5, "confirmed", ""), "4 m2/5", "recorded on machine m2" },
+	{ "the sealed copy of such a move", "volume.adopt", ON_M2, AT("m2"), "",
+	  COPY(1, "sealed", ""), "4 m2/1", "recorded on machine m2" },
 	{ "a second live copy", "volume.adopt", ON_M2, SERVICE("m1") AT("m1"), COPY(1, "live", ""),
 	  COPY(5, "live", ""), "3 m1/1", "ployzctl migrate shop/db --to m2" },
 	{ "a record on a member that is away", "volume.adopt", ON_M2, AT("m1"), NULL,
@@ -247,6 +251,7 @@ static void no_history(void)
 
 int main(void)
 {
+	blocks_begin();
 	for (row = rows; row < rows + ARRAY_SIZE(rows); row++)
 		in_world(row->name, decision);
 	in_world("bad requests", bad_requests);

@@ -86,7 +86,7 @@ static const struct script_row rows[] = {
 	  "> m2 agentd.volume.receive " COMMAND "\"volume\":\"data\",\"volume_generation\":4}\n"
 	  "< m2 volume.receive " TICKET "\n" SEND(DONE)
 	  "> m2 agentd.volume.receive\n< m2 volume.receive {\"state\":\"running\"}\n>\n= copy\n"
-	  "tick 1\n" GET_TICKET "= seal" },
+	  "tick 1\n" GET_TICKET PASS "= seal" },
 	{ "passes continue while they become shorter", MIGRATION,
 	  "enter copy\n" SLOW_PASS(4) SLOW_PASS(2) "= copy\n" SLOW_PASS(2) "= seal" },
 	{ "there are at most five", MIGRATION,

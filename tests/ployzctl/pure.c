@@ -151,7 +151,7 @@ static const struct {
 
 static void try_events(void)
 {
-	struct event_memory memory = { MAP_INIT };
+	struct event_memory memory = { MAP_INIT, MAP_INIT };
 
 	for (size_t i = 0; i < ARRAY_SIZE(entries); i++) {
 		const struct stream_entry entry = { .subject = entries[i].subject,

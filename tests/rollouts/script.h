@@ -26,12 +26,12 @@
 #include "leased/phases/phases.h"
 
 struct script_options {
-	const char *manifest; /* JSON; NULL: a sweep */
-	const char *verb;     /* NULL: deploy */
-	const char *head;     /* JSON of the head at sequence 4; NULL: none */
-	const char *plan;     /* JSON, taken before the phase; NULL: none */
+	const char *manifest;	/* JSON; NULL: a sweep */
+	const char *verb;	/* NULL: deploy */
+	const char *head;	/* JSON of the head at sequence 4; NULL: none */
+	const char *plan;	/* JSON, taken before the phase; NULL: none */
 	const char *relocation; /* JSON; NULL: none */
-	int64_t plan_seq;     /* 0: any */
+	int64_t plan_seq;	/* 0: any */
 	bool yes;
 	bool logins; /* the script answers reads of registry credentials; otherwise none exist */
 };

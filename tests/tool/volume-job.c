@@ -95,8 +95,8 @@ int main(int argc, char **argv)
 	while (jobs[0].fd >= 0 || jobs[1].fd >= 0) {
 		must(poll(jobs, ARRAY_SIZE(jobs), -1), "poll");
 		for (int i = 0; i < 2; i++) {
-			int state =
-				jobs[i].revents ? print_answer(i + 1, jobs[i].fd) : VOLUME_STEP_RUNNING;
+			int state = jobs[i].revents ? print_answer(i + 1, jobs[i].fd)
+						    : VOLUME_STEP_RUNNING;
 
 			if (state != VOLUME_STEP_RUNNING)
 				close(fd_steal(&jobs[i].fd));

@@ -316,7 +316,7 @@ words_of() {
 for one in $cases; do
 	known=$ALL
 	for word in $(words_of "$one"); do
-		echo "$known" | xargs -n 1 | grep -qxF -e "$word" ||
+		echo "$known" | tr -s ' \t' '\n' | grep -qxF -e "$word" ||
 			bail "CASES has $word, which is not one of: $(echo "$known" | xargs)"
 		known=$STEPS
 	done

@@ -76,42 +76,42 @@ case_result 'two services share a volume on m2'
 
 # --- refusals
 
-changes_nothing 'a placement that forbids the target is named' 6 'placement.* next ' migrate shop/db --to m3 --yes
+changes_nothing 'a placement that forbids the target is named' 6 'placement.*(; | next )' migrate shop/db --to m3 --yes
 deploy_on 'm2, m3'
 changes_nothing 'the machine where it runs' 0 'm2' migrate shop/db --to m2 --yes
 changes_nothing 'a dry run shows size, space and pause' 0 'Mi?B.*free.*pause' migrate shop/db --to m3 --dry-run
 changes_nothing 'without a terminal, --yes is needed' 2 '--yes' migrate shop/db --to m3
 changes_nothing 'a rate that is no size' 2 'fast' migrate shop/db --to m3 --yes --rate fast
-changes_nothing 'an unknown machine' 1 'm9.* next ' migrate shop/db --to m9 --yes
-changes_nothing 'an unknown service' 6 'nothing.* next ' migrate shop/nothing --to m3 --yes
-changes_nothing 'an unknown volume' 1 'nothing.* next ' volume show shop/nothing
-changes_nothing 'a global service' 6 'global.* next ' migrate shop/everywhere --to m3 --yes
+changes_nothing 'an unknown machine' 1 'm9.*(; | next )' migrate shop/db --to m9 --yes
+changes_nothing 'an unknown service' 6 'nothing.*(; | next )' migrate shop/nothing --to m3 --yes
+changes_nothing 'an unknown volume' 1 'nothing.*(; | next )' volume show shop/nothing
+changes_nothing 'a global service' 6 'global.*(; | next )' migrate shop/everywhere --to m3 --yes
 elsewhere=m1
 [ ! -d "$(volumes_dir m1)/ployz.shop.cache" ] || elsewhere=m2
-changes_nothing 'a shared volume' 6 'shared.* next ' migrate shop/cached --to "$elsewhere" --yes
+changes_nothing 'a shared volume' 6 'shared.*(; | next )' migrate shop/cached --to "$elsewhere" --yes
 
 disk_fill m3
-changes_nothing 'a full target' 6 'm3.*free.* next ' migrate shop/db --to m3 --yes
+changes_nothing 'a full target' 6 'm3.*free.*(; | next )' migrate shop/db --to m3 --yes
 disk_free m3
 
 rsync=$(realpath "$(command -v rsync)")
 for member in m2 m3; do
 	inside "$member" mount --bind /dev/null "$rsync"
-	changes_nothing "no rsync on $member" 6 "$member.*rsync.* next " migrate shop/db --to m3 --yes
+	changes_nothing "no rsync on $member" 6 "$member.*rsync.*(; | next )" migrate shop/db --to m3 --yes
 	inside "$member" umount "$rsync"
 done
 
 power_cut m3
-changes_nothing 'a target that is away' 6 'm3.* next ' migrate shop/db --to m3 --yes
+changes_nothing 'a target that is away' 6 'm3.*(; | next )' migrate shop/db --to m3 --yes
 fault start m3
-within 60 all_answer || bail "m3 does not return: $(cat "$work/answer")"
+within 60 ctl migrate shop/db --to m3 --dry-run || bail 'm3 does not return'
 
 # --- a migration
 
 : >"$PLOYZ_FAILPOINT/shop.copy"
 ctl_start "$work/first.out" migrate shop/db --to m3 --yes --rate 1M
 within 60 held copy "$work/first.out"
-changes_nothing 'a second migration of the namespace' 4 "$(deploy_id "$work/first.out").* next " \
+changes_nothing 'a second migration of the namespace' 4 "$(deploy_id "$work/first.out").*(; | next )" \
 	migrate shop/reader --to m3 --yes
 kill -KILL "$(cat "$work/first.out.pid")"
 began=$(centiseconds)

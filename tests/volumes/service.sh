@@ -17,10 +17,11 @@ mkdir "$PLOYZ_FAILPOINT"
 # machines_start COUNT [OPTION…]: starts the lab and the watcher, and gives every machine the image.
 machines_start() {
 	lab_start "$@"
-	for member in $members; do
-		DOCKER_HOST=unix://$lab/$member/run/docker.sock engine_image "$image" || bail "$member takes no image"
-	done
+	DOCKER_HOST=unix://$lab/m1/run/docker.sock engine_image "$image" || bail 'm1 takes no image'
 	within 30 all_answer || bail "machines do not answer: $(cat "$work/answer")"
+	for member in $(others m1); do
+		ctl image push "$image" --to "$member" >"$work/push.out" 2>&1 || bail "$(cat "$work/push.out")"
+	done
 	watch_start
 }
 
@@ -97,14 +98,14 @@ leaves_live() {
 # --- disks that can fill up, and that lose unsynced data with the power
 
 disk_dirs() { # disk_dirs MACHINE: prints the mount points.
-	echo "$lab/$1/engine/volumes" "$lab/$1/state/agentd"
+	echo "$lab/$1/engine" "$lab/$1/state/agentd"
 }
 
 disk_mount() { # disk_mount DIRECTORY
 	mount -o loop,noinit_itable "/run/disks/$(echo "$1" | tr / -)" "$1" && touch "$1" || bail "cannot mount $1"
 }
 
-# disks_make MACHINE: puts its volumes and the state of its agentd on file systems of their own. Call it before the lab
+# disks_make MACHINE: puts the data of its engine and of its agentd on file systems of their own. Call it before the lab
 # starts. The images are in memory, and disappear with the test's mount namespace.
 disks_make() {
 	mkdir -p /run/disks
