@@ -344,6 +344,7 @@ int leased_serve(struct leased *leased)
 		{ SUBJECT_SWEEP, on_sweep },
 		{ SUBJECT_MIGRATE, on_migrate },
 		{ SUBJECT_ATTACH, on_attach },
+		{ SUBJECT_COPY_ATTACH, on_attach },
 		{ SUBJECT_VOLUME_RM, on_volume_rm },
 		{ SUBJECT_VOLUME_ADOPT, on_volume_adopt },
 		{ SUBJECT_CANCEL, on_cancel },

@@ -143,7 +143,7 @@ static void attach(struct pending *pending, const struct volume_copy *copy)
 	if (pending->attach || boot_now_usec() < pending->attach_after)
 		return;
 	pending->attach_after = boot_now_usec() + ATTACH_USEC;
-	bus_ask(agentd->daemon->bus, SUBJECT_ATTACH, agentd->config->daemon.machine, &ref,
+	bus_ask(agentd->daemon->bus, SUBJECT_COPY_ATTACH, agentd->config->daemon.machine, &ref,
 		ATTACH_USEC, on_attached, pending, &pending->attach);
 }
 

@@ -212,8 +212,18 @@ static void test_name(void)
 	deploy_request_free(request);
 }
 
+/* A daemon cannot sign, and a request that changes something needs a signature from every sender
+ * if operators may send it. */
+static void test_daemons(void)
+{
+	for (enum subject_id i = 0; i < SUBJECT_COUNT; i++)
+		if (scope_of(i)->scope != SCOPE_NOBODY && !scope_of(i)->reads)
+			is(subjects[i].askers, "operator", subjects[i].pattern);
+}
+
 int main(void)
 {
+	test_daemons();
 	test_requests();
 	test_records();
 	test_name();

@@ -279,8 +279,21 @@ static void test_streams(void)
 	json_decref(info);
 }
 
+/* Rows that a macro adds can repeat a key. */
+static void test_keys(void)
+{
+	size_t repeated = 0;
+
+	for (int i = 0; i < SUBJECT_COUNT; i++)
+		for (const struct codec_field *a = subjects[i].request->fields; a->key; a++)
+			for (const struct codec_field *b = a + 1; b->key; b++)
+				repeated += streq(a->key, b->key);
+	is_int((long long)repeated, 0, "no request has a key twice");
+}
+
 int main(void)
 {
+	test_keys();
 	test_apart();
 	test_subjects();
 	test_stored();
