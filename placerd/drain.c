@@ -84,7 +84,8 @@ static void drain_unused(struct planning *planning, const struct head_volume *re
 	};
 
 	/* Beside another record of its name, the volume holds data that no service will use. */
-	if (record->mode != VOLUME_SHARED && record == volume_home(planning, record->name))
+	if (record->mode != VOLUME_SHARED && (record == volume_home(planning, record->name) ||
+					      volume_is_ambiguous(planning, record->name)))
 		drain_together(&move);
 	else
 		plan_warn(
@@ -121,12 +122,26 @@ static void drain_volumes(struct planning *planning)
 
 /* --- slots */
 
+/* Returns a path of the machine that the service may write to, or NULL. */
+static const char *written_path(const struct service *service)
+{
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (service->mounts[i].bind && !service->mounts[i].readonly)
+			return service->mounts[i].bind;
+	return NULL;
+}
+
 /* Returns why the slot must not start on another machine, or NULL. The caller owns both results. */
 static char *loses_data(struct placing *placing, char **ret_hint)
 {
 	_cleanup_(move_clear) struct move move = move_of(placing);
-	const char *shared = volume_shared(placing);
+	const char *shared = volume_shared(placing), *path = written_path(placing->service);
 
+	if (path && !shared && !move.unrecorded) {
+		*ret_hint = xasprintf("copy it, then run `ployzctl migrate %s/%s --to MACHINE`",
+				      placing->planning->plan->ns, placing->service->name);
+		return xasprintf("the host path %s does not move with it", path);
+	}
 	if (!shared && !move.unrecorded)
 		return NULL;
 	*ret_hint = hint_redeploy(placing->planning,

@@ -164,8 +164,8 @@ char *hint_lost_volume(const struct planning *planning, const struct head_volume
 	if (!host)
 		return xasprintf("if a member has the data, run `ployzctl volume adopt %s/%s --on "
 				 "MACHINE`; to start with an empty volume, run `ployzctl volume rm "
-				 "%s/%s`; then deploy again",
-				 ns, record->name, ns, record->name);
+				 "%s/%s --on %s`; then deploy again",
+				 ns, record->name, ns, record->name, record->machine);
 	if (host->view->probe)
 		return hint_away(host);
 	return xasprintf("start machine %s; if it is lost with its data, run `ployzctl machine rm "

@@ -139,6 +139,16 @@ static int check_source(const struct planning *planning, const struct head_volum
 		return failure_set(failure, FAILURE_REFUSED, hint, "volume %s cannot be read: %s",
 				   record->name, lost);
 	}
+	if (volume_is_ambiguous(planning, record->name)) {
+		hint = xasprintf(
+			"find the newest data, and delete the others with `ployzctl volume "
+			"rm %s/%s --on MACHINE`",
+			planning->plan->ns, record->name);
+		return failure_set(failure, FAILURE_REFUSED, hint,
+				   "volume %s is on several machines, and no slot shows which is "
+				   "current",
+				   record->name);
+	}
 	if (record->uncommitted) {
 		hint = xasprintf("deploy a service that mounts it, or run `ployzctl volume rm "
 				 "%s/%s`",
@@ -308,6 +318,18 @@ void move_slot(struct placing *placing, const struct slot *slot, struct host *ho
 	slots_start(placing, slot->slot, slot, host, why);
 }
 
+static void warn_of_early_writes(const struct placing *placing, const char *to)
+{
+	const struct service *service = placing->service;
+
+	if (count_slots(placing) && (service->n_publish || service->host_network))
+		plan_warn(
+			placing->planning,
+			"service %s listens on ports of machine %s before the commit; if the "
+			"migration fails, what clients have written there is only in the new copy",
+			service->name, to);
+}
+
 void move_plan(const struct move *move, struct host *host, const char *why)
 {
 	const char *to = host->view->member->id;
@@ -322,6 +344,7 @@ void move_plan(const struct move *move, struct host *host, const char *why)
 			placing->update = UPDATE_STOP_FIRST;
 			placing->why_update = "the last changes to its volumes are copied while it "
 					      "is stopped";
+			warn_of_early_writes(placing, to);
 		}
 		for (size_t j = 0; j < count_slots(placing); j++) {
 			const struct slot *slot = &placing->head->slots[j];

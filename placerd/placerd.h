@@ -316,6 +316,8 @@ char *hint_bound(const struct placing *placing);
 bool volume_binds(const struct planning *planning, const struct mount *mount);
 /* Returns the record of an exclusive or colocated volume's data (borrowed), or NULL. */
 const struct head_volume *volume_home(const struct planning *planning, const char *name);
+/* Whether a previously shared volume has several records, and no slot shows which is current. */
+bool volume_is_ambiguous(const struct planning *planning, const char *name);
 /* Like volume_home(), for any mount. */
 const struct head_volume *volume_mounted(const struct planning *planning,
 					 const struct mount *mount);

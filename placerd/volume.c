@@ -57,6 +57,17 @@ const struct head_volume *volume_home(const struct planning *planning, const cha
 	return record ? record : recorded(planning, name, NULL);
 }
 
+bool volume_is_ambiguous(const struct planning *planning, const char *name)
+{
+	const struct head *head = planning->input->head;
+	size_t count = 0;
+
+	for (size_t i = 0; head && i < head->n_volumes; i++)
+		count += streq(head->volumes[i].name, name) &&
+			 head->volumes[i].mode != VOLUME_SHARED;
+	return count > 1 && !in_use(planning, name);
+}
+
 const struct head_volume *volume_mounted(const struct planning *planning, const struct mount *mount)
 {
 	return volume_binds(planning, mount) ? volume_home(planning, mount->volume) : NULL;
@@ -190,6 +201,12 @@ char **volumes_settle(struct placing *placing, const char *machine)
 			continue;
 		record = recorded(planning, volume->name, machine);
 		add_row(planning, volume, record, machine);
+		if (volume->mode != VOLUME_SHARED && volume_is_ambiguous(planning, volume->name))
+			plan_warn(
+				planning,
+				"volume %s is on several machines, and service %s gets the data on "
+				"machine %s, which may not be the newest; choose with `placement`",
+				volume->name, placing->service->name, machine);
 		if (!record)
 			strv_push(&created, xstrdup(volume->name));
 	}

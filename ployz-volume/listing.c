@@ -151,6 +151,17 @@ static unsigned compare(struct merge *m, const struct walk_entry *entry)
 	return SENT | WAS_LINKED;
 }
 
+/* A write() sets the ctime when it begins, so no later listing would notice the rest of a slow one.
+ * Searching for data waits for the inode's lock, which that write() holds. A file that cannot be
+ * opened has been replaced, which changes the next listing. */
+static void await_writes(const char *path)
+{
+	_cleanup_close_ int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+
+	if (fd >= 0)
+		lseek(fd, 0, SEEK_DATA);
+}
+
 static int visit(const struct walk_entry *entry, void *userdata, _unused_ struct failure *failure)
 {
 	struct merge *m = userdata;
@@ -170,6 +181,8 @@ static int visit(const struct walk_entry *entry, void *userdata, _unused_ struct
 		record.flags |= LINKED;
 	if (st->st_ctim.tv_sec >= m->begun - YOUNG_S)
 		record.flags |= YOUNG;
+	else if ((record.flags & SENT) && S_ISREG(st->st_mode))
+		await_writes(entry->path);
 	write_record(m, &record, entry->path);
 	if ((record.flags & SENT) && !streq(entry->path, "."))
 		count_change(m, st, record.flags & LINKED);
@@ -243,6 +256,7 @@ int listing_compare(int state, const char *name, const char *top, struct changes
 		return fail_errno(failure, -r, "create a listing of the volume");
 	m.begun = time(NULL);
 	reader_start(&m.old, old);
+	changes->first = !old;
 	r = walk_tree(top, visit, &m, failure);
 	if (r == 0) {
 		while (m.old.valid)

@@ -141,6 +141,7 @@ struct changes {
 	int64_t size_bytes;
 	int64_t hole_bytes;    /* the part of `size_bytes` that occupies no disk space */
 	int64_t largest_bytes; /* size of the largest file */
+	bool first;	       /* there was no earlier pass */
 };
 /* Compares `top` with the listing `name` in the directory `state`, and replaces that listing with
  * one in which the changes are pending. If `name` is NULL, every entry counts as changed. */

@@ -92,9 +92,13 @@ static char **send_command(const struct changes *changes, const char *top, int64
 	/* The option slows the receiver down. */
 	if (changes->hole_bytes > 0)
 		strv_push(&argv, xstrdup("--sparse"));
-	/* rsync sends holes as zeros. */
-	if (changes->hole_bytes > changes->size_bytes / 2)
+	/* rsync sends holes as zeros. The later passes determine the pause, and are limited by the
+	 * checksums on a fast link, so the cheapest compression costs them little. */
+	if (!changes->first || changes->hole_bytes > changes->size_bytes / 2) {
 		strv_push(&argv, xstrdup("--compress"));
+		strv_push(&argv, xstrdup("--compress-choice=zstd"));
+		strv_push(&argv, xstrdup("--compress-level=1"));
+	}
 	if (changes->largest_bytes <= PAGED_FILE_MAX)
 		strv_push(&argv, xasprintf("--block-size=%d", PAGE_BYTES));
 	if (rate > 0)

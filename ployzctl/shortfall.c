@@ -209,11 +209,11 @@ static void add_lost_volume(const struct census *census, const struct head *head
 			strbuf_printf(&users, "%s%s/%s", users.size ? ", " : " of ", head->ns,
 				      head->services[i].name);
 	problem_add(problems,
-		    "volume %s/%s%s lost: machine %s was removed; if its disk returns in a member, "
-		    "run `ployzctl volume adopt %s/%s --on MACHINE`; to give up the data, run "
-		    "`ployzctl volume rm %s/%s --yes`; %s",
+		    "volume %s/%s%s lost: machine %s was removed; `ployzctl volume show %s/%s` "
+		    "lists other copies, and how to adopt one; to give up the lost one, run "
+		    "`ployzctl volume rm %s/%s --on %s --yes`; %s",
 		    head->ns, volume->name, users.size ? users.text : "", volume->machine, head->ns,
-		    volume->name, head->ns, volume->name,
+		    volume->name, head->ns, volume->name, volume->machine,
 		    users.size ? "then deploy the namespace again"
 			       : "until then no deploy can mount it");
 }

@@ -56,8 +56,8 @@ static void _printf_(3, 4) fail(struct seal *seal, char *hint, const char *forma
 	va_start(args, format);
 	why = xvasprintf(format, args);
 	va_end(args);
-	reason = xasprintf("cannot seal volume %s on machine %s: %s", seal->order->volume,
-			   seal->agentd->config->daemon.machine, why);
+	reason = xasprintf("cannot seal volume %s/%s on machine %s: %s", seal->order->command.ns,
+			   seal->order->volume, seal->agentd->config->daemon.machine, why);
 	bus_call_ok(seal->call, &(struct volume_step){ .state = VOLUME_STEP_FAILED,
 						       .reason = reason,
 						       .hint = next });

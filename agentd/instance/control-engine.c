@@ -183,6 +183,17 @@ static bool bar_start(struct control *control)
 	return true;
 }
 
+/* A candidate can take writes before the commit, through a published port or from a queue. Returns
+ * false after failing the instance. */
+static bool use_copies(struct control *control)
+{
+	int r = mounts_use(control->agentd, control->mounts);
+
+	if (r < 0)
+		refuse(control, "cannot store the state of its volume", strerror(-r));
+	return r == 0;
+}
+
 void control_start(struct control *control)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -201,7 +212,7 @@ void control_start(struct control *control)
 		control_event(control, EVENT_REFUSED, failure.message);
 		return;
 	}
-	if (begin_ownership(control))
+	if (begin_ownership(control) || !use_copies(control))
 		return;
 	/* Clear the state of the previous run. */
 	free(steal(control->started_at));

@@ -188,6 +188,19 @@ void removals_discard(const struct volume_copy *copy, void *userdata)
 	removals_start(userdata, &which, NULL, NULL);
 }
 
+/* The step has a reason if the copy is kept as a replaced one. */
+static void answer_undone(const struct agentd *agentd, struct bus_call *call,
+			  const struct volume_remove *copy)
+{
+	const struct volume_copy *kept =
+		copies_get(agentd->copies, copy->ns, copy->volume, copy->generation);
+	struct volume_step step = { .state = VOLUME_STEP_DONE };
+
+	if (kept && kept->state == COPY_REPLACED)
+		step.reason = (char *)"a container has run on it";
+	bus_call_ok(call, &step);
+}
+
 void removals_abort(struct bus_call *call, void *request, void *userdata)
 {
 	const struct volume_order *order = request;
@@ -201,7 +214,7 @@ void removals_abort(struct bus_call *call, void *request, void *userdata)
 	if (r > 0) {
 		removals_start(agentd, &copy, order->command.deploy, call);
 	} else if (r == 0) {
-		bus_call_ok(call, &(const struct volume_step){ .state = VOLUME_STEP_DONE });
+		answer_undone(agentd, call, &copy);
 	} else {
 		reason = xasprintf("cannot write its state to %s: %s", agentd->config->daemon.state,
 				   strerror(-r));

@@ -225,6 +225,15 @@ int copies_set(struct copies *copies, const struct agent_command *command, const
 	return save(copies, record);
 }
 
+int copies_use(struct copies *copies, const struct copy_record *old)
+{
+	struct copy_record *record = codec_copy(&copy_record_schema, old);
+
+	free(steal(record->copy.since));
+	record->before = COPY_REPLACED;
+	return save(copies, record);
+}
+
 int copies_settle(struct copies *copies, const char *ns, const char *volume, int64_t generation,
 		  enum copy_state state)
 {

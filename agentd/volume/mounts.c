@@ -47,6 +47,26 @@ const struct volume_copy *mounts_barring(const struct agentd *agentd, char *cons
 	return NULL;
 }
 
+static const struct copy_record *first_unused(const struct agentd *agentd, char *const *names)
+{
+	const struct map_item *cursor = NULL;
+
+	for (const struct copy_record *record; (record = copies_next(agentd->copies, &cursor));)
+		if (record->copy.state == COPY_CONFIRMED && record->before == COPY_RECEIVING &&
+		    mounts_contain(agentd, names, &record->copy))
+			return record;
+	return NULL;
+}
+
+int mounts_use(const struct agentd *agentd, char *const *names)
+{
+	int r = 0;
+
+	for (const struct copy_record *record; r == 0 && (record = first_unused(agentd, names));)
+		r = copies_use(agentd->copies, record);
+	return r;
+}
+
 bool mounts_contain(const struct agentd *agentd, char *const *names, const struct volume_copy *copy)
 {
 	_cleanup_free_ char *name =

@@ -62,6 +62,7 @@ static enum outcome outcome_of(const struct copy_record *record, const struct se
 	return head_committed(head, input->sequence) < opened ? OUTCOME_FAILED : OUTCOME_CLOSED;
 }
 
+/* A received copy on which a container has started counts as adopted. */
 enum kind { KIND_RECEIVING, KIND_RECEIVED, KIND_ADOPTED, KIND_SEALED, KIND_COUNT };
 
 static enum kind kind_of(const struct copy_record *record)
@@ -79,7 +80,7 @@ static enum kind kind_of(const struct copy_record *record)
 
 /* The first table is for a copy that the head does not name, the second for one that it names. A
  * received copy is discarded only if its deploy cannot have committed, because it may otherwise
- * have taken writes. A sealed copy is not live again in another store for the same reason. */
+ * be the volume. A sealed copy is not live again in another store for the same reason. */
 /* clang-format off */
 static const enum settlement settlements[2][KIND_COUNT][OUTCOME_COUNT] = {
 	{	/*                   open  unknown failed   closed   lost */

@@ -72,8 +72,11 @@ const struct copy_record *copies_next(const struct copies *copies, const struct 
  * engine has no such volume yet. */
 int copies_set(struct copies *copies, const struct agent_command *command, const char *volume,
 	       int64_t generation, enum copy_state state);
-/* Reverts what this deploy has set: a sealed or adopted copy gets its earlier state. Returns 1 and
- * changes nothing if the deploy has created the copy; the caller then removes it. */
+/* Records that a container may write to a received copy, so that a failed deploy keeps it. */
+int copies_use(struct copies *copies, const struct copy_record *record);
+/* Reverts what this deploy has set: a sealed or adopted copy gets its earlier state, and a used one
+ * becomes replaced. Returns 1 and changes nothing for an unused copy that the deploy has created;
+ * the caller then removes it. */
 int copies_undo(struct copies *copies, const struct agent_command *command, const char *volume,
 		int64_t generation);
 /* Makes a copy live or replaced, as a head demands. */
@@ -99,6 +102,8 @@ bool mounts_contain(const struct agentd *agentd, char *const *names,
 /* Returns one of the copies (borrowed) on which no container of `deploy` may run, or NULL. */
 const struct volume_copy *mounts_barring(const struct agentd *agentd, char *const *names,
 					 const char *deploy);
+/* Calls copies_use() for those of the copies that need it. Returns 0 or a negative errno. */
+int mounts_use(const struct agentd *agentd, char *const *names);
 /* Describe a copy that is not live: its state, the next step, and both. */
 char *mounts_state(const struct agentd *agentd, const struct volume_copy *copy);
 char *mounts_hint(const struct volume_copy *copy);

@@ -101,10 +101,7 @@ enum phase_result phase_adopt_poll(struct rollout *r)
 	if (step && step->state == VOLUME_STEP_DONE)
 		return PHASE_DONE;
 	if (step && step->state == VOLUME_STEP_FAILED)
-		return rollout_failf(r, FAILURE_FAILED, step->hint,
-				     "cannot adopt volume %s/%s on machine %s: %s", r->ns,
-				     change->volumes[0], p->machine,
-				     step->reason ? step->reason : "no reason given");
+		return rollout_failf(r, FAILURE_FAILED, step->hint, "%s", move_reason(step));
 	if (!rpc_is_due(&p->rpc, r->now_usec, false))
 		return PHASE_WAIT;
 	if (step)

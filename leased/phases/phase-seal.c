@@ -28,7 +28,7 @@ static enum phase_result seal(struct rollout *r, struct move *move)
 				     r->ns, move->volume->name, move->volume->from,
 				     SEAL_USEC / 1000000,
 				     step->reason ? step->reason : "it is still in use");
-	return move_step(r, move, SIDE_SOURCE, SUBJECT_COPY_SEAL, "seal");
+	return move_step(r, move, SIDE_SOURCE, SUBJECT_COPY_SEAL);
 }
 
 enum phase_result phase_seal_start(struct rollout *r)

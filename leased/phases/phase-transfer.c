@@ -49,8 +49,7 @@ static enum phase_result confirm(struct rollout *r, struct move *move)
 	if (move->evidence->digest)
 		return PHASE_DONE;
 	for (enum side side = SIDE_SOURCE; side < SIDES; side++) {
-		enum phase_result result =
-			move_step(r, move, side, SUBJECT_COPY_CONFIRM, "confirm");
+		enum phase_result result = move_step(r, move, side, SUBJECT_COPY_CONFIRM);
 
 		if (result == PHASE_FAILED || result == PHASE_LOST)
 			return result;

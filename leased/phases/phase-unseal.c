@@ -31,6 +31,12 @@ static enum phase_result undo(struct rollout *r, struct move *move, enum side wh
 			     "cannot %s volume %s on machine %s: %s; its agentd does so when it "
 			     "finds this deploy closed",
 			     verb, move->volume->name, side->machine, reason);
+	else if (which == SIDE_TARGET && step && step->reason)
+		rollout_note(r,
+			     "the new copy of volume %s stays on machine %s, because %s; to delete "
+			     "it, run `ployzctl volume rm %s/%s --on %s --generation %lld`",
+			     move->volume->name, side->machine, step->reason, r->ns,
+			     move->volume->name, side->machine, (long long)side->generation);
 	side->touched = false;
 	return PHASE_DONE;
 }

@@ -112,15 +112,18 @@ enum phase_result move_command(struct rollout *r, struct move *move, enum side w
 }
 
 enum phase_result move_step(struct rollout *r, struct move *move, enum side side,
-			    enum subject_id subject, const char *verb)
+			    enum subject_id subject)
 {
 	enum phase_result result = move_command(r, move, side, subject, NULL);
 	const struct volume_step *step = move->sides[side].rpc.answer;
 
 	if (result != PHASE_DONE || step->state == VOLUME_STEP_DONE)
 		return result;
-	return rollout_failf(r, FAILURE_FAILED, step->hint ? step->hint : NEXT_REPEAT,
-			     "cannot %s volume %s/%s on machine %s: %s", verb, r->ns,
-			     move->volume->name, move->sides[side].machine,
-			     step->reason ? step->reason : "no reason given");
+	return rollout_failf(r, FAILURE_FAILED, step->hint ? step->hint : NEXT_REPEAT, "%s",
+			     move_reason(step));
+}
+
+const char *move_reason(const struct volume_step *step)
+{
+	return step->reason ? step->reason : "agentd has given no reason for its failure";
 }

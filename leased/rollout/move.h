@@ -63,9 +63,11 @@ enum phase_result moves_poll(struct rollout *rollout,
  * VOLUME_STEP_FAILED. `request` is NULL for a struct volume_order. */
 enum phase_result move_command(struct rollout *rollout, struct move *move, enum side side,
 			       enum subject_id subject, const void *request);
-/* Like move_command(), but VOLUME_STEP_FAILED fails the rollout with "cannot VERB volume". */
+/* Like move_command(), but VOLUME_STEP_FAILED fails the rollout. */
 enum phase_result move_step(struct rollout *rollout, struct move *move, enum side side,
-			    enum subject_id subject, const char *verb);
+			    enum subject_id subject);
+/* Returns the message of a failed step, which names the operation, the volume and the machine. */
+const char *move_reason(const struct volume_step *step);
 
 /* --- pass.c: sends the changes of a volume once */
 void pass_begin(struct move *move, bool final);

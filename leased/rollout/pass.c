@@ -50,7 +50,7 @@ static void report(struct rollout *r, struct move *move, const struct volume_ste
 
 static enum phase_result poll_ticket(struct rollout *r, struct move *move)
 {
-	enum phase_result result = move_step(r, move, SIDE_TARGET, SUBJECT_COPY_RECEIVE, "receive");
+	enum phase_result result = move_step(r, move, SIDE_TARGET, SUBJECT_COPY_RECEIVE);
 	const struct volume_step *step = move->sides[SIDE_TARGET].rpc.answer;
 
 	if (result != PHASE_DONE)
@@ -110,7 +110,7 @@ static enum phase_result poll_sending(struct rollout *r, struct move *move)
 /* The source will not send these changes again, so a failure of the target ends the move. */
 static enum phase_result poll_receiving(struct rollout *r, struct move *move)
 {
-	enum phase_result result = move_step(r, move, SIDE_TARGET, SUBJECT_COPY_RECEIVE, "receive");
+	enum phase_result result = move_step(r, move, SIDE_TARGET, SUBJECT_COPY_RECEIVE);
 
 	if (result == PHASE_DONE)
 		enter(move, PASS_DONE);
@@ -128,12 +128,9 @@ static enum phase_result poll_failing(struct rollout *r, struct move *move)
 
 	if (result != PHASE_DONE)
 		return result;
-	strbuf_printf(&text, "cannot copy volume %s/%s: on machine %s, %s", r->ns,
-		      move->volume->name, move->volume->from,
-		      sent->reason ? sent->reason : "no reason given");
+	strbuf_puts(&text, move_reason(sent));
 	if (received->state == VOLUME_STEP_FAILED && received->reason) {
-		strbuf_printf(&text, "; on machine %s, %s", move->volume->machine,
-			      received->reason);
+		strbuf_printf(&text, "; %s", received->reason);
 		hint = received->hint ? received->hint : hint;
 	}
 	if (move->pass.attempts >= PASS_ATTEMPTS)

@@ -76,7 +76,7 @@ static void job_free(void *value)
 
 	attempt_clear(job);
 	head_free(job->first);
-	strv_free(job->approved);
+	pairs_free(&job->approved);
 	failure_clear(&job->refusal);
 	free(job->deploy);
 	free(job);
@@ -307,8 +307,15 @@ static bool is_approved(struct drain_job *job)
 {
 	for (size_t i = 0; i < job->plan->n_volumes; i++) {
 		const struct plan_volume *volume = &job->plan->volumes[i];
+		const char *shown = pairs_get(&job->approved, volume->name);
 
-		if (volume->from && !strv_contains(job->approved, volume->name)) {
+		if (volume->from && shown && !streq(shown, volume->machine))
+			terminal_line(
+				stderr,
+				"%s: volume %s moves to machine %s instead of %s, because the "
+				"cluster has changed",
+				job->first->ns, volume->name, volume->machine, shown);
+		if (volume->from && !shown) {
 			failure_set(&job->failure, FAILURE_REFUSED, NULL,
 				    "cannot move volume %s/%s: it was not in the approved plan",
 				    job->first->ns, volume->name);

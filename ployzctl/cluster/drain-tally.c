@@ -112,7 +112,8 @@ static void find_moved(struct drain_tally *tally, const struct relocation *reloc
 		struct drain_item item = volume_item(first, &first->volumes[i]);
 		const struct head_volume *now = head_volume(head, item.volume, NULL);
 
-		if (!now || now->mode == VOLUME_SHARED)
+		if (!now || now->mode == VOLUME_SHARED ||
+		    head_volume(head, item.volume, item.machine))
 			continue;
 		item.to = now->machine;
 		add_moved(tally, relocation, &item);

@@ -38,7 +38,8 @@ static void on_measured(const struct failure *failure, const struct moves *moves
 	moves_print(moves, stderr);
 	for (size_t i = 0; i < job->plan->n_volumes; i++)
 		if (job->plan->volumes[i].from)
-			strv_push(&job->approved, xstrdup(job->plan->volumes[i].name));
+			pairs_add(&job->approved, job->plan->volumes[i].name,
+				  job->plan->volumes[i].machine);
 }
 
 static int measure(struct drain_job *job)
@@ -74,7 +75,7 @@ static int show_volumes(struct drain *drain)
 		failure_move(&job->refusal, &job->failure);
 		if (job->plan && measure(job) < 0)
 			return -EINTR;
-		count += (int)strv_count(job->approved);
+		count += (int)job->approved.count;
 	}
 	return count;
 }
@@ -154,14 +155,23 @@ static void print_kept(const struct drain *drain, const char *machine)
 {
 	for (struct map_item *i = NULL; (i = map_next(&drain->jobs, i));) {
 		const struct drain_job *job = i->value;
+		_cleanup_(stakes_clear) struct stakes stakes = { 0 };
+		_cleanup_free_ char *volumes = NULL;
 		size_t count = head_instances_on(job->first, machine);
 
+		stakes_add(&stakes, job->first, machine);
+		volumes = stakes.binding ? stakes_text(&stakes) : NULL;
 		if (count)
 			terminal_line(stdout,
 				      "  the machine keeps %zu instance%s of namespace %s until a "
 				      "deploy moves %s",
 				      count, count == 1 ? "" : "s", i->key,
 				      count == 1 ? "it" : "them");
+		if (volumes)
+			terminal_line(stdout,
+				      "  no deploy moves %s, or a service that mounts %s; run `%s "
+				      "--all`",
+				      volumes, stakes.volumes[1] ? "one" : "it", drain->command);
 	}
 }
 
@@ -213,6 +223,10 @@ static int run(struct drain *drain, const char *region, const char *subject,
 		print_kept(drain, drain->relocation.from[0]);
 	if (!ctl->options.json && !region)
 		warn_if_none_active(&drain->keyring);
+	if (!ctl->options.json && !drain->relocation.from)
+		terminal_line(
+			stdout,
+			"  the region has no machines; `ployzctl region ls` lists the regions");
 	if (options->no_move || !drain->relocation.from)
 		return EXIT_DONE;
 	fflush(stdout);

@@ -17,7 +17,7 @@ struct drain_job {
 	struct drain *drain;
 	enum drain_state state;
 	struct head *first;	/* the head when the command began */
-	char **approved;	/* the volumes that may move */
+	struct pairs approved;	/* volume that may move → the target that was shown */
 	struct failure refusal; /* why no volume may move */
 	bool may_attach;	/* an open deploy with the same verb is followed first */
 	bool pending;		/* the last commit has left a clean-up */

@@ -79,6 +79,9 @@ static char *copy_line(const struct progress *p)
 		      p->message ? " (final)" : "");
 	if (p->state == PROGRESS_READY)
 		strbuf_printf(&text, "sent %s at %s/s", done, rate);
+	else if (p->pass > 1 &&
+		 p->total_bytes) /* only changed blocks are sent; their number is unknown */
+		strbuf_printf(&text, "%s at %s/s, from %s of changed files", done, rate, total);
 	else if (time)
 		strbuf_printf(&text, "%s of %s at %s/s, %s left", done, total, rate, time);
 	else

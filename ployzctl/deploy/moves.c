@@ -189,11 +189,11 @@ void moves_print(const struct moves *moves, FILE *to)
 			available < 0 ? xstrdup("unknown") : size_human((uint64_t)available);
 
 		terminal_line(to,
-			      "volume %s/%s moves from machine %s to %s: %s in %llu files; free "
+			      "volume %s/%s moves from machine %s to %s: %s in %llu file%s; free "
 			      "space there: %s",
 			      moves->plan->ns, survey->volume->name, survey->volume->from,
 			      survey->volume->machine, size, (unsigned long long)known(copy->files),
-			      space);
+			      copy->files == 1 ? "" : "s", space);
 	}
 	if (moves->count)
 		terminal_line(to,

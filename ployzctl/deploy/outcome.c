@@ -151,7 +151,8 @@ static void report_done(FILE *to, const struct deploy *record)
 
 static int report_left(const struct deploy *record, int code)
 {
-	_cleanup_free_ char *hint = xasprintf("run `ployzctl deploy sweep %s`", record->ns);
+	_cleanup_free_ char *hint =
+		xasprintf("run `ployzctl deploy sweep %s` when every machine answers", record->ns);
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 
 	if (!record->n_left)

@@ -53,6 +53,12 @@ static int not_kept(const struct revision_list *list, const char *ns, int64_t wa
 		(long long)wanted, ns, (long long)first, (long long)last);
 }
 
+/* Whether the revision only has volumes, such as one adopted before the first deploy. */
+static bool precedes_deploys(const struct revision_row *row)
+{
+	return row->relocated && !row->release;
+}
+
 const struct revision_row *revision_list_find(const struct revision_list *list, const char *ns,
 					      int64_t wanted, struct failure *failure)
 {
@@ -69,7 +75,7 @@ const struct revision_row *revision_list_find(const struct revision_list *list, 
 	if (wanted == REVISION_CURRENT)
 		return &list->rows[list->count - 1];
 	for (size_t i = list->count - 1; wanted == REVISION_BEFORE && i > 0; i--)
-		if (!list->rows[i].relocated)
+		if (!list->rows[i].relocated && !precedes_deploys(&list->rows[i - 1]))
 			return &list->rows[i - 1];
 	for (size_t i = 0; i < list->count; i++)
 		if (list->rows[i].number == wanted)

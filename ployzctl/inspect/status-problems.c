@@ -588,7 +588,7 @@ static void deploy_problem(const struct status *status, const struct deploy *rec
 	if (record_pending(status->records, record))
 		problem_add(problems,
 			    "deploy %s of namespace %s has a pending clean-up: %zu instance%s not "
-			    "removed; run `ployzctl deploy sweep %s`",
+			    "removed; run `ployzctl deploy sweep %s` when every machine answers",
 			    record->deploy, record->ns, record->n_left,
 			    record->n_left == 1 ? "" : "s", record->ns);
 	else if (record->phase == DEPLOY_DONE && record->n_left && current)

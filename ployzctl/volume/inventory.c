@@ -135,6 +135,38 @@ void inventory_join(struct inventory *inventory, const char *ns, const char *vol
 		      compare_holdings);
 }
 
+static void mark_ancestor(struct inventory *inventory, const struct holding *record,
+			  const struct volume_move *move)
+{
+	for (size_t i = 0; i < inventory->n_holdings; i++) {
+		struct holding *other = &inventory->holdings[i];
+
+		other->ancestor |= !compare_volumes(other, record) &&
+				   streq(other->machine, move->from) &&
+				   other->generation == move->from_generation;
+	}
+}
+
+/* A generation shows no descent: a volume may be created again, or adopted from an old copy. */
+void inventory_trace(struct inventory *inventory, const struct holding *record,
+		     struct volume_move *const *moves, size_t n_moves)
+{
+	const char *machine = record->machine;
+	int64_t generation = record->generation;
+
+	while (n_moves-- > 0) {
+		const struct volume_move *move = moves[n_moves];
+
+		if (!streq(move->to, machine) || move->generation != generation)
+			continue;
+		if (move->kind != MOVE_COPY)
+			return;
+		mark_ancestor(inventory, record, move);
+		machine = move->from;
+		generation = move->from_generation;
+	}
+}
+
 void inventory_clear(struct inventory *inventory)
 {
 	for (size_t i = 0; i < inventory->n_machines; i++) {
@@ -149,29 +181,38 @@ void inventory_clear(struct inventory *inventory)
 
 /* --- judgements */
 
-/* Returns the newest holding of the same volume that is in this state and has data, or NULL. */
+/* Returns the newest holding of the same volume that is in this state and has data, or NULL. An
+ * ancestor of the record comes first. */
 static const struct holding *sibling(const struct inventory *inventory,
 				     const struct holding *holding, enum holding_state state)
 {
+	const struct holding *found = NULL;
+
 	for (size_t i = 0; i < inventory->n_holdings; i++) {
 		const struct holding *other = &inventory->holdings[i];
 
 		if (!compare_volumes(other, holding) && other->state == state &&
-		    volume_copy_is_complete(other->copy))
-			return other;
+		    volume_copy_is_complete(other->copy) &&
+		    (!found || (other->ancestor && !found->ancestor)))
+			found = other;
 	}
-	return NULL;
+	return found;
 }
 
-/* A live copy of an earlier generation does not descend from this one: it is a new volume of the
- * same name, or the store was restored. */
+static bool record_is_unreachable(const struct inventory *inventory, const struct holding *holding)
+{
+	for (size_t i = 0; i < inventory->n_holdings; i++)
+		if (!compare_volumes(&inventory->holdings[i], holding) &&
+		    inventory->holdings[i].state == HOLDING_UNREACHABLE)
+			return true;
+	return false;
+}
+
 bool inventory_may_prune(const struct inventory *inventory, const struct holding *holding)
 {
-	const struct holding *live = sibling(inventory, holding, HOLDING_LIVE);
-
 	return holding->state == HOLDING_REPLACED &&
 	       (!volume_copy_is_complete(holding->copy) ||
-		(live && live->generation > holding->generation));
+		(holding->ancestor && sibling(inventory, holding, HOLDING_LIVE)));
 }
 
 char *inventory_rm_command(const struct holding *holding)
@@ -232,7 +273,7 @@ bool inventory_problem(const struct inventory *inventory, const struct holding *
 		[HOLDING_OUTDATED] = "is recorded, but a later copy has replaced it",
 		[HOLDING_MISSING] = "is recorded, but the machine does not have its data",
 		[HOLDING_LOST] = "is recorded, but the machine is no longer a member",
-		[HOLDING_REPLACED] = "is replaced, but no later copy is known to be live",
+		[HOLDING_REPLACED] = "is replaced, but may have data that no live copy has",
 		[HOLDING_UNRECORDED] = "is not recorded, so no service uses it",
 	};
 	_cleanup_free_ char *adopt = NULL, *command = NULL, *hint = NULL;
@@ -241,8 +282,13 @@ bool inventory_problem(const struct inventory *inventory, const struct holding *
 		return false;
 	adopt = adopt_step(inventory, holding->record ? substitute(inventory, holding) : holding);
 	command = inventory_rm_command(holding);
-	hint = xasprintf("%s%sto %s, run `ployzctl %s`", adopt ? adopt : "", adopt ? "; " : "",
-			 holding->copy ? "delete it" : "give up its data", command);
+	if (!holding->record && record_is_unreachable(inventory, holding))
+		hint = xstrdup("keep it until the machine of the recorded copy answers, because it "
+			       "may be the last data");
+	else
+		hint = xasprintf("%s%sto %s, run `ployzctl %s`", adopt ? adopt : "",
+				 adopt ? "; " : "",
+				 holding->copy ? "delete it" : "give up its data", command);
 	failure_set(failure, FAILURE_NOT_READY, hint, "volume %s/%s on machine %s %s", holding->ns,
 		    holding->volume, holding->machine, reasons[holding->state]);
 	return true;

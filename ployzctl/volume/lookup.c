@@ -9,9 +9,14 @@ int lookup_argument(const char *word, char **ret_ns, char **ret_volume)
 	const char *slash = strchr(word, '/');
 	_cleanup_free_ char *ns = slash ? xstrndup(word, (size_t)(slash - word)) : NULL;
 
-	if (!slash || !name_valid(ns) || !name_valid(slash + 1))
+	if (!slash)
 		return session_refuse(FAILURE_INVALID, "run `ployzctl volume ls`",
 				      "cannot use volume '%s': not of the form NS/VOLUME", word);
+	if (!name_valid(ns) || !name_valid(slash + 1))
+		return session_refuse(FAILURE_INVALID, "use the names in the manifest",
+				      "cannot use volume '%s': in NS/VOLUME, each name consists of "
+				      "a-z, 0-9 and -",
+				      word);
 	*ret_ns = steal(ns);
 	*ret_volume = xstrdup(slash + 1);
 	return 0;
@@ -103,6 +108,25 @@ static int ask_machines(struct ployzctl *ctl, const struct volume_list *list,
 	return code;
 }
 
+/* Reads the moves of each volume that has a record and another holding, which follows it. */
+static int trace(struct ployzctl *ctl, struct inventory *inventory)
+{
+	int code = 0;
+
+	for (size_t i = 0; !code && i + 1 < inventory->n_holdings; i++) {
+		const struct holding *holding = &inventory->holdings[i], *next = holding + 1;
+		_cleanup_(history_clear) struct history history = { 0 };
+
+		if (!holding->record || holding->generation == 1 || !streq(next->ns, holding->ns) ||
+		    !streq(next->volume, holding->volume))
+			continue;
+		code = lookup_history(ctl, inventory->snapshot, holding->ns, holding->volume,
+				      &history);
+		inventory_trace(inventory, holding, history.moves, history.n_moves);
+	}
+	return code;
+}
+
 int lookup_copies(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret)
 {
 	char *volumes[] = { (char *)volume, NULL };
@@ -116,9 +140,10 @@ int lookup_copies(struct ployzctl *ctl, const char *ns, const char *volume, stru
 	for (char **id = members; id && *id; id++)
 		array_add(ret->machines, ret->n_machines)->id = xstrdup(*id);
 	code = ask_machines(ctl, &list, ret);
-	if (!code)
-		inventory_join(ret, ns, volume);
-	return code;
+	if (code)
+		return code;
+	inventory_join(ret, ns, volume);
+	return trace(ctl, ret);
 }
 
 bool lookup_report_silent(const struct inventory *inventory, const char *machine, const char *hint)

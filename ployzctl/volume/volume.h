@@ -37,6 +37,7 @@ struct holding {
 	const struct head *head;	  /* NULL: the namespace does not exist */
 	const struct head_volume *record; /* NULL: none */
 	const struct volume_copy *copy;	  /* NULL: none is known */
+	bool ancestor;			  /* moves lead from this copy to a recorded one */
 };
 struct inventory {
 	const struct snapshot *snapshot; /* borrowed */
@@ -48,7 +49,10 @@ struct inventory {
 /* Fills `holdings` from the snapshot and the machines. A NULL `ns` or `volume` matches all. */
 void inventory_join(struct inventory *inventory, const char *ns, const char *volume);
 void inventory_clear(struct inventory *inventory);
-/* Whether the copy is replaced, and a machine has shown the later copy that the head names. */
+/* Finds the ancestors of a record in the moves of its volume, which are sorted oldest first. */
+void inventory_trace(struct inventory *inventory, const struct holding *record,
+		     struct volume_move *const *moves, size_t n_moves);
+/* Whether the copy is a replaced ancestor of a copy that a machine has shown as live. */
 bool inventory_may_prune(const struct inventory *inventory, const struct holding *holding);
 /* Sets `failure` and returns true if the holding needs the operator's attention. */
 bool inventory_problem(const struct inventory *inventory, const struct holding *holding,
@@ -88,7 +92,8 @@ void history_clear(struct history *history);
 int lookup_argument(const char *word, char **ret_ns, char **ret_volume);
 /* Reads the snapshot into the inventory. May be called only once per session. */
 int lookup_snapshot(struct ployzctl *ctl, struct inventory *inventory);
-/* Calls lookup_snapshot(), lists and measures the copies on every member, and joins them. */
+/* Calls lookup_snapshot(), lists and measures the copies on every member, and joins and traces
+ * them. */
 int lookup_copies(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret);
 /* Reports each member that has not answered, or only `machine` if that is not NULL. Returns true if
  * there is one. */

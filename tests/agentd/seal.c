@@ -397,7 +397,7 @@ static void on_discard(const struct volume_copy *copy, _unused_ void *userdata)
 	copies_drop(agentd->copies, copy->ns, copy->volume, copy->generation);
 }
 
-static void confirmed(void)
+static void received(void)
 {
 	begin("m2");
 	copies_on_discard(agentd->copies, on_discard, NULL);
@@ -408,6 +408,11 @@ static void confirmed(void)
 	start(&d1, ",'generations':{'data':'6'}");
 	has_part(answer.failure.message, "is incomplete", "nothing starts on an unconfirmed copy");
 	set_state(&d1, 6, COPY_CONFIRMED);
+}
+
+static void confirmed(void)
+{
+	received();
 	start(&d1, ",'generations':{'data':'6'}");
 	is_state(NEW, "ready", "its deploy starts on a confirmed copy");
 }
@@ -436,12 +441,19 @@ static void target(void)
 	world_end();
 
 	confirmed();
+	agentd_restart();
+	append(&d2, true);
+	pass(LOCK_TERM_USEC + 5 * SECOND);
+	is_copy(6, "replaced", "a failed deploy keeps a copy on which a container has run");
+	world_end();
+
+	received();
 	pass(LOCK_TERM_USEC + 10 * SECOND);
 	is_copy(6, "confirmed", "the copy is kept while the deploy is open");
 	ok(answer_attach(DEPLOY_STARTING), "the target also asks leased to attach");
 	append(&d2, true);
 	pass(5 * SECOND);
-	ok(!state_exists("copy.shop.data.6.json"), "it is discarded when the deploy has failed");
+	ok(!state_exists("copy.shop.data.6.json"), "an unused copy is discarded");
 	world_end();
 
 	confirmed();

@@ -42,7 +42,9 @@ static char *fake_reply(const char *subject)
 		"{'ok':{'namespace':'shop','head':%llu,'changes':true,'volumes':[{'name':"
 		"'data','machine':'m1','generation':1,'new':true}],'slots':[{'service':'db',"
 		"'slot':0,'action':'start','machine':'m1'}]}}",
-		(unsigned long long)store_last_of(intent, HEAD)->sequence);
+		store_last_of(intent, HEAD)
+			? (unsigned long long)store_last_of(intent, HEAD)->sequence
+			: 0);
 }
 
 static bool on_sent(struct bus_request *request)
@@ -249,6 +251,17 @@ static void no_history(void)
 	ended("d1", "done", "a name that was never removed gets the data that it finds");
 }
 
+static void unrecorded(void)
+{
+	seed(NULL, "", COPY(4, "live", ""));
+	ask("deploy", "{'deploy':'d1','manifest':" MOUNTING "}");
+	ended("d1", "failed", "no empty volume is created beside moved data without a record");
+	like(record("d1"), "volume adopt shop/data --on m2", "the step adopts the data");
+	copies[1] = COPY(4, "replaced", "");
+	ask("deploy", "{'deploy':'d2','manifest':" MOUNTING "}");
+	ended("d2", "done", "a replaced copy is no obstacle");
+}
+
 int main(void)
 {
 	blocks_begin();
@@ -260,5 +273,6 @@ int main(void)
 	in_world("a lost acknowledgement", lost_acknowledgement);
 	in_world("a reused name", reuse);
 	in_world("a new name", no_history);
+	in_world("unrecorded data", unrecorded);
 	return tap_done();
 }

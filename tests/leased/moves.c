@@ -95,7 +95,7 @@ static const struct script_row rows[] = {
 	  "enter copy\n" GET_TICKET SEND(FAILED("broken")) GET_TICKET "notes repeating the pass\n"
 	  GET_TICKET SEND(FAILED("broken"))
 	  "< m2 volume.receive {\"state\":\"failed\",\"reason\":\"full\",\"hint\":\"free space\"}\n"
-	  "fails FAILED on machine m1, broken; on machine m2, full\nstate hint free space\n"
+	  "fails FAILED broken; full\nstate hint free space\n"
 	  "< m1 volume.abort " DONE "\n< m2 volume.abort " DONE "\n= close" },
 	{ "a target that fails after the source has succeeded ends the move", MIGRATION,
 	  "enter copy\n" GET_TICKET SEND(DONE) "< m2 volume.receive " FAILED("no sync") "\n"
@@ -125,9 +125,14 @@ static const struct script_row rows[] = {
 	  UNTIL_DIGEST "< m1 volume.confirm " DIGEST("a") "\n< m2 volume.confirm " DIGEST("a") "\n"
 	  "> m2 agentd.start\n< m2 start " STATE("shop.web.0.d2", "failed") "\n"
 	  "> m2 agentd.remove\n>\n< m2 remove {}\n" UNDO },
+	{ "a copy that the target keeps is reported", MIGRATION,
+	  UNTIL_DIGEST "< m1 volume.confirm " DIGEST("a") "\n< m2 volume.confirm " DIGEST("b") "\n"
+	  "< m1 volume.abort " DONE "\n< m1 resume " STATE("shop.web.0.d1", "ready") "\n"
+	  "< m2 volume.abort {\"state\":\"done\",\"reason\":\"it was used\"}\n"
+	  "notes volume rm shop/data --on m2 --generation 4" },
 	{ "a copy that cannot be sealed is not transferred", MIGRATION,
 	  "enter copy\n" PASS STOP_OLD "> m1 agentd.volume.seal\n< m1 volume.seal " FAILED("in use") "\n"
-	  "fails FAILED cannot seal volume shop/data on machine m1: in use\n" UNDO },
+	  "fails FAILED in use\n" UNDO },
 	{ "a holder that has lost its lease does not unseal", MIGRATION,
 	  UNTIL_DIGEST "lease lost\n>\n= end" },
 	{ "an unknown commit leaves the source sealed", MIGRATION,

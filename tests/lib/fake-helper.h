@@ -1,7 +1,7 @@
 /* A scripted ployz-volume in the test's process, and the commands that make agentd use it. */
 #pragma once
 
-#include "tests/lib/surroundings.h"
+#include "tests/lib/fake-ask.h"
 
 #include <poll.h>
 #include <signal.h>

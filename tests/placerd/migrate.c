@@ -36,6 +36,21 @@ static void uncommit(struct world *world)
 static const struct row rows[] = {
 	{ ROW("a service moves with its volume", "m1; m2", DB_WEB("", ""), RUNS, TO_M2("db"),
 	      DB_MOVES "needs m1 m2") },
+	{ ROW("a published port takes writes before the commit", "m1; m2",
+	      DB_WEB(",'ports':{'q':{'port':1}},'publish':[{'port':'q','host_port':5432}]", ""),
+	      RUNS, TO_M2("db"),
+	      DB_MOVES
+	      "warning: service db listens on ports of machine m2 before the commit; if the "
+	      "migration fails, what clients have written there is only in the new "
+	      "copy\nneeds m1 m2") },
+	{ ROW("without a slot, none of several copies is known to be current",
+	      "m1; m2; m3; volume data=m1; volume data=m3", DB_WEB(",'replicas':0", ""),
+	      "web.0@m1=ready", TO_M2("db"),
+	      "refused: cannot migrate shop/db to m2: volume data is on several machines, and no "
+	      "slot "
+	      "shows which is current => find the newest data, and delete the others with "
+	      "`ployzctl "
+	      "volume rm shop/data --on MACHINE`\n") },
 	{ ROW("from a draining machine", "m1 life=draining; m2", DB_WEB("", ""), RUNS, TO_M2("db"),
 	      DB_MOVES "needs m1 m2") },
 	{ ROW("its only slot, by number", "m1; m2", DB_WEB("", ""), RUNS, SLOT_TO_M2("db", 0),

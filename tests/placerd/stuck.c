@@ -16,7 +16,7 @@
 #define START "start machine m2; if it is lost with its data, run `ployzctl machine rm m2 --force`"
 #define ADOPT                                                                                     \
 	"if a member has the data, run `ployzctl volume adopt shop/data --on MACHINE`; to start " \
-	"with an empty volume, run `ployzctl volume rm shop/data`; then deploy again"
+	"with an empty volume, run `ployzctl volume rm shop/data --on m2`; then deploy again"
 #define AWAY                                                                                    \
 	"refused: cannot place slot 0 of service db: m1: volume data is on machine m2; m2: it " \
 	"did not answer: nobody listens => " START "\n"

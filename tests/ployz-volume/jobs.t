@@ -62,6 +62,21 @@ exec 7>&-
 run copy_pass "$from" "$to"
 is "$(final 1 files) $(cat "$to/mapped")" '1 2' 'a second write through the same mapping is sent'
 
+if "$BUILD/tool/volume-tree" stall /dev/null </dev/null; then
+	mkdir "$disk/slow" "$disk/slow-copy"
+	head -c 2M /dev/urandom >"$disk/slow/file"
+	# The write outlasts the time for which a file counts as young, and then the first pass, unless that waits for it.
+	sleep 6 | "$BUILD/tool/volume-tree" stall "$disk/slow/file" &
+	writer=$!
+	let_age
+	run copy_pass "$disk/slow" "$disk/slow-copy"
+	wait "$writer"
+	run copy_pass "$disk/slow" "$disk/slow-copy"
+	ok 'a write that is in progress during a pass arrives whole' same_trees "$disk/slow" "$disk/slow-copy"
+else
+	skip 'a write that is in progress during a pass arrives whole' 'the kernel refuses userfaultfd'
+fi
+
 printf x | dd of="$from/table" bs=1 seek=100000 conv=notrunc status=none
 run copy_pass "$from" "$to"
 ok 'of a changed file, only the changed block is sent' [ "$(final 1 done_bytes)" -lt 20000 ]

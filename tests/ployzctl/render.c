@@ -307,6 +307,7 @@ static void test_reasons(void)
 #define FAILED SHOP "failed before the commit, nothing changed: "
 #define REFUSED SHOP "refused, nothing changed: "
 #define BECAUSE "because; do this\n"
+#define SWEEP_LATER "; run `ployzctl deploy sweep shop` when every machine answers\n"
 #define SWEEP "; run `ployzctl deploy sweep shop`\n"
 
 static char *two_routes[] = { (char *)"a.test/: port 80 is taken", (char *)"tcp/53: in use", NULL };
@@ -330,7 +331,7 @@ static const struct {
 	  "ployzctl: 2 routes of namespace shop not served; run `ployzctl route ls`\n"
 	  "  a.test/: port 80 is taken\n  tcp/53: in use\n" },
 	{ "done, with instances left", DEPLOY_DONE, FAILURE_NONE, 4, 1, false, EXIT_CLEANUP_PENDING,
-	  "ployzctl: 1 instance of namespace shop not removed" SWEEP
+	  "ployzctl: 1 instance of namespace shop not removed" SWEEP_LATER
 	  "  i1 on machine m1: no answer\n" },
 	{ "failed", DEPLOY_FAILED, FAILURE_FAILED, 0, 0, false, EXIT_FAILED, FAILED BECAUSE },
 	{ "failed because an agentd did not answer", DEPLOY_FAILED, FAILURE_TIMEOUT, 0, 0, false,
@@ -352,7 +353,7 @@ static const struct {
 	{ "committed, with instances left and routes that are not served", DEPLOY_CLEANUP_PENDING,
 	  FAILURE_CLEANUP_PENDING, 4, 2, true, EXIT_CLEANUP_PENDING,
 	  SHOP "committed, clean-up pending: because" SWEEP
-	       "ployzctl: 2 instances of namespace shop not removed" SWEEP
+	       "ployzctl: 2 instances of namespace shop not removed" SWEEP_LATER
 	       "  i1 on machine m1: no answer\n  i2 on machine m2\n"
 	       "ployzctl: 2 routes of namespace shop not served; run `ployzctl route ls`\n"
 	       "  a.test/: port 80 is taken\n  tcp/53: in use\n" },

@@ -13,10 +13,10 @@
 #define SILENT \
 	"instance i0 of shop/db on machine m1 unknown: its machine's agentd does not answer; "
 #define REMOVED "instance i0 of shop/db on machine m1 gone: its machine was removed; "
-#define LOST                                                                                     \
-	" lost: machine m1 was removed; if its disk returns in a member, run `ployzctl volume "  \
-	"adopt shop/data --on MACHINE`; to give up the data, run `ployzctl volume rm shop/data " \
-	"--yes`; "
+#define LOST                                                                              \
+	" lost: machine m1 was removed; `ployzctl volume show shop/data` lists other "    \
+	"copies, and how to adopt one; to give up the lost one, run `ployzctl volume rm " \
+	"shop/data --on m1 --yes`; "
 
 /* `machines` has one letter for each of m1, m2 and m3. The machine lists its instances as ready
  * (r), also while it is draining (d), or lists none (n); it is silent (s), cut off (c), without an

@@ -500,12 +500,12 @@ static const struct {
 	  "run `ployzctl deploy attach d2`" },
 	{ "a pending clean-up", pending, IDLE, FINE,
 	  "deploy d2 of namespace shop has a pending clean-up: 1 instance not removed; run "
-	  "`ployzctl deploy sweep shop`" },
+	  "`ployzctl deploy sweep shop` when every machine answers" },
 	{ "a pending clean-up that a later deploy has taken over", pending_superseded, IDLE, FINE,
 	  "" },
 	{ "one that a deploy would have taken over with its commit", pending_failed, IDLE, FINE,
 	  "deploy d1 of namespace shop has a pending clean-up: 0 instances not removed; run "
-	  "`ployzctl deploy sweep shop`" },
+	  "`ployzctl deploy sweep shop` when every machine answers" },
 	{ "instances that a finished deploy left", done_with_left, IDLE, FINE,
 	  "deploy d1 of namespace shop left 1 instance behind; run `ployzctl deploy sweep shop`" },
 	{ "an unserved route", unserved_now, IDLE, FINE,

@@ -27,39 +27,114 @@ static void *parse(const struct codec_schema *schema, const char *format, const 
 	"{" NS "'volume':'data','engine_name':'e" #generation "','generation':" #generation \
 	",'state':'" state "'" more "}"
 #define HAS(copies) "'copies':[" copies "]"
+#define FROM(machine, generation) "'from':'" machine "','from_generation':" #generation
+#define TO(machine, generation) "'to':'" machine "','generation':" #generation
+#define MOVE(deploy, from, to) "'deploy':'" deploy "'," from "," to
 
 /* m1 and m2 are members; NULL: the member does not answer. Each holding is `MACHINE STATE`, with
- * `prune`, or with the arguments of the adoption that its problem advises, or with `rm`. */
+ * `prune`, or with the arguments of the adoption that its problem advises, or with `rm` or `keep`.
+ */
 static const struct {
-	const char *name, *head, *m1, *m2, *expected;
+	const char *name, *head, *m1, *m2, *expected, *moves[3];
 } joins[] = {
-	{ "a replaced copy beside its successor", AT("m2", 4), HAS(COPY(1, "replaced", "")),
-	  HAS(COPY(4, "live", "")), "m2 live; m1 replaced prune" },
-	{ "the successor does not answer", AT("m2", 4), HAS(COPY(1, "replaced", "")), NULL,
-	  "m2 unreachable; m1 replaced rm" },
-	{ "the successor is lost", AT("m3", 4), HAS(COPY(1, "replaced", "")), "",
-	  "m3 lost m1 --from e1; m1 replaced m1 --from e1" },
-	{ "only the successor's state is left", AT("m2", 4), HAS(COPY(1, "replaced", "")),
+	{ "a replaced copy beside its successor",
+	  AT("m2", 4),
+	  HAS(COPY(1, "replaced", "")),
+	  HAS(COPY(4, "live", "")),
+	  "m2 live; m1 replaced prune",
+	  { MOVE("a", FROM("m1", 1), TO("m2", 4)) } },
+	{ "two moves, and a failed one between them",
+	  AT("m1", 6),
+	  HAS(COPY(1, "replaced", "") "," COPY(5, "replaced", "") "," COPY(6, "live", "")),
+	  HAS(COPY(4, "replaced", "")),
+	  "m1 live; m1 replaced rm; m2 replaced prune; m1 replaced prune",
+	  { MOVE("a", FROM("m1", 1), TO("m2", 4)), MOVE("b", FROM("m2", 4), TO("m1", 5)),
+	    MOVE("c", FROM("m2", 4), TO("m1", 6)) } },
+	{ "a volume that was created again, and has moved",
+	  AT("m2", 9),
+	  HAS(COPY(1, "replaced", "")),
+	  HAS(COPY(9, "live", "")),
+	  "m2 live; m1 replaced rm",
+	  { MOVE("a", FROM("m1", 1), TO("m3", 4)), MOVE("b", FROM("m4", 1), TO("m2", 9)) } },
+	{ "an adoption of older data does not succeed newer data",
+	  AT("m1", 8),
+	  HAS(COPY(8, "live", "")),
+	  HAS(COPY(4, "replaced", "")),
+	  "m1 live; m2 replaced rm",
+	  { MOVE("a", FROM("m1", 1), TO("m2", 4)), MOVE("b", FROM("m2", 4), TO("m3", 5)),
+	    MOVE("c", FROM("m3", 5), TO("m1", 8)) ",'kind':'adopt'" } },
+	{ "the source of a lost copy is preferred to a failed attempt",
+	  AT("m3", 6),
+	  HAS(COPY(1, "replaced", "")),
+	  HAS(COPY(4, "replaced", "")),
+	  "m3 lost m1 --from e1; m2 replaced m2 --from e4; m1 replaced m1 --from e1",
+	  { MOVE("a", FROM("m1", 1), TO("m3", 6)) } },
+	{ "the successor does not answer",
+	  AT("m2", 4),
+	  HAS(COPY(1, "replaced", "")),
+	  NULL,
+	  "m2 unreachable; m1 replaced keep",
+	  { NULL } },
+	{ "the successor is lost",
+	  AT("m3", 4),
+	  HAS(COPY(1, "replaced", "")),
+	  "",
+	  "m3 lost m1 --from e1; m1 replaced m1 --from e1",
+	  { NULL } },
+	{ "only the successor's state is left",
+	  AT("m2", 4),
+	  HAS(COPY(1, "replaced", "")),
 	  HAS(COPY(4, "live", ",'absent':true")),
-	  "m2 missing m1 --from e1; m1 replaced m1 --from e1" },
-	{ "a new volume does not succeed an old copy", AT("m2", 1), HAS(COPY(1, "replaced", "")),
-	  HAS(COPY(1, "live", "")), "m2 live; m1 replaced rm" },
-	{ "a state without data is pruned", "'revision':1",
-	  HAS(COPY(1, "replaced", ",'absent':true")), "", "m1 replaced prune" },
-	{ "a store from before the move", AT("m1", 1), HAS(COPY(1, "replaced", "")),
-	  HAS(COPY(4, "live", "")), "m1 outdated m2; m2 unrecorded m2" },
-	{ "a second copy cannot be adopted", AT("m1", 1), HAS(COPY(1, "live", "")),
-	  HAS(COPY(4, "live", "")), "m1 live; m2 unrecorded rm" },
-	{ "a move in progress", AT("m1", 1) ",'open':{'deploy':'d','epoch':3}",
-	  HAS(COPY(1, "sealed", ",'deploy':'d'")), HAS(COPY(4, "confirmed", ",'deploy':'d'")),
-	  "m1 sealed; m2 incoming" },
-	{ "an incomplete copy is no substitute", AT("m3", 1), "",
-	  HAS(COPY(4, "receiving", ",'deploy':'d'")), "m3 lost rm; m2 unrecorded rm" },
+	  "m2 missing m1 --from e1; m1 replaced m1 --from e1",
+	  { NULL } },
+	{ "a new volume does not succeed an old copy",
+	  AT("m2", 1),
+	  HAS(COPY(1, "replaced", "")),
+	  HAS(COPY(1, "live", "")),
+	  "m2 live; m1 replaced rm",
+	  { NULL } },
+	{ "a state without data is pruned",
+	  "'revision':1",
+	  HAS(COPY(1, "replaced", ",'absent':true")),
+	  "",
+	  "m1 replaced prune",
+	  { NULL } },
+	{ "a store from before the move",
+	  AT("m1", 1),
+	  HAS(COPY(1, "replaced", "")),
+	  HAS(COPY(4, "live", "")),
+	  "m1 outdated m2; m2 unrecorded m2",
+	  { NULL } },
+	{ "a second copy cannot be adopted",
+	  AT("m1", 1),
+	  HAS(COPY(1, "live", "")),
+	  HAS(COPY(4, "live", "")),
+	  "m1 live; m2 unrecorded rm",
+	  { NULL } },
+	{ "a move in progress",
+	  AT("m1", 1) ",'open':{'deploy':'d','epoch':3}",
+	  HAS(COPY(1, "sealed", ",'deploy':'d'")),
+	  HAS(COPY(4, "confirmed", ",'deploy':'d'")),
+	  "m1 sealed; m2 incoming",
+	  { NULL } },
+	{ "an incomplete copy is no substitute",
+	  AT("m3", 1),
+	  "",
+	  HAS(COPY(4, "receiving", ",'deploy':'d'")),
+	  "m3 lost rm; m2 unrecorded rm",
+	  { NULL } },
 	{ "an uncommitted volume need not exist",
-	  "'uncommitted':[{'name':'data','machine':'m1','uncommitted':'d'}]", "", "",
-	  "m1 uncommitted" },
-	{ "each machine adopts its own shared volume", "'volumes':[" SHARED("m1") "]",
-	  HAS(COPY(1, "live", "")), HAS(COPY(1, "live", "")), "m1 live; m2 unrecorded m2" },
+	  "'uncommitted':[{'name':'data','machine':'m1','uncommitted':'d'}]",
+	  "",
+	  "",
+	  "m1 uncommitted",
+	  { NULL } },
+	{ "each machine adopts its own shared volume",
+	  "'volumes':[" SHARED("m1") "]",
+	  HAS(COPY(1, "live", "")),
+	  HAS(COPY(1, "live", "")),
+	  "m1 live; m2 unrecorded m2",
+	  { NULL } },
 };
 
 static void describe(const struct inventory *inventory, const struct holding *holding,
@@ -76,7 +151,7 @@ static void describe(const struct inventory *inventory, const struct holding *ho
 	if (!inventory_problem(inventory, holding, &problem))
 		return;
 	adopt = strstr(problem.hint, command);
-	adopt = adopt ? adopt + strlen(command) : "rm";
+	adopt = adopt ? adopt + strlen(command) : str_starts(problem.hint, "keep") ? "keep" : "rm";
 	strbuf_printf(to, " %.*s", (int)strcspn(adopt, "`"), adopt);
 }
 
@@ -87,6 +162,7 @@ static void test_join(size_t row)
 	const struct snapshot snapshot = { .heads = &(struct snapshot_head){ .head = head },
 					   .n_heads = 1 };
 	_cleanup_(inventory_clear) struct inventory inventory = { .snapshot = &snapshot };
+	_cleanup_(history_clear) struct history history = { 0 };
 	_cleanup_(strbuf_clear) struct strbuf got = STRBUF_INIT;
 
 	for (size_t i = 0; i < ARRAY_SIZE(answers); i++)
@@ -94,15 +170,16 @@ static void test_join(size_t row)
 			.id = xasprintf("m%zu", i + 1),
 			.listed = answers[i] ? parse(&volume_listed_schema, "", answers[i]) : NULL,
 		};
+	for (size_t i = 0; i < ARRAY_SIZE(joins[row].moves) && joins[row].moves[i]; i++)
+		*array_add(history.moves, history.n_moves) =
+			parse(&volume_move_schema, NS "'volume':'data',", joins[row].moves[i]);
 	inventory_join(&inventory, NULL, NULL);
+	inventory_trace(&inventory, &inventory.holdings[0], history.moves, history.n_moves);
 	for (size_t i = 0; i < inventory.n_holdings; i++)
 		describe(&inventory, &inventory.holdings[i], &got);
 	is(got.text, joins[row].expected, joins[row].name);
 }
 
-#define FROM(machine, generation) "'from':'" machine "','from_generation':" #generation
-#define TO(machine, generation) "'to':'" machine "','generation':" #generation
-#define MOVE(deploy, from, to) "'deploy':'" deploy "'," from "," to
 #define FIRST MOVE("a", FROM("m1", 1), TO("m2", 3))
 #define REMOVAL(from) "'deploy':'r','kind':'remove'," from
 #define LATER "'revision':9,'deploy':'z'"

@@ -312,6 +312,8 @@ void *agent_answer(struct world *w, struct sim_agent *a, enum subject_id subject
 		failure_set(failure, FAILURE_TIMEOUT, NULL, "it does not answer");
 		return NULL;
 	}
+	if (subject == SUBJECT_COPY_LIST)
+		return codec_new(&volume_listed_schema);
 	if (subject != SUBJECT_AGENT_LIST && refuses(w, a, command, needs_lock, failure))
 		return NULL;
 	switch (subject) {

@@ -1,8 +1,9 @@
 /* Makes random changes to a tree, for tests of copies.
  *
  *   volume-tree DIR SEED STEPS OUTSIDE   symbolic links point to OUTSIDE, and are never followed
- *   volume-tree map FILE                 writes the first byte of each input line through one
- * mapping
+ *   volume-tree map FILE                 writes the first byte of each line through one mapping
+ *   volume-tree stall FILE               writes zeros with one write(), which stalls halfway until
+ *                                        the input ends
  *
  * Few names and sizes are used, and every file gets the same mtime, so that changes collide and
  * leave size and mtime alone. A step that does not fit the tree fails, and is ignored. */
@@ -11,8 +12,11 @@
 #include <limits.h>
 #include <linux/posix_acl.h>
 #include <linux/posix_acl_xattr.h>
+#include <linux/userfaultfd.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/sysmacros.h>
 #include <sys/xattr.h>
 
@@ -230,15 +234,38 @@ static int write_lines_mapped(const char *path)
 	return bytes == MAP_FAILED;
 }
 
+/* The second half of the buffer stays missing for as long as the child has the descriptor. */
+static int write_stalled(const char *path)
+{
+	const size_t half = 1 << 20;
+	_cleanup_close_ int fd = open(path, O_WRONLY);
+	int faults = (int)syscall(SYS_userfaultfd, 0);
+	char *zeros =
+		mmap(NULL, 2 * half, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	struct uffdio_register range = { .range = { (uintptr_t)zeros + half, half },
+					 .mode = UFFDIO_REGISTER_MODE_MISSING };
+
+	if (ioctl(faults, UFFDIO_API, &(struct uffdio_api){ .api = UFFD_API }) < 0 ||
+	    ioctl(faults, UFFDIO_REGISTER, &range) < 0)
+		return 1;
+	if (fork() == 0)
+		_exit(getchar() != EOF);
+	close(faults);
+	return write(fd, zeros, 2 * half) != (ssize_t)(2 * half);
+}
+
 int main(int argc, char **argv)
 {
 	int64_t number, count;
 
 	if (argc == 3 && streq(argv[1], "map"))
 		return write_lines_mapped(argv[2]);
+	if (argc == 3 && streq(argv[1], "stall"))
+		return write_stalled(argv[2]);
 	if (argc != 5 || chdir(argv[1]) < 0 || int_parse(argv[2], 0, UINT32_MAX, &number) < 0 ||
 	    int_parse(argv[3], 0, INT64_MAX, &count) < 0) {
-		fputs("usage: volume-tree DIR SEED STEPS OUTSIDE | map FILE\n", stderr);
+		fputs("usage: volume-tree DIR SEED STEPS OUTSIDE | map FILE | stall FILE\n",
+		      stderr);
 		return 2;
 	}
 	outside = argv[4];

@@ -145,8 +145,8 @@ prepare() {
 		journal_deploy "$ns" <"$spaces/$ns/new.yaml"
 	}
 	judge_serves "$ns" 30
-	[ "$(live "$ns" | cut -d / -f 1)" = "$source" ] || { migrates "$ns" "$source" && prunes "$ns"; }
 	ballast "$ns" 256
+	[ "$(live "$ns" | cut -d / -f 1)" = "$source" ] || { migrates "$ns" "$source" && prunes "$ns"; }
 	live "$ns" >"$spaces/$ns/before"
 	cp "$spaces/$ns/running" "$spaces/$ns/running-before"
 }
@@ -226,10 +226,38 @@ judge_outcome() {
 	esac
 }
 
+# Succeeds when the target's copy is gone, or is kept; sets $kept to its generation.
+attempt_is_settled() {
+	kept=$(ctl volume ls "$ns" -o wide </dev/null | awk -v m="$target" '$2 == m && $3 == "replaced" { print $NF }')
+	kept=${kept##*.}
+	[ -n "$kept" ] || has_copies "$ns" "$before"
+}
+
+is_removed() {
+	ctl volume rm "$ns/data" --on "$target" --generation "$kept" --yes </dev/null || {
+		ctl deploy sweep "$ns" </dev/null
+		return 1
+	}
+}
+
+# A failed migration keeps its copy if a process has run on it, and never keeps an incomplete one.
+judge_attempt() {
+	within "$RECOVERY_S" attempt_is_settled || return
+	attempt=$(tail -n 1 "$spaces/$ns/ran")
+	if [ -z "$kept" ]; then
+		[ "$attempt" = "${before#*/}" ] || wrong "a process has run on $attempt, which was deleted"
+		return
+	fi
+	cmp -s "$spaces/$ns/ballast" "$(data_dir "$target/ployz.$ns.data.$kept")/ballast" ||
+		wrong 'an incomplete copy is kept'
+	within 60 is_removed || wrong 'cannot remove the copy of the failed migration'
+}
+
 judge() {
 	before=$(cat "$spaces/$ns/before")
 	judge_serves "$ns" "$RECOVERY_S"
 	after=$(live "$ns")
+	[ "$after" != "$before" ] || judge_attempt
 	judge_copies "$ns" "$(printf '%s\n' "$before" "$after")" "$RECOVERY_S"
 	judge_data "$ns"
 	judge_outcome

@@ -9,6 +9,7 @@
 #   acked        input: the lines that the service has acknowledged
 #   ballast      input: what the file of this name in the volume must contain
 #   running      output: `PID COPY` for each process; COPY is the name of the engine's volume
+#   ran          output: a line for each copy on which a process has run
 #   violations   output: a line for each broken rule
 #
 # The rules:
@@ -36,11 +37,15 @@ sub read_file {
 	return scalar <$in>;
 }
 
+sub append {
+	my ($process, $file, $text) = @_;
+	open my $out, '>>', "$directory/$process->{namespace}/$file" or die "watch.pl: cannot report `$text`: $!\n";
+	print $out "$text\n";
+}
+
 sub violation {
 	my ($process, $text) = @_;
-	return if $reported{"$process->{pid} $text"}++;
-	open my $out, '>>', "$directory/$process->{namespace}/violations" or die "watch.pl: cannot report `$text`: $!\n";
-	print $out "$text\n";
+	append $process, 'violations', $text unless $reported{"$process->{pid} $text"}++;
 }
 
 sub process_of {
@@ -113,7 +118,7 @@ while (1) {
 	for my $process (map { process_of $_ } @pids) {
 		check_alone $process;
 		check_complete $process;
-		$has_run{ $process->{copy} } = 1;
+		append $process, 'ran', $process->{copy} unless $has_run{ $process->{copy} }++;
 		$running{ $process->{pid} } = $process;
 		publish $process->{namespace};
 	}
