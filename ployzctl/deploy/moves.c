@@ -3,11 +3,11 @@
 #include "ployzctl/deploy/deploy.h"
 
 #define MEASURE_POLL_USEC 250000ull
-/* The estimate of the pause: stopping and starting the instances, three walks of the tree, and a
- * final pass that reads every file on both machines, as it does for a busy database. */
+/* The estimate of the pause: stopping and starting the instances, three walks of the tree, and
+ * for a busy database a final pass over every file, at the rate of `make bench-migrate`. */
 #define PAUSE_FIXED_USEC (2 * 1000000ull)
 #define PAUSE_FILE_USEC 30ull
-#define PAUSE_BYTES_PER_USEC 500ull
+#define PAUSE_BYTES_PER_USEC 50ull
 
 /* The answer of one machine. */
 struct listing {
@@ -163,7 +163,7 @@ static uint64_t known(int64_t count)
 	return count > 0 ? (uint64_t)count : 0;
 }
 
-static uint64_t pause_usec(const struct moves *moves)
+static uint64_t pause_usec(const struct moves *moves, bool busy)
 {
 	uint64_t usec = PAUSE_FIXED_USEC;
 
@@ -171,14 +171,16 @@ static uint64_t pause_usec(const struct moves *moves)
 		const struct volume_copy *copy = move_source(moves->plan->ns, &moves->surveys[i]);
 
 		usec += known(copy->files) * PAUSE_FILE_USEC +
-			known(copy->bytes) / PAUSE_BYTES_PER_USEC;
+			(busy ? known(copy->bytes) / PAUSE_BYTES_PER_USEC : 0);
 	}
 	return usec;
 }
 
 void moves_print(const struct moves *moves, FILE *to)
 {
-	_cleanup_free_ char *pause = duration_human(pause_usec(moves));
+	_cleanup_free_ char *pause = duration_human(pause_usec(moves, false));
+	_cleanup_free_ char *busy = duration_human(pause_usec(moves, true));
+	bool differ = !streq(pause, busy);
 
 	for (size_t i = 0; i < moves->count; i++) {
 		const struct move_survey *survey = &moves->surveys[i];
@@ -196,10 +198,12 @@ void moves_print(const struct moves *moves, FILE *to)
 			      copy->files == 1 ? "" : "s", space);
 	}
 	if (moves->count)
-		terminal_line(to,
-			      "estimated pause: %s, plus the time that the services need to stop "
-			      "and to become ready",
-			      pause);
+		terminal_line(
+			to,
+			"estimated pause: %s%s%s%s, plus the time that the services need to stop "
+			"and to become ready",
+			pause, differ ? " (" : "", differ ? busy : "",
+			differ ? " if every file is being written)" : "");
 }
 
 json_t *moves_json(const struct moves *moves)
@@ -218,6 +222,8 @@ json_t *moves_json(const struct moves *moves)
 						(json_int_t)copy->files, "free_bytes",
 						(json_int_t)survey->target->free_bytes));
 	}
-	return json_pack("{s:o, s:I}", "volumes", volumes, "pause_ms",
-			 (json_int_t)(moves->count ? pause_usec(moves) / 1000 : 0));
+	return json_pack("{s:o, s:I, s:I}", "volumes", volumes, "pause_ms",
+			 (json_int_t)(moves->count ? pause_usec(moves, false) / 1000 : 0),
+			 "busy_pause_ms",
+			 (json_int_t)(moves->count ? pause_usec(moves, true) / 1000 : 0));
 }

@@ -7,7 +7,7 @@
 . tests/lib/cluster.sh
 
 engine_start || bail "$engine_reason"
-names='store bus gateway meshd agentd placerd leased dnsd routed'
+names='store bus gateway volume meshd agentd placerd leased dnsd routed'
 
 said() {
 	grep -Eq -e "$1" "$work/dev.log"

@@ -68,13 +68,13 @@ cancel() {
 # stall_streams: the target drops the packets of each stream after its first part, until release_streams. Unlike
 # --rate, this also holds a final pass.
 stall_streams() {
-	inside "$target" nft "add table ip stall; add chain ip stall in { type filter hook input priority 0; };
-		add rule ip stall in ct direction original tcp dport >= 32768 ct original bytes > $((STALL_KB * 1024)) drop" ||
+	inside "$target" nft "add table inet stall; add chain inet stall in { type filter hook input priority 0; };
+		add rule inet stall in ct direction original tcp dport >= 32768 ct original bytes > $((STALL_KB * 1024)) drop" ||
 		bail "cannot add a packet filter on $target"
 }
 
 release_streams() {
-	[ -z "$(boot_pid "$target")" ] || inside "$target" nft delete table ip stall
+	[ -z "$(boot_pid "$target")" ] || inside "$target" nft delete table inet stall
 }
 
 inject() {
