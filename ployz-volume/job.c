@@ -85,7 +85,7 @@ static bool observe_stream(struct job *job)
 
 	if (getsockopt(job->work.stream, IPPROTO_TCP, TCP_INFO, &info, &length) < 0)
 		return true;
-	if (job->work.job->kind == JOB_RECEIVE)
+	if (job->work.job && job->work.job->kind == JOB_RECEIVE)
 		job->work.report->done_bytes = (int64_t)info.tcpi_bytes_received;
 	if (info.tcpi_segs_in != job->segments || job->work.report->stream_ended) {
 		job->segments = info.tcpi_segs_in;

@@ -1,8 +1,9 @@
-/* Finds what a pass must send, by merging a walk of the volume with the listing of the last pass.
+/* Finds what a pass must send, by merging a scan of the volume with the listing of the last pass.
  *
- * A listing is one byte that says whether its pass succeeded, and then a record for every path that
- * the receiver may have, in the order of the walk. It is stored before the pass, because a pass
- * that fails also creates files. It needs no sync: a record that is lost or old counts as changed.
+ * A listing is one byte that states whether its pass succeeded, and then a record for every path
+ * that the receiver may have, in the order of the scan. It is stored before the pass, because a
+ * pass that fails also creates files. It needs no sync: a record that is lost or old counts as
+ * changed.
  */
 #include <fcntl.h>
 #include <malloc.h>
@@ -38,7 +39,7 @@ struct reader {
 	bool committed;
 	bool valid; /* false at the end */
 	struct record record;
-	char path[WALK_PATH_MAX + 1];
+	char path[SCAN_PATH_MAX + 1];
 };
 
 struct merge {
@@ -53,7 +54,7 @@ struct merge {
 static void reader_next(struct reader *r)
 {
 	r->valid = r->file && fread(&r->record, sizeof(r->record), 1, r->file) == 1 &&
-		   r->record.length <= WALK_PATH_MAX &&
+		   r->record.length <= SCAN_PATH_MAX &&
 		   fread(r->path, r->record.length, 1, r->file) == 1;
 	if (r->valid)
 		r->path[r->record.length] = '\0';
@@ -131,7 +132,7 @@ static void count_change(struct merge *m, const struct stat *st, bool linked)
 }
 
 /* Compares the entry with its old record, and returns the flags that follow from that. */
-static unsigned compare(struct merge *m, const struct walk_entry *entry)
+static unsigned compare(struct merge *m, const struct scan_entry *entry)
 {
 	const struct record *old = &m->old.record;
 	const struct stat *st = &entry->st;
@@ -162,7 +163,7 @@ static void await_writes(const char *path)
 		lseek(fd, 0, SEEK_DATA);
 }
 
-static int visit(const struct walk_entry *entry, void *userdata, _unused_ struct failure *failure)
+static int visit(const struct scan_entry *entry, void *userdata, _unused_ struct failure *failure)
 {
 	struct merge *m = userdata;
 	const struct stat *st = &entry->st;
@@ -171,7 +172,7 @@ static int visit(const struct walk_entry *entry, void *userdata, _unused_ struct
 
 	if (m->renamed && !str_starts(entry->path, m->renamed))
 		free(steal(m->renamed));
-	while (m->old.valid && walk_compare(m->old.path, entry->path) < 0)
+	while (m->old.valid && scan_compare(m->old.path, entry->path) < 0)
 		remove_old(m);
 	if (m->old.valid && streq(m->old.path, entry->path)) {
 		record.flags = compare(m, entry);
@@ -257,7 +258,7 @@ int listing_compare(int state, const char *name, const char *top, struct changes
 	m.begun = time(NULL);
 	reader_start(&m.old, old);
 	changes->first = !old;
-	r = walk_tree(top, visit, &m, failure);
+	r = scan_tree(top, visit, &m, failure);
 	if (r == 0) {
 		while (m.old.valid)
 			remove_old(&m);

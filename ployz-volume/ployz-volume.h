@@ -1,7 +1,7 @@
 /* ployz-volume: measures, copies and compares the files of volumes for agentd.
  *
- * A job has two processes. The first talks to agentd (job.c). The second is process 1 of new
- * namespaces, does the work (work.c), and is the parent of every rsync. */
+ * A job has two processes. The first communicates with agentd (job.c). The second is process 1 of
+ * new namespaces, does the work (work.c), and is the parent of every rsync. */
 #ifndef PLOYZ_VOLUME_H
 #define PLOYZ_VOLUME_H
 
@@ -84,23 +84,23 @@ int sandbox_enter(const struct sandbox *sandbox, struct failure *failure);
 /* Starts rsync with the capabilities in the bit set. Returns its pid or a negative errno. */
 pid_t sandbox_spawn(char *const *argv, uint64_t capabilities, int input, int output);
 
-/* --- walk.c */
+/* --- scan.c */
 
 /* rsync needs room for a prefix and a temporary name within PATH_MAX. */
-#define WALK_PATH_MAX 4000
+#define SCAN_PATH_MAX 4000
 
-struct walk_entry {
+struct scan_entry {
 	const char *path; /* "." for the top directory, "./NAME" and so on below it */
 	struct stat st;
 };
-typedef int (*walk_fn)(const struct walk_entry *entry, void *userdata, struct failure *failure);
-/* Changes to the directory `top`, and visits it and its entries in the order of walk_compare().
+typedef int (*scan_fn)(const struct scan_entry *entry, void *userdata, struct failure *failure);
+/* Changes to the directory `top`, and visits it and its entries in the order of scan_compare().
  * Entries that vanish are left out. */
-int walk_tree(const char *top, walk_fn visit, void *userdata, struct failure *failure);
+int scan_tree(const char *top, scan_fn visit, void *userdata, struct failure *failure);
 /* Like strcmp(), but the entries of a directory follow it immediately. */
-int walk_compare(const char *a, const char *b);
+int scan_compare(const char *a, const char *b);
 /* Whether the errno means that an entry was removed or replaced after it had been listed. */
-bool walk_is_race(int error);
+bool scan_is_race(int error);
 
 /* A set of inodes, each with a number. NULL is the empty set. */
 struct inodes;
@@ -124,7 +124,7 @@ void survey_clear(struct survey *survey);
 
 /* --- removal.c */
 
-/* Appends a path of a walk to a list. Write errors are detected when the list is flushed. */
+/* Appends a path of a scan to a list. Write errors are detected when the list is flushed. */
 void removal_add(FILE *list, const char *path);
 int removal_send(FILE *list, int stream, struct failure *failure);
 /* Receives a list, and removes its paths from SANDBOX_VOLUME. */

@@ -44,7 +44,7 @@ static int receive_all(int stream, void *bytes, size_t size)
 }
 
 /* Returns the length of the path, or a negative errno. */
-static int receive_path(int stream, char path[WALK_PATH_MAX + 1])
+static int receive_path(int stream, char path[SCAN_PATH_MAX + 1])
 {
 	uint16_t length;
 	int r = receive_all(stream, &length, sizeof(length));
@@ -52,7 +52,7 @@ static int receive_path(int stream, char path[WALK_PATH_MAX + 1])
 	if (r < 0)
 		return r;
 	length = ntohs(length);
-	if (length > WALK_PATH_MAX)
+	if (length > SCAN_PATH_MAX)
 		return -EPROTO;
 	path[length] = '\0';
 	return receive_all(stream, path, length) ?: length;
@@ -67,14 +67,14 @@ static int remove_entry(const char *path, _unused_ const struct stat *st, _unuse
 /* Nothing else in the sandbox is writable, and the kernel follows no link in the volume. */
 int removal_receive(int stream, struct failure *failure)
 {
-	char path[WALK_PATH_MAX + 1];
+	char path[SCAN_PATH_MAX + 1];
 	int r;
 
 	if (chdir(SANDBOX_VOLUME) < 0)
 		return fail_errno(failure, errno, "open the volume");
 	while ((r = receive_path(stream, path)) > 0)
 		if (nftw(path, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS) < 0 &&
-		    !walk_is_race(errno))
+		    !scan_is_race(errno))
 			return fail_errno(failure, errno, "remove %s", path);
 	return r < 0 ? fail_errno(failure, -r, "read from the stream") : 0;
 }

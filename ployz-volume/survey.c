@@ -82,7 +82,7 @@ static int hash_attributes(struct surveying *s, const char *path)
 }
 
 /* Returns 0 or a negative errno. */
-static int hash_entry(struct surveying *s, const struct walk_entry *entry, int64_t first_name)
+static int hash_entry(struct surveying *s, const struct scan_entry *entry, int64_t first_name)
 {
 	const struct stat *st = &entry->st;
 
@@ -107,7 +107,7 @@ static int hash_entry(struct surveying *s, const struct walk_entry *entry, int64
 	return hash_attributes(s, entry->path);
 }
 
-static int visit(const struct walk_entry *entry, void *userdata, struct failure *failure)
+static int visit(const struct scan_entry *entry, void *userdata, struct failure *failure)
 {
 	struct surveying *s = userdata;
 	const struct stat *st = &entry->st;
@@ -122,7 +122,7 @@ static int visit(const struct walk_entry *entry, void *userdata, struct failure 
 		s->survey->size_bytes += S_ISREG(st->st_mode) ? st->st_size : 0;
 	}
 	r = hash_entry(s, entry, first_name);
-	if (r < 0 && r != -ENODATA && !walk_is_race(-r))
+	if (r < 0 && r != -ENODATA && !scan_is_race(-r))
 		return fail_errno(failure, -r, "read %s", entry->path);
 	return 0;
 }
@@ -135,7 +135,7 @@ int survey_tree(const char *top, struct survey *survey, struct failure *failure)
 
 	crypto_prepare();
 	crypto_generichash_init(&s.hash, NULL, 0, sizeof(digest));
-	r = walk_tree(top, visit, &s, failure);
+	r = scan_tree(top, visit, &s, failure);
 	inodes_free(s.linked);
 	crypto_generichash_final(&s.hash, digest, sizeof(digest));
 	sodium_bin2hex(survey->digest, sizeof(survey->digest), digest, sizeof(digest));

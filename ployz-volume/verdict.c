@@ -1,4 +1,4 @@
-/* Tells the errors of rsync from the effects of files that change during a pass (pure). */
+/* Separates the errors of rsync from the effects of files that change during a pass (pure). */
 #include <sys/wait.h>
 
 #include "ployz-volume/ployz-volume.h"
@@ -47,7 +47,7 @@ static int errno_of(const char *line)
 /* Whether the error arises when a listed file is removed, truncated or replaced by another type. */
 static bool is_race(const char *line, int error)
 {
-	if (walk_is_race(error))
+	if (scan_is_race(error))
 		return true;
 	return str_starts(line, "rsync: [sender] ") &&
 	       (error == ENODATA || error == EISDIR || error == ENXIO || error == EINVAL ||

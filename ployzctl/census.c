@@ -1,7 +1,7 @@
 /* Takes the census: asks each agentd for its instances, and reads the committed manifests. */
 #include "ployzctl/census.h"
 
-/* An outstanding request. `index` refers to the sightings or to the heads. */
+/* An outstanding request. `index` refers to the responses or to the heads. */
 struct query {
 	struct census *census;
 	size_t index;
@@ -33,16 +33,16 @@ static void on_status(int error, const struct bus_message *reply, void *userdata
 	const json_t *engine = json_object_get(json_object_get(json, "ok"), "engine");
 
 	if (engine)
-		query->census->sightings[query->index].sight =
-			json_is_true(json_object_get(engine, "reachable")) ? SIGHT_FACTS
-									   : SIGHT_NO_ENGINE;
+		query->census->responses[query->index].contact =
+			json_is_true(json_object_get(engine, "reachable")) ? CONTACT_FACTS
+									   : CONTACT_NO_ENGINE;
 	finish(query->census);
 }
 
 /* A machine without an operator may not list instances, but anyone may ask for a status. */
 static void ask_status(struct census *census, size_t index)
 {
-	_cleanup_free_ char *subject = subject_status(census->sightings[index].machine, "agentd");
+	_cleanup_free_ char *subject = subject_status(census->responses[index].machine, "agentd");
 
 	bus_request(census->ctl->bus, subject, NULL, "{}", 2, census->wait_usec, on_status,
 		    query_new(census, index), NULL);
@@ -52,22 +52,22 @@ static void on_listed(const struct failure *failure, void *answer, void *userdat
 {
 	_cleanup_free_ struct query *query = userdata;
 	struct census *census = query->census;
-	struct sighting *sighting = &census->sightings[query->index];
+	struct response *response = &census->responses[query->index];
 	const struct agent_listed *listed = answer;
 
 	if (!failure && listed->engine) {
-		sighting->sight = SIGHT_LISTED;
-		sighting->listed = codec_copy(&agent_listed_schema, listed);
+		response->contact = CONTACT_LISTED;
+		response->listed = codec_copy(&agent_listed_schema, listed);
 	} else if (!failure) {
-		sighting->sight = SIGHT_NO_ENGINE;
-		sighting->error = xstrdup(listed->engine_error ? listed->engine_error
+		response->contact = CONTACT_NO_ENGINE;
+		response->error = xstrdup(listed->engine_error ? listed->engine_error
 							       : "its engine does not answer");
 	} else if (failure->code == FAILURE_UNREACHABLE &&
-		   snapshot_is_cut_off(census->ctl, census->snapshot, sighting->machine)) {
-		sighting->sight = SIGHT_CUT_OFF;
-		sighting->error = xstrdup("the store is unreachable");
+		   snapshot_is_cut_off(census->ctl, census->snapshot, response->machine)) {
+		response->contact = CONTACT_CUT_OFF;
+		response->error = xstrdup("the store is unreachable");
 	} else {
-		sighting->error = xstrdup(failure->message);
+		response->error = xstrdup(failure->message);
 		if (failure->code == FAILURE_REFUSED)
 			ask_status(census, query->index);
 	}
@@ -92,8 +92,8 @@ static void ask_machines(struct census *census)
 	bool needed = census->leftovers || has_services(census);
 
 	for (size_t i = 0; machines && machines[i]; i++) {
-		*array_add(census->sightings, census->n_sightings) =
-			(struct sighting){ .machine = xstrdup(machines[i]) };
+		*array_add(census->responses, census->n_responses) =
+			(struct response){ .machine = xstrdup(machines[i]) };
 		if (needed)
 			bus_ask(census->ctl->bus, SUBJECT_AGENT_LIST, machines[i], &request,
 				census->wait_usec, on_listed, query_new(census, i), NULL);
@@ -166,10 +166,10 @@ bool census_report(const struct census *census)
 {
 	_cleanup_(problem_list_clear) struct problem_list problems = { NULL, 0 };
 
-	for (size_t i = 0; census->leftovers && i < census->n_sightings; i++)
-		if (census->sightings[i].error)
+	for (size_t i = 0; census->leftovers && i < census->n_responses; i++)
+		if (census->responses[i].error)
 			problem_add(&problems, "cannot list the instances of machine %s: %s; %s",
-				    census->sightings[i].machine, census->sightings[i].error,
+				    census->responses[i].machine, census->responses[i].error,
 				    "run `ployzctl doctor`");
 	shortfall_problems(census, &problems);
 	if (problems.n_problems)
@@ -182,12 +182,12 @@ bool census_report(const struct census *census)
 
 void census_clear(struct census *census)
 {
-	for (size_t i = 0; i < census->n_sightings; i++) {
-		free(census->sightings[i].machine);
-		free(census->sightings[i].error);
-		agent_listed_free(census->sightings[i].listed);
+	for (size_t i = 0; i < census->n_responses; i++) {
+		free(census->responses[i].machine);
+		free(census->responses[i].error);
+		agent_listed_free(census->responses[i].listed);
 	}
-	free(census->sightings);
+	free(census->responses);
 	for (struct map_item *i = NULL; (i = map_next(&census->releases, i));)
 		release_free(i->value);
 	map_clear(&census->releases, NULL);

@@ -6,26 +6,26 @@
 #include "lib/daemon/problem.h"
 #include "ployzctl/ployzctl.h"
 
-enum sight {
-	SIGHT_SILENT,	 /* agentd does not answer */
-	SIGHT_CUT_OFF,	 /* the machine cannot be asked, because the store is unreachable */
-	SIGHT_NO_ENGINE, /* agentd answers, but its engine does not */
-	SIGHT_FACTS,	 /* agentd refuses the request, but it and its engine run */
-	SIGHT_LISTED,
+enum contact {
+	CONTACT_SILENT,	   /* agentd does not answer */
+	CONTACT_CUT_OFF,   /* the machine cannot be asked, because the store is unreachable */
+	CONTACT_NO_ENGINE, /* agentd answers, but its engine does not */
+	CONTACT_FACTS,	   /* agentd refuses the request, but it and its engine run */
+	CONTACT_LISTED,
 };
 /* The answer of one machine. */
-struct sighting {
+struct response {
 	char *machine;
-	enum sight sight;
-	struct agent_listed *listed; /* set in SIGHT_LISTED */
+	enum contact contact;
+	struct agent_listed *listed; /* set in CONTACT_LISTED */
 	char *error;		     /* set otherwise */
 };
 struct census {
 	const struct snapshot *snapshot;
 	const char *ns; /* NULL: all namespaces */
 	bool leftovers; /* instances that no head names are wanted too */
-	struct sighting *sightings;
-	size_t n_sightings;
+	struct response *responses;
+	size_t n_responses;
 	struct map releases;	    /* namespace → its committed struct release, if it is kept */
 	struct problem_list unread; /* the releases that could not be read */
 

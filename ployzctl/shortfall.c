@@ -30,11 +30,11 @@ bool shortfall_covers(const struct census *census, const char *ns)
 /* --- instances */
 
 /* Returns NULL for a machine that is not a member. */
-static const struct sighting *sighting_of(const struct census *census, const char *machine)
+static const struct response *response_of(const struct census *census, const char *machine)
 {
-	for (size_t i = 0; i < census->n_sightings; i++)
-		if (streq(census->sightings[i].machine, machine))
-			return &census->sightings[i];
+	for (size_t i = 0; i < census->n_responses; i++)
+		if (streq(census->responses[i].machine, machine))
+			return &census->responses[i];
 	return NULL;
 }
 
@@ -68,26 +68,26 @@ struct slot_state shortfall_state(const struct census *census, const char *machi
 				  const char *instance)
 {
 	static const char *const reasons[] = {
-		[SIGHT_SILENT] = "its machine's agentd does not answer",
-		[SIGHT_CUT_OFF] = "its machine cannot be asked without the store",
-		[SIGHT_NO_ENGINE] = "its machine's container engine does not answer",
+		[CONTACT_SILENT] = "its machine's agentd does not answer",
+		[CONTACT_CUT_OFF] = "its machine cannot be asked without the store",
+		[CONTACT_NO_ENGINE] = "its machine's container engine does not answer",
 	};
-	const struct sighting *sighting = sighting_of(census, machine);
+	const struct response *response = response_of(census, machine);
 	const struct instance *fact = snapshot_instance(census->snapshot, machine, instance);
 	const struct instance *seen =
-		sighting && sighting->listed ? listed_instance(sighting->listed, instance) : NULL;
+		response && response->listed ? listed_instance(response->listed, instance) : NULL;
 
-	if (!sighting)
+	if (!response)
 		return gone("its machine was removed");
 	if (seen)
 		return reported(seen);
-	if (sighting->sight < SIGHT_FACTS)
+	if (response->contact < CONTACT_FACTS)
 		return (struct slot_state){ .label = STATE_UNKNOWN,
-					    .reason = reasons[sighting->sight],
+					    .reason = reasons[response->contact],
 					    .last = fact,
 					    .unknown = true };
 	/* The engine does not list a removed container, but the last fact records how it ended. */
-	if (fact && (sighting->sight == SIGHT_FACTS || reported(fact).ended))
+	if (fact && (response->contact == CONTACT_FACTS || reported(fact).ended))
 		return reported(fact);
 	return gone("its container no longer exists");
 }
@@ -103,7 +103,7 @@ static bool has_labels(const struct census *census, const struct member *member,
 		       const struct pairs *wanted)
 {
 	const struct machine_facts *facts = snapshot_machine_facts(census->snapshot, member->id);
-	const struct agent_listed *listed = sighting_of(census, member->id)->listed;
+	const struct agent_listed *listed = response_of(census, member->id)->listed;
 	const char *arch = listed ? listed->arch : facts ? facts->arch : NULL;
 
 	for (size_t i = 0; i < wanted->count; i++) {
@@ -128,13 +128,13 @@ static bool is_region_closed(const struct snapshot *snapshot, const char *name)
 
 /* Whether a machine answers, and its state and `placement` admit the service. Only a plan can tell
  * whether the machine also has room. */
-static bool is_eligible(const struct service_case *s, const struct sighting *sighting)
+static bool is_eligible(const struct service_case *s, const struct response *response)
 {
 	static const struct placement anywhere;
 	const struct placement *placement = s->spec ? &s->spec->placement : &anywhere;
-	const struct member *member = snapshot_member(s->census->snapshot, sighting->machine);
+	const struct member *member = snapshot_member(s->census->snapshot, response->machine);
 
-	return sighting->sight >= SIGHT_FACTS && member->life_cycle == MACHINE_ACTIVE &&
+	return response->contact >= CONTACT_FACTS && member->life_cycle == MACHINE_ACTIVE &&
 	       !is_region_closed(s->census->snapshot, member->region) &&
 	       (is_among(member->id, placement->machines) ||
 		is_among(member_name(member), placement->machines)) &&
@@ -155,9 +155,9 @@ static size_t slots_on(const struct head_service *service, const char *machine)
 /* Whether the service could run on a machine other than `machine`. */
 static bool has_alternative(const struct service_case *s, const char *machine)
 {
-	for (size_t i = 0; i < s->census->n_sightings; i++)
-		if (!streq(s->census->sightings[i].machine, machine) &&
-		    is_eligible(s, &s->census->sightings[i]))
+	for (size_t i = 0; i < s->census->n_responses; i++)
+		if (!streq(s->census->responses[i].machine, machine) &&
+		    is_eligible(s, &s->census->responses[i]))
 			return true;
 	return false;
 }
@@ -185,7 +185,7 @@ static bool is_lost(const struct census *census, const struct head *head, const 
 	const struct head_volume *first = head_volume(head, name, NULL), *volume;
 
 	for (size_t i = 0; first && (volume = head_volume_at(head, i)); i++)
-		if (streq(volume->name, name) && sighting_of(census, volume->machine) &&
+		if (streq(volume->name, name) && response_of(census, volume->machine) &&
 		    (first->uncommitted || !volume->uncommitted))
 			return false;
 	return first && first->mode != VOLUME_SHARED;
@@ -235,12 +235,12 @@ static bool is_global(const struct service_case *s)
 	return s->spec && s->spec->replicas == REPLICAS_GLOBAL;
 }
 
-static char *unobserved_step(const struct service_case *s, const struct sighting *sighting)
+static char *unobserved_step(const struct service_case *s, const struct response *response)
 {
 	const struct head_volume *volume = mounted_volume(s, true);
-	const char *machine = sighting->machine;
+	const char *machine = response->machine;
 	_cleanup_free_ char *start =
-		sighting->sight == SIGHT_NO_ENGINE
+		response->contact == CONTACT_NO_ENGINE
 			? xasprintf("start the container engine on machine %s", machine)
 			: xasprintf("start machine %s or its agentd", machine);
 
@@ -258,7 +258,7 @@ static char *unobserved_step(const struct service_case *s, const struct sighting
 static char *next_step(const struct service_case *s, const struct slot *slot,
 		       const struct slot_state *state)
 {
-	const struct sighting *sighting = sighting_of(s->census, slot->machine);
+	const struct response *response = response_of(s->census, slot->machine);
 	const struct head_volume *lost = lost_mount(s);
 	const char *ns = s->head->ns;
 	long long revision = (long long)s->head->revision;
@@ -266,19 +266,19 @@ static char *next_step(const struct service_case *s, const struct slot *slot,
 	if (lost)
 		return xasprintf("adopt or remove the lost volume %s/%s first", ns, lost->name);
 	if (state->unknown)
-		return unobserved_step(s, sighting);
+		return unobserved_step(s, response);
 	if (!state->ended)
 		return xasprintf("run `ployzctl logs %s/%s`", ns, s->service->name);
 	if (state->last && state->last->state == INSTANCE_FAILED)
 		return xasprintf("run `ployzctl logs %s/%s`, then " REDEPLOY
 				 " to replace the instance",
 				 ns, s->service->name, ns, revision);
-	if (!sighting && !has_alternative(s, slot->machine))
+	if (!response && !has_alternative(s, slot->machine))
 		return xasprintf("add a machine that the service may use, or change its "
 				 "`placement`; then deploy namespace %s again",
 				 ns);
 	return xasprintf("run " REDEPLOY " to %s the instance", ns, revision,
-			 !sighting && is_global(s) ? "give up" : "replace");
+			 !response && is_global(s) ? "give up" : "replace");
 }
 
 /* --- shortfalls */
@@ -299,14 +299,14 @@ static bool check_slot(const struct service_case *s, const struct slot *slot,
 		       struct problem_list *problems)
 {
 	const struct slot_state state = shortfall_state(s->census, slot->machine, slot->instance);
-	const struct sighting *sighting = sighting_of(s->census, slot->machine);
+	const struct response *response = response_of(s->census, slot->machine);
 	const struct instance *fact =
 		snapshot_instance(s->census->snapshot, slot->machine, slot->instance);
 	_cleanup_free_ char *next = NULL;
 	struct problem *problem;
 
 	if (state.ready || is_being_replaced(s, fact, &state) ||
-	    (sighting && sighting->sight == SIGHT_CUT_OFF))
+	    (response && response->contact == CONTACT_CUT_OFF))
 		return state.ready;
 	next = next_step(s, slot, &state);
 	problem = problem_add(problems, "instance %s of %s/%s on machine %s %s%s%s; %s",
@@ -323,16 +323,16 @@ static size_t check_global(const struct service_case *s, struct problem_list *pr
 {
 	size_t missing = 0;
 
-	for (size_t i = 0; !mounted_volume(s, true) && i < s->census->n_sightings; i++) {
-		const struct sighting *sighting = &s->census->sightings[i];
+	for (size_t i = 0; !mounted_volume(s, true) && i < s->census->n_responses; i++) {
+		const struct response *response = &s->census->responses[i];
 
-		if (!is_eligible(s, sighting) || slots_on(s->service, sighting->machine))
+		if (!is_eligible(s, response) || slots_on(s->service, response->machine))
 			continue;
 		missing++;
 		problem_add(problems,
 			    "global service %s/%s has no instance on machine %s; run " REDEPLOY
 			    " to start one, or to see why the machine cannot take it",
-			    s->head->ns, s->service->name, sighting->machine, s->head->ns,
+			    s->head->ns, s->service->name, response->machine, s->head->ns,
 			    (long long)s->head->revision);
 	}
 	return missing;
@@ -394,10 +394,11 @@ static void check_crowding(const struct service_case *s, struct problem_list *no
 {
 	const struct head_service *service = s->service;
 	const char *machine = service->n_slots > 1 ? service->slots[0].machine : NULL;
-	const struct sighting *sighting = machine ? sighting_of(s->census, machine) : NULL;
+	const struct response *response = machine ? response_of(s->census, machine) : NULL;
 
-	if (sighting && sighting->sight >= SIGHT_FACTS && s->spec && !mounted_volume(s, false) &&
-	    slots_on(service, machine) == service->n_slots && has_alternative(s, machine))
+	if (response && response->contact >= CONTACT_FACTS && s->spec &&
+	    !mounted_volume(s, false) && slots_on(service, machine) == service->n_slots &&
+	    has_alternative(s, machine))
 		problem_add(notes,
 			    "all %zu replicas of %s/%s are on machine %s, although other machines "
 			    "are free; run `ployzctl rebalance %s`",

@@ -1,6 +1,6 @@
 /* Seal: serves agentd.volume.seal. It stores the state `sealed`, which stops and holds back the
  * instances, and then asks the engine whether any container can still write to the copy. Each
- * request is checked anew. */
+ * request is checked again. */
 #include "agentd/agentd.h"
 #include "agentd/deploy/deploy.h"
 
@@ -160,7 +160,7 @@ static void inspect_next(struct seal *seal)
 
 	if (!sealed_copy(seal)) {
 		fail(seal, xstrdup("repeat the command"), "its deploy has ended");
-	} else if (seal->next == strv_count(seal->containers)) {
+	} else if (!seal->containers || !seal->containers[seal->next]) {
 		answer_state(seal, VOLUME_STEP_DONE);
 	} else {
 		path = xasprintf("/containers/%s/json", seal->containers[seal->next]);

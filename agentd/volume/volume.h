@@ -47,7 +47,7 @@ enum settlement {
 	SETTLING_REPLACE,
 	SETTLING_DISCARD,
 };
-/* Decides what becomes of a copy that is receiving, confirmed or sealed. */
+/* Decides the next state of a copy that is receiving, confirmed or sealed. */
 enum settlement settling_decide(const struct copy_record *record,
 				const struct settling_input *input);
 

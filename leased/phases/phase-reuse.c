@@ -10,7 +10,7 @@ static enum phase_result refuse_earlier(struct rollout *r, const struct plan_vol
 {
 	_cleanup_free_ char *hint = xasprintf(
 		"to delete that copy, run `ployzctl volume rm %s/%s --on %s --generation %lld`; "
-		"`ployzctl volume show %s/%s` tells how to use it instead",
+		"`ployzctl volume show %s/%s` shows how to use it instead",
 		r->ns, volume->name, volume->machine, (long long)volume->generation, r->ns,
 		volume->name);
 

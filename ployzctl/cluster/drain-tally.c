@@ -146,7 +146,7 @@ static void add_failed(struct drain_tally *tally, const struct drain_job *job,
 	add_stay(tally, item, failure->message, hint);
 }
 
-/* Returns the plan's slot that says why the item stays, or NULL. */
+/* Returns the plan's slot that states why the item stays, or NULL. */
 static const struct plan_slot *planned_stay(const struct drain_job *job,
 					    const struct drain_item *item)
 {
@@ -339,7 +339,7 @@ static char *stay_line(const struct drain_tally *tally, const struct drain_item 
 		strv_push(&names, item_name(i));
 	}
 	list = strv_join(names, ", ");
-	return xasprintf("%s %s%s%s: %.*s%s%s", list, names[1] ? "stay" : "stays",
+	return xasprintf("%s %s%s%s: %.*s%s%s", list, strv_count(names) > 1 ? "stay" : "stays",
 			 item->machine ? " on " : " as it is", item->machine ? item->machine : "",
 			 (int)strcspn(item->reason, "\n"), item->reason, item->hint ? "; " : "",
 			 item->hint ? item->hint : "");

@@ -276,6 +276,7 @@ int drain_region(struct ployzctl *ctl, const struct region_set *request,
 
 	if (await_answer(ctl, SUBJECT_REGION_SET, request, CHANGE_USEC, &region, &failure) < 0)
 		return await_report(ctl, &failure);
+	assert(region);
 	return after_mark(ctl, NULL, region, options);
 }
 
@@ -302,5 +303,6 @@ int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv)
 	request.why = options.why;
 	if (await_answer(ctl, SUBJECT_MACHINE_STATE, &request, CHANGE_USEC, &member, &failure) < 0)
 		return await_report(ctl, &failure);
+	assert(member);
 	return after_mark(ctl, member, NULL, &options);
 }

@@ -182,12 +182,12 @@ static void print_table(const struct listing *listing)
 	table_print(&table);
 }
 
-static void add_sighting(struct listing *listing, const struct sighting *sighting)
+static void add_response(struct listing *listing, const struct response *response)
 {
-	if (!sighting->listed)
-		add_facts(listing, sighting->machine);
-	for (size_t i = 0; sighting->listed && i < sighting->listed->n_instances; i++)
-		add(listing, sighting->machine, &sighting->listed->instances[i]);
+	if (!response->listed)
+		add_facts(listing, response->machine);
+	for (size_t i = 0; response->listed && i < response->listed->n_instances; i++)
+		add(listing, response->machine, &response->listed->instances[i]);
 }
 
 static void on_census(void *userdata)
@@ -195,8 +195,8 @@ static void on_census(void *userdata)
 	struct listing *listing = userdata;
 	_cleanup_(failure_clear) struct failure unknown = FAILURE_INIT;
 
-	for (size_t i = 0; i < listing->census.n_sightings; i++)
-		add_sighting(listing, &listing->census.sightings[i]);
+	for (size_t i = 0; i < listing->census.n_responses; i++)
+		add_response(listing, &listing->census.responses[i]);
 	each_slot(listing, add_unlisted);
 	if (listing->ns && !listing->n_rows && !snapshot_head(listing->snapshot, listing->ns)) {
 		namespace_unknown(listing->ns, &unknown);

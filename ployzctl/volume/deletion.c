@@ -11,31 +11,30 @@ void deletion_clear(struct deletion *deletion)
 	free(steal(deletion->targets));
 }
 
-static char *describe(const struct holding *holding)
+static char *describe(const struct inventory_item *item)
 {
-	_cleanup_free_ char *size = inventory_size(holding);
+	_cleanup_free_ char *size = inventory_size(item);
 
-	if (!holding->copy)
-		return xasprintf("the record of volume %s/%s on machine %s (%s)", holding->ns,
-				 holding->volume, holding->machine,
-				 holding->state == HOLDING_LOST
-					 ? "not a member; its disk is not touched"
-					 : "the machine has no data");
-	return xasprintf("volume %s/%s on machine %s (%s, %s)", holding->ns, holding->volume,
-			 holding->machine, holding_state_names[holding->state],
+	if (!item->copy)
+		return xasprintf("the record of volume %s/%s on machine %s (%s)", item->ns,
+				 item->volume, item->machine,
+				 item->state == ITEM_LOST ? "not a member; its disk is not touched"
+							  : "the machine has no data");
+	return xasprintf("volume %s/%s on machine %s (%s, %s)", item->ns, item->volume,
+			 item->machine, item_state_names[item->state],
 			 size ? size : "size unknown");
 }
 
-static int refuse_unreachable(const struct holding *holding, const char *what)
+static int refuse_unreachable(const struct inventory_item *item, const char *what)
 {
 	_cleanup_free_ char *hint =
 		xasprintf("repeat the command when the machine answers; if it is gone for good, "
 			  "first run `ployzctl machine rm --force %s`",
-			  holding->machine);
+			  item->machine);
 
 	return session_refuse(FAILURE_UNREACHABLE, hint,
 			      "cannot %s: machine %s, which has volume %s/%s, does not answer",
-			      what, holding->machine, holding->ns, holding->volume);
+			      what, item->machine, item->ns, item->volume);
 }
 
 int deletion_confirm(const struct deletion *deletion, const char *question, const char *what)
@@ -46,7 +45,7 @@ int deletion_confirm(const struct deletion *deletion, const char *question, cons
 		return session_refuse(FAILURE_NO_QUORUM, NEXT_STATUS,
 				      "cannot %s: the store does not answer", what);
 	for (size_t i = 0; i < deletion->n_targets; i++)
-		if (deletion->targets[i]->state == HOLDING_UNREACHABLE)
+		if (deletion->targets[i]->state == ITEM_UNREACHABLE)
 			return refuse_unreachable(deletion->targets[i], what);
 	for (size_t i = 0; i < deletion->n_targets; i++) {
 		_cleanup_free_ char *text = describe(deletion->targets[i]);
@@ -79,14 +78,15 @@ static struct submitted remove_records(const struct deletion *deletion)
 }
 
 /* Returns 0, -EINTR after a signal, or another negative errno with `failure`. */
-static int remove_copy(struct ployzctl *ctl, const struct holding *holding, struct failure *failure)
+static int remove_copy(struct ployzctl *ctl, const struct inventory_item *item,
+		       struct failure *failure)
 {
-	const struct volume_remove request = { (char *)holding->ns, (char *)holding->volume,
-					       holding->generation };
+	const struct volume_remove request = { (char *)item->ns, (char *)item->volume,
+					       item->generation };
 
 	for (;;) {
 		_cleanup_(volume_step_freep) struct volume_step *step = NULL;
-		int r = await_machine(ctl, SUBJECT_COPY_REMOVE, holding->machine, &request,
+		int r = await_machine(ctl, SUBJECT_COPY_REMOVE, item->machine, &request,
 				      CHANGE_USEC, &step, failure);
 
 		if (r < 0 || step->state == VOLUME_STEP_DONE)
@@ -100,16 +100,16 @@ static int remove_copy(struct ployzctl *ctl, const struct holding *holding, stru
 }
 
 /* Returns the exit code. */
-static int delete_copy(struct ployzctl *ctl, const struct holding *holding)
+static int delete_copy(struct ployzctl *ctl, const struct inventory_item *item)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_free_ char *text = describe(holding), *command = inventory_rm_command(holding);
+	_cleanup_free_ char *text = describe(item), *command = inventory_rm_command(item);
 	_cleanup_free_ char *hint = NULL;
-	int r = remove_copy(ctl, holding, &failure);
+	int r = remove_copy(ctl, item, &failure);
 	bool advised = failure.hint && failure.code != FAILURE_UNKNOWN;
 
 	if (r == 0 && ctl->options.json)
-		session_json_value(json_pack("{s:o}", "deleted", inventory_json(holding)));
+		session_json_value(json_pack("{s:o}", "deleted", inventory_json(item)));
 	else if (r == 0)
 		terminal_line(stdout, "deleted %s", text);
 	if (!failure_is_set(&failure))

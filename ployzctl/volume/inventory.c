@@ -1,12 +1,12 @@
 /* Joins the volume records in the heads with the copies that the machines list (pure). */
 #include "ployzctl/volume/volume.h"
 
-const char *const holding_state_names[] = {
-	[HOLDING_LIVE] = "live",	 [HOLDING_UNCOMMITTED] = "uncommitted",
-	[HOLDING_SEALED] = "sealed",	 [HOLDING_OUTDATED] = "outdated",
-	[HOLDING_MISSING] = "missing",	 [HOLDING_UNREACHABLE] = "unreachable",
-	[HOLDING_LOST] = "lost",	 [HOLDING_INCOMING] = "incoming",
-	[HOLDING_REPLACED] = "replaced", [HOLDING_UNRECORDED] = "unrecorded",
+const char *const item_state_names[] = {
+	[ITEM_LIVE] = "live",	      [ITEM_UNCOMMITTED] = "uncommitted",
+	[ITEM_SEALED] = "sealed",     [ITEM_OUTDATED] = "outdated",
+	[ITEM_MISSING] = "missing",   [ITEM_UNREACHABLE] = "unreachable",
+	[ITEM_LOST] = "lost",	      [ITEM_INCOMING] = "incoming",
+	[ITEM_REPLACED] = "replaced", [ITEM_UNRECORDED] = "unrecorded",
 };
 
 /* --- the join */
@@ -20,31 +20,31 @@ static const struct inventory_machine *find_machine(const struct inventory *inve
 	return NULL;
 }
 
-static enum holding_state record_state(const struct holding *holding,
-				       const struct inventory_machine *machine)
+static enum item_state record_state(const struct inventory_item *item,
+				    const struct inventory_machine *machine)
 {
-	const struct volume_copy *copy = holding->copy;
+	const struct volume_copy *copy = item->copy;
 
 	if (!machine)
-		return HOLDING_LOST;
+		return ITEM_LOST;
 	if (!machine->listed)
-		return HOLDING_UNREACHABLE;
+		return ITEM_UNREACHABLE;
 	if (copy && copy->state == COPY_REPLACED)
-		return HOLDING_OUTDATED;
-	if (holding->record->uncommitted)
-		return HOLDING_UNCOMMITTED;
-	if (!volume_copy_is_complete(copy))
-		return HOLDING_MISSING;
-	return copy->state == COPY_SEALED ? HOLDING_SEALED : HOLDING_LIVE;
+		return ITEM_OUTDATED;
+	if (item->record->uncommitted)
+		return ITEM_UNCOMMITTED;
+	if (!copy || !volume_copy_is_complete(copy))
+		return ITEM_MISSING;
+	return copy->state == COPY_SEALED ? ITEM_SEALED : ITEM_LIVE;
 }
 
 static void add_record(struct inventory *inventory, const struct head *head,
 		       const struct head_volume *record)
 {
 	const struct inventory_machine *machine = find_machine(inventory, record->machine);
-	struct holding *holding = array_add(inventory->holdings, inventory->n_holdings);
+	struct inventory_item *item = array_add(inventory->items, inventory->n_items);
 
-	*holding = (struct holding){
+	*item = (struct inventory_item){
 		.ns = head->ns,
 		.volume = record->name,
 		.machine = record->machine,
@@ -53,18 +53,18 @@ static void add_record(struct inventory *inventory, const struct head *head,
 		.record = record,
 	};
 	if (machine && machine->listed)
-		holding->copy = volume_listed_find(machine->listed, head->ns, record->name,
-						   record->generation);
-	holding->state = record_state(holding, machine);
+		item->copy = volume_listed_find(machine->listed, head->ns, record->name,
+						record->generation);
+	item->state = record_state(item, machine);
 }
 
-static enum holding_state copy_state(const struct volume_copy *copy, const struct head *head)
+static enum item_state copy_state(const struct volume_copy *copy, const struct head *head)
 {
 	if (copy->state == COPY_REPLACED)
-		return HOLDING_REPLACED;
+		return ITEM_REPLACED;
 	if (head && head->open && streq(head->open->deploy, copy->deploy))
-		return HOLDING_INCOMING;
-	return HOLDING_UNRECORDED;
+		return ITEM_INCOMING;
+	return ITEM_UNRECORDED;
 }
 
 static void add_copy(struct inventory *inventory, const char *machine,
@@ -76,7 +76,7 @@ static void add_copy(struct inventory *inventory, const char *machine,
 
 	if (record && record->generation == copy->generation)
 		return;
-	*array_add(inventory->holdings, inventory->n_holdings) = (struct holding){
+	*array_add(inventory->items, inventory->n_items) = (struct inventory_item){
 		.ns = copy->ns,
 		.volume = copy->volume,
 		.machine = machine,
@@ -87,16 +87,16 @@ static void add_copy(struct inventory *inventory, const char *machine,
 	};
 }
 
-static int compare_volumes(const struct holding *a, const struct holding *b)
+static int compare_volumes(const struct inventory_item *a, const struct inventory_item *b)
 {
 	int order = strcmp(a->ns, b->ns);
 
 	return order ? order : strcmp(a->volume, b->volume);
 }
 
-static int compare_holdings(const void *x, const void *y)
+static int compare_items(const void *x, const void *y)
 {
-	const struct holding *a = x, *b = y;
+	const struct inventory_item *a = x, *b = y;
 
 	if (compare_volumes(a, b))
 		return compare_volumes(a, b);
@@ -130,16 +130,16 @@ void inventory_join(struct inventory *inventory, const char *ns, const char *vol
 			    matches(volume, listed->copies[j].volume))
 				add_copy(inventory, inventory->machines[i].id, &listed->copies[j]);
 	}
-	if (inventory->n_holdings)
-		qsort(inventory->holdings, inventory->n_holdings, sizeof(*inventory->holdings),
-		      compare_holdings);
+	if (inventory->n_items)
+		qsort(inventory->items, inventory->n_items, sizeof(*inventory->items),
+		      compare_items);
 }
 
-static void mark_ancestor(struct inventory *inventory, const struct holding *record,
+static void mark_ancestor(struct inventory *inventory, const struct inventory_item *record,
 			  const struct volume_move *move)
 {
-	for (size_t i = 0; i < inventory->n_holdings; i++) {
-		struct holding *other = &inventory->holdings[i];
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		struct inventory_item *other = &inventory->items[i];
 
 		other->ancestor |= !compare_volumes(other, record) &&
 				   streq(other->machine, move->from) &&
@@ -148,7 +148,7 @@ static void mark_ancestor(struct inventory *inventory, const struct holding *rec
 }
 
 /* A generation shows no descent: a volume may be created again, or adopted from an old copy. */
-void inventory_trace(struct inventory *inventory, const struct holding *record,
+void inventory_trace(struct inventory *inventory, const struct inventory_item *record,
 		     struct volume_move *const *moves, size_t n_moves)
 {
 	const char *machine = record->machine;
@@ -175,23 +175,24 @@ void inventory_clear(struct inventory *inventory)
 		free(inventory->machines[i].error);
 	}
 	free(inventory->machines);
-	free(inventory->holdings);
+	free(inventory->items);
 	*inventory = (struct inventory){ 0 };
 }
 
 /* --- judgements */
 
-/* Returns the newest holding of the same volume that is in this state and has data, or NULL. An
+/* Returns the newest item of the same volume that is in this state and has data, or NULL. An
  * ancestor of the record comes first. */
-static const struct holding *sibling(const struct inventory *inventory,
-				     const struct holding *holding, enum holding_state state)
+static const struct inventory_item *sibling(const struct inventory *inventory,
+					    const struct inventory_item *item,
+					    enum item_state state)
 {
-	const struct holding *found = NULL;
+	const struct inventory_item *found = NULL;
 
-	for (size_t i = 0; i < inventory->n_holdings; i++) {
-		const struct holding *other = &inventory->holdings[i];
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *other = &inventory->items[i];
 
-		if (!compare_volumes(other, holding) && other->state == state &&
+		if (!compare_volumes(other, item) && other->state == state &&
 		    volume_copy_is_complete(other->copy) &&
 		    (!found || (other->ancestor && !found->ancestor)))
 			found = other;
@@ -199,135 +200,134 @@ static const struct holding *sibling(const struct inventory *inventory,
 	return found;
 }
 
-static bool record_is_unreachable(const struct inventory *inventory, const struct holding *holding)
+static bool record_is_unreachable(const struct inventory *inventory,
+				  const struct inventory_item *item)
 {
-	for (size_t i = 0; i < inventory->n_holdings; i++)
-		if (!compare_volumes(&inventory->holdings[i], holding) &&
-		    inventory->holdings[i].state == HOLDING_UNREACHABLE)
+	for (size_t i = 0; i < inventory->n_items; i++)
+		if (!compare_volumes(&inventory->items[i], item) &&
+		    inventory->items[i].state == ITEM_UNREACHABLE)
 			return true;
 	return false;
 }
 
-bool inventory_may_prune(const struct inventory *inventory, const struct holding *holding)
+bool inventory_may_prune(const struct inventory *inventory, const struct inventory_item *item)
 {
-	return holding->state == HOLDING_REPLACED &&
-	       (!volume_copy_is_complete(holding->copy) ||
-		(holding->ancestor && sibling(inventory, holding, HOLDING_LIVE)));
+	return item->state == ITEM_REPLACED &&
+	       (!volume_copy_is_complete(item->copy) ||
+		(item->ancestor && sibling(inventory, item, ITEM_LIVE)));
 }
 
-char *inventory_rm_command(const struct holding *holding)
+char *inventory_rm_command(const struct inventory_item *item)
 {
-	return xasprintf("volume rm %s/%s --on %s --generation %lld", holding->ns, holding->volume,
-			 holding->machine, (long long)holding->generation);
+	return xasprintf("volume rm %s/%s --on %s --generation %lld", item->ns, item->volume,
+			 item->machine, (long long)item->generation);
 }
 
 /* Whether `volume adopt` would find data that a record names, or cannot rule that out. */
-static bool blocks_adoption(const struct inventory *inventory, const struct holding *holding)
+static bool blocks_adoption(const struct inventory *inventory, const struct inventory_item *item)
 {
-	for (size_t i = 0; i < inventory->n_holdings; i++) {
-		const struct holding *other = &inventory->holdings[i];
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *other = &inventory->items[i];
 
-		if (compare_volumes(other, holding) || !other->record ||
-		    (other->record->mode == VOLUME_SHARED &&
-		     !streq(other->machine, holding->machine)))
+		if (compare_volumes(other, item) || !other->record ||
+		    (other->record->mode == VOLUME_SHARED && !streq(other->machine, item->machine)))
 			continue;
-		if (other->state == HOLDING_UNREACHABLE ||
-		    (other->state != HOLDING_OUTDATED && volume_copy_is_complete(other->copy)))
+		if (other->state == ITEM_UNREACHABLE ||
+		    (other->state != ITEM_OUTDATED && volume_copy_is_complete(other->copy)))
 			return true;
 	}
 	return false;
 }
 
 /* Returns the step that makes this copy the volume's data, or NULL if there is none. */
-static char *adopt_step(const struct inventory *inventory, const struct holding *holding)
+static char *adopt_step(const struct inventory *inventory, const struct inventory_item *item)
 {
-	bool replaced = holding && holding->copy && holding->copy->state == COPY_REPLACED;
+	bool replaced = item && item->copy && item->copy->state == COPY_REPLACED;
 
-	if (!holding || !volume_copy_is_complete(holding->copy) ||
-	    blocks_adoption(inventory, holding))
+	if (!item || !volume_copy_is_complete(item->copy) || blocks_adoption(inventory, item))
 		return NULL;
 	return xasprintf("to use %s, run `ployzctl volume adopt %s/%s --on %s%s%s`",
 			 replaced ? "the data from before the move" : "the unrecorded copy",
-			 holding->ns, holding->volume, holding->machine, replaced ? " --from " : "",
-			 replaced ? holding->copy->engine_name : "");
+			 item->ns, item->volume, item->machine, replaced ? " --from " : "",
+			 replaced ? item->copy->engine_name : "");
 }
 
 /* Returns the copy that can take the place of a record's data, or NULL. */
-static const struct holding *substitute(const struct inventory *inventory,
-					const struct holding *holding)
+static const struct inventory_item *substitute(const struct inventory *inventory,
+					       const struct inventory_item *item)
 {
-	const struct holding *found = sibling(inventory, holding, HOLDING_UNRECORDED);
+	const struct inventory_item *found = sibling(inventory, item, ITEM_UNRECORDED);
 
-	if (holding->record->mode == VOLUME_SHARED)
-		return found && !head_volume(holding->head, found->volume, found->machine) ? found
-											   : NULL;
+	if (item->record->mode == VOLUME_SHARED)
+		return found && !head_volume(item->head, found->volume, found->machine) ? found
+											: NULL;
 	if (!found)
-		found = sibling(inventory, holding, HOLDING_OUTDATED);
-	return found ? found : sibling(inventory, holding, HOLDING_REPLACED);
+		found = sibling(inventory, item, ITEM_OUTDATED);
+	return found ? found : sibling(inventory, item, ITEM_REPLACED);
 }
 
-bool inventory_problem(const struct inventory *inventory, const struct holding *holding,
+bool inventory_problem(const struct inventory *inventory, const struct inventory_item *item,
 		       struct failure *failure)
 {
-	static const char *const reasons[ARRAY_SIZE(holding_state_names)] = {
-		[HOLDING_OUTDATED] = "is recorded, but a later copy has replaced it",
-		[HOLDING_MISSING] = "is recorded, but the machine does not have its data",
-		[HOLDING_LOST] = "is recorded, but the machine is no longer a member",
-		[HOLDING_REPLACED] = "is replaced, but may have data that no live copy has",
-		[HOLDING_UNRECORDED] = "is not recorded, so no service uses it",
+	static const char *const reasons[ARRAY_SIZE(item_state_names)] = {
+		[ITEM_OUTDATED] = "is recorded, but a later copy has replaced it",
+		[ITEM_MISSING] = "is recorded, but the machine does not have its data",
+		[ITEM_LOST] = "is recorded, but the machine is no longer a member",
+		[ITEM_REPLACED] = "is replaced, but may have data that no live copy has",
+		[ITEM_UNRECORDED] = "is not recorded, so no service uses it",
 	};
 	_cleanup_free_ char *adopt = NULL, *command = NULL, *hint = NULL;
 
-	if (!reasons[holding->state] || inventory_may_prune(inventory, holding))
+	if (!reasons[item->state] || inventory_may_prune(inventory, item))
 		return false;
-	adopt = adopt_step(inventory, holding->record ? substitute(inventory, holding) : holding);
-	command = inventory_rm_command(holding);
-	if (!holding->record && record_is_unreachable(inventory, holding))
+	adopt = adopt_step(inventory, item->record ? substitute(inventory, item) : item);
+	command = inventory_rm_command(item);
+	if (!item->record && record_is_unreachable(inventory, item))
 		hint = xstrdup("keep it until the machine of the recorded copy answers, because it "
 			       "may be the last data");
 	else
 		hint = xasprintf("%s%sto %s, run `ployzctl %s`", adopt ? adopt : "",
-				 adopt ? "; " : "",
-				 holding->copy ? "delete it" : "give up its data", command);
-	failure_set(failure, FAILURE_NOT_READY, hint, "volume %s/%s on machine %s %s", holding->ns,
-		    holding->volume, holding->machine, reasons[holding->state]);
+				 adopt ? "; " : "", item->copy ? "delete it" : "give up its data",
+				 command);
+	failure_set(failure, FAILURE_NOT_READY, hint, "volume %s/%s on machine %s %s", item->ns,
+		    item->volume, item->machine, reasons[item->state]);
 	return true;
 }
 
 /* --- text */
 
-char *inventory_size(const struct holding *holding)
+char *inventory_size(const struct inventory_item *item)
 {
-	const struct volume_copy *copy = holding->copy;
+	const struct volume_copy *copy = item->copy;
 
 	return copy && copy->bytes >= 0 ? size_human((uint64_t)copy->bytes) : NULL;
 }
 
-char *inventory_users(const struct holding *holding)
+char *inventory_users(const struct inventory_item *item)
 {
 	_cleanup_(strv_freep) char **names = NULL;
 
-	for (char **user = holding->copy ? holding->copy->users : NULL; user && *user; user++) {
+	for (char **user = item->copy ? item->copy->users : NULL; user && *user; user++) {
 		const struct head_service *service = NULL;
 
-		if (holding->head)
-			head_instance(holding->head, *user, &service);
+		if (item->head)
+			head_instance(item->head, *user, &service);
 		strv_push_unique(&names, xstrdup(service ? service->name : *user));
 	}
 	return names ? strv_join(names, ",") : NULL;
 }
 
-json_t *inventory_json(const struct holding *holding)
+json_t *inventory_json(const struct inventory_item *item)
 {
-	json_t *json = json_pack("{s:s, s:s, s:s, s:I, s:s}", "namespace", holding->ns, "volume",
-				 holding->volume, "machine", holding->machine, "generation",
-				 (json_int_t)holding->generation, "state",
-				 holding_state_names[holding->state]);
+	json_t *json =
+		json_pack("{s:s, s:s, s:s, s:I, s:s}", "namespace", item->ns, "volume",
+			  item->volume, "machine", item->machine, "generation",
+			  (json_int_t)item->generation, "state", item_state_names[item->state]);
 
-	if (holding->record)
+	if (item->record)
 		json_object_set_new(json, "record",
-				    codec_encode(&head_volume_schema, holding->record));
-	if (holding->copy)
-		json_object_set_new(json, "copy", codec_encode(&volume_copy_schema, holding->copy));
+				    codec_encode(&head_volume_schema, item->record));
+	if (item->copy)
+		json_object_set_new(json, "copy", codec_encode(&volume_copy_schema, item->copy));
 	return json;
 }

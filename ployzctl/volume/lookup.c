@@ -108,21 +108,20 @@ static int ask_machines(struct ployzctl *ctl, const struct volume_list *list,
 	return code;
 }
 
-/* Reads the moves of each volume that has a record and another holding, which follows it. */
+/* Reads the moves of each volume that has a record and another item, which follows it. */
 static int trace(struct ployzctl *ctl, struct inventory *inventory)
 {
 	int code = 0;
 
-	for (size_t i = 0; !code && i + 1 < inventory->n_holdings; i++) {
-		const struct holding *holding = &inventory->holdings[i], *next = holding + 1;
+	for (size_t i = 0; !code && i + 1 < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i], *next = item + 1;
 		_cleanup_(history_clear) struct history history = { 0 };
 
-		if (!holding->record || holding->generation == 1 || !streq(next->ns, holding->ns) ||
-		    !streq(next->volume, holding->volume))
+		if (!item->record || item->generation == 1 || !streq(next->ns, item->ns) ||
+		    !streq(next->volume, item->volume))
 			continue;
-		code = lookup_history(ctl, inventory->snapshot, holding->ns, holding->volume,
-				      &history);
-		inventory_trace(inventory, holding, history.moves, history.n_moves);
+		code = lookup_history(ctl, inventory->snapshot, item->ns, item->volume, &history);
+		inventory_trace(inventory, item, history.moves, history.n_moves);
 	}
 	return code;
 }
@@ -167,7 +166,7 @@ int lookup_check_namespace(const struct inventory *inventory, const char *ns)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (!ns || inventory->n_holdings || snapshot_head(inventory->snapshot, ns))
+	if (!ns || inventory->n_items || snapshot_head(inventory->snapshot, ns))
 		return 0;
 	lookup_report_silent(inventory, NULL, NEXT_STATUS);
 	namespace_unknown(ns, &failure);

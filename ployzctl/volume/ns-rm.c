@@ -91,8 +91,8 @@ static int remove_all(struct ployzctl *ctl, const struct deploy_options *options
 	if (code)
 		return code;
 	deletion.sequence = lookup_sequence(&deletion.inventory, ns);
-	for (size_t i = 0; i < deletion.inventory.n_holdings; i++)
-		*array_add(deletion.targets, deletion.n_targets) = &deletion.inventory.holdings[i];
+	for (size_t i = 0; i < deletion.inventory.n_items; i++)
+		*array_add(deletion.targets, deletion.n_targets) = &deletion.inventory.items[i];
 	code = deletion_confirm(&deletion, question, what);
 	if (code)
 		return code;

@@ -33,11 +33,10 @@ static const struct config_row prune_rows[] = { YES_ROW, CONFIG_END };
 static int refuse_mounted(const struct deletion *deletion, const char *what)
 {
 	for (size_t i = 0; i < deletion->n_targets; i++) {
-		const struct holding *holding = deletion->targets[i];
+		const struct inventory_item *item = deletion->targets[i];
 		_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 
-		if (volume_copy_check_unused(holding->copy, holding->head, holding->machine, &why) <
-		    0)
+		if (volume_copy_check_unused(item->copy, item->head, item->machine, &why) < 0)
 			return session_refuse(FAILURE_REFUSED, why.hint, "cannot %s: %s", what,
 					      why.message);
 	}
@@ -58,12 +57,12 @@ static int remove_volume(struct ployzctl *ctl, const struct rm_options *options,
 		return code;
 	deletion.machine = options->on ? lookup_machine(inventory, options->on) : NULL;
 	deletion.sequence = lookup_sequence(inventory, ns);
-	for (size_t i = 0; i < inventory->n_holdings; i++) {
-		const struct holding *holding = &inventory->holdings[i];
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
 
-		if ((!deletion.machine || streq(holding->machine, deletion.machine)) &&
-		    (!deletion.generation || holding->generation == deletion.generation))
-			*array_add(deletion.targets, deletion.n_targets) = holding;
+		if ((!deletion.machine || streq(item->machine, deletion.machine)) &&
+		    (!deletion.generation || item->generation == deletion.generation))
+			*array_add(deletion.targets, deletion.n_targets) = item;
 	}
 	if (!deletion.n_targets)
 		return lookup_not_found(inventory, ns, volume, deletion.machine);
@@ -104,13 +103,13 @@ static int prune(struct ployzctl *ctl, const struct rm_options *options, const c
 		code = lookup_check_namespace(inventory, ns);
 	if (code)
 		return code;
-	for (size_t i = 0; i < inventory->n_holdings; i++) {
-		const struct holding *holding = &inventory->holdings[i];
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
 		_cleanup_(failure_clear) struct failure kept = FAILURE_INIT;
 
-		if (inventory_may_prune(inventory, holding))
-			*array_add(deletion.targets, deletion.n_targets) = holding;
-		else if (holding->copy && inventory_problem(inventory, holding, &kept))
+		if (inventory_may_prune(inventory, item))
+			*array_add(deletion.targets, deletion.n_targets) = item;
+		else if (item->copy && inventory_problem(inventory, item, &kept))
 			session_refuse(FAILURE_NOT_READY, kept.hint, "not pruned: %s",
 				       kept.message);
 	}

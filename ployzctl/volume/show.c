@@ -1,19 +1,19 @@
 /* `ployzctl volume ls` and `show`: the records, copies and moves of volumes. */
 #include "ployzctl/volume/volume.h"
 
-static void add_row(struct table *table, const struct holding *holding)
+static void add_row(struct table *table, const struct inventory_item *item)
 {
-	const struct head_volume *record = holding->record;
-	_cleanup_free_ char *name = xasprintf("%s/%s", holding->ns, holding->volume);
-	_cleanup_free_ char *generation = xasprintf("%lld", (long long)holding->generation);
-	_cleanup_free_ char *size = inventory_size(holding), *users = inventory_users(holding);
+	const struct head_volume *record = item->record;
+	_cleanup_free_ char *name = xasprintf("%s/%s", item->ns, item->volume);
+	_cleanup_free_ char *generation = xasprintf("%lld", (long long)item->generation);
+	_cleanup_free_ char *size = inventory_size(item), *users = inventory_users(item);
 	int driver = record && record->driver != VOLUME_AUTO ? record->driver : VOLUME_DIR;
 
 	/* A narrow table takes only the first cells. */
-	table_row(table, name, holding->machine, holding_state_names[holding->state],
+	table_row(table, name, item->machine, item_state_names[item->state],
 		  volume_driver_names[driver], size, users, generation,
 		  record ? volume_mode_names[record->mode] : NULL,
-		  holding->copy ? holding->copy->engine_name : NULL);
+		  item->copy ? item->copy->engine_name : NULL);
 }
 
 static void print_table(const struct inventory *inventory, bool wide)
@@ -34,8 +34,8 @@ static void print_table(const struct inventory *inventory, bool wide)
 
 	table_init(&table, heading);
 	table.optional = wide ? "MODE,DRIVER,ENGINE-VOLUME" : "DRIVER";
-	for (size_t i = 0; i < inventory->n_holdings; i++)
-		add_row(&table, &inventory->holdings[i]);
+	for (size_t i = 0; i < inventory->n_items; i++)
+		add_row(&table, &inventory->items[i]);
 	table_print(&table);
 }
 
@@ -46,17 +46,16 @@ static int report_problems(const struct inventory *inventory)
 
 	fflush(stdout);
 	failed = lookup_report_silent(inventory, NULL, NEXT_STATUS);
-	for (size_t i = 0; i < inventory->n_holdings; i++) {
-		const struct holding *holding = &inventory->holdings[i];
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
 		_cleanup_(failure_clear) struct failure problem = FAILURE_INIT;
 
-		if (inventory_problem(inventory, holding, &problem)) {
+		if (inventory_problem(inventory, item, &problem)) {
 			session_report(&problem);
-			failed |= holding->record != NULL;
-		} else if (holding->copy && holding->copy->error) {
+			failed |= item->record != NULL;
+		} else if (item->copy && item->copy->error) {
 			session_refuse(FAILURE_NOT_READY, NULL, "volume %s/%s on machine %s: %s",
-				       holding->ns, holding->volume, holding->machine,
-				       holding->copy->error);
+				       item->ns, item->volume, item->machine, item->copy->error);
 		}
 	}
 	return failed ? EXIT_NO : EXIT_DONE;
@@ -77,8 +76,8 @@ int verb_volume_ls(struct ployzctl *ctl, int argc, char **argv)
 		return MAX2(code, 0);
 	if (!ctl->options.json)
 		print_table(&inventory, streq(ctl->options.output, "wide"));
-	for (size_t i = 0; ctl->options.json && i < inventory.n_holdings; i++)
-		session_json_value(inventory_json(&inventory.holdings[i]));
+	for (size_t i = 0; ctl->options.json && i < inventory.n_items; i++)
+		session_json_value(inventory_json(&inventory.items[i]));
 	return report_problems(&inventory);
 }
 
@@ -107,8 +106,8 @@ static void print_json(const char *ns, const char *volume, const struct inventor
 {
 	json_t *copies = json_array(), *moves = json_array();
 
-	for (size_t i = 0; i < inventory->n_holdings; i++)
-		json_array_append_new(copies, inventory_json(&inventory->holdings[i]));
+	for (size_t i = 0; i < inventory->n_items; i++)
+		json_array_append_new(copies, inventory_json(&inventory->items[i]));
 	for (size_t i = 0; i < history->n_moves; i++) {
 		json_t *move = codec_encode(&volume_move_schema, history->moves[i]);
 
@@ -131,7 +130,7 @@ static int show(struct ployzctl *ctl, const char *ns, const char *volume)
 		code = lookup_history(ctl, inventory.snapshot, ns, volume, &history);
 	if (code)
 		return code;
-	if (!inventory.n_holdings && !history.n_moves)
+	if (!inventory.n_items && !history.n_moves)
 		return lookup_not_found(&inventory, ns, volume, NULL);
 	if (ctl->options.json) {
 		print_json(ns, volume, &inventory, &history);

@@ -14,26 +14,26 @@ struct inventory_machine {
 	struct volume_listed *listed; /* NULL: the machine has not answered */
 	char *error;		      /* why it has not answered */
 };
-enum holding_state {
+enum item_state {
 	/* A record names the copy. */
-	HOLDING_LIVE,
-	HOLDING_UNCOMMITTED, /* no commit has mounted it; it may not exist yet */
-	HOLDING_SEALED,
-	HOLDING_OUTDATED,    /* the machine knows that another copy has replaced it */
-	HOLDING_MISSING,     /* the machine does not have it */
-	HOLDING_UNREACHABLE, /* the machine does not answer */
-	HOLDING_LOST,	     /* the machine is not a member */
+	ITEM_LIVE,
+	ITEM_UNCOMMITTED, /* no commit has mounted it; it may not exist yet */
+	ITEM_SEALED,
+	ITEM_OUTDATED,	  /* the machine knows that another copy has replaced it */
+	ITEM_MISSING,	  /* the machine does not have it */
+	ITEM_UNREACHABLE, /* the machine does not answer */
+	ITEM_LOST,	  /* the machine is not a member */
 	/* No record names the copy. */
-	HOLDING_INCOMING, /* the open deploy is creating it */
-	HOLDING_REPLACED,
-	HOLDING_UNRECORDED,
+	ITEM_INCOMING, /* the open deploy is creating it */
+	ITEM_REPLACED,
+	ITEM_UNRECORDED,
 };
-extern const char *const holding_state_names[];
+extern const char *const item_state_names[];
 /* A record, a copy, or a record with the copy that it names. All pointers are borrowed. */
-struct holding {
+struct inventory_item {
 	const char *ns, *volume, *machine;
 	int64_t generation;
-	enum holding_state state;
+	enum item_state state;
 	const struct head *head;	  /* NULL: the namespace does not exist */
 	const struct head_volume *record; /* NULL: none */
 	const struct volume_copy *copy;	  /* NULL: none is known */
@@ -43,27 +43,28 @@ struct inventory {
 	const struct snapshot *snapshot; /* borrowed */
 	struct inventory_machine *machines;
 	size_t n_machines;
-	struct holding *holdings; /* sorted by volume, with records and then newer copies first */
-	size_t n_holdings;
+	struct inventory_item
+		*items; /* sorted by volume, with records and then newer copies first */
+	size_t n_items;
 };
-/* Fills `holdings` from the snapshot and the machines. A NULL `ns` or `volume` matches all. */
+/* Fills `items` from the snapshot and the machines. A NULL `ns` or `volume` matches all. */
 void inventory_join(struct inventory *inventory, const char *ns, const char *volume);
 void inventory_clear(struct inventory *inventory);
 /* Finds the ancestors of a record in the moves of its volume, which are sorted oldest first. */
-void inventory_trace(struct inventory *inventory, const struct holding *record,
+void inventory_trace(struct inventory *inventory, const struct inventory_item *record,
 		     struct volume_move *const *moves, size_t n_moves);
 /* Whether the copy is a replaced ancestor of a copy that a machine has shown as live. */
-bool inventory_may_prune(const struct inventory *inventory, const struct holding *holding);
-/* Sets `failure` and returns true if the holding needs the operator's attention. */
-bool inventory_problem(const struct inventory *inventory, const struct holding *holding,
+bool inventory_may_prune(const struct inventory *inventory, const struct inventory_item *item);
+/* Sets `failure` and returns true if the item needs the operator's attention. */
+bool inventory_problem(const struct inventory *inventory, const struct inventory_item *item,
 		       struct failure *failure);
-/* Returns the command that deletes only this holding, without `ployzctl`. The caller owns it. */
-char *inventory_rm_command(const struct holding *holding);
+/* Returns the command that deletes only this item, without `ployzctl`. The caller owns it. */
+char *inventory_rm_command(const struct inventory_item *item);
 /* Returns the size as text, or NULL if it is not known. The caller owns it. */
-char *inventory_size(const struct holding *holding);
+char *inventory_size(const struct inventory_item *item);
 /* Returns the services and other containers that mount the copy, or NULL. The caller owns it. */
-char *inventory_users(const struct holding *holding);
-json_t *inventory_json(const struct holding *holding);
+char *inventory_users(const struct inventory_item *item);
+json_t *inventory_json(const struct inventory_item *item);
 
 /* --- history.c (pure): which of a volume's moves have taken effect */
 
@@ -129,14 +130,14 @@ int verb_volume_show(struct ployzctl *ctl, int argc, char **argv);
 
 /* --- deletion.c */
 
-/* The holdings that one command deletes. */
+/* The items that one command deletes. */
 struct deletion {
 	struct ployzctl *ctl;
 	const struct deploy_options *options;
 	struct inventory inventory;
-	const struct holding **targets; /* point into the inventory */
+	const struct inventory_item **targets; /* point into the inventory */
 	size_t n_targets;
-	const char *machine; /* only this machine's holdings are deleted; NULL: any */
+	const char *machine; /* only this machine's items are deleted; NULL: any */
 	int64_t generation;  /* only this generation is deleted; 0: any */
 	int64_t sequence;    /* of the commit on which the operator's confirmation is based */
 };

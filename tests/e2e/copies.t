@@ -65,6 +65,7 @@ directory() {
 
 at_end 'clean >/dev/null 2>&1'
 engine_image "$image" || bail 'the image was not made'
+# shellcheck disable=SC2119 # its arguments are optional
 { bus_start && streams_make; } || bail 'the bus did not start'
 "$BUILD/tool/bus" "$bus_url" append "ployz.v1.intent.member.$bus_machine" \
 	"{\"id\":\"$bus_machine\",\"subnet\":\"10.101.$(subnet_number).0/24\",\"life_cycle\":\"active\"}" 0 >"$work/out"

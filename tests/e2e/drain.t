@@ -14,6 +14,7 @@ apart "$0"
 
 NAMESPACES='n1 n2 n3 n4 n5'
 lab=$ENGINE_TMPDIR/lab
+cluster_dir=$lab/$store
 image=plt-drain
 export PLOYZ_FAILPOINT="$work/hold"
 mkdir "$PLOYZ_FAILPOINT"

@@ -7,7 +7,7 @@
  * time, settles its copy, and asks leased to close a deploy that has no lease. A machine may
  * reboot. The writes to a copy are a number.
  *
- * Bounds (-D): REBOOTS of either machine, LAPSES of a lock while the holder lives.
+ * Bounds (-D): REBOOTS of either machine, LAPSES of a lock while the holder runs.
  *
  * Checked: only the copy that the head names takes acknowledged writes, and it has all earlier
  * ones; the head names the new copy only if the source has been sealed since before the final

@@ -68,7 +68,7 @@ recovers 'agentd closes both connections' ''
 for side in sender receiver; do
 	for depth in 1 2 3; do
 		slow_pass
-		eval "helper=\$${side}_pid"
+		[ "$side" = sender ] && helper=$sender_pid || helper=$receiver_pid
 		kill -KILL "$(below "$helper" $depth)"
 		recovers "process $depth of the $side is killed"
 	done

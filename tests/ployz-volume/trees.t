@@ -37,9 +37,9 @@ copied_while_changing() {
 	changing=$!
 	copy_pass "$disk/from$1" "$disk/to$1"
 	changing_code=$?
-	kill $changing
-	wait $changing
-	return $changing_code
+	kill "$changing"
+	wait "$changing"
+	return "$changing_code"
 }
 
 # each FUNCTION [ARGUMENT…]: runs the function for each tree that has not failed, and keeps the output of a failure.

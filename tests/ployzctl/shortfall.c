@@ -96,22 +96,22 @@ static void *parse(const struct codec_schema *schema, const char *before, const 
 	return object;
 }
 
-static void add_sighting(struct census *census, const char *machine, char letter,
+static void add_response(struct census *census, const char *machine, char letter,
 			 const struct instances *facts)
 {
-	struct sighting *sighting = array_add(census->sightings, census->n_sightings);
+	struct response *response = array_add(census->responses, census->n_responses);
 	const struct agent_listed listed = { .instances = facts->instances,
 					     .n_instances =
 						     letter == 'n' ? 0 : facts->n_instances };
 
-	sighting->machine = xstrdup(machine);
-	sighting->sight = letter == 's'	  ? SIGHT_SILENT
-			  : letter == 'c' ? SIGHT_CUT_OFF
-			  : letter == 'e' ? SIGHT_NO_ENGINE
-			  : letter == 'f' ? SIGHT_FACTS
-					  : SIGHT_LISTED;
-	if (sighting->sight == SIGHT_LISTED)
-		sighting->listed = codec_copy(&agent_listed_schema, &listed);
+	response->machine = xstrdup(machine);
+	response->contact = letter == 's'   ? CONTACT_SILENT
+			    : letter == 'c' ? CONTACT_CUT_OFF
+			    : letter == 'e' ? CONTACT_NO_ENGINE
+			    : letter == 'f' ? CONTACT_FACTS
+					    : CONTACT_LISTED;
+	if (response->contact == CONTACT_LISTED)
+		response->listed = codec_copy(&agent_listed_schema, &listed);
 }
 
 static char *describe(const struct census *census, const struct head *head)
@@ -157,7 +157,7 @@ static void check(const struct row *row)
 									    : MACHINE_ACTIVE };
 		members[i] = &records[i];
 		if (letter != 'x')
-			add_sighting(&census, ids[i], letter, &list);
+			add_response(&census, ids[i], letter, &list);
 	}
 	if (row->spec)
 		map_put(&census.releases, "shop",

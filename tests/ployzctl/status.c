@@ -32,7 +32,7 @@ static struct records records;
 static struct ployzctl ctl = { .machine = "m1", .local = "m1" };
 static struct observed observed[3];
 static struct agent_listed listed;
-static struct sighting sighting;
+static struct response response;
 static struct status status;
 
 static void build(const char *leased, const char *routed)
@@ -82,7 +82,7 @@ static void build(const char *leased, const char *routed)
 					 .answer = json_loads(routed, 0, NULL) };
 	observed[2] = (struct observed){ .machine = M1, .daemon = (char *)"dnsd" };
 	listed = (struct agent_listed){ .instances = &instance, .n_instances = 1 };
-	sighting = (struct sighting){ .machine = M1, .sight = SIGHT_LISTED, .listed = &listed };
+	response = (struct response){ .machine = M1, .contact = CONTACT_LISTED, .listed = &listed };
 	status = (struct status){ .ctl = &ctl,
 				  .snapshot = &snapshot,
 				  .records = &records,
@@ -92,7 +92,7 @@ static void build(const char *leased, const char *routed)
 				  .routes = &observed_routes,
 				  .n_routes = 1 };
 	status.census =
-		(struct census){ .snapshot = &snapshot, .sightings = &sighting, .n_sightings = 1 };
+		(struct census){ .snapshot = &snapshot, .responses = &response, .n_responses = 1 };
 }
 
 static void nothing(void)
@@ -161,7 +161,7 @@ static void volumes_away(void)
 		{ .name = (char *)"cache", .machine = (char *)"m2", .mode = VOLUME_SHARED },
 		{ .name = (char *)"new", .machine = (char *)"m2", .uncommitted = (char *)"d2" },
 	};
-	static struct sighting both[2];
+	static struct response both[2];
 
 	machine_away();
 	json_array_clear(json_object_get(observed[2].answer, "problems"));
@@ -169,10 +169,10 @@ static void volumes_away(void)
 	head.n_volumes = 3;
 	head.uncommitted = &volumes[3];
 	head.n_uncommitted = 1;
-	both[0] = sighting;
+	both[0] = response;
 	both[1].machine = (char *)"m2";
-	status.census.sightings = both;
-	status.census.n_sightings = 2;
+	status.census.responses = both;
+	status.census.n_responses = 2;
 }
 static void machine_alone(void)
 {
@@ -224,7 +224,7 @@ static void daemon_elsewhere(void)
 static void machine_removed(void)
 {
 	member.life_cycle = MACHINE_REMOVED;
-	status.census.n_sightings = 0;
+	status.census.n_responses = 0;
 }
 static void self_removed(void)
 {
@@ -265,7 +265,7 @@ static void instance_absent(void)
 }
 static void instance_unobserved(void)
 {
-	sighting = (struct sighting){ .machine = M1, .sight = SIGHT_NO_ENGINE };
+	response = (struct response){ .machine = M1, .contact = CONTACT_NO_ENGINE };
 	server.state = ROUTE_SERVER_DOWN;
 }
 static void route_error(void)

@@ -31,7 +31,7 @@ static void *parse(const struct codec_schema *schema, const char *format, const 
 #define TO(machine, generation) "'to':'" machine "','generation':" #generation
 #define MOVE(deploy, from, to) "'deploy':'" deploy "'," from "," to
 
-/* m1 and m2 are members; NULL: the member does not answer. Each holding is `MACHINE STATE`, with
+/* m1 and m2 are members; NULL: the member does not answer. Each item is `MACHINE STATE`, with
  * `prune`, or with the arguments of the adoption that its problem advises, or with `rm` or `keep`.
  */
 static const struct {
@@ -137,18 +137,18 @@ static const struct {
 	  { NULL } },
 };
 
-static void describe(const struct inventory *inventory, const struct holding *holding,
+static void describe(const struct inventory *inventory, const struct inventory_item *item,
 		     struct strbuf *to)
 {
 	static const char command[] = "volume adopt shop/data --on ";
 	_cleanup_(failure_clear) struct failure problem = FAILURE_INIT;
 	const char *adopt;
 
-	strbuf_printf(to, "%s%s %s", to->size ? "; " : "", holding->machine,
-		      holding_state_names[holding->state]);
-	if (inventory_may_prune(inventory, holding))
+	strbuf_printf(to, "%s%s %s", to->size ? "; " : "", item->machine,
+		      item_state_names[item->state]);
+	if (inventory_may_prune(inventory, item))
 		strbuf_puts(to, " prune");
-	if (!inventory_problem(inventory, holding, &problem))
+	if (!inventory_problem(inventory, item, &problem))
 		return;
 	adopt = strstr(problem.hint, command);
 	adopt = adopt ? adopt + strlen(command) : str_starts(problem.hint, "keep") ? "keep" : "rm";
@@ -174,9 +174,9 @@ static void test_join(size_t row)
 		*array_add(history.moves, history.n_moves) =
 			parse(&volume_move_schema, NS "'volume':'data',", joins[row].moves[i]);
 	inventory_join(&inventory, NULL, NULL);
-	inventory_trace(&inventory, &inventory.holdings[0], history.moves, history.n_moves);
-	for (size_t i = 0; i < inventory.n_holdings; i++)
-		describe(&inventory, &inventory.holdings[i], &got);
+	inventory_trace(&inventory, &inventory.items[0], history.moves, history.n_moves);
+	for (size_t i = 0; i < inventory.n_items; i++)
+		describe(&inventory, &inventory.items[i], &got);
 	is(got.text, joins[row].expected, joins[row].name);
 }
 

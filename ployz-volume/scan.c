@@ -5,16 +5,16 @@
 
 #include "ployz-volume/ployz-volume.h"
 
-#define OPEN_FILES (WALK_PATH_MAX / 2 + 64) /* one for each level of the deepest tree */
+#define OPEN_FILES (SCAN_PATH_MAX / 2 + 64) /* one for each level of the deepest tree */
 
-struct walk {
-	walk_fn visit;
+struct scan {
+	scan_fn visit;
 	void *userdata;
 	struct failure *failure;
-	char path[WALK_PATH_MAX + NAME_MAX + 2];
+	char path[SCAN_PATH_MAX + NAME_MAX + 2];
 };
 
-bool walk_is_race(int error)
+bool scan_is_race(int error)
 {
 	return error == ENOENT || error == ENOTDIR || error == ELOOP;
 }
@@ -24,7 +24,7 @@ static int rank(char c)
 	return c == '/' ? 1 : 2 * (unsigned char)c;
 }
 
-int walk_compare(const char *a, const char *b)
+int scan_compare(const char *a, const char *b)
 {
 	while (*a && *a == *b) {
 		a++;
@@ -56,55 +56,55 @@ static ssize_t read_names(int fd, char ***names)
 	return (ssize_t)count;
 }
 
-static int unreadable(const struct walk *walk, int error)
+static int unreadable(const struct scan *scan, int error)
 {
-	return walk_is_race(error) ? 0 : fail_errno(walk->failure, error, "read %s", walk->path);
+	return scan_is_race(error) ? 0 : fail_errno(scan->failure, error, "read %s", scan->path);
 }
 
-static int walk_entry(struct walk *walk, int parent, const char *name);
+static int scan_entry(struct scan *scan, int parent, const char *name);
 
-static int walk_directory(struct walk *walk, int parent, const char *name)
+static int scan_directory(struct scan *scan, int parent, const char *name)
 {
 	_cleanup_close_ int fd =
 		openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	_cleanup_(strv_freep) char **names = NULL;
 	ssize_t count = fd < 0 ? -errno : read_names(fd, &names);
-	size_t length = strlen(walk->path);
+	size_t length = strlen(scan->path);
 	int r = 0;
 
 	if (count < 0)
-		return unreadable(walk, (int)-count);
-	for (ssize_t i = 0; i < count && r == 0; i++) {
+		return unreadable(scan, (int)-count);
+	for (ssize_t i = 0; names && i < count && r == 0; i++) {
 		/* A directory that changes while it is read may return a name twice. */
 		if (i > 0 && streq(names[i - 1], names[i]))
 			continue;
-		snprintf(walk->path + length, sizeof(walk->path) - length, "/%s", names[i]);
-		r = walk_entry(walk, fd, names[i]);
+		snprintf(scan->path + length, sizeof(scan->path) - length, "/%s", names[i]);
+		r = scan_entry(scan, fd, names[i]);
 	}
-	walk->path[length] = '\0';
+	scan->path[length] = '\0';
 	return r;
 }
 
-static int walk_entry(struct walk *walk, int parent, const char *name)
+static int scan_entry(struct scan *scan, int parent, const char *name)
 {
-	struct walk_entry entry = { .path = walk->path };
+	struct scan_entry entry = { .path = scan->path };
 	int r;
 
-	if (strlen(walk->path) > WALK_PATH_MAX)
-		return failure_set(walk->failure, FAILURE_TOO_LARGE, "shorten or remove that path",
+	if (strlen(scan->path) > SCAN_PATH_MAX)
+		return failure_set(scan->failure, FAILURE_TOO_LARGE, "shorten or remove that path",
 				   "cannot copy %.200s...: the path is longer than %d bytes",
-				   walk->path, WALK_PATH_MAX);
+				   scan->path, SCAN_PATH_MAX);
 	if (fstatat(parent, name, &entry.st, AT_SYMLINK_NOFOLLOW) < 0)
-		return unreadable(walk, errno);
-	r = walk->visit(&entry, walk->userdata, walk->failure);
+		return unreadable(scan, errno);
+	r = scan->visit(&entry, scan->userdata, scan->failure);
 	if (r < 0 || !S_ISDIR(entry.st.st_mode))
 		return r;
-	return walk_directory(walk, parent, name);
+	return scan_directory(scan, parent, name);
 }
 
-int walk_tree(const char *top, walk_fn visit, void *userdata, struct failure *failure)
+int scan_tree(const char *top, scan_fn visit, void *userdata, struct failure *failure)
 {
-	struct walk walk = {
+	struct scan scan = {
 		.visit = visit, .userdata = userdata, .failure = failure, .path = "."
 	};
 	struct rlimit limit;
@@ -115,7 +115,7 @@ int walk_tree(const char *top, walk_fn visit, void *userdata, struct failure *fa
 	}
 	if (chdir(top) < 0)
 		return fail_errno(failure, errno, "open the volume");
-	return walk_entry(&walk, AT_FDCWD, ".");
+	return scan_entry(&scan, AT_FDCWD, ".");
 }
 
 /* --- sets of inodes */
