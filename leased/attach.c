@@ -103,8 +103,8 @@ static void on_concluded(enum stream_outcome outcome, _unused_ uint64_t sequence
 	/* The next attach resolves the outcome again. */
 	if (outcome != STREAM_DONE)
 		log_warning("cannot store the outcome of deploy %s: %s; run `ployzctl deploy "
-			    "attach` to retry",
-			    a->deploy, failure->message);
+			    "attach %s` to retry",
+			    a->deploy, failure->message, a->deploy);
 	report_end(a);
 }
 
@@ -204,9 +204,10 @@ static bool take_entry(struct attaching *a, const struct head *head, uint64_t se
 static void entries_gone(struct attaching *a)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *hint = xasprintf(
+		"run `ployzctl ns history %s` to list the stored revisions", a->record->ns);
 
-	failure_set(&failure, FAILURE_UNKNOWN,
-		    "run `ployzctl ns history` to list the stored revisions",
+	failure_set(&failure, FAILURE_UNKNOWN, hint,
 		    "cannot determine whether deploy %s committed: its opening entry (entry %lld "
 		    "of namespace %s) has been dropped from the store",
 		    a->deploy, (long long)a->record->opened, a->record->ns);

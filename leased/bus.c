@@ -137,8 +137,10 @@ static void on_cancel(struct bus_call *call, void *request, void *userdata)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (!execution) {
-		bus_call_failf(call, FAILURE_NOT_FOUND,
-			       "run `ployzctl deploy show` to find the right machine",
+		_cleanup_free_ char *hint = xasprintf(
+			"run `ployzctl deploy show %s` to find the right machine", ref->deploy);
+
+		bus_call_failf(call, FAILURE_NOT_FOUND, hint,
 			       "cannot cancel deploy %s: machine %s is not executing it",
 			       ref->deploy, leased->machine);
 		return;
@@ -148,9 +150,12 @@ static void on_cancel(struct bus_call *call, void *request, void *userdata)
 		return;
 	}
 	if (rollout_cancel(execution->rollout, ref->operator_) < 0) {
-		bus_call_failf(call, FAILURE_INVALID,
-			       "run `ployzctl deploy attach` to see the outcome, or `ployzctl "
-			       "rollback` to restore the previous revision",
+		_cleanup_free_ char *hint =
+			xasprintf("run `ployzctl deploy attach %s` to see the outcome, or "
+				  "`ployzctl rollback %s` to restore the previous revision",
+				  ref->deploy, execution->rollout->ns);
+
+		bus_call_failf(call, FAILURE_INVALID, hint,
 			       "cannot cancel deploy %s: it is already committing or cleaning up",
 			       ref->deploy);
 		return;

@@ -102,9 +102,12 @@ static void on_policy(const struct failure *failure, const struct stream_entry *
 	if (!failure && entry &&
 	    codec_parse(&policy_schema, entry->data, entry->size, CODEC_LENIENT, &policy, &broken) <
 		    0) {
-		failure_set(
-			&unread, FAILURE_REFUSED, "set the policy again with `ployzctl ns policy`",
-			"cannot decode the policy of namespace %s: %s", quota->ns, broken.message);
+		_cleanup_free_ char *hint = xasprintf(
+			"set the policy again with `ployzctl ns policy %s KEY=VALUE`", quota->ns);
+
+		failure_set(&unread, FAILURE_REFUSED, hint,
+			    "cannot decode the policy of namespace %s: %s", quota->ns,
+			    broken.message);
 		failure = &unread;
 	}
 	if (failure) {

@@ -1,7 +1,9 @@
 /* ployz-volume: measures, copies and compares the files of volumes for agentd.
  *
  * A job has two processes. The first communicates with agentd (job.c). The second is process 1 of
- * new namespaces, does the work (work.c), and is the parent of every rsync. */
+ * new namespaces, does the work (work.c), and is the parent of every rsync.
+ *
+ * It may use lib/. */
 #ifndef PLOYZ_VOLUME_H
 #define PLOYZ_VOLUME_H
 

@@ -39,12 +39,20 @@ static void on_status(int error, const struct bus_message *reply, void *userdata
 	finish(query->census);
 }
 
-/* A machine without an operator may not list instances, but anyone may ask for a status. */
+/* An engine that hangs also delays the list. Unless leftovers are wanted, the facts can replace it,
+ * so most of the time is kept for the status. */
+static uint64_t list_usec(const struct census *census)
+{
+	return census->leftovers ? census->wait_usec : census->wait_usec / 3;
+}
+
+/* The status shows whether agentd and its engine run. Unlike the list, it needs no operator. */
 static void ask_status(struct census *census, size_t index)
 {
 	_cleanup_free_ char *subject = subject_status(census->responses[index].machine, "agentd");
 
-	bus_request(census->ctl->bus, subject, NULL, "{}", 2, census->wait_usec, on_status,
+	bus_request(census->ctl->bus, subject, NULL, "{}", 2,
+		    MAX2(census->wait_usec - list_usec(census), GATHER_USEC), on_status,
 		    query_new(census, index), NULL);
 }
 
@@ -68,7 +76,7 @@ static void on_listed(const struct failure *failure, void *answer, void *userdat
 		response->error = xstrdup("the store is unreachable");
 	} else {
 		response->error = xstrdup(failure->message);
-		if (failure->code == FAILURE_REFUSED)
+		if (failure->code == FAILURE_REFUSED || failure->code == FAILURE_TIMEOUT)
 			ask_status(census, query->index);
 	}
 	finish(census);
@@ -96,7 +104,7 @@ static void ask_machines(struct census *census)
 			(struct response){ .machine = xstrdup(machines[i]) };
 		if (needed)
 			bus_ask(census->ctl->bus, SUBJECT_AGENT_LIST, machines[i], &request,
-				census->wait_usec, on_listed, query_new(census, i), NULL);
+				list_usec(census), on_listed, query_new(census, i), NULL);
 	}
 }
 

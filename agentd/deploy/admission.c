@@ -62,8 +62,10 @@ static enum admission other_shown(const struct admission_input *input, const str
 			  shown->deploy ? shown->deploy : "(none)", (long long)shown->epoch,
 			  (long long)shown->generation, (long long)command->epoch,
 			  (long long)command->generation);
+	_cleanup_free_ char *hint =
+		xasprintf("run `ployzctl lease show %s` to see the current holder", command->ns);
 
-	return fenced(command, failure, "run `ployzctl lease show` to see the current holder", why);
+	return fenced(command, failure, hint, why);
 }
 
 /* Checks a command against this machine's epoch and lock, once the head is known to authorise the

@@ -253,7 +253,7 @@ int secrets_open_login(const struct agentd *agentd, const struct agent_prepare *
 	secret_value_free(value, size);
 	return *ret_header ? 0
 			   : failure_set(failure, FAILURE_INVALID,
-					 "run `ployzctl registry login` again",
+					 "run `ployzctl registry login NS/HOST` again",
 					 "cannot use secret %s/%s: its value is not USER:PASSWORD",
 					 from.ns, login->name);
 }

@@ -32,6 +32,9 @@ enum phase_result phase_head_poll(struct rollout *r)
 
 static enum phase_result not_found(struct rollout *r, int64_t to)
 {
+	_cleanup_free_ char *hint =
+		xasprintf("run `ployzctl ns history %s` to list the stored revisions", r->ns);
+
 	if (r->request->relocation)
 		return rollout_failf(
 			r, FAILURE_INVALID, "deploy its manifest once more, then " NEXT_REPEAT,
@@ -39,7 +42,7 @@ static enum phase_result not_found(struct rollout *r, int64_t to)
 			"in the store",
 			r->ns);
 	return rollout_failf(
-		r, FAILURE_INVALID, "run `ployzctl ns history` to list the stored revisions",
+		r, FAILURE_INVALID, hint,
 		"cannot roll back namespace %s to revision %lld: that revision is not in the store",
 		r->ns, (long long)to);
 }

@@ -101,10 +101,10 @@ static const char *pull_hint(const struct rollout *r, const struct candidate *c)
 
 	if (!secret)
 		return "check the image name and that machine's access to the registry; for a "
-		       "private image, run `ployzctl registry login`";
+		       "private image, run `ployzctl registry login NS/HOST`";
 	if (!secret_recipient(secret_version(secret, 0), c->slot->machine))
-		return "run `ployzctl registry login` again to seal the credentials to that "
-		       "machine";
+		return "run `ployzctl registry login NS/HOST` again to seal the credentials to "
+		       "that machine";
 	return "check the image name, the credentials (`ployzctl registry ls`) and that machine's "
 	       "access to the registry";
 }

@@ -99,8 +99,11 @@ static enum phase_result check(struct rollout *r)
 	/* If the process was suspended for a long time, the deadline may have passed although the
 	 * lease's timer has not fired yet. */
 	if (r->now_usec >= r->lease.deadline_usec) {
-		failure_set(&failure, FAILURE_LEASE_LOST,
-			    "run `ployzctl lease show` to find the holder, then deploy again",
+		_cleanup_free_ char *hint = xasprintf(
+			"run `ployzctl lease show %s` to find the holder, then deploy again",
+			r->ns);
+
+		failure_set(&failure, FAILURE_LEASE_LOST, hint,
 			    "cannot continue deploy %s: the lease of namespace %s was not renewed "
 			    "in time",
 			    r->request->deploy, r->ns);

@@ -113,10 +113,11 @@ enum phase_result rollout_lose(struct rollout *r, const struct failure *failure)
 enum phase_result rollout_fenced(struct rollout *r, const char *why)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *hint = xasprintf(
+		"run `ployzctl ns history %s` to find the other deploy, then deploy again", r->ns);
 
-	failure_set(&failure, FAILURE_FENCED,
-		    "run `ployzctl ns history` to find the other deploy, then deploy again",
-		    "cannot continue deploy %s: %s", r->request->deploy, why);
+	failure_set(&failure, FAILURE_FENCED, hint, "cannot continue deploy %s: %s",
+		    r->request->deploy, why);
 	return rollout_lose(r, &failure);
 }
 

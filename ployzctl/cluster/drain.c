@@ -181,7 +181,7 @@ static void warn_if_none_active(const struct keyring *keyring)
 		if (((const struct member *)i->value)->life_cycle == MACHINE_ACTIVE)
 			return;
 	terminal_line(stdout, "  no machine is active: deploys are refused until you run "
-			      "`ployzctl machine activate`");
+			      "`ployzctl machine activate MACHINE`");
 }
 
 /* Finds the machines of `region`, unless it is NULL, and the namespaces that use the machines. */
@@ -238,10 +238,9 @@ static int run(struct drain *drain, const char *region, const char *subject,
 }
 
 /* Exactly one of `member` and `region` is set. */
-static int after_mark(struct ployzctl *ctl, const struct member *member,
+static int after_mark(struct ployzctl *ctl, const char *name, const struct member *member,
 		      const struct region *region, const struct drain_options *options)
 {
-	const char *name = member ? member_name(member) : region->name;
 	_cleanup_free_ char *subject = xasprintf("%s %s", member ? "machine" : "region", name);
 	_cleanup_(drain_clear) struct drain drain = {
 		.ctl = ctl,
@@ -276,8 +275,7 @@ int drain_region(struct ployzctl *ctl, const struct region_set *request,
 
 	if (await_answer(ctl, SUBJECT_REGION_SET, request, CHANGE_USEC, &region, &failure) < 0)
 		return await_report(ctl, &failure);
-	assert(region);
-	return after_mark(ctl, NULL, region, options);
+	return after_mark(ctl, request->name, NULL, region, options);
 }
 
 int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv)
@@ -303,6 +301,5 @@ int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv)
 	request.why = options.why;
 	if (await_answer(ctl, SUBJECT_MACHINE_STATE, &request, CHANGE_USEC, &member, &failure) < 0)
 		return await_report(ctl, &failure);
-	assert(member);
-	return after_mark(ctl, member, NULL, &options);
+	return after_mark(ctl, member_name(member), member, NULL, &options);
 }

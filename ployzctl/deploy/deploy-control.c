@@ -107,10 +107,13 @@ static void on_cancel_ended(int exit_code, const struct deploy *record, void *us
 	} else if (record->phase == DEPLOY_UNKNOWN) {
 		session_end(ctl, outcome_report(stderr, record, false));
 	} else {
+		_cleanup_free_ char *hint =
+			xasprintf("run `ployzctl rollback %s` to undo it", record->ns);
+
 		session_end(
 			ctl,
 			session_refuse(
-				FAILURE_NOT_FOUND, "run `ployzctl rollback` to undo it",
+				FAILURE_NOT_FOUND, hint,
 				"cannot cancel deploy %s of namespace %s: it has already committed",
 				record->deploy, record->ns));
 	}

@@ -119,8 +119,8 @@ static int request(const char *dir, const char *text)
 		return session_refuse(FAILURE_UNREACHABLE,
 				      "start the machines with `ployzctl dev --machines 3`, or "
 				      "specify their directory with --dir",
-				      "cannot reach the machines in %s: no `ployzctl dev "
-				      "--machines` is using that directory",
+				      "cannot reach the machines in %s: no `dev --machines` is "
+				      "using that directory",
 				      dir);
 	if (size < 0)
 		return session_refuse(

@@ -1,7 +1,7 @@
 /* The verbs `status`, `doctor`, `ps`, `logs`, `events`, `route`, `dns` and `schema`: they show the
  * cluster and change nothing.
  *
- * It may use ployzctl/, access/, deploy/, cluster/ and lib/. */
+ * It may use ployzctl/, access/, deploy/, volume/, cluster/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_INSPECT_H
 #define PLOYZ_PLOYZCTL_INSPECT_H
 

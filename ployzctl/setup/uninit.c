@@ -42,10 +42,11 @@ static void warn(const struct setup *setup)
 		return;
 	warn_of_volumes(setup);
 	if (survey->peers)
-		terminal_line(stderr,
-			      "cluster %s has other machines, which may need this machine's store "
-			      "and keys until you remove this machine with `ployzctl machine rm`",
-			      survey->cluster);
+		terminal_line(
+			stderr,
+			"cluster %s has other machines, which may need this machine's store "
+			"and keys until you remove this machine with `ployzctl machine rm MACHINE`",
+			survey->cluster);
 	else if (!setup->options.keep_state)
 		terminal_line(stderr, "the revisions, secrets and keys of cluster %s will be lost",
 			      survey->cluster);

@@ -16,24 +16,16 @@ static void add_row(struct table *table, const struct inventory_item *item)
 		  item->copy ? item->copy->engine_name : NULL);
 }
 
-static void print_table(const struct inventory *inventory, bool wide)
+static void print_table(const struct inventory *inventory)
 {
 	const char *const heading[] = {
-		"VOLUME",
-		"MACHINE",
-		"STATE",
-		"DRIVER",
-		"SIZE",
-		"USERS",
-		wide ? "GENERATION" : NULL,
-		"MODE",
-		"ENGINE-VOLUME",
-		NULL,
+		"VOLUME", "MACHINE",	"STATE", "DRIVER",	  "SIZE",
+		"USERS",  "GENERATION", "MODE",	 "ENGINE-VOLUME", NULL,
 	};
 	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
-	table.optional = wide ? "MODE,DRIVER,ENGINE-VOLUME" : "DRIVER";
+	table.optional = "MODE,ENGINE-VOLUME,GENERATION,DRIVER";
 	for (size_t i = 0; i < inventory->n_items; i++)
 		add_row(&table, &inventory->items[i]);
 	table_print(&table);
@@ -75,7 +67,7 @@ int verb_volume_ls(struct ployzctl *ctl, int argc, char **argv)
 	if (code)
 		return MAX2(code, 0);
 	if (!ctl->options.json)
-		print_table(&inventory, streq(ctl->options.output, "wide"));
+		print_table(&inventory);
 	for (size_t i = 0; ctl->options.json && i < inventory.n_items; i++)
 		session_json_value(inventory_json(&inventory.items[i]));
 	return report_problems(&inventory);
@@ -136,7 +128,7 @@ static int show(struct ployzctl *ctl, const char *ns, const char *volume)
 		print_json(ns, volume, &inventory, &history);
 		return report_problems(&inventory);
 	}
-	print_table(&inventory, true);
+	print_table(&inventory);
 	if (history.n_moves)
 		putchar('\n');
 	for (size_t i = 0; i < history.n_moves; i++)

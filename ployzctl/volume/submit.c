@@ -45,5 +45,7 @@ struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
 	follow_free(follow);
 	request->deploy = NULL;
 	ctl->exit_code = EXIT_DONE;
-	return code ? (struct submitted){ .code = code } : submission.result;
+	if (code)
+		return (struct submitted){ .code = code };
+	return submission.result;
 }

@@ -304,7 +304,7 @@ static void attach_resolves(void)
 	like(answer, "\"opened\":5", "and then known");
 	ok(has(&log_lines, "4 cannot store the outcome of deploy "), "an end that is not stored");
 	ok(has(&log_lines,
-	       "too large (JetStream error 10054); run `ployzctl deploy attach` to retry\n"),
+	       "too large (JetStream error 10054); run `ployzctl deploy attach d2` to retry\n"),
 	   "is reported");
 	ask("attach", "{'deploy':'d2'}");
 	is(phase_of("d2"), "failed", "and stored by the next attach");

@@ -139,7 +139,7 @@ static const struct script_row rows[] = {
 	  UNTIL_DIGEST "enter commit\n> append\nwrite unknown\n>\nstate unknown yes" },
 	{ "the next step repeats the migration, not the deploy", MIGRATION,
 	  "enter commit\nwrite conflict\n"
-	  "state hint run `ployzctl ns history` to find the other deploy, then run the command again" },
+	  "state hint run `ployzctl ns history shop` to find the other deploy, then run the command again" },
 };
 /* clang-format on */
 

@@ -1,3 +1,5 @@
+# shellcheck shell=sh
+# shellcheck disable=SC2154 # tests/lib/fixture.sh sets $work
 # Runs ployz-volume, sends it jobs, and compares trees with other tools. Sourced after tests/lib/fixture.sh, in a test
 # that has its own namespaces. RSYNC names another rsync program.
 

@@ -153,7 +153,8 @@ like "$err" 'cannot remove machine beta: it is the only machine of the cluster' 
 
 ctl machine drain beta
 is "$out" 'machine beta: draining
-  no machine is active: deploys are refused until you run `ployzctl machine activate`' 'the only machine is drained: a warning'
+  no machine is active: deploys are refused until you run `ployzctl machine activate MACHINE`
+machine beta: nothing moved off, nothing stays' 'the only machine is drained: a warning'
 ctl machine activate beta
 exits 0 'and activated again'
 

@@ -73,6 +73,7 @@ if "$BUILD/tool/volume-tree" stall /dev/null </dev/null; then
 	wait "$writer"
 	run copy_pass "$disk/slow" "$disk/slow-copy"
 	ok 'a write that is in progress during a pass arrives whole' same_trees "$disk/slow" "$disk/slow-copy"
+	run job forget '' '"listing":"slow"'
 else
 	skip 'a write that is in progress during a pass arrives whole' 'the kernel refuses userfaultfd'
 fi

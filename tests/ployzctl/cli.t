@@ -36,8 +36,11 @@ example() {
 	A | N | SEQ | PORT) echo 1 ;;
 	DURATION) echo 1m ;;
 	NS/NAME) echo shop/db ;;
+	R) echo 1M ;;
+	NS/SERVICE*) echo shop/web ;;
+	NS/VOLUME) echo shop/data ;;
 	NS/HOST) echo shop/registry.test ;;
-	ROLE) echo compute ;;
+	ROLE) echo draining ;;
 	FILE) echo "$work/shop.yaml" ;;
 	*) echo shop ;;
 	esac
@@ -129,6 +132,9 @@ for ns in $long shop; do
 done
 like "$err" 'web/0 creating on box' 'a container is being created'
 unlike "$err$(ployzctl events)" 'pulling' 'and its image, which is there, is not pulled'
+printf '%s\n' 'namespace: archive' 'volumes: {data: {}}' \
+	'services: {db: {image: db, mounts: [{volume: data, target: /data}]}}' >"$work/archive.yaml"
+ends 0 'committed revision 1' deploy -f "$work/archive.yaml"
 ends 0 'stored' secret set $long/db -f "$work/shop.yaml"
 echo password >"$work/password"
 ends 0 'stored' registry login $long/registry.example -u ada -f "$work/password"
@@ -288,8 +294,8 @@ ok 'a frozen engine is a problem' within 20 has_problem
 for view in status doctor; do
 	for columns in 60 80; do
 		run terminal -c $columns ployzctl $view
-		# The path of the engine's socket is one word, of any length.
-		is "$code$(grep -Ev "^ *[^ ]*${work}[^ ]*\$" "$work/run.out" | longer $columns)" 1 "$view with a problem fits $columns columns"
+		# The path of the engine's socket and the name of an instance are one word each, of any length.
+		is "$code$(grep -Ev "^ *[^ ]*($work|$long\\.web\\.)[^ ]*\$" "$work/run.out" | longer $columns)" 1 "$view with a problem fits $columns columns"
 	done
 done
 kill -CONT "$engine_pid"

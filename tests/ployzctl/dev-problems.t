@@ -45,5 +45,5 @@ rm "$cluster_dir/run/haproxy.sock"
 ok 'the next step for the gateway is its log file' within 30 doctor_names "next  *see its log: $cluster_dir/log/gateway.log$"
 run ctl route ls
 exits 1 'route ls says no'
-like "$err" "; see its log: $cluster_dir/log/gateway.log$" 'with the same next step'
+like "$err" "; on that machine, see its log: $cluster_dir/log/gateway.log$" 'with the same next step'
 done_testing

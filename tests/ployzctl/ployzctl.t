@@ -112,17 +112,18 @@ head_of() {
 }
 facts_of() {
 	append ployz.v1.facts.m1.shop "{\"machine\":\"m1\",\"namespace\":\"shop\",\"instances\":[{\"id\":\"shop.web.0.d2\",\"namespace\":\"shop\",\"service\":\"web\",\"slot\":0,\"state\":\"$1\",\"address\":\"10.101.1.2\"}]}" >"$work/out"
+	answer agentd.list "{\"ok\":{\"engine\":true,\"instances\":[{\"id\":\"shop.web.0.d2\",\"namespace\":\"shop\",\"service\":\"web\",\"slot\":0,\"state\":\"$1\",\"address\":\"10.101.1.2\"}]}}"
 }
-first=$(release 1 shop:1 111111111111aaaa ',"env":{"A":"old"}')
+first=$(release 1 shop:1 111111111111aaaa ',"replicas":2,"env":{"A":"old"}')
 head_of 1 "$first" >"$work/out"
-second=$(release 2 shop:2 222222222222bbbb ',"replicas":2')
+second=$(release 2 shop:2 222222222222bbbb '')
 last=$(head_of 2 "$second" ',"why":"newer"')
 facts_of ready
 append ployz.v1.facts.m2.shop '{"machine":"m2","namespace":"shop","instances":[{"id":"shop.web.1.d1","namespace":"shop","service":"web","slot":1,"state":"ready"}]}' >"$work/out"
 
 run ctl ns ls
 exits 0 'ns ls'
-like "$out" '^shop +2 +1 +1 +ada' 'has the revision, services and slots'
+like "$out" '^shop +2 +1 +1 +1/1 +ada' 'has the revision, services and slots'
 run ctl ns show shop
 exits 0 'ns show'
 like "$out" '^route +shop\.test/ to web$' 'has the routes'
@@ -143,7 +144,7 @@ exits 1 'two revisions differ'
 is "$out" 'namespace shop: revision 1 (deploy d1) to revision 2 (deploy d2)
 ~ services.web
     ~ image: shop:1 to shop:2
-    ~ replicas: 1 to 2
+    ~ replicas: 2 to 1
     ~ digest: sha256:111111111111 to sha256:222222222222
     - env.A: old' 'field by field, digests too'
 run ctl diff shop 2 1

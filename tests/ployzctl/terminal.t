@@ -59,12 +59,6 @@ shown() {
 	ok "refused: $what (visible text)" harmless "$work/terminal" "$work/no-colour" "$work/pipe"
 }
 
-shown 'control sequences in a head' ns show shop
-shown 'control sequences in the log' events
-shown 'control sequences in the reason of an instance' ps shop
-shown 'control sequences in a deploy record' deploy show d1abcdefghij
-shown 'control sequences in a status' status
-
 # answer VERB JSON: sets the answer of machine m1.
 answer() {
 	printf '%s' "$2" >"$work/answer.$1"
@@ -72,6 +66,14 @@ answer() {
 	within 30 "$bus" "$bus_url" request "ployz.v1.m1.$1" '{}' 1
 	: >"$work/requests.$1"
 }
+
+answer agentd.list '{"ok":{"engine":true}}'
+shown 'control sequences in a head' ns show shop
+shown 'control sequences in the log' events
+shown 'control sequences in the reason of an instance' ps shop
+shown 'control sequences in a deploy record' deploy show d1abcdefghij
+shown 'control sequences in a status' status
+
 answer dnsd.resolve '{"ok":{"status":"NXDOMAIN","why":"'"$evil"'","records":[{"name":"'"$evil"'","type":"TXT","ttl":1,"data":"x"}]}}'
 shown 'control sequences in a name' dns query x
 answer placerd.plan '{"error":{"code":"REFUSED","message":"'"$evil"'","hint":"'"$evil"'"}}'

@@ -119,6 +119,9 @@ sub compare {
 must('cp', '-a', "$ENV{RELEASE}/tests", "$ENV{RELEASE}/examples", $tree);
 mkdir "$tree/build" and symlink "$ENV{RELEASE}/build/tool", "$tree/build/tool" and symlink "$ENV{BUILD}/nats", "$tree/build/nats"
 	or die "cannot prepare $tree: $!\n";
+# The release's fake host needs a fake of each program that `ployzctl dev` has started since.
+my $fake_host = "$tree/tests/lib/fake-host.sh";
+spew($fake_host, slurp($fake_host) =~ s/^for program in \K(?=meshd )/ployz-volume /mr);
 my %tests = map { slurp($_) =~ m{transcript\.pl (tests/transcripts/\S+)} ? ($1 => $_) : () } glob "$tree/tests/{,*/}*.t";
 my @files = map { substr $_, 1 + length $tree } glob "$tree/tests/transcripts/*" or die "the release has no transcripts\n";
 for my $file (@files) {

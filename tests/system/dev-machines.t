@@ -93,7 +93,7 @@ run timeout 20 ployzctl dev --machines 3 --dir "$lab" --engine unix:///nowhere
 like "$err" 'with --machines: each machine needs its own engine; ' 'so is one engine for all machines'
 run fault cut m1 m2
 exits 3 'without machines there is nothing to cut'
-like "$err" 'no `ployzctl dev --machines` is using that directory; start the machines' 'the message has the next step'
+like "$err" 'no `dev --machines` is using that directory; start the machines' 'the message has the next step'
 
 # --- Three machines
 

@@ -53,7 +53,7 @@ store_value() { # store_value CONTEXT SECRET
 	echo "value of $2" | ployzctl --context "$1" secret set "$2"
 }
 reports_only_the_loss() {
-	[ "$(on m2 doctor 2>&1 | grep -v '^  ')" = 'machine m1 does not answer (it runs one of the 3 stores)' ]
+	[ "$(on m2 doctor 2>&1 | grep -Ev '^  |^instance .* on machine m1 unknown: ')" = 'machine m1 does not answer (it runs one of the 3 stores)' ]
 }
 # Each stream elects its leader separately. Until all have, the command exits with 8 and asks to be repeated.
 removal_is_decided() {

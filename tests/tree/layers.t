@@ -39,13 +39,13 @@ layers=$PWD/tests/tree/layers.pl
 run perl "$layers" "$work/table" "$BUILD"
 is "$code $out$err" '0 ' 'the tree keeps its layers'
 
-is "$(sed -n 's,^layers \([a-z]*\)/.*,\1,p' "$work/table" | sort | xargs)" \
+is "$(sed -n 's,^layers \([a-z-]*\)/.*,\1,p' "$work/table" | sort | xargs)" \
 	"$(find . -mindepth 2 -maxdepth 2 -name '*.[ch]' ! -path './tests/*' ! -path './build*' | cut -d / -f 2 | sort -u | xargs)" \
 	'the table has every program'
 
 # A row of the picture is `PROGRAM LAYER < LAYER`.
-sed -nE '/^layers /{s,^layers ([a-z]+)/,\1 \1/,; s, [a-z]+/( |$), (top)\1,; s, [a-z]+/, ,g; s,/,,g; p}' "$work/table" | sort >"$work/rows"
-is "$(sed -nE '/^### Layers/,/^.\(top/s/^    ([a-z]+) +/\1 /p' HACKING.md | sed 's/ < / /g' | sort)" "$(cat "$work/rows")" \
+sed -nE '/^layers /{s,^layers ([a-z-]+)/,\1 \1/,; s, [a-z-]+/( |$), (top)\1,; s, [a-z-]+/, ,g; s,/,,g; p}' "$work/table" | sort >"$work/rows"
+is "$(sed -nE '/^### Layers/,/^.\(top/s/^    ([a-z-]+) +/\1 /p' HACKING.md | sed 's/ < / /g' | sort)" "$(cat "$work/rows")" \
 	'HACKING.md shows the same layers'
 
 # --- each rule finds its violation in a small tree

@@ -42,7 +42,8 @@ install -o 13 -g 14 -m 4711 /dev/null "$data/directory/program"
 moves_to m2 Podman
 moves_to m1 Docker
 
-# An application may change its top directory. A migration must keep that, although the manifest has other values.
+# Without `owner` and `perm`, nothing restores the top directory, so the migration itself must keep it.
+sed 's/^volumes: .*/volumes: {data: {}}/' "$work/mixed.yaml" | journal_deploy mixed
 data=$(data_dir "$(live mixed)")
 chown 4321:5678 "$data"
 chmod 2770 "$data"

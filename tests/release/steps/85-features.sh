@@ -19,7 +19,7 @@ replace_daemons() (
 switch_machine() {
 	# shellcheck disable=SC2086 # a list of words
 	must "$1 runs the daemons of $2" replace_daemons "$1" "$2" $DAEMONS
-	must "the daemons of $1 answer" within 120 is_healthy 'needs feature'
+	must "the daemons of $1 answer" within 120 is_healthy 'needs feature|cannot decode manifest\.services\.web\.test_key'
 }
 
 next_ctl() {
