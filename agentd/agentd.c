@@ -162,9 +162,14 @@ static void on_copies_changed(void *userdata)
 {
 	struct agentd *agentd = userdata;
 
-	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
-		if (control_is_barred(i->value))
-			control_inspect(i->value);
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
+		struct control *control = i->value;
+
+		if (control_is_barred(control))
+			control_inspect(control);
+		else if (control->mounts && control->fact->state == INSTANCE_READY)
+			control_allow_restarts(control);
+	}
 	deferred_schedule(agentd->changed);
 }
 

@@ -167,12 +167,20 @@ static void announce(struct control *control)
 						     control->fact->id, on_announced, control);
 }
 
+static bool is_deploy_running(const struct control *control)
+{
+	return locks_held(locks_get(&control->agentd->locks, control->fact->ns),
+			  control->fact->deploy, boot_now_usec());
+}
+
 /* Returns true if the instance must not start on its copies. It waits for a copy that may become
- * live, and fails on a replaced one. */
+ * live, and fails on a replaced one. Once the lock has ended, the source of an uncommitted copy may
+ * be in use again. */
 static bool bar_start(struct control *control)
 {
 	const struct volume_copy *copy =
-		mounts_barring(control->agentd, control->mounts, control->fact->deploy);
+		mounts_barring(control->agentd, control->mounts,
+			       is_deploy_running(control) ? control->fact->deploy : NULL);
 	_cleanup_free_ char *reason = NULL;
 
 	if (!copy || copy->state != COPY_REPLACED)
@@ -246,11 +254,11 @@ static void on_policy(const struct engine_answer *answer, void *userdata)
  * does not apply it after a reboot.
  *
  * Until its deploy ends, agentd restarts every instance itself. The engine runs a helper program to
- * change a policy, which would slow down the traffic switch. */
+ * change a policy, which would slow down the traffic switch. The same holds until its copies are
+ * live, because the engine would start the container at boot even if the move has been given up. */
 void control_allow_restarts(struct control *control)
 {
 	const struct instance *fact = control->fact;
-	const struct lock *lock = locks_get(&control->agentd->locks, fact->ns);
 	enum restart_policy policy =
 		control->service ? (enum restart_policy)control->service->restart : RESTART_NO;
 	_cleanup_free_ char *path = NULL;
@@ -261,7 +269,7 @@ void control_allow_restarts(struct control *control)
 	if (control->engine_restarts || control->policy)
 		return;
 	if (secrets_in_files(control->service) || control->agentd->engine->podman ||
-	    locks_held(lock, fact->deploy, boot_now_usec())) {
+	    is_deploy_running(control) || mounts_barring(control->agentd, control->mounts, NULL)) {
 		records_set_restart(control->agentd->records, fact->id, true);
 		return;
 	}

@@ -99,7 +99,8 @@ char **mounts_names(const struct agentd *agentd, const char *ns, const struct se
 		    const struct volume_set *volumes);
 bool mounts_contain(const struct agentd *agentd, char *const *names,
 		    const struct volume_copy *copy);
-/* Returns one of the copies (borrowed) on which no container of `deploy` may run, or NULL. */
+/* Returns one of the copies (borrowed) on which no container of `deploy` may run, or NULL. Without
+ * `deploy`, that is any copy that is not live. */
 const struct volume_copy *mounts_barring(const struct agentd *agentd, char *const *names,
 					 const char *deploy);
 /* Calls copies_use() for those of the copies that need it. Returns 0 or a negative errno. */

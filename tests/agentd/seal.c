@@ -465,6 +465,30 @@ static void target(void)
 	world_end();
 }
 
+/* The source may be in use again, although the target has not read the outcome. */
+static void target_boots(void)
+{
+	confirmed();
+	pass(LOCK_TERM_USEC + 5 * SECOND);
+	is_container(NEW, "running no", "the engine does not restart an uncommitted copy");
+	agentd_kill();
+	container_end(engine_find(NEW), 255, "exited");
+	agentd_begin();
+	pass(LOCK_TERM_USEC);
+	is(engine_state(NEW), "exited", "nor does agentd after a reboot");
+	commit(&d1, NAMES_NEW, MACHINE, 6);
+	pass(LOCK_TERM_USEC);
+	is_container(NEW, "running always", "it starts after a late commit");
+	world_end();
+
+	confirmed();
+	pass(LOCK_TERM_USEC + 5 * SECOND);
+	commit(&d1, NAMES_NEW, MACHINE, 6);
+	pass(LOCK_TERM_USEC);
+	is_container(NEW, "running always", "a late commit sets the policy of a running instance");
+	world_end();
+}
+
 int main(void)
 {
 	sealing();
@@ -478,5 +502,6 @@ int main(void)
 	boot();
 	outdated();
 	target();
+	target_boots();
 	return tap_done();
 }
