@@ -37,13 +37,13 @@ exits 0 'the database starts on m2'
 deploy
 like "$(on m1 ns ls)" '^shop .* 3/3 ' 'everything is ready'
 run on m1 machine rm m2 </dev/null
-like "$err" 'loses volumes shop/data, shop/cache \(shared\) with machine m2' 'machine rm names the volumes before it asks'
+like "$err" 'loses volumes shop/cache \(shared\), shop/data with machine m2' 'machine rm names the volumes before it asks'
 like "$err" 'machine drain m2 --all' 'and the command that keeps the data'
 
 # --- the machine loses power
 fault kill m2 >"$work/out"
 ok 'doctor names the volumes before it advises a removal' \
-	within 60 doctor_says '^machine m2 does not answer.* holds volumes shop/data, shop/cache'
+	within 60 doctor_says '^machine m2 does not answer.* holds volumes shop/cache \(shared\), shop/data'
 like "$(on m1 status 2>&1)" '^  shop .* db  *0/1 ' 'status does not count the database as ready'
 like "$(on m1 ps shop 2>&1)" '^shop  *db  *0  *m2  *unknown ' 'nor does ps'
 like "$(on m1 ns show shop 2>&1)" '^db  *0  *m2  *unknown ' 'nor does ns show'
@@ -53,7 +53,7 @@ like "$(on m1 ns ls 2>&1)" '^shop .* 2/3 ' 'the lost replica of web is replaced'
 # --- it does not return
 run on m1 machine rm m2 --force --yes
 exits 0 'the machine is removed'
-like "$err" 'loses volumes shop/data' 'and its volumes are named'
+like "$err" 'loses volumes .*shop/data' 'and its volumes are named'
 ok 'doctor reports the lost volume' doctor_says '^volume shop/data of shop/db lost'
 follow 'volume shop/data' 'volume rm'
 follow 'shop/db' rollback

@@ -245,7 +245,8 @@ static void holds_slots(const struct world *world, const struct plan *plan)
 		if (slot->action == SLOT_REMOVE)
 			continue;
 		HOLDS(service);
-		HOLDS(is_member(world, slot->machine));
+		HOLDS(is_member(world, slot->machine) ||
+		      (slot->action == SLOT_KEEP && slot->stays));
 		for (size_t j = 0; j < plan->n_slots; j++) {
 			const struct plan_slot *other = &plan->slots[j];
 
@@ -266,7 +267,10 @@ static void holds_volumes(const struct world *world, const struct plan *plan)
 		const struct plan_slot *slot = &plan->slots[i];
 		const struct service *service = manifest_service(world->manifest, slot->service);
 
-		for (size_t j = 0; slot->action != SLOT_REMOVE && j < service->n_mounts; j++) {
+		/* The volume of a slot that stays may have been removed. */
+		if (slot->action == SLOT_REMOVE || (slot->action == SLOT_KEEP && slot->stays))
+			continue;
+		for (size_t j = 0; j < service->n_mounts; j++) {
 			const char *name = service->mounts[j].volume;
 			bool listed = !name;
 
