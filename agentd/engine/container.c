@@ -275,6 +275,20 @@ static void add_resolver(const struct service *service, const char *source, json
 		add_file(mounts, source, RESOLVER_FILE);
 }
 
+/* Podman ignores NoCopy, and has that option only in a syntax that cannot express every target.
+ * Returns false for such a target. */
+static bool add_uncopied(json_t *host, const char *name, const struct mount *mount)
+{
+	if (strchr(mount->target, ':'))
+		return false;
+	if (!json_object_get(host, "Binds"))
+		json_object_set_new(host, "Binds", json_array());
+	json_array_append_new(json_object_get(host, "Binds"),
+			      json_sprintf("%s:%s:nocopy,%s", name, mount->target,
+					   mount->readonly ? "ro" : "rw"));
+	return true;
+}
+
 static int set_mounts(const struct service *service, const char *ns,
 		      const struct volume_set *volumes, const struct container_context *context,
 		      json_t *host, struct failure *failure)
@@ -296,6 +310,9 @@ static int set_mounts(const struct service *service, const char *ns,
 			       ? container_volume(context->migrated, ns, mount->volume,
 						  volume_set_generation(volumes, mount->volume))
 			       : xstrdup(mount->bind);
+		if (mount->volume && !may_copy(volumes, mount) && context->podman &&
+		    add_uncopied(host, name, mount))
+			continue;
 		json_array_append_new(mounts, json_pack("{s:s, s:s, s:s, s:b}", "Type",
 							mount->volume ? "volume" : "bind", "Source",
 							name, "Target", mount->target, "ReadOnly",
