@@ -2,6 +2,9 @@
 #include "ployzctl/setup/remote.h"
 #include "ployzctl/setup/setup.h"
 
+#define LAG_ATTEMPTS 5
+#define LAG_PAUSE_USEC 500000ull
+
 static const struct config_row rows[] = {
 	{ "package", CONFIG_STRV, offsetof(struct remote_options, packages), NULL, "FILE",
 	  "install this package instead of the newest version available from apt; may be repeated",
@@ -237,6 +240,36 @@ static size_t print_plan(const struct remote *remote)
 	return count;
 }
 
+static bool replica_lags(const struct quorum_plan *plan)
+{
+	for (size_t i = 0; i < plan->n_streams; i++) {
+		_cleanup_free_ char *problem =
+			stream_view_problem(&plan->streams[i], plan->current);
+
+		if (problem)
+			return true;
+	}
+	return false;
+}
+
+/* Every write leaves the replicas behind for a moment. Returns 0, or an exit code after printing an
+ * error. */
+static int await_replicas(struct remote *remote)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	for (int i = 0; i < LAG_ATTEMPTS && replica_lags(remote->plan); i++) {
+		int code = await_pause(remote->ctl, LAG_PAUSE_USEC);
+
+		if (code)
+			return code;
+		quorum_plan_free(steal(remote->plan));
+		if (remote_quorum(remote->ctl, &remote->plan, &failure) < 0)
+			return await_report(remote->ctl, &failure);
+	}
+	return 0;
+}
+
 static int upgrade(struct remote *remote, char *const *words)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -271,6 +304,8 @@ int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv)
 
 	if (!code)
 		code = remote_open(&remote);
+	if (!code)
+		code = await_replicas(&remote);
 	if (!code)
 		code = upgrade(&remote, words);
 	return MAX2(code, 0);
