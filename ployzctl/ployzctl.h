@@ -290,7 +290,7 @@ char *programs_find(const char *name);
  * errno. */
 int programs_run(char *const *argv);
 
-/* --- snapshot.c: the last entry of each subject of intent and facts, read once */
+/* --- snapshot.c: the last entry of each subject of intent and facts */
 struct snapshot_head {
 	struct head *head;
 	uint64_t sequence;

@@ -3,10 +3,12 @@
 #include "lib/store/streams.h"
 #include "ployzctl/ployzctl.h"
 
-/* The snapshot is read once per session and remains valid until the program exits. */
+/* One snapshot is read at a time, and each remains valid until the program exits. */
 static struct {
 	struct ployzctl *ctl;
-	struct snapshot snapshot;
+	struct snapshot *snapshot;
+	struct snapshot **all;
+	size_t count;
 	bool facts; /* the intent has been read, and the facts are being read */
 	struct stream_follow *follow;
 	struct deferred *next;
@@ -31,7 +33,7 @@ void *snapshot_decode(const struct codec_schema *schema, const struct stream_ent
 /* Takes the id from the subject and ignores the id in the entry, as meshd does. */
 static void take_member(struct snapshot *snapshot, const struct stream_entry *entry)
 {
-	struct member *member = snapshot_decode(&member_schema, entry, &reading.snapshot.errors);
+	struct member *member = snapshot_decode(&member_schema, entry, &snapshot->errors);
 
 	if (!member)
 		return;
@@ -42,27 +44,27 @@ static void take_member(struct snapshot *snapshot, const struct stream_entry *en
 
 static void on_entry(const struct stream_entry *entry, _unused_ void *userdata)
 {
-	struct snapshot *snapshot = &reading.snapshot;
+	struct snapshot *snapshot = reading.snapshot;
 	void *object;
 
 	if (subject_match(SUBJECT_NAMESPACE, entry->subject, NULL, NULL)) {
-		object = snapshot_decode(&head_schema, entry, &reading.snapshot.errors);
+		object = snapshot_decode(&head_schema, entry, &snapshot->errors);
 		if (object)
 			*array_add(snapshot->heads, snapshot->n_heads) =
 				(struct snapshot_head){ object, entry->sequence, entry->time_usec };
 	} else if (subject_match(SUBJECT_MEMBER, entry->subject, NULL, NULL)) {
 		take_member(snapshot, entry);
 	} else if (subject_match(SUBJECT_REGION, entry->subject, NULL, NULL)) {
-		object = snapshot_decode(&region_schema, entry, &reading.snapshot.errors);
+		object = snapshot_decode(&region_schema, entry, &snapshot->errors);
 		if (object)
 			*array_add(snapshot->regions, snapshot->n_regions) = object;
 	} else if (subject_match(SUBJECT_INSTANCES, entry->subject, NULL, NULL)) {
-		object = snapshot_decode(&instances_schema, entry, &reading.snapshot.errors);
+		object = snapshot_decode(&instances_schema, entry, &snapshot->errors);
 		if (object)
 			*array_add(snapshot->instances, snapshot->n_instances) =
 				(struct snapshot_facts){ object, entry->sequence };
 	} else if (subject_match(SUBJECT_MACHINE_FACTS, entry->subject, NULL, NULL)) {
-		object = snapshot_decode(&machine_facts_schema, entry, &reading.snapshot.errors);
+		object = snapshot_decode(&machine_facts_schema, entry, &snapshot->errors);
 		if (object)
 			*array_add(snapshot->machine_facts, snapshot->n_machine_facts) = object;
 	}
@@ -112,7 +114,7 @@ static void drop_removed(struct snapshot *snapshot)
 
 static void on_live(uint64_t sequence, _unused_ void *userdata)
 {
-	struct snapshot *snapshot = &reading.snapshot;
+	struct snapshot *snapshot = reading.snapshot;
 
 	if (!reading.facts) {
 		if (snapshot->mirror)
@@ -158,13 +160,13 @@ static void snapshot_clear(struct snapshot *snapshot)
 
 static void on_lost(const struct failure *why, _unused_ void *userdata)
 {
-	if (reading.snapshot.mirror) {
+	if (reading.snapshot->mirror) {
 		session_fail(reading.ctl, why);
 		return;
 	}
 	terminal_line(stderr, "ployzctl: %s; reading this machine's local mirrors", why->message);
-	snapshot_clear(&reading.snapshot);
-	reading.snapshot.mirror = true;
+	snapshot_clear(reading.snapshot);
+	reading.snapshot->mirror = true;
 	reading.facts = false;
 	deferred_schedule(reading.next);
 }
@@ -175,7 +177,7 @@ static void read_next(_unused_ void *userdata)
 						      .live = on_live,
 						      .lost = on_lost };
 	const struct stream_follow_options options = {
-		.domain = reading.snapshot.mirror ? reading.ctl->local : STORE_DOMAIN,
+		.domain = reading.snapshot->mirror ? reading.ctl->local : STORE_DOMAIN,
 		.stream = reading.facts ? STREAM_FACTS : STREAM_INTENT,
 		.from = STREAM_FROM_LAST_PER_SUBJECT,
 		.once = true,
@@ -191,17 +193,20 @@ static void on_info(const struct failure *failure, const json_t *info, _unused_ 
 		on_lost(failure, NULL);
 		return;
 	}
-	reading.snapshot.applied.generation = streams_generation(info);
+	reading.snapshot->applied.generation = streams_generation(info);
 	read_next(NULL);
 }
 
 void snapshot_read_within(struct ployzctl *ctl, uint64_t usec, snapshot_fn fn, void *userdata)
 {
-	assert(!reading.ctl);
+	reading.snapshot = xcalloc(1, sizeof(*reading.snapshot));
+	*array_add(reading.all, reading.count) = reading.snapshot;
+	reading.facts = false;
 	reading.ctl = ctl;
 	reading.fn = fn;
 	reading.userdata = userdata;
-	reading.next = deferred_new(ctl->loop, read_next, NULL);
+	if (!reading.next)
+		reading.next = deferred_new(ctl->loop, read_next, NULL);
 	stream_info(ctl->bus, STORE_DOMAIN, STREAM_INTENT, usec, on_info, NULL, NULL);
 }
 

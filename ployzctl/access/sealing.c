@@ -13,7 +13,7 @@ static struct {
 	struct stream_follow *follow;
 	struct secret **secrets;
 	size_t count;
-	const struct snapshot *snapshot; /* NULL until read; a session can read only one snapshot */
+	const struct snapshot *snapshot; /* NULL until read */
 	secrets_fn fn;
 	void *userdata;
 } reading;

@@ -91,7 +91,7 @@ void history_clear(struct history *history);
 
 /* Splits NS/VOLUME; the caller owns both parts. */
 int lookup_argument(const char *word, char **ret_ns, char **ret_volume);
-/* Reads the snapshot into the inventory. May be called only once per session. */
+/* Reads the snapshot into the inventory. */
 int lookup_snapshot(struct ployzctl *ctl, struct inventory *inventory);
 /* Calls lookup_snapshot(), lists and measures the copies on every member, and joins and traces
  * them. */

@@ -17,6 +17,7 @@ manifest() {
 	    user: "1234:5678"
 	    ports: {http: {port: 8080}}
 	    routes: [{http: {port: http, hosts: [reader.test]}}]
+	    env: {PASSWORD: {secret: password}}
 	    stop_grace: 1s
 	    mounts: [{volume: data, target: /data, readonly: true}]
 	    placement: {machines: [$1]}
@@ -68,6 +69,7 @@ reader_is_current() {
 
 disks_make m3
 machines_start 3
+echo word | ctl secret set shop/password >"$work/out" 2>&1 || bail "cannot store a secret: $(cat "$work/out")"
 deploy_on m2
 writer_start shop
 judge_serves shop 30
