@@ -326,7 +326,7 @@ like "$out" 'FENCED.*deploy d3 with epoch 3' 'so is one that another deploy has 
 kill -9 "$agentd_pid"
 within 30 gone "$agentd_pid"
 agentd_start
-within 30 agentd_answers
+within 60 adopted
 ask remove "$(ref "$id")"
 like "$out" 'FENCED' 'also after a restart'
 epoch=3 deploy=d3 opened=$d3_opened
