@@ -198,6 +198,11 @@ static json_t *mounts_of(const struct container *c)
 		json_array_append_new(mounts, json_pack("{s:O, s:O}", "Type",
 							json_object_get(mount, "Type"), "Name",
 							json_object_get(mount, "Source")));
+	json_array_foreach (json_object_get(json_object_get(c->body, "HostConfig"), "Binds"), i,
+			    mount)
+		json_array_append_new(mounts, json_pack("{s:s, s:s%}", "Type", "volume", "Name",
+							json_string_value(mount),
+							strcspn(json_string_value(mount), ":")));
 	return mounts;
 }
 
