@@ -49,6 +49,10 @@ static bool is_race(const char *line, int error)
 {
 	if (scan_is_race(error))
 		return true;
+	/* Having replaced a directory by a hard link, rsync still asks for its default ACL. */
+	if (error == EACCES && str_starts(line, "rsync: [generator] get_acl: ") &&
+	    strstr(line, ", ACL_TYPE_DEFAULT): "))
+		return true;
 	return str_starts(line, "rsync: [sender] ") &&
 	       (error == ENODATA || error == EISDIR || error == ENXIO || error == EINVAL ||
 		error == ERANGE || error == EACCES);

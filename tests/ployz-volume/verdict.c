@@ -20,6 +20,14 @@ static const struct {
 	  NULL },
 	{ "a truncated file", "rsync: [sender] read errors mapping \"/a\": No data available (61)",
 	  23, NULL },
+	{ "a directory that became a hard link",
+	  "rsync: [generator] get_acl: sys_acl_get_file(a, ACL_TYPE_DEFAULT): Permission denied "
+	  "(13)",
+	  23, NULL },
+	{ "an ACL that cannot be read",
+	  "rsync: [generator] get_acl: sys_acl_get_file(a, ACL_TYPE_ACCESS): Permission denied "
+	  "(13)",
+	  23, "get_acl" },
 	{ "a read error", "rsync: [sender] read errors mapping \"/a\": Input/output error (5)", 23,
 	  "Input/output error" },
 	{ "an error of the receiver, which exits with 0",
