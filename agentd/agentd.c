@@ -32,6 +32,8 @@ static const struct config_row rows[] = {
 	  "DIR", "directory for decrypted secrets, on a tmpfs", 0, 0 },
 	{ "volume-socket", CONFIG_STRING, offsetof(struct agentd_config, volume_socket),
 	  VOLUME_SOCKET_DEFAULT, "PATH", "socket of ployz-volume, which copies volumes", 0, 0 },
+	{ "btrfs-pool", CONFIG_STRING, offsetof(struct agentd_config, btrfs_pool), NULL, "DIR",
+	  "directory on a btrfs for the volumes with that driver", 0, 0 },
 	CONFIG_END,
 };
 
@@ -173,6 +175,20 @@ static void on_copies_changed(void *userdata)
 	deferred_schedule(agentd->changed);
 }
 
+static void on_freezer_changed(void *userdata)
+{
+	struct agentd *agentd = userdata;
+
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
+		control_set_frozen(i->value, freezer_holds(agentd->freezer,
+							   ((struct control *)i->value)->mounts));
+	snapshots_freezer_changed(agentd);
+	deferred_schedule(agentd->changed);
+	if (timer_is_armed(agentd->end) && freezer_release(agentd->freezer) &&
+	    !agentd->engine->creating)
+		sd_event_exit(agentd->daemon->loop, 0);
+}
+
 static void on_recorded(int error, void *userdata)
 {
 	struct agentd *agentd = userdata;
@@ -198,9 +214,10 @@ static bool may_end(void *userdata)
 {
 	struct agentd *agentd = userdata;
 
-	if (!agentd->engine->creating)
+	if (freezer_release(agentd->freezer) && !agentd->engine->creating)
 		return true;
-	log_info("waiting for the container engine to finish creating containers before stopping");
+	log_info("waiting for the container engine to finish %s containers before stopping",
+		 agentd->engine->creating ? "creating" : "resuming");
 	timer_arm(agentd->end, ENGINE_CREATING_USEC);
 	return false;
 }
@@ -222,6 +239,12 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int r;
 
+	if (config->btrfs_pool && config->btrfs_pool[0] != '/') {
+		log_error("cannot use btrfs-pool %s: it is not an absolute path",
+			  config->btrfs_pool);
+		free(steal(agentd));
+		return -EINVAL;
+	}
 	agentd->daemon = daemon;
 	agentd->config = config;
 	TAILQ_INIT(&agentd->seals);
@@ -250,6 +273,8 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 		r = migrated_load(config->daemon.state, &agentd->migrated);
 	if (r >= 0)
 		r = copies_new(config->daemon.state, on_copies_changed, agentd, &agentd->copies);
+	if (r >= 0)
+		r = freezer_new(agentd, on_freezer_changed, &agentd->freezer);
 	if (r < 0)
 		return r;
 	agentd->heads = heads_new(agentd, on_head);
@@ -296,6 +321,7 @@ void agentd_free(struct agentd *agentd)
 	logs_free(agentd->logs);
 	images_free(agentd->images);
 	transfer_teardown(agentd);
+	freezer_free(agentd->freezer);
 	exports_free(agentd->exports);
 	tickets_free(agentd->tickets);
 	facts_free(agentd->facts);

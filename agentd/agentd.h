@@ -51,6 +51,7 @@ struct agentd_config {
 	bool restore_filter;   /* only load the saved packet filter, then exit */
 	char *secrets;	       /* directory for decrypted secrets, on a tmpfs */
 	char *volume_socket;   /* socket of ployz-volume */
+	char *btrfs_pool;      /* directory for volumes with that driver, or NULL */
 };
 
 /* Returns the name of the mesh device, or NULL if there is no mesh. */
@@ -110,6 +111,7 @@ struct agentd {
 	struct filter *filter;	       /* NULL: the packet filter is off */
 	char **migrated;	       /* namespaces from a store of format 1 */
 	struct copies *copies;
+	struct freezer *freezer;
 	struct records *records;
 	struct facts *facts;
 	struct heads *heads;

@@ -19,7 +19,8 @@ static void start(const struct boot *boot, const struct container_seen *seen)
 	if (!order ||
 	    !states_restarts((enum restart_policy)order->service->restart, seen->exit_code))
 		return;
-	if (mounts_barring(agentd, seen->volumes, NULL))
+	if (mounts_barring(agentd, seen->volumes, NULL) ||
+	    marks_any(agentd, MARK_GUARDED, seen->volumes))
 		return;
 	if (!filter_load_saved(agentd->filter)) {
 		log_warning("cannot start %s: the packet filter's tables do not exist; the "

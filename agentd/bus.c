@@ -559,6 +559,15 @@ static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_COPY_CONFIRM] = { passes_confirm, NEEDS_LOCK | NEEDS_OPEN, NULL },
 	[SUBJECT_COPY_ABORT] = { removals_abort, NEEDS_OPEN, NULL },
 	[SUBJECT_COPY_ADOPT] = { adoption_serve, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_COPY_CLONE] = { snapshots_clone, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_COPY_FREEZE] = { snapshots_freeze, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_COPY_THAW] = { snapshots_thaw, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_COPY_KEEP] = { snapshots_keep, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_COPY_TRIM] = { snapshots_trim, NEEDS_LOCK, NULL },
+	[SUBJECT_COPY_GUARD] = { guard_serve, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_COPY_PROVIDE] = { creation_provide, NEEDS_LOCK | NEEDS_OPEN, NULL },
+	[SUBJECT_COPY_EXPORT] = { archives_export, NEEDS_NOTHING, NULL },
+	[SUBJECT_COPY_IMPORT] = { archives_import, NEEDS_NOTHING, NULL },
 	[SUBJECT_COPY_REMOVE] = { remover_serve, NEEDS_NOTHING, NULL },
 };
 
@@ -601,6 +610,15 @@ ENDPOINT(on_copy_send, SUBJECT_COPY_SEND)
 ENDPOINT(on_copy_confirm, SUBJECT_COPY_CONFIRM)
 ENDPOINT(on_copy_abort, SUBJECT_COPY_ABORT)
 ENDPOINT(on_copy_adopt, SUBJECT_COPY_ADOPT)
+ENDPOINT(on_copy_clone, SUBJECT_COPY_CLONE)
+ENDPOINT(on_copy_freeze, SUBJECT_COPY_FREEZE)
+ENDPOINT(on_copy_thaw, SUBJECT_COPY_THAW)
+ENDPOINT(on_copy_keep, SUBJECT_COPY_KEEP)
+ENDPOINT(on_copy_trim, SUBJECT_COPY_TRIM)
+ENDPOINT(on_copy_guard, SUBJECT_COPY_GUARD)
+ENDPOINT(on_copy_provide, SUBJECT_COPY_PROVIDE)
+ENDPOINT(on_copy_export, SUBJECT_COPY_EXPORT)
+ENDPOINT(on_copy_import, SUBJECT_COPY_IMPORT)
 ENDPOINT(on_copy_remove, SUBJECT_COPY_REMOVE)
 
 static void on_applied(struct bus_call *call, _unused_ void *object, void *userdata)
@@ -625,11 +643,12 @@ static json_t *status(void *userdata)
 		json_object_set_new(network, "subnet", json_string(agentd->network.subnet));
 	for (struct map_item *i = NULL; (i = map_next(&agentd->locks.map, i));)
 		json_object_set_new(locks, i->key, lock_status(i->value));
-	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:b, s:I}", "engine",
+	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:b, s:I, s:o}", "engine",
 			 engine_status(agentd->engine), "network", network, "filter",
 			 filter_status(agentd->filter), "facts", facts_status(agentd->facts),
 			 "locks", locks, "adopted", agentd->adopted, "instances",
-			 (json_int_t)agentd->controls.count);
+			 (json_int_t)agentd->controls.count, "standbys",
+			 snapshots_standbys(agentd));
 }
 
 int agentd_serve(struct agentd *agentd)
@@ -651,6 +670,7 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_IMAGE_COPY, on_image_copy },
 		{ SUBJECT_IMAGE_OFFER, on_image_offer },
 		{ SUBJECT_AGENT_APPLIED, on_applied },
+		{ SUBJECT_AGENT_REBIND, reseal_rebind },
 		{ SUBJECT_AGENT_RESEAL, reseal_serve },
 		{ SUBJECT_COPY_LIST, on_copy_list },
 		{ SUBJECT_COPY_RECEIVE, on_copy_receive },
@@ -659,6 +679,15 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_COPY_CONFIRM, on_copy_confirm },
 		{ SUBJECT_COPY_ABORT, on_copy_abort },
 		{ SUBJECT_COPY_ADOPT, on_copy_adopt },
+		{ SUBJECT_COPY_CLONE, on_copy_clone },
+		{ SUBJECT_COPY_FREEZE, on_copy_freeze },
+		{ SUBJECT_COPY_THAW, on_copy_thaw },
+		{ SUBJECT_COPY_KEEP, on_copy_keep },
+		{ SUBJECT_COPY_TRIM, on_copy_trim },
+		{ SUBJECT_COPY_GUARD, on_copy_guard },
+		{ SUBJECT_COPY_PROVIDE, on_copy_provide },
+		{ SUBJECT_COPY_EXPORT, on_copy_export },
+		{ SUBJECT_COPY_IMPORT, on_copy_import },
 		{ SUBJECT_COPY_REMOVE, on_copy_remove },
 	};
 

@@ -22,6 +22,7 @@ static void disk_space(const struct agentd *agentd, struct agent_listed *listed)
 	struct statvfs fs;
 	const char *root = agentd->engine->root;
 
+	listed->btrfs = agentd->config->btrfs_pool;
 	if (!root || statvfs(root, &fs) < 0)
 		return;
 	listed->disk = (uint64_t)fs.f_blocks * fs.f_frsize;

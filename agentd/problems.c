@@ -69,7 +69,7 @@ static void check_containers(const struct agentd *agentd, struct problem_list *l
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
 		const struct control *control = i->value;
 
-		if (control->paused)
+		if (control->paused && !freezer_knows(agentd->freezer, control->container))
 			problem_raise(list, "container %s paused; run `%s unpause %s`", i->key,
 				      agentd->engine->podman ? "podman" : "docker", i->key);
 	}
@@ -84,6 +84,7 @@ static void check(struct problem_list *list, void *userdata)
 	check_network(agentd, list);
 	check_containers(agentd, list);
 	settle_check(agentd->settle, list);
+	freezer_check(agentd->freezer, list);
 	image_watch_check(agentd, list);
 }
 

@@ -1,7 +1,8 @@
-/* Seals the versions of a secret that this machine can decrypt to the members that cannot.
+/* Seals the versions of a secret that this machine can decrypt to the members that cannot, or
+ * one version to all members for another namespace.
  *
  * The recipients and their keys are read from the store, never from the request, so the answer is
- * useless to anyone but a member. The value itself is not decrypted. */
+ * useless to anyone but a member. Only the second decrypts the value itself. */
 #include "agentd/reseal.h"
 
 #include <sys/queue.h>
@@ -72,22 +73,65 @@ static void on_keyring(const struct failure *failure, void *userdata)
 	reseal_free(reseal);
 }
 
-void reseal_serve(struct bus_call *call, void *request, void *userdata)
+/* The value is bound to its namespace, name and version, so a request cannot claim other ones. */
+static int rebind(const struct reseal *reseal, const struct secret_rebind *request,
+		  struct secret_set *set)
 {
-	const struct agentd *agentd = userdata;
-	const struct secret *secret = request;
+	const struct agentd *agentd = reseal->agentd;
+	const struct secret_set *original = request->original;
+	const struct secret_version version = { .recipients = original->recipients,
+						.n_recipients = original->n_recipients };
+	const struct recipient *own = secret_recipient(&version, agentd->config->daemon.machine);
+	const struct secret_about from = { original->ns, original->name, original->version };
+	const struct secret_about to = { request->ns, original->name, request->version };
+	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
+	char *value = NULL;
+	size_t size = 0;
+
+	if (!own || !agentd->key || !original->sealed ||
+	    secret_unwrap(own->key, agentd->key, &key) < 0 ||
+	    secret_open(&from, original->sealed, &key, &value, &size) < 0)
+		return -EACCES;
+	*set = (struct secret_set){ .ns = xstrdup(to.ns),
+				    .name = xstrdup(to.name),
+				    .version = to.version,
+				    .sealed = secret_seal(&to, value, size, &key) };
+	secret_value_free(value, size);
+	set->recipients = keyring_missing(&reseal->keyring, NULL, &set->n_recipients);
+	set->n_recipients = recipients_seal(set->recipients, set->n_recipients, &key);
+	return 0;
+}
+
+static void on_rebind_keyring(const struct failure *failure, void *userdata)
+{
+	struct reseal *reseal = userdata;
+	const struct secret_rebind *request = bus_call_request(reseal->call);
+	const struct secret_set *original = request->original;
+	_cleanup_(secret_set_freep) struct secret_set *set = codec_new(&secret_set_schema);
+	_cleanup_free_ char *hint =
+		xasprintf("run `ployzctl secret seal %s/%s`", original->ns, original->name);
+
+	if (failure)
+		bus_call_fail(reseal->call, failure);
+	else if (rebind(reseal, request, set) < 0)
+		bus_call_failf(reseal->call, FAILURE_REFUSED, hint,
+			       "cannot copy secret %s/%s: machine %s cannot decrypt it",
+			       original->ns, original->name,
+			       reseal->agentd->config->daemon.machine);
+	else
+		bus_call_ok(reseal->call, set);
+	reseal_free(reseal);
+}
+
+static void begin(const struct agentd *agentd, struct bus_call *call, const char *ns,
+		  const char *name, void (*fn)(const struct failure *failure, void *userdata))
+{
 	struct reseal *reseal = NULL;
 
-	if (secret->n_versions > SECRET_VERSIONS_MAX) {
-		bus_call_failf(call, FAILURE_TOO_LARGE, NULL,
-			       "cannot seal secret %s/%s: it has more than %d versions", secret->ns,
-			       secret->name, SECRET_VERSIONS_MAX);
-		return;
-	}
 	if (n_reseals >= RESEALS_MAX) {
 		bus_call_failf(call, FAILURE_REFUSED, "repeat the command",
-			       "cannot seal secret %s/%s: %d other secrets are being sealed",
-			       secret->ns, secret->name, RESEALS_MAX);
+			       "cannot seal secret %s/%s: %d other secrets are being sealed", ns,
+			       name, RESEALS_MAX);
 		return;
 	}
 	reseal = xcalloc(1, sizeof(*reseal));
@@ -95,6 +139,25 @@ void reseal_serve(struct bus_call *call, void *request, void *userdata)
 	reseal->call = call;
 	LIST_INSERT_HEAD(&reseals, reseal, entry);
 	n_reseals++;
-	reseal->reading = keyring_read(agentd->daemon->bus, KEYRING_MACHINES, &reseal->keyring,
-				       on_keyring, reseal);
+	reseal->reading =
+		keyring_read(agentd->daemon->bus, KEYRING_MACHINES, &reseal->keyring, fn, reseal);
+}
+
+void reseal_rebind(struct bus_call *call, void *request, void *userdata)
+{
+	const struct secret_set *original = ((const struct secret_rebind *)request)->original;
+
+	begin(userdata, call, original->ns, original->name, on_rebind_keyring);
+}
+
+void reseal_serve(struct bus_call *call, void *request, void *userdata)
+{
+	const struct secret *secret = request;
+
+	if (secret->n_versions > SECRET_VERSIONS_MAX)
+		bus_call_failf(call, FAILURE_TOO_LARGE, NULL,
+			       "cannot seal secret %s/%s: it has more than %d versions", secret->ns,
+			       secret->name, SECRET_VERSIONS_MAX);
+	else
+		begin(userdata, call, secret->ns, secret->name, on_keyring);
 }

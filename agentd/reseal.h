@@ -1,4 +1,5 @@
-/* Declares agentd.reseal, which seals secrets to machines that joined after they were stored. */
+/* Declares agentd.reseal, which seals secrets to machines that joined after they were stored, and
+ * agentd.rebind, which seals them for a branch. */
 #ifndef PLOYZ_AGENTD_RESEAL_H
 #define PLOYZ_AGENTD_RESEAL_H
 
@@ -6,6 +7,8 @@
 
 /* Serves agentd.reseal; `userdata` is the struct agentd. */
 void reseal_serve(struct bus_call *call, void *request, void *userdata);
+/* Serves agentd.rebind in the same way. */
+void reseal_rebind(struct bus_call *call, void *request, void *userdata);
 /* Drops the requests that have not been answered. */
 void reseal_free_all(void);
 

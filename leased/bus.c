@@ -35,6 +35,24 @@ static int check_relocation(const struct deploy_request *request, struct failure
 	return check_namespace(request, failure);
 }
 
+static int check_branch(const struct deploy_request *request, struct failure *failure)
+{
+	if (!request->lineage ||
+	    (request->manifest && streq(request->lineage->source, request->manifest->ns)))
+		return failure_set(
+			failure, FAILURE_INVALID, NULL,
+			"cannot execute the request: it must name another namespace as its source");
+	return check_manifest(request, failure);
+}
+
+static int check_restore(const struct deploy_request *request, struct failure *failure)
+{
+	if (!request->n_fills)
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "cannot execute the request: it does not name a snapshot");
+	return check_namespace(request, failure);
+}
+
 /* Replies with the record, or with an error if `ns` is set and the deploy belongs to another
  * namespace. */
 static void answer_record(struct bus_call *call, const struct deploy *record, const char *ns)
@@ -61,6 +79,12 @@ static void execute(struct leased *leased, struct bus_call *call, struct deploy_
 	/* Other subjects need other permissions. */
 	if (!volume_is_verb(verb))
 		volume_change_free(steal(request->change));
+	if (check != captures_check)
+		capture_request_free(steal(request->capture));
+	if (check != check_branch)
+		lineage_free(steal(request->lineage));
+	while (check != check_restore && request->n_fills)
+		codec_clear(&fill_schema, &request->fills[--request->n_fills]);
 	if (check(request, &failure) < 0) {
 		bus_call_fail(call, &failure);
 		return;
@@ -81,9 +105,10 @@ static void on_deploy(struct bus_call *call, void *request, void *userdata)
 {
 	struct deploy_request *asked = request;
 
-	/* A request with a manifest is neither a rollback nor a sweep, regardless of its verb. */
-	execute(userdata, call, asked,
-		streq(asked->verb, "rollback") || streq(asked->verb, "sweep") ? "deploy" : NULL,
+	/* These verbs select what a rollout does, so they belong to their own subjects. */
+	char *reserved[] = { "rollback", "sweep", VERB_RESTORE, VERB_SNAPSHOT, NULL };
+
+	execute(userdata, call, asked, strv_contains(reserved, asked->verb) ? "deploy" : NULL,
 		check_manifest);
 }
 
@@ -113,6 +138,27 @@ static void on_volume_rm(struct bus_call *call, void *request, void *userdata)
 static void on_volume_adopt(struct bus_call *call, void *request, void *userdata)
 {
 	execute(userdata, call, request, VERB_VOLUME_ADOPT, change_check_adoption);
+}
+
+static void on_volume_import(struct bus_call *call, void *request, void *userdata)
+{
+	execute(userdata, call, request, VERB_VOLUME_IMPORT, change_check_adoption);
+}
+
+static void on_volume_snapshot(struct bus_call *call, void *request, void *userdata)
+{
+	execute(userdata, call, request, VERB_SNAPSHOT, captures_check);
+}
+
+static void on_volume_restore(struct bus_call *call, void *request, void *userdata)
+{
+	execute(userdata, call, request,
+		((struct deploy_request *)request)->to ? "rollback" : VERB_RESTORE, check_restore);
+}
+
+static void on_branch(struct bus_call *call, void *request, void *userdata)
+{
+	execute(userdata, call, request, VERB_BRANCH, check_branch);
 }
 
 static void on_attach(struct bus_call *call, void *request, void *userdata)
@@ -352,6 +398,10 @@ int leased_serve(struct leased *leased)
 		{ SUBJECT_COPY_ATTACH, on_attach },
 		{ SUBJECT_VOLUME_RM, on_volume_rm },
 		{ SUBJECT_VOLUME_ADOPT, on_volume_adopt },
+		{ SUBJECT_VOLUME_IMPORT, on_volume_import },
+		{ SUBJECT_VOLUME_SNAPSHOT, on_volume_snapshot },
+		{ SUBJECT_VOLUME_RESTORE, on_volume_restore },
+		{ SUBJECT_BRANCH, on_branch },
 		{ SUBJECT_CANCEL, on_cancel },
 		{ SUBJECT_LEASE_LIST, on_lease_list },
 		{ SUBJECT_LEASE_SHOW, on_lease_show },

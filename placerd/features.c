@@ -11,6 +11,11 @@ void features_check(struct planning *planning)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	codec_features(&manifest_schema, input->manifest, &needs);
+	/* The release knows this value, but would create a plain directory. */
+	for (size_t i = 0; i < input->manifest->n_volumes; i++)
+		if (input->manifest->volumes[i].driver == VOLUME_BTRFS &&
+		    !pairs_get(&needs, feature_name(FEATURE_BRANCHES)))
+			pairs_add(&needs, feature_name(FEATURE_BRANCHES), "the driver btrfs");
 	for (size_t i = 0; needs.count && i < input->n_machines; i++)
 		if (input->machines[i].probe)
 			support_add(&support, input->machines[i].member->id,

@@ -135,7 +135,12 @@ static char *by_arch(const struct placing *placing, const struct host *host)
 
 static char *by_volume(const struct placing *placing, const struct host *host)
 {
-	return placing->with_volumes ? NULL : volume_elsewhere(placing, host->view->member->id);
+	char *why =
+		placing->with_volumes ? NULL : volume_elsewhere(placing, host->view->member->id);
+
+	if (!why && !host->view->probe->btrfs && volume_needs_pool(placing))
+		return xstrdup("it has no pool for the driver btrfs");
+	return why;
 }
 
 static char *by_image(const struct placing *placing, const struct host *host)

@@ -106,6 +106,8 @@ static void answer(struct gathering *g)
 		.deploy = g->request->deploy,
 		.self = g->placerd->config->daemon.machine,
 		.relocation = g->request->relocation,
+		.fills = g->request->fills,
+		.n_fills = g->request->n_fills,
 	});
 	for (char **warning = s->warnings; warning && *warning; warning++)
 		strv_push(&plan->warnings, xstrdup(*warning));

@@ -141,6 +141,8 @@ char *hint_filter(const struct placing *placing, const struct host *host, enum f
 	case FILTER_ARCH:
 		return hint_placement(placing, host);
 	case FILTER_VOLUME:
+		if (host->view->probe && !host->view->probe->btrfs && volume_needs_pool(placing))
+			return xstrdup(NEXT_POOL);
 		return hint_apart(placing, host);
 	case FILTER_IMAGE:
 		return hint_image(placing, host);

@@ -178,7 +178,8 @@ void participants_plan(struct planning *planning)
 	}
 	for (size_t i = 0; i < plan->n_volumes; i++)
 		if (plan->volumes[i].from) {
-			participant_of(plan, plan->volumes[i].from);
+			if (!plan->volumes[i].from_lost)
+				participant_of(plan, plan->volumes[i].from);
 			participant_of(plan, plan->volumes[i].machine);
 		}
 	if (plan->n_participants)

@@ -155,6 +155,8 @@ struct plan_input {
 	const char *deploy; /* requesting deploy, whose reservations are ignored; or NULL */
 	const char *self;   /* the planning machine, whose image is preferred; or NULL */
 	const struct relocation *relocation; /* NULL for a deploy or rollback */
+	const struct fill *fills;
+	size_t n_fills;
 };
 
 /* A machine and its remaining capacity while the plan is being made. */
@@ -330,6 +332,8 @@ const char *volume_shared(const struct placing *placing);
 void volume_move(struct planning *planning, const struct head_volume *record, const char *to);
 /* Returns why the service's volumes rule out this machine, or NULL. The caller owns the string. */
 char *volume_elsewhere(const struct placing *placing, const char *machine);
+/* Whether one of the service's volumes has the driver btrfs, or gets it. */
+bool volume_needs_pool(const struct placing *placing);
 /* Returns the number of the service's volumes that are on this machine, according to the head. */
 size_t volumes_recorded(const struct placing *placing, const char *machine);
 /* Binds the service's volumes to this machine. Returns the names of the volumes that will be
@@ -340,6 +344,17 @@ void volumes_check(struct planning *planning);
 void volumes_plan(struct planning *planning);
 /* Whether the commit would record a new volume, or a volume's new machine. */
 bool volumes_change(const struct planning *planning);
+
+/* --- renewal.c */
+
+/* Plans the new copies of a deploy. Call it before selecting the slots. */
+void renewal_plan(struct planning *planning);
+/* Returns why the service's instances must be replaced, or NULL. The caller owns the string. */
+char *renewal_reason(const struct placing *placing);
+/* Refuses the plan if it keeps a slot of the service on a copy that is replaced. */
+void renewal_check(const struct placing *placing);
+/* Marks the volumes that get a snapshot. Call it when the rest of the plan is complete. */
+void renewal_snapshots(struct planning *planning);
 
 /* --- choose.c */
 

@@ -144,6 +144,7 @@ static void find_changes(struct planning *planning)
 static void plan_deploy(struct planning *planning)
 {
 	volumes_check(planning);
+	renewal_plan(planning);
 	routes_check(planning);
 	for (size_t i = 0; i < planning->n_placings; i++)
 		slots_select(&planning->placings[i]);
@@ -152,6 +153,7 @@ static void plan_deploy(struct planning *planning)
 		slots_stay(&planning->placings[i]);
 	for (size_t i = 0; i < planning->n_placings; i++) {
 		slots_place(&planning->placings[i]);
+		renewal_check(&planning->placings[i]);
 		image_plan(&planning->placings[i]);
 	}
 	slots_remove_services(planning);
@@ -263,5 +265,6 @@ struct plan *plan_make(const struct plan_input *input)
 	volumes_plan(&planning);
 	routes_plan(&planning);
 	find_changes(&planning);
+	renewal_snapshots(&planning);
 	return plan;
 }

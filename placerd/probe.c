@@ -84,6 +84,7 @@ static void take_listed(struct probe *probe, struct agent_listed *listed)
 	probe->engine_version = steal(listed->engine_version);
 	probe->engine_error = steal(listed->engine_error);
 	probe->arch = steal(listed->arch);
+	probe->btrfs = listed->btrfs;
 	probe->disk = listed->disk;
 	probe->disk_free = listed->disk_free;
 	probe->instances = steal(listed->instances);

@@ -108,6 +108,8 @@ struct plan_slot *slots_stay_one(struct placing *placing, const struct slot *slo
 
 	if (filter_host(placing, host, false, NULL) != FILTER_COUNT)
 		return NULL;
+	if (!why)
+		why = renewal_reason(placing);
 	if (!why) {
 		find_change(placing, host, slot, seen, &change);
 		why = change.why;

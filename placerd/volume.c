@@ -148,6 +148,24 @@ char *volume_elsewhere(const struct placing *placing, const char *machine)
 	return NULL;
 }
 
+bool volume_needs_pool(const struct placing *placing)
+{
+	for (size_t i = 0; i < placing->service->n_mounts; i++) {
+		const struct volume *volume =
+			mounted(placing->planning, &placing->service->mounts[i]);
+		const struct plan_volume *row =
+			volume ? planned(placing->planning, volume->name, NULL) : NULL;
+		const struct head_volume *record =
+			volume ? recorded(placing->planning, volume->name, NULL) : NULL;
+
+		if (row	     ? row->driver == VOLUME_BTRFS
+		    : record ? record->driver == VOLUME_BTRFS
+			     : volume && volume->driver == VOLUME_BTRFS)
+			return true;
+	}
+	return false;
+}
+
 size_t volumes_recorded(const struct placing *placing, const char *machine)
 {
 	const struct service *service = placing->service;
@@ -250,32 +268,26 @@ bool volumes_change(const struct planning *planning)
 	const struct plan *plan = planning->plan;
 
 	for (size_t i = 0; i < plan->n_volumes; i++)
-		if (plan->volumes[i].new_ || plan->volumes[i].from)
+		if (plan->volumes[i].new_ || plan->volumes[i].from || plan->volumes[i].fill)
 			return true;
 	return false;
 }
 
 static void check_driver(struct planning *planning, const struct volume *volume)
 {
-	const struct head_volume *record = recorded(planning, volume->name, NULL);
-
-	if (volume->driver == VOLUME_BTRFS || volume->driver == VOLUME_ZFS)
-		plan_refuse(planning, xasprintf("volumes.%s.driver", volume->name),
-			    "omit `driver`, or set it to `dir` (a plain directory)",
-			    "cannot use volume driver %s: no machine supports it",
-			    volume_driver_names[volume->driver]);
-	else if (record && record->driver != VOLUME_AUTO && volume->driver != VOLUME_AUTO &&
-		 record->driver != volume->driver)
-		plan_refuse(planning, xasprintf("volumes.%s.driver", volume->name),
-			    "omit `driver`, or use a volume with a different name",
-			    "volume %s on machine %s has the driver %s, which cannot be changed",
-			    volume->name, record->machine, volume_driver_names[record->driver]);
+	if (volume->driver == VOLUME_ZFS)
+		plan_refuse(
+			planning, xasprintf("volumes.%s.driver", volume->name),
+			"use `btrfs` for snapshots without a pause, or `dir` (a plain directory), "
+			"which also works on a ZFS file system",
+			"cannot use volume driver zfs: no machine supports it");
 }
 
 static void check_quota(struct planning *planning, const struct volume *volume)
 {
-	if (volume->quota)
-		plan_refuse(planning, xasprintf("volumes.%s.quota", volume->name), "omit `quota`",
+	if (volume->quota && volume->driver != VOLUME_BTRFS)
+		plan_refuse(planning, xasprintf("volumes.%s.quota", volume->name),
+			    "omit `quota`, or set `driver: btrfs`",
 			    "a volume that is a plain directory cannot have a quota");
 }
 

@@ -85,8 +85,10 @@ static bool observe_stream(struct job *job)
 
 	if (getsockopt(job->work.stream, IPPROTO_TCP, TCP_INFO, &info, &length) < 0)
 		return true;
-	if (job->work.job && job->work.job->kind == JOB_RECEIVE)
-		job->work.report->done_bytes = (int64_t)info.tcpi_bytes_received;
+	/* The relay counts what rsync sends. */
+	if (job->work.job && job->work.job->kind != JOB_SEND)
+		job->work.report->done_bytes =
+			(int64_t)MAX2(info.tcpi_bytes_received, info.tcpi_bytes_acked);
 	if (info.tcpi_segs_in != job->segments || job->work.report->stream_ended) {
 		job->segments = info.tcpi_segs_in;
 		job->segment_usec = now;
@@ -107,6 +109,7 @@ static void answer(const struct job *job, enum step_state state, const struct fa
 		.files = report->files,
 		.elapsed_ms = (int64_t)(boot_now_usec() - job->begun_usec) / 1000,
 		.digest = state == VOLUME_STEP_DONE && report->digest[0] ? report->digest : NULL,
+		.reflink = state == VOLUME_STEP_DONE && report->reflink,
 	};
 	_cleanup_free_ char *text = codec_print(&volume_step_schema, &step);
 

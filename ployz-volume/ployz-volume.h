@@ -21,9 +21,18 @@
 #define SANDBOX_VOLUME SANDBOX_VOLUME_PARENT "/" SANDBOX_NAME
 #define SANDBOX_SOURCE_PARENT "/source" /* JOB_COPY */
 #define SANDBOX_SOURCE SANDBOX_SOURCE_PARENT "/" SANDBOX_NAME
+/* JOB_RECEIVE; the receiver sees only SANDBOX_VOLUME_PARENT. */
+#define SANDBOX_BASIS_PARENT "/basis"
+#define SANDBOX_BASIS SANDBOX_VOLUME_PARENT SANDBOX_BASIS_PARENT "/" SANDBOX_NAME
 #define SANDBOX_RSYNC "/rsync"
 #define SANDBOX_RSYNC_CONFIG "/rsyncd.conf"
 #define SANDBOX_LOG "/log" /* a FIFO for the messages of rsync */
+
+#define CAN(name) (1ull << CAP_##name)
+/* A reader's mounts are read-only. CAP_DAC_READ_SEARCH would let it open any file by handle. */
+#define CAN_READ CAN(DAC_OVERRIDE)
+#define CAN_WRITE \
+	(CAN(CHOWN) | CAN(DAC_OVERRIDE) | CAN(FOWNER) | CAN(FSETID) | CAN(MKNOD) | CAN(SETFCAP))
 
 #define DIGEST_BYTES 32
 #define DIGEST_TEXT_SIZE (2 * DIGEST_BYTES + 1)
@@ -43,6 +52,7 @@ struct report {
 	_Atomic bool stream_ended; /* the peer may now be silent */
 	/* The remaining fields are read after the work has ended. */
 	bool succeeded;
+	bool reflink;
 	char digest[DIGEST_TEXT_SIZE];
 	char reason[1024];
 	char hint[256];
@@ -78,13 +88,45 @@ struct sandbox {
 	const char *volume;  /* may be NULL, like `source` and `rsync` */
 	bool writable;	     /* applies to `volume` */
 	const char *source;
+	const char *basis;
 	const char *rsync;
 };
 /* Moves this process to a new network and a root that holds only /usr and the given paths. The
  * kernel follows no symbolic link in `volume` or `source`. */
 int sandbox_enter(const struct sandbox *sandbox, struct failure *failure);
-/* Starts rsync with the capabilities in the bit set. Returns its pid or a negative errno. */
-pid_t sandbox_spawn(char *const *argv, uint64_t capabilities, int input, int output);
+/* Leaves this process and its programs only the capabilities in the bit set. Returns false with
+ * errno set on failure. */
+bool sandbox_limit(uint64_t capabilities);
+/* Starts a program with its three standard descriptors. Returns its pid or a negative errno. */
+pid_t sandbox_spawn(const char *path, char *const *argv, uint64_t capabilities, const int fds[3]);
+
+/* --- program.c */
+
+#define PROGRAM_BTRFS "/usr/bin/btrfs"
+#define PROGRAM_CP "/usr/bin/cp"
+#define PROGRAM_TAR "/usr/bin/tar"
+
+/* Runs a program to its end. `input` and `output` may be -1. */
+int program_run(const char *path, char *const *argv, uint64_t capabilities, int input, int output,
+		struct failure *failure);
+/* Both return 0 or a negative errno. The first reads until the peer closes the stream, and the
+ * second closes this side before. */
+int stream_drain(int stream);
+int stream_finish(int stream);
+
+/* --- pool.c: the jobs on a btrfs pool */
+
+int pool_subvolume(const struct work *work, struct failure *failure);
+int pool_snapshot(const struct work *work, struct failure *failure);
+int pool_destroy(const struct work *work, struct failure *failure);
+int pool_send(const struct work *work, struct failure *failure);
+int pool_receive(const struct work *work, struct failure *failure);
+int pool_forget(const struct work *work, struct failure *failure);
+
+/* --- archive.c */
+
+int tar_export(const struct work *work, struct failure *failure);
+int tar_import(const struct work *work, struct failure *failure);
 
 /* --- scan.c */
 
@@ -123,6 +165,8 @@ struct survey {
 };
 int survey_tree(const char *top, struct survey *survey, struct failure *failure);
 void survey_clear(struct survey *survey);
+/* Whether an extended attribute belongs to the machine or its file system, and is not copied. */
+bool survey_is_local(const char *attribute);
 
 /* --- removal.c */
 

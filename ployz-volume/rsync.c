@@ -6,12 +6,7 @@
 
 #include "ployz-volume/ployz-volume.h"
 
-#define CAN(name) (1ull << CAP_##name)
-/* The sender's mounts are read-only. CAP_DAC_READ_SEARCH would let it open any file by handle. */
-#define SENDER CAN(DAC_OVERRIDE)
-#define RECEIVER                                                                                  \
-	(CAN(CHOWN) | CAN(DAC_OVERRIDE) | CAN(FOWNER) | CAN(FSETID) | CAN(MKNOD) | CAN(SETFCAP) | \
-	 CAN(SYS_CHROOT) | CAN(SETUID) | CAN(SETGID))
+#define RECEIVER (CAN_WRITE | CAN(SYS_CHROOT) | CAN(SETUID) | CAN(SETGID))
 
 /* Databases change single pages, and rsync's own blocks for a large file span several. Above the
  * limit, the checksums of such small blocks would need too much memory. */
@@ -53,8 +48,9 @@ static void run_open(struct run *run)
 
 static void run_add(struct run *run, char *const *argv, uint64_t capabilities, int input)
 {
+	const int fds[] = { input, run->output, run->output };
 	pid_t pid =
-		run->error ? -run->error : sandbox_spawn(argv, capabilities, input, run->output);
+		run->error ? -run->error : sandbox_spawn(SANDBOX_RSYNC, argv, capabilities, fds);
 
 	if (pid < 0)
 		run->error = -pid;
@@ -85,8 +81,10 @@ static int run_wait(struct run *run, struct failure *failure)
 	return r;
 }
 
-static char **send_command(const struct changes *changes, const char *top, int64_t rate)
+static char **send_command(const struct changes *changes, const char *top,
+			   const struct volume_job *job)
 {
+	int64_t rate = job->rate;
 	char **argv = strv_copy((char *const *)send_options);
 
 	/* The option slows the receiver down. */
@@ -94,11 +92,14 @@ static char **send_command(const struct changes *changes, const char *top, int64
 		strv_push(&argv, xstrdup("--sparse"));
 	/* rsync sends holes as zeros. The later passes determine the pause, and are limited by the
 	 * checksums on a fast link, so the cheapest compression costs them little. */
-	if (!changes->first || changes->hole_bytes > changes->size_bytes / 2) {
+	if ((!job->local && (!changes->first || job->basis)) ||
+	    changes->hole_bytes > changes->size_bytes / 2) {
 		strv_push(&argv, xstrdup("--compress"));
 		strv_push(&argv, xstrdup("--compress-choice=zstd"));
 		strv_push(&argv, xstrdup("--compress-level=1"));
 	}
+	if (job->basis && changes->first)
+		strv_push(&argv, xstrdup("--copy-dest=" SANDBOX_BASIS_PARENT));
 	if (changes->largest_bytes <= PAGED_FILE_MAX)
 		strv_push(&argv, xasprintf("--block-size=%d", PAGE_BYTES));
 	if (rate > 0)
@@ -115,13 +116,13 @@ static int send_pass(struct run *run, const struct work *work, const struct chan
 {
 	bool local = work->job->kind == JOB_COPY;
 	_cleanup_(strv_freep) char **argv = send_command(
-		changes, local ? SANDBOX_SOURCE_PARENT : SANDBOX_VOLUME_PARENT, work->job->rate);
+		changes, local ? SANDBOX_SOURCE_PARENT : SANDBOX_VOLUME_PARENT, work->job);
 	struct relay relay;
 	int r = relay_start(&relay, stream, &work->report->done_bytes);
 
 	if (r < 0)
 		return fail_errno(failure, -r, "connect rsync to the stream");
-	run_add(run, argv, SENDER, fileno(changes->paths));
+	run_add(run, argv, CAN_READ, fileno(changes->paths));
 	r = run_wait(run, failure);
 	relay_finish(&relay, r == 0);
 	return r;

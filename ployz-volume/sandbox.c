@@ -1,4 +1,4 @@
-/* Confines a job to one volume, and rsync to the capabilities that it needs. */
+/* Confines a job to one volume, and its programs to the capabilities that they need. */
 #include <fcntl.h>
 #include <linux/capability.h>
 #include <sched.h>
@@ -62,6 +62,7 @@ static int make_root(const char *scratch)
 	    chdir(scratch) < 0 || symlink("usr/lib", "lib") < 0 ||
 	    symlink("usr/lib64", "lib64") < 0 || mkdir("dev", 0755) < 0 ||
 	    mkdir("." SANDBOX_VOLUME_PARENT, 0755) < 0 ||
+	    mkdir("." SANDBOX_VOLUME_PARENT SANDBOX_BASIS_PARENT, 0755) < 0 ||
 	    mkdir("." SANDBOX_SOURCE_PARENT, 0755) < 0 || mkfifo("." SANDBOX_LOG, 0600) < 0)
 		return -errno;
 	return file_write_atomic("." SANDBOX_RSYNC_CONFIG, rsync_config, strlen(rsync_config),
@@ -102,6 +103,7 @@ int sandbox_enter(const struct sandbox *sandbox, struct failure *failure)
 		{ sandbox->volume, SANDBOX_VOLUME, true,
 		  FOR_DATA | (sandbox->writable ? 0 : MS_RDONLY), -1 },
 		{ sandbox->source, SANDBOX_SOURCE, true, FOR_DATA | MS_RDONLY, -1 },
+		{ sandbox->basis, SANDBOX_BASIS, true, FOR_DATA | MS_RDONLY, -1 },
 	};
 	struct binding *end = bindings + ARRAY_SIZE(bindings);
 	_cleanup_close_ int mounts = -1;
@@ -134,7 +136,7 @@ int sandbox_enter(const struct sandbox *sandbox, struct failure *failure)
 }
 
 /* A program that root executes gets the bounding set and the inheritable set. */
-static bool limit_capabilities(uint64_t keep)
+bool sandbox_limit(uint64_t keep)
 {
 	struct __user_cap_header_struct header = { .version = _LINUX_CAPABILITY_VERSION_3 };
 	struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = { 0 };
@@ -144,23 +146,26 @@ static bool limit_capabilities(uint64_t keep)
 			return false;
 	if (syscall(SYS_capget, &header, sets) < 0)
 		return false;
-	sets[0].inheritable = sets[1].inheritable = 0;
+	for (size_t i = 0; i < ARRAY_SIZE(sets); i++) {
+		sets[i].effective = sets[i].permitted &= (uint32_t)(keep >> 32 * i);
+		sets[i].inheritable = 0;
+	}
 	return syscall(SYS_capset, &header, sets) == 0 &&
 	       prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0;
 }
 
-pid_t sandbox_spawn(char *const *argv, uint64_t capabilities, int input, int output)
+pid_t sandbox_spawn(const char *path, char *const *argv, uint64_t capabilities, const int fds[3])
 {
 	pid_t pid = fork();
 
 	if (pid != 0)
 		return pid < 0 ? -errno : pid;
 	signal(SIGTERM, SIG_DFL);
-	if (dup2(input, STDIN_FILENO) >= 0 && dup2(output, STDOUT_FILENO) >= 0 &&
-	    dup2(output, STDERR_FILENO) >= 0 && dup2(STDERR_FILENO, SPARE_FD) >= 0 &&
+	if (dup2(fds[0], STDIN_FILENO) >= 0 && dup2(fds[1], STDOUT_FILENO) >= 0 &&
+	    dup2(fds[2], STDERR_FILENO) >= 0 && dup2(STDERR_FILENO, SPARE_FD) >= 0 &&
 	    close_range(SPARE_FD + 1, ~0U, 0) == 0 && chdir("/") == 0 &&
-	    limit_capabilities(capabilities))
-		execve(SANDBOX_RSYNC, argv, (char *[]){ NULL });
-	dprintf(STDERR_FILENO, "cannot run rsync: %s (%d)\n", strerror(errno), errno);
+	    sandbox_limit(capabilities))
+		execve(path, argv, (char *[]){ NULL });
+	dprintf(STDERR_FILENO, "cannot run %s: %s (%d)\n", argv[0], strerror(errno), errno);
 	_exit(127);
 }

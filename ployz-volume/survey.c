@@ -30,6 +30,11 @@ static bool matches(const char *const *patterns, const char *name)
 	return *patterns;
 }
 
+bool survey_is_local(const char *attribute)
+{
+	return matches(local, attribute);
+}
+
 static void hash_number(struct surveying *s, int64_t number)
 {
 	uint64_t bytes = htole64((uint64_t)number);

@@ -1,11 +1,35 @@
 /* The steps of each kind of job. */
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <linux/magic.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/vfs.h>
 
 #include "ployz-volume/ployz-volume.h"
+
+/* The first version of XFS's geometry, whose header is not among those of the kernel. */
+struct xfs_geometry {
+	uint32_t sizes[8];
+	uint64_t counts[4];
+	uint32_t other[7], flags, more[3];
+};
+#define XFS_GEOMETRY _IOR('X', 100, struct xfs_geometry)
+#define XFS_HAS_REFLINK (1u << 20)
+
+static bool has_reflinks(void)
+{
+	_cleanup_close_ int fd = open(SANDBOX_VOLUME, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	struct xfs_geometry geometry;
+	struct statfs fs;
+
+	if (fd < 0 || fstatfs(fd, &fs) < 0)
+		return false;
+	return fs.f_type == BTRFS_SUPER_MAGIC ||
+	       (fs.f_type == XFS_SUPER_MAGIC && ioctl(fd, XFS_GEOMETRY, &geometry) == 0 &&
+		(geometry.flags & XFS_HAS_REFLINK));
+}
 
 static int sync_volume(struct failure *failure)
 {
@@ -63,6 +87,7 @@ static int run_measure(const struct work *work, struct failure *failure)
 		return r;
 	work->report->total_bytes = survey.disk_bytes;
 	work->report->files = survey.files;
+	work->report->reflink = has_reflinks();
 	return refuse_memory(failure) ?: refuse_obstacle(&survey, failure);
 }
 
@@ -85,7 +110,7 @@ static int run_send(const struct work *work, struct failure *failure)
 
 	if (r == 0)
 		r = list_changes(work, work->job->listing, SANDBOX_VOLUME, &changes, failure);
-	if (r == 0)
+	if (r == 0 && !work->job->frozen)
 		r = sync_volume(failure);
 	if (r == 0)
 		r = removal_send(changes.removals, work->stream, failure);
@@ -110,7 +135,8 @@ static int run_receive(const struct work *work, struct failure *failure)
 static int run_digest(const struct work *work, struct failure *failure)
 {
 	_cleanup_(survey_clear) struct survey survey = { 0 };
-	int r = sync_volume(failure) ?: survey_tree(SANDBOX_VOLUME, &survey, failure);
+	int r = (work->job->frozen ? 0 : sync_volume(failure))
+			?: survey_tree(SANDBOX_VOLUME, &survey, failure);
 
 	if (r < 0)
 		return r;
@@ -120,18 +146,11 @@ static int run_digest(const struct work *work, struct failure *failure)
 	return refuse_obstacle(&survey, failure);
 }
 
-static int run_copy(const struct work *work, struct failure *failure)
+static int compare_copy(const struct work *work, struct failure *failure)
 {
-	_cleanup_(changes_clear) struct changes changes = { 0 };
 	_cleanup_(survey_clear) struct survey source = { 0 };
-	int r = lock_volume(failure);
+	int r = run_digest(work, failure);
 
-	if (r == 0)
-		r = list_changes(work, NULL, SANDBOX_SOURCE, &changes, failure);
-	if (r == 0)
-		r = rsync_copy(work, &changes, failure);
-	if (r == 0)
-		r = run_digest(work, failure);
 	if (r == 0)
 		r = survey_tree(SANDBOX_SOURCE, &source, failure);
 	if (r == 0)
@@ -141,6 +160,39 @@ static int run_copy(const struct work *work, struct failure *failure)
 				   "stop the programs that write to it, and repeat the command",
 				   "the copy differs from %s", work->job->source);
 	return r;
+}
+
+static int run_copy(const struct work *work, struct failure *failure)
+{
+	_cleanup_(changes_clear) struct changes changes = { 0 };
+	int r = lock_volume(failure);
+
+	if (r == 0)
+		r = list_changes(work, NULL, SANDBOX_SOURCE, &changes, failure);
+	if (r == 0)
+		r = rsync_copy(work, &changes, failure);
+	return r < 0 ? r : compare_copy(work, failure);
+}
+
+static int run_reflink(const struct work *work, struct failure *failure)
+{
+	char *argv[] = { "cp",
+			 "--archive",
+			 "--reflink=auto",
+			 "--no-target-directory",
+			 SANDBOX_SOURCE,
+			 SANDBOX_VOLUME,
+			 NULL };
+	int r = lock_volume(failure) ?: program_run(PROGRAM_CP, argv, CAN_WRITE, -1, -1, failure);
+
+	return r < 0 ? r : compare_copy(work, failure);
+}
+
+static int run_import(const struct work *work, struct failure *failure)
+{
+	int r = lock_volume(failure) ?: tar_import(work, failure);
+
+	return r < 0 ? r : sync_volume(failure);
 }
 
 static int run_forget(const struct work *work, struct failure *failure)
@@ -164,7 +216,17 @@ static int64_t free_bytes(const char *path)
 	return (int64_t)fs.f_bavail * fs.f_frsize;
 }
 
-enum { PATH = 1, WRITES = 2, SOURCE = 4, LISTING = 8, STREAM = 16, RSYNC = 32 };
+/* Returns at least 1 for a usable pool, and otherwise 0. */
+static int64_t pool_bytes(const char *path)
+{
+	struct statfs fs;
+
+	if (statfs(path, &fs) < 0 || fs.f_type != BTRFS_SUPER_MAGIC)
+		return 0;
+	return MAX2((int64_t)fs.f_bavail * fs.f_frsize, 1);
+}
+
+enum { PATH = 1, WRITES = 2, SOURCE = 4, LISTING = 8, STREAM = 16, RSYNC = 32, NAME = 64 };
 
 static const struct {
 	int (*run)(const struct work *work, struct failure *failure);
@@ -177,7 +239,21 @@ static const struct {
 	[JOB_DIGEST] = { run_digest, PATH },
 	[JOB_COPY] = { run_copy, PATH | WRITES | SOURCE | RSYNC },
 	[JOB_FORGET] = { run_forget, LISTING },
+	[JOB_REFLINK] = { run_reflink, PATH | WRITES | SOURCE },
+	[JOB_EXPORT] = { tar_export, PATH | STREAM },
+	[JOB_IMPORT] = { run_import, PATH | WRITES | STREAM },
+	[JOB_SUBVOLUME] = { pool_subvolume, PATH | WRITES | NAME },
+	[JOB_SNAPSHOT] = { pool_snapshot, PATH | WRITES | NAME },
+	[JOB_DESTROY] = { pool_destroy, PATH | WRITES | NAME },
+	[JOB_STREAM_SEND] = { pool_send, PATH | WRITES | NAME | LISTING | STREAM },
+	[JOB_STREAM_RECEIVE] = { pool_receive, PATH | WRITES | NAME | LISTING | STREAM },
+	[JOB_STREAM_FORGET] = { pool_forget, PATH | WRITES },
 };
+
+static bool is_file_name(const char *name)
+{
+	return name && name[0] && name[0] != '.' && !strchr(name, '/');
+}
 
 /* Returns what the job lacks, or NULL. */
 static const char *missing(const struct work *work, unsigned needs)
@@ -188,9 +264,11 @@ static const char *missing(const struct work *work, unsigned needs)
 		return "an absolute path";
 	if ((needs & SOURCE) && (!job->source || job->source[0] != '/'))
 		return "an absolute source";
-	if ((needs & LISTING) && (!job->listing || !job->listing[0] || job->listing[0] == '.' ||
-				  strchr(job->listing, '/')))
+	if ((needs & LISTING) && !is_file_name(job->listing))
 		return "a file name for its listing";
+	if (((needs & NAME) && !is_file_name(job->name)) ||
+	    (job->kind == JOB_SNAPSHOT && !is_file_name(job->source)))
+		return "the name of a subvolume";
 	if ((needs & STREAM) && work->stream < 0)
 		return "a stream";
 	return job->rate < 0 ? "a rate that is not negative" : NULL;
@@ -206,6 +284,7 @@ int work_run(struct work *work, struct failure *failure)
 		.volume = needs & PATH ? job->path : NULL,
 		.writable = needs & WRITES,
 		.source = needs & SOURCE ? job->source : NULL,
+		.basis = job->kind == JOB_RECEIVE ? job->source : NULL,
 		.rsync = needs & RSYNC ? work->config->rsync : NULL,
 	};
 
@@ -214,6 +293,11 @@ int work_run(struct work *work, struct failure *failure)
 				   job_kind_names[job->kind], lacks);
 	if (job->kind == JOB_CHECK && job->path)
 		work->report->total_bytes = free_bytes(job->path);
+	if (job->kind == JOB_CHECK && job->source)
+		work->report->done_bytes = pool_bytes(job->source);
+	if (job->kind >= JOB_SUBVOLUME && !pool_bytes(job->path))
+		return failure_set(failure, FAILURE_REFUSED, NEXT_POOL,
+				   "the pool %s is not a directory on a mounted btrfs", job->path);
 	if (sandbox.rsync && access(sandbox.rsync, X_OK) < 0)
 		return failure_set(failure, FAILURE_FAILED, "run `apt-get install rsync`",
 				   "rsync is not installed");

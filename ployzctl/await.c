@@ -52,6 +52,43 @@ int await_machine(struct ployzctl *ctl, enum subject_id subject, const char *mac
 	return r;
 }
 
+static void on_read(const struct failure *failure, const struct stream_entry *entry, void *userdata)
+{
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+	struct awaited *awaited = userdata;
+
+	awaited->done = true;
+	if (failure)
+		failure_copy(awaited->failure, failure);
+	else if (entry && codec_parse(awaited->schema, entry->data, entry->size, CODEC_LENIENT,
+				      &awaited->answer, &why) < 0)
+		failure_set(awaited->failure, FAILURE_REFUSED,
+			    "repeat the command with a newer version of ployzctl",
+			    "cannot decode entry %llu on %s: %s %s",
+			    (unsigned long long)entry->sequence, entry->subject,
+			    why.path ? why.path : "it", why.message);
+}
+
+int await_entry(struct ployzctl *ctl, const char *stream, const char *subject, uint64_t sequence,
+		const struct codec_schema *schema, void *ret, struct failure *failure)
+{
+	struct awaited awaited = { .failure = failure, .schema = schema };
+	struct bus_request *pending;
+	int r;
+
+	if (subject)
+		stream_last(ctl->bus, STORE_DOMAIN, stream, subject, REQUEST_USEC, on_read,
+			    &awaited, &pending);
+	else
+		stream_at(ctl->bus, STORE_DOMAIN, stream, sequence, REQUEST_USEC, on_read, &awaited,
+			  &pending);
+	r = run_until_done(ctl, &awaited);
+	if (!awaited.done)
+		bus_request_cancel(pending);
+	memcpy(ret, &awaited.answer, sizeof(awaited.answer));
+	return r;
+}
+
 static void on_entry(const struct stream_entry *entry, void *userdata)
 {
 	struct awaited *awaited = userdata;

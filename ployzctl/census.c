@@ -188,8 +188,30 @@ bool census_report(const struct census *census)
 	return problems.n_problems > 0;
 }
 
+void census_add_standbys(struct census *census, const char *machine, const json_t *status)
+{
+	const json_t *json;
+	size_t i;
+
+	json_array_foreach (json_object_get(status, "standbys"), i, json) {
+		_cleanup_free_ char *text = json_text(json);
+		_cleanup_(volume_copy_freep) struct volume_copy *copy = NULL;
+
+		if (codec_parse(&volume_copy_schema, text, strlen(text), CODEC_LENIENT,
+				(void **)&copy, NULL) >= 0 &&
+		    (copy->capture ? copy->capture->taken != NULL : copy->guarded))
+			*array_add(census->standbys, census->n_standbys) =
+				(struct standby){ xstrdup(machine), steal(copy) };
+	}
+}
+
 void census_clear(struct census *census)
 {
+	for (size_t i = 0; i < census->n_standbys; i++) {
+		free(census->standbys[i].machine);
+		volume_copy_free(census->standbys[i].copy);
+	}
+	free(census->standbys);
 	for (size_t i = 0; i < census->n_responses; i++) {
 		free(census->responses[i].machine);
 		free(census->responses[i].error);

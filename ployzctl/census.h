@@ -28,6 +28,11 @@ struct census {
 	size_t n_responses;
 	struct map releases;	    /* namespace → its committed struct release, if it is kept */
 	struct problem_list unread; /* the releases that could not be read */
+	struct standby {
+		char *machine;
+		struct volume_copy *copy; /* without a capture: a copy that should have a standby */
+	} *standbys;			  /* known only from census_add_standbys() */
+	size_t n_standbys;
 
 	struct ployzctl *ctl;
 	uint64_t wait_usec;
@@ -41,6 +46,8 @@ struct census {
 /* Asks every member for its instances, reads the committed manifests, and calls `done` once. The
  * caller sets `snapshot`, `ns`, `leftovers`, `ctl` and `wait_usec`. */
 void census_take(struct census *census, loop_fn done, void *userdata);
+/* Adds the standbys in the status of a machine's agentd, which may be NULL. */
+void census_add_standbys(struct census *census, const char *machine, const json_t *status);
 /* Prints each shortfall on stderr, and with `leftovers` each machine that has not listed its
  * instances. Returns whether it has printed anything. */
 bool census_report(const struct census *census);

@@ -7,6 +7,14 @@ void namespace_unknown(const char *ns, struct failure *ret)
 		    "cannot find namespace %s: it does not exist", ns);
 }
 
+int namespace_report(const char *ns)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	namespace_unknown(ns, &failure);
+	return session_report(&failure);
+}
+
 void no_namespace(struct ployzctl *ctl, const char *ns)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

@@ -1,8 +1,8 @@
 /* ployzctl is the command-line client of a cluster. The files at the top are its lowest layer: the
  * session, the arguments, the tables, and the reads that many verbs share. It may use lib/.
  *
- * The verbs are in folders by task, lowest first: access/, deploy/, volume/, cluster/, inspect/,
- * dev/ and setup/. Only ployzctl.c and verbs.c stand above the folders. */
+ * The verbs are in folders by task, lowest first: access/, deploy/, volume/, data/, cluster/,
+ * inspect/, dev/ and setup/. Only ployzctl.c and verbs.c stand above the folders. */
 #ifndef PLOYZ_PLOYZCTL_H
 #define PLOYZ_PLOYZCTL_H
 
@@ -371,6 +371,10 @@ int await_answer(struct ployzctl *ctl, enum subject_id subject, const void *requ
 		 uint64_t timeout_usec, void *ret, struct failure *failure);
 int await_machine(struct ployzctl *ctl, enum subject_id subject, const char *machine,
 		  const void *request, uint64_t timeout_usec, void *ret, struct failure *failure);
+/* Reads the last entry of a subject, or without one the entry at `sequence`, from the store. *ret
+ * is the decoded entry, which the caller owns, or NULL if there is none. */
+int await_entry(struct ployzctl *ctl, const char *stream, const char *subject, uint64_t sequence,
+		const struct codec_schema *schema, void *ret, struct failure *failure);
 /* Both return 0, or the exit code if the session ends first. */
 int await_flag(struct ployzctl *ctl, const bool *done);
 int await_pause(struct ployzctl *ctl, uint64_t usec);
@@ -388,6 +392,8 @@ int await_report(struct ployzctl *ctl, const struct failure *failure);
 /* --- namespace.c */
 /* Sets *ret to the error for a namespace that does not exist. */
 void namespace_unknown(const char *ns, struct failure *ret);
+/* Prints that error, and returns the exit code. */
+int namespace_report(const char *ns);
 /* Ends the session with that error. */
 void no_namespace(struct ployzctl *ctl, const char *ns);
 /* Calls `fn` if the namespace exists, and otherwise ends the session with an error. If the store

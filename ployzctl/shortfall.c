@@ -193,10 +193,63 @@ static bool is_lost(const struct census *census, const struct head *head, const 
 
 static bool mounts(const struct service *spec, const char *volume)
 {
-	for (size_t i = 0; spec && i < spec->n_mounts; i++)
-		if (streq(spec->mounts[i].volume, volume))
-			return true;
-	return false;
+	return spec && service_mounts(spec, volume);
+}
+
+/* Returns the newest standby of a volume on another machine, or NULL. */
+static const struct standby *standby_of(const struct census *census, const char *ns,
+					const struct head_volume *volume)
+{
+	const struct standby *found = NULL;
+
+	for (size_t i = 0; i < census->n_standbys; i++) {
+		const struct standby *standby = &census->standbys[i];
+		const struct volume_copy *copy = standby->copy;
+
+		if (copy->capture && streq(copy->ns, ns) && streq(copy->volume, volume->name) &&
+		    !streq(standby->machine, volume->machine) &&
+		    (!found || strcmp(copy->capture->taken, found->copy->capture->taken) > 0))
+			found = standby;
+	}
+	return found;
+}
+
+/* Returns the step that continues a service on that standby, or NULL. */
+static char *standby_step(const struct census *census, const char *ns, const char *service,
+			  const struct head_volume *volume)
+{
+	const struct standby *found = standby_of(census, ns, volume);
+
+	return found ? xasprintf(
+			       "run `ployzctl migrate %s/%s --from-standby` to continue on machine "
+			       "%s with the data of %s",
+			       ns, service, found->machine, found->copy->capture->taken)
+		     : NULL;
+}
+
+/* A machine that does not answer is a problem of its own, and may have the standby. */
+static void check_standbys(const struct census *census, struct problem_list *problems)
+{
+	for (size_t i = 0; i < census->n_responses; i++)
+		if (census->responses[i].contact != CONTACT_LISTED)
+			return;
+	for (size_t i = 0; i < census->n_standbys; i++) {
+		const struct volume_copy *copy = census->standbys[i].copy;
+		const struct snapshot_head *at =
+			copy->capture ? NULL : snapshot_head(census->snapshot, copy->ns);
+		const struct head_volume *volume =
+			at ? head_volume(at->head, copy->volume, census->standbys[i].machine)
+			   : NULL;
+
+		if (volume && volume->generation == copy->generation && !at->head->open &&
+		    !standby_of(census, copy->ns, volume))
+			problem_add(problems,
+				    "volume %s/%s no longer has a standby on another machine; run "
+				    "`ployzctl volume standby %s/%s --on MACHINE`, or to do "
+				    "without one `ployzctl volume rm %s/%s standby --yes`",
+				    copy->ns, copy->volume, copy->ns, copy->volume, copy->ns,
+				    copy->volume);
+	}
 }
 
 static void add_lost_volume(const struct census *census, const struct head *head,
@@ -208,6 +261,14 @@ static void add_lost_volume(const struct census *census, const struct head *head
 		if (mounts(service_of(census, head, &head->services[i]).spec, volume->name))
 			strbuf_printf(&users, "%s%s/%s", users.size ? ", " : " of ", head->ns,
 				      head->services[i].name);
+	if (standby_of(census, head->ns, volume)) {
+		problem_add(problems,
+			    "volume %s/%s%s lost: machine %s was removed; to continue on its "
+			    "standby, run `ployzctl volume restore %s/%s standby`",
+			    head->ns, volume->name, users.size ? users.text : "", volume->machine,
+			    head->ns, volume->name);
+		return;
+	}
 	problem_add(problems,
 		    "volume %s/%s%s lost: machine %s was removed; `ployzctl volume show %s/%s` "
 		    "lists other copies, and how to adopt one; to give up the lost one, run "
@@ -243,7 +304,11 @@ static char *unobserved_step(const struct service_case *s, const struct response
 		response->contact == CONTACT_NO_ENGINE
 			? xasprintf("start the container engine on machine %s", machine)
 			: xasprintf("start machine %s or its agentd", machine);
+	_cleanup_free_ char *standby =
+		volume ? standby_step(s->census, s->head->ns, s->service->name, volume) : NULL;
 
+	if (standby)
+		return xasprintf("%s; if it is dead, %s", start, standby);
 	if (volume)
 		return xasprintf("%s: the service cannot run elsewhere, because volume %s/%s is "
 				 "there",
@@ -262,7 +327,10 @@ static char *next_step(const struct service_case *s, const struct slot *slot,
 	const struct head_volume *lost = lost_mount(s);
 	const char *ns = s->head->ns;
 	long long revision = (long long)s->head->revision;
+	char *standby = lost ? standby_step(s->census, ns, s->service->name, lost) : NULL;
 
+	if (standby)
+		return standby;
 	if (lost)
 		return xasprintf("adopt or remove the lost volume %s/%s first", ns, lost->name);
 	if (state->unknown)
@@ -387,6 +455,7 @@ void shortfall_problems(const struct census *census, struct problem_list *proble
 	for (size_t i = 0; i < census->snapshot->n_heads; i++)
 		if (shortfall_covers(census, census->snapshot->heads[i].head->ns))
 			shortfall_namespace(census, census->snapshot->heads[i].head, problems);
+	check_standbys(census, problems);
 }
 
 /* `rebalance` moves neither a slot that mounts a volume nor one on a machine that is down. */

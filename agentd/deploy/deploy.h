@@ -124,6 +124,9 @@ void abort_settle(struct aborts *aborts);
 void abort_begin(struct aborts *aborts);
 json_t *abort_status(const struct lock *lock);
 
+/* --- guard.c: agentd.volume.guard; `userdata` is the struct agentd */
+void guard_serve(struct bus_call *call, void *request, void *userdata);
+
 /* --- seal.c: agentd.volume.seal */
 TAILQ_HEAD(seals, seal);
 void seal_serve(struct agentd *agentd, struct bus_call *call, const struct volume_order *order);

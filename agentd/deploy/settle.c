@@ -82,7 +82,7 @@ static void poll_head(struct settle *settle, const char *ns)
 /* Whether no command of the copy's deploy is expected any more. */
 static bool is_abandoned(const struct agentd *agentd, const struct volume_copy *copy)
 {
-	return copy->state != COPY_REPLACED &&
+	return !settling_is_final(copy) &&
 	       !locks_held(locks_get(&agentd->locks, copy->ns), copy->deploy, boot_now_usec());
 }
 
@@ -231,6 +231,9 @@ static void stop_outdated(struct agentd *agentd, const struct head_seen *seen)
 		if (!streq(control->fact->ns, seen->ns))
 			continue;
 		control->outdated = is_outdated(control, seen->head);
+		if (!control->verified)
+			deferred_schedule(agentd->changed);
+		control->verified = true;
 		if (before || !control->outdated ||
 		    mounts_barring(agentd, control->mounts, control->fact->deploy))
 			continue;
@@ -251,7 +254,7 @@ void settle_head(struct settle *settle, const struct head_seen *seen)
 
 	/* A change of a state ends the iteration. */
 	for (const struct copy_record *record; (record = copies_next(agentd->copies, &cursor));)
-		if (streq(record->copy.ns, seen->ns) && record->copy.state != COPY_REPLACED)
+		if (streq(record->copy.ns, seen->ns) && !settling_is_final(&record->copy))
 			*array_add(records, count) = record;
 	for (size_t i = 0; i < count; i++) {
 		bool abandoned = is_abandoned(agentd, &records[i]->copy);

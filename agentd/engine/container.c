@@ -504,7 +504,6 @@ static int common(const struct service *service, const char *ns, const struct vo
 	return set_mounts(service, ns, volumes, context, host, failure);
 }
 
-/* The engine's volumes are plain directories, so other drivers and quotas are refused. */
 static int volumes_check(const struct volume *volumes, size_t count, struct failure *failure)
 {
 	static const char *const hint = "omit the volume's `driver` and `quota` in the manifest";
@@ -512,12 +511,12 @@ static int volumes_check(const struct volume *volumes, size_t count, struct fail
 	for (size_t i = 0; i < count; i++) {
 		const struct volume *volume = &volumes[i];
 
-		if (volume->driver == VOLUME_BTRFS || volume->driver == VOLUME_ZFS)
+		if (volume->driver == VOLUME_ZFS)
 			return failure_set(failure, FAILURE_REFUSED, hint,
 					   "cannot create volume %s: this machine supports only "
-					   "plain directories (driver dir)",
+					   "the drivers dir and btrfs",
 					   volume->name);
-		if (volume->quota)
+		if (volume->quota && volume->driver != VOLUME_BTRFS)
 			return failure_set(
 				failure, FAILURE_REFUSED, hint,
 				"cannot create volume %s: plain directories do not support quotas",

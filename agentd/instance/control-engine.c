@@ -30,14 +30,16 @@ static bool is_unanswered(const struct engine_answer *answer)
 
 /* Retries the start of an instance that was ready before. The engine's refusal may be temporary:
  * the engine may be overloaded, or may still hold a port for a container that has just exited.
- * Without the retry, a failed deploy could leave the committed instance stopped. */
+ * Without the retry, a failed deploy could leave the committed instance stopped. A pool may be
+ * mounted at any time. */
 static bool start_later(struct control *control, const char *message)
 {
 	_cleanup_free_ char *reason = NULL;
 	uint64_t delay;
 
 	if (control->fact->state != INSTANCE_UNREADY || control->want != WANT_RUN ||
-	    control->refusals >= START_REFUSALS_MAX)
+	    (control->refusals >= START_REFUSALS_MAX &&
+	     !marks_any(control->agentd, MARK_POOL, control->mounts)))
 		return false;
 	reason = xasprintf("the engine cannot start the container: %s; retrying", message);
 	if (!streq(control->fact->reason, reason)) {
@@ -183,8 +185,12 @@ static bool bar_start(struct control *control)
 			       is_deploy_running(control) ? control->fact->deploy : NULL);
 	_cleanup_free_ char *reason = NULL;
 
-	if (!copy || copy->state != COPY_REPLACED)
-		return copy || control->outdated;
+	control->verified |= is_deploy_running(control);
+	if (!copy || !settling_is_final(copy))
+		return copy || control->outdated ||
+		       freezer_holds(control->agentd->freezer, control->mounts) ||
+		       (!control->verified &&
+			marks_any(control->agentd, MARK_GUARDED, control->mounts));
 	reason = mounts_reason(control->agentd, copy);
 	control->start_wanted = false;
 	control_event(control, EVENT_REFUSED, reason);
@@ -255,7 +261,8 @@ static void on_policy(const struct engine_answer *answer, void *userdata)
  *
  * Until its deploy ends, agentd restarts every instance itself. The engine runs a helper program to
  * change a policy, which would slow down the traffic switch. The same holds until its copies are
- * live, because the engine would start the container at boot even if the move has been given up. */
+ * live, because the engine would start the container at boot even if the move has been given up,
+ * and for a marked copy. */
 void control_allow_restarts(struct control *control)
 {
 	const struct instance *fact = control->fact;
@@ -269,7 +276,9 @@ void control_allow_restarts(struct control *control)
 	if (control->engine_restarts || control->policy)
 		return;
 	if (secrets_in_files(control->service) || control->agentd->engine->podman ||
-	    is_deploy_running(control) || mounts_barring(control->agentd, control->mounts, NULL)) {
+	    is_deploy_running(control) || mounts_barring(control->agentd, control->mounts, NULL) ||
+	    marks_any(control->agentd, MARK_GUARDED, control->mounts) ||
+	    marks_any(control->agentd, MARK_POOL, control->mounts)) {
 		records_set_restart(control->agentd->records, fact->id, true);
 		return;
 	}

@@ -34,6 +34,23 @@ static void clear_policy(struct control *control)
 			   control, &control->policy);
 }
 
+void control_take_restarts(struct control *control)
+{
+	records_set_restart(control->agentd->records, control->fact->id, true);
+	clear_policy(control);
+}
+
+void control_set_frozen(struct control *control, bool frozen)
+{
+	bool before = control->frozen;
+
+	control->frozen = frozen;
+	if (frozen)
+		prober_free(steal(control->prober));
+	else if (before && control->container)
+		control_inspect(control);
+}
+
 bool control_hold(struct control *control, const struct container_seen *seen)
 {
 	const struct volume_copy *copy =

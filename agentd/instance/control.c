@@ -88,6 +88,8 @@ static void begin_probe(struct control *control)
 	const char *address = control->fact->address;
 
 	prober_free(steal(control->prober));
+	if (control->frozen)
+		return;
 	if (control->service && control->service->host_network)
 		address = control->agentd->network.address;
 	control->prober = prober_new(control->agentd, control->service, control->container, address,

@@ -85,6 +85,8 @@ struct control {
 	struct timer *restart;	       /* delay before agentd restarts the container itself */
 	/* Restart if the next inspection shows that the process has exited. */
 	bool restart_due;
+	bool verified; /* a head or its deploy has shown that no standby has replaced its copies */
+	bool frozen;   /* one of its volumes is frozen */
 	int64_t counted;      /* the engine's restart count while the process last ran */
 	unsigned restarts;    /* consecutive restarts by agentd */
 	bool inspect_again;   /* inspect when the pending request has completed */
@@ -147,6 +149,10 @@ char *control_output(const struct engine_answer *answer);
 /* --- control-volumes.c: the instances whose copies are not live */
 /* Whether the container must not run on the copies that it mounts. */
 bool control_is_barred(const struct control *control);
+/* Clears the container's restart policy, so that agentd restarts it. */
+void control_take_restarts(struct control *control);
+/* A frozen instance is neither probed nor started. */
+void control_set_frozen(struct control *control, bool frozen);
 /* Applies an inspection of a barred instance: clears its restart policy, and requests the stop of
  * its process. An instance that should run starts when it is no longer barred. Returns false if the
  * control was freed. */

@@ -11,6 +11,7 @@ struct gathered {
 	size_t n_containers;
 	struct filter_service *services;
 	size_t n_services;
+	struct pairs branches;
 	struct filter_publish *publishes;
 	size_t n_publishes;
 	struct filter_port *ports;
@@ -30,6 +31,7 @@ static void gathered_clear(struct gathered *all)
 	map_clear(&all->macs, NULL);
 	free(all->containers);
 	free(all->services);
+	pairs_free(&all->branches);
 	free(all->publishes);
 	free(all->ports);
 	free(all->links);
@@ -69,6 +71,8 @@ static void add_entry(const struct filter_entry *entry, const char *machine, str
 {
 	bool guarded = entry->machine && map_get(all->unconfirmed, entry->machine);
 
+	for (char **source = entry->sources; source && *source; source++)
+		pairs_add(&all->branches, entry->ns, *source);
 	for (size_t i = 0; i < entry->n_items; i++) {
 		const struct filter_seen *item = &entry->items[i];
 
@@ -226,6 +230,7 @@ char *filter_collect(const struct agentd *agentd, const struct filter_view *view
 	model.n_containers = all.n_containers;
 	model.services = all.services;
 	model.n_services = all.n_services;
+	model.branches = all.branches;
 	model.publishes = all.publishes;
 	model.n_publishes = all.n_publishes;
 	model.ports = all.ports;

@@ -36,6 +36,17 @@ bool filter_permits(const struct reach *reach, bool open, const char *ns, const 
 	return reach->all || strv_contains(reach->namespaces, from);
 }
 
+/* A branch has the passwords of its source, so only a rule that names the branch admits it. */
+static bool permits(const struct filter_model *model, const struct reach *reach, const char *ns,
+		    const char *from)
+{
+	for (size_t i = 0; i < model->branches.count; i++)
+		if (streq(model->branches.items[i].key, from) &&
+		    streq(model->branches.items[i].value, ns))
+			return reach && strv_contains(reach->namespaces, from);
+	return filter_permits(reach, model->open, ns, from);
+}
+
 static const struct reach *reach_of(const struct filter_model *model, const char *ns,
 				    const char *service)
 {
@@ -116,7 +127,7 @@ static void put_reachable(const struct filter_model *model, const struct targets
 	for (size_t i = 0; i < targets->n_items; i++) {
 		const struct target *target = &targets->items[i];
 
-		if (filter_permits(target->reach, model->open, target->container->ns, from))
+		if (permits(model, target->reach, target->container->ns, from))
 			element(elements, "%s", target->container->address);
 	}
 }
@@ -210,7 +221,7 @@ static void put_published(const struct filter_model *model, struct strbuf *rules
 		for (size_t j = 0; j < model->n_containers; j++) {
 			const struct filter_container *from = &model->containers[j];
 
-			if (!filter_permits(reach, model->open, publish->ns, from->ns))
+			if (!permits(model, reach, publish->ns, from->ns))
 				continue;
 			if (publish->address)
 				element(&at, "%s . %s . %s . %d", from->address, publish->address,

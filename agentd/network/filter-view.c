@@ -16,6 +16,7 @@ static void entry_free(void *p)
 	free(entry->items);
 	free(entry->ns);
 	free(entry->machine);
+	strv_free(entry->sources);
 	free(entry);
 }
 
@@ -24,6 +25,7 @@ static struct filter_entry *entry_of_head(const struct head *head)
 	struct filter_entry *entry = xcalloc(1, sizeof(*entry));
 
 	entry->ns = xstrdup(head->ns);
+	entry->sources = head_sources(head);
 	for (size_t i = 0; i < head->n_services; i++) {
 		struct filter_seen *item = array_add(entry->items, entry->n_items);
 

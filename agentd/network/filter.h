@@ -64,6 +64,7 @@ struct filter_model {
 	size_t n_containers;
 	const struct filter_service *services;
 	size_t n_services;
+	struct pairs branches; /* namespace → one of its sources; a key may be repeated */
 	const struct filter_publish *publishes;
 	size_t n_publishes;
 	const struct filter_port *ports;
@@ -86,7 +87,8 @@ bool filter_permits(const struct reach *reach, bool open, const char *ns, const 
 /* --- filter-view.c (pure): the filter's view of the log */
 struct filter_entry { /* the last entry of one subject */
 	char *ns;
-	char *machine; /* machine that runs the containers; NULL: the entry is a head */
+	char *machine;	/* machine that runs the containers; NULL: the entry is a head */
+	char **sources; /* for a head: the namespaces from which it is branched */
 	struct filter_seen {
 		char *service;
 		char *address;	    /* set for a container */

@@ -1,11 +1,12 @@
-/* Adoption: makes data that this machine already has a confirmed copy, which a commit can then
- * name. Another engine volume is copied, because the engine cannot rename it. */
+/* Adoption: makes data that this machine already has, or an operator's archive, a confirmed copy,
+ * which a commit can then name. Another engine volume is copied, because the engine cannot rename
+ * it. */
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
 static void on_copied(const struct volume_step *step, void *userdata)
 {
-	if (step->state != VOLUME_STEP_DONE || transfer_store(userdata, COPY_CONFIRMED))
+	if (step->state != VOLUME_STEP_DONE || transfer_confirm(userdata))
 		transfer_step(userdata, step);
 }
 
@@ -17,6 +18,43 @@ static void on_created(struct transfer *transfer)
 
 	transfer->job = job_start(transfer->agentd, &job, -1, on_copied, transfer);
 }
+
+/* --- an archive */
+
+void adoption_admit(int fd, void *userdata)
+{
+	struct transfer *transfer = userdata;
+	const struct volume_job job = { .kind = JOB_IMPORT, .path = transfer->path };
+
+	timer_free(steal(transfer->input));
+	transfer->job = job_start(transfer->agentd, &job, fd, on_copied, transfer);
+}
+
+static void on_no_input(void *userdata)
+{
+	struct transfer *transfer = userdata;
+
+	timer_free(steal(transfer->input));
+	tickets_revoke(transfer->agentd->tickets, transfer);
+	transfer_fail(transfer, "repeat the command on a machine of the cluster",
+		      "ployzctl has not connected to send the archive");
+}
+
+static void await_input(struct transfer *transfer)
+{
+	transfer->input = timer_new(transfer->agentd->daemon->loop, on_no_input, transfer);
+	timer_arm(transfer->input, INPUT_USEC);
+}
+
+static void on_room_listed(const struct map *volumes, const char *error, void *userdata)
+{
+	struct transfer *transfer = userdata;
+
+	transfer->inventory = NULL;
+	creation_start(transfer, volumes, error, await_input);
+}
+
+/* --- data of this machine */
 
 /* Of Ployz's own volumes, only a replaced copy or a complete copy of the same volume may be the
  * source. Returns false after failing the task. */
@@ -74,7 +112,8 @@ static void on_copy_listed(const struct map *volumes, const char *error, void *u
 		transfer_fail(transfer, NULL, "the copy is being removed");
 	} else if (transfer_state(transfer) == COPY_RECEIVING) {
 		transfer_fail(transfer, NULL, "the copy is incomplete");
-	} else if (transfer_state(transfer) == COPY_REPLACED) {
+	} else if (transfer_state(transfer) == COPY_REPLACED ||
+		   transfer_state(transfer) == COPY_KEPT) {
 		hint = xasprintf("to use its old data, run `ployzctl volume adopt %s/%s --on %s "
 				 "--from %s`",
 				 order->command.ns, order->volume,
@@ -98,10 +137,12 @@ void adoption_serve(struct bus_call *call, void *request, void *userdata)
 		if (transfer_has_set(transfer, COPY_CONFIRMED))
 			transfer->step.state = VOLUME_STEP_DONE;
 		else
-			transfer->inventory = inventory_ask(
-				agentd->engine,
-				transfer->order->source ? on_source_listed : on_copy_listed,
-				transfer);
+			transfer->inventory =
+				inventory_ask(agentd,
+					      transfer->order->input	? on_room_listed
+					      : transfer->order->source ? on_source_listed
+									: on_copy_listed,
+					      transfer);
 	}
 	if (transfer->task == TASK_ADOPT)
 		bus_call_ok(call, &transfer->step);

@@ -57,6 +57,8 @@ static void add_volume(struct catalog *catalog, const char *name,
 	if (!copy)
 		return;
 	copy->users = strv_copy(volume->users);
+	copy->driver = volume->in_pool ? VOLUME_BTRFS : VOLUME_AUTO;
+	copy->guarded = marks_has(catalog->agentd, MARK_GUARDED, name);
 	if (!copy->error)
 		copy->error = xstrdup(volume->error);
 	if (request->measure && volume->path)
@@ -93,14 +95,21 @@ static bool take_size(struct catalog *catalog, struct volume_copy *copy)
 	if (step->state == VOLUME_STEP_DONE || step->files > 0) {
 		copy->bytes = step->total_bytes;
 		copy->files = step->files;
+		copy->reflink = step->reflink;
 	}
 	if (step->state == VOLUME_STEP_FAILED && !copy->error)
 		copy->error = xstrdup(step->reason);
 	return true;
 }
 
-static void take_check(struct volume_listed *listed, const struct volume_step *step)
+static void take_check(struct volume_listed *listed, const struct volume_step *step,
+		       const char *pool)
 {
+	if (step->done_bytes > 0)
+		listed->pool_bytes = step->done_bytes;
+	else if (pool)
+		listed->pool_problem =
+			xasprintf("the pool %s is not a directory on a mounted btrfs", pool);
 	if (step->state == VOLUME_STEP_DONE || step->total_bytes > 0)
 		listed->free_bytes = step->total_bytes;
 	if (step->state == VOLUME_STEP_FAILED) {
@@ -123,7 +132,7 @@ static bool try_answer(struct catalog *catalog)
 		return false;
 	listed->measuring = !complete;
 	if (check)
-		take_check(listed, check);
+		take_check(listed, check, catalog->agentd->config->btrfs_pool);
 	/* Without the engine's directory, the check has measured nothing. */
 	if (!catalog->agentd->engine->root)
 		listed->free_bytes = -1;
@@ -180,7 +189,7 @@ void catalog_serve(struct bus_call *call, _unused_ void *request, void *userdata
 	catalog->wait = timer_new(agentd->daemon->loop, catalog_poll, agentd);
 	codec_init(&volume_listed_schema, &catalog->listed);
 	LIST_INSERT_HEAD(&agentd->transfers.catalogs, catalog, entry);
-	catalog->inventory = inventory_ask(agentd->engine, on_listed, catalog);
+	catalog->inventory = inventory_ask(agentd, on_listed, catalog);
 }
 
 void catalog_clear(struct transfers *transfers)

@@ -1,8 +1,10 @@
 /* Inventory: lists the engine's volumes, and then the containers that mount them. */
 #include "agentd/transfer/transfer.h"
+#include "agentd/agentd.h"
 
 struct inventory {
 	struct engine *engine;
+	const char *pool; /* may be NULL */
 	struct engine_request *request;
 	struct map volumes; /* name → struct engine_volume */
 	inventory_fn fn;
@@ -22,6 +24,8 @@ static void engine_volume_free(void *p)
 	free(volume->error);
 	strv_free(volume->users);
 	free(volume->running);
+	strv_free(volume->writers);
+	strv_free(volume->paused);
 	free(volume);
 }
 
@@ -35,21 +39,25 @@ void inventory_cancel(struct inventory *inventory)
 }
 
 /* The data of a volume with another driver or a device is not in its directory, at least while no
- * container runs. */
-static void add_volume(struct map *volumes, const json_t *json)
+ * container runs. That of a volume in the pool is in its device. */
+static void add_volume(struct map *volumes, const char *pool, const json_t *json)
 {
 	const char *name = text_of(json, "Name"), *driver = text_of(json, "Driver");
 	const char *device = text_of(json_object_get(json, "Options"), "device");
 	const char *path = text_of(json, "Mountpoint");
+	_cleanup_free_ char *subvolume = pool && name ? xasprintf("%s/%s", pool, name) : NULL;
 	struct engine_volume *volume;
 
 	if (!name || map_get(volumes, name))
 		return;
 	volume = xcalloc(1, sizeof(*volume));
+	volume->in_pool = device && streq(device, subvolume);
 	if (driver && !streq(driver, "local"))
 		volume->error = xasprintf(
 			"engine volume %s has the driver %s, and only local volumes can be copied",
 			name, driver);
+	else if (volume->in_pool)
+		volume->path = steal(subvolume);
 	else if (device)
 		volume->error = xasprintf("engine volume %s is a mount of %s, and only plain "
 					  "directories can be copied",
@@ -65,7 +73,7 @@ static void add_user(struct map *volumes, const json_t *container)
 {
 	const char *name =
 		json_string_value(json_array_get(json_object_get(container, "Names"), 0));
-	const char *state = text_of(container, "State");
+	const char *state = text_of(container, "State"), *id = text_of(container, "Id");
 	const json_t *mount;
 	size_t i;
 
@@ -79,9 +87,15 @@ static void add_user(struct map *volumes, const json_t *container)
 		if (!volume)
 			continue;
 		strv_push_unique(&volume->users, xstrdup(name));
-		if (!volume->running && (streq(state, "running") || streq(state, "paused") ||
-					 streq(state, "restarting") || streq(state, "stopping")))
+		if (!streq(state, "running") && !streq(state, "paused") &&
+		    !streq(state, "restarting") && !streq(state, "stopping"))
+			continue;
+		if (!volume->running)
 			volume->running = xstrdup(name);
+		if (id && !json_is_false(json_object_get(mount, "RW")))
+			strv_push_unique(streq(state, "paused") ? &volume->paused
+								: &volume->writers,
+					 xstrdup(id));
 	}
 }
 
@@ -121,17 +135,20 @@ static void on_volumes(const struct engine_answer *answer, void *userdata)
 		return;
 	}
 	json_array_foreach (list, i, volume)
-		add_volume(&inventory->volumes, volume);
+		add_volume(&inventory->volumes, inventory->pool, volume);
 	engine_ask(inventory->engine, "GET", "/containers/json?all=1", NULL, ENGINE_USEC,
 		   on_containers, inventory, &inventory->request);
 }
 
-struct inventory *inventory_ask(struct engine *engine, inventory_fn fn, void *userdata)
+struct inventory *inventory_ask(const struct agentd *agentd, inventory_fn fn, void *userdata)
 {
 	struct inventory *inventory = xmalloc(sizeof(*inventory));
 
-	*inventory = (struct inventory){ .engine = engine, .fn = fn, .userdata = userdata };
-	engine_ask(engine, "GET", "/volumes", NULL, ENGINE_USEC, on_volumes, inventory,
+	*inventory = (struct inventory){ .engine = agentd->engine,
+					 .pool = agentd->config->btrfs_pool,
+					 .fn = fn,
+					 .userdata = userdata };
+	engine_ask(agentd->engine, "GET", "/volumes", NULL, ENGINE_USEC, on_volumes, inventory,
 		   &inventory->request);
 	return inventory;
 }

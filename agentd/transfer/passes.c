@@ -3,10 +3,12 @@
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
-static void refuse(const struct transfer *transfer, struct bus_call *call, const char *verb,
-		   const char *reason)
+static void name_listing(struct transfer *transfer)
 {
-	steps_refuse(transfer->agentd, call, verb, transfer->order, NEXT_REPEAT, reason);
+	_cleanup_free_ char *key = xasprintf("%s %s %d", transfer->order->command.deploy,
+					     transfer->name, !!transfer->order->origin);
+
+	transfer->listing = hash_hex(key, strlen(key));
 }
 
 static void on_pass(const struct volume_step *step, void *userdata)
@@ -25,8 +27,12 @@ static void on_pass(const struct volume_step *step, void *userdata)
 static void on_admitted(int fd, void *userdata)
 {
 	struct transfer *transfer = userdata;
-	const struct volume_job job = { .kind = JOB_RECEIVE, .path = transfer->path };
+	struct volume_job job = { .kind = JOB_RECEIVE,
+				  .path = transfer->path,
+				  .source = transfer->source };
 
+	if (transfer->native)
+		job = transfer_pool_job(transfer, JOB_STREAM_RECEIVE);
 	transfer_begin(transfer, TASK_RECEIVE);
 	transfer->complete = false;
 	transfer->job = job_start(transfer->agentd, &job, fd, on_pass, transfer);
@@ -45,22 +51,26 @@ static void answer_ticket(struct transfer *transfer, struct bus_call *call)
 		return;
 	}
 	ticket.pass = transfer->passes + 1;
+	ticket.basis = transfer->source;
 	bus_call_ok(call,
 		    &(const struct volume_step){ .state = VOLUME_STEP_DONE, .ticket = &ticket });
 	codec_clear(&ticket_schema, &ticket);
 }
 
-static void on_created(struct transfer *transfer)
-{
-	transfer_step(transfer, &(const struct volume_step){ .state = VOLUME_STEP_DONE });
-}
-
 static void on_target_listed(const struct map *volumes, const char *error, void *userdata)
 {
 	struct transfer *transfer = userdata;
+	const struct volume_order *order = transfer->order;
+	_cleanup_free_ char *name = container_volume(transfer->agentd->migrated, transfer->ns,
+						     order->volume, order->basis);
+	const struct engine_volume *basis = volumes && order->basis ? map_get(volumes, name) : NULL;
 
 	transfer->inventory = NULL;
-	creation_start(transfer, volumes, error, on_created);
+	transfer->source = xstrdup(basis ? basis->path : NULL);
+	transfer->native = order->native;
+	if (order->native)
+		name_listing(transfer);
+	creation_start(transfer, volumes, error, transfer_done);
 }
 
 void passes_receive(struct bus_call *call, void *request, void *userdata)
@@ -72,11 +82,11 @@ void passes_receive(struct bus_call *call, void *request, void *userdata)
 		return;
 	if (transfer->task == TASK_NONE && !transfer->path) {
 		transfer_begin(transfer, TASK_CREATE);
-		transfer->inventory = inventory_ask(agentd->engine, on_target_listed, transfer);
+		transfer->inventory = inventory_ask(agentd, on_target_listed, transfer);
 	}
-	if (transfer->task == TASK_SEND || transfer->task == TASK_CONFIRM ||
-	    transfer->task == TASK_ADOPT) {
-		refuse(transfer, call, "receive", "the copy takes no more passes");
+	if (transfer->task != TASK_NONE && transfer->task != TASK_CREATE &&
+	    transfer->task != TASK_RECEIVE) {
+		transfer_refuse(transfer, call, "receive", "the copy takes no more passes");
 	} else if (transfer->task == TASK_NONE || transfer->step.state == VOLUME_STEP_DONE) {
 		answer_ticket(transfer, call);
 	} else {
@@ -92,11 +102,16 @@ void passes_receive(struct bus_call *call, void *request, void *userdata)
 static void on_connected(int fd, void *userdata)
 {
 	struct transfer *transfer = userdata;
-	const struct volume_job job = { .kind = JOB_SEND,
-					.path = transfer->path,
-					.listing = transfer->listing,
-					.rate = transfer->send->rate };
+	struct volume_job job = { .kind = JOB_SEND,
+				  .path = transfer->path,
+				  .listing = transfer->listing,
+				  .basis = transfer->send->ticket.basis,
+				  .local = transfer->send->local,
+				  .frozen = transfer->freeze };
 
+	if (transfer->native)
+		job = transfer_pool_job(transfer, JOB_STREAM_SEND);
+	job.rate = transfer->send->rate;
 	dial_free(steal(transfer->dial));
 	if (fd < 0)
 		transfer_fail(transfer, NEXT_STATUS, "cannot connect to %.100s: %s",
@@ -119,54 +134,74 @@ static void on_source_listed(const struct map *volumes, const char *error, void 
 	struct transfer *transfer = userdata;
 	const struct engine_volume *volume =
 		transfer_find(transfer, volumes, error, transfer->name);
-	_cleanup_free_ char *key =
-		xasprintf("%s %s", transfer->order->command.deploy, transfer->name);
 
 	transfer->inventory = NULL;
 	if (!volume)
 		return;
 	transfer->path = xstrdup(volume->path);
-	transfer->listing = hash_hex(key, strlen(key));
+	name_listing(transfer);
 	connect_target(transfer);
+}
+
+/* Whether a pass can be the final one. A move needs the seal; for a deploy that only reads the
+ * copy, the pass must send one instant of it. */
+static bool is_still(const struct transfer *transfer)
+{
+	const char *error;
+
+	if (!transfer->order->origin)
+		return transfer_has_set(transfer, COPY_SEALED);
+	if (transfer->freeze)
+		return freeze_state(transfer->freeze, &error) == FREEZE_HELD;
+	return transfer->native || transfer_state(transfer) == COPY_KEPT;
 }
 
 static void begin_pass(struct transfer *transfer, const struct volume_send *send)
 {
-	bool sealed = transfer_has_set(transfer, COPY_SEALED);
+	enum copy_state state = transfer_state(transfer);
+	bool readable =
+		state == COPY_LIVE ||
+		(send->origin ? state == COPY_KEPT : transfer_has_set(transfer, COPY_SEALED));
 
 	transfer_begin(transfer, TASK_SEND);
+	transfer->native = send->native;
 	volume_send_free(transfer->send);
 	transfer->send = codec_copy(&volume_send_schema, send);
 	transfer->complete = false;
-	if (!sealed && transfer_state(transfer) != COPY_LIVE)
-		transfer_fail(transfer, NEXT_STATUS, "the copy is %s",
-			      copy_state_names[transfer_state(transfer)]);
-	else if (!sealed && send->final)
-		transfer_fail(transfer, NEXT_REPEAT, "the copy is not sealed for the final pass");
+	if (!readable)
+		transfer_fail(transfer, NEXT_STATUS, "the copy is %s", copy_state_names[state]);
+	else if (send->final && !is_still(transfer) && transfer->freeze)
+		transfer_fail(transfer, NEXT_LAPSED, REASON_LAPSED);
+	else if (send->final && !is_still(transfer))
+		transfer_fail(transfer, NEXT_REPEAT, "the copy is not %s for the final pass",
+			      send->origin ? "frozen" : "sealed");
 	/* The files of that pass would never be sent again. */
 	else if (send->ticket.pass && send->ticket.pass <= transfer->passes)
 		transfer_fail(transfer, NEXT_REPEAT, "the target has not stored an earlier pass");
 	else if (transfer->path)
 		connect_target(transfer);
 	else
-		transfer->inventory =
-			inventory_ask(transfer->agentd->engine, on_source_listed, transfer);
+		transfer->inventory = inventory_ask(transfer->agentd, on_source_listed, transfer);
 }
 
 void passes_send(struct bus_call *call, void *request, void *userdata)
 {
 	const struct volume_send *send = request;
-	const struct volume_order order = { send->command, send->volume, send->generation, NULL };
+	const struct volume_order order = { .command = send->command,
+					    .volume = send->volume,
+					    .generation = send->generation,
+					    .origin = send->origin };
 	struct transfer *transfer = transfers_take(userdata, call, &order);
 
 	if (!transfer)
 		return;
-	if (transfer->task != TASK_SEND && (transfer->task != TASK_NONE || transfer->path)) {
-		refuse(transfer, call, "send", "the copy is the source of no more passes");
+	if (transfer->task != TASK_SEND && transfer->task != TASK_FREEZE &&
+	    (transfer->task != TASK_NONE || transfer->path)) {
+		transfer_refuse(transfer, call, "send", "the copy is the source of no more passes");
 		return;
 	}
 	if (transfer->send && send->pass < transfer->send->pass) {
-		refuse(transfer, call, "send", "a later pass has begun");
+		transfer_refuse(transfer, call, "send", "a later pass has begun");
 		return;
 	}
 	if (!transfer->send || send->pass > transfer->send->pass)
@@ -180,29 +215,46 @@ static void on_digest(const struct volume_step *step, void *userdata)
 {
 	struct transfer *transfer = userdata;
 
-	if (step->state != VOLUME_STEP_DONE || transfer->send ||
-	    transfer_store(transfer, COPY_CONFIRMED))
+	if (step->state != VOLUME_STEP_DONE || transfer->send || transfer_confirm(transfer))
 		transfer_step(transfer, step);
+}
+
+/* The source of a stream may have changed since the snapshot that it has sent. */
+static void begin_digest(struct transfer *transfer)
+{
+	_cleanup_free_ char *sent =
+		transfer->native && transfer->send
+			? xasprintf("%s/" STREAM_PASSES_PREFIX "%s/%lld",
+				    transfer->agentd->config->btrfs_pool, transfer->listing,
+				    (long long)transfer->passes)
+			: NULL;
+	const struct volume_job job = { .kind = JOB_DIGEST,
+					.path = sent ? sent : transfer->path,
+					.frozen = transfer->freeze };
+
+	transfer_begin(transfer, TASK_CONFIRM);
+	transfer->job = job_start(transfer->agentd, &job, -1, on_digest, transfer);
 }
 
 void passes_confirm(struct bus_call *call, void *request, void *userdata)
 {
 	struct transfer *transfer = transfers_take(userdata, call, request);
-	struct volume_job job = { .kind = JOB_DIGEST };
 
 	if (!transfer)
 		return;
 	if (transfer->task == TASK_CONFIRM ||
 	    (transfer->task == TASK_RECEIVE && transfer->step.state != VOLUME_STEP_DONE)) {
 		bus_call_ok(call, &transfer->step);
+	} else if (transfer->complete && transfer->freeze && !is_still(transfer)) {
+		steps_refuse(transfer->agentd, call, "confirm", transfer->order, NEXT_LAPSED,
+			     REASON_LAPSED);
 	} else if (!transfer->complete ||
-		   !transfer_has_set(transfer, transfer->send ? COPY_SEALED : COPY_RECEIVING)) {
-		refuse(transfer, call, "confirm",
-		       "no final pass has succeeded since agentd took the deploy's lock");
+		   !(transfer->send ? is_still(transfer)
+				    : transfer_has_set(transfer, COPY_RECEIVING))) {
+		transfer_refuse(transfer, call, "confirm",
+				"no final pass has succeeded since agentd took the deploy's lock");
 	} else {
-		transfer_begin(transfer, TASK_CONFIRM);
-		job.path = transfer->path;
-		transfer->job = job_start(transfer->agentd, &job, -1, on_digest, transfer);
+		begin_digest(transfer);
 		bus_call_ok(call, &transfer->step);
 	}
 }

@@ -13,7 +13,9 @@ struct removal {
 	struct bus_call *call; /* waits for the end, or NULL */
 	struct timer *wait;    /* answers `call` */
 	struct timer *next;    /* begins an attempt, or forgets a failure */
+	bool more;	       /* see removals_start() */
 	struct inventory *inventory;
+	struct job *job;
 	struct engine_request *request;
 };
 
@@ -24,6 +26,7 @@ static void removal_free(void *p)
 	if (removal->call)
 		bus_call_drop(removal->call);
 	inventory_cancel(removal->inventory);
+	job_cancel(removal->job);
 	engine_cancel(removal->request);
 	timer_free(removal->wait);
 	timer_free(removal->next);
@@ -42,9 +45,12 @@ static void forget(struct removal *removal)
 static void answer(void *userdata)
 {
 	struct removal *removal = userdata;
+	struct volume_step step = removal->step;
 
+	if (removal->more && step.state == VOLUME_STEP_DONE)
+		step.state = VOLUME_STEP_RUNNING;
 	if (removal->call)
-		bus_call_ok(steal(removal->call), &removal->step);
+		bus_call_ok(steal(removal->call), &step);
 }
 
 /* `reason` is NULL after success. A failure is kept for a client that is between two requests. */
@@ -73,7 +79,9 @@ static void finish(struct removal *removal, const char *hint, const char *reason
 static void drop_state(struct removal *removal)
 {
 	const struct volume_remove *copy = removal->copy;
-	int r = copies_drop(removal->agentd->copies, copy->ns, copy->volume, copy->generation);
+	int r = marks_remove(removal->agentd, MARK_GUARDED, removal->name)
+			?: marks_remove(removal->agentd, MARK_POOL, removal->name)
+			?: copies_drop(removal->agentd->copies, copy->ns, copy->volume, copy->generation);
 	_cleanup_free_ char *reason =
 		r < 0 ? xasprintf("cannot remove its state from %s: %s",
 				  removal->agentd->config->daemon.state, strerror(-r))
@@ -107,11 +115,49 @@ static void fail_mounted(struct removal *removal, const char *container)
 	finish(removal, hint, reason);
 }
 
+static void delete_volume(struct removal *removal)
+{
+	_cleanup_free_ char *path = xasprintf("/volumes/%s", removal->name);
+
+	engine_ask(removal->agentd->engine, "DELETE", path, NULL, REMOVAL_USEC, on_deleted, removal,
+		   &removal->request);
+}
+
+static void on_destroyed(const struct volume_step *step, void *userdata)
+{
+	struct removal *removal = userdata;
+
+	if (step->state == VOLUME_STEP_RUNNING)
+		return;
+	removal->job = NULL;
+	if (step->state == VOLUME_STEP_DONE)
+		delete_volume(removal);
+	else
+		finish(removal, step->hint, step->reason);
+}
+
+/* A snapshot stops counting as one before its files vanish. Returns false after a failure. */
+static bool retire(struct removal *removal)
+{
+	const struct volume_remove *copy = removal->copy;
+	struct copies *copies = removal->agentd->copies;
+	const struct volume_copy *record =
+		copies_get(copies, copy->ns, copy->volume, copy->generation);
+	int r = record && record->state == COPY_KEPT ? copies_retire(copies, record) : 0;
+
+	/* A full disk must not prevent the removal that frees it. */
+	if (r < 0 && r != -ENOSPC && r != -EDQUOT)
+		finish(removal, failure_write_hint(r), strerror(-r));
+	return r == 0 || r == -ENOSPC || r == -EDQUOT;
+}
+
 static void on_listed(const struct map *volumes, const char *error, void *userdata)
 {
 	struct removal *removal = userdata;
 	const struct engine_volume *volume = volumes ? map_get(volumes, removal->name) : NULL;
-	_cleanup_free_ char *path = xasprintf("/volumes/%s", removal->name);
+	const struct volume_job destroy = { .kind = JOB_DESTROY,
+					    .path = removal->agentd->config->btrfs_pool,
+					    .name = removal->name };
 
 	removal->inventory = NULL;
 	if (error)
@@ -120,9 +166,12 @@ static void on_listed(const struct map *volumes, const char *error, void *userda
 		drop_state(removal);
 	else if (volume->users)
 		fail_mounted(removal, volume->users[0]);
+	else if (!retire(removal))
+		return;
+	else if (volume->in_pool)
+		removal->job = job_start(removal->agentd, &destroy, -1, on_destroyed, removal);
 	else
-		engine_ask(removal->agentd->engine, "DELETE", path, NULL, REMOVAL_USEC, on_deleted,
-			   removal, &removal->request);
+		delete_volume(removal);
 }
 
 static void on_next(void *userdata)
@@ -140,7 +189,7 @@ static void on_next(void *userdata)
 	if (transfer && transfer->creation)
 		timer_arm(removal->next, REMOVAL_RETRY_USEC);
 	else
-		removal->inventory = inventory_ask(agentd->engine, on_listed, removal);
+		removal->inventory = inventory_ask(agentd, on_listed, removal);
 }
 
 static struct removal *removal_new(struct agentd *agentd, const struct volume_remove *copy,
@@ -159,7 +208,7 @@ static struct removal *removal_new(struct agentd *agentd, const struct volume_re
 }
 
 void removals_start(struct agentd *agentd, const struct volume_remove *copy, const char *deploy,
-		    struct bus_call *call)
+		    struct bus_call *call, bool more)
 {
 	_cleanup_free_ char *name =
 		container_volume(agentd->migrated, copy->ns, copy->volume, copy->generation);
@@ -171,6 +220,7 @@ void removals_start(struct agentd *agentd, const struct volume_remove *copy, con
 		return;
 	answer(removal);
 	removal->call = call;
+	removal->more = more;
 	if (removal->step.state != VOLUME_STEP_RUNNING) {
 		answer(removal);
 		forget(removal);
@@ -183,9 +233,9 @@ void removals_start(struct agentd *agentd, const struct volume_remove *copy, con
 
 void removals_discard(const struct volume_copy *copy, void *userdata)
 {
-	const struct volume_remove which = { copy->ns, copy->volume, copy->generation };
+	const struct volume_remove which = { copy->ns, copy->volume, copy->generation, false };
 
-	removals_start(userdata, &which, NULL, NULL);
+	removals_start(userdata, &which, NULL, NULL, false);
 }
 
 /* The step has a reason if the copy is kept as a replaced one. */
@@ -204,15 +254,20 @@ static void answer_undone(const struct agentd *agentd, struct bus_call *call,
 void removals_abort(struct bus_call *call, void *request, void *userdata)
 {
 	const struct volume_order *order = request;
-	const struct volume_remove copy = { order->command.ns, order->volume, order->generation };
+	const struct volume_remove copy = { order->command.ns, order->volume, order->generation,
+					    false };
 	struct agentd *agentd = userdata;
 	_cleanup_free_ char *reason = NULL;
 	int r;
 
 	transfers_abort(agentd, order);
+	if (order->origin && !order->basis) {
+		bus_call_ok(call, &(const struct volume_step){ .state = VOLUME_STEP_DONE });
+		return;
+	}
 	r = copies_undo(agentd->copies, &order->command, order->volume, order->generation);
 	if (r > 0) {
-		removals_start(agentd, &copy, order->command.deploy, call);
+		removals_start(agentd, &copy, order->command.deploy, call, false);
 	} else if (r == 0) {
 		answer_undone(agentd, call, &copy);
 	} else {

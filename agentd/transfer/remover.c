@@ -36,11 +36,10 @@ static const char *user_of(const struct agentd *agentd, const struct head *head,
 {
 	_cleanup_free_ char *name =
 		container_volume(agentd->migrated, copy->ns, copy->volume, copy->generation);
-	const struct transfer *transfer = map_get(&agentd->transfers.map, name);
 	const char *open = head->open ? head->open->deploy : NULL;
 
 	if ((record && record->state != COPY_REPLACED && streq(record->deploy, open)) ||
-	    (transfer && !transfer->ended && streq(transfer->order->command.deploy, open)))
+	    (open && streq(transfers_user(&agentd->transfers, name), open)))
 		return open;
 	return NULL;
 }
@@ -53,9 +52,21 @@ static void decide(struct agentd *agentd, struct bus_call *call, const struct he
 	const struct volume_copy *record =
 		copies_get(agentd->copies, copy->ns, copy->volume, copy->generation);
 	const char *deploy = head ? user_of(agentd, head, copy, record) : NULL;
-	_cleanup_free_ char *hint = NULL;
+	_cleanup_free_ char *hint = NULL, *name = container_volume(agentd->migrated, copy->ns,
+								   copy->volume, copy->generation);
+	int r;
 
-	if (head && is_named(agentd, head, copy, record)) {
+	if (copy->guard) {
+		r = marks_remove(agentd, MARK_GUARDED, name);
+		if (r < 0)
+			steps_refuse(agentd, call, "release", &order, failure_write_hint(r),
+				     strerror(-r));
+		else
+			bus_call_ok(call, &(const struct volume_step){ .state = VOLUME_STEP_DONE });
+	} else if (archives_read(agentd->transfers.archives, name)) {
+		steps_refuse(agentd, call, "remove", &order, "wait for the end of the export",
+			     "this snapshot is being exported");
+	} else if (head && is_named(agentd, head, copy, record)) {
 		hint = xasprintf("to delete the volume, run `ployzctl volume rm %s/%s`", copy->ns,
 				 copy->volume);
 		steps_refuse(agentd, call, "remove", &order, hint, "this is its current copy");
@@ -63,7 +74,7 @@ static void decide(struct agentd *agentd, struct bus_call *call, const struct he
 		hint = xasprintf("run `ployzctl deploy attach %s` to wait for its end", deploy);
 		steps_refuse(agentd, call, "remove", &order, hint, "a deploy is using this copy");
 	} else {
-		removals_start(agentd, copy, NULL, call);
+		removals_start(agentd, copy, NULL, call, false);
 	}
 }
 

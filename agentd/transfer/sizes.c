@@ -96,7 +96,9 @@ const struct volume_step *sizes_check(struct sizes *sizes)
 {
 	const char *root = sizes->agentd->engine->root;
 	_cleanup_free_ char *path = root ? xasprintf("%s/volumes", root) : NULL;
-	const struct volume_job job = { .kind = JOB_CHECK, .path = path };
+	const struct volume_job job = { .kind = JOB_CHECK,
+					.path = path,
+					.source = sizes->agentd->config->btrfs_pool };
 	struct size *size = map_get(&sizes->map, CHECK);
 
 	if (size)

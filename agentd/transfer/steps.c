@@ -18,7 +18,8 @@ void steps_refuse(const struct agentd *agentd, struct bus_call *call, const char
 		  const struct volume_order *order, const char *hint, const char *reason)
 {
 	_cleanup_free_ char *text =
-		steps_reason(agentd, verb, order->command.ns, order->volume, reason);
+		steps_reason(agentd, verb, order->origin ? order->origin : order->command.ns,
+			     order->volume, reason);
 	const struct volume_step step = { .state = VOLUME_STEP_FAILED,
 					  .reason = text,
 					  .hint = (char *)hint };

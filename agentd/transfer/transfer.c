@@ -4,6 +4,13 @@
 
 void transfer_setup(struct agentd *agentd)
 {
+	const struct volume_job forget = { .kind = JOB_STREAM_FORGET,
+					   .path = agentd->config->btrfs_pool };
+
+	/* The transfers of the previous agentd have ended with it. */
+	if (forget.path)
+		job_start(agentd, &forget, -1, NULL, NULL);
+	agentd->transfers.archives = archives_new(agentd);
 	agentd->transfers.sizes = sizes_new(agentd, catalog_poll);
 	copies_on_discard(agentd->copies, removals_discard, agentd);
 }
@@ -13,6 +20,7 @@ void transfer_teardown(struct agentd *agentd)
 	struct transfers *transfers = &agentd->transfers;
 
 	catalog_clear(transfers);
+	archives_free(transfers->archives);
 	remover_clear(transfers);
 	removals_clear(transfers);
 	transfers_clear(transfers);

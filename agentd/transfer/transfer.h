@@ -1,6 +1,6 @@
-/* Lists, sends, receives, adopts and removes the copies of volumes. agentd has no access to their
- * files: the engine creates and deletes volumes, and ployz-volume reads and writes them. It may use
- * engine/, output/, locks/, volume/, stream/ and lib/. */
+/* Lists, sends, receives, clones, adopts, exports and removes the copies of volumes. agentd has no
+ * access to their files: the engine creates and deletes volumes, and ployz-volume reads and writes
+ * them. It may use engine/, output/, locks/, volume/, stream/ and lib/. */
 #ifndef PLOYZ_AGENTD_TRANSFER_H
 #define PLOYZ_AGENTD_TRANSFER_H
 
@@ -22,6 +22,9 @@
 #define REMOVAL_ATTEMPTS 4
 #define REMOVAL_RETRY_USEC 250000ull
 #define NEXT_ENGINE "run `docker info` on that machine to check the engine"
+#define INPUT_USEC (60 * 1000000ull) /* time for the operator to connect with an archive */
+#define REASON_LAPSED "the copy took longer than its writers may stay frozen"
+#define NEXT_LAPSED "repeat the command when less is being written, or use the driver btrfs"
 
 struct agentd;
 
@@ -43,20 +46,34 @@ struct engine_volume {
 	char *error;   /* the reason if `path` is NULL */
 	char **users;  /* names of the containers */
 	char *running; /* one of them that is running, or NULL */
+	/* Ids of the containers that mount it writable and run, or are paused. */
+	char **writers, **paused;
+	bool in_pool;
 };
 /* `volumes` maps names to struct engine_volume, and is borrowed. It is NULL if there is an `error`.
  * The request has been freed. */
 typedef void (*inventory_fn)(const struct map *volumes, const char *error, void *userdata);
 struct inventory;
 /* `fn` is called once, after this function has returned. */
-struct inventory *inventory_ask(struct engine *engine, inventory_fn fn, void *userdata);
+struct inventory *inventory_ask(const struct agentd *agentd, inventory_fn fn, void *userdata);
 void inventory_cancel(struct inventory *inventory);
 
 /* --- transfers.c: the work of a deploy on one copy */
-enum transfer_task { TASK_NONE, TASK_CREATE, TASK_RECEIVE, TASK_SEND, TASK_CONFIRM, TASK_ADOPT };
+enum transfer_task {
+	TASK_NONE,
+	TASK_CREATE,
+	TASK_RECEIVE,
+	TASK_SEND,
+	TASK_CONFIRM,
+	TASK_ADOPT,
+	TASK_FREEZE,
+	TASK_CLONE,
+	TASK_PROVIDE
+};
 struct transfer {
 	struct agentd *agentd;
 	struct volume_order *order; /* the deploy and the copy */
+	const char *ns;		    /* of the copy; points into `order` */
 	char *name;		    /* of the engine volume */
 	char *path;		    /* its directory; NULL: not known yet */
 	enum transfer_task task;    /* the current or last task */
@@ -66,7 +83,12 @@ struct transfer {
 	bool complete;		    /* the last pass has succeeded; on the source, it was final */
 	struct volume_send *send;   /* the last pass that was requested, or NULL */
 	char *listing;		    /* the helper's name for the state of the passes, or NULL */
-	char *source;		    /* the directory to adopt, or NULL */
+	bool native;		    /* the passes are btrfs streams */
+	bool confirmed;		    /* the new copy is complete and synced */
+	char *source;		    /* the directory to adopt or clone, or the basis, or NULL */
+	char *original;		    /* the engine volume to clone, or NULL */
+	struct timer *input;	    /* set while an import waits for the operator */
+	struct freeze *freeze;
 	struct inventory *inventory;
 	struct dial *dial;
 	struct job *job;
@@ -75,10 +97,13 @@ struct transfer {
 	void (*created)(struct transfer *transfer);
 };
 struct transfers {
-	struct map map;	     /* engine name → struct transfer */
+	/* Engine name → struct transfer. Several deploys may read one copy, so the key of such a
+	 * transfer also has the deploy. */
+	struct map map;
 	struct map removals; /* engine name → struct removal */
 	struct jobs jobs;
 	struct sizes *sizes;
+	struct archives *archives;
 	LIST_HEAD(, catalog) catalogs;
 	LIST_HEAD(, remover) removers;
 };
@@ -91,6 +116,8 @@ void transfers_abort(struct agentd *agentd, const struct volume_order *order);
 /* Ends the transfers whose deploy no longer holds its lock. */
 void transfers_unlocked(struct agentd *agentd);
 void transfers_clear(struct transfers *transfers);
+/* Returns a deploy that is copying from or to this engine volume (borrowed), or NULL. */
+const char *transfers_user(const struct transfers *transfers, const char *name);
 /* Stops the transfer's work for good. */
 void transfer_end(struct transfer *transfer);
 bool transfer_is_busy(const struct transfer *transfer);
@@ -100,6 +127,15 @@ enum copy_state transfer_state(const struct transfer *transfer);
 bool transfer_has_set(const struct transfer *transfer, enum copy_state state);
 /* Stores the copy's state. Returns false after failing the task. */
 bool transfer_store(struct transfer *transfer, enum copy_state state);
+/* Marks the new copy as complete; a snapshot stays incomplete until it is kept. Returns false after
+ * failing the task. */
+bool transfer_confirm(struct transfer *transfer);
+/* Returns a job on the copy's subvolume; its strings are borrowed. */
+struct volume_job transfer_pool_job(const struct transfer *transfer, enum job_kind kind);
+/* Answers a command that does not fit the transfer's state. */
+void transfer_refuse(const struct transfer *transfer, struct bus_call *call, const char *verb,
+		     const char *reason);
+void transfer_done(struct transfer *transfer);
 void transfer_begin(struct transfer *transfer, enum transfer_task task);
 /* Takes a step of the current task, and notifies the deploy if the step is final. */
 void transfer_step(struct transfer *transfer, const struct volume_step *step);
@@ -128,6 +164,28 @@ void steps_notify(struct agentd *agentd, const char *deploy, const char *ns, con
  * `volumes` and `error` are the arguments of an inventory_fn. */
 void creation_start(struct transfer *transfer, const struct map *volumes, const char *error,
 		    void (*created)(struct transfer *transfer));
+void creation_provide(struct bus_call *call, void *request, void *userdata);
+
+/* --- snapshots.c: agentd.volume.freeze, thaw, clone, keep and trim */
+void snapshots_freeze(struct bus_call *call, void *request, void *userdata);
+void snapshots_thaw(struct bus_call *call, void *request, void *userdata);
+void snapshots_clone(struct bus_call *call, void *request, void *userdata);
+void snapshots_keep(struct bus_call *call, void *request, void *userdata);
+void snapshots_trim(struct bus_call *call, void *request, void *userdata);
+void snapshots_freezer_changed(struct agentd *agentd);
+/* Returns the standbys and the guarded copies on this machine, as a list of struct volume_copy. */
+json_t *snapshots_standbys(const struct agentd *agentd);
+
+/* --- archives.c: agentd.volume.export and import */
+struct archives;
+struct archives *archives_new(struct agentd *agentd);
+void archives_free(struct archives *archives);
+void archives_export(struct bus_call *call, void *request, void *userdata);
+void archives_import(struct bus_call *call, void *request, void *userdata);
+/* Whether this engine volume is being exported. */
+bool archives_read(const struct archives *archives, const char *name);
+/* Gives the snapshots of kind CAPTURE_EXPORT time to be read, and removes them afterwards. */
+void archives_expect(struct archives *archives);
 
 /* --- passes.c: agentd.volume.receive, send and confirm. `userdata` is the struct agentd. */
 void passes_receive(struct bus_call *call, void *request, void *userdata);
@@ -136,12 +194,15 @@ void passes_confirm(struct bus_call *call, void *request, void *userdata);
 
 /* --- adoption.c: agentd.volume.adopt */
 void adoption_serve(struct bus_call *call, void *request, void *userdata);
+/* A ticket_fn for the archive of an import; `userdata` is the struct transfer. */
+void adoption_admit(int fd, void *userdata);
 
 /* --- removals.c: deletes copies, and serves agentd.volume.abort */
 /* Deletes the engine volume, and then the copy's state. `call` (may be NULL) gets a step, and
- * `deploy` (may be NULL) an event at the end. */
+ * `deploy` (may be NULL) an event at the end. If `more` is set, a success is answered as running.
+ */
 void removals_start(struct agentd *agentd, const struct volume_remove *copy, const char *deploy,
-		    struct bus_call *call);
+		    struct bus_call *call, bool more);
 void removals_abort(struct bus_call *call, void *request, void *userdata);
 /* A copies_discard_fn; `userdata` is the struct agentd. */
 void removals_discard(const struct volume_copy *copy, void *userdata);

@@ -4,8 +4,9 @@
 #include "agentd/agentd.h"
 
 static const char *const verbs[] = {
-	[TASK_NONE] = "move", [TASK_CREATE] = "create",	  [TASK_RECEIVE] = "receive",
-	[TASK_SEND] = "send", [TASK_CONFIRM] = "confirm", [TASK_ADOPT] = "adopt",
+	[TASK_NONE] = "move",	  [TASK_CREATE] = "create",   [TASK_RECEIVE] = "receive",
+	[TASK_SEND] = "send",	  [TASK_CONFIRM] = "confirm", [TASK_ADOPT] = "adopt",
+	[TASK_FREEZE] = "freeze", [TASK_CLONE] = "clone",     [TASK_PROVIDE] = "prepare",
 };
 
 /* --- the table */
@@ -16,6 +17,7 @@ static void stop_work(struct transfer *transfer)
 	inventory_cancel(steal(transfer->inventory));
 	dial_free(steal(transfer->dial));
 	job_cancel(steal(transfer->job));
+	timer_free(steal(transfer->input));
 }
 
 static void transfer_free(void *p)
@@ -23,6 +25,7 @@ static void transfer_free(void *p)
 	struct transfer *transfer = p;
 
 	stop_work(transfer);
+	freeze_free(transfer->freeze);
 	engine_cancel(transfer->creation);
 	codec_clear(&volume_step_schema, &transfer->step);
 	volume_order_free(transfer->order);
@@ -31,15 +34,21 @@ static void transfer_free(void *p)
 	free(transfer->path);
 	free(transfer->listing);
 	free(transfer->source);
+	free(transfer->original);
 	free(transfer);
 }
 
 void transfer_end(struct transfer *transfer)
 {
 	_cleanup_free_ char *listing = steal(transfer->listing);
-	const struct volume_job forget = { .kind = JOB_FORGET, .listing = listing };
+	const struct volume_job forget = {
+		.kind = transfer->native ? JOB_STREAM_FORGET : JOB_FORGET,
+		.path = transfer->native ? transfer->agentd->config->btrfs_pool : NULL,
+		.listing = listing,
+	};
 
 	stop_work(transfer);
+	freeze_free(steal(transfer->freeze));
 	transfer->ended = true;
 	if (listing)
 		job_start(transfer->agentd, &forget, -1, NULL, NULL);
@@ -67,22 +76,43 @@ void transfers_clear(struct transfers *transfers)
 	map_clear(&transfers->map, transfer_free);
 }
 
+const char *transfers_user(const struct transfers *transfers, const char *name)
+{
+	for (struct map_item *i = NULL; (i = map_next(&transfers->map, i));) {
+		const struct transfer *transfer = i->value;
+
+		if (!transfer->ended &&
+		    (streq(transfer->name, name) || streq(transfer->original, name)))
+			return transfer->order->command.deploy;
+	}
+	return NULL;
+}
+
+static bool only_reads(const struct volume_order *order)
+{
+	return order->origin && !order->basis;
+}
+
 /* The result belongs to an earlier deploy only if it has ended. */
 static struct transfer *transfer_add(struct agentd *agentd, const struct volume_order *order)
 {
-	_cleanup_free_ char *name = container_volume(agentd->migrated, order->command.ns,
-						     order->volume, order->generation);
+	_cleanup_free_ char *name = container_volume(
+		agentd->migrated, only_reads(order) ? order->origin : order->command.ns,
+		order->volume, order->generation);
+	_cleanup_free_ char *key =
+		only_reads(order) ? xasprintf("%s %s", name, order->command.deploy) : xstrdup(name);
 	struct transfer *transfer;
 
 	transfers_unlocked(agentd);
-	transfer = map_get(&agentd->transfers.map, name);
+	transfer = map_get(&agentd->transfers.map, key);
 	if (transfer)
 		return transfer;
 	transfer = xcalloc(1, sizeof(*transfer));
 	transfer->agentd = agentd;
 	transfer->order = codec_copy(&volume_order_schema, order);
+	transfer->ns = only_reads(order) ? transfer->order->origin : transfer->order->command.ns;
 	transfer->name = steal(name);
-	map_put(&agentd->transfers.map, transfer->name, transfer);
+	map_put(&agentd->transfers.map, key, transfer);
 	return transfer;
 }
 
@@ -112,8 +142,7 @@ static const struct volume_copy *record_of(const struct transfer *transfer)
 {
 	const struct volume_order *order = transfer->order;
 
-	return copies_get(transfer->agentd->copies, order->command.ns, order->volume,
-			  order->generation);
+	return copies_get(transfer->agentd->copies, transfer->ns, order->volume, order->generation);
 }
 
 enum copy_state transfer_state(const struct transfer *transfer)
@@ -131,12 +160,8 @@ bool transfer_has_set(const struct transfer *transfer, enum copy_state state)
 	       streq(copy->deploy, transfer->order->command.deploy);
 }
 
-bool transfer_store(struct transfer *transfer, enum copy_state state)
+static bool stored(struct transfer *transfer, int r)
 {
-	const struct volume_order *order = transfer->order;
-	int r = copies_set(transfer->agentd->copies, &order->command, order->volume,
-			   order->generation, state);
-
 	if (r == -EPERM)
 		transfer_fail(transfer, NEXT_REPEAT, "the copy is %s",
 			      copy_state_names[transfer_state(transfer)]);
@@ -146,7 +171,46 @@ bool transfer_store(struct transfer *transfer, enum copy_state state)
 	return r >= 0;
 }
 
+bool transfer_store(struct transfer *transfer, enum copy_state state)
+{
+	const struct volume_order *order = transfer->order;
+
+	return stored(transfer, copies_set(transfer->agentd->copies, &order->command, order->volume,
+					   order->generation, state));
+}
+
+bool transfer_confirm(struct transfer *transfer)
+{
+	transfer->confirmed =
+		transfer->order->capture ||
+		stored(transfer, copies_confirm(transfer->agentd->copies, transfer->order));
+	return transfer->confirmed;
+}
+
 /* --- tasks */
+
+struct volume_job transfer_pool_job(const struct transfer *transfer, enum job_kind kind)
+{
+	return (struct volume_job){
+		.kind = (int)kind,
+		.path = transfer->agentd->config->btrfs_pool,
+		.name = transfer->name,
+		.listing = transfer->listing,
+		.pass = transfer->passes + 1,
+		.quota = transfer->order->quota,
+	};
+}
+
+void transfer_refuse(const struct transfer *transfer, struct bus_call *call, const char *verb,
+		     const char *reason)
+{
+	steps_refuse(transfer->agentd, call, verb, transfer->order, NEXT_REPEAT, reason);
+}
+
+void transfer_done(struct transfer *transfer)
+{
+	transfer_step(transfer, &(const struct volume_step){ .state = VOLUME_STEP_DONE });
+}
 
 bool transfer_is_busy(const struct transfer *transfer)
 {
@@ -172,9 +236,9 @@ void transfer_step(struct transfer *transfer, const struct volume_step *step)
 	transfer->job = NULL;
 	if (step->state == VOLUME_STEP_FAILED) {
 		free(transfer->step.reason);
-		transfer->step.reason =
-			steps_reason(transfer->agentd, verbs[transfer->task], order->command.ns,
-				     order->volume, step->reason);
+		transfer->step.reason = steps_reason(
+			transfer->agentd, order->input ? "import" : verbs[transfer->task],
+			transfer->ns, order->volume, step->reason);
 		log_warning("%s", transfer->step.reason);
 	}
 	steps_notify(transfer->agentd, order->command.deploy, order->command.ns, order->volume,

@@ -25,6 +25,7 @@ static const struct codec_field copy_record_fields[] = {
 	FIELD(struct copy_record, epoch, CODEC_INT),
 	FIELD(struct copy_record, before, CODEC_ENUM, .flags = CODEC_REQUIRED,
 	      .names = copy_state_names),
+	FIELD(struct copy_record, disposable, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 static const struct codec_schema copy_record_schema = SCHEMA(copy_record);
@@ -64,7 +65,8 @@ static struct copy_record *record_read(const char *path, const char *ns, const c
 	    codec_parse(&copy_record_schema, text, size, CODEC_LENIENT, (void **)&record, NULL) >=
 		    0 &&
 	    streq(record->copy.ns, ns) && streq(record->copy.volume, volume) &&
-	    record->copy.generation == generation && record->copy.state != COPY_LIVE)
+	    record->copy.generation == generation && record->copy.state != COPY_LIVE &&
+	    (record->copy.state != COPY_KEPT || record->copy.capture))
 		return record;
 	record_free(record);
 	record = record_new(ns, volume, generation, COPY_REPLACED);
@@ -225,11 +227,64 @@ int copies_set(struct copies *copies, const struct agent_command *command, const
 	return save(copies, record);
 }
 
-int copies_use(struct copies *copies, const struct copy_record *old)
+static struct copy_record *record_next(const struct copy_record *old)
 {
 	struct copy_record *record = codec_copy(&copy_record_schema, old);
 
 	free(steal(record->copy.since));
+	return record;
+}
+
+/* Returns a successor of the record that the order's deploy is receiving, or NULL. */
+static struct copy_record *received(const struct copies *copies, const struct volume_order *order,
+				    enum copy_state state)
+{
+	const struct copy_record *old =
+		copies_record(copies, order->command.ns, order->volume, order->generation);
+	struct copy_record *record;
+
+	if (!old || old->copy.state != COPY_RECEIVING ||
+	    !streq(old->copy.deploy, order->command.deploy))
+		return NULL;
+	record = record_next(old);
+	record->copy.state = (int)state;
+	record->disposable = order->disposable;
+	return record;
+}
+
+int copies_confirm(struct copies *copies, const struct volume_order *order)
+{
+	struct copy_record *record = received(copies, order, COPY_CONFIRMED);
+
+	return record ? save(copies, record)
+		      : copies_set(copies, &order->command, order->volume, order->generation,
+				   COPY_CONFIRMED);
+}
+
+int copies_keep(struct copies *copies, const struct volume_order *order)
+{
+	struct copy_record *record = received(copies, order, COPY_KEPT);
+
+	if (!record)
+		return -EPERM;
+	record->copy.capture = codec_copy(&capture_schema, order->capture);
+	return save(copies, record);
+}
+
+int copies_retire(struct copies *copies, const struct volume_copy *snapshot)
+{
+	struct copy_record *record = record_next(
+		copies_record(copies, snapshot->ns, snapshot->volume, snapshot->generation));
+
+	record->copy.state = COPY_RECEIVING;
+	capture_free(steal(record->copy.capture));
+	return save(copies, record);
+}
+
+int copies_use(struct copies *copies, const struct copy_record *old)
+{
+	struct copy_record *record = record_next(old);
+
 	record->before = COPY_REPLACED;
 	return save(copies, record);
 }

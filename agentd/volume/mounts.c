@@ -53,7 +53,7 @@ static const struct copy_record *first_unused(const struct agentd *agentd, char 
 
 	for (const struct copy_record *record; (record = copies_next(agentd->copies, &cursor));)
 		if (record->copy.state == COPY_CONFIRMED && record->before == COPY_RECEIVING &&
-		    mounts_contain(agentd, names, &record->copy))
+		    !record->disposable && mounts_contain(agentd, names, &record->copy))
 			return record;
 	return NULL;
 }
@@ -82,6 +82,7 @@ char *mounts_state(const struct agentd *agentd, const struct volume_copy *copy)
 		[COPY_CONFIRMED] = "is not committed",
 		[COPY_SEALED] = "is sealed for a move",
 		[COPY_REPLACED] = "was replaced by a newer one",
+		[COPY_KEPT] = "is a snapshot",
 	};
 
 	return xasprintf("the copy of volume %s/%s on machine %s %s%s", copy->ns, copy->volume,

@@ -9,12 +9,18 @@ bool settling_permits(enum copy_state from, enum copy_state to, bool own)
 		return from == COPY_LIVE;
 	case COPY_CONFIRMED:
 		/* A deploy confirms what it has received, or adopts a complete copy. */
-		return own == (from == COPY_RECEIVING);
+		return from != COPY_KEPT && own == (from == COPY_RECEIVING);
 	case COPY_LIVE:
 	case COPY_REPLACED:
+	case COPY_KEPT:
 		return false;
 	}
 	return false;
+}
+
+bool settling_is_final(const struct volume_copy *copy)
+{
+	return copy->state == COPY_REPLACED || copy->state == COPY_KEPT;
 }
 
 bool settling_may_run(const struct volume_copy *copy, const char *deploy)
@@ -34,7 +40,7 @@ bool settling_is_outdated(const struct volume_copy *copy, const struct head *hea
 {
 	const struct head_volume *row = head_volume(head, copy->volume, NULL);
 
-	return row && row->mode == VOLUME_EXCLUSIVE && !settling_is_named(copy, head, machine);
+	return row && row->mode != VOLUME_SHARED && !settling_is_named(copy, head, machine);
 }
 
 /* What a head shows of the deploy that has set a copy's state. */
@@ -105,7 +111,7 @@ enum settlement settling_decide(const struct copy_record *record,
 	enum kind kind = kind_of(record);
 	bool named = settling_is_named(copy, input->head, input->machine);
 
-	assert(copy->state != COPY_LIVE && copy->state != COPY_REPLACED);
+	assert(copy->state != COPY_LIVE && !settling_is_final(copy));
 	/* Only this deploy or a later one can have made a generation above its epoch. */
 	if (outcome == OUTCOME_LOST && kind == KIND_SEALED) {
 		const struct head_volume *row = head_volume(input->head, copy->volume, NULL);

@@ -6,6 +6,7 @@
 #include <assert.h>
 
 #include "agentd/engine/engine.h"
+#include "lib/daemon/problem.h"
 #include "lib/ployz.h"
 
 struct agentd;
@@ -23,9 +24,12 @@ struct copy_record {
 	/* enum copy_state to return to if the deploy fails; COPY_RECEIVING: the deploy has created
 	 * the copy. */
 	int before;
+	bool disposable; /* see struct volume_order */
 };
 /* Whether a command may change the state. `own`: the same deploy has set `from`. */
 bool settling_permits(enum copy_state from, enum copy_state to, bool own);
+/* Whether no head changes the state any more. */
+bool settling_is_final(const struct volume_copy *copy);
 /* Whether a container of this deploy may run on the copy; `copy` is NULL if it is live. */
 bool settling_may_run(const struct volume_copy *copy, const char *deploy);
 /* Whether the head (may be NULL) names this copy on `machine`. */
@@ -72,11 +76,17 @@ const struct copy_record *copies_next(const struct copies *copies, const struct 
  * engine has no such volume yet. */
 int copies_set(struct copies *copies, const struct agent_command *command, const char *volume,
 	       int64_t generation, enum copy_state state);
+/* Makes a received copy confirmed. */
+int copies_confirm(struct copies *copies, const struct volume_order *order);
+/* Makes a received copy a snapshot. */
+int copies_keep(struct copies *copies, const struct volume_order *order);
+/* Makes a snapshot an incomplete copy again, which the next head discards. */
+int copies_retire(struct copies *copies, const struct volume_copy *snapshot);
 /* Records that a container may write to a received copy, so that a failed deploy keeps it. */
 int copies_use(struct copies *copies, const struct copy_record *record);
 /* Reverts what this deploy has set: a sealed or adopted copy gets its earlier state, and a used one
- * becomes replaced. Returns 1 and changes nothing for an unused copy that the deploy has created;
- * the caller then removes it. */
+ * becomes replaced. Returns 1 and changes nothing for an unused copy that the deploy has created,
+ * also a snapshot; the caller then removes it. */
 int copies_undo(struct copies *copies, const struct agent_command *command, const char *volume,
 		int64_t generation);
 /* Makes a copy live or replaced, as a head demands. */
@@ -89,6 +99,51 @@ int copies_drop(struct copies *copies, const char *ns, const char *volume, int64
 typedef void (*copies_discard_fn)(const struct volume_copy *copy, void *userdata);
 void copies_on_discard(struct copies *copies, copies_discard_fn discard, void *userdata);
 void copies_discard(const struct copies *copies, const struct volume_copy *copy);
+
+/* --- marks.c: `name` is that of an engine volume. The int functions return 0 or a negative errno.
+ */
+enum mark {
+	MARK_GUARDED, /* a standby may have replaced the copy, so the head must be read first */
+	MARK_POOL,    /* the pool may not be mounted yet, and the engine would not try again */
+};
+bool marks_has(const struct agentd *agentd, enum mark mark, const char *name);
+bool marks_any(const struct agentd *agentd, enum mark mark, char *const *names);
+/* Returns the names that have the mark; the caller owns the list. */
+char **marks_list(const struct agentd *agentd, enum mark mark);
+int marks_set(const struct agentd *agentd, enum mark mark, const char *name);
+int marks_remove(const struct agentd *agentd, enum mark mark, const char *name);
+
+/* --- freezer.c: pauses the writers of volumes for at most FREEZE_USEC */
+struct freezer;
+/* `changed` is called with `agentd` after every change. Returns 0, or a negative errno after
+ * logging it; the caller frees *ret in both cases. */
+int freezer_new(struct agentd *agentd, loop_fn changed, struct freezer **ret);
+void freezer_free(struct freezer *freezer);
+/* Whether the freezer has paused this container, or may have. */
+bool freezer_knows(const struct freezer *freezer, const char *container);
+/* Whether one of these engine volumes is frozen, so that no container may start on it. */
+bool freezer_holds(const struct freezer *freezer, char *const *volumes);
+/* Lets every freeze lapse. Returns true if no container is left to resume. */
+bool freezer_release(struct freezer *freezer);
+void freezer_check(const struct freezer *freezer, struct problem_list *list);
+
+enum freeze_state {
+	FREEZE_PAUSING,
+	FREEZE_FAILED,
+	FREEZE_HELD,
+	FREEZE_RESUMING,
+	FREEZE_RESUMED,
+	FREEZE_LAPSED, /* the containers were resumed before freeze_end() */
+};
+struct freeze;
+/* Pauses the containers with these ids. Returns 0, or a negative errno if it cannot store them. */
+int freeze_new(struct freezer *freezer, const char *volume, char *const *containers,
+	       struct freeze **ret);
+/* Sets *ret_error (borrowed) in FREEZE_FAILED. */
+enum freeze_state freeze_state(const struct freeze *freeze, const char **ret_error);
+/* Both resume the containers that no other freeze needs. */
+void freeze_end(struct freeze *freeze);
+void freeze_free(struct freeze *freeze);
 
 /* --- mounts.c: the copies that a container mounts. The caller owns the strings that it returns. */
 /* Adds the generation that the head (may be NULL) names for each volume that has none. */

@@ -32,6 +32,9 @@ struct rollout *rollout_new(const struct rollout_ops *ops, void *userdata, const
 	r->ns = request_namespace(r->request);
 	if (r->request->manifest)
 		r->manifest = codec_copy(&manifest_schema, r->request->manifest);
+	for (size_t i = 0; r->manifest && i < request->digests.count; i++)
+		pairs_add(&r->pinned, request->digests.items[i].key,
+			  request->digests.items[i].value);
 	r->read.rollout = r->write.rollout = r;
 	r->lease.state = HELD_TAKING;
 	r->record = record_new(r);
@@ -87,6 +90,7 @@ void rollout_free(struct rollout *r)
 	failure_clear(&r->lease.failure);
 	free(r->cancelled);
 	free(r->outcome);
+	free(r->taken);
 	deploy_request_free(r->request);
 	free(r);
 }

@@ -53,7 +53,8 @@ static void ask_adoption(struct rollout *r, struct participant *p)
 	const struct volume_change *change = r->request->change;
 	struct volume_order order = { .volume = change->volumes[0],
 				      .generation = change->generation,
-				      .source = change->source };
+				      .source = change_imports(r) ? NULL : change->source,
+				      .input = change_imports(r) };
 
 	rollout_command(r, &order.command);
 	if (p->locked)
@@ -102,8 +103,9 @@ enum phase_result phase_adopt_poll(struct rollout *r)
 		return PHASE_DONE;
 	if (step && step->state == VOLUME_STEP_FAILED)
 		return rollout_failf(r, FAILURE_FAILED, step->hint, "%s", move_reason(step));
-	if (!rpc_is_due(&p->rpc, r->now_usec, false))
+	if (!rpc_is_due(&p->rpc, r->now_usec, r->copy_ended))
 		return PHASE_WAIT;
+	r->copy_ended = false;
 	if (step)
 		report_copy(r, step);
 	ask_adoption(r, p);
@@ -119,7 +121,9 @@ static void append_entry(struct rollout *r, const char *subject, char *volume)
 	_cleanup_free_ char *now = r->ops->now_text(r), *nonce = r->ops->nonce(r);
 	bool adopts = change_adopts(r);
 	const struct volume_move move = {
-		.kind = adopts ? MOVE_ADOPT : MOVE_REMOVE,
+		.kind = change_imports(r) ? MOVE_IMPORT
+			: adopts	  ? MOVE_ADOPT
+					  : MOVE_REMOVE,
 		.ns = (char *)r->ns,
 		.volume = volume,
 		.deploy = r->request->deploy,

@@ -4,12 +4,24 @@
  * large one has arrived. */
 #include "leased/phases/phases.h"
 
+/* A snapshot does not change, so its final pass is its only one. */
+static bool takes_rounds(const struct move *move)
+{
+	return !move_is_clone(move) && move->survey.role != ROLE_RESTORE;
+}
+
+static enum phase_result poll_pass(struct rollout *r, struct move *move)
+{
+	return takes_rounds(move) ? pass_poll(r, move) : PHASE_DONE;
+}
+
 static void begin_round(struct rollout *r)
 {
 	r->rounds++;
 	r->round_usec = r->now_usec;
 	for (size_t i = 0; i < r->n_moves; i++)
-		pass_begin(r->moves[i], false);
+		if (takes_rounds(r->moves[i]))
+			pass_begin(r->moves[i], false);
 }
 
 enum phase_result phase_copy_start(struct rollout *r)
@@ -23,7 +35,7 @@ enum phase_result phase_copy_start(struct rollout *r)
 
 enum phase_result phase_copy_poll(struct rollout *r)
 {
-	enum phase_result result = moves_poll(r, pass_poll);
+	enum phase_result result = moves_poll(r, poll_pass);
 	uint64_t took = r->now_usec - r->round_usec;
 
 	if (result != PHASE_DONE)
@@ -31,7 +43,7 @@ enum phase_result phase_copy_poll(struct rollout *r)
 	if (r->rounds < ROUNDS_MAX && took > ROUND_SHORT_USEC && took < r->previous_round_usec) {
 		r->previous_round_usec = took;
 		begin_round(r);
-		return moves_poll(r, pass_poll);
+		return moves_poll(r, poll_pass);
 	}
 	for (size_t i = 0; i < r->n_moves; i++)
 		r->moves[i]->evidence->copy_ms = (int64_t)((r->now_usec - r->phase_usec) / 1000);

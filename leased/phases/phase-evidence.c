@@ -48,7 +48,9 @@ static void append(struct rollout *r, struct volume_move *evidence)
 enum phase_result phase_evidence_start(struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_moves; i++)
-		r->moves[i]->evidence->pause_ms = (int64_t)((r->now_usec - r->paused_usec) / 1000);
+		if (!move_captures(&r->moves[i]->survey))
+			r->moves[i]->evidence->pause_ms =
+				(int64_t)((r->now_usec - r->paused_usec) / 1000);
 	return read_last(r);
 }
 

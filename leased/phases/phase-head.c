@@ -1,5 +1,5 @@
-/* The `head` and `load` phases: read the head and, for a rollback or relocation, the stored release
- * to deploy. */
+/* The `head` and `load` phases: read the head and, for a rollback, a restore or a relocation, the
+ * stored release to deploy. A snapshot reads the history instead; see struct head. */
 #include "leased/phases/phases.h"
 
 static void read_head(struct rollout *r)
@@ -30,17 +30,23 @@ enum phase_result phase_head_poll(struct rollout *r)
 
 /* --- rollback */
 
+static const char *action(const struct rollout *r)
+{
+	return r->request->capture	? "take a snapshot"
+	       : r->request->relocation ? "move the services"
+					: "restore the volumes";
+}
+
 static enum phase_result not_found(struct rollout *r, int64_t to)
 {
 	_cleanup_free_ char *hint =
 		xasprintf("run `ployzctl ns history %s` to list the stored revisions", r->ns);
 
-	if (r->request->relocation)
-		return rollout_failf(
-			r, FAILURE_INVALID, "deploy its manifest once more, then " NEXT_REPEAT,
-			"cannot move the services of namespace %s: its manifest is not "
-			"in the store",
-			r->ns);
+	if (rollout_redeploys(r))
+		return rollout_failf(r, FAILURE_INVALID,
+				     "deploy its manifest once more, then " NEXT_REPEAT,
+				     "cannot %s of namespace %s: its manifest is not in the store",
+				     action(r), r->ns);
 	return rollout_failf(
 		r, FAILURE_INVALID, hint,
 		"cannot roll back namespace %s to revision %lld: that revision is not in the store",
@@ -50,11 +56,9 @@ static enum phase_result not_found(struct rollout *r, int64_t to)
 static enum phase_result load_committed(struct rollout *r)
 {
 	if (!r->base)
-		return rollout_failf(
-			r, FAILURE_INVALID, NULL,
-			"cannot move the services of namespace %s: it has no committed "
-			"revision",
-			r->ns);
+		return rollout_failf(r, FAILURE_INVALID, NULL,
+				     "cannot %s of namespace %s: it has no committed revision",
+				     action(r), r->ns);
 	/* Otherwise the rollout would undo a late commit that it finds when it opens the deploy. */
 	r->request->plan_seq = (int64_t)head_committed(r->base, r->sequence);
 	r->request->to = r->base->revision;
@@ -71,9 +75,9 @@ enum phase_result phase_load_start(struct rollout *r)
 {
 	_cleanup_free_ char *subject = NULL;
 
-	if (r->request->relocation)
+	if (rollout_redeploys(r) || (r->request->capture && !r->base))
 		return load_committed(r);
-	if (!streq(r->request->verb, "rollback"))
+	if (!streq(r->request->verb, "rollback") && !r->request->capture)
 		return PHASE_DONE;
 	if (!r->base)
 		return rollout_failf(r, FAILURE_INVALID, NULL,
@@ -94,6 +98,12 @@ static uint64_t find_release(struct rollout *r, int64_t revision)
 	for (size_t i = 0; i < r->read.n_entries; i++) {
 		_cleanup_(head_freep) struct head *head = entry_head(&r->read.entries[i], NULL);
 
+		for (size_t j = 0; head && j < head->n_earlier; j++)
+			if (head->earlier[j].revision == revision && head->earlier[j].release) {
+				release = (uint64_t)head->earlier[j].release;
+				free(r->release_hash);
+				r->release_hash = steal(head->earlier[j].hash);
+			}
 		if (!head || head->revision != revision || !head->release)
 			continue;
 		release = (uint64_t)head->release;
@@ -147,6 +157,10 @@ enum phase_result phase_load_poll(struct rollout *r)
 	result = rollout_poll_read(r);
 	if (result != PHASE_DONE)
 		return result;
+	if (r->request->capture) {
+		captures_remember(r, &r->read);
+		return PHASE_DONE;
+	}
 	if (r->read.n_entries &&
 	    !subject_match(SUBJECT_NAMESPACE, r->read.entries[0].subject, NULL, NULL))
 		return take_release(r, to);

@@ -5,7 +5,7 @@
 /* A deploy that changes nothing needs no participant. */
 static bool is_needed(const struct rollout *r)
 {
-	return !r->nothing && r->manifest && r->plan->changes;
+	return r->request->capture || (!r->nothing && r->manifest && r->plan->changes);
 }
 
 static const struct instance *find(const struct agent_locked *locked, const char *id)

@@ -1,4 +1,5 @@
-/* The `measure` phase: refuses a move that cannot succeed, before anything is copied or stopped. */
+/* The `measure` phase: refuses a copy that cannot succeed, before anything is copied or stopped,
+ * and chooses the method and the generation of each. */
 #include "leased/phases/phases.h"
 
 static enum phase_result poll_side(struct rollout *r, struct move *move, enum side which)
@@ -6,7 +7,8 @@ static enum phase_result poll_side(struct rollout *r, struct move *move, enum si
 	struct move_side *side = &move->sides[which];
 	const struct volume_listed *listed = side->rpc.answer;
 	char *volumes[] = { move->volume->name, NULL };
-	const struct volume_list list = { (char *)r->ns, volumes, which == SIDE_SOURCE };
+	const struct volume_list list = { (char *)(which == SIDE_SOURCE ? move->survey.ns : r->ns),
+					  volumes, which == SIDE_SOURCE };
 
 	if (rpc_verdict(&side->rpc, r->now_usec, RETRY_LIMIT_USEC) == VERDICT_ERROR)
 		return rollout_rpc_error(r, &side->rpc);
@@ -17,27 +19,106 @@ static enum phase_result poll_side(struct rollout *r, struct move *move, enum si
 	return PHASE_WAIT;
 }
 
-static enum phase_result poll_source(struct rollout *r, struct move *move)
+static enum phase_result poll_sides(struct rollout *r, struct move *move)
 {
-	return poll_side(r, move, SIDE_SOURCE);
+	enum phase_result result = PHASE_DONE;
+
+	for (enum side side = SIDE_SOURCE; result == PHASE_DONE && side < SIDES; side++)
+		if (move->sides[side].machine)
+			result = poll_side(r, move, side);
+	return result;
 }
 
-static enum phase_result poll_target(struct rollout *r, struct move *move)
+/* The new generation must differ from every one that the target has or gets. */
+static void choose_generation(const struct rollout *r, size_t index)
 {
-	return poll_side(r, move, SIDE_TARGET);
+	struct move *move = r->moves[index];
+	const struct volume_listed *listed = move->survey.target;
+	int64_t highest = move->sides[SIDE_TARGET].generation - 1;
+
+	for (size_t i = 0; i < listed->n_copies; i++)
+		highest = MAX2(highest, listed->copies[i].generation);
+	for (size_t i = 0; i < index; i++)
+		if (r->moves[i]->volume == move->volume)
+			highest = MAX2(highest, r->moves[i]->sides[SIDE_TARGET].generation);
+	move->sides[SIDE_TARGET].generation = move->evidence->generation = highest + 1;
+}
+
+/* Finds the previous standby, or refuses a name that is taken. */
+static enum phase_result compare_snapshots(struct rollout *r, struct move *move)
+{
+	const struct volume_listed *listed = move->survey.target;
+	_cleanup_free_ char *name = captures_name(r);
+
+	for (size_t i = 0; i < listed->n_copies; i++) {
+		const struct volume_copy *copy = &listed->copies[i];
+
+		if (!copy->capture)
+			continue;
+		if (captures_kind(r) == CAPTURE_STANDBY && copy->capture->kind == CAPTURE_STANDBY)
+			move->basis = MAX2(move->basis, copy->generation);
+		else if (streq(copy->capture->name, name))
+			return rollout_failf(
+				r, FAILURE_REFUSED, "choose another name",
+				"cannot take a snapshot of volume %s/%s: snapshot %s exists", r->ns,
+				move->volume->name, name);
+	}
+	return PHASE_DONE;
+}
+
+static enum phase_result check_quota(struct rollout *r, const struct move *move)
+{
+	uint64_t quota = volumes_quota(r, move->volume->name),
+		 bytes = (uint64_t)move->evidence->bytes;
+	_cleanup_free_ char *size = size_human(bytes), *limit = size_human(quota);
+
+	/* The pool may have compressed what it already has. */
+	if (!quota || bytes <= quota || move_source(&move->survey)->driver == VOLUME_BTRFS)
+		return PHASE_DONE;
+	return rollout_failf(r, FAILURE_REFUSED, "raise its `quota`",
+			     "cannot copy volume %s/%s: it has %s, but its quota is %s", r->ns,
+			     move->volume->name, size, limit);
+}
+
+static enum phase_result take(struct rollout *r, size_t index)
+{
+	struct move *move = r->moves[index];
+	const struct move_side *side = &move->sides[move_retired(move)];
+	const struct volume_copy *source = move_source(&move->survey);
+	const struct volume_copy *retired =
+		side->machine ? volume_listed_find(side->rpc.answer, r->ns, move->volume->name,
+						   side->generation)
+			      : NULL;
+
+	move->method = move_method(&move->survey);
+	move->guarded = (retired && retired->guarded) ||
+			(source->capture && source->capture->kind == CAPTURE_STANDBY);
+	move->evidence->bytes = MAX2(source->bytes, (int64_t)0);
+	move->evidence->files = MAX2(source->files, (int64_t)0);
+	choose_generation(r, index);
+	return move->survey.role == ROLE_SNAPSHOT ? compare_snapshots(r, move)
+						  : check_quota(r, move);
 }
 
 static enum phase_result check(struct rollout *r)
 {
 	_cleanup_free_ struct move_survey *surveys = xcalloc(r->n_moves, sizeof(*surveys));
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	enum phase_result result = PHASE_DONE;
 
-	for (size_t i = 0; i < r->n_moves; i++)
-		surveys[i] = (struct move_survey){ r->moves[i]->volume,
-						   r->moves[i]->sides[SIDE_SOURCE].rpc.answer,
-						   r->moves[i]->sides[SIDE_TARGET].rpc.answer };
-	return move_check(r->ns, surveys, r->n_moves, &failure) < 0 ? rollout_fail(r, &failure)
-								    : PHASE_DONE;
+	for (size_t i = 0; i < r->n_moves; i++) {
+		struct move *move = r->moves[i];
+
+		move->survey.source = move->sides[SIDE_SOURCE].rpc.answer;
+		move->survey.target = move->sides[SIDE_TARGET].rpc.answer;
+		surveys[i] = move->survey;
+	}
+	if (move_check(surveys, r->n_moves, &failure) < 0)
+		return rollout_fail(r, &failure);
+	r->freezes = move_freezes(surveys, r->n_moves);
+	for (size_t i = 0; result == PHASE_DONE && i < r->n_moves; i++)
+		result = take(r, i);
+	return result;
 }
 
 enum phase_result phase_measure_start(struct rollout *r)
@@ -47,9 +128,7 @@ enum phase_result phase_measure_start(struct rollout *r)
 
 enum phase_result phase_measure_poll(struct rollout *r)
 {
-	enum phase_result result = moves_poll(r, poll_source);
+	enum phase_result result = moves_poll(r, poll_sides);
 
-	if (result == PHASE_DONE)
-		result = moves_poll(r, poll_target);
 	return result == PHASE_DONE ? check(r) : result;
 }

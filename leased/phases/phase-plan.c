@@ -3,6 +3,8 @@
 
 enum phase_result phase_plan_start(struct rollout *r)
 {
+	if (r->request->capture)
+		return captures_plan(r);
 	if (r->nothing || !r->manifest)
 		return PHASE_DONE;
 	planning_restart(r);

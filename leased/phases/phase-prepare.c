@@ -146,7 +146,8 @@ static void settle(struct rollout *r, struct candidate *c, const struct agent_pr
 	free(c->hash);
 	c->hash = service_hash(c->service, digest);
 	if (c->action != SLOT_REPLACE || c->slot->digest || !old || !c->old_runs ||
-	    !streq(old->hash, c->hash) || !streq(old->machine, c->slot->machine))
+	    moves_concern(r, c->service) || !streq(old->hash, c->hash) ||
+	    !streq(old->machine, c->slot->machine))
 		return;
 	c->action = SLOT_KEEP;
 	c->state = CANDIDATE_READY;

@@ -153,7 +153,7 @@ enum phase_result phase_preview_poll(struct rollout *r)
 		if (rpc_await(&r->participants[i]->list))
 			return PHASE_WAIT;
 	if (!r->manifest) {
-		r->nothing = !r->request->change && is_clean(r);
+		r->nothing = !r->request->change && !r->request->capture && is_clean(r);
 		r->outcome = xstrdup(r->nothing ? "nothing to clean" : "cleaned");
 		if (r->nothing)
 			note_unlisted(r);

@@ -46,7 +46,8 @@ static enum phase_result check_unrecorded(struct rollout *r, const struct plan_v
 			const struct volume_copy *copy = &listed->copies[j];
 
 			if (streq(copy->volume, volume->name) && copy->generation > 1 &&
-			    copy->state != COPY_REPLACED && volume_copy_is_complete(copy) &&
+			    copy->state != COPY_REPLACED && copy->state != COPY_KEPT &&
+			    volume_copy_is_complete(copy) &&
 			    !head_volume(r->head, volume->name, p->machine))
 				return refuse_unrecorded(r, p->machine, copy);
 		}

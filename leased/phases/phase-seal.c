@@ -1,5 +1,5 @@
-/* The `seal` phase: drains and stops the instances that mount a moving volume, and then has the
- * volume's machine promise that nothing runs on it while the deploy is open. */
+/* The `seal` phase: drains and stops the instances that mount a copy which is replaced, and then
+ * has the volume's machine promise that nothing runs on it while the deploy is open. */
 #include "leased/phases/phases.h"
 
 static enum phase_result stop_all(struct rollout *r)
@@ -20,15 +20,18 @@ static enum phase_result stop_all(struct rollout *r)
 
 static enum phase_result seal(struct rollout *r, struct move *move)
 {
-	const struct volume_step *step = move->sides[SIDE_SOURCE].rpc.answer;
+	const struct move_side *side = &move->sides[move_retired(move)];
+	const struct volume_step *step = side->rpc.answer;
 
+	if (!side->machine)
+		return PHASE_DONE;
 	if (step && step->state == VOLUME_STEP_RUNNING && r->now_usec - r->sealing_usec > SEAL_USEC)
 		return rollout_failf(r, FAILURE_FAILED, step->hint ? step->hint : NEXT_REPEAT,
 				     "cannot seal volume %s/%s on machine %s within %llu s: %s",
 				     r->ns, move->volume->name, move->volume->from,
 				     SEAL_USEC / 1000000,
 				     step->reason ? step->reason : "it is still in use");
-	return move_step(r, move, SIDE_SOURCE, SUBJECT_COPY_SEAL);
+	return move_step(r, move, move_retired(move), SUBJECT_COPY_SEAL);
 }
 
 enum phase_result phase_seal_start(struct rollout *r)

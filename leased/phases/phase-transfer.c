@@ -1,18 +1,24 @@
 /* The `transfer` and `digest` phases: send the final pass of each sealed volume, and check that
- * both machines then have the same tree. */
+ * both machines then have the same tree. The `verify` phase checks that for the captured copies. */
 #include "leased/phases/phases.h"
+
+static enum phase_result poll_final(struct rollout *r, struct move *move)
+{
+	return move->survey.role == ROLE_MOVE ? pass_poll(r, move) : PHASE_DONE;
+}
 
 enum phase_result phase_transfer_start(struct rollout *r)
 {
 	r->transfer_usec = r->now_usec;
 	for (size_t i = 0; i < r->n_moves; i++)
-		pass_begin(r->moves[i], true);
+		if (r->moves[i]->survey.role == ROLE_MOVE)
+			pass_begin(r->moves[i], true);
 	return phase_transfer_poll(r);
 }
 
 enum phase_result phase_transfer_poll(struct rollout *r)
 {
-	return moves_poll(r, pass_poll);
+	return moves_poll(r, poll_final);
 }
 
 /* --- digest */
@@ -32,9 +38,10 @@ static enum phase_result compare(struct rollout *r, struct move *move)
 			"systems store extended attributes and nanoseconds, then " NEXT_REPEAT,
 			"cannot confirm volume %s/%s: the copy on machine %s (%lld entries, %lld "
 			"bytes) differs from the original on machine %s (%lld entries, %lld bytes)",
-			r->ns, evidence->volume, evidence->to, (long long)target->files,
-			(long long)target->total_bytes, evidence->from, (long long)source->files,
-			(long long)source->total_bytes);
+			move->survey.ns, evidence->volume, move->survey.to,
+			(long long)target->files, (long long)target->total_bytes, move->survey.from,
+			(long long)source->files, (long long)source->total_bytes);
+	move->confirmed = true;
 	evidence->digest = xstrdup(source->digest);
 	evidence->files = source->files;
 	evidence->bytes = source->total_bytes;
@@ -46,9 +53,9 @@ static enum phase_result confirm(struct rollout *r, struct move *move)
 {
 	bool both = true;
 
-	if (move->evidence->digest)
+	if (move->confirmed)
 		return PHASE_DONE;
-	for (enum side side = SIDE_SOURCE; side < SIDES; side++) {
+	for (enum side side = SIDE_SOURCE; side <= SIDE_TARGET; side++) {
 		enum phase_result result = move_step(r, move, side, SUBJECT_COPY_CONFIRM);
 
 		if (result == PHASE_FAILED || result == PHASE_LOST)
@@ -66,4 +73,19 @@ enum phase_result phase_digest_start(struct rollout *r)
 enum phase_result phase_digest_poll(struct rollout *r)
 {
 	return moves_poll(r, confirm);
+}
+
+static enum phase_result verify(struct rollout *r, struct move *move)
+{
+	return move->survey.role == ROLE_MOVE ? PHASE_DONE : confirm(r, move);
+}
+
+enum phase_result phase_verify_start(struct rollout *r)
+{
+	return phase_verify_poll(r);
+}
+
+enum phase_result phase_verify_poll(struct rollout *r)
+{
+	return moves_poll(r, verify);
 }

@@ -43,7 +43,9 @@ static enum phase_result undo(struct rollout *r, struct move *move, enum side wh
 
 static enum phase_result unseal(struct rollout *r, struct move *move)
 {
-	return undo(r, move, SIDE_SOURCE, "release");
+	enum phase_result result = undo(r, move, SIDE_SOURCE, "release");
+
+	return result == PHASE_DONE ? undo(r, move, SIDE_RETIRED, "release") : result;
 }
 
 static enum phase_result discard(struct rollout *r, struct move *move)

@@ -13,7 +13,8 @@
 const struct phase_row phases[PHASE_COUNT] = {
 	[PHASE_LEASE]    = { ROW(lease),    PHASE_HEAD,     PHASE_END },
 	[PHASE_HEAD]     = { ROW(head),     PHASE_LOAD,     PHASE_RELEASE },
-	[PHASE_LOAD]     = { ROW(load),     PHASE_SECRETS,  PHASE_RELEASE },
+	[PHASE_LOAD]     = { ROW(load),     PHASE_ORIGIN,   PHASE_RELEASE },
+	[PHASE_ORIGIN]   = { ROW(origin),   PHASE_SECRETS,  PHASE_RELEASE },
 	[PHASE_SECRETS]  = { ROW(secrets),  PHASE_PREVIEW,  PHASE_RELEASE },
 	[PHASE_PREVIEW]  = { ROW(preview),  PHASE_OPEN,     PHASE_RELEASE },
 	[PHASE_OPEN]     = { ROW(open),     PHASE_LIST,     PHASE_RELEASE },
@@ -28,8 +29,16 @@ const struct phase_row phases[PHASE_COUNT] = {
 	[PHASE_MEASURE]  = { ROW(measure),  PHASE_CLAIM,    PHASE_CLOSE },
 	[PHASE_CLAIM]    = { ROW(claim),    PHASE_PREPARE,  PHASE_CLOSE },
 	[PHASE_PREPARE]  = { ROW(prepare),  PHASE_VOLUMES,  PHASE_CLOSE },
-	[PHASE_VOLUMES]  = { ROW(volumes),  PHASE_COPY,     PHASE_CLOSE },
-	[PHASE_COPY]     = { ROW(copy),     PHASE_SEAL,     PHASE_ABORT },
+	[PHASE_VOLUMES]  = { ROW(volumes),  PHASE_PROVIDE,  PHASE_CLOSE },
+	[PHASE_PROVIDE]  = { ROW(provide),  PHASE_COPY,     PHASE_CLOSE },
+	[PHASE_COPY]     = { ROW(copy),     PHASE_FREEZE,   PHASE_ABORT },
+	[PHASE_FREEZE]   = { ROW(freeze),   PHASE_CAPTURE,  PHASE_ABORT },
+	[PHASE_CAPTURE]  = { ROW(capture),  PHASE_THAW,     PHASE_ABORT },
+	[PHASE_THAW]     = { ROW(thaw),     PHASE_VERIFY,   PHASE_ABORT },
+	[PHASE_VERIFY]   = { ROW(verify),   PHASE_RECHECK,  PHASE_ABORT },
+	[PHASE_RECHECK]  = { ROW(recheck),  PHASE_GUARD,    PHASE_ABORT },
+	[PHASE_GUARD]    = { ROW(guard),    PHASE_KEEP,     PHASE_ABORT },
+	[PHASE_KEEP]     = { ROW(keep),     PHASE_SEAL,     PHASE_ABORT },
 	[PHASE_SEAL]     = { ROW(seal),     PHASE_TRANSFER, PHASE_ABORT },
 	[PHASE_TRANSFER] = { ROW(transfer), PHASE_DIGEST,   PHASE_ABORT },
 	[PHASE_DIGEST]   = { ROW(digest),   PHASE_START,    PHASE_ABORT },
@@ -39,7 +48,8 @@ const struct phase_row phases[PHASE_COUNT] = {
 	[PHASE_QUERY]    = { ROW(query),    PHASE_COMMIT,   PHASE_ABORT },
 	[PHASE_COMMIT]   = { ROW(commit),   PHASE_CONFIRM,  PHASE_ABORT },
 	[PHASE_CONFIRM]  = { ROW(confirm),  PHASE_CLEAN,    PHASE_CLOSE },
-	[PHASE_CLEAN]    = { ROW(clean),    PHASE_CLOSE,    PHASE_CLOSE },
+	[PHASE_CLEAN]    = { ROW(clean),    PHASE_TRIM,     PHASE_CLOSE },
+	[PHASE_TRIM]     = { ROW(trim),     PHASE_CLOSE,    PHASE_CLOSE },
 	[PHASE_ABORT]    = { ROW(abort),    PHASE_UNSEAL,   PHASE_UNSEAL },
 	[PHASE_UNSEAL]   = { ROW(unseal),   PHASE_RESUME,   PHASE_RESUME },
 	[PHASE_RESUME]   = { ROW(resume),   PHASE_DISCARD,  PHASE_DISCARD },
@@ -204,13 +214,15 @@ static bool is_in_progress(enum progress_state state)
 /* Only agentd reports the end of a step without the number of a pass. */
 static void on_copy_progress(struct rollout *r, const struct progress *p)
 {
-	for (size_t i = 0; !p->pass && i < r->n_moves; i++)
+	if (p->pass)
+		return;
+	r->copy_ended = true;
+	r->ops->schedule(r);
+	for (size_t i = 0; i < r->n_moves; i++)
 		for (enum side side = SIDE_SOURCE; side < SIDES; side++)
 			if (streq(p->volume, r->moves[i]->volume->name) &&
-			    streq(p->machine, r->moves[i]->sides[side].machine)) {
+			    streq(p->machine, r->moves[i]->sides[side].machine))
 				r->moves[i]->sides[side].repoll = true;
-				r->ops->schedule(r);
-			}
 }
 
 void rollout_on_progress(struct rollout *r, const struct progress *p)

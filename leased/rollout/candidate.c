@@ -38,27 +38,9 @@ uint64_t candidate_ready_usec(const struct candidate *c)
 	return ready.start_period + ready.running + (uint64_t)ready.retries * ready.interval;
 }
 
-/* The head names the new generations only after the commit. */
-static struct pairs generations_of(const struct rollout *r, const struct service *service)
-{
-	struct pairs generations = { NULL, 0 };
-
-	for (size_t i = 0; i < service->n_mounts; i++) {
-		const char *name = service->mounts[i].volume;
-		const struct move *move = move_of(r, name);
-		_cleanup_free_ char *number = NULL;
-
-		if (!move || pairs_get(&generations, name))
-			continue;
-		number = xasprintf("%lld", (long long)move->sides[SIDE_TARGET].generation);
-		pairs_add(&generations, name, number);
-	}
-	return generations;
-}
-
 static void ask_start(struct rollout *r, struct candidate *c)
 {
-	_cleanup_(pairs_free) struct pairs generations = generations_of(r, c->service);
+	_cleanup_(pairs_free) struct pairs generations = moves_generations(r, c->service);
 	_cleanup_(strv_freep) char **new_volumes = NULL;
 	size_t n_volumes;
 	_cleanup_free_ struct volume *volumes =

@@ -31,9 +31,15 @@ int change_check_adoption(const struct deploy_request *request, struct failure *
 			   "and a source must be the name of an engine volume");
 }
 
+bool change_imports(const struct rollout *r)
+{
+	return r->request->change && streq(r->request->verb, VERB_VOLUME_IMPORT);
+}
+
 bool change_adopts(const struct rollout *r)
 {
-	return r->request->change && streq(r->request->verb, VERB_VOLUME_ADOPT);
+	return change_imports(r) ||
+	       (r->request->change && streq(r->request->verb, VERB_VOLUME_ADOPT));
 }
 
 /* An adoption takes the place of every record of the volume, unless each machine has its own. */
@@ -64,7 +70,10 @@ const struct head_volume *change_dropped(const struct rollout *r, const char *vo
 static enum phase_result refuse(struct rollout *r, const char *volume, const struct failure *why)
 {
 	return rollout_failf(r, FAILURE_REFUSED, why->hint, "cannot %s volume %s/%s: %s",
-			     change_adopts(r) ? "adopt" : "remove", r->ns, volume, why->message);
+			     change_imports(r)	? "import"
+			     : change_adopts(r) ? "adopt"
+						: "remove",
+			     r->ns, volume, why->message);
 }
 
 /* Returns a committed service that mounts the volume on `machine` (NULL: anywhere), or NULL. */
@@ -105,7 +114,9 @@ static int refuse_second_copy(const struct rollout *r, const struct head_volume 
 	const struct volume_change *change = r->request->change;
 	_cleanup_(strbuf_clear) struct strbuf hint = STRBUF_INIT;
 
-	if (service && !streq(record->machine, change->machine))
+	if (change_imports(r))
+		strbuf_puts(&hint, "import under another name; or, ");
+	else if (service && !streq(record->machine, change->machine))
 		strbuf_printf(&hint, "to move that data, run `ployzctl migrate %s/%s --to %s`; ",
 			      r->ns, service, change->machine);
 	strbuf_puts(&hint, "to delete it, ");
@@ -151,7 +162,8 @@ static const struct volume_copy *newest(const struct volume_listed *listed,
 	for (size_t i = 0; i < listed->n_copies; i++) {
 		const struct volume_copy *copy = &listed->copies[i];
 
-		if (volume_copy_is_complete(copy) && (copy->state == COPY_REPLACED) == replaced &&
+		if (volume_copy_is_complete(copy) && copy->state != COPY_KEPT &&
+		    (copy->state == COPY_REPLACED) == replaced &&
 		    (!change->generation || copy->generation == change->generation) &&
 		    (!found || copy->generation > found->generation))
 			found = copy;
@@ -167,6 +179,7 @@ static int choose_copy(struct rollout *r, const struct volume_listed *listed, st
 
 	if (copy) {
 		change->generation = copy->generation;
+		r->adopted_driver = copy->driver;
 		return 0;
 	}
 	copy = newest(listed, change, true);
@@ -207,7 +220,7 @@ static int choose_generation(struct rollout *r, struct failure *why)
 	if (!listed)
 		return failure_set(why, FAILURE_REFUSED, NEXT_STATUS,
 				   "machine %s does not list its copies", change->machine);
-	if (!change->source)
+	if (!change->source && !change_imports(r))
 		return choose_copy(r, listed, why);
 	if (listed->problem)
 		return failure_set(why, FAILURE_REFUSED, listed->hint, "%s", listed->problem);
@@ -320,7 +333,7 @@ struct head *change_head(const struct rollout *r, const char *now, const char *n
 			.name = xstrdup(change->volumes[0]),
 			.machine = xstrdup(change->machine),
 			.mode = before ? before->mode : VOLUME_EXCLUSIVE,
-			.driver = VOLUME_DIR,
+			.driver = r->adopted_driver ? r->adopted_driver : VOLUME_DIR,
 			.generation = change->generation,
 		};
 	return head;

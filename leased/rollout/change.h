@@ -8,6 +8,8 @@
 /* Both return 0, or a negative errno and set `failure`. */
 int change_check_removal(const struct deploy_request *request, struct failure *failure);
 int change_check_adoption(const struct deploy_request *request, struct failure *failure);
+/* An import is an adoption whose data is an archive. */
+bool change_imports(const struct rollout *rollout);
 bool change_adopts(const struct rollout *rollout);
 /* Returns the first record of this volume that the change drops (borrowed), or NULL. */
 const struct head_volume *change_dropped(const struct rollout *rollout, const char *volume);

@@ -89,6 +89,17 @@ static void list_volume(const struct listing *listing, const struct plan_volume 
 	strv_push(&effect->volumes, xstrdup(volume->name));
 }
 
+static void list_snapshot(const struct listing *listing, const struct move *move)
+{
+	struct effect *effect;
+
+	if (move->survey.role != ROLE_SNAPSHOT || !(listing->planned || move->kept))
+		return;
+	effect = add(listing, EFFECT_SNAPSHOT, EFFECT_DONE, move->survey.to);
+	effect->snapshot = captures_name(listing->rollout);
+	strv_push(&effect->volumes, xstrdup(move->volume->name));
+}
+
 static void list_swept(const struct rollout *r)
 {
 	const struct listing listing = { r, r->record, false };
@@ -123,4 +134,6 @@ void effects_update(struct rollout *r, enum deploy_phase phase)
 		list_run(&listing, r->runs[i]);
 	for (size_t i = 0; r->plan && i < r->plan->n_volumes; i++)
 		list_volume(&listing, &r->plan->volumes[i]);
+	for (size_t i = 0; i < r->n_moves; i++)
+		list_snapshot(&listing, r->moves[i]);
 }

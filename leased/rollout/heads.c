@@ -53,6 +53,7 @@ struct head *head_opened(const struct rollout *rollout, const struct head *befor
 	open->verb = xstrdup(request->verb);
 	open->operator_ = xstrdup(request->operator_);
 	open->since = xstrdup(now);
+	open->sources = request->lineage ? lineage_sources(request->lineage) : NULL;
 	head->open = open;
 	stamp(head, rollout, now, nonce);
 	return head;
@@ -163,13 +164,19 @@ static void move_volumes(const struct rollout *rollout, struct head *head)
 {
 	for (size_t i = 0; i < rollout->n_moves; i++) {
 		const struct move *move = rollout->moves[i];
-		struct head_volume *volume = (struct head_volume *)head_volume(
-			head, move->volume->name, move->volume->from);
+		const struct plan_volume *planned = move->volume;
+		struct head_volume *volume =
+			(struct head_volume *)head_volume(head, planned->name, planned->from);
 
-		if (!volume)
+		if (move->survey.role == ROLE_SNAPSHOT)
 			continue;
+		if (!volume) {
+			volume = array_add(head->volumes, head->n_volumes);
+			volume->name = xstrdup(planned->name);
+		}
 		free(volume->machine);
-		volume->machine = xstrdup(move->volume->machine);
+		volume->machine = xstrdup(planned->machine);
+		volume->driver = planned->driver;
 		volume->generation = move->sides[SIDE_TARGET].generation;
 	}
 }
@@ -200,6 +207,37 @@ static void add_volumes(const struct rollout *rollout, struct head *head)
 	}
 }
 
+/* A namespace stays a branch until it is empty, and a deploy uses its name again. */
+static struct lineage *lineage_next(const struct rollout *rollout, const char *now)
+{
+	const struct deploy_request *request = rollout->request;
+	const struct head *base = rollout->base;
+	struct lineage *lineage;
+
+	if (!request->lineage)
+		return base && base->lineage &&
+				       (!head_is_empty(base) || streq(request->verb, "rollback"))
+			       ? codec_copy(&lineage_schema, base->lineage)
+			       : NULL;
+	lineage = codec_copy(&lineage_schema, request->lineage);
+	free(lineage->deploy);
+	lineage->deploy = xstrdup(request->deploy);
+	free(lineage->operator_);
+	lineage->operator_ = xstrdup(request->operator_);
+	free(lineage->at);
+	lineage->at = xstrdup(rollout->taken ? rollout->taken : now);
+	return lineage;
+}
+
+/* An older leased would drop the lineage, and an older agentd would not find the subvolume. */
+static bool needs_branches(const struct head *head)
+{
+	for (size_t i = 0; i < head->n_volumes; i++)
+		if (head->volumes[i].driver == VOLUME_BTRFS)
+			return true;
+	return head->lineage;
+}
+
 struct head *head_next(const struct rollout *rollout, const char *now, const char *nonce)
 {
 	const struct deploy_request *request = rollout->request;
@@ -224,6 +262,9 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 		add_service(rollout, head, &rollout->manifest->services[i]);
 	head_take_routes(head, rollout->manifest);
 	add_volumes(rollout, head);
+	head->lineage = lineage_next(rollout, now);
+	if (needs_branches(head))
+		strv_push_unique(&head->features, xstrdup(feature_name(FEATURE_BRANCHES)));
 	stamp(head, rollout, now, nonce);
 	return head;
 }

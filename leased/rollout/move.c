@@ -1,43 +1,67 @@
-/* Tracks the volumes that a rollout moves, and its commands to their machines. */
+/* Tracks the copies that a rollout makes, and its commands to their machines. */
 #include "leased/rollout/rollout.h"
 
 /* The new generation follows the epoch, so two attempts never use the same name. */
-static struct move *move_new(const struct rollout *r, const struct plan_volume *volume)
+static struct move *move_new(const struct rollout *r, const struct plan_volume *volume,
+			     const struct move_survey *survey)
 {
+	static const enum move_kind kinds[] = {
+		[ROLE_MOVE] = MOVE_COPY,
+		[ROLE_RESTORE] = MOVE_RESTORE,
+		[ROLE_BRANCH] = MOVE_BRANCH,
+		[ROLE_SNAPSHOT] = MOVE_COPY,
+	};
 	struct move *move = xcalloc(1, sizeof(*move));
 	struct volume_move *evidence = codec_new(&volume_move_schema);
-	int64_t generation = MAX2(r->lease.epoch, volume->generation) + 1;
 
 	move->volume = volume;
-	move->sides[SIDE_SOURCE].machine = volume->from;
-	move->sides[SIDE_SOURCE].generation = volume->generation;
-	move->sides[SIDE_TARGET].machine = volume->machine;
-	move->sides[SIDE_TARGET].generation = generation;
+	move->survey = *survey;
+	move->sides[SIDE_SOURCE].machine = survey->from;
+	move->sides[SIDE_SOURCE].generation = survey->generation;
+	move->sides[SIDE_TARGET].machine = survey->to;
+	move->sides[SIDE_TARGET].generation = MAX2(r->lease.epoch, volume->generation) + 1;
+	if (survey->role == ROLE_RESTORE && !volume->from_lost) {
+		move->sides[SIDE_RETIRED].machine = volume->from;
+		move->sides[SIDE_RETIRED].generation = volume->generation;
+	}
+	move->recorded = survey->role == ROLE_SNAPSHOT;
 	move->evidence = evidence;
+	evidence->kind = (int)kinds[survey->role];
 	evidence->ns = xstrdup(r->ns);
 	evidence->volume = xstrdup(volume->name);
 	evidence->deploy = xstrdup(r->request->deploy);
 	evidence->operator_ = xstrdup(r->request->operator_);
 	evidence->from = xstrdup(volume->from);
-	evidence->from_generation = volume->generation;
+	evidence->from_generation = volume->from ? volume->generation : 0;
 	evidence->to = xstrdup(volume->machine);
-	evidence->generation = generation;
+	if (survey->role == ROLE_RESTORE || survey->role == ROLE_BRANCH)
+		evidence->source =
+			xstrdup(survey->role == ROLE_BRANCH ? survey->ns : volume->fill->snapshot);
 	return move;
 }
 
 void moves_take(struct rollout *r)
 {
-	for (size_t i = 0; i < r->plan->n_volumes; i++)
-		if (r->plan->volumes[i].from)
-			*array_add(r->moves, r->n_moves) = move_new(r, &r->plan->volumes[i]);
+	const struct deploy_request *request = r->request;
+
+	for (size_t i = 0; i < r->plan->n_volumes; i++) {
+		_cleanup_free_ struct move_survey *surveys = NULL;
+		size_t count = 0;
+
+		move_add(r->plan, &r->plan->volumes[i],
+			 request->lineage ? request->lineage->source : NULL,
+			 request->capture ? request->capture->machine : NULL, &surveys, &count);
+		for (size_t j = 0; j < count; j++)
+			*array_add(r->moves, r->n_moves) =
+				move_new(r, &r->plan->volumes[i], &surveys[j]);
+	}
 }
 
 void moves_cancel(struct rollout *r)
 {
-	for (size_t i = 0; i < r->n_moves; i++) {
-		rpc_clear(&r->moves[i]->sides[SIDE_SOURCE].rpc);
-		rpc_clear(&r->moves[i]->sides[SIDE_TARGET].rpc);
-	}
+	for (size_t i = 0; i < r->n_moves; i++)
+		for (enum side side = SIDE_SOURCE; side < SIDES; side++)
+			rpc_clear(&r->moves[i]->sides[side].rpc);
 }
 
 void moves_clear(struct rollout *r)
@@ -53,10 +77,21 @@ void moves_clear(struct rollout *r)
 	r->n_moves = 0;
 }
 
+bool move_is_clone(const struct move *move)
+{
+	return move->method == METHOD_SNAPSHOT || move->method == METHOD_REFLINK;
+}
+
+enum side move_retired(const struct move *move)
+{
+	return move->survey.role == ROLE_MOVE ? SIDE_SOURCE : SIDE_RETIRED;
+}
+
 const struct move *move_of(const struct rollout *r, const char *volume)
 {
 	for (size_t i = 0; i < r->n_moves; i++)
-		if (streq(r->moves[i]->volume->name, volume))
+		if (streq(r->moves[i]->volume->name, volume) &&
+		    r->moves[i]->survey.role != ROLE_SNAPSHOT)
 			return r->moves[i];
 	return NULL;
 }
@@ -67,6 +102,24 @@ bool moves_concern(const struct rollout *r, const struct service *service)
 		if (move_of(r, service->mounts[i].volume))
 			return true;
 	return false;
+}
+
+/* The head names the new generations only after the commit. */
+struct pairs moves_generations(const struct rollout *r, const struct service *service)
+{
+	struct pairs generations = { NULL, 0 };
+
+	for (size_t i = 0; i < service->n_mounts; i++) {
+		const char *name = service->mounts[i].volume;
+		const struct move *move = move_of(r, name);
+		_cleanup_free_ char *number = NULL;
+
+		if (!move || pairs_get(&generations, name))
+			continue;
+		number = xasprintf("%lld", (long long)move->sides[SIDE_TARGET].generation);
+		pairs_add(&generations, name, number);
+	}
+	return generations;
 }
 
 enum phase_result moves_poll(struct rollout *r,
@@ -84,12 +137,41 @@ enum phase_result moves_poll(struct rollout *r,
 	return all ? PHASE_DONE : PHASE_WAIT;
 }
 
+static void ask(struct rollout *r, struct move *move, enum side which, enum subject_id subject)
+{
+	const struct move_survey *survey = &move->survey;
+	struct move_side *side = &move->sides[which];
+	struct volume_order order = { .volume = move->volume->name,
+				      .generation = side->generation };
+	struct capture capture = { .kind = (int)captures_kind(r), .taken = r->taken };
+	_cleanup_free_ char *name = NULL;
+
+	rollout_command(r, &order.command);
+	if (survey->role != ROLE_MOVE &&
+	    (which == SIDE_SOURCE || (which == SIDE_TARGET && move_is_clone(move))))
+		order.origin = (char *)survey->ns;
+	if (which == SIDE_TARGET) {
+		order.driver = survey->driver == VOLUME_BTRFS ? VOLUME_BTRFS : VOLUME_AUTO;
+		order.basis = move_is_clone(move) ? survey->generation : move->basis;
+		order.native = move->method == METHOD_STREAM;
+		order.disposable = survey->role == ROLE_BRANCH;
+		order.guarded = move->guarded && survey->role != ROLE_SNAPSHOT;
+	}
+	if (which == SIDE_TARGET && survey->role == ROLE_SNAPSHOT) {
+		capture.name = name = captures_name(r);
+		capture.revision = r->base->revision;
+		order.capture = &capture;
+		order.keep = captures_keep(r, move);
+	} else if (which == SIDE_TARGET) {
+		order.quota = volumes_quota(r, move->volume->name);
+	}
+	rpc_ask(r, &side->rpc, subject, side->machine, &order, AGENT_USEC);
+}
+
 enum phase_result move_command(struct rollout *r, struct move *move, enum side which,
 			       enum subject_id subject, const void *request)
 {
 	struct move_side *side = &move->sides[which];
-	struct volume_order order = { .volume = move->volume->name,
-				      .generation = side->generation };
 	const struct volume_step *step = side->rpc.answer;
 
 	switch (rpc_verdict(&side->rpc, r->now_usec, NO_ANSWER_USEC)) {
@@ -106,8 +188,10 @@ enum phase_result move_command(struct rollout *r, struct move *move, enum side w
 		return PHASE_WAIT;
 	side->repoll = false;
 	side->touched = true;
-	rollout_command(r, &order.command);
-	rpc_ask(r, &side->rpc, subject, side->machine, request ? request : &order, AGENT_USEC);
+	if (request)
+		rpc_ask(r, &side->rpc, subject, side->machine, request, AGENT_USEC);
+	else
+		ask(r, move, which, subject);
 	return PHASE_WAIT;
 }
 

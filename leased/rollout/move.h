@@ -1,4 +1,4 @@
-/* The state of a volume that a rollout moves, and the steps of its move (part of rollout.h). */
+/* The state of a copy that a rollout makes, and the steps that make it (part of rollout.h). */
 #ifndef PLOYZ_LEASED_ROLLOUT_MOVE_H
 #define PLOYZ_LEASED_ROLLOUT_MOVE_H
 
@@ -12,10 +12,15 @@
 #define SEAL_USEC (30 * 1000000ull)
 #define EVIDENCE_ATTEMPTS 8 /* retries are needed if an earlier holder's entry arrives late */
 
-enum side { SIDE_SOURCE, SIDE_TARGET, SIDES };
-/* The command to one of the two machines. */
+enum side {
+	SIDE_SOURCE,
+	SIDE_TARGET,
+	SIDE_RETIRED, /* the live copy that a restore replaces, if its machine is available */
+	SIDES,
+};
+/* The commands about one copy. */
 struct move_side {
-	const char *machine; /* borrowed from the plan */
+	const char *machine; /* borrowed from the plan; NULL: there is no such side */
 	int64_t generation;
 	struct rpc rpc;
 	bool repoll;  /* a progress event arrived, so the request must be repeated */
@@ -39,6 +44,11 @@ struct pass {
 };
 struct move {
 	const struct plan_volume *volume; /* points into rollout->plan */
+	struct move_survey survey;	  /* its answers are valid only in PHASE_MEASURE */
+	enum move_method method;
+	int64_t basis; /* as in struct volume_order */
+	bool guarded;  /* the volume has a standby */
+	bool confirmed, kept, trimmed;
 	struct move_side sides[SIDES];
 	struct pass pass;
 	struct volume_move *evidence; /* filled in as the move proceeds */
@@ -52,10 +62,15 @@ void moves_take(struct rollout *rollout);
 void moves_clear(struct rollout *rollout);
 /* Cancels the pending commands. */
 void moves_cancel(struct rollout *rollout);
-/* Returns the move of a volume, or NULL. */
+bool move_is_clone(const struct move *move);
+/* Returns the side whose copy the commit replaces; its machine may be NULL. */
+enum side move_retired(const struct move *move);
+/* Returns the copy that becomes the volume's live one, or NULL. */
 const struct move *move_of(const struct rollout *rollout, const char *volume);
-/* Whether the service, which may be NULL, mounts a volume that moves. */
+/* Whether the service, which may be NULL, mounts a volume that gets a new copy. */
 bool moves_concern(const struct rollout *rollout, const struct service *service);
+/* Returns the generations of those copies, for a request to agentd. The caller owns them. */
+struct pairs moves_generations(const struct rollout *rollout, const struct service *service);
 /* Polls every move with `poll`. Returns PHASE_DONE if all are done, or the first failure. */
 enum phase_result moves_poll(struct rollout *rollout,
 			     enum phase_result (*poll)(struct rollout *rollout, struct move *move));
@@ -68,6 +83,20 @@ enum phase_result move_step(struct rollout *rollout, struct move *move, enum sid
 			    enum subject_id subject);
 /* Returns the message of a failed step, which names the operation, the volume and the machine. */
 const char *move_reason(const struct volume_step *step);
+
+/* --- captures.c */
+/* Returns 0, or a negative errno and sets `failure`. */
+int captures_check(const struct deploy_request *request, struct failure *failure);
+enum capture_kind captures_kind(const struct rollout *rollout);
+/* Returns how many snapshots of that kind stay; 0: all. */
+int64_t captures_keep(const struct rollout *rollout, const struct move *move);
+/* The caller owns both results. The second is NULL if the rollout takes no snapshot. */
+char *captures_name(const struct rollout *rollout);
+char *captures_describe(const struct rollout *rollout);
+/* Makes and takes the plan of a rollout that only takes snapshots. */
+enum phase_result captures_plan(struct rollout *rollout);
+/* Adds the last revisions of the namespace's entries to rollout->head. */
+void captures_remember(struct rollout *rollout, const struct store_read *history);
 
 /* --- pass.c: sends the changes of a volume once */
 void pass_begin(struct move *move, bool final);

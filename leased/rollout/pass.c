@@ -31,7 +31,7 @@ static void report(struct rollout *r, struct move *move, const struct volume_ste
 	struct progress progress = {
 		.kind = PROGRESS_COPY,
 		.slot = -1,
-		.machine = move->volume->machine,
+		.machine = (char *)move->survey.to,
 		.volume = move->volume->name,
 		.pass = move->evidence->passes + 1,
 		.message = move->pass.final ? (char *)"final" : NULL,
@@ -58,7 +58,7 @@ static enum phase_result poll_ticket(struct rollout *r, struct move *move)
 	if (!step->ticket)
 		return rollout_failf(r, FAILURE_BUG, NULL,
 				     "cannot copy volume %s/%s: machine %s has sent no ticket",
-				     r->ns, move->volume->name, move->volume->machine);
+				     r->ns, move->volume->name, move->survey.to);
 	ticket_free(move->pass.ticket);
 	move->pass.ticket = codec_copy(&ticket_schema, step->ticket);
 	enter(move, PASS_SENDING);
@@ -82,6 +82,9 @@ static enum phase_result poll_sending(struct rollout *r, struct move *move)
 		.generation = source->generation,
 		.pass = move->pass.number,
 		.final = move->pass.final,
+		.origin = move->survey.role == ROLE_MOVE ? NULL : (char *)move->survey.ns,
+		.native = move->method == METHOD_STREAM,
+		.local = streq(move->survey.from, move->survey.to),
 		.ticket = *move->pass.ticket,
 		.rate = rate_of(r, move),
 	};

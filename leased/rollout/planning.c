@@ -4,12 +4,15 @@
 
 void planning_ask(struct rollout *r, bool preview)
 {
+	const struct lineage *lineage = r->request->lineage;
 	const struct plan_request request = {
 		.manifest = r->manifest,
 		.deploy = r->request->deploy,
 		.head = (int64_t)(preview ? r->sequence : r->opened),
 		.digests = r->pinned,
 		.relocation = r->request->relocation,
+		.fills = lineage ? lineage->volumes : r->request->fills,
+		.n_fills = lineage ? lineage->n_volumes : r->request->n_fills,
 	};
 
 	rpc_ask(r, &r->planning, SUBJECT_PLAN, r->self, &request, PLAN_USEC);
@@ -64,13 +67,24 @@ static struct candidate *candidate_new(struct rollout *r, const struct plan_slot
 	return c;
 }
 
+/* The pre_deploy of the committed revision has already run, also on the data that a branch copies.
+ */
+static bool has_run_before(const struct rollout *r, const struct service *service)
+{
+	const struct lineage *lineage = r->request->lineage;
+
+	for (size_t i = 0; lineage && i < r->plan->n_volumes; i++)
+		if (!r->plan->volumes[i].fill && service_mounts(service, r->plan->volumes[i].name))
+			return false;
+	return rollout_redeploys(r) || (lineage && lineage->n_volumes);
+}
+
 static void add_run(struct rollout *r, const struct candidate *c)
 {
 	struct run *run;
 
-	/* A relocation starts the revision whose pre_deploy has already run. */
-	if (r->request->relocation || !c->service || !c->service->pre_deploy ||
-	    c->action == SLOT_KEEP || run_of(r, c->service->name))
+	if (!c->service || !c->service->pre_deploy || c->action == SLOT_KEEP ||
+	    run_of(r, c->service->name) || has_run_before(r, c->service))
 		return;
 	run = xcalloc(1, sizeof(*run));
 	run->where = c;
@@ -112,10 +126,9 @@ void planning_take(struct rollout *r)
 		need(r, c->slot->from);
 	}
 	moves_take(r);
-	for (size_t i = 0; i < r->n_moves; i++) {
-		need(r, r->moves[i]->volume->from);
-		need(r, r->moves[i]->volume->machine);
-	}
+	for (size_t i = 0; i < r->n_moves; i++)
+		for (enum side side = SIDE_SOURCE; side < SIDES; side++)
+			need(r, r->moves[i]->sides[side].machine);
 }
 
 void planning_restart(struct rollout *r)

@@ -6,6 +6,11 @@ const char *request_namespace(const struct deploy_request *request)
 	return request->manifest ? request->manifest->ns : request->ns;
 }
 
+bool rollout_redeploys(const struct rollout *r)
+{
+	return r->request->relocation || streq(r->request->verb, VERB_RESTORE);
+}
+
 void rollout_note(struct rollout *r, const char *format, ...)
 {
 	_cleanup_free_ char *text = NULL;
@@ -62,14 +67,30 @@ void rollout_phase(struct rollout *r, enum deploy_phase phase, const char *note)
 	r->ops->progress(r, &progress);
 }
 
+/* The snapshot must not keep an operator from deploying a repair. */
+static void offer_no_snapshot(struct rollout *r)
+{
+	_cleanup_free_ char *hint = NULL;
+	bool copying =
+		r->phase == PHASE_MEASURE || (r->phase >= PHASE_COPY && r->phase <= PHASE_KEEP);
+
+	if (!copying || !r->manifest || !r->failure.hint || !r->n_moves ||
+	    r->moves[0]->survey.role != ROLE_SNAPSHOT)
+		return;
+	hint = steal(r->failure.hint);
+	r->failure.hint = xasprintf("%s; or deploy without the volume's key `snapshot`", hint);
+}
+
 enum phase_result rollout_fail(struct rollout *r, const struct failure *failure)
 {
 	/* The first failure determines the outcome; failures that occur while the deploy is being
 	 * aborted are only reported. */
-	if (failure_is_set(&r->failure))
+	if (failure_is_set(&r->failure)) {
 		rollout_note(r, "%s", failure->message);
-	else
+	} else {
 		failure_copy(&r->failure, failure);
+		offer_no_snapshot(r);
+	}
 	return PHASE_FAILED;
 }
 
@@ -296,7 +317,8 @@ static void adapt_hint(struct rollout *r)
 {
 	static const char advice[] = "deploy again";
 	_cleanup_free_ char *hint = steal(r->failure.hint);
-	const char *at = hint && (r->request->relocation || r->request->change)
+	const char *at = hint && (r->request->relocation || r->request->change ||
+				  r->request->capture || r->request->lineage || r->request->n_fills)
 				 ? strstr(hint, advice)
 				 : NULL;
 

@@ -13,6 +13,8 @@
 /* --- rollout.c: the model */
 /* The namespace of a request; borrowed. */
 const char *request_namespace(const struct deploy_request *request);
+/* Whether the rollout deploys the committed revision again. */
+bool rollout_redeploys(const struct rollout *rollout);
 /* Records the first failure; later ones become progress notes. Returns PHASE_FAILED. */
 enum phase_result rollout_fail(struct rollout *rollout, const struct failure *failure);
 enum phase_result rollout_failf(struct rollout *rollout, enum failure_code code, const char *hint,
@@ -123,6 +125,8 @@ enum volume_use {
 	VOLUME_MOUNTED,	  /* a container that mounts it has run */
 };
 enum volume_use volumes_use(const struct rollout *rollout, const char *volume, const char *machine);
+/* Returns the quota that the manifest gives a volume; 0: none. */
+uint64_t volumes_quota(const struct rollout *rollout, const char *volume);
 /* Removes from `head` the volumes that this deploy recorded and cannot have created. */
 void volumes_drop_unused(const struct rollout *rollout, struct head *head);
 

@@ -44,6 +44,7 @@ struct volume *volumes_of(const struct rollout *r, const struct service *service
 static void ask(struct rollout *r, struct run *run)
 {
 	const struct candidate *c = run->where;
+	_cleanup_(pairs_free) struct pairs generations = moves_generations(r, c->service);
 	_cleanup_(strv_freep) char **new_volumes = NULL;
 	size_t n_volumes;
 	_cleanup_free_ struct volume *volumes =
@@ -56,6 +57,7 @@ static void ask(struct rollout *r, struct run *run)
 		.volumes = volumes,
 		.n_volumes = n_volumes,
 		.new_volumes = new_volumes,
+		.generations = generations,
 		.secrets = secrets,
 		.n_secrets = n_secrets,
 		.digest = c->digest,

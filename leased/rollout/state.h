@@ -190,6 +190,7 @@ enum phase {
 	PHASE_LEASE,	/* take the namespace's lease */
 	PHASE_HEAD,	/* read the head; refuse an approved plan that is out of date */
 	PHASE_LOAD,	/* rollback: the stored release becomes the manifest */
+	PHASE_ORIGIN,	/* branch: check the source, and that the name is free */
 	PHASE_SECRETS,	/* read the sealed secrets that the manifest names */
 	PHASE_PREVIEW,	/* preliminary plan; ends the rollout if nothing changes */
 	PHASE_OPEN,	/* append the opening entry, which fences earlier holders */
@@ -205,8 +206,16 @@ enum phase {
 	PHASE_CLAIM,	/* claim the routes */
 	PHASE_PREPARE,	/* fetch the images */
 	PHASE_VOLUMES,	/* record the machines of the new volumes */
-	PHASE_COPY,	/* send the moving volumes while their services run */
-	PHASE_SEAL,	/* stop those services, and seal the volumes */
+	PHASE_PROVIDE,	/* create the volumes that have the driver btrfs */
+	PHASE_COPY,	/* send the volumes while their services run */
+	PHASE_FREEZE,	/* pause the writers of the volumes that are captured */
+	PHASE_CAPTURE,	/* complete the copies of a branch, a snapshot or a restore */
+	PHASE_THAW,
+	PHASE_VERIFY,	/* have both machines confirm those copies */
+	PHASE_RECHECK,	/* branch: check the source again */
+	PHASE_GUARD,	/* standby: keep the source from starting without the head */
+	PHASE_KEEP,	/* make the copies snapshots */
+	PHASE_SEAL,	/* stop the services whose copies are replaced, and seal those */
 	PHASE_TRANSFER, /* send the final pass */
 	PHASE_DIGEST,	/* have both machines confirm each volume */
 	PHASE_START,	/* run pre_deploy and start candidates, in depends_on order */
@@ -216,6 +225,7 @@ enum phase {
 	PHASE_COMMIT,
 	PHASE_CONFIRM, /* wait until gateways and resolvers have applied the commit */
 	PHASE_CLEAN,   /* drain and remove the instances that the commit replaced */
+	PHASE_TRIM,    /* remove the snapshots that the new ones supersede */
 	PHASE_ABORT,   /* without a commit: remove the candidates */
 	PHASE_UNSEAL,  /* release the volumes that were to be moved */
 	PHASE_RESUME,  /* resume the instances that were stopped for the candidates */
@@ -363,12 +373,16 @@ struct rollout {
 	int rounds; /* rounds of PHASE_COPY that have begun */
 	/* When the current round began, and how long the previous one took. */
 	uint64_t round_usec, previous_round_usec;
-	/* When the old instances were drained, had stopped, and the final pass began. */
+	bool freezes;	    /* the captures need a freeze */
+	char *taken;	    /* when they were made; RFC 3339 */
+	bool copy_ended;    /* agentd has reported the end of a step of a copy */
+	int adopted_driver; /* enum volume_driver of the copy that is adopted */
+	/* When the old instances were drained or frozen, had stopped, and the final pass began. */
 	uint64_t paused_usec, sealing_usec, transfer_usec;
 	struct leftover *leftovers;
 	size_t n_leftovers;
 	struct pairs swept; /* removed instances of earlier deploys: instance → machine */
-	size_t next_volume; /* index of the volume that PHASE_ANNOUNCE or PHASE_REUSE is at */
+	size_t next_volume; /* index of the volume that the current phase is at */
 	struct claiming *claiming;
 	int releases; /* number of release appends that conflicted with another writer */
 	/* Expected last sequence for re-appending the committed release; 0: no copy is needed. */

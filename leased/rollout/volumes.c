@@ -35,6 +35,13 @@ enum volume_use volumes_use(const struct rollout *r, const char *volume, const c
 	return most;
 }
 
+uint64_t volumes_quota(const struct rollout *r, const char *name)
+{
+	const struct volume *volume = r->manifest ? manifest_volume(r->manifest, name) : NULL;
+
+	return volume ? volume->quota : 0;
+}
+
 void volumes_drop_unused(const struct rollout *r, struct head *head)
 {
 	size_t kept = 0;

@@ -15,6 +15,10 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_VOLUME_RM] = { SCOPE_NAMESPACE, false },
 	/* The engine volume that is adopted may hold the data of any other application. */
 	[SUBJECT_VOLUME_ADOPT] = { SCOPE_CLUSTER, false },
+	[SUBJECT_VOLUME_IMPORT] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_VOLUME_SNAPSHOT] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_VOLUME_RESTORE] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_BRANCH] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_CANCEL] = { SCOPE_NAMESPACE, false },
 	/* `deploy attach` may sweep the namespace to resolve an unknown outcome. */
 	[SUBJECT_ATTACH] = { SCOPE_NAMESPACE, false },
@@ -31,7 +35,10 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_PLAN] = { SCOPE_NAMESPACE, true },
 	[SUBJECT_AGENT_LIST] = { SCOPE_ANY, true },
 	[SUBJECT_AGENT_LOGS] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_AGENT_REBIND] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_COPY_LIST] = { SCOPE_ANY, true },
+	[SUBJECT_COPY_EXPORT] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_COPY_IMPORT] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_COPY_REMOVE] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_IMAGE_COPY] = { SCOPE_CLUSTER, false },
 	[SUBJECT_ROUTED_APPLIED] = { SCOPE_ANY, true },
@@ -96,22 +103,38 @@ static char **string_of(const struct codec_schema *schema, void *object, const c
 	return (char **)((char *)object + field->offset);
 }
 
-/* Collects the namespaces that a request names, either directly or in its manifest. */
-static size_t namespaces_of(enum subject_id subject, void *request, const char *ret[2])
+/* Returns a string of the object that the request's field `outer` points to, or NULL. */
+static const char *inner_string(const struct codec_schema *schema, void *request, const char *outer,
+				const char *key)
+{
+	const struct codec_field *field = field_find(schema, outer);
+	void *inner = NULL;
+	char **string;
+
+	if (field && field->type == CODEC_POINTER)
+		memcpy(&inner, (char *)request + field->offset, sizeof(inner));
+	string = inner ? string_of(field->schema, inner, key) : NULL;
+	return string ? *string : NULL;
+}
+
+#define NAMESPACES_MAX 4
+
+/* Collects the namespaces that a request names: directly, in its manifest, or as its source. */
+static size_t namespaces_of(enum subject_id subject, void *request, const char *ret[NAMESPACES_MAX])
 {
 	const struct codec_schema *schema = subjects[subject].request;
-	const struct codec_field *manifest = field_find(schema, "manifest");
 	char **ns = string_of(schema, request, "namespace");
-	void *inner = NULL;
+	const char *all[NAMESPACES_MAX] = {
+		ns ? *ns : NULL,
+		inner_string(schema, request, "manifest", "namespace"),
+		inner_string(schema, request, "lineage", "source"),
+		inner_string(schema, request, "original", "namespace"),
+	};
 	size_t n = 0;
 
-	if (ns && *ns)
-		ret[n++] = *ns;
-	if (manifest && manifest->type == CODEC_POINTER)
-		memcpy(&inner, (char *)request + manifest->offset, sizeof(inner));
-	ns = inner ? string_of(manifest->schema, inner, "namespace") : NULL;
-	if (ns && *ns)
-		ret[n++] = *ns;
+	for (size_t i = 0; i < NAMESPACES_MAX; i++)
+		if (all[i])
+			ret[n++] = all[i];
 	return n;
 }
 
@@ -127,7 +150,7 @@ static int refuse(const struct operator_record *record, enum subject_id subject,
 static int check_namespaces(const struct operator_record *record, enum subject_id subject,
 			    const void *request, struct failure *failure)
 {
-	const char *names[2] = { NULL, NULL };
+	const char *names[NAMESPACES_MAX] = { NULL };
 	size_t n = namespaces_of(subject, (void *)request, names);
 
 	for (size_t i = 0; i < MAX2(n, 1); i++) {

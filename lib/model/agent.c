@@ -199,6 +199,8 @@ static const struct codec_field agent_listed_fields[] = {
 	FIELD(struct agent_listed, arch, CODEC_STRING),
 	FIELD(struct agent_listed, disk, CODEC_SIZE, .flags = CODEC_OMIT),
 	FIELD(struct agent_listed, disk_free, CODEC_SIZE, .flags = CODEC_OMIT),
+	FIELD(struct agent_listed, btrfs, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the machine has a pool for that driver"),
 	FIELD_LIST(struct agent_listed, instances, n_instances, CODEC_LIST, &instance_schema),
 	FIELD_LIST(struct agent_listed, reservations, n_reservations, CODEC_LIST,
 		   &reservation_schema),

@@ -164,6 +164,7 @@ struct agent_listed {
 	char *arch;
 	uint64_t disk;
 	uint64_t disk_free;
+	bool btrfs;		    /* it has a pool for volumes with that driver */
 	struct instance *instances; /* includes candidates and stopped instances */
 	size_t n_instances;
 	struct reservation *reservations;

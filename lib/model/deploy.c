@@ -67,13 +67,10 @@ static const struct codec_schema left_schema = {
 };
 
 const char *const effect_kind_names[] = {
-	[EFFECT_DRAIN] = "drain",
-	[EFFECT_STOP] = "stop",
-	[EFFECT_START] = "start",
-	[EFFECT_PRE_DEPLOY] = "pre_deploy",
-	[EFFECT_VOLUME] = "volume",
-	[EFFECT_REMOVE] = "remove",
-	NULL,
+	[EFFECT_DRAIN] = "drain",	[EFFECT_STOP] = "stop",
+	[EFFECT_START] = "start",	[EFFECT_PRE_DEPLOY] = "pre_deploy",
+	[EFFECT_VOLUME] = "volume",	[EFFECT_REMOVE] = "remove",
+	[EFFECT_SNAPSHOT] = "snapshot", NULL,
 };
 const char *const effect_result_names[] = {
 	[EFFECT_POSSIBLE] = "possible",
@@ -91,7 +88,9 @@ static const struct codec_field effect_fields[] = {
 	FIELD(struct effect, service, CODEC_STRING),
 	FIELD(struct effect, instance, CODEC_STRING),
 	FIELD(struct effect, volumes, CODEC_STRV,
-	      .note = "the volume that was created, or the writable volumes and host paths"),
+	      .note = "the volume that was created or captured, or the writable volumes and host "
+		      "paths"),
+	FIELD(struct effect, snapshot, CODEC_STRING),
 	FIELD_END,
 };
 static const struct codec_schema effect_schema = {
@@ -186,6 +185,15 @@ static const struct codec_field volume_change_fields[] = {
 };
 const struct codec_schema volume_change_schema = SCHEMA(volume_change);
 
+static const struct codec_field capture_request_fields[] = {
+	FIELD(struct capture_request, volumes, CODEC_STRV, .flags = CODEC_REQUIRED),
+	FIELD(struct capture_request, kind, CODEC_ENUM, .names = capture_kind_names),
+	FIELD(struct capture_request, name, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct capture_request, machine, CODEC_NAME, .note = "machine that gets a standby"),
+	FIELD_END,
+};
+const struct codec_schema capture_request_schema = SCHEMA(capture_request);
+
 static const struct codec_field deploy_request_fields[] = {
 	FIELD(struct deploy_request, deploy, CODEC_NAME, .flags = CODEC_REQUIRED,
 	      .note = "id chosen by the client"),
@@ -209,7 +217,15 @@ static const struct codec_field deploy_request_fields[] = {
 	FIELD(struct deploy_request, relocation, CODEC_POINTER, .schema = &relocation_schema,
 	      .note = "only for migrate requests"),
 	FIELD(struct deploy_request, change, CODEC_POINTER, .schema = &volume_change_schema,
-	      .note = "only for volume.rm and volume.adopt requests"),
+	      .note = "only for volume.rm, volume.adopt and volume.import requests"),
+	FIELD(struct deploy_request, capture, CODEC_POINTER, .schema = &capture_request_schema,
+	      .note = "only for volume.snapshot requests"),
+	FIELD(struct deploy_request, lineage, CODEC_POINTER, .schema = &lineage_schema,
+	      .note = "only for branch requests"),
+	FIELD_LIST(struct deploy_request, fills, n_fills, CODEC_LIST, &fill_schema,
+		   .note = "only for restore requests"),
+	FIELD(struct deploy_request, digests, CODEC_PAIRS,
+	      .note = "with a manifest: image id that each service must run"),
 	FIELD_END,
 };
 const struct codec_schema deploy_request_schema = {

@@ -4,6 +4,7 @@
 
 #include "lib/model/manifest.h"
 #include "lib/model/plan.h"
+#include "lib/model/volume.h"
 
 enum deploy_phase {
 	DEPLOY_PLANNING,
@@ -50,6 +51,7 @@ enum effect_kind {
 	EFFECT_PRE_DEPLOY, /* a pre_deploy command was started */
 	EFFECT_VOLUME,	   /* a volume was created */
 	EFFECT_REMOVE,	   /* an instance that an earlier deploy had left was removed */
+	EFFECT_SNAPSHOT,   /* a snapshot or standby was kept */
 };
 extern const char *const effect_kind_names[];
 /* For EFFECT_DRAIN and EFFECT_STOP, the result is that of resuming the instance. */
@@ -68,7 +70,8 @@ struct effect {
 	char *machine;
 	char *service;
 	char *instance;
-	char **volumes; /* the volume that was created, or the writable volumes and host paths */
+	char **volumes; /* the volume that was created or captured, or the writable mounts */
+	char *snapshot;
 };
 
 /* ployz.v1.status.deploy.<ns>.<deploy> */
@@ -115,8 +118,20 @@ struct volume_change {
 	char *source;	    /* adopt: engine volume whose data is copied, or NULL */
 };
 DEFINE_MODEL(volume_change);
+/* Snapshots of several volumes at one instant. */
+struct capture_request {
+	char **volumes;
+	int kind; /* enum capture_kind */
+	char *name;
+	char *machine; /* for a standby: the machine that gets it */
+};
+DEFINE_MODEL(capture_request);
 
-/* leased.deploy, rollback, sweep, migrate, volume.rm and volume.adopt */
+#define VERB_BRANCH "branch"
+#define VERB_RESTORE "restore"
+#define VERB_SNAPSHOT "snapshot"
+
+/* leased.deploy, and every other request that starts a rollout */
 struct deploy_request {
 	/* Id chosen by the client; repeating a request with the same id does not start a second
 	 * deploy. */
@@ -130,8 +145,13 @@ struct deploy_request {
 	bool yes;	  /* permit a plan that removes everything */
 	int64_t plan_seq; /* sequence of the commit that the approved plan is based on; -1: any */
 	int64_t to;	  /* revision to roll back to; 0: the previous revision */
-	struct relocation *relocation; /* migrate only */
-	struct volume_change *change;  /* volume.rm and volume.adopt only */
+	struct relocation *relocation;	 /* migrate only */
+	struct volume_change *change;	 /* volume.rm, volume.adopt and volume.import only */
+	struct capture_request *capture; /* volume.snapshot only */
+	struct lineage *lineage;	 /* branch only */
+	struct fill *fills;		 /* restore only */
+	size_t n_fills;
+	struct pairs digests; /* with `manifest`: image id that each service must run */
 };
 DEFINE_MODEL(deploy_request);
 struct deploy_accepted {

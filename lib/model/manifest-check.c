@@ -446,6 +446,12 @@ static void check_cycles(struct check *c)
 static void check_volume(struct check *c, const struct volume *v)
 {
 	check_access(c, xasprintf("volumes.%s", v->name), v->owner, v->perm);
+	if (v->snapshot != SNAPSHOT_NEVER && v->mode == VOLUME_SHARED)
+		refuse(c, xasprintf("volumes.%s.snapshot", v->name),
+		       "a shared volume has no snapshots, because each machine has its own data");
+	if (v->keep_snapshots && v->snapshot == SNAPSHOT_NEVER)
+		refuse(c, xasprintf("volumes.%s.keep_snapshots", v->name),
+		       "has no effect without `snapshot: before-deploy`");
 }
 
 static void check_grants(struct check *c)

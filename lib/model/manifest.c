@@ -195,7 +195,7 @@ static const struct codec_field publish_fields[] = {
 	      .note = "IP address to bind on the machine; absent: agentd's default address"),
 	FIELD_END,
 };
-static const struct codec_schema publish_schema = SCHEMA(publish);
+const struct codec_schema publish_schema = SCHEMA(publish);
 
 static const struct codec_field http_route_fields[] = {
 	FIELD(struct http_route, port, CODEC_NAME, .flags = CODEC_REQUIRED,
@@ -223,7 +223,7 @@ static const struct codec_field route_spec_fields[] = {
 	FIELD(struct route_spec, tcp, CODEC_POINTER, .schema = &tcp_route_schema),
 	FIELD_END,
 };
-static const struct codec_schema route_spec_schema = SCHEMA(route_spec);
+const struct codec_schema route_spec_schema = SCHEMA(route_spec);
 
 static const struct codec_field ready_http_fields[] = {
 	FIELD(struct ready_http, port, CODEC_NAME, .flags = CODEC_REQUIRED,
@@ -300,7 +300,7 @@ static const struct codec_field placement_fields[] = {
 	FIELD(struct placement, spread, CODEC_ENUM, .flags = CODEC_OMIT, .names = spread_names),
 	FIELD_END,
 };
-static const struct codec_schema placement_schema = SCHEMA(placement);
+const struct codec_schema placement_schema = SCHEMA(placement);
 
 static const struct codec_field pre_deploy_fields[] = {
 	FIELD(struct pre_deploy, command, CODEC_STRV, .flags = CODEC_REQUIRED),
@@ -355,12 +355,17 @@ static const struct codec_field service_fields[] = {
 };
 const struct codec_schema service_schema = SCHEMA(service, .keyed = true, .closed = true);
 
+static const char *const snapshot_policy_names[] = { "never", "before-deploy", NULL };
 static const struct codec_field volume_fields[] = {
 	FIELD(struct volume, mode, CODEC_ENUM, .flags = CODEC_OMIT, .names = volume_mode_names),
 	FIELD(struct volume, driver, CODEC_ENUM, .flags = CODEC_OMIT, .names = volume_driver_names),
 	FIELD(struct volume, quota, CODEC_SIZE, .flags = CODEC_OMIT),
 	FIELD(struct volume, owner, CODEC_STRING, .note = "uid:gid"),
 	FIELD(struct volume, perm, CODEC_STRING, .note = "octal"),
+	FIELD(struct volume, snapshot, CODEC_ENUM, .flags = CODEC_OMIT,
+	      .names = snapshot_policy_names, .feature = FEATURE_BRANCHES),
+	FIELD(struct volume, keep_snapshots, CODEC_INT, .flags = CODEC_OMIT, .min = 1, .max = 100,
+	      .feature = FEATURE_BRANCHES, .note = "absent: 3"),
 	FIELD_END,
 };
 const struct codec_schema volume_schema = SCHEMA(volume, .keyed = true, .closed = true);
@@ -465,6 +470,14 @@ const struct volume *manifest_volume(const struct manifest *manifest, const char
 		if (streq(manifest->volumes[i].name, name))
 			return &manifest->volumes[i];
 	return NULL;
+}
+
+bool service_mounts(const struct service *service, const char *volume)
+{
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (streq(service->mounts[i].volume, volume))
+			return true;
+	return false;
 }
 
 const struct port *service_port(const struct service *service, const char *name)

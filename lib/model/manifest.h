@@ -157,13 +157,17 @@ enum volume_mode {
 	VOLUME_COLOCATED, /* on one machine, with any number of writers */
 };
 enum volume_driver { VOLUME_AUTO, VOLUME_BTRFS, VOLUME_ZFS, VOLUME_DIR };
+enum snapshot_policy { SNAPSHOT_NEVER, SNAPSHOT_BEFORE_DEPLOY };
+#define KEEP_SNAPSHOTS_DEFAULT 3
 struct volume {
 	char *name; /* its key in the manifest; must be the first member */
 	int mode;
 	int driver;
-	uint64_t quota; /* bytes; 0: no quota */
-	char *owner;	/* uid:gid */
-	char *perm;	/* octal */
+	uint64_t quota;		/* bytes; 0: no quota */
+	char *owner;		/* uid:gid */
+	char *perm;		/* octal */
+	int snapshot;		/* enum snapshot_policy */
+	int64_t keep_snapshots; /* 0: KEEP_SNAPSHOTS_DEFAULT */
 };
 
 /* Namespaces that may claim paths on a host, or hosts covered by a wildcard. */
@@ -190,6 +194,9 @@ extern const char *const volume_driver_names[];
 
 DEFINE_MODEL(grant);
 DEFINE_MODEL(port);
+DEFINE_MODEL(publish);
+DEFINE_MODEL(route_spec);
+DEFINE_MODEL(placement);
 DEFINE_MODEL(service);
 DEFINE_MODEL(volume);
 DEFINE_MODEL(manifest);
@@ -211,6 +218,7 @@ int manifest_parse(const char *name, const char *text, size_t size, struct manif
 const struct service *manifest_service(const struct manifest *manifest, const char *name);
 const struct volume *manifest_volume(const struct manifest *manifest, const char *name);
 const struct port *service_port(const struct service *service, const char *name);
+bool service_mounts(const struct service *service, const char *volume);
 /* Parses `uid:gid`, both numeric. Returns 0 or -EINVAL. */
 int owner_parse(const char *owner, int64_t *ret_uid, int64_t *ret_gid);
 /* Returns the service's `reachable_from` if it is set, otherwise the manifest's. The result is

@@ -9,6 +9,7 @@
 #include "lib/model/instance.h"
 #include "lib/model/invite.h"
 #include "lib/model/lease.h"
+#include "lib/model/lineage.h"
 #include "lib/model/machine.h"
 #include "lib/model/manifest.h"
 #include "lib/model/mesh.h"

@@ -86,6 +86,8 @@ static const struct codec_field open_deploy_fields[] = {
 	FIELD(struct open_deploy, verb, CODEC_STRING),
 	FIELD_KEY(struct open_deploy, operator_, "operator", CODEC_STRING),
 	FIELD(struct open_deploy, since, CODEC_STRING),
+	FIELD(struct open_deploy, sources, CODEC_STRV,
+	      .note = "for a branch: its source and ancestors"),
 	FIELD_END,
 };
 const struct codec_schema open_deploy_schema = {
@@ -93,6 +95,16 @@ const struct codec_schema open_deploy_schema = {
 	.size = sizeof(struct open_deploy),
 	.fields = open_deploy_fields,
 };
+
+static const struct codec_field head_revision_fields[] = {
+	FIELD(struct head_revision, revision, CODEC_INT, .flags = CODEC_REQUIRED),
+	FIELD(struct head_revision, release, CODEC_INT, .flags = CODEC_OMIT),
+	FIELD(struct head_revision, hash, CODEC_STRING),
+	FIELD(struct head_revision, deploy, CODEC_STRING),
+	FIELD(struct head_revision, verb, CODEC_STRING),
+	FIELD_END,
+};
+const struct codec_schema head_revision_schema = SCHEMA(head_revision);
 
 static const struct codec_field head_fields[] = {
 	FIELD_KEY(struct head, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
@@ -127,6 +139,10 @@ static const struct codec_field head_fields[] = {
 	FIELD_LIST(struct head, volumes, n_volumes, CODEC_LIST, &head_volume_schema),
 	FIELD_LIST(struct head, uncommitted, n_uncommitted, CODEC_LIST, &head_volume_schema,
 		   .note = "volumes that deploys have placed and no commit has mounted"),
+	FIELD(struct head, lineage, CODEC_POINTER, .schema = &lineage_schema,
+	      .note = "absent: the namespace is not a branch"),
+	FIELD_LIST(struct head, earlier, n_earlier, CODEC_LIST, &head_revision_schema,
+		   .note = "the last revisions, repeated in the entries of a snapshot"),
 	FIELD(struct head, open, CODEC_POINTER, .schema = &open_deploy_schema,
 	      .note = "the deploy in progress; absent: none"),
 	FIELD(struct head, outcome, CODEC_STRING,
@@ -142,6 +158,48 @@ uint64_t head_committed(const struct head *head, uint64_t sequence)
 	if (!head->revision)
 		return 0;
 	return head->committed ? (uint64_t)head->committed : sequence;
+}
+
+static void remember(struct head *head, const struct head_revision *revision)
+{
+	size_t at = 0;
+
+	while (at < head->n_earlier && head->earlier[at].revision < revision->revision)
+		at++;
+	if (at < head->n_earlier && head->earlier[at].revision == revision->revision) {
+		codec_clear(&head_revision_schema, &head->earlier[at]);
+	} else {
+		array_add(head->earlier, head->n_earlier);
+		memmove(head->earlier + at + 1, head->earlier + at,
+			(head->n_earlier - at - 1) * sizeof(*head->earlier));
+	}
+	codec_copy_into(&head_revision_schema, &head->earlier[at], revision);
+	if (head->n_earlier <= HEAD_EARLIER_MAX)
+		return;
+	codec_clear(&head_revision_schema, &head->earlier[0]);
+	memmove(head->earlier, head->earlier + 1, --head->n_earlier * sizeof(*head->earlier));
+}
+
+void head_remember(struct head *head, const struct head *entry)
+{
+	for (size_t i = 0; i < entry->n_earlier; i++)
+		remember(head, &entry->earlier[i]);
+	if (entry->revision && entry->revision < head->revision)
+		remember(head,
+			 &(const struct head_revision){ entry->revision, entry->release,
+							entry->hash, entry->deploy, entry->verb });
+}
+
+char **head_sources(const struct head *head)
+{
+	if (head->open && head->open->sources)
+		return strv_copy(head->open->sources);
+	return head->lineage ? lineage_sources(head->lineage) : NULL;
+}
+
+bool head_is_empty(const struct head *head)
+{
+	return !head->n_services && !head_volume_at(head, 0);
 }
 
 const struct head_service *head_service(const struct head *head, const char *name)

@@ -3,7 +3,7 @@
 #ifndef PLOYZ_MODEL_NAMESPACE_H
 #define PLOYZ_MODEL_NAMESPACE_H
 
-#include "lib/model/manifest.h"
+#include "lib/model/lineage.h"
 #include "lib/model/watermark.h"
 
 struct slot {
@@ -54,7 +54,17 @@ struct open_deploy {
 	char *verb;
 	char *operator_; /* wire: `operator` */
 	char *since;
+	char **sources; /* for a branch: as from lineage_sources() */
 };
+/* What a rollback needs of a revision whose own entries the log may have dropped. */
+struct head_revision {
+	int64_t revision;
+	int64_t release;
+	char *hash;
+	char *deploy;
+	char *verb;
+};
+#define HEAD_EARLIER_MAX 10
 
 /* ployz.v1.intent.namespace.<ns> */
 struct head {
@@ -91,6 +101,10 @@ struct head {
 	 * expect every entry of `volumes` to exist and to belong to a revision. */
 	struct head_volume *uncommitted;
 	size_t n_uncommitted;
+	struct lineage *lineage; /* NULL: not a branch; an empty head keeps it for a rollback */
+	/* Set in the entries of a snapshot, of which a timer may append any number. */
+	struct head_revision *earlier; /* oldest first */
+	size_t n_earlier;
 	struct open_deploy *open; /* NULL: none */
 	char *outcome;		  /* outcome of the deploy that this entry closes, if any */
 };
@@ -98,11 +112,19 @@ DEFINE_MODEL(slot);
 DEFINE_MODEL(open_deploy);
 DEFINE_MODEL(head_service);
 DEFINE_MODEL(head_volume);
+DEFINE_MODEL(head_revision);
 DEFINE_MODEL(head);
 
 /* Returns the sequence of the entry that committed this state. `sequence` is the sequence of `head`
  * itself. */
 uint64_t head_committed(const struct head *head, uint64_t sequence);
+/* Returns the namespaces from which this one is branched, or is being branched; the caller owns the
+ * list. */
+char **head_sources(const struct head *head);
+/* Whether the namespace has neither services nor volumes, so that its name is free. */
+bool head_is_empty(const struct head *head);
+/* Adds the revisions that `entry` knows to head->earlier, which keeps the last HEAD_EARLIER_MAX. */
+void head_remember(struct head *head, const struct head *entry);
 const struct head_service *head_service(const struct head *head, const char *name);
 /* Returns the slot that holds this instance (borrowed), or NULL. `ret_service` may be NULL. */
 const struct slot *head_instance(const struct head *head, const char *instance,

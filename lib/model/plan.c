@@ -67,6 +67,8 @@ static const struct codec_field probe_fields[] = {
 	FIELD(struct probe, disk, CODEC_SIZE, .flags = CODEC_OMIT,
 	      .note = "size of the file system that holds the engine's data directory"),
 	FIELD(struct probe, disk_free, CODEC_SIZE, .flags = CODEC_OMIT),
+	FIELD(struct probe, btrfs, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the machine has a pool for that driver"),
 	FIELD(struct probe, engine, CODEC_BOOL, .note = "whether the engine is reachable"),
 	FIELD(struct probe, engine_version, CODEC_STRING),
 	FIELD(struct probe, engine_error, CODEC_STRING, .note = "why the engine is unreachable"),
@@ -183,6 +185,14 @@ static const struct codec_field plan_volume_fields[] = {
 	      .note = "deploy that left the volume without committing"),
 	FIELD(struct plan_volume, from, CODEC_NAME,
 	      .note = "machine from which the deploy moves the volume"),
+	FIELD(struct plan_volume, from_lost, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "that machine is unavailable"),
+	FIELD(struct plan_volume, from_driver, CODEC_ENUM, .flags = CODEC_OMIT,
+	      .names = volume_driver_names, .note = "the driver from which it is converted"),
+	FIELD(struct plan_volume, fill, CODEC_POINTER, .schema = &fill_schema,
+	      .note = "the data that it gets"),
+	FIELD(struct plan_volume, snapshot, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the deploy takes a snapshot first"),
 	FIELD_END,
 };
 static const struct codec_schema plan_volume_schema = {
@@ -282,6 +292,8 @@ static const struct codec_field plan_request_fields[] = {
 	      .note = "for a rollback: image id that each service must run"),
 	FIELD(struct plan_request, relocation, CODEC_POINTER, .schema = &relocation_schema,
 	      .note = "for a migration, drain or rebalance: what moves"),
+	FIELD_LIST(struct plan_request, fills, n_fills, CODEC_LIST, &fill_schema,
+		   .note = "for a branch or a restore: the volumes that get other data"),
 	FIELD_END,
 };
 const struct codec_schema plan_request_schema = {

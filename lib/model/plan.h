@@ -3,6 +3,7 @@
 #define PLOYZ_MODEL_PLAN_H
 
 #include "lib/model/instance.h"
+#include "lib/model/lineage.h"
 #include "lib/model/machine.h"
 
 /* Resources that are reserved on a machine for as long as a deploy holds that machine's lock. */
@@ -32,6 +33,7 @@ struct probe {
 	uint64_t memory_free; /* bytes available (MemAvailable) */
 	uint64_t disk;	      /* size in bytes of the file system that holds the engine's data */
 	uint64_t disk_free;
+	bool btrfs;  /* it has a pool for volumes with that driver */
 	bool engine; /* whether the engine is reachable */
 	char *engine_version;
 	char *engine_error; /* why the engine is unreachable */
@@ -91,7 +93,13 @@ struct plan_volume {
 	int64_t generation; /* as recorded in the head; 1 for a new volume */
 	bool new_;	    /* `new` on the wire: the deploy creates the volume on this machine */
 	char *uncommitted;  /* as recorded in the head */
-	char *from; /* machine from which the deploy moves the volume to `machine`, or NULL */
+	/* Machine of the copy that a new one on `machine` replaces, or NULL. The data moves from
+	 * there unless there is a `fill`. */
+	char *from;
+	bool from_lost;	 /* that machine is unavailable */
+	int from_driver; /* enum volume_driver; VOLUME_AUTO: the same as `driver` */
+	struct fill *fill;
+	bool snapshot; /* the deploy takes a snapshot before it starts anything */
 };
 /* The image that all instances of a service run. */
 struct plan_image {
@@ -166,6 +174,8 @@ struct plan_request {
 	int64_t head;		       /* minimum sequence of the namespace's last entry; 0: any */
 	struct pairs digests;	       /* for a rollback: image id that each service must run */
 	struct relocation *relocation; /* NULL for a deploy or rollback */
+	struct fill *fills;
+	size_t n_fills;
 };
 DEFINE_MODEL(plan_request);
 

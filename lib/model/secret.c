@@ -89,6 +89,16 @@ static const struct codec_field secret_set_fields[] = {
 };
 const struct codec_schema secret_set_schema = SCHEMA(secret_set);
 
+static const struct codec_field secret_rebind_fields[] = {
+	FIELD_KEY(struct secret_rebind, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct secret_rebind, version, CODEC_INT, VERSION),
+	FIELD(struct secret_rebind, original, CODEC_POINTER, .flags = CODEC_REQUIRED,
+	      .schema = &secret_set_schema,
+	      .note = "a stored version of the secret of another namespace"),
+	FIELD_END,
+};
+const struct codec_schema secret_rebind_schema = SCHEMA(secret_rebind);
+
 static const struct codec_field secret_ref_fields[] = {
 	NAMES(struct secret_ref),
 	OPERATOR(struct secret_ref),

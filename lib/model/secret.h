@@ -46,6 +46,12 @@ struct secret_set {
 	size_t n_recipients;
 	char *operator_;
 };
+/* agentd.rebind: the answer is a request for leased.secret.set. */
+struct secret_rebind {
+	char *ns;	 /* of the new secret, which has the name of the original */
+	int64_t version; /* of the new secret */
+	struct secret_set *original;
+};
 /* leased.secret.rm */
 struct secret_ref {
 	char *ns;
@@ -59,6 +65,7 @@ struct secret_stored {
 	int64_t sequence;
 };
 DEFINE_MODEL(secret_set);
+DEFINE_MODEL(secret_rebind);
 DEFINE_MODEL(secret_ref);
 DEFINE_MODEL(secret_stored);
 

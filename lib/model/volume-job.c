@@ -4,10 +4,23 @@
 #include <limits.h>
 
 const char *const job_kind_names[] = {
-	[JOB_CHECK] = "check",	 [JOB_MEASURE] = "measure",
-	[JOB_SEND] = "send",	 [JOB_RECEIVE] = "receive",
-	[JOB_DIGEST] = "digest", [JOB_COPY] = "copy",
-	[JOB_FORGET] = "forget", NULL,
+	[JOB_CHECK] = "check",
+	[JOB_MEASURE] = "measure",
+	[JOB_SEND] = "send",
+	[JOB_RECEIVE] = "receive",
+	[JOB_DIGEST] = "digest",
+	[JOB_COPY] = "copy",
+	[JOB_FORGET] = "forget",
+	[JOB_REFLINK] = "reflink",
+	[JOB_EXPORT] = "export",
+	[JOB_IMPORT] = "import",
+	[JOB_SUBVOLUME] = "subvolume",
+	[JOB_SNAPSHOT] = "snapshot",
+	[JOB_DESTROY] = "destroy",
+	[JOB_STREAM_SEND] = "stream-send",
+	[JOB_STREAM_RECEIVE] = "stream-receive",
+	[JOB_STREAM_FORGET] = "stream-forget",
+	NULL,
 };
 
 static const struct codec_field volume_job_fields[] = {
@@ -17,6 +30,13 @@ static const struct codec_field volume_job_fields[] = {
 	FIELD(struct volume_job, source, CODEC_STRING, .max = PATH_MAX),
 	FIELD(struct volume_job, listing, CODEC_STRING, .max = 200),
 	FIELD(struct volume_job, rate, CODEC_INT, .flags = CODEC_OMIT),
+	FIELD(struct volume_job, name, CODEC_STRING, .max = 200),
+	FIELD(struct volume_job, quota, CODEC_SIZE, .flags = CODEC_OMIT),
+	FIELD(struct volume_job, pass, CODEC_INT, .flags = CODEC_OMIT),
+	FIELD(struct volume_job, create, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct volume_job, basis, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct volume_job, local, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct volume_job, frozen, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 const struct codec_schema volume_job_schema = SCHEMA(volume_job);

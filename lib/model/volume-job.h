@@ -1,7 +1,7 @@
 /* The messages between agentd and ployz-volume.
  *
  * Each connection to the helper's SOCK_SEQPACKET socket carries one job. agentd sends one message,
- * with the stream's descriptor for JOB_SEND and JOB_RECEIVE. The helper answers with any number of
+ * with the stream's descriptor if the job has one. The helper answers with any number of
  * struct volume_step in VOLUME_STEP_RUNNING, and then with a final one. It ends the job and its
  * processes when agentd closes the connection. */
 #ifndef PLOYZ_MODEL_VOLUME_JOB_H
@@ -12,24 +12,49 @@
 #define VOLUME_SOCKET_DEFAULT "/run/ployz/volume.sock"
 #define VOLUME_MESSAGE_MAX 16384 /* bytes */
 
+/* The arguments with which tar writes all that a volume may hold to its standard output. */
+#define TAR_CREATE_OPTIONS \
+	"--create", "--file=-", "--format=pax", "--numeric-owner", "--sparse", "--acls", "--xattrs"
+
 enum job_kind {
-	JOB_CHECK,   /* fails if rsync cannot run confined */
+	JOB_CHECK,   /* fails if rsync cannot run confined; reports the free space */
 	JOB_MEASURE, /* reports the disk space in use and the entries; fails if they cannot move */
 	JOB_SEND,    /* sends what has changed since the last successful pass of `listing` */
 	JOB_RECEIVE, /* receives one pass, and syncs the file system */
 	JOB_DIGEST,  /* syncs the file system, and reports the digest, the sizes and the entries */
 	JOB_COPY,    /* copies all of `source` to `path`, syncs it, and compares the digests */
 	JOB_FORGET,  /* removes `listing` */
+	JOB_REFLINK, /* like JOB_COPY, but shares the blocks of the files */
+	JOB_EXPORT,  /* sends a tar archive */
+	JOB_IMPORT,  /* extracts an archive, and syncs the file system */
+	/* The `path` of the remaining jobs is a btrfs pool, and `name` a subvolume in it. */
+	JOB_SUBVOLUME, /* creates it if `create` is set, and sets its quota */
+	JOB_SNAPSHOT,  /* creates it as a snapshot of the subvolume `source` */
+	JOB_DESTROY,
+	JOB_STREAM_SEND,    /* sends a snapshot of it, or its difference to the last pass */
+	JOB_STREAM_RECEIVE, /* replaces it with what JOB_STREAM_SEND sends */
+	JOB_STREAM_FORGET,  /* removes the snapshots of `listing`, or of all listings */
 };
 extern const char *const job_kind_names[];
 
 struct volume_job {
-	int kind;      /* enum job_kind */
-	char *path;    /* the volume's directory, as the engine reports it */
-	char *source;  /* JOB_COPY: the directory to copy */
+	int kind;   /* enum job_kind */
+	char *path; /* the volume's directory, as the engine reports it */
+	/* The directory to copy; for JOB_RECEIVE a similar one; for JOB_CHECK the pool. */
+	char *source;
 	char *listing; /* name under which the helper keeps the state of the last pass */
 	int64_t rate;  /* JOB_SEND: bytes per second; 0: unlimited */
+	char *name;
+	uint64_t quota; /* bytes; 0: none */
+	int64_t pass;	/* of a stream: 1 + the passes that have succeeded */
+	bool create;
+	bool basis;  /* JOB_SEND: the receiver has a similar directory */
+	bool local;  /* JOB_SEND: the receiver is on this machine */
+	bool frozen; /* no pass follows, and the writers wait: the volume is not synced */
 };
+/* The subvolume of a pool that holds the snapshots of a listing's passes, named by their numbers.
+ */
+#define STREAM_PASSES_PREFIX ".passes."
 DEFINE_MODEL(volume_job);
 
 #endif

@@ -6,9 +6,15 @@
 #include "lib/base/str.h"
 
 const char *const copy_state_names[] = {
-	[COPY_LIVE] = "live",	  [COPY_RECEIVING] = "receiving", [COPY_CONFIRMED] = "confirmed",
-	[COPY_SEALED] = "sealed", [COPY_REPLACED] = "replaced",	  NULL,
+	[COPY_LIVE] = "live",
+	[COPY_RECEIVING] = "receiving",
+	[COPY_CONFIRMED] = "confirmed",
+	[COPY_SEALED] = "sealed",
+	[COPY_REPLACED] = "replaced",
+	[COPY_KEPT] = "kept",
+	NULL,
 };
+const char *const capture_kind_names[] = { "manual", "deploy", "standby", "export", NULL };
 const char *const step_state_names[] = { "running", "done", "failed", NULL };
 
 /* The rows that name a copy within its namespace. */
@@ -23,6 +29,20 @@ const char *const step_state_names[] = { "running", "done", "failed", NULL };
 			  .flags = CODEC_REQUIRED, .min = 1, .max = EPOCH_MAX)
 #define OPTIONAL_COUNT .flags = CODEC_OMIT, .min = -1, .max = INT64_MAX, .initial = -1
 
+#define FLAG(type, member, note_) \
+	FIELD(type, member, CODEC_BOOL, .flags = CODEC_OMIT, .note = note_)
+#define ORIGIN(type) \
+	FIELD(type, origin, CODEC_NAME, .note = "namespace of a copy that the deploy only reads")
+
+static const struct codec_field capture_fields[] = {
+	FIELD(struct capture, kind, CODEC_ENUM, .names = capture_kind_names),
+	FIELD(struct capture, name, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct capture, revision, CODEC_INT, .note = "the revision that was committed"),
+	FIELD(struct capture, taken, CODEC_STRING, .max = 40),
+	FIELD_END,
+};
+const struct codec_schema capture_schema = SCHEMA(capture);
+
 static const struct codec_field volume_copy_fields[] = {
 	FIELD_KEY(struct volume_copy, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	COPY_FIELDS(struct volume_copy),
@@ -32,7 +52,13 @@ static const struct codec_field volume_copy_fields[] = {
 	FIELD(struct volume_copy, opened, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "sequence of the entry that opened that deploy"),
 	FIELD(struct volume_copy, since, CODEC_STRING, .note = "when the state was set"),
+	FIELD(struct volume_copy, capture, CODEC_POINTER, .schema = &capture_schema,
+	      .note = "for a snapshot"),
 	FIELD(struct volume_copy, engine_name, CODEC_STRING, .note = "name in the engine"),
+	FIELD(struct volume_copy, driver, CODEC_ENUM, .flags = CODEC_OMIT,
+	      .names = volume_driver_names),
+	FLAG(struct volume_copy, reflink, "its file system can share the blocks of files"),
+	FLAG(struct volume_copy, guarded, "nothing starts on it before the head is read"),
 	FIELD(struct volume_copy, users, CODEC_STRV, .note = "containers that mount the copy"),
 	FIELD(struct volume_copy, bytes, CODEC_INT, OPTIONAL_COUNT,
 	      .note = "disk space in use; absent: not measured"),
@@ -60,6 +86,10 @@ static const struct codec_field volume_listed_fields[] = {
 	      .note = "a size is not known yet; repeat the request"),
 	FIELD(struct volume_listed, free_bytes, CODEC_INT, OPTIONAL_COUNT,
 	      .note = "space for new volumes; absent: unknown"),
+	FIELD(struct volume_listed, pool_bytes, CODEC_INT, OPTIONAL_COUNT,
+	      .note = "free space of the btrfs pool; absent: there is no usable pool"),
+	FIELD(struct volume_listed, pool_problem, CODEC_STRING,
+	      .note = "why the configured pool is not usable"),
 	FIELD(struct volume_listed, problem, CODEC_STRING,
 	      .note = "why the machine cannot send or receive volumes"),
 	FIELD(struct volume_listed, hint, CODEC_STRING, .note = "next step for the problem"),
@@ -71,6 +101,21 @@ static const struct codec_field volume_order_fields[] = {
 	ORDER_FIELDS(struct volume_order),
 	FIELD(struct volume_order, source, CODEC_STRING,
 	      .note = "for adopt: the engine volume to copy; absent: the copy exists"),
+	ORIGIN(struct volume_order),
+	FIELD(struct volume_order, driver, CODEC_ENUM, .flags = CODEC_OMIT,
+	      .names = volume_driver_names),
+	FIELD(struct volume_order, quota, CODEC_SIZE, .flags = CODEC_OMIT),
+	FIELD(struct volume_order, basis, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
+	      .note = "generation to clone, or one that shortens the first pass"),
+	FLAG(struct volume_order, native, "the passes are btrfs streams"),
+	FLAG(struct volume_order, guarded, "the volume has a standby"),
+	FLAG(struct volume_order, disposable, "a failed deploy always removes the copy"),
+	FLAG(struct volume_order, create, "for provide: the copy may not exist yet"),
+	FLAG(struct volume_order, input, "for adopt: the data is an archive from the operator"),
+	FIELD(struct volume_order, capture, CODEC_POINTER, .schema = &capture_schema,
+	      .note = "the copy becomes a snapshot"),
+	FIELD(struct volume_order, keep, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "for trim: how many snapshots of that kind stay"),
 	FIELD_END,
 };
 const struct codec_schema volume_order_schema = SCHEMA(volume_order);
@@ -82,6 +127,7 @@ static const struct codec_field ticket_fields[] = {
 	      .note = "access token, valid for one connection"),
 	FIELD(struct ticket, pass, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "for a volume: 1 + the passes that the target has stored"),
+	FLAG(struct ticket, basis, "the target has a similar copy"),
 	FIELD_END,
 };
 const struct codec_schema ticket_schema = SCHEMA(ticket);
@@ -91,7 +137,10 @@ static const struct codec_field volume_send_fields[] = {
 	FIELD(struct volume_send, pass, CODEC_INT, .flags = CODEC_REQUIRED, .min = 1,
 	      .max = INT32_MAX, .note = "a repeated number returns the state of that pass"),
 	FIELD(struct volume_send, final, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "the copy must be sealed"),
+	      .note = "the copy must not change during the pass"),
+	ORIGIN(struct volume_send),
+	FLAG(struct volume_send, native, "the pass is a btrfs stream"),
+	FLAG(struct volume_send, local, "the target is on the same machine"),
 	FIELD(struct volume_send, ticket, CODEC_STRUCT, .flags = CODEC_REQUIRED,
 	      .schema = &ticket_schema),
 	FIELD(struct volume_send, rate, CODEC_INT, .flags = CODEC_OMIT,
@@ -115,6 +164,7 @@ static const struct codec_field volume_step_fields[] = {
 	FIELD(struct volume_step, elapsed_ms, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct volume_step, digest, CODEC_STRING,
 	      .note = "for confirm: digest of the names and metadata"),
+	FLAG(struct volume_step, reflink, "the file system can share the blocks of files"),
 	FIELD_END,
 };
 const struct codec_schema volume_step_schema = SCHEMA(volume_step);
@@ -122,11 +172,24 @@ const struct codec_schema volume_step_schema = SCHEMA(volume_step);
 static const struct codec_field volume_remove_fields[] = {
 	FIELD_KEY(struct volume_remove, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	COPY_FIELDS(struct volume_remove),
+	FLAG(struct volume_remove, guard, "the copy stays, and is no longer guarded"),
 	FIELD_END,
 };
 const struct codec_schema volume_remove_schema = SCHEMA(volume_remove);
 
-static const char *const move_kind_names[] = { "move", "remove", "adopt", NULL };
+static const struct codec_field volume_archive_fields[] = {
+	FIELD_KEY(struct volume_archive, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct volume_archive, volume, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct volume_archive, generation, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
+	      .note = "for export: of the snapshot"),
+	FIELD(struct volume_archive, id, CODEC_NAME, .flags = CODEC_REQUIRED,
+	      .note = "for export: chosen by the client; for import: the deploy"),
+	FIELD_END,
+};
+const struct codec_schema volume_archive_schema = SCHEMA(volume_archive);
+
+static const char *const move_kind_names[] = { "move",	 "remove", "adopt", "restore",
+					       "branch", "import", NULL };
 static const struct codec_field volume_move_fields[] = {
 	FIELD(struct volume_move, kind, CODEC_ENUM, .names = move_kind_names),
 	FIELD_KEY(struct volume_move, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
@@ -138,7 +201,8 @@ static const struct codec_field volume_move_fields[] = {
 	FIELD(struct volume_move, to, CODEC_NAME, .note = "machine of the new copy"),
 	FIELD(struct volume_move, generation, CODEC_INT, .max = EPOCH_MAX,
 	      .note = "the move took effect if a head has named this generation"),
-	FIELD(struct volume_move, source, CODEC_STRING, .note = "engine volume that was adopted"),
+	FIELD(struct volume_move, source, CODEC_STRING,
+	      .note = "engine volume, snapshot or namespace that was copied"),
 	FIELD(struct volume_move, bytes, CODEC_INT, .note = "size of all files"),
 	FIELD(struct volume_move, files, CODEC_INT),
 	FIELD(struct volume_move, sent_bytes, CODEC_INT, .note = "bytes sent in all passes"),
@@ -149,7 +213,7 @@ static const struct codec_field volume_move_fields[] = {
 	FIELD(struct volume_move, final_ms, CODEC_INT,
 	      .note = "the final pass and the confirmation"),
 	FIELD(struct volume_move, pause_ms, CODEC_INT,
-	      .note = "from the drain of the old instances until the new ones were ready"),
+	      .note = "how long the services were stopped or frozen"),
 	FIELD(struct volume_move, at, CODEC_STRING),
 	FIELD(struct volume_move, nonce, CODEC_STRING),
 	FIELD_END,
@@ -171,7 +235,8 @@ const struct volume_copy *volume_listed_find(const struct volume_listed *listed,
 
 bool volume_is_verb(const char *verb)
 {
-	return streq(verb, VERB_VOLUME_RM) || streq(verb, VERB_VOLUME_ADOPT);
+	return streq(verb, VERB_VOLUME_RM) || streq(verb, VERB_VOLUME_ADOPT) ||
+	       streq(verb, VERB_VOLUME_IMPORT);
 }
 
 bool volume_copy_is_complete(const struct volume_copy *copy)

@@ -8,18 +8,41 @@
 /* The verbs of the revisions that change only the records of volumes. */
 #define VERB_VOLUME_RM "volume-rm"
 #define VERB_VOLUME_ADOPT "volume-adopt"
+#define VERB_VOLUME_IMPORT "volume-import"
 bool volume_is_verb(const char *verb);
 
+#define NEXT_POOL                                                                                 \
+	"on that machine, set `btrfs-pool` in ployz.conf to a directory on a mounted btrfs, and " \
+	"restart agentd"
+
 /* A copy goes from `receiving` through `confirmed` to `live`, and when it is moved, through
- * `sealed` to `replaced`. A sealed copy is live again if its move does not commit. */
+ * `sealed` to `replaced`. A sealed copy is live again if its move does not commit. A snapshot goes
+ * from `receiving` to `kept`. */
 enum copy_state {
 	COPY_LIVE,
 	COPY_RECEIVING, /* incomplete; no container may mount it */
 	COPY_CONFIRMED, /* complete and synced; only the deploy that made it may mount it */
 	COPY_SEALED,	/* the source of a final pass; no container may run on it */
 	COPY_REPLACED,	/* a commit has named another copy; no container runs on it again */
+	COPY_KEPT,	/* a complete snapshot; it is only read */
 };
 extern const char *const copy_state_names[];
+
+enum capture_kind {
+	CAPTURE_MANUAL,
+	CAPTURE_DEPLOY,	 /* taken before a deploy */
+	CAPTURE_STANDBY, /* on another machine than its volume */
+	CAPTURE_EXPORT,	 /* agentd removes it after one export */
+};
+extern const char *const capture_kind_names[];
+#define STANDBY_NAME "standby"
+/* What a snapshot has captured. */
+struct capture {
+	int kind; /* enum capture_kind */
+	char *name;
+	int64_t revision; /* that was committed */
+	char *taken;	  /* RFC 3339 */
+};
 
 /* One generation of a volume on one machine. */
 struct volume_copy {
@@ -30,8 +53,12 @@ struct volume_copy {
 	char *deploy;	/* deploy that set the state; NULL: the copy has always been live */
 	int64_t opened; /* sequence of that deploy's opening entry */
 	char *since;	/* when the state was set; RFC 3339 */
+	struct capture *capture; /* set in COPY_KEPT */
 	/* The remaining fields are observed, and never stored. */
 	char *engine_name;
+	int driver;    /* enum volume_driver */
+	bool reflink;  /* its file system can share the blocks of files */
+	bool guarded;  /* it has a standby, so nothing starts on it before the head is read */
 	char **users;  /* names of the containers that mount it, running or not */
 	int64_t bytes; /* disk space in use; -1: not measured */
 	int64_t files; /* -1: not measured */
@@ -50,17 +77,34 @@ struct volume_listed {
 	size_t n_copies;
 	bool measuring;
 	int64_t free_bytes; /* space for new volumes; -1: unknown */
+	int64_t pool_bytes; /* the same for the driver btrfs; -1: see `pool_problem` */
+	char *pool_problem; /* why it has no usable pool although one is configured, or NULL */
 	char *problem;	    /* why this machine cannot send or receive volumes, or NULL */
 	char *hint;	    /* next step for `problem` */
 };
 
-/* A command about one copy: agentd.volume.receive, seal, confirm, abort and adopt. */
+/* A command about one copy. */
 struct volume_order {
 	struct agent_command command;
 	char *volume;
 	int64_t generation;
 	/* For adopt: the engine volume whose data becomes this copy; NULL: the copy exists. */
 	char *source;
+	/* The namespace of a copy that the deploy only reads. For clone, it is that of `basis`. */
+	char *origin;
+	/* The remaining fields describe the new copy. */
+	int driver;	/* enum volume_driver */
+	uint64_t quota; /* bytes; 0: none */
+	/* Generation of the volume on this machine: for clone the original, for receive a similar
+	 * copy that shortens the first pass; 0: none. */
+	int64_t basis;
+	bool native;		 /* the passes are btrfs streams */
+	bool guarded;		 /* see struct volume_copy */
+	bool disposable;	 /* a failed deploy removes it even if a container has run on it */
+	bool create;		 /* for provide: it may not exist yet */
+	bool input;		 /* for adopt: the data is an archive from the operator */
+	struct capture *capture; /* the copy becomes a snapshot */
+	int64_t keep;		 /* for trim: how many snapshots of that kind stay */
 };
 /* Admits one connection to a machine's agentd. */
 struct ticket {
@@ -68,6 +112,7 @@ struct ticket {
 	char *token;
 	/* For a volume: 1 + the number of passes that the target has stored; otherwise 0. */
 	int64_t pass;
+	bool basis; /* the target has a similar copy */
 };
 /* agentd.volume.send: one pass. A request that repeats `pass` returns the state of that pass. */
 struct volume_send {
@@ -75,7 +120,10 @@ struct volume_send {
 	char *volume;
 	int64_t generation;
 	int64_t pass; /* 1, 2, …; a failed pass is repeated under the next number */
-	bool final;   /* refused unless this deploy has sealed the copy */
+	bool final;   /* refused if the copy may change during the pass */
+	char *origin; /* as in struct volume_order */
+	bool native;
+	bool local; /* the target is on the same machine */
 	struct ticket ticket;
 	int64_t rate; /* bytes per second; 0: unlimited */
 };
@@ -92,18 +140,27 @@ struct volume_step {
 	int64_t files;	       /* send, adopt: changed entries; confirm: all entries */
 	int64_t elapsed_ms;
 	char *digest; /* confirm: digest of the names and metadata */
+	bool reflink; /* measure: as in struct volume_copy */
 };
 /* agentd.volume.remove: deletes a copy that the namespace's head does not name. */
 struct volume_remove {
 	char *ns;
 	char *volume;
 	int64_t generation;
+	bool guard; /* the copy stays, and is only no longer guarded */
+};
+/* agentd.volume.export and import. The answer has a ticket until the client has connected. */
+struct volume_archive {
+	char *ns;
+	char *volume;
+	int64_t generation; /* export: of the snapshot */
+	char *id;	    /* export: chosen by the client; import: the deploy */
 };
 
 /* ployz.v1.intent.volume.<ns>.<name>: the evidence of a move. It is appended before the commit, and
  * counts once a head names `generation`. A removal has no `to`, and an adoption has `from` only if
  * it replaces a record; neither has figures. */
-enum move_kind { MOVE_COPY, MOVE_REMOVE, MOVE_ADOPT };
+enum move_kind { MOVE_COPY, MOVE_REMOVE, MOVE_ADOPT, MOVE_RESTORE, MOVE_BRANCH, MOVE_IMPORT };
 struct volume_move {
 	int kind; /* enum move_kind */
 	char *ns;
@@ -114,7 +171,7 @@ struct volume_move {
 	int64_t from_generation;
 	char *to;
 	int64_t generation;
-	char *source;  /* adoption: the engine volume that was copied, or NULL */
+	char *source;  /* the engine volume, snapshot or namespace that was copied, or NULL */
 	int64_t bytes; /* size of all files */
 	int64_t files;
 	int64_t sent_bytes; /* of all passes */
@@ -122,10 +179,11 @@ struct volume_move {
 	char *digest;
 	int64_t copy_ms;  /* the passes while the services ran */
 	int64_t final_ms; /* the final pass and the confirmation */
-	int64_t pause_ms; /* from the drain of the old instances until the new ones were ready */
+	int64_t pause_ms; /* how long the services were stopped or frozen */
 	char *at;	  /* RFC 3339 */
 	char *nonce;	  /* identifies this write */
 };
+DEFINE_MODEL(capture);
 DEFINE_MODEL(volume_copy);
 DEFINE_MODEL(volume_list);
 DEFINE_MODEL(volume_listed);
@@ -134,6 +192,7 @@ DEFINE_MODEL(ticket);
 DEFINE_MODEL(volume_send);
 DEFINE_MODEL(volume_step);
 DEFINE_MODEL(volume_remove);
+DEFINE_MODEL(volume_archive);
 DEFINE_MODEL(volume_move);
 
 /* Returns the copy (borrowed), or NULL if the machine does not have it. */

@@ -37,8 +37,9 @@ int custody_seal_all(struct ployzctl *ctl, const struct keyring *keyring, const 
 /* --- sealing.c: encryption of secrets, which only ployzctl and agentd can decrypt */
 
 typedef void (*secrets_fn)(struct secret **secrets, size_t count, void *userdata);
-/* Reads the secrets that match `ns` and `name`; NULL matches all. May be called only once per
- * session, and a failure ends the session. The secrets remain valid until the program exits. */
+/* Reads the secrets that match `ns` and `name`; NULL matches all. `fn` also gets those of
+ * earlier reads, and a failure ends the session. The secrets remain valid until the program exits.
+ */
 void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secrets_fn fn,
 		  void *userdata);
 /* Returns the machines and operators that cannot decrypt `version`, or all machines and operators
@@ -58,6 +59,21 @@ void secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, bool share
  * decrypt them yet, then calls `fn`. */
 void secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
 			  const struct plan *plan, loop_fn fn, void *userdata);
+
+/* --- secret-copies.c: the int functions run the loop, and return 0 or an exit code after printing
+ * an error */
+
+struct secret_copies;
+/* Seals the secrets of `source` for the manifest's namespace, and makes the manifest refer to those
+ * versions. Nothing is stored yet. The caller frees *ret in every case. */
+int secret_copies_new(struct ployzctl *ctl, const char *source, struct manifest *manifest,
+		      struct secret_copies **ret);
+int secret_copies_store(struct secret_copies *copies);
+/* Removes the secrets that it has stored. */
+void secret_copies_undo(struct secret_copies *copies);
+void secret_copies_free(struct secret_copies *copies);
+/* Removes all secrets of a namespace. */
+int secret_copies_remove(struct ployzctl *ctl, const char *ns);
 
 /* --- machine-keys.c */
 

@@ -69,7 +69,6 @@ void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secret
 {
 	_cleanup_free_ char *filter = secret_subject(ns ? ns : "*", name ? name : "*");
 
-	assert(!reading.ctl);
 	read_subjects(ctl, (const char *const[]){ filter, NULL }, fn, userdata);
 }
 

@@ -45,7 +45,7 @@ static void on_measured(const struct failure *failure, const struct moves *moves
 static int measure(struct drain_job *job)
 {
 	struct ployzctl *ctl = job->drain->ctl;
-	struct moves *moves = moves_measure(ctl, job->plan, on_measured, job);
+	struct moves *moves = moves_measure(ctl, job->plan, NULL, on_measured, job);
 
 	job->state = DRAIN_BUSY;
 	while (job->state == DRAIN_BUSY && sd_event_run(ctl->loop, UINT64_MAX) >= 0)

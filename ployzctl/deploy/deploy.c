@@ -4,6 +4,8 @@
 static const struct config_row rows[] = {
 	{ "file", CONFIG_STRING, offsetof(struct deploy_options, file), NULL, "FILE",
 	  "manifest file (-f); use - for standard input", 0, 0 },
+	{ "namespace", CONFIG_STRING, offsetof(struct deploy_options, ns), NULL, "NS",
+	  "use this namespace instead of the manifest's; a branch keeps its hosts", 0, 0 },
 	{ "yes", CONFIG_BOOL, offsetof(struct deploy_options, yes), NULL, NULL,
 	  "do not ask for confirmation before removing all services", 0, 0 },
 	{ "plan-seq", CONFIG_INT, offsetof(struct deploy_options, plan_seq), "-1", "N",
@@ -44,6 +46,8 @@ static int refused(const struct deploy_task *task, const struct plan *plan)
 	if (task->relocation)
 		return session_refuse(FAILURE_REFUSED, NULL, "cannot migrate %s/%s: %s", plan->ns,
 				      task->relocation->service, reasons);
+	if (task->lineage || streq(verb, "promote"))
+		verb = "deploy";
 	return session_refuse(FAILURE_REFUSED, NULL, "cannot %s namespace %s: %s", verb, plan->ns,
 			      reasons);
 }
@@ -63,15 +67,18 @@ static void on_ended(int exit_code, _unused_ const struct deploy *record, void *
 {
 	struct deploy_task *task = userdata;
 
-	session_end(task->ctl, exit_code);
+	if (task->ended)
+		task->ended(task, exit_code);
+	else
+		session_end(task->ctl, exit_code);
 }
 
 static void submit(void *userdata)
 {
 	struct deploy_task *task = userdata;
 	_cleanup_free_ char *deploy = id_new();
-	bool stored =
-		task->subject != SUBJECT_DEPLOY; /* leased reads the manifest from the store */
+	/* leased reads the manifest from the store. */
+	bool stored = task->subject != SUBJECT_DEPLOY && task->subject != SUBJECT_BRANCH;
 	const struct deploy_request request = {
 		.deploy = deploy,
 		.ns = stored ? task->manifest->ns : NULL,
@@ -83,6 +90,10 @@ static void submit(void *userdata)
 		.plan_seq = task->options->plan_seq >= 0 ? task->options->plan_seq : task->sequence,
 		.to = task->to,
 		.relocation = task->relocation,
+		.lineage = task->lineage,
+		.fills = task->fills,
+		.n_fills = task->n_fills,
+		.digests = task->digests && !stored ? *task->digests : (struct pairs){ NULL, 0 },
 	};
 	const struct follow_options options = {
 		.request = &request,
@@ -96,6 +107,7 @@ static void submit(void *userdata)
 
 	if (!task->ctl->options.json)
 		terminal_line(stderr, "deploy %s", deploy);
+	snprintf(task->deploy, sizeof(task->deploy), "%s", deploy);
 	task->follow = follow_new(task->ctl, &options, on_ended, task);
 }
 
@@ -131,8 +143,12 @@ static void on_planned(const struct plan *plan, void *userdata)
 static void on_prepared(void *userdata)
 {
 	struct deploy_task *task = userdata;
-	struct plan_request request = { .manifest = task->manifest,
-					.relocation = task->relocation };
+	struct plan_request request = {
+		.manifest = task->manifest,
+		.relocation = task->relocation,
+		.fills = task->lineage ? task->lineage->volumes : task->fills,
+		.n_fills = task->lineage ? task->lineage->n_volumes : task->n_fills,
+	};
 
 	if (task->digests)
 		request.digests = *task->digests;
@@ -141,13 +157,18 @@ static void on_prepared(void *userdata)
 
 void deploy_task_start(struct deploy_task *task)
 {
-	secrets_prepare(task->ctl, task->manifest, !task->dry_run, on_prepared, task);
+	if (task->lineage)
+		on_prepared(task);
+	else
+		secrets_prepare(task->ctl, task->manifest, !task->dry_run, on_prepared, task);
 }
 
-int deploy_task_run(struct deploy_task *task)
+static int run(struct deploy_task *task)
 {
 	int code = session_open(task->ctl);
 
+	if (!code && task->options->ns)
+		code = manifest_file_redirect(task->ctl, task->manifest, task->options->ns);
 	if (code)
 		return code;
 	deploy_task_start(task);
@@ -173,12 +194,14 @@ int verb_deploy(struct ployzctl *ctl, int argc, char **argv)
 	if (!code && !options.file)
 		code = session_refuse(FAILURE_INVALID, "specify one with -f FILE",
 				      "cannot deploy: no manifest was given");
+	if (!code && options.ns)
+		code = namespace_argument(options.ns);
 	if (!code)
 		code = manifest_file_read(options.file, &manifest, &source);
 	if (!code) {
 		task.manifest = manifest;
 		task.source = &source;
-		code = deploy_task_run(&task);
+		code = run(&task);
 	}
 	return MAX2(code, 0);
 }

@@ -1,5 +1,5 @@
-/* The verbs `plan`, `deploy`, `rollback`, `migrate`, `diff`, `ns` and `image`: they change what a
- * namespace runs, and show its deploys and revisions.
+/* The verbs `plan`, `deploy`, `diff`, `ns` and `image`: they change what a namespace runs, and show
+ * its deploys and revisions.
  *
  * It may use ployzctl/, access/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DEPLOY_H
@@ -19,6 +19,10 @@ void manifest_source_clear(struct manifest_source *source);
 /* Reads a manifest from a file, or from standard input if `file` is "-". Returns 0, or an exit code
  * after printing every error. */
 int manifest_file_read(const char *file, struct manifest **ret, struct manifest_source *ret_source);
+/* Makes the manifest that of namespace `ns`, which is a branch if `lineage` is not NULL, and prints
+ * what that leaves out. Both return like manifest_file_read(); the second reads the lineage. */
+int manifest_file_adapt(struct manifest *manifest, const char *ns, const struct lineage *lineage);
+int manifest_file_redirect(struct ployzctl *ctl, struct manifest *manifest, const char *ns);
 
 /* --- tree.c (pure): a plan as a tree, with the reason for each slot */
 
@@ -35,16 +39,16 @@ void plan_request(struct ployzctl *ctl, const struct plan_request *request, plan
 		  void *userdata);
 int verb_plan(struct ployzctl *ctl, int argc, char **argv);
 
-/* --- moves.c: the volumes that a plan moves */
+/* --- moves.c: the volumes that a plan copies */
 
 struct moves;
 /* `failure` is set if a machine does not answer or a volume cannot be moved. `fn` may not free
  * `moves`. */
 typedef void (*moves_fn)(const struct failure *failure, const struct moves *moves, void *userdata);
 /* Asks the machines for sizes and free space. Calls `fn` once, after this function has returned,
- * also if the plan moves no volume. */
-struct moves *moves_measure(struct ployzctl *ctl, const struct plan *plan, moves_fn fn,
-			    void *userdata);
+ * also if the plan copies no volume. `origin` is the source of a branch, or NULL. */
+struct moves *moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *origin,
+			    moves_fn fn, void *userdata);
 void moves_free(struct moves *moves);
 const struct plan *moves_plan(const struct moves *moves);
 size_t moves_count(const struct moves *moves);
@@ -52,6 +56,8 @@ size_t moves_count(const struct moves *moves);
  * without a failure. */
 void moves_print(const struct moves *moves, FILE *to);
 json_t *moves_json(const struct moves *moves);
+/* Completes the result of a dry run on stdout; as JSON, that is the whole plan. */
+void moves_show(const struct ployzctl *ctl, const struct moves *moves);
 
 /* --- effect-lines.c */
 
@@ -216,36 +222,41 @@ char *differences_text(const struct differences *differences);
 
 struct deploy_options {
 	char *file;
+	char *ns;
 	bool yes;
 	int64_t plan_seq;
 	int64_t to;
 	char *why;
 	bool verbose;
 };
-/* A deploy, rollback, migration or namespace removal to plan, confirm, submit and follow. */
+/* A deploy of any verb to plan, confirm, submit and follow. */
 struct deploy_task {
 	struct ployzctl *ctl;
 	const struct deploy_options *options;
 	const char *verb;
-	enum subject_id subject; /* SUBJECT_DEPLOY, SUBJECT_ROLLBACK or SUBJECT_MIGRATE */
+	enum subject_id subject;
 	struct manifest *manifest;
 	const struct manifest_source *source; /* NULL: the manifest was not read from a file */
-	const struct pairs *digests;	      /* image digests that a rollback pins, or NULL */
+	const struct pairs *digests;	      /* the images that the services must run, or NULL */
 	int64_t to;			      /* target revision of a rollback */
 	struct relocation *relocation;	      /* what a migration moves */
+	struct fill *fills;		      /* what a restore gives to volumes */
+	size_t n_fills;
+	struct lineage *lineage; /* for a branch, whose secrets the caller provides */
+	/* Replaces the end of the session after the deploy; may be NULL. */
+	void (*ended)(struct deploy_task *task, int exit_code);
 	/* Replaces the confirmation of a plan without refusals; may be NULL. It calls
 	 * deploy_task_submit() or ends the session. */
 	void (*review)(struct deploy_task *task, const struct plan *plan);
 	bool dry_run;	  /* the plan is the result, and no secret is written */
 	bool removes_all; /* from the plan */
 	int64_t sequence; /* from the plan */
+	char deploy[16];  /* its id, once it is submitted */
 	struct follow *follow;
 };
 /* Starts the task in an open session. The session ends when the deploy ends. */
 void deploy_task_start(struct deploy_task *task);
 void deploy_task_submit(struct deploy_task *task, const struct plan *plan);
-/* Opens the session and runs the task. Returns the exit code. */
-int deploy_task_run(struct deploy_task *task);
 int verb_deploy(struct ployzctl *ctl, int argc, char **argv);
 
 /* --- deploy-control.c */
@@ -258,14 +269,6 @@ int verb_deploy_sweep(struct ployzctl *ctl, int argc, char **argv);
 
 int verb_deploy_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_deploy_show(struct ployzctl *ctl, int argc, char **argv);
-
-/* --- rollback.c */
-
-int verb_rollback(struct ployzctl *ctl, int argc, char **argv);
-
-/* --- migrate.c */
-
-int verb_migrate(struct ployzctl *ctl, int argc, char **argv);
 
 /* --- diff.c */
 

@@ -35,6 +35,18 @@ static const char *const endings[][EFFECT_RESULTS] = {
 	},
 };
 
+static char *snapshot_line(const struct effect *effect, const char *ns)
+{
+	const char *volume = effect->volumes ? effect->volumes[0] : "(unknown)";
+	const char *name = effect->snapshot ? effect->snapshot : "(unknown)";
+
+	return xasprintf("snapshot %s on machine %s %s first, and is kept; to return to it, run "
+			 "`ployzctl volume restore %s/%s %s`",
+			 name, effect->machine,
+			 effect->result == EFFECT_DONE ? "was taken" : "may have been taken", ns,
+			 volume, name);
+}
+
 static char *effect_line(const struct effect *effect)
 {
 	const char *const *row = endings[effect->kind];
@@ -66,7 +78,9 @@ char **effect_lines(const struct deploy *record)
 	if (!deploy_has_effects(record))
 		return NULL;
 	for (size_t i = 0; i < record->n_effects; i++)
-		strv_push(&lines, effect_line(&record->effects[i]));
+		strv_push(&lines, record->effects[i].kind == EFFECT_SNAPSHOT
+					  ? snapshot_line(&record->effects[i], record->ns)
+					  : effect_line(&record->effects[i]));
 	if (!record->effects_known)
 		strv_push(&lines, xstrdup("not recorded: instances may have been restarted, "
 					  "pre_deploy may have run, and volumes may have been "

@@ -1,5 +1,4 @@
-/* Measures the volumes that a plan moves, checks that they can be moved, and describes the moves.
- */
+/* Measures the volumes that a plan copies, checks that they can be copied, and describes that. */
 #include "ployzctl/deploy/deploy.h"
 
 #define MEASURE_POLL_USEC 250000ull
@@ -8,12 +7,15 @@
 #define PAUSE_FIXED_USEC (2 * 1000000ull)
 #define PAUSE_FILE_USEC 30ull
 #define PAUSE_BYTES_PER_USEC 50ull
+/* The same for a freeze, in which a final pass on one machine is faster. */
+#define FREEZE_FIXED_USEC 300000ull
+#define LOCAL_BYTES_PER_USEC 400ull
 
-/* The answer of one machine. */
+/* The answer of one machine about one namespace. */
 struct listing {
 	struct moves *moves;
-	const char *machine;
-	char **volumes; /* those that leave the machine */
+	const char *machine, *ns;
+	char **volumes; /* those that are read there */
 	struct bus_request *request;
 	struct volume_listed *listed; /* NULL until it is complete */
 };
@@ -21,7 +23,7 @@ struct listing {
 struct moves {
 	struct ployzctl *ctl;
 	struct plan *plan;
-	struct map listings; /* machine → struct listing */
+	struct map listings; /* machine and namespace → struct listing */
 	struct move_survey *surveys;
 	size_t count;
 	struct timer *timer;
@@ -37,23 +39,34 @@ static void finish(struct moves *moves, const struct failure *failure)
 		fn(failure, moves, moves->userdata);
 }
 
+static struct listing *listing_of(struct moves *moves, const char *machine, const char *ns)
+{
+	_cleanup_free_ char *key = xasprintf("%s %s", machine, ns);
+	struct listing *listing = map_get(&moves->listings, key);
+
+	if (listing)
+		return listing;
+	listing = xcalloc(1, sizeof(*listing));
+	*listing = (struct listing){ .moves = moves, .machine = machine, .ns = ns };
+	map_put(&moves->listings, key, listing);
+	return listing;
+}
+
 static void check(struct moves *moves)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	for (size_t i = 0; i < moves->count; i++) {
 		struct move_survey *survey = &moves->surveys[i];
-		const struct listing *source = map_get(&moves->listings, survey->volume->from);
-		const struct listing *target = map_get(&moves->listings, survey->volume->machine);
+		const struct listing *source = listing_of(moves, survey->from, survey->ns);
+		const struct listing *target = listing_of(moves, survey->to, moves->plan->ns);
 
 		survey->source = source->listed;
 		survey->target = target->listed;
 		if (!survey->source || !survey->target)
 			return;
 	}
-	finish(moves, move_check(moves->plan->ns, moves->surveys, moves->count, &failure) < 0
-			      ? &failure
-			      : NULL);
+	finish(moves, move_check(moves->surveys, moves->count, &failure) < 0 ? &failure : NULL);
 }
 
 static void on_listed(const struct failure *failure, void *answer, void *userdata)
@@ -78,7 +91,7 @@ static void ask(void *userdata)
 
 	for (struct map_item *i = NULL; moves->fn && (i = map_next(&moves->listings, i));) {
 		struct listing *listing = i->value;
-		const struct volume_list list = { moves->plan->ns, listing->volumes,
+		const struct volume_list list = { (char *)listing->ns, listing->volumes,
 						  listing->volumes != NULL };
 
 		if (!listing->listed && !listing->request)
@@ -89,21 +102,8 @@ static void ask(void *userdata)
 		check(moves);
 }
 
-static struct listing *listing_of(struct moves *moves, const char *machine)
-{
-	struct listing *listing = map_get(&moves->listings, machine);
-
-	if (listing)
-		return listing;
-	listing = xcalloc(1, sizeof(*listing));
-	listing->moves = moves;
-	listing->machine = machine;
-	map_put(&moves->listings, machine, listing);
-	return listing;
-}
-
-struct moves *moves_measure(struct ployzctl *ctl, const struct plan *plan, moves_fn fn,
-			    void *userdata)
+struct moves *moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *origin,
+			    moves_fn fn, void *userdata)
 {
 	struct moves *moves = xcalloc(1, sizeof(*moves));
 
@@ -112,14 +112,15 @@ struct moves *moves_measure(struct ployzctl *ctl, const struct plan *plan, moves
 				 .timer = timer_new(ctl->loop, ask, moves),
 				 .fn = fn,
 				 .userdata = userdata };
-	for (size_t i = 0; i < plan->n_volumes; i++) {
-		const struct plan_volume *volume = &moves->plan->volumes[i];
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		move_add(moves->plan, &moves->plan->volumes[i], origin, NULL, &moves->surveys,
+			 &moves->count);
+	for (size_t i = 0; i < moves->count; i++) {
+		const struct move_survey *survey = &moves->surveys[i];
 
-		if (!volume->from)
-			continue;
-		array_add(moves->surveys, moves->count)->volume = volume;
-		strv_push(&listing_of(moves, volume->from)->volumes, xstrdup(volume->name));
-		listing_of(moves, volume->machine);
+		strv_push_unique(&listing_of(moves, survey->from, survey->ns)->volumes,
+				 xstrdup(survey->volume));
+		listing_of(moves, survey->to, moves->plan->ns);
 	}
 	timer_arm(moves->timer, 0);
 	return moves;
@@ -163,47 +164,80 @@ static uint64_t known(int64_t count)
 	return count > 0 ? (uint64_t)count : 0;
 }
 
+/* Whether the services are stopped for a final pass, as opposed to being frozen or restarted. */
+static bool stops(const struct moves *moves)
+{
+	for (size_t i = 0; i < moves->count; i++)
+		if (moves->surveys[i].role == ROLE_MOVE)
+			return true;
+	return false;
+}
+
 static uint64_t pause_usec(const struct moves *moves, bool busy)
 {
-	uint64_t usec = PAUSE_FIXED_USEC;
+	uint64_t usec = stops(moves) ? PAUSE_FIXED_USEC : FREEZE_FIXED_USEC;
 
+	if (!stops(moves) && !move_freezes(moves->surveys, moves->count))
+		return 0;
 	for (size_t i = 0; i < moves->count; i++) {
-		const struct volume_copy *copy = move_source(moves->plan->ns, &moves->surveys[i]);
+		const struct move_survey *survey = &moves->surveys[i];
+		const struct volume_copy *copy = move_source(survey);
+		enum move_method method = move_method(survey);
 
-		usec += known(copy->files) * PAUSE_FILE_USEC +
-			(busy ? known(copy->bytes) / PAUSE_BYTES_PER_USEC : 0);
+		if (method != METHOD_SNAPSHOT)
+			usec += known(copy->files) * PAUSE_FILE_USEC;
+		if (busy && method == METHOD_RSYNC)
+			usec += known(copy->bytes) / (streq(survey->from, survey->to)
+							      ? LOCAL_BYTES_PER_USEC
+							      : PAUSE_BYTES_PER_USEC);
 	}
 	return usec;
+}
+
+static void print_copy(const struct move_survey *survey, FILE *to)
+{
+	static const char *const actions[] = {
+		[ROLE_MOVE] = "moves",
+		[ROLE_RESTORE] = "is restored",
+		[ROLE_BRANCH] = "is copied",
+		[ROLE_SNAPSHOT] = "gets a snapshot",
+	};
+	const struct volume_copy *copy = move_source(survey);
+	bool here = streq(survey->from, survey->to);
+	_cleanup_free_ char *size = size_human(known(copy->bytes));
+	_cleanup_free_ char *space = move_room(survey) < 0
+					     ? xstrdup("unknown")
+					     : size_human((uint64_t)move_room(survey));
+
+	terminal_line(to,
+		      "volume %s/%s %s %s machine %s%s%s: %s in %llu file%s; free space there: %s",
+		      survey->ns, survey->volume, actions[survey->role], here ? "on" : "from",
+		      survey->from, here ? "" : " to ", here ? "" : survey->to, size,
+		      (unsigned long long)known(copy->files), copy->files == 1 ? "" : "s", space);
 }
 
 void moves_print(const struct moves *moves, FILE *to)
 {
 	_cleanup_free_ char *pause = duration_human(pause_usec(moves, false));
 	_cleanup_free_ char *busy = duration_human(pause_usec(moves, true));
-	bool differ = !streq(pause, busy);
+	_cleanup_free_ char *estimate =
+		streq(pause, busy)
+			? xstrdup(pause)
+			: xasprintf("%s (%s if every file is being written)", pause, busy);
 
-	for (size_t i = 0; i < moves->count; i++) {
-		const struct move_survey *survey = &moves->surveys[i];
-		const struct volume_copy *copy = move_source(moves->plan->ns, survey);
-		int64_t available = survey->target->free_bytes;
-		_cleanup_free_ char *size = size_human(known(copy->bytes));
-		_cleanup_free_ char *space =
-			available < 0 ? xstrdup("unknown") : size_human((uint64_t)available);
-
-		terminal_line(to,
-			      "volume %s/%s moves from machine %s to %s: %s in %llu file%s; free "
-			      "space there: %s",
-			      moves->plan->ns, survey->volume->name, survey->volume->from,
-			      survey->volume->machine, size, (unsigned long long)known(copy->files),
-			      copy->files == 1 ? "" : "s", space);
-	}
-	if (moves->count)
+	for (size_t i = 0; i < moves->count; i++)
+		print_copy(&moves->surveys[i], to);
+	if (stops(moves))
 		terminal_line(
 			to,
-			"estimated pause: %s%s%s%s, plus the time that the services need to stop "
-			"and to become ready",
-			pause, differ ? " (" : "", differ ? busy : "",
-			differ ? " if every file is being written)" : "");
+			"estimated pause: %s, plus the time that the services need to stop and "
+			"to become ready",
+			estimate);
+	else if (pause_usec(moves, false))
+		terminal_line(to, "estimated pause of namespace %s: %s, and at most %llu s",
+			      moves->surveys[0].ns, estimate, FREEZE_USEC / 1000000);
+	else if (moves->count && move_captures(&moves->surveys[0]))
+		terminal_line(to, "namespace %s is not paused", moves->surveys[0].ns);
 }
 
 json_t *moves_json(const struct moves *moves)
@@ -212,18 +246,29 @@ json_t *moves_json(const struct moves *moves)
 
 	for (size_t i = 0; i < moves->count; i++) {
 		const struct move_survey *survey = &moves->surveys[i];
-		const struct volume_copy *copy = move_source(moves->plan->ns, survey);
+		const struct volume_copy *copy = move_source(survey);
 
 		json_array_append_new(volumes,
 				      json_pack("{s:s, s:s, s:s, s:I, s:I, s:I}", "volume",
-						survey->volume->name, "from", survey->volume->from,
-						"to", survey->volume->machine, "bytes",
-						(json_int_t)copy->bytes, "files",
-						(json_int_t)copy->files, "free_bytes",
-						(json_int_t)survey->target->free_bytes));
+						survey->volume, "from", survey->from, "to",
+						survey->to, "bytes", (json_int_t)copy->bytes,
+						"files", (json_int_t)copy->files, "free_bytes",
+						(json_int_t)move_room(survey)));
 	}
 	return json_pack("{s:o, s:I, s:I}", "volumes", volumes, "pause_ms",
-			 (json_int_t)(moves->count ? pause_usec(moves, false) / 1000 : 0),
-			 "busy_pause_ms",
-			 (json_int_t)(moves->count ? pause_usec(moves, true) / 1000 : 0));
+			 (json_int_t)(pause_usec(moves, false) / 1000), "busy_pause_ms",
+			 (json_int_t)(pause_usec(moves, true) / 1000));
+}
+
+void moves_show(const struct ployzctl *ctl, const struct moves *moves)
+{
+	json_t *json;
+
+	if (!ctl->options.json) {
+		moves_print(moves, stdout);
+		return;
+	}
+	json = codec_encode(&plan_schema, moves->plan);
+	json_object_set_new(json, "moves", moves_json(moves));
+	session_json_value(json);
 }

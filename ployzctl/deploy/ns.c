@@ -86,11 +86,25 @@ void ns_note_volumes(const struct head *head)
 
 /* --- ls */
 
+static bool has_branch(const struct snapshot *snapshot)
+{
+	for (size_t i = 0; i < snapshot->n_heads; i++)
+		if (snapshot->heads[i].head->lineage && !head_is_empty(snapshot->heads[i].head))
+			return true;
+	return false;
+}
+
 static void print_list(void *userdata)
 {
 	struct ns_view *view = userdata;
 	const struct snapshot *snapshot = view->snapshot;
+	const char *source = has_branch(snapshot) ? "SOURCE" : NULL;
+	const char *const heading[] = { "NAMESPACE", "REVISION", "SERVICES", "SLOTS",
+					"READY",     "WHO",	 "AGE",	     "OPEN-DEPLOY",
+					"WHY",	     source,	 NULL };
 
+	table_init(&view->table, heading);
+	view->table.optional = "WHY,WHO,SERVICES,SLOTS,AGE,SOURCE";
 	for (size_t i = 0; i < snapshot->n_heads; i++) {
 		const struct head *head = snapshot->heads[i].head;
 		_cleanup_free_ char *revision = xasprintf("%lld", (long long)head->revision);
@@ -108,7 +122,7 @@ static void print_list(void *userdata)
 		else
 			table_row(&view->table, head->ns, revision, services, slots, ready,
 				  head->operator_, age, head->open ? head->open->deploy : NULL,
-				  head->why);
+				  head->why, head->lineage ? head->lineage->source : NULL);
 	}
 	print_view(view);
 	for (size_t i = 0; !view->ctl->options.json && i < snapshot->n_heads; i++)
@@ -123,16 +137,11 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 
 int verb_ns_ls(struct ployzctl *ctl, int argc, char **argv)
 {
-	static const char *const heading[] = { "NAMESPACE", "REVISION", "SERVICES", "SLOTS",
-					       "READY",	    "WHO",	"AGE",	    "OPEN-DEPLOY",
-					       "WHY",	    NULL };
 	_cleanup_(ns_view_clear) struct ns_view view = { .ctl = ctl };
 	int code = session_begin(ctl, "ns ls", argc, argv, 0, 0, NULL, NULL);
 
 	if (code)
 		return MAX2(code, 0);
-	table_init(&view.table, heading);
-	view.table.optional = "WHY,WHO,SERVICES,SLOTS,AGE";
 	snapshot_read(ctl, on_list, &view);
 	return session_run(ctl);
 }
@@ -169,6 +178,20 @@ static void show_slots(const struct census *census, const struct head *head)
 	table_print(&table);
 }
 
+static void show_lineage(const struct lineage *lineage)
+{
+	terminal_line(stdout, "branch     of %s at revision %lld, by %s at %s", lineage->source,
+		      (long long)lineage->revision, lineage->operator_ ? lineage->operator_ : "-",
+		      lineage->at ? lineage->at : "-");
+	for (size_t i = 0; i < lineage->n_volumes; i++)
+		terminal_line(stdout, "copied     volume %s from machine %s (generation %lld)",
+			      lineage->volumes[i].volume, lineage->volumes[i].from,
+			      (long long)lineage->volumes[i].generation);
+	for (size_t i = 0; i < lineage->hosts.count; i++)
+		terminal_line(stdout, "host       %s in place of %s", lineage->hosts.items[i].value,
+			      lineage->hosts.items[i].key);
+}
+
 static void show_head(const struct head *head, uint64_t sequence)
 {
 	const struct head_volume *volume;
@@ -188,6 +211,8 @@ static void show_head(const struct head *head, uint64_t sequence)
 	}
 	if (head->why)
 		terminal_line(stdout, "why        %s", head->why);
+	if (head->lineage)
+		show_lineage(head->lineage);
 	if (head->open)
 		terminal_line(stdout,
 			      "open       %s %s by %s on machine %s since %s; run `ployzctl deploy "
@@ -257,6 +282,14 @@ static void on_revision(const struct stream_entry *entry, void *userdata)
 	if (!head)
 		return;
 	view->exists = true;
+	for (size_t i = 0; !view->ctl->options.json && i < head->n_earlier; i++) {
+		const struct head_revision *earlier = &head->earlier[i];
+		_cleanup_free_ char *number = xasprintf("%lld", (long long)earlier->revision);
+
+		if (earlier->revision > view->revision)
+			table_row(&view->table, number, NULL, NULL, earlier->verb, NULL, NULL, NULL,
+				  NULL, earlier->deploy, NULL);
+	}
 	/* A deploy's opening and closing entries repeat the number of the last committed
 	 * revision. */
 	if (head->revision && head->revision != view->revision) {

@@ -135,6 +135,9 @@ static void report_done(FILE *to, const struct deploy *record)
 	if (streq(record->verb, "sweep"))
 		terminal_line(to, "sweep %s of namespace %s: %s", record->deploy, record->ns,
 			      note ? note : "done");
+	else if (streq(record->verb, VERB_SNAPSHOT))
+		terminal_line(to, "deploy %s of namespace %s: %s in %s", record->deploy, record->ns,
+			      note ? note : "done", time);
 	else if (!record->revision || !record->changed)
 		terminal_line(to, "deploy %s of namespace %s: nothing to change", record->deploy,
 			      record->ns);

@@ -58,11 +58,14 @@ void plan_request(struct ployzctl *ctl, const struct plan_request *request, plan
 
 struct plan_options {
 	char *file;
+	char *ns;
 };
 
 static const struct config_row rows[] = {
 	{ "file", CONFIG_STRING, offsetof(struct plan_options, file), NULL, "FILE",
 	  "manifest file (-f); use - for standard input", 0, 0 },
+	{ "namespace", CONFIG_STRING, offsetof(struct plan_options, ns), NULL, "NS",
+	  "use this namespace instead of the manifest's; a branch keeps its hosts", 0, 0 },
 	CONFIG_END,
 };
 static const struct short_option shorts[] = { { 'f', "file" }, { 0, NULL } };
@@ -103,13 +106,16 @@ static void plan_task_clear(struct plan_task *task)
 	manifest_source_clear(&task->source);
 }
 
-static int plan_file(struct ployzctl *ctl, const char *file)
+static int plan_file(struct ployzctl *ctl, const char *file, const char *ns)
 {
 	_cleanup_(plan_task_clear) struct plan_task task = { .ctl = ctl };
-	int code = manifest_file_read(file, &task.manifest, &task.source);
+	int code = (ns ? namespace_argument(ns) : 0)
+			   ?: manifest_file_read(file, &task.manifest, &task.source);
 
 	if (!code)
 		code = session_open(ctl);
+	if (!code && ns)
+		code = manifest_file_redirect(ctl, task.manifest, ns);
 	if (!code) {
 		secrets_prepare(ctl, task.manifest, false, on_prepared, &task);
 		code = session_run(ctl);
@@ -128,6 +134,6 @@ int verb_plan(struct ployzctl *ctl, int argc, char **argv)
 		code = session_refuse(FAILURE_INVALID, "specify one with -f FILE",
 				      "cannot plan a deploy: no manifest was given");
 	else if (!code)
-		code = plan_file(ctl, options.file);
+		code = plan_file(ctl, options.file, options.ns);
 	return MAX2(code, 0);
 }

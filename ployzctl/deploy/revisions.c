@@ -3,23 +3,38 @@
 
 /* --- the list (pure) */
 
+/* A deploy's opening and closing entries repeat the number of the last committed revision. */
+static void add_row(struct revision_list *list, const struct head_revision *revision)
+{
+	size_t at = list->count;
+	struct revision_row *row;
+
+	while (at > 0 && list->rows[at - 1].number >= revision->revision)
+		at--;
+	if (at == list->count || list->rows[at].number != revision->revision) {
+		array_add(list->rows, list->count);
+		memmove(list->rows + at + 1, list->rows + at,
+			(list->count - at - 1) * sizeof(*row));
+		list->rows[at].deploy = NULL;
+	}
+	row = &list->rows[at];
+	free(row->deploy);
+	row->number = revision->revision;
+	row->release = revision->release;
+	row->deploy = xstrdup(revision->deploy);
+	row->relocated = relocation_is_verb(revision->verb) || volume_is_verb(revision->verb) ||
+			 streq(revision->verb, VERB_RESTORE);
+}
+
 void revision_list_add(struct revision_list *list, const struct head *head)
 {
-	struct revision_row *last = list->count ? &list->rows[list->count - 1] : NULL;
-	struct revision_row *row = last && last->number == head->revision ? last : NULL;
-
 	list->exists = true;
-	/* A deploy's opening and closing entries repeat the number of the last committed
-	 * revision. */
-	if (!head->revision)
-		return;
-	if (!row)
-		row = array_add(list->rows, list->count);
-	free(row->deploy);
-	row->number = head->revision;
-	row->release = head->release;
-	row->deploy = xstrdup(head->deploy);
-	row->relocated = relocation_is_verb(head->verb) || volume_is_verb(head->verb);
+	for (size_t i = 0; i < head->n_earlier; i++)
+		add_row(list, &head->earlier[i]);
+	if (head->revision)
+		add_row(list,
+			&(const struct head_revision){ head->revision, head->release, head->hash,
+						       head->deploy, head->verb });
 }
 
 void revision_list_clear(struct revision_list *list)

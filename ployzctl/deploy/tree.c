@@ -75,10 +75,21 @@ static void volumes(const struct plan *plan, struct strbuf *to)
 		strbuf_printf(to, "    %s %s on %s%s",
 			      volume->new_   ? "+"
 			      : volume->from ? "~"
+			      : volume->fill ? "+"
 					     : "=",
 			      volume->name, volume->machine, volume->new_ ? ": new, empty" : "");
-		if (volume->from)
+		if (volume->fill && volume->fill->snapshot)
+			strbuf_printf(to, ": gets the data of %s", volume->fill->snapshot);
+		else if (volume->fill)
+			strbuf_puts(to, ": new, a copy");
+		else if (volume->from_driver)
+			strbuf_printf(to, ": converted from %s to %s",
+				      volume_driver_names[volume->from_driver],
+				      volume_driver_names[volume->driver]);
+		else if (volume->from)
 			strbuf_printf(to, ": moves from %s", volume->from);
+		if (volume->snapshot)
+			strbuf_puts(to, ", after a snapshot");
 		if (volume->uncommitted)
 			strbuf_printf(to,
 				      ": existing, kept from deploy %s, which has not committed",

@@ -1,4 +1,6 @@
 /* Preconditions of `ployzctl dev`, checked before it starts anything. */
+#include <linux/magic.h>
+#include <sys/vfs.h>
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <stdio.h>
@@ -118,6 +120,27 @@ static int make_run(struct dev *dev, struct failure *failure)
 	return 0;
 }
 
+/* The directory of a lab's machine is created in the pool of the lab. */
+static int check_pool(struct dev *dev, struct failure *failure)
+{
+	_cleanup_free_ char *given = steal(dev->config.btrfs_pool);
+	const char *pool = dev->config.btrfs_pool = given ? absolute(given) : NULL;
+	struct statfs fs;
+
+	if (!pool)
+		return 0;
+	if (strpbrk(pool, "#\n"))
+		return failure_set(failure, FAILURE_INVALID, "choose another one with --btrfs-pool",
+				   "cannot use pool %s: its name contains a '#' or a line break",
+				   pool);
+	if ((dev->config.inside && mkdir(pool, 0700) < 0 && errno != EEXIST) ||
+	    statfs(pool, &fs) < 0 || fs.f_type != BTRFS_SUPER_MAGIC)
+		return failure_set(failure, FAILURE_INVALID, "mount it, or omit --btrfs-pool",
+				   "cannot use pool %s: it is not a directory on a mounted btrfs",
+				   pool);
+	return 0;
+}
+
 int dev_check_dir(struct dev *dev, struct failure *failure)
 {
 	static const char *const parts[] = { "etc", "log", "state" };
@@ -133,7 +156,7 @@ int dev_check_dir(struct dev *dev, struct failure *failure)
 			failure, FAILURE_INVALID, "choose another directory with --dir",
 			"cannot use directory %s: its name contains a '#' or a line break",
 			dev->dir);
-	r = dev->config.machines ? lab_check(dev, failure) : 0;
+	r = check_pool(dev, failure) ?: dev->config.machines ? lab_check(dev, failure) : 0;
 	if (r < 0)
 		return r;
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {

@@ -44,6 +44,8 @@ int dev_configure(struct dev *dev, struct failure *failure)
 	strbuf_printf(&text, "wireguard = %s\n", dev->config.wireguard);
 	strbuf_printf(&text, "engine = unix://%s\n", dev->engine);
 	strbuf_printf(&text, "volume-socket = " VOLUME_SOCKET "\n", dev->run);
+	if (dev->config.btrfs_pool)
+		strbuf_printf(&text, "btrfs-pool = %s\n", dev->config.btrfs_pool);
 	strbuf_printf(&text, "bridge = %s\n", dev->config.bridge);
 	strbuf_printf(&text, "network = %s\n", dev->config.network);
 	strbuf_puts(&text, may_filter() ? "temporary-filter = yes\n" : "isolation = off\n");

@@ -48,6 +48,7 @@ struct dev_config {
 	char *gateway_address;
 	char **dns_listen;
 	char **forward;
+	char *btrfs_pool;
 	int64_t log_level;
 };
 

@@ -214,6 +214,9 @@ static char **command(const struct lab_machine *machine)
 	push(&argv, "--machines", xstrdup("0"));
 	push(&argv, "--dir", xstrdup(machine->dir));
 	push(&argv, "--name", xstrdup(machine->name));
+	if (dev->config.btrfs_pool)
+		push(&argv, "--btrfs-pool",
+		     xasprintf("%s/%s", dev->config.btrfs_pool, machine->name));
 	if (machine->token) {
 		push(&argv, "--join", xstrdup(machine->token));
 		push(&argv, "--operator",

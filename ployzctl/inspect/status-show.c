@@ -220,6 +220,23 @@ static void print_leases(const struct status *status)
 		puts("  leases: none held");
 }
 
+static void print_standbys(const struct status *status)
+{
+	for (size_t i = 0; i < status->census.n_standbys; i++) {
+		const struct standby *standby = &status->census.standbys[i];
+		_cleanup_free_ char *age =
+			standby->copy->capture
+				? age_of(standby->copy->capture->taken, status->now_usec)
+				: NULL;
+
+		if (standby->copy->capture)
+			terminal_line(stdout,
+				      "  standby of volume %s/%s: on machine %s, taken %s ago",
+				      standby->copy->ns, standby->copy->volume, standby->machine,
+				      age ? age : "-");
+	}
+}
+
 static void print_observation(const struct status *status)
 {
 	static const char *const heading[] = { "  MACHINE", "DAEMON", "VERSION",
@@ -241,6 +258,7 @@ static void print_observation(const struct status *status)
 	}
 	table_print(&table);
 	print_leases(status);
+	print_standbys(status);
 }
 
 void status_print(const struct status *status, const struct problem_list *problems)

@@ -14,6 +14,10 @@ static void print(struct status *status)
 	int code;
 
 	status->now_usec = time_now_usec();
+	for (size_t i = 0; i < status->n_observed; i++)
+		if (streq(status->observed[i].daemon, "agentd"))
+			census_add_standbys(&status->census, status->observed[i].machine,
+					    status->observed[i].answer);
 	problems = status_problems(status);
 	code = problems->n_problems ? EXIT_NO : EXIT_DONE;
 	if (status->doctor)

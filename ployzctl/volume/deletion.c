@@ -20,6 +20,10 @@ static char *describe(const struct inventory_item *item)
 				 item->volume, item->machine,
 				 item->state == ITEM_LOST ? "not a member; its disk is not touched"
 							  : "the machine has no data");
+	if (item->state == ITEM_SNAPSHOT)
+		return xasprintf("snapshot %s of volume %s/%s on machine %s (%s)",
+				 item->copy->capture->name, item->ns, item->volume, item->machine,
+				 size ? size : "size unknown");
 	return xasprintf("volume %s/%s on machine %s (%s, %s)", item->ns, item->volume,
 			 item->machine, item_state_names[item->state],
 			 size ? size : "size unknown");
@@ -77,12 +81,11 @@ static struct submitted remove_records(const struct deletion *deletion)
 			      deletion->options->verbose);
 }
 
-/* Returns 0, -EINTR after a signal, or another negative errno with `failure`. */
-static int remove_copy(struct ployzctl *ctl, const struct inventory_item *item,
+static int ask_removal(struct ployzctl *ctl, const struct inventory_item *item, bool guard,
 		       struct failure *failure)
 {
 	const struct volume_remove request = { (char *)item->ns, (char *)item->volume,
-					       item->generation };
+					       item->generation, guard };
 
 	for (;;) {
 		_cleanup_(volume_step_freep) struct volume_step *step = NULL;
@@ -99,13 +102,63 @@ static int remove_copy(struct ployzctl *ctl, const struct inventory_item *item,
 	}
 }
 
+int deletion_remove_copy(struct ployzctl *ctl, const struct inventory_item *item,
+			 struct failure *failure)
+{
+	return ask_removal(ctl, item, false, failure);
+}
+
+static bool is_target(const struct deletion *deletion, const struct inventory_item *item)
+{
+	for (size_t i = 0; i < deletion->n_targets; i++)
+		if (deletion->targets[i] == item)
+			return true;
+	return false;
+}
+
+static bool keeps_standby(const struct deletion *deletion, const struct inventory_item *live)
+{
+	const struct inventory *inventory = &deletion->inventory;
+
+	for (size_t i = 0; i < inventory->n_machines; i++)
+		if (!inventory->machines[i].listed)
+			return true;
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+
+		if (item->state == ITEM_STANDBY && streq(item->ns, live->ns) &&
+		    streq(item->volume, live->volume) && !is_target(deletion, item))
+			return true;
+	}
+	return false;
+}
+
+int deletion_release_guards(const struct deletion *deletion)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	bool standby = !deletion->n_targets;
+
+	for (size_t i = 0; i < deletion->n_targets; i++)
+		standby |= deletion->targets[i]->state == ITEM_STANDBY;
+	for (size_t i = 0; standby && i < deletion->inventory.n_items; i++) {
+		const struct inventory_item *item = &deletion->inventory.items[i];
+
+		if (item->state == ITEM_LIVE && item->copy->guarded && !is_target(deletion, item) &&
+		    !keeps_standby(deletion, item) &&
+		    ask_removal(deletion->ctl, item, true, &failure) < 0)
+			return failure_is_set(&failure) ? session_report(&failure)
+							: EXIT_INTERRUPTED;
+	}
+	return EXIT_DONE;
+}
+
 /* Returns the exit code. */
 static int delete_copy(struct ployzctl *ctl, const struct inventory_item *item)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *text = describe(item), *command = inventory_rm_command(item);
 	_cleanup_free_ char *hint = NULL;
-	int r = remove_copy(ctl, item, &failure);
+	int r = deletion_remove_copy(ctl, item, &failure);
 	bool advised = failure.hint && failure.code != FAILURE_UNKNOWN;
 
 	if (r == 0 && ctl->options.json)
@@ -137,6 +190,8 @@ int deletion_run(const struct deletion *deletion)
 		if (result)
 			code = result;
 	}
+	if (!code)
+		code = deletion_release_guards(deletion);
 	if (lookup_report_silent(&deletion->inventory, deletion->machine,
 				 "its copies stay; repeat the command when the machine answers") &&
 	    !code)

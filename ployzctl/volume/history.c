@@ -60,6 +60,13 @@ char *history_subject(const struct volume_move *move)
 	if (move->kind == MOVE_REMOVE)
 		return xasprintf("removal from %s (generation %lld)", from,
 				 (long long)move->from_generation);
+	if (move->kind == MOVE_RESTORE || move->kind == MOVE_BRANCH)
+		return xasprintf("%s %s on %s (generation %lld)",
+				 move->kind == MOVE_BRANCH ? "copy from namespace" : "restore of",
+				 move->source ? move->source : "-", to,
+				 (long long)move->generation);
+	if (move->kind == MOVE_IMPORT)
+		return xasprintf("import on %s (generation %lld)", to, (long long)move->generation);
 	if (move->kind == MOVE_ADOPT)
 		return xasprintf("adoption%s%s on %s (generation %lld)", move->source ? " of " : "",
 				 move->source ? move->source : "", to, (long long)move->generation);
@@ -80,7 +87,7 @@ char *history_figures(const struct volume_move *move)
 	_cleanup_free_ char *final = milliseconds(move->final_ms);
 	_cleanup_free_ char *pause = milliseconds(move->pause_ms);
 
-	if (move->kind != MOVE_COPY)
+	if (move->kind != MOVE_COPY && move->kind != MOVE_RESTORE && move->kind != MOVE_BRANCH)
 		return NULL;
 	return xasprintf("%s in %lld file%s, %s sent in %lld passes, copy %s, final pass %s, "
 			 "pause %s, digest %s",

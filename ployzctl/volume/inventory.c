@@ -7,6 +7,7 @@ const char *const item_state_names[] = {
 	[ITEM_MISSING] = "missing",   [ITEM_UNREACHABLE] = "unreachable",
 	[ITEM_LOST] = "lost",	      [ITEM_INCOMING] = "incoming",
 	[ITEM_REPLACED] = "replaced", [ITEM_UNRECORDED] = "unrecorded",
+	[ITEM_SNAPSHOT] = "snapshot", [ITEM_STANDBY] = "standby",
 };
 
 /* --- the join */
@@ -29,7 +30,7 @@ static enum item_state record_state(const struct inventory_item *item,
 		return ITEM_LOST;
 	if (!machine->listed)
 		return ITEM_UNREACHABLE;
-	if (copy && copy->state == COPY_REPLACED)
+	if (copy && (copy->state == COPY_REPLACED || copy->state == COPY_KEPT))
 		return ITEM_OUTDATED;
 	if (item->record->uncommitted)
 		return ITEM_UNCOMMITTED;
@@ -62,6 +63,8 @@ static enum item_state copy_state(const struct volume_copy *copy, const struct h
 {
 	if (copy->state == COPY_REPLACED)
 		return ITEM_REPLACED;
+	if (copy->state == COPY_KEPT && copy->capture)
+		return copy->capture->kind == CAPTURE_STANDBY ? ITEM_STANDBY : ITEM_SNAPSHOT;
 	if (head && head->open && streq(head->open->deploy, copy->deploy))
 		return ITEM_INCOMING;
 	return ITEM_UNRECORDED;
@@ -159,7 +162,7 @@ void inventory_trace(struct inventory *inventory, const struct inventory_item *r
 
 		if (!streq(move->to, machine) || move->generation != generation)
 			continue;
-		if (move->kind != MOVE_COPY)
+		if ((move->kind != MOVE_COPY && move->kind != MOVE_RESTORE) || !move->from)
 			return;
 		mark_ancestor(inventory, record, move);
 		machine = move->from;
@@ -177,6 +180,39 @@ void inventory_clear(struct inventory *inventory)
 	free(inventory->machines);
 	free(inventory->items);
 	*inventory = (struct inventory){ 0 };
+}
+
+/* --- lookups */
+
+const struct inventory_item *inventory_record(const struct inventory *inventory, const char *volume)
+{
+	for (size_t i = 0; i < inventory->n_items; i++)
+		if (inventory->items[i].record && streq(inventory->items[i].volume, volume))
+			return &inventory->items[i];
+	return NULL;
+}
+
+bool inventory_is_newer(const struct capture *a, const struct capture *b)
+{
+	return a->taken && (!b->taken || strcmp(a->taken, b->taken) > 0);
+}
+
+const struct inventory_item *inventory_snapshot(const struct inventory *inventory,
+						const char *volume, const char *name,
+						const char *machine)
+{
+	const struct inventory_item *found = NULL;
+
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+
+		if ((item->state == ITEM_SNAPSHOT || item->state == ITEM_STANDBY) &&
+		    !item->copy->absent && streq(item->volume, volume) &&
+		    streq(item->copy->capture->name, name) && matches(machine, item->machine) &&
+		    (!found || inventory_is_newer(item->copy->capture, found->copy->capture)))
+			found = item;
+	}
+	return found;
 }
 
 /* --- judgements */
@@ -212,9 +248,14 @@ static bool record_is_unreachable(const struct inventory *inventory,
 
 bool inventory_may_prune(const struct inventory *inventory, const struct inventory_item *item)
 {
+	const struct inventory_item *live = sibling(inventory, item, ITEM_LIVE);
+
+	if (item->state == ITEM_SNAPSHOT)
+		return live && item->copy->capture->kind != CAPTURE_EXPORT;
+	if (item->state == ITEM_STANDBY)
+		return live && streq(live->machine, item->machine);
 	return item->state == ITEM_REPLACED &&
-	       (!volume_copy_is_complete(item->copy) ||
-		(item->ancestor && sibling(inventory, item, ITEM_LIVE)));
+	       (!volume_copy_is_complete(item->copy) || (item->ancestor && live));
 }
 
 char *inventory_rm_command(const struct inventory_item *item)

@@ -22,6 +22,14 @@ int lookup_argument(const char *word, char **ret_ns, char **ret_volume)
 	return 0;
 }
 
+int lookup_target(const char *word, char **ret_ns, char **ret_volume)
+{
+	if (strchr(word, '/'))
+		return lookup_argument(word, ret_ns, ret_volume);
+	*ret_ns = xstrdup(word);
+	return namespace_argument(word);
+}
+
 /* --- the snapshot */
 
 struct reading {
@@ -126,10 +134,11 @@ static int trace(struct ployzctl *ctl, struct inventory *inventory)
 	return code;
 }
 
-int lookup_copies(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret)
+static int list_copies(struct ployzctl *ctl, const char *ns, const char *volume, bool measure,
+		       struct inventory *ret)
 {
 	char *volumes[] = { (char *)volume, NULL };
-	const struct volume_list list = { (char *)ns, volume ? volumes : NULL, true };
+	const struct volume_list list = { (char *)ns, volume ? volumes : NULL, measure };
 	_cleanup_(strv_freep) char **members = NULL;
 	int code = lookup_snapshot(ctl, ret);
 
@@ -139,10 +148,19 @@ int lookup_copies(struct ployzctl *ctl, const char *ns, const char *volume, stru
 	for (char **id = members; id && *id; id++)
 		array_add(ret->machines, ret->n_machines)->id = xstrdup(*id);
 	code = ask_machines(ctl, &list, ret);
-	if (code)
-		return code;
-	inventory_join(ret, ns, volume);
-	return trace(ctl, ret);
+	if (!code)
+		inventory_join(ret, ns, volume);
+	return code;
+}
+
+int lookup_copies(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret)
+{
+	return list_copies(ctl, ns, volume, true, ret) ?: trace(ctl, ret);
+}
+
+int lookup_states(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret)
+{
+	return list_copies(ctl, ns, volume, false, ret);
 }
 
 bool lookup_report_silent(const struct inventory *inventory, const char *machine, const char *hint)
@@ -164,13 +182,10 @@ bool lookup_report_silent(const struct inventory *inventory, const char *machine
 
 int lookup_check_namespace(const struct inventory *inventory, const char *ns)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
 	if (!ns || inventory->n_items || snapshot_head(inventory->snapshot, ns))
 		return 0;
 	lookup_report_silent(inventory, NULL, NEXT_STATUS);
-	namespace_unknown(ns, &failure);
-	return session_report(&failure);
+	return namespace_report(ns);
 }
 
 int lookup_not_found(const struct inventory *inventory, const char *ns, const char *volume,
@@ -181,6 +196,17 @@ int lookup_not_found(const struct inventory *inventory, const char *ns, const ch
 	return session_refuse(FAILURE_NOT_FOUND, "run `ployzctl volume ls -o wide`",
 			      "cannot find volume %s/%s%s%s: there is no such record or copy", ns,
 			      volume, machine ? " on machine " : "", machine ? machine : "");
+}
+
+int lookup_no_snapshot(const struct inventory *inventory, const char *ns, const char *volume,
+		       const char *name)
+{
+	_cleanup_free_ char *hint = xasprintf("run `ployzctl volume ls %s`", ns);
+
+	lookup_report_silent(inventory, NULL, NEXT_STATUS);
+	return session_refuse(FAILURE_NOT_FOUND, hint,
+			      "cannot find snapshot %s of volume %s/%s: it does not exist", name,
+			      ns, volume);
 }
 
 const char *lookup_machine(const struct inventory *inventory, const char *machine)

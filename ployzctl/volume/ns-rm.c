@@ -82,6 +82,7 @@ static int remove_all(struct ployzctl *ctl, const struct deploy_options *options
 		xasprintf("remove all services, routes and volumes of namespace %s", ns);
 	_cleanup_free_ char *question = xasprintf("R%s, and delete the data for good?", what + 1);
 	struct submitted services = { .succeeded = true };
+	const struct snapshot_head *at;
 	int code = features_require(ctl, FEATURE_VOLUMES, "ns rm --volumes");
 
 	if (!code)
@@ -93,16 +94,21 @@ static int remove_all(struct ployzctl *ctl, const struct deploy_options *options
 	deletion.sequence = lookup_sequence(&deletion.inventory, ns);
 	for (size_t i = 0; i < deletion.inventory.n_items; i++)
 		*array_add(deletion.targets, deletion.n_targets) = &deletion.inventory.items[i];
+	at = snapshot_head(deletion.inventory.snapshot, ns);
+	if (at && at->head->lineage)
+		terminal_line(stderr, "to delete: the secrets of branch %s", ns);
 	code = deletion_confirm(&deletion, question, what);
 	if (code)
 		return code;
-	if (snapshot_head(deletion.inventory.snapshot, ns))
+	if (at)
 		services = deploy_nothing(&deletion, ns);
 	if (!services.succeeded) {
 		terminal_line(stderr, "ployzctl: no data was deleted");
 		return services.code;
 	}
 	code = deletion_run(&deletion);
+	if (at && at->head->lineage && code != EXIT_INTERRUPTED)
+		code = secret_copies_remove(ctl, ns) ?: code;
 	/* The services are removed, so the exit code must not say that nothing was committed. */
 	if (code && code != EXIT_UNKNOWN && code != EXIT_INTERRUPTED && services.sequence)
 		return EXIT_CLEANUP_PENDING;

@@ -1,4 +1,4 @@
-/* `ployzctl volume rm` and `prune`: delete a volume, or the copies that moves have replaced. */
+/* `ployzctl volume rm` and `prune`: delete a volume, or its snapshots and replaced copies. */
 #include "ployzctl/volume/volume.h"
 
 struct rm_options {
@@ -43,8 +43,16 @@ static int refuse_mounted(const struct deletion *deletion, const char *what)
 	return 0;
 }
 
+static bool is_guarded(const struct inventory *inventory)
+{
+	for (size_t i = 0; i < inventory->n_items; i++)
+		if (inventory->items[i].state == ITEM_LIVE && inventory->items[i].copy->guarded)
+			return true;
+	return false;
+}
+
 static int remove_volume(struct ployzctl *ctl, const struct rm_options *options, const char *ns,
-			 const char *volume)
+			 const char *volume, const char *snapshot)
 {
 	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl,
 							       .options = &options->deploy,
@@ -60,10 +68,16 @@ static int remove_volume(struct ployzctl *ctl, const struct rm_options *options,
 	for (size_t i = 0; i < inventory->n_items; i++) {
 		const struct inventory_item *item = &inventory->items[i];
 
-		if ((!deletion.machine || streq(item->machine, deletion.machine)) &&
+		if ((!snapshot || (item->copy && item->copy->capture &&
+				   streq(item->copy->capture->name, snapshot))) &&
+		    (!deletion.machine || streq(item->machine, deletion.machine)) &&
 		    (!deletion.generation || item->generation == deletion.generation))
 			*array_add(deletion.targets, deletion.n_targets) = item;
 	}
+	if (!deletion.n_targets && streq(snapshot, STANDBY_NAME) && is_guarded(inventory))
+		return deletion_release_guards(&deletion);
+	if (!deletion.n_targets && snapshot)
+		return lookup_no_snapshot(inventory, ns, volume, snapshot);
 	if (!deletion.n_targets)
 		return lookup_not_found(inventory, ns, volume, deletion.machine);
 	code = refuse_mounted(&deletion, what);
@@ -79,7 +93,7 @@ int verb_volume_rm(struct ployzctl *ctl, int argc, char **argv)
 	struct rm_options options = { 0 };
 	CLEANUP_OPTIONS(rm_rows, &options);
 	int code =
-		arguments_take(ctl, "volume rm", rm_rows, NULL, &options, argc, argv, 1, 1, &words);
+		arguments_take(ctl, "volume rm", rm_rows, NULL, &options, argc, argv, 1, 2, &words);
 
 	if (!code)
 		code = lookup_argument(words[0], &ns, &volume);
@@ -87,7 +101,7 @@ int verb_volume_rm(struct ployzctl *ctl, int argc, char **argv)
 		code = machine_argument(options.on);
 	if (!code)
 		code = session_open(ctl);
-	return code ? MAX2(code, 0) : remove_volume(ctl, &options, ns, volume);
+	return code ? MAX2(code, 0) : remove_volume(ctl, &options, ns, volume, words[1]);
 }
 
 /* --- prune */
@@ -114,8 +128,8 @@ static int prune(struct ployzctl *ctl, const struct rm_options *options, const c
 				       kept.message);
 	}
 	if (deletion.n_targets)
-		code = deletion_confirm(&deletion, "Delete these replaced copies for good?",
-					"delete the replaced copies");
+		code = deletion_confirm(&deletion, "Delete these copies for good?",
+					"delete the old copies");
 	else if (!ctl->options.json)
 		puts("nothing to prune");
 	return code ? code : deletion_run(&deletion);

@@ -7,11 +7,13 @@ static void add_row(struct table *table, const struct inventory_item *item)
 	_cleanup_free_ char *name = xasprintf("%s/%s", item->ns, item->volume);
 	_cleanup_free_ char *generation = xasprintf("%lld", (long long)item->generation);
 	_cleanup_free_ char *size = inventory_size(item), *users = inventory_users(item);
-	int driver = record && record->driver != VOLUME_AUTO ? record->driver : VOLUME_DIR;
+	const struct capture *capture = item->copy ? item->copy->capture : NULL;
+	_cleanup_free_ char *age = capture ? age_of(capture->taken, time_now_usec()) : NULL;
+	int driver = record ? record->driver : item->copy->driver;
 
-	/* A narrow table takes only the first cells. */
 	table_row(table, name, item->machine, item_state_names[item->state],
-		  volume_driver_names[driver], size, users, generation,
+		  volume_driver_names[driver == VOLUME_AUTO ? VOLUME_DIR : driver], size, users,
+		  capture ? capture->name : NULL, age, generation,
 		  record ? volume_mode_names[record->mode] : NULL,
 		  item->copy ? item->copy->engine_name : NULL);
 }
@@ -19,13 +21,13 @@ static void add_row(struct table *table, const struct inventory_item *item)
 static void print_table(const struct inventory *inventory)
 {
 	const char *const heading[] = {
-		"VOLUME", "MACHINE",	"STATE", "DRIVER",	  "SIZE",
-		"USERS",  "GENERATION", "MODE",	 "ENGINE-VOLUME", NULL,
+		"VOLUME",   "MACHINE", "STATE",	     "DRIVER", "SIZE",		"USERS",
+		"SNAPSHOT", "AGE",     "GENERATION", "MODE",   "ENGINE-VOLUME", NULL,
 	};
 	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
-	table.optional = "MODE,ENGINE-VOLUME,GENERATION,DRIVER";
+	table.optional = "MODE,ENGINE-VOLUME,GENERATION,DRIVER,AGE,USERS";
 	for (size_t i = 0; i < inventory->n_items; i++)
 		add_row(&table, &inventory->items[i]);
 	table_print(&table);

@@ -22,7 +22,7 @@ static void on_ended(int exit_code, const struct deploy *record, void *userdata)
 struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
 				struct deploy_request *request, bool verbose)
 {
-	_cleanup_free_ char *id = id_new();
+	_cleanup_free_ char *id = request->deploy ? xstrdup(request->deploy) : id_new();
 	const struct follow_options options = {
 		.request = request,
 		.subject = subject,

@@ -27,6 +27,8 @@ enum item_state {
 	ITEM_INCOMING, /* the open deploy is creating it */
 	ITEM_REPLACED,
 	ITEM_UNRECORDED,
+	ITEM_SNAPSHOT,
+	ITEM_STANDBY,
 };
 extern const char *const item_state_names[];
 /* A record, a copy, or a record with the copy that it names. All pointers are borrowed. */
@@ -53,7 +55,16 @@ void inventory_clear(struct inventory *inventory);
 /* Finds the ancestors of a record in the moves of its volume, which are sorted oldest first. */
 void inventory_trace(struct inventory *inventory, const struct inventory_item *record,
 		     struct volume_move *const *moves, size_t n_moves);
-/* Whether the copy is a replaced ancestor of a copy that a machine has shown as live. */
+/* The next two are for an inventory of one namespace, and return NULL if there is no such item. The
+ * second returns the newest snapshot or standby of that name, on `machine` unless that is NULL. */
+const struct inventory_item *inventory_record(const struct inventory *inventory,
+					      const char *volume);
+const struct inventory_item *inventory_snapshot(const struct inventory *inventory,
+						const char *volume, const char *name,
+						const char *machine);
+bool inventory_is_newer(const struct capture *a, const struct capture *b);
+/* Whether a machine has shown the volume as live, and the copy is its replaced ancestor, a
+ * snapshot, or a standby on the same machine. */
 bool inventory_may_prune(const struct inventory *inventory, const struct inventory_item *item);
 /* Sets `failure` and returns true if the item needs the operator's attention. */
 bool inventory_problem(const struct inventory *inventory, const struct inventory_item *item,
@@ -91,11 +102,15 @@ void history_clear(struct history *history);
 
 /* Splits NS/VOLUME; the caller owns both parts. */
 int lookup_argument(const char *word, char **ret_ns, char **ret_volume);
+/* The same for NS[/VOLUME]; *ret_volume may stay NULL. */
+int lookup_target(const char *word, char **ret_ns, char **ret_volume);
 /* Reads the snapshot into the inventory. */
 int lookup_snapshot(struct ployzctl *ctl, struct inventory *inventory);
 /* Calls lookup_snapshot(), lists and measures the copies on every member, and joins and traces
  * them. */
 int lookup_copies(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret);
+/* Like lookup_copies(), without sizes and ancestors. */
+int lookup_states(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret);
 /* Reports each member that has not answered, or only `machine` if that is not NULL. Returns true if
  * there is one. */
 bool lookup_report_silent(const struct inventory *inventory, const char *machine, const char *hint);
@@ -104,6 +119,8 @@ int lookup_check_namespace(const struct inventory *inventory, const char *ns);
 /* Reports that no such volume was found, on `machine` if that is not NULL. */
 int lookup_not_found(const struct inventory *inventory, const char *ns, const char *volume,
 		     const char *machine);
+int lookup_no_snapshot(const struct inventory *inventory, const char *ns, const char *volume,
+		       const char *name);
 /* Returns the id (borrowed) of a member or a removed machine, or else `machine` itself. */
 const char *lookup_machine(const struct inventory *inventory, const char *machine);
 /* Returns the sequence of the namespace's last commit; 0: none. */
@@ -119,7 +136,7 @@ struct submitted {
 	bool succeeded;	  /* it has committed, or had nothing to change */
 	int64_t sequence; /* of its commit; 0: none */
 };
-/* Completes the request with an id, submits it and follows it to its end. */
+/* Completes the request with an id unless it has one, submits it and follows it to its end. */
 struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
 				struct deploy_request *request, bool verbose);
 
@@ -148,6 +165,13 @@ int deletion_confirm(const struct deletion *deletion, const char *question, cons
 /* Removes the targets' records, which must be in one namespace, and then their data. Returns the
  * exit code. */
 int deletion_run(const struct deletion *deletion);
+/* Lets the volumes that are left without a standby start at boot again, even if the store is away.
+ * Returns the exit code. */
+int deletion_release_guards(const struct deletion *deletion);
+/* Deletes one copy without a word. Returns 0, -EINTR after a signal, or another negative errno with
+ * `failure`. */
+int deletion_remove_copy(struct ployzctl *ctl, const struct inventory_item *item,
+			 struct failure *failure);
 
 /* --- remove.c */
 

@@ -155,7 +155,7 @@ static void refusals(void)
 		{ "shop", "\"mounts\":[{\"volume\":\"data\",\"target\":\"/d\"}]", "",
 		  "there is no volume 'data'" },
 		{ "shop", "\"command\":[\"x\"]", "\"data\":{\"driver\":\"zfs\"}",
-		  "plain directories" },
+		  "only the drivers dir and btrfs" },
 		{ "shop", "\"command\":[\"x\"]", "\"data\":{\"quota\":\"1G\"}",
 		  "do not support quotas" },
 		{ "shop", "\"cap_add\":[\"CHOWN\"]", "", NULL },
@@ -669,7 +669,7 @@ static void refused_commands(void)
 		bool accepted;
 	} rows[] = {
 		{ "", "", true },
-		{ "", "'data':{'driver':'btrfs'}", false },
+		{ "", "'data':{'driver':'zfs'}", false },
 		{ "," TMPFS, "", false },
 	};
 

@@ -125,6 +125,8 @@ static void machine_word(struct world *world, size_t i, const char *word)
 		free(probe->gateway_address), probe->gateway_address = steal(value);
 	else if (streq(key, "http"))
 		strv_push(&probe->gateway_http, steal(value));
+	else if (streq(key, "pool"))
+		probe->btrfs = true;
 	else if (streq(key, "feature"))
 		strv_push(&probe->features, steal(value));
 	else if (streq(key, "reserved")) { /* ns:deploy,memory */

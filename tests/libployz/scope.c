@@ -20,6 +20,9 @@
 #define NONE "{\"name\":\"none\"," KEY "}"
 
 #define MANIFEST(ns) "{\"deploy\":\"d\",\"manifest\":{\"namespace\":\"" ns "\",\"services\":{}}}"
+#define BRANCH(source, ns)                                    \
+	"{\"deploy\":\"d\",\"lineage\":{\"source\":\"" source \
+	"\"},\"manifest\":{\"namespace\":\"" ns "\",\"services\":{}}}"
 
 static const struct {
 	enum subject_id subject;
@@ -41,6 +44,16 @@ static const struct {
 	{ SUBJECT_PLAN, "{\"manifest\":{\"namespace\":\"system\",\"services\":{}}}", "root sys" },
 	{ SUBJECT_ROLLBACK, "{\"deploy\":\"d\",\"namespace\":\"blog\"}", "root every shop" },
 	{ SUBJECT_ROLLBACK, "{\"deploy\":\"d\",\"namespace\":\"system\"}", "root sys" },
+	{ SUBJECT_AGENT_REBIND,
+	  "{\"namespace\":\"shop\",\"version\":1,\"original\":{\"namespace\":\"pay\",\"name\":"
+	  "\"a\",\"version\":1}}",
+	  "root every" },
+	{ SUBJECT_BRANCH, BRANCH("shop", "blog"), "root every shop" },
+	{ SUBJECT_BRANCH, BRANCH("pay", "blog"), "root every" },
+	{ SUBJECT_BRANCH, BRANCH("shop", "pay"), "root every" },
+	{ SUBJECT_BRANCH, BRANCH("system", "shop"), "root" },
+	{ SUBJECT_COPY_EXPORT, "{\"namespace\":\"pay\",\"volume\":\"a\",\"id\":\"d\"}",
+	  "root every" },
 	{ SUBJECT_SWEEP, "{\"deploy\":\"d\",\"namespace\":\"pay\"}", "root every" },
 	{ SUBJECT_CANCEL, "{\"deploy\":\"d\",\"namespace\":\"shop\"}", "root every shop" },
 	{ SUBJECT_CANCEL, "{\"deploy\":\"d\"}", "root" },

@@ -136,11 +136,10 @@ static const struct row rows[] = {
 	{ ROW("from exclusive to shared is a change", "m1", DB, "db.0@m1=ready", SHARED(""),
 	      "keep db.0 m1: unchanged\nvolume data m1 shared\n") },
 	{ ROW("drivers and quotas that nothing offers", "m1", NULL, NULL,
-	      NS "{},'volumes':{'a':{'driver':'zfs'},'b':{'quota':'1G'},'c':{'driver':'btrfs'}}}",
+	      NS "{},'volumes':{'a':{'driver':'zfs'},'b':{'quota':'1G'}}}",
 	      "refused volumes.a.driver: cannot use volume driver zfs: no machine supports it\n"
-	      "refused volumes.b.quota: a volume that is a plain directory cannot have a quota\n"
-	      "refused volumes.c.driver: cannot use volume driver btrfs: no machine supports "
-	      "it\n") },
+	      "refused volumes.b.quota: a volume that is a plain directory cannot have a "
+	      "quota\n") },
 	{ ROW("an owner and a mode are accepted", "m1", NULL, NULL,
 	      NS "{'db':{'image':'web:1'," MOUNT
 		 "}},'volumes':{'data':{'owner':'33:33','perm':'0750'}}}",
@@ -192,30 +191,6 @@ static void records(void)
 	is_int(plan->volumes[0].driver, VOLUME_DIR, "the recorded driver");
 	is_int(plan->volumes[1].generation, 1, "a new volume's generation");
 	is_int(plan->volumes[1].driver, VOLUME_DIR, "the driver that auto stands for");
-	end_world(&world);
-}
-
-/* The driver of an existing volume cannot be changed. */
-static void recorded_driver(void)
-{
-	struct world world = { .n_machines = 0 };
-	_cleanup_(manifest_freep) struct manifest *manifest =
-		from_text(&manifest_schema, NS
-			  "{'db':{'image':'web:1','mounts':[{'volume':'data','target':'/data'}]}},"
-			  "'volumes':{'data':{'driver':'dir'}}}");
-	_cleanup_(plan_freep) struct plan *plan = NULL;
-	struct plan_input input;
-
-	make_world(&world, "m1 image=web:1@id-web:1; volume data=m1");
-	commit(&world, NS "{}}", NULL);
-	world.head->volumes[0].driver = VOLUME_ZFS;
-	input = input_of(&world, manifest);
-	plan = plan_make(&input);
-	ok(plan->n_refusals == 1, "another driver than the recorded one is refused");
-	is(plan->refusals[0].path, "volumes.data.driver", "by its path");
-	is(plan->refusals[0].message,
-	   "volume data on machine m1 has the driver zfs, which cannot be changed",
-	   "with the reason");
 	end_world(&world);
 }
 
@@ -296,7 +271,6 @@ int main(void)
 {
 	try_rows(rows, ARRAY_SIZE(rows));
 	records();
-	recorded_driver();
 	uncommitted();
 	manual_example();
 	return tap_done();

@@ -69,7 +69,8 @@ while read -r verb; do
 	while read -r option placeholder; do
 		value=$(example "$placeholder")
 		case "$verb $option" in
-		*' --with' | *' --package' | *' --ssh-option' | 'image push --to' | 'dev --dns-listen' | 'dev --forward') set -- 0 '^Usage' ;;
+		*' --with' | *' --package' | *' --ssh-option' | 'image push --to' | 'branch --host') set -- 0 '^Usage' ;;
+		'dev --dns-listen' | 'dev --forward') set -- 0 '^Usage' ;;
 		*) set -- 2 "option $option: it is given twice" ;;
 		esac
 		ends "$@" $verb "$option" "$value" "$option=$value" --help

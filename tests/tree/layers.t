@@ -14,7 +14,7 @@ layers leased/rollout/ leased/phases/ leased/
 layers meshd/wireguard/ meshd/state/ meshd/nats/ meshd/store/ meshd/members/ meshd/mesh/ meshd/leaves/ meshd/quorum/ meshd/join/ meshd/
 layers placerd/
 layers ployz-volume/
-layers ployzctl/ ployzctl/access/ ployzctl/deploy/ ployzctl/volume/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/dev/ ployzctl/setup/ ployzctl/verbs.c ployzctl/ployzctl.c
+layers ployzctl/ ployzctl/access/ ployzctl/deploy/ ployzctl/volume/ ployzctl/data/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/dev/ ployzctl/setup/ ployzctl/verbs.c ployzctl/ployzctl.c
 layers routed/
 END
 

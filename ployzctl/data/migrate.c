@@ -1,16 +1,19 @@
 /* `ployzctl migrate`: moves a service, with its volumes, to another machine. */
-#include "ployzctl/deploy/deploy.h"
+#include "ployzctl/data/data.h"
 
 struct migrate_options {
 	struct deploy_options deploy;
 	char *to;
 	bool dry_run;
+	bool from_standby;
 	uint64_t rate;
 };
 
 static const struct config_row rows[] = {
 	{ "to", CONFIG_STRING, offsetof(struct migrate_options, to), NULL, "MACHINE",
 	  "machine to which the service moves", 0, 0 },
+	{ "from-standby", CONFIG_BOOL, offsetof(struct migrate_options, from_standby), NULL, NULL,
+	  "continue on the standbys of its volumes, because their machine is dead", 0, 0 },
 	{ "yes", CONFIG_BOOL, offsetof(struct migrate_options, deploy.yes), NULL, NULL,
 	  "do not ask for confirmation before moving volumes", 0, 0 },
 	{ "dry-run", CONFIG_BOOL, offsetof(struct migrate_options, dry_run), NULL, NULL,
@@ -33,19 +36,6 @@ struct migration {
 	struct moves *moves;
 };
 
-static void print_dry_run(const struct migration *migration)
-{
-	json_t *json;
-
-	if (!migration->task.ctl->options.json) {
-		moves_print(migration->moves, stdout);
-		return;
-	}
-	json = codec_encode(&plan_schema, moves_plan(migration->moves));
-	json_object_set_new(json, "moves", moves_json(migration->moves));
-	session_json_value(json);
-}
-
 static void on_measured(const struct failure *failure, const struct moves *moves, void *userdata)
 {
 	struct migration *migration = userdata;
@@ -59,7 +49,7 @@ static void on_measured(const struct failure *failure, const struct moves *moves
 		return;
 	}
 	if (migration->options.dry_run) {
-		print_dry_run(migration);
+		moves_show(ctl, moves);
 		session_end(ctl, EXIT_DONE);
 		return;
 	}
@@ -77,7 +67,7 @@ static void review(struct deploy_task *task, const struct plan *plan)
 {
 	struct migration *migration = (struct migration *)task;
 
-	migration->moves = moves_measure(task->ctl, plan, on_measured, migration);
+	migration->moves = moves_measure(task->ctl, plan, NULL, on_measured, migration);
 }
 
 static void on_revisions(struct revision *revisions, _unused_ size_t count, void *userdata)
@@ -135,14 +125,20 @@ static int take_options(struct migration *migration)
 {
 	const struct migrate_options *options = &migration->options;
 
-	if (!options->to)
+	if (options->from_standby && (options->rate || migration->relocation.slot >= 0))
+		return session_refuse(
+			FAILURE_INVALID, "leave out the slot and --rate",
+			"cannot migrate %s/%s: a standby serves the whole service, and "
+			"is on its machine already",
+			migration->ns, migration->relocation.service);
+	if (!options->to && !options->from_standby)
 		return session_refuse(FAILURE_INVALID, "specify one with --to MACHINE",
 				      "cannot migrate %s/%s: no machine was given", migration->ns,
 				      migration->relocation.service);
 	migration->relocation.rate = (int64_t)MIN2(options->rate, (uint64_t)INT64_MAX);
 	migration->options.deploy.plan_seq = -1;
 	migration->task.dry_run = options->dry_run;
-	return machine_argument(options->to);
+	return options->to ? machine_argument(options->to) : 0;
 }
 
 static void migration_clear(struct migration *migration)
@@ -177,6 +173,11 @@ int verb_migrate(struct ployzctl *ctl, int argc, char **argv)
 		code = session_open(ctl);
 	if (code)
 		return MAX2(code, 0);
+	if (migration.options.from_standby)
+		return features_require(ctl, FEATURE_BRANCHES, "migrate --from-standby")
+			       ?: restore_standby(ctl, &migration.options.deploy, migration.ns,
+						  migration.relocation.service,
+						  migration.options.to, migration.options.dry_run);
 	snapshot_read(ctl, on_snapshot, &migration);
 	return session_run(ctl);
 }

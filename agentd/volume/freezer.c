@@ -1,0 +1,431 @@
+/* Freezer: pauses the containers that write to a volume, and resumes them whatever happens. A
+ * container is listed in a file before it is paused, so that the next agentd resumes it too. The
+ * engine cannot pause a container that waits for its restart, so that one is stopped and started.
+ */
+#include "agentd/agentd.h"
+#include "agentd/volume/volume.h"
+
+#define FILE_NAME "frozen"
+#define STOPPED_MARK "+" /* precedes an id in the file */
+#define PAUSE_ATTEMPTS 5
+#define FILE_MAX_BYTES (1024 * 1024)
+#define EXEC_POLL_USEC 20000ull
+#define EXEC_GRACE_USEC 500000ull /* for the start of a command that has been created */
+#define RETRY_USEC 1000000ull
+/* The engine may execute a request of the previous agentd after those of this one. */
+#define LATE_USEC (5 * 1000000ull)
+
+struct paused {
+	struct freezer *freezer;
+	char *id;
+	size_t users; /* freezes that need the pause */
+	bool done;    /* the engine has confirmed the pause */
+	bool stopped; /* it is stopped instead */
+	unsigned refusals;
+	char **execs; /* ids of its commands */
+	size_t next_exec;
+	uint64_t since;
+	char *error; /* why the last request has failed, or NULL */
+	uint64_t keep_until;
+	struct engine_request *request;
+	struct timer *retry;
+};
+struct freeze {
+	LIST_ENTRY(freeze) entry;
+	struct freezer *freezer;
+	char *volume;
+	char **containers;
+	bool ended;
+	bool lapsed;
+	struct timer *limit;
+};
+struct freezer {
+	struct agentd *agentd;
+	char *path;
+	struct map paused; /* container id → struct paused */
+	LIST_HEAD(, freeze) freezes;
+	struct deferred *changed;
+};
+
+static int save(const struct freezer *freezer)
+{
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+
+	for (struct map_item *i = NULL; (i = map_next(&freezer->paused, i));)
+		strbuf_printf(&text, "%s%s\n",
+			      ((const struct paused *)i->value)->stopped ? STOPPED_MARK : "",
+			      i->key);
+	if (text.size)
+		return file_write_atomic(freezer->path, text.text, text.size, 0600);
+	return unlink(freezer->path) < 0 && errno != ENOENT ? -errno : 0;
+}
+
+/* --- one container */
+
+static void paused_free(void *p)
+{
+	struct paused *paused = p;
+
+	engine_cancel(paused->request);
+	timer_free(paused->retry);
+	strv_free(paused->execs);
+	free(paused->error);
+	free(paused->id);
+	free(paused);
+}
+
+static void advance(void *userdata);
+
+static void ask(struct paused *paused, const char *method, const char *verb, engine_fn fn)
+{
+	_cleanup_free_ char *path = xasprintf("/containers/%s/%s", paused->id, verb);
+
+	engine_ask(paused->freezer->agentd->engine, method, path, NULL, ENGINE_USEC, fn, paused,
+		   &paused->request);
+}
+
+static void take_answer(struct paused *paused, const char *error)
+{
+	paused->request = NULL;
+	free(paused->error);
+	paused->error = xstrdup(error);
+	deferred_schedule(paused->freezer->changed);
+}
+
+static void on_paused(const struct engine_answer *answer, void *userdata);
+
+static void on_refusal_explained(const struct engine_answer *answer, void *userdata)
+{
+	struct paused *paused = userdata;
+	_cleanup_(container_clear) struct container_seen seen = { 0 };
+
+	container_read(answer->json, "", &seen);
+	paused->stopped = engine_ok(answer) && seen.restarting;
+	if (paused->stopped && save(paused->freezer) == 0) {
+		ask(paused, "POST", "stop?t=1", on_paused);
+		return;
+	}
+	paused->done =
+		answer->status == 404 || (engine_ok(answer) && !seen.running && !seen.restarting);
+	/* It may have been restarted since the refusal. */
+	if (paused->done || paused->refusals < PAUSE_ATTEMPTS)
+		free(steal(paused->error));
+	paused->request = NULL;
+	deferred_schedule(paused->freezer->changed);
+	advance(paused);
+}
+
+static void on_paused(const struct engine_answer *answer, void *userdata)
+{
+	struct paused *paused = userdata;
+
+	paused->done = engine_ok(answer) || answer->status == 304;
+	take_answer(paused, paused->done ? NULL : answer->message);
+	if (answer->error < 0)
+		paused->keep_until = boot_now_usec() + LATE_USEC;
+	if (paused->done || answer->error < 0 || paused->stopped) {
+		advance(paused);
+		return;
+	}
+	paused->refusals++;
+	ask(paused, "GET", "json", on_refusal_explained);
+}
+
+/* --- before the pause: if Docker freezes a container while it starts a command in it, it never
+ * answers for that container again, not even to resume it */
+
+static void check_exec(struct paused *paused);
+
+static void on_exec(const struct engine_answer *answer, void *userdata)
+{
+	struct paused *paused = userdata;
+	bool starting = engine_ok(answer) &&
+			!json_integer_value(json_object_get(answer->json, "Pid")) &&
+			(json_is_true(json_object_get(answer->json, "Running")) ||
+			 boot_now_usec() - paused->since < EXEC_GRACE_USEC);
+
+	paused->request = NULL;
+	paused->next_exec++;
+	if (starting || answer->error < 0 || !paused->users)
+		timer_arm(paused->retry, EXEC_POLL_USEC);
+	else
+		check_exec(paused);
+}
+
+static void check_exec(struct paused *paused)
+{
+	const char *id = paused->execs ? paused->execs[paused->next_exec] : NULL;
+	_cleanup_free_ char *path = id ? xasprintf("/exec/%s/json", id) : NULL;
+
+	if (path)
+		engine_ask(paused->freezer->agentd->engine, "GET", path, NULL, ENGINE_USEC, on_exec,
+			   paused, &paused->request);
+	else
+		ask(paused, "POST", "pause", on_paused);
+}
+
+static void on_execs(const struct engine_answer *answer, void *userdata)
+{
+	struct paused *paused = userdata;
+	const json_t *id = NULL;
+	size_t i = 0;
+
+	paused->request = NULL;
+	strv_free(steal(paused->execs));
+	paused->next_exec = 0;
+	json_array_foreach (json_object_get(answer->json, "ExecIDs"), i, id)
+		if (json_is_string(id) && !paused->freezer->agentd->engine->podman)
+			strv_push(&paused->execs, xstrdup(json_string_value(id)));
+	if (answer->error < 0)
+		take_answer(paused, answer->message);
+	if (answer->error < 0 || !paused->users)
+		advance(paused);
+	else
+		check_exec(paused);
+}
+
+/* --- resuming */
+
+static void resumed(struct paused *paused)
+{
+	struct freezer *freezer = paused->freezer;
+	int r;
+
+	take_answer(paused, NULL);
+	if (paused->users) {
+		advance(paused);
+	} else if (boot_now_usec() < paused->keep_until) {
+		timer_arm(paused->retry, RETRY_USEC);
+	} else {
+		paused_free(map_remove(&freezer->paused, paused->id));
+		r = save(freezer);
+		if (r < 0)
+			log_errno(LOG_WARNING, r, "cannot write %s", freezer->path);
+	}
+}
+
+static void on_inspected(const struct engine_answer *answer, void *userdata)
+{
+	struct paused *paused = userdata;
+	_cleanup_(container_clear) struct container_seen seen = { 0 };
+
+	paused->request = NULL;
+	container_read(answer->json, "", &seen);
+	if (answer->status == 404 || (engine_ok(answer) && !seen.paused))
+		resumed(paused);
+	else
+		timer_arm(paused->retry, RETRY_USEC);
+}
+
+/* The engines also refuse the request for a container that is not paused. */
+static void on_resumed(const struct engine_answer *answer, void *userdata)
+{
+	struct paused *paused = userdata;
+
+	if (engine_ok(answer)) {
+		resumed(paused);
+		return;
+	}
+	take_answer(paused, answer->message);
+	ask(paused, "GET", "json", on_inspected);
+}
+
+static void on_started(const struct engine_answer *answer, void *userdata)
+{
+	struct paused *paused = userdata;
+
+	take_answer(paused, answer->error < 0 ? answer->message : NULL);
+	paused->stopped = answer->error < 0;
+	if (paused->stopped)
+		timer_arm(paused->retry, RETRY_USEC);
+	else
+		resumed(paused);
+}
+
+static void advance(void *userdata)
+{
+	struct paused *paused = userdata;
+
+	if (paused->request)
+		return;
+	if (!paused->users) {
+		paused->done = false;
+		ask(paused, "POST", paused->stopped ? "start" : "unpause",
+		    paused->stopped ? on_started : on_resumed);
+	} else if (!paused->done && !paused->error) {
+		ask(paused, "GET", "json", on_execs);
+	}
+}
+
+static struct paused *paused_of(struct freezer *freezer, const char *id)
+{
+	struct paused *paused = map_get(&freezer->paused, id);
+
+	if (paused)
+		return paused;
+	paused = xcalloc(1, sizeof(*paused));
+	paused->freezer = freezer;
+	paused->id = xstrdup(id);
+	paused->since = boot_now_usec();
+	paused->retry = timer_new(freezer->agentd->daemon->loop, advance, paused);
+	map_put(&freezer->paused, id, paused);
+	return paused;
+}
+
+/* --- one freeze */
+
+void freeze_end(struct freeze *freeze)
+{
+	if (freeze->ended)
+		return;
+	freeze->ended = true;
+	timer_disarm(freeze->limit);
+	for (char **id = freeze->containers; id && *id; id++) {
+		struct paused *paused = map_get(&freeze->freezer->paused, *id);
+
+		paused->users--;
+		timer_arm(paused->retry, 0);
+	}
+	deferred_schedule(freeze->freezer->changed);
+}
+
+static void lapse(void *userdata)
+{
+	struct freeze *freeze = userdata;
+
+	freeze->lapsed |= !freeze->ended;
+	freeze_end(freeze);
+}
+
+int freeze_new(struct freezer *freezer, const char *volume, char *const *containers,
+	       struct freeze **ret)
+{
+	struct freeze *freeze = xcalloc(1, sizeof(*freeze));
+	int r;
+
+	freeze->freezer = freezer;
+	freeze->volume = xstrdup(volume);
+	freeze->containers = strv_copy(containers);
+	freeze->limit = timer_new(freezer->agentd->daemon->loop, lapse, freeze);
+	timer_arm(freeze->limit, FREEZE_USEC);
+	LIST_INSERT_HEAD(&freezer->freezes, freeze, entry);
+	for (char *const *id = containers; id && *id; id++)
+		paused_of(freezer, *id)->users++;
+	r = save(freezer);
+	if (r < 0) {
+		freeze_free(freeze);
+		return r;
+	}
+	for (char *const *id = containers; id && *id; id++)
+		advance(paused_of(freezer, *id));
+	deferred_schedule(freezer->changed);
+	*ret = freeze;
+	return 0;
+}
+
+void freeze_free(struct freeze *freeze)
+{
+	if (!freeze)
+		return;
+	freeze_end(freeze);
+	LIST_REMOVE(freeze, entry);
+	timer_free(freeze->limit);
+	strv_free(freeze->containers);
+	free(freeze->volume);
+	free(freeze);
+}
+
+enum freeze_state freeze_state(const struct freeze *freeze, const char **ret_error)
+{
+	bool waiting = false;
+
+	if (freeze->lapsed)
+		return FREEZE_LAPSED;
+	for (char **id = freeze->containers; id && *id; id++) {
+		const struct paused *paused = map_get(&freeze->freezer->paused, *id);
+
+		if (!freeze->ended && paused->error && !paused->request) {
+			*ret_error = paused->error;
+			return FREEZE_FAILED;
+		}
+		waiting |= freeze->ended ? paused && !paused->users : !paused->done;
+	}
+	if (freeze->ended)
+		return waiting ? FREEZE_RESUMING : FREEZE_RESUMED;
+	return waiting ? FREEZE_PAUSING : FREEZE_HELD;
+}
+
+/* --- the freezer */
+
+int freezer_new(struct agentd *agentd, loop_fn changed, struct freezer **ret)
+{
+	struct freezer *freezer = *ret = xcalloc(1, sizeof(*freezer));
+	_cleanup_(strv_freep) char **ids = NULL;
+	_cleanup_free_ char *text = NULL;
+	int r;
+
+	freezer->agentd = agentd;
+	freezer->path = xasprintf("%s/" FILE_NAME, agentd->config->daemon.state);
+	freezer->changed = deferred_new(agentd->daemon->loop, changed, agentd);
+	r = file_read(freezer->path, FILE_MAX_BYTES, &text, NULL);
+	if (r < 0)
+		return r == -ENOENT ? 0 : log_errno(LOG_ERR, r, "cannot read %s", freezer->path);
+	ids = strv_split(text, "\n");
+	for (char **id = ids; id && *id; id++) {
+		bool stopped = str_starts(*id, STOPPED_MARK);
+		struct paused *paused = paused_of(freezer, *id + stopped);
+
+		log_notice("resuming container %.12s, which may still be frozen", paused->id);
+		paused->stopped = stopped;
+		paused->keep_until = boot_now_usec() + LATE_USEC;
+		timer_arm(paused->retry, 0);
+	}
+	return 0;
+}
+
+void freezer_free(struct freezer *freezer)
+{
+	if (!freezer)
+		return;
+	map_clear(&freezer->paused, paused_free);
+	deferred_free(freezer->changed);
+	free(freezer->path);
+	free(freezer);
+}
+
+bool freezer_knows(const struct freezer *freezer, const char *container)
+{
+	return map_get(&freezer->paused, container);
+}
+
+bool freezer_holds(const struct freezer *freezer, char *const *volumes)
+{
+	const struct freeze *freeze;
+
+	LIST_FOREACH (freeze, &freezer->freezes, entry)
+		if (!freeze->ended && strv_contains(volumes, freeze->volume))
+			return true;
+	return false;
+}
+
+bool freezer_release(struct freezer *freezer)
+{
+	struct freeze *freeze;
+
+	LIST_FOREACH (freeze, &freezer->freezes, entry)
+		lapse(freeze);
+	return !freezer->paused.count;
+}
+
+void freezer_check(const struct freezer *freezer, struct problem_list *list)
+{
+	for (struct map_item *i = NULL; (i = map_next(&freezer->paused, i));) {
+		const struct paused *paused = i->value;
+
+		if (!paused->users && paused->error && timer_is_armed(paused->retry))
+			problem_raise(list,
+				      "cannot resume the frozen container %.12s: %s; run `docker "
+				      "unpause %.12s`",
+				      paused->id, paused->error, paused->id);
+	}
+}

@@ -1,0 +1,53 @@
+/* Marks: the copies whose containers agentd restarts itself, because the engine would do so at the
+ * wrong time. A mark is an empty file, so that it holds from the first moment of a boot. */
+#include "agentd/agentd.h"
+#include "agentd/volume/volume.h"
+
+static char *path_of(const struct agentd *agentd, enum mark mark, const char *name)
+{
+	static const char *const names[] = { [MARK_GUARDED] = "guarded", [MARK_POOL] = "pool" };
+
+	return xasprintf("%s/%s.%s", agentd->config->daemon.state, names[mark], name);
+}
+
+bool marks_has(const struct agentd *agentd, enum mark mark, const char *name)
+{
+	_cleanup_free_ char *path = path_of(agentd, mark, name);
+
+	return access(path, F_OK) == 0;
+}
+
+bool marks_any(const struct agentd *agentd, enum mark mark, char *const *names)
+{
+	for (; names && *names; names++)
+		if (marks_has(agentd, mark, *names))
+			return true;
+	return false;
+}
+
+char **marks_list(const struct agentd *agentd, enum mark mark)
+{
+	_cleanup_free_ char *path = path_of(agentd, mark, "");
+	_cleanup_(closedirp) DIR *dir = opendir(agentd->config->daemon.state);
+	const char *prefix = strrchr(path, '/') + 1;
+	char **names = NULL;
+
+	for (const struct dirent *entry = NULL; dir && (entry = readdir(dir));)
+		if (str_starts(entry->d_name, prefix))
+			strv_push(&names, xstrdup(entry->d_name + strlen(prefix)));
+	return names;
+}
+
+int marks_set(const struct agentd *agentd, enum mark mark, const char *name)
+{
+	_cleanup_free_ char *path = path_of(agentd, mark, name);
+
+	return marks_has(agentd, mark, name) ? 0 : file_write_atomic(path, "", 0, 0600);
+}
+
+int marks_remove(const struct agentd *agentd, enum mark mark, const char *name)
+{
+	_cleanup_free_ char *path = path_of(agentd, mark, name);
+
+	return unlink(path) < 0 && errno != ENOENT ? -errno : 0;
+}

@@ -1,0 +1,104 @@
+/* The `freeze`, `capture` and `thaw` phases: complete the copies whose source stays as it is.
+ *
+ * All writers are frozen before the first volume is captured, and none is thawed before the last,
+ * so the copies show one instant. The targets sync and confirm afterwards. */
+#include "leased/phases/phases.h"
+
+static enum phase_result command_source(struct rollout *r, struct move *move,
+					enum subject_id subject)
+{
+	return r->freezes && move_captures(&move->survey) ? move_step(r, move, SIDE_SOURCE, subject)
+							  : PHASE_DONE;
+}
+
+static enum phase_result freeze(struct rollout *r, struct move *move)
+{
+	return command_source(r, move, SUBJECT_COPY_FREEZE);
+}
+
+enum phase_result phase_freeze_start(struct rollout *r)
+{
+	r->paused_usec = r->now_usec;
+	return phase_freeze_poll(r);
+}
+
+enum phase_result phase_freeze_poll(struct rollout *r)
+{
+	return moves_poll(r, freeze);
+}
+
+/* --- capture */
+
+static enum phase_result clone_copy(struct rollout *r, struct move *move)
+{
+	enum phase_result result = move_step(r, move, SIDE_TARGET, SUBJECT_COPY_CLONE);
+	const struct volume_step *step = move->sides[SIDE_TARGET].rpc.answer;
+
+	if (result != PHASE_DONE || move->confirmed)
+		return result;
+	move->confirmed = true;
+	move->evidence->digest = xstrdup(step->digest);
+	move->evidence->final_ms = (int64_t)((r->now_usec - r->transfer_usec) / 1000);
+	rollout_note(r, "volume %s cloned on %s in %lld ms", move->volume->name, move->survey.to,
+		     (long long)move->evidence->final_ms);
+	return PHASE_DONE;
+}
+
+static enum phase_result capture(struct rollout *r, struct move *move)
+{
+	enum phase_result result;
+
+	if (move->survey.role == ROLE_MOVE)
+		return PHASE_DONE;
+	if (move_is_clone(move))
+		return clone_copy(r, move);
+	result = pass_poll(r, move);
+	return result == PHASE_DONE ? move_step(r, move, SIDE_SOURCE, SUBJECT_COPY_CONFIRM)
+				    : result;
+}
+
+enum phase_result phase_capture_start(struct rollout *r)
+{
+	r->transfer_usec = r->now_usec;
+	if (r->n_moves)
+		r->taken = r->ops->now_text(r);
+	for (size_t i = 0; i < r->n_moves; i++)
+		if (r->moves[i]->survey.role != ROLE_MOVE && !move_is_clone(r->moves[i]))
+			pass_begin(r->moves[i], true);
+	return phase_capture_poll(r);
+}
+
+enum phase_result phase_capture_poll(struct rollout *r)
+{
+	return moves_poll(r, capture);
+}
+
+/* --- thaw */
+
+static enum phase_result thaw(struct rollout *r, struct move *move)
+{
+	return command_source(r, move, SUBJECT_COPY_THAW);
+}
+
+enum phase_result phase_thaw_start(struct rollout *r)
+{
+	return r->freezes ? phase_thaw_poll(r) : PHASE_DONE;
+}
+
+enum phase_result phase_thaw_poll(struct rollout *r)
+{
+	enum phase_result result = moves_poll(r, thaw);
+	int64_t ms = (int64_t)((r->now_usec - r->paused_usec) / 1000);
+
+	if (result == PHASE_WAIT && r->now_usec - r->phase_usec > RESUME_USEC)
+		return rollout_failf(r, FAILURE_FAILED, "run `ployzctl doctor`",
+				     "cannot resume the frozen containers within %llu s",
+				     RESUME_USEC / 1000000);
+	if (result != PHASE_DONE)
+		return result;
+	for (size_t i = 0; i < r->n_moves; i++)
+		if (move_captures(&r->moves[i]->survey))
+			r->moves[i]->evidence->pause_ms = ms;
+	rollout_note(r, "the writers were frozen for %lld ms", (long long)ms);
+	return PHASE_DONE;
+}

@@ -1,0 +1,87 @@
+/* The `origin` and `recheck` phases: read the head of a branch's source before and after its data
+ * is captured. A branch does not take the source's lease, so it never delays a deploy there; it
+ * fails instead if the data may not belong to the revision that it runs. */
+#include "leased/phases/phases.h"
+
+static enum phase_result refuse(struct rollout *r, enum failure_code code, char *hint, char *reason)
+{
+	rollout_failf(r, code, hint, "cannot branch namespace %s as %s: %s",
+		      r->request->lineage->source, r->ns, reason);
+	free(hint);
+	free(reason);
+	return PHASE_FAILED;
+}
+
+static bool names_copies(const struct head *head, const struct lineage *lineage)
+{
+	for (size_t i = 0; i < lineage->n_volumes; i++) {
+		const struct fill *fill = &lineage->volumes[i];
+		const struct head_volume *record = head_volume(head, fill->volume, fill->from);
+
+		if (!record || record->generation != fill->generation)
+			return false;
+	}
+	return true;
+}
+
+/* A snapshot that has begun since changes no data. */
+static enum phase_result judge(struct rollout *r, const struct head *head)
+{
+	const struct lineage *lineage = r->request->lineage;
+
+	if (head && head->open &&
+	    !(r->phase == PHASE_RECHECK && streq(head->open->verb, VERB_SNAPSHOT)))
+		return refuse(r, FAILURE_LEASE_HELD,
+			      xasprintf("run `ployzctl deploy attach %s` to wait for its end, "
+					"then " NEXT_REPEAT,
+					head->open->deploy),
+			      xasprintf("deploy %s of the source is open", head->open->deploy));
+	if (!head || head->revision != lineage->revision || !names_copies(head, lineage))
+		return refuse(r, FAILURE_STALE, xstrdup(NEXT_REPEAT),
+			      xasprintf("the source has changed since revision %lld",
+					(long long)lineage->revision));
+	return PHASE_DONE;
+}
+
+enum phase_result phase_origin_start(struct rollout *r)
+{
+	if (!r->request->lineage)
+		return PHASE_DONE;
+	if (r->head && !head_is_empty(r->head))
+		return refuse(r, FAILURE_REFUSED,
+			      xasprintf("choose another name, or first run `ployzctl ns rm %s "
+					"--volumes`",
+					r->ns),
+			      xstrdup("that namespace exists"));
+	/* A late commit that the opening entry finds must not be replaced either. */
+	r->request->plan_seq = r->head ? (int64_t)head_committed(r->head, r->sequence) : 0;
+	return phase_origin_poll(r);
+}
+
+enum phase_result phase_origin_poll(struct rollout *r)
+{
+	_cleanup_free_ char *subject =
+		subject_make(SUBJECT_NAMESPACE, r->request->lineage->source, NULL);
+	_cleanup_(head_freep) struct head *head = NULL;
+	enum phase_result result;
+
+	if (r->read.state == RPC_IDLE) {
+		r->read.state = RPC_WAITING;
+		r->ops->read_last(&r->read, STREAM_INTENT, subject);
+	}
+	result = rollout_poll_read(r);
+	if (result != PHASE_DONE)
+		return result;
+	head = r->read.n_entries ? entry_head(&r->read.entries[0], NULL) : NULL;
+	return judge(r, head);
+}
+
+enum phase_result phase_recheck_start(struct rollout *r)
+{
+	return r->request->lineage && r->n_moves ? phase_origin_poll(r) : PHASE_DONE;
+}
+
+enum phase_result phase_recheck_poll(struct rollout *r)
+{
+	return phase_origin_poll(r);
+}

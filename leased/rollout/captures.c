@@ -1,0 +1,141 @@
+/* Plans and describes the snapshots that a rollout takes, on request or before a deploy (pure). */
+#include "leased/rollout/rollout.h"
+
+#define DEPLOY_ID_CHARACTERS \
+	4 /* in the name of a snapshot; attempts at a revision differ in them */
+
+int captures_check(const struct deploy_request *request, struct failure *failure)
+{
+	const struct capture_request *capture = request->capture;
+	bool valid = request->ns && !request->manifest && capture &&
+		     capture->kind != CAPTURE_DEPLOY &&
+		     (capture->kind == CAPTURE_STANDBY) == (capture->machine != NULL) &&
+		     strv_count(capture->volumes) <= MANIFEST_MAX_LIST;
+
+	for (size_t i = 0; valid && capture->volumes[i]; i++)
+		valid = name_valid(capture->volumes[i]) &&
+			!strv_contains(capture->volumes + i + 1, capture->volumes[i]);
+	if (valid)
+		return 0;
+	return failure_set(failure, FAILURE_INVALID, NULL,
+			   "cannot execute the request: it must name a namespace and its volumes, "
+			   "and a machine only for a standby");
+}
+
+enum capture_kind captures_kind(const struct rollout *r)
+{
+	return r->request->capture ? (enum capture_kind)r->request->capture->kind : CAPTURE_DEPLOY;
+}
+
+char *captures_name(const struct rollout *r)
+{
+	if (r->request->capture)
+		return xstrdup(r->request->capture->name);
+	return xasprintf("revision-%lld-%.*s", (long long)r->base->revision, DEPLOY_ID_CHARACTERS,
+			 r->request->deploy);
+}
+
+int64_t captures_keep(const struct rollout *r, const struct move *move)
+{
+	const struct volume *volume =
+		r->manifest ? manifest_volume(r->manifest, move->volume->name) : NULL;
+
+	if (captures_kind(r) != CAPTURE_DEPLOY)
+		return captures_kind(r) == CAPTURE_STANDBY;
+	return volume && volume->keep_snapshots ? volume->keep_snapshots : KEEP_SNAPSHOTS_DEFAULT;
+}
+
+char *captures_describe(const struct rollout *r)
+{
+	_cleanup_(strv_freep) char **volumes = NULL;
+	_cleanup_free_ char *name = NULL, *list = NULL;
+
+	for (size_t i = 0; i < r->n_moves; i++)
+		if (r->moves[i]->survey.role == ROLE_SNAPSHOT)
+			strv_push(&volumes, xstrdup(r->moves[i]->volume->name));
+	if (!volumes)
+		return NULL;
+	name = captures_name(r);
+	list = strv_join(volumes, ", ");
+	if (captures_kind(r) == CAPTURE_STANDBY)
+		return xasprintf("machine %s has a standby of volume%s %s",
+				 r->request->capture->machine, volumes[1] ? "s" : "", list);
+	return xasprintf("took snapshot %s of volume%s %s", name, volumes[1] ? "s" : "", list);
+}
+
+/* --- the plan of a request */
+
+static int check_machine(const struct rollout *r, const char *machine, struct failure *why)
+{
+	const struct participant *p = rollout_participant(r, machine);
+
+	if (!p)
+		return failure_set(why, FAILURE_REFUSED, "run `ployzctl machine ls`",
+				   "machine %s is not a member", machine);
+	return p->listed ? 0
+			 : failure_set(why, FAILURE_REFUSED, NEXT_STATUS,
+				       "machine %s or its engine does not answer", machine);
+}
+
+static int check_volume(const struct rollout *r, const struct head_volume *record,
+			struct failure *why)
+{
+	const char *standby = r->request->capture->machine;
+
+	if (!record || record->uncommitted)
+		return failure_set(why, FAILURE_REFUSED, "run `ployzctl volume ls`",
+				   "no revision has that volume");
+	if (record->mode == VOLUME_SHARED)
+		return failure_set(why, FAILURE_REFUSED, "deploy it with the mode colocated first",
+				   "it is shared, so each machine has its own");
+	for (size_t i = 0; i < r->head->n_volumes; i++)
+		if (&r->head->volumes[i] != record && streq(r->head->volumes[i].name, record->name))
+			return failure_set(why, FAILURE_REFUSED,
+					   "find the current one with `ployzctl volume ls`, and "
+					   "remove the others",
+					   "it is on several machines");
+	if (streq(standby, record->machine))
+		return failure_set(why, FAILURE_REFUSED, "choose another machine for the standby",
+				   "the volume itself is on machine %s", standby);
+	return check_machine(r, record->machine, why)
+		       ?: standby ? check_machine(r, standby, why)
+				  : 0;
+}
+
+enum phase_result captures_plan(struct rollout *r)
+{
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+
+	plan_free(r->plan);
+	r->plan = codec_new(&plan_schema);
+	r->plan->ns = xstrdup(r->ns);
+	for (char **name = r->request->capture->volumes; *name; name++) {
+		const struct head_volume *record = head_volume(r->head, *name, NULL);
+
+		if (check_volume(r, record, &why) < 0)
+			return rollout_failf(r, FAILURE_REFUSED, why.hint,
+					     "cannot take a snapshot of volume %s/%s: %s", r->ns,
+					     *name, why.message);
+		*array_add(r->plan->volumes, r->plan->n_volumes) = (struct plan_volume){
+			.name = xstrdup(*name),
+			.machine = xstrdup(record->machine),
+			.driver = record->driver,
+			.generation = record->generation,
+			.snapshot = true,
+		};
+	}
+	planning_take(r);
+	return PHASE_DONE;
+}
+
+/* --- the revisions that the entries of snapshots push out of the log */
+
+void captures_remember(struct rollout *r, const struct store_read *history)
+{
+	for (size_t i = 0; i < history->n_entries; i++) {
+		_cleanup_(head_freep) struct head *entry = entry_head(&history->entries[i], NULL);
+
+		if (entry)
+			head_remember(r->head, entry);
+	}
+}

@@ -1,0 +1,133 @@
+/* Writes a volume as a tar archive, and fills one from an archive.
+ *
+ * libarchive does the extraction, because tar accepts absolute paths and a missing end marker. */
+#include <archive.h>
+#include <archive_entry.h>
+#include <fcntl.h>
+#include <linux/capability.h>
+#include <locale.h>
+#include <sys/stat.h>
+
+#include "ployz-volume/ployz-volume.h"
+
+#define BLOCK_BYTES 512
+#define READ_BYTES (256 * 1024)
+#define NEXT_ARCHIVE                                                                     \
+	"repeat the command with a whole tar archive that has relative paths, plain or " \
+	"compressed with gzip, xz or zstd"
+#define EXTRACT                                                                                 \
+	(ARCHIVE_EXTRACT_OWNER | ARCHIVE_EXTRACT_PERM | ARCHIVE_EXTRACT_TIME |                  \
+	 ARCHIVE_EXTRACT_ACL | ARCHIVE_EXTRACT_XATTR | ARCHIVE_EXTRACT_SECURE_NOABSOLUTEPATHS | \
+	 ARCHIVE_EXTRACT_SECURE_NODOTDOT | ARCHIVE_EXTRACT_SECURE_SYMLINKS)
+
+int tar_export(const struct work *work, struct failure *failure)
+{
+	char top[] = SANDBOX_VOLUME;
+	char *argv[] = { "tar", TAR_CREATE_OPTIONS, "--directory", top, ".", NULL };
+	int r = program_run(PROGRAM_TAR, argv, CAN_READ, -1, work->stream, failure);
+
+	if (r < 0)
+		return r;
+	r = stream_finish(work->stream);
+	return r < 0 ? fail_errno(failure, -r, "send the archive") : 0;
+}
+
+static int refuse(struct archive *archive, const char *path, struct failure *failure)
+{
+	const char *text = archive_error_string(archive) ?: "it is truncated or damaged";
+	_cleanup_free_ char *reason = str_valid(text, strlen(text));
+	_cleanup_free_ char *name = path ? str_valid(path, strlen(path)) : NULL;
+	const char *hint = archive_errno(archive) == ENOSPC ? verdict_hint(ENOSPC) : NEXT_ARCHIVE;
+
+	if (!name)
+		return failure_set(failure, FAILURE_REFUSED, hint, "cannot read the archive: %s",
+				   reason);
+	return failure_set(failure, FAILURE_REFUSED, hint, "cannot extract '%.200s': %s", name,
+			   reason);
+}
+
+/* Labels of another machine's security policy do not apply here. */
+static void drop_local_attributes(struct archive_entry *entry)
+{
+	struct archive_entry *original = archive_entry_clone(entry);
+	const char *name;
+	const void *value;
+	size_t size;
+
+	if (!original)
+		mem_exhausted();
+	archive_entry_xattr_clear(entry);
+	archive_entry_xattr_reset(original);
+	while (archive_entry_xattr_next(original, &name, &value, &size) == ARCHIVE_OK)
+		if (!survey_is_local(name))
+			archive_entry_xattr_add_entry(entry, name, value, size);
+	archive_entry_free(original);
+}
+
+/* The reader takes the end of its input for the end marker, except that it then consumes nothing.
+ */
+static int check_end(struct archive *reader, struct failure *failure)
+{
+	if (archive_filter_bytes(reader, 0) - archive_read_header_position(reader) >= BLOCK_BYTES)
+		return 0;
+	return failure_set(failure, FAILURE_REFUSED, NEXT_ARCHIVE,
+			   "the archive is truncated: it has no end marker");
+}
+
+/* A name that is not in the character set of the locale causes a warning, and keeps its bytes. */
+static int extract(const struct work *work, struct archive *reader, struct archive *writer,
+		   struct failure *failure)
+{
+	struct timespec top[2] = { { .tv_nsec = UTIME_OMIT }, { .tv_nsec = UTIME_OMIT } };
+	struct archive_entry *entry;
+	int r;
+
+	archive_read_support_filter_gzip(reader);
+	archive_read_support_filter_xz(reader);
+	archive_read_support_filter_zstd(reader);
+	archive_read_support_format_tar(reader);
+	archive_write_disk_set_options(writer, EXTRACT);
+	if (archive_read_open_fd(reader, work->stream, READ_BYTES) != ARCHIVE_OK)
+		return refuse(reader, NULL, failure);
+	while ((r = archive_read_next_header(reader, &entry)) == ARCHIVE_OK || r == ARCHIVE_WARN) {
+		if (r == ARCHIVE_WARN && !strstr(archive_error_string(reader) ?: "", "locale"))
+			break;
+		drop_local_attributes(entry);
+		if (archive_read_extract2(reader, entry, writer) != ARCHIVE_OK)
+			return refuse(reader, archive_entry_pathname(entry), failure);
+		if (streq(archive_entry_pathname(entry), "./"))
+			top[1] = (struct timespec){ archive_entry_mtime(entry),
+						    archive_entry_mtime_nsec(entry) };
+		work->report->files++;
+	}
+	if (r != ARCHIVE_EOF)
+		return refuse(reader, NULL, failure);
+	if (archive_write_close(writer) != ARCHIVE_OK)
+		return refuse(writer, ".", failure);
+	/* The library restores the time at the end only for the directories that it has created. */
+	if (utimensat(AT_FDCWD, ".", top, 0) < 0)
+		return fail_errno(failure, errno, "set the time of the volume");
+	return check_end(reader, failure);
+}
+
+/* The sender resets the connection unless it has read all of its input. */
+int tar_import(const struct work *work, struct failure *failure)
+{
+	struct archive *reader = archive_read_new(), *writer = archive_write_disk_new();
+	int r;
+
+	if (!reader || !writer)
+		mem_exhausted();
+	setlocale(LC_CTYPE, "C.UTF-8");
+	if (chdir(SANDBOX_VOLUME) < 0 || !sandbox_limit(CAN_WRITE))
+		r = fail_errno(failure, errno, "confine the extraction");
+	else
+		r = extract(work, reader, writer, failure);
+	archive_read_free(reader);
+	archive_write_free(writer);
+	if (r < 0)
+		return r;
+	r = stream_drain(work->stream);
+	work->report->stream_ended = true;
+	return r < 0 ? fail_errno(failure, -r, "read the end of the archive") : 0;
+}

@@ -1,0 +1,220 @@
+/* Copies the secrets of a namespace to its branch, and removes those of a branch. A sealed value is
+ * bound to its namespace, so agentd seals each again. */
+#include "ployzctl/access/access.h"
+
+struct secret_copies {
+	struct ployzctl *ctl;
+	struct secret_set *requests;
+	size_t n_requests, sent;
+};
+
+struct reading {
+	bool done;
+	struct secret **secrets;
+	size_t count;
+};
+
+static void on_read(struct secret **secrets, size_t count, void *userdata)
+{
+	*(struct reading *)userdata = (struct reading){ true, secrets, count };
+}
+
+/* The result also has the secrets of all earlier reads. */
+static int read_all(struct ployzctl *ctl, const char *ns, struct reading *ret)
+{
+	ret->done = false;
+	secrets_read(ctl, ns, NULL, on_read, ret);
+	return await_flag(ctl, &ret->done);
+}
+
+static const struct secret *find(const struct reading *all, const char *ns, const char *name)
+{
+	for (size_t i = 0; i < all->count; i++)
+		if (streq(all->secrets[i]->ns, ns) && streq(all->secrets[i]->name, name))
+			return all->secrets[i];
+	return NULL;
+}
+
+/* Returns the manifest's references to one version. The caller frees the list. */
+static struct setting **references(const struct manifest *manifest, const char *name,
+				   int64_t version, size_t *ret_count)
+{
+	struct setting **list = NULL;
+
+	*ret_count = 0;
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (struct setting *at = NULL; (at = service_secret(&manifest->services[i], at));)
+			if (streq(at->secret, name) && at->version == version)
+				*array_add(list, *ret_count) = at;
+	return list;
+}
+
+static int add_request(struct secret_copies *copies, const struct secret *secret,
+		       const struct secret_version *version, const struct secret_about *about)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ struct secret_set *set = NULL;
+	struct secret_set original = { .ns = secret->ns,
+				       .name = secret->name,
+				       .version = version->version,
+				       .sealed = version->sealed,
+				       .recipients = version->recipients,
+				       .n_recipients = version->n_recipients };
+	const struct secret_rebind request = { (char *)about->ns, about->version, &original };
+
+	if (await_answer(copies->ctl, SUBJECT_AGENT_REBIND, &request, CHANGE_USEC, &set, &failure) <
+	    0)
+		return failure_is_set(&failure) ? session_report(&failure) : EXIT_INTERRUPTED;
+	set->operator_ = session_operator();
+	*array_add(copies->requests, copies->n_requests) = *set;
+	return 0;
+}
+
+/* Copies the versions that the manifest uses, or else the last. They keep their numbers unless an
+ * earlier namespace of that name has used them; the highest is renumbered first, so that no
+ * reference is changed twice. */
+static int add_secret(struct secret_copies *copies, const struct secret *secret, int64_t last,
+		      struct manifest *manifest)
+{
+	bool used = secret_pinned(manifest, secret->name);
+	int64_t shift = MAX2(last + 1 - secret->versions[0].version, (int64_t)0);
+	int code = 0;
+
+	for (size_t i = secret->n_versions; !code && i-- > 0;) {
+		const struct secret_version *version = &secret->versions[i];
+		const struct secret_about about = { manifest->ns, secret->name,
+						    version->version + shift };
+		size_t count = 0;
+		_cleanup_free_ struct setting **list =
+			references(manifest, secret->name, version->version, &count);
+
+		if (used ? count > 0 : i + 1 == secret->n_versions)
+			code = add_request(copies, secret, version, &about);
+		for (size_t j = 0; j < count; j++)
+			list[j]->version = about.version;
+	}
+	return code;
+}
+
+/* A secret that the operator has stored for the branch takes the place of the source's. */
+static void keep_secret(const struct secret *own, struct manifest *manifest)
+{
+	terminal_line(stderr, "secret %s/%s exists, and is used instead of the source's", own->ns,
+		      own->name);
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (struct setting *at = NULL; (at = service_secret(&manifest->services[i], at));)
+			if (streq(at->secret, own->name))
+				at->version = own->versions[own->n_versions - 1].version;
+}
+
+static int by_version(const void *a, const void *b)
+{
+	const struct secret_set *x = a, *y = b;
+
+	return x->version < y->version ? -1 : x->version > y->version;
+}
+
+/* Fails if the source has lost a version that its manifest uses. */
+static int check_references(const struct reading *all, const char *source,
+			    struct manifest *manifest)
+{
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (struct setting *at = NULL;
+		     (at = service_secret(&manifest->services[i], at));) {
+			const struct secret *secret = find(all, source, at->secret);
+
+			if (!secret || !secret_version(secret, at->version))
+				return session_refuse(
+					FAILURE_REFUSED, "store it again, and deploy the source",
+					"cannot copy secret %s/%s: version %lld no longer exists",
+					source, at->secret, (long long)at->version);
+		}
+	return 0;
+}
+
+int secret_copies_new(struct ployzctl *ctl, const char *source, struct manifest *manifest,
+		      struct secret_copies **ret)
+{
+	struct secret_copies *copies = *ret = xcalloc(1, sizeof(*copies));
+	struct reading all = { 0 };
+	int code = read_all(ctl, source, &all) ?: read_all(ctl, manifest->ns, &all);
+
+	copies->ctl = ctl;
+	if (!code)
+		code = check_references(&all, source, manifest);
+	for (size_t i = 0; !code && i < all.count; i++) {
+		const struct secret *secret = all.secrets[i];
+		const struct secret *own = find(&all, manifest->ns, secret->name);
+
+		if (!streq(secret->ns, source) || !secret->n_versions)
+			continue;
+		if (own && own->n_versions)
+			keep_secret(own, manifest);
+		else
+			code = add_secret(copies, secret, own ? own->last : 0, manifest);
+	}
+	if (copies->n_requests)
+		qsort(copies->requests, copies->n_requests, sizeof(*copies->requests), by_version);
+	return code;
+}
+
+int secret_copies_store(struct secret_copies *copies)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	for (; copies->sent < copies->n_requests; copies->sent++)
+		if (await_answer(copies->ctl, SUBJECT_SECRET_SET, &copies->requests[copies->sent],
+				 CHANGE_USEC, NULL, &failure) < 0)
+			return failure_is_set(&failure) ? session_report(&failure)
+							: EXIT_INTERRUPTED;
+	return 0;
+}
+
+static int remove_one(struct ployzctl *ctl, const char *ns, const char *name)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *hint = xasprintf("run `ployzctl secret rm %s/%s`", ns, name);
+	const struct secret_ref ref = { .ns = (char *)ns, .name = (char *)name };
+
+	if (await_answer(ctl, SUBJECT_SECRET_RM, &ref, CHANGE_USEC, NULL, &failure) == 0)
+		return 0;
+	if (!failure_is_set(&failure))
+		return EXIT_INTERRUPTED;
+	return session_refuse((enum failure_code)failure.code, hint, "secret %s/%s stays: %s", ns,
+			      name, failure.message);
+}
+
+void secret_copies_undo(struct secret_copies *copies)
+{
+	_cleanup_(strv_freep) char **removed = NULL;
+
+	for (size_t i = 0; i < copies->sent; i++) {
+		const struct secret_set *set = &copies->requests[i];
+
+		if (strv_contains(removed, set->name))
+			continue;
+		strv_push(&removed, xstrdup(set->name));
+		remove_one(copies->ctl, set->ns, set->name);
+	}
+}
+
+void secret_copies_free(struct secret_copies *copies)
+{
+	if (!copies)
+		return;
+	for (size_t i = 0; i < copies->n_requests; i++)
+		codec_clear(&secret_set_schema, &copies->requests[i]);
+	free(copies->requests);
+	free(copies);
+}
+
+int secret_copies_remove(struct ployzctl *ctl, const char *ns)
+{
+	struct reading all = { 0 };
+	int code = read_all(ctl, ns, &all);
+
+	for (size_t i = 0; !code && i < all.count; i++)
+		if (streq(all.secrets[i]->ns, ns) && all.secrets[i]->n_versions)
+			code = remove_one(ctl, ns, all.secrets[i]->name);
+	return code;
+}

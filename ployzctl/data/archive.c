@@ -1,0 +1,280 @@
+/* `ployzctl volume export` and `import`: a volume as a tar archive. */
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+
+#include "ployzctl/data/data.h"
+
+#define ARCHIVE_POLL_USEC 100000ull
+
+struct archive_options {
+	char *snapshot;
+	char *file;
+	char *on;
+	char *why;
+};
+
+/* --- export */
+
+static const struct config_row export_rows[] = {
+	{ "snapshot", CONFIG_STRING, offsetof(struct archive_options, snapshot), NULL, "NAME",
+	  "export this snapshot instead of the current data", 0, 0 },
+	CONFIG_END,
+};
+
+struct download {
+	int output;
+	pid_t pump; /* 0: none is running */
+	bool connected, received;
+};
+
+static void download_clear(const struct download *download)
+{
+	pump_stop(&download->pump);
+}
+
+/* Returns 1 while the export continues, 0 at its end, or a negative errno with `failure`. */
+static int advance(struct download *download, const struct volume_step *step,
+		   struct failure *failure)
+{
+	int status = 0;
+
+	if (step->ticket && !download->connected) {
+		download->connected = true;
+		download->pump = pump_start(step->ticket, PUMP_RECEIVE, download->output, failure);
+		if (download->pump < 0)
+			return download->pump;
+	}
+	if (download->pump && waitpid(download->pump, &status, WNOHANG) > 0) {
+		download->pump = 0;
+		download->received = true;
+	}
+	if (step->state == VOLUME_STEP_FAILED && status != W_EXITCODE(PUMP_FILE_ERROR, 0))
+		return failure_set(failure, FAILURE_FAILED, step->hint, "%s",
+				   step->reason ? step->reason : "no reason given");
+	/* A ticket after the connection has ended is that of a restarted agentd. */
+	if (status != 0 || (download->received && step->ticket))
+		return failure_set(failure, FAILURE_FAILED, NEXT_REPEAT,
+				   "cannot export the volume: the archive is incomplete");
+	return !(download->received && step->state == VOLUME_STEP_DONE);
+}
+
+static int download(struct ployzctl *ctl, const struct inventory_item *item, int output)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(download_clear) struct download download = { .output = output };
+	_cleanup_free_ char *id = id_new();
+	const struct volume_archive request = { (char *)item->ns, (char *)item->volume,
+						item->generation, id };
+	int r = 1;
+
+	while (r > 0) {
+		_cleanup_(volume_step_freep) struct volume_step *step = NULL;
+
+		r = await_machine(ctl, SUBJECT_COPY_EXPORT, item->machine, &request, CHANGE_USEC,
+				  &step, &failure);
+		if (r == 0)
+			r = advance(&download, step, &failure);
+		if (r > 0 && await_pause(ctl, ARCHIVE_POLL_USEC))
+			return EXIT_INTERRUPTED;
+	}
+	if (r == 0)
+		return 0;
+	return failure_is_set(&failure) ? session_report(&failure) : EXIT_INTERRUPTED;
+}
+
+static int take_temporary(struct ployzctl *ctl, const char *ns, char *volume, char *name)
+{
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	char *volumes[] = { volume, NULL };
+	struct capture_request capture = { .volumes = volumes,
+					   .kind = CAPTURE_EXPORT,
+					   .name = name };
+
+	return lookup_snapshot(ctl, &inventory) ?: capture_take(ctl, &inventory, ns, &capture);
+}
+
+/* agentd removes a temporary snapshot by itself if this command cannot. */
+static int export_volume(struct ployzctl *ctl, const char *ns, char *volume, const char *snapshot,
+			 int output)
+{
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *id = id_new();
+	_cleanup_free_ char *name = snapshot ? xstrdup(snapshot) : xasprintf("export-%s", id);
+	const struct inventory_item *item;
+	int code = snapshot ? 0 : take_temporary(ctl, ns, volume, name);
+
+	if (!code && !snapshot)
+		terminal_line(stderr,
+			      "snapshot %s is removed after the export, or a minute after an "
+			      "interruption",
+			      name);
+	if (!code)
+		code = lookup_states(ctl, ns, volume, &inventory);
+	if (code)
+		return code;
+	item = inventory_snapshot(&inventory, volume, name, NULL);
+	if (!item)
+		return lookup_no_snapshot(&inventory, ns, volume, name);
+	code = download(ctl, item, output);
+	if (!snapshot && code != EXIT_INTERRUPTED &&
+	    deletion_remove_copy(ctl, item, &failure) < 0 && failure_is_set(&failure))
+		terminal_line(stderr, "ployzctl: snapshot %s stays for another minute: %s", name,
+			      failure.message);
+	if (!code)
+		terminal_line(stderr, "exported volume %s/%s as it was at %s", ns, volume,
+			      item->copy->capture->taken ? item->copy->capture->taken : "-");
+	return code;
+}
+
+int verb_volume_export(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_free_ char *ns = NULL, *volume = NULL;
+	_cleanup_close_ int output = -1;
+	struct archive_options options = { 0 };
+	CLEANUP_OPTIONS(export_rows, &options);
+	int code = arguments_take(ctl, "volume export", export_rows, NULL, &options, argc, argv, 1,
+				  1, &words);
+
+	if (!code)
+		code = lookup_argument(words[0], &ns, &volume);
+	if (code)
+		return MAX2(code, 0);
+	if (isatty(STDOUT_FILENO))
+		return session_refuse(FAILURE_INVALID, "redirect it to a file or a pipe",
+				      "cannot export volume %s: standard output is a terminal",
+				      words[0]);
+	/* Everything else that the command prints goes to standard error. */
+	output = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+	if (output < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0)
+		return session_refuse(FAILURE_INVALID, NULL, "cannot use standard output: %s",
+				      strerror(errno));
+	setvbuf(stdout, NULL, _IOLBF, 0);
+	return session_open(ctl) ?: export_volume(ctl, ns, volume, options.snapshot, output);
+}
+
+/* --- import */
+
+static const struct config_row import_rows[] = {
+	{ "file", CONFIG_STRING, offsetof(struct archive_options, file), NULL, "FILE",
+	  "tar archive or directory (-f); by default, standard input", 0, 0 },
+	{ "on", CONFIG_STRING, offsetof(struct archive_options, on), NULL, "MACHINE",
+	  "machine that gets the volume; by default, the one that receives the command", 0, 0 },
+	{ "why", CONFIG_STRING, offsetof(struct archive_options, why), NULL, "TEXT",
+	  "reason, stored with the revision", 0, 0 },
+	CONFIG_END,
+};
+static const struct short_option import_shorts[] = { { 'f', "file" }, { 0, NULL } };
+
+/* Asks for the ticket while the deploy is followed. The deploy reports what agentd finds wrong. */
+struct upload {
+	struct ployzctl *ctl;
+	const char *machine;
+	struct volume_archive request;
+	int input;
+	enum pump_direction direction;
+	struct timer *timer;
+	struct bus_request *asking;
+	pid_t pump;
+};
+
+static void upload_clear(struct upload *upload)
+{
+	bus_request_cancel(upload->asking);
+	timer_free(upload->timer);
+	pump_stop(&upload->pump);
+}
+
+static void on_ticket(const struct failure *failure, void *answer, void *userdata)
+{
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+	const struct volume_step *step = answer;
+	struct upload *upload = userdata;
+
+	upload->asking = NULL;
+	if (failure || !step->ticket) {
+		timer_arm(upload->timer, failure ? POLL_USEC : ARCHIVE_POLL_USEC);
+		return;
+	}
+	upload->pump = pump_start(step->ticket, upload->direction, upload->input, &why);
+	if (upload->pump < 0)
+		session_fail(upload->ctl, &why);
+}
+
+static void ask_ticket(void *userdata)
+{
+	struct upload *upload = userdata;
+
+	bus_ask(upload->ctl->bus, SUBJECT_COPY_IMPORT, upload->machine, &upload->request,
+		REQUEST_USEC, on_ticket, upload, &upload->asking);
+}
+
+static int import_volume(struct upload *upload, const struct archive_options *options)
+{
+	struct ployzctl *ctl = upload->ctl;
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	const char *machine = options->on ? options->on : ctl->machine;
+	char *volumes[] = { upload->request.volume, NULL };
+	struct volume_change change = { .volumes = volumes };
+	struct deploy_request request = { .deploy = upload->request.id,
+					  .ns = upload->request.ns,
+					  .why = options->why,
+					  .plan_seq = -1,
+					  .change = &change };
+	const struct member *member;
+	int code = lookup_snapshot(ctl, &inventory);
+
+	if (code)
+		return code;
+	member = snapshot_member(inventory.snapshot, machine);
+	if (!member || member->life_cycle == MACHINE_REMOVED)
+		return machine_unknown(machine);
+	upload->machine = change.machine = member->id;
+	upload->timer = timer_new(ctl->loop, ask_ticket, upload);
+	timer_arm(upload->timer, ARCHIVE_POLL_USEC);
+	return submit_request(ctl, SUBJECT_VOLUME_IMPORT, &request, false).code;
+}
+
+static int open_input(const char *file, struct upload *upload)
+{
+	bool standard = !file || streq(file, "-");
+	struct stat st;
+
+	if (standard && isatty(STDIN_FILENO))
+		return session_refuse(FAILURE_INVALID, "name a tar archive or a directory with -f",
+				      "cannot import a volume: standard input is a terminal");
+	upload->input = standard ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
+				 : open(file, O_RDONLY | O_CLOEXEC);
+	if (upload->input < 0 || fstat(upload->input, &st) < 0)
+		return session_refuse(FAILURE_INVALID, "check the path", "cannot read %s: %s",
+				      standard ? "standard input" : file, strerror(errno));
+	upload->direction = S_ISDIR(st.st_mode) ? PUMP_SEND_DIRECTORY : PUMP_SEND;
+	return 0;
+}
+
+int verb_volume_import(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_free_ char *ns = NULL, *volume = NULL, *id = id_new();
+	_cleanup_(upload_clear) struct upload upload = { .ctl = ctl, .input = -1 };
+	struct archive_options options = { 0 };
+	CLEANUP_OPTIONS(import_rows, &options);
+	int code = arguments_take(ctl, "volume import", import_rows, import_shorts, &options, argc,
+				  argv, 1, 1, &words);
+
+	if (!code)
+		code = lookup_argument(words[0], &ns, &volume);
+	if (!code && options.on)
+		code = machine_argument(options.on);
+	if (!code)
+		code = open_input(options.file, &upload);
+	if (!code)
+		code = session_open(ctl);
+	upload.request = (struct volume_archive){ .ns = ns, .volume = volume, .id = id };
+	if (!code)
+		code = import_volume(&upload, &options);
+	closep(&upload.input);
+	return MAX2(code, 0);
+}

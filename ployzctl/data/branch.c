@@ -1,0 +1,284 @@
+/* `ployzctl branch`: a new namespace with the manifest, images, secrets and data of another. */
+#include "ployzctl/data/data.h"
+
+struct branch_options {
+	struct deploy_options deploy;
+	char *volumes;
+	char **hosts;
+	int64_t replicas;
+	char *to;
+	bool dry_run;
+};
+static const struct config_row rows[] = {
+	{ "volumes", CONFIG_STRING, offsetof(struct branch_options, volumes), "copy", "copy|fresh",
+	  "whether the volumes are copies or start empty", 0, 0 },
+	{ "host", CONFIG_STRV, offsetof(struct branch_options, hosts), NULL, "OLD=NEW",
+	  "keep the routes of a host, under a new name; may be repeated", 0, 0 },
+	{ "replicas", CONFIG_INT, offsetof(struct branch_options, replicas), NULL, "N",
+	  "replicas of each service that can have several", 1, 1000 },
+	{ "to", CONFIG_STRING, offsetof(struct branch_options, to), NULL, "MACHINE",
+	  "run the whole branch on this machine", 0, 0 },
+	{ "yes", CONFIG_BOOL, offsetof(struct branch_options, deploy.yes), NULL, NULL,
+	  "do not ask for confirmation before copying volumes", 0, 0 },
+	{ "dry-run", CONFIG_BOOL, offsetof(struct branch_options, dry_run), NULL, NULL,
+	  "show the plan, and change nothing", 0, 0 },
+	{ "why", CONFIG_STRING, offsetof(struct branch_options, deploy.why), NULL, "TEXT",
+	  "reason, stored with the revision", 0, 0 },
+	{ "verbose", CONFIG_BOOL, offsetof(struct branch_options, deploy.verbose), NULL, NULL,
+	  "print the duration of each phase (-v)", 0, 0 },
+	CONFIG_END,
+};
+static const struct short_option shorts[] = { { 'v', "verbose" }, { 0, NULL } };
+
+struct branch {
+	struct ployzctl *ctl;
+	struct branch_options options;
+	const char *source, *ns;
+	char *what; /* completes "cannot" */
+	struct inventory inventory;
+	const struct head *head; /* of the source */
+	struct lineage lineage;
+	struct filling filling;
+	struct secret_copies *secrets;
+};
+
+static void branch_clear(struct branch *branch)
+{
+	secret_copies_free(branch->secrets);
+	filling_clear(&branch->filling);
+	codec_clear(&lineage_schema, &branch->lineage);
+	inventory_clear(&branch->inventory);
+	free(branch->what);
+}
+
+/* --- the request */
+
+static int take_host(struct branch *branch, const char *word)
+{
+	const char *equals = strchr(word, '=');
+	_cleanup_free_ char *old = equals ? xstrndup(word, (size_t)(equals - word)) : NULL;
+
+	if (!equals || !hostname_valid(old) || !hostname_valid(equals + 1))
+		return session_refuse(FAILURE_INVALID,
+				      "write OLD=NEW, such as shop.example=staging.shop.example",
+				      "cannot use --host '%s': not two host names", word);
+	pairs_add(&branch->lineage.hosts, old, equals + 1);
+	return 0;
+}
+
+static int take_options(struct branch *branch)
+{
+	const struct branch_options *options = &branch->options;
+	int code = namespace_argument(branch->source) ?: namespace_argument(branch->ns);
+
+	if (!code && !streq(options->volumes, "copy") && !streq(options->volumes, "fresh"))
+		code = session_refuse(FAILURE_INVALID, "use copy or fresh",
+				      "cannot use --volumes '%s': not a known value",
+				      options->volumes);
+	if (!code && options->to)
+		code = machine_argument(options->to);
+	for (char **host = options->hosts; !code && host && *host; host++)
+		code = take_host(branch, *host);
+	return code || !options->hosts ? code : assignment_arguments(options->hosts);
+}
+
+static int check_namespaces(struct branch *branch)
+{
+	const struct snapshot_head *source =
+		snapshot_head(branch->inventory.snapshot, branch->source);
+	const struct snapshot_head *taken = snapshot_head(branch->inventory.snapshot, branch->ns);
+	_cleanup_free_ char *hint = NULL;
+
+	if (!source)
+		return namespace_report(branch->source);
+	branch->head = source->head;
+	if (taken && !head_is_empty(taken->head)) {
+		hint = taken == source
+			       ? xstrdup("choose another name")
+			       : xasprintf("choose another name, or first run `ployzctl ns rm "
+					   "%s --volumes`",
+					   branch->ns);
+		return session_refuse(FAILURE_REFUSED, hint, "cannot %s: that namespace exists",
+				      branch->what);
+	}
+	if (!source->head->open)
+		return 0;
+	hint = xasprintf("run `ployzctl deploy attach %s` to wait for its end, then " NEXT_REPEAT,
+			 source->head->open->deploy);
+	return session_refuse(FAILURE_LEASE_HELD, hint,
+			      "cannot %s: deploy %s of the source is open", branch->what,
+			      source->head->open->deploy);
+}
+
+static int check_hosts(const struct branch *branch, const struct manifest *manifest)
+{
+	_cleanup_free_ char *show =
+		xasprintf("run `ployzctl ns show %s` to list its routes", branch->source);
+
+	for (size_t i = 0; i < branch->lineage.hosts.count; i++) {
+		const struct pair *host = &branch->lineage.hosts.items[i];
+
+		if (!lineage_has_host(manifest, host->key))
+			return session_refuse(FAILURE_INVALID, show,
+					      "cannot %s: the source has no route for host %s",
+					      branch->what, host->key);
+		if (lineage_has_host(manifest, host->value))
+			return session_refuse(FAILURE_INVALID, "choose another new name",
+					      "cannot %s: host %s belongs to the source",
+					      branch->what, host->value);
+	}
+	return 0;
+}
+
+/* The volume of a service with slots is on their machine, even if it was shared before. */
+static const struct head_volume *record_of(const struct head *head, const struct manifest *manifest,
+					   const char *volume)
+{
+	for (size_t i = 0; i < head->n_services; i++) {
+		const struct head_service *service = &head->services[i];
+		const struct service *spec = manifest_service(manifest, service->name);
+
+		if (spec && service->n_slots && service_mounts(spec, volume))
+			return head_volume(head, volume, service->slots[0].machine);
+	}
+	return head_volume(head, volume, NULL);
+}
+
+static void add_volume(struct branch *branch, const struct manifest *manifest,
+		       const struct volume *volume)
+{
+	const struct head_volume *record = record_of(branch->head, manifest, volume->name);
+	struct lineage *lineage = &branch->lineage;
+
+	if (volume->mode == VOLUME_SHARED)
+		terminal_line(stderr,
+			      "volume %s starts empty: it is shared, so each machine has its "
+			      "own",
+			      volume->name);
+	else if (record && !record->uncommitted)
+		*array_add(lineage->volumes, lineage->n_volumes) = (struct fill){
+			.volume = xstrdup(volume->name),
+			.machine = xstrdup(lineage->machine ? lineage->machine : record->machine),
+			.from = xstrdup(record->machine),
+			.generation = record->generation,
+			.driver = record->driver,
+		};
+}
+
+/* A later deploy of the manifest file names the hosts of the first source. */
+static void inherit(struct lineage *lineage, const struct lineage *parent)
+{
+	lineage->ancestors = lineage_sources(parent);
+	for (size_t i = 0; i < parent->hosts.count; i++) {
+		const char *host = pairs_get(&lineage->hosts, parent->hosts.items[i].value);
+
+		if (host)
+			pairs_add(&lineage->hosts, parent->hosts.items[i].key, host);
+	}
+}
+
+static int describe(struct branch *branch, struct manifest *manifest)
+{
+	const struct branch_options *options = &branch->options;
+	const struct member *member =
+		options->to ? snapshot_member(branch->inventory.snapshot, options->to) : NULL;
+	struct lineage *lineage = &branch->lineage;
+	int code;
+
+	if (options->to && (!member || member->life_cycle == MACHINE_REMOVED))
+		return machine_unknown(options->to);
+	lineage->source = xstrdup(branch->source);
+	lineage->revision = branch->head->revision;
+	lineage->replicas = options->replicas;
+	lineage->machine = xstrdup(member ? member->id : NULL);
+	for (size_t i = 0; streq(options->volumes, "copy") && i < manifest->n_volumes; i++)
+		add_volume(branch, manifest, &manifest->volumes[i]);
+	code = check_hosts(branch, manifest);
+	if (!code && branch->head->lineage)
+		inherit(lineage, branch->head->lineage);
+	return code ? code : manifest_file_adapt(manifest, branch->ns, lineage);
+}
+
+/* --- the deploy */
+
+/* Removes the volumes and secrets of a branch that has not committed, unless another command has
+ * taken the name meanwhile. The copies of volumes are removed by their machines. */
+static void undo(struct branch *branch)
+{
+	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = branch->ctl,
+							       .options = &branch->options.deploy };
+	const struct inventory *inventory = &deletion.inventory;
+	const char *deploy = branch->filling.task.deploy;
+	const struct snapshot_head *at;
+
+	if (lookup_states(branch->ctl, branch->ns, NULL, &deletion.inventory))
+		return;
+	at = snapshot_head(inventory->snapshot, branch->ns);
+	if (at &&
+	    (at->head->n_services || (at->head->open && !streq(at->head->open->deploy, deploy))))
+		return;
+	deletion.sequence = lookup_sequence(inventory, branch->ns);
+	for (size_t i = 0; i < inventory->n_items; i++)
+		if (inventory->items[i].state == ITEM_UNCOMMITTED &&
+		    streq(inventory->items[i].record->uncommitted, deploy))
+			*array_add(deletion.targets, deletion.n_targets) = &inventory->items[i];
+	if (deletion.n_targets)
+		deletion_run(&deletion);
+	secret_copies_undo(branch->secrets);
+}
+
+static int execute(struct branch *branch)
+{
+	int code = secret_copies_store(branch->secrets) ?: filling_submit(&branch->filling);
+
+	/* After any other end, the branch exists or may still commit. */
+	if (code == EXIT_USAGE || code == EXIT_LEASE_HELD || code == EXIT_STALE ||
+	    code == EXIT_FAILED || code == EXIT_NO_QUORUM)
+		undo(branch);
+	return code;
+}
+
+static int run(struct branch *branch)
+{
+	struct deploy_task *task = &branch->filling.task;
+	int code = lookup_snapshot(branch->ctl, &branch->inventory) ?: check_namespaces(branch);
+
+	*task = (struct deploy_task){ .ctl = branch->ctl,
+				      .options = &branch->options.deploy,
+				      .verb = VERB_BRANCH,
+				      .subject = SUBJECT_BRANCH,
+				      .lineage = &branch->lineage,
+				      .dry_run = branch->options.dry_run };
+	if (!code)
+		code = filling_redeploy(&branch->filling, &branch->inventory, branch->source,
+					branch->what);
+	if (!code)
+		code = describe(branch, branch->filling.release->manifest);
+	if (!code)
+		code = secret_copies_new(branch->ctl, branch->source, task->manifest,
+					 &branch->secrets);
+	if (!code)
+		code = filling_plan(&branch->filling);
+	if (code || task->dry_run ||
+	    !session_confirm(branch->options.deploy.yes || !branch->lineage.n_volumes,
+			     "Copy the volumes, and start the branch?", branch->what, &code))
+		return code;
+	return execute(branch);
+}
+
+int verb_branch(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_(branch_clear) struct branch branch = { .ctl = ctl };
+	CLEANUP_OPTIONS(rows, &branch.options);
+	int code = arguments_take(ctl, "branch", rows, shorts, &branch.options, argc, argv, 2, 2,
+				  &words);
+
+	if (code)
+		return MAX2(code, 0);
+	branch.source = words[0];
+	branch.ns = words[1];
+	branch.what = xasprintf("branch namespace %s as %s", words[0], words[1]);
+	branch.options.deploy.plan_seq = -1;
+	return take_options(&branch) ?: session_open(ctl) ?: run(&branch);
+}

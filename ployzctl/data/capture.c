@@ -1,0 +1,140 @@
+/* `ployzctl volume snapshot` and `standby`: keep one instant of volumes, on their own machines or
+ * on another. */
+#include <time.h>
+
+#include "ployzctl/data/data.h"
+
+struct capture_options {
+	char *name;
+	char *on;
+};
+static const struct config_row snapshot_rows[] = {
+	{ "name", CONFIG_STRING, offsetof(struct capture_options, name), NULL, "NAME",
+	  "name of the snapshot; by default, it is made from the time", 0, 0 },
+	CONFIG_END,
+};
+static const struct config_row standby_rows[] = {
+	{ "on", CONFIG_STRING, offsetof(struct capture_options, on), NULL, "MACHINE",
+	  "machine that keeps the standby", 0, 0 },
+	CONFIG_END,
+};
+
+static char **all_volumes(const struct head *head)
+{
+	char **names = NULL, **shared = NULL;
+
+	for (size_t i = 0; i < head->n_volumes; i++)
+		strv_push_unique(head->volumes[i].mode == VOLUME_SHARED ? &shared : &names,
+				 xstrdup(head->volumes[i].name));
+	for (char **name = shared; name && *name; name++)
+		terminal_line(stderr, "volume %s/%s is left out: it is shared", head->ns, *name);
+	strv_free(shared);
+	return names;
+}
+
+int capture_take(struct ployzctl *ctl, const struct inventory *inventory, const char *ns,
+		 struct capture_request *capture)
+{
+	const struct snapshot_head *at = snapshot_head(inventory->snapshot, ns);
+	_cleanup_(strv_freep) char **all = at && !capture->volumes ? all_volumes(at->head) : NULL;
+	struct capture_request wanted = *capture;
+	struct deploy_request request = { .ns = (char *)ns, .plan_seq = -1, .capture = &wanted };
+
+	if (!at)
+		return namespace_report(ns);
+	if (all)
+		wanted.volumes = all;
+	if (!wanted.volumes)
+		return session_refuse(FAILURE_NOT_FOUND, "run `ployzctl volume ls`",
+				      "cannot take a snapshot of namespace %s: it has no volume",
+				      ns);
+	for (char **volume = wanted.volumes; *volume; volume++) {
+		if (!head_volume(at->head, *volume, NULL))
+			return lookup_not_found(inventory, ns, *volume, NULL);
+		if (!wanted.machine && inventory_snapshot(inventory, *volume, wanted.name, NULL))
+			return session_refuse(
+				FAILURE_REFUSED, "choose another name with --name",
+				"cannot take a snapshot of volume %s/%s: snapshot %s exists", ns,
+				*volume, wanted.name);
+	}
+	return submit_request(ctl, SUBJECT_VOLUME_SNAPSHOT, &request, false).code;
+}
+
+static int take(struct ployzctl *ctl, const char *word, struct capture_request capture)
+{
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	_cleanup_free_ char *ns = NULL, *volume = NULL;
+	int code = lookup_target(word, &ns, &volume);
+	char *volumes[] = { volume, NULL };
+	const struct member *member;
+
+	if (!code)
+		code = session_open(ctl);
+	if (!code)
+		code = capture.machine ? lookup_snapshot(ctl, &inventory)
+				       : lookup_states(ctl, ns, volume, &inventory);
+	if (code)
+		return code;
+	member = capture.machine ? snapshot_member(inventory.snapshot, capture.machine) : NULL;
+	if (capture.machine && (!member || member->life_cycle == MACHINE_REMOVED))
+		return machine_unknown(capture.machine);
+	capture.machine = member ? member->id : NULL;
+	capture.volumes = volume ? volumes : NULL;
+	return capture_take(ctl, &inventory, ns, &capture);
+}
+
+static char *name_by_time(void)
+{
+	char text[sizeof("s20260101-235959")];
+	time_t now = time(NULL);
+	struct tm fields;
+
+	strftime(text, sizeof(text), "s%Y%m%d-%H%M%S", gmtime_r(&now, &fields));
+	return xstrdup(text);
+}
+
+int verb_volume_snapshot(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	struct capture_options options = { 0 };
+	CLEANUP_OPTIONS(snapshot_rows, &options);
+	int code = arguments_take(ctl, "volume snapshot", snapshot_rows, NULL, &options, argc, argv,
+				  1, 1, &words);
+
+	if (code)
+		return MAX2(code, 0);
+	if (!options.name)
+		options.name = name_by_time();
+	if (!name_valid(options.name) || streq(options.name, STANDBY_NAME))
+		return session_refuse(
+			FAILURE_INVALID,
+			name_valid(options.name)
+				? "choose another name"
+				: "begin the name with a letter, and use only a-z, 0-9 and -",
+			"cannot name a snapshot '%s': the name is %s", options.name,
+			name_valid(options.name) ? "reserved" : "invalid");
+	return take(ctl, words[0],
+		    (struct capture_request){ .kind = CAPTURE_MANUAL, .name = options.name });
+}
+
+int verb_volume_standby(struct ployzctl *ctl, int argc, char **argv)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	struct capture_options options = { 0 };
+	CLEANUP_OPTIONS(standby_rows, &options);
+	int code = arguments_take(ctl, "volume standby", standby_rows, NULL, &options, argc, argv,
+				  1, 1, &words);
+
+	if (!code && !options.on)
+		code = session_refuse(FAILURE_INVALID, "specify one with --on MACHINE",
+				      "cannot make a standby of %s: no machine was given",
+				      words[0]);
+	if (!code)
+		code = machine_argument(options.on);
+	if (code)
+		return MAX2(code, 0);
+	return take(ctl, words[0],
+		    (struct capture_request){ .kind = CAPTURE_STANDBY,
+					      .name = (char *)STANDBY_NAME,
+					      .machine = options.on });
+}

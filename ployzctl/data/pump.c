@@ -1,0 +1,130 @@
+/* Copies an archive between a local file and an agentd's stream, in a child process. The parent has
+ * threads, so the child only makes system calls and prints. */
+#include <signal.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+
+#include "lib/base/address.h"
+#include "ployzctl/data/data.h"
+
+#define CONNECT_S 10
+#define BUFFER_BYTES (128 * 1024)
+
+static int connect_with(const struct ticket *ticket)
+{
+	_cleanup_free_ char *line = xasprintf("%s\n", ticket->token);
+	_cleanup_close_ int fd = -1;
+	struct timeval limit = { .tv_sec = CONNECT_S };
+	struct address address;
+	int r = address_parse(ticket->address, 0, &address);
+
+	if (r < 0)
+		return r;
+	fd = socket(address.socket.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof(limit)) < 0 ||
+	    connect(fd, (struct sockaddr *)&address.socket, address.length) < 0)
+		return errno == EINPROGRESS ? -ETIMEDOUT : -errno;
+	limit.tv_sec = 0;
+	/* A stream that is not ended in order is reset, so that its part is not taken for the
+	 * whole. */
+	if (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof(limit)) < 0 ||
+	    setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){ 1, 0 }, sizeof(struct linger)) <
+		    0)
+		return -errno;
+	return fd_write(fd, line, strlen(line)) ?: fd_steal(&fd);
+}
+
+/* agentd reports the errors of the stream. */
+_noreturn_ static void fail(int fd, int stream, const char *verb, int error)
+{
+	if (fd != stream)
+		dprintf(STDERR_FILENO, "ployzctl: cannot %s the archive: %s\n", verb,
+			strerror(error));
+	_exit(fd == stream ? EXIT_FAILURE : PUMP_FILE_ERROR);
+}
+
+/* Discards the input if `to` is -1. */
+static void copy(int from, int to, int stream)
+{
+	static char buffer[BUFFER_BYTES];
+
+	for (;;) {
+		ssize_t size = read(from, buffer, sizeof(buffer));
+		int r = size > 0 && to >= 0 ? fd_write(to, buffer, (size_t)size) : 0;
+
+		if (size < 0)
+			fail(from, stream, "read", errno);
+		if (r < 0)
+			fail(to, stream, "write", -r);
+		if (size == 0)
+			return;
+	}
+}
+
+static void run_tar(int directory, int stream)
+{
+	char *argv[] = { "tar", TAR_CREATE_OPTIONS, ".", NULL };
+	pid_t pid = fork();
+	int status;
+
+	if (pid == 0) {
+		prctl(PR_SET_PDEATHSIG, SIGKILL);
+		signal(SIGPIPE, SIG_DFL);
+		if (fchdir(directory) == 0 && dup2(stream, STDOUT_FILENO) >= 0)
+			execvp(argv[0], argv);
+		fail(directory, stream, "run tar for", errno);
+	}
+	if (pid < 0 || waitpid(pid, &status, 0) < 0)
+		fail(directory, stream, "run tar for", errno);
+	if (status != 0)
+		_exit(EXIT_FAILURE);
+}
+
+_noreturn_ static void run(enum pump_direction direction, int fd, int stream)
+{
+	sigset_t none;
+
+	sigemptyset(&none);
+	sigprocmask(SIG_SETMASK, &none, NULL);
+	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	if (direction == PUMP_RECEIVE)
+		copy(stream, fd, stream);
+	else if (direction == PUMP_SEND)
+		copy(fd, stream, stream);
+	else
+		run_tar(fd, stream);
+	if (direction == PUMP_RECEIVE)
+		setsockopt(stream, SOL_SOCKET, SO_LINGER, &(struct linger){ 0, 0 },
+			   sizeof(struct linger));
+	else if (shutdown(stream, SHUT_WR) == 0)
+		copy(stream, -1, stream);
+	_exit(EXIT_SUCCESS);
+}
+
+pid_t pump_start(const struct ticket *ticket, enum pump_direction direction, int fd,
+		 struct failure *failure)
+{
+	_cleanup_close_ int stream = connect_with(ticket);
+	pid_t pid = stream < 0 ? -1 : fork();
+
+	if (stream < 0)
+		return failure_set(failure, FAILURE_UNREACHABLE,
+				   "repeat the command on a machine of the cluster",
+				   "cannot connect to agentd at %s: %s", ticket->address,
+				   strerror(-stream));
+	if (pid < 0)
+		return failure_set(failure, FAILURE_FAILED, NULL, "cannot start a process: %s",
+				   strerror(errno));
+	if (pid == 0)
+		run(direction, fd, stream);
+	return pid;
+}
+
+void pump_stop(const pid_t *pid)
+{
+	if (*pid <= 0)
+		return;
+	kill(*pid, SIGKILL);
+	waitpid(*pid, NULL, 0);
+}
