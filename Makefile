@@ -21,7 +21,7 @@
 #   make check-lab       test the package on booted machines, from installation to purge; RELEASES="12 13"
 #   make check-hostile   run the attack tests, and print the protection that stops each attempt
 #   make check-real      run examples/feeds on three machines through redeploys, rollbacks and a reboot
-#   make check-volumes   copy random trees, and inject every fault into every step of a migration; CASES= selects some
+#   make check-volumes   copy random trees, and inject faults into every step that copies a volume; CASES= selects some
 #                        faults, and check-volumes-short runs a selection
 #   make check-release   build the commits in tests/release/commits, and check that their commands still work and that
 #                        their clusters can be upgraded; COMMITS= and PARTS= select some
@@ -36,8 +36,8 @@
 #   make fuzz            fuzz the parsers of untrusted input (tests/fuzz/NAME.c); make fuzz-corpus also saves the inputs
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, switch, propagate, start, footprint, filter, dns,
-#                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet or migrate; MACHINES=3 runs
-#                        deploy and switch on three machines
+#                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, migrate or branch; MACHINES=3
+#                        runs deploy and switch on three machines
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.
 
@@ -48,7 +48,7 @@ PREFIX ?= /usr
 CC ?= cc
 DAEMONS := meshd leased placerd routed dnsd agentd
 PROGRAMS := $(DAEMONS) ployz-volume ployzctl
-PACKAGES := libnats jansson libsystemd libcurl libknot yaml-0.1 libsodium libmnl libnftables
+PACKAGES := libnats jansson libsystemd libcurl libknot yaml-0.1 libsodium libmnl libnftables libarchive
 
 Q := $(if $(V),,@)
 # TERSE prints one line per program, for targets that build only as a preparation.
@@ -300,16 +300,18 @@ check-real:
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/real/run
 
-# Migrates volumes on real engines while faults are injected, then prints the totals. The random trees are not part of
-# these totals. The short form runs a selection of the faults.
-VOLUME_TESTS := $(patsubst %,tests/volumes/%.t,faults migrate engines oracle)
+# Copies volumes on real engines while faults are injected, then prints the totals. The random trees are not part of
+# these totals. The short form runs a selection of the faults. CASES with a step such as branch-thaw are for captures.t.
+VOLUME_TESTS := $(patsubst %,tests/volumes/%.t,faults captures postgres branch migrate standby pools engines archives oracle)
+CASES_TEST = tests/volumes/$(if $(strip $(foreach verb,branch restore standby,$(findstring $(verb)-,$(CASES)))),captures,faults).t
 check-volumes: export TREES ?= 200
 check-volumes-short: export FAULTS :=
 check-volumes check-volumes-short:
-	@tests/setup/packages -l $(LOG) build run check
+	@tests/setup/packages -l $(LOG) build run check example
+	@examples/feeds/image --tar >/dev/null
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@$(if $(CASES),:,BUILD=$(BUILD) tests/run tests/ployz-volume/trees.t)
-	@BUILD=$(BUILD) COUNT=volumes tests/crash $(if $(CASES),tests/volumes/faults.t,$(VOLUME_TESTS))
+	@BUILD=$(BUILD) COUNT=volumes tests/crash $(if $(CASES),$(CASES_TEST),$(VOLUME_TESTS))
 
 # Checks this tree against each released commit. The last line has the totals.
 check-release: setup-gate lab-deb
@@ -386,7 +388,7 @@ fuzz-corpus: setup-fuzz
 bench-peers: $(BUILD)/tests/meshd/device
 bench-failover bench-lease bench-quorum bench-fleet: setup-check
 bench-%: tests/bench/%
-	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate,$*),example)
+	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate branch,$*),example)
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/bench/$*
 

@@ -173,7 +173,7 @@ for ms in 20 40 60 80 100 120 140 160 180 200 240 300; do
 done
 
 # --- make demo
-for moment in '1  Three machines' 'ployzctl deploy' '5  m2 leaves' 'machine rm' '6  m3 loses' 'Ending everything'; do
+for moment in '1  Three machines' 'ployzctl deploy' '6  m2 leaves' 'machine rm' '7  m3 loses' 'Ending everything'; do
 	interrupted "make demo at '$moment'" "$moment" $make demo
 	isnt "$code" 0 "make demo at '$moment': exit code"
 done

@@ -173,3 +173,19 @@ rows_check() {
 	lost=$(sort -u "$work/lost" | wc -l)
 	is "$lost" 0 "all $rows rows exist $1" || diag "$(head -n 20 "$work/lost")"
 }
+
+# --- recovery
+
+# Each replica finds a broken connection to the database only when it uses it, so one good response is not enough.
+serves_again() {
+	all_ready && sql 'SELECT 1' || return
+	for member in $members; do
+		load -k 3 -n 3 -r 5 -s 2 -H "$HOST" "$(address "$member"):80" /healthcheck || return
+	done
+}
+
+has_no_problems() {
+	for member in $members; do
+		[ "$(problems_of "$member")" = none ] || return
+	done
+}

@@ -13,6 +13,7 @@
 need_wireguard
 apart "$0"
 . tests/volumes/service.sh
+. tests/volumes/faults.sh
 
 # `first` and `final` are in the middle of these passes. The other steps are failpoints of leased.
 STEPS='copy first seal transfer final digest start evidence commit confirm'
@@ -20,101 +21,6 @@ ALL='source-agentd target-agentd source-helper target-helper leased leased-and-c
 	target-machine leading-target link source-cut target-cut full lease cancel'
 SELECTION='target-agentd/first,digest,evidence leased-and-client/final,commit source-machine/final,start,commit
 	cancel/first,digest'
-# The size of a pass that is interrupted, and the part of it that arrives before the fault.
-PASS_KB=4096
-STALL_KB=2048
-# Longer than a lease and a lock last.
-OUTAGE_S=35
-# For a command to end, and for a service to return.
-RECOVERY_S=180
-
-# --- faults
-
-kill_program() { # kill_program MACHINE NAME: `ployzctl dev` starts it again.
-	inside "$1" kill -KILL "$(cat "$lab/$1/run/$2.pid")" || bail "cannot kill $2 on $1"
-}
-
-descendants() { # descendants PID
-	for child in $(pgrep -P "$1"); do
-		echo "$child"
-		descendants "$child"
-	done
-}
-
-# Kills the helper's listener and the process of every job, but not rsync, which the helper must not leave behind.
-kill_helper() { # kill_helper MACHINE
-	helpers=$(for pid in $(descendants "$(boot_pid "$1")"); do
-		! grep -sqx ployz-volume "/proc/$pid/comm" || echo "$pid"
-	done)
-	[ -n "$helpers" ] || bail "no helper runs on $1"
-	# shellcheck disable=SC2086 # a list of pids
-	kill -KILL $helpers 2>/dev/null
-}
-
-kill_client() {
-	kill -KILL "$(cat "$out.pid")"
-}
-
-break_lease() {
-	ctl lease break "$ns" --yes >"$spaces/$ns/fault.out" 2>&1 || wrong "lease break: $(cat "$spaces/$ns/fault.out")"
-}
-
-# `deploy cancel` may wait for the outcome, which the failpoint delays.
-cancel() {
-	ctl_start "$spaces/$ns/fault.out" deploy cancel "$(deploy_id "$out")"
-	happens 3 ctl_ended "$spaces/$ns/fault.out" || true
-}
-
-# stall_streams: the target drops the packets of each stream after its first part, until release_streams. Unlike
-# --rate, this also holds a final pass.
-stall_streams() {
-	inside "$target" nft "add table inet stall; add chain inet stall in { type filter hook input priority 0; };
-		add rule inet stall in ct direction original tcp dport >= 32768 ct original bytes > $((STALL_KB * 1024)) drop" ||
-		bail "cannot add a packet filter on $target"
-}
-
-release_streams() {
-	[ -z "$(boot_pid "$target")" ] || inside "$target" nft delete table inet stall
-}
-
-inject() {
-	case $the_fault in
-	source-agentd) kill_program "$source" agentd ;;
-	target-agentd) kill_program "$target" agentd ;;
-	source-helper) kill_helper "$source" ;;
-	target-helper) kill_helper "$target" ;;
-	leased) kill_program "$through" leased ;;
-	leased-and-client) each kill_client && kill_program "$through" leased ;;
-	store) kill_program "$store" store ;;
-	store-machine) fault kill "$store" ;;
-	source-machine) power_cut "$source" ;;
-	target-machine | leading-target) power_cut "$target" ;;
-	link) fault cut "$source" "$target" ;;
-	source-cut) fault cut "$source" ;;
-	target-cut) fault cut "$target" ;;
-	full) disk_fill "$target" ;;
-	lease) each break_lease ;;
-	cancel) each cancel ;;
-	esac
-}
-
-# Ends a lasting fault, after the commands have ended. They cannot end without the store, so its outage is timed.
-repair() {
-	case $the_fault in
-	store-machine) sleep "$OUTAGE_S" && fault start "$store" ;;
-	esac
-	each ends
-	case $the_fault in
-	target-machine | leading-target | link | target-cut | full) each resumes_alone ;;
-	esac
-	case $the_fault in
-	source-machine) fault start "$source" ;;
-	target-machine | leading-target) fault start "$target" ;;
-	link | source-cut | target-cut) fault heal ;;
-	full) disk_free "$target" ;;
-	esac
-	within "$RECOVERY_S" all_answer || bail "machines do not answer after $the_fault: $(cat "$work/answer")"
-}
 
 # --- one case; these functions run for all steps at once, with $step, $ns and $out set
 
@@ -122,21 +28,6 @@ select_step() {
 	step=$1
 	ns=$(cat "$work/ns-$step")
 	out=$spaces/$ns/migrate.out
-}
-
-# each FUNCTION: calls it for every step of this round in parallel, and keeps the problems that it records.
-each() {
-	each_pids=
-	for step in $steps; do
-		(
-			select_step "$step"
-			"$1"
-			[ -z "$problems" ] || echo "$problems" >>"$spaces/$ns/problems"
-		) &
-		each_pids="$each_pids $!"
-	done
-	# shellcheck disable=SC2086 # a list of pids
-	wait $each_pids
 }
 
 prepare() {
@@ -157,10 +48,6 @@ failpoint() {
 	final) echo seal ;;
 	*) echo "$step" ;;
 	esac
-}
-
-is_held_or_over() {
-	held "$(failpoint)" "$out" || ctl_ended "$out"
 }
 
 reach_failpoint() {
@@ -187,14 +74,6 @@ enter_pass() {
 
 is_in_pass() {
 	case $step in first | final) ! has_received "$PASS_KB" || wrong 'the pass has ended before the fault' ;; esac
-}
-
-ends() {
-	within "$RECOVERY_S" ctl_ended "$out" || { wrong "the command has not ended after $RECOVERY_S s" && kill_client; }
-}
-
-has_more_writes() { # has_more_writes COUNT
-	[ "$(acked "$ns")" -gt "$1" ]
 }
 
 # Unless the migration has committed, the service must return while the target is still unusable.
@@ -315,11 +194,11 @@ round() { # round FAULT STEP…
 	done
 	each prepare
 	each reach_failpoint
-	stall_streams
+	stall_streams "$target"
 	each enter_pass
 	each is_in_pass
 	inject
-	release_streams
+	release_streams "$target"
 	rm -f "$PLOYZ_FAILPOINT"/*
 	repair
 	each judge
@@ -332,24 +211,7 @@ round() { # round FAULT STEP…
 	source=$target target=$1
 }
 
-# words_of CASE: prints the fault and its steps.
-words_of() {
-	case $1 in
-	*/*) echo "$1" | tr /, '  ' ;;
-	*) echo "$1 $STEPS" ;;
-	esac
-}
-
-[ "${FAULTS-}" = whole ] && cases=${CASES:-$ALL} || cases=${CASES:-$SELECTION}
-for one in $cases; do
-	known=$ALL
-	for word in $(words_of "$one"); do
-		echo "$known" | tr -s ' \t' '\n' | grep -qxF -e "$word" ||
-			bail "CASES has $word, which is not one of: $(echo "$known" | xargs)"
-		known=$STEPS
-	done
-done
-
+select_cases
 source=m2 target=m3
 disks_make "$source"
 disks_make "$target"

@@ -43,7 +43,11 @@ live() {
 }
 
 data_dir() { # data_dir MACHINE/COPY
-	echo "$(volumes_dir "${1%/*}")/${1#*/}/_data"
+	if [ -n "${pool-}" ] && [ -d "$pool/$1" ]; then
+		echo "$pool/$1"
+	else
+		echo "$(volumes_dir "${1%/*}")/${1#*/}/_data"
+	fi
 }
 
 acked() { # acked NAMESPACE: prints the number of acknowledged writes.

@@ -56,11 +56,12 @@ journal_deploy() {
 		within 30 test -s "$spaces/$1/running" || wrong "the deploy has failed: $(cat "$spaces/$1/deploy.out")"
 }
 
-# writer_start NAMESPACE: writes through every gateway. writer_stop NAMESPACE ends that.
+# writer_start NAMESPACE [MACHINES [FILE]]: writes through their gateways, by default through all, and lists the
+# acknowledged lines in FILE. writer_stop NAMESPACE ends that.
 writer_start() {
 	# shellcheck disable=SC2046 # a list of addresses
-	start "$spaces/$1/writer.log" perl tests/volumes/write.pl "$1" "$spaces/$1/acked" \
-		$(for member in $members; do address "$member"; done)
+	start "$spaces/$1/writer.log" perl tests/volumes/write.pl "$1" "$spaces/$1/${3:-acked}" \
+		$(for member in ${2:-$members}; do address "$member"; done)
 	echo "$started" >"$spaces/$1/writer"
 }
 

@@ -50,7 +50,7 @@ sub violation {
 
 sub process_of {
 	my ($pid) = @_;
-	my ($copy, $namespace) = (read_file("/proc/$pid/mountinfo") // '') =~ m{/(ployz\.([^./]+)\.[^/]+)/_data /data rw}
+	my ($copy, $namespace) = (read_file("/proc/$pid/mountinfo") // '') =~ m{/(ployz\.([^./]+)\.[^/ ]+)(?:/_data)? /data rw}
 		or return;
 	return { pid => $pid, namespace => $namespace, copy => $copy };
 }

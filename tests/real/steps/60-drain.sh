@@ -3,20 +3,6 @@
 # Drains the database's machine with --all while rows are written, and removes the machine. The application cannot answer
 # during the database's pause, so the requests of that time are counted apart.
 
-# Each replica finds a broken connection to the database only when it uses it, so one good response is not enough.
-serves_again() {
-	all_ready && sql 'SELECT 1' || return
-	for member in $members; do
-		load -k 3 -n 3 -r 5 -s 2 -H "$HOST" "$(address "$member"):80" /healthcheck || return
-	done
-}
-
-has_no_problems() {
-	for member in $members; do
-		[ "$(problems_of "$member")" = none ] || return
-	done
-}
-
 drained=$(db_machine)
 remaining=$(others "$drained")
 clients_start
