@@ -48,7 +48,7 @@ const struct verb verbs[] = {
 	{ "rollback", "NS [--to N] [--with-data] [--yes] [--why TEXT] [-v]",
 	  "Redeploy an earlier revision with its original images", verb_rollback, VERB_WRITES },
 	{ "migrate",
-	  "NS/SERVICE[/SLOT] --to MACHINE [--from-standby] [--yes] [--dry-run] [--rate R] [--why "
+	  "NS/SERVICE[/SLOT] [--to MACHINE] [--from-standby] [--yes] [--dry-run] [--rate R] [--why "
 	  "TEXT] [-v]",
 	  "Move a service and its volumes to another machine", verb_migrate,
 	  VERB_WRITES | VERB_NEEDS(FEATURE_VOLUMES) },
