@@ -111,7 +111,7 @@ is_frozen_step() {
 }
 
 submit_early() {
-	[ "$operation" != "$starting" ] || is_frozen_step || submit
+	is_frozen_step || submit
 }
 
 submit_late() {
@@ -191,16 +191,18 @@ judge_branch() {
 	esac
 }
 
+# The writer continues, so its list is read before the journals.
 judge_restore() {
+	cp "$spaces/$ns/acked-later" "$spaces/$ns/later"
 	journal=$(data_dir "$(live "$ns")")/journal
 	if [ "$done" = no ]; then
 		[ "$(live "$ns")" = "$before" ] || wrong 'a failed restore has replaced the data'
-		[ "$(lacks "$spaces/$ns/acked-later" "$journal")" -eq 0 ] || wrong 'a failed restore has lost writes'
+		[ "$(lacks "$spaces/$ns/later" "$journal")" -eq 0 ] || wrong 'a failed restore has lost writes'
 		return
 	fi
 	! grep -qxF "$(head -n 1 "$spaces/$ns/acked-later")" "$journal" || wrong 'the data is not that of the snapshot'
 	cat "$journal" "$(data_dir "$before")/journal" >"$spaces/$ns/both"
-	[ "$(lacks "$spaces/$ns/acked-later" "$spaces/$ns/both")" -eq 0 ] ||
+	[ "$(lacks "$spaces/$ns/later" "$spaces/$ns/both")" -eq 0 ] ||
 		wrong 'a write is neither in the restored copy nor in the replaced one'
 }
 
@@ -277,6 +279,17 @@ for_all() { # for_all FUNCTION: calls it in this shell.
 	done
 }
 
+# in_batches FUNCTION: like `each`, for five steps at a time. More plans would make the machines miss their probes.
+in_batches() {
+	echo "$steps" | xargs -n 5 | while read -r steps; do
+		each "$1" </dev/null
+	done
+}
+
+is_prepared() {
+	[ ! -s "$spaces/$ns/problems" ] || bail "cannot prepare namespace $ns: $(cat "$spaces/$ns/problems")"
+}
+
 start_writer() {
 	writer_start "$ns" "$store" "$(writes_file)"
 }
@@ -292,13 +305,11 @@ round() { # round FAULT STEP…
 	for step; do
 		[ -e "$work/ns-$step" ] || namespace_new "$step"
 	done
-	each deploy_once
-	each prepare
+	in_batches deploy_once
+	in_batches prepare
+	for_all is_prepared
 	for_all start_writer
-	# All plans at once would make the machines miss their probes.
-	for starting in branch restore standby; do
-		each submit_early
-	done
+	in_batches submit_early
 	each submit_late
 	stall_streams "$source" && stall_streams "$target"
 	each enter_pass
@@ -309,7 +320,7 @@ round() { # round FAULT STEP…
 	repair
 	each judge
 	for_all stop_writer
-	each tidy
+	in_batches tidy
 	for step; do
 		report "$step"
 	done
