@@ -256,12 +256,25 @@ static void put_open_ports(const struct filter_model *model, struct strbuf *rule
 
 /* --- refusals */
 
+/* A packet that is inside a table when the table is replaced finds every verdict map empty, and so
+ * reaches a refusal. The chain `if-replaced` recognises this by a map that has one element for all
+ * packets. It drops the packet without a log entry or a reset, so that the sender repeats it. */
+static void put_if_replaced(struct strbuf *rules)
+{
+	struct elements all = { 0 };
+
+	element(&all, "0 : return");
+	put_set(rules, "map", "current", "mark : verdict", &all);
+	strbuf_puts(rules,
+		    "\tchain if-replaced {\n\t\tmeta mark & 0 vmap @current\n\t\tdrop\n\t}\n");
+}
+
 /* Logs refused packets with the name of the refusing check, at most one per second after a
  * burst. */
 static void put_refusal(const struct filter_model *model, struct strbuf *rules, const char *chain,
 			const char *protection, bool reject)
 {
-	strbuf_printf(rules, "\tchain %s {\n", chain);
+	strbuf_printf(rules, "\tchain %s {\n\t\tjump if-replaced\n", chain);
 	if (model->group)
 		strbuf_printf(rules,
 			      "\t\tlimit rate 1/second burst 50 packets log prefix \"%s\" group "
@@ -310,14 +323,17 @@ static const struct filter_container *container_at(const struct filter_model *mo
 static void put_addresses(const struct filter_model *model, struct strbuf *rules)
 {
 	struct elements addresses = { 0 }, links = { 0 }, indexes = { 0 };
+	struct elements address_keys = { 0 }, link_keys = { 0 };
 
 	for (size_t i = 0; i < model->n_containers; i++) {
 		const struct filter_container *container = &model->containers[i];
 		_cleanup_free_ char *mac = address_mac(container->address);
 
-		if (container->local)
-			element(&addresses, "%s . %s : goto from-%s", mac, container->address,
-				container->ns);
+		if (!container->local)
+			continue;
+		element(&addresses, "%s . %s : goto from-%s", mac, container->address,
+			container->ns);
+		element(&address_keys, "%s . %s", mac, container->address);
 	}
 	for (size_t i = 0; i < model->n_links; i++) {
 		const struct filter_link *link = &model->links[i];
@@ -328,10 +344,13 @@ static void put_addresses(const struct filter_model *model, struct strbuf *rules
 			continue;
 		element(&links, "%d . %s . %s : goto from-%s", link->index, mac, link->address,
 			container->ns);
+		element(&link_keys, "%d . %s . %s", link->index, mac, link->address);
 		element(&indexes, "%d", link->index);
 	}
 	put_set(rules, "map", "addresses", "ether_addr . ipv4_addr : verdict", &addresses);
 	put_set(rules, "map", "links", "iface_index . ether_addr . ipv4_addr : verdict", &links);
+	put_set(rules, "set", "address-keys", "ether_addr . ipv4_addr", &address_keys);
+	put_set(rules, "set", "link-keys", "iface_index . ether_addr . ipv4_addr", &link_keys);
 	put_set(rules, "set", "indexes", "iface_index", &indexes);
 }
 
@@ -343,12 +362,16 @@ static void put_addresses(const struct filter_model *model, struct strbuf *rules
  *
  * A port with a known container accepts only that container's source addresses. Any other port (for
  * example, of a container that the engine restarted while agentd was down) accepts the addresses of
- * any container. ARP packets use the same chains, where IP rules do not match them. */
+ * any container. ARP packets use the same chains, where IP rules do not match them.
+ *
+ * Plain sets keep their elements while the table is replaced. The sets of the maps' keys then pass
+ * a container's IP packets to the host, because a lost name lookup would take seconds. */
 static void put_bridge(const struct filter_model *model, const char *network, struct strbuf *rules)
 {
 	_cleanup_free_ char *ours = address_mac(model->address);
 
 	ours[strlen(ours) - 1] = '0';
+	put_if_replaced(rules);
 	put_refusal(model, rules, "refuse", FILTER_SOURCE, false);
 	strbuf_puts(rules, "\tchain other {\n\t\tether type arp accept\n");
 	if (model->mac)
@@ -368,10 +391,12 @@ static void put_bridge(const struct filter_model *model, const char *network, st
 		      "\t\ttype filter hook prerouting priority -300; policy accept;\n"
 		      "\t\tiif . ether saddr . ip saddr vmap @links\n"
 		      "\t\tiif . ether saddr . arp saddr ip vmap @links\n"
+		      "\t\tiif . ether saddr . ip saddr @link-keys goto other\n"
 		      "\t\tiif @indexes ether type ip6 drop\n"
 		      "\t\tiif @indexes goto refuse\n"
 		      "\t\tether saddr . ip saddr vmap @addresses\n"
 		      "\t\tether saddr . arp saddr ip vmap @addresses\n"
+		      "\t\tether saddr . ip saddr @address-keys goto other\n"
 		      "\t\tip saddr %s goto refuse\n"
 		      "\t\tarp saddr ip %s goto refuse\n"
 		      "\t\tether daddr & ff:ff:ff:ff:ff:00 == %s ether type ip6 drop\n"
@@ -455,6 +480,7 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 		model->mesh ? xasprintf("{ \"%s\", \"%s\" }", model->bridge, model->mesh)
 			    : xasprintf("\"%s\"", model->bridge);
 
+	put_if_replaced(rules);
 	put_refusal(model, rules, "refuse-source", FILTER_SOURCE, false);
 	put_refusal(model, rules, "refuse-loopback", FILTER_LOOPBACK, false);
 	put_refusal(model, rules, "refuse-machine", FILTER_MACHINE, true);

@@ -180,6 +180,28 @@ is "$(packets connect tcp "$net.2" 80)" open 'the machine reaches every containe
 is "$(try lan tcp "$net.2" 80)" open 'so does what comes from outside: published ports lead there'
 is "$(packets connect tcp 127.0.0.1 4222)" open "the machine's own connections are not filtered"
 
+# A packet that is inside the old tables when they are replaced finds their verdict maps empty.
+start "$work/connects.err" ip netns exec api "$BUILD/tool/connects" serve "$net.5:7000"
+within 30 in_container blog "$BUILD/tool/connects" 1 "$net.5:7000" || bail "no server: $(cat "$work/connects.err")"
+replace_often() {
+	for _ in $(seq 300); do
+		nft -f "$work/rules"
+	done
+	: >"$work/replaced"
+}
+connect_meanwhile() {
+	until [ -e "$work/replaced" ]; do
+		in_container blog "$BUILD/tool/connects" 500 "$net.5:7000" >/dev/null || return 1
+	done
+}
+in_container blog perl tests/lib/packets.pl ask "$net.1" 53 "$work/replaced" &
+asker=$!
+replace_often &
+ok 'no permitted connection is refused while the tables are replaced' connect_meanwhile
+wait $!
+wait $asker
+is $? 0 'and no query to the resolver is lost'
+
 # A container that the engine has restarted while agentd was down has a link that no rule names.
 sed -E "s/\{ $(index_of vweb)( \.|,)/{ 999999\1/" "$work/rules" | nft -f -
 is "$(try db tcp "$net.2" 80)" open 'a container with a new link works before agentd knows it'

@@ -2,6 +2,7 @@
 #
 #   serve LOG tcp|udp ADDRESS PORT …   accepts connections, answers datagrams, and writes each datagram's text to LOG
 #   connect tcp|udp ADDRESS PORT       prints open, refused or silent
+#   ask ADDRESS PORT FILE              sends datagrams until FILE exists; fails if one is not answered
 #   seen ADDRESS PORT                  prints the client address that the server sees
 #   ping ADDRESS BYTES                 prints answer, large or silent for an unfragmented IP packet of that size
 #   sink ADDRESS PORT                  accepts one connection, and prints its megabits per second at the end
@@ -58,6 +59,17 @@ sub connect_to {
 	send $socket, 'question', 0 or return 'refused';
 	return 'silent' unless IO::Select->new($socket)->can_read($PATIENCE);
 	return defined recv($socket, my $text, 1500, 0) ? 'open' : 'refused';
+}
+
+sub ask {
+	my ($address, $port, $file) = @_;
+	my $socket = IO::Socket::IP->new(PeerHost => $address, PeerPort => $port, Proto => 'udp') or die "$address: $@\n";
+	my $answers = IO::Select->new($socket);
+	until (-e $file) {
+		send $socket, 'question', 0 or die "send: $!\n";
+		$answers->can_read(10) or die "no answer\n";
+		defined recv($socket, my $text, 1500, 0) or die "recv: $!\n";
+	}
 }
 
 sub seen {
@@ -140,6 +152,8 @@ if ($verb eq 'serve') {
 	serve(@ARGV);
 } elsif ($verb eq 'connect') {
 	print connect_to(@ARGV), "\n";
+} elsif ($verb eq 'ask') {
+	ask(@ARGV);
 } elsif ($verb eq 'sink') {
 	sink(@ARGV);
 } elsif ($verb eq 'pour') {
