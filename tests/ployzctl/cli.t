@@ -185,6 +185,7 @@ while read -r verb; do
 		'registry login') set -- "$@" -u ada -f "$work/shop.yaml" ;;
 		logs) set -- shop ;;
 		'machine label') set -- "$@" a=b ;;
+		migrate) set -- "$@" --to other ;;
 		logs) set -- shop ;;
 		'operator add') set -- "$@" --cluster --file "$work/other" ;;
 		esac

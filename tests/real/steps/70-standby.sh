@@ -5,7 +5,10 @@
 
 dead=$(db_machine)
 observer=$(others "$dead")
-ok "the store moves to $observer, so that it survives" on "$observer" quorum set 1 --with "$observer"
+# Of two machines, one runs the store.
+if on "$observer" quorum show | grep -Eq "^$dead +leader "; then
+	ok "the store moves to $observer, so that it survives" on "$observer" quorum replace "$dead" --with "$observer"
+fi
 clients_start
 ok "$observer gets a standby" on "$observer" volume standby feeds/data --on "$observer"
 clients_check 'while the standby is made'
