@@ -135,11 +135,14 @@ static void on_listed(const struct map *volumes, const char *error, void *userda
 	transfer->inventory = NULL;
 	if (!has_place(transfer, error))
 		return;
-	if (!volume && order->create)
+	if (!volume && order->create) {
 		create(transfer);
-	else if (!transfer_find(transfer, volumes, error, transfer->name))
 		return;
-	else if (!volume->in_pool)
+	}
+	volume = transfer_find(transfer, volumes, error, transfer->name);
+	if (!volume)
+		return;
+	if (!volume->in_pool)
 		transfer_fail(transfer, hint, "the engine has a volume %s that is not in the pool",
 			      transfer->name);
 	else if (set_marks(transfer))

@@ -107,8 +107,12 @@ static int remove_all(struct ployzctl *ctl, const struct deploy_options *options
 		return services.code;
 	}
 	code = deletion_run(&deletion);
-	if (at && at->head->lineage && code != EXIT_INTERRUPTED)
-		code = secret_copies_remove(ctl, ns) ?: code;
+	if (at && at->head->lineage && code != EXIT_INTERRUPTED) {
+		int secrets_code = secret_copies_remove(ctl, ns);
+
+		if (secrets_code)
+			code = secrets_code;
+	}
 	/* The services are removed, so the exit code must not say that nothing was committed. */
 	if (code && code != EXIT_UNKNOWN && code != EXIT_INTERRUPTED && services.sequence)
 		return EXIT_CLEANUP_PENDING;

@@ -45,9 +45,12 @@ static int refuse_mounted(const struct deletion *deletion, const char *what)
 
 static bool is_guarded(const struct inventory *inventory)
 {
-	for (size_t i = 0; i < inventory->n_items; i++)
-		if (inventory->items[i].state == ITEM_LIVE && inventory->items[i].copy->guarded)
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+
+		if (item->state == ITEM_LIVE && item->copy && item->copy->guarded)
 			return true;
+	}
 	return false;
 }
 

@@ -9,8 +9,10 @@ static void add_row(struct table *table, const struct inventory_item *item)
 	_cleanup_free_ char *size = inventory_size(item), *users = inventory_users(item);
 	const struct capture *capture = item->copy ? item->copy->capture : NULL;
 	_cleanup_free_ char *age = capture ? age_of(capture->taken, time_now_usec()) : NULL;
-	int driver = record ? record->driver : item->copy->driver;
+	int driver = item->copy ? item->copy->driver : VOLUME_AUTO;
 
+	if (record)
+		driver = record->driver;
 	table_row(table, name, item->machine, item_state_names[item->state],
 		  volume_driver_names[driver == VOLUME_AUTO ? VOLUME_DIR : driver], size, users,
 		  capture ? capture->name : NULL, age, generation,
