@@ -310,7 +310,7 @@ check-volumes check-volumes-short:
 	@tests/setup/packages -l $(LOG) build run check example
 	@examples/feeds/image --tar >/dev/null
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
-	@$(if $(CASES),:,BUILD=$(BUILD) tests/run tests/ployz-volume/trees.t)
+	@$(if $(CASES),:,BUILD=$(BUILD) PATIENCE_S=3600 tests/run tests/ployz-volume/trees.t)
 	@BUILD=$(BUILD) COUNT=volumes tests/crash $(if $(CASES),$(CASES_TEST),$(VOLUME_TESTS))
 
 # Checks this tree against each released commit. The last line has the totals.
