@@ -3,6 +3,8 @@
 #include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
 
+#define STARTED_OUTSIDE "it was started outside Ployz"
+
 #define MESSAGE_TRANSITION "5d1c9d0c6f0b4f2f8f1c6f7d3b1e9a42"
 
 static void on_restart(void *userdata);
@@ -309,6 +311,9 @@ bool control_died(struct control *control, int64_t exit_code)
 	if (never_ready || !will_restart)
 		return control_verdict(control, will_restart ? EVENT_DIED : EVENT_ENDED, reason);
 	arm_restart(control);
+	/* The state stays the same, but how the process was started no longer explains it. */
+	if (fact->state == INSTANCE_UNREADY && streq(fact->reason, STARTED_OUTSIDE))
+		facts_state(control->agentd->facts, fact, INSTANCE_UNREADY, reason, NULL);
 	return control_event(control, EVENT_DIED, reason);
 }
 
@@ -427,8 +432,7 @@ static void mark_restarted(struct control *control, const struct container_seen 
 	if (control->fact->state != INSTANCE_FAILED || !seen->running ||
 	    !was_ready(control, seen) || control->want != WANT_RUN || control->halt_wanted)
 		return;
-	facts_state(control->agentd->facts, control->fact, INSTANCE_UNREADY,
-		    "it was started outside Ployz", NULL);
+	facts_state(control->agentd->facts, control->fact, INSTANCE_UNREADY, STARTED_OUTSIDE, NULL);
 }
 
 /* Returns false if the control was freed. */
@@ -452,7 +456,7 @@ static bool apply_inspection(struct control *control, struct container_seen *see
 	/* When dockerd starts, it starts every container whose restart policy is `always`. */
 	if (seen->running && control->fact->state == INSTANCE_STOPPED && !control->start_wanted) {
 		control->want = MAX2(control->want, WANT_STOP);
-		return control_event(control, EVENT_RESTARTED, "it was started outside Ployz");
+		return control_event(control, EVENT_RESTARTED, STARTED_OUTSIDE);
 	}
 	if (control->want != WANT_RUN || control->start_wanted)
 		return true;
