@@ -413,7 +413,8 @@ static bool apply_ended(struct control *control, const struct container_seen *se
 		control_start(control);
 		return true;
 	}
-	if (due && !seen->restarting)
+	/* The freezer starts a container again that it has stopped. */
+	if (due && !seen->restarting && !freezer_knows(control->agentd->freezer, seen->id))
 		return left_ended(control, seen->instance->exit_code);
 	return control_died(control, seen->instance->exit_code);
 }
