@@ -1,6 +1,8 @@
 /* Runs rsync in the sandbox, as the sender or the receiver of a pass. */
 #include <fcntl.h>
 #include <linux/capability.h>
+#include <poll.h>
+#include <signal.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 
@@ -12,6 +14,7 @@
  * limit, the checksums of such small blocks would need too much memory. */
 #define PAGE_BYTES 8192
 #define PAGED_FILE_MAX (4ll << 30)
+#define STALL_MS 5000 /* the sender is interrupted after this long without progress */
 
 /* clang-format off */
 static const char *const send_options[] = {
@@ -23,7 +26,7 @@ static const char *const send_options[] = {
 	"--filter=+x_user.*", "--filter=+x_security.capability", "--filter=-x_*",
 	"--delete", /* passes the filter to the receiver; deletes nothing without recursion */
 	"--no-motd", "--sockopts=TCP_NODELAY",
-	"--timeout=600", /* rsync blocks if a file that it has listed becomes a FIFO */
+	"--timeout=600",
 	NULL,
 };
 /* clang-format on */
@@ -34,7 +37,8 @@ struct run {
 	int output;
 	pid_t pids[2];
 	size_t n_pids;
-	int error; /* the first errno of starting them, or 0 */
+	int error;		     /* the first errno of starting them, or 0 */
+	const _Atomic int64_t *sent; /* bytes; set if the last process is a sender */
 };
 
 static void run_open(struct run *run)
@@ -44,6 +48,8 @@ static void run_open(struct run *run)
 	*run = (struct run){ .output = reader < 0 ? -1 : open(SANDBOX_LOG, O_WRONLY | O_CLOEXEC) };
 	if (run->output < 0 || fcntl(reader, F_SETFL, 0) < 0 || !(run->log = fdopen(reader, "r")))
 		run->error = errno;
+	else
+		setbuf(run->log, NULL); /* so that poll() sees every line */
 }
 
 static void run_add(struct run *run, char *const *argv, uint64_t capabilities, int input)
@@ -58,6 +64,22 @@ static void run_add(struct run *run, char *const *argv, uint64_t capabilities, i
 		run->pids[run->n_pids++] = pid;
 }
 
+/* The sender blocks in open() if a file that it has listed has become a FIFO. It catches SIGCHLD
+ * without restarting the call, and then leaves that file to the next pass. */
+static void await_line(const struct run *run)
+{
+	struct pollfd log = { .fd = fileno(run->log), .events = POLLIN };
+
+	while (run->sent) {
+		int64_t before = *run->sent;
+
+		if (poll(&log, 1, STALL_MS) != 0)
+			break;
+		if (*run->sent == before)
+			kill(run->pids[run->n_pids - 1], SIGCHLD);
+	}
+}
+
 static int run_wait(struct run *run, struct failure *failure)
 {
 	_cleanup_(verdict_clear) struct verdict verdict = { 0 };
@@ -69,7 +91,7 @@ static int run_wait(struct run *run, struct failure *failure)
 	closep(&run->output);
 	if (run->error)
 		return fail_errno(failure, run->error, "start rsync");
-	while (getline(&line, &room, log) > 0)
+	for (await_line(run); getline(&line, &room, log) > 0; await_line(run))
 		verdict_read(&verdict, line);
 	for (size_t i = 0; i < run->n_pids && r == 0; i++) {
 		int status;
@@ -123,6 +145,7 @@ static int send_pass(struct run *run, const struct work *work, const struct chan
 	if (r < 0)
 		return fail_errno(failure, -r, "connect rsync to the stream");
 	run_add(run, argv, CAN_READ, fileno(changes->paths));
+	run->sent = &work->report->done_bytes;
 	r = run_wait(run, failure);
 	relay_finish(&relay, r == 0);
 	return r;

@@ -53,6 +53,9 @@ static bool is_race(const char *line, int error)
 	if (error == EACCES && str_starts(line, "rsync: [generator] get_acl: ") &&
 	    strstr(line, ", ACL_TYPE_DEFAULT): "))
 		return true;
+	/* rsync.c interrupts the opening of a FIFO. */
+	if (error == EINTR && str_starts(line, "rsync: [sender] send_files failed to open "))
+		return true;
 	return str_starts(line, "rsync: [sender] ") &&
 	       (error == ENODATA || error == EISDIR || error == ENXIO || error == EINVAL ||
 		error == ERANGE || error == EACCES);

@@ -107,4 +107,21 @@ is "$(echo "$out" | grep -c '"failed".*the disk of the new copy is full')" 2 'an
 mount -o remount,nr_inodes=100 "$small"
 ok 'the pass succeeds when there is room' copy_pass "$from" "$small"
 ok 'and loses nothing' same_trees "$from" "$small"
+
+# --- a listed file that becomes a FIFO before rsync opens it
+
+mkdir "$disk/fifo" "$disk/fifo-copy"
+echo first >"$disk/fifo/a"
+head -c 24M /dev/urandom >"$disk/fifo/b"
+echo last >"$disk/fifo/c"
+copy_pass "$disk/fifo" "$disk/fifo-copy" 6000000 >"$work/pass" &
+passing=$!
+within 30 test -e "$disk/fifo-copy/a"
+rm "$disk/fifo/c"
+mkfifo "$disk/fifo/c"
+ok 'a file becomes a FIFO: the pass ends' within 60 gone $passing
+wait $passing
+is $? 0 'a file becomes a FIFO: and succeeds'
+ok 'a file becomes a FIFO: the next pass succeeds' copy_pass "$disk/fifo" "$disk/fifo-copy"
+ok 'a file becomes a FIFO: and loses nothing' same_trees "$disk/fifo" "$disk/fifo-copy"
 done_testing

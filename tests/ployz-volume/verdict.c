@@ -28,6 +28,9 @@ static const struct {
 	  "rsync: [generator] get_acl: sys_acl_get_file(a, ACL_TYPE_ACCESS): Permission denied "
 	  "(13)",
 	  23, "get_acl" },
+	{ "a file that became a FIFO",
+	  "rsync: [sender] send_files failed to open \"/a\": Interrupted system call (4)", 23,
+	  NULL },
 	{ "a read error", "rsync: [sender] read errors mapping \"/a\": Input/output error (5)", 23,
 	  "Input/output error" },
 	{ "an error of the receiver, which exits with 0",
