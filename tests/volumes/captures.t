@@ -186,7 +186,8 @@ judge_branch() {
 	within "$RECOVERY_S" branch_is_gone || wrong "the failed branch has left a container or $(copies "$copy")"
 	[ ! -s "$spaces/$copy/violations" ] || wrong "$(cat "$spaces/$copy/violations")"
 	case $(ctl_code "$out") in
-	9 | 137) ;;
+	# A command that was killed cannot remove its secret, and the next round uses this name again.
+	9 | 137) ctl secret rm "$copy/password" --yes >/dev/null 2>&1 </dev/null ;;
 	*) ! ctl secret ls "$copy" 2>&1 </dev/null | grep -q "$copy/password" || wrong 'the failed branch has left a secret' ;;
 	esac
 }
