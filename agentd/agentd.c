@@ -22,6 +22,11 @@ static const struct config_row rows[] = {
 	  "ployz-mesh", "NAME", "name of the mesh device", 0, 0 },
 	{ "gateway-http", CONFIG_STRV, offsetof(struct agentd_config, gateway_http), "*:80",
 	  "ADDRESS:PORT", "gateway HTTP address that containers may connect to", 0, 0 },
+	{ "gateway-address", CONFIG_STRING, offsetof(struct agentd_config, gateway_address), "*",
+	  "ADDRESS", "address of the tcp routes that containers may connect to", 0, 0 },
+	{ "mtu", CONFIG_INT, offsetof(struct agentd_config, mtu), NULL, "BYTES",
+	  "limit that meshd applies; if set, a network in use may keep a larger MTU", 1280,
+	  MESH_MTU_DEFAULT },
 	{ "machine-port", CONFIG_STRV, offsetof(struct agentd_config, machine_port), NULL,
 	  "PORT[/udp]", "additional port on this machine that containers may connect to", 0, 0 },
 	{ "temporary-filter", CONFIG_BOOL, offsetof(struct agentd_config, temporary_filter), NULL,
@@ -40,6 +45,26 @@ static const struct config_row rows[] = {
 static void config_freep(struct agentd_config *config)
 {
 	config_clear(rows, config);
+}
+
+/* The saved packet filter is restored whatever the other values are. */
+static int check_values(const void *values)
+{
+	const struct agentd_config *config = values;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (config->restore_filter)
+		return 0;
+	if (config->btrfs_pool && config->btrfs_pool[0] != '/') {
+		log_error("cannot use btrfs-pool %s: it is not an absolute path",
+			  config->btrfs_pool);
+		return -EINVAL;
+	}
+	if (engine_check_address(config->engine, &failure) < 0) {
+		log_failure(&failure);
+		return -EINVAL;
+	}
+	return filter_check_values(config);
 }
 
 /* --- handlers for events from the lower layers */
@@ -239,12 +264,6 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int r;
 
-	if (config->btrfs_pool && config->btrfs_pool[0] != '/') {
-		log_error("cannot use btrfs-pool %s: it is not an absolute path",
-			  config->btrfs_pool);
-		free(steal(agentd));
-		return -EINVAL;
-	}
 	agentd->daemon = daemon;
 	agentd->config = config;
 	TAILQ_INIT(&agentd->seals);
@@ -269,6 +288,8 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 		r = locks_load(agentd);
 	if (r >= 0)
 		r = unconfirmed_load(agentd);
+	if (r >= 0)
+		r = image_ids_load(&agentd->image_ids, config->daemon.state);
 	if (r >= 0)
 		r = migrated_load(config->daemon.state, &agentd->migrated);
 	if (r >= 0)
@@ -307,6 +328,7 @@ void agentd_free(struct agentd *agentd)
 		return;
 	applied_end(agentd);
 	follow_stop(agentd);
+	trial_free(agentd);
 	filter_free(steal(agentd->filter));
 	map_clear(&agentd->unconfirmed, free);
 	commands_free(agentd->commands);
@@ -320,6 +342,7 @@ void agentd_free(struct agentd *agentd)
 	runs_free(agentd->runs);
 	logs_free(agentd->logs);
 	images_free(agentd->images);
+	image_ids_clear(&agentd->image_ids);
 	transfer_teardown(agentd);
 	freezer_free(agentd->freezer);
 	exports_free(agentd->exports);
@@ -383,7 +406,7 @@ static int run(int argc, char **argv)
 	/* Wipe JSON memory when it is freed, because engine requests and answers can contain
 	 * secrets. */
 	json_set_alloc_funcs(malloc, free_wiped);
-	r = daemon_new("agentd", SUMMARY, rows, &config, argc, argv, &daemon);
+	r = daemon_new("agentd", SUMMARY, rows, check_values, &config, argc, argv, &daemon);
 	if (r <= 0)
 		return r;
 	if (config.restore_filter)

@@ -46,6 +46,8 @@ struct agentd_config {
 	char *wireguard;       /* `none`: there is no mesh between the machines */
 	char *wireguard_device;
 	char **gateway_http;   /* the gateway's HTTP listen addresses */
+	char *gateway_address; /* the listen address of tcp routes */
+	int64_t mtu;	       /* the operator's limit for the mesh; 0: none */
 	char **machine_port;   /* additional host ports that containers may connect to */
 	bool temporary_filter; /* remove the packet filter when agentd exits */
 	bool restore_filter;   /* only load the saved packet filter, then exit */
@@ -85,6 +87,10 @@ void list_fenced(struct agentd *agentd, struct bus_call *call, const char *ns);
 void list_instances(const struct agentd *agentd, const char *ns, struct instance **instances,
 		    size_t *count);
 
+/* --- obstacles.c */
+/* Fills `obstacles` and `unenforced`. */
+void obstacles_list(const struct agentd *agentd, struct agent_listed *listed);
+
 /* --- follow.c */
 /* Starts to follow the member record, the policies and the entries that the packet filter needs. */
 void follow_start(struct agentd *agentd);
@@ -117,7 +123,9 @@ struct agentd {
 	struct heads *heads;
 	struct commands *commands;
 	struct queries *queries;
+	struct trial *trial; /* NULL: the firewall is not being tested */
 	struct images *images;
+	struct image_ids image_ids;
 	struct tickets *tickets;
 	struct exports *exports;
 	struct transfers transfers;

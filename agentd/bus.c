@@ -667,6 +667,7 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_AGENT_FENCE, on_fence },
 		{ SUBJECT_AGENT_LIST, on_list },
 		{ SUBJECT_AGENT_LOGS, on_logs },
+		{ SUBJECT_AGENT_FIREWALL, trial_serve },
 		{ SUBJECT_IMAGE_COPY, on_image_copy },
 		{ SUBJECT_IMAGE_OFFER, on_image_offer },
 		{ SUBJECT_AGENT_APPLIED, on_applied },

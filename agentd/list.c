@@ -58,16 +58,15 @@ static void finish(struct listing *listing)
 	free(listing);
 }
 
-static void on_image(const struct engine_answer *answer, void *userdata)
+static void on_image(_unused_ const struct engine_answer *answer, const struct image_seen *seen,
+		     void *userdata)
 {
 	struct image_query *query = userdata;
 	struct listing *listing = query->listing;
 
-	if (engine_ok(answer)) {
-		struct image_seen *seen = &listing->listed.images[query->index];
-
-		seen->digest = xstrdup(json_string_value(json_object_get(answer->json, "Id")));
-		seen->reference = images_reference(answer->json, seen->image);
+	if (seen) {
+		codec_clear(&image_seen_schema, &listing->listed.images[query->index]);
+		codec_copy_into(&image_seen_schema, &listing->listed.images[query->index], seen);
 	}
 	free(query);
 	finish(listing);
@@ -76,12 +75,10 @@ static void on_image(const struct engine_answer *answer, void *userdata)
 static void ask_images(struct listing *listing, char *const *images)
 {
 	for (; images && *images; images++) {
-		_cleanup_free_ char *name = http_escape(*images, "/:@");
-		_cleanup_free_ char *path = xasprintf("/images/%s/json", name);
 		struct image_query *query;
 		struct image_seen *seen;
 
-		if (!*name)
+		if (!**images)
 			continue;
 		query = xcalloc(1, sizeof(*query));
 		seen = array_add(listing->listed.images, listing->listed.n_images);
@@ -89,8 +86,7 @@ static void ask_images(struct listing *listing, char *const *images)
 		query->listing = listing;
 		query->index = listing->listed.n_images - 1;
 		listing->pending++;
-		engine_ask(listing->agentd->engine, "GET", path, NULL, ENGINE_INFO_USEC, on_image,
-			   query, NULL);
+		image_lookup(listing->agentd, *images, ENGINE_INFO_USEC, on_image, query);
 	}
 }
 
@@ -198,6 +194,7 @@ void list_answer(struct agentd *agentd, struct bus_call *call, const struct agen
 
 	disk_space(agentd, &listing->listed);
 	add_reservations(agentd, &listing->listed);
+	obstacles_list(agentd, &listing->listed);
 	if (!agentd->engine->up) {
 		finish(listing);
 		return;

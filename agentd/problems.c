@@ -32,8 +32,8 @@ static void check_engine(const struct engine *engine, struct problem_list *list)
 	if (engine->unsupported)
 		problem_add(list,
 			    "cannot use the container engine at %s: its version is not supported: "
-			    "%s; install Docker 20.10 to 28, or Podman 4 or newer",
-			    engine->socket, engine->error);
+			    "%s; %s",
+			    engine->socket, engine->error, engine->unsupported);
 	else if (error)
 		problem_add(list,
 			    "cannot reach the container engine at %s: %s; run `systemctl restart "

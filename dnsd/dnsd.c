@@ -19,6 +19,19 @@ static void config_freep(struct dnsd_config *config)
 	config_clear(rows, config);
 }
 
+static int check_values(const void *values)
+{
+	const struct dnsd_config *config = values;
+	_cleanup_free_ struct address *upstreams = NULL;
+	struct address address;
+	size_t count = 0;
+
+	for (char **text = config->listen; text && *text; text++)
+		if (listen_parse(*text, &address) < 0)
+			return -EINVAL;
+	return resolvers_configured(config, &upstreams, &count);
+}
+
 struct dnsd *dnsd_new(struct daemon *daemon, const struct dnsd_config *config)
 {
 	struct dnsd *dnsd = xcalloc(1, sizeof(*dnsd));
@@ -50,6 +63,7 @@ void dnsd_free(struct dnsd *dnsd)
 	listen_free(dnsd);
 	map_clear(&dnsd->shares, free);
 	zone_free(dnsd->zone);
+	free(dnsd->resolv_conf);
 	free(dnsd->batch);
 	memo_free(dnsd->memo);
 	free(dnsd);
@@ -89,7 +103,7 @@ static int run(int argc, char **argv)
 	_cleanup_(dnsd_freep) struct dnsd *dnsd = NULL;
 	int r;
 
-	r = daemon_new("dnsd", SUMMARY, rows, &config, argc, argv, &daemon);
+	r = daemon_new("dnsd", SUMMARY, rows, check_values, &config, argc, argv, &daemon);
 	if (r <= 0)
 		return r;
 	dnsd = dnsd_new(daemon, &config);

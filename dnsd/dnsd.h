@@ -129,6 +129,7 @@ struct dnsd {
 	struct timer *defer_timer; /* earliest deadline of a deferred query */
 	struct map shares;	   /* client → struct share */
 	struct forward *forward;
+	char *resolv_conf;	/* the text that was last read; NULL: none */
 	client_fn forward_done; /* receives the answer to a forwarded query */
 	const struct attempt_ops *attempt_ops;
 	struct udp_port *ports[FORWARD_UPSTREAMS]; /* per upstream: port for new queries */
@@ -151,6 +152,8 @@ void served_report(struct dnsd *dnsd);
 
 /* --- listen.c */
 
+/* Parses a value of `dns-listen`. Returns 0, or a negative errno after logging the reason. */
+int listen_parse(const char *text, struct address *ret);
 /* Listens on the configured addresses. Returns 0, or a negative errno after logging the reason. */
 int listen_start(struct dnsd *dnsd, const struct listen_ops *ops);
 /* Listens on the bridge's address, if this machine's subnet is known. */
@@ -204,11 +207,21 @@ bool defer_query(struct dnsd *dnsd, const struct client *client, uint32_t addres
 void defer_settled(struct dnsd *dnsd);
 void defer_free(struct dnsd *dnsd);
 
+/* --- resolvers.c: the caller frees *ret, also after a failure */
+
+#define RESOLV_CONF "/etc/resolv.conf"
+/* Parses the option `forward`. Returns 0, or a negative errno after logging the reason. */
+int resolvers_configured(const struct dnsd_config *config, struct address **ret, size_t *ret_count);
+/* Reads RESOLV_CONF. Returns true if its resolvers are not the current upstreams. */
+bool resolvers_reread(struct dnsd *dnsd, struct address **ret, size_t *ret_count);
+
 /* --- upstream.c */
 
 /* Sets up the upstreams from the configuration or /etc/resolv.conf. `done` receives the answers.
  * Returns 0, or a negative errno after logging the reason. */
 int upstream_start(struct dnsd *dnsd, client_fn done);
+/* Replaces the upstreams, and empties the cache. */
+void upstream_set(struct dnsd *dnsd, const struct address *addresses, size_t count);
 /* Probes the looping, unresponsive and TCP-only upstreams, each at most once per PROBE_USEC. */
 void upstream_probe(struct dnsd *dnsd);
 /* Forwards a query. Returns true if the answer in `out`, of *ret_size bytes, must be sent now;

@@ -142,6 +142,17 @@ static char *bridge_error(const char *address, int error)
 		address);
 }
 
+int listen_parse(const char *text, struct address *ret)
+{
+	if (address_parse(text, DNSD_PORT, ret) >= 0 && !address_is_wildcard(ret))
+		return 0;
+	log_error(
+		"cannot listen on '%s': not a specific IP address; set dns-listen to a value such "
+		"as 127.0.0.1:53 or [::1]:53",
+		text);
+	return -EINVAL;
+}
+
 int listen_start(struct dnsd *dnsd, const struct listen_ops *ops)
 {
 	dnsd->listen_ops = ops;
@@ -152,14 +163,10 @@ int listen_start(struct dnsd *dnsd, const struct listen_ops *ops)
 	for (char **text = dnsd->config->listen; text && *text; text++) {
 		_cleanup_free_ char *formatted = NULL, *message = NULL;
 		struct address address;
-		int r = address_parse(*text, DNSD_PORT, &address);
+		int r = listen_parse(*text, &address);
 
-		if (r < 0 || address_is_wildcard(&address)) {
-			log_error("cannot listen on '%s': not a specific IP address; set "
-				  "dns-listen to a value such as 127.0.0.1:53 or [::1]:53",
-				  *text);
-			return -EINVAL;
-		}
+		if (r < 0)
+			return r;
 		r = listener_add(dnsd, &address, false);
 		formatted = address_format(&address);
 		if (r < 0) {

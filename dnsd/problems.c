@@ -80,16 +80,30 @@ static void check(struct problem_list *list, void *userdata)
 		problem_raise(list,
 			      "containers cannot resolve names outside ployz.internal: no upstream "
 			      "resolver answers; correct /etc/resolv.conf, or set `forward`");
+	if (!dnsd->config->forward && !dnsd->forward->n_upstreams)
+		problem_add(list,
+			    "containers cannot resolve names outside ployz.internal: " RESOLV_CONF
+			    " lists no usable resolver; correct that file, or set `forward` (to "
+			    "`none` if there is no resolver)")
+			->advisory = true;
 	check_projection(list, dnsd->projection);
 	check_machines(dnsd, list);
 	check_zone(served_zone(dnsd), list);
 }
 
-/* Without this probe, a recovered upstream would be noticed only at the next client query. */
+/* DHCP clients rewrite the list of resolvers. Without the probe, a recovered upstream would be
+ * noticed only at the next client query. */
 static void poll_upstreams(void *userdata)
 {
 	struct dnsd *dnsd = userdata;
+	_cleanup_free_ struct address *addresses = NULL;
+	size_t count = 0;
 
+	if (!dnsd->config->forward && resolvers_reread(dnsd, &addresses, &count)) {
+		log_notice(RESOLV_CONF " has changed; forwarding to %zu resolver%s", count,
+			   count == 1 ? "" : "s");
+		upstream_set(dnsd, addresses, count);
+	}
 	if (upstreams_fail(dnsd->forward))
 		upstream_probe(dnsd);
 }

@@ -3,8 +3,6 @@
 
 #include <sodium.h>
 
-#define RESOLV_CONF "/etc/resolv.conf"
-
 static void ask_next(struct dnsd *dnsd, struct forward_query *query);
 static void end_probe(struct dnsd *dnsd, struct forward_query *query);
 
@@ -382,60 +380,19 @@ bool upstream_query(struct dnsd *dnsd, const struct client *client, struct share
 	return false;
 }
 
-/* --- configuration */
+/* --- the set of upstreams */
 
-static size_t from_resolv_conf(struct dnsd *dnsd, struct address **ret)
+/* The clients that wait for the previous upstreams get SERVFAIL, and ask again. */
+void upstream_set(struct dnsd *dnsd, const struct address *addresses, size_t count)
 {
-	_cleanup_(strv_freep) char **others = NULL;
-	_cleanup_free_ char *text = NULL;
-	size_t count = 0, kept = 0;
-	int r = file_read(RESOLV_CONF, 1024 * 1024, &text, NULL);
-
-	*ret = NULL;
-	if (r < 0)
-		log_errno(LOG_WARNING, r,
-			  "cannot read " RESOLV_CONF "; refusing queries for other zones");
-	else
-		count = addresses_of_resolv_conf(text, ret, &others);
-	for (char **other = others; other && *other; other++)
-		log_warning("cannot forward to '%s' listed in " RESOLV_CONF
-			    ": not a usable IP address; using the other resolvers",
-			    *other);
-	for (size_t i = 0; i < count && kept < FORWARD_UPSTREAMS; i++)
-		if (!listen_is_own(dnsd, &(*ret)[i]))
-			(*ret)[kept++] = (*ret)[i];
-	if (r >= 0 && !kept)
-		log_warning("cannot forward queries: " RESOLV_CONF
-			    " lists no usable resolver; refusing queries for other zones");
-	return kept;
-}
-
-/* Returns 0, or a negative errno after logging the reason. */
-static int add_configured(struct dnsd *dnsd, const char *text, struct address **addresses,
-			  size_t *count)
-{
-	struct address address;
-
-	if (address_parse(text, DNSD_PORT, &address) < 0 || address_is_wildcard(&address)) {
-		log_error("cannot forward to '%s': not an IP address; set `forward` to a value "
-			  "such as 192.0.2.1, 192.0.2.1:53 or `none`",
-			  text);
-		return -EINVAL;
-	}
-	if (listen_is_own(dnsd, &address)) {
-		log_error("cannot forward to %s: dnsd itself listens on that address; set "
-			  "`forward` to another resolver",
-			  text);
-		return -ELOOP;
-	}
-	if (*count == FORWARD_UPSTREAMS) {
-		log_error("cannot forward to %s: at most %d resolvers are allowed; remove one from "
-			  "`forward`",
-			  text, FORWARD_UPSTREAMS);
-		return -E2BIG;
-	}
-	*array_add(*addresses, *count) = address;
-	return 0;
+	while (dnsd->forward && !TAILQ_EMPTY(&dnsd->forward->by_due))
+		give_up(dnsd, TAILQ_FIRST(&dnsd->forward->by_due));
+	forward_free(dnsd->forward);
+	cache_free(dnsd->cache);
+	dnsd->cache = cache_new();
+	dnsd->forward = forward_new(addresses, count);
+	for (size_t i = 0; i < count; i++)
+		probe(dnsd, i);
 }
 
 int upstream_start(struct dnsd *dnsd, client_fn done)
@@ -443,24 +400,16 @@ int upstream_start(struct dnsd *dnsd, client_fn done)
 	static const struct attempt_ops ops = { .received = on_received, .failed = on_failed };
 	_cleanup_free_ struct address *addresses = NULL;
 	size_t count = 0;
-	int r;
+	int r = resolvers_configured(dnsd->config, &addresses, &count);
 
-	if (!dnsd->config->forward)
-		count = from_resolv_conf(dnsd, &addresses);
-	for (char **text = dnsd->config->forward; text && *text; text++) {
-		if (streq(*text, "none"))
-			continue;
-		r = add_configured(dnsd, *text, &addresses, &count);
-		if (r < 0)
-			return r;
-	}
+	if (r < 0)
+		return r;
 	dnsd->forward_done = done;
 	dnsd->attempt_ops = &ops;
-	dnsd->cache = cache_new();
-	dnsd->forward = forward_new(addresses, count);
 	dnsd->forward_timer = timer_new(dnsd->loop, on_timer, dnsd);
-	for (size_t i = 0; i < count; i++)
-		probe(dnsd, i);
+	if (!dnsd->config->forward)
+		resolvers_reread(dnsd, &addresses, &count);
+	upstream_set(dnsd, addresses, count);
 	return 0;
 }
 

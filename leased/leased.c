@@ -68,7 +68,7 @@ static int run(int argc, char **argv)
 	_cleanup_(leased_freep) struct leased *leased = NULL;
 	int r;
 
-	r = daemon_new("leased", SUMMARY, rows, &config, argc, argv, &daemon);
+	r = daemon_new("leased", SUMMARY, rows, NULL, &config, argc, argv, &daemon);
 	if (r <= 0)
 		return r;
 	r = daemon_open_bus(daemon);

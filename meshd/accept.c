@@ -150,6 +150,7 @@ static void on_polled(struct poll *result, void *userdata)
 	}
 	accepting->foreign = verdict.state == STORE_FOREIGN;
 	accepting->generation = store_accept_generation(known, poll);
+	lost_accept(meshd, accepting->generation);
 	log_notice("accepting the store as generation %lld at the request of %s%s%s%s %s%s",
 		   (long long)accepting->generation,
 		   request->operator_ ? request->operator_ : "an operator",

@@ -152,7 +152,7 @@ static void add_mirror(struct meshd *meshd, enum streams_id id)
 	struct operations *operations = meshd->operations;
 	bool stalled = mirror_stalled(&meshd->stalls[id], mirror, stream, boot_now_usec());
 
-	if (rebuild_is_of(meshd, id))
+	if (rebuild_is_of(meshd, id) || !lost_is_settled(meshd, id))
 		return;
 	switch (mirror_decide(mirror, stream, meshd->marker, streams_rows[id].per_subject,
 			      stalled)) {
@@ -409,6 +409,7 @@ static void on_polled(struct poll *poll, void *userdata)
 	meshd->polling = NULL;
 	poll_free(meshd->poll);
 	meshd->poll = poll;
+	lost_polled(meshd);
 	marker_free(meshd->known);
 	meshd->known = store_known(meshd->marker, poll);
 	meshd->verdict = store_judge(meshd->marker, meshd->known, meshd->init, poll);

@@ -13,6 +13,7 @@ struct counting {
 	enum streams_id id;
 	bool mirror;
 	int64_t highest; /* largest number of entries on one subject; -1: unknown */
+	size_t offset;	 /* subjects on the pages that were read */
 	struct bus_request *request;
 };
 struct compaction {
@@ -141,29 +142,42 @@ static int64_t highest_count(const json_t *info)
 	return highest;
 }
 
+static void count_page(struct counting *counting);
+
 static void on_count(_unused_ const struct failure *failure, const json_t *info, void *userdata)
 {
 	struct counting *counting = userdata;
 	struct compaction *compaction = counting->compaction;
+	size_t page = json_object_size(json_object_get(json_object_get(info, "state"), "subjects"));
 
 	counting->request = NULL;
-	counting->highest = info ? highest_count(info) : -1;
-	if (--compaction->left == 0)
+	counting->highest = info ? MAX2(counting->highest, highest_count(info)) : -1;
+	counting->offset += page;
+	if (page &&
+	    (json_int_t)counting->offset < json_integer_value(json_object_get(info, "total")))
+		count_page(counting);
+	else if (--compaction->left == 0)
 		compaction->counted(compaction);
+}
+
+static void count_page(struct counting *counting)
+{
+	struct meshd *meshd = counting->compaction->meshd;
+
+	stream_info_subjects(meshd->bus, counting->mirror ? meshd->machine : STORE_DOMAIN,
+			     streams_rows[counting->id].name, counting->offset, STORE_ASK_USEC,
+			     on_count, counting, &counting->request);
 }
 
 static void count_all(void *userdata)
 {
 	struct compaction *compaction = userdata;
-	struct meshd *meshd = compaction->meshd;
 
 	compaction->left = compaction->n_counting;
 	for (size_t i = 0; i < compaction->n_counting; i++) {
-		struct counting *counting = &compaction->counting[i];
-
-		stream_info_subjects(meshd->bus, counting->mirror ? meshd->machine : STORE_DOMAIN,
-				     streams_rows[counting->id].name, STORE_ASK_USEC, on_count,
-				     counting, &counting->request);
+		compaction->counting[i].highest = -1;
+		compaction->counting[i].offset = 0;
+		count_page(&compaction->counting[i]);
 	}
 }
 

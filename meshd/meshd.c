@@ -39,8 +39,7 @@ static const struct config_row rows[] = {
 	  "PROGRAM", "nats-server binary whose version --prepare checks", 0, 0 },
 	{ "subnet", CONFIG_STRING, offsetof(struct meshd_config, subnet), "10.101.0.0/16",
 	  "NETWORK",
-	  "network for containers: 10.B.0.0/16 to claim any free /24, or a specific 10.B.N.0/24", 0,
-	  0 },
+	  "private network for containers: A.B.0.0/16 to claim any free /24, or A.B.N.0/24", 0, 0 },
 	{ "wireguard", CONFIG_STRING, offsetof(struct meshd_config, wireguard), "none", "KIND",
 	  "kind of mesh device: auto, kernel, userspace or none", 0, 0 },
 	{ "choose", CONFIG_STRING, offsetof(struct meshd_config, choose), NULL, "KIND",
@@ -51,6 +50,9 @@ static const struct config_row rows[] = {
 	  "ployz-mesh", "NAME", "name of the mesh device", 0, 0 },
 	{ "wireguard-port", CONFIG_INT, offsetof(struct meshd_config, wireguard_port), "51820",
 	  "PORT", "UDP port on which other machines reach this one", 1, 65535 },
+	{ "mtu", CONFIG_INT, offsetof(struct meshd_config, mtu), NULL, "BYTES",
+	  "largest packet that the mesh carries (default: derived from this machine's links)",
+	  MESH_MTU_MIN, MESH_MTU },
 	{ "needs-userspace", CONFIG_BOOL, offsetof(struct meshd_config, needs_userspace), NULL,
 	  NULL, "exit with status 0 if the mesh device needs a userspace program, otherwise 1", 0,
 	  0 },
@@ -62,6 +64,30 @@ static const struct config_row rows[] = {
 static void config_freep(struct meshd_config *config)
 {
 	config_clear(rows, config);
+}
+
+static int check_mode(const char *mode)
+{
+	if (wireguard_mode_parse(mode) >= 0)
+		return 0;
+	log_error("cannot use `wireguard = %s`: the value must be auto, kernel, userspace or none",
+		  mode);
+	return -EINVAL;
+}
+
+static int check_values(const void *values)
+{
+	const struct meshd_config *config = values;
+	struct subnet_pool pool;
+
+	if (subnet_pool_parse(config->subnet, &pool) < 0) {
+		log_error("cannot use subnet '%s': it must be " SUBNET_FORMS "; change `subnet`",
+			  config->subnet);
+		return -EINVAL;
+	}
+	if (check_mode(config->wireguard) < 0)
+		return -EINVAL;
+	return config->daemon.check ? prepare_check_values(config) : 0;
 }
 
 struct meshd *meshd_new(struct daemon *daemon, const struct meshd_config *config)
@@ -101,6 +127,7 @@ void meshd_free(struct meshd *meshd)
 	usage_free(meshd);
 	compact_free(meshd);
 	accept_free(meshd);
+	lost_free(meshd);
 	operators_free(meshd);
 	machines_free(meshd);
 	invites_free(meshd);
@@ -121,6 +148,8 @@ static int read_state(struct meshd *meshd)
 
 	if (r >= 0)
 		r = facts_note_read(state, &meshd->note, &failure);
+	if (r >= 0)
+		r = lost_load(meshd, &failure);
 	if (r >= 0)
 		r = revoked_new(meshd, &meshd->revoked, &failure);
 	if (r < 0)
@@ -183,25 +212,14 @@ static int run(int argc, char **argv)
 	_cleanup_(config_freep) struct meshd_config config = { 0 };
 	_cleanup_(daemon_freep) struct daemon *daemon = NULL;
 	_cleanup_(meshd_freep) struct meshd *meshd = NULL;
-	struct subnet_pool pool;
 	int r;
 
-	r = daemon_new("meshd", SUMMARY, rows, &config, argc, argv, &daemon);
+	r = daemon_new("meshd", SUMMARY, rows, check_values, &config, argc, argv, &daemon);
 	if (r <= 0)
 		return r;
-	if (subnet_pool_parse(config.subnet, &pool) < 0) {
-		log_error("cannot use subnet '%s': it must be 10.B.0.0/16 or 10.B.N.0/24; change "
-			  "--subnet",
-			  config.subnet);
-		return -EINVAL;
-	}
 	choice_begin(&config);
-	if (wireguard_mode_parse(config.wireguard) < 0) {
-		log_error("cannot use `wireguard = %s`: the value must be auto, kernel, userspace "
-			  "or none",
-			  config.wireguard);
+	if (check_mode(config.wireguard) < 0)
 		return -EINVAL;
-	}
 	if (config.needs_userspace)
 		return needs_userspace(&config) ? 0 : -ENOTSUP;
 	if (config.run_userspace)
@@ -220,7 +238,7 @@ static int run(int argc, char **argv)
 	if (r <= 0)
 		return r;
 	meshd = meshd_new(daemon, &config);
-	meshd->pool = pool;
+	subnet_pool_parse(config.subnet, &meshd->pool);
 	r = read_state(meshd);
 	if (r >= 0)
 		r = invites_start(meshd);

@@ -59,12 +59,13 @@ struct meshd_config {
 	char *bus_data;	    /* the local bus's JetStream directory */
 	char *store_data;   /* the store's JetStream directory */
 	char *nats_server;  /* name or path of the nats-server program */
-	char *subnet;	    /* 10.B.0.0/16 to claim any /24 in it, or a specific 10.B.N.0/24 */
+	char *subnet;	    /* A.B.0.0/16 to claim any /24 in it, or a specific A.B.N.0/24 */
 	char *wireguard;    /* auto, kernel, userspace; none: this machine has no mesh */
 	char *choose;	    /* with init or join: value for `wireguard` if the file has none */
 	bool no_device;	    /* with prepare: do not bring up the mesh device */
 	char *wireguard_device;
 	int64_t wireguard_port;
+	int64_t mtu;	      /* upper limit for the MTU of the mesh device; 0: none */
 	bool needs_userspace; /* only report whether the device needs a userspace program */
 	bool run_userspace;   /* execute the userspace WireGuard program */
 };
@@ -73,6 +74,8 @@ struct meshd_config {
 
 /* Returns 0, or a negative errno after logging the reason. */
 int meshd_prepare(const struct meshd_config *config);
+/* Validates the addresses of the servers. Returns like meshd_prepare(). */
+int prepare_check_values(const struct meshd_config *config);
 
 /* --- compact.c: store.compact, which lowers limits temporarily */
 
@@ -222,6 +225,7 @@ struct meshd {
 	bool started;		    /* the bootstrap has completed at least once */
 
 	struct lease_copy lease_copy;
+	struct lost lost;
 	struct rebuilding *rebuilding; /* the rebuild in progress; NULL: none */
 	bool bus_too_old;	       /* the local bus cannot read the snapshots of the store */
 	struct stall stalls[STREAMS_COUNT]; /* progress of each local mirror */

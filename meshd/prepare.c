@@ -146,14 +146,9 @@ static int make_operator(const struct meshd_config *config, const struct identit
 	return r < 0 ? r : identity_publish(daemon->credentials, identity);
 }
 
-int meshd_prepare(const struct meshd_config *config)
+int prepare_check_values(const struct meshd_config *config)
 {
-	const char *listen = bus_listen(config->daemon.bus);
-	_cleanup_(identity_clear) struct identity identity = { 0 };
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int r;
-
-	if (!listen) {
+	if (!bus_listen(config->daemon.bus)) {
 		log_error("cannot listen on %s: the local bus listens on loopback only; set --bus "
 			  "to an address such as nats://127.0.0.1:422",
 			  config->daemon.bus);
@@ -165,6 +160,18 @@ int meshd_prepare(const struct meshd_config *config)
 			  config->store_listen);
 		return -EINVAL;
 	}
+	return 0;
+}
+
+int meshd_prepare(const struct meshd_config *config)
+{
+	const char *listen = bus_listen(config->daemon.bus);
+	_cleanup_(identity_clear) struct identity identity = { 0 };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int r = prepare_check_values(config);
+
+	if (r < 0)
+		return r;
 	/* Files without secrets must be readable by every daemon; secret files get an explicit
 	 * mode. */
 	umask(022);

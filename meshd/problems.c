@@ -15,6 +15,7 @@ static void check_store(const struct meshd *meshd, struct problem_list *list)
 	problem_add_failure(list, &meshd->unreachable.reported);
 	problem_add_failure(list, &meshd->failing.reported);
 	tracker_check(meshd->tracker, list);
+	lost_check(meshd, list);
 }
 
 static bool device_is_missing(const struct mesh *mesh)

@@ -128,7 +128,8 @@ static char *by_arch(const struct placing *placing, const struct host *host)
 	const char *wanted = pairs_get(&placing->service->placement.labels, "arch");
 	const char *arch = host->view->probe->arch;
 
-	if (!wanted || pairs_get(&host->view->member->labels, "arch") || streq(arch, wanted))
+	if (!wanted || pairs_get(&host->view->member->labels, "arch") ||
+	    streq(arch_name(arch), arch_name(wanted)))
 		return NULL;
 	return xasprintf("its architecture is %s, not %s", arch ? arch : "unknown", wanted);
 }
@@ -143,6 +144,29 @@ static char *by_volume(const struct placing *placing, const struct host *host)
 	return why;
 }
 
+static char *by_obstacle(const struct placing *placing, const struct host *host)
+{
+	return obstacle_find(placing, host, NULL);
+}
+
+static char *by_address(const struct placing *placing, const struct host *host)
+{
+	if (placing->service->host_network || host->addresses_left > 0)
+		return NULL;
+	return xasprintf("all %d addresses of its containers' network are in use", HOST_ADDRESSES);
+}
+
+static char *by_image_arch(const struct placing *placing, const struct host *host)
+{
+	const struct image_seen *seen = build_on(placing, &placing->build, placing->source);
+
+	if (!seen || image_source(placing, host) || image_may_pull(placing, host))
+		return NULL;
+	return xasprintf("its architecture is %s, and image %s is built for %s",
+			 arch_name(host->view->probe->arch), placing->service->image,
+			 seen->arch ? seen->arch : arch_name(placing->source->view->probe->arch));
+}
+
 static char *by_image(const struct placing *placing, const struct host *host)
 {
 	const struct service *service = placing->service;
@@ -151,10 +175,9 @@ static char *by_image(const struct placing *placing, const struct host *host)
 		/* A digest always identifies the same image, whereas a tag may have been
 		 * reassigned. A relocation tries the tag, because the only machine with the image
 		 * may be the lost one; leased compares the id. */
-		if (host_has_digest(host, placing->pinned) ||
-		    (service->pull != PULL_NEVER &&
-		     (placing->source || strchr(service->image, '@') ||
-		      placing->planning->input->relocation)))
+		if (host_digest(host, placing) ||
+		    (service->pull != PULL_NEVER && (placing->source || placing->reference ||
+						     placing->planning->input->relocation)))
 			return NULL;
 		return xasprintf("it does not have image %s, which the service must run, and %s "
 				 "cannot be pulled by digest",
@@ -162,7 +185,7 @@ static char *by_image(const struct placing *placing, const struct host *host)
 	}
 	if (service->pull != PULL_NEVER || host_digest(host, placing))
 		return NULL;
-	if (host_has_image(host, service->image))
+	if (placing->source && build_named(placing, host))
 		return xasprintf("its image %s differs from the one on machine %s, and the service "
 				 "sets `pull: never`",
 				 service->image, placing->source->view->member->id);
@@ -277,6 +300,9 @@ static const struct {
 	[FILTER_PLACEMENT] = { by_placement, true, ".placement" },
 	[FILTER_ARCH] = { by_arch, true, ".placement.labels.arch" },
 	[FILTER_VOLUME] = { by_volume, true, ".mounts" },
+	[FILTER_OBSTACLE] = { by_obstacle, false, "" },
+	[FILTER_ADDRESS] = { by_address, false, "" },
+	[FILTER_IMAGE_ARCH] = { by_image_arch, false, ".image" },
 	[FILTER_IMAGE] = { by_image, false, ".image" },
 	[FILTER_PORT] = { by_port, false, ".publish" },
 	[FILTER_MEMORY] = { by_memory, false, ".resources.memory" },

@@ -175,17 +175,23 @@ static void on_manifests(const struct failure *failure, void *userdata)
 	part_done(g);
 }
 
-/* A pinned image is also requested by id, because its tag may have been removed or moved. */
+/* A pinned or committed image is requested by id, because its tag may have been removed or moved.
+ */
 static void list_images(struct gathering *g)
 {
 	const struct manifest *manifest = g->request->manifest;
+	const struct namespace_entry *own = snapshot_namespace(g->snapshot, manifest->ns);
 
 	for (size_t i = 0; i < manifest->n_services; i++) {
-		const char *pinned = pairs_get(&g->request->digests, manifest->services[i].name);
+		const char *name = manifest->services[i].name;
+		const char *pinned = pairs_get(&g->request->digests, name);
+		const struct head_service *committed = own ? head_service(own->head, name) : NULL;
 
 		strv_push_unique(&g->images, xstrdup(manifest->services[i].image));
 		if (pinned)
 			strv_push_unique(&g->images, xstrdup(pinned));
+		if (committed && committed->digest)
+			strv_push_unique(&g->images, xstrdup(committed->digest));
 	}
 }
 

@@ -34,10 +34,13 @@ static char *hint_image(const struct placing *placing, const struct host *host)
 	const char *id = host->view->member->id;
 
 	/* The name may refer to another image than the pinned one by now. */
-	if (placing->source)
+	if (placing->source && image_source(placing, host) == placing->source)
 		return xasprintf("run `ployzctl image push %s --to %s` on machine %s",
-				 host_image_name(placing->source, placing->digest), id,
-				 placing->source->view->member->id);
+				 image_source_name(placing), id, placing->source->view->member->id);
+	if (placing->held)
+		return xasprintf("start a machine that has the committed image, build %s again, or "
+				 "set `image` to the id of the older build",
+				 placing->service->image);
 	if (placing->pinned)
 		return xasprintf("load image %s on machine %s, or deploy a manifest with an image "
 				 "that is available",
@@ -125,6 +128,7 @@ char *hint_filter(const struct placing *placing, const struct host *host, enum f
 {
 	const struct member *member = host->view->member;
 	const struct relocation *relocation = placing->planning->input->relocation;
+	char *hint = NULL;
 
 	switch (filter) {
 	case FILTER_LIFE_CYCLE:
@@ -144,6 +148,16 @@ char *hint_filter(const struct placing *placing, const struct host *host, enum f
 		if (host->view->probe && !host->view->probe->btrfs && volume_needs_pool(placing))
 			return xstrdup(NEXT_POOL);
 		return hint_apart(placing, host);
+	case FILTER_OBSTACLE:
+		free(obstacle_find(placing, host, &hint));
+		return hint;
+	case FILTER_ADDRESS:
+		return xasprintf("run fewer instances on machine %s, or " NEXT_ADD_MACHINE,
+				 member->id);
+	case FILTER_IMAGE_ARCH:
+		return xasprintf("deploy an image that is built for %s, or a registry's image for "
+				 "several architectures",
+				 arch_name(host->view->probe->arch));
 	case FILTER_IMAGE:
 		return hint_image(placing, host);
 	case FILTER_PORT:

@@ -60,6 +60,7 @@ void host_take(struct host *host, const char *ns, const struct service *service)
 {
 	reserve(host, service->resources.memory, service->resources.cpus);
 	host->instances++;
+	host->addresses_left -= !service->host_network;
 	host_claim(host, ns, service);
 }
 
@@ -70,6 +71,7 @@ void host_restore(struct host *host, const struct host *saved)
 	host->memory_left = saved->memory_left;
 	host->cpus_left = saved->cpus_left;
 	host->instances = saved->instances;
+	host->addresses_left = saved->addresses_left;
 }
 
 void host_release(struct host *host, const struct service *service)
@@ -156,6 +158,23 @@ static void find_zone(struct planning *planning, size_t at)
 	planning->hosts[at].zone = i;
 }
 
+/* A stopped container keeps its address. A deploy first removes the containers of its namespace
+ * that are not committed. */
+static int64_t addresses_used(const struct planning *planning, const struct probe *probe)
+{
+	const struct plan_input *input = planning->input;
+	int64_t used = 0;
+
+	for (size_t i = 0; i < probe->n_instances; i++) {
+		const struct instance *instance = &probe->instances[i];
+
+		used += instance->address && instance->state != INSTANCE_GONE &&
+			(!streq(instance->ns, input->manifest->ns) ||
+			 (input->head && head_instance(input->head, instance->id, NULL)));
+	}
+	return used;
+}
+
 void hosts_make(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;
@@ -172,6 +191,7 @@ void hosts_make(struct planning *planning)
 		host->memory_left =
 			(int64_t)MIN2(host->view->probe->memory, (uint64_t)INT64_MAX / 2);
 		host->cpus_left = (double)host->view->probe->cores;
+		host->addresses_left = HOST_ADDRESSES - addresses_used(planning, host->view->probe);
 		take_reservations(planning, host);
 	}
 	qsort(planning->hosts, planning->n_hosts, sizeof(*planning->hosts), compare_hosts);

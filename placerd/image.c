@@ -2,137 +2,165 @@
  * machine; the other machines fetch that image if they lack it. */
 #include "placerd/placerd.h"
 
-static const struct image_seen *seen_as(const struct host *host, const char *name)
+static const struct image_seen *seen_on(const struct placing *placing, const struct host *host)
 {
-	const struct probe *probe = host ? host->view->probe : NULL;
-
-	for (size_t i = 0; probe && i < probe->n_images; i++)
-		if (streq(probe->images[i].image, name) && probe->images[i].digest)
-			return &probe->images[i];
-	return NULL;
+	return build_on(placing, &placing->build, host);
 }
 
-static const struct image_seen *seen_with(const struct host *host, const char *digest)
+/* An older agentd does not report the image's architecture; that of its machine is assumed. */
+static bool runs_on(const struct placing *placing, const struct host *from, const struct host *to)
 {
-	const struct probe *probe = host->view->probe;
+	const struct image_seen *seen = seen_on(placing, from);
 
-	for (size_t i = 0; probe && i < probe->n_images; i++)
-		if (streq(probe->images[i].digest, digest))
-			return &probe->images[i];
-	return NULL;
-}
-
-bool host_has_image(const struct host *host, const char *image)
-{
-	return seen_as(host, image);
-}
-
-bool host_has_digest(const struct host *host, const char *digest)
-{
-	return seen_with(host, digest);
-}
-
-const char *host_image_name(const struct host *host, const char *digest)
-{
-	return seen_with(host, digest)->image;
+	return seen && to->view->probe &&
+	       arch_runs(to->view->probe->arch, seen->arch ? seen->arch : from->view->probe->arch);
 }
 
 const char *host_digest(const struct host *host, const struct placing *placing)
 {
-	return placing->digest && host_has_digest(host, placing->digest) ? placing->digest : NULL;
+	return runs_on(placing, host, host) ? placing->digest : NULL;
 }
 
-static void take(struct placing *placing, const struct host *host, const struct image_seen *seen)
+const struct host *image_source(const struct placing *placing, const struct host *host)
 {
-	placing->digest = seen->digest;
-	placing->reference = seen->reference;
-	placing->source = host;
+	if (placing->source && runs_on(placing, placing->source, host))
+		return placing->source;
+	for (size_t i = 0; i < placing->planning->n_hosts; i++)
+		if (runs_on(placing, &placing->planning->hosts[i], host))
+			return &placing->planning->hosts[i];
+	return NULL;
 }
 
-/* Finds a machine that has the image required by a rollback. */
+bool image_may_pull(const struct placing *placing, const struct host *host)
+{
+	const char *arch = arch_name(host->view->probe->arch);
+
+	for (size_t i = 0; arch && i < placing->planning->n_hosts; i++) {
+		const struct image_seen *seen = seen_on(placing, &placing->planning->hosts[i]);
+
+		if (seen && seen->reference && seen->platforms &&
+		    streq(seen->reference, placing->reference))
+			return strv_contains(seen->platforms, arch);
+	}
+	return placing->reference;
+}
+
+const char *image_source_name(const struct placing *placing)
+{
+	return seen_on(placing, placing->source)->image;
+}
+
+/* --- the choice */
+
+/* The committed reference is preferred, so that the head does not change, and then one in the
+ * service's own repository. */
+static const char *find_reference(const struct placing *placing)
+{
+	const struct head_service *head = placing->head;
+	const char *name = placing->service->image, *other = NULL;
+
+	if (head && head->reference && build_has(&placing->build, head->digest) &&
+	    image_same_repository(head->reference, name))
+		return head->reference;
+	for (size_t i = 0; i < placing->planning->n_hosts; i++) {
+		const struct image_seen *seen = seen_on(placing, &placing->planning->hosts[i]);
+
+		if (!seen || !seen->reference)
+			continue;
+		if (image_same_repository(seen->reference, name))
+			return seen->reference;
+		other = other ? other : seen->reference;
+	}
+	return strchr(name, '@') ? name : other;
+}
+
 static void find_pinned(struct placing *placing)
 {
 	const struct planning *planning = placing->planning;
+	const struct image_seen pinned = { .digest = (char *)placing->pinned };
 
 	placing->digest = placing->pinned;
-	for (size_t i = 0; i < planning->n_hosts && !placing->source; i++) {
-		const struct image_seen *seen = seen_with(&planning->hosts[i], placing->pinned);
-
-		if (seen)
-			take(placing, &planning->hosts[i], seen);
-	}
+	build_find(placing, &pinned, &placing->build);
+	for (size_t i = 0; i < planning->n_hosts && !placing->source; i++)
+		if (seen_on(placing, &planning->hosts[i]))
+			placing->source = &planning->hosts[i];
+	placing->reference = find_reference(placing);
 }
 
-/* Prefers the image on the planning machine, where it was probably just built. The next choice is
- * the committed image, if any machine still has it under this name. */
+/* An image keeps the id under which it was committed, whichever machine now provides it. */
 void image_find(struct placing *placing)
 {
-	const struct planning *planning = placing->planning;
-	const struct host *self = host_find(planning, planning->input->self), *first = NULL;
-	const char *name = placing->service->image;
+	const struct host *source = NULL;
 
+	if (!placing->pinned && placing->service->pull != PULL_ALWAYS)
+		source = newest_find(placing, &placing->held);
+	if (placing->held)
+		placing->pinned = placing->head->digest;
 	if (placing->pinned) {
 		find_pinned(placing);
-		return;
+	} else if (source) {
+		placing->source = source;
+		build_find(placing, build_named(placing, source), &placing->build);
+		placing->digest = placing->head && build_has(&placing->build, placing->head->digest)
+					  ? placing->head->digest
+					  : build_named(placing, source)->digest;
+		placing->reference = find_reference(placing);
 	}
-	if (placing->service->pull == PULL_ALWAYS)
-		return;
-	if (seen_as(self, name)) {
-		take(placing, self, seen_as(self, name));
-		return;
-	}
-	for (size_t i = 0; i < planning->n_hosts; i++) {
-		const struct host *host = &planning->hosts[i];
-		const struct image_seen *seen = seen_as(host, name);
-
-		if (seen && placing->head && streq(seen->digest, placing->head->digest)) {
-			take(placing, host, seen);
-			return;
-		}
-		if (seen && !first)
-			first = host;
-	}
-	if (first)
-		take(placing, first, seen_as(first, name));
 }
 
-/* Warns about the first machine that has a different image under this name. */
-static void warn_other(const struct placing *placing)
+/* --- the rows of the plan */
+
+static struct plan_image *add_row(const struct placing *placing, const char *machine)
 {
-	const struct plan *plan = placing->planning->plan;
-	const char *name = placing->service->image;
+	struct plan *plan = placing->planning->plan;
+	struct plan_image *image = array_add(plan->images, plan->n_images);
 
-	for (size_t i = 0; i < plan->n_slots; i++) {
-		const struct plan_slot *slot = &plan->slots[i];
-		const struct image_seen *seen =
-			seen_as(host_find(placing->planning, slot->machine), name);
+	image->service = xstrdup(placing->service->name);
+	image->digest = xstrdup(placing->digest);
+	image->reference = xstrdup(placing->reference);
+	image->machine = xstrdup(machine);
+	image->source = codec_copy(&image_seen_schema,
+				   seen_on(placing, host_find(placing->planning, machine)));
+	return image;
+}
 
-		if (slot->action == SLOT_REMOVE || slot->action == SLOT_KEEP || !seen ||
-		    !streq(slot->service, placing->service->name) ||
-		    streq(seen->digest, placing->digest))
-			continue;
-		plan_warn(placing->planning,
-			  "service %s: image %s differs between machines %s and %s; all instances "
-			  "run the image from machine %s",
-			  slot->service, name, placing->source->view->member->id, slot->machine,
-			  placing->source->view->member->id);
-		return;
-	}
+static struct plan_image *row_of(const struct placing *placing, const char *machine)
+{
+	struct plan *plan = placing->planning->plan;
+
+	for (size_t i = 0; i < plan->n_images; i++)
+		if (streq(plan->images[i].service, placing->service->name) &&
+		    streq(plan->images[i].machine, machine))
+			return &plan->images[i];
+	return add_row(placing, machine);
 }
 
 void image_plan(const struct placing *placing)
 {
-	struct plan_image *image;
+	const struct plan *plan = placing->planning->plan;
+	const struct head_service *head = placing->head;
 
-	if (!placing->source)
+	newest_warn(placing);
+	if (!placing->source) {
+		/* The machines that ran the committed image are away, but its registry is known. */
+		if (placing->reference && head && head->n_slots &&
+		    streq(placing->digest, head->digest))
+			add_row(placing, head->slots[0].machine);
 		return;
-	if (!placing->pinned)
-		warn_other(placing);
-	image = array_add(placing->planning->plan->images, placing->planning->plan->n_images);
-	image->service = xstrdup(placing->service->name);
-	image->digest = xstrdup(placing->digest);
-	image->reference = xstrdup(placing->reference);
-	image->machine = xstrdup(placing->source->view->member->id);
+	}
+	add_row(placing, placing->source->view->member->id);
+	for (size_t i = 0; i < plan->n_slots; i++) {
+		const struct plan_slot *slot = &plan->slots[i];
+		const struct host *source;
+
+		if ((slot->action != SLOT_START && slot->action != SLOT_REPLACE) ||
+		    !streq(slot->service, placing->service->name))
+			continue;
+		source = image_source(placing, host_find(placing->planning, slot->machine));
+		if (source && source != placing->source)
+			strv_push_unique(&row_of(placing, source->view->member->id)->targets,
+					 xstrdup(slot->machine));
+	}
 }
 
 /* --- participants */

@@ -54,16 +54,36 @@ bool give_up(struct planning *planning, const char *service, const struct slot *
 	return true;
 }
 
+static bool has_hash(const struct slot *slot, const struct service *service, const char *digest)
+{
+	_cleanup_free_ char *hash = service_hash(service, digest);
+
+	return streq(hash, slot->hash);
+}
+
+/* Returns the id under which the instance was started. The engine may know the image by another id
+ * than the head, and an earlier version put that one into the hash. */
+static const char *started_as(const struct placing *placing, const struct slot *slot,
+			      const struct instance *seen)
+{
+	const char *committed = placing->head->digest;
+	const struct service *service = placing->before ? placing->before : placing->service;
+
+	if (!seen->digest || streq(seen->digest, committed))
+		return committed;
+	return committed && has_hash(slot, service, committed) ? committed : seen->digest;
+}
+
 void find_change(const struct placing *placing, const struct host *host, const struct slot *slot,
 		 const struct instance *seen, struct change *ret)
 {
 	const struct service *service = placing->service, *before = placing->before;
-	const char *running = seen->digest ? seen->digest : placing->head->digest;
+	const char *running = started_as(placing, slot, seen);
 	const char *digest = placing->digest;
 	const char *image = seen->image ? seen->image : before ? before->image : NULL;
-	_cleanup_free_ char *hash = service_hash(service, digest ? digest : running);
+	const char *wanted = digest && !build_has(&placing->build, running) ? digest : running;
 	_cleanup_free_ char *differs = NULL;
-	bool same = streq(hash, slot->hash);
+	bool same = has_hash(slot, service, wanted);
 
 	*ret = (struct change){ .digest = digest };
 	if (same && digest)
@@ -79,7 +99,7 @@ void find_change(const struct placing *placing, const struct host *host, const s
 		ret->digest = running;
 		return;
 	}
-	differs = before ? diff_service(before, service, running, digest)
+	differs = before ? diff_service(before, service, running, digest ? wanted : NULL)
 			 : xstrdup("details unknown, because the committed manifest is not in the "
 				   "store");
 	ret->why =

@@ -46,7 +46,8 @@ static struct manifest *take(struct snapshot *s, const struct namespace_entry *o
 				    failure.path ? failure.path : "", failure.path ? ": " : "",
 				    failure.message));
 	release = object;
-	return release && streq(release->ns, of->head->ns) ? steal(release->manifest) : NULL;
+	return release_is_of(release, of->head->ns, of->head->revision) ? steal(release->manifest)
+									: NULL;
 }
 
 static void fetch_more(struct manifests *m);

@@ -53,7 +53,7 @@ static int run(int argc, char **argv)
 	_cleanup_(placerd_freep) struct placerd *placerd = NULL;
 	int r;
 
-	r = daemon_new("placerd", SUMMARY, rows, &config, argc, argv, &daemon);
+	r = daemon_new("placerd", SUMMARY, rows, NULL, &config, argc, argv, &daemon);
 	if (r <= 0)
 		return r;
 	r = daemon_open_bus(daemon);

@@ -7,6 +7,7 @@
 
 #include "lib/ployz.h"
 #include "lib/store/view.h"
+#include "placerd/image.h"
 
 #define AGENT_USEC (2 * 1000000ull) /* agentd lists containers in tens of milliseconds */
 /* Timeout for probing another machine: AGENT_USEC plus the network round trip. */
@@ -18,6 +19,7 @@
 #define SNAPSHOT_USEC (4 * 1000000ull)
 /* Timeout for reading one manifest from PLOYZ_MANIFESTS; manifests are read during the probes. */
 #define MANIFEST_USEC (3 * 1000000ull)
+#define HOST_ADDRESSES 253   /* for containers, in the /24 of a machine */
 #define MANIFESTS_AT_ONCE 32 /* concurrent reads, of at most 256 KiB each */
 
 struct placerd_config {
@@ -153,7 +155,7 @@ struct plan_input {
 	size_t n_regions;
 	const struct route_known *routes; /* claims and heads of all namespaces, or NULL */
 	const char *deploy; /* requesting deploy, whose reservations are ignored; or NULL */
-	const char *self;   /* the planning machine, whose image is preferred; or NULL */
+	const char *self;   /* the planning machine, or NULL */
 	const struct relocation *relocation; /* NULL for a deploy or rollback */
 	const struct fill *fills;
 	size_t n_fills;
@@ -165,10 +167,11 @@ struct host {
 	const struct region *region; /* NULL (unrestricted) if the region has no record */
 	int64_t memory_left;	     /* bytes; negative if the machine is overcommitted */
 	double cpus_left;
-	size_t instances;  /* instances that run or will run on it */
-	size_t zone;	   /* index of the first host of the same zone */
-	size_t on_machine; /* slots of the current service on this machine */
-	size_t in_zone;	   /* the service's slots in the zone; set on the zone's first host */
+	int64_t addresses_left; /* on the containers' network */
+	size_t instances;	/* instances that run or will run on it */
+	size_t zone;		/* index of the first host of the same zone */
+	size_t on_machine;	/* slots of the current service on this machine */
+	size_t in_zone;		/* the service's slots in the zone; set on the zone's first host */
 	/* Host ports claimed by planned slots and, until the commit, by removed slots. Each entry
 	 * owns its `owner` but borrows its `address`. */
 	struct host_port *claims;
@@ -191,6 +194,11 @@ struct planning {
 	size_t n_placings;
 	struct plan *plan;
 };
+/* One image on all machines that have it, whatever its ids there. */
+struct build {
+	struct map keys;		/* as from image_keys() */
+	const struct image_seen **seen; /* for each host; NULL: it lacks the image */
+};
 /* One service while its slots are being placed. */
 struct placing {
 	struct planning *planning;
@@ -202,6 +210,8 @@ struct placing {
 	/* Registry reference of the image (NAME@DIGEST), or NULL. */
 	const char *reference;
 	const struct host *source; /* a machine that has the image, or NULL */
+	struct build build;	   /* the image */
+	bool held;		   /* `pinned` is set because the name means only older builds */
 	enum update_order update;
 	const char *why_update;
 	const struct slot **kept; /* committed slots that are kept, sorted by number */
@@ -247,27 +257,19 @@ const struct instance *host_instance(const struct host *host, const char *id);
 /* Whether the instance is running and is not being stopped. */
 bool instance_runs(const struct instance *instance);
 
-/* --- image.c */
-
-/* Determines the service's image. Call it before placing any slot. */
-void image_find(struct placing *placing);
-/* Adds the image to the plan. Call it after placing all slots of the service. */
-void image_plan(const struct placing *placing);
-/* Returns the id of the service's image (borrowed) if the machine has that image, otherwise
- * NULL. */
-const char *host_digest(const struct host *host, const struct placing *placing);
-/* Whether the machine has an image with this name, or with this id. */
-bool host_has_image(const struct host *host, const char *image);
-bool host_has_digest(const struct host *host, const char *digest);
-/* Returns a name (borrowed) of an image that the machine has; that may be its id. */
-const char *host_image_name(const struct host *host, const char *digest);
-/* Adds the participating machines to the plan. Call this after placing all slots. */
-void participants_plan(struct planning *planning);
-
 /* --- address.c */
 
 /* Whether the machine's gateway listens for HTTP on this port and address (NULL: any address). */
 bool gateway_has_port(const struct probe *probe, int64_t port, const char *address);
+
+/* --- obstacle.c */
+
+/* Returns why the machine would refuse to start the service, or NULL. Unless `ret_hint` is NULL, it
+ * receives the next step. The caller owns both. */
+char *obstacle_find(const struct placing *placing, const struct host *host, char **ret_hint);
+/* Warns about limits that a machine of the service cannot enforce. Call it after placing the slots.
+ */
+void obstacle_warn(const struct placing *placing);
 
 /* --- filter.c */
 
@@ -278,6 +280,9 @@ enum filter {
 	FILTER_PLACEMENT,
 	FILTER_ARCH,
 	FILTER_VOLUME,
+	FILTER_OBSTACLE,
+	FILTER_ADDRESS,
+	FILTER_IMAGE_ARCH,
 	FILTER_IMAGE,
 	FILTER_PORT,
 	FILTER_MEMORY,

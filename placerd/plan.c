@@ -219,6 +219,8 @@ static void plan_slots(struct planning *planning)
 		plan_relocation(planning);
 	else
 		plan_deploy(planning);
+	for (size_t i = 0; i < planning->n_placings; i++)
+		obstacle_warn(&planning->placings[i]);
 	if (plan->n_slots)
 		qsort_r(plan->slots, plan->n_slots, sizeof(*plan->slots), compare_rows,
 			(void *)manifest);
@@ -231,6 +233,7 @@ static void planning_clear(struct planning *planning)
 	for (size_t i = 0; i < planning->n_placings; i++) {
 		free(planning->placings[i].kept);
 		free(planning->placings[i].lost);
+		build_clear(&planning->placings[i].build);
 	}
 	free(planning->placings);
 	hosts_free(planning);

@@ -91,6 +91,10 @@ static void take_listed(struct probe *probe, struct agent_listed *listed)
 	probe->reservations = steal(listed->reservations);
 	probe->host_ports = steal(listed->host_ports);
 	probe->images = steal(listed->images);
+	probe->unenforced = steal(listed->unenforced);
+	probe->obstacles = steal(listed->obstacles);
+	probe->n_obstacles = listed->n_obstacles;
+	listed->n_obstacles = 0;
 	probe->n_instances = listed->n_instances;
 	probe->n_reservations = listed->n_reservations;
 	probe->n_host_ports = listed->n_host_ports;

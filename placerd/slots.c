@@ -228,8 +228,8 @@ static bool is_kept_on(const struct placing *placing, const char *machine)
 	return false;
 }
 
-/* A machine is skipped with a warning if it is ineligible only because of capacity, the image or a
- * port. */
+/* A machine is skipped with a warning if it is ineligible only because of its state, its
+ * capacity, the image or a port. */
 bool slots_place_global(struct placing *placing)
 {
 	struct planning *planning = placing->planning;
@@ -249,8 +249,7 @@ bool slots_place_global(struct placing *placing)
 			continue;
 		}
 		filter = filter_host(placing, host, true, &why);
-		if (filter == FILTER_IMAGE || filter == FILTER_PORT || filter == FILTER_MEMORY ||
-		    filter == FILTER_CPUS)
+		if (filter >= FILTER_OBSTACLE && filter != FILTER_COUNT)
 			plan_warn(planning, "service %s gets no instance on machine %s: %s",
 				  placing->service->name, host->view->member->id, why);
 		if (filter != FILTER_COUNT ||

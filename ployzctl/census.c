@@ -126,7 +126,7 @@ static void take_release(struct census *census, const struct head *head,
 				    ? "repeat the command with a newer version of ployzctl"
 				    : "deploy the namespace again");
 	/* A store that has lost manifests reuses their sequences. */
-	else if (streq(release->ns, head->ns) && release->revision <= head->revision)
+	else if (release_is_of(release, head->ns, head->revision))
 		map_put(&census->releases, head->ns, steal(release));
 }
 
@@ -221,5 +221,6 @@ void census_clear(struct census *census)
 	for (struct map_item *i = NULL; (i = map_next(&census->releases, i));)
 		release_free(i->value);
 	map_clear(&census->releases, NULL);
+	strv_free(steal(census->narrow));
 	problem_list_clear(&census->unread);
 }

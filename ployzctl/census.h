@@ -33,6 +33,7 @@ struct census {
 		struct volume_copy *copy; /* without a capture: a copy that should have a standby */
 	} *standbys;			  /* known only from census_add_standbys() */
 	size_t n_standbys;
+	char **narrow; /* machines behind a path that drops large packets; set only by `status` */
 
 	struct ployzctl *ctl;
 	uint64_t wait_usec;

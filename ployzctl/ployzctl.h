@@ -165,6 +165,9 @@ int session_report(const struct failure *failure);
 /* Formats a failure and prints it as session_report does. `hint` may be NULL. */
 int session_refuse(enum failure_code code, const char *hint, const char *format, ...)
 	_printf_(3, 4);
+/* Like session_refuse, but keeps the line ends of the arguments; see failure_set_lines. */
+int session_refuse_lines(enum failure_code code, const char *hint, const char *format, ...)
+	_printf_(3, 4);
 /* Prints the failure and ends the loop with the failure's exit code. */
 void session_fail(struct ployzctl *ctl, const struct failure *failure);
 /* Returns a copy of `text` that refers to the log files in `logs` instead of the journal, and omits
@@ -277,6 +280,13 @@ void table_clear(struct table *table);
 /* Returns the time elapsed since an RFC 3339 timestamp, such as "3 min", or NULL if `since` is not
  * a timestamp. The caller owns the result. */
 char *age_of(const char *since, uint64_t now_usec);
+
+/* --- servers.c: both return 0, or a negative errno and set `failure` */
+
+/* The directories in which systemd looks for the program of a unit. */
+#define UNITS_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+int servers_check_haproxy(struct failure *failure);
+int servers_check_nats(struct failure *failure);
 
 /* --- programs.c */
 /* Returns the path of this program. The caller owns the result. */

@@ -30,8 +30,7 @@ char *programs_directory(void)
 char *programs_find(const char *name)
 {
 	const char *path = getenv("PATH");
-	_cleanup_(strv_freep) char **directories = strv_split(
-		path ? path : "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", ":");
+	_cleanup_(strv_freep) char **directories = strv_split(path ? path : UNITS_PATH, ":");
 
 	for (char **directory = directories; directory && *directory; directory++) {
 		_cleanup_free_ char *program = xasprintf("%s/%s", *directory, name);

@@ -64,6 +64,19 @@ int session_refuse(enum failure_code code, const char *hint, const char *format,
 	return session_report(&failure);
 }
 
+int session_refuse_lines(enum failure_code code, const char *hint, const char *format, ...)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *lines = NULL;
+	va_list args;
+
+	va_start(args, format);
+	lines = xvasprintf(format, args);
+	va_end(args);
+	failure_set_lines(&failure, code, hint, lines);
+	return session_report(&failure);
+}
+
 void session_fail(struct ployzctl *ctl, const struct failure *failure)
 {
 	session_end(ctl, session_report(failure));

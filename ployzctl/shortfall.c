@@ -307,6 +307,8 @@ static char *unobserved_step(const struct service_case *s, const struct response
 	_cleanup_free_ char *standby =
 		volume ? standby_step(s->census, s->head->ns, s->service->name, volume) : NULL;
 
+	if (strv_contains(s->census->narrow, machine))
+		return xasprintf("correct the MTU of the path to machine %s first", machine);
 	if (standby)
 		return xasprintf("%s; if it is dead, %s", start, standby);
 	if (volume)

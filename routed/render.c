@@ -54,7 +54,7 @@ static void render_global(struct strbuf *out, const struct render *render)
 static void render_defaults(struct strbuf *out, const struct render *render)
 {
 	strbuf_printf(out,
-		      "defaults gateway\n"
+		      "defaults common\n"
 		      "\tmode http\n"
 		      "\tbalance leastconn\n"
 		      "\ttimeout connect 2s\n"
@@ -90,11 +90,11 @@ static void render_defaults(struct strbuf *out, const struct render *render)
  * network. */
 static void render_tables(struct strbuf *out)
 {
-	strbuf_puts(out, "backend namespaces from gateway\n"
+	strbuf_puts(out, "backend namespaces from common\n"
 			 "\tstick-table type string len 64 size 10k expire 10m store conn_cur\n"
-			 "backend clients from gateway\n"
+			 "backend clients from common\n"
 			 "\tstick-table type ipv6 size 100k expire 10m store conn_cur\n"
-			 "backend networks from gateway\n"
+			 "backend networks from common\n"
 			 "\tstick-table type ipv6 size 100k expire 10m store conn_cur\n\n");
 }
 
@@ -129,7 +129,7 @@ static void render_client_limit(struct strbuf *out, const struct render *render,
  * response, never while the client may be sending a request. */
 static void render_gateway(struct strbuf *out, const struct render *render)
 {
-	strbuf_puts(out, "frontend gateway from gateway\n"
+	strbuf_puts(out, "frontend gateway from common\n"
 			 "\toption http-no-delay\n"
 			 "\toption idle-close-on-response\n");
 	for (char **bind = render->http; bind && *bind; bind++)
@@ -139,10 +139,10 @@ static void render_gateway(struct strbuf *out, const struct render *render)
 	render_client_limit(out, render, render->connections / STREAMS_MAX);
 	rules_render(out, render);
 	strbuf_printf(out,
-		      "\nbackend " SUCCESSOR " from gateway\n"
+		      "\nbackend " SUCCESSOR " from common\n"
 		      "\tserver relay %s send-proxy-v2\n\n",
 		      render->relay);
-	strbuf_puts(out, "defaults service from gateway\n");
+	strbuf_puts(out, "defaults service from common\n");
 	rules_render_service(out, render);
 	strbuf_puts(out, "\n");
 }
@@ -177,7 +177,7 @@ static void render_tcp(struct strbuf *out, const struct table_backend *backend,
 
 	strbuf_printf(out,
 		      "\n# %s\n"
-		      "frontend listen-%lld from gateway\n"
+		      "frontend listen-%lld from common\n"
 		      "\tmode tcp\n"
 		      "\tbind %s:%lld\n"
 		      "\ttimeout client 1h\n",
@@ -188,7 +188,7 @@ static void render_tcp(struct strbuf *out, const struct table_backend *backend,
 		      "\ttcp-request connection track-sc0 str(%.*s) table namespaces\n"
 		      "\ttcp-request connection reject if { sc0_conn_cur gt %lld }\n"
 		      "\tdefault_backend %s\n"
-		      "backend %s from gateway\n"
+		      "backend %s from common\n"
 		      "\tmode tcp\n"
 		      "\ttimeout server 1h\n",
 		      (int)strcspn(backend->owner, "/"), backend->owner,

@@ -31,25 +31,37 @@ static void config_freep(struct routed_config *config)
 	config_clear(rows, config);
 }
 
+/* Returns the port, or a negative errno after logging the reason. */
+static int64_t port_of(const char *bind)
+{
+	_cleanup_free_ char *address = NULL;
+	int64_t port;
+
+	if (render_bind_parse(bind, &address, &port) >= 0)
+		return port;
+	log_error("cannot use gateway-http '%s': it is not of the form ADDRESS:PORT", bind);
+	return -EINVAL;
+}
+
 static int taken_ports(struct routed *routed)
 {
 	for (char **bind = routed->config->gateway_http; bind && *bind; bind++) {
-		_cleanup_free_ char *address = NULL;
-		int64_t port;
+		int64_t port = port_of(*bind);
 
-		if (render_bind_parse(*bind, &address, &port) < 0) {
-			log_error(
-				"cannot use gateway-http '%s': it is not of the form ADDRESS:PORT",
-				*bind);
+		if (port < 0)
 			return -EINVAL;
-		}
 		*array_add(routed->taken, routed->n_taken) = port;
 	}
 	return 0;
 }
 
-static int check_trust(const struct routed_config *config)
+static int check_values(const void *values)
 {
+	const struct routed_config *config = values;
+
+	for (char **bind = config->gateway_http; bind && *bind; bind++)
+		if (port_of(*bind) < 0)
+			return -EINVAL;
 	for (char **network = config->trust; network && *network; network++)
 		if (!rules_network_valid(*network)) {
 			log_error("cannot use gateway-trust '%s': it is neither an address nor a "
@@ -120,11 +132,8 @@ static int run(int argc, char **argv)
 	_cleanup_(routed_freep) struct routed *routed = NULL;
 	int r;
 
-	r = daemon_new("routed", SUMMARY, rows, &config, argc, argv, &daemon);
+	r = daemon_new("routed", SUMMARY, rows, check_values, &config, argc, argv, &daemon);
 	if (r <= 0)
-		return r;
-	r = check_trust(&config);
-	if (r < 0)
 		return r;
 	if (config.prepare)
 		return routed_prepare(&config);

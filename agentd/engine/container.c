@@ -363,7 +363,8 @@ static json_t *ulimits_of(const struct resources *resources,
 	return list;
 }
 
-/* A limit that the engine does not support is requested only if the manifest sets it. */
+/* A limit that the kernel cannot enforce is left out, because some engines would refuse the
+ * container. The plan has warned about it. */
 static void set_limits(const struct service *service, const struct container_context *context,
 		       json_t *host)
 {
@@ -372,12 +373,13 @@ static void set_limits(const struct service *service, const struct container_con
 			  : context->limits_memory ? context->memory / 2
 						   : 0;
 
-	if (resources->cpus > 0)
+	if (resources->cpus > 0 && !strv_contains(context->unenforced, "cpus"))
 		json_object_set_new(host, "NanoCpus",
 				    json_integer((json_int_t)(resources->cpus * 1e9)));
-	if (memory)
+	if (memory && !strv_contains(context->unenforced, "memory"))
 		json_object_set_new(host, "Memory", json_integer((json_int_t)memory));
-	if (context->limits_pids || resources->pids != RESOURCES_PIDS)
+	if ((context->limits_pids || resources->pids != RESOURCES_PIDS) &&
+	    !strv_contains(context->unenforced, "pids"))
 		json_object_set_new(host, "PidsLimit", json_integer((json_int_t)resources->pids));
 	if (resources->shm_size)
 		json_object_set_new(host, "ShmSize", json_integer((json_int_t)resources->shm_size));
@@ -539,7 +541,7 @@ static json_t *begin(const struct service *service, const struct agent_command *
 		     const char *digest, const struct container_context *context)
 {
 	return json_pack("{s:{}, s:s, s:o}", "HostConfig", "Image",
-			 digest ? digest : service->image, "Labels",
+			 digest ? image_ids_local(context->ids, digest) : service->image, "Labels",
 			 labels_of(service, command, digest, context));
 }
 

@@ -20,11 +20,8 @@ struct engine_request {
 static void ask_version(void *userdata);
 static void on_unsent(void *userdata);
 
-int engine_new(struct agentd *agentd, const char *address, const struct engine_ops *ops,
-	       struct engine **ret, struct failure *failure)
+int engine_check_address(const char *address, struct failure *failure)
 {
-	struct engine *engine;
-
 	if (!str_starts(address, UNIX_SCHEME "/"))
 		return failure_set(
 			failure, FAILURE_INVALID,
@@ -32,9 +29,21 @@ int engine_new(struct agentd *agentd, const char *address, const struct engine_o
 			"cannot use container engine %s: the address must have the form "
 			"unix:///PATH",
 			address);
+	return 0;
+}
+
+int engine_new(struct agentd *agentd, const char *address, const struct engine_ops *ops,
+	       struct engine **ret, struct failure *failure)
+{
+	struct engine *engine;
+	int r = engine_check_address(address, failure);
+
+	if (r < 0)
+		return r;
 	engine = xcalloc(1, sizeof(*engine));
 	engine->agentd = agentd;
 	engine->ops = ops;
+	engine->api = (struct engine_api){ ENGINE_API_OLDEST, ENGINE_API_OLDEST };
 	engine->socket = xstrdup(address + strlen(UNIX_SCHEME));
 	engine->timer = timer_new(agentd->daemon->loop, ask_version, engine);
 	timer_arm(engine->timer, 0);
@@ -59,6 +68,8 @@ void engine_free(struct engine *engine)
 	free(engine->arch);
 	free(engine->root);
 	free(engine->error);
+	free(engine->unsupported);
+	strv_free(engine->unenforced);
 	free(engine);
 }
 
@@ -168,13 +179,22 @@ static bool creates(const char *path)
 	       str_starts(path, "/libpod/networks/create");
 }
 
+/* The caller frees the result. */
+static char *url_of(const struct engine *engine, const char *path)
+{
+	if (streq(path, "/version") || str_starts(path, "/v1."))
+		return xasprintf("http://engine%s", path);
+	if (str_starts(path, "/libpod/"))
+		return xasprintf("http://engine" PODMAN_API "%s", path);
+	return xasprintf("http://engine/v1.%d%s", engine->api.used, path);
+}
+
 /* The caller sets the timeout and the callbacks in `options`; this function fills in the rest. */
 static void start_request(struct engine_request *request, const char *method, const char *path,
 			  const json_t *body, struct http_options *options)
 {
 	struct engine *engine = request->engine;
-	const char *api = str_starts(path, "/libpod/") ? PODMAN_API : ENGINE_API;
-	_cleanup_free_ char *url = xasprintf("http://engine%s%s", api, path);
+	_cleanup_free_ char *url = url_of(engine, path);
 	_cleanup_(secret_text_freep) char *text = body ? json_text(body) : NULL;
 
 	options->socket = engine->socket;
@@ -378,21 +398,50 @@ static void set_up(struct engine *engine)
 	engine->ops->up(engine->agentd);
 }
 
+/* The limits of a service's `resources`, with their keys in /info and their cgroup controllers. */
+static const struct {
+	const char *key, *info, *controller;
+} limits[] = {
+	{ "memory", "MemoryLimit", "memory" },
+	{ "cpus", "CpuCfsQuota", "cpu" },
+	{ "pids", "PidsLimit", "pids" },
+};
+
+static bool lists(const json_t *list, const char *text)
+{
+	for (size_t i = 0; i < json_array_size(list); i++)
+		if (streq(json_string_value(json_array_get(list, i)), text))
+			return true;
+	return false;
+}
+
 static void on_controllers(const struct engine_answer *answer, void *userdata)
 {
 	struct engine *engine = userdata;
-	const json_t *host = json_object_get(answer->json, "host"), *name;
-	size_t i;
+	const json_t *controllers =
+		json_object_get(json_object_get(answer->json, "host"), "cgroupControllers");
 
 	engine->info = NULL;
 	if (!engine_ok(answer)) {
 		engine_lost(engine, answer->message);
 		return;
 	}
-	engine->limits_pids = false;
-	json_array_foreach (json_object_get(host, "cgroupControllers"), i, name)
-		engine->limits_pids |= streq(json_string_value(name), "pids");
+	engine->limits_pids &= lists(controllers, "pids");
+	strv_free(steal(engine->unenforced));
+	for (size_t i = 0; i < ARRAY_SIZE(limits); i++)
+		if (!lists(controllers, limits[i].controller))
+			strv_push(&engine->unenforced, xstrdup(limits[i].key));
 	set_up(engine);
+}
+
+static bool has_containerd_store(const json_t *info)
+{
+	const json_t *status = json_object_get(info, "DriverStatus");
+
+	for (size_t i = 0; i < json_array_size(status); i++)
+		if (lists(json_array_get(status, i), "io.containerd.snapshotter.v1"))
+			return true;
+	return false;
 }
 
 static void on_info(const struct engine_answer *answer, void *userdata)
@@ -415,8 +464,14 @@ static void on_info(const struct engine_answer *answer, void *userdata)
 	engine->cpus = json_integer_value(json_object_get(answer->json, "NCPU"));
 	engine->limits_memory = json_is_true(json_object_get(answer->json, "MemoryLimit"));
 	engine->limits_pids = json_is_true(json_object_get(answer->json, "PidsLimit"));
-	/* Podman reports PidsLimit on every cgroup2 hierarchy, even one without controllers. */
-	if (engine->podman && engine->limits_pids && !engine->limits_memory)
+	engine->containerd = has_containerd_store(answer->json);
+	strv_free(steal(engine->unenforced));
+	for (size_t i = 0; i < ARRAY_SIZE(limits); i++)
+		if (json_is_false(json_object_get(answer->json, limits[i].info)))
+			strv_push(&engine->unenforced, xstrdup(limits[i].key));
+	/* On a cgroup2 hierarchy, Podman's /info does not reflect the controllers. */
+	if (engine->podman &&
+	    (engine->unenforced || (engine->limits_pids && !engine->limits_memory)))
 		engine_ask(engine, "GET", "/libpod/info", NULL, ENGINE_INFO_USEC, on_controllers,
 			   engine, &engine->info);
 	else
@@ -427,14 +482,19 @@ static void on_version(const struct engine_answer *answer, void *userdata)
 {
 	struct engine *engine = userdata;
 	const json_t *components = json_object_get(answer->json, "Components");
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const char *name, *version;
 
 	engine->info = NULL;
 	version = json_string_value(json_object_get(answer->json, "Version"));
-	/* Docker answers with status 400 if it does not support the API version. */
-	engine->unsupported = answer->status == 400;
-	if (!engine_ok(answer) || !version) {
+	free(steal(engine->unsupported));
+	if (!engine_ok(answer)) {
 		engine_lost(engine, answer->message);
+		return;
+	}
+	if (engine_api_choose(answer->json, &engine->api, &failure) < 0) {
+		engine->unsupported = steal(failure.hint);
+		engine_lost(engine, failure.message);
 		return;
 	}
 	name = json_string_value(json_object_get(json_array_get(components, 0), "Name"));
@@ -464,9 +524,10 @@ static void on_ping(const struct http_answer *answer, void *userdata)
  * deploy. */
 void engine_ping(struct engine *engine)
 {
+	_cleanup_free_ char *url = url_of(engine, "/_ping");
 	const struct http_options options = {
 		.socket = engine->socket,
-		.url = "http://engine" ENGINE_API "/_ping",
+		.url = url,
 		.timeout_usec = ENGINE_USEC,
 		.done = on_ping,
 		.userdata = engine,

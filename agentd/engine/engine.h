@@ -68,7 +68,10 @@ struct engine {
 	bool up;    /* the engine is reachable, and its event stream is open */
 	bool tried; /* at least one connection attempt has completed */
 	bool podman;
-	bool unsupported; /* the engine rejects agentd's API version */
+	bool containerd; /* Docker with containerd's image store, whose ids are not configurations
+			  */
+	struct engine_api api;
+	char *unsupported; /* the next step if there is no common API version, otherwise NULL */
 	char *version;
 	char *arch;
 	char *root;	 /* the engine's data directory */
@@ -76,6 +79,7 @@ struct engine {
 	uint64_t memory; /* total memory of the machine, bytes */
 	int64_t cpus;
 	bool limits_memory, limits_pids; /* the kernel supports these limits */
+	char **unenforced;		 /* keys of `resources` that the kernel cannot enforce */
 	struct engine_request *info;
 	struct engine_request *events;
 	struct http_request *ping;
@@ -89,8 +93,10 @@ struct engine {
 };
 int engine_new(struct agentd *agentd, const char *address, const struct engine_ops *ops,
 	       struct engine **ret, struct failure *failure);
+/* Returns 0, or a negative errno with `failure` set. */
+int engine_check_address(const char *address, struct failure *failure);
 void engine_free(struct engine *engine);
-/* Sends a request; `path` omits the API version. Unless the request is cancelled, `fn` is called
+/* Sends a request; `path` may omit the API version. Unless the request is cancelled, `fn` is called
  * once, after this function has returned. `body` is borrowed. */
 void engine_ask(struct engine *engine, const char *method, const char *path, const json_t *body,
 		uint64_t usec, engine_fn fn, void *userdata, struct engine_request **ret);
@@ -120,6 +126,20 @@ char *engine_disk_message(const struct engine *engine, char *message);
 void engine_ping(struct engine *engine);
 json_t *engine_status(const struct engine *engine);
 
+/* --- image-ids.c: the engine's own ids of images that the cluster knows by another id */
+struct image_ids {
+	char *path;
+	struct map local; /* the cluster's id → the engine's id; the oldest entry first */
+};
+/* Reads the file in the state directory. Returns 0, or a negative errno after logging the reason.
+ */
+int image_ids_load(struct image_ids *ids, const char *state);
+void image_ids_clear(struct image_ids *ids);
+/* Returns the engine's id (borrowed), or else `id` itself, which may be NULL or a name. */
+const char *image_ids_local(const struct image_ids *ids, const char *id);
+/* Records and saves the engine's id. Returns 0 or a negative errno. */
+int image_ids_set(struct image_ids *ids, const char *id, const char *local);
+
 /* --- container.c (pure): builds the engine's container configuration for a service */
 /* The volumes listed in a start or pre_deploy request; all are borrowed. */
 struct volume_set {
@@ -147,6 +167,8 @@ struct container_context {
 	char *const *migrated;	    /* see container_volume() */
 	bool podman;
 	bool limits_memory, limits_pids; /* the engine supports these limits */
+	char *const *unenforced;	 /* as in struct engine */
+	const struct image_ids *ids;	 /* may be NULL */
 	uint64_t memory;		 /* total memory of the machine, bytes; 0: unknown */
 	/* This process's hard limits; the engine may be unable to grant higher ones. */
 	uint64_t nofile, nproc;
@@ -252,9 +274,13 @@ int tar_feed(struct tar_reader *reader, const void *data, size_t size);
 /* Builds the header of a regular file. `size` must be below TAR_SIZE_MAX, and `name` shorter than
  * 100 bytes. */
 void tar_header(const char *name, uint64_t size, unsigned char ret[TAR_BLOCK]);
-/* Builds a tar header that, when extracted into a directory, sets that directory's owner and
- * mode. */
-void tar_directory(const struct file_access *access, unsigned char ret[TAR_BLOCK]);
+/* Builds a tar header that sets the owner and mode of a directory. With the name `/`, that is the
+ * directory into which it is extracted. `name` must be at most TAR_NAME_MAX bytes long. */
+#define TAR_NAME_MAX 99
+void tar_directory(const char *name, const struct file_access *access,
+		   unsigned char ret[TAR_BLOCK]);
+/* Whether the member that the reader is in has this name. */
+bool tar_member_is(const struct tar_reader *reader, const char *name);
 /* Reads the owner and mode of the directory that is an archive's first member. Returns 0, -EAGAIN
  * if more data is needed, or -EINVAL. */
 int tar_read_directory(const void *data, size_t size, struct file_access *ret);

@@ -74,12 +74,11 @@ static void put_id(char *field, int64_t id)
 	field[0] = (char)0x80;
 }
 
-/* The entry is named `/`, because Docker skips an entry named `.`. */
-void tar_directory(const struct file_access *access, unsigned char ret[TAR_BLOCK])
+void tar_directory(const char *name, const struct file_access *access, unsigned char ret[TAR_BLOCK])
 {
 	char *text = (char *)ret;
 
-	tar_header("/", 0, ret);
+	tar_header(name, 0, ret);
 	put_id(text + MODE, access->mode);
 	put_id(text + UID, access->uid);
 	put_id(text + GID, access->gid);
@@ -153,6 +152,11 @@ char *tar_text(const void *data, size_t size)
 	    length > (const unsigned char *)data + size - header - TAR_BLOCK)
 		return NULL;
 	return xmemdup(header + TAR_BLOCK, (size_t)length);
+}
+
+bool tar_member_is(const struct tar_reader *reader, const char *name)
+{
+	return strncmp((const char *)reader->header + NAME, name, MODE - NAME) == 0;
 }
 
 static int take_header(struct tar_reader *reader)

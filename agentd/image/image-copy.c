@@ -15,6 +15,8 @@
 
 #define RECEIVE_BYTES (64u * 1024)
 #define RECEIVE_TURNS 4 /* reads per loop iteration */
+#define LOADED "Loaded image ID: "
+#define NOT_UNPACKED "Error unpacking image"
 
 /* The image's configuration, or the archive of a layer. */
 struct content {
@@ -26,6 +28,8 @@ struct content {
 struct copy {
 	struct agentd *agentd;
 	char *id, *from;
+	char *config_id; /* digest of the configuration; differs from an id of containerd */
+	char *loaded;	 /* the id that this machine's engine has printed, or NULL */
 	loop_fn progress;
 	void (*done)(const char *error, void *userdata);
 	void *userdata;
@@ -157,9 +161,18 @@ static void ask_offer(void *userdata)
 static void next_content(struct copy *copy);
 static int plan_layers(struct copy *copy);
 
+static void take_loaded(struct copy *copy, const char *output)
+{
+	const char *id = output && str_starts(output, LOADED) ? output + strlen(LOADED) : NULL;
+	_cleanup_free_ char *word = id ? xstrndup(id, strcspn(id, "\n")) : NULL;
+
+	if (word && layers_digest_valid(word) && !copy->loaded)
+		copy->loaded = steal(word);
+}
+
 /* Returns the error from an image load, owned by the caller, or NULL. The engine can report errors
- * in the body of a successful answer. */
-static char *load_error(const struct engine_answer *answer)
+ * in the body of a successful answer, and containerd's store prints one as ordinary output. */
+static char *load_error(struct copy *copy, const struct engine_answer *answer)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(answer->body, "\r\n");
 
@@ -168,9 +181,13 @@ static char *load_error(const struct engine_answer *answer)
 	for (char **line = lines; line && *line; line++) {
 		_cleanup_json_ json_t *json = json_bounded(*line, strlen(*line), 0, NULL);
 		const char *error = json_string_value(json_object_get(json, "error"));
+		const char *output = json_string_value(json_object_get(json, "stream"));
 
 		if (error)
 			return xstrdup(error);
+		if (output && str_starts(output, NOT_UNPACKED))
+			return xstrndup(output, strcspn(output, "\n"));
+		take_loaded(copy, output);
 	}
 	return NULL;
 }
@@ -178,7 +195,7 @@ static char *load_error(const struct engine_answer *answer)
 static void on_loaded(const struct engine_answer *answer, void *userdata)
 {
 	struct copy *copy = userdata;
-	_cleanup_free_ char *error = load_error(answer), *message = NULL;
+	_cleanup_free_ char *error = load_error(copy, answer), *message = NULL;
 
 	copy->request = NULL;
 	if (!error) {
@@ -223,12 +240,18 @@ static int write_member(struct copy *copy, const char *name, const char *text, s
 	return 0;
 }
 
-static int64_t size_of(const struct copy *copy, const char *digest)
+/* The offer has the configuration first. A layer may be compressed: the engine then verifies its
+ * content against the configuration. */
+static const struct image_blob *blob_of(const struct copy *copy, const char *layer)
 {
-	for (size_t i = 0; i < copy->offer->n_blobs; i++)
-		if (streq(copy->offer->blobs[i].digest, digest))
-			return copy->offer->blobs[i].size;
-	return -1;
+	for (size_t i = 1; i < copy->offer->n_blobs; i++) {
+		const struct image_blob *blob = &copy->offer->blobs[i];
+
+		if (streq(blob->layer ? blob->layer : blob->digest, layer) &&
+		    layers_digest_valid(blob->digest))
+			return blob;
+	}
+	return NULL;
 }
 
 static bool is_planned(const struct copy *copy, const char *digest)
@@ -254,25 +277,26 @@ static int add_layers(struct copy *copy)
 	int r = 0;
 
 	for (char **layer = copy->layers + copy->have; *layer && r == 0; layer++) {
-		int64_t size = size_of(copy, *layer);
+		const struct image_blob *blob = blob_of(copy, *layer);
 
-		if (is_planned(copy, *layer))
-			continue;
-		if (size < 0 || (uint64_t)size >= TAR_SIZE_MAX)
+		if (!blob || (uint64_t)blob->size >= TAR_SIZE_MAX)
 			return -EFBIG;
-		add_content(copy, *layer, size)->position = copy->archive_size + TAR_BLOCK;
-		r = write_member(copy, strchr(*layer, ':') + 1, NULL, (size_t)size);
+		if (is_planned(copy, blob->digest))
+			continue;
+		add_content(copy, blob->digest, blob->size)->position =
+			copy->archive_size + TAR_BLOCK;
+		r = write_member(copy, strchr(*layer, ':') + 1, NULL, (size_t)blob->size);
 	}
 	return r;
 }
 
 static int write_archive(struct copy *copy)
 {
-	_cleanup_free_ char *manifest = layers_manifest(copy->id, copy->layers);
+	_cleanup_free_ char *manifest = layers_manifest(copy->config_id, copy->layers);
 	int r = add_layers(copy);
 
 	if (r == 0)
-		r = write_member(copy, strchr(copy->id, ':') + 1, copy->config.text,
+		r = write_member(copy, strchr(copy->config_id, ':') + 1, copy->config.text,
 				 copy->config.size);
 	if (r == 0)
 		r = write_member(copy, "manifest.json", manifest, strlen(manifest));
@@ -332,7 +356,7 @@ static int take_config(struct copy *copy)
 {
 	const char *why;
 
-	copy->layers = layers_read(copy->id, copy->config.text ? copy->config.text : "",
+	copy->layers = layers_read(copy->config_id, copy->config.text ? copy->config.text : "",
 				   copy->config.size, &why);
 	if (!copy->layers) {
 		finish(copy, why);
@@ -478,14 +502,17 @@ static void connect_to(struct copy *copy)
 		return;
 	}
 	if (!copy->n_contents) {
-		int64_t size = size_of(copy, copy->id);
+		const struct image_blob *config = copy->offer->n_blobs ? copy->offer->blobs : NULL;
 
-		if (size < 1 || size > COPY_CONFIG_MAX) {
+		if (!config || config->size < 1 || config->size > COPY_CONFIG_MAX ||
+		    !layers_digest_valid(config->digest)) {
 			finish(copy, "the image's configuration is missing on the source machine "
 				     "or is too large");
 			return;
 		}
-		add_content(copy, copy->id, size);
+		free(copy->config_id);
+		copy->config_id = xstrdup(config->digest);
+		add_content(copy, config->digest, config->size);
 	}
 	timer_arm(copy->idle, COPY_IDLE_USEC);
 	copy->out.secret = true;
@@ -582,13 +609,18 @@ struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, l
 	copy->limit = timer_new(loop, on_limit, copy);
 	timer_arm(copy->stall, COPY_STALL_USEC);
 	timer_arm(copy->limit, COPY_USEC);
-	/* Podman 4 loads an archive only if the archive contains every layer. */
-	if (agentd->engine->podman)
+	/* Podman 4 and containerd load an archive only if the archive contains every layer. */
+	if (agentd->engine->podman || agentd->engine->containerd)
 		ask_offer(copy);
 	else
 		engine_ask(agentd->engine, "GET", "/images/json", NULL, ENGINE_USEC, on_images,
 			   copy, &copy->request);
 	return copy;
+}
+
+const char *copy_loaded(const struct copy *copy)
+{
+	return copy->loaded ? copy->loaded : copy->config_id;
 }
 
 void copy_free(struct copy *copy)
@@ -610,6 +642,8 @@ void copy_free(struct copy *copy)
 	timer_free(copy->limit);
 	free(copy->error);
 	free(copy->id);
+	free(copy->config_id);
+	free(copy->loaded);
 	free(copy->from);
 	free(copy);
 }

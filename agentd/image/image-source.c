@@ -26,6 +26,7 @@
 #define DISK_CHECK_BYTES (16u << 20) /* bytes written between free-space checks */
 #define TIDY_USEC (5 * 1000000ull)
 #define PART "part"
+#define MANIFEST "manifest.json"
 
 struct export
 {
@@ -126,7 +127,8 @@ static bool on_end(void *userdata)
 	close(e->file);
 	e->file = -1;
 	crypto_hash_sha256_final(&e->hash, hash);
-	name = hex_text(hash, sizeof(hash));
+	name = tar_member_is(&e->reader, MANIFEST) ? xstrdup(MANIFEST)
+						   : hex_text(hash, sizeof(hash));
 	path = xasprintf("%s/%s", e->directory, name);
 	return rename(part, path) == 0 ||
 	       set_error(e, xasprintf("cannot rename %s: %s", part, strerror(errno)));
@@ -150,7 +152,7 @@ static char *content_path(const struct export *e, const char *digest)
 	return xasprintf("%s/%s", e->directory, strchr(digest, ':') + 1);
 }
 
-static bool add_content(struct export *e, const char *digest)
+static bool add_content(struct export *e, const char *digest, const char *layer)
 {
 	_cleanup_free_ char *path = content_path(e, digest);
 	struct image_blob *blob;
@@ -161,26 +163,47 @@ static bool add_content(struct export *e, const char *digest)
 	blob = array_add(e->offered.blobs, e->offered.n_blobs);
 	blob->digest = xstrdup(digest);
 	blob->size = st.st_size;
+	blob->layer = streq(layer, digest) ? NULL : xstrdup(layer);
 	return true;
+}
+
+/* containerd exports each layer as it was pulled, usually compressed, and its id is not the digest
+ * of the configuration. Returns NULL for the other stores. */
+static char **listed_files(struct export *e)
+{
+	_cleanup_free_ char *path = xasprintf("%s/" MANIFEST, e->directory), *text = NULL;
+	char **files = NULL;
+	size_t size;
+
+	if (!e->exports->agentd->engine->containerd)
+		return NULL;
+	if (file_read(path, COPY_CONFIG_MAX, &text, &size) == 0)
+		files = layers_listed(text, size);
+	if (!files)
+		set_error(e, xstrdup("the engine's image archive has no valid " MANIFEST));
+	return files;
 }
 
 static void list_contents(struct export *e)
 {
-	_cleanup_free_ char *path = content_path(e, e->id), *config = NULL;
-	_cleanup_(strv_freep) char **layers = NULL;
+	_cleanup_(strv_freep) char **files = listed_files(e), **layers = NULL;
 	const char *why = NULL;
+	const char *id = files ? files[0] : image_ids_local(&e->exports->agentd->image_ids, e->id);
+	_cleanup_free_ char *path = content_path(e, id), *config = NULL;
 	size_t size;
 
-	if (!add_content(e, e->id))
+	if (e->error || !add_content(e, id, NULL))
 		return;
 	if (file_read(path, COPY_CONFIG_MAX, &config, &size) < 0)
 		why = "the image's configuration is too large";
 	else
-		layers = layers_read(e->id, config, size, &why);
+		layers = layers_read(id, config, size, &why);
+	if (!why && files && strv_count(files) != 1 + strv_count(layers))
+		why = "the engine's image archive has other layers than the image";
 	if (why)
 		set_error(e, xstrdup(why));
-	for (char **layer = layers; layer && *layer && !e->error; layer++)
-		add_content(e, *layer);
+	for (size_t i = 0; !e->error && layers[i]; i++)
+		add_content(e, files ? files[1 + i] : layers[i], layers[i]);
 }
 
 static void on_exported(const struct http_answer *answer, void *userdata)
@@ -215,7 +238,8 @@ static void end_if_stalled(struct export *e)
 
 static struct export *export_new(struct exports *exports, const char *id)
 {
-	_cleanup_free_ char *path = xasprintf("/images/%s/get", id);
+	_cleanup_free_ char *path =
+		xasprintf("/images/%s/get", image_ids_local(&exports->agentd->image_ids, id));
 	struct export *e = xcalloc(1, sizeof(*e));
 	int r;
 

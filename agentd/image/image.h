@@ -45,15 +45,33 @@ void images_prepare(struct images *images, const struct agent_prepare *order,
 void images_forget(struct images *images, const char *ns);
 /* Serves image.copy: copies the image from the requested machine unless it is already present. */
 void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret);
-/* Returns the NAME@DIGEST of an inspected image, preferring the repository of `name` (pure), or
- * NULL if no registry has the image. The caller frees the result. */
-char *images_reference(const json_t *image, const char *name);
-/* Splits a reference into repository and tag (pure); both are owned by the caller. */
-void images_split(const char *reference, char **ret_repository, char **ret_tag);
-/* Download progress of a pull; pull_line (pure) adds one line of the engine's output. */
+
+/* --- image-read.c (pure) */
+#define IMAGE_REFERENCES_MAX 32
+enum image_store { STORE_DOCKER, STORE_CONTAINERD, STORE_PODMAN };
+/* Describes an inspected image that was asked for as `name`. The caller owns the result. */
+struct image_seen *image_read(const json_t *image, const char *name, enum image_store store);
+/* Returns one of the image's references (borrowed), preferably in the repository of `name`, or
+ * NULL. Unless `digest` is NULL, the reference must have that digest. */
+const char *image_read_reference(const struct image_seen *seen, const char *name,
+				 const char *digest);
+
+/* --- image-lookup.c */
+struct image_lookup;
+/* `seen` is borrowed. If it is NULL, `answer` has the reason; status 404 means no such image. */
+typedef void (*image_lookup_fn)(const struct engine_answer *answer, const struct image_seen *seen,
+				void *userdata);
+/* Calls `fn` once, after this function has returned; the lookup is freed after that call. */
+struct image_lookup *image_lookup(struct agentd *agentd, const char *name, uint64_t usec,
+				  image_lookup_fn fn, void *userdata);
+void image_lookup_cancel(struct image_lookup *lookup);
+
+/* --- pull-progress.c (pure) */
+/* Download progress of a pull; pull_line adds one line of the engine's output. */
 struct pull_layers {
 	struct map map; /* layer → struct pull_layer */
 	char *error;
+	char *digest; /* what the tag meant in the registry, if the engine has printed it */
 };
 void pull_line(struct pull_layers *layers, const char *line, size_t size);
 void pull_sum(const struct pull_layers *layers, int64_t *ret_done, int64_t *ret_total);
@@ -68,6 +86,9 @@ char **layers_read(const char *id, const char *config, size_t size, const char *
 size_t layers_common(char *const *a, char *const *b);
 /* Whether `digest` is `sha256:` followed by 64 hex digits. */
 bool layers_digest_valid(const char *digest);
+/* Returns the digests of the files that the manifest.json of an OCI archive lists: the
+ * configuration, then the layers. Returns NULL if it is invalid. The caller owns the list. */
+char **layers_listed(const char *manifest, size_t size);
 /* Returns the manifest.json for an archive of this image; owned by the caller. */
 char *layers_manifest(const char *id, char *const *layers);
 /* Parses a `<digest> <offset>` request line of an image transfer. Returns 0 or -EINVAL. */
@@ -87,6 +108,8 @@ struct copy;
  * returns. */
 struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, loop_fn progress,
 		      void (*done)(const char *error, void *userdata), void *userdata);
+/* Returns the engine's id of the loaded image, borrowed. */
+const char *copy_loaded(const struct copy *copy);
 void copy_free(struct copy *copy);
 void copy_sum(const struct copy *copy, int64_t *ret_done, int64_t *ret_total);
 

@@ -4,7 +4,6 @@
 #include "agentd/agentd.h"
 
 #define PULL_LINE_MAX (64 * 1024)
-#define HUB "docker.io/"
 
 /* A job that fetches one image for one deploy; a repeated request returns the job's progress.
  * Services that use the same image may have different `pull` settings. */
@@ -12,15 +11,23 @@ struct image_job {
 	struct images *images;
 	char *ns, *deploy; /* NULL: requested by an operator */
 	char *image;
+	char *name; /* the service's image; differs from `image` if that is an id */
 	int pull;
-	char *wanted;	  /* required image id, or NULL */
-	char *registry;	  /* the required image as NAME@DIGEST, or NULL */
-	char *from;	  /* a machine that has the image, or NULL */
-	char *login_name; /* name of the secret with registry credentials, or NULL */
-	char *login;	  /* HTTP header with the credentials; wiped when freed */
+	struct image_seen *source; /* the required image as `from` has it, or NULL */
+	char *committed;	   /* as in struct agent_prepare */
+	char *wanted;		   /* required image id, or NULL */
+	char *registry;		   /* the required image as NAME@DIGEST, or NULL */
+	char *from;		   /* a machine that has the image, or NULL */
+	char *login_name;	   /* name of the secret with registry credentials, or NULL */
+	char *login;		   /* HTTP header with the credentials; wiped when freed */
 	enum prepared_state state;
 	char *digest, *reference, *reason;
 	const char *fetched; /* the name or reference being pulled */
+	char *not_pulled;    /* why it is copied instead, or NULL */
+	struct image_seen *seen;
+	char **places; /* the names and ids under which the engine may already have the image */
+	size_t place;
+	struct image_lookup *lookup;
 	struct engine_request *request;
 	struct engine_request *pulling;
 	struct timer *idle; /* fires when the pull produces no output */
@@ -36,74 +43,6 @@ struct images {
 	struct map jobs; /* <ns>/<deploy>/<pull>/<image> */
 };
 
-struct pull_layer {
-	int64_t done, total;
-};
-
-void pull_line(struct pull_layers *layers, const char *line, size_t size)
-{
-	_cleanup_json_ json_t *json = json_bounded(line, size, 0, NULL);
-	const char *id = json_string_value(json_object_get(json, "id"));
-	const char *error = json_string_value(json_object_get(json, "error"));
-	const char *status = json_string_value(json_object_get(json, "status"));
-	const json_t *detail = json_object_get(json, "progressDetail");
-	int64_t total = json_integer_value(json_object_get(detail, "total"));
-	int64_t done = json_integer_value(json_object_get(detail, "current"));
-	struct pull_layer *layer;
-
-	if (error) {
-		free(layers->error);
-		layers->error = xstrdup(error);
-	}
-	/* Count only the download; the engine's counter restarts at zero for unpacking. */
-	if (!id || total <= 0 || done < 0 || (status && !str_starts(status, "Downloading")))
-		return;
-	layer = map_get(&layers->map, id);
-	if (!layer) {
-		layer = xcalloc(1, sizeof(*layer));
-		map_put(&layers->map, id, layer);
-	}
-	layer->total = total;
-	layer->done = MIN2(done, total);
-}
-
-void pull_sum(const struct pull_layers *layers, int64_t *ret_done, int64_t *ret_total)
-{
-	*ret_done = *ret_total = 0;
-	for (struct map_item *i = NULL; (i = map_next(&layers->map, i));) {
-		const struct pull_layer *layer = i->value;
-
-		*ret_done += layer->done;
-		*ret_total += layer->total;
-	}
-}
-
-void pull_clear(struct pull_layers *layers)
-{
-	map_clear(&layers->map, free);
-	free(steal(layers->error));
-}
-
-void images_split(const char *reference, char **ret_repository, char **ret_tag)
-{
-	const char *at = strchr(reference, '@'), *slash = strrchr(reference, '/');
-	const char *colon = strchr(slash ? slash : reference, ':');
-
-	if (at) {
-		/* A tag is ignored if there is a digest. */
-		const char *end = colon && colon < at ? colon : at;
-
-		*ret_repository = xstrndup(reference, (size_t)(end - reference));
-		*ret_tag = xstrdup(at + 1);
-	} else if (colon) {
-		*ret_repository = xstrndup(reference, (size_t)(colon - reference));
-		*ret_tag = xstrdup(colon + 1);
-	} else {
-		*ret_repository = xstrdup(reference);
-		*ret_tag = xstrdup("latest");
-	}
-}
-
 struct images *images_new(struct agentd *agentd)
 {
 	struct images *images = xcalloc(1, sizeof(*images));
@@ -116,6 +55,7 @@ static void job_free(void *p)
 {
 	struct image_job *job = p;
 
+	image_lookup_cancel(job->lookup);
 	engine_cancel(job->request);
 	engine_cancel(job->pulling);
 	timer_free(job->idle);
@@ -125,6 +65,12 @@ static void job_free(void *p)
 	free(job->ns);
 	free(job->deploy);
 	free(job->image);
+	free(job->name);
+	image_seen_free(job->source);
+	image_seen_free(job->seen);
+	strv_free(job->places);
+	free(job->committed);
+	free(job->not_pulled);
 	free(job->wanted);
 	free(job->registry);
 	free(job->from);
@@ -198,108 +144,158 @@ static void fail(struct image_job *job, char *reason)
 	report(job, reason);
 }
 
-static void inspect(struct image_job *job, const char *image, engine_fn fn)
+static void inspect(struct image_job *job, const char *image, image_lookup_fn fn)
 {
-	_cleanup_free_ char *name = http_escape(image, "/:@");
-	_cleanup_free_ char *path = xasprintf("/images/%s/json", name);
-
-	engine_ask(job->images->agentd->engine, "GET", path, NULL, ENGINE_USEC, fn, job,
-		   &job->request);
+	job->lookup = image_lookup(job->images->agentd, image, ENGINE_USEC, fn, job);
 }
 
-/* Returns the repository of an image name in a form that is equal for all of its spellings, such as
- * `nginx` and `docker.io/library/nginx`. The caller frees the result. */
-static char *repository_key(const char *name)
-{
-	_cleanup_free_ char *repository = NULL, *tag = NULL;
-	const char *path;
+/* --- the image that was found */
 
-	images_split(name, &repository, &tag);
-	if (str_starts(repository, HUB))
-		path = repository + strlen(HUB);
-	else if (!registry_in_image(repository))
-		path = repository;
-	else
-		return steal(repository);
-	return xasprintf(HUB "%s%s", strchr(path, '/') ? "" : "library/", path);
+static bool runs_here(const struct image_job *job, const struct image_seen *seen)
+{
+	return !seen || arch_runs(job->images->agentd->engine->arch, seen->arch);
 }
 
-static bool same_repository(const char *a, const char *b)
+/* Whether `seen` is the image that the cluster knows by `id`. */
+static bool is_image(const struct image_job *job, const struct image_seen *seen, const char *id)
 {
-	_cleanup_free_ char *x = repository_key(a), *y = repository_key(b);
+	const struct image_seen known = { .digest = (char *)id, .reference = job->registry };
 
-	return streq(x, y);
+	return streq(seen->digest, image_ids_local(&job->images->agentd->image_ids, id)) ||
+	       image_same(seen, &known, job->name) ||
+	       (job->source && image_same(seen, job->source, job->name));
 }
 
-char *images_reference(const json_t *image, const char *name)
+static void ready(struct image_job *job)
 {
-	const json_t *all = json_object_get(image, "RepoDigests"), *item;
-	const char *first = json_string_value(json_array_get(all, 0));
-	size_t i;
-
-	json_array_foreach (all, i, item) {
-		const char *reference = json_string_value(item);
-
-		if (reference && same_repository(reference, name))
-			return xstrdup(reference);
-	}
-	return xstrdup(first);
-}
-
-static void ready(struct image_job *job, const json_t *image)
-{
-	job->digest = xstrdup(json_string_value(json_object_get(image, "Id")));
-	job->reference = images_reference(image, job->image);
 	job->state = PREPARED_READY;
 	report(job, NULL);
 }
 
-/* --- tagging an image that was pulled by digest or copied */
+/* Under this key, the table of ids has the image that the name meant at its last use here. */
+static char *use_key(const struct image_job *job)
+{
+	return xasprintf("!%s", job->name);
+}
+
+static void ready_named(struct image_job *job)
+{
+	struct image_ids *ids = &job->images->agentd->image_ids;
+	_cleanup_free_ char *key = use_key(job);
+	int r = image_ids_set(ids, key, job->seen->digest);
+
+	if (r < 0)
+		log_errno(LOG_WARNING, r, "cannot write %s", ids->path);
+	ready(job);
+}
 
 static void on_named(const struct engine_answer *answer, void *userdata)
 {
 	struct image_job *job = userdata;
 
 	job->request = NULL;
-	if (engine_ok(answer)) {
-		job->state = PREPARED_READY;
-		report(job, NULL);
-	} else {
-		fail(job, xasprintf("cannot tag image %s as %s: %s", job->digest, job->image,
+	if (engine_ok(answer))
+		ready_named(job);
+	else
+		fail(job, xasprintf("cannot tag image %s as %s: %s", job->digest, job->name,
 				    answer->message));
-	}
 }
 
 /* Containers are created from the image id. The tag prevents the engine from pruning the image, and
  * makes the name refer to the same image on all machines. */
-static void name_it(struct image_job *job, const json_t *image)
+static void name_it(struct image_job *job)
 {
 	_cleanup_free_ char *repository = NULL, *tag = NULL, *repo = NULL, *escaped = NULL,
 			    *path = NULL;
 
-	if (strchr(job->image, '@') || str_starts(job->image, "sha256:")) {
-		ready(job, image);
-		return;
-	}
-	job->digest = xstrdup(json_string_value(json_object_get(image, "Id")));
-	job->reference = images_reference(image, job->image);
-	images_split(job->image, &repository, &tag);
+	image_split(job->name, &repository, &tag);
 	repo = http_escape(repository, NULL);
 	escaped = http_escape(tag, NULL);
-	path = xasprintf("/images/%s/tag?repo=%s&tag=%s", job->digest, repo, escaped);
+	path = xasprintf("/images/%s/tag?repo=%s&tag=%s", job->seen->digest, repo, escaped);
 	engine_ask(job->images->agentd->engine, "POST", path, NULL, ENGINE_USEC, on_named, job,
 		   &job->request);
 }
 
+/* An image that is requested by its id takes the name from an older build, because placerd would
+ * otherwise conclude that a user has given the name back to that build on purpose. A build with
+ * the same time loses the name only if an earlier deploy has used it; otherwise it is a new one. */
+static void on_name(_unused_ const struct engine_answer *answer, const struct image_seen *named,
+		    void *userdata)
+{
+	struct image_job *job = userdata;
+	_cleanup_free_ char *key = use_key(job);
+	const char *used = image_ids_local(&job->images->agentd->image_ids, key);
+
+	job->lookup = NULL;
+	if (named && !streq(named->digest, job->seen->digest) &&
+	    (named->built_ms < job->seen->built_ms ||
+	     (named->built_ms == job->seen->built_ms && streq(named->digest, used))))
+		name_it(job);
+	else
+		ready(job);
+}
+
+static const char *cluster_id(const struct image_job *job, const struct image_seen *seen)
+{
+	if (job->wanted)
+		return job->wanted;
+	return job->committed && is_image(job, seen, job->committed) ? job->committed
+								     : seen->digest;
+}
+
+static const char *reference_of(const struct image_job *job, const struct image_seen *seen)
+{
+	const char *printed = job->layers.digest
+				      ? image_read_reference(seen, job->name, job->layers.digest)
+				      : NULL;
+
+	if (job->wanted && job->registry)
+		return job->registry;
+	if (printed || seen->reference)
+		return printed ? printed : seen->reference;
+	return job->fetched && !job->copy ? image_read_reference(seen, job->name, NULL) : NULL;
+}
+
+/* `named` states whether the image was found under the name in the request. */
+static void take(struct image_job *job, const struct image_seen *seen, bool named)
+{
+	struct agentd *agentd = job->images->agentd;
+	bool is_tag = !strchr(job->name, '@') && !image_is_id(job->name);
+	int r;
+
+	if (!runs_here(job, seen)) {
+		fail(job,
+		     xasprintf("cannot use image %s: it is built for %s, and this machine is %s",
+			       job->name, seen->arch, arch_name(agentd->engine->arch)));
+		return;
+	}
+	job->digest = xstrdup(cluster_id(job, seen));
+	job->reference = xstrdup(reference_of(job, seen));
+	job->seen = codec_copy(&image_seen_schema, seen);
+	r = image_ids_set(&agentd->image_ids, job->digest, seen->digest);
+	if (r < 0)
+		fail(job, xasprintf("cannot use image %s: cannot write %s: %s", job->name,
+				    agentd->image_ids.path, strerror(-r)));
+	else if (is_tag && !streq(job->name, job->image))
+		inspect(job, job->name, on_name);
+	else if (is_tag && !named)
+		name_it(job);
+	else if (is_tag)
+		ready_named(job);
+	else
+		ready(job);
+}
+
 /* --- from another machine */
 
-static void on_copied_seen(const struct engine_answer *answer, void *userdata)
+static void on_copied_seen(const struct engine_answer *answer, const struct image_seen *seen,
+			   void *userdata)
 {
 	struct image_job *job = userdata;
 
-	job->request = NULL;
-	if (engine_ok(answer))
-		name_it(job, answer->json);
+	job->lookup = NULL;
+	if (seen)
+		take(job, seen, false);
 	else
 		fail(job, xasprintf("cannot use image %s after it was copied from machine %s: %s",
 				    job->image, job->from, answer->message));
@@ -310,10 +306,12 @@ static void on_copied(const char *error, void *userdata)
 	struct image_job *job = userdata;
 
 	if (error)
-		fail(job, xasprintf("cannot copy image %s from machine %s: %s", job->image,
-				    job->from, error));
+		fail(job,
+		     xasprintf("cannot copy image %s from machine %s: %s%s%s", job->image,
+			       job->from, error, job->not_pulled ? "; the pull failed too: " : "",
+			       job->not_pulled ? job->not_pulled : ""));
 	else
-		inspect(job, job->wanted, on_copied_seen);
+		inspect(job, copy_loaded(job->copy), on_copied_seen);
 }
 
 static void on_copying(void *userdata)
@@ -329,8 +327,16 @@ static void on_copying(void *userdata)
 
 static void copy(struct image_job *job)
 {
-	job->copy =
-		copy_new(job->images->agentd, job->wanted, job->from, on_copying, on_copied, job);
+	const char *id = job->source && job->source->digest ? job->source->digest : job->wanted;
+
+	if (!runs_here(job, job->source)) {
+		fail(job, xasprintf("cannot copy image %s from machine %s: it is built for %s, and "
+				    "this machine is %s",
+				    job->name, job->from, job->source->arch,
+				    arch_name(job->images->agentd->engine->arch)));
+		return;
+	}
+	job->copy = copy_new(job->images->agentd, id, job->from, on_copying, on_copied, job);
 	job->reported = 0;
 	on_copying(job);
 }
@@ -341,7 +347,8 @@ static void not_pulled(struct image_job *job, const char *why)
 {
 	char *reason;
 
-	if (job->from) {
+	if (job->from && job->wanted && runs_here(job, job->source)) {
+		job->not_pulled = xstrdup(why);
 		log_info("cannot fetch image %s: %s; copying it from machine %s", job->fetched, why,
 			 job->from);
 		copy(job);
@@ -354,36 +361,29 @@ static void not_pulled(struct image_job *job, const char *why)
 	fail(job, reason);
 }
 
-/* On a different architecture, the same digest resolves to a different image id. Such an image is
- * accepted only from the repository that the manifest names: any namespace can add a reference to
- * an image by pulling it from its own registry, and controls the other architectures there. */
-static void take_by_digest(struct image_job *job, const json_t *image, const char *id)
-{
-	_cleanup_free_ char *why = NULL;
-
-	if (streq(id, job->wanted) || same_repository(job->fetched, job->image)) {
-		name_it(job, image);
-		return;
-	}
-	why = xasprintf("its id is %s, and its repository is not that of %s", id, job->image);
-	not_pulled(job, why);
-}
-
-static void on_inspected_after(const struct engine_answer *answer, void *userdata)
+/* On a different architecture, the same digest resolves to a different image. is_image() accepts it
+ * only from the repository that the manifest names. */
+static void on_inspected_after(const struct engine_answer *answer, const struct image_seen *seen,
+			       void *userdata)
 {
 	struct image_job *job = userdata;
-	const char *id = json_string_value(json_object_get(answer->json, "Id"));
+	bool by_name = job->fetched == job->image;
+	_cleanup_free_ char *why = NULL;
 
-	job->request = NULL;
-	if (!engine_ok(answer) || !id)
+	job->lookup = NULL;
+	if (!seen) {
 		not_pulled(job, job->layers.error ? job->layers.error : answer->message);
-	else if (job->fetched != job->image)
-		take_by_digest(job, answer->json, id);
-	else if (job->wanted && !streq(id, job->wanted))
-		fail(job, xasprintf("cannot use image %s: its id is now %s, not %s", job->image, id,
-				    job->wanted));
-	else
-		ready(job, answer->json);
+	} else if ((job->wanted ? is_image(job, seen, job->wanted) : by_name) ||
+		   (!by_name && image_same_repository(job->fetched, job->name))) {
+		take(job, seen, by_name);
+	} else if (by_name) {
+		fail(job, xasprintf("cannot use image %s: its id is now %s, not %s", job->image,
+				    seen->digest, job->wanted));
+	} else {
+		why = xasprintf("its id is %s, and its repository is not that of %s", seen->digest,
+				job->name);
+		not_pulled(job, why);
+	}
 }
 
 static enum http_flow on_pull(_unused_ int status, const char *data, size_t size, void *userdata)
@@ -469,7 +469,7 @@ static void pull(struct image_job *job, const char *what)
 	job->idle = timer_new(job->images->agentd->daemon->loop, on_pull_idle, job);
 	timer_arm(job->idle, PULL_IDLE_USEC);
 	job->fetched = what;
-	images_split(what, &repository, &tag);
+	image_split(what, &repository, &tag);
 	from = http_escape(repository, NULL);
 	escaped = http_escape(tag, NULL);
 	path = xasprintf("/images/create?fromImage=%s&tag=%s", from, escaped);
@@ -487,49 +487,41 @@ static void fetch(struct image_job *job)
 				    job->wanted ? job->wanted : job->image));
 	else if (job->registry)
 		pull(job, job->registry);
-	else if (job->from)
+	else if (job->from && job->wanted)
 		copy(job);
 	else
 		pull(job, job->image);
 }
 
-static void on_wanted(const struct engine_answer *answer, void *userdata)
+static void on_local(const struct engine_answer *answer, const struct image_seen *seen,
+		     void *userdata)
 {
 	struct image_job *job = userdata;
+	const char *asked = job->places[job->place++];
 
-	job->request = NULL;
-	if (engine_ok(answer))
-		name_it(job, answer->json);
-	else if (answer->status == 404)
-		fetch(job);
+	job->lookup = NULL;
+	if (seen && runs_here(job, seen) && (!job->wanted || is_image(job, seen, job->wanted)))
+		take(job, seen, job->place == 1);
+	else if (!seen && answer->status != 404)
+		fail(job, xasprintf("cannot inspect image %s: %s", asked, answer->message));
+	else if (job->places[job->place])
+		inspect(job, job->places[job->place], on_local);
 	else
-		fail(job, xasprintf("cannot inspect image %s: %s", job->wanted, answer->message));
-}
-
-static void on_inspected(const struct engine_answer *answer, void *userdata)
-{
-	struct image_job *job = userdata;
-	const char *id = json_string_value(json_object_get(answer->json, "Id"));
-
-	job->request = NULL;
-	if (engine_ok(answer) && id && (!job->wanted || streq(id, job->wanted)))
-		ready(job, answer->json);
-	else if ((engine_ok(answer) || answer->status == 404) && job->wanted &&
-		 !streq(job->wanted, job->image))
-		inspect(job, job->wanted, on_wanted);
-	else if (answer->status == 404)
 		fetch(job);
-	else
-		fail(job, xasprintf("cannot inspect image %s: %s", job->image, answer->message));
 }
 
 static void start(struct image_job *job)
 {
 	job->state = PREPARED_PULLING;
+	strv_push(&job->places, xstrdup(job->image));
+	if (job->wanted)
+		strv_push_unique(&job->places, xstrdup(job->wanted));
+	if (job->wanted && job->registry)
+		strv_push_unique(&job->places, xstrdup(job->registry));
 	if (job->pull == PULL_ALWAYS && !job->wanted)
 		pull(job, job->image);
 	else
-		inspect(job, job->image, on_inspected);
+		inspect(job, job->image, on_local);
 }
 
 static void answer_job(const struct image_job *job, struct agent_prepared *ret)
@@ -539,6 +531,7 @@ static void answer_job(const struct image_job *job, struct agent_prepared *ret)
 	ret->digest = xstrdup(job->digest);
 	ret->reference = xstrdup(job->reference);
 	ret->reason = xstrdup(job->reason);
+	ret->seen = codec_copy(&image_seen_schema, job->seen);
 	sum(job, &ret->done_bytes, &ret->total_bytes);
 }
 
@@ -556,6 +549,9 @@ void images_prepare(struct images *images, const struct agent_prepare *order,
 		job->ns = xstrdup(order->command.ns);
 		job->deploy = xstrdup(order->command.deploy);
 		job->image = xstrdup(order->image);
+		job->name = xstrdup(order->name ? order->name : order->image);
+		job->source = codec_copy(&image_seen_schema, order->source);
+		job->committed = xstrdup(order->committed);
 		job->pull = order->pull;
 		job->wanted = xstrdup(order->digest);
 		job->registry = xstrdup(order->reference);
@@ -579,6 +575,8 @@ void images_copy(struct images *images, const struct image_copy *order, struct a
 		job = xcalloc(1, sizeof(*job));
 		job->images = images;
 		job->image = xstrdup(order->image);
+		job->name = xstrdup(order->image);
+		job->source = codec_copy(&image_seen_schema, order->source);
 		job->wanted = xstrdup(order->digest);
 		job->from = xstrdup(order->from);
 		map_put(&images->jobs, key, job);

@@ -95,6 +95,8 @@ void container_context_fill(const struct agentd *agentd, struct container_contex
 		.podman = agentd->engine->podman,
 		.limits_memory = agentd->engine->limits_memory,
 		.limits_pids = agentd->engine->limits_pids,
+		.unenforced = agentd->engine->unenforced,
+		.ids = &agentd->image_ids,
 		.memory = agentd->engine->memory,
 		.nofile = limit_of(RLIMIT_NOFILE, NOFILE_MAX),
 		.nproc = limit_of(RLIMIT_NPROC, NPROC_MAX),

@@ -180,6 +180,9 @@ char *secrets_key(const struct agentd_config *config);
 char *secrets_directory(const struct agentd *agentd, const char *instance);
 /* Whether the service has secret files; `service` may be NULL. */
 bool secrets_in_files(const struct service *service);
+#define NEXT_SECRETS "set `secrets` to a directory on a tmpfs that only agentd can read"
+/* Returns why the existing directory for secret files must not be used, or NULL. */
+const char *secrets_unsafe(const struct agentd *agentd);
 /* Writes the secret files, and adds the secret variables to `ret_env` (may be NULL). Returns 0, or
  * a negative errno with `failure`. */
 int secrets_open(const struct agentd *agentd, const char *instance, const struct service *service,

@@ -44,6 +44,13 @@ static const char *unsafe(const char *directory)
 	return st.st_uid != geteuid() || (st.st_mode & 077) ? "other users can read it" : NULL;
 }
 
+const char *secrets_unsafe(const struct agentd *agentd)
+{
+	const char *directory = agentd->config->secrets;
+
+	return directory && access(directory, F_OK) == 0 ? unsafe(directory) : NULL;
+}
+
 static const struct sealed *find(const struct sealed_list *from, const struct setting *setting)
 {
 	for (size_t i = 0; i < from->count; i++)
@@ -128,11 +135,9 @@ static int make_directory(const struct agentd *agentd, const char *path, struct 
 	int r = directory_make(path, 0700);
 	const char *why = r < 0 ? strerror(-r) : unsafe(all);
 
-	return why ? failure_set(
-			     failure, FAILURE_REFUSED,
-			     "set `secrets` to a directory on a tmpfs that only agentd can read",
-			     "cannot store decrypted secrets in %s on machine %s: %s", all,
-			     agentd->config->daemon.machine, why)
+	return why ? failure_set(failure, FAILURE_REFUSED, NEXT_SECRETS,
+				 "cannot store decrypted secrets in %s on machine %s: %s", all,
+				 agentd->config->daemon.machine, why)
 		   : 0;
 }
 

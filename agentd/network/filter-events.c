@@ -25,7 +25,7 @@ struct filter_events {
 
 /* --- tables */
 
-/* Whether the message reports that a forwarding chain of iptables' table `filter` was created or
+/* Whether the message reports that one of the engine's forwarding chains was created or
  * lost a rule. */
 static bool is_forward(const struct nlmsghdr *header)
 {
@@ -46,7 +46,7 @@ static bool is_forward(const struct nlmsghdr *header)
 		else if (mnl_attr_get_type(attr) == chain_type)
 			chain = mnl_attr_get_str(attr);
 	}
-	return streq(table, "filter") && forward_is_chain(chain);
+	return forward_is_chain(table, chain);
 }
 
 _Static_assert((int)NFTA_RULE_TABLE == (int)NFTA_TABLE_NAME,

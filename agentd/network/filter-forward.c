@@ -4,17 +4,20 @@
  * Docker drops forwarded packets that match none of its rules, and no other table can override a
  * drop. Two accept rules therefore go into DOCKER-USER, the chain of iptables' table `filter` that
  * Docker reserves for user rules. Without that chain they go into FORWARD, whose policy may be
- * DROP. The tables of filter-rules.c have already enforced isolation at that point. */
+ * DROP. With its nftables back end, Docker drops in a table of its own, which gets the same rules.
+ * The tables of filter-rules.c have already enforced isolation at that point. */
 #include "agentd/network/network.h"
 #include "lib/base/nftables.h"
 
-#define TABLE "ip filter"
+/* Each is a table of the family `ip`, and a chain in it. */
+static const char *const chains[] = { "filter DOCKER-USER", "filter FORWARD",
+				      "docker-bridges filter-FORWARD", NULL };
 
-static const char *const chains[] = { "DOCKER-USER", "FORWARD" };
-
-bool forward_is_chain(const char *name)
+bool forward_is_chain(const char *table, const char *chain)
 {
-	return streq(name, chains[0]) || streq(name, chains[1]);
+	_cleanup_free_ char *name = table && chain ? xasprintf("%s %s", table, chain) : NULL;
+
+	return name && strv_contains((char *const *)chains, name);
 }
 
 /* --- pure: derives nft commands from nft's listing of the chain */
@@ -47,7 +50,7 @@ static void add_rule(struct strbuf *commands, const json_t *list, const char *ch
 
 	if (!find_rule(list, comment))
 		strbuf_printf(commands,
-			      "insert rule " TABLE " %s iifname \"%s\" oifname \"%s\" counter "
+			      "insert rule ip %s iifname \"%s\" oifname \"%s\" counter "
 			      "accept comment \"%s\"\n",
 			      chain, from, to, comment);
 }
@@ -59,7 +62,7 @@ static void delete_rule(struct strbuf *commands, const json_t *list, const char 
 	const json_t *rule = find_rule(list, comment);
 
 	if (rule)
-		strbuf_printf(commands, "delete rule " TABLE " %s handle %lld\n", chain,
+		strbuf_printf(commands, "delete rule ip %s handle %lld\n", chain,
 			      (long long)json_integer_value(json_object_get(rule, "handle")));
 }
 
@@ -80,7 +83,7 @@ char *forward_commands(const json_t *list, const char *chain, const char *bridge
 /* Returns nft's JSON listing of the chain, or NULL if the chain does not exist. */
 static json_t *list_chain(struct nft_ctx *nft, const char *chain)
 {
-	_cleanup_free_ char *list = xasprintf("list chain " TABLE " %s", chain);
+	_cleanup_free_ char *list = xasprintf("list chain ip %s", chain);
 
 	return nft_run_cmd_from_buffer(nft, list) == 0
 		       ? json_loads(nft_ctx_get_output_buffer(nft), 0, NULL)
@@ -96,11 +99,11 @@ static int change(struct nft_ctx *nft, const char *chain, const json_t *list, co
 		return 0;
 	if (nft_run_cmd_from_buffer(nft, commands) == 0) {
 		if (permit)
-			log_info("added rules that accept packets between %s and %s to chain %s",
+			log_info("added rules that accept packets between %s and %s to chain ip %s",
 				 bridge, mesh, chain);
 		return 0;
 	}
-	log_warning("cannot change chain %s in table " TABLE ": %s; retrying in 1 s", chain,
+	log_warning("cannot change chain ip %s: %s; retrying in 1 s", chain,
 		    nft_ctx_get_error_buffer(nft));
 	return -EIO;
 }
@@ -108,18 +111,20 @@ static int change(struct nft_ctx *nft, const char *chain, const json_t *list, co
 int forward_set(const char *bridge, const char *mesh, bool permit)
 {
 	_cleanup_(nft_ctx_freep) struct nft_ctx *nft = nftables_new();
+	bool added = false;
 	int r = 0;
 
 	nft_ctx_output_set_flags(nft, NFT_CTX_OUTPUT_JSON | NFT_CTX_OUTPUT_HANDLE);
-	for (size_t i = 0; i < ARRAY_SIZE(chains); i++) {
-		_cleanup_json_ json_t *list = list_chain(nft, chains[i]);
+	for (const char *const *chain = chains; r >= 0 && *chain; chain++) {
+		/* In iptables' table, rules are added to the first chain that exists, but removed
+		 * from both. */
+		bool skip = added && str_starts(*chain, "filter ");
+		_cleanup_json_ json_t *list = skip ? NULL : list_chain(nft, *chain);
 
 		if (!list)
 			continue;
-		r = change(nft, chains[i], list, bridge, mesh, permit);
-		/* Rules are added to the first chain that exists, but removed from both chains. */
-		if (permit)
-			break;
+		r = change(nft, *chain, list, bridge, mesh, permit);
+		added = permit;
 	}
 	return r;
 }

@@ -133,6 +133,9 @@ int filter_port_parse(const char *text, bool *ret_udp, int64_t *ret_port)
 
 static void add_port(struct gathered *all, bool udp, int64_t port)
 {
+	for (size_t i = 0; i < all->n_ports; i++)
+		if (all->ports[i].udp == udp && all->ports[i].port == port)
+			return;
 	*array_add(all->ports, all->n_ports) = (struct filter_port){ udp, port };
 }
 
@@ -154,6 +157,24 @@ static void add_configured(const struct agentd_config *config, struct gathered *
 
 		if (filter_port_parse(*at, &udp, &port) == 0)
 			add_port(all, udp, port);
+	}
+}
+
+/* A route on a port that another program holds must not open that program to the containers. */
+static void add_routes(const struct agentd_config *config, struct gathered *all)
+{
+	_cleanup_free_ struct listeners *foreign = NULL;
+
+	if (!config->gateway_address || str_starts(config->gateway_address, "127."))
+		return;
+	for (struct map_item *i = NULL; (i = map_next(&all->view->entries, i));) {
+		const struct filter_entry *entry = i->value;
+
+		if (entry->n_listens && !foreign)
+			foreign = listeners_foreign();
+		for (size_t j = 0; j < entry->n_listens; j++)
+			if (!listeners_has(foreign, entry->listens[j]))
+				add_port(all, false, entry->listens[j]);
 	}
 }
 
@@ -224,6 +245,7 @@ char *filter_collect(const struct agentd *agentd, const struct filter_view *view
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
 		add_published(agentd, i->value, &all);
 	add_configured(config, &all);
+	add_routes(config, &all);
 	if (links)
 		filter_links_each(links, add_link, &all);
 	model.containers = all.containers;

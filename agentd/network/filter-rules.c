@@ -369,6 +369,7 @@ static void put_addresses(const struct filter_model *model, struct strbuf *rules
 static void put_bridge(const struct filter_model *model, const char *network, struct strbuf *rules)
 {
 	_cleanup_free_ char *ours = address_mac(model->address);
+	_cleanup_free_ char *port = trial_link_name(model->address, true);
 
 	ours[strlen(ours) - 1] = '0';
 	put_if_replaced(rules);
@@ -397,12 +398,13 @@ static void put_bridge(const struct filter_model *model, const char *network, st
 		      "\t\tether saddr . ip saddr vmap @addresses\n"
 		      "\t\tether saddr . arp saddr ip vmap @addresses\n"
 		      "\t\tether saddr . ip saddr @address-keys goto other\n"
+		      "\t\tiifname \"%s\" accept\n"
 		      "\t\tip saddr %s goto refuse\n"
 		      "\t\tarp saddr ip %s goto refuse\n"
 		      "\t\tether daddr & ff:ff:ff:ff:ff:00 == %s ether type ip6 drop\n"
 		      "\t\tether daddr & ff:ff:ff:ff:ff:00 == %s ether type ip goto refuse\n"
 		      "\t}\n",
-		      network, network, ours, ours);
+		      port, network, network, ours, ours);
 }
 
 /* --- the inet table */
@@ -418,6 +420,8 @@ static void put_bridge(const struct filter_model *model, const char *network, st
 /* Packets from a machine itself have the first address of its subnet as their source, and are
  * accepted. */
 #define FROM_MACHINE "ip saddr & 0.0.0.255 == 0.0.0.1"
+/* The bridge table admits this source only from the link of trial.c. */
+#define FROM_TRIAL "ip saddr & 0.0.0.255 == 0.0.0.0"
 #define FROM_CONTAINER "ip saddr & 0.0.0.255 != 0.0.0.1"
 
 /* The engine masquerades container traffic regardless of the network's options. Only the first
@@ -436,8 +440,8 @@ static void put_addresses_kept(const struct filter_model *model, const char *net
 			      model->mesh, network);
 }
 
-/* The ports that other machines may connect to, over IPv4 and IPv6. Image transfers listen on
- * ephemeral ports, 32768 and above. */
+/* The ports that other machines may connect to, over IPv4 and IPv6. Transfers listen on
+ * ports from 32768. */
 static void put_machines(const struct filter_model *model, struct strbuf *rules)
 {
 	put_open_ports(model, rules);
@@ -512,10 +516,11 @@ static void put_inet(const struct filter_model *model, const char *network, stru
 		      "\t\t" CONTINUES "\n"
 		      "\t\tiifname != %s accept\n"
 		      "\t\t" FROM_MACHINE " accept\n"
+		      "\t\tiifname \"%s\" " FROM_TRIAL " accept\n"
 		      "\t\tip saddr vmap @sources\n"
 		      "\t\tgoto refuse-namespace\n"
 		      "\t}\n",
-		      links, model->pool, links);
+		      links, model->pool, links, model->bridge);
 	/* Filter before routing. Otherwise the kernel first sends an ICMP redirect, and its rate
 	 * limit then suppresses the ICMP error that rejects the packet. */
 	strbuf_printf(rules,

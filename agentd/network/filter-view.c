@@ -14,6 +14,7 @@ static void entry_free(void *p)
 		strv_free(entry->items[i].reach.namespaces);
 	}
 	free(entry->items);
+	free(entry->listens);
 	free(entry->ns);
 	free(entry->machine);
 	strv_free(entry->sources);
@@ -26,6 +27,9 @@ static struct filter_entry *entry_of_head(const struct head *head)
 
 	entry->ns = xstrdup(head->ns);
 	entry->sources = head_sources(head);
+	for (size_t i = 0; i < head->n_routes; i++)
+		if (head->routes[i].listen > 0 && head->routes[i].listen <= UINT16_MAX)
+			*array_add(entry->listens, entry->n_listens) = head->routes[i].listen;
 	for (size_t i = 0; i < head->n_services; i++) {
 		struct filter_seen *item = array_add(entry->items, entry->n_items);
 

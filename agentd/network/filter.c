@@ -318,11 +318,13 @@ static bool is_off(const struct agentd_config *config)
 	return !config->isolation || streq(config->isolation, FILTER_OFF);
 }
 
-static int check(const struct agentd_config *config)
+int filter_check_values(const struct agentd_config *config)
 {
 	int64_t port;
 	bool udp;
 
+	if (is_off(config) && !agentd_mesh(config))
+		return 0;
 	if (!is_off(config) && !streq(config->isolation, FILTER_CLOSED) &&
 	    !streq(config->isolation, FILTER_OPEN)) {
 		log_error("cannot use isolation '%s': it must be closed, open or off",
@@ -354,7 +356,7 @@ int filter_new(struct agentd *agentd, const struct filter_ops *ops, struct filte
 		log_notice("namespaces are not isolated: the packet filter is off");
 	if (is_off(config) && !agentd_mesh(config))
 		return 0;
-	r = check(config);
+	r = filter_check_values(config);
 	if (r < 0)
 		return r;
 	filter = xcalloc(1, sizeof(*filter));
@@ -435,6 +437,11 @@ bool filter_has_target(const struct filter *filter, const char *machine, const c
 {
 	return filter_view_has_target(&filter->view, machine, from,
 				      !streq(filter->agentd->config->isolation, FILTER_CLOSED));
+}
+
+const struct map *filter_members(const struct filter *filter)
+{
+	return filter ? &filter->view.members : NULL;
 }
 
 const char *filter_problem(const struct filter *filter)

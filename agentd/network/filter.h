@@ -87,8 +87,10 @@ bool filter_permits(const struct reach *reach, bool open, const char *ns, const 
 /* --- filter-view.c (pure): the filter's view of the log */
 struct filter_entry { /* the last entry of one subject */
 	char *ns;
-	char *machine;	/* machine that runs the containers; NULL: the entry is a head */
-	char **sources; /* for a head: the namespaces from which it is branched */
+	char *machine;	  /* machine that runs the containers; NULL: the entry is a head */
+	char **sources;	  /* for a head: the namespaces from which it is branched */
+	int64_t *listens; /* for a head: the ports of its tcp routes */
+	size_t n_listens;
 	struct filter_seen {
 		char *service;
 		char *address;	    /* set for a container */
@@ -144,13 +146,13 @@ const char *filter_links_bridge(const struct filter_links *links);
 int filter_links_mtu(const struct filter_links *links);
 
 /* --- filter-forward.c: the engine's own packet filter */
-/* Whether `name` is one of the chains in iptables' table `filter` that forward_set changes. */
-bool forward_is_chain(const char *name);
+/* Whether this is one of the chains that forward_set changes. Accepts NULL. */
+bool forward_is_chain(const char *table, const char *chain);
 /* Returns nft commands that add or remove agentd's rules (pure), or NULL if no change is needed.
- * `list` is nft's JSON listing of the chain. The caller frees the result. */
+ * `chain` is `TABLE CHAIN`, and `list` is nft's JSON listing of it. The caller frees the result. */
 char *forward_commands(const json_t *list, const char *chain, const char *bridge, const char *mesh,
 		       bool permit);
-/* Adds or removes the rules that accept packets between the two links. Returns 0, even if neither
+/* Adds or removes the rules that accept packets between the two links. Returns 0, even if no such
  * chain exists, or a negative errno after logging the reason. */
 int forward_set(const char *bridge, const char *mesh, bool permit);
 
@@ -183,6 +185,8 @@ struct filter_ops {
 /* Leaves *ret unset if isolation is off and there is no mesh. Returns 0, or a negative errno after
  * logging the reason. */
 int filter_new(struct agentd *agentd, const struct filter_ops *ops, struct filter **ret);
+/* Validates the options of the filter. Returns like filter_new. */
+int filter_check_values(const struct agentd_config *config);
 void filter_free(struct filter *filter);
 DEFINE_CLEANUP(struct filter, filter_free);
 /* Applies the last entry of a subject, as filter_view_take does, and logs a decoding error. */
@@ -206,6 +210,8 @@ bool filter_load_saved(struct filter *filter);
 /* filter_view_machines and filter_view_has_target for the filter's own view. */
 char **filter_machines(const struct filter *filter);
 bool filter_has_target(const struct filter *filter, const char *machine, const char *from);
+/* Maps the id of each machine to its struct member; borrowed. NULL if `filter` is. */
+const struct map *filter_members(const struct filter *filter);
 /* Returns why the tables cannot be created, borrowed, or NULL if there is no error. */
 const char *filter_problem(const struct filter *filter);
 /* Loads the saved tables. Returns 0, even if none are saved, or a negative errno after logging the
@@ -217,6 +223,14 @@ json_t *filter_status(const struct filter *filter);
 #define FILTER_CLOSED "closed"
 #define FILTER_OPEN "open"
 #define FILTER_OFF "off"
+
+/* --- listeners.c: the TCP ports on which programs other than the gateway listen */
+struct listeners {
+	uint8_t bits[(UINT16_MAX + 1) / 8];
+};
+/* If the kernel's table cannot be read, every port counts as held. The caller frees the result. */
+struct listeners *listeners_foreign(void);
+bool listeners_has(const struct listeners *listeners, int64_t port);
 
 /* --- filter-model.c: builds the model from agentd's state */
 /* `links` is NULL for the tables that are saved for the next boot. */

@@ -98,12 +98,24 @@ static const char *value_of(const json_t *options, const char *key)
 	return value;
 }
 
+static bool is_mtu(const char *key)
+{
+	return streq(key, OPTION_MTU) || streq(key, PODMAN_MTU);
+}
+
+static enum network_verdict verdict_of(const struct network_plan *plan, const char *key)
+{
+	if (streq(key, OPTION_BRIDGE))
+		return NETWORK_WRONG;
+	return plan->limited && is_mtu(key) ? NETWORK_LARGE : NETWORK_USABLE;
+}
+
 /* A smaller MTU is acceptable too. */
 static bool suits(const char *key, const char *value, const char *wanted)
 {
 	int64_t is = 0, most = 0;
 
-	if (!streq(key, OPTION_MTU) && !streq(key, PODMAN_MTU))
+	if (!is_mtu(key))
 		return streq(value, wanted);
 	return int_parse(value, 0, INT32_MAX, &is) == 0 &&
 	       int_parse(wanted, 0, INT32_MAX, &most) == 0 && is <= most;
@@ -139,7 +151,7 @@ enum network_verdict network_compare(const struct network_plan *plan, const json
 
 		if (suits(key, is, json_string_value(value)))
 			continue;
-		verdict = streq(key, OPTION_BRIDGE) ? NETWORK_WRONG : MAX2(verdict, NETWORK_USABLE);
+		verdict = MAX2(verdict, verdict_of(plan, key));
 		add_difference(&text, streq(key, OPTION_BRIDGE) ? "bridge" : key, is,
 			       json_string_value(value));
 	}

@@ -49,6 +49,7 @@ static void set_error(struct network *network, char *why)
 	bool changed = !streq(network->error, why);
 
 	network->ready = false;
+	network->checked = true;
 	free(network->error);
 	network->error = why;
 	if (changed)
@@ -58,7 +59,7 @@ static void set_error(struct network *network, char *why)
 static void is_ready(struct network *network)
 {
 	free(steal(network->error));
-	if (network->verdict == NETWORK_GOOD)
+	if (network->verdict <= NETWORK_LARGE)
 		failure_clear(&network->difference);
 	if (!network->ready && !network->differs)
 		log_info("containers' network %s: bridge %s, subnet %s",
@@ -123,6 +124,7 @@ static struct network_plan plan_of(const struct network *network)
 		.machine = config->daemon.machine,
 		.mesh = agentd_mesh(config),
 		.mtu = network->mtu,
+		.limited = config->mtu != 0,
 		.engine = agentd->engine->version,
 		.podman = agentd->engine->podman,
 	};
@@ -155,6 +157,10 @@ static void keep(struct network *network, const char *reason, const char *hint)
 	const char *name = network->agentd->config->network;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
+	if (network->verdict == NETWORK_LARGE) {
+		is_ready(network);
+		return;
+	}
 	failure_set(&failure, FAILURE_REFUSED, hint,
 		    "cannot replace the engine's network %s, which has %s: %s", name,
 		    network->differs, reason);

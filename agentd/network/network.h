@@ -1,5 +1,6 @@
-/* The containers' network: the bridge, the packet filter (filter.h), and the announcement of new
- * addresses (announce.h). It may use engine/, facts/ and lib/.
+/* The containers' network: the bridge, the packet filter (filter.h), the test of other packet
+ * filters (trial.h), and the announcement of new addresses (announce.h). It may use engine/, facts/
+ * and lib/.
  *
  * filter-model.c also reads the services in agentd->controls, for their published ports. */
 #ifndef PLOYZ_AGENTD_NETWORK_H
@@ -9,6 +10,7 @@
 #include "agentd/facts/facts.h"
 #include "agentd/network/announce.h"
 #include "agentd/network/filter.h"
+#include "agentd/network/trial.h"
 #include "lib/ployz.h"
 
 /* Interval between checks of a network that cannot be replaced. */
@@ -27,6 +29,7 @@ struct network_plan {
 	const char *machine;
 	const char *mesh;   /* name of the mesh device; NULL: there is no mesh */
 	int mtu;	    /* MTU of the mesh device, in bytes */
+	bool limited;	    /* the operator has set the MTU */
 	const char *engine; /* the engine's version */
 	bool podman;
 };
@@ -34,6 +37,8 @@ struct network_plan {
 json_t *network_body(const struct network_plan *plan);
 enum network_verdict {
 	NETWORK_GOOD,
+	/* Only the MTU is above the operator's limit, of which the kernel informs containers. */
+	NETWORK_LARGE,
 	NETWORK_USABLE, /* containers can start, but connections to other machines may fail */
 	NETWORK_WRONG,
 };
@@ -51,6 +56,7 @@ struct network {
 	char *overlay; /* this machine's overlay address, or NULL */
 	unsigned last; /* last byte of the most recently assigned address */
 	char *error;   /* why the network is not ready */
+	bool checked;  /* `error` is the result of a check, not the initial text */
 	bool started;  /* network_start was called */
 	int mtu;       /* MTU of the mesh device, in bytes */
 	/* Maps an address to the struct agent_run (borrowed) of the pre_deploy command that uses

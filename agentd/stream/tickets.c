@@ -1,7 +1,8 @@
 /* Tickets: listens while tickets are in use, and passes each connection to the issuer of its token.
- * The port is ephemeral; the packet filter admits such ports from the mesh. */
+ */
 #include "agentd/stream/stream.h"
 
+#include <sodium.h>
 #include <sys/epoll.h>
 
 #include "agentd/agentd.h"
@@ -9,6 +10,8 @@
 
 #define TOKEN_BYTES 16
 #define TOKEN_LINE_BYTES (2 * TOKEN_BYTES + 1) /* hex digits and a newline */
+#define PORT_FIRST 32768
+#define BIND_ATTEMPTS 100
 /* The listener is closed this long after the last ticket was issued. */
 #define LISTEN_USEC (TICKET_USEC + TICKET_HANDSHAKE_USEC)
 
@@ -120,6 +123,23 @@ static void stop_listening(struct tickets *tickets)
 	free(steal(tickets->address));
 }
 
+/* The packet filter admits other machines only to these ports, whatever the kernel's range of
+ * ephemeral ports is. */
+static int bind_high(int fd, const char *host)
+{
+	int r = -EADDRINUSE;
+
+	for (int i = 0; r == -EADDRINUSE && i < BIND_ATTEMPTS; i++) {
+		uint32_t port = PORT_FIRST + randombytes_uniform(UINT16_MAX + 1 - PORT_FIRST);
+		struct address address;
+
+		r = address_parse(host, (int)port, &address);
+		if (r >= 0 && bind(fd, (struct sockaddr *)&address.socket, address.length) < 0)
+			r = -errno;
+	}
+	return r;
+}
+
 static int listen_on(struct tickets *tickets, const char *host)
 {
 	struct address address;
@@ -129,9 +149,10 @@ static int listen_on(struct tickets *tickets, const char *host)
 		return r;
 	tickets->listener =
 		socket(address.socket.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (tickets->listener < 0 ||
-	    bind(tickets->listener, (struct sockaddr *)&address.socket, address.length) < 0 ||
-	    listen(tickets->listener, SOMAXCONN) < 0 ||
+	r = tickets->listener < 0 ? -errno : bind_high(tickets->listener, host);
+	if (r < 0)
+		return r;
+	if (listen(tickets->listener, SOMAXCONN) < 0 ||
 	    getsockname(tickets->listener, (struct sockaddr *)&address.socket, &address.length) < 0)
 		return -errno;
 	tickets->host = xstrdup(host);

@@ -16,8 +16,10 @@ struct ownership {
 	char *user_name; /* the container's user, as reported by the engine */
 	char *passwd;
 	struct file_access user;
-	bool has_user; /* `user` is known and is not root */
-	size_t next;   /* index of the current mount */
+	bool has_user;		   /* `user` is known and is not root */
+	size_t next;		   /* index of the current mount */
+	struct file_access wanted; /* for the current mount */
+	unsigned writes;	   /* attempts to set it */
 	struct strbuf header;
 	ownership_fn fn;
 	void *userdata;
@@ -86,6 +88,12 @@ static char *archive_path(const struct ownership *o, const char *path, const cha
 
 static void read_next(struct ownership *o);
 
+static void next_mount(struct ownership *o)
+{
+	o->next++;
+	o->writes = 0;
+}
+
 static void fail_archive(struct ownership *o, const struct engine_answer *answer)
 {
 	bool invalid = answer->status / 100 == 2 || answer->error == -ECANCELED;
@@ -105,15 +113,24 @@ static void on_written(const struct engine_answer *answer, void *userdata)
 		fail_archive(o, answer);
 		return;
 	}
-	o->next++;
+	/* Docker is asked again. Podman reports the container's user as the owner of every file. */
+	if (o->engine->podman)
+		next_mount(o);
 	read_next(o);
 }
 
-static void write_directory(struct ownership *o, const struct file_access *access)
+/* The first attempt uses an entry named `/`, which also follows a symbolic link. Docker 29.7 skips
+ * that entry and reports success, so the second attempt names the directory in its parent. */
+static void write_directory(struct ownership *o)
 {
+	const char *target = o->service->mounts[o->next].target, *name = strrchr(target, '/') + 1;
+	bool named = o->writes++ > 0;
+	_cleanup_free_ char *into =
+		xstrndup(target, named ? (size_t)(name - target) : strlen(target));
 	/* Podman would otherwise replace the ids with those of the container's user. */
-	_cleanup_free_ char *path =
-		archive_path(o, o->service->mounts[o->next].target, "&copyUIDGID=false");
+	_cleanup_free_ char *path = archive_path(
+		o, into,
+		named ? "&copyUIDGID=false&noOverwriteDirNonDir=true" : "&copyUIDGID=false");
 	unsigned char archive[3 * TAR_BLOCK] = { 0 };
 	const struct http_options options = {
 		.method = "PUT",
@@ -124,7 +141,7 @@ static void write_directory(struct ownership *o, const struct file_access *acces
 		.userdata = o,
 	};
 
-	tar_directory(access, archive);
+	tar_directory(named ? name : "/", &o->wanted, archive);
 	engine_http(o->engine, path, &options, on_written, o->request);
 }
 
@@ -141,29 +158,51 @@ static enum http_flow on_header(_unused_ int status, const char *data, size_t si
 		       : HTTP_END;
 }
 
+static bool may_write(const struct ownership *o)
+{
+	size_t length = strlen(strrchr(o->service->mounts[o->next].target, '/') + 1);
+
+	return o->writes == 0 || (o->writes == 1 && length > 0 && length <= TAR_NAME_MAX);
+}
+
+static void fail_unchanged(struct ownership *o, const struct file_access *current)
+{
+	_cleanup_free_ char *reason =
+		xasprintf("cannot set the owner and mode of its volumes: volume %s: the engine "
+			  "reported success, "
+			  "but left %lld:%lld with mode %04llo; mount the volume at a short path "
+			  "that is not a "
+			  "symbolic link in the image",
+			  o->service->mounts[o->next].volume, (long long)current->uid,
+			  (long long)current->gid, (unsigned long long)current->mode);
+
+	o->fn(-EIO, reason, o->userdata);
+}
+
 static void on_read(const struct engine_answer *answer, void *userdata)
 {
 	struct ownership *o = userdata;
 	const struct volume *volume =
 		volume_set_get(&o->volumes, o->service->mounts[o->next].volume);
 	bool for_user = o->has_user && strv_contains(o->volumes.created, volume->name);
-	struct file_access current, wanted;
+	struct file_access current;
 
 	*o->request = NULL;
 	if (tar_read_directory(o->header.text, o->header.size, &current) < 0) {
 		fail_archive(o, answer);
 		return;
 	}
-	wanted = user_volume(volume, for_user ? &o->user : NULL, current);
-	/* Podman reports the container's user as the owner of every file, so `current` may be
-	 * wrong. */
-	if (o->engine->podman || wanted.uid != current.uid || wanted.gid != current.gid ||
-	    wanted.mode != current.mode) {
-		write_directory(o, &wanted);
-		return;
+	if (!o->writes)
+		o->wanted = user_volume(volume, for_user ? &o->user : NULL, current);
+	if (!o->engine->podman && o->wanted.uid == current.uid && o->wanted.gid == current.gid &&
+	    o->wanted.mode == current.mode) {
+		next_mount(o);
+		read_next(o);
+	} else if (may_write(o)) {
+		write_directory(o);
+	} else {
+		fail_unchanged(o, &current);
 	}
-	o->next++;
-	read_next(o);
 }
 
 static void read_next(struct ownership *o)

@@ -42,7 +42,9 @@ enum phase_result phase_survey_poll(struct rollout *r)
 	if (r->read.n_entries)
 		codec_parse(&release_schema, r->read.entries[0].text, r->read.entries[0].size,
 			    CODEC_LENIENT, (void **)&release, NULL);
-	return change_judge(r, release && streq(release->ns, r->ns) ? release->manifest : NULL);
+	return change_judge(r, release && release_is_of(release, r->ns, r->head->revision)
+				       ? release->manifest
+				       : NULL);
 }
 
 /* --- adopt: locks the machine, which confirms the copy. Without a commit, agentd undoes that when

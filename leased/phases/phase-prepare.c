@@ -44,24 +44,37 @@ static bool is_first_of_image(const struct rollout *r, size_t i)
 /* Where an image can be fetched from. All fields are NULL until the image name is resolved. */
 struct source {
 	const char *digest, *reference, *machine;
+	struct image_seen *seen; /* the image as that machine has it */
 };
 
-static const struct plan_image *planned(const struct rollout *r, const char *service)
+static const struct plan_image *planned(const struct rollout *r, const struct candidate *c)
 {
-	for (size_t i = 0; i < r->plan->n_images; i++)
-		if (streq(r->plan->images[i].service, service))
-			return &r->plan->images[i];
-	return NULL;
+	const struct plan_image *found = NULL;
+
+	for (size_t i = 0; i < r->plan->n_images; i++) {
+		const struct plan_image *image = &r->plan->images[i];
+
+		if (streq(image->service, c->service->name) &&
+		    (!found || strv_contains(image->targets, c->slot->machine)))
+			found = image;
+	}
+	return found;
 }
 
 /* Returns false while another machine is resolving the name. */
 static bool find_source(const struct rollout *r, const struct candidate *c, struct source *ret)
 {
-	const struct plan_image *image = planned(r, c->service->name);
+	const struct plan_image *image = planned(r, c);
 
-	*ret = (struct source){ NULL, NULL, NULL };
+	*ret = (struct source){ NULL, NULL, NULL, NULL };
 	if (image) {
-		*ret = (struct source){ image->digest, image->reference, image->machine };
+		*ret = (struct source){ image->digest, image->reference, image->machine,
+					image->source };
+		return true;
+	}
+	/* A digest means the same image on every machine, whatever its id there. */
+	if (pin_of(c) && strchr(c->service->image, '@')) {
+		*ret = (struct source){ pin_of(c), c->service->image, NULL, NULL };
 		return true;
 	}
 	for (size_t i = 0; i < r->n_candidates; i++) {
@@ -73,7 +86,7 @@ static bool find_source(const struct rollout *r, const struct candidate *c, stru
 			return true;
 		if (first->prepared)
 			*ret = (struct source){ first->digest, first->reference,
-						first->slot->machine };
+						first->slot->machine, first->seen };
 		return first->prepared;
 	}
 	return true;
@@ -109,6 +122,20 @@ static const char *pull_hint(const struct rollout *r, const struct candidate *c)
 	       "access to the registry";
 }
 
+/* A name that is resolved again keeps the committed id if it still means that image. */
+static void add_committed(const struct rollout *r, const struct candidate *c,
+			  struct agent_prepare *prepare)
+{
+	const struct head_service *head = r->base ? head_service(r->base, c->service->name) : NULL;
+	const char *pinned = pin_of(c);
+
+	if (prepare->digest || (!head && !pinned))
+		return;
+	prepare->committed = pinned ? (char *)pinned : head->digest;
+	if (head && c->service->pull == PULL_ALWAYS && streq(prepare->committed, head->digest))
+		prepare->reference = head->reference;
+}
+
 static void ask(struct rollout *r, struct candidate *c, const struct source *source)
 {
 	const char *pinned = pin_of(c);
@@ -121,9 +148,12 @@ static void ask(struct rollout *r, struct candidate *c, const struct source *sou
 		.digest = (char *)source->digest,
 		.reference = (char *)source->reference,
 		.from = streq(source->machine, c->slot->machine) ? NULL : (char *)source->machine,
+		.source = source->seen,
+		.name = by_id ? c->service->image : NULL,
 	};
 	struct sealed login;
 
+	add_committed(r, c, &prepare);
 	add_login(r, c, &login, &prepare);
 	rollout_command(r, &prepare.command);
 	c->repoll = false;
@@ -143,6 +173,8 @@ static void settle(struct rollout *r, struct candidate *c, const struct agent_pr
 	c->digest = xstrdup(digest);
 	free(c->reference);
 	c->reference = xstrdup(prepared->reference);
+	image_seen_free(c->seen);
+	c->seen = codec_copy(&image_seen_schema, prepared->seen);
 	free(c->hash);
 	c->hash = service_hash(c->service, digest);
 	if (c->action != SLOT_REPLACE || c->slot->digest || !old || !c->old_runs ||

@@ -15,6 +15,7 @@ void candidate_free(struct candidate *c)
 	free(c->instance);
 	free(c->digest);
 	free(c->reference);
+	image_seen_free(c->seen);
 	free(c->hash);
 	free(c->address);
 	free(c);

@@ -90,6 +90,26 @@ static void add_slot(const struct rollout *rollout, struct head_service *service
 		service->digest = xstrdup(candidate->digest);
 }
 
+/* What is known of an image stays in the head for as long as the service runs that image. */
+static void describe_image(const struct rollout *rollout, struct head_service *service,
+			   const struct head_service *before)
+{
+	if (before && streq(before->digest, service->digest)) {
+		service->reference = xstrdup(before->reference);
+		service->built_ms = before->built_ms;
+	}
+	for (size_t i = 0; i < rollout->n_candidates; i++) {
+		const struct candidate *c = rollout->candidates[i];
+
+		if (!c->seen || !streq(c->service->name, service->name) ||
+		    !streq(c->digest, service->digest))
+			continue;
+		if (!service->reference)
+			service->reference = xstrdup(c->reference);
+		service->built_ms = MAX2(service->built_ms, c->seen->built_ms);
+	}
+}
+
 static void add_service(const struct rollout *rollout, struct head *head,
 			const struct service *wanted)
 {
@@ -112,6 +132,7 @@ static void add_service(const struct rollout *rollout, struct head *head,
 	/* A service without instances keeps the digest of the image that it last ran. */
 	if (!service->digest && before)
 		service->digest = xstrdup(before->digest);
+	describe_image(rollout, service, before);
 }
 
 static void add_new_volumes(const struct rollout *rollout, struct head *head)

@@ -141,14 +141,17 @@ void planning_restart(struct rollout *r)
 static enum phase_result refuse(struct rollout *r)
 {
 	_cleanup_(strbuf_clear) struct strbuf all = STRBUF_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	for (size_t i = 0; i < r->plan->n_refusals; i++) {
 		const struct plan_refusal *refusal = &r->plan->refusals[i];
+		_cleanup_free_ char *message = str_line(refusal->message);
 
 		strbuf_printf(&all, "%s%s%s%s", i ? "\n" : "", refusal->path ? refusal->path : "",
-			      refusal->path ? ": " : "", refusal->message);
+			      refusal->path ? ": " : "", message);
 	}
-	return rollout_failf(r, FAILURE_REFUSED, r->plan->refusals[0].hint, "%s", all.text);
+	failure_set_lines(&failure, FAILURE_REFUSED, r->plan->refusals[0].hint, all.text);
+	return rollout_fail(r, &failure);
 }
 
 enum phase_result planning_check(struct rollout *r)

@@ -261,7 +261,8 @@ struct candidate {
 	int action;
 	char *instance; /* id of the new or kept instance */
 	char *digest, *hash, *address;
-	char *reference; /* registry reference of its image (NAME@DIGEST), or NULL */
+	char *reference;	 /* registry reference of its image (NAME@DIGEST), or NULL */
+	struct image_seen *seen; /* the image as its machine has it, or NULL */
 	enum candidate_state state;
 	struct rpc rpc;	     /* request about the candidate or its old instance */
 	bool repoll;	     /* a progress event arrived, so the request must be repeated */

@@ -3,6 +3,8 @@
 
 #include <errno.h>
 
+#include "lib/base/str.h"
+
 const char *const failure_code_names[] = {
 	"NONE",
 #define X(id, text, status) text,
@@ -38,12 +40,21 @@ static int code_errno(enum failure_code code)
 int failure_vset(struct failure *f, enum failure_code code, const char *hint, const char *format,
 		 va_list args)
 {
+	_cleanup_free_ char *text = f ? xvasprintf(format, args) : NULL;
+	_cleanup_free_ char *line = f ? str_line(text) : NULL;
+
+	return failure_set_lines(f, code, hint, line);
+}
+
+int failure_set_lines(struct failure *f, enum failure_code code, const char *hint,
+		      const char *lines)
+{
 	struct failure made = { .code = code };
 
 	if (!f)
 		return code_errno(code);
-	/* Format the new texts first, because the old ones may be among the arguments. */
-	made.message = xvasprintf(format, args);
+	/* Copy the new texts first, because the old ones may be among the arguments. */
+	made.message = xstrdup(lines);
 	made.hint = xstrdup(hint);
 	failure_clear(f);
 	*f = made;

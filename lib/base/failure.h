@@ -76,12 +76,17 @@ struct failure {
 extern const char *const failure_code_names[];
 
 /* Sets `f`, freeing its previous contents, and returns a negative errno that matches the code, for
- * use in `return failure_set(…)`. Both `f` and `hint` may be NULL. */
+ * use in `return failure_set(…)`. Both `f` and `hint` may be NULL. The message is one line; line
+ * ends in the arguments are escaped. */
 int failure_set(struct failure *f, enum failure_code code, const char *hint, const char *format,
 		...) _printf_(4, 5);
 /* Like failure_set(), with a va_list. */
 int failure_vset(struct failure *f, enum failure_code code, const char *hint, const char *format,
 		 va_list args) _printf_(4, 0);
+/* Like failure_set(), for a message whose further lines are details. Each line must be free of a
+ * user's line ends (str_line). */
+int failure_set_lines(struct failure *f, enum failure_code code, const char *hint,
+		      const char *lines);
 /* Moves `from` into `to` (which may be NULL) and leaves `from` empty. */
 void failure_move(struct failure *to, struct failure *from);
 void failure_copy(struct failure *to, const struct failure *from);

@@ -105,12 +105,11 @@ static const char *next_step(const char *format, const char *line)
 }
 
 /* Builds the log line. It may contain untrusted text, so newlines and terminal control characters
- * are replaced. The errno text is inserted before the next step. */
+ * are escaped. The errno text is inserted before the next step. */
 static char *line_of(const char *format, const char *text, int error)
 {
-	_cleanup_(strv_freep) char **lines = strv_split(text, "\n");
-	_cleanup_free_ char *joined = strv_join(lines, NEXT_STEP);
-	_cleanup_free_ char *safe = terminal_text(joined);
+	_cleanup_free_ char *line = str_line(text);
+	_cleanup_free_ char *safe = terminal_text(line);
 	const char *next = next_step(format, safe);
 
 	return error ? xasprintf("%.*s: %s%s", (int)(next - safe), safe, strerror(abs(error)), next)

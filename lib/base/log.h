@@ -26,7 +26,7 @@ void log_open(const char *ident);
 void log_set_machine(const char *machine);
 /* Suppresses messages less severe than `level`. The default is LOG_INFO. */
 void log_set_level(int level);
-/* Logs one line; newlines become `; ` and control characters are escaped. Never fails and preserves
+/* Logs one line; newlines and control characters are escaped. Never fails and preserves
  * errno. */
 void log_write(int level, const struct log_about *about, const char *format, ...) _printf_(3, 4);
 

@@ -557,3 +557,15 @@ void strbuf_clear(struct strbuf *b)
 		free(b->text);
 	*b = (struct strbuf)STRBUF_INIT;
 }
+
+char *str_line(const char *s)
+{
+	struct strbuf line = STRBUF_INIT;
+
+	for (; s[strspn(s, "\r\n")]; s++)
+		if (*s == '\n' || *s == '\r')
+			strbuf_printf(&line, "\\u%04x", (unsigned)*s);
+		else
+			strbuf_add(&line, s, 1);
+	return strbuf_steal(&line);
+}

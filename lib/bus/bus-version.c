@@ -1,20 +1,15 @@
 /* Checks the version of a running nats-server or of the installed program. */
 #include <errno.h>
-#include <fcntl.h>
 #include <jansson.h>
 #include <netdb.h>
 #include <poll.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
-#include <sys/mman.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "lib/base/address.h"
 #include "lib/base/file.h"
+#include "lib/base/program.h"
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
 
@@ -22,9 +17,9 @@
 #define OLDEST_MAJOR 2
 #define OLDEST_MINOR 10 /* 2.10 introduced `sync_interval: always` */
 #define INFO_MAX 4096
-#define PROGRAM_USEC 5000000ull /* time limit for `nats-server --version` */
-#define INSTALL_HINT                                                                           \
-	"install nats-server 2.10 or newer (Debian 13's package runs on Debian 12 too; `make " \
+#define INSTALL_HINT                                                   \
+	"install nats-server " BUS_VERSION_SEATS                       \
+	" or newer (Debian 13's package runs on Debian 12 too; `make " \
 	"demo` installs it)"
 
 DEFINE_CLEANUP(struct addrinfo, freeaddrinfo);
@@ -140,52 +135,11 @@ int bus_version_check(const char *server, const char *version, enum failure_code
 	return -EPROTONOSUPPORT;
 }
 
-static int spawn(const char *program, int output, pid_t *ret)
+int bus_program_version(const char *program, char version[static BUS_VERSION_MAX],
+			struct failure *failure)
 {
-	char *argv[] = { (char *)program, (char *)"--version", NULL };
-	posix_spawn_file_actions_t actions;
-	posix_spawnattr_t attributes;
-	sigset_t none;
-	int r;
-
-	sigemptyset(&none);
-	posix_spawnattr_init(&attributes);
-	posix_spawnattr_setsigmask(&attributes, &none);
-	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
-	posix_spawn_file_actions_init(&actions);
-	posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-	posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
-	posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO);
-	r = posix_spawnp(ret, program, &actions, &attributes, argv, environ);
-	posix_spawn_file_actions_destroy(&actions);
-	posix_spawnattr_destroy(&attributes);
-	return -r;
-}
-
-/* Runs `program --version` and stores the beginning of its output in the zeroed `text`. Returns the
- * wait status or a negative errno. */
-static int run_program(const char *program, char *text, size_t size)
-{
-	_cleanup_close_ int output = memfd_create("version", MFD_CLOEXEC), process = -1;
-	pid_t pid = 0;
-	int status = 0, r = output < 0 ? -errno : spawn(program, output, &pid);
-
-	if (r < 0)
-		return r;
-	process = (int)syscall(SYS_pidfd_open, pid, 0);
-	r = process < 0 ? -errno : wait_readable(process, boot_now_usec() + PROGRAM_USEC);
-	if (r < 0)
-		kill(pid, SIGKILL);
-	waitpid(pid, &status, 0);
-	if (r < 0)
-		return r;
-	return pread(output, text, size - 1, 0) < 0 ? -errno : status;
-}
-
-int bus_program_check(const char *program, struct failure *failure)
-{
-	char text[INFO_MAX] = "", version[64] = "unknown";
-	int r = run_program(program, text, sizeof(text));
+	char text[INFO_MAX] = "";
+	int r = program_output(program, "--version", text, sizeof(text));
 	const char *found = strstr(text, ": v"); /* as in `nats-server: v2.10.27` */
 
 	if (r > 0 || r == -ETIMEDOUT)
@@ -200,5 +154,13 @@ int bus_program_check(const char *program, struct failure *failure)
 			    strerror(-r));
 	else if (found)
 		sscanf(found, ": v%63s", version);
+	return r;
+}
+
+int bus_program_check(const char *program, struct failure *failure)
+{
+	char version[BUS_VERSION_MAX] = "unknown";
+	int r = bus_program_version(program, version, failure);
+
 	return r < 0 ? r : bus_version_check(program, version, FAILURE_FAILED, failure);
 }

@@ -59,6 +59,16 @@ int bus_version_check(const char *server, const char *version, enum failure_code
 /* Checks that the nats-server `program` is installed and has a supported version. Blocks for at
  * most 5 s. Returns 0, or a negative errno with `failure` set. */
 int bus_program_check(const char *program, struct failure *failure);
+/* Like bus_program_check(), but only reads the version; it is left unchanged if there is none. */
+#define BUS_VERSION_MAX 64
+int bus_program_version(const char *program, char version[static BUS_VERSION_MAX],
+			struct failure *failure);
+/* Whether the version has the request RAFTZ, which a change of the quorum's seats needs. */
+#define BUS_VERSION_SEATS "2.10.26"
+static inline bool bus_version_changes_seats(const char *version)
+{
+	return strverscmp(version, BUS_VERSION_SEATS) >= 0;
+}
 void bus_free(struct bus *bus);
 DEFINE_CLEANUP(struct bus, bus_free);
 sd_event *bus_loop(const struct bus *bus);

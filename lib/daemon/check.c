@@ -105,7 +105,7 @@ void check_directory(struct problem_list *list, const char *path)
 }
 
 /* Describes the disk's problem, or returns NULL if it has enough free space. */
-static const char *disk_state(const struct statvfs *disk)
+static const char *disk_state(const struct statvfs *disk, bool also_low)
 {
 	uint64_t room = (uint64_t)disk->f_bavail * disk->f_frsize;
 	uint64_t percent = (uint64_t)disk->f_blocks * disk->f_frsize / 100;
@@ -114,13 +114,20 @@ static const char *disk_state(const struct statvfs *disk)
 		return "is full";
 	if (disk->f_files && !disk->f_favail)
 		return "has no free inodes";
-	return room < MIN2(LOW_BYTES, LOW_PERCENT * percent) ? "is nearly full" : NULL;
+	return also_low && room < MIN2(LOW_BYTES, LOW_PERCENT * percent) ? "is nearly full" : NULL;
+}
+
+const char *check_disk_full(const char *path)
+{
+	struct statvfs disk;
+
+	return statvfs(path, &disk) == 0 ? disk_state(&disk, false) : NULL;
 }
 
 void check_disk(struct problem_list *list, const char *label, const char *path)
 {
 	struct statvfs disk;
-	const char *state = statvfs(path, &disk) == 0 ? disk_state(&disk) : NULL;
+	const char *state = statvfs(path, &disk) == 0 ? disk_state(&disk, true) : NULL;
 
 	if (state)
 		problem_add(list, "the disk used by %s %s (%s); free up space on that disk", label,

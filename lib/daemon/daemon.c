@@ -117,8 +117,8 @@ static int on_signal(_unused_ sd_event_source *source, _unused_ const struct sig
 	return sd_event_exit(daemon->loop, 0);
 }
 
-int daemon_new(const char *name, const char *summary, const struct config_row *rows, void *config,
-	       int argc, char **argv, struct daemon **ret)
+int daemon_new(const char *name, const char *summary, const struct config_row *rows,
+	       daemon_check_fn check, void *config, int argc, char **argv, struct daemon **ret)
 {
 	struct daemon_config *common = config;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -141,6 +141,9 @@ int daemon_new(const char *name, const char *summary, const struct config_row *r
 			printf("%s %s\n", name, PLOYZ_VERSION);
 		return 0;
 	}
+	r = check ? check(config) : 0;
+	if (r < 0)
+		return r;
 	if (common->check) {
 		printf("%s: configuration valid\n", name);
 		return 0;

@@ -80,12 +80,15 @@ struct daemon {
 	void *userdata; /* the userdata passed to daemon_serve() */
 };
 
+/* Validates the values of a daemon's configuration. Returns 0, or a negative errno after logging
+ * the reason. */
+typedef int (*daemon_check_fn)(const void *config);
 /* Opens the log, reads the options and the configuration file, and creates the loop. Returns 1 and
  * sets *ret if the daemon should continue; 0 when --help, --version or --check has been handled; a
  * negative errno after logging why. `config` is the daemon's struct (its daemon_config first) and
- * must outlive the daemon. */
-int daemon_new(const char *name, const char *summary, const struct config_row *rows, void *config,
-	       int argc, char **argv, struct daemon **ret);
+ * must outlive the daemon. `check` may be NULL. */
+int daemon_new(const char *name, const char *summary, const struct config_row *rows,
+	       daemon_check_fn check, void *config, int argc, char **argv, struct daemon **ret);
 /* Takes the state directory's lock (so a second instance cannot start) and connects to the bus,
  * waiting until it is available. The wait is logged once. Returns 1 to continue; 0 when a signal
  * arrived during the wait; a negative errno after logging why. */

@@ -12,6 +12,8 @@ static const struct codec_field problem_fields[] = {
 	FIELD(struct problem, next, CODEC_STRING, .note = "the next step"),
 	FIELD(struct problem, peer, CODEC_STRING, .note = "the machine that cannot be reached"),
 	FIELD(struct problem, route, CODEC_STRING, .note = "the route that is not served"),
+	FIELD(struct problem, advisory, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the daemon itself works"),
 	FIELD_END,
 };
 const struct codec_schema problem_schema = SCHEMA(problem);
@@ -32,7 +34,7 @@ struct problem *problem_find(const struct problem_list *list, const char *what)
 
 struct problem *problem_add(struct problem_list *list, const char *format, ...)
 {
-	_cleanup_free_ char *raw = NULL, *text = NULL;
+	_cleanup_free_ char *raw = NULL, *line = NULL, *text = NULL;
 	struct problem *problem;
 	va_list args;
 	char *next;
@@ -40,10 +42,9 @@ struct problem *problem_add(struct problem_list *list, const char *format, ...)
 	va_start(args, format);
 	raw = xvasprintf(format, args);
 	va_end(args);
-	text = str_valid(raw, strlen(raw));
 	/* In sd_notify(3), a newline would start another variable assignment. */
-	for (char *end = text; (end = strpbrk(end, "\r\n"));)
-		*end = ' ';
+	line = str_line(raw);
+	text = str_valid(line, strlen(line));
 	next = strstr(text, SEPARATOR);
 	if (next)
 		*next = '\0';

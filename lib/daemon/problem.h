@@ -12,12 +12,13 @@
 #define PROBLEM_STATUS "problem: "
 
 struct problem {
-	char *since; /* RFC 3339; NULL: not known */
-	char *what;  /* identifies the problem across checks, so it must not vary */
-	char *next;  /* the next step, or NULL */
-	char *peer;  /* the other machine whose outage is the cause, or NULL */
-	char *route; /* key of the route that is not served, or NULL */
-	bool log;    /* log when the problem appears and clears; not encoded */
+	char *since;   /* RFC 3339; NULL: not known */
+	char *what;    /* identifies the problem across checks, so it must not vary */
+	char *next;    /* the next step, or NULL */
+	char *peer;    /* the other machine whose outage is the cause, or NULL */
+	char *route;   /* key of the route that is not served, or NULL */
+	bool advisory; /* the daemon works, so init, join and upgrades do not wait for it */
+	bool log;      /* log when the problem appears and clears; not encoded */
 };
 
 struct problem_list {

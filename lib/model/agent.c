@@ -31,6 +31,12 @@ static const struct codec_field agent_prepare_fields[] = {
 	      .note = "credentials for the registry"),
 	FIELD_KEY(struct agent_prepare, login_ns, "login_namespace", CODEC_NAME,
 		  .note = "namespace of the secret that `login` comes from"),
+	FIELD(struct agent_prepare, source, CODEC_POINTER, .schema = &image_seen_schema,
+	      .note = "the required image as its source has it"),
+	FIELD(struct agent_prepare, name, CODEC_STRING,
+	      .note = "the service's image, if `image` is an id"),
+	FIELD(struct agent_prepare, committed, CODEC_STRING,
+	      .note = "id to answer with if the name still means that image"),
 	FIELD_END,
 };
 const struct codec_schema agent_prepare_schema = SCHEMA(agent_prepare);
@@ -43,6 +49,8 @@ static const struct codec_field agent_prepared_fields[] = {
 	FIELD(struct agent_prepared, reason, CODEC_STRING),
 	FIELD(struct agent_prepared, done_bytes, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct agent_prepared, total_bytes, CODEC_INT, .flags = CODEC_OMIT),
+	FIELD(struct agent_prepared, seen, CODEC_POINTER, .schema = &image_seen_schema,
+	      .note = "the image as this machine has it"),
 	FIELD_END,
 };
 const struct codec_schema agent_prepared_schema = SCHEMA(agent_prepared);
@@ -55,6 +63,8 @@ static const struct codec_field image_copy_fields[] = {
 	FIELD(struct image_copy, digest, CODEC_STRING, .flags = CODEC_REQUIRED, .note = "image id"),
 	FIELD(struct image_copy, from, CODEC_NAME, .flags = CODEC_REQUIRED,
 	      .note = "machine that has the image"),
+	FIELD(struct image_copy, source, CODEC_POINTER, .schema = &image_seen_schema,
+	      .note = "the image as that machine has it"),
 	FIELD_END,
 };
 const struct codec_schema image_copy_schema = SCHEMA(image_copy);
@@ -70,6 +80,8 @@ static const struct codec_field image_blob_fields[] = {
 	FIELD(struct image_blob, digest, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct image_blob, size, CODEC_INT, .flags = CODEC_REQUIRED, .max = IMAGE_BYTES_MAX,
 	      .note = "bytes"),
+	FIELD(struct image_blob, layer, CODEC_STRING,
+	      .note = "digest of the uncompressed archive, if that is another"),
 	FIELD_END,
 };
 static const struct codec_schema image_blob_schema = {
@@ -206,6 +218,9 @@ static const struct codec_field agent_listed_fields[] = {
 		   &reservation_schema),
 	FIELD_LIST(struct agent_listed, host_ports, n_host_ports, CODEC_LIST, &host_port_schema),
 	FIELD_LIST(struct agent_listed, images, n_images, CODEC_LIST, &image_seen_schema),
+	FIELD_LIST(struct agent_listed, obstacles, n_obstacles, CODEC_LIST, &obstacle_schema),
+	FIELD(struct agent_listed, unenforced, CODEC_STRV,
+	      .note = "limits that the kernel cannot enforce: memory, cpus, pids"),
 	FIELD_END,
 };
 const struct codec_schema agent_listed_schema = SCHEMA(agent_listed);

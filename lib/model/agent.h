@@ -5,7 +5,6 @@
 #include "lib/model/plan.h"
 #include "lib/model/secret.h"
 
-#define ENGINE_API "/v1.41" /* the version of Docker's API that agentd uses */
 #define ENGINE_DEFAULT "unix:///var/run/docker.sock"
 
 /* Every command begins with these five fields (COMMAND_FIELDS). agentd reads the namespace's head
@@ -47,11 +46,14 @@ struct agent_prepare {
 	struct agent_command command;
 	char *image;
 	int pull;
-	char *digest;	      /* required image id; NULL: any */
-	char *reference;      /* the image's NAME@DIGEST in a registry, or NULL */
-	char *from;	      /* a machine that has this image, or NULL */
-	struct sealed *login; /* credentials for the registry, or NULL */
-	char *login_ns;	      /* namespace of `login`: the command's namespace, or `system` */
+	char *digest;		   /* required image id; NULL: any */
+	char *reference;	   /* the image's NAME@DIGEST in a registry, or NULL */
+	char *from;		   /* a machine that has this image, or NULL */
+	struct sealed *login;	   /* credentials for the registry, or NULL */
+	char *login_ns;		   /* namespace of `login`: the command's namespace, or `system` */
+	struct image_seen *source; /* the required image as `from` has it, or NULL */
+	char *name;		   /* the service's image, if `image` is an id; otherwise NULL */
+	char *committed;	   /* the id to answer with if the name still means that image */
 };
 enum prepared_state { PREPARED_PULLING, PREPARED_READY, PREPARED_FAILED };
 extern const char *const prepared_state_names[];
@@ -62,13 +64,15 @@ struct agent_prepared {
 	char *reason;
 	int64_t done_bytes;
 	int64_t total_bytes;
+	struct image_seen *seen; /* the image as this machine has it, once it is ready */
 };
 /* agentd.image.copy: copies an image from another machine unless the image is already present. A
  * repeated request returns the progress as a struct agent_prepared. */
 struct image_copy {
-	char *image;  /* name to give the image */
-	char *digest; /* image id */
-	char *from;   /* machine that has the image */
+	char *image;		   /* name to give the image */
+	char *digest;		   /* image id */
+	char *from;		   /* machine that has the image */
+	struct image_seen *source; /* the image as that machine has it, or NULL */
 };
 /* agentd.image.offer: exports an image for another machine. That machine repeats the request until
  * the export is ready, and after each broken connection. */
@@ -78,6 +82,7 @@ struct image_offer {
 struct image_blob { /* the configuration of an image, or the archive of one layer */
 	char *digest;
 	int64_t size; /* bytes */
+	char *layer;  /* digest of the uncompressed archive, if that is another */
 };
 enum offered_state { OFFERED_EXPORTING, OFFERED_READY, OFFERED_FAILED };
 struct image_offered {
@@ -173,6 +178,9 @@ struct agent_listed {
 	size_t n_host_ports;
 	struct image_seen *images;
 	size_t n_images;
+	struct obstacle *obstacles;
+	size_t n_obstacles;
+	char **unenforced; /* keys of `resources` that the kernel cannot enforce */
 };
 struct agent_logs { /* agentd.logs: lines are published as PROGRESS_LINE on progress.<stream> */
 	/* Id of the stream. The client chooses the id and subscribes to the stream; a repeated

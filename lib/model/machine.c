@@ -212,17 +212,25 @@ bool member_has_container(const struct member *member, const char *address)
 	return ip_family(address) == AF_INET && subnet_has_container(&subnet, ipv4_parse(address));
 }
 
+/* The ranges of RFC 1918 and RFC 6598. */
+static bool is_private(const unsigned char *bytes)
+{
+	return bytes[0] == 10 || (bytes[0] == 172 && bytes[1] >> 4 == 1) ||
+	       (bytes[0] == 192 && bytes[1] == 168) || (bytes[0] == 100 && bytes[1] >> 6 == 1);
+}
+
 int subnet_pool_parse(const char *text, struct subnet_pool *ret)
 {
 	_cleanup_free_ char *canonical = NULL;
 	struct prefix prefix;
 
 	if (!text || prefix_parse(text, &prefix) < 0 || prefix.family != AF_INET ||
-	    prefix.bytes[0] != 10 || (prefix.bits != 16 && prefix.bits != 24))
+	    !is_private(prefix.bytes) || (prefix.bits != 16 && prefix.bits != 24))
 		return -EINVAL;
 	canonical = prefix_text(&prefix);
 	if (!streq(canonical, text))
 		return -EINVAL;
-	*ret = (struct subnet_pool){ prefix.bytes[1], prefix.bits == 24 ? prefix.bytes[2] : -1 };
+	*ret = (struct subnet_pool){ prefix.bytes[0], prefix.bytes[1],
+				     prefix.bits == 24 ? prefix.bytes[2] : -1 };
 	return 0;
 }

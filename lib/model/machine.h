@@ -141,13 +141,16 @@ bool subnet_has_container(const struct subnet *subnet, uint32_t address);
  * NULL. */
 bool member_has_container(const struct member *member, const char *address);
 
-/* The pool from which container subnets are allocated: 10.<base>.<third>.0/24. A `third` of -1
- * allows any third octet. */
+/* The pool from which container subnets are allocated: <first>.<base>.<third>.0/24. A `third` of
+ * -1 allows any third octet. */
 struct subnet_pool {
+	int first;
 	int base;
 	int third;
 };
-/* Parses a pool in canonical form, such as `10.101.0.0/16` or `10.101.7.0/24`. Returns 0 or
+#define SUBNET_FORMS \
+	"A.B.0.0/16 or A.B.N.0/24 in 10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16 or 100.64.0.0/10"
+/* Parses a private pool in canonical form, such as `10.101.0.0/16` or `10.101.7.0/24`. Returns 0 or
  * -EINVAL. */
 int subnet_pool_parse(const char *text, struct subnet_pool *ret);
 

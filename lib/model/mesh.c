@@ -25,6 +25,15 @@ const struct codec_schema reachability_schema = {
 	.fields = reachability_fields,
 };
 
+static const struct codec_field peer_endpoint_fields[] = {
+	FIELD(struct peer_endpoint, machine, CODEC_NAME, .flags = CODEC_REQUIRED,
+	      .note = "id or name"),
+	FIELD(struct peer_endpoint, endpoint, CODEC_STRING, .flags = CODEC_REQUIRED,
+	      .note = "address[:port]"),
+	FIELD_END,
+};
+const struct codec_schema peer_endpoint_schema = SCHEMA(peer_endpoint);
+
 static const struct codec_field peers_request_fields[] = {
 	FIELD(struct peers_request, machine, CODEC_NAME, .note = "absent: all"),
 	FIELD_END,

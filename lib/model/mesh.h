@@ -16,6 +16,15 @@ struct reachability {
 };
 DEFINE_MODEL(reachability);
 
+#define NEXT_IPV6_KERNEL "remove `ipv6.disable=1` from the kernel's command line, and reboot"
+
+/* meshd.endpoint: an address at which to look for a peer. */
+struct peer_endpoint {
+	char *machine;	/* id or name; the id in the answer */
+	char *endpoint; /* ADDRESS[:PORT]; with the port in the answer */
+};
+DEFINE_MODEL(peer_endpoint);
+
 /* meshd.peers: requests the state of one peer or of all peers. */
 struct peers_request {
 	char *machine; /* NULL: all */

@@ -16,7 +16,9 @@ struct slot {
 };
 struct head_service {
 	char *name;
-	char *digest; /* image id */
+	char *digest;	  /* image id */
+	char *reference;  /* NAME@DIGEST of that image in a registry, or NULL */
+	int64_t built_ms; /* when that image was built, since the epoch; 0: unknown */
 	struct port *ports;
 	size_t n_ports;
 	uint64_t stop_grace;	     /* µs */

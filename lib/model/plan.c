@@ -28,18 +28,21 @@ const struct codec_schema host_port_schema = {
 	.fields = host_port_fields,
 };
 
-static const struct codec_field image_seen_fields[] = {
-	FIELD(struct image_seen, image, CODEC_STRING, .flags = CODEC_REQUIRED),
-	FIELD(struct image_seen, digest, CODEC_STRING,
-	      .note = "image id; absent if the image is not on this machine"),
-	FIELD(struct image_seen, reference, CODEC_STRING, .note = "name@digest in a registry"),
+static const char *const obstacle_scope_names[] = {
+	[OBSTACLE_ALL] = "all",
+	[OBSTACLE_SECRETS] = "secrets",
+	[OBSTACLE_SECRET_FILES] = "secret-files",
+	NULL,
+};
+
+static const struct codec_field obstacle_fields[] = {
+	FIELD(struct obstacle, scope, CODEC_ENUM, .names = obstacle_scope_names,
+	      .note = "the containers that cannot start: all, or those with secrets"),
+	FIELD(struct obstacle, reason, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct obstacle, hint, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD_END,
 };
-const struct codec_schema image_seen_schema = {
-	.name = "image_seen",
-	.size = sizeof(struct image_seen),
-	.fields = image_seen_fields,
-};
+const struct codec_schema obstacle_schema = SCHEMA(obstacle);
 
 static const struct codec_field reservation_fields[] = {
 	FIELD_KEY(struct reservation, ns, "namespace", CODEC_NAME),
@@ -82,6 +85,9 @@ static const struct codec_field probe_fields[] = {
 	FIELD(struct probe, gateway_address, CODEC_STRING,
 	      .note = "address on which the gateway listens for tcp routes"),
 	FIELD(struct probe, features, CODEC_STRV, .note = "features that the machine supports"),
+	FIELD_LIST(struct probe, obstacles, n_obstacles, CODEC_LIST, &obstacle_schema),
+	FIELD(struct probe, unenforced, CODEC_STRV,
+	      .note = "limits that the kernel cannot enforce: memory, cpus, pids"),
 	FIELD_END,
 };
 const struct codec_schema probe_schema = {
@@ -135,6 +141,10 @@ static const struct codec_field plan_image_fields[] = {
 	FIELD(struct plan_image, reference, CODEC_STRING, .note = "name@digest in a registry"),
 	FIELD(struct plan_image, machine, CODEC_NAME, .flags = CODEC_REQUIRED,
 	      .note = "machine that has the image"),
+	FIELD(struct plan_image, source, CODEC_POINTER, .schema = &image_seen_schema,
+	      .note = "the image as that machine has it"),
+	FIELD(struct plan_image, targets, CODEC_STRV,
+	      .note = "machines that use this row instead of the service's first"),
 	FIELD_END,
 };
 static const struct codec_schema plan_image_schema = {

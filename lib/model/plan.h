@@ -2,6 +2,7 @@
 #ifndef PLOYZ_MODEL_PLAN_H
 #define PLOYZ_MODEL_PLAN_H
 
+#include "lib/model/image.h"
 #include "lib/model/instance.h"
 #include "lib/model/lineage.h"
 #include "lib/model/machine.h"
@@ -23,6 +24,13 @@ struct host_port {
 	int protocol;
 	char *owner;   /* <ns>/<service>; NULL if a program outside Ployz listens there */
 	char *address; /* local address of the socket; NULL if unknown (may be the wildcard) */
+};
+/* A condition on a machine that makes the start of a container fail. */
+enum obstacle_scope { OBSTACLE_ALL, OBSTACLE_SECRETS, OBSTACLE_SECRET_FILES };
+struct obstacle {
+	int scope; /* enum obstacle_scope: the containers that it concerns */
+	char *reason;
+	char *hint;
 };
 /* The answer to placerd.probe: the current state of one machine. It is never stored. */
 struct probe {
@@ -49,14 +57,12 @@ struct probe {
 	char **gateway_http;   /* ADDRESS:PORT on which the gateway listens for HTTP */
 	char *gateway_address; /* listening address for tcp routes; `*`: all addresses */
 	char **features;
-};
-struct image_seen {
-	char *image;
-	char *digest;	 /* NULL: not on this machine */
-	char *reference; /* NAME@DIGEST in a registry, or NULL */
+	struct obstacle *obstacles;
+	size_t n_obstacles;
+	char **unenforced; /* keys of `resources` that the kernel cannot enforce */
 };
 DEFINE_MODEL(host_port);
-DEFINE_MODEL(image_seen);
+DEFINE_MODEL(obstacle);
 DEFINE_MODEL(probe);
 DEFINE_MODEL(reservation);
 struct probe_request {
@@ -101,12 +107,15 @@ struct plan_volume {
 	struct fill *fill;
 	bool snapshot; /* the deploy takes a snapshot before it starts anything */
 };
-/* The image that all instances of a service run. */
+/* The image that all instances of a service run, and a source for it. A service has further rows
+ * if its machines need sources of different architectures. */
 struct plan_image {
 	char *service;
-	char *digest;	 /* image id */
-	char *reference; /* NAME@DIGEST in a registry, or NULL */
-	char *machine;	 /* a machine that has the image */
+	char *digest;		   /* image id */
+	char *reference;	   /* NAME@DIGEST in a registry, or NULL */
+	char *machine;		   /* a machine that has the image */
+	struct image_seen *source; /* the image as that machine has it; NULL: it did not answer */
+	char **targets;		   /* the machines that use this row; NULL in the first row */
 };
 /* A machine that the deploy needs. */
 struct plan_participant {

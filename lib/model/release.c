@@ -38,3 +38,8 @@ char *release_hash(const struct manifest *manifest, const struct pairs *digests)
 	text = json_sorted(json);
 	return hash_hex(text, strlen(text));
 }
+
+bool release_is_of(const struct release *release, const char *ns, int64_t revision)
+{
+	return release && streq(release->ns, ns) && release->revision <= revision;
+}

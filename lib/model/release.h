@@ -18,6 +18,10 @@ struct release {
 };
 DEFINE_MODEL(release);
 
+/* Whether the release that is stored at the sequence named by a revision is that revision's. After
+ * a recovery that lost manifests, the sequence may hold a later one. `release` may be NULL. */
+bool release_is_of(const struct release *release, const char *ns, int64_t revision);
+
 /* SHA-256 over manifest and digests; owned by the caller. */
 char *release_hash(const struct manifest *manifest, const struct pairs *digests);
 

@@ -7,6 +7,9 @@
 #define NAMES(type) \
 	FIELD_KEY(type, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED), NAME(type)
 #define SEALED_TEXT_MAX (SECRET_VALUE_MAX / 3 * 4 + 64) /* base64, with nonce and tag */
+/* A version may skip numbers: those that a recovery has lost, or those of a branch's source. With
+ * this limit, using up the numbers takes more than 10^13 requests. */
+#define SKIP_MAX 100000
 #define VERSION .flags = CODEC_REQUIRED, .min = 1, .max = INT64_MAX
 #define OPERATOR(type) \
 	FIELD_KEY(type, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR)
@@ -280,6 +283,12 @@ static int add_version(struct secret *secret, const struct secret_set *set, cons
 		return failure_set(failure, FAILURE_STALE, "repeat the command",
 				   "cannot store version %lld of secret %s/%s: the secret has "
 				   "changed, and its next version is %lld",
+				   (long long)set->version, set->ns, set->name,
+				   (long long)secret->last + 1);
+	if (set->version - secret->last > SKIP_MAX)
+		return failure_set(failure, FAILURE_INVALID, "send the next version",
+				   "cannot store version %lld of secret %s/%s: it is too far ahead "
+				   "of the next version, %lld",
 				   (long long)set->version, set->ns, set->name,
 				   (long long)secret->last + 1);
 	if (secret->n_versions == SECRET_VERSIONS_MAX)

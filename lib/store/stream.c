@@ -351,10 +351,12 @@ void stream_info(struct bus *bus, const char *domain, const char *stream, uint64
 	info_get(bus, domain, stream, "", timeout_usec, fn, userdata, ret);
 }
 
-void stream_info_subjects(struct bus *bus, const char *domain, const char *stream,
+void stream_info_subjects(struct bus *bus, const char *domain, const char *stream, size_t offset,
 			  uint64_t timeout_usec, stream_info_fn fn, void *userdata,
 			  struct bus_request **ret)
 {
-	info_get(bus, domain, stream, "{\"subjects_filter\":\">\"}", timeout_usec, fn, userdata,
-		 ret);
+	_cleanup_free_ char *request =
+		xasprintf("{\"subjects_filter\":\">\",\"offset\":%zu}", offset);
+
+	info_get(bus, domain, stream, request, timeout_usec, fn, userdata, ret);
 }

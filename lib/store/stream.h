@@ -80,9 +80,10 @@ bool stream_is_leaderless(const json_t *info);
 typedef void (*stream_info_fn)(const struct failure *failure, const json_t *info, void *userdata);
 void stream_info(struct bus *bus, const char *domain, const char *stream, uint64_t timeout_usec,
 		 stream_info_fn fn, void *userdata, struct bus_request **ret);
-/* Like stream_info(), and includes `state.subjects`, the number of entries per subject (at most
- * 100,000 subjects). */
-void stream_info_subjects(struct bus *bus, const char *domain, const char *stream,
+/* Like stream_info(), and includes `state.subjects`, the number of entries per subject for one page
+ * of at most 100,000 subjects, after skipping `offset` of them. `total` is the number of all
+ * subjects. */
+void stream_info_subjects(struct bus *bus, const char *domain, const char *stream, size_t offset,
 			  uint64_t timeout_usec, stream_info_fn fn, void *userdata,
 			  struct bus_request **ret);
 

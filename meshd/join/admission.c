@@ -104,8 +104,8 @@ static void refuse_subnet(struct admission *admission)
 	failure_set(&admission->refusal, FAILURE_REFUSED,
 		    "remove machines that no longer exist, and create another token with `ployzctl "
 		    "machine invite`",
-		    "cannot admit machine %s: 10.%d.0.0/16 has no free subnet",
-		    admission->request->name, admission->pool.base);
+		    "cannot admit machine %s: %d.%d.0.0/16 has no free subnet",
+		    admission->request->name, admission->pool.first, admission->pool.base);
 	member->life_cycle = MACHINE_REMOVED;
 	free(member->why);
 	member->why = xstrdup("no subnet was available");
@@ -258,7 +258,7 @@ struct admission *admission_start(struct meshd *meshd, const struct admit_reques
 	admission->used = used;
 	admission->region = xstrdup(region);
 	/* Use the whole /16, because --subnet may specify only this machine's own /24. */
-	admission->pool = (struct subnet_pool){ .base = meshd->pool.base, .third = -1 };
+	admission->pool = (struct subnet_pool){ meshd->pool.first, meshd->pool.base, -1 };
 	admission->fn = fn;
 	admission->userdata = userdata;
 	read_member(admission);

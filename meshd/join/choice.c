@@ -60,6 +60,25 @@ int choice_record(const struct meshd_config *config, struct failure *failure)
 	return r;
 }
 
+int choice_record_subnet(const struct meshd_config *config, const char *subnet,
+			 struct failure *failure)
+{
+	_cleanup_free_ char *text = NULL;
+	struct subnet_pool given, own;
+	int r;
+
+	if (subnet_pool_parse(subnet, &given) < 0 || subnet_pool_parse(config->subnet, &own) < 0 ||
+	    (given.first == own.first && given.base == own.base))
+		return 0;
+	text = xasprintf("%d.%d.0.0/16", given.first, given.base);
+	r = config_add(config->daemon.config, "subnet", text);
+	if (r < 0)
+		failure_set(failure, FAILURE_FAILED, "add that line before starting ployz.target",
+			    "cannot add `subnet = %s` to %s: %s", text, config->daemon.config,
+			    strerror(-r));
+	return r;
+}
+
 /* Whether wireguard-go is installed in a directory that ployz-wireguard.service searches. */
 static bool has_program(void)
 {

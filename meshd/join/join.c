@@ -437,7 +437,9 @@ static enum join_result keep(struct join *join)
 			       operator_key_renew(join->files.credentials, join->identity.machine,
 						  &join->failure) >= 0 &&
 			       join_files_keep(&join->files, peers, &marker, &join->failure) >= 0 &&
-			       choice_record(join->config, &join->failure) >= 0
+			       choice_record(join->config, &join->failure) >= 0 &&
+			       choice_record_subnet(join->config, peers->subnet, &join->failure) >=
+				       0
 		       ? JOIN_DONE
 		       : JOIN_FAILED;
 }

@@ -82,6 +82,10 @@ int choice_make(struct meshd_config *config);
 /* Writes `wireguard` to the configuration file. Returns 0, or a negative errno with `failure`
  * set. */
 int choice_record(const struct meshd_config *config, struct failure *failure);
+/* Saves the /16 of the subnet that the cluster has assigned, unless the file sets `subnet`. Returns
+ * 0, or a negative errno with `failure` set. */
+int choice_record_subnet(const struct meshd_config *config, const char *subnet,
+			 struct failure *failure);
 /* Returns the hint that explains how to enable the mesh; the caller owns it. */
 char *choice_next_step(const struct meshd_config *config);
 

@@ -58,19 +58,20 @@ int plan_subnet(const struct subnet_pool *pool, const char *machine, unsigned at
 
 char *plan_subnet_text(const struct subnet_pool *pool, int third)
 {
-	return xasprintf("10.%d.%d.0/24", pool->base, third);
+	return xasprintf("%d.%d.%d.0/24", pool->first, pool->base, third);
 }
 
 char *plan_subnet_claim(const struct subnet_pool *pool, int third)
 {
-	return xasprintf("10-%d-%d", pool->base, third);
+	return xasprintf("%d-%d-%d", pool->first, pool->base, third);
 }
 
 int plan_subnet_parse(const struct subnet_pool *pool, const char *text)
 {
 	struct subnet_pool one;
 
-	if (subnet_pool_parse(text, &one) < 0 || one.third < 0 || one.base != pool->base)
+	if (subnet_pool_parse(text, &one) < 0 || one.third < 0 || one.first != pool->first ||
+	    one.base != pool->base)
 		return -1;
 	return pool->third < 0 || pool->third == one.third ? one.third : -1;
 }

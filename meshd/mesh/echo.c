@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #define RECEIVE_MAX 256 /* maximum number of replies read per wake-up */
+#define IPV6_HEADER 40
 
 /* `process` is a random id by which this process recognises replies to its own requests. */
 struct echo_packet {
@@ -31,13 +32,14 @@ static int on_answers(_unused_ sd_event_source *source, int fd, _unused_ uint32_
 	for (int i = 0; i < RECEIVE_MAX; i++) {
 		struct sockaddr_in6 from = { .sin6_family = AF_UNSPEC };
 		socklen_t length = sizeof(from);
-		ssize_t n = recvfrom(fd, &packet, sizeof(packet), MSG_DONTWAIT,
+		ssize_t n = recvfrom(fd, &packet, sizeof(packet), MSG_DONTWAIT | MSG_TRUNC,
 				     (struct sockaddr *)&from, &length);
 
 		if (n < 0)
 			break;
-		if (n == sizeof(packet) && packet.process == echo->process)
-			echo->fn(&from.sin6_addr, packet.asked, echo->userdata);
+		if (n >= (ssize_t)sizeof(packet) && packet.process == echo->process)
+			echo->fn(&from.sin6_addr, packet.asked,
+				 n == sizeof(packet) ? 0 : (int)n + IPV6_HEADER, echo->userdata);
 	}
 	return 0;
 }
@@ -90,17 +92,19 @@ void echo_free(struct echo *echo)
 	free(echo);
 }
 
-void echo_send(struct echo *echo, const struct in6_addr *to, uint64_t now)
+void echo_send(struct echo *echo, const struct in6_addr *to, uint64_t now, int size)
 {
-	const struct echo_packet packet = {
-		.header = { .icmp6_type = ICMP6_ECHO_REQUEST },
-		.process = echo->process,
-		.asked = now,
-	};
+	const struct {
+		struct echo_packet packet;
+		char padding[MESH_MTU];
+	} padded = { .packet = { .header = { .icmp6_type = ICMP6_ECHO_REQUEST },
+				 .process = echo->process,
+				 .asked = now } };
 	const struct sockaddr_in6 address = { .sin6_family = AF_INET6, .sin6_addr = *to };
+	size_t length = size ? (size_t)size - IPV6_HEADER : sizeof(padded.packet);
 
 	/* The kernel adds the checksum. */
-	if (sendto(echo->socket, &packet, sizeof(packet), 0, (const struct sockaddr *)&address,
+	if (sendto(echo->socket, &padded, length, 0, (const struct sockaddr *)&address,
 		   sizeof(address)) < 0)
 		log_debug("cannot send an echo request: %s", strerror(errno));
 }

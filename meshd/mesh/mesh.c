@@ -44,6 +44,7 @@ static int apply(struct mesh *mesh, struct links *links, struct wireguard_device
 		.device = &device,
 		.peers = peers,
 		.overlay = &overlay,
+		.mtu = (int)mesh->meshd->config->mtu,
 	};
 	int r;
 
@@ -297,7 +298,10 @@ int mesh_new(struct meshd *meshd, struct mesh **ret)
 		r = follow_addresses(mesh);
 		if (r >= 0)
 			r = observe_start(mesh);
-		if (r < 0)
+		if (r == -EAFNOSUPPORT)
+			log_error("cannot create the mesh: it needs IPv6, which the kernel "
+				  "lacks; " NEXT_IPV6_KERNEL);
+		else if (r < 0)
 			log_errno(LOG_ERR, r,
 				  "cannot monitor the mesh; give meshd CAP_NET_RAW, or set "
 				  "`wireguard = none`");
@@ -356,6 +360,20 @@ void mesh_free(struct mesh *mesh)
 	free(mesh);
 }
 
+/* Maps each machine whose path drops full-size packets to the size that passes. */
+static json_t *narrow_paths(const struct mesh *mesh)
+{
+	json_t *paths = json_object();
+
+	for (struct map_item *i = NULL; (i = map_next(&mesh->contacts, i));) {
+		const struct contact *contact = i->value;
+
+		if (contact->reach.reachable && contact->path.narrow)
+			json_object_set_new(paths, i->key, json_integer(contact->path.passes));
+	}
+	return paths;
+}
+
 json_t *mesh_status(const struct mesh *mesh)
 {
 	json_t *json = json_pack("{s:s, s:s, s:s, s:[]}", "device", mesh->device.name, "public_key",
@@ -370,5 +388,7 @@ json_t *mesh_status(const struct mesh *mesh)
 		reachable += ((const struct contact *)i->value)->reach.reachable;
 	json_object_set_new(json, "machines", json_integer((json_int_t)mesh->contacts.count));
 	json_object_set_new(json, "reachable", json_integer((json_int_t)reachable));
+	json_object_set_new(json, "mtu", json_integer(mesh->device.mtu));
+	json_object_set_new(json, "narrow", narrow_paths(mesh));
 	return json;
 }

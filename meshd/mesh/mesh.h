@@ -47,15 +47,40 @@ bool reach_lost(struct reach_state *reach, uint64_t now, uint64_t late);
  * first echo; 0 if it is reachable. */
 uint64_t reach_silent(const struct reach_state *reach, uint64_t now);
 
+/* --- path.c: finds the largest packet that passes to a reachable machine (pure) */
+
+#define PATH_USEC 5000000ull /* minimum interval between full-size echoes to one machine */
+#define PATH_RETRY_USEC 500000ull
+#define PATH_MISSES 8  /* consecutive unanswered echoes before smaller sizes are tried */
+#define PATH_LADDERS 4 /* rounds with all sizes before the path counts as narrow */
+#define PATH_STEP 16   /* WireGuard pads packets to a multiple of this */
+
+struct path_state {
+	uint64_t asked;	 /* CLOCK_BOOTTIME of the last round; 0: none */
+	unsigned misses; /* rounds since a full-size echo was answered */
+	int largest;	 /* the largest answer in the last rounds with all sizes */
+	bool narrow;	 /* full-size packets are dropped */
+	int passes;	 /* if `narrow`: the size that passes; 0: not even MESH_MTU_MIN */
+};
+enum path_round {
+	PATH_WAIT,
+	PATH_FULL,   /* send one full-size echo */
+	PATH_LADDER, /* also send one of each smaller multiple of PATH_STEP */
+};
+/* Begins a round if one is due. `interval` is the time between rounds while nothing changes. */
+enum path_round path_next(struct path_state *path, uint64_t now, uint64_t interval);
+void path_answered(struct path_state *path, int size, int mtu);
+
 /* --- echo.c: ICMPv6 echoes over the overlay */
 
 struct echo;
-typedef void (*echo_fn)(const struct in6_addr *from, uint64_t asked, void *userdata);
+typedef void (*echo_fn)(const struct in6_addr *from, uint64_t asked, int size, void *userdata);
 /* Returns 0 or a negative errno. */
 int echo_new(sd_event *loop, echo_fn fn, void *userdata, struct echo **ret);
 void echo_free(struct echo *echo);
-/* An echo that cannot be sent counts as unanswered. */
-void echo_send(struct echo *echo, const struct in6_addr *to, uint64_t now);
+/* `size` is that of the IP packet, at most MESH_MTU, or 0 for the smallest echo; the callback gets
+ * the same value. An echo that cannot be sent counts as unanswered. */
+void echo_send(struct echo *echo, const struct in6_addr *to, uint64_t now, int size);
 
 /* --- filter.c */
 
@@ -180,12 +205,15 @@ struct contact {
 	struct wireguard_key key;
 	struct in6_addr overlay;
 	struct reach_state reach;
+	struct path_state path;
 	/* The peer's state as read from the device at the last check. */
 	struct address endpoint;
 	uint64_t handshake, received, sent;
-	char *trying; /* endpoint being tried instead of the last working one, or NULL */
-	bool moved;   /* `trying` has not been applied to the device yet */
-	bool is_peer; /* still in the mesh */
+	char *trying;	  /* endpoint being tried instead of the last working one, or NULL */
+	bool moved;	  /* `trying` has not been applied to the device yet */
+	char *introduced; /* endpoint that an operator has given, or NULL */
+	uint64_t held;	  /* CLOCK_BOOTTIME until which no other endpoint is tried */
+	bool is_peer;	  /* still in the mesh */
 };
 
 /* With --prepare and --mesh: brings up the device from the peers file. Returns 0, or a negative
@@ -220,5 +248,7 @@ bool observe_device(struct mesh *mesh, const struct wireguard_device *actual);
 void observe_endpoints(struct mesh *mesh, struct wireguard_device *wanted);
 /* Answers meshd.peers. */
 void peers_serve(struct bus_call *call, void *request, void *userdata);
+/* Answers meshd.endpoint. */
+void endpoint_serve(struct bus_call *call, void *request, void *userdata);
 
 #endif

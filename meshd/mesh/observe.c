@@ -8,6 +8,8 @@
 
 #define REFLEXIVE_ASKED 3 /* number of machines asked at the same time */
 #define REFLEXIVE_ANSWER_USEC 2000000ull
+/* An endpoint that an operator has given is tried for several of WireGuard's handshakes. */
+#define HOLD_USEC 20000000ull
 
 /* --- contacts */
 
@@ -18,6 +20,7 @@ static void contact_free(void *p)
 	free(contact->machine);
 	free(contact->name);
 	free(contact->trying);
+	free(contact->introduced);
 	free(contact);
 }
 
@@ -113,9 +116,11 @@ static void now_unreachable(struct mesh *mesh, const struct contact *contact)
 {
 	log_warning("machine %s does not answer", contact->name);
 	timer_arm_within(mesh->announce, 0);
+	if (boot_now_usec() < contact->held)
+		timer_arm_within(mesh->check, 0);
 }
 
-static void on_answer(const struct in6_addr *from, uint64_t asked, void *userdata)
+static void on_answer(const struct in6_addr *from, uint64_t asked, int size, void *userdata)
 {
 	struct mesh *mesh = userdata;
 	uint64_t now = boot_now_usec();
@@ -125,10 +130,35 @@ static void on_answer(const struct in6_addr *from, uint64_t asked, void *userdat
 
 		if (!IN6_ARE_ADDR_EQUAL(&contact->overlay, from))
 			continue;
-		if (asked <= now && reach_answered(&contact->reach, asked, now))
+		if (size)
+			path_answered(&contact->path, size, mesh->device.mtu);
+		else if (asked <= now && reach_answered(&contact->reach, asked, now))
 			now_reachable(mesh, contact);
 		break;
 	}
+}
+
+/* Only a machine that answers small echoes can show that large ones are dropped. */
+static void probe_path(struct mesh *mesh, struct contact *contact, uint64_t now)
+{
+	struct path_state *path = &contact->path;
+	const struct path_state before = *path;
+	int mtu = mesh->device.mtu;
+	enum path_round round;
+
+	if (!contact->reach.reachable || !mtu) {
+		*path = (struct path_state){ .asked = 0 };
+		return;
+	}
+	round = path_next(path, now, MAX2(PATH_USEC, mesh->contacts.count * REACH_TICK_USEC));
+	if (path->narrow && (!before.narrow || before.passes != path->passes))
+		log_warning(
+			"the path to machine %s drops packets of %d bytes; run `ployzctl doctor`",
+			contact->name, mtu);
+	if (round != PATH_WAIT)
+		echo_send(mesh->echo, &contact->overlay, now, mtu);
+	for (int size = MESH_MTU_MIN; round == PATH_LADDER && size < mtu; size += PATH_STEP)
+		echo_send(mesh->echo, &contact->overlay, now, size);
 }
 
 static void tick(void *userdata)
@@ -142,10 +172,11 @@ static void tick(void *userdata)
 
 		if (reach_lost(&contact->reach, now, late))
 			now_unreachable(mesh, contact);
+		probe_path(mesh, contact, now);
 		if (!reach_due(&contact->reach, now))
 			continue;
 		contact->reach.asked = now;
-		echo_send(mesh->echo, &contact->overlay, now);
+		echo_send(mesh->echo, &contact->overlay, now, 0);
 	}
 	mesh->ticked = mesh->contacts.count ? now : 0;
 	if (mesh->contacts.count)
@@ -171,8 +202,13 @@ static bool try_next(struct mesh *mesh, struct contact *contact)
 	const struct mesh_peer *peer = mesh_peers_find(mesh->peers, contact->machine);
 	_cleanup_free_ char *current =
 		contact->endpoint.length ? address_format(&contact->endpoint) : NULL;
-	const char *next = peer ? endpoint_next(peer->endpoints, current) : NULL;
+	bool held = boot_now_usec() < contact->held;
+	_cleanup_(strv_freep) char **endpoints = peer && !held ? strv_copy(peer->endpoints) : NULL;
+	const char *next;
 
+	if (contact->introduced)
+		strv_push_unique(&endpoints, xstrdup(contact->introduced));
+	next = endpoint_next(endpoints, current);
 	if (!next)
 		return false;
 	log_debug("trying machine %s at %s", contact->name, next);
@@ -201,7 +237,7 @@ bool observe_device(struct mesh *mesh, const struct wireguard_device *actual)
 		contact->sent = peer->sent;
 		if (contact->reach.reachable)
 			keep_endpoint(mesh, contact);
-		else if (silent)
+		else if (silent || boot_now_usec() < contact->held)
 			moved |= try_next(mesh, contact);
 	}
 	return moved;
@@ -287,6 +323,64 @@ void peers_serve(struct bus_call *call, void *request, void *userdata)
 		if (!wanted->machine || streq(wanted->machine, i->key))
 			add_view(list, i->value);
 	bus_call_ok(call, list);
+}
+
+/* --- meshd.endpoint */
+
+static struct contact *find_contact(const struct mesh *mesh, const char *machine)
+{
+	struct contact *found = mesh ? map_get(&mesh->contacts, machine) : NULL;
+
+	for (struct map_item *i = NULL; mesh && !found && (i = map_next(&mesh->contacts, i));)
+		if (streq(((struct contact *)i->value)->name, machine))
+			found = i->value;
+	return found;
+}
+
+/* The port that the machine reports; the last endpoint may have that of a NAT. */
+static int usual_port(const struct mesh *mesh, const struct contact *contact)
+{
+	const struct mesh_peer *peer = mesh_peers_find(mesh->peers, contact->machine);
+	int64_t port = mesh->meshd->config->wireguard_port;
+	_cleanup_free_ char *host = NULL;
+
+	if (peer && peer->endpoints && *peer->endpoints)
+		address_split(*peer->endpoints, (int)port, &host, &port);
+	return (int)port;
+}
+
+void endpoint_serve(struct bus_call *call, void *request, void *userdata)
+{
+	const struct meshd *meshd = userdata;
+	const struct peer_endpoint *wanted = request;
+	struct contact *contact = find_contact(meshd->mesh, wanted->machine);
+	struct address address;
+
+	if (streq(wanted->machine, meshd->machine) || streq(wanted->machine, meshd->name)) {
+		bus_call_failf(call, FAILURE_INVALID, "run the command on another machine",
+			       "cannot set the endpoint of machine %s: it is this machine",
+			       wanted->machine);
+	} else if (!contact) {
+		bus_call_failf(call, FAILURE_NOT_FOUND, "run `ployzctl machine ls`",
+			       "cannot set the endpoint of machine %s: no machine of the mesh has "
+			       "this name or id",
+			       wanted->machine);
+	} else if (address_parse(wanted->endpoint, usual_port(meshd->mesh, contact), &address) <
+			   0 ||
+		   !endpoint_is_usable(&address)) {
+		bus_call_failf(call, FAILURE_INVALID,
+			       "use a value such as 192.0.2.7 or [2001:db8::7]:51820",
+			       "cannot use endpoint '%s': it is not ADDRESS or ADDRESS:PORT of "
+			       "another machine",
+			       wanted->endpoint);
+	} else {
+		free(contact->introduced);
+		contact->introduced = address_format(&address);
+		contact->held = boot_now_usec() + HOLD_USEC;
+		log_notice("looking for machine %s at %s", contact->name, contact->introduced);
+		timer_arm_within(meshd->mesh->check, 0);
+		bus_call_ok(call, &(struct peer_endpoint){ contact->machine, contact->introduced });
+	}
 }
 
 /* --- start and shutdown */

@@ -27,13 +27,14 @@ static const char letters[STREAMS_COUNT + 1] = {
 
 /* Manifests contain environment variables and files, so only leased, placerd and operators may read
  * them. Secrets are sealed, and are read by leased and operators. meshd reads both only to count
- * their sizes, and only from the store. A consumer can deliver to subjects on which its creator may
- * not publish, so users may create consumers only where reading single entries is not enough. */
+ * their sizes, and to find the secrets that a recovery has lost. A consumer can deliver to subjects
+ * on which its creator may not publish, so users may create consumers only where reading single
+ * entries is not enough. */
 static const struct user users[] = {
 	{ .name = "meshd",
 	  .reads = "",
 	  .follows = "IFMXSL",
-	  .mirrors = "IF",
+	  .mirrors = "IFX",
 	  .manages = true,
 	  .leases = LEASE_CLUSTER,
 	  .health = true },

@@ -324,6 +324,8 @@ int change_begin(struct meshd *meshd, const struct quorum_order *order, struct f
 	log_notice("starting quorum change %s (%s) at the request of operator %s; stores: %s",
 		   order->id, quorum_method_names[order->method],
 		   order->operator_ ? order->operator_ : "(unknown)", machines);
+	if (replaces_empty_store(meshd, order))
+		lost_accept(meshd, next->generation);
 	enter(change_new(meshd), order->backup ? restore : methods[order->method].steps);
 	return 0;
 }

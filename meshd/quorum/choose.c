@@ -364,6 +364,24 @@ static int require_one_series(struct choice *choice)
 		      view->probe->nats_version, other->name, other->probe->nats_version);
 }
 
+/* Without the request RAFTZ, the change would stop half-way. */
+static int require_raftz(struct choice *choice)
+{
+	for (size_t i = 0; i < choice->next->n_seats; i++) {
+		const struct probed_machine *view =
+			quorum_plan_machine(choice->plan, choice->next->seats[i].machine);
+		const char *version = view && view->probe ? view->probe->nats_version : NULL;
+
+		if (version && !bus_version_changes_seats(version))
+			return refuse(choice, FAILURE_REFUSED,
+				      "install nats-server " BUS_VERSION_SEATS " or newer there",
+				      "machine %s runs nats-server %s, which cannot change the "
+				      "machines of the store",
+				      view->name, version);
+	}
+	return 0;
+}
+
 /* Chooses `count` seats, none of them on the machine `except` (may be NULL). */
 static int choose_seats(struct choice *choice, size_t count, const char *except)
 {
@@ -377,6 +395,8 @@ static int choose_seats(struct choice *choice, size_t count, const char *except)
 	r = require_one_series(choice);
 	if (r == 0)
 		r = add_seats(choice, count);
+	if (r == 0 && count > 1 && current->n_seats > 1)
+		r = require_raftz(choice);
 	if (r < 0)
 		return r;
 	coordinator = first_answering(choice->plan, current->n_seats == 1 ? current : choice->next);

@@ -219,6 +219,69 @@ struct snapshot_copy *snapshot_restore(struct bus *bus, const char *domain, json
 				       json_t *state, int fd, snapshot_copy_fn fn, void *userdata);
 void snapshot_copy_free(struct snapshot_copy *copy);
 
+/* --- lost-compare.c: finds the entries of an outdated mirror that the store lacks (pure) */
+
+struct lost_entry {
+	int64_t sequence, time_usec;
+	char *subject;
+};
+struct lost_entries {
+	int64_t generation;
+	struct lost_entry *list; /* in the order of their sequences */
+	size_t count;
+	int64_t first; /* for the store: the sequence from which it was read */
+};
+DEFINE_MODEL(lost_entries);
+void lost_entries_clear(struct lost_entries *entries);
+/* Keeps the last entry of each subject, for the LOST_KEPT subjects that have changed last. Returns
+ * false if the entry is not newer than the one that is kept. */
+#define LOST_KEPT 1000
+bool lost_entries_keep(struct lost_entries *entries, const struct stream_entry *entry);
+/* Adds the records of the lost entries to `report`, and returns the number of those entries. */
+size_t lost_compare(const struct lost_entries *mirror, const struct lost_entries *store,
+		    struct lost_report *report);
+
+/* --- tail.c: remembers the last entries of a local mirror */
+
+struct tail {
+	struct meshd *meshd;
+	enum streams_id id;
+	struct lost_entries *entries;
+	struct stream_follow *follow; /* NULL: the mirror has not been seen yet */
+	struct stream_follow *store;  /* NULL: this machine runs no store */
+	uint64_t began;		      /* CLOCK_BOOTTIME when `follow` was created */
+	struct timer *save;
+};
+struct tail *tail_new(struct meshd *meshd, enum streams_id id);
+void tail_free(struct tail *tail);
+/* Call this after each poll. */
+void tail_polled(struct tail *tail, const struct polled_stream *mirror);
+/* Whether the mirror has been read, or has had time for that. */
+bool tail_is_ready(const struct tail *tail);
+
+/* --- lost.c: reports the entries that are lost with a generation, until an operator dismisses them
+ */
+
+struct lost {
+	struct lost_report *report;	   /* the contents of lost.json; NULL: none */
+	int64_t compared[STREAMS_COUNT];   /* the generation that each mirror was compared with */
+	struct tail *tails[STREAMS_COUNT]; /* NULL: the stream is not compared */
+	struct lost_reading *reading;	   /* NULL: no comparison is running */
+};
+/* Returns 0, or a negative errno with `failure` set. */
+int lost_load(struct meshd *meshd, struct failure *failure);
+void lost_free(struct meshd *meshd);
+/* Call this after each poll. */
+void lost_polled(struct meshd *meshd);
+/* Whether the local mirror may be replaced. If not, it is being compared with the store, which is
+ * polled afterwards. */
+bool lost_is_settled(struct meshd *meshd, enum streams_id id);
+/* An operator has accepted the loss that leads to this generation. */
+void lost_accept(struct meshd *meshd, int64_t generation);
+void lost_check(const struct meshd *meshd, struct problem_list *list);
+/* Answers store.dismiss. */
+void lost_serve(struct bus_call *call, void *request, void *userdata);
+
 /* --- rebuild.c: rebuilds a local mirror from a snapshot of the store */
 
 struct rebuilding;

@@ -106,6 +106,19 @@ static int ensure_link(struct device *device, struct links *links, struct failur
 
 /* --- its address and routes */
 
+static int without_ipv6(const struct device *device, struct failure *failure, int r)
+{
+	_cleanup_free_ char *hint = xasprintf(
+		"run `sysctl -w net.ipv6.conf.%s.disable_ipv6=0`, and remove disable_ipv6 from "
+		"/etc/sysctl.conf and /etc/sysctl.d",
+		device->name);
+
+	failure_set(failure, FAILURE_NOT_READY, r == -EACCES ? hint : NEXT_IPV6_KERNEL,
+		    "cannot set the address of %s: the mesh needs IPv6, which is disabled",
+		    device->name);
+	return r;
+}
+
 static bool has_address(const struct links *links, const struct prefix *address)
 {
 	for (size_t i = 0; i < links->n_addresses; i++)
@@ -260,12 +273,15 @@ int device_apply(struct device *device, const struct device_wanted *wanted, stru
 	if (r < 0)
 		return r;
 	r = apply_addresses(ret_links, wanted->overlay);
+	if (r == -EACCES || r == -EOPNOTSUPP)
+		return without_ipv6(device, failure, r);
 	if (r < 0)
 		return refused(device, failure, r, "set the address of");
-	mtu = endpoints_mtu(ret_links);
+	mtu = MIN2(endpoints_mtu(ret_links), wanted->mtu ? wanted->mtu : MESH_MTU);
 	r = link->up && link->mtu == mtu ? 0 : link_start(link->index, mtu);
 	if (r < 0)
 		return refused(device, failure, r, "start");
+	device->mtu = mtu;
 	r = wanted->peers ? apply_routes(ret_links, wanted->peers) : 0;
 	return r < 0 ? refused(device, failure, r, "set the routes of") : 0;
 }

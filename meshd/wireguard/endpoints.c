@@ -6,7 +6,6 @@
 #define ENDPOINTS_MAX 16
 /* Overhead of the tunnel: the IPv6, UDP and WireGuard headers, and the authentication tag. */
 #define TUNNEL_BYTES 80
-#define MTU_MIN 1280 /* the minimum for IPv6 */
 
 /* Address kinds in order of preference: machines at one site can reach each other's private
  * addresses, but often not their public ones. */
@@ -153,7 +152,7 @@ int endpoints_mtu(const struct links *links)
 		if (link && kind_of(prefix->family, prefix->bytes) != UNUSABLE)
 			mtu = MIN2(mtu, link->mtu);
 	}
-	return MAX2(mtu - TUNNEL_BYTES, MTU_MIN);
+	return MAX2(mtu - TUNNEL_BYTES, MESH_MTU_MIN);
 }
 
 static bool is_valid(const char *endpoint)

@@ -84,18 +84,13 @@ static bool is_in_mesh(const struct member *member)
 	       wireguard_key_parse(member->public_key, &key) == 0;
 }
 
-/* Whether `text` is a valid container network: a /24 in 10.0.0.0/8, in canonical notation so that
+/* Whether `text` is a valid container network: a private /24, in canonical notation so that
  * it can be compared as text. */
 static bool is_subnet(const char *text)
 {
-	_cleanup_free_ char *written = NULL;
-	struct prefix prefix;
+	struct subnet_pool pool;
 
-	if (!text || prefix_parse(text, &prefix) < 0 || prefix.family != AF_INET ||
-	    prefix.bits != 24 || prefix.bytes[0] != 10)
-		return false;
-	written = prefix_text(&prefix);
-	return streq(written, text);
+	return subnet_pool_parse(text, &pool) == 0 && pool.third >= 0;
 }
 
 /* Two keys with the same overlay address conflict even if they differ otherwise, because the
@@ -372,9 +367,25 @@ static uint32_t network_of(const struct prefix *prefix, int bits)
 	return bits > 0 ? be32toh(word) >> (32 - bits) : 0;
 }
 
-/* Finds the subnet of another machine's containers. Returns false if it has none, or if the subnet
- * overlaps a local network. */
-static bool find_subnet(const struct mesh_peer *peer, const struct links *links, struct prefix *ret)
+static bool has_endpoint_in(const struct mesh_peers *peers, const struct prefix *subnet)
+{
+	for (size_t i = 0; i < peers->n_peers; i++) {
+		struct address endpoint;
+		uint32_t address;
+
+		if (peers->peers[i].endpoint &&
+		    address_parse(peers->peers[i].endpoint, 0, &endpoint) == 0 &&
+		    address_ipv4(&endpoint, &address) &&
+		    address >> (32 - subnet->bits) == network_of(subnet, subnet->bits))
+			return true;
+	}
+	return false;
+}
+
+/* Finds the subnet of another machine's containers. Returns false if it has none, or if a route to
+ * it would divert the packets for this machine or a peer. A wider local network gives way. */
+static bool find_subnet(const struct mesh_peers *peers, const struct mesh_peer *peer,
+			const struct links *links, struct prefix *ret)
 {
 	if (!peer->subnet || prefix_parse(peer->subnet, ret) < 0)
 		return false;
@@ -382,9 +393,12 @@ static bool find_subnet(const struct mesh_peer *peer, const struct links *links,
 		const struct local_address *own = &links->addresses[i];
 		int bits = MIN2(own->network, ret->bits);
 
-		if (own->prefix.family == AF_INET && bits > 0 &&
-		    !(links->device && own->link == links->device->index) &&
-		    network_of(&own->prefix, bits) == network_of(ret, bits))
+		if (own->prefix.family != AF_INET || bits <= 0 ||
+		    (links->device && own->link == links->device->index) ||
+		    network_of(&own->prefix, bits) != network_of(ret, bits))
+			continue;
+		if (network_of(&own->prefix, ret->bits) == network_of(ret, ret->bits) ||
+		    has_endpoint_in(peers, ret))
 			return false;
 	}
 	return true;
@@ -396,7 +410,7 @@ char *mesh_overlaps(const struct mesh_peers *peers, const struct links *links)
 	struct prefix subnet;
 
 	for (size_t i = 0; peers && i < peers->n_peers; i++)
-		if (peers->peers[i].subnet && !find_subnet(&peers->peers[i], links, &subnet))
+		if (peers->peers[i].subnet && !find_subnet(peers, &peers->peers[i], links, &subnet))
 			strbuf_printf(&text, "%s%s (%s)", text.size ? ", " : "",
 				      peers->peers[i].machine, peers->peers[i].subnet);
 	return text.size ? strbuf_steal(&text) : NULL;
@@ -417,7 +431,7 @@ size_t mesh_routes(const struct mesh_peers *peers, const struct links *links,
 		if (wireguard_key_parse(peer->public_key, &key) < 0)
 			continue;
 		overlay_of(&key, &array_add(routes, count)->to);
-		if (containers && find_subnet(peer, links, &subnet))
+		if (containers && find_subnet(peers, peer, links, &subnet))
 			*array_add(routes, count) =
 				(struct mesh_route){ .to = subnet, .source = source };
 	}

@@ -14,6 +14,7 @@
 #define MESH_KEEPALIVE 25 /* seconds; keeps NAT mappings open */
 /* A link MTU of 1500 bytes minus the 80 bytes of overhead of WireGuard over IPv6. */
 #define MESH_MTU 1420
+#define MESH_MTU_MIN 1280 /* the minimum for IPv6 */
 
 /* Port on which a store accepts leaf links, on its machine's overlay address. */
 #define STORE_PORT 7422
@@ -256,8 +257,8 @@ void mesh_device(const struct mesh_peers *peers, const struct wireguard_key *pri
  * that address. */
 size_t mesh_routes(const struct mesh_peers *peers, const struct links *links,
 		   struct mesh_route **ret);
-/* Lists, as text, the machines whose subnets overlap a local network, or returns NULL. These
- * machines get no route, because a route would divert traffic from that network. */
+/* Lists, as text, the machines whose subnets contain a local address of this machine or of a
+ * peer, or returns NULL. These machines get no route. */
 char *mesh_overlaps(const struct mesh_peers *peers, const struct links *links);
 /* Whether `routes` contains an exact match for `route`. */
 bool mesh_has_route(const struct mesh_route *routes, size_t count, const struct mesh_route *route);
@@ -273,12 +274,14 @@ struct device {
 	const struct wireguard_ops *ops; /* NULL: not known yet */
 	int index; /* index of the link when it was last configured; 0: not yet */
 	struct wireguard_device applied; /* the state that was last applied; port 0: unknown */
+	int mtu;			 /* the MTU that was last applied; 0: none yet */
 	bool settled; /* any difference from `applied` is now due to another program */
 };
 struct device_wanted {
 	const struct wireguard_device *device;
 	const struct mesh_peers *peers; /* NULL: unknown; the device's peers are kept */
 	const struct prefix *overlay;	/* this machine's address */
+	int mtu;			/* upper limit; 0: none */
 };
 /* Creates the device when it is missing, and changes only what differs. `ret_links` and
  * `ret_actual` receive the previous state; the caller clears both, even after a failure. Returns 0,

@@ -110,6 +110,14 @@ int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv);
 
 int verb_rebalance(struct ployzctl *ctl, int argc, char **argv);
 
+/* --- endpoint.c */
+
+int verb_machine_endpoint(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- dismiss.c */
+
+int verb_store_dismiss(struct ployzctl *ctl, int argc, char **argv);
+
 /* --- rtt.c */
 
 int verb_machine_rtt(struct ployzctl *ctl, int argc, char **argv);

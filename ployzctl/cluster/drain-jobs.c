@@ -227,6 +227,10 @@ static void on_release(const struct failure *failure, const struct stream_entry 
 	job->release = take_entry(job, failure, entry, &release_schema);
 	if (!job->release)
 		return;
+	if (!release_is_of(job->release, job->first->ns, job->revision)) {
+		take_entry(job, NULL, NULL, &release_schema);
+		return;
+	}
 	request.manifest = job->release->manifest;
 	request.digests = job->release->digests;
 	bus_ask(ctl->bus, SUBJECT_PLAN, ctl->machine, &request, PLAN_USEC, on_plan, job,
@@ -256,6 +260,7 @@ static void on_head(const struct failure *failure, const struct stream_entry *en
 		job->deploy = xstrdup(head->open->deploy);
 		watch(job, NULL);
 	} else {
+		job->revision = head->revision;
 		stream_at(drain->ctl->bus, STORE_DOMAIN, STREAM_MANIFESTS, (uint64_t)head->release,
 			  REQUEST_USEC, on_release, job, &job->request);
 	}

@@ -22,6 +22,7 @@ struct drain_job {
 	bool may_attach;	/* an open deploy with the same verb is followed first */
 	bool pending;		/* the last commit has left a clean-up */
 	/* The remaining fields belong to the last attempt. */
+	int64_t revision; /* of the head that names `release` */
 	struct release *release;
 	struct plan *plan;
 	struct failure failure;

@@ -15,7 +15,7 @@ int filling_release(struct ployzctl *ctl, const struct head *head, const char *w
 			&release, &failure) < 0)
 		return await_report(ctl, &failure);
 	/* A store that has lost manifests reuses their sequences. */
-	if (!release || !streq(release->ns, head->ns) || release->revision > head->revision)
+	if (!release_is_of(release, head->ns, head->revision))
 		return session_refuse(FAILURE_NOT_FOUND,
 				      "deploy its manifest once more, then " NEXT_REPEAT,
 				      "cannot %s: the manifest of namespace %s is not in the store",

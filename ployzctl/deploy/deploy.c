@@ -42,14 +42,14 @@ static int refused(const struct deploy_task *task, const struct plan *plan)
 	const char *verb = streq(task->verb, "rollback") ? "roll back" : task->verb;
 
 	if (task->relocation && str_starts(reasons, "cannot migrate "))
-		return session_refuse(FAILURE_REFUSED, NULL, "%s", reasons);
+		return session_refuse_lines(FAILURE_REFUSED, NULL, "%s", reasons);
 	if (task->relocation)
-		return session_refuse(FAILURE_REFUSED, NULL, "cannot migrate %s/%s: %s", plan->ns,
-				      task->relocation->service, reasons);
+		return session_refuse_lines(FAILURE_REFUSED, NULL, "cannot migrate %s/%s: %s",
+					    plan->ns, task->relocation->service, reasons);
 	if (task->lineage || streq(verb, "promote"))
 		verb = "deploy";
-	return session_refuse(FAILURE_REFUSED, NULL, "cannot %s namespace %s: %s", verb, plan->ns,
-			      reasons);
+	return session_refuse_lines(FAILURE_REFUSED, NULL, "cannot %s namespace %s: %s", verb,
+				    plan->ns, reasons);
 }
 
 /* A plan that removes everything requires --yes or interactive confirmation. */

@@ -19,9 +19,12 @@ struct push {
 	char *image;
 	struct agent_list list; /* request for the image's digest on each machine */
 	const struct snapshot *snapshot;
-	char **machines; /* machines that have the image */
-	char **digests;	 /* the image's digest on each of `machines` */
-	char *digest, *from;
+	char **machines;	 /* machines that have the image */
+	struct image_seen *seen; /* the image on each of `machines` */
+	size_t n_seen;
+	struct pairs archs; /* machine → architecture */
+	struct image_seen *source;
+	char *from;
 	struct copying *copies;
 	size_t left;
 	int code;
@@ -95,7 +98,8 @@ static void ask(void *userdata)
 	struct copying *c = userdata;
 	const struct image_copy request = {
 		.image = c->push->image,
-		.digest = c->push->digest,
+		.digest = c->push->source->digest,
+		.source = c->push->source,
 		.from = c->push->from,
 	};
 
@@ -115,6 +119,35 @@ static bool is_target(const struct push *push, const struct member *member)
 	return member->life_cycle == MACHINE_ACTIVE;
 }
 
+static bool has_newer(const struct push *push, const char *machine)
+{
+	for (size_t i = 0; i < push->n_seen; i++)
+		if (streq(push->machines[i], machine))
+			return push->source->built_ms &&
+			       push->seen[i].built_ms > push->source->built_ms;
+	return false;
+}
+
+/* A machine that --to names is not passed over; its agentd refuses another architecture. */
+static bool is_passed_over(const struct push *push, const struct member *member)
+{
+	const char *arch = pairs_get(&push->archs, member->id);
+	bool newer = has_newer(push, member->id), runs = arch_runs(arch, push->source->arch);
+
+	if (!runs && !push->options->to)
+		terminal_line(stderr,
+			      "machine %s: left out: it is %s, and the image is built for %s",
+			      member->id, arch_name(arch), push->source->arch);
+	else if (runs && newer && !push->options->to)
+		terminal_line(stderr,
+			      "machine %s: left out: it has a newer build; name it with --to "
+			      "to replace that",
+			      member->id);
+	else if (runs && newer)
+		terminal_line(stderr, "machine %s: replacing a newer build", member->id);
+	return !push->options->to && (newer || !runs);
+}
+
 static void copy_all(struct push *push)
 {
 	const struct snapshot *snapshot = push->snapshot;
@@ -124,7 +157,8 @@ static void copy_all(struct push *push)
 		struct copying *c = &push->copies[push->left];
 
 		if (snapshot->members[i]->life_cycle == MACHINE_REMOVED ||
-		    !is_target(push, snapshot->members[i]))
+		    !is_target(push, snapshot->members[i]) ||
+		    is_passed_over(push, snapshot->members[i]))
 			continue;
 		push->left++;
 		c->push = push;
@@ -140,12 +174,16 @@ static void copy_all(struct push *push)
 	session_end(push->ctl, EXIT_DONE);
 }
 
-/* Prefers the session's machine as the source, because the image was probably built there. */
+/* The operator chooses the build by the session's machine. If that lacks the image, the newest
+ * build is the source. */
 static void choose_source(struct push *push)
 {
 	size_t chosen = 0;
 
-	for (size_t i = 0; push->machines && push->machines[i]; i++)
+	for (size_t i = 0; i < push->n_seen; i++)
+		if (push->seen[i].built_ms > push->seen[chosen].built_ms)
+			chosen = i;
+	for (size_t i = 0; i < push->n_seen; i++)
 		if (streq(push->machines[i], push->ctl->machine))
 			chosen = i;
 	if (!push->machines) {
@@ -156,7 +194,7 @@ static void choose_source(struct push *push)
 		return;
 	}
 	push->from = push->machines[chosen];
-	push->digest = push->digests[chosen];
+	push->source = &push->seen[chosen];
 	copy_all(push);
 }
 
@@ -172,10 +210,15 @@ static void on_listed(const char *machine, const struct failure *failure, void *
 	}
 	/* Ignore a failed query; an error is reported later if the copy to that machine also
 	 * fails. */
-	if (failure || !listed->n_images || !listed->images[0].digest)
+	if (failure)
+		return;
+	if (listed->arch)
+		pairs_add(&push->archs, machine, listed->arch);
+	if (!listed->n_images || !listed->images[0].digest)
 		return;
 	strv_push(&push->machines, xstrdup(machine));
-	strv_push(&push->digests, xstrdup(listed->images[0].digest));
+	codec_copy_into(&image_seen_schema, array_add(push->seen, push->n_seen),
+			&listed->images[0]);
 }
 
 static bool is_member(const struct snapshot *snapshot, const char *machine)
@@ -213,7 +256,10 @@ static void push_clear(struct push *push)
 		timer_free(push->copies[i].poll);
 	free(push->copies);
 	strv_free(push->machines);
-	strv_free(push->digests);
+	for (size_t i = 0; i < push->n_seen; i++)
+		codec_clear(&image_seen_schema, &push->seen[i]);
+	free(push->seen);
+	pairs_free(&push->archs);
 }
 
 static int push_image(struct ployzctl *ctl, const struct push_options *options, char *image)

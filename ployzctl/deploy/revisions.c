@@ -159,7 +159,7 @@ static int decode_release(const struct stream_entry *entry, struct revision *rev
 			       failure.message);
 		return 0;
 	}
-	if (streq(release->ns, reading.ns))
+	if (release_is_of(release, reading.ns, revision->number))
 		revision->content = steal(release);
 	return 0;
 }

@@ -130,7 +130,7 @@ static void totals(const struct plan *plan, struct strbuf *to)
 
 static char *refusal_line(const struct plan_refusal *refusal, const struct manifest_source *source)
 {
-	struct strbuf text = STRBUF_INIT;
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 	int line, column;
 
 	if (source && refusal->path) {
@@ -140,7 +140,7 @@ static char *refusal_line(const struct plan_refusal *refusal, const struct manif
 	strbuf_printf(&text, "%s%s%s%s%s", refusal->path ? refusal->path : "",
 		      refusal->path ? ": " : "", refusal->message, refusal->hint ? "; " : "",
 		      refusal->hint ? refusal->hint : "");
-	return strbuf_steal(&text);
+	return str_line(text.text);
 }
 
 /* Lines begin with FILE:LINE:COLUMN; strverscmp compares the numbers numerically. */
@@ -175,8 +175,11 @@ void tree_plan(const struct plan *plan, const struct manifest_source *source, st
 	volumes(plan, &text);
 	participants(plan, &text);
 	totals(plan, &text);
-	for (char **warning = plan->warnings; warning && *warning; warning++)
-		strbuf_printf(&text, "  warning: %s\n", *warning);
+	for (char **warning = plan->warnings; warning && *warning; warning++) {
+		_cleanup_free_ char *line = str_line(*warning);
+
+		strbuf_printf(&text, "  warning: %s\n", line);
+	}
 	for (char **machine = plan->unreachable; machine && *machine; machine++)
 		strbuf_printf(&text, "  warning: machine %s does not answer\n", *machine);
 	for (char **refusal = refusals; refusal && *refusal; refusal++)

@@ -45,8 +45,9 @@ static const struct config_row rows[] = {
 	{ "network", CONFIG_STRING, offsetof(struct dev_config, network), "ployz", "NAME",
 	  "name of the engine's network on the bridge", 0, 0 },
 	{ "subnet", CONFIG_STRING, offsetof(struct dev_config, subnet), "10.101.0.0/16", "NETWORK",
-	  "subnet for containers: 10.B.0.0/16 to claim a free /24 in that range, or a specific "
-	  "10.B.N.0/24",
+	  "private subnet for containers: A.B.0.0/16 to claim a free /24 in that range, or a "
+	  "specific "
+	  "A.B.N.0/24",
 	  0, 0 },
 	{ "bus-port", CONFIG_INT, offsetof(struct dev_config, bus_port), "4222", "PORT",
 	  "loopback port of the bus", 1, 65535 },

@@ -53,7 +53,7 @@ int dev_check_options(const struct dev_config *config, struct failure *failure)
 		bool (*valid)(const char *text);
 		const char *wanted;
 	} rows[] = {
-		{ "subnet", config->subnet, is_pool, "10.B.0.0/16 or 10.B.N.0/24" },
+		{ "subnet", config->subnet, is_pool, SUBNET_FORMS },
 		{ "bridge", config->bridge, is_link,
 		  "a name of 1 to 15 letters, digits, '_', '.' or '-'" },
 		{ "network", config->network, is_network,
@@ -73,7 +73,7 @@ int dev_check_options(const struct dev_config *config, struct failure *failure)
 			return refuse("forward", *to, "ADDRESS, ADDRESS:PORT or none", failure);
 	if (config->machines > 1 && subnet_pool_parse(config->subnet, &pool) == 0 &&
 	    pool.third >= 0)
-		return refuse("subnet", config->subnet,
-			      "10.B.0.0/16 when there are several machines", failure);
+		return refuse("subnet", config->subnet, "a /16 when there are several machines",
+			      failure);
 	return 0;
 }

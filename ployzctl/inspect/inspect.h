@@ -54,6 +54,10 @@ struct status {
 	struct observed_routes *routes;
 	size_t n_routes;
 	struct census census;
+	/* What each agentd's test of the firewall has found; `peer` is the machine. */
+	struct problem_list firewalls;
+	char **silent;	       /* machines that such a test could not connect to */
+	struct pairs untested; /* machine → why it has made no such test */
 
 	unsigned pending; /* number of outstanding answers */
 	uint64_t begun_usec;
@@ -61,7 +65,7 @@ struct status {
 	struct keyring_reading *keyring_reading;
 	struct bus_subscription *pings;
 	struct timer *gather;
-	struct bus_scatter *scatter;
+	struct bus_scatter *scatter, *trials;
 };
 
 /* --- status-problems.c (pure) */
@@ -74,6 +78,12 @@ struct problem_list *status_reported(const struct observed *observed);
 /* Describes where the store runs and whether it is available, or returns NULL if the local meshd
  * does not answer. The caller owns the result. */
 char *status_store_summary(const struct status *status);
+
+/* --- status-paths.c (pure): paths between machines that drop large packets */
+
+void status_path_problems(const struct status *status, struct problem_list *problems);
+/* Returns the machines at the ends of such paths. The caller owns the list. */
+char **status_narrow(const struct status *status);
 
 /* --- status-show.c */
 

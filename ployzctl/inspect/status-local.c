@@ -37,7 +37,7 @@ static const struct file_row files[] = {
 	{ "/var/lib/ployz/bus", "ployz-nats", 0700, 0027, true },
 	{ "/var/lib/ployz/store", "ployz-store", 0700, 0027, true },
 	{ "/var/lib/ployz/meshd", NULL, 0, 0007, true },
-	{ "/usr/sbin/haproxy", NULL, 0555, 0002, false },
+	{ "/usr/sbin/haproxy", NULL, 0555, 0002, true },
 };
 
 static bool is_installed(const struct ployzctl *ctl)
@@ -78,7 +78,9 @@ void status_check_local(const struct ployzctl *ctl, struct problem_list *list)
 		return;
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
 		check_file(list, &files[i]);
-	if (bus_program_check("/usr/sbin/nats-server", &failure) < 0)
+	if (servers_check_haproxy(&failure) < 0)
+		problem_add_failure(list, &failure);
+	if (servers_check_nats(&failure) < 0)
 		problem_add_failure(list, &failure);
 	if (access(TARGET_LINK, F_OK) < 0 && errno == ENOENT)
 		problem_add(list,

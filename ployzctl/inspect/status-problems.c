@@ -222,6 +222,18 @@ static void add_removable(const struct status *status, const char *machine, cons
 		    steps.text, machine, volumes ? ", which gives up that data" : "");
 }
 
+/* Whether the machine takes no connection, although the local meshd gets echoes from all others. */
+static bool is_filtered(const struct status *status, const char *machine)
+{
+	for (size_t i = 0; strv_contains(status->silent, machine) && i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+
+		if (streq(o->machine, status->ctl->local) && mesh_count(o, "machines"))
+			return mesh_count(o, "reachable") == mesh_count(o, "machines");
+	}
+	return false;
+}
+
 static void add_unreachable(const struct status *status, const char *machine,
 			    struct problem_list *problems)
 {
@@ -232,20 +244,33 @@ static void add_unreachable(const struct status *status, const char *machine,
 	_cleanup_free_ char *store =
 		seat ? xasprintf(" (it runs one of the %zu stores)", quorum->n_seats) : NULL;
 
+	/* The machine runs, and the path is reported with its own cure. */
+	if (strv_contains(status->census.narrow, machine))
+		return;
 	if (self && self->life_cycle == MACHINE_REMOVED)
 		problem_add(problems,
 			    "machine %s cannot reach any other machine: it was removed from the "
 			    "cluster; run "
 			    "the command on a member",
 			    status->ctl->local);
+	else if (is_filtered(status, machine))
+		problem_add(
+			problems,
+			"machine %s answers echoes, but a firewall there drops connections from "
+			"the mesh; on that machine, accept all input on ployz-mesh, as `ufw allow "
+			"in on ployz-mesh` does",
+			machine);
 	else if (is_isolated(status))
-		problem_add(problems,
-			    "machine %s cannot reach any other machine: its links are down, or it "
-			    "was removed "
-			    "from the cluster; check that no firewall blocks WireGuard's UDP port, "
-			    "then run `ployzctl machine ls` on another machine; if all other "
-			    "machines are lost, run `ployzctl recover` here",
-			    status->ctl->local);
+		problem_add(
+			problems,
+			"machine %s cannot reach any other machine: its links are down, or it "
+			"was removed "
+			"from the cluster; check that no firewall blocks the mesh's UDP port "
+			"(51820 by default), then run `ployzctl machine ls` on another machine; if "
+			"the others have new addresses, run `ployzctl machine endpoint MACHINE "
+			"ADDRESS`; if all other "
+			"machines are lost, run `ployzctl recover` here",
+			status->ctl->local);
 	else if (snapshot->mirror && majority_is_up(status, quorum))
 		problem_add(problems, "cannot query other machines: the store is unreachable; %s",
 			    outage_step(status));
@@ -309,6 +334,17 @@ static void add_reported(const struct status *status, const struct observed *o,
 	problem_date(problem_add(problems, "%s of machine %s: %s; %s%s", o->daemon, o->machine,
 				 problem->what, where(status, o->machine, next), next),
 		     problem->since);
+}
+
+static void firewall_problems(const struct status *status, struct problem_list *problems)
+{
+	for (size_t i = 0; i < status->firewalls.n_problems; i++) {
+		const struct problem *problem = &status->firewalls.problems[i];
+		const char *next = problem->next ? problem->next : NEXT_LOG("agentd");
+
+		problem_add(problems, "%s; %s%s", problem->what, where(status, problem->peer, next),
+			    next);
+	}
 }
 
 /* An unreachable machine is listed once, not again for each gateway and resolver that reports
@@ -616,6 +652,8 @@ struct problem_list *status_problems(const struct status *status)
 	struct problem_list *problems = codec_new(&problem_list_schema);
 
 	problem_list_extend(problems, &status->local);
+	status_path_problems(status, problems);
+	firewall_problems(status, problems);
 	store_problems(status, problems);
 	daemon_problems(status, problems);
 	link_problems(status, problems);

@@ -7,6 +7,19 @@
 
 static const char *const daemons[] = { DAEMON_NAMES };
 
+/* An agentd that answers nothing at all is listed as a problem. */
+static void print_untested(const struct status *status)
+{
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+		const char *why = pairs_get(&status->untested, o->machine);
+
+		if (why && o->answer && streq(o->daemon, "agentd"))
+			terminal_line(stderr, "cannot test the firewall of machine %s: %s",
+				      o->machine, why);
+	}
+}
+
 static void print(struct status *status)
 {
 	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
@@ -18,6 +31,7 @@ static void print(struct status *status)
 		if (streq(status->observed[i].daemon, "agentd"))
 			census_add_standbys(&status->census, status->observed[i].machine,
 					    status->observed[i].answer);
+	status->census.narrow = status_narrow(status);
 	problems = status_problems(status);
 	code = problems->n_problems ? EXIT_NO : EXIT_DONE;
 	if (status->doctor)
@@ -27,8 +41,11 @@ static void print(struct status *status)
 	else
 		status_print(status, problems);
 	if (status->lacks_key)
-		terminal_line(stderr, "cannot check leases, store usage or routing tables: an "
-				      "operator key is required");
+		terminal_line(stderr,
+			      "cannot check leases, store usage, routing tables or firewalls: an "
+			      "operator key is required");
+	else
+		print_untested(status);
 	if (!json)
 		session_end(status->ctl, code);
 }
@@ -124,6 +141,33 @@ static void on_routes(const char *machine, const struct failure *failure, void *
 	routes = array_add(status->routes, status->n_routes);
 	routes->machine = xstrdup(machine);
 	routes->list = failure ? NULL : codec_copy(&route_list_schema, answer);
+}
+
+static void on_trial(const char *machine, const struct failure *failure, void *answer,
+		     void *userdata)
+{
+	struct status *status = userdata;
+	const struct firewall_report *report = answer;
+
+	if (!machine) {
+		status->trials = NULL;
+		done(status);
+		return;
+	}
+	if (failure || report->untested) {
+		pairs_add(&status->untested, machine,
+			  failure ? "its agentd does not answer this request" : report->untested);
+		return;
+	}
+	for (char **silent = report->silent; silent && *silent; silent++)
+		strv_push_unique(&status->silent, xstrdup(*silent));
+	for (char **text = report->problems; text && *text; text++) {
+		struct problem *problem =
+			problem_add(&status->firewalls, "machine %s: %s", machine, *text);
+
+		if (!problem->peer)
+			problem->peer = xstrdup(machine);
+	}
 }
 
 struct question {
@@ -229,6 +273,11 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 		(struct census){ .ctl = ctl, .snapshot = snapshot, .wait_usec = status->wait_usec };
 	status->pending++;
 	census_take(&status->census, on_gathered, status);
+	if (status->doctor) {
+		status->pending++;
+		bus_scatter(ctl->bus, SUBJECT_AGENT_FIREWALL, machines, NULL, status->wait_usec,
+			    on_trial, status, &status->trials);
+	}
 	if (asks_only_daemons(status))
 		return;
 	if (!status->doctor)
@@ -275,6 +324,10 @@ static void status_clear(struct status *status)
 	keyring_clear(&status->keyring);
 	free(status->keyring_error);
 	bus_scatter_cancel(status->scatter);
+	bus_scatter_cancel(status->trials);
+	problem_list_clear(&status->firewalls);
+	strv_free(status->silent);
+	pairs_free(&status->untested);
 	bus_subscription_free(status->pings);
 	timer_free(status->gather);
 }

@@ -44,12 +44,9 @@ static int check_units(struct setup *setup, struct failure *failure)
 
 static int check_servers(_unused_ struct setup *setup, struct failure *failure)
 {
-	_cleanup_free_ char *haproxy = programs_find("haproxy");
+	int r = servers_check_haproxy(failure);
 
-	if (!haproxy)
-		return failure_set(failure, FAILURE_REFUSED, "run `apt-get install haproxy`",
-				   "cannot run haproxy: it is not installed");
-	return bus_program_check("nats-server", failure);
+	return r < 0 ? r : servers_check_nats(failure);
 }
 
 static int check_daemons(struct setup *setup, struct failure *failure)
@@ -185,43 +182,88 @@ static int check_links(struct setup *setup, struct failure *failure)
 
 DEFINE_CLEANUP(struct ifaddrs, freeifaddrs);
 
-static bool is_in_subnet(const struct sockaddr *address, const struct subnet *subnet)
+static uint32_t ipv4_of(const struct sockaddr *address)
 {
 	struct sockaddr_in in;
 
 	if (!address || address->sa_family != AF_INET)
-		return false;
+		return 0;
 	memcpy(&in, address, sizeof(in));
-	return (ntohl(in.sin_addr.s_addr) & subnet->mask) == subnet->network;
+	return ntohl(in.sin_addr.s_addr);
 }
 
-/* A machine that joins gets its subnet from the cluster. */
+/* Returns a link (borrowed) with an address in the subnet or, if `wide` is set, in a network that
+ * contains the subnet. */
+static const char *link_in(const struct ifaddrs *addresses, const char *text, bool wide)
+{
+	struct subnet subnet = { 0, 0 };
+
+	subnet_parse(text, &subnet);
+	for (const struct ifaddrs *i = addresses; i; i = i->ifa_next) {
+		uint32_t address = ipv4_of(i->ifa_addr);
+		uint32_t mask = subnet.mask & (wide ? ipv4_of(i->ifa_netmask) : UINT32_MAX);
+
+		if (address && mask && (address & mask) == (subnet.network & mask))
+			return i->ifa_name;
+	}
+	return NULL;
+}
+
+static char *subnet_hint(const struct ifaddrs *addresses)
+{
+	for (const char *const *text =
+		     ARGV("10.101.0.0/16", "10.202.0.0/16", "172.30.0.0/16", "100.101.0.0/16");
+	     *text; text++)
+		if (!link_in(addresses, *text, true))
+			return xasprintf("set `subnet = %s` in " SETUP_CONFIG, *text);
+	return xstrdup("set `subnet` in " SETUP_CONFIG " to a private /16 that is not in use");
+}
+
+/* A machine that joins gets its subnet from the cluster. Podman creates no network within a network
+ * of the host. */
 static int check_subnet(struct setup *setup, struct failure *failure)
 {
-	static const char hint[] = "set `subnet = 10.B.0.0/16` in " SETUP_CONFIG;
-	const char *text = setup->survey.settings.subnet;
+	const char *text = setup->survey.settings.subnet, *link;
+	bool podman = strstr(setup->survey.settings.engine, "podman");
 	_cleanup_(freeifaddrsp) struct ifaddrs *addresses = NULL;
-	struct subnet_pool pool;
-	struct subnet subnet;
-	int r = 0;
+	_cleanup_free_ char *hint = NULL;
 
 	if (!setup->cluster)
 		return 0;
-	if (subnet_pool_parse(text, &pool) < 0 || subnet_parse(text, &subnet) < 0)
-		return failure_set(
-			failure, FAILURE_INVALID, hint,
-			"cannot use subnet '%s': it is neither 10.B.0.0/16 nor 10.B.N.0/24", text);
 	if (getifaddrs(&addresses) < 0)
 		return failure_set(failure, FAILURE_FAILED, NULL,
 				   "cannot list the addresses of this machine: %s",
 				   strerror(errno));
-	for (const struct ifaddrs *i = addresses; r >= 0 && i; i = i->ifa_next)
-		if (is_in_subnet(i->ifa_addr, &subnet))
-			r = failure_set(
-				failure, FAILURE_REFUSED, hint,
-				"cannot use %s for containers: %s has an address in that range",
-				text, i->ifa_name);
-	return r;
+	link = link_in(addresses, text, podman);
+	if (!link)
+		return 0;
+	hint = subnet_hint(addresses);
+	return failure_set(failure, FAILURE_REFUSED, hint,
+			   "cannot use %s for containers: %s has an address in %s", text, link,
+			   link_in(addresses, text, false)
+				   ? "that range"
+				   : "a wider network, which Podman refuses");
+}
+
+/* Devices that are created later inherit the setting `default`. */
+static int check_ipv6(struct setup *setup, struct failure *failure)
+{
+	const char *kind = setup->survey.settings.wireguard;
+	_cleanup_free_ char *disabled = NULL;
+	int r = file_read("/proc/sys/net/ipv6/conf/default/disable_ipv6", 16, &disabled, NULL);
+
+	if (streq(kind ? kind : setup->options.wireguard, "none"))
+		return 0;
+	if (r == -ENOENT)
+		return failure_set(failure, FAILURE_REFUSED, NEXT_IPV6_KERNEL,
+				   "cannot create the mesh: it needs IPv6, which the kernel lacks");
+	if (r >= 0 && *disabled != '0')
+		return failure_set(
+			failure, FAILURE_REFUSED,
+			"run `sysctl -w net.ipv6.conf.default.disable_ipv6=0`, and remove "
+			"disable_ipv6 from /etc/sysctl.conf and /etc/sysctl.d",
+			"cannot create the mesh: it needs IPv6, which is disabled");
+	return 0;
 }
 
 /* --- all checks */
@@ -253,6 +295,7 @@ int check_machine(struct setup *setup, struct failure *failure)
 		{ CHECK_START, check_daemons },	    { CHECK_FILES, check_engine },
 		{ CHECK_FIRST_START, check_disks }, { CHECK_FIRST_START, check_ports },
 		{ CHECK_FIRST_START, check_links }, { CHECK_FIRST_START, check_subnet },
+		{ CHECK_FIRST_START, check_ipv6 },  { CHECK_START, firewall_survey },
 	};
 	int r = 0;
 

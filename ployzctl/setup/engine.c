@@ -28,11 +28,11 @@ static void on_answer(const struct http_answer *answer, void *userdata)
 }
 
 /* 304 and 404 are not failures: the object is already stopped or gone. */
-static int ask(const struct setup *setup, const char *method, const char *path, uint64_t usec,
-	       struct engine_reply *reply, struct failure *failure)
+static int ask_exactly(const struct setup *setup, const char *method, const char *path,
+		       uint64_t usec, struct engine_reply *reply, struct failure *failure)
 {
 	const char *engine = setup->survey.settings.engine, *message;
-	_cleanup_free_ char *url = xasprintf("http://engine" ENGINE_API "%s", path);
+	_cleanup_free_ char *url = xasprintf("http://engine%s", path);
 	_cleanup_(http_freep) struct http *http = NULL;
 	const struct http_options options = {
 		.socket = str_starts(engine, SCHEME) ? engine + strlen(SCHEME) : engine,
@@ -59,20 +59,32 @@ static int ask(const struct setup *setup, const char *method, const char *path, 
 			   message ? message : "no reason given");
 }
 
-/* Docker returns status 400 if it does not support the requested API version. */
-int engine_check(const struct setup *setup, struct failure *failure)
+static int negotiate(const struct setup *setup, struct engine_api *ret, struct failure *failure)
 {
 	_cleanup_(engine_reply_clear) struct engine_reply reply = { .body = NULL };
-	_cleanup_free_ char *reason = NULL;
-	int r = ask(setup, "GET", "/version", VERSION_USEC, &reply, failure);
+	int r = ask_exactly(setup, "GET", "/version", VERSION_USEC, &reply, failure);
 
-	if (reply.status != 400 && reply.status != 404)
+	return r < 0 ? r : engine_api_choose(reply.body, ret, failure);
+}
+
+static int ask(const struct setup *setup, const char *method, const char *path, uint64_t usec,
+	       struct engine_reply *reply, struct failure *failure)
+{
+	_cleanup_free_ char *versioned = NULL;
+	struct engine_api api;
+	int r = negotiate(setup, &api, failure);
+
+	if (r < 0)
 		return r;
-	reason = steal(failure->message);
-	return failure_set(failure, FAILURE_REFUSED,
-			   "install Docker 20.10 to 28, or Podman 4 or newer",
-			   "its version is not supported (%s)",
-			   reason ? reason : "it does not provide the Docker API");
+	versioned = xasprintf("/v1.%d%s", api.used, path);
+	return ask_exactly(setup, method, versioned, usec, reply, failure);
+}
+
+int engine_check(const struct setup *setup, struct failure *failure)
+{
+	struct engine_api api;
+
+	return negotiate(setup, &api, failure);
 }
 
 /* Sends a request for each container or network that is labelled with this machine's id. */

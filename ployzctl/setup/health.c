@@ -31,15 +31,16 @@ static json_t *ask_status(struct ployzctl *ctl, const char *machine, const char 
 	return request.reply;
 }
 
-/* Returns the first problem that is not caused by another machine or a route, or NULL. The result
- * is borrowed. */
+/* Returns the first problem that is neither advisory nor caused by another machine or a route, or
+ * NULL. The result is borrowed. */
 static const json_t *own_problem(const json_t *status)
 {
 	const json_t *problem;
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "problems"), i, problem)
-		if (!json_object_get(problem, "peer") && !json_object_get(problem, "route"))
+		if (!json_object_get(problem, "peer") && !json_object_get(problem, "route") &&
+		    !json_object_get(problem, "advisory"))
 			return problem;
 	return NULL;
 }

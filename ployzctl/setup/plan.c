@@ -168,6 +168,8 @@ void plan_setup(const struct setup *setup, struct steps *steps)
 		add(steps, STEP_CREATE, setup->cluster);
 	for (size_t i = 0; i < setup->changes.count; i++)
 		*array_add(steps->list, steps->count) = setup->changes.list[i];
+	for (char **rule = survey->rules_missing; rule && *rule; rule++)
+		add(steps, STEP_PERMIT, *rule);
 	if (starts && engine) {
 		add(steps, STEP_START, engine->unit);
 		add(steps, STEP_CHECK_ENGINE, survey->settings.engine);
@@ -223,6 +225,9 @@ void plan_undo(const struct setup *setup, const struct step *done, size_t begun,
 		add(steps, STEP_STOP, SETUP_TARGET);
 	if (engine && has_step(done, begun, STEP_START, engine->unit))
 		add_engine_stop(survey, engine, steps);
+	for (size_t i = 0; i < begun; i++)
+		if (done[i].kind == STEP_PERMIT)
+			add(steps, STEP_UNPERMIT, done[i].object);
 	if (begun && !survey->cluster)
 		add(steps, STEP_RESTORE, NULL);
 	if (has_step(done, begun, STEP_STOP_ALL, NULL))
@@ -255,6 +260,8 @@ void plan_removal(const struct setup *setup, struct steps *steps)
 	add(steps, STEP_REMOVE_TREE, SETUP_RUN);
 	if (setup->options.keep_state)
 		return;
+	for (char **rule = survey->rules_added; rule && *rule; rule++)
+		add(steps, STEP_UNPERMIT, *rule);
 	add(steps, STEP_REMOVE_TREE, SETUP_STATE);
 	add(steps, STEP_REMOVE_TREE, SETUP_ETC);
 }

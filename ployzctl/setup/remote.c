@@ -121,7 +121,7 @@ static void failure_of(const struct host *host, const struct process *process, s
 {
 	_cleanup_free_ char *errors = str_valid(process->errors, strlen(process->errors));
 	_cleanup_(strv_freep) char **lines = strv_split(errors, "\r\n");
-	_cleanup_free_ char *reason = strv_join(lines, "\n"), *hint = NULL;
+	_cleanup_free_ char *reason = strv_join(lines, "\n"), *hint = NULL, *text = NULL;
 
 	if (process->status == -ENOENT) {
 		failure_set(ret, FAILURE_FAILED, "run `apt-get install openssh-client`",
@@ -130,11 +130,11 @@ static void failure_of(const struct host *host, const struct process *process, s
 		if (host->destination)
 			hint = xasprintf("check that `ssh %s true` works without prompting",
 					 host->destination);
-		failure_set(ret, FAILURE_UNREACHABLE, hint, "cannot reach %s: %s", host->label,
-			    reason);
+		text = xasprintf("cannot reach %s: %s", host->label, reason);
+		failure_set_lines(ret, FAILURE_UNREACHABLE, hint, text);
 	} else {
-		failure_set(ret, FAILURE_FAILED, NULL, "cannot %s %s: %s", host->doing, host->label,
-			    reason);
+		text = xasprintf("cannot %s %s: %s", host->doing, host->label, reason);
+		failure_set_lines(ret, FAILURE_FAILED, NULL, text);
 	}
 }
 

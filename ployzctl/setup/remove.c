@@ -34,17 +34,17 @@ char *rules_removal(const json_t *ruleset, const struct site_config *settings)
 	size_t i;
 
 	json_array_foreach (json_object_get(ruleset, "nftables"), i, item) {
-		const char *family, *name, *comment;
+		const char *family, *table, *name, *comment;
 		json_int_t handle;
 
 		if (json_unpack(item, "{s:{s:s, s:s}}", "table", "family", &family, "name",
 				&name) == 0 &&
 		    is_own_table(name, settings))
 			strbuf_printf(&commands, "delete table %s %s\n", family, name);
-		if (json_unpack(item, "{s:{s:s, s:s, s:I}}", "rule", "chain", &name, "comment",
-				&comment, "handle", &handle) == 0 &&
+		if (json_unpack(item, "{s:{s:s, s:s, s:s, s:I}}", "rule", "table", &table, "chain",
+				&name, "comment", &comment, "handle", &handle) == 0 &&
 		    (streq(comment, outbound) || streq(comment, inbound)))
-			strbuf_printf(&commands, "delete rule ip filter %s handle %lld\n", name,
+			strbuf_printf(&commands, "delete rule ip %s %s handle %lld\n", table, name,
 				      (long long)handle);
 	}
 	return strbuf_steal(&commands);

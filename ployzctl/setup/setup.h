@@ -16,6 +16,8 @@
 #define SETUP_RUN "/run/ployz"
 #define SETUP_DIRECTORIES SETUP_RUN, SETUP_STATE, SETUP_ETC
 #define SETUP_CONFIG SETUP_ETC "/ployz.conf"
+/* The commands with which init or join has added rules to ufw or firewalld, one per line. */
+#define SETUP_RULES SETUP_ETC "/firewall-rules"
 #define SETUP_TARGET "ployz.target"
 #define SETUP_AGENTD "ployz-agentd.service"
 /* Debian's own units for nats-server and HAProxy; Ployz runs these programs under its own units
@@ -75,13 +77,17 @@ struct survey {
 	size_t peers;			    /* number of other machines in that cluster */
 	char **engines;			    /* names of the installed container engines */
 	char **loaded, **active, **enabled; /* names of the units in each state */
-	char **paths;			    /* Ployz's directories and everything in them */
+	char **rules_missing; /* commands that add the rules which the host's firewall lacks */
+	char **rules_added;   /* the commands in SETUP_RULES */
+	char **paths;	      /* Ployz's directories and everything in them */
 };
 
 enum step_kind {
 	STEP_CREATE,
 	STEP_JOIN,
 	STEP_SET,
+	STEP_PERMIT,
+	STEP_UNPERMIT,
 	STEP_START,
 	STEP_STOP,
 	STEP_STOP_ALL,
@@ -150,6 +156,15 @@ void setup_clear(struct setup *setup);
 /* --- check.c */
 /* Checks the preconditions of init and join. */
 int check_machine(struct setup *setup, struct failure *failure);
+
+/* --- firewall.c: `rule` is a command of ufw or firewalld that adds a rule */
+/* Fills survey.rules_missing if ufw or firewalld is active. */
+int firewall_survey(struct setup *setup, struct failure *failure);
+/* Reads SETUP_RULES into *ret. A missing file lists no rule. */
+int firewall_read_added(char ***ret, struct failure *failure);
+/* Both keep SETUP_RULES up to date. Their failure messages contain only the reason. */
+int firewall_add(struct setup *setup, const char *rule, struct failure *failure);
+int firewall_remove(struct setup *setup, const char *rule, struct failure *failure);
 
 /* --- steps.c */
 /* Describes a step, as in "start docker.service". The caller owns the result. */

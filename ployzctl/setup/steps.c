@@ -90,7 +90,7 @@ static int systemctl(struct setup *setup, const char *const *argv, bool interrup
 
 	if (!process->status)
 		return 0;
-	return failure_set(failure, FAILURE_FAILED, "see `journalctl -e`", "%s", process->errors);
+	return failure_set_lines(failure, FAILURE_FAILED, "see `journalctl -e`", process->errors);
 }
 
 static int start(struct setup *setup, const struct step *step, struct failure *failure)
@@ -174,6 +174,16 @@ static int rules(struct setup *setup, _unused_ const struct step *step, struct f
 	return remove_rules(&setup->survey.settings, failure);
 }
 
+static int permit(struct setup *setup, const struct step *step, struct failure *failure)
+{
+	return firewall_add(setup, step->object, failure);
+}
+
+static int unpermit(struct setup *setup, const struct step *step, struct failure *failure)
+{
+	return firewall_remove(setup, step->object, failure);
+}
+
 static int device(_unused_ struct setup *setup, const struct step *step, struct failure *failure)
 {
 	return remove_link(step->object, failure);
@@ -193,6 +203,8 @@ static const struct {
 	[STEP_CREATE] = { "write the keys and the configuration of cluster", create },
 	[STEP_JOIN] = { "join the cluster that issued the token", join },
 	[STEP_SET] = { "configure", set },
+	[STEP_PERMIT] = { "add the firewall rule", permit },
+	[STEP_UNPERMIT] = { "remove the firewall rule", unpermit },
 	[STEP_START] = { "start", start },
 	[STEP_STOP] = { "stop", stop },
 	[STEP_STOP_ALL] = { "stop all Ployz units", stop_all },
@@ -254,5 +266,6 @@ int step_run(struct setup *setup, const struct steps *steps, size_t index)
 		return EXIT_INTERRUPTED;
 	if (setup->reported)
 		return setup->reported;
-	return session_refuse(FAILURE_FAILED, failure.hint, "cannot %s: %s", text, failure.message);
+	return session_refuse_lines(FAILURE_FAILED, failure.hint, "cannot %s: %s", text,
+				    failure.message);
 }

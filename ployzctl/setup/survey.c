@@ -9,7 +9,6 @@
 #include "ployzctl/setup/setup.h"
 
 #define LOCK "/run/ployz-setup.lock"
-#define UNITS_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 #define MESHD_STATE SETUP_STATE "/meshd"
 
 #define ROW(key, type, member, initial) \
@@ -151,7 +150,7 @@ static int read_system(struct setup *setup, struct failure *failure)
 	}
 	for (const char *const *path = ARGV(SETUP_DIRECTORIES); r >= 0 && *path; path++)
 		r = tree_list(*path, &survey->paths, failure);
-	return r;
+	return r < 0 ? r : firewall_read_added(&survey->rules_added, failure);
 }
 
 int survey_take(struct setup *setup, struct failure *failure)
@@ -196,6 +195,8 @@ void setup_clear(struct setup *setup)
 	strv_free(survey->loaded);
 	strv_free(survey->active);
 	strv_free(survey->enabled);
+	strv_free(survey->rules_missing);
+	strv_free(survey->rules_added);
 	strv_free(survey->paths);
 	steps_clear(&setup->changes);
 	json_decref(setup->admission);

@@ -225,7 +225,7 @@ static void written_headers(void)
 	memcpy(expected + MODE, directory, sizeof(directory));
 	expected[TYPE] = '5';
 	set_checksum(expected);
-	tar_directory(&(struct file_access){ 07777777, 010000000, 02750 }, header);
+	tar_directory("/", &(struct file_access){ 07777777, 010000000, 02750 }, header);
 	ok(memcmp(header, expected, TAR_BLOCK) == 0,
 	   "that of a directory, with both forms of an id");
 }

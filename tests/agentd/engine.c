@@ -168,24 +168,6 @@ static void other_architecture(void)
 	}
 }
 
-static void references(void)
-{
-	_cleanup_json_ json_t *hub = json_pack("{s:[s, s]}", "RepoDigests", "a.test/shop@sha256:1",
-					       "docker.io/library/shop@sha256:2");
-	_cleanup_free_ char *expanded = images_reference(hub, "shop:3");
-	_cleanup_json_ json_t *image =
-		json_pack("{s:[s, s]}", "RepoDigests", "a/shop@sha256:1", "b:5000/shop@sha256:2");
-	_cleanup_json_ json_t *local = json_pack("{s:[]}", "RepoDigests");
-	_cleanup_free_ char *own = images_reference(image, "b:5000/shop:3");
-	_cleanup_free_ char *other = images_reference(image, "shop");
-	_cleanup_free_ char *none = images_reference(local, "shop");
-
-	is(own, "b:5000/shop@sha256:2", "an image in the registry that its name has");
-	is(other, "a/shop@sha256:1", "  in another one");
-	is(none, NULL, "  in none");
-	is(expanded, "docker.io/library/shop@sha256:2", "a short name matches its full form");
-}
-
 static void commands(void)
 {
 	_cleanup_free_ char *reason = NULL;
@@ -887,7 +869,6 @@ int main(void)
 	images();
 	known_images();
 	other_architecture();
-	references();
 	commands();
 	output();
 	reports();

@@ -222,7 +222,7 @@ static void image_steps(void)
 		{ "", "/images/x/json", false, "cannot inspect image x: no" },
 		{ ",'digest':'sha256:2'", "/images/sha", false,
 		  "cannot inspect image sha256:2: no" },
-		{ ",'digest':'sha256:2'", "/tag", false, "cannot tag image sha256:1 as x: no" },
+		{ ",'digest':'sha256:2'", "/tag", false, "cannot tag image sha256:2 as x: no" },
 		{ "", "/images/create", true, "cannot fetch image x: no" },
 		{ ",'pull':'always'", "/images/x/json", true, "cannot fetch image x: no" },
 		{ ",'digest':'sha256:2'", NULL, true,
@@ -340,9 +340,10 @@ static void engine_problems(void)
 	engine.hold = "/version";
 	agentd_restart();
 	has_part(problems_after(0), "it has not answered yet", "an engine before its first answer");
-	respond_message(pending("/version"), 400, "too new");
-	has_part(problems_after(0), "its version is not supported: too new",
-		 "an engine that rejects the API version");
+	respond(pending("/version"), 200,
+		json_pack("{s:s, s:s}", "Version", "19.03", "ApiVersion", "1.40"));
+	has_part(problems_after(0), "its version is not supported: its API version is 1.40",
+		 "an engine whose API is too old");
 	engine.hold = NULL;
 	engine.refuse = "/info";
 	pass(SECOND);
@@ -438,7 +439,7 @@ static void image_problems(void)
 static void long_requests(void)
 {
 	world_with_deploy(&d1);
-	fake_url_max = strlen("http://engine" ENGINE_API "/containers/json?all=1");
+	fake_url_max = strlen("http://engine/v1.41/containers/json?all=1");
 	ask(SUBJECT_AGENT_LIST, "{'images':['a-very-long-name','another-long-name']}");
 	has_part(answer.text, "\"engine\":true",
 		 "requests that cannot be sent are answered, and the engine stays reachable");

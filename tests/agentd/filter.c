@@ -314,7 +314,7 @@ static void test_forward(void)
 		_cleanup_free_ char *text = xasprintf("{\"nftables\":[%s]}", rows[i].rules);
 		_cleanup_json_ json_t *list = json_loads(text, 0, NULL);
 		_cleanup_free_ char *commands =
-			forward_commands(list, "FORWARD", "ployz0", "wg", rows[i].permit);
+			forward_commands(list, "filter FORWARD", "ployz0", "wg", rows[i].permit);
 
 		is(commands, rows[i].commands, rows[i].rules);
 	}

@@ -582,7 +582,8 @@ static void mesh_failures(void)
 	owner = nft_ctx_new(NFT_CTX_DEFAULT);
 	nft_run_cmd_from_buffer(owner, "table ip filter { flags owner; chain FORWARD { }; }");
 	pass(FILTER_FORWARD_USEC + FILTER_RETRY_USEC);
-	is_logged("chain FORWARD", 2, "a refused change of the engine's chain is retried");
+	is_logged("chain ip filter FORWARD", 2,
+		  "a refused change of the engine's chain is retried");
 	nft_ctx_free(owner);
 	change_rules("add table ip filter; add chain ip filter FORWARD");
 	free(steal(log_lines));

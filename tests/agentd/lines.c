@@ -81,7 +81,7 @@ static void references(void)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_free_ char *repository = NULL, *tag = NULL;
 
-		images_split(rows[i].reference, &repository, &tag);
+		image_split(rows[i].reference, &repository, &tag);
 		ok(streq(repository, rows[i].repository) && streq(tag, rows[i].tag),
 		   "%s: %s and %s", rows[i].reference, repository, tag);
 	}
@@ -103,7 +103,7 @@ static void pulls(void)
 		"{\"id\":7}",
 		"",
 	};
-	struct pull_layers layers = { MAP_INIT, NULL };
+	struct pull_layers layers = { MAP_INIT, NULL, NULL };
 	int64_t done, total;
 
 	for (size_t i = 0; i < ARRAY_SIZE(lines); i++)

@@ -81,7 +81,7 @@ static void test_archives(void)
 	struct file_access got = { 0 };
 	_cleanup_free_ char *text = NULL;
 
-	tar_directory(&(struct file_access){ 12, 4000000000, 02750 }, archive);
+	tar_directory("/", &(struct file_access){ 12, 4000000000, 02750 }, archive);
 	is_int(tar_read_directory(archive, TAR_BLOCK - 1, &got), -EAGAIN, "an incomplete header");
 	is_int(tar_read_directory(archive, TAR_BLOCK, &got), 0, "a complete header");
 	is_access(got, "12:4000000000 2750", "has small and large ids");

@@ -31,8 +31,8 @@ static const struct program_row {
 static struct strbuf steps;
 
 int daemon_new(_unused_ const char *name, _unused_ const char *summary,
-	       const struct config_row *rows, void *to, _unused_ int argc, _unused_ char **argv,
-	       struct daemon **ret)
+	       const struct config_row *rows, _unused_ daemon_check_fn check, void *to,
+	       _unused_ int argc, _unused_ char **argv, struct daemon **ret)
 {
 	struct agentd_config *config = to;
 

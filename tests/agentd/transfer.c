@@ -138,9 +138,9 @@ static void answer_offer(const struct failure *failure, struct image_offered *of
 /* A negative size omits the file from the offer. */
 static void offer_sizes(const char *address, int64_t config_size, int64_t top_size)
 {
-	struct image_blob blobs[] = { { config_size < 0 ? base : id, config_size },
-				      { top_size < 0 ? id : top, top_size },
-				      { base, (int64_t)strlen(BASE) } };
+	struct image_blob blobs[] = { { config_size < 0 ? base : id, config_size, NULL },
+				      { top_size < 0 ? id : top, top_size, NULL },
+				      { base, (int64_t)strlen(BASE), NULL } };
 
 	answer_offer(NULL, &(struct image_offered){ .state = OFFERED_READY,
 						    .address = (char *)address,

@@ -9,11 +9,15 @@
 #define INSPECT "GET json; "
 #define USERS "GET archive?path=/etc/passwd; GET archive?path=/etc/group; "
 #define READ "GET archive?path=/d/.; "
-#define WRITE(access) "PUT archive?path=/d&copyUIDGID=false " access "; "
+#define PUT(access) "PUT archive?path=/d&copyUIDGID=false " access "; "
+#define WRITE(access) PUT(access) READ
+#define NAMED(access) \
+	"PUT archive?path=/&copyUIDGID=false&noOverwriteDirNonDir=true " access "; " READ
 #define INIT "POST init; GET archive?path=/d; "
 
 static struct deploy_of d1;
 static struct strbuf steps;
+static struct file_access stored; /* of the volume at /d */
 
 struct row {
 	const char *name, *mounts, *volumes, *expected;
@@ -24,6 +28,7 @@ struct row {
 	int status;
 	const char *reason; /* part of the failure's reason */
 	size_t warnings;
+	const char *ignored; /* a write whose URL contains this succeeds, and changes nothing */
 };
 
 static void send_file(struct http_request *request, const char *text)
@@ -37,12 +42,15 @@ static void send_file(struct http_request *request, const char *text)
 	fake_end(request, 0, 200);
 }
 
-/* Sends the header of a directory (0:0, mode 755) in two pieces; the archive does not end. */
+/* Sends the header of a directory in two pieces; the archive does not end. */
 static void send_directory(struct http_request *request)
 {
 	unsigned char header[TAR_BLOCK];
 
-	tar_directory(&(struct file_access){ 0, 0, 0755 }, header);
+	tar_directory("/",
+		      strstr(request->url, "path=/d") ? &stored
+						      : &(struct file_access){ 0, 0, 0755 },
+		      header);
 	fake_piece(request, 200, (const char *)header, 100);
 	fake_piece(request, 200, (const char *)header + 100, TAR_BLOCK - 100);
 	if (!request->over)
@@ -68,6 +76,8 @@ static void serve(const struct row *row, struct http_request *request)
 {
 	bool faulty = row->fault && strstr(request->url, row->fault);
 
+	if (streq(request->method, "PUT") && !(row->ignored && strstr(request->url, row->ignored)))
+		tar_read_directory(request->body, TAR_BLOCK, &stored);
 	if (faulty && row->status < 0)
 		fake_end(request, row->status, 0);
 	else if (faulty)
@@ -96,6 +106,11 @@ static const struct row rows[] = {
 	  "{'volume':'data','target':'/d','readonly':true},{'tmpfs':'1M','target':'/t'}", OWNED,
 	  .expected = NULL },
 	{ "an owner", DATA, OWNED, .expected = INSPECT READ WRITE("1:2 755") "done" },
+	{ "an engine that skips the entry `/`", DATA, OWNED,
+	  INSPECT READ WRITE("1:2 755") NAMED("1:2 755") "done", .ignored = "path=/d" },
+	{ "an engine that skips every entry", DATA, OWNED,
+	  INSPECT READ WRITE("1:2 755") NAMED("1:2 755") "failed",
+	  .ignored = "path=", .reason = "reported success, but left 0:0" },
 	{ "only the user differs", DATA, "'volumes':{'data':{'owner':'1:0'}}",
 	  .expected = INSPECT READ WRITE("1:0 755") "done" },
 	{ "only the group differs", DATA, "'volumes':{'data':{'owner':'0:2'}}",
@@ -105,8 +120,7 @@ static const struct row rows[] = {
 	{ "nothing differs", DATA, "'volumes':{'data':{'perm':'755'}}",
 	  .expected = INSPECT READ "done" },
 	{ "Podman initializes the container first, and always gets the owner", DATA,
-	  "'volumes':{'data':{'perm':'755'}}", INSPECT INIT WRITE("0:0 755") "done",
-	  .podman = true },
+	  "'volumes':{'data':{'perm':'755'}}", INSPECT INIT PUT("0:0 755") "done", .podman = true },
 	{ "Podman initializes nothing if no volume changes", DATA, NEW, INSPECT "done",
 	  .podman = true },
 	{ "each volume with settings is handled",
@@ -143,9 +157,9 @@ static const struct row rows[] = {
 	  .reason = "data: it broke off" },
 	{ "an answer that is not an archive", DATA, OWNED, INSPECT READ "failed", .fault = "/d/.",
 	  .status = 200, .reason = "invalid" },
-	{ "a refused write", DATA, OWNED, INSPECT READ WRITE("1:2 755") "failed", .fault = "UIDGID",
+	{ "a refused write", DATA, OWNED, INSPECT READ PUT("1:2 755") "failed", .fault = "UIDGID",
 	  .status = 300, .reason = "data: refusal" },
-	{ "a broken write", DATA, OWNED, INSPECT READ WRITE("1:2 755") "retry", .fault = "UIDGID",
+	{ "a broken write", DATA, OWNED, INSPECT READ PUT("1:2 755") "retry", .fault = "UIDGID",
 	  .status = -EPERM, .reason = "data: it broke off" },
 };
 
@@ -165,6 +179,7 @@ static void try_row(const struct row *row)
 	HOLDS(codec_decode_new(&agent_start_schema, json, CODEC_LENIENT, (void **)&order, NULL) ==
 	      0);
 	engine.podman = row->podman;
+	stored = (struct file_access){ 0, 0, 0755 };
 	world_begin();
 	ownership = ownership_new(agentd->engine, "c", order->service, VOLUME_SET(order), &request,
 				  on_done, &reason);
@@ -204,11 +219,16 @@ static void before_start(bool run)
 
 	printf("# %s\n", name);
 	begin("/archive");
+	stored = (struct file_access){ 0, 0, 0755 };
 	order(run, OWNED);
 	send_directory(awaited("/archive"));
 	settle();
 	is(engine_state(name), "created", "the container waits for the owner of its volume");
 	answer_held("/archive", 200, NULL);
+	is(engine_state(name), "created", "and until it is read back");
+	stored = (struct file_access){ 1, 2, 0755 };
+	send_directory(awaited("/archive"));
+	settle();
 	is(engine_state(name), "running", "then it starts");
 	world_end();
 
@@ -261,8 +281,12 @@ static void engine_outage(void)
 	answer_held("/archive", -EPIPE, NULL);
 	pass(5 * SECOND);
 	is_state(WEB, "created", "nor does an outage while the volume's directory is read");
+	stored = (struct file_access){ 0, 0, 0755 };
 	send_directory(awaited("/archive"));
 	answer_held("/archive", 200, NULL);
+	stored = (struct file_access){ 1, 2, 0755 };
+	send_directory(awaited("/archive"));
+	settle();
 	is(engine_state(WEB), "running", "the change is repeated afterwards");
 	world_end();
 }

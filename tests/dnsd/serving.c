@@ -723,8 +723,8 @@ int program_main(int argc, char **argv);
 static int new_result, bus_result, loop_result;
 
 int daemon_new(_unused_ const char *name, _unused_ const char *summary,
-	       const struct config_row *options, void *to, int argc, char **argv,
-	       struct daemon **ret)
+	       const struct config_row *options, _unused_ daemon_check_fn check, void *to, int argc,
+	       char **argv, struct daemon **ret)
 {
 	int rest;
 

@@ -750,7 +750,9 @@ static void test_start(void)
 	for (size_t i = 0; i < ARRAY_SIZE(starts); i++) {
 		_cleanup_(strv_freep) char **forward =
 			starts[i].forward ? strv_split(starts[i].forward, " ") : NULL;
-		const struct dnsd_config config = { .forward = forward };
+		const struct dnsd_config config = {
+			.forward = forward, .listen = (char *[]){ (char *)"192.0.2.9", NULL }
+		};
 		struct strbuf said = STRBUF_INIT;
 		int r;
 

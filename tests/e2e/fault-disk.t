@@ -110,8 +110,8 @@ agent_disk() {
 	load_start full.test /
 	deploy "no-state-$1"
 	exits 6 "the disk of agentd's state is full: the deploy is refused"
-	like "$err" "the epoch on machine [a-z0-9-]*: the disk with agentd's state directory is full \\($cluster_dir/state/agentd\\)" 'naming the disk'
-	like "$err" '; free up space on that disk, then deploy again' 'and the next step'
+	like "$err" "cannot place slot 0 .*: the disk of its agentd is full \\($cluster_dir/state/agentd\\)" 'naming the disk'
+	like "$err" '; on machine .*, free up space on that disk' 'and the next step'
 	load_end
 	load_was_clean 'traffic continued'
 	empty "$cluster_dir/state/agentd"
@@ -196,9 +196,9 @@ exits 0 'an engine with a small disk: a deploy'
 load_start full.test /
 fill "$ENGINE_TMPDIR"
 deploy two
-exits 6 "the engine's disk is full: the deploy fails, nothing has changed"
-like "$err" "the container engine's disk on machine [a-z0-9-]* is full \\($ENGINE_TMPDIR.*no space left on device" 'naming the disk'
-like "$err" 'free up space on that disk, then deploy again' 'and the next step'
+exits 6 "the engine's disk is full: the deploy is refused, nothing has changed"
+like "$err" "cannot place slot 0 .*: the disk of its container engine is full \\($ENGINE_TMPDIR" 'naming the disk'
+like "$err" '; on machine .*, free up space on that disk' 'and the next step'
 load_end
 load_was_clean 'traffic continued'
 ok 'the old revision is in effect' serves one

@@ -41,7 +41,7 @@ static void container(const char *bytes, size_t size)
 
 static void pull(struct cursor *c)
 {
-	struct pull_layers layers = { MAP_INIT, NULL };
+	struct pull_layers layers = { MAP_INIT, NULL, NULL };
 	int64_t done = 0, total = 0;
 
 	while (cursor_left(c)) {
@@ -114,7 +114,7 @@ static void reference(const char *name)
 	_cleanup_free_ char *repository = NULL, *tag = NULL,
 			    *address = network_bridge_address(name);
 
-	images_split(name, &repository, &tag);
+	image_split(name, &repository, &tag);
 	HOLDS(repository && tag && strlen(repository) <= strlen(name));
 	HOLDS(!address || strchr(name, '/'));
 }

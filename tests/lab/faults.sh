@@ -114,8 +114,7 @@ old_engine() {
 		ready;
 		while (my $client = $socket->accept) {
 			sysread $client, my $request, 4096;
-			print $client "HTTP/1.0 400 Bad Request\r\n\r\n",
-				q({"message":"client version 1.41 is too new. Maximum supported API version is 1.40"});
+			print $client "HTTP/1.0 200 OK\r\n\r\n", q({"Version":"19.03.15","ApiVersion":"1.40"});
 		}'
 }
 

@@ -135,7 +135,7 @@ fault 'HAProxy frozen' routed 'signal STOP ployz-gateway' \
 fault 'gateway stopped' routed 'systemctl stop ployz-gateway.socket ployz-gateway' \
 	'HAProxy does not answer .*; run .systemctl restart ployz-gateway' 'no_route_is_served; systemctl restart ployz-gateway'
 fault 'HAProxy removed' - 'hide /usr/sbin/haproxy' \
-	'cannot read /usr/sbin/haproxy: No such file.*; restore it' 'restore /usr/sbin/haproxy'
+	'cannot run haproxy: it is not installed; install HAProxy' 'restore /usr/sbin/haproxy'
 fault 'target disabled' - 'systemctl disable ployz.target' 'ployz.target disabled: .*; run'
 fault 'daemon stopped' - 'systemctl stop ployz-placerd' 'placerd of machine m1 unreachable: not running; run'
 slow fault 'daemon frozen' - 'signal STOP ployz-leased' 'leased of machine m1 unreachable: does not answer; run'
@@ -155,7 +155,7 @@ fault 'engine frozen' agentd 'signal STOP docker' \
 	'container engine .* does not answer: .*; .*resume its process' 'signal CONT docker'
 fault 'engine absent' agentd 'systemctl stop docker.socket docker' 'cannot reach the container engine .*; run'
 fault 'engine too old' agentd 'systemctl stop docker.socket docker; old_engine' \
-	'container engine .* not supported: .*1\.40; install Docker 20\.10' 'dismiss; systemctl start docker'
+	'container engine .* not supported: .*1\.40, .*; install Docker 20\.10' 'dismiss; systemctl start docker'
 slow fault 'socket of the engine closed' agentd 'chmod 600 /run/docker.sock' \
 	'cannot reach the container engine .*: Permission denied; run'
 fault 'container removed' - 'docker rm -f $(web)' \

@@ -147,6 +147,8 @@ lab_offline() (
 lab_configure() (
 	cd "$(lab_root "$1")" || exit
 	echo "$1" >etc/hostname
+	rm -f etc/resolv.conf
+	echo 'nameserver 127.0.0.9' >etc/resolv.conf # nothing listens there
 	{ echo '127.0.0.1 localhost'; seq 9 | sed 's/.*/10.9.0.& m&/'; } >etc/hosts
 	cp root/.ssh/id_ed25519.pub root/.ssh/authorized_keys
 	sed 's/^/* /' etc/ssh/ssh_host_ed25519_key.pub >etc/ssh/ssh_known_hosts

@@ -17,7 +17,7 @@ static const struct script_row rows[] = {
 	{ "an image is fetched once for each machine",
 	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
 	  "enter prepare\n"
-	  "> m1 agentd.prepare " PREPARE "}\n"
+	  "> m1 agentd.prepare " PREPARE ",\"committed\":\"sha256:1\"}\n"
 	  ">\n"
 	  "< m1 prepare {\"state\":\"pulling\"}\n"
 	  ">\n"

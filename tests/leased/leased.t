@@ -148,11 +148,12 @@ ok 'then the next deploy succeeds' within 30 ended m1 unblocked done
 
 # A head that would be too large for the log.
 hosts=$(seq 1 255 | sed 's/.*/"h&.test"/' | paste -sd ,)
+many='{"image":"ok:1","replicas":999,"host_network":true}' # such instances need no address
 path=/$(head -c 980 /dev/zero | tr '\0' p)
-ask m1 deploy "{\"deploy\":\"huge\",\"manifest\":{\"namespace\":\"large\",\"services\":{\"more\":{\"image\":\"ok:1\",\"replicas\":1000},\"web\":{\"image\":\"ok:1\",\"replicas\":1000,\"ports\":{\"http\":{\"port\":80}},\"routes\":[{\"http\":{\"port\":\"http\",\"hosts\":[$hosts],\"path\":\"$path\"}}]}}}}" >"$work/out"
+ask m1 deploy "{\"deploy\":\"huge\",\"manifest\":{\"namespace\":\"system\",\"services\":{\"more\":$many,\"most\":$many,\"web\":{\"image\":\"ok:1\",\"ports\":{\"http\":{\"port\":80}},\"routes\":[{\"http\":{\"port\":\"http\",\"hosts\":[$hosts],\"path\":\"$path\"}}]}}}}" >"$work/out"
 ok 'a deploy with a head that is too large' within 30 ended m1 huge failed
-like "$(record m1 huge)" 'cannot deploy namespace large: its head would take [0-9]+ bytes, but the limit is 771072' 'is refused with size and limit'
-is "$(head_of large 2>/dev/null)" '' 'before it is opened'
+like "$(record m1 huge)" 'cannot deploy namespace system: its head would take [0-9]+ bytes, but the limit is 770752' 'is refused with size and limit'
+is "$(head_of system 2>/dev/null)" '' 'before it is opened'
 ask m1 deploy "{\"deploy\":\"many\",\"manifest\":{\"namespace\":\"large\",\"services\":{\"a\":{\"image\":\"x\",\"replicas\":1000},\"b\":{\"image\":\"x\",\"replicas\":1000},\"c\":{\"image\":\"x\"}}}}" >"$work/out"
 like "$(cat "$work/out")" '2001 slots exceed the limit of 2000 per namespace' 'more slots than a namespace may have are refused over the bus too'
 

@@ -281,8 +281,8 @@ static void (*life)(void);
 static int refuse_new, refuse_bus, refuse_serve, loop_code;
 
 int daemon_new(const char *name, _unused_ const char *summary,
-	       _unused_ const struct config_row *rows, void *config, _unused_ int argc,
-	       _unused_ char **argv, struct daemon **ret)
+	       _unused_ const struct config_row *rows, _unused_ daemon_check_fn check, void *config,
+	       _unused_ int argc, _unused_ char **argv, struct daemon **ret)
 {
 	if (refuse_new != 1)
 		return refuse_new;

@@ -55,6 +55,10 @@ if ($line eq 'nats-server --version') {
 	print "nats-server: v2.10.27\n";
 	exit;
 }
+if ($line eq 'haproxy -v') {
+	print "HAProxy version 2.6.12-1\n";
+	exit;
+}
 append("$ENV{FAKES}/started", $line);
 exit($? >> 8) if -e "$ENV{FAKES}/$name.sh" && system('sh', "$ENV{FAKES}/$name.sh", @ARGV);
 exit(-e "$ENV{FAKES}/userspace" ? 0 : 1) if $line =~ /--needs-userspace/;

@@ -99,7 +99,9 @@ gateway_has() {
 }
 
 # whole: whether namespace shop is healthy as seen from every machine. If not, the reason is in $work/whole.
+# If $dismisses is set, reports of lost changes are moved to $work/dismissed first.
 whole() {
+	[ -z "${dismisses-}" ] || on "$store" store dismiss >>"$work/dismissed" 2>&1
 	{
 		head_has shop >"$work/slots"
 		cut -d ' ' -f 1 "$work/slots" | sort >"$work/wanted"

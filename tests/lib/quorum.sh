@@ -193,7 +193,9 @@ case_end() {
 	[ -n "${2-}" ] || [ "${revision:-0}" -ge "$last_revision" ] || wrong "the head has revision $revision after $last_revision"
 	next_deploy "$host"
 	last_revision=$((${revision:-0} + 1))
+	dismisses=${2-}
 	becomes_whole 60
+	dismisses=
 	within 20 agree || wrong 'the machines disagree about the seats'
 	within 30 count_only_seats || wrong "the Raft groups of $agreed have other members: $(raft_members)"
 	traffic_end 0

@@ -29,7 +29,7 @@ static inline struct store_probe *healthy_probe(void)
 	struct store_probe *probe = codec_new(&store_probe_schema);
 
 	probe->version = xstrdup("1");
-	probe->nats_version = xstrdup("2.10.1");
+	probe->nats_version = xstrdup("2.10.27");
 	probe->room = 4ull << 30;
 	probe->generation = 2;
 	probe->usable = true;
@@ -95,7 +95,9 @@ static inline void set_condition(struct probed_machine *view, const char *condit
 	else if (streq(condition, "nats"))
 		probe->nats_version[3] = '5';
 	else if (streq(condition, "patch"))
-		probe->nats_version[5] = '2';
+		probe->nats_version[6] = '8';
+	else if (streq(condition, "old"))
+		probe->nats_version[6] = '5';
 	else if (streq(condition, "cut"))
 		probe->usable = false;
 	else if (streq(condition, "silent"))

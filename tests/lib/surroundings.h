@@ -217,7 +217,8 @@ static bool engine_answer(void)
 			return true;
 		}
 		/* Skips the API version in the path. */
-		path = strchr(path + 1, '/');
+		if (str_starts(path, "/v") && !streq(path, "/version"))
+			path = strchr(path + 1, '/');
 		if (streq(path, "/libpod"))
 			path = strchr(path + 1, '/');
 		if (engine.refuse && strstr(what, engine.refuse)) {

@@ -165,7 +165,8 @@ static void test_requests(void)
 	   "and counts as an error of the Services protocol");
 
 	ask_own("lease.list", "{}");
-	bus_call_failf(call, FAILURE_BUG, NULL, "two\nlines %d", 2);
+	bus_call_fail(call,
+		      &(struct failure){ .code = FAILURE_BUG, .message = (char *)"two\nlines 2" });
 	ok(streq(fake_last.data, "{\"error\":{\"code\":\"BUG\",\"message\":\"two\\nlines 2\"}}") &&
 		   !fake_last.keys[0],
 	   "a message of two lines is in the body only, without a hint");

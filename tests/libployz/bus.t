@@ -90,7 +90,7 @@ start "$work/old.log" perl -MIO::Socket::INET -e '
 within 30 listens "127.0.0.1:$old_port"
 run "$bus" "nats://127.0.0.1:$old_port" request a b
 like "$err" 'nats-server at .*: version 2.9.10 is too old' 'nats-server 2.9 is refused, with its version'
-like "$err" 'install nats-server 2.10 or newer' 'with what to install'
+like "$err" 'install nats-server 2.10.26 or newer' 'with what to install'
 
 # A server that refuses the user later: nats.c closes the connection, and the program exits with the reason.
 user_port=$(free_port)

@@ -17,7 +17,7 @@ static void test_list(void)
 	is_int((long long)list.n_problems, 2, "a problem is listed once");
 	is(list.problems[0].next, "free space; then retry", "the next step follows the first `;`");
 	status = problem_list_status(&list);
-	is(status, "problem: disk full; free space; then retry | engine READY=1 \xef\xbf\xbd",
+	is(status, "problem: disk full; free space; then retry | engine\\u000aREADY=1 \xef\xbf\xbd",
 	   "the status is one line of valid text");
 	problem_add(&list, "%9000s", "long");
 	cut = problem_list_status(&list);

@@ -335,8 +335,9 @@ static void test_managing(void)
 	while (fake_tick())
 		;
 	ok(calls == 4 && code == FAILURE_NO_QUORUM && fake_now == S(10), "within 10 s");
-	stream_info_subjects(&fake_bus, "ployz", "PLOYZ_INTENT", S(1), on_info, NULL, NULL);
-	is(fake_requests->data, "{\"subjects_filter\":\">\"}", "a description with its subjects");
+	stream_info_subjects(&fake_bus, "ployz", "PLOYZ_INTENT", 7, S(1), on_info, NULL, NULL);
+	is(fake_requests->data, "{\"subjects_filter\":\">\",\"offset\":7}",
+	   "a description with its subjects");
 	store_run();
 	ok(calls == 5 && data, "is given as the others are");
 	end();

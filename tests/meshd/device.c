@@ -127,7 +127,7 @@ static void outcome_clear(struct outcome *outcome)
 static struct outcome apply(const struct mesh_peers *peers)
 {
 	_cleanup_(wireguard_device_clear) struct wireguard_device wanted = { .port = 0 };
-	const struct device_wanted state = { &wanted, peers, &overlay };
+	const struct device_wanted state = { &wanted, peers, &overlay, 0 };
 	struct outcome outcome = { .result = 0 };
 
 	mesh_device(peers, &private_key, 51820, &wanted);

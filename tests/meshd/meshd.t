@@ -15,7 +15,7 @@ printf '#!/bin/sh\necho hello\n' >"$old/other"
 chmod +x "$old"/*
 prepare --nats-server "$old/nats-server"
 exits 1 'a nats-server that is too old'
-like "$err" '2\.9\.10.*2\.10 or newer' 'the message has its version and the accepted ones'
+like "$err" '2\.9\.10.*2\.10\.26 or newer' 'the message has its version and the accepted ones'
 is "$(printf '%s\n' "$err" | wc -l)" 1 'in one sentence'
 prepare --nats-server "$work/nowhere"
 exits 1 'no nats-server'
@@ -31,9 +31,9 @@ like "$err" '192\.0\.2\.1.*loopback.*set --bus' 'is named'
 prepare --store-listen 192.0.2.1:424
 exits 1 'a store that anybody may administer from elsewhere'
 like "$err" '192\.0\.2\.1.*loopback.*set --store-listen' 'is named'
-prepare --subnet 192.168.0.0/16
-exits 1 'a subnet outside 10.0.0.0/8'
-like "$err" '192\.168\.0\.0/16' 'is named'
+prepare --subnet 192.0.0.0/16
+exits 1 'a subnet that is not private'
+like "$err" '192\.0\.0\.0/16' 'is named'
 
 # --prepare
 prepare
@@ -234,7 +234,8 @@ done
 wait $trying
 may_only meshd "$(reads "$all" '')
 $(for stream in $both; do verbs_of "$stream" 'the mirror'; done)
-$(for stream in PLOYZ_MANIFESTS PLOYZ_SECRETS; do echo "yes info $stream of the mirror"; done)
+yes info PLOYZ_MANIFESTS of the mirror
+$(verbs_of PLOYZ_SECRETS 'the mirror')
 $(appends 'a member' 'a subnet' 'a region' "its machine's facts")
 $(for verb in CREATE UPDATE DELETE; do printf 'yes ask $JS.SELF.API.STREAM.%s.PLOYZ_INTENT\n' $verb; done)"
 may_only leased "$(reads 'PLOYZ_INTENT PLOYZ_MANIFESTS: PLOYZ_SECRETS: PLOYZ_STATUS: KV_PLOYZ_LEASES' PLOYZ_INTENT)

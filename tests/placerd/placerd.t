@@ -204,7 +204,7 @@ hasnt 'manifest of namespace n8' 'and no other one'
 
 plan "$env"',"digests":{"web":"sha256:old"}'
 has 'it does not have image sha256:old, which the service must run' 'a pinned image that no machine has is refused'
-like "$(cat "$work/m1.asked")" '"images":\["web:1","sha256:old"\]' 'agentd was asked for its id'
+like "$(cat "$work/m1.asked")" '"images":\["web:1","sha256:old","sha256:one"\]' 'agentd was asked for its id'
 sed 's/"images":\[/"images":[{"image":"sha256:old","digest":"sha256:old"},/' "$work/m1.json" >"$work/m1.new" &&
 	mv "$work/m1.new" "$work/m1.json"
 plan "$env"',"digests":{"web":"sha256:old"}'
@@ -236,7 +236,7 @@ plan "$two"
 has '"slot":0,"action":"start","machine":"m2"' 'a plan over two machines: the one with fewer instances first'
 has '"slot":1,"action":"start","machine":"m1"' 'spread over both'
 has 'differs between machines m1 and m2; all instances run the image from machine m1' 'two builds of one name are named'
-has '"images":[{"service":"web","digest":"sha256:one","machine":"m1"}]' 'the machine that plans decides'
+has '"images":[{"service":"web","digest":"sha256:one","machine":"m1","source":' 'without the times of the builds, the machine that plans decides'
 has '"participants":[{"machine":"m1"},{"machine":"m2","fetches":["web:1"]}]' 'the other one fetches that build'
 hasnt unreachable 'both answered'
 

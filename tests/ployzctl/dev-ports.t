@@ -50,7 +50,7 @@ refused() {
 	like "$code $err" "^$refused_code .*$refused_text" "refused: $*"
 	ok 'it leaves no directory' test ! -e "$work/new"
 }
-for subnet in 10.1.2.3/24 192.168.0.0/16 10.1.0.0/8 nonsense; do
+for subnet in 10.1.2.3/24 192.0.0.0/16 10.1.0.0/8 nonsense; do
 	refused 2 "--subnet '$subnet': it must be" --subnet "$subnet"
 done
 refused 2 'when there are several machines' --subnet 10.1.2.0/24 --machines 2

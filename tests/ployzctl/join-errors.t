@@ -54,11 +54,10 @@ start "$work/engine.log" perl -MIO::Socket::UNIX -e '
 	my $listener = IO::Socket::UNIX->new(Local => $ARGV[0], Listen => 1) or die "$!\n";
 	my $client = $listener->accept;
 	1 while <$client> =~ /\S/;
-	print $client "HTTP/1.0 400 Bad Request\r\n\r\n",
-		q({"message":"client version 1.41 is too new. Maximum supported API version is 1.40"})' "$work/old.sock"
+	print $client "HTTP/1.0 200 OK\r\n\r\n", q({"Version":"19.03.15","ApiVersion":"1.40"})' "$work/old.sock"
 within 30 test -S "$work/old.sock"
 printf 'engine = unix://%s/old.sock\n' "$work" >>"$conf"
-refused 'an old container engine' 6 "$token" 'its version is not supported .*1\.40' 'install Docker 20\.10'
+refused 'an old container engine' 6 "$token" 'its API version is 1\.40' 'install Docker 20\.10'
 # hidden PATH: makes the path unusable on machine 2.
 hidden() {
 	at 2 mount --bind /dev/null "$1"

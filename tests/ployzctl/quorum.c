@@ -26,14 +26,14 @@ static const struct {
 	  "machine c, which runs a store, does not answer" },
 	{ quorum_problem, "abc", "abc", "c:cut", "machine c cannot use the store" },
 	{ quorum_machines_table, "abc", "abc", "a:zone a:slow",
-	  "|a leader z 251.0 ms 4.0 GiB 2.10.1 -|b follower " },
+	  "|a leader z 251.0 ms 4.0 GiB 2.10.27 -|b follower " },
 	{ quorum_machines_table, "abcd", "abc", "c:down",
 	  "|c unknown - - - - does not answer|d - " },
 	{ quorum_streams_table, "abc", "bca", "", "|PLOYZ_INTENT 5000 b 3 3 0|" },
-	{ upgrade_table, "abcd", "abc", "", "UPGRADING|d 1 2.10.1 - -|b 1 2.10.1 follower " },
-	{ upgrade_table, "abc", "abc", "", "quorum step-down c|a 1 2.10.1 leader " },
+	{ upgrade_table, "abcd", "abc", "", "UPGRADING|d 1 2.10.27 - -|b 1 2.10.27 follower " },
+	{ upgrade_table, "abc", "abc", "", "quorum step-down c|a 1 2.10.27 leader " },
 	{ upgrade_table, "ab", "a", "b:down",
-	  "|b - - - start it|a 1 2.10.1 leader let running deploys finish" },
+	  "|b - - - start it|a 1 2.10.27 leader let running deploys finish" },
 };
 
 /* Takes ownership of `text`. In `part`, one blank separates columns and | separates lines; NULL: no

@@ -203,9 +203,9 @@ static void test_rules(void)
 						       "name", *name));
 	for (const char *const *text = ARGV("ployz: br1 to mesh", "ployz: mesh to br"); *text;
 	     text++)
-		json_array_append_new(items,
-				      json_pack("{s:{s:s, s:s, s:i}}", "rule", "chain", "FORWARD",
-						"comment", *text, "handle", ++handle));
+		json_array_append_new(items, json_pack("{s:{s:s, s:s, s:s, s:i}}", "rule", "table",
+						       "filter", "chain", "FORWARD", "comment",
+						       *text, "handle", ++handle));
 	commands = rules_removal(ruleset, &settings);
 	is(commands,
 	   "delete table inet br\ndelete table inet mesh-ports\ndelete rule ip filter FORWARD "

@@ -418,9 +418,10 @@ static const struct {
 	  "the store, " NEXT_RESTART(
 		  "store") " / machine m1 cannot reach any other machine: its links are down, or "
 			   "it was removed from the cluster; "
-			   "check that no firewall blocks WireGuard's UDP port, "
-			   "then run `ployzctl machine ls` on another "
-			   "machine; if all other machines are lost, run `ployzctl recover` here / "
+			   "check that no firewall blocks the mesh's UDP port (51820 by default), "
+			   "then run `ployzctl machine ls` on another machine; if the others have "
+			   "new addresses, run `ployzctl machine endpoint MACHINE ADDRESS`; if all "
+			   "other machines are lost, run `ployzctl recover` here / "
 			   "dnsd of machine m1: cannot "
 			   "reach machine m3; wait" },
 	{ "a machine that reaches others, but not the store", store_away, IDLE, FINE,

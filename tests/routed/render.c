@@ -40,7 +40,7 @@ static void test_config(void)
 		"backend p3 from service\n"
 		"\n"
 		"# n/db/sql/5432\n"
-		"frontend listen-5432 from gateway\n"
+		"frontend listen-5432 from common\n"
 		"\tmode tcp\n"
 		"\tbind 127.0.0.1:5432\n"
 		"\ttimeout client 1h\n"
@@ -51,7 +51,7 @@ static void test_config(void)
 		"\ttcp-request connection track-sc0 str(n) table namespaces\n"
 		"\ttcp-request connection reject if { sc0_conn_cur gt 9 }\n"
 		"\tdefault_backend tcp-5432-n\n"
-		"backend tcp-5432-n from gateway\n"
+		"backend tcp-5432-n from common\n"
 		"\tmode tcp\n"
 		"\ttimeout server 1h\n"
 		"\tserver d1 10.0.0.4:5432\n";
@@ -62,7 +62,7 @@ static void test_config(void)
 		"\tserver relay /run/n.sock send-proxy-v2\n",
 		"\ttune.bufsize 40000\n",
 		" if { internal.htx.data gt 20000 } { req.hdrs,length gt 20000 }\n",
-		"frontend gateway from gateway\n\toption http-no-delay\n"
+		"frontend gateway from common\n\toption http-no-delay\n"
 		"\toption idle-close-on-response\n\tbind *:80\n\tbind 127.0.0.1:8080\n",
 		"map_beg(/run/r.map)",
 		"\tmode http\n\tbalance leastconn\n",

@@ -1034,8 +1034,8 @@ static int new_result, bus_result, loop_result;
 static struct strbuf steps;
 
 int daemon_new(_unused_ const char *name, _unused_ const char *summary,
-	       const struct config_row *options, void *to, int argc, char **argv,
-	       struct daemon **ret)
+	       const struct config_row *options, daemon_check_fn check, void *to, int argc,
+	       char **argv, struct daemon **ret)
 {
 	int rest;
 
@@ -1043,7 +1043,7 @@ int daemon_new(_unused_ const char *name, _unused_ const char *summary,
 	if (config_arguments(options, to, argc, argv, &rest, NULL) < 0 || rest != argc)
 		abort();
 	*ret = &process;
-	return new_result;
+	return check(to) < 0 ? -EINVAL : new_result;
 }
 
 /* The listeners of the machine that runs the test do not count. */
@@ -1088,11 +1088,11 @@ static void test_program(void)
 		  "nothing: cannot use gateway-trust 'localhost': it is neither an address nor a "
 		  "network like 192.0.2.0/24" },
 		{ "an address without a port", "--gateway-http 127.0.0.1", 0, 0, 1, 1, 0, 1,
-		  "bus : cannot use gateway-http '127.0.0.1': it is not of the form ADDRESS:PORT" },
+		  "nothing: cannot use gateway-http '127.0.0.1': it is not of the form "
+		  "ADDRESS:PORT" },
 		{ "prepare", "--prepare", 0, 0, 1, 1, 0, 0, "nothing: files" },
 		{ "prepare without an address", "--prepare --gateway-http x:y", 0, 0, 1, 1, 0, 1,
-		  "nothing: cannot listen on x:y: Invalid argument; assign the address to this "
-		  "machine, or choose another address with gateway-http" },
+		  "nothing: cannot use gateway-http 'x:y': it is not of the form ADDRESS:PORT" },
 		{ "prepare with a port in use",
 		  "--prepare --gateway-http 127.0.0.1:81 --gateway-http 127.0.0.1:80", 80,
 		  EADDRINUSE, 1, 1, 0, 1,

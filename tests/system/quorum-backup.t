@@ -92,7 +92,10 @@ printed 'is newer than the backup'
 expect_revision 1
 refuses 6 'operator former does not exist' m3 --context "$work/former.conf" lease ls
 must m3 machine rm m1 --force --yes
+dismisses=yes
 works_in 4
+dismisses=
+grep -q '^namespace shop ' "$work/dismissed" || wrong "the changes after the backup are not reported: $(cat "$work/dismissed")"
 result 'a lost store is restored, the other machine follows, and a removed operator stays removed'
 
 end_pid "$lab_pid" 60

@@ -162,6 +162,7 @@ mirrors() {
 	expect_seats m4
 	[ "$(on m4 region ls | grep -Eo 'kept|dropped')" = kept ] || wrong "regions: $(on m4 region ls)"
 	within 60 grep -q '^lost ' "$work/ledger-m2" || wrong 'the ledger does not notice the loss'
+	within 60 reports 'changes were lost .*region dropped' || wrong 'the lost change is not reported'
 	case_end 'a recovery takes the freshest mirror; the old store and a mirror that is ahead return' may-lose
 }
 
@@ -192,6 +193,7 @@ older_mirrors() {
 	eventually m2 recover --from m2 --yes
 	fault start m1
 	expect_seats m2
+	dismisses=yes
 	becomes_whole 45
 	must m3 secret set shop/db --file "$work/value"
 	grep -q "version $next_version stored" "$work/must.out" || wrong "the secret has another version: $(cat "$work/must.out")"

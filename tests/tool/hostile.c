@@ -176,7 +176,7 @@ static const struct {
 	[STREAMS_FACTS] = { "", "meshd routed dnsd agentd operator",
 			    "meshd routed dnsd agentd operator" },
 	[STREAMS_MANIFESTS] = { "leased placerd", "meshd operator", "operator" },
-	[STREAMS_SECRETS] = { "leased", "meshd operator", "" },
+	[STREAMS_SECRETS] = { "leased", "meshd operator", "meshd" },
 	[STREAMS_STATUS] = { "leased", "meshd operator", "" },
 	[STREAMS_LEASES] = { "", "meshd leased operator", "operator" },
 };

@@ -1,0 +1,67 @@
+/* Image ids: the cluster names an image by its id on the machine that resolved the name. Another
+ * image store or architecture gives that image another id, which this table keeps across restarts.
+ */
+#include "agentd/engine/engine.h"
+
+#define ENTRIES_MAX 4096 /* the oldest entry is dropped beyond this number */
+#define FILE_MAX_BYTES (1U << 20)
+
+int image_ids_load(struct image_ids *ids, const char *state)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_free_ char *text = NULL;
+	int r;
+
+	ids->path = xasprintf("%s/image-ids", state);
+	r = file_read(ids->path, FILE_MAX_BYTES, &text, NULL);
+	if (r == -ENOENT)
+		return 0;
+	if (r < 0)
+		return log_errno(LOG_ERR, r, "cannot read %s", ids->path);
+	words = strv_split(text, " \n");
+	for (char **word = words; word && word[0] && word[1]; word += 2)
+		free(map_put(&ids->local, word[0], xstrdup(word[1])));
+	return 0;
+}
+
+void image_ids_clear(struct image_ids *ids)
+{
+	map_clear(&ids->local, free);
+	free(steal(ids->path));
+}
+
+const char *image_ids_local(const struct image_ids *ids, const char *id)
+{
+	const char *local = ids && id ? map_get(&ids->local, id) : NULL;
+
+	return local ? local : id;
+}
+
+static int save(const struct image_ids *ids)
+{
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+
+	strbuf_puts(&text, "");
+	for (struct map_item *i = NULL; (i = map_next(&ids->local, i));)
+		strbuf_printf(&text, "%s %s\n", i->key, (const char *)i->value);
+	return file_write_atomic(ids->path, text.text, text.size, 0600);
+}
+
+int image_ids_set(struct image_ids *ids, const char *id, const char *local)
+{
+	int r;
+
+	if (streq(image_ids_local(ids, id), local))
+		return 0;
+	if (strpbrk(id, " \n") || strpbrk(local, " \n"))
+		return -EINVAL;
+	free(map_remove(&ids->local, id));
+	if (!streq(id, local))
+		map_put(&ids->local, id, xstrdup(local));
+	if (ids->local.count > ENTRIES_MAX)
+		free(map_remove(&ids->local, map_next(&ids->local, NULL)->key));
+	r = save(ids);
+	if (r < 0)
+		free(map_remove(&ids->local, id));
+	return r;
+}

@@ -1,0 +1,133 @@
+/* Image read (pure): turns the engine's inspection of an image into a struct image_seen. */
+#include "agentd/image/image.h"
+
+#include <stdio.h>
+#include <time.h>
+
+static const char *text_at(const json_t *object, const char *key)
+{
+	return json_string_value(json_object_get(object, key));
+}
+
+/* Parses RFC 3339 in any time zone. Returns 0 if the time is invalid or not after the epoch. */
+static int64_t time_ms(const char *text)
+{
+	struct tm time = { 0 }, zone = { 0 };
+	const char *rest = text ? strptime(text, "%Y-%m-%dT%H:%M:%S", &time) : NULL;
+	int64_t ms = 0;
+
+	if (!rest)
+		return 0;
+	if (*rest == '.') {
+		rest++;
+		for (int64_t unit = 100; *rest >= '0' && *rest <= '9'; rest++, unit /= 10)
+			ms += (*rest - '0') * unit;
+	}
+	if (!strptime(rest, "%z", &zone))
+		return 0;
+	ms += ((int64_t)timegm(&time) - zone.tm_gmtoff) * 1000;
+	return MAX2(ms, 0);
+}
+
+/* The engines differ in how they print a setting that the image does not have. */
+static bool is_set(const json_t *value)
+{
+	return json_string_length(value) || json_array_size(value) || json_object_size(value);
+}
+
+static char *content_of(const json_t *image, const struct image_seen *seen)
+{
+	static const char *const settings[] = {
+		"Cmd", "Entrypoint", "Env", "Labels", "StopSignal", "User", "Volumes", "WorkingDir"
+	};
+	json_t *layers = json_object_get(json_object_get(image, "RootFS"), "Layers");
+	_cleanup_json_ json_t *all = NULL;
+	_cleanup_free_ char *text = NULL;
+
+	if (!json_array_size(layers))
+		return NULL;
+	all = json_pack("{s:O, s:o, s:I}", "layers", layers, "arch", json_utf8(seen->arch), "built",
+			(json_int_t)seen->built_ms);
+	for (size_t i = 0; i < ARRAY_SIZE(settings); i++) {
+		json_t *value = json_object_get(json_object_get(image, "Config"), settings[i]);
+
+		if (is_set(value))
+			json_object_set(all, settings[i], value);
+	}
+	text = json_sorted(all);
+	return hash_hex(text, strlen(text));
+}
+
+const char *image_read_reference(const struct image_seen *seen, const char *name,
+				 const char *digest)
+{
+	const char *other = NULL;
+
+	for (char **at = seen->references; at && *at; at++) {
+		if (digest && !streq(strchr(*at, '@') + 1, digest))
+			continue;
+		if (image_same_repository(*at, name))
+			return *at;
+		other = other ? other : *at;
+	}
+	return other;
+}
+
+/* An index of which the engine has only a part was pulled. Returns whether that is the case. */
+static bool read_platforms(const json_t *manifests, struct image_seen *seen)
+{
+	bool partial = false;
+
+	for (size_t i = 0; i < json_array_size(manifests); i++) {
+		const json_t *manifest = json_array_get(manifests, i);
+		const json_t *platform =
+			json_object_get(json_object_get(manifest, "ImageData"), "Platform");
+		const char *arch = arch_name(text_at(platform, "architecture"));
+
+		partial |= json_is_false(json_object_get(manifest, "Available"));
+		if (arch && streq(text_at(platform, "os"), "linux"))
+			strv_push_unique(&seen->platforms, xstrdup(arch));
+	}
+	return partial;
+}
+
+/* Podman and containerd give a digest also to an image that was never in a registry. Podman has two
+ * digests in a repository only for an image that was pulled through an index. */
+static bool is_from_registry(const json_t *image, enum image_store store, const char *reference,
+			     struct image_seen *seen)
+{
+	const json_t *manifests = json_object_get(image, "Manifests");
+	size_t digests = 0;
+
+	if (store == STORE_DOCKER)
+		return true;
+	if (store == STORE_CONTAINERD)
+		return manifests ? read_platforms(manifests, seen)
+				 : !str_starts(reference, "localhost/");
+	for (char **at = seen->references; *at; at++)
+		digests += image_same_repository(*at, reference);
+	return digests > 1;
+}
+
+struct image_seen *image_read(const json_t *image, const char *name, enum image_store store)
+{
+	const json_t *digests = json_object_get(image, "RepoDigests");
+	struct image_seen *seen = codec_new(&image_seen_schema);
+	const char *reference;
+
+	seen->image = xstrdup(name);
+	seen->digest = xstrdup(text_at(image, "Id"));
+	seen->arch = xstrdup(arch_name(text_at(image, "Architecture")));
+	seen->built_ms = time_ms(text_at(image, "Created"));
+	seen->tagged_ms = time_ms(text_at(json_object_get(image, "Metadata"), "LastTagTime"));
+	seen->content = content_of(image, seen);
+	for (size_t i = 0; i < MIN2(json_array_size(digests), IMAGE_REFERENCES_MAX); i++) {
+		reference = json_string_value(json_array_get(digests, i));
+		if (reference && strstr(reference, "@sha256:"))
+			strv_push(&seen->references, xstrdup(reference));
+	}
+	reference = image_read_reference(seen, name, NULL);
+	if (reference && is_from_registry(image, store, reference, seen))
+		seen->reference = xstrdup(reference);
+	return seen;
+}

@@ -1,0 +1,32 @@
+/* The commands of ufw and firewalld that permit Ployz's traffic, and the schema of a probe's
+ * report. Ployz's own packet filter restricts that traffic further. */
+#include "lib/model/firewall.h"
+
+#include "lib/base/str.h"
+
+static const struct codec_field firewall_report_fields[] = {
+	FIELD(struct firewall_report, problems, CODEC_STRV,
+	      .note = "each kind of packet that was dropped, with the rule to add"),
+	FIELD(struct firewall_report, silent, CODEC_STRV,
+	      .note = "machines that neither accept nor refuse a connection"),
+	FIELD(struct firewall_report, untested, CODEC_STRING, .note = "why nothing was tested"),
+	FIELD_END,
+};
+const struct codec_schema firewall_report_schema = SCHEMA(firewall_report);
+
+char *firewall_rule(enum firewall_tool tool, enum firewall_path path,
+		    const struct firewall_links *links)
+{
+	bool mesh = path == FIREWALL_MESH || path == FIREWALL_TO_BRIDGE;
+
+	if (tool == FIREWALL_FIREWALLD)
+		return xasprintf("firewall-cmd --zone=trusted --add-interface=%s",
+				 mesh ? links->mesh : links->bridge);
+	if (path == FIREWALL_LOOKUP)
+		return xasprintf("ufw allow in on %s to any port 53", links->bridge);
+	if (path == FIREWALL_MESH)
+		return xasprintf("ufw allow in on %s", links->mesh);
+	if (path == FIREWALL_FROM_BRIDGE)
+		return xasprintf("ufw route allow in on %s", links->bridge);
+	return xasprintf("ufw route allow in on %s out on %s", links->mesh, links->bridge);
+}

@@ -1,0 +1,70 @@
+/* Combines the machines' reports of paths that drop large packets into one problem (pure). */
+#include "ployzctl/inspect/inspect.h"
+
+#define NAMED_MAX 5
+
+struct narrow {
+	char **machines;
+	json_int_t passes; /* the smallest size that passes on any of the paths */
+};
+
+static void narrow_clear(struct narrow *narrow)
+{
+	strv_free(narrow->machines);
+}
+
+static struct narrow narrow_of(const struct status *status)
+{
+	struct narrow narrow = { NULL, INT32_MAX };
+
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+		const char *peer;
+		json_t *size;
+
+		json_object_foreach (json_object_get(json_object_get(o->answer, "mesh"), "narrow"),
+				     peer, size) {
+			strv_push_unique(&narrow.machines, xstrdup(o->machine));
+			strv_push_unique(&narrow.machines, xstrdup(peer));
+			narrow.passes = MIN2(narrow.passes, json_integer_value(size));
+		}
+	}
+	return narrow;
+}
+
+char **status_narrow(const struct status *status)
+{
+	return narrow_of(status).machines;
+}
+
+void status_path_problems(const struct status *status, struct problem_list *problems)
+{
+	_cleanup_(narrow_clear) struct narrow narrow = narrow_of(status);
+	_cleanup_(strbuf_clear) struct strbuf names = STRBUF_INIT;
+	size_t count = strv_count(narrow.machines),
+	       named = count > NAMED_MAX ? NAMED_MAX - 1 : count;
+
+	if (!narrow.machines)
+		return;
+	for (size_t i = 0; i < named; i++)
+		strbuf_printf(&names, "%s%s",
+			      !i	       ? ""
+			      : i + 1 == count ? " and "
+					       : ", ",
+			      narrow.machines[i]);
+	if (named < count)
+		strbuf_printf(&names, " and %zu others", count - named);
+	if (narrow.passes)
+		problem_add(problems,
+			    "the network between machines %s drops large packets: the mesh carries "
+			    "at most %lld bytes; set `mtu = %lld` in /etc/ployz/ployz.conf on %s, "
+			    "and run `systemctl restart ployz-meshd ployz-agentd` there",
+			    names.text, (long long)narrow.passes, (long long)narrow.passes,
+			    named < count ? "every machine" : "these machines");
+	else
+		problem_add(problems,
+			    "the network between machines %s drops large packets: the mesh cannot "
+			    "carry even its smallest MTU, 1280 bytes; make that network pass UDP "
+			    "packets of 1360 bytes",
+			    names.text);
+}
