@@ -13,7 +13,7 @@
 #   make check           the gate: install the dependencies, build, and run the C tests, the tests without containers,
 #                        a deploy on one machine and a deploy over three
 #   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers, check-real,
-#                        check-volumes-short and check-release
+#                        check-volumes-short, check-hosts and check-release
 #   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
@@ -23,6 +23,7 @@
 #   make check-real      run examples/feeds on three machines through redeploys, rollbacks and a reboot
 #   make check-volumes   copy random trees, and inject faults into every step that copies a volume; CASES= selects some
 #                        faults, and check-volumes-short runs a selection
+#   make check-hosts     run the README's session on the newest engines and HAProxy, behind firewalls and on narrow paths
 #   make check-release   build the commits in tests/release/commits, and check that their commands still work and that
 #                        their clusters can be upgraded; COMMITS= and PARTS= select some
 #   make check-sanitizers  run the daemons under AddressSanitizer and UndefinedBehaviorSanitizer
@@ -232,7 +233,8 @@ check: setup-gate
 # The parts run one after the other, also after one has failed.
 check-all:
 	@$(MAKE) --no-print-directory --keep-going -j1 PARALLEL=-j$(shell nproc) RUNS=100000 \
-		check-suite check-rollouts check-system check-sanitizers check-real check-volumes-short check-release
+		check-suite check-rollouts check-system check-sanitizers check-real check-volumes-short check-hosts \
+		check-release
 
 check-suite: setup-check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
@@ -312,6 +314,11 @@ check-volumes check-volumes-short:
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@$(if $(CASES),:,BUILD=$(BUILD) PATIENCE_S=3600 tests/run tests/ployz-volume/trees.t)
 	@BUILD=$(BUILD) COUNT=volumes tests/crash $(if $(CASES),$(CASES_TEST),$(VOLUME_TESTS))
+
+# Runs the same cases on each kind of host, then prints the totals.
+check-hosts: setup-check lab-deb
+	@tests/setup/tree programs sid >/dev/null && tests/setup/tree machine 12 >/dev/null
+	@BUILD=$(BUILD) COUNT=hosts tests/crash $(wildcard tests/hosts/*.t)
 
 # Checks this tree against each released commit. The last line has the totals.
 check-release: setup-gate lab-deb

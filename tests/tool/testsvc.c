@@ -183,7 +183,7 @@ static void give_fetch(const char *rest, struct answer *answer)
 		say(answer, 400, "fetch/NAME:PORT/PATH\n");
 		return;
 	}
-	if (resolve(name, &to.sin_addr, 1) == 0) {
+	if (!inet_aton(name, &to.sin_addr) && resolve(name, &to.sin_addr, 1) == 0) {
 		say(answer, 502, "%s: no such name\n", name);
 		return;
 	}
