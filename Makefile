@@ -13,7 +13,7 @@
 #   make check           the gate: install the dependencies, build, and run the C tests, the tests without containers,
 #                        a deploy on one machine and a deploy over three
 #   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers, check-real,
-#                        check-volumes-short, check-hosts and check-release
+#                        check-volumes-short, check-hosts, check-https-short and check-release
 #   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
@@ -24,6 +24,8 @@
 #   make check-volumes   copy random trees, and inject faults into every step that copies a volume; CASES= selects some
 #                        faults, and check-volumes-short runs a selection
 #   make check-hosts     run the README's session on the newest engines and HAProxy, behind firewalls and on narrow paths
+#   make check-https     obtain and renew certificates on three machines under faults, and test the route options;
+#                        check-https-short leaves out the 1,000 certificates
 #   make check-release   build the commits in tests/release/commits, and check that their commands still work and that
 #                        their clusters can be upgraded; COMMITS= and PARTS= select some
 #   make check-sanitizers  run the daemons under AddressSanitizer and UndefinedBehaviorSanitizer
@@ -47,9 +49,9 @@ comma := ,
 BUILD ?= build$(if $(SAN),-$(subst $(comma),-,$(SAN)))
 PREFIX ?= /usr
 CC ?= cc
-DAEMONS := meshd leased placerd routed dnsd agentd
+DAEMONS := meshd leased placerd routed dnsd agentd certd
 PROGRAMS := $(DAEMONS) ployz-volume ployzctl
-PACKAGES := libnats jansson libsystemd libcurl libknot yaml-0.1 libsodium libmnl libnftables libarchive
+PACKAGES := libnats jansson libsystemd libcurl libknot yaml-0.1 libsodium libmnl libnftables libarchive libssl libcrypto
 
 Q := $(if $(V),,@)
 # TERSE prints one line per program, for targets that build only as a preparation.
@@ -95,7 +97,8 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 .PHONY: all tests tools fuzzers clean demo demo-end check check-quick check-thread check-crash check-rollouts check-model \
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
-	check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short
+	check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
+	check-hosts check-https check-https-short
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -234,7 +237,7 @@ check: setup-gate
 check-all:
 	@$(MAKE) --no-print-directory --keep-going -j1 PARALLEL=-j$(shell nproc) RUNS=100000 \
 		check-suite check-rollouts check-system check-sanitizers check-real check-volumes-short check-hosts \
-		check-release
+		check-https-short check-release
 
 check-suite: setup-check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
@@ -268,6 +271,7 @@ lab-deb:
 # The short form runs a selection of the cases, on this machine's release.
 check-lab-short: export LAB_SHORT := yes
 check-lab check-lab-short: lab-deb
+	@tests/setup/packages -l $(LOG) https
 	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats
 	@. tests/lab/lab.sh; lab_obstacle >/dev/null || { $(call for_releases,debian/build-package previous $$release); \
 		examples/feeds/image --tar >/dev/null; }
@@ -319,6 +323,13 @@ check-volumes check-volumes-short:
 check-hosts: setup-check lab-deb
 	@tests/setup/tree programs sid >/dev/null && tests/setup/tree machine 12 >/dev/null
 	@BUILD=$(BUILD) COUNT=hosts tests/crash $(wildcard tests/hosts/*.t)
+
+# Tests certificates and route options, then prints the totals.
+check-https-short: export FAULTS :=
+check-https check-https-short:
+	@tests/setup/packages -l $(LOG) build run check https
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+	@BUILD=$(BUILD) COUNT=https tests/crash $(wildcard tests/https/*.t)
 
 # Checks this tree against each released commit. The last line has the totals.
 check-release: setup-gate lab-deb

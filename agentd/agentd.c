@@ -22,6 +22,8 @@ static const struct config_row rows[] = {
 	  "ployz-mesh", "NAME", "name of the mesh device", 0, 0 },
 	{ "gateway-http", CONFIG_STRV, offsetof(struct agentd_config, gateway_http), "*:80",
 	  "ADDRESS:PORT", "gateway HTTP address that containers may connect to", 0, 0 },
+	{ "gateway-https", CONFIG_STRV, offsetof(struct agentd_config, gateway_https), NULL,
+	  "ADDRESS:PORT", "the same for HTTPS, while a route has TLS", 0, 0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct agentd_config, gateway_address), "*",
 	  "ADDRESS", "address of the tcp routes that containers may connect to", 0, 0 },
 	{ "mtu", CONFIG_INT, offsetof(struct agentd_config, mtu), NULL, "BYTES",

@@ -46,6 +46,7 @@ struct agentd_config {
 	char *wireguard;       /* `none`: there is no mesh between the machines */
 	char *wireguard_device;
 	char **gateway_http;   /* the gateway's HTTP listen addresses */
+	char **gateway_https;  /* see gateway_https_addresses() */
 	char *gateway_address; /* the listen address of tcp routes */
 	int64_t mtu;	       /* the operator's limit for the mesh; 0: none */
 	char **machine_port;   /* additional host ports that containers may connect to */

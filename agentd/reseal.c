@@ -1,8 +1,8 @@
 /* Seals the versions of a secret that this machine can decrypt to the members that cannot, or
- * one version to all members for another namespace.
+ * one version to all members for another namespace, or to this machine's certd.
  *
  * The recipients and their keys are read from the store, never from the request, so the answer is
- * useless to anyone but a member. Only the second decrypts the value itself. */
+ * useless to anyone but a member. Only the last two decrypt the value itself. */
 #include "agentd/reseal.h"
 
 #include <sys/queue.h>
@@ -74,23 +74,28 @@ static void on_keyring(const struct failure *failure, void *userdata)
 }
 
 /* The value is bound to its namespace, name and version, so a request cannot claim other ones. */
-static int rebind(const struct reseal *reseal, const struct secret_rebind *request,
-		  struct secret_set *set)
+static bool open_original(const struct agentd *agentd, const struct secret_set *original,
+			  struct secret_value_key *ret_key, char **ret_value, size_t *ret_size)
 {
-	const struct agentd *agentd = reseal->agentd;
-	const struct secret_set *original = request->original;
 	const struct secret_version version = { .recipients = original->recipients,
 						.n_recipients = original->n_recipients };
 	const struct recipient *own = secret_recipient(&version, agentd->config->daemon.machine);
-	const struct secret_about from = { original->ns, original->name, original->version };
-	const struct secret_about to = { request->ns, original->name, request->version };
+	const struct secret_about about = { original->ns, original->name, original->version };
+
+	return own && agentd->key && original->sealed &&
+	       secret_unwrap(own->key, agentd->key, ret_key) == 0 &&
+	       secret_open(&about, original->sealed, ret_key, ret_value, ret_size) == 0;
+}
+
+static int rebind(const struct reseal *reseal, const struct secret_rebind *request,
+		  struct secret_set *set)
+{
+	const struct secret_about to = { request->ns, request->original->name, request->version };
 	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
 	char *value = NULL;
 	size_t size = 0;
 
-	if (!own || !agentd->key || !original->sealed ||
-	    secret_unwrap(own->key, agentd->key, &key) < 0 ||
-	    secret_open(&from, original->sealed, &key, &value, &size) < 0)
+	if (!open_original(reseal->agentd, request->original, &key, &value, &size))
 		return -EACCES;
 	*set = (struct secret_set){ .ns = xstrdup(to.ns),
 				    .name = xstrdup(to.name),
@@ -123,6 +128,36 @@ static void on_rebind_keyring(const struct failure *failure, void *userdata)
 	reseal_free(reseal);
 }
 
+static void on_lend_keyring(const struct failure *failure, void *userdata)
+{
+	struct reseal *reseal = userdata;
+	const struct secret_set *original =
+		((const struct secret_lend *)bus_call_request(reseal->call))->original;
+	const char *machine = reseal->agentd->config->daemon.machine;
+	const struct machine_facts *facts = map_get(&reseal->keyring.facts, machine);
+	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
+	_cleanup_free_ char *wrapped = NULL, *hint = NULL;
+	char *value = NULL;
+	size_t size = 0;
+
+	if (facts && open_original(reseal->agentd, original, &key, &value, &size))
+		wrapped = secret_wrap(&key, facts->certd_key);
+	secret_value_free(value, size);
+	hint = xstrdup(facts && facts->certd_key ? "run `ployzctl secret seal`" : NEXT_STATUS);
+	if (failure)
+		bus_call_fail(reseal->call, failure);
+	else if (wrapped)
+		bus_call_ok(reseal->call, &(struct sealed){ original->name, original->version,
+							    original->sealed, wrapped });
+	else
+		bus_call_failf(reseal->call, FAILURE_REFUSED, hint,
+			       "cannot pass secret %s/%s to certd: machine %s %s", original->ns,
+			       original->name, machine,
+			       facts && facts->certd_key ? "cannot decrypt it"
+							 : "has not published the key of certd");
+	reseal_free(reseal);
+}
+
 static void begin(const struct agentd *agentd, struct bus_call *call, const char *ns,
 		  const char *name, void (*fn)(const struct failure *failure, void *userdata))
 {
@@ -148,6 +183,19 @@ void reseal_rebind(struct bus_call *call, void *request, void *userdata)
 	const struct secret_set *original = ((const struct secret_rebind *)request)->original;
 
 	begin(userdata, call, original->ns, original->name, on_rebind_keyring);
+}
+
+void reseal_lend(struct bus_call *call, void *request, void *userdata)
+{
+	const struct secret_set *original = ((const struct secret_lend *)request)->original;
+
+	if (bus_call_subject(call) == SUBJECT_AGENT_LEND_KEY && !streq(original->ns, TLS_NAMESPACE))
+		bus_call_failf(
+			call, FAILURE_REFUSED, NULL,
+			"cannot pass secret %s/%s to certd: only an operator may ask for that",
+			original->ns, original->name);
+	else
+		begin(userdata, call, original->ns, original->name, on_lend_keyring);
 }
 
 void reseal_serve(struct bus_call *call, void *request, void *userdata)

@@ -407,6 +407,7 @@ int leased_serve(struct leased *leased)
 		{ SUBJECT_LEASE_SHOW, on_lease_show },
 		{ SUBJECT_LEASE_BREAK, on_lease_break },
 		{ SUBJECT_POLICY_SET, policy_serve },
+		{ SUBJECT_ROUTE_PAUSE, policy_serve_pause },
 		{ SUBJECT_SECRET_SET, on_secret_set },
 		{ SUBJECT_SECRET_RM, on_secret_rm },
 		{ SUBJECT_SECRET_SEAL, sealing_share },

@@ -75,6 +75,7 @@ void breakings_free(struct leased *leased);
 
 /* --- policy.c: writes the policies of namespaces */
 void policy_serve(struct bus_call *call, void *request, void *userdata);
+void policy_serve_pause(struct bus_call *call, void *request, void *userdata);
 void policy_writes_free(struct leased *leased);
 /* --- quota.c: checks the storage quota for a namespace's secrets */
 struct quota;

@@ -1,4 +1,5 @@
-/* Writes a namespace's policy by compare-and-set against the entry that the operator last read. */
+/* Writes a namespace's policy, against the entry that the operator last read, or the pause of its
+ * routes; both by compare-and-set. */
 #include "leased/leased.h"
 
 /* Time limit for the write: short because the operator is waiting, but long enough for a leader
@@ -8,12 +9,15 @@
 struct policy_write {
 	LIST_ENTRY(policy_write) entry;
 	struct bus_call *call;
+	struct leased *leased;
+	struct bus_request *read;
 	struct cas *cas;
 };
 
 static void write_free(struct policy_write *write)
 {
 	LIST_REMOVE(write, entry);
+	bus_request_cancel(write->read);
 	cas_free(write->cas);
 	free(write);
 }
@@ -50,12 +54,26 @@ static void on_written(enum cas_outcome outcome, uint64_t sequence, const struct
 	write_free(write);
 }
 
+static struct policy_write *write_new(struct leased *leased, struct bus_call *call)
+{
+	struct policy_write *write = xcalloc(1, sizeof(*write));
+
+	write->leased = leased;
+	write->call = call;
+	LIST_INSERT_HEAD(&leased->policies, write, entry);
+	return write;
+}
+
+static void append(struct policy_write *write, struct cas_options options, cas_fn fn)
+{
+	options.deadline_usec = boot_now_usec() + POLICY_WRITE_USEC;
+	write->cas = cas_append(write->leased->daemon->bus, &options, fn, NULL, write);
+}
+
 void policy_serve(struct bus_call *call, void *request, void *userdata)
 {
 	const struct policy_change *change = request;
 	struct policy *policy = change->policy;
-	struct leased *leased = userdata;
-	struct policy_write *write = xcalloc(1, sizeof(*write));
 	_cleanup_free_ char *subject = subject_make(SUBJECT_POLICY, policy->ns, NULL);
 	_cleanup_free_ char *text = NULL;
 
@@ -64,15 +82,62 @@ void policy_serve(struct bus_call *call, void *request, void *userdata)
 	free(policy->nonce);
 	policy->nonce = id_new();
 	text = codec_print(&policy_schema, policy);
-	write->call = call;
-	LIST_INSERT_HEAD(&leased->policies, write, entry);
-	write->cas = cas_append(leased->daemon->bus,
-				&(struct cas_options){
-					.key = subject,
-					.text = text,
-					.nonce = policy->nonce,
-					.expected = (uint64_t)change->sequence,
-					.deadline_usec = boot_now_usec() + POLICY_WRITE_USEC,
-				},
-				on_written, NULL, write);
+	append(write_new(userdata, call),
+	       (struct cas_options){ .key = subject,
+				     .text = text,
+				     .nonce = policy->nonce,
+				     .expected = (uint64_t)change->sequence },
+	       on_written);
+}
+
+static void on_paused(enum cas_outcome outcome, uint64_t sequence, const struct failure *failure,
+		      void *userdata)
+{
+	struct policy_write *write = userdata;
+	const struct pause_change *change = bus_call_request(write->call);
+
+	if (outcome == CAS_CONFLICT)
+		bus_call_failf(write->call, FAILURE_STALE, NEXT_REPEAT,
+			       "cannot %s the routes of namespace %s: another operator has just "
+			       "paused or resumed them",
+			       change->paused ? "pause" : "resume", change->ns);
+	else if (outcome == CAS_DONE || outcome == CAS_SUPERSEDED)
+		bus_call_ok(write->call, &(struct policy_changed){ (int64_t)sequence });
+	else
+		bus_call_fail(write->call, failure);
+	write_free(write);
+}
+
+static void on_last_pause(const struct failure *failure, const struct stream_entry *last,
+			  void *userdata)
+{
+	struct policy_write *write = userdata;
+	const struct pause_change *change = bus_call_request(write->call);
+	_cleanup_free_ char *subject = subject_make(SUBJECT_PAUSE, change->ns, NULL);
+	_cleanup_free_ char *at = time_format(time_now_usec()), *nonce = id_new();
+	const struct route_pause entry = {
+		change->ns, change->paused, change->message, change->operator_, at, nonce
+	};
+	_cleanup_free_ char *text = codec_print(&route_pause_schema, &entry);
+
+	write->read = NULL;
+	if (failure)
+		on_paused(CAS_REFUSED, 0, failure, write);
+	else
+		append(write,
+		       (struct cas_options){ .key = subject,
+					     .text = text,
+					     .nonce = nonce,
+					     .expected = last ? last->sequence : 0 },
+		       on_paused);
+}
+
+void policy_serve_pause(struct bus_call *call, void *request, void *userdata)
+{
+	struct policy_write *write = write_new(userdata, call);
+	_cleanup_free_ char *subject =
+		subject_make(SUBJECT_PAUSE, ((const struct pause_change *)request)->ns, NULL);
+
+	stream_last(write->leased->daemon->bus, STORE_DOMAIN, STREAM_INTENT, subject,
+		    CAS_STORE_USEC, on_last_pause, write, &write->read);
 }

@@ -245,18 +245,29 @@ static struct secret *drop(const struct secret *before, const void *request, con
 	return secret_remove(before, request, nonce, failure);
 }
 
+/* Refuses the call if it would change the gateway key, whose versions only certd writes. */
+static bool is_gateway_key(struct bus_call *call, const char *ns)
+{
+	if (streq(ns, TLS_NAMESPACE))
+		bus_call_failf(call, FAILURE_REFUSED, "run `ployzctl cert rotate` to replace it",
+			       "cannot change the gateway key: it belongs to certd");
+	return streq(ns, TLS_NAMESPACE);
+}
+
 void sealing_set(struct leased *leased, struct bus_call *call)
 {
 	const struct secret_set *request = bus_call_request(call);
 
-	sealing_new(leased, call, request->ns, request->name, set);
+	if (!request->sealed || !is_gateway_key(call, request->ns))
+		sealing_new(leased, call, request->ns, request->name, set);
 }
 
 void sealing_remove(struct leased *leased, struct bus_call *call)
 {
 	const struct secret_ref *request = bus_call_request(call);
 
-	sealing_new(leased, call, request->ns, request->name, drop);
+	if (!is_gateway_key(call, request->ns))
+		sealing_new(leased, call, request->ns, request->name, drop);
 }
 
 void sealing_share(struct bus_call *call, void *request, void *userdata)

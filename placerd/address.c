@@ -3,9 +3,9 @@
 
 #include "lib/base/address.h"
 
-bool gateway_has_port(const struct probe *probe, int64_t port, const char *address)
+static bool has_port(char *const *binds, int64_t port, const char *address)
 {
-	for (char **bind = probe->gateway_http; bind && *bind; bind++) {
+	for (char *const *bind = binds; bind && *bind; bind++) {
 		_cleanup_free_ char *at = NULL;
 		int64_t number;
 
@@ -14,4 +14,14 @@ bool gateway_has_port(const struct probe *probe, int64_t port, const char *addre
 			return true;
 	}
 	return false;
+}
+
+bool gateway_has_port(const struct probe *probe, int64_t port, const char *address)
+{
+	return has_port(probe->gateway_http, port, address);
+}
+
+bool gateway_has_https(const struct probe *probe, int64_t port, const char *address)
+{
+	return has_port(probe->gateway_https, port, address);
 }

@@ -10,7 +10,7 @@ void features_check(struct planning *planning)
 	_cleanup_(support_clear) struct support support = { NULL, 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	codec_features(&manifest_schema, input->manifest, &needs);
+	manifest_features(input->manifest, &needs);
 	/* The release knows this value, but would create a plain directory. */
 	for (size_t i = 0; i < input->manifest->n_volumes; i++)
 		if (input->manifest->volumes[i].driver == VOLUME_BTRFS &&

@@ -202,6 +202,8 @@ static char *gateway_port(const struct planning *planning, const struct host *ho
 
 	if (gateway_has_port(probe, publish->host_port, publish->address))
 		return xstrdup("the gateway");
+	if (planning->https && gateway_has_https(probe, publish->host_port, publish->address))
+		return xstrdup("the gateway, for HTTPS");
 	if (!addresses_overlap(probe->gateway_address, publish->address))
 		return NULL;
 	for (size_t i = 0; i < planning->n_listens; i++)

@@ -10,6 +10,8 @@ static const struct config_row rows[] = {
 	{ "gateway-http", CONFIG_STRV, offsetof(struct placerd_config, gateway_http), "*:80",
 	  "ADDRESS:PORT",
 	  "address on which the gateway listens for HTTP; may be given several times", 0, 0 },
+	{ "gateway-https", CONFIG_STRV, offsetof(struct placerd_config, gateway_https), NULL,
+	  "ADDRESS:PORT", "the same for HTTPS, while a route has TLS", 0, 0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct placerd_config, gateway_address), "*",
 	  "ADDRESS", "address on which the gateway listens for tcp routes", 0, 0 },
 	CONFIG_END,

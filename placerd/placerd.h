@@ -6,8 +6,8 @@
 #include <sys/queue.h>
 
 #include "lib/ployz.h"
-#include "lib/store/view.h"
 #include "placerd/image.h"
+#include "placerd/snapshot.h"
 
 #define AGENT_USEC (2 * 1000000ull) /* agentd lists containers in tens of milliseconds */
 /* Timeout for probing another machine: AGENT_USEC plus the network round trip. */
@@ -26,6 +26,7 @@ struct placerd_config {
 	struct daemon_config daemon;
 	char *proc;	       /* mount point of procfs */
 	char **gateway_http;   /* HTTP listen addresses, as configured for routed */
+	char **gateway_https;  /* see gateway_https_addresses() */
 	char *gateway_address; /* listen address for tcp routes, as configured for routed */
 };
 
@@ -69,54 +70,6 @@ struct probing *probe_make(struct placerd *placerd, char *const *images, probe_f
 			   void *userdata);
 /* Cancels the probe without calling `fn`. */
 void probe_drop(struct probing *probing);
-
-/* --- snapshot.c */
-
-struct namespace_entry {
-	const struct head *head; /* borrowed from the view */
-	uint64_t sequence;
-	struct manifest *manifest; /* committed manifest; NULL: none, or no longer in the store */
-};
-struct member_entry {
-	struct member *placeholder;  /* stands in for an undecodable record, or NULL */
-	const struct member *member; /* the placeholder, or borrowed from the view */
-	const char *error;	     /* why the record cannot be decoded, or NULL */
-	struct probe *probe;	     /* set by gather.c; NULL: the machine did not answer */
-	char *probe_error;	     /* why `probe` is NULL */
-};
-/* The fields after `view` are filled when the snapshot is complete. */
-struct snapshot {
-	struct snapshot_reading *reading; /* NULL once the snapshot is complete or has failed */
-	struct view view;
-	struct namespace_entry *namespaces; /* namespaces whose last entry is decodable */
-	size_t n_namespaces;
-	char **unreadable;	      /* namespaces whose last entry cannot be decoded */
-	struct member_entry *members; /* machines that take part in deploys */
-	size_t n_members;
-	const struct region **regions;
-	size_t n_regions;
-	struct route_claimed *claims;
-	size_t n_claims;
-	const struct policy *policy; /* policy of the planned namespace, or NULL */
-	char **warnings;	     /* a warning for each entry that cannot be decoded */
-};
-/* Called once. `failure` is NULL if the snapshot is complete, meaning that it has all of the
- * leader's entries and the namespace's last entry is at sequence `head` or later. */
-typedef void (*snapshot_fn)(const struct failure *failure, void *userdata);
-struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t head,
-			       snapshot_fn fn, void *userdata);
-void snapshot_free(struct snapshot *snapshot);
-/* Returns the namespace's entry (borrowed), or NULL if it has no decodable entry. */
-struct namespace_entry *snapshot_namespace(const struct snapshot *snapshot, const char *ns);
-
-/* --- manifests.c */
-
-struct manifests;
-/* Called once. `failure` is NULL if every manifest has been read or is no longer in the store. */
-typedef void (*manifests_fn)(const struct failure *failure, void *userdata);
-struct manifests *manifests_read(struct placerd *placerd, struct snapshot *snapshot,
-				 manifests_fn fn, void *userdata);
-void manifests_free(struct manifests *manifests);
 
 /* --- gather.c */
 
@@ -190,6 +143,7 @@ struct planning {
 	struct head *wanted;	/* the manifest's routes and grants, in a struct head */
 	struct listen *listens; /* tcp ports of `wanted` and of all other heads */
 	size_t n_listens;
+	bool https;		  /* one of these heads needs the HTTPS port */
 	struct placing *placings; /* one for each service of the manifest */
 	size_t n_placings;
 	struct plan *plan;
@@ -259,6 +213,8 @@ bool instance_runs(const struct instance *instance);
 
 /* --- address.c */
 
+/* Like gateway_has_port(), for HTTPS. */
+bool gateway_has_https(const struct probe *probe, int64_t port, const char *address);
 /* Whether the machine's gateway listens for HTTP on this port and address (NULL: any address). */
 bool gateway_has_port(const struct probe *probe, int64_t port, const char *address);
 

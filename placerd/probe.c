@@ -54,6 +54,8 @@ static void read_kernel(const struct placerd *placerd, struct probe *probe)
 	if (!probe->arch && uname(&name) == 0)
 		probe->arch = xstrdup(name.machine);
 	probe->gateway_http = strv_copy(placerd->config->gateway_http);
+	probe->gateway_https =
+		gateway_https_addresses(probe->gateway_http, placerd->config->gateway_https);
 	probe->gateway_address = xstrdup(placerd->config->gateway_address);
 }
 

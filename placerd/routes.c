@@ -5,6 +5,7 @@
 
 static void add_listens(struct planning *planning, const struct head *head)
 {
+	planning->https |= head_has_tls(head);
 	for (size_t i = 0; i < head->n_routes; i++)
 		if (!head->routes[i].host)
 			*array_add(planning->listens, planning->n_listens) =
@@ -53,8 +54,9 @@ static void check_owner(struct planning *planning, const struct route_owners *ow
 			 route->host ? ", or have that namespace's manifest grant the host to "
 				     : "",
 			 route->host ? planning->wanted->ns : "");
-	plan_refuse(planning, route_path(planning->input->manifest, route), hint,
-		    "cannot claim route %s: %s", route->key, conflict.reason);
+	plan_refuse(planning, route_path(planning->input->manifest, route),
+		    conflict.reserved ? "choose another path" : hint, "cannot claim route %s: %s",
+		    route->key, conflict.reason);
 }
 
 /* Whether the route was claimed earlier. If so, a listening socket with no known owner may belong
@@ -69,9 +71,11 @@ static bool was_claimed(const struct plan_input *input, const char *key)
 
 /* Describes the program that listens on this port at the machine's gateway address, or returns
  * NULL. The caller owns the string. */
-static char *listener(const struct probe *probe, int64_t port, bool *ret_known)
+static char *listener(const struct probe *probe, int64_t port, bool https, bool *ret_known)
 {
 	*ret_known = true;
+	if (https && gateway_has_https(probe, port, NULL))
+		return xstrdup("the gateway's HTTPS frontend");
 	if (gateway_has_port(probe, port, NULL))
 		return xstrdup("the gateway's HTTP frontend");
 	for (size_t i = 0; i < probe->n_host_ports; i++) {
@@ -99,8 +103,9 @@ static void check_listen(struct planning *planning, const struct head_route *rou
 	for (size_t i = 0; i < planning->n_hosts; i++) {
 		const struct machine_view *view = planning->hosts[i].view;
 		bool this_known;
-		_cleanup_free_ char *who =
-			view->probe ? listener(view->probe, route->listen, &this_known) : NULL;
+		_cleanup_free_ char *who = view->probe ? listener(view->probe, route->listen,
+								  planning->https, &this_known)
+						       : NULL;
 
 		if (!who)
 			continue;
@@ -126,6 +131,67 @@ static void check_listen(struct planning *planning, const struct head_route *rou
 			  : "choose another port, or stop that program",
 		    "cannot serve route %s: %s listens on port %lld of machine %s%s", route->key,
 		    first, (long long)route->listen, machine, more);
+}
+
+/* Describes what has the machine's HTTPS port, or returns NULL. The caller owns the string. */
+static char *https_user(const struct planning *planning, const struct probe *probe)
+{
+	const struct head *head = planning->input->head;
+	bool taken = head && head_has_tls(head); /* the gateway may be the unknown program */
+
+	for (size_t i = 0; i < planning->input->n_others; i++)
+		taken |= head_has_tls(planning->input->others[i].head);
+	for (size_t i = 0; i < planning->n_listens; i++)
+		if (gateway_has_https(probe, planning->listens[i].port, NULL))
+			return xasprintf("route tcp/%lld of namespace %s",
+					 (long long)planning->listens[i].port,
+					 planning->listens[i].ns);
+	for (size_t i = 0; i < probe->n_host_ports; i++) {
+		const struct host_port *port = &probe->host_ports[i];
+		_cleanup_free_ char *key = route_key_tcp(port->port);
+
+		if (port->protocol != PROTOCOL_TCP ||
+		    !gateway_has_https(probe, port->port, port->address))
+			continue;
+		if (port->owner)
+			return xasprintf("service %s", port->owner);
+		if (!taken && !(head && head_route(head, key)))
+			return xstrdup("a program outside the cluster");
+	}
+	return NULL;
+}
+
+/* The gateway of every machine listens for HTTPS once a route has TLS. */
+static void check_https(struct planning *planning, const struct head_route *route)
+{
+	for (size_t i = 0; i < planning->n_hosts; i++) {
+		const struct machine_view *view = planning->hosts[i].view;
+		_cleanup_free_ char *who = view->probe ? https_user(planning, view->probe) : NULL;
+
+		if (!who)
+			continue;
+		plan_refuse(planning, route_path(planning->input->manifest, route),
+			    "free the port first, or set `gateway-https` on that machine",
+			    "cannot serve route %s over HTTPS: %s uses %s on machine %s",
+			    route->key, who, view->probe->gateway_https[0], view->member->id);
+		return;
+	}
+}
+
+/* Only the owner of a host decides about its TLS. */
+static void check_tls_owner(struct planning *planning, const struct route_owners *owners,
+			    const struct head_route *route)
+{
+	_cleanup_(route_conflict_clear) struct route_conflict conflict = { 0 };
+	_cleanup_free_ char *key = route_key_http(route->host, NULL);
+	const struct head_route root = { .key = key, .host = route->host, .path = (char *)"/" };
+
+	if (!route_conflict_of(owners, planning->wanted, route, NULL) &&
+	    route_conflict_of(owners, planning->wanted, &root, &conflict))
+		plan_warn(planning,
+			  "route %s: `tls` has no effect, because namespace %s owns the host and "
+			  "decides",
+			  route->key, conflict.ns);
 }
 
 static const struct head_route *committed_route(const struct planning *planning, const char *key)
@@ -179,6 +245,8 @@ void routes_check(struct planning *planning)
 	static const struct route_known nothing = { .n_claims = 0 };
 	_cleanup_(route_owners_freep) struct route_owners *owners =
 		route_owners_new(input->routes ? input->routes : &nothing);
+	/* A namespace that has TLS already is not blocked by a port that was taken later. */
+	bool secure = input->head && head_has_tls(input->head);
 
 	for (size_t i = 0; i < planning->wanted->n_routes; i++) {
 		const struct head_route *route = &planning->wanted->routes[i];
@@ -186,13 +254,20 @@ void routes_check(struct planning *planning)
 		check_owner(planning, owners, route);
 		if (!route->host && !committed_route(planning, route->key))
 			check_listen(planning, route);
+		if (!route->options.tls.mode)
+			continue;
+		check_tls_owner(planning, owners, route);
+		if (!secure)
+			check_https(planning, route);
+		secure = true;
 	}
 	check_grants(planning, owners);
 }
 
 static bool same_route(const struct head_route *a, const struct head_route *b)
 {
-	return streq(a->service, b->service) && streq(a->port, b->port) && a->strip == b->strip;
+	return streq(a->service, b->service) && streq(a->port, b->port) && a->strip == b->strip &&
+	       route_options_equal(&a->options, &b->options);
 }
 
 static void add_row(struct plan *plan, const char *key, const char *service,

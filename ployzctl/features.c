@@ -135,7 +135,7 @@ void features_require_manifest(struct ployzctl *ctl, const struct manifest *mani
 {
 	struct pairs needs = { NULL, 0 };
 
-	codec_features(&manifest_schema, manifest, &needs);
+	manifest_features(manifest, &needs);
 	if (needs.count)
 		require(ctl, xasprintf("plan namespace %s", manifest->ns), needs, fn, userdata);
 	else

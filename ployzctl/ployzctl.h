@@ -1,8 +1,8 @@
 /* ployzctl is the command-line client of a cluster. The files at the top are its lowest layer: the
  * session, the arguments, the tables, and the reads that many verbs share. It may use lib/.
  *
- * The verbs are in folders by task, lowest first: access/, deploy/, volume/, data/, cluster/,
- * inspect/, dev/ and setup/. Only ployzctl.c and verbs.c stand above the folders. */
+ * The verbs are in folders by task, lowest first: access/, gateway/, deploy/, volume/, data/,
+ * cluster/, inspect/, dev/ and setup/. Only ployzctl.c and verbs.c stand above the folders. */
 #ifndef PLOYZ_PLOYZCTL_H
 #define PLOYZ_PLOYZCTL_H
 

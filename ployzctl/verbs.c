@@ -4,6 +4,7 @@
 #include "ployzctl/data/data.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/dev/dev.h"
+#include "ployzctl/gateway/gateway.h"
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/setup/setup.h"
@@ -100,6 +101,20 @@ const struct verb verbs[] = {
 	  0 },
 	{ "doctor", "", "List every problem, when it began, and the next step", verb_doctor, 0 },
 	{ "route ls", "", "List what each gateway serves", verb_route_ls, 0 },
+	{ "route pause", "NS [--message TEXT]", "Show a maintenance page instead of a namespace",
+	  verb_route_pause, VERB_WRITES | VERB_NEEDS(FEATURE_TLS) },
+	{ "route resume", "NS", "End the pause of a namespace's routes", verb_route_resume,
+	  VERB_WRITES | VERB_NEEDS(FEATURE_TLS) },
+	{ "acme set", "--email ADDRESS [--directory URL] [--dns PROVIDER] [OPTION]...",
+	  "Name the CA that issues certificates for tls: auto", verb_acme_set,
+	  VERB_WRITES | VERB_NEEDS(FEATURE_TLS) },
+	{ "cert ls", "[NS]", "List certificates", verb_cert_ls, 0 },
+	{ "cert renew", "HOST [--no-check]", "Obtain a new certificate now", verb_cert_renew,
+	  VERB_WRITES | VERB_NEEDS(FEATURE_TLS) },
+	{ "cert ca", "", "Print the certificate of the cluster's own CA", verb_cert_ca,
+	  VERB_NEEDS(FEATURE_TLS) },
+	{ "cert rotate", "[--yes]", "Replace every key that a removed machine knew",
+	  verb_cert_rotate, VERB_WRITES | VERB_NEEDS(FEATURE_TLS) },
 	{ "dns query", "NAME [--as NS] [--type TYPE]",
 	  "Show what the resolver would answer, and why", verb_dns_query, 0 },
 	{ "events", "[-f] [--since SEQ] [NS]", "Show the log: who changed what, and from where",

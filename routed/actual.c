@@ -106,7 +106,9 @@ int actual_read_servers(struct actual *actual, const char *reply)
 		struct actual_server server = { 0 };
 		int64_t admin;
 
-		if ((*line)[0] == '#' || (words && words[1] && streq(words[1], SUCCESSOR)))
+		if ((*line)[0] == '#' ||
+		    (words && words[1] &&
+		     (streq(words[1], SUCCESSOR) || streq(words[1], HAS_PASSTHROUGH))))
 			continue;
 		if (!words || strv_count(words) < 19 || !is_word(words[1]) || !is_word(words[3]) ||
 		    int_parse(words[6], 0, 255, &admin) < 0 ||

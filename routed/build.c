@@ -10,6 +10,7 @@ struct build {
 	struct table *table;
 	struct map keys;     /* map key or tcp key → `<ns>/<service>` */
 	struct map backends; /* owner → 1 + index in table->backends */
+	struct map secure;   /* from claims_secure_hosts() */
 	const int64_t *taken;
 	size_t n_taken;
 };
@@ -18,6 +19,7 @@ static void build_clear(struct build *build)
 {
 	map_clear(&build->keys, free);
 	map_clear(&build->backends, NULL);
+	map_clear(&build->secure, free);
 }
 
 /* --- servers */
@@ -95,11 +97,15 @@ static const char *backend_for(struct build *build, const struct head *head,
 			       const struct head_service *service, const struct port *port,
 			       const struct table_route *route)
 {
+	const struct route_options *options = &route->options;
+	const bool passes = options->tls.mode == TLS_PASSTHROUGH;
 	_cleanup_free_ char *owner =
 		route->kind == KIND_TCP
 			? xasprintf("%s/%s/%s/%lld", head->ns, service->name, port->name,
 				    (long long)route->listen)
-			: xasprintf("%s/%s/%s", head->ns, service->name, port->name);
+			: xasprintf("%s/%s/%s%s%s%s", head->ns, service->name, port->name,
+				    passes ? "/sni" : "", options->protocol ? "/h2c" : "",
+				    options->proxy_protocol ? "/proxy" : "");
 	uintptr_t at = (uintptr_t)map_get(&build->backends, owner);
 	struct table_backend *backend;
 
@@ -110,6 +116,9 @@ static const char *backend_for(struct build *build, const struct head *head,
 	backend->owner = steal(owner);
 	backend->kind = route->kind;
 	backend->listen = route->listen;
+	backend->h2c = options->protocol == BACKEND_H2C;
+	backend->proxy_protocol = options->proxy_protocol;
+	backend->passthrough = passes;
 	add_servers(build, head, service, port, backend);
 	return backend->owner;
 }
@@ -120,7 +129,8 @@ static const char *backend_for(struct build *build, const struct head *head,
  * protect the key, but traffic is routed by the other fields. */
 static char *refuse_form(const struct table_route *route)
 {
-	_cleanup_free_ char *key = NULL;
+	_cleanup_free_ char *key = NULL, *reason = NULL;
+	const char *option = NULL;
 	char *why;
 
 	if (route->kind == KIND_TCP) {
@@ -128,12 +138,15 @@ static char *refuse_form(const struct table_route *route)
 			return xstrdup("the route has neither a host nor a port to listen on");
 		key = route_key_tcp(route->listen);
 	} else {
-		if (!hostname_valid(route->host))
+		if (!hostname_valid(route->host) && !streq(route->host, ROUTE_DEFAULT_HOST))
 			return xasprintf("'%s' is not a host name", route->host);
 		/* An invalid path could inject a line into the map or a command. */
 		why = route_path_error(route->path);
 		if (why)
 			return why;
+		reason = route_options_error(&route->options, route->host, route->path, &option);
+		if (reason)
+			return xasprintf("%s: %s", option, reason);
 		key = route_key_http(route->host, route->path);
 	}
 	return streq(key, route->key)
@@ -164,6 +177,19 @@ static char *refuse_service(const struct build *build, const struct table_route 
 	return NULL;
 }
 
+/* A host that is passed through has exactly one route, which is its owner's. */
+static char *refuse_passthrough(const struct build *build, const struct table_route *route)
+{
+	const struct secure_host *secure =
+		route->host ? map_get(&build->secure, route->host) : NULL;
+	const bool passed = secure && secure->options->tls.mode == TLS_PASSTHROUGH;
+
+	if (passed == (route->options.tls.mode == TLS_PASSTHROUGH))
+		return NULL;
+	return passed ? xasprintf("namespace %s has `tls: passthrough` for the host", secure->ns)
+		      : xstrdup("only the owner of the host can pass it through");
+}
+
 /* Why this route cannot be served, or NULL; owned by the caller. */
 static char *refuse(struct build *build, const struct head *head, const struct head_route *wanted,
 		    const struct table_route *route, const struct head_service *service,
@@ -182,6 +208,8 @@ static char *refuse(struct build *build, const struct head *head, const struct h
 		why = claims_refuse(build->view, head, wanted);
 	if (!why)
 		why = refuse_service(build, route, service, port);
+	if (!why)
+		why = refuse_passthrough(build, route);
 	if (why)
 		return why;
 	key = route->kind == KIND_HTTP ? table_map_key(route) : xstrdup(route->key);
@@ -206,6 +234,8 @@ static void add_route(struct build *build, const struct head *head, const struct
 {
 	const struct head_service *service = head_service(head, wanted->service);
 	const struct port *port = service ? head_service_port(service, wanted->port) : NULL;
+	const struct view_item *item = map_get(&build->view->pauses, head->ns);
+	const struct route_pause *pause = item ? item->object : NULL;
 	struct table_route route = {
 		.key = xstrdup(wanted->key),
 		.kind = wanted->host ? KIND_HTTP : KIND_TCP,
@@ -218,7 +248,11 @@ static void add_route(struct build *build, const struct head *head, const struct
 		route.host = lower(wanted->host);
 		route.path = xstrdup(wanted->path ? wanted->path : "/");
 		route.strip = wanted->strip;
+		codec_copy_into(&route_options_schema, &route.options, &wanted->options);
+		route.paused = pause && pause->paused && route.options.tls.mode != TLS_PASSTHROUGH;
+		route.message = route.paused ? xstrdup(pause->message) : NULL;
 	} else {
+		route.options.proxy_protocol = wanted->options.proxy_protocol;
 		route.listen = wanted->listen;
 	}
 	route.error = refuse(build, head, wanted, &route, service, port);
@@ -227,26 +261,6 @@ static void add_route(struct build *build, const struct head *head, const struct
 	if (!route.error)
 		route.owner = xstrdup(backend_for(build, head, service, port, &route));
 	*array_add(build->table->routes, build->table->n_routes) = route;
-}
-
-/* Marks the routes that can be selected by host alone. Wildcards are excluded, because the hosts
- * that they cover may have their own routes. */
-static void find_alone(struct table *table)
-{
-	_cleanup_(map_clear_borrowed) struct map hosts = MAP_INIT; /* host → its first route */
-
-	for (size_t i = 0; i < table->n_routes; i++) {
-		struct table_route *route = &table->routes[i], *other;
-
-		if (route->kind != KIND_HTTP || route->error)
-			continue;
-		other = map_get(&hosts, route->host);
-		if (other)
-			other->alone = false;
-		else
-			map_put(&hosts, route->host, route);
-		route->alone = !other && route->host[0] != '*' && streq(route->path, "/");
-	}
 }
 
 /* --- held items, needed facts, ended instances */
@@ -284,7 +298,8 @@ static void add_held(struct build *build, const char *subject, const char *reaso
 	held->reason = xstrdup(reason);
 	if (b) {
 		strv_push(&held->namespaces, steal(b));
-	} else if (subject_match(SUBJECT_NAMESPACE, subject, &a, NULL)) {
+	} else if (subject_match(SUBJECT_NAMESPACE, subject, &a, NULL) ||
+		   subject_match(SUBJECT_PAUSE, subject, &a, NULL)) {
 		strv_push(&held->namespaces, xstrdup(a));
 	} else if (subject_match(SUBJECT_ROUTE, subject, &a, NULL)) {
 		add_claimants(build, a, held);
@@ -323,13 +338,14 @@ struct table *table_build(const struct view *view, const struct watermark *water
 
 	build.table = codec_new(&table_schema);
 	build.table->watermark = *watermark;
+	claims_secure_hosts(view, &build.secure);
 	for (struct map_item *i = NULL; (i = map_next(&view->heads, i));) {
 		const struct head *head = ((const struct view_item *)i->value)->object;
 
 		for (size_t j = 0; head->revision && j < head->n_routes; j++)
 			add_route(&build, head, &head->routes[j]);
 	}
-	find_alone(build.table);
+	hosts_apply(build.table, view, &build.secure);
 	for (struct map_item *i = NULL; (i = map_next(&view->facts, i));)
 		add_ended(&build, ((const struct view_item *)i->value)->object);
 	for (struct map_item *i = NULL; (i = map_next(&view->errors, i));)
@@ -337,5 +353,6 @@ struct table *table_build(const struct view *view, const struct watermark *water
 	add_needs(&build, &view->heads);
 	add_needs(&build, &view->waiting);
 	table_sort(build.table);
+	options_apply(build.table, &(struct offers){ .items = MAP_INIT });
 	return build.table;
 }

@@ -54,6 +54,14 @@ static void view_route(const struct routed *routed, const struct table_route *ro
 	view->port = xstrdup(route->port);
 	view->strip = route->strip;
 	view->error = routed_route_error(routed, route);
+	view->tls = route->options.tls.mode != TLS_OFF;
+	view->lacks = xstrdup(routed_route_lack(routed, route));
+	view->paused = route->paused;
+	if (route->owner && tls_has_certificate(route->options.tls.mode) &&
+	    loader_has(routed->loader, route->host))
+		view->serial = xstrdup(((const struct supply_item *)map_get(
+						&routed->keys.offers.items, route->host))
+					       ->serial);
 	for (size_t i = 0; name && i < backend->n_servers; i++)
 		view_server(routed, name, &backend->servers[i],
 			    array_add(view->servers, view->n_servers));
@@ -72,6 +80,9 @@ static void on_routes(struct bus_call *call, _unused_ void *request, void *userd
 		view_route(routed, &routed->table->routes[i],
 			   array_add(list->routes, list->n_routes));
 	bus_call_ok(call, list);
+	/* The sender may be waiting for a certificate. */
+	if (keys_are_outdated(&routed->keys))
+		sync_poll(routed);
 }
 
 static void add_text(json_t *list, const char *text)

@@ -14,7 +14,10 @@ static int64_t slot_number(const char *backend)
 {
 	int64_t slot;
 
-	return backend[0] == 'p' && int_parse(backend + 1, 1, SLOT_MAX, &slot) == 0 ? slot : 0;
+	return (backend[0] == 'p' || backend[0] == 's') &&
+			       int_parse(backend + 1, 1, SLOT_MAX, &slot) == 0
+		       ? slot
+		       : 0;
 }
 
 static bool is_hold(const struct actual_server *server)
@@ -114,7 +117,7 @@ static bool has_server(const struct table_backend *backend, const char *name)
 static int64_t value_slot(const char *value)
 {
 	char *end = NULL;
-	long slot = value[0] == 'p' ? strtol(value + 1, &end, 10) : 0;
+	long slot = value[0] == 'p' || value[0] == 's' ? strtol(value + 1, &end, 10) : 0;
 
 	return slot > 0 && slot <= SLOT_MAX && *end == '|' ? slot : 0;
 }
@@ -211,13 +214,14 @@ static void move_server(struct diff *diff, const char *backend, const struct tab
 /* Adds or enables a server. These commands come first, so that the server is ready before any other
  * change. */
 static void open_server(struct diff *diff, const struct actual *actual, const char *backend,
-			const struct table_server *wanted)
+			const struct table_server *wanted, const char *options)
 {
 	const struct actual_server *server = actual_server(actual, backend, wanted->instance);
 
 	if (!server)
-		command(diff, xasprintf("add server %s/%s %s:%lld " POOL, backend, wanted->instance,
-					wanted->address, (long long)wanted->port));
+		command(diff,
+			xasprintf("add server %s/%s %s:%lld " POOL "%s", backend, wanted->instance,
+				  wanted->address, (long long)wanted->port, options));
 	else if (!streq(server->address, wanted->address) || server->port != wanted->port)
 		move_server(diff, backend, wanted);
 	if (!server || server->state != SERVER_READY)
@@ -243,7 +247,7 @@ static void open_servers(const struct table *table, const struct actual *actual,
 		const struct table_backend *backend = &table->backends[i];
 		_cleanup_free_ char *name = table_backend_name(backend);
 
-		if (!name)
+		if (!name || (backend->passthrough && !actual_has_backend(actual, HAS_PASSTHROUGH)))
 			continue;
 		if (!actual_has_backend(actual, name)) {
 			reload(diff,
@@ -255,7 +259,8 @@ static void open_servers(const struct table *table, const struct actual *actual,
 		}
 		for (size_t j = 0; j < backend->n_servers; j++)
 			if (server_is_open(&backend->servers[j]))
-				open_server(diff, actual, name, &backend->servers[j]);
+				open_server(diff, actual, name, &backend->servers[j],
+					    table_server_options(backend));
 		if (table_backend_holds(backend))
 			open_hold(diff, actual, name);
 	}
@@ -269,12 +274,42 @@ static bool is_of_namespace(const char *value, const char *owner)
 	return bar && strncmp(bar + 1, owner, strcspn(owner, "/") + 1) == 0;
 }
 
-/* Emits one atomic command per key: first for new and changed keys, then for deleted keys. */
+static bool needs_options(const struct table_route *route)
+{
+	return route->encoded || streq(route->host, ROUTE_DEFAULT_HOST);
+}
+
+bool diff_can_serve(const struct table *table, const struct actual *actual,
+		    const struct table_route *route)
+{
+	_cleanup_free_ char *name = table_backend_name(table_backend(table, route->owner));
+
+	return name && actual_has_backend(actual, name) &&
+	       (!needs_options(route) || actual_has_backend(actual, HAS_OPTIONS));
+}
+
+static void put_entry(const struct actual *actual, const char *map, const char *key,
+		      const char *value, struct diff *diff)
+{
+	const char *now = map_get(&actual->map, key);
+
+	if (!now)
+		command(diff, xasprintf("add map %s %s %s", map, key, value));
+	else if (!streq(now, value))
+		command(diff, xasprintf("set map %s %s %s", map, key, value));
+}
+
+/* Emits one atomic command per key: first for the entries that routes depend on, then for new and
+ * changed routes, then for deleted keys. */
 static void change_map(const struct table *table, const struct actual *actual, const char *map,
 		       struct diff *diff)
 {
 	_cleanup_(map_clear_borrowed) struct map wanted = MAP_INIT;
 
+	for (struct map_item *i = NULL; (i = map_next(&table->entries, i));) {
+		put_entry(actual, map, i->key, i->value, diff);
+		map_put(&wanted, i->key, i);
+	}
 	for (size_t i = 0; i < table->n_routes; i++) {
 		const struct table_route *route = &table->routes[i];
 		const struct table_backend *backend = table_backend(table, route->owner);
@@ -289,17 +324,14 @@ static void change_map(const struct table *table, const struct actual *actual, c
 		/* Until a reload creates the backend, the host keeps its old service. If another
 		 * namespace has taken over the host, the old entry is deleted now, because the
 		 * reload may fail. */
-		if (!actual_has_backend(actual, name)) {
+		if (!diff_can_serve(table, actual, route)) {
 			if (!now || is_of_namespace(now, route->owner))
 				map_put(&wanted, key, (void *)route);
 			continue;
 		}
 		map_put(&wanted, key, (void *)route);
 		value = table_map_value(table, route);
-		if (!now)
-			command(diff, xasprintf("add map %s %s %s", map, key, value));
-		else if (!streq(now, value))
-			command(diff, xasprintf("set map %s %s %s", map, key, value));
+		put_entry(actual, map, key, value, diff);
 	}
 	for (struct map_item *i = NULL; (i = map_next(&actual->map, i));)
 		if (!map_get(&wanted, i->key))
@@ -370,11 +402,34 @@ static void close_servers(const struct table *table, const struct map *names,
 	}
 }
 
+static bool is_listen_wanted(const struct map *names, const char *backend)
+{
+	_cleanup_free_ char *plain = xstrndup(backend, strcspn(backend, "."));
+	_cleanup_free_ char *proxy = xasprintf("%s" PROXY_SUFFIX, plain);
+
+	return map_get(names, plain) || map_get(names, proxy);
+}
+
+/* Requests a reload if the frontends or the rules must change. */
+static void change_frontends(const struct table *table, const struct actual *actual,
+			     struct diff *diff)
+{
+	if (table->https != actual_has_backend(actual, HAS_HTTPS))
+		reload(diff, xstrdup(table->https ? "a route needs the HTTPS port"
+						  : "no route needs the HTTPS port"));
+	if (table->passthrough != actual_has_backend(actual, HAS_PASSTHROUGH))
+		reload(diff, xstrdup(table->passthrough ? "a host is passed through"
+							: "no host is passed through"));
+	for (size_t i = 0; !actual_has_backend(actual, HAS_OPTIONS) && i < table->n_routes; i++)
+		if (table->routes[i].owner && needs_options(&table->routes[i]))
+			reload(diff, xstrdup("its configuration has no rules for route options"));
+}
+
 /* Requests a reload to release each port that no longer has a route. */
 static void close_listens(const struct map *names, const struct actual *actual, struct diff *diff)
 {
 	for (struct map_item *i = NULL; (i = map_next(&actual->backends, i));)
-		if (str_starts(i->key, "tcp-") && !map_get(names, i->key))
+		if (str_starts(i->key, "tcp-") && !is_listen_wanted(names, i->key))
 			reload(diff, xasprintf("port %.*s no longer has a route",
 					       (int)strcspn(i->key + strlen("tcp-"), "-"),
 					       i->key + strlen("tcp-")));
@@ -391,4 +446,5 @@ void diff_make(const struct table *table, const struct actual *actual, const cha
 	change_map(table, actual, map, ret);
 	close_servers(table, &names, actual, ret);
 	close_listens(&names, actual, ret);
+	change_frontends(table, actual, ret);
 }

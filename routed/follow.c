@@ -48,10 +48,11 @@ int routed_follow(struct routed *routed)
 	_cleanup_free_ char *heads = subject_filter(SUBJECT_NAMESPACE);
 	_cleanup_free_ char *claims = subject_filter(SUBJECT_ROUTE);
 	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
+	_cleanup_free_ char *pauses = subject_filter(SUBJECT_PAUSE);
 	_cleanup_free_ char *facts = subject_filter(SUBJECT_INSTANCES);
 	const struct projection_options options = {
 		.machine = routed->config->daemon.machine,
-		.intent = (const char *const[]){ heads, claims, members, NULL },
+		.intent = (const char *const[]){ heads, claims, members, pauses, NULL },
 		.facts = (const char *const[]){ facts, NULL },
 		.served = routed->table->watermark,
 		.seen = routed->table->seen,

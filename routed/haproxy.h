@@ -11,6 +11,11 @@
 /* The backend through which an old HAProxy process forwards requests to the new process after a
  * reload. routed never modifies it. */
 #define SUCCESSOR "successor"
+/* Backends whose presence shows what HAProxy's configuration can do. The first is missing while
+ * HAProxy runs the configuration of an earlier version. */
+#define HAS_OPTIONS "options"
+#define HAS_HTTPS "https"
+#define HAS_PASSTHROUGH "terminate"
 /* Maximum number of headers in a request or response. */
 #define HEADERS_MAX 500
 /* Maximum concurrent requests on one connection; HAProxy's default for HTTP/2. */
@@ -74,6 +79,9 @@ void diff_clear(struct diff *diff);
  * a reload. Pass NULL as `before` if `actual` is up to date; a slot that HAProxy uses for another
  * owner is then reassigned. */
 void diff_assign(struct table *table, const struct actual *actual, const struct table *before);
+/* Whether the running HAProxy can serve the route, which has a backend, without a reload. */
+bool diff_can_serve(const struct table *table, const struct actual *actual,
+		    const struct table_route *route);
 void diff_make(const struct table *table, const struct actual *actual, const char *map,
 	       struct diff *ret);
 
@@ -81,6 +89,9 @@ void diff_make(const struct table *table, const struct actual *actual, const cha
 
 struct render {
 	char **http;	     /* HTTP listen addresses */
+	char **https;	     /* HTTPS listen addresses; NULL if no route needs them */
+	const char *list;    /* path of the crt-list */
+	const char *token;   /* shows that a connection is from the frontend that reads the SNI */
 	const char *address; /* listen address of tcp routes */
 	const char *socket;  /* runtime socket */
 	const char *relay;   /* socket through which an old process forwards requests */
@@ -90,6 +101,16 @@ struct render {
 	int64_t pool;
 	int64_t connections; /* limit per namespace and per client address */
 };
+static inline bool render_trusts(const struct render *render)
+{
+	return render->trust && *render->trust;
+}
+/* Appends ` PORT` for each HTTPS address. */
+static inline void render_https_ports(struct strbuf *out, const struct render *render)
+{
+	for (char **bind = render->https; bind && *bind; bind++)
+		strbuf_printf(out, " %s", strrchr(*bind, ':') + 1);
+}
 /* The caller owns the returned strings. */
 char *render_config(const struct table *table, const struct render *render);
 char *render_map(const struct table *table);
@@ -103,6 +124,13 @@ void rules_render(struct strbuf *out, const struct render *render);
 void rules_render_service(struct strbuf *out, const struct render *render);
 /* Whether `network` is an IP address or has the form ADDRESS/LENGTH. */
 bool rules_network_valid(const char *network);
+
+/* --- rules-options.c: the first needs txn.host, and the others txn.options */
+
+void rules_render_challenge(struct strbuf *out, const struct render *render);
+void rules_render_options(struct strbuf *out, const struct render *render);
+/* The redirect that keeps the path; it follows `strip`. */
+void rules_render_moved(struct strbuf *out);
 
 /* --- haproxy.c */
 

@@ -16,7 +16,12 @@
 void prepare_paths(struct routed *routed)
 {
 	const struct daemon_config *config = &routed->config->daemon;
+	_cleanup_free_ char *keys = xasprintf("%s/tls", config->run);
 
+	keys_init(&routed->keys, routed->config->keys ? routed->config->keys : keys,
+		  routed->config->certificates ? routed->config->certificates : SUPPLY_DIRECTORY);
+	routed->https = gateway_https_addresses(routed->config->gateway_http,
+						routed->config->gateway_https);
 	routed->socket = xasprintf("%s/haproxy.sock", config->run);
 	routed->master = xasprintf("%s/haproxy-master.sock", config->run);
 	routed->relay = xasprintf("%s/haproxy-relay.sock", config->run);
@@ -96,6 +101,8 @@ int prepare_write(struct routed *routed)
 {
 	struct render render = {
 		.http = routed->config->gateway_http,
+		.https = routed->table->https ? routed->https : NULL,
+		.list = routed->keys.list_path,
 		.address = routed->config->gateway_address,
 		.socket = routed->socket,
 		.relay = routed->relay,
@@ -105,14 +112,18 @@ int prepare_write(struct routed *routed)
 		.pool = routed->config->pool,
 		.connections = routed->config->connections,
 	};
-	int r;
+	int r = keys_write(&routed->keys, routed->table);
 
+	if (r < 0)
+		return write_failed(routed, routed->keys.list_path, r);
+	render.token = routed->keys.token;
+	/* The map has digests of passwords. HAProxy's user has routed's group. */
 	r = write_when_changed(routed, routed->map_path, render_map(routed->table),
-			       &routed->rendered_map, 0644);
+			       &routed->rendered_map, 0640);
 	if (r < 0)
 		return r;
 	return write_when_changed(routed, routed->config_path,
-				  render_config(routed->table, &render), &routed->rendered, 0644);
+				  render_config(routed->table, &render), &routed->rendered, 0640);
 }
 
 int prepare_save(struct routed *routed)
@@ -190,6 +201,61 @@ static bool is_listening(const struct actual *actual, const char *port)
 	return false;
 }
 
+static bool has_tls(const struct table *table)
+{
+	for (size_t i = 0; i < table->n_routes; i++)
+		if (table->routes[i].owner && table->routes[i].options.tls.mode)
+			return true;
+	return false;
+}
+
+/* Whether HAProxy itself has the port for HTTPS, which no route needs any longer. */
+static bool takes_https_port(const struct routed *routed, const char *port)
+{
+	for (char **bind = routed->https; bind && *bind; bind++)
+		if (streq(strrchr(*bind, ':') + 1, port))
+			return actual_has_backend(&routed->actual, HAS_HTTPS) &&
+			       !has_tls(routed->table);
+	return false;
+}
+
+/* Returns why HAProxy cannot listen at an HTTPS address, or NULL; owned by the caller. */
+static char *check_https(const struct routed *routed, const char *bind)
+{
+	_cleanup_free_ char *address = NULL;
+	int64_t port = 0;
+	int r = render_bind_parse(bind, &address, &port);
+
+	for (size_t i = 0; i < routed->table->n_routes; i++)
+		if (routed->table->routes[i].owner && routed->table->routes[i].listen == port)
+			return xasprintf("cannot listen for HTTPS on %s: route %s has that port",
+					 bind, routed->table->routes[i].key);
+	if (r == 0 && !actual_has_backend(&routed->actual, HAS_HTTPS) &&
+	    !is_listening(&routed->actual, strrchr(bind, ':') + 1))
+		r = try_listen(address, port);
+	return r < 0 ? xasprintf("cannot listen for HTTPS on %s: %s", bind, strerror(-r)) : NULL;
+}
+
+static char *https_error(const struct routed *routed)
+{
+	char *error = NULL;
+
+	if (!has_tls(routed->table))
+		return NULL;
+	for (char **bind = routed->https; !error && bind && *bind; bind++)
+		error = check_https(routed, *bind);
+	return routed->https ? error : xstrdup("cannot listen for HTTPS: it has no address");
+}
+
+void prepare_options(struct routed *routed)
+{
+	if (keys_are_outdated(&routed->keys) || routed->keys.error)
+		keys_read(&routed->keys);
+	if (!routed->https && !routed->keys.offers.https_error)
+		routed->keys.offers.https_error = https_error(routed);
+	options_apply(routed->table, &routed->keys.offers);
+}
+
 /* HAProxy refuses its whole configuration if even one port cannot be bound. */
 void prepare_check_listens(struct routed *routed)
 {
@@ -205,7 +271,8 @@ void prepare_check_listens(struct routed *routed)
 		/* Keep the error from an earlier check of this table. */
 		if (last && streq(route->error, last))
 			free(map_put(&errors, port, xstrdup(last)));
-		if (!route->owner || is_listening(&routed->actual, port))
+		if (!route->owner || is_listening(&routed->actual, port) ||
+		    takes_https_port(routed, port))
 			continue;
 		route->error = check_listen(routed, port, route->listen);
 		if (!route->error)
@@ -218,6 +285,8 @@ void prepare_check_listens(struct routed *routed)
 	}
 	map_clear(&routed->listen_errors, free);
 	routed->listen_errors = errors;
+	free(routed->keys.offers.https_error);
+	routed->keys.offers.https_error = https_error(routed);
 }
 
 bool prepare_listen_is_free(const struct routed *routed)
@@ -296,5 +365,7 @@ int prepare_files(struct routed *routed)
 	if (r < 0)
 		return log_errno(LOG_ERR, r, "cannot create directories %s and %s",
 				 config->daemon.run, config->daemon.state);
+	keys_read(&routed->keys);
+	prepare_options(routed);
 	return prepare_write(routed);
 }

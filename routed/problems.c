@@ -10,8 +10,20 @@ char *routed_route_error(const struct routed *routed, const struct table_route *
 		return xstrdup(route->error);
 	/* HAProxy cannot add backends or listen on new ports without a reload. */
 	if (routed->known && routed->reload_error && name &&
-	    !actual_has_backend(&routed->actual, name))
+	    !diff_can_serve(routed->table, &routed->actual, route))
 		return xasprintf("HAProxy has no backend for the route: %s", routed->reload_error);
+	return NULL;
+}
+
+const char *routed_route_lack(const struct routed *routed, const struct table_route *route)
+{
+	if (route->lacks || !route->owner || !route->options.tls.mode)
+		return route->lacks;
+	if (routed->reload_error && !actual_has_backend(&routed->actual, HAS_HTTPS))
+		return routed->reload_error;
+	if (tls_has_certificate(route->options.tls.mode) &&
+	    !loader_has(routed->loader, route->host))
+		return "HAProxy has not loaded the certificate yet";
 	return NULL;
 }
 
@@ -89,6 +101,11 @@ static void check_proxy(const struct routed *routed, struct problem_list *list)
 		problem_add(list, "%s; " NEXT_LOG("gateway"), routed->reload_error);
 	if (routed->files_error)
 		problem_add(list, "%s", routed->files_error);
+	if (routed->keys.error)
+		problem_raise(list, "%s; " NEXT_RESTART("certd"), routed->keys.error);
+	if (routed->keys.offers.https_error)
+		problem_raise(list, "%s; free the port, or set `gateway-https`",
+			      routed->keys.offers.https_error);
 }
 
 static const char *route_next_step(const struct table_route *route)

@@ -18,6 +18,11 @@ int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port)
  * httpclient: HAProxy's HTTP client is unused, but by default it loads all of the machine's CA
  * certificates, which takes most of the startup time.
  *
+ * quiet: a process that stops would log a warning for each backend of the pool. At the first start,
+ * the option would also close the master's log, and so hide why a later reload has failed.
+ *
+ * hot-size: the default cache of each thread holds too few buffers of this size.
+ *
  * hard-stop-after is not set, so an old process runs until its last connection closes. Otherwise a
  * reload for one namespace would close the WebSockets of all namespaces. */
 static void render_global(struct strbuf *out, const struct render *render)
@@ -33,6 +38,12 @@ static void render_global(struct strbuf *out, const struct render *render)
 		      "\tstats socket \"${PLOYZ_GATEWAY_SOCKET-%s}\" mode 600 level admin "
 		      "expose-fd listeners\n"
 		      "\tstats timeout 1m\n"
+		      ".if defined(HAPROXY_MWORKER_REEXEC)\n"
+		      "\tquiet\n"
+		      ".endif\n"
+		      ".if version_atleast(2.8)\n"
+		      "\ttune.memory.hot-size 33554432\n"
+		      ".endif\n"
 		      ".if feature(OPENSSL)\n"
 		      "\thttpclient.ssl.verify none\n"
 		      ".endif\n\n",
@@ -103,7 +114,7 @@ static void render_tables(struct strbuf *out)
  * request. */
 static void render_client_limit(struct strbuf *out, const struct render *render, int64_t uncounted)
 {
-	bool trusts = render->trust && *render->trust;
+	bool trusts = render_trusts(render);
 	_cleanup_free_ char *busy =
 		uncounted ? xasprintf(" { fe_conn gt %lld }", (long long)uncounted) : xstrdup("");
 	_cleanup_free_ char *condition = xasprintf("%s%s%s", uncounted || trusts ? " if" : "", busy,
@@ -124,10 +135,77 @@ static void render_client_limit(struct strbuf *out, const struct render *render,
 		      (long long)(NETWORK_CLIENTS * render->connections - uncounted));
 }
 
+#define TLS_BIND " ssl crt-list %s strict-sni alpn h2,http/1.1"
+
+/* An abstract socket has no permissions. Its name is therefore not predictable, and the frontend
+ * trusts only a PROXY header that has the token. */
+static char *inner_socket(const struct render *render)
+{
+	_cleanup_free_ char *hash = hash_hex(render->token, strlen(render->token));
+
+	return xasprintf("abns@ployz-%.32s", hash);
+}
+
+static void render_https(struct strbuf *out, const struct table *table, const struct render *render)
+{
+	_cleanup_free_ char *inner = table->passthrough ? inner_socket(render) : NULL;
+
+	for (char **bind = render->https; !inner && *bind; bind++)
+		strbuf_printf(out, "\tbind %s" TLS_BIND "\n", *bind, render->list);
+	if (inner)
+		strbuf_printf(out,
+			      "\tbind %s name inner accept-proxy" TLS_BIND "\n"
+			      "\ttcp-request session reject if { so_name inner } "
+			      "!{ fc_pp_unique_id -m str %s }\n",
+			      inner, render->list, render->token);
+	strbuf_puts(out, "\tacl secure dst_port");
+	render_https_ports(out, render);
+	strbuf_puts(out, "\n");
+}
+
+/* Reads the name in each TLS handshake. Connections for other hosts take a second hop to the
+ * frontend that ends TLS, so this frontend exists only while a host is passed through. */
+static void render_passthrough(struct strbuf *out, const struct render *render)
+{
+	_cleanup_free_ char *inner = inner_socket(render);
+
+	strbuf_printf(out,
+		      "frontend names from common\n"
+		      "\tmode tcp\n"
+		      "\ttimeout client 1h\n"
+		      "\tunique-id-format %s\n",
+		      render->token);
+	for (char **bind = render->https; *bind; bind++)
+		strbuf_printf(out, "\tbind %s\n", *bind);
+	render_client_limit(out, render, 0);
+	strbuf_printf(
+		out,
+		"\ttcp-request inspect-delay 10s\n"
+		"\ttcp-request content reject unless { req.ssl_hello_type 1 }\n"
+		"\ttcp-request content set-var(txn.host) req.ssl_sni,lower,url_enc\n"
+		"\ttcp-request content set-var(txn.to) var(txn.host),concat(/),map_str(%s)\n"
+		"\ttcp-request content set-var-fmt(txn.key) *.%%[var(txn.host),field(2,.,0)]/\n"
+		"\ttcp-request content set-var(txn.to) var(txn.key),map_str(%s) unless "
+		"{ var(txn.host),concat(@known),map_str(%s) -m found }\n"
+		"\ttcp-request content accept unless { var(txn.to) -m beg s }\n"
+		"\ttcp-request content track-sc0 var(txn.to),field(3,|),field(1,/) table "
+		"namespaces\n"
+		"\ttcp-request content reject if { sc0_conn_cur gt %lld }\n"
+		"\tuse_backend %%[var(txn.to),field(1,|)] if { var(txn.to) -m beg s }\n"
+		"\tdefault_backend " HAS_PASSTHROUGH "\n"
+		"defaults passed from common\n"
+		"\tmode tcp\n"
+		"\ttimeout server 1h\n"
+		"backend " HAS_PASSTHROUGH " from passed\n"
+		"\tserver inner %s send-proxy-v2 proxy-v2-options unique-id\n\n",
+		render->map, render->map, render->map, (long long)render->connections, inner);
+}
+
 /* http-no-delay: without it, a chunk of a stream can be delayed by up to 200 ms.
  * idle-close-on-response: after a reload, the old process closes a client connection only after a
  * response, never while the client may be sending a request. */
-static void render_gateway(struct strbuf *out, const struct render *render)
+static void render_gateway(struct strbuf *out, const struct table *table,
+			   const struct render *render)
 {
 	strbuf_puts(out, "frontend gateway from common\n"
 			 "\toption http-no-delay\n"
@@ -137,11 +215,15 @@ static void render_gateway(struct strbuf *out, const struct render *render)
 	strbuf_printf(out, "\tbind \"${PLOYZ_GATEWAY_RELAY-%s}\" mode 600 accept-proxy\n",
 		      render->relay);
 	render_client_limit(out, render, render->connections / STREAMS_MAX);
+	if (render->https)
+		render_https(out, table, render);
 	rules_render(out, render);
 	strbuf_printf(out,
 		      "\nbackend " SUCCESSOR " from common\n"
 		      "\tserver relay %s send-proxy-v2\n\n",
 		      render->relay);
+	strbuf_printf(out, "backend " HAS_OPTIONS " from common\n%s\n",
+		      render->https ? "backend " HAS_HTTPS " from common\n" : "");
 	strbuf_puts(out, "defaults service from common\n");
 	rules_render_service(out, render);
 	strbuf_puts(out, "\n");
@@ -151,9 +233,10 @@ static void render_servers(struct strbuf *out, const struct table_backend *backe
 {
 	for (size_t i = 0; backend && i < backend->n_servers; i++)
 		if (server_is_ready(&backend->servers[i]))
-			strbuf_printf(out, "\tserver %s %s:%lld\n", backend->servers[i].instance,
+			strbuf_printf(out, "\tserver %s %s:%lld%s\n", backend->servers[i].instance,
 				      backend->servers[i].address,
-				      (long long)backend->servers[i].port);
+				      (long long)backend->servers[i].port,
+				      table_server_options(backend));
 	if (backend && table_backend_is_held(backend))
 		strbuf_printf(out, "\tserver " HOLD_SERVER " " HOLD_ADDRESS ":%d\n", HOLD_PORT);
 }
@@ -175,6 +258,7 @@ static void render_tcp(struct strbuf *out, const struct table_backend *backend,
 {
 	_cleanup_free_ char *name = table_backend_name(backend);
 
+	name[strcspn(name, ".")] = '\0';
 	strbuf_printf(out,
 		      "\n# %s\n"
 		      "frontend listen-%lld from common\n"
@@ -184,16 +268,22 @@ static void render_tcp(struct strbuf *out, const struct table_backend *backend,
 		      backend->owner, (long long)backend->listen, render->address,
 		      (long long)backend->listen);
 	render_client_limit(out, render, 0);
-	strbuf_printf(out,
-		      "\ttcp-request connection track-sc0 str(%.*s) table namespaces\n"
-		      "\ttcp-request connection reject if { sc0_conn_cur gt %lld }\n"
-		      "\tdefault_backend %s\n"
-		      "backend %s from common\n"
-		      "\tmode tcp\n"
-		      "\ttimeout server 1h\n",
-		      (int)strcspn(backend->owner, "/"), backend->owner,
-		      (long long)render->connections, name, name);
-	render_servers(out, backend);
+	strbuf_printf(
+		out,
+		"\ttcp-request connection track-sc0 str(%.*s) table namespaces\n"
+		"\ttcp-request connection reject if { sc0_conn_cur gt %lld }\n"
+		"\tuse_backend %s" PROXY_SUFFIX " if { str(%lld@proxy),map_str(%s) -m found }\n"
+		"\tdefault_backend %s\n",
+		(int)strcspn(backend->owner, "/"), backend->owner, (long long)render->connections,
+		name, (long long)backend->listen, render->map, name);
+	for (int proxy = 1; proxy >= 0; proxy--) {
+		strbuf_printf(out,
+			      "backend %s%s from common\n"
+			      "\tmode tcp\n"
+			      "\ttimeout server 1h\n",
+			      name, proxy ? PROXY_SUFFIX : "");
+		render_servers(out, proxy == backend->proxy_protocol ? backend : NULL);
+	}
 }
 
 static void render_pool(struct strbuf *out, const struct table *table, int64_t pool)
@@ -205,8 +295,14 @@ static void render_pool(struct strbuf *out, const struct table *table, int64_t p
 		if (table->backends[i].kind == KIND_HTTP)
 			used[table->backends[i].slot] = &table->backends[i];
 	for (int64_t slot = 1; slot <= pool; slot++) {
+		const bool passed = used[slot] && used[slot]->passthrough;
+
 		strbuf_printf(out, "backend p%lld from service\n", (long long)slot);
-		render_servers(out, used[slot]);
+		render_servers(out, passed ? NULL : used[slot]);
+		if (!table->passthrough)
+			continue;
+		strbuf_printf(out, "backend s%lld from passed\n", (long long)slot);
+		render_servers(out, passed ? used[slot] : NULL);
 	}
 }
 
@@ -218,7 +314,9 @@ char *render_config(const struct table *table, const struct render *render)
 	render_global(&out, render);
 	render_defaults(&out, render);
 	render_tables(&out);
-	render_gateway(&out, render);
+	render_gateway(&out, table, render);
+	if (table->passthrough)
+		render_passthrough(&out, render);
 	strbuf_puts(&out, "# Spare backends are declared here because HAProxy cannot add any while "
 			  "it runs.\n");
 	render_pool(&out, table, pool);
@@ -235,6 +333,8 @@ char *render_map(const struct table *table)
 	strbuf_puts(
 		&out,
 		"# Written by routed: host and path prefix, backend|segments to strip|owner.\n");
+	for (struct map_item *i = NULL; (i = map_next(&table->entries, i));)
+		strbuf_printf(&out, "%s %s\n", i->key, (const char *)i->value);
 	for (size_t i = 0; i < table->n_routes; i++) {
 		const struct table_route *route = &table->routes[i];
 		_cleanup_free_ char *value = NULL;

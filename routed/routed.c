@@ -10,6 +10,14 @@ static const struct config_row rows[] = {
 	{ "gateway-http", CONFIG_STRV, offsetof(struct routed_config, gateway_http), "*:80",
 	  "ADDRESS:PORT", "address on which the gateway accepts HTTP; may be given several times",
 	  0, 0 },
+	{ "gateway-https", CONFIG_STRV, offsetof(struct routed_config, gateway_https), NULL,
+	  "ADDRESS:PORT", "the same for HTTPS; default: each HTTP address, with 443 for port 80", 0,
+	  0 },
+	{ "certificates", CONFIG_STRING, offsetof(struct routed_config, certificates),
+	  SUPPLY_DIRECTORY, "DIR", "directory in which certd supplies the certificates", 0, 0 },
+	{ "gateway-keys", CONFIG_STRING, offsetof(struct routed_config, keys), NULL, "DIR",
+	  "directory on a tmpfs for HAProxy's certificates; default: tls in the run directory", 0,
+	  0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct routed_config, gateway_address), "*",
 	  "ADDRESS", "address on which tcp routes listen", 0, 0 },
 	{ "gateway-connections", CONFIG_INT, offsetof(struct routed_config, connections), "10000",
@@ -32,21 +40,21 @@ static void config_freep(struct routed_config *config)
 }
 
 /* Returns the port, or a negative errno after logging the reason. */
-static int64_t port_of(const char *bind)
+static int64_t port_of(const char *option, const char *bind)
 {
 	_cleanup_free_ char *address = NULL;
 	int64_t port;
 
 	if (render_bind_parse(bind, &address, &port) >= 0)
 		return port;
-	log_error("cannot use gateway-http '%s': it is not of the form ADDRESS:PORT", bind);
+	log_error("cannot use %s '%s': it is not of the form ADDRESS:PORT", option, bind);
 	return -EINVAL;
 }
 
 static int taken_ports(struct routed *routed)
 {
 	for (char **bind = routed->config->gateway_http; bind && *bind; bind++) {
-		int64_t port = port_of(*bind);
+		int64_t port = port_of("gateway-http", *bind);
 
 		if (port < 0)
 			return -EINVAL;
@@ -60,7 +68,10 @@ static int check_values(const void *values)
 	const struct routed_config *config = values;
 
 	for (char **bind = config->gateway_http; bind && *bind; bind++)
-		if (port_of(*bind) < 0)
+		if (port_of("gateway-http", *bind) < 0)
+			return -EINVAL;
+	for (char **bind = config->gateway_https; bind && *bind; bind++)
+		if (port_of("gateway-https", *bind) < 0)
 			return -EINVAL;
 	for (char **network = config->trust; network && *network; network++)
 		if (!rules_network_valid(*network)) {
@@ -105,6 +116,8 @@ void routed_free(struct routed *routed)
 	projection_free(routed->projection);
 	sync_free(routed);
 	view_clear(&routed->view);
+	keys_clear(&routed->keys);
+	strv_free(routed->https);
 	free(routed->taken);
 	free(routed->socket);
 	free(routed->master);

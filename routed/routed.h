@@ -8,6 +8,7 @@
 #include "lib/ployz.h"
 #include "lib/store/waiters.h"
 #include "routed/haproxy.h"
+#include "routed/keys.h"
 #include "routed/table.h"
 
 /* Interval for polling HAProxy's connections and process id. */
@@ -36,6 +37,9 @@ struct routed_config {
 	struct daemon_config daemon;
 	bool prepare;	       /* --prepare */
 	char **gateway_http;   /* --gateway-http: HTTP listen addresses */
+	char **gateway_https;  /* --gateway-https: see gateway_https_addresses() */
+	char *certificates;    /* --certificates: directory of certd's supply */
+	char *keys;	       /* --gateway-keys: directory of HAProxy's certificates */
 	char *gateway_address; /* --gateway-address: where tcp routes listen */
 	char **trust;	       /* --gateway-trust: trusted load balancers */
 	int64_t head;	       /* --gateway-head: maximum size of request headers, bytes */
@@ -83,6 +87,9 @@ struct routed {
 	struct diff diff;     /* being sent to HAProxy */
 	int64_t *taken;	      /* ports of the HTTP gateway */
 	size_t n_taken;
+	char **https; /* HTTPS listen addresses */
+	struct keys keys;
+	struct loader *loader;
 	char *socket, *master, *relay, *map_path, *config_path, *saved_path;
 	char *rendered;		 /* last written content of haproxy.cfg */
 	char *rendered_map;	 /* last written content of the map file */
@@ -137,7 +144,10 @@ int prepare_write(struct routed *routed);
 int prepare_save(struct routed *routed);
 /* Derives the paths of the sockets and files from the configuration. */
 void prepare_paths(struct routed *routed);
-/* Sets an error on each tcp route whose port is in use by another program. */
+/* Reads certd's supply if it has changed, and applies it to the table. */
+void prepare_options(struct routed *routed);
+/* Sets an error on each tcp route whose port is in use by another program, and does the same for
+ * the HTTPS port. */
 void prepare_check_listens(struct routed *routed);
 /* Whether any port in `listen_errors` has become available. */
 bool prepare_listen_is_free(const struct routed *routed);
@@ -150,6 +160,8 @@ int prepare_files(struct routed *routed);
 /* Returns why this gateway does not serve a route, or NULL if the route is served. The caller frees
  * the result. */
 char *routed_route_error(const struct routed *routed, const struct table_route *route);
+/* Returns what a served route still needs for HTTPS or `auth` (borrowed), or NULL. */
+const char *routed_route_lack(const struct routed *routed, const struct table_route *route);
 /* Returns why HAProxy is not serving any routes, or NULL if no error is known. The caller frees the
  * result. */
 char *routed_proxy_error(const struct routed *routed);

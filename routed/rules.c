@@ -2,7 +2,8 @@
  * them.
  *
  * The first two rules handle the common case: the host has a single route, at `/`, and the request
- * has no unusual headers. Each additional rule adds about one percent to the cost of a request. */
+ * has no unusual headers. The next ones do the same for a plain path. Each additional rule adds
+ * about one percent to the cost of a request. */
 #include "routed/haproxy.h"
 
 #include "lib/base/address.h"
@@ -15,6 +16,7 @@
 /* Characters that RFC 1123 and RFC 2181 permit in host names. */
 #define HOST_CHARACTERS DIGITS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-_"
 #define PLAIN "content-type text/plain "
+#define UNLESS_FOUND " unless { var(txn.to) -m found }"
 /* Matches any request that remove_headers() might modify. The condition does a substring search in
  * the list of header names, in which each name is followed by a colon. */
 #define UNUSUAL                                                       \
@@ -44,17 +46,39 @@ static void rule(struct strbuf *out, const char *text)
 	strbuf_printf(out, "\thttp-request %s\n", text);
 }
 
+/* Accepts a usual request whose route has this `mode` and no option but TLS. */
+static void accept_mode(struct strbuf *out, const struct render *render, const char *mode,
+			const char *condition)
+{
+	_cleanup_free_ char *usual =
+		xasprintf("!" UNUSUAL " !{ internal.htx.data gt %lld } !METH_CONNECT%s",
+			  (long long)render->head, condition);
+
+	strbuf_printf(out, "\thttp-request allow if { var(txn.to),field(2,|) %s } %s\n", mode,
+		      usual);
+	if (render->https)
+		strbuf_printf(out,
+			      "\thttp-request allow if { var(txn.to),field(2,|),field(1,~) "
+			      "%s:" FLAG_SECURE " %s:" FLAG_PLAIN " } secure %s\n",
+			      mode, mode, usual);
+}
+
 /* A host that matches a map key exactly needs no further validation. HAProxy's lookup stops at a
  * zero byte, so url_enc escapes such bytes; otherwise `one.test/\0.evil.test` would match
- * `one.test/`. */
+ * `one.test/`. A path that normalize() would not change selects its route at once. */
 static void accept_usual(struct strbuf *out, const struct render *render)
 {
 	strbuf_printf(
 		out,
-		"\thttp-request set-var(txn.to) req.fhdr(host),url_enc,concat(/),map_str(%s)\n"
-		"\thttp-request allow if { var(txn.to),field(2,|) raw } !" UNUSUAL
-		" !{ internal.htx.data gt %lld } !METH_CONNECT\n",
-		render->map, (long long)render->head);
+		"\thttp-request set-var(txn.to) req.fhdr(host),url_enc,concat(/),map_str(%s)\n",
+		render->map);
+	accept_mode(out, render, "raw", "");
+	strbuf_printf(out,
+		      "\thttp-request set-var(txn.path) path\n"
+		      "\thttp-request set-var(txn.to) req.fhdr(host),url_enc,concat(,txn.path,/),"
+		      "map_beg(%s)\n",
+		      render->map);
+	accept_mode(out, render, "0", " !{ var(txn.path) -m sub % // /. \\\\ }");
 }
 
 /* After a reload, the old process keeps each client connection open for one more request. The old
@@ -93,11 +117,6 @@ static void refuse(struct strbuf *out, const struct render *render)
 			 "{ req.fhdr(host) -m sub .. }");
 }
 
-static bool trusts(const struct render *render)
-{
-	return render->trust && *render->trust;
-}
-
 /* Only trusted load balancers may send headers that identify the client. */
 static void remove_headers(struct strbuf *out, const struct render *render)
 {
@@ -108,7 +127,7 @@ static void remove_headers(struct strbuf *out, const struct render *render)
 	rule(out, "set-header connection upgrade if { req.fhdr(upgrade) -m found }");
 	for (size_t i = 0; i < ARRAY_SIZE(identity); i++)
 		strbuf_printf(out, "\thttp-request del-header %s%s\n", identity[i],
-			      trusts(render) ? " unless trusted" : "");
+			      render_trusts(render) ? " unless trusted" : "");
 }
 
 /* Sets `txn.to` to the map value of the longest key that is a prefix of the host and path. */
@@ -121,36 +140,68 @@ static void find(struct strbuf *out, const struct render *render, const char *ho
 		      render->map, condition);
 }
 
-/* Normalizes the path, so that the service receives the same path that selected the route. */
+/* Normalizes the path, so that the service receives the same path that selected the route. Some
+ * services also decode slashes, accept backslashes, or drop what follows a semicolon; they must not
+ * find a `..` that way. */
 static void normalize(struct strbuf *out)
 {
-	rule(out, "normalize-uri percent-decode-unreserved strict");
-	rule(out, "normalize-uri percent-to-uppercase strict");
-	rule(out, "normalize-uri path-merge-slashes");
-	rule(out, "normalize-uri path-strip-dot");
-	rule(out, "normalize-uri path-strip-dotdot full");
+	static const char *const steps[] = {
+		"percent-decode-unreserved strict",
+		"percent-to-uppercase strict",
+		"path-merge-slashes",
+		"path-strip-dot",
+		"path-strip-dotdot full",
+	};
+	static const char *const decodings[] = { "url_dec", "url_dec,url_dec" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(steps); i++)
+		strbuf_printf(out, "\thttp-request normalize-uri %s" UNLESS_FOUND "\n", steps[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(decodings); i++)
+		strbuf_printf(
+			out,
+			"\thttp-request return status 400 " PLAIN
+			"string \"the path hides a '..' segment\\n\" if !{ var(txn.to) -m found } "
+			"{ path,%s,concat(/) -m sub /../ /..\\\\ /..; \\\\../ \\\\..\\\\ \\\\..; "
+			"}\n",
+			decodings[i]);
+}
+
+/* Tries the host, its wildcard, and for a host without any route the default route. */
+static void select_route(struct strbuf *out, const struct render *render)
+{
+	_cleanup_free_ char *unknown =
+		xasprintf(UNLESS_FOUND
+			  " or { var(txn.host),concat(@known),map_str(%s) -m found } or "
+			  "{ var(txn.host),field(2,.,0),concat(@wildcard),map_str(%s) -m found }",
+			  render->map, render->map);
+
+	rule(out, "unset-var(txn.to) unless { var(txn.to),field(2,|) -m beg raw }");
+	normalize(out);
+	find(out, render, "%[var(txn.host)]", UNLESS_FOUND);
+	find(out, render, "*.%[var(txn.host),field(2,.,0)]", UNLESS_FOUND);
+	find(out, render, ROUTE_DEFAULT_HOST, unknown);
+	rule(out, "return status 404 " PLAIN
+		  "lf-string \"nothing is routed at host '%[var(txn.host)]', path '%[path]'\\n\" "
+		  "unless { var(txn.to) -m sub | }");
 }
 
 static void strip(struct strbuf *out)
 {
-	rule(out, "allow if { var(txn.to),field(2,|) 0 }");
 	for (int i = 1; i <= STRIP_MAX; i++) {
 		strbuf_printf(out,
 			      "\thttp-request set-header X-Forwarded-Prefix "
 			      "%%[req.fhdr(x-forwarded-prefix)]%%[path,field(1,/,%d)] "
-			      "if { var(txn.to),field(2,|) %d }\n",
+			      "if { var(txn.options),field(1,:) %d }\n",
 			      i + 1, i);
 		strbuf_printf(out,
 			      "\thttp-request set-path \"/%%[path,field(%d,/,0)]\" "
-			      "if { var(txn.to),field(2,|) %d }\n",
+			      "if { var(txn.options),field(1,:) %d }\n",
 			      i + 2, i);
 	}
 }
 
 void rules_render(struct strbuf *out, const struct render *render)
 {
-	const char *missing = " unless { var(txn.to) -m found }";
-
 	accept_usual(out, render);
 	accept_for_successor(out);
 	refuse(out, render);
@@ -159,30 +210,50 @@ void rules_render(struct strbuf *out, const struct render *render)
 	strbuf_printf(out, "\thttp-request set-var(txn.to) var(txn.host),concat(/),map_str(%s)\n",
 		      render->map);
 	rule(out, "allow if { var(txn.to),field(2,|) raw }");
-	normalize(out);
-	rule(out, "unset-var(txn.to)");
-	find(out, render, "%[var(txn.host)]", "");
-	find(out, render, "*.%[var(txn.host),field(2,.,0)]", missing);
-	rule(out, "return status 404 " PLAIN
-		  "lf-string \"nothing is routed at host '%[var(txn.host)]', path '%[path]'\\n\" "
-		  "unless { var(txn.to) -m found }");
+	rules_render_challenge(out, render);
+	select_route(out, render);
+	rule(out, "allow if { var(txn.to),field(2,|) 0 }");
+	rule(out, "set-var(txn.options) var(txn.to),field(2,|),field(1,~)");
+	rules_render_options(out, render);
 	strip(out);
+	rules_render_moved(out);
 	strbuf_puts(out, "\tuse_backend " SUCCESSOR " if { stopping }\n"
 			 "\tuse_backend %[var(txn.to),field(1,|)]\n");
+}
+
+/* The scheme follows from the port, which also a request from an old process keeps. */
+static void add_scheme(struct strbuf *out, const struct render *render)
+{
+	const char *absent =
+		render_trusts(render) ? " !{ req.fhdr(x-forwarded-proto) -m found }" : "";
+
+	if (!render->https) {
+		strbuf_printf(out, "\thttp-request add-header X-Forwarded-Proto http%s\n",
+			      *absent ? " unless { req.fhdr(x-forwarded-proto) -m found }" : "");
+		return;
+	}
+	for (int secure = 0; secure <= 1; secure++) {
+		strbuf_printf(out, "\thttp-request add-header X-Forwarded-Proto %s{ dst_port",
+			      secure ? "https if " : "http if !");
+		render_https_ports(out, render);
+		strbuf_printf(out, " }%s\n", absent);
+	}
 }
 
 /* Active requests are counted per namespace, so that one namespace cannot exhaust HAProxy's
  * resources. Counting is skipped while there are too few connections to reach the limit. */
 void rules_render_service(struct strbuf *out, const struct render *render)
 {
+	strbuf_puts(out, "\toption forwardfor\n");
+	add_scheme(out, render);
 	strbuf_printf(out,
-		      "\toption forwardfor\n"
-		      "\thttp-request add-header X-Forwarded-Proto http%s\n"
 		      "\thttp-request add-header X-Forwarded-Host %%[req.fhdr(host)]%s\n"
-		      "\thttp-request allow if { fe_conn(gateway) le %lld }\n",
-		      trusts(render) ? " unless { req.fhdr(x-forwarded-proto) -m found }" : "",
-		      trusts(render) ? " unless { req.fhdr(x-forwarded-host) -m found }" : "",
+		      "\thttp-request allow if { fe_conn(gateway) le %lld } !{ var(txn.timeout) -m "
+		      "found }\n",
+		      render_trusts(render) ? " unless { req.fhdr(x-forwarded-host) -m found }"
+					    : "",
 		      (long long)render->connections / STREAMS_MAX);
+	rule(out, "set-timeout server var(txn.timeout) if { var(txn.timeout) -m found }");
 	rule(out, "track-sc0 var(txn.to),field(3,|),field(1,/) table namespaces");
 	strbuf_printf(out,
 		      "\thttp-request return status 503 " PLAIN

@@ -93,6 +93,8 @@ static enum sync_state proxy_failed(struct routed *routed, char *why)
 	/* Write the files, so that a restarted HAProxy begins with the current table. */
 	if (routed->loaded) {
 		diff_assign(routed->table, &routed->actual, routed->table);
+		keys_read(&routed->keys);
+		prepare_options(routed);
 		store_view(routed);
 	}
 	confirmation_answer_applied(routed);
@@ -157,6 +159,8 @@ static enum sync_state table_reached(struct routed *routed)
 			      routed->table->n_routes, (long long)watermark->intent,
 			      (long long)watermark->facts);
 	routed->reached = routed->syncing;
+	if (actual_has_backend(&routed->actual, HAS_HTTPS))
+		loader_sync(routed->loader, routed->table, routed->actual.pid);
 	sync_confirm(routed);
 	return routed->drained_waiters.count ? ask_master(routed, SYNC_LISTING, "show proc")
 					     : end_cycle(routed);
@@ -280,7 +284,8 @@ static void take_refusals(struct diff *diff, char *const *replies)
 		const char *command = diff->commands[i], *reply = replies[i - diff->first];
 		_cleanup_free_ char *why = NULL;
 
-		log_debug("haproxy: %s: %s", command, reply);
+		log_debug("haproxy: %s: %s", strstr(command, "@auth") ? "a password" : command,
+			  reply);
 		if (succeeded(command, reply))
 			continue;
 		keep_servers(diff, command);
@@ -310,6 +315,7 @@ static void make_diff(struct routed *routed)
 	routed->syncing = (struct mark){ routed->version, routed->table->watermark };
 	diff_assign(routed->table, &routed->actual, NULL);
 	prepare_check_listens(routed);
+	prepare_options(routed);
 	diff_make(routed->table, &routed->actual, routed->map_path, &routed->diff);
 }
 
@@ -461,6 +467,7 @@ static void rebuild_table(struct routed *routed, const struct watermark *waterma
 	routed->loaded = routed->changed = true;
 	table_observe(routed->table, observer_observation(routed->observer));
 	diff_assign(routed->table, &routed->actual, keep_slots ? before : NULL);
+	prepare_options(routed);
 	confirmation_answer_applied(routed);
 }
 
@@ -548,6 +555,9 @@ void sync_poll(struct routed *routed)
 void sync_start(struct routed *routed)
 {
 	routed->table = prepare_saved(routed->config, &routed->last_good);
+	routed->loader = loader_new(routed->loop, routed->socket, &routed->keys);
+	keys_read(&routed->keys);
+	prepare_options(routed);
 	routed->timer = timer_new(routed->loop, on_timer, routed);
 	routed->state = wait_in(routed, SYNC_IDLE, POLL_USEC);
 }
@@ -555,6 +565,7 @@ void sync_start(struct routed *routed)
 void sync_free(struct routed *routed)
 {
 	session_free(steal(routed->session));
+	loader_free(routed->loader);
 	timer_free(routed->timer);
 	diff_clear(&routed->diff);
 	actual_clear(&routed->actual);

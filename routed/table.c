@@ -23,6 +23,9 @@ static const struct codec_schema server_schema = {
 static const struct codec_field backend_fields[] = {
 	FIELD(struct table_backend, owner, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct table_backend, kind, CODEC_ENUM, .names = kind_names),
+	FIELD(struct table_backend, h2c, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct table_backend, proxy_protocol, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct table_backend, passthrough, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct table_backend, slot, CODEC_INT, .min = 0, .max = SLOT_MAX),
 	FIELD(struct table_backend, listen, CODEC_INT, .min = 0, .max = 65535),
 	FIELD_LIST(struct table_backend, servers, n_servers, CODEC_LIST, &server_schema),
@@ -47,6 +50,11 @@ static const struct codec_field route_fields[] = {
 	FIELD(struct table_route, listen, CODEC_INT, .min = 0, .max = 65535),
 	FIELD(struct table_route, owner, CODEC_STRING),
 	FIELD(struct table_route, error, CODEC_STRING),
+	FIELD(struct table_route, options, CODEC_STRUCT, .flags = CODEC_OMIT,
+	      .schema = &route_options_schema),
+	FIELD(struct table_route, strict, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct table_route, paused, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct table_route, message, CODEC_STRING),
 	FIELD_END,
 };
 static const struct codec_schema route_schema = {
@@ -77,6 +85,13 @@ static const struct codec_schema need_schema = {
 	.fields = need_fields,
 };
 
+static const struct codec_field table_challenge_fields[] = {
+	FIELD(struct table_challenge, host, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct table_challenge, route, CODEC_STRING),
+	FIELD_END,
+};
+static const struct codec_schema challenge_schema = SCHEMA(table_challenge);
+
 static const struct codec_field table_fields[] = {
 	FIELD(struct table, watermark, CODEC_STRUCT, .schema = &watermark_schema),
 	FIELD(struct table, seen, CODEC_STRING),
@@ -85,11 +100,37 @@ static const struct codec_field table_fields[] = {
 	FIELD_LIST(struct table, held, n_held, CODEC_LIST, &held_schema),
 	FIELD_LIST(struct table, needs, n_needs, CODEC_LIST, &need_schema),
 	FIELD(struct table, ended, CODEC_STRV),
+	FIELD_LIST(struct table, challenges, n_challenges, CODEC_LIST, &challenge_schema),
 	FIELD_END,
 };
 const struct codec_schema table_schema = { .name = "table",
 					   .size = sizeof(struct table),
 					   .fields = table_fields };
+
+void table_reset(struct table *table)
+{
+	for (size_t i = 0; i < table->n_routes; i++) {
+		free(steal(table->routes[i].encoded));
+		free(steal(table->routes[i].lacks));
+	}
+	map_clear(&table->entries, free);
+	table->https = table->passthrough = false;
+}
+
+void table_free(struct table *table)
+{
+	if (table)
+		table_reset(table);
+	codec_destroy(&table_schema, table);
+}
+
+const struct table_route *table_route(const struct table *table, const char *key)
+{
+	for (size_t i = 0; key && i < table->n_routes; i++)
+		if (table->routes[i].owner && streq(table->routes[i].key, key))
+			return &table->routes[i];
+	return NULL;
+}
 
 static int by_owner(const void *a, const void *b)
 {
@@ -169,22 +210,31 @@ bool table_observe(struct table *table, const struct observation *observation)
 char *table_backend_name(const struct table_backend *backend)
 {
 	if (backend->kind == KIND_TCP)
-		return xasprintf("tcp-%lld-%.*s", (long long)backend->listen,
-				 (int)strcspn(backend->owner, "/"), backend->owner);
-	return backend->slot ? xasprintf("p%lld", (long long)backend->slot) : NULL;
+		return xasprintf("tcp-%lld-%.*s%s", (long long)backend->listen,
+				 (int)strcspn(backend->owner, "/"), backend->owner,
+				 backend->proxy_protocol ? PROXY_SUFFIX : "");
+	return backend->slot ? xasprintf("%c%lld", backend->passthrough ? 's' : 'p',
+					 (long long)backend->slot)
+			     : NULL;
+}
+
+const char *table_server_options(const struct table_backend *backend)
+{
+	return backend->h2c ? " proto h2" : backend->proxy_protocol ? " send-proxy-v2" : "";
 }
 
 char *table_map_value(const struct table *table, const struct table_route *route)
 {
 	const struct table_backend *backend = table_backend(table, route->owner);
 	_cleanup_free_ char *name = backend ? table_backend_name(backend) : NULL;
+	const char *options = route->encoded ? route->encoded : "";
 
 	if (!name)
 		return NULL;
 	if (route->alone)
-		return xasprintf("%s|raw|%s", name, route->owner);
-	return xasprintf("%s|%d|%s", name, route->strip ? route_path_segments(route->path) : 0,
-			 route->owner);
+		return xasprintf("%s|raw%s|%s", name, options, route->owner);
+	return xasprintf("%s|%d%s|%s", name, route->strip ? route_path_segments(route->path) : 0,
+			 options, route->owner);
 }
 
 char *table_map_key(const struct table_route *route)

@@ -4,7 +4,7 @@
 #define PLOYZ_ROUTED_TABLE_H
 
 #include "lib/ployz.h"
-#include "lib/store/view.h"
+#include "lib/store/claims.h"
 
 /* Highest slot number of an HTTP backend. */
 #define SLOT_MAX 100000
@@ -16,6 +16,8 @@
 #define HOLD_SERVER "hold"
 #define HOLD_ADDRESS "127.0.0.1"
 #define HOLD_PORT 1
+/* Each tcp route has a second backend, whose servers get the PROXY protocol. */
+#define PROXY_SUFFIX ".proxy"
 
 /* --- view.c */
 
@@ -32,13 +34,6 @@ const struct instance *view_instance(const struct view *view, const char *machin
 /* Searches this subject's facts for an instance whose address is outside its machine's container
  * range. Returns a description that the caller frees, or NULL if there is no such instance. */
 char *view_foreign(const struct view *view, const char *subject);
-
-/* --- claims.c */
-
-/* Returns NULL if the claims entitle the head's namespace to this route, and otherwise the reason
- * why not. The caller owns the string. */
-char *claims_refuse(const struct view *view, const struct head *head,
-		    const struct head_route *route);
 
 /* --- table.c */
 
@@ -65,10 +60,14 @@ struct table_server {
 	bool lost;	/* unreachable for so long that its connections are closed */
 };
 struct table_backend {
-	char *owner; /* <ns>/<service>/<port>; for tcp, followed by /<listening port> */
+	/* <ns>/<service>/<port>; for tcp, followed by /<listening port>; for http, by a word for
+	 * each flag below. */
+	char *owner;
 	int kind;
-	int64_t slot;	/* http: backend number in the pool, from 1; 0 if unassigned */
-	int64_t listen; /* tcp */
+	bool h2c, proxy_protocol; /* how its servers are addressed */
+	bool passthrough;	  /* http: it gets the TLS connections themselves */
+	int64_t slot;		  /* http: backend number in the pool, from 1; 0 if unassigned */
+	int64_t listen;		  /* tcp */
 	struct table_server *servers;
 	size_t n_servers;
 };
@@ -78,10 +77,22 @@ struct table_route {
 	char *ns, *service, *port;
 	char *host, *path; /* http */
 	bool strip;
-	bool alone;	/* this route is at `/` and is the host's only route */
-	int64_t listen; /* tcp */
-	char *owner;	/* key of its backend; NULL if `error` is set */
-	char *error;	/* why the route is not served, or NULL */
+	bool alone;		      /* this route is at `/` and is the host's only route */
+	int64_t listen;		      /* tcp */
+	char *owner;		      /* key of its backend; NULL if `error` is set */
+	char *error;		      /* why the route is not served, or NULL */
+	struct route_options options; /* `tls`, `plain` and `hsts` are those of the host's owner */
+	bool strict;		      /* a path of this host has `auth` or `allow` */
+	bool paused;
+	char *message; /* of the pause, or NULL */
+	/* options_apply() sets the remaining fields, which are not saved. */
+	char *encoded; /* the options in the map value, or NULL */
+	char *lacks;   /* what the gateway still needs for HTTPS or `auth`, or NULL */
+};
+/* A host whose ACME challenge would otherwise reach a namespace that does not own the host. */
+struct table_challenge {
+	char *host;
+	char *route; /* key of the owner's route that gets it, or NULL */
 };
 /* A subject whose newest entry cannot be decoded; its last good entry stays in effect. */
 struct table_held {
@@ -106,9 +117,20 @@ struct table {
 	struct table_need *needs;
 	size_t n_needs;
 	char **ended; /* instances whose process has exited */
+	struct table_challenge *challenges;
+	size_t n_challenges;
+	/* options_apply() sets the remaining fields, which are not saved. */
+	struct map entries;	 /* key → value: the map's entries besides the routes */
+	bool https, passthrough; /* what HAProxy must listen for */
 };
-DEFINE_MODEL(table);
+extern const struct codec_schema table_schema;
+void table_free(struct table *table);
+DEFINE_CLEANUP(struct table, table_free);
+/* Clears the fields that options_apply() sets. */
+void table_reset(struct table *table);
 
+/* Returns the served route with this key, or NULL. `key` may be NULL. */
+const struct table_route *table_route(const struct table *table, const char *key);
 struct table_backend *table_backend(const struct table *table, const char *owner);
 /* Sorts the backends by owner, as table_backend() requires. */
 void table_sort(struct table *table);
@@ -130,13 +152,16 @@ static inline bool server_is_open(const struct table_server *server)
 bool table_backend_is_held(const struct table_backend *backend);
 /* Whether the backend makes requests wait, treating `left_out` servers as not ready. */
 bool table_backend_holds(const struct table_backend *backend);
-/* The backend's name in HAProxy, such as p7 or tcp-5432-shop; owned by the caller. NULL if an HTTP
- * backend has no slot. A tcp name includes the namespace because the configuration counts
- * connections per namespace; moving a port to another namespace therefore needs a reload. */
+/* The backend's name in HAProxy, such as p7, s7 (passthrough) or tcp-5432-shop; owned by the
+ * caller. NULL if an HTTP backend has no slot. A tcp name includes the namespace because the
+ * configuration counts connections per namespace; moving a port to another namespace therefore
+ * needs a reload. */
 char *table_backend_name(const struct table_backend *backend);
+/* Returns the static options that each server of the backend needs, such as ` proto h2`. */
+const char *table_server_options(const struct table_backend *backend);
 /* Returns the map value of an HTTP route, <backend>|<path>|<owner>, or NULL if the backend has no
  * slot. `path` is the number of segments to strip, or `raw` if paths are passed to the service
- * unchanged. The caller frees the result. */
+ * unchanged, followed by the encoded options. The caller frees the result. */
 char *table_map_value(const struct table *table, const struct table_route *route);
 /* The key of an HTTP route in the map; owned by the caller. It is the host and path with a trailing
  * slash, so that a longest-prefix match compares whole segments. */
@@ -147,6 +172,37 @@ int64_t table_needs(const struct table *table, const char *ns);
 /* Returns the decoding error (borrowed) that blocks confirmations for `ns`, or NULL if there is no
  * error. A NULL `ns` matches any namespace. */
 const char *table_held_of(const struct table *table, const char *ns);
+
+/* --- options.c */
+
+/* The flags among a route's encoded options. */
+#define FLAG_SECURE "S"	     /* requests without TLS are redirected */
+#define FLAG_PLAIN "T"	     /* the host has TLS, but requests without it are served */
+#define FLAG_PASSED "X"	     /* the service ends TLS */
+#define FLAG_STRICT "G"	     /* see `strict` */
+#define FLAG_UNAVAILABLE "U" /* `auth` cannot be checked */
+#define FLAG_PAUSED "P"
+#define FLAG_REDIRECT "R" /* to the URL in the text */
+#define FLAG_MOVED "M"	  /* the same, with the request's path and query */
+#define NO_ROUTE "none"	  /* a map value that hides shorter keys */
+#define LACK_CERTIFICATE "certd has supplied no certificate"
+#define LACK_PASSWORDS "certd has not supplied the passwords"
+
+/* What the gateway has for the options of its routes. */
+struct offers {
+	struct map items;    /* name → struct supply_item */
+	struct map refusals; /* host → why HAProxy has refused its certificate */
+	char *https_error;   /* why the gateway cannot listen for HTTPS, or NULL */
+};
+/* Sets the table's fields that are not saved; call it again after the slots have changed. A route
+ * whose passwords are not on offer refuses all requests. */
+void options_apply(struct table *table, const struct offers *offers);
+
+/* --- hosts.c */
+
+/* Marks the routes that are alone or strict, gives each the TLS of its host (`secure` is the result
+ * of claims_secure_hosts()), and reserves each host's challenge for its owner. */
+void hosts_apply(struct table *table, const struct view *view, const struct map *secure);
 
 /* --- build.c */
 

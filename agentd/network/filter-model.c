@@ -139,19 +139,41 @@ static void add_port(struct gathered *all, bool udp, int64_t port)
 	*array_add(all->ports, all->n_ports) = (struct filter_port){ udp, port };
 }
 
+/* Adds the ports of the addresses that containers can reach, except those in `foreign`. */
+static void add_gateway(struct gathered *all, char *const *addresses,
+			const struct listeners *foreign)
+{
+	for (; addresses && *addresses; addresses++) {
+		_cleanup_free_ char *host = NULL;
+		int64_t port;
+
+		if (address_split(*addresses, ADDRESS_PORT_REQUIRED, &host, &port) == 0 &&
+		    !str_starts(host, "127.") && !(foreign && listeners_has(foreign, port)))
+			add_port(all, false, port);
+	}
+}
+
+static void add_https(const struct agentd_config *config, struct gathered *all)
+{
+	for (struct map_item *i = NULL; (i = map_next(&all->view->entries, i));)
+		if (((const struct filter_entry *)i->value)->tls) {
+			_cleanup_free_ struct listeners *foreign = listeners_foreign();
+			_cleanup_(strv_freep) char **addresses = gateway_https_addresses(
+				config->gateway_http, config->gateway_https);
+
+			add_gateway(all, addresses, foreign);
+			return;
+		}
+}
+
 static void add_configured(const struct agentd_config *config, struct gathered *all)
 {
 	int64_t port;
 
 	add_port(all, false, RESOLVER_PORT);
 	add_port(all, true, RESOLVER_PORT);
-	for (char **at = config->gateway_http; at && *at; at++) {
-		_cleanup_free_ char *host = NULL;
-
-		if (address_split(*at, ADDRESS_PORT_REQUIRED, &host, &port) == 0 &&
-		    !str_starts(host, "127."))
-			add_port(all, false, port);
-	}
+	add_gateway(all, config->gateway_http, NULL);
+	add_https(config, all);
 	for (char **at = config->machine_port; at && *at; at++) {
 		bool udp = false;
 

@@ -27,6 +27,7 @@ static struct filter_entry *entry_of_head(const struct head *head)
 
 	entry->ns = xstrdup(head->ns);
 	entry->sources = head_sources(head);
+	entry->tls = head_has_tls(head);
 	for (size_t i = 0; i < head->n_routes; i++)
 		if (head->routes[i].listen > 0 && head->routes[i].listen <= UINT16_MAX)
 			*array_add(entry->listens, entry->n_listens) = head->routes[i].listen;

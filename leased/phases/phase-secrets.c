@@ -7,7 +7,7 @@ static const char *next_secret(const struct rollout *r)
 {
 	for (size_t i = 0; i < r->manifest->n_services; i++)
 		for (struct setting *at = NULL;
-		     (at = service_secret(&r->manifest->services[i], at));) {
+		     (at = service_any_secret(&r->manifest->services[i], at));) {
 			size_t j = 0;
 
 			while (j < r->n_secrets && !streq(r->secrets[j]->name, at->secret))

@@ -110,7 +110,7 @@ static struct route_owners *owners_of(struct claiming *claiming)
 
 static enum phase_result refuse(struct claiming *claiming, const struct route_owners *owners)
 {
-	_cleanup_(route_conflict_clear) struct route_conflict conflict = { NULL, NULL, NULL };
+	_cleanup_(route_conflict_clear) struct route_conflict conflict = { 0 };
 
 	if (route_conflict(owners, claiming->wanted, &conflict))
 		return rollout_failf(claiming->rollout, FAILURE_REFUSED,

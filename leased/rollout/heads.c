@@ -273,7 +273,7 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 	head->from = xstrdup(request->from);
 	head->why = xstrdup(request->why);
 	head->hash = manifest_hash(rollout->manifest);
-	codec_features(&manifest_schema, rollout->manifest, &needs);
+	manifest_features(rollout->manifest, &needs);
 	for (size_t i = 0; i < needs.count; i++)
 		strv_push(&head->features, xstrdup(needs.items[i].key));
 	head->release = rollout->release;

@@ -52,6 +52,12 @@ static char *command_of(enum subject_id subject, const void *request)
 		return secret_command(removal->ns, removal->name);
 	case SUBJECT_POLICY_SET:
 		return policy->policy ? xasprintf("ns policy %s", policy->policy->ns) : NULL;
+	case SUBJECT_ROUTE_PAUSE:
+		return xstrdup("route ls");
+	case SUBJECT_CERT_RENEW:
+	case SUBJECT_CERT_ROTATE:
+	case SUBJECT_ACME_SET:
+		return xstrdup("cert ls");
 	case SUBJECT_MACHINE_SET:
 		/* After a rename, the name in the request may no longer exist. */
 		return machine->name ? xstrdup("machine ls")

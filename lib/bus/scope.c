@@ -5,6 +5,7 @@
 
 #include "lib/base/str.h"
 #include "lib/model/privileges.h"
+#include "lib/model/secret.h"
 
 /* Operators may not send a request that has no row. */
 static const struct scope_row rows[SUBJECT_COUNT] = {
@@ -47,6 +48,15 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_ROUTED_ROUTES] = { SCOPE_ANY, true },
 	[SUBJECT_DNSD_APPLIED] = { SCOPE_ANY, true },
 	[SUBJECT_DNSD_RESOLVE] = { SCOPE_ANY, true },
+	[SUBJECT_ROUTE_PAUSE] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_AGENT_LEND] = { SCOPE_NAMESPACE, true },
+	[SUBJECT_CERT_CHECK] = { SCOPE_NAMESPACE, true },
+	[SUBJECT_CERT_KEEP] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_CERT_LIST] = { SCOPE_ANY, true },
+	[SUBJECT_CERT_RENEW] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_CERT_CA] = { SCOPE_ANY, false },
+	[SUBJECT_CERT_ROTATE] = { SCOPE_CLUSTER, false },
+	[SUBJECT_ACME_SET] = { SCOPE_CLUSTER, false },
 	[SUBJECT_STORE_USAGE] = { SCOPE_ANY, true },
 	[SUBJECT_STORE_CHECK] = { SCOPE_ANY, true },
 	[SUBJECT_STORE_COMPACT] = { SCOPE_CLUSTER, false },
@@ -83,7 +93,7 @@ static bool scope_has_namespace(const struct operator_record *record, const char
 
 	if (!ns)
 		return every && record->system;
-	if (streq(ns, SYSTEM_NAMESPACE))
+	if (streq(ns, SYSTEM_NAMESPACE) || streq(ns, TLS_NAMESPACE))
 		return record->system;
 	return every || strv_contains(record->namespaces, ns);
 }
@@ -101,7 +111,9 @@ static char **string_of(const struct codec_schema *schema, void *object, const c
 {
 	const struct codec_field *field = field_find(schema, key);
 
-	if (!field || (field->type != CODEC_STRING && field->type != CODEC_NAME))
+	/* The custom types of these keys are strings too. */
+	if (!field || (field->type != CODEC_STRING && field->type != CODEC_NAME &&
+		       field->type != CODEC_CUSTOM))
 		return NULL;
 	return (char **)((char *)object + field->offset);
 }

@@ -15,6 +15,7 @@
 #include "lib/model/mesh.h"
 #include "lib/model/namespace.h"
 #include "lib/model/operator.h"
+#include "lib/model/pause.h"
 #include "lib/model/plan.h"
 #include "lib/model/policy.h"
 #include "lib/model/quorum.h"
@@ -22,6 +23,7 @@
 #include "lib/model/route.h"
 #include "lib/model/secret.h"
 #include "lib/model/store.h"
+#include "lib/model/tls.h"
 #include "lib/model/volume.h"
 
 const struct subject subjects[SUBJECT_COUNT] = {

@@ -54,6 +54,7 @@ extern const struct subject subjects[SUBJECT_COUNT];
  * name of a daemon. The filter must not end in `>`: with the publish permissions that meshd grants,
  * nats-server 2.10.27 would then not route messages from a leaf node to the stream. */
 #define SECRETS_ALL "ployz.v1.secret.sealed.*.*"
+#define SECRETS_RESERVED "ployz.v1.secret.sealed._" /* prefix of those of no namespace */
 #define STATUS_ALL "ployz.v1.status.>"
 #define PAUSED_PREFIX "ployz.paused." /* see streams_pause */
 

@@ -9,14 +9,15 @@ static int lease_check(const void *object, struct failure *failure)
 {
 	const char *ns = ((const struct lease *)object)->ns;
 
-	if (name_valid(ns) || streq(ns, LEASE_CLUSTER))
+	if (name_valid(ns) || streq(ns, LEASE_CLUSTER) || streq(ns, LEASE_TLS))
 		return 0;
 	return failure_set(failure, FAILURE_INVALID, NULL, "has an invalid namespace name");
 }
 
 static const struct codec_field lease_fields[] = {
 	FIELD_KEY(struct lease, ns, "namespace", CODEC_STRING, .flags = CODEC_REQUIRED,
-		  .note = "`" LEASE_CLUSTER "`: the lease for quorum changes"),
+		  .note = "`" LEASE_CLUSTER "`: the lease for quorum changes; `" LEASE_TLS
+			  "`: for certificates"),
 	FIELD(struct lease, state, CODEC_ENUM, .flags = CODEC_REQUIRED, .names = lease_state_names),
 	FIELD(struct lease, epoch, CODEC_INT, .flags = CODEC_REQUIRED, .max = EPOCH_MAX,
 	      .note = "incremented whenever the holder changes"),

@@ -12,6 +12,8 @@ extern const char *const lease_state_names[];
 
 /* The key of the lease for quorum changes; no namespace can have this name. */
 #define LEASE_CLUSTER "_cluster"
+/* The key of the lease under which certd obtains certificates. */
+#define LEASE_TLS "_tls"
 
 /* The value of key <ns> in PLOYZ_LEASES. */
 struct lease {

@@ -79,6 +79,11 @@ static bool remap(const struct lineage *lineage, const char *service, struct rou
 		else
 			strv_push_unique(omitted,
 					 xasprintf("host %s of service %s", *host, service));
+	/* The operator's own certificate names the hosts of the source. */
+	if (route->http && route->http->options.tls.secret) {
+		route_tls_custom.free(&route->http->options.tls);
+		route->http->options.tls.mode = TLS_AUTO;
+	}
 	return route->http && route->http->hosts;
 }
 

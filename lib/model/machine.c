@@ -62,6 +62,7 @@ static const struct codec_field machine_facts_fields[] = {
 	FIELD(struct machine_facts, memory, CODEC_SIZE, .flags = CODEC_OMIT),
 	FIELD(struct machine_facts, agentd_key, CODEC_STRING,
 	      .note = "public key of agentd, to which secrets are sealed"),
+	FIELD(struct machine_facts, certd_key, CODEC_STRING, .note = "the same for its certd"),
 	FIELD(struct machine_facts, operator_key, CODEC_STRING,
 	      .note = "public key used to seal secrets for the machine's operators"),
 	FIELD_KEY(struct machine_facts, operator_, "operator", CODEC_NAME,

@@ -48,6 +48,7 @@ struct machine_facts {
 	int64_t cpus;	  /* total */
 	uint64_t memory;  /* total, bytes */
 	char *agentd_key; /* public key to which secrets are sealed for this machine's agentd */
+	char *certd_key;  /* the same for its certd */
 	/* Public key to which secrets are sealed for this machine's operators. */
 	char *operator_key;
 	char *operator_;    /* the operator that the machine's operator.conf names, or NULL */

@@ -27,6 +27,7 @@ struct check {
 	size_t n_errors;
 	struct map owners;   /* route or host port key → path of the first field that uses it */
 	struct map services; /* name → service */
+	struct map hosts;    /* host → its first http route, or its first one with `tls` */
 };
 
 static void _printf_(3, 4) refuse(struct check *c, char *path, const char *format, ...)
@@ -111,6 +112,30 @@ static bool check_key(struct check *c, const struct service *s, size_t i, const 
 	return false;
 }
 
+/* The routes of one host may leave out `tls`, but those that have it must agree. */
+static void check_options(struct check *c, const struct service *s, size_t i, const char *host)
+{
+	const struct http_route *http = s->routes[i].http;
+	const struct http_route *first = map_get(&c->hosts, host);
+	const char *key = NULL;
+	_cleanup_free_ char *error = route_options_error(&http->options, host, http->path, &key);
+
+	if (error && (host == http->hosts[0] || streq(host, ROUTE_DEFAULT_HOST)))
+		refuse(c, AT(s, "routes[%zu].http.%s", i, key), "%s", error);
+	if (first && (first->options.tls.mode == TLS_PASSTHROUGH ||
+		      http->options.tls.mode == TLS_PASSTHROUGH))
+		refuse(c, AT(s, "routes[%zu].http", i),
+		       "host %s has `tls: passthrough`, and so can have only one route", host);
+	else if (first && first->options.tls.mode && http->options.tls.mode &&
+		 !route_options_agree(&first->options, &http->options))
+		refuse(c, AT(s, "routes[%zu].http.tls", i),
+		       "another route of host %s has different `tls`, `plain` or `hsts`; they "
+		       "apply to the whole host, so write them once",
+		       host);
+	if (!first || !first->options.tls.mode)
+		map_put(&c->hosts, host, (void *)http);
+}
+
 static void check_http_route(struct check *c, const struct service *s, size_t i)
 {
 	const struct http_route *http = s->routes[i].http;
@@ -125,10 +150,13 @@ static void check_http_route(struct check *c, const struct service *s, size_t i)
 		       "`strip` can remove at most %d segments, but '%s' has %d; shorten the path "
 		       "or omit `strip`",
 		       MANIFEST_MAX_STRIP, http->path, segments);
-	for (size_t j = 0; http->hosts[j]; j++) {
+	if (!strv_count(http->hosts))
+		refuse(c, AT(s, "routes[%zu].http.hosts", i), "must not be empty");
+	for (size_t j = 0; http->hosts && http->hosts[j]; j++) {
 		_cleanup_free_ char *what = route_key_http(http->hosts[j], http->path);
 
-		if (!hostname_valid(http->hosts[j]))
+		check_options(c, s, i, http->hosts[j]);
+		if (!hostname_valid(http->hosts[j]) && !streq(http->hosts[j], ROUTE_DEFAULT_HOST))
 			refuse(c, AT(s, "routes[%zu].http.hosts[%zu]", i, j),
 			       "'%s' is not a host name; use only a-z, 0-9, - and dots",
 			       http->hosts[j]);
@@ -472,7 +500,7 @@ static void check_secrets(struct check *c)
 	for (size_t i = 0; i < c->manifest->n_services; i++) {
 		const struct service *s = &c->manifest->services[i];
 
-		for (struct setting *at = NULL; (at = service_secret(s, at));)
+		for (struct setting *at = NULL; (at = service_any_secret(s, at));)
 			map_put(&names, at->secret, at);
 	}
 	if (names.count > MANIFEST_MAX_SECRETS)
@@ -585,6 +613,7 @@ void manifest_check(const struct manifest *manifest, manifest_report *report, vo
 	for (size_t i = 0; i < manifest->n_volumes; i++)
 		check_volume(&c, &manifest->volumes[i]);
 	map_clear(&c.owners, free);
+	map_clear(&c.hosts, NULL);
 	map_clear(&c.services, NULL);
 }
 
@@ -600,4 +629,5 @@ void manifest_check_service(const struct manifest *manifest, manifest_report *re
 	for (size_t i = 0; i < manifest->n_volumes; i++)
 		check_volume(&c, &manifest->volumes[i]);
 	map_clear(&c.owners, free);
+	map_clear(&c.hosts, NULL);
 }

@@ -120,6 +120,17 @@ static void on_broken_rule(const char *path, const char *message, void *userdata
 	report(c, at, path, message, NULL);
 }
 
+static void name_default_routes(struct manifest *manifest)
+{
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (size_t j = 0; j < manifest->services[i].n_routes; j++) {
+			struct http_route *http = manifest->services[i].routes[j].http;
+
+			if (http && !http->hosts)
+				strv_push(&http->hosts, xstrdup(ROUTE_DEFAULT_HOST));
+		}
+}
+
 int manifest_parse(const char *name, const char *text, size_t size, struct manifest **ret,
 		   char ***ret_errors)
 {
@@ -147,8 +158,10 @@ int manifest_parse(const char *name, const char *text, size_t size, struct manif
 	manifest = xmalloc(sizeof(*manifest));
 	if (codec_decode_all(&manifest_schema, document_root(document), ERRORS_MAX, on_decode_error,
 			     &c, manifest) < ERRORS_MAX &&
-	    !c.skip_rules)
+	    !c.skip_rules) {
+		name_default_routes(manifest);
 		manifest_check(manifest, on_broken_rule, &c);
+	}
 	*ret_errors = c.errors;
 	if (c.errors)
 		return -EINVAL;

@@ -200,11 +200,13 @@ const struct codec_schema publish_schema = SCHEMA(publish);
 static const struct codec_field http_route_fields[] = {
 	FIELD(struct http_route, port, CODEC_NAME, .flags = CODEC_REQUIRED,
 	      .note = "name of one of the service's ports"),
-	FIELD(struct http_route, hosts, CODEC_STRV, .flags = CODEC_REQUIRED),
+	FIELD(struct http_route, hosts, CODEC_STRV, .flags = CODEC_KEEP_EMPTY,
+	      .note = "* is the default route"),
 	FIELD(struct http_route, path, CODEC_STRING, .text = "/",
 	      .note = "path prefix; /api matches /api and /api/..."),
 	FIELD(struct http_route, strip, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "remove the matched prefix from requests"),
+	ROUTE_OPTION_FIELDS(struct http_route, options.),
 	FIELD_END,
 };
 static const struct codec_schema http_route_schema = SCHEMA(http_route);
@@ -214,6 +216,8 @@ static const struct codec_field tcp_route_fields[] = {
 	      .note = "name of one of the service's ports"),
 	FIELD(struct tcp_route, listen, CODEC_INT, PORT_NUMBER,
 	      .note = "port number on the gateway"),
+	FIELD(struct tcp_route, proxy_protocol, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .feature = FEATURE_TLS),
 	FIELD_END,
 };
 static const struct codec_schema tcp_route_schema = SCHEMA(tcp_route);

@@ -2,6 +2,7 @@
 #ifndef PLOYZ_MODEL_MANIFEST_H
 #define PLOYZ_MODEL_MANIFEST_H
 
+#include "lib/model/route-options.h"
 #include "lib/model/setting.h"
 #include "lib/model/ulimit.h"
 
@@ -34,13 +35,16 @@ struct publish {
 
 struct http_route {
 	char *port;   /* a key of `ports` */
-	char **hosts; /* at least one */
+	char **hosts; /* at least one; manifest_parse() gives ROUTE_DEFAULT_HOST to a route without
+		       */
 	char *path;   /* a prefix: `/api` matches /api and /api/… */
 	bool strip;
+	struct route_options options;
 };
 struct tcp_route {
 	char *port;
 	int64_t listen;
+	bool proxy_protocol;
 };
 struct route_spec { /* exactly one member is set */
 	struct http_route *http;
@@ -229,6 +233,13 @@ void reach_copy(void *to, const void *from);
 /* Iterates over the secrets in `env` and `files`. Pass NULL to get the first one. Returns a
  * borrowed pointer, or NULL at the end. */
 struct setting *service_secret(const struct service *service, const struct setting *last);
+/* Like service_secret(), for the secrets of the service's routes, which only gateways get. */
+struct setting *service_route_secret(const struct service *service, const struct setting *last);
+/* Like service_secret(), for the secrets of both kinds. */
+struct setting *service_any_secret(const struct service *service, const struct setting *last);
+bool manifest_has_route_secrets(const struct manifest *manifest);
+/* Like codec_features(), and includes the features that a value needs. */
+void manifest_features(const struct manifest *manifest, struct pairs *needs);
 /* Fills `ret` with the service's readiness probe; its pointers are borrowed. The default is a TCP
  * probe of the first TCP port, or an uptime of READY_RUNNING_USEC if there is no such port. */
 void service_ready(const struct service *service, struct ready *ret);

@@ -51,6 +51,8 @@ static const struct codec_field head_route_fields[] = {
 	      .note = "only for http routes"),
 	FIELD(struct head_route, listen, CODEC_INT, .flags = CODEC_OMIT, .max = 65535,
 	      .note = "only for tcp routes"),
+	FIELD(struct head_route, options, CODEC_STRUCT, .flags = CODEC_OMIT,
+	      .schema = &route_options_schema),
 	FIELD_END,
 };
 static const struct codec_schema head_route_schema = {
@@ -271,6 +273,14 @@ const struct head_route *head_route(const struct head *head, const char *key)
 	return NULL;
 }
 
+bool head_has_tls(const struct head *head)
+{
+	for (size_t i = 0; i < head->n_routes; i++)
+		if (head->routes[i].options.tls.mode)
+			return true;
+	return false;
+}
+
 bool head_may_serve(const struct head *head, const struct watermark *applied)
 {
 	return head->generation != applied->generation || applied->facts >= head->facts;
@@ -288,6 +298,7 @@ static void take_http(struct head *head, const struct service *service,
 		route->host = xstrdup(*host);
 		route->path = xstrdup(http->path);
 		route->strip = http->strip;
+		codec_copy_into(&route_options_schema, &route->options, &http->options);
 	}
 }
 
@@ -299,6 +310,7 @@ static void take_tcp(struct head *head, const struct service *service, const str
 	route->service = xstrdup(service->name);
 	route->port = xstrdup(tcp->port);
 	route->listen = tcp->listen;
+	route->options.proxy_protocol = tcp->proxy_protocol;
 }
 
 void head_take_routes(struct head *head, const struct manifest *manifest)

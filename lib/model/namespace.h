@@ -35,6 +35,7 @@ struct head_route {
 	char *path; /* only for http routes */
 	bool strip;
 	int64_t listen; /* only for tcp routes */
+	struct route_options options;
 };
 /* The location of a volume's data. An exclusive volume has one such record; a shared volume has one
  * per machine. The record is kept even after the service that mounts the volume is removed. */
@@ -142,6 +143,8 @@ const struct head_volume *head_volume_at(const struct head *head, size_t index);
 const struct head_volume *head_volume(const struct head *head, const char *name,
 				      const char *machine);
 const struct head_route *head_route(const struct head *head, const char *key);
+/* Whether a route of the head needs the gateways' HTTPS port. */
+bool head_has_tls(const struct head *head);
 /* Whether a reader at watermark `applied` may serve this head. Heads and facts are in separate
  * streams with no common order, so a head served before its facts would refer to instances that do
  * not yet appear ready. Sequences of different generations are not compared. */

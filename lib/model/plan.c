@@ -82,6 +82,7 @@ static const struct codec_field probe_fields[] = {
 	FIELD_LIST(struct probe, images, n_images, CODEC_LIST, &image_seen_schema),
 	FIELD(struct probe, gateway_http, CODEC_STRV,
 	      .note = "address:port on which the gateway listens for HTTP"),
+	FIELD(struct probe, gateway_https, CODEC_STRV, .note = "the same for HTTPS"),
 	FIELD(struct probe, gateway_address, CODEC_STRING,
 	      .note = "address on which the gateway listens for tcp routes"),
 	FIELD(struct probe, features, CODEC_STRV, .note = "features that the machine supports"),
@@ -217,7 +218,7 @@ static const struct codec_field plan_refusal_fields[] = {
 	FIELD(struct plan_refusal, hint, CODEC_STRING),
 	FIELD_END,
 };
-static const struct codec_schema plan_refusal_schema = {
+const struct codec_schema plan_refusal_schema = {
 	.name = "plan_refusal",
 	.size = sizeof(struct plan_refusal),
 	.fields = plan_refusal_fields,

@@ -55,6 +55,7 @@ struct probe {
 	struct image_seen *images; /* one for each requested image */
 	size_t n_images;
 	char **gateway_http;   /* ADDRESS:PORT on which the gateway listens for HTTP */
+	char **gateway_https;  /* the same for HTTPS, while a route needs it */
 	char *gateway_address; /* listening address for tcp routes; `*`: all addresses */
 	char **features;
 	struct obstacle *obstacles;
@@ -158,6 +159,7 @@ struct plan_refusal {
 	char *message;
 	char *hint;
 };
+DEFINE_MODEL(plan_refusal);
 DEFINE_MODEL(plan);
 /* What a deploy of the committed revision moves; exactly one of `service`, `from` and `spread` is
  * set. All other slots are kept as they are. */

@@ -208,6 +208,9 @@ static char *describe(const struct search *search, const struct owned *owned, ex
 			      : xasprintf("belongs to namespace %s", owned->ns);
 	const char *ns = search->wanted->ns;
 
+	if (!by)
+		return xasprintf("host %s %s, and only its owner may route this path",
+				 search->route->host, owner);
 	if (by == by_key)
 		return xasprintf("it %s", owner);
 	if (by == by_host)
@@ -267,11 +270,17 @@ bool route_conflict_of(const struct route_owners *owners, const struct head *wan
 		found = excluding(owners, &search, route->host, by = by_host);
 	if (!found && route->host)
 		found = excluding_above(owners, &search, by = by_wildcard);
+	if (!found && search.other_host && !own_is_first(&search, search.other_host) &&
+	    route_path_is_challenge(route->path)) {
+		found = search.other_host;
+		by = NULL;
+	}
 	if (found && ret)
 		*ret = (struct route_conflict){
 			.key = xstrdup(route->key),
 			.ns = xstrdup(found->ns),
 			.reason = describe(&search, found, by),
+			.reserved = !by,
 		};
 	return found != NULL;
 }

@@ -195,6 +195,11 @@ static const struct codec_field route_view_fields[] = {
 	FIELD(struct route_view, strip, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_LIST(struct route_view, servers, n_servers, CODEC_LIST, &route_server_schema),
 	FIELD(struct route_view, error, CODEC_STRING, .note = "why the route is not served"),
+	FIELD(struct route_view, tls, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct route_view, serial, CODEC_STRING, .note = "of the certificate in use"),
+	FIELD(struct route_view, lacks, CODEC_STRING,
+	      .note = "what the gateway still needs for HTTPS or `auth`"),
+	FIELD(struct route_view, paused, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 static const struct codec_schema route_view_schema = SCHEMA(route_view);

@@ -62,9 +62,10 @@ struct route_owners *route_owners_new(const struct route_known *known);
 void route_owners_free(struct route_owners *owners);
 DEFINE_CLEANUP(struct route_owners, route_owners_free);
 struct route_conflict {
-	char *key;    /* key of the requested route */
-	char *ns;     /* namespace of the owner */
-	char *reason; /* `host a.example belongs to namespace blog, which …` */
+	char *key;     /* key of the requested route */
+	char *ns;      /* namespace of the owner */
+	char *reason;  /* `host a.example belongs to namespace blog, which …` */
+	bool reserved; /* no grant can permit the route */
 };
 /* Returns true if `wanted` may not have this route because another namespace owns the key, the host
  * or a wildcard covering the host, and has not granted it. Only the namespace, routes and grants of
@@ -125,7 +126,11 @@ struct route_view {
 	bool strip;
 	struct route_server *servers;
 	size_t n_servers;
-	char *error; /* why the route is not served, or NULL */
+	char *error;  /* why the route is not served, or NULL */
+	bool tls;     /* its host has TLS */
+	char *serial; /* of the certificate that HAProxy has for the host, or NULL */
+	char *lacks;  /* what the gateway still needs for HTTPS or `auth`, or NULL */
+	bool paused;
 };
 struct route_list {
 	struct watermark applied;

@@ -4,8 +4,10 @@
 #include "lib/base/str.h"
 
 #define NAME(type) FIELD(type, name, CODEC_CUSTOM, .flags = CODEC_REQUIRED, .custom = &name_custom)
-#define NAMES(type) \
-	FIELD_KEY(type, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED), NAME(type)
+#define NAMES(type)                                                             \
+	FIELD_KEY(type, ns, "namespace", CODEC_CUSTOM, .flags = CODEC_REQUIRED, \
+		  .custom = &namespace_custom),                                 \
+		NAME(type)
 #define SEALED_TEXT_MAX (SECRET_VALUE_MAX / 3 * 4 + 64) /* base64, with nonce and tag */
 /* A version may skip numbers: those that a recovery has lost, or those of a branch's source. With
  * this limit, using up the numbers takes more than 10^13 requests. */
@@ -44,6 +46,24 @@ static void name_free(void *at)
 static const struct codec_custom name_custom = {
 	.type = "name or \"" REGISTRY_SECRET "HOST\"",
 	.decode = name_decode,
+	.encode = name_encode,
+	.copy = name_copy,
+	.free = name_free,
+};
+
+static int namespace_decode(const struct codec_value *value, void *at)
+{
+	char **ns = at;
+	int r = codec_string(value, ns);
+
+	if (r < 0 || name_valid(*ns) || streq(*ns, TLS_NAMESPACE))
+		return r;
+	return codec_refuse(value, "use a-z, 0-9 and -", "'%.64s' is not a valid name", *ns);
+}
+
+static const struct codec_custom namespace_custom = {
+	.type = "name or \"" TLS_NAMESPACE "\"",
+	.decode = namespace_decode,
 	.encode = name_encode,
 	.copy = name_copy,
 	.free = name_free,
@@ -185,6 +205,8 @@ char *secret_set_command(const char *ns, const char *name)
 {
 	const char *host = registry_host(name);
 
+	if (streq(ns, TLS_NAMESPACE))
+		return xstrdup("ployzctl cert rotate");
 	return host ? xasprintf("ployzctl registry login %s/%s", ns, host)
 		    : xasprintf("ployzctl secret set %s/%s", ns, name);
 }
@@ -194,7 +216,8 @@ int64_t secret_pinned(const struct manifest *manifest, const char *name)
 	int64_t highest = 0;
 
 	for (size_t i = 0; i < manifest->n_services; i++)
-		for (struct setting *at = NULL; (at = service_secret(&manifest->services[i], at));)
+		for (struct setting *at = NULL;
+		     (at = service_any_secret(&manifest->services[i], at));)
 			if (streq(at->secret, name))
 				highest = MAX2(highest, at->version);
 	return highest;
@@ -210,7 +233,7 @@ int secret_choose(struct manifest *manifest, const char *name, const struct secr
 	for (size_t i = 0; i < manifest->n_services; i++) {
 		const struct service *service = &manifest->services[i];
 
-		for (struct setting *at = NULL; (at = service_secret(service, at));) {
+		for (struct setting *at = NULL; (at = service_any_secret(service, at));) {
 			if (!streq(at->secret, name))
 				continue;
 			if (!last)

@@ -9,6 +9,11 @@
 #define SECRET_VERSIONS_MAX 16		   /* beyond this, the oldest version is dropped */
 #define SECRET_ENTRY_MAX (4 * 1024 * 1024) /* bytes; the payload limit of the bus is 8 MB */
 
+/* The secret TLS_NAMESPACE/TLS_KEY is the gateway key, to which certd seals its entries. No
+ * manifest can have this namespace. */
+#define TLS_NAMESPACE "_tls"
+#define TLS_KEY "key"
+
 /* A recipient that can decrypt one version of a secret. */
 struct recipient {
 	char *to;	  /* a machine's id, or `operator.<machine>`; see recipient_operator */

@@ -1,4 +1,4 @@
-/* Projection: the last entry of each wanted subject of PLOYZ_INTENT and PLOYZ_FACTS. Entries that
+/* Projection: the last entry of each wanted subject in the streams of the log. Entries that
  * arrive before a stream is live are buffered and delivered together, so that the reader sees
  * either the old view or the new one. */
 #include "lib/store/projection.h"
@@ -30,7 +30,7 @@ struct pending {
 	char *data; /* NULL: the subject has no entry */
 };
 
-/* State of one of the two followed streams. */
+/* State of one of the followed streams. */
 struct part {
 	struct projection *projection;
 	const char *stream;
@@ -57,8 +57,9 @@ struct projection {
 	char *machine;
 	const struct projection_ops *ops;
 	void *userdata;
-	struct part parts[2];
+	struct part parts[3];
 	struct watermark applied, expected;
+	int64_t secrets_applied, secrets_expected;
 	int64_t served_generation;
 	uint64_t stale_since; /* CLOCK_REALTIME; 0: live */
 	bool stale_reported;
@@ -584,8 +585,12 @@ struct projection *projection_new(struct bus *bus, const struct projection_optio
 				     .served = options->served.facts,
 				     .applied = &p->applied.facts,
 				     .expected = &p->expected.facts };
+	p->parts[2] = (struct part){ .stream = STREAM_SECRETS,
+				     .applied = &p->secrets_applied,
+				     .expected = &p->secrets_expected };
 	part_start(p, &p->parts[0], options->intent, seen);
 	part_start(p, &p->parts[1], options->facts, seen);
+	part_start(p, &p->parts[2], options->secrets, seen);
 	return p;
 }
 
@@ -684,7 +689,7 @@ const char *projection_stale_reason(const struct projection *p)
 
 json_t *projection_status(const struct projection *p)
 {
-	size_t count = p->parts[0].items.count + p->parts[1].items.count;
+	size_t count = p->parts[0].items.count + p->parts[1].items.count + p->parts[2].items.count;
 	json_t *json = json_pack("{s:I, s:o}", "subjects", (json_int_t)count, "applied",
 				 codec_encode(&watermark_schema, &p->applied));
 

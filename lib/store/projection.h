@@ -1,4 +1,4 @@
-/* Projection: tracks the last entry of each selected subject in PLOYZ_INTENT and PLOYZ_FACTS. If
+/* Projection: tracks the last entry of each selected subject in the streams of the log. If
  * the store is unreachable at start-up, the machine's local mirrors are used. The reader must copy
  * any entry data that it wants to keep. */
 #ifndef PLOYZ_PROJECTION_H
@@ -28,6 +28,7 @@ struct projection_options {
 	const char *machine;	   /* domain of the local mirrors */
 	const char *const *intent; /* NULL-terminated filters of PLOYZ_INTENT; NULL: not followed */
 	const char *const *facts;  /* filters of PLOYZ_FACTS, in the same form */
+	const char *const *secrets; /* filters of PLOYZ_SECRETS, which the watermark omits */
 	/* Watermark of a saved view that is already being served, or all 0. A mirror that is behind
 	 * this watermark is not used. */
 	struct watermark served;

@@ -9,6 +9,7 @@
  *   lease       leases: observed, held, broken
  *   projection  the last entry of every subject, kept fresh from the store
  *   view        the last decodable entry of every subject, decoded
+ *   claims      which routes of a view are served, and which hosts have TLS
  *   waiters     requests that wait for a watermark
  *   observation the machines that this one cannot reach */
 #ifndef PLOYZ_STORE_STORE_H

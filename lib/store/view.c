@@ -5,6 +5,7 @@
 
 #include "lib/base/str.h"
 #include "lib/model/instance.h"
+#include "lib/model/pause.h"
 #include "lib/model/policy.h"
 #include "lib/model/route.h"
 
@@ -28,6 +29,8 @@ static const struct kind kinds[] = {
 	  offsetof(struct region, name) },
 	{ SUBJECT_POLICY, &policy_schema, offsetof(struct view, policies),
 	  offsetof(struct policy, ns) },
+	{ SUBJECT_PAUSE, &route_pause_schema, offsetof(struct view, pauses),
+	  offsetof(struct route_pause, ns) },
 };
 
 /* A parsed subject. */

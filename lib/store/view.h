@@ -42,6 +42,7 @@ struct view {
 	struct map members;  /* by machine: struct member */
 	struct map regions;  /* by name: struct region */
 	struct map policies; /* by namespace: struct policy */
+	struct map pauses;   /* by namespace: struct route_pause */
 	struct map facts;    /* by `MACHINE.NAMESPACE`: struct instances */
 	struct map errors;   /* by subject: `entry N on SUBJECT: REASON` if its last entry is bad */
 	view_change_fn on_change; /* may be NULL */

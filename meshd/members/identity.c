@@ -42,7 +42,7 @@ static void credential_clear(struct credential *credential)
 
 static bool opens_secrets(const char *user)
 {
-	return streq(user, "agentd") || streq(user, USER_OPERATOR);
+	return streq(user, "agentd") || streq(user, "certd") || streq(user, USER_OPERATOR);
 }
 
 static bool plain(const char *s)
@@ -179,6 +179,7 @@ int identity_publish(const char *directory, const struct identity *identity)
 
 static const struct config_row public_rows[] = {
 	{ "agentd", CONFIG_STRING, offsetof(struct public_keys, agentd), NULL, NULL, NULL, 0, 0 },
+	{ "certd", CONFIG_STRING, offsetof(struct public_keys, certd), NULL, NULL, NULL, 0, 0 },
 	{ USER_OPERATOR, CONFIG_STRING, offsetof(struct public_keys, operator_), NULL, NULL, NULL,
 	  0, 0 },
 	{ "bus", CONFIG_STRING, offsetof(struct public_keys, bus), NULL, NULL, NULL, 0, 0 },

@@ -36,7 +36,7 @@ struct plan_machine {
 	const char *arch;
 	const char *version;
 	char *const *features;
-	const char *agentd_key, *operator_key;
+	const char *agentd_key, *certd_key, *operator_key;
 	/* The operator in operator.conf and its public key, or NULL. */
 	const char *operator_, *signing_key;
 	bool own_operator; /* that key was generated on this machine */
@@ -86,8 +86,8 @@ char *identity_admin_password(const char *directory);
 /* The file to which --prepare writes the public keys for secrets and for the local bus. */
 #define PUBLIC_KEYS "public-keys"
 struct public_keys {
-	char *agentd, *operator_, *bus; /* NULL if unknown; the reason was logged */
-	char *signer, *signing;		/* name and key of the operator in operator.conf, or NULL */
+	char *agentd, *certd, *operator_, *bus; /* NULL if unknown; the reason was logged */
+	char *signer, *signing; /* name and key of the operator in operator.conf, or NULL */
 };
 /* Writes that file again, after operator.conf has changed. Returns 0, or a negative errno after
  * logging the reason. */

@@ -197,6 +197,7 @@ struct machine_facts *plan_facts(const struct machine_facts *actual,
 	set_list(&wanted->features, machine->features, "features", &why);
 	set_text(&wanted->arch, machine->arch, "architecture", &why);
 	set_key(&wanted->agentd_key, machine->agentd_key, "agentd", &why);
+	set_key(&wanted->certd_key, machine->certd_key, "certd", &why);
 	set_key(&wanted->operator_key, machine->operator_key, "operators", &why);
 	if (!streq(wanted->operator_, machine->operator_) ||
 	    !streq(wanted->signing_key, machine->signing_key) ||

@@ -117,6 +117,7 @@ static struct plan_machine describe(const struct meshd *meshd, const char *subne
 		.version = PLOYZ_VERSION,
 		.features = features_supported,
 		.agentd_key = meshd->keys.agentd,
+		.certd_key = meshd->keys.certd,
 		.operator_key = meshd->keys.operator_,
 		.public_key = meshd->mesh ? meshd->mesh->public_key : NULL,
 		.overlay = meshd->mesh ? meshd->mesh->overlay : NULL,

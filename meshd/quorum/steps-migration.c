@@ -91,7 +91,8 @@ static enum step_result judge_idle(struct change *change)
 	for (struct map_item *i = NULL; (i = map_next(leases, i));) {
 		const struct lease_seen *seen = i->value;
 
-		if (seen == own || seen->lease->state != LEASE_HELD)
+		/* certd repeats its writes in the new generation. */
+		if (seen == own || seen->lease->state != LEASE_HELD || streq(i->key, LEASE_TLS))
 			continue;
 		hint = xasprintf("repeat the command when the deploy has finished, or run "
 				 "`ployzctl lease break %s`",

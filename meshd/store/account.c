@@ -81,7 +81,8 @@ static char *namespace_of(const struct account *account, const char *subject)
 {
 	const char *key_prefix = "$KV." BUCKET_LEASES ".";
 
-	if (streq(subject, "$KV." BUCKET_LEASES "." LEASE_CLUSTER))
+	/* Reserved names begin with an underscore. */
+	if (str_starts(subject, "$KV." BUCKET_LEASES "._") || str_starts(subject, SECRETS_RESERVED))
 		return NULL;
 	if (str_starts(subject, key_prefix))
 		return xstrdup(subject + strlen(key_prefix));

@@ -54,6 +54,7 @@ static char *record_of(const char *subject)
 		enum subject_id subject;
 		const char *kind;
 	} kinds[] = {
+		{ SUBJECT_TLS_ENTRY, "TLS entry" }, { SUBJECT_PAUSE, "pause of" },
 		{ SUBJECT_NAMESPACE, "namespace" }, { SUBJECT_SECRET, "secret" },
 		{ SUBJECT_POLICY, "policy of" },    { SUBJECT_MEMBER, "machine" },
 		{ SUBJECT_OPERATOR, "operator" },   { SUBJECT_REGION, "region" },

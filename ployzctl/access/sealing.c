@@ -23,6 +23,8 @@ static void on_entry(const struct stream_entry *entry, _unused_ void *userdata)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	void *secret = NULL;
 
+	if (str_starts(entry->subject, SECRETS_RESERVED)) /* certd's */
+		return;
 	if (codec_parse(&secret_schema, entry->data, entry->size, CODEC_LENIENT, &secret,
 			&failure) < 0)
 		session_refuse(
@@ -224,7 +226,7 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 	for (size_t i = 0; i < sharing->manifest->n_services; i++) {
 		const struct service *service = &sharing->manifest->services[i];
 
-		for (struct setting *at = NULL; (at = service_secret(service, at));) {
+		for (struct setting *at = NULL; (at = service_any_secret(service, at));) {
 			_cleanup_free_ char *version =
 				xasprintf("%s %lld", at->secret, (long long)at->version);
 
@@ -247,7 +249,7 @@ static void on_secrets(struct secret **secrets, size_t count, void *userdata)
 	for (size_t i = 0; i < sharing->manifest->n_services; i++) {
 		const struct service *service = &sharing->manifest->services[i];
 
-		for (struct setting *at = NULL; (at = service_secret(service, at));)
+		for (struct setting *at = NULL; (at = service_any_secret(service, at));)
 			if (secret_choose(sharing->manifest, at->secret, find(sharing, at->secret),
 					  &failure) < 0) {
 				session_fail(sharing->ctl, &failure);
@@ -263,7 +265,7 @@ static void on_secrets(struct secret **secrets, size_t count, void *userdata)
 static bool has_secrets(const struct manifest *manifest)
 {
 	for (size_t i = 0; i < manifest->n_services; i++)
-		if (service_secret(&manifest->services[i], NULL))
+		if (service_any_secret(&manifest->services[i], NULL))
 			return true;
 	return false;
 }

@@ -43,7 +43,8 @@ static struct setting **references(const struct manifest *manifest, const char *
 
 	*ret_count = 0;
 	for (size_t i = 0; i < manifest->n_services; i++)
-		for (struct setting *at = NULL; (at = service_secret(&manifest->services[i], at));)
+		for (struct setting *at = NULL;
+		     (at = service_any_secret(&manifest->services[i], at));)
 			if (streq(at->secret, name) && at->version == version)
 				*array_add(list, *ret_count) = at;
 	return list;
@@ -102,7 +103,8 @@ static void keep_secret(const struct secret *own, struct manifest *manifest)
 	terminal_line(stderr, "secret %s/%s exists, and is used instead of the source's", own->ns,
 		      own->name);
 	for (size_t i = 0; i < manifest->n_services; i++)
-		for (struct setting *at = NULL; (at = service_secret(&manifest->services[i], at));)
+		for (struct setting *at = NULL;
+		     (at = service_any_secret(&manifest->services[i], at));)
 			if (streq(at->secret, own->name))
 				at->version = own->versions[own->n_versions - 1].version;
 }
@@ -120,7 +122,7 @@ static int check_references(const struct reading *all, const char *source,
 {
 	for (size_t i = 0; i < manifest->n_services; i++)
 		for (struct setting *at = NULL;
-		     (at = service_secret(&manifest->services[i], at));) {
+		     (at = service_any_secret(&manifest->services[i], at));) {
 			const struct secret *secret = find(all, source, at->secret);
 
 			if (!secret || !secret_version(secret, at->version))

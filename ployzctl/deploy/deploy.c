@@ -63,14 +63,34 @@ static bool confirmed(const struct deploy_task *task, const struct plan *plan, i
 	return session_confirm(!plan->removes_all || task->options->yes, question, what, ret_code);
 }
 
-static void on_ended(int exit_code, _unused_ const struct deploy *record, void *userdata)
+static void end(struct deploy_task *task, int exit_code)
 {
-	struct deploy_task *task = userdata;
-
 	if (task->ended)
 		task->ended(task, exit_code);
 	else
 		session_end(task->ctl, exit_code);
+}
+
+/* The revision is committed, so every failure is reported like a route that is not served. */
+static void on_obtained(int exit_code, void *userdata)
+{
+	struct deploy_task *task = userdata;
+
+	end(task, task->exit_code ? task->exit_code : exit_code ? EXIT_NO : EXIT_DONE);
+}
+
+static void on_ended(int exit_code, const struct deploy *record, void *userdata)
+{
+	struct deploy_task *task = userdata;
+
+	task->exit_code = exit_code;
+	if (record && (record->phase == DEPLOY_DONE || record->phase == DEPLOY_CLEANUP_PENDING) &&
+	    !task->relocation && tls_is_needed(task->manifest))
+		obtain_certificates(task->ctl, SUBJECT_CERT_RENEW,
+				    &(struct cert_request){ .ns = task->manifest->ns }, on_obtained,
+				    task);
+	else
+		end(task, exit_code);
 }
 
 static void submit(void *userdata)
@@ -111,9 +131,32 @@ static void submit(void *userdata)
 	task->follow = follow_new(task->ctl, &options, on_ended, task);
 }
 
+static void on_kept(const struct failure *failure, _unused_ const void *answer, void *userdata)
+{
+	struct deploy_task *task = userdata;
+	/* The gateways usually still have the secrets of a stored revision. */
+	const bool needed = task->subject == SUBJECT_DEPLOY || task->subject == SUBJECT_BRANCH;
+	const int code = failure ? session_report(failure) : EXIT_DONE;
+
+	if (failure && needed)
+		end(task, code == EXIT_NO_QUORUM ? code : EXIT_FAILED);
+	else
+		submit(task);
+}
+
+static void keep_secrets(void *userdata)
+{
+	struct deploy_task *task = userdata;
+
+	if (!task->relocation && manifest_has_route_secrets(task->manifest))
+		lend_secrets(task->ctl, SUBJECT_CERT_KEEP, task->manifest, on_kept, task);
+	else
+		submit(task);
+}
+
 void deploy_task_submit(struct deploy_task *task, const struct plan *plan)
 {
-	secrets_share_logins(task->ctl, task->manifest, plan, submit, task);
+	secrets_share_logins(task->ctl, task->manifest, plan, keep_secrets, task);
 }
 
 static void on_planned(const struct plan *plan, void *userdata)

@@ -1,11 +1,12 @@
 /* The verbs `plan`, `deploy`, `diff`, `ns` and `image`: they change what a namespace runs, and show
  * its deploys and revisions.
  *
- * It may use ployzctl/, access/ and lib/. */
+ * It may use ployzctl/, access/, gateway/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DEPLOY_H
 #define PLOYZ_PLOYZCTL_DEPLOY_H
 
 #include "ployzctl/access/access.h"
+#include "ployzctl/gateway/gateway.h"
 #include "ployzctl/ployzctl.h"
 
 /* --- manifest-file.c */
@@ -253,6 +254,7 @@ struct deploy_task {
 	int64_t sequence; /* from the plan */
 	char deploy[16];  /* its id, once it is submitted */
 	struct follow *follow;
+	int exit_code; /* of the deploy itself, while its certificates are being obtained */
 };
 /* Starts the task in an open session. The session ends when the deploy ends. */
 void deploy_task_start(struct deploy_task *task);

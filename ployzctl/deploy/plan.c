@@ -7,6 +7,7 @@ struct planning {
 	struct ployzctl *ctl;
 	struct plan_request request;
 	bool repeated;
+	struct plan *plan; /* while certd checks the routes */
 	plan_fn fn;
 	void *userdata;
 };
@@ -22,6 +23,36 @@ static void plan_ask(void *userdata)
 		planning, NULL);
 }
 
+static void add_warning(struct plan *plan, const char *message, const char *hint)
+{
+	strv_push(&plan->warnings,
+		  xasprintf("%s%s%s", message, hint ? "; " : "", hint ? hint : ""));
+}
+
+/* A certificate must not block the return to a stored revision, whose images the request names. */
+static void on_checked(const struct failure *failure, const void *answer, void *userdata)
+{
+	_cleanup_free_ struct planning *planning = userdata;
+	_cleanup_(plan_freep) struct plan *plan = planning->plan;
+	const struct tls_verdict *verdict = answer;
+	const bool refuses = !planning->request.digests.count;
+
+	if (failure && refuses) {
+		session_fail(planning->ctl, failure);
+		return;
+	}
+	if (failure)
+		add_warning(plan, failure->message, failure->hint);
+	for (size_t i = 0; verdict && i < verdict->n_refusals; i++)
+		if (refuses)
+			codec_copy_into(&plan_refusal_schema,
+					array_add(plan->refusals, plan->n_refusals),
+					&verdict->refusals[i]);
+		else
+			add_warning(plan, verdict->refusals[i].message, verdict->refusals[i].hint);
+	planning->fn(plan, planning->userdata);
+}
+
 /* placerd waits only a few seconds for the store. A leader election can take longer, so the request
  * is retried once. */
 static void on_plan(const struct failure *failure, void *answer, void *userdata)
@@ -31,6 +62,13 @@ static void on_plan(const struct failure *failure, void *answer, void *userdata)
 	if (failure && failure->code == FAILURE_NO_QUORUM && !planning->repeated) {
 		planning->repeated = true;
 		plan_ask(planning);
+		return;
+	}
+	if (!failure && !planning->request.relocation &&
+	    tls_is_needed(planning->request.manifest)) {
+		planning->plan = codec_copy(&plan_schema, answer);
+		lend_secrets(planning->ctl, SUBJECT_CERT_CHECK, planning->request.manifest,
+			     on_checked, planning);
 		return;
 	}
 	if (failure)

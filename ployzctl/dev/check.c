@@ -178,8 +178,8 @@ int dev_check_dir(struct dev *dev, struct failure *failure)
 
 int dev_check_programs(struct dev *dev, struct failure *failure)
 {
-	static const char *const daemons[] = { "meshd", "agentd", "leased",	 "placerd",
-					       "dnsd",	"routed", "ployz-volume" };
+	static const char *const daemons[] = { "meshd", "agentd", "leased", "placerd",
+					       "dnsd",	"routed", "certd",  "ployz-volume" };
 
 	dev->programs = programs_directory();
 	for (size_t i = 0; i < ARRAY_SIZE(daemons); i++) {

@@ -32,6 +32,10 @@ int dev_configure(struct dev *dev, struct failure *failure)
 	strbuf_printf(&text, "credentials = %s/etc/credentials\n", dir);
 	strbuf_printf(&text, "run = %s\n", dev->run);
 	strbuf_printf(&text, "secrets = %s\n", dev->secrets);
+	/* The name of an instance, whose secrets are in the same directory, has no dot. */
+	strbuf_printf(&text, "certificates = %s/.certd\n", dev->secrets);
+	strbuf_printf(&text, "gateway-keys = %s/.gateway\n", dev->secrets);
+	strbuf_puts(&text, "local-ca = yes\n");
 	strbuf_printf(&text, "log-level = %d\n", (int)dev->config.log_level);
 	if (dev->config.name)
 		strbuf_printf(&text, "name = %s\n", dev->config.name);
@@ -79,9 +83,9 @@ static const char *filter_nats(const char *line)
 static const char *filter_haproxy(const char *line)
 {
 	static const char *const usual[] = {
-		" : Server p",	       "has no server available", "Exiting Master process",
-		"All workers exited",  "exited with code 0",	  "exited with code 143",
-		"exited with code 130"
+		" : Server p",		"has no server available",  "Exiting Master process",
+		"All workers exited",	"exited with code 0",	    "exited with code 143",
+		"exited with code 130", " stopped (cumulated conns"
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(usual); i++)
@@ -326,7 +330,8 @@ int dev_children(struct dev *dev)
 	add_prepare(dev, "prepare", "meshd", dev->config.join ? "join" : "wireguard");
 	add_server(dev, "store", "store/store.conf", (int)dev->config.store_port, "prepare");
 	add_server(dev, "bus", "nats.conf", (int)dev->config.bus_port, "store");
-	add_prepare(dev, "table", "routed", "prepare");
+	add_prepare(dev, "keys", "certd", "prepare");
+	add_prepare(dev, "table", "routed", "keys");
 	add_gateway(dev);
 	add_volume_helper(dev);
 	{
@@ -344,6 +349,7 @@ int dev_children(struct dev *dev)
 	add_daemon(dev, "leased", NULL);
 	add_daemon(dev, "dnsd", NULL);
 	add_daemon(dev, "routed", "gateway");
+	add_daemon(dev, "certd", "keys");
 	return 0;
 }
 

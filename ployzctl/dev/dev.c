@@ -137,7 +137,8 @@ static void show_ready(const struct dev *dev)
 	const char *known = getenv("PLOYZ_DIR");
 	bool usual = !dev->config.dir || streq(dev->config.dir, known);
 
-	printf("\nready in %s: store, bus, gateway, meshd, agentd, placerd, leased, dnsd, routed\n",
+	printf("\nready in %s: store, bus, gateway, meshd, agentd, placerd, leased, dnsd, routed, "
+	       "certd\n",
 	       took);
 	printf("  machine   %s\n", dev->machine);
 	printf("  gateway   http://%s\n", dev->config.gateway_http);

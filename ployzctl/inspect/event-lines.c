@@ -227,6 +227,17 @@ static void policy_lines(const struct policy *policy, char ***lines)
 	add_line(lines, &text);
 }
 
+static void pause_lines(const struct route_pause *pause, char ***lines)
+{
+	struct strbuf text = STRBUF_INIT;
+
+	strbuf_printf(&text, "%s %s the routes", or_else(pause->operator_, "unknown operator"),
+		      pause->paused ? "paused" : "resumed");
+	if (pause->message)
+		strbuf_printf(&text, ": %s", pause->message);
+	add_line(lines, &text);
+}
+
 static void release_lines(const struct release *release, char ***lines)
 {
 	const struct manifest *manifest = release->manifest;
@@ -312,7 +323,7 @@ static const struct kind {
 	{ SUBJECT_SUBNET, "subnet" },	      { SUBJECT_MACHINE_NAME, "machine" },
 	{ SUBJECT_ROUTE, "route" },	      { SUBJECT_POLICY, NULL },
 	{ SUBJECT_OPERATOR, "operator" },     { SUBJECT_INVITE_RECORD, "machine" },
-	{ SUBJECT_VOLUME_MOVE, NULL },
+	{ SUBJECT_VOLUME_MOVE, NULL },	      { SUBJECT_PAUSE, NULL },
 };
 
 static void object_lines(struct event_memory *memory, enum subject_id kind, const char *subject,
@@ -343,6 +354,9 @@ static void object_lines(struct event_memory *memory, enum subject_id kind, cons
 		return;
 	case SUBJECT_ROUTE:
 		route_lines(object, lines);
+		return;
+	case SUBJECT_PAUSE:
+		pause_lines(object, lines);
 		return;
 	case SUBJECT_POLICY:
 		policy_lines(object, lines);

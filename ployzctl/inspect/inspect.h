@@ -49,6 +49,8 @@ struct status {
 	bool leaderless;	/* one of these requests failed because the store has no quorum */
 	struct keyring keyring; /* empty if it could not be read */
 	char *keyring_error;
+	struct cert_list *certificates; /* NULL if no route has TLS, or the request failed */
+	char *certificates_error;
 	struct observed *observed;
 	size_t n_observed;
 	struct observed_routes *routes;
@@ -78,6 +80,11 @@ struct problem_list *status_reported(const struct observed *observed);
 /* Describes where the store runs and whether it is available, or returns NULL if the local meshd
  * does not answer. The caller owns the result. */
 char *status_store_summary(const struct status *status);
+
+/* --- status-tls.c (pure) */
+
+/* Adds the problems of certificates, and the namespaces that are paused. */
+void status_tls_problems(const struct status *status, struct problem_list *problems);
 
 /* --- status-paths.c (pure): paths between machines that drop large packets */
 

@@ -26,6 +26,8 @@ const char *route_state(const struct route_view *route)
 {
 	if (route->error)
 		return "error";
+	if (route->paused)
+		return "paused";
 	if (route_ready(route))
 		return "served";
 	if (has_state(route, ROUTE_SERVER_HELD))
@@ -74,11 +76,16 @@ static void add_route(struct routes *routes, const char *machine, const struct r
 	_cleanup_free_ char *ready = xasprintf("%zu/%zu", route_ready(route), route->n_servers);
 	_cleanup_free_ char *servers = servers_text(route);
 
-	table_row(&routes->table, route->key, route->kind, service, route->port, ready,
-		  list->proxy_error ? "not served" : route_state(route), machine, servers);
+	table_row(&routes->table, route->key, route->tls ? "https" : route->kind, service,
+		  route->port, ready, list->proxy_error ? "not served" : route_state(route),
+		  machine, servers);
 	if (route->error)
 		add_error(routes, xasprintf("cannot serve route %s of %s on machine %s: %s",
 					    route->key, service, machine, route->error));
+	else if (route->lacks)
+		add_error(routes, xasprintf("cannot serve route %s of %s fully on machine %s: %s; "
+					    "run `ployzctl cert ls`",
+					    route->key, service, machine, route->lacks));
 }
 
 static void print_json(const char *machine, const struct route_list *list)

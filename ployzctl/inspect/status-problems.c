@@ -660,6 +660,7 @@ struct problem_list *status_problems(const struct status *status)
 	feature_problems(status, problems);
 	custody_problems(&status->keyring, problems);
 	route_problems(status, problems);
+	status_tls_problems(status, problems);
 	shortfall_problems(&status->census, problems);
 	for (size_t i = 0; status->records && i < status->records->count; i++)
 		deploy_problem(status, status->records->items[i], problems);

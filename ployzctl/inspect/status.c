@@ -5,7 +5,7 @@
 #define DOCTOR_USEC 3500000ull
 #define DOCTOR_MIRROR_USEC 1000000ull /* timeout for the daemons if the store is down */
 
-static const char *const daemons[] = { DAEMON_NAMES };
+static const char *const daemons[] = { DAEMON_NAMES, "certd" };
 
 /* An agentd that answers nothing at all is listed as a problem. */
 static void print_untested(const struct status *status)
@@ -205,9 +205,47 @@ static void on_status(int error, const struct bus_message *reply, void *userdata
 	done(status);
 }
 
-static void request_daemons(struct status *status, const char *machine)
+/* An older machine has no certd, and its store passes no request to another machine's. */
+static bool has_certd(const struct snapshot *snapshot)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(daemons); i++) {
+	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
+
+	for (char **machine = machines; machine && *machine; machine++) {
+		const struct machine_facts *facts = snapshot_machine_facts(snapshot, *machine);
+
+		if (facts && !strv_contains(facts->features, feature_name(FEATURE_TLS)))
+			return false;
+	}
+	return snapshot->n_machine_facts > 0;
+}
+
+static void on_certificates(const struct failure *failure, void *answer, void *userdata)
+{
+	struct status *status = userdata;
+
+	if (failure)
+		note_failure(status, failure, &status->certificates_error);
+	else
+		status->certificates = codec_copy(&cert_list_schema, answer);
+	if (status->lacks_key)
+		free(steal(status->certificates_error));
+	done(status);
+}
+
+static void request_certificates(struct status *status)
+{
+	for (size_t i = 0; i < status->snapshot->n_heads; i++)
+		if (head_has_tls(status->snapshot->heads[i].head)) {
+			status->pending++;
+			bus_ask(status->ctl->bus, SUBJECT_CERT_LIST, status->ctl->machine, NULL,
+				status->wait_usec, on_certificates, status, NULL);
+			return;
+		}
+}
+
+static void request_daemons(struct status *status, const char *machine, bool certd)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(daemons) - !certd; i++) {
 		struct question *question = xcalloc(1, sizeof(*question));
 		_cleanup_free_ char *subject = subject_status(machine, daemons[i]);
 		struct observed *observed = array_add(status->observed, status->n_observed);
@@ -258,6 +296,7 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 	struct status *status = userdata;
 	struct ployzctl *ctl = status->ctl;
 	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
+	const bool certd = has_certd(snapshot);
 
 	/* If the store belongs to another cluster, it has no member record of this machine. Query
 	 * the machine anyway, so that its meshd can report the mismatch. */
@@ -268,7 +307,7 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 	if (asks_only_daemons(status))
 		status->wait_usec = DOCTOR_MIRROR_USEC;
 	for (char **machine = machines; machine && *machine; machine++)
-		request_daemons(status, *machine);
+		request_daemons(status, *machine, certd);
 	status->census =
 		(struct census){ .ctl = ctl, .snapshot = snapshot, .wait_usec = status->wait_usec };
 	status->pending++;
@@ -287,6 +326,7 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 		status->keyring_reading =
 			keyring_read(ctl->bus, KEYRING_ALL, &status->keyring, on_keyring, status);
 	}
+	request_certificates(status);
 	status->pending += 3;
 	bus_ask(ctl->bus, SUBJECT_LEASE_LIST, ctl->machine, NULL, status->wait_usec, on_leases,
 		status, NULL);
@@ -323,6 +363,8 @@ static void status_clear(struct status *status)
 	keyring_reading_free(status->keyring_reading);
 	keyring_clear(&status->keyring);
 	free(status->keyring_error);
+	cert_list_free(status->certificates);
+	free(status->certificates_error);
 	bus_scatter_cancel(status->scatter);
 	bus_scatter_cancel(status->trials);
 	problem_list_clear(&status->firewalls);

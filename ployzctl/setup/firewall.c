@@ -56,9 +56,14 @@ static char **rules_needed(const struct setup *setup, enum firewall_tool tool)
 {
 	const struct site_config *settings = &setup->survey.settings;
 	const struct firewall_links links = { settings->bridge, mesh_of(setup) };
+	_cleanup_(strv_freep) char **addresses = strv_copy(settings->gateway_http);
+	_cleanup_(strv_freep) char **https =
+		gateway_https_addresses(addresses, settings->gateway_https);
 	char **rules = NULL;
 
-	for (char **address = settings->gateway_http; *address; address++) {
+	for (char **address = https; address && *address; address++)
+		strv_push(&addresses, xstrdup(*address));
+	for (char **address = addresses; *address; address++) {
 		_cleanup_free_ char *host = NULL;
 		int64_t port;
 

@@ -59,7 +59,7 @@ struct engine_kind {
 /* The subset of the daemons' configuration that setup needs. */
 struct site_config {
 	char *engine, *network, *bridge, *subnet, *name;
-	char *bus, *store_listen, **gateway_http;
+	char *bus, *store_listen, **gateway_http, **gateway_https;
 	char *wireguard, *wireguard_device;
 	int64_t wireguard_port;
 };

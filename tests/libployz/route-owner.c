@@ -291,7 +291,7 @@ static void try_row(const struct row *row)
 	struct known known = { .n_heads = 0 };
 	_cleanup_(strv_freep) char **words = strv_split(row->wanted, " ");
 	_cleanup_(head_freep) struct head *wanted = make_head(words);
-	struct route_conflict conflict = { NULL, NULL, NULL };
+	struct route_conflict conflict = { 0 };
 	_cleanup_(route_owners_freep) struct route_owners *owners = NULL;
 	_cleanup_free_ char *text = NULL;
 

@@ -85,7 +85,7 @@ like "$out" '"memory":"?[1-9]' 'memory'
 like "$out" '"cores":[1-9]' 'cores'
 has "\"arch\":\"$(uname -m)\"" 'the architecture, as the kernel names it'
 has "\"port\":$bus_port,\"protocol\":\"tcp\",\"address\":\"127.0.0.1\"" 'the port that the local bus listens on, with its address'
-has '"gateway_http":["127.0.0.1:8080"],"gateway_address":"127.0.0.1"' 'where the gateway listens'
+has '"gateway_http":["127.0.0.1:8080"],"gateway_https":["127.0.0.1:8443"],"gateway_address":"127.0.0.1"' 'where the gateway listens'
 plan "$manifest"
 has 'its container engine cannot be reached' 'nothing is placed on such a machine'
 

@@ -70,7 +70,7 @@ while read -r verb; do
 		value=$(example "$placeholder")
 		case "$verb $option" in
 		*' --with' | *' --package' | *' --ssh-option' | 'image push --to' | 'branch --host') set -- 0 '^Usage' ;;
-		'dev --dns-listen' | 'dev --forward') set -- 0 '^Usage' ;;
+		'dev --dns-listen' | 'dev --forward' | 'acme set --dns-resolver') set -- 0 '^Usage' ;;
 		*) set -- 2 "option $option: it is given twice" ;;
 		esac
 		ends "$@" $verb "$option" "$value" "$option=$value" --help
@@ -123,7 +123,7 @@ manifest_write() { # manifest_write NAMESPACE [MORE]
 	    image: registry.example.com/team/storefront:2026-01-01
 	    replicas: 2
 	    ports: {http: {port: 8080}}
-	    routes: [{http: {port: http, hosts: [$1.test]}}]
+	    routes: [{http: {port: http, hosts: [$1.test], tls: local}}]
 	    ${2-}
 	END
 }

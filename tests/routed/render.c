@@ -50,7 +50,12 @@ static void test_config(void)
 		"\ttcp-request connection reject if { sc2_conn_cur gt 18 }\n"
 		"\ttcp-request connection track-sc0 str(n) table namespaces\n"
 		"\ttcp-request connection reject if { sc0_conn_cur gt 9 }\n"
+		"\tuse_backend tcp-5432-n.proxy if { str(5432@proxy),map_str(/run/r.map) -m found "
+		"}\n"
 		"\tdefault_backend tcp-5432-n\n"
+		"backend tcp-5432-n.proxy from common\n"
+		"\tmode tcp\n"
+		"\ttimeout server 1h\n"
 		"backend tcp-5432-n from common\n"
 		"\tmode tcp\n"
 		"\ttimeout server 1h\n"
@@ -68,9 +73,11 @@ static void test_config(void)
 		"\tmode http\n\tbalance leastconn\n",
 		"\tretries 30\n\toption redispatch 1\n\tretry-on conn-failure\n",
 		"\toption forwardfor\n\thttp-request add-header X-Forwarded-Proto http\n",
-		"\thttp-request set-path \"/%[path,field(3,/,0)]\" if { var(txn.to),field(2,|) 1 "
+		"\thttp-request set-path \"/%[path,field(3,/,0)]\" if { "
+		"var(txn.options),field(1,:) 1 "
 		"}\n",
-		"\thttp-request set-path \"/%[path,field(10,/,0)]\" if { var(txn.to),field(2,|) 8 "
+		"\thttp-request set-path \"/%[path,field(10,/,0)]\" if { "
+		"var(txn.options),field(1,:) 8 "
 		"}\n",
 		"\ttimeout tunnel 1h\n",
 	};
@@ -109,7 +116,8 @@ static void test_trust(void)
 		"!trusted\n",
 		"\ttcp-request connection reject if { sc1_conn_cur gt 9900 }\n"
 		"\ttcp-request connection reject if { sc2_conn_cur gt 19900 }\n",
-		"\thttp-request allow if { fe_conn(gateway) le 100 }\n",
+		"\thttp-request allow if { fe_conn(gateway) le 100 } !{ var(txn.timeout) -m found "
+		"}\n",
 		"\thttp-request del-header forwarded -m sub unless trusted\n",
 		"\thttp-request add-header X-Forwarded-Proto http unless { "
 		"req.fhdr(x-forwarded-proto) -m found }\n",

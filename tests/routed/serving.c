@@ -507,6 +507,7 @@ static const struct {
 	/* the store */
 	{ "what routed follows", "followed",
 	  "ployz.v1.intent.namespace.* ployz.v1.intent.route.* ployz.v1.intent.member.* "
+	  "ployz.v1.intent.pause.* "
 	  "ployz.v1.facts.*.* of m1, served generation 0, intent 0, facts 0, seen nothing" },
 	{ "the first route of the first view", SHOP "asked; confirm a shop; routes; activity; log",
 	  "add server p1/shop1 10.1.0.1:80 pool-purge-delay 5s pool-max-conn -1, set server "
@@ -946,6 +947,7 @@ static const struct {
 	  "confirm a shop; restart; followed; log; wait 1000; routes; claim shop h.test; facts "
 	  "shop shop1=ready; head shop 1 h.test/; settle; asked; log; poll",
 	  "a 1/3/3; ployz.v1.intent.namespace.* ployz.v1.intent.route.* ployz.v1.intent.member.* "
+	  "ployz.v1.intent.pause.* "
 	  "ployz.v1.facts.*.* of m1, served generation 1, intent 3, facts 3, seen {\"a\":1}; ; "
 	  "routes 0/0/0 [h.test/ http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>]; ; found "
 	  "HAProxy 2.6.12, process 1; 1000 ms" },
@@ -975,7 +977,8 @@ static const struct {
 	{ "a damaged table", SHOP "confirm a shop; damage; restart; log; followed; routes",
 	  "a 1/3/3; found HAProxy 2.6.12, process 1 | cannot read state/table.json: must be an "
 	  "object, not nothing; starting without routes; ployz.v1.intent.namespace.* "
-	  "ployz.v1.intent.route.* ployz.v1.intent.member.* ployz.v1.facts.*.* of m1, served "
+	  "ployz.v1.intent.route.* ployz.v1.intent.member.* ployz.v1.intent.pause.* "
+	  "ployz.v1.facts.*.* of m1, served "
 	  "generation 0, intent 0, facts 0, seen nothing; routes 0/0/0 HAProxy has not answered "
 	  "yet at run/haproxy.sock" },
 

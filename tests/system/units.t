@@ -5,7 +5,7 @@
 . tests/lib/fixture.sh
 . tests/lab/lab.sh
 
-running='wireguard nats store meshd leased placerd routed dnsd agentd gateway'
+running='wireguard nats store meshd leased placerd routed dnsd agentd certd gateway'
 EXPOSURE_MAX=2.0
 # ployz-volume must be root to read and create the files of every user.
 VOLUME_EXPOSURE_MAX=4.0
@@ -77,6 +77,7 @@ ok 'the machine is healthy' within 60 is_healthy || lab_explain m1
 is "$(lab_failed m1)" '' 'no unit has failed'
 ok 'meshd sees the disks of both servers' within 30 sees_disks
 is "$(users)" 'ployz-agentd agentd
+ployz-certd certd
 ployz-dnsd dnsd
 ployz-gateway gateway
 ployz-leased leased
@@ -235,7 +236,7 @@ on m1 sh -c '
 	systemctl daemon-reload
 	cd /run/systemd/system && systemctl start attempts-*.service'
 is "$(on m1 sh /usr/lib/ployz/attempts control | grep -v ^SUCCEEDED)" '' 'without its unit root succeeds in all that follows'
-for unit in $running prepare mesh gateway-prepare filter reload restart; do
+for unit in $running prepare mesh certd-prepare gateway-prepare filter reload restart; do
 	attempts=0
 	while IFS='|' read -r result what protection; do
 		attempts=$((attempts + 1))

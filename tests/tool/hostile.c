@@ -43,9 +43,10 @@ static struct {
 
 #define ADMIN "admin" /* of the store */
 
-static const char *const daemons[] = { "meshd", "leased", "placerd", "routed", "dnsd", "agentd" };
-static const char *const users[] = { "meshd", "leased", "placerd",     "routed",
-				     "dnsd",  "agentd", USER_OPERATOR, NULL };
+static const char *const daemons[] = { "meshd", "leased", "placerd", "routed",
+				       "dnsd",	"agentd", "certd" };
+static const char *const users[] = { "meshd",  "leased", "placerd",	"routed", "dnsd",
+				     "agentd", "certd",	 USER_OPERATOR, NULL };
 
 static void add(bool publish, char *subject, bool allowed)
 {
@@ -105,9 +106,12 @@ static void add_subject(enum subject_id id, const char *machine)
 		break;
 	case SUBJECT_INTENT:
 	case SUBJECT_MANIFESTS:
-	case SUBJECT_SECRETS:
 	case SUBJECT_STATUS:
 		add(true, xstrdup(stored), is_user(subject->owner));
+		break;
+	case SUBJECT_SECRETS:
+		/* The pattern of the secrets of leased includes the entries of certd. */
+		add(true, xstrdup(stored), is_user(subject->owner) || is_user("leased"));
 		break;
 	}
 	add(true, xstrdup(name), false);
@@ -171,14 +175,14 @@ static void add_inboxes(void)
 static const struct {
 	const char *reads, *follows, *mirrors;
 } readers[STREAMS_COUNT] = {
-	[STREAMS_INTENT] = { "", "meshd leased placerd routed dnsd agentd operator",
-			     "meshd leased placerd routed dnsd agentd operator" },
-	[STREAMS_FACTS] = { "", "meshd routed dnsd agentd operator",
+	[STREAMS_INTENT] = { "", "meshd leased placerd routed dnsd agentd certd operator",
+			     "meshd leased placerd routed dnsd agentd certd operator" },
+	[STREAMS_FACTS] = { "", "meshd routed dnsd agentd certd operator",
 			    "meshd routed dnsd agentd operator" },
 	[STREAMS_MANIFESTS] = { "leased placerd", "meshd operator", "operator" },
-	[STREAMS_SECRETS] = { "leased", "meshd operator", "meshd" },
+	[STREAMS_SECRETS] = { "leased", "meshd certd operator", "meshd certd" },
 	[STREAMS_STATUS] = { "leased", "meshd operator", "" },
-	[STREAMS_LEASES] = { "", "meshd leased operator", "operator" },
+	[STREAMS_LEASES] = { "", "meshd leased certd operator", "operator" },
 };
 
 /* UNNAMED: the consumer of a standard client, or that of a local mirror, which nats-server itself
@@ -259,6 +263,7 @@ static void add_streams(void)
 	add(true, xstrdup("$JS.ployz.API.META.LEADER.STEPDOWN"), false);
 	add(true, subject_to_store("$KV." BUCKET_LEASES ".hostile"), is_user("leased"));
 	add(true, subject_to_store("$KV." BUCKET_LEASES "._cluster"), is_user("meshd leased"));
+	add(true, subject_to_store("$KV." BUCKET_LEASES "._tls"), is_user("certd leased"));
 	add(true, xstrdup("$KV." BUCKET_LEASES ".hostile"), false);
 }
 

@@ -3,7 +3,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 . "$(dirname "$0")/../lib/fixture.sh"
 
-programs="meshd leased placerd routed dnsd agentd"
+programs="meshd leased placerd routed dnsd agentd certd"
 
 # has UNIT LINE: whether a whole line of the unit matches the extended regular expression.
 has() {
@@ -30,7 +30,7 @@ $line"
 done
 is "$(sed -n 's/^Documentation=//p' ./*/ployz*.service ./*/units/ployz*.service | tr ' ' '\n' | sed -n 's/^man:\([a-z-]*\)(8)$/\1/p' | sort -u |
 	while read -r page; do [ -e "man/$page.8" ] || echo "$page"; done)" '' 'their pages are there'
-is "$(sed -n 's/^User=//p' ./*/ployz*.service ./*/units/ployz*.service | sort | uniq -d | tr '\n' ' ')" 'ployz-%i ployz-agentd ployz-meshd ployz-routed ' \
+is "$(sed -n 's/^User=//p' ./*/ployz*.service ./*/units/ployz*.service | sort | uniq -d | tr '\n' ' ')" 'ployz-%i ployz-agentd ployz-certd ployz-meshd ployz-routed ' \
 	"no user has two units, but those that prepare the packet filter and the gateway's files, run the mesh, and signal a server"
 is "$(grep -L '^User=' ./*/ployz*.service ./*/units/ployz*.service | sort | xargs)" './agentd/ployz-podman.service ./meshd/units/ployz-prepare.service ./ployz-volume/ployz-volume@.service' \
 	'only the engine, the helper for volumes and what prepares the credentials run as root'

@@ -8,12 +8,15 @@
  * 3. A host covered by another namespace's wildcard belongs to that namespace if the wildcard was
  *    claimed earlier (lower sequence) and the host is not granted to the claimant. If the
  *    wildcard was claimed later, the claim on the exact host wins.
+ * 4. Only a host's owner may route the path of ACME's challenge, which yields a certificate.
  *
  * A claim blocks other namespaces only once the claimant's head contains the route, so a deploy
  * that has claimed a route but not committed does not affect traffic. */
-#include "routed/table.h"
+#include "lib/store/claims.h"
 
 #include <strings.h>
+
+#include "lib/base/str.h"
 
 /* A claim whose route is in the claimant's committed head. */
 struct owner {
@@ -121,5 +124,46 @@ char *claims_refuse(const struct view *view, const struct head *head,
 		return xasprintf("no namespace has claimed %s; deploy %s again", key, head->ns);
 	if (!streq(claim->ns, head->ns))
 		return xasprintf("namespace %s has claimed %s", claim->ns, key);
+	if (host && route_path_is_challenge(route->path) && claims_owner(view, host) &&
+	    !streq(claims_owner(view, host), head->ns))
+		return xasprintf("the path is reserved for namespace %s, which owns host %s",
+				 claims_owner(view, host), host);
 	return host ? refuse_host(view, head, host, own) : NULL;
+}
+
+const char *claims_owner(const struct view *view, const char *host)
+{
+	struct owner owner = { 0 };
+
+	return find_owner(view, host, &owner) ? owner.claim->ns : NULL;
+}
+
+static void add_secure_host(const struct view *view, const struct head *head,
+			    const struct head_route *route, struct map *hosts)
+{
+	const char *owner = claims_owner(view, route->host), *key = NULL;
+	_cleanup_free_ char *why = NULL;
+
+	if (map_get(hosts, route->host) || (owner && !streq(owner, head->ns)))
+		return;
+	why = claims_refuse(view, head, route)
+		      ?: route_options_error(&route->options, route->host, route->path ?: "/",
+					     &key);
+	if (!why)
+		map_put(hosts, route->host,
+			xmemdup(&(struct secure_host){ route->host, head->ns, &route->options },
+				sizeof(struct secure_host)));
+}
+
+void claims_secure_hosts(const struct view *view, struct map *ret)
+{
+	for (struct map_item *i = NULL; (i = map_next(&view->heads, i));) {
+		const struct head *head = ((const struct view_item *)i->value)->object;
+
+		for (size_t j = 0; head->revision && j < MIN2(head->n_routes, MANIFEST_MAX_ROUTES);
+		     j++)
+			if (head->routes[j].options.tls.mode &&
+			    hostname_valid(head->routes[j].host))
+				add_secure_host(view, head, &head->routes[j], ret);
+	}
 }

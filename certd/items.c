@@ -1,0 +1,112 @@
+/* Decides what this machine's gateway is supplied with, and decrypts it. */
+#include "certd/certd.h"
+
+#define SALT_LENGTH 32
+
+static struct supply_item *item_new(const char *name, const char *ns, const char *source)
+{
+	struct supply_item *item = codec_new(&supply_item_schema);
+
+	item->name = xstrdup(name);
+	item->ns = xstrdup(ns);
+	item->source = xstrdup(source);
+	return item;
+}
+
+/* certd has checked what it obtained itself, so only a secret is read again. */
+static void take_certificate(struct supply_item *item, const struct vault *vault,
+			     const struct secure_host *host, const struct stored *own)
+{
+	_cleanup_(value_clear) struct value value = { NULL, 0 };
+	_cleanup_(bundle_clear) struct bundle bundle = { .leaf = NULL };
+
+	if (!own || !own->entry->certificate.serial || !vault_open(vault, own, &value))
+		return;
+	if (!host->options->tls.secret)
+		item->pem = steal(value.text);
+	else if (bundle_read(value.text, value.size, &bundle, NULL) == 0 &&
+		 bundle_check(&bundle, host->host, 0, NULL) == 0)
+		item->pem = steal(bundle.pem);
+	item->serial = item->pem ? xstrdup(own->entry->certificate.serial) : NULL;
+}
+
+/* A host keeps its last certificate until it has another, unless it has a new owner. */
+static void update_host(struct supplier *supplier, const struct schedule *schedule,
+			const struct secure_host *host)
+{
+	const struct vault *vault = schedule->vault;
+	const struct stored *own = schedule_entry(vault, host);
+	const struct supply_item *old = map_get(&supplier->items, host->host);
+	const bool answers =
+		vault->acme && *host->host != '*' &&
+		schedule_issuer(schedule, host->host, host->options->tls.mode) == ISSUER_ACME;
+	const char *thumbprint = answers ? vault->acme->thumbprint : NULL;
+	const char *key = own && own->entry->key ? own->entry->key : "";
+	_cleanup_free_ char *source = xasprintf("%s %s %s", host->ns, thumbprint ?: "", key);
+	struct supply_item *item = NULL;
+
+	if (old && streq(old->source, source))
+		return;
+	item = item_new(host->host, host->ns, source);
+	item->thumbprint = xstrdup(thumbprint);
+	take_certificate(item, vault, host, own);
+	if (!item->pem && old && streq(old->ns, host->ns)) {
+		item->pem = xstrdup(old->pem);
+		item->serial = xstrdup(old->serial);
+	}
+	supply_put(supplier, item);
+}
+
+/* The salt is the same after a restart, and another on each machine. */
+static void update_passwords(struct supplier *supplier, const struct vault *vault, const char *ns,
+			     const char *name)
+{
+	const struct stored *own = vault_get(vault, ENTRY_SECRET, name);
+	const struct supply_item *old = map_get(&supplier->items, name);
+	_cleanup_(value_clear) struct value value = { NULL, 0 };
+	_cleanup_(secret_text_freep) char *seed = NULL;
+	_cleanup_(supply_item_freep) struct supply_item *item = NULL;
+
+	if (!own || (old && streq(old->source, own->entry->key)) || !vault_open(vault, own, &value))
+		return;
+	item = item_new(name, ns, own->entry->key);
+	seed = xasprintf("%s %s", supplier->private_key, name);
+	item->salt = hash_hex(seed, strlen(seed));
+	item->salt[SALT_LENGTH] = '\0';
+	if (passwords_read(value.text, value.size, item->salt, &item->digests, NULL) == 0)
+		supply_put(supplier, steal(item));
+}
+
+void items_update(struct supplier *supplier, const struct schedule *schedule,
+		  const struct view *view, const struct map *hosts)
+{
+	_cleanup_(map_clear_borrowed) struct map wanted = MAP_INIT;
+
+	for (struct map_item *i = NULL; (i = map_next(hosts, i));) {
+		const struct secure_host *host = i->value;
+
+		if (!tls_has_certificate(host->options->tls.mode))
+			continue;
+		map_put(&wanted, host->host, i);
+		update_host(supplier, schedule, host);
+	}
+	for (struct map_item *i = NULL; (i = map_next(&view->heads, i));) {
+		const struct head *head = ((const struct view_item *)i->value)->object;
+
+		for (size_t j = 0; j < head->n_routes; j++) {
+			const struct setting *auth = head->routes[j].options.auth;
+			_cleanup_free_ char *name = auth ? tls_secret_name(head->ns, auth) : NULL;
+
+			if (name && !map_put(&wanted, name, i))
+				update_passwords(supplier, schedule->vault, head->ns, name);
+		}
+	}
+	/* routed still serves the last good routes of a namespace whose head cannot be decoded. */
+	for (struct map_item *i = NULL;
+	     !view->errors.count && (i = map_next(&supplier->items, i));) {
+		_cleanup_free_ char *name = map_get(&wanted, i->key) ? NULL : xstrdup(i->key);
+
+		if (name)
+			supply_remove(supplier, name);
+	}
+}

@@ -1,0 +1,161 @@
+/* Requests a challenge from every address of a host, as the CA will, so that an order that must
+ * fail is never placed. It runs as a process of its own, because name lookups block. */
+#include <netdb.h>
+
+#include "certd/certd.h"
+#include "lib/base/http.h"
+
+#define ANSWER_USEC (5 * SECOND_USEC)
+#define REPEAT_USEC 200000
+#define TOKEN_BYTES 16
+#define ADDRESSES_MAX 256
+#define ANSWER_MAX_BYTES 65536
+#define TIMEOUT_MAX_S 60
+
+struct target {
+	struct test *test;
+	char address[NI_MAXHOST];
+	int error, status; /* of the last answer */
+	bool reached;
+};
+struct test {
+	const char *host, *port;
+	char *token, *expected;
+	struct target *targets;
+	size_t n_targets, pending;
+};
+
+static void test_clear(struct test *test)
+{
+	free(test->token);
+	free(test->expected);
+	free(test->targets);
+}
+
+static int resolve(struct test *test)
+{
+	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
+	struct addrinfo *list = NULL;
+	const int r = getaddrinfo(test->host, NULL, &hints, &list);
+
+	for (struct addrinfo *at = r ? NULL : list; at && test->n_targets < ADDRESSES_MAX;
+	     at = at->ai_next) {
+		struct target *target = array_add(test->targets, test->n_targets);
+
+		target->test = test;
+		getnameinfo(at->ai_addr, at->ai_addrlen, target->address, sizeof(target->address),
+			    NULL, 0, NI_NUMERICHOST);
+	}
+	if (!r)
+		freeaddrinfo(list);
+	return r;
+}
+
+static void on_answer(const struct http_answer *answer, void *userdata)
+{
+	struct target *target = userdata;
+
+	target->error = answer->error;
+	target->status = answer->status;
+	target->reached = answer->status == 200 && streq(answer->body, target->test->expected);
+	target->test->pending--;
+}
+
+static void ask(struct http *http, struct target *target)
+{
+	struct test *test = target->test;
+	const bool six = strchr(target->address, ':');
+	_cleanup_free_ char *host = xasprintf("Host: %s", test->host);
+	_cleanup_free_ char *url =
+		xasprintf("http://%s%s%s:%s" ROUTE_CHALLENGE_PATH "/%s", six ? "[" : "",
+			  target->address, six ? "]" : "", test->port, test->token);
+	const struct http_options options = { .url = url,
+					      .headers = (const char *const[]){ host, NULL },
+					      .timeout_usec = ANSWER_USEC,
+					      .max = ANSWER_MAX_BYTES,
+					      .fresh = true,
+					      .done = on_answer,
+					      .userdata = target };
+
+	target->error = http_start(http, &options, NULL);
+	test->pending += target->error == 0;
+}
+
+/* A gateway may not have the route or the account yet, so a wrong answer is requested again. */
+static int ask_all(struct test *test, uint64_t until_usec)
+{
+	_cleanup_(sd_event_unrefp) sd_event *loop = NULL;
+	_cleanup_(http_freep) struct http *http = NULL;
+	int r = sd_event_new(&loop);
+	bool wrong = true;
+
+	if (r >= 0)
+		r = http_new(loop, &http);
+	for (bool first = true; r >= 0 && wrong && (first || boot_now_usec() < until_usec);
+	     first = false) {
+		if (!first)
+			usleep(REPEAT_USEC);
+		for (size_t i = 0; i < test->n_targets; i++)
+			if (first || (test->targets[i].status && !test->targets[i].reached))
+				ask(http, &test->targets[i]);
+		while (r >= 0 && test->pending)
+			r = sd_event_run(loop, UINT64_MAX);
+		wrong = false;
+		for (size_t i = 0; i < test->n_targets; i++)
+			wrong |= test->targets[i].status && !test->targets[i].reached;
+	}
+	return r;
+}
+
+/* A machine without IPv6 cannot test such an address, which therefore does not count. */
+static enum probe_result judge(const struct test *test)
+{
+	size_t reached = 0, wrong = 0, silent = 0, shown = 0;
+
+	for (size_t i = 0; i < test->n_targets; i++) {
+		const struct target *target = &test->targets[i];
+
+		reached += target->reached;
+		wrong += !target->reached && target->status;
+		silent += !target->status &&
+			  !(strchr(target->address, ':') &&
+			    (target->error == -ENETUNREACH || target->error == -EADDRNOTAVAIL));
+	}
+	if (reached && !wrong && !silent)
+		return PROBE_REACHED;
+	for (size_t i = 0; i < test->n_targets && shown < 4; i++) {
+		const struct target *target = &test->targets[i];
+
+		if (target->reached)
+			continue;
+		printf("%s%s", shown++ ? ", and to " : "its name points to ", target->address);
+		if (target->status)
+			printf(", which is not a gateway of this cluster (HTTP status %d)",
+			       target->status);
+		else
+			printf(", which does not answer on port %s (%s)", test->port,
+			       strerror(-target->error));
+	}
+	return reached && !wrong ? PROBE_PARTLY : PROBE_WRONG;
+}
+
+int probe_main(char **argv)
+{
+	_cleanup_(test_clear) struct test test = { .host = argv[0], .port = argv[1] };
+	int64_t timeout_s = 0;
+	int r = resolve(&test);
+
+	if (r) {
+		printf("its name has no address (%s)", gai_strerror(r));
+		return PROBE_WRONG;
+	}
+	int_parse(argv[3], 0, TIMEOUT_MAX_S, &timeout_s);
+	test.token = hex_random(TOKEN_BYTES);
+	test.expected = xasprintf("%s.%s", test.token, argv[2]);
+	r = ask_all(&test, boot_now_usec() + (uint64_t)timeout_s * SECOND_USEC);
+	if (r < 0) {
+		printf("its name cannot be tested: %s", strerror(-r));
+		return PROBE_WRONG;
+	}
+	return (int)judge(&test);
+}

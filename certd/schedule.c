@@ -1,0 +1,207 @@
+/* Schedule (pure): decides who issues a host's certificate, when it is due, and what to report. */
+#include "certd/certd.h"
+
+#define MINUTE_S 60LL
+/* After a failed order. Let's Encrypt allows five failed validations of a host in an hour. */
+#define BACKOFF_FIRST_S (15 * MINUTE_S)
+#define BACKOFF_DOUBLINGS 7
+/* A name that leads elsewhere is tested each minute at first, and then every ten. */
+#define QUICK_TESTS 15
+#define WARNING_MAX_S (14 * DAY_S)
+/* Certificates that were issued together are renewed within this fraction of their life. */
+#define SPREAD_PARTS 50
+#define SPREAD_STEPS 256
+
+static bool has_suffix(const char *host, const char *label)
+{
+	const char *dot = strrchr(host, '.');
+
+	return streq(dot ? dot + 1 : host, label);
+}
+
+enum issuer schedule_issuer(const struct schedule *schedule, const char *host, enum tls_mode mode)
+{
+	if (mode == TLS_SECRET)
+		return ISSUER_OPERATOR;
+	if (mode == TLS_LOCAL || has_suffix(host, "localhost") || has_suffix(host, "internal") ||
+	    (schedule->local_ca && !vault_get(schedule->vault, "", ENTRY_ACCOUNT)))
+		return ISSUER_LOCAL;
+	return ISSUER_ACME;
+}
+
+const struct stored *schedule_entry(const struct vault *vault, const struct secure_host *host)
+{
+	const struct setting *secret = host->options->tls.secret;
+	_cleanup_free_ char *name = secret ? tls_secret_name(host->ns, secret) : NULL;
+
+	return name ? vault_get(vault, ENTRY_SECRET, name)
+		    : vault_get(vault, ENTRY_HOST, host->host);
+}
+
+int schedule_may_order(const struct vault *vault, const char *host, struct failure *failure)
+{
+	if (!vault->acme)
+		return failure_set(
+			failure, FAILURE_REFUSED,
+			"run `ployzctl acme set --email ADDRESS` once, or use `tls: local`",
+			"the cluster has no ACME account");
+	if (*host == '*' && !vault->acme->dns)
+		return failure_set(failure, FAILURE_REFUSED,
+				   "name one with `ployzctl acme set --email ADDRESS --dns "
+				   "PROVIDER --dns-env FILE`, or list the hosts",
+				   "a wildcard needs a DNS provider");
+	return 0;
+}
+
+static int64_t life_s(const struct certificate *certificate)
+{
+	return certificate->not_after_s - certificate->not_before_s;
+}
+
+/* All machines compute the same time, because the spread comes from the serial. */
+static int64_t renewal_s(const struct certificate *certificate)
+{
+	int64_t step = 0;
+
+	for (const char *digit = certificate->serial; *digit; digit++)
+		step = (step * 31 + (unsigned char)*digit) % SPREAD_STEPS;
+	return certificate->not_before_s + life_s(certificate) * 2 / 3 +
+	       life_s(certificate) / SPREAD_PARTS * step / SPREAD_STEPS;
+}
+
+static const struct stored *issuer_entry(const struct vault *vault, enum issuer issuer)
+{
+	return vault_get(vault, "", issuer == ISSUER_LOCAL ? ENTRY_CA : ENTRY_ACCOUNT);
+}
+
+int64_t schedule_due(const struct schedule *schedule, const struct secure_host *host)
+{
+	const struct vault *vault = schedule->vault;
+	const enum issuer issuer = schedule_issuer(schedule, host->host, host->options->tls.mode);
+	const struct stored *own = schedule_entry(vault, host);
+	const struct stored *from = issuer_entry(vault, issuer);
+	const struct tls_entry *entry = own ? own->entry : NULL;
+
+	if (!tls_has_certificate(host->options->tls.mode) || issuer == ISSUER_OPERATOR ||
+	    (issuer == ISSUER_ACME && schedule_may_order(vault, host->host, NULL) < 0))
+		return SCHEDULE_NEVER;
+	if (!entry || !from)
+		return 0;
+	/* New settings end the wait after a failure. */
+	if (entry->attempt.state != ATTEMPT_NONE)
+		return issuer == ISSUER_LOCAL || from->sequence > own->sequence
+			       ? 0
+			       : entry->attempt.next_s;
+	if (!entry->certificate.serial || !vault_is_current(vault, own) ||
+	    !streq(entry->source, from->entry->source))
+		return 0;
+	return MAX2(renewal_s(&entry->certificate), entry->attempt.next_s);
+}
+
+static int64_t backoff_s(int64_t failures)
+{
+	const uint64_t doublings = (uint64_t)MIN2(failures - 1, BACKOFF_DOUBLINGS);
+
+	return MIN2(BACKOFF_FIRST_S * (int64_t)(1ULL << doublings), DAY_S);
+}
+
+/* An order counts as failed from its start, because its machine may not report the end. The first
+ * one that was interrupted is repeated at once. */
+void schedule_note(struct cert_attempt *attempt, enum attempt_state state, const char *machine,
+		   const char *error, int64_t now)
+{
+	const bool was_test = attempt->state == ATTEMPT_UNREACHED;
+
+	if (state != ATTEMPT_FAILED || attempt->state != ATTEMPT_ORDERING)
+		attempt->failures =
+			was_test == (state == ATTEMPT_UNREACHED) ? attempt->failures + 1 : 1;
+	if (state == ATTEMPT_UNREACHED)
+		attempt->next_s =
+			now + (attempt->failures <= QUICK_TESTS ? MINUTE_S : 10 * MINUTE_S);
+	else if (state == ATTEMPT_ORDERING && attempt->state != ATTEMPT_ORDERING)
+		attempt->next_s = now;
+	else
+		attempt->next_s = now + backoff_s(attempt->failures);
+	free(attempt->machine);
+	free(attempt->error);
+	attempt->state = (int)state;
+	attempt->machine = xstrdup(machine);
+	attempt->error = xstrdup(error);
+	attempt->at_s = now;
+}
+
+/* --- reports */
+
+static char *expiry_problem(const struct cert_view *view, const struct secure_host *host,
+			    int64_t now)
+{
+	const struct certificate *certificate = &view->certificate;
+	const struct setting *secret = host->options->tls.secret;
+	const int64_t left = certificate->not_after_s - now;
+	_cleanup_free_ char *date = time_format((uint64_t)certificate->not_after_s * SECOND_USEC);
+	_cleanup_free_ char *next = NULL;
+
+	if (!certificate->serial || left > (secret ? MIN2(life_s(certificate) / 4, WARNING_MAX_S)
+						   : life_s(certificate) / 4))
+		return NULL;
+	next = secret ? xasprintf("store a new one with `ployzctl secret set %s/%s`, and deploy "
+				  "again",
+				  host->ns, secret->secret)
+		      : xasprintf("run `ployzctl cert renew %s`", host->host);
+	return xasprintf("certificate of %s %s on %.10s; %s", host->host,
+			 left > 0 ? "expires" : "expired", date, next);
+}
+
+/* Returns why the host has no new certificate, or NULL. */
+static char *attempt_problem(const struct schedule *schedule, const struct secure_host *host,
+			     enum issuer issuer, const struct stored *own)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const char *verb = own && own->entry->certificate.serial ? "renew" : "obtain";
+
+	if (issuer == ISSUER_OPERATOR && (!own || !own->entry->certificate.serial))
+		return xasprintf("cannot use secret %s/%s for %s: the gateways have no certificate "
+				 "from it; deploy namespace %s again",
+				 host->ns, host->options->tls.secret->secret, host->host, host->ns);
+	if (issuer != ISSUER_ACME)
+		return NULL;
+	if (schedule_may_order(schedule->vault, host->host, &failure) < 0)
+		return xasprintf("cannot %s the certificate of %s: %s; %s", verb, host->host,
+				 failure.message, failure.hint);
+	if (own && own->entry->attempt.error)
+		return xasprintf("cannot %s the certificate of %s: %s", verb, host->host,
+				 own->entry->attempt.error);
+	return NULL;
+}
+
+void schedule_view(const struct schedule *schedule, const struct secure_host *host,
+		   struct cert_view *ret)
+{
+	const enum issuer issuer = schedule_issuer(schedule, host->host, host->options->tls.mode);
+	const struct stored *own = schedule_entry(schedule->vault, host);
+	const struct stored *from = issuer_entry(schedule->vault, issuer);
+	const int64_t due = schedule_due(schedule, host);
+
+	ret->host = xstrdup(host->host);
+	ret->ns = xstrdup(host->ns);
+	ret->kind = issuer == ISSUER_OPERATOR
+			    ? xasprintf("secret %s", host->options->tls.secret->secret)
+			    : xstrdup(issuer == ISSUER_ACME ? "acme" : "local");
+	ret->renew_s = due == SCHEDULE_NEVER ? 0 : MAX2(due, schedule->now_s);
+	if (own) {
+		codec_copy_into(&certificate_schema, &ret->certificate, &own->entry->certificate);
+		ret->machine = xstrdup(own->entry->attempt.machine);
+		ret->usable = ret->certificate.not_after_s > schedule->now_s &&
+			      (issuer == ISSUER_OPERATOR ||
+			       (from && streq(own->entry->source, from->entry->source)));
+	}
+	ret->problem = attempt_problem(schedule, host, issuer, own);
+	if (issuer == ISSUER_ACME && own && own->entry->attempt.state == ATTEMPT_ORDERING)
+		ret->state = CERT_ORDERING;
+	else if (due <= schedule->now_s)
+		ret->state = CERT_PENDING;
+	else if (ret->problem || !ret->usable)
+		ret->state = CERT_FAILED;
+	if (!ret->problem)
+		ret->problem = expiry_problem(ret, host, schedule->now_s);
+}

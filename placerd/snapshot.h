@@ -1,0 +1,58 @@
+/* What a plan reads from the store: the intent, and the committed manifests. */
+#ifndef PLOYZ_PLACERD_SNAPSHOT_H
+#define PLOYZ_PLACERD_SNAPSHOT_H
+
+#include "lib/ployz.h"
+#include "lib/store/view.h"
+
+struct placerd;
+
+/* --- snapshot.c */
+
+struct namespace_entry {
+	const struct head *head; /* borrowed from the view */
+	uint64_t sequence;
+	struct manifest *manifest; /* committed manifest; NULL: none, or no longer in the store */
+};
+struct member_entry {
+	struct member *placeholder;  /* stands in for an undecodable record, or NULL */
+	const struct member *member; /* the placeholder, or borrowed from the view */
+	const char *error;	     /* why the record cannot be decoded, or NULL */
+	struct probe *probe;	     /* set by gather.c; NULL: the machine did not answer */
+	char *probe_error;	     /* why `probe` is NULL */
+};
+/* The fields after `view` are filled when the snapshot is complete. */
+struct snapshot {
+	struct snapshot_reading *reading; /* NULL once the snapshot is complete or has failed */
+	struct view view;
+	struct namespace_entry *namespaces; /* namespaces whose last entry is decodable */
+	size_t n_namespaces;
+	char **unreadable;	      /* namespaces whose last entry cannot be decoded */
+	struct member_entry *members; /* machines that take part in deploys */
+	size_t n_members;
+	const struct region **regions;
+	size_t n_regions;
+	struct route_claimed *claims;
+	size_t n_claims;
+	const struct policy *policy; /* policy of the planned namespace, or NULL */
+	char **warnings;	     /* a warning for each entry that cannot be decoded */
+};
+/* Called once. `failure` is NULL if the snapshot is complete, meaning that it has all of the
+ * leader's entries and the namespace's last entry is at sequence `head` or later. */
+typedef void (*snapshot_fn)(const struct failure *failure, void *userdata);
+struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t head,
+			       snapshot_fn fn, void *userdata);
+void snapshot_free(struct snapshot *snapshot);
+/* Returns the namespace's entry (borrowed), or NULL if it has no decodable entry. */
+struct namespace_entry *snapshot_namespace(const struct snapshot *snapshot, const char *ns);
+
+/* --- manifests.c */
+
+struct manifests;
+/* Called once. `failure` is NULL if every manifest has been read or is no longer in the store. */
+typedef void (*manifests_fn)(const struct failure *failure, void *userdata);
+struct manifests *manifests_read(struct placerd *placerd, struct snapshot *snapshot,
+				 manifests_fn fn, void *userdata);
+void manifests_free(struct manifests *manifests);
+
+#endif

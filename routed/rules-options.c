@@ -1,0 +1,120 @@
+/* Rules for options (pure): generates the rules that carry out a route's options, which options.c
+ * has encoded in its map value. */
+#include "routed/haproxy.h"
+
+#define BASE64URL "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_"
+#define TOKEN "path,field(4,/,0)"
+#define RULE "\thttp-request "
+#define PLAIN "content-type text/plain "
+
+/* The fields of a route's options. */
+#define FLAGS "var(txn.options),field(2,:)"
+#define TIMEOUT "var(txn.options),field(3,:)"
+#define SALT "var(txn.options),field(4,:)"
+#define NETWORKS "var(txn.options),field(5,:)"
+#define TEXT "%[var(txn.options),field(6,:),b64dec]"
+#define HSTS "var(txn.to),field(2,|),field(2,~)"
+
+#define IS_SET(field) "{ " field " -m len gt 0 }"
+#define HAS(flag) "{ " FLAGS " -m sub " flag " }"
+
+static void rule_if(struct strbuf *out, const char *condition, const char *action)
+{
+	strbuf_printf(out, RULE "%s if %s\n", action, condition);
+}
+
+/* The answer needs no state: it is the token and the account's thumbprint (RFC 8555, 8.3). Only a
+ * token's characters are reflected. */
+void rules_render_challenge(struct strbuf *out, const struct render *render)
+{
+	_cleanup_free_ char *lookup = xasprintf(
+		"set-var(txn.thumbprint) var(txn.host),concat(@acme),map_str(%s)", render->map);
+
+	rule_if(out, "{ path_beg " ROUTE_CHALLENGE_PATH "/ }", lookup);
+	rule_if(out,
+		"{ var(txn.thumbprint) -m found } { " TOKEN " -m len 22:128 } "
+		"{ " TOKEN ",ltrim(" BASE64URL ") -m len 0 }",
+		"return status 200 " PLAIN "lf-string \"%[" TOKEN "].%[var(txn.thumbprint)]\" "
+		"hdr x-content-type-options nosniff");
+}
+
+/* A trusted load balancer may have ended TLS itself. */
+static void require_tls(struct strbuf *out, const struct render *render)
+{
+	const char *colon = strrchr(render->https[0], ':');
+	_cleanup_free_ char *redirect =
+		xasprintf("redirect location https://%%[var(txn.host)]%s%%[pathq] code 308",
+			  streq(colon, ":443") ? "" : colon);
+
+	if (render_trusts(render)) {
+		rule_if(out, HAS(FLAG_SECURE) " !secure !trusted", redirect);
+		rule_if(out, HAS(FLAG_SECURE) " !secure !{ req.fhdr(x-forwarded-proto) -i https }",
+			redirect);
+	} else {
+		rule_if(out, HAS(FLAG_SECURE) " !secure", redirect);
+	}
+	strbuf_printf(out,
+		      "\thttp-after-response set-header strict-transport-security max-age=%%[%s] "
+		      "if secure %s\n",
+		      HSTS, IS_SET(HSTS));
+}
+
+static void allow_networks(struct strbuf *out, const struct render *render)
+{
+	_cleanup_free_ char *outside = xasprintf("%s !{ var(txn.key),map_beg(%s) -m found }",
+						 IS_SET(NETWORKS), render->map);
+
+	rule_if(out, IS_SET(NETWORKS), "set-var(txn.client) src,hex");
+	if (render_trusts(render))
+		rule_if(out, "trusted " IS_SET(NETWORKS),
+			"set-var(txn.client) req.hdr_ip(x-forwarded-for,-1),hex");
+	rule_if(out, IS_SET(NETWORKS),
+		"set-var-fmt(txn.key) %[" NETWORKS
+		"]@%[var(txn.client),length]-%[var(txn.client)]");
+	rule_if(out, outside,
+		"return status 403 " PLAIN
+		"string \"this route does not accept requests from your address\\n\"");
+}
+
+static void require_password(struct strbuf *out, const struct render *render)
+{
+	_cleanup_free_ char *wrong =
+		xasprintf("%s !{ req.fhdr(authorization),word(2,' '),concat(,txn.salt),sha2(256),"
+			  "hex,lower,concat(@auth),map_str(%s) -m found }",
+			  IS_SET(SALT), render->map);
+
+	rule_if(out, HAS(FLAG_UNAVAILABLE),
+		"return status 503 " PLAIN "string "
+		"\"this route needs a password, and the gateway cannot check it safely yet\\n\"");
+	rule_if(out, IS_SET(SALT), "set-var(txn.salt) " SALT);
+	rule_if(out, wrong,
+		"return status 401 " PLAIN
+		"string \"this route needs a user name and a password\\n\" "
+		"hdr www-authenticate 'Basic realm=\"%[var(txn.host)]\", charset=\"UTF-8\"'");
+}
+
+void rules_render_options(struct strbuf *out, const struct render *render)
+{
+	if (render->https)
+		require_tls(out, render);
+	rule_if(out, HAS(FLAG_PASSED),
+		"return status 421 " PLAIN
+		"string \"this host needs a TLS connection of its own\\n\"");
+	rule_if(out, HAS(FLAG_STRICT) " { path -m sub %2F %5C %3B \\\\ ; }",
+		"return status 400 " PLAIN "string "
+		"\"the path must not contain a semicolon, a backslash or an encoded slash\\n\"");
+	allow_networks(out, render);
+	rule_if(out, HAS(FLAG_PAUSED),
+		"return status 503 content-type 'text/html; charset=utf-8' lf-string "
+		"\"<!doctype html><title>Maintenance</title>"
+		"<h1>This site is under maintenance</h1><p>" TEXT "</p>\\n\" "
+		"hdr retry-after 60 hdr cache-control no-store");
+	require_password(out, render);
+	rule_if(out, HAS(FLAG_REDIRECT), "redirect location " TEXT " code 308");
+	rule_if(out, IS_SET(TIMEOUT), "set-var(txn.timeout) " TIMEOUT);
+}
+
+void rules_render_moved(struct strbuf *out)
+{
+	rule_if(out, HAS(FLAG_MOVED), "redirect location " TEXT "%[pathq] code 308");
+}

@@ -1,0 +1,154 @@
+/* Tests who issues a host's certificate, when it is due, and what is reported about it. */
+#include "certd/certd.h"
+
+#include "tests/tap.h"
+
+#define ISSUED_S 1800000000LL
+#define LIFE_S (90 * DAY_S)
+#define DIRECTORY "https://ca.test/dir"
+
+static uint64_t sequence;
+
+static void add_gateway_key(struct vault *vault)
+{
+	_cleanup_(secret_text_freep) char *key = secret_private_key();
+	_cleanup_free_ char *subject = subject_make(SUBJECT_TLS_KEY, TLS_KEY, NULL), *id = id_new();
+	_cleanup_free_ char *text = xasprintf("{\"namespace\":\"_tls\",\"name\":\"key\","
+					      "\"versions\":[{\"version\":1,\"sealed\":\"%s\"}]}",
+					      id);
+
+	vault_take(vault, subject, ++sequence, text, strlen(text));
+	vault_add_key(vault, vault_locked(vault), key);
+}
+
+/* Takes ownership of the entry. */
+static void store(struct vault *vault, struct tls_entry *entry, const char *value,
+		  const char *source)
+{
+	_cleanup_free_ char *subject = vault_subject(entry->name), *text = NULL;
+
+	if (value) {
+		vault_seal(vault, entry, value, strlen(value));
+		free(entry->source);
+		entry->source = xstrdup(source);
+	}
+	text = codec_print(&tls_entry_schema, entry);
+	vault_take(vault, subject, ++sequence, text, strlen(text));
+	tls_entry_free(entry);
+}
+
+static void set_account(struct vault *vault, const char *directory)
+{
+	store(vault, vault_edit(vault, "", ENTRY_ACCOUNT), "{\"directory\":\"d\",\"email\":\"e\"}",
+	      directory);
+}
+
+static void note(struct vault *vault, enum attempt_state state, const char *error, int64_t at_s)
+{
+	struct tls_entry *entry = vault_edit(vault, ENTRY_HOST, "shop.test");
+
+	schedule_note(&entry->attempt, state, "m1", error, at_s);
+	store(vault, entry, NULL, NULL);
+}
+
+static void issue(struct vault *vault)
+{
+	struct tls_entry *entry = vault_edit(vault, ENTRY_HOST, "shop.test");
+
+	entry->certificate =
+		(struct certificate){ xstrdup("4a"), NULL, ISSUED_S, ISSUED_S + LIFE_S };
+	store(vault, entry, "pem", DIRECTORY);
+}
+
+static const struct route_options automatic = { .tls.mode = TLS_AUTO };
+static const struct secure_host shop = { "shop.test", "shop", &automatic };
+
+static int64_t due_s(const struct vault *vault)
+{
+	return schedule_due(&(struct schedule){ vault, false, ISSUED_S }, &shop);
+}
+
+static void reports(const struct vault *vault, int64_t days, const char *expected)
+{
+	_cleanup_(cert_view_freep) struct cert_view *view = codec_new(&cert_view_schema);
+	_cleanup_free_ char *text = NULL;
+
+	schedule_view(&(struct schedule){ vault, false, ISSUED_S + days * DAY_S }, &shop, view);
+	text = xasprintf("%s%s: %s", cert_state_names[view->state], view->usable ? ", usable" : "",
+			 view->problem ?: "-");
+	is(text, expected, expected);
+}
+
+static void test_issuers(void)
+{
+	_cleanup_(vault_clear) struct vault vault = { .gateway = NULL };
+	const struct schedule fleet = { &vault, false, 0 }, dev = { &vault, true, 0 };
+
+	is_int(schedule_issuer(&fleet, "a.localhost", TLS_AUTO), ISSUER_LOCAL,
+	       ".localhost is local");
+	is_int(schedule_issuer(&fleet, "*.a.internal", TLS_AUTO), ISSUER_LOCAL, "so is .internal");
+	is_int(schedule_issuer(&fleet, "internal.test", TLS_AUTO), ISSUER_ACME,
+	       "but only at the end");
+	is_int(schedule_issuer(&dev, "a.test", TLS_AUTO), ISSUER_LOCAL, "in dev, every name is");
+	ok(due_s(&vault) == SCHEDULE_NEVER, "nothing is ordered without an account");
+	add_gateway_key(&vault);
+	set_account(&vault, DIRECTORY);
+	is_int(schedule_issuer(&dev, "a.test", TLS_AUTO), ISSUER_ACME, "acme set ends that in dev");
+	is_int(due_s(&vault), 0, "a host without a certificate is due");
+}
+
+static void test_life(void)
+{
+	_cleanup_(vault_clear) struct vault vault = { .gateway = NULL };
+
+	add_gateway_key(&vault);
+	set_account(&vault, DIRECTORY);
+	issue(&vault);
+	ok(due_s(&vault) >= ISSUED_S + 60 * DAY_S && due_s(&vault) < ISSUED_S + 62 * DAY_S,
+	   "a certificate is due after two thirds of its life");
+	reports(&vault, 59, "valid, usable: -");
+	reports(&vault, 63, "pending, usable: -");
+	reports(&vault, 70,
+		"pending, usable: certificate of shop.test expires on 2027-04-15; run `ployzctl "
+		"cert renew shop.test`");
+	reports(&vault, 91,
+		"pending: certificate of shop.test expired on 2027-04-15; run `ployzctl cert renew "
+		"shop.test`");
+	set_account(&vault, "https://other.test/dir");
+	reports(&vault, 1, "pending: -");
+	set_account(&vault, DIRECTORY);
+	add_gateway_key(&vault);
+	is_int(due_s(&vault), 0, "a rotation makes it due");
+}
+
+static void test_backoff(void)
+{
+	static const int64_t minutes[] = { 15, 30, 60, 120, 240, 480, 960, 1440, 1440 };
+	_cleanup_(vault_clear) struct vault vault = { .gateway = NULL };
+
+	add_gateway_key(&vault);
+	set_account(&vault, DIRECTORY);
+	note(&vault, ATTEMPT_UNREACHED, "elsewhere", ISSUED_S);
+	is_int(due_s(&vault) - ISSUED_S, 60, "a name is tested again after a minute");
+	for (size_t i = 0; i < ARRAY_SIZE(minutes); i++) {
+		note(&vault, ATTEMPT_ORDERING, NULL, ISSUED_S);
+		note(&vault, ATTEMPT_FAILED, "refused", ISSUED_S);
+		is_int(due_s(&vault) - ISSUED_S, minutes[i] * 60,
+		       "the wait after a failure doubles");
+	}
+	reports(&vault, 0, "failed: cannot obtain the certificate of shop.test: refused");
+	set_account(&vault, DIRECTORY);
+	is_int(due_s(&vault), 0, "new settings end it");
+	note(&vault, ATTEMPT_ORDERING, NULL, ISSUED_S);
+	is_int(due_s(&vault), ISSUED_S, "an interrupted order is repeated at once");
+	note(&vault, ATTEMPT_ORDERING, NULL, ISSUED_S);
+	ok(due_s(&vault) > ISSUED_S, "but not twice");
+}
+
+int main(void)
+{
+	test_issuers();
+	test_life();
+	test_backoff();
+	return tap_done();
+}
