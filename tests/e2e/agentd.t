@@ -537,6 +537,9 @@ within 15 status_says '"reachable":true'
 waits_for_the_engine() {
 	[ "$(grep -c 'waiting for the container engine to finish creating' "$work/agentd.log")" -eq "$1" ]
 }
+# When the engine is back, agentd checks its network before it creates anything. An instance that runs shows that it has.
+ask start "$(order late 3)"
+within 30 fact_is "$ns.late.3.$deploy" state ready
 kill -STOP "$relay_pid"
 ask start "$(order late 0)"
 exits 0 'an instance is to be made by an engine that takes its time'
