@@ -103,6 +103,8 @@ void rules_render_options(struct strbuf *out, const struct render *render)
 	rule_if(out, HAS(FLAG_STRICT) " { path -m sub %2F %5C %3B \\\\ ; }",
 		"return status 400 " PLAIN "string "
 		"\"the path must not contain a semicolon, a backslash or an encoded slash\\n\"");
+	rule_if(out, HAS(FLAG_STRICT) " !{ path -m beg / }",
+		"return status 400 " PLAIN "string \"the path must begin with a slash\\n\"");
 	allow_networks(out, render);
 	rule_if(out, HAS(FLAG_PAUSED),
 		"return status 503 content-type 'text/html; charset=utf-8' lf-string "

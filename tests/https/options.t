@@ -106,6 +106,9 @@ is "$(status_of http admin.test /admin -u ann:wrong) $(status_of http admin.test
 for path in //admin /./admin /x/../admin /%61dmin '/admin;x' /admin%2fx /%2fadmin '/admin\x' '/x/..;/admin'; do
 	like "$(status_of http admin.test "$path")" '^40[01]$' "$path does not get around the password"
 done
+for target in '*/../admin' admin.test/../admin; do
+	is "$(status_of http admin.test / --request-target "$target")" 400 "nor does the target $target"
+done
 is "$(status_of http admin.test/admin /x) $(status_of http unknown.test /)" '400 503' \
 	'a path in Host selects no route, and a route whose passwords are missing is closed'
 is "$(for last in 7 8 11 12; do status_of http office.test / --interface "127.0.0.$last"; done | xargs)" \
