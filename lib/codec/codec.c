@@ -397,6 +397,8 @@ static int decode_member(const struct codec_field *field, const struct codec_val
 		return decode_field(field, &member, object);
 	if (field->flags & CODEC_REQUIRED)
 		return codec_refuse(&member, NULL, "is missing");
+	if (member.json && field->flags & CODEC_NOT_NULL)
+		return codec_refuse(&member, "give it one, or remove the key", "has no value");
 	codec_field_init(field, object);
 	return 0;
 }

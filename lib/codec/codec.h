@@ -40,6 +40,8 @@ enum codec_flag {
 	CODEC_OMIT = 1 << 1,
 	/* CODEC_STRV: an empty list decodes to an empty vector instead of NULL, and is encoded. */
 	CODEC_KEEP_EMPTY = 1 << 2,
+	/* The decoder refuses null, which otherwise means the same as an absent key. */
+	CODEC_NOT_NULL = 1 << 3,
 };
 
 struct pair {

@@ -38,21 +38,23 @@ extern const struct codec_schema route_options_schema;
 /* The rows of the member `at` of `type`, whose keys are those of the enclosing object. */
 #define ROUTE_OPTION(type, at, key, codec, ...) \
 	FIELD_KEY(type, at key, #key, codec, .feature = FEATURE_TLS, __VA_ARGS__)
-#define ROUTE_OPTION_FIELDS(type, at)                                                        \
-	ROUTE_OPTION(type, at, tls, CODEC_CUSTOM, .custom = &route_tls_custom),              \
-		ROUTE_OPTION(type, at, plain, CODEC_ENUM, .flags = CODEC_OMIT,               \
-			     .names = plain_mode_names, .note = "for requests without TLS"), \
-		ROUTE_OPTION(type, at, hsts, CODEC_DURATION, .flags = CODEC_OMIT,            \
-			     .max = ROUTE_HSTS_MAX_USEC),                                    \
-		ROUTE_OPTION(type, at, redirect, CODEC_STRING, .max = ROUTE_REDIRECT_MAX,    \
-			     .note = "a URL"),                                               \
-		ROUTE_OPTION(type, at, auth, CODEC_POINTER, .schema = &env_value_schema),    \
-		ROUTE_OPTION(type, at, allow, CODEC_STRV, .flags = CODEC_KEEP_EMPTY,         \
-			     .note = "networks"),                                            \
-		ROUTE_OPTION(type, at, timeout, CODEC_DURATION, .flags = CODEC_OMIT,         \
-			     .max = ROUTE_TIMEOUT_MAX_USEC),                                 \
-		ROUTE_OPTION(type, at, protocol, CODEC_ENUM, .flags = CODEC_OMIT,            \
-			     .names = backend_protocol_names),                               \
+#define ROUTE_OPTION_FIELDS(type, at)                                                         \
+	ROUTE_OPTION(type, at, tls, CODEC_CUSTOM, .flags = CODEC_NOT_NULL,                    \
+		     .custom = &route_tls_custom),                                            \
+		ROUTE_OPTION(type, at, plain, CODEC_ENUM, .flags = CODEC_OMIT,                \
+			     .names = plain_mode_names, .note = "for requests without TLS"),  \
+		ROUTE_OPTION(type, at, hsts, CODEC_DURATION, .flags = CODEC_OMIT,             \
+			     .max = ROUTE_HSTS_MAX_USEC),                                     \
+		ROUTE_OPTION(type, at, redirect, CODEC_STRING, .max = ROUTE_REDIRECT_MAX,     \
+			     .note = "a URL"),                                                \
+		ROUTE_OPTION(type, at, auth, CODEC_POINTER, .flags = CODEC_NOT_NULL,          \
+			     .schema = &env_value_schema),                                    \
+		ROUTE_OPTION(type, at, allow, CODEC_STRV,                                     \
+			     .flags = CODEC_KEEP_EMPTY | CODEC_NOT_NULL, .note = "networks"), \
+		ROUTE_OPTION(type, at, timeout, CODEC_DURATION, .flags = CODEC_OMIT,          \
+			     .max = ROUTE_TIMEOUT_MAX_USEC),                                  \
+		ROUTE_OPTION(type, at, protocol, CODEC_ENUM, .flags = CODEC_OMIT,             \
+			     .names = backend_protocol_names),                                \
 		ROUTE_OPTION(type, at, proxy_protocol, CODEC_BOOL, .flags = CODEC_OMIT)
 #define ROUTE_HSTS_MAX_USEC (3650LL * 24 * 3600 * 1000000)
 #define ROUTE_TIMEOUT_MAX_USEC (24LL * 3600 * 1000000)

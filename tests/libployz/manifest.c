@@ -122,6 +122,10 @@ static const struct row rows[] = {
 	  "publish[1].host_port: this host port is" },
 	{ "publish: [" AT("::") ", " AT("::1") "]", "publish[1].host_port: this host port is" },
 	/* routes */
+	{ "routes: [{http: {port: http, hosts: }}]", "http.hosts: has no value" },
+	{ "routes: [{http: {port: http, hosts: [a], allow: }}]", "http.allow: has no value" },
+	{ "routes: [{http: {port: http, hosts: [a], auth: }}]", "http.auth: has no value" },
+	{ "routes: [{http: {port: http, hosts: [a], tls: }}]", "http.tls: has no value" },
 	{ "routes: [{http: {port: http, hosts: [a.example]}}]", NULL },
 	{ "routes: [{http: {port: http, hosts: ['*.example'], path: /api, strip: true}}]", NULL },
 	{ "routes: [{http: {port: http, hosts: [a.example], path: api}}]", "not a path" },
