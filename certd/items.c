@@ -28,6 +28,7 @@ static void take_certificate(struct supply_item *item, const struct vault *vault
 		 bundle_check(&bundle, host->host, 0, NULL) == 0)
 		item->pem = steal(bundle.pem);
 	item->serial = item->pem ? xstrdup(own->entry->certificate.serial) : NULL;
+	item->not_ecdsa = item->pem && bundle.key && !EVP_PKEY_is_a(bundle.key, "EC");
 }
 
 /* A host keeps its last certificate until it has another, unless it has a new owner. */
@@ -53,6 +54,7 @@ static void update_host(struct supplier *supplier, const struct schedule *schedu
 	if (!item->pem && old && streq(old->ns, host->ns)) {
 		item->pem = xstrdup(old->pem);
 		item->serial = xstrdup(old->serial);
+		item->not_ecdsa = old->not_ecdsa;
 	}
 	supply_put(supplier, item);
 }

@@ -9,6 +9,7 @@
 #define KEY_MODE 0640 /* HAProxy's user has routed's group */
 #define DIRECTORY_MODE 0750
 #define FILE_MAX_BYTES (64U << 10U)
+#define FILTER_MAX_BYTES 8000 /* within HAProxy's limits for a line and for a command */
 
 void keys_init(struct keys *keys, const char *directory, const char *certificates)
 {
@@ -71,6 +72,22 @@ static bool is_usable(const struct supply_item *item)
 			       !strstr(item->pem, "\n\n") && !strchr(item->pem, '\r')));
 }
 
+/* HAProxy prefers a wildcard's ECDSA certificate to a host's own of another type. */
+char *keys_filter(const struct keys *keys, const char *host)
+{
+	struct strbuf filter = STRBUF_INIT;
+
+	for (size_t i = 0; *host == '*' && i < keys->supply->n_items; i++) {
+		const struct supply_item *item = &keys->supply->items[i];
+
+		if (item->not_ecdsa && *item->name != '*' && hostname_valid(item->name) &&
+		    streq(strchr(item->name, '.'), host + 1) && filter.size < FILTER_MAX_BYTES)
+			strbuf_printf(&filter, "!%s ", item->name);
+	}
+	strbuf_puts(&filter, host);
+	return strbuf_steal(&filter);
+}
+
 static int take_item(struct keys *keys, struct supply_item *item)
 {
 	_cleanup_(secret_text_freep) char *named = NULL;
@@ -80,7 +97,9 @@ static int take_item(struct keys *keys, struct supply_item *item)
 	if (!is_usable(item))
 		return -EBADMSG;
 	if (item->pem) {
-		named = xasprintf("%s %s", item->name, item->pem);
+		_cleanup_free_ char *filter = keys_filter(keys, item->name);
+
+		named = xasprintf("%s %s", filter, item->pem);
 		hash = hash_hex(named, strlen(named));
 		path = xasprintf("%s/%.*s.pem", keys->directory, NAME_LENGTH, hash);
 		r = put_file(keys, path, item->pem);
@@ -192,9 +211,12 @@ int keys_write(struct keys *keys, const struct table *table)
 	keys_wanted(keys, table, &wanted);
 	strbuf_puts(&list,
 		    "# Written by routed: a certificate, and the one host that it serves.\n");
-	for (struct map_item *i = NULL; (i = map_next(&wanted, i));)
+	for (struct map_item *i = NULL; (i = map_next(&wanted, i));) {
+		_cleanup_free_ char *filter = keys_filter(keys, i->key);
+
 		if (!map_get(&keys->offers.refusals, i->key))
-			strbuf_printf(&list, "%s %s\n", (const char *)i->value, i->key);
+			strbuf_printf(&list, "%s %s\n", (const char *)i->value, filter);
+	}
 	if (streq(list.text, keys->list))
 		return 0;
 	r = put_file(keys, keys->list_path, list.text);

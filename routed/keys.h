@@ -29,6 +29,8 @@ bool keys_are_outdated(const struct keys *keys);
 void keys_read(struct keys *keys);
 /* Fills the empty map with host → file (borrowed) for the hosts of the table that have one. */
 void keys_wanted(const struct keys *keys, const struct table *table, struct map *ret);
+/* Returns the SNI filter of a host in the supply, which ends with the host. The caller owns it. */
+char *keys_filter(const struct keys *keys, const char *host);
 /* Writes the crt-list for the table, and removes unused files. Returns 0 or a negative errno. */
 int keys_write(struct keys *keys, const struct table *table);
 

@@ -83,6 +83,7 @@ static void add_certificate(struct loader *loader, const char *host, const char 
 			    char ***commands)
 {
 	const struct supply_item *item = map_get(&loader->keys->offers.items, host);
+	_cleanup_free_ char *filter = item ? keys_filter(loader->keys, host) : NULL;
 
 	if (!item || !streq(map_get(&loader->keys->files, host), file))
 		return;
@@ -93,7 +94,7 @@ static void add_certificate(struct loader *loader, const char *host, const char 
 	strv_push(commands, xasprintf("commit ssl cert %s", file));
 	strv_push(commands, xasprintf("abort ssl cert %s", file));
 	strv_push(commands, xasprintf("add ssl crt-list %s <<\n%s %s\n", loader->keys->list_path,
-				      file, host));
+				      file, filter));
 }
 
 /* Each line of `show ssl cert` is a file; an open transaction has a `*` before its file. */
@@ -116,7 +117,7 @@ static void remove_unwanted(struct loader *loader, char *const *stored, char ***
 	}
 }
 
-/* Each line of the crt-list is `FILE HOST`. */
+/* Each line of the crt-list is `FILE [!EXCLUDED…] HOST`. */
 static void take_listed(struct loader *loader, const char *reply)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(reply, "\r\n");

@@ -144,6 +144,7 @@ static const struct codec_field supply_item_fields[] = {
 	FIELD(struct supply_item, pem, CODEC_STRING),
 	FIELD(struct supply_item, serial, CODEC_STRING),
 	FIELD(struct supply_item, thumbprint, CODEC_STRING),
+	FIELD(struct supply_item, not_ecdsa, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct supply_item, salt, CODEC_STRING),
 	FIELD(struct supply_item, digests, CODEC_STRV),
 	FIELD_END,

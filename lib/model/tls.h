@@ -131,6 +131,7 @@ struct supply_item {
 	char *pem;	  /* the chain, then the key; NULL: there is none yet */
 	char *serial;	  /* of the chain's first certificate */
 	char *thumbprint; /* for the answer to ACME's HTTP challenge, or NULL */
+	bool not_ecdsa;	  /* the key is of another type, such as RSA */
 	char *salt;
 	char **digests; /* for each user: SHA-256 of base64(USER:PASSWORD) and the salt, in hex */
 };

@@ -67,6 +67,15 @@ run ctl branch own preview --host admin.test=admin.preview.test --host own.test=
 is "$code $(fetch m2 preview.test) $(fetch m2 admin.preview.test) $(fetch m2 admin.preview.test -u 'ann:open sesame')" \
 	'0 200 401 200' 'a branch gets certificates of its own, and keeps the passwords'
 
+# --- an RSA certificate below a wildcard
+openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=rsa.shop.test -keyout "$work/key" -out "$work/certificate" 2>/dev/null
+cat "$work/certificate" "$work/key" | ctl secret set shop/rsa >"$work/out" 2>&1
+site shop 'hosts: [shop.localhost, "*.shop.test"], tls: auto' 'hosts: [rsa.shop.test], tls: {secret: rsa}'
+deploys shop
+ok "a wildcard's certificate does not replace a host's own" \
+	within 30 serves_serial "$(address m2):443" rsa.shop.test "$(openssl x509 -noout -serial <"$work/certificate")"
+ok 'and still serves the other hosts' served a.shop.test
+
 # --- pause
 run on m2 route pause shop --message 'Back at five'
 is "$code $(fetch m1 shop.localhost) $(fetch m3 shop.localhost) $(fetch m3 own.test)" '0 503 503 200' \
