@@ -72,6 +72,23 @@ static void mark_routes(const struct host *host, const struct secure_host *secur
 	}
 }
 
+/* A host without a route at `/` leaves its other paths to the wildcard, whose service may be the
+ * one that the host protects. */
+static void mark_wildcard(const struct map *hosts, const char *name)
+{
+	const struct host *host = map_get(hosts, name);
+	_cleanup_free_ char *key = xasprintf("*%s", name + strcspn(name, "."));
+	const struct host *wildcard = strchr(name, '.') ? map_get(hosts, key) : NULL;
+
+	for (size_t i = 0; i < host->n_routes; i++)
+		if (streq(host->routes[i]->path, "/"))
+			return;
+	for (size_t i = 0; wildcard && i < host->n_routes; i++)
+		for (size_t j = 0; host->routes[i]->strict && j < wildcard->n_routes; j++)
+			wildcard->routes[j]->strict |=
+				streq(wildcard->routes[j]->ns, host->routes[i]->ns);
+}
+
 void hosts_apply(struct table *table, const struct view *view, const struct map *secure)
 {
 	struct map hosts = MAP_INIT;
@@ -96,5 +113,7 @@ void hosts_apply(struct table *table, const struct view *view, const struct map 
 		if (!host->routes[0]->alone && claims_owner(view, i->key))
 			reserve_challenge(table, &hosts, i->key, claims_owner(view, i->key));
 	}
+	for (struct map_item *i = NULL; (i = map_next(&hosts, i));)
+		mark_wildcard(&hosts, i->key);
 	map_clear(&hosts, host_free);
 }

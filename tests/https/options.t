@@ -87,6 +87,8 @@ $(route old.test /docs '"redirect":"https://plain.test/a;b|c?d=e"')
 $(route old.test /cut '"redirect":"https://plain.test"' true)
 $(route admin.test /)
 $(route admin.test /admin '"auth":{"secret":"users","version":1}')
+$(route '*.sites.test' /)
+$(route a.sites.test /admin '"auth":{"secret":"users","version":1}')
 $(route unknown.test / '"auth":{"secret":"absent","version":1}')
 $(route office.test / '"allow":["127.0.0.8/30","192.0.2.0/23","::1"]')
 $(route slow.test / '"timeout":"500ms"')
@@ -111,6 +113,8 @@ for target in '*/../admin' admin.test/../admin; do
 done
 is "$(status_of http admin.test/admin /x) $(status_of http unknown.test /)" '400 503' \
 	'a path in Host selects no route, and a route whose passwords are missing is closed'
+is "$(for path in /admin '/admin;x' /admin%2fx /other; do status_of http a.sites.test "$path"; done | xargs)" \
+	'401 400 400 200' 'a wildcard is no way around a password'
 is "$(for last in 7 8 11 12; do status_of http office.test / --interface "127.0.0.$last"; done | xargs)" \
 	'403 200 200 403' 'allow admits exactly its network'
 is "$(for from in 77 1; do status_of http office.test / --interface "127.0.0.$from" -H 'X-Forwarded-For: 192.0.3.9'; done | xargs)" \
