@@ -8,6 +8,8 @@
 
 #define SECOND_USEC 1000000ULL
 #define HTTPS_ABOVE_HTTP (443 - 80)
+/* The slash, and the characters that the gateway decodes before it selects a route. */
+#define PLAIN_PATH "/-._~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 const char *const tls_mode_names[] = { "off", "auto", "local", "passthrough", "secret", NULL };
 const char *const plain_mode_names[] = { "redirect", "serve", NULL };
@@ -156,6 +158,10 @@ static const char *combination_error(const struct route_options *options, const 
 	*ret_key = needs_request(options);
 	if (passes && *ret_key)
 		return "the gateway cannot read requests that it passes through; remove this key";
+	*ret_key = options->auth ? "auth" : "allow";
+	if ((options->auth || options->allow) && path && path[strspn(path, PLAIN_PATH)])
+		return "clients can encode this path in several ways; protect a path that has only "
+		       "letters, digits and -._~";
 	*ret_key = options->plain ? "plain" : "hsts";
 	if (!options->tls.mode && (options->plain || options->hsts))
 		return "needs `tls` on the same route";

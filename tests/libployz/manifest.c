@@ -201,6 +201,9 @@ static const struct row rows[] = {
 	{ "routes: [{http: {port: http, hosts: [a], path: /x}}, {http: {port: http, hosts: [a], "
 	  "path: /y}}]",
 	  NULL },
+	{ "routes: [{http: {port: http, hosts: [a], path: /@a, auth: {secret: s}}}]",
+	  "http.auth: clients can encode this path" },
+	{ "routes: [{http: {port: http, hosts: [a], path: /.a/B_1, allow: [10.0.0.1]}}]", NULL },
 	{ "routes: [{tcp: {port: http, listen: 5432}}]", NULL },
 	{ "routes: [{tcp: {port: http, listen: 0}}]", "must be between 1 and 65535" },
 	{ "routes: [{tcp: {port: http, listen: 70000}}]", "must be between 1 and 65535" },
