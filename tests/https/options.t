@@ -90,7 +90,7 @@ $(route admin.test /admin '"auth":{"secret":"users","version":1}')
 $(route '*.sites.test' /)
 $(route a.sites.test /admin '"auth":{"secret":"users","version":1}')
 $(route unknown.test / '"auth":{"secret":"absent","version":1}')
-$(route office.test / '"allow":["127.0.0.8/30","192.0.2.0/23","::1"]')
+$(route office.test / '"allow":["127.0.0.8/30","192.0.2.0/23","::1","127.0.0.77"]')
 $(route slow.test / '"timeout":"500ms"')
 {"key":"tcp/$tcp_port","service":"web","port":"http","listen":$tcp_port}
 END
@@ -119,6 +119,8 @@ is "$(for last in 7 8 11 12; do status_of http office.test / --interface "127.0.
 	'403 200 200 403' 'allow admits exactly its network'
 is "$(for from in 77 1; do status_of http office.test / --interface "127.0.0.$from" -H 'X-Forwarded-For: 192.0.3.9'; done | xargs)" \
 	'200 403' 'and believes only a trusted load balancer'
+is "$(status_of http office.test / --interface 127.0.0.77 -H 'X-Forwarded-For: [2001:db8::1]:44')" 403 \
+	'whose own address does not replace one that cannot be parsed'
 is "$(status_of http slow.test /slow) $(status_of http plain.test /slow)" '504 200' 'timeout applies to its route alone'
 for path in /public/..%2fx '/public/..;/x' '/public/..\x' /public/%2e%2e%5Cx /public/a%2f..%2f..%2fx /public/%252e%252e%252fx; do
 	is "$(status_of http paths.test "$path")" 400 "$path does not leave /public"
