@@ -384,6 +384,12 @@ void stuck_warn(struct planning *planning);
 char *diff_service(const struct service *before, const struct service *after,
 		   const char *digest_before, const char *digest_after);
 
+/* --- protection.c */
+
+/* `was` is the committed route of the same key, or NULL. */
+void protection_warn(struct planning *planning, const struct head_route *route,
+		     const struct head_route *was);
+
 /* --- routes.c */
 
 /* Fills the planning's `listens`. */

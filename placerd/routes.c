@@ -292,6 +292,7 @@ void routes_plan(struct planning *planning)
 			!was			 ? ROUTE_ADD
 			: same_route(was, route) ? ROUTE_KEEP
 						 : ROUTE_CHANGE);
+		protection_warn(planning, route, was);
 	}
 	for (size_t i = 0; head && i < head->n_routes; i++)
 		if (!head_route(wanted, head->routes[i].key))

@@ -67,6 +67,17 @@ run ctl branch own preview --host admin.test=admin.preview.test --host own.test=
 is "$code $(fetch m2 preview.test) $(fetch m2 admin.preview.test) $(fetch m2 admin.preview.test -u 'ann:open sesame')" \
 	'0 200 401 200' 'a branch gets certificates of its own, and keeps the passwords'
 
+# --- what a plan says about protection
+echo ann:new | store_secret users
+deploys own
+run ctl rollback own --yes
+like "$out$err" 'route admin.test/ returns to the passwords in version 1 of secret users' 'a rollback names older passwords'
+sed 's/\[own.test\], tls: {secret: pem}/[own.test, admin.test], path: \/api/' "$work/own.yaml" >"$work/open.yaml"
+is "$(ctl plan -f "$work/open.yaml" 2>&1 | grep -o 'route [^ ]* does not inherit the .auth.')" \
+	'route admin.test/api does not inherit the `auth`' 'a plan names an open route below a protected one'
+sed 's/, tls: local, auth: {secret: users}//' "$work/own.yaml" >"$work/open.yaml"
+is "$(ctl plan -f "$work/open.yaml" 2>&1 | grep -Ec 'route admin.test/ loses its .(auth|tls)')" 2 'and a protection that ends'
+
 # --- an RSA certificate below a wildcard
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=rsa.shop.test -keyout "$work/key" -out "$work/certificate" 2>/dev/null
 cat "$work/certificate" "$work/key" | ctl secret set shop/rsa >"$work/out" 2>&1
