@@ -4,6 +4,7 @@
 #define PROBE_USEC (30 * SECOND_USEC)
 /* Time for the other gateways to get the route and the account. */
 #define TIMEOUT_S "8"
+#define UNCHECKED_USEC (3 * SECOND_USEC) /* the same if no test can show that they have */
 /* The least time between two certificates, in case one is already due when it arrives. */
 #define PAUSE_PARTS 4
 
@@ -15,6 +16,7 @@ struct attempt_run {
 	char *source; /* see struct tls_entry */
 	enum stage stage;
 	struct child *probe;
+	struct timer *unchecked; /* runs in place of the probe */
 	struct lego *lego;
 	/* The result: a bundle with `pem`, or a state and an error. */
 	struct bundle bundle;
@@ -27,6 +29,7 @@ void attempt_free(struct attempt_run *run)
 	if (!run)
 		return;
 	child_free(run->probe);
+	timer_free(run->unchecked);
 	lego_free(run->lego);
 	bundle_clear(&run->bundle);
 	free(run->host);
@@ -57,8 +60,8 @@ static void fail(struct attempt_run *run, enum attempt_state state, const char *
 				    "--no-check`",
 				    reason, run->host)
 			: xasprintf("the order failed: %s; correct that, and run `ployzctl cert "
-				    "renew '%s'`",
-				    reason, run->host);
+				    "renew '%s'%s`",
+				    reason, run->host, run->unchecked ? " --no-check" : "");
 	bundle_clear(&run->bundle);
 	enter(run, STAGE_RECORDING);
 }
@@ -117,6 +120,11 @@ static void begin_test(struct attempt_run *run, const struct stored *own)
 				 PROBE_USEC, on_tested, run);
 }
 
+static void on_waited(void *userdata)
+{
+	enter(userdata, STAGE_ANNOUNCING);
+}
+
 static void sign_locally(struct attempt_run *run)
 {
 	const struct vault *vault = &run->task->certd->vault;
@@ -148,10 +156,14 @@ struct attempt_run *attempt_start(struct task *task, const char *host, enum issu
 		return run;
 	}
 	run->source = xstrdup(vault->acme->directory);
-	if (*host == '*' || (own && own->entry->unchecked))
+	if (*host == '*') {
 		enter(run, STAGE_ANNOUNCING);
-	else
+	} else if (own && own->entry->unchecked) {
+		run->unchecked = timer_new(task->certd->loop, on_waited, run);
+		timer_arm(run->unchecked, UNCHECKED_USEC);
+	} else {
 		begin_test(run, own);
+	}
 	return run;
 }
 

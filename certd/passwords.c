@@ -17,17 +17,30 @@ static bool is_hashed(const char *password)
 	return false;
 }
 
-static int take_line(const char *line, size_t number, const char *salt, char ***digests,
-		     struct failure *failure)
+/* Such a space is invisible in an editor, and nobody would type it. */
+static bool has_outer_space(const char *line, const char *colon)
+{
+	const char ends[] = { *line, colon[-1], colon[1], line[strlen(line) - 1], '\0' };
+
+	return strpbrk(ends, " \t");
+}
+
+static int take_line(const char *line, size_t number, const char *salt, char ***users,
+		     char ***digests, struct failure *failure)
 {
 	const char *colon = strchr(line, ':');
 	_cleanup_(secret_text_freep) char *encoded = NULL, *salted = NULL;
+	_cleanup_free_ char *digest = NULL, *user = NULL;
 
 	if (!line[strspn(line, " \t")] || *line == '#')
 		return 0;
 	if (!colon || colon == line || !colon[1])
 		return failure_set(failure, FAILURE_INVALID, NEXT_FORM,
 				   "line %zu is not of the form USER:PASSWORD", number);
+	if (has_outer_space(line, colon))
+		return failure_set(failure, FAILURE_INVALID,
+				   "remove it, and store the secret again",
+				   "line %zu has a space around its user or password", number);
 	if (is_hashed(colon + 1))
 		return failure_set(failure, FAILURE_INVALID,
 				   "store the password itself; the secret is encrypted",
@@ -37,14 +50,20 @@ static int take_line(const char *line, size_t number, const char *salt, char ***
 				   "it has more than %d users", USERS_MAX);
 	encoded = base64_text(line, strlen(line));
 	salted = xasprintf("%s%s", encoded, salt);
-	strv_push_unique(digests, hash_hex(salted, strlen(salted)));
+	digest = hash_hex(salted, strlen(salted));
+	user = xstrndup(line, (size_t)(colon - line));
+	if (strv_contains(*users, user) && !strv_contains(*digests, digest))
+		return failure_set(failure, FAILURE_INVALID, NEXT_FORM,
+				   "line %zu gives a user a second password", number);
+	strv_push_unique(users, steal(user));
+	strv_push_unique(digests, steal(digest));
 	return 0;
 }
 
 int passwords_read(const char *text, size_t size, const char *salt, char ***ret,
 		   struct failure *failure)
 {
-	_cleanup_(strv_freep) char **digests = NULL;
+	_cleanup_(strv_freep) char **users = NULL, **digests = NULL;
 	size_t number = 1;
 
 	if (strlen(text) != size)
@@ -53,7 +72,7 @@ int passwords_read(const char *text, size_t size, const char *salt, char ***ret,
 	for (const char *at = text + (str_starts(text, BOM) ? strlen(BOM) : 0); *at; number++) {
 		const size_t length = strcspn(at, "\r\n");
 		_cleanup_(secret_text_freep) char *line = xstrndup(at, length);
-		const int r = take_line(line, number, salt, &digests, failure);
+		const int r = take_line(line, number, salt, &users, &digests, failure);
 
 		if (r < 0)
 			return r;

@@ -47,8 +47,8 @@ int schedule_may_order(const struct vault *vault, const char *host, struct failu
 			"the cluster has no ACME account");
 	if (*host == '*' && !vault->acme->dns)
 		return failure_set(failure, FAILURE_REFUSED,
-				   "name one with `ployzctl acme set --email ADDRESS --dns "
-				   "PROVIDER --dns-env FILE`, or list the hosts",
+				   "list the hosts, or repeat your `ployzctl acme set --email "
+				   "ADDRESS` with all its options, and add --dns and --dns-env",
 				   "a wildcard needs a DNS provider");
 	return 0;
 }

@@ -118,9 +118,11 @@ static void check_options(struct check *c, const struct service *s, size_t i, co
 	const struct http_route *http = s->routes[i].http;
 	const struct http_route *first = map_get(&c->hosts, host);
 	const char *key = NULL;
+	_cleanup_free_ char *reported =
+		route_options_error(&http->options, http->hosts[0], http->path, &key);
 	_cleanup_free_ char *error = route_options_error(&http->options, host, http->path, &key);
 
-	if (error && (host == http->hosts[0] || streq(host, ROUTE_DEFAULT_HOST)))
+	if (error && (host == http->hosts[0] || !streq(error, reported)))
 		refuse(c, AT(s, "routes[%zu].http.%s", i, key), "%s", error);
 	if (first && (first->options.tls.mode == TLS_PASSTHROUGH ||
 		      http->options.tls.mode == TLS_PASSTHROUGH))

@@ -153,6 +153,9 @@ static const char *combination_error(const struct route_options *options, const 
 	*ret_key = "tls";
 	if (options->tls.mode && streq(host, ROUTE_DEFAULT_HOST))
 		return "a default route has no name for a certificate; list the hosts";
+	if (options->tls.mode && host && !host[strspn(host, "0123456789.")])
+		return "clients send no name in TLS when they connect to an address; use a host "
+		       "name";
 	if (passes && !streq(path, "/"))
 		return "`passthrough` takes the whole host; remove `path`";
 	*ret_key = needs_request(options);

@@ -296,6 +296,9 @@ int dev_check_ports(struct dev *dev, struct failure *failure)
 	if (r >= 0)
 		r = check_port(dev, dev->config.gateway_http, SOCK_STREAM, "the gateway",
 			       "--gateway-http ADDRESS:PORT", failure);
+	if (r >= 0 && dev->config.gateway_https)
+		r = check_port(dev, dev->config.gateway_https, SOCK_STREAM, "the gateway",
+			       "--gateway-https ADDRESS:PORT", failure);
 	for (char **at = dev->config.dns_listen; r >= 0 && at && *at; at++) {
 		r = check_port(dev, *at, SOCK_DGRAM, "the resolver", "--dns-listen ADDRESS:PORT",
 			       failure);

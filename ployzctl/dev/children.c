@@ -54,6 +54,8 @@ int dev_configure(struct dev *dev, struct failure *failure)
 	strbuf_printf(&text, "network = %s\n", dev->config.network);
 	strbuf_puts(&text, may_filter() ? "temporary-filter = yes\n" : "isolation = off\n");
 	strbuf_printf(&text, "gateway-http = %s\n", dev->config.gateway_http);
+	if (dev->config.gateway_https)
+		strbuf_printf(&text, "gateway-https = %s\n", dev->config.gateway_https);
 	strbuf_printf(&text, "gateway-address = %s\n", dev->config.gateway_address);
 	for (char **at = dev->config.dns_listen; at && *at; at++)
 		strbuf_printf(&text, "dns-listen = %s\n", *at);

@@ -45,6 +45,7 @@ struct dev_config {
 	int64_t leaf_port;  /* 0: 7422 if free, else any free port */
 	int64_t store_port; /* 0: 7423 if free, else any free port */
 	char *gateway_http;
+	char *gateway_https; /* NULL: the default of routed */
 	char *gateway_address;
 	char **dns_listen;
 	char **forward;

@@ -66,16 +66,18 @@ static char *trim(char *text)
 
 static int take_variables(const char *path, char *text, struct pairs *env)
 {
-	for (char *rest = text, *line = NULL; (line = strsep(&rest, "\r\n"));) {
+	const char *line_end = text && strchr(text, '\n') ? "\n" : "\r";
+	size_t number = 1;
+
+	for (char *rest = text, *line = NULL; (line = strsep(&rest, line_end)); number++) {
 		char *equals = strchr(line, '=');
 
-		line += strspn(line, " \t");
+		line += strspn(line, " \t\r");
 		if (!*line || *line == '#')
 			continue;
 		if (!equals)
 			return session_refuse(FAILURE_INVALID, "write one NAME=VALUE on each line",
-					      "cannot read %s: a line after %zu variables has no =",
-					      path, env->count);
+					      "cannot read %s: line %zu has no =", path, number);
 		*equals = '\0';
 		line = trim(line + (str_starts(line, "export ") ? strlen("export ") : 0));
 		if (pairs_get(env, line))

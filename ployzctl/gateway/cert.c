@@ -125,6 +125,9 @@ static void on_rotated(int exit_code, void *userdata)
 		terminal_line(stdout,
 			      "keys and certificates replaced; give clients the new `ployzctl "
 			      "cert ca`, and replace the secrets of routes yourself");
+	else if (exit_code == EXIT_NO)
+		terminal_line(stderr, "the rotation is incomplete; clients may already need the "
+				      "new `ployzctl cert ca`");
 	session_end(ctl, exit_code);
 }
 

@@ -65,9 +65,8 @@ static void show_change(const struct cert_view *view, const struct cert_view *be
 
 	if (view->state == CERT_PENDING && !before)
 		terminal_line(stderr, "certificate for %s: %s", view->host,
-			      streq(view->kind, "acme") && *view->host != '*'
-				      ? "testing that its name leads to this cluster"
-				      : "waiting for its turn");
+			      streq(view->kind, "acme") ? "preparing the order"
+							: "waiting for its turn");
 	else if (view->state == CERT_ORDERING)
 		terminal_line(stderr, "certificate for %s: machine %s is ordering it", view->host,
 			      view->machine);

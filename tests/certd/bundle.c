@@ -134,6 +134,9 @@ static void test_passwords(void)
 		{ "\n", "it has no user" },
 		{ "ann:x\r\nsecret\n", "line 2 is not of the form USER:PASSWORD" },
 		{ "ann:\n", "line 1 is not of the form USER:PASSWORD" },
+		{ "ann:x \n", "line 1 has a space around its user or password" },
+		{ "\nann: x", "line 2 has a space around its user or password" },
+		{ "ann:old\nann:new\n", "line 2 gives a user a second password" },
 		{ "ann:$2y$05$abc\n", "line 1 has the hash of a password" },
 	};
 	_cleanup_free_ char *digest = hash_hex(salted, strlen(salted));

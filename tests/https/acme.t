@@ -145,11 +145,15 @@ is "$code $(($(orders) - before))" '1 1' 'the deploy exits with 1, and only the 
 ok 'which is served' served right.example
 ok 'doctor names the address' has_problem "wrong.example: its name points to $outside"
 run ctl cert renew wrong.example --no-check
-like "$code $err" '^1 |the order failed: unauthorized' 'without the test, the order is placed'
+exits 1 'without the test, the order is placed and fails'
+like "$err" "the order failed: unauthorized.*cert renew 'wrong.example' --no-check" 'the next step keeps the option'
 ok "and doctor has the CA's reason" has_problem 'wrong.example: the order failed: unauthorized'
 printf 'server %s\nzone example\ndel wrong.example\nsend\n' "$outside" | knsupdate -y "hmac-sha256:test:$TSIG"
-run ctl cert renew wrong.example
+run ctl cert renew wrong.example --no-check
 ok 'the printed step works once the name is corrected' served wrong.example
+ctl cert renew right.example --no-check >"$work/out" 2>&1 || bail "$(cat "$work/out")"
+run ctl cert rotate --yes
+exits 0 "an order without the test succeeds right after the account's key was replaced"
 
 # --- wildcards
 acme_set 14000 --dns rfc2136 --dns-env "$work/dns.env"

@@ -122,6 +122,7 @@ static const struct row rows[] = {
 	  "publish[1].host_port: this host port is" },
 	{ "publish: [" AT("::") ", " AT("::1") "]", "publish[1].host_port: this host port is" },
 	/* routes */
+	{ "routes: [{http: {port: http, hosts: [a, 192.0.2.1], tls: local}}]", "use a host name" },
 	{ "routes: [{http: {port: http, hosts: }}]", "http.hosts: has no value" },
 	{ "routes: [{http: {port: http, hosts: [a], allow: }}]", "http.allow: has no value" },
 	{ "routes: [{http: {port: http, hosts: [a], auth: }}]", "http.auth: has no value" },
