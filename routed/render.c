@@ -18,9 +18,6 @@ int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port)
  * httpclient: HAProxy's HTTP client is unused, but by default it loads all of the machine's CA
  * certificates, which takes most of the startup time.
  *
- * quiet: a process that stops would log a warning for each backend of the pool. At the first start,
- * the option would also close the master's log, and so hide why a later reload has failed.
- *
  * hot-size: the default cache of each thread holds too few buffers of this size.
  *
  * hard-stop-after is not set, so an old process runs until its last connection closes. Otherwise a
@@ -38,9 +35,6 @@ static void render_global(struct strbuf *out, const struct render *render)
 		      "\tstats socket \"${PLOYZ_GATEWAY_SOCKET-%s}\" mode 600 level admin "
 		      "expose-fd listeners\n"
 		      "\tstats timeout 1m\n"
-		      ".if defined(HAPROXY_MWORKER_REEXEC)\n"
-		      "\tquiet\n"
-		      ".endif\n"
 		      ".if version_atleast(2.8)\n"
 		      "\ttune.memory.hot-size 33554432\n"
 		      ".endif\n"

@@ -251,6 +251,5 @@ for namespace in own rpc site; do
 done
 applies
 ok 'the last route with TLS frees the port' within 30 eval "! listens $secure"
-is "$(grep -c 'Proxy p1 stopped' "$work/haproxy.log")" 1 "of three reloads, only the first logs the pool's backends"
 unlike "$(cat "$work/routed.log" "$work/haproxy.log")" 'PRIVATE KEY' 'no key is logged'
 done_testing
