@@ -131,8 +131,7 @@ isnt "$(serial_of shop.example m2)" "$old" 'and has replaced the certificate whe
 load_end
 load_was_clean 'no request fails meanwhile'
 end_pid "$linger_pid"
-is "$(grep -Ec ' (cut|refused|wrong) ' "$work/linger.out") $(grep -c '' "$work/linger.out")" '0 1' 'a WebSocket stays open'
-diag "$(cat "$work/linger.out")"
+like "$(cat "$work/linger.out")" '^handshakes 1 echoes [1-9].* cut 0 refused 0 wrong 0$' 'a WebSocket stays open'
 
 # --- a name that leads elsewhere
 start "$work/elsewhere.log" perl tests/https/echo.pl "$outside:80"
@@ -188,11 +187,11 @@ exits 0 'a deploy still succeeds'
 for namespace in moved wild first; do
 	ctl ns rm $namespace --yes >"$work/out" 2>&1 || bail "$(cat "$work/out")"
 done
-pebble_start 14010 '"certificateValidityPeriod":30,"externalAccountBindingRequired":true,"externalAccountMACKeys":{"kid-1":"c2VjcmV0LWZvci10aGUtdGVzdC1hY2NvdW50LW9ubHk"}'
+pebble_start 14010 '"certificateValidityPeriod":75,"externalAccountBindingRequired":true,"externalAccountMACKeys":{"kid-1":"c2VjcmV0LWZvci10aGUtdGVzdC1hY2NvdW50LW9ubHk"}'
 echo kid-1:c2VjcmV0LWZvci10aGUtdGVzdC1hY2NvdW50LW9ubHk >"$work/eab"
 acme_set 14010 --eab "$work/eab"
 ok 'a new CA issues without a further command' within 60 is_renewed shop.example "$old"
-ok 'the certificate is renewed before its end' within 60 is_renewed shop.example "$(serial_of shop.example)"
+ok 'the certificate is renewed before its end' within 75 is_renewed shop.example "$(serial_of shop.example)"
 like "$(orders) $(cat "$lab"/m?/log/certd.log | grep -c 'ordering .*:14010')" '^2 2$' 'with one order each time'
 ok 'and is valid on every gateway' served shop.example
 done_testing

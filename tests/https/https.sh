@@ -54,7 +54,7 @@ serial_of() { # serial_of HOST [MACHINE]
 }
 
 has_problem() { # has_problem REGEX
-	ctl doctor | grep -E "$1"
+	ctl -o json doctor | grep -E "$1"
 }
 
 # Prints the files of the machines' disks, the logs and the command lines in which a private key is readable.
