@@ -116,6 +116,17 @@ static void list_errors(struct snapshot *s)
 	}
 }
 
+static void warn_paused(struct snapshot *s)
+{
+	const struct view_item *item = map_get(&s->view.pauses, s->reading->ns);
+	const struct route_pause *pause = item ? item->object : NULL;
+
+	if (pause && pause->paused)
+		strv_push(&s->warnings, xasprintf("routes of namespace %s stay paused until you "
+						  "run `ployzctl route resume %s`",
+						  pause->ns, pause->ns));
+}
+
 static bool is_complete(const struct snapshot *s)
 {
 	return s->reading->live && s->reading->last >= s->reading->head;
@@ -144,6 +155,7 @@ static void complete(void *userdata)
 		return;
 	list_good(s);
 	list_errors(s);
+	warn_paused(s);
 	if (strv_contains(s->unreadable, s->reading->ns))
 		failure_set(&failure, FAILURE_FAILED,
 			    "check that all machines run the same version of Ployz",
@@ -249,7 +261,8 @@ struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t
 	_cleanup_free_ char *regions = subject_filter(SUBJECT_REGION);
 	_cleanup_free_ char *claims = subject_filter(SUBJECT_ROUTE);
 	_cleanup_free_ char *policy = subject_make(SUBJECT_POLICY, ns, NULL);
-	const char *const filters[] = { namespaces, members, regions, claims, policy, NULL };
+	_cleanup_free_ char *pause = subject_make(SUBJECT_PAUSE, ns, NULL);
+	const char *const filters[] = { namespaces, members, regions, claims, policy, pause, NULL };
 	const struct stream_follow_options options = {
 		.domain = STORE_DOMAIN,
 		.stream = STREAM_INTENT,

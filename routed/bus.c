@@ -56,7 +56,8 @@ static void view_route(const struct routed *routed, const struct table_route *ro
 	view->error = routed_route_error(routed, route);
 	view->tls = route->options.tls.mode != TLS_OFF;
 	view->lacks = xstrdup(routed_route_lack(routed, route));
-	view->paused = route->paused;
+	view->paused =
+		route->paused && (!name || diff_can_serve(routed->table, &routed->actual, route));
 	if (route->owner && tls_has_certificate(route->options.tls.mode) &&
 	    loader_has(routed->loader, route->host))
 		view->serial = xstrdup(((const struct supply_item *)map_get(

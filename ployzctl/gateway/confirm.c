@@ -9,6 +9,8 @@
 struct confirming {
 	struct ployzctl *ctl;
 	const char *ns;
+	enum confirm_extent extent;
+	int exit_code; /* if the gateways that answer have made the change */
 	struct keyring keyring;
 	struct keyring_reading *reading;
 	char **asked, **waiting; /* machines of this round, and of the next */
@@ -41,7 +43,7 @@ static void end_round(struct confirming *c)
 		c->deadline_usec = boot_now_usec() + TIMEOUT_USEC;
 	}
 	if (!c->waiting)
-		finish(c, EXIT_DONE);
+		finish(c, c->exit_code);
 	else if (boot_now_usec() < c->deadline_usec)
 		timer_arm(c->timer, REPEAT_USEC);
 	else
@@ -69,6 +71,14 @@ static void on_routes(const char *machine, const struct failure *failure, void *
 		end_round(c);
 		return;
 	}
+	if (failure && c->extent == CONFIRM_ALL) {
+		session_refuse(FAILURE_NOT_READY, NEXT_STATUS,
+			       "cannot confirm the recorded change on machine %s: its routed does "
+			       "not answer, and its gateway may serve as before",
+			       machine);
+		c->exit_code = EXIT_NO;
+		return;
+	}
 	if (failure) {
 		terminal_line(
 			stderr,
@@ -80,7 +90,8 @@ static void on_routes(const char *machine, const struct failure *failure, void *
 		const struct route_view *route = &list->routes[i];
 		const char *lack = NULL;
 
-		if (route->error || (c->ns && !streq(route->ns, c->ns)))
+		if ((route->error && c->extent == CONFIRM_SERVED) ||
+		    (c->ns && !streq(route->ns, c->ns)))
 			continue;
 		lack = list->proxy_error ? list->proxy_error : c->judge(route, c->userdata);
 		if (lack)
@@ -114,13 +125,14 @@ static void on_members(const struct failure *failure, void *userdata)
 	begin_round(c);
 }
 
-void confirm_gateways(struct ployzctl *ctl, const char *ns, confirm_judge_fn judge, confirm_fn fn,
-		      void *userdata)
+void confirm_gateways(struct ployzctl *ctl, const char *ns, enum confirm_extent extent,
+		      confirm_judge_fn judge, confirm_fn fn, void *userdata)
 {
 	struct confirming *c = xcalloc(1, sizeof(*c));
 
 	*c = (struct confirming){ .ctl = ctl,
 				  .ns = ns,
+				  .extent = extent,
 				  .fewest = SIZE_MAX,
 				  .judge = judge,
 				  .fn = fn,

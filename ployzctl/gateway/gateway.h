@@ -24,10 +24,13 @@ void lend_secrets(struct ployzctl *ctl, enum subject_id subject, const struct ma
 typedef const char *(*confirm_judge_fn)(const struct route_view *route, void *userdata);
 /* Gets EXIT_DONE, or an exit code after an error was printed. */
 typedef void (*confirm_fn)(int exit_code, void *userdata);
-/* Judges the served routes of `ns`, or of all namespaces if that is NULL. A gateway that does not
- * answer is only mentioned. */
-void confirm_gateways(struct ployzctl *ctl, const char *ns, confirm_judge_fn judge, confirm_fn fn,
-		      void *userdata);
+enum confirm_extent {
+	CONFIRM_SERVED, /* skips routes with an error, and only mentions a silent gateway */
+	CONFIRM_ALL,
+};
+/* Judges the routes of `ns`, or of all namespaces if that is NULL. */
+void confirm_gateways(struct ployzctl *ctl, const char *ns, enum confirm_extent extent,
+		      confirm_judge_fn judge, confirm_fn fn, void *userdata);
 
 /* --- obtain.c */
 

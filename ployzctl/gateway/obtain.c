@@ -132,7 +132,7 @@ static void on_list(const struct failure *failure, void *answer, void *userdata)
 	}
 	for (size_t i = 0; i < o->list->n_certificates; i++)
 		report(o, &o->list->certificates[i]);
-	confirm_gateways(o->ctl, o->request.ns, judge, finish, o);
+	confirm_gateways(o->ctl, o->request.ns, CONFIRM_SERVED, judge, finish, o);
 }
 
 static void on_timer(void *userdata)

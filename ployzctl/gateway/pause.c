@@ -86,7 +86,7 @@ static int run(struct pausing *pausing)
 	if (await_answer(ctl, SUBJECT_ROUTE_PAUSE, change, CERTD_USEC, NULL, &failure) < 0)
 		return await_report(ctl, &failure);
 	pausing->head = head;
-	confirm_gateways(ctl, change->ns, judge, on_confirmed, pausing);
+	confirm_gateways(ctl, change->ns, CONFIRM_ALL, judge, on_confirmed, pausing);
 	return session_run(ctl);
 }
 

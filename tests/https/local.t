@@ -92,6 +92,7 @@ run on m2 route pause shop --message 'Back at five'
 is "$code $(fetch m1 shop.localhost) $(fetch m3 shop.localhost) $(fetch m3 own.test)" '0 503 503 200' \
 	'route pause takes effect on every gateway, for one namespace'
 ok 'doctor names it' has_problem 'routes of namespace shop paused'
+like "$(ctl plan -f "$work/shop.yaml" 2>&1)" 'routes of namespace shop stay paused' 'and so does a plan'
 run on m3 route resume shop
 is "$code $(fetch m2 shop.localhost) $(reloads m1)" "0 200 $before" 'route resume ends it; nothing has needed a reload'
 
@@ -110,6 +111,8 @@ is "$(readable_keys)" '' 'no key is on a disk, in a log or in an argument'
 # --- a removal, and the rotation
 within 60 all_answer
 fault kill m3 >/dev/null
+run ctl route pause preview
+like "$code $err" '^1 .*cannot confirm the recorded change on machine m3' 'a pause that a gateway has not confirmed is no success'
 ctl machine rm m3 --force --yes >"$work/out" 2>&1 || bail "$(cat "$work/out")"
 members='m1 m2'
 ok 'after a removal, doctor suggests a rotation' within 30 has_problem 'removed machine m3 knows the keys.*cert rotate'
