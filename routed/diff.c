@@ -299,8 +299,39 @@ static void put_entry(const struct actual *actual, const char *map, const char *
 		command(diff, xasprintf("set map %s %s %s", map, key, value));
 }
 
+/* Puts the routes with `auth` or `allow`, or the others, and adds their keys to `wanted`. */
+static void put_routes(const struct table *table, const struct actual *actual, const char *map,
+		       bool guarded, struct map *wanted, struct diff *diff)
+{
+	for (size_t i = 0; i < table->n_routes; i++) {
+		const struct table_route *route = &table->routes[i];
+		const struct table_backend *backend = table_backend(table, route->owner);
+		_cleanup_free_ char *name = backend ? table_backend_name(backend) : NULL;
+		_cleanup_free_ char *key = NULL, *value = NULL;
+		const char *now;
+
+		if (route->kind != KIND_HTTP || !name ||
+		    guarded != (route->options.auth || route->options.allow))
+			continue;
+		key = table_map_key(route);
+		now = map_get(&actual->map, key);
+		/* Until a reload creates the backend, the host keeps its old service. If another
+		 * namespace has taken over the host, the old entry is deleted now, because the
+		 * reload may fail. */
+		if (!diff_can_serve(table, actual, route)) {
+			if (!now || is_of_namespace(now, route->owner))
+				map_put(wanted, key, (void *)route);
+			continue;
+		}
+		map_put(wanted, key, (void *)route);
+		value = table_map_value(table, route);
+		put_entry(actual, map, key, value, diff);
+	}
+}
+
 /* Emits one atomic command per key: first for the entries that routes depend on, then for new and
- * changed routes, then for deleted keys. */
+ * changed routes, then for deleted keys. An open route must not get the requests of a
+ * guarded one that is still missing. */
 static void change_map(const struct table *table, const struct actual *actual, const char *map,
 		       struct diff *diff)
 {
@@ -310,29 +341,8 @@ static void change_map(const struct table *table, const struct actual *actual, c
 		put_entry(actual, map, i->key, i->value, diff);
 		map_put(&wanted, i->key, i);
 	}
-	for (size_t i = 0; i < table->n_routes; i++) {
-		const struct table_route *route = &table->routes[i];
-		const struct table_backend *backend = table_backend(table, route->owner);
-		_cleanup_free_ char *name = backend ? table_backend_name(backend) : NULL;
-		_cleanup_free_ char *key = NULL, *value = NULL;
-		const char *now;
-
-		if (route->kind != KIND_HTTP || !name)
-			continue;
-		key = table_map_key(route);
-		now = map_get(&actual->map, key);
-		/* Until a reload creates the backend, the host keeps its old service. If another
-		 * namespace has taken over the host, the old entry is deleted now, because the
-		 * reload may fail. */
-		if (!diff_can_serve(table, actual, route)) {
-			if (!now || is_of_namespace(now, route->owner))
-				map_put(&wanted, key, (void *)route);
-			continue;
-		}
-		map_put(&wanted, key, (void *)route);
-		value = table_map_value(table, route);
-		put_entry(actual, map, key, value, diff);
-	}
+	put_routes(table, actual, map, true, &wanted, diff);
+	put_routes(table, actual, map, false, &wanted, diff);
 	for (struct map_item *i = NULL; (i = map_next(&actual->map, i));)
 		if (!map_get(&wanted, i->key))
 			command(diff, xasprintf("del map %s %s", map, i->key));

@@ -140,8 +140,11 @@ is "$(status_of http nobody.test /) $(status_of http 192.0.2.1 /) $(status_of ht
 	'the default route gets only hosts without a route'
 
 sed '/"listen"/s/}$/,"options":{"proxy_protocol":true}}/' "$work/shop" >"$work/next"
+{ route new.test / && route new.test /admin '"allow":["::1"]'; } >>"$work/next"
 serve shop 127.0.0.2 <"$work/next"
 applies
+is "$(haproxy_command "show map $run_dir/haproxy-routes.map" | grep -o ' new.test/[a-z/]*' | xargs)" 'new.test/admin/ new.test/' \
+	'a protected route is added before the open one above it'
 like "$(curl -s --interface 127.0.0.5 "http://127.0.0.1:$tcp_port/")" '^proxied for 127.0.0.5$' \
 	"proxy_protocol passes the client's address"
 intent=$(bus "$bus_url" append ployz.v1.intent.pause.shop '{"namespace":"shop","paused":true,"message":"<b> \"%[src]\"; back at 5"}' any)
