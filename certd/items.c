@@ -1,4 +1,6 @@
 /* Decides what this machine's gateway is supplied with, and decrypts it. */
+#include <libgen.h>
+
 #include "certd/certd.h"
 
 #define SALT_LENGTH 32
@@ -79,6 +81,39 @@ static void update_passwords(struct supplier *supplier, const struct vault *vaul
 		supply_put(supplier, steal(item));
 }
 
+/* routed may see a commit before or after certd does. It therefore gets every kept version of a
+ * secret that is in use, and accepts only the one that the route names. */
+static void update_all_passwords(struct supplier *supplier, const struct vault *vault,
+				 const struct view *view, struct map *wanted)
+{
+	_cleanup_(map_clear_borrowed) struct map used = MAP_INIT; /* NS/SECRET → NS */
+
+	for (struct map_item *i = NULL; (i = map_next(&view->heads, i));) {
+		const struct head *head = ((const struct view_item *)i->value)->object;
+
+		for (size_t j = 0; j < head->n_routes; j++) {
+			const struct setting *auth = head->routes[j].options.auth;
+			_cleanup_free_ char *name = auth ? tls_secret_name(head->ns, auth) : NULL;
+
+			if (!name)
+				continue;
+			map_put(wanted, name, i);
+			map_put(&used, dirname(name), head->ns);
+		}
+	}
+	for (struct map_item *i = NULL; used.count && (i = map_next(&vault->entries, i));) {
+		const char *name =
+			str_starts(i->key, ENTRY_SECRET) ? i->key + strlen(ENTRY_SECRET) : "";
+		_cleanup_free_ char *copy = xstrdup(name);
+		const char *ns = map_get(&used, dirname(copy));
+
+		if (!ns)
+			continue;
+		map_put(wanted, name, i);
+		update_passwords(supplier, vault, ns, name);
+	}
+}
+
 void items_update(struct supplier *supplier, const struct schedule *schedule,
 		  const struct view *view, const struct map *hosts)
 {
@@ -92,17 +127,7 @@ void items_update(struct supplier *supplier, const struct schedule *schedule,
 		map_put(&wanted, host->host, i);
 		update_host(supplier, schedule, host);
 	}
-	for (struct map_item *i = NULL; (i = map_next(&view->heads, i));) {
-		const struct head *head = ((const struct view_item *)i->value)->object;
-
-		for (size_t j = 0; j < head->n_routes; j++) {
-			const struct setting *auth = head->routes[j].options.auth;
-			_cleanup_free_ char *name = auth ? tls_secret_name(head->ns, auth) : NULL;
-
-			if (name && !map_put(&wanted, name, i))
-				update_passwords(supplier, schedule->vault, head->ns, name);
-		}
-	}
+	update_all_passwords(supplier, schedule->vault, view, &wanted);
 	/* routed still serves the last good routes of a namespace whose head cannot be decoded. */
 	for (struct map_item *i = NULL;
 	     !view->errors.count && (i = map_next(&supplier->items, i));) {

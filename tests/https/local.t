@@ -68,9 +68,17 @@ is "$code $(fetch m2 preview.test) $(fetch m2 admin.preview.test) $(fetch m2 adm
 	'0 200 401 200' 'a branch gets certificates of its own, and keeps the passwords'
 
 # --- what a plan says about protection
-echo ann:new | store_secret users
+printf 'ann:open sesame\ncy:new\n' | store_secret users
+while [ ! -e "$work/changed" ]; do
+	fetch m3 'admin.test/?[1-50]' -u 'ann:open sesame'
+done >"$work/statuses" &
+client_pid=$!
 deploys own
 run ctl rollback own --yes
+touch "$work/changed"
+wait $client_pid
+is "$(sort -u "$work/statuses") $(fetch m3 admin.test -u cy:new)" '200 401' \
+	'a change of the passwords fails no request, and only the committed version counts'
 like "$out$err" 'route admin.test/ returns to the passwords in version 1 of secret users' 'a rollback names older passwords'
 sed 's/\[own.test\], tls: {secret: pem}/[own.test, admin.test], path: \/api/' "$work/own.yaml" >"$work/open.yaml"
 is "$(ctl plan -f "$work/open.yaml" 2>&1 | grep -o 'route [^ ]* does not inherit the .auth.')" \
