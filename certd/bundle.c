@@ -222,6 +222,21 @@ static void describe(const X509 *leaf, struct certificate *ret)
 	};
 }
 
+/* HAProxy loads a key on any curve, but TLS 1.3 has signatures only for these. */
+static int check_curve(const EVP_PKEY *key, struct failure *failure)
+{
+	char curve[NAME_MAX_BYTES] = "without a name";
+
+	if (!EVP_PKEY_is_a(key, "EC"))
+		return 0;
+	EVP_PKEY_get_group_name(key, curve, sizeof(curve), NULL);
+	if (streq(curve, SN_X9_62_prime256v1) || streq(curve, SN_secp384r1) ||
+	    streq(curve, SN_secp521r1))
+		return 0;
+	return failure_set(failure, FAILURE_INVALID, "get a certificate with a P-256 or RSA key",
+			   "clients do not support its curve %s", curve);
+}
+
 int bundle_read(const char *text, size_t size, struct bundle *ret, struct failure *failure)
 {
 	_cleanup_(blocks_clear) struct blocks blocks = { .count = 0 };
@@ -235,7 +250,7 @@ int bundle_read(const char *text, size_t size, struct bundle *ret, struct failur
 				   "its key does not match its certificate");
 	ret->key = steal(blocks.key);
 	describe(ret->leaf, &ret->certificate);
-	return assemble(&blocks, ret, failure);
+	return check_curve(ret->key, failure) ?: assemble(&blocks, ret, failure);
 }
 
 /* --- checks */

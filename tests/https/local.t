@@ -50,6 +50,8 @@ refused 'a key that does not match' 'its key does not match'
 refused 'an encrypted key' 'its key is encrypted'
 { openssl x509 -in "$work/certificate" -signkey "$work/key" -days -1 && cat "$work/key"; } | store_secret pem
 refused 'an expired certificate' 'its certificate expired on'
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:secp256k1 -nodes -subj /CN=own.test -keyout - 2>/dev/null | store_secret pem
+refused 'an unusual curve' 'clients do not support its curve secp256k1'
 { echo 'Bag Attributes' && cat "$work/key" && echo subject && cat "$work/certificate"; } | sed 's/$/\r/' | store_secret pem
 deploys own m3
 exits 0 'a file with CRLF, other text and the key first is accepted'
