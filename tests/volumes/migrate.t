@@ -93,7 +93,7 @@ elsewhere=m1
 changes_nothing 'a shared volume' 6 'shared.*(; | next )' migrate shop/cached --to "$elsewhere" --yes
 
 disk_fill m3
-changes_nothing 'a full target' 6 'm3.*free.*(; | next )' migrate shop/db --to m3 --yes
+changes_nothing 'a full target' 6 'm3.*(free|is full).*(; | next )' migrate shop/db --to m3 --yes
 disk_free m3
 
 rsync=$(realpath "$(command -v rsync)")

@@ -39,7 +39,7 @@ append shop.test three
 is_refused 6 'machine m2 answers' migrate shop/db --from-standby --yes
 disk_fill m3
 is_refused 6 'm3.*free' volume standby shop/data --on m3
-is_refused 6 'm3.*free' branch shop staging --to m3 --yes
+is_refused 6 'm3.*(free|is full)' branch shop staging --to m3 --yes
 disk_free m3
 case_result 'a machine that answers is not given up, and a full disk gets no copy' "$work/out"
 
