@@ -49,6 +49,18 @@ static int check_servers(_unused_ struct setup *setup, struct failure *failure)
 	return r < 0 ? r : servers_check_nats(failure);
 }
 
+/* meshd refuses such a value too, but that has another exit code. */
+static int check_subnet_form(struct setup *setup, struct failure *failure)
+{
+	const char *text = setup->survey.settings.subnet;
+	struct subnet_pool pool;
+
+	if (!setup->cluster || subnet_pool_parse(text, &pool) >= 0)
+		return 0;
+	return failure_set(failure, FAILURE_INVALID, "correct `subnet` in " SETUP_CONFIG,
+			   "cannot use subnet '%s': it is not " SUBNET_FORMS, text);
+}
+
 static int check_daemons(struct setup *setup, struct failure *failure)
 {
 	_cleanup_free_ char *directory = programs_directory();
@@ -290,12 +302,19 @@ int check_machine(struct setup *setup, struct failure *failure)
 		enum check_scope scope;
 		int (*check)(struct setup *setup, struct failure *failure);
 	} checks[] = {
-		{ CHECK_FILES, check_membership },  { CHECK_FILES, plan_settings },
-		{ CHECK_START, check_units },	    { CHECK_START, check_servers },
-		{ CHECK_START, check_daemons },	    { CHECK_FILES, check_engine },
-		{ CHECK_FIRST_START, check_disks }, { CHECK_FIRST_START, check_ports },
-		{ CHECK_FIRST_START, check_links }, { CHECK_FIRST_START, check_subnet },
-		{ CHECK_FIRST_START, check_ipv6 },  { CHECK_START, firewall_survey },
+		{ CHECK_FILES, check_membership },
+		{ CHECK_FILES, plan_settings },
+		{ CHECK_START, check_units },
+		{ CHECK_START, check_servers },
+		{ CHECK_FIRST_START, check_subnet_form },
+		{ CHECK_START, check_daemons },
+		{ CHECK_FILES, check_engine },
+		{ CHECK_FIRST_START, check_disks },
+		{ CHECK_FIRST_START, check_ports },
+		{ CHECK_FIRST_START, check_links },
+		{ CHECK_FIRST_START, check_subnet },
+		{ CHECK_FIRST_START, check_ipv6 },
+		{ CHECK_START, firewall_survey },
 	};
 	int r = 0;
 
