@@ -119,14 +119,17 @@ sub compare {
 must('cp', '-a', "$ENV{RELEASE}/tests", "$ENV{RELEASE}/examples", $tree);
 mkdir "$tree/build" and symlink "$ENV{RELEASE}/build/tool", "$tree/build/tool" and symlink "$ENV{BUILD}/nats", "$tree/build/nats"
 	or die "cannot prepare $tree: $!\n";
-# The release's fake host needs a fake of each program that `ployzctl dev` has started since.
-my $fake_host = "$tree/tests/lib/fake-host.sh";
-spew($fake_host, slurp($fake_host) =~ s/^for program in \K(?=meshd )/ployz-volume /mr);
+# The release's fake host needs a fake of each newer program. Its HAProxy and its engine must state their versions, as
+# the real ones always have.
+for my $file ("$tree/tests/lib/fake-host.sh", grep { -e } "$tree/tests/ployzctl-host.t") {
+	spew($file, slurp($file) =~ s/^for program in \K(?=meshd )/certd ployz-volume /mr);
+}
+must('cp', 'tests/lib/fake-program.pl', "$tree/tests/lib");
 my %tests = map { slurp($_) =~ m{transcript\.pl (tests/transcripts/\S+)} ? ($1 => $_) : () } glob "$tree/tests/{,*/}*.t";
 my @files = map { substr $_, 1 + length $tree } glob "$tree/tests/transcripts/*" or die "the release has no transcripts\n";
 for my $file (@files) {
 	my $test = $tests{$file} // die "cannot find the test that runs $file\n";
-	my $recorded = slurp("$tree/$file");
+	my $recorded = slurp("$tree/$file") =~ s/^< GET \/version 200 \K\{\}$/{Version:"20.10"}/mgr;
 	my $json = with_json($recorded);
 
 	compare($file, $recorded, replay($test, $file, $recorded, $NEW), 1);
