@@ -231,7 +231,7 @@ static char *standby_step(const struct census *census, const char *ns, const cha
 static void check_standbys(const struct census *census, struct problem_list *problems)
 {
 	for (size_t i = 0; i < census->n_responses; i++)
-		if (census->responses[i].contact != CONTACT_LISTED)
+		if (census->responses[i].contact < CONTACT_FACTS)
 			return;
 	for (size_t i = 0; i < census->n_standbys; i++) {
 		const struct volume_copy *copy = census->standbys[i].copy;

@@ -169,8 +169,36 @@ static void check(const struct row *row)
 	is(text, row->expected, row->name);
 }
 
+/* The standbys come with the status of agentd, so its list of instances is not needed. */
+static void check_lost_standby(char letter, long long expected, const char *name)
+{
+	_cleanup_(head_freep) struct head *head =
+		parse(&head_schema, "{'namespace':'shop'", DATA("m1", "exclusive"), "}");
+	struct member record = { .id = (char *)"m1", .life_cycle = MACHINE_ACTIVE },
+		      *member = &record;
+	struct snapshot_head at = { .head = head };
+	const struct snapshot snapshot = {
+		.heads = &at, .n_heads = 1, .members = &member, .n_members = 1
+	};
+	const struct volume_copy copy = { .ns = head->ns,
+					  .volume = head->volumes[0].name,
+					  .generation = head->volumes[0].generation,
+					  .guarded = true };
+	_cleanup_(census_clear) struct census census = { .snapshot = &snapshot };
+	_cleanup_(problem_list_clear) struct problem_list problems = { NULL, 0 };
+
+	add_response(&census, "m1", letter, &(struct instances){ .n_instances = 0 });
+	*array_add(census.standbys, census.n_standbys) =
+		(struct standby){ xstrdup("m1"), codec_copy(&volume_copy_schema, &copy) };
+	shortfall_problems(&census, &problems);
+	is_int((long long)problems.n_problems, expected, name);
+}
+
 int main(void)
 {
+	check_lost_standby('r', 1, "a lost standby is a problem");
+	check_lost_standby('f', 1, "also if a list of instances is late or refused");
+	check_lost_standby('s', 0, "a silent machine may have the standby");
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		check(&rows[i]);
 	return tap_done();
