@@ -3,13 +3,14 @@
 # Features with a machine that is down, with downgraded daemons, and with a machine of the release that joins. The
 # manifest key is that of tests/next. The step ends with this tree's programs on every machine.
 
-DAEMONS='meshd agentd placerd leased routed dnsd'
+DAEMONS='meshd agentd placerd leased routed dnsd certd'
 
 # replace_daemons MACHINE DIRECTORY DAEMON…: installs the directory's programs, and restarts them.
 replace_daemons() (
 	machine=$1 from=$2
 	shift 2
 	for daemon; do
+		[ "$from/$daemon" != "$RELEASE/build/bin/certd" ] || continue # the release has none
 		install "$from/$daemon" "$(lab_root "$machine")/usr/lib/ployz/$daemon" &&
 			on "$machine" systemctl restart "ployz-$daemon" || exit
 	done
