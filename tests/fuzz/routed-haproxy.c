@@ -64,6 +64,7 @@ void daemon_status(_unused_ struct daemon *daemon, const char *format, ...)
 
 void prepare_paths(struct routed *routed)
 {
+	keys_init(&routed->keys, "/nonexistent/tls", "/nonexistent/certd");
 	routed->socket = xstrdup(SOCKET);
 	routed->master = xstrdup(MASTER);
 	routed->map_path = xstrdup(ROUTES_MAP);

@@ -69,7 +69,7 @@ run ctl branch own preview --host admin.test=admin.preview.test --host own.test=
 is "$code $(fetch m2 preview.test) $(fetch m2 admin.preview.test) $(fetch m2 admin.preview.test -u 'ann:open sesame')" \
 	'0 200 401 200' 'a branch gets certificates of its own, and keeps the passwords'
 
-# --- what a plan says about protection
+# --- warnings about protection
 printf 'ann:open sesame\ncy:new\n' | store_secret users
 while [ ! -e "$work/changed" ]; do
 	fetch m3 'admin.test/?[1-50]' -u 'ann:open sesame'
