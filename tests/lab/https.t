@@ -51,8 +51,9 @@ ok 'the CA is set' on m1 ployzctl acme set --email ops@shop.example --directory 
 ok 'a deploy obtains both certificates' on m1 ployzctl deploy -f /root/shop.yaml || lab_explain m1
 on m1 ployzctl cert ca >>"$root/root/roots.pem"
 is "$(fetch shop.example) $(fetch admin.internal) $(fetch admin.internal -u ann:sesame)" '200 401 200' 'the gateway serves them'
-warnings=$(on m1 journalctl --unit=ployz-gateway | grep -c 'Proxy .* stopped')
-ok "the reload has logged $warnings warnings, not one for each of 512 backends" [ "$warnings" -le 120 ]
+journal=$(on m1 journalctl --unit=ployz-gateway)
+like "$journal" 'Reloading HAProxy' "HAProxy's messages reach the journal"
+unlike "$journal" 'Proxy .* stopped' 'without a warning for each of 512 backends'
 ok 'doctor finds no problem' on m1 ployzctl doctor
 is "$(on m1 grep -rlas -D skip 'PRIVATE KEY' /var/lib/ployz /var/log /etc/ployz /tmp /var/tmp)" '' 'no key is on the disk'
 ok 'the keys are under /run' on m1 grep -rqs -D skip 'PRIVATE KEY' /run/ployz
