@@ -407,6 +407,14 @@ static const struct {
 	{ "pids", "PidsLimit", "pids" },
 };
 
+/* The first attempt is short, so that a silent engine is reported soon. Podman runs several
+ * programs for each of these requests, and short retries would keep a busy machine from ever
+ * answering one. */
+static uint64_t greeting_usec(const struct engine *engine)
+{
+	return engine->tried ? ENGINE_USEC : ENGINE_INFO_USEC;
+}
+
 static bool lists(const json_t *list, const char *text)
 {
 	for (size_t i = 0; i < json_array_size(list); i++)
@@ -472,8 +480,8 @@ static void on_info(const struct engine_answer *answer, void *userdata)
 	/* On a cgroup2 hierarchy, Podman's /info does not reflect the controllers. */
 	if (engine->podman &&
 	    (engine->unenforced || (engine->limits_pids && !engine->limits_memory)))
-		engine_ask(engine, "GET", "/libpod/info", NULL, ENGINE_INFO_USEC, on_controllers,
-			   engine, &engine->info);
+		engine_ask(engine, "GET", "/libpod/info", NULL, greeting_usec(engine),
+			   on_controllers, engine, &engine->info);
 	else
 		set_up(engine);
 }
@@ -501,14 +509,15 @@ static void on_version(const struct engine_answer *answer, void *userdata)
 	engine->podman = name && str_starts(name, "Podman");
 	free(engine->version);
 	engine->version = xasprintf("%s%s", engine->podman ? "podman " : "", version);
-	engine_ask(engine, "GET", "/info", NULL, ENGINE_INFO_USEC, on_info, engine, &engine->info);
+	engine_ask(engine, "GET", "/info", NULL, greeting_usec(engine), on_info, engine,
+		   &engine->info);
 }
 
 static void ask_version(void *userdata)
 {
 	struct engine *engine = userdata;
 
-	engine_ask(engine, "GET", "/version", NULL, ENGINE_INFO_USEC, on_version, engine,
+	engine_ask(engine, "GET", "/version", NULL, greeting_usec(engine), on_version, engine,
 		   &engine->info);
 }
 
