@@ -1,5 +1,7 @@
 /* agentd: options, startup, shutdown, and the dispatch of events from the lower layers. */
 #include "agentd/agentd.h"
+
+#include <net/if.h>
 #include "agentd/reseal.h"
 
 #define SUMMARY "controls this machine's containers"
@@ -57,6 +59,15 @@ static int check_values(const void *values)
 
 	if (config->restore_filter)
 		return 0;
+	for (int i = 0; i < 2; i++) {
+		const char *link = i ? agentd_mesh(config) : config->bridge;
+
+		if (link && strlen(link) >= IF_NAMESIZE) {
+			log_error("cannot use %s '%s': a link's name has at most 15 characters",
+				  i ? "wireguard-device" : "bridge", link);
+			return -EINVAL;
+		}
+	}
 	if (config->btrfs_pool && config->btrfs_pool[0] != '/') {
 		log_error("cannot use btrfs-pool %s: it is not an absolute path",
 			  config->btrfs_pool);

@@ -1,5 +1,6 @@
 /* Options, start-up and shutdown of meshd. */
 #include "meshd/meshd.h"
+#include "lib/base/address.h"
 #include "meshd/join/join.h"
 
 #include <signal.h>
@@ -78,8 +79,15 @@ static int check_mode(const char *mode)
 static int check_values(const void *values)
 {
 	const struct meshd_config *config = values;
+	_cleanup_free_ char *host = NULL;
 	struct subnet_pool pool;
+	int64_t port;
 
+	if (address_split(config->leaf_listen, ADDRESS_PORT_REQUIRED, &host, &port) < 0) {
+		log_error("cannot use leaf-listen '%s': it is not of the form ADDRESS:PORT",
+			  config->leaf_listen);
+		return -EINVAL;
+	}
 	if (subnet_pool_parse(config->subnet, &pool) < 0) {
 		log_error("cannot use subnet '%s': it must be " SUBNET_FORMS "; change `subnet`",
 			  config->subnet);

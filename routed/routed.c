@@ -1,5 +1,6 @@
 /* routed: options, startup and shutdown. */
 #include "routed/routed.h"
+#include "lib/base/address.h"
 
 #define SUMMARY "configures the HAProxy gateway from the committed routes"
 
@@ -43,9 +44,12 @@ static void config_freep(struct routed_config *config)
 static int64_t port_of(const char *option, const char *bind)
 {
 	_cleanup_free_ char *address = NULL;
+	struct address parsed;
 	int64_t port;
 
-	if (render_bind_parse(bind, &address, &port) >= 0)
+	/* HAProxy also accepts names, so only a numeric address can be checked here. */
+	if (render_bind_parse(bind, &address, &port) >= 0 &&
+	    (bind[strspn(bind, "0123456789.:")] || address_parse_listen(bind, 0, &parsed) >= 0))
 		return port;
 	log_error("cannot use %s '%s': it is not of the form ADDRESS:PORT", option, bind);
 	return -EINVAL;

@@ -218,8 +218,9 @@ static void name_it(struct image_job *job)
 
 /* An image that is requested by its id takes the name from an older build, because placerd would
  * otherwise conclude that a user has given the name back to that build on purpose. A build with
- * the same time loses the name only if an earlier deploy has used it; otherwise it is a new one. */
-static void on_name(_unused_ const struct engine_answer *answer, const struct image_seen *named,
+ * the same time loses the name only if an earlier deploy has used it; otherwise it is a new one.
+ * It also takes a name that is free, which another deploy could give to an older build. */
+static void on_name(const struct engine_answer *answer, const struct image_seen *named,
 		    void *userdata)
 {
 	struct image_job *job = userdata;
@@ -227,9 +228,10 @@ static void on_name(_unused_ const struct engine_answer *answer, const struct im
 	const char *used = image_ids_local(&job->images->agentd->image_ids, key);
 
 	job->lookup = NULL;
-	if (named && !streq(named->digest, job->seen->digest) &&
-	    (named->built_ms < job->seen->built_ms ||
-	     (named->built_ms == job->seen->built_ms && streq(named->digest, used))))
+	if ((!named && answer->status == 404) ||
+	    (named && !streq(named->digest, job->seen->digest) &&
+	     (named->built_ms < job->seen->built_ms ||
+	      (named->built_ms == job->seen->built_ms && streq(named->digest, used)))))
 		name_it(job);
 	else
 		ready(job);

@@ -97,8 +97,20 @@ static char *next_step(const json_t *items, enum firewall_path path,
 			 commands ? list : iptables);
 	if (!ufw && !has_chain(items, "table", "firewalld"))
 		return steal(step);
+	/* Docker puts its bridges into its own zone at its start, and fails on any other zone. */
+	if (!ufw && links->docker && !paths[path].from_mesh)
+		return commands ? steal(step) : xstrdup("run `systemctl restart docker`");
 	rule = firewall_rule(ufw ? FIREWALL_UFW : FIREWALL_FIREWALLD, path, links);
-	return xasprintf("run `%s`%s%s%s", rule, ufw ? "" : ", and again with --permanent",
+	/* ufw uses the first rule that matches, and does not move one that exists. */
+	if (ufw) {
+		const char *allow = strstr(rule, "allow ");
+		int tool = (int)(allow - rule);
+
+		return xasprintf("run `%.*sdelete %s && %.*sprepend %s`%s%s", tool, rule, allow,
+				 tool, rule, allow, commands ? "; if that is not enough, " : "",
+				 commands ? step : "");
+	}
+	return xasprintf("run `%s`, and again with --permanent%s%s", rule,
 			 commands ? "; if that is not enough, " : "", commands ? step : "");
 }
 

@@ -291,9 +291,11 @@ static void start(struct trial *trial)
 
 	trial->address = xstrdup(trial->agentd->network.address);
 	trial->mac = mac_of(config->bridge);
-	trial->model = (struct trial_model){ { config->bridge, agentd_mesh(config) },
-					     trial->address,
-					     trial->mac };
+	trial->model = (struct trial_model){
+		{ config->bridge, agentd_mesh(config), !trial->agentd->engine->podman },
+		trial->address,
+		trial->mac,
+	};
 	trial->nft = nftables_new();
 	nft_ctx_output_set_flags(trial->nft, NFT_CTX_OUTPUT_JSON);
 	rules = trial_rules(&trial->model);

@@ -119,11 +119,23 @@ static void on_written(const struct engine_answer *answer, void *userdata)
 	read_next(o);
 }
 
+/* Returns the current mount's target without slashes at its end. The caller frees it. */
+static char *target_of(const struct ownership *o)
+{
+	const char *target = o->service->mounts[o->next].target;
+	size_t length = strlen(target);
+
+	while (length > 1 && target[length - 1] == '/')
+		length--;
+	return xstrndup(target, length);
+}
+
 /* The first attempt uses an entry named `/`, which also follows a symbolic link. Docker 29.7 skips
  * that entry and reports success, so the second attempt names the directory in its parent. */
 static void write_directory(struct ownership *o)
 {
-	const char *target = o->service->mounts[o->next].target, *name = strrchr(target, '/') + 1;
+	_cleanup_free_ char *target = target_of(o);
+	const char *name = strrchr(target, '/') + 1;
 	bool named = o->writes++ > 0;
 	_cleanup_free_ char *into =
 		xstrndup(target, named ? (size_t)(name - target) : strlen(target));
@@ -160,7 +172,8 @@ static enum http_flow on_header(_unused_ int status, const char *data, size_t si
 
 static bool may_write(const struct ownership *o)
 {
-	size_t length = strlen(strrchr(o->service->mounts[o->next].target, '/') + 1);
+	_cleanup_free_ char *target = target_of(o);
+	size_t length = strlen(strrchr(target, '/') + 1);
 
 	return o->writes == 0 || (o->writes == 1 && length > 0 && length <= TAR_NAME_MAX);
 }

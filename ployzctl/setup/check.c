@@ -231,8 +231,8 @@ static char *subnet_hint(const struct ifaddrs *addresses)
 	return xstrdup("set `subnet` in " SETUP_CONFIG " to a private /16 that is not in use");
 }
 
-/* A machine that joins gets its subnet from the cluster. Podman creates no network within a network
- * of the host. */
+/* A machine that joins assumes that the cluster has its own `subnet`. Podman creates no network
+ * within a network of the host. */
 static int check_subnet(struct setup *setup, struct failure *failure)
 {
 	const char *text = setup->survey.settings.subnet, *link;
@@ -240,7 +240,7 @@ static int check_subnet(struct setup *setup, struct failure *failure)
 	_cleanup_(freeifaddrsp) struct ifaddrs *addresses = NULL;
 	_cleanup_free_ char *hint = NULL;
 
-	if (!setup->cluster)
+	if (!setup->cluster && !setup->token)
 		return 0;
 	if (getifaddrs(&addresses) < 0)
 		return failure_set(failure, FAILURE_FAILED, NULL,
@@ -249,7 +249,9 @@ static int check_subnet(struct setup *setup, struct failure *failure)
 	link = link_in(addresses, text, podman);
 	if (!link)
 		return 0;
-	hint = subnet_hint(addresses);
+	hint = setup->cluster ? subnet_hint(addresses)
+			      : xstrdup("if the cluster has another range, set `subnet` to it "
+					"in " SETUP_CONFIG "; otherwise change that address");
 	return failure_set(failure, FAILURE_REFUSED, hint,
 			   "cannot use %s for containers: %s has an address in %s", text, link,
 			   link_in(addresses, text, false)

@@ -55,7 +55,7 @@ static const char *mesh_of(const struct setup *setup)
 static char **rules_needed(const struct setup *setup, enum firewall_tool tool)
 {
 	const struct site_config *settings = &setup->survey.settings;
-	const struct firewall_links links = { settings->bridge, mesh_of(setup) };
+	const struct firewall_links links = { .bridge = settings->bridge, .mesh = mesh_of(setup) };
 	_cleanup_(strv_freep) char **addresses = strv_copy(settings->gateway_http);
 	_cleanup_(strv_freep) char **https =
 		gateway_https_addresses(addresses, settings->gateway_https);
@@ -210,11 +210,22 @@ static int result_of(struct process *ended, bool removes, struct failure *failur
 	return failure_set_lines(failure, FAILURE_FAILED, NULL, process->errors);
 }
 
+static bool is_permanent(struct setup *setup, const char *rule)
+{
+	_cleanup_(process_freep) struct process *query =
+		run(setup, rule, ADD, "--query-", "--permanent");
+
+	return !query->status;
+}
+
 /* The rule is recorded first, so that uninit finds it after a crash. */
 int firewall_add(struct setup *setup, const char *rule, struct failure *failure)
 {
-	int r = record(rule, true, failure);
+	int r;
 
+	if (str_starts(rule, FIREWALLD) && is_permanent(setup, rule))
+		return result_of(run(setup, rule, "", "", ""), false, failure);
+	r = record(rule, true, failure);
 	if (r >= 0 && str_starts(rule, UFW))
 		return result_of(run(setup, rule, "", "", "comment ployz"), false, failure);
 	if (r >= 0)
@@ -239,9 +250,13 @@ static int remove_firewalld(struct setup *setup, const char *rule, struct failur
 
 int firewall_remove(struct setup *setup, const char *rule, struct failure *failure)
 {
-	int r = str_starts(rule, UFW) ? result_of(run(setup, rule, " allow ", " delete allow ", ""),
-						  true, failure)
-				      : remove_firewalld(setup, rule, failure);
+	_cleanup_(strv_freep) char **added = NULL;
+	int r = firewall_read_added(&added, failure);
 
+	if (r < 0 || !strv_contains(added, rule))
+		return r;
+	r = str_starts(rule, UFW)
+		    ? result_of(run(setup, rule, " allow ", " delete allow ", ""), true, failure)
+		    : remove_firewalld(setup, rule, failure);
 	return r < 0 ? r : record(rule, false, failure);
 }

@@ -6,7 +6,7 @@
 	"{\"chain\":{\"family\":\"" family "\",\"table\":\"" table "\",\"name\":\"" name "\"," \
 	"\"hook\":\"" hook "\",\"policy\":\"" policy "\"}}"
 
-static const struct firewall_links links = { "ployz0", "ployz-mesh" };
+static const struct firewall_links links = { "ployz0", "ployz-mesh", true };
 
 static void verdicts(void)
 {
@@ -58,9 +58,12 @@ static void advice(void)
 		{ CHAIN("ip", "host", "p", "prerouting", "drop"), FIREWALL_LOOKUP,
 		  "nft insert rule ip host p iifname ployz0 accept" },
 		{ "{\"chain\":{\"name\":\"ufw-user-input\"}}", FIREWALL_TO_BRIDGE,
-		  "ufw route allow in on ployz-mesh out on ployz0" },
+		  "ufw route delete allow in on ployz-mesh out on ployz0 && "
+		  "ufw route prepend allow in on ployz-mesh out on ployz0" },
 		{ "{\"chain\":{\"table\":\"firewalld\"}}", FIREWALL_MESH,
 		  "firewall-cmd --zone=trusted --add-interface=ployz-mesh" },
+		{ "{\"chain\":{\"table\":\"firewalld\"}}", FIREWALL_LOOKUP,
+		  "systemctl restart docker" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {

@@ -36,6 +36,8 @@ cp -r examples "$(lab_root m1)/root"
 on m1 sh -c 'ufw logging off; ufw allow 22/tcp; ufw allow 80/tcp && ufw --force enable' >"$work/ufw" 2>&1 ||
 	bail "ufw does not start: $(cat "$work/ufw")"
 on m2 systemctl enable --quiet --now firewalld || bail "firewalld does not start: $(on m2 journalctl -n 20 -u firewalld)"
+# The operator's own rule, which is not loaded yet.
+on m2 firewall-cmd --quiet --permanent --add-port=80/tcp
 for machine in m1 m2; do
 	lab_install $machine
 	rules $machine >"$work/$machine.before"
@@ -65,6 +67,10 @@ exits 0 'ufw: init succeeds, with nats-server in /usr/bin'
 like "$out" 'add the firewall rule ufw allow 51820/udp' '  and prints its rules'
 unlike "$out" '80/tcp' "  but not one that the operator has made"
 token=$(on m1 ployzctl machine invite 2>/dev/null)
+on m2 sh -c 'ip link add lan0 type veth; ip address add 10.0.0.5/8 dev lan0'
+run on m2 ployzctl join "$token"
+like "$code $err" '^6 .*which Podman refuses' 'join refuses Podman in a wider network'
+on m2 ip link delete lan0
 run on m2 ployzctl join "$token"
 exits 0 'firewalld: join succeeds'
 like "$out" 'add the firewall rule firewall-cmd --zone=trusted --add-interface=ployz-mesh' '  and prints its rules'
@@ -101,7 +107,7 @@ lab_reboot m2 || bail 'm2 does not boot'
 ok 'firewalld: the rules last over a reboot' within 90 on m1 ployzctl doctor
 on m1 ufw delete allow in on ployz0 to any port 53 >/dev/null
 run on m1 ployzctl doctor
-like "$out" 'run `ufw allow in on ployz0 to any port 53`' 'ufw: doctor prints a rule that was deleted'
+like "$out" 'ufw prepend allow in on ployz0 to any port 53`' 'ufw: doctor prints a rule that was deleted'
 
 on m2 systemctl stop firewalld
 for machine in m2 m1; do

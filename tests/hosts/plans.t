@@ -42,6 +42,19 @@ prints 'older build'
 has_version third
 case_result 'an older build under the same name is named, and not deployed'
 
+must at m1 engine_image localhost/aside:1 old
+must at m1 engine_image localhost/moved:1 new
+web moved localhost/moved:1 m1
+must ctl deploy -f "$work/moved.yaml"
+sed -i 's/machines: .m1./machines: [m1, m2]/' "$work/moved.yaml"
+must ctl deploy -f "$work/moved.yaml"
+must ctl migrate moved/web --to m2 --yes
+must at m1 engine_api POST '/images/localhost/aside:1/tag?repo=localhost/moved&tag=1'
+web beside localhost/moved:1 m2
+must ctl deploy -f "$work/beside.yaml"
+changes_nothing "$work/moved.yaml"
+case_result 'after a migration, the deploy of another namespace does not bring back an older build'
+
 # reproducible MACHINE TEXT: loads a build of localhost/same:1 that claims the same time as all others.
 reproducible() {
 	mkdir -p "$work/load"

@@ -31,6 +31,10 @@ for row in meshd:subnet meshd:wireguard meshd:bus meshd:store-listen meshd:mtu a
 	one_line "${row%:*}" --config /dev/null --check "--${row#*:}" "$text"
 	exits 1 '  is refused by --check'
 done
+for row in 'routed --gateway-http=999.1.1.1:80' 'meshd --leaf-listen=nonsense' 'agentd --bridge=a-name-that-is-too-long'; do
+	run "${row% *}" --config /dev/null --check "${row#* }"
+	exits 1 "$row is refused by --check"
+done
 run meshd --config /dev/null --check --mtu 1279
 exits 1 'so is an MTU that IPv6 cannot use'
 run meshd --config /dev/null --check --mtu 1280 --subnet 192.168.0.0/16
