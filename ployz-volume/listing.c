@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <malloc.h>
 #include <sys/file.h>
+#include <sys/xattr.h>
 #include <time.h>
 
 #include "ployz-volume/ployz-volume.h"
@@ -163,6 +164,20 @@ static void await_writes(const char *path)
 		lseek(fd, 0, SEEK_DATA);
 }
 
+/* Prepares an entry that the receiver may already have for two faults of rsync. It takes a block
+ * and a character device with the same numbers for equal. And it clears the group's entry in an ACL
+ * that it sets while a directory becomes sticky, or a file loses its setuid or setgid bit. */
+static void prepare_receiver(const struct merge *m, const struct scan_entry *entry)
+{
+	const mode_t mode = entry->st.st_mode;
+
+	if (S_ISBLK(mode) || S_ISCHR(mode))
+		removal_add(m->changes->removals, entry->path);
+	else if ((!S_ISDIR(mode) || (mode & S_ISVTX)) &&
+		 lgetxattr(entry->path, "system.posix_acl_access", NULL, 0) > 0)
+		removal_add_mode(m->changes->removals, entry->path);
+}
+
 static int visit(const struct scan_entry *entry, void *userdata, _unused_ struct failure *failure)
 {
 	struct merge *m = userdata;
@@ -185,6 +200,8 @@ static int visit(const struct scan_entry *entry, void *userdata, _unused_ struct
 	else if ((record.flags & SENT) && S_ISREG(st->st_mode))
 		await_writes(entry->path);
 	write_record(m, &record, entry->path);
+	if ((record.flags & SENT) && (!m->changes->first || streq(entry->path, ".")))
+		prepare_receiver(m, entry);
 	if ((record.flags & SENT) && !streq(entry->path, "."))
 		count_change(m, st, record.flags & LINKED);
 	return 0;

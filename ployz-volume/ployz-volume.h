@@ -172,6 +172,9 @@ bool survey_is_local(const char *attribute);
 
 /* Appends a path of a scan to a list. Write errors are detected when the list is flushed. */
 void removal_add(FILE *list, const char *path);
+/* The receiver makes this path sticky if it is a directory, and otherwise clears its setuid and
+ * setgid bits. */
+void removal_add_mode(FILE *list, const char *path);
 int removal_send(FILE *list, int stream, struct failure *failure);
 /* Receives a list, and removes its paths from SANDBOX_VOLUME. */
 int removal_receive(int stream, struct failure *failure);

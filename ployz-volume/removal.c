@@ -2,7 +2,8 @@
  *
  * rsync cannot do this: --delete-missing-args aborts the transfer in several security updates of
  * rsync, and no option removes a name before sending it. The stream therefore begins with the
- * paths, each after its length as two bytes in network order. A length of zero ends them. */
+ * paths, each after its length as two bytes in network order. A length of zero ends them. A path
+ * that begins with MARK_MODE stays, and only its mode changes. */
 #include <arpa/inet.h>
 #include <ftw.h>
 #include <sys/socket.h>
@@ -10,6 +11,7 @@
 #include "ployz-volume/ployz-volume.h"
 
 #define OPEN_DIRECTORIES 64
+#define MARK_MODE 'm' /* replaces the dot with which each path begins */
 
 void removal_add(FILE *list, const char *path)
 {
@@ -17,6 +19,13 @@ void removal_add(FILE *list, const char *path)
 
 	fwrite(&length, sizeof(length), 1, list);
 	fputs(path, list);
+}
+
+void removal_add_mode(FILE *list, const char *path)
+{
+	_cleanup_free_ char *marked = xasprintf("%c%s", MARK_MODE, path + 1);
+
+	removal_add(list, marked);
 }
 
 int removal_send(FILE *list, int stream, struct failure *failure)
@@ -64,6 +73,21 @@ static int remove_entry(const char *path, _unused_ const struct stat *st, _unuse
 	return remove(path);
 }
 
+/* Returns 0, or -1 with errno set. */
+static int apply(char *path)
+{
+	struct stat st;
+
+	if (path[0] != MARK_MODE)
+		return nftw(path, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
+	path[0] = '.';
+	if (lstat(path, &st) < 0)
+		return -1;
+	if (S_ISDIR(st.st_mode))
+		return chmod(path, (st.st_mode & ALLPERMS) | S_ISVTX);
+	return st.st_mode & (S_ISUID | S_ISGID) ? chmod(path, st.st_mode & ACCESSPERMS) : 0;
+}
+
 /* Nothing else in the sandbox is writable, and the kernel follows no link in the volume. */
 int removal_receive(int stream, struct failure *failure)
 {
@@ -73,8 +97,7 @@ int removal_receive(int stream, struct failure *failure)
 	if (chdir(SANDBOX_VOLUME) < 0)
 		return fail_errno(failure, errno, "open the volume");
 	while ((r = receive_path(stream, path)) > 0)
-		if (nftw(path, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS) < 0 &&
-		    !scan_is_race(errno))
+		if (apply(path) < 0 && !scan_is_race(errno))
 			return fail_errno(failure, errno, "remove %s", path);
 	return r < 0 ? fail_errno(failure, -r, "read from the stream") : 0;
 }

@@ -169,6 +169,9 @@ static int run_copy(const struct work *work, struct failure *failure)
 
 	if (r == 0)
 		r = list_changes(work, NULL, SANDBOX_SOURCE, &changes, failure);
+	/* The top directory exists already; see prepare_receiver(). */
+	if (r == 0 && chmod(SANDBOX_VOLUME, S_IRWXU | S_ISVTX) < 0)
+		r = fail_errno(failure, errno, "set the mode of the volume");
 	if (r == 0)
 		r = rsync_copy(work, &changes, failure);
 	return r < 0 ? r : compare_copy(work, failure);

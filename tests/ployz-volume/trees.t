@@ -81,5 +81,22 @@ for seed in $seeds; do
 		pass "tree $seed arrives identical"
 	fi
 done
+
+# Changes that rsync alone does not copy.
+mkdir -p "$disk/from-odd/sticky" "$disk/to-odd"
+mknod "$disk/from-odd/device" c 1 3
+install -m 4750 /dev/null "$disk/from-odd/setuid"
+setfacl -m u:1001:r,g::rx,m::rx "$disk/from-odd"
+chmod +t "$disk/from-odd"
+ok 'a sticky top directory keeps its ACL' copied -odd
+rm "$disk/from-odd/device"
+mknod "$disk/from-odd/device" b 1 3
+mkdir "$disk/from-odd/new"
+for name in sticky setuid new; do
+	setfacl -m u:1001:r,g::rx,m::rx "$disk/from-odd/$name"
+	chmod u-s,+t "$disk/from-odd/$name"
+done
+ok 'a device changes its type, and ACLs change with the special bits' copied -odd
+
 is "$(describe "$outside" | diff -a "$work/outside.txt" -)" '' 'the directory to which links point is unchanged'
 done_testing
