@@ -2,7 +2,9 @@
 #include "agentd/agentd.h"
 
 #include <net/if.h>
+
 #include "agentd/reseal.h"
+#include "lib/base/address.h"
 
 #define SUMMARY "controls this machine's containers"
 
@@ -52,6 +54,15 @@ static void config_freep(struct agentd_config *config)
 }
 
 /* The saved packet filter is restored whatever the other values are. */
+static bool is_link_name(const char *key, const char *name)
+{
+	if (!name || strlen(name) < IF_NAMESIZE)
+		return true;
+	log_error("cannot use %s '%s': a link's name has at most %d characters", key, name,
+		  IF_NAMESIZE - 1);
+	return false;
+}
+
 static int check_values(const void *values)
 {
 	const struct agentd_config *config = values;
@@ -59,14 +70,14 @@ static int check_values(const void *values)
 
 	if (config->restore_filter)
 		return 0;
-	for (int i = 0; i < 2; i++) {
-		const char *link = i ? agentd_mesh(config) : config->bridge;
-
-		if (link && strlen(link) >= IF_NAMESIZE) {
-			log_error("cannot use %s '%s': a link's name has at most 15 characters",
-				  i ? "wireguard-device" : "bridge", link);
-			return -EINVAL;
-		}
+	if (!is_link_name("bridge", config->bridge) ||
+	    !is_link_name("wireguard-device", agentd_mesh(config)))
+		return -EINVAL;
+	if (*config->publish_address && !address_is_any(config->publish_address) &&
+	    ip_family(config->publish_address) == AF_UNSPEC) {
+		log_error("cannot use publish-address '%s': it is not an IP address",
+			  config->publish_address);
+		return -EINVAL;
 	}
 	if (config->btrfs_pool && config->btrfs_pool[0] != '/') {
 		log_error("cannot use btrfs-pool %s: it is not an absolute path",

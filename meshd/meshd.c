@@ -93,6 +93,12 @@ static int check_values(const void *values)
 			  config->subnet);
 		return -EINVAL;
 	}
+	/* A machine that has a member record starts with any value. */
+	if (config->daemon.check && !name_valid(config->region)) {
+		log_error("cannot use region '%s': a name has only a-z, 0-9 and hyphens",
+			  config->region);
+		return -EINVAL;
+	}
 	if (check_mode(config->wireguard) < 0)
 		return -EINVAL;
 	return config->daemon.check ? prepare_check_values(config) : 0;

@@ -27,10 +27,12 @@ static void check_mesh(const struct mesh *mesh, struct problem_list *list)
 {
 	problem_add_failure(list, &mesh->error);
 	if (mesh->overlaps)
-		problem_raise(list,
-			      "cannot route to the containers of %s: their subnet overlaps a "
-			      "network of this machine; change `subnet` on the other machine",
-			      mesh->overlaps);
+		problem_raise(
+			list,
+			"cannot route to the containers of %s: their subnet overlaps a "
+			"network of this machine; move that network, or follow `man meshd` under "
+			"\"Changing the subnet\"",
+			mesh->overlaps);
 }
 
 static void check(struct problem_list *list, void *userdata)

@@ -70,6 +70,7 @@ static int taken_ports(struct routed *routed)
 static int check_values(const void *values)
 {
 	const struct routed_config *config = values;
+	const char *address = config->gateway_address;
 
 	for (char **bind = config->gateway_http; bind && *bind; bind++)
 		if (port_of("gateway-http", *bind) < 0)
@@ -77,6 +78,12 @@ static int check_values(const void *values)
 	for (char **bind = config->gateway_https; bind && *bind; bind++)
 		if (port_of("gateway-https", *bind) < 0)
 			return -EINVAL;
+	if (strchr(address, '.') && !address[strspn(address, "0123456789.:")] &&
+	    ip_family(address) == AF_UNSPEC) {
+		log_error("cannot use gateway-address '%s': it is not an address without a port",
+			  address);
+		return -EINVAL;
+	}
 	for (char **network = config->trust; network && *network; network++)
 		if (!rules_network_valid(*network)) {
 			log_error("cannot use gateway-trust '%s': it is neither an address nor a "

@@ -206,7 +206,8 @@ static void on_users(const struct engine_answer *answer, void *userdata)
 		keep(network, answer->message, "retrying in 30 s");
 	else if (json_array_size(answer->json) || engine->creating)
 		keep(network, "containers use it",
-		     "remove all containers from this machine, so that agentd can replace the "
+		     "remove all containers from this machine with `ployzctl machine drain MACHINE "
+		     "--all`, so that agentd can replace the "
 		     "network");
 	else
 		engine_ask(engine, "DELETE", path, NULL, ENGINE_USEC, on_deleted, network,

@@ -60,6 +60,22 @@ static bool is_foreign(const json_t *chain, const struct firewall_links *links)
 	       !streq(table, "firewalld") && !iptables && !streq(text_of(chain, "type"), "nat");
 }
 
+/* A chain that drops what containers send usually drops the replies from outside too. */
+static char *nft_command(const json_t *chain, enum firewall_path path,
+			 const struct firewall_links *links)
+{
+	_cleanup_free_ char *insert =
+		xasprintf("nft insert rule %s %s %s", text_of(chain, "family"),
+			  text_of(chain, "table"), text_of(chain, "name"));
+
+	if (path == FIREWALL_FROM_BRIDGE)
+		return xasprintf(
+			"%s iifname %s accept && %s oifname %s ct state established,related accept",
+			insert, links->bridge, insert, links->bridge);
+	return xasprintf("%s iifname %s accept", insert,
+			 paths[path].from_mesh ? links->mesh : links->bridge);
+}
+
 static void add_nft(const json_t *items, enum firewall_path path,
 		    const struct firewall_links *links, char ***commands)
 {
@@ -72,11 +88,7 @@ static void add_nft(const json_t *items, enum firewall_path path,
 		    (streq(family, "inet") ||
 		     streq(family, path == FIREWALL_MESH ? "ip6" : "ip")) &&
 		    is_foreign(chain, links) && may_drop(items, chain))
-			strv_push_unique(
-				commands,
-				xasprintf("nft insert rule %s %s %s iifname %s accept", family,
-					  text_of(chain, "table"), text_of(chain, "name"),
-					  paths[path].from_mesh ? links->mesh : links->bridge));
+			strv_push_unique(commands, nft_command(chain, path, links));
 	}
 }
 

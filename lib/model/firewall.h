@@ -15,7 +15,7 @@ enum firewall_tool { FIREWALL_UFW, FIREWALL_FIREWALLD };
 struct firewall_links {
 	const char *bridge;
 	const char *mesh; /* NULL: there is no mesh */
-	bool docker; /* the bridge is Docker's */
+	bool docker;	  /* the bridge is Docker's */
 };
 
 /* Returns the command that permits the path, as words that are separated by single spaces. For

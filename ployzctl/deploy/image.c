@@ -144,7 +144,7 @@ static bool is_passed_over(const struct push *push, const struct member *member)
 			      "to replace that",
 			      member->id);
 	else if (runs && newer)
-		terminal_line(stderr, "machine %s: replacing a newer build", member->id);
+		terminal_line(stderr, "machine %s: taking the name from a newer build", member->id);
 	return !push->options->to && (newer || !runs);
 }
 

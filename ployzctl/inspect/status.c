@@ -143,6 +143,18 @@ static void on_routes(const char *machine, const struct failure *failure, void *
 	routes->list = failure ? NULL : codec_copy(&route_list_schema, answer);
 }
 
+/* An agentd that lists no features is too old for the request. */
+static bool has_trials(const struct status *status, const char *machine)
+{
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+
+		if (streq(o->machine, machine) && streq(o->daemon, "agentd"))
+			return json_object_get(o->answer, "features");
+	}
+	return false;
+}
+
 static void on_trial(const char *machine, const struct failure *failure, void *answer,
 		     void *userdata)
 {
@@ -152,6 +164,15 @@ static void on_trial(const char *machine, const struct failure *failure, void *a
 	if (!machine) {
 		status->trials = NULL;
 		done(status);
+		return;
+	}
+	if (failure && failure->code == FAILURE_TIMEOUT && has_trials(status, machine)) {
+		problem_add(
+			&status->firewalls,
+			"cannot test the firewall of machine %s: the test has not ended in time; "
+			"run `ployzctl doctor` again",
+			machine)
+			->peer = xstrdup(machine);
 		return;
 	}
 	if (failure || report->untested) {

@@ -55,6 +55,9 @@ static void advice(void)
 		  FIREWALL_TO_BRIDGE, "nft insert rule ip host f iifname ployz-mesh accept" },
 		{ CHAIN("inet", "filter", "INPUT", "input", "drop"), FIREWALL_LOOKUP,
 		  "nft insert rule inet filter INPUT iifname ployz0 accept" },
+		{ CHAIN("ip", "host", "f", "forward", "drop"), FIREWALL_FROM_BRIDGE,
+		  "nft insert rule ip host f iifname ployz0 accept && "
+		  "nft insert rule ip host f oifname ployz0 ct state established,related accept" },
 		{ CHAIN("ip", "host", "p", "prerouting", "drop"), FIREWALL_LOOKUP,
 		  "nft insert rule ip host p iifname ployz0 accept" },
 		{ "{\"chain\":{\"name\":\"ufw-user-input\"}}", FIREWALL_TO_BRIDGE,

@@ -60,6 +60,14 @@ refuses ctl deploy -f "$work/other.yaml"
 refuses at m3 engine_api GET "/images/$registry/other:1/json"
 case_result 'imitated arm64: without the registry, an image is copied only within its architecture'
 
+printf 'frontend busy\n mode http\n timeout client 5s\n bind %s\n http-request return status 429\n' "$registry" >"$work/busy.cfg"
+start "$work/busy.log" haproxy -db -f "$work/busy.cfg"
+must within 30 listens "$registry"
+web shop "$registry/shop:1" 'm1, m2, m3' 'pull: always'
+refuses ctl deploy -f "$work/shop.yaml"
+runs shop 'one amd64' 'one arm64'
+case_result 'imitated arm64: a registry that answers 429 changes no image'
+
 must at m2 engine_image localhost/own:1
 web own localhost/own:1 m3
 refuses ctl deploy -f "$work/own.yaml"

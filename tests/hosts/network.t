@@ -27,8 +27,7 @@ cured() {
 	done
 	ctl --json doctor | grep 'a firewall drops' | sed 's/.*run `\([^`]*\)`.*/\1/' >"$work/commands"
 	while read -r command; do
-		# shellcheck disable=SC2086 # the words of the command
-		must inside "$cured_machine" $command
+		must inside "$cured_machine" sh -c "$command"
 	done <"$work/commands"
 	healthy
 }

@@ -228,10 +228,29 @@ frontend own
 	http-request return status 200 content-type text/plain lf-string "own service for %[src]\n"
 END
 start "$work/own.log" haproxy -db -f "$work/own.cfg"
+keep_asking() {
+	until [ -e "$work/enough" ]; do
+		status_of https one.test /
+		echo
+	done
+}
+start "$work/asked" keep_asking
+within 30 grep -q 200 "$work/asked"
 serve own 127.0.0.5 <<END
 $(route own.test / '"tls":"passthrough","proxy_protocol":true')
 END
 applies
+: >"$work/enough"
+wait "$started"
+is "$(grep . "$work/asked" | sort -u)" 200 'the first host that is passed through fails no request of another'
+before=$(reloads)
+serve own 127.0.0.5 <<END
+$(route own.test / '"tls":"passthrough","proxy_protocol":true')
+$(route second.test / '"tls":"passthrough","proxy_protocol":true')
+END
+applies
+ok 'a second is passed through' within 30 serves_serial "$secure" second.test "$serial"
+is "$(reloads)" "$before" 'without a reload'
 ok 'a host is passed through by its name' within 30 serves_serial "$secure" own.test "$serial"
 like "$(https own.test / --interface 127.0.0.6)" '^own service for 127.0.0.6$' "with the client's address"
 is "$(https one.test / --interface 127.0.0.6 | grep -Ei '^x-forwarded-(proto|for)' | sort | xargs)" \

@@ -51,6 +51,10 @@ static const struct {
 	  "{\"namespace\":\"shop\",\"name\":\"db\",\"last\":4}",
 	  SET("1,\"sealed\":\"s1\",\"recipients\":[" RECIPIENT("m1", "b") "]"),
 	  "its next version is 5" },
+	{ "refused: a number that would use up the others",
+	  "{\"namespace\":\"shop\",\"name\":\"db\",\"last\":4}",
+	  SET("9000000000000,\"sealed\":\"s1\",\"recipients\":[" RECIPIENT("m1", "b") "]"),
+	  "it is too far ahead of the next version, 5" },
 	{ "refused: a recipient of a version that does not exist (the check of versions)", NULL,
 	  SET("1,\"recipients\":[" RECIPIENT("m1", "b") "]"), "it does not exist" },
 };

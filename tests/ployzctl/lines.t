@@ -31,7 +31,8 @@ for row in meshd:subnet meshd:wireguard meshd:bus meshd:store-listen meshd:mtu a
 	one_line "${row%:*}" --config /dev/null --check "--${row#*:}" "$text"
 	exits 1 '  is refused by --check'
 done
-for row in 'routed --gateway-http=999.1.1.1:80' 'meshd --leaf-listen=nonsense' 'agentd --bridge=a-name-that-is-too-long'; do
+for row in 'routed --gateway-http=999.1.1.1:80' 'meshd --leaf-listen=nonsense' 'agentd --bridge=a-name-that-is-too-long' \
+	'agentd --publish-address=1.2.3' 'routed --gateway-address=1.2.3.4:80' 'meshd --region=Eu.West'; do
 	run "${row% *}" --config /dev/null --check "${row#* }"
 	exits 1 "$row is refused by --check"
 done
