@@ -257,6 +257,7 @@ static void on_recorded(int error, void *userdata)
 			control_create(control);
 	}
 	runs_saved(agentd->runs, error);
+	one_off_saved(agentd, error);
 }
 
 static bool may_end(void *userdata)
@@ -350,6 +351,10 @@ void agentd_free(struct agentd *agentd)
 {
 	if (!agentd)
 		return;
+	client_free_all(agentd);
+	forward_free_all(agentd);
+	exec_free_all(agentd);
+	map_clear(&agentd->attachments.one_offs, NULL);
 	applied_end(agentd);
 	follow_stop(agentd);
 	trial_free(agentd);
@@ -396,6 +401,7 @@ int agentd_start(struct agentd *agentd)
 	timer_arm(agentd->lapse, 0);
 	facts_load(agentd->facts);
 	follow_start(agentd);
+	exec_sweep(agentd);
 	settle_unlocked(agentd->settle);
 	update_status(agentd);
 	return agentd_serve(agentd);

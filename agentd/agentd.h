@@ -1,7 +1,7 @@
 /* agentd: controls this machine's containers and publishes their states as facts. The files at the
  * top start the daemon, adopt the existing containers, follow the log and serve the requests.
  * It may use engine/, output/, facts/, locks/, network/, volume/, instance/, stream/, image/,
- * transfer/, deploy/, watch/ and lib/. */
+ * transfer/, deploy/, attach/, watch/ and lib/. */
 #ifndef PLOYZ_AGENTD_H
 #define PLOYZ_AGENTD_H
 
@@ -12,6 +12,7 @@
 #include "lib/daemon/health.h"
 #include "lib/ployz.h"
 
+#include "agentd/attach/attach.h"
 #include "agentd/deploy/deploy.h"
 #include "agentd/engine/engine.h"
 #include "agentd/facts/facts.h"
@@ -132,6 +133,7 @@ struct agentd {
 	struct transfers transfers;
 	struct logs *logs;
 	struct runs *runs;
+	struct attachments attachments;
 	struct bridge_watch bridge_watch;
 	struct image_watch image_watch;
 	struct locks locks;

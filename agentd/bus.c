@@ -692,6 +692,12 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_COPY_EXPORT, on_copy_export },
 		{ SUBJECT_COPY_IMPORT, on_copy_import },
 		{ SUBJECT_COPY_REMOVE, on_copy_remove },
+		{ SUBJECT_AGENT_EXEC, process_serve },
+		{ SUBJECT_AGENT_SPAWN, process_serve },
+		{ SUBJECT_AGENT_DOWNLOAD, spool_serve_file },
+		{ SUBJECT_AGENT_UPLOAD, spool_serve_file },
+		{ SUBJECT_AGENT_FORWARD, forward_serve },
+		{ SUBJECT_IMAGE_LOAD, spool_serve_image },
 	};
 
 	agentd->daemon->health_ops = &agentd_health;

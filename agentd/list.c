@@ -91,6 +91,7 @@ static void ask_images(struct listing *listing, char *const *images)
 }
 
 struct running {
+	const struct map *one_offs; /* are left out, because a deploy would remove them */
 	const char *ns;
 	struct instance **instances;
 	size_t *count;
@@ -100,7 +101,8 @@ static void add_running(struct instance *fact, void *userdata)
 {
 	const struct running *running = userdata;
 
-	if (fact->slot == INSTANCE_RUN_SLOT && (!running->ns || streq(running->ns, fact->ns)))
+	if (fact->slot == INSTANCE_RUN_SLOT && !map_get(running->one_offs, fact->id) &&
+	    (!running->ns || streq(running->ns, fact->ns)))
 		codec_copy_into(&instance_schema, array_add(*running->instances, *running->count),
 				fact);
 }
@@ -108,7 +110,7 @@ static void add_running(struct instance *fact, void *userdata)
 void list_instances(const struct agentd *agentd, const char *ns, struct instance **instances,
 		    size_t *count)
 {
-	struct running running = { ns, instances, count };
+	struct running running = { &agentd->attachments.one_offs, ns, instances, count };
 
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
 		const struct control *control = i->value;

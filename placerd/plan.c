@@ -196,8 +196,11 @@ static void plan_relocation(struct planning *planning)
 		return;
 	}
 	for (size_t i = 0; i < planning->n_placings; i++)
-		claim_ports(&planning->placings[i]);
-	if (relocation->service)
+		if (!relocation_restarts(relocation, planning->placings[i].service->name))
+			claim_ports(&planning->placings[i]);
+	if (relocation->restart)
+		restart_plan(planning);
+	else if (relocation->service)
 		migrate_plan(planning);
 	else if (relocation->from)
 		drain_plan(planning);

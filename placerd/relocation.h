@@ -39,4 +39,8 @@ void migrate_plan(struct planning *planning);
 void drain_plan(struct planning *planning);
 void rebalance_plan(struct planning *planning);
 
+/* --- restart.c */
+
+void restart_plan(struct planning *planning);
+
 #endif

@@ -110,6 +110,9 @@ struct plan_slot *slots_stay_one(struct placing *placing, const struct slot *slo
 		return NULL;
 	if (!why)
 		why = renewal_reason(placing);
+	if (!why &&
+	    relocation_restarts(placing->planning->input->relocation, placing->service->name))
+		why = xstrdup("restart");
 	if (!why) {
 		find_change(placing, host, slot, seen, &change);
 		why = change.why;

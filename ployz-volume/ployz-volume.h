@@ -81,6 +81,11 @@ struct work {
 /* Does the job. The caller must be process 1 of a pid namespace, and is confined afterwards. */
 int work_run(struct work *work, struct failure *failure);
 
+/* --- signal.c */
+
+/* Does a JOB_SIGNAL, which needs the machine's pid namespace and reads no volume. */
+int signal_run(const struct volume_job *job, struct failure *failure);
+
 /* --- sandbox.c */
 
 struct sandbox {

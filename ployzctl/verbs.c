@@ -1,6 +1,7 @@
 /* The verb table, which drives both dispatch and --help. */
 #include "ployzctl/access/access.h"
 #include "ployzctl/cluster/cluster.h"
+#include "ployzctl/daily/daily.h"
 #include "ployzctl/data/data.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/dev/dev.h"
@@ -93,6 +94,19 @@ const struct verb verbs[] = {
 	{ "volume import", "NS/VOLUME [-f FILE] [--on MACHINE] [--why TEXT]",
 	  "Fill a new volume from a tar archive or a directory", verb_volume_import,
 	  VERB_WRITES | VERB_NEEDS(FEATURE_BRANCHES) },
+	{ "exec", "[-i] [-t] [OPTION]... NS/SERVICE[/SLOT] -- COMMAND [ARGUMENT]...",
+	  "Run a command in an instance", verb_exec, 0 },
+	{ "run", "[-i] [-t] [OPTION]... NS/SERVICE[/SLOT] -- COMMAND [ARGUMENT]...",
+	  "Run a command in a new container of a service", verb_exec, 0 },
+	{ "cp", "SOURCE DESTINATION", "Copy files to or from NS/SERVICE[/SLOT]:PATH", verb_cp, 0 },
+	{ "port-forward", "NS/SERVICE[/SLOT] [LOCAL:]PORT...",
+	  "Reach a service's ports from this host", verb_port_forward, 0 },
+	{ "restart", "NS[/SERVICE]... [--dry-run] [--why TEXT] [-v]",
+	  "Replace instances with new ones", verb_restart,
+	  VERB_WRITES | VERB_NEEDS(FEATURE_DAILY) },
+	{ "scale", "NS/SERVICE=N... [--dry-run] [--why TEXT] [-v]", "Set the number of replicas",
+	  verb_scale, VERB_WRITES | VERB_NEEDS(FEATURE_DAILY) },
+	{ "ns manifest", "NS [REVISION]", "Print the manifest of a revision", verb_ns_manifest, 0 },
 	{ "ps", "[NS]", "List the instances of all machines", verb_ps, 0 },
 	{ "logs", "[-f] [--since WHEN] [--tail N] [--raw] [--deploy ID] [TARGET]...",
 	  "Show the output of services or namespaces, such as web, shop/web or shop", verb_logs,

@@ -164,6 +164,10 @@ struct runs;
  * pre_deploy container exists. */
 struct runs *runs_new(struct agentd *agentd, void (*relist)(struct agentd *agentd));
 void runs_free(struct runs *runs);
+#define RUN_GRACE_S 2 /* between SIGTERM and SIGKILL */
+/* Publishes the fact of a command. It keeps its address if `address` is NULL. */
+void runs_publish(struct facts *facts, const struct agent_run *order, const char *container,
+		  const char *address);
 void runs_order(struct runs *runs, const struct agent_run *order, struct agent_ran *ret);
 /* Stops a pre_deploy command and removes its container, even if an earlier agentd process started
  * the command. `name` is the command's instance id. */

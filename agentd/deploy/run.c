@@ -5,7 +5,6 @@
 #include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
 
-#define RUN_GRACE_S 2
 #define STOP_USEC (10 * 1000000ull)
 #define CANCELLED "its deploy has ended"
 
@@ -82,32 +81,43 @@ void runs_free(struct runs *runs)
 
 /* --- facts */
 
-/* The fact keeps its address if `address` is NULL. */
-static void publish(struct run *run, const char *address)
+void runs_publish(struct facts *facts, const struct agent_run *order, const char *container,
+		  const char *address)
 {
-	struct facts *facts = run->runs->agentd->facts;
-	struct instance *fact = facts_get(facts, run->name);
+	_cleanup_free_ char *name = container_run_name(order);
+	struct instance *fact = facts_get(facts, name);
 
 	if (!fact) {
 		fact = codec_new(&instance_schema);
-		fact->id = xstrdup(run->name);
-		fact->ns = xstrdup(run->order->command.ns);
-		fact->service = xstrdup(run->order->service->name);
+		fact->id = xstrdup(name);
+		fact->ns = xstrdup(order->command.ns);
+		fact->service = xstrdup(order->service->name);
 		fact->slot = INSTANCE_RUN_SLOT;
-		fact->deploy = xstrdup(run->order->command.deploy);
-		fact->epoch = run->order->command.epoch;
-		fact->image = xstrdup(run->order->service->image);
-		fact->digest = xstrdup(run->order->digest);
+		fact->deploy = xstrdup(order->command.deploy);
+		fact->epoch = order->command.epoch;
+		fact->image = xstrdup(order->service->image);
+		fact->digest = xstrdup(order->digest);
 		fact->exit_code = -1;
 		fact = facts_add(facts, fact);
 	}
 	free(fact->container);
-	fact->container = xstrdup(run->container);
+	fact->container = xstrdup(container);
 	if (address) {
 		free(fact->address);
 		fact->address = xstrdup(address);
 	}
 	facts_state(facts, fact, INSTANCE_STARTING, NULL, NULL);
+}
+
+static void publish(const struct run *run, const char *address)
+{
+	runs_publish(run->runs->agentd->facts, run->order, run->container, address);
+}
+
+/* Whether a `ployzctl run` still uses the container. */
+static bool is_one_off(const struct runs *runs, const char *name)
+{
+	return map_get(&runs->agentd->attachments.one_offs, name);
 }
 
 static struct instance *fact_of(const struct runs *runs, const char *name)
@@ -132,6 +142,7 @@ static void forget(const struct runs *runs, const char *name)
 	struct instance *fact = fact_of(runs, name);
 
 	records_remove(runs->agentd->records, name);
+	files_remove(runs->agentd, name);
 	if (fact)
 		facts_drop(runs->agentd->facts, fact);
 }
@@ -614,6 +625,8 @@ void runs_remove(struct runs *runs, const char *name)
 	struct run *run = map_get(&runs->map, name);
 	const struct instance *fact = fact_of(runs, name);
 
+	if (is_one_off(runs, name))
+		return;
 	if (run && run->state == RAN_RUNNING)
 		cancel(run);
 	else if (fact && fact->container)
@@ -728,7 +741,7 @@ static void find_lost(struct instance *fact, void *userdata)
 	const struct run *run = map_get(&lost->runs->map, fact->id);
 
 	if (fact->slot == INSTANCE_RUN_SLOT && !(run && run->state == RAN_RUNNING) &&
-	    !map_get(lost->containers, fact->id))
+	    !map_get(lost->containers, fact->id) && !is_one_off(lost->runs, fact->id))
 		strv_push(lost->names, xstrdup(fact->id));
 }
 

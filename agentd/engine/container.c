@@ -82,7 +82,7 @@ char *container_run_name(const struct agent_run *order)
 			   order->command.deploy);
 }
 
-static json_t *strings(char *const *v)
+json_t *container_strings(char *const *v)
 {
 	json_t *list = json_array();
 
@@ -452,13 +452,13 @@ static void set_log(const struct service *service, const struct container_contex
 /* Sets capabilities and related options; the service has passed container_permit(). */
 static void set_privileges(const struct service *service, json_t *host)
 {
-	json_t *drop = strings(service->cap_drop);
+	json_t *drop = container_strings(service->cap_drop);
 
 	if (!service->privileged && !privileges_contain(service->cap_add, PRIVILEGE_RAW_PACKETS))
 		json_array_append_new(drop, json_string(PRIVILEGE_RAW_PACKETS));
 	json_object_set_new(host, "CapDrop", drop);
 	if (service->cap_add)
-		json_object_set_new(host, "CapAdd", strings(service->cap_add));
+		json_object_set_new(host, "CapAdd", container_strings(service->cap_add));
 	/* Prevents privilege escalation through setuid programs and file capabilities. */
 	json_object_set_new(host, "SecurityOpt", json_pack("[s]", "no-new-privileges"));
 	if (service->sysctls.count)
@@ -569,9 +569,10 @@ static int set_command(const struct service *service, const json_t *image, json_
 
 	if (!no_entrypoint && !is_cleared(service->command)) {
 		if (service->command)
-			json_object_set_new(body, "Cmd", strings(service->command));
+			json_object_set_new(body, "Cmd", container_strings(service->command));
 		if (service->entrypoint)
-			json_object_set_new(body, "Entrypoint", strings(service->entrypoint));
+			json_object_set_new(body, "Entrypoint",
+					    container_strings(service->entrypoint));
 		return 0;
 	}
 	if (!own && !json_array_size(of_image))
@@ -580,7 +581,8 @@ static int set_command(const struct service *service, const json_t *image, json_
 			"cannot start service %s: its %s is empty, and the image has no %s",
 			service->name, no_entrypoint ? "entrypoint" : "command",
 			no_entrypoint ? "command" : "entrypoint");
-	json_object_set_new(body, "Entrypoint", own ? strings(own) : json_incref(of_image));
+	json_object_set_new(body, "Entrypoint",
+			    own ? container_strings(own) : json_incref(of_image));
 	json_object_set_new(body, "Cmd", json_array());
 	return 0;
 }
@@ -623,7 +625,7 @@ int container_run_config(const struct agent_run *order, const struct container_c
 	body = begin(service, &order->command, order->digest, context);
 	label(json_object_get(body, "Labels"), "run", container_run_name(order));
 	/* The manifest gives the whole command line: the image's entrypoint is left out. */
-	json_object_set_new(body, "Entrypoint", strings(service->pre_deploy->command));
+	json_object_set_new(body, "Entrypoint", container_strings(service->pre_deploy->command));
 	json_object_set_new(body, "Cmd", json_array());
 	r = common(service, order->command.ns, VOLUME_SET(order), context, body, failure);
 	if (r < 0)

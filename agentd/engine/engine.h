@@ -151,6 +151,8 @@ struct volume_set {
 #define VOLUME_SET(order)                                                                        \
 	(&(const struct volume_set){ (order)->volumes, (order)->n_volumes, (order)->new_volumes, \
 				     &(order)->generations })
+/* Returns a new JSON array. */
+json_t *container_strings(char *const *v);
 /* Whether container_config() needs the description of the image for this service. */
 bool container_needs_image(const struct service *service);
 struct container_context {

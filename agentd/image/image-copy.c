@@ -161,18 +161,18 @@ static void ask_offer(void *userdata)
 static void next_content(struct copy *copy);
 static int plan_layers(struct copy *copy);
 
-static void take_loaded(struct copy *copy, const char *output)
+static void take_loaded(char **loaded, const char *output)
 {
 	const char *id = output && str_starts(output, LOADED) ? output + strlen(LOADED) : NULL;
 	_cleanup_free_ char *word = id ? xstrndup(id, strcspn(id, "\n")) : NULL;
 
-	if (word && layers_digest_valid(word) && !copy->loaded)
-		copy->loaded = steal(word);
+	if (word && layers_digest_valid(word) && !*loaded)
+		*loaded = steal(word);
 }
 
-/* Returns the error from an image load, owned by the caller, or NULL. The engine can report errors
- * in the body of a successful answer, and containerd's store prints one as ordinary output. */
-static char *load_error(struct copy *copy, const struct engine_answer *answer)
+/* The engine can report errors in the body of a successful answer, and containerd's store prints
+ * one as ordinary output. */
+char *copy_load_error(const struct engine_answer *answer, char **loaded)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(answer->body, "\r\n");
 
@@ -187,7 +187,7 @@ static char *load_error(struct copy *copy, const struct engine_answer *answer)
 			return xstrdup(error);
 		if (output && str_starts(output, NOT_UNPACKED))
 			return xstrndup(output, strcspn(output, "\n"));
-		take_loaded(copy, output);
+		take_loaded(loaded, output);
 	}
 	return NULL;
 }
@@ -195,7 +195,7 @@ static char *load_error(struct copy *copy, const struct engine_answer *answer)
 static void on_loaded(const struct engine_answer *answer, void *userdata)
 {
 	struct copy *copy = userdata;
-	_cleanup_free_ char *error = load_error(copy, answer), *message = NULL;
+	_cleanup_free_ char *error = copy_load_error(answer, &copy->loaded), *message = NULL;
 
 	copy->request = NULL;
 	if (!error) {

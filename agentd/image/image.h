@@ -110,6 +110,9 @@ struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, l
 		      void (*done)(const char *error, void *userdata), void *userdata);
 /* Returns the engine's id of the loaded image, borrowed. */
 const char *copy_loaded(const struct copy *copy);
+/* Returns the error of an image load, or NULL, and sets *loaded to the id of an image without a tag
+ * if that is still NULL. The caller owns both. */
+char *copy_load_error(const struct engine_answer *answer, char **loaded);
 void copy_free(struct copy *copy);
 void copy_sum(const struct copy *copy, int64_t *ret_done, int64_t *ret_total);
 

@@ -72,7 +72,10 @@ static struct candidate *candidate_new(struct rollout *r, const struct plan_slot
 static bool has_run_before(const struct rollout *r, const struct service *service)
 {
 	const struct lineage *lineage = r->request->lineage;
+	const struct head_service *before = r->base ? head_service(r->base, service->name) : NULL;
 
+	if (streq(r->request->verb, VERB_SCALE))
+		return before && before->n_slots;
 	for (size_t i = 0; lineage && i < r->plan->n_volumes; i++)
 		if (!r->plan->volumes[i].fill && service_mounts(service, r->plan->volumes[i].name))
 			return false;

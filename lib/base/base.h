@@ -16,6 +16,8 @@
  *   log         journal fields, or a line on stderr
  *   config      one row per option: command line, file, defaults, --help
  *   loop        sd-event with signals and watchdog, timers, deferred work
+ *   frames      queues of bytes for sockets, and frames in them
+ *   splicer     two sockets joined in the kernel
  *   http        HTTP requests on the loop (libcurl) */
 #ifndef PLOYZ_BASE_BASE_H
 #define PLOYZ_BASE_BASE_H

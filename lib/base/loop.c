@@ -143,7 +143,7 @@ struct deferred *deferred_new(sd_event *loop, loop_fn fn, void *userdata)
 		return deferred;
 	sd_event_source_set_enabled(deferred->source, SD_EVENT_OFF);
 	/* Runs after the sources that schedule it, so that their work is handled in one batch. */
-	sd_event_source_set_priority(deferred->source, SD_EVENT_PRIORITY_IDLE / 2);
+	sd_event_source_set_priority(deferred->source, LOOP_PRIORITY_DEFERRED);
 	return deferred;
 }
 

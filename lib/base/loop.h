@@ -27,6 +27,9 @@ bool timer_is_armed(const struct timer *timer);
 void timer_free(struct timer *timer);
 DEFINE_CLEANUP(struct timer, timer_free);
 
+/* A source that may be ready all the time needs this priority, or deferred work would never run. */
+#define LOOP_PRIORITY_DEFERRED (SD_EVENT_PRIORITY_IDLE / 2)
+
 /* Work deferred to the next iteration of the loop: `fn` runs once, no matter how often it was
  * scheduled. */
 struct deferred;

@@ -38,6 +38,13 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_AGENT_FIREWALL] = { SCOPE_ANY, true },
 	[SUBJECT_AGENT_LOGS] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_AGENT_REBIND] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_AGENT_EXEC] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_AGENT_SPAWN] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_AGENT_DOWNLOAD] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_AGENT_UPLOAD] = { SCOPE_NAMESPACE, false },
+	[SUBJECT_AGENT_FORWARD] = { SCOPE_NAMESPACE, false },
+	/* The archive may set any tag, and thus decide what any namespace runs next. */
+	[SUBJECT_IMAGE_LOAD] = { SCOPE_CLUSTER, false },
 	[SUBJECT_COPY_LIST] = { SCOPE_ANY, true },
 	[SUBJECT_COPY_EXPORT] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_COPY_IMPORT] = { SCOPE_NAMESPACE, false },

@@ -32,4 +32,8 @@ void document_locate(const struct document *document, const struct codec_value *
 void document_where(const struct document *document, const char *path, int *ret_line,
 		    int *ret_column);
 
+/* Returns YAML text in printable ASCII that document_parse() reads as the same value. The caller
+ * frees it. */
+char *document_yaml(json_t *json);
+
 #endif

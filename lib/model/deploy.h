@@ -129,6 +129,7 @@ DEFINE_MODEL(capture_request);
 
 #define VERB_BRANCH "branch"
 #define VERB_RESTORE "restore"
+#define VERB_SCALE "scale"
 #define VERB_SNAPSHOT "snapshot"
 
 /* leased.deploy, and every other request that starts a rollout */

@@ -275,7 +275,7 @@ static const struct codec_field mount_fields[] = {
 	FIELD(struct mount, exec, CODEC_BOOL, .flags = CODEC_OMIT, .note = "tmpfs only"),
 	FIELD_END,
 };
-static const struct codec_schema mount_schema = SCHEMA(mount);
+const struct codec_schema mount_schema = SCHEMA(mount);
 
 static const struct codec_field resources_fields[] = {
 	FIELD(struct resources, cpus, CODEC_REAL, .flags = CODEC_OMIT, .min = 0, .max = 4096),
@@ -312,7 +312,7 @@ static const struct codec_field pre_deploy_fields[] = {
 	      .initial = 5 * MINUTE),
 	FIELD_END,
 };
-static const struct codec_schema pre_deploy_schema = SCHEMA(pre_deploy);
+const struct codec_schema pre_deploy_schema = SCHEMA(pre_deploy);
 
 static const struct codec_field service_fields[] = {
 	FIELD(struct service, image, CODEC_STRING, .flags = CODEC_REQUIRED,

@@ -197,7 +197,9 @@ extern const char *const volume_mode_names[];
 extern const char *const volume_driver_names[];
 
 DEFINE_MODEL(grant);
+DEFINE_MODEL(mount);
 DEFINE_MODEL(port);
+DEFINE_MODEL(pre_deploy);
 DEFINE_MODEL(publish);
 DEFINE_MODEL(route_spec);
 DEFINE_MODEL(placement);

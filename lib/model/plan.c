@@ -265,23 +265,33 @@ static const struct codec_field relocation_fields[] = {
 	      .note = "spread the slots that have no volume"),
 	FIELD(struct relocation, rate, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "bytes per second while the services run; absent: unlimited"),
+	FIELD(struct relocation, restart, CODEC_STRV, .note = "the services to restart"),
 	FIELD_END,
 };
 
 static int relocation_check(const void *object, struct failure *failure)
 {
 	const struct relocation *relocation = object;
-	int kinds = !!relocation->service + !!relocation->from + relocation->spread;
+	int kinds = !!relocation->service + !!relocation->from + relocation->spread +
+		    !!relocation->restart;
 
 	if (kinds != 1 || !relocation->service != !relocation->to)
 		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "must have either `service` and `to`, or `from`, or `spread`");
+				   "must have either `service` and `to`, or `from`, or `spread`, "
+				   "or `restart`");
 	return 0;
 }
 const struct codec_schema relocation_schema = SCHEMA(relocation, .check = relocation_check);
 
+bool relocation_restarts(const struct relocation *relocation, const char *service)
+{
+	return relocation && strv_contains(relocation->restart, service);
+}
+
 const char *relocation_verb(const struct relocation *relocation)
 {
+	if (relocation->restart)
+		return "restart";
 	if (relocation->service)
 		return "migrate";
 	return relocation->from ? "drain" : "rebalance";
@@ -289,7 +299,8 @@ const char *relocation_verb(const struct relocation *relocation)
 
 bool relocation_is_verb(const char *verb)
 {
-	return streq(verb, "migrate") || streq(verb, "drain") || streq(verb, "rebalance");
+	return streq(verb, "migrate") || streq(verb, "drain") || streq(verb, "rebalance") ||
+	       streq(verb, "restart");
 }
 
 static const struct codec_field plan_request_fields[] = {

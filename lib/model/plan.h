@@ -161,8 +161,8 @@ struct plan_refusal {
 };
 DEFINE_MODEL(plan_refusal);
 DEFINE_MODEL(plan);
-/* What a deploy of the committed revision moves; exactly one of `service`, `from` and `spread` is
- * set. All other slots are kept as they are. */
+/* What a deploy of the committed revision moves or restarts; exactly one of `service`, `from`,
+ * `spread` and `restart` is set. All other slots are kept as they are. */
 struct relocation {
 	char *service; /* migrate: the service to move to machine `to` */
 	int64_t slot;  /* its slot; -1: all */
@@ -171,9 +171,12 @@ struct relocation {
 	bool volumes; /* drain: also move volumes, and the slots that mount them */
 	bool spread;  /* rebalance: spread the slots without a volume */
 	int64_t rate; /* limit for the passes while the services run, bytes per second; 0: none */
+	char **restart; /* the services whose instances are replaced on their machines */
 };
 DEFINE_MODEL(relocation);
-/* Returns the verb of the deploy: migrate, drain or rebalance. */
+/* Accepts a NULL relocation. */
+bool relocation_restarts(const struct relocation *relocation, const char *service);
+/* Returns the verb of the deploy: migrate, drain, rebalance or restart. */
 const char *relocation_verb(const struct relocation *relocation);
 /* Whether a revision with this verb has the manifest and the images of the one before it. */
 bool relocation_is_verb(const char *verb);

@@ -2,6 +2,7 @@
 #include "lib/model/volume-job.h"
 
 #include <limits.h>
+#include <signal.h>
 
 const char *const job_kind_names[] = {
 	[JOB_CHECK] = "check",
@@ -14,6 +15,7 @@ const char *const job_kind_names[] = {
 	[JOB_REFLINK] = "reflink",
 	[JOB_EXPORT] = "export",
 	[JOB_IMPORT] = "import",
+	[JOB_SIGNAL] = "signal",
 	[JOB_SUBVOLUME] = "subvolume",
 	[JOB_SNAPSHOT] = "snapshot",
 	[JOB_DESTROY] = "destroy",
@@ -33,6 +35,8 @@ static const struct codec_field volume_job_fields[] = {
 	FIELD(struct volume_job, name, CODEC_STRING, .max = 200),
 	FIELD(struct volume_job, quota, CODEC_SIZE, .flags = CODEC_OMIT),
 	FIELD(struct volume_job, pass, CODEC_INT, .flags = CODEC_OMIT),
+	FIELD(struct volume_job, pid, CODEC_INT, .flags = CODEC_OMIT, .max = INT_MAX),
+	FIELD(struct volume_job, signal, CODEC_INT, .flags = CODEC_OMIT, .max = SIGTERM),
 	FIELD(struct volume_job, create, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct volume_job, basis, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct volume_job, local, CODEC_BOOL, .flags = CODEC_OMIT),

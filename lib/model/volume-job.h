@@ -27,6 +27,8 @@ enum job_kind {
 	JOB_REFLINK, /* like JOB_COPY, but shares the blocks of the files */
 	JOB_EXPORT,  /* sends a tar archive */
 	JOB_IMPORT,  /* extracts an archive, and syncs the file system */
+	/* Signals the session of process `pid` in container `name`. SIGKILL follows a SIGHUP. */
+	JOB_SIGNAL,
 	/* The `path` of the remaining jobs is a btrfs pool, and `name` a subvolume in it. */
 	JOB_SUBVOLUME, /* creates it if `create` is set, and sets its quota */
 	JOB_SNAPSHOT,  /* creates it as a snapshot of the subvolume `source` */
@@ -47,6 +49,7 @@ struct volume_job {
 	char *name;
 	uint64_t quota; /* bytes; 0: none */
 	int64_t pass;	/* of a stream: 1 + the passes that have succeeded */
+	int64_t pid, signal;
 	bool create;
 	bool basis;  /* JOB_SEND: the receiver has a similar directory */
 	bool local;  /* JOB_SEND: the receiver is on this machine */

@@ -43,7 +43,7 @@ static int refused(const struct deploy_task *task, const struct plan *plan)
 
 	if (task->relocation && str_starts(reasons, "cannot migrate "))
 		return session_refuse_lines(FAILURE_REFUSED, NULL, "%s", reasons);
-	if (task->relocation)
+	if (task->relocation && task->relocation->service)
 		return session_refuse_lines(FAILURE_REFUSED, NULL, "cannot migrate %s/%s: %s",
 					    plan->ns, task->relocation->service, reasons);
 	if (task->lineage || streq(verb, "promote"))

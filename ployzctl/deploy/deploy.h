@@ -1,4 +1,4 @@
-/* The verbs `plan`, `deploy`, `diff`, `ns` and `image`: they change what a namespace runs, and show
+/* The verbs `plan`, `deploy`, `diff` and `ns`: they change what a namespace runs, and show
  * its deploys and revisions.
  *
  * It may use ployzctl/, access/, gateway/ and lib/. */
@@ -291,9 +291,5 @@ void ns_note_volumes(const struct head *head);
 int policy_apply(struct policy **policy, char *const *changes, struct failure *failure);
 char *policy_text(const struct policy *policy); /* owned by the caller */
 int verb_ns_policy(struct ployzctl *ctl, int argc, char **argv);
-
-/* --- image.c */
-
-int verb_image_push(struct ployzctl *ctl, int argc, char **argv);
 
 #endif

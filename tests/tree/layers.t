@@ -8,14 +8,14 @@
 # from its folder. Every program is above lib/, and uses no other program.
 cat >"$work/table" <<'END'
 layers lib/base/ lib/crypto/ lib/codec/ lib/model/ lib/bus/ lib/store/ lib/daemon/
-layers agentd/engine/ agentd/output/ agentd/facts/ agentd/locks/ agentd/network/ agentd/volume/ agentd/instance/ agentd/stream/ agentd/image/ agentd/transfer/ agentd/deploy/ agentd/watch/ agentd/
+layers agentd/engine/ agentd/output/ agentd/facts/ agentd/locks/ agentd/network/ agentd/volume/ agentd/instance/ agentd/stream/ agentd/image/ agentd/transfer/ agentd/deploy/ agentd/attach/ agentd/watch/ agentd/
 layers certd/
 layers dnsd/
 layers leased/rollout/ leased/phases/ leased/
 layers meshd/wireguard/ meshd/state/ meshd/nats/ meshd/store/ meshd/members/ meshd/mesh/ meshd/leaves/ meshd/quorum/ meshd/join/ meshd/
 layers placerd/
 layers ployz-volume/
-layers ployzctl/ ployzctl/access/ ployzctl/gateway/ ployzctl/deploy/ ployzctl/volume/ ployzctl/data/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/dev/ ployzctl/setup/ ployzctl/verbs.c ployzctl/ployzctl.c
+layers ployzctl/ ployzctl/access/ ployzctl/gateway/ ployzctl/deploy/ ployzctl/volume/ ployzctl/data/ ployzctl/daily/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/dev/ ployzctl/setup/ ployzctl/verbs.c ployzctl/ployzctl.c
 layers routed/
 END
 

@@ -1,5 +1,5 @@
 /* `ployzctl image push`: copies an image from a machine that has it to those that lack it. */
-#include "ployzctl/deploy/deploy.h"
+#include "ployzctl/daily/daily.h"
 
 #define COPY_POLL_USEC 200000ull /* poll interval for the progress of a copy */
 #define PROGRESS_USEC (5 * 1000000ull)

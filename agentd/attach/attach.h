@@ -1,0 +1,126 @@
+/* Attaches operators to instances: commands, one-off containers, files and ports. A request returns
+ * a ticket, and the work lasts as long as that stream. It may use engine/, facts/, network/,
+ * instance/, stream/, image/, transfer/, deploy/ and lib/. */
+#ifndef PLOYZ_AGENTD_ATTACH_H
+#define PLOYZ_AGENTD_ATTACH_H
+
+#include <sys/queue.h>
+
+#include "agentd/instance/instance.h"
+#include "lib/base/frames.h"
+
+/* Limits for each namespace, so that operators cannot use up memory, addresses or descriptors. */
+#define CLIENTS_MAX 32
+#define FORWARDS_MAX 1000
+/* Output waits at its source while this much is queued for the client. */
+#define CLIENT_OUTPUT_BYTES (256 * 1024)
+
+struct agentd;
+
+struct attachments {
+	LIST_HEAD(, client) clients;
+	LIST_HEAD(, forward) forwards;
+	LIST_HEAD(, exec) execs;
+	struct map one_offs; /* container name → struct one_off */
+};
+
+/* --- target.c */
+/* Returns the instance that the call's struct attach_target names, or fails the call and returns
+ * NULL. `action` completes "cannot … INSTANCE". */
+struct control *target_find(struct agentd *agentd, struct bus_call *call, const char *action,
+			    bool running);
+void target_log(const struct attach_target *target, const char *format, ...) _printf_(2, 3);
+
+/* --- client.c: a stream of frames to ployzctl */
+struct client_ops {
+	/* Advances the work; called after each event of the stream, and after client_wake(). */
+	void (*poll)(void *work);
+	void (*signal)(void *work, int number); /* may be NULL */
+	/* The work has finished, or the client is gone. */
+	void (*release)(void *work);
+};
+struct client {
+	LIST_ENTRY(client) link;
+	struct agentd *agentd;
+	char *ns;	       /* NULL: the work concerns no namespace */
+	struct bus_call *call; /* NULL once it is answered */
+	int fd;		       /* -1: not connected yet */
+	sd_event_source *source;
+	struct timer *tick;
+	struct deferred *wake;
+	uint64_t silent_usec;
+	struct queue received, output; /* frames */
+	struct queue input;	       /* the work drops what it has used */
+	size_t uncredited;
+	bool input_ended, finished;
+	uint32_t size; /* of the terminal, as from attach_size(); 0: unknown */
+	const struct client_ops *ops;
+	void *work; /* NULL once it is released */
+};
+/* Takes ownership of the call and the work. Returns NULL if the namespace has too many clients. */
+struct client *client_new(struct agentd *agentd, struct bus_call *call, const char *ns,
+			  const struct client_ops *ops, void *work);
+/* Answers the call with a ticket. */
+void client_invite(struct client *client, bool directory);
+void client_wake(struct client *client);
+/* Both end the work with a result, which goes to the call if that is still open. Only the first
+ * result counts. The work is released later, from the loop. */
+void client_finish(struct client *client, int64_t exit_code, const struct failure *failure);
+void client_fail(struct client *client, enum failure_code code, const char *hint,
+		 const char *format, ...) _printf_(4, 5);
+void client_free_all(struct agentd *agentd);
+
+/* --- hijack.c: a request to the engine that turns its connection into a process's streams */
+struct hijack {
+	int fd;
+	sd_event_source *source;
+	struct queue request, received;
+	int status; /* 0 until the head of the answer is complete */
+	bool ended, input_closed;
+};
+/* Wakes the client at each event. Returns 0 or a negative errno. */
+int hijack_open(struct hijack *hijack, struct client *client, const char *path, const json_t *body);
+/* Returns 1 once the streams are open, 0 until then, or a negative errno with the reason, which the
+ * caller frees. */
+int hijack_await(struct hijack *hijack, char **ret_reason);
+/* Sends `input`, followed by its end if `last` is set, and adds to `received` if `read` is set.
+ * Returns 0 or a negative errno. */
+int hijack_pass(struct hijack *hijack, struct queue *input, bool last, bool read);
+void hijack_close(struct hijack *hijack);
+
+/* --- exec.c: the processes of commands in instances, which the engines never end */
+struct exec;
+/* Records a command before its start, so that the next agentd ends it if this one cannot. Returns 0
+ * or a negative errno. */
+int exec_new(struct agentd *agentd, const char *id, struct exec **ret);
+void exec_signal(struct exec *exec, const char *container, pid_t pid, int number);
+/* Gives up the command, and ends it unless it has `exited`. Accepts NULL. */
+void exec_release(struct exec *exec, bool exited);
+/* Ends the commands that an earlier agentd has left. */
+void exec_sweep(struct agentd *agentd);
+void exec_free_all(struct agentd *agentd);
+
+/* --- one-off.c: the container of `ployzctl run` */
+struct one_off;
+/* Returns NULL after failing the client. */
+struct one_off *one_off_new(struct client *client, const struct attach_command *request);
+/* Returns the id of the container (borrowed) once that may start, otherwise NULL. `settings` are
+ * added to its configuration. A failure goes to the client. */
+const char *one_off_poll(struct one_off *one_off, json_t *settings);
+/* Has the container removed. Accepts NULL. */
+void one_off_free(struct one_off *one_off);
+/* The file of records has been written, or has failed with a negative errno. */
+void one_off_saved(struct agentd *agentd, int error);
+
+/* --- process.c: serves agentd.exec and agentd.spawn */
+void process_serve(struct bus_call *call, void *request, void *userdata);
+
+/* --- spool.c: serves agentd.download, agentd.upload and agentd.image.load */
+void spool_serve_file(struct bus_call *call, void *request, void *userdata);
+void spool_serve_image(struct bus_call *call, void *request, void *userdata);
+
+/* --- forward.c: serves agentd.forward */
+void forward_serve(struct bus_call *call, void *request, void *userdata);
+void forward_free_all(struct agentd *agentd);
+
+#endif

@@ -1,0 +1,218 @@
+/* Creates the container of `ployzctl run` from the start request of an instance. It has the fact
+ * and the labels of a pre_deploy container that no deploy holds, so deploy/run.c removes it as soon
+ * as it is missing from `one_offs`, also after a restart of agentd. */
+#include "agentd/agentd.h"
+
+#define ANNOUNCE_USEC (20 * 1000000ull)
+
+struct one_off {
+	struct client *client;
+	struct agent_start *order;
+	struct agent_run run; /* borrows from `order` */
+	char *name, *address, *container;
+	uint64_t until; /* for the announcement; boot-time clock */
+	struct announcement *announcement;
+	struct engine_request *request;
+};
+
+static void fail(const struct one_off *one_off, const char *hint, const char *why)
+{
+	client_fail(one_off->client, FAILURE_FAILED, hint,
+		    "cannot create a container for service %s/%s on machine %s: %s",
+		    one_off->run.command.ns, one_off->run.service->name,
+		    one_off->client->agentd->config->daemon.machine, why);
+}
+
+/* A second writer would break the promise of an exclusive volume, and would block its move. */
+static void drop_volumes(struct client *client, struct service *service, bool terminal)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < service->n_mounts; i++) {
+		struct mount *mount = &service->mounts[i];
+		_cleanup_free_ char *note = NULL;
+
+		if (!mount->volume) {
+			service->mounts[kept++] = *mount;
+			continue;
+		}
+		note = xasprintf("ployzctl: volume %s is not mounted; use `ployzctl exec` for its "
+				 "data%s\n",
+				 mount->volume, terminal ? "\r" : "");
+		frame_add(&client->output, FRAME_STDERR, note, strlen(note));
+		codec_clear(&mount_schema, mount);
+	}
+	service->n_mounts = kept;
+}
+
+static void adapt_order(struct one_off *one_off, const struct attach_command *request)
+{
+	const struct watermark *settled = &one_off->client->agentd->applied.settled;
+	struct agent_start *order = one_off->order;
+	struct service *service = order->service;
+	_cleanup_free_ char *id = id_new();
+
+	free(order->command.deploy);
+	order->command.deploy = xasprintf("run-%s", id);
+	order->command.generation = settled->generation;
+	order->command.opened = settled->intent;
+	drop_volumes(one_off->client, service, request->terminal);
+	if (!service->pre_deploy)
+		service->pre_deploy = codec_new(&pre_deploy_schema);
+	strv_free(service->pre_deploy->command);
+	service->pre_deploy->command = strv_copy(request->command);
+	one_off->run = (struct agent_run){ .command = order->command,
+					   .service = service,
+					   .secrets = order->secrets,
+					   .n_secrets = order->n_secrets,
+					   .digest = order->digest };
+	one_off->name = container_run_name(&one_off->run);
+}
+
+static void on_announced(void *client)
+{
+	client_wake(client);
+}
+
+static void take_address(struct one_off *one_off)
+{
+	struct agentd *agentd = one_off->client->agentd;
+
+	one_off->address = agentd->network.ready ? network_assign_address(&agentd->network) : NULL;
+	if (!one_off->address) {
+		fail(one_off, NEXT_STATUS, agentd->network.error ?: network_full);
+		return;
+	}
+	runs_publish(agentd->facts, &one_off->run, NULL, one_off->address);
+	one_off->until = boot_now_usec() + ANNOUNCE_USEC;
+	one_off->announcement = announce_new(agentd, &one_off->run.command, one_off->name,
+					     on_announced, one_off->client);
+}
+
+struct one_off *one_off_new(struct client *client, const struct attach_command *request)
+{
+	struct agentd *agentd = client->agentd;
+	const struct failure *refused = facts_refused(agentd->facts, request->target.ns);
+	struct agent_start *order = refused ? NULL : order_load(agentd, request->target.instance);
+	_cleanup_free_ char *hint = xasprintf("run `ployzctl restart %s`", request->target.ns);
+	struct one_off *one_off;
+
+	if (refused)
+		client_finish(client, -1, refused);
+	else if (!order)
+		client_fail(client, FAILURE_FAILED, hint,
+			    "cannot create a container like %s: its start request is missing",
+			    request->target.instance);
+	if (!order)
+		return NULL;
+	one_off = xcalloc(1, sizeof(*one_off));
+	one_off->client = client;
+	one_off->order = order;
+	adapt_order(one_off, request);
+	map_put(&agentd->attachments.one_offs, one_off->name, one_off);
+	runs_publish(agentd->facts, &one_off->run, NULL, NULL);
+	if (!order->service->host_network)
+		take_address(one_off);
+	return one_off;
+}
+
+static void on_created(const struct engine_answer *answer, void *userdata)
+{
+	struct one_off *one_off = userdata;
+	struct agentd *agentd = one_off->client->agentd;
+	const char *id = json_string_value(json_object_get(answer->json, "Id"));
+
+	one_off->request = NULL;
+	if (answer->error < 0)
+		records_set_uncertain(agentd->records, one_off->name);
+	if (!engine_ok(answer) || !id) {
+		fail(one_off, NEXT_STATUS, answer->message);
+		return;
+	}
+	one_off->container = xstrdup(id);
+	records_created(agentd->records, one_off->name, id);
+	runs_publish(agentd->facts, &one_off->run, id, NULL);
+	client_wake(one_off->client);
+}
+
+/* Process 1 ignores the signals that it does not handle, so Docker's init runs the command.
+ * Podman's init is a package that may be missing. */
+static void create(struct one_off *one_off, json_t *settings)
+{
+	struct agentd *agentd = one_off->client->agentd;
+	const struct creation creation = { one_off->name, one_off->address, .run = &one_off->run };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *path = xasprintf("/containers/create?name=%s", one_off->name);
+	_cleanup_json_ json_t *body = creation_body(agentd, &creation, &failure);
+	json_t *host = json_object_get(body, "HostConfig"), *env = json_object_get(body, "Env");
+
+	if (!body) {
+		client_finish(one_off->client, -1, &failure);
+		return;
+	}
+	json_array_extend(env, json_object_get(settings, "Env"));
+	json_object_set(settings, "Env", env);
+	json_object_update(body, settings);
+	json_object_set(body, "OpenStdin", json_object_get(body, "AttachStdin"));
+	json_object_set(body, "StdinOnce", json_object_get(body, "AttachStdin"));
+	json_object_set_new(body, "StopTimeout", json_integer(RUN_GRACE_S));
+	json_object_set(host, "ConsoleSize", json_object_get(body, "ConsoleSize"));
+	json_object_set_new(host, "LogConfig", json_pack("{s:s}", "Type", "none"));
+	json_object_set_new(host, "Init", json_boolean(!agentd->engine->podman));
+	engine_ask(agentd->engine, "POST", path, body, ENGINE_USEC, on_created, one_off,
+		   &one_off->request);
+}
+
+const char *one_off_poll(struct one_off *one_off, json_t *settings)
+{
+	struct agentd *agentd = one_off->client->agentd;
+
+	if (!one_off->container) {
+		if (!one_off->request && records_expect(agentd->records, one_off->name))
+			create(one_off, settings);
+		return NULL;
+	}
+	if (!announce_is_done(one_off->announcement)) {
+		if (boot_now_usec() > one_off->until)
+			fail(one_off, NEXT_STATUS, "the store has not accepted its address");
+		return NULL;
+	}
+	if (filter_ensure(agentd->filter))
+		return one_off->container;
+	fail(one_off, NEXT_STATUS,
+	     filter_problem(agentd->filter) ?: "the packet filter is not ready yet");
+	return NULL;
+}
+
+void one_off_saved(struct agentd *agentd, int error)
+{
+	for (struct map_item *i = NULL; (i = map_next(&agentd->attachments.one_offs, i));) {
+		const struct one_off *one_off = i->value;
+
+		if (error < 0 && !one_off->container && !one_off->request)
+			fail(one_off, failure_write_hint(error), strerror(-error));
+		client_wake(one_off->client);
+	}
+}
+
+void one_off_free(struct one_off *one_off)
+{
+	struct agentd *agentd;
+
+	if (!one_off)
+		return;
+	agentd = one_off->client->agentd;
+	if (one_off->request)
+		records_set_uncertain(agentd->records, one_off->name);
+	engine_cancel(one_off->request);
+	announce_free(one_off->announcement);
+	map_remove(&agentd->attachments.one_offs, one_off->name);
+	if (!agentd->daemon->stopping)
+		runs_remove(agentd->runs, one_off->name);
+	files_remove(agentd, one_off->name);
+	agent_start_free(one_off->order);
+	free(one_off->name);
+	free(one_off->address);
+	free(one_off->container);
+	free(one_off);
+}

@@ -1,0 +1,431 @@
+/* Runs an operator's command in an instance or in a one-off container, and passes on its streams,
+ * its signals, the size of its terminal and its exit code. */
+#include "agentd/agentd.h"
+
+#include <signal.h>
+
+#define INSPECT_FIRST_USEC 2000ull /* doubles up to WATCH_USEC */
+#define WATCH_USEC 200000ull
+#define START_USEC 1000000ull
+/* Docker discards the output that is unread two seconds after the exit. It holds less than this. */
+#define REST_BYTES (4 * 1024 * 1024)
+/* The engines end the stream at a sequence of keys, which cannot be turned off. */
+#define DETACH_KEYS "ctrl-^,ctrl-_,ctrl-^,ctrl-],ctrl-_,ctrl-^,ctrl-],ctrl-],ctrl-_,ctrl-^"
+/* Docker writes the reason why a command has not started to its standard output. */
+#define NOT_STARTED "OCI runtime exec failed: "
+#define EXIT_NOT_EXECUTABLE 126
+#define EXIT_NOT_FOUND 127
+
+enum step { STEP_CREATE, STEP_ATTACH, STEP_RUN, STEP_REMOVE };
+
+struct process {
+	struct client *client;
+	struct attach_command *command;
+	enum step step;
+	bool spawns; /* it runs in a one-off container */
+	struct one_off *one_off;
+	struct exec *exec;
+	char *container; /* id of the instance's container */
+	char *object;	 /* /exec/ID or /containers/ID */
+	struct hijack hijack;
+	struct engine_request *request, *resizing;
+	struct timer *pause; /* until the next inspection */
+	uint64_t pause_usec;
+	uint64_t attached_usec; /* boot-time clock */
+	pid_t pid;		/* 0: not known yet */
+	int signal;		/* to be sent; 0: none */
+	uint32_t size;		/* that the terminal has */
+	bool has_output;
+	bool drained;	   /* the output had ended when the last inspection began */
+	int64_t exit_code; /* -1: it has not exited */
+	char *not_started; /* the reason, or NULL */
+};
+
+static void fail(const struct process *process, const char *hint, const char *why)
+{
+	client_fail(process->client, FAILURE_ENGINE, hint, "cannot %s `%.200s` %s %s: %s",
+		    process->pid ? "follow" : "run", process->command->command[0],
+		    process->spawns ? "beside" : "in", process->command->target.instance, why);
+}
+
+static void ask(struct process *process, const char *method, const char *suffix, engine_fn fn)
+{
+	_cleanup_free_ char *path = xasprintf("%s%s", process->object, suffix);
+
+	engine_ask(process->client->agentd->engine, method, path, NULL, ENGINE_USEC, fn, process,
+		   &process->request);
+}
+
+static struct process *answered(struct process *process)
+{
+	process->request = NULL;
+	client_wake(process->client);
+	return process;
+}
+
+/* --- the end */
+
+/* The runtimes put their own call chain before the reason. */
+static void finish(const struct process *process)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const char *why = process->not_started;
+	const bool missing = why && strstr(why, "exec") && !strstr(why, "chdir") &&
+			     (strstr(why, "not found") || strstr(why, "no such file"));
+
+	if (!why) {
+		client_finish(process->client, process->exit_code, NULL);
+		return;
+	}
+	failure_set(&failure, FAILURE_FAILED,
+		    missing ? "name a program that the image has"
+			    : "check the command and its options",
+		    "cannot run `%.200s` %s %s: %s", process->command->command[0],
+		    process->spawns ? "beside" : "in", process->command->target.instance,
+		    missing ? "no such command" : why);
+	client_finish(process->client, missing ? EXIT_NOT_FOUND : EXIT_NOT_EXECUTABLE, &failure);
+}
+
+/* one_off_free() repeats a removal that has failed. */
+static void on_removed(_unused_ const struct engine_answer *answer, void *userdata)
+{
+	finish(answered(userdata));
+}
+
+static void poll_remove(struct process *process)
+{
+	if (!process->spawns)
+		finish(process);
+	else if (!process->request)
+		ask(process, "DELETE", "?force=1&v=1", on_removed);
+}
+
+/* --- while it runs */
+
+static void on_inspected(const struct engine_answer *answer, void *userdata)
+{
+	struct process *process = answered(userdata);
+	const json_t *state =
+		process->spawns ? json_object_get(answer->json, "State") : answer->json;
+	const json_t *code = json_object_get(state, "ExitCode");
+
+	if (!engine_ok(answer)) {
+		fail(process, NEXT_STATUS,
+		     answer->status == 404 ? REASON_MISSING : answer->message);
+		return;
+	}
+	if (!process->pid) {
+		process->pid = (pid_t)json_integer_value(json_object_get(state, "Pid"));
+		process->size = 0; /* the terminal may not have existed yet */
+	}
+	if (process->drained && json_is_false(json_object_get(state, "Running")) &&
+	    json_is_integer(code))
+		process->exit_code = json_integer_value(code) & UINT8_MAX;
+	timer_arm(process->pause, process->pause_usec);
+	process->pause_usec = MIN2(2 * process->pause_usec, WATCH_USEC);
+}
+
+/* An inspection blocks after the exit, so the kernel is asked. */
+static bool may_have_exited(const struct process *process)
+{
+	if (!process->pid)
+		return boot_now_usec() - process->attached_usec > START_USEC;
+	return kill(process->pid, 0) < 0 && errno == ESRCH;
+}
+
+static bool has_room(const struct process *process)
+{
+	const size_t queued = queue_size(&process->client->output);
+
+	if (queued < CLIENT_OUTPUT_BYTES)
+		return true;
+	timer_arm_within(process->pause, WATCH_USEC);
+	return queued < REST_BYTES && may_have_exited(process);
+}
+
+/* Holds back what looks like Docker's refusal until an inspection shows whether it is one. */
+static bool is_held(struct process *process, const struct frame *frame)
+{
+	if (process->has_output || process->pid || process->spawns ||
+	    process->client->agentd->engine->podman || frame->size > QUEUE_READ_BYTES ||
+	    !(str_starts(frame->data, NOT_STARTED) || str_starts(frame->data, "unable to find ")))
+		return false;
+	if (process->exit_code >= 0)
+		process->not_started = str_valid(frame->data, MIN2(frame->size, REASON_MAX));
+	return true;
+}
+
+/* The output of a terminal has no frames. */
+static int pass_output(struct process *process)
+{
+	struct queue *from = &process->hijack.received;
+
+	while (queue_size(from)) {
+		struct frame frame = { FRAME_STDOUT, queue_data(from), queue_size(from) };
+		int r = process->command->terminal ? 1 : frame_peek(from, &frame);
+
+		if (r <= 0)
+			return process->hijack.ended ? -EPROTO : r;
+		if (is_held(process, &frame))
+			return 0;
+		process->has_output = true;
+		frame_add(&process->client->output,
+			  frame.kind == FRAME_STDOUT ? FRAME_STDOUT : FRAME_STDERR, frame.data,
+			  frame.size);
+		queue_drop(from, (size_t)(frame.data + frame.size - queue_data(from)));
+	}
+	return 0;
+}
+
+/* The request fails if the process has not started or has exited, which is harmless. */
+static void on_resized(_unused_ const struct engine_answer *answer, void *userdata)
+{
+	struct process *process = userdata;
+
+	process->resizing = NULL;
+	client_wake(process->client);
+}
+
+static void pass_size(struct process *process)
+{
+	const uint32_t size = process->client->size;
+	_cleanup_free_ char *path = NULL;
+
+	if (!process->command->terminal || size == process->size || process->resizing)
+		return;
+	process->size = size;
+	path = xasprintf("%s/resize?h=%u&w=%u", process->object, size >> 16, size & UINT16_MAX);
+	engine_ask(process->client->agentd->engine, "POST", path, NULL, ENGINE_USEC, on_resized,
+		   process, &process->resizing);
+}
+
+static void pass_signal(struct process *process)
+{
+	_cleanup_free_ char *path = NULL;
+
+	if (!process->signal || !process->pid)
+		return;
+	path = xasprintf("%s/kill?signal=%d", process->object, process->signal);
+	if (process->spawns)
+		engine_ask_detached(process->client->agentd->engine, "POST", path, ENGINE_USEC);
+	else
+		exec_signal(process->exec, process->container, process->pid, process->signal);
+	process->signal = 0;
+}
+
+/* Docker would take the end of a terminal's input for a request to detach. */
+static void poll_run(struct process *process)
+{
+	struct client *client = process->client;
+	const bool last =
+		client->input_ended && process->command->input && !process->command->terminal;
+	int r = hijack_pass(&process->hijack, &client->input, last, has_room(process));
+	const bool ended = process->hijack.ended;
+
+	if (r >= 0)
+		r = pass_output(process);
+	if (r < 0) {
+		fail(process, NEXT_STATUS, "the engine has broken off its output");
+		return;
+	}
+	if (process->exit_code >= 0) {
+		process->step = STEP_REMOVE;
+		return;
+	}
+	pass_size(process);
+	pass_signal(process);
+	if (process->request || (process->pid && !ended))
+		return;
+	if (ended != process->drained)
+		process->pause_usec = INSPECT_FIRST_USEC;
+	else if (timer_is_armed(process->pause))
+		return;
+	process->drained = ended;
+	ask(process, "GET", "/json", on_inspected);
+}
+
+/* --- the start */
+
+static void on_started(const struct engine_answer *answer, void *userdata)
+{
+	struct process *process = answered(userdata);
+
+	process->attached_usec = boot_now_usec();
+	process->step = engine_ok(answer) ? STEP_RUN : STEP_REMOVE;
+	if (answer->error < 0)
+		fail(process, NEXT_STATUS, answer->message);
+	else if (!engine_ok(answer))
+		process->not_started = xstrdup(answer->message);
+}
+
+static void poll_attach(struct process *process)
+{
+	_cleanup_free_ char *why = NULL;
+	int r = process->request ? 0 : hijack_await(&process->hijack, &why);
+
+	process->attached_usec = boot_now_usec();
+	if (r < 0 && process->hijack.status >= 400 && strstr(why, "OCI ")) {
+		process->not_started = steal(why);
+		process->step = STEP_REMOVE;
+	} else if (r < 0) {
+		fail(process, NEXT_STATUS, why);
+	} else if (r > 0 && process->spawns) {
+		ask(process, "POST", "/start", on_started);
+	} else if (r > 0) {
+		process->step = STEP_RUN;
+	}
+}
+
+static void attach(struct process *process, const char *id)
+{
+	const struct attach_command *command = process->command;
+	_cleanup_json_ json_t *body = json_pack("{s:b}", "Tty", command->terminal);
+	_cleanup_free_ char *keys = http_escape(DETACH_KEYS, NULL), *path = NULL;
+	int r;
+
+	process->object = xasprintf("/%s/%s", process->spawns ? "containers" : "exec", id);
+	path = process->spawns
+		       ? xasprintf("%s/attach?stream=1&stdout=1&stderr=1&stdin=%d&detachKeys=%s",
+				   process->object, command->input, keys)
+		       : xasprintf("%s/start", process->object);
+	r = hijack_open(&process->hijack, process->client, path, process->spawns ? NULL : body);
+	if (r < 0)
+		fail(process, NEXT_STATUS, strerror(-r));
+	process->step = STEP_ATTACH;
+}
+
+static void on_created(const struct engine_answer *answer, void *userdata)
+{
+	struct process *process = answered(userdata);
+	const char *id = json_string_value(json_object_get(answer->json, "Id"));
+	int r;
+
+	if (!engine_ok(answer) || !id) {
+		fail(process, NEXT_STATUS, answer->message);
+		return;
+	}
+	r = exec_new(process->client->agentd, id, &process->exec);
+	if (r < 0)
+		fail(process, failure_write_hint(r), strerror(-r));
+	else
+		attach(process, id);
+}
+
+/* Returns the keys that the configurations of an exec and of a container have in common. */
+static json_t *settings_of(const struct attach_command *command)
+{
+	json_t *size = command->rows ? json_pack("[I, I]", (json_int_t)command->rows,
+						 (json_int_t)command->columns)
+				     : NULL;
+
+	return json_pack("{s:b, s:b, s:b, s:b, s:o*, s:o, s:s*, s:s*}", "AttachStdin",
+			 command->input, "AttachStdout", true, "AttachStderr", true, "Tty",
+			 command->terminal, "ConsoleSize", size, "Env",
+			 container_strings(command->env), "User", command->user, "WorkingDir",
+			 command->directory);
+}
+
+static void poll_create(struct process *process)
+{
+	_cleanup_json_ json_t *body = settings_of(process->command);
+	_cleanup_free_ char *path = xasprintf("/containers/%s/exec", process->container);
+	struct client *client = process->client;
+
+	if (process->spawns) {
+		const char *id;
+
+		if (!process->one_off)
+			process->one_off = one_off_new(client, process->command);
+		id = client->finished ? NULL : one_off_poll(process->one_off, body);
+		if (id)
+			attach(process, id);
+	} else if (!process->request) {
+		json_object_set_new(body, "Cmd", container_strings(process->command->command));
+		json_object_set_new(body, "DetachKeys", json_string(DETACH_KEYS));
+		engine_ask(client->agentd->engine, "POST", path, body, ENGINE_USEC, on_created,
+			   process, &process->request);
+	}
+}
+
+/* --- the client */
+
+static void on_poll(void *work)
+{
+	static void (*const polls[])(struct process *process) = {
+		[STEP_CREATE] = poll_create,
+		[STEP_ATTACH] = poll_attach,
+		[STEP_RUN] = poll_run,
+		[STEP_REMOVE] = poll_remove,
+	};
+	struct process *process = work;
+	const enum step step = process->step;
+
+	polls[step](process);
+	if (process->step != step)
+		client_wake(process->client);
+}
+
+static void on_signal(void *work, int number)
+{
+	struct process *process = work;
+
+	process->signal = number;
+	if (process->step == STEP_CREATE)
+		client_finish(process->client, 128 + number, NULL);
+}
+
+static void on_release(void *work)
+{
+	struct process *process = work;
+
+	engine_cancel(process->request);
+	engine_cancel(process->resizing);
+	hijack_close(&process->hijack);
+	exec_release(process->exec, process->exit_code >= 0);
+	one_off_free(process->one_off);
+	timer_free(process->pause);
+	attach_command_free(process->command);
+	free(process->container);
+	free(process->object);
+	free(process->not_started);
+	free(process);
+}
+
+static void on_pause_end(void *userdata)
+{
+	client_wake(((struct process *)userdata)->client);
+}
+
+/* The arguments are not logged, because they may hold a password. */
+void process_serve(struct bus_call *call, void *request, void *userdata)
+{
+	static const struct client_ops ops = { on_poll, on_signal, on_release };
+	const struct attach_command *command = request;
+	const bool spawns = bus_call_subject(call) == SUBJECT_AGENT_SPAWN;
+	struct agentd *agentd = userdata;
+	const struct control *control = target_find(
+		agentd, call, spawns ? "create a container like" : "run a command in", !spawns);
+	struct process *process;
+	struct client *client;
+
+	if (!control)
+		return;
+	process = xmalloc(sizeof(*process));
+	*process = (struct process){
+		.command = codec_copy(&attach_command_schema, command),
+		.spawns = spawns,
+		.container = xstrdup(control->container),
+		.hijack.fd = -1,
+		.pause = timer_new(agentd->daemon->loop, on_pause_end, process),
+		.pause_usec = INSPECT_FIRST_USEC,
+		.exit_code = -1,
+	};
+	client = client_new(agentd, call, command->target.ns, &ops, process);
+	if (!client)
+		return;
+	process->client = client;
+	client->size = attach_size((uint16_t)command->rows, (uint16_t)command->columns);
+	target_log(&command->target, "runs `%.200s` in %s%s", command->command[0],
+		   spawns ? "a container like " : "", command->target.instance);
+	client_invite(client, false);
+}

@@ -1,0 +1,64 @@
+/* The schemas of the requests that attach an operator to an instance. */
+#include "lib/model/attach.h"
+
+#include <limits.h>
+
+#define TARGET_FIELDS(type)                                                           \
+	FIELD_KEY(type, target.ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED), \
+		FIELD_KEY(type, target.instance, "instance", CODEC_STRING,            \
+			  .flags = CODEC_REQUIRED),                                   \
+		FIELD_KEY(type, target.operator_, "operator", CODEC_STRING,           \
+			  .max = TEXT_MAX_OPERATOR)
+
+static const struct codec_field attach_command_fields[] = {
+	TARGET_FIELDS(struct attach_command),
+	FIELD(struct attach_command, command, CODEC_STRV, .flags = CODEC_REQUIRED),
+	FIELD(struct attach_command, env, CODEC_STRV, .note = "further variables, as KEY=VALUE"),
+	FIELD(struct attach_command, user, CODEC_STRING),
+	FIELD(struct attach_command, directory, CODEC_STRING, .max = PATH_MAX),
+	FIELD(struct attach_command, input, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct attach_command, terminal, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct attach_command, rows, CODEC_INT, .flags = CODEC_OMIT, .max = UINT16_MAX),
+	FIELD(struct attach_command, columns, CODEC_INT, .flags = CODEC_OMIT, .max = UINT16_MAX),
+	FIELD_END,
+};
+const struct codec_schema attach_command_schema = SCHEMA(attach_command);
+
+static const struct codec_field attach_file_fields[] = {
+	TARGET_FIELDS(struct attach_file),
+	FIELD(struct attach_file, path, CODEC_STRING, .flags = CODEC_REQUIRED, .max = PATH_MAX),
+	FIELD_END,
+};
+const struct codec_schema attach_file_schema = SCHEMA(attach_file);
+
+static const struct codec_field attach_port_fields[] = {
+	TARGET_FIELDS(struct attach_port),
+	FIELD(struct attach_port, port, CODEC_INT, .max = UINT16_MAX,
+	      .note = "0: no connection is made, and the stream is empty"),
+	FIELD_END,
+};
+const struct codec_schema attach_port_schema = SCHEMA(attach_port);
+
+static const struct codec_field image_load_fields[] = {
+	FIELD(struct image_load, image, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD_KEY(struct image_load, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR),
+	FIELD_END,
+};
+const struct codec_schema image_load_schema = SCHEMA(image_load);
+
+static const struct codec_field attached_fields[] = {
+	FIELD(struct attached, ticket, CODEC_POINTER, .flags = CODEC_REQUIRED,
+	      .schema = &ticket_schema),
+	FIELD(struct attached, directory, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "an upload is extracted in its path, and not in the parent"),
+	FIELD_END,
+};
+const struct codec_schema attached_schema = SCHEMA(attached);
+
+static const struct codec_field attach_result_fields[] = {
+	FIELD(struct attach_result, exit_code, CODEC_INT, .flags = CODEC_OMIT, .min = -1,
+	      .max = UINT8_MAX, .initial = -1),
+	FIELD(struct attach_result, error, CODEC_POINTER, .schema = &error_schema),
+	FIELD_END,
+};
+const struct codec_schema attach_result_schema = SCHEMA(attach_result);

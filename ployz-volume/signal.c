@@ -1,0 +1,70 @@
+/* Signals the processes of a command that `ployzctl exec` has started; neither the engines nor
+ * agentd can. The runtime gives each command a session of its own. */
+#include "ployz-volume/ployz-volume.h"
+
+#include <signal.h>
+
+#define CONTAINER_ID_LENGTH 64
+#define PROC_FILE_MAX (1024 * 1024)
+#define POLL_USEC 50000
+#define GRACE_POLLS 40 /* between SIGHUP and SIGKILL */
+#define KILL_POLLS 10  /* a process may fork while its session is being killed */
+
+static bool file_has(pid_t pid, const char *name, const char *wanted)
+{
+	_cleanup_free_ char *path = xasprintf("/proc/%d/%s", pid, name), *text = NULL;
+
+	return file_read(path, PROC_FILE_MAX, &text, NULL) == 0 && strstr(text, wanted);
+}
+
+/* The pid may have been reused, or belong to another pid namespace. A container without a cgroup is
+ * known by the file that its engine mounts as /etc/hostname. */
+static bool is_in_container(pid_t pid, const char *container)
+{
+	_cleanup_free_ char *docker = xasprintf("%s/hostname /etc/", container);
+	_cleanup_free_ char *podman = xasprintf("%s/userdata/hostname /etc/", container);
+
+	return file_has(pid, "cgroup", container) || file_has(pid, "mountinfo", docker) ||
+	       file_has(pid, "mountinfo", podman);
+}
+
+/* Returns the number of processes, or a negative errno. */
+static int signal_session(pid_t session, const char *container, int number)
+{
+	_cleanup_(closedirp) DIR *proc = opendir("/proc");
+	const struct dirent *entry;
+	int count = 0;
+
+	if (!proc)
+		return -errno;
+	while ((entry = readdir(proc))) {
+		int64_t pid;
+
+		if (int_parse(entry->d_name, 2, INT_MAX, &pid) < 0 ||
+		    getsid((pid_t)pid) != session || !is_in_container((pid_t)pid, container))
+			continue;
+		if (kill((pid_t)pid, number) < 0 && errno != ESRCH)
+			return -errno;
+		count++;
+	}
+	return count;
+}
+
+int signal_run(const struct volume_job *job, struct failure *failure)
+{
+	pid_t session;
+	int r;
+
+	if (!job->pid || !job->name || strspn(job->name, "0123456789abcdef") != CONTAINER_ID_LENGTH)
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "cannot run job signal: it needs a pid and a container id");
+	session = getsid((pid_t)job->pid);
+	r = session > 0 ? signal_session(session, job->name, (int)job->signal) : 0;
+	if (r == 0)
+		r = -ESRCH;
+	for (int i = 0; job->signal == SIGHUP && r > 0 && i < GRACE_POLLS + KILL_POLLS; i++) {
+		usleep(POLL_USEC);
+		r = signal_session(session, job->name, i < GRACE_POLLS ? 0 : SIGKILL);
+	}
+	return r < 0 ? fail_errno(failure, -r, "signal process %lld", (long long)job->pid) : 0;
+}

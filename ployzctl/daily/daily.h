@@ -1,0 +1,91 @@
+/* The verbs that work on what already runs: `exec`, `run`, `cp`, `port-forward`, `restart`,
+ * `scale`, `ns manifest` and `image push`.
+ *
+ * It may use ployzctl/, deploy/, volume/, data/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_DAILY_H
+#define PLOYZ_PLOYZCTL_DAILY_H
+
+#include "ployzctl/data/data.h"
+
+/* Unless noted otherwise, the int functions return 0, or a negative errno and set `failure`. They
+ * leave it unset if a signal has ended the session. */
+
+/* --- replica.c: chooses an instance, and opens a stream to it */
+
+struct replica {
+	char *ns, *service;
+	int64_t slot;	   /* -1: any */
+	struct head *head; /* NULL: not read yet */
+	size_t chosen;	   /* index of the slot that is tried first */
+};
+/* Parses NS/SERVICE[/SLOT]. */
+int replica_parse(const char *word, struct replica *ret, struct failure *failure);
+/* Reads the head, and checks that it has a matching slot. */
+int replica_read(struct ployzctl *ctl, struct replica *replica, struct failure *failure);
+/* Sets the failure for a service that the head lacks. */
+int replica_unknown(const struct head *head, const char *service, struct failure *failure);
+/* Both return a socket that the caller owns. The first completes the request, which begins with
+ * `target`, for one slot after another until a machine accepts it. `ret_directory` may be NULL. */
+int replica_open(struct ployzctl *ctl, struct replica *replica, enum subject_id subject,
+		 struct attach_target *target, bool *ret_directory, struct failure *failure);
+int replica_open_on(struct ployzctl *ctl, const char *machine, enum subject_id subject,
+		    const void *request, bool *ret_directory, struct failure *failure);
+void replica_clear(struct replica *replica);
+
+/* --- tool.c: a program at the other end of a pipe */
+
+struct tool {
+	const char *name;
+	pid_t pid; /* 0: it is not running */
+	int fd;	   /* this end of the pipe, while it runs */
+};
+/* `piped` is STDIN_FILENO or STDOUT_FILENO. argv[0] is borrowed. */
+int tool_start(struct tool *tool, const char *const *argv, int piped, struct failure *failure);
+/* Closes the pipe, and waits for a successful exit. */
+int tool_finish(struct tool *tool, struct failure *failure);
+/* Kills the program if it is running. */
+void tool_clear(struct tool *tool);
+
+/* --- channel.c: the client's side of a stream of frames */
+
+struct channel_options {
+	int input; /* -1: none */
+	int output;
+	struct tool *producer; /* the input is complete only if this succeeds; may be NULL */
+	bool command;	       /* signals are passed on */
+	bool terminal;	       /* the terminal's size is passed on, and its input is raw */
+};
+/* Blocks the signals that channel_run() handles. Call it before session_open(). */
+void channel_prepare(void);
+/* Sets `rows` and `columns` to the size of the terminal, if there is one. */
+void channel_measure(struct attach_command *command);
+/* Runs until the result arrives. Returns the exit code of the command, 128 plus the number of a
+ * signal that has ended the stream, or a negative errno. `failure` may be set in the first case
+ * too. */
+int channel_run(int socket, const struct channel_options *options, struct failure *failure);
+
+/* --- merge.c */
+
+/* Moves an entry onto another, and merges directories. It follows no symbolic link. Returns 0 or a
+ * negative errno. */
+int merge_entry(int from_directory, const char *from, int to_directory, const char *to);
+/* Removes a tree. Returns 0 or a negative errno. */
+int merge_discard(int directory, const char *name);
+
+/* --- image-upload.c */
+
+/* Sends the image from this host's engine to the session's machine, unless that has it. Does
+ * nothing if this host lacks it. Returns 0, or an exit code after printing an error. */
+int image_upload(struct ployzctl *ctl, const char *image);
+
+/* --- exec.c, cp.c, forward.c, restart.c, manifest.c and image.c */
+
+int verb_exec(struct ployzctl *ctl, int argc, char **argv); /* also `run` */
+int verb_cp(struct ployzctl *ctl, int argc, char **argv);
+int verb_port_forward(struct ployzctl *ctl, int argc, char **argv);
+int verb_restart(struct ployzctl *ctl, int argc, char **argv);
+int verb_scale(struct ployzctl *ctl, int argc, char **argv);
+int verb_ns_manifest(struct ployzctl *ctl, int argc, char **argv);
+int verb_image_push(struct ployzctl *ctl, int argc, char **argv);
+
+#endif

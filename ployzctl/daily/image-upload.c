@@ -1,0 +1,77 @@
+/* Sends an image from the engine of a workstation to a machine. The user's own docker or podman
+ * reads it, so their contexts and rootless stores apply. */
+#include "ployzctl/daily/daily.h"
+
+#define IDS_MAX_BYTES 65536
+
+/* Sets *ret_id to the image's id in that engine, or leaves it NULL. A listing, unlike an
+ * inspection, succeeds for a missing image. */
+static int find_in(const char *engine, const char *image, char **ret_id, struct failure *failure)
+{
+	const char *const argv[] = { engine, "images", "--quiet", "--no-trunc", "--", image, NULL };
+	_cleanup_(tool_clear) struct tool tool = { 0 };
+	_cleanup_free_ char *path = programs_find(engine), *ids = NULL;
+	int r = path ? tool_start(&tool, argv, STDOUT_FILENO, failure) : 0;
+
+	if (!path || r < 0)
+		return r;
+	r = fd_read(tool.fd, IDS_MAX_BYTES, &ids, NULL);
+	if (r < 0)
+		return failure_set(failure, FAILURE_FAILED, NEXT_REPEAT,
+				   "cannot read the output of %s: %s", engine, strerror(-r));
+	r = tool_finish(&tool, failure);
+	if (r == 0 && *ids)
+		*ret_id = xstrndup(ids, strcspn(ids, "\n"));
+	return r;
+}
+
+static int send_image(struct ployzctl *ctl, const char *engine, char *image, const char *id,
+		      struct failure *failure)
+{
+	const char *const argv[] = { engine, "save", "--", image, NULL };
+	const struct agent_list list = { .images = (char *[]){ image, NULL } };
+	_cleanup_(agent_listed_freep) struct agent_listed *listed = NULL;
+	_cleanup_(tool_clear) struct tool tool = { 0 };
+	_cleanup_close_ int stream = -1;
+	struct channel_options options = { .output = STDOUT_FILENO, .producer = &tool };
+	int r = await_answer(ctl, SUBJECT_AGENT_LIST, &list, CHANGE_USEC, &listed, failure);
+
+	if (r < 0 || (listed->n_images && streq(listed->images[0].digest, id)))
+		return r;
+	stream = features_check(ctl, FEATURE_DAILY, "send an image from this host", failure)
+			 ?: replica_open_on(ctl, ctl->machine, SUBJECT_IMAGE_LOAD,
+					    &(struct image_load){ .image = image }, NULL, failure);
+	r = stream < 0 ? stream : tool_start(&tool, argv, STDOUT_FILENO, failure);
+	if (r < 0)
+		return r;
+	terminal_line(stderr, "sending image %s from this host's %s to machine %s", image, engine,
+		      ctl->machine);
+	options.input = tool.fd;
+	return channel_run(stream, &options, failure);
+}
+
+/* An engine that fails may have a newer build than the cluster, so its failure is an error unless
+ * the other engine has the image. */
+int image_upload(struct ployzctl *ctl, const char *image)
+{
+	static const char *const engines[] = { "docker", "podman" };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const char *last = strrchr(image, '/') ?: image;
+	/* Without a tag, both commands would take every tag of the repository. */
+	_cleanup_free_ char *name = xasprintf("%s%s", image, strchr(last, ':') ? "" : ":latest");
+
+	for (size_t i = 0; i < ARRAY_SIZE(engines); i++) {
+		_cleanup_free_ char *id = NULL;
+		int r;
+
+		if (find_in(engines[i], name, &id, &failure) < 0 || !id)
+			continue;
+		failure_clear(&failure);
+		r = send_image(ctl, engines[i], name, id, &failure);
+		return r < 0 ? await_report(ctl, &failure) : r;
+	}
+	if (failure_is_set(&failure))
+		return session_report(&failure);
+	terminal_line(stderr, "this host has no image %s; copying it between the machines", name);
+	return 0;
+}

@@ -1,0 +1,144 @@
+/* Finds the instance that NS/SERVICE[/SLOT] means, and opens a stream to its agentd. */
+#include "ployzctl/daily/daily.h"
+#include "ployzctl/dial.h"
+
+int replica_parse(const char *word, struct replica *ret, struct failure *failure)
+{
+	_cleanup_free_ char *text = xstrdup(word);
+	char *rest = text;
+	const char *ns = strsep(&rest, "/"), *service = strsep(&rest, "/");
+	int64_t slot = -1;
+
+	if (!service || !name_valid(ns) || !name_valid(service) ||
+	    (rest && int_parse(rest, 0, INT32_MAX, &slot) < 0))
+		return failure_set(failure, FAILURE_INVALID, "write NS/SERVICE, such as shop/db",
+				   "cannot use '%s': it does not name a service", word);
+	*ret = (struct replica){ .ns = xstrdup(ns), .service = xstrdup(service), .slot = slot };
+	return 0;
+}
+
+void replica_clear(struct replica *replica)
+{
+	free(replica->ns);
+	free(replica->service);
+	head_free(replica->head);
+}
+
+int replica_unknown(const struct head *head, const char *service, struct failure *failure)
+{
+	_cleanup_free_ char *hint =
+		xasprintf("run `ployzctl ns show %s` to list its services", head->ns);
+
+	return failure_set(failure, FAILURE_NOT_FOUND, hint,
+			   "cannot find service %s/%s: the namespace has no such service", head->ns,
+			   service);
+}
+
+static bool matches(const struct replica *replica, const struct slot *slot)
+{
+	return replica->slot < 0 || replica->slot == slot->slot;
+}
+
+/* Without the store, the local mirror still names the instances of this machine. */
+static int read_head(struct ployzctl *ctl, struct replica *replica, struct failure *failure)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, replica->ns, NULL);
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	struct head *head = NULL;
+	int r = await_entry(ctl, STREAM_INTENT, subject, 0, &head_schema, &head, failure);
+
+	if (r < 0 && (replica->head || !failure_is_transient(failure)))
+		return r;
+	if (r < 0) {
+		const struct snapshot_head *at;
+
+		failure_clear(failure);
+		if (lookup_snapshot(ctl, &inventory))
+			return -EINTR;
+		at = snapshot_head(inventory.snapshot, replica->ns);
+		head = at ? codec_copy(&head_schema, at->head) : NULL;
+	}
+	if (!head) {
+		namespace_unknown(replica->ns, failure);
+		return -ENOENT;
+	}
+	head_free(replica->head);
+	replica->head = head;
+	return 0;
+}
+
+static int check_slots(const struct replica *replica, struct failure *failure)
+{
+	const struct head_service *service = head_service(replica->head, replica->service);
+	_cleanup_free_ char *hint = NULL;
+
+	if (!service)
+		return replica_unknown(replica->head, replica->service, failure);
+	for (size_t i = 0; i < service->n_slots; i++)
+		if (matches(replica, &service->slots[i]))
+			return 0;
+	hint = service->n_slots
+		       ? xasprintf("run `ployzctl ps %s` to list its slots", replica->ns)
+		       : xasprintf("run `ployzctl scale %s/%s=1`", replica->ns, service->name);
+	return failure_set(failure, FAILURE_NOT_FOUND, hint,
+			   "cannot find an instance of service %s/%s: it has no %s", replica->ns,
+			   service->name, service->n_slots ? "such slot" : "replicas");
+}
+
+int replica_read(struct ployzctl *ctl, struct replica *replica, struct failure *failure)
+{
+	return read_head(ctl, replica, failure) ?: check_slots(replica, failure);
+}
+
+/* The versions are compared only after a failure, because that asks every machine. */
+static void explain_version(struct ployzctl *ctl, struct failure *failure)
+{
+	_cleanup_(failure_clear) struct failure older = FAILURE_INIT;
+	_cleanup_free_ char *action = xasprintf("run `%s`", ctl->verb->name);
+
+	if ((failure_is_no_answer(failure) || failure->code == FAILURE_INVALID) &&
+	    features_check(ctl, FEATURE_DAILY, action, &older) < 0 && older.code == FAILURE_REFUSED)
+		failure_move(failure, &older);
+}
+
+int replica_open_on(struct ployzctl *ctl, const char *machine, enum subject_id subject,
+		    const void *request, bool *ret_directory, struct failure *failure)
+{
+	_cleanup_(attached_freep) struct attached *attached = NULL;
+	int r = await_machine(ctl, subject, machine, request,
+			      ret_directory ? CHANGE_USEC : REQUEST_USEC, &attached, failure);
+
+	if (r < 0)
+		return r;
+	if (ret_directory)
+		*ret_directory = attached->directory;
+	return dial_ticket(ctl, attached->ticket, failure);
+}
+
+/* Nothing runs before the stream is open, so another slot may be tried after a timeout too. */
+int replica_open(struct ployzctl *ctl, struct replica *replica, enum subject_id subject,
+		 struct attach_target *target, bool *ret_directory, struct failure *failure)
+{
+	const struct head_service *service;
+	int r = replica->head ? check_slots(replica, failure) : replica_read(ctl, replica, failure);
+
+	if (r < 0)
+		return r;
+	service = head_service(replica->head, replica->service);
+	for (size_t i = 0; i < service->n_slots; i++) {
+		const size_t index = (replica->chosen + i) % service->n_slots;
+		const struct slot *slot = &service->slots[index];
+
+		if (!matches(replica, slot))
+			continue;
+		*target = (struct attach_target){ .ns = replica->ns, .instance = slot->instance };
+		failure_clear(failure);
+		r = replica_open_on(ctl, slot->machine, subject, target, ret_directory, failure);
+		if (r >= 0)
+			replica->chosen = index;
+		if (!failure_is_no_answer(failure) && failure->code != FAILURE_NOT_READY)
+			break;
+	}
+	explain_version(ctl, failure);
+	return r;
+}

@@ -1,0 +1,153 @@
+/* `ployzctl restart` and `scale`: deploys of the committed manifest. */
+#include "ployzctl/daily/daily.h"
+
+struct redeploy {
+	struct deploy_options options;
+	bool dry_run;
+	char **words;
+	char *ns;
+	struct filling filling;
+	struct relocation relocation;
+	struct failure failure;
+};
+static const struct config_row rows[] = {
+	{ "dry-run", CONFIG_BOOL, offsetof(struct redeploy, dry_run), NULL, NULL,
+	  "show the plan, and change nothing", 0, 0 },
+	{ "why", CONFIG_STRING, offsetof(struct redeploy, options.why), NULL, "TEXT",
+	  "reason, stored with the revision; by default, the arguments", 0, 0 },
+	{ "verbose", CONFIG_BOOL, offsetof(struct redeploy, options.verbose), NULL, NULL,
+	  "print the duration of each phase (-v)", 0, 0 },
+	CONFIG_END,
+};
+static const struct short_option shorts[] = { { 'v', "verbose" }, { 0, NULL } };
+
+/* Changes the task for one service, which is NULL while the arguments are only being checked.
+ * `suffix` is what follows NS/SERVICE. Returns 0, or an exit code after printing an error. */
+typedef int (*change_fn)(struct redeploy *redeploy, struct service *service, const char *word,
+			 const char *suffix);
+
+static void redeploy_clear(struct redeploy *redeploy)
+{
+	config_clear(rows, redeploy);
+	strv_free(redeploy->words);
+	free(redeploy->ns);
+	filling_clear(&redeploy->filling);
+	strv_free(redeploy->relocation.restart);
+	failure_clear(&redeploy->failure);
+}
+
+/* `head` is NULL while the arguments are only being checked. */
+static int apply(struct redeploy *redeploy, const struct head *head, const char *word,
+		 change_fn change)
+{
+	const struct manifest *manifest = redeploy->filling.task.manifest;
+	_cleanup_free_ char *ns = xstrndup(word, strcspn(word, "/="));
+	const char *rest = word + strlen(ns);
+	_cleanup_free_ char *name =
+		*rest == '/' ? xstrndup(rest + 1, strcspn(rest + 1, "/=")) : NULL;
+	const char *suffix = name ? rest + 1 + strlen(name) : rest;
+	int code = 0;
+
+	if (!redeploy->ns)
+		redeploy->ns = xstrdup(ns);
+	if (!streq(ns, redeploy->ns))
+		return session_refuse(FAILURE_INVALID, "run one command for each namespace",
+				      "cannot change namespaces %s and %s: a deploy changes one",
+				      redeploy->ns, ns);
+	if (!head)
+		return change(redeploy, NULL, word, suffix) ?: namespace_argument(ns);
+	if (name && !manifest_service(manifest, name)) {
+		replica_unknown(head, name, &redeploy->failure);
+		return session_report(&redeploy->failure);
+	}
+	for (size_t i = 0; !code && i < manifest->n_services; i++)
+		if (!name || streq(name, manifest->services[i].name))
+			code = change(redeploy, &manifest->services[i], word, suffix);
+	return code;
+}
+
+static int deploy(struct ployzctl *ctl, struct redeploy *redeploy, change_fn change)
+{
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	_cleanup_free_ char *line = strv_join(redeploy->words, " ");
+	_cleanup_free_ char *what = xasprintf("%s %s", ctl->verb->name, line);
+	struct filling *filling = &redeploy->filling;
+	int code;
+
+	filling->task = (struct deploy_task){ .ctl = ctl,
+					      .options = &redeploy->options,
+					      .verb = ctl->verb->name,
+					      .subject = SUBJECT_DEPLOY,
+					      .dry_run = redeploy->dry_run };
+	code = lookup_snapshot(ctl, &inventory)
+		       ?: filling_redeploy(filling, &inventory, redeploy->ns, what);
+	for (char **word = redeploy->words; !code && *word; word++)
+		code = apply(redeploy, snapshot_head(inventory.snapshot, redeploy->ns)->head, *word,
+			     change);
+	if (code)
+		return code;
+	redeploy->options.plan_seq = lookup_sequence(&inventory, redeploy->ns);
+	if (!redeploy->options.why)
+		redeploy->options.why = str_cut(line, TEXT_MAX_WHY);
+	code = filling_plan(filling);
+	return code || redeploy->dry_run ? code : filling_submit(filling);
+}
+
+static int run(struct ployzctl *ctl, int argc, char **argv, change_fn change)
+{
+	_cleanup_(redeploy_clear) struct redeploy redeploy = { .relocation.slot = -1 };
+	int code = arguments_take(ctl, ctl->verb->name, rows, shorts, &redeploy, argc, argv, 1,
+				  SIZE_MAX, &redeploy.words);
+
+	for (char **word = redeploy.words; !code && *word; word++)
+		code = apply(&redeploy, NULL, *word, change);
+	if (!code)
+		code = session_open(ctl);
+	return code ? MAX2(code, 0) : deploy(ctl, &redeploy, change);
+}
+
+static int restart(struct redeploy *redeploy, struct service *service, const char *word,
+		   const char *suffix)
+{
+	if (*suffix)
+		return session_refuse(
+			FAILURE_INVALID, "write NS or NS/SERVICE, such as shop/web",
+			"cannot restart '%s': it names neither a namespace nor a service", word);
+	if (!service)
+		return 0;
+	redeploy->filling.task.subject = SUBJECT_MIGRATE;
+	redeploy->filling.task.relocation = &redeploy->relocation;
+	strv_push_unique(&redeploy->relocation.restart, xstrdup(service->name));
+	return 0;
+}
+
+int verb_restart(struct ployzctl *ctl, int argc, char **argv)
+{
+	return run(ctl, argc, argv, restart);
+}
+
+static int scale(struct redeploy *redeploy, struct service *service, const char *word,
+		 const char *suffix)
+{
+	int64_t replicas;
+
+	if (!strchr(word, '/') || *suffix != '=' ||
+	    int_parse(suffix + 1, 0, MANIFEST_MAX_SLOTS, &replicas) < 0)
+		return session_refuse(
+			FAILURE_INVALID, "write NS/SERVICE=N, such as shop/web=3",
+			"cannot scale '%s': it needs a service and a number from 0 to %d", word,
+			MANIFEST_MAX_SLOTS);
+	if (!service)
+		return assignment_arguments(redeploy->words);
+	if (service->replicas == REPLICAS_GLOBAL)
+		return session_refuse(FAILURE_REFUSED,
+				      "deploy a manifest with a number of `replicas`",
+				      "cannot scale %s: the service is global", word);
+	service->replicas = replicas;
+	return 0;
+}
+
+int verb_scale(struct ployzctl *ctl, int argc, char **argv)
+{
+	return run(ctl, argc, argv, scale);
+}
