@@ -2,7 +2,8 @@
 #include "ployzctl/deploy/deploy.h"
 
 #define USUAL_COLUMNS 80
-#define COPY_LINE_USEC (5 * 1000000ull)
+#define PACE_MIN_USEC (5 * 1000000ull)
+#define PACE_MAX_USEC (60 * 1000000ull)
 #define BLOCK_MAX 24 /* maximum height of the block; fits a standard terminal */
 
 struct live_slot {
@@ -23,7 +24,7 @@ struct live {
 	size_t n_slots;
 	struct pairs reasons; /* maps each unprinted failure reason to its output line */
 	char *pull;	      /* the most recent progress line of an image or a volume */
-	uint64_t copy_usec;   /* when a line about a running pass was last printed */
+	struct map paces;     /* maps an activity to its struct live_pace */
 	unsigned drawn;	      /* number of block lines currently on the terminal */
 	uint64_t begun_usec;  /* start of the deploy in local CLOCK_BOOTTIME; 0: unknown */
 };
@@ -231,27 +232,45 @@ static bool slot_changed(struct live *live, const struct progress *p)
 	return true;
 }
 
+bool live_pace_due(struct live_pace *pace, uint64_t now_usec)
+{
+	if (now_usec < pace->next_usec)
+		return false;
+	pace->interval_usec = pace->interval_usec ? 2 * pace->interval_usec : PACE_MIN_USEC;
+	if (pace->interval_usec > PACE_MAX_USEC)
+		pace->interval_usec = PACE_MAX_USEC;
+	pace->next_usec = now_usec + pace->interval_usec;
+	return true;
+}
+
+/* The events of concurrent activities alternate, so each activity has its own pace. */
+static bool is_due(struct live *live, const struct progress *p)
+{
+	_cleanup_free_ char *key =
+		xasprintf("%d %d %s %s %s", p->kind, p->state, p->machine ? p->machine : "",
+			  p->volume ? p->volume : "", p->message ? p->message : "");
+	struct live_pace *pace = map_get(&live->paces, key);
+
+	if (!pace) {
+		pace = xcalloc(1, sizeof(*pace));
+		map_put(&live->paces, key, pace);
+	}
+	return live_pace_due(pace, boot_now_usec());
+}
+
 static bool pull_changed(struct live *live, const struct progress *p)
 {
-	_cleanup_free_ char *text =
-		xasprintf("%s: %s", p->machine ? p->machine : "", p->message ? p->message : "");
-	bool changed = !live->pull || strcmp(text, live->pull) != 0;
-
+	if (!live->animated)
+		return p->state == PROGRESS_READY || is_due(live, p);
 	free(live->pull);
-	if (!live->animated) {
-		live->pull = steal(text);
-		return changed;
-	}
 	live->pull = live_line(p);
 	live_tick(live);
 	return false;
 }
 
-/* On a terminal, a running pass is shown in the block; elsewhere, once in COPY_LINE_USEC. */
+/* On a terminal, a running pass is shown in the block. */
 static bool copy_changed(struct live *live, const struct progress *p)
 {
-	uint64_t now = boot_now_usec();
-
 	if (!p->pass)
 		return false;
 	if (live->animated) {
@@ -261,10 +280,7 @@ static bool copy_changed(struct live *live, const struct progress *p)
 	}
 	if (p->state == PROGRESS_READY)
 		return true;
-	if (live->animated || !p->rate || now - live->copy_usec < COPY_LINE_USEC)
-		return false;
-	live->copy_usec = now;
-	return true;
+	return !live->animated && p->rate && is_due(live, p);
 }
 
 static void show_plan(struct live *live, const struct plan *plan)
@@ -294,6 +310,8 @@ static void show(struct live *live, const struct progress *p)
 	if (p->kind == PROGRESS_PULL && !pull_changed(live, p))
 		return;
 	if (p->kind == PROGRESS_COPY && !copy_changed(live, p))
+		return;
+	if (p->kind == PROGRESS_NOTE && !is_due(live, p))
 		return;
 	if (p->kind == PROGRESS_PHASE && !deploy_phase_is_end((enum deploy_phase)p->phase))
 		free(steal(live->pull));
@@ -354,6 +372,7 @@ void live_free(struct live *live)
 		free(live->slots[i].message);
 	}
 	free(live->slots);
+	map_clear(&live->paces, free);
 	pairs_free(&live->reasons);
 	free(live->pull);
 	free(live);

@@ -276,6 +276,41 @@ static void test_live(void)
 	free(text);
 }
 
+static void test_repeated(enum progress_kind kind)
+{
+	_cleanup_free_ char *text = NULL;
+	_cleanup_(strv_freep) char **printed = NULL;
+	size_t size;
+	FILE *to = open_memstream(&text, &size);
+	struct live *live = live_new(to, false, false);
+	struct progress event = {
+		.kind = kind, .message = (char *)"copying", .pass = 1, .rate = 1
+	};
+
+	for (; event.done_bytes < 400; event.done_bytes++) {
+		event.machine = (char *)(event.done_bytes % 2 ? "m1" : "m2");
+		live_progress(live, &event);
+	}
+	event.state = PROGRESS_READY;
+	live_progress(live, &event);
+	live_free(live);
+	fclose(to);
+	printed = strv_split(text, "\n");
+	is_int((long long)strv_count(printed), 3,
+	       "alternating progress takes a line for each machine, and one for the end");
+}
+
+static void test_pace(void)
+{
+	_cleanup_(strbuf_clear) struct strbuf times = STRBUF_INIT;
+	struct live_pace pace = { 0, 0 };
+
+	for (unsigned second = 0; second < 200; second++)
+		if (live_pace_due(&pace, second * 1000000ULL))
+			strbuf_printf(&times, " %u", second);
+	is(times.text, " 0 5 15 35 75 135 195", "a lasting activity is reported once a minute");
+}
+
 static void test_reasons(void)
 {
 	static const char *const reasons[] = { "exit 3", "exit 3", "no memory", "no memory" };
@@ -448,6 +483,10 @@ int main(void)
 	test_refusals();
 	test_progress();
 	test_live();
+	test_repeated(PROGRESS_PULL);
+	test_repeated(PROGRESS_COPY);
+	test_repeated(PROGRESS_NOTE);
+	test_pace();
 	test_reasons();
 	test_outcomes();
 	test_done_lines();
