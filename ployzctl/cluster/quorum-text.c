@@ -63,6 +63,15 @@ char *quorum_plan_summary(const struct quorum_plan *plan, const char *except)
 	return quorum_observed_summary(plan->current, machines, stores);
 }
 
+static size_t streams_led(const struct quorum_plan *plan, const char *machine)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < plan->n_streams; i++)
+		count += streq(plan->streams[i].leader, machine);
+	return count;
+}
+
 static const char *store_role(const struct quorum_plan *plan, const struct probed_machine *view)
 {
 	const struct seat *seat = quorum_seat(plan->current, view->machine);
@@ -71,10 +80,20 @@ static const char *store_role(const struct quorum_plan *plan, const struct probe
 		return NULL;
 	if (seat->leaving)
 		return "leaving";
-	for (size_t i = 0; i < plan->n_streams; i++)
-		if (streq(plan->streams[i].leader, view->machine))
-			return "leader";
+	if (streams_led(plan, view->machine))
+		return "leader";
 	return view->probe ? "follower" : "unknown";
+}
+
+/* Each stream elects its own leader, so a machine is "leader" only if it leads all of them. */
+static char *role_text(const struct quorum_plan *plan, const struct probed_machine *view)
+{
+	const char *role = store_role(plan, view);
+	size_t led = streams_led(plan, view->machine);
+
+	if (streq(role, "leader") && led < plan->n_streams && plan->current->n_seats > 1)
+		return xasprintf("leads %zu of %zu streams", led, plan->n_streams);
+	return xstrdup(role);
 }
 
 char *quorum_machines_table(const struct quorum_plan *plan)
@@ -93,8 +112,9 @@ char *quorum_machines_table(const struct quorum_plan *plan)
 				? xasprintf("%.1f ms", (double)view->rtt_usec / 1000)
 				: NULL;
 		_cleanup_free_ char *disk_free = probe ? size_human(probe->room) : NULL;
+		_cleanup_free_ char *role = role_text(plan, view);
 
-		table_row(&table, view->name, store_role(plan, view), view->zone, rtt, disk_free,
+		table_row(&table, view->name, role, view->zone, rtt, disk_free,
 			  probe ? probe->nats_version : NULL,
 			  probe ? view->unfit : "does not answer");
 	}
@@ -323,11 +343,10 @@ char *upgrade_table(const struct quorum_plan *plan)
 	table.optional = "NATS";
 	for (size_t i = 0; order[i]; i++) {
 		const struct probed_machine *view = order[i];
-		_cleanup_free_ char *note = upgrade_note(plan, view);
+		_cleanup_free_ char *note = upgrade_note(plan, view), *role = role_text(plan, view);
 
 		table_row(&table, view->name, view->probe ? view->probe->version : NULL,
-			  view->probe ? view->probe->nats_version : NULL, store_role(plan, view),
-			  note);
+			  view->probe ? view->probe->nats_version : NULL, role, note);
 	}
 	rendered = table_render(&table);
 	strbuf_puts(&text, rendered);

@@ -64,6 +64,10 @@ static void test_problems(void)
 	has(summary(plan), "it needs 2 of them, and 2 answer");
 	free(steal(plan->streams[0].leader));
 	has(quorum_problem(plan), "PLOYZ_INTENT has no leader");
+	plan->streams[0].leader = xstrdup("b");
+	has(quorum_machines_table(plan), "|a leads 5 of 6 streams ");
+	has(quorum_machines_table(plan), "|b leads 1 of 6 streams ");
+	has(upgrade_table(plan), "step-down c|a 1 2.10.27 leads 5 of 6 streams ");
 	plan->current->unfinished = true;
 	has(quorum_problem(plan), "has not finished");
 	codec_clear(&stream_view_schema, &plan->streams[--plan->n_streams]);

@@ -134,7 +134,7 @@ like "$err" 'machine m3 has no operator; run .ployzctl operator grant m3. on a m
 run on m1 machine rm --force --yes m1
 exits 6 'the machine with the last key is not removed'
 like "$err" 'no other operator has all its scopes; run .ployzctl operator grant m' 'with the next step'
-like "$(on m1 quorum show)" '^m1 +(leader|follower) ' 'and keeps its store'
+like "$(on m1 quorum show)" '^m1 +(leader|leads|follower) ' 'and keeps its store'
 like "$(on m3 doctor 2>&1)" '^the cluster depends on the operator key of machine m1' 'doctor reports this on any machine'
 follow m1 '^the cluster depends'
 exits 0 'its command works' || diag "$out$err"
