@@ -35,6 +35,7 @@ struct status {
 	struct ployzctl *ctl;
 	const struct snapshot *snapshot;
 	bool doctor;		       /* print only the problems */
+	bool verbose;		       /* print the full report */
 	uint64_t wait_usec;	       /* timeout of each request */
 	uint64_t asked_usec, now_usec; /* CLOCK_REALTIME before and after the requests */
 	struct problem_list local;     /* problems found by status_check_local */
@@ -92,8 +93,16 @@ void status_path_problems(const struct status *status, struct problem_list *prob
 /* Returns the machines at the ends of such paths. The caller owns the list. */
 char **status_narrow(const struct status *status);
 
+/* --- status-brief.c */
+
+/* Prints the verdict, the problems, the machines and the namespaces. */
+void status_print_brief(const struct status *status, const struct problem_list *problems);
+
 /* --- status-show.c */
 
+/* Prints the section PROBLEMS. */
+void status_list_problems(const struct problem_list *problems);
+/* Prints the full report. */
 void status_print(const struct status *status, const struct problem_list *problems);
 /* Prints the report as one line of JSON, and then ends the session with `code`. */
 void status_print_json(const struct status *status, const struct problem_list *problems, int code);

@@ -189,7 +189,7 @@ char *status_store_summary(const struct status *status)
 	if (status->snapshot->mirror && quorum_size(quorum) > 1)
 		return xasprintf("the store runs on %s; this machine cannot use it", seats);
 	if (stores_report_error(status, quorum) && quorum_size(quorum) > 1)
-		return xasprintf("the store runs on %s; see its problems below", seats);
+		return xasprintf("the store runs on %s; see its problems", seats);
 	for (size_t i = 0; i < quorum->n_seats; i++)
 		stores += !quorum->seats[i].leaving &&
 			  !is_unreachable(status, quorum->seats[i].machine);

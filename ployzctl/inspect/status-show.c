@@ -261,12 +261,8 @@ static void print_observation(const struct status *status)
 	print_standbys(status);
 }
 
-void status_print(const struct status *status, const struct problem_list *problems)
+void status_list_problems(const struct problem_list *problems)
 {
-	print_intent(status);
-	print_store(status);
-	print_deploys(status);
-	print_observation(status);
 	printf("\nPROBLEMS\n");
 	if (!problems->n_problems)
 		puts("  none");
@@ -275,6 +271,15 @@ void status_print(const struct status *status, const struct problem_list *proble
 
 		terminal_line(stdout, "  %s", text);
 	}
+}
+
+void status_print(const struct status *status, const struct problem_list *problems)
+{
+	print_intent(status);
+	print_store(status);
+	print_deploys(status);
+	print_observation(status);
+	status_list_problems(problems);
 }
 
 static void print_problem(const struct problem *problem, uint64_t now_usec)

@@ -7,6 +7,13 @@
 
 static const char *const daemons[] = { DAEMON_NAMES, "certd" };
 
+static const struct config_row rows[] = {
+	{ "verbose", CONFIG_BOOL, offsetof(struct status, verbose), NULL, NULL,
+	  "show every machine, service, stream and daemon, and the last deploys (-v)", 0, 0 },
+	CONFIG_END,
+};
+static const struct short_option shorts[] = { { 'v', "verbose" }, { 0, NULL } };
+
 /* An agentd that answers nothing at all is listed as a problem. */
 static void print_untested(const struct status *status)
 {
@@ -38,8 +45,10 @@ static void print(struct status *status)
 		status_print_problems(status, problems);
 	else if (json)
 		status_print_json(status, problems, code);
-	else
+	else if (status->verbose)
 		status_print(status, problems);
+	else
+		status_print_brief(status, problems);
 	if (status->lacks_key)
 		terminal_line(stderr,
 			      "cannot check leases, store usage, routing tables or firewalls: an "
@@ -399,7 +408,8 @@ static int gather(struct status *status, const char *verb, int argc, char **argv
 {
 	struct ployzctl *ctl = status->ctl;
 	_cleanup_(strv_freep) char **words = NULL;
-	int code = arguments_take(ctl, verb, NULL, NULL, NULL, argc, argv, 0, 0, &words);
+	int code = arguments_take(ctl, verb, status->doctor ? NULL : rows, shorts, status, argc,
+				  argv, 0, 0, &words);
 
 	if (code)
 		return MAX2(code, 0);

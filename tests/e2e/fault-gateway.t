@@ -174,7 +174,7 @@ pending_round() {
 		is_pending "$(id_of "$ns" mid)" || wrong "deploy ls: $(ctl deploy ls 2>&1 | grep "$ns")"
 		case_result "$1 $2, $change: the clean-up is pending" "$work/mid-$ns" "$work/dev.log"
 	done
-	ctl status >"$work/status" 2>&1 && wrong 'status exits 0'
+	ctl status -v >"$work/status" 2>&1 && wrong 'status exits 0'
 	grep -q 'cleanup_pending' "$work/status" || wrong 'status does not report it'
 	case_result "$1 $2: status reports it" "$work/status"
 

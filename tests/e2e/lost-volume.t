@@ -44,7 +44,7 @@ like "$err" 'machine drain m2 --all' 'and the command that keeps the data'
 fault kill m2 >"$work/out"
 ok 'doctor names the volumes before it advises a removal' \
 	within 60 doctor_says '^machine m2 does not answer.* holds volumes shop/cache \(shared\), shop/data'
-like "$(on m1 status 2>&1)" '^  shop .* db  *0/1 ' 'status does not count the database as ready'
+like "$(on m1 status -v 2>&1)" '^  shop .* db  *0/1 ' 'status does not count the database as ready'
 like "$(on m1 ps shop 2>&1)" '^shop  *db  *0  *m2  *unknown ' 'nor does ps'
 like "$(on m1 ns show shop 2>&1)" '^db  *0  *m2  *unknown ' 'nor does ns show'
 follow 'shop/web on machine m2' 'machine drain'

@@ -113,7 +113,7 @@ in_memory() { # in_memory PID VALUE…: prints the values that occur in the writ
 		}' "$@"
 }
 search() { # search WHEN
-	for show in 'ps' 'ns show shop' 'ns history shop' 'deploy ls' 'events' 'status' 'logs --tail 100 shop' 'secret ls'; do
+	for show in 'ps' 'ns show shop' 'ns history shop' 'deploy ls' 'events' 'status' 'status -v' 'logs --tail 100 shop' 'secret ls'; do
 		# shellcheck disable=SC2086 # the words of a verb
 		ctl_said $show
 		# shellcheck disable=SC2086

@@ -79,7 +79,7 @@ head_has() {
 }
 # problems_of MACHINE: prints the problems that `status` lists on this machine.
 problems_of() {
-	on "$1" status 2>&1 | sed '1,/^PROBLEMS/d; s/^  //'
+	on "$1" status -v 2>&1 | sed '1,/^PROBLEMS/d; s/^  //'
 }
 id_of() {
 	cat "$lab/$1/etc/credentials/machine"

@@ -268,7 +268,7 @@ outline() {
 	grep -E ' ls$|^(ps|status)$' "$work/verbs"
 	printf '%s\n' 'events shop' schema 'schema service' "ns show $long" 'ns history shop' 'ns policy shop' \
 		"deploy show $failed" 'lease show shop' 'store usage' 'quorum show' 'quorum plan 1' 'upgrade plan' \
-		'machine inspect box' 'machine rtt' "plan -f $work/crash.yaml" 'dns query web --as shop' \
+		'machine inspect box' 'machine rtt' "plan -f $work/crash.yaml" 'dns query web --as shop' 'status -v' \
 		"backup show $work/backup --key $work/key"
 } >"$work/views"
 while read -r view; do
@@ -293,7 +293,7 @@ has_problem() {
 }
 kill -STOP "$engine_pid"
 ok 'a frozen engine is a problem' within 20 has_problem
-for view in status doctor; do
+for view in status 'status -v' doctor; do
 	for columns in 60 80; do
 		run terminal -c $columns ployzctl $view
 		# The path of the engine's socket and the name of an instance are one word each, of any length.

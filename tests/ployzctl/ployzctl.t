@@ -399,7 +399,7 @@ for daemon in meshd agentd placerd leased routed dnsd; do
 done
 status_record shop ds2 done
 status_record wiki dw1 done
-run ctl status
+run ctl status -v
 exits 0 'status, when nothing is wrong'
 is "$(printf '%s\n' "$out" | tail -n 2)" 'PROBLEMS
   none' 'says so'
@@ -413,7 +413,7 @@ like "$out" '^\{"problems":\[\],' 'in JSON, no problem'
 problem() {
 	run ctl status
 	exits 1 "$1: status says no"
-	like "$(printf '%s\n' "$out" | sed '1,/^PROBLEMS/d')" "$2" "$1: is listed"
+	like "$(printf '%s\n' "$out" | sed '1,/^PROBLEMS/d; /^$/,$d')" "$2" "$1: is listed"
 }
 routes ',"error":"port 80 is taken"'
 run ctl route ls

@@ -568,7 +568,7 @@ int main(void)
 	test_summary("abc", true, false, NULL, "tolerates the loss of one");
 	test_summary("abc", false, false, NULL, "it needs 2 of them, and 2 answer");
 	test_summary("abc", true, true, NULL, "this machine cannot use it");
-	test_summary("abc", true, false, "not current", "see its problems below");
+	test_summary("abc", true, false, "not current", "see its problems");
 	test_summary("a", true, false, NULL, "run `ployzctl quorum set 3`");
 	test_summary("a", false, false, NULL,
 		     "add or start a third machine to remove this limitation");

@@ -73,6 +73,7 @@ shown 'control sequences in the log' events
 shown 'control sequences in the reason of an instance' ps shop
 shown 'control sequences in a deploy record' deploy show d1abcdefghij
 shown 'control sequences in a status' status
+shown 'control sequences in a full status' status -v
 
 answer dnsd.resolve '{"ok":{"status":"NXDOMAIN","why":"'"$evil"'","records":[{"name":"'"$evil"'","type":"TXT","ttl":1,"data":"x"}]}}'
 shown 'control sequences in a name' dns query x

@@ -101,7 +101,7 @@ is_healthy() {
 	for member in $MEMBERS; do
 		ctl "$member" --output wide status >"$work/status" 2>&1 && continue
 		grep -qx PROBLEMS "$work/status" || { cat "$work/status" && return 1; }
-		! sed '1,/^PROBLEMS$/d' "$work/status" | grep -Ev "${1:-^$}" || return 1
+		! sed '1,/^PROBLEMS$/d; /^$/,$d' "$work/status" | grep -Ev "${1:-^$}" || return 1
 	done
 }
 

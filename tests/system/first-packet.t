@@ -163,7 +163,7 @@ engine m1 "/containers/$web1/restart?t=0" -X POST
 outcomes_are m1 "$web1" 'good good good good' 'other containers still reach their own namespace on m2'
 signal_agentd m2 CONT
 m2_answers() {
-	on m1 status | grep -q '^  m2  *agentd .* answers'
+	on m1 status -v | grep -q '^  m2  *agentd .* answers'
 }
 within 60 m2_answers
 ok 'a deploy after m2 has returned' guest 2

@@ -150,7 +150,7 @@ mirrors() {
 	fault kill m2
 	fault kill m1
 	within 40 lists '^PLOYZ_INTENT +m4 .* no +[0-9]+ entries available on m3: .*region\.kept' || wrong 'recover does not name what a mirror lacks'
-	refuses 1 '^INTENT .generation [1-9].*local mirrors' m4 status
+	refuses 1 '^INTENT .generation [1-9].*local mirrors' m4 status -v
 	must m4 recover --yes
 	[ "$(grep -o 'machine rm --force m[0-9]' "$work/must.out" | sed 's/.* //' | sort | xargs)" = 'm1 m2' ] ||
 		wrong "recover does not suggest removing exactly the lost machines: $(cat "$work/must.out")"

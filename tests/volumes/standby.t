@@ -32,7 +32,7 @@ succeeds volume standby shop/data --on m3
 append shop.test two
 succeeds volume standby shop/data --on m3
 [ "$(copies shop | grep -c ^m3/)" -eq 1 ] || wrong "the refresh leaves $(copies shop | xargs)"
-succeeds status && said 'standby of volume shop/data: on machine m3, taken [0-9.]+ m?s ago'
+succeeds status -v && said 'standby of volume shop/data: on machine m3, taken [0-9.]+ m?s ago'
 case_result 'a standby is made and refreshed, and status shows its age' "$work/out"
 
 append shop.test three
