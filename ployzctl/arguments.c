@@ -75,6 +75,19 @@ static bool option_read(const struct config_row *rows, const struct short_option
 	return true;
 }
 
+const struct config_row *arguments_option(const struct verb_syntax *syntax, char *word,
+					  const char **ret_value)
+{
+	char *const argv[] = { word, NULL };
+	struct given option;
+
+	if (!option_read(syntax->rows, syntax->shorts, 1, argv, &option) &&
+	    !option_read(global_rows, global_shorts, 1, argv, &option))
+		return NULL;
+	*ret_value = option.value;
+	return option.row;
+}
+
 static char *option_text(const struct given *option)
 {
 	return option->value ? xasprintf("--%s=%s", option->row->key, option->value)
@@ -265,6 +278,8 @@ int arguments_take(struct ployzctl *ctl, const char *name, const struct config_r
 	assert(verb);
 	if (rows)
 		config_init(rows, config);
+	if (verb_give_syntax(&(struct verb_syntax){ rows, shorts, min, max }))
+		return -1;
 	r = arguments_parse(&ctl->options, rows, shorts, config, argc, argv, &words, &failure);
 	if (r < 0) {
 		if (!failure.hint)

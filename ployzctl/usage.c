@@ -2,6 +2,27 @@
 #include "ployzctl/ployzctl.h"
 
 #define USAGE_COLUMN 30
+#define NAME_COLUMN 17
+
+static const char *const group_titles[] = {
+	[VERBS_DAILY] = "Daily work",
+	[VERBS_DEPLOYS] = "Namespaces and deploys",
+	[VERBS_IMAGES] = "Secrets and images",
+	[VERBS_ROUTES] = "Routes, certificates and names",
+	[VERBS_VOLUMES] = "Volumes and branches",
+	[VERBS_MACHINES] = "Machines and regions",
+	[VERBS_SETUP] = "Installation and upgrades",
+	[VERBS_ACCESS] = "Access",
+	[VERBS_STORE] = "The store and its backups",
+	[VERBS_DEV] = "Development cluster and fault injection",
+	[VERBS_PROGRAM] = "This program",
+};
+
+/* Set while verb_ask_syntax runs. */
+static struct {
+	verb_syntax_fn fn;
+	void *userdata;
+} asking;
 
 const struct config_row global_rows[] = {
 	{ "json", CONFIG_BOOL, offsetof(struct global_options, json), NULL, NULL,
@@ -32,8 +53,37 @@ const struct verb *verb_find(const char *name)
 	return NULL;
 }
 
-/* Prints one verb's entry in the help. The summary goes on its own line if the arguments are too
- * long for their column. */
+const struct verb *verb_next(const struct verb *after)
+{
+	for (const struct verb *verb = after ? after + 1 : verbs; verb < verbs + n_verbs; verb++)
+		if (!(verb->flags & VERB_HIDDEN))
+			return verb;
+	return NULL;
+}
+
+void verb_ask_syntax(const struct verb *verb, verb_syntax_fn fn, void *userdata)
+{
+	_cleanup_(strv_freep) char **words = strv_split(verb->name, " ");
+	struct ployzctl ctl = { .verb = verb };
+
+	strv_push(&words, xstrdup("--help"));
+	asking.fn = fn;
+	asking.userdata = userdata;
+	verb->run(&ctl, 2, words + strv_count(words) - 2);
+	asking.fn = NULL;
+	asking.userdata = NULL;
+}
+
+bool verb_give_syntax(const struct verb_syntax *syntax)
+{
+	if (!asking.fn)
+		return false;
+	asking.fn(syntax, asking.userdata);
+	return true;
+}
+
+/* Prints one verb's entry in its family's help. The summary goes on its own line if the arguments
+ * are too long for their column. */
 static void print_verb(const struct verb *verb, FILE *to)
 {
 	_cleanup_free_ char *left = xasprintf("%s %s", verb->name, verb->arguments);
@@ -49,10 +99,13 @@ void verbs_help(FILE *to)
 	fprintf(to, "ployzctl: command-line client of a Ployz cluster\n"
 		    "\n"
 		    "Usage: ployzctl [OPTION]... VERB [ARGUMENT]...\n"
-		    "\n");
-	for (size_t i = 0; i < n_verbs; i++)
-		if (!(verbs[i].flags & VERB_HIDDEN))
-			print_verb(&verbs[i], to);
+		    "Run `ployzctl help VERB` for a verb's arguments and an example.\n");
+	for (size_t group = 0; group < ARRAY_SIZE(group_titles); group++) {
+		fprintf(to, "\n%s:\n", group_titles[group]);
+		for (const struct verb *verb = NULL; (verb = verb_next(verb));)
+			if (verb->group == group)
+				fprintf(to, "  %-*s %s\n", NAME_COLUMN, verb->name, verb->summary);
+	}
 	fprintf(to, "\nOptions:\n");
 	config_help(global_rows, to);
 	fprintf(to, "\nExit codes:\n");
@@ -95,12 +148,18 @@ bool family_help(const char *family, const char *before)
 
 void verbs_usage(const struct verb *verb, const struct config_row *rows)
 {
+	/* A verb that parses its own options does not call arguments_take. */
+	if (verb_give_syntax(&(struct verb_syntax){ .rows = rows }))
+		return;
 	printf("Usage: ployzctl %s%s%s\n\n%s.\n", verb->name, *verb->arguments ? " " : "",
 	       verb->arguments, verb->summary);
 	if (rows && rows->key) {
 		puts("");
 		config_help(rows, stdout);
 	}
+	if (verb->example)
+		printf("\nExample:\n  ployzctl %s%s%s\n", verb->name, *verb->example ? " " : "",
+		       verb->example);
 	family_help(verb->name, "\nOr:");
 	puts("\n"
 	     "Run `ployzctl --help` to list the global options, such as `-o wide|json`.");

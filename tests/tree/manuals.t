@@ -81,11 +81,10 @@ same "$(items ployz.8 CONFIGURATION | awk -F "$tab" '$1 == "" {print $3}')" "$re
 verbs=$(ployzctl help | sed -n 's/^  \([a-z]\{2,\}\( [a-z][a-z-]\{1,\}\)\{0,1\}\) .*/\1/p')
 verbs="$verbs
 schema"
-usages=$(printf '%s\n' "$verbs" | grep -vx help | while read -r verb; do
+usages=$(printf '%s\n' "$verbs" | while read -r verb; do
 	# shellcheck disable=SC2086 # one word or two
 	ployzctl $verb --help | sed -n '1s/^Usage: ployzctl //p'
-done
-ployzctl help | sed -n 's/^  \(help [^ ]*\) .*/\1/p')
+done)
 same "$(items ployzctl.1 DESCRIPTION | awk -F "$tab" '$1 != "" && $1 != "Features" && $2 == "" && $3 ~ /^[a-z]/ {print $3}')" "$usages" \
 	'ployzctl(1) has every verb with its arguments'
 global=$(ployzctl --help | help_options | cut -f 1)
