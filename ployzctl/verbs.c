@@ -2,6 +2,7 @@
 #include "ployzctl/access/access.h"
 #include "ployzctl/cluster/cluster.h"
 #include "ployzctl/complete.h"
+#include "ployzctl/daily/daily.h"
 #include "ployzctl/data/data.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/dev/dev.h"
@@ -27,6 +28,21 @@ const struct verb verbs[] = {
 	{ "rollback", "NS [--to N] [--with-data] [--yes] [--why TEXT] [-v]",
 	  "Redeploy an earlier revision with its original images", verb_rollback, VERB_WRITES,
 	  VERBS_DAILY, "shop --to 3" },
+	{ "restart", "NS[/SERVICE]... [--dry-run] [--why TEXT] [-v]",
+	  "Replace instances with new ones", verb_restart, VERB_WRITES | VERB_NEEDS(FEATURE_DAILY),
+	  VERBS_DAILY, "shop/web" },
+	{ "scale", "NS/SERVICE=N... [--dry-run] [--why TEXT] [-v]", "Set the number of replicas",
+	  verb_scale, VERB_WRITES | VERB_NEEDS(FEATURE_DAILY), VERBS_DAILY, "shop/web=5" },
+	{ "exec", "[-i] [-t] [OPTION]... NS/SERVICE[/SLOT] -- COMMAND [ARGUMENT]...",
+	  "Run a command in an instance", verb_exec, 0, VERBS_DAILY, "-i -t shop/db -- psql" },
+	{ "run", "[-i] [-t] [OPTION]... NS/SERVICE[/SLOT] -- COMMAND [ARGUMENT]...",
+	  "Run a command in a new container of a service", verb_exec, 0, VERBS_DAILY,
+	  "shop/web -- rake db:migrate" },
+	{ "cp", "SOURCE DESTINATION", "Copy files to or from NS/SERVICE[/SLOT]:PATH", verb_cp, 0,
+	  VERBS_DAILY, "shop/web:/tmp/report.csv ." },
+	{ "port-forward", "NS/SERVICE[/SLOT] [LOCAL:]PORT...",
+	  "Reach a service's ports from this host", verb_port_forward, 0, VERBS_DAILY,
+	  "shop/db 15432:5432" },
 	{ "doctor", "", "List every problem, when it began, and the next step", verb_doctor, 0,
 	  VERBS_DAILY, "" },
 	{ "events", "[-f] [--since SEQ] [NS]", "Show the log: who changed what, and from where",
@@ -37,6 +53,8 @@ const struct verb verbs[] = {
 	  VERBS_DEPLOYS, "shop" },
 	{ "ns history", "NS", "List the revisions of a namespace", verb_ns_history, 0,
 	  VERBS_DEPLOYS, "shop" },
+	{ "ns manifest", "NS [REVISION]", "Print the manifest of a revision", verb_ns_manifest, 0,
+	  VERBS_DEPLOYS, "shop >shop.yaml" },
 	{ "ns policy", "NS [KEY=VALUE]... [--why TEXT]",
 	  "Show or set what a namespace may use: instances, memory, cpus, log, secrets, ports",
 	  verb_ns_policy, 0, VERBS_DEPLOYS, "shop instances=20 memory=4G" },

@@ -65,7 +65,8 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 
 	exec->request = NULL;
 	if (answer->status == 404 ||
-	    (engine_ok(answer) && !running && (pid || exec->has_run || exec->attempts >= RETRY_DOUBLINGS))) {
+	    (engine_ok(answer) && !running &&
+	     (pid || exec->has_run || exec->attempts >= RETRY_DOUBLINGS))) {
 		exec_release(exec, true);
 		return;
 	}

@@ -108,7 +108,8 @@ static int open_end(sd_event *loop, struct splicer *splicer, struct end *end)
 	reset_at_close(end->socket, true);
 	if (fcntl(end->socket, F_SETFL, O_NONBLOCK) < 0 || pipe2(end->pipe, O_CLOEXEC) < 0)
 		return -errno;
-	return sd_event_add_io(loop, &end->source, end->socket, EPOLLIN, on_ready, splicer) ?: sd_event_source_set_priority(end->source, LOOP_PRIORITY_DEFERRED);
+	return sd_event_add_io(loop, &end->source, end->socket, EPOLLIN, on_ready, splicer)
+		       ?: sd_event_source_set_priority(end->source, LOOP_PRIORITY_DEFERRED);
 }
 
 int splicer_new(sd_event *loop, int a, int b, loop_fn done, void *userdata, struct splicer **ret)

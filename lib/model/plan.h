@@ -167,10 +167,10 @@ struct relocation {
 	char *service; /* migrate: the service to move to machine `to` */
 	int64_t slot;  /* its slot; -1: all */
 	char *to;
-	char **from;  /* drain: the machines to empty */
-	bool volumes; /* drain: also move volumes, and the slots that mount them */
-	bool spread;  /* rebalance: spread the slots without a volume */
-	int64_t rate; /* limit for the passes while the services run, bytes per second; 0: none */
+	char **from;	/* drain: the machines to empty */
+	bool volumes;	/* drain: also move volumes, and the slots that mount them */
+	bool spread;	/* rebalance: spread the slots without a volume */
+	int64_t rate;	/* limit for the passes while the services run, bytes per second; 0: none */
 	char **restart; /* the services whose instances are replaced on their machines */
 };
 DEFINE_MODEL(relocation);

@@ -2,7 +2,6 @@
 #include "ployzctl/daily/daily.h"
 
 #define COPY_POLL_USEC 200000ull /* poll interval for the progress of a copy */
-#define PROGRESS_USEC (5 * 1000000ull)
 
 struct push_options {
 	char **to;
@@ -34,7 +33,8 @@ struct copying {
 	struct push *push;
 	const char *machine;
 	struct timer *poll;
-	uint64_t begun_usec, shown_usec;
+	uint64_t begun_usec;
+	struct live_pace pace;
 };
 
 static void end_one(struct push *push)
@@ -63,10 +63,8 @@ static void show_progress(struct copying *c, const struct agent_prepared *answer
 	_cleanup_free_ char *done = size_human((uint64_t)answer->done_bytes);
 	_cleanup_free_ char *total = size_human((uint64_t)answer->total_bytes);
 
-	if (boot_now_usec() - c->shown_usec < PROGRESS_USEC)
-		return;
-	c->shown_usec = boot_now_usec();
-	terminal_line(stderr, "machine %s: %s of %s", c->machine, done, total);
+	if (live_pace_due(&c->pace, boot_now_usec()))
+		terminal_line(stderr, "machine %s: %s of %s", c->machine, done, total);
 }
 
 static void on_copying(const struct failure *failure, void *object, void *userdata)
@@ -163,7 +161,8 @@ static void copy_all(struct push *push)
 		push->left++;
 		c->push = push;
 		c->machine = snapshot->members[i]->id;
-		c->begun_usec = c->shown_usec = boot_now_usec();
+		c->begun_usec = boot_now_usec();
+		live_pace_due(&c->pace, c->begun_usec);
 		c->poll = timer_new(push->ctl->loop, ask, c);
 		ask(c);
 	}
