@@ -4,6 +4,7 @@
 #include <sys/socket.h>
 
 #include "lib/base/address.h"
+#include "ployzctl/context.h"
 
 #define CONNECT_S 10
 
@@ -22,13 +23,15 @@ static int connect_with(const struct address *address, const char *token)
 	return fd_write(fd, line, strlen(line)) ?: fd_steal(&fd);
 }
 
-int dial_ticket(_unused_ struct ployzctl *ctl, const struct ticket *ticket, struct failure *failure)
+int dial_ticket(struct ployzctl *ctl, const struct ticket *ticket, struct failure *failure)
 {
+	_cleanup_free_ char *target = xasprintf("%s %s", ticket->address, ticket->token);
 	struct address address;
 	int r = address_parse(ticket->address, 0, &address);
 
 	if (r >= 0)
-		r = connect_with(&address, ticket->token);
+		r = ctl->tunnel ? ssh_connect(&ctl->tunnel->ssh, target)
+				: connect_with(&address, ticket->token);
 	if (r < 0)
 		return failure_set(failure, FAILURE_UNREACHABLE, NEXT_STATUS,
 				   "cannot connect to agentd at %s: %s", ticket->address,

@@ -52,6 +52,9 @@ struct context {
 	char *signing_key;
 	char *network; /* network namespace of a lab machine's bus; NULL: the current one */
 	char *logs;    /* log directory of `ployzctl dev`; NULL: logs are in the journal */
+	char **hosts;  /* ssh://[USER@]HOST[:PORT]; NULL: the bus is reached directly */
+	char **ssh_options;
+	char **logins; /* `MACHINE USER PASSWORD`, for ssh accounts that cannot read the password */
 };
 
 struct ployzctl {
@@ -62,6 +65,7 @@ struct ployzctl {
 	const char *local;   /* machine that hosts the bus server; defaults to `machine` */
 	sd_event *loop;	     /* set by session_open */
 	struct bus *bus;
+	struct tunnel *tunnel; /* set by session_open if the cluster is reached through ssh */
 	int exit_code;
 	const struct verb *verb; /* the verb that is running, or NULL */
 	bool signalled;		 /* SIGINT or SIGTERM was received */
@@ -151,6 +155,9 @@ int session_loop(struct ployzctl *ctl);
 /* Reads the context, creates the loop and connects to the bus. Returns 0, or an exit code after
  * printing an error. */
 int session_open(struct ployzctl *ctl);
+/* The two steps of session_open. session_find returns 0, or a negative errno with `failure`. */
+int session_find(struct ployzctl *ctl, struct failure *failure);
+int session_connect(struct ployzctl *ctl);
 /* Starts a verb that has no options of its own: calls arguments_take, validates the first argument
  * (if any) with `check`, and calls session_open. `check` and `ret_words` may be NULL. Returns the
  * same values as arguments_take. */
@@ -247,6 +254,8 @@ char *programs_self(void);
 /* Returns the directory that contains the daemons: ployzctl's own directory in a build tree,
  * otherwise the installation directory. The caller owns the result. */
 char *programs_directory(void);
+/* Returns 0 if the daemons are installed, or a negative errno and sets `failure`. */
+int programs_check_daemons(struct failure *failure);
 /* Looks up a program in $PATH. Returns its path, which the caller owns, or NULL. */
 char *programs_find(const char *name);
 /* Runs argv[0] with inherited output and waits for it. Returns its exit status, or a negative

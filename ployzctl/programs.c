@@ -27,6 +27,19 @@ char *programs_directory(void)
 	return access(beside, X_OK) == 0 ? xstrdup(self) : xasprintf("%s/../lib/ployz", self);
 }
 
+int programs_check_daemons(struct failure *failure)
+{
+	_cleanup_free_ char *directory = programs_directory();
+
+	if (access(directory, F_OK) == 0)
+		return 0;
+	return failure_set(failure, FAILURE_FAILED,
+			   "install the package ployz, or reach a cluster with `ployzctl context "
+			   "add NAME ssh://USER@HOST`",
+			   "cannot use this computer as a machine: only the client is installed, "
+			   "without the daemons");
+}
+
 char *programs_find(const char *name)
 {
 	const char *path = getenv("PATH");

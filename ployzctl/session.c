@@ -5,24 +5,11 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "ployzctl/ployzctl.h"
+#include "ployzctl/context.h"
 
 #define INSTALLED "/etc/ployz/"
 #define CONFIGURATION INSTALLED "ployz.conf"
-
-static const struct config_row context_rows[] = {
-	{ "bus", CONFIG_STRING, offsetof(struct context, bus), NULL, NULL, NULL, 0, 0 },
-	{ "user", CONFIG_STRING, offsetof(struct context, user), NULL, NULL, NULL, 0, 0 },
-	{ "password", CONFIG_STRING, offsetof(struct context, password), NULL, NULL, NULL, 0, 0 },
-	{ "machine", CONFIG_STRING, offsetof(struct context, machine), NULL, NULL, NULL, 0, 0 },
-	{ "network", CONFIG_STRING, offsetof(struct context, network), NULL, NULL, NULL, 0, 0 },
-	{ "logs", CONFIG_STRING, offsetof(struct context, logs), NULL, NULL, NULL, 0, 0 },
-	{ "key", CONFIG_STRING, offsetof(struct context, key), NULL, NULL, NULL, 0, 0 },
-	{ "operator", CONFIG_STRING, offsetof(struct context, operator_), NULL, NULL, NULL, 0, 0 },
-	{ "signing-key", CONFIG_STRING, offsetof(struct context, signing_key), NULL, NULL, NULL, 0,
-	  0 },
-	CONFIG_END,
-};
+#define TUNNEL_CONNECT_USEC (10 * 1000000ull)
 
 /* --- errors and output */
 
@@ -147,6 +134,11 @@ bool session_confirm(bool yes, const char *question, const char *what, int *ret_
 
 /* --- the context */
 
+static bool verb_has(const struct ployzctl *ctl, enum verb_flag flag)
+{
+	return ctl->verb && (ctl->verb->flags & flag);
+}
+
 static int read_settings(struct context *context, const char *file, struct failure *failure)
 {
 	int r = config_read(context_rows, context, file, true, failure);
@@ -179,10 +171,7 @@ static int read_context(struct ployzctl *ctl, char *file, struct failure *failur
 
 static int named_context(struct ployzctl *ctl, const char *name, struct failure *failure)
 {
-	const char *home = getenv("HOME");
-	char *file = strchr(name, '/')
-			     ? xstrdup(name)
-			     : xasprintf("%s/.config/ployz/%s.conf", home ? home : "", name);
+	char *file = strchr(name, '/') ? xstrdup(name) : context_path(name);
 	_cleanup_free_ char *path = xstrdup(file);
 	int r = read_context(ctl, file, failure);
 
@@ -190,6 +179,31 @@ static int named_context(struct ployzctl *ctl, const char *name, struct failure 
 		return failure_set(failure, FAILURE_INVALID,
 				   "specify another context with --context, or a bus with --bus",
 				   "cannot read context %s: no such file", path);
+	return r;
+}
+
+/* The key for a host is that of a saved context that lists it. The first use saves one. */
+static int host_context(struct ployzctl *ctl, const char *host, struct failure *failure)
+{
+	_cleanup_free_ char *name = context_with_host(host), *base = NULL;
+	int r = name ? named_context(ctl, name, failure) : context_check_host(host, failure);
+
+	strv_free(steal(ctl->context.hosts));
+	strv_push(&ctl->context.hosts, xstrdup(host));
+	/* Neither a shell's completion nor a command that will be refused adds an operator. */
+	if (r < 0 || name || verb_has(ctl, VERB_HIDDEN) || ctl->options.bus)
+		return r;
+	base = context_name_from(host + strlen(CONTEXT_SCHEME));
+	name = xstrdup(base);
+	for (int i = 2; context_exists(name) || streq(name, CONTEXT_DEFAULT); i++) {
+		free(name);
+		name = xasprintf("%s-%d", base, i);
+	}
+	r = tunnel_enrol(name, &ctl->context, NULL, failure);
+	if (r == 0)
+		terminal_line(stderr,
+			      "first use of %s: operator %s added, with its key in context %s",
+			      host, ctl->context.operator_, name);
 	return r;
 }
 
@@ -219,21 +233,12 @@ static int dev_context(struct ployzctl *ctl, const char *dir, struct failure *fa
 	return r;
 }
 
-static int find_context(struct ployzctl *ctl, struct failure *failure)
+static int local_context(struct ployzctl *ctl, struct failure *failure)
 {
 	static const char *const usual[] = { "/etc/ployz/credentials/operator.conf",
 					     DEV_DIR "/run/operator.conf" };
-	const char *context = getenv("PLOYZ_CONTEXT"), *dir = getenv("PLOYZ_DIR");
 	int r;
 
-	if (ctl->options.context)
-		return named_context(ctl, ctl->options.context, failure);
-	if (ctl->options.dir)
-		return dev_context(ctl, ctl->options.dir, failure);
-	if (context && *context)
-		return named_context(ctl, context, failure);
-	if (dir && *dir)
-		return dev_context(ctl, dir, failure);
 	/* On an installed system, the bus address is in the daemons' configuration, not in the
 	 * context. */
 	r = read_settings(&ctl->context, CONFIGURATION, failure);
@@ -246,10 +251,43 @@ static int find_context(struct ployzctl *ctl, struct failure *failure)
 		return r;
 	if (ctl->options.bus)
 		return 0;
+	if (programs_check_daemons(NULL) < 0)
+		return failure_set(failure, FAILURE_UNREACHABLE,
+				   "run `ployzctl context add NAME ssh://USER@HOST` and `ployzctl "
+				   "context use NAME`",
+				   "cannot find a cluster: no context is chosen");
 	return failure_set(failure, FAILURE_UNREACHABLE,
 			   "start one with `ployzctl init NAME` or `ployzctl dev`, or specify one "
 			   "with --context or --bus",
 			   "cannot find a cluster: neither %s nor %s exists", usual[0], usual[1]);
+}
+
+static int chosen_context(struct ployzctl *ctl, const char *word, struct failure *failure)
+{
+	if (strstr(word, "://"))
+		return host_context(ctl, word, failure);
+	if (streq(word, CONTEXT_DEFAULT) && !context_exists(word))
+		return local_context(ctl, failure);
+	return named_context(ctl, word, failure);
+}
+
+static int find_context(struct ployzctl *ctl, struct failure *failure)
+{
+	const char *context = getenv("PLOYZ_CONTEXT"), *dir = getenv("PLOYZ_DIR");
+	_cleanup_free_ char *current = NULL;
+
+	if (ctl->options.context)
+		return chosen_context(ctl, ctl->options.context, failure);
+	if (ctl->options.dir)
+		return dev_context(ctl, ctl->options.dir, failure);
+	if (context && *context)
+		return chosen_context(ctl, context, failure);
+	if (dir && *dir)
+		return dev_context(ctl, dir, failure);
+	if (!verb_has(ctl, VERB_LOCAL) && !ctl->options.bus &&
+	    context_current(&current, failure) < 0)
+		return -EINVAL;
+	return current ? named_context(ctl, current, failure) : local_context(ctl, failure);
 }
 
 /* This machine's id is in a file next to the operator's credentials. */
@@ -370,19 +408,58 @@ static int check_verb(struct ployzctl *ctl, const struct verb *verb)
 	return code || !feature ? code : features_require(ctl, feature, verb->name);
 }
 
+/* The session cannot move to another host, because replies are addressed to one machine's bus. */
+static int on_tunnel_lost(sd_event_source *source, _unused_ int fd, _unused_ uint32_t events,
+			  void *userdata)
+{
+	struct ployzctl *ctl = userdata;
+	bool in_doubt = ctl->exit_code == EXIT_UNKNOWN || bus_asked_change(ctl->bus);
+	_cleanup_free_ char *errors = NULL;
+
+	ssh_stop(&ctl->tunnel->ssh);
+	errors = ssh_errors(&ctl->tunnel->ssh);
+	session_end(ctl, session_refuse(in_doubt ? FAILURE_UNKNOWN : FAILURE_UNREACHABLE,
+					in_doubt ? "run `ployzctl status` to see the outcome"
+						 : NEXT_REPEAT,
+					"cannot reach %s any longer: %s", ctl->tunnel->host,
+					*errors ? errors : "the connection was closed"));
+	return sd_event_source_set_enabled(source, SD_EVENT_OFF);
+}
+
+int session_find(struct ployzctl *ctl, struct failure *failure)
+{
+	int r = find_context(ctl, failure);
+
+	if (r < 0 || ctl->context.hosts)
+		return r;
+	session_logs = ctl->context.logs;
+	find_machine(ctl);
+	return ctl->context.network ? enter_network(ctl->context.network, failure) : 0;
+}
+
 int session_open(struct ployzctl *ctl)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct bus_options options = { .name = "ployzctl", .resends = true };
-	int r = find_context(ctl, &failure);
 
-	if (r < 0)
-		return session_report(&failure);
-	session_logs = ctl->context.logs;
-	find_machine(ctl);
-	if (ctl->context.network && enter_network(ctl->context.network, &failure) < 0)
-		return session_report(&failure);
+	return session_find(ctl, &failure) < 0 ? session_report(&failure) : session_connect(ctl);
+}
+
+int session_connect(struct ployzctl *ctl)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct bus_options options = { .name = "ployzctl", .resends = true };
+	int r;
+
+	if (ctl->context.hosts) {
+		if (tunnel_open(ctl, &failure) < 0)
+			return session_report(&failure);
+		find_machine(ctl);
+		options.connect_usec = TUNNEL_CONNECT_USEC;
+	}
 	r = ctl->loop ? 0 : session_loop(ctl);
+	if (r >= 0 && ctl->tunnel)
+		r = sd_event_add_io(ctl->loop, NULL, ctl->tunnel->ssh.control, EPOLLIN,
+				    on_tunnel_lost, ctl);
 	if (r < 0)
 		return session_refuse(FAILURE_BUG, NULL, "cannot create the event loop: %s",
 				      strerror(-r));
@@ -393,7 +470,13 @@ int session_open(struct ployzctl *ctl)
 	 * operator's context has no user. */
 	options.user = streq(ctl->context.user, "") ? NULL : ctl->context.user;
 	options.password = ctl->context.password;
-	if (bus_open(ctl->loop, &options, &ctl->bus, &failure) < 0)
+	r = bus_open(ctl->loop, &options, &ctl->bus, &failure);
+	if (r == -EACCES && ctl->tunnel && ctl->context.logins)
+		return session_refuse(
+			FAILURE_UNREACHABLE, "get a new file from `ployzctl operator add`",
+			"cannot sign in to the bus of %s: the context's password is wrong",
+			ctl->tunnel->host);
+	if (r < 0)
 		return session_report(&failure);
 	if (ctl->context.signing_key &&
 	    bus_sign_as(ctl->bus, ctl->context.operator_, ctl->context.signing_key) < 0)
@@ -449,7 +532,7 @@ void session_close(struct ployzctl *ctl)
 	names_clear();
 	bus_free(ctl->bus);
 	sd_event_unref(ctl->loop);
-	signature_key_free(steal(ctl->context.signing_key));
-	config_clear(context_rows, &ctl->context);
+	tunnel_free(steal(ctl->tunnel));
+	context_clear(&ctl->context);
 	free(ctl->context_file);
 }

@@ -1,5 +1,5 @@
-/* The verbs `operator`, `secret` and `registry`: who may act on the cluster, and who can decrypt
- * its secrets.
+/* The verbs `context`, `operator`, `secret` and `registry`: who may act on the cluster, and who can
+ * decrypt its secrets.
  *
  * It may use ployzctl/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_ACCESS_H
@@ -117,6 +117,13 @@ char *registry_import(const json_t *config, const char *name);
 int verb_registry_login(struct ployzctl *ctl, int argc, char **argv);
 int verb_registry_logout(struct ployzctl *ctl, int argc, char **argv);
 int verb_registry_ls(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- contexts.c */
+
+int verb_context_add(struct ployzctl *ctl, int argc, char **argv);
+int verb_context_ls(struct ployzctl *ctl, int argc, char **argv);
+int verb_context_use(struct ployzctl *ctl, int argc, char **argv);
+int verb_context_rm(struct ployzctl *ctl, int argc, char **argv);
 
 /* --- operator.c */
 

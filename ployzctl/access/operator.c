@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include "ployzctl/access/access.h"
+#include "ployzctl/context.h"
 
 struct operator_options {
 	char *namespaces;
@@ -23,11 +24,6 @@ static void operator_task_clear(struct operator_task *task)
 	free(task->path);
 }
 
-static const char *context_value(const char *value)
-{
-	return value ? value : "";
-}
-
 /* --- add */
 
 static const struct config_row add_rows[] = {
@@ -46,22 +42,30 @@ static const struct config_row add_rows[] = {
 	CONFIG_END,
 };
 
-/* Writes a complete context for the new operator, for use with `ployzctl --context FILE` on this
- * machine. */
+/* Returns a complete context that reaches the cluster in the same way as this session. */
+static char *new_context(const struct operator_task *task)
+{
+	const struct ployzctl *ctl = task->ctl;
+	const struct context *own = &ctl->context;
+	_cleanup_(strv_freep) char **logins = ctl->tunnel ? tunnel_logins(ctl) : NULL;
+	struct context context = { .hosts = own->hosts,
+				   .logins = logins,
+				   .operator_ = (char *)task->name,
+				   .signing_key = task->private_key };
+
+	if (!ctl->tunnel) {
+		context.network = own->network;
+		context.bus = ctl->options.bus ?: own->bus ?: (char *)SESSION_BUS;
+		context.machine = (char *)ctl->machine;
+		context.user = own->user ?: (char *)"";
+		context.password = own->password ?: (char *)"";
+	}
+	return context_text(&context);
+}
+
 static int write_context(struct operator_task *task)
 {
-	const struct context *own = &task->ctl->context;
-	_cleanup_free_ char *network =
-		own->network ? xasprintf("network = %s\n", own->network) : NULL;
-	_cleanup_(signature_key_freep) char *text = xasprintf(
-		"%sbus = %s\nmachine = %s\nuser = %s\npassword = %s\noperator = %s\nsigning-key = "
-		"%s\n",
-		context_value(network),
-		task->ctl->options.bus ? task->ctl->options.bus
-		: own->bus	       ? own->bus
-				       : SESSION_BUS,
-		task->ctl->machine, context_value(own->user), context_value(own->password),
-		task->name, task->private_key);
+	_cleanup_(signature_key_freep) char *text = new_context(task);
 	int r = access(task->path, F_OK) == 0
 			? -EEXIST
 			: file_write_atomic(task->path, text, strlen(text), 0600);

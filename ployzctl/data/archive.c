@@ -34,14 +34,15 @@ static void download_clear(const struct download *download)
 }
 
 /* Returns 1 while the export continues, 0 at its end, or a negative errno with `failure`. */
-static int advance(struct download *download, const struct volume_step *step,
+static int advance(struct ployzctl *ctl, struct download *download, const struct volume_step *step,
 		   struct failure *failure)
 {
 	int status = 0;
 
 	if (step->ticket && !download->connected) {
 		download->connected = true;
-		download->pump = pump_start(step->ticket, PUMP_RECEIVE, download->output, failure);
+		download->pump =
+			pump_start(ctl, step->ticket, PUMP_RECEIVE, download->output, failure);
 		if (download->pump < 0)
 			return download->pump;
 	}
@@ -74,7 +75,7 @@ static int download(struct ployzctl *ctl, const struct inventory_item *item, int
 		r = await_machine(ctl, SUBJECT_COPY_EXPORT, item->machine, &request, CHANGE_USEC,
 				  &step, &failure);
 		if (r == 0)
-			r = advance(&download, step, &failure);
+			r = advance(ctl, &download, step, &failure);
 		if (r > 0 && await_pause(ctl, ARCHIVE_POLL_USEC))
 			return EXIT_INTERRUPTED;
 	}
@@ -198,7 +199,8 @@ static void on_ticket(const struct failure *failure, void *answer, void *userdat
 		timer_arm(upload->timer, failure ? POLL_USEC : ARCHIVE_POLL_USEC);
 		return;
 	}
-	upload->pump = pump_start(step->ticket, upload->direction, upload->input, &why);
+	upload->pump =
+		pump_start(upload->ctl, step->ticket, upload->direction, upload->input, &why);
 	if (upload->pump < 0)
 		session_fail(upload->ctl, &why);
 }

@@ -58,8 +58,8 @@ int verb_volume_standby(struct ployzctl *ctl, int argc, char **argv);
 enum pump_direction { PUMP_RECEIVE, PUMP_SEND, PUMP_SEND_DIRECTORY };
 /* Connects with the ticket, and copies between that stream and `fd`. Returns the pid, or a negative
  * errno with `failure`. The child prints its own errors. */
-pid_t pump_start(const struct ticket *ticket, enum pump_direction direction, int fd,
-		 struct failure *failure);
+pid_t pump_start(struct ployzctl *ctl, const struct ticket *ticket, enum pump_direction direction,
+		 int fd, struct failure *failure);
 /* Ends the child unless `pid` is 0. */
 void pump_stop(const pid_t *pid);
 

@@ -5,35 +5,10 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
-#include "lib/base/address.h"
 #include "ployzctl/data/data.h"
+#include "ployzctl/dial.h"
 
-#define CONNECT_S 10
 #define BUFFER_BYTES (128 * 1024)
-
-static int connect_with(const struct ticket *ticket)
-{
-	_cleanup_free_ char *line = xasprintf("%s\n", ticket->token);
-	_cleanup_close_ int fd = -1;
-	struct timeval limit = { .tv_sec = CONNECT_S };
-	struct address address;
-	int r = address_parse(ticket->address, 0, &address);
-
-	if (r < 0)
-		return r;
-	fd = socket(address.socket.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof(limit)) < 0 ||
-	    connect(fd, (struct sockaddr *)&address.socket, address.length) < 0)
-		return errno == EINPROGRESS ? -ETIMEDOUT : -errno;
-	limit.tv_sec = 0;
-	/* A stream that is not ended in order is reset, so that its part is not taken for the
-	 * whole. */
-	if (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof(limit)) < 0 ||
-	    setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){ 1, 0 }, sizeof(struct linger)) <
-		    0)
-		return -errno;
-	return fd_write(fd, line, strlen(line)) ?: fd_steal(&fd);
-}
 
 /* agentd reports the errors of the stream. */
 _noreturn_ static void fail(int fd, int stream, const char *verb, int error)
@@ -102,17 +77,18 @@ _noreturn_ static void run(enum pump_direction direction, int fd, int stream)
 	_exit(EXIT_SUCCESS);
 }
 
-pid_t pump_start(const struct ticket *ticket, enum pump_direction direction, int fd,
-		 struct failure *failure)
+pid_t pump_start(struct ployzctl *ctl, const struct ticket *ticket, enum pump_direction direction,
+		 int fd, struct failure *failure)
 {
-	_cleanup_close_ int stream = connect_with(ticket);
-	pid_t pid = stream < 0 ? -1 : fork();
+	static const struct linger reset = { 1, 0 };
+	_cleanup_close_ int stream = dial_ticket(ctl, ticket, failure);
+	pid_t pid;
 
 	if (stream < 0)
-		return failure_set(failure, FAILURE_UNREACHABLE,
-				   "repeat the command on a machine of the cluster",
-				   "cannot connect to agentd at %s: %s", ticket->address,
-				   strerror(-stream));
+		return stream;
+	/* A stream that is not ended in order is reset, so that its part is not taken for the
+	 * whole. */
+	pid = setsockopt(stream, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)) < 0 ? -1 : fork();
 	if (pid < 0)
 		return failure_set(failure, FAILURE_FAILED, NULL, "cannot start a process: %s",
 				   strerror(errno));

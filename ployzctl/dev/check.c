@@ -181,6 +181,8 @@ int dev_check_programs(struct dev *dev, struct failure *failure)
 	static const char *const daemons[] = { "meshd", "agentd", "leased", "placerd",
 					       "dnsd",	"routed", "certd",  "ployz-volume" };
 
+	if (programs_check_daemons(failure) < 0)
+		return -ENOENT;
 	dev->programs = programs_directory();
 	for (size_t i = 0; i < ARRAY_SIZE(daemons); i++) {
 		_cleanup_free_ char *program = xasprintf("%s/%s", dev->programs, daemons[i]);

@@ -1,4 +1,5 @@
 /* `ployzctl machine add`: installs Ployz on other machines and makes them members. */
+#include "ployzctl/context.h"
 #include "ployzctl/setup/remote.h"
 #include "ployzctl/setup/setup.h"
 
@@ -32,7 +33,9 @@ static void check(struct remote *remote, struct host *host)
 			return;
 		}
 	if (!member || member->life_cycle == MACHINE_REMOVED)
-		host_check_new(host, PLOYZ_VERSION, &host->failure);
+		host_check_new(host,
+			       remote->ctl->tunnel ? remote->ctl->tunnel->version : PLOYZ_VERSION,
+			       &host->failure);
 	else if (member->life_cycle != MACHINE_JOINING)
 		host->result = "already a member";
 	else

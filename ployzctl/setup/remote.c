@@ -1,7 +1,8 @@
 /* Runs the actions of remote.sh on several machines at once, and reports their results. */
 #include "ployzctl/setup/remote.h"
 
-#define SSH_FAILED 255 /* exit status for ssh's own errors */
+#include "ployzctl/context.h"
+
 #define ARCHIVE_MAX_BYTES (256u << 20)
 
 __asm__(".pushsection .rodata\n"
@@ -69,6 +70,9 @@ static char **command_for(const struct remote *remote, const char *destination)
 		strv_push(&argv, xstrdup("-o"));
 		strv_push(&argv, xstrdup(*option));
 	}
+	for (char **option = remote->ctl->context.ssh_options; option && *option; option++)
+		if (strv_contains(remote->ctl->context.hosts, destination))
+			strv_push(&argv, xasprintf("-o%s", *option));
 	for (; *fixed; fixed++)
 		strv_push(&argv, xstrdup(*fixed));
 	strv_push(&argv, login_command());
@@ -86,27 +90,32 @@ static struct process *start_script(const struct remote *remote, const char *des
 	strbuf_puts(&input, "\n");
 	if (action->data)
 		strbuf_add(&input, action->data, action->size);
-	return process_start(remote->ctl,
-			     &(struct process_options){
-				     .argv = (const char *const *)argv,
-				     .input = input.text,
-				     .input_size = input.size,
-				     .output_max = destination ? 0 : ARCHIVE_MAX_BYTES,
-				     .timeout_usec = action->timeout_usec ? action->timeout_usec
-									  : REMOTE_WORK_USEC,
-			     });
+	return process_start(
+		remote->ctl,
+		&(struct process_options){
+			.argv = (const char *const *)argv,
+			.input = input.text,
+			.input_size = input.size,
+			.output_max = streq(action->words[0], "archive") || !destination
+					      ? ARCHIVE_MAX_BYTES
+					      : 0,
+			.timeout_usec =
+				action->timeout_usec ? action->timeout_usec : REMOTE_WORK_USEC,
+		});
 }
 
 int remote_archive(struct remote *remote, struct failure *failure)
 {
 	_cleanup_(strv_freep) char **words = NULL;
+	/* A workstation copies the package of the machine to which it is connected. */
+	const struct tunnel *tunnel = remote->options.packages ? NULL : remote->ctl->tunnel;
 
 	if (!remote->archive) {
 		strv_push(&words, xstrdup("archive"));
 		for (char **file = remote->options.packages; file && *file; file++)
 			strv_push(&words, xasprintf("%s%s", **file == '/' ? "" : "./", *file));
 		remote->archive = start_script(
-			remote, NULL,
+			remote, tunnel ? tunnel->host : NULL,
 			&(struct remote_action){ .words = (const char *const *)words });
 		process_wait(remote->ctl, remote->archive, false);
 	}

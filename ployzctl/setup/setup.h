@@ -221,4 +221,7 @@ int verb_join(struct ployzctl *ctl, int argc, char **argv);
 int verb_uninit(struct ployzctl *ctl, int argc, char **argv);
 int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv);
 
+/* --- serve.c */
+int verb_context_serve(struct ployzctl *ctl, int argc, char **argv);
+
 #endif

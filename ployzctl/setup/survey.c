@@ -165,7 +165,9 @@ int survey_take(struct setup *setup, struct failure *failure)
 				   "run the command on the target machine",
 				   "cannot use --machine, --context, --dir or --bus: the command "
 				   "acts only on this machine");
-	r = system ? take_lock(setup, failure) : 0;
+	r = programs_check_daemons(failure);
+	if (r >= 0 && system)
+		r = take_lock(setup, failure);
 	setup->survey.system = system;
 	if (r >= 0)
 		r = read_config(setup, failure);

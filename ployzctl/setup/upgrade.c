@@ -1,4 +1,5 @@
 /* `ployzctl upgrade run`: upgrades one machine at a time, and stops at the first failure. */
+#include "ployzctl/context.h"
 #include "ployzctl/setup/remote.h"
 #include "ployzctl/setup/setup.h"
 
@@ -174,6 +175,8 @@ static void add_if_selected(struct remote *remote, const struct probed_machine *
 	const char *name = name_valid(view->name) ? view->name : view->machine;
 	const char *destination = streq(own, view->machine) ? NULL : name;
 
+	if (remote->ctl->tunnel && streq(remote->ctl->local, view->machine))
+		destination = remote->ctl->tunnel->host;
 	while (words && *words && named_machine(remote, *words) != view)
 		words++;
 	if (words && !*words)

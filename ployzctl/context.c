@@ -1,0 +1,183 @@
+/* The context files in ~/.config/ployz. */
+#include "ployzctl/context.h"
+
+#include <ctype.h>
+#include <regex.h>
+
+#define SUFFIX ".conf"
+#define DERIVED_NAME_MAX 48
+/* ssh may pass the user and the host to a shell, in a ProxyCommand. */
+#define HOST_PATTERN                                         \
+	"^" CONTEXT_SCHEME "([[:alnum:]_][[:alnum:]_.-]*@)?" \
+	"([[:alnum:]_][[:alnum:]_.-]*|\\[[[:xdigit:]:.]+])(:([0-9]+))?$"
+#define PORT_GROUP 4
+
+#define ROW(key, type, member) \
+	{ key, type, offsetof(struct context, member), NULL, NULL, NULL, 0, 0 }
+const struct config_row context_rows[] = {
+	ROW("ssh", CONFIG_STRV, hosts),
+	ROW("ssh-option", CONFIG_STRV, ssh_options),
+	ROW("login", CONFIG_STRV, logins),
+	ROW("network", CONFIG_STRING, network),
+	ROW("bus", CONFIG_STRING, bus),
+	ROW("machine", CONFIG_STRING, machine),
+	ROW("user", CONFIG_STRING, user),
+	ROW("password", CONFIG_STRING, password),
+	ROW("logs", CONFIG_STRING, logs),
+	ROW("key", CONFIG_STRING, key),
+	ROW("operator", CONFIG_STRING, operator_),
+	ROW("signing-key", CONFIG_STRING, signing_key),
+	CONFIG_END,
+};
+
+void context_clear(struct context *context)
+{
+	signature_key_free(steal(context->signing_key));
+	secret_text_free(steal(context->key));
+	config_clear(context_rows, context);
+}
+
+static char *path_of(const char *name, const char *suffix)
+{
+	return xasprintf("%s/.config/ployz/%s%s", getenv("HOME") ?: "", name, suffix);
+}
+
+char *context_path(const char *name)
+{
+	return path_of(name, SUFFIX);
+}
+
+bool context_exists(const char *name)
+{
+	_cleanup_free_ char *path = context_path(name);
+
+	return !strchr(name, '/') && access(path, F_OK) == 0;
+}
+
+char **context_names(void)
+{
+	_cleanup_free_ char *directory = path_of("", "");
+	_cleanup_free_ struct dirent **entries = NULL;
+	int count = scandir(directory, &entries, NULL, alphasort);
+	char **names = NULL;
+
+	for (int i = 0; i < count; i++) {
+		const char *name = entries[i]->d_name, *dot = strrchr(name, '.');
+
+		if (*name != '.' && streq(dot, SUFFIX))
+			strv_push(&names, xstrndup(name, (size_t)(dot - name)));
+		free(entries[i]);
+	}
+	return names;
+}
+
+char *context_with_host(const char *host)
+{
+	_cleanup_(strv_freep) char **names = context_names();
+
+	for (char **name = names; name && *name; name++) {
+		_cleanup_(context_clear) struct context context = { 0 };
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_free_ char *path = context_path(*name);
+
+		if (config_read(context_rows, &context, path, true, &failure) == 0 &&
+		    strv_contains(context.hosts, host))
+			return xstrdup(*name);
+	}
+	return NULL;
+}
+
+int context_current(char **ret, struct failure *failure)
+{
+	static const struct config_row rows[] = { { .key = "context" }, CONFIG_END };
+	_cleanup_free_ char *path = path_of("current", "");
+
+	*ret = NULL;
+	/* $HOME may be that of another user, and then holds no choice of this one. */
+	return access(path, F_OK) < 0 ? 0 : config_read(rows, (void *)ret, path, false, failure);
+}
+
+static int write_result(int r, const char *path, struct failure *failure)
+{
+	return r < 0 ? failure_set(failure, FAILURE_FAILED, failure_write_hint(r),
+				   "cannot write %s: %s", path, strerror(-r))
+		     : 0;
+}
+
+int context_use(const char *name, struct failure *failure)
+{
+	_cleanup_free_ char *path = path_of("current", "");
+	_cleanup_free_ char *text = name ? xasprintf("context = %s\n", name) : NULL;
+
+	if (text)
+		return write_result(file_write_atomic(path, text, strlen(text), 0600), path,
+				    failure);
+	return write_result(unlink(path) < 0 && errno != ENOENT ? -errno : 0, path, failure);
+}
+
+int context_check_host(const char *host, struct failure *failure)
+{
+	regmatch_t groups[PORT_GROUP + 1];
+	regex_t pattern;
+	int64_t port;
+	bool valid;
+
+	if (regcomp(&pattern, HOST_PATTERN, REG_EXTENDED) != 0)
+		mem_exhausted();
+	valid = regexec(&pattern, host, ARRAY_SIZE(groups), groups, 0) == 0 &&
+		(groups[PORT_GROUP].rm_so < 0 ||
+		 int_parse(host + groups[PORT_GROUP].rm_so, 1, UINT16_MAX, &port) == 0);
+	regfree(&pattern);
+	return valid ? 0
+		     : failure_set(failure, FAILURE_INVALID, "write it as ssh://[USER@]HOST[:PORT]",
+				   "cannot use host '%s': not an ssh address", host);
+}
+
+char *context_name_from(const char *text)
+{
+	char *name = xasprintf("%s%.*s", isalpha((unsigned char)*text) ? "" : "ssh-",
+			       DERIVED_NAME_MAX, text);
+	char *c = name;
+
+	for (; *c; c++)
+		*c = (char)(isalnum((unsigned char)*c) ? tolower(*c) : '-');
+	while (*--c == '-')
+		*c = '\0';
+	return name;
+}
+
+char *context_text(const struct context *context)
+{
+	struct strbuf text = { .secret = true };
+
+	for (const struct config_row *row = context_rows; row->key; row++) {
+		const void *at = (const char *)context + row->offset;
+
+		if (row->type == CONFIG_STRV)
+			for (char **value = *(char **const *)at; value && *value; value++)
+				strbuf_printf(&text, "%s = %s\n", row->key, *value);
+		else if (*(char *const *)at)
+			strbuf_printf(&text, "%s = %s\n", row->key, *(char *const *)at);
+	}
+	return strbuf_steal(&text);
+}
+
+int context_make_directory(struct failure *failure)
+{
+	_cleanup_free_ char *path = path_of("", "");
+
+	return write_result(directory_make(path, 0700)
+				    ?: access(path, W_OK) < 0 ? -errno
+							      : 0,
+			    path, failure);
+}
+
+int context_save(const char *name, const struct context *context, struct failure *failure)
+{
+	_cleanup_(signature_key_freep) char *text = context_text(context);
+	_cleanup_free_ char *path = context_path(name);
+
+	return context_make_directory(failure)
+		       ?: write_result(file_write_atomic(path, text, strlen(text), 0600), path,
+				       failure);
+}

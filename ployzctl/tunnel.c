@@ -1,0 +1,337 @@
+/* Sends a request to `ployzctl context serve` on the first host of a context that works. */
+#include <poll.h>
+#include <signal.h>
+#include <sys/socket.h>
+#include <sys/utsname.h>
+
+#include "ployzctl/context.h"
+
+#define ANSWER_USEC (45 * 1000000ull)
+#define PROMPT_USEC (180 * 1000000ull) /* at a terminal, where ssh may ask for a passphrase */
+#define SIGNAL_POLL_MSEC 200
+#define SHELL_NOT_FOUND 127
+#define ERROR_PREFIX "ployzctl: "
+
+void tunnel_free(struct tunnel *tunnel)
+{
+	if (!tunnel)
+		return;
+	ssh_clear(&tunnel->ssh);
+	json_decref(tunnel->answer);
+	free(tunnel->host);
+	free(tunnel);
+}
+
+/* --- one host */
+
+/* ssh uses the first value given for an option. These override the settings for interactive logins
+ * that would break the stream or leave a process behind; a running master connection is used. */
+static char **command_for(const char *program, const struct context *context, const char *host)
+{
+	const char *const fixed[] = { "-oConnectTimeout=10",
+				      "-oServerAliveInterval=10",
+				      "-oControlMaster=no",
+				      "-oClearAllForwardings=yes",
+				      "-oRemoteCommand=none",
+				      "-oLogLevel=ERROR",
+				      "-Tax",
+				      "--",
+				      host,
+				      "ployzctl context serve" };
+	char **argv = NULL;
+
+	strv_push(&argv, xstrdup(program));
+	for (char **option = context->ssh_options; option && *option; option++)
+		strv_push(&argv, xasprintf("-o%s", *option));
+	for (size_t i = 0; i < ARRAY_SIZE(fixed); i++)
+		strv_push(&argv, xstrdup(fixed[i]));
+	return argv;
+}
+
+/* Some verbs block the signals before they open the session. */
+static bool is_interrupted(void)
+{
+	sigset_t set;
+
+	return sigpending(&set) == 0 && (sigismember(&set, SIGINT) || sigismember(&set, SIGTERM));
+}
+
+/* Skips what the login shell prints. Nothing follows the answer until a connection is opened. */
+static int read_answer(struct tunnel *tunnel)
+{
+	uint64_t deadline = boot_now_usec() + (isatty(STDERR_FILENO) ? PROMPT_USEC : ANSWER_USEC);
+	_cleanup_(secret_text_freep) char *text = xcalloc(1, TUNNEL_LINE_MAX + 1);
+	const char *mark = NULL;
+	size_t size = 0;
+
+	while (!mark || !strchr(mark, '\n')) {
+		ssize_t n;
+
+		if (is_interrupted())
+			return -EINTR;
+		if (boot_now_usec() > deadline)
+			return -ETIMEDOUT;
+		if (poll(&(struct pollfd){ tunnel->ssh.stream, POLLIN, 0 }, 1, SIGNAL_POLL_MSEC) <=
+		    0)
+			continue;
+		n = read(tunnel->ssh.stream, text + size, TUNNEL_LINE_MAX - size);
+		if (n <= 0)
+			return -ECONNRESET;
+		size += (size_t)n;
+		mark = memmem(text, size, TUNNEL_MARK, strlen(TUNNEL_MARK));
+	}
+	tunnel->answer = json_loads(mark + strlen(TUNNEL_MARK), JSON_DISABLE_EOF_CHECK, NULL);
+	return json_unpack(tunnel->answer, "{s:s}", "version", &tunnel->version) < 0 ? -EPROTO : 0;
+}
+
+static int explain(struct tunnel *tunnel, int error, struct failure *failure)
+{
+	int status = ssh_stop(&tunnel->ssh);
+	_cleanup_free_ char *errors = ssh_errors(&tunnel->ssh);
+	_cleanup_free_ char *hint =
+		xasprintf("check that `ssh %s ployzctl version` works", tunnel->host);
+	const char *own = strstr(errors, ERROR_PREFIX);
+
+	if (status == SHELL_NOT_FOUND)
+		return failure_set(failure, FAILURE_UNREACHABLE, "name a machine of the cluster",
+				   "cannot use %s: Ployz is not installed there", tunnel->host);
+	if (status == EXIT_USAGE && strstr(errors, "not a verb"))
+		return failure_set(
+			failure, FAILURE_UNREACHABLE, "run `ployzctl upgrade run` on that machine",
+			"cannot use %s: its version of Ployz does not serve workstations",
+			tunnel->host);
+	if (own)
+		return failure_set(failure,
+				   status == EXIT_FAILED      ? FAILURE_REFUSED
+				   : status == EXIT_USAGE     ? FAILURE_INVALID
+				   : status == EXIT_NO_QUORUM ? FAILURE_NO_QUORUM
+				   : status == EXIT_UNKNOWN   ? FAILURE_UNKNOWN
+							      : FAILURE_UNREACHABLE,
+				   NULL, "on %s: %s", tunnel->host, own + strlen(ERROR_PREFIX));
+	return failure_set(failure, FAILURE_UNREACHABLE, hint, "cannot reach %s: %s", tunnel->host,
+			   *errors ? errors : strerror(-error));
+}
+
+static const char *answered(const struct tunnel *tunnel, const char *key)
+{
+	return json_string_value(json_object_get(tunnel->answer, key));
+}
+
+/* Returns the words MACHINE, USER and PASSWORD, or NULL. Each machine has its own password, which
+ * it tells only a privileged account. */
+static char **login_for(const struct tunnel *tunnel, const struct context *context)
+{
+	_cleanup_(strv_freep) char **known = NULL;
+
+	strv_push(&known, xstrdup(answered(tunnel, "login") ?: ""));
+	for (char **login = context->logins; login && *login; login++)
+		strv_push(&known, xstrdup(*login));
+	for (char **login = known; *login; login++) {
+		_cleanup_(strv_freep) char **words = strv_split(*login, " \t\r\n");
+
+		if (strv_count(words) == 3 && name_valid(words[0]) &&
+		    streq(words[0], answered(tunnel, "machine")))
+			return steal(words);
+	}
+	return NULL;
+}
+
+/* Returns NULL after setting `failure`. */
+static struct tunnel *ask_host(const struct context *context, const char *host,
+			       const json_t *request, struct failure *failure)
+{
+	_cleanup_(tunnel_freep) struct tunnel *tunnel = xmalloc(sizeof(*tunnel));
+	_cleanup_free_ char *program = programs_find("ssh"), *json = json_text(request);
+	_cleanup_free_ char *line = xasprintf("%s\n", json);
+	_cleanup_(strv_freep) char **argv = NULL, **login = NULL;
+	int r;
+
+	*tunnel = (struct tunnel){ .ssh = SSH_INIT, .host = xstrdup(host) };
+	if (!program) {
+		failure_set(failure, FAILURE_FAILED, "run `apt-get install openssh-client`",
+			    "cannot reach %s: ssh is not installed", host);
+		return NULL;
+	}
+	argv = command_for(program, context, host);
+	r = ssh_start(&tunnel->ssh, argv);
+	if (r == 0)
+		r = send(tunnel->ssh.stream, line, strlen(line), MSG_NOSIGNAL) < 0
+			    ? -errno
+			    : read_answer(tunnel);
+	if (r < 0) {
+		explain(tunnel, r, failure);
+		return NULL;
+	}
+	login = login_for(tunnel, context);
+	if (login)
+		return steal(tunnel);
+	failure_set(failure, FAILURE_UNREACHABLE,
+		    "add the account to group ployz there, or pass a file from `ployzctl operator "
+		    "add` to "
+		    "`ployzctl context add --from`",
+		    "cannot use %s: neither the account nor the context has the password of that "
+		    "machine's bus",
+		    host);
+	return NULL;
+}
+
+/* --- the hosts in turn */
+
+static char *failure_line(const struct failure *failure)
+{
+	return xasprintf("%s%s%s", failure->message, failure->hint ? "; " : "",
+			 failure->hint ?: "");
+}
+
+/* Begins with the host `first` if the context lists it. Returns NULL after setting `failure`. */
+static struct tunnel *ask_hosts(const struct context *context, const char *first,
+				const json_t *request, struct failure *failure)
+{
+	_cleanup_(strv_freep) char **reasons = NULL;
+	_cleanup_free_ char *details = NULL, *text = NULL;
+	size_t count = strv_count(context->hosts), start = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		if (context_check_host(context->hosts[i], failure) < 0)
+			return NULL;
+		if (streq(context->hosts[i], first))
+			start = i;
+	}
+	for (size_t i = 0; i < count; i++) {
+		struct tunnel *tunnel =
+			ask_host(context, context->hosts[(start + i) % count], request, failure);
+
+		if (tunnel) {
+			for (char **reason = reasons; reason && *reason; reason++)
+				terminal_line(stderr, "warning: using %s: %s", tunnel->host,
+					      *reason);
+			failure_clear(failure);
+			return tunnel;
+		}
+		if (count == 1 || !failure_is_transient(failure) || is_interrupted())
+			return NULL;
+		strv_push(&reasons, failure_line(failure));
+	}
+	details = strv_join(reasons, "\n");
+	text = xasprintf("cannot reach the cluster: none of its %zu hosts works\n%s", count,
+			 details);
+	failure_set_lines(failure, FAILURE_UNREACHABLE, NULL, text);
+	return NULL;
+}
+
+/* A host that is off delays only one command, because the next begins with the host that worked.
+ * The note is a cache, and the directory of a context may be read-only. */
+static struct tunnel *ask_last_host_first(const struct ployzctl *ctl, const json_t *request,
+					  struct failure *failure)
+{
+	_cleanup_free_ char *note = NULL, *last = NULL;
+	struct tunnel *tunnel;
+
+	if (ctl->context_file && ctl->context.hosts[1]) {
+		note = xasprintf("%s" CONTEXT_LAST_HOST, ctl->context_file);
+		if (file_read(note, TUNNEL_LINE_MAX, &last, NULL) < 0)
+			last = xstrdup(ctl->context.hosts[0]);
+	}
+	tunnel = ask_hosts(&ctl->context, last, request, failure);
+	if (tunnel && note && !streq(tunnel->host, last))
+		(void)file_write_atomic(note, tunnel->host, strlen(tunnel->host), 0600);
+	return tunnel;
+}
+
+int tunnel_open(struct ployzctl *ctl, struct failure *failure)
+{
+	static const char *const login_keys[] = { "machine", "user", "password" };
+	const char *verb = ctl->verb ? ctl->verb->name : "";
+	/* Only a backup needs the machine's key: it seals every secret to the key of the backup. */
+	_cleanup_json_ json_t *request =
+		json_pack("{s:b, s:b}", "problems", streq(verb, "status") || streq(verb, "doctor"),
+			  "key", streq(verb, "backup"));
+	_cleanup_(strv_freep) char **login = NULL;
+	int port;
+
+	if (ctl->options.bus)
+		return failure_set(failure, FAILURE_INVALID, "omit --bus",
+				   "cannot use --bus: the context reaches its bus through ssh");
+	/* A shell's completion must not prompt. */
+	if (ctl->verb && (ctl->verb->flags & VERB_HIDDEN))
+		strv_push(&ctl->context.ssh_options, xstrdup("BatchMode=yes"));
+	ctl->tunnel = ask_last_host_first(ctl, request, failure);
+	if (!ctl->tunnel)
+		return -EHOSTUNREACH;
+	port = ssh_forward_bus(&ctl->tunnel->ssh);
+	if (port < 0)
+		return failure_set(
+			failure, FAILURE_UNREACHABLE, "check that the loopback interface is up",
+			"cannot forward the bus of %s: %s", ctl->tunnel->host, strerror(-port));
+	free(ctl->context.bus);
+	ctl->context.bus = xasprintf("nats://127.0.0.1:%d", port);
+	login = login_for(ctl->tunnel, &ctl->context);
+	for (size_t i = 0; login && i < ARRAY_SIZE(login_keys); i++)
+		config_set(context_rows, &ctl->context, login_keys[i], login[i], NULL);
+	if (!ctl->context.key)
+		ctl->context.key = xstrdup(answered(ctl->tunnel, "key"));
+	return 0;
+}
+
+/* The digits of the key distinguish workstations with the same name. */
+static char *operator_name(const char *key)
+{
+	struct utsname system = { 0 };
+	_cleanup_free_ char *user = session_operator(), *text = NULL, *name = NULL;
+
+	uname(&system);
+	text = xasprintf("%s-%.*s", user, (int)strcspn(system.nodename, "."), system.nodename);
+	name = context_name_from(text);
+	return xasprintf("%s-%.4s", name, key);
+}
+
+int tunnel_enrol(const char *name, struct context *context, const char *namespaces,
+		 struct failure *failure)
+{
+	_cleanup_(tunnel_freep) struct tunnel *tunnel = NULL;
+	_cleanup_json_ json_t *request = NULL;
+	_cleanup_free_ char *key = NULL;
+	int r = context_make_directory(failure);
+
+	if (r < 0)
+		return r;
+	context->signing_key = signature_private_key();
+	key = signature_public_key(context->signing_key);
+	if (!context->operator_)
+		context->operator_ = operator_name(key);
+	request = json_pack("{s:{s:s, s:s, s:o*}}", "operator", "name", context->operator_, "key",
+			    key, "namespaces", namespaces ? json_utf8(namespaces) : NULL);
+	tunnel = ask_hosts(context, NULL, request, failure);
+	return tunnel ? context_save(name, context, failure) : -EHOSTUNREACH;
+}
+
+char **tunnel_logins(const struct ployzctl *ctl)
+{
+	_cleanup_json_ json_t *request = json_object();
+	char **logins = NULL;
+
+	for (char **host = ctl->context.hosts; *host; host++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_(tunnel_freep) struct tunnel *other =
+			streq(*host, ctl->tunnel->host)
+				? NULL
+				: ask_host(&ctl->context, *host, request, &failure);
+		_cleanup_(strv_freep) char **login = login_for(other ?: ctl->tunnel, &ctl->context);
+
+		strv_push_unique(&logins, strv_join(login, " "));
+		if (failure_is_set(&failure))
+			terminal_line(stderr,
+				      "warning: the new context has no password for a host: %s",
+				      failure.message);
+	}
+	return logins;
+}
+
+void tunnel_problems(const struct ployzctl *ctl, struct problem_list *list)
+{
+	const json_t *texts = ctl->tunnel ? json_object_get(ctl->tunnel->answer, "problems") : NULL;
+
+	for (size_t i = 0; ctl->tunnel && i < json_array_size(texts); i++)
+		problem_add(list, "on machine %s, %s", ctl->local,
+			    json_string_value(json_array_get(texts, i)) ?: "a check has failed");
+}
