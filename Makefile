@@ -3,6 +3,7 @@
 #
 #   make                 build into $(BUILD)
 #   make install         install; DESTDIR= PREFIX=/usr
+#   make install-client  install only ployzctl, its manuals and its completions
 #   make deb             build the Debian packages into $(BUILD)/deb/RELEASE; RELEASES="12 13"
 #   make demo            install the dependencies, build, and run three machines, of which one is removed and one loses
 #                        power; KEEP=1 leaves the cluster running, and make demo-end stops it
@@ -97,7 +98,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 .PHONY: all tests tools fuzzers clean demo demo-end check check-quick check-thread check-crash check-rollouts check-model \
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
-	check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
+	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
 	check-hosts check-https check-https-short
 .SECONDEXPANSION:
 .SECONDARY:
@@ -308,7 +309,7 @@ check-real:
 
 # Copies volumes on real engines while faults are injected, then prints the totals. The random trees are not part of
 # these totals. The short form runs a selection of the faults. CASES with a step such as branch-thaw are for captures.t.
-VOLUME_TESTS := $(patsubst %,tests/volumes/%.t,faults captures postgres branch migrate standby pools engines archives oracle)
+VOLUME_TESTS := $(patsubst %,tests/volumes/%.t,faults captures postgres branch migrate standby pools engines archives ssh oracle)
 CASES_TEST = tests/volumes/$(if $(strip $(foreach verb,branch restore standby,$(findstring $(verb)-,$(CASES)))),captures,faults).t
 check-volumes: export TREES ?= 200
 check-volumes-short: export FAULTS :=
@@ -426,9 +427,17 @@ format:
 	@tests/setup/packages -l $(LOG) lint
 	@tests/lint reformat $(FILES)
 
-install: all
-	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/ployz $(DESTDIR)$(PREFIX)/share/doc/ployz/examples
-	install -m 755 $(BUILD)/bin/ployzctl $(DESTDIR)$(PREFIX)/bin/
+install-client: $(BUILD)/bin/ployzctl
+	install -D -m 755 $< $(DESTDIR)$(PREFIX)/bin/ployzctl
+	install -D -m 644 man/ployzctl.1 $(DESTDIR)$(PREFIX)/share/man/man1/ployzctl.1
+	install -D -m 644 man/ployz-manifest.5 $(DESTDIR)$(PREFIX)/share/man/man5/ployz-manifest.5
+	install -D -m 644 ployzctl/completion/ployzctl.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/ployzctl
+	install -D -m 644 ployzctl/completion/_ployzctl \
+		$(DESTDIR)$(PREFIX)/share/zsh/$(if $(filter /usr,$(PREFIX)),vendor-completions,site-functions)/_ployzctl
+	install -D -m 644 ployzctl/completion/ployzctl.fish $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/ployzctl.fish
+
+install: all install-client
+	install -d $(DESTDIR)$(PREFIX)/lib/ployz $(DESTDIR)$(PREFIX)/share/doc/ployz/examples
 	install -m 755 $(addprefix $(BUILD)/bin/,$(DAEMONS) ployz-volume) $(DESTDIR)$(PREFIX)/lib/ployz/
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/docs $(wildcard docs/*.md)
 	install -m 644 $(wildcard examples/*.*) $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/

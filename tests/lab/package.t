@@ -14,4 +14,14 @@ like "$depends" 'docker\.io \| podman' 'on either engine'
 unlike "$depends" 'wireguard' 'and on no tool of WireGuard'
 is "$(dpkg-deb --contents "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb | grep -o 'docs/..*' | sort)" "$(ls docs/*.md)" \
 	'it has the guides, uncompressed'
+for field in Provides Replaces Conflicts; do
+	like "$(dpkg-deb --field "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb $field)" '^ployzctl' "$field names the client package"
+done
+for package in ployz ployzctl; do
+	is "$(dpkg-deb --contents "$BUILD/deb/$LAB_RELEASE/$package"_*.deb | grep -cE '(bin|completions[.d]*)/_?ployzctl')" 4 \
+		"$package has the client and three completions"
+done
+set -- "$BUILD/deb/$LAB_RELEASE"/ployzctl_*.deb
+is "$(dpkg-deb --field "$1" Depends | tr , '\n' | grep -v '^ *lib' | xargs)" openssh-client 'the client needs only libraries and ssh'
+unlike "$(dpkg-deb --contents "$1")" '/lib/' 'and has no daemon or unit'
 done_testing
