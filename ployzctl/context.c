@@ -91,10 +91,18 @@ int context_current(char **ret, struct failure *failure)
 {
 	static const struct config_row rows[] = { { .key = "context" }, CONFIG_END };
 	_cleanup_free_ char *path = path_of("current", "");
+	int r;
 
 	*ret = NULL;
 	/* $HOME may be that of another user, and then holds no choice of this one. */
-	return access(path, F_OK) < 0 ? 0 : config_read(rows, (void *)ret, path, false, failure);
+	if (access(path, F_OK) < 0)
+		return 0;
+	r = config_read(rows, (void *)ret, path, true, failure);
+	if (r < 0 || (*ret && context_exists(*ret)))
+		return r;
+	return failure_set(failure, FAILURE_INVALID, "run `ployzctl context use NAME`",
+			   "cannot use context '%s', which %s names: no such context", *ret ?: "",
+			   path);
 }
 
 static int write_result(int r, const char *path, struct failure *failure)

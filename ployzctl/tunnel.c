@@ -118,7 +118,7 @@ static const char *answered(const struct tunnel *tunnel, const char *key)
 }
 
 /* Returns the words MACHINE, USER and PASSWORD, or NULL. Each machine has its own password, which
- * it tells only a privileged account. */
+ * it gives only to a privileged account. */
 static char **login_for(const struct tunnel *tunnel, const struct context *context)
 {
 	_cleanup_(strv_freep) char **known = NULL;

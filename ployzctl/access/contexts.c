@@ -69,7 +69,7 @@ static int take_operator(const char *path, struct context *context, struct failu
 	_cleanup_free_ char *key = from.signing_key ? signature_public_key(from.signing_key) : NULL;
 
 	/* A syntax error would quote the line, which may hold the key, in the log of a CI job. */
-	if (r < 0 || !key || !from.operator_)
+	if (r < 0 || !key || !from.operator_ || !name_valid(from.operator_))
 		return failure_set(failure, FAILURE_INVALID,
 				   "pass a file that `ployzctl operator add` has written",
 				   "cannot read an operator from %s: %s", path,
@@ -224,12 +224,12 @@ static int remove_context(struct ployzctl *ctl, const char *name)
 	/* A damaged file is removed too. */
 	bool readable = config_read(context_rows, &ctl->context, path, true, &failure) == 0;
 
-	if ((unlink(note) < 0 && errno != ENOENT) || unlink(path) < 0)
-		return session_refuse(FAILURE_FAILED, failure_write_hint(-errno),
-				      "cannot remove %s: %s", path, strerror(errno));
 	if (context_current(&current, &failure) < 0 ||
 	    (streq(current, name) && context_use(NULL, &failure) < 0))
 		return session_report(&failure);
+	if ((unlink(note) < 0 && errno != ENOENT) || unlink(path) < 0)
+		return session_refuse(FAILURE_FAILED, failure_write_hint(-errno),
+				      "cannot remove %s: %s", path, strerror(errno));
 	if (ctl->options.json) {
 		print_json(name, &ctl->context, false);
 		return EXIT_DONE;

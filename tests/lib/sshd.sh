@@ -35,13 +35,13 @@ ssh_prepare() {
 # and ADDRESS is an address of that machine: the server then listens in the machine's network namespace. Without
 # ADDRESS, it listens on the test's loopback. It may be called again for a NAME whose server has ended.
 sshd_start() {
-	local address="${3:-127.0.0.1}" network=/proc/self/ns/net
-	[ -z "${3-}" ] || network=$(sed -n 's/^network = //p' "$2")
+	sshd_address="${3:-127.0.0.1}" sshd_network=/proc/self/ns/net
+	[ -z "${3-}" ] || sshd_network=$(sed -n 's/^network = //p' "$2")
 	[ -e "$ssh_dir/$1.port" ] || free_port >"$ssh_dir/$1.port"
 	sshd_port=$(cat "$ssh_dir/$1.port")
-	printf 'Host %s\nHostName %s\nPort %s\n' "$1" "$address" "$sshd_port" >>"$ssh_dir/config"
+	printf 'Host %s\nHostName %s\nPort %s\n' "$1" "$sshd_address" "$sshd_port" >>"$ssh_dir/config"
 	cat >"$ssh_dir/$1.conf" <<-END
-	ListenAddress $address:$sshd_port
+	ListenAddress $sshd_address:$sshd_port
 	HostKey $ssh_dir/host
 	AuthorizedKeysFile $ssh_dir/%u.keys
 	AuthenticationMethods publickey
@@ -51,7 +51,7 @@ sshd_start() {
 	DisableForwarding yes
 	SetEnv PATH=$ssh_dir/remote:/usr/bin:/bin PLOYZ_CONTEXT=$2
 	END
-	start "$ssh_dir/$1.log" nsenter --net="$network" unshare --mount --propagation unchanged sh -ec '
+	start "$ssh_dir/$1.log" nsenter --net="$sshd_network" unshare --mount --propagation unchanged sh -ec '
 		mount -n --bind "$1" /etc/passwd
 		exec /usr/sbin/sshd -D -e -f "$2"' sh "$ssh_dir/passwd" "$ssh_dir/$1.conf"
 	sshd_pid=$started

@@ -13,7 +13,7 @@ saved=$HOME/.config/ployz
 
 # answers CODE REGEX NAME ARGUMENT…: checks the exit code and the output of ployzctl.
 answers() {
-	local expected="^$1 .*$2" name="$3"
+	expected="^$1 .*$2" name="$3"
 	shift 3
 	run ployzctl "$@"
 	like "$(echo "$code $out $err" | tr '\n' ' ')" "$expected" "$name"
@@ -32,6 +32,7 @@ own=$credentials/served.conf
 { cat "$credentials/operator.conf" && echo "bus = $url"; } >"$own"
 printf 'bus = nats://127.0.0.1:%s\n' "$(free_port)" >"$work/stopped.conf"
 ssh_prepare
+printf 'ControlMaster auto\nControlPersist yes\nControlPath %s/master-%%p\nRequestTTY force\nRemoteCommand false\n' "$work" >>"$ssh_dir/config"
 sshd_start stopped "$work/stopped.conf"
 sshd_start one "$own"
 first=$sshd_pid
@@ -54,6 +55,7 @@ is "$(echo unread | { ployzctl ns ls >/dev/null && cat; })" unread 'ssh leaves s
 run ployzctl backup "$work/backup" --to "$(ployzctl backup key "$work/backup.key" 2>/dev/null | grep -oE '[A-Za-z0-9+/]{43}=' | head -n 1)"
 is "$code $err" '0 ' 'a backup has the secrets'
 ok 'no process is left' within 30 ssh_none_left
+is "$(find "$work" -name 'master-*')" '' 'not even a master connection'
 
 run env PLOYZ_CONTEXT=ssh://root@two ployzctl lease ls
 is "$code $err" '0 ' 'an address uses the key of the context that lists it'
@@ -77,6 +79,20 @@ sed 's/^password = /&x/' "$work/job.conf" >"$work/wrong.conf"
 answers 3 'password is wrong' 'a wrong password is named' context add bad ssh://ci@two --from "$work/wrong.conf"
 ployzctl operator rm job >/dev/null
 answers 6 'no operator job' 'a revoked key is refused' context add bad ssh://ci@two --from "$work/job.conf"
+
+# --- an installed machine, whose credentials are incomplete
+
+cat >"$work/installed" <<-END
+mount -n -t tmpfs -o mode=755 tmpfs /etc && mkdir -p -m 700 /etc/ployz/credentials &&
+	cp -p "$credentials/operator.conf" "$credentials/machine" /etc/ployz/credentials &&
+	echo 'bus = $url' >/etc/ployz/ployz.conf && exec "\$@" ployzctl context serve
+END
+serve_installed() { # serve_installed [WRAPPER…]
+	echo '{"problems":true}' | PATH=$ssh_dir/remote:$PATH unshare --mount --propagation unchanged sh "$work/installed" "$@"
+}
+like "$(serve_installed)" '"problems":.*wireguard.key' 'a machine reports its own problems, and ignores `context use`'
+like "$(serve_installed setpriv --reuid 4242 --regid 4242 --clear-groups)" \
+	"\"machine\":\"$machine\",\"problems\"" 'an unprivileged account finds its bus, but no password'
 
 # --- failures
 
@@ -119,6 +135,8 @@ answers 1 'no context is saved' 'no failure has saved a context' context use bad
 answers 2 '--yes' 'removal needs confirmation' context rm prod
 answers 0 'operator rm alice' 'a context is removed' context rm prod --yes
 answers 0 'default +\*' 'and no longer chosen' context ls
+echo 'context = prod' >"$saved/current"
+answers 2 'no such context; run' 'a choice without its file never selects another cluster' ns ls
 
 PATH=$ssh_dir/remote:$PATH
 answers 6 'only the client is installed.*package ployz' 'init needs the daemons' init test --dry-run

@@ -39,7 +39,7 @@ client=$!
 wait $client
 like "$? $(xargs <"$work/out")" '^[369] .*(any longer|incomplete)' 'an export fails when ssh is lost'
 
-# The archive is complete and only padding is cut, so nothing but the reset tells agentd of the loss.
+# The archive is complete and only padding is cut, so nothing but the reset notifies agentd of the loss.
 for victim in ssh client; do
 	ployzctl volume import "$victim/data" <"$work/pipe" >"$work/out" 2>&1 &
 	client=$!
