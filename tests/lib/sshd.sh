@@ -1,6 +1,7 @@
 # Real ssh servers, and an ssh client that knows only them. Sourced after fixture.sh, by root, in the test's own
 # namespaces. The servers allow one session for each connection and no forwarding, and have the accounts root and ci;
 # ci has no privilege.
+# shellcheck disable=SC2034,SC2154 # variables of the fixture, and for the test
 
 ssh_dir=$work/ssh
 
