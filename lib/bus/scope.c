@@ -6,6 +6,7 @@
 #include "lib/base/str.h"
 #include "lib/model/privileges.h"
 #include "lib/model/secret.h"
+#include "lib/model/usage.h"
 
 /* Operators may not send a request that has no row. */
 static const struct scope_row rows[SUBJECT_COUNT] = {
@@ -50,6 +51,10 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_COPY_IMPORT] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_COPY_REMOVE] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_IMAGE_COPY] = { SCOPE_CLUSTER, false },
+	[SUBJECT_IMAGE_LIST] = { SCOPE_CLUSTER, true },
+	[SUBJECT_IMAGE_REMOVE] = { SCOPE_CLUSTER, false },
+	[SUBJECT_AGENT_USAGE] = { SCOPE_NAMESPACE, true },
+	[SUBJECT_ROUTED_TRAFFIC] = { SCOPE_NAMESPACE, true },
 	[SUBJECT_ROUTED_APPLIED] = { SCOPE_ANY, true },
 	[SUBJECT_ROUTED_DRAINED] = { SCOPE_ANY, true },
 	[SUBJECT_ROUTED_ROUTES] = { SCOPE_ANY, true },
@@ -169,6 +174,18 @@ static int refuse(const struct operator_record *record, enum subject_id subject,
 			   subject_verb(subject), record->name, missing);
 }
 
+static int check_listed(const struct operator_record *record, enum subject_id subject,
+			const struct usage_request *request, struct failure *failure)
+{
+	for (char **ns = request->namespaces; ns && *ns; ns++) {
+		_cleanup_free_ char *missing = xasprintf("namespace %.64s", *ns);
+
+		if (!scope_has_namespace(record, *ns))
+			return refuse(record, subject, missing, failure);
+	}
+	return 0;
+}
+
 static int check_namespaces(const struct operator_record *record, enum subject_id subject,
 			    const void *request, struct failure *failure)
 {
@@ -193,6 +210,8 @@ int scope_check(const struct operator_record *record, enum subject_id subject, c
 	case SCOPE_ANY:
 		return 0;
 	case SCOPE_NAMESPACE:
+		if (subjects[subject].request == &usage_request_schema)
+			return check_listed(record, subject, request, failure);
 		return check_namespaces(record, subject, request, failure);
 	case SCOPE_CLUSTER:
 		return record->cluster ? 0 : refuse(record, subject, "the cluster", failure);

@@ -232,6 +232,8 @@ static const struct codec_field agent_logs_fields[] = {
 	FIELD(struct agent_logs, instance, CODEC_STRING),
 	FIELD(struct agent_logs, deploy, CODEC_NAME,
 	      .note = "failed deploy whose saved output is requested"),
+	FIELD(struct agent_logs, replaced, CODEC_STRV,
+	      .note = "replaced instances whose saved output is requested"),
 	FIELD(struct agent_logs, follow, CODEC_BOOL),
 	FIELD(struct agent_logs, tail, CODEC_INT, .min = -1, .max = INT32_MAX, .initial = -1,
 	      .note = "-1: all"),

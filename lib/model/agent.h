@@ -4,6 +4,7 @@
 
 #include "lib/model/plan.h"
 #include "lib/model/secret.h"
+#include "lib/model/usage.h"
 
 #define ENGINE_DEFAULT "unix:///var/run/docker.sock"
 
@@ -192,6 +193,7 @@ struct agent_logs { /* agentd.logs: lines are published as PROGRESS_LINE on prog
 	/* The failed deploy whose saved output is requested; NULL requests the output of the
 	 * current containers. */
 	char *deploy;
+	char **replaced; /* removed instances whose saved output is requested instead */
 	bool follow;
 	int64_t tail;	  /* number of lines per instance; -1: all */
 	int64_t since_ms; /* maximum age of the lines; -1: no limit */

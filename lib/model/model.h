@@ -32,6 +32,7 @@
 #include "lib/model/store.h"
 #include "lib/model/support.h"
 #include "lib/model/tls.h"
+#include "lib/model/usage.h"
 #include "lib/model/volume-job.h"
 #include "lib/model/volume.h"
 #include "lib/model/watermark.h"

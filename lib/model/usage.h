@@ -1,0 +1,76 @@
+/* What machines and instances use, what the gateways have served, and the images that the engines
+ * hold. All of it is observed on request, and never stored. */
+#ifndef PLOYZ_MODEL_USAGE_H
+#define PLOYZ_MODEL_USAGE_H
+
+#include "lib/codec/codec.h"
+
+#define USAGE_UNKNOWN (-1)
+
+struct usage_request {	   /* agentd.usage, routed.traffic */
+	char **namespaces; /* names, or EVERY_NAMESPACE */
+};
+/* Whether the request includes the namespace. */
+bool usage_covers(const struct usage_request *request, const char *ns);
+
+/* A value that is not accounted for is USAGE_UNKNOWN. */
+struct resource_use {
+	int64_t at_ms; /* when it was measured, since the epoch */
+	int64_t cpu_usec;
+	int64_t memory_bytes, memory_limit_bytes;
+	int64_t received_bytes, sent_bytes;
+};
+struct instance_usage {
+	char *instance, *ns, *service;
+	int64_t slot, restarts;
+	struct resource_use usage;
+};
+struct machine_usage {
+	struct resource_use usage;
+	int64_t cpus;
+	int64_t disk_bytes, disk_free_bytes;
+	struct instance_usage *instances;
+	size_t n_instances;
+	char *error; /* why an instance was not measured, or NULL */
+};
+
+#define STATUS_CLASSES 5
+struct port_traffic {
+	char *ns, *service, *port;
+	bool http;
+	int64_t requests; /* without `http`: connections */
+	int64_t connect_errors;
+	int64_t responses[STATUS_CLASSES]; /* 1xx to 5xx */
+};
+struct traffic {
+	struct port_traffic *ports;
+	size_t n_ports;
+};
+
+struct stored_image {
+	char *id;
+	char **aliases; /* the other ids by which the cluster knows it */
+	char **tags;
+	int64_t bytes;
+	int64_t built_s;
+	int64_t idle_s; /* since agentd last fetched, copied or started it; USAGE_UNKNOWN: never */
+	bool used;	/* by a container, or as the base of another image */
+};
+struct stored_images { /* agentd.image.list */
+	struct stored_image *images;
+	size_t n_images;
+};
+struct image_ref { /* agentd.image.remove */
+	char *id;
+	char *operator_;
+};
+
+DEFINE_MODEL(usage_request);
+DEFINE_MODEL(resource_use);
+DEFINE_MODEL(machine_usage);
+DEFINE_MODEL(traffic);
+DEFINE_MODEL(stored_image);
+DEFINE_MODEL(stored_images);
+DEFINE_MODEL(image_ref);
+
+#endif
