@@ -89,6 +89,15 @@ void list_fenced(struct agentd *agentd, struct bus_call *call, const char *ns);
 void list_instances(const struct agentd *agentd, const char *ns, struct instance **instances,
 		    size_t *count);
 
+/* --- usage.c */
+void usage_serve(struct bus_call *call, void *request, void *userdata);
+
+/* --- usage-read.c: both leave a value unchanged if it is not accounted for */
+/* Reads the engine's statistics of a container. */
+void usage_read_container(const json_t *stats, struct resource_use *usage);
+/* Reads the machine's counters from proc/ and sys/ below `root`. */
+void usage_read_machine(const char *root, struct resource_use *usage);
+
 /* --- obstacles.c */
 /* Fills `obstacles` and `unenforced`. */
 void obstacles_list(const struct agentd *agentd, struct agent_listed *listed);
@@ -132,6 +141,7 @@ struct agentd {
 	struct exports *exports;
 	struct transfers transfers;
 	struct logs *logs;
+	unsigned measurements; /* usage requests in progress */
 	struct runs *runs;
 	struct attachments attachments;
 	struct bridge_watch bridge_watch;

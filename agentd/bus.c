@@ -327,6 +327,7 @@ static void execute_start(struct bus_call *call, void *object, void *userdata)
 		    is_aborted(call, agentd, order))
 			return;
 		control = control_of_order(agentd, order);
+		stored_mark(agentd, order->digest);
 	}
 	if (control)
 		control_order(control, order);
@@ -363,6 +364,7 @@ static void execute_run(struct bus_call *call, void *object, void *userdata)
 	    !choose_copies(call, agentd, &order->command, order->service, VOLUME_SET(order),
 			   &order->generations))
 		return;
+	stored_mark(agentd, order->digest);
 	runs_order(agentd->runs, order, &answer);
 	bus_call_ok(call, &answer);
 	codec_clear(&agent_ran_schema, &answer);
@@ -477,7 +479,7 @@ static void execute_logs(struct bus_call *call, void *object, void *userdata)
 	struct agentd *agentd = userdata;
 	struct agent_streaming answer;
 
-	if (!request->deploy && !engine_available(call, agentd))
+	if (!request->deploy && !request->replaced && !engine_available(call, agentd))
 		return;
 	answer.instances = logs_serve(agentd->logs, request, bus_call_inbox(call));
 	if (answer.instances < 0)
@@ -670,6 +672,9 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_AGENT_FIREWALL, trial_serve },
 		{ SUBJECT_IMAGE_COPY, on_image_copy },
 		{ SUBJECT_IMAGE_OFFER, on_image_offer },
+		{ SUBJECT_IMAGE_LIST, stored_serve },
+		{ SUBJECT_IMAGE_REMOVE, stored_serve },
+		{ SUBJECT_AGENT_USAGE, usage_serve },
 		{ SUBJECT_AGENT_APPLIED, on_applied },
 		{ SUBJECT_AGENT_REBIND, reseal_rebind },
 		{ SUBJECT_AGENT_RESEAL, reseal_serve },

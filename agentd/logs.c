@@ -26,6 +26,7 @@ struct log_stream {
 struct log_tail {
 	struct log_stream *stream;
 	char *instance, *service, *container;
+	char *kept; /* the directory for kept_load(), if the output is a saved one */
 	int64_t slot;
 	struct engine_request *request;
 	struct lines lines;
@@ -63,6 +64,7 @@ static void tail_free(void *p)
 	free(tail->instance);
 	free(tail->service);
 	free(tail->container);
+	free(tail->kept);
 	free(tail);
 }
 
@@ -264,11 +266,11 @@ static void send_kept(void *userdata)
 	_cleanup_(last_lines_clear) struct last_lines last = { .count = 0 };
 	const struct instance of = {
 		.ns = stream->ns,
-		.deploy = stream->deploy,
+		.deploy = strrchr(tail->instance, '.') + 1,
 		.service = tail->service,
 		.slot = tail->slot,
 	};
-	int r = kept_load(stream->logs->agentd->config->daemon.state, &of, &last);
+	int r = kept_load(tail->kept, &of, &last);
 
 	if (r < 0)
 		log_errno(LOG_WARNING, r, "cannot read the saved output of %s", tail->instance);
@@ -279,14 +281,44 @@ static void send_kept(void *userdata)
 		deferred_schedule(stream->finish);
 }
 
+static void add_saved(struct log_stream *stream, const char *directory, const struct instance *of)
+{
+	_cleanup_free_ char *id = instance_id(of->ns, of->service, of->slot, of->deploy);
+	struct log_tail *tail = add_tail(stream, id, of->service, of->slot, send_kept);
+
+	if (!tail)
+		return;
+	tail->kept = xstrdup(directory);
+	timer_arm(tail->resume, stream->running++ * KEPT_SEND_USEC);
+}
+
 static void add_kept(const char *service, int64_t slot, void *userdata)
 {
 	struct log_stream *stream = userdata;
-	_cleanup_free_ char *id = instance_id(stream->ns, service, slot, stream->deploy);
-	struct log_tail *tail = add_tail(stream, id, service, slot, send_kept);
+	const struct instance of = {
+		.ns = stream->ns, .service = (char *)service, .slot = slot, .deploy = stream->deploy
+	};
 
-	if (tail)
-		timer_arm(tail->resume, stream->running++ * KEPT_SEND_USEC);
+	add_saved(stream, stream->logs->agentd->config->daemon.state, &of);
+}
+
+/* The output of an instance that had failed before it was replaced is with the failed deploys. */
+static void add_replaced(struct log_stream *stream, const char *id)
+{
+	const char *state = stream->logs->agentd->config->daemon.state;
+	_cleanup_free_ char *replaced = kept_replaced(state);
+	_cleanup_(strv_freep) char **parts = strv_split(id, ".");
+	struct instance of = { .ns = stream->ns };
+
+	if (!instance_id_valid(id) || strv_count(parts) != 4 || !streq(parts[0], stream->ns) ||
+	    int_parse(parts[2], 0, INT64_MAX, &of.slot) < 0)
+		return;
+	of.service = parts[1];
+	of.deploy = parts[3];
+	if (kept_exists(replaced, &of))
+		add_saved(stream, replaced, &of);
+	else if (kept_exists(state, &of))
+		add_saved(stream, state, &of);
 }
 
 /* Resumes following containers whose output had ended, in case they were restarted. */
@@ -296,7 +328,7 @@ static void follow_again(struct log_stream *stream)
 		struct log_tail *tail = i->value;
 		const struct control *control = control_get(stream->logs->agentd, tail->instance);
 
-		if (tail->request || !control || !control->container)
+		if (tail->request || tail->kept || !control || !control->container)
 			continue;
 		stream->tail = 0;
 		read_output(tail);
@@ -315,7 +347,7 @@ static struct log_stream *stream_new(struct logs *logs, const char *key,
 	stream->service = xstrdup(request->service);
 	stream->instance = xstrdup(request->instance);
 	stream->deploy = xstrdup(request->deploy);
-	stream->follow = request->follow && !request->deploy;
+	stream->follow = request->follow && !request->deploy && !request->replaced;
 	stream->tail = request->tail;
 	if (request->since_ms >= 0)
 		stream->since_s = (int64_t)(time_now_usec() / 1000000) - request->since_ms / 1000;
@@ -353,7 +385,10 @@ int64_t logs_serve(struct logs *logs, const struct agent_logs *request, const ch
 	free(stream->reader);
 	stream->reader = xstrdup(reader);
 	timer_arm(stream->term, LOGS_TERM_USEC);
-	if (stream->deploy)
+	if (request->replaced)
+		for (char **id = request->replaced; *id; id++)
+			add_replaced(stream, *id);
+	else if (stream->deploy)
 		kept_each(logs->agentd->config->daemon.state, stream->ns, stream->deploy, add_kept,
 			  stream);
 	else

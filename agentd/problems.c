@@ -25,6 +25,18 @@ static const char *engine_error(const struct engine *engine)
 	return engine->tried ? "it is not running, or does not answer" : "it has not answered yet";
 }
 
+static void check_engine_disk(const struct engine *engine, struct problem_list *list)
+{
+	size_t at = list->n_problems;
+
+	check_disk(list, "the container engine", engine->root);
+	if (at == list->n_problems)
+		return;
+	free(list->problems[at].next);
+	list->problems[at].next =
+		xstrdup("free up space on that disk, for example with `ployzctl image prune`");
+}
+
 static void check_engine(const struct engine *engine, struct problem_list *list)
 {
 	const char *error = engine_error(engine);
@@ -46,7 +58,7 @@ static void check_engine(const struct engine *engine, struct problem_list *list)
 			"run `systemctl restart %s`, or resume its process with SIGCONT",
 			engine->socket, engine_units(engine));
 	if (engine->root)
-		check_disk(list, "the container engine", engine->root);
+		check_engine_disk(engine, list);
 }
 
 /* The network is checked only when the engine answers. */

@@ -46,6 +46,12 @@ void images_forget(struct images *images, const char *ns);
 /* Serves image.copy: copies the image from the requested machine unless it is already present. */
 void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret);
 
+/* --- stored.c: lists and deletes the engine's images */
+/* Records that agentd has fetched, copied or started the image. An error is logged. */
+void stored_mark(const struct agentd *agentd, const char *id);
+/* Serves image.list and image.remove. */
+void stored_serve(struct bus_call *call, void *request, void *userdata);
+
 /* --- image-read.c (pure) */
 #define IMAGE_REFERENCES_MAX 32
 enum image_store { STORE_DOCKER, STORE_CONTAINERD, STORE_PODMAN };

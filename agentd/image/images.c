@@ -265,6 +265,8 @@ static void take(struct image_job *job, const struct image_seen *seen, bool name
 	bool is_tag = !strchr(job->name, '@') && !image_is_id(job->name);
 	int r;
 
+	if (job->fetched || job->copy)
+		stored_mark(agentd, seen->digest);
 	if (!runs_here(job, seen)) {
 		fail(job,
 		     xasprintf("cannot use image %s: it is built for %s, and this machine is %s",

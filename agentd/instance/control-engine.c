@@ -553,17 +553,17 @@ static void on_output_read(const struct engine_answer *answer, void *userdata)
 	struct control *control = userdata;
 
 	control->request = NULL;
-	kept_take(control->agentd->config->daemon.state, control->fact, answer);
+	if (control->keep_output)
+		kept_take(control->agentd->config->daemon.state, control->fact, answer);
+	else
+		kept_take_replaced(control->agentd->config->daemon.state, control->fact, answer);
 	ask_delete(control);
 }
 
 static void ask_remove(struct control *control)
 {
-	if (control->keep_output)
-		kept_ask(control->agentd->engine, control->container, on_output_read, control,
-			 &control->request);
-	else
-		ask_delete(control);
+	kept_ask(control->agentd->engine, control->container, on_output_read, control,
+		 &control->request);
 }
 
 static void on_stopped(const struct engine_answer *answer, void *userdata)

@@ -66,7 +66,7 @@ struct control {
 	bool ended;	    /* the engine last reported the process as not running */
 	bool start_wanted;  /* a start is due but has not completed */
 	bool halt_wanted;   /* the instance failed, but its process may still be running */
-	bool keep_output;   /* save the last output before removing the container */
+	bool keep_output;   /* its last output is saved as that of a failed deploy */
 	bool record_wanted; /* creation waits until the name is recorded on disk */
 	/* The event to raise after the last output is fetched; EVENT_COUNT: none. */
 	enum event verdict;

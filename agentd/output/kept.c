@@ -1,6 +1,7 @@
 /* Kept output: saves the last output of a failed deploy's containers in
- * output/<namespace>.<deploy>/<service>.<slot>. The output is not put into the store, which every
- * operator can read; agentd.logs serves it only to operators of the namespace. */
+ * output/<namespace>.<deploy>/<service>.<slot>, and that of replaced instances in the same way
+ * below replaced/. The output is not put into the store, which every operator can read; agentd.logs
+ * serves it only to operators of the namespace. */
 #include "agentd/output/output.h"
 
 #include <endian.h>
@@ -118,7 +119,7 @@ static int newest_first(const void *a, const void *b)
 }
 
 /* The directory `current` is never removed, even if the clock was set back. */
-static void prune(const char *state, const char *ns, const char *current)
+static void prune(const char *state, const char *ns, const char *current, size_t per_namespace)
 {
 	_cleanup_free_ char *root = xasprintf("%s/output", state);
 	_cleanup_free_ char *prefix = deploy_path(state, ns, "");
@@ -136,8 +137,8 @@ static void prune(const char *state, const char *ns, const char *current)
 	for (size_t i = 0; i < n_others; i++) {
 		bool same = str_starts(others[i].path, prefix);
 
-		if ((same && of_namespace == KEPT_PER_NAMESPACE) ||
-		    of_machine == KEPT_PER_MACHINE || bytes + others[i].bytes > KEPT_BYTES) {
+		if ((same && of_namespace == per_namespace) || of_machine == KEPT_PER_MACHINE ||
+		    bytes + others[i].bytes > KEPT_BYTES) {
 			directory_remove(others[i].path);
 			continue;
 		}
@@ -147,7 +148,8 @@ static void prune(const char *state, const char *ns, const char *current)
 	}
 }
 
-void kept_save(const char *state, const struct instance *of, const struct last_lines *last)
+static void save(const char *state, const struct instance *of, const struct last_lines *last,
+		 size_t per_namespace)
 {
 	_cleanup_free_ char *directory = NULL, *path = NULL;
 	int r;
@@ -162,7 +164,12 @@ void kept_save(const char *state, const struct instance *of, const struct last_l
 		r = file_write_atomic(path, last->frames.text, last->frames.size, 0600);
 	if (r < 0)
 		log_errno(LOG_WARNING, r, "cannot save the output of %s in %s", of->id, path);
-	prune(state, of->ns, directory);
+	prune(state, of->ns, directory, per_namespace);
+}
+
+void kept_save(const char *state, const struct instance *of, const struct last_lines *last)
+{
+	save(state, of, last, KEPT_PER_NAMESPACE);
 }
 
 void kept_ask(struct engine *engine, const char *container, engine_fn fn, void *userdata,
@@ -174,16 +181,42 @@ void kept_ask(struct engine *engine, const char *container, engine_fn fn, void *
 	engine_ask(engine, "GET", path, NULL, KEPT_READ_USEC, fn, userdata, ret);
 }
 
-void kept_take(const char *state, const struct instance *of, const struct engine_answer *answer)
+static void take(const char *state, const struct instance *of, const struct engine_answer *answer,
+		 size_t per_namespace)
 {
 	_cleanup_(last_lines_clear) struct last_lines last = { .count = 0 };
 
 	if (engine_ok(answer)) {
 		last_lines_feed(&last, answer->body, answer->size);
-		kept_save(state, of, &last);
+		save(state, of, &last, per_namespace);
 	} else if (answer->status != 404 && answer->status != 409) { /* 404, 409: already removed */
 		log_warning("cannot save the output of %s: %s", of->id, answer->message);
 	}
+}
+
+void kept_take(const char *state, const struct instance *of, const struct engine_answer *answer)
+{
+	take(state, of, answer, KEPT_PER_NAMESPACE);
+}
+
+char *kept_replaced(const char *state)
+{
+	return xasprintf("%s/replaced", state);
+}
+
+void kept_take_replaced(const char *state, const struct instance *of,
+			const struct engine_answer *answer)
+{
+	_cleanup_free_ char *directory = kept_replaced(state);
+
+	take(directory, of, answer, KEPT_REPLACED_PER_NAMESPACE);
+}
+
+bool kept_exists(const char *state, const struct instance *of)
+{
+	_cleanup_free_ char *path = instance_path(state, of);
+
+	return access(path, F_OK) == 0;
 }
 
 int kept_load(const char *state, const struct instance *of, struct last_lines *last)

@@ -1,5 +1,5 @@
 /* Sends progress to the client that follows a deploy, and keeps the output of the containers that a
- * failed deploy has removed. It may use engine/ and lib/. */
+ * deploy has removed. It may use engine/ and lib/. */
 #ifndef PLOYZ_AGENTD_OUTPUT_H
 #define PLOYZ_AGENTD_OUTPUT_H
 
@@ -8,10 +8,11 @@
 
 /* When following output, agentd sends an unterminated line after this delay. */
 #define LINE_HOLD_USEC 500000ull
-/* Limits on the output that is kept from failed deploys. */
+/* Limits on the output that is kept from failed deploys, and separately from replaced instances. */
 #define KEPT_LINES 200 /* per container */
 #define KEPT_LINE_BYTES 2048
 #define KEPT_PER_NAMESPACE 8 /* number of deploys */
+#define KEPT_REPLACED_PER_NAMESPACE 32
 #define KEPT_PER_MACHINE 128
 #define KEPT_BYTES (64ull << 20)
 /* Timeout for reading a container's output from the engine; leased waits 30 s for a removal. */
@@ -30,7 +31,7 @@ void progress_send(struct agentd *agentd, const char *deploy, struct progress *p
 void progress_send_to(struct agentd *agentd, const char *reader, const char *id,
 		      struct progress *progress);
 
-/* --- kept.c: the last output of containers removed by a failed deploy */
+/* --- kept.c: the last output of containers removed by a deploy */
 struct last_lines {
 	struct strbuf frames; /* one frame per line, in the engine's format */
 	size_t count;
@@ -49,6 +50,13 @@ void kept_ask(struct engine *engine, const char *container, engine_fn fn, void *
 	      struct engine_request **ret);
 /* Like kept_save, but takes the lines from the answer to a kept_ask request. */
 void kept_take(const char *state, const struct instance *of, const struct engine_answer *answer);
+/* Like kept_take, for an instance that a later deploy removes. */
+void kept_take_replaced(const char *state, const struct instance *of,
+			const struct engine_answer *answer);
+/* Returns the directory that replaces `state` when such output is read; the caller frees it. */
+char *kept_replaced(const char *state);
+/* Whether the instance has saved output. */
+bool kept_exists(const char *state, const struct instance *of);
 /* Adds the stored lines of an instance to `last`. Returns 0 or a negative errno. */
 int kept_load(const char *state, const struct instance *of, struct last_lines *last);
 /* Calls `fn` for each of the deploy's instances that has saved output. */

@@ -1,0 +1,227 @@
+/* Stored images: lists the engine's images, and deletes one on request. An empty file in
+ * used-images/ marks each image that agentd has fetched, copied or started. */
+#include "agentd/image/image.h"
+#include "agentd/agentd.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#define LIST_USEC (12 * 1000000ull) /* for each of two requests; the client waits for 30 s */
+
+struct survey {
+	struct agentd *agentd;
+	struct bus_call *call;
+	struct stored_images list;
+	const struct stored_image *target; /* the image that is being deleted */
+	size_t untagged;		   /* number of its tags that are deleted */
+};
+
+static char *mark_path(const struct agentd *agentd, const char *id)
+{
+	return xasprintf("%s/used-images/%s", agentd->config->daemon.state, id);
+}
+
+void stored_mark(const struct agentd *agentd, const char *id)
+{
+	_cleanup_free_ char *directory = mark_path(agentd, ""), *path = NULL;
+	_cleanup_close_ int fd = -1;
+	int r;
+
+	id = image_ids_local(&agentd->image_ids, id);
+	if (!id || !layers_digest_valid(id))
+		return;
+	path = mark_path(agentd, id);
+	r = directory_make(directory, 0700);
+	if (r >= 0)
+		fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	if (fd < 0)
+		log_errno(LOG_WARNING, r < 0 ? r : -errno, "cannot write %s", path);
+}
+
+static void survey_free(struct survey *survey)
+{
+	codec_clear(&stored_images_schema, &survey->list);
+	free(survey);
+}
+
+static void fail(struct survey *survey, enum failure_code code, const char *hint, const char *why)
+{
+	bus_call_failf(survey->call, code, hint, "cannot %s%.19s on machine %s: %s",
+		       survey->target ? "delete image " : "list the images",
+		       survey->target ? survey->target->id : "",
+		       survey->agentd->config->daemon.machine, why);
+	survey_free(survey);
+}
+
+static const char *text_of(const json_t *object, const char *key)
+{
+	return json_string_value(json_object_get(object, key));
+}
+
+/* Podman omits the prefix of some ids. */
+static struct stored_image *find(const struct survey *survey, const char *id)
+{
+	for (size_t i = 0; i < survey->list.n_images; i++) {
+		struct stored_image *image = &survey->list.images[i];
+
+		if (streq(image->id, id) || streq(image->id + strlen("sha256:"), id))
+			return image;
+	}
+	return NULL;
+}
+
+/* --- deletion */
+
+static void delete_next(struct survey *survey);
+
+static void end_deletion(struct survey *survey)
+{
+	const struct image_ref *request = bus_call_request(survey->call);
+	_cleanup_free_ char *path = mark_path(survey->agentd, survey->target->id);
+
+	if (unlink(path) < 0 && errno != ENOENT)
+		log_errno(LOG_WARNING, -errno, "cannot remove %s", path);
+	log_notice("image %s deleted by operator %s", request->id,
+		   request->operator_ ? request->operator_ : "-");
+	bus_call_ok(survey->call, NULL);
+	survey_free(survey);
+}
+
+static void on_deleted(const struct engine_answer *answer, void *userdata)
+{
+	struct survey *survey = userdata;
+	/* Podman reports errors with status 200. */
+	const char *error =
+		json_string_value(json_array_get(json_object_get(answer->json, "Errors"), 0));
+
+	if (error || (!engine_ok(answer) && answer->status != 404))
+		fail(survey, FAILURE_ENGINE, "run `ployzctl image ls`",
+		     error ? error : answer->message);
+	else if (survey->untagged++ < strv_count(survey->target->tags))
+		delete_next(survey);
+	else
+		end_deletion(survey);
+}
+
+static bool is_deploying(const struct agentd *agentd)
+{
+	for (struct map_item *i = NULL; (i = map_next(&agentd->locks.map, i));)
+		if (((const struct lock *)i->value)->held)
+			return true;
+	return false;
+}
+
+/* An image with several tags can be deleted at once only with `force`, which also overrides the
+ * protection of containers. `noprune` keeps its untagged parents, which a revision may need. */
+static void delete_next(struct survey *survey)
+{
+	const struct stored_image *image = survey->target;
+	struct engine *engine = survey->agentd->engine;
+	_cleanup_free_ char *name = http_escape(survey->untagged < strv_count(image->tags)
+							? image->tags[survey->untagged]
+							: image->id,
+						"/:@");
+	_cleanup_free_ char *path =
+		engine->podman
+			? xasprintf("/libpod/images/remove?images=%s&noprune=true&ignore=true",
+				    name)
+			: xasprintf("/images/%s?noprune=1", name);
+
+	if (image->used)
+		fail(survey, FAILURE_REFUSED, "run `ployzctl image ls`",
+		     "a container or another image uses it");
+	else if (is_deploying(survey->agentd))
+		fail(survey, FAILURE_LEASE_HELD, "repeat the command when the deploy has ended",
+		     "a deploy is in progress there");
+	else
+		engine_ask(engine, "DELETE", path, NULL, ENGINE_USEC, on_deleted, survey, NULL);
+}
+
+/* --- the list */
+
+static void mark_used(const struct survey *survey, const json_t *users, const char *key)
+{
+	for (size_t i = 0; i < json_array_size(users); i++) {
+		struct stored_image *image = find(survey, text_of(json_array_get(users, i), key));
+
+		if (image)
+			image->used = true;
+	}
+}
+
+static bool is_list(struct survey *survey, const struct engine_answer *answer)
+{
+	if (engine_ok(answer) && json_is_array(answer->json))
+		return true;
+	fail(survey, FAILURE_ENGINE, "run `ployzctl doctor`", answer->message);
+	return false;
+}
+
+static void on_containers(const struct engine_answer *answer, void *userdata)
+{
+	struct survey *survey = userdata;
+	const bool removes = bus_call_subject(survey->call) == SUBJECT_IMAGE_REMOVE;
+
+	if (!is_list(survey, answer))
+		return;
+	mark_used(survey, answer->json, "ImageID");
+	if (removes)
+		survey->target = find(
+			survey, ((const struct image_ref *)bus_call_request(survey->call))->id);
+	if (survey->target) {
+		delete_next(survey);
+		return;
+	}
+	bus_call_ok(survey->call, removes ? NULL : &survey->list);
+	survey_free(survey);
+}
+
+static void add_image(struct survey *survey, const char *id, const json_t *item)
+{
+	struct stored_image *image = array_add(survey->list.images, survey->list.n_images);
+	_cleanup_free_ char *path = mark_path(survey->agentd, id);
+	const json_t *tag;
+	struct stat mark;
+	size_t index;
+
+	image->id = xstrdup(id);
+	image->bytes = MAX2(json_integer_value(json_object_get(item, "Size")), 0);
+	image->built_s = MAX2(json_integer_value(json_object_get(item, "Created")), 0);
+	image->idle_s = stat(path, &mark) < 0
+				? USAGE_UNKNOWN
+				: MAX2((int64_t)(time_now_usec() / 1000000) - mark.st_mtime, 0);
+	json_array_foreach (json_object_get(item, "RepoTags"), index, tag)
+		if (json_is_string(tag) && !strstr(json_string_value(tag), "<none>"))
+			strv_push(&image->tags, xstrdup(json_string_value(tag)));
+	for (struct map_item *i = NULL; (i = map_next(&survey->agentd->image_ids.local, i));)
+		if (streq(i->value, id) && image_is_id(i->key))
+			strv_push(&image->aliases, xstrdup(i->key));
+}
+
+static void on_images(const struct engine_answer *answer, void *userdata)
+{
+	struct survey *survey = userdata;
+	const json_t *item;
+	size_t i;
+
+	if (!is_list(survey, answer))
+		return;
+	json_array_foreach (answer->json, i, item) {
+		const char *id = text_of(item, "Id");
+
+		if (id && layers_digest_valid(id) && !find(survey, id))
+			add_image(survey, id, item);
+	}
+	mark_used(survey, answer->json, "ParentId");
+	engine_ask(survey->agentd->engine, "GET", "/containers/json?all=1", NULL, LIST_USEC,
+		   on_containers, survey, NULL);
+}
+
+void stored_serve(struct bus_call *call, _unused_ void *request, void *userdata)
+{
+	struct survey *survey = xmalloc(sizeof(*survey));
+
+	*survey = (struct survey){ .agentd = userdata, .call = call };
+	engine_ask(survey->agentd->engine, "GET", "/images/json?all=1", NULL, LIST_USEC, on_images,
+		   survey, NULL);
+}

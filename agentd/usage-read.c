@@ -1,0 +1,118 @@
+/* Reads resource counters from the engine's statistics and from the kernel. */
+#include "agentd/agentd.h"
+
+#define COUNTER_MAX (INT64_MAX / 1024) /* leaves room for sums and for conversions of units */
+#define PROC_MAX_BYTES (1U << 20)
+
+static void add(int64_t *sum, int64_t value)
+{
+	if (value >= 0 && value <= COUNTER_MAX && *sum <= COUNTER_MAX)
+		*sum = MAX2(*sum, 0) + value;
+}
+
+static int64_t member(const json_t *object, const char *key)
+{
+	const json_t *value = json_object_get(object, key);
+
+	return json_is_integer(value) ? json_integer_value(value) : USAGE_UNKNOWN;
+}
+
+/* The engines report 0 for CPU time and memory that the kernel does not account for. */
+void usage_read_container(const json_t *stats, struct resource_use *usage)
+{
+	const json_t *memory = json_object_get(stats, "memory_stats");
+	const json_t *kinds = json_object_get(memory, "stats"), *link;
+	int64_t cpu_ns = member(json_object_get(json_object_get(stats, "cpu_stats"), "cpu_usage"),
+				"total_usage");
+	int64_t bytes = member(memory, "usage");
+	int64_t cache = MAX2(member(kinds, "total_inactive_file"), member(kinds, "inactive_file"));
+	json_t *links = json_object_get(stats, "networks");
+	const char *name;
+	uint64_t at;
+
+	if (time_parse(json_string_value(json_object_get(stats, "read")), &at) < 0)
+		at = time_now_usec();
+	usage->at_ms = (int64_t)(at / 1000);
+	if (cpu_ns > 0)
+		usage->cpu_usec = cpu_ns / 1000;
+	if (bytes > 0)
+		usage->memory_bytes = cache > 0 && cache < bytes ? bytes - cache : bytes;
+	json_object_foreach (links, name, link) {
+		add(&usage->received_bytes, member(link, "rx_bytes"));
+		add(&usage->sent_bytes, member(link, "tx_bytes"));
+	}
+}
+
+static char **lines_of(const char *root, const char *name)
+{
+	_cleanup_free_ char *path = xasprintf("%s/proc/%s", root, name), *text = NULL;
+	int r = file_read(path, PROC_MAX_BYTES, &text, NULL);
+
+	if (r >= 0)
+		return strv_split(text, "\n");
+	log_errno(LOG_WARNING, r, "cannot read %s", path);
+	return NULL;
+}
+
+static int64_t column(const char *line, size_t index)
+{
+	_cleanup_(strv_freep) char **words = strv_split(line, " :");
+	int64_t value;
+
+	return index < strv_count(words) && int_parse(words[index], 0, COUNTER_MAX, &value) == 0
+		       ? value
+		       : USAGE_UNKNOWN;
+}
+
+static void read_cpu(const char *root, struct resource_use *usage)
+{
+	static const size_t busy[] = { 1, 2, 3, 6, 7 }; /* user, nice, system, irq, softirq */
+	_cleanup_(strv_freep) char **lines = lines_of(root, "stat");
+	int64_t ticks = USAGE_UNKNOWN;
+
+	for (size_t i = 0; lines && i < ARRAY_SIZE(busy); i++)
+		add(&ticks, column(lines[0], busy[i]));
+	if (ticks > 0)
+		usage->cpu_usec = ticks * (1000000 / sysconf(_SC_CLK_TCK));
+}
+
+static void read_memory(const char *root, struct resource_use *usage)
+{
+	_cleanup_(strv_freep) char **lines = lines_of(root, "meminfo");
+	int64_t total = USAGE_UNKNOWN, available = USAGE_UNKNOWN;
+
+	for (char **line = lines; line && *line; line++)
+		if (str_starts(*line, "MemTotal:"))
+			total = column(*line, 1);
+		else if (str_starts(*line, "MemAvailable:"))
+			available = column(*line, 1);
+	if (available < 0 || total < available)
+		return;
+	usage->memory_limit_bytes = total * 1024;
+	usage->memory_bytes = (total - available) * 1024;
+}
+
+/* Only links with a device count, because bridges and tunnels carry the same packets again. */
+static void read_links(const char *root, struct resource_use *usage)
+{
+	_cleanup_(strv_freep) char **lines = lines_of(root, "net/dev");
+
+	for (char **line = lines; line && *line; line++) {
+		const char *name = *line + strspn(*line, " ");
+		_cleanup_free_ char *device = xasprintf("%s/sys/class/net/%.*s/device", root,
+							(int)strcspn(name, ":"), name);
+
+		if (access(device, F_OK) < 0)
+			continue;
+		add(&usage->received_bytes, column(*line, 1));
+		add(&usage->sent_bytes, column(*line, 9));
+	}
+}
+
+void usage_read_machine(const char *root, struct resource_use *usage)
+{
+	usage->at_ms = (int64_t)(time_now_usec() / 1000);
+	read_cpu(root, usage);
+	read_memory(root, usage);
+	read_links(root, usage);
+}

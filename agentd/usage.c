@@ -1,0 +1,149 @@
+/* Usage: answers agentd.usage. Nothing is measured or kept between requests. */
+#include "agentd/agentd.h"
+
+#include <sys/statvfs.h>
+
+#define MEASUREMENTS_MAX 16
+/* An older Docker answers once per second, so many requests must wait together. */
+#define PARALLEL_MAX 96
+#define MEASURE_USEC (4 * 1000000ull) /* the client waits for 5 s */
+
+struct measurement {
+	struct agentd *agentd;
+	struct bus_call *call;
+	struct machine_usage answer;
+	size_t next, pending;
+	uint64_t until; /* boot-time clock */
+};
+struct sample {
+	struct measurement *measurement;
+	struct instance_usage *instance;
+};
+
+static void advance(struct measurement *measurement);
+
+static void note_error(struct measurement *measurement, const char *instance, const char *why)
+{
+	if (!measurement->answer.error)
+		measurement->answer.error = xasprintf("cannot measure %s: %s", instance, why);
+}
+
+/* An unlimited cgroup has a limit that exceeds the parser's integers. Such numbers become 0. */
+static json_t *parse_stats(const struct engine_answer *answer)
+{
+	_cleanup_free_ char *text = xmemdup(answer->body, answer->size);
+
+	for (char *p = text; (p = strchr(p, ':'));) {
+		size_t digits = strspn(++p, "0123456789");
+
+		if (digits < strlen("18446744073709551615"))
+			continue;
+		memset(p, ' ', digits);
+		*p = '0';
+	}
+	return json_bounded(text, answer->size, 0, NULL);
+}
+
+static void on_stats(const struct engine_answer *answer, void *userdata)
+{
+	_cleanup_free_ struct sample *sample = userdata;
+	_cleanup_json_ json_t *stats = engine_ok(answer) ? parse_stats(answer) : NULL;
+
+	if (stats)
+		usage_read_container(stats, &sample->instance->usage);
+	else if (answer->status != 404 && answer->status != 409) /* it has ended meanwhile */
+		note_error(sample->measurement, sample->instance->instance,
+			   engine_ok(answer) ? "the engine's statistics are invalid"
+					     : answer->message);
+	sample->measurement->pending--;
+	advance(sample->measurement);
+}
+
+static void ask(struct measurement *measurement, struct instance_usage *instance)
+{
+	const struct control *control = control_get(measurement->agentd, instance->instance);
+	_cleanup_free_ char *path = NULL;
+	uint64_t now = boot_now_usec();
+
+	if (!control || !control->container || control->ended)
+		return;
+	if (now >= measurement->until) {
+		note_error(measurement, instance->instance, "the engine answers too slowly");
+		return;
+	}
+	path = xasprintf("/containers/%s/stats?stream=false&one-shot=true", control->container);
+	measurement->pending++;
+	engine_ask(measurement->agentd->engine, "GET", path, NULL,
+		   MAX2(measurement->until - now, 1000), on_stats,
+		   xmemdup(&(struct sample){ measurement, instance }, sizeof(struct sample)), NULL);
+}
+
+static void advance(struct measurement *measurement)
+{
+	struct machine_usage *answer = &measurement->answer;
+
+	while (measurement->next < answer->n_instances && measurement->pending < PARALLEL_MAX)
+		ask(measurement, &answer->instances[measurement->next++]);
+	if (measurement->pending)
+		return;
+	measurement->agentd->measurements--;
+	bus_call_ok(measurement->call, answer);
+	codec_clear(&machine_usage_schema, answer);
+	free(measurement);
+}
+
+static void add_instance(struct machine_usage *answer, const struct control *control)
+{
+	struct instance_usage *instance = array_add(answer->instances, answer->n_instances);
+
+	instance->instance = xstrdup(control->fact->id);
+	instance->ns = xstrdup(control->fact->ns);
+	instance->service = xstrdup(control->fact->service);
+	instance->slot = control->fact->slot;
+	instance->restarts = control->fact->restarts;
+	codec_init(&resource_use_schema, &instance->usage);
+	if (control->service && control->service->resources.memory &&
+	    control->agentd->engine->limits_memory)
+		instance->usage.memory_limit_bytes = (int64_t)control->service->resources.memory;
+}
+
+static void add_machine(struct machine_usage *answer, const struct engine *engine)
+{
+	struct statvfs disk;
+
+	usage_read_machine("", &answer->usage);
+	answer->cpus = sysconf(_SC_NPROCESSORS_ONLN);
+	if (!engine->root || statvfs(engine->root, &disk) < 0)
+		return;
+	answer->disk_bytes = (int64_t)(disk.f_blocks * disk.f_frsize);
+	answer->disk_free_bytes = (int64_t)(disk.f_bavail * disk.f_frsize);
+}
+
+void usage_serve(struct bus_call *call, void *request, void *userdata)
+{
+	struct agentd *agentd = userdata;
+	struct measurement *measurement;
+
+	if (agentd->measurements == MEASUREMENTS_MAX) {
+		bus_call_failf(call, FAILURE_NOT_READY, NEXT_REPEAT,
+			       "cannot measure machine %s: %d measurements are already in progress",
+			       agentd->config->daemon.machine, MEASUREMENTS_MAX);
+		return;
+	}
+	agentd->measurements++;
+	measurement = xmalloc(sizeof(*measurement));
+	*measurement = (struct measurement){ .agentd = agentd,
+					     .call = call,
+					     .until = boot_now_usec() + MEASURE_USEC };
+	codec_init(&machine_usage_schema, &measurement->answer);
+	add_machine(&measurement->answer, agentd->engine);
+	if (!agentd->adopted)
+		note_error(measurement, "the instances", "the engine has not listed them");
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
+		const struct control *control = i->value;
+
+		if (usage_covers(request, control->fact->ns))
+			add_instance(&measurement->answer, control);
+	}
+	advance(measurement);
+}
