@@ -1,4 +1,4 @@
-/* Bus: serves the `applied`, `drained`, `routes` and `status` endpoints. */
+/* Bus: serves the `applied`, `drained`, `routes`, `traffic` and `status` endpoints. */
 #include "routed/routed.h"
 
 static void on_applied(struct bus_call *call, _unused_ void *request, void *userdata)
@@ -158,6 +158,7 @@ static const struct bus_endpoint verbs[] = {
 	{ SUBJECT_ROUTED_APPLIED, on_applied },
 	{ SUBJECT_ROUTED_DRAINED, on_drained },
 	{ SUBJECT_ROUTED_ROUTES, on_routes },
+	{ SUBJECT_ROUTED_TRAFFIC, traffic_serve },
 };
 
 int routed_serve(struct routed *routed)

@@ -427,6 +427,9 @@ static void change_frontends(const struct table *table, const struct actual *act
 	if (table->https != actual_has_backend(actual, HAS_HTTPS))
 		reload(diff, xstrdup(table->https ? "a route needs the HTTPS port"
 						  : "no route needs the HTTPS port"));
+	if (table->access_log != actual_has_backend(actual, HAS_ACCESS_LOG))
+		reload(diff,
+		       xasprintf("the access log is turned %s", table->access_log ? "on" : "off"));
 	if (table->passthrough != actual_has_backend(actual, HAS_PASSTHROUGH))
 		reload(diff, xstrdup(table->passthrough ? "a host is passed through"
 							: "no host is passed through"));

@@ -16,6 +16,7 @@
 #define HAS_OPTIONS "options"
 #define HAS_HTTPS "https"
 #define HAS_PASSTHROUGH "terminate"
+#define HAS_ACCESS_LOG "access-log"
 /* Maximum number of headers in a request or response. */
 #define HEADERS_MAX 500
 /* Maximum concurrent requests on one connection; HAProxy's default for HTTP/2. */

@@ -254,6 +254,7 @@ void prepare_options(struct routed *routed)
 	if (!routed->https && !routed->keys.offers.https_error)
 		routed->keys.offers.https_error = https_error(routed);
 	options_apply(routed->table, &routed->keys.offers);
+	routed->table->access_log = routed->config->access_log;
 }
 
 /* HAProxy refuses its whole configuration if even one port cannot be bound. */

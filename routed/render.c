@@ -129,6 +129,31 @@ static void render_client_limit(struct strbuf *out, const struct render *render,
 		      (long long)(NETWORK_CLIENTS * render->connections - uncounted));
 }
 
+/* Standard output is the journal; HAProxy drops a line rather than wait for it. `owner` is an
+ * expression for NAMESPACE/SERVICE. The client's texts in `more` come last, and are escaped. */
+static void render_log(struct strbuf *out, const char *owner, const char *more)
+{
+	strbuf_printf(out,
+		      "\tlog stdout len 4096 format raw daemon info\n"
+		      "\tlog-format 'access namespace=%%[%s,field(1,/)] service=%%[%s,field(2,/)] "
+		      "instance=%%s client=%%ci port=%%fp bytes=%%B end=%%ts %s'\n",
+		      owner, owner, more);
+}
+
+#define LOG_OWNER "var(txn.to),field(3,|)"
+
+/* The query is left out, because it often has secrets. After a reload, the new process logs the
+ * requests that the old one forwards. */
+static void render_http_log(struct strbuf *out)
+{
+	render_log(out, LOG_OWNER,
+		   "ms=%Ta status=%ST method=%HM host=\"%[capture.req.hdr(0),json(utf8s)]\" "
+		   "path=%{+Q,+E}HPO");
+	strbuf_puts(out, "\toption dontlognull\n"
+			 "\thttp-request capture req.fhdr(host) len 260\n"
+			 "\thttp-request set-log-level silent if { stopping }\n");
+}
+
 #define TLS_BIND " ssl crt-list %s strict-sni alpn h2,http/1.1"
 
 /* An abstract socket has no permissions. Its name is therefore not predictable, and the frontend
@@ -159,7 +184,7 @@ static void render_https(struct strbuf *out, const struct table *table, const st
 
 /* Reads the name in each TLS handshake. Connections for other hosts take a second hop to the
  * frontend that ends TLS, so this frontend exists only while a host is passed through. */
-static void render_passthrough(struct strbuf *out, const struct render *render)
+static void render_passthrough(struct strbuf *out, const struct render *render, bool log)
 {
 	_cleanup_free_ char *inner = inner_socket(render);
 
@@ -172,6 +197,8 @@ static void render_passthrough(struct strbuf *out, const struct render *render)
 	for (char **bind = render->https; *bind; bind++)
 		strbuf_printf(out, "\tbind %s\n", *bind);
 	render_client_limit(out, render, 0);
+	if (log)
+		render_log(out, LOG_OWNER, "ms=%Tt");
 	strbuf_printf(
 		out,
 		"\ttcp-request inspect-delay 10s\n"
@@ -181,7 +208,7 @@ static void render_passthrough(struct strbuf *out, const struct render *render)
 		"\ttcp-request content set-var-fmt(txn.key) *.%%[var(txn.host),field(2,.,0)]/\n"
 		"\ttcp-request content set-var(txn.to) var(txn.key),map_str(%s) unless "
 		"{ var(txn.host),concat(@known),map_str(%s) -m found }\n"
-		"\ttcp-request content accept unless { var(txn.to) -m beg s }\n"
+		"%s\ttcp-request content accept unless { var(txn.to) -m beg s }\n"
 		"\ttcp-request content track-sc0 var(txn.to),field(3,|),field(1,/) table "
 		"namespaces\n"
 		"\ttcp-request content reject if { sc0_conn_cur gt %lld }\n"
@@ -192,7 +219,10 @@ static void render_passthrough(struct strbuf *out, const struct render *render)
 		"\ttimeout server 1h\n"
 		"backend " HAS_PASSTHROUGH " from passed\n"
 		"\tserver inner %s send-proxy-v2 proxy-v2-options unique-id\n\n",
-		render->map, render->map, render->map, (long long)render->connections, inner);
+		render->map, render->map, render->map,
+		log ? "\ttcp-request content set-log-level silent unless { var(txn.to) -m beg s }\n"
+		    : "",
+		(long long)render->connections, inner);
 }
 
 /* http-no-delay: without it, a chunk of a stream can be delayed by up to 200 ms.
@@ -211,6 +241,8 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 	render_client_limit(out, render, render->connections / STREAMS_MAX);
 	if (render->https)
 		render_https(out, table, render);
+	if (table->access_log)
+		render_http_log(out);
 	rules_render(out, render);
 	strbuf_printf(out,
 		      "\nbackend " SUCCESSOR " from common\n"
@@ -218,6 +250,8 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 		      render->relay);
 	strbuf_printf(out, "backend " HAS_OPTIONS " from common\n%s\n",
 		      render->https ? "backend " HAS_HTTPS " from common\n" : "");
+	if (table->access_log)
+		strbuf_puts(out, "backend " HAS_ACCESS_LOG " from common\n");
 	strbuf_puts(out, "defaults service from common\n");
 	rules_render_service(out, render);
 	strbuf_puts(out, "\n");
@@ -248,9 +282,10 @@ static int64_t pool_size(const struct table *table, int64_t pool)
 }
 
 static void render_tcp(struct strbuf *out, const struct table_backend *backend,
-		       const struct render *render)
+		       const struct render *render, bool log)
 {
 	_cleanup_free_ char *name = table_backend_name(backend);
+	_cleanup_free_ char *owner = xasprintf("str(%s)", backend->owner);
 
 	name[strcspn(name, ".")] = '\0';
 	strbuf_printf(out,
@@ -262,6 +297,8 @@ static void render_tcp(struct strbuf *out, const struct table_backend *backend,
 		      backend->owner, (long long)backend->listen, render->address,
 		      (long long)backend->listen);
 	render_client_limit(out, render, 0);
+	if (log)
+		render_log(out, owner, "ms=%Tt");
 	strbuf_printf(
 		out,
 		"\ttcp-request connection track-sc0 str(%.*s) table namespaces\n"
@@ -310,13 +347,13 @@ char *render_config(const struct table *table, const struct render *render)
 	render_tables(&out);
 	render_gateway(&out, table, render);
 	if (table->passthrough)
-		render_passthrough(&out, render);
+		render_passthrough(&out, render, table->access_log);
 	strbuf_puts(&out, "# Spare backends are declared here because HAProxy cannot add any while "
 			  "it runs.\n");
 	render_pool(&out, table, pool);
 	for (size_t i = 0; i < table->n_backends; i++)
 		if (table->backends[i].kind == KIND_TCP)
-			render_tcp(&out, &table->backends[i], render);
+			render_tcp(&out, &table->backends[i], render, table->access_log);
 	return strbuf_steal(&out);
 }
 

@@ -19,6 +19,8 @@ static const struct config_row rows[] = {
 	{ "gateway-keys", CONFIG_STRING, offsetof(struct routed_config, keys), NULL, "DIR",
 	  "directory on a tmpfs for HAProxy's certificates; default: tls in the run directory", 0,
 	  0 },
+	{ "gateway-access-log", CONFIG_BOOL, offsetof(struct routed_config, access_log), NULL, NULL,
+	  "log each request and each tcp connection", 0, 0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct routed_config, gateway_address), "*",
 	  "ADDRESS", "address on which tcp routes listen", 0, 0 },
 	{ "gateway-connections", CONFIG_INT, offsetof(struct routed_config, connections), "10000",

@@ -45,6 +45,7 @@ struct routed_config {
 	int64_t head;	       /* --gateway-head: maximum size of request headers, bytes */
 	int64_t connections;   /* --gateway-connections: limit per namespace and address */
 	int64_t pool;	       /* --pool: number of predeclared HTTP backends */
+	bool access_log;       /* --gateway-access-log */
 };
 
 /* --- sync.c */
@@ -97,6 +98,7 @@ struct routed {
 	uint64_t saved_usec;	 /* CLOCK_BOOTTIME of the last save */
 	bool rewritten;		 /* haproxy.cfg or the map changed since the last save */
 	struct session *session; /* the current session, or NULL */
+	unsigned traffic_reads;	 /* `traffic` requests in progress */
 	int session_error;	 /* result of the session that has just ended */
 	char *const *replies;	 /* that session's replies; valid only during EVENT_SESSION */
 	enum sync_state state;
@@ -186,6 +188,10 @@ bool confirmation_add_drained(struct routed *routed, struct bus_call *call);
 void confirmation_answer_applied(struct routed *routed);
 /* Answers the `drained` requests that are satisfied or have timed out; call it once per poll. */
 void confirmation_answer_drained(struct routed *routed);
+
+/* --- traffic.c */
+
+void traffic_serve(struct bus_call *call, void *request, void *userdata);
 
 /* --- bus.c */
 
