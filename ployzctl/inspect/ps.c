@@ -156,6 +156,20 @@ static char *reason_text(const struct instance *instance)
 	return instance->ended ? xasprintf("restarted after %s", instance->ended) : NULL;
 }
 
+/* Returns the time since the process started, or for an instance without one, since its state
+ * changed. Podman reports the start in the machine's time zone. */
+static char *age_text(const struct instance_row *row)
+{
+	const char *started = row->instance->started;
+	uint64_t now = time_now_usec(), at;
+
+	if (row->unknown || !started)
+		return age_of(row->instance->since, now);
+	if (time_parse(started, &at) < 0 && since_parse(started, UINT64_MAX, &at, NULL) < 0)
+		return NULL;
+	return duration_human(now - MIN2(at, now));
+}
+
 static void print_table(const struct listing *listing)
 {
 	static const char *const heading[] = { "NAMESPACE", "SERVICE",	"SLOT",	   "MACHINE",
@@ -170,7 +184,7 @@ static void print_table(const struct listing *listing)
 		_cleanup_free_ char *slot = instance->slot == INSTANCE_RUN_SLOT
 						    ? xstrdup("pre_deploy")
 						    : xasprintf("%lld", (long long)instance->slot);
-		_cleanup_free_ char *age = age_of(instance->since, time_now_usec());
+		_cleanup_free_ char *age = age_text(&listing->rows[i]);
 		_cleanup_free_ char *state = state_text(listing, &listing->rows[i]);
 		_cleanup_free_ char *restarts = xasprintf("%lld", (long long)instance->restarts);
 		_cleanup_free_ char *reason = reason_text(instance);
