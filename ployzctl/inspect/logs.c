@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/inspect/past.h"
 
 #define RENEW_USEC (10 * 1000000ull) /* a stream expires 30 s after the last renewal */
 #define FLUSH_USEC (1000000ull)
@@ -15,6 +16,7 @@ struct logs_options {
 	char *since;
 	int64_t tail;
 	bool raw;
+	bool previous;
 	char *deploy;
 };
 static const struct config_row logs_rows[] = {
@@ -28,11 +30,13 @@ static const struct config_row logs_rows[] = {
 	  "show only the last N lines of each instance; -1 shows all", -1, 1000000 },
 	{ "raw", CONFIG_BOOL, offsetof(struct logs_options, raw), NULL, NULL,
 	  "print the output unescaped, even on a terminal", 0, 0 },
+	{ "previous", CONFIG_BOOL, offsetof(struct logs_options, previous), NULL, NULL,
+	  "show the last lines of the instances that were last replaced (-p)", 0, 0 },
 	{ "deploy", CONFIG_STRING, offsetof(struct logs_options, deploy), NULL, "ID",
 	  "show the last lines of the containers that this failed deploy removed", 0, 0 },
 	CONFIG_END,
 };
-static const struct short_option shorts[] = { { 'f', "follow" }, { 0, NULL } };
+static const struct short_option shorts[] = { { 'f', "follow" }, { 'p', "previous" }, { 0, NULL } };
 
 struct logs;
 
@@ -65,7 +69,8 @@ struct logs {
 	size_t n_outputs;
 	struct targets known; /* services that have instances */
 	struct targets targets;
-	uint64_t since_usec; /* value of --since, as CLOCK_REALTIME */
+	struct replaced replaced; /* empty without --previous */
+	uint64_t since_usec;	  /* value of --since, as CLOCK_REALTIME */
 	char **machines;
 	struct records_read *records;
 	struct timer *renew;
@@ -121,6 +126,20 @@ static void print_line(struct logs *logs, const struct progress *line)
 				  line->message);
 }
 
+static int refuse_previous(const struct target *target, const char *why)
+{
+	return session_refuse(FAILURE_NOT_FOUND,
+			      "omit --previous for the current instances, including their restarts",
+			      "cannot show the previous output of %s%s%s: %s", target->ns,
+			      target->service ? "/" : "", target->service ? target->service : "",
+			      why);
+}
+
+static char **replaced_of(const struct output *output)
+{
+	return past_replaced(&output->logs->replaced, output->target.ns, output->target.service);
+}
+
 static void end_when_all_ended(struct logs *logs)
 {
 	for (size_t i = 0; i < logs->n_outputs; i++)
@@ -136,6 +155,11 @@ static void end_when_all_ended(struct logs *logs)
 				"cannot show the output of deploy %s: its containers wrote "
 				"nothing, or no machine kept their output",
 				logs->outputs[i].deploy);
+	for (size_t i = 0; logs->options.previous && !logs->code && i < logs->n_outputs; i++)
+		if (!logs->outputs[i].instances)
+			logs->code = refuse_previous(&logs->outputs[i].target,
+						     "the replaced instances wrote nothing, or no "
+						     "machine kept their output");
 	session_end(logs->ctl, logs->code);
 }
 
@@ -209,12 +233,14 @@ static void request_lines(struct source *source)
 {
 	const struct logs *logs = source->logs;
 	const struct output *output = source->output;
+	_cleanup_(strv_freep) char **replaced = replaced_of(output);
 	uint64_t now = time_now_usec();
 	struct agent_logs request = {
 		.stream = output->id,
 		.ns = output->target.ns,
 		.service = output->target.service,
 		.deploy = (char *)output->deploy,
+		.replaced = replaced,
 		.follow = logs->options.follow,
 		.tail = logs->options.tail,
 		.since_ms = logs->options.since
@@ -419,6 +445,31 @@ static void on_records(const struct failure *lost, const struct records *records
 		open_outputs(logs);
 }
 
+static void open_previous(struct logs *logs)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	for (struct map_item *i = NULL; (i = map_next(&logs->replaced.services, i));) {
+		_cleanup_(strv_freep) char **names = strv_split(i->key, "/");
+
+		targets_add(&logs->known, names[0], names[1]);
+	}
+	if (choose(logs, NULL, &failure) < 0) {
+		session_fail(logs->ctl, &failure);
+		return;
+	}
+	for (size_t i = 0; i < logs->n_outputs; i++) {
+		_cleanup_(strv_freep) char **replaced = replaced_of(&logs->outputs[i]);
+
+		if (replaced)
+			continue;
+		session_end(logs->ctl, refuse_previous(&logs->outputs[i].target,
+						       "its history has no replaced instance"));
+		return;
+	}
+	open_outputs(logs);
+}
+
 /* Deploy records have no local mirror, so they are read only when needed. */
 static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 {
@@ -432,7 +483,9 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 		return;
 	}
 	gather_known(snapshot, &logs->known);
-	if (choose(logs, NULL, &failure) >= 0)
+	if (logs->options.previous)
+		open_previous(logs);
+	else if (choose(logs, NULL, &failure) >= 0)
 		open_outputs(logs);
 	else if (failure.code == FAILURE_NOT_FOUND)
 		logs->records = records_read(logs->ctl, NULL, NULL, on_records, logs);
@@ -477,6 +530,10 @@ static int stream(struct logs *logs)
 	struct ployzctl *ctl = logs->ctl;
 	int code = session_open(ctl);
 
+	if (!code && logs->options.previous)
+		code = features_require(ctl, FEATURE_DAILY, "logs --previous");
+	if (!code && logs->options.previous)
+		code = past_read(ctl, &(uint64_t){ 0 }, past_note_replaced, &logs->replaced);
 	if (code)
 		return code;
 	ctl->interrupted = on_interrupt;
@@ -502,6 +559,7 @@ static void logs_clear(struct logs *logs)
 	targets_clear(&logs->targets);
 	targets_clear(&logs->known);
 	strv_free(logs->machines);
+	past_clear(&logs->replaced);
 	records_read_free(logs->records);
 }
 
@@ -514,6 +572,10 @@ static int check_arguments(struct logs *logs)
 	if (!options->deploy && !logs->names)
 		return session_refuse(FAILURE_INVALID, "run `ployzctl logs --help`",
 				      "cannot run `logs`: it needs a TARGET or --deploy");
+	if (options->previous && (options->deploy || options->follow || options->since))
+		return session_refuse(FAILURE_INVALID, "use --tail",
+				      "cannot use --deploy, --follow or --since with --previous: "
+				      "the saved output is final and has no timestamps");
 	if (options->deploy && (options->follow || options->since))
 		return session_refuse(FAILURE_INVALID, "use --tail",
 				      "cannot use --follow or --since with --deploy: a deploy's "

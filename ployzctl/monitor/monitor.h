@@ -1,0 +1,82 @@
+/* The verbs `top`, `metrics`, `image ls` and `image prune`: what the cluster uses of its machines.
+ *
+ * It may use ployzctl/, deploy/, inspect/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_MONITOR_H
+#define PLOYZ_PLOYZCTL_MONITOR_H
+
+#include "ployzctl/deploy/deploy.h"
+#include "ployzctl/ployzctl.h"
+
+/* --- answers.c: these run the loop, and return 0, or an exit code after printing an error */
+
+struct answers {
+	struct machine_answer {
+		char *machine;
+		void *value; /* NULL: see `failure` */
+		struct failure failure;
+	} *items;
+	size_t count;
+	enum subject_id subject;
+	bool done;
+};
+/* Asks the machines at once. The answers are in the order of `machines`. */
+int answers_gather(struct ployzctl *ctl, enum subject_id subject, char *const *machines,
+		   const void *request, uint64_t usec, struct answers *ret);
+/* Prints each failure. A refusal of the operator is the same everywhere, and is printed once. */
+int answers_report(const struct answers *answers);
+void answers_clear(struct answers *answers);
+int answers_snapshot(struct ployzctl *ctl, const struct snapshot **ret);
+/* Reads the namespaces of the session's operator, from the local mirror if `mirror` is set. */
+int answers_scope(struct ployzctl *ctl, bool mirror, struct usage_request *ret);
+
+/* --- top.c */
+
+int verb_top(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- exposition.c (pure) */
+
+struct scrape {
+	json_t *status; /* the output of `status --json` */
+	struct usage_request scope;
+	struct answers usage, traffic, certificates;
+};
+/* Returns the metrics in Prometheus's text format. The caller owns the result. */
+char *exposition_text(const struct scrape *scrape);
+
+/* --- exporter.c */
+
+/* Returns 0 and a text that the caller owns, or an exit code after printing an error. */
+typedef int (*exporter_fn)(struct ployzctl *ctl, char **ret);
+/* Serves GET /metrics until SIGINT or SIGTERM, and returns the exit code. Each connection gets a
+ * process, in which `fn` runs and this function returns too. No session may be open. */
+int exporter_run(struct ployzctl *ctl, const char *listen_at, exporter_fn fn);
+
+/* --- metrics.c */
+
+int verb_metrics(struct ployzctl *ctl, int argc, char **argv);
+
+/* --- needs.c: the images that revisions need */
+
+struct needs {
+	int64_t keep;	       /* number of revisions of each namespace */
+	uint64_t sequence;     /* of the last head that was read */
+	struct map namespaces; /* name → its revisions */
+	struct map committed;  /* the set of ID and MACHINE/ID of all retained heads */
+	struct pairs images;   /* image id or name → NS@REVISION that needs it; newest first */
+	const char *deploying; /* a namespace with an open deploy, or NULL */
+};
+enum image_state { IMAGE_NEEDED, IMAGE_FOREIGN, IMAGE_USED, IMAGE_NEW, IMAGE_UNUSED };
+/* Reads what has changed in the store. Returns 0, or an exit code after printing an error. */
+int needs_update(struct ployzctl *ctl, struct needs *needs);
+/* Returns each NS@REVISION that needs the image. The caller owns the list. */
+char **needs_revisions(const struct needs *needs, const struct stored_image *image);
+enum image_state needs_state(const struct needs *needs, const char *machine,
+			     const struct stored_image *image);
+void needs_clear(struct needs *needs);
+
+/* --- images.c */
+
+int verb_image_ls(struct ployzctl *ctl, int argc, char **argv);
+int verb_image_prune(struct ployzctl *ctl, int argc, char **argv);
+
+#endif
