@@ -19,7 +19,9 @@ traffic() {
 	bus "$bus_url" request ployz.v1.m1.routed.traffic "{\"namespaces\":[\"$1\"]}" 15
 }
 
-bus_start
+bus_start || bail 'the bus did not start'
+# shellcheck disable=SC2119 # the default streams
+streams_make || bail 'cannot create the streams'
 backend 127.0.0.11
 claim shop shop.test own.test "tcp/$tcp_port"
 facts shop "$(fact_json shop.web.0.a shop ready 127.0.0.11)"
