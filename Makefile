@@ -14,7 +14,7 @@
 #   make check           the gate: install the dependencies, build, and run the C tests, the tests without containers,
 #                        a deploy on one machine and a deploy over three
 #   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers, check-real,
-#                        check-volumes-short, check-hosts, check-https-short and check-release
+#                        check-volumes-short, check-hosts, check-https-short, check-daily and check-release
 #   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
@@ -27,6 +27,7 @@
 #   make check-hosts     run the README's session on the newest engines and HAProxy, behind firewalls and on narrow paths
 #   make check-https     obtain and renew certificates on three machines under faults, and test the route options;
 #                        check-https-short leaves out the 1,000 certificates
+#   make check-daily     test exec, run, cp, port-forward, restart and scale on both engines, and under faults
 #   make check-release   build the commits in tests/release/commits, and check that their commands still work and that
 #                        their clusters can be upgraded; COMMITS= and PARTS= select some
 #   make check-sanitizers  run the daemons under AddressSanitizer and UndefinedBehaviorSanitizer
@@ -40,8 +41,8 @@
 #   make fuzz            fuzz the parsers of untrusted input (tests/fuzz/NAME.c); make fuzz-corpus also saves the inputs
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, switch, propagate, start, footprint, filter, dns,
-#                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, migrate or branch; MACHINES=3
-#                        runs deploy and switch on three machines
+#                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, exec, migrate or branch;
+#                        MACHINES=3 runs deploy and switch on three machines
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.
 
@@ -99,7 +100,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
-	check-hosts check-https check-https-short
+	check-hosts check-https check-https-short check-daily
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -221,7 +222,7 @@ setup-gate:
 	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats
 
 setup-check: setup-gate
-	@tests/setup/packages -l $(LOG) fuzz
+	@tests/setup/packages -l $(LOG) fuzz daily
 
 demo: setup
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all $(BUILD)/tool/load
@@ -238,7 +239,7 @@ check: setup-gate
 check-all:
 	@$(MAKE) --no-print-directory --keep-going -j1 PARALLEL=-j$(shell nproc) RUNS=100000 \
 		check-suite check-rollouts check-system check-sanitizers check-real check-volumes-short check-hosts \
-		check-https-short check-release
+		check-https-short check-daily check-release
 
 check-suite: setup-check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
@@ -302,7 +303,7 @@ check-thread:
 	@BUILD=build-thread tests/run $(THREAD_TESTS)
 
 # Runs the example application on three machines with real engines. The last line has the totals.
-check-real:
+check-real: lab-deb
 	@tests/setup/packages -l $(LOG) build run check example
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/real/run
@@ -332,6 +333,11 @@ check-https check-https-short:
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) COUNT=https tests/crash $(wildcard tests/https/*.t)
 
+check-daily:
+	@tests/setup/packages -l $(LOG) build run check daily
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+	@BUILD=$(BUILD) COUNT=daily tests/crash $(wildcard tests/daily/*.t)
+
 # Checks this tree against each released commit. The last line has the totals.
 check-release: setup-gate lab-deb
 	@BUILD=$(BUILD) tests/release/run $(PARALLEL)
@@ -340,7 +346,8 @@ check-release: setup-gate lab-deb
 check-sanitizers:
 	@tests/setup/packages -l $(LOG) build run check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes SAN=address,undefined BUILD=build-address-undefined all tools
-	@BUILD=build-address-undefined tests/run $(THREAD_TESTS) tests/e2e/deploy.t tests/system/three-machines.t
+	@BUILD=build-address-undefined tests/run $(THREAD_TESTS) tests/e2e/deploy.t tests/system/three-machines.t \
+		tests/daily/commands.t
 
 # Runs RUNS random rollouts in a simulated cluster (make check runs 10,000).
 RUNS ?= 1000000

@@ -419,7 +419,7 @@ static int on_tunnel_lost(sd_event_source *source, _unused_ int fd, _unused_ uin
 	ssh_stop(&ctl->tunnel->ssh);
 	errors = ssh_errors(&ctl->tunnel->ssh);
 	session_end(ctl, session_refuse(in_doubt ? FAILURE_UNKNOWN : FAILURE_UNREACHABLE,
-					in_doubt ? "run `ployzctl status` to see the outcome"
+					in_doubt ? "run `ployzctl status -v` to see the outcome"
 						 : NEXT_REPEAT,
 					"cannot reach %s any longer: %s", ctl->tunnel->host,
 					*errors ? errors : "the connection was closed"));
@@ -516,7 +516,8 @@ int session_run(struct ployzctl *ctl)
 
 	/* A verb sets this exit code while it follows a change that it has submitted. */
 	if (r < 0 && ctl->exit_code == EXIT_UNKNOWN)
-		return session_refuse(FAILURE_UNKNOWN, "run `ployzctl status` to see the outcome",
+		return session_refuse(FAILURE_UNKNOWN,
+				      "run `ployzctl status -v` to see the outcome",
 				      "cannot follow the change: %s", strerror(-r));
 	if (r == -EACCES) /* the bus rejected the login; lib/bus has logged the error */
 		return EXIT_UNREACHABLE;

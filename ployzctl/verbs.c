@@ -8,6 +8,7 @@
 #include "ployzctl/dev/dev.h"
 #include "ployzctl/gateway/gateway.h"
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/monitor/monitor.h"
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/setup/setup.h"
 #include "ployzctl/volume/volume.h"
@@ -16,7 +17,9 @@ const struct verb verbs[] = {
 	{ "status", "[-v]", "Show the problems, the machines and the namespaces", verb_status, 0,
 	  VERBS_DAILY, "-v" },
 	{ "ps", "[NS]", "List the instances of all machines", verb_ps, 0, VERBS_DAILY, "shop" },
-	{ "logs", "[-f] [--since WHEN] [--tail N] [--raw] [--deploy ID] [TARGET]...",
+	{ "top", "[NS] [--once]", "Show the CPU, memory and network use of instances and machines",
+	  verb_top, 0, VERBS_DAILY, "shop" },
+	{ "logs", "[-f] [--since WHEN] [--tail N] [--raw] [--previous] [--deploy ID] [TARGET]...",
 	  "Show the output of services or namespaces, such as web, shop/web or shop", verb_logs,
 	  VERB_LOG, VERBS_DAILY, "-f --since 10m shop/web" },
 	{ "plan", "-f FILE [--namespace NS]",
@@ -47,6 +50,8 @@ const struct verb verbs[] = {
 	  VERBS_DAILY, "" },
 	{ "events", "[-f] [--since SEQ] [NS]", "Show the log: who changed what, and from where",
 	  verb_events, 0, VERBS_DAILY, "-f shop" },
+	{ "metrics", "[--listen ADDRESS]", "Print or serve metrics for Prometheus", verb_metrics, 0,
+	  VERBS_DAILY, "--listen 127.0.0.1:9742" },
 
 	{ "ns ls", "", "List namespaces", verb_ns_ls, 0, VERBS_DEPLOYS, "" },
 	{ "ns show", "NS", "Show a namespace: services, slots, routes, volumes", verb_ns_show, 0,
@@ -94,6 +99,10 @@ const struct verb verbs[] = {
 	  verb_registry_logout, VERB_WRITES, VERBS_IMAGES, "shop/registry.example.com" },
 	{ "registry ls", "[NS]", "List the registries that have credentials", verb_registry_ls, 0,
 	  VERBS_IMAGES, "shop" },
+	{ "image ls", "", "List the images of all machines", verb_image_ls,
+	  VERB_NEEDS(FEATURE_DAILY), VERBS_IMAGES, "" },
+	{ "image prune", "[--keep N] [--dry-run] [--yes]", "Delete images that no rollback needs",
+	  verb_image_prune, VERB_NEEDS(FEATURE_DAILY), VERBS_IMAGES, "--keep 5 --dry-run" },
 	{ "image push", "IMAGE [--to MACHINE]...",
 	  "Copy an image to machines that lack it, without a registry", verb_image_push, 0,
 	  VERBS_IMAGES, "shop-web:2 --to m2" },
@@ -212,6 +221,16 @@ const struct verb verbs[] = {
 	  "Remove the cluster from this machine", verb_uninit, VERB_LOCAL, VERBS_SETUP,
 	  "--dry-run" },
 
+	{ "context add", "NAME ssh://USER@HOST... [OPTION]...", "Reach a cluster over ssh",
+	  verb_context_add, VERB_LOCAL, VERBS_ACCESS,
+	  "prod ssh://root@m1.example.org ssh://root@m2.example.org" },
+	{ "context ls", "", "List contexts", verb_context_ls, VERB_LOCAL, VERBS_ACCESS, "" },
+	{ "context use", "NAME", "Choose the context of later commands", verb_context_use,
+	  VERB_LOCAL, VERBS_ACCESS, "prod" },
+	{ "context rm", "NAME [--yes]", "Remove a context and its keys", verb_context_rm,
+	  VERB_LOCAL, VERBS_ACCESS, "prod" },
+	{ "context serve", "[ARGUMENT]...", "Answer a workstation over ssh", verb_context_serve,
+	  VERB_LOCAL | VERB_HIDDEN, VERBS_ACCESS, NULL },
 	{ "operator add",
 	  "NAME [--namespaces LIST] [--system] [--cluster] [--key KEY] [--file FILE]",
 	  "Add an operator, or change an operator's permissions", verb_operator_add, 0,

@@ -18,6 +18,7 @@ struct spool {
 	int file;
 	off_t size, sent;
 	struct engine_request *request;
+	struct image_lookup *lookup;
 	bool asked;	    /* the archive's request has been sent */
 	struct strbuf head; /* of the archive that shows whether `name` is a directory */
 };
@@ -133,6 +134,20 @@ static void on_uploaded(const struct engine_answer *answer, void *userdata)
 		client_finish(spool->client, 0, NULL);
 }
 
+static void on_found(const struct engine_answer *answer, const struct image_seen *seen,
+		     void *userdata)
+{
+	struct spool *spool = userdata;
+
+	spool->lookup = NULL;
+	if (!seen) {
+		fail(spool, FAILURE_ENGINE, "use the image's full name", answer->message);
+		return;
+	}
+	stored_mark(spool->client->agentd, seen->digest);
+	client_finish(spool->client, 0, NULL);
+}
+
 static void on_loaded(const struct engine_answer *answer, void *userdata)
 {
 	struct spool *spool = userdata;
@@ -142,7 +157,8 @@ static void on_loaded(const struct engine_answer *answer, void *userdata)
 	if (error)
 		fail(spool, FAILURE_ENGINE, NEXT_STATUS, error);
 	else
-		client_finish(spool->client, 0, NULL);
+		spool->lookup = image_lookup(spool->client->agentd, spool->name, ENGINE_USEC,
+					     on_found, spool);
 }
 
 static void poll_upload(void *work)
@@ -204,6 +220,7 @@ static void on_release(void *work)
 	struct spool *spool = work;
 
 	engine_cancel(spool->request);
+	image_lookup_cancel(spool->lookup);
 	closep(&spool->file);
 	strbuf_clear(&spool->head);
 	free(spool->action);

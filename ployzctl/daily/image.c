@@ -269,6 +269,8 @@ static int push_image(struct ployzctl *ctl, const struct push_options *options, 
 	};
 	int code = session_open(ctl);
 
+	if (!code && ctl->tunnel)
+		code = image_upload(ctl, image);
 	if (code)
 		return code;
 	snapshot_read(ctl, on_snapshot, &push);

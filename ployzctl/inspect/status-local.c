@@ -4,6 +4,7 @@
 #include <systemd/sd-journal.h>
 #include <unistd.h>
 
+#include "ployzctl/context.h"
 #include "ployzctl/inspect/inspect.h"
 
 #define CREDENTIALS "/etc/ployz/credentials"
@@ -75,6 +76,7 @@ void status_check_local(const struct ployzctl *ctl, struct problem_list *list)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
+	tunnel_problems(ctl, list);
 	if (!is_installed(ctl))
 		return;
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++)

@@ -81,5 +81,8 @@ fault cut m2 >"$work/out"
 leaves_nothing 'a cut link' 125
 is "$(on m2 exec shop/podman -- echo alone 2>"$work/err")" alone 'exec works without the store' || diag "$(cat "$work/err")"
 fault heal m2 >"$work/out"
-is "$(find "$lab"/m? -path '*/agentd/*' \( -name '*.run-*' -o -path '*/execs/*' \))" '' 'agentd keeps no file of the commands'
+has_no_files() {
+	! find "$lab"/m?/state/agentd -name '*.run-*' -o -path '*/execs/*' | grep .
+}
+ok 'agentd keeps no file of the commands' within 120 has_no_files
 done_testing

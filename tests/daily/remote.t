@@ -1,0 +1,37 @@
+#!/bin/sh
+# Tests `image push` from the engine of a workstation, and the streams of `exec`, through ssh.
+. tests/daily/daily.sh
+. tests/lib/engine.sh
+. tests/lib/sshd.sh
+
+use podman
+unset PLOYZ_DIR
+ssh_prepare
+sshd_start m1 "$lab/m1/run/operator.conf" "$(address m1)"
+own=$ENGINE_TMPDIR/workstation/m1
+mkdir -p "$own/run"
+export HOME="$own" DOCKER_HOST="unix://$own/run/docker.sock" PLOYZ_CONTEXT=ssh://root@m1
+start "$work/dockerd.log" tests/volumes/engine "$own/run/docker.sock"
+within 90 docker info || bail "the workstation's engine does not start: $(cat "$work/dockerd.log")"
+engine_image localhost/own:1 built-here || bail 'cannot build an image'
+
+run ployzctl image push localhost/own:1
+like "$code $out" '^0 machine m2: copied from machine m1' 'an image of the workstation reaches both machines' || diag "$err"
+is "$(ployzctl image ls | grep 'localhost/own:1' | grep -cw new)" 2 'where a later prune may delete it'
+run ployzctl image push localhost/own:1
+is "$code|$err" '0|' 'it is not sent again'
+echo '{namespace: own, services: {web: {image: "localhost/own:1", pull: never, command: [/bin/testsvc], placement: {machines: [m2]}}}}' |
+	sed '1i---' >"$work/own.yaml"
+ok 'it is deployed' ployzctl deploy -f "$work/own.yaml"
+is "$(ployzctl exec own/web -- busybox cat /etc/version)" built-here 'and runs'
+
+head -c 30000000 /dev/urandom >"$work/random"
+is "$(ployzctl exec -i "$service" -- cat <"$work/random" | { sleep 40 && cksum; })" "$(cksum <"$work/random")" \
+	'a reader may stall for longer than a stream may be silent'
+start "$work/run.log" ployzctl run "$service" -- sleep 7004
+within 60 sleeps 7004
+kill -KILL "$(ssh_of "$started")"
+wait "$started"
+is $? 125 'the loss of ssh is a failure of Ployz'
+ok 'which leaves no container' within 60 has_no_one_off
+done_testing
