@@ -13,6 +13,8 @@ apart "$0"
 ends() {
 	ends_code=$1 ends_regex=$2
 	shift 2
+	# These verbs leave every other code to their command.
+	case " $* " in *' upgrade run '*) ;; *' exec '* | *' run '*) [ "$ends_code" -eq 0 ] || ends_code=125 ;; esac
 	run timeout 20 ployzctl "$@"
 	if [ "$code" -eq "$ends_code" ]; then
 		like "$out$err" "$ends_regex" "$*"
@@ -69,7 +71,7 @@ while read -r verb; do
 	while read -r option placeholder; do
 		value=$(example "$placeholder")
 		case "$verb $option" in
-		*' --with' | *' --package' | *' --ssh-option' | 'image push --to' | 'branch --host') set -- 0 '^Usage' ;;
+		*' --with' | *' --env' | *' --package' | *' --ssh-option' | 'image push --to' | 'branch --host') set -- 0 '^Usage' ;;
 		'dev --dns-listen' | 'dev --forward' | 'acme set --dns-resolver') set -- 0 '^Usage' ;;
 		*) set -- 2 "option $option: it is given twice" ;;
 		esac
@@ -167,7 +169,7 @@ before=$(written)
 while read -r verb; do
 	case $verb in
 	dev) ends 2 'not a known option' --machine nosuch dev --help ;;
-	dev\ * | init | uninit | join | help | version | 'backup key' | 'backup show')
+	context\ * | dev\ * | init | uninit | join | help | version | 'backup key' | 'backup show')
 		ends 2 'on machine nosuch: the verb acts only on this host' --machine nosuch $verb too many words for it ;;
 	*)
 		usage=$(ployzctl $verb -h | sed -n "1s/^Usage: ployzctl $verb//p")
@@ -184,6 +186,8 @@ while read -r verb; do
 		'secret set') set -- "$@" -f "$work/shop.yaml" ;;
 		'registry login') set -- "$@" -u ada -f "$work/shop.yaml" ;;
 		logs) set -- shop ;;
+		cp) set -- shop/web:/etc "$work" ;;
+		scale) set -- shop/web=1 ;;
 		'machine label') set -- "$@" a=b ;;
 		migrate) set -- "$@" --to other ;;
 		logs) set -- shop ;;
@@ -205,6 +209,12 @@ ns policy typo
 ns rm typo
 ns rm typo --yes
 ps typo
+top typo
+ns manifest typo
+restart typo
+scale shop/typo=1
+exec shop/typo true
+port-forward typo/web 80
 logs typo
 logs shop/typo
 logs --deploy typo
