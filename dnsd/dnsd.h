@@ -133,6 +133,7 @@ struct dnsd {
 	client_fn forward_done; /* receives the answer to a forwarded query */
 	const struct attempt_ops *attempt_ops;
 	struct udp_port *ports[FORWARD_UPSTREAMS]; /* per upstream: port for new queries */
+	struct timer *reread_timer;		   /* NULL: the resolvers are configured */
 	struct timer *forward_timer;		   /* next step of a pending query */
 	struct cache *cache;
 	uint16_t random[3]; /* state of nrand48 */
@@ -209,6 +210,7 @@ void defer_free(struct dnsd *dnsd);
 
 /* --- resolvers.c: the caller frees *ret, also after a failure */
 
+#define REREAD_USEC 1000000ull /* interval between reads of RESOLV_CONF */
 #define RESOLV_CONF "/etc/resolv.conf"
 /* Parses the option `forward`. Returns 0, or a negative errno after logging the reason. */
 int resolvers_configured(const struct dnsd_config *config, struct address **ret, size_t *ret_count);

@@ -91,19 +91,11 @@ static void check(struct problem_list *list, void *userdata)
 	check_zone(served_zone(dnsd), list);
 }
 
-/* DHCP clients rewrite the list of resolvers. Without the probe, a recovered upstream would be
- * noticed only at the next client query. */
+/* Without the probe, a recovered upstream would be noticed only at the next client query. */
 static void poll_upstreams(void *userdata)
 {
 	struct dnsd *dnsd = userdata;
-	_cleanup_free_ struct address *addresses = NULL;
-	size_t count = 0;
 
-	if (!dnsd->config->forward && resolvers_reread(dnsd, &addresses, &count)) {
-		log_notice(RESOLV_CONF " has changed; forwarding to %zu resolver%s", count,
-			   count == 1 ? "" : "s");
-		upstream_set(dnsd, addresses, count);
-	}
 	if (upstreams_fail(dnsd->forward))
 		upstream_probe(dnsd);
 }

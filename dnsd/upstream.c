@@ -395,6 +395,21 @@ void upstream_set(struct dnsd *dnsd, const struct address *addresses, size_t cou
 		probe(dnsd, i);
 }
 
+/* DHCP clients rewrite the list of resolvers, also while dnsd waits for the bus. */
+static void on_reread(void *userdata)
+{
+	struct dnsd *dnsd = userdata;
+	_cleanup_free_ struct address *addresses = NULL;
+	size_t count = 0;
+
+	if (resolvers_reread(dnsd, &addresses, &count)) {
+		log_notice(RESOLV_CONF " has changed; forwarding to %zu resolver%s", count,
+			   count == 1 ? "" : "s");
+		upstream_set(dnsd, addresses, count);
+	}
+	timer_arm(dnsd->reread_timer, REREAD_USEC);
+}
+
 int upstream_start(struct dnsd *dnsd, client_fn done)
 {
 	static const struct attempt_ops ops = { .received = on_received, .failed = on_failed };
@@ -407,8 +422,11 @@ int upstream_start(struct dnsd *dnsd, client_fn done)
 	dnsd->forward_done = done;
 	dnsd->attempt_ops = &ops;
 	dnsd->forward_timer = timer_new(dnsd->loop, on_timer, dnsd);
-	if (!dnsd->config->forward)
+	if (!dnsd->config->forward) {
 		resolvers_reread(dnsd, &addresses, &count);
+		dnsd->reread_timer = timer_new(dnsd->loop, on_reread, dnsd);
+		timer_arm(dnsd->reread_timer, REREAD_USEC);
+	}
 	upstream_set(dnsd, addresses, count);
 	return 0;
 }
@@ -425,5 +443,6 @@ void upstream_free(struct dnsd *dnsd)
 		close_query(dnsd, TAILQ_FIRST(&forward->by_due));
 	forward_free(steal(dnsd->forward));
 	timer_free(steal(dnsd->forward_timer));
+	timer_free(steal(dnsd->reread_timer));
 	cache_free(steal(dnsd->cache));
 }
