@@ -122,6 +122,10 @@ static void on_engine_up(struct agentd *agentd)
 
 static void on_engine_down(struct agentd *agentd)
 {
+	struct client *client;
+
+	LIST_FOREACH (client, &agentd->attachments.clients, link)
+		client_wake(client);
 	commands_poll(agentd->commands);
 }
 

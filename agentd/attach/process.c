@@ -36,6 +36,7 @@ struct process {
 	int signal;		/* to be sent; 0: none */
 	uint32_t size;		/* that the terminal has */
 	bool has_output;
+	bool engine_lost;  /* the end of the output may then be only that of the connection */
 	bool drained;	   /* the output had ended when the last inspection began */
 	int64_t exit_code; /* -1: it has not exited */
 	char *not_started; /* the reason, or NULL */
@@ -226,6 +227,12 @@ static void poll_run(struct process *process)
 		r = pass_output(process);
 	if (r < 0) {
 		fail(process, NEXT_STATUS, "the engine has broken off its output");
+		return;
+	}
+	process->engine_lost |= !client->agentd->engine->up;
+	if (ended && process->engine_lost) {
+		fail(process, "check what the command has done before you repeat it",
+		     "the connection to the engine was lost, and the output may be incomplete");
 		return;
 	}
 	if (process->exit_code >= 0) {
