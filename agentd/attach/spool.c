@@ -9,6 +9,7 @@
 
 /* The free space is checked only beyond this size, so that a small file fits on a full disk. */
 #define UNCHECKED_BYTES (16 * 1024 * 1024)
+#define LOADED_NAME "Loaded image: "
 
 struct spool {
 	struct client *client;
@@ -148,17 +149,47 @@ static void on_found(const struct engine_answer *answer, const struct image_seen
 	client_finish(spool->client, 0, NULL);
 }
 
+static void on_named(const struct engine_answer *answer, void *userdata)
+{
+	struct spool *spool = userdata;
+
+	spool->request = NULL;
+	if (!engine_ok(answer))
+		fail(spool, FAILURE_ENGINE, "use the image's full name", answer->message);
+	else
+		spool->lookup = image_lookup(spool->client->agentd, spool->name, ENGINE_USEC,
+					     on_found, spool);
+}
+
+/* Podman saves `web:1` as `localhost/web:1`, which would leave the name to an older build. `loaded`
+ * points to the archive's name in a JSON string. */
+static void give_name(struct spool *spool, const char *loaded)
+{
+	_cleanup_free_ char *name = xstrndup(loaded, strcspn(loaded, "\\\","));
+	_cleanup_free_ char *from = http_escape(name, "/:@"), *repository = NULL, *version = NULL;
+	_cleanup_free_ char *repo = NULL, *tag = NULL, *path = NULL;
+
+	image_split(spool->name, &repository, &version);
+	repo = http_escape(repository, NULL);
+	tag = http_escape(version, NULL);
+	path = xasprintf("/images/%s/tag?repo=%s&tag=%s", from, repo, tag);
+	engine_ask(spool->client->agentd->engine, "POST", path, NULL, ENGINE_USEC, on_named, spool,
+		   &spool->request);
+}
+
 static void on_loaded(const struct engine_answer *answer, void *userdata)
 {
 	struct spool *spool = userdata;
 	_cleanup_free_ char *id = NULL, *error = copy_load_error(answer, &id);
+	const char *loaded = error ? NULL : strstr(answer->body, LOADED_NAME);
 
 	spool->request = NULL;
 	if (error)
 		fail(spool, FAILURE_ENGINE, NEXT_STATUS, error);
+	else if (loaded && !strchr(spool->name, '@') && !image_is_id(spool->name))
+		give_name(spool, loaded + strlen(LOADED_NAME));
 	else
-		spool->lookup = image_lookup(spool->client->agentd, spool->name, ENGINE_USEC,
-					     on_found, spool);
+		on_named(answer, spool);
 }
 
 static void poll_upload(void *work)

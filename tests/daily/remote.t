@@ -25,6 +25,15 @@ echo '{namespace: own, services: {web: {image: "localhost/own:1", pull: never, c
 ok 'it is deployed' ployzctl deploy -f "$work/own.yaml"
 is "$(ployzctl exec own/web -- busybox cat /etc/version)" built-here 'and runs'
 
+# This client has Podman's habit of completing a short name.
+mkdir "$work/short"
+cat >"$work/short/docker" <<END
+#!/bin/sh
+exec $(command -v docker) \$(echo "\$*" | sed 's,-- ,-- localhost/,')
+END
+chmod 755 "$work/short/docker"
+ok 'an image gets its name also if the archive has another' env PATH="$work/short:$PATH" ployzctl image push own:1
+
 head -c 30000000 /dev/urandom >"$work/random"
 is "$(ployzctl exec -i "$service" -- cat <"$work/random" | { sleep 40 && cksum; })" "$(cksum <"$work/random")" \
 	'a reader may stall for longer than a stream may be silent'
