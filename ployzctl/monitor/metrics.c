@@ -4,6 +4,7 @@
 #include <sys/mman.h>
 #include <sys/wait.h>
 
+#include "ployzctl/context.h"
 #include "ployzctl/monitor/monitor.h"
 
 #define STATUS_MAX_BYTES (1U << 30)
@@ -123,6 +124,21 @@ static int collect(struct ployzctl *ctl, char **ret)
 	return code;
 }
 
+/* Each scrape finds its cluster anew, and must not follow a later `context use`. */
+static int keep_context(struct global_options *options)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (options->context || options->dir || options->bus || *(getenv("PLOYZ_CONTEXT") ?: "") ||
+	    *(getenv("PLOYZ_DIR") ?: ""))
+		return 0;
+	if (context_current(&options->context, &failure) < 0)
+		return session_report(&failure);
+	if (!options->context && !context_exists(CONTEXT_DEFAULT))
+		options->context = xstrdup(CONTEXT_DEFAULT);
+	return 0;
+}
+
 int verb_metrics(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
@@ -139,7 +155,7 @@ int verb_metrics(struct ployzctl *ctl, int argc, char **argv)
 			FAILURE_INVALID, "run `ployzctl top --json` or `ployzctl status --json`",
 			"cannot print metrics as JSON: they have Prometheus's format");
 	if (options.listen)
-		return exporter_run(ctl, options.listen, collect);
+		return keep_context(&ctl->options) ?: exporter_run(ctl, options.listen, collect);
 	code = collect(ctl, &text);
 	if (text)
 		terminal_raw(stdout, text, strlen(text));
