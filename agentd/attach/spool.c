@@ -313,6 +313,10 @@ void spool_serve_file(struct bus_call *call, void *request, void *userdata)
 
 	if (!spool)
 		return;
+	/* Podman follows a link without a slash after it. */
+	if (agentd->engine->podman && strlen(spool->name) > 1 &&
+	    spool->name[strlen(spool->name) - 1] == '/')
+		spool->name[strlen(spool->name) - 1] = '\0';
 	if (is_in_memory(control->service, spool->name))
 		fail(spool, FAILURE_REFUSED, "use `ployzctl exec -i` with cat, tee or tar",
 		     "the engine cannot reach a file system in memory");

@@ -2,6 +2,7 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <signal.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 
 #include "ployzctl/daily/daily.h"
@@ -25,7 +26,8 @@ static void copying_clear(struct copying *copying)
 
 	tool_clear(&copying->tar);
 	r = copying->stage ? merge_discard(AT_FDCWD, copying->stage) : 0;
-	if (r < 0)
+	/* A copy of `/` may have moved the stage itself. */
+	if (r < 0 && r != -ENOENT)
 		session_refuse(FAILURE_FAILED, "remove it yourself", "cannot remove %s: %s",
 			       copying->stage, strerror(-r));
 	closep(&copying->stream);
@@ -94,19 +96,50 @@ static char *rename_option(const char *name)
 	return strbuf_steal(&option);
 }
 
+/* Writes the names for tar. With `.` among them, Podman would give the destination the owner and
+ * the mode of the source. Returns 0 or a negative errno. */
+static int list_entries(int fd, const char *directory)
+{
+	_cleanup_(closedirp) DIR *entries = opendir(directory);
+	const struct dirent *entry;
+	int r = entries ? 0 : -errno;
+
+	for (errno = 0; entries && r == 0 && (entry = readdir(entries)); errno = 0)
+		if (!streq(entry->d_name, ".") && !streq(entry->d_name, ".."))
+			r = fd_write(fd, entry->d_name, strlen(entry->d_name) + 1);
+	return r ?: -errno;
+}
+
+/* Writes the one name for tar, which follows a link in `NAME/.` but not in `NAME/`. */
+static int list_top(int fd, const char *path)
+{
+	_cleanup_free_ char *base = part_of(basename, path);
+	_cleanup_free_ char *name =
+		means_entries(path) ? xstrdup(".")
+				    : xasprintf("%s%s", base, demands_directory(path) ? "/." : "");
+
+	return fd_write(fd, name, strlen(name) + 1);
+}
+
 static int pack(struct copying *copying, bool into_directory)
 {
 	const bool entries = means_entries(copying->local);
 	_cleanup_free_ char *parent =
 		entries ? xstrdup(copying->local) : part_of(dirname, copying->local);
-	_cleanup_free_ char *name = entries ? xstrdup(".") : part_of(basename, copying->local);
 	_cleanup_free_ char *wanted = part_of(basename, copying->request.path);
 	_cleanup_free_ char *option =
 		into_directory ? xstrdup("--recursion") : rename_option(wanted);
+	_cleanup_close_ int list = memfd_create("names", 0);
+	int r = list < 0 ? -errno : 0;
+	_cleanup_free_ char *names = xasprintf("--files-from=/proc/self/fd/%d", list);
 	const char *const argv[] = { "tar",	  "--create",	  "--file=-", "--owner=0",
 				     "--group=0", "--no-unquote", option,     "--directory",
-				     parent,	  "--",		  name,	      NULL };
+				     parent,	  "--null",	  names,      NULL };
 
+	if (r == 0)
+		r = (entries && into_directory ? list_entries : list_top)(list, copying->local);
+	if (r < 0)
+		return fail_path(copying, "read", copying->local, -r);
 	return tool_start(&copying->tar, argv, STDOUT_FILENO, &copying->failure);
 }
 
@@ -188,6 +221,12 @@ static int download(struct copying *copying)
 		return failure_set(&copying->failure, FAILURE_INVALID, "name a file or a directory",
 				   "cannot write %s: it is a link or a special file",
 				   copying->local);
+	/* Docker follows a link only if a slash comes after it. */
+	if (demands_directory(copying->remote) && !streq(copying->request.path, "/")) {
+		_cleanup_free_ char *path = copying->request.path;
+
+		copying->request.path = xasprintf("%s/", path);
+	}
 	copying->stream = replica_open(copying->ctl, &copying->replica, SUBJECT_AGENT_DOWNLOAD,
 				       &copying->request.target, NULL, &copying->failure);
 	if (copying->stream < 0)

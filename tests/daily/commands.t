@@ -62,6 +62,13 @@ copies() {
 	ployzctl exec "$service" -- sh -c 'mkdir -p /tmp/evil/link && echo x >/tmp/evil/link/escaped'
 	run ployzctl cp "$service:/tmp/evil/." "$tree/back"
 	is "$code|$(ls "$tree/outside")" '6|' 'a link from an earlier copy is not followed'
+	ployzctl exec "$service" -- sh -c 'mkdir -m 700 /tmp/own && chown 12 /tmp/own && ln -s own /tmp/current'
+	ployzctl cp "$tree/from/sub/." "$service:/tmp/own"
+	is "$(ployzctl exec "$service" -- busybox stat -c '%u %a' /tmp/own)" '12 700' 'DIR/. leaves the owner and mode of the destination'
+	ln -s from "$tree/current"
+	ployzctl cp "$tree/current/" "$service:/tmp/own/up"
+	ployzctl cp "$service:/tmp/current/" "$tree/down"
+	ok 'LINK/ means the directory, in both directions' diff -r --no-dereference "$tree/from" "$tree/down/up"
 	run ployzctl cp "$service:/nosuch" "$tree/outside"
 	like "$code|$(ls -A "$tree/outside")|$err" '^1\|\|.*/nosuch does not exist' 'a missing source leaves nothing'
 	run ployzctl cp "$work/random" "$service:/nosuch/"
