@@ -89,7 +89,7 @@ static int explain(struct tunnel *tunnel, int error, struct failure *failure)
 	int status = ssh_stop(&tunnel->ssh);
 	_cleanup_free_ char *errors = ssh_errors(&tunnel->ssh);
 	_cleanup_free_ char *hint =
-		xasprintf("check that `ssh %s ployzctl version` works", tunnel->host);
+		xasprintf("check that `ssh %s ployzctl version` logs in", tunnel->host);
 	const char *own = strstr(errors, ERROR_PREFIX);
 
 	if (status == SHELL_NOT_FOUND)

@@ -59,7 +59,7 @@ const struct verb verbs[] = {
 	{ "ns history", "NS", "List the revisions of a namespace", verb_ns_history, 0,
 	  VERBS_DEPLOYS, "shop" },
 	{ "ns manifest", "NS [REVISION]", "Print the manifest of a revision", verb_ns_manifest, 0,
-	  VERBS_DEPLOYS, "shop >shop.yaml" },
+	  VERBS_DEPLOYS, "shop >committed.yaml" },
 	{ "ns policy", "NS [KEY=VALUE]... [--why TEXT]",
 	  "Show or set what a namespace may use: instances, memory, cpus, log, secrets, ports",
 	  verb_ns_policy, 0, VERBS_DEPLOYS, "shop instances=20 memory=4G" },

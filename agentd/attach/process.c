@@ -11,8 +11,6 @@
 #define REST_BYTES (4 * 1024 * 1024)
 /* The engines end the stream at a sequence of keys, which cannot be turned off. */
 #define DETACH_KEYS "ctrl-^,ctrl-_,ctrl-^,ctrl-],ctrl-_,ctrl-^,ctrl-],ctrl-],ctrl-_,ctrl-^"
-/* Docker writes the reason why a command has not started to its standard output. */
-#define NOT_STARTED "OCI runtime exec failed: "
 #define EXIT_NOT_EXECUTABLE 126
 #define EXIT_NOT_FOUND 127
 
@@ -72,7 +70,7 @@ static void finish(const struct process *process)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const char *why = process->not_started;
 	const bool missing = why && strstr(why, "exec") && !strstr(why, "chdir") &&
-			     (strstr(why, "not found") || strstr(why, "no such file"));
+			     (strstr(why, "not found") || strcasestr(why, "no such file"));
 
 	if (!why) {
 		client_finish(process->client, process->exit_code, NULL);
@@ -144,16 +142,38 @@ static bool has_room(const struct process *process)
 	return queued < REST_BYTES && may_have_exited(process);
 }
 
-/* Holds back what looks like Docker's refusal until an inspection shows whether it is one. */
+/* The engines and Docker's init write the reason why a command has not started to its output. */
+static bool is_refusal(const struct process *process, const char *text)
+{
+	if (process->spawns)
+		return str_starts(text, "[FATAL tini");
+	return !process->pid && (str_starts(text, "OCI runtime exec failed: ") ||
+				 str_starts(text, "unable to find ") ||
+				 (str_starts(text, "Error: ") && strstr(text, "OCI runtime")));
+}
+
+/* Docker's init writes its line in several pieces. */
+static char *refusal_text(struct process *process)
+{
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	struct queue *from = &process->hijack.received;
+	struct frame frame;
+
+	for (; frame_peek(from, &frame) > 0; frame_drop(from, &frame))
+		strbuf_add(&text, frame.data, frame.size);
+	strbuf_puts(&text, queue_data(from));
+	return str_valid(text.text, MIN2(strcspn(text.text, "\r\n"), REASON_MAX));
+}
+
+/* Holds back what looks like a refusal until the exit code shows whether it is one. */
 static bool is_held(struct process *process, const struct frame *frame)
 {
-	if (process->has_output || process->pid || process->spawns ||
-	    process->client->agentd->engine->podman || frame->size > QUEUE_READ_BYTES ||
-	    !(str_starts(frame->data, NOT_STARTED) || str_starts(frame->data, "unable to find ")))
+	if (process->has_output || queue_size(&process->hijack.received) > QUEUE_READ_BYTES ||
+	    !is_refusal(process, frame->data))
 		return false;
-	if (process->exit_code >= 0)
-		process->not_started = str_valid(frame->data, MIN2(frame->size, REASON_MAX));
-	return true;
+	if (process->exit_code >= EXIT_NOT_EXECUTABLE)
+		process->not_started = refusal_text(process);
+	return process->exit_code < 0 || process->not_started;
 }
 
 /* The output of a terminal has no frames. */

@@ -11,7 +11,6 @@
 #define MINUTE (60 * SECOND)
 #define HOUR (60 * MINUTE)
 #define DAY (24 * HOUR)
-#define REPLICAS_MAX 1000
 
 const char *const protocol_names[] = { "tcp", "udp", NULL };
 const char *const update_order_names[] = { "default", "start-first", "stop-first", NULL };

@@ -16,6 +16,7 @@
 #define MANIFEST_MAX_SECRETS 64 /* distinct secrets per manifest */
 /* Uptime required by the default probe of a service without a TCP port. */
 #define READY_RUNNING_USEC (2 * 1000000ull)
+#define REPLICAS_MAX 1000
 #define REPLICAS_GLOBAL (-1) /* one slot on every eligible machine */
 
 enum protocol { PROTOCOL_TCP, PROTOCOL_UDP };

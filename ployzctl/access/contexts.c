@@ -46,7 +46,7 @@ static int check_add(const char *name, const struct context_options *options,
 			"cannot add the context: '%s' is not a valid name", invalid);
 	if (streq(name, CONTEXT_DEFAULT) || context_exists(name))
 		return failure_set(failure, FAILURE_INVALID,
-				   "choose a name that `ployzctl context ls` does not list",
+				   "choose another name, or remove it with `ployzctl context rm`",
 				   "cannot add context %s: it exists", name);
 	if (options->from && (options->operator_ || options->namespaces))
 		return failure_set(failure, FAILURE_INVALID, "omit --operator and --namespaces",

@@ -262,6 +262,16 @@ static int take_paths(struct copying *copying, const char *local, const char *re
 	return replica_parse(service, &copying->replica, &copying->failure);
 }
 
+static void name_slot(const struct replica *replica)
+{
+	const struct head_service *service = head_service(replica->head, replica->service);
+
+	if (replica->slot < 0 && service->n_slots > 1)
+		terminal_line(stderr, "used only %s/%s/%lld, one of %zu replicas", replica->ns,
+			      replica->service, (long long)service->slots[replica->chosen].slot,
+			      service->n_slots);
+}
+
 int verb_cp(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
@@ -277,5 +287,7 @@ int verb_cp(struct ployzctl *ctl, int argc, char **argv)
 	unsetenv("TAR_OPTIONS");
 	channel_prepare();
 	r = session_open(ctl) ?: (downloads ? download : upload)(&copying);
+	if (r == 0)
+		name_slot(&copying.replica);
 	return r < 0 ? await_report(ctl, &copying.failure) : r;
 }

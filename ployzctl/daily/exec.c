@@ -21,35 +21,36 @@ static const struct short_option shorts[] = {
 	{ 'u', "user" },	{ 'w', "workdir" }, { 0, NULL },
 };
 
-/* Returns the arguments with `-it` as two options. */
-static char **unbundle(char *const *argv)
+/* Returns the arguments with `-it` as two options, and with `--` before the command, so that none
+ * of its options passes for one of ployzctl. */
+static char **separate(char *const *argv)
 {
+	const struct verb_syntax syntax = { .rows = rows, .shorts = shorts };
+	size_t words = 0; /* the verb, the service and the program */
 	char **line = NULL;
-	bool own = true;
 
-	for (; *argv; argv++) {
-		const bool both = own && (streq(*argv, "-it") || streq(*argv, "-ti"));
+	for (; *argv && !streq(*argv, "--"); argv++) {
+		const bool both = streq(*argv, "-it") || streq(*argv, "-ti");
+		const char *value = NULL;
+		const struct config_row *row = arguments_option(&syntax, *argv, &value);
 
-		own &= !streq(*argv, "--");
+		if (**argv != '-' && ++words == 3) {
+			strv_push(&line, xstrdup("--"));
+			break;
+		}
 		strv_push(&line, xstrdup(both ? "-i" : *argv));
 		if (both)
 			strv_push(&line, xstrdup("-t"));
+		else if (row && row->type != CONFIG_BOOL && !value && argv[1])
+			strv_push(&line, xstrdup(*++argv));
 	}
+	for (; *argv; argv++)
+		strv_push(&line, xstrdup(*argv));
 	return line;
 }
 
-/* Without `--`, an option of the command could pass for one of ployzctl. */
 static int check(char *const *line, const struct attach_command *command, struct failure *failure)
 {
-	const size_t count = strv_count(command->command);
-	char *const *tail = line + strv_count(line) - count;
-
-	for (size_t i = 0; i < count; i++)
-		if (!streq(tail[i], command->command[i]))
-			return failure_set(
-				failure, FAILURE_INVALID, "put `--` before the command",
-				"cannot run `%s`: its options are mixed with those of ployzctl",
-				command->command[0]);
 	for (char *const *word = line; *word; word++) {
 		_cleanup_free_ char *valid = str_valid(*word, strlen(*word));
 
@@ -94,7 +95,7 @@ static int attach(struct ployzctl *ctl, struct replica *replica, struct attach_c
 int verb_exec(struct ployzctl *ctl, _unused_ int argc, char **argv)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(strv_freep) char **line = unbundle(argv), **words = NULL;
+	_cleanup_(strv_freep) char **line = separate(argv), **words = NULL;
 	_cleanup_(replica_clear) struct replica replica = { 0 };
 	struct attach_command command = { 0 };
 	CLEANUP_OPTIONS(rows, &command);

@@ -169,7 +169,8 @@ static void copy_all(struct push *push)
 	if (push->left)
 		return;
 	if (!push->ctl->options.json)
-		terminal_line(stdout, "machine %s: already has the image", push->from);
+		terminal_line(stdout, "machine %s: %s the image", push->from,
+			      push->ctl->tunnel ? "has" : "already has");
 	session_end(push->ctl, EXIT_DONE);
 }
 

@@ -6,6 +6,14 @@ struct printing {
 	const char *ns;
 };
 
+static bool has_secrets(const struct manifest *manifest)
+{
+	for (size_t i = 0; i < manifest->n_services; i++)
+		if (service_any_secret(&manifest->services[i], NULL))
+			return true;
+	return false;
+}
+
 static int print(const struct printing *printing, const struct revision *revision)
 {
 	_cleanup_free_ char *hint = xasprintf("run `ployzctl ns history %s`", printing->ns),
@@ -23,6 +31,9 @@ static int print(const struct printing *printing, const struct revision *revisio
 		session_json_value(steal(json));
 		return EXIT_DONE;
 	}
+	if (has_secrets(revision->content->manifest))
+		puts("# A secret with a `version` keeps that value; remove the key to get the "
+		     "latest.");
 	text = document_yaml(json);
 	terminal_raw(stdout, text, strlen(text));
 	return EXIT_DONE;

@@ -132,11 +132,11 @@ static int scale(struct redeploy *redeploy, struct service *service, const char 
 	int64_t replicas;
 
 	if (!strchr(word, '/') || *suffix != '=' ||
-	    int_parse(suffix + 1, 0, MANIFEST_MAX_SLOTS, &replicas) < 0)
+	    int_parse(suffix + 1, 0, REPLICAS_MAX, &replicas) < 0)
 		return session_refuse(
 			FAILURE_INVALID, "write NS/SERVICE=N, such as shop/web=3",
 			"cannot scale '%s': it needs a service and a number from 0 to %d", word,
-			MANIFEST_MAX_SLOTS);
+			REPLICAS_MAX);
 	if (!service)
 		return assignment_arguments(redeploy->words);
 	if (service->replicas == REPLICAS_GLOBAL)

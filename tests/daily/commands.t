@@ -16,7 +16,7 @@ streams() { # streams VERB
 	is "$(yes | ployzctl "$1" -i "$service" -- sh -c 'read -r a; sleep 1; exit 3' 2>/dev/null; echo $?)" 3 "$1: input may stay unread"
 	run ployzctl "$1" "$service" -- nosuch
 	is "$code|$out" '127|' "$1: a missing command" || diag "$err"
-	like "$err" 'nosuch' 'is named'
+	like "$err" 'nosuch.*: no such command; ' 'is named'
 	start "$work/trap.log" ployzctl "$1" "$service" -- sh -c 'trap "exit 9" TERM; echo waiting; while :; do sleep 1; done'
 	within 60 grep -q waiting "$work/trap.log"
 	kill -TERM "$started"
@@ -110,7 +110,7 @@ refuses '^125 .*no such service; run' exec shop/none -- true
 refuses '^125 .*no such slot; run' exec shop/docker/4 -- true
 refuses '^125 .*namespace none' run none/web -- true
 refuses '^125 .*leave out -t' exec -it shop/docker -- sh
-refuses '^125 .*put `--` before' exec shop/docker rm -i x
+is "$(ployzctl exec -u 12 shop/docker echo -h -it --json)" '-h -it --json' 'without `--`, the command keeps its options'
 refuses '^2 .*exactly one' cp a b
 refuses '^1 .*no TCP port of that name' port-forward shop/docker sql
 

@@ -71,6 +71,7 @@ while IFS='|' read -r words expected; do
 done <<'END'
 scale site/edge=2|^6 .*is global
 scale site/web=-1|^2 .*a number from 0
+scale site/web=1500|^2 .*from 0 to 1000
 scale site=2|^2 .*needs a service
 scale site/web=1 site/web=2|^2 .*given twice
 scale site/web=1 shop/docker=1|^2 .*a deploy changes one
