@@ -15,7 +15,7 @@ static void restart_slot(struct placing *placing, const struct slot *slot)
 	if (!plan_has(placing, slot->slot))
 		plan_refuse(planning, NULL,
 			    lost ? "run `ployzctl doctor`"
-				 : "remove that obstacle, or move the slot with `ployzctl migrate`",
+				 : "remove that obstacle, or move the slot to another machine",
 			    "slot %lld of service %s cannot start on machine %s: %s",
 			    (long long)slot->slot, placing->service->name, slot->machine,
 			    why ?: "the old and the new instance do not fit there together");

@@ -473,7 +473,7 @@ int session_connect(struct ployzctl *ctl)
 	r = bus_open(ctl->loop, &options, &ctl->bus, &failure);
 	if (r == -EACCES && ctl->tunnel && ctl->context.logins)
 		return session_refuse(
-			FAILURE_UNREACHABLE, "get a new file from `ployzctl operator add`",
+			FAILURE_UNREACHABLE, "get a new file from `ployzctl operator add NAME`",
 			"cannot sign in to the bus of %s: the context's password is wrong",
 			ctl->tunnel->host);
 	if (r < 0)

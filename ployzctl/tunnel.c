@@ -167,8 +167,7 @@ static struct tunnel *ask_host(const struct context *context, const char *host,
 		return steal(tunnel);
 	failure_set(failure, FAILURE_UNREACHABLE,
 		    "add the account to group ployz there, or pass a file from `ployzctl operator "
-		    "add` to "
-		    "`ployzctl context add --from`",
+		    "add NAME` to `ployzctl context add NAME ssh://USER@HOST --from FILE`",
 		    "cannot use %s: neither the account nor the context has the password of that "
 		    "machine's bus",
 		    host);

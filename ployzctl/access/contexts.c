@@ -45,9 +45,10 @@ static int check_add(const char *name, const struct context_options *options,
 			"use 1 to 63 characters from a-z, 0-9 and '-', starting with a letter",
 			"cannot add the context: '%s' is not a valid name", invalid);
 	if (streq(name, CONTEXT_DEFAULT) || context_exists(name))
-		return failure_set(failure, FAILURE_INVALID,
-				   "choose another name, or remove it with `ployzctl context rm`",
-				   "cannot add context %s: it exists", name);
+		return failure_set(
+			failure, FAILURE_INVALID,
+			"choose another name, or remove it with `ployzctl context rm NAME`",
+			"cannot add context %s: it exists", name);
 	if (options->from && (options->operator_ || options->namespaces))
 		return failure_set(failure, FAILURE_INVALID, "omit --operator and --namespaces",
 				   "cannot add context %s: --from names an operator that exists",
@@ -71,7 +72,7 @@ static int take_operator(const char *path, struct context *context, struct failu
 	/* A syntax error would quote the line, which may hold the key, in the log of a CI job. */
 	if (r < 0 || !key || !from.operator_ || !name_valid(from.operator_))
 		return failure_set(failure, FAILURE_INVALID,
-				   "pass a file that `ployzctl operator add` has written",
+				   "pass a file that `ployzctl operator add NAME` has written",
 				   "cannot read an operator from %s: %s", path,
 				   r == -EINVAL ? "a line does not have the form `key = value`"
 				   : r < 0	? strerror(-r)
@@ -103,7 +104,7 @@ static int verify_and_save(struct ployzctl *ctl, const char *name)
 	record = keyring_operator(&keyring, saved.operator_);
 	if (!record || !streq(record->key, key))
 		return session_refuse(
-			FAILURE_REFUSED, "get a new file from `ployzctl operator add`",
+			FAILURE_REFUSED, "get a new file from `ployzctl operator add NAME`",
 			"cannot add context %s: the cluster has no operator %s with this key", name,
 			saved.operator_);
 	return context_save(name, &saved, &failure) < 0 ? session_report(&failure) : 0;

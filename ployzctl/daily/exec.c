@@ -7,7 +7,7 @@ static const struct config_row rows[] = {
 	{ "interactive", CONFIG_BOOL, offsetof(struct attach_command, input), NULL, NULL,
 	  "pass standard input to the command (-i)", 0, 0 },
 	{ "tty", CONFIG_BOOL, offsetof(struct attach_command, terminal), NULL, NULL,
-	  "give the command a terminal (-t)", 0, 0 },
+	  "give the command a terminal (-t); -it sets both", 0, 0 },
 	{ "env", CONFIG_STRV, offsetof(struct attach_command, env), NULL, "KEY=VALUE",
 	  "set a variable (-e); may be repeated", 0, 0 },
 	{ "user", CONFIG_STRING, offsetof(struct attach_command, user), NULL, "USER",

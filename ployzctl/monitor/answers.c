@@ -121,6 +121,6 @@ int answers_scope(struct ployzctl *ctl, bool mirror, struct usage_request *ret)
 		return 0;
 	}
 	return session_refuse(
-		FAILURE_REFUSED, "use --context with the file from `ployzctl operator add`",
+		FAILURE_REFUSED, "use --context with the file from `ployzctl operator add NAME`",
 		"cannot read the cluster's usage: the context names no current operator");
 }

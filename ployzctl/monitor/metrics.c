@@ -124,7 +124,7 @@ static int collect(struct ployzctl *ctl, char **ret)
 	return code;
 }
 
-/* Each scrape finds its cluster anew, and must not follow a later `context use`. */
+/* Each scrape finds its cluster again, and must not follow a later `context use`. */
 static int keep_context(struct global_options *options)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;

@@ -65,7 +65,8 @@ static int enrol(struct ployzctl *ctl, json_t *wanted)
 		return code;
 	if (json_unpack(wanted, "{s:s, s:s, s?s}", "name", &record.name, "key", &record.key,
 			"namespaces", &list) < 0)
-		return session_refuse(FAILURE_INVALID, "use `ployzctl context add`",
+		return session_refuse(FAILURE_INVALID,
+				      "use `ployzctl context add NAME ssh://USER@HOST`",
 				      "cannot add an operator: the request is incomplete");
 	if (custody_read(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
@@ -171,8 +172,9 @@ int verb_context_serve(struct ployzctl *ctl, int argc, char **argv)
 		strbuf_add(&line, &c, 1);
 	request = json_bounded(line.text ?: "", line.size, 0, NULL);
 	if (!json_is_object(request))
-		return session_refuse(FAILURE_INVALID,
-				      "run `ployzctl context add` on the workstation",
-				      "cannot serve a workstation: standard input has no request");
+		return session_refuse(
+			FAILURE_INVALID,
+			"run `ployzctl context add NAME ssh://USER@HOST` on the workstation",
+			"cannot serve a workstation: standard input has no request");
 	return serve(ctl, request);
 }

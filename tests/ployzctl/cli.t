@@ -49,7 +49,7 @@ example() {
 }
 
 export PLOYZ_DIR="$cluster_dir"
-ployzctl help | sed -n 's/^  \([a-z]\{2,\}\( [a-z][a-z-]\{1,\}\)\{0,1\}\) .*/\1/p' >"$work/verbs"
+ployzctl help | sed -n 's/^  \([a-z][a-z-]\{1,\}\( [a-z][a-z-]\{1,\}\)\{0,1\}\) .*/\1/p' >"$work/verbs"
 [ "$(wc -l <"$work/verbs")" -gt 60 ] || bail 'the verbs cannot be read from the help'
 
 # --- help at every level

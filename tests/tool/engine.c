@@ -693,6 +693,15 @@ static void image(struct connection *c, const char *path)
 		    json_pack("{s:s+}", "Id", "sha256:", is_image_id(digits) ? digits : hash));
 }
 
+/* Every image exists, so the list has one example. */
+static void list_images(struct connection *c)
+{
+	static const char name[] = "example:1";
+	_cleanup_free_ char *hash = hash_hex(name, strlen(name));
+
+	answer_json(c, 200, json_pack("[{s:s+, s:[s]}]", "Id", "sha256:", hash, "RepoTags", name));
+}
+
 static void serve(struct connection *c, const struct request *request)
 {
 	const char *path = request->path;
@@ -726,6 +735,8 @@ static void serve(struct connection *c, const struct request *request)
 		list_volumes(c);
 	else if (str_starts(path, "/volumes/"))
 		volumes(c, request, path + strlen("/volumes/"));
+	else if (streq(path, "/images/json"))
+		list_images(c);
 	else if (str_starts(path, "/images/"))
 		image(c, path);
 	else

@@ -50,7 +50,7 @@ sub check_make {
 
 sub commands {
 	my ($file, $text) = @_;
-	my @verbs = ('help', 'schema', help() =~ /^  ([a-z]{2,}(?: [a-z][a-z-]+)?) /mg);
+	my @verbs = ('help', 'schema', 'context serve', help() =~ /^  ([a-z][a-z-]+(?: [a-z][a-z-]+)?) /mg);
 	my @code = code $text;
 	return (map { check_ployzctl \@verbs, $_ } map { /\bployzctl ([a-z][^|;)]*)/g } @code),
 		(map { check_make $_ } map { /^make ([a-z][\w-]*)/ } @code);

@@ -78,7 +78,7 @@ same "$(items ployz.8 CONFIGURATION | awk -F "$tab" '$1 == "" {print $3}')" "$re
 
 # --- ployzctl's verbs: the arguments of each, its own options and no others
 
-verbs=$(ployzctl help | sed -n 's/^  \([a-z]\{2,\}\( [a-z][a-z-]\{1,\}\)\{0,1\}\) .*/\1/p')
+verbs=$(ployzctl help | sed -n 's/^  \([a-z][a-z-]\{1,\}\( [a-z][a-z-]\{1,\}\)\{0,1\}\) .*/\1/p')
 verbs="$verbs
 schema"
 usages=$(printf '%s\n' "$verbs" | while read -r verb; do
@@ -205,7 +205,7 @@ lib/none.c does not exist' 'each kind of mistake in a guide is found'
 same "$(grep '^|' README.md | grep -oE '\((docs|man)/[^)#]*' | tr -d '(')" "$(ls docs/*.md man/*.[1-9])" \
 	'the tables of README.md list every guide and page'
 same "$(items ployz.8 DESCRIPTION | awk -F "$tab" '$1 == "Guides" {print "docs/" $3}')" "$(ls docs/*.md)" 'ployz(8) lists every guide'
-ok 'make install' make -s -o all install BUILD="$BUILD" DESTDIR="$work/root" PREFIX=/usr
+ok 'make install' make -s -o all -o "$BUILD/bin/ployzctl" install BUILD="$BUILD" DESTDIR="$work/root" PREFIX=/usr
 is "$(grep -oh '/usr/share/doc/ployz/[a-z/.-]*[a-z]' man/*.[1-9] docs/*.md | sort -u | while read -r path; do
 	[ -e "$work/root$path" ] || echo "$path"
 done)" '' 'it installs the documents that the pages name'

@@ -31,7 +31,7 @@ sub options {
 
 my $overview = help();
 my %global = options $overview;
-my @verbs = sort { length $b <=> length $a } 'schema', $overview =~ /^  ([a-z]{2,}(?: [a-z][a-z-]+)?) /mg;
+my @verbs = sort { length $b <=> length $a } 'schema', $overview =~ /^  ([a-z][a-z-]+(?: [a-z][a-z-]+)?) /mg;
 my %usages;
 
 # Returns the options of a verb, those that it requires, and the least and the greatest number of its arguments.

@@ -38,7 +38,7 @@ is "$(grep -l -d skip '^.Install' ./*/ployz[-.]* ./*/units/ployz[-.]*)" ./meshd/
 
 for prefix in /usr /usr/local; do
 	root=$work/root${prefix##*/}
-	ok "make install PREFIX=$prefix" make -s -o all install BUILD="$BUILD" DESTDIR="$root" PREFIX=$prefix
+	ok "make install PREFIX=$prefix" make -s -o all -o "$BUILD/bin/ployzctl" install BUILD="$BUILD" DESTDIR="$root" PREFIX=$prefix
 	is "$(sed -n 's,^Exec[A-Za-z]*=\([^ ]*/ployz/[^ ]*\).*,\1,p' "$root$prefix"/lib/systemd/system/* | sort -u)" \
 		"$(find "$root" -path '*/lib/ployz/*' -printf '/%P\n' | sort)" 'the units run the programs that it installs'
 done
