@@ -162,7 +162,7 @@ struct client *client_new(struct agentd *agentd, struct bus_call *call, const ch
 	LIST_FOREACH (client, &agentd->attachments.clients, link)
 		others += streq(client->ns, ns);
 	if (others >= CLIENTS_MAX) {
-		bus_call_failf(call, FAILURE_REFUSED, "end another `ployzctl exec`, `run` or `cp`",
+		bus_call_failf(call, FAILURE_REFUSED, "end another `exec`, `run` or `cp`",
 			       "cannot open a stream on machine %s: the namespace already has %d",
 			       agentd->config->daemon.machine, CLIENTS_MAX);
 		ops->release(work);

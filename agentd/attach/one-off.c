@@ -36,7 +36,7 @@ static void drop_volumes(struct client *client, struct service *service, bool te
 			service->mounts[kept++] = *mount;
 			continue;
 		}
-		note = xasprintf("ployzctl: volume %s is not mounted; use `ployzctl exec` for its "
+		note = xasprintf("ployzctl: volume %s is not mounted; use `exec` for its "
 				 "data%s\n",
 				 mount->volume, terminal ? "\r" : "");
 		frame_add(&client->output, FRAME_STDERR, note, strlen(note));

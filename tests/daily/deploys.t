@@ -67,7 +67,7 @@ like "$history" 'scale .*site/web=3' 'and the scaling'
 while IFS='|' read -r words expected; do
 	# shellcheck disable=SC2086 # several words
 	run ployzctl $words
-	like "$code $err" "$expected" "refused: $words"
+	like "$code $(echo "$err" | tail -n 1)" "$expected" "refused: $words"
 done <<'END'
 scale site/edge=2|^6 .*is global
 scale site/web=-1|^2 .*a number from 0
