@@ -62,7 +62,7 @@ static int read_status(const struct ployzctl *ctl, json_t **ret)
 	*ret = r < 0 ? NULL : json_loads(text, JSON_ALLOW_NUL, NULL);
 	if (*ret)
 		return 0;
-	if (code > 0 && r >= 0 && !*text)
+	if (code > 0 && streq(text, ""))
 		return code;
 	return session_refuse(FAILURE_FAILED, NEXT_STATUS, "cannot read the cluster's status: %s",
 			      strerror(r < 0 ? -r : EBADMSG));

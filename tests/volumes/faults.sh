@@ -49,10 +49,11 @@ cancel() {
 }
 
 # stall_streams MACHINE: it drops the packets of each incoming stream after its first part, until release_streams
-# MACHINE. Unlike --rate, this also holds a final pass.
+# MACHINE. Unlike --rate, this also holds a final pass. The source port excludes the bus: conntrack takes the server for
+# the origin of a connection that it first sees in the middle.
 stall_streams() {
 	inside "$1" nft "add table inet stall; add chain inet stall in { type filter hook input priority 0; };
-		add rule inet stall in ct direction original tcp dport >= 32768 ct original bytes > $((STALL_KB * 1024)) drop" ||
+		add rule inet stall in ct direction original tcp sport >= 32768 tcp dport >= 32768 ct original bytes > $((STALL_KB * 1024)) drop" ||
 		bail "cannot add a packet filter on $1"
 }
 
