@@ -14,7 +14,7 @@ remote() {
 # restores NAME FILE: loads the dump into a new database, and compares its rows with the original.
 restores() {
 	{
-		remote exec feeds/db -- createdb "$1" &&
+		remote exec feeds/db -- psql -c "CREATE DATABASE \"$1\"" &&
 			remote exec -i feeds/db -- pg_restore --exit-on-error --dbname "$1" <"$2"
 	} >"$work/out" 2>&1 || diag "$(cat "$work/out")"
 	restores_query='SELECT note FROM notes UNION ALL SELECT title FROM categories ORDER BY 1'
