@@ -12,21 +12,21 @@
 	"([[:alnum:]_][[:alnum:]_.-]*|\\[[[:xdigit:]:.]+])(:([0-9]+))?$"
 #define PORT_GROUP 4
 
-#define ROW(key, type, member) \
-	{ key, type, offsetof(struct context, member), NULL, NULL, NULL, 0, 0 }
 const struct config_row context_rows[] = {
-	ROW("ssh", CONFIG_STRV, hosts),
-	ROW("ssh-option", CONFIG_STRV, ssh_options),
-	ROW("login", CONFIG_STRV, logins),
-	ROW("network", CONFIG_STRING, network),
-	ROW("bus", CONFIG_STRING, bus),
-	ROW("machine", CONFIG_STRING, machine),
-	ROW("user", CONFIG_STRING, user),
-	ROW("password", CONFIG_STRING, password),
-	ROW("logs", CONFIG_STRING, logs),
-	ROW("key", CONFIG_STRING, key),
-	ROW("operator", CONFIG_STRING, operator_),
-	ROW("signing-key", CONFIG_STRING, signing_key),
+	{ "ssh", CONFIG_STRV, offsetof(struct context, hosts), NULL, NULL, NULL, 0, 0 },
+	{ "ssh-option", CONFIG_STRV, offsetof(struct context, ssh_options), NULL, NULL, NULL, 0,
+	  0 },
+	{ "login", CONFIG_STRV, offsetof(struct context, logins), NULL, NULL, NULL, 0, 0 },
+	{ "network", CONFIG_STRING, offsetof(struct context, network), NULL, NULL, NULL, 0, 0 },
+	{ "bus", CONFIG_STRING, offsetof(struct context, bus), NULL, NULL, NULL, 0, 0 },
+	{ "machine", CONFIG_STRING, offsetof(struct context, machine), NULL, NULL, NULL, 0, 0 },
+	{ "user", CONFIG_STRING, offsetof(struct context, user), NULL, NULL, NULL, 0, 0 },
+	{ "password", CONFIG_STRING, offsetof(struct context, password), NULL, NULL, NULL, 0, 0 },
+	{ "logs", CONFIG_STRING, offsetof(struct context, logs), NULL, NULL, NULL, 0, 0 },
+	{ "key", CONFIG_STRING, offsetof(struct context, key), NULL, NULL, NULL, 0, 0 },
+	{ "operator", CONFIG_STRING, offsetof(struct context, operator_), NULL, NULL, NULL, 0, 0 },
+	{ "signing-key", CONFIG_STRING, offsetof(struct context, signing_key), NULL, NULL, NULL, 0,
+	  0 },
 	CONFIG_END,
 };
 

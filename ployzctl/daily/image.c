@@ -34,7 +34,7 @@ struct copying {
 	const char *machine;
 	struct timer *poll;
 	uint64_t begun_usec;
-	struct live_pace pace;
+	struct live_throttle throttle;
 };
 
 static void end_one(struct push *push)
@@ -63,7 +63,7 @@ static void show_progress(struct copying *c, const struct agent_prepared *answer
 	_cleanup_free_ char *done = size_human((uint64_t)answer->done_bytes);
 	_cleanup_free_ char *total = size_human((uint64_t)answer->total_bytes);
 
-	if (live_pace_due(&c->pace, boot_now_usec()))
+	if (live_throttle_due(&c->throttle, boot_now_usec()))
 		terminal_line(stderr, "machine %s: %s of %s", c->machine, done, total);
 }
 
@@ -162,7 +162,7 @@ static void copy_all(struct push *push)
 		c->push = push;
 		c->machine = snapshot->members[i]->id;
 		c->begun_usec = boot_now_usec();
-		live_pace_due(&c->pace, c->begun_usec);
+		live_throttle_due(&c->throttle, c->begun_usec);
 		c->poll = timer_new(push->ctl->loop, ask, c);
 		ask(c);
 	}

@@ -102,12 +102,12 @@ void outcome_effects(FILE *to, const struct deploy *record);
 /* --- live.c: display of a deploy's progress */
 
 /* Limits the lines about one lasting activity. All zero at the start. */
-struct live_pace {
+struct live_throttle {
 	uint64_t next_usec, interval_usec;
 };
 /* Whether to print a line now: the first at once, further ones at intervals that double from 5 s to
  * a minute. */
-bool live_pace_due(struct live_pace *pace, uint64_t now_usec);
+bool live_throttle_due(struct live_throttle *throttle, uint64_t now_usec);
 
 struct live;
 /* Creates a progress display. If `animated` is set, progress is shown as a block that is redrawn in

@@ -2,8 +2,8 @@
 #include "ployzctl/deploy/deploy.h"
 
 #define USUAL_COLUMNS 80
-#define PACE_MIN_USEC (5 * 1000000ull)
-#define PACE_MAX_USEC (60 * 1000000ull)
+#define THROTTLE_MIN_USEC (5 * 1000000ull)
+#define THROTTLE_MAX_USEC (60 * 1000000ull)
 #define BLOCK_MAX 24 /* maximum height of the block; fits a standard terminal */
 
 struct live_slot {
@@ -24,7 +24,7 @@ struct live {
 	size_t n_slots;
 	struct pairs reasons; /* maps each unprinted failure reason to its output line */
 	char *pull;	      /* the most recent progress line of an image or a volume */
-	struct map paces;     /* maps an activity to its struct live_pace */
+	struct map paces;     /* maps an activity to its struct live_throttle */
 	unsigned drawn;	      /* number of block lines currently on the terminal */
 	uint64_t begun_usec;  /* start of the deploy in local CLOCK_BOOTTIME; 0: unknown */
 };
@@ -232,30 +232,31 @@ static bool slot_changed(struct live *live, const struct progress *p)
 	return true;
 }
 
-bool live_pace_due(struct live_pace *pace, uint64_t now_usec)
+bool live_throttle_due(struct live_throttle *throttle, uint64_t now_usec)
 {
-	if (now_usec < pace->next_usec)
+	if (now_usec < throttle->next_usec)
 		return false;
-	pace->interval_usec = pace->interval_usec ? 2 * pace->interval_usec : PACE_MIN_USEC;
-	if (pace->interval_usec > PACE_MAX_USEC)
-		pace->interval_usec = PACE_MAX_USEC;
-	pace->next_usec = now_usec + pace->interval_usec;
+	throttle->interval_usec =
+		throttle->interval_usec ? 2 * throttle->interval_usec : THROTTLE_MIN_USEC;
+	if (throttle->interval_usec > THROTTLE_MAX_USEC)
+		throttle->interval_usec = THROTTLE_MAX_USEC;
+	throttle->next_usec = now_usec + throttle->interval_usec;
 	return true;
 }
 
-/* The events of concurrent activities alternate, so each activity has its own pace. */
+/* The events of concurrent activities alternate, so each activity has its own throttle. */
 static bool is_due(struct live *live, const struct progress *p)
 {
 	_cleanup_free_ char *key =
 		xasprintf("%d %d %s %s %s", p->kind, p->state, p->machine ? p->machine : "",
 			  p->volume ? p->volume : "", p->message ? p->message : "");
-	struct live_pace *pace = map_get(&live->paces, key);
+	struct live_throttle *throttle = map_get(&live->paces, key);
 
-	if (!pace) {
-		pace = xcalloc(1, sizeof(*pace));
-		map_put(&live->paces, key, pace);
+	if (!throttle) {
+		throttle = xcalloc(1, sizeof(*throttle));
+		map_put(&live->paces, key, throttle);
 	}
-	return live_pace_due(pace, boot_now_usec());
+	return live_throttle_due(throttle, boot_now_usec());
 }
 
 static bool pull_changed(struct live *live, const struct progress *p)

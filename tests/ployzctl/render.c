@@ -300,13 +300,13 @@ static void test_repeated(enum progress_kind kind)
 	       "alternating progress takes a line for each machine, and one for the end");
 }
 
-static void test_pace(void)
+static void test_throttle(void)
 {
 	_cleanup_(strbuf_clear) struct strbuf times = STRBUF_INIT;
-	struct live_pace pace = { 0, 0 };
+	struct live_throttle throttle = { 0, 0 };
 
 	for (unsigned second = 0; second < 200; second++)
-		if (live_pace_due(&pace, second * 1000000ULL))
+		if (live_throttle_due(&throttle, second * 1000000ULL))
 			strbuf_printf(&times, " %u", second);
 	is(times.text, " 0 5 15 35 75 135 195", "a lasting activity is reported once a minute");
 }
@@ -486,7 +486,7 @@ int main(void)
 	test_repeated(PROGRESS_PULL);
 	test_repeated(PROGRESS_COPY);
 	test_repeated(PROGRESS_NOTE);
-	test_pace();
+	test_throttle();
 	test_reasons();
 	test_outcomes();
 	test_done_lines();
