@@ -237,8 +237,9 @@ void job_serve(const struct helper_config *config, uid_t user, int connection)
 	if (r == 0 && job.work.stream >= 0)
 		prepare_stream(job.work.stream);
 	if (r == 0)
-		r = job.work.job->kind == JOB_SIGNAL ? signal_run(job.work.job, &failure)
-						     : supervise(&job, &failure);
+		r = job.work.job && job.work.job->kind == JOB_SIGNAL
+			    ? signal_run(job.work.job, &failure)
+			    : supervise(&job, &failure);
 	if (job.work.stream >= 0)
 		shutdown(job.work.stream, SHUT_RDWR);
 	if (r < 0 && job.work.job && job.work.job->path)
