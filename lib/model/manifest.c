@@ -11,6 +11,7 @@
 #define MINUTE (60 * SECOND)
 #define HOUR (60 * MINUTE)
 #define DAY (24 * HOUR)
+#define FOR_COMPOSE .flags = CODEC_OMIT, .feature = FEATURE_COMPOSE
 
 const char *const protocol_names[] = { "tcp", "udp", NULL };
 const char *const update_order_names[] = { "default", "start-first", "stop-first", NULL };
@@ -258,6 +259,8 @@ static const struct codec_field ready_fields[] = {
 	      .initial = 5 * SECOND),
 	FIELD(struct ready, retries, CODEC_INT, .min = 1, .max = 10000, .initial = 30),
 	FIELD(struct ready, start_period, CODEC_DURATION, .min = 0, .max = DAY),
+	FIELD(struct ready, image, CODEC_BOOL, FOR_COMPOSE),
+	FIELD(struct ready, restart, CODEC_BOOL, FOR_COMPOSE),
 	FIELD_END,
 };
 static const struct codec_schema ready_schema = SCHEMA(ready);
@@ -265,8 +268,7 @@ static const struct codec_schema ready_schema = SCHEMA(ready);
 static const struct codec_field mount_fields[] = {
 	FIELD(struct mount, volume, CODEC_NAME, .note = "name of one of the manifest's volumes"),
 	FIELD(struct mount, tmpfs, CODEC_STRING, .note = "size of the tmpfs"),
-	FIELD(struct mount, bind, CODEC_STRING,
-	      .note = "path on the machine; allowed only in namespace system"),
+	FIELD(struct mount, bind, CODEC_STRING, .note = "path on the machine"),
 	FIELD(struct mount, target, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct mount, readonly, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct mount, owner, CODEC_STRING, .note = "uid:gid; tmpfs only"),
@@ -291,6 +293,8 @@ static const struct codec_field resources_fields[] = {
 	      .note = "size of /dev/shm"),
 	FIELD(struct resources, ulimits, CODEC_CUSTOM, .custom = &ulimits_custom,
 	      .schema = &ulimit_schema),
+	FIELD(struct resources, cpu_limit, CODEC_REAL, FOR_COMPOSE, .min = 0, .max = 4096),
+	FIELD(struct resources, memory_limit, CODEC_SIZE, FOR_COMPOSE),
 	FIELD_END,
 };
 static const struct codec_schema resources_schema = SCHEMA(resources);
@@ -354,6 +358,18 @@ static const struct codec_field service_fields[] = {
 	FIELD(struct service, reachable_from, CODEC_CUSTOM, .custom = &reach_custom,
 	      .note = "other namespaces whose containers may connect"),
 	FIELD(struct service, pre_deploy, CODEC_POINTER, .schema = &pre_deploy_schema),
+	FIELD(struct service, once, CODEC_BOOL, FOR_COMPOSE),
+	FIELD(struct service, may_finish, CODEC_BOOL, FOR_COMPOSE),
+	FIELD(struct service, aliases, CODEC_STRV, FOR_COMPOSE),
+	FIELD(struct service, replace_with, CODEC_STRV, FOR_COMPOSE),
+	FIELD(struct service, working_dir, CODEC_STRING, FOR_COMPOSE),
+	FIELD(struct service, init, CODEC_BOOL, FOR_COMPOSE),
+	FIELD(struct service, read_only, CODEC_BOOL, FOR_COMPOSE),
+	FIELD(struct service, tty, CODEC_BOOL, FOR_COMPOSE),
+	FIELD(struct service, extra_hosts, CODEC_STRV, FOR_COMPOSE),
+	FIELD(struct service, devices, CODEC_STRV, FOR_COMPOSE),
+	FIELD(struct service, group_add, CODEC_STRV, FOR_COMPOSE),
+	FIELD(struct service, expand, CODEC_STRV, FOR_COMPOSE),
 	FIELD_END,
 };
 const struct codec_schema service_schema = SCHEMA(service, .keyed = true, .closed = true);

@@ -64,7 +64,7 @@ struct ready_http {
 struct ready_tcp {
 	char *port;
 };
-struct ready { /* at most one of http, tcp, exec, running is set */
+struct ready { /* at most one of http, tcp, exec, running, image is set */
 	struct ready_http *http;
 	struct ready_tcp *tcp;
 	char **exec;
@@ -73,6 +73,8 @@ struct ready { /* at most one of http, tcp, exec, running is set */
 	uint64_t timeout;      /* µs */
 	int64_t retries;       /* consecutive failed probes after which the instance fails */
 	uint64_t start_period; /* µs; failed probes in this period do not count */
+	bool image;	       /* take the probe from the image */
+	bool restart;	       /* restart a process that fails before it was ever ready */
 };
 
 enum update_order { UPDATE_DEFAULT, UPDATE_START_FIRST, UPDATE_STOP_FIRST };
@@ -84,7 +86,7 @@ extern const char *const pull_policy_names[];
 struct mount {
 	char *volume; /* a key of the manifest's `volumes`, or NULL */
 	char *tmpfs;  /* size (`64M`), or NULL */
-	char *bind;   /* host path: namespace `system` only */
+	char *bind;   /* a path on the machine, or NULL */
 	char *target;
 	bool readonly;
 	char *owner; /* tmpfs only: uid:gid, or NULL */
@@ -103,6 +105,8 @@ struct resources {
 	uint64_t log;	    /* bytes of output to keep */
 	uint64_t shm_size;  /* bytes of /dev/shm; 0: the engine's default */
 	struct ulimits ulimits; /* `nofile` overrides open_files */
+	double cpu_limit;	/* reserves nothing; 0: `cpus` is the limit */
+	uint64_t memory_limit;	/* bytes; reserves nothing; 0: `memory` is the limit */
 };
 enum spread { SPREAD_ZONE, SPREAD_MACHINE };
 struct placement {
@@ -148,12 +152,22 @@ struct service {
 	char *hostname;
 	char *stop_signal;
 	struct pairs labels;
-	bool privileged;   /* namespace `system` only */
-	bool host_network; /* namespace `system` only */
+	bool privileged;
+	bool host_network;
 	struct placement placement;
 	char **depends_on;
 	struct reach reachable_from; /* see manifest_reach() */
 	struct pre_deploy *pre_deploy;
+	bool once;	 /* the instance is ready when its process has exited with status 0 */
+	bool may_finish; /* an exit with status 0 is no failure */
+	char **aliases;
+	char **replace_with; /* services whose new instances also replace this one's */
+	char *working_dir;
+	bool init, read_only, tty;
+	char **extra_hosts; /* NAME:ADDRESS */
+	char **devices;	    /* HOST[:CONTAINER[:PERMISSIONS]] */
+	char **group_add;
+	char **expand; /* keys of `env` that replace $(KEY) in the commands */
 };
 
 enum volume_mode {

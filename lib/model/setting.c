@@ -11,9 +11,9 @@ static int check_file(const void *object, struct failure *failure)
 {
 	const struct setting *file = object;
 
-	if (!!file->text + !!file->secret != 1)
+	if (!!file->text + !!file->secret + !!file->base64 + file->directory != 1)
 		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "must have exactly one of text or secret");
+				   "must have exactly one of text, secret, base64 or directory");
 	if (file->version && !file->secret)
 		return failure_set(failure, FAILURE_INVALID, NULL,
 				   "`version` is allowed only with `secret`");
@@ -31,6 +31,7 @@ static const struct codec_field env_value_fields[] = {
 	FIELD(struct setting, secret, CODEC_NAME, .flags = CODEC_REQUIRED,
 	      .note = "name of a secret in the namespace"),
 	SECRET_VERSION,
+	FIELD(struct setting, field, CODEC_STRING, .feature = FEATURE_COMPOSE),
 	FIELD_END,
 };
 const struct codec_schema env_value_schema = {
@@ -44,6 +45,10 @@ static const struct codec_field file_value_fields[] = {
 	FIELD(struct setting, secret, CODEC_NAME, .note = "name of a secret in the namespace"),
 	SECRET_VERSION,
 	FIELD(struct setting, mode, CODEC_STRING, .note = "octal; absent: 0444"),
+	FIELD(struct setting, field, CODEC_STRING, .feature = FEATURE_COMPOSE),
+	FIELD(struct setting, base64, CODEC_STRING, .feature = FEATURE_COMPOSE),
+	FIELD(struct setting, directory, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .feature = FEATURE_COMPOSE),
 	FIELD_END,
 };
 const struct codec_schema file_value_schema = {

@@ -9,10 +9,13 @@
 
 struct setting {
 	char *key;	 /* variable name or file path; must be the first member */
-	char *text;	 /* exactly one of `text` and `secret` is set */
+	char *text;	 /* exactly one of `text`, `secret`, `base64` and `directory` is set */
 	char *secret;	 /* name of the secret */
 	int64_t version; /* version of the secret; 0 until one is chosen */
 	char *mode;	 /* octal file mode; NULL: SETTING_MODE */
+	char *field;	 /* the secret is a JSON object, and the value is this member; or NULL */
+	char *base64;	 /* the content of a binary file */
+	bool directory;	 /* a directory that holds only the files below its path */
 };
 struct settings {
 	struct setting *items;
