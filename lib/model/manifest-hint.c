@@ -36,7 +36,7 @@ struct hint {
 static const struct hint keys[] = {
 	{ "version", "remove it: a manifest has no version" },
 	{ "name", "`name` is called `namespace` here" },
-	{ "(" SERVICE ")?x-.*", "remove it: a manifest has no extension keys" },
+	{ "(" SERVICE ")?x-ployz", "it is for Compose files; write its keys in its place" },
 	{ "(" SERVICE ")?(networks|links|external_links)", NETWORKS },
 	{ "(" SERVICE ")?secrets", SECRET " in the service" },
 	{ "(" SERVICE ")?configs", "write " FILES " in the service" },
@@ -71,16 +71,14 @@ static const struct hint keys[] = {
 	{ SERVICE "routes" ITEM "/(host|hosts|port|path)", "write " ROUTES },
 	{ SERVICE "routes" ITEM "/(http/)?(tls|https|ssl)",
 	  "write `routes: [{http: {port: http, hosts: [example.com], tls: auto}}]`" },
-	{ SERVICE "network_mode", "remove it; only namespace system may set `host_network: true`" },
+	{ SERVICE "network_mode", "remove it, or write `host_network: true`" },
 	{ SERVICE "pull_policy", "`pull_policy` is called `pull` here" },
 	{ SERVICE "stop_grace_period", "`stop_grace_period` is called `stop_grace` here" },
 	{ SERVICE "container_name",
 	  "remove it: other containers reach this one by its service name" },
-	{ SERVICE "working_dir", "set WORKDIR in the image, or write `command: [/bin/sh, -c, \"cd "
-				 "/app && exec ./app\"]`" },
-	{ SERVICE "(dns|dns_.*|extra_hosts)",
+	{ SERVICE "(dns|dns_.*)",
 	  "remove it: containers use their machine's resolver; see dnsd(8)" },
-	{ SERVICE "(tty|stdin_open|init|read_only|devices|security_opt|pid|ipc|group_add)",
+	{ SERVICE "(stdin_open|security_opt|pid|ipc)",
 	  "remove it: a manifest has no such setting" },
 	{ NULL, NULL },
 };

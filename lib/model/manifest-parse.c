@@ -4,14 +4,12 @@
 #include <errno.h>
 
 #include "lib/base/str.h"
-#include "lib/codec/document.h"
+#include "lib/base/text.h"
 #include "lib/model/manifest-check.h"
+#include "lib/model/manifest-forms.h"
 #include "lib/model/manifest-hint.h"
 
 #define ERRORS_MAX 100 /* further errors are not reported */
-
-/* In these maps of a service, even unquoted values are read as strings, as in a Compose file. */
-static const char *const text_maps[] = { "env", "labels", "sysctls" };
 
 static void first_rule(const char *path, const char *message, void *userdata)
 {
@@ -63,33 +61,30 @@ int manifest_recheck(const struct manifest *manifest, struct failure *failure)
 	return first_error(manifest_check, manifest, failure);
 }
 
-struct position {
-	int line, column;
-};
-
 struct collector {
-	const char *name;
-	const struct document *document;
+	const struct node *root;
 	char **errors; /* sorted by position */
-	struct position positions[ERRORS_MAX];
+	const struct node *positions[ERRORS_MAX];
 	bool skip_rules; /* `services` or `volumes` is invalid, so references cannot be checked */
 };
 
-static bool is_before(struct position a, struct position b)
+static bool is_before(const struct node *a, const struct node *b)
 {
-	return a.line != b.line ? a.line < b.line : a.column < b.column;
+	return a->line != b->line ? a->line < b->line : a->column < b->column;
 }
 
-static void report(struct collector *c, struct position at, const char *path, const char *message,
-		   const char *hint)
+static void report(struct collector *c, const struct node *at, const char *path,
+		   const char *message, const char *hint)
 {
+	const char *odd = text_invisible(at->key, SIZE_MAX) ?: text_invisible(at->text, SIZE_MAX);
 	size_t i = strv_count(c->errors);
 	char *error;
 
 	if (i == ERRORS_MAX)
 		return;
-	error = xasprintf("%s:%d:%d: %s%s%s%s%s", c->name, at.line, at.column, path ? path : "",
-			  path ? ": " : "", message, hint ? "; " : "", hint ? hint : "");
+	error = xasprintf("%s:%d:%d: %s%s%s%s%s%s%s", at->file, at->line, at->column,
+			  path ? path : "", path ? ": " : "", message, odd ? "; it contains " : "",
+			  odd ? odd : "", hint ? "; " : "", hint ? hint : "");
 	strv_push(&c->errors, error);
 	for (; i > 0 && is_before(at, c->positions[i - 1]); i--) {
 		c->errors[i] = c->errors[i - 1];
@@ -99,25 +94,33 @@ static void report(struct collector *c, struct position at, const char *path, co
 	c->positions[i] = at;
 }
 
+/* An absent member has the position of its parent. */
+static const struct node *locate(const struct node *root, const struct codec_value *value)
+{
+	const struct node *parent = value->parent ? locate(root, value->parent) : NULL;
+
+	if (!parent)
+		return root;
+	return (value->key ? node_get(parent, value->key) : node_item(parent, value->index))
+		       ?: parent;
+}
+
 static void on_decode_error(const struct codec_value *value, struct failure *failure,
 			    void *userdata)
 {
 	struct collector *c = userdata;
-	struct position at;
+	const struct node *at = locate(c->root, value);
 
 	c->skip_rules |= streq(failure->path, "services") || streq(failure->path, "volumes");
-	document_locate(c->document, value, &at.line, &at.column);
-	manifest_hint(value->json, failure);
+	manifest_hint(at->written ? NULL : value->json, failure);
 	report(c, at, failure->path, failure->message, failure->hint);
 }
 
 static void on_broken_rule(const char *path, const char *message, void *userdata)
 {
 	struct collector *c = userdata;
-	struct position at;
 
-	document_where(c->document, path, &at.line, &at.column);
-	report(c, at, path, message, NULL);
+	report(c, node_nearest(c->root, path), path, message, NULL);
 }
 
 static void name_default_routes(struct manifest *manifest)
@@ -131,33 +134,22 @@ static void name_default_routes(struct manifest *manifest)
 		}
 }
 
-int manifest_parse(const char *name, const char *text, size_t size, struct manifest **ret,
-		   char ***ret_errors)
+int manifest_from_nodes(struct node *root, struct manifest **ret, char ***ret_errors)
 {
-	_cleanup_(document_freep) struct document *document = NULL;
 	_cleanup_(manifest_freep) struct manifest *manifest = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct collector c = { .name = name };
-	int r;
+	_cleanup_json_ json_t *json = NULL;
+	struct collector c = { .root = root };
 
 	*ret_errors = NULL;
-	if (size > MANIFEST_MAX_BYTES) {
-		strv_push(ret_errors, xasprintf("%s:1:1: the manifest is larger than %d bytes",
-						name, MANIFEST_MAX_BYTES));
-		return -EFBIG;
-	}
-	r = document_parse(name, text, size, &document, &failure);
-	if (r < 0) {
+	manifest_forms(root);
+	if (node_to_json(root, &json, &failure) < 0) {
 		strv_push(ret_errors, steal(failure.message));
-		return r;
+		return -EINVAL;
 	}
-	for (size_t i = 0; i < ARRAY_SIZE(text_maps); i++)
-		document_quote(document,
-			       (const char *const[]){ "services", "*", text_maps[i], "*", NULL });
-	c.document = document;
 	manifest = xmalloc(sizeof(*manifest));
-	if (codec_decode_all(&manifest_schema, document_root(document), ERRORS_MAX, on_decode_error,
-			     &c, manifest) < ERRORS_MAX &&
+	if (codec_decode_all(&manifest_schema, json, ERRORS_MAX, on_decode_error, &c, manifest) <
+		    ERRORS_MAX &&
 	    !c.skip_rules) {
 		name_default_routes(manifest);
 		manifest_check(manifest, on_broken_rule, &c);
@@ -167,4 +159,23 @@ int manifest_parse(const char *name, const char *text, size_t size, struct manif
 		return -EINVAL;
 	*ret = steal(manifest);
 	return 0;
+}
+
+int manifest_parse(const char *name, const char *text, size_t size, struct manifest **ret,
+		   char ***ret_errors)
+{
+	_cleanup_(document_freep) struct document *document = document_new();
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct node *root = NULL;
+
+	*ret_errors = NULL;
+	if (size > MANIFEST_MAX_BYTES) {
+		strv_push(ret_errors, xasprintf("%s:1:1: the manifest is larger than %d bytes",
+						name, MANIFEST_MAX_BYTES));
+		return -EFBIG;
+	}
+	if (document_read(document, name, text, size, &root, &failure) == 0)
+		return manifest_from_nodes(root, ret, ret_errors);
+	strv_push(ret_errors, steal(failure.message));
+	return -EINVAL;
 }

@@ -2,8 +2,9 @@
 #include "ployzctl/gateway/gateway.h"
 
 #define LETS_ENCRYPT "https://acme-v02.api.letsencrypt.org/directory"
+#include "lib/base/text.h"
+
 #define FILE_MAX_BYTES 16384
-#define BOM "\xef\xbb\xbf"
 
 struct acme_options {
 	char *directory, *email, *ca, *eab, *dns, *dns_env;
@@ -27,26 +28,22 @@ static const struct config_row rows[] = {
 	CONFIG_END,
 };
 
-/* Sets *ret to the text without a byte order mark, unless `path` is NULL. Returns an exit code. */
+/* Sets *ret to the text, unless `path` is NULL. Returns an exit code. */
 static int read_text(const char *path, char **ret)
 {
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(secret_text_freep) char *bytes = NULL;
 	size_t size = 0;
 	int r = 0;
 
 	if (!path)
 		return 0;
-	r = streq(path, "-") ? fd_read(STDIN_FILENO, FILE_MAX_BYTES, ret, &size)
-			     : file_read(path, FILE_MAX_BYTES, ret, &size);
+	r = streq(path, "-") ? fd_read(STDIN_FILENO, FILE_MAX_BYTES, &bytes, &size)
+			     : file_read(path, FILE_MAX_BYTES, &bytes, &size);
 	if (r < 0)
 		return session_refuse(FAILURE_INVALID, "name a file, or - for standard input",
 				      "cannot read %s: %s", path, strerror(-r));
-	if (strlen(*ret) != size)
-		return session_refuse(FAILURE_INVALID, "save it as UTF-8",
-				      "cannot read %s: it has zero bytes, like a file in UTF-16",
-				      path);
-	if (str_starts(*ret, BOM))
-		memmove(*ret, *ret + strlen(BOM), size - strlen(BOM) + 1);
-	return 0;
+	return text_decode(path, bytes, size, ret, &failure) < 0 ? session_report(&failure) : 0;
 }
 
 /* Removes white space, and then a pair of quotes, from both ends. Returns a part of `text`. */
@@ -66,10 +63,9 @@ static char *trim(char *text)
 
 static int take_variables(const char *path, char *text, struct pairs *env)
 {
-	const char *line_end = text && strchr(text, '\n') ? "\n" : "\r";
 	size_t number = 1;
 
-	for (char *rest = text, *line = NULL; (line = strsep(&rest, line_end)); number++) {
+	for (char *rest = text, *line = NULL; (line = strsep(&rest, "\n")); number++) {
 		char *equals = strchr(line, '=');
 
 		line += strspn(line, " \t\r");

@@ -9,10 +9,10 @@ static const struct {
 } rows[] = {
 	{ "m", "{\"a\": [1, \"x\"]}", "{\"a\":[1,\"x\"]}", NULL },
 	{ "m", "  \n{}", "{}", NULL },
-	{ "m", "{\"a\": 1,}", NULL, "m:1:9: not valid JSON" },
-	{ "m", "{\n  \"a\": x}", NULL, "m:2:" },
+	{ "m.json", "{\"a\": 1,}", NULL, "m.json:1:9: not valid JSON" },
+	{ "m.json", "{\n  \"a\": x}", NULL, "m.json:2:" },
 	{ "m", "{\"a\": 1, \"a\": 2}", NULL, "not valid JSON: duplicate object key" },
-	{ "m", "{a: 1}", NULL, "not valid JSON" },
+	{ "m", "{a: 1}", "{\"a\":1}", NULL },
 	{ "m.json", "a: 1", NULL, "not valid JSON" },
 	{ "m.json", "", NULL, "not valid JSON" },
 	{ "m", "a: 1", "{\"a\":1}", NULL },
@@ -33,14 +33,21 @@ static const struct {
 	{ "m", "a: 99999999999999999999", NULL, "the number is out of range" },
 	{ "m", "a: 1e999", NULL, "the number is out of range" },
 	{ "m", "a: 1\nb: 2\na: 3", NULL, "m:3:1: the key 'a' occurs twice" },
-	{ "m", "a: &x 1", NULL, "m:1:4: anchors" },
-	{ "m", "a: *x", NULL, "m:1:4: aliases" },
-	{ "m", "a: &x [1]", NULL, "anchors" },
-	{ "m", "a: &x {b: 1}", NULL, "anchors" },
-	{ "m", "&k a: 1", NULL, "anchors" },
-	{ "m", "<<: {a: 1}", NULL, "m:1:1: merge keys" },
-	{ "m", "a: !!str 5", NULL, "tags" },
-	{ "m", "a: !x {b: 1}", NULL, "tags" },
+	{ "m", "[&x 1, *x, &x [2], *x]", "[1,1,[2],[2]]", NULL },
+	{ "m", "a: *x", NULL, "m:1:4: the alias *x has no anchor" },
+	{ "m", "a: &x [*x]", NULL, "has no anchor" },
+	{ "m", "<<: [{a: 1, b: 1}, {b: 2, c: 2}]\na: 3", "{\"a\":3,\"b\":1,\"c\":2}", NULL },
+	{ "m", "'<<': 1", "{\"<<\":1}", NULL },
+	{ "m", "<<: 1", NULL, "m:1:1: `<<` needs a map" },
+	{ "m", "a: !!str 5", "{\"a\":\"5\"}", NULL },
+	{ "m", "a: !x {b: 1}", NULL, "the tag !x" },
+	{ "m", "a: !reset {}", NULL, "only for Compose" },
+	{ "m", "---\na: 1\n---\n", "{\"a\":1}", NULL },
+	{ "m.json", "\xef\xbb\xbf{}", "{}", NULL },
+	{ "m", "a: 1\r\nb: caf\xe9", NULL, "m:2:7: byte 0xE9" },
+	{ "m", "a: 1\nb: \x01", NULL, "m:2:4: the control character U+0001" },
+	{ "m", "a:\n\u00a0\u00a0b: 1", NULL, "m:2:1: the indentation has a no-break space" },
+	{ "m", "a:\u00a01\nb: 1", NULL, "line 1 has a no-break space" },
 	{ "m", "? [a]\n: 1", NULL, "a key must be a string" },
 	{ "m", "a: 1\n---\nb: 1", NULL, "m:2:1: a second document" },
 	{ "m", "", NULL, "the file has no content" },
@@ -73,7 +80,8 @@ static const struct {
 static void test_depth(const char *label, const char *before, const char *open,
 		       const char *expected)
 {
-	_cleanup_(document_freep) struct document *document = NULL;
+	_cleanup_(document_freep) struct document *document = document_new();
+	struct node *root = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 
@@ -83,7 +91,7 @@ static void test_depth(const char *label, const char *before, const char *open,
 	for (int i = 0; i < 1000; i++)
 		strbuf_puts(&text, "]");
 	strbuf_puts(&text, *before == '{' ? "}" : "");
-	ok(document_parse("m", text.text, text.size, &document, &failure) < 0 &&
+	ok(document_read(document, "m", text.text, text.size, &root, &failure) < 0 &&
 		   strstr(failure.message, expected),
 	   "too deep: %s (%s)", label, failure.message ? failure.message : "accepted");
 }
@@ -91,13 +99,16 @@ static void test_depth(const char *label, const char *before, const char *open,
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		_cleanup_(document_freep) struct document *document = NULL;
+		_cleanup_(document_freep) struct document *document = document_new();
+		struct node *root = NULL;
 		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 		_cleanup_free_ char *got = NULL;
-		int r = document_parse(rows[i].name, rows[i].text, strlen(rows[i].text), &document,
-				       &failure);
+		_cleanup_json_ json_t *json = NULL;
+		int r = document_read(document, rows[i].name, rows[i].text, strlen(rows[i].text),
+				      &root, &failure)
+				?: node_to_json(root, &json, &failure);
 
-		got = r == 0 ? json_text(document_root(document)) : xstrdup(failure.message);
+		got = r == 0 ? json_text(json) : xstrdup(failure.message);
 		if (!ok(rows[i].error ? r < 0 && strstr(got, rows[i].error)
 				      : r == 0 && streq(got, rows[i].json),
 			"row %zu", i)) {
@@ -106,12 +117,15 @@ int main(void)
 		}
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(places); i++) {
-		_cleanup_(document_freep) struct document *document = NULL;
+		_cleanup_(document_freep) struct document *document = document_new();
+		struct node *root = NULL;
 		int line = 0, column = 0;
 
-		if (document_parse("m", places[i].text, strlen(places[i].text), &document, NULL) ==
-		    0)
-			document_where(document, places[i].path, &line, &column);
+		if (document_read(document, "m", places[i].text, strlen(places[i].text), &root,
+				  NULL) == 0) {
+			line = node_nearest(root, places[i].path)->line;
+			column = node_nearest(root, places[i].path)->column;
+		}
 		if (!ok(line == places[i].line && column == places[i].column, "place %zu", i))
 			printf("#   got %d:%d\n", line, column);
 	}
