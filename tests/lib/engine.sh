@@ -214,11 +214,12 @@ engine_image() {
 		-H 'Content-Type: application/x-tar' --data-binary "@$work/image.tar")
 	image_code=$?
 	rm -f "$work/image.tar"
-	# Podman imports the image without a name.
+	# Podman imports the image without a name, or ignores the tag.
 	if [ "$image_code" -eq 0 ] && ! engine_api GET "/images/$1/json" >/dev/null 2>&1; then
 		image_id=$(printf '%s' "$image_said" | grep -o 'sha256:[0-9a-f]*' | head -n 1)
 		engine_api POST "/images/${image_id#sha256:}/tag?repo=${1%:*}&tag=${1##*:}" >/dev/null
 		image_code=$?
+		[ "${1##*:}" = latest ] || engine_api DELETE "/images/${1%:*}:latest" >/dev/null 2>&1
 	fi
 	return $image_code
 }
