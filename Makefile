@@ -14,7 +14,8 @@
 #   make check           the gate: install the dependencies, build, and run the C tests, the tests without containers,
 #                        a deploy on one machine and a deploy over three
 #   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers, check-real,
-#                        check-volumes-short, check-hosts, check-https-short, check-daily and check-release
+#                        check-volumes-short, check-hosts, check-https-short, check-daily, check-compose and
+#                        check-release
 #   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
@@ -28,6 +29,8 @@
 #   make check-https     obtain and renew certificates on three machines under faults, and test the route options;
 #                        check-https-short leaves out the 1,000 certificates
 #   make check-daily     test exec, run, cp, port-forward, restart and scale on both engines, and under faults
+#   make check-compose   deploy Compose projects on real engines; with CORPUS=DIR, compare the reader with Compose on
+#                        the projects in DIR instead
 #   make check-release   build the commits in tests/release/commits, and check that their commands still work and that
 #                        their clusters can be upgraded; COMMITS= and PARTS= select some
 #   make check-sanitizers  run the daemons under AddressSanitizer and UndefinedBehaviorSanitizer
@@ -41,8 +44,8 @@
 #   make fuzz            fuzz the parsers of untrusted input (tests/fuzz/NAME.c); make fuzz-corpus also saves the inputs
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, switch, propagate, start, footprint, filter, dns,
-#                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, exec, migrate or branch;
-#                        MACHINES=3 runs deploy and switch on three machines
+#                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, exec, compose, migrate or
+#                        branch; MACHINES=3 runs deploy and switch on three machines
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.
 
@@ -100,7 +103,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
-	check-hosts check-https check-https-short check-daily
+	check-hosts check-https check-https-short check-daily check-compose
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -172,6 +175,10 @@ $(BUILD)/tool/switch: $(addprefix $(BUILD)/,tests/tool/switch.o ployzctl/dev/lan
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
+$(BUILD)/tool/compose-dump: $(BUILD)/tests/tool/compose-dump.o $(call objects,ployzctl/compose) $(BUILD)/libployz.a
+	@mkdir -p $(@D)
+	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+
 # Computes the WebSocket handshake with nettle, as testsvc does.
 $(BUILD)/tool/linger: LIBS += -lnettle
 
@@ -239,7 +246,7 @@ check: setup-gate
 check-all:
 	@$(MAKE) --no-print-directory --keep-going -j1 PARALLEL=-j$(shell nproc) RUNS=100000 \
 		check-suite check-rollouts check-system check-sanitizers check-real check-volumes-short check-hosts \
-		check-https-short check-daily check-release
+		check-https-short check-daily check-compose check-release
 
 check-suite: setup-check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
@@ -304,7 +311,7 @@ check-thread:
 
 # Runs the example application on three machines with real engines. The last line has the totals.
 check-real: lab-deb
-	@tests/setup/packages -l $(LOG) build run check example
+	@tests/setup/packages -l $(LOG) build run check example compose
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/real/run
 
@@ -337,6 +344,11 @@ check-daily:
 	@tests/setup/packages -l $(LOG) build run check daily
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) COUNT=daily tests/crash $(wildcard tests/daily/*.t)
+
+check-compose:
+	@tests/setup/packages -l $(LOG) build run check daily compose
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+	@BUILD=$(BUILD) $(if $(CORPUS),tests/compose/corpus '$(CORPUS)',COUNT=compose tests/crash $(wildcard tests/compose/*.t))
 
 # Checks this tree against each released commit. The last line has the totals.
 check-release: setup-gate lab-deb
@@ -449,7 +461,8 @@ install: all install-client
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/docs $(wildcard docs/*.md)
 	install -m 644 $(wildcard examples/*.*) $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/
 	install -m 755 examples/image $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/
-	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/feeds $(wildcard examples/feeds/*.*)
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/feeds $(wildcard examples/feeds/*.*) \
+		examples/feeds/Dockerfile
 	install -m 755 examples/feeds/image examples/feeds/start-postgres $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/feeds/
 	install -d $(DESTDIR)$(PREFIX)/lib/systemd/system
 	install -m 644 $(UNITS) $(DESTDIR)$(PREFIX)/lib/systemd/system/

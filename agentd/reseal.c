@@ -5,6 +5,7 @@
  * useless to anyone but a member. Only the last two decrypt the value itself. */
 #include "agentd/reseal.h"
 
+#include <sodium.h>
 #include <sys/queue.h>
 
 #include "agentd/agentd.h"
@@ -196,6 +197,25 @@ void reseal_lend(struct bus_call *call, void *request, void *userdata)
 			original->ns, original->name);
 	else
 		begin(userdata, call, original->ns, original->name, on_lend_keyring);
+}
+
+/* The operator's scope is checked only for the namespace of the original. */
+void reseal_compare(struct bus_call *call, void *request, void *userdata)
+{
+	const struct secret_compare *compare = request;
+	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
+	char *values[2] = { NULL, NULL };
+	size_t sizes[2] = { 0, 0 };
+	const struct secret_compared answer = {
+		streq(compare->original->ns, compare->candidate->ns) &&
+		open_original(userdata, compare->original, &key, &values[0], &sizes[0]) &&
+		open_original(userdata, compare->candidate, &key, &values[1], &sizes[1]) &&
+		sizes[0] == sizes[1] && sodium_memcmp(values[0], values[1], sizes[0]) == 0
+	};
+
+	secret_value_free(values[0], sizes[0]);
+	secret_value_free(values[1], sizes[1]);
+	bus_call_ok(call, &answer);
 }
 
 void reseal_serve(struct bus_call *call, void *request, void *userdata)

@@ -9,6 +9,8 @@
 void reseal_serve(struct bus_call *call, void *request, void *userdata);
 /* Serves agentd.rebind in the same way. */
 void reseal_rebind(struct bus_call *call, void *request, void *userdata);
+/* Serves agentd.compare. */
+void reseal_compare(struct bus_call *call, void *request, void *userdata);
 /* Serves agentd.lend and agentd.lend.gateway in the same way. */
 void reseal_lend(struct bus_call *call, void *request, void *userdata);
 /* Drops the requests that have not been answered. */

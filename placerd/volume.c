@@ -122,11 +122,56 @@ static char *located(const struct planning *planning, const char *volume, const 
 			 host_find(planning, machine) ? "" : ", which is not a member");
 }
 
+static const char *machine_of(const struct planning *planning, const char *volume)
+{
+	const struct plan_volume *row = planned(planning, volume, NULL);
+	const struct head_volume *record = row ? NULL : volume_home(planning, volume);
+
+	return row ? row->machine : record ? record->machine : NULL;
+}
+
+/* A service needs all its volumes on one machine. Returns a volume that has a machine and is linked
+ * to this new one through such services, or NULL. */
+static const char *placed_neighbour(const struct planning *planning, const char *volume,
+				    struct map *seen)
+{
+	const struct manifest *manifest = planning->input->manifest;
+	const char *found = NULL;
+
+	if (map_put(seen, volume, seen))
+		return NULL;
+	if (machine_of(planning, volume))
+		return volume;
+	for (size_t i = 0; !found && i < manifest->n_services; i++) {
+		const struct service *service = &manifest->services[i];
+
+		if (!service->replicas || !service_mounts(service, volume))
+			continue;
+		for (size_t j = 0; !found && j < service->n_mounts; j++)
+			if (volume_binds(planning, &service->mounts[j]))
+				found = placed_neighbour(planning, service->mounts[j].volume, seen);
+	}
+	return found;
+}
+
+static char *neighbour_elsewhere(const struct planning *planning, const char *volume,
+				 const char *machine, struct map *seen)
+{
+	const char *other = placed_neighbour(planning, volume, seen);
+
+	if (!other || streq(machine_of(planning, other), machine) ||
+	    (!planned(planning, other, NULL) && has_data(planning, other, machine)))
+		return NULL;
+	return located(planning, other, machine_of(planning, other));
+}
+
 char *volume_elsewhere(const struct placing *placing, const char *machine)
 {
 	const struct planning *planning = placing->planning;
+	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT;
+	char *why = NULL;
 
-	for (size_t i = 0; i < placing->service->n_mounts; i++) {
+	for (size_t i = 0; !why && i < placing->service->n_mounts; i++) {
 		const struct volume *volume = mounted(planning, &placing->service->mounts[i]);
 		const struct head_volume *record;
 		const struct plan_volume *row;
@@ -144,8 +189,10 @@ char *volume_elsewhere(const struct placing *placing, const char *machine)
 		record = row ? NULL : recorded(planning, volume->name, NULL);
 		if (record && !has_data(planning, volume->name, machine))
 			return located(planning, volume->name, record->machine);
+		if (!row && !record)
+			why = neighbour_elsewhere(planning, volume->name, machine, &seen);
 	}
-	return NULL;
+	return why;
 }
 
 bool volume_needs_pool(const struct placing *placing)

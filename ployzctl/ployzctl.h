@@ -2,8 +2,8 @@
  * session, the arguments, the tables, and the reads that many verbs share. It may use lib/.
  *
  * The verbs are in folders by task, lowest first: access/, gateway/, deploy/, volume/, data/,
- * daily/, cluster/, inspect/, monitor/, dev/ and setup/. Only ployzctl.c and verbs.c stand above
- * the folders. */
+ * daily/, compose/, project/, cluster/, inspect/, monitor/, dev/ and setup/. Only ployzctl.c and
+ * verbs.c stand above the folders. */
 #ifndef PLOYZ_PLOYZCTL_H
 #define PLOYZ_PLOYZCTL_H
 

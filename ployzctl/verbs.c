@@ -10,6 +10,7 @@
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/monitor/monitor.h"
 #include "ployzctl/ployzctl.h"
+#include "ployzctl/project/project.h"
 #include "ployzctl/setup/setup.h"
 #include "ployzctl/volume/volume.h"
 
@@ -22,10 +23,12 @@ const struct verb verbs[] = {
 	{ "logs", "[-f] [--since WHEN] [--tail N] [--raw] [--previous] [--deploy ID] [TARGET]...",
 	  "Show the output of services or namespaces, such as web, shop/web or shop", verb_logs,
 	  VERB_LOG, VERBS_DAILY, "-f --since 10m shop/web" },
-	{ "plan", "-f FILE [--namespace NS]",
+	{ "plan", "[-f FILE]... [--namespace NS] [--env-file FILE]... [--profile NAME]...",
 	  "Show what a deploy would do, and why; exit with 1 if there are changes", verb_plan, 0,
 	  VERBS_DAILY, "-f shop.yaml" },
-	{ "deploy", "-f FILE [--namespace NS] [--yes] [--plan-seq N] [--why TEXT] [-v]",
+	{ "deploy",
+	  "[-f FILE]... [--namespace NS] [--env-file FILE]... [--profile NAME]... [--build] "
+	  "[--yes] [--plan-seq N] [--why TEXT] [-v]",
 	  "Deploy a namespace and show its progress", verb_deploy, VERB_WRITES, VERBS_DAILY,
 	  "-f shop.yaml --why 'new checkout page'" },
 	{ "rollback", "NS [--to N] [--with-data] [--yes] [--why TEXT] [-v]",
@@ -66,6 +69,9 @@ const struct verb verbs[] = {
 	{ "ns rm", "NS [--volumes] [--yes] [--why TEXT] [-v]",
 	  "Remove all services and routes of a namespace", verb_ns_rm, VERB_WRITES, VERBS_DEPLOYS,
 	  "shop-test --volumes" },
+	{ "convert", "[-f FILE]... [--namespace NS] [--env-file FILE]... [--profile NAME]...",
+	  "Print the manifest that a Compose file becomes", verb_convert, 0, VERBS_DEPLOYS,
+	  "-f compose.yaml" },
 	{ "diff", "NS A [B]", "Compare two revisions; exit with 1 if they differ", verb_diff, 0,
 	  VERBS_DEPLOYS, "shop 3 4" },
 	{ "deploy ls", "[NS]", "List deploys, oldest first", verb_deploy_ls, 0, VERBS_DEPLOYS,
@@ -84,8 +90,9 @@ const struct verb verbs[] = {
 	{ "lease break", "NS [--yes] [--why TEXT]", "Revoke a namespace's lease", verb_lease_break,
 	  0, VERBS_DEPLOYS, "shop --why 'the deploy hangs'" },
 
-	{ "secret set", "NS/NAME [-f FILE]", "Store a secret; the value comes from standard input",
-	  verb_secret_set, VERB_WRITES, VERBS_IMAGES, "shop/db-password -f password.txt" },
+	{ "secret set", "NS/NAME [-f FILE] [--raw]",
+	  "Store a secret; the value comes from standard input", verb_secret_set, VERB_WRITES,
+	  VERBS_IMAGES, "shop/db-password -f password.txt" },
 	{ "secret ls", "[NS]", "List secrets, without their values", verb_secret_ls, 0,
 	  VERBS_IMAGES, "shop" },
 	{ "secret seal", "[NS/NAME]", "Seal stored secrets to every machine", verb_secret_seal,

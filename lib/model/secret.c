@@ -122,6 +122,21 @@ static const struct codec_field secret_rebind_fields[] = {
 };
 const struct codec_schema secret_rebind_schema = SCHEMA(secret_rebind);
 
+static const struct codec_field secret_compare_fields[] = {
+	FIELD(struct secret_compare, original, CODEC_POINTER, .flags = CODEC_REQUIRED,
+	      .schema = &secret_set_schema),
+	FIELD(struct secret_compare, candidate, CODEC_POINTER, .flags = CODEC_REQUIRED,
+	      .schema = &secret_set_schema),
+	FIELD_END,
+};
+const struct codec_schema secret_compare_schema = SCHEMA(secret_compare);
+
+static const struct codec_field secret_compared_fields[] = {
+	FIELD(struct secret_compared, equal, CODEC_BOOL),
+	FIELD_END,
+};
+const struct codec_schema secret_compared_schema = SCHEMA(secret_compared);
+
 static const struct codec_field secret_ref_fields[] = {
 	NAMES(struct secret_ref),
 	OPERATOR(struct secret_ref),

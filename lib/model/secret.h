@@ -57,6 +57,13 @@ struct secret_rebind {
 	int64_t version; /* of the new secret */
 	struct secret_set *original;
 };
+/* agentd.compare: both are sealed to the machine, and belong to one namespace. */
+struct secret_compare {
+	struct secret_set *original, *candidate;
+};
+struct secret_compared {
+	bool equal; /* false also if the machine cannot decrypt one of them */
+};
 /* leased.secret.rm */
 struct secret_ref {
 	char *ns;
@@ -71,6 +78,8 @@ struct secret_stored {
 };
 DEFINE_MODEL(secret_set);
 DEFINE_MODEL(secret_rebind);
+DEFINE_MODEL(secret_compare);
+DEFINE_MODEL(secret_compared);
 DEFINE_MODEL(secret_ref);
 DEFINE_MODEL(secret_stored);
 

@@ -52,9 +52,9 @@ bool version_open(const struct secret_version *version, const char *private_key,
 		  struct secret_value_key *ret);
 /* Selects a version of each secret that the manifest refers to, then calls `fn`. If `share` is set,
  * first seals those versions to the machines that cannot decrypt them yet. A failure ends the
- * session. */
-void secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, bool share, loop_fn fn,
-		     void *userdata);
+ * session. The caller has done both for the secrets in `supplied`, which need not be stored yet. */
+void secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, char *const *supplied,
+		     bool share, loop_fn fn, void *userdata);
 /* Finds the registry credentials that the plan needs, seals them to the machines that cannot
  * decrypt them yet, then calls `fn`. */
 void secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
@@ -85,12 +85,16 @@ int machine_keys_release(struct ployzctl *ctl, const char *machine, bool force, 
 
 /* --- secret.c */
 
+/* More versions of one secret than a recovery can plausibly lose. */
+#define SECRET_VERSIONS_SKIPPED 1000
+
 /* A value that is being stored as the next version of a secret. */
 struct secret_input {
 	struct ployzctl *ctl;
 	const char *ns, *name;
 	char *value; /* wiped and freed by secret_input_clear() */
 	size_t size;
+	bool raw; /* keep every byte of the file */
 	int64_t version;
 	const struct snapshot *snapshot;
 };
@@ -102,8 +106,6 @@ int secret_input_read(struct secret_input *set, const char *file, const char *pr
 int secret_input_store(struct secret_input *set);
 int secret_delete(struct ployzctl *ctl, const char *ns, const char *name);
 int secret_list(struct ployzctl *ctl, bool registries, int argc, char **argv);
-/* Returns the size of the value, excluding the trailing newline if the value is a single line. */
-size_t secret_line(const char *value, size_t size);
 int verb_secret_set(struct ployzctl *ctl, int argc, char **argv);
 int verb_secret_ls(struct ployzctl *ctl, int argc, char **argv);
 int verb_secret_seal(struct ployzctl *ctl, int argc, char **argv);

@@ -94,6 +94,7 @@ struct recipient *recipients_missing(const struct snapshot *snapshot,
 struct sharing {
 	struct ployzctl *ctl;
 	struct manifest *manifest;
+	char *const *supplied;
 	bool share;
 	char **logins; /* subjects of the registry credentials to seal, or NULL */
 	loop_fn fn;
@@ -230,7 +231,8 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 			_cleanup_free_ char *version =
 				xasprintf("%s %lld", at->secret, (long long)at->version);
 
-			if (strv_contains(seen, version))
+			if (strv_contains(seen, version) ||
+			    strv_contains(sharing->supplied, at->secret))
 				continue;
 			strv_push(&seen, steal(version));
 			add_request(sharing, find(sharing, at->secret), at->version, snapshot);
@@ -250,7 +252,8 @@ static void on_secrets(struct secret **secrets, size_t count, void *userdata)
 		const struct service *service = &sharing->manifest->services[i];
 
 		for (struct setting *at = NULL; (at = service_any_secret(service, at));)
-			if (secret_choose(sharing->manifest, at->secret, find(sharing, at->secret),
+			if (!strv_contains(sharing->supplied, at->secret) &&
+			    secret_choose(sharing->manifest, at->secret, find(sharing, at->secret),
 					  &failure) < 0) {
 				session_fail(sharing->ctl, &failure);
 				return;
@@ -270,8 +273,8 @@ static bool has_secrets(const struct manifest *manifest)
 	return false;
 }
 
-void secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, bool share, loop_fn fn,
-		     void *userdata)
+void secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, char *const *supplied,
+		     bool share, loop_fn fn, void *userdata)
 {
 	struct sharing *sharing;
 
@@ -280,9 +283,12 @@ void secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, bool share
 		return;
 	}
 	sharing = xcalloc(1, sizeof(*sharing));
-	*sharing = (struct sharing){
-		.ctl = ctl, .manifest = manifest, .share = share, .fn = fn, .userdata = userdata
-	};
+	*sharing = (struct sharing){ .ctl = ctl,
+				     .manifest = manifest,
+				     .supplied = supplied,
+				     .share = share,
+				     .fn = fn,
+				     .userdata = userdata };
 	secrets_read(ctl, manifest->ns, NULL, on_secrets, sharing);
 }
 

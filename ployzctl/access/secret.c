@@ -3,12 +3,11 @@
 #include <errno.h>
 #include <unistd.h>
 
+#include "lib/base/text.h"
 #include "ployzctl/access/access.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */
 #define STORE_USEC (15 * 1000000ull)
-/* More versions of one secret than a recovery can plausibly lose. */
-#define VERSIONS_SKIPPED 1000
 
 /* Splits `NS/NAME` in place; the results point into `word`. Returns 0, or an exit code after
  * printing an error. */
@@ -32,10 +31,13 @@ static int secret_argument(char *word, const char **ret_ns, const char **ret_nam
 
 struct set_options {
 	char *file;
+	bool raw;
 };
 static const struct config_row set_rows[] = {
 	{ "file", CONFIG_STRING, offsetof(struct set_options, file), NULL, "FILE",
 	  "file with the value (-f); by default, standard input", 0, 0 },
+	{ "raw", CONFIG_BOOL, offsetof(struct set_options, raw), NULL, NULL,
+	  "keep every byte, also of a single line of text", 0, 0 },
 	CONFIG_END,
 };
 static const struct short_option set_shorts[] = { { 'f', "file" }, { 0, NULL } };
@@ -45,11 +47,37 @@ void secret_input_clear(struct secret_input *set)
 	secret_value_free(set->value, set->size);
 }
 
-size_t secret_line(const char *value, size_t size)
+/* Removes what an editor has added to one line of text. */
+static void take_line(struct secret_input *set, const char *from)
 {
-	const char *newline = memchr(value, '\n', size);
+	char *line = text_line(set->value, set->size);
+	size_t length = strcspn(set->value, "\r\n");
 
-	return newline && newline == value + size - 1 ? size - 1 : size;
+	if (line) {
+		if (!str_starts(set->value, line))
+			terminal_line(
+				stderr,
+				"note: %s is converted to plain UTF-8; --raw keeps every byte",
+				from);
+		secret_value_free(set->value, set->size);
+		set->value = line;
+		set->size = strlen(line);
+		return;
+	}
+	/* This may be a line in an encoding of one byte, such as Windows-1252. */
+	if (strlen(set->value) == set->size &&
+	    (streq(set->value + length, "\n") || streq(set->value + length, "\r\n"))) {
+		set->size = length;
+		terminal_line(stderr,
+			      "warning: %s is not text in UTF-8, and only its line end is removed; "
+			      "save it as UTF-8, or use --raw",
+			      from);
+	} else if (str_starts(set->value, "\xff\xfe") || str_starts(set->value, "\xfe\xff")) {
+		terminal_line(stderr,
+			      "warning: %s looks like UTF-16, and is stored unchanged; if it is "
+			      "text, save it as UTF-8",
+			      from);
+	}
 }
 
 int secret_input_read(struct secret_input *set, const char *file, const char *prompt)
@@ -81,7 +109,8 @@ int secret_input_read(struct secret_input *set, const char *file, const char *pr
 		return session_refuse(FAILURE_INVALID,
 				      "use --file FILE, or pipe the value to standard input",
 				      "cannot read the value from %s: %s", from, strerror(-r));
-	set->size = secret_line(set->value, set->size);
+	if (!set->raw)
+		take_line(set, from);
 	if (!set->size)
 		return session_refuse(FAILURE_INVALID, NULL,
 				      "cannot store secret %s/%s: %s is empty", set->ns, set->name,
@@ -168,7 +197,7 @@ static void on_release(const struct failure *failure, const struct stream_entry 
 	if (release)
 		set->version = MAX2(set->version, secret_pinned(release->manifest, set->name) + 1);
 	else
-		set->version += VERSIONS_SKIPPED;
+		set->version += SECRET_VERSIONS_SKIPPED;
 	send_version(set);
 }
 
@@ -214,6 +243,7 @@ int verb_secret_set(struct ployzctl *ctl, int argc, char **argv)
 
 	if (!code)
 		code = secret_argument(words[0], &set.ns, &set.name);
+	set.raw = options.raw;
 	if (!code)
 		code = secret_input_read(&set, options.file, "Value: ");
 	if (!code)

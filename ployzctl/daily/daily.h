@@ -41,6 +41,8 @@ struct tool {
 };
 /* `piped` is STDIN_FILENO or STDOUT_FILENO. argv[0] is borrowed. */
 int tool_start(struct tool *tool, const char *const *argv, int piped, struct failure *failure);
+/* Runs a program with these standard descriptors. Returns its wait status, or a negative errno. */
+int tool_run(const char *const *argv, char *const *environment, const int fds[3]);
 /* Closes the pipe, and waits for a successful exit. */
 int tool_finish(struct tool *tool, struct failure *failure);
 /* Kills the program if it is running. */
@@ -74,6 +76,14 @@ int merge_discard(int directory, const char *name);
 
 /* --- image-upload.c */
 
+/* Returns the name with `:latest` if it has no tag. The caller frees it. */
+char *image_tagged(const char *image);
+/* Sets *ret_id to the image's id in this host's `docker` or `podman`, or leaves it NULL. */
+int image_find_in(const char *engine, const char *image, char **ret_id, struct failure *failure);
+/* Sends the image to the session's machine, unless that has the name with this id, or with any if
+ * `id` is NULL. Returns like channel_run(). */
+int image_send(struct ployzctl *ctl, const char *engine, char *image, const char *id,
+	       struct failure *failure);
 /* Sends the image from this host's engine to the session's machine, unless that has it. Does
  * nothing if this host lacks it. Returns 0, or an exit code after printing an error. */
 int image_upload(struct ployzctl *ctl, const char *image);

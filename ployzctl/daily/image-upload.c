@@ -4,9 +4,8 @@
 
 #define IDS_MAX_BYTES 65536
 
-/* Sets *ret_id to the image's id in that engine, or leaves it NULL. A listing, unlike an
- * inspection, succeeds for a missing image. */
-static int find_in(const char *engine, const char *image, char **ret_id, struct failure *failure)
+/* A listing, unlike an inspection, succeeds for a missing image. */
+int image_find_in(const char *engine, const char *image, char **ret_id, struct failure *failure)
 {
 	const char *const argv[] = { engine, "images", "--quiet", "--no-trunc", "--", image, NULL };
 	_cleanup_(tool_clear) struct tool tool = { 0 };
@@ -25,8 +24,8 @@ static int find_in(const char *engine, const char *image, char **ret_id, struct 
 	return r;
 }
 
-static int send_image(struct ployzctl *ctl, const char *engine, char *image, const char *id,
-		      struct failure *failure)
+int image_send(struct ployzctl *ctl, const char *engine, char *image, const char *id,
+	       struct failure *failure)
 {
 	const char *const argv[] = { engine, "save", "--", image, NULL };
 	const struct agent_list list = { .images = (char *[]){ image, NULL } };
@@ -36,7 +35,8 @@ static int send_image(struct ployzctl *ctl, const char *engine, char *image, con
 	struct channel_options options = { .output = STDOUT_FILENO, .producer = &tool };
 	int r = await_answer(ctl, SUBJECT_AGENT_LIST, &list, CHANGE_USEC, &listed, failure);
 
-	if (r < 0 || (listed->n_images && streq(listed->images[0].digest, id)))
+	if (r < 0 || (listed->n_images && listed->images[0].digest &&
+		      (!id || streq(listed->images[0].digest, id))))
 		return r;
 	stream = features_check(ctl, FEATURE_DAILY, "send an image from this host", failure)
 			 ?: replica_open_on(ctl, ctl->machine, SUBJECT_IMAGE_LOAD,
@@ -50,24 +50,28 @@ static int send_image(struct ployzctl *ctl, const char *engine, char *image, con
 	return channel_run(stream, &options, failure);
 }
 
+char *image_tagged(const char *image)
+{
+	return xasprintf("%s%s", image, strchr(basename(image), ':') ? "" : ":latest");
+}
+
 /* An engine that fails may have a newer build than the cluster, so its failure is an error unless
  * the other engine has the image. */
 int image_upload(struct ployzctl *ctl, const char *image)
 {
 	static const char *const engines[] = { "docker", "podman" };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	const char *last = strrchr(image, '/') ?: image;
 	/* Without a tag, both commands would take every tag of the repository. */
-	_cleanup_free_ char *name = xasprintf("%s%s", image, strchr(last, ':') ? "" : ":latest");
+	_cleanup_free_ char *name = image_tagged(image);
 
 	for (size_t i = 0; i < ARRAY_SIZE(engines); i++) {
 		_cleanup_free_ char *id = NULL;
 		int r;
 
-		if (find_in(engines[i], name, &id, &failure) < 0 || !id)
+		if (image_find_in(engines[i], name, &id, &failure) < 0 || !id)
 			continue;
 		failure_clear(&failure);
-		r = send_image(ctl, engines[i], name, id, &failure);
+		r = image_send(ctl, engines[i], name, id, &failure);
 		return r < 0 ? await_report(ctl, &failure) : r;
 	}
 	if (failure_is_set(&failure))

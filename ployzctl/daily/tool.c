@@ -6,8 +6,8 @@
 
 #include "ployzctl/daily/daily.h"
 
-/* Returns 0 or an errno. */
-static int spawn(const char *const *argv, int fd, int as, pid_t *ret)
+/* A negative descriptor is inherited. Returns 0 or an errno. */
+static int spawn(const char *const *argv, char *const *environment, const int fds[3], pid_t *ret)
 {
 	posix_spawn_file_actions_t actions;
 	posix_spawnattr_t attributes;
@@ -15,25 +15,37 @@ static int spawn(const char *const *argv, int fd, int as, pid_t *ret)
 	int error;
 
 	posix_spawn_file_actions_init(&actions);
-	posix_spawn_file_actions_adddup2(&actions, fd, as);
+	for (int as = STDIN_FILENO; as <= STDERR_FILENO; as++)
+		if (fds[as] >= 0)
+			posix_spawn_file_actions_adddup2(&actions, fds[as], as);
 	posix_spawnattr_init(&attributes);
 	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
 	sigemptyset(&signals);
 	posix_spawnattr_setsigmask(&attributes, &signals);
 	sigaddset(&signals, SIGPIPE);
 	posix_spawnattr_setsigdefault(&attributes, &signals);
-	error = posix_spawnp(ret, argv[0], &actions, &attributes, (char *const *)argv, environ);
+	error = posix_spawnp(ret, argv[0], &actions, &attributes, (char *const *)argv, environment);
 	posix_spawnattr_destroy(&attributes);
 	posix_spawn_file_actions_destroy(&actions);
 	return error;
 }
 
+int tool_run(const char *const *argv, char *const *environment, const int fds[3])
+{
+	pid_t pid = 0;
+	int status = -spawn(argv, environment, fds, &pid);
+
+	return status == 0 && waitpid(pid, &status, 0) < 0 ? -errno : status;
+}
+
 int tool_start(struct tool *tool, const char *const *argv, int piped, struct failure *failure)
 {
-	int ends[2] = { -1, -1 };
+	int ends[2] = { -1, -1 }, fds[3] = { -1, -1, -1 };
 	pid_t pid = 0;
-	int error = pipe2(ends, O_CLOEXEC) < 0 ? errno : spawn(argv, ends[piped], piped, &pid);
+	int error = pipe2(ends, O_CLOEXEC) < 0 ? errno : 0;
 
+	fds[piped] = ends[piped];
+	error = error ?: spawn(argv, environ, fds, &pid);
 	closep(&ends[piped]);
 	if (error) {
 		closep(&ends[!piped]);

@@ -1,25 +1,5 @@
-/* `ployzctl deploy`: plans a deploy, submits it and follows its progress. */
+/* Plans a deploy of any verb, submits it and follows its progress. */
 #include "ployzctl/deploy/deploy.h"
-
-static const struct config_row rows[] = {
-	{ "file", CONFIG_STRING, offsetof(struct deploy_options, file), NULL, "FILE",
-	  "manifest file (-f); use - for standard input", 0, 0 },
-	{ "namespace", CONFIG_STRING, offsetof(struct deploy_options, ns), NULL, "NS",
-	  "use this namespace instead of the manifest's; a branch keeps its hosts", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct deploy_options, yes), NULL, NULL,
-	  "do not ask for confirmation before removing all services", 0, 0 },
-	{ "plan-seq", CONFIG_INT, offsetof(struct deploy_options, plan_seq), "-1", "N",
-	  "sequence number of the approved plan; exit with 5 if the namespace has since changed",
-	  -1, INT64_MAX },
-	{ "why", CONFIG_STRING, offsetof(struct deploy_options, why), NULL, "TEXT",
-	  "reason, stored with the revision", 0, 0 },
-	{ "verbose", CONFIG_BOOL, offsetof(struct deploy_options, verbose), NULL, NULL,
-	  "print the duration of each phase (-v)", 0, 0 },
-	CONFIG_END,
-};
-static const struct short_option shorts[] = { { 'f', "file" }, { 'v', "verbose" }, { 0, NULL } };
-
-/* --- plan, confirm, submit, follow */
 
 /* Prints the plan without its refusals, because the error message that follows lists them. */
 static void show_plan(const struct deploy_task *task, const struct plan *plan)
@@ -35,7 +15,7 @@ static void show_plan(const struct deploy_task *task, const struct plan *plan)
 	fputs(text.text, task->dry_run ? stdout : stderr);
 }
 
-static int refused(const struct deploy_task *task, const struct plan *plan)
+int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
 {
 	_cleanup_(strv_freep) char **lines = tree_refusals(plan, task->source);
 	_cleanup_free_ char *reasons = strv_join(lines, "\n");
@@ -174,7 +154,7 @@ static void on_planned(const struct plan *plan, void *userdata)
 	task->removes_all = plan->removes_all;
 	task->sequence = plan->sequence;
 	if (plan->n_refusals)
-		session_end(task->ctl, refused(task, plan));
+		session_end(task->ctl, deploy_task_refuse(task, plan));
 	else if (task->review)
 		task->review(task, plan);
 	else if (!confirmed(task, plan, &code))
@@ -203,48 +183,6 @@ void deploy_task_start(struct deploy_task *task)
 	if (task->lineage)
 		on_prepared(task);
 	else
-		secrets_prepare(task->ctl, task->manifest, !task->dry_run, on_prepared, task);
-}
-
-static int run(struct deploy_task *task)
-{
-	int code = session_open(task->ctl);
-
-	if (!code && task->options->ns)
-		code = manifest_file_redirect(task->ctl, task->manifest, task->options->ns);
-	if (code)
-		return code;
-	deploy_task_start(task);
-	code = session_run(task->ctl);
-	follow_free(steal(task->follow));
-	return code;
-}
-
-/* --- the verb */
-
-int verb_deploy(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(manifest_freep) struct manifest *manifest = NULL;
-	_cleanup_(manifest_source_clear) struct manifest_source source = { 0 };
-	_cleanup_(strv_freep) char **words = NULL;
-	struct deploy_options options = { 0 };
-	struct deploy_task task = {
-		.ctl = ctl, .options = &options, .verb = "deploy", .subject = SUBJECT_DEPLOY
-	};
-	CLEANUP_OPTIONS(rows, &options);
-	int code = arguments_take(ctl, "deploy", rows, shorts, &options, argc, argv, 0, 0, &words);
-
-	if (!code && !options.file)
-		code = session_refuse(FAILURE_INVALID, "specify one with -f FILE",
-				      "cannot deploy: no manifest was given");
-	if (!code && options.ns)
-		code = namespace_argument(options.ns);
-	if (!code)
-		code = manifest_file_read(options.file, &manifest, &source);
-	if (!code) {
-		task.manifest = manifest;
-		task.source = &source;
-		code = run(&task);
-	}
-	return MAX2(code, 0);
+		secrets_prepare(task->ctl, task->manifest, task->supplied, !task->dry_run,
+				on_prepared, task);
 }

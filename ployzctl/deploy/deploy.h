@@ -1,5 +1,5 @@
-/* The verbs `plan`, `deploy`, `diff` and `ns`: they change what a namespace runs, and show
- * its deploys and revisions.
+/* Plans, submits and follows deploys, and has the verbs that show a namespace, its deploys and its
+ * revisions.
  *
  * It may use ployzctl/, access/, gateway/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DEPLOY_H
@@ -11,26 +11,16 @@
 
 /* --- manifest-file.c */
 
-/* The file name and parsed document of a manifest, for reporting source positions. */
-struct manifest_source {
-	char *name;
-	struct document *document;
-};
-void manifest_source_clear(struct manifest_source *source);
-/* Reads a manifest from a file, or from standard input if `file` is "-". Returns 0, or an exit code
- * after printing every error. */
-int manifest_file_read(const char *file, struct manifest **ret, struct manifest_source *ret_source);
 /* Makes the manifest that of namespace `ns`, which is a branch if `lineage` is not NULL, and prints
- * what that leaves out. Both return like manifest_file_read(); the second reads the lineage. */
+ * what that leaves out. Returns 0, or an exit code after printing an error. */
 int manifest_file_adapt(struct manifest *manifest, const char *ns, const struct lineage *lineage);
-int manifest_file_redirect(struct ployzctl *ctl, struct manifest *manifest, const char *ns);
 
 /* --- tree.c (pure): a plan as a tree, with the reason for each slot */
 
 /* If `source` is not NULL, each refusal is prefixed with its position in the manifest. */
-void tree_plan(const struct plan *plan, const struct manifest_source *source, struct strbuf *to);
+void tree_plan(const struct plan *plan, const struct node *source, struct strbuf *to);
 /* Returns one line per refusal, sorted by position. The caller owns the list. */
-char **tree_refusals(const struct plan *plan, const struct manifest_source *source);
+char **tree_refusals(const struct plan *plan, const struct node *source);
 
 /* --- plan.c */
 
@@ -38,7 +28,6 @@ typedef void (*plan_fn)(const struct plan *plan, void *userdata);
 /* Requests a plan; the members of `request` are borrowed. A failure ends the session. */
 void plan_request(struct ployzctl *ctl, const struct plan_request *request, plan_fn fn,
 		  void *userdata);
-int verb_plan(struct ployzctl *ctl, int argc, char **argv);
 
 /* --- moves.c: the volumes that a plan copies */
 
@@ -230,8 +219,6 @@ char *differences_text(const struct differences *differences);
 /* --- deploy.c */
 
 struct deploy_options {
-	char *file;
-	char *ns;
 	bool yes;
 	int64_t plan_seq;
 	int64_t to;
@@ -245,11 +232,12 @@ struct deploy_task {
 	const char *verb;
 	enum subject_id subject;
 	struct manifest *manifest;
-	const struct manifest_source *source; /* NULL: the manifest was not read from a file */
-	const struct pairs *digests;	      /* the images that the services must run, or NULL */
-	int64_t to;			      /* target revision of a rollback */
-	struct relocation *relocation;	      /* what a migration moves */
-	struct fill *fills;		      /* what a restore gives to volumes */
+	const struct node *source;     /* NULL: the manifest was not read from a file */
+	char *const *supplied;	       /* see secrets_prepare() */
+	const struct pairs *digests;   /* the images that the services must run, or NULL */
+	int64_t to;		       /* target revision of a rollback */
+	struct relocation *relocation; /* what a migration moves */
+	struct fill *fills;	       /* what a restore gives to volumes */
 	size_t n_fills;
 	struct lineage *lineage; /* for a branch, whose secrets the caller provides */
 	/* Replaces the end of the session after the deploy; may be NULL. */
@@ -267,7 +255,8 @@ struct deploy_task {
 /* Starts the task in an open session. The session ends when the deploy ends. */
 void deploy_task_start(struct deploy_task *task);
 void deploy_task_submit(struct deploy_task *task, const struct plan *plan);
-int verb_deploy(struct ployzctl *ctl, int argc, char **argv);
+/* Prints the refusals of the plan, and returns the exit code. */
+int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan);
 
 /* --- deploy-control.c */
 

@@ -128,15 +128,13 @@ static void totals(const struct plan *plan, struct strbuf *to)
 			      counts[SLOT_KEEP]);
 }
 
-static char *refusal_line(const struct plan_refusal *refusal, const struct manifest_source *source)
+static char *refusal_line(const struct plan_refusal *refusal, const struct node *source)
 {
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
-	int line, column;
+	const struct node *at = refusal->path ? node_nearest(source, refusal->path) : NULL;
 
-	if (source && refusal->path) {
-		document_where(source->document, refusal->path, &line, &column);
-		strbuf_printf(&text, "%s:%d:%d: ", source->name, line, column);
-	}
+	if (at)
+		strbuf_printf(&text, "%s:%d:%d: ", at->file, at->line, at->column);
 	strbuf_printf(&text, "%s%s%s%s%s", refusal->path ? refusal->path : "",
 		      refusal->path ? ": " : "", refusal->message, refusal->hint ? "; " : "",
 		      refusal->hint ? refusal->hint : "");
@@ -149,7 +147,7 @@ static int compare_positions(const void *a, const void *b)
 	return strverscmp(*(char *const *)a, *(char *const *)b);
 }
 
-char **tree_refusals(const struct plan *plan, const struct manifest_source *source)
+char **tree_refusals(const struct plan *plan, const struct node *source)
 {
 	char **lines = NULL;
 
@@ -160,7 +158,7 @@ char **tree_refusals(const struct plan *plan, const struct manifest_source *sour
 	return lines;
 }
 
-void tree_plan(const struct plan *plan, const struct manifest_source *source, struct strbuf *to)
+void tree_plan(const struct plan *plan, const struct node *source, struct strbuf *to)
 {
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 	_cleanup_(strv_freep) char **lines = NULL, **refusals = tree_refusals(plan, source);

@@ -573,25 +573,6 @@ static void try_diffs(void)
 	}
 }
 
-static void try_secret_lines(void)
-{
-	static const struct {
-		const char *value;
-		size_t size;
-		const char *name;
-	} rows[] = {
-		{ "word\n", 4, "the newline of a single line is left out" },
-		{ "word", 4, "one without a newline stays" },
-		{ "one\ntwo\n", 8, "so do several lines" },
-		{ "\n", 0, "an empty line is an empty value" },
-		{ "", 0, "nothing is nothing" },
-	};
-
-	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-		is_int((long long)secret_line(rows[i].value, strlen(rows[i].value)),
-		       (long long)rows[i].size, rows[i].name);
-}
-
 /* --- machines */
 
 static void try_names(void)
@@ -682,7 +663,6 @@ int main(void)
 {
 	try_names();
 	try_machines();
-	try_secret_lines();
 	try_targets();
 	try_events();
 	try_leases();

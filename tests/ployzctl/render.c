@@ -181,7 +181,8 @@ static void test_refusals(void)
 	static const char text[] =
 		"namespace: shop\nservices:\n  web:\n    publish:\n      - {port: "
 		"http, host_port: 80}\n";
-	struct manifest_source source = { .name = (char *)"shop.yaml" };
+	_cleanup_(document_freep) struct document *document = document_new();
+	struct node *source = NULL;
 	struct strbuf tree = STRBUF_INIT;
 
 	check_plan(&plan,
@@ -190,12 +191,11 @@ static void test_refusals(void)
 		   "  refused: services.web.publish[0]: host port 80 is taken; take another\n"
 		   "  refused: no room\n",
 		   "refusals with their path and the next step");
-	document_parse("shop.yaml", text, sizeof(text) - 1, &source.document, NULL);
-	tree_plan(&plan, &source, &tree);
+	document_read(document, "shop.yaml", text, sizeof(text) - 1, &source, NULL);
+	tree_plan(&plan, source, &tree);
 	ok(strstr(tree.text, "  refused: shop.yaml:5:9: services.web.publish[0]: host port 80") &&
 		   strstr(tree.text, "  refused: no room\n"),
 	   "and with their position in the manifest: %s", tree.text);
-	document_free(source.document);
 	strbuf_clear(&tree);
 }
 

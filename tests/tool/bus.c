@@ -382,16 +382,19 @@ static void verb_answer(struct tool *tool)
 /* Converts a YAML text to JSON and frees it. Any other text is returned unchanged. */
 static char *as_json(const char *name, char *text, size_t size)
 {
-	_cleanup_(document_freep) struct document *document = NULL;
+	_cleanup_(document_freep) struct document *document = document_new();
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_json_ json_t *json = NULL;
+	struct node *root = NULL;
 	const char *dot = strrchr(name, '.');
 
 	if (!streq(dot, ".yaml"))
 		return text;
-	if (document_parse(name, text, size, &document, &failure) < 0)
+	if (document_read(document, name, text, size, &root, &failure) < 0 ||
+	    node_to_json(root, &json, &failure) < 0)
 		fprintf(stderr, "bus: %s\n", failure.message);
 	free(text);
-	return document ? json_text(document_root(document)) : xstrdup("");
+	return json ? json_text(json) : xstrdup("");
 }
 
 /* Replaces `@FILE` with the file's contents, which are kept until exit. */

@@ -1,0 +1,282 @@
+/* Keeps the reader's state and messages, and the operations on paths, names and trees that its
+ * stages share. */
+#include "ployzctl/compose/compose.h"
+
+#include <ctype.h>
+
+#include "lib/crypto/secret.h"
+
+#define REMARKS_MAX 10000
+#define MESSAGE_MAX 1000 /* bytes */
+#define READ_MAX ((size_t)16 << 20)
+#define READ_MIN 1024 /* what opening a file counts for */
+#define HASH_DIGITS 8
+
+void compose_init(struct compose *c, const struct compose_options *options)
+{
+	*c = (struct compose){ .options = options, .document = document_new() };
+	c->origin = node_new(&(struct node){ .document = c->document }, NODE_MAP);
+	c->cwd = c->directory = document_keep(c->document, get_current_dir_name() ?: xstrdup("/"));
+}
+
+void compose_clear(struct compose *c)
+{
+	for (size_t i = 0; i < c->n_secrets; i++)
+		secret_value_free(c->secrets[i].value, c->secrets[i].size);
+	free(c->secrets);
+	map_clear(&c->errors, NULL);
+	map_clear(&c->remarks, NULL);
+	map_clear(&c->sources, NULL);
+	map_clear(&c->env_files, NULL);
+	document_free(c->document);
+}
+
+/* --- messages */
+
+static void _printf_(4, 0) report(struct map *messages, const struct node *at, const char *kind,
+				  const char *format, va_list args)
+{
+	_cleanup_free_ char *whole = xvasprintf(format, args), *text = str_cut(whole, MESSAGE_MAX);
+	_cleanup_free_ char *line =
+		at->file ? xasprintf("%s:%d:%d: %s%s", at->file, at->line, at->column, kind, text)
+			 : xasprintf("%s%s", kind, text);
+
+	map_put(messages, line, messages);
+}
+
+void compose_error(struct compose *c, const struct node *at, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	if (c->errors.count < COMPOSE_ERRORS_MAX && !compose_is_full(c, at))
+		report(&c->errors, at, "", format, args);
+	va_end(args);
+}
+
+void compose_note(struct compose *c, const struct node *at, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	if (!compose_is_full(c, at))
+		report(&c->remarks, at, "note: ", format, args);
+	va_end(args);
+}
+
+void compose_warn(struct compose *c, const struct node *at, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	if (!compose_is_full(c, at))
+		report(&c->remarks, at, "warning: ", format, args);
+	va_end(args);
+}
+
+static int by_position(const void *a, const void *b)
+{
+	return strverscmp(*(char *const *)a, *(char *const *)b);
+}
+
+char **compose_lines(const struct map *messages)
+{
+	char **lines = xcalloc(messages->count + 1, sizeof(*lines));
+	size_t count = 0;
+
+	for (const struct map_item *item = NULL; (item = map_next(messages, item));)
+		lines[count++] = xstrdup(item->key);
+	qsort(lines, count, sizeof(*lines), by_position);
+	return lines;
+}
+
+bool compose_is_full(struct compose *c, const struct node *at)
+{
+	_cleanup_free_ char *line = NULL;
+
+	if (!document_is_full(c->document) && c->read_bytes <= READ_MAX &&
+	    c->remarks.count < REMARKS_MAX)
+		return false;
+	if (c->errors.count)
+		return true;
+	line = xasprintf("%s:%d:%d: the project is too large with its aliases, variables and files "
+			 "expanded; split it into several projects",
+			 at->file ?: c->directory, at->line, at->column);
+	map_put(&c->errors, line, c);
+	return true;
+}
+
+char *compose_read(struct compose *c, const struct node *at, const char *path, size_t *ret_size)
+{
+	const char *name = NULL;
+	char *bytes = NULL;
+	int r = 0;
+
+	if (compose_is_full(c, at))
+		return NULL;
+	r = file_read(path, COMPOSE_FILE_MAX, &bytes, ret_size);
+	c->read_bytes += READ_MIN + (r == 0 ? *ret_size : r == -EFBIG ? COMPOSE_FILE_MAX : 0);
+	if (r == 0)
+		return bytes;
+	name = compose_relative(c, c->cwd, path);
+	if (r == -EFBIG)
+		compose_error(c, at,
+			      "cannot read %s: it is larger than the limit of 1 MiB; split it",
+			      name);
+	else
+		compose_error(c, at, "cannot read %s: %s; check the path", name, strerror(-r));
+	return NULL;
+}
+
+/* --- texts */
+
+char *compose_print(const struct compose *c, const char *format, ...)
+{
+	char *text = NULL;
+	va_list args;
+
+	va_start(args, format);
+	text = xvasprintf(format, args);
+	va_end(args);
+	return document_keep(c->document, text);
+}
+
+struct node *compose_split(const struct node *at, const char *text, char separator)
+{
+	struct node *list = node_new(at, NODE_LIST);
+
+	while (text && !(list->count && document_is_full(at->document))) {
+		const char *begin = text + strspn(text, " ");
+		const char *end =
+			strchrnul(*begin == '[' ? strchrnul(begin, ']') : begin, separator);
+
+		text = *end ? end + 1 : NULL;
+		while (end > begin && end[-1] == ' ')
+			end--;
+		node_add(list,
+			 node_string(at, document_keep(at->document,
+						       xstrndup(begin, (size_t)(end - begin)))));
+	}
+	return list;
+}
+
+const char *compose_path(const struct compose *c, const char *directory, const char *path)
+{
+	const bool at_home = streq(path, "~") || str_starts(path, "~/");
+	char *whole = compose_print(c, "/%s/%s",
+				    *path == '/' ? ""
+				    : at_home	 ? getenv("HOME") ?: "/root"
+						 : directory,
+				    path + at_home);
+	char *end = whole;
+
+	for (const char *p = whole; *(p += strspn(p, "/"));) {
+		const size_t length = strcspn(p, "/");
+
+		if (length == 2 && str_starts(p, "..")) {
+			end = memrchr(whole, '/', (size_t)(end - whole)) ?: whole;
+		} else if (length != 1 || *p != '.') {
+			*end++ = '/';
+			end = (char *)memmove(end, p, length) + length;
+		}
+		p += length;
+	}
+	end[end == whole] = '\0';
+	return whole;
+}
+
+const char *compose_relative(const struct compose *c, const char *directory, const char *path)
+{
+	_cleanup_(strbuf_clear) struct strbuf up = STRBUF_INIT;
+	size_t length = strlen(directory);
+
+	strbuf_puts(&up, "");
+	while (length > 1 &&
+	       (strncmp(path, directory, length) != 0 || !strchr("/", path[length]))) {
+		length = (size_t)((char *)memrchr(directory, '/', length) - directory);
+		strbuf_puts(&up, "../");
+	}
+	path += length + (path[length] == '/');
+	return compose_print(c, "%s%s", up.text, *path ? path : ".");
+}
+
+const char *compose_name(const struct compose *c, const char *text)
+{
+	_cleanup_free_ char *hash = NULL;
+	char *name = NULL, *end = NULL;
+	bool lossy = false;
+
+	if (name_valid(text))
+		return text;
+	name = compose_print(c, "%s%s", isalpha((unsigned char)*text) ? "" : "n-", text);
+	end = name;
+	for (const char *p = name; *p; p++) {
+		lossy |= !isascii(*p);
+		if (isalnum((unsigned char)*p))
+			*end++ = (char)tolower((unsigned char)*p);
+		else if (end[-1] != '-')
+			*end++ = '-';
+	}
+	*(end - (end[-1] == '-')) = '\0';
+	if (!lossy && name_valid(name))
+		return name;
+	hash = hash_hex(text, strlen(text));
+	return compose_print(c, "%.*s-%.*s", NAME_LENGTH_MAX - HASH_DIGITS - 1, name, HASH_DIGITS,
+			     hash);
+}
+
+/* --- trees */
+
+struct node *compose_at(const struct node *node, const char *path)
+{
+	const char *slash = strchr(path, '/');
+	_cleanup_free_ char *key = slash && node ? xstrndup(path, (size_t)(slash - path)) : NULL;
+	struct node *member = node_get(node, key ?: path);
+
+	return node_is_null(member) ? NULL : slash ? compose_at(member, slash + 1) : member;
+}
+
+const char *compose_text(const struct node *node, const char *path)
+{
+	return node_text(compose_at(node, path));
+}
+
+bool compose_is(const struct node *node, const char *path)
+{
+	return node_boolean(compose_at(node, path)) > 0;
+}
+
+static void place(struct node *map, const char *path, struct node *value)
+{
+	for (const char *slash = NULL; (slash = strchr(path, '/')); path = slash + 1)
+		map = node_make(
+			map, document_keep(map->document, xstrndup(path, (size_t)(slash - path))),
+			NODE_MAP);
+	node_set(map, path, value);
+}
+
+void compose_copy(struct node *map, const char *path, const struct node *value)
+{
+	if (value)
+		place(map, path, node_copy(value));
+}
+
+void compose_put(struct node *map, const char *path, const struct node *at, const char *text)
+{
+	if (text)
+		place(map, path, node_string(at, text));
+}
+
+bool compose_has(const struct node *list, const char *text)
+{
+	NODE_EACH (item, list)
+		if (streq(item->text, text))
+			return true;
+	return false;
+}
+
+void compose_list(struct node *map, const char *key, const struct node *at, const char *text)
+{
+	if (!compose_has(node_get(map, key), text))
+		node_add(node_make(map, key, NODE_LIST), node_string(at, text));
+}

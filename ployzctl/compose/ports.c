@@ -1,0 +1,192 @@
+/* Decides whether a published port becomes a route of every gateway, or a port of one machine. */
+#include "ployzctl/compose/compose.h"
+
+/* Databases, caches and queues, which often trust whoever can connect. */
+static char *const private_ports[] = { "1433", "1521", "2181", "2379",	"3306",	 "4222",  "5432",
+				       "5672", "5984", "6379", "6432",	"7687",	 "8086",  "9042",
+				       "9092", "9200", "9300", "11211", "26257", "27017", NULL };
+/* Behind a gateway, a mail server would take every client for a neighbour, and relay for it. */
+static char *const mail_ports[] = { "25", "110", "143", "465", "587", "993", "995", NULL };
+
+static const char *protocol_of(const struct node *port)
+{
+	const char *protocol = compose_text(port, "protocol") ?: "tcp";
+
+	return strcasecmp(protocol, "tcp") == 0	  ? "tcp"
+	       : strcasecmp(protocol, "udp") == 0 ? "udp"
+						  : protocol;
+}
+
+const char *ports_name(const struct compose_service *s, const struct node *number,
+		       const char *protocol)
+{
+	const char *name = compose_name(s->compose,
+					compose_print(s->compose, "%s-%s", protocol, number->text));
+	const struct node *own = compose_at(s->from, COMPOSE_OWN "/ports");
+	struct node *port = node_new(number, NODE_MAP);
+
+	for (size_t i = 0; node_item(own, i) && own->type == NODE_MAP && i < MANIFEST_MAX_LIST; i++)
+		if (streq(compose_text(own->items[i], "port"), number->text) &&
+		    streq(protocol_of(own->items[i]), protocol))
+			return own->items[i]->key;
+	compose_copy(port, "port", number);
+	compose_put(port, "protocol", number, protocol);
+	return node_set(node_make(s->to, "ports", NODE_MAP), name, port)->key;
+}
+
+struct node *ports_route(const struct compose_service *s, const char *kind, const struct node *at,
+			 const struct node *number)
+{
+	struct node *item = node_add(node_make(s->to, "routes", NODE_LIST), node_new(at, NODE_MAP));
+	struct node *route = node_make(item, kind, NODE_MAP);
+
+	compose_put(route, "port", at, ports_name(s, number, "tcp"));
+	return route;
+}
+
+const struct node *ports_guess(const struct compose_service *s, const struct node *at)
+{
+	const struct node *exposed = node_item(node_get(s->from, "expose"), 0);
+	const struct node *target = compose_at(node_item(node_get(s->from, "ports"), 0), "target");
+
+	if (node_text(exposed))
+		return compose_split(exposed, exposed->text, '/')->items[0];
+	if (!target)
+		compose_warn(
+			s->compose, at,
+			"service %s names no port, so its route leads to port 80; for another, "
+			"write `expose: [8080]`",
+			s->from->key);
+	return target ?: node_string(at, "80");
+}
+
+static void publish(const struct compose_service *s, const struct node *port, const char *number,
+		    const char *address)
+{
+	struct node *item =
+		node_add(node_make(s->to, "publish", NODE_LIST), node_new(port, NODE_MAP));
+
+	compose_put(item, "port", port, ports_name(s, node_get(port, "target"), protocol_of(port)));
+	compose_put(item, "host_port", port, number);
+	compose_put(item, "address", port, address);
+	if (address)
+		compose_note(s->compose, port,
+			     "the port is published on %s, only on the service's machine", address);
+	else
+		compose_warn(s->compose, port,
+			     "the port is that of a database, so it is published only on loopback "
+			     "(agentd's publish-address); to open it, begin it with 0.0.0.0:");
+}
+
+static void route(const struct compose_service *s, const struct node *port, const char *number)
+{
+	const bool plain = streq(number, "80"), secure = streq(number, "443");
+	struct node *made =
+		ports_route(s, plain || secure ? "http" : "tcp", port, node_get(port, "target"));
+
+	if (!plain)
+		compose_put(made, secure ? "tls" : "listen", port, secure ? "passthrough" : number);
+	compose_note(s->compose, port, "%s",
+		     plain    ? "port 80 becomes the default route, for hosts that have no other"
+		     : secure ? "port 443 gets the TLS connections for hosts that have no route"
+			      : "the port becomes a tcp route, which every machine serves");
+}
+
+/* A gateway listens on both families, so `[::]:80:80` adds nothing to `80:80`. */
+static bool has_twin(const struct node *ports, const struct node *port)
+{
+	NODE_EACH (other, ports)
+		if (streq(compose_text(other, "host_ip") ?: "0.0.0.0", "0.0.0.0") &&
+		    streq(compose_text(other, "published"), compose_text(port, "published")) &&
+		    streq(protocol_of(other), protocol_of(port)))
+			return true;
+	return false;
+}
+
+static void take_port(const struct compose_service *s, const struct node *port)
+{
+	const char *target = compose_text(port, "target"), *address = compose_text(port, "host_ip");
+	const char *range = compose_text(port, "published") ?: "";
+	const char *number = compose_split(port, range, '-')->items[0]->text;
+	const bool is_private = strv_contains(private_ports, target);
+	const bool local = is_private || strv_contains(mail_ports, number) ||
+			   (address && !streq(address, "0.0.0.0")) ||
+			   streq(compose_text(port, "mode"), "host") ||
+			   !streq(protocol_of(port), "tcp");
+	const char *kind = local ? "publish" : "routes";
+
+	if (!target) {
+		compose_error(s->compose, port,
+			      "a port needs `target`; write \"8080:80\", in quotes");
+		return;
+	}
+	ports_name(s, node_get(port, "target"), protocol_of(port));
+	if (strchr(range, '-'))
+		compose_note(s->compose, port, "of the range %s, only the first port is used",
+			     range);
+	if (!*number || streq(number, "0"))
+		compose_warn(
+			s->compose, port,
+			"the port is not published, because Ployz chooses no random number; write "
+			"PUBLISHED:TARGET");
+	else if (compose_is(s->to, "host_network"))
+		compose_note(s->compose, port, "the port has no effect on the host's network");
+	else if (node_get(node_get(s->from, COMPOSE_OWN), kind))
+		compose_note(s->compose, port, "the port is replaced by `%s` of " COMPOSE_OWN,
+			     kind);
+	else if (streq(address, "::") && has_twin(node_get(s->from, "ports"), port))
+		compose_note(s->compose, port,
+			     "the port has no effect beside the same one for IPv4");
+	else if (local)
+		publish(s, port, number, address ?: is_private ? NULL : "0.0.0.0");
+	else
+		route(s, port, number);
+}
+
+/* Uncloud's `[HOST:]PORT[/http|/https]` and `[ADDRESS:]PUBLISHED:TARGET[/PROTOCOL]@host`. */
+static void take_extension(const struct compose_service *s, const struct node *item)
+{
+	const struct node *modes = compose_split(item, item->text, '@');
+	const struct node *halves = compose_split(item, modes->items[0]->text, '/');
+	const struct node *parts = compose_split(item, halves->items[0]->text, ':');
+	const char *protocol = node_text(node_item(halves, 1))
+				       ?: modes->count > 1 ? "tcp"
+							   : "https";
+	struct node *made = node_new(item, NODE_LIST);
+
+	if (!streq(protocol, "http") && !streq(protocol, "https")) {
+		forms_ports(s->compose, item, modes->items[0]->text, made);
+		NODE_EACH (port, made) {
+			compose_copy(port, "mode", node_item(modes, 1));
+			take_port(s, port);
+		}
+	} else if (node_get(node_get(s->from, COMPOSE_OWN), "routes")) {
+		compose_note(s->compose, item, "the port is replaced by `routes` of " COMPOSE_OWN);
+	} else if (parts->count != 2 || !strchr(parts->items[0]->text, '.')) {
+		compose_error(s->compose, item,
+			      "'%s' needs a host name; write shop.example.com:8080/https",
+			      item->text);
+	} else {
+		made = ports_route(s, "http", item, parts->items[1]);
+		compose_list(made, "hosts", item, parts->items[0]->text);
+		compose_put(made, "tls", item, streq(protocol, "https") ? "auto" : NULL);
+	}
+}
+
+void ports_translate(const struct compose_service *s)
+{
+	const struct node *ports = node_get(s->from, "ports");
+
+	if (node_item(ports, MANIFEST_MAX_LIST)) {
+		compose_error(
+			s->compose, ports,
+			"a service may have at most %d ports; write `network_mode: host` instead",
+			MANIFEST_MAX_LIST);
+		return;
+	}
+	NODE_EACH (port, ports)
+		take_port(s, port);
+	NODE_EACH (item, node_get(s->from, "x-ports"))
+		if (!compose_is_full(s->compose, item))
+			take_extension(s, item);
+}

@@ -1,0 +1,309 @@
+/* Translates how a service runs: its restarts, health check, limits, placement and confinement. */
+#include "ployzctl/compose/compose.h"
+
+#define SECOND_USEC 1000000ULL
+#define HOUR_USEC (3600 * SECOND_USEC)
+/* Compose lets a service start for ever. A deploy needs a deadline, which is at least this. */
+#define CHECKED_USEC (60 * SECOND_USEC)
+#define UNCHECKED_PERIOD "90s"	       /* followed by the manifest's 30 probes */
+#define ENGINE_USEC (30 * SECOND_USEC) /* the engine's default interval and timeout */
+#define ENGINE_RETRIES 3
+#define INTERVAL_USEC (5 * SECOND_USEC)
+#define RETRIES_MAX 10000
+#define CPU_PERIOD_USEC 100000
+#define PIDS_MAX 32768
+#define LOG_MIN_BYTES (64ULL << 10)
+#define LOG_MAX_BYTES (64ULL << 30)
+
+/* Both return `otherwise` for an absent value, for zero, and after an error. */
+static uint64_t duration_of(struct compose *c, const struct node *value, uint64_t otherwise)
+{
+	uint64_t usec = 0;
+
+	if (value && !streq(value->text, "0") && duration_parse(value->text, &usec) < 0)
+		compose_error(c, value, "`%s` is not a duration; write 500ms, 10s or 1m30s",
+			      value->key);
+	return usec ?: otherwise;
+}
+
+static int64_t number_of(struct compose *c, const struct node *value, int64_t otherwise)
+{
+	int64_t number = 0;
+
+	if (value && int_parse(value->text, -1, INT32_MAX, &number) < 0)
+		compose_error(c, value, "`%s` must be a whole number", value->key);
+	return number > 0 ? number : otherwise;
+}
+
+static void put_duration(const struct compose_service *s, const char *path, const struct node *at,
+			 uint64_t usec)
+{
+	compose_put(s->to, path, at, document_keep(at->document, duration_format(usec)));
+}
+
+/* --- health and restarts */
+
+static void take_test(const struct compose_service *s, const struct node *test)
+{
+	const char *kind = test->items[0]->text;
+	struct node *words = node_new(test, NODE_LIST);
+
+	if (test->count < 2 || (!streq(kind, "CMD") && !streq(kind, "CMD-SHELL"))) {
+		compose_error(s->compose, test,
+			      "`test` must begin with CMD, CMD-SHELL or NONE; write [CMD, program, "
+			      "argument]");
+		return;
+	}
+	if (streq(kind, "CMD-SHELL")) {
+		node_add(words, node_string(test, "/bin/sh"));
+		node_add(words, node_string(test, "-c"));
+	}
+	for (size_t i = 1; i < test->count; i++)
+		node_add(words, node_copy(test->items[i]));
+	node_set(node_make(s->to, "ready", NODE_MAP), "exec", words);
+}
+
+/* The deadline is no earlier than the moment at which the engine would call it unhealthy. */
+static void take_schedule(const struct compose_service *s, const struct node *check)
+{
+	struct compose *c = s->compose;
+	const uint64_t given = duration_of(c, compose_at(check, "interval"), 0);
+	const uint64_t interval = MIN2(MAX2(given ?: INTERVAL_USEC, SECOND_USEC / 10), HOUR_USEC);
+	const int64_t asked = number_of(c, compose_at(check, "retries"), ENGINE_RETRIES);
+	const uint64_t retries = (uint64_t)MIN2(asked, RETRIES_MAX);
+	const uint64_t deadline = duration_of(c, compose_at(check, "start_period"), 0) +
+				  retries * (given ? interval : ENGINE_USEC);
+
+	put_duration(s, "ready/interval", check, interval);
+	put_duration(s, "ready/timeout", check,
+		     duration_of(c, compose_at(check, "timeout"), ENGINE_USEC));
+	put_duration(s, "ready/start_period", check,
+		     MAX2(deadline, CHECKED_USEC) - retries * interval);
+	compose_put(s->to, "ready/retries", check, compose_print(c, "%d", (int)retries));
+}
+
+static void take_health(const struct compose_service *s)
+{
+	const struct node *check = compose_at(s->from, "healthcheck"),
+			  *test = compose_at(check, "test");
+	const bool off =
+		compose_is(check, "disable") || streq(node_text(node_item(test, 0)), "NONE");
+
+	if (!off && node_item(test, 0))
+		take_test(s, test);
+	else if (!off)
+		compose_put(s->to, "ready/image", s->from, "true");
+	if (check && !off)
+		take_schedule(s, check);
+	else
+		compose_put(s->to, "ready/start_period", s->from, UNCHECKED_PERIOD);
+}
+
+/* Without `restart`, Compose leaves a service down after a crash or a reboot. Nobody wants that of
+ * a cluster, so only an exit with 0 ends it. */
+static void take_restart(const struct compose_service *s)
+{
+	const struct node *restart = compose_at(s->from, "deploy/restart_policy/condition")
+					     ?: compose_at(s->from, "restart");
+	const char *policy = node_text(restart) ?: "";
+
+	if (streq(policy, "none") || node_boolean(restart) == 0)
+		policy = "no";
+	else if (streq(policy, "any"))
+		policy = "always";
+	if (str_starts(policy, "on-failure:")) {
+		compose_note(s->compose, restart, "the number in `restart` has no effect");
+		policy = "on-failure";
+	}
+	if (*policy)
+		compose_put(s->to, "restart", restart, policy);
+	if (!streq(policy, "no"))
+		compose_put(s->to, "ready/restart", s->from, "true");
+}
+
+/* --- limits */
+
+/* The manifest's reservation is also a limit unless there is another. */
+static void take_reservation(const struct compose_service *s, const struct node *value,
+			     const char *path, const char *limit)
+{
+	if (value && strtod(compose_text(s->to, limit) ?: "0", NULL) > 0)
+		compose_copy(s->to, path, value);
+	else if (value)
+		compose_warn(s->compose, value,
+			     "the reservation `%s` has no effect without a limit; add one",
+			     value->key);
+}
+
+static void take_limits(const struct compose_service *s)
+{
+	struct compose *c = s->compose;
+	const struct node *quota = compose_at(s->from, "cpu_quota");
+	const int64_t period = number_of(c, compose_at(s->from, "cpu_period"), CPU_PERIOD_USEC);
+	struct node *pids = compose_at(s->to, "resources/pids");
+
+	if (number_of(c, quota, 0))
+		compose_put(
+			s->to, "resources/cpu_limit", quota,
+			compose_print(c, "%.3f", (double)number_of(c, quota, 0) / (double)period));
+	if (pids && number_of(c, pids, INT32_MAX) > PIDS_MAX) {
+		compose_note(c, pids, "a container may have at most %d processes", PIDS_MAX);
+		pids->text = compose_print(c, "%d", PIDS_MAX);
+	}
+	take_reservation(s, compose_at(s->from, "deploy/resources/reservations/cpus"),
+			 "resources/cpus", "resources/cpu_limit");
+	take_reservation(s,
+			 compose_at(s->from, "deploy/resources/reservations/memory")
+				 ?: compose_at(s->from, "mem_reservation"),
+			 "resources/memory", "resources/memory_limit");
+}
+
+static void take_logging(const struct compose_service *s)
+{
+	struct compose *c = s->compose;
+	const struct node *driver = compose_at(s->from, "logging/driver");
+	const struct node *options = compose_at(s->from, "logging/options");
+	const uint64_t files = (uint64_t)number_of(c, compose_at(options, "max-file"), 1);
+	uint64_t bytes = 0;
+
+	if (driver && !streq(driver->text, "json-file") && !streq(driver->text, "local"))
+		compose_warn(
+			c, driver,
+			"the logging driver %s has no effect: the engine keeps the output on the "
+			"machine",
+			driver->text);
+	NODE_EACH (option, options)
+		if (streq(option->key, "max-size") && size_parse(option->text, &bytes) == 0) {
+			bytes = MAX2(MIN2(bytes, LOG_MAX_BYTES / files) * files, LOG_MIN_BYTES);
+			compose_put(s->to, "resources/log", option,
+				    document_keep(c->document, size_format(bytes)));
+		} else if (!streq(option->key, "max-file")) {
+			compose_note(c, option, "the logging option `%s` has no effect",
+				     option->key);
+		}
+}
+
+/* --- placement */
+
+static void take_constraint(const struct compose_service *s, const struct node *constraint)
+{
+	const struct node *parts = compose_split(constraint, constraint->text, '=');
+	const char *key = parts->items[0]->text;
+	struct node *placement = node_make(s->to, "placement", NODE_MAP);
+
+	if (str_starts(key, "node.role") || str_starts(key, "node.platform.os"))
+		compose_note(s->compose, constraint,
+			     "'%s' has no effect: all machines are alike in this",
+			     constraint->text);
+	else if (parts->count == 3 && streq(key, "node.hostname"))
+		compose_list(placement, "machines", constraint, parts->items[2]->text);
+	else if (parts->count == 3 && str_starts(key, "node.labels."))
+		node_set(node_make(placement, "labels", NODE_MAP), key + strlen("node.labels."),
+			 parts->items[2]);
+	else
+		compose_error(s->compose, constraint,
+			      "cannot use the constraint '%s'; write `node.hostname == NAME` or "
+			      "`node.labels.KEY == VALUE`",
+			      constraint->text);
+}
+
+static void take_deploy(const struct compose_service *s)
+{
+	const struct node *mode = compose_at(s->from, "deploy/mode");
+	static char *const modes[] = { "replicated", "global", "replicated-job", "global-job",
+				       NULL };
+
+	if (mode && !strv_contains(modes, mode->text))
+		compose_error(s->compose, mode,
+			      "`mode` must be replicated, global, replicated-job or global-job");
+	if (mode && str_starts(mode->text, "global"))
+		compose_put(s->to, "replicas", mode, "global");
+	if (mode && strstr(mode->text, "-job"))
+		compose_put(s->to, "once", mode, "true");
+	compose_copy(s->to, "update", compose_at(s->from, "deploy/update_config/order"));
+	if (!compose_at(s->from, COMPOSE_OWN "/placement"))
+		NODE_EACH (constraint, compose_at(s->from, "deploy/placement/constraints"))
+			take_constraint(s, constraint);
+}
+
+/* --- confinement */
+
+static void take_security(struct compose *c, const struct node *option)
+{
+	const char *text = option->text, *value = text + strcspn(text, ":=");
+
+	value += *value != '\0';
+	if (str_starts(text, "no-new-privileges") && !streq(value, "false"))
+		compose_note(c, option, "no-new-privileges is always on");
+	else if (streq(value, "false") || streq(value, "unconfined") || streq(value, "disable"))
+		compose_warn(c, option, "'%s' has no effect: this protection stays on", text);
+	else
+		compose_error(
+			c, option,
+			"cannot apply '%s': containers get the engine's default profiles; make it "
+			"the engine's default, and remove this line",
+			text);
+}
+
+/* Returns the `internal` of one of the service's networks if all of them have it. */
+static const struct node *only_internal(const struct compose_service *s)
+{
+	const struct node *defined = node_get(s->compose->project, "networks");
+	const struct node *networks = node_get(s->from, "networks");
+	const struct node *last = node_get(defined, "default");
+
+	NODE_EACH (network, networks) {
+		last = node_get(defined, network->key);
+		if (!compose_is(last, "internal"))
+			return NULL;
+	}
+	return compose_is(last, "internal") ? node_get(last, "internal") : NULL;
+}
+
+static void take_network(const struct compose_service *s)
+{
+	static char *const usual[] = { "", "bridge", "default", NULL };
+	const struct node *mode = compose_at(s->from, "network_mode"), *internal = only_internal(s);
+
+	if (streq(node_text(mode), "host"))
+		compose_put(s->to, "host_network", mode, "true");
+	else if (mode && !strv_contains(usual, mode->text))
+		compose_error(
+			s->compose, mode,
+			"cannot use `network_mode: %s`: a container has its own address in the "
+			"namespace, or the machine's; remove the key if that is safe for it",
+			mode->text);
+	else if (internal)
+		compose_error(
+			s->compose, internal,
+			"cannot keep a network `internal`: every container may connect to the "
+			"outside, though nothing reaches it without a port; remove the key if that "
+			"is enough");
+}
+
+static void take_device(const struct compose_service *s, const struct node *device)
+{
+	const char *source = compose_text(device, "source") ?: "";
+
+	node_add(node_make(s->to, "devices", NODE_LIST),
+		 node_string(
+			 device,
+			 node_text(device)
+				 ?: compose_print(s->compose, "%s:%s:%s", source,
+						  compose_text(device, "target") ?: source,
+						  compose_text(device, "permissions") ?: "rwm")));
+}
+
+void runtime_translate(const struct compose_service *s)
+{
+	take_health(s);
+	take_restart(s);
+	take_limits(s);
+	take_logging(s);
+	take_deploy(s);
+	take_network(s);
+	NODE_EACH (option, node_get(s->from, "security_opt"))
+		take_security(s->compose, option);
+	NODE_EACH (device, node_get(s->from, "devices"))
+		take_device(s, device);
+}

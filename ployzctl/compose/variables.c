@@ -1,0 +1,122 @@
+/* Replaces `$NAME` and `${NAME…}` with the values of variables. */
+#include "ployzctl/compose/compose.h"
+
+#include <ctype.h>
+
+struct expansion {
+	struct compose *compose;
+	const struct variables *scope;
+	const struct node *at;
+	struct strbuf text;
+	bool has_value;
+};
+
+const char *variables_get(const struct variables *scope, const char *name)
+{
+	return scope ? variables_get(scope->outer, name) ?: node_text(node_get(scope->values, name))
+		     : NULL;
+}
+
+static const char *name_end(const char *p, const char *end)
+{
+	if (!isdigit((unsigned char)*p))
+		while (p < end && (isalnum((unsigned char)*p) || *p == '_'))
+			p++;
+	return p;
+}
+
+/* Returns the brace that closes the one at `p`. If they do not pair up, that is the last one. */
+static const char *closing_brace(const char *p, const char *end)
+{
+	const char *last = NULL;
+	size_t open = 0;
+
+	for (; p < end && (open || !last); p++) {
+		open += *p == '{';
+		open -= *p == '}';
+		last = *p == '}' ? p : last;
+	}
+	return last;
+}
+
+static bool expand(struct expansion *e, const char *p, const char *end, int depth);
+
+/* `p` to `end` is a name, and may continue with an operator and its argument. Returns false if it
+ * is malformed. */
+static bool substitute(struct expansion *e, const char *p, const char *end, int depth)
+{
+	const char *rest = name_end(p, end), *sign = rest + (rest < end && *rest == ':');
+	_cleanup_free_ char *name = xstrndup(p, (size_t)(rest - p));
+	const char *value = variables_get(e->scope, name);
+	const bool set = value && (*value || sign == rest);
+
+	if (rest == p || (rest < end && (sign == end || !strchr("-+?", *sign))))
+		return false;
+	if (rest < end && *sign == (set ? '+' : '-'))
+		return expand(e, sign + 1, end, depth + 1);
+	/* In an env file, what follows a `$` may be the rest of a password. */
+	if (rest == end && !value && e->at->written && p[-1] != '{')
+		compose_warn(
+			e->compose, e->at,
+			"a `$` in this value names a variable that is not set, and is left out; "
+			"if it is text, put the value in single quotes");
+	else if (rest == end && !value)
+		compose_warn(e->compose, e->at, "variable %s is not set, and counts as empty",
+			     name);
+	else if (!set && *sign == '?')
+		compose_error(e->compose, e->at,
+			      "the required variable %s is %s%s%.*s; set it in .env or in the "
+			      "environment",
+			      name, value ? "empty" : "not set", sign + 1 < end ? ": " : "",
+			      (int)(end - sign - 1), sign + 1);
+	strbuf_puts(&e->text, value ?: "");
+	e->has_value |= value && *value && !streq(name, "COMPOSE_PROJECT_NAME");
+	return true;
+}
+
+static bool expand(struct expansion *e, const char *p, const char *end, int depth)
+{
+	while (p < end && depth <= COMPOSE_NESTING_MAX && e->text.size <= COMPOSE_FILE_MAX) {
+		const bool dollar = *p == '$' && p + 1 < end, braced = dollar && p[1] == '{';
+		const char *last = braced   ? closing_brace(p + 1, end)
+				   : dollar ? name_end(p + 1, end)
+					    : p + 1;
+
+		if (last == p + 1) {
+			strbuf_add(&e->text, p, 1);
+			p += 1 + (dollar && p[1] == '$');
+		} else if (last && substitute(e, p + 1 + braced, last, depth)) {
+			p = last + braced;
+		} else {
+			return false;
+		}
+	}
+	return p == end;
+}
+
+void variables_apply(struct compose *c, const struct variables *scope, struct node *node)
+{
+	struct expansion e = { c, scope, node, { .secret = true }, false };
+	bool valid = false;
+
+	NODE_EACH (item, node)
+		variables_apply(c, scope, item);
+	if (compose_is_full(c, node) || !strchr(node->text, '$'))
+		return;
+	valid = expand(&e, node->text, strchr(node->text, '\0'), 0);
+	if (e.text.size > COMPOSE_FILE_MAX) {
+		compose_error(c, node,
+			      "the value has more than 1 MiB with its variables; shorten it");
+		strbuf_clear(&e.text);
+	} else if (!valid) {
+		compose_error(
+			c, node,
+			"a `${` begins no valid variable; write ${NAME} or ${NAME:-default}, or "
+			"$$ for a dollar sign");
+	}
+	if (e.has_value && !node->written)
+		node->written = node->text;
+	node->text = compose_print(c, "%s", e.text.text ?: "");
+	node->plain = false;
+	strbuf_clear(&e.text);
+}

@@ -1,0 +1,67 @@
+/* Splits a command into words at its blanks, with the quotes of a shell but without its other
+ * syntax. */
+#include "ployzctl/compose/compose.h"
+
+#define BLANKS " \t\r\n"
+#define OPERATORS ";&|<>"
+/* Comparing each word with the command takes quadratic time. */
+#define COMPARED_MAX 16384
+
+/* Advances *text past one word. Returns false if a quote is not closed. */
+static bool take_word(const char **text, struct strbuf *word)
+{
+	const char *p = *text;
+	char quote = '\0', closer = '\0'; /* the second ends `…` or $(…), which stay as they are */
+
+	strbuf_puts(word, "");
+	for (; *p && (quote || closer || !strchr(BLANKS OPERATORS, *p)); p++) {
+		if (*p == '\\' && quote != '\'') {
+			if (!*++p)
+				return false;
+			if (strchr("nt", *p)) {
+				strbuf_puts(word, *p == 'n' ? "\n" : "\t");
+				continue;
+			}
+		} else if (quote ? *p == quote : closer != ')' && strchr("'\"", *p)) {
+			quote = (char)(quote ? '\0' : *p);
+			continue;
+		} else if (!quote && *p == closer) {
+			closer = '\0';
+		} else if (!quote && !closer && (*p == '`' || str_starts(p, "$("))) {
+			closer = *p == '`' ? '`' : ')';
+		}
+		strbuf_add(word, p, 1);
+	}
+	*text = p;
+	return !quote && !closer;
+}
+
+struct node *words_split(struct compose *c, const struct node *command)
+{
+	struct node *words = node_new(command, NODE_LIST);
+	const char *p = command->text, *written = command->written;
+	const bool compared = written && strlen(written) <= COMPARED_MAX;
+
+	while (!strchr(OPERATORS, *(p += strspn(p, BLANKS))) && !compose_is_full(c, command)) {
+		_cleanup_(strbuf_clear) struct strbuf text = { .secret = true };
+		struct node *word = NULL;
+
+		if (!take_word(&p, &text)) {
+			compose_error(c, command,
+				      "`%s` has a quote that is not closed; close it, or write the "
+				      "words as a list",
+				      command->key);
+			return words;
+		}
+		if (*p == '>' && !text.text[strspn(text.text, "0123456789")])
+			break;
+		word = node_add(words, node_string(command, compose_print(c, "%s", text.text)));
+		word->written = compared && strstr(written, word->text) ? NULL : written;
+	}
+	if (*p)
+		compose_warn(c, command,
+			     "`%s` ends at its first unquoted character of " OPERATORS
+			     ", as under Compose; for a shell, write [sh, -c, \"...\"]",
+			     command->key);
+	return words;
+}

@@ -1,0 +1,223 @@
+/* Reads a manifest or a Compose project, whichever the files are. */
+#include "ployzctl/project/project.h"
+
+void project_clear(struct project *project)
+{
+	for (size_t i = 0; i < project->n_sets; i++)
+		codec_clear(&secret_set_schema, &project->sets[i]);
+	free(project->sets);
+	strv_free(project->supplied);
+	release_free(project->release);
+	head_free(project->head);
+	manifest_free(project->manifest);
+	compose_clear(&project->compose);
+}
+
+/* --- the namespace in the cluster */
+
+static int read_head(struct project *project)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, project->compose.ns, NULL);
+
+	if (project->head_is_read)
+		return project->head_code;
+	project->head_is_read = true;
+	project->head_code = session_open(project->ctl);
+	if (!project->head_code && await_entry(project->ctl, STREAM_INTENT, subject, 0,
+					       &head_schema, &project->head, &failure) < 0)
+		project->head_code = await_report(project->ctl, &failure);
+	return project->head_code;
+}
+
+/* A store that has lost manifests reuses their sequences, so the hash is compared. */
+static int read_release(struct project *project)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *hash = NULL;
+
+	if (!project->head || !project->head->release)
+		return 0;
+	if (await_entry(project->ctl, STREAM_MANIFESTS, NULL, (uint64_t)project->head->release,
+			&release_schema, &project->release, &failure) < 0)
+		return await_report(project->ctl, &failure);
+	hash = project->release ? manifest_hash(project->release->manifest) : NULL;
+	if (!streq(hash, project->head->hash))
+		release_free(steal(project->release));
+	return 0;
+}
+
+/* If the cluster does not answer, the command fails anyway; `true` avoids errors that may be wrong.
+ */
+static bool has_volume(void *userdata, const char *name)
+{
+	struct project *project = userdata;
+
+	return read_head(project) || (project->head && head_volume(project->head, name, NULL));
+}
+
+static int open_namespace(struct project *project)
+{
+	const struct compose *c = &project->compose;
+	int code = c->ns ? read_head(project) : session_open(project->ctl);
+
+	if (!code && (c->n_secrets || node_item(c->builds, 0)))
+		code = read_release(project);
+	if (code || !c->ns)
+		return code;
+	return manifest_file_adapt(
+		project->manifest, c->ns,
+		project->head && !head_is_empty(project->head) ? project->head->lineage : NULL);
+}
+
+/* --- the files */
+
+/* A manifest that lacks its namespace must not be deployed under the name of its directory. */
+static bool is_compose(const char *name, const struct node *root)
+{
+	static char *const own[] = { "env",	  "files",  "publish",	  "routes",
+				     "ready",	  "mounts", "replicas",	  "resources",
+				     "placement", "place",  "pre_deploy", NULL };
+	const struct node *services = node_get(root, "services");
+
+	if (node_get(root, "namespace"))
+		return false;
+	if (strstr(basename(name), "compose") || node_get(root, "include"))
+		return true;
+	NODE_EACH (member, root)
+		if (member->key &&
+		    str_nearest(member->key, (const char *const[]){ "namespace", NULL }))
+			return false;
+	NODE_EACH (service, services)
+		NODE_EACH (member, service)
+			if (strv_contains(own, member->key) ||
+			    (streq(member->key, "ports") && member->type == NODE_MAP))
+				return false;
+	return node_item(services, 0) || node_get(root, "name");
+}
+
+static void warn_of_variables(struct compose *c)
+{
+	NODE_EACH (service, node_get(c->manifest, "services"))
+		NODE_EACH (value, node_get(service, "env")) {
+			const char *text = value->text;
+
+			if (strstr(text, "${") ||
+			    (*text == '$' && text[1] &&
+			     !text[1 + strspn(text + 1, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_")]))
+				compose_warn(
+					c, value,
+					"%s is passed as it is written, because a manifest has no "
+					"variables; for a password, write {secret: NAME}",
+					text);
+		}
+}
+
+static int refuse_size(const char *name)
+{
+	if (strstr(basename(name), "compose"))
+		return session_refuse(FAILURE_TOO_LARGE, "split it, and use `include`",
+				      "cannot read %s: it is larger than the limit of 1 MiB", name);
+	return session_refuse(FAILURE_TOO_LARGE, "reduce the size of its `files` and `env` entries",
+			      "cannot read manifest %s: larger than the limit of %d bytes", name,
+			      MANIFEST_MAX_BYTES);
+}
+
+/* Reads the first file. Sets compose.manifest if it is a manifest. */
+static int read_first(struct compose *c, const char *file)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const bool standard = streq(file, "-");
+	const char *name = standard ? "stdin" : file;
+	_cleanup_free_ char *text = NULL;
+	struct node *root = NULL;
+	size_t size = 0;
+	const int r = standard ? fd_read(STDIN_FILENO, COMPOSE_FILE_MAX, &text, &size)
+			       : file_read(file, COMPOSE_FILE_MAX, &text, &size);
+
+	if (r < 0)
+		return r == -EFBIG ? refuse_size(name)
+				   : session_refuse(
+					     FAILURE_INVALID,
+					     "check the path, or use `-f -` to read standard input",
+					     "cannot read manifest %s: %s", name, strerror(-r));
+	if (document_read(c->document, name, text, size, &root, &failure) < 0) {
+		map_put(&c->errors, failure.message, c);
+		return 0;
+	}
+	if (is_compose(name, root)) {
+		load_provide(c, file, root);
+		return 0;
+	}
+	if (size > (size_t)MANIFEST_MAX_BYTES)
+		return refuse_size(name);
+	if (c->options->files[1] || c->options->env_files || c->options->profiles)
+		return session_refuse(FAILURE_INVALID,
+				      "give -f once, and neither --env-file nor --profile",
+				      "cannot use the options of Compose: %s is a manifest", name);
+	c->manifest = root;
+	c->ns = c->options->ns;
+	c->directory = compose_path(c, compose_path(c, c->cwd, file), "..");
+	warn_of_variables(c);
+	return 0;
+}
+
+static void print_lines(const struct map *messages)
+{
+	_cleanup_(strv_freep) char **lines = compose_lines(messages);
+
+	for (char **line = lines; *line; line++)
+		terminal_line(stderr, "%s", *line);
+}
+
+static int refuse_files(const struct project *project)
+{
+	const struct compose *c = &project->compose;
+	const char *file = c->options->files ? c->options->files[0] : NULL;
+
+	if (!c->errors.count)
+		return session_refuse(
+			FAILURE_INVALID, "specify one with -f FILE",
+			"cannot %s: no manifest was given, and there is no compose.yaml here",
+			project->action);
+	/* An unset variable often causes the errors. */
+	for (const struct map_item *remark = NULL; (remark = map_next(&c->remarks, remark));)
+		if (strstr(remark->key, "warning: variable "))
+			terminal_line(stderr, "%s", remark->key);
+	print_lines(&c->errors);
+	if (!file || c->name || (!c->manifest && strstr(file, "compose")))
+		return session_refuse(FAILURE_INVALID,
+				      "correct the errors above (see docs/compose.md)",
+				      "cannot use the Compose project: it has errors, so nothing "
+				      "was built or deployed");
+	return session_refuse(FAILURE_INVALID, "correct the errors above (see ployz-manifest(5))",
+			      "cannot use manifest %s: it is invalid, so no request was sent",
+			      streq(file, "-") ? "stdin" : file);
+}
+
+int project_read(struct project *project, const struct compose_options *options)
+{
+	struct compose *c = &project->compose;
+	int code = options->ns ? namespace_argument(options->ns) : 0;
+
+	compose_init(c, options);
+	c->has_volume = project->offline ? NULL : has_volume;
+	c->userdata = project;
+	if (!code && options->files)
+		code = read_first(c, options->files[0]);
+	if (code)
+		return code;
+	if (!c->manifest && !c->errors.count)
+		load_project(c, environ);
+	if (c->project)
+		translate_project(c);
+	project->manifest = translate_finish(c);
+	if (!project->manifest)
+		return refuse_files(project);
+	if (project->head_code)
+		return project->head_code;
+	print_lines(&c->remarks);
+	if (!c->ns && c->n_secrets)
+		c->ns = compose_print(c, "%s", project->manifest->ns);
+	return project->offline ? 0 : open_namespace(project);
+}

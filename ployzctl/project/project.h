@@ -1,0 +1,57 @@
+/* The verbs that read the operator's files, `plan`, `deploy` and `convert`, and what a Compose
+ * project needs before it is deployed: its secrets and its images.
+ *
+ * It may use ployzctl/, access/, deploy/, daily/, compose/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_PROJECT_H
+#define PLOYZ_PLOYZCTL_PROJECT_H
+
+#include "ployzctl/compose/compose.h"
+#include "ployzctl/daily/daily.h"
+
+/* A manifest, or a Compose project with its translation. The int functions return 0, or an exit
+ * code after printing an error. */
+struct project {
+	struct ployzctl *ctl;
+	const char *action; /* completes "cannot" */
+	bool offline;
+	struct compose compose;
+	struct manifest *manifest;
+
+	bool head_is_read;
+	int head_code;
+	struct head *head;	 /* NULL: the namespace has none */
+	struct release *release; /* the committed one, or NULL */
+	char **supplied;	 /* the secrets that get a new version */
+	struct secret_set *sets; /* those versions */
+	size_t n_sets;
+};
+
+/* --- project.c */
+
+/* Reads the files, and prints their errors or their notes. Unless `offline` is set, it opens the
+ * session. The caller clears the project in every case. */
+int project_read(struct project *project, const struct compose_options *options);
+void project_clear(struct project *project);
+
+/* --- values.c */
+
+/* Pins the project's secrets to stored versions with the same values, or else to new versions,
+ * which values_store() writes. */
+int values_choose(struct project *project);
+int values_store(const struct project *project);
+
+/* --- builds.c */
+
+/* Gives each service that is built the image that it runs now, for a plan that builds nothing. */
+void builds_assume(const struct project *project, bool explain);
+/* Builds the images, sends them to the session's machine, and names them in the manifest. Without
+ * `always`, an image that is published is not built. */
+int builds_run(const struct project *project, bool always);
+
+/* --- commands.c */
+
+int verb_plan(struct ployzctl *ctl, int argc, char **argv);
+int verb_deploy(struct ployzctl *ctl, int argc, char **argv);
+int verb_convert(struct ployzctl *ctl, int argc, char **argv);
+
+#endif

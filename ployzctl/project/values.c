@@ -1,0 +1,133 @@
+/* Stores the secrets of a project. A value that is stored already keeps its version, so that an
+ * unchanged project replaces nothing. An operator may be unable to decrypt, so agentd compares. */
+#include "ployzctl/project/project.h"
+
+struct stored {
+	bool done;
+	struct secret **secrets;
+	size_t count;
+};
+
+static void on_read(struct secret **secrets, size_t count, void *userdata)
+{
+	*(struct stored *)userdata = (struct stored){ true, secrets, count };
+}
+
+/* Returns 1 if the version has the value of `candidate`, 0 if not, or a negative errno. */
+static int has_value(struct ployzctl *ctl, const struct secret_version *version,
+		     struct secret_set *candidate, struct failure *failure)
+{
+	_cleanup_(secret_compared_freep) struct secret_compared *answer = NULL;
+	struct secret_set original = *candidate;
+	int r = 0;
+
+	if (!version)
+		return 0;
+	original.version = version->version;
+	original.sealed = version->sealed;
+	original.recipients = version->recipients;
+	original.n_recipients = version->n_recipients;
+	r = await_answer(ctl, SUBJECT_AGENT_COMPARE,
+			 &(struct secret_compare){ &original, candidate }, CHANGE_USEC, &answer,
+			 failure);
+	return r < 0 ? r : answer->equal;
+}
+
+static void pin(const struct manifest *manifest, const char *name, int64_t version)
+{
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (struct setting *at = NULL;
+		     (at = service_any_secret(&manifest->services[i], at));)
+			if (streq(at->secret, name))
+				at->version = version;
+}
+
+static struct secret_set *seal(const struct project *project, const struct compose_secret *value,
+			       int64_t version, const struct keyring *keyring)
+{
+	const struct secret_about about = { project->manifest->ns, value->name, version };
+	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
+	struct secret_set *set = xmalloc(sizeof(*set));
+
+	*set = (struct secret_set){ .ns = xstrdup(about.ns),
+				    .name = xstrdup(about.name),
+				    .version = version,
+				    .sealed = secret_seal(&about, value->value, value->size, &key),
+				    .operator_ = session_operator() };
+	set->recipients = keyring_missing(keyring, NULL, &set->n_recipients);
+	set->n_recipients = recipients_seal(set->recipients, set->n_recipients, &key);
+	return set;
+}
+
+/* After a rollback or a failed deploy, the version that runs is not the last one. */
+static int choose(struct project *project, const struct compose_secret *value,
+		  const struct secret *secret, const struct keyring *keyring,
+		  struct failure *failure)
+{
+	const int64_t running =
+		project->release ? secret_pinned(project->release->manifest, value->name) : 0;
+	const int64_t known[] = { running, secret ? secret->last : 0 };
+	const bool lost = project->head && project->head->release && !project->release;
+	_cleanup_(secret_set_freep) struct secret_set *set =
+		seal(project, value,
+		     MAX2(known[0], known[1]) + (lost ? SECRET_VERSIONS_SKIPPED : 1), keyring);
+
+	for (size_t i = known[0] == known[1]; secret && i < ARRAY_SIZE(known); i++) {
+		const int r = known[i] ? has_value(project->ctl, secret_version(secret, known[i]),
+						   set, failure)
+				       : 0;
+
+		pin(project->manifest, value->name, known[i]);
+		if (r != 0)
+			return MIN2(r, 0);
+	}
+	pin(project->manifest, value->name, set->version);
+	strv_push(&project->supplied, xstrdup(value->name));
+	codec_copy_into(&secret_set_schema, array_add(project->sets, project->n_sets), set);
+	return 0;
+}
+
+int values_choose(struct project *project)
+{
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct compose *c = &project->compose;
+	struct ployzctl *ctl = project->ctl;
+	struct stored stored = { 0 };
+	int code = 0;
+
+	if (!c->n_secrets)
+		return 0;
+	if (features_check(ctl, FEATURE_COMPOSE, "store the secrets of a project", &failure) < 0 ||
+	    custody_read(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+		return await_report(ctl, &failure);
+	secrets_read(ctl, project->manifest->ns, NULL, on_read, &stored);
+	code = await_flag(ctl, &stored.done);
+	for (size_t i = 0; !code && i < c->n_secrets; i++) {
+		const struct secret *secret = NULL;
+
+		for (size_t j = 0; j < stored.count; j++)
+			if (streq(stored.secrets[j]->name, c->secrets[i].name))
+				secret = stored.secrets[j];
+		if (choose(project, &c->secrets[i], secret, &keyring, &failure) < 0)
+			code = await_report(ctl, &failure);
+	}
+	return code;
+}
+
+int values_store(const struct project *project)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	for (size_t i = 0; i < project->n_sets; i++) {
+		const struct secret_set *set = &project->sets[i];
+
+		if (await_answer(project->ctl, SUBJECT_SECRET_SET, set, CHANGE_USEC, NULL,
+				 &failure) < 0)
+			return await_report(project->ctl, &failure);
+		if (!project->ctl->options.json)
+			terminal_line(stderr, "secret %s/%s: version %lld stored", set->ns,
+				      set->name, (long long)set->version);
+	}
+	return 0;
+}

@@ -1,0 +1,73 @@
+# shellcheck shell=sh
+# shellcheck disable=SC2154 # tests/real/run and its libraries set the variables
+# Deploys examples/feeds/compose.yaml, changes it and rolls it back under load, and runs it under Compose.
+
+project=$work/reader
+cp -r examples/feeds "$project"
+printf 'DB_PASSWORD=%s\r\nADMIN_PASSWORD="%s"\r\nDB_DELAY=8\r\n' "$db_password" "$admin_password" >"$project/.env"
+
+# The workstation has an engine of its own, so each image has to be sent.
+. tests/lib/engine.sh
+engine_start || bail "$engine_reason"
+ok 'the workstation has the base image' examples/feeds/image
+
+in_project() (
+	cd "$project" && "$@"
+)
+
+containers() {
+	on "$observer" --json ps reader | jq -r '"\(.service) \(.container)"' | sort
+}
+
+# replaces SERVICES NAME VERB…: the command succeeds, and exactly these services get new containers.
+replaces() {
+	replaces_expected=$1 replaces_name=$2
+	shift 2
+	deploys=$((deploys + 1))
+	containers >"$work/before" 2>"$work/out"
+	run in_project remote "$@"
+	printf '%s\n' "$out" "$err" >>"$work/printed"
+	is "$code: $(containers | comm -13 "$work/before" - | cut -d ' ' -f 1 | uniq | xargs)" "0: $replaces_expected" \
+		"$replaces_name" && return
+	failed_deploys=$((failed_deploys + 1))
+	diag "$out $err"
+	return 1
+}
+
+signs_in() { # signs_in ADDRESS
+	curl -sS -i --fail --noproxy '*' --max-time 30 --user "admin:$admin_password" "http://$1:8000/v1/me"
+}
+
+replaces 'db migrate proxy web' 'the Compose file is deployed' deploy || bail 'the project is not running'
+load_pids=
+for member in $members; do
+	like "$(signs_in "$(address "$member")")" '^Server: nginx' "the administrator signs in through $member"
+	start "$work/load.$member" load -n 2 -r 5 "$(address "$member"):8000" /healthcheck
+	load_pids="$load_pids $started"
+done
+ok 'the finished migration is no problem' within 60 has_no_problems
+replaces '' 'an unchanged project changes nothing' deploy
+
+echo 'ENV EDITION=2' >>"$project/Dockerfile"
+replaces 'migrate proxy web' 'a new build is migrated, and nginx follows it' deploy
+like "$(remote exec reader/web -- env)" '^EDITION=2$' 'web runs that build'
+sed -i '/listen/a add_header X-Edition 3;' "$project/nginx.conf"
+replaces proxy 'a changed file replaces only its service' deploy
+like "$(signs_in "$(address m1)")" '^X-Edition: 3' 'nginx has read it'
+replaces 'migrate proxy web' 'the project is rolled back' rollback reader --to 1 --yes
+unlike "$(signs_in "$(address m1)" && remote exec reader/web -- env || echo failed)" 'Edition|EDITION|failed' \
+	'to its first file and build'
+: >"$work/writer.api"
+: >"$work/writer.sql"
+# shellcheck disable=SC2034 # clients_check waits for them
+writer_pids=
+clients_check 'through nginx'
+
+remote ns manifest reader >>"$work/printed"
+is "$(grep -rl -e "$db_password" -e "$admin_password" "$work/printed" "$lab"/m*/log)" '' 'no password was printed or logged'
+ok 'the project is removed' remote ns rm reader --volumes --yes
+
+ok 'Compose starts the same file' in_project docker-compose up --detach --build
+ok 'and the administrator signs in there' within 90 signs_in 127.0.0.1
+ok 'Compose removes it' in_project docker-compose down --volumes
+unset DOCKER_HOST
