@@ -21,6 +21,13 @@ const char *instance_state_label(int state)
 	return state == INSTANCE_PULLING ? "creating" : instance_state_names[state];
 }
 
+const char *instance_label(const struct instance *instance)
+{
+	if (instance->finished && instance->state == INSTANCE_READY)
+		return "finished";
+	return instance_state_label(instance->state);
+}
+
 static const struct codec_field instance_fields[] = {
 	FIELD(struct instance, id, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "the container's name"),
@@ -44,6 +51,8 @@ static const struct codec_field instance_fields[] = {
 	      .note = "why the instance is in state unready, failed or gone"),
 	FIELD(struct instance, lost, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the instance is gone because its container disappeared"),
+	FIELD(struct instance, finished, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the process has completed; the instance is ready but gets no traffic"),
 	FIELD(struct instance, exit_code, CODEC_INT, .flags = CODEC_OMIT, .min = -1, .max = 255,
 	      .initial = -1, .note = "-1: none"),
 	FIELD(struct instance, restarts, CODEC_INT, .flags = CODEC_OMIT),

@@ -41,6 +41,7 @@ struct instance {
 	char *hash;	   /* service_hash() when the instance was created */
 	char *reason;	   /* reason for the state unready, failed or gone */
 	bool lost;	   /* the instance is gone because its container disappeared */
+	bool finished;	   /* its process has completed; `ready` then implies no traffic */
 	int64_t exit_code; /* -1: none */
 	int64_t restarts;
 	/* How the process last exited, kept across restarts; NULL if it never exited. */
@@ -68,6 +69,8 @@ bool instance_id_valid(const char *id);
 /* Whether the text is an IPv4 address; false for NULL. */
 bool instance_address_valid(const char *address);
 const struct instance *instances_find(const struct instances *instances, const char *id);
+/* Like instance_state_label(), but a ready instance that has finished is shown as `finished`. */
+const char *instance_label(const struct instance *instance);
 /* Whether an instance in this state may receive traffic. */
 bool instance_is_routable(enum instance_state state);
 

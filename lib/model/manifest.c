@@ -562,6 +562,11 @@ void service_ready(const struct service *service, struct ready *ret)
 	ret->running = READY_RUNNING_USEC;
 }
 
+uint64_t ready_deadline_usec(const struct ready *ready)
+{
+	return ready->start_period + (uint64_t)ready->retries * ready->interval;
+}
+
 enum update_order service_update(const struct manifest *manifest, const struct service *service,
 				 const char **ret_why)
 {
@@ -600,7 +605,8 @@ char *service_hash(const struct service *service, const char *digest)
 							 "update",     "pull",
 							 "placement",  "depends_on",
 							 "pre_deploy", "reachable_from" };
-	static const char *const schedule[] = { "interval", "timeout", "retries", "start_period" };
+	static const char *const schedule[] = { "interval", "timeout", "retries", "start_period",
+						"restart" };
 	_cleanup_json_ json_t *json = codec_encode(&service_schema, service);
 	struct ready ready;
 	json_t *probe;

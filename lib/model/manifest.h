@@ -16,6 +16,10 @@
 #define MANIFEST_MAX_SECRETS 64 /* distinct secrets per manifest */
 /* Uptime required by the default probe of a service without a TCP port. */
 #define READY_RUNNING_USEC (2 * 1000000ull)
+/* A service that runs once may run this much longer than its readiness deadline. */
+#define READY_ONCE_USEC (600 * 1000000ull)
+/* Limit for the start period and for the timeout of an image's HEALTHCHECK. */
+#define READY_IMAGE_MAX_USEC (1800 * 1000000ull)
 #define REPLICAS_MAX 1000
 #define REPLICAS_GLOBAL (-1) /* one slot on every eligible machine */
 
@@ -260,6 +264,8 @@ void manifest_features(const struct manifest *manifest, struct pairs *needs);
 /* Fills `ret` with the service's readiness probe; its pointers are borrowed. The default is a TCP
  * probe of the first TCP port, or an uptime of READY_RUNNING_USEC if there is no such port. */
 void service_ready(const struct service *service, struct ready *ret);
+/* Returns the time that the schedule gives a process to become ready. */
+uint64_t ready_deadline_usec(const struct ready *ready);
 /* Returns stop-first if the manifest specifies that order, or if a host port or an exclusive volume
  * requires it; otherwise returns start-first. The optional *ret_why is set to a static explanation.
  */
