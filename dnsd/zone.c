@@ -218,8 +218,8 @@ static void slot_take_fact(struct zone_slot *slot, const struct instance *fact)
 	/* After a restart, a container's address may differ from the address in the head. */
 	if (fact->address)
 		slot->address = ipv4_parse(fact->address);
-	slot->state = fact->state;
-	slot->ready = instance_is_routable((enum instance_state)fact->state) && slot->address;
+	slot->state = fact->finished ? INSTANCE_STOPPED : fact->state;
+	slot->ready = instance_is_routable((enum instance_state)slot->state) && slot->address;
 	slot->running = slot->ready || (slot->address && (fact->state == INSTANCE_STARTING ||
 							  fact->state == INSTANCE_UNREADY));
 }
@@ -288,7 +288,7 @@ static void build_host(struct zone *zone, struct zone_namespace *ns, const struc
 	host->ns = ns;
 	host->service = xstrdup(fact->service);
 	host->slot = fact->slot;
-	host->state = fact->state;
+	host->state = fact->finished ? INSTANCE_STOPPED : fact->state;
 	host->role = role;
 	LIST_INSERT_HEAD(&zone->hosts[bucket_of(address)], host, in_bucket);
 	LIST_INSERT_HEAD(&ns->hosts, host, in_namespace);

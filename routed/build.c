@@ -87,7 +87,7 @@ static void add_servers(struct build *build, const struct head *head,
 		    member_has_container(view_member(build->view, slot->machine), address))
 			server->address = xstrdup(address);
 		server->port = fact ? port_of(fact, port) : port->port;
-		server->state = fact ? (int)state_of(fact->state) : SERVER_DOWN;
+		server->state = fact && !fact->finished ? (int)state_of(fact->state) : SERVER_DOWN;
 		server->awaited = fact && is_awaited(head, fact->state);
 	}
 	hold(backend);
