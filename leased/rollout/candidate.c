@@ -36,7 +36,22 @@ uint64_t candidate_ready_usec(const struct candidate *c)
 	struct ready ready;
 
 	service_ready(c->service, &ready);
-	return ready.start_period + ready.running + (uint64_t)ready.retries * ready.interval;
+	return ready.running + ready_deadline_usec(&ready);
+}
+
+/* agentd fails a candidate that stays `starting`, with a better reason. This limit exceeds the
+ * longest time that agentd may allow. */
+static uint64_t start_limit_usec(const struct candidate *c, const struct instance *instance)
+{
+	uint64_t limit = candidate_ready_usec(c) + ENGINE_EXTRA_USEC;
+	struct ready ready;
+
+	if (instance->state != INSTANCE_STARTING && instance->state != INSTANCE_READY)
+		return limit;
+	service_ready(c->service, &ready);
+	return limit + (ready.restart ? ready_deadline_usec(&ready) : 0) +
+	       (ready.image ? 2 * READY_IMAGE_MAX_USEC : 0) +
+	       (c->service->once ? READY_ONCE_USEC : 0);
 }
 
 static void ask_start(struct rollout *r, struct candidate *c)
@@ -139,7 +154,7 @@ static enum phase_result take_start(struct rollout *r, struct candidate *c)
 		break;
 	}
 	c->state = CANDIDATE_STARTING;
-	if (r->now_usec - c->start_usec > candidate_ready_usec(c) + ENGINE_EXTRA_USEC)
+	if (r->now_usec - c->start_usec > start_limit_usec(c, instance))
 		return rollout_failf(
 			r, FAILURE_FAILED,
 			"check whether the machine's engine is overloaded, then deploy again",
