@@ -108,6 +108,8 @@ static char *spec_text(const struct service *service, const struct volume_set *v
 	spec.ready = service->ready;
 	spec.stop_grace = service->stop_grace;
 	spec.restart = service->restart;
+	spec.once = service->once;
+	spec.may_finish = service->may_finish;
 	spec.mounts = service->mounts;
 	spec.n_mounts = service->n_mounts;
 	spec.resources = service->resources;
