@@ -39,6 +39,10 @@ static void adopt(struct agentd *agentd, struct container_seen *seen)
 	}
 	control_set_container(control, seen->id);
 	control->paused = seen->paused;
+	/* The store may not have received the last facts of the previous process. */
+	if (!control->fact->finished &&
+	    records_flag(agentd->records, control->fact->id, RECORD_FINISHED))
+		control_set_finished(control, true);
 	if (!control->mounts)
 		control->mounts = steal(seen->volumes);
 	if (!control->service)
@@ -107,7 +111,7 @@ static void reconcile(struct control *control)
  * the instance, or leave it out of service. */
 static void resume_again(struct control *control)
 {
-	if (records_resumed(control->agentd->records, control->fact->id))
+	if (records_flag(control->agentd->records, control->fact->id, RECORD_RESUMED))
 		control_resume(control);
 }
 
@@ -235,8 +239,10 @@ void adopt_engine_event(struct agentd *agentd, const json_t *event)
 		control_oom(control);
 	} else if (streq(action, "pause") || streq(action, "unpause")) {
 		control->paused = streq(action, "pause");
+	} else if (streq(action, "kill") || streq(action, "stop")) {
+		control->signalled = true;
 	} else if (streq(action, "start")) {
-		control->oom = control->killed = false;
+		control->oom = control->signalled = control->killed = false;
 		if (control->own_start)
 			control->own_start = false;
 		else

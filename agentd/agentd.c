@@ -126,6 +126,8 @@ static void on_engine_down(struct agentd *agentd)
 
 	LIST_FOREACH (client, &agentd->attachments.clients, link)
 		client_wake(client);
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
+		((struct control *)i->value)->events = EVENTS_MISSED;
 	commands_poll(agentd->commands);
 }
 

@@ -16,8 +16,8 @@ static void start(const struct boot *boot, const struct container_seen *seen)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *path = xasprintf("/containers/%s/start", seen->id);
 
-	if (!order ||
-	    !states_restarts((enum restart_policy)order->service->restart, seen->exit_code))
+	if (!order || records_flag(agentd->records, boot->instance, RECORD_FINISHED) ||
+	    !states_service_restarts(order->service, seen->exit_code))
 		return;
 	if (mounts_barring(agentd, seen->volumes, NULL) ||
 	    marks_any(agentd, MARK_GUARDED, seen->volumes))

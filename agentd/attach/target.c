@@ -1,6 +1,8 @@
 /* Finds the instance that an operator's request names, and logs its use. */
 #include "agentd/agentd.h"
 
+static const char finished[] = REASON_FINISHED;
+
 /* Returns why the instance cannot be used, or NULL. */
 static const char *obstacle(const struct agentd *agentd, const struct control *control,
 			    const char *ns, bool running)
@@ -9,6 +11,8 @@ static const char *obstacle(const struct agentd *agentd, const struct control *c
 		return "agentd has no connection to the container engine";
 	if (!control || !streq(control->fact->ns, ns) || !control->container)
 		return REASON_MISSING;
+	if (running && control->fact->finished)
+		return finished;
 	if (running && (control->ended || control->fact->state >= INSTANCE_STOPPED))
 		return "it is not running";
 	return NULL;
@@ -23,8 +27,11 @@ struct control *target_find(struct agentd *agentd, struct bus_call *call, const 
 
 	if (!why)
 		return control;
-	bus_call_failf(call, FAILURE_NOT_READY, NEXT_STATUS, "cannot %s %.200s on machine %s: %s",
-		       action, target->instance, agentd->config->daemon.machine, why);
+	bus_call_failf(call, FAILURE_NOT_READY,
+		       why == finished ? "use `ployzctl run` for a command in a new container"
+				       : NEXT_STATUS,
+		       "cannot %s %.200s on machine %s: %s", action, target->instance,
+		       agentd->config->daemon.machine, why);
 	return NULL;
 }
 

@@ -47,10 +47,15 @@ void records_forget(struct records *records, const char *ns);
  * reboot. */
 void records_set_restart(struct records *records, const char *name, bool restart);
 bool records_restart(const struct records *records, const char *name);
-/* Setter and getter for whether the last command for the instance was a resume. A change is saved
- * at once. */
-void records_set_resumed(struct records *records, const char *name, bool resumed);
-bool records_resumed(const struct records *records, const char *name);
+enum record_flag {
+	RECORD_RESUMED,	 /* the last command for the instance was a resume */
+	RECORD_FINISHED, /* the container must not be started again */
+	RECORD_UNPROBED, /* the probe that was guessed from its image never succeeded */
+	RECORD_FLAGS,
+};
+/* Setter and getter for a flag. A change is saved at once. */
+void records_set_flag(struct records *records, const char *name, enum record_flag flag, bool value);
+bool records_flag(const struct records *records, const char *name, enum record_flag flag);
 /* Returns the container id recorded for this name, borrowed; NULL: unknown. */
 const char *records_id(const struct records *records, const char *name);
 /* Whether agentd created this container. Compares the recorded id or, if the id was never received,
@@ -103,6 +108,8 @@ struct move states_move(enum instance_state state, enum event event);
 extern const char *const event_names[];
 /* Whether a container with this policy is started again after exiting with `exit_code`. */
 bool states_restarts(enum restart_policy policy, int64_t exit_code);
+/* The same for an instance that was ready and has not finished. `service` may be NULL. */
+bool states_service_restarts(const struct service *service, int64_t exit_code);
 /* Whether the state is terminal. */
 bool states_is_end(enum instance_state state);
 

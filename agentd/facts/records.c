@@ -8,13 +8,15 @@
  * by its name and label. */
 #define RECORDS_GATHER_USEC 100000ull
 
+static const char *const flag_keys[RECORD_FLAGS] = { "resumed", "finished", "unprobed" };
+
 struct record {
 	char *id;	/* container id; NULL: unknown */
 	bool restart;	/* agentd, not the engine, starts the container after a reboot */
-	bool resumed;	/* the last command for the instance was a resume */
 	bool saved;	/* the name is in the file */
 	bool uncertain; /* an unanswered request may have created the container, or still may */
 	bool used;	/* this process has requested the container and not removed it */
+	bool flags[RECORD_FLAGS];
 };
 
 struct records {
@@ -52,20 +54,25 @@ void records_free(struct records *records)
 
 static json_t *encode(const struct records *records)
 {
-	json_t *containers = json_object(), *restart = json_array(), *resumed = json_array();
+	json_t *containers = json_object(), *restart = json_array();
+	json_t *json = json_pack("{s:s*, s:o, s:o}", "incarnation",
+				 records->writes ? records->incarnation : records->previous,
+				 "containers", containers, "restart", restart);
 
+	for (size_t flag = 0; flag < RECORD_FLAGS; flag++)
+		json_object_set_new(json, flag_keys[flag], json_array());
 	for (struct map_item *i = NULL; (i = map_next(&records->map, i));) {
 		const struct record *record = i->value;
 
 		json_object_set_new(containers, i->key, json_string(record->id ? record->id : ""));
 		if (record->restart)
 			json_array_append_new(restart, json_string(i->key));
-		if (record->resumed)
-			json_array_append_new(resumed, json_string(i->key));
+		for (size_t flag = 0; flag < RECORD_FLAGS; flag++)
+			if (record->flags[flag])
+				json_array_append_new(json_object_get(json, flag_keys[flag]),
+						      json_string(i->key));
 	}
-	return json_pack("{s:s*, s:o, s:o, s:o}", "incarnation",
-			 records->writes ? records->incarnation : records->previous, "containers",
-			 containers, "restart", restart, "resumed", resumed);
+	return json;
 }
 
 static int save(struct records *records)
@@ -126,12 +133,13 @@ static int load(struct records *records)
 		if (record)
 			record->restart = true;
 	}
-	json_array_foreach (json_object_get(json, "resumed"), i, listed) {
-		struct record *record = map_get(&records->map, json_string_value(listed));
+	for (size_t flag = 0; flag < RECORD_FLAGS; flag++)
+		json_array_foreach (json_object_get(json, flag_keys[flag]), i, listed) {
+			struct record *record = map_get(&records->map, json_string_value(listed));
 
-		if (record)
-			record->resumed = true;
-	}
+			if (record)
+				record->flags[flag] = true;
+		}
 	return 0;
 }
 
@@ -268,22 +276,22 @@ bool records_restart(const struct records *records, const char *name)
 	return record && record->restart;
 }
 
-void records_set_resumed(struct records *records, const char *name, bool resumed)
+void records_set_flag(struct records *records, const char *name, enum record_flag flag, bool value)
 {
 	struct record *record = map_get(&records->map, name);
 
-	if (!record || record->resumed == resumed)
+	if (!record || record->flags[flag] == value)
 		return;
-	record->resumed = resumed;
+	record->flags[flag] = value;
 	if (save(records) < 0)
 		deferred_schedule(records->save);
 }
 
-bool records_resumed(const struct records *records, const char *name)
+bool records_flag(const struct records *records, const char *name, enum record_flag flag)
 {
 	const struct record *record = map_get(&records->map, name);
 
-	return record && record->resumed;
+	return record && record->flags[flag];
 }
 
 const char *records_id(const struct records *records, const char *name)

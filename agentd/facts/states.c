@@ -223,6 +223,14 @@ bool states_restarts(enum restart_policy policy, int64_t exit_code)
 	return false;
 }
 
+bool states_service_restarts(const struct service *service, int64_t exit_code)
+{
+	if (!service || service->once)
+		return false;
+	return (service->may_finish && exit_code == 0) ||
+	       states_restarts((enum restart_policy)service->restart, exit_code);
+}
+
 bool states_is_end(enum instance_state state)
 {
 	return state == INSTANCE_GONE || state == INSTANCE_FAILED;

@@ -76,6 +76,7 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 			refuse(control, "the engine cannot start the container", answer->message);
 		return;
 	}
+	control->events = EVENTS_SEEN;
 	forget_refusals(control);
 	agent_start_free(steal(control->order));
 	if (control->want == WANT_RUN)
@@ -210,9 +211,18 @@ static bool use_copies(struct control *control)
 
 void control_start(struct control *control)
 {
+	/* While dockerd shuts down, it still serves its open connections. A container that is
+	 * started through one of them may never start again. */
+	const struct http_options options = { .method = "POST",
+					      .fresh = true,
+					      .timeout_usec = ENGINE_USEC,
+					      .max = ENGINE_ANSWER_MAX,
+					      .userdata = control };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *path = NULL;
 
+	if (control->fact->finished)
+		return;
 	control->start_wanted = true;
 	announce(control);
 	if (control->request || !control->container || !control->agentd->engine->up ||
@@ -231,10 +241,12 @@ void control_start(struct control *control)
 	/* Clear the state of the previous run. */
 	free(steal(control->started_at));
 	control->ending = control->ended = control->oom = control->killed = false;
+	control->confirming = control->signalled = false;
+	if (!control->first_start_usec)
+		control->first_start_usec = boot_now_usec();
 	control->own_start = true;
 	path = xasprintf("/containers/%s/start", control->container);
-	engine_ask(control->agentd->engine, "POST", path, NULL, ENGINE_USEC, on_started, control,
-		   &control->request);
+	engine_http(control->agentd->engine, path, &options, on_started, &control->request);
 }
 
 static void on_policy(const struct engine_answer *answer, void *userdata)
@@ -248,7 +260,9 @@ static void on_policy(const struct engine_answer *answer, void *userdata)
 	if (control_is_barred(control))
 		control_inspect(control);
 	records_set_restart(control->agentd->records, control->fact->id,
-			    !engine_ok(answer) && control->fact->state == INSTANCE_READY);
+			    control->service->may_finish
+				    ? control->want == WANT_RUN
+				    : !engine_ok(answer) && control->fact->state == INSTANCE_READY);
 	if (!engine_ok(answer))
 		log_info("cannot set the restart policy of %s: %s; agentd will handle the "
 			 "container's restarts itself",
@@ -262,7 +276,10 @@ static void on_policy(const struct engine_answer *answer, void *userdata)
  * Until its deploy ends, agentd restarts every instance itself. The engine runs a helper program to
  * change a policy, which would slow down the traffic switch. The same holds until its copies are
  * live, because the engine would start the container at boot even if the move has been given up,
- * and for a marked copy. */
+ * and for a marked copy.
+ *
+ * The engine restarts a service that may finish only after a failure. agentd starts it after an
+ * exit with 0 that a stop has caused. */
 void control_allow_restarts(struct control *control)
 {
 	const struct instance *fact = control->fact;
@@ -271,6 +288,12 @@ void control_allow_restarts(struct control *control)
 	_cleanup_free_ char *path = NULL;
 	_cleanup_json_ json_t *body = NULL;
 
+	if (!control->service || fact->finished)
+		return;
+	if (control->service->may_finish) {
+		records_set_restart(control->agentd->records, fact->id, true);
+		policy = policy == RESTART_NO ? RESTART_NO : RESTART_ON_FAILURE;
+	}
 	if (policy == RESTART_NO || control_is_barred(control))
 		return;
 	if (control->engine_restarts || control->policy)

@@ -65,7 +65,7 @@ bool control_hold(struct control *control, const struct container_seen *seen)
 			   reason ? reason : "the head names another copy of its volume");
 		control->halt_wanted = true;
 	}
-	if (control->want != WANT_RUN)
+	if (control->want != WANT_RUN || control->fact->finished)
 		return true;
 	if (state == INSTANCE_READY || state == INSTANCE_UNREADY)
 		control->start_wanted = true;

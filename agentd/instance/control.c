@@ -96,6 +96,7 @@ static void begin_probe(struct control *control)
 		address = control->agentd->network.address;
 	control->prober = prober_new(control->agentd, control->service, control->container, address,
 				     control->fact->state == INSTANCE_READY, on_probe, control);
+	prober_use_image(control->prober, control->fact);
 }
 
 /* Removes the instance's files and records, and frees the control. */
@@ -164,6 +165,10 @@ bool control_event(struct control *control, enum event event, const char *reason
 					 .epoch = (uint64_t)fact->epoch };
 
 	deferred_schedule(agentd->changed);
+	if (fact->finished && move.action == ACTION_START) {
+		move = (struct move){ INSTANCE_READY, ACTION_NOP };
+		reason = REASON_FINISHED;
+	}
 	/* A start that a deploy requests does not count as a restart. */
 	if (move.next == INSTANCE_STOPPED || move.action == ACTION_START)
 		free(steal(fact->started));
@@ -230,8 +235,10 @@ bool control_verdict(struct control *control, enum event event, const char *reas
 static void on_restart(void *userdata)
 {
 	struct control *control = userdata;
+	bool awaited = control->fact->state == INSTANCE_UNREADY || control->confirming ||
+		       (control->fact->state == INSTANCE_STARTING && control->start_wanted);
 
-	if (control->fact->state != INSTANCE_UNREADY || control->want != WANT_RUN)
+	if (!awaited || control->want != WANT_RUN)
 		return;
 	control->restart_due = true;
 	control_inspect(control);
@@ -285,22 +292,37 @@ void control_oom(struct control *control)
 	facts_touch(control->agentd->facts, fact);
 }
 
+static char *early_exit_text(const struct control *control, const char *ended)
+{
+	const char *when = !control->service || !control->service->once ? " before it was ready"
+			   : control->signalled				? " because it was stopped"
+			   : control->events == EVENTS_MISSED ? " while the engine was unreachable"
+							      : "";
+
+	if (!control->fact->restarts)
+		return xasprintf("%s%s", ended, when);
+	return xasprintf("%s%s, after %lld starts", ended, when,
+			 (long long)control->fact->restarts + 1);
+}
+
 bool control_died(struct control *control, int64_t exit_code)
 {
-	enum restart_policy policy =
-		control->service ? (enum restart_policy)control->service->restart : RESTART_NO;
 	struct instance *fact = control->fact;
-	bool will_restart = states_restarts(policy, exit_code);
+	bool will_restart = states_service_restarts(control->service, exit_code);
 	bool never_ready = fact->state == INSTANCE_STARTING || fact->state == INSTANCE_CREATED;
 	_cleanup_free_ char *ended = exit_text(control, exit_code);
-	_cleanup_free_ char *reason = xasprintf("%s%s", ended,
-						never_ready    ? " before it was ready"
-						: will_restart ? "; restart pending"
-							       : "");
+	_cleanup_free_ char *reason =
+		never_ready ? early_exit_text(control, ended)
+			    : xasprintf("%s%s", ended, will_restart ? "; restart pending" : "");
 
-	if (control->start_wanted ||
+	if (control->start_wanted || fact->finished ||
 	    states_move((enum instance_state)fact->state, EVENT_DIED).action == ACTION_NOP)
 		return true;
+	if (control_is_finishing(control, exit_code)) {
+		control_confirm_exit(control);
+		return true;
+	}
+	control->confirming = false;
 	control->killed = exit_code == EXIT_KILLED;
 	if (fact->exit_code != exit_code || !streq(fact->ended, ended)) {
 		free(fact->ended);
@@ -308,6 +330,8 @@ bool control_died(struct control *control, int64_t exit_code)
 		fact->exit_code = exit_code;
 		facts_touch(control->agentd->facts, fact);
 	}
+	if (never_ready && control_retry(control))
+		return true;
 	if (never_ready || !will_restart)
 		return control_verdict(control, will_restart ? EVENT_DIED : EVENT_ENDED, reason);
 	arm_restart(control);
@@ -375,6 +399,11 @@ static bool apply_running(struct control *control, const struct container_seen *
 		control->started_at ? !streq(control->started_at, seen->started_at) : restarted;
 	enum instance_state state = (enum instance_state)control->fact->state;
 
+	control->events = EVENTS_SEEN;
+	if (control->fact->finished) {
+		control_set_finished(control, false);
+		new_process = true;
+	}
 	if (new_process)
 		control->oom = control->killed = false;
 	free(control->started_at);
@@ -382,6 +411,9 @@ static bool apply_running(struct control *control, const struct container_seen *
 	if (!control->started_usec || new_process)
 		control->started_usec = boot_now_usec();
 	if (state == INSTANCE_PULLING || state == INSTANCE_CREATED)
+		return control_event(control, EVENT_STARTED, NULL);
+	if (new_process && state == INSTANCE_STARTING && control->service &&
+	    control->service->ready && control->service->ready->restart)
 		return control_event(control, EVENT_STARTED, NULL);
 	if (new_process)
 		return control_event(control, EVENT_RESTARTED, "its process was restarted");
@@ -403,18 +435,37 @@ static bool left_ended(struct control *control, int64_t exit_code)
 	return control_event(control, EVENT_ENDED, reason);
 }
 
+static bool predates_boot(const char *time)
+{
+	uint64_t usec;
+
+	return time && time_parse(time, &usec) == 0 && usec + boot_now_usec() < time_now_usec();
+}
+
 static bool apply_ended(struct control *control, const struct container_seen *seen)
 {
-	bool due = control->restart_due && control->fact->state == INSTANCE_UNREADY;
+	bool confirmed = control->restart_due && control->confirming;
+	bool due = control->restart_due && !confirmed && control->fact->state == INSTANCE_UNREADY;
+	/* The freezer starts a container again that it has stopped. */
+	bool left = !seen->restarting && !freezer_knows(control->agentd->freezer, seen->id);
+	bool may_finish = control->service && control->service->may_finish;
 
 	control->restart_due = false;
 	control->oom |= seen->oom;
-	if (due && !seen->engine_restarts) {
+	/* The shutdown may have stopped the process. */
+	if (control->events == EVENTS_UNKNOWN && predates_boot(seen->started_at))
+		control->events = EVENTS_MISSED;
+	if (control_is_finishing(control, seen->exit_code)) {
+		if (!confirmed)
+			return control_died(control, seen->exit_code);
+		control_set_finished(control, true);
+		return true;
+	}
+	if (due && (!seen->engine_restarts || (left && may_finish))) {
 		control_start(control);
 		return true;
 	}
-	/* The freezer starts a container again that it has stopped. */
-	if (due && !seen->restarting && !freezer_knows(control->agentd->freezer, seen->id))
+	if (due && left)
 		return left_ended(control, seen->instance->exit_code);
 	return control_died(control, seen->instance->exit_code);
 }
@@ -570,7 +621,8 @@ bool control_command(struct control *control, enum event event, int64_t grace_ms
 	if (event == EVENT_REMOVE &&
 	    (streq(subscriber, control->fact->deploy) || control->fact->state == INSTANCE_FAILED))
 		control->keep_output = true;
-	records_set_resumed(control->agentd->records, control->fact->id, event == EVENT_RESUME);
+	records_set_flag(control->agentd->records, control->fact->id, RECORD_RESUMED,
+			 event == EVENT_RESUME);
 	control->want = want_after(control->want, event);
 	if (control->want != WANT_RUN)
 		control->start_wanted = false;

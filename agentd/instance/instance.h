@@ -14,6 +14,7 @@
 
 #define REASON_LINES 5 /* lines of output quoted in a failure reason */
 #define REASON_MAX 600
+#define REASON_FINISHED "its process has finished"
 #define REASON_MISSING "its container no longer exists"
 #define REASON_REMOVED "its container was removed outside Ployz"
 
@@ -38,6 +39,18 @@ enum schedule_verdict schedule_missed(struct schedule *schedule, const struct re
 /* Counts a restart and returns its delay; `ran_usec` is how long the process ran. */
 uint64_t schedule_restart(unsigned *restarts, uint64_t ran_usec);
 
+/* --- image-probe.c (pure) */
+struct image_probe {
+	const char *source; /* where the probe comes from, for messages; may be NULL */
+	char **exec;	    /* the HEALTHCHECK, or NULL; the caller frees it */
+	uint16_t ports[32]; /* exposed TCP ports, of which one must be open */
+	size_t n_ports;
+	uint64_t guess_usec; /* the probe is dropped unless it succeeds in this time; 0: never */
+};
+/* Reads an image's inspection. `ready` comes from service_ready(), and borrows from *ret. */
+void image_probe_read(const json_t *image, const struct service *service, struct ready *ready,
+		      struct image_probe *ret);
+
 /* --- prober.c */
 struct prober;
 typedef void (*prober_fn)(enum event event, const char *reason, void *userdata);
@@ -46,10 +59,14 @@ typedef void (*prober_fn)(enum event event, const char *reason, void *userdata);
 struct prober *prober_new(struct agentd *agentd, const struct service *service,
 			  const char *container, const char *address, bool ready, prober_fn fn,
 			  void *userdata);
+/* Applies `ready.image` to a new prober. `fact` must outlive the prober. */
+void prober_use_image(struct prober *prober, const struct instance *fact);
 void prober_free(struct prober *prober);
 
 /* --- control.c: instance control */
 enum want { WANT_RUN, WANT_STOP, WANT_REMOVE };
+/* Whether agentd has received the engine's events since the process was last known to run. */
+enum events_seen { EVENTS_UNKNOWN, EVENTS_SEEN, EVENTS_MISSED };
 struct control {
 	struct agentd *agentd;
 	struct instance *fact;	   /* owned by facts.c */
@@ -101,6 +118,11 @@ struct control {
 	struct prober *prober;
 	unsigned refusals;    /* consecutive starts that the engine refused */
 	uint64_t start_after; /* earliest time of the next start, boot-time clock */
+	/* Beginning of the deadline for `ready.restart`, boot-time clock. */
+	uint64_t first_start_usec;
+	enum events_seen events;
+	bool signalled;	 /* the engine has stopped the process, or sent it a signal */
+	bool confirming; /* the instance finishes when `restart` expires, unless it was stopped */
 };
 struct control *control_new(struct agentd *agentd, struct instance *fact);
 void control_free(struct control *control);
@@ -145,6 +167,16 @@ void control_last_output(struct control *control, engine_fn fn);
 /* Returns the output fetched by control_last_output as a single line, owned by the caller, or NULL
  * if there is no output. */
 char *control_output(const struct engine_answer *answer);
+
+/* --- control-exit.c: the exits that do not fail an instance */
+/* Whether this exit finishes the instance, as far as is known now. */
+bool control_is_finishing(const struct control *control, int64_t exit_code);
+/* Schedules the inspection that decides whether the instance has finished. */
+void control_confirm_exit(struct control *control);
+void control_set_finished(struct control *control, bool finished);
+/* Schedules another start after an exit before the instance was ready. Returns false if the service
+ * or its deadline does not allow one. */
+bool control_retry(struct control *control);
 
 /* --- control-volumes.c: the instances whose copies are not live */
 /* Whether the container must not run on the copies that it mounts. */

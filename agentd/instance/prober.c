@@ -26,7 +26,12 @@ struct prober {
 	struct engine_request *exec;
 	struct engine_request *output;
 	char *exec_id; /* exec id of the last command; kept until the engine reports its exit */
-	struct strbuf exec_output; /* beginning of the command's output */
+	struct strbuf exec_output;   /* beginning of the command's output */
+	const struct instance *fact; /* set if the probe comes from the image */
+	bool needs_image;	     /* the image has not been inspected yet */
+	struct image_probe image;
+	size_t port;	    /* index of the exposed port to try */
+	size_t ports_tried; /* exposed ports that the running probe has found closed */
 	prober_fn fn;
 	void *userdata;
 };
@@ -48,23 +53,58 @@ static void passed(struct prober *prober)
 	bool changed = !prober->schedule.ready || prober->schedule.failures > 0;
 
 	cancel_probe(prober);
+	prober->ports_tried = 0;
 	timer_arm(prober->due, schedule_passed(&prober->schedule, &prober->ready));
 	/* Call back last, because the callback may free the prober. */
 	if (changed)
 		prober->fn(EVENT_PASSED, NULL, prober->userdata);
 }
 
-static void missed(struct prober *prober, const char *why)
+static void drop_guess(struct prober *prober)
 {
+	log_info("%s: the probe from %s has never succeeded; the instance is no longer probed",
+		 prober->fact->id, prober->image.source);
+	records_set_flag(prober->agentd->records, prober->fact->id, RECORD_UNPROBED, true);
+	prober->fn(EVENT_PASSED, NULL, prober->userdata);
+}
+
+/* Selects the next exposed port. Returns false if the running probe has tried them all. */
+static bool next_port(struct prober *prober)
+{
+	if (!prober->image.n_ports)
+		return false;
+	prober->port = (prober->port + 1) % prober->image.n_ports;
+	prober->ports_tried = (prober->ports_tried + 1) % prober->image.n_ports;
+	return prober->ports_tried > 0;
+}
+
+static void missed(struct prober *prober, const char *error)
+{
+	const struct image_probe *image = &prober->image;
+	_cleanup_free_ char *why = image->source
+					   ? xasprintf("%s (probe from %s)", error, image->source)
+					   : xstrdup(error);
+	bool guessing = image->guess_usec && prober->fact->state == INSTANCE_STARTING;
+	uint64_t now = boot_now_usec(), ran = now - prober->schedule.begun, usec;
 	enum schedule_verdict verdict;
-	uint64_t usec;
 
 	cancel_probe(prober);
-	verdict = schedule_missed(&prober->schedule, &prober->ready, boot_now_usec(), &usec);
+	if (next_port(prober)) {
+		timer_arm(prober->due, 0);
+		return;
+	}
+	if (guessing && ran >= image->guess_usec) {
+		drop_guess(prober);
+		return;
+	}
+	verdict = schedule_missed(&prober->schedule, &prober->ready, now, &usec);
+	/* A slow HEALTHCHECK would take far longer than the deadline to use up `retries`. */
+	if (image->exec && !prober->schedule.ready && ran >= ready_deadline_usec(&prober->ready))
+		verdict = SCHEDULE_EXHAUSTED;
 	timer_arm(prober->due, usec);
 	if (verdict == SCHEDULE_MISSED) {
 		prober->fn(EVENT_MISSED, why, prober->userdata);
-	} else if (verdict == SCHEDULE_EXHAUSTED) {
+	} else if (verdict == SCHEDULE_EXHAUSTED && !guessing) {
 		_cleanup_free_ char *reason = xasprintf("not ready after %lld probes: %s",
 							(long long)prober->schedule.failures, why);
 
@@ -82,7 +122,7 @@ static int port_of(const struct prober *prober)
 	const char *name = port_name(&prober->ready);
 	const struct port *port = name ? service_port(prober->service, name) : NULL;
 
-	return port ? (int)port->port : 0;
+	return port ? (int)port->port : prober->image.ports[prober->port];
 }
 
 static void on_timeout(void *userdata)
@@ -314,10 +354,77 @@ static void try_exec(struct prober *prober)
 		create_exec(prober);
 }
 
+/* Returns the delay before the first probe. If the service is unknown or has no probe, the instance
+ * is ready once it has run for a fixed time. A service that runs once has only a time limit. */
+static uint64_t first_probe(const struct prober *prober)
+{
+	const struct ready *ready = &prober->ready;
+
+	if (!prober->service)
+		return READY_RUNNING_USEC;
+	if (prober->service->once)
+		return ready_deadline_usec(ready) + READY_ONCE_USEC;
+	return ready->http || ready->tcp || ready->exec || prober->image.n_ports ? 0
+										 : ready->running;
+}
+
+static void on_image(const struct engine_answer *answer, void *userdata)
+{
+	struct prober *prober = userdata;
+	_cleanup_free_ char *why = NULL;
+
+	prober->exec = NULL;
+	if (engine_ok(answer)) {
+		image_probe_read(answer->json, prober->service, &prober->ready, &prober->image);
+	} else if (answer->error < 0) {
+		timer_arm(prober->due, prober->ready.interval);
+		return;
+	} else if (prober->fact->state == INSTANCE_STARTING) {
+		why = xasprintf("cannot read the probe from its image: %s", answer->message);
+		missed(prober, why);
+		return;
+	} else {
+		log_warning("cannot inspect the image of %s: %s; using the default probe",
+			    prober->fact->id, answer->message);
+	}
+	prober->needs_image = false;
+	timer_arm(prober->due, first_probe(prober));
+}
+
+/* Podman reports the HEALTHCHECK only through its own API. */
+static void ask_image(struct prober *prober)
+{
+	struct engine *engine = prober->agentd->engine;
+	_cleanup_free_ char *image =
+		http_escape(prober->fact->digest ?: prober->service->image, "/:@");
+	_cleanup_free_ char *path =
+		xasprintf("%s/images/%s/json", engine->podman ? "/libpod" : "", image);
+
+	engine_ask(engine, "GET", path, NULL, ENGINE_USEC, on_image, prober, &prober->exec);
+}
+
+static void not_finished(struct prober *prober)
+{
+	_cleanup_free_ char *limit = duration_human(first_probe(prober));
+	_cleanup_free_ char *reason = xasprintf(
+		"its process has not finished within %s, which `ready.start_period` extends",
+		limit);
+
+	prober->fn(EVENT_EXHAUSTED, reason, prober->userdata);
+}
+
 static void on_due(void *userdata)
 {
 	struct prober *prober = userdata;
 
+	if (prober->service && prober->service->once) {
+		not_finished(prober);
+		return;
+	}
+	if (prober->needs_image) {
+		ask_image(prober);
+		return;
+	}
 	if (prober->ready.exec && !prober->agentd->engine->up) {
 		/* Skip the probe: a failure would be caused by the engine, not the service. */
 		timer_arm(prober->due, prober->ready.interval);
@@ -328,7 +435,7 @@ static void on_due(void *userdata)
 		try_http(prober);
 	else if (prober->ready.exec)
 		try_exec(prober);
-	else if (prober->ready.tcp)
+	else if (prober->ready.tcp || prober->image.n_ports)
 		try_tcp(prober);
 	else {
 		/* The service has no probe, and its process has run for the required time. */
@@ -336,17 +443,6 @@ static void on_due(void *userdata)
 		prober->schedule.ready = true;
 		prober->fn(EVENT_PASSED, NULL, prober->userdata);
 	}
-}
-
-/* Returns the delay before the first probe. If the service is unknown or has no probe, the instance
- * is ready once it has run for a fixed time. */
-static uint64_t first_probe(const struct prober *prober)
-{
-	const struct ready *ready = &prober->ready;
-
-	if (!prober->service)
-		return READY_RUNNING_USEC;
-	return ready->http || ready->tcp || ready->exec ? 0 : ready->running;
 }
 
 struct prober *prober_new(struct agentd *agentd, const struct service *service,
@@ -371,6 +467,16 @@ struct prober *prober_new(struct agentd *agentd, const struct service *service,
 	return prober;
 }
 
+void prober_use_image(struct prober *prober, const struct instance *fact)
+{
+	if (!prober->ready.image || prober->service->once ||
+	    records_flag(prober->agentd->records, fact->id, RECORD_UNPROBED))
+		return;
+	prober->fact = fact;
+	prober->needs_image = true;
+	timer_arm(prober->due, 0);
+}
+
 void prober_free(struct prober *prober)
 {
 	if (!prober)
@@ -380,6 +486,7 @@ void prober_free(struct prober *prober)
 	timer_free(prober->timeout);
 	strbuf_clear(&prober->exec_output);
 	service_free(prober->service);
+	strv_free(prober->image.exec);
 	free(prober->exec_id);
 	free(prober->container);
 	free(prober->address);

@@ -91,6 +91,8 @@ static void add_entry(const struct filter_entry *entry, const char *machine, str
 /* An instance does not own its host ports before it starts; another process may be using them. */
 static bool has_ports(const struct instance *fact)
 {
+	if (fact->finished)
+		return false;
 	return fact->state == INSTANCE_STARTING || fact->state == INSTANCE_READY ||
 	       fact->state == INSTANCE_UNREADY || fact->state == INSTANCE_DRAINING;
 }

@@ -35,8 +35,9 @@ static struct {
 	const char *pull;    /* … with this output */
 	const char *network; /* its inspection, with ' for "; NULL: as agentd wants it */
 	bool no_network;
-	unsigned number; /* of the last container or start */
-	char *output;	 /* of containers, in frames; NULL: none */
+	json_t *image_config; /* borrowed; may be NULL */
+	unsigned number;      /* of the last container or start */
+	char *output;	      /* of containers, in frames; NULL: none */
 } engine;
 
 static struct container *engine_find(const char *word)
@@ -431,7 +432,8 @@ static void image_request(struct http_request *request, const char *rest)
 	} else if (engine.no_image) {
 		respond_message(request, 404, "no such image");
 	} else {
-		respond(request, 200, json_pack("{s:s}", "Id", "sha256:1"));
+		respond(request, 200,
+			json_pack("{s:s, s:O*}", "Id", "sha256:1", "Config", engine.image_config));
 	}
 }
 
