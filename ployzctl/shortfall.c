@@ -49,7 +49,7 @@ static const struct instance *listed_instance(const struct agent_listed *listed,
 static struct slot_state reported(const struct instance *instance)
 {
 	return (struct slot_state){
-		.label = instance_state_label(instance->state),
+		.label = instance_label(instance),
 		.reason = instance->reason,
 		.last = instance,
 		.ready = instance->state == INSTANCE_READY,

@@ -218,12 +218,14 @@ static struct live_slot *slot_of(struct live *live, const struct progress *p)
 	return slot;
 }
 
-/* Both agentd and leased report the state of a slot, so a repeated state is not shown. */
+/* Both agentd and leased report the state of a slot, so a repeated state is not shown. Each restart
+ * of a candidate has its own message. */
 static bool slot_changed(struct live *live, const struct progress *p)
 {
 	struct live_slot *slot = slot_of(live, p);
 
-	if (slot->state == p->state)
+	if (slot->state == p->state &&
+	    !(p->state == PROGRESS_STARTING && p->message && !streq(p->message, slot->message)))
 		return false;
 	free(slot->message);
 	slot->state = p->state;

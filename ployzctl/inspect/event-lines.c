@@ -122,8 +122,8 @@ static void instance_line(const char *machine, const struct instance *before,
 
 	strbuf_printf(&text, "%s/%lld ", now->service, (long long)now->slot);
 	if (before && before->state != now->state)
-		strbuf_printf(&text, "%s, then ", instance_state_label(before->state));
-	strbuf_printf(&text, "%s on %s", instance_state_label(now->state), machine);
+		strbuf_printf(&text, "%s, then ", instance_label(before));
+	strbuf_printf(&text, "%s on %s", instance_label(now), machine);
 	if (now->address && now->state != INSTANCE_GONE)
 		strbuf_printf(&text, " at %s", now->address);
 	if (now->restarts && (!before || before->restarts != now->restarts))

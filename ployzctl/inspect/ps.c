@@ -128,6 +128,8 @@ static void print_json(const struct listing *listing)
 
 		if (listing->rows[i].unknown)
 			json_object_set_new(json, "state", json_string(STATE_UNKNOWN));
+		else if (instance->finished)
+			json_object_set_new(json, "state", json_string(instance_label(instance)));
 		json_object_set_new(json, "committed",
 				    json_boolean(is_committed(listing, instance)));
 		json_object_set_new(json, "machine", json_string(listing->rows[i].machine));
@@ -138,7 +140,7 @@ static void print_json(const struct listing *listing)
 static char *state_text(const struct listing *listing, const struct instance_row *row)
 {
 	const struct instance *instance = row->instance;
-	const char *state = row->unknown ? STATE_UNKNOWN : instance_state_label(instance->state);
+	const char *state = row->unknown ? STATE_UNKNOWN : instance_label(instance);
 
 	if (instance->slot == INSTANCE_RUN_SLOT && !row->unknown)
 		return xasprintf("%s for deploy %s",

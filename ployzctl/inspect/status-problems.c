@@ -466,7 +466,7 @@ static bool slot_ready(const struct census *census, const struct slot *slot)
 	const struct instance *fact =
 		snapshot_instance(census->snapshot, slot->machine, slot->instance);
 
-	return fact && fact->state == INSTANCE_READY &&
+	return fact && fact->state == INSTANCE_READY && !fact->finished &&
 	       shortfall_state(census, slot->machine, slot->instance).ready;
 }
 
