@@ -31,7 +31,8 @@ static char *route_path(const struct manifest *manifest, const struct head_route
 		if (tcp && !route->host && tcp->listen == route->listen)
 			return xasprintf("services.%s.routes[%zu].tcp.listen", service->name, i);
 		for (size_t j = 0; http && route->host && http->hosts[j]; j++) {
-			_cleanup_free_ char *key = route_key_http(http->hosts[j], http->path);
+			_cleanup_free_ char *key = route_key_http(
+				route_options_host(&http->options, http->hosts[j]), http->path);
 
 			if (streq(key, route->key))
 				return xasprintf("services.%s.routes[%zu].http.hosts[%zu]",

@@ -138,7 +138,8 @@ static char *refuse_form(const struct table_route *route)
 			return xstrdup("the route has neither a host nor a port to listen on");
 		key = route_key_tcp(route->listen);
 	} else {
-		if (!hostname_valid(route->host) && !streq(route->host, ROUTE_DEFAULT_HOST))
+		if (!hostname_valid(route->host) && !streq(route->host, ROUTE_DEFAULT_HOST) &&
+		    !streq(route->host, ROUTE_DEFAULT_TLS))
 			return xasprintf("'%s' is not a host name", route->host);
 		/* An invalid path could inject a line into the map or a command. */
 		why = route_path_error(route->path);

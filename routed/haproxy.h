@@ -16,6 +16,7 @@
 #define HAS_OPTIONS "options"
 #define HAS_HTTPS "https"
 #define HAS_PASSTHROUGH "terminate"
+#define HAS_DEFAULT_TLS "default-tls"
 #define HAS_ACCESS_LOG "access-log"
 /* Maximum number of headers in a request or response. */
 #define HEADERS_MAX 500

@@ -127,6 +127,7 @@ static void add_tls(struct table *table, struct table_route *route, const struct
 	route->lacks = tls_lack(route, offers);
 	table->https |= !offers->https_error;
 	table->passthrough |= !offers->https_error && options->tls.mode == TLS_PASSTHROUGH;
+	table->default_tls |= !offers->https_error && streq(route->host, ROUTE_DEFAULT_TLS);
 	if (item && item->thumbprint)
 		add_entry(table, xasprintf("%s@acme", route->host), item->thumbprint);
 	strbuf_puts(flags,
@@ -169,12 +170,16 @@ static void apply(struct table *table, struct table_route *route, const struct o
 	strbuf_clear(&out);
 }
 
-/* A default route, and a wildcard that is passed through, get only hosts that have no route. */
+/* A default route, and a wildcard that is passed through, get only hosts that have no route. A
+ * default route that is passed through gets no host whose TLS the gateway ends. */
 static void add_known_hosts(struct table *table)
 {
 	for (size_t i = 0; i < table->n_routes; i++) {
 		const struct table_route *route = &table->routes[i];
 
+		if (table->default_tls && route->owner &&
+		    tls_has_certificate(route->options.tls.mode))
+			add_entry(table, xasprintf("%s@tls", route->host), "1");
 		if (route->kind == KIND_HTTP && route->owner)
 			add_entry(table,
 				  str_starts(route->host, "*.")

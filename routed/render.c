@@ -208,6 +208,10 @@ static void render_passthrough(struct strbuf *out, const struct render *render, 
 		"\ttcp-request content set-var-fmt(txn.key) *.%%[var(txn.host),field(2,.,0)]/\n"
 		"\ttcp-request content set-var(txn.to) var(txn.key),map_str(%s) unless "
 		"{ var(txn.host),concat(@known),map_str(%s) -m found }\n"
+		"\ttcp-request content set-var(txn.to) str(" ROUTE_DEFAULT_TLS "/),map_str(%s) "
+		"unless { var(txn.to) -m beg s } or "
+		"{ var(txn.host),concat(@tls),map_str(%s) -m found } or "
+		"{ var(txn.key),rtrim(/),concat(@tls),map_str(%s) -m found }\n"
 		"%s\ttcp-request content accept unless { var(txn.to) -m beg s }\n"
 		"\ttcp-request content track-sc0 var(txn.to),field(3,|),field(1,/) table "
 		"namespaces\n"
@@ -217,9 +221,10 @@ static void render_passthrough(struct strbuf *out, const struct render *render, 
 		"defaults passed from common\n"
 		"\tmode tcp\n"
 		"\ttimeout server 1h\n"
+		"backend " HAS_DEFAULT_TLS " from passed\n"
 		"backend " HAS_PASSTHROUGH " from passed\n"
 		"\tserver inner %s send-proxy-v2 proxy-v2-options unique-id\n\n",
-		render->map, render->map, render->map,
+		render->map, render->map, render->map, render->map, render->map, render->map,
 		log ? "\ttcp-request content set-log-level silent unless { var(txn.to) -m beg s }\n"
 		    : "",
 		(long long)render->connections, inner);

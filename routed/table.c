@@ -114,7 +114,7 @@ void table_reset(struct table *table)
 		free(steal(table->routes[i].lacks));
 	}
 	map_clear(&table->entries, free);
-	table->https = table->passthrough = false;
+	table->https = table->passthrough = table->default_tls = false;
 }
 
 void table_free(struct table *table)

@@ -122,6 +122,7 @@ struct table {
 	/* options_apply() sets the remaining fields, which are not saved. */
 	struct map entries;	 /* key → value: the map's entries besides the routes */
 	bool https, passthrough; /* what HAProxy must listen for */
+	bool default_tls;	 /* a default route is passed through */
 	bool access_log;	 /* set by prepare_options() */
 };
 extern const struct codec_schema table_schema;

@@ -73,12 +73,15 @@ static bool remap(const struct lineage *lineage, const char *service, struct rou
 	if (route->tcp)
 		strv_push(omitted, xasprintf("route tcp/%lld of service %s",
 					     (long long)route->tcp->listen, service));
-	for (char **host = hosts; host && *host; host++)
-		if (new_host(lineage, *host))
-			strv_push_unique(&route->http->hosts, xstrdup(new_host(lineage, *host)));
+	for (char **host = hosts; host && *host; host++) {
+		const char *name = route_options_host(&route->http->options, *host);
+
+		if (new_host(lineage, name))
+			strv_push_unique(&route->http->hosts, xstrdup(new_host(lineage, name)));
 		else
 			strv_push_unique(omitted,
-					 xasprintf("host %s of service %s", *host, service));
+					 xasprintf("host %s of service %s", name, service));
+	}
 	/* The operator's own certificate names the hosts of the source. */
 	if (route->http && route->http->options.tls.secret) {
 		route_tls_custom.free(&route->http->options.tls);

@@ -45,20 +45,23 @@ bool manifest_has_route_secrets(const struct manifest *manifest)
 
 void manifest_features(const struct manifest *manifest, struct pairs *needs)
 {
-	const char *feature = feature_name(FEATURE_TLS);
-
 	codec_features(&manifest_schema, manifest, needs);
 	for (size_t i = 0; i < manifest->n_services; i++) {
 		const struct service *service = &manifest->services[i];
 
-		for (size_t j = 0; j < service->n_routes && !pairs_get(needs, feature); j++) {
+		for (size_t j = 0; j < service->n_routes; j++) {
 			const struct http_route *http = service->routes[j].http;
 			_cleanup_free_ char *path = NULL;
+			const char *feature;
 
 			if (!http || !strv_contains(http->hosts, ROUTE_DEFAULT_HOST))
 				continue;
 			path = xasprintf("services.%s.routes[%zu].http", service->name, j);
-			pairs_add(needs, feature, path);
+			feature = feature_name(http->options.tls.mode == TLS_PASSTHROUGH
+						       ? FEATURE_COMPOSE
+						       : FEATURE_TLS);
+			if (!pairs_get(needs, feature))
+				pairs_add(needs, feature, path);
 		}
 	}
 }

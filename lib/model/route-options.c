@@ -151,8 +151,10 @@ static const char *combination_error(const struct route_options *options, const 
 	const bool passes = options->tls.mode == TLS_PASSTHROUGH;
 
 	*ret_key = "tls";
-	if (options->tls.mode && streq(host, ROUTE_DEFAULT_HOST))
+	if (tls_has_certificate(options->tls.mode) && streq(host, ROUTE_DEFAULT_HOST))
 		return "a default route has no name for a certificate; list the hosts";
+	if (!passes && streq(host, ROUTE_DEFAULT_TLS))
+		return "must be `passthrough` for this host";
 	if (options->tls.mode && host && !host[strspn(host, "0123456789.")])
 		return "clients send no name in TLS when they connect to an address; use a host "
 		       "name";
@@ -189,6 +191,13 @@ char *route_options_error(const struct route_options *options, const char *host,
 				 options->redirect);
 	*ret_key = "allow";
 	return options->allow ? allow_error(options->allow) : NULL;
+}
+
+const char *route_options_host(const struct route_options *options, const char *host)
+{
+	return options->tls.mode == TLS_PASSTHROUGH && streq(host, ROUTE_DEFAULT_HOST)
+		       ? ROUTE_DEFAULT_TLS
+		       : host;
 }
 
 char **gateway_https_addresses(char *const *http, char *const *https)

@@ -5,6 +5,8 @@
 #include "lib/model/setting.h"
 
 #define ROUTE_DEFAULT_HOST "*" /* the route for hosts that have no route of their own */
+/* In heads and claims, the host of a default route with `tls: passthrough`. */
+#define ROUTE_DEFAULT_TLS "*:tls"
 #define ROUTE_CHALLENGE_PATH "/.well-known/acme-challenge"
 
 enum tls_mode {
@@ -82,5 +84,7 @@ bool route_path_is_challenge(const char *path);
 /* Returns the addresses on which a gateway accepts HTTPS, which the caller owns: `https`, or else
  * each address of `http` with a port that is 363 higher, such as 443 for 80 and 8443 for 8080. */
 char **gateway_https_addresses(char *const *http, char *const *https);
+/* Returns the host (borrowed) that heads and claims have for a host of a manifest's route. */
+const char *route_options_host(const struct route_options *options, const char *host);
 
 #endif

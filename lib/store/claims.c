@@ -163,7 +163,8 @@ void claims_secure_hosts(const struct view *view, struct map *ret)
 		for (size_t j = 0; head->revision && j < MIN2(head->n_routes, MANIFEST_MAX_ROUTES);
 		     j++)
 			if (head->routes[j].options.tls.mode &&
-			    hostname_valid(head->routes[j].host))
+			    (hostname_valid(head->routes[j].host) ||
+			     streq(head->routes[j].host, ROUTE_DEFAULT_TLS)))
 				add_secure_host(view, head, &head->routes[j], ret);
 	}
 }
