@@ -116,7 +116,8 @@ static bool check_key(struct check *c, const struct service *s, size_t i, const 
 static void check_options(struct check *c, const struct service *s, size_t i, const char *host)
 {
 	const struct http_route *http = s->routes[i].http;
-	const struct http_route *first = map_get(&c->hosts, host);
+	const struct http_route *first =
+		map_get(&c->hosts, route_options_host(&http->options, host));
 	const char *key = NULL;
 	_cleanup_free_ char *reported =
 		route_options_error(&http->options, http->hosts[0], http->path, &key);
@@ -135,7 +136,7 @@ static void check_options(struct check *c, const struct service *s, size_t i, co
 		       "apply to the whole host, so write them once",
 		       host);
 	if (!first || !first->options.tls.mode)
-		map_put(&c->hosts, host, (void *)http);
+		map_put(&c->hosts, route_options_host(&http->options, host), (void *)http);
 }
 
 static void check_http_route(struct check *c, const struct service *s, size_t i)
@@ -155,7 +156,8 @@ static void check_http_route(struct check *c, const struct service *s, size_t i)
 	if (!strv_count(http->hosts))
 		refuse(c, AT(s, "routes[%zu].http.hosts", i), "must not be empty");
 	for (size_t j = 0; http->hosts && http->hosts[j]; j++) {
-		_cleanup_free_ char *what = route_key_http(http->hosts[j], http->path);
+		_cleanup_free_ char *what = route_key_http(
+			route_options_host(&http->options, http->hosts[j]), http->path);
 
 		check_options(c, s, i, http->hosts[j]);
 		if (!hostname_valid(http->hosts[j]) && !streq(http->hosts[j], ROUTE_DEFAULT_HOST))
