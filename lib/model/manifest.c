@@ -601,10 +601,10 @@ static char *hash_json(const json_t *json)
 
 char *service_hash(const struct service *service, const char *digest)
 {
-	static const char *const not_the_container[] = { "replicas",   "routes",
-							 "update",     "pull",
-							 "placement",  "depends_on",
-							 "pre_deploy", "reachable_from" };
+	static const char *const not_the_container[] = {
+		"replicas",   "routes",	    "update",	      "pull",	 "placement",
+		"depends_on", "pre_deploy", "reachable_from", "aliases", "replace_with"
+	};
 	static const char *const schedule[] = { "interval", "timeout", "retries", "start_period",
 						"restart" };
 	_cleanup_json_ json_t *json = codec_encode(&service_schema, service);
