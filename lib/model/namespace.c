@@ -31,6 +31,7 @@ static const struct codec_field head_service_fields[] = {
 	FIELD(struct head_service, reachable_from, CODEC_CUSTOM, .custom = &reach_custom,
 	      .note = "other namespaces whose containers may connect"),
 	FIELD_LIST(struct head_service, slots, n_slots, CODEC_LIST, &slot_schema),
+	FIELD(struct head_service, aliases, CODEC_STRV, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 const struct codec_schema head_service_schema = {
@@ -93,6 +94,9 @@ static const struct codec_field open_deploy_fields[] = {
 	FIELD(struct open_deploy, since, CODEC_STRING),
 	FIELD(struct open_deploy, sources, CODEC_STRV,
 	      .note = "for a branch: its source and ancestors"),
+	FIELD_LIST(struct open_deploy, services, n_services, CODEC_LIST, &head_service_schema,
+		   .flags = CODEC_OMIT,
+		   .note = "aliases and kept slots that its candidates resolve"),
 	FIELD_END,
 };
 const struct codec_schema open_deploy_schema = {
@@ -292,10 +296,10 @@ static void take_http(struct head *head, const struct service *service,
 	for (char **host = http->hosts; host && *host; host++) {
 		struct head_route *route = array_add(head->routes, head->n_routes);
 
-		route->key = route_key_http(*host, http->path);
+		route->host = xstrdup(route_options_host(&http->options, *host));
+		route->key = route_key_http(route->host, http->path);
 		route->service = xstrdup(service->name);
 		route->port = xstrdup(http->port);
-		route->host = xstrdup(*host);
 		route->path = xstrdup(http->path);
 		route->strip = http->strip;
 		codec_copy_into(&route_options_schema, &route->options, &http->options);

@@ -25,6 +25,7 @@ struct head_service {
 	struct reach reachable_from; /* from the service, or else from the manifest */
 	struct slot *slots;
 	size_t n_slots;
+	char **aliases;
 };
 /* One route. An http route with several hosts has one entry per host. */
 struct head_route {
@@ -58,6 +59,10 @@ struct open_deploy {
 	char *operator_; /* wire: `operator` */
 	char *since;
 	char **sources; /* for a branch: as from lineage_sources() */
+	/* For the candidates' resolvers, if the manifest has `aliases` or `replace_with`: the name
+	 * and aliases of each service, and the kept slots of those that a `replace_with` names. */
+	struct head_service *services;
+	size_t n_services;
 };
 /* What a rollback needs of a revision whose own entries the log may have dropped. */
 struct head_revision {
