@@ -63,7 +63,7 @@ static const uint8_t *zone_of(const struct answer *a, uint8_t buffer[KNOT_DNAME_
 	uint32_t address = a->name.address;
 	char text[TEXT_MAX];
 
-	if (a->name.single)
+	if (a->name.single || a->name.kind == NAME_FOREIGN)
 		return (const uint8_t *)"";
 	switch ((enum name_kind)a->name.kind) {
 	case NAME_LOCALHOST:
@@ -268,7 +268,9 @@ static void fill(struct answer *a)
 		break;
 	case LOOKUP_SERVICE:
 		if (a->type == KNOT_RRTYPE_A)
-			put_addresses(a);
+			do
+				put_addresses(a);
+			while (lookup_next(&a->lookup, &a->caller->caller));
 		else if (a->type == KNOT_RRTYPE_TXT)
 			put_text(a);
 		break;

@@ -202,9 +202,62 @@ static int lookup_reverse(const struct zone *zone, const struct name *name, stru
 	return ret->host->slot < 0 ? LOOKUP_EMPTY : LOOKUP_REVERSE;
 }
 
+bool lookup_next(struct lookup *lookup, const struct caller *caller)
+{
+	while (lookup->aliased && *lookup->aliased) {
+		const char *name = *lookup->aliased++;
+		const struct zone_service *started =
+			caller->candidate ? zone_candidate(lookup->ns, name) : NULL;
+		const struct zone_service *committed = zone_service(lookup->ns, name);
+
+		if (started || committed) {
+			choose_service(started, committed, lookup);
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Returns the services that have this alias, or NULL. The search domain is optional. */
+static char **find_alias(const struct zone_namespace *ns, bool candidate, const struct name *name)
+{
+	const struct map *aliases = candidate ? &ns->open_aliases : &ns->aliases;
+	knot_dname_txt_storage_t text, search;
+	size_t length, suffix;
+
+	if (!aliases->count || !knot_dname_to_str(text, name->wire, sizeof(text)))
+		return NULL;
+	length = strlen(text);
+	suffix = (size_t)snprintf(search, sizeof(search), ".%s.ployz.internal.", ns->ns);
+	if (length > suffix && streq(text + length - suffix, search))
+		length -= suffix;
+	else if (name->single || name->kind == NAME_FOREIGN || name->kind == NAME_LOCALHOST)
+		length--;
+	text[length] = '\0';
+	return streq(text, "localhost") ? NULL : map_get(aliases, text);
+}
+
+/* An alias can be a public name, whose other records, such as MX, must still be forwarded. */
+static bool lookup_alias(const struct zone *zone, const struct caller *caller,
+			 const struct name *name, uint16_t type, struct lookup *ret)
+{
+	const struct zone_namespace *ns = caller->ns ? zone_find(zone, caller->ns) : NULL;
+
+	if (!ns || ((name->single || name->kind == NAME_FOREIGN) && type != KNOT_RRTYPE_A &&
+		    type != KNOT_RRTYPE_AAAA))
+		return false;
+	if (name->kind != NAME_SERVICE && zone_service(ns, name->service))
+		return false;
+	ret->aliased = find_alias(ns, caller->candidate, name);
+	ret->ns = ret->aliased ? ns : NULL;
+	return ret->aliased;
+}
+
 static int lookup_verdict(const struct zone *zone, const struct caller *caller,
 			  const struct name *name, uint16_t type, struct lookup *ret)
 {
+	if (lookup_alias(zone, caller, name, type, ret))
+		return lookup_next(ret, caller) ? LOOKUP_SERVICE : LOOKUP_EMPTY;
 	if (name->single)
 		return lookup_single(zone, caller, name, type, ret);
 	switch ((enum name_kind)name->kind) {

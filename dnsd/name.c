@@ -122,6 +122,7 @@ void name_parse(const uint8_t *wire, struct name *ret)
 	size_t total;
 
 	memset(ret, 0, sizeof(*ret));
+	ret->wire = wire;
 	total = split(wire, &labels);
 	if (total && streq(labels.text[labels.count - 1], "localhost")) {
 		ret->kind = NAME_LOCALHOST;

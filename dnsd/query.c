@@ -146,6 +146,11 @@ static bool answer(struct dnsd *dnsd, const struct client *client, bool may_defe
 		dnsd->counts.answered++;
 		return true;
 	case ANSWER_FORWARD:
+		/* The name may be an alias in the namespace that the client turns out to have. */
+		if (may_defer && is_newcomer(dnsd, zone, client, &caller, &address) &&
+		    zone_has_open_aliases(zone) &&
+		    defer_query(dnsd, client, address, wire, size, answer_deferred))
+			return false;
 		dnsd->counts.forwarded++;
 		return upstream_query(dnsd, client, share_of(dnsd, client, &caller), wire, size,
 				      *ret_size, out, ret_size);

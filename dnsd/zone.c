@@ -1,6 +1,7 @@
 /* Zone (pure): builds the DNS lookup tables from heads, member records and facts. */
 #include "dnsd/zone.h"
 
+#include <ctype.h>
 #include <stdio.h>
 
 #include "lib/base/address.h"
@@ -29,6 +30,11 @@ static void drop_service(void *value)
 	free(service);
 }
 
+static void drop_names(void *value)
+{
+	strv_free(value);
+}
+
 static void drop_hosts(struct zone_namespace *ns)
 {
 	while (!LIST_EMPTY(&ns->hosts)) {
@@ -49,6 +55,8 @@ static void drop_namespace(void *value)
 	map_clear(&ns->facts, NULL);
 	map_clear(&ns->services, drop_service);
 	map_clear(&ns->candidates, drop_service);
+	map_clear(&ns->aliases, drop_names);
+	map_clear(&ns->open_aliases, drop_names);
 	free(ns->deploy);
 	free(ns->open);
 	free(ns->ns);
@@ -252,6 +260,35 @@ static void build_service(struct zone_namespace *ns, const struct head_service *
 	drop_service(map_put(&ns->services, from->name, service));
 }
 
+static void build_aliases(struct map *aliases, const struct head_service *services, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		for (char **alias = services[i].aliases; alias && *alias; alias++) {
+			_cleanup_free_ char *key = xstrdup(*alias);
+			char **names;
+
+			for (char *p = key; *p; p++)
+				*p = (char)tolower((unsigned char)*p);
+			names = map_get(aliases, key);
+			strv_push_unique(&names, xstrdup(services[i].name));
+			map_put(aliases, key, names);
+		}
+	/* The name of a service takes precedence. */
+	for (size_t i = 0; i < count; i++)
+		strv_free(map_remove(aliases, services[i].name));
+}
+
+/* Whether the open deploy lists this committed instance, which is then answered together with the
+ * candidates of its service. */
+static bool is_kept(const struct open_deploy *open, const struct instance *fact)
+{
+	for (size_t i = 0; open && i < open->n_services; i++)
+		for (size_t j = 0; j < open->services[i].n_slots; j++)
+			if (streq(open->services[i].slots[j].instance, fact->id))
+				return true;
+	return false;
+}
+
 static void build_candidate(struct zone_namespace *ns, const char *machine,
 			    const struct instance *fact)
 {
@@ -315,6 +352,8 @@ static void build_facts(struct zone *zone, struct zone_namespace *ns, const stru
 			if (slot && streq(slot->machine, item->key)) {
 				role = ZONE_COMMITTED;
 				slot_take_fact(slot, fact);
+				if (is_kept(ns->head->open, fact))
+					build_candidate(ns, item->key, fact);
 			} else if (ns->open && streq(fact->deploy, ns->open)) {
 				role = ZONE_CANDIDATE;
 				build_candidate(ns, item->key, fact);
@@ -410,6 +449,8 @@ static void build(struct zone *zone, struct zone_namespace *ns)
 	drop_hosts(ns);
 	map_clear(&ns->services, drop_service);
 	map_clear(&ns->candidates, drop_service);
+	map_clear(&ns->aliases, drop_names);
+	map_clear(&ns->open_aliases, drop_names);
 	free(steal(ns->deploy));
 	free(steal(ns->open));
 	ns->unknown = !ns->head && (zone_waits(zone, ns->ns) || zone_error(zone, subject));
@@ -418,9 +459,13 @@ static void build(struct zone *zone, struct zone_namespace *ns)
 		ns->revision = ns->head->revision;
 		for (size_t i = 0; i < ns->head->n_services; i++)
 			build_service(ns, &ns->head->services[i]);
+		build_aliases(&ns->aliases, ns->head->services, ns->head->n_services);
 	}
-	if (ns->head && ns->head->open)
+	if (ns->head && ns->head->open) {
 		ns->open = xstrdup(ns->head->open->deploy);
+		build_aliases(&ns->open_aliases, ns->head->open->services,
+			      ns->head->open->n_services);
+	}
 	name_slots(&ns->services, &named);
 	build_facts(zone, ns, &named);
 	for (struct map_item *item = NULL; (item = map_next(&ns->candidates, item));)
@@ -469,6 +514,14 @@ const struct zone_slot *zone_slot(const struct zone_service *service, int64_t sl
 		if (service->slots[i].slot == slot)
 			return &service->slots[i];
 	return NULL;
+}
+
+bool zone_has_open_aliases(const struct zone *zone)
+{
+	for (struct map_item *item = NULL; (item = map_next(&zone->namespaces, item));)
+		if (((const struct zone_namespace *)item->value)->open_aliases.count)
+			return true;
+	return false;
 }
 
 bool zone_host_has_ended(const struct zone_host *host)

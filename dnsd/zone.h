@@ -78,6 +78,8 @@ struct zone_namespace {
 	struct map services;   /* name → struct zone_service: committed services */
 	char *open;	       /* the open deploy, or NULL */
 	struct map candidates; /* name → struct zone_service of the open deploy */
+	/* Alias in lower case → list of service names; committed, and for the candidates. */
+	struct map aliases, open_aliases;
 	struct zone_hosts hosts;
 };
 enum zone_role {
@@ -142,6 +144,8 @@ const struct zone_slot *zone_slot(const struct zone_service *service, int64_t sl
 /* Returns the instance with this address, or NULL. If several match, ready instances take
  * precedence, followed by committed instances and candidates. */
 const struct zone_host *zone_host(const struct zone *zone, uint32_t address);
+/* Whether the candidates of any namespace can resolve aliases. */
+bool zone_has_open_aliases(const struct zone *zone);
 /* Whether the instance is stopped or failed; it then has no PTR record. */
 bool zone_host_has_ended(const struct zone_host *host);
 /* Whether the address (host order) is in the subnet of any member, or of the given machine. */
@@ -173,8 +177,9 @@ struct name {
 	char port[64];
 	int protocol; /* enum protocol */
 	int64_t slot;
-	uint32_t address; /* for the NAME_REVERSE kinds; host order */
-	bool single;	  /* the name consists of a single label */
+	uint32_t address;    /* for the NAME_REVERSE kinds; host order */
+	bool single;	     /* the name consists of a single label */
+	const uint8_t *wire; /* the whole name; borrowed */
 };
 /* Parses a lower-case name in wire format. */
 void name_parse(const uint8_t *wire, struct name *ret);
@@ -221,9 +226,12 @@ struct lookup {
 	const struct zone_slot *slot;
 	const struct zone_port *port;
 	const struct zone_host *host;
+	char *const *aliased; /* for an alias: the names of its remaining services */
 };
 void lookup(const struct zone *zone, const struct caller *caller, const struct name *name,
 	    uint16_t type, struct lookup *ret);
+/* Advances to the next service of an alias. Returns false if there is none. */
+bool lookup_next(struct lookup *lookup, const struct caller *caller);
 /* Whether the name exists (NOERROR). */
 bool lookup_exists(const struct lookup *lookup);
 /* lookup_has() tests whether a slot of `lookup->service` is part of the answer, and lookup_count()

@@ -1,7 +1,9 @@
 /* The `volumes` phase: records the machine of each new volume before a container can write to it.
  *
  * A volume outlasts a deploy that does not commit, and the holder may exit at any time. The next
- * plan must find the volume, or it would place the service on an empty one. */
+ * plan must find the volume, or it would place the service on an empty one.
+ *
+ * The same entry gives the resolvers the aliases and kept slots that the candidates need. */
 #include "leased/phases/phases.h"
 
 static bool creates_volumes(const struct plan *plan)
@@ -16,7 +18,7 @@ enum phase_result phase_volumes_start(struct rollout *r)
 {
 	_cleanup_free_ char *now = NULL, *nonce = NULL;
 
-	if (r->nothing || !r->manifest || !creates_volumes(r->plan))
+	if (r->nothing || !r->manifest || (!creates_volumes(r->plan) && !head_needs_names(r)))
 		return PHASE_DONE;
 	now = r->ops->now_text(r);
 	nonce = r->ops->nonce(r);

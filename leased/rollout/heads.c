@@ -118,6 +118,7 @@ static void add_service(const struct rollout *rollout, struct head *head,
 		rollout->base ? head_service(rollout->base, wanted->name) : NULL;
 
 	service->name = xstrdup(wanted->name);
+	service->aliases = strv_copy(wanted->aliases);
 	service->stop_grace = wanted->stop_grace;
 	reach_copy(&service->reachable_from, manifest_reach(rollout->manifest, wanted));
 	for (size_t i = 0; i < wanted->n_ports; i++)
@@ -153,10 +154,39 @@ static void add_new_volumes(const struct rollout *rollout, struct head *head)
 	}
 }
 
+bool head_needs_names(const struct rollout *rollout)
+{
+	for (size_t i = 0; i < rollout->manifest->n_services; i++)
+		if (strv_count(rollout->manifest->services[i].aliases) ||
+		    strv_count(rollout->manifest->services[i].replace_with))
+			return rollout->plan->changes;
+	return false;
+}
+
+static void add_open_service(const struct rollout *rollout, struct open_deploy *open,
+			     const struct service *wanted)
+{
+	struct head_service *service = array_add(open->services, open->n_services);
+	bool named = false;
+
+	service->name = xstrdup(wanted->name);
+	service->aliases = strv_copy(wanted->aliases);
+	service->stop_grace = wanted->stop_grace;
+	for (size_t i = 0; i < rollout->manifest->n_services; i++)
+		named |= strv_contains(rollout->manifest->services[i].replace_with, wanted->name);
+	for (size_t i = 0; named && i < rollout->n_candidates; i++)
+		if (rollout->candidates[i]->service == wanted &&
+		    rollout->candidates[i]->action == SLOT_KEEP)
+			add_slot(rollout, service, rollout->candidates[i]);
+}
+
 struct head *head_with_volumes(const struct rollout *rollout, const char *now, const char *nonce)
 {
 	struct head *head = codec_copy(&head_schema, rollout->head);
 
+	if (head_needs_names(rollout))
+		for (size_t i = 0; i < rollout->manifest->n_services; i++)
+			add_open_service(rollout, head->open, &rollout->manifest->services[i]);
 	add_new_volumes(rollout, head);
 	stamp(head, NULL, now, nonce);
 	return head;

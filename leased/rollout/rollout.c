@@ -221,7 +221,10 @@ void rollout_command(const struct rollout *r, struct agent_command *ret)
 		.epoch = r->lease.epoch,
 		.deploy = r->request->deploy,
 		.generation = r->generation,
-		.opened = (int64_t)r->opened,
+		/* A container starts when its resolver has this entry, so it must be the one with
+		   the names. */
+		.opened = (int64_t)(r->phase == PHASE_START && head_needs_names(r) ? r->sequence
+										   : r->opened),
 	};
 }
 

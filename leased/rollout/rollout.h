@@ -107,6 +107,8 @@ struct head *head_closed(const struct head *opened, const char *outcome, const c
 			 const char *nonce);
 /* Returns the open head with the plan's new volumes, which are marked as uncommitted. */
 struct head *head_with_volumes(const struct rollout *rollout, const char *now, const char *nonce);
+/* Whether that entry must also have `open.services`. */
+bool head_needs_names(const struct rollout *rollout);
 struct head *head_next(const struct rollout *rollout, const char *now, const char *nonce);
 /* Returns the largest encoded size that the result of head_next() can reach once all candidates are
  * ready. Stores the size limit in *ret_limit. */
