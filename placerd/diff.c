@@ -4,8 +4,8 @@
 
 /* Manifest keys that do not affect the container itself. */
 static const char *const not_the_container[] = {
-	"name", "image",     "replicas",   "routes",	 "update",
-	"pull", "placement", "depends_on", "pre_deploy", NULL,
+	"name",	     "image",	   "replicas",	 "routes",  "update",	    "pull",
+	"placement", "depends_on", "pre_deploy", "aliases", "replace_with", NULL,
 };
 
 static void add(struct strbuf *text, const char *what)

@@ -50,6 +50,19 @@ void host_claim(struct host *host, const char *ns, const struct service *service
 			  xasprintf("%s/%s", ns, service->name));
 }
 
+void host_unclaim(struct host *host, const char *ns, const struct service *service)
+{
+	_cleanup_free_ char *owner = xasprintf("%s/%s", ns, service->name);
+	size_t kept = 0;
+
+	for (size_t i = 0; i < host->n_claims; i++)
+		if (streq(host->claims[i].owner, owner))
+			free(host->claims[i].owner);
+		else
+			host->claims[kept++] = host->claims[i];
+	host->n_claims = kept;
+}
+
 static void reserve(struct host *host, uint64_t memory, double cpus)
 {
 	host->memory_left -= (int64_t)MIN2(memory, (uint64_t)INT64_MAX / 2);

@@ -195,7 +195,7 @@ void participants_plan(struct planning *planning)
 		const struct service *service = manifest_service(manifest, slot->service);
 		bool starts = slot->action == SLOT_START || slot->action == SLOT_REPLACE;
 
-		if (slot->stays)
+		if (slot->stays && !starts)
 			continue;
 		participant = participant_of(plan, slot->machine);
 		if (starts && service && !slot->digest &&

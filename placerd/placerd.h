@@ -206,6 +206,8 @@ void host_release(struct host *host, const struct service *service);
 /* Undoes the calls of host_take() since `saved` was copied from the host. */
 void host_restore(struct host *host, const struct host *saved);
 void host_claim(struct host *host, const char *ns, const struct service *service);
+/* Undoes host_claim(). */
+void host_unclaim(struct host *host, const char *ns, const struct service *service);
 /* Returns the instance from the machine's probe (borrowed), or NULL. */
 const struct instance *host_instance(const struct host *host, const char *id);
 /* Whether the instance is running and is not being stopped. */
@@ -359,6 +361,8 @@ void slots_start(struct placing *placing, int64_t number, const struct slot *slo
 bool slots_place_global(struct placing *placing);
 /* Places the slots that have no machine yet. */
 void slots_place(struct placing *placing);
+/* Replaces the kept slots that `replace_with` concerns. Call it after placing all slots. */
+void slots_replace_with(struct planning *planning);
 /* Plans the removal of services that are no longer in the manifest. */
 void slots_remove_services(struct planning *planning);
 

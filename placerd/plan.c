@@ -154,8 +154,13 @@ static void plan_deploy(struct planning *planning)
 	for (size_t i = 0; i < planning->n_placings; i++) {
 		slots_place(&planning->placings[i]);
 		renewal_check(&planning->placings[i]);
-		image_plan(&planning->placings[i]);
+		if (!planning->placings[i].service->replace_with)
+			image_plan(&planning->placings[i]);
 	}
+	slots_replace_with(planning);
+	for (size_t i = 0; i < planning->n_placings; i++)
+		if (planning->placings[i].service->replace_with)
+			image_plan(&planning->placings[i]);
 	slots_remove_services(planning);
 	quota_check(planning);
 }
@@ -206,6 +211,7 @@ static void plan_relocation(struct planning *planning)
 		drain_plan(planning);
 	else
 		rebalance_plan(planning);
+	slots_replace_with(planning);
 	for (size_t i = 0; i < planning->n_placings; i++)
 		image_plan(&planning->placings[i]);
 }

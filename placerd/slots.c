@@ -346,6 +346,75 @@ void slots_place(struct placing *placing)
 			give_up(placing->planning, placing->service->name, placing->lost[i]);
 }
 
+/* Turns the plan's row `at`, which keeps a slot, into a replacement on the same machine. */
+static void replace_kept(struct placing *placing, size_t at, const char *other)
+{
+	struct planning *planning = placing->planning;
+	struct plan *plan = planning->plan;
+	struct plan_slot kept = plan->slots[at];
+	const struct slot *slot = head_instance(planning->input->head, kept.instance, NULL);
+	struct host *host = host_find(planning, kept.machine);
+	_cleanup_free_ char *obstacle = lost_machine(planning, kept.machine);
+	_cleanup_free_ char *down = slot_down(planning, slot);
+	_cleanup_free_ char *why =
+		xasprintf("the instances of service %s change (`replace_with`)", other);
+
+	if (obstacle) {
+		plan_warn(planning,
+			  "cannot replace slot %lld of service %s together with service %s: %s; "
+			  "run `ployzctl restart %s/%s` when the machine is back",
+			  (long long)kept.slot, kept.service, other, obstacle, plan->ns,
+			  kept.service);
+		return;
+	}
+	placing->tolerated = host;
+	host_unclaim(host, plan->ns, placing->service);
+	if (replace_here(placing, host, slot, host_instance(host, slot->instance), why)) {
+		plan->slots[at] = plan->slots[--plan->n_slots];
+		/* A drain must still report the slot that it cannot move. */
+		if (!down) {
+			plan->slots[at].stays = steal(kept.stays);
+			plan->slots[at].stays_hint = steal(kept.stays_hint);
+		}
+		codec_clear(&plan_slot_schema, &kept);
+	} else {
+		filter_host(placing, host, true, &obstacle);
+		plan_refuse(planning, xasprintf("services.%s.replace_with", kept.service),
+			    "remove that obstacle, or move the slot to another machine",
+			    "cannot replace slot %lld of service %s on machine %s together with "
+			    "service %s: %s",
+			    (long long)kept.slot, kept.service, kept.machine, other, obstacle);
+	}
+	placing->tolerated = NULL;
+}
+
+/* A replacement can cause further ones, so the search repeats. */
+void slots_replace_with(struct planning *planning)
+{
+	_cleanup_free_ bool *done = xcalloc(planning->n_placings + 1, sizeof(*done));
+	const struct plan *plan = planning->plan;
+	bool found = planning->input->head && !plan->n_refusals;
+
+	while (found) {
+		found = false;
+		for (size_t i = 0; i < planning->n_placings; i++) {
+			struct placing *placing = &planning->placings[i];
+			const char *other =
+				done[i] ? NULL
+					: plan_replaces_with(plan, planning->input->head,
+							     placing->service);
+
+			if (!other)
+				continue;
+			found = done[i] = true;
+			for (size_t j = 0; j < plan->n_slots; j++)
+				if (plan->slots[j].action == SLOT_KEEP &&
+				    streq(plan->slots[j].service, placing->service->name))
+					replace_kept(placing, j, other);
+		}
+	}
+}
+
 void slots_remove_services(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;

@@ -125,7 +125,7 @@ void planning_take(struct rollout *r)
 
 		*array_add(r->candidates, r->n_candidates) = c;
 		add_run(r, c);
-		need(r, c->slot->stays ? NULL : c->slot->machine);
+		need(r, c->slot->stays && c->action == SLOT_KEEP ? NULL : c->slot->machine);
 		need(r, c->slot->from);
 	}
 	moves_take(r);

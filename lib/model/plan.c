@@ -130,7 +130,7 @@ static const struct codec_field plan_slot_fields[] = {
 	FIELD(struct plan_slot, stays_hint, CODEC_STRING, .note = "next step for that slot"),
 	FIELD_END,
 };
-static const struct codec_schema plan_slot_schema = {
+const struct codec_schema plan_slot_schema = {
 	.name = "plan_slot",
 	.size = sizeof(struct plan_slot),
 	.fields = plan_slot_fields,
@@ -345,4 +345,25 @@ char *plan_slot_registry(const struct plan_slot *slot, const struct service *ser
 	    slot->action == SLOT_REMOVE)
 		return NULL;
 	return registry_secret_of_image(service->image);
+}
+
+const char *plan_replaces_with(const struct plan *plan, const struct head *head,
+			       const struct service *service)
+{
+	for (char **name = service->replace_with; name && *name; name++) {
+		const struct head_service *before = head_service(head, *name);
+		size_t kept = 0;
+
+		for (size_t i = 0; i < plan->n_slots; i++) {
+			if (!streq(plan->slots[i].service, *name))
+				continue;
+			if (plan->slots[i].action != SLOT_KEEP)
+				return *name;
+			kept++;
+		}
+		/* A slot that is given up with its machine has no row. */
+		if (before && kept != before->n_slots)
+			return *name;
+	}
+	return NULL;
 }

@@ -6,6 +6,7 @@
 #include "lib/model/instance.h"
 #include "lib/model/lineage.h"
 #include "lib/model/machine.h"
+#include "lib/model/namespace.h"
 
 /* Resources that are reserved on a machine for as long as a deploy holds that machine's lock. */
 struct reservation {
@@ -159,6 +160,7 @@ struct plan_refusal {
 	char *message;
 	char *hint;
 };
+DEFINE_MODEL(plan_slot);
 DEFINE_MODEL(plan_refusal);
 DEFINE_MODEL(plan);
 /* What a deploy of the committed revision moves or restarts; exactly one of `service`, `from`,
@@ -201,5 +203,9 @@ bool host_ports_overlap(const struct host_port *a, const struct host_port *b);
 /* Returns the name of the registry secret if the slot's machine may have to pull the image of
  * `service`, otherwise NULL. `service` may be NULL. The caller frees the result. */
 char *plan_slot_registry(const struct plan_slot *slot, const struct service *service);
+/* Returns the first service in `replace_with` (borrowed) that gains or loses an instance, or NULL.
+ * `head` is the committed state. */
+const char *plan_replaces_with(const struct plan *plan, const struct head *head,
+			       const struct service *service);
 
 #endif
