@@ -2,51 +2,18 @@
 #include "lib/model/manifest-check.h"
 
 #include <arpa/inet.h>
-#include <ctype.h>
 
 #include "lib/base/address.h"
 #include "lib/base/map.h"
 #include "lib/base/str.h"
+#include "lib/model/manifest-container.h"
 #include "lib/model/path.h"
 #include "lib/model/privileges.h"
 #include "lib/model/route.h"
 
 #define SERVICES_MAX 1000
 #define SLOT_PORTS_MAX 10000
-#define ERRORS_MAX 100 /* further errors are not reported */
-#define RESERVED_LABELS "ployz."
-#define IMAGE_MAX 512 /* longer than any valid image reference */
-#define IMAGE_BYTES                                                      \
-	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789" \
-	"._-/:@+"
-
-struct check {
-	const struct manifest *manifest;
-	manifest_report *report;
-	void *userdata;
-	size_t n_errors;
-	struct map owners;   /* route or host port key → path of the first field that uses it */
-	struct map services; /* name → service */
-	struct map hosts;    /* host → its first http route, or its first one with `tls` */
-};
-
-static void _printf_(3, 4) refuse(struct check *c, char *path, const char *format, ...)
-{
-	_cleanup_free_ char *owned = path, *message = NULL;
-	va_list args;
-
-	if (c->n_errors >= ERRORS_MAX)
-		return;
-	c->n_errors++;
-	va_start(args, format);
-	message = xvasprintf(format, args);
-	va_end(args);
-	c->report(owned, message, c->userdata);
-}
-
-/* These macros allocate the path of a service's field. refuse() takes ownership of the result. */
-#define AT(s, format, ...) xasprintf("services.%s." format, (s)->name, __VA_ARGS__)
-#define AT_KEY(s, key) xasprintf("services.%s." key, (s)->name)
+#define NO_FIELD "is allowed only in `env` and `files`; give the route a secret of its own"
 
 /* Records a use of `key`, or reports an error that names the earlier use. Takes ownership of `key`
  * and `path`. */
@@ -87,16 +54,6 @@ static const struct port *resolve_port(struct check *c, const struct service *s,
 	else
 		free(path);
 	return port;
-}
-
-/* Takes ownership of `path`, the path of the field. */
-static void check_file_path(struct check *c, char *path, const char *file)
-{
-	_cleanup_free_ char *owned = path;
-	const char *error = file_path_error(file);
-
-	if (error)
-		refuse(c, steal(owned), "'%s' %s", file, error);
 }
 
 /* Checks a route key. Returns false after reporting an error. */
@@ -148,6 +105,10 @@ static void check_http_route(struct check *c, const struct service *s, size_t i)
 	resolve_port(c, s, http->port, PROTOCOL_TCP, AT(s, "routes[%zu].http.port", i));
 	if (error)
 		refuse(c, AT(s, "routes[%zu].http.path", i), "%s", error);
+	if (http->options.auth && http->options.auth->field)
+		refuse(c, AT(s, "routes[%zu].http.auth.field", i), NO_FIELD);
+	if (http->options.tls.secret && http->options.tls.secret->field)
+		refuse(c, AT(s, "routes[%zu].http.tls.field", i), NO_FIELD);
 	if (http->strip && segments > MANIFEST_MAX_STRIP)
 		refuse(c, AT(s, "routes[%zu].http.strip", i),
 		       "`strip` can remove at most %d segments, but '%s' has %d; shorten the path "
@@ -248,9 +209,9 @@ static void check_ready(struct check *c, const struct service *s)
 
 	if (!ready)
 		return;
-	if (!!ready->http + !!ready->tcp + !!ready->exec + !!ready->running > 1)
+	if (!!ready->http + !!ready->tcp + !!ready->exec + !!ready->running + ready->image > 1)
 		refuse(c, AT_KEY(s, "ready"),
-		       "must have at most one of http, tcp, exec or running");
+		       "must have at most one of http, tcp, exec, running or image");
 	if (ready->http) {
 		resolve_port(c, s, ready->http->port, PROTOCOL_TCP, AT_KEY(s, "ready.http.port"));
 		if (!path_valid(ready->http->path, PATH_PROBE))
@@ -264,136 +225,14 @@ static void check_ready(struct check *c, const struct service *s)
 		resolve_port(c, s, ready->tcp->port, PROTOCOL_TCP, AT_KEY(s, "ready.tcp.port"));
 }
 
-/* Validates `owner` and `perm`. Takes ownership of `path`, the path of their parent object. */
-static void check_access(struct check *c, char *path, const char *owner, const char *perm)
+static void check_once(struct check *c, const struct service *s)
 {
-	_cleanup_free_ char *parent = path;
-	int64_t uid, gid;
-
-	if (owner && owner_parse(owner, &uid, &gid) < 0)
-		refuse(c, xasprintf("%s.owner", parent),
-		       "must be uid:gid with numeric ids, not '%s'", owner);
-	if (perm && (strlen(perm) < 3 || strlen(perm) > 4 || perm[strspn(perm, "01234567")]))
-		refuse(c, xasprintf("%s.perm", parent),
-		       "must be an octal mode such as \"0750\", not '%s'", perm);
-}
-
-static void check_mount(struct check *c, const struct service *s, size_t i)
-{
-	const struct mount *m = &s->mounts[i];
-	uint64_t bytes;
-
-	if (!!m->volume + !!m->tmpfs + !!m->bind != 1)
-		refuse(c, AT(s, "mounts[%zu]", i),
-		       "must have exactly one of volume, tmpfs or bind");
-	if (m->volume && !manifest_volume(c->manifest, m->volume))
-		refuse(c, AT(s, "mounts[%zu].volume", i),
-		       "there is no volume '%s' in the manifest's volumes", m->volume);
-	if (m->tmpfs && (size_parse(m->tmpfs, &bytes) < 0 || !bytes))
-		refuse(c, AT(s, "mounts[%zu].tmpfs", i), "must be a size such as 64M, not '%s'",
-		       m->tmpfs);
-	if (m->bind && !streq(m->bind, "/"))
-		check_file_path(c, AT(s, "mounts[%zu].bind", i), m->bind);
-	check_file_path(c, AT(s, "mounts[%zu].target", i), m->target);
-	if (m->tmpfs)
-		check_access(c, AT(s, "mounts[%zu]", i), m->owner, m->perm);
-	else if (m->owner || m->perm || m->exec)
-		refuse(c, AT(s, "mounts[%zu]", i),
-		       "only a tmpfs can have owner, perm or exec; for a volume, set owner and "
-		       "perm under `volumes`");
-}
-
-/* A path in the container at which a mount or a file appears. */
-struct target {
-	char *path;   /* normalized, with a trailing slash */
-	size_t index; /* mounts come first, then files */
-};
-
-static int compare_targets(const void *a, const void *b)
-{
-	const struct target *x = a, *y = b;
-	int order = strcmp(x->path, y->path);
-
-	return order ? order : (x->index > y->index) - (x->index < y->index);
-}
-
-static const char *target_text(const struct service *s, size_t index)
-{
-	return index < s->n_mounts ? s->mounts[index].target
-				   : s->files.items[index - s->n_mounts].key;
-}
-
-static void check_target(struct check *c, const struct service *s, const struct target *before,
-			 const struct target *target)
-{
-	const char *text = target_text(s, target->index), *other = target_text(s, before->index);
-	bool same = streq(target->path, before->path);
-	char *path;
-
-	if (!same && (before->index < s->n_mounts || !str_starts(target->path, before->path)))
-		return;
-	path = target->index < s->n_mounts ? AT(s, "mounts[%zu].target", target->index)
-					   : AT(s, "files.%s", text);
-	if (!same)
-		refuse(c, path, "'%s' is nested under the file '%s'", text, other);
-	else if (before->index < s->n_mounts)
-		refuse(c, path, "'%s' is already the target of mounts[%zu]", text, before->index);
-	else
-		refuse(c, path, "'%s' is the same path as the file '%s'", text, other);
-}
-
-/* Sorting puts equal paths next to each other, and each directory immediately before the paths
- * below it. */
-static void check_targets(struct check *c, const struct service *s)
-{
-	_cleanup_free_ struct target *targets = NULL;
-	size_t count = 0;
-
-	for (size_t i = 0; i < s->n_mounts + s->files.count; i++)
-		if (target_text(s, i) && !file_path_error(target_text(s, i)))
-			*array_add(targets, count) =
-				(struct target){ path_normalize(target_text(s, i)), i };
-	if (count)
-		qsort(targets, count, sizeof(*targets), compare_targets);
-	for (size_t i = 1; i < count; i++)
-		check_target(c, s, &targets[i - 1], &targets[i]);
-	for (size_t i = 0; i < count; i++)
-		free(targets[i].path);
-}
-
-/* The image name becomes part of a URL path in the engine's API, so a name such as
- * `../containers/other` must be refused. */
-static bool image_valid(const char *image)
-{
-	static const char *const excluded[] = { "/.", "//", ":/" };
-
-	for (size_t i = 0; i < ARRAY_SIZE(excluded); i++)
-		if (strstr(image, excluded[i]))
-			return false;
-	return isalnum((unsigned char)image[0]) && strlen(image) <= IMAGE_MAX &&
-	       !image[strspn(image, IMAGE_BYTES)];
-}
-
-static void check_texts(struct check *c, const struct service *s)
-{
-	for (size_t i = 0; i < s->env.count; i++)
-		if (!*s->env.items[i].key || strchr(s->env.items[i].key, '='))
-			refuse(c, AT(s, "env.%s", s->env.items[i].key),
-			       "a variable's name must not be empty or contain =");
-	for (size_t i = 0; i < s->files.count; i++)
-		check_file_path(c, AT(s, "files.%s", s->files.items[i].key), s->files.items[i].key);
-	if (s->hostname &&
-	    (!hostname_valid(s->hostname) || s->hostname[0] == '*' || strlen(s->hostname) > 63))
-		refuse(c, AT_KEY(s, "hostname"), "'%s' is not a host name", s->hostname);
-	/* agentd recognises its containers by these labels. */
-	for (size_t i = 0; i < s->labels.count; i++)
-		if (str_starts(s->labels.items[i].key, RESERVED_LABELS))
-			refuse(c, AT(s, "labels.%s", s->labels.items[i].key),
-			       "labels that begin with " RESERVED_LABELS " are reserved");
-	if (s->entrypoint && !*s->entrypoint && s->command && !*s->command)
-		refuse(c, AT_KEY(s, "command"), "must not be empty if entrypoint is empty");
-	if (!image_valid(s->image))
-		refuse(c, AT_KEY(s, "image"), "'%.80s' is not a valid image name", s->image);
+	if (s->once && s->may_finish)
+		refuse(c, AT_KEY(s, "may_finish"),
+		       "cannot be combined with `once`; omit one of them");
+	if (s->once && s->n_routes)
+		refuse(c, AT_KEY(s, "routes"),
+		       "a service that runs once cannot have routes; omit `routes` or `once`");
 }
 
 struct checked_service {
@@ -440,6 +279,14 @@ static void check_depends(struct check *c, const struct service *s)
 		else if (!map_get(&c->services, name))
 			refuse(c, AT(s, "depends_on[%zu]", i), "there is no service '%s'", name);
 	}
+	if (strv_count(s->replace_with) > SERVICES_MAX) {
+		refuse(c, AT_KEY(s, "replace_with"), "must have at most %d items", SERVICES_MAX);
+		return;
+	}
+	for (size_t i = 0; s->replace_with && s->replace_with[i]; i++)
+		if (!strv_contains(s->depends_on, s->replace_with[i]))
+			refuse(c, AT(s, "replace_with[%zu]", i),
+			       "'%s' must also be in `depends_on`", s->replace_with[i]);
 }
 
 enum visit { VISIT_NEW, VISIT_ACTIVE, VISIT_ACYCLIC, VISIT_CYCLIC };
@@ -473,17 +320,6 @@ static void check_cycles(struct check *c)
 		if (leads_to_cycle(c, &m->services[i], visits))
 			refuse(c, AT_KEY(&m->services[i], "depends_on"),
 			       "leads to a dependency cycle");
-}
-
-static void check_volume(struct check *c, const struct volume *v)
-{
-	check_access(c, xasprintf("volumes.%s", v->name), v->owner, v->perm);
-	if (v->snapshot != SNAPSHOT_NEVER && v->mode == VOLUME_SHARED)
-		refuse(c, xasprintf("volumes.%s.snapshot", v->name),
-		       "a shared volume has no snapshots, because each machine has its own data");
-	if (v->keep_snapshots && v->snapshot == SNAPSHOT_NEVER)
-		refuse(c, xasprintf("volumes.%s.keep_snapshots", v->name),
-		       "has no effect without `snapshot: before-deploy`");
 }
 
 static void check_grants(struct check *c)
@@ -584,14 +420,12 @@ static bool check_lists(struct check *c)
 /* Checks all rules that do not involve other services. */
 static void check_service(struct check *c, const struct service *s)
 {
-	check_texts(c, s);
+	manifest_check_container(c, s);
 	check_ports(c, s);
 	check_publish(c, s);
 	check_routes(c, s);
 	check_ready(c, s);
-	for (size_t i = 0; i < s->n_mounts; i++)
-		check_mount(c, s, i);
-	check_targets(c, s);
+	check_once(c, s);
 	check_privileges(c, s);
 }
 
@@ -615,7 +449,7 @@ void manifest_check(const struct manifest *manifest, manifest_report *report, vo
 	check_slots(&c);
 	check_secrets(&c);
 	for (size_t i = 0; i < manifest->n_volumes; i++)
-		check_volume(&c, &manifest->volumes[i]);
+		manifest_check_volume(&c, &manifest->volumes[i]);
 	map_clear(&c.owners, free);
 	map_clear(&c.hosts, NULL);
 	map_clear(&c.services, NULL);
@@ -631,7 +465,7 @@ void manifest_check_service(const struct manifest *manifest, manifest_report *re
 	for (size_t i = 0; i < manifest->n_services; i++)
 		check_service(&c, &manifest->services[i]);
 	for (size_t i = 0; i < manifest->n_volumes; i++)
-		check_volume(&c, &manifest->volumes[i]);
+		manifest_check_volume(&c, &manifest->volumes[i]);
 	map_clear(&c.owners, free);
 	map_clear(&c.hosts, NULL);
 }

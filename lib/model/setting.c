@@ -2,14 +2,30 @@
 #include "lib/model/setting.h"
 
 #include <errno.h>
+#include <sodium.h>
 
 #include "lib/base/str.h"
 
 #define MODE_DIGITS_MAX 4 /* with a leading zero */
 
+char *setting_content(const struct setting *setting, size_t *ret_size)
+{
+	_cleanup_free_ char *bytes = xstrdup(setting->base64 ?: setting->text ?: "");
+	size_t length = strlen(bytes);
+
+	*ret_size = length;
+	if (setting->base64 &&
+	    sodium_base642bin((unsigned char *)bytes, length, setting->base64, length, " \r\n",
+			      ret_size, NULL, sodium_base64_VARIANT_ORIGINAL) != 0)
+		return NULL;
+	return steal(bytes);
+}
+
 static int check_file(const void *object, struct failure *failure)
 {
 	const struct setting *file = object;
+	size_t size;
+	_cleanup_free_ char *content = setting_content(file, &size);
 
 	if (!!file->text + !!file->secret + !!file->base64 + file->directory != 1)
 		return failure_set(failure, FAILURE_INVALID, NULL,
@@ -17,6 +33,12 @@ static int check_file(const void *object, struct failure *failure)
 	if (file->version && !file->secret)
 		return failure_set(failure, FAILURE_INVALID, NULL,
 				   "`version` is allowed only with `secret`");
+	if (file->field && !file->secret)
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "`field` is allowed only with `secret`");
+	if (!content)
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "`base64` must be standard base64 with padding");
 	if (setting_mode(file) < 0)
 		return failure_set(failure, FAILURE_INVALID, NULL,
 				   "mode must be octal, such as \"0400\", not '%s'", file->mode);
@@ -160,7 +182,8 @@ const struct setting *settings_get(const struct settings *settings, const char *
 bool setting_equal(const struct setting *a, const struct setting *b)
 {
 	return streq(a->text, b->text) && streq(a->secret, b->secret) && a->version == b->version &&
-	       setting_mode(a) == setting_mode(b);
+	       streq(a->field, b->field) && streq(a->base64, b->base64) &&
+	       a->directory == b->directory && setting_mode(a) == setting_mode(b);
 }
 
 int setting_mode(const struct setting *setting)
@@ -168,7 +191,7 @@ int setting_mode(const struct setting *setting)
 	const char *mode = setting->mode;
 
 	if (!mode)
-		return SETTING_MODE;
+		return setting->directory ? SETTING_DIRECTORY_MODE : SETTING_MODE;
 	if (strlen(mode) < 3 || strlen(mode) > MODE_DIGITS_MAX || mode[strspn(mode, "01234567")] ||
 	    strtol(mode, NULL, 8) > 0777)
 		return -EINVAL;

@@ -135,8 +135,31 @@ static void check_schema(const struct codec_schema *schema)
 	codec_destroy(schema, object);
 }
 
+static void test_settings(void)
+{
+	static const char *const rows[][2] = {
+		{ "env: {A: {secret: s, field: f}}", "services.a.env.A.field" },
+		{ "files: {/a: {secret: s, field: f}}", "services.a.files./a.field" },
+		{ "files: {/a: {base64: ''}}", "services.a.files./a.base64" },
+		{ "files: {/a: {directory: true}}", "services.a.files./a.directory" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *text =
+			xasprintf("namespace: n\nservices: {a: {image: i, %s}}", rows[i][0]);
+		_cleanup_(manifest_freep) struct manifest *manifest = NULL;
+		_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
+		_cleanup_(strv_freep) char **errors = NULL;
+
+		if (manifest_parse("m", text, strlen(text), &manifest, &errors) == 0)
+			manifest_features(manifest, &needs);
+		is(pairs_get(&needs, "compose"), rows[i][1], rows[i][0]);
+	}
+}
+
 int main(void)
 {
+	test_settings();
 	test_needs();
 	test_refusal();
 	check_schema(&manifest_schema);
