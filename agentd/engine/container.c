@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "lib/model/privileges.h"
+#include "lib/model/targets.h"
 
 #define LOG_FILES 2 /* number of log files per container */
 /* Makes the OOM killer kill containers before the machine's own processes. */
@@ -114,6 +115,7 @@ static char *spec_text(const struct service *service, const struct volume_set *v
 	spec.n_mounts = service->n_mounts;
 	spec.resources = service->resources;
 	spec.host_network = service->host_network;
+	spec.expand = service->expand;
 	copy = codec_copy(&service_schema, &spec);
 	conflicts_drop_shared(copy, volumes);
 	return codec_print(&service_schema, copy);
@@ -264,6 +266,24 @@ static void add_file(json_t *mounts, const char *source, const char *target)
 						source, "Target", target, "ReadOnly", 1));
 }
 
+/* A directory holds the files below it, except secrets, which must stay on their tmpfs. */
+static void add_files(const struct service *service, const struct container_context *context,
+		      json_t *mounts)
+{
+	_cleanup_(targets_free) struct target_list targets = targets_of(service);
+
+	for (size_t i = 0; i < targets.count; i++) {
+		const struct target *target = &targets.items[i];
+		_cleanup_free_ char *path = NULL;
+
+		if (!target->file || (target->root && !target->file->secret))
+			continue;
+		path = xasprintf("%s/%zu", target->file->secret ? context->secrets : context->files,
+				 target->index);
+		add_file(mounts, path, target->text);
+	}
+}
+
 /* Replaces Docker's embedded resolver, which resolves the `hostname` of every container on the
  * network before it asks dnsd. Any namespace could otherwise hijack names such as `db` or
  * `api.example.com`. */
@@ -323,13 +343,7 @@ static int set_mounts(const struct service *service, const char *ns,
 			json_object_set_new(json_array_get(mounts, json_array_size(mounts) - 1),
 					    "VolumeOptions", json_pack("{s:b}", "NoCopy", 1));
 	}
-	for (size_t i = 0; i < service->files.count; i++) {
-		_cleanup_free_ char *path = xasprintf(
-			"%s/%zu",
-			service->files.items[i].secret ? context->secrets : context->files, i);
-
-		add_file(mounts, path, service->files.items[i].key);
-	}
+	add_files(service, context, mounts);
 	add_resolver(service, context->resolver, mounts);
 	return 0;
 }
@@ -371,13 +385,16 @@ static void set_limits(const struct service *service, const struct container_con
 		       json_t *host)
 {
 	const struct resources *resources = &service->resources;
-	uint64_t memory = resources->memory	   ? resources->memory
-			  : context->limits_memory ? context->memory / 2
-						   : 0;
+	double cpus = MAX2(resources->cpus, resources->cpu_limit);
+	uint64_t memory = service_memory_limit(service)
+				  ?: context->limits_memory ? context->memory / 2
+							    : 0;
 
-	if (resources->cpus > 0 && !strv_contains(context->unenforced, "cpus"))
-		json_object_set_new(host, "NanoCpus",
-				    json_integer((json_int_t)(resources->cpus * 1e9)));
+	/* Docker refuses a limit above the number of CPUs. */
+	if (context->cpus > 0)
+		cpus = MIN2(cpus, (double)context->cpus);
+	if (cpus > 0 && !strv_contains(context->unenforced, "cpus"))
+		json_object_set_new(host, "NanoCpus", json_integer((json_int_t)(cpus * 1e9)));
 	if (memory && !strv_contains(context->unenforced, "memory"))
 		json_object_set_new(host, "Memory", json_integer((json_int_t)memory));
 	if ((context->limits_pids || resources->pids != RESOURCES_PIDS) &&
@@ -469,6 +486,56 @@ static void set_privileges(const struct service *service, json_t *host)
 		json_object_set_new(host, "Privileged", json_true());
 }
 
+/* The engines would replace `host-gateway` with an address of their default network, if at all. */
+static json_t *hosts_of(const struct service *service, const struct container_context *context)
+{
+	const char *machine = service->host_network ? "127.0.0.1" : context->bridge_address;
+	json_t *list = json_array();
+
+	for (char **host = service->extra_hosts; *host; host++) {
+		const char *address = strchr(*host, ':') + 1;
+
+		json_array_append_new(
+			list, json_sprintf("%.*s%s", (int)(address - *host), *host,
+					   streq(address, "host-gateway") ? machine : address));
+	}
+	return list;
+}
+
+static json_t *devices_of(char *const *devices)
+{
+	json_t *list = json_array();
+
+	for (; *devices; devices++) {
+		_cleanup_(strv_freep) char **parts = strv_split(*devices, ":");
+
+		json_array_append_new(list, json_pack("{s:s, s:s, s:s}", "PathOnHost", parts[0],
+						      "PathInContainer", parts[1] ?: parts[0],
+						      "CgroupPermissions",
+						      parts[1] && parts[2] ? parts[2] : "rwm"));
+	}
+	return list;
+}
+
+static void set_options(const struct service *service, const struct container_context *context,
+			json_t *body, json_t *host)
+{
+	if (service->working_dir)
+		json_object_set_new(body, "WorkingDir", json_string(service->working_dir));
+	if (service->tty)
+		json_object_set_new(body, "Tty", json_true());
+	if (service->init)
+		json_object_set_new(host, "Init", json_true());
+	if (service->read_only)
+		json_object_set_new(host, "ReadonlyRootfs", json_true());
+	if (service->group_add)
+		json_object_set_new(host, "GroupAdd", container_strings(service->group_add));
+	if (service->extra_hosts)
+		json_object_set_new(host, "ExtraHosts", hosts_of(service, context));
+	if (service->devices)
+		json_object_set_new(host, "Devices", devices_of(service->devices));
+}
+
 int container_permit(const char *ns, const struct service *service, const struct volume *volumes,
 		     size_t n_volumes, struct failure *failure)
 {
@@ -490,7 +557,6 @@ static int common(const struct service *service, const char *ns, const struct vo
 	set_no_restart(host);
 	set_log(service, context, host);
 	label(json_object_get(body, "Labels"), "spec", spec_text(service, volumes));
-	json_object_set_new(body, "Env", env_of(&service->env, context->opened));
 	/* agentd runs its own probes; the image's health check would only add load. */
 	json_object_set_new(body, "Healthcheck", json_pack("{s:[s]}", "Test", "NONE"));
 	if (service->user)
@@ -503,6 +569,7 @@ static int common(const struct service *service, const char *ns, const struct vo
 	if (service->stop_signal)
 		json_object_set_new(body, "StopSignal", json_string(service->stop_signal));
 	set_privileges(service, host);
+	set_options(service, context, body, host);
 	set_network(service, ns, context, body, host);
 	set_limits(service, context, host);
 	return set_mounts(service, ns, volumes, context, host, failure);
@@ -537,14 +604,15 @@ static int check(const struct agent_command *command, const struct service *serv
 	return r < 0 ? r : volumes_check(volumes, n_volumes, failure);
 }
 
-/* Returns a request body with the image and labels common to all of a service's containers; the
- * caller adds the rest. */
+/* Returns a request body with the image, labels and variables common to all of a service's
+ * containers; the caller adds the rest. */
 static json_t *begin(const struct service *service, const struct agent_command *command,
 		     const char *digest, const struct container_context *context)
 {
-	return json_pack("{s:{}, s:s, s:o}", "HostConfig", "Image",
+	return json_pack("{s:{}, s:s, s:o, s:o}", "HostConfig", "Image",
 			 digest ? image_ids_local(context->ids, digest) : service->image, "Labels",
-			 labels_of(service, command, digest, context));
+			 labels_of(service, command, digest, context), "Env",
+			 env_of(&service->env, context->opened));
 }
 
 static bool is_cleared(char *const *list)
@@ -569,22 +637,19 @@ static int set_command(const struct service *service, const json_t *image, json_
 	json_t *of_image = json_object_get(json_object_get(image, "Config"),
 					   no_entrypoint ? "Cmd" : "Entrypoint");
 
-	if (!no_entrypoint && !is_cleared(service->command)) {
-		if (service->command)
-			json_object_set_new(body, "Cmd", container_strings(service->command));
-		if (service->entrypoint)
-			json_object_set_new(body, "Entrypoint",
-					    container_strings(service->entrypoint));
-		return 0;
-	}
+	if (!no_entrypoint && !is_cleared(service->command))
+		return expand_into(body, "Cmd", service->command, service, body, failure)
+			       ?: expand_into(body, "Entrypoint", own, service, body, failure);
 	if (!own && !json_array_size(of_image))
 		return failure_set(
 			failure, FAILURE_INVALID, "set `command` in the manifest",
 			"cannot start service %s: its %s is empty, and the image has no %s",
 			service->name, no_entrypoint ? "entrypoint" : "command",
 			no_entrypoint ? "command" : "entrypoint");
-	json_object_set_new(body, "Entrypoint",
-			    own ? container_strings(own) : json_incref(of_image));
+	if (!own)
+		json_object_set(body, "Entrypoint", of_image);
+	else if (expand_into(body, "Entrypoint", own, service, body, failure) < 0)
+		return -EINVAL;
 	json_object_set_new(body, "Cmd", json_array());
 	return 0;
 }
@@ -627,7 +692,9 @@ int container_run_config(const struct agent_run *order, const struct container_c
 	body = begin(service, &order->command, order->digest, context);
 	label(json_object_get(body, "Labels"), "run", container_run_name(order));
 	/* The manifest gives the whole command line: the image's entrypoint is left out. */
-	json_object_set_new(body, "Entrypoint", container_strings(service->pre_deploy->command));
+	r = expand_into(body, "Entrypoint", service->pre_deploy->command, service, body, failure);
+	if (r < 0)
+		return r;
 	json_object_set_new(body, "Cmd", json_array());
 	r = common(service, order->command.ns, VOLUME_SET(order), context, body, failure);
 	if (r < 0)

@@ -151,6 +151,11 @@ struct volume_set {
 #define VOLUME_SET(order)                                                                        \
 	(&(const struct volume_set){ (order)->volumes, (order)->n_volumes, (order)->new_volumes, \
 				     &(order)->generations })
+/* Returns the limit that the manifest sets, in bytes, or 0. `service` may be NULL. */
+static inline uint64_t service_memory_limit(const struct service *service)
+{
+	return service ? MAX2(service->resources.memory, service->resources.memory_limit) : 0;
+}
 /* Returns a new JSON array. */
 json_t *container_strings(char *const *v);
 /* Whether container_config() needs the description of the image for this service. */
@@ -172,6 +177,7 @@ struct container_context {
 	char *const *unenforced;	 /* as in struct engine */
 	const struct image_ids *ids;	 /* may be NULL */
 	uint64_t memory;		 /* total memory of the machine, bytes; 0: unknown */
+	int64_t cpus;			 /* of the machine; 0: unknown */
 	/* This process's hard limits; the engine may be unable to grant higher ones. */
 	uint64_t nofile, nproc;
 };
@@ -196,6 +202,17 @@ char *container_volume(char *const *migrated, const char *ns, const char *volume
 /* The inverse of container_volume(). Returns false if no copy has this name. Otherwise it sets
  * `ns`, `volume` and `generation` in *ret, and the caller owns the strings. */
 bool container_volume_parse(char *const *migrated, const char *name, struct volume_copy *ret);
+
+/* --- expand.c (pure): replaces $(KEY) in commands, for the keys in a service's `expand` */
+bool expand_needed(char *const *words, const struct service *service);
+/* Sets `key` of `body` to the expanded words, unless `words` is NULL. The values come from `Env` of
+ * the container's `config`; if that is NULL, nothing is replaced. Returns 0, or -EINVAL with
+ * `failure`. */
+int expand_into(json_t *body, const char *key, char *const *words, const struct service *service,
+		const json_t *config, struct failure *failure);
+/* Returns the engine's error for a start, or a static text if that may quote an expanded word.
+ * `service` may be NULL. */
+const char *expand_hide(const struct service *service, const char *message);
 
 /* --- container-read.c (pure): parses a container inspection or an item of /containers/json */
 struct container_seen {

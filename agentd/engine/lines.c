@@ -48,7 +48,7 @@ static void add(struct lines *lines, size_t index, const char *data, size_t size
 }
 
 /* A frame header is {stream, 0, 0, 0, 32-bit big-endian size}. Other input is plain output, as from
- * a container with a terminal (agentd creates none). */
+ * a container with a terminal. */
 static bool header_read(struct lines *lines)
 {
 	const unsigned char *h = lines->header;
@@ -64,6 +64,9 @@ void lines_feed(struct lines *lines, const char *data, size_t size)
 	while (size) {
 		size_t piece;
 
+		/* Plain output may be shorter than a header. */
+		if (!lines->left && !lines->have && (unsigned char)*data > 2)
+			lines->broken = true;
 		if (lines->broken) {
 			add(lines, 0, data, size);
 			return;

@@ -24,7 +24,7 @@ json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 	context.address = what->address;
 	context.secrets = secrets;
 	context.opened = &opened;
-	r = files_write(agentd, what->name, &service->files, failure);
+	r = files_write(agentd, what->name, service, failure);
 	if (r >= 0 && !service->host_network)
 		r = files_write_resolver(agentd, what->name, sealed.ns, &resolver, failure);
 	context.resolver = resolver;

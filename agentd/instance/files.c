@@ -4,6 +4,9 @@
 #include "agentd/agentd.h"
 
 #include <sys/resource.h>
+#include <sys/stat.h>
+
+#include "lib/model/targets.h"
 
 char *files_directory(const struct agentd *agentd, const char *instance)
 {
@@ -40,31 +43,110 @@ int files_write_resolver(const struct agentd *agentd, const char *instance, cons
 	return 0;
 }
 
-int files_write(const struct agentd *agentd, const char *instance, const struct settings *files,
+/* Returns where a file, or a mount point in a directory of `files`, is on the machine. */
+static char *place_of(const char *directory, const struct target *target)
+{
+	const struct target *root = target->root ?: target;
+	const char *rest = target->path + strlen(root->path) - 1;
+
+	return xasprintf("%s/%zu%.*s", directory, root->index, (int)strlen(rest) - 1, rest);
+}
+
+/* A bind of a path that agentd cannot see is taken for a directory. */
+static bool is_directory(const struct service *service, const struct target *target)
+{
+	const char *bind = target->file ? NULL : service->mounts[target->index].bind;
+	struct stat st;
+
+	if (target->file)
+		return target->file->directory;
+	return !bind || stat(bind, &st) < 0 || S_ISDIR(st.st_mode);
+}
+
+/* The umask, or an earlier attempt to create the container, may have left another mode. */
+static int make_writable(const char *path)
+{
+	if (mkdir(path, SETTING_DIRECTORY_MODE) < 0 && errno != EEXIST)
+		return -errno;
+	return chmod(path, SETTING_DIRECTORY_MODE) < 0 ? -errno : 0;
+}
+
+/* The engine cannot create a mount point in a read-only directory, so a secret or a mount in one
+ * gets an empty file or directory. */
+static int write_target(const char *directory, const struct service *service,
+			const struct target *target)
+{
+	static const struct setting empty;
+	const struct setting *file = target->file ?: &empty;
+	_cleanup_free_ char *path = place_of(directory, target), *content = NULL;
+	size_t size;
+
+	if (!target->root && (!target->file || file->secret))
+		return 0;
+	for (const char *p = path + strlen(directory); (p = strchr(p + 1, '/'));) {
+		_cleanup_free_ char *parent = xstrndup(path, (size_t)(p - path));
+		int r = make_writable(parent);
+
+		if (r < 0)
+			return r;
+	}
+	if (is_directory(service, target))
+		return make_writable(path);
+	content = setting_content(file, &size);
+	return content ? file_write_atomic(path, content, size, (unsigned)setting_mode(file))
+		       : -EINVAL;
+}
+
+int files_write(const struct agentd *agentd, const char *instance, const struct service *service,
 		struct failure *failure)
 {
 	_cleanup_free_ char *directory = files_directory(agentd, instance);
-	int r = 0;
+	_cleanup_(targets_free) struct target_list targets = targets_of(service);
+	int r = service->files.count ? directory_make(directory, 0755) : 0;
 
-	if (files->count == 0)
-		return 0;
-	r = directory_make(directory, 0755);
-	for (size_t i = 0; i < files->count && r >= 0; i++) {
-		const struct setting *file = &files->items[i];
-		_cleanup_free_ char *path = xasprintf("%s/%zu", directory, i);
+	for (size_t i = 0; i < targets.count && r >= 0; i++)
+		r = write_target(directory, service, &targets.items[i]);
+	/* A directory gets its mode after its entries, because the mode may exclude agentd. */
+	for (size_t i = targets.count; i > 0 && r >= 0; i--) {
+		const struct setting *file = targets.items[i - 1].file;
+		_cleanup_free_ char *path = place_of(directory, &targets.items[i - 1]);
 
-		if (file->text)
-			r = file_write_atomic(path, file->text, strlen(file->text),
-					      (unsigned)setting_mode(file));
+		if (file && file->directory && chmod(path, (mode_t)setting_mode(file)) < 0)
+			r = -errno;
 	}
 	return r < 0 ? write_failure(directory, r, failure) : 0;
+}
+
+/* Follows no symbolic link. Returns 0 or a negative errno. */
+static int remove_tree(const char *path)
+{
+	_cleanup_(closedirp) DIR *entries = NULL;
+	const struct dirent *entry;
+
+	if (unlink(path) == 0 || errno == ENOENT || errno == ENOTDIR)
+		return 0;
+	if (errno != EISDIR || chmod(path, 0700) < 0)
+		return -errno;
+	entries = opendir(path);
+	while (entries && (entry = readdir(entries))) {
+		_cleanup_free_ char *below = xasprintf("%s/%s", path, entry->d_name);
+		int r = streq(entry->d_name, ".") || streq(entry->d_name, "..")
+				? 0
+				: remove_tree(below);
+
+		if (r < 0)
+			return r;
+	}
+	return rmdir(path) < 0 ? -errno : 0;
 }
 
 void files_remove(const struct agentd *agentd, const char *instance)
 {
 	_cleanup_free_ char *directory = files_directory(agentd, instance);
+	int r = remove_tree(directory);
 
-	directory_remove(directory);
+	if (r < 0)
+		log_errno(LOG_WARNING, r, "cannot remove %s", directory);
 	secrets_close(agentd, instance);
 }
 
@@ -98,6 +180,7 @@ void container_context_fill(const struct agentd *agentd, struct container_contex
 		.unenforced = agentd->engine->unenforced,
 		.ids = &agentd->image_ids,
 		.memory = agentd->engine->memory,
+		.cpus = agentd->engine->cpus,
 		.nofile = limit_of(RLIMIT_NOFILE, NOFILE_MAX),
 		.nproc = limit_of(RLIMIT_NPROC, NPROC_MAX),
 	};

@@ -235,7 +235,7 @@ int secrets_open_login(const struct agentd *agentd, const struct agent_prepare *
 /* --- files.c: a service's small files */
 char *files_directory(const struct agentd *agentd, const char *instance);
 /* Writes the non-secret files; secrets.c writes the secret files. */
-int files_write(const struct agentd *agentd, const char *instance, const struct settings *files,
+int files_write(const struct agentd *agentd, const char *instance, const struct service *service,
 		struct failure *failure);
 /* Writes a container's resolv.conf and sets *ret_path, unless the engine's own file is suitable.
  * Returns 0, or a negative errno with `failure`. */

@@ -60,6 +60,27 @@ static const struct sealed *find(const struct sealed_list *from, const struct se
 	return NULL;
 }
 
+/* Replaces the secret in *value with its member, or with NULL on failure. */
+static int select_field(const char *ns, const struct setting *setting, char **value, size_t *size,
+			struct failure *failure)
+{
+	_cleanup_json_ json_t *json = json_loadb(*value, *size, JSON_ALLOW_NUL, NULL);
+	const json_t *member = json_object_get(json, setting->field);
+
+	secret_value_free(steal(*value), *size);
+	if (!json_is_string(member))
+		return failure_set(failure, FAILURE_INVALID,
+				   "correct `field` or the secret, then deploy again",
+				   "cannot read field %s of secret %s/%s: %s", setting->field, ns,
+				   setting->secret,
+				   !json_is_object(json) ? "the secret is not a JSON object"
+				   : member		 ? "the field is not a string"
+							 : "the secret has no such field");
+	*size = json_string_length(member);
+	*value = memcpy(xmalloc(*size + 1), json_string_value(member), *size + 1);
+	return 0;
+}
+
 static int open_value(const struct agentd *agentd, const struct sealed_list *from,
 		      const struct setting *setting, char **ret_value, size_t *ret_size,
 		      struct failure *failure)
@@ -79,7 +100,9 @@ static int open_value(const struct agentd *agentd, const struct sealed_list *fro
 		why = "it is damaged, or belongs to another secret or version";
 	secret_key_clear(&key);
 	if (!why)
-		return 0;
+		return setting->field
+			       ? select_field(from->ns, setting, ret_value, ret_size, failure)
+			       : 0;
 	return failure_set(failure, FAILURE_FAILED, "deploy again",
 			   "cannot decrypt version %lld of secret %s/%s: %s",
 			   (long long)setting->version, from->ns, setting->secret, why);

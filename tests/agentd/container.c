@@ -710,8 +710,38 @@ static void missing_labels(void)
 	container_clear(&seen);
 }
 
+static void options(void)
+{
+	static const char *const rows[][2] = {
+		{ "\"resources\":{\"cpus\":1,\"cpu_limit\":1.5}", "\"NanoCpus\":1500000000" },
+		{ "\"resources\":{\"cpu_limit\":8}", "\"NanoCpus\":2000000000" },
+		{ "\"resources\":{\"memory\":\"8M\",\"memory_limit\":\"64M\"}",
+		  "\"Memory\":67108864" },
+		{ "\"env\":{\"A\":\"$(B)\",\"B\":\"\",\"C\":\"c\"},\"expand\":[\"A\",\"B\"],"
+		  "\"command\":[\"$(B)\",\"$($(A))$(C)$(A\"]",
+		  "\"Cmd\":[\"\",\"$($(B))$(C)$(A\"]" },
+		{ "\"env\":{\"A\":{\"secret\":\"s\"}},\"expand\":[\"A\"],\"entrypoint\":[\"$(A)\"]",
+		  "cannot expand $(A) for service web" },
+	};
+	struct container_context machine = context;
+
+	machine.cpus = 2;
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(agent_start_freep) struct agent_start *order =
+			order_of("shop", rows[i][0], "");
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_json_ json_t *body = NULL;
+		_cleanup_free_ char *text = NULL;
+
+		if (container_config(order, &machine, &body, &failure) == 0)
+			text = json_text(body);
+		has(text ?: failure.message, rows[i][1]);
+	}
+}
+
 int main(void)
 {
+	options();
 	config();
 	refusals();
 	capabilities();

@@ -63,6 +63,8 @@ static void frames(void)
 	feed(&endless, 4096, expected, "3 MB without a newline are one cut line");
 	strbuf_puts(&plain, "no frames at all\nat all\n");
 	feed(&plain, 5, "stdout:no frames at all;stdout:at all;", "plain output");
+	feed(&(struct strbuf){ .text = (char *)"hi\r\n", .size = 4 }, 1, "stdout:hi;",
+	     "also if it is shorter than a header");
 }
 
 static void references(void)

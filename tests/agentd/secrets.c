@@ -162,6 +162,31 @@ static void test_refusals(void)
 	pairs_free(&env);
 }
 
+static void test_fields(void)
+{
+	static const char *const rows[][2] = {
+		{ "{\"f\":\"value\"}", "value" },
+		{ "{\"f\":\"\"}", "" },
+		{ "{\"f\":1}", " the field is not a string" },
+		{ "{\"g\":\"value\"}", " the secret has no such field" },
+		{ "value", " the secret is not a JSON object" },
+		{ "{\"f\":\"a\\u0000\"}", " the value contains a NUL byte" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(agent_start_freep) struct agent_start *order = order_of(
+			"\"env\":{\"P\":{\"secret\":\"db\",\"version\":2,\"field\":\"f\"}}");
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_(secrets_forget) struct pairs env = { NULL, 0 };
+		int r;
+
+		add(order, sealed_of("shop", "db", 2, rows[i][0], strlen(rows[i][0])));
+		r = open_order(order, &env, &failure);
+		is(r < 0 ? strchr(failure.message, ':') + 1 : pairs_get(&env, "P"), rows[i][1],
+		   rows[i][0]);
+	}
+}
+
 /* --- decrypted values do not stay in agentd's memory */
 
 #define VALUE_SIZE 96
@@ -309,6 +334,7 @@ int main(void)
 	agentd.key = secret_private_key();
 	test_open();
 	test_refusals();
+	test_fields();
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 	skip("what was opened does not stay in memory", "the sanitizer's own is too large");
 #else

@@ -248,7 +248,7 @@ char *files_directory(const struct agentd *agentd, const char *instance)
 	return xasprintf("%s/files/%s", agentd->config->daemon.state, instance);
 }
 int files_write(_unused_ const struct agentd *agentd, _unused_ const char *instance,
-		_unused_ const struct settings *files, _unused_ struct failure *failure)
+		_unused_ const struct service *service, _unused_ struct failure *failure)
 {
 	return 0;
 }
