@@ -102,9 +102,9 @@ static void add_instance(struct machine_usage *answer, const struct control *con
 	instance->slot = control->fact->slot;
 	instance->restarts = control->fact->restarts;
 	codec_init(&resource_use_schema, &instance->usage);
-	if (control->service && control->service->resources.memory &&
-	    control->agentd->engine->limits_memory)
-		instance->usage.memory_limit_bytes = (int64_t)control->service->resources.memory;
+	if (service_memory_limit(control->service) && control->agentd->engine->limits_memory)
+		instance->usage.memory_limit_bytes =
+			(int64_t)service_memory_limit(control->service);
 }
 
 static void add_machine(struct machine_usage *answer, const struct engine *engine)

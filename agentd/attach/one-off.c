@@ -61,6 +61,7 @@ static void adapt_order(struct one_off *one_off, const struct attach_command *re
 		service->pre_deploy = codec_new(&pre_deploy_schema);
 	strv_free(service->pre_deploy->command);
 	service->pre_deploy->command = strv_copy(request->command);
+	strv_free(steal(service->expand)); /* the operator's words are literal */
 	one_off->run = (struct agent_run){ .command = order->command,
 					   .service = service,
 					   .secrets = order->secrets,
@@ -158,7 +159,8 @@ static void create(struct one_off *one_off, json_t *settings)
 	json_object_set_new(body, "StopTimeout", json_integer(RUN_GRACE_S));
 	json_object_set(host, "ConsoleSize", json_object_get(body, "ConsoleSize"));
 	json_object_set_new(host, "LogConfig", json_pack("{s:s}", "Type", "none"));
-	json_object_set_new(host, "Init", json_boolean(!agentd->engine->podman));
+	json_object_set_new(host, "Init",
+			    json_boolean(!agentd->engine->podman || one_off->run.service->init));
 	engine_ask(agentd->engine, "POST", path, body, ENGINE_USEC, on_created, one_off,
 		   &one_off->request);
 }

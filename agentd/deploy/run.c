@@ -371,7 +371,8 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 		follow(run);
 	else
 		end(run, RAN_FAILED, -1,
-		    xasprintf("the engine cannot start the container: %s", answer->message));
+		    xasprintf("the engine cannot start the container: %s",
+			      expand_hide(run->order->service, answer->message)));
 }
 
 static void start(struct run *run);

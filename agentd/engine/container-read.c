@@ -220,7 +220,7 @@ char *container_exit_text(const char *subject, int64_t exit_code, bool oom, bool
 	 */
 	if (oom)
 		cause = " exceeded its memory limit (OOM) and";
-	else if (podman && exit_code == EXIT_KILLED && service && service->resources.memory)
+	else if (podman && exit_code == EXIT_KILLED && service_memory_limit(service))
 		cause = " was killed, possibly for exceeding its memory limit (OOM), and";
 	return xasprintf("%s%s ended with exit code %lld", subject, cause, (long long)exit_code);
 }

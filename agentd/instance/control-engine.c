@@ -72,8 +72,10 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 		return;
 	control->start_wanted = false;
 	if (!engine_ok(answer)) {
-		if (!start_later(control, answer->message))
-			refuse(control, "the engine cannot start the container", answer->message);
+		const char *why = expand_hide(control->service, answer->message);
+
+		if (!start_later(control, why))
+			refuse(control, "the engine cannot start the container", why);
 		return;
 	}
 	control->events = EVENTS_SEEN;

@@ -258,7 +258,7 @@ static void arm_restart(struct control *control)
 bool control_may_hide_oom(const struct control *control, int64_t exit_code)
 {
 	return exit_code == EXIT_KILLED && !control->oom && !control->engine_restarts &&
-	       control->service && control->service->resources.memory;
+	       service_memory_limit(control->service);
 }
 
 static char *exit_text(const struct control *control, int64_t exit_code)

@@ -266,6 +266,11 @@ static void add_output(_unused_ const char *stream, const char *line, size_t siz
 			strbuf_add(exec_output, &line[i], 1);
 }
 
+static bool expands(const struct prober *prober)
+{
+	return expand_needed(prober->service->ready->exec, prober->service);
+}
+
 static enum http_flow on_exec_output(_unused_ int status, const char *data, size_t size,
 				     void *userdata)
 {
@@ -273,8 +278,9 @@ static enum http_flow on_exec_output(_unused_ int status, const char *data, size
 	_cleanup_(lines_clear) struct lines lines = { .fn = add_output,
 						      .userdata = &prober->exec_output };
 
-	/* The first chunk is enough for a failure reason; the rest is discarded. */
-	if (prober->exec_output.size == 0) {
+	/* The first chunk is enough for a failure reason; the rest is discarded. A command may
+	 * print its arguments, so the output of an expanded one is discarded whole. */
+	if (prober->exec_output.size == 0 && !expands(prober)) {
 		lines_feed(&lines, data, size);
 		lines_flush(&lines);
 	}
@@ -312,18 +318,42 @@ static void on_exec_created(const struct engine_answer *answer, void *userdata)
 		      prober, &prober->output);
 }
 
-static void create_exec(struct prober *prober)
+static void send_exec(struct prober *prober, const json_t *config)
 {
 	_cleanup_json_ json_t *body = json_pack("{s:b, s:b}", "AttachStdout", 1, "AttachStderr", 1);
 	_cleanup_free_ char *path = xasprintf("/containers/%s/exec", prober->container);
-	json_t *command = json_array();
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	for (char **word = prober->ready.exec; *word; word++)
-		json_array_append_new(command, json_string(*word));
-	json_object_set_new(body, "Cmd", command);
+	if (expand_into(body, "Cmd", prober->ready.exec, prober->service, config, &failure) < 0) {
+		missed(prober, failure.message);
+		return;
+	}
 	strbuf_clear(&prober->exec_output);
 	engine_ask(prober->agentd->engine, "POST", path, body, prober->ready.timeout,
 		   on_exec_created, prober, &prober->exec);
+}
+
+static void on_variables(const struct engine_answer *answer, void *userdata)
+{
+	struct prober *prober = userdata;
+
+	prober->exec = NULL;
+	if (engine_ok(answer))
+		send_exec(prober, json_object_get(answer->json, "Config"));
+	else
+		missed(prober, answer->message);
+}
+
+/* Each probe reads the variables from the container, so that agentd keeps no secret in memory. */
+static void create_exec(struct prober *prober)
+{
+	_cleanup_free_ char *path = xasprintf("/containers/%s/json", prober->container);
+
+	if (expands(prober))
+		engine_ask(prober->agentd->engine, "GET", path, NULL, prober->ready.timeout,
+			   on_variables, prober, &prober->exec);
+	else
+		send_exec(prober, NULL);
 }
 
 static void on_previous_exec(const struct engine_answer *answer, void *userdata)

@@ -73,7 +73,7 @@ static bool answered(struct ownership *o, const struct engine_answer *answer, bo
 	*o->request = NULL;
 	if (engine_ok(answer) || (optional && (answer->status == 404 || answer->error == -EFBIG)))
 		return true;
-	fail(o, answer, answer->message);
+	fail(o, answer, expand_hide(o->service, answer->message));
 	return false;
 }
 
@@ -97,9 +97,14 @@ static void next_mount(struct ownership *o)
 static void fail_archive(struct ownership *o, const struct engine_answer *answer)
 {
 	bool invalid = answer->status / 100 == 2 || answer->error == -ECANCELED;
-	_cleanup_free_ char *why =
-		xasprintf("volume %s: %.400s", o->service->mounts[o->next].volume,
-			  invalid ? "the engine's answer is invalid" : answer->message);
+	/* The second attempt writes to the parent of the target. */
+	bool read_only = !invalid && o->writes > 1 && strstr(answer->message, "read-only");
+	_cleanup_free_ char *why = xasprintf(
+		"volume %s: %.400s%s", o->service->mounts[o->next].volume,
+		invalid ? "the engine's answer is invalid" : answer->message,
+		read_only ? "; deploy once with `owner` for the volume, without `read_only`, and "
+			    "with a target outside the directories of `files`"
+			  : "");
 
 	fail(o, answer, why);
 }
