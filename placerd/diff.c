@@ -81,6 +81,8 @@ static void setting_changes(struct strbuf *text, const char *what, const struct 
 		if (is->secret)
 			strbuf_printf(&names, ": version %lld of secret %s", (long long)is->version,
 				      is->secret);
+		if (is->field && !streq(is->field, is->key))
+			strbuf_printf(&names, " (field %s)", is->field);
 	}
 	for (size_t i = 0; i < before->count; i++)
 		if (!settings_get(after, before->items[i].key))

@@ -79,9 +79,9 @@ void obstacle_warn(const struct placing *placing)
 {
 	const struct resources *resources = &placing->service->resources;
 
-	if (resources->memory)
+	if (resources->memory || resources->memory_limit)
 		warn_limit(placing, "memory");
-	if (resources->cpus > 0)
+	if (resources->cpus > 0 || resources->cpu_limit > 0)
 		warn_limit(placing, "cpus");
 	if (resources->pids != RESOURCES_PIDS)
 		warn_limit(placing, "pids");

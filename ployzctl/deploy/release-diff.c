@@ -89,12 +89,26 @@ static void compare_parts(struct differences *to, const char *part, json_t *from
 		add(to, part, NULL, NULL, steal(summary));
 }
 
+/* Replaces the content of a binary file with its size and the start of its SHA-256 hash. */
+static void summarise_binary(const struct setting *file, json_t *files)
+{
+	size_t size = 0;
+	_cleanup_free_ char *content = setting_content(file, &size);
+	_cleanup_free_ char *hash = hash_hex(content, size);
+
+	json_object_set_new(json_object_get(files, file->key), "base64",
+			    json_sprintf("(%zu bytes, sha256:%.*s)", size, DIGEST_SHOWN, hash));
+}
+
 static json_t *service_json(const struct release *release, const char *name)
 {
 	const struct service *service = release ? manifest_service(release->manifest, name) : NULL;
 	const char *digest = service ? pairs_get(&release->digests, name) : NULL;
 	json_t *json = service ? codec_encode(&service_schema, service) : NULL;
 
+	for (size_t i = 0; service && i < service->files.count; i++)
+		if (service->files.items[i].base64)
+			summarise_binary(&service->files.items[i], json_object_get(json, "files"));
 	if (digest)
 		json_object_set_new(json, "digest", json_string(digest));
 	return json;
