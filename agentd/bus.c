@@ -297,6 +297,22 @@ static bool is_own_id(struct bus_call *call, const struct agent_start *order)
 	return false;
 }
 
+/* An adopted instance that has not started takes its service from the repeated request. */
+static bool may_repeat(struct bus_call *call, const struct control *control,
+		       const struct agent_start *order)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (control->order ||
+	    (control->fact->state != INSTANCE_PULLING &&
+	     control->fact->state != INSTANCE_CREATED) ||
+	    policies_permit_privileges(control->agentd, order->command.ns, order->service,
+				       &failure) == 0)
+		return true;
+	bus_call_fail(call, &failure);
+	return false;
+}
+
 static void execute_start(struct bus_call *call, void *object, void *userdata)
 {
 	struct agentd *agentd = userdata;
@@ -316,6 +332,8 @@ static void execute_start(struct bus_call *call, void *object, void *userdata)
 	}
 	if (!choose_copies(call, agentd, &order->command, order->service, VOLUME_SET(order),
 			   &order->generations))
+		return;
+	if (control && !may_repeat(call, control, order))
 		return;
 	if (!control && !fact) {
 		if (!engine_available(call, agentd) ||

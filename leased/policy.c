@@ -70,24 +70,63 @@ static void append(struct policy_write *write, struct cas_options options, cas_f
 	write->cas = cas_append(write->leased->daemon->bus, &options, fn, NULL, write);
 }
 
-void policy_serve(struct bus_call *call, void *request, void *userdata)
+static void append_policy(struct policy_write *write, const struct privileges *privileges)
 {
-	const struct policy_change *change = request;
+	const struct policy_change *change = bus_call_request(write->call);
 	struct policy *policy = change->policy;
 	_cleanup_free_ char *subject = subject_make(SUBJECT_POLICY, policy->ns, NULL);
 	_cleanup_free_ char *text = NULL;
+	struct policy entry;
 
 	free(policy->at);
 	policy->at = time_format(time_now_usec());
 	free(policy->nonce);
 	policy->nonce = id_new();
-	text = codec_print(&policy_schema, policy);
-	append(write_new(userdata, call),
+	entry = *policy;
+	entry.privileges = privileges ? *privileges : (struct privileges){ 0 };
+	text = codec_print(&policy_schema, &entry);
+	append(write,
 	       (struct cas_options){ .key = subject,
 				     .text = text,
 				     .nonce = policy->nonce,
 				     .expected = (uint64_t)change->sequence },
 	       on_written);
+}
+
+static void on_last_policy(const struct failure *failure, const struct stream_entry *last,
+			   void *userdata)
+{
+	struct policy_write *write = userdata;
+	const struct policy_change *change = bus_call_request(write->call);
+	_cleanup_(policy_freep) struct policy *old = NULL;
+
+	write->read = NULL;
+	if (failure)
+		on_written(CAS_REFUSED, 0, failure, write);
+	else if (!last || last->sequence != (uint64_t)change->sequence)
+		on_written(CAS_CONFLICT, 0, NULL, write);
+	else if (codec_parse(&policy_schema, last->data, last->size, CODEC_LENIENT, (void **)&old,
+			     NULL) < 0)
+		append_policy(write, NULL); /* such an entry has given no privileges */
+	else
+		append_policy(write, &old->privileges);
+}
+
+/* scope_check() permits `privileges` only with the system scope. Any other request, including that
+ * of an older ployzctl, keeps the stored privileges. */
+void policy_serve(struct bus_call *call, void *request, void *userdata)
+{
+	const struct policy_change *change = request;
+	struct policy_write *write = write_new(userdata, call);
+	_cleanup_free_ char *subject = subject_make(SUBJECT_POLICY, change->policy->ns, NULL);
+
+	if (change->privileges)
+		append_policy(write, &change->policy->privileges);
+	else if (!change->sequence)
+		append_policy(write, NULL);
+	else
+		stream_last(write->leased->daemon->bus, STORE_DOMAIN, STREAM_INTENT, subject,
+			    CAS_STORE_USEC, on_last_policy, write, &write->read);
 }
 
 static void on_paused(enum cas_outcome outcome, uint64_t sequence, const struct failure *failure,

@@ -141,6 +141,16 @@ static void find_changes(struct planning *planning)
 		plan_warn(planning, "this plan removes everything in namespace %s", plan->ns);
 }
 
+static void warn_host_network(struct planning *planning, const struct service *service)
+{
+	if (service->host_network && !privileges_unlimited(planning->plan->ns) &&
+	    (service->n_routes || planning->n_placings > 1))
+		plan_warn(planning,
+			  "service %s uses the host's network: routes and other services cannot "
+			  "reach it by its name",
+			  service->name);
+}
+
 static void plan_deploy(struct planning *planning)
 {
 	volumes_check(planning);
@@ -153,6 +163,7 @@ static void plan_deploy(struct planning *planning)
 		slots_stay(&planning->placings[i]);
 	for (size_t i = 0; i < planning->n_placings; i++) {
 		slots_place(&planning->placings[i]);
+		warn_host_network(planning, planning->placings[i].service);
 		renewal_check(&planning->placings[i]);
 		if (!planning->placings[i].service->replace_with)
 			image_plan(&planning->placings[i]);
@@ -162,7 +173,6 @@ static void plan_deploy(struct planning *planning)
 		if (planning->placings[i].service->replace_with)
 			image_plan(&planning->placings[i]);
 	slots_remove_services(planning);
-	quota_check(planning);
 }
 
 /* Whether the manifest has exactly the committed services. */
@@ -188,7 +198,7 @@ static void claim_ports(const struct placing *placing)
 }
 
 /* A relocation changes neither routes nor the manifest, so a policy that has become stricter since
- * the commit does not refuse it. */
+ * the commit refuses it only if a new instance would lack a privilege. */
 static void plan_relocation(struct planning *planning)
 {
 	const struct relocation *relocation = planning->input->relocation;
@@ -228,6 +238,7 @@ static void plan_slots(struct planning *planning)
 		plan_relocation(planning);
 	else
 		plan_deploy(planning);
+	quota_check(planning);
 	for (size_t i = 0; i < planning->n_placings; i++)
 		obstacle_warn(&planning->placings[i]);
 	if (plan->n_slots)

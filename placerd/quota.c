@@ -1,23 +1,30 @@
 /* Quota (pure): refuses a plan whose services exceed the policy of their namespace. */
 #include "placerd/placerd.h"
 
+/* Extending a policy takes quadratic time, and a plan must fit in one message. */
+#define REFUSALS_MAX 2000
+
 struct reporting {
 	struct planning *planning;
 	const struct service *service;
-	const char *hint;
+	bool invalid;
 };
 
 static void on_refusal(const char *path, const char *message, void *userdata)
 {
 	const struct reporting *reporting = userdata;
+	struct plan *plan = reporting->planning->plan;
 
+	if (plan->n_refusals >= REFUSALS_MAX)
+		return;
 	plan_refuse(reporting->planning,
-		    xasprintf("services.%s.%s", reporting->service->name, path), reporting->hint,
-		    "%s", message);
+		    xasprintf("services.%s.%s", reporting->service->name, path), NULL, "%s",
+		    message);
+	plan->refusals[plan->n_refusals - 1].invalid = reporting->invalid;
 }
 
 /* Checks the usage that the deploy will result in, so a replaced slot is counted only once. */
-static void check_sum(struct planning *planning)
+static void check_sum(struct planning *planning, struct policy *wanted)
 {
 	const struct plan_input *input = planning->input;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -30,7 +37,8 @@ static void check_sum(struct planning *planning)
 			policy_use_add(&use, manifest_service(input->manifest, slot->service));
 	}
 	if (policy_fits(input->policy, &use, &failure) < 0)
-		plan_refuse(planning, xstrdup("services"), failure.hint, "%s", failure.message);
+		plan_refuse(planning, xstrdup("services"), NULL, "%s", failure.message);
+	policy_extend_quota(wanted, &use);
 }
 
 bool quota_admits(const struct placing *placing, const char *machine)
@@ -54,18 +62,58 @@ bool quota_admits(const struct placing *placing, const char *machine)
 	return false;
 }
 
+static bool starts(const struct plan *plan, const struct service *service)
+{
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if ((plan->slots[i].action == SLOT_START ||
+		     plan->slots[i].action == SLOT_REPLACE) &&
+		    streq(plan->slots[i].service, service->name))
+			return true;
+	return false;
+}
+
+static char *hint_for(const struct policy *policy, const struct policy *wanted, bool privileges)
+{
+	_cleanup_free_ char *arguments = policy_arguments(policy, wanted);
+	const char *root = privileges ? privileges_root(&wanted->privileges) : NULL;
+
+	return xasprintf(
+		"change the manifest, or allow all that it needs with `ployzctl ns policy "
+		"%s%s`%s%s",
+		policy->ns, arguments,
+		root ? "; the namespace's operators can then become root on the machines through "
+		     : "",
+		root ?: "");
+}
+
+/* Only the first refusal has a hint, whose command removes all of them. */
 void quota_check(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;
-	const char *ns = input->manifest->ns;
-	_cleanup_free_ char *hint = xasprintf(
-		"run `ployzctl ns policy %s` to show the policy, or add KEY=VALUE to change it",
-		ns);
+	struct plan *plan = planning->plan;
+	const struct policy defaults = { .ns = plan->ns }, *policy = input->policy ?: &defaults;
+	_cleanup_(policy_freep) struct policy *wanted = codec_copy(&policy_schema, policy);
+	const size_t first = plan->n_refusals;
 
 	for (size_t i = 0; i < input->manifest->n_services; i++) {
-		struct reporting reporting = { planning, &input->manifest->services[i], hint };
+		const struct service *service = &input->manifest->services[i];
+		bool missing =
+			privileges_missing(&policy->privileges, plan->ns, service, NULL, NULL);
+		struct reporting reporting = { planning, service, missing };
 
-		policy_check(input->policy, ns, reporting.service, on_refusal, &reporting);
+		if (input->relocation && !(missing && starts(plan, service)))
+			continue;
+		policy_check(policy, plan->ns, service, on_refusal, &reporting);
+		if (plan->n_refusals < REFUSALS_MAX)
+			policy_extend(wanted, service);
 	}
-	check_sum(planning);
+	if (!input->relocation)
+		check_sum(planning, wanted);
+	if (plan->n_refusals > first)
+		plan->refusals[first].hint =
+			plan->n_refusals < REFUSALS_MAX
+				? hint_for(policy, wanted,
+					   plan_failure_code(plan) == FAILURE_INVALID)
+				: xstrdup("there are too many refusals to list; change the "
+					  "manifest or the policy");
 }

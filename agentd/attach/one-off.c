@@ -96,8 +96,14 @@ struct one_off *one_off_new(struct client *client, const struct attach_command *
 	const struct failure *refused = facts_refused(agentd->facts, request->target.ns);
 	struct agent_start *order = refused ? NULL : order_load(agentd, request->target.instance);
 	_cleanup_free_ char *hint = xasprintf("run `ployzctl restart %s`", request->target.ns);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct one_off *one_off;
 
+	if (order &&
+	    policies_permit_privileges(agentd, order->command.ns, order->service, &failure) < 0) {
+		refused = &failure;
+		agent_start_free(steal(order));
+	}
 	if (refused)
 		client_finish(client, -1, refused);
 	else if (!order)

@@ -157,6 +157,9 @@ bool policies_take(struct map *policies, const struct stream_entry *entry);
  * negative errno with `failure`. */
 int policies_permit(const struct agentd *agentd, const struct agent_command *command,
 		    const struct service *service, struct failure *failure);
+/* Checks only the privileges. A policy that is unknown or cannot be decoded gives none. */
+int policies_permit_privileges(const struct agentd *agentd, const char *ns,
+			       const struct service *service, struct failure *failure);
 
 /* --- run.c: pre_deploy commands */
 struct runs;

@@ -87,6 +87,16 @@ static void first_refusal(const char *path, const char *message, void *userdata)
 		failure_set(failure, FAILURE_REFUSED, NULL, "%s: %s", path, message);
 }
 
+static int refuse(enum failure_code code, const char *ns, const struct service *service,
+		  const char *why, struct failure *failure)
+{
+	_cleanup_free_ char *hint =
+		xasprintf("run `ployzctl ns policy %s` to view or change the policy", ns);
+
+	return failure_set(failure, code, hint, "cannot start service %s of namespace %s: %s",
+			   service->name, ns, why);
+}
+
 int policies_permit(const struct agentd *agentd, const struct agent_command *command,
 		    const struct service *service, struct failure *failure)
 {
@@ -94,18 +104,29 @@ int policies_permit(const struct agentd *agentd, const struct agent_command *com
 	const struct policy_seen *seen = map_get(&agentd->policies, ns);
 	const struct policy *policy = seen ? seen->policy : NULL;
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
-	_cleanup_free_ char *hint =
-		xasprintf("run `ployzctl ns policy %s` to view or change the policy", ns);
 
 	if (seen && seen->error)
 		failure_set(&why, FAILURE_FAILED, NULL, "%s", seen->error);
+	else if (policies_permit_privileges(agentd, ns, service, failure) < 0)
+		return -EPERM;
 	else
 		policy_check(policy, ns, service, first_refusal, &why);
 	if (!failure_is_set(&why))
 		check_quota(agentd, policy, command, service, &why);
-	if (!failure_is_set(&why))
+	return failure_is_set(&why) ? refuse(FAILURE_REFUSED, ns, service, why.message, failure)
+				    : 0;
+}
+
+int policies_permit_privileges(const struct agentd *agentd, const char *ns,
+			       const struct service *service, struct failure *failure)
+{
+	const struct policy_seen *seen = map_get(&agentd->policies, ns);
+	const struct privileges *given = seen && seen->policy ? &seen->policy->privileges : NULL;
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+	_cleanup_free_ char *text = NULL;
+
+	if (!privileges_missing(given, ns, service, first_refusal, &why))
 		return 0;
-	return failure_set(failure, FAILURE_REFUSED, hint,
-			   "cannot start service %s of namespace %s: %s", service->name, ns,
-			   why.message);
+	text = xasprintf("services.%s.%s", service->name, why.message);
+	return refuse(FAILURE_INVALID, ns, service, text, failure);
 }

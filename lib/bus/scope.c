@@ -4,7 +4,7 @@
 #include <errno.h>
 
 #include "lib/base/str.h"
-#include "lib/model/privileges.h"
+#include "lib/model/policy.h"
 #include "lib/model/secret.h"
 #include "lib/model/usage.h"
 
@@ -215,6 +215,11 @@ int scope_check(const struct operator_record *record, enum subject_id subject, c
 			return check_listed(record, subject, request, failure);
 		return check_namespaces(record, subject, request, failure);
 	case SCOPE_CLUSTER:
+		if (subject == SUBJECT_POLICY_SET && !record->system &&
+		    ((const struct policy_change *)request)->privileges)
+			return refuse(record, subject,
+				      "namespace system, which a change of host privileges needs",
+				      failure);
 		return record->cluster ? 0 : refuse(record, subject, "the cluster", failure);
 	case SCOPE_EVERY:
 		if (!scope_has_namespace(record, NULL))

@@ -216,6 +216,8 @@ static const struct codec_field plan_refusal_fields[] = {
 	FIELD(struct plan_refusal, path, CODEC_STRING, .note = "path of the manifest field"),
 	FIELD(struct plan_refusal, message, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct plan_refusal, hint, CODEC_STRING),
+	FIELD(struct plan_refusal, invalid, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the service needs a privilege that the namespace lacks"),
 	FIELD_END,
 };
 const struct codec_schema plan_refusal_schema = {
@@ -366,4 +368,12 @@ const char *plan_replaces_with(const struct plan *plan, const struct head *head,
 			return *name;
 	}
 	return NULL;
+}
+
+enum failure_code plan_failure_code(const struct plan *plan)
+{
+	for (size_t i = 0; i < plan->n_refusals; i++)
+		if (plan->refusals[i].invalid)
+			return FAILURE_INVALID;
+	return FAILURE_REFUSED;
 }

@@ -159,10 +159,13 @@ struct plan_refusal {
 	char *path; /* services.web.publish[0] */
 	char *message;
 	char *hint;
+	bool invalid; /* the service needs a privilege that the namespace lacks */
 };
 DEFINE_MODEL(plan_slot);
 DEFINE_MODEL(plan_refusal);
 DEFINE_MODEL(plan);
+/* Returns the code with which a refused plan is reported. */
+enum failure_code plan_failure_code(const struct plan *plan);
 /* What a deploy of the committed revision moves or restarts; exactly one of `service`, `from`,
  * `spread` and `restart` is set. All other slots are kept as they are. */
 struct relocation {

@@ -1,16 +1,16 @@
-/* Checks the quota of a namespace and the ports that it may use (pure). */
+/* Checks the quota of a namespace and the ports and privileges that it may use (pure). */
 #include "lib/model/policy.h"
 
 #include <errno.h>
 
 #include "lib/base/address.h"
 #include "lib/base/str.h"
-#include "lib/model/privileges.h"
 
 #define PORT_MAX 65535
 #define PORT_UNPRIVILEGED 1024
 #define PORTS_COUNT_MAX 64
 #define PORTS_NONE "none"
+#define SHELL_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:,"
 
 /* Ports reserved for Ployz: the local bus, the store's leaf and admin listeners (as used in
  * installations and by `ployzctl dev`), the routes between store servers, and WireGuard. If a
@@ -46,11 +46,13 @@ static int rule_parse(const char *text, struct port_rule *rule)
 	return *dash && int_parse(dash + 1, rule->first, PORT_MAX, &rule->last) < 0 ? -EINVAL : 0;
 }
 
-static int check_ports(const void *object, struct failure *failure)
+static int check_lists(const void *object, struct failure *failure)
 {
 	const struct policy *policy = object;
 	size_t count = strv_count(policy->ports);
 
+	if (privileges_validate(&policy->privileges, failure) < 0)
+		return -EINVAL;
 	if (count > PORTS_COUNT_MAX)
 		return failure_set(failure, FAILURE_INVALID, NULL,
 				   "ports: %zu ranges exceed the limit of %d", count,
@@ -82,6 +84,16 @@ static const struct codec_field policy_fields[] = {
 	FIELD(struct policy, ports, CODEC_STRV,
 	      .note = "permitted ports as [ADDRESS:]PORT[-PORT], or `none`; absent: the default "
 		      "ports"),
+	FIELD_KEY(struct policy, privileges.host_paths, "host_paths", CODEC_STRV,
+		  .flags = CODEC_OMIT, .note = "PATH or PATH:ro"),
+	FIELD_KEY(struct policy, privileges.capabilities, "capabilities", CODEC_STRV,
+		  .flags = CODEC_OMIT),
+	FIELD_KEY(struct policy, privileges.devices, "devices", CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD_KEY(struct policy, privileges.sysctls, "sysctls", CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD_KEY(struct policy, privileges.host_network, "host_network", CODEC_BOOL,
+		  .flags = CODEC_OMIT),
+	FIELD_KEY(struct policy, privileges.privileged, "privileged", CODEC_BOOL,
+		  .flags = CODEC_OMIT),
 	FIELD_KEY(struct policy, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR),
 	FIELD(struct policy, why, CODEC_STRING, .max = TEXT_MAX_WHY),
 	FIELD(struct policy, at, CODEC_STRING),
@@ -92,7 +104,7 @@ const struct codec_schema policy_schema = {
 	.name = "policy",
 	.size = sizeof(struct policy),
 	.fields = policy_fields,
-	.check = check_ports,
+	.check = check_lists,
 };
 
 static const struct codec_field policy_change_fields[] = {
@@ -100,6 +112,8 @@ static const struct codec_field policy_change_fields[] = {
 	      .schema = &policy_schema),
 	FIELD(struct policy_change, sequence, CODEC_INT,
 	      .note = "sequence of the entry to replace; 0: none"),
+	FIELD(struct policy_change, privileges, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "also set the privileges; otherwise the stored ones are kept"),
 	FIELD_END,
 };
 const struct codec_schema policy_change_schema = {
@@ -120,13 +134,23 @@ const struct codec_schema policy_changed_schema = {
 
 /* --- quota */
 
+static uint64_t memory_of(const struct service *service)
+{
+	return MAX2(service->resources.memory, service->resources.memory_limit);
+}
+
+static double cpus_of(const struct service *service)
+{
+	return MAX2(service->resources.cpus, service->resources.cpu_limit);
+}
+
 void policy_use_add(struct policy_use *use, const struct service *service)
 {
 	const struct resources *resources = &service->resources;
 
 	use->instances++;
-	use->memory += MIN2(resources->memory, UINT64_MAX - use->memory);
-	use->cpus += resources->cpus;
+	use->memory += MIN2(memory_of(service), UINT64_MAX - use->memory);
+	use->cpus += cpus_of(service);
 	use->log += MIN2(resources->log, UINT64_MAX - use->log);
 }
 
@@ -274,6 +298,7 @@ void policy_check(const struct policy *policy, const char *ns, const struct serv
 {
 	const struct policy_checking c = { policy, ns, report, userdata };
 
+	privileges_missing(policy ? &policy->privileges : NULL, ns, service, report, userdata);
 	for (size_t i = 0; i < service->n_publish; i++)
 		check_port(&c, xasprintf("publish[%zu].host_port", i), service->publish[i].address,
 			   service->publish[i].host_port);
@@ -281,8 +306,113 @@ void policy_check(const struct policy *policy, const char *ns, const struct serv
 		if (service->routes[i].tcp)
 			check_port(&c, xasprintf("routes[%zu].tcp.listen", i), NULL,
 				   service->routes[i].tcp->listen);
-	check_request(&c, policy && policy->memory && !service->resources.memory,
-		      "resources.memory");
-	check_request(&c, policy && policy->cpus > 0 && service->resources.cpus <= 0,
-		      "resources.cpus");
+	check_request(&c, policy && policy->memory && !memory_of(service), "resources.memory");
+	check_request(&c, policy && policy->cpus > 0 && cpus_of(service) <= 0, "resources.cpus");
+}
+
+/* --- the change that permits a manifest */
+
+/* Replaces a list that has become too long by one range and the reserved ports that it names. */
+static void merge_ports(struct policy *policy)
+{
+	_cleanup_(strv_freep) char **old = steal(policy->ports);
+	int64_t first = PORT_MAX, last = 1;
+
+	for (char **text = old; *text; text++) {
+		_cleanup_(rule_clear) struct port_rule rule = { 0 };
+
+		if (rule_parse(*text, &rule) < 0)
+			continue;
+		if (rule.first == rule.last && port_reserved(rule.first))
+			strv_push(&policy->ports, xstrdup(*text));
+		first = MIN2(first, rule.first);
+		last = MAX2(last, rule.last);
+	}
+	strv_push(&policy->ports, xasprintf("%lld-%lld", (long long)first, (long long)last));
+}
+
+static void extend_ports(struct policy *policy, const char *address, int64_t port)
+{
+	if (port_permitted(policy, policy->ns, address, port))
+		return;
+	if (!policy->ports)
+		strv_push(&policy->ports, xasprintf("%d-%d", PORT_UNPRIVILEGED, PORT_MAX));
+	if (streq(policy->ports[0], PORTS_NONE))
+		strv_free(steal(policy->ports));
+	if (!address || address_is_any(address))
+		strv_push(&policy->ports, xasprintf("%lld", (long long)port));
+	else
+		strv_push(&policy->ports, xasprintf(strchr(address, ':') ? "[%s]:%lld" : "%s:%lld",
+						    address, (long long)port));
+	if (strv_count(policy->ports) > PORTS_COUNT_MAX)
+		merge_ports(policy);
+}
+
+void policy_extend(struct policy *policy, const struct service *service)
+{
+	privileges_extend(&policy->privileges, policy->ns, service);
+	for (size_t i = 0; i < service->n_publish; i++)
+		extend_ports(policy, service->publish[i].address, service->publish[i].host_port);
+	for (size_t i = 0; i < service->n_routes; i++)
+		if (service->routes[i].tcp)
+			extend_ports(policy, NULL, service->routes[i].tcp->listen);
+	if (!memory_of(service))
+		policy->memory = 0;
+	if (cpus_of(service) <= 0)
+		policy->cpus = 0;
+}
+
+void policy_extend_quota(struct policy *policy, const struct policy_use *use)
+{
+	if (policy->instances)
+		policy->instances = MAX2(policy->instances, use->instances);
+	if (policy->memory)
+		policy->memory = MAX2(policy->memory, use->memory);
+	if (policy->cpus > 0)
+		policy->cpus = MAX2(policy->cpus, use->cpus);
+	if (policy->log)
+		policy->log = MAX2(policy->log, use->log);
+}
+
+/* Returns a field as `ns policy` reads it. A default, and a field that it cannot set, are empty. */
+static char *value_text(const struct policy *policy, const struct codec_field *field)
+{
+	const void *at = (const char *)policy + field->offset;
+
+	if (field->type == CODEC_STRV)
+		return strv_join(*(char **const *)at, ",");
+	if (field->type == CODEC_INT && *(const int64_t *)at)
+		return xasprintf("%lld", (long long)*(const int64_t *)at);
+	if (field->type == CODEC_SIZE && *(const uint64_t *)at)
+		return size_format(*(const uint64_t *)at);
+	if (field->type == CODEC_REAL && *(const double *)at > 0)
+		return xasprintf("%.12g", *(const double *)at);
+	return xstrdup(field->type == CODEC_BOOL && *(const bool *)at ? "true" : "");
+}
+
+char *policy_arguments(const struct policy *from, const struct policy *to)
+{
+	struct strbuf text = STRBUF_INIT;
+
+	for (const struct codec_field *field = policy_fields; field->key; field++) {
+		_cleanup_free_ char *old = value_text(from, field), *value = value_text(to, field);
+		const char *quote = value[strspn(value, SHELL_BYTES)] ? "'" : "";
+
+		if (streq(old, value))
+			continue;
+		strbuf_printf(&text, " %s=%s", field->key, quote);
+		for (const char *p = value; *p; p++)
+			if (*p == '\'')
+				strbuf_puts(&text, "'\"'\"'");
+			else
+				strbuf_add(&text, p, 1);
+		strbuf_puts(&text, quote);
+	}
+	return strbuf_steal(&text);
+}
+
+char *policy_privileges(const struct policy *policy)
+{
+	return policy_arguments(&(struct policy){ 0 },
+				&(struct policy){ .privileges = policy->privileges });
 }

@@ -1,4 +1,4 @@
-/* `ployzctl ns policy`: shows and sets the resource limits of a namespace. */
+/* `ployzctl ns policy`: shows and sets the resource limits and privileges of a namespace. */
 #include <inttypes.h>
 
 #include "ployzctl/deploy/deploy.h"
@@ -25,47 +25,77 @@ struct policy_task {
 
 /* --- changes (pure) */
 
-/* Converts an argument to JSON: a list for ports, a number if it is numeric, otherwise a string
- * such as "4G". */
-static json_t *value_of(const char *key, const char *text)
+static const struct policy_key {
+	const char *name;
+	bool list, privilege;
+} keys[] = {
+	{ "instances", false, false },	 { "memory", false, false },
+	{ "cpus", false, false },	 { "log", false, false },
+	{ "secrets", false, false },	 { "ports", true, false },
+	{ "host_paths", true, true },	 { "capabilities", true, true },
+	{ "devices", true, true },	 { "sysctls", true, true },
+	{ "host_network", false, true }, { "privileged", false, true },
+};
+
+/* Returns the key of a KEY=VALUE argument, or NULL. */
+static const struct policy_key *key_of(const char *change)
 {
-	_cleanup_(strv_freep) char **ports = NULL;
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
+		if (str_starts(change, keys[i].name) && change[strlen(keys[i].name)] == '=')
+			return &keys[i];
+	return NULL;
+}
+
+static bool sets_privileges(char *const *changes)
+{
+	for (; changes && *changes; changes++) {
+		const struct policy_key *key = key_of(*changes);
+
+		if (key && key->privilege)
+			return true;
+	}
+	return false;
+}
+
+/* Converts an argument to JSON: a list, a number, a boolean, or a string such as "4G". */
+static json_t *value_of(const struct policy_key *key, const char *text)
+{
+	_cleanup_(strv_freep) char **items = NULL;
 	json_t *list;
 
-	if (!streq(key, "ports")) {
+	if (!key->list) {
 		_cleanup_json_ json_t *value = json_loads(text, JSON_DECODE_ANY, NULL);
 
-		return json_is_number(value) ? steal(value) : json_utf8(text);
+		return json_is_number(value) || json_is_boolean(value) ? steal(value)
+								       : json_utf8(text);
 	}
-	ports = strv_split(text, ",");
+	items = strv_split(text, ",");
 	list = json_array();
-	for (char **port = ports; port && *port; port++)
-		json_array_append_new(list, json_utf8(*port));
+	for (char **item = items; item && *item; item++)
+		json_array_append_new(list, json_utf8(*item));
 	return list;
 }
 
 int policy_apply(struct policy **policy, char *const *changes, struct failure *failure)
 {
-	static const char *const keys[] = { "instances", "memory", "cpus", "log",
-					    "secrets",	 "ports",  NULL };
 	_cleanup_json_ json_t *json = codec_encode(&policy_schema, *policy);
 	void *changed = NULL;
 	int r;
 
 	for (; changes && *changes; changes++) {
 		const char *equals = strchr(*changes, '=');
-		_cleanup_free_ char *key =
-			xstrndup(*changes, equals ? (size_t)(equals - *changes) : 0);
+		const struct policy_key *key = key_of(*changes);
 
-		if (!equals || !strv_contains((char *const *)keys, key))
+		if (!key)
 			return failure_set(
 				failure, FAILURE_INVALID,
-				"set instances, memory, cpus, log, secrets or ports, as in "
+				"set instances, memory, cpus, log, secrets, ports, host_paths, "
+				"capabilities, devices, sysctls, host_network or privileged, as in "
 				"memory=2G; an empty value restores the default",
 				"cannot set policy field '%s': no such field", *changes);
-		json_object_del(json, key);
+		json_object_del(json, key->name);
 		if (equals[1])
-			json_object_set_new(json, key, value_of(key, equals + 1));
+			json_object_set_new(json, key->name, value_of(key, equals + 1));
 	}
 	r = codec_decode_new(&policy_schema, json, CODEC_STRICT, &changed, failure);
 	if (r < 0)
@@ -84,6 +114,7 @@ static void add(struct strbuf *text, const char *what, char *value)
 
 char *policy_text(const struct policy *policy)
 {
+	_cleanup_free_ char *privileges = policy_privileges(policy);
 	struct strbuf text = STRBUF_INIT;
 
 	add(&text, "namespace", xstrdup(policy->ns));
@@ -94,6 +125,8 @@ char *policy_text(const struct policy *policy)
 	add(&text, "log", policy->log ? size_human(policy->log) : xstrdup("no limit"));
 	add(&text, "secrets", size_human(policy->secrets ? policy->secrets : POLICY_SECRETS));
 	add(&text, "ports", policy_ports(policy));
+	if (*privileges)
+		add(&text, "privileges", xstrdup(privileges + 1));
 	if (policy->at)
 		add(&text, "set",
 		    xasprintf("by %s at %s%s%s",
@@ -131,7 +164,8 @@ static void on_changed(const struct failure *failure, _unused_ void *answer, voi
 static void change(struct policy_task *task, uint64_t sequence)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct policy_change request = { .sequence = (int64_t)sequence };
+	struct policy_change request = { .sequence = (int64_t)sequence,
+					 .privileges = sets_privileges(task->changes) };
 
 	if (policy_apply(&task->policy, task->changes, &failure) < 0) {
 		session_fail(task->ctl, &failure);
@@ -184,6 +218,8 @@ static int run(struct policy_task *task)
 	_cleanup_free_ char *subject = subject_make(SUBJECT_POLICY, task->ns, NULL);
 	int code = session_open(task->ctl);
 
+	if (!code && sets_privileges(task->changes))
+		code = features_require(task->ctl, FEATURE_COMPOSE, "ns policy");
 	if (code)
 		return code;
 	stream_last(task->ctl->bus, STORE_DOMAIN, STREAM_INTENT, subject, REQUEST_USEC, on_read,
@@ -202,7 +238,7 @@ int verb_ns_policy(struct ployzctl *ctl, int argc, char **argv)
 	_cleanup_(policy_task_clear) struct policy_task task = { .ctl = ctl };
 	CLEANUP_OPTIONS(policy_rows, &task.options);
 	int code = arguments_take(ctl, "ns policy", policy_rows, NULL, &task.options, argc, argv, 1,
-				  7, &words);
+				  1 + ARRAY_SIZE(keys), &words);
 
 	if (!code)
 		code = namespace_argument(words[0]);

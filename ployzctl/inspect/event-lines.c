@@ -208,6 +208,7 @@ static void policy_lines(const struct policy *policy, char ***lines)
 {
 	_cleanup_free_ char *memory = size_human(policy->memory), *log = size_human(policy->log);
 	_cleanup_free_ char *secrets = size_human(policy->secrets), *ports = policy_ports(policy);
+	_cleanup_free_ char *privileges = policy_privileges(policy);
 	struct strbuf text = STRBUF_INIT;
 
 	strbuf_printf(&text, "%s set the policy: ", or_else(policy->operator_, "unknown operator"));
@@ -221,7 +222,7 @@ static void policy_lines(const struct policy *policy, char ***lines)
 		strbuf_printf(&text, "%s of output, ", log);
 	if (policy->secrets)
 		strbuf_printf(&text, "%s of secrets, ", secrets);
-	strbuf_printf(&text, "ports %s", ports);
+	strbuf_printf(&text, "ports %s%s%s", ports, *privileges ? "," : "", privileges);
 	if (policy->why)
 		strbuf_printf(&text, ", reason: %s", policy->why);
 	add_line(lines, &text);

@@ -136,17 +136,6 @@ static void refusals(void)
 	static const struct {
 		const char *ns, *service, *volumes, *words;
 	} rows[] = {
-		{ "shop", "\"mounts\":[{\"bind\":\"/etc\",\"target\":\"/e\"}]", "",
-		  "services.web.mounts[0].bind: host paths are allowed only in namespace system" },
-		{ "shop", "\"privileged\":true", "",
-		  "services.web.privileged: is allowed only in namespace" },
-		{ "shop", "\"host_network\":true", "",
-		  "services.web.host_network: is allowed only in namespace" },
-		{ "shop", "\"cap_add\":[\"SYS_ADMIN\"]", "",
-		  "services.web.cap_add[0]: capability SYS_ADMIN is allowed only in namespace "
-		  "system" },
-		{ "shop", "\"sysctls\":{\"kernel.core_pattern\":\"|x\"}", "",
-		  "sysctl kernel.core_pattern is allowed only in namespace system" },
 		{ "shop", "\"labels\":{\"ployz.run\":\"x\"}", "", "labels that begin with ployz." },
 		{ "shop", "\"files\":{\"/etc/../x\":\"\"}", "", "not an absolute path" },
 		{ "shop", "\"files\":{\"/x,source=/\":\"\"}", "", "must not contain a comma" },

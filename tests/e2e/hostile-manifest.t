@@ -52,6 +52,7 @@ for sysctl in kernel.core_pattern kernel.msgmax net.ipv4.ip_forward net.ipv4.con
 done
 hostile 'a privileged container' 'namespace system only' 'privileged: is allowed only in namespace system' 'privileged: true'
 hostile "the host's network" 'namespace system only' 'host_network: is allowed only in namespace system' 'host_network: true'
+hostile 'a device' 'namespace system only' 'device /dev/null is allowed only in namespace system' 'devices: [/dev/null]'
 hostile "the host's root as a mount" 'namespace system only' 'host paths are allowed only in namespace' 'mounts: [{bind: /, target: /host}]'
 hostile "the engine's socket as a mount" 'namespace system only' 'host paths are allowed only in namespace' \
 	'mounts: [{bind: /var/run/docker.sock, target: /s}]'
@@ -133,18 +134,18 @@ exits 0 'and may be deployed again'
 run ctl ns rm evil --yes
 exits 0 'and is removed'
 {
-	manifest evil "$sized" 'devices: [/dev/null]' 'security_opt: [seccomp=unconfined]' \
+	manifest evil "$sized" 'pid: host' 'security_opt: [seccomp=unconfined]' \
 		'mounts: [{volume: disk, target: /disk}]'
 	echo 'volumes: {disk: {driver_opts: {type: none, o: bind, device: /}}}'
 } >"$file"
 run ctl deploy -f "$file"
 exits 2 'ployzctl takes no manifest with unknown keys'
-for key in devices security_opt driver_opts; do
+for key in pid security_opt driver_opts; do
 	like "$err" "$key: unknown key" "and names $key"
 done
 submit mallory "$file"
 like "$out" '"INVALID".*unknown key' 'nor does leased'
-is "$(containers evil)" '' 'refused: a device, a security option and a volume on the host (unknown keys)'
+is "$(containers evil)" '' 'refused: a pid namespace, a security option and a volume on the host (unknown keys)'
 
 # --- settings that an image can contain
 container=$(containers shop)

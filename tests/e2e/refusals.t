@@ -84,8 +84,14 @@ spoilt 's/hosts: \[fine.test\]/hosts: []/' 'a route of no host' 'hosts'
 spoilt 's/fine.test/not a host/' 'a host that is none' 'not a host'
 spoilt 's/hosts: \[fine.test\]/hosts: [fine.test], path: nowhere/' 'a path that is none' 'path'
 spoilt 's/stop_grace: 1s/mounts: [{volume: data, target: \/data}]/' 'a volume that is not there' 'data'
-spoilt 's/stop_grace: 1s/privileged: true/' 'privileged outside system' 'privileged'
-spoilt 's/stop_grace: 1s/mounts: [{bind: \/etc, target: \/data}]/' 'a host directory outside system' 'bind|system'
+
+# Privileges that the policy does not give.
+ok_manifest | sed 's,stop_grace: 1s,privileged: true\n    mounts: [{bind: /etc\, target: /data}],' >"$file"
+for verb in plan deploy; do
+	run ctl "$verb" -f "$file"
+	exits 2 "$verb refuses privileges outside system"
+	like "$out$err" 'ns policy fine host_paths=/etc privileged=true' 'and prints the command that allows them'
+done
 
 # Limits: bytes, routes, slots.
 {

@@ -54,6 +54,7 @@ static const struct {
 	{ "shop", "\"ports\":[\"1-65535\"]", LISTEN("424"), "port 424 is reserved for Ployz" },
 	{ "shop", "\"ports\":[\"1-65535\"]", LISTEN("4222"), "port 4222 is reserved for Ployz" },
 	{ "shop", "\"ports\":[\"1-65535\",\"422\"]", LISTEN("422"), NULL },
+	{ "shop", "\"devices\":[\"/dev/dri\"]", "\"devices\":[\"/dev/dri/../b\"]", "devices[0]: " },
 	{ "system", NULL, LISTEN("422"), NULL },
 	{ "system", NULL, LISTEN("443"), NULL },
 	{ "shop", "", LISTEN("443"), "port 443 is not permitted" },
@@ -157,10 +158,97 @@ static void test_ranges(void)
 	}
 }
 
+static bool permits(const struct policy *policy, const struct service *service,
+		    const struct policy_use *use)
+{
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+
+	policy_check(policy, "shop", service, note, &text);
+	return !text.text && policy_fits(policy, use, NULL) == 0;
+}
+
+static void test_extend(void)
+{
+	static const struct {
+		const char *policy, *service, *arguments;
+	} changes[] = {
+		{ "", "\"privileged\":true,\"host_network\":true",
+		  " host_network=true privileged=true" },
+		{ "", "\"cap_add\":[\"CAP_CHOWN\",\"cap_kill\",\"SetUID\"]", "" },
+		{ "", "\"cap_add\":[\"NET_RAW\",\"cap_net_raw\",\"BPF\",\"ALL\"]",
+		  " capabilities=NET_RAW,BPF,ALL" },
+		{ "\"capabilities\":[\"ALL\"]", "\"cap_add\":[\"SYS_ADMIN\"]", "" },
+		{ "", "\"sysctls\":{\"net.core.somaxconn\":\"1\",\"kernel.shmmax\":\"1\"}",
+		  " sysctls=kernel.shmmax" },
+		{ "\"devices\":[\"/dev/dri\"]",
+		  "\"devices\":[\"/dev/dri/0:/x:r\",\"/dev/b:/dev/dri\"]",
+		  " devices=/dev/dri,/dev/b" },
+		{ "\"host_paths\":[\"/a/\",\"/l:ro\"]",
+		  "\"mounts\":[{\"bind\":\"//a/./b\",\"target\":\"/x\"}]", "" },
+		{ "\"host_paths\":[\"/a/\",\"/l:ro\"]",
+		  "\"mounts\":[{\"bind\":\"/a\",\"target\":\"/x\"}]", "" },
+		{ "\"host_paths\":[\"/a/\",\"/l:ro\"]",
+		  "\"mounts\":[{\"bind\":\"/l/x\",\"target\":\"/x\",\"readonly\":true}]", "" },
+		{ "\"host_paths\":[\"/a/\",\"/l:ro\"]",
+		  "\"mounts\":[{\"bind\":\"/ab\",\"target\":\"/x\"}]",
+		  " host_paths=/a/,/l:ro,/ab" },
+		{ "\"host_paths\":[\"/a/\",\"/l:ro\"]",
+		  "\"mounts\":[{\"bind\":\"/l/x\",\"target\":\"/x\"}]",
+		  " host_paths=/a/,/l:ro,/l/x" },
+		{ "\"host_paths\":[\"/a/\",\"/l:ro\"]",
+		  "\"mounts\":[{\"bind\":\"/\",\"target\":\"/x\",\"readonly\":true}]",
+		  " host_paths=/a/,/l:ro,/:ro" },
+		{ "", "\"mounts\":[{\"bind\":\"/$a b\",\"target\":\"/x\"}]",
+		  " host_paths='/$a b'" },
+		{ "", "\"publish\":[{\"port\":\"a\",\"host_port\":4222}]",
+		  " ports=1024-65535,4222" },
+		{ "\"ports\":[\"none\"]",
+		  "\"publish\":[{\"port\":\"a\",\"host_port\":53,\"address\":\"::1\"}]",
+		  " ports='[::1]:53'" },
+		{ "\"memory\":\"1G\",\"cpus\":1",
+		  "\"resources\":{\"memory_limit\":\"1G\",\"cpu_limit\":1}", "" },
+		{ "\"memory\":\"1G\"", "\"resources\":{\"memory\":\"1G\",\"memory_limit\":\"2G\"}",
+		  " memory=2G" },
+		{ "\"cpus\":1", "\"resources\":{\"cpu_limit\":1.5}", " cpus=1.5" },
+		{ "\"cpus\":1", "", " cpus=" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(changes); i++) {
+		_cleanup_(policy_freep) struct policy *from = policy_of(changes[i].policy, NULL);
+		_cleanup_(policy_freep) struct policy *to = codec_copy(&policy_schema, from);
+		_cleanup_(service_freep) struct service *service = service_of(changes[i].service);
+		_cleanup_free_ char *arguments = NULL;
+		struct policy_use use = { .instances = 0 };
+
+		policy_use_add(&use, service);
+		policy_extend(to, service);
+		policy_extend_quota(to, &use);
+		arguments = policy_arguments(from, to);
+		is(arguments, changes[i].arguments, changes[i].service);
+		ok(permits(from, service, &use) == !*arguments && permits(to, service, &use),
+		   "  the change is necessary and sufficient");
+	}
+}
+
+static void test_many_ports(void)
+{
+	_cleanup_(policy_freep) struct policy *policy = policy_of("", NULL);
+	_cleanup_(service_freep) struct service *service = service_of(PUBLISH("1", ""));
+	_cleanup_free_ char *ports = NULL;
+
+	for (service->publish->host_port = 400; service->publish->host_port < 500;
+	     service->publish->host_port++)
+		policy_extend(policy, service);
+	ports = policy_ports(policy);
+	is(ports, "422, 423, 424, 400-65535", "more ports than a policy can list become a range");
+}
+
 int main(void)
 {
 	test_check();
 	test_quotas();
 	test_ranges();
+	test_extend();
+	test_many_ports();
 	return tap_done();
 }

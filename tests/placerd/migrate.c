@@ -33,6 +33,11 @@ static void uncommit(struct world *world)
 	head_free(steal(world->head));
 }
 
+static void allow_host_path(struct world *world)
+{
+	world->policy = from_text(&policy_schema, "{'namespace':'shop','host_paths':['/srv']}");
+}
+
 static const struct row rows[] = {
 	{ ROW("a service moves with its volume", "m1; m2", DB_WEB("", ""), RUNS, TO_M2("db"),
 	      DB_MOVES "needs m1 m2") },
@@ -77,7 +82,8 @@ static const struct row rows[] = {
 	{ ROW("a host path", "m1; m2", WEB(TWO ",'mounts':[{'bind':'/srv','target':'/srv'}]"), BOTH,
 	      TO_M2("web"),
 	      "replace web.0 m2 from m1\nreplace web.1 m2 from m1\nwarning: service web mounts the "
-	      "host path /srv, which is not copied to machine m2\nneeds m1 m2") },
+	      "host path /srv, which is not copied to machine m2\nneeds m1 m2"),
+	  .edit = allow_host_path },
 	{ ROW("to where it runs", "m1; m2 life=draining", DB_WEB("", ""),
 	      "db.0@m2=ready web.0@m1=ready", TO_M2("db"), "volume data m2\nno changes\n") },
 
