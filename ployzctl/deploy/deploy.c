@@ -28,8 +28,8 @@ int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
 					    plan->ns, task->relocation->service, reasons);
 	if (task->lineage || streq(verb, "promote"))
 		verb = "deploy";
-	return session_refuse_lines(FAILURE_REFUSED, NULL, "cannot %s namespace %s: %s", verb,
-				    plan->ns, reasons);
+	return session_refuse_lines(plan_failure_code(plan), NULL, "cannot %s namespace %s: %s",
+				    verb, plan->ns, reasons);
 }
 
 /* A plan that removes everything requires --yes or interactive confirmation. */

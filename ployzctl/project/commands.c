@@ -100,7 +100,7 @@ int verb_plan(struct ployzctl *ctl, int argc, char **argv)
 		tree_plan(plan, project.compose.manifest, &text);
 		fputs(text.text, stdout);
 	}
-	return plan->n_refusals ? EXIT_FAILED : plan->changes ? EXIT_NO : EXIT_DONE;
+	return plan->n_refusals ? failure_exit(plan_failure_code(plan)) : plan->changes ? EXIT_NO : EXIT_DONE;
 }
 
 /* --- deploy */
