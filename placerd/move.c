@@ -308,13 +308,6 @@ void move_slot(struct placing *placing, const struct slot *slot, struct host *ho
 	const struct service *service = placing->service;
 
 	give_up(placing->planning, service->name, slot);
-	for (size_t i = 0; i < service->n_mounts; i++)
-		if (service->mounts[i].bind)
-			strv_push_unique(&placing->planning->plan->warnings,
-					 xasprintf("service %s mounts the host path %s, which is "
-						   "not copied to machine %s",
-						   service->name, service->mounts[i].bind,
-						   host->view->member->id));
 	slots_start(placing, slot->slot, slot, host, why);
 }
 

@@ -182,6 +182,18 @@ static const char *removable(const struct planning *planning, const struct slot 
 		       : NULL;
 }
 
+static void warn_of_host_paths(const struct placing *placing, const char *to)
+{
+	const struct service *service = placing->service;
+
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (service->mounts[i].bind)
+			strv_push_unique(&placing->planning->plan->warnings,
+					 xasprintf("service %s mounts the host path %s, which is "
+						   "not copied to machine %s",
+						   service->name, service->mounts[i].bind, to));
+}
+
 void slots_start(struct placing *placing, int64_t number, const struct slot *slot,
 		 struct host *host, const char *why)
 {
@@ -190,6 +202,8 @@ void slots_start(struct placing *placing, int64_t number, const struct slot *slo
 
 	row = plan_add(placing->planning, placing->service->name, number,
 		       old ? SLOT_REPLACE : SLOT_START, host->view->member->id);
+	if (slot && !streq(slot->machine, row->machine))
+		warn_of_host_paths(placing, row->machine);
 	row->old = xstrdup(old);
 	row->from =
 		slot && old && !streq(slot->machine, row->machine) ? xstrdup(slot->machine) : NULL;
