@@ -435,13 +435,16 @@ static void set_network(const struct service *service, const char *ns,
 {
 	_cleanup_free_ char *search = xasprintf("%s.ployz.internal", ns);
 
+	/* A system service on the host's network must not depend on dnsd. */
+	if (!service->host_network || !privileges_unlimited(ns)) {
+		json_object_set_new(host, "Dns", json_pack("[s]", context->bridge_address));
+		json_object_set_new(host, "DnsSearch", json_pack("[s]", search));
+	}
 	if (service->host_network) {
 		json_object_set_new(host, "NetworkMode", json_string("host"));
 		return;
 	}
 	json_object_set_new(host, "NetworkMode", json_string(context->network));
-	json_object_set_new(host, "Dns", json_pack("[s]", context->bridge_address));
-	json_object_set_new(host, "DnsSearch", json_pack("[s]", search));
 	json_object_set_new(body, "NetworkingConfig",
 			    json_pack("{s:{s:o}}", "EndpointsConfig", context->network,
 				      endpoint(context, body)));

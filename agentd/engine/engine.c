@@ -85,6 +85,19 @@ char *engine_disk_message(const struct engine *engine, char *message)
 			 engine->root ? engine->root : engine->socket, text);
 }
 
+/* Adds the next step to Docker's or Podman's message about a missing host path. */
+static char *bind_message(const struct engine *engine, char *message)
+{
+	_cleanup_free_ char *text = message;
+
+	if (!strstr(text, "bind source path does not exist") &&
+	    !(strstr(text, "statfs /") && strstr(text, "no such file")))
+		return steal(text);
+	return xasprintf("%s; create that path on machine %s, or use `placement` to choose a "
+			 "machine that has it",
+			 text, engine->agentd->config->daemon.machine);
+}
+
 /* Returns the engine's error message, or else the HTTP status, as one line of limited length. */
 static char *message_of(const struct engine *engine, const struct http_answer *answer,
 			const json_t *json)
@@ -101,7 +114,7 @@ static char *message_of(const struct engine *engine, const struct http_answer *a
 	for (char *p = message; *p; p++)
 		if (*p == '\n' || *p == '\r')
 			*p = ' ';
-	return engine_disk_message(engine, message);
+	return engine_disk_message(engine, bind_message(engine, message));
 }
 
 static void on_answer(const struct http_answer *http, void *userdata)
