@@ -74,8 +74,7 @@ static const struct hint keys[] = {
 	{ SERVICE "network_mode", "remove it, or write `host_network: true`" },
 	{ SERVICE "pull_policy", "`pull_policy` is called `pull` here" },
 	{ SERVICE "stop_grace_period", "`stop_grace_period` is called `stop_grace` here" },
-	{ SERVICE "container_name",
-	  "remove it: other containers reach this one by its service name" },
+	{ SERVICE "container_name", "remove it, or write `aliases: [my_db]`" },
 	{ SERVICE "(dns|dns_.*)",
 	  "remove it: containers use their machine's resolver; see dnsd(8)" },
 	{ SERVICE "(stdin_open|security_opt|pid|ipc)",
@@ -161,9 +160,6 @@ static json_t *reshaped(const json_t *value, const char *path)
 	if (text && matches(SERVICE "entrypoint", path))
 		return strchr(text, ' ') ? json_pack("[sss]", "/bin/sh", "-c", text)
 					 : json_pack("[s]", text);
-	if (text &&
-	    matches(SERVICE "(cap_.*|depends_on|(place|placement)/(machines|regions|zones))", path))
-		return json_pack("[s]", text);
 	return NULL;
 }
 

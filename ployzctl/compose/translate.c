@@ -92,6 +92,22 @@ static void take_service(struct compose *c, const struct node *from, struct node
 	ports_translate(&s);
 }
 
+/* With a command of its own, the image may serve as a client. */
+static bool is_database(const struct compose_service *s)
+{
+	static char *const databases[] = { "postgres", "postgresql", "postgis", "mysql",
+					   "mariadb",  "mongo",	     "mongodb", "couchdb",
+					   "influxdb", "rabbitmq",   NULL };
+	const char *image = basename(compose_text(s->from, "image") ?: "");
+	_cleanup_free_ char *name = xstrndup(image, strcspn(image, ":@"));
+	const char *program = node_text(node_item(node_get(s->to, "command"), 0)) ?: "-";
+
+	return strv_contains(databases, name) && !compose_is(s->to, "once") &&
+	       !compose_at(s->to, "entrypoint") &&
+	       (*program == '-' || streq(program, "postgres") ||
+		(str_starts(program, name) && streq(program + strlen(name), "d")));
+}
+
 /* --- x-ployz */
 
 /* Maps are merged, mounts are added, null removes a key, and any other value replaces it. */
@@ -151,7 +167,7 @@ static void apply_own(const struct compose_service *s)
 	overlay(s->to, own);
 	restart = compose_text(s->to, "restart") ?: "no";
 	if ((streq(restart, "no") || streq(restart, "on-failure")) && !node_get(s->to, "once") &&
-	    !node_get(s->to, "may_finish") && !compose_at(s->to, "ports"))
+	    !node_get(s->to, "may_finish") && !compose_at(s->to, "ports") && !is_database(s))
 		compose_put(s->to, "may_finish", s->from, "true");
 }
 
@@ -159,14 +175,7 @@ static void apply_own(const struct compose_service *s)
 
 static void warn_of_lost_data(const struct compose_service *s)
 {
-	static char *const databases[] = { "postgres", "postgresql", "postgis", "mysql",
-					   "mariadb",  "mongo",	     "mongodb", "couchdb",
-					   "influxdb", "rabbitmq",   NULL };
-	const char *image = basename(compose_text(s->from, "image") ?: "");
-	_cleanup_free_ char *name = xstrndup(image, strcspn(image, ":@"));
-
-	if (strv_contains(databases, name) && !compose_at(s->to, "mounts") &&
-	    !compose_is(s->to, "once") && !compose_at(s->to, "entrypoint"))
+	if (is_database(s) && !compose_at(s->to, "mounts"))
 		compose_warn(
 			s->compose, s->from,
 			"service %s has no volume, so its data ends with each container, although "

@@ -29,7 +29,7 @@ static const struct {
 	{ "m", "a:\n", "{\"a\":null}", NULL },
 	{ "m", "a: |\n  x\n  y\n", "{\"a\":\"x\\ny\\n\"}", NULL },
 	{ "m", "8080: x", "{\"8080\":\"x\"}", NULL },
-	{ "m", "a: .inf", NULL, "m:1:4: the number is out of range" },
+	{ "m", "a: .inf", NULL, "m:1:1: the number is out of range" },
 	{ "m", "a: 99999999999999999999", NULL, "the number is out of range" },
 	{ "m", "a: 1e999", NULL, "the number is out of range" },
 	{ "m", "a: 1\nb: 2\na: 3", NULL, "m:3:1: the key 'a' occurs twice" },

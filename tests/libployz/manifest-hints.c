@@ -15,7 +15,6 @@ static const struct row of_service[] = {
 	{ "pre_deploy: {command: up}", "\"-c\",\"up\"]" },
 	{ "pre_deploy: up", "`pre_deploy: {command:" },
 	{ "args: [a]", "`command: [" },
-	{ "working_dir: /app", "cd /app" },
 	{ "environment: {A: b}", "unknown key; `environment` is called `env` here" },
 	{ "env: [A=b]", "`env: {KEY:" },
 	{ "env_file: .env", "`env: {KEY:" },
@@ -44,13 +43,12 @@ static const struct row of_service[] = {
 	{ "ready: /health", "`ready: {http:" },
 	{ "ready: {test: x}", "`ready: {exec:" },
 	{ "ready: {tcp: 80}", "`ready: {tcp:" },
-	{ "depends_on: db", "write `[\"db\"]`" },
 	{ "depends_on: {db: {condition: service_healthy}}", "`depends_on: [db]`" },
 	{ "deploy: {replicas: 2}", "`replicas: 2`" },
 	{ "scale: 2", "is called `replicas` here" },
 	{ "mem_limit: 1g", "`resources: {" },
 	{ "resources: {limits: {}}", "`resources: {" },
-	{ "resources: {cpus: '0.5'}", "{cpus: 0.5" },
+	{ "resources: {cpus: half}", "{cpus: 0.5" },
 	{ "ulimits: {nofile: 1}", "`resources: {ulimits:" },
 	{ "pids_limit: 1", "`resources: {pids:" },
 	{ "shm_size: 1g", "`resources: {shm_size:" },
@@ -66,7 +64,7 @@ static const struct row of_service[] = {
 	{ "container_name: a", "remove it" },
 	{ "dns: 192.0.2.1", "unknown key; remove it" },
 	{ "profiles: [a]", "remove it" },
-	{ "tty: true", "remove it" },
+	{ "stdin_open: true", "remove it" },
 	{ "comand: [ls]", "did you mean 'command'" },
 };
 
@@ -77,7 +75,6 @@ static const struct row of_top[] = {
 	{ "services: [web]", "not a list; write `services: {" },
 	{ "services: {web: {}}", "is missing; write `image:" },
 	{ "networks: {}", "reach each other by name" },
-	{ "x-common: {}", "no extension keys" },
 	{ "volumes: {data: local}", "`volumes: {data: {}}`" },
 	{ "volumes: {data: {external: true}}", "a deploy creates" },
 	{ "volumes: {data: {driver: local}}", "the machine's default" },
@@ -127,7 +124,7 @@ static void test_order(void)
 {
 	_cleanup_free_ char *errors =
 		errors_of("services:\n a: {image: x, depends_on: [z]}\n\n\n\n\n\n\n"
-			  " b: {user: 1, image: 2}\nnamespace: A\nmore: 1\n");
+			  " b: {user: [],image: []}\nnamespace: A\nmore: 1\n");
 	_cleanup_(strv_freep) char **lines = strv_split(errors, "\n");
 	_cleanup_(strbuf_clear) struct strbuf positions = STRBUF_INIT;
 

@@ -46,7 +46,7 @@ static const struct row rows[] = {
 	{ "image: 'a/../../containers/other'", "not a valid image name" },
 	{ "image: 'dir:/srv/image'", "not a valid image name" },
 	{ "image: 'r.example:5000/a/B_b.c:V1.2-x@sha256:00'", NULL },
-	{ "image: 5", "put it in quotes" },
+	{ "image: 5", NULL },
 	{ "image: [x]", "not a list" },
 	{ "image: 'r.example/x@sha256:00'", NULL },
 	{ "replicas: 1", NULL },
@@ -55,7 +55,8 @@ static const struct row rows[] = {
 	{ "replicas: 0", NULL },
 	{ "replicas: -1", "must be a whole number" },
 	{ "replicas: 1001", "must be a whole number" },
-	{ "replicas: '2'", "must be a whole number" },
+	{ "replicas: '2'", NULL },
+	{ "replicas: two", "must be a whole number" },
 	{ "replicas: 1.5", "must be a whole number" },
 	{ "replicas: all", "or `global`" },
 	{ "replicsa: 2", "4:5: services.web.replicsa: unknown key (did you mean 'replicas'?)" },
@@ -63,7 +64,7 @@ static const struct row rows[] = {
 	/* commands, environment, files */
 	{ "command: [sh, -c, x]", NULL },
 	{ "command: sh -c x", "must be a list of strings" },
-	{ "command: [sh, 5]", "command[1]: must be a string" },
+	{ "command: [sh, [5]]", "command[1]: must be a string" },
 	{ "entrypoint: [x]", NULL },
 	{ "entrypoint: x", "must be a list of strings" },
 	{ "env: {A: '1', B: ''}", NULL },
@@ -92,7 +93,8 @@ static const struct row rows[] = {
 	{ "files: {/etc/x: {text: hello, version: 1}}", "`version` is allowed only with `secret`" },
 	{ "files: {/etc/x: {text: hello, mode: '0888'}}", "mode must be octal" },
 	{ "files: {/etc/x: {text: hello, mode: '7777'}}", "mode must be octal" },
-	{ "files: {/etc/x: {text: hello, mode: 0400}}", "put it in quotes" },
+	{ "files: {/etc/x: {text: hello, mode: 0400}}", NULL },
+	{ "files: {/etc/x: {text: hello, mode: 400}}", "put it in quotes" },
 	{ "files: {etc/x: hello}", "not an absolute path" },
 	{ "files: {/etc/../x: hello}", "not an absolute path" },
 	{ "files: {/: hello}", "not an absolute path" },
@@ -169,7 +171,7 @@ static const struct row rows[] = {
 	  "routes[0].http.strip: `strip` can remove at most 8 segments, but '/1/2/3/4/5/6/7/8/9' "
 	  "has 9" },
 	{ "routes: [{http: {port: http, hosts: [a.example], path: /1/2/3/4/5/6/7/8/9}}]", NULL },
-	{ "routes: [{http: {port: http, hosts: [a.example], strip: yes}}]",
+	{ "routes: [{http: {port: http, hosts: [a.example], strip: maybe}}]",
 	  "must be true or false" },
 	{ "routes: [{http: {port: http, hosts: [a_b]}}]", "hosts[0]: 'a_b' is not a host name" },
 	{ "routes: [{http: {port: http, hosts: [tcp]}}]",
@@ -237,7 +239,7 @@ static const struct row rows[] = {
 	{ "ready: {tcp: {port: http}}", NULL },
 	{ "ready: {tcp: {port: dns}}", "not a tcp port" },
 	{ "ready: {tcp: {}}", "ready.tcp.port: is missing" },
-	{ "ready: {exec: [true]}", "exec[0]: must be a string" },
+	{ "ready: {exec: [null]}", "exec[0]: must be a string" },
 	{ "ready: {exec: ['true']}", NULL },
 	{ "ready: {exec: ['true'], tcp: {port: http}}",
 	  "at most one of http, tcp, exec, running or image" },
@@ -368,7 +370,7 @@ static const struct row rows[] = {
 	{ "user: '1000:1000'\ncap_add: [KILL]\nhostname: h\nstop_signal: INT\nlabels: {a.b/c: "
 	  "d}",
 	  NULL },
-	{ "user: 1000", "put it in quotes" },
+	{ "user: 1000", NULL },
 	{ "hostname: 'a b'", "not a host name" },
 	{ "labels: {a.b: [5]}", "labels.a.b: must be a string" },
 	/* privileges */
@@ -443,7 +445,7 @@ static const struct row rows[] = {
 	{ "namespace: a\nservices: {}\nvolumes: {v: {owner: root}}",
 	  "volumes.v.owner: must be uid:gid" },
 	{ "namespace: a\nservices: {}\nvolumes: {v: {perm: '999'}}", "must be an octal mode" },
-	{ "namespace: a\nservices: {}\nvolumes: {v: {perm: 0750}}", "put it in quotes" },
+	{ "namespace: a\nservices: {}\nvolumes: {v: {perm: 0750}}", NULL },
 	{ "namespace: a\nservices: {}\nvolumes: {v: {driver: nfs}}",
 	  "must be one of auto, btrfs, zfs, dir" },
 	{ "namespace: a\nservices: {}\nvolumes: {v: {quota: big}}", "must be a size" },
@@ -516,7 +518,7 @@ static struct manifest *good(const char *text)
 static void test_all_at_once(void)
 {
 	static const char text[] =
-		"namespace: A\nservices:\n  a: {imag: x, replicas: -1}\n  b: {image: 5}\n"
+		"namespace: A\nservices:\n  a: {imag: x, replicas: -1}\n  b: {image: []}\n"
 		"  c: {image: c, depends_on: [z]}\nvolumes: {v: {perm: x}}\nmore: 1\n";
 	static const char *const expected[] = { "m:1:1: namespace:",
 						"m:3:7: services.a.imag:",

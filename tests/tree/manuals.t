@@ -205,6 +205,9 @@ lib/none.c does not exist' 'each kind of mistake in a guide is found'
 same "$(grep '^|' README.md | grep -oE '\((docs|man)/[^)#]*' | tr -d '(')" "$(ls docs/*.md man/*.[1-9])" \
 	'the tables of README.md list every guide and page'
 same "$(items ployz.8 DESCRIPTION | awk -F "$tab" '$1 == "Guides" {print "docs/" $3}')" "$(ls docs/*.md)" 'ployz(8) lists every guide'
+is "$(grep -oE '(READ|INNER|COPY|IDLE|LOST|REFUSE)\("[^"]*' ployzctl/compose/keys.c | cut -d '"' -f 2 | while read -r key; do
+	grep -q "^|.*\`$key\`" docs/compose.md || echo "$key"
+done)" '' 'docs/compose.md has every key'
 ok 'make install' make -s -o all -o "$BUILD/bin/ployzctl" install BUILD="$BUILD" DESTDIR="$work/root" PREFIX=/usr
 is "$(grep -oh '/usr/share/doc/ployz/[a-z/.-]*[a-z]' man/*.[1-9] docs/*.md | sort -u | while read -r path; do
 	[ -e "$work/root$path" ] || echo "$path"
