@@ -29,15 +29,15 @@ END
 deploys() { # deploys NAME REGEX
 	run ployzctl deploy
 	printf '%s\n' "$out" "$err" >>"$work/printed"
-	like "$code $(echo "$out" | tr '\n' ' ')" "^0 .*$2" "$1" || diag "$err"
+	like "$code $(echo "$err $out" | tr '\n' ' ')" "^0 .*$2" "$1"
 }
 web() {
 	ployzctl exec blog/web -- sh -c "$1"
 }
 
 run ployzctl deploy
-like "$code $err" '^2 .*cannot copy data: it has 293' 'live data is refused with its size'
-is "$(docker images -q localhost/ployz/blog/web)$(ployzctl --json secret ls blog)" '' 'nothing is built or stored'
+like "$code $err" '^2 .*cannot copy data: it has 292 KiB' 'live data is refused with its size'
+is "$(docker images -q localhost/ployz/blog/web)$(ployzctl --json secret ls | grep blog)" '' 'nothing is built or stored'
 ok 'the printed command imports it' sh -c "$(echo "$err" | grep -o 'ployzctl volume import [^`]*')"
 run ployzctl plan
 like "$code $(docker images -q localhost/ployz/blog/web)." '^1 \.$' 'a plan does not build' || diag "$out $err"

@@ -68,7 +68,7 @@ changes_nothing() {
 
 readme_session() {
 	must env DOCKER_HOST="unix://$lab/m1/run/docker.sock" examples/image
-	must ctl deploy -f examples/hello.yaml
+	must ctl deploy -f examples/compose.yaml
 	must ctl ps hello
 	[ "$(grep -c ' ready ' "$work/output")" = 4 ] || wrong "not all are ready: $(cat "$work/output")"
 	for member in $members $members; do
@@ -77,7 +77,7 @@ readme_session() {
 	done
 	healthy
 	case_result "$1: the README's session"
-	changes_nothing examples/hello.yaml
+	changes_nothing examples/compose.yaml
 	must ctl ns rm hello --yes
 	case_result "$1: an unchanged manifest changes nothing"
 }
