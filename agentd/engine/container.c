@@ -274,13 +274,14 @@ static void add_files(const struct service *service, const struct container_cont
 
 	for (size_t i = 0; i < targets.count; i++) {
 		const struct target *target = &targets.items[i];
-		_cleanup_free_ char *path = NULL;
+		_cleanup_free_ char *path = NULL,
+				    *linked = xasprintf(TARGETS_SECRET, target->index);
 
 		if (!target->file || (target->root && !target->file->secret))
 			continue;
 		path = xasprintf("%s/%zu", target->file->secret ? context->secrets : context->files,
 				 target->index);
-		add_file(mounts, path, target->text);
+		add_file(mounts, path, target->root ? linked : target->text);
 	}
 }
 

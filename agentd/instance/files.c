@@ -71,8 +71,8 @@ static int make_writable(const char *path)
 	return chmod(path, SETTING_DIRECTORY_MODE) < 0 ? -errno : 0;
 }
 
-/* The engine cannot create a mount point in a read-only directory, so a secret or a mount in one
- * gets an empty file or directory. */
+/* The engine cannot create a mount point in a read-only directory, so a mount in one gets an empty
+ * file or directory. */
 static int write_target(const char *directory, const struct service *service,
 			const struct target *target)
 {
@@ -92,6 +92,10 @@ static int write_target(const char *directory, const struct service *service,
 	}
 	if (is_directory(service, target))
 		return make_writable(path);
+	if (file->secret) {
+		content = xasprintf(TARGETS_SECRET, target->index);
+		return symlink(content, path) < 0 && errno != EEXIST ? -errno : 0;
+	}
 	content = setting_content(file, &size);
 	return content ? file_write_atomic(path, content, size, (unsigned)setting_mode(file))
 		       : -EINVAL;

@@ -4,6 +4,10 @@
 
 #include "lib/model/manifest.h"
 
+/* A secret in a directory of `files` is a symbolic link to this path, with its index. Recent Docker
+ * refuses all archive requests for a container with a file mounted inside a read-only mount. */
+#define TARGETS_SECRET "/.ployz-secrets/%zu"
+
 struct target {
 	const char *text;	     /* the path as written */
 	char *path;		     /* normalized, with a trailing slash */

@@ -54,7 +54,7 @@ for each in docker podman; do
 	service=system/$engine
 	deploy AP8A "$serve"
 	exits 0 'the command, pre_deploy and the probe are expanded'
-	like "$out$err" 'pre /new' 'pre_deploy has the options'
+	like "$out$err" 'pre /new' 'pre_deploy has the options' || bail 'the other checks need the service'
 	run ployzctl exec "$service" -- sh -c "$describe"
 	is "$(echo "$out" | xargs)" "$files /www/var/data AAAA 2001:db8::1 six 1" 'so has the instance' || diag "$err"
 	run ployzctl run "$service" -- sh -c "$describe; echo \$0" '$(WORD)'
