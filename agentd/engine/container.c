@@ -6,6 +6,7 @@
 #include "lib/model/privileges.h"
 #include "lib/model/targets.h"
 
+#define SECOND_TARGETS "/.ployz-volumes"
 #define LOG_FILES 2 /* number of log files per container */
 /* Makes the OOM killer kill containers before the machine's own processes. */
 #define OOM_SCORE 500
@@ -285,6 +286,39 @@ static void add_files(const struct service *service, const struct container_cont
 	}
 }
 
+char *container_second_target(const struct service *service, size_t index)
+{
+	_cleanup_(targets_free) struct target_list targets = targets_of(service);
+	const struct mount *mount = &service->mounts[index];
+	bool enclosed = service->read_only;
+
+	for (size_t i = 0; i < targets.count; i++)
+		enclosed |= targets.items[i].text == mount->target && targets.items[i].root;
+	return enclosed && mount->volume && !mount->readonly
+		       ? xasprintf(SECOND_TARGETS "/%zu", index)
+		       : NULL;
+}
+
+/* Docker 29.7 changes the owner of a volume only through a writable parent directory. A volume that
+ * has none is also mounted in a minimal tmpfs. */
+static void add_second_target(const struct service *service, size_t index, const char *name,
+			      json_t *mounts)
+{
+	_cleanup_free_ char *target = container_second_target(service, index);
+	const json_t *first = json_object_get(json_array_get(mounts, 0), "Target");
+
+	if (!target)
+		return;
+	if (!streq(json_string_value(first), SECOND_TARGETS))
+		json_array_insert_new(mounts, 0,
+				      json_pack("{s:s, s:s, s:{s:i, s:i}}", "Type", "tmpfs",
+						"Target", SECOND_TARGETS, "TmpfsOptions",
+						"SizeBytes", 4096, "Mode", 0500));
+	json_array_append_new(mounts,
+			      json_pack("{s:s, s:s, s:s, s:{s:b}}", "Type", "volume", "Source",
+					name, "Target", target, "VolumeOptions", "NoCopy", 1));
+}
+
 /* Replaces Docker's embedded resolver, which resolves the `hostname` of every container on the
  * network before it asks dnsd. Any namespace could otherwise hijack names such as `db` or
  * `api.example.com`. */
@@ -343,6 +377,8 @@ static int set_mounts(const struct service *service, const char *ns,
 		if (mount->volume && !may_copy(volumes, mount))
 			json_object_set_new(json_array_get(mounts, json_array_size(mounts) - 1),
 					    "VolumeOptions", json_pack("{s:b}", "NoCopy", 1));
+		if (!context->podman)
+			add_second_target(service, i, name, mounts);
 	}
 	add_files(service, context, mounts);
 	add_resolver(service, context->resolver, mounts);

@@ -156,6 +156,8 @@ static inline uint64_t service_memory_limit(const struct service *service)
 {
 	return service ? MAX2(service->resources.memory, service->resources.memory_limit) : 0;
 }
+/* Returns the second path at which Docker mounts mounts[index], or NULL. The caller frees it. */
+char *container_second_target(const struct service *service, size_t index);
 /* Returns a new JSON array. */
 json_t *container_strings(char *const *v);
 /* Whether container_config() needs the description of the image for this service. */

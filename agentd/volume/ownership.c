@@ -97,14 +97,9 @@ static void next_mount(struct ownership *o)
 static void fail_archive(struct ownership *o, const struct engine_answer *answer)
 {
 	bool invalid = answer->status / 100 == 2 || answer->error == -ECANCELED;
-	/* The second attempt writes to the parent of the target. */
-	bool read_only = !invalid && o->writes > 1 && strstr(answer->message, "read-only");
-	_cleanup_free_ char *why = xasprintf(
-		"volume %s: %.400s%s", o->service->mounts[o->next].volume,
-		invalid ? "the engine's answer is invalid" : answer->message,
-		read_only ? "; deploy once with `owner` for the volume, without `read_only`, and "
-			    "with a target outside the directories of `files`"
-			  : "");
+	_cleanup_free_ char *why =
+		xasprintf("volume %s: %.400s", o->service->mounts[o->next].volume,
+			  invalid ? "the engine's answer is invalid" : answer->message);
 
 	fail(o, answer, why);
 }
@@ -127,7 +122,9 @@ static void on_written(const struct engine_answer *answer, void *userdata)
 /* Returns the current mount's target without slashes at its end. The caller frees it. */
 static char *target_of(const struct ownership *o)
 {
-	const char *target = o->service->mounts[o->next].target;
+	_cleanup_free_ char *second =
+		o->engine->podman ? NULL : container_second_target(o->service, o->next);
+	const char *target = second ?: o->service->mounts[o->next].target;
 	size_t length = strlen(target);
 
 	while (length > 1 && target[length - 1] == '/')
