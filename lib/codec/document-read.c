@@ -260,7 +260,10 @@ int document_read(struct document *document, const char *name, const char *bytes
 {
 	_cleanup_(failure_clear) struct failure as_json = FAILURE_INIT;
 	_cleanup_free_ char *text = NULL;
-	struct reader reader = { .at = { document, document_keep(document, xstrdup(name)), 1, 1 },
+	struct reader reader = { .at = { .document = document,
+					 .file = document_keep(document, xstrdup(name)),
+					 .line = 1,
+					 .column = 1 },
 				 .failure = failure };
 	const bool named = streq(strrchr(name, '.'), ".json");
 	int r = text_decode(name, bytes, size, &text, failure);
