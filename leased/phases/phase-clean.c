@@ -74,6 +74,7 @@ enum phase_result phase_clean_start(struct rollout *r)
 		report_draining(r, &targets[i]);
 		removal_add(r->removal, targets[i].machine, targets[i].instance,
 			    targets[i].grace_usec, targets[i].drain_usec);
+		removal_order(r->removal, targets[i].service);
 	}
 	return phase_clean_poll(r);
 }

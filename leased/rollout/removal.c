@@ -6,6 +6,7 @@ struct removed {
 	char *machine, *instance;
 	uint64_t grace_usec; /* stop grace period; UINT64_MAX: use the service's stop_grace */
 	uint64_t drain_usec; /* time allowed for its connections to drain; 0: do not wait */
+	const struct service *service; /* in the new manifest, or NULL */
 	struct rpc rpc;
 	bool drained, gone, repoll;
 	struct failure last; /* why the last attempt failed */
@@ -16,6 +17,7 @@ struct removal {
 	size_t n_items;
 	struct draining *draining;
 	bool begun;
+	uint64_t ordered_usec; /* after this time, no instance waits for another */
 	uint64_t until_usec;
 };
 
@@ -39,6 +41,26 @@ void removal_add(struct removal *removal, const char *machine, const char *insta
 	item->drained = drain_usec == 0;
 }
 
+void removal_order(struct removal *removal, const char *service)
+{
+	const struct manifest *manifest = removal->rollout->manifest;
+
+	if (manifest && service)
+		removal->items[removal->n_items - 1].service = manifest_service(manifest, service);
+}
+
+/* Collects the services whose addresses a remaining instance uses. */
+static void find_used(const struct removal *removal, struct map *used)
+{
+	for (size_t i = 0; i < removal->n_items; i++) {
+		const struct service *service =
+			removal->items[i].gone ? NULL : removal->items[i].service;
+
+		for (char **name = service ? service->replace_with : NULL; name && *name; name++)
+			map_put(used, *name, *name);
+	}
+}
+
 void removal_free(struct removal *removal)
 {
 	if (!removal)
@@ -59,6 +81,7 @@ static void begin(struct removal *removal)
 	struct rollout *r = removal->rollout;
 	_cleanup_(strv_freep) char **instances = NULL;
 	const struct watermark wanted = rollout_watermark(r);
+	_cleanup_(map_clear_borrowed) struct map used = MAP_INIT;
 	uint64_t longest = 0, drain = 0;
 
 	removal->begun = true;
@@ -72,7 +95,9 @@ static void begin(struct removal *removal)
 		if (!item->drained)
 			strv_push(&instances, xstrdup(item->instance));
 	}
-	removal->until_usec = r->now_usec + longest + REMOVE_EXTRA_USEC;
+	find_used(removal, &used);
+	removal->ordered_usec = r->now_usec + (used.count ? longest : 0);
+	removal->until_usec = removal->ordered_usec + longest + REMOVE_EXTRA_USEC;
 	if (instances)
 		removal->draining = draining_new(r, instances, &wanted, drain);
 }
@@ -103,7 +128,8 @@ static void take(struct removed *item)
 		    instance_state_names[answer->instance->state]);
 }
 
-static enum phase_result poll_item(struct removal *removal, struct removed *item)
+static enum phase_result poll_item(struct removal *removal, struct removed *item,
+				   const struct map *used)
 {
 	struct rollout *r = removal->rollout;
 
@@ -119,6 +145,8 @@ static enum phase_result poll_item(struct removal *removal, struct removed *item
 		return PHASE_DONE;
 	if (item->last.code == FAILURE_FENCED)
 		return PHASE_LOST;
+	if (item->service && map_get(used, item->service->name))
+		return PHASE_WAIT;
 	if (item->drained && rpc_is_due(&item->rpc, r->now_usec, item->repoll))
 		ask(removal, item);
 	return PHASE_WAIT;
@@ -162,6 +190,7 @@ static void describe(const struct removal *removal, struct failure *ret)
 enum phase_result removal_poll(struct removal *removal, struct failure *ret)
 {
 	struct rollout *r = removal->rollout;
+	_cleanup_(map_clear_borrowed) struct map used = MAP_INIT;
 	bool all = true;
 
 	if (!removal->begun)
@@ -171,8 +200,10 @@ enum phase_result removal_poll(struct removal *removal, struct failure *ret)
 		for (size_t i = 0; i < removal->n_items; i++)
 			removal->items[i].drained = true;
 	}
+	if (r->now_usec < removal->ordered_usec)
+		find_used(removal, &used);
 	for (size_t i = 0; i < removal->n_items; i++) {
-		enum phase_result result = poll_item(removal, &removal->items[i]);
+		enum phase_result result = poll_item(removal, &removal->items[i], &used);
 
 		if (result == PHASE_LOST) {
 			failure_copy(ret, &removal->items[i].last);

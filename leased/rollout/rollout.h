@@ -276,6 +276,9 @@ enum phase_result removal_poll(struct removal *removal, struct failure *ret);
 void removal_on_progress(struct removal *removal, const char *instance);
 /* Adds the instances that have not been removed to the record's `left` list. */
 void removal_left(const struct removal *removal, struct deploy *record);
+/* Names the service of the instance that was added last. It is then stopped after the instances
+ * that have that service in `replace_with`, which use its address to their end. */
+void removal_order(struct removal *removal, const char *service);
 void removal_free(struct removal *removal);
 
 /* --- claiming.c: reads all claims, writes the missing ones, and verifies them */

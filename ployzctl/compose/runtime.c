@@ -304,6 +304,11 @@ void runtime_translate(const struct compose_service *s)
 	take_network(s);
 	NODE_EACH (option, node_get(s->from, "security_opt"))
 		take_security(s->compose, option);
+	NODE_EACH (host, node_get(s->from, "extra_hosts"))
+		if (streq(strchr(host->text, ':'), ":host-gateway"))
+			compose_warn(s->compose, host,
+				     "a container reaches a program on its machine only on the "
+				     "ports of agentd's machine-port");
 	NODE_EACH (device, node_get(s->from, "devices"))
 		take_device(s, device);
 }

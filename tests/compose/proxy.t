@@ -5,7 +5,7 @@
 . tests/lib/engine.sh
 . tests/lib/cluster.sh
 
-nginx=$(command -v nginx) || bail 'nginx is not installed; run `make setup-check`'
+nginx=$(command -v nginx) || bail 'nginx is not installed; run make check-compose'
 secure=127.0.0.1:$(free_port)
 cluster_with_images --gateway-https "$secure"
 
@@ -118,6 +118,11 @@ done
 ok 'a restart' ctl restart shop/app
 load_end
 load_was_clean 'no request failed'
+
+since=$(date +%s.%N)
+deploy four
+is "$(engine_api GET "/events?since=$since&until=$(date +%s.%N)" | jq -r 'select(.Action == "kill" or .Action == "destroy") |
+	.Actor.Attributes["ployz.service"]' | grep -v side | uniq | xargs)" 'front app' 'the old nginx is gone before its upstream stops'
 
 deploy three stop-first
 ok 'nginx has the instance of a stop-first deploy' answers any.test / three
