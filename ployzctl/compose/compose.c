@@ -27,7 +27,7 @@ void compose_clear(struct compose *c)
 	map_clear(&c->errors, NULL);
 	map_clear(&c->remarks, NULL);
 	map_clear(&c->sources, NULL);
-	map_clear(&c->env_files, NULL);
+	map_clear(&c->confidential, NULL);
 	document_free(c->document);
 }
 

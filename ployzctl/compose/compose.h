@@ -43,7 +43,7 @@ struct compose {
 	const char *cwd, *directory;
 	struct map errors, remarks; /* their keys are the lines to print */
 	struct map sources;	    /* path → the root of a Compose file as it was read */
-	struct map env_files;	    /* the keys are paths */
+	struct map confidential;    /* the keys are the paths of env files and secrets */
 	size_t read_bytes;
 
 	struct node *project; /* in long forms, with only the active services */
@@ -187,6 +187,7 @@ struct files_survey {
 	size_t count; /* without directories, and files such as .gitkeep */
 	uint64_t bytes;
 	const char *size;    /* such as "3 KiB in 2 files" */
+	bool nested;	     /* it has a subdirectory */
 	bool binary;	     /* a file is not text */
 	const char *problem; /* why the tree cannot be copied, or NULL */
 };

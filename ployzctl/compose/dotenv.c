@@ -137,7 +137,7 @@ void dotenv_read(struct compose *c, const struct node *at, const char *path, boo
 	size_t size = 0;
 	char *bytes = compose_read(c, at, path, &size), *text = NULL;
 
-	map_put(&c->env_files, path, c);
+	map_put(&c->confidential, path, c);
 	d.at.file = compose_relative(c, c->cwd, path);
 	d.at.line = d.at.column = 1;
 	if (bytes && text_decode(d.at.file, bytes, size, &text, &failure) < 0)

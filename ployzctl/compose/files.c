@@ -36,12 +36,15 @@ static bool stays_inside(const char *root, const char *link)
 	return top && end && str_starts(end, top) && end[strlen(top)] == '/';
 }
 
-/* Returns the next entry. A link inside the tree counts as what it leads to. */
+/* Returns the next entry. A link inside the tree counts as what it leads to. The files of
+ * git are left out: their URLs may have tokens. */
 static const FTSENT *next_entry(FTS *tree, const char *root)
 {
 	for (FTSENT *entry = NULL; (entry = fts_read(tree));)
 		if (entry->fts_info == FTS_SL && stays_inside(root, entry->fts_path))
 			fts_set(tree, entry, FTS_FOLLOW);
+		else if (entry->fts_level && streq(entry->fts_name, ".git"))
+			fts_set(tree, entry, FTS_SKIP);
 		else if (entry->fts_info != FTS_DP)
 			return entry;
 	return NULL;
@@ -82,6 +85,8 @@ struct files_survey files_survey(struct compose *c, const char *path)
 	     entries++)
 		if (entry->fts_info != FTS_D)
 			survey_entry(c, entry, &survey);
+		else
+			survey.nested |= entry->fts_level > 0;
 	size = size_human(survey.bytes);
 	survey.size =
 		compose_print(c, "%s%s in %zu file%s", entries < COUNTED_MAX ? "" : "more than ",
@@ -98,11 +103,14 @@ static bool is_confidential(const struct compose *c, const char *path, const cha
 	static const char *const names[] = { ".env*",	     "*.env",  "*.key",	  "*.p12",
 					     "*.pfx",	     "*.jks",  "*passw*", "*secret*",
 					     "*credential*", ".netrc", ".pgpass", ".npmrc" };
+	const struct node *parts =
+		compose_split(c->origin, compose_relative(c, c->directory, path), '/');
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
-		if (fnmatch(names[i], basename(path), FNM_CASEFOLD) == 0)
-			return true;
-	return map_get(&c->env_files, path) ||
+		NODE_EACH (part, parts)
+			if (fnmatch(names[i], part->text, FNM_CASEFOLD) == 0)
+				return true;
+	return map_get(&c->confidential, path) ||
 	       memmem(bytes, size, "PRIVATE KEY", strlen("PRIVATE KEY"));
 }
 

@@ -43,7 +43,7 @@ struct key {
 #define NO_SETTING "a manifest has no such setting; remove it"
 #define OWN_SPACES "each container has its own; remove it"
 #define BY_HAND "build the image yourself, and write `image` without `build`"
-#define NO_GPU "Ployz does not assign devices; name their files under `devices`"
+#define NO_GPU "Ployz does not choose devices; write `devices: [/dev/NAME]` directly in the service"
 #define DEPLOYS "a deploy commits all services at once, or none"
 
 static const struct key build_keys[] = {
@@ -311,6 +311,7 @@ static const struct key volume_keys[] = {
 	READ("x-ployz", OBJECT),
 	END,
 };
+static const struct key own_network_keys[] = { READ("internal", FLAG), END };
 static const struct key network_keys[] = {
 	IDLE("attachable", ONE_NETWORK),
 	READ("driver", TEXT),
@@ -319,6 +320,7 @@ static const struct key network_keys[] = {
 	LOST("enable_ipv6", "containers have only IPv4"),
 	LOST("external", "other projects connect only through routes, or with `reachable_from`"),
 	READ("internal", FLAG),
+	INNER("x-ployz", OBJECT, own_network_keys),
 	LOST("ipam", ADDRESSES),
 	IDLE("labels", ONE_NETWORK),
 	IDLE("name", ONE_NETWORK),

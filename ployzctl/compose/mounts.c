@@ -11,6 +11,7 @@ struct mounting {
 		*paths; /* a path of the project → a mount of it, a writable one if there is any */
 	struct node *kinds;   /* such a path → AS_…, or the name of its volume */
 	struct node *origins; /* a volume → what it was made from */
+	struct node *names;   /* the `name` of a volume → its key */
 };
 #define AS_FILES "/files"
 #define AS_EMPTY "/empty"
@@ -70,23 +71,54 @@ static const char *label_of(const struct compose *c, const char *path)
 	return compose_print(c, "%s-%s", label, relative);
 }
 
+static const char *import_command(const struct compose *c, const char *path)
+{
+	const char *shown = compose_relative(c, c->cwd, path);
+	const char *quote = strpbrk(shown, " ;&|<>()$*?\"") ? "'" : "";
+
+	return compose_print(c, "`ployzctl volume import %s/%s -f %s%s%s`", c->ns,
+			     compose_name(c, label_of(c, path)), quote, shown, quote);
+}
+
+/* In a volume, source code would hide that of every later build. */
+static bool is_source(const struct compose *c, const char *path)
+{
+	NODE_EACH (build, c->builds)
+		if (streq(compose_text(build, "context"), path))
+			return true;
+	return false;
+}
+
+static bool looks_like_database(const char *path)
+{
+	static char *const endings[] = { ".db", ".sqlite", ".sqlite3", NULL };
+
+	return strv_contains(endings, strrchr(basename(path), '.') ?: "") ||
+	       streq(basename(path), "acme.json");
+}
+
 static const char *refuse_content(struct compose *c, const struct node *mount, const char *path,
 				  bool directory, const struct files_survey *survey)
 {
 	const char *shown = compose_relative(c, c->cwd, path);
 	const char *why = survey->problem
-				  ?: compose_print(c, "it has binary content (%s) and is writable",
+				  ?: compose_print(c, "it looks like data (%s) and is writable",
 						   survey->size);
-	const char *other = survey->problem ? "put it into the image" : "add :ro";
-	const char *quote = strpbrk(shown, " ;&|<>()$*?\"") ? "'" : "";
+	const char *other =
+		survey->problem ? "put it into the image, and remove the mount" : "add :ro";
 
-	if (directory)
+	if (is_source(c, path))
 		compose_error(
 			c, mount,
-			"cannot copy %s: %s; if it is data, stop its container and run `ployzctl "
-			"volume import %s/%s -f %s%s%s`; otherwise %s",
-			shown, why, c->ns, compose_name(c, label_of(c, path)), quote, shown, quote,
-			other);
+			"cannot copy %s, the context of a build (%s); let the Dockerfile copy it, "
+			"move "
+			"the mount to compose.override.yaml, and deploy with `-f compose.yaml`",
+			shown, survey->size);
+	else if (directory)
+		compose_error(c, mount,
+			      "cannot copy %s: %s; if it is data, stop its container and run %s; "
+			      "otherwise %s",
+			      shown, why, import_command(c, path), other);
 	else
 		compose_error(c, mount,
 			      "cannot copy %s: %s; if it is data, move it into a directory and "
@@ -94,6 +126,30 @@ static const char *refuse_content(struct compose *c, const struct node *mount, c
 			      "otherwise %s",
 			      shown, why, other);
 	return AS_NOTHING;
+}
+
+static void explain_volume(struct compose *c, const struct node *mount, const char *path,
+			   const struct files_survey *survey)
+{
+	const char *shown = compose_relative(c, c->cwd, path),
+		   *name = compose_name(c, label_of(c, path));
+
+	if (survey->count)
+		compose_warn(
+			c, mount,
+			"%s is volume %s of the cluster, so the %s here are not used; to replace "
+			"the volume's data with them, remove the volume and run %s",
+			shown, name, survey->size, import_command(c, path));
+	else if (survey->nested && c->has_volume && !exists(c, name))
+		compose_error(
+			c, mount,
+			"%s has only empty directories, which a new volume would lack; run %s",
+			shown, import_command(c, path));
+	else
+		compose_note(c, mount,
+			     "%s has no files, and becomes volume %s; files that you put there "
+			     "later do not reach it",
+			     shown, name);
 }
 
 /* A volume that the cluster has wins over what the path holds now. */
@@ -107,7 +163,7 @@ static const char *classify(const struct mounting *m, const char *path, const st
 	const bool directory = absent || (stat(path, &st) == 0 && S_ISDIR(st.st_mode));
 	const bool kept = directory && exists(c, compose_name(c, label));
 	const struct files_survey survey =
-		absent || kept ? (struct files_survey){ 0 } : files_survey(c, path);
+		absent ? (struct files_survey){ 0 } : files_survey(c, path);
 
 	if (absent && !kept &&
 	    ((looks_like_file(path) && looks_like_file(compose_text(mount, "target"))) ||
@@ -117,18 +173,16 @@ static const char *classify(const struct mounting *m, const char *path, const st
 			      shown);
 		return AS_NOTHING;
 	}
-	if (survey.problem || (survey.binary && writable))
+	if (!kept && (survey.problem ||
+		      (writable && (survey.binary || (!directory && looks_like_database(path))))))
 		return refuse_content(c, mount, path, directory, &survey);
-	if (survey.count)
+	if (survey.count && !kept)
 		return AS_FILES;
 	if (!writable && !kept) {
 		compose_warn(c, mount, "%s has no files, so an empty directory is mounted", shown);
 		return AS_EMPTY;
 	}
-	compose_note(c, mount,
-		     kept ? "%s is volume %s of the cluster; the directory here is not read"
-			  : "%s has no files, so it becomes volume %s",
-		     shown, compose_name(c, label));
+	explain_volume(c, mount, path, &survey);
 	return declare(m, mount, label, compose_print(c, "./%s", shown));
 }
 
@@ -138,16 +192,25 @@ static void check_nesting(const struct mounting *m, const struct node *inner)
 	struct compose *c = m->compose;
 	_cleanup_free_ char *path = xstrdup(inner->key);
 
-	for (char *slash = NULL; *inner->text != '/' && (slash = strrchr(path, '/'));) {
+	for (char *slash = NULL; !streq(inner->text, AS_NOTHING) && (slash = strrchr(path, '/'));) {
 		const struct node *outer = NULL;
 
 		*slash = '\0';
 		outer = node_get(m->kinds, path);
-		if (outer && streq(outer->text, AS_FILES))
+		if (!outer || streq(outer->text, AS_NOTHING) ||
+		    (*inner->text == '/' && *outer->text == '/'))
+			continue;
+		if (*inner->text == '/')
+			(streq(inner->text, AS_EMPTY) ? compose_error : compose_warn)(
+				c, inner,
+				"this mount would not show what is written to volume %s; mount %s "
+				"instead",
+				outer->text, compose_relative(c, c->cwd, path));
+		else if (streq(outer->text, AS_FILES))
 			compose_warn(c, outer,
 				     "this mount does not show what is written to volume %s",
 				     inner->text);
-		else if (outer && !streq(outer->text, AS_NOTHING))
+		else
 			compose_error(
 				c, outer,
 				"%s would lack the data of %s, which is a separate volume; mount "
@@ -166,14 +229,15 @@ static void take_files(const struct compose_service *s, const struct node *mount
 	files_add(c, mount, path, compose_text(mount, "target"), s->to);
 	if (compose_is(mount, "read_only"))
 		compose_note(c, mount, "%s is copied into the manifest", shown);
-	else if (stat(path, &st) == 0 && S_ISDIR(st.st_mode))
+	else if (stat(path, &st) == 0 && S_ISDIR(st.st_mode) && !is_source(c, path))
 		compose_warn(c, mount,
 			     "%s is copied into the manifest, and is read-only; add :ro, or if the "
-			     "service "
-			     "writes there, run `ployzctl volume import %s/%s -f %s` first",
-			     shown, c->ns, compose_name(c, label_of(c, path)), shown);
+			     "service writes there, run %s first",
+			     shown, import_command(c, path));
 	else
-		compose_warn(c, mount, "%s is copied into the manifest, and is read-only; add :ro",
+		compose_warn(c, mount,
+			     "%s is copied into the manifest, and is read-only; add :ro, or if the "
+			     "service writes it, use a volume",
 			     shown);
 }
 
@@ -200,16 +264,24 @@ static void take_bind(const struct mounting *m, const struct compose_service *s,
 
 /* --- volumes */
 
-static void check_external(struct compose *c, const struct node *volume, const char *name)
+static void check_external(const struct mounting *m, const struct node *volume, const char *name)
 {
+	struct compose *c = m->compose;
 	const struct node *external = compose_at(volume, "external");
 	const char *given = compose_text(volume, "name") ?: compose_text(external, "name");
+	const struct node *twin = node_get(m->names, given);
 
-	if (!external || node_boolean(external) == 0) {
+	if (twin && !streq(twin->text, volume->key))
+		compose_error(c, volume,
+			      "volumes %s and %s have the same `name`; use only one of them",
+			      twin->text, volume->key);
+	else if (given)
+		node_set(m->names, given, node_string(volume, volume->key));
+	if (!external || node_boolean(external) == 0 || exists(c, name)) {
 		if (given || !streq(name, volume->key))
 			compose_note(c, volume, "volume %s is called %s/%s", given ?: volume->key,
 				     c->ns, name);
-	} else if (!exists(c, name)) {
+	} else {
 		(c->has_volume ? compose_error
 			       : compose_warn)(c, external,
 					       "volume %s is external, so the cluster must have it "
@@ -249,7 +321,7 @@ static void take_volume(const struct mounting *m, const struct compose_service *
 			      source);
 	} else {
 		name = declare(m, volume, source, source);
-		check_external(c, volume, name);
+		check_external(m, volume, name);
 		add_mount(s, mount, "volume", name);
 	}
 }
@@ -267,7 +339,10 @@ static void take_anonymous(const struct mounting *m, const struct compose_servic
 		compose_error(c, mount,
 			      "replicas cannot each have their own volume; use a tmpfs, or a named "
 			      "volume that they share");
-	compose_note(c, mount, "the anonymous volume becomes volume %s", name);
+	compose_note(c, mount,
+		     "the anonymous volume becomes volume %s, which keeps its files when the image "
+		     "changes",
+		     name);
 	add_mount(s, mount, "volume", name);
 }
 
@@ -418,10 +493,12 @@ void mounts_translate(struct compose *c)
 {
 	const struct node *services = node_get(c->project, "services");
 	const struct mounting m = { c, node_new(c->project, NODE_MAP),
-				    node_new(c->project, NODE_MAP),
+				    node_new(c->project, NODE_MAP), node_new(c->project, NODE_MAP),
 				    node_new(c->project, NODE_MAP) };
 	struct node *all = node_new(c->project, NODE_MAP);
 
+	NODE_EACH (secret, node_get(c->project, "secrets"))
+		map_put(&c->confidential, compose_text(secret, "file") ?: "", c);
 	NODE_EACH (service, services)
 		if (compose_service(c, service).to)
 			node_set(all, service->key, mounts_of(&m, service));

@@ -34,6 +34,11 @@ static void take_names(const struct compose_service *s)
 			     "`domainname` has no effect without `hostname`");
 	if (!host || !*host->text)
 		return;
+	if (strstr(host->text, "{{")) {
+		compose_warn(s->compose, host,
+			     "`hostname` has no effect: the templates of Swarm are not expanded");
+		return;
+	}
 	add_alias(s, host, host->text);
 	name = compose_print(s->compose, "%s%s%s", host->text, *domain ? "." : "", domain);
 	for (char *p = name; *p; p++)
@@ -63,6 +68,13 @@ static void check_networks(struct compose *c)
 				c, network,
 				"network %s is not defined; add it to the top-level `networks`",
 				network->key);
+		NODE_EACH (option, compose_at(node_get(defined, network->key), "driver_opts"))
+			if (option->key &&
+			    (strstr(option->key, "host_binding") ||
+			     (strstr(option->key, ".enable_i") && node_boolean(option) == 0)))
+				compose_error(c, option,
+					      "cannot apply this restriction; remove it, and begin "
+					      "each private port with its address");
 		if (driver && !streq(driver->text, "bridge") && !streq(driver->text, "overlay"))
 			compose_error(c, driver,
 				      "cannot use the network driver %s; remove it, or write "

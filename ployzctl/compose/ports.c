@@ -78,6 +78,19 @@ static void publish(const struct compose_service *s, const struct node *port, co
 			     "(agentd's publish-address); to open it, begin it with 0.0.0.0:");
 }
 
+/* Returns the first service that publishes the number on all addresses. */
+static const struct node *first_publisher(const struct compose_service *s, const char *number)
+{
+	NODE_EACH (service, node_get(s->compose->project, "services"))
+		NODE_EACH (port, node_get(service, "ports"))
+			if (streq(compose_text(port, "published"), number) &&
+			    !compose_at(port, "host_ip") && streq(protocol_of(port), "tcp") &&
+			    compose_service(s->compose, service).to &&
+			    !node_get(service, COMPOSE_OWN))
+				return service;
+	return s->from;
+}
+
 static void route(const struct compose_service *s, const struct node *port, const char *number)
 {
 	const bool plain = streq(number, "80"), secure = streq(number, "443");
@@ -139,6 +152,12 @@ static void take_port(const struct compose_service *s, const struct node *port)
 			     "the port has no effect beside the same one for IPv4");
 	else if (local)
 		publish(s, port, number, address ?: is_private ? NULL : "0.0.0.0");
+	else if ((streq(number, "80") || streq(number, "443")) &&
+		 first_publisher(s, number) != s->from)
+		compose_error(
+			s->compose, port,
+			"service %s has port %s already; choose another, or " COMPOSE_NEXT_ROUTES,
+			first_publisher(s, number)->key, number);
 	else
 		route(s, port, number);
 }

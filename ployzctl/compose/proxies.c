@@ -21,6 +21,9 @@ bool proxies_is_one(const struct node *service)
 		if (str_starts(word->text, "--providers.docker") ||
 		    str_starts(word->text, "--providers.swarm"))
 			return !streq(word->text, "--providers.docker=false");
+	NODE_EACH (variable, node_get(service, "environment"))
+		watches |= str_starts(variable->key, "TRAEFIK_PROVIDERS_DOCKER") ||
+			   str_starts(variable->key, "TRAEFIK_PROVIDERS_SWARM");
 	NODE_EACH (mount, node_get(service, "volumes")) {
 		const char *target = compose_text(mount, "target") ?: "";
 
@@ -139,14 +142,16 @@ static void take_caddy(const struct compose_service *s, const struct node *label
 
 /* --- the proxy itself */
 
-/* Whether a mount of the proxy may hold rules of its own. */
-static bool may_restrict(struct compose *c, const struct node *mount)
+/* Whether a mount of the proxy may hold rules or certificates of its own. One option of
+ * Traefik is common in such files, and is added to `all`. */
+static bool may_restrict(struct compose *c, const struct node *mount, struct node *all)
 {
-	static const char *const harmless[] = { "sock",	     "acme",	"letsencrypt", "cert",
-						"ssl",	     "log",	"html",	       "dhparam",
-						"localtime", "timezone" };
-	static const char *const rules[] = { "middlewares", "routers",	 "auth",
-					     "deny",	    "remote_ip", "127.0.0.1" };
+	static char *const harmless[] = { "docker.sock", "acme",      "acme.json", "acme.sh",
+					  "letsencrypt", "log",	      "logs",	   "html",
+					  "dhparam",	 "localtime", "timezone",  NULL };
+	static const char *const rules[] = { "middlewares", "routers",	   "auth",
+					     "deny",	    "remote_ip",   "127.0.0.1",
+					     "constraints", "certificate-" };
 	const char *target = compose_text(mount, "target") ?: "",
 		   *path = compose_text(mount, "source");
 	struct node *copy = node_new(mount, NODE_MAP);
@@ -154,9 +159,8 @@ static bool may_restrict(struct compose *c, const struct node *mount)
 
 	if (strstr(target, "htpasswd"))
 		return true;
-	for (size_t i = 0; i < ARRAY_SIZE(harmless); i++)
-		if (strstr(target, harmless[i]))
-			return false;
+	if (strv_contains(harmless, basename(target)) || str_starts(target, "/var/log/"))
+		return false;
 	if (!path || !streq(compose_text(mount, "type"), "bind"))
 		return false;
 	if (!compose_is(mount, "x-of-project"))
@@ -167,23 +171,57 @@ static bool may_restrict(struct compose *c, const struct node *mount)
 		return true;
 	files_add(c, mount, path, target, copy);
 	NODE_EACH (file, node_get(copy, "files"))
+		if (strcasestr(compose_text(file, "text") ?: "", "exposedByDefault"))
+			compose_put(all, "options/providers/docker/exposedbydefault", mount,
+				    "false");
+	NODE_EACH (file, node_get(copy, "files"))
 		for (size_t i = 0; i < ARRAY_SIZE(rules); i++)
 			if (strcasestr(compose_text(file, "text") ?: "", rules[i]))
 				return true;
 	return c->n_secrets > n_secrets;
 }
 
-static void check_proxy(struct compose *c, const struct node *proxy)
+/* Adds what the proxy has besides the labels of other services to the list `unknown`. */
+static void find_own_rules(struct compose *c, const struct node *proxy, struct node *all,
+			   struct node *unknown)
+{
+	struct node *own = node_new(proxy, NODE_MAP);
+
+	NODE_EACH (mount, node_get(proxy, "volumes"))
+		if (may_restrict(c, mount, all))
+			node_add(unknown, node_copy(mount));
+	NODE_EACH (config, node_get(proxy, "configs"))
+		node_add(unknown, node_copy(config));
+	traefik_collect(c, proxy, false, own);
+	NODE_EACH (router, compose_at(own, "http/routers")) {
+		const struct node *service = node_get(router, "service"),
+				  *rule = node_get(router, "rule");
+		const char *name = service ? service->text : "noop@internal";
+
+		/* The dashboard and a redirect of all hosts protect no other service. */
+		if (!streq(name, "api@internal") &&
+		    (!streq(name, "noop@internal") || (rule && strcasestr(rule->text, "Path"))))
+			node_add(unknown, node_copy(router));
+	}
+}
+
+static bool is_public(const struct node *proxy)
+{
+	NODE_EACH (port, node_get(proxy, "ports"))
+		if (compose_at(port, "published"))
+			return true;
+	return streq(compose_text(proxy, "network_mode"), "host");
+}
+
+static void check_proxy(struct compose *c, const struct node *proxy, const struct node *unknown,
+			bool open)
 {
 	static const char next[] = "give each service behind it `" COMPOSE_OWN ": {routes: [...]}`";
 
-	NODE_EACH (mount, node_get(proxy, "volumes"))
-		if (may_restrict(c, mount))
-			compose_error(c, mount,
-				      "cannot translate the proxy's own configuration, which may "
-				      "restrict access; %s",
-				      next);
-	NODE_EACH (config, node_get(proxy, "configs"))
+	if (!open)
+		compose_error(c, proxy, "the proxy publishes no port, but routes are public; %s",
+			      next);
+	NODE_EACH (config, unknown)
 		compose_error(c, config,
 			      "cannot translate the proxy's own configuration, which may restrict "
 			      "access; %s",
@@ -198,6 +236,14 @@ static void check_proxy(struct compose *c, const struct node *proxy)
 				      "the proxy listens only on %s, but routes are public; %s",
 				      address, next);
 	}
+}
+
+/* A Traefik that stays in the project may also read the labels. */
+static bool is_proxy_or_traefik(const struct node *service)
+{
+	const char *image = basename(compose_text(service, "image") ?: "");
+
+	return proxies_is_one(service) || streq(image, "traefik") || str_starts(image, "traefik:");
 }
 
 static size_t count_routes(const struct node *service)
@@ -231,10 +277,16 @@ void proxies_translate(struct compose *c)
 {
 	const struct node *services = node_get(c->project, "services");
 	struct node *all = node_new(c->project, NODE_MAP);
-	bool routed = false;
+	struct node *unknown = node_new(c->project, NODE_LIST);
+	bool routed = false, open = false;
 
-	NODE_EACH (service, services)
+	NODE_EACH (service, services) {
 		traefik_collect(c, service, proxies_is_one(service), all);
+		if (is_proxy_or_traefik(service)) {
+			find_own_rules(c, service, all, unknown);
+			open |= is_public(service);
+		}
+	}
 	NODE_EACH (service, services) {
 		const struct compose_service s = compose_service(c, service);
 		const size_t before = count_routes(s.to);
@@ -254,8 +306,8 @@ void proxies_translate(struct compose *c)
 		routed |= count_routes(s.to) > before;
 	}
 	NODE_EACH (service, services)
-		if (proxies_is_one(service) && routed)
-			check_proxy(c, service);
+		if (is_proxy_or_traefik(service) && routed)
+			check_proxy(c, service, unknown, open);
 		else if (proxies_is_one(service))
 			compose_warn(c, service,
 				     "no label or variable for this proxy became a route");

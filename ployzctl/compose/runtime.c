@@ -245,6 +245,12 @@ static void take_security(struct compose *c, const struct node *option)
 			text);
 }
 
+static bool is_internal(const struct node *network)
+{
+	return compose_is(network, "internal") &&
+	       node_boolean(compose_at(network, COMPOSE_OWN "/internal")) != 0;
+}
+
 /* Returns the `internal` of one of the service's networks if all of them have it. */
 static const struct node *only_internal(const struct compose_service *s)
 {
@@ -254,10 +260,10 @@ static const struct node *only_internal(const struct compose_service *s)
 
 	NODE_EACH (network, networks) {
 		last = node_get(defined, network->key);
-		if (!compose_is(last, "internal"))
+		if (!is_internal(last))
 			return NULL;
 	}
-	return compose_is(last, "internal") ? node_get(last, "internal") : NULL;
+	return is_internal(last) ? node_get(last, "internal") : NULL;
 }
 
 static void take_network(const struct compose_service *s)
@@ -265,9 +271,12 @@ static void take_network(const struct compose_service *s)
 	static char *const usual[] = { "", "bridge", "default", NULL };
 	const struct node *mode = compose_at(s->from, "network_mode"), *internal = only_internal(s);
 
-	if (streq(node_text(mode), "host"))
+	if (streq(node_text(mode), "host")) {
 		compose_put(s->to, "host_network", mode, "true");
-	else if (mode && !strv_contains(usual, mode->text))
+		compose_put(s->to, "update", mode, "stop-first");
+		return;
+	}
+	if (mode && !strv_contains(usual, mode->text))
 		compose_error(
 			s->compose, mode,
 			"cannot use `network_mode: %s`: a container has its own address in the "
@@ -277,8 +286,8 @@ static void take_network(const struct compose_service *s)
 		compose_error(
 			s->compose, internal,
 			"cannot keep a network `internal`: every container may connect to the "
-			"outside, though nothing reaches it without a port; remove the key if that "
-			"is enough");
+			"outside, though nothing reaches it without a port; if that is enough, add "
+			"`" COMPOSE_OWN ": {internal: false}` to the network");
 }
 
 static void take_device(const struct compose_service *s, const struct node *device)

@@ -293,7 +293,7 @@ static const struct node *backend_of(const struct compose_service *s, const stru
 	const struct node *service = name ? named(services, name) : node_item(services, 0);
 	const char *scheme = label_at(service, "loadbalancer/server/scheme") ?: "http";
 
-	if (name ? !service && !streq(name, "noop@internal") : node_item(services, 1) != NULL)
+	if (name ? !service : node_item(services, 1) != NULL)
 		refuse(s->compose, router, "choice of a service for router", router->key);
 	if (!streq(scheme, "http") && !streq(scheme, "h2c"))
 		refuse(s->compose, service, "scheme", scheme);
@@ -389,6 +389,9 @@ void traefik_translate(const struct compose_service *s, const struct node *all)
 	enable = node_get(own, "enable")
 			 ?: compose_at(all, "options/providers/docker/exposedbydefault")
 			 ?: compose_at(all, "options/providers/swarm/exposedbydefault");
+	if (compose_at(all, "options/providers/docker/constraints") ||
+	    compose_at(all, "options/providers/swarm/constraints"))
+		refuse(s->compose, own->items[0], "option", "constraints");
 	if (enable && node_boolean(enable) <= 0 && !streq(enable->text, "1")) {
 		compose_note(s->compose, own->items[0],
 			     "the labels make no route without traefik.enable=true");

@@ -34,6 +34,16 @@ static void take_build(const struct compose_service *s, const char *image)
 	}
 }
 
+/* Finds what an unset variable or a capital makes of a name; the engine judges the rest. */
+static bool is_malformed(const char *image)
+{
+	const char *last = basename(image);
+
+	return *image == '/' || strstr(image, "//") || strstr(image, ":-") || strchr(":@", *last) ||
+	       strchr(":@", last[strlen(last) - 1]) ||
+	       strcspn(last, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") < strcspn(last, ":@");
+}
+
 static void take_image(const struct compose_service *s)
 {
 	static char *const usual[] = { "", "missing", "if_not_present", "build", NULL };
@@ -52,6 +62,11 @@ static void take_image(const struct compose_service *s)
 		compose_error(c, image ?: s->from,
 			      "service %s has no image; write `image: NAME` or `build: .`",
 			      s->from->key);
+	else if (!own && is_malformed(name))
+		compose_error(c, image,
+			      "'%s' is not the name of an image; write NAME:TAG, with the name in "
+			      "lower case",
+			      name);
 	else if (compose_at(s->from, "platform"))
 		compose_warn(c, node_get(s->from, "platform"),
 			     "`platform` has no effect: a machine runs only its own architecture");
@@ -88,6 +103,10 @@ static void take_service(struct compose *c, const struct node *from, struct node
 	NODE_EACH (value, node_get(from, "environment"))
 		if (!node_is_null(value))
 			node_set(node_make(s.to, "env", NODE_MAP), value->key, node_copy(value));
+	NODE_EACH (value, node_get(s.to, "env"))
+		if (strstr(value->text, "{{.Task.") || strstr(value->text, "{{.Node.") ||
+		    strstr(value->text, "{{.Service."))
+			compose_warn(c, value, "the templates of Swarm are not expanded");
 	runtime_translate(&s);
 	ports_translate(&s);
 }
@@ -169,6 +188,11 @@ static void apply_own(const struct compose_service *s)
 	if ((streq(restart, "no") || streq(restart, "on-failure")) && !node_get(s->to, "once") &&
 	    !node_get(s->to, "may_finish") && !compose_at(s->to, "ports") && !is_database(s))
 		compose_put(s->to, "may_finish", s->from, "true");
+	if (compose_is(s->to, "may_finish") && !node_get(s->to, "restart"))
+		compose_note(s->compose, s->compose->origin,
+			     "a service without `restart` is restarted whenever it fails; to make "
+			     "the deploy wait for the end of a job, write `" COMPOSE_OWN
+			     ": {once: true}`");
 }
 
 /* --- data */
@@ -199,7 +223,7 @@ static void settle_mounts(const struct compose_service *s, struct map *writers)
 			volume && writes ? map_put(writers, volume->key, s->to) : NULL;
 
 		if (writes && (volume || (path && !strstr(path, ".sock"))) &&
-		    !node_get(s->to, "update"))
+		    !compose_at(s->from, COMPOSE_OWN "/update"))
 			compose_put(s->to, "update", mount, "stop-first");
 		if (!volume || volume->type != NODE_MAP || node_get(volume, "mode"))
 			continue;
@@ -266,10 +290,12 @@ void translate_project(struct compose *c)
 		else if (!compose_is_full(c, service))
 			take_service(c, service, services);
 	if (!services->count)
-		compose_error(
-			c, c->project,
-			"the project has no service to deploy, other than a proxy that the gateway "
-			"replaces; add one under `services`, or select a profile with --profile");
+		compose_error(c, c->project,
+			      "the project has no service to deploy%s; add one under `services`, "
+			      "or select a profile with --profile",
+			      node_item(node_get(c->project, "services"), 0)
+				      ? ", other than a proxy that the gateway replaces"
+				      : "");
 	mounts_translate(c);
 	proxies_translate(c);
 	order_translate(c);

@@ -100,7 +100,9 @@ int verb_plan(struct ployzctl *ctl, int argc, char **argv)
 		tree_plan(plan, project.compose.manifest, &text);
 		fputs(text.text, stdout);
 	}
-	return plan->n_refusals ? failure_exit(plan_failure_code(plan)) : plan->changes ? EXIT_NO : EXIT_DONE;
+	return plan->n_refusals ? failure_exit(plan_failure_code(plan))
+	       : plan->changes	? EXIT_NO
+				: EXIT_DONE;
 }
 
 /* --- deploy */
@@ -116,6 +118,11 @@ static int supply(const struct project *project, const struct deploy_task *task,
 	code = plan_project(project, false, &plan);
 	if (plan && plan->n_refusals)
 		return deploy_task_refuse(task, plan);
+	if (plan && task->options->plan_seq >= 0 && task->options->plan_seq != plan->sequence)
+		return session_refuse(
+			FAILURE_STALE, "run `ployzctl plan` again",
+			"cannot execute the plan: namespace %s has changed since sequence %lld",
+			plan->ns, (long long)task->options->plan_seq);
 	return code ?: builds_run(project, build) ?: values_store(project);
 }
 

@@ -39,6 +39,9 @@ run ployzctl deploy
 like "$code $err" '^2 .*cannot copy data: it has 292 KiB' 'live data is refused with its size'
 is "$(docker images -q localhost/ployz/blog/web)$(ployzctl --json secret ls | grep blog)" '' 'nothing is built or stored'
 ok 'the printed command imports it' sh -c "$(echo "$err" | grep -o 'ployzctl volume import [^`]*')"
+mkdir -p uploads/cache
+like "$(ployzctl plan 2>&1)" 'uploads has only empty directories' 'empty directories are not dropped'
+rm -r uploads
 run ployzctl plan
 like "$code $(docker images -q localhost/ployz/blog/web)." '^1 \.$' 'a plan does not build' || diag "$out $err"
 
@@ -53,6 +56,8 @@ run ployzctl plan
 exits 0 'and the plan agrees'
 
 echo PASSWORD=hunter3 >.env
+run ployzctl deploy --plan-seq 1
+is "$code $(echo "$err" | grep -c 'building\|stored')" '5 0' 'an outdated plan builds and stores nothing'
 deploys 'a changed variable replaces its service' '1 to replace'
 ployzctl diff blog 1 2 >>"$work/printed"
 ok 'a rollback follows' ployzctl rollback blog --yes
