@@ -18,6 +18,9 @@ static void fit_number(struct node *node)
 {
 	if (*node->text && !node->text[strspn(node->text, "0123456789.-")])
 		node->plain = true;
+	if (node->plain && streq(strchr(node->text, '.'), ".0"))
+		node->text = document_keep(node->document,
+					   xstrndup(node->text, strcspn(node->text, ".")));
 	NODE_EACH (item, node)
 		fit_number(item);
 }

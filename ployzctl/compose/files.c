@@ -52,8 +52,9 @@ static const FTSENT *next_entry(FTS *tree, const char *root)
 
 static void survey_entry(struct compose *c, const FTSENT *entry, struct files_survey *survey)
 {
-	static char *const keepers[] = { ".gitkeep", ".keep", ".gitignore", ".DS_Store", NULL };
-	const bool counts = !entry->fts_level || !strv_contains(keepers, entry->fts_name);
+	static char *const placeholders[] = { ".gitkeep", ".keep", ".gitignore", ".DS_Store",
+					      NULL };
+	const bool counts = !entry->fts_level || !strv_contains(placeholders, entry->fts_name);
 	_cleanup_free_ char *bytes = NULL;
 	size_t size = 0;
 	int error = entry->fts_errno;

@@ -374,7 +374,7 @@ static void choose_name(const struct part *part, const struct node *files, struc
 			c, written ?: c->origin,
 			"the project's name '%s' cannot be a namespace; write `name: shop` at "
 			"the top of the file, or use --namespace",
-			name);
+			given ?: basename(c->directory));
 }
 
 static bool is_active(const struct node *service, char *const *active)

@@ -57,6 +57,7 @@ static const struct row rows[] = {
 	{ "replicas: 1001", "must be a whole number" },
 	{ "replicas: '2'", NULL },
 	{ "replicas: two", "must be a whole number" },
+	{ "replicas: 2.0", NULL },
 	{ "replicas: 1.5", "must be a whole number" },
 	{ "replicas: all", "or `global`" },
 	{ "replicsa: 2", "4:5: services.web.replicsa: unknown key (did you mean 'replicas'?)" },
