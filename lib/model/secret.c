@@ -108,6 +108,8 @@ static const struct codec_field secret_set_fields[] = {
 	      .note = "the encrypted value; absent: only add recipients to an existing version"),
 	RECIPIENTS(struct secret_set),
 	OPERATOR(struct secret_set),
+	FIELD(struct secret_set, keep, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "the version in use, which is not dropped to make room"),
 	FIELD_END,
 };
 const struct codec_schema secret_set_schema = SCHEMA(secret_set);
@@ -281,11 +283,13 @@ void secret_add_recipient(struct secret_version *version, const struct recipient
 	codec_copy_into(&recipient_schema, at, recipient);
 }
 
-static void drop_oldest(struct secret *secret)
+static void drop_oldest(struct secret *secret, int64_t keep)
 {
-	codec_clear(&secret_version_schema, &secret->versions[0]);
-	memmove(secret->versions, secret->versions + 1,
-		--secret->n_versions * sizeof(*secret->versions));
+	const size_t at = secret->versions[0].version == keep;
+
+	codec_clear(&secret_version_schema, &secret->versions[at]);
+	memmove(secret->versions + at, secret->versions + at + 1,
+		(--secret->n_versions - at) * sizeof(*secret->versions));
 }
 
 static size_t bytes_of(const struct secret *secret)
@@ -330,7 +334,7 @@ static int add_version(struct secret *secret, const struct secret_set *set, cons
 				   (long long)set->version, set->ns, set->name,
 				   (long long)secret->last + 1);
 	if (secret->n_versions == SECRET_VERSIONS_MAX)
-		drop_oldest(secret);
+		drop_oldest(secret, set->keep);
 	version = array_add(secret->versions, secret->n_versions);
 	*version = (struct secret_version){
 		.version = set->version,
@@ -361,8 +365,9 @@ struct secret *secret_change(const struct secret *before, const struct secret_se
 	}
 	for (size_t i = 0; i < set->n_recipients; i++)
 		secret_add_recipient(version, &set->recipients[i]);
-	while (secret->n_versions > 1 && bytes_of(secret) > SECRET_ENTRY_MAX)
-		drop_oldest(secret);
+	while (secret->n_versions > (secret->versions[0].version == set->keep ? 2u : 1u) &&
+	       bytes_of(secret) > SECRET_ENTRY_MAX)
+		drop_oldest(secret, set->keep);
 	if (bytes_of(secret) <= SECRET_ENTRY_MAX)
 		return steal(secret);
 	failure_set(
@@ -385,6 +390,6 @@ struct secret *secret_remove(const struct secret *before, const struct secret_re
 	}
 	secret = next(before, ref->ns, ref->name, nonce);
 	while (secret->n_versions)
-		drop_oldest(secret);
+		drop_oldest(secret, 0);
 	return secret;
 }

@@ -50,6 +50,7 @@ struct secret_set {
 	struct recipient *recipients;
 	size_t n_recipients;
 	char *operator_;
+	int64_t keep; /* the version in use, which is not dropped; 0: none */
 };
 /* agentd.rebind: the answer is a request for leased.secret.set. */
 struct secret_rebind {

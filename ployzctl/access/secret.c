@@ -137,7 +137,7 @@ static void on_set(const struct failure *failure, void *answer, void *userdata)
 	session_end(ctl, EXIT_DONE);
 }
 
-static void send_version(const struct secret_input *set)
+static void send_version(const struct secret_input *set, int64_t running)
 {
 	const struct snapshot *snapshot = set->snapshot;
 	const struct secret_about about = { set->ns, set->name, set->version };
@@ -148,6 +148,7 @@ static void send_version(const struct secret_input *set)
 				      .name = (char *)set->name,
 				      .version = set->version,
 				      .sealed = sealed,
+				      .keep = running,
 				      .operator_ = operator_ };
 
 	request.recipients = recipients_missing(snapshot, NULL, &request.n_recipients);
@@ -188,17 +189,19 @@ static void on_release(const struct failure *failure, const struct stream_entry 
 {
 	struct secret_input *set = userdata;
 	_cleanup_(release_freep) struct release *release = NULL;
+	int64_t running;
 
 	if (failure) {
 		session_fail(set->ctl, failure);
 		return;
 	}
 	release = committed_release(snapshot_head(set->snapshot, set->ns)->head, entry);
+	running = release ? secret_pinned(release->manifest, set->name) : 0;
 	if (release)
-		set->version = MAX2(set->version, secret_pinned(release->manifest, set->name) + 1);
+		set->version = MAX2(set->version, running + 1);
 	else
 		set->version += SECRET_VERSIONS_SKIPPED;
-	send_version(set);
+	send_version(set, running);
 }
 
 static void on_snapshot(const struct snapshot *snapshot, void *userdata)
@@ -211,7 +214,7 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 		stream_at(set->ctl->bus, STORE_DOMAIN, STREAM_MANIFESTS,
 			  (uint64_t)found->head->release, REQUEST_USEC, on_release, set, NULL);
 	else
-		send_version(set);
+		send_version(set, 0);
 }
 
 static void on_before(struct secret **secrets, size_t count, void *userdata)

@@ -81,6 +81,7 @@ static int choose(struct project *project, const struct compose_secret *value,
 		if (r != 0)
 			return MIN2(r, 0);
 	}
+	set->keep = running;
 	pin(project->manifest, value->name, set->version);
 	strv_push(&project->supplied, xstrdup(value->name));
 	codec_copy_into(&secret_set_schema, array_add(project->sets, project->n_sets), set);

@@ -107,6 +107,22 @@ static void test_limits(void)
 	secret_free(secret);
 }
 
+static void test_keep(void)
+{
+	struct secret_set set = { .ns = (char *)"shop", .name = (char *)"db", .keep = 2 };
+	_cleanup_(secret_freep) struct secret *secret = NULL;
+
+	set.sealed = (char *)"s";
+	for (set.version = 1; set.version <= SECRET_VERSIONS_MAX + 3; set.version++) {
+		_cleanup_(secret_freep) struct secret *before = secret;
+
+		secret = secret_change(before, &set, "now", "n", NULL);
+	}
+	ok(secret->n_versions == SECRET_VERSIONS_MAX && secret->versions[0].version == 2 &&
+		   secret->versions[1].version == 5,
+	   "the version in use is not dropped");
+}
+
 static void test_remove(void)
 {
 	_cleanup_(secret_freep) struct secret *before =
@@ -125,6 +141,7 @@ int main(void)
 {
 	test_changes();
 	test_limits();
+	test_keep();
 	test_remove();
 	return tap_done();
 }
