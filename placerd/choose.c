@@ -7,6 +7,7 @@
 
 struct score {
 	struct host *host;
+	bool apart;	   /* from the services that share its host paths */
 	size_t in_zone;	   /* slots of this service in the zone */
 	size_t on_machine; /* slots of this service on the machine */
 	size_t volumes;	   /* the service's volumes that are not on the machine */
@@ -52,7 +53,7 @@ static int capacity_used(const struct host *host)
 	return CAPACITY_STEPS - (int)(MAX2(least, 0.0) * CAPACITY_STEPS);
 }
 
-static void score_host(const struct placing *placing, struct host *host, struct score *ret)
+static void score_host(struct placing *placing, struct host *host, struct score *ret)
 {
 	enum region_role suits = wants_data(placing->service) ? REGION_HOME_DATA : REGION_COMPUTE;
 
@@ -62,6 +63,7 @@ static void score_host(const struct placing *placing, struct host *host, struct 
 	ret->volumes =
 		placing->service->n_mounts - volumes_recorded(placing, host->view->member->id);
 	ret->role = host->region && host->region->role == (int)suits ? 0 : 1;
+	ret->apart = paths_apart(placing, host);
 	ret->used = capacity_used(host);
 	ret->instances = host->instances;
 }
@@ -74,6 +76,7 @@ static const char *compare(const struct score *a, const struct score *b, int *re
 		size_t a, b;
 		const char *what;
 	} rows[] = {
+		{ a->apart, b->apart, "the users of a host path run together" },
 		{ a->in_zone, b->in_zone, "spread over zones" },
 		{ a->on_machine, b->on_machine, "spread over machines" },
 		{ a->volumes, b->volumes, "it holds the service's volumes" },
@@ -120,6 +123,7 @@ struct host *choose_host(struct placing *placing, char **ret_why)
 	}
 	if (!best.host)
 		return NULL;
+	paths_warn(placing, best.host, second.host && !second.apart);
 	if (planning->n_hosts == 1)
 		*ret_why = xstrdup("the only machine");
 	else if (n_fit == 1)

@@ -52,6 +52,15 @@ static void drain_together(const struct move *move)
 	if (!names)
 		return;
 	to = move_choose(move, &failure);
+	for (size_t i = 0; to && i < move->n_services; i++) {
+		const struct placing *placing = move->services[i];
+
+		if (!placing->path)
+			continue;
+		failure_clear(&failure);
+		failure.message = paths_explain(placing, placing->path, &failure.hint);
+		to = NULL;
+	}
 	if (to && move->planning->input->relocation->volumes) {
 		why = xasprintf("leaves machine %s with its volumes", from);
 		move_plan(move, to, why);
@@ -135,13 +144,11 @@ static const char *written_path(const struct service *service)
 static char *loses_data(struct placing *placing, char **ret_hint)
 {
 	_cleanup_(move_clear) struct move move = move_of(placing);
-	const char *shared = volume_shared(placing), *path = written_path(placing->service);
+	const char *shared = volume_shared(placing),
+		   *path = placing->path ?: written_path(placing->service);
 
-	if (path && !shared && !move.unrecorded) {
-		*ret_hint = xasprintf("copy it, then run `ployzctl migrate %s/%s --to MACHINE`",
-				      placing->planning->plan->ns, placing->service->name);
-		return xasprintf("the host path %s does not move with it", path);
-	}
+	if (path && !shared && !move.unrecorded)
+		return paths_explain(placing, path, ret_hint);
 	if (!shared && !move.unrecorded)
 		return NULL;
 	*ret_hint = hint_redeploy(placing->planning,

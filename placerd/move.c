@@ -11,14 +11,14 @@ static size_t count_slots(const struct placing *placing)
 	return placing->head ? placing->head->n_slots : 0;
 }
 
-static bool share_volume(const struct placing *a, const struct placing *b)
+static bool share_data(const struct placing *a, const struct placing *b)
 {
 	for (size_t i = 0; i < a->service->n_mounts; i++)
 		for (size_t j = 0; j < b->service->n_mounts; j++)
 			if (volume_binds(a->planning, &a->service->mounts[i]) &&
 			    streq(a->service->mounts[i].volume, b->service->mounts[j].volume))
 				return true;
-	return false;
+	return a->path && paths_shared(a, b->service);
 }
 
 static void add_volume(struct move *move, const struct placing *placing, const char *name)
@@ -55,7 +55,7 @@ struct move move_of(struct placing *placing)
 	add_service(&move, placing);
 	for (size_t i = 0; i < move.n_services; i++)
 		for (size_t j = 0; j < planning->n_placings; j++)
-			if (share_volume(move.services[i], &planning->placings[j]))
+			if (share_data(move.services[i], &planning->placings[j]))
 				add_service(&move, &planning->placings[j]);
 	return move;
 }

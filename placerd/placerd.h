@@ -144,6 +144,7 @@ struct planning {
 	struct listen *listens; /* tcp ports of `wanted` and of all other heads */
 	size_t n_listens;
 	bool https;		  /* one of these heads needs the HTTPS port */
+	bool has_paths;		  /* some placing has a `path` */
 	struct placing *placings; /* one for each service of the manifest */
 	size_t n_placings;
 	struct plan *plan;
@@ -166,6 +167,7 @@ struct placing {
 	const struct host *source; /* a machine that has the image, or NULL */
 	struct build build;	   /* the image */
 	bool held;		   /* `pinned` is set because the name means only older builds */
+	const char *path;	   /* one of its host paths that some service writes to, or NULL */
 	enum update_order update;
 	const char *why_update;
 	const struct slot **kept; /* committed slots that are kept, sorted by number */
@@ -308,6 +310,26 @@ void volumes_plan(struct planning *planning);
 /* Whether the commit would record a new volume, or a volume's new machine. */
 bool volumes_change(const struct planning *planning);
 
+/* --- paths.c */
+
+/* Like services_shared_path(), but NULL for global services and in the namespace `system`. */
+const char *paths_shared(const struct placing *placing, const struct service *other);
+/* Sets the `path` of each service. */
+void paths_find(struct planning *planning);
+/* Whether a deploy must leave the slot on its machine. */
+bool paths_bind(const struct placing *placing, const struct slot *slot);
+/* Returns why the service stays with `path`, and the next step. The caller owns both. */
+char *paths_explain(const struct placing *placing, const char *path, char **ret_hint);
+/* Returns a service (borrowed) whose data a slot on this machine would not share, or NULL. */
+const char *paths_apart(struct placing *placing, const struct host *host);
+/* Warns if the chosen machine may lack the data. `arbitrary`: the paths allow another one too. */
+void paths_warn(struct placing *placing, const struct host *host, bool arbitrary);
+
+/* --- hazards.c */
+
+/* Adds warnings, and marks the removals that must stop first. Call it after placing all slots. */
+void hazards_plan(const struct placing *placing);
+
 /* --- renewal.c */
 
 /* Plans the new copies of a deploy. Call it before selecting the slots. */
@@ -375,6 +397,8 @@ void stuck_keep(struct placing *placing, const struct slot *slot, const char *st
 void stuck_keep_one(struct placing *placing, const struct slot *slot);
 /* Calls stuck_keep_one() for every committed slot. */
 void stuck_keep_rest(struct planning *planning);
+/* Whether `placement` is unchanged or allows the slot's machine. */
+bool stuck_placement_holds(const struct placing *placing, const struct slot *slot);
 /* For a deploy: keeps a slot that no machine is eligible for, or replaces it on its machine. If
  * neither is possible, adds a refusal and returns false. */
 bool stuck_plan(struct placing *placing, const struct slot *slot);

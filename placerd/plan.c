@@ -234,13 +234,16 @@ static void plan_slots(struct planning *planning)
 	for (size_t i = 0; i < manifest->n_services; i++)
 		*array_add(planning->placings, planning->n_placings) =
 			placing_of(planning, &manifest->services[i]);
+	paths_find(planning);
 	if (planning->input->relocation)
 		plan_relocation(planning);
 	else
 		plan_deploy(planning);
 	quota_check(planning);
-	for (size_t i = 0; i < planning->n_placings; i++)
+	for (size_t i = 0; i < planning->n_placings; i++) {
 		obstacle_warn(&planning->placings[i]);
+		hazards_plan(&planning->placings[i]);
+	}
 	if (plan->n_slots)
 		qsort_r(plan->slots, plan->n_slots, sizeof(*plan->slots), compare_rows,
 			(void *)manifest);

@@ -300,7 +300,8 @@ static void place_global(struct placing *placing)
 static bool place_slot(struct placing *placing, int64_t number, const struct slot *slot)
 {
 	_cleanup_free_ char *choice = NULL;
-	struct host *host = choose_host(placing, &choice);
+	struct host *host =
+		slot && paths_bind(placing, slot) ? NULL : choose_host(placing, &choice);
 
 	if (!host && slot)
 		return stuck_plan(placing, slot);

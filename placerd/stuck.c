@@ -90,6 +90,8 @@ static char *why_stuck(struct placing *placing, char **ret_hint)
 	const struct head_volume *record = volume_binding(placing);
 	_cleanup_free_ char *state = record ? state_of(placing, record->machine) : NULL;
 
+	if (!record && placing->path)
+		return paths_explain(placing, placing->path, ret_hint);
 	if (!record)
 		return filter_explain(placing, ret_hint);
 	*ret_hint = hint_migrate(placing);
@@ -124,7 +126,7 @@ static bool is_unchanged(const struct placing *placing, const struct slot *slot)
 	       (!placing->pinned && only_stays(placing));
 }
 
-static bool placement_holds(const struct placing *placing, const struct slot *slot)
+bool stuck_placement_holds(const struct placing *placing, const struct slot *slot)
 {
 	const struct host *host = host_find(placing->planning, slot->machine);
 	const struct member removed = { .id = slot->machine };
@@ -146,7 +148,7 @@ static bool keep_lost(struct placing *placing, const struct slot *slot, const ch
 		      const char *hint)
 {
 	if (!has_engine(placing->planning) || !is_unchanged(placing, slot) ||
-	    !placement_holds(placing, slot)) {
+	    !stuck_placement_holds(placing, slot)) {
 		filter_refuse(placing, slot->slot);
 		return false;
 	}

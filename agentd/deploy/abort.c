@@ -45,6 +45,15 @@ static void stop(struct control *control)
 		control_command(control, EVENT_STOP, -1, NULL);
 }
 
+/* A control's service names only its exclusive volumes; `mounts` has all of them. */
+static bool shares_data(const struct control *a, const struct control *b)
+{
+	for (char **name = a->mounts; name && *name; name++)
+		if (strv_contains(b->mounts, *name))
+			return true;
+	return a->service && b->service && services_write_together(a->service, b->service);
+}
+
 /* Whether `other` is one of the deploy's candidates and shares a slot, a host port or a volume with
  * `instance`. */
 static bool is_conflicting(const struct stopped *stopped, const struct control *instance,
@@ -55,6 +64,8 @@ static bool is_conflicting(const struct stopped *stopped, const struct control *
 	if (!aborting_is_candidate(stopped, fact) || other->want == WANT_REMOVE)
 		return false;
 	if (streq(fact->service, stopped->service) && fact->slot == stopped->slot)
+		return true;
+	if (instance && !streq(fact->service, stopped->service) && shares_data(instance, other))
 		return true;
 	return instance &&
 	       services_conflict(instance->fact->ns, instance->service, fact->ns, other->service);

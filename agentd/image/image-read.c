@@ -4,6 +4,10 @@
 #include <stdio.h>
 #include <time.h>
 
+/* The description of any image must fit into a probe. */
+#define VOLUMES_MAX 16
+#define VOLUME_PATH_MAX 256
+
 static const char *text_at(const json_t *object, const char *key)
 {
 	return json_string_value(json_object_get(object, key));
@@ -113,6 +117,7 @@ struct image_seen *image_read(const json_t *image, const char *name, enum image_
 {
 	const json_t *digests = json_object_get(image, "RepoDigests");
 	struct image_seen *seen = codec_new(&image_seen_schema);
+	json_t *volumes = json_object_get(json_object_get(image, "Config"), "Volumes");
 	const char *reference;
 
 	seen->image = xstrdup(name);
@@ -121,6 +126,10 @@ struct image_seen *image_read(const json_t *image, const char *name, enum image_
 	seen->built_ms = time_ms(text_at(image, "Created"));
 	seen->tagged_ms = time_ms(text_at(json_object_get(image, "Metadata"), "LastTagTime"));
 	seen->content = content_of(image, seen);
+	for (void *at = json_object_iter(volumes); at && strv_count(seen->volumes) < VOLUMES_MAX;
+	     at = json_object_iter_next(volumes, at))
+		if (strlen(json_object_iter_key(at)) <= VOLUME_PATH_MAX)
+			strv_push(&seen->volumes, xstrdup(json_object_iter_key(at)));
 	for (size_t i = 0; i < MIN2(json_array_size(digests), IMAGE_REFERENCES_MAX); i++) {
 		reference = json_string_value(json_array_get(digests, i));
 		if (reference && strstr(reference, "@sha256:"))

@@ -160,6 +160,17 @@ static void ask(struct rollout *r, struct candidate *c, const struct source *sou
 	rpc_ask(r, &c->rpc, SUBJECT_AGENT_PREPARE, c->slot->machine, &prepare, AGENT_USEC);
 }
 
+/* The plan lacks this warning if no machine had the image. */
+static void warn_unmounted(struct rollout *r, const struct candidate *c)
+{
+	_cleanup_free_ char *warning = service_unmounted_warning(c->service, c->seen);
+
+	if (!warning || strv_contains(r->plan->warnings, warning))
+		return;
+	rollout_note(r, "warning: %s", warning);
+	strv_push(&r->plan->warnings, steal(warning));
+}
+
 /* Keeps the old instance instead of replacing it if it is running and already uses the resolved
  * image. */
 static void settle(struct rollout *r, struct candidate *c, const struct agent_prepared *prepared)
@@ -175,6 +186,7 @@ static void settle(struct rollout *r, struct candidate *c, const struct agent_pr
 	c->reference = xstrdup(prepared->reference);
 	image_seen_free(c->seen);
 	c->seen = codec_copy(&image_seen_schema, prepared->seen);
+	warn_unmounted(r, c);
 	free(c->hash);
 	c->hash = service_hash(c->service, digest);
 	if (c->action != SLOT_REPLACE || c->slot->digest || !old || !c->old_runs ||

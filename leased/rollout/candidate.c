@@ -23,7 +23,8 @@ void candidate_free(struct candidate *c)
 
 bool candidate_stops_first(const struct candidate *c)
 {
-	return c->action == SLOT_REPLACE && c->slot->update == UPDATE_STOP_FIRST && c->slot->old;
+	return (c->action == SLOT_REPLACE || c->action == SLOT_REMOVE) &&
+	       c->slot->update == UPDATE_STOP_FIRST && c->slot->old;
 }
 
 const char *candidate_old_machine(const struct candidate *c)
@@ -216,7 +217,7 @@ static enum phase_result poll_stop(struct rollout *r, struct candidate *c)
 		if (!answer->instance || answer->instance->state == INSTANCE_STOPPED ||
 		    answer->instance->state == INSTANCE_GONE ||
 		    answer->instance->state == INSTANCE_FAILED) {
-			if (moves_concern(r, c->service))
+			if (!c->service || moves_concern(r, c->service))
 				c->state = CANDIDATE_STOPPED;
 			else if (!rollout_is_stopped(r, "candidate"))
 				enter_starting(r, c);
@@ -300,14 +301,39 @@ enum phase_result candidate_stop_old(struct rollout *r, struct candidate *c)
 		return PHASE_DONE;
 	if (c->state == CANDIDATE_WAITING)
 		begin(r, c);
-	else if (c->state != CANDIDATE_STOPPED)
-		result = candidate_poll(r, c);
+	else if (c->state == CANDIDATE_DRAINING)
+		result = poll_drain(r, c);
+	else if (c->state == CANDIDATE_STOPPING)
+		result = poll_stop(r, c);
 	return c->state == CANDIDATE_STOPPED ? PHASE_DONE : result;
+}
+
+/* Stops the removed instances that the plan marks as writers of a stop-first service's data. */
+static enum phase_result stop_removed(struct rollout *r, const struct candidate *c)
+{
+	enum phase_result all = PHASE_DONE;
+
+	if (service_update(r->manifest, c->service, NULL) != UPDATE_STOP_FIRST)
+		return PHASE_DONE;
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		struct candidate *other = r->candidates[i];
+		enum phase_result result;
+
+		if (other->service || !streq(other->slot->machine, c->slot->machine))
+			continue;
+		result = candidate_stop_old(r, other);
+		if (result == PHASE_WAIT)
+			all = result;
+		else if (result != PHASE_DONE)
+			return result;
+	}
+	return all;
 }
 
 enum phase_result candidate_poll(struct rollout *r, struct candidate *c)
 {
 	const struct run *run;
+	enum phase_result result;
 
 	if (!c->service || c->action == SLOT_KEEP)
 		return PHASE_DONE;
@@ -316,6 +342,9 @@ enum phase_result candidate_poll(struct rollout *r, struct candidate *c)
 		run = run_of(r, c->service->name);
 		if ((run && run->state != RUN_DONE) || !rollout_may_start(r, c))
 			return PHASE_WAIT;
+		result = stop_removed(r, c);
+		if (result != PHASE_DONE)
+			return result;
 		begin(r, c);
 		return PHASE_WAIT;
 	case CANDIDATE_DRAINING:
@@ -323,8 +352,10 @@ enum phase_result candidate_poll(struct rollout *r, struct candidate *c)
 	case CANDIDATE_STOPPING:
 		return poll_stop(r, c);
 	case CANDIDATE_STOPPED:
-		if (rollout_may_start(r, c))
-			enter_starting(r, c);
+		result = rollout_may_start(r, c) ? stop_removed(r, c) : PHASE_WAIT;
+		if (result != PHASE_DONE)
+			return result;
+		enter_starting(r, c);
 		return PHASE_WAIT;
 	case CANDIDATE_STARTING:
 	case CANDIDATE_READY:

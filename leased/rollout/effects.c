@@ -125,10 +125,9 @@ void effects_update(struct rollout *r, enum deploy_phase phase)
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		const struct candidate *c = r->candidates[i];
 
-		if (!c->service || c->action == SLOT_KEEP)
-			continue;
 		list_old(&listing, c);
-		list_new(&listing, c);
+		if (c->service && c->action != SLOT_KEEP)
+			list_new(&listing, c);
 	}
 	for (size_t i = 0; i < r->n_runs; i++)
 		list_run(&listing, r->runs[i]);

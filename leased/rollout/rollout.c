@@ -33,7 +33,7 @@ void rollout_slot(struct rollout *r, const struct candidate *c, enum progress_st
 						      : c->slot->machine,
 		.service = c->slot->service,
 		.slot = c->slot->slot,
-		.instance = c->instance,
+		.instance = c->instance ?: c->slot->old,
 		.state = state,
 		.message = (char *)message,
 	};

@@ -22,6 +22,7 @@ static const struct codec_field image_seen_fields[] = {
 	      .note = "when it was built, since the epoch"),
 	FIELD(struct image_seen, tagged_ms, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "when it last got a tag on this machine"),
+	FIELD(struct image_seen, volumes, CODEC_STRV, .note = "paths that it declares as volumes"),
 	FIELD_END,
 };
 const struct codec_schema image_seen_schema = SCHEMA(image_seen);

@@ -18,6 +18,7 @@
 #include "lib/model/machine.h"
 #include "lib/model/manifest.h"
 #include "lib/model/mesh.h"
+#include "lib/model/mounts.h"
 #include "lib/model/move-check.h"
 #include "lib/model/namespace.h"
 #include "lib/model/operator.h"

@@ -330,6 +330,13 @@ static bool is_approved(struct drain_job *job)
 	return true;
 }
 
+void drain_job_warn(const struct drain_job *job)
+{
+	for (char **text = job->plan->warnings; text && *text; text++)
+		if (str_starts(*text, "service "))
+			terminal_line(stderr, "%s: warning: %s", job->first->ns, *text);
+}
+
 void drain_job_print(const struct drain_job *job, FILE *to)
 {
 	for (size_t i = 0; i < job->plan->n_slots; i++) {
@@ -342,6 +349,8 @@ void drain_job_print(const struct drain_job *job, FILE *to)
 			      slot->machine, slot->from ? " (was on " : "",
 			      slot->from ? slot->from : "", slot->from ? ")" : "");
 	}
+	if (!job->approved.count)
+		drain_job_warn(job);
 }
 
 static void submit(struct drain_job *job)

@@ -40,6 +40,8 @@ static void on_measured(const struct failure *failure, const struct moves *moves
 		if (job->plan->volumes[i].from)
 			pairs_add(&job->approved, job->plan->volumes[i].name,
 				  job->plan->volumes[i].machine);
+	if (job->approved.count)
+		drain_job_warn(job);
 }
 
 static int measure(struct drain_job *job)

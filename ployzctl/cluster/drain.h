@@ -53,6 +53,8 @@ void drain_heads_clear(struct map *heads);
 struct drain_job *drain_job_add(struct drain *drain, const struct head *head);
 /* Prints one line for each slot that the job's plan changes. */
 void drain_job_print(const struct drain_job *job, FILE *to);
+/* Prints the plan's warnings about services; the report covers machines and volumes. */
+void drain_job_warn(const struct drain_job *job);
 /* Plans the queued jobs. The failure of a job is kept in that job. */
 int drain_jobs_plan(struct drain *drain);
 /* Plans and deploys the queued jobs, at most `at_once` at a time. */

@@ -130,6 +130,23 @@ static int check_hosts(const struct branch *branch, const struct manifest *manif
 	return 0;
 }
 
+static int check_paths(const struct branch *branch, const struct manifest *manifest)
+{
+	for (size_t i = 0; i < manifest->n_services; i++) {
+		const struct service *service = &manifest->services[i];
+		const char *path = services_shared_path(service, service);
+
+		if (path)
+			return session_refuse(
+				FAILURE_INVALID,
+				"move that data into a volume, mount it read-only, or deploy a "
+				"file with another path as the new namespace",
+				"cannot %s: service %s would write to the source's host path %s",
+				branch->what, service->name, path);
+	}
+	return 0;
+}
+
 /* The volume of a service with slots is on their machine, even if it was shared before. */
 static const struct head_volume *record_of(const struct head *head, const struct manifest *manifest,
 					   const char *volume)
@@ -193,7 +210,7 @@ static int describe(struct branch *branch, struct manifest *manifest)
 	lineage->machine = xstrdup(member ? member->id : NULL);
 	for (size_t i = 0; streq(options->volumes, "copy") && i < manifest->n_volumes; i++)
 		add_volume(branch, manifest, &manifest->volumes[i]);
-	code = check_hosts(branch, manifest);
+	code = check_hosts(branch, manifest) ?: check_paths(branch, manifest);
 	if (!code && branch->head->lineage)
 		inherit(lineage, branch->head->lineage);
 	return code ? code : manifest_file_adapt(manifest, branch->ns, lineage);

@@ -24,7 +24,8 @@ static void slot_line(const struct plan_slot *slot, struct strbuf *to)
 		strbuf_printf(to, "        stays: %s%s%s\n", slot->stays,
 			      slot->stays_hint ? "; " : "",
 			      slot->stays_hint ? slot->stays_hint : "");
-	if (slot->action == SLOT_REPLACE && slot->update != UPDATE_DEFAULT)
+	if ((slot->action == SLOT_REPLACE || slot->action == SLOT_REMOVE) &&
+	    slot->update != UPDATE_DEFAULT)
 		strbuf_printf(to, "        %s%s%s\n", update_order_names[slot->update],
 			      slot->why_update ? ": " : "",
 			      slot->why_update ? slot->why_update : "");

@@ -69,6 +69,34 @@ static void holder_dies(void)
 	world_end();
 }
 
+static void start_writer(const struct deploy_of *deploy, const char *service)
+{
+	ask(SUBJECT_AGENT_START,
+	    "{%s,'instance':'shop.%s.0.%s','slot':0,'service':{'name':'%s','image':'x',"
+	    "'mounts':[{'volume':'data','target':'/d'}]},"
+	    "'volumes':{'data':{'mode':'colocated'}},'new_volumes':['data']}",
+	    command(deploy), service, deploy->id, service);
+	pass(5 * SECOND);
+}
+
+static void renamed_writer(void)
+{
+	world_with_deploy(&d1);
+	start_writer(&d1, "web");
+	write_head(&d1, false, "d1", NAMES_NEW);
+	ask_unlock(&d1);
+	d2 = (struct deploy_of){ "d2", 6, 0 };
+	open_deploy(&d2, "d1", NAMES_NEW);
+	take_lock(&d2);
+	ask_ref(SUBJECT_AGENT_STOP, &d2, NEW);
+	start_writer(&d2, "pg");
+	is_state("shop.pg.0.d2", "ready", "another service takes over a colocated volume");
+	pass(LOCK_TERM_USEC + 5 * SECOND);
+	is_state("shop.pg.0.d2", "stopped", "it is stopped when the holder dies");
+	is_state(NEW, "ready", "and the committed writer is resumed");
+	world_end();
+}
+
 static void late_commit(void)
 {
 	updated();
@@ -686,6 +714,7 @@ static void interrupted_commands(void)
 int main(void)
 {
 	holder_dies();
+	renamed_writer();
 	late_commit();
 	committed_in_time();
 	superseded();

@@ -49,7 +49,7 @@ done
 manifest m2
 like "$(ployzctl plan -f "$work/app.yaml")" 'media, which is not copied to machine m2' 'a changed placement names the path'
 run ployzctl branch docker copy
-like "$err" 'ns policy copy .*host_paths=' 'a branch has no privileges'
+like "$err" "web would write to the source's host path" 'a writable host path prevents a branch'
 
 run on m1 --context "$work/eve.conf" ns policy docker privileged=true
 like "$err" 'eve has no scope for namespace system' 'privileges need the system scope'

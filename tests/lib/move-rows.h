@@ -37,7 +37,7 @@ static void slot_text(const struct plan_slot *s, struct strbuf *to)
 		      (long long)s->slot, s->machine);
 	if (s->from)
 		strbuf_printf(to, " from %s", s->from);
-	if (s->action == SLOT_REPLACE && s->update == UPDATE_STOP_FIRST)
+	if (s->update == UPDATE_STOP_FIRST)
 		strbuf_puts(to, " stop-first");
 	if (s->stays)
 		strbuf_printf(to, ": %s => %s", s->stays, s->stays_hint);

@@ -1,0 +1,74 @@
+/* Compares the mounts of a service with those of another service, and with its image. */
+#include "lib/model/mounts.h"
+
+#include "lib/base/str.h"
+#include "lib/model/path.h"
+
+static bool is_within(const char *path, const char *top)
+{
+	_cleanup_free_ char *a = path_normalize(path), *b = path_normalize(top);
+
+	return str_starts(a, b);
+}
+
+/* Only its name shows that a path on another machine is a socket. */
+static bool paths_overlap(const char *a, const char *b)
+{
+	return a && b && !strstr(a, ".sock") && !strstr(b, ".sock") &&
+	       (is_within(a, b) || is_within(b, a));
+}
+
+const char *services_shared_path(const struct service *a, const struct service *b)
+{
+	for (size_t i = 0; i < a->n_mounts; i++)
+		for (size_t j = 0; j < b->n_mounts; j++)
+			if (!(a->mounts[i].readonly && b->mounts[j].readonly) &&
+			    paths_overlap(a->mounts[i].bind, b->mounts[j].bind))
+				return a->mounts[i].bind;
+	return NULL;
+}
+
+bool services_write_together(const struct service *a, const struct service *b)
+{
+	for (size_t i = 0; i < a->n_mounts; i++)
+		for (size_t j = 0; j < b->n_mounts; j++) {
+			const struct mount *x = &a->mounts[i], *y = &b->mounts[j];
+
+			if (!x->readonly && !y->readonly &&
+			    (x->volume ? streq(x->volume, y->volume)
+				       : paths_overlap(x->bind, y->bind)))
+				return true;
+		}
+	return false;
+}
+
+/* The engine creates an anonymous volume also below the mount of a parent directory. */
+static bool is_mounted(const struct service *service, const char *path)
+{
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (is_within(path, service->mounts[i].target) &&
+		    is_within(service->mounts[i].target, path))
+			return true;
+	for (size_t i = 0; i < service->files.count; i++)
+		if (is_within(path, service->files.items[i].key) &&
+		    is_within(service->files.items[i].key, path))
+			return true;
+	return false;
+}
+
+char *service_unmounted_warning(const struct service *service, const struct image_seen *image)
+{
+	_cleanup_(strv_freep) char **paths = NULL;
+	_cleanup_free_ char *list = NULL;
+
+	for (char **path = image ? image->volumes : NULL; path && *path; path++)
+		if (!is_mounted(service, *path))
+			strv_push(&paths, str_line(*path));
+	if (!paths)
+		return NULL;
+	list = strv_join(paths, ", ");
+	return xasprintf("service %s loses the data in its image's VOLUME %s whenever an instance "
+			 "is replaced; to keep it, copy out what is there, and mount a named "
+			 "volume (in a Compose file, `volumes: [NAME:%s]`)",
+			 service->name, list, paths[0]);
+}

@@ -1,0 +1,17 @@
+/* The data that services keep in their mounts, share through them, or lose without them (pure). */
+#ifndef PLOYZ_MODEL_MOUNTS_H
+#define PLOYZ_MODEL_MOUNTS_H
+
+#include "lib/model/image.h"
+#include "lib/model/manifest.h"
+
+/* Returns a host path of `a` (borrowed) that overlaps one of `b`, if either may write to it;
+ * otherwise NULL. The services may be the same. Sockets are ignored. */
+const char *services_shared_path(const struct service *a, const struct service *b);
+/* Whether two services of a namespace may both write to one volume or host path. */
+bool services_write_together(const struct service *a, const struct service *b);
+/* Returns a warning about the image's volumes that the service does not mount, or NULL. `image` may
+ * be NULL. The caller frees the result. */
+char *service_unmounted_warning(const struct service *service, const struct image_seen *image);
+
+#endif

@@ -1,0 +1,94 @@
+/* Hazards (pure): finds the data that the start of an instance may delete or overwrite. */
+#include "placerd/placerd.h"
+
+/* Returns the new image, or the committed one if the new one has yet to be pulled, or NULL. */
+static const struct image_seen *image_of(const struct placing *placing, const struct plan_slot *row)
+{
+	const struct image_seen *seen = build_on(placing, &placing->build, placing->source);
+	const struct probe *probe =
+		host_find(placing->planning, row->from ?: row->machine)->view->probe;
+
+	for (size_t i = 0; !seen && row->old && i < probe->n_images; i++)
+		if (streq(probe->images[i].image, placing->head->digest))
+			seen = &probe->images[i];
+	return seen;
+}
+
+static bool has_finished(const struct planning *planning, const struct head_service *service)
+{
+	for (size_t i = 0; service && i < service->n_slots; i++) {
+		const struct host *host = host_find(planning, service->slots[i].machine);
+		const struct instance *seen =
+			host ? host_instance(host, service->slots[i].instance) : NULL;
+
+		if (seen && seen->finished)
+			return true;
+	}
+	return false;
+}
+
+/* A deploy is expected to run its jobs; a relocation, a restore and a branch are not. */
+static bool runs_again(const struct placing *placing)
+{
+	const struct plan_input *input = placing->planning->input;
+
+	if (!input->relocation && !input->n_fills)
+		return false;
+	/* The request for a branch identifies its source only by the volumes. */
+	for (size_t i = 0; !placing->head && placing->service->may_finish && i < input->n_others;
+	     i++) {
+		const struct head *head = input->others[i].head;
+
+		if (head_volume(head, input->fills->volume, input->fills->from) &&
+		    has_finished(placing->planning, head_service(head, placing->service->name)))
+			return true;
+	}
+	return placing->service->once || has_finished(placing->planning, placing->head);
+}
+
+/* A removed instance otherwise runs until after the commit, for example beside its renamed self. */
+static void stop_removed_writers(const struct placing *placing, const char *machine)
+{
+	const struct manifest *before = placing->planning->input->before;
+	const struct plan *plan = placing->planning->plan;
+
+	for (size_t i = 0; before && i < plan->n_slots; i++) {
+		struct plan_slot *row = &plan->slots[i];
+		const struct service *old =
+			row->action == SLOT_REMOVE ? manifest_service(before, row->service) : NULL;
+
+		if (!old || old == placing->before || row->why_update ||
+		    !streq(row->machine, machine) ||
+		    !services_write_together(old, placing->service))
+			continue;
+		row->update = UPDATE_STOP_FIRST;
+		row->why_update =
+			xasprintf("service %s writes to the same data", placing->service->name);
+	}
+}
+
+void hazards_plan(const struct placing *placing)
+{
+	struct plan *plan = placing->planning->plan;
+	bool starts = false;
+
+	for (size_t i = 0; i < plan->n_slots; i++) {
+		const struct plan_slot *row = &plan->slots[i];
+		char *warning;
+
+		if ((row->action != SLOT_START && row->action != SLOT_REPLACE) ||
+		    !streq(row->service, placing->service->name))
+			continue;
+		starts = true;
+		warning = service_unmounted_warning(placing->service, image_of(placing, row));
+		if (warning)
+			strv_push_unique(&plan->warnings, warning);
+		if (placing->update == UPDATE_STOP_FIRST)
+			stop_removed_writers(placing, row->machine);
+	}
+	if (starts && runs_again(placing))
+		plan_warn(placing->planning,
+			  "service %s runs again, although it has finished; if it must not, first "
+			  "deploy it with 0 replicas",
+			  placing->service->name);
+}

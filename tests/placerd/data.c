@@ -1,0 +1,107 @@
+/* Tests the plans that protect data: host paths, removed writers, jobs and volumes of images. */
+#include "tests/lib/move-rows.h"
+
+#define WRITES ",'update':'stop-first','mounts':[{'bind':'/srv/db','target':'/d'}]"
+#define READS ",'mounts':[{'bind':'/srv','target':'/d','readonly':true}]"
+#define ONE(name, more) SHOP(SERVICE(name, more), "")
+#define PAIR(web) SHOP(SERVICE("db", WRITES) "," SERVICE("web", READS web), "")
+#define DATA(name, more, mode) \
+	SHOP(SERVICE(name, MOUNTS("data") more), "'data':{'mode':'" mode "'}")
+#define DB ONE("db", WRITES)
+#define RUNS "db.0@m1=ready"
+#define STAYS "the host path /srv/db does not move with it"
+#define COPY " => copy it, then run `ployzctl migrate shop/db --to MACHINE`\n"
+#define GONE                                                                                \
+	"warning: service db is not in the manifest: it will be removed, along with its 1 " \
+	"instance\nneeds m1"
+#define LEFT(name, path)                                       \
+	"warning: service " name " mounts the host path " path \
+	", which is not copied to machine m2\n"
+
+static void allow(struct world *world)
+{
+	world->policy = from_text(&policy_schema, "{'namespace':'shop','host_paths':['/srv']}");
+}
+
+static void finish(struct world *world)
+{
+	world->probes[0]->instances[0].finished = true;
+}
+
+static void declare(struct world *world)
+{
+	struct probe *probe = world->probes[0];
+
+	see_image(probe, "db:1", world->head->services[0].digest);
+	probe->images[0].volumes = strv_split("/v/ /v/below", " ");
+}
+
+static const struct row rows[] = {
+	{ ROW("the users of a path start together", "m1; m2", SHOP("", ""), "", PAIR(""),
+	      "start db.0 m1\nstart web.0 m1\nwarning: service db gets the host path /srv/db of "
+	      "machine m1, one of several eligible machines; choose with `placement: {machines: "
+	      "[m1]}` (in a Compose file, under `x-ployz`)\nneeds m1"),
+	  .edit = allow },
+	{ ROW("one placement decides for both", "m1; m2", SHOP("", ""), "", PAIR(ON("m2")),
+	      "start db.0 m2\nstart web.0 m2\nneeds m2"),
+	  .edit = allow },
+	{ ROW("a placement separates them", "m1; m2", DB, RUNS, PAIR(ON("m2")),
+	      "start web.0 m2\nwarning: service web gets the host path /srv of machine m2, but "
+	      "service db has its data on another machine; give them the same `placement`\nneeds "
+	      "m1 m2"),
+	  .edit = allow },
+	{ ROW("a draining machine", "m1 life=draining; m2", DB, RUNS, DB,
+	      "keep db.0 m1: " STAYS COPY
+	      "warning: slot 0 of service db stays on machine m1: " STAYS "\nno changes\n"),
+	  .edit = allow },
+	{ ROW("a lost machine", "m1 unreachable; m2", DB, "db.0@m1", DB,
+	      "keep db.0 m1: " STAYS COPY
+	      "warning: slot 0 of service db stays on machine m1 and may not be running: " STAYS
+	      "\nno changes\n"),
+	  .edit = allow },
+	{ ROW("a changed placement", "m1; m2", DB, RUNS, ONE("db", WRITES ON("m2")),
+	      "replace db.0 m2 from m1 stop-first\n" LEFT("db", "/srv/db") "needs m1 m2"),
+	  .edit = allow },
+	{ ROW("a migration", "m1; m2", PAIR(""), RUNS " web.0@m1=ready",
+	      "{'service':'db','to':'m2'}",
+	      "replace db.0 m2 from m1 stop-first\nreplace web.0 m2 from m1\n" LEFT("db", "/srv/db")
+		      LEFT("web", "/srv") "needs m1 m2"),
+	  .edit = allow },
+	{ ROW("a drain with volumes", "m1 life=draining; m2",
+	      SHOP(SERVICE("db", ",'mounts':[{'bind':'/srv/db','target':'/"
+				 "d'},{'volume':'data','target':'/v'}]"),
+		   "'data':{}"),
+	      RUNS, "{'from':['m1'],'volumes':true}",
+	      "keep db.0 m1: volume data is on machine m1 and cannot move: " STAYS COPY
+	      "volume data m1\nno changes\n"),
+	  .edit = allow },
+	{ ROW("a renamed writer of a path", "m1; m2", DB, RUNS, ONE("pg", WRITES),
+	      "start pg.0 m1\nremove db.0 m1 stop-first\n" GONE),
+	  .edit = allow },
+	{ ROW("a renamed writer of a volume", "m1", DATA("db", "", "exclusive"), RUNS,
+	      DATA("pg", "", "exclusive"),
+	      "start pg.0 m1\nremove db.0 m1 stop-first\nvolume data m1\n" GONE) },
+	{ ROW("a renamed start-first writer", "m1", DATA("db", "", "colocated"), RUNS,
+	      DATA("pg", "", "colocated"),
+	      "start pg.0 m1\nremove db.0 m1\nvolume data m1\n" GONE) },
+	{ ROW("a finished service", "m1", ONE("db", ",'may_finish':true"), RUNS,
+	      "{'restart':['db']}",
+	      "replace db.0 m1\nwarning: service db runs again, although it has finished; if it "
+	      "must not, first deploy it with 0 replicas\nneeds m1"),
+	  .edit = finish },
+	{ ROW("one that still runs", "m1", ONE("db", ",'may_finish':true"), RUNS,
+	      "{'restart':['db']}", "replace db.0 m1\nneeds m1") },
+	{ ROW("a volume of the image", "m1", DATA("db", "", "colocated"), RUNS,
+	      "{'restart':['db']}",
+	      "replace db.0 m1\nvolume data m1\nwarning: service db loses the data in its image's "
+	      "VOLUME /v/below whenever an instance is replaced; to keep it, copy out what is "
+	      "there, and mount a named volume (in a Compose file, `volumes: "
+	      "[NAME:/v/below]`)\nneeds m1"),
+	  .edit = declare },
+};
+
+int main(void)
+{
+	try_rows(rows, ARRAY_SIZE(rows));
+	return tap_done();
+}
