@@ -5,7 +5,6 @@
  *   failure     a failed request: message, next step, exit code
  *   clock       CLOCK_REALTIME and CLOCK_BOOTTIME
  *   str         names, durations, sizes, lists, buffers
- *   text        the encodings and line ends of text files
  *   map         strings to pointers
  *   feature     the features that this version supports
  *   file        small files read and written whole

@@ -5,7 +5,7 @@
 
 #include "lib/base/map.h"
 #include "lib/base/str.h"
-#include "lib/base/text.h"
+#include "lib/codec/text.h"
 
 #define CORE_TAGS "tag:yaml.org,2002:"
 #define NEXT_INVISIBLE "replace it with an ordinary space, or remove it"

@@ -4,7 +4,7 @@
 #include <errno.h>
 
 #include "lib/base/str.h"
-#include "lib/base/text.h"
+#include "lib/codec/text.h"
 #include "lib/model/manifest-check.h"
 #include "lib/model/manifest-forms.h"
 #include "lib/model/manifest-hint.h"

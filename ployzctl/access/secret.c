@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "lib/base/text.h"
+#include "lib/codec/text.h"
 #include "ployzctl/access/access.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */

@@ -3,7 +3,7 @@
 
 #include <ctype.h>
 
-#include "lib/base/text.h"
+#include "lib/codec/text.h"
 
 #define BLANKS " \t"
 #define NBSP "\u00a0"

@@ -5,7 +5,7 @@
 #include <fts.h>
 #include <sys/stat.h>
 
-#include "lib/base/text.h"
+#include "lib/codec/text.h"
 
 #define ENTRIES_MAX 1000   /* of a directory that is copied */
 #define COUNTED_MAX 100000 /* entries that are examined to state a size */

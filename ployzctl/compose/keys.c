@@ -2,7 +2,7 @@
  * against that list. docs/compose.md has the same keys. */
 #include "ployzctl/compose/compose.h"
 
-#include "lib/base/text.h"
+#include "lib/codec/text.h"
 
 #define KEYS_MAX 128 /* in one table */
 

@@ -2,7 +2,7 @@
  * secret, so that a change replaces no other service. */
 #include "ployzctl/compose/compose.h"
 
-#include "lib/base/text.h"
+#include "lib/codec/text.h"
 #include "lib/crypto/secret.h"
 
 #define PREFIX "compose-"

@@ -2,7 +2,7 @@
 #include "ployzctl/gateway/gateway.h"
 
 #define LETS_ENCRYPT "https://acme-v02.api.letsencrypt.org/directory"
-#include "lib/base/text.h"
+#include "lib/codec/text.h"
 
 #define FILE_MAX_BYTES 16384
 

@@ -59,9 +59,9 @@ static void test_place(void)
 		  WEB_YAML("    place:\n    placement: {zones: [a]}\n"),
 		  "m:5:5: services.web.place: " BOTH },
 		{ "an error has the position and the hint",
-		  WEB_YAML("    place:\n      zones: a\n"),
-		  "m:6:7: services.web.place.zones: must be a list of strings, not a string; write "
-		  "`[\"a\"]`" },
+		  WEB_YAML("    place:\n      constraints: []\n"),
+		  "m:6:7: services.web.place.constraints: unknown key; to choose machines, write "
+		  "`placement: {labels: {disk: ssd}}`" },
 	};
 	_cleanup_free_ char *stored =
 		decoded(&manifest_schema, CODEC_LENIENT, WEB(",\"place\":" RULES));

@@ -1,5 +1,5 @@
 /* Tests which files count as one line of text, and what that line is. */
-#include "lib/base/text.h"
+#include "lib/codec/text.h"
 
 #include "tests/tap.h"
 

@@ -1,6 +1,6 @@
 /* Reads text as editors save it: with a byte order mark, in UTF-16, or with other line ends. */
-#ifndef PLOYZ_BASE_TEXT_H
-#define PLOYZ_BASE_TEXT_H
+#ifndef PLOYZ_CODEC_TEXT_H
+#define PLOYZ_CODEC_TEXT_H
 
 #include "lib/base/failure.h"
 

@@ -1,5 +1,5 @@
 /* Detects the encoding of a text file, and converts it to UTF-8 with line feeds. */
-#include "lib/base/text.h"
+#include "lib/codec/text.h"
 
 #include <ctype.h>
 #include <iconv.h>
