@@ -45,6 +45,9 @@ cluster_up() {
 		diag "$(tail -n 30 "$work/dev.log")"
 		bail 'ployzctl dev did not become ready'
 	fi
+	# On a busy machine, Podman answers only agentd's second attempt.
+	[ "${DOCKER_HOST##*/}" != podman.sock ] ||
+		within 120 grep -q 'container engine .*reachable' "$cluster_dir/log/agentd.log" || bail 'agentd does not reach Podman'
 }
 
 ctl() {
