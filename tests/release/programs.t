@@ -134,7 +134,7 @@ sub plan {
 sub key_errors {
 	my ($path, $value) = @_;
 	$value = defined $_ ? { $_ => $value } : [$value] for reverse @$path;
-	spew("$work/manifest.json", encode_json($value));
+	spew("$work/manifest.json", encode_json({ namespace => 'shop', %$value })); # without one, it is a Compose file
 	return (plan($NEW, "$work/manifest.json"))[1] =~ /^\S+ (?:\S+\.)?\Q$path->[-1]\E: (.*)/mg;
 }
 
