@@ -133,9 +133,6 @@ static bool try_answer(struct catalog *catalog)
 	listed->measuring = !complete;
 	if (check)
 		take_check(listed, check, catalog->agentd->config->btrfs_pool);
-	/* Without the engine's directory, the check has measured nothing. */
-	if (!catalog->agentd->engine->root)
-		listed->free_bytes = -1;
 	bus_call_ok(catalog->call, listed);
 	catalog_free(catalog);
 	return complete;

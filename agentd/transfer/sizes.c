@@ -9,6 +9,7 @@ struct size {
 	struct sizes *sizes;
 	struct job *job;
 	struct volume_step *result; /* NULL: the job is queued or running */
+	bool pathless;		    /* a check that began before the engine's directory was known */
 };
 struct sizes {
 	struct agentd *agentd;
@@ -65,6 +66,8 @@ static void on_step(const struct volume_step *step, void *userdata)
 		return;
 	size->job = NULL;
 	size->result = codec_copy(&volume_step_schema, step);
+	if (size->pathless)
+		size->result->total_bytes = -1;
 	/* A check does not prolong the life of the sizes. */
 	if (!advance(sizes))
 		timer_arm_within(sizes->expiry, SIZES_KEEP_USEC);
@@ -104,6 +107,7 @@ const struct volume_step *sizes_check(struct sizes *sizes)
 	if (size)
 		return size->result;
 	size = size_add(sizes, CHECK);
+	size->pathless = !path;
 	size->job = job_start(sizes->agentd, &job, -1, on_step, size);
 	return NULL;
 }
