@@ -8,7 +8,7 @@ services:
     command: [nginx]
     stop_signal: SIGQUIT
     restart: unless-stopped
-    ports: ["${PORT:-8000}:8080"]
+    ports: ["${PORT:-80}:8080"]
     volumes:
       - ./nginx.conf:/etc/nginx/nginx.conf:ro
     depends_on: [web]

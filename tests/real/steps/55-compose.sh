@@ -35,14 +35,14 @@ replaces() {
 }
 
 signs_in() { # signs_in ADDRESS
-	curl -sS -i --fail --noproxy '*' --max-time 30 --user "admin:$admin_password" "http://$1:8000/v1/me"
+	curl -sS -i --fail --noproxy '*' --max-time 30 --user "admin:$admin_password" "http://$1:80/v1/me"
 }
 
 replaces 'db migrate proxy web' 'the Compose file is deployed' deploy || bail 'the project is not running'
 load_pids=
 for member in $members; do
-	like "$(signs_in "$(address "$member")")" '^Server: nginx' "the administrator signs in through $member"
-	start "$work/load.$member" load -n 2 -r 5 "$(address "$member"):8000" /healthcheck
+	like "$(signs_in "$(address "$member")")" '^server: nginx' "the administrator signs in through $member"
+	start "$work/load.$member" load -n 2 -r 5 "$(address "$member"):80" /healthcheck
 	load_pids="$load_pids $started"
 done
 ok 'the finished migration is no problem' within 60 has_no_problems
@@ -53,9 +53,9 @@ replaces 'migrate proxy web' 'a new build is migrated, and nginx follows it' dep
 like "$(remote exec reader/web -- env)" '^EDITION=2$' 'web runs that build'
 sed -i '/listen/a add_header X-Edition 3;' "$project/nginx.conf"
 replaces proxy 'a changed file replaces only its service' deploy
-like "$(signs_in "$(address m1)")" '^X-Edition: 3' 'nginx has read it'
+like "$(signs_in "$(address m1)")" '^x-edition: 3' 'nginx has read it'
 replaces 'migrate proxy web' 'the project is rolled back' rollback reader --to 1 --yes
-unlike "$(signs_in "$(address m1)" && remote exec reader/web -- env || echo failed)" 'Edition|EDITION|failed' \
+unlike "$(signs_in "$(address m1)" && remote exec reader/web -- env || echo failed)" 'edition|EDITION|failed' \
 	'to its first file and build'
 : >"$work/writer.api"
 : >"$work/writer.sql"
