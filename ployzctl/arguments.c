@@ -232,7 +232,8 @@ static int refuse_surplus(const struct verb *verb, const char *word, bool first)
 	const struct verb *nearest = first ? verbs_nearest(verb->name, word) : NULL;
 	_cleanup_free_ char *hint = NULL;
 
-	if (first && !nearest && str_starts(verb->arguments, "-f FILE"))
+	if (first && !nearest &&
+	    (str_starts(verb->arguments, "-f FILE") || str_starts(verb->arguments, "[-f FILE]")))
 		hint = xasprintf("use `ployzctl %s -f %s`", verb->name, word);
 	else
 		hint = usage_hint(nearest ? nearest : verb);

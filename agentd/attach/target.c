@@ -28,8 +28,7 @@ struct control *target_find(struct agentd *agentd, struct bus_call *call, const 
 	if (!why)
 		return control;
 	bus_call_failf(call, FAILURE_NOT_READY,
-		       why == finished ? "use `ployzctl run` for a command in a new container"
-				       : NEXT_STATUS,
+		       why == finished ? "use `ployzctl run NS/SERVICE -- COMMAND`" : NEXT_STATUS,
 		       "cannot %s %.200s on machine %s: %s", action, target->instance,
 		       agentd->config->daemon.machine, why);
 	return NULL;

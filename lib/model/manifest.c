@@ -531,7 +531,8 @@ struct setting *service_secret(const struct service *service, const struct setti
 	for (size_t i = 0; i < ARRAY_SIZE(both); i++) {
 		size_t n = 0;
 
-		if (!found && last >= both[i]->items && last < both[i]->items + both[i]->count) {
+		if (!found && both[i]->count && last >= both[i]->items &&
+		    last < both[i]->items + both[i]->count) {
 			n = (size_t)(last - both[i]->items) + 1;
 			found = true;
 		}

@@ -26,7 +26,7 @@ done <<'END'
 "run `ployzctl machine rm --why %s`"|an argument is missing
 "run `ployzctl machine rm %s --now`"|no option --now
 "run `ployzctl rollback %s --to`"|--to has no value
-"run `ployzctl plan`"|-f is missing
+"run `ployzctl backup %s`"|--to is missing
 "run `ployzctl plan --help`"|
 "next  ployzctl deploy resume %s"|too many arguments
 /* "`ployzctl nothing`" */|

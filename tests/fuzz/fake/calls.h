@@ -88,6 +88,11 @@ const char *bus_call_inbox(_unused_ const struct bus_call *call)
 	return NULL;
 }
 
+enum subject_id bus_call_subject(const struct bus_call *call)
+{
+	return call->subject;
+}
+
 void *bus_call_request(struct bus_call *call)
 {
 	return call->request;
