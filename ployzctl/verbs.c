@@ -70,7 +70,7 @@ const struct verb verbs[] = {
 	  "Remove all services and routes of a namespace", verb_ns_rm, VERB_WRITES, VERBS_DEPLOYS,
 	  "shop-test --volumes" },
 	{ "convert", "[-f FILE]... [--namespace NS] [--env-file FILE]... [--profile NAME]...",
-	  "Print the manifest that a Compose file becomes", verb_convert, 0, VERBS_DEPLOYS,
+	  "Print the manifest that a Compose file becomes", verb_convert, VERB_LOCAL, VERBS_DEPLOYS,
 	  "-f compose.yaml" },
 	{ "diff", "NS A [B]", "Compare two revisions; exit with 1 if they differ", verb_diff, 0,
 	  VERBS_DEPLOYS, "shop 3 4" },

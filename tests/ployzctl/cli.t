@@ -73,6 +73,7 @@ while read -r verb; do
 		case "$verb $option" in
 		*' --with' | *' --env' | *' --package' | *' --ssh-option' | 'image push --to' | 'branch --host') set -- 0 '^Usage' ;;
 		'dev --dns-listen' | 'dev --forward' | 'acme set --dns-resolver') set -- 0 '^Usage' ;;
+		'plan --file' | 'deploy --file' | 'convert --file' | *' --env-file' | *' --profile') set -- 0 '^Usage' ;;
 		*) set -- 2 "option $option: it is given twice" ;;
 		esac
 		ends "$@" $verb "$option" "$value" "$option=$value" --help
@@ -88,8 +89,9 @@ deploy -h | 0 | ^  deploy attach ID
 help nosuch | 2 | 'nosuch': not a verb
 ns nosuch -h | 2 | 'ns nosuch': not a verb; use one of: ns ls
 ps --version | 0 | ^ployzctl [0-9]
-deploy -f a -f b | 2 | --file: it is given twice, as 'a' and 'b'; specify it only once
-plan -fa --file b | 2 | --file: it is given twice
+deploy -f examples/hello.yaml -f b | 2 | hello.yaml is a manifest; give -f once
+secret set a/b -f a -f b | 2 | --file: it is given twice, as 'a' and 'b'; specify it only once
+secret set a/b -fa --file b | 2 | --file: it is given twice
 ns rm shop --yes --yes=no | 2 | --yes: it is given twice
 -o wide ps -o json | 2 | --output: it is given twice
 ns policy shop cpus=1 cpus=2 | 2 | cannot set cpus: it is given twice
@@ -169,7 +171,7 @@ before=$(written)
 while read -r verb; do
 	case $verb in
 	dev) ends 2 'not a known option' --machine nosuch dev --help ;;
-	context\ * | dev\ * | init | uninit | join | help | version | 'backup key' | 'backup show')
+	context\ * | dev\ * | init | uninit | join | help | version | convert | 'backup key' | 'backup show')
 		ends 2 'on machine nosuch: the verb acts only on this host' --machine nosuch $verb too many words for it ;;
 	*)
 		usage=$(ployzctl $verb -h | sed -n "1s/^Usage: ployzctl $verb//p")
@@ -181,6 +183,7 @@ while read -r verb; do
 			esac
 		done
 		case $verb in
+		plan | deploy) set -- -f "$work/shop.yaml" ;;
 		backup) set -- "$work/other" --to "$key" ;;
 		restore) set -- "$work/backup" --key "$work/key" ;;
 		'secret set') set -- "$@" -f "$work/shop.yaml" ;;
