@@ -152,7 +152,7 @@ static int read_list(struct reader *r, int depth, struct node *list)
 /* The map's own keys win, and then those of the first map that is merged. */
 static int merge(struct reader *r, struct node *map, const struct node *from)
 {
-	if (from && from->type == NODE_SCALAR) {
+	if (from->type == NODE_SCALAR) {
 		r->at = *from;
 		return refuse(r, "`<<` needs a map or a list of maps; write `<<: *name`");
 	}
@@ -174,7 +174,7 @@ static int read_map(struct reader *r, int depth, struct node *map)
 		if (read_node(r, depth, &key) < 0)
 			return -EINVAL;
 		if (!key)
-			return merge(r, map, merged);
+			return merged ? merge(r, map, merged) : 0;
 		if (key->type != NODE_SCALAR)
 			return refuse(r, "a key must be a string");
 		if (key->plain && text_invisible(key->text, 1))

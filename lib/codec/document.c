@@ -1,6 +1,8 @@
 /* Allocates, changes and searches the nodes of a document. */
 #include "lib/codec/document.h"
 
+#include <assert.h>
+
 #include <strings.h>
 
 #include "lib/base/map.h"
@@ -148,6 +150,7 @@ struct node *node_make(struct node *map, const char *key, enum node_type type)
 {
 	struct node *member = node_get(map, key);
 
+	assert(map);
 	return member && member->type == type ? member
 					      : node_set(map, key, node_new(member ?: map, type));
 }

@@ -105,7 +105,7 @@ char *text_line(const char *bytes, size_t size)
 	char *text = NULL, *end = NULL;
 	bool ascii = false;
 
-	if (text_decode("", bytes, size, &text, NULL) < 0)
+	if (text_decode("", bytes, size, &text, NULL) < 0 || !text)
 		return NULL;
 	for (end = text; *end == '\t' || !iscntrl((unsigned char)*end); end++)
 		ascii |= isascii(*end);

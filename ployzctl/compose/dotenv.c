@@ -27,10 +27,11 @@ static const char *skip_blanks(const char *p)
 static char *take_unquoted(struct dotenv *d)
 {
 	const char *begin = d->next, *end = strchrnul(begin, '\n');
+	const char *comment = memmem(begin, (size_t)(end - begin), " #", 2);
 
 	d->next = end;
-	if (!d->raw)
-		end = memmem(begin, (size_t)(end - begin), " #", 2) ?: end;
+	if (comment && !d->raw)
+		end = comment;
 	while (!d->raw && end > begin)
 		if (strchr(BLANKS, end[-1]))
 			end--;

@@ -354,8 +354,12 @@ static void choose_name(const struct part *part, const struct node *files, struc
 	struct node *written = NULL;
 	char *name = NULL, *end = NULL;
 
-	NODE_EACH (file, files)
-		written = compose_at(source_of(c, file, file->text), "name") ?: written;
+	NODE_EACH (file, files) {
+		struct node *own = compose_at(source_of(c, file, file->text), "name");
+
+		if (own)
+			written = own;
+	}
 	if (written && (!given || !*given)) {
 		written = node_copy(written);
 		variables_apply(c, &part->scope, written);

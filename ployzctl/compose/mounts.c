@@ -162,9 +162,10 @@ static const char *classify(const struct mounting *m, const char *path, const st
 	const bool absent = lstat(path, &st) < 0 && errno == ENOENT;
 	const bool directory = absent || (stat(path, &st) == 0 && S_ISDIR(st.st_mode));
 	const bool kept = directory && exists(c, compose_name(c, label));
-	const struct files_survey survey =
-		absent ? (struct files_survey){ 0 } : files_survey(c, path);
+	struct files_survey survey = { 0 };
 
+	if (!absent)
+		survey = files_survey(c, path);
 	if (absent && !kept &&
 	    ((looks_like_file(path) && looks_like_file(compose_text(mount, "target"))) ||
 	     node_boolean(compose_at(mount, "bind/create_host_path")) == 0)) {

@@ -52,14 +52,16 @@ static void save(const char *path, char *text)
 	_cleanup_(strbuf_clear) struct strbuf saved = STRBUF_INIT;
 	iconv_t converter = iconv_open(encodings[below(ARRAY_SIZE(encodings))], "UTF-8");
 	const char *line_end = below(2) ? "\n" : "\r\n";
-	char bytes[BUFSIZ], *out = bytes;
+	char bytes[BUFSIZ], *out = bytes, *in = NULL;
+	size_t left = 0, room = sizeof(bytes);
 	FILE *file = fopen(path, "we");
 
 	strbuf_puts(&saved, below(2) ? "\ufeff" : "");
 	for (const char *p = text; *p; p++)
 		strbuf_puts(&saved, *p == '\n' ? line_end : (char[]){ *p, '\0' });
-	iconv(converter, &(char *){ saved.text }, &(size_t){ saved.size }, &out,
-	      &(size_t){ sizeof(bytes) });
+	in = saved.text;
+	left = saved.size;
+	iconv(converter, &in, &left, &out, &room);
 	if (!file || fwrite(bytes, (size_t)(out - bytes), 1, file) != 1 || fclose(file) != 0)
 		abort();
 	iconv_close(converter);
