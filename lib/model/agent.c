@@ -1,6 +1,8 @@
 /* Schemas of the requests to agentd and of its answers. */
 #include "lib/model/agent.h"
 
+#include "lib/base/str.h"
+
 const char *const prepared_state_names[] = { "pulling", "ready", "failed", NULL };
 const char *const ran_state_names[] = { "running", "done", "failed", NULL };
 static const char *const offered_state_names[] = { "exporting", "ready", "failed", NULL };
@@ -167,6 +169,8 @@ const struct codec_schema agent_ran_schema = SCHEMA(agent_ran);
 static const struct codec_field agent_list_fields[] = {
 	FIELD_KEY(struct agent_list, command.ns, "namespace", CODEC_NAME, .note = "absent: all"),
 	FIELD(struct agent_list, images, CODEC_STRV, .note = "images whose ids are requested"),
+	FIELD(struct agent_list, focus, CODEC_NAME,
+	      .note = "the only namespace whose instances are listed in full; absent: all"),
 	FIELD_END,
 };
 const struct codec_schema agent_list_schema = SCHEMA(agent_list);
@@ -221,9 +225,32 @@ static const struct codec_field agent_listed_fields[] = {
 	FIELD_LIST(struct agent_listed, obstacles, n_obstacles, CODEC_LIST, &obstacle_schema),
 	FIELD(struct agent_listed, unenforced, CODEC_STRV,
 	      .note = "limits that the kernel cannot enforce: memory, cpus, pids"),
+	FIELD(struct agent_listed, others, CODEC_STRV,
+	      .note = "ids of the instances outside the focus that run or may be resumed"),
+	FIELD(struct agent_listed, other_addresses, CODEC_INT, .flags = CODEC_OMIT, .max = 65535,
+	      .note = "addresses that the instances outside the focus hold"),
 	FIELD_END,
 };
 const struct codec_schema agent_listed_schema = SCHEMA(agent_listed);
+
+void agent_listed_focus(struct agent_listed *listed, const char *focus)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < listed->n_instances; i++) {
+		struct instance *instance = &listed->instances[i];
+
+		if (!focus || streq(instance->ns, focus)) {
+			listed->instances[kept++] = *instance;
+			continue;
+		}
+		listed->other_addresses += instance_holds_address(instance);
+		if (instance_holds_capacity(instance))
+			strv_push(&listed->others, steal(instance->id));
+		codec_clear(&instance_schema, instance);
+	}
+	listed->n_instances = kept;
+}
 
 static const struct codec_field agent_logs_fields[] = {
 	FIELD(struct agent_logs, stream, CODEC_NAME, .flags = CODEC_REQUIRED),

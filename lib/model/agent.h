@@ -149,6 +149,7 @@ struct agent_ran {
 struct agent_list {
 	struct agent_command command; /* only `ns` is sent; NULL: all namespaces */
 	char **images;		      /* images whose digests the answer should contain */
+	char *focus; /* the only namespace whose instances are listed in full; NULL: all */
 };
 /* agentd.probe: the final check before the commit. agentd inspects each instance again. */
 struct agent_probe {
@@ -181,8 +182,12 @@ struct agent_listed {
 	size_t n_images;
 	struct obstacle *obstacles;
 	size_t n_obstacles;
-	char **unenforced; /* keys of `resources` that the kernel cannot enforce */
+	char **unenforced;	 /* keys of `resources` that the kernel cannot enforce */
+	char **others;		 /* ids of the instances outside `focus` that hold capacity */
+	int64_t other_addresses; /* addresses that the instances outside `focus` hold */
 };
+/* Moves the instances of other namespaces than `focus` into `others` and `other_addresses`. */
+void agent_listed_focus(struct agent_listed *listed, const char *focus);
 struct agent_logs { /* agentd.logs: lines are published as PROGRESS_LINE on progress.<stream> */
 	/* Id of the stream. The client chooses the id and subscribes to the stream; a repeated
 	 * request keeps the stream open for another 30 s. */

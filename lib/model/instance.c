@@ -28,6 +28,17 @@ const char *instance_label(const struct instance *instance)
 	return instance_state_label(instance->state);
 }
 
+bool instance_holds_capacity(const struct instance *instance)
+{
+	return instance->state == INSTANCE_STARTING || instance->state == INSTANCE_READY ||
+	       instance->state == INSTANCE_UNREADY || instance->state == INSTANCE_STOPPED;
+}
+
+bool instance_holds_address(const struct instance *instance)
+{
+	return instance->address && instance->state != INSTANCE_GONE;
+}
+
 static const struct codec_field instance_fields[] = {
 	FIELD(struct instance, id, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "the container's name"),

@@ -71,6 +71,10 @@ bool instance_address_valid(const char *address);
 const struct instance *instances_find(const struct instances *instances, const char *id);
 /* Like instance_state_label(), but a ready instance that has finished is shown as `finished`. */
 const char *instance_label(const struct instance *instance);
+/* Whether the instance is running, or is stopped and may be resumed. */
+bool instance_holds_capacity(const struct instance *instance);
+/* A stopped container keeps its address. */
+bool instance_holds_address(const struct instance *instance);
 /* Whether an instance in this state may receive traffic. */
 bool instance_is_routable(enum instance_state state);
 

@@ -89,6 +89,10 @@ static const struct codec_field probe_fields[] = {
 	FIELD_LIST(struct probe, obstacles, n_obstacles, CODEC_LIST, &obstacle_schema),
 	FIELD(struct probe, unenforced, CODEC_STRV,
 	      .note = "limits that the kernel cannot enforce: memory, cpus, pids"),
+	FIELD(struct probe, others, CODEC_STRV,
+	      .note = "ids of the instances outside the focus that run or may be resumed"),
+	FIELD(struct probe, other_addresses, CODEC_INT, .flags = CODEC_OMIT, .max = 65535,
+	      .note = "addresses that the instances outside the focus hold"),
 	FIELD_END,
 };
 const struct codec_schema probe_schema = {
@@ -99,6 +103,8 @@ const struct codec_schema probe_schema = {
 
 static const struct codec_field probe_request_fields[] = {
 	FIELD(struct probe_request, images, CODEC_STRV, .note = "images whose ids are requested"),
+	FIELD(struct probe_request, focus, CODEC_NAME,
+	      .note = "the only namespace whose instances are listed in full; absent: all"),
 	FIELD_END,
 };
 const struct codec_schema probe_request_schema = {

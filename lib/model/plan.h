@@ -61,7 +61,9 @@ struct probe {
 	char **features;
 	struct obstacle *obstacles;
 	size_t n_obstacles;
-	char **unenforced; /* keys of `resources` that the kernel cannot enforce */
+	char **unenforced;	 /* keys of `resources` that the kernel cannot enforce */
+	char **others;		 /* ids of the instances outside `focus` that hold capacity */
+	int64_t other_addresses; /* addresses that the instances outside `focus` hold */
 };
 DEFINE_MODEL(host_port);
 DEFINE_MODEL(obstacle);
@@ -69,6 +71,7 @@ DEFINE_MODEL(probe);
 DEFINE_MODEL(reservation);
 struct probe_request {
 	char **images; /* images whose digests the answer should contain */
+	char *focus;   /* the only namespace whose instances are listed in full; NULL: all */
 };
 DEFINE_MODEL(probe_request);
 
