@@ -9,6 +9,7 @@ struct listing {
 	struct agentd *agentd;
 	struct bus_call *call;
 	char *ns;
+	char *focus;
 	struct agent_listed listed;
 	size_t pending;
 };
@@ -52,9 +53,11 @@ static void finish(struct listing *listing)
 	assert(listing->pending > 0);
 	if (--listing->pending > 0)
 		return;
+	agent_listed_focus(&listing->listed, listing->focus);
 	bus_call_ok(listing->call, &listing->listed);
 	codec_clear(&agent_listed_schema, &listing->listed);
 	free(listing->ns);
+	free(listing->focus);
 	free(listing);
 }
 
@@ -194,6 +197,7 @@ void list_answer(struct agentd *agentd, struct bus_call *call, const struct agen
 {
 	struct listing *listing = listing_new(agentd, call, request->command.ns);
 
+	listing->focus = xstrdup(request->focus);
 	disk_space(agentd, &listing->listed);
 	add_reservations(agentd, &listing->listed);
 	obstacles_list(agentd, &listing->listed);

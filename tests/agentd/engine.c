@@ -30,6 +30,10 @@ static void lists(void)
 	       "so are the ids of the images that were asked for");
 	is_int((long long)count(answer.text, "\"id\":\"shop.web.0.d1\""), 1, "and the instance");
 	ok(!strstr(answer.text, "\"epoch\":0"), "without a namespace there is no epoch");
+	ask(SUBJECT_AGENT_LIST, "{'focus':'other'}");
+	ok(strstr(answer.text, "\"others\":[\"" WEB "\"],\"other_addresses\":1") &&
+		   !strstr(answer.text, "\"id\":"),
+	   "an instance outside the focus is reduced to its id: %s", answer.text);
 	for (int i = 0; i <= LIST_IMAGES_MAX; i++)
 		strbuf_printf(&images, "%s'i%d'", i ? "," : "", i);
 	ask(SUBJECT_AGENT_LIST, "{'images':[%s]}", images.text);
