@@ -9,7 +9,7 @@ static void on_probed(struct probe *probe, void *userdata)
 
 static void on_probe(struct bus_call *call, void *request, void *userdata)
 {
-	probe_make(userdata, ((struct probe_request *)request)->images, on_probed, call);
+	probe_make(userdata, request, on_probed, call);
 }
 
 /* The schema has checked types and ranges; references between the manifest's parts are checked

@@ -200,23 +200,26 @@ static void on_snapshot(const struct failure *failure, void *userdata)
 	struct gathering *g = userdata;
 	const char *self = g->placerd->config->daemon.machine;
 	_cleanup_(strv_freep) char **others = NULL;
+	/* The plan of a branch looks for finished instances in its source. */
+	struct probe_request request = { .focus = g->request->n_fills ? NULL
+								      : g->request->manifest->ns };
 
 	if (failure) {
 		fail(g, failure);
 		return;
 	}
 	list_images(g);
+	request.images = g->images;
 	for (size_t i = 0; i < g->snapshot->n_members; i++)
 		if (!streq(g->snapshot->members[i].member->id, self))
 			strv_push(&others, xstrdup(g->snapshot->members[i].member->id));
 	g->waiting = 1 + (find_member(g, self) ? 1 : 0) + (others ? 1 : 0);
 	g->manifests = manifests_read(g->placerd, g->snapshot, on_manifests, g);
 	if (find_member(g, self))
-		g->own = probe_make(g->placerd, g->images, on_own_probe, g);
+		g->own = probe_make(g->placerd, &request, on_own_probe, g);
 	if (others)
-		bus_scatter(g->placerd->daemon->bus, SUBJECT_PROBE, others,
-			    &(struct probe_request){ .images = g->images }, PROBE_USEC, on_probe, g,
-			    &g->scatter);
+		bus_scatter(g->placerd->daemon->bus, SUBJECT_PROBE, others, &request, PROBE_USEC,
+			    on_probe, g, &g->scatter);
 }
 
 size_t gather_count(const struct placerd *placerd)

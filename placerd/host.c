@@ -94,6 +94,15 @@ void host_release(struct host *host, const struct service *service)
 	host->instances--;
 }
 
+/* An older machine lists the instances of all namespaces in full. */
+static bool holds_capacity(const struct host *host, const char *id)
+{
+	const struct instance *seen = host_instance(host, id);
+
+	return seen ? instance_holds_capacity(seen)
+		    : host->view->probe && strv_contains(host->view->probe->others, id);
+}
+
 /* Reserves capacity for the committed instances that are running, or are stopped and may be
  * resumed. If `manifest` is NULL, their resource requests are unknown and they are only counted. */
 static void reserve_head(struct planning *planning, const struct head *head,
@@ -106,10 +115,8 @@ static void reserve_head(struct planning *planning, const struct head *head,
 
 		for (size_t j = 0; j < service->n_slots; j++) {
 			struct host *host = host_find(planning, service->slots[j].machine);
-			const struct instance *seen =
-				host ? host_instance(host, service->slots[j].instance) : NULL;
 
-			if (!seen || (!instance_runs(seen) && seen->state != INSTANCE_STOPPED))
+			if (!host || !holds_capacity(host, service->slots[j].instance))
 				continue;
 			host->instances++;
 			if (spec)
@@ -171,17 +178,16 @@ static void find_zone(struct planning *planning, size_t at)
 	planning->hosts[at].zone = i;
 }
 
-/* A stopped container keeps its address. A deploy first removes the containers of its namespace
- * that are not committed. */
+/* A deploy first removes the containers of its namespace that are not committed. */
 static int64_t addresses_used(const struct planning *planning, const struct probe *probe)
 {
 	const struct plan_input *input = planning->input;
-	int64_t used = 0;
+	int64_t used = probe->other_addresses;
 
 	for (size_t i = 0; i < probe->n_instances; i++) {
 		const struct instance *instance = &probe->instances[i];
 
-		used += instance->address && instance->state != INSTANCE_GONE &&
+		used += instance_holds_address(instance) &&
 			(!streq(instance->ns, input->manifest->ns) ||
 			 (input->head && head_instance(input->head, instance->id, NULL)));
 	}

@@ -66,8 +66,8 @@ struct probing;
 typedef void (*probe_fn)(struct probe *probe, void *userdata);
 /* Probes this machine. `fn` is called once, after probe_make has returned, and takes ownership of
  * the probe. */
-struct probing *probe_make(struct placerd *placerd, char *const *images, probe_fn fn,
-			   void *userdata);
+struct probing *probe_make(struct placerd *placerd, const struct probe_request *request,
+			   probe_fn fn, void *userdata);
 /* Cancels the probe without calling `fn`. */
 void probe_drop(struct probing *probing);
 

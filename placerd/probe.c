@@ -90,6 +90,8 @@ static void take_listed(struct probe *probe, struct agent_listed *listed)
 	probe->disk = listed->disk;
 	probe->disk_free = listed->disk_free;
 	probe->instances = steal(listed->instances);
+	probe->others = steal(listed->others);
+	probe->other_addresses = listed->other_addresses;
 	probe->reservations = steal(listed->reservations);
 	probe->host_ports = steal(listed->host_ports);
 	probe->images = steal(listed->images);
@@ -124,11 +126,11 @@ static void on_listed(const struct failure *failure, void *answer, void *userdat
 	fn(probe, fn_userdata);
 }
 
-struct probing *probe_make(struct placerd *placerd, char *const *images, probe_fn fn,
-			   void *userdata)
+struct probing *probe_make(struct placerd *placerd, const struct probe_request *request,
+			   probe_fn fn, void *userdata)
 {
 	struct probing *probing = xcalloc(1, sizeof(*probing));
-	const struct agent_list list = { .images = (char **)images };
+	const struct agent_list list = { .images = request->images, .focus = request->focus };
 
 	probing->placerd = placerd;
 	probing->fn = fn;

@@ -63,6 +63,17 @@ struct row {
 	.name = name_, .world = world_, .before = before_, .running = running_, \
 	.manifest = manifest_, .expected = expected_
 
+static void focus(struct probe *probe, const char *ns)
+{
+	struct agent_listed listed = { .instances = probe->instances,
+				       .n_instances = probe->n_instances };
+
+	agent_listed_focus(&listed, ns);
+	probe->n_instances = listed.n_instances;
+	probe->others = listed.others;
+	probe->other_addresses = listed.other_addresses;
+}
+
 static struct plan *plan_of(struct world *world, const struct row *row)
 {
 	_cleanup_(manifest_freep) struct manifest *manifest =
@@ -77,6 +88,8 @@ static struct plan *plan_of(struct world *world, const struct row *row)
 	for (size_t i = 0; i < world->n_machines; i++) {
 		const struct manifest *seen[] = { manifest, world->before };
 
+		if (world->focused)
+			focus(world->probes[i], manifest->ns);
 		for (size_t j = 0; j < 2; j++)
 			for (size_t k = 0; seen[j] && k < seen[j]->n_services; k++) {
 				_cleanup_free_ char *id = image_id(seen[j]->services[k].image);
@@ -90,7 +103,7 @@ static struct plan *plan_of(struct world *world, const struct row *row)
 
 static void try_row(const struct row *row)
 {
-	struct world world = { .n_machines = 0 }, again = { .n_machines = 0 };
+	struct world world = { .n_machines = 0 }, again = { .focused = true };
 	_cleanup_(plan_freep) struct plan *plan = plan_of(&world, row),
 					  *second = plan_of(&again, row);
 	_cleanup_free_ char *text = plan_text(plan);
@@ -99,7 +112,7 @@ static void try_row(const struct row *row)
 
 	is(text, row->expected, row->name);
 	if (!streq(wire, wire_again))
-		is(wire, wire_again, "the same again");
+		is(wire, wire_again, "the same again, from probes with a focus");
 	end_world(&world);
 	end_world(&again);
 }

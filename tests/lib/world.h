@@ -34,6 +34,7 @@ struct world {
 	char **volumes; /* of the planned namespace's head, from the text */
 	struct policy *policy;
 	bool missing;
+	bool focused; /* the probes have only the ids of other namespaces' instances */
 };
 
 /* Rows use ' instead of \" for readability. */

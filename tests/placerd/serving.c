@@ -704,7 +704,7 @@ static void test_stop(void)
 	begin();
 	for (int i = 0; i < 2; i++) {
 		gather_start(placerd, NULL, &asked);
-		probe_make(placerd, NULL, on_probed, NULL);
+		probe_make(placerd, &(struct probe_request){ 0 }, on_probed, NULL);
 	}
 	end();
 	ok(TAILQ_EMPTY(&pending), "stopping cancels all plans and probes");
