@@ -60,7 +60,7 @@ static void view_namespaces(struct views *views, const struct snapshot *s, const
 		views->heads[views->routes.n_heads++] = entry->head;
 		if (!streq(entry->head->ns, own))
 			views->others[views->n_others++] =
-				(struct namespace_view){ entry->head, entry->manifest };
+				(struct namespace_view){ entry->head, entry->stamp->manifest };
 	}
 }
 
@@ -91,10 +91,11 @@ static void answer(struct gathering *g)
 		.manifest = g->request->manifest,
 		.digests = &g->request->digests,
 		.head = own ? own->head : NULL,
-		.entry = own ? own->sequence : 0,
-		.sequence =
-			own && own->head->revision ? head_committed(own->head, own->sequence) : 0,
-		.before = own ? own->manifest : NULL,
+		.entry = own ? own->stamp->sequence : 0,
+		.sequence = own && own->head->revision
+				    ? head_committed(own->head, own->stamp->sequence)
+				    : 0,
+		.before = own ? own->stamp->manifest : NULL,
 		.policy = s->policy,
 		.others = views.others,
 		.n_others = views.n_others,
@@ -116,6 +117,7 @@ static void answer(struct gathering *g)
 		  s->n_members);
 	g->placerd->plans++;
 	bus_call_ok(g->call, plan);
+	snapshot_retire(g->placerd, steal(g->snapshot));
 	gather_drop(g);
 }
 

@@ -1,4 +1,4 @@
-/* Manifests: reads the committed manifest of every namespace from PLOYZ_MANIFESTS. */
+/* Manifests: reads the committed manifests that a snapshot lacks from PLOYZ_MANIFESTS. */
 #include "placerd/placerd.h"
 
 /* One manifest that is being read. */
@@ -65,13 +65,13 @@ static void on_manifest(const struct failure *failure, const struct stream_entry
 		return;
 	}
 	if (entry)
-		of->manifest = take(m->snapshot, of, entry);
+		of->stamp->manifest = take(m->snapshot, of, entry);
 	fetch_more(m);
 }
 
 static bool wanted(const struct namespace_entry *entry)
 {
-	return entry->head->revision && entry->head->release;
+	return entry->head->revision && entry->head->release && !entry->stamp->manifest;
 }
 
 static void fetch_more(struct manifests *m)

@@ -45,6 +45,7 @@ void placerd_free(struct placerd *placerd)
 		gather_drop(LIST_FIRST(&placerd->gatherings));
 	while (!LIST_EMPTY(&placerd->probings))
 		probe_drop(LIST_FIRST(&placerd->probings));
+	snapshot_free(placerd->last);
 	free(placerd);
 }
 

@@ -35,6 +35,7 @@ struct placerd {
 	struct daemon *daemon;
 	LIST_HEAD(, gathering) gatherings; /* plans in progress */
 	LIST_HEAD(, probing) probings;	   /* probes of this machine in progress */
+	struct snapshot *last;		   /* of the last plan, or NULL */
 	uint64_t plans;			   /* number of plans made since startup */
 	uint64_t probes;
 };

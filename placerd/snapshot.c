@@ -27,13 +27,21 @@ static void reading_free(struct snapshot_reading *reading)
 	free(reading);
 }
 
+static void stamp_free(void *value)
+{
+	struct stamp *stamp = value;
+
+	if (stamp)
+		manifest_free(stamp->manifest);
+	free(stamp);
+}
+
 void snapshot_free(struct snapshot *s)
 {
 	if (!s)
 		return;
 	reading_free(s->reading);
-	for (size_t i = 0; i < s->n_namespaces; i++)
-		manifest_free(s->namespaces[i].manifest);
+	map_clear(&s->stamps, stamp_free);
 	for (size_t i = 0; i < s->n_members; i++) {
 		member_free(s->members[i].placeholder);
 		probe_free(s->members[i].probe);
@@ -47,6 +55,36 @@ void snapshot_free(struct snapshot *s)
 	strv_free(s->warnings);
 	view_clear(&s->view);
 	free(s);
+}
+
+void snapshot_retire(struct placerd *placerd, struct snapshot *s)
+{
+	snapshot_free(placerd->last);
+	placerd->last = xcalloc(1, sizeof(*s));
+	placerd->last->view = s->view;
+	placerd->last->stamps = s->stamps;
+	s->view = (struct view){ 0 };
+	s->stamps = (struct map)MAP_INIT;
+	snapshot_free(s);
+}
+
+static void forget(struct snapshot *s, const char *subject)
+{
+	view_take(&s->view, subject, 0, NULL, 0);
+	stamp_free(map_remove(&s->stamps, subject));
+}
+
+/* Removes the subjects that only the previous snapshot had, and resets the marks of the others. */
+static void forget_undelivered(struct snapshot *s)
+{
+	for (struct map_item *i = NULL; (i = map_next(&s->stamps, i));) {
+		struct stamp *stamp = i->value;
+
+		if (stamp->delivered)
+			stamp->delivered = false;
+		else
+			forget(s, i->key);
+	}
 }
 
 struct namespace_entry *snapshot_namespace(const struct snapshot *s, const char *ns)
@@ -79,7 +117,8 @@ static void list_good(struct snapshot *s)
 	view_apply(&s->view, NULL);
 	while ((item = next_good(s, &s->view.heads, &at)))
 		*array_add(s->namespaces, s->n_namespaces) =
-			(struct namespace_entry){ item->object, item->sequence, NULL };
+			(struct namespace_entry){ item->object,
+						  map_get(&s->stamps, item->subject) };
 	while ((item = next_good(s, &s->view.members, &at)))
 		if (member_takes_part(item->object))
 			array_add(s->members, s->n_members)->member = item->object;
@@ -149,10 +188,12 @@ static void complete(void *userdata)
 	_cleanup_free_ char *policy = subject_make(SUBJECT_POLICY, s->reading->ns, NULL);
 	_cleanup_free_ char *set_policy = xasprintf(
 		"set the policy again with `ployzctl ns policy %s KEY=VALUE`", s->reading->ns);
-	const char *policy_error = map_get(&s->view.errors, policy);
+	const char *policy_error;
 
 	if (!is_complete(s))
 		return;
+	forget_undelivered(s);
+	policy_error = map_get(&s->view.errors, policy);
 	list_good(s);
 	list_errors(s);
 	warn_paused(s);
@@ -185,11 +226,25 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 {
 	struct snapshot *s = userdata;
 	_cleanup_free_ char *ns = NULL;
+	const bool own = subject_match(SUBJECT_NAMESPACE, entry->subject, &ns, NULL) &&
+			 streq(ns, s->reading->ns);
+	struct stamp *stamp = map_get(&s->stamps, entry->subject);
 
-	view_take(&s->view, entry->subject, entry->sequence, entry->data, entry->size);
-	if (subject_match(SUBJECT_NAMESPACE, entry->subject, &ns, NULL) &&
-	    streq(ns, s->reading->ns))
+	/* A restored store may reuse a sequence. */
+	if (!stamp || stamp->sequence != entry->sequence || stamp->time_usec != entry->time_usec) {
+		forget(s, entry->subject);
+		view_take(&s->view, entry->subject, entry->sequence, entry->data, entry->size);
+		stamp = xmalloc(sizeof(*stamp));
+		*stamp = (struct stamp){ .sequence = entry->sequence,
+					 .time_usec = entry->time_usec };
+		map_put(&s->stamps, entry->subject, stamp);
+	}
+	stamp->delivered = true;
+	if (own) {
 		s->reading->last = entry->sequence;
+		/* A deploy must notice if the store has dropped its own manifest. */
+		manifest_free(steal(stamp->manifest));
+	}
 	check_complete(s);
 }
 
@@ -206,6 +261,7 @@ static void on_restart(void *userdata)
 	struct snapshot *s = userdata;
 
 	view_clear(&s->view);
+	map_clear(&s->stamps, stamp_free);
 	s->reading->last = 0;
 	s->reading->live = false;
 }
@@ -269,7 +325,7 @@ struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t
 		.filters = filters,
 		.from = STREAM_FROM_LAST_PER_SUBJECT,
 	};
-	struct snapshot *s = xcalloc(1, sizeof(*s));
+	struct snapshot *s = placerd->last ? steal(placerd->last) : xcalloc(1, sizeof(*s));
 	struct snapshot_reading *reading = xcalloc(1, sizeof(*reading));
 
 	s->reading = reading;

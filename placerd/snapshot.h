@@ -9,10 +9,15 @@ struct placerd;
 
 /* --- snapshot.c */
 
+/* Identifies the entry that the view has for a subject. */
+struct stamp {
+	uint64_t sequence, time_usec;
+	bool delivered;		   /* the current reading has confirmed the entry */
+	struct manifest *manifest; /* for a head: the committed manifest, if it has been read */
+};
 struct namespace_entry {
 	const struct head *head; /* borrowed from the view */
-	uint64_t sequence;
-	struct manifest *manifest; /* committed manifest; NULL: none, or no longer in the store */
+	struct stamp *stamp;	 /* borrowed */
 };
 struct member_entry {
 	struct member *placeholder;  /* stands in for an undecodable record, or NULL */
@@ -24,6 +29,7 @@ struct member_entry {
 /* The fields after `view` are filled when the snapshot is complete. */
 struct snapshot {
 	struct snapshot_reading *reading; /* NULL once the snapshot is complete or has failed */
+	struct map stamps;		  /* by subject */
 	struct view view;
 	struct namespace_entry *namespaces; /* namespaces whose last entry is decodable */
 	size_t n_namespaces;
@@ -40,9 +46,12 @@ struct snapshot {
 /* Called once. `failure` is NULL if the snapshot is complete, meaning that it has all of the
  * leader's entries and the namespace's last entry is at sequence `head` or later. */
 typedef void (*snapshot_fn)(const struct failure *failure, void *userdata);
+/* Takes over the entries of `placerd->last`, and decodes only those that have changed. */
 struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t head,
 			       snapshot_fn fn, void *userdata);
 void snapshot_free(struct snapshot *snapshot);
+/* Frees a complete snapshot, but keeps its entries in `placerd->last`. */
+void snapshot_retire(struct placerd *placerd, struct snapshot *snapshot);
 /* Returns the namespace's entry (borrowed), or NULL if it has no decodable entry. */
 struct namespace_entry *snapshot_namespace(const struct snapshot *snapshot, const char *ns);
 

@@ -209,7 +209,7 @@ void bus_call_fail(struct bus_call *call, const struct failure *failure)
 /* --- the script */
 
 static const struct failure timeout = { .code = FAILURE_TIMEOUT, .message = (char *)"no answer" };
-static uint64_t sequence;
+static uint64_t sequence, stored_usec;
 
 #define MANIFEST(ns, more)  \
 	"{'namespace':'" ns \
@@ -250,6 +250,7 @@ static void put(char *subject, char *data)
 	struct stream_entry entry = { .subject = subject, .data = data, .size = strlen(data) };
 
 	entry.sequence = ++sequence;
+	entry.time_usec = stored_usec;
 	follow->ops->entry(&entry, follow->userdata);
 	free(subject);
 	free(data);
@@ -378,8 +379,9 @@ static void pass(uint64_t usec)
 	fake_now = until;
 }
 
-/* Also `probe`, `wait MS`, `pending`, `details`, `status` and `log`. The loop's deferred
- * work follows each command unless the command begins with `!`. */
+/* Also `rewind [restored]` (the sequences begin again), `probe`, `wait MS`, `pending`, `details`,
+ * `status` and `log`. The loop's deferred work follows each command unless the command begins with
+ * `!`. */
 static void command(const char *text, struct strbuf *said)
 {
 	_cleanup_(strv_freep) char **words = strv_split(text, " !");
@@ -395,6 +397,9 @@ static void command(const char *text, struct strbuf *said)
 		answer_list(words[1]);
 	} else if (streq(verb, "probed")) {
 		answer_probe(words[1], words[1] ? words[2] : NULL);
+	} else if (streq(verb, "rewind")) {
+		sequence = 0;
+		stored_usec += words[1] != NULL;
 	} else if (streq(verb, "wait")) {
 		pass(strtoull(words[1], NULL, 10) * MS);
 	} else if (streq(verb, "pending") || streq(verb, "details")) {
@@ -419,6 +424,9 @@ static void command(const char *text, struct strbuf *said)
 
 #define M1 "member m1 active; "
 #define M2 "member m2 active; "
+#define STARTS "plan of entry 0, commit 0, start web.0 on m1"
+#define BLOG "plan; " M1 "head blog 1 8; live; agentd; "
+#define SHOP "plan; " M1 "head shop 1 7; live; agentd; "
 
 static const struct {
 	const char *what, *script, *expected;
@@ -555,6 +563,21 @@ static const struct {
 	  "pending: 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 "
 	  "30 31 32 agentd; pending: 1 2 3 4 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 "
 	  "25 26 27 28 29 30 31 32 agentd 33; plan TIMEOUT: no answer; pending:" },
+
+	/* consecutive plans */
+	{ "an unchanged namespace is not read again",
+	  BLOG "release 8 blog; rewind; " BLOG "pending", STARTS "; " STARTS "; pending:" },
+	{ "a new entry is", BLOG "release 8 blog; " BLOG "release 8 fails",
+	  STARTS "; plan TIMEOUT: no answer" },
+	{ "and so is another entry with the same sequence",
+	  BLOG "release 8 blog; rewind restored; " BLOG "release 8 fails",
+	  STARTS "; plan TIMEOUT: no answer" },
+	{ "and the planned namespace's manifest",
+	  SHOP "release 7 shop; rewind; " SHOP "release 7 fails",
+	  "plan of entry 2, commit 2, start web.0 on m1; plan TIMEOUT: no answer" },
+	{ "an entry that the store no longer has does not apply",
+	  "plan; " M1 "policy 1; live; agentd; rewind; plan-two; " M1 "live; agentd",
+	  STARTS "; " STARTS ", start web.1 on m1" },
 
 	/* other machines */
 	{ "all machines are probed for each image once, and for pinned ids",
