@@ -24,7 +24,8 @@ static void on_plan(struct bus_call *call, void *request, void *userdata)
 		bus_call_fail(call, &failure);
 		return;
 	}
-	gather_start(userdata, call, asked);
+	if (!preview_answer(userdata, call, asked))
+		gather_start(userdata, call, asked);
 }
 
 static json_t *status(void *userdata)

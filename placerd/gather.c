@@ -116,6 +116,7 @@ static void answer(struct gathering *g)
 		  "plan: %zu slots, %zu refusals, %zu machines", plan->n_slots, plan->n_refusals,
 		  s->n_members);
 	g->placerd->plans++;
+	preview_keep(g->placerd, g->request, own ? own->head : NULL, plan);
 	bus_call_ok(g->call, plan);
 	snapshot_retire(g->placerd, steal(g->snapshot));
 	gather_drop(g);

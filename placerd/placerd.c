@@ -46,6 +46,7 @@ void placerd_free(struct placerd *placerd)
 	while (!LIST_EMPTY(&placerd->probings))
 		probe_drop(LIST_FIRST(&placerd->probings));
 	snapshot_free(placerd->last);
+	preview_drop(placerd);
 	free(placerd);
 }
 

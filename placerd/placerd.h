@@ -19,6 +19,8 @@
 #define SNAPSHOT_USEC (4 * 1000000ull)
 /* Timeout for reading one manifest from PLOYZ_MANIFESTS; manifests are read during the probes. */
 #define MANIFEST_USEC (3 * 1000000ull)
+/* Time for ployzctl to submit a deploy after its plan, and for leased to take the lease. */
+#define PREVIEW_USEC (3 * 1000000ull)
 #define HOST_ADDRESSES 253   /* for containers, in the /24 of a machine */
 #define MANIFESTS_AT_ONCE 32 /* concurrent reads, of at most 256 KiB each */
 
@@ -36,6 +38,7 @@ struct placerd {
 	LIST_HEAD(, gathering) gatherings; /* plans in progress */
 	LIST_HEAD(, probing) probings;	   /* probes of this machine in progress */
 	struct snapshot *last;		   /* of the last plan, or NULL */
+	struct preview *preview;	   /* the last plan for ployzctl, or NULL */
 	uint64_t plans;			   /* number of plans made since startup */
 	uint64_t probes;
 };

@@ -1,4 +1,4 @@
-/* What a plan reads from the store: the intent, and the committed manifests. */
+/* What a plan reads from the store, and what placerd keeps for the next plan. */
 #ifndef PLOYZ_PLACERD_SNAPSHOT_H
 #define PLOYZ_PLACERD_SNAPSHOT_H
 
@@ -63,5 +63,15 @@ typedef void (*manifests_fn)(const struct failure *failure, void *userdata);
 struct manifests *manifests_read(struct placerd *placerd, struct snapshot *snapshot,
 				 manifests_fn fn, void *userdata);
 void manifests_free(struct manifests *manifests);
+
+/* --- preview.c */
+
+/* Keeps a copy of the plan if it can serve as a preview. `head` may be NULL. */
+void preview_keep(struct placerd *placerd, const struct plan_request *request,
+		  const struct head *head, const struct plan *plan);
+/* Returns whether it has answered the call. */
+bool preview_answer(struct placerd *placerd, struct bus_call *call,
+		    const struct plan_request *request);
+void preview_drop(struct placerd *placerd);
 
 #endif

@@ -223,6 +223,10 @@ static bool send_plan(const char *verb, const char *head)
 		const char *verb, *fields;
 	} kinds[] = {
 		{ "plan", "'manifest':" MANIFEST("shop", "") },
+		{ "plan-leased", "'deploy':'d','manifest':" MANIFEST("shop", "") },
+		{ "plan-empty", "'manifest':{'namespace':'shop','services':{}}" },
+		{ "plan-empty-leased",
+		  "'deploy':'d','manifest':{'namespace':'shop','services':{}}" },
 		{ "plan-two", "'manifest':" MANIFEST("shop", ",'replicas':2") },
 		{ "plan-route", "'manifest':" MANIFEST("shop", ROUTE) },
 		{ "plan-invalid", "'manifest':" MANIFEST("shop", ",'depends_on':['db']") },
@@ -257,7 +261,8 @@ static void put(char *subject, char *data)
 }
 
 /* `member ID LIFE_CYCLE` (in region eu), `region ROLE` (of eu), `head NS REVISION RELEASE` (without
- * slots), `claim` (blog has a.test), `policy INSTANCES`, `bad SUBJECT`, `crowd N` (heads). */
+ * slots), `open` (a deploy of shop), `claim` (blog has a.test), `policy INSTANCES`, `bad SUBJECT`,
+ * `crowd N` (heads). */
 static bool put_entry(const char *verb, char **words)
 {
 	if (streq(verb, "member"))
@@ -271,6 +276,10 @@ static bool put_entry(const char *verb, char **words)
 		    quoted("{'namespace':'%s','revision':%s,'release':%s,'services':[{'name':'web'}"
 			   "]}",
 			   words[0], words[1], words[2]));
+	else if (streq(verb, "open"))
+		put(subject_make(SUBJECT_NAMESPACE, "shop", NULL),
+		    quoted("{'namespace':'shop','revision':0,'open':{'deploy':'d','epoch':1,'"
+			   "machine':'m1'}}"));
 	else if (streq(verb, "claim"))
 		put(subject_make(SUBJECT_ROUTE, "a%2Etest", NULL),
 		    quoted("{'key':'a.test','namespace':'blog','deploy':'d','epoch':1}"));
@@ -425,6 +434,9 @@ static void command(const char *text, struct strbuf *said)
 #define M1 "member m1 active; "
 #define M2 "member m2 active; "
 #define STARTS "plan of entry 0, commit 0, start web.0 on m1"
+#define READ M1 "live; agentd; "
+#define FRESH "; lost; wait 2000" /* fails a plan that reads the store */
+#define FAILS "; plan TIMEOUT: no answer"
 #define BLOG "plan; " M1 "head blog 1 8; live; agentd; "
 #define SHOP "plan; " M1 "head shop 1 7; live; agentd; "
 
@@ -578,6 +590,25 @@ static const struct {
 	{ "an entry that the store no longer has does not apply",
 	  "plan; " M1 "policy 1; live; agentd; rewind; plan-two; " M1 "live; agentd",
 	  STARTS "; " STARTS ", start web.1 on m1" },
+
+	/* previews */
+	{ "leased gets the plan of ployzctl, once", "plan; " READ "plan-leased; plan-leased" FRESH,
+	  STARTS "; " STARTS FAILS },
+	{ "ployzctl does not", "plan; " READ "plan" FRESH, STARTS FAILS },
+	{ "not an old plan", "plan; " READ "wait 3000; plan-leased" FRESH, STARTS FAILS },
+	{ "not for another entry", "plan; " READ "plan-leased 2" FRESH, STARTS FAILS },
+	{ "not for another manifest", "plan-two; " READ "plan-leased" FRESH,
+	  STARTS ", start web.1 on m1" FAILS },
+	{ "not a plan without changes", "plan-empty; " READ "plan-empty-leased" FRESH,
+	  "plan of entry 0, commit 0" FAILS },
+	{ "not a refused plan", "plan; region disabled; " READ "plan-leased" FRESH,
+	  "plan of entry 0, commit 0, refused: cannot place slot 0 of service web: m1: its region "
+	  "eu is disabled" FAILS },
+	{ "not for an open deploy, which would execute it",
+	  "plan; open; " READ "plan-leased 1" FRESH,
+	  "plan of entry 1, commit 0, start web.0 on m1, warning: deploy d of this namespace has "
+	  "been open since an unknown time on machine m1: this plan does not include its "
+	  "changes" FAILS },
 
 	/* other machines */
 	{ "all machines are probed for each image once, and for pinned ids",
