@@ -21,6 +21,7 @@
 #define MANIFEST_USEC (3 * 1000000ull)
 /* Time for ployzctl to submit a deploy after its plan, and for leased to take the lease. */
 #define PREVIEW_USEC (3 * 1000000ull)
+#define HOSTS_MAX 200	     /* the largest cluster that is measured */
 #define HOST_ADDRESSES 253   /* for containers, in the /24 of a machine */
 #define MANIFESTS_AT_ONCE 32 /* concurrent reads, of at most 256 KiB each */
 
@@ -435,6 +436,8 @@ void features_check(struct planning *planning);
 
 /* --- quota.c */
 
+/* Adds a refusal and returns false if the slots must not be placed. */
+bool quota_check_limits(struct planning *planning);
 void quota_check(struct planning *planning);
 /* Whether the quota has room for one more slot of the service during a relocation. Warns if not. */
 bool quota_admits(const struct placing *placing, const char *machine);

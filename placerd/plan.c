@@ -235,6 +235,8 @@ static void plan_slots(struct planning *planning)
 		*array_add(planning->placings, planning->n_placings) =
 			placing_of(planning, &manifest->services[i]);
 	paths_find(planning);
+	if (!quota_check_limits(planning))
+		return;
 	if (planning->input->relocation)
 		plan_relocation(planning);
 	else

@@ -1,4 +1,4 @@
-/* Quota (pure): refuses a plan whose services exceed the policy of their namespace. */
+/* Quota (pure): refuses a plan whose services exceed the policy of their namespace, or a limit. */
 #include "placerd/placerd.h"
 
 /* Extending a policy takes quadratic time, and a plan must fit in one message. */
@@ -116,4 +116,61 @@ void quota_check(struct planning *planning)
 					   plan_failure_code(plan) == FAILURE_INVALID)
 				: xstrdup("there are too many refusals to list; change the "
 					  "manifest or the policy");
+}
+
+/* --- the limits of every namespace and cluster */
+
+static size_t slots_wanted(const struct placing *placing)
+{
+	const struct planning *planning = placing->planning;
+	size_t count = 0;
+
+	if (placing->service->replicas != REPLICAS_GLOBAL)
+		return (size_t)placing->service->replicas;
+	for (size_t i = 0; i < planning->n_hosts; i++)
+		count += filter_host(placing, &planning->hosts[i], false, NULL) == FILTER_COUNT;
+	return count;
+}
+
+static bool fits(struct planning *planning, const char *what, size_t count, size_t before,
+		 size_t limit)
+{
+	if (count <= MAX2(limit, before))
+		return true;
+	plan_refuse(planning, xstrdup("services"),
+		    "split the namespace, or restrict its global services with `placement`",
+		    "cannot place the global services on every eligible machine: %zu %s in total "
+		    "exceed the limit of %zu per namespace",
+		    count, what, limit);
+	return false;
+}
+
+/* Whatever already runs can still be replaced, moved and removed. */
+bool quota_check_limits(struct planning *planning)
+{
+	const struct plan_input *input = planning->input;
+	size_t slots = 0, ports = 0, slots_before = 0, ports_before = 0;
+
+	if (input->relocation && !input->relocation->spread)
+		return true;
+	for (size_t i = 0; i < planning->n_placings; i++) {
+		const size_t count = slots_wanted(&planning->placings[i]);
+
+		slots += count;
+		ports += count * planning->placings[i].service->n_ports;
+	}
+	for (size_t i = 0; input->head && i < input->head->n_services; i++) {
+		const struct head_service *service = &input->head->services[i];
+
+		slots_before += service->n_slots;
+		ports_before += service->n_slots * service->n_ports;
+	}
+	if (planning->n_hosts > HOSTS_MAX && slots > slots_before) {
+		plan_refuse(planning, NULL, "remove machines with `ployzctl machine rm MACHINE`",
+			    "cannot add slots: %zu machines exceed the limit of %d per cluster",
+			    planning->n_hosts, HOSTS_MAX);
+		return false;
+	}
+	return fits(planning, "slots", slots, slots_before, MANIFEST_MAX_SLOTS) &&
+	       fits(planning, "ports", ports, ports_before, MANIFEST_MAX_PORTS);
 }

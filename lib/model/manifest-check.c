@@ -12,7 +12,6 @@
 #include "lib/model/route.h"
 
 #define SERVICES_MAX 1000
-#define SLOT_PORTS_MAX 10000
 #define NO_FIELD "is allowed only in `env` and `files`; give the route a secret of its own"
 
 /* Records a use of `key`, or reports an error that names the earlier use. Takes ownership of `key`
@@ -365,11 +364,11 @@ static void check_slots(struct check *c)
 	if (slots > MANIFEST_MAX_SLOTS)
 		refuse(c, xstrdup("services"), "%lld slots exceed the limit of %d per namespace",
 		       (long long)slots, MANIFEST_MAX_SLOTS);
-	else if (ports > SLOT_PORTS_MAX)
+	else if (ports > MANIFEST_MAX_PORTS)
 		refuse(c, xstrdup("services"),
 		       "%lld ports in total (all slots combined) exceed the limit of %d per "
 		       "namespace",
-		       (long long)ports, SLOT_PORTS_MAX);
+		       (long long)ports, MANIFEST_MAX_PORTS);
 }
 
 /* Each host counts as one route. */

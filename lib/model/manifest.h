@@ -9,6 +9,7 @@
 #define MANIFEST_MAX_BYTES (256 * 1024)
 #define MANIFEST_MAX_ROUTES 256 /* each host of an HTTP route counts separately */
 #define MANIFEST_MAX_SLOTS 2000
+#define MANIFEST_MAX_PORTS 10000 /* of all slots together */
 /* Maximum length of these lists: a manifest's volumes; a service's ports, published ports and
  * mounts; any list of namespaces. */
 #define MANIFEST_MAX_LIST 256

@@ -332,11 +332,52 @@ static void at_size(void)
 	end_world(&world);
 }
 
+static void limits(void)
+{
+	static const struct {
+		int machines, services, ports; /* the services are global */
+		const char *refusal;
+	} plans[] = {
+		{ 200, 10, 5, NULL },
+		{ 200, 11, 0, "2200 slots in total exceed the limit of 2000" },
+		{ 200, 1, 51, "10200 ports in total exceed the limit of 10000" },
+		{ 201, 1, 0, "201 machines exceed the limit of 200" },
+		{ 201, 0, 0, NULL },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(plans); i++) {
+		struct world world = { .n_machines = 0 };
+		_cleanup_(strbuf_clear) struct strbuf machines = STRBUF_INIT, text = STRBUF_INIT;
+		_cleanup_(plan_freep) struct plan *plan = NULL;
+
+		for (int j = 0; j < plans[i].machines; j++)
+			strbuf_printf(&machines, "m%d;", j);
+		strbuf_puts(&text, NS "{");
+		for (int j = 0; j < plans[i].services; j++) {
+			strbuf_printf(&text, "%s's%d':{'image':'a','replicas':'global','ports':{",
+				      j ? "," : "", j);
+			for (int k = 0; k < plans[i].ports; k++)
+				strbuf_printf(&text, "%s'p%d':{'port':%d}", k ? "," : "", k, k + 1);
+			strbuf_puts(&text, "}}");
+		}
+		strbuf_puts(&text, "}}");
+		plan = plan_of(&world, &(struct row){ ROW("", machines.text, WEB(""),
+							  "web.0@m1=ready", text.text, NULL) });
+		ok(plans[i].refusal ? plan->n_refusals == 1 &&
+					      strstr(plan->refusals[0].message, plans[i].refusal)
+				    : !plan->n_refusals,
+		   "%d global services on %d machines: %s", plans[i].services, plans[i].machines,
+		   plan->n_refusals ? plan->refusals[0].message : "permitted");
+		end_world(&world);
+	}
+}
+
 int main(void)
 {
 	try_rows(rows, ARRAY_SIZE(rows));
 	open_deploy();
 	policies();
 	at_size();
+	limits();
 	return tap_done();
 }
