@@ -44,8 +44,9 @@
 #   make fuzz            fuzz the parsers of untrusted input (tests/fuzz/NAME.c); make fuzz-corpus also saves the inputs
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, switch, propagate, start, footprint, filter, dns,
-#                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, exec, compose, migrate or
-#                        branch; MACHINES=3 runs deploy and switch on three machines
+#                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, exec, compose, migrate,
+#                        branch, volume-memory, plan or scale; MACHINES=3 runs deploy and switch on three machines
+#   make bench-all       run every benchmark, or those in BENCHES, and print the table of docs/performance.md
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.
 
@@ -103,7 +104,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
-	check-hosts check-https check-https-short check-daily check-compose
+	check-hosts check-https check-https-short check-daily check-compose bench-all
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -425,6 +426,8 @@ fuzz-corpus: setup-fuzz
 # The comment at the top of tests/bench/NAME describes the measurement. The last line of the output has the results.
 bench-peers: $(BUILD)/tests/meshd/device
 bench-failover bench-lease bench-quorum bench-fleet: setup-check
+bench-all:
+	@BUILD=$(BUILD) tests/bench/all
 bench-%: tests/bench/%
 	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate branch,$*),example)
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
