@@ -24,10 +24,11 @@ static void count_slots(const struct placing *placing)
 		planning->hosts[i].on_machine = planning->hosts[i].in_zone = 0;
 	for (size_t i = 0; i < planning->plan->n_slots; i++) {
 		const struct plan_slot *slot = &planning->plan->slots[i];
-		struct host *host = host_find(planning, slot->machine);
+		struct host *host = streq(slot->service, placing->service->name)
+					    ? host_find(planning, slot->machine)
+					    : NULL;
 
-		if (!host || slot->action == SLOT_REMOVE ||
-		    !streq(slot->service, placing->service->name))
+		if (!host || slot->action == SLOT_REMOVE)
 			continue;
 		host->on_machine++;
 		planning->hosts[host->zone].in_zone++;
