@@ -24,7 +24,34 @@ const struct image_seen *build_on(const struct placing *placing, const struct bu
 	return host && build->seen ? build->seen[host - placing->planning->hosts] : NULL;
 }
 
-/* The images that were requested for the other services are passed over cheaply. */
+static size_t *mark_of(struct planning *planning, const char *key)
+{
+	size_t *mark = map_get(&planning->image_marks, key);
+
+	if (!mark) {
+		mark = xcalloc(1, sizeof(*mark));
+		map_put(&planning->image_marks, key, mark);
+	}
+	return mark;
+}
+
+static void mark(struct planning *planning, const char *key)
+{
+	if (key)
+		*mark_of(planning, key) = planning->searches;
+}
+
+static void marks_make(struct planning *planning, struct host *host)
+{
+	const struct probe *probe = host->view->probe;
+
+	host->marks = xcalloc(2 * probe->n_images, sizeof(*host->marks));
+	for (size_t i = 0; i < probe->n_images; i++) {
+		host->marks[2 * i] = mark_of(planning, probe->images[i].image ?: "");
+		host->marks[2 * i + 1] = mark_of(planning, probe->images[i].digest ?: "");
+	}
+}
+
 static bool concerns(const struct placing *placing, const struct build *build,
 		     const struct image_seen *seen)
 {
@@ -43,18 +70,27 @@ static bool absorb(const struct placing *placing, struct build *build,
 	for (char **key = keys; key && *key; key++)
 		same |= build_has(build, *key);
 	for (char **key = keys; same && *key; key++)
-		map_put(&build->keys, *key, build);
+		if (!map_put(&build->keys, *key, build))
+			mark(placing->planning, *key);
 	return same;
 }
 
 /* A machine may also have the variant for another architecture, which is then the last choice. */
 static void search(const struct placing *placing, struct build *build, size_t at)
 {
-	const struct probe *probe = placing->planning->hosts[at].view->probe;
+	struct planning *planning = placing->planning;
+	struct host *host = &planning->hosts[at];
+	const struct probe *probe = host->view->probe;
 
+	if (probe && !host->marks)
+		marks_make(planning, host);
 	for (size_t i = 0; probe && i < probe->n_images; i++) {
 		const struct image_seen *seen = &probe->images[i], *before = build->seen[at];
 
+		/* The images of the other services are passed over without reading a string. */
+		if (*host->marks[2 * i] != planning->searches &&
+		    *host->marks[2 * i + 1] != planning->searches)
+			continue;
 		if (concerns(placing, build, seen) && absorb(placing, build, seen) &&
 		    (!before || !arch_runs(probe->arch, before->arch)))
 			build->seen[at] = seen;
@@ -69,6 +105,9 @@ void build_find(const struct placing *placing, const struct image_seen *from, st
 	size_t n_hosts = placing->planning->n_hosts, known;
 
 	*ret = (struct build){ .seen = xcalloc(n_hosts + 1, sizeof(const struct image_seen *)) };
+	placing->planning->searches++;
+	mark(placing->planning, placing->service->image);
+	mark(placing->planning, committed.digest);
 	if (!absorb(placing, ret, from))
 		return;
 	do {

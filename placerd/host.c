@@ -230,6 +230,8 @@ void hosts_free(struct planning *planning)
 		for (size_t j = 0; j < planning->hosts[i].n_claims; j++)
 			free(planning->hosts[i].claims[j].owner);
 		free(planning->hosts[i].claims);
+		free(planning->hosts[i].marks);
 	}
 	free(planning->hosts);
+	map_clear(&planning->image_marks, free);
 }

@@ -134,6 +134,7 @@ struct host {
 	 * owns its `owner` but borrows its `address`. */
 	struct host_port *claims;
 	size_t n_claims;
+	size_t **marks; /* for the name and the id of each image: its value in `image_marks` */
 };
 /* A port on which every gateway listens for a tcp route; `ns` is borrowed. */
 struct listen {
@@ -152,6 +153,8 @@ struct planning {
 	bool has_paths;		  /* some placing has a `path` */
 	struct placing *placings; /* one for each service of the manifest */
 	size_t n_placings;
+	struct map image_marks; /* name or id → the last of the `searches` that it concerned */
+	size_t searches;
 	struct plan *plan;
 };
 /* One image on all machines that have it, whatever its ids there. */
