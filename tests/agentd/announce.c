@@ -139,6 +139,23 @@ static void waits_for_store(void)
 	world_end();
 }
 
+static void shared_round(void)
+{
+	begin();
+	for (int slot = 0; slot < 3; slot++)
+		ask_start(&d1, "web", slot, RUNNING);
+	pass(SECOND);
+	ask_ref(SUBJECT_AGENT_REMOVE, &d1, "shop.web.2.d1");
+	ask_start(&d1, "web", 3, RUNNING);
+	pass(SECOND);
+	confirm_except(NULL);
+	is_asked("/start", 2, "the addresses in one entry need one answer from each daemon");
+	confirm_except(NULL);
+	is_asked("/start", 3, "  and a later address needs another");
+	ok(!request_to("m2 agentd"), "  no request is left");
+	world_end();
+}
+
 static void limits(void)
 {
 	static const struct {
@@ -272,6 +289,7 @@ int main(void)
 	waits_for_each(order_instance);
 	waits_for_each(order_command);
 	waits_for_store();
+	shared_round();
 	limits();
 	unconfirmed();
 	interruptions();
