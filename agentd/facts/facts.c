@@ -4,6 +4,12 @@
 #include "agentd/facts/facts.h"
 #include "agentd/agentd.h"
 
+/* A list of more than SHORT_LIST instances pauses between its entries: PAUSE_USEC times its length
+ * for each instance that is starting or draining. */
+#define SHORT_LIST 32
+#define PAUSE_USEC 100ull
+#define PAUSE_MAX_USEC 1000000ull
+
 /* A state change, reported as deploy progress once the store has acknowledged it. */
 struct report {
 	uint64_t version; /* the list version that contains the change */
@@ -22,12 +28,14 @@ struct fact_list {
 	/* Instance id → version of the instance's last change; absent if unchanged since
 	 * loading. */
 	struct map touched;
-	uint64_t sent;	   /* version of the pending or last write */
-	uint64_t acked;	   /* last version that the store acknowledged */
-	uint64_t sequence; /* last known sequence of the subject */
-	char *stored;	   /* encoded content of the last entry; NULL: unknown */
-	char *sending;	   /* encoded content of the pending write */
-	char *nonce;	   /* nonce of the pending write */
+	uint64_t sent;	     /* version of the pending or last write */
+	uint64_t acked;	     /* last version that the store acknowledged */
+	uint64_t sequence;   /* last known sequence of the subject */
+	uint64_t acked_usec; /* time of the last acknowledgement, boot-time clock */
+	uint64_t urgent;     /* version of the last change that must not wait for a pause */
+	char *stored;	     /* encoded content of the last entry; NULL: unknown */
+	char *sending;	     /* encoded content of the pending write */
+	char *nonce;	     /* nonce of the pending write */
 	struct cas *cas;
 	struct bus_request *read; /* reads the last entry after a conflict */
 	bool failing;		  /* the last write failed */
@@ -237,6 +245,9 @@ void facts_touch(struct facts *facts, const struct instance *instance)
 	facts->ops->changed(facts->agentd);
 	list->version++;
 	map_put(&list->touched, instance->id, (void *)(uintptr_t)list->version);
+	if (instance->slot == INSTANCE_RUN_SLOT || instance->state == INSTANCE_UNREADY ||
+	    instance->state == INSTANCE_FAILED || instance->lost || instance->finished)
+		list->urgent = list->version;
 	/* An instance gets no traffic before it is ready, so its fact can be batched with those of
 	 * the deploy's other instances, or with the result of its first probe. A pre_deploy command
 	 * cannot wait: it resolves names at once, and the resolver identifies it by the address in
@@ -416,6 +427,7 @@ static void acknowledged(struct fact_list *list, uint64_t sequence)
 	forget_refusal(facts);
 	failure_clear(&list->refused);
 	list->acked = list->sent;
+	list->acked_usec = boot_now_usec();
 	list->sequence = sequence;
 	free(list->stored);
 	list->stored = steal(list->sending);
@@ -604,17 +616,44 @@ static bool is_due(const struct fact_list *list)
 	return !failure_is_set(&list->refused) || list->sent != list->version;
 }
 
+/* Returns the time that must pass between two entries. Every machine decodes the whole list, so the
+ * pause grows with its length, and with the number of instances that are about to change again.
+ * The last change of a deploy therefore does not wait. */
+static uint64_t pause_usec(const struct fact_list *list)
+{
+	uint64_t changing = 0;
+
+	if (list->n_instances <= SHORT_LIST || list->urgent > list->acked)
+		return 0;
+	for (size_t i = 0; i < list->n_instances; i++) {
+		int state = list->instances[i]->state;
+
+		changing += state == INSTANCE_PULLING || state == INSTANCE_CREATED ||
+			    state == INSTANCE_STARTING || state == INSTANCE_DRAINING;
+	}
+	if (changing <= 1)
+		return 0;
+	return MIN2(changing * list->n_instances * PAUSE_USEC, PAUSE_MAX_USEC);
+}
+
 static void flush(void *userdata)
 {
 	struct facts *facts = userdata;
+	uint64_t now = boot_now_usec();
 
 	/* Nothing is written until the previous process's facts have been read. */
 	if (!facts->loaded)
 		return;
 	for (struct map_item *i = NULL; (i = map_next(&facts->lists, i));) {
 		struct fact_list *list = i->value;
+		uint64_t next;
 
-		if (is_due(list))
+		if (!is_due(list))
+			continue;
+		next = list->acked_usec + pause_usec(list);
+		if (next > now)
+			timer_arm_within(facts->gather, next - now);
+		else
 			send_list(list);
 	}
 }

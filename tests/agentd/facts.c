@@ -99,6 +99,45 @@ static void batches(void)
 	world_end();
 }
 
+static int stored_as(const char *state)
+{
+	_cleanup_free_ char *part = xasprintf("\"state\":\"%s\"", state);
+
+	return (int)count(store_last(STREAM_FACTS, "ployz.v1.facts.m1.shop")->data, part);
+}
+
+/* Starts instances 10 ms apart, and returns when the first of them is ready. */
+static void start_many(int n)
+{
+	world_with_deploy(&d1);
+	for (int slot = 0; slot < n; slot++) {
+		ask_start(&d1, "web", slot, RUNNING);
+		pass(SECOND / 100);
+	}
+	pass(2 * SECOND - (uint64_t)n * SECOND / 100);
+}
+
+static void pauses(void)
+{
+	size_t before;
+
+	start_many(32);
+	pass(SECOND / 100);
+	is_int(stored_as("ready"), 2, "a short list is written as each instance becomes ready");
+	world_end();
+
+	start_many(100);
+	before = store.appends;
+	pass(SECOND / 10);
+	engine_die(WEB, 1);
+	settle();
+	is_int(stored_as("unready"), 1, "a long list reports an exit at once");
+	pass(89 * SECOND / 100);
+	is_int(stored_as("starting"), 0, "  and also the last instance that becomes ready");
+	ok(store.appends - before <= 12, "  100 changes are %zu entries", store.appends - before);
+	world_end();
+}
+
 static void foreign_entry(const char *nonce)
 {
 	_cleanup_free_ char *text =
@@ -809,6 +848,7 @@ int main(void)
 	query();
 	query_ends();
 	batches();
+	pauses();
 	cloned();
 	late_write();
 	refused();
