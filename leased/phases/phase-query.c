@@ -53,14 +53,6 @@ enum phase_result phase_query_start(struct rollout *r)
 	return phase_query_poll(r);
 }
 
-static struct candidate *candidate_of(const struct rollout *r, const char *instance)
-{
-	for (size_t i = 0; i < r->n_candidates; i++)
-		if (is_new(r->candidates[i]) && streq(r->candidates[i]->instance, instance))
-			return r->candidates[i];
-	return NULL;
-}
-
 static enum phase_result not_ready(struct rollout *r, const struct candidate *c,
 				   const struct instance *instance)
 {
@@ -119,18 +111,20 @@ static enum phase_result judge(struct rollout *r, struct candidate *c,
 	return PHASE_WAIT;
 }
 
+/* The answers are in the order of instances_on(). */
 static enum phase_result take(struct rollout *r, const struct participant *p)
 {
-	_cleanup_(strv_freep) char **instances = instances_on(r, p->machine);
+	static const struct agent_instance none = { NULL, 0 };
 	const struct agent_probed *probed = p->rpc.answer;
 	bool all = true;
 
-	for (size_t i = 0; instances && instances[i]; i++) {
-		static const struct agent_instance none = { NULL, 0 };
-		enum phase_result result =
-			judge(r, candidate_of(r, instances[i]),
-			      i < probed->n_instances ? &probed->instances[i] : &none);
+	for (size_t i = 0, at = 0; i < r->n_candidates; i++) {
+		struct candidate *c = r->candidates[i];
+		enum phase_result result;
 
+		if (!is_new(c) || !streq(c->slot->machine, p->machine))
+			continue;
+		result = judge(r, c, at < probed->n_instances ? &probed->instances[at++] : &none);
 		if (result == PHASE_FAILED)
 			return result;
 		all &= result == PHASE_DONE;

@@ -2,6 +2,10 @@
  * machines at once. */
 #include "leased/phases/phases.h"
 
+/* The containers that one machine creates at once. A running candidate does not count, because its
+ * readiness may depend on one that still waits. */
+#define CREATING_MAX 64
+
 enum phase_result phase_start_start(struct rollout *r)
 {
 	if (r->nothing || !r->manifest || !r->plan->changes)
@@ -9,10 +13,60 @@ enum phase_result phase_start_start(struct rollout *r)
 	return phase_start_poll(r);
 }
 
-static enum phase_result poll_all(struct rollout *r, bool *ret_moved)
+static bool is_creating(const struct candidate *c)
 {
+	return c->state == CANDIDATE_STARTING && !c->ran;
+}
+
+/* `creating` maps each machine to its number of such candidates. */
+static void count_creating(struct map *creating, const struct candidate *c)
+{
+	if (is_creating(c))
+		map_put(creating, c->slot->machine,
+			(void *)((uintptr_t)map_get(creating, c->slot->machine) + 1));
+}
+
+/* The old instances of a stop-first update stop together, so its candidates are not limited. */
+static bool has_room(const struct map *creating, const struct candidate *c)
+{
+	return candidate_stops_first(c) ||
+	       (uintptr_t)map_get(creating, c->slot->machine) < CREATING_MAX;
+}
+
+static enum phase_result poll_candidates(struct rollout *r, bool *moved)
+{
+	_cleanup_(map_clear_borrowed) struct map creating = MAP_INIT;
+	const struct service *blocked = NULL; /* waits for a dependency or for pre_deploy */
 	bool all = true;
 
+	for (size_t i = 0; i < r->n_candidates; i++)
+		count_creating(&creating, r->candidates[i]);
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		struct candidate *c = r->candidates[i];
+		enum candidate_state before = c->state;
+		bool waited = before == CANDIDATE_WAITING && c->service && c->action != SLOT_KEEP;
+		bool was_creating = is_creating(c);
+		enum phase_result result;
+
+		if (waited && (c->service == blocked || !has_room(&creating, c))) {
+			all = false;
+			continue;
+		}
+		result = candidate_poll(r, c);
+		if (result == PHASE_FAILED || result == PHASE_LOST)
+			return result;
+		if (waited && c->state == CANDIDATE_WAITING)
+			blocked = c->service;
+		if (!was_creating)
+			count_creating(&creating, c);
+		all &= result == PHASE_DONE;
+		*moved |= before != c->state || was_creating != is_creating(c);
+	}
+	return all ? PHASE_DONE : PHASE_WAIT;
+}
+
+static enum phase_result poll_all(struct rollout *r, bool *ret_moved)
+{
 	*ret_moved = false;
 	for (size_t i = 0; i < r->n_runs; i++) {
 		enum run_state before = r->runs[i]->state;
@@ -22,16 +76,7 @@ static enum phase_result poll_all(struct rollout *r, bool *ret_moved)
 			return result;
 		*ret_moved |= before != r->runs[i]->state;
 	}
-	for (size_t i = 0; i < r->n_candidates; i++) {
-		enum candidate_state before = r->candidates[i]->state;
-		enum phase_result result = candidate_poll(r, r->candidates[i]);
-
-		if (result == PHASE_FAILED || result == PHASE_LOST)
-			return result;
-		all &= result == PHASE_DONE;
-		*ret_moved |= before != r->candidates[i]->state;
-	}
-	return all ? PHASE_DONE : PHASE_WAIT;
+	return poll_candidates(r, ret_moved);
 }
 
 enum phase_result phase_start_poll(struct rollout *r)

@@ -375,7 +375,7 @@ bool rollout_is_stopped(struct rollout *r, const char *point)
 
 bool rollout_may_start(const struct rollout *r, const struct candidate *c)
 {
-	for (size_t i = 0; i < r->n_candidates; i++) {
+	for (size_t i = 0; c->service->depends_on && i < r->n_candidates; i++) {
 		const struct candidate *other = r->candidates[i];
 
 		if (other->service && other->state != CANDIDATE_READY &&

@@ -537,7 +537,29 @@ static const struct script_row rows[] = {
 };
 /* clang-format on */
 
+/* The plan has 66 slots on m1, and then one on m2. */
+static void limit(void)
+{
+	_cleanup_(strbuf_clear) struct strbuf slots = STRBUF_INIT, script = STRBUF_INIT;
+	_cleanup_free_ char *plan = NULL, *problem = NULL;
+
+	for (int i = 0; i < 66; i++)
+		strbuf_printf(&slots, ROW("web", "%d", "start", "m1", "") ",", i);
+	plan = xasprintf(PLAN("%s" ROW("web", "66", "start", "m2", "")), slots.text);
+	strbuf_puts(&script, "enter start\n");
+	for (int i = 0; i < 64; i++)
+		strbuf_puts(&script, "> m1 agentd.start\n");
+	strbuf_puts(&script, "> m2 agentd.start\n>\n");
+	strbuf_printf(&script, "< m1 start %s\n>\n", STATE("shop.web.0.d2", "created"));
+	strbuf_printf(&script, "< m1 start %s\n", STATE("shop.web.1.d2", "starting"));
+	strbuf_puts(&script, "> m1 agentd.start\n>\n= start");
+	problem =
+		script_run(&(struct script_options){ .manifest = WEB, .plan = plan }, script.text);
+	is(problem, NULL, "a machine creates 64 containers at once, and the next when one runs");
+}
+
 int main(void)
 {
+	limit();
 	return rows_run(rows, ARRAY_SIZE(rows));
 }

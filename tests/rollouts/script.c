@@ -15,7 +15,7 @@ struct script {
 	char **notes;
 	char **members, **unreached;
 	bool members_live, members_checking, store_lost;
-	struct rpc *waiting[64];
+	struct rpc *waiting[128];
 	size_t n_waiting;
 	struct store_read *reading;
 	char *read_subject;
