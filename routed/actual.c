@@ -93,6 +93,18 @@ int actual_read_backends(struct actual *actual, const char *reply)
 	return 0;
 }
 
+/* Splits the first `max` words off a line in place, and returns their number. Each poll has two
+ * long lines for every server, so the words are not copied. */
+static size_t split(char *line, const char *separators, char **words, size_t max)
+{
+	char *rest = NULL;
+	size_t n = 0;
+
+	while (n < max && (words[n] = strtok_r(n ? NULL : line, separators, &rest)))
+		n++;
+	return n;
+}
+
 /* Columns: 1 backend, 3 server, 4 address, 6 admin state, 9 seconds since the last state change, 18
  * port. */
 int actual_read_servers(struct actual *actual, const char *reply)
@@ -102,15 +114,15 @@ int actual_read_servers(struct actual *actual, const char *reply)
 	if (!lines || !streq(lines[0], "1"))
 		return -EBADMSG;
 	for (char **line = lines + 1; *line; line++) {
-		_cleanup_(strv_freep) char **words = strv_split(*line, " ");
+		char *words[19] = { NULL };
+		size_t n = split(*line, " ", words, ARRAY_SIZE(words));
 		struct actual_server server = { 0 };
 		int64_t admin;
 
-		if ((*line)[0] == '#' ||
-		    (words && words[1] &&
-		     (streq(words[1], SUCCESSOR) || streq(words[1], HAS_PASSTHROUGH))))
+		if ((*line)[0] == '#' || streq(words[1], SUCCESSOR) ||
+		    streq(words[1], HAS_PASSTHROUGH))
 			continue;
-		if (!words || strv_count(words) < 19 || !is_word(words[1]) || !is_word(words[3]) ||
+		if (n < ARRAY_SIZE(words) || !is_word(words[1]) || !is_word(words[3]) ||
 		    int_parse(words[6], 0, 255, &admin) < 0 ||
 		    int_parse(words[9], 0, INT64_MAX, &server.changed_s) < 0 ||
 		    int_parse(words[18], 0, 65535, &server.port) < 0)
@@ -126,43 +138,31 @@ int actual_read_servers(struct actual *actual, const char *reply)
 	return 0;
 }
 
-/* Parses a CSV line of `show stat`: pxname, svname, qcur, qmax, scur, … `scur` counts a session as
+/* Adds the session counts to the known servers. If `make` is set, unknown servers are created.
+ *
+ * The columns of `show stat` are pxname, svname, qcur, qmax, scur, … `scur` counts a session as
  * soon as it is assigned to the server, whereas `show servers conn` misses some sessions of
- * statically configured servers. Returns 1 for a server, 0 for another line, or -EBADMSG. */
-static int read_stat(const char *line, char **ret_backend, char **ret_server, int64_t *ret_sessions)
-{
-	_cleanup_(strv_freep) char **words = strv_split(line, ",");
-
-	if (line[0] == '#')
-		return 0;
-	if (strv_count(words) < 5 || int_parse(words[4], 0, INT32_MAX, ret_sessions) < 0)
-		return -EBADMSG;
-	*ret_backend = xstrdup(words[0]);
-	*ret_server = xstrdup(words[1]);
-	return 1;
-}
-
-/* Adds the session counts to the known servers. If `make` is set, unknown servers are created. */
+ * statically configured servers. */
 static int read_stats(struct actual *actual, const char *reply, bool make)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(reply, "\r\n");
 
 	for (char **line = lines; line && *line; line++) {
-		_cleanup_free_ char *backend = NULL, *name = NULL;
 		struct actual_server *server;
 		int64_t sessions;
-		int r = read_stat(*line, &backend, &name, &sessions);
+		char *words[5];
 
-		if (r < 0)
-			return r;
-		if (r == 0)
+		if ((*line)[0] == '#')
 			continue;
-		server = actual_server(actual, backend, name);
+		if (split(*line, ",", words, ARRAY_SIZE(words)) < ARRAY_SIZE(words) ||
+		    int_parse(words[4], 0, INT32_MAX, &sessions) < 0)
+			return -EBADMSG;
+		server = actual_server(actual, words[0], words[1]);
 		if (server)
 			server->connections += sessions;
 		else if (make)
-			actual_add(actual, &(struct actual_server){ .backend = steal(backend),
-								    .name = steal(name),
+			actual_add(actual, &(struct actual_server){ .backend = xstrdup(words[0]),
+								    .name = xstrdup(words[1]),
 								    .connections = sessions });
 	}
 	return 0;
