@@ -496,6 +496,7 @@ static void command(const char *text, struct strbuf *said)
 }
 
 #define SHOP "claim shop h.test; facts shop shop1=ready; head shop 1 h.test/; settle; "
+#define TWENTY(s) s s s s s s s s s s s s s s s s s s s s
 #define SHOP_QUIET SHOP "quiet; "
 #define ADD_SHOP2                                                                           \
 	"add server p1/shop2 10.1.0.2:80 pool-purge-delay 5s pool-max-conn -1, set server " \
@@ -942,6 +943,13 @@ static const struct {
 	  "{\"generation\":1,\"intent\":50,\"facts\":50}; "
 	  "{\"generation\":1,\"intent\":53,\"facts\":53}; a 1/54/54; "
 	  "{\"generation\":1,\"intent\":54,\"facts\":54}" },
+	{ "with 400 more instances it is saved after two seconds, or for a confirmation",
+	  SHOP "wait 5000; facts big" TWENTY(
+		  TWENTY(" b2=gone")) "; settle 1 50 50; wait 1900; "
+				      "settle 1 51 51; file; wait 200; settle 1 52 52; file; "
+				      "settle 1 53 53; confirm a shop 1 53 53",
+	  "{\"generation\":1,\"intent\":50,\"facts\":50}; "
+	  "{\"generation\":1,\"intent\":52,\"facts\":52}; a 1/53/53" },
 	{ "a restart begins with what was saved",
 	  SHOP_QUIET
 	  "confirm a shop; restart; followed; log; wait 1000; routes; claim shop h.test; facts "
