@@ -13,7 +13,7 @@
  *
  * FILE stores the networks, volumes and containers; running containers run again after a restart.
  * PROGRAM is run as `PROGRAM BRIDGE GATEWAY SUBNET` to create the link of each network, also after
- * a restart. */
+ * a restart. With an empty FILE, nothing is stored. */
 #include <arpa/inet.h>
 #include <ctype.h>
 #include <curl/curl.h>
@@ -914,7 +914,7 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	if (argc == 4) {
-		engine.file = argv[2];
+		engine.file = *argv[2] ? argv[2] : NULL;
 		engine.program = argv[3];
 	}
 	engine.root = xasprintf("%s.data", engine.file ? engine.file : argv[1]);
