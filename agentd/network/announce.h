@@ -22,7 +22,7 @@ struct announcement;
 struct announcements {
 	LIST_HEAD(, announcement) list;
 	struct watermark wanted; /* covers all addresses that this process has announced */
-	uint64_t rounds;	 /* number of announcements whose requests have been sent */
+	uint64_t rounds;	 /* number of rounds of requests that have been sent */
 };
 /* Announces the address in the fact of `instance`. `done` is called from the loop once the store
  * has the fact, and every machine has confirmed it or is recorded as unconfirmed; it may free the
