@@ -13,6 +13,7 @@ enum phase_result phase_commit_start(struct rollout *r)
 	nonce = r->ops->nonce(r);
 	r->pending_head =
 		r->request->change ? change_head(r, now, nonce) : head_next(r, now, nonce);
+	head_remember(r->pending_head, r->head);
 	r->committing = true;
 	rollout_append_head(r, r->pending_head, false);
 	return PHASE_WAIT;

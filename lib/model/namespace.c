@@ -151,7 +151,7 @@ static const struct codec_field head_fields[] = {
 	FIELD(struct head, lineage, CODEC_POINTER, .schema = &lineage_schema,
 	      .note = "absent: the namespace is not a branch"),
 	FIELD_LIST(struct head, earlier, n_earlier, CODEC_LIST, &head_revision_schema,
-		   .note = "the last revisions, repeated in the entries of a snapshot"),
+		   .note = "the last 10 revisions before this one"),
 	FIELD(struct head, open, CODEC_POINTER, .schema = &open_deploy_schema,
 	      .note = "the deploy in progress; absent: none"),
 	FIELD(struct head, outcome, CODEC_STRING,

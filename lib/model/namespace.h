@@ -110,7 +110,7 @@ struct head {
 	struct head_volume *uncommitted;
 	size_t n_uncommitted;
 	struct lineage *lineage; /* NULL: not a branch; an empty head keeps it for a rollback */
-	/* Set in the entries of a snapshot, of which a timer may append any number. */
+	/* What a rollback needs of the last revisions, whose own entries the log may drop. */
 	struct head_revision *earlier; /* oldest first */
 	size_t n_earlier;
 	struct open_deploy *open; /* NULL: none */
