@@ -11,9 +11,9 @@ struct ns_view {
 	const struct snapshot *snapshot;
 	struct census census; /* taken by ls and show */
 	struct table table;
-	json_t *heads;	  /* with --json: the heads to print */
-	bool exists;	  /* history: the log has an entry */
-	int64_t revision; /* history: revision of the previous entry */
+	json_t *heads;		   /* with --json: the heads to print */
+	int64_t revision;	   /* history: revision of the previous entry */
+	struct revision_list kept; /* history: the revisions that the entries name */
 };
 
 static void ns_view_clear(struct ns_view *view)
@@ -21,6 +21,7 @@ static void ns_view_clear(struct ns_view *view)
 	table_clear(&view->table);
 	json_decref(view->heads);
 	census_clear(&view->census);
+	revision_list_clear(&view->kept);
 }
 
 static void take_census(struct ns_view *view, const struct snapshot *snapshot, loop_fn done)
@@ -281,7 +282,7 @@ static void on_revision(const struct stream_entry *entry, void *userdata)
 
 	if (!head)
 		return;
-	view->exists = true;
+	revision_list_add(&view->kept, head);
 	for (size_t i = 0; !view->ctl->options.json && i < head->n_earlier; i++) {
 		const struct head_revision *earlier = &head->earlier[i];
 		_cleanup_free_ char *number = xasprintf("%lld", (long long)earlier->revision);
@@ -308,15 +309,46 @@ static void on_revision(const struct stream_entry *entry, void *userdata)
 	}
 }
 
+/* Prints the history, and where it ends. `oldest` is the namespace's first manifest in the store.
+ */
+static void on_oldest(const struct failure *failure, const struct stream_entry *oldest,
+		      void *userdata)
+{
+	struct ns_view *view = userdata;
+	const struct revision_list *kept = &view->kept;
+	int64_t dropped = 0;
+
+	for (size_t i = 0; oldest && i < kept->count; i++)
+		if (kept->rows[i].release && (uint64_t)kept->rows[i].release < oldest->sequence)
+			dropped = kept->rows[i].number;
+	print_view(view);
+	fflush(stdout);
+	if (kept->rows[0].number > 1)
+		terminal_line(stderr,
+			      "the history ends at revision %lld; earlier ones are no longer kept",
+			      (long long)kept->rows[0].number);
+	if (dropped)
+		terminal_line(
+			stderr,
+			"rollbacks end at revision %lld; earlier manifests are no longer kept",
+			(long long)dropped + 1);
+	if (failure)
+		terminal_line(stderr, "ployzctl: cannot find the oldest manifest: %s; " NEXT_STATUS,
+			      failure->message);
+}
+
 static void on_history(_unused_ uint64_t sequence, void *userdata)
 {
 	struct ns_view *view = userdata;
+	_cleanup_free_ char *manifests = subject_make(SUBJECT_MANIFEST, view->ns, NULL);
 
-	if (!view->exists) {
+	if (!view->kept.exists)
 		no_namespace(view->ctl, view->ns);
-		return;
-	}
-	print_view(view);
+	else if (view->ctl->options.json || !view->kept.count)
+		print_view(view);
+	else
+		stream_next(view->ctl->bus, STORE_DOMAIN, STREAM_MANIFESTS, manifests, 1,
+			    REQUEST_USEC, on_oldest, view, NULL);
 }
 
 static void on_lost(const struct failure *why, void *userdata)

@@ -164,7 +164,9 @@ exits 0 'store compact'
 [ "$(revisions)" -lt 5 ] || fail 'the oldest revisions are dropped' "$(ctl ns history shop)"
 run ctl rollback shop --to 1
 exits 1 'to a revision that is not kept'
-like "$err" 'cannot find revision 1 of namespace shop: only revision [0-9]+ is kept' 'says what is kept'
+like "$err" 'to revision 1: its manifest is no longer kept; run `ployzctl ns history shop`' 'says so'
+run ctl ns history shop
+like "$err" '^rollbacks end at revision 2;' 'the history says what is kept'
 is "$(get shop.test /env/COLOUR)" white 'what runs serves'
 ok 'nothing is wrong' within 20 status_is_good
 done_testing
