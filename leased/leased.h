@@ -87,6 +87,16 @@ typedef void (*quota_fn)(const struct failure *failure, void *userdata);
 struct quota *quota_check(struct bus *bus, const struct secret *next, size_t size, quota_fn fn,
 			  void *userdata);
 void quota_free(struct quota *quota);
+/* --- reclaim.c: has meshd compact the store */
+struct reclaim;
+/* Called once, after reclaim_start() has returned; it may free the reclaim. `report` describes the
+ * compaction or its failure, and is NULL if none was needed. */
+typedef void (*reclaim_fn)(const char *report, void *userdata);
+/* Compacts the streams that are nearly full or, with `secrets`, that stream at any size. */
+struct reclaim *reclaim_start(struct leased *leased, bool secrets, reclaim_fn fn, void *userdata);
+/* Returns the name of a stream that was found nearly full, or NULL. */
+const char *reclaim_stream(const struct reclaim *reclaim);
+void reclaim_free(struct reclaim *reclaim);
 /* --- sealing.c: writes secrets, which arrive sealed */
 
 /* Both handlers take ownership of the call. */

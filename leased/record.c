@@ -9,6 +9,8 @@ struct record_writer {
 	struct execution *execution;
 	struct bus_request *request;
 	struct timer *retry_timer;
+	struct reclaim *reclaim; /* the last step, after the final record is stored */
+	struct timer *reclaim_timer;
 	bool dirty;
 	bool final;	/* the outcome is reported once this record is stored */
 	bool repeating; /* a failure to store the record has been logged */
@@ -27,6 +29,37 @@ static void report_end(struct record_writer *writer)
 	 * it. */
 	execution->reported = true;
 	deferred_schedule(execution->poll);
+}
+
+/* Without progress, ployzctl would read the final record and exit before the compaction ends. */
+static void on_reclaiming(void *userdata)
+{
+	struct record_writer *writer = userdata;
+	const char *stream = reclaim_stream(writer->reclaim);
+
+	if (stream)
+		rollout_note(writer->execution->rollout, "%s nearly full; compacting the store",
+			     stream);
+	timer_arm(writer->reclaim_timer, REPEAT_USEC);
+}
+
+static void on_reclaimed(const char *report, void *userdata)
+{
+	struct record_writer *writer = userdata;
+
+	timer_disarm(writer->reclaim_timer);
+	if (report)
+		rollout_note(writer->execution->rollout, "%s", report);
+	report_end(writer);
+}
+
+static void make_room(struct record_writer *writer)
+{
+	struct leased *leased = writer->execution->leased;
+
+	writer->reclaim = reclaim_start(leased, false, on_reclaimed, writer);
+	writer->reclaim_timer = timer_new(leased->daemon->loop, on_reclaiming, writer);
+	timer_arm(writer->reclaim_timer, REPEAT_USEC);
 }
 
 static void repeat(struct record_writer *writer, const struct failure *why)
@@ -55,7 +88,7 @@ static void on_recorded(enum stream_outcome outcome, _unused_ uint64_t sequence,
 	if (writer->dirty)
 		send(writer);
 	else if (writer->final)
-		report_end(writer);
+		make_room(writer);
 }
 
 static void append(struct leased *leased, const struct deploy *record, uint64_t expected,
@@ -163,6 +196,8 @@ void record_writer_free(struct record_writer *writer)
 		return;
 	bus_request_cancel(writer->request);
 	timer_free(writer->retry_timer);
+	reclaim_free(writer->reclaim);
+	timer_free(writer->reclaim_timer);
 	free(writer);
 }
 

@@ -27,6 +27,8 @@ struct sealing {
 	int attempts;
 	struct bus_request *read;
 	struct quota *quota;
+	struct reclaim *reclaim; /* set by the first refusal */
+	struct failure refusal;
 	struct cas *write;
 };
 
@@ -57,6 +59,8 @@ static void sealing_free(struct sealing *sealing)
 	sharing_free(sealing->sharing);
 	failure_clear(&sealing->unsealed);
 	quota_free(sealing->quota);
+	reclaim_free(sealing->reclaim);
+	failure_clear(&sealing->refusal);
 	cas_free(sealing->write);
 	secret_free(sealing->next);
 	free(sealing->text);
@@ -91,6 +95,32 @@ static void answer(struct sealing *sealing, uint64_t sequence)
 	sealing_free(sealing);
 }
 
+static void on_reclaimed(const char *report, void *userdata)
+{
+	struct sealing *sealing = userdata;
+
+	if (!report) {
+		fail(sealing, &sealing->refusal);
+		return;
+	}
+	log_info("secret %s/%s: %s", sealing->ns, sealing->next->name, report);
+	cas_free(steal(sealing->write));
+	sealing->deadline_usec = boot_now_usec() + WRITE_USEC;
+	begin(sealing);
+}
+
+/* Superseded entries may be what fills the quota or the stream, so a refused change is tried once
+ * more after a compaction. */
+static void retry_or_fail(struct sealing *sealing, const struct failure *failure, bool quota)
+{
+	if (sealing->reclaim || failure->code != FAILURE_REFUSED) {
+		fail(sealing, failure);
+		return;
+	}
+	failure_copy(&sealing->refusal, failure);
+	sealing->reclaim = reclaim_start(sealing->leased, quota, on_reclaimed, sealing);
+}
+
 static void on_written(enum cas_outcome outcome, uint64_t sequence, const struct failure *failure,
 		       void *userdata)
 {
@@ -101,6 +131,8 @@ static void on_written(enum cas_outcome outcome, uint64_t sequence, const struct
 		begin(sealing);
 	} else if (outcome == CAS_DONE || outcome == CAS_SUPERSEDED) {
 		answer(sealing, sequence);
+	} else if (outcome == CAS_REFUSED) {
+		retry_or_fail(sealing, failure, false);
 	} else {
 		fail(sealing, failure);
 	}
@@ -127,7 +159,7 @@ static void on_quota(const struct failure *failure, void *userdata)
 
 	quota_free(steal(sealing->quota));
 	if (failure)
-		fail(sealing, failure);
+		retry_or_fail(sealing, failure, true);
 	else
 		append(sealing);
 }

@@ -24,6 +24,7 @@ static const struct bus_endpoint verbs[] = {
 	{ SUBJECT_STORE_CHECK, on_store_check },
 	{ SUBJECT_STORE_USAGE, usage_serve },
 	{ SUBJECT_STORE_COMPACT, compact_serve },
+	{ SUBJECT_STORE_RECLAIM, compact_serve_reclaim },
 	{ SUBJECT_STORE_ACCEPT, accept_serve },
 	{ SUBJECT_STORE_DISMISS, lost_serve },
 	{ SUBJECT_OPERATOR_ADD, operator_add_serve },

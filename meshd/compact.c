@@ -1,4 +1,4 @@
-/* Serves store.compact, which drops old entries from the store.
+/* Serves store.compact and store.reclaim, which drop old entries from the store.
  *
  * It lowers the number of entries kept per subject, waits until the servers have dropped the oldest
  * ones, and restores the limit. Every namespace keeps its head and manifest: the last entry of a
@@ -6,6 +6,10 @@
  * compaction is interrupted, bootstrap.c raises the limits again. */
 #include "meshd/meshd.h"
 #include "meshd/quorum/quorum.h"
+
+/* Entries that store.reclaim keeps of facts and secrets, whose readers use only the last one. A
+ * writer that has lost an acknowledgement also reads the one before it. */
+#define RECLAIM_KEEP 2
 
 /* State for polling a stream's per-subject entry counts until none exceeds the lowered limit. */
 struct counting {
@@ -21,6 +25,11 @@ struct compaction {
 	struct bus_call *call;	     /* NULL: only this machine's mirrors are compacted */
 	struct poll *poll;	     /* the state before the compaction */
 	int64_t keep[STREAMS_COUNT]; /* entries per subject; 0: do not change this stream */
+	const struct store_reclaim_request *reclaim; /* NULL: not store.reclaim */
+	int64_t quorum; /* revision of the quorum when store.reclaim began */
+	struct account *account;
+	const char *longest[STREAMS_COUNT]; /* subject that needs most entries, or NULL */
+	struct bus_request *reading;
 	struct polling *polling;
 	struct accounting *accounting;
 	struct operations *operations;
@@ -60,11 +69,37 @@ static void finish(struct compaction *compaction, const struct poll *after)
 	poll_within(meshd, WATCH_ERROR_USEC);
 }
 
+static bool is_reclaimed(const struct compaction *compaction, enum streams_id id)
+{
+	if (compaction->reclaim->secrets)
+		return id == STREAMS_SECRETS;
+	return streams_rows[id].per_subject > 1 && stream_refuses(id, &compaction->poll->store[id]);
+}
+
+static void check_room(struct compaction *compaction, const struct poll *after)
+{
+	for (enum streams_id id = 0; id < STREAMS_COUNT; id++) {
+		const char *longest = compaction->longest[id];
+
+		if (!failure_is_set(&compaction->failure) && is_reclaimed(compaction, id) &&
+		    stream_refuses(id, &after->store[id]))
+			failure_set(&compaction->failure, FAILURE_TOO_LARGE,
+				    "run `ployzctl store usage` to see what fills it, and "
+				    "`ployzctl store compact --keep N` to drop more",
+				    "%s is still nearly full%s%s", streams_rows[id].name,
+				    longest ? ", and the longest history that must stay is that of "
+					    : "",
+				    longest ? longest : "");
+	}
+}
+
 static void on_polled_after(struct poll *poll, void *userdata)
 {
 	struct compaction *compaction = userdata;
 
 	compaction->polling = NULL;
+	if (compaction->reclaim)
+		check_room(compaction, poll);
 	finish(compaction, poll);
 	poll_free(poll);
 }
@@ -88,6 +123,16 @@ static void add_limit(struct compaction *compaction, const struct polled_stream 
 	operations_add(compaction->operations, STREAM_UPDATE, id, mirror, config);
 }
 
+/* Writing the polled configuration back would unpause the streams during a migration, and reset
+ * their number of replicas after a change of seats. */
+static bool may_change_store(const struct compaction *compaction)
+{
+	const struct quorum_note *note = compaction->meshd->tracker->note;
+
+	return compaction->call && !note->next &&
+	       (!compaction->reclaim || note->current->revision == compaction->quorum);
+}
+
 static void set_limits(struct compaction *compaction, bool lowered, operations_fn then)
 {
 	compaction->operations = operations_new(compaction->meshd, then, compaction);
@@ -97,9 +142,7 @@ static void set_limits(struct compaction *compaction, bool lowered, operations_f
 
 		if (!compaction->keep[i])
 			continue;
-		/* Leave the store unchanged during a migration: writing the polled configuration
-		 * back would unpause its streams. */
-		if (compaction->call && !compaction->meshd->tracker->note->next)
+		if (may_change_store(compaction))
 			add_limit(compaction, &compaction->poll->store[i], id, false, limit);
 		if (compaction->poll->mirrors[i].result == POLL_PRESENT)
 			add_limit(compaction, &compaction->poll->mirrors[i], id, true, limit);
@@ -237,7 +280,10 @@ static void on_lowered(const struct failure *failure, void *userdata)
 			add_counting(compaction, (enum streams_id)i, true);
 	}
 	compaction->counted = check_dropped;
-	count_all(compaction);
+	if (compaction->n_counting)
+		count_all(compaction);
+	else
+		restore(compaction);
 }
 
 static void lower(struct compaction *compaction)
@@ -276,11 +322,64 @@ static void on_account(const struct failure *failure, struct account *account, v
 	log_notice("compacting the store to %lld entries per subject at the request of %s",
 		   (long long)request->keep,
 		   request->operator_ ? request->operator_ : "an operator");
-	if (compaction->keep[STREAMS_INTENT] || compaction->keep[STREAMS_FACTS] ||
-	    compaction->keep[STREAMS_MANIFESTS] || compaction->keep[STREAMS_SECRETS])
-		lower(compaction);
+	lower(compaction);
+}
+
+/* --- store.reclaim */
+
+static void reclaim(struct compaction *compaction)
+{
+	for (enum streams_id id = 0; id < STREAMS_COUNT; id++) {
+		int64_t entries = RECLAIM_KEEP;
+
+		if (!is_reclaimed(compaction, id))
+			continue;
+		if (id == STREAMS_INTENT || id == STREAMS_MANIFESTS) {
+			const int64_t half = account_half(compaction->account, id);
+
+			entries = account_needed(compaction->account, id, &compaction->longest[id]);
+			entries = MAX2(entries + COMPACT_MARGIN, half);
+		}
+		keep(compaction, id, entries);
+		log_notice("compacting %s to %lld entries per subject at the request of leased",
+			   streams_rows[id].name, (long long)entries);
+	}
+	lower(compaction);
+}
+
+/* Reads one entry after the other, until the last revisions of every namespace are found. */
+static void search(const struct failure *failure, const struct stream_entry *entry, void *userdata)
+{
+	struct compaction *compaction = userdata;
+	_cleanup_(head_freep) struct head *head = NULL;
+	int64_t next = 0;
+
+	compaction->reading = NULL;
+	if (failure) {
+		fail(compaction, failure);
+		finish(compaction, NULL);
+		return;
+	}
+	/* A rollback also skips an entry that it cannot decode. */
+	if (entry && codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT,
+				 (void **)&head, NULL) == 0)
+		account_revisions(compaction->account, head, (int64_t)entry->sequence);
+	next = account_unread(compaction->account);
+	if (next)
+		stream_at(compaction->meshd->bus, STORE_DOMAIN, STREAM_INTENT, (uint64_t)next,
+			  STORE_ASK_USEC, search, compaction, &compaction->reading);
 	else
-		restore(compaction);
+		reclaim(compaction);
+}
+
+static void on_reclaim_account(const struct failure *failure, struct account *account,
+			       void *userdata)
+{
+	struct compaction *compaction = userdata;
+
+	compaction->accounting = NULL;
+	compaction->account = account;
+	search(failure, NULL, compaction);
 }
 
 /* --- compacting only the mirrors */
@@ -336,7 +435,7 @@ static void measure(struct compaction *compaction)
 		finish(compaction, NULL);
 }
 
-/* --- starting either kind of compaction */
+/* --- starting a compaction */
 
 static void on_polled(struct poll *poll, void *userdata)
 {
@@ -349,7 +448,14 @@ static void on_polled(struct poll *poll, void *userdata)
 	compaction->polling = NULL;
 	compaction->poll = poll;
 	if (verdict.state == STORE_GOOD && compaction->call) {
-		compaction->accounting = accounting_start(meshd, on_account, compaction);
+		if (!compaction->reclaim)
+			compaction->accounting = accounting_start(meshd, on_account, compaction);
+		else if (is_reclaimed(compaction, STREAMS_INTENT) ||
+			 is_reclaimed(compaction, STREAMS_MANIFESTS))
+			compaction->accounting =
+				accounting_start(meshd, on_reclaim_account, compaction);
+		else
+			reclaim(compaction);
 		return;
 	}
 	if (verdict.state == STORE_GOOD) {
@@ -393,6 +499,47 @@ void compact_serve(struct bus_call *call, _unused_ void *request, void *userdata
 	compaction->polling = poll_start(meshd, on_polled, compaction);
 }
 
+/* Answers with the reachable machines that run a store. Returns false if there are none. */
+static bool redirect(const struct meshd *meshd, struct bus_call *call)
+{
+	const struct mesh_peers *peers = meshd->mesh ? meshd->mesh->peers : NULL;
+	_cleanup_(strv_freep) char **stores = NULL;
+
+	for (size_t i = 0; peers && i < peers->n_peers; i++) {
+		const struct mesh_peer *peer = &peers->peers[i];
+		const struct contact *contact = map_get(&meshd->mesh->contacts, peer->machine);
+
+		if (peer->seat && contact && contact->reach.reachable)
+			strv_push(&stores, xstrdup(peer->machine));
+	}
+	if (stores)
+		bus_call_ok(call, &(struct store_compacted){ .stores = stores });
+	return stores != NULL;
+}
+
+void compact_serve_reclaim(struct bus_call *call, void *request, void *userdata)
+{
+	struct meshd *meshd = userdata;
+	const struct quorum *quorum = meshd->tracker->note->current;
+
+	if (!meshd->has_store && redirect(meshd, call))
+		return;
+	if (meshd->compaction) {
+		bus_call_failf(call, FAILURE_NOT_READY, NULL, "another compaction is running");
+		return;
+	}
+	if (quorum->unfinished) {
+		bus_call_failf(call, FAILURE_REFUSED, "run `ployzctl quorum show`",
+			       "a change of the quorum is not finished");
+		return;
+	}
+	compact_serve(call, NULL, meshd);
+	if (meshd->compaction) {
+		meshd->compaction->reclaim = request;
+		meshd->compaction->quorum = quorum->revision;
+	}
+}
+
 void compact_mirrors(struct meshd *meshd)
 {
 	struct compaction *compaction;
@@ -417,6 +564,8 @@ void compact_free(struct meshd *meshd)
 		return;
 	poll_cancel(compaction->polling);
 	accounting_cancel(compaction->accounting);
+	account_free(compaction->account);
+	bus_request_cancel(compaction->reading);
 	operations_free(compaction->operations);
 	for (size_t i = 0; i < compaction->n_counting; i++)
 		bus_request_cancelp(&compaction->counting[i].request);

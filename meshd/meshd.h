@@ -41,8 +41,7 @@
  * operators or local mirrors until the first bootstrap is complete. systemd's start timeout is 90
  * s. */
 #define STORE_CREATE_USEC 60000000ull
-/* Number of extra manifests that a compaction keeps, because deploys may append manifests and then
- * abort while it runs. */
+/* Number of extra entries that a compaction keeps, because deploys may append while it runs. */
 #define COMPACT_MARGIN 4
 
 struct meshd_config {
@@ -77,10 +76,11 @@ int meshd_prepare(const struct meshd_config *config);
 /* Validates the addresses of the servers. Returns like meshd_prepare(). */
 int prepare_check_values(const struct meshd_config *config);
 
-/* --- compact.c: store.compact, which lowers limits temporarily */
+/* --- compact.c: store.compact and store.reclaim, which lower limits temporarily */
 
 struct compaction;
 void compact_serve(struct bus_call *call, void *request, void *userdata);
+void compact_serve_reclaim(struct bus_call *call, void *request, void *userdata);
 /* Compacts this machine's mirrors after a compaction on another machine. */
 void compact_mirrors(struct meshd *meshd);
 void compact_free(struct meshd *meshd);

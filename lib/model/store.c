@@ -42,11 +42,20 @@ static const struct codec_field store_compact_request_fields[] = {
 };
 const struct codec_schema store_compact_request_schema = SCHEMA(store_compact_request);
 
+static const struct codec_field store_reclaim_request_fields[] = {
+	FIELD(struct store_reclaim_request, secrets, CODEC_BOOL,
+	      .note = "compact only the secrets, however full their stream is"),
+	FIELD_END,
+};
+const struct codec_schema store_reclaim_request_schema = SCHEMA(store_reclaim_request);
+
 static const struct codec_field store_compacted_fields[] = {
 	FIELD(struct store_compacted, bytes_before, CODEC_SIZE),
 	FIELD(struct store_compacted, bytes_after, CODEC_SIZE),
 	FIELD(struct store_compacted, messages_before, CODEC_INT),
 	FIELD(struct store_compacted, messages_after, CODEC_INT),
+	FIELD(struct store_compacted, stores, CODEC_STRV,
+	      .note = "the machines to ask instead, if this one runs no store"),
 	FIELD_END,
 };
 const struct codec_schema store_compacted_schema = SCHEMA(store_compacted);

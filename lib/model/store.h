@@ -30,11 +30,16 @@ struct store_compact_request { /* meshd.store.compact */
 	int64_t keep;	       /* entries to keep per subject, from 1 to the stream's limit */
 	char *operator_;
 };
+struct store_reclaim_request { /* meshd.store.reclaim */
+	bool secrets;	       /* compact only the secrets, however full their stream is */
+};
 struct store_compacted {
 	uint64_t bytes_before, bytes_after;
 	int64_t messages_before, messages_after;
+	char **stores; /* store.reclaim: nothing was done; the machines to ask instead */
 };
 DEFINE_MODEL(store_compact_request);
+DEFINE_MODEL(store_reclaim_request);
 DEFINE_MODEL(store_compacted);
 
 /* meshd.store.accept: makes readers discard the entries that the store has lost. */

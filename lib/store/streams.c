@@ -125,6 +125,11 @@ const struct streams_row *streams_find(const char *name)
 	return NULL;
 }
 
+bool stream_alarm(uint64_t bytes, uint64_t max_bytes)
+{
+	return max_bytes && bytes >= max_bytes / 100 * STREAM_ALARM_PERCENT;
+}
+
 char *streams_paused_subject(enum streams_id id)
 {
 	_cleanup_free_ char *subject = xasprintf(PAUSED_PREFIX "%s", streams_rows[id].name);

@@ -33,6 +33,10 @@ extern const struct streams_row streams_rows[STREAMS_COUNT];
 /* Returns the row for the named stream, or NULL if there is none. `name` may be NULL. */
 const struct streams_row *streams_find(const char *name);
 
+#define STREAM_ALARM_PERCENT 80
+/* Whether a stream's size has reached STREAM_ALARM_PERCENT of its limit. */
+bool stream_alarm(uint64_t bytes, uint64_t max_bytes);
+
 /* Metadata keys of a stream's configuration (nats-server 2.10: StreamConfig.metadata). */
 #define STREAMS_GENERATION "ployz.generation" /* a decimal number */
 #define STREAMS_STORE "ployz.store"	      /* random id assigned when the store is created */

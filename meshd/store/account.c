@@ -8,13 +8,19 @@
 struct tally {
 	uint64_t bytes;
 	int64_t messages;
-	int64_t *sequences; /* kept only for manifest subjects */
+	int64_t *sequences; /* kept only for heads and manifests */
 	size_t n_sequences;
+	enum streams_id stream; /* STREAMS_COUNT: neither intent nor manifests */
 };
 /* Summary of one namespace's head. */
 struct head_summary {
 	int64_t routes, slots;
 	int64_t release; /* sequence in PLOYZ_MANIFESTS; 0: none */
+	int64_t wanted;	 /* the oldest revision that must stay */
+	int64_t found;	 /* the oldest one found so far */
+	int64_t first_entry,
+		first_release; /* the lowest sequences that those found need; 0: none */
+	int64_t read;	       /* sequence of the oldest entry that was searched */
 };
 struct account {
 	struct map tallies;   /* subject → struct tally */
@@ -45,17 +51,27 @@ void account_free(struct account *account)
 	free(account);
 }
 
+static enum streams_id stream_of(const char *subject)
+{
+	if (strncmp(subject, INTENT_ALL, strlen(INTENT_ALL) - 1) == 0)
+		return STREAMS_INTENT;
+	return subject_match(SUBJECT_MANIFEST, subject, NULL, NULL) ? STREAMS_MANIFESTS
+								    : STREAMS_COUNT;
+}
+
 void account_entry(struct account *account, const char *subject, int64_t sequence, size_t size)
 {
 	struct tally *tally = map_get(&account->tallies, subject);
 
 	if (!tally) {
 		tally = xcalloc(1, sizeof(*tally));
+		tally->stream = stream_of(subject);
 		map_put(&account->tallies, subject, tally);
 	}
 	tally->bytes += size + strlen(subject);
 	tally->messages++;
-	if (subject_match(SUBJECT_MANIFEST, subject, NULL, NULL))
+	if (tally->stream == STREAMS_MANIFESTS ||
+	    subject_match(SUBJECT_NAMESPACE, subject, NULL, NULL))
 		*array_add(tally->sequences, tally->n_sequences) = sequence;
 }
 
@@ -67,6 +83,8 @@ void account_head(struct account *account, const struct head *head)
 	for (size_t i = 0; i < head->n_services; i++)
 		summary->slots += (int64_t)head->services[i].n_slots;
 	summary->release = head->release;
+	summary->wanted = MAX2(head->revision, HEAD_EARLIER_MAX + 1) - HEAD_EARLIER_MAX;
+	summary->found = head->revision ? INT64_MAX : 0;
 	free(map_put(&account->summaries, head->ns, summary));
 }
 
@@ -149,6 +167,18 @@ void account_usage(const struct account *account, struct store_usage *usage)
 		qsort(usage->namespaces, usage->n_namespaces, sizeof(*usage->namespaces), by_name);
 }
 
+/* --- what a compaction keeps */
+
+/* Counts the entries at and after `sequence`; none if it is 0 or `tally` is NULL. */
+static int64_t count_from(const struct tally *tally, int64_t sequence)
+{
+	int64_t count = 0;
+
+	for (size_t n = 0; tally && sequence && n < tally->n_sequences; n++)
+		count += tally->sequences[n] >= sequence;
+	return count;
+}
+
 int64_t account_manifests_kept(const struct account *account)
 {
 	int64_t kept = 1;
@@ -157,11 +187,105 @@ int64_t account_manifests_kept(const struct account *account)
 		_cleanup_free_ char *subject = subject_make(SUBJECT_MANIFEST, i->key, NULL);
 		const struct tally *tally = map_get(&account->tallies, subject);
 		const struct head_summary *summary = i->value;
-		int64_t from_release = 0;
 
-		for (size_t n = 0; tally && summary->release && n < tally->n_sequences; n++)
-			from_release += tally->sequences[n] >= summary->release;
-		kept = MAX2(kept, from_release);
+		kept = MAX2(kept, count_from(tally, summary->release));
 	}
+	return kept;
+}
+
+static void add_revision(struct head_summary *summary, int64_t revision, int64_t release,
+			 int64_t sequence)
+{
+	if (revision < summary->wanted || revision >= summary->found)
+		return;
+	summary->found = revision;
+	summary->first_entry = sequence;
+	if (release && (!summary->first_release || release < summary->first_release))
+		summary->first_release = release;
+}
+
+void account_revisions(struct account *account, const struct head *head, int64_t sequence)
+{
+	struct head_summary *summary = map_get(&account->summaries, head->ns);
+
+	if (!summary)
+		return;
+	if (!summary->read)
+		summary->read = sequence;
+	add_revision(summary, head->revision, head->release, sequence);
+	for (size_t i = head->n_earlier; i--;)
+		add_revision(summary, head->earlier[i].revision, head->earlier[i].release,
+			     sequence);
+}
+
+int64_t account_unread(struct account *account)
+{
+	for (struct map_item *i = NULL; (i = map_next(&account->summaries, i));) {
+		struct head_summary *summary = i->value;
+		_cleanup_free_ char *subject = NULL;
+		const struct tally *tally = NULL;
+
+		if (summary->found <= summary->wanted)
+			continue;
+		subject = subject_make(SUBJECT_NAMESPACE, i->key, NULL);
+		tally = map_get(&account->tallies, subject);
+		for (size_t n = tally ? tally->n_sequences : 0; n--;)
+			if (tally->sequences[n] < summary->read)
+				return summary->read = tally->sequences[n];
+	}
+	return 0;
+}
+
+static int64_t needed_of(const struct account *account, const char *subject,
+			 const struct tally *tally)
+{
+	_cleanup_free_ char *ns = tally->sequences ? namespace_of(account, subject) : NULL;
+	const struct head_summary *summary = ns ? map_get(&account->summaries, ns) : NULL;
+
+	if (summary)
+		return count_from(tally, tally->stream == STREAMS_INTENT ? summary->first_entry
+									 : summary->first_release);
+	/* Nothing is known about a namespace whose head cannot be decoded. */
+	return ns || subject_match(SUBJECT_VOLUME_MOVE, subject, NULL, NULL) ? tally->messages : 1;
+}
+
+int64_t account_needed(const struct account *account, enum streams_id id, const char **ret_subject)
+{
+	int64_t most = 1;
+
+	for (struct map_item *i = NULL; (i = map_next(&account->tallies, i));) {
+		const struct tally *tally = i->value;
+		const int64_t needed = tally->stream == id ? needed_of(account, i->key, tally) : 0;
+
+		if (needed > most) {
+			most = needed;
+			*ret_subject = i->key;
+		}
+	}
+	return most;
+}
+
+/* Assumes that the entries of a subject have equal sizes. */
+static uint64_t bytes_with(const struct account *account, enum streams_id id, int64_t kept)
+{
+	uint64_t bytes = 0;
+
+	for (struct map_item *i = NULL; (i = map_next(&account->tallies, i));) {
+		const struct tally *tally = i->value;
+
+		if (tally->stream == id)
+			bytes += tally->bytes * (uint64_t)MIN2(kept, tally->messages) /
+				 (uint64_t)tally->messages;
+	}
+	return bytes;
+}
+
+int64_t account_half(const struct account *account, enum streams_id id)
+{
+	int64_t kept = streams_rows[id].per_subject;
+	const uint64_t half = bytes_with(account, id, kept) / 2;
+
+	while (kept > 1 && bytes_with(account, id, kept) > half)
+		kept -= 1 + kept / 8;
 	return kept;
 }

@@ -11,7 +11,6 @@
 #include "meshd/nats/nats.h"
 #include "meshd/state/state.h"
 
-#define STREAM_ALARM_PERCENT 80
 /* Timeout for connecting as the administrator; the store is on loopback and has just answered. */
 #define ADMIN_CONNECT_USEC 500000ull
 /* A local mirror that is behind the store and has not advanced for this long is rebuilt. After a
@@ -113,8 +112,6 @@ struct marker *store_mark(const struct marker *marker, const struct marker *know
 const char *store_accept_id(const struct marker *known, const struct init_request *request,
 			    const struct poll *poll);
 int64_t store_accept_generation(const struct marker *known, const struct poll *poll);
-/* Whether a stream's size has reached STREAM_ALARM_PERCENT of its limit. */
-bool stream_alarm(uint64_t bytes, uint64_t max_bytes);
 /* Whether a stream will soon refuse changes: it is nearly full and does not drop old entries. */
 bool stream_refuses(enum streams_id id, const struct polled_stream *stream);
 /* The action to take on a local mirror once the store and marker have been verified. */
@@ -149,6 +146,18 @@ void account_usage(const struct account *account, struct store_usage *usage);
 /* Returns how many entries per subject PLOYZ_MANIFESTS must retain so that every head keeps its
  * manifest (at least 1). */
 int64_t account_manifests_kept(const struct account *account);
+/* Adds the revisions that an entry of a namespace names: first for its head, after account_head(),
+ * and then for each entry that account_unread() returns. */
+void account_revisions(struct account *account, const struct head *head, int64_t sequence);
+/* Returns the sequence of the next entry of PLOYZ_INTENT that may name one of a namespace's last
+ * revisions, or 0. There are such entries only if a head does not list those revisions. */
+int64_t account_unread(struct account *account);
+/* Returns how many entries per subject the stream of intent or of manifests must retain for the
+ * last revisions and the evidence of moves. *ret_subject (borrowed) needs that many; it is set only
+ * if the result is above 1. */
+int64_t account_needed(const struct account *account, enum streams_id id, const char **ret_subject);
+/* Returns the number of entries per subject at which that stream has about half of its size. */
+int64_t account_half(const struct account *account, enum streams_id id);
 
 /* --- usage.c: store.usage */
 

@@ -83,8 +83,10 @@ static void on_content(const struct stream_entry *entry, void *userdata)
 
 	if (subject_match(SUBJECT_NAMESPACE, entry->subject, NULL, NULL)) {
 		if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, &object,
-				&why) == 0)
+				&why) == 0) {
 			account_head(account, object);
+			account_revisions(account, object, (int64_t)entry->sequence);
+		}
 		codec_destroy(&head_schema, object);
 	} else if (codec_parse(&route_claim_schema, entry->data, entry->size, CODEC_LENIENT,
 			       &object, &why) == 0) {

@@ -27,11 +27,6 @@ bool store_is_error(enum store_state state)
 	return state >= STORE_FOREIGN;
 }
 
-bool stream_alarm(uint64_t bytes, uint64_t max_bytes)
-{
-	return max_bytes && bytes >= max_bytes / 100 * STREAM_ALARM_PERCENT;
-}
-
 bool mirror_outdated(const struct polled_stream *mirror, const struct marker *marker)
 {
 	return mirror->generation != marker->generation || !streq(mirror->store, marker->store);

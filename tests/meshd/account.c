@@ -117,9 +117,63 @@ static void test_kept(void)
 	}
 }
 
+/* Namespace shop has 30 revisions. Revision N has manifest N, and the entries 3 N to 3 N + 2. */
+static struct head *entry_at(int64_t sequence, int64_t lists_from)
+{
+	struct head *head = make_head("shop", sequence / 3, 1, 0);
+
+	head->revision = sequence / 3;
+	for (int64_t n = lists_from; n < head->revision; n++)
+		head_remember(head, &(struct head){ .revision = n, .release = n });
+	return head;
+}
+
+static void test_needed(void)
+{
+	static const struct {
+		const char *name;
+		int64_t first, lists_from, moves; /* first entry; first revision that heads list */
+		int64_t reads, intent, manifests;
+	} rows[] = {
+		{ "a head that lists its revisions", 3, 1, 0, 1, 1, 11 },
+		{ "heads that list none", 3, 99, 0, 31, 31, 11 },
+		{ "heads that list a part", 3, 27, 0, 31, 31, 11 },
+		{ "a history that ends early", 84, 99, 0, 9, 7, 3 },
+		{ "the evidence of moves", 3, 1, 40, 1, 40, 11 },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(head_freep) struct head *head = entry_at(92, rows[i].lists_from);
+		struct account *account = account_new();
+		const char *subject = NULL;
+		int64_t reads = 0;
+
+		for (int64_t n = rows[i].first; n <= 92; n++)
+			account_entry(account, "ployz.v1.intent.namespace.shop", n, 100);
+		for (int64_t n = 1; n <= 30; n++)
+			account_entry(account, "ployz.v1.manifest.shop", n, 100);
+		for (int64_t n = 0; n < rows[i].moves; n++)
+			account_entry(account, "ployz.v1.intent.volume.shop.data", 100 + n, 100);
+		account_head(account, head);
+		for (int64_t at = 92; at; at = account_unread(account), reads++) {
+			_cleanup_(head_freep) struct head *entry = entry_at(at, rows[i].lists_from);
+
+			account_revisions(account, entry, at);
+		}
+		is_int(reads, rows[i].reads, rows[i].name);
+		is_int(account_needed(account, STREAMS_INTENT, &subject), rows[i].intent,
+		       "the entries that stay");
+		is_int(account_needed(account, STREAMS_MANIFESTS, &subject), rows[i].manifests,
+		       "the manifests that stay");
+		is(subject, "ployz.v1.manifest.shop", "the subject that needs them");
+		account_free(account);
+	}
+}
+
 int main(void)
 {
 	test_usage();
 	test_kept();
+	test_needed();
 	return tap_done();
 }

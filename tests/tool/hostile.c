@@ -177,7 +177,7 @@ static const struct {
 } readers[STREAMS_COUNT] = {
 	[STREAMS_INTENT] = { "", "meshd leased placerd routed dnsd agentd certd operator",
 			     "meshd leased placerd routed dnsd agentd certd operator" },
-	[STREAMS_FACTS] = { "", "meshd routed dnsd agentd certd operator",
+	[STREAMS_FACTS] = { "leased", "meshd routed dnsd agentd certd operator",
 			    "meshd routed dnsd agentd operator" },
 	[STREAMS_MANIFESTS] = { "leased placerd", "meshd operator", "operator" },
 	[STREAMS_SECRETS] = { "leased", "meshd certd operator", "meshd certd" },
