@@ -1,0 +1,133 @@
+#!/bin/sh
+# With small stream limits, ten times their size is deployed without a refusal or a manual command, and the promised
+# rollbacks work. The operator has one namespace, and deploys a Compose project through the machine without a store.
+# With MACHINES=4, the store has three replicas. TIMES replaces the factor 10; it must be at least 2.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/apart.sh
+
+need_wireguard
+apart "$0"
+. tests/lib/lab.sh
+
+lab_store=
+via=m${MACHINES:=2}
+lab_start "$MACHINES" --engine fake
+limits='INTENT:224 MANIFESTS:320 SECRETS:128 FACTS:48' # KiB
+
+must() {
+	"$@" >"$work/out" 2>&1 </dev/null || bail "$*: $(cat "$work/out")"
+	cat "$work/out" >>"$work/said"
+}
+admin() { # admin VERB STREAM JSON: sends a request to the store of m1.
+	credential=$lab/m1/etc/credentials/admin.conf
+	inside m1 env BUS_SIGN="$credential" "$BUILD/tool/bus" "nats://$(sed -n 's/^store-listen = //p' "$lab/m1/etc/ployz.conf")" \
+		"admin:$(sed -n 's/^password = //p' "$credential")" request "\$JS.API.STREAM.$1.PLOYZ_$2" "$3"
+}
+info() { # info STREAM EXPRESSION: evaluates Perl with the stream's configuration $c and state $s.
+	admin INFO "$1" '' | perl -MJSON::PP -e '($c, $s) = @{decode_json(<STDIN>)}{qw(config state)}; print eval shift' "$2"
+}
+limit() { # limit STREAM KIB
+	must admin UPDATE "$1" "$(info "$1" "\$c->{max_bytes} = $2 * 1024; encode_json(\$c)")"
+	is "$(info "$1" '$c->{max_bytes} / 1024')" "$2" "$1 has a limit of $2 KiB"
+}
+ada() {
+	on "$via" --context "$work/ada.conf" "$@"
+}
+project() { # project NUMBER: deploys it with a new manifest and a new secret.
+	cat >"$work/compose.yaml" <<-END
+	name: shop
+	services:
+	  web:
+	    image: web:$1
+	    stop_grace_period: 1s
+	    environment: {TOKEN: "\${TOKEN}", PADDING: x$(printf %012000d 0)}
+	END
+	echo "TOKEN=token-$1" >"$work/.env"
+	must ada deploy -f "$work/compose.yaml"
+}
+plain() { # plain NAMESPACE NUMBER [KEYS]
+	echo "{namespace: $1, services: {web: {image: 'web:$2', stop_grace: 1s${3-}}}}" >"$work/plain.yaml"
+	on m1 deploy -f "$work/plain.yaml"
+}
+rolls_back() { # rolls_back NAMESPACE REVISION
+	on m1 rollback "$1" --to "$2" --yes && on m1 ns manifest "$1" | grep -Eq "web:$2\\b"
+}
+
+must admin INFO INTENT ''
+run on "$via" store compact --yes
+like "$err" 'it is on another machine' "$via has no store"
+must on "$via" operator add ada --namespaces shop --file "$work/ada.conf"
+
+for pair in $limits; do
+	limit "${pair%:*}" "${pair#*:}"
+done
+project 1
+is "$(grep compact "$work/said")" '' 'below the mark, nothing is compacted'
+
+# --- what must stay: a branch whose last entries are those of failed deploys, and the moves of a volume
+must plain source 1
+must on m1 branch source idle
+for n in $(seq 2 12); do
+	must plain idle "$n"
+done
+for n in $(seq 10); do
+	run plain idle 99 ', ready: {exec: [/missing], retries: 1, interval: 100ms}'
+	like "$err" 'failed before the commit' 'a deploy fails'
+done
+cat >"$work/data.yaml" <<END
+namespace: data
+volumes: {rows: {}}
+services: {db: {image: 'db:1', stop_grace: 1s, placement: {machines: [m1, m2]}, mounts: [{volume: rows, target: /rows}]}}
+END
+must on m1 deploy -f "$work/data.yaml"
+for n in $(seq 13); do
+	must on m1 migrate data/db --to "m$((n % 2 + 1))" --yes
+done
+moves=$(on m1 volume show data/rows | grep 'move from')
+ok 'a volume has moved 12 times' test "$(echo "$moves" | wc -l)" -ge 12
+
+# --- ten times the limits
+last=$((${TIMES:=10} * 60))
+for n in $(seq 2 $last); do
+	project "$n"
+done
+is "$(grep cannot "$work/said")" '' "$last deploys report no error"
+for pair in $limits; do
+	stream=${pair%:*}
+	times=$(info "$stream" 'int($s->{last_seq} * $s->{bytes} / $s->{messages} / $c->{max_bytes})')
+	ok "at its mean size of an entry, $stream has taken $times times its limit" test "$times" -ge "$TIMES"
+	ok 'a deploy has said that it compacted it' grep -q "store compacted .* PLOYZ_$stream was nearly full" "$work/said"
+done
+is "$(info INTENT '$c->{max_msgs_per_subject}')" 256 'the retention is as before'
+
+run ada ns history shop
+like "$err" "^the history ends at revision $(echo "$out" | awk 'NR == 2 {print $1}');" 'ns history says where it ends'
+for n in $(seq $((last - 10)) $((last - 1))); do
+	ok "shop rolls back to revision $n" rolls_back shop "$n"
+done
+for n in $(seq 2 11); do
+	ok "idle rolls back to revision $n" rolls_back idle "$n"
+done
+like "$(on m1 ns show idle)" '^branch +of source at revision 1' 'the lineage stays'
+is "$(on m1 volume show data/rows | grep 'move from')" "$moves" 'the evidence of the moves stays'
+
+# --- secrets that fill their stream before a deploy ends, or their quota
+for n in $(seq 20); do
+	must ada secret set shop/compose-env-web --file "$work/.env"
+done
+ok 'a full stream makes room for a secret' says 'secret shop/.*store compacted .*PLOYZ_SECRETS'
+limit SECRETS 4096
+must on m1 ns policy shop secrets=100K
+for n in $(seq 12); do
+	project "$n"
+done
+ok 'so does a full quota' says 'secret shop/.*store compacted .*quota'
+
+# --- a limit that is too small for what must stay
+must on m1 store compact --keep 15 --yes
+limit MANIFESTS "$(info MANIFESTS 'int($s->{bytes} / 1024) + 24')"
+project 13
+like "$(cat "$work/out")" 'cannot make room in the store: PLOYZ_MANIFESTS is still nearly full.*store usage' \
+	'a deploy that cannot make room succeeds, and says so'
+done_testing
