@@ -375,7 +375,7 @@ check-crash: setup-check
 
 # Tests each daemon on several machines, and `ployzctl dev --machines`.
 MACHINES_TESTS := $(patsubst %,tests/system/%.t,join reach reach-deploy containers-apart containers-podman dev-machines \
-	dev-podman deploys-machines three-machines first-packet peers)
+	dev-podman deploys-machines three-machines first-packet peers full-store)
 check-machines:
 	@tests/setup/packages -l $(LOG) build run check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
