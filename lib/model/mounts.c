@@ -11,10 +11,22 @@ static bool is_within(const char *path, const char *top)
 	return str_starts(a, b);
 }
 
+static bool is_same(const char *path, const char *other)
+{
+	_cleanup_free_ char *a = path_normalize(path), *b = path_normalize(other);
+
+	return streq(a, b);
+}
+
 /* Only its name shows that a path on another machine is a socket. */
+bool host_path_holds_data(const char *path)
+{
+	return path && !strstr(path, ".sock");
+}
+
 static bool paths_overlap(const char *a, const char *b)
 {
-	return a && b && !strstr(a, ".sock") && !strstr(b, ".sock") &&
+	return host_path_holds_data(a) && host_path_holds_data(b) &&
 	       (is_within(a, b) || is_within(b, a));
 }
 
@@ -46,12 +58,10 @@ bool services_write_together(const struct service *a, const struct service *b)
 static bool is_mounted(const struct service *service, const char *path)
 {
 	for (size_t i = 0; i < service->n_mounts; i++)
-		if (is_within(path, service->mounts[i].target) &&
-		    is_within(service->mounts[i].target, path))
+		if (is_same(path, service->mounts[i].target))
 			return true;
 	for (size_t i = 0; i < service->files.count; i++)
-		if (is_within(path, service->files.items[i].key) &&
-		    is_within(service->files.items[i].key, path))
+		if (is_same(path, service->files.items[i].key))
 			return true;
 	return false;
 }

@@ -8,6 +8,7 @@
 /* Returns a host path of `a` (borrowed) that overlaps one of `b`, if either may write to it;
  * otherwise NULL. The services may be the same. Sockets are ignored. */
 const char *services_shared_path(const struct service *a, const struct service *b);
+bool host_path_holds_data(const char *path); /* false for NULL */
 /* Whether two services of a namespace may both write to one volume or host path. */
 bool services_write_together(const struct service *a, const struct service *b);
 /* Returns a warning about the image's volumes that the service does not mount, or NULL. `image` may

@@ -2,6 +2,8 @@
  * on the complete services. */
 #include "ployzctl/compose/compose.h"
 
+#include "lib/model/mounts.h"
+
 #include <ctype.h>
 
 #define SERVICES_MAX 1000
@@ -222,7 +224,7 @@ static void settle_mounts(const struct compose_service *s, struct map *writers)
 		const struct node *other =
 			volume && writes ? map_put(writers, volume->key, s->to) : NULL;
 
-		if (writes && (volume || (path && !strstr(path, ".sock"))) &&
+		if (writes && (volume || host_path_holds_data(path)) &&
 		    !compose_at(s->from, COMPOSE_OWN "/update"))
 			compose_put(s->to, "update", mount, "stop-first");
 		if (!volume || volume->type != NODE_MAP || node_get(volume, "mode"))
