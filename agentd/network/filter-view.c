@@ -2,6 +2,8 @@
  * store's entries. */
 #include "agentd/network/network.h"
 
+#define LONG_LIST 8 /* instances */
+
 static void entry_free(void *p)
 {
 	struct filter_entry *entry = p;
@@ -15,6 +17,7 @@ static void entry_free(void *p)
 	}
 	free(entry->items);
 	free(entry->listens);
+	instances_free(entry->facts);
 	free(entry->ns);
 	free(entry->machine);
 	strv_free(entry->sources);
@@ -83,17 +86,24 @@ static int take_member(struct filter_view *view, const char *data, size_t size)
 	return 0;
 }
 
-static struct filter_entry *entry_decode(const char *subject, const char *data, size_t size)
+static struct filter_entry *decode_head(const char *data, size_t size)
 {
-	bool is_head = subject_match(SUBJECT_NAMESPACE, subject, NULL, NULL);
-	const struct codec_schema *schema = is_head ? &head_schema : &instances_schema;
-	void *object = decode(schema, data, size);
+	_cleanup_(head_freep) struct head *head = decode(&head_schema, data, size);
+
+	return head ? entry_of_head(head) : NULL;
+}
+
+static struct filter_entry *decode_facts(const struct filter_entry *before, const char *data,
+					 size_t size)
+{
+	_cleanup_(instances_freep) struct instances *facts = NULL;
 	struct filter_entry *entry;
 
-	if (!object)
+	if (instances_parse(data, size, before ? before->facts : NULL, &facts, NULL) < 0)
 		return NULL;
-	entry = is_head ? entry_of_head(object) : entry_of_instances(object);
-	codec_destroy(schema, object);
+	entry = entry_of_instances(facts);
+	if (facts->n_instances >= LONG_LIST)
+		entry->facts = steal(facts);
 	return entry;
 }
 
@@ -107,7 +117,9 @@ int filter_view_take(struct filter_view *view, const char *subject, const char *
 	}
 	if (subject_match(SUBJECT_MEMBER, subject, NULL, NULL))
 		return take_member(view, data, size);
-	entry = entry_decode(subject, data, size);
+	entry = subject_match(SUBJECT_NAMESPACE, subject, NULL, NULL)
+			? decode_head(data, size)
+			: decode_facts(map_get(&view->entries, subject), data, size);
 	if (!entry)
 		return -EBADMSG;
 	entry_free(map_put(&view->entries, subject, entry));

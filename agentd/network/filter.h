@@ -98,6 +98,7 @@ struct filter_entry { /* the last entry of one subject */
 		struct reach reach; /* set for a service */
 	} *items;
 	size_t n_items;
+	struct instances *facts; /* for instances_parse(); only a long list is kept */
 };
 struct filter_view {
 	struct map entries; /* subject → struct filter_entry; heads and containers */

@@ -11,23 +11,21 @@ static void __attribute__((constructor)) set_up(void)
 	randombytes_buf(secret, sizeof(secret));
 }
 
-/* Uses a keyed hash: manifests supply keys such as host names, and could otherwise force
- * collisions. */
-static size_t hash(const char *key)
+uint64_t map_hash(const void *data, size_t size)
 {
 	unsigned char out[crypto_shorthash_BYTES];
 	uint64_t h;
 
-	crypto_shorthash(out, (const unsigned char *)key, strlen(key), secret);
+	crypto_shorthash(out, data, size, secret);
 	memcpy(&h, out, sizeof(h));
-	return (size_t)h;
+	return h;
 }
 
 /* Returns the slot that holds the key, or the empty slot where it would be inserted. */
 static size_t *probe(const struct map *map, const char *key)
 {
 	assert(map->n_items < map->n_slots); /* an empty slot ends the loop */
-	for (size_t i = hash(key);; i++) {
+	for (size_t i = (size_t)map_hash(key, strlen(key));; i++) {
 		size_t *slot = &map->slots[i & (map->n_slots - 1)];
 		const struct map_item *item = *slot ? &map->items[*slot - 1] : NULL;
 

@@ -17,6 +17,8 @@ struct map {
 };
 #define MAP_INIT { NULL, 0, 0, NULL, 0 }
 
+/* The hash of the keys. It differs in each process, so that no input can force collisions. */
+uint64_t map_hash(const void *data, size_t size);
 /* Returns the key's value, or NULL if the key is absent. */
 void *map_get(const struct map *map, const char *key);
 /* Sets the key and returns its previous value, or NULL. `value` must not be NULL. */

@@ -211,6 +211,9 @@ void codec_copy_into(const struct codec_schema *schema, void *to, const void *fr
 json_t *json_bounded(const void *data, size_t size, size_t flags, json_error_t *error);
 /* Returns a static description of the limit that the text exceeds, or NULL. Does not allocate. */
 const char *json_excess(const void *data, size_t size);
+/* Returns the position of the comma or bracket after the element or member that begins at `at`, or
+ * `end`. Does not check the syntax. */
+const char *json_item_end(const char *at, const char *end);
 
 /* --- codec-encode.c */
 

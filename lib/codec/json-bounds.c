@@ -11,10 +11,30 @@
 /* Returns the position after the string that begins at `at`, or `end`. */
 static const char *string_end(const char *at, const char *end)
 {
-	for (at++; at < end && *at != '"'; at++)
-		if (*at == '\\')
-			at++;
-	return at < end ? at + 1 : end;
+	while ((at = memchr(at + 1, '"', (size_t)(end - at - 1)))) {
+		const char *escapes = at;
+
+		while (escapes[-1] == '\\')
+			escapes--;
+		if ((at - escapes) % 2 == 0)
+			return at + 1;
+	}
+	return end;
+}
+
+const char *json_item_end(const char *at, const char *end)
+{
+	size_t depth = 0;
+
+	for (; at < end; at = *at == '"' ? string_end(at, end) : at + 1) {
+		bool closes = *at == ']' || *at == '}';
+
+		if (!depth && (closes || *at == ','))
+			break;
+		depth += *at == '[' || *at == '{';
+		depth -= closes;
+	}
+	return at;
 }
 
 const char *json_excess(const void *data, size_t size)

@@ -48,6 +48,8 @@ struct instance {
 	char *ended;
 	char *started; /* start time of the process, in the engine's format */
 	char *since;   /* when the state last changed; RFC 3339 */
+	/* Not encoded: identifies the text from which instances_parse() decoded the instance. */
+	uint64_t text_hash;
 };
 DEFINE_MODEL(instance);
 
@@ -60,6 +62,10 @@ struct instances {
 	char *nonce; /* identifies this write */
 };
 DEFINE_MODEL(instances);
+/* Like a lenient codec_parse(), but copies the instances whose text is unchanged from `before`,
+ * which is an earlier result or NULL. */
+int instances_parse(const char *data, size_t size, const struct instances *before,
+		    struct instances **ret, struct failure *failure);
 
 /* Returns the id of an instance, which the caller frees. A repeated request yields the same id. */
 char *instance_id(const char *ns, const char *service, int64_t slot, const char *deploy);

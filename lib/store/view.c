@@ -102,6 +102,23 @@ static int notify(const struct view *view, const struct view_change *change,
 	return view->on_change ? view->on_change(change, failure, view->userdata) : 0;
 }
 
+static const void *object_of(const struct map *map, const char *key)
+{
+	const struct view_item *item = map_get(map, key);
+
+	return item ? item->object : NULL;
+}
+
+static int decode(const struct location *at, const struct view_change *change, void **ret,
+		  struct failure *failure)
+{
+	if (at->kind->subject == SUBJECT_INSTANCES)
+		return instances_parse(change->data, change->size, object_of(at->map, at->key),
+				       (struct instances **)ret, failure);
+	return codec_parse(at->kind->schema, change->data, change->size, CODEC_LENIENT, ret,
+			   failure);
+}
+
 /* Decodes an entry and stores it in `map`, which is either the subject's map or `waiting`. */
 static int put(struct view *view, const struct location *at, struct map *map,
 	       struct view_change *change, uint64_t sequence, struct failure *failure)
@@ -112,8 +129,7 @@ static int put(struct view *view, const struct location *at, struct map *map,
 	if (!at->key)
 		return failure_set(failure, FAILURE_INVALID, NULL,
 				   "its subject does not name a route");
-	if (codec_parse(at->kind->schema, change->data, change->size, CODEC_LENIENT, &object,
-			failure) < 0)
+	if (decode(at, change, &object, failure) < 0)
 		return -EBADMSG;
 	item = xmalloc(sizeof(*item));
 	*item = (struct view_item){
@@ -201,13 +217,6 @@ int view_restore(struct view *view, const char *subject, uint64_t sequence, cons
 		return 0;
 	change = (struct view_change){ at.kind->subject, subject, at.a, at.b, NULL, data, size };
 	return put(view, &at, at.map, &change, sequence, NULL) < 0 ? -EBADMSG : 1;
-}
-
-static const void *object_of(const struct map *map, const char *key)
-{
-	const struct view_item *item = map_get(map, key);
-
-	return item ? item->object : NULL;
 }
 
 const struct head *view_head(const struct view *view, const char *ns)
