@@ -4,6 +4,7 @@
 #include <netinet/in.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -14,7 +15,7 @@ static size_t count;
 static struct echo {
 	struct sockaddr_in6 peer;
 	size_t size;
-	char packet[64];
+	char packet[64]; /* its beginning; meshd reads with MSG_TRUNC */
 } echoes[ECHOES_MAX];
 
 int socket(int domain, int type, int protocol)
@@ -35,12 +36,12 @@ ssize_t sendto(int fd, const void *data, size_t size, int flags, const struct so
 {
 	if (fd != echo_fd)
 		return syscall(SYS_sendto, fd, data, size, flags, to, length);
-	if (count == ECHOES_MAX || size > sizeof(echoes->packet)) {
+	if (count == ECHOES_MAX) {
 		errno = ENOBUFS;
 		return -1;
 	}
 	memcpy(&echoes[count].peer, to, sizeof(echoes->peer));
-	memcpy(echoes[count].packet, data, size);
+	memcpy(echoes[count].packet, data, MIN(size, sizeof(echoes->packet)));
 	echoes[count].size = size;
 	return count++ == 0 && eventfd_write(fd, 1) < 0 ? -1 : (ssize_t)size;
 }
@@ -52,12 +53,12 @@ ssize_t recvfrom(int fd, void *data, size_t size, int flags, struct sockaddr *fr
 
 	if (fd != echo_fd)
 		return syscall(SYS_recvfrom, fd, data, size, flags, from, length);
-	if (!count || size < echoes[count - 1].size) {
-		errno = count ? EMSGSIZE : EAGAIN;
+	if (!count) {
+		errno = EAGAIN;
 		return -1;
 	}
 	count--;
 	memcpy(from, &echoes[count].peer, sizeof(echoes->peer));
-	memcpy(data, echoes[count].packet, echoes[count].size);
+	memcpy(data, echoes[count].packet, MIN(size, sizeof(echoes->packet)));
 	return count == 0 && eventfd_read(fd, &value) < 0 ? -1 : (ssize_t)echoes[count].size;
 }
