@@ -101,7 +101,8 @@ static void adopt_fact(struct instance *fact, void *userdata)
  * an inspection can prove that it is gone. */
 static void reconcile(struct control *control)
 {
-	if (control->container || control->request || control->order || control->want != WANT_RUN)
+	if (control->container || control_is_busy(control) || control->order ||
+	    control->want != WANT_RUN)
 		control_continue(control);
 	else
 		control_event(control, EVENT_LOST, REASON_MISSING);
@@ -249,7 +250,7 @@ void adopt_engine_event(struct agentd *agentd, const json_t *event)
 			control_inspect(control);
 	} else if (is_end(action)) {
 		on_end(control, event, json_string_value(json_object_get(attributes, "exitCode")));
-	} else if (is_removal(action) && !control->request) {
+	} else if (is_removal(action) && !control_is_busy(control)) {
 		control_event(control, control->want == WANT_REMOVE ? EVENT_REMOVED : EVENT_LOST,
 			      control->want == WANT_REMOVE ? NULL : REASON_REMOVED);
 	} else if (is_removal(action) && control->want == WANT_RUN) {

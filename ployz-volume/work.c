@@ -229,6 +229,16 @@ static int64_t pool_bytes(const char *path)
 	return MAX2((int64_t)fs.f_bavail * fs.f_frsize, 1);
 }
 
+/* The digest of a check is "UID:GID OCTAL-MODE" of its directory, which need not exist. */
+static void report_access(const char *path, struct report *report)
+{
+	struct stat st;
+
+	if (stat(path, &st) == 0)
+		snprintf(report->digest, sizeof(report->digest), "%u:%u %o", st.st_uid, st.st_gid,
+			 st.st_mode & ALLPERMS);
+}
+
 enum { PATH = 1, WRITES = 2, SOURCE = 4, LISTING = 8, STREAM = 16, RSYNC = 32, NAME = 64 };
 
 static const struct {
@@ -294,8 +304,10 @@ int work_run(struct work *work, struct failure *failure)
 	if (lacks)
 		return failure_set(failure, FAILURE_INVALID, NULL, "cannot run job %s: it needs %s",
 				   job_kind_names[job->kind], lacks);
-	if (job->kind == JOB_CHECK && job->path)
+	if (job->kind == JOB_CHECK && job->path) {
 		work->report->total_bytes = free_bytes(job->path);
+		report_access(job->path, work->report);
+	}
 	if (job->kind == JOB_CHECK && job->source)
 		work->report->done_bytes = pool_bytes(job->source);
 	if (job->kind >= JOB_SUBVOLUME && !pool_bytes(job->path))

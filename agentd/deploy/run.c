@@ -427,9 +427,9 @@ static void start(struct run *run)
 		return;
 	}
 	if (!run->ownership) {
-		run->ownership = ownership_new(run->runs->agentd->engine, run->container,
-					       run->order->service, VOLUME_SET(run->order),
-					       &run->request, on_ownership, run);
+		run->ownership =
+			ownership_new(run->runs->agentd, run->container, run->order->service,
+				      VOLUME_SET(run->order), &run->request, on_ownership, run);
 		if (run->ownership)
 			return;
 	}

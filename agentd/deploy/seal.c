@@ -195,7 +195,7 @@ static bool has_pending_request(const struct seal *seal)
 		const struct control *control = i->value;
 
 		if (strv_contains(control->mounts, seal->name) &&
-		    (control->request || control->policy))
+		    (control_is_busy(control) || control->policy))
 			return true;
 	}
 	return false;

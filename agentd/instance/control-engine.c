@@ -92,7 +92,7 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 static bool is_holding(const struct control *control)
 {
 	if (control->halt_wanted ||
-	    (control->want != WANT_RUN && (control->ending || control->request)))
+	    (control->want != WANT_RUN && (control->ending || control_is_busy(control))))
 		return true;
 	return control->fact->state == INSTANCE_DRAINING && control->container && !control->ended;
 }
@@ -104,7 +104,7 @@ static bool may_run(const struct control *control)
 	return (state == INSTANCE_STARTING || state == INSTANCE_READY ||
 		state == INSTANCE_UNREADY) &&
 	       control->container && !control->ended &&
-	       (!control->start_wanted || control->request);
+	       (!control->start_wanted || control_is_busy(control));
 }
 
 /* A previously ready instance waits until any conflicting instance has stopped, because a deploy
@@ -151,7 +151,7 @@ static bool begin_ownership(struct control *control)
 		return false;
 	ownership_free(control->ownership);
 	control->ownership =
-		ownership_new(control->agentd->engine, control->container, order->service,
+		ownership_new(control->agentd, control->container, order->service,
 			      VOLUME_SET(order), &control->request, on_ownership, control);
 	return control->ownership;
 }
@@ -227,7 +227,7 @@ void control_start(struct control *control)
 		return;
 	control->start_wanted = true;
 	announce(control);
-	if (control->request || !control->container || !control->agentd->engine->up ||
+	if (control_is_busy(control) || !control->container || !control->agentd->engine->up ||
 	    control->agentd->daemon->stopping || boot_now_usec() < control->start_after ||
 	    bar_start(control) || is_blocked(control) || !announce_is_done(control->announcement) ||
 	    !filter_ensure(control->agentd->filter))
@@ -482,8 +482,9 @@ void control_create(struct control *control)
 
 	/* If a precondition is not met yet, control_continue or control_create resumes the creation
 	 * later. */
-	if (control->request || control->volumes || !control->order || !agentd->engine->up ||
-	    !agentd->network.ready || !filter_ready(agentd->filter) || agentd->daemon->stopping)
+	if (control_is_busy(control) || control->volumes || !control->order ||
+	    !agentd->engine->up || !agentd->network.ready || !filter_ready(agentd->filter) ||
+	    agentd->daemon->stopping)
 		return;
 	/* Adoption has already found the container. */
 	if (control->container) {
@@ -540,7 +541,7 @@ static void on_halted(const struct engine_answer *answer, void *userdata)
 void control_halt(struct control *control)
 {
 	control->halt_wanted = control->container != NULL;
-	if (!control->container || !control->agentd->engine->up || control->request)
+	if (!control->container || !control->agentd->engine->up || control_is_busy(control))
 		return;
 	control->halt_wanted = false;
 	ask_stop(control, on_halted);
@@ -626,7 +627,7 @@ bool control_end(struct control *control)
 	bool stopped = control->fact->state == INSTANCE_STOPPED;
 
 	/* If a request is pending, its callback calls this function again. */
-	if (control->request || control->ending || control->want == WANT_RUN)
+	if (control_is_busy(control) || control->ending || control->want == WANT_RUN)
 		return true;
 	if (control->want == WANT_STOP && (stopped || control->fact->state == INSTANCE_FAILED)) {
 		if (control->halt_wanted)

@@ -220,7 +220,7 @@ bool control_verdict(struct control *control, enum event event, const char *reas
 	/* Stop routing traffic to the instance while its output is fetched. */
 	if (control->fact->state == INSTANCE_READY && !control_event(control, EVENT_DIED, reason))
 		return false;
-	if (control->request || !control->container || !control->agentd->engine->up)
+	if (control_is_busy(control) || !control->container || !control->agentd->engine->up)
 		return control_event(control, event, reason);
 	/* An exited instance must not become ready in the meantime. */
 	prober_free(steal(control->prober));
@@ -564,7 +564,7 @@ uint64_t control_inspect(struct control *control)
 {
 	_cleanup_free_ char *path = NULL;
 
-	if (control->request || !control->container) {
+	if (control_is_busy(control) || !control->container) {
 		control->inspect_again = control->container != NULL;
 		return control->inspections + 1;
 	}
@@ -595,7 +595,7 @@ void control_order(struct control *control, const struct agent_start *order)
 			control->mounts = mounts_names(control->agentd, order->command.ns,
 						       order->service, VOLUME_SET(order));
 	}
-	if (!control->request)
+	if (!control_is_busy(control))
 		control_event(control, EVENT_ORDERED, NULL);
 }
 
@@ -649,7 +649,7 @@ void control_resume(struct control *control)
 
 void control_next(struct control *control)
 {
-	if (control->request)
+	if (control_is_busy(control))
 		return;
 	/* No other request shows whether a stopped container has been started again. */
 	if (control->inspect_again && control->want != WANT_REMOVE && control_is_barred(control))
@@ -668,7 +668,7 @@ void control_continue(struct control *control)
 {
 	/* The engine's events may have been missed. */
 	control->own_start = false;
-	if (control->request)
+	if (control_is_busy(control))
 		return;
 	control->ending = false;
 	control->inspect_again |= control->container && control_is_barred(control);

@@ -124,6 +124,12 @@ struct control {
 	bool signalled;	 /* the engine has stopped the process, or sent it a signal */
 	bool confirming; /* the instance finishes when `restart` expires, unless it was stopped */
 };
+
+/* Whether an answer of the engine or of ployz-volume is pending. */
+static inline bool control_is_busy(const struct control *control)
+{
+	return control->request || control->ownership;
+}
 struct control *control_new(struct agentd *agentd, struct instance *fact);
 void control_free(struct control *control);
 /* The control of an instance, borrowed; NULL: there is none. */

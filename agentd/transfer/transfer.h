@@ -6,18 +6,16 @@
 
 #include "agentd/engine/engine.h"
 #include "agentd/stream/stream.h"
-#include "lib/model/volume-job.h"
+#include "agentd/volume/volume.h"
 #include "lib/ployz.h"
 
 /* A request waits this long for sizes or for a removal; then the client has to repeat it. */
 #define TRANSFER_WAIT_USEC 1000000ull
-#define JOB_BRIEF_USEC (30 * 1000000ull)	/* timeout for JOB_CHECK and JOB_FORGET */
-#define JOB_MEASURE_USEC (10 * 60 * 1000000ull) /* timeout for JOB_MEASURE */
-#define SIZES_JOBS_MAX 2			/* volumes that are measured at the same time */
-#define SIZES_KEEP_USEC (5 * 1000000ull)	/* sizes are kept this long after the last job */
-#define REMOVAL_USEC (30 * 60 * 1000000ull)	/* time for the engine to delete a volume */
-#define REMOVAL_KEEP_USEC (5 * 1000000ull)	/* an unreported failure is kept this long */
-#define REMOVAL_HEAD_USEC (2 * 1000000ull)	/* timeout for reading the head */
+#define SIZES_JOBS_MAX 2		    /* volumes that are measured at the same time */
+#define SIZES_KEEP_USEC (5 * 1000000ull)    /* sizes are kept this long after the last job */
+#define REMOVAL_USEC (30 * 60 * 1000000ull) /* time for the engine to delete a volume */
+#define REMOVAL_KEEP_USEC (5 * 1000000ull)  /* an unreported failure is kept this long */
+#define REMOVAL_HEAD_USEC (2 * 1000000ull)  /* timeout for reading the head */
 /* A receiver that is being ended can still create files, and the deletion then fails. */
 #define REMOVAL_ATTEMPTS 4
 #define REMOVAL_RETRY_USEC 250000ull
@@ -27,18 +25,6 @@
 #define NEXT_LAPSED "repeat the command when less is being written, or use the driver btrfs"
 
 struct agentd;
-
-/* --- job.c: the client of ployz-volume */
-/* `step` is borrowed. A failed step has a reason. After a final step, the job has been freed. */
-typedef void (*job_fn)(const struct volume_step *step, void *userdata);
-struct job;
-LIST_HEAD(jobs, job);
-/* Starts a job, and takes ownership of the TCP socket `stream` (-1: none). `fn` may be NULL. It is
- * called for each step, after this function has returned. */
-struct job *job_start(struct agentd *agentd, const struct volume_job *order, int stream, job_fn fn,
-		      void *userdata);
-/* Ends the job without a final step. Accepts NULL. */
-void job_cancel(struct job *job);
 
 /* --- inventory.c: the engine's volumes, and the containers that mount them */
 struct engine_volume {

@@ -1,14 +1,20 @@
 /* Sets the owner and mode of a container's volumes before the container is first started. */
 #include "agentd/volume/volume.h"
 
+#include "agentd/agentd.h"
+
 /* agentd has no access to the engine's directories, and the image may have no chown program, so
- * everything is done with the engine's archive API. */
+ * everything is done with the engine's archive API. Podman reports the container's user as the
+ * owner of every file there, so ployz-volume reads its result back. */
 
 /* Maximum size of a directory's tar header, including extended attributes. */
 #define HEADER_MAX (64 * 1024)
 
 struct ownership {
+	struct agentd *agentd;
 	struct engine *engine;
+	struct job *job;
+	json_t *mounts; /* as reported by the engine; NULL if the host has other user ids */
 	struct engine_request **request;
 	char *container;
 	const struct service *service;
@@ -29,6 +35,8 @@ void ownership_free(struct ownership *o)
 {
 	if (!o)
 		return;
+	job_cancel(o->job);
+	json_decref(o->mounts);
 	strbuf_clear(&o->header);
 	free(o->container);
 	free(o->user_name);
@@ -87,6 +95,7 @@ static char *archive_path(const struct ownership *o, const char *path, const cha
 /* --- the top directory of each volume */
 
 static void read_next(struct ownership *o);
+static void ask_helper(struct ownership *o);
 
 static void next_mount(struct ownership *o)
 {
@@ -113,10 +122,10 @@ static void on_written(const struct engine_answer *answer, void *userdata)
 		fail_archive(o, answer);
 		return;
 	}
-	/* Docker is asked again. Podman reports the container's user as the owner of every file. */
 	if (o->engine->podman)
-		next_mount(o);
-	read_next(o);
+		ask_helper(o);
+	else
+		read_next(o);
 }
 
 /* Returns the current mount's target without slashes at its end. The caller frees it. */
@@ -194,6 +203,79 @@ static void fail_unchanged(struct ownership *o, const struct file_access *curren
 	o->fn(-EIO, reason, o->userdata);
 }
 
+static void compare(struct ownership *o, const struct file_access *current)
+{
+	if (o->wanted.uid == current->uid && o->wanted.gid == current->gid &&
+	    o->wanted.mode == current->mode) {
+		next_mount(o);
+		read_next(o);
+	} else if (may_write(o)) {
+		write_directory(o);
+	} else {
+		fail_unchanged(o, current);
+	}
+}
+
+/* Containers also start on a machine where ployz-volume cannot run. */
+static void skip_check(struct ownership *o, const char *why)
+{
+	log_warning("cannot check the owner and mode of volume %s of service %s: %s; continuing "
+		    "without the check",
+		    o->service->mounts[o->next].volume, o->service->name, why);
+	next_mount(o);
+	read_next(o);
+}
+
+static void on_checked(const struct volume_step *step, void *userdata)
+{
+	struct ownership *o = userdata;
+	_cleanup_(strv_freep) char **words = strv_split(step->digest ?: "", " ");
+	struct file_access current;
+
+	if (step->state == VOLUME_STEP_RUNNING)
+		return;
+	o->job = NULL;
+	if (!words || !words[0] || !words[1] ||
+	    owner_parse(words[0], &current.uid, &current.gid) < 0) {
+		skip_check(o, step->reason ?: "ployz-volume does not report them");
+		return;
+	}
+	current.mode = strtol(words[1], NULL, 8);
+	compare(o, &current);
+}
+
+/* Returns the current mount's directory on the host, or NULL. The caller frees it. */
+static char *directory_of(const struct ownership *o)
+{
+	const struct volume *volume =
+		volume_set_get(&o->volumes, o->service->mounts[o->next].volume);
+	const char *pool = o->agentd->config->btrfs_pool;
+	_cleanup_free_ char *target = target_of(o);
+
+	for (size_t i = 0; i < json_array_size(o->mounts); i++) {
+		const char *destination, *name, *source;
+
+		if (json_unpack(json_array_get(o->mounts, i), "{s:s, s:s, s:s}", "Destination",
+				&destination, "Name", &name, "Source", &source) == 0 &&
+		    streq(destination, target))
+			return pool && volume->driver == VOLUME_BTRFS
+				       ? xasprintf("%s/%s", pool, name)
+				       : xstrdup(source);
+	}
+	return NULL;
+}
+
+static void ask_helper(struct ownership *o)
+{
+	_cleanup_free_ char *path = directory_of(o);
+	const struct volume_job job = { .kind = JOB_CHECK, .path = path };
+
+	if (path)
+		o->job = job_start(o->agentd, &job, -1, on_checked, o);
+	else
+		skip_check(o, "the engine maps user ids, or does not report the directory");
+}
+
 static void on_read(const struct engine_answer *answer, void *userdata)
 {
 	struct ownership *o = userdata;
@@ -209,15 +291,10 @@ static void on_read(const struct engine_answer *answer, void *userdata)
 	}
 	if (!o->writes)
 		o->wanted = user_volume(volume, for_user ? &o->user : NULL, current);
-	if (!o->engine->podman && o->wanted.uid == current.uid && o->wanted.gid == current.gid &&
-	    o->wanted.mode == current.mode) {
-		next_mount(o);
-		read_next(o);
-	} else if (may_write(o)) {
+	if (o->engine->podman)
 		write_directory(o);
-	} else {
-		fail_unchanged(o, &current);
-	}
+	else
+		compare(o, &current);
 }
 
 static void read_next(struct ownership *o)
@@ -306,9 +383,12 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 {
 	struct ownership *o = userdata;
 	const json_t *config = json_object_get(answer->json, "Config");
+	const json_t *host = json_object_get(answer->json, "HostConfig");
 
 	if (!answered(o, answer, false))
 		return;
+	if (!streq(json_string_value(json_object_get(host, "UsernsMode")), "private"))
+		o->mounts = json_incref(json_object_get(answer->json, "Mounts"));
 	o->user_name = xstrdup(json_string_value(json_object_get(config, "User")));
 	if (o->user_name && *o->user_name)
 		read_file(o, "/etc/passwd", on_passwd);
@@ -316,7 +396,7 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 		begin_volumes(o);
 }
 
-struct ownership *ownership_new(struct engine *engine, const char *container,
+struct ownership *ownership_new(struct agentd *agentd, const char *container,
 				const struct service *service, const struct volume_set *volumes,
 				struct engine_request **request, ownership_fn fn, void *userdata)
 {
@@ -326,13 +406,14 @@ struct ownership *ownership_new(struct engine *engine, const char *container,
 	if (!has_work(service, volumes, true))
 		return NULL;
 	o = xmalloc(sizeof(*o));
-	*o = (struct ownership){ .engine = engine,
+	*o = (struct ownership){ .agentd = agentd,
+				 .engine = agentd->engine,
 				 .request = request,
 				 .container = xstrdup(container),
 				 .service = service,
 				 .volumes = *volumes,
 				 .fn = fn,
 				 .userdata = userdata };
-	engine_ask(engine, "GET", path, NULL, ENGINE_USEC, on_inspected, o, request);
+	engine_ask(o->engine, "GET", path, NULL, ENGINE_USEC, on_inspected, o, request);
 	return o;
 }

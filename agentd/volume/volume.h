@@ -7,6 +7,7 @@
 
 #include "agentd/engine/engine.h"
 #include "lib/daemon/problem.h"
+#include "lib/model/volume-job.h"
 #include "lib/ployz.h"
 
 struct agentd;
@@ -190,15 +191,29 @@ void volume_check_free(struct volume_check *check);
  * caller. */
 char **volumes_required(const struct service *service, char *const *created);
 
+/* --- job.c: the client of ployz-volume */
+#define JOB_BRIEF_USEC (30 * 1000000ull)	/* timeout for JOB_CHECK and JOB_FORGET */
+#define JOB_MEASURE_USEC (10 * 60 * 1000000ull) /* timeout for JOB_MEASURE */
+/* `step` is borrowed. A failed step has a reason. After a final step, the job has been freed. */
+typedef void (*job_fn)(const struct volume_step *step, void *userdata);
+struct job;
+LIST_HEAD(jobs, job);
+/* Starts a job, and takes ownership of the TCP socket `stream` (-1: none). `fn` may be NULL. It is
+ * called for each step, after this function has returned. */
+struct job *job_start(struct agentd *agentd, const struct volume_job *order, int stream, job_fn fn,
+		      void *userdata);
+/* Ends the job without a final step. Accepts NULL. */
+void job_cancel(struct job *job);
+
 /* --- ownership.c: sets the owner and mode of volumes */
 /* `error` is 0, -EAGAIN if the engine is unreachable, or -EIO. `reason` is borrowed. */
 typedef void (*ownership_fn)(int error, const char *reason, void *userdata);
 struct ownership;
 /* Starts setting the owner and mode of a newly created container's volumes; returns NULL if there
- * is nothing to set. The pending request is stored in *request; the caller must cancel it before
- * calling ownership_free(). `service` and the volumes are borrowed. `fn` is called once, after this
- * function has returned, and may free the returned object. */
-struct ownership *ownership_new(struct engine *engine, const char *container,
+ * is nothing to set. The pending request is stored in *request, which is NULL during a job; the
+ * caller must cancel it before calling ownership_free(). `service` and the volumes are borrowed.
+ * `fn` is called once, after this function has returned, and may free the returned object. */
+struct ownership *ownership_new(struct agentd *agentd, const char *container,
 				const struct service *service, const struct volume_set *volumes,
 				struct engine_request **request, ownership_fn fn, void *userdata);
 void ownership_free(struct ownership *ownership);

@@ -181,8 +181,8 @@ static void try_row(const struct row *row)
 	engine.podman = row->podman;
 	stored = (struct file_access){ 0, 0, 0755 };
 	world_begin();
-	ownership = ownership_new(agentd->engine, "c", order->service, VOLUME_SET(order), &request,
-				  on_done, &reason);
+	ownership = ownership_new(agentd, "c", order->service, VOLUME_SET(order), &request, on_done,
+				  &reason);
 	for (struct http_request *next; (next = pending("/containers/c/"));) {
 		record_step(next);
 		serve(row, next);

@@ -117,6 +117,8 @@ move_volume() {
 has_owner() {
 	must stat -c '%u:%g %a' "$(data_dir "$(live data)")"
 	prints '^1234:5678 750$'
+	must cat "$lab"/m?/log/agentd.log
+	! grep 'cannot check the owner' "$work/output" >&2 || wrong 'the owner was not read back'
 }
 
 every_case() { # every_case NAME

@@ -28,6 +28,8 @@ like "$out" '"failed".*"rsync is not installed".*apt-get install rsync' 'a missi
 
 chown 70:71 "$from"
 chmod 710 "$from"
+run job check "$from"
+like "$out" '"digest":"70:71 710"' 'the check reports the owner and mode'
 ok 'an empty volume is sent' copy_pass "$from" "$to"
 ok 'with its owner and mode' same_trees "$from" "$to"
 

@@ -1,5 +1,5 @@
 /* Jobs: sends one job to ployz-volume, and reads its steps. See lib/model/volume-job.h. */
-#include "agentd/transfer/transfer.h"
+#include "agentd/volume/volume.h"
 
 #include <sys/epoll.h>
 #include <sys/socket.h>
