@@ -96,17 +96,28 @@ static const struct host *best(const struct choice *choice)
 	return found;
 }
 
+static int64_t commit_ms(const struct head *head)
+{
+	uint64_t usec;
+
+	return head->at && time_parse(head->at, &usec) == 0 ? (int64_t)(usec / 1000) : 0;
+}
+
+/* If the build times are equal, or the committed one is unknown, the other build must have appeared
+ * after the committed one. The last commit is the latest time at which that one can have appeared.
+ */
 static bool is_unasked_return(const struct choice *choice, const struct image_seen *seen)
 {
 	const struct placing *placing = choice->placing;
 	const struct planning *planning = placing->planning;
-	int64_t built_ms;
+	int64_t built_ms, appeared_ms;
 
 	if (!seen->arch || !placing->before || !placing->head->n_slots ||
 	    !streq(placing->before->image, placing->service->image) ||
 	    build_has(&choice->committed, seen->digest))
 		return false;
 	built_ms = placing->head->built_ms;
+	appeared_ms = commit_ms(planning->input->head);
 	for (size_t i = 0; i < planning->n_hosts; i++) {
 		const struct host *host = &planning->hosts[i];
 		const struct image_seen *committed = build_on(placing, &choice->committed, host);
@@ -116,8 +127,12 @@ static bool is_unasked_return(const struct choice *choice, const struct image_se
 			return false;
 		if (committed)
 			built_ms = MAX2(built_ms, committed->built_ms);
+		if (committed && committed->tagged_ms)
+			appeared_ms = MIN2(appeared_ms, committed->tagged_ms);
 	}
-	return seen->built_ms < built_ms;
+	if (built_ms && seen->built_ms != built_ms)
+		return seen->built_ms < built_ms;
+	return MAX2(seen->built_ms, seen->tagged_ms) <= appeared_ms;
 }
 
 const struct host *newest_find(const struct placing *placing, bool *ret_older)
@@ -174,7 +189,8 @@ static bool matters(const struct placing *placing, const struct host *host,
 static void warn_held(const struct placing *placing, const struct host *host)
 {
 	plan_warn(placing->planning,
-		  "service %s: image %s on machine %s is an older build than the committed one, "
+		  "service %s: image %s on machine %s counts as an older build than the committed "
+		  "one, "
 		  "which stays; to run the older build, set `image` to %s",
 		  placing->service->name, placing->service->image, id_of(host),
 		  build_named(placing, host)->digest);
