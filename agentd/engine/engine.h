@@ -156,8 +156,6 @@ static inline uint64_t service_memory_limit(const struct service *service)
 {
 	return service ? MAX2(service->resources.memory, service->resources.memory_limit) : 0;
 }
-/* Returns the second path at which Docker mounts mounts[index], or NULL. The caller frees it. */
-char *container_second_target(const struct service *service, size_t index);
 /* Returns a new JSON array. */
 json_t *container_strings(char *const *v);
 /* Whether container_config() needs the description of the image for this service. */
@@ -197,6 +195,8 @@ int container_run_config(const struct agent_run *order, const struct container_c
 /* Returns the name of a pre_deploy container, which is also its instance id; owned by the
  * caller. */
 char *container_run_name(const struct agent_run *order);
+
+/* --- container-mounts.c (pure): the names of volumes, and the mounts of a container */
 /* Returns the name that the engine uses for a copy of a volume; the caller frees it. `migrated`
  * lists the namespaces from a store of format 1, and their recorded volumes as NS.VOLUME. */
 char *container_volume(char *const *migrated, const char *ns, const char *volume,
@@ -204,6 +204,12 @@ char *container_volume(char *const *migrated, const char *ns, const char *volume
 /* The inverse of container_volume(). Returns false if no copy has this name. Otherwise it sets
  * `ns`, `volume` and `generation` in *ret, and the caller owns the strings. */
 bool container_volume_parse(char *const *migrated, const char *name, struct volume_copy *ret);
+/* Returns the second path at which Docker mounts mounts[index], or NULL. The caller frees it. */
+char *container_second_target(const struct service *service, size_t index);
+/* Adds the mounts to the HostConfig `host`. Returns 0, or -EINVAL with `failure`. */
+int container_set_mounts(const struct service *service, const char *ns,
+			 const struct volume_set *volumes, const struct container_context *context,
+			 json_t *host, struct failure *failure);
 
 /* --- expand.c (pure): replaces $(KEY) in commands, for the keys in a service's `expand` */
 bool expand_needed(char *const *words, const struct service *service);
