@@ -3,8 +3,6 @@
 #include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
 
-#define STARTED_OUTSIDE "it was started outside Ployz"
-
 #define MESSAGE_TRANSITION "5d1c9d0c6f0b4f2f8f1c6f7d3b1e9a42"
 
 static void on_restart(void *userdata);
@@ -244,103 +242,6 @@ static void on_restart(void *userdata)
 	control_inspect(control);
 }
 
-static void arm_restart(struct control *control)
-{
-	uint64_t now = boot_now_usec();
-	uint64_t ran = control->started_usec ? now - control->started_usec : 0;
-
-	if (!timer_is_armed(control->restart))
-		timer_arm(control->restart, schedule_restart(&control->restarts, ran));
-	control->started_usec = 0;
-}
-
-/* When the engine restarts a container, it resets OOMKilled before an inspection can see it. */
-bool control_may_hide_oom(const struct control *control, int64_t exit_code)
-{
-	return exit_code == EXIT_KILLED && !control->oom && !control->engine_restarts &&
-	       service_memory_limit(control->service);
-}
-
-static char *exit_text(const struct control *control, int64_t exit_code)
-{
-	return container_exit_text("its process", exit_code, control->oom,
-				   control->agentd->engine->podman, control->service);
-}
-
-static void replace_prefix(char **text, const char *old, const char *new)
-{
-	_cleanup_free_ char *before = NULL;
-
-	if (!*text || !str_starts(*text, old))
-		return;
-	before = *text;
-	*text = xasprintf("%s%s", new, before + strlen(old));
-}
-
-void control_oom(struct control *control)
-{
-	struct instance *fact = control->fact;
-	_cleanup_free_ char *old = NULL;
-
-	control->oom = true;
-	if (!control->killed)
-		return;
-	old = fact->ended;
-	fact->ended = exit_text(control, fact->exit_code);
-	replace_prefix(&fact->reason, old, fact->ended);
-	replace_prefix(&control->verdict_reason, old, fact->ended);
-	facts_touch(control->agentd->facts, fact);
-}
-
-static char *early_exit_text(const struct control *control, const char *ended)
-{
-	const char *when = !control->service || !control->service->once ? " before it was ready"
-			   : control->signalled				? " because it was stopped"
-			   : control->events == EVENTS_MISSED ? " while the engine was unreachable"
-							      : "";
-
-	if (!control->fact->restarts)
-		return xasprintf("%s%s", ended, when);
-	return xasprintf("%s%s, after %lld starts", ended, when,
-			 (long long)control->fact->restarts + 1);
-}
-
-bool control_died(struct control *control, int64_t exit_code)
-{
-	struct instance *fact = control->fact;
-	bool will_restart = states_service_restarts(control->service, exit_code);
-	bool never_ready = fact->state == INSTANCE_STARTING || fact->state == INSTANCE_CREATED;
-	_cleanup_free_ char *ended = exit_text(control, exit_code);
-	_cleanup_free_ char *reason =
-		never_ready ? early_exit_text(control, ended)
-			    : xasprintf("%s%s", ended, will_restart ? "; restart pending" : "");
-
-	if (control->start_wanted || fact->finished ||
-	    states_move((enum instance_state)fact->state, EVENT_DIED).action == ACTION_NOP)
-		return true;
-	if (control_is_finishing(control, exit_code)) {
-		control_confirm_exit(control);
-		return true;
-	}
-	control->confirming = false;
-	control->killed = exit_code == EXIT_KILLED;
-	if (fact->exit_code != exit_code || !streq(fact->ended, ended)) {
-		free(fact->ended);
-		fact->ended = steal(ended);
-		fact->exit_code = exit_code;
-		facts_touch(control->agentd->facts, fact);
-	}
-	if (never_ready && control_retry(control))
-		return true;
-	if (never_ready || !will_restart)
-		return control_verdict(control, will_restart ? EVENT_DIED : EVENT_ENDED, reason);
-	arm_restart(control);
-	/* The state stays the same, but how the process was started no longer explains it. */
-	if (fact->state == INSTANCE_UNREADY && streq(fact->reason, STARTED_OUTSIDE))
-		facts_state(control->agentd->facts, fact, INSTANCE_UNREADY, reason, NULL);
-	return control_event(control, EVENT_DIED, reason);
-}
-
 /* Counts each restart of the process once, regardless of what caused it. The engine's own count
  * omits restarts by agentd and is reset by every explicit start. Returns true if the process was
  * restarted since this or an earlier agentd process last saw it running. */
@@ -429,7 +330,7 @@ static bool apply_running(struct control *control, const struct container_seen *
  * policy. */
 static bool left_ended(struct control *control, int64_t exit_code)
 {
-	_cleanup_free_ char *ended = exit_text(control, exit_code);
+	_cleanup_free_ char *ended = control_exit_text(control, exit_code);
 	_cleanup_free_ char *reason = xasprintf("%s, and the engine will not restart it", ended);
 
 	return control_event(control, EVENT_ENDED, reason);

@@ -150,12 +150,6 @@ bool control_command(struct control *control, enum event event, int64_t grace_ms
 bool control_is_out_of_service(const struct control *control);
 /* Resumes the instance if it is out of service. `control` may be NULL. */
 void control_resume(struct control *control);
-/* Whether this exit may be an OOM kill that only an inspection can reveal. */
-bool control_may_hide_oom(const struct control *control, int64_t exit_code);
-/* Handles the engine's OOM event, which may arrive before or after the exit event. */
-void control_oom(struct control *control);
-/* Handles the exit of the container's process. */
-bool control_died(struct control *control, int64_t exit_code);
 /* Sends the next request that is due, unless one is pending. */
 void control_next(struct control *control);
 /* Resumes pending work after an outage of the engine, the network or agentd. */
@@ -174,15 +168,21 @@ void control_last_output(struct control *control, engine_fn fn);
  * if there is no output. */
 char *control_output(const struct engine_answer *answer);
 
-/* --- control-exit.c: the exits that do not fail an instance */
+/* --- control-exit.c: the exits of an instance's process */
+#define STARTED_OUTSIDE "it was started outside Ployz"
+/* Whether this exit may be an OOM kill that only an inspection can reveal. */
+bool control_may_hide_oom(const struct control *control, int64_t exit_code);
+/* Handles the engine's OOM event, which may arrive before or after the exit event. */
+void control_oom(struct control *control);
+/* Handles the exit of the container's process. Returns false if the control was freed. */
+bool control_died(struct control *control, int64_t exit_code);
+/* Describes the exit; the caller owns the text. */
+char *control_exit_text(const struct control *control, int64_t exit_code);
 /* Whether this exit finishes the instance, as far as is known now. */
 bool control_is_finishing(const struct control *control, int64_t exit_code);
 /* Schedules the inspection that decides whether the instance has finished. */
 void control_confirm_exit(struct control *control);
 void control_set_finished(struct control *control, bool finished);
-/* Schedules another start after an exit before the instance was ready. Returns false if the service
- * or its deadline does not allow one. */
-bool control_retry(struct control *control);
 
 /* --- control-volumes.c: the instances whose copies are not live */
 /* Whether the container must not run on the copies that it mounts. */

@@ -13,7 +13,7 @@
  * agentd/facts/facts-judge.c agentd/bus.c agentd/agentd.c agentd/deploy/commands.c
  * agentd/deploy/admission.c agentd/deploy/heads.c agentd/deploy/abort.c agentd/locks/aborting.c
  * agentd/locks/locks.c agentd/facts/records.c agentd/volume/volumes.c agentd/deploy/query.c
- * agentd/engine/conflicts.c agentd/engine/container-mounts.c
+ * agentd/engine/conflicts.c agentd/engine/container-mounts.c agentd/instance/control-exit.c
  *
  * options: -max_len=240 -len_control=0 */
 #include <ifaddrs.h>
