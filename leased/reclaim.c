@@ -79,7 +79,7 @@ static void on_answer(const struct failure *failure, void *answer, void *userdat
 					  failure ? failure->message : "it has moved",
 					  failure && failure->hint ? failure->hint
 								   : "the next deploy tries again");
-		else
+		else if (compacted->bytes_after < compacted->bytes_before)
 			report = describe(reclaim, compacted);
 		reclaim->fn(report, reclaim->userdata);
 	}

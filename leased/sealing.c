@@ -28,7 +28,6 @@ struct sealing {
 	struct bus_request *read;
 	struct quota *quota;
 	struct reclaim *reclaim; /* set by the first refusal */
-	struct failure refusal;
 	struct cas *write;
 };
 
@@ -60,7 +59,6 @@ static void sealing_free(struct sealing *sealing)
 	failure_clear(&sealing->unsealed);
 	quota_free(sealing->quota);
 	reclaim_free(sealing->reclaim);
-	failure_clear(&sealing->refusal);
 	cas_free(sealing->write);
 	secret_free(sealing->next);
 	free(sealing->text);
@@ -99,11 +97,9 @@ static void on_reclaimed(const char *report, void *userdata)
 {
 	struct sealing *sealing = userdata;
 
-	if (!report) {
-		fail(sealing, &sealing->refusal);
-		return;
-	}
-	log_info("secret %s/%s: %s", sealing->ns, sealing->next->name, report);
+	/* Without a report, another compaction may have made room since the refusal. */
+	if (report)
+		log_info("secret %s/%s: %s", sealing->ns, sealing->next->name, report);
 	cas_free(steal(sealing->write));
 	sealing->deadline_usec = boot_now_usec() + WRITE_USEC;
 	begin(sealing);
@@ -117,7 +113,6 @@ static void retry_or_fail(struct sealing *sealing, const struct failure *failure
 		fail(sealing, failure);
 		return;
 	}
-	failure_copy(&sealing->refusal, failure);
 	sealing->reclaim = reclaim_start(sealing->leased, quota, on_reclaimed, sealing);
 }
 
