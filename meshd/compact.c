@@ -28,7 +28,7 @@ struct compaction {
 	const struct store_reclaim_request *reclaim; /* NULL: not store.reclaim */
 	int64_t quorum; /* revision of the quorum when store.reclaim began */
 	struct account *account;
-	const char *longest[STREAMS_COUNT]; /* subject that needs most entries, or NULL */
+	const char *longest[STREAMS_COUNT]; /* subject that sets the limit, or NULL */
 	struct bus_request *reading;
 	struct polling *polling;
 	struct accounting *accounting;
@@ -338,6 +338,8 @@ static void reclaim(struct compaction *compaction)
 			const int64_t half = account_half(compaction->account, id);
 
 			entries = account_needed(compaction->account, id, &compaction->longest[id]);
+			if (half > entries + COMPACT_MARGIN)
+				compaction->longest[id] = NULL;
 			entries = MAX2(entries + COMPACT_MARGIN, half);
 		}
 		keep(compaction, id, entries);
