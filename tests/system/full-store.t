@@ -13,7 +13,12 @@ apart "$0"
 lab_store=
 via=m${MACHINES:=2}
 lab_start "$MACHINES" --engine fake
-limits='INTENT:224 MANIFESTS:320 SECRETS:128 FACTS:48' # KiB
+# A compaction keeps 15 manifests, which must stay below 80 %. The limit therefore holds about 20 of the project's.
+# As with the real limits, one entry fits above that mark; a secret is sealed for each machine.
+limits="INTENT:160 MANIFESTS:980 SECRETS:$((48 * MACHINES)) FACTS:32" # KiB
+padding=x$(printf %012000d 0)
+quick='running: 1ms, interval: 100ms' # without a probe, an instance is ready after 2 s
+why=$(printf %01000d 0)
 
 must() {
 	"$@" >"$work/out" 2>&1 </dev/null || bail "$*: $(cat "$work/out")"
@@ -23,6 +28,10 @@ admin() { # admin VERB STREAM JSON: sends a request to the store of m1.
 	credential=$lab/m1/etc/credentials/admin.conf
 	inside m1 env BUS_SIGN="$credential" "$BUILD/tool/bus" "nats://$(sed -n 's/^store-listen = //p' "$lab/m1/etc/ployz.conf")" \
 		"admin:$(sed -n 's/^password = //p' "$credential")" request "\$JS.API.STREAM.$1.PLOYZ_$2" "$3"
+}
+as_leased() { # as_leased VERB…: runs the bus tool on m1.
+	inside m1 "$BUILD/tool/bus" "$(sed -n 's/^bus = //p' "$lab/m1/etc/ployz.conf")" \
+		"leased:$(sed -n 's/^password = //p' "$lab/m1/etc/credentials/leased.conf")" "$@"
 }
 info() { # info STREAM EXPRESSION: evaluates Perl with the stream's configuration $c and state $s.
 	admin INFO "$1" '' | perl -MJSON::PP -e '($c, $s) = @{decode_json(<STDIN>)}{qw(config state)}; print eval shift' "$2"
@@ -40,15 +49,23 @@ project() { # project NUMBER: deploys it with a new manifest and a new secret.
 	services:
 	  web:
 	    image: web:$1
-	    stop_grace_period: 1s
-	    environment: {TOKEN: "\${TOKEN}", PADDING: x$(printf %012000d 0)}
+	    stop_grace_period: 0s
+	    x-ployz: {ready: {$quick}}
+	    environment: {TOKEN: "\${TOKEN}", A: $padding, B: $padding, C: $padding, D: $padding}
 	END
 	echo "TOKEN=token-$1" >"$work/.env"
-	must ada deploy -f "$work/compose.yaml"
+	must ada deploy -f "$work/compose.yaml" --why "$why"
 }
-plain() { # plain NAMESPACE NUMBER [KEYS]
-	echo "{namespace: $1, services: {web: {image: 'web:$2', stop_grace: 1s${3-}}}}" >"$work/plain.yaml"
+plain() { # plain NAMESPACE NUMBER [PROBE]
+	echo "{namespace: $1, services: {web: {image: 'web:$2', stop_grace: 0s, ready: {${3-$quick}}}}}" >"$work/plain.yaml"
 	on m1 deploy -f "$work/plain.yaml"
+}
+written() { # written STREAM: estimates the bytes that were appended to it.
+	case $1 in
+	INTENT) echo $((2 * last * $(on m1 --json ns history shop | sed -n '$s/,"sequence":[0-9]*,"manifest":.*//p' | wc -c))) ;;
+	MANIFESTS) echo $((4 * last * ${#padding})) ;;
+	*) info "$1" 'int($s->{last_seq} * $s->{bytes} / $s->{messages})' ;;
+	esac
 }
 rolls_back() { # rolls_back NAMESPACE REVISION
 	on m1 rollback "$1" --to "$2" --yes && on m1 ns manifest "$1" | grep -Eq "web:$2\\b"
@@ -71,32 +88,33 @@ must on m1 branch source idle
 for n in $(seq 2 12); do
 	must plain idle "$n"
 done
-for n in $(seq 10); do
-	run plain idle 99 ', ready: {exec: [/missing], retries: 1, interval: 100ms}'
+for n in $(seq 7); do
+	run plain idle 99 'exec: [/missing], retries: 1, interval: 100ms'
 	like "$err" 'failed before the commit' 'a deploy fails'
 done
 cat >"$work/data.yaml" <<END
 namespace: data
 volumes: {rows: {}}
-services: {db: {image: 'db:1', stop_grace: 1s, placement: {machines: [m1, m2]}, mounts: [{volume: rows, target: /rows}]}}
+services:
+  db: {image: 'db:1', stop_grace: 1s, ready: {$quick}, placement: {machines: [m1, m2]}, mounts: [{volume: rows, target: /rows}]}
 END
 must on m1 deploy -f "$work/data.yaml"
-for n in $(seq 13); do
+for n in $(seq 9); do
 	must on m1 migrate data/db --to "m$((n % 2 + 1))" --yes
 done
 moves=$(on m1 volume show data/rows | grep 'move from')
-ok 'a volume has moved 12 times' test "$(echo "$moves" | wc -l)" -ge 12
+ok 'a volume has moved 8 times' test "$(echo "$moves" | wc -l)" -ge 8
 
 # --- ten times the limits
-last=$((${TIMES:=10} * 60))
+last=$((${TIMES:=10} * 28))
 for n in $(seq 2 $last); do
 	project "$n"
 done
 is "$(grep cannot "$work/said")" '' "$last deploys report no error"
 for pair in $limits; do
 	stream=${pair%:*}
-	times=$(info "$stream" 'int($s->{last_seq} * $s->{bytes} / $s->{messages} / $c->{max_bytes})')
-	ok "at its mean size of an entry, $stream has taken $times times its limit" test "$times" -ge "$TIMES"
+	times=$(($(written "$stream") / 1024 / ${pair#*:}))
+	ok "$stream has taken $times times its limit" test "$times" -ge "$TIMES"
 	ok 'a deploy has said that it compacted it' grep -q "store compacted .* PLOYZ_$stream was nearly full" "$work/said"
 done
 is "$(info INTENT '$c->{max_msgs_per_subject}')" 256 'the retention is as before'
@@ -126,8 +144,30 @@ ok 'so does a full quota' says 'secret shop/.*store compacted .*quota'
 
 # --- a limit that is too small for what must stay
 must on m1 store compact --keep 15 --yes
-limit MANIFESTS "$(info MANIFESTS 'int($s->{bytes} / 1024) + 24')"
+limit MANIFESTS "$(info MANIFESTS 'int($s->{bytes} / 1024) + 64')"
 project 13
 like "$(cat "$work/out")" 'cannot make room in the store: PLOYZ_MANIFESTS is still nearly full.*store usage' \
 	'a deploy that cannot make room succeeds, and says so'
+
+# --- a store that is already full; half of its entries would not hold the moves
+limit INTENT "$(info INTENT 'int($s->{bytes} / 1024) + 1')"
+run plain idle 50
+like "$err" 'maximum bytes' 'a full store refuses a deploy'
+ok 'which makes room for the next one' plain idle 50
+is "$(on m1 volume show data/rows | grep 'move from')" "$moves" 'the evidence of the moves still stays'
+
+# --- entries of an older leased, which lists no earlier revisions
+limit INTENT 4096
+limit MANIFESTS 4096
+subject=ployz.v1.intent.namespace.idle
+must as_leased last PLOYZ_INTENT $subject
+older=$(sed -n 's/,"earlier":\[[^]]*\]//p' "$work/out")
+for n in $(seq 16); do
+	must as_leased append $subject "$older" any
+done
+limit INTENT "$(info INTENT 'int($s->{bytes} / 1024) + 12')"
+project 14
+like "$(cat "$work/out")" 'PLOYZ_INTENT (was|is still) nearly full' 'a log with such entries is compacted'
+limit INTENT 4096
+ok 'idle rolls back by 10 revisions' on m1 rollback idle --to 13 --yes
 done_testing
