@@ -162,7 +162,6 @@ static void set_account(struct task *task)
 	_cleanup_(value_clear) struct value value = { NULL, 0 };
 	_cleanup_(acme_wipep) struct acme *acme = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_free_ char *lego = lego_find(certd->config);
 
 	if (task->written) {
 		log_notice("ACME settings changed by %s",
@@ -175,7 +174,7 @@ static void set_account(struct task *task)
 			    "cannot set up ACME: the settings are not sealed to this certd");
 	else if (codec_parse(&acme_schema, value.text, value.size, CODEC_LENIENT, (void **)&acme,
 			     &failure) == 0)
-		settings_check(acme, lego, &failure);
+		settings_check(acme, certd->config, &failure);
 	if (failure_is_set(&failure))
 		task_fail(task, &failure);
 	else if (keys_ensure_gateway(task))

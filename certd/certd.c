@@ -15,6 +15,8 @@ static const struct config_row rows[] = {
 	  "the ACME client", 0, 0 },
 	{ "challenge-port", CONFIG_INT, offsetof(struct certd_config, challenge_port), "80", "PORT",
 	  "port on which the CA requests a host's challenge", 1, 65535 },
+	{ "eab-in-argument", CONFIG_BOOL, offsetof(struct certd_config, eab_in_argument), NULL,
+	  NULL, "let an old lego get the key of an external account binding as an argument", 0, 0 },
 	{ "local-ca", CONFIG_BOOL, offsetof(struct certd_config, local_ca), NULL, NULL,
 	  "while the cluster has no ACME account, treat `tls: auto` as `tls: local`", 0, 0 },
 	CONFIG_END,

@@ -28,6 +28,7 @@ struct certd_config {
 	char *lego;		/* the program */
 	int64_t challenge_port; /* on which the CA requests the HTTP challenge */
 	bool local_ca;		/* without `acme set`, `auto` means `local` */
+	bool eab_in_argument;	/* a lego without EAB_VARIABLE may get the key as an argument */
 };
 
 static inline int64_t now_s(void)
@@ -141,11 +142,21 @@ void lego_free(struct lego *lego);
 /* Returns the path of the program, which the caller owns, or NULL if it is not installed. */
 char *lego_find(const struct certd_config *config);
 #define NEXT_LEGO "install it with `apt install lego`"
+/* Whether the program's file contains the text; false if it cannot be read. */
+bool lego_contains(const char *path, const char *text);
+#define EAB_VARIABLE "LEGO_EAB_HMAC"
+#define EAB_EXPOSED                                                                             \
+	"takes the key of the external account binding only as an argument, which local users " \
+	"can see"
+#define NEXT_EAB                                                                             \
+	"on every machine, install lego 4.19 or a later 4.x as /usr/local/bin/lego, or add " \
+	"`eab-in-argument = yes` to /etc/ployz/ployz.conf and run `systemctl restart ployz-certd`"
 
 /* --- settings.c */
 
 /* Validates the settings of `acme set`. Returns 0, or a negative errno with `failure` set. */
-int settings_check(const struct acme *acme, const char *lego, struct failure *failure);
+int settings_check(const struct acme *acme, const struct certd_config *config,
+		   struct failure *failure);
 
 /* --- supply.c: the files from which this machine's gateway gets its certificates */
 

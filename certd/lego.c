@@ -1,7 +1,9 @@
 /* Has lego place one order. certd makes the key, so lego sees only the signing request and the
  * account's key, in a directory on the tmpfs that lasts as long as the order. */
+#include <fcntl.h>
 #include <ftw.h>
 #include <glob.h>
+#include <sys/mman.h>
 
 #include "certd/certd.h"
 
@@ -16,10 +18,12 @@
 
 struct lego {
 	sd_event *loop;
+	const struct certd_config *config;
 	char *program, *directory, *host;
 	char *key; /* of the certificate */
 	struct acme *acme;
 	bool registers; /* the account is new, and has an external binding */
+	bool exposes;	/* the key of the binding is an argument */
 	char *error;	/* why the order cannot begin, or NULL */
 	struct deferred *begin;
 	struct child *child;
@@ -40,6 +44,22 @@ char *lego_find(const struct certd_config *config)
 			return steal(path);
 	}
 	return NULL;
+}
+
+bool lego_contains(const char *path, const char *text)
+{
+	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
+	struct stat status;
+	void *program = MAP_FAILED;
+	bool found = false;
+
+	if (fd >= 0 && fstat(fd, &status) == 0)
+		program = mmap(NULL, (size_t)status.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
+	if (program == MAP_FAILED)
+		return false;
+	found = memmem(program, (size_t)status.st_size, text, strlen(text));
+	munmap(program, (size_t)status.st_size);
+	return found;
 }
 
 /* --- files */
@@ -107,7 +127,7 @@ static char *read_result(const struct lego *lego)
 
 /* --- the command */
 
-/* Debian's lego takes the binding's key only as an argument, so it gets it only to register. */
+/* lego needs the binding only to register. */
 static void add_binding(const struct lego *lego, char ***argv)
 {
 	const char *eab = lego->acme->eab, *colon = eab ? strrchr(eab, ':') : NULL;
@@ -117,7 +137,8 @@ static void add_binding(const struct lego *lego, char ***argv)
 	if (!colon || !lego->registers)
 		return;
 	strv_push(argv, xasprintf("--kid=%.*s", (int)(colon - eab), eab));
-	strv_push(argv, xasprintf("--hmac=%s", colon + 1));
+	if (lego->exposes)
+		strv_push(argv, xasprintf("--hmac=%s", colon + 1));
 }
 
 /* The gateways answer the HTTP challenge, so nobody reads lego's web root. */
@@ -153,6 +174,8 @@ static char **environment(const struct lego *lego)
 	char **list = NULL;
 
 	strv_push(&list, xasprintf("HOME=%s", lego->directory));
+	if (lego->registers)
+		strv_push(&list, xasprintf(EAB_VARIABLE "=%s", strrchr(lego->acme->eab, ':') + 1));
 	if (lego->acme->roots)
 		strv_push(&list, xasprintf("LEGO_CA_CERTIFICATES=%s/roots.pem", lego->directory));
 	for (size_t i = 0; i < ARRAY_SIZE(inherited); i++)
@@ -194,6 +217,18 @@ static char *reason(const struct lego *lego, const char *output)
 	return str_cut(line + strspn(line, " \t"), REASON_MAX_BYTES);
 }
 
+/* `acme set` has checked only the lego of one machine. */
+static void register_account(struct lego *lego)
+{
+	const bool old = !lego_contains(lego->program, EAB_VARIABLE);
+
+	lego->registers = true;
+	lego->exposes = old && lego->config->eab_in_argument;
+	if (old && !lego->exposes)
+		lego->error = xasprintf("%s " EAB_EXPOSED " (" NEXT_EAB ")", lego->program);
+	deferred_schedule(lego->begin);
+}
+
 static void on_exit_status(int status, const char *output, void *userdata)
 {
 	struct lego *lego = userdata;
@@ -202,8 +237,7 @@ static void on_exit_status(int status, const char *output, void *userdata)
 
 	child_free(steal(lego->child));
 	if (!pem && lego->acme->eab && !lego->registers && strstr(output, "accountDoesNotExist")) {
-		lego->registers = true;
-		deferred_schedule(lego->begin);
+		register_account(lego);
 		return;
 	}
 	lego->fn(pem, error, lego->userdata);
@@ -232,6 +266,7 @@ struct lego *lego_order(sd_event *loop, const struct certd_config *config, const
 	struct lego *lego = xcalloc(1, sizeof(*lego));
 
 	*lego = (struct lego){ .loop = loop,
+			       .config = config,
 			       .program = lego_find(config) ?: xstrdup(config->lego),
 			       .directory = xasprintf("%s/order", config->certificates),
 			       .host = xstrdup(host),

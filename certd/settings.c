@@ -1,7 +1,4 @@
 /* Validates the settings of `acme set`, which become lego's arguments, files and environment. */
-#include <fcntl.h>
-#include <sys/mman.h>
-
 #include "certd/certd.h"
 
 #define LOWER "abcdefghijklmnopqrstuvwxyz"
@@ -37,21 +34,11 @@ static bool email_valid(const char *email)
  * an order. A Go program contains the names of its functions, though. */
 static bool lego_has_provider(const char *lego, const char *provider)
 {
-	_cleanup_close_ int fd = open(lego, O_RDONLY | O_CLOEXEC);
 	_cleanup_(strv_freep) char **parts = strv_split(provider, "-");
 	_cleanup_free_ char *package = strv_join(parts, "");
 	_cleanup_free_ char *name = xasprintf("/providers/dns/%s.NewDNSProvider", package);
-	struct stat status;
-	void *program = MAP_FAILED;
-	bool found = false;
 
-	if (fd >= 0 && fstat(fd, &status) == 0)
-		program = mmap(NULL, (size_t)status.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
-	if (program == MAP_FAILED)
-		return false;
-	found = memmem(program, (size_t)status.st_size, name, strlen(name));
-	munmap(program, (size_t)status.st_size);
-	return found;
+	return lego_contains(lego, name);
 }
 
 static int check_variable(const char *name, struct failure *failure)
@@ -91,8 +78,10 @@ static int check_dns(const struct acme *acme, const char *lego, struct failure *
 	return r;
 }
 
-int settings_check(const struct acme *acme, const char *lego, struct failure *failure)
+int settings_check(const struct acme *acme, const struct certd_config *config,
+		   struct failure *failure)
 {
+	_cleanup_free_ char *lego = lego_find(config);
 	const char *colon = acme->eab ? strrchr(acme->eab, ':') : NULL;
 
 	if (!url_valid(acme->directory))
@@ -110,5 +99,8 @@ int settings_check(const struct acme *acme, const char *lego, struct failure *fa
 	if (!lego)
 		return failure_set(failure, FAILURE_REFUSED, NEXT_LEGO,
 				   "cannot set up ACME: lego is not installed");
+	if (acme->eab && !config->eab_in_argument && !lego_contains(lego, EAB_VARIABLE))
+		return failure_set(failure, FAILURE_REFUSED, NEXT_EAB,
+				   "cannot set up ACME: %s " EAB_EXPOSED, lego);
 	return check_dns(acme, lego, failure);
 }

@@ -190,6 +190,15 @@ done
 pebble_start 14010 '"certificateValidityPeriod":75,"externalAccountBindingRequired":true,"externalAccountMACKeys":{"kid-1":"c2VjcmV0LWZvci10aGUtdGVzdC1hY2NvdW50LW9ubHk"}'
 echo kid-1:c2VjcmV0LWZvci10aGUtdGVzdC1hY2NvdW50LW9ubHk >"$work/eab"
 acme_set 14010 --eab "$work/eab"
+if ! lego --help | grep -q LEGO_EAB_HMAC; then
+	like "$err" 'cannot set up ACME: .* only as an argument' 'a binding is refused if lego would show its key'
+	for member in $members; do
+		echo 'eab-in-argument = yes' >>"$lab/$member/etc/ployz.conf"
+		inside "$member" kill "$(cat "$lab/$member/run/certd.pid")"
+	done
+	within 60 eval 'acme_set 14010 --eab "$work/eab"; [ "$code" -eq 0 ]'
+fi
+exits 0 'acme set takes the binding'
 ok 'a new CA issues without a further command' within 60 is_renewed shop.example "$old"
 ok 'the certificate is renewed before its end' within 75 is_renewed shop.example "$(serial_of shop.example)"
 like "$(orders) $(cat "$lab"/m?/log/certd.log | grep -c 'ordering .*:14010')" '^2 2$' 'with one order each time'
