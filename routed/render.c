@@ -165,25 +165,23 @@ static char *inner_socket(const struct render *render)
 	return xasprintf("abns@ployz-%.32s", hash);
 }
 
-static void render_https(struct strbuf *out, const struct table *table, const struct render *render)
+static void render_https(struct strbuf *out, const struct render *render)
 {
-	_cleanup_free_ char *inner = table->passthrough ? inner_socket(render) : NULL;
+	_cleanup_free_ char *inner = inner_socket(render);
 
-	for (char **bind = render->https; !inner && *bind; bind++)
-		strbuf_printf(out, "\tbind %s" TLS_BIND "\n", *bind, render->list);
-	if (inner)
-		strbuf_printf(out,
-			      "\tbind %s name inner accept-proxy" TLS_BIND "\n"
-			      "\ttcp-request session reject if { so_name inner } "
-			      "!{ fc_pp_unique_id -m str %s }\n",
-			      inner, render->list, render->token);
+	strbuf_printf(out,
+		      "\tbind %s name inner accept-proxy" TLS_BIND "\n"
+		      "\ttcp-request session reject if { so_name inner } "
+		      "!{ fc_pp_unique_id -m str %s }\n",
+		      inner, render->list, render->token);
 	strbuf_puts(out, "\tacl secure dst_port");
 	render_https_ports(out, render);
 	strbuf_puts(out, "\n");
 }
 
 /* Reads the name in each TLS handshake. Connections for other hosts take a second hop to the
- * frontend that ends TLS, so this frontend exists only while a host is passed through. */
+ * frontend that ends TLS. They do so even while no host is passed through, because a listening
+ * socket cannot move to another frontend without a reload. */
 static void render_passthrough(struct strbuf *out, const struct render *render, bool log)
 {
 	_cleanup_free_ char *inner = inner_socket(render);
@@ -245,7 +243,7 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 		      render->relay);
 	render_client_limit(out, render, render->connections / STREAMS_MAX);
 	if (render->https)
-		render_https(out, table, render);
+		render_https(out, render);
 	if (table->access_log)
 		render_http_log(out);
 	rules_render(out, render);
@@ -335,7 +333,7 @@ static void render_pool(struct strbuf *out, const struct table *table, int64_t p
 
 		strbuf_printf(out, "backend p%lld from service\n", (long long)slot);
 		render_servers(out, passed ? NULL : used[slot]);
-		if (!table->passthrough)
+		if (!table->https)
 			continue;
 		strbuf_printf(out, "backend s%lld from passed\n", (long long)slot);
 		render_servers(out, passed ? used[slot] : NULL);
@@ -351,7 +349,7 @@ char *render_config(const struct table *table, const struct render *render)
 	render_defaults(&out, render);
 	render_tables(&out);
 	render_gateway(&out, table, render);
-	if (table->passthrough)
+	if (render->https)
 		render_passthrough(&out, render, table->access_log);
 	strbuf_puts(&out, "# Spare backends are declared here because HAProxy cannot add any while "
 			  "it runs.\n");
