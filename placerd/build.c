@@ -91,7 +91,8 @@ static void search(const struct placing *placing, struct build *build, size_t at
 		if (*host->marks[2 * i] != planning->searches &&
 		    *host->marks[2 * i + 1] != planning->searches)
 			continue;
-		if (concerns(placing, build, seen) && absorb(placing, build, seen) &&
+		if (seen != before && concerns(placing, build, seen) &&
+		    absorb(placing, build, seen) &&
 		    (!before || !arch_runs(probe->arch, before->arch)))
 			build->seen[at] = seen;
 	}

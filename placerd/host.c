@@ -178,18 +178,24 @@ static void find_zone(struct planning *planning, size_t at)
 	planning->hosts[at].zone = i;
 }
 
-/* A deploy first removes the containers of its namespace that are not committed. */
-static int64_t addresses_used(const struct planning *planning, const struct probe *probe)
+static void list_instances(const struct head *head, struct map *ret)
 {
-	const struct plan_input *input = planning->input;
+	for (size_t i = 0; head && i < head->n_services; i++)
+		for (size_t j = 0; j < head->services[i].n_slots; j++)
+			map_put(ret, head->services[i].slots[j].instance, ret);
+}
+
+/* A deploy first removes the containers of its namespace that are not committed. */
+static int64_t addresses_used(const struct probe *probe, const char *ns,
+			      const struct map *committed)
+{
 	int64_t used = probe->other_addresses;
 
 	for (size_t i = 0; i < probe->n_instances; i++) {
 		const struct instance *instance = &probe->instances[i];
 
 		used += instance_holds_address(instance) &&
-			(!streq(instance->ns, input->manifest->ns) ||
-			 (input->head && head_instance(input->head, instance->id, NULL)));
+			(!streq(instance->ns, ns) || map_get(committed, instance->id));
 	}
 	return used;
 }
@@ -197,7 +203,9 @@ static int64_t addresses_used(const struct planning *planning, const struct prob
 void hosts_make(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;
+	_cleanup_(map_clear_borrowed) struct map committed = MAP_INIT;
 
+	list_instances(input->head, &committed);
 	planning->hosts = xcalloc(input->n_machines + 1, sizeof(*planning->hosts));
 	planning->n_hosts = input->n_machines;
 	for (size_t i = 0; i < input->n_machines; i++) {
@@ -210,7 +218,9 @@ void hosts_make(struct planning *planning)
 		host->memory_left =
 			(int64_t)MIN2(host->view->probe->memory, (uint64_t)INT64_MAX / 2);
 		host->cpus_left = (double)host->view->probe->cores;
-		host->addresses_left = HOST_ADDRESSES - addresses_used(planning, host->view->probe);
+		host->addresses_left =
+			HOST_ADDRESSES -
+			addresses_used(host->view->probe, input->manifest->ns, &committed);
 		take_reservations(planning, host);
 	}
 	qsort(planning->hosts, planning->n_hosts, sizeof(*planning->hosts), compare_hosts);

@@ -54,11 +54,16 @@ bool give_up(struct planning *planning, const char *service, const struct slot *
 	return true;
 }
 
-static bool has_hash(const struct slot *slot, const struct service *service, const char *digest)
+static bool has_hash(const struct placing *placing, const struct slot *slot,
+		     const struct service *service, const char *digest)
 {
-	_cleanup_free_ char *hash = service_hash(service, digest);
+	_cleanup_free_ char *key =
+		xasprintf("%p%s%s", (const void *)service, digest ? " " : "", digest ?: "");
+	struct map *hashes = &placing->planning->hashes;
 
-	return streq(hash, slot->hash);
+	if (!map_get(hashes, key))
+		map_put(hashes, key, service_hash(service, digest));
+	return streq(map_get(hashes, key), slot->hash);
 }
 
 /* Returns the id under which the instance was started. The engine may know the image by another id
@@ -71,7 +76,7 @@ static const char *started_as(const struct placing *placing, const struct slot *
 
 	if (!seen->digest || streq(seen->digest, committed))
 		return committed;
-	return committed && has_hash(slot, service, committed) ? committed : seen->digest;
+	return committed && has_hash(placing, slot, service, committed) ? committed : seen->digest;
 }
 
 void find_change(const struct placing *placing, const struct host *host, const struct slot *slot,
@@ -83,7 +88,7 @@ void find_change(const struct placing *placing, const struct host *host, const s
 	const char *image = seen->image ? seen->image : before ? before->image : NULL;
 	const char *wanted = digest && !build_has(&placing->build, running) ? digest : running;
 	_cleanup_free_ char *differs = NULL;
-	bool same = has_hash(slot, service, wanted);
+	bool same = has_hash(placing, slot, service, wanted);
 
 	*ret = (struct change){ .digest = digest };
 	if (same && digest)

@@ -155,6 +155,7 @@ struct planning {
 	size_t n_placings;
 	struct map image_marks; /* name or id → the last of the `searches` that it concerned */
 	size_t searches;
+	struct map hashes; /* results of service_hash() */
 	struct plan *plan;
 };
 /* One image on all machines that have it, whatever its ids there. */

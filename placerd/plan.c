@@ -264,6 +264,7 @@ static void planning_clear(struct planning *planning)
 	hosts_free(planning);
 	head_free(planning->wanted);
 	free(planning->listens);
+	map_clear(&planning->hashes, free);
 }
 
 struct plan *plan_make(const struct plan_input *input)
