@@ -329,9 +329,23 @@ static void put_routes(const struct table *table, const struct actual *actual, c
 	}
 }
 
+static bool is_default_key(const char *key)
+{
+	return str_starts(key, ROUTE_DEFAULT_HOST "/") || str_starts(key, ROUTE_DEFAULT_HOST ":");
+}
+
+static void delete_keys(const struct actual *actual, const char *map, const struct map *wanted,
+			bool defaults, struct diff *diff)
+{
+	for (struct map_item *i = NULL; (i = map_next(&actual->map, i));)
+		if (!map_get(wanted, i->key) && defaults == is_default_key(i->key))
+			command(diff, xasprintf("del map %s %s", map, i->key));
+}
+
 /* Emits one atomic command per key: first for the entries that routes depend on, then for new and
- * changed routes, then for deleted keys. An open route must not get the requests of a
- * guarded one that is still missing. */
+ * changed routes, then for deleted keys. Default routes are deleted before the keys that exempt
+ * hosts from them. An open route must not get the requests of a guarded one that is still missing.
+ */
 static void change_map(const struct table *table, const struct actual *actual, const char *map,
 		       struct diff *diff)
 {
@@ -343,9 +357,8 @@ static void change_map(const struct table *table, const struct actual *actual, c
 	}
 	put_routes(table, actual, map, true, &wanted, diff);
 	put_routes(table, actual, map, false, &wanted, diff);
-	for (struct map_item *i = NULL; (i = map_next(&actual->map, i));)
-		if (!map_get(&wanted, i->key))
-			command(diff, xasprintf("del map %s %s", map, i->key));
+	delete_keys(actual, map, &wanted, true, diff);
+	delete_keys(actual, map, &wanted, false, diff);
 }
 
 static bool is_wanted(const struct table_backend *backend, const struct actual_server *server)
