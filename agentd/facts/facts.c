@@ -4,10 +4,10 @@
 #include "agentd/facts/facts.h"
 #include "agentd/agentd.h"
 
-/* A list of more than SHORT_LIST instances pauses between its entries: PAUSE_USEC times its length
- * for each instance that is starting or draining. */
+/* A list pauses between its entries, for each instance that is starting or draining. In a list of
+ * at most SHORT_LIST instances, only the progress of starts waits. */
 #define SHORT_LIST 32
-#define PAUSE_USEC 100ull
+#define PAUSE_USEC 50000ull
 #define PAUSE_MAX_USEC 1000000ull
 
 /* A state change, reported as deploy progress once the store has acknowledged it. */
@@ -238,6 +238,18 @@ struct instance *facts_add(struct facts *facts, struct instance *instance)
 	return instance;
 }
 
+static bool may_wait(const struct fact_list *list, const struct instance *instance)
+{
+	const int state = instance->state;
+
+	if (instance->slot == INSTANCE_RUN_SLOT || instance->lost || instance->finished)
+		return false;
+	if (list->n_instances <= SHORT_LIST)
+		return state == INSTANCE_CREATED || state == INSTANCE_STARTING ||
+		       state == INSTANCE_READY;
+	return state != INSTANCE_UNREADY && state != INSTANCE_FAILED;
+}
+
 void facts_touch(struct facts *facts, const struct instance *instance)
 {
 	struct fact_list *list = list_of(facts, instance->ns);
@@ -245,8 +257,7 @@ void facts_touch(struct facts *facts, const struct instance *instance)
 	facts->ops->changed(facts->agentd);
 	list->version++;
 	map_put(&list->touched, instance->id, (void *)(uintptr_t)list->version);
-	if (instance->slot == INSTANCE_RUN_SLOT || instance->state == INSTANCE_UNREADY ||
-	    instance->state == INSTANCE_FAILED || instance->lost || instance->finished)
+	if (!may_wait(list, instance))
 		list->urgent = list->version;
 	/* An instance gets no traffic before it is ready, so its fact can be batched with those of
 	 * the deploy's other instances, or with the result of its first probe. A pre_deploy command
@@ -616,14 +627,14 @@ static bool is_due(const struct fact_list *list)
 	return !failure_is_set(&list->refused) || list->sent != list->version;
 }
 
-/* Returns the time that must pass between two entries. Every machine decodes the whole list, so the
- * pause grows with its length, and with the number of instances that are about to change again.
- * The last change of a deploy therefore does not wait. */
+/* Returns the time that must pass between two entries. Every machine handles each entry, so the
+ * pause grows with the number of instances that are about to change again. The last change of a
+ * deploy therefore does not wait. */
 static uint64_t pause_usec(const struct fact_list *list)
 {
 	uint64_t changing = 0;
 
-	if (list->n_instances <= SHORT_LIST || list->urgent > list->acked)
+	if (list->urgent > list->acked)
 		return 0;
 	for (size_t i = 0; i < list->n_instances; i++) {
 		int state = list->instances[i]->state;
@@ -633,7 +644,7 @@ static uint64_t pause_usec(const struct fact_list *list)
 	}
 	if (changing <= 1)
 		return 0;
-	return MIN2(changing * list->n_instances * PAUSE_USEC, PAUSE_MAX_USEC);
+	return MIN2((changing - 1) * PAUSE_USEC, PAUSE_MAX_USEC);
 }
 
 static void flush(void *userdata)

@@ -121,9 +121,15 @@ static void pauses(void)
 {
 	size_t before;
 
-	start_many(32);
-	pass(SECOND / 100);
-	is_int(stored_as("ready"), 2, "a short list is written as each instance becomes ready");
+	start_many(2);
+	is_int(stored_as("ready"), 1, "of two instances, the first is written when it is ready");
+	world_end();
+
+	start_many(10);
+	before = store.appends;
+	pass(9 * SECOND / 100);
+	is_int(stored_as("ready"), 10, "of ten, the last is written when it is ready");
+	ok(store.appends - before <= 3, "  9 changes are %zu entries", store.appends - before);
 	world_end();
 
 	start_many(100);
