@@ -443,8 +443,12 @@ static void change_frontends(const struct table *table, const struct actual *act
 	if (table->access_log != actual_has_backend(actual, HAS_ACCESS_LOG))
 		reload(diff,
 		       xasprintf("the access log is turned %s", table->access_log ? "on" : "off"));
-	if (table->passthrough && !actual_has_backend(actual, HAS_DEFAULT_TLS))
-		reload(diff, xstrdup("its configuration cannot pass a host through"));
+	if (table->default_tls && actual_has_backend(actual, HAS_PASSTHROUGH) &&
+	    !actual_has_backend(actual, HAS_DEFAULT_TLS))
+		reload(diff, xstrdup("the configuration cannot pass a default route through"));
+	if (table->passthrough != actual_has_backend(actual, HAS_PASSTHROUGH))
+		reload(diff, xstrdup(table->passthrough ? "a host is passed through"
+							: "no host is passed through"));
 	for (size_t i = 0; !actual_has_backend(actual, HAS_OPTIONS) && i < table->n_routes; i++)
 		if (table->routes[i].owner && needs_options(&table->routes[i]))
 			reload(diff, xstrdup("its configuration has no rules for route options"));

@@ -204,7 +204,7 @@ int keys_write(struct keys *keys, const struct table *table)
 {
 	_cleanup_(map_clear_borrowed) struct map wanted = MAP_INIT;
 	_cleanup_(strbuf_clear) struct strbuf list = STRBUF_INIT;
-	int r = table->https && !keys->token ? make_token(keys) : 0;
+	int r = table->passthrough && !keys->token ? make_token(keys) : 0;
 
 	if (r < 0 || (!table->https && !keys->supply))
 		return r;

@@ -255,6 +255,7 @@ void prepare_options(struct routed *routed)
 		routed->keys.offers.https_error = https_error(routed);
 	options_apply(routed->table, &routed->keys.offers);
 	routed->table->access_log = routed->config->access_log;
+	routed->table->passthrough |= routed->table->https && routed->config->passthrough;
 }
 
 /* HAProxy refuses its whole configuration if even one port cannot be bound. */

@@ -165,23 +165,25 @@ static char *inner_socket(const struct render *render)
 	return xasprintf("abns@ployz-%.32s", hash);
 }
 
-static void render_https(struct strbuf *out, const struct render *render)
+static void render_https(struct strbuf *out, const struct table *table, const struct render *render)
 {
-	_cleanup_free_ char *inner = inner_socket(render);
+	_cleanup_free_ char *inner = table->passthrough ? inner_socket(render) : NULL;
 
-	strbuf_printf(out,
-		      "\tbind %s name inner accept-proxy" TLS_BIND "\n"
-		      "\ttcp-request session reject if { so_name inner } "
-		      "!{ fc_pp_unique_id -m str %s }\n",
-		      inner, render->list, render->token);
+	for (char **bind = render->https; !inner && *bind; bind++)
+		strbuf_printf(out, "\tbind %s" TLS_BIND "\n", *bind, render->list);
+	if (inner)
+		strbuf_printf(out,
+			      "\tbind %s name inner accept-proxy" TLS_BIND "\n"
+			      "\ttcp-request session reject if { so_name inner } "
+			      "!{ fc_pp_unique_id -m str %s }\n",
+			      inner, render->list, render->token);
 	strbuf_puts(out, "\tacl secure dst_port");
 	render_https_ports(out, render);
 	strbuf_puts(out, "\n");
 }
 
 /* Reads the name in each TLS handshake. Connections for other hosts take a second hop to the
- * frontend that ends TLS. They do so even while no host is passed through, because a listening
- * socket cannot move to another frontend without a reload. */
+ * frontend that ends TLS, so this frontend exists only while a host is passed through. */
 static void render_passthrough(struct strbuf *out, const struct render *render, bool log)
 {
 	_cleanup_free_ char *inner = inner_socket(render);
@@ -243,7 +245,7 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 		      render->relay);
 	render_client_limit(out, render, render->connections / STREAMS_MAX);
 	if (render->https)
-		render_https(out, render);
+		render_https(out, table, render);
 	if (table->access_log)
 		render_http_log(out);
 	rules_render(out, render);
@@ -333,7 +335,7 @@ static void render_pool(struct strbuf *out, const struct table *table, int64_t p
 
 		strbuf_printf(out, "backend p%lld from service\n", (long long)slot);
 		render_servers(out, passed ? NULL : used[slot]);
-		if (!table->https)
+		if (!table->passthrough)
 			continue;
 		strbuf_printf(out, "backend s%lld from passed\n", (long long)slot);
 		render_servers(out, passed ? used[slot] : NULL);
@@ -349,7 +351,7 @@ char *render_config(const struct table *table, const struct render *render)
 	render_defaults(&out, render);
 	render_tables(&out);
 	render_gateway(&out, table, render);
-	if (render->https)
+	if (table->passthrough)
 		render_passthrough(&out, render, table->access_log);
 	strbuf_puts(&out, "# Spare backends are declared here because HAProxy cannot add any while "
 			  "it runs.\n");

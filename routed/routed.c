@@ -21,6 +21,8 @@ static const struct config_row rows[] = {
 	  0 },
 	{ "gateway-access-log", CONFIG_BOOL, offsetof(struct routed_config, access_log), NULL, NULL,
 	  "log each request and each tcp connection", 0, 0 },
+	{ "gateway-passthrough", CONFIG_BOOL, offsetof(struct routed_config, passthrough), NULL,
+	  NULL, "stay ready to pass TLS through without a reload", 0, 0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct routed_config, gateway_address), "*",
 	  "ADDRESS", "address on which tcp routes listen", 0, 0 },
 	{ "gateway-connections", CONFIG_INT, offsetof(struct routed_config, connections), "10000",

@@ -46,6 +46,7 @@ struct routed_config {
 	int64_t connections;   /* --gateway-connections: limit per namespace and address */
 	int64_t pool;	       /* --pool: number of predeclared HTTP backends */
 	bool access_log;       /* --gateway-access-log */
+	bool passthrough;      /* --gateway-passthrough */
 };
 
 /* --- sync.c */

@@ -243,7 +243,7 @@ applies
 : >"$work/enough"
 wait "$started"
 is "$(grep . "$work/asked" | sort -u)" 200 'the first host that is passed through fails no request of another'
-is "$(reloads)" "$before" 'and needs no reload'
+before=$(reloads)
 serve own 127.0.0.5 <<END
 $(route own.test / '"tls":"passthrough","proxy_protocol":true')
 $(route second.test / '"tls":"passthrough","proxy_protocol":true')
@@ -268,20 +268,29 @@ start "$work/forged.log" haproxy -db -f "$work/forged.cfg"
 within 30 listens "127.0.0.9:$app_port"
 unlike "$(secure=127.0.0.9:$app_port https one.test /)" '^HTTP' 'a local process cannot use the inner socket'
 
+end_pid "$routed_pid"
+routed_more="$routed_more --gateway-passthrough"
+routed_start
+applies
+before=$(reloads)
 rm "$work/enough" "$work/asked"
 start "$work/asked" keep_asking
 within 30 grep -q 200 "$work/asked"
 serve own 127.0.0.5 </dev/null
 applies
 like "$(https own.test /)" 'unrecognized name' 'the last host is no longer passed through'
-is "$(reloads)" "$before" 'without a reload'
+route own.test / '"tls":"passthrough","proxy_protocol":true' >"$work/own"
+serve own 127.0.0.5 <"$work/own"
+applies
+like "$(https own.test /)" '^own service' 'and is passed through again'
+is "$(reloads)" "$before" 'both without a reload, with --gateway-passthrough'
 serve shop 127.0.0.2 </dev/null
 applies
 : >"$work/enough"
 wait "$started"
 is "$(grep . "$work/asked" | sort -u) $(reloads)" "200 $((before + 1))" 'neither that nor the reload for a tcp route fails a request'
 
-for namespace in rpc site; do
+for namespace in own rpc site; do
 	serve "$namespace" 127.0.0.2 </dev/null
 done
 applies
