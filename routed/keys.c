@@ -5,6 +5,7 @@
 #include "routed/keys.h"
 
 #define NAME_LENGTH 32
+#define REFUSED ".refused" /* after the name of a certificate's file: has HAProxy's reason */
 #define TOKEN_BYTES 32
 #define KEY_MODE 0640 /* HAProxy's user has routed's group */
 #define DIRECTORY_MODE 0750
@@ -88,6 +89,31 @@ char *keys_filter(const struct keys *keys, const char *host)
 	return strbuf_steal(&filter);
 }
 
+void keys_refused(struct keys *keys, const char *host, const char *why)
+{
+	const char *file = map_get(&keys->files, host);
+	_cleanup_free_ char *path = file ? xasprintf("%s" REFUSED, file) : NULL;
+	_cleanup_free_ char *before = why ? map_put(&keys->offers.refusals, host, xstrdup(why))
+					  : map_remove(&keys->offers.refusals, host);
+	int r = 0;
+
+	if (path && why)
+		r = put_file(keys, path, why);
+	else if (path && before && unlink(path) < 0 && errno != ENOENT)
+		r = -errno;
+	if (r < 0)
+		log_errno(LOG_WARNING, r, "cannot change %s", path);
+}
+
+static void read_refusal(struct keys *keys, const char *host, const char *file)
+{
+	_cleanup_free_ char *path = xasprintf("%s" REFUSED, file);
+	char *why = NULL;
+
+	if (file_read(path, FILE_MAX_BYTES, &why, NULL) == 0)
+		free(map_put(&keys->offers.refusals, host, why));
+}
+
 static int take_item(struct keys *keys, struct supply_item *item)
 {
 	_cleanup_(secret_text_freep) char *named = NULL;
@@ -105,6 +131,7 @@ static int take_item(struct keys *keys, struct supply_item *item)
 		r = put_file(keys, path, item->pem);
 		if (r < 0)
 			return r;
+		read_refusal(keys, item->name, path);
 		free(map_put(&keys->files, item->name, steal(path)));
 	}
 	map_put(&keys->offers.items, item->name, item);
@@ -182,9 +209,15 @@ static void remove_unused(const struct keys *keys)
 
 	for (struct map_item *i = NULL; (i = map_next(&keys->files, i));)
 		map_put(&used, strrchr(i->value, '/') + 1, i);
-	for (const struct dirent *file = NULL; directory && (file = readdir(directory));)
-		if (strstr(file->d_name, ".pem") && !map_get(&used, file->d_name))
+	for (const struct dirent *file = NULL; directory && (file = readdir(directory));) {
+		_cleanup_free_ char *name = xstrdup(file->d_name);
+		char *suffix = strstr(name, REFUSED);
+
+		if (suffix)
+			*suffix = '\0';
+		if (strstr(name, ".pem") && !map_get(&used, name))
 			unlinkat(dirfd(directory), file->d_name, 0);
+	}
 }
 
 /* The token outlasts routed, because HAProxy's old and new process must have the same. */

@@ -27,6 +27,9 @@ bool keys_are_outdated(const struct keys *keys);
 /* Reads the supply, and writes each certificate whose file is missing or damaged. If it cannot be
  * read, the last one stays in effect. */
 void keys_read(struct keys *keys);
+/* Records why HAProxy refuses the host's certificate, or with NULL that it has accepted it. The
+ * record outlasts routed, because such a certificate would keep HAProxy from starting. */
+void keys_refused(struct keys *keys, const char *host, const char *why);
 /* Fills the empty map with host → file (borrowed) for the hosts of the table that have one. */
 void keys_wanted(const struct keys *keys, const struct table *table, struct map *ret);
 /* Returns the SNI filter of a host in the supply, which ends with the host. The caller owns it. */

@@ -63,14 +63,14 @@ static void on_changed(int error, char *const *replies, void *userdata)
 				    : !strstr(own[STEP_COMMIT], "Success") ? own[STEP_COMMIT]
 									   : own[STEP_ADD];
 		_cleanup_(strv_freep) char **words = strv_split(reply, " +\r\n");
-		char *why = NULL;
+		_cleanup_free_ char *why = NULL;
 
 		if (strstr(own[STEP_ADD], "Success") || strstr(own[STEP_ADD], "already exists"))
 			continue;
 		why = strv_join(words, " ");
 		log_warning("cannot load the certificate of %s: %.300s; retrying in 30 s",
 			    loader->adding[i], why);
-		free(map_put(&loader->keys->offers.refusals, loader->adding[i], why));
+		keys_refused(loader->keys, loader->adding[i], why);
 	}
 	if (error)
 		map_clear(&loader->tried, NULL);
@@ -148,7 +148,7 @@ static void on_read(int error, char *const *replies, void *userdata)
 	loader->first = strv_count(commands);
 	for (struct map_item *i = NULL; (i = map_next(&loader->wanted, i));)
 		if (map_get(&loader->listed, i->value))
-			free(map_remove(&loader->keys->offers.refusals, i->key));
+			keys_refused(loader->keys, i->key, NULL);
 		else if (!map_get(&loader->tried, i->value) && strv_count(loader->adding) < BATCH)
 			add_certificate(loader, i->key, i->value, &commands);
 	if (commands)

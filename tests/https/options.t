@@ -272,6 +272,7 @@ end_pid "$routed_pid"
 routed_more="$routed_more --gateway-passthrough"
 routed_start
 applies
+ok 'a restarted routed knows the refused certificate' routes_show 'HAProxy has refused the certificate'
 before=$(reloads)
 rm "$work/enough" "$work/asked"
 start "$work/asked" keep_asking
