@@ -33,6 +33,14 @@ static bool has_room(const struct map *creating, const struct candidate *c)
 	       (uintptr_t)map_get(creating, c->slot->machine) < CREATING_MAX;
 }
 
+/* Whether the whole service waits, and not only this candidate for an instance on its machine. */
+static bool is_blocked(struct rollout *r, const struct candidate *c)
+{
+	const struct run *run = run_of(r, c->service->name);
+
+	return (run && run->state != RUN_DONE) || !rollout_may_start(r, c);
+}
+
 static enum phase_result poll_candidates(struct rollout *r, bool *moved)
 {
 	_cleanup_(map_clear_borrowed) struct map creating = MAP_INIT;
@@ -55,7 +63,7 @@ static enum phase_result poll_candidates(struct rollout *r, bool *moved)
 		result = candidate_poll(r, c);
 		if (result == PHASE_FAILED || result == PHASE_LOST)
 			return result;
-		if (waited && c->state == CANDIDATE_WAITING)
+		if (waited && c->state == CANDIDATE_WAITING && is_blocked(r, c))
 			blocked = c->service;
 		if (!was_creating)
 			count_creating(&creating, c);

@@ -534,6 +534,15 @@ static const struct script_row rows[] = {
 	  ">\n"
 	  "< m1 prepare {\"state\":\"ready\",\"digest\":\"sha256:2\"}\n"
 	  "= start" },
+	{ "a renamed service stops on all its machines at once",
+	  { .manifest = "{\"namespace\":\"shop\",\"services\":{\"www\":{\"image\":\"w:2\",\"replicas\":2,\"update\":\"stop-first\"}}}",
+	    .head = HEAD,
+	    .plan = PLAN(ROW("www", "0", "start", "m1", "") "," ROW("www", "1", "start", "m2", "") ","
+			 ROW("web", "0", "remove", "m1", ",\"old\":\"shop.web.0.d1\",\"update\":\"stop-first\"") ","
+			 ROW("web", "1", "remove", "m2", ",\"old\":\"shop.web.1.d1\",\"update\":\"stop-first\"")) },
+	  "enter start\n"
+	  "> m1 agentd.drain\n"
+	  "> m2 agentd.drain" },
 };
 /* clang-format on */
 
