@@ -196,8 +196,8 @@ int policy_fits_secrets(const struct policy *policy, const char *ns, uint64_t by
 	uint64_t limit = policy && policy->secrets ? policy->secrets : POLICY_SECRETS;
 	_cleanup_free_ char *wanted = size_human(bytes), *most = size_human(limit);
 	_cleanup_free_ char *hint = xasprintf(
-		"delete old entries with `ployzctl store compact --keep 1`, or raise the quota "
-		"with `ployzctl ns policy %s secrets=SIZE`",
+		"raise the quota with `ployzctl ns policy %s secrets=SIZE`; `ployzctl store "
+		"compact --keep 1` may also make room, but drops the history of every namespace",
 		ns);
 
 	if (bytes <= limit)
