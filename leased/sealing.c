@@ -101,8 +101,15 @@ static void on_reclaimed(const char *report, void *userdata)
 	if (report)
 		log_info("secret %s/%s: %s", sealing->ns, sealing->next->name, report);
 	cas_free(steal(sealing->write));
-	sealing->deadline_usec = boot_now_usec() + WRITE_USEC;
-	begin(sealing);
+	if (boot_now_usec() < sealing->deadline_usec) {
+		begin(sealing);
+		return;
+	}
+	/* A later write could take effect after the client has given up. */
+	bus_call_failf(sealing->call, FAILURE_REFUSED, NEXT_REPEAT,
+		       "cannot change secret %s/%s: the store was not compacted in time",
+		       sealing->ns, sealing->next->name);
+	sealing_free(sealing);
 }
 
 /* Superseded entries may be what fills the quota or the stream, so a refused change is tried once

@@ -51,10 +51,25 @@ static void no_answer(void)
 	is_int((long long)secrets->last, ENTRIES, "nothing at all");
 }
 
+/* ployzctl waits for 15 s, and then has the operator look up the outcome. */
+static void slow_compaction(void)
+{
+	secrets_begin();
+	store_put(intent, POLICY, "{\"namespace\":\"shop\",\"secrets\":150000}");
+	fault("store.reclaim", NULL, STORE_SILENT, 1);
+	ask("secret.set", SET, 1);
+	pass(15);
+	store_put(intent, POLICY, "{\"namespace\":\"shop\"}");
+	pass(60);
+	is_int((long long)secrets->last, ENTRIES, "nothing is stored after ployzctl has given up");
+	like(answer, "was not compacted in time", "the answer says why");
+}
+
 int main(void)
 {
 	blocks_begin();
 	in_world("within the quota", within_quota);
 	in_world("no answer", no_answer);
+	in_world("a slow compaction", slow_compaction);
 	return tap_done();
 }
