@@ -247,8 +247,6 @@ static void on_checked(const struct volume_step *step, void *userdata)
 /* Returns the current mount's directory on the host, or NULL. The caller frees it. */
 static char *directory_of(const struct ownership *o)
 {
-	const struct volume *volume =
-		volume_set_get(&o->volumes, o->service->mounts[o->next].volume);
 	const char *pool = o->agentd->config->btrfs_pool;
 	_cleanup_free_ char *target = target_of(o);
 
@@ -258,7 +256,7 @@ static char *directory_of(const struct ownership *o)
 		if (json_unpack(json_array_get(o->mounts, i), "{s:s, s:s, s:s}", "Destination",
 				&destination, "Name", &name, "Source", &source) == 0 &&
 		    streq(destination, target))
-			return pool && volume->driver == VOLUME_BTRFS
+			return pool && marks_has(o->agentd, MARK_POOL, name)
 				       ? xasprintf("%s/%s", pool, name)
 				       : xstrdup(source);
 	}
