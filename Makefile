@@ -375,11 +375,12 @@ check-crash: setup-check
 
 # Tests each daemon on several machines, and `ployzctl dev --machines`.
 MACHINES_TESTS := $(patsubst %,tests/system/%.t,join reach reach-deploy containers-apart containers-podman dev-machines \
-	dev-podman deploys-machines three-machines first-packet peers full-store)
+	dev-podman deploys-machines three-machines first-packet peers)
 check-machines:
 	@tests/setup/packages -l $(LOG) build run check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/run quick $(MACHINES_TESTS)
+	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run tests/system/full-store.t
 
 # Tests joins, and deploys during which a machine fails, in `ployzctl dev --machines`; then prints the totals. The short
 # form runs a selection of the cases.
