@@ -66,4 +66,8 @@ const char *streams_store(const json_t *info);
  * owns the result. */
 char *stream_health_subject(const char *domain);
 
+/* Key in the metadata of a stream whose limits were changed. nats-server 2.10 then saves the time
+ * of its own start as the stream's creation time, and reports that after its next start. */
+#define STREAMS_UPDATED "ployz.updated"
+
 #endif

@@ -75,6 +75,9 @@ void operations_add(struct operations *operations, enum stream_verb verb, enum s
 	struct operation *operation = xcalloc(1, sizeof(*operation));
 
 	assert(operations->count < ARRAY_SIZE(operations->all));
+	if (verb == STREAM_UPDATE && !mirror)
+		json_object_set_new(json_object_get(config, "metadata"), STREAMS_UPDATED,
+				    json_string("yes"));
 	*operation = (struct operation){
 		.operations = operations,
 		.verb = verb,
