@@ -61,7 +61,7 @@ show_head() {
 # read_head NAMESPACE: sets $head, $revision and $head_deploy.
 read_head() {
 	within 20 show_head "$1" || wrong "cannot read the head of $1: $(cat "$work/head-$1")"
-	head=$(cat "$work/head-$1")
+	head=$(sed 's/,"earlier":\[[^]]*\]//' "$work/head-$1")
 	revision=$(printf '%s\n' "$head" | grep -o '"revision":[0-9]*' | head -n 1 | cut -d : -f 2)
 	head_deploy=$(printf '%s\n' "$head" | sed 's/.*"revision":[0-9]*,//' | grep -o '"deploy":"[^"]*"' | head -n 1 | cut -d '"' -f 4)
 }

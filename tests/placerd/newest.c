@@ -29,6 +29,8 @@ static const struct row {
 static void add_build(struct probe *probe, const char *name, const char *id, int64_t built_ms,
 		      int64_t tagged_ms)
 {
+	if (!probe)
+		abort();
 	*array_add(probe->images, probe->n_images) = (struct image_seen){
 		.image = xstrdup(name),
 		.digest = xstrdup(id),
