@@ -10,7 +10,7 @@
 #include "lib/ployz.h"
 #include "tests/fuzz/generate.h"
 
-#define SCHEMAS_MAX 200
+#define SCHEMAS_MAX 256 /* one byte chooses */
 
 static const struct codec_schema *schemas[SCHEMAS_MAX];
 static size_t n_schemas;
