@@ -23,8 +23,9 @@ host_port=$(free_port)
 second_port=$(free_port)
 
 # ask VERB JSON: stores the answer in $out and the exit code in $code.
+# A command waits for the adoption, and on a busy machine Podman answers only the second attempt.
 ask() {
-	run "$bus" "$bus_url" request "ployz.v1.$bus_machine.agentd.$1" "$2"
+	run "$bus" "$bus_url" request "ployz.v1.$bus_machine.agentd.$1" "$2" 60
 }
 
 # The fields that every command begins with.
