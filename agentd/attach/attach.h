@@ -1,6 +1,6 @@
 /* Attaches operators to instances: commands, one-off containers, files and ports. A request returns
  * a ticket, and the work lasts as long as that stream. It may use engine/, facts/, network/,
- * instance/, stream/, image/, transfer/, deploy/ and lib/. */
+ * volume/, instance/, stream/, image/, deploy/ and lib/. */
 #ifndef PLOYZ_AGENTD_ATTACH_H
 #define PLOYZ_AGENTD_ATTACH_H
 
