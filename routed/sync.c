@@ -141,8 +141,17 @@ static enum sync_state end_cycle(struct routed *routed)
 	return wait_in(routed, SYNC_IDLE, routed->drained_waiters.count ? DRAIN_USEC : POLL_USEC);
 }
 
+/* The old processes then cannot be asked, which does not mean that they have no connections. */
+static bool master_is_restarting(const struct routed *routed)
+{
+	return (routed->session_error || !*routed->replies[0]) &&
+	       boot_now_usec() < routed->master_until;
+}
+
 static enum sync_state after_count(struct routed *routed)
 {
+	if (master_is_restarting(routed))
+		return end_cycle(routed);
 	actual_clear(&routed->older);
 	if (!routed->session_error && actual_read_older(&routed->older, routed->replies[0]) < 0)
 		log_debug("cannot count the connections of an old HAProxy process: its reply is "
@@ -156,6 +165,8 @@ static enum sync_state after_list(struct routed *routed)
 	_cleanup_free_ char *command =
 		routed->session_error ? NULL : actual_older_command(routed->replies[0]);
 
+	if (master_is_restarting(routed))
+		return end_cycle(routed);
 	if (command)
 		return ask_master(routed, SYNC_COUNTING, command);
 	actual_clear(&routed->older);

@@ -635,8 +635,12 @@ static const struct {
 	  "waiting; repeat the command; b 0 left; c 0 left" },
 	{ "while the master does not answer its process alone is counted",
 	  SHOP "claim shop tcp/5432; clients p1/shop1 2; head shop 1 h.test/ tcp/5432; settle; "
-	       "wait 20; master 111; drain a 9000 shop1; wait 100",
+	       "wait 20; master 111; drain a 9000 shop1; wait 5200",
 	  "a 0 left" },
+	{ "but a master that restarts after a reload is waited for",
+	  SHOP "claim shop tcp/5432; clients p1/shop1 2; head shop 1 h.test/ tcp/5432; settle; "
+	       "wait 20; master 111; drain a 300 shop1; wait 200; master 0; wait 200",
+	  "a 2 left" },
 	{ "requests end with routed", SHOP "confirm a shop 1 9 9; drain b 9000 shop1; restart",
 	  "a dropped, b dropped" },
 
