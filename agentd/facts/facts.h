@@ -113,7 +113,7 @@ bool states_service_restarts(const struct service *service, int64_t exit_code);
 /* Whether the state is terminal. */
 bool states_is_end(enum instance_state state);
 
-/* --- facts.c: tracks the states of this machine's instances and writes them to the store */
+/* --- facts.c, facts-write.c: track the states of this machine's instances, and store them */
 struct facts;
 struct facts_ops {
 	/* The facts written by the previous agentd process have been read. */
