@@ -126,6 +126,27 @@ int prepare_write(struct routed *routed)
 				  render_config(routed->table, &render), &routed->rendered, 0640);
 }
 
+static uint64_t save_interval_usec(const struct view *view)
+{
+	uint64_t usec = 0;
+
+	for (struct map_item *i = NULL; (i = map_next(&view->facts, i));) {
+		const struct instances *facts = ((const struct view_item *)i->value)->object;
+
+		usec += facts->n_instances * SAVE_USEC / SAVE_INSTANCES;
+	}
+	return usec < SAVE_USEC ? SAVE_USEC : MIN2(usec, SAVE_MAX_USEC);
+}
+
+bool prepare_save_is_due(const struct routed *routed)
+{
+	if (routed->rewritten)
+		return true;
+	return routed->saved != routed->version &&
+	       (routed->applied_waiters.count || routed->drained_waiters.count ||
+		boot_now_usec() >= routed->saved_usec + save_interval_usec(&routed->view));
+}
+
 int prepare_save(struct routed *routed)
 {
 	_cleanup_json_ json_t *json = NULL;

@@ -26,6 +26,9 @@
 /* If only the watermark has changed, the table is saved at most this often, unless a request is
  * waiting for the save. */
 #define SAVE_USEC 1000000ull
+/* A save encodes all facts, so SAVE_USEC applies for this many instances, up to SAVE_MAX_USEC. */
+#define SAVE_INSTANCES 200
+#define SAVE_MAX_USEC 10000000ull
 /* An `applied` request that cannot be confirmed within this time is refused. */
 #define APPLIED_WAIT_USEC 10000000ull
 /* Shorter timeout for `applied` requests while a known error prevents confirmation. */
@@ -142,6 +145,7 @@ struct table *prepare_saved(const struct routed_config *config, json_t **ret_ent
 /* Writes haproxy.cfg and its map if they have changed. Returns 0, or a negative errno after logging
  * the reason. */
 int prepare_write(struct routed *routed);
+bool prepare_save_is_due(const struct routed *routed);
 /* Saves the table and the view in the state directory. Returns 0, or a negative errno after logging
  * the reason. */
 int prepare_save(struct routed *routed);

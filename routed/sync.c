@@ -15,9 +15,6 @@
 #define MASTER_RETURN_USEC 5000000ull
 #define MASTER_POLL_USEC 100000ull
 #define RELOAD_RETRY_USEC 30000000ull /* delay after a failed reload */
-/* A save encodes all facts, so SAVE_USEC applies for this many instances, up to SAVE_MAX_USEC. */
-#define SAVE_INSTANCES 200
-#define SAVE_MAX_USEC 10000000ull
 
 enum read_command { READ_INFO, READ_BACKENDS, READ_SERVERS, READ_CONNECTIONS, READ_MAP };
 enum sync_event {
@@ -52,38 +49,13 @@ static bool is_reloading(const struct routed *routed)
 
 /* --- confirmation */
 
-static bool is_saved(const struct routed *routed)
-{
-	return routed->saved == routed->version && !routed->rewritten;
-}
-
-static uint64_t save_interval_usec(const struct view *view)
-{
-	uint64_t usec = 0;
-
-	for (struct map_item *i = NULL; (i = map_next(&view->facts, i));) {
-		const struct instances *facts = ((const struct view_item *)i->value)->object;
-
-		usec += facts->n_instances * SAVE_USEC / SAVE_INSTANCES;
-	}
-	return usec < SAVE_USEC ? SAVE_USEC : MIN2(usec, SAVE_MAX_USEC);
-}
-
-static bool save_is_due(const struct routed *routed)
-{
-	return !is_saved(routed) &&
-	       (routed->rewritten || routed->applied_waiters.count ||
-		routed->drained_waiters.count ||
-		boot_now_usec() >= routed->saved_usec + save_interval_usec(&routed->view));
-}
-
 /* haproxy.cfg is written before table.json, so that the saved watermark is never ahead of HAProxy's
  * files. */
 static int store_view(struct routed *routed)
 {
 	int r = prepare_write(routed);
 
-	return r >= 0 && save_is_due(routed) ? prepare_save(routed) : r;
+	return r >= 0 && prepare_save_is_due(routed) ? prepare_save(routed) : r;
 }
 
 void sync_confirm(struct routed *routed)
