@@ -11,7 +11,6 @@
 void stream_seen_parse(const json_t *info, struct stream_seen *ret)
 {
 	const json_t *state = json_object_get(info, "state");
-	const json_t *metadata = json_object_get(json_object_get(info, "config"), "metadata");
 	json_int_t sequence = json_integer_value(json_object_get(state, "last_seq"));
 
 	*ret = (struct stream_seen){
@@ -22,7 +21,7 @@ void stream_seen_parse(const json_t *info, struct stream_seen *ret)
 	};
 	/* The creation time of a stream restored by a migration differs between replicas and
 	 * changes after a restart. */
-	if (ret->generation > 1 || json_object_get(metadata, STREAMS_UPDATED))
+	if (ret->generation > 1 || streams_is_updated(info))
 		free(steal(ret->created));
 	if (ret->sequence)
 		time_parse(json_string_value(json_object_get(state, "last_ts")), &ret->time_usec);

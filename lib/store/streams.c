@@ -117,6 +117,11 @@ const char *streams_store(const json_t *info)
 	return metadata_get(info, STREAMS_STORE);
 }
 
+bool streams_is_updated(const json_t *info)
+{
+	return metadata_get(info, STREAMS_UPDATED) != NULL;
+}
+
 const struct streams_row *streams_find(const char *name)
 {
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
