@@ -51,20 +51,29 @@ static void add_figures(const struct poll *poll, uint64_t *bytes, int64_t *messa
 	}
 }
 
+static void answer(struct compaction *compaction, const struct poll *after)
+{
+	struct store_compacted compacted = { 0 };
+
+	add_figures(compaction->poll, &compacted.bytes_before, &compacted.messages_before);
+	add_figures(after, &compacted.bytes_after, &compacted.messages_after);
+	for (enum streams_id id = 0; id < STREAMS_COUNT; id++)
+		if (stream_refuses(id, &after->store[id]))
+			strv_push(&compacted.nearly_full, xstrdup(streams_rows[id].name));
+	bus_call_ok(steal(compaction->call), &compacted);
+	strv_free(compacted.nearly_full);
+}
+
 static void finish(struct compaction *compaction, const struct poll *after)
 {
 	struct meshd *meshd = compaction->meshd;
-	struct store_compacted compacted = { 0 };
 
-	if (compaction->call && failure_is_set(&compaction->failure)) {
+	if (compaction->call && failure_is_set(&compaction->failure))
 		bus_call_fail(steal(compaction->call), &compaction->failure);
-	} else if (compaction->call) {
-		add_figures(compaction->poll, &compacted.bytes_before, &compacted.messages_before);
-		add_figures(after, &compacted.bytes_after, &compacted.messages_after);
-		bus_call_ok(steal(compaction->call), &compacted);
-	} else if (failure_is_set(&compaction->failure)) {
+	else if (compaction->call)
+		answer(compaction, after);
+	else if (failure_is_set(&compaction->failure))
 		log_failure(&compaction->failure);
-	}
 	compact_free(meshd);
 	poll_within(meshd, WATCH_ERROR_USEC);
 }

@@ -54,6 +54,8 @@ static const struct codec_field store_compacted_fields[] = {
 	FIELD(struct store_compacted, bytes_after, CODEC_SIZE),
 	FIELD(struct store_compacted, messages_before, CODEC_INT),
 	FIELD(struct store_compacted, messages_after, CODEC_INT),
+	FIELD(struct store_compacted, nearly_full, CODEC_STRV,
+	      .note = "the streams that are still nearly full"),
 	FIELD(struct store_compacted, stores, CODEC_STRV,
 	      .note = "the machines to ask instead, if this one runs no store"),
 	FIELD_END,

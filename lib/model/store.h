@@ -36,7 +36,8 @@ struct store_reclaim_request { /* meshd.store.reclaim */
 struct store_compacted {
 	uint64_t bytes_before, bytes_after;
 	int64_t messages_before, messages_after;
-	char **stores; /* store.reclaim: nothing was done; the machines to ask instead */
+	char **nearly_full; /* streams that are still nearly full */
+	char **stores;	    /* store.reclaim: nothing was done; the machines to ask instead */
 };
 DEFINE_MODEL(store_compact_request);
 DEFINE_MODEL(store_reclaim_request);

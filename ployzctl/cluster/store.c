@@ -139,6 +139,11 @@ static void on_compacted(const struct failure *failure, void *answer, void *user
 			      "store: %s in %" PRId64 " messages before, %s in %" PRId64 " now",
 			      before, compacted->messages_before, after, compacted->messages_after);
 	}
+	for (char **stream = compacted->nearly_full; stream && *stream; stream++)
+		terminal_line(stderr,
+			      "warning: stream %s is still nearly full; run `ployzctl store usage` "
+			      "to see what fills it%s",
+			      *stream, task->options.keep > 1 ? ", or give a smaller --keep" : "");
 	session_end(task->ctl, EXIT_DONE);
 }
 

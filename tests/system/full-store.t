@@ -148,6 +148,8 @@ limit MANIFESTS "$(info MANIFESTS 'int($s->{bytes} / 1024) + 64')"
 project 13
 like "$(cat "$work/out")" 'cannot make room in the store: PLOYZ_MANIFESTS is still nearly full.*store usage' \
 	'a deploy that cannot make room succeeds, and says so'
+run on m1 store compact --yes
+like "$code $err" '^0 .*PLOYZ_MANIFESTS is still nearly full.*smaller --keep' 'so does a manual compaction'
 
 # --- a store that is already full; half of its entries would not hold the moves
 limit INTENT "$(info INTENT 'int($s->{bytes} / 1024) + 1')"
