@@ -8,7 +8,7 @@ struct expansion {
 	const struct variables *scope;
 	const struct node *at;
 	struct strbuf text;
-	bool has_value;
+	bool has_value, too_deep;
 };
 
 const char *variables_get(const struct variables *scope, const char *name)
@@ -76,7 +76,8 @@ static bool substitute(struct expansion *e, const char *p, const char *end, int 
 
 static bool expand(struct expansion *e, const char *p, const char *end, int depth)
 {
-	while (p < end && depth <= COMPOSE_NESTING_MAX && e->text.size <= COMPOSE_FILE_MAX) {
+	e->too_deep |= p < end && depth > COMPOSE_NESTING_MAX;
+	while (p < end && !e->too_deep && e->text.size <= COMPOSE_FILE_MAX) {
 		const bool dollar = *p == '$' && p + 1 < end, braced = dollar && p[1] == '{';
 		const char *last = braced   ? closing_brace(p + 1, end)
 				   : dollar ? name_end(p + 1, end)
@@ -96,7 +97,7 @@ static bool expand(struct expansion *e, const char *p, const char *end, int dept
 
 void variables_apply(struct compose *c, const struct variables *scope, struct node *node)
 {
-	struct expansion e = { c, scope, node, { .secret = true }, false };
+	struct expansion e = { c, scope, node, { .secret = true }, false, false };
 	bool valid = false;
 
 	NODE_EACH (item, node)
@@ -108,6 +109,9 @@ void variables_apply(struct compose *c, const struct variables *scope, struct no
 		compose_error(c, node,
 			      "the value has more than 1 MiB with its variables; shorten it");
 		strbuf_clear(&e.text);
+	} else if (e.too_deep) {
+		compose_error(c, node, "variables are nested too deeply; use at most %d levels",
+			      COMPOSE_NESTING_MAX);
 	} else if (!valid) {
 		compose_error(
 			c, node,

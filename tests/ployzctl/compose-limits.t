@@ -7,6 +7,6 @@
 for kind in $HOSTILE; do
 	hostile_project "$kind"
 	run ployzctl convert -f "$project/compose.yaml"
-	like "$code $(echo "$err" | tr '\n' ' ')" '^2 .*(MiB|too large|too deeply|makes a cycle|no valid variable)' "$kind"
+	like "$code $(echo "$err" | tr '\n' ' ')" '^2 .*(MiB|too large|too deeply|makes a cycle)' "$kind"
 done
 done_testing
