@@ -15,7 +15,7 @@
 #define HEARTBEAT_USEC 5000000ull
 #define ATTACH_USEC 5000000ull	   /* time limit for each request while attaching */
 #define RETRY_FIRST_USEC 100000ull /* doubled after each attempt */
-#define RETRY_MAX_USEC 5000000ull
+#define RETRY_MAX_USEC 2000000ull  /* how late a reader may be when the store is back */
 /* Time without a delivery after which the replica is considered to be lagging. */
 #define LAG_USEC 1000000ull
 #define LAG_ONCE_MAX 5		/* how many times a `once` follower replaces a lagging consumer */

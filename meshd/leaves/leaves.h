@@ -54,7 +54,8 @@ void store_config_remove(const struct meshd_config *config);
 #define REMOTES_FILE REMOTES_DIRECTORY "/remotes.conf"
 /* Writes the list of stores, which the local bus reads at its next start. Returns 0, or a negative
  * errno after logging the reason. */
-int store_config_remotes(const struct meshd_config *config, const struct quorum *quorum);
+int store_config_remotes(const struct meshd_config *config, const struct quorum *quorum,
+			 const char *machine);
 
 /* Follows the member records, if this machine has a store. Returns 0, or a negative errno after
  * logging the reason. */

@@ -91,10 +91,11 @@ int store_config_write(const struct meshd_config *config, const struct store_con
 	return write_changed(path, text, request);
 }
 
-int store_config_remotes(const struct meshd_config *config, const struct quorum *quorum)
+int store_config_remotes(const struct meshd_config *config, const struct quorum *quorum,
+			 const char *machine)
 {
 	_cleanup_free_ char *path = xasprintf("%s/" REMOTES_FILE, config->daemon.run);
-	_cleanup_free_ char *text = render_remotes(quorum);
+	_cleanup_free_ char *text = render_remotes(quorum, machine);
 
 	return write_changed(path, text, NULL);
 }

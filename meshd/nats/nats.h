@@ -112,7 +112,7 @@ struct render_store {
 char *render_bus(const struct render_bus *bus);
 char *render_store(const struct render_store *store);
 /* Renders the part of the local bus's configuration that lists the stores. */
-char *render_remotes(const struct quorum *quorum);
+char *render_remotes(const struct quorum *quorum, const char *machine);
 /* Renders the configuration of the temporary server through which a machine requests admission; it
  * has one user and no JetStream. */
 char *render_guest(const struct render_bus *bus);

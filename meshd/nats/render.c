@@ -153,13 +153,25 @@ static char *seat_address(const struct seat *seat, int port)
 	return xasprintf("[%s]:%d", overlay, port);
 }
 
-char *render_remotes(const struct quorum *quorum)
+/* A server that loses its store connects to the first other one in this list. Each machine has its
+ * own order, so that the remaining stores share these links: a server gives up a new link that the
+ * store has not accepted within 2 s. */
+char *render_remotes(const struct quorum *quorum, const char *machine)
 {
+	_cleanup_free_ char *hash = hash_hex(machine, strlen(machine));
 	_cleanup_(strv_freep) char **stores = NULL;
+	unsigned long order = strtoul(hash + strlen(hash) - 8, NULL, 16);
 	struct strbuf out = STRBUF_INIT;
 
-	for (size_t i = 0; i < quorum->n_seats; i++)
-		strv_push(&stores, seat_address(&quorum->seats[i], STORE_PORT));
+	for (size_t i = 0; i < quorum->n_seats; i++) {
+		char *address = seat_address(&quorum->seats[i], STORE_PORT);
+		const size_t place = order % (i + 1);
+
+		strv_push(&stores, address);
+		stores[i] = stores[place];
+		stores[place] = address;
+		order /= i + 1;
+	}
 	urls(&out, stores);
 	return strbuf_steal(&out);
 }

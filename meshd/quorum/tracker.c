@@ -155,7 +155,7 @@ void tracker_apply(struct tracker *tracker)
 		mesh_seats(meshd->mesh, current);
 		apply_filter(tracker, &failure);
 		apply_server(tracker, &failure);
-		if (meshd->mesh && store_config_remotes(meshd->config, current) < 0)
+		if (meshd->mesh && store_config_remotes(meshd->config, current, meshd->machine) < 0)
 			failure_set(&failure, FAILURE_FAILED,
 				    "see the log: journalctl -u ployz-meshd",
 				    "cannot write the list of stores for the local bus");

@@ -135,7 +135,7 @@ static void test_bus(void)
 	};
 	struct render_bus many = bus;
 	_cleanup_free_ char *text = render_bus(&bus), *linked = NULL, *cut = NULL;
-	_cleanup_free_ char *including = NULL, *remotes = render_remotes(&three);
+	_cleanup_free_ char *including = NULL, *remotes = render_remotes(&three, "m2");
 
 	is(text, bus_golden, "the local bus of one machine");
 	many.stores = (char *[]){ (char *)"[fd00::a]:7422", (char *)"[fd00::b]:7422", NULL };
@@ -618,6 +618,24 @@ static void test_guest(void)
 	ok(!strstr(config, "jetstream"), "and stores nothing");
 }
 
+static void test_order_of_stores(void)
+{
+	size_t to_second = 0, to_third = 0;
+
+	for (int i = 0; i < 200; i++) {
+		_cleanup_free_ char *machine = xasprintf("m%d", i);
+		_cleanup_free_ char *remotes = render_remotes(&three, machine);
+		const char *second = strstr(remotes, "fd08"), *third = strstr(remotes, "fd0c");
+
+		if (!strstr(remotes, "fd04") || !second || !third)
+			continue;
+		to_second += second < third;
+		to_third += third < second;
+	}
+	ok(to_second + to_third == 200, "each of 200 machines lists every store");
+	ok(MIN2(to_second, to_third) >= 80, "without the first store, the other two share them");
+}
+
 int main(void)
 {
 	test_bus();
@@ -627,5 +645,6 @@ int main(void)
 	test_verbs();
 	test_leaf_covers();
 	test_guest();
+	test_order_of_stores();
 	return tap_done();
 }
