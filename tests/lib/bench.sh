@@ -112,11 +112,20 @@ boot_ms() {
 	echo "${up%.*}${up#*.}0"
 }
 
-# at_most WHAT VALUE LIMIT: reports a value above the limit, and makes `bench_end FIGURES…` fail.
+# at_most WHAT VALUE LIMIT: reports a value above the limit, and makes `bench_end FIGURES…` fail. at_least does so for
+# a value below it.
 at_most() {
-	[ "$2" -le "$3" ] && return
+	bench_ordered "$2" "$3" && return
 	echo "missed: $1 is $2, and $3 is allowed"
 	bench_missed=yes
+}
+at_least() {
+	bench_ordered "$3" "$2" && return
+	echo "missed: $1 is $2, and $3 is required"
+	bench_missed=yes
+}
+bench_ordered() { # bench_ordered LOW HIGH: false also if one is no number.
+	awk -v low="$1" -v high="$2" 'BEGIN { exit !(low " " high ~ /^-?[0-9.]+ -?[0-9.]+$/ && low + 0 <= high + 0) }'
 }
 bench_end() {
 	echo "$*"
