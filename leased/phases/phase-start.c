@@ -45,6 +45,7 @@ static enum phase_result poll_candidates(struct rollout *r, bool *moved)
 {
 	_cleanup_(map_clear_borrowed) struct map creating = MAP_INIT;
 	const struct service *blocked = NULL; /* waits for a dependency or for pre_deploy */
+	size_t polled = 0;
 	bool all = true;
 
 	for (size_t i = 0; i < r->n_candidates; i++)
@@ -69,7 +70,9 @@ static enum phase_result poll_candidates(struct rollout *r, bool *moved)
 			count_creating(&creating, c);
 		all &= result == PHASE_DONE;
 		*moved |= before != c->state || was_creating != is_creating(c);
+		polled += result == PHASE_WAIT && c->state != CANDIDATE_WAITING;
 	}
+	rpc_pace(r, polled);
 	return all ? PHASE_DONE : PHASE_WAIT;
 }
 

@@ -237,6 +237,10 @@ void rollout_on_progress(struct rollout *r, const struct progress *p)
 		if ((pull && streq(p->machine, c->slot->machine)) ||
 		    (slot && (streq(p->instance, c->instance) || streq(p->instance, c->slot->old))))
 			c->repoll = true;
+		/* In a large deploy, an agentd that reports progress is busy, not gone. */
+		if (r->slack_usec && p->kind == PROGRESS_SLOT && p->machine &&
+		    streq(p->machine, c->rpc.machine))
+			c->rpc.answered_usec = r->now_usec;
 	}
 	if (p->kind == PROGRESS_COPY)
 		on_copy_progress(r, p);

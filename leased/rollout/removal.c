@@ -191,6 +191,7 @@ enum phase_result removal_poll(struct removal *removal, struct failure *ret)
 {
 	struct rollout *r = removal->rollout;
 	_cleanup_(map_clear_borrowed) struct map used = MAP_INIT;
+	size_t polled = 0;
 	bool all = true;
 
 	if (!removal->begun)
@@ -210,7 +211,9 @@ enum phase_result removal_poll(struct removal *removal, struct failure *ret)
 			return PHASE_LOST;
 		}
 		all &= result == PHASE_DONE;
+		polled += result == PHASE_WAIT && removal->items[i].drained;
 	}
+	rpc_pace(r, polled);
 	if (all)
 		return PHASE_DONE;
 	if (r->now_usec <= removal->until_usec && !is_futile(removal))

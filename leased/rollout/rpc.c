@@ -3,6 +3,14 @@
  * A reply only changes the model and schedules the dispatcher. */
 #include "leased/rollout/rollout.h"
 
+#define POLLS_PER_REPEAT 40
+#define SLACK_MAX_USEC (4 * 1000000ull)
+
+void rpc_pace(struct rollout *rollout, size_t polled)
+{
+	rollout->slack_usec = MIN2(polled / POLLS_PER_REPEAT * REPEAT_USEC, SLACK_MAX_USEC);
+}
+
 static void forget(struct rpc *rpc)
 {
 	if (rpc->state == RPC_WAITING)
@@ -36,7 +44,7 @@ void rpc_ask(struct rollout *rollout, struct rpc *rpc, enum subject_id subject, 
 	}
 	rpc->sent_usec = rollout->now_usec;
 	rpc->state = RPC_WAITING;
-	rollout->ops->ask(rpc, request, timeout_usec);
+	rollout->ops->ask(rpc, request, timeout_usec + rollout->slack_usec);
 }
 
 void rpc_answer(struct rpc *rpc, const struct failure *failure, void *answer)
@@ -71,7 +79,8 @@ bool rpc_is_due(const struct rpc *rpc, uint64_t now_usec, bool immediately)
 {
 	if (rpc->state == RPC_WAITING)
 		return false;
-	return rpc->state == RPC_IDLE || immediately || now_usec - rpc->sent_usec >= REPEAT_USEC;
+	return rpc->state == RPC_IDLE || immediately ||
+	       now_usec - rpc->sent_usec >= REPEAT_USEC + rpc->rollout->slack_usec;
 }
 
 enum rpc_verdict rpc_verdict(const struct rpc *rpc, uint64_t now_usec, uint64_t limit_usec)

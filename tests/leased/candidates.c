@@ -567,8 +567,32 @@ static void limit(void)
 	is(problem, NULL, "a machine creates 64 containers at once, and the next when one runs");
 }
 
+/* Starts 40 slots on m1, and then runs the script. */
+static void busy(const char *name, const char *then)
+{
+	_cleanup_(strbuf_clear) struct strbuf slots = STRBUF_INIT, script = STRBUF_INIT;
+	_cleanup_free_ char *plan = NULL, *problem = NULL;
+
+	strbuf_puts(&script, "enter start\n");
+	for (int i = 0; i < 40; i++) {
+		strbuf_printf(&slots, "%s" ROW("web", "%d", "start", "m1", ""), i ? "," : "", i);
+		strbuf_puts(&script, "> m1 agentd.start\n");
+	}
+	plan = xasprintf(PLAN("%s"), slots.text);
+	strbuf_puts(&script, then);
+	problem =
+		script_run(&(struct script_options){ .manifest = WEB, .plan = plan }, script.text);
+	is(problem, NULL, name);
+}
+
 int main(void)
 {
 	limit();
+	busy("40 candidates are polled every 2 s",
+	     "! m1 start TIMEOUT\ntick 1\n>\ntick 1\n> m1 agentd.start");
+	busy("a machine fails the deploy only 25 s after its last progress",
+	     "tick 20\nlease held\nprogress shop.web.5.d2 created\n"
+	     "tick 20\nlease held\n! m1 start TIMEOUT\n= start\n"
+	     "tick 6\n! m1 start TIMEOUT away\nfails TIMEOUT away");
 	return rows_run(rows, ARRAY_SIZE(rows));
 }
