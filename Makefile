@@ -46,7 +46,7 @@
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, switch, propagate, start, footprint, filter, dns,
 #                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, exec, compose, migrate,
 #                        branch, volume-memory, plan or scale; MACHINES=3 runs deploy and switch on three machines
-#   make bench-all       run every benchmark, or those in BENCHES, and print their last lines as a table
+#   make bench-all       run every benchmark, or those in BENCHES, and print the table of docs/performance.md
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.
 
