@@ -72,7 +72,7 @@ static enum phase_result poll_candidates(struct rollout *r, bool *moved)
 		*moved |= before != c->state || was_creating != is_creating(c);
 		polled += result == PHASE_WAIT && c->state != CANDIDATE_WAITING;
 	}
-	rpc_pace(r, polled);
+	rpc_set_slack(r, polled);
 	return all ? PHASE_DONE : PHASE_WAIT;
 }
 

@@ -213,7 +213,7 @@ enum phase_result removal_poll(struct removal *removal, struct failure *ret)
 		all &= result == PHASE_DONE;
 		polled += result == PHASE_WAIT && removal->items[i].drained;
 	}
-	rpc_pace(r, polled);
+	rpc_set_slack(r, polled);
 	if (all)
 		return PHASE_DONE;
 	if (r->now_usec <= removal->until_usec && !is_futile(removal))

@@ -86,7 +86,7 @@ bool rpc_await(struct rpc *rpc);
 enum rpc_verdict rpc_verdict(const struct rpc *rpc, uint64_t now_usec, uint64_t limit_usec);
 /* While many instances are polled, requests are repeated less often and may take longer. Otherwise
  * a busy agentd would spend its time on requests that expire before it answers them. */
-void rpc_pace(struct rollout *rollout, size_t polled);
+void rpc_set_slack(struct rollout *rollout, size_t polled);
 
 /* --- store.c: the rollout's reads from and writes to the store */
 void read_done(struct store_read *read, const struct failure *failure);

@@ -6,7 +6,7 @@
 #define POLLS_PER_REPEAT 40
 #define SLACK_MAX_USEC (4 * 1000000ull)
 
-void rpc_pace(struct rollout *rollout, size_t polled)
+void rpc_set_slack(struct rollout *rollout, size_t polled)
 {
 	rollout->slack_usec = MIN2(polled / POLLS_PER_REPEAT * REPEAT_USEC, SLACK_MAX_USEC);
 }

@@ -367,7 +367,7 @@ struct rollout {
 	size_t n_participants;
 	struct candidate **candidates;
 	size_t n_candidates;
-	uint64_t slack_usec; /* see rpc_pace() */
+	uint64_t slack_usec; /* see rpc_set_slack() */
 	struct run **runs;
 	size_t n_runs;
 	struct move **moves;
