@@ -71,6 +71,8 @@ rolls_back() { # rolls_back NAMESPACE REVISION
 	on m1 rollback "$1" --to "$2" --yes && on m1 ns manifest "$1" | grep -Eq "web:$2\\b"
 }
 
+# After the store has moved to three machines, the daemons attach to it again.
+must within 60 on m1 status
 must admin INFO INTENT ''
 run on "$via" store compact --yes
 like "$err" 'it is on another machine' "$via has no store"
