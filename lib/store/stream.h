@@ -132,7 +132,7 @@ struct stream_follow_ops {
 	 * STREAM_FROM_LAST_PER_SUBJECT) the last delivered entry was dropped. May be NULL. */
 	void (*restart)(void *userdata);
 	/* Called when the follower is detached or cannot attach. It retries automatically (0.1 s,
-	 * 0.2 s, … 5 s). May be NULL. */
+	 * 0.2 s, … 2 s). May be NULL. */
 	void (*lost)(const struct failure *why, void *userdata);
 };
 struct stream_follow_options {

@@ -390,10 +390,10 @@ static void test_silence(void)
 	ok(losses > 0 && strstr(why, "does not answer"),
 	   "a loss is reported after two missed heartbeats");
 	store_pass(S(60));
-	ok(losses < 30, "it retries less and less often (%zu)", losses);
+	ok(losses < 45, "it retries less and less often (%zu)", losses);
 	losses = 0;
 	store_pass(S(30));
-	is_int((long long)losses, 6, "the retry interval is capped at 5 s");
+	is_int((long long)losses, 15, "the retry interval is capped at 2 s");
 	store_mute = false;
 	store_infos = STORE_ANSWERS;
 	put(A);
