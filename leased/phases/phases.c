@@ -89,6 +89,7 @@ static void enter(struct rollout *r, enum phase phase)
 		  phases[phase].name);
 	leave(r);
 	r->phase = phase;
+	r->slack_usec = 0;
 	r->phase_usec = r->now_usec;
 	r->entered = r->repeating = r->stopped = false;
 }
@@ -237,10 +238,8 @@ void rollout_on_progress(struct rollout *r, const struct progress *p)
 		if ((pull && streq(p->machine, c->slot->machine)) ||
 		    (slot && (streq(p->instance, c->instance) || streq(p->instance, c->slot->old))))
 			c->repoll = true;
-		/* In a large deploy, an agentd that reports progress is busy, not gone. */
-		if (r->slack_usec && p->kind == PROGRESS_SLOT && p->machine &&
-		    streq(p->machine, c->rpc.machine))
-			c->rpc.answered_usec = r->now_usec;
+		if (p->kind == PROGRESS_SLOT)
+			rpc_on_progress(&c->rpc, p->machine);
 	}
 	if (p->kind == PROGRESS_COPY)
 		on_copy_progress(r, p);

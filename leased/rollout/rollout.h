@@ -87,6 +87,8 @@ enum rpc_verdict rpc_verdict(const struct rpc *rpc, uint64_t now_usec, uint64_t 
 /* While many instances are polled, requests are repeated less often and may take longer. Otherwise
  * a busy agentd would spend its time on requests that expire before it answers them. */
 void rpc_set_slack(struct rollout *rollout, size_t polled);
+/* While there is slack, progress from the request's machine counts as an answer. */
+void rpc_on_progress(struct rpc *rpc, const char *machine);
 
 /* --- store.c: the rollout's reads from and writes to the store */
 void read_done(struct store_read *read, const struct failure *failure);

@@ -11,6 +11,12 @@ void rpc_set_slack(struct rollout *rollout, size_t polled)
 	rollout->slack_usec = MIN2(polled / POLLS_PER_REPEAT * REPEAT_USEC, SLACK_MAX_USEC);
 }
 
+void rpc_on_progress(struct rpc *rpc, const char *machine)
+{
+	if (rpc->machine && rpc->rollout->slack_usec && streq(rpc->machine, machine))
+		rpc->answered_usec = rpc->rollout->now_usec;
+}
+
 static void forget(struct rpc *rpc)
 {
 	if (rpc->state == RPC_WAITING)

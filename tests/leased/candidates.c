@@ -546,39 +546,18 @@ static const struct script_row rows[] = {
 };
 /* clang-format on */
 
-/* The plan has 66 slots on m1, and then one on m2. */
-static void limit(void)
+/* Plans `n` slots on m1 and the rows of `more`, expects `started` starts on m1, and runs `then`. */
+static void many(const char *name, int n, const char *more, int started, const char *then)
 {
 	_cleanup_(strbuf_clear) struct strbuf slots = STRBUF_INIT, script = STRBUF_INIT;
 	_cleanup_free_ char *plan = NULL, *problem = NULL;
 
-	for (int i = 0; i < 66; i++)
-		strbuf_printf(&slots, ROW("web", "%d", "start", "m1", "") ",", i);
-	plan = xasprintf(PLAN("%s" ROW("web", "66", "start", "m2", "")), slots.text);
-	strbuf_puts(&script, "enter start\n");
-	for (int i = 0; i < 64; i++)
-		strbuf_puts(&script, "> m1 agentd.start\n");
-	strbuf_puts(&script, "> m2 agentd.start\n>\n");
-	strbuf_printf(&script, "< m1 start %s\n>\n", STATE("shop.web.0.d2", "created"));
-	strbuf_printf(&script, "< m1 start %s\n", STATE("shop.web.1.d2", "starting"));
-	strbuf_puts(&script, "> m1 agentd.start\n>\n= start");
-	problem =
-		script_run(&(struct script_options){ .manifest = WEB, .plan = plan }, script.text);
-	is(problem, NULL, "a machine creates 64 containers at once, and the next when one runs");
-}
-
-/* Starts 40 slots on m1, and then runs the script. */
-static void busy(const char *name, const char *then)
-{
-	_cleanup_(strbuf_clear) struct strbuf slots = STRBUF_INIT, script = STRBUF_INIT;
-	_cleanup_free_ char *plan = NULL, *problem = NULL;
-
-	strbuf_puts(&script, "enter start\n");
-	for (int i = 0; i < 40; i++) {
+	for (int i = 0; i < n; i++)
 		strbuf_printf(&slots, "%s" ROW("web", "%d", "start", "m1", ""), i ? "," : "", i);
+	plan = xasprintf(PLAN("%s%s"), slots.text, more);
+	strbuf_puts(&script, "enter start\n");
+	for (int i = 0; i < started; i++)
 		strbuf_puts(&script, "> m1 agentd.start\n");
-	}
-	plan = xasprintf(PLAN("%s"), slots.text);
 	strbuf_puts(&script, then);
 	problem =
 		script_run(&(struct script_options){ .manifest = WEB, .plan = plan }, script.text);
@@ -587,10 +566,17 @@ static void busy(const char *name, const char *then)
 
 int main(void)
 {
-	limit();
-	busy("40 candidates are polled every 2 s",
+	/* clang-format off */
+	many("a machine creates 64 containers at once, and the next when one runs",
+	     66, "," ROW("web", "66", "start", "m2", ""), 64,
+	     "> m2 agentd.start\n>\n"
+	     "< m1 start " STATE("shop.web.0.d2", "created") "\n>\n"
+	     "< m1 start " STATE("shop.web.1.d2", "starting") "\n"
+	     "> m1 agentd.start\n>\n= start");
+	/* clang-format on */
+	many("40 candidates are polled every 2 s", 40, "", 40,
 	     "! m1 start TIMEOUT\ntick 1\n>\ntick 1\n> m1 agentd.start");
-	busy("a machine fails the deploy only 25 s after its last progress",
+	many("a machine fails the deploy only 25 s after its last progress", 40, "", 40,
 	     "tick 20\nlease held\nprogress shop.web.5.d2 created\n"
 	     "tick 20\nlease held\n! m1 start TIMEOUT\n= start\n"
 	     "tick 6\n! m1 start TIMEOUT away\nfails TIMEOUT away");
