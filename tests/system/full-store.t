@@ -94,11 +94,12 @@ for n in $(seq 7); do
 	run plain idle 99 'exec: [/missing], retries: 1, interval: 100ms'
 	like "$err" 'failed before the commit' 'a deploy fails'
 done
+# The default stop_grace outlasts the loss of all consumers, 30 s after the start of a store (docs/internals.md).
 cat >"$work/data.yaml" <<END
 namespace: data
 volumes: {rows: {}}
 services:
-  db: {image: 'db:1', stop_grace: 1s, ready: {$quick}, placement: {machines: [m1, m2]}, mounts: [{volume: rows, target: /rows}]}
+  db: {image: 'db:1', ready: {$quick}, placement: {machines: [m1, m2]}, mounts: [{volume: rows, target: /rows}]}
 END
 must on m1 deploy -f "$work/data.yaml"
 for n in $(seq 9); do
