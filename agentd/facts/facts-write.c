@@ -154,6 +154,7 @@ static void on_appended(enum cas_outcome outcome, uint64_t sequence, const struc
 		read_back(list);
 		break;
 	case CAS_UNKNOWN:
+		free(steal(list->stored));
 		failed(list, failure);
 		read_back(list);
 		break;

@@ -849,6 +849,29 @@ static void unknown_outcomes(void)
 	world_end();
 }
 
+/* The list returns to its last acknowledged content while a write is in doubt. */
+static void undone_in_doubt(void)
+{
+	world_with_deploy(&d1);
+	ask_start(&d1, "web", 0, RUNNING);
+	pass(3 * SECOND);
+	store.lost = true;
+	ask_run();
+	store.lost = false;
+	store.away = true;
+	is_int(stored_as("starting"), 1, "a fact is stored without an acknowledgement");
+	ask_remove();
+	for (int i = 0; i < 16; i++) {
+		pass(SECOND);
+		store_time_out();
+		pass(0);
+	}
+	store.away = false;
+	pass(30 * SECOND);
+	is_int(stored_as("starting"), 0, "  its removal is written when the store is back");
+	world_end();
+}
+
 int main(void)
 {
 	query();
@@ -862,6 +885,7 @@ int main(void)
 	refusal_stays();
 	too_large();
 	read_back();
+	undone_in_doubt();
 	lost();
 	reverted();
 	recovered();
