@@ -4,6 +4,7 @@
 #include "ployzctl/cluster/cluster.h"
 
 #define COMPACT_KEEP "16"
+#define MANIFESTS_KEPT 5 /* meshd keeps at least this many */
 /* Timeout; long enough for compaction to lower and then restore each stream's limit on every
  * replica and local mirror. */
 #define STORE_CHANGE_USEC (60 * 1000000ull)
@@ -120,6 +121,14 @@ static const struct config_row compact_rows[] = {
 	CONFIG_END,
 };
 
+static bool can_keep_less(const char *stream, int64_t keep)
+{
+	const struct streams_row *row = streams_find(stream);
+
+	return row && row->per_subject > 1 &&
+	       keep > (streq(stream, STREAM_MANIFESTS) ? MANIFESTS_KEPT : 1);
+}
+
 static void on_compacted(const struct failure *failure, void *answer, void *userdata)
 {
 	const struct store_task *task = userdata;
@@ -143,7 +152,10 @@ static void on_compacted(const struct failure *failure, void *answer, void *user
 		terminal_line(stderr,
 			      "warning: stream %s is still nearly full; run `ployzctl store usage` "
 			      "to see what fills it%s",
-			      *stream, task->options.keep > 1 ? ", or give a smaller --keep" : "");
+			      *stream,
+			      can_keep_less(*stream, task->options.keep)
+				      ? ", or give a smaller --keep"
+				      : "");
 	session_end(task->ctl, EXIT_DONE);
 }
 
