@@ -79,6 +79,8 @@ SANITIZE := $(if $(SAN),-fsanitize=$(SAN) $(if $(filter address,$(subst $(comma)
 override CFLAGS += -std=gnu11 $(WARNINGS) $(HARDENING) $(SANITIZE)
 override CPPFLAGS += -I. -D_GNU_SOURCE -DPLOYZ_VERSION='"$(VERSION)"' $(PKG_CFLAGS) -MMD -MP
 override LDFLAGS += -pie -Wl,-z,relro,-z,now,-z,noexecstack,--as-needed $(if $(SAN),-fsanitize=$(SAN))
+# Packed relocations save each daemon about 90 kB of memory. The linker of Debian 12 has them only for x86.
+override LDFLAGS += $(if $(filter x86_64-%,$(MAKE_HOST)),-z pack-relative-relocs)
 LIBS := $(PKG_LIBS) -lm -pthread
 
 LIB_OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard lib/*/*.c))
