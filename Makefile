@@ -166,6 +166,8 @@ $(filter %/next,$(TESTS)): $(NEXT_OBJECTS)
 $(patsubst tests/%.c,$(BUILD)/tests/%,$(shell grep -slE "tests/(lib/(surroundings|fake-helper)|fuzz/fake/loop)\.h" $(TEST_SOURCES) /dev/null)): LDFLAGS += -Wl,--allow-multiple-definition
 # This test fakes the engines and the bus, and shortens the daemon's timers.
 $(BUILD)/tests/agentd/copy: LDFLAGS += -Wl,--allow-multiple-definition -Wl,--wrap=timer_arm
+# This test fakes the store.
+$(BUILD)/tests/meshd/compact: LDFLAGS += -Wl,--allow-multiple-definition
 
 $(TOOL_SCRIPTS): $(BUILD)/tool/%: tests/lib/%
 	@install -D $< $@

@@ -43,6 +43,14 @@ struct compaction {
 
 /* --- finishing */
 
+static void fail(struct compaction *compaction, const struct failure *failure)
+{
+	if (!failure_is_set(&compaction->failure))
+		failure_copy(&compaction->failure, failure);
+	/* Entries may be dropped once the limits have been sent to the store. */
+	compaction->failure.in_doubt = compaction->deadline_usec != 0;
+}
+
 static void add_figures(const struct poll *poll, uint64_t *bytes, int64_t *messages)
 {
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
@@ -107,21 +115,15 @@ static void on_polled_after(struct poll *poll, void *userdata)
 	struct compaction *compaction = userdata;
 
 	compaction->polling = NULL;
-	if (compaction->reclaim)
+	if (failure_is_set(&poll->unanswered))
+		fail(compaction, &poll->unanswered);
+	else if (compaction->reclaim)
 		check_room(compaction, poll);
 	finish(compaction, poll);
 	poll_free(poll);
 }
 
 /* --- limits */
-
-static void fail(struct compaction *compaction, const struct failure *failure)
-{
-	if (!failure_is_set(&compaction->failure))
-		failure_copy(&compaction->failure, failure);
-	/* Entries may be dropped once the limits have been sent to the store. */
-	compaction->failure.in_doubt = compaction->deadline_usec != 0;
-}
 
 static void add_limit(struct compaction *compaction, const struct polled_stream *stream,
 		      enum streams_id id, bool mirror, int64_t limit)
@@ -297,6 +299,12 @@ static void on_lowered(const struct failure *failure, void *userdata)
 
 static void lower(struct compaction *compaction)
 {
+	if (compaction->call && !may_change_store(compaction)) {
+		failure_set(&compaction->failure, FAILURE_REFUSED, "run `ployzctl quorum show`",
+			    "cannot compact the store: a change of the quorum has begun");
+		finish(compaction, NULL);
+		return;
+	}
 	compaction->deadline_usec = boot_now_usec() + COMPACT_USEC;
 	set_limits(compaction, true, on_lowered);
 }
@@ -419,6 +427,7 @@ static void check_measured(struct compaction *compaction)
 		if (store->highest <= 0 || mirror->highest <= store->highest)
 			continue;
 		compaction->keep[store->id] = store->highest;
+		compaction->meshd->mirror_excess[store->id] = 0;
 		any = true;
 	}
 	compaction->n_counting = 0;

@@ -266,7 +266,7 @@ struct meshd {
 	/* State of usage.c, compact.c and accept.c. */
 	struct usage *usage;
 	struct compaction *compaction;
-	int64_t mirror_excess[STREAMS_COUNT]; /* extra entries in each mirror when last measured */
+	int64_t mirror_excess[STREAMS_COUNT]; /* extra entries that each mirror cannot drop */
 	struct accepting *accepting;
 
 	struct mesh *mesh;		 /* NULL if this machine has no mesh */

@@ -347,16 +347,18 @@ run as operator last PLOYZ_INTENT ployz.v1.intent.namespace.blog
 like "$out" '"revision":40' 'the last entry is there'
 ask store.compact '{"keep":256}'
 is "$(json '$j->{ok}{messages_before} - $j->{ok}{messages_after}')" 0 'to keep all drops nothing'
-# Another machine's compaction reaches this machine's mirror.
-eval "$(sed "s/MANIFEST/$second/" "$work/many" | grep intent)" >/dev/null
-ok 'the mirrors have followed' within 30 mirrored
-edit PLOYZ_INTENT ployz '$c->{max_msgs_per_subject} = 5'
-edit PLOYZ_INTENT ployz '$c->{max_msgs_per_subject} = 256'
+# Another machine's compaction reaches this machine's mirror, also if it drops as many entries as the one before.
 mirror_compacted() {
 	[ "$(count_of ployz.v1.intent.namespace.blog PLOYZ_INTENT "$machine")" = 5 ] &&
 		[ "$(limit_of PLOYZ_INTENT "$machine")" = 256 ]
 }
-ok 'a mirror drops what the store has dropped' within 25 mirror_compacted
+for time in first second third; do
+	eval "$(sed "s/MANIFEST/$second/" "$work/many" | grep intent)" >/dev/null
+	ok 'the mirrors have followed' within 30 mirrored
+	edit PLOYZ_INTENT ployz '$c->{max_msgs_per_subject} = 5'
+	edit PLOYZ_INTENT ployz '$c->{max_msgs_per_subject} = 256'
+	ok "a mirror drops what the store has dropped, the $time time" within 25 mirror_compacted
+done
 # An interrupted compaction leaves the lowered limits.
 end_pid "$meshd_pid"
 edit PLOYZ_INTENT ployz '$c->{max_msgs_per_subject} = 7'
