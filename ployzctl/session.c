@@ -31,6 +31,8 @@ int session_report(const struct failure *failure)
 		strv_split(message ? message : "no reason given", "\n");
 	const char *path = failure->path ? failure->path : "";
 
+	/* In a file that has both outputs, the error must follow what was printed before it. */
+	fflush(stdout);
 	for (char **line = lines; line && *line; line++)
 		if (line == lines)
 			terminal_line(stderr, "ployzctl: %s%s%s%s%s", path, *path ? ": " : "",

@@ -113,11 +113,15 @@ static void warn_of_variables(struct compose *c)
 		}
 }
 
-static int refuse_size(const char *name)
+/* `known`: the file is a manifest. Otherwise it was too large to be read. */
+static int refuse_size(const char *name, bool known)
 {
-	if (strstr(basename(name), "compose"))
-		return session_refuse(FAILURE_TOO_LARGE, "split it, and use `include`",
-				      "cannot read %s: it is larger than the limit of 1 MiB", name);
+	if (!known)
+		return session_refuse(FAILURE_TOO_LARGE,
+				      "shorten it, or split a Compose file with `include`",
+				      "cannot read %s: larger than the limit of %d bytes for a "
+				      "manifest, and of 1 MiB for a Compose file",
+				      name, MANIFEST_MAX_BYTES);
 	return session_refuse(FAILURE_TOO_LARGE, "reduce the size of its `files` and `env` entries",
 			      "cannot read manifest %s: larger than the limit of %d bytes", name,
 			      MANIFEST_MAX_BYTES);
@@ -136,7 +140,7 @@ static int read_first(struct compose *c, const char *file)
 			       : file_read(file, COMPOSE_FILE_MAX, &text, &size);
 
 	if (r < 0)
-		return r == -EFBIG ? refuse_size(name)
+		return r == -EFBIG ? refuse_size(name, false)
 				   : session_refuse(
 					     FAILURE_INVALID,
 					     "check the path, or use `-f -` to read standard input",
@@ -150,7 +154,7 @@ static int read_first(struct compose *c, const char *file)
 		return 0;
 	}
 	if (size > (size_t)MANIFEST_MAX_BYTES)
-		return refuse_size(name);
+		return refuse_size(name, true);
 	if (c->options->files[1] || c->options->env_files || c->options->profiles)
 		return session_refuse(FAILURE_INVALID,
 				      "give -f once, and neither --env-file nor --profile",
