@@ -287,6 +287,8 @@ bool head_has_tls(const struct head *head)
 
 bool head_may_serve(const struct head *head, const struct watermark *applied)
 {
+	if (applied->generation && head->generation > applied->generation)
+		return !head->facts;
 	return head->generation != applied->generation || applied->facts >= head->facts;
 }
 

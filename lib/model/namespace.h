@@ -152,7 +152,8 @@ const struct head_route *head_route(const struct head *head, const char *key);
 bool head_has_tls(const struct head *head);
 /* Whether a reader at watermark `applied` may serve this head. Heads and facts are in separate
  * streams with no common order, so a head served before its facts would refer to instances that do
- * not yet appear ready. Sequences of different generations are not compared. */
+ * not yet appear ready. Sequences of different generations are not compared: the facts of an older
+ * generation count as applied, and those of a newer one as missing. */
 bool head_may_serve(const struct head *head, const struct watermark *applied);
 /* Replaces the routes and grants of `head` with those of the manifest. */
 void head_take_routes(struct head *head, const struct manifest *manifest);

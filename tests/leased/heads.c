@@ -108,6 +108,8 @@ static void test_heads(void)
 	reopened = head_opened(&rollout, committed, 9, "t6", "n6");
 	ok(head_may_serve(reopened, &(struct watermark){ 3, 10, 45 }),
 	   "an entry of another generation does not wait for the facts of the old one");
+	ok(!head_may_serve(committed, &(struct watermark){ 1, 10, 200 }),
+	   "a commit waits for a reader whose facts are of an older generation");
 	rollout.head = reopened;
 	is_int(rollout_watermark(&rollout).facts, 0, "nor is a gateway asked for them");
 	candidates[0].facts = 46;
