@@ -145,6 +145,26 @@ static bool fits(struct planning *planning, const char *what, size_t count, size
 	return false;
 }
 
+/* Measures the manifest's part of the head. leased measures it again with the instances. */
+static bool head_fits(struct planning *planning, size_t slots)
+{
+	const struct manifest *manifest = planning->input->manifest;
+	const size_t limit = HEAD_BYTES_MAX + slots * HEAD_BYTES_SLOT;
+	_cleanup_(head_freep) struct head *head = codec_new(&head_schema);
+	_cleanup_free_ char *text = NULL;
+
+	for (size_t i = 0; i < manifest->n_services; i++)
+		head_add_service(head, manifest, &manifest->services[i]);
+	head_take_routes(head, manifest);
+	text = codec_print(&head_schema, head);
+	if (strlen(text) <= limit)
+		return true;
+	plan_refuse(planning, xstrdup("services"), NEXT_HEAD_SIZE,
+		    "cannot store the services and their routes: %zu bytes exceed the limit of %zu",
+		    strlen(text), limit);
+	return false;
+}
+
 /* Whatever already runs can still be replaced, moved and removed. */
 bool quota_check_limits(struct planning *planning)
 {
@@ -172,5 +192,6 @@ bool quota_check_limits(struct planning *planning)
 		return false;
 	}
 	return fits(planning, "slots", slots, slots_before, MANIFEST_MAX_SLOTS) &&
-	       fits(planning, "ports", ports, ports_before, MANIFEST_MAX_PORTS);
+	       fits(planning, "ports", ports, ports_before, MANIFEST_MAX_PORTS) &&
+	       head_fits(planning, MAX2(slots, slots_before));
 }

@@ -105,7 +105,7 @@ static enum phase_result check_size(struct rollout *r)
 	if (size <= limit)
 		return PHASE_DONE;
 	return rollout_failf(
-		r, FAILURE_REFUSED, "split the namespace, or shorten its routes",
+		r, FAILURE_REFUSED, NEXT_HEAD_SIZE,
 		"cannot deploy namespace %s: its head would take %zu bytes, but the limit is %zu",
 		r->ns, size, limit);
 }

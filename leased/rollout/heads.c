@@ -113,17 +113,10 @@ static void describe_image(const struct rollout *rollout, struct head_service *s
 static void add_service(const struct rollout *rollout, struct head *head,
 			const struct service *wanted)
 {
-	struct head_service *service = array_add(head->services, head->n_services);
+	struct head_service *service = head_add_service(head, rollout->manifest, wanted);
 	const struct head_service *before =
 		rollout->base ? head_service(rollout->base, wanted->name) : NULL;
 
-	service->name = xstrdup(wanted->name);
-	service->aliases = strv_copy(wanted->aliases);
-	service->stop_grace = wanted->stop_grace;
-	reach_copy(&service->reachable_from, manifest_reach(rollout->manifest, wanted));
-	for (size_t i = 0; i < wanted->n_ports; i++)
-		codec_copy_into(&port_schema, array_add(service->ports, service->n_ports),
-				&wanted->ports[i]);
 	for (size_t i = 0; i < rollout->n_candidates; i++) {
 		const struct candidate *c = rollout->candidates[i];
 

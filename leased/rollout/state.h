@@ -49,11 +49,6 @@
 /* Maximum number of plans per rollout: the preview, the first real plan, and up to three more if
  * the reply to a lock request contradicts the plan. */
 #define PLAN_ATTEMPTS 5
-/* Size limit of an encoded head: a fixed part for the manifest plus an allowance per instance. At
- * this limit, the 256 entries that the log keeps per namespace fill an eighth of PLOYZ_INTENT, or
- * three quarters if the namespace has 2,000 instances. */
-#define HEAD_BYTES_MAX (128 * 1024)
-#define HEAD_BYTES_SLOT 320
 /* Maximum number of route keys that one namespace may have claimed. Past claims count, because the
  * log keeps the most recent claims on each key. */
 #define CLAIMS_MAX 2048

@@ -292,6 +292,21 @@ bool head_may_serve(const struct head *head, const struct watermark *applied)
 	return head->generation != applied->generation || applied->facts >= head->facts;
 }
 
+struct head_service *head_add_service(struct head *head, const struct manifest *manifest,
+				      const struct service *wanted)
+{
+	struct head_service *service = array_add(head->services, head->n_services);
+
+	service->name = xstrdup(wanted->name);
+	service->aliases = strv_copy(wanted->aliases);
+	service->stop_grace = wanted->stop_grace;
+	reach_copy(&service->reachable_from, manifest_reach(manifest, wanted));
+	for (size_t i = 0; i < wanted->n_ports; i++)
+		codec_copy_into(&port_schema, array_add(service->ports, service->n_ports),
+				&wanted->ports[i]);
+	return service;
+}
+
 static void take_http(struct head *head, const struct service *service,
 		      const struct http_route *http)
 {

@@ -6,6 +6,13 @@
 #include "lib/model/lineage.h"
 #include "lib/model/watermark.h"
 
+/* Size limit of an encoded head: a fixed part for the manifest plus an allowance per instance. At
+ * this limit, the 256 entries that the log keeps per namespace fill an eighth of PLOYZ_INTENT, or
+ * three quarters if the namespace has 2,000 instances. */
+#define HEAD_BYTES_MAX (128 * 1024)
+#define HEAD_BYTES_SLOT 320
+#define NEXT_HEAD_SIZE "split the namespace, or shorten its routes, ports and `reachable_from`"
+
 struct slot {
 	int64_t slot; /* 0, 1, … */
 	char *instance;
@@ -155,6 +162,9 @@ bool head_has_tls(const struct head *head);
  * not yet appear ready. Sequences of different generations are not compared: the facts of an older
  * generation count as applied, and those of a newer one as missing. */
 bool head_may_serve(const struct head *head, const struct watermark *applied);
+/* Adds a service of the manifest, without its slots and its image. */
+struct head_service *head_add_service(struct head *head, const struct manifest *manifest,
+				      const struct service *wanted);
 /* Replaces the routes and grants of `head` with those of the manifest. */
 void head_take_routes(struct head *head, const struct manifest *manifest);
 
