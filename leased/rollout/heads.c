@@ -101,7 +101,7 @@ static void describe_image(const struct rollout *rollout, struct head_service *s
 	for (size_t i = 0; i < rollout->n_candidates; i++) {
 		const struct candidate *c = rollout->candidates[i];
 
-		if (!c->seen || !streq(c->service->name, service->name) ||
+		if (!c->service || !c->seen || !streq(c->service->name, service->name) ||
 		    !streq(c->digest, service->digest))
 			continue;
 		if (!service->reference)
