@@ -146,7 +146,7 @@ struct planning {
 	const struct plan_input *input;
 	struct host *hosts; /* sorted by machine id */
 	size_t n_hosts;
-	struct head *wanted;	/* the manifest's routes and grants, in a struct head */
+	struct head *wanted;	/* the manifest's services, routes and grants */
 	struct listen *listens; /* tcp ports of `wanted` and of all other heads */
 	size_t n_listens;
 	bool https;		  /* one of these heads needs the HTTPS port */

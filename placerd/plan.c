@@ -282,6 +282,8 @@ struct plan *plan_make(const struct plan_input *input)
 	plan->revision = input->head ? input->head->revision : 0;
 	plan->hash = manifest_hash(input->manifest);
 	planning.wanted->ns = xstrdup(plan->ns);
+	for (size_t i = 0; i < input->manifest->n_services; i++)
+		head_add_service(planning.wanted, input->manifest, &input->manifest->services[i]);
 	head_take_routes(planning.wanted, input->manifest);
 	listens_make(&planning);
 	hosts_make(&planning);

@@ -148,15 +148,9 @@ static bool fits(struct planning *planning, const char *what, size_t count, size
 /* Measures the manifest's part of the head. leased measures it again with the instances. */
 static bool head_fits(struct planning *planning, size_t slots)
 {
-	const struct manifest *manifest = planning->input->manifest;
 	const size_t limit = HEAD_BYTES_MAX + slots * HEAD_BYTES_SLOT;
-	_cleanup_(head_freep) struct head *head = codec_new(&head_schema);
-	_cleanup_free_ char *text = NULL;
+	_cleanup_free_ char *text = codec_print(&head_schema, planning->wanted);
 
-	for (size_t i = 0; i < manifest->n_services; i++)
-		head_add_service(head, manifest, &manifest->services[i]);
-	head_take_routes(head, manifest);
-	text = codec_print(&head_schema, head);
 	if (strlen(text) <= limit)
 		return true;
 	plan_refuse(planning, xstrdup("services"), NEXT_HEAD_SIZE,
