@@ -180,8 +180,6 @@ bool census_report(const struct census *census)
 				    census->responses[i].machine, census->responses[i].error,
 				    "run `ployzctl doctor`");
 	shortfall_problems(census, &problems);
-	if (problems.n_problems)
-		fflush(stdout);
 	for (size_t i = 0; i < problems.n_problems; i++)
 		session_refuse(FAILURE_NOT_READY, problems.problems[i].next, "%s",
 			       problems.problems[i].what);

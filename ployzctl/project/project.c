@@ -113,20 +113,6 @@ static void warn_of_variables(struct compose *c)
 		}
 }
 
-/* `known`: the file is a manifest. Otherwise it was too large to be read. */
-static int refuse_size(const char *name, bool known)
-{
-	if (!known)
-		return session_refuse(FAILURE_TOO_LARGE,
-				      "shorten it, or split a Compose file with `include`",
-				      "cannot read %s: larger than the limit of %d bytes for a "
-				      "manifest, and of 1 MiB for a Compose file",
-				      name, MANIFEST_MAX_BYTES);
-	return session_refuse(FAILURE_TOO_LARGE, "reduce the size of its `files` and `env` entries",
-			      "cannot read manifest %s: larger than the limit of %d bytes", name,
-			      MANIFEST_MAX_BYTES);
-}
-
 /* Reads the first file. Sets compose.manifest if it is a manifest. */
 static int read_first(struct compose *c, const char *file)
 {
@@ -139,12 +125,16 @@ static int read_first(struct compose *c, const char *file)
 	const int r = standard ? fd_read(STDIN_FILENO, COMPOSE_FILE_MAX, &text, &size)
 			       : file_read(file, COMPOSE_FILE_MAX, &text, &size);
 
+	if (r == -EFBIG)
+		return session_refuse(FAILURE_TOO_LARGE,
+				      "shorten it, or split a Compose file with `include`",
+				      "cannot read %s: larger than the limit of %d bytes for a "
+				      "manifest, and of 1 MiB for a Compose file",
+				      name, MANIFEST_MAX_BYTES);
 	if (r < 0)
-		return r == -EFBIG ? refuse_size(name, false)
-				   : session_refuse(
-					     FAILURE_INVALID,
-					     "check the path, or use `-f -` to read standard input",
-					     "cannot read manifest %s: %s", name, strerror(-r));
+		return session_refuse(FAILURE_INVALID,
+				      "check the path, or use `-f -` to read standard input",
+				      "cannot read manifest %s: %s", name, strerror(-r));
 	if (document_read(c->document, name, text, size, &root, &failure) < 0) {
 		map_put(&c->errors, failure.message, c);
 		return 0;
@@ -154,7 +144,10 @@ static int read_first(struct compose *c, const char *file)
 		return 0;
 	}
 	if (size > (size_t)MANIFEST_MAX_BYTES)
-		return refuse_size(name, true);
+		return session_refuse(FAILURE_TOO_LARGE,
+				      "reduce the size of its `files` and `env` entries",
+				      "cannot read manifest %s: larger than the limit of %d bytes",
+				      name, MANIFEST_MAX_BYTES);
 	if (c->options->files[1] || c->options->env_files || c->options->profiles)
 		return session_refuse(FAILURE_INVALID,
 				      "give -f once, and neither --env-file nor --profile",
