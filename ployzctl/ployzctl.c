@@ -11,18 +11,22 @@ static int run(struct ployzctl *ctl, int argc, char **argv)
 	return verbs_run(ctl, argc - 1, argv + 1);
 }
 
-/* The exit code must not report a change that was made as a failure. */
+/* The exit code must not report a change that was made as a failure. A reader that has exited
+ * before the last flush, such as `head` after `logs --follow`, is a normal end. */
 static int flush_output(const struct ployzctl *ctl)
 {
-	if (fflush(stdout) == 0)
+	const bool flushed = fflush(stdout) == 0;
+	const int r = terminal_error(stdout);
+
+	if (!r || (flushed && r == -EPIPE))
 		return EXIT_DONE;
 	if (bus_asked_change(ctl->bus))
 		return session_refuse(FAILURE_UNKNOWN,
 				      "the change was made; run `ployzctl events` to see it",
-				      "cannot write the output: %s", strerror(errno));
-	return errno == EPIPE ? EXIT_FAILED
-			      : session_refuse(FAILURE_FAILED, NULL, "cannot write the output: %s",
-					       strerror(errno));
+				      "cannot write the output: %s", strerror(-r));
+	return r == -EPIPE ? EXIT_FAILED
+			   : session_refuse(FAILURE_FAILED, NULL, "cannot write the output: %s",
+					    strerror(-r));
 }
 
 int main(int argc, char **argv)

@@ -149,6 +149,7 @@ char *terminal_text(const char *text)
 struct guard {
 	FILE *file;
 	int fd;
+	int error; /* negative errno of the first write that failed */
 	bool raw;
 	unsigned char rest[4];
 	size_t n_rest;
@@ -221,6 +222,8 @@ static ssize_t guard_write(void *cookie, const char *data, size_t size)
 		r = guard->columns ? write_wrapped(guard, out.text, size >= BUFSIZ)
 				   : fd_write(guard->fd, out.text, out.size);
 	}
+	if (r < 0 && !guard->error)
+		guard->error = r;
 	errno = -r;
 	return r < 0 ? 0 : (ssize_t)size;
 }
@@ -261,6 +264,13 @@ int terminal_descriptor(const FILE *file)
 	const struct guard *guard = guard_of(file);
 
 	return guard ? guard->fd : fileno((FILE *)file);
+}
+
+int terminal_error(const FILE *file)
+{
+	const struct guard *guard = guard_of(file);
+
+	return guard ? guard->error : 0;
 }
 
 static _printf_(1, 0) char *safe_text(const char *format, va_list args)

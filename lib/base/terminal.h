@@ -39,5 +39,7 @@ void terminal_control(FILE *to, const char *format, ...) _printf_(2, 3);
 void terminal_raw(FILE *to, const void *data, size_t size);
 /* Returns the descriptor of stdout or stderr; fileno() fails after terminal_guard(). */
 int terminal_descriptor(const FILE *file);
+/* Returns the negative errno of the first write to stdout or stderr that failed, or 0. */
+int terminal_error(const FILE *file);
 
 #endif

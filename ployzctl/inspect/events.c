@@ -83,7 +83,7 @@ static char *entry_text(const struct source *source, const struct stream_entry *
 
 static void show(const struct events *events, const char *text)
 {
-	/* A write error means that the reader of the output has exited. */
+	/* main() reports a write error, unless the reader of the output has exited. */
 	if (fputs(text, stdout) == EOF || (events->live && fflush(stdout) != 0))
 		session_end(events->ctl, EXIT_DONE);
 }

@@ -195,7 +195,7 @@ static void on_progress(const struct bus_message *message, void *userdata)
 			session_json(&progress_schema, progress);
 		else
 			print_line(logs, progress);
-		/* A write error means that the reader of the output has exited. */
+		/* main() reports a write error, unless the reader of the output has exited. */
 		if (logs->options.follow && fflush(stdout) != 0)
 			session_end(logs->ctl, EXIT_DONE);
 	} else if (progress->kind == PROGRESS_END && source) {
