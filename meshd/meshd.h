@@ -41,8 +41,6 @@
  * operators or local mirrors until the first bootstrap is complete. systemd's start timeout is 90
  * s. */
 #define STORE_CREATE_USEC 60000000ull
-/* Number of extra entries that a compaction keeps, because deploys may append while it runs. */
-#define COMPACT_MARGIN 4
 
 struct meshd_config {
 	struct daemon_config daemon;

@@ -4,6 +4,9 @@
 
 #include "lib/codec/codec.h"
 
+/* Number of extra entries that a compaction keeps, because deploys may append while it runs. */
+#define COMPACT_MARGIN 4
+
 struct stream_usage {
 	char *stream;
 	uint64_t bytes, max_bytes;

@@ -4,7 +4,6 @@
 #include "ployzctl/cluster/cluster.h"
 
 #define COMPACT_KEEP "16"
-#define MANIFESTS_KEPT 5 /* meshd keeps at least this many */
 /* Timeout; long enough for compaction to lower and then restore each stream's limit on every
  * replica and local mirror. */
 #define STORE_CHANGE_USEC (60 * 1000000ull)
@@ -126,7 +125,7 @@ static bool can_keep_less(const char *stream, int64_t keep)
 	const struct streams_row *row = streams_find(stream);
 
 	return row && row->per_subject > 1 &&
-	       keep > (streq(stream, STREAM_MANIFESTS) ? MANIFESTS_KEPT : 1);
+	       keep > (streq(stream, STREAM_MANIFESTS) ? 1 + COMPACT_MARGIN : 1);
 }
 
 static void on_compacted(const struct failure *failure, void *answer, void *userdata)
