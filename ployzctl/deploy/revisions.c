@@ -58,14 +58,14 @@ static int not_kept(const struct revision_list *list, const char *ns, int64_t wa
 				   ns, (long long)last,
 				   first == last ? "" : " with another manifest");
 	if (first == last)
-		return failure_set(
-			failure, FAILURE_NOT_FOUND, hint,
-			"cannot find revision %lld of namespace %s: only revision %lld is kept",
-			(long long)wanted, ns, (long long)last);
-	return failure_set(
-		failure, FAILURE_NOT_FOUND, hint,
-		"cannot find revision %lld of namespace %s: only revisions %lld to %lld are kept",
-		(long long)wanted, ns, (long long)first, (long long)last);
+		return failure_set(failure, FAILURE_NOT_FOUND, hint,
+				   "cannot find revision %lld of namespace %s: its history has "
+				   "only revision %lld",
+				   (long long)wanted, ns, (long long)last);
+	return failure_set(failure, FAILURE_NOT_FOUND, hint,
+			   "cannot find revision %lld of namespace %s: its history has only "
+			   "revisions %lld to %lld",
+			   (long long)wanted, ns, (long long)first, (long long)last);
 }
 
 /* Whether the revision only has volumes, such as one adopted before the first deploy. */

@@ -155,7 +155,7 @@ run ctl --json diff shop 1
 like "$out" '^\{"namespace":"shop","part":"services\.web","field":"image","from":"shop:1","to":"shop:2"\}$' 'in JSON, a line for each'
 run ctl diff shop 7
 exits 1 'a revision that does not exist'
-like "$err" 'cannot find revision 7 of namespace shop: only revisions 1 to 2 are kept; run `ployzctl ns history shop`' 'says which are kept'
+like "$err" 'cannot find revision 7 of namespace shop: its history has only revisions 1 to 2; run `ployzctl ns history shop`' 'says which are kept'
 run ctl diff shop one
 exits 2 'a revision that is no number'
 run ctl diff shop

@@ -427,8 +427,8 @@ static const struct {
 	{ REVISION_BEFORE, "5 20 e" },
 	{ 4, "4 0 d" },
 	{ 5, "5 20 e" },
-	{ 3, "cannot find revision 3 of namespace shop: only revisions 4 to 6 are kept" },
-	{ 7, "cannot find revision 7 of namespace shop: only revisions 4 to 6 are kept" },
+	{ 3, "cannot find revision 3 of namespace shop: its history has only revisions 4 to 6" },
+	{ 7, "cannot find revision 7 of namespace shop: its history has only revisions 4 to 6" },
 };
 
 static char *revision_found(const struct revision_list *list, int64_t wanted)
