@@ -329,6 +329,11 @@ size_t head_size(struct rollout *r, size_t *ret_limit)
 		c->hash = c->hash ? c->hash : xstrdup(hash);
 	}
 	head = head_next(r, r->record->at, r->request->deploy);
+	/* The first deploy learns these later. If they counted, it could pass and the next fail. */
+	for (size_t i = 0; i < head->n_services; i++) {
+		free(steal(head->services[i].reference));
+		head->services[i].built_ms = 0;
+	}
 	text = codec_print(&head_schema, head);
 	*ret_limit = HEAD_BYTES_MAX;
 	for (size_t i = 0; i < head->n_services; i++)

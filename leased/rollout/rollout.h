@@ -116,7 +116,7 @@ struct head *head_with_volumes(const struct rollout *rollout, const char *now, c
 bool head_needs_names(const struct rollout *rollout);
 struct head *head_next(const struct rollout *rollout, const char *now, const char *nonce);
 /* Returns the largest encoded size that the result of head_next() can reach once all candidates are
- * ready. Stores the size limit in *ret_limit. */
+ * ready, without the descriptions of images. Stores the size limit in *ret_limit. */
 size_t head_size(struct rollout *rollout, size_t *ret_limit);
 
 /* --- effects.c: what a deploy leaves changed if it does not commit */

@@ -160,6 +160,21 @@ like "$(record m1 long)" 'cannot store the services and their routes: [0-9]+ byt
 ask m1 deploy "{\"deploy\":\"many\",\"manifest\":{\"namespace\":\"large\",\"services\":{\"a\":{\"image\":\"x\",\"replicas\":1000},\"b\":{\"image\":\"x\",\"replicas\":1000},\"c\":{\"image\":\"x\"}}}}" >"$work/out"
 like "$(cat "$work/out")" '2001 slots exceed the limit of 2000 per namespace' 'more slots than a namespace may have are refused over the bus too'
 
+# A commit adds what it has learnt about the images. near DEPLOY PATH-LENGTH TURN: succeeds if the deploy is done.
+near() {
+	services=$(seq 1 20 | sed 's/.*/"s&":{"image":"pulled:1"}/' | paste -sd ,)
+	path=/$(head -c "$2" /dev/zero | tr '\0' p)
+	ask m1 deploy "{\"deploy\":\"$1\",\"manifest\":{\"namespace\":\"near\",\"services\":{$services,\"web\":{\"image\":\"ok:1\",\"env\":{\"TURN\":\"$3\"},\"ports\":{\"http\":{\"port\":80}},\"routes\":[{\"http\":{\"port\":\"http\",\"hosts\":[$hosts],\"path\":\"$path\"}}]}}}}" >"$work/out"
+	within 60 eval "ended m1 $1 done || ended m1 $1 failed"
+	ended m1 "$1" done
+}
+for length in $(seq 230 -2 180); do
+	! near "near$length" "$length" 1 || break
+done
+like "$(record m1 "near$((length + 2))")" 'its head would take [0-9]+ bytes' 'a namespace just above the limit of a head is refused'
+like "$(head_of near)" '"built_ms":1790000000000' 'one just below it is committed with the descriptions of its images'
+ok 'and can be deployed again' near again "$length" 2
+
 swept=$(head_of later)
 ask m1 sweep '{"deploy":"broom","namespace":"later"}' >"$work/out"
 ok 'a sweep with nothing to clean' within 30 ended m1 broom done

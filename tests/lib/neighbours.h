@@ -166,10 +166,18 @@ static void on_prepare(struct bus_call *call, void *request, void *userdata)
 	_cleanup_free_ char *digest = str_starts(prepare->image, "sha256:")
 					      ? xstrdup(prepare->image)
 					      : xasprintf("sha256:%s", prepare->image);
+	_cleanup_free_ char *reference = xasprintf("registry.test/team/app@sha256:%064d", 0);
+	struct image_seen seen = { .image = prepare->image,
+				   .digest = digest,
+				   .built_ms = 1790000000000 };
 	struct agent_prepared prepared = { .state = PREPARED_READY, .digest = digest };
 
 	if (fenced(n, call, prepare->command.ns, prepare->command.epoch))
 		return;
+	if (str_starts(prepare->image, "pulled:")) {
+		prepared.reference = reference;
+		prepared.seen = &seen;
+	}
 	if (str_starts(prepare->image, "absent:"))
 		prepared = (struct agent_prepared){
 			.state = PREPARED_FAILED,
