@@ -31,7 +31,9 @@ static void restore_entries(struct dnsd *dnsd)
 static void on_settled(const struct watermark *applied, void *userdata)
 {
 	struct dnsd *dnsd = userdata;
+	const struct watermark awaited = view_awaited(&dnsd->zone->view);
 
+	projection_expect(dnsd->projection, &awaited);
 	dnsd->changed |= zone_apply(dnsd->zone, applied);
 	if (dnsd->saved)
 		restore_entries(dnsd);

@@ -19,7 +19,9 @@ static void on_entry(const char *subject, uint64_t sequence, const char *data, s
 static void on_settled(const struct watermark *applied, void *userdata)
 {
 	struct routed *routed = userdata;
+	const struct watermark awaited = view_awaited(&routed->view);
 
+	projection_expect(routed->projection, &awaited);
 	routed->partial = false;
 	view_settle(&routed->view, applied, routed->last_good);
 	/* The view now contains all last good entries, so the saved copy is no longer needed. */

@@ -196,6 +196,18 @@ bool view_apply(struct view *view, const struct watermark *applied)
 	return any;
 }
 
+struct watermark view_awaited(const struct view *view)
+{
+	struct watermark awaited = { 0 };
+
+	for (struct map_item *i = NULL; (i = map_next(&view->waiting, i));) {
+		const struct head *head = ((const struct view_item *)i->value)->object;
+
+		awaited.generation = MAX2(awaited.generation, head->generation);
+	}
+	return awaited;
+}
+
 char **view_pending(const struct view *view)
 {
 	char **list = NULL;

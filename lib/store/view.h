@@ -58,6 +58,10 @@ int view_take(struct view *view, const char *subject, uint64_t sequence, const c
 /* Applies each waiting head whose facts are covered by `applied`, or every waiting head if
  * `applied` is NULL. Returns whether any head took effect. */
 bool view_apply(struct view *view, const struct watermark *applied);
+/* Returns the start of the newest generation that a waiting head has. A projection that expects it
+ * checks the store at once, because an accept raises the generation without ending its consumers.
+ */
+struct watermark view_awaited(const struct view *view);
 /* Returns the subjects whose last entry is undecodable or not yet in effect, or NULL if there are
  * none. The caller owns the result. */
 char **view_pending(const struct view *view);

@@ -435,8 +435,8 @@ local_start
 within 30 store_linked
 mirrors_make
 late_of() {
-	printf '{"namespace":"late","revision":%s,"deploy":"%s","generation":3,"facts":%s,"services":[{"name":"web",
-		"slots":[{"slot":0,"instance":"late.web.0.%s","machine":"m1"}]}]}' "$1" "$2" "$3" "$2"
+	printf '{"namespace":"late","revision":%s,"deploy":"%s","generation":%s,"facts":%s,"services":[{"name":"web",
+		"slots":[{"slot":0,"instance":"late.web.0.%s","machine":"m1"}]}]}' "$1" "$2" "${4:-3}" "$3" "$2"
 }
 member m1 10.101.7.0/24 active >/dev/null
 facts m1 late "$(fact late web 0 a ready 10.101.7.10)" >/dev/null
@@ -457,6 +457,11 @@ facts m1 late "$(fact late web 0 a ready 10.101.7.10)" "$(fact late web 0 b read
 wait "$pid"
 like "$(cat "$work/late")" '"ok"' 'until the facts arrive'
 is "$(short loop web.late.ployz.internal A)" '10.101.7.20 ' 'and it takes effect'
+# No request announces the new generation, and the periodic check of the store is due only after 30 s.
+ok 'the store is accepted again' streams_make 1 second 4
+intent namespace.late "$(late_of 3 c "$(facts m1 late "$(fact late web 0 c ready 10.101.7.11)")" 4)" >/dev/null
+ok 'a head of the new generation is served before that check' within 15 eval \
+	'[ "$(short loop web.late.ployz.internal A)" = "10.101.7.11 " ]'
 
 other=$(free_port)
 start "$work/squat.log" perl -MIO::Socket::INET -e \
