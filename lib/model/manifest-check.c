@@ -13,6 +13,7 @@
 
 #define SERVICES_MAX 1000
 #define NO_FIELD "is allowed only in `env` and `files`; give the route a secret of its own"
+#define PER_NAMESPACE " exceed the limit of %d per namespace; split the namespace"
 
 /* Records a use of `key`, or reports an error that names the earlier use. Takes ownership of `key`
  * and `path`. */
@@ -343,8 +344,8 @@ static void check_secrets(struct check *c)
 			map_put(&names, at->secret, at);
 	}
 	if (names.count > MANIFEST_MAX_SECRETS)
-		refuse(c, xstrdup("services"), "%zu secrets exceed the limit of %d per namespace",
-		       names.count, MANIFEST_MAX_SECRETS);
+		refuse(c, xstrdup("services"), "%zu secrets" PER_NAMESPACE, names.count,
+		       MANIFEST_MAX_SECRETS);
 	map_clear(&names, NULL);
 }
 
@@ -362,13 +363,12 @@ static void check_slots(struct check *c)
 		ports += own * (int64_t)s->n_ports;
 	}
 	if (slots > MANIFEST_MAX_SLOTS)
-		refuse(c, xstrdup("services"), "%lld slots exceed the limit of %d per namespace",
+		refuse(c, xstrdup("services"), "%lld slots" PER_NAMESPACE ", or use fewer replicas",
 		       (long long)slots, MANIFEST_MAX_SLOTS);
 	else if (ports > MANIFEST_MAX_PORTS)
 		refuse(c, xstrdup("services"),
-		       "%lld ports in total (all slots combined) exceed the limit of %d per "
-		       "namespace",
-		       (long long)ports, MANIFEST_MAX_PORTS);
+		       "%lld ports in total (all slots combined)" PER_NAMESPACE, (long long)ports,
+		       MANIFEST_MAX_PORTS);
 }
 
 /* Each host counts as one route. */
@@ -391,8 +391,8 @@ static bool check_lists(struct check *c)
 	if (m->n_services > SERVICES_MAX)
 		refuse(c, xstrdup("services"), "must have at most %d services", SERVICES_MAX);
 	if (m->n_volumes > MANIFEST_MAX_LIST)
-		refuse(c, xstrdup("volumes"), "%zu volumes exceed the limit of %d per namespace",
-		       m->n_volumes, MANIFEST_MAX_LIST);
+		refuse(c, xstrdup("volumes"), "%zu volumes" PER_NAMESPACE, m->n_volumes,
+		       MANIFEST_MAX_LIST);
 	for (size_t i = 0; i < m->n_services; i++) {
 		const struct service *s = &m->services[i];
 
@@ -411,8 +411,8 @@ static bool check_lists(struct check *c)
 			       MANIFEST_MAX_LIST);
 	}
 	if (routes > MANIFEST_MAX_ROUTES)
-		refuse(c, xstrdup("services"), "%zu routes exceed the limit of %d per namespace",
-		       routes, MANIFEST_MAX_ROUTES);
+		refuse(c, xstrdup("services"), "%zu routes" PER_NAMESPACE, routes,
+		       MANIFEST_MAX_ROUTES);
 	return c->n_errors == 0;
 }
 

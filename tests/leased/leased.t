@@ -158,7 +158,7 @@ ask m1 deploy "{\"deploy\":\"long\",\"manifest\":{\"namespace\":\"system\",\"ser
 ok 'a deploy whose routes alone are too large' within 30 ended m1 long failed
 like "$(record m1 long)" 'cannot store the services and their routes: [0-9]+ bytes exceed the limit of 131392' 'is refused by the plan'
 ask m1 deploy "{\"deploy\":\"many\",\"manifest\":{\"namespace\":\"large\",\"services\":{\"a\":{\"image\":\"x\",\"replicas\":1000},\"b\":{\"image\":\"x\",\"replicas\":1000},\"c\":{\"image\":\"x\"}}}}" >"$work/out"
-like "$(cat "$work/out")" '2001 slots exceed the limit of 2000 per namespace' 'more slots than a namespace may have are refused over the bus too'
+like "$(cat "$work/out")" '2001 slots exceed the limit of 2000 per namespace; split the namespace, or use fewer replicas' 'more slots than a namespace may have are refused over the bus too'
 
 # A commit adds what it has learnt about the images. near DEPLOY PATH-LENGTH TURN: succeeds if the deploy is done.
 near() {
