@@ -50,10 +50,13 @@ static char *describe(const struct reclaim *reclaim, const struct store_compacte
 	_cleanup_free_ char *before = size_human(compacted->bytes_before);
 	_cleanup_free_ char *after = size_human(compacted->bytes_after);
 
+	if (!reclaim->full)
+		return xasprintf("store compacted from %s to %s, because a quota of secrets was "
+				 "nearly full",
+				 before, after);
 	return xasprintf("store compacted from %s to %s, because %s was nearly full; the last %d "
 			 "revisions of each namespace stay",
-			 before, after, reclaim->full ? reclaim->full : "a quota of secrets",
-			 HEAD_EARLIER_MAX);
+			 before, after, reclaim->full, HEAD_EARLIER_MAX);
 }
 
 static void on_answer(const struct failure *failure, void *answer, void *userdata)
