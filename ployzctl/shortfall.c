@@ -206,9 +206,9 @@ static const struct standby *standby_of(const struct census *census, const char 
 		const struct standby *standby = &census->standbys[i];
 		const struct volume_copy *copy = standby->copy;
 
-		if (copy->capture && streq(copy->ns, ns) && streq(copy->volume, volume->name) &&
+		if (streq(copy->ns, ns) && descent_is_standby(volume, copy) &&
 		    !streq(standby->machine, volume->machine) &&
-		    (!found || strcmp(copy->capture->taken, found->copy->capture->taken) > 0))
+		    (!found || descent_is_newer(copy, found->copy)))
 			found = standby;
 	}
 	return found;

@@ -66,8 +66,11 @@ static struct copy_record *record_read(const char *path, const char *ns, const c
 		    0 &&
 	    streq(record->copy.ns, ns) && streq(record->copy.volume, volume) &&
 	    record->copy.generation == generation && record->copy.state != COPY_LIVE &&
-	    (record->copy.state != COPY_KEPT || record->copy.capture))
+	    (record->copy.state != COPY_KEPT || record->copy.capture)) {
+		if (record->copy.capture)
+			record->copy.capture->epoch = record->epoch;
 		return record;
+	}
 	record_free(record);
 	record = record_new(ns, volume, generation, COPY_REPLACED);
 	record->copy.error = xasprintf("cannot read its state from %s: %s", path,
@@ -268,6 +271,7 @@ int copies_keep(struct copies *copies, const struct volume_order *order)
 	if (!record)
 		return -EPERM;
 	record->copy.capture = codec_copy(&capture_schema, order->capture);
+	record->copy.capture->epoch = record->epoch;
 	return save(copies, record);
 }
 

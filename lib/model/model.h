@@ -7,6 +7,7 @@
 #include "lib/model/attach.h"
 #include "lib/model/backup.h"
 #include "lib/model/deploy.h"
+#include "lib/model/descent.h"
 #include "lib/model/engine-api.h"
 #include "lib/model/firewall.h"
 #include "lib/model/image.h"

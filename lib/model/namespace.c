@@ -62,6 +62,15 @@ static const struct codec_schema head_route_schema = {
 	.fields = head_route_fields,
 };
 
+static const struct codec_field gap_fields[] = {
+	FIELD(struct gap, after, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
+	      .note = "epoch of the snapshot that a failover used; absent: the data is new"),
+	FIELD(struct gap, before, CODEC_INT, .flags = CODEC_REQUIRED, .max = EPOCH_MAX,
+	      .note = "epoch of the deploy that gave the volume its data"),
+	FIELD_END,
+};
+static const struct codec_schema gap_schema = SCHEMA(gap);
+
 static const struct codec_field head_volume_fields[] = {
 	FIELD(struct head_volume, name, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct head_volume, machine, CODEC_NAME, .flags = CODEC_REQUIRED,
@@ -74,6 +83,10 @@ static const struct codec_field head_volume_fields[] = {
 	      .note = "incremented when the data is moved or restored"),
 	FIELD(struct head_volume, uncommitted, CODEC_STRING,
 	      .note = "deploy that recorded the volume; absent once a commit has mounted it"),
+	FIELD_LIST(struct head_volume, gaps, n_gaps, CODEC_LIST, &gap_schema, .flags = CODEC_OMIT,
+		   .note = "the epochs from whose snapshots the data does not descend"),
+	FIELD(struct head_volume, standbys, CODEC_STRV,
+	      .note = "machines on which a deploy has last seen a standby"),
 	FIELD_END,
 };
 const struct codec_schema head_volume_schema = {
@@ -94,6 +107,8 @@ static const struct codec_field open_deploy_fields[] = {
 	FIELD(struct open_deploy, since, CODEC_STRING),
 	FIELD(struct open_deploy, sources, CODEC_STRV,
 	      .note = "for a branch: its source and ancestors"),
+	FIELD(struct open_deploy, failover, CODEC_STRV,
+	      .note = "volumes on whose recorded copies nothing may start"),
 	FIELD_LIST(struct open_deploy, services, n_services, CODEC_LIST, &head_service_schema,
 		   .flags = CODEC_OMIT,
 		   .note = "aliases and kept slots that its candidates resolve"),

@@ -45,6 +45,12 @@ struct head_route {
 	int64_t listen; /* only for tcp routes */
 	struct route_options options;
 };
+/* The deploys with an epoch above `after` and below `before`. A volume's data does not descend from
+ * the snapshots that they took. */
+struct gap {
+	int64_t after; /* of the snapshot on which a failover continued; 0: the data is new */
+	int64_t before;
+};
 /* The location of a volume's data. An exclusive volume has one such record; a shared volume has one
  * per machine. The record is kept even after the service that mounts the volume is removed. */
 struct head_volume {
@@ -56,6 +62,9 @@ struct head_volume {
 	/* The deploy that recorded the volume, until a commit mounts it; otherwise NULL. That
 	 * deploy may have ended before it created the volume. */
 	char *uncommitted;
+	struct gap *gaps; /* oldest first */
+	size_t n_gaps;
+	char **standbys; /* the machines on which a deploy has last seen a standby */
 };
 struct open_deploy {
 	char *deploy;
@@ -66,6 +75,7 @@ struct open_deploy {
 	char *operator_; /* wire: `operator` */
 	char *since;
 	char **sources; /* for a branch: as from lineage_sources() */
+	char **failover; /* the volumes on whose recorded copies nothing may start */
 	/* For the candidates' resolvers, if the manifest has `aliases` or `replace_with`: the name
 	 * and aliases of each service, and the kept slots of those that a `replace_with` names. */
 	struct head_service *services;

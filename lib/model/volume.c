@@ -39,6 +39,10 @@ static const struct codec_field capture_fields[] = {
 	FIELD(struct capture, name, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct capture, revision, CODEC_INT, .note = "the revision that was committed"),
 	FIELD(struct capture, taken, CODEC_STRING, .max = 40),
+	FIELD(struct capture, epoch, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
+	      .note = "of the deploy that took it; orders the snapshots of a volume"),
+	FIELD(struct capture, source, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
+	      .note = "generation of the copy that was read"),
 	FIELD_END,
 };
 const struct codec_schema capture_schema = SCHEMA(capture);

@@ -41,7 +41,9 @@ struct capture {
 	int kind; /* enum capture_kind */
 	char *name;
 	int64_t revision; /* that was committed */
-	char *taken;	  /* RFC 3339 */
+	char *taken;	  /* RFC 3339; only for display, because clocks differ */
+	int64_t epoch;	  /* of the deploy that took it; 0: an older agentd does not report it */
+	int64_t source;	  /* generation of the copy that was read; 0: not known */
 };
 
 /* One generation of a volume on one machine. */

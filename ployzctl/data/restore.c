@@ -180,7 +180,7 @@ int verb_volume_restore(struct ployzctl *ctl, int argc, char **argv)
 /* Of several attempts to replace the revision, the last has the most data. */
 static const char *last_snapshot_of(const struct inventory *inventory, int64_t revision)
 {
-	const struct capture *found = NULL;
+	const struct volume_copy *found = NULL;
 
 	for (size_t i = 0; i < inventory->n_items; i++) {
 		const struct inventory_item *item = &inventory->items[i];
@@ -188,10 +188,10 @@ static const char *last_snapshot_of(const struct inventory *inventory, int64_t r
 			item->state == ITEM_SNAPSHOT ? item->copy->capture : NULL;
 
 		if (capture && capture->kind == CAPTURE_DEPLOY && capture->revision == revision &&
-		    (!found || inventory_is_newer(capture, found)))
-			found = capture;
+		    (!found || descent_is_newer(item->copy, found)))
+			found = item->copy;
 	}
-	return found ? found->name : NULL;
+	return found ? found->capture->name : NULL;
 }
 
 /* A failed attempt may have damaged the data before the last one took its snapshot. */

@@ -192,11 +192,6 @@ const struct inventory_item *inventory_record(const struct inventory *inventory,
 	return NULL;
 }
 
-bool inventory_is_newer(const struct capture *a, const struct capture *b)
-{
-	return a->taken && (!b->taken || strcmp(a->taken, b->taken) > 0);
-}
-
 const struct inventory_item *inventory_snapshot(const struct inventory *inventory,
 						const char *volume, const char *name,
 						const char *machine)
@@ -209,7 +204,7 @@ const struct inventory_item *inventory_snapshot(const struct inventory *inventor
 		if ((item->state == ITEM_SNAPSHOT || item->state == ITEM_STANDBY) &&
 		    !item->copy->absent && streq(item->volume, volume) &&
 		    streq(item->copy->capture->name, name) && matches(machine, item->machine) &&
-		    (!found || inventory_is_newer(item->copy->capture, found->copy->capture)))
+		    (!found || descent_is_newer(item->copy, found->copy)))
 			found = item;
 	}
 	return found;

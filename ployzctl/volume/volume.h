@@ -62,7 +62,6 @@ const struct inventory_item *inventory_record(const struct inventory *inventory,
 const struct inventory_item *inventory_snapshot(const struct inventory *inventory,
 						const char *volume, const char *name,
 						const char *machine);
-bool inventory_is_newer(const struct capture *a, const struct capture *b);
 /* Whether a machine has shown the volume as live, and the copy is its replaced ancestor, a
  * snapshot, or a standby on the same machine. */
 bool inventory_may_prune(const struct inventory *inventory, const struct inventory_item *item);

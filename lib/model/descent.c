@@ -1,0 +1,69 @@
+/* Orders the snapshots of a volume by the log, and tells from which of them its data descends
+ * (pure). */
+#include "lib/model/descent.h"
+
+#include <string.h>
+
+#include "lib/base/mem.h"
+#include "lib/base/str.h"
+
+/* A deploy gives a new copy the first generation above its epoch that is free. */
+static int64_t epoch_of_generation(int64_t generation)
+{
+	return generation - 1;
+}
+
+int64_t descent_epoch(const struct volume_copy *copy)
+{
+	return copy->capture->epoch ?: epoch_of_generation(copy->generation);
+}
+
+bool descent_is_newer(const struct volume_copy *a, const struct volume_copy *b)
+{
+	return descent_epoch(a) > descent_epoch(b);
+}
+
+enum descent descent_of(const struct head_volume *record, const struct volume_copy *copy)
+{
+	int64_t epoch = descent_epoch(copy);
+
+	if (!record)
+		return DESCENT_ANCESTOR;
+	for (size_t i = 0; i < record->n_gaps; i++)
+		if (epoch > record->gaps[i].after && epoch < record->gaps[i].before)
+			return record->gaps[i].after ? DESCENT_LOST : DESCENT_EARLIER;
+	return descent_is_ahead(record, copy->capture->source) ? DESCENT_LOST : DESCENT_ANCESTOR;
+}
+
+const char *descent_text(enum descent descent)
+{
+	return descent == DESCENT_EARLIER ? "is of an earlier volume with this name"
+					  : "has writes that the volume has lost";
+}
+
+bool descent_is_standby(const struct head_volume *record, const struct volume_copy *copy)
+{
+	return copy->capture && copy->capture->kind == CAPTURE_STANDBY && !copy->absent &&
+	       (!record || streq(record->name, copy->volume)) &&
+	       descent_of(record, copy) == DESCENT_ANCESTOR;
+}
+
+bool descent_is_ahead(const struct head_volume *record, int64_t generation)
+{
+	int64_t known = record->n_gaps ? record->gaps[record->n_gaps - 1].before : 0;
+
+	return generation > record->generation && epoch_of_generation(generation) > known;
+}
+
+void descent_add_gap(struct head_volume *record, int64_t after, int64_t epoch)
+{
+	if (!after)
+		record->n_gaps = 0;
+	if (after + 1 >= epoch)
+		return;
+	if (record->n_gaps >= GAPS_MAX) {
+		record->gaps[1].after = MIN2(record->gaps[0].after, record->gaps[1].after);
+		memmove(record->gaps, record->gaps + 1, --record->n_gaps * sizeof(*record->gaps));
+	}
+	*array_add(record->gaps, record->n_gaps) = (struct gap){ after, epoch };
+}

@@ -1,0 +1,34 @@
+/* Orders the snapshots of a volume by the log, and tells from which of them its data descends. */
+#ifndef PLOYZ_MODEL_DESCENT_H
+#define PLOYZ_MODEL_DESCENT_H
+
+#include "lib/model/volume.h"
+
+#define GAPS_MAX 8 /* in one record; the oldest ones are merged */
+
+enum descent {
+	DESCENT_ANCESTOR, /* the data descends from the snapshot, perhaps through a restore */
+	DESCENT_EARLIER,  /* it is of data that was removed, or replaced by an import or adoption */
+	DESCENT_LOST,	  /* it has writes that a failover or a restored store has lost */
+};
+
+/* In these functions, `copy`, `a` and `b` have a capture. */
+/* Returns the epoch of the deploy that took the snapshot. */
+int64_t descent_epoch(const struct volume_copy *copy);
+bool descent_is_newer(const struct volume_copy *a, const struct volume_copy *b);
+/* `record` is that of the volume with the copy's name. Without one, nothing has taken the place of
+ * the snapshot's volume, and the result is DESCENT_ANCESTOR. */
+enum descent descent_of(const struct head_volume *record, const struct volume_copy *copy);
+/* Completes "the standby …" for any result but DESCENT_ANCESTOR. */
+const char *descent_text(enum descent descent);
+
+/* Whether the copy is a standby of this very volume. It need not have a capture. */
+bool descent_is_standby(const struct head_volume *record, const struct volume_copy *copy);
+/* Whether a live copy of this generation was made after the recorded one, by a commit that the
+ * store has lost. */
+bool descent_is_ahead(const struct head_volume *record, int64_t generation);
+/* Records that the deploy with this epoch gives the volume other data: that of the snapshot from
+ * epoch `after`, or new data if `after` is 0. */
+void descent_add_gap(struct head_volume *record, int64_t after, int64_t epoch);
+
+#endif
