@@ -25,6 +25,8 @@
 #   make check-real      run examples/feeds on three machines through redeploys, rollbacks and a reboot
 #   make check-volumes   copy random trees, and inject faults into every step that copies a volume; CASES= selects some
 #                        faults, and check-volumes-short runs a selection
+#   make check-histories  run random sequences of data verbs, deploys and faults on three machines, and compare the data
+#                        with a model; MINUTES=10 SEED=
 #   make check-hosts     run the README's session on the newest engines and HAProxy, behind firewalls and on narrow paths
 #   make check-https     obtain and renew certificates on three machines under faults, and test the route options;
 #                        check-https-short leaves out the 1,000 certificates
@@ -106,7 +108,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
-	check-hosts check-https check-https-short check-daily check-compose bench-all
+	check-hosts check-https check-https-short check-daily check-compose check-histories bench-all
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -320,9 +322,11 @@ check-real: lab-deb
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/real/run
 
-# Copies volumes on real engines while faults are injected, then prints the totals. The random trees are not part of
-# these totals. The short form runs a selection of the faults. CASES with a step such as branch-thaw are for captures.t.
+# Copies volumes on real engines while faults are injected, then prints the totals. The tests of ployz-volume are not
+# part of these totals, and always have all their faults. The short form runs a selection of the other faults. CASES with
+# a step such as branch-thaw are for captures.t.
 VOLUME_TESTS := $(patsubst %,tests/volumes/%.t,faults captures postgres branch migrate standby pools engines archives ssh oracle)
+HELPER_TESTS := tests/ployz-volume/failures.t tests/ployz-volume/trees.t
 CASES_TEST = tests/volumes/$(if $(strip $(foreach verb,branch restore standby,$(findstring $(verb)-,$(CASES)))),captures,faults).t
 check-volumes: export TREES ?= 200
 check-volumes-short: export FAULTS :=
@@ -330,8 +334,15 @@ check-volumes check-volumes-short:
 	@tests/setup/packages -l $(LOG) build run check example
 	@examples/feeds/image --tar >/dev/null
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
-	@$(if $(CASES),:,BUILD=$(BUILD) PATIENCE_S=3600 tests/run tests/ployz-volume/trees.t)
+	@$(if $(CASES),:,BUILD=$(BUILD) PATIENCE_S=3600 FAULTS=whole tests/run $(HELPER_TESTS))
 	@BUILD=$(BUILD) COUNT=volumes tests/crash $(if $(CASES),$(CASES_TEST),$(VOLUME_TESTS))
+
+# Runs random histories for MINUTES; SEED repeats a run. The last line has the totals.
+MINUTES ?= 10
+check-histories:
+	@tests/setup/packages -l $(LOG) build run check example
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+	@BUILD=$(BUILD) MINUTES=$(MINUTES) SEED=$(SEED) tests/histories/run
 
 # Runs the same cases on each kind of host, then prints the totals.
 check-hosts: setup-check lab-deb

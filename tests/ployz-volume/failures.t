@@ -1,5 +1,7 @@
 #!/bin/sh
 # Interrupts passes in every way. Both jobs must fail, no rsync may stay, and the next pass must lose nothing.
+#
+#   FAULTS=whole   also kill the receiver's rsync, after which the pass takes five minutes to fail
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -67,6 +69,7 @@ recovers 'agentd closes both connections' ''
 
 for side in sender receiver; do
 	for depth in 1 2 3; do
+		[ "$side $depth" != 'receiver 3' ] || [ "${FAULTS-}" = whole ] || continue
 		slow_pass
 		[ "$side" = sender ] && helper=$sender_pid || helper=$receiver_pid
 		kill -KILL "$(below "$helper" $depth)"
