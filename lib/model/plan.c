@@ -131,6 +131,8 @@ static const struct codec_field plan_slot_fields[] = {
 	FIELD(struct plan_slot, why, CODEC_STRING,
 	      .note = "reason for the action and the choice of machine"),
 	FIELD(struct plan_slot, why_update, CODEC_STRING),
+	FIELD(struct plan_slot, after, CODEC_STRV,
+	      .note = "old instances of other slots that stop before the new instance starts"),
 	FIELD(struct plan_slot, stays, CODEC_STRING,
 	      .note = "why a kept slot stays although it should move or does not run"),
 	FIELD(struct plan_slot, stays_hint, CODEC_STRING, .note = "next step for that slot"),

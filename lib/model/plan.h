@@ -90,6 +90,7 @@ struct plan_slot {
 	int update;	/* enum update_order; only for a replacement */
 	char *why;	/* reason for the action and the choice of machine */
 	char *why_update;
+	char **after; /* old instances of other slots that stop before the new instance starts */
 	/* keep: why the slot stays although it should move or does not run. The deploy neither
 	 * contacts its machine nor checks its instance. NULL for an ordinary slot. */
 	char *stays;
