@@ -71,6 +71,9 @@ static const struct codec_field volume_copy_fields[] = {
 	      .note = "why the copy cannot be measured or moved"),
 	FIELD(struct volume_copy, absent, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the engine has no such volume"),
+	FIELD(struct volume_copy, service, CODEC_NAME,
+	      .note = "set for the data in an image's VOLUME"),
+	FIELD(struct volume_copy, target, CODEC_STRING, .note = "path of that VOLUME"),
 	FIELD_END,
 };
 const struct codec_schema volume_copy_schema = SCHEMA(volume_copy);
@@ -86,6 +89,7 @@ const struct codec_schema volume_list_schema = SCHEMA(volume_list);
 
 static const struct codec_field volume_listed_fields[] = {
 	FIELD_LIST(struct volume_listed, copies, n_copies, CODEC_LIST, &volume_copy_schema),
+	FIELD_LIST(struct volume_listed, image_data, n_image_data, CODEC_LIST, &volume_copy_schema),
 	FIELD(struct volume_listed, measuring, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "a size is not known yet; repeat the request"),
 	FIELD(struct volume_listed, free_bytes, CODEC_INT, OPTIONAL_COUNT,

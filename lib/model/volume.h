@@ -66,6 +66,8 @@ struct volume_copy {
 	int64_t files; /* -1: not measured */
 	char *error;   /* why it cannot be measured or moved, or NULL */
 	bool absent;   /* only its state is left; the engine has no such volume */
+	char *service; /* for the data in an image's VOLUME: its service, and its path there */
+	char *target;
 };
 /* agentd.volume.list is read-only. While the answer has `measuring`, the client repeats the
  * request. */
@@ -77,6 +79,10 @@ struct volume_list {
 struct volume_listed {
 	struct volume_copy *copies;
 	size_t n_copies;
+	/* The data in the VOLUMEs of images: live while an instance mounts it, and then replaced.
+	 */
+	struct volume_copy *image_data;
+	size_t n_image_data;
 	bool measuring;
 	int64_t free_bytes; /* space for new volumes; -1: unknown */
 	int64_t pool_bytes; /* the same for the driver btrfs; -1: see `pool_problem` */
