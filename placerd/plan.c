@@ -1,5 +1,6 @@
 /* Plan (pure): computes the actions of a deploy from a manifest, the committed state and the
  * machines. */
+#include "placerd/branches.h"
 #include "placerd/relocation.h"
 
 static struct placing placing_of(struct planning *planning, const struct service *service)
@@ -151,6 +152,37 @@ static void warn_host_network(struct planning *planning, const struct service *s
 			  service->name);
 }
 
+/* Such a service runs where its volume is. If it came first, it would decide that place, and of a
+ * volume that was shared it could choose a copy that the other services have not written. */
+static bool follows_volume(const struct placing *placing)
+{
+	const struct service *service = placing->service;
+
+	for (size_t i = 0; service->replicas == REPLICAS_GLOBAL && i < service->n_mounts; i++)
+		if (volume_binds(placing->planning, &service->mounts[i]))
+			return true;
+	return false;
+}
+
+static void plan_services(struct planning *planning, bool followers)
+{
+	/* Existing slots are handled first, so that new slots get only the remaining capacity. */
+	for (size_t i = 0; i < planning->n_placings; i++)
+		if (follows_volume(&planning->placings[i]) == followers)
+			slots_stay(&planning->placings[i]);
+	for (size_t i = 0; i < planning->n_placings; i++) {
+		struct placing *placing = &planning->placings[i];
+
+		if (follows_volume(placing) != followers)
+			continue;
+		slots_place(placing);
+		warn_host_network(planning, placing->service);
+		renewal_check(placing);
+		if (!placing->service->replace_with)
+			image_plan(placing);
+	}
+}
+
 static void plan_deploy(struct planning *planning)
 {
 	volumes_check(planning);
@@ -158,16 +190,8 @@ static void plan_deploy(struct planning *planning)
 	routes_check(planning);
 	for (size_t i = 0; i < planning->n_placings; i++)
 		slots_select(&planning->placings[i]);
-	/* Existing slots are handled first, so that new slots get only the remaining capacity. */
-	for (size_t i = 0; i < planning->n_placings; i++)
-		slots_stay(&planning->placings[i]);
-	for (size_t i = 0; i < planning->n_placings; i++) {
-		slots_place(&planning->placings[i]);
-		warn_host_network(planning, planning->placings[i].service);
-		renewal_check(&planning->placings[i]);
-		if (!planning->placings[i].service->replace_with)
-			image_plan(&planning->placings[i]);
-	}
+	plan_services(planning, false);
+	plan_services(planning, true);
 	slots_replace_with(planning);
 	for (size_t i = 0; i < planning->n_placings; i++)
 		if (planning->placings[i].service->replace_with)
@@ -291,6 +315,7 @@ struct plan *plan_make(const struct plan_input *input)
 	warn_open(&planning);
 	warn_missing(&planning);
 	features_check(&planning);
+	branches_check(&planning);
 	plan_slots(&planning);
 	participants_plan(&planning);
 	volumes_plan(&planning);
