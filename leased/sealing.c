@@ -269,8 +269,11 @@ static struct secret *set(const struct secret *before, const void *request, cons
 			  struct failure *failure)
 {
 	_cleanup_free_ char *now = time_format(time_now_usec());
+	struct secret_set change = *(const struct secret_set *)request;
 
-	return secret_change(before, request, now, nonce, failure);
+	if (change.origin == SECRET_UNKNOWN)
+		change.origin = SECRET_OWN;
+	return secret_change(before, &change, now, nonce, failure);
 }
 
 static struct secret *drop(const struct secret *before, const void *request, const char *nonce,

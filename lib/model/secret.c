@@ -91,12 +91,16 @@ static const struct codec_field secret_version_fields[] = {
 };
 const struct codec_schema secret_version_schema = SCHEMA(secret_version);
 
+static const char *const origin_names[] = { "unknown", "own", "copied", NULL };
+
 static const struct codec_field secret_fields[] = {
 	NAMES(struct secret),
 	FIELD(struct secret, last, CODEC_INT, .note = "highest version ever assigned"),
 	FIELD_LIST(struct secret, versions, n_versions, CODEC_LIST, &secret_version_schema,
 		   .note = "absent if the secret was removed"),
 	FIELD(struct secret, nonce, CODEC_STRING),
+	FIELD(struct secret, origin, CODEC_ENUM, .flags = CODEC_OMIT, .names = origin_names,
+	      .note = "of the last version, also after a removal"),
 	FIELD_END,
 };
 const struct codec_schema secret_schema = SCHEMA(secret);
@@ -110,6 +114,8 @@ static const struct codec_field secret_set_fields[] = {
 	OPERATOR(struct secret_set),
 	FIELD(struct secret_set, keep, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "the version in use, which is not dropped to make room"),
+	FIELD(struct secret_set, origin, CODEC_ENUM, .flags = CODEC_OMIT, .names = origin_names,
+	      .note = "copied: the value is that of a branch's source; absent: own"),
 	FIELD_END,
 };
 const struct codec_schema secret_set_schema = SCHEMA(secret_set);
@@ -343,6 +349,7 @@ static int add_version(struct secret *secret, const struct secret_set *set, cons
 		.since = xstrdup(now),
 	};
 	secret->last = set->version;
+	secret->origin = set->origin;
 	return 0;
 }
 

@@ -28,6 +28,8 @@ struct secret_version {
 	char *operator_;
 	char *since; /* RFC 3339 */
 };
+/* Where the last version came from. The first releases did not record it. */
+enum secret_origin { SECRET_UNKNOWN, SECRET_OWN, SECRET_COPIED };
 /* ployz.v1.secret.sealed.<ns>.<name> */
 struct secret {
 	char *ns;
@@ -36,6 +38,7 @@ struct secret {
 	struct secret_version *versions; /* oldest first; empty if the secret was removed */
 	size_t n_versions;
 	char *nonce; /* identifies this write */
+	int origin;  /* enum secret_origin; a removal keeps it */
 };
 DEFINE_MODEL(recipient);
 DEFINE_MODEL(secret_version);
@@ -51,6 +54,7 @@ struct secret_set {
 	size_t n_recipients;
 	char *operator_;
 	int64_t keep; /* the version in use, which is not dropped; 0: none */
+	int origin;   /* enum secret_origin */
 };
 /* agentd.rebind: the answer is a request for leased.secret.set. */
 struct secret_rebind {

@@ -65,9 +65,10 @@ void secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
 
 struct secret_copies;
 /* Seals the secrets of `source` for the manifest's namespace, and makes the manifest refer to those
- * versions. Nothing is stored yet. The caller frees *ret in every case. */
+ * versions. Nothing is stored yet. Without `replace_own`, it refuses to copy a secret in place of a
+ * removed one that had its own value. The caller frees *ret in every case. */
 int secret_copies_new(struct ployzctl *ctl, const char *source, struct manifest *manifest,
-		      struct secret_copies **ret);
+		      bool replace_own, struct secret_copies **ret);
 int secret_copies_store(struct secret_copies *copies);
 /* Removes the secrets that it has stored. */
 void secret_copies_undo(struct secret_copies *copies);

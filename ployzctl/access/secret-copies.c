@@ -67,6 +67,7 @@ static int add_request(struct secret_copies *copies, const struct secret *secret
 	    0)
 		return failure_is_set(&failure) ? session_report(&failure) : EXIT_INTERRUPTED;
 	set->operator_ = session_operator();
+	set->origin = SECRET_COPIED;
 	*array_add(copies->requests, copies->n_requests) = *set;
 	return 0;
 }
@@ -134,8 +135,39 @@ static int check_references(const struct reading *all, const char *source,
 	return 0;
 }
 
+/* Removing a branch removes its secrets. One that was its own kept the source's value away from it,
+ * so the next branch of that name gets that value only on request. */
+static int check_removed(const struct reading *all, const char *source, const char *ns)
+{
+	int code = 0;
+
+	for (size_t i = 0; i < all->count; i++) {
+		const struct secret *removed = all->secrets[i];
+		const struct secret *original = find(all, source, removed->name);
+		_cleanup_free_ char *command = NULL, *hint = NULL;
+
+		if (!streq(removed->ns, ns) || removed->n_versions || !original ||
+		    !original->n_versions || removed->origin == SECRET_COPIED)
+			continue;
+		command = secret_set_command(ns, removed->name);
+		if (removed->origin == SECRET_UNKNOWN) {
+			terminal_line(stderr,
+				      "warning: secret %s/%s gets the value of the source, but the "
+				      "removed one may have had its own; to replace it, run `%s`",
+				      ns, removed->name, command);
+			continue;
+		}
+		hint = xasprintf("run `%s` first, or add --copy-secrets", command);
+		code = session_refuse(FAILURE_REFUSED, hint,
+				      "cannot copy secret %s/%s: the removed secret %s/%s had its "
+				      "own value",
+				      source, removed->name, ns, removed->name);
+	}
+	return code;
+}
+
 int secret_copies_new(struct ployzctl *ctl, const char *source, struct manifest *manifest,
-		      struct secret_copies **ret)
+		      bool replace_own, struct secret_copies **ret)
 {
 	struct secret_copies *copies = *ret = xcalloc(1, sizeof(*copies));
 	struct reading all = { 0 };
@@ -144,6 +176,8 @@ int secret_copies_new(struct ployzctl *ctl, const char *source, struct manifest 
 	copies->ctl = ctl;
 	if (!code)
 		code = check_references(&all, source, manifest);
+	if (!code && !replace_own)
+		code = check_removed(&all, source, manifest->ns);
 	for (size_t i = 0; !code && i < all.count; i++) {
 		const struct secret *secret = all.secrets[i];
 		const struct secret *own = find(&all, manifest->ns, secret->name);

@@ -7,6 +7,7 @@ struct branch_options {
 	char **hosts;
 	int64_t replicas;
 	char *to;
+	bool copy_secrets;
 	bool dry_run;
 };
 static const struct config_row rows[] = {
@@ -18,6 +19,8 @@ static const struct config_row rows[] = {
 	  "replicas of each service that can have several", 1, 1000 },
 	{ "to", CONFIG_STRING, offsetof(struct branch_options, to), NULL, "MACHINE",
 	  "run the whole branch on this machine", 0, 0 },
+	{ "copy-secrets", CONFIG_BOOL, offsetof(struct branch_options, copy_secrets), NULL, NULL,
+	  "copy a secret also if an earlier branch of this name had its own", 0, 0 },
 	{ "yes", CONFIG_BOOL, offsetof(struct branch_options, deploy.yes), NULL, NULL,
 	  "do not ask for confirmation before copying volumes", 0, 0 },
 	{ "dry-run", CONFIG_BOOL, offsetof(struct branch_options, dry_run), NULL, NULL,
@@ -273,7 +276,7 @@ static int run(struct branch *branch)
 		code = describe(branch, branch->filling.release->manifest);
 	if (!code)
 		code = secret_copies_new(branch->ctl, branch->source, task->manifest,
-					 &branch->secrets);
+					 branch->options.copy_secrets, &branch->secrets);
 	if (!code)
 		code = filling_plan(&branch->filling);
 	if (code || task->dry_run ||
