@@ -2,7 +2,7 @@
  * on trees of nodes, so that every message has the line that caused it:
  *
  *   load        variables, dotenv, words, scalars, forms, merge, keys, load
- *   translate   runtime, ports, files, mounts, traefik, proxies, order, sealing, translate
+ *   translate   runtime, ports, files, mounts, traefik, proxies, order, globals, sealing, translate
  *
  * It may use lib/. */
 #ifndef PLOYZ_PLOYZCTL_COMPOSE_H
@@ -12,6 +12,7 @@
 #include "lib/base/map.h"
 #include "lib/base/str.h"
 #include "lib/model/manifest-forms.h"
+#include "lib/model/namespace.h"
 
 #define COMPOSE_FILE_MAX ((size_t)1 << 20) /* bytes of a Compose file or an env file */
 #define COMPOSE_NESTING_MAX 32		   /* of includes, of extends, and of variables */
@@ -36,6 +37,8 @@ struct compose {
 	const struct compose_options *options;
 	/* Whether the cluster has a volume of namespace `ns`. NULL: there is no cluster. */
 	bool (*has_volume)(void *userdata, const char *name);
+	/* Returns the head of that namespace, or NULL. NULL: there is no cluster. */
+	const struct head *(*get_head)(void *userdata);
 	void *userdata;
 
 	struct document *document;
@@ -207,6 +210,11 @@ void files_embed(struct compose *c);
 
 /* Translates the mounts, secrets and configs of all services. */
 void mounts_translate(struct compose *c);
+
+/* --- globals.c */
+
+/* Sets the mode of the volumes that global services mount. The services must be complete. */
+void globals_translate(struct compose *c);
 
 /* --- traefik.c */
 

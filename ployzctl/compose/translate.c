@@ -229,11 +229,7 @@ static void settle_mounts(const struct compose_service *s, struct map *writers)
 			compose_put(s->to, "update", mount, "stop-first");
 		if (!volume || volume->type != NODE_MAP || node_get(volume, "mode"))
 			continue;
-		if (streq(replicas, "global")) {
-			compose_put(volume, "mode", volume, "shared");
-			compose_note(c, mount, "each machine has its own volume %s", volume->key);
-		} else if ((other && other != s->to) ||
-			   (writes && strtol(replicas, NULL, 10) > 1)) {
+		if ((other && other != s->to) || (writes && strtol(replicas, NULL, 10) > 1)) {
 			compose_put(volume, "mode", volume, "colocated");
 			compose_note(c, mount,
 				     "volume %s has several writers; they run on one machine, and "
@@ -258,9 +254,15 @@ static void finish_services(struct compose *c)
 	NODE_EACH (service, node_get(c->project, "services")) {
 		const struct compose_service s = compose_service(c, service);
 
+		if (s.to && !compose_is_full(c, service))
+			apply_own(&s);
+	}
+	globals_translate(c);
+	NODE_EACH (service, node_get(c->project, "services")) {
+		const struct compose_service s = compose_service(c, service);
+
 		if (!s.to || compose_is_full(c, service))
 			continue;
-		apply_own(&s);
 		settle_mounts(&s, &writers);
 		warn_of_lost_data(&s);
 	}

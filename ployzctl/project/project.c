@@ -56,6 +56,13 @@ static bool has_volume(void *userdata, const char *name)
 	return read_head(project) || (project->head && head_volume(project->head, name, NULL));
 }
 
+static const struct head *get_head(void *userdata)
+{
+	struct project *project = userdata;
+
+	return read_head(project) ? NULL : project->head;
+}
+
 static int open_namespace(struct project *project)
 {
 	const struct compose *c = &project->compose;
@@ -197,6 +204,7 @@ int project_read(struct project *project, const struct compose_options *options)
 
 	compose_init(c, options);
 	c->has_volume = project->offline ? NULL : has_volume;
+	c->get_head = project->offline ? NULL : get_head;
 	c->userdata = project;
 	if (!code && options->files)
 		code = read_first(c, options->files[0]);
