@@ -13,6 +13,7 @@
 . tests/lib/fixture.sh
 . tests/lab/lab.sh
 . tests/release/views.sh
+. tests/release/copies.sh
 
 MEMBERS='m1 m2 m3'
 # The release 6075a18a gave no key to a machine that joined. `status` reports that until the operator acts.

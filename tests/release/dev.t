@@ -59,6 +59,13 @@ for greeting in first second; do
 	manifest $greeting
 	ok "the release deploys the $greeting revision" ctl deploy -f "$work/shop.yaml" || bail 'there is nothing to upgrade'
 done
+cat >"$work/vault.yaml" <<END
+namespace: vault
+services:
+  db: {image: plt-release:1, command: [/bin/testsvc], mounts: [{volume: data, target: /data}], stop_grace: 1s}
+volumes: {data: {}}
+END
+! release_has volumes || ok 'the release deploys a service with a volume' ctl deploy -f "$work/vault.yaml"
 # A changed default changes this manifest.
 cat >"$work/plain.yaml" <<END
 namespace: plain

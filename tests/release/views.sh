@@ -1,12 +1,16 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2154 # the fixture and the part set the variables
 # Records the JSON output of every verb of the release that only reads, and compares two records. The cluster has the
-# namespace shop with two revisions. The part sets $view_deploy, $view_machine, $view_stores (their number) and
-# $view_files, the directory with shop.yaml, backup and backup.key.
+# namespace shop with two revisions, and the volume vault/data. The part sets $view_deploy, $view_machine, $view_stores
+# (their number) and $view_files, the directory with shop.yaml, backup and backup.key.
 
 READING='[a-z]+ (ls|show|history|policy|inspect|usage|rtt|query|plan)|ps|status|doctor|events|logs|diff|plan|version'
 # These show only what is stored, so their values must survive.
 STORED='(ns|deploy|secret|registry|operator|region|backup) .*|diff'
+
+release_has() { # release_has FEATURE
+	grep -qs "^FEATURE(.*\"$1\"" "$RELEASE/lib/base/features.def"
+}
 
 # Prints `VERB:ARGUMENTS` for each verb that only reads. The arguments are those that its usage line requires.
 # `events` would show only the latest entries, which differ between two records.
@@ -16,8 +20,9 @@ view_commands() {
 		# shellcheck disable=SC2086 # the words of the verb
 		"$RELEASE/build/bin/ployzctl" $verb --help | sed -En "
 			s/^Usage: ployzctl $verb/$verb:/; T
-			s/\[TARGET\]/TARGET/; s/ \[[^]]*\](\.\.\.)?//g
+			s/\[TARGET\]/TARGET/; s/^plan: \[-f FILE\]\.\.\./plan: -f FILE/; s/ \[[^]]*\](\.\.\.)?//g
 			s,-f FILE,-f $view_files/shop.yaml,; s,FILE --key FILE,$view_files/backup --key $view_files/backup.key,
+			s, NS/VOLUME$, vault/data,
 			s/ NS\b| TARGET\.\.\./ shop/; s/ ID\b/ $view_deploy/; s/ MACHINE\b/ $view_machine/; s/ A$/ 1 2/; s/ N$/ $view_stores/
 			s/ NAME$/ web.shop.ployz.internal/; s/^events:/& --since 0/; p"
 	done

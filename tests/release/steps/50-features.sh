@@ -23,14 +23,19 @@ refused_for() {
 		tr -s ', ' '\n' | sort | xargs)" "$1" "the refusal names $1"
 }
 
-run ctl m1 secret seal
-refused_for 'm2 m3' 'half-way, secret seal is refused'
-run ctl m1 --machine m2 secret seal
-refused_for 'm2 m3' 'it is also refused for an old leased'
-is "$(ctl m1 -o json machine ls | grep '"features":\[.*"secret-seal"' | grep -o '"name":"m."')" '"name":"m1"' \
-	'only m1 has recorded the feature'
-is "$(ctl m1 upgrade plan | sed -n 's/^feature secret-seal is missing on //p' | tr -s ', ' '\n' | sort | xargs)" 'm2 m3' \
-	'upgrade plan shows who lacks it'
+if release_has secret-seal; then
+	ok 'half-way, secret seal works' ctl m1 secret seal
+	ok 'it also works through an old leased' ctl m1 --machine m2 secret seal
+else
+	run ctl m1 secret seal
+	refused_for 'm2 m3' 'half-way, secret seal is refused'
+	run ctl m1 --machine m2 secret seal
+	refused_for 'm2 m3' 'it is also refused for an old leased'
+	is "$(ctl m1 -o json machine ls | grep '"features":\[.*"secret-seal"' | grep -o '"name":"m."')" '"name":"m1"' \
+		'only m1 has recorded the feature'
+	is "$(ctl m1 upgrade plan | sed -n 's/^feature secret-seal is missing on //p' | tr -s ', ' '\n' | sort | xargs)" 'm2 m3' \
+		'upgrade plan shows who lacks it'
+fi
 
 one_service placed 'place: {machines: [m3]}' | put m1 placed.yaml
 ok 'a manifest with place is deployed through an old leased' ctl m1 --machine m2 deploy -f /root/placed.yaml

@@ -10,7 +10,7 @@ replace_daemons() (
 	machine=$1 from=$2
 	shift 2
 	for daemon; do
-		[ "$from/$daemon" != "$RELEASE/build/bin/certd" ] || continue # the release has none
+		[ "$from/$daemon" != "$RELEASE/build/bin/certd" ] || release_has tls || continue
 		install "$from/$daemon" "$(lab_root "$machine")/usr/lib/ployz/$daemon" &&
 			on "$machine" systemctl restart "ployz-$daemon" || exit
 	done
@@ -42,14 +42,16 @@ mkdir "$work/packaged"
 for daemon in $DAEMONS; do
 	cp "$(lab_root m2)/usr/lib/ployz/$daemon" "$work/packaged"
 done
-must "m2 runs the release's placerd" replace_daemons m2 "$RELEASE/build/bin" placerd
-install "$work/packaged/placerd" "$(lab_root m2)/usr/lib/ployz/placerd"
-run ctl m1 secret seal
-refused_for m2 'one old daemon is noticed'
-like "$err" '`systemctl restart ployz.target`' 'the next step includes the restart'
-must 'that step is taken' on m2 systemctl restart ployz.target
-must 'the cluster is healthy after it' within 180 is_healthy
-ok 'the step has ended the refusal' ctl m1 secret seal
+if ! release_has secret-seal; then
+	must "m2 runs the release's placerd" replace_daemons m2 "$RELEASE/build/bin" placerd
+	install "$work/packaged/placerd" "$(lab_root m2)/usr/lib/ployz/placerd"
+	run ctl m1 secret seal
+	refused_for m2 'one old daemon is noticed'
+	like "$err" '`systemctl restart ployz.target`' 'the next step includes the restart'
+	must 'that step is taken' on m2 systemctl restart ployz.target
+	must 'the cluster is healthy after it' within 180 is_healthy
+	ok 'the step has ended the refusal' ctl m1 secret seal
+fi
 
 # --- a manifest key
 
@@ -79,15 +81,21 @@ lab_remove m5
 
 switch_machine m2 "$RELEASE/build/bin"
 like "$(ctl m1 doctor 2>&1)" 'namespace keyed needs feature test-feature, which machine m2 lacks' 'doctor reports a downgrade'
-run ctl m1 secret seal
-refused_for m2 'a downgrade to the release is noticed'
-run on m1 /root/release-ployzctl rollback keyed --to 1
-refused_for m2 "a new leased refuses the rollback of the release's ployzctl"
-run on m1 /root/release-ployzctl --machine m2 rollback keyed --to 1
-exits 2 "the release's leased does not roll back to a revision with the key"
-switch_machine m2 "$work/packaged"
-run on m1 /root/release-ployzctl --machine m2 rollback keyed --to 1
-exits 6 "nor does this tree's leased"
+if release_has secret-seal; then
+	run on m1 /root/release-ployzctl rollback keyed --to 1
+	exits 6 "the release's ployzctl does not roll back to a revision with the key"
+	switch_machine m2 "$work/packaged"
+else
+	run ctl m1 secret seal
+	refused_for m2 'a downgrade to the release is noticed'
+	run on m1 /root/release-ployzctl rollback keyed --to 1
+	refused_for m2 "a new leased refuses the rollback of the release's ployzctl"
+	run on m1 /root/release-ployzctl --machine m2 rollback keyed --to 1
+	exits 2 "the release's leased does not roll back to a revision with the key"
+	switch_machine m2 "$work/packaged"
+	run on m1 /root/release-ployzctl --machine m2 rollback keyed --to 1
+	exits 6 "nor does this tree's leased"
+fi
 like "$out$err" 'does not know its key manifest.services.web.test_key' 'it names the key'
 is "$(containers keyed)" "$keyed" 'no refused command has touched the instance'
 

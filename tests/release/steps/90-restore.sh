@@ -17,9 +17,13 @@ must 'a new machine creates a cluster' ctl m4 init shop
 must "the release's backup is restored" ctl m4 restore /root/backup --key /root/backup.key --yes
 view_machine='m4'
 views_record restored ctl m4
-# The new machine's operator replaces the one of the same name.
+# The new machine's operator replaces the one of the same name, and those of the lost machines are removed with them.
 cp -r "$work/views/before" "$work/views/saved"
-grep -v '"name":"root"' "$work/views/before/operator ls.out" >"$work/views/saved/operator ls.out"
+{ echo root && field id <"$work/views/before/machine ls.out"; } | sed 's/.*/"name":"&"/' |
+	grep -vFf - "$work/views/before/operator ls.out" >"$work/views/saved/operator ls.out"
+# The readiness of instances is observed, not stored.
+perl -MJSON::PP -i -ple '$_ = decode_json($_); delete $_->{readiness}; $_ = encode_json($_)' \
+	"$work/views/saved/ns ls.out" "$work/views/saved/ns show.out"
 views_keep_values saved restored 'the restored values'
 must 'a rollback to a revision in the backup works' ctl m4 rollback shop --to 1 --yes
 ok 'the restored revision is served' within 30 serves shop /env/SAY first
