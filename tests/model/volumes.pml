@@ -1,3 +1,5 @@
+/* Two models of a volume: its move, and with -DFAILOVER the loss of its machine. */
+#ifndef FAILOVER
 /* Model of a volume's move from a source machine to a target machine.
  *
  * The holder makes a pass, stops the old instance, seals its copy, makes the final pass, confirms
@@ -348,3 +350,340 @@ init
 	assert(copy[1 - NAMED] == (head == COMMITTED -> REPLACED : ABSENT))
 #endif
 }
+#else /* FAILOVER */
+/* Model of a failover, and of the return of the volume's machine.
+ *
+ * The volume takes writes, and gets standbys on two other machines; one of them may have the
+ * standby of an earlier volume with this name. A migration may seal the copy. The source may lose
+ * power, its disk or its agentd, or be cut off while it runs, and it returns at any later step. The
+ * holder opens the failover whether or not the source is lost. It checks the source, starts the
+ * candidate on the newest standby of the machines that answer, checks again and commits. It may die
+ * at any step, and its commit may arrive later. Afterwards, the operator refreshes the standbys,
+ * prunes, and removes the namespace. The data of a copy is a set of writes.
+ *
+ * Bound (-D): FAULTS of the source.
+ *
+ * Checked: a source that has booted since the opening starts its copy only if the failover has
+ * failed; both copies run only if the source was cut off, and has kept running; a source that has
+ * returned before the candidate was ready, and stays, is not given up; the candidate has its image,
+ * no foreign data, and all writes of the standbys that answer; no refresh or prune deletes a write
+ * that the volume lacks; when nothing more can happen, the old copy runs exactly if the failover has
+ * failed.
+ *
+ * Mutations: NO_GUARD (a copy with a standby keeps its restart policy), LAGGING_HEAD (the head
+ * after a boot is not the leader's), RESTORED_LOCK (the saved lock of an earlier deploy replaces
+ * that head), NO_FENCE (an open failover lets the old copy start), FENCE_STAYS (nobody closes the
+ * failover of a dead holder), UNNAMED_STARTS (the old copy starts if the head names none),
+ * NO_FIRST_CHECK, NO_SECOND_CHECK, ONLY_AGENTD (a machine is lost if its agentd is silent),
+ * PRUNE_REPLACED (prune deletes every replaced copy), USE_ANY (a failover takes a standby from a
+ * gap), REPLACE_ANY (a refresh replaces one), NO_GAP (a failover records no gap), CLOCK_ORDER (the
+ * clocks order the standbys), NO_IMAGE and OLD_IMAGE (a refresh, or a later deploy, brings no
+ * image). */
+#ifndef FAULTS
+#define FAULTS 2
+#endif
+#define WRITES 2
+#define REFRESHES 2
+#define FOREIGN (1 << WRITES) /* a write to the earlier volume */
+#define CREATED 2             /* the epoch of the deploy that created the volume */
+
+mtype = { ABSENT, LIVE, SEALED, REPLACED };
+mtype = { UNKNOWN, BEFORE, OPEN, CLOSED, COMMITTED, REMOVED };
+
+mtype head = BEFORE;
+bool ended;      /* the holder has finished or died */
+bool committing; /* the commit is on its way to the store */
+byte epoch = CREATED;
+byte gap_after, gap_before; /* the epochs of the standby that was used, and of the failover */
+bool image;                 /* which of two images the service has */
+
+/* The source. */
+bool up = true, agentd = true, cut;
+mtype copy = LIVE;
+mtype seen = BEFORE;    /* the head that agentd has read since it started */
+mtype answer = UNKNOWN; /* a head on its way to agentd */
+bool running = true, guarded;
+byte data, writes, faults;
+
+/* The standbys, and the candidate. */
+byte standby[2], taken[2]; /* the data, and the epoch; 0: there is none */
+bool has_image[2];
+byte refreshes;
+bool candidate;
+byte new_data;
+
+/* Only the assertions read these. */
+bool booted;   /* the source has booted since the opening */
+bool isolated; /* it was cut off at some time since the opening, and has had power since */
+bool stayed;   /* it has answered with its copy ever since the candidate was ready */
+
+#define ANSWERS (up && !cut)
+#define MISSING (copy == ABSENT && agentd)
+#ifdef ONLY_AGENTD
+#define IS_LOST (!ANSWERS || !agentd || MISSING)
+#else
+#define IS_LOST (!ANSWERS || MISSING)
+#endif
+#ifdef NO_GAP
+#define IN_GAP(i) (taken[i] < CREATED)
+#else
+#define IN_GAP(i) (taken[i] < CREATED || taken[i] > gap_after && taken[i] < gap_before)
+#endif
+#ifdef USE_ANY
+#define USABLE(i) (taken[i] != 0)
+#else
+#define USABLE(i) (taken[i] != 0 && !IN_GAP(i))
+#endif
+#ifdef REPLACE_ANY
+#define REPLACEABLE(i) true
+#else
+#define REPLACEABLE(i) (taken[i] == 0 || !IN_GAP(i))
+#endif
+#ifdef CLOCK_ORDER
+#define IS_NEWEST(i) true
+#else
+#define IS_NEWEST(i) (!USABLE(1 - i) || taken[i] > taken[1 - i])
+#endif
+#if defined(NO_FENCE)
+#define MAY_START (seen == BEFORE || seen == CLOSED || seen == OPEN)
+#elif defined(UNNAMED_STARTS)
+#define MAY_START (seen == BEFORE || seen == CLOSED || seen == REMOVED)
+#else
+#define MAY_START (seen == BEFORE || seen == CLOSED)
+#endif
+#define IS_OUTDATED (seen == COMMITTED || seen == REMOVED && !MAY_START)
+#define HAS_ALL(a, b) (((a) | (b)) == (a))
+
+inline check_source()
+{
+	if
+	:: IS_LOST
+	:: !IS_LOST -> goto give_up
+	:: goto over
+	fi
+}
+
+/* Copies standby `i`. Unless `alone`, the machine of the other one has answered too. */
+inline start_candidate(i, alone)
+{
+	assert(has_image[i] && !(standby[i] & FOREIGN));
+	assert(alone || !USABLE(1 - i) || HAS_ALL(standby[i], standby[1 - i]));
+	assert(head == CLOSED || !running || isolated);
+	new_data = standby[i];
+	used = taken[i];
+	candidate = true;
+	stayed = ANSWERS && copy != ABSENT
+}
+
+proctype holder()
+{
+	byte used;
+
+	atomic { head = OPEN; epoch++; isolated = cut }
+#ifndef NO_FIRST_CHECK
+	check_source();
+#endif
+	if
+	:: atomic { USABLE(0) && IS_NEWEST(0) -> start_candidate(0, false) }
+	:: atomic { USABLE(1) && IS_NEWEST(1) -> start_candidate(1, false) }
+	:: atomic { USABLE(0) -> start_candidate(0, true) }
+	:: goto give_up
+	:: goto over
+	fi;
+#ifndef NO_SECOND_CHECK
+	check_source();
+#endif
+	atomic { gap_after = used; committing = true }
+	if
+	:: !committing && head != CLOSED -> goto over
+	:: !committing && head == CLOSED -> printf("reached: the commit of a failover is refused\n")
+	:: goto over
+	fi;
+give_up:
+	candidate = false;
+	if
+	:: atomic { head == OPEN -> head = CLOSED }
+	:: skip
+	fi;
+over:
+	ended = true
+}
+
+/* Replaces standby `i` with the volume's data. */
+inline refresh(i, source)
+{
+	assert(HAS_ALL(source, standby[i]));
+	epoch++;
+	standby[i] = source;
+	taken[i] = epoch;
+#ifndef NO_IMAGE
+	has_image[i] = true
+#endif
+}
+
+#define MAY_DEPLOY (head == BEFORE && ANSWERS && agentd && copy == LIVE)
+#ifdef NO_GUARD
+#define GUARD skip
+#else
+#define GUARD guarded = true
+#endif
+#define REFRESH(i)                                                             \
+	atomic {                                                               \
+		MAY_DEPLOY && refreshes < REFRESHES && REPLACEABLE(i) ->       \
+		refreshes++;                                                   \
+		GUARD;                                                         \
+		refresh(i, data)                                               \
+	}
+
+/* The store, and the operator's other commands. */
+proctype cluster()
+{
+end:	do
+	:: REFRESH(0)
+	:: REFRESH(1)
+	/* A deploy changes the image. */
+	:: atomic {
+		MAY_DEPLOY && !image ->
+		image = true;
+#ifdef OLD_IMAGE
+		has_image[0] = false;
+		has_image[1] = false
+#endif
+	   }
+	/* A migration seals the copy, and then its holder dies. */
+	:: atomic { MAY_DEPLOY && running -> copy = SEALED; running = false }
+	:: atomic {
+		committing ->
+		committing = false;
+		if
+		:: head == OPEN ->
+			assert(!stayed);
+			head = COMMITTED;
+			gap_before = epoch;
+			if
+			:: up && booted && seen == OPEN ->
+				printf("reached: the source boots just before the commit\n")
+			:: else
+			fi
+		:: else
+		fi
+	   }
+	/* The target removes the candidate of a deploy that is closed. */
+	:: atomic { candidate && head == CLOSED -> candidate = false }
+	:: atomic {
+		head == COMMITTED && taken[1] < gap_before && REPLACEABLE(1) -> refresh(1, new_data)
+	   }
+	/* `volume prune` deletes a replaced copy, unless the record has a gap after its creation. */
+	:: atomic {
+#ifdef PRUNE_REPLACED
+		head == COMMITTED && ANSWERS && agentd && copy == REPLACED ->
+#else
+		head == COMMITTED && ANSWERS && agentd && copy == REPLACED && gap_before == 0 ->
+#endif
+		assert(HAS_ALL(new_data, data));
+		copy = ABSENT
+	   }
+	:: atomic { head == COMMITTED && ended -> head = REMOVED; candidate = false }
+	od
+}
+
+inline start()
+{
+	assert(!booted || head == CLOSED || !guarded && !USABLE(0) && !USABLE(1));
+	assert(!candidate || head == CLOSED || isolated);
+	running = true
+}
+
+inline forget()
+{
+	agentd = false;
+	seen = UNKNOWN;
+	answer = UNKNOWN
+}
+
+proctype source()
+{
+end:	do
+	/* A machine that is cut off still has its own clients. */
+	:: atomic { running && writes < WRITES -> data = data | (1 << writes); writes++ }
+	:: atomic { ANSWERS && agentd && answer == UNKNOWN && seen != head -> answer = head }
+#ifdef LAGGING_HEAD
+	:: atomic { ANSWERS && agentd && answer == UNKNOWN && seen == UNKNOWN -> answer = BEFORE }
+#endif
+	:: atomic { answer != UNKNOWN -> seen = answer; answer = UNKNOWN }
+	:: atomic { agentd && !running && copy == LIVE && MAY_START -> start() }
+	:: atomic {
+		running && IS_OUTDATED ->
+		printf("reached: a source that was cut off stops its copy\n");
+		running = false
+	   }
+	:: atomic { copy == SEALED && seen != UNKNOWN && !IS_OUTDATED -> copy = LIVE }
+	:: atomic {
+		copy == SEALED && IS_OUTDATED ->
+		printf("reached: a failover replaces a sealed copy\n");
+		copy = REPLACED
+	   }
+#ifndef FENCE_STAYS
+	/* leased closes the deploy if the holder has died, or has lost its lease without noticing. */
+	:: atomic { ANSWERS && seen == OPEN && head == OPEN -> head = CLOSED }
+#endif
+	:: atomic { faults < FAULTS && agentd -> faults++; forget() }
+	:: atomic { up && !agentd -> agentd = true }
+	:: atomic {
+		faults < FAULTS && !cut ->
+		faults++;
+		cut = true;
+		isolated = (head != BEFORE);
+		stayed = false
+	   }
+	:: atomic { cut -> cut = false }
+	:: atomic {
+		faults < FAULTS && up ->
+		faults++;
+		forget();
+		up = false;
+		running = false;
+		isolated = false;
+		stayed = false;
+		if
+		:: copy = ABSENT
+		:: skip
+		fi
+	   }
+	:: atomic {
+		!up ->
+		up = true;
+		booted = (head != BEFORE);
+		if
+#ifdef RESTORED_LOCK
+		:: copy == LIVE -> start()
+#else
+		:: !guarded && copy == LIVE -> start()
+#endif
+		:: else
+		fi
+	   }
+	od
+}
+
+init
+{
+	atomic {
+		if
+		:: standby[1] = FOREIGN; taken[1] = CREATED - 1; has_image[1] = true
+		:: skip
+		fi;
+		run holder();
+		run cluster();
+		run source()
+	}
+	timeout;
+	assert(head != OPEN);
+	assert(copy == ABSENT || running == (head == CLOSED));
+	assert(candidate == (head == COMMITTED));
+	if
+	:: booted && running -> printf("reached: the source continues after a failed failover\n")
+	:: else
+	fi
+}
+#endif
