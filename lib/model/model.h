@@ -29,6 +29,7 @@
 #include "lib/model/quorum.h"
 #include "lib/model/release.h"
 #include "lib/model/route.h"
+#include "lib/model/salvage.h"
 #include "lib/model/secret.h"
 #include "lib/model/setting.h"
 #include "lib/model/store.h"
