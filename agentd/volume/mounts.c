@@ -93,9 +93,10 @@ char *mounts_state(const struct agentd *agentd, const struct volume_copy *copy)
 
 char *mounts_hint(const struct volume_copy *copy)
 {
-	return xasprintf("find the newest copy with `ployzctl volume ls %s`, record it with "
-			 "`ployzctl volume adopt %s/%s --on MACHINE`, and deploy again",
-			 copy->ns, copy->ns, copy->volume);
+	return xasprintf(
+		"find the standby or the newest copy with `ployzctl volume ls %s`, record it with "
+		"`ployzctl volume adopt %s/%s --on MACHINE`, and deploy again",
+		copy->ns, copy->ns, copy->volume);
 }
 
 char *mounts_reason(const struct agentd *agentd, const struct volume_copy *copy)
@@ -135,11 +136,12 @@ int mounts_permit(const struct agentd *agentd, const struct agent_command *comma
 		return check_generations(service, volumes, failure);
 	state = mounts_state(agentd, copy);
 	if (strv_contains(volumes->created, copy->volume))
-		hint = xasprintf(
-			"the new volume needs its name: delete the old copy with `ployzctl volume "
-			"rm %s/%s --on %s --generation %lld`, and deploy again",
-			copy->ns, copy->volume, agentd->config->daemon.machine,
-			(long long)copy->generation);
+		hint = xasprintf(NEXT_SALVAGE
+				 "; or, because the new volume needs its name, delete the old copy "
+				 "with `ployzctl volume "
+				 "rm %s/%s --on %s --generation %lld`, and deploy again",
+				 copy->ns, copy->volume, copy->ns, copy->volume,
+				 agentd->config->daemon.machine, (long long)copy->generation);
 	else
 		hint = mounts_hint(copy);
 	return failure_set(failure, FAILURE_REFUSED, hint, "cannot start service %s: %s",

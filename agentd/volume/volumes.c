@@ -5,6 +5,7 @@
 
 struct volume_check {
 	struct agentd *agentd;
+	char *ns;
 	char **names;  /* volumes that must exist, named as in the manifest */
 	char **copies; /* their names in the engine */
 	size_t next;
@@ -20,6 +21,7 @@ void volume_check_free(struct volume_check *check)
 	if (!check)
 		return;
 	engine_cancel(check->request);
+	free(check->ns);
 	strv_free(check->names);
 	strv_free(check->copies);
 	free(check);
@@ -29,10 +31,10 @@ static void missing(struct volume_check *check)
 {
 	const char *name = check->names[check->next];
 	const char *volume = check->copies[check->next];
-	_cleanup_free_ char *reason =
-		xasprintf("volume %s is recorded on this machine, but the engine has no volume %s; "
-			  "restore the volume under that name, then deploy again",
-			  name, volume);
+	_cleanup_free_ char *reason = xasprintf(
+		"volume %s is recorded on this machine, but the engine has no volume "
+		"%s; " NEXT_SALVAGE ", or restore the volume under that name and deploy again",
+		name, volume, check->ns, name);
 
 	check->fn(VOLUMES_MISSING, reason, check->userdata);
 }
@@ -91,6 +93,7 @@ struct volume_check *volume_check_new(struct agentd *agentd, const char *ns,
 		return NULL;
 	check = xcalloc(1, sizeof(*check));
 	check->agentd = agentd;
+	check->ns = xstrdup(ns);
 	for (char **name = names; *name; name++)
 		strv_push(&check->copies, container_volume(agentd->migrated, ns, *name,
 							   volume_set_generation(volumes, *name)));

@@ -8,11 +8,11 @@
 
 static enum phase_result refuse_earlier(struct rollout *r, const struct plan_volume *volume)
 {
+	_cleanup_free_ char *offer = change_offer(r, NULL, volume->name, NULL);
 	_cleanup_free_ char *hint = xasprintf(
-		"to delete that copy, run `ployzctl volume rm %s/%s --on %s --generation %lld`; "
-		"`ployzctl volume show %s/%s` shows how to use it instead",
-		r->ns, volume->name, volume->machine, (long long)volume->generation, r->ns,
-		volume->name);
+		"%s%sto delete that copy, run `ployzctl volume rm %s/%s --on %s --generation %lld`",
+		offer ?: "", offer ? "; " : "", r->ns, volume->name, volume->machine,
+		(long long)volume->generation);
 
 	return rollout_failf(
 		r, FAILURE_REFUSED, hint,

@@ -77,6 +77,21 @@ static int check_machine(const struct rollout *r, const char *machine, struct fa
 				       "machine %s or its engine does not answer", machine);
 }
 
+static int check_home(const struct rollout *r, const struct head_volume *record,
+		      struct failure *why)
+{
+	int result = check_machine(r, record->machine, why);
+	const char *start = rollout_participant(r, record->machine) ? NEXT_STATUS
+				    "; if the machine is dead, "
+								    : "";
+
+	if (result < 0) {
+		free(why->hint);
+		why->hint = xasprintf("%s" NEXT_SALVAGE, start, r->ns, record->name);
+	}
+	return result;
+}
+
 static int check_volume(const struct rollout *r, const struct head_volume *record,
 			struct failure *why)
 {
@@ -97,9 +112,7 @@ static int check_volume(const struct rollout *r, const struct head_volume *recor
 	if (streq(standby, record->machine))
 		return failure_set(why, FAILURE_REFUSED, "choose another machine for the standby",
 				   "the volume itself is on machine %s", standby);
-	return check_machine(r, record->machine, why)
-		       ?: standby ? check_machine(r, standby, why)
-				  : 0;
+	return check_home(r, record, why) ?: standby ? check_machine(r, standby, why) : 0;
 }
 
 enum phase_result captures_plan(struct rollout *r)

@@ -67,6 +67,59 @@ const struct head_volume *change_dropped(const struct rollout *r, const char *vo
 
 /* --- the judgement */
 
+/* Whether ployzctl deletes the copy after the commit of this removal. */
+static bool is_doomed(const struct rollout *r, const char *machine, const struct volume_copy *copy)
+{
+	const struct volume_change *change = r->request->change;
+
+	return change && !change_adopts(r) &&
+	       (!change->machine || streq(change->machine, machine)) &&
+	       (!change->generation || change->generation == copy->generation);
+}
+
+char *change_offer(const struct rollout *r, const struct manifest *manifest, const char *volume,
+		   const struct head_volume *record)
+{
+	size_t count = r->n_participants;
+	_cleanup_free_ struct member *members = xcalloc(count + 1, sizeof(*members));
+	_cleanup_free_ struct volume_listed *kept = xcalloc(count + 1, sizeof(*kept));
+	_cleanup_free_ struct salvage_machine *machines = xcalloc(count + 1, sizeof(*machines));
+	char *offer;
+
+	for (size_t i = 0; i < count; i++) {
+		const struct participant *p = r->participants[i];
+		const struct volume_listed *listed = p->rpc.answer;
+
+		/* A `placement` that needs more than the id leads to an adoption. */
+		members[i] = (struct member){ .id = p->machine, .life_cycle = MACHINE_ACTIVE };
+		machines[i] = (struct salvage_machine){ &members[i], listed ? &kept[i] : NULL };
+		for (size_t j = 0; listed && j < listed->n_copies; j++)
+			if (!is_doomed(r, p->machine, &listed->copies[j]))
+				*array_add(kept[i].copies, kept[i].n_copies) = listed->copies[j];
+	}
+	offer = salvage_offer(
+		&(struct salvage){ r->head, volume, record, manifest, machines, count });
+	for (size_t i = 0; i < count; i++)
+		free(kept[i].copies);
+	return offer;
+}
+
+/* Returns the offer for the volume of an adoption, unless its record may name usable data. */
+static char *adoption_offer(const struct rollout *r, const struct manifest *manifest)
+{
+	const char *volume = r->request->change->volumes[0];
+	const struct head_volume *record = change_dropped(r, volume);
+	const struct participant *p = record ? rollout_participant(r, record->machine) : NULL;
+	const struct volume_copy *copy = NULL;
+	_cleanup_free_ char *offer = change_offer(r, manifest, volume, record);
+
+	if (offer && p && !p->rpc.answer)
+		return xasprintf("start machine %s; if it is dead, %s", p->machine, offer);
+	if (p && p->rpc.answer)
+		copy = volume_listed_find(p->rpc.answer, r->ns, volume, record->generation);
+	return volume_copy_is_complete(copy) && copy->state != COPY_REPLACED ? NULL : steal(offer);
+}
+
 static enum phase_result refuse(struct rollout *r, const char *volume, const struct failure *why)
 {
 	return rollout_failf(r, FAILURE_REFUSED, why->hint, "cannot %s volume %s/%s: %s",
@@ -171,11 +224,20 @@ static const struct volume_copy *newest(const struct volume_listed *listed,
 	return found;
 }
 
-static int choose_copy(struct rollout *r, const struct volume_listed *listed, struct failure *why)
+static bool has_snapshot(const struct volume_listed *listed)
+{
+	for (size_t i = 0; i < listed->n_copies; i++)
+		if (listed->copies[i].state == COPY_KEPT)
+			return true;
+	return false;
+}
+
+static int choose_copy(struct rollout *r, const struct manifest *manifest,
+		       const struct volume_listed *listed, struct failure *why)
 {
 	struct volume_change *change = r->request->change;
 	const struct volume_copy *copy = newest(listed, change, false);
-	_cleanup_free_ char *hint = NULL;
+	_cleanup_free_ char *hint = NULL, *offer = NULL, *own = NULL;
 
 	if (copy) {
 		change->generation = copy->generation;
@@ -183,13 +245,20 @@ static int choose_copy(struct rollout *r, const struct volume_listed *listed, st
 		return 0;
 	}
 	copy = newest(listed, change, true);
+	offer = adoption_offer(r, manifest);
 	if (!copy)
-		return failure_set(why, FAILURE_REFUSED,
-				   "run `ployzctl volume ls` to find a copy, or name a volume of "
+		return failure_set(
+			why, FAILURE_REFUSED,
+			offer
+				?: "run `ployzctl volume ls` to find a copy, or name a volume of "
 				   "the container engine with --from",
-				   "machine %s has no copy of it", change->machine);
-	hint = xasprintf("to go back to that data, repeat the command with `--from %s`",
-			 copy->engine_name);
+			"machine %s has %s of it", change->machine,
+			has_snapshot(listed) ? "only a standby or snapshots" : "no copy");
+	own = salvage_adoption(change->machine, copy);
+	if (streq(offer, own))
+		free(steal(offer));
+	hint = xasprintf("%s%sto go back to that data, repeat the command with `--from %s`",
+			 offer ?: "", offer ? "; or, " : "", copy->engine_name);
 	return failure_set(why, FAILURE_REFUSED, hint,
 			   "machine %s has only a copy that a move has replaced", change->machine);
 }
@@ -208,7 +277,8 @@ static int64_t next_generation(const struct rollout *r)
 	return MIN2(highest, INT64_MAX - 1) + 1;
 }
 
-static int choose_generation(struct rollout *r, struct failure *why)
+static int choose_generation(struct rollout *r, const struct manifest *manifest,
+			     struct failure *why)
 {
 	struct volume_change *change = r->request->change;
 	const struct participant *p = rollout_participant(r, change->machine);
@@ -221,7 +291,7 @@ static int choose_generation(struct rollout *r, struct failure *why)
 		return failure_set(why, FAILURE_REFUSED, NEXT_STATUS,
 				   "machine %s does not list its copies", change->machine);
 	if (!change->source && !change_imports(r))
-		return choose_copy(r, listed, why);
+		return choose_copy(r, manifest, listed, why);
 	if (listed->problem)
 		return failure_set(why, FAILURE_REFUSED, listed->hint, "%s", listed->problem);
 	change->generation = next_generation(r);
@@ -241,11 +311,23 @@ static bool is_adopted_already(const struct rollout *r)
 	       copy->state == COPY_LIVE;
 }
 
+/* A removal that names a machine or a generation may leave other copies. No failover is offered,
+ * because it needs the record. */
+static char *removal_offer(const struct rollout *r)
+{
+	const struct head_volume *record = change_dropped(r, r->request->change->volumes[0]);
+
+	if (change_adopts(r) || !record || record->mode == VOLUME_SHARED)
+		return NULL;
+	return change_offer(r, NULL, record->name, record);
+}
+
 /* The commit keeps the release, so a rollback to the new revision deploys the same manifest. */
 static char *describe(const struct rollout *r, const struct manifest *manifest)
 {
 	const struct volume_change *change = r->request->change;
 	_cleanup_free_ char *volumes = strv_join(change->volumes, ", ");
+	_cleanup_free_ char *offer = removal_offer(r);
 	const char *service = NULL;
 	struct strbuf text = STRBUF_INIT;
 
@@ -258,7 +340,9 @@ static char *describe(const struct rollout *r, const struct manifest *manifest)
 	else
 		strbuf_printf(&text, "removed the record%s %s",
 			      change->volumes[1] ? "s of volumes" : " of volume", volumes);
-	if (service)
+	if (service && offer)
+		strbuf_printf(&text, "; %s", offer);
+	else if (service)
 		strbuf_printf(&text,
 			      "; to start service %s on %s, run `ployzctl rollback %s --to %lld`",
 			      service, change_adopts(r) ? "it" : "a new, empty volume", r->ns,
@@ -275,7 +359,7 @@ enum phase_result change_judge(struct rollout *r, const struct manifest *manifes
 	const struct head_volume *record;
 	bool changes = change_adopts(r);
 
-	if (changes && choose_generation(r, &why) < 0)
+	if (changes && choose_generation(r, manifest, &why) < 0)
 		return refuse(r, r->request->change->volumes[0], &why);
 	r->nothing = changes && is_adopted_already(r);
 	for (size_t i = 0; !r->nothing && (record = head_volume_at(r->head, i)); i++) {

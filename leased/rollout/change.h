@@ -18,5 +18,9 @@ const struct head_volume *change_dropped(const struct rollout *rollout, const ch
 enum phase_result change_judge(struct rollout *rollout, const struct manifest *manifest);
 /* Returns the commit: the next revision, with the same release and slots. The caller owns it. */
 struct head *change_head(const struct rollout *rollout, const char *now, const char *nonce);
+/* Returns the result of salvage_offer() for the copies that the participants have listed.
+ * `manifest` and `record` may be NULL. */
+char *change_offer(const struct rollout *r, const struct manifest *manifest, const char *volume,
+		   const struct head_volume *record);
 
 #endif

@@ -12,6 +12,7 @@
 #define MOUNTING                                                                               \
 	"{'namespace':'shop','volumes':{'data':{}},'services':{'db':{'image':'ok:1','mounts':" \
 	"[{'volume':'data','target':'/d'}]}}}"
+#define STANDBY COPY(6, "kept", ",'capture':{'kind':'standby','name':'standby','taken':'T'}")
 #define RM "'volumes':['data']"
 #define ON_M2 "'volumes':['data'],'machine':'m2'"
 
@@ -121,6 +122,12 @@ static const struct change_row {
 	  "machine rm --force m2" },
 	{ "a removed machine", "volume.rm", RM, SERVICE("m3") AT("m3"), "", "", "4",
 	  "a new, empty volume, run `ployzctl rollback shop --to 4`" },
+	{ "a removal that leaves a standby", "volume.rm", RM ",'machine':'m3'",
+	  SERVICE("m3") AT("m3"), "", STANDBY, "4",
+	  "volume data; to use the standby of T, run `ployzctl volume adopt shop/data --on m2 "
+	  "--from e6`\"" },
+	{ "a removal of all copies", "volume.rm", RM, SERVICE("m3") AT("m3"), "", STANDBY, "4",
+	  "a new, empty volume" },
 	{ "missing data", "volume.rm", RM, SERVICE("m1") AT("m1"), "", "", "4", "empty volume" },
 	{ "one machine's shared volume", "volume.rm", ON_M2,
 	  SERVICE("m1") "'volumes':[{'name':'data','machine':'m1','mode':'shared'},"
@@ -145,6 +152,10 @@ static const struct change_row {
 	  COPY(5, "live", ""), "3 m1/1", "machine m1 does not list its copies" },
 	{ "only a replaced copy", "volume.adopt", ON_M2, AT("m3"), "", COPY(1, "replaced", ""),
 	  "3 m3/1", "`--from e1`" },
+	{ "only a standby", "volume.adopt", ON_M2, SERVICE("m3") AT("m3"), "", STANDBY, "3 m3/1",
+	  "`ployzctl migrate shop/db --from-standby`" },
+	{ "a standby beside the replaced copy", "volume.adopt", ON_M2, SERVICE("m3") AT("m3"),
+	  STANDBY, COPY(1, "replaced", ""), "3 m3/1", "--from-standby`; or, to go back" },
 	{ "no copy", "volume.adopt", ON_M2, AT("m3"), "", "", "3 m3/1", "has no copy" },
 	{ "the recorded copy", "volume.adopt", ON_M2, AT("m2"), "", COPY(1, "live", ""), "3 m2/1",
 	  "nothing to change" },
