@@ -16,11 +16,40 @@ static struct query *query_new(struct census *census, size_t index)
 	return query;
 }
 
+static void ask_copies(struct census *census);
+
 static void finish(struct census *census)
 {
 	assert(census->pending > 0);
+	if (census->pending == 1 && !census->copies_asked)
+		ask_copies(census);
 	if (!--census->pending)
 		census->done(census->userdata);
+}
+
+/* --- copies of volumes; they are listed last, and only if a volume may be lost */
+
+static void on_copies(const struct failure *failure, void *answer, void *userdata)
+{
+	_cleanup_free_ struct query *query = userdata;
+
+	if (!failure)
+		query->census->responses[query->index].copies =
+			codec_copy(&volume_listed_schema, answer);
+	finish(query->census);
+}
+
+static void ask_copies(struct census *census)
+{
+	const struct volume_list request = { .ns = (char *)census->ns };
+
+	census->copies_asked = true;
+	if (!shortfall_needs_copies(census))
+		return;
+	for (size_t i = 0; i < census->n_responses; i++)
+		if (!census->responses[i].error || census->responses[i].contact == CONTACT_FACTS)
+			bus_ask(census->ctl->bus, SUBJECT_COPY_LIST, census->responses[i].machine,
+				&request, census->wait_usec, on_copies, query_new(census, i), NULL);
 }
 
 /* --- instances */
@@ -214,6 +243,7 @@ void census_clear(struct census *census)
 		free(census->responses[i].machine);
 		free(census->responses[i].error);
 		agent_listed_free(census->responses[i].listed);
+		volume_listed_free(census->responses[i].copies);
 	}
 	free(census->responses);
 	for (struct map_item *i = NULL; (i = map_next(&census->releases, i));)

@@ -17,8 +17,9 @@ enum contact {
 struct response {
 	char *machine;
 	enum contact contact;
-	struct agent_listed *listed; /* set in CONTACT_LISTED */
-	char *error;		     /* set otherwise */
+	struct agent_listed *listed;  /* set in CONTACT_LISTED */
+	char *error;		      /* set otherwise */
+	struct volume_listed *copies; /* asked for only if a volume may be lost; NULL: not known */
 };
 struct census {
 	const struct snapshot *snapshot;
@@ -37,6 +38,7 @@ struct census {
 
 	struct ployzctl *ctl;
 	uint64_t wait_usec;
+	bool copies_asked;
 	unsigned pending; /* number of outstanding answers */
 	loop_fn done;
 	void *userdata;
@@ -87,5 +89,17 @@ void shortfall_crowding(const struct census *census, struct problem_list *notes)
 void shortfall_json(const struct census *census, const struct head *head, json_t *list);
 /* Adds that array as `readiness` to the encoded head `json`, and its shortfalls as `problems`. */
 void shortfall_annotate(const struct census *census, const struct head *head, json_t *json);
+
+/* --- shortfall-copies.c (pure) */
+
+/* Returns the steps that continue on the volume's standby or newest copy, or NULL; the caller owns
+ * them. *ret_complete, unless NULL, tells whether every other machine has listed its copies. */
+char *shortfall_offer(const struct census *census, const struct head *head,
+		      const struct head_volume *volume, bool *ret_complete);
+/* Whether a volume may be lost, so that the next steps depend on its copies. */
+bool shortfall_needs_copies(const struct census *census);
+/* Returns the steps that continue on other copies of the volumes of a machine that does not answer,
+ * or NULL. The caller owns the result. */
+char *shortfall_offers(const struct census *census, const char *machine);
 
 #endif

@@ -227,6 +227,13 @@ static char *standby_step(const struct census *census, const char *ns, const cha
 		     : NULL;
 }
 
+/* An operator without a key gets no list of copies, but the status shows the standbys. */
+static char *continuation(const struct service_case *s, const struct head_volume *volume)
+{
+	return shortfall_offer(s->census, s->head, volume, NULL)
+		       ?: standby_step(s->census, s->head->ns, s->service->name, volume);
+}
+
 /* A machine that does not answer is a problem of its own, and may have the standby. */
 static void check_standbys(const struct census *census, struct problem_list *problems)
 {
@@ -256,17 +263,18 @@ static void add_lost_volume(const struct census *census, const struct head *head
 			    const struct head_volume *volume, struct problem_list *problems)
 {
 	_cleanup_(strbuf_clear) struct strbuf users = STRBUF_INIT;
+	bool complete;
+	_cleanup_free_ char *offer = shortfall_offer(census, head, volume, &complete);
 
 	for (size_t i = 0; i < head->n_services; i++)
 		if (mounts(service_of(census, head, &head->services[i]).spec, volume->name))
 			strbuf_printf(&users, "%s%s/%s", users.size ? ", " : " of ", head->ns,
 				      head->services[i].name);
-	if (standby_of(census, head->ns, volume)) {
-		problem_add(problems,
-			    "volume %s/%s%s lost: machine %s was removed; to continue on its "
-			    "standby, run `ployzctl volume restore %s/%s standby`",
-			    head->ns, volume->name, users.size ? users.text : "", volume->machine,
-			    head->ns, volume->name);
+	if (!offer && !complete)
+		offer = xasprintf(NEXT_SALVAGE, head->ns, volume->name);
+	if (offer) {
+		problem_add(problems, "volume %s/%s%s lost: machine %s was removed; %s", head->ns,
+			    volume->name, users.size ? users.text : "", volume->machine, offer);
 		return;
 	}
 	problem_add(problems,
@@ -289,6 +297,22 @@ static const struct head_volume *lost_mount(const struct service_case *s)
 	return NULL;
 }
 
+/* Returns a volume of the service whose machine has listed its copies without that one, or NULL. */
+static const struct head_volume *missing_mount(const struct service_case *s)
+{
+	for (size_t i = 0; i < s->head->n_volumes; i++) {
+		const struct head_volume *volume = &s->head->volumes[i];
+		const struct response *response = response_of(s->census, volume->machine);
+
+		if (mounts(s->spec, volume->name) && volume->mode != VOLUME_SHARED && response &&
+		    response->copies && !s->head->open &&
+		    !volume_copy_is_complete(volume_listed_find(response->copies, s->head->ns,
+								volume->name, volume->generation)))
+			return volume;
+	}
+	return NULL;
+}
+
 /* --- next steps */
 
 static bool is_global(const struct service_case *s)
@@ -304,8 +328,7 @@ static char *unobserved_step(const struct service_case *s, const struct response
 		response->contact == CONTACT_NO_ENGINE
 			? xasprintf("start the container engine on machine %s", machine)
 			: xasprintf("start machine %s or its agentd", machine);
-	_cleanup_free_ char *standby =
-		volume ? standby_step(s->census, s->head->ns, s->service->name, volume) : NULL;
+	_cleanup_free_ char *standby = volume ? continuation(s, volume) : NULL;
 
 	if (strv_contains(s->census->narrow, machine))
 		return xasprintf("correct the MTU of the path to machine %s first", machine);
@@ -329,10 +352,11 @@ static char *next_step(const struct service_case *s, const struct slot *slot,
 	const struct head_volume *lost = lost_mount(s);
 	const char *ns = s->head->ns;
 	long long revision = (long long)s->head->revision;
-	char *standby = lost ? standby_step(s->census, ns, s->service->name, lost) : NULL;
+	const struct head_volume *unusable = lost ?: missing_mount(s);
+	char *offer = unusable ? continuation(s, unusable) : NULL;
 
-	if (standby)
-		return standby;
+	if (offer)
+		return offer;
 	if (lost)
 		return xasprintf("adopt or remove the lost volume %s/%s first", ns, lost->name);
 	if (state->unknown)

@@ -233,7 +233,9 @@ void removals_start(struct agentd *agentd, const struct volume_remove *copy, con
 
 void removals_discard(const struct volume_copy *copy, void *userdata)
 {
-	const struct volume_remove which = { copy->ns, copy->volume, copy->generation, false };
+	const struct volume_remove which = { .ns = copy->ns,
+					     .volume = copy->volume,
+					     .generation = copy->generation };
 
 	removals_start(userdata, &which, NULL, NULL, false);
 }
@@ -254,8 +256,9 @@ static void answer_undone(const struct agentd *agentd, struct bus_call *call,
 void removals_abort(struct bus_call *call, void *request, void *userdata)
 {
 	const struct volume_order *order = request;
-	const struct volume_remove copy = { order->command.ns, order->volume, order->generation,
-					    false };
+	const struct volume_remove copy = { .ns = order->command.ns,
+					    .volume = order->volume,
+					    .generation = order->generation };
 	struct agentd *agentd = userdata;
 	_cleanup_free_ char *reason = NULL;
 	int r;

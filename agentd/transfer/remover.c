@@ -1,5 +1,5 @@
 /* Remover: permits a request to remove a copy only if the namespace's head, read from the leader
- * after the request arrived, has no use for that copy. */
+ * after the request arrived, has no use for that copy, and the copy is the one that was shown. */
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
@@ -8,7 +8,19 @@ struct remover {
 	struct agentd *agentd;
 	struct bus_call *call;
 	struct bus_request *request;
+	struct inventory *inventory;
+	char *name;	    /* of the engine volume */
+	const char *change; /* how the copy differs from the one that was shown, or NULL */
 };
+
+static void remover_free(struct remover *remover)
+{
+	LIST_REMOVE(remover, entry);
+	bus_request_cancel(remover->request);
+	inventory_cancel(remover->inventory);
+	free(remover->name);
+	free(remover);
+}
 
 /* Whether a row of the head names the copy. An uncommitted row may reuse the name of a replaced
  * copy, which cannot be mounted and must be removed first. */
@@ -44,26 +56,110 @@ static const char *user_of(const struct agentd *agentd, const struct head *head,
 	return NULL;
 }
 
-/* `head` is NULL if the namespace has none. */
-static void decide(struct agentd *agentd, struct bus_call *call, const struct head *head)
+/* --- the copy that was shown */
+
+static bool has_record(const struct head *head, const char *wanted)
 {
+	const struct head_volume *row;
+
+	for (size_t i = 0; head && (row = head_volume_at(head, i)); i++) {
+		_cleanup_free_ char *key = volume_record_key(head->ns, row);
+
+		if (streq(key, wanted))
+			return true;
+	}
+	return false;
+}
+
+/* Returns how the copy differs from the one that was shown, or NULL. A copy on which containers can
+ * run has no state that tells two volumes of one name apart, so only the log vouches for it. */
+static const char *change_of(const struct volume_shown *shown, const struct volume_copy *record,
+			     const struct head *head, uint64_t sequence)
+{
+	bool usable = shown->state == COPY_LIVE || shown->state == COPY_CONFIRMED ||
+		      shown->state == COPY_SEALED;
+	uint64_t committed = head ? head_committed(head, sequence) : 0;
+
+	if (record && record->deploy && !streq(record->deploy, shown->deploy))
+		return "another deploy has changed the copy";
+	if (!usable &&
+	    !(record && record->state == shown->state && streq(record->since, shown->since)))
+		return "the state of the copy has changed";
+	if (committed == (uint64_t)shown->sequence || (!usable && has_record(head, shown->record)))
+		return NULL;
+	return "its namespace has changed";
+}
+
+static void refuse_changed(const struct remover *remover)
+{
+	const struct volume_remove *copy = bus_call_request(remover->call);
+	_cleanup_free_ char *hint = xasprintf(
+		"run `ployzctl volume show %s/%s` to see its copies now", copy->ns, copy->volume);
+
+	bus_call_failf(remover->call, FAILURE_STALE, hint, "%s since it was shown",
+		       remover->change);
+}
+
+/* A removal may end between two requests of its client. */
+static void on_listed(const struct map *volumes, const char *error, void *userdata)
+{
+	struct remover *remover = userdata;
+
+	remover->inventory = NULL;
+	if (error)
+		bus_call_failf(remover->call, FAILURE_ENGINE, NEXT_ENGINE, "%s", error);
+	else if (map_get(volumes, remover->name))
+		refuse_changed(remover);
+	else
+		bus_call_ok(remover->call,
+			    &(const struct volume_step){ .state = VOLUME_STEP_DONE });
+	remover_free(remover);
+}
+
+/* --- the decision; `head` is NULL if the namespace has none */
+
+/* Every standby is made by a deploy, which appends an entry before it copies. */
+static void release_guard(const struct remover *remover, const struct head *head, uint64_t sequence)
+{
+	const struct volume_remove *copy = bus_call_request(remover->call);
+	const struct volume_order order = { .command.ns = copy->ns, .volume = copy->volume };
+	bool capturing = head && head->open && streq(head->open->verb, VERB_SNAPSHOT);
+	int r;
+
+	if (copy->entry && ((uint64_t)copy->entry != sequence || capturing)) {
+		steps_refuse(remover->agentd, remover->call, "release", &order,
+			     "run `ployzctl doctor` to check its standbys",
+			     "another command may have made a new standby");
+		return;
+	}
+	r = marks_remove(remover->agentd, MARK_GUARDED, remover->name);
+	if (r < 0)
+		steps_refuse(remover->agentd, remover->call, "release", &order,
+			     failure_write_hint(r), strerror(-r));
+	else
+		bus_call_ok(remover->call,
+			    &(const struct volume_step){ .state = VOLUME_STEP_DONE });
+}
+
+static void decide(struct remover *remover, const struct head *head, uint64_t sequence)
+{
+	struct agentd *agentd = remover->agentd;
+	struct bus_call *call = remover->call;
 	const struct volume_remove *copy = bus_call_request(call);
 	const struct volume_order order = { .command.ns = copy->ns, .volume = copy->volume };
 	const struct volume_copy *record =
 		copies_get(agentd->copies, copy->ns, copy->volume, copy->generation);
 	const char *deploy = head ? user_of(agentd, head, copy, record) : NULL;
-	_cleanup_free_ char *hint = NULL, *name = container_volume(agentd->migrated, copy->ns,
-								   copy->volume, copy->generation);
-	int r;
+	_cleanup_free_ char *hint = NULL;
 
-	if (copy->guard) {
-		r = marks_remove(agentd, MARK_GUARDED, name);
-		if (r < 0)
-			steps_refuse(agentd, call, "release", &order, failure_write_hint(r),
-				     strerror(-r));
-		else
-			bus_call_ok(call, &(const struct volume_step){ .state = VOLUME_STEP_DONE });
-	} else if (archives_read(agentd->transfers.archives, name)) {
+	/* A removal in progress has changed the state itself. */
+	if (copy->shown && !map_get(&agentd->transfers.removals, remover->name))
+		remover->change = change_of(copy->shown, record, head, sequence);
+	if (remover->change && record) {
+		refuse_changed(remover);
+	} else if (remover->change) {
+		remover->inventory = inventory_ask(agentd, on_listed, remover);
+	} else if (archives_read(agentd->transfers.archives, remover->name)) {
 		steps_refuse(agentd, call, "remove", &order, "wait for the end of the export",
 			     "this snapshot is being exported");
 	} else if (head && is_named(agentd, head, copy, record)) {
@@ -80,12 +176,13 @@ static void decide(struct agentd *agentd, struct bus_call *call, const struct he
 
 static void on_head(const struct failure *failure, const struct stream_entry *entry, void *userdata)
 {
-	_cleanup_free_ struct remover *remover = userdata;
+	struct remover *remover = userdata;
 	const struct volume_remove *copy = bus_call_request(remover->call);
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 	_cleanup_(head_freep) struct head *head = NULL;
+	uint64_t sequence = entry ? entry->sequence : 0;
 
-	LIST_REMOVE(remover, entry);
+	remover->request = NULL;
 	if (!failure && entry &&
 	    codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
 			&why) < 0)
@@ -94,8 +191,12 @@ static void on_head(const struct failure *failure, const struct stream_entry *en
 		bus_call_failf(remover->call, (enum failure_code)failure->code, NEXT_STATUS,
 			       "cannot remove volume %s/%s: cannot read the namespace's head: %s",
 			       copy->ns, copy->volume, failure->message);
+	else if (copy->guard)
+		release_guard(remover, head, sequence);
 	else
-		decide(remover->agentd, remover->call, head);
+		decide(remover, head, sequence);
+	if (!remover->inventory)
+		remover_free(remover);
 }
 
 void remover_serve(struct bus_call *call, void *request, void *userdata)
@@ -106,6 +207,8 @@ void remover_serve(struct bus_call *call, void *request, void *userdata)
 
 	remover->agentd = userdata;
 	remover->call = call;
+	remover->name = container_volume(remover->agentd->migrated, copy->ns, copy->volume,
+					 copy->generation);
 	LIST_INSERT_HEAD(&remover->agentd->transfers.removers, remover, entry);
 	stream_last(remover->agentd->daemon->bus, STORE_DOMAIN, STREAM_INTENT, subject,
 		    REMOVAL_HEAD_USEC, on_head, remover, &remover->request);
@@ -117,9 +220,7 @@ void remover_clear(struct transfers *transfers)
 
 	for (; remover; remover = next) {
 		next = LIST_NEXT(remover, entry);
-		bus_request_cancel(remover->request);
 		bus_call_drop(remover->call);
-		free(remover);
+		remover_free(remover);
 	}
-	LIST_INIT(&transfers->removers);
 }

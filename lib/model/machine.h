@@ -93,6 +93,10 @@ struct machine_state { /* meshd.machine.state */
 	char *machine;
 	int life_cycle;
 	bool force; /* remove the machine even if it has instances or volumes */
+	/* With `asked`, a removal is refused unless the machine has only the volumes in `shown`,
+	 * each as from volume_record_key(). */
+	bool asked;
+	char **shown;
 	char *why;
 	char *operator_;
 };

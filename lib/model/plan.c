@@ -271,6 +271,8 @@ static const struct codec_field relocation_fields[] = {
 	FIELD(struct relocation, from, CODEC_STRV, .note = "the machines to drain"),
 	FIELD(struct relocation, volumes, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the drain also moves volumes"),
+	FIELD(struct relocation, only, CODEC_STRV,
+	      .note = "the volumes that may move; absent: all"),
 	FIELD(struct relocation, spread, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "spread the slots that have no volume"),
 	FIELD(struct relocation, rate, CODEC_INT, .flags = CODEC_OMIT,

@@ -178,6 +178,7 @@ struct relocation {
 	char *to;
 	char **from;	/* drain: the machines to empty */
 	bool volumes;	/* drain: also move volumes, and the slots that mount them */
+	char **only;	/* with `volumes`: the volumes that may move; NULL: all */
 	bool spread;	/* rebalance: spread the slots without a volume */
 	int64_t rate;	/* limit for the passes while the services run, bytes per second; 0: none */
 	char **restart; /* the services whose instances are replaced on their machines */

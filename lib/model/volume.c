@@ -177,10 +177,26 @@ static const struct codec_field volume_step_fields[] = {
 };
 const struct codec_schema volume_step_schema = SCHEMA(volume_step);
 
+static const struct codec_field volume_shown_fields[] = {
+	FIELD(struct volume_shown, state, CODEC_ENUM, .flags = CODEC_REQUIRED,
+	      .names = copy_state_names),
+	FIELD(struct volume_shown, deploy, CODEC_STRING, .note = "deploy that set the state"),
+	FIELD(struct volume_shown, since, CODEC_STRING, .note = "when the state was set"),
+	FIELD(struct volume_shown, sequence, CODEC_INT, .note = "of the namespace's last commit"),
+	FIELD(struct volume_shown, record, CODEC_STRING,
+	      .note = "names the copy that stays in use"),
+	FIELD_END,
+};
+const struct codec_schema volume_shown_schema = SCHEMA(volume_shown);
+
 static const struct codec_field volume_remove_fields[] = {
 	FIELD_KEY(struct volume_remove, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	COPY_FIELDS(struct volume_remove),
 	FLAG(struct volume_remove, guard, "the copy stays, and is no longer guarded"),
+	FIELD(struct volume_remove, entry, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "for guard: refuse unless this is the namespace's last entry"),
+	FIELD(struct volume_remove, shown, CODEC_POINTER, .schema = &volume_shown_schema,
+	      .note = "refuse if the copy has changed since it was shown like this"),
 	FIELD_END,
 };
 const struct codec_schema volume_remove_schema = SCHEMA(volume_remove);
@@ -250,6 +266,14 @@ bool volume_is_verb(const char *verb)
 bool volume_copy_is_complete(const struct volume_copy *copy)
 {
 	return copy && !copy->absent && copy->state != COPY_RECEIVING;
+}
+
+char *volume_record_key(const char *ns, const struct head_volume *record)
+{
+	int64_t epoch = record->n_gaps ? record->gaps[record->n_gaps - 1].before : 0;
+
+	return xasprintf("%s/%s/%s/%lld/%lld", ns, record->name, record->machine,
+			 (long long)record->generation, (long long)epoch);
 }
 
 bool volume_engine_name_valid(const char *name)

@@ -150,12 +150,23 @@ struct volume_step {
 	char *digest; /* confirm: digest of the names and metadata */
 	bool reflink; /* measure: as in struct volume_copy */
 };
+/* A copy as the operator saw it before confirming its removal. */
+struct volume_shown {
+	int state;    /* enum copy_state */
+	char *deploy; /* this field and the next are those of struct volume_copy */
+	char *since;
+	int64_t sequence; /* of the namespace's last commit, which may be the command's own */
+	char *record;	  /* volume_record_key() of the copy that stays in use, or NULL */
+};
 /* agentd.volume.remove: deletes a copy that the namespace's head does not name. */
 struct volume_remove {
 	char *ns;
 	char *volume;
 	int64_t generation;
 	bool guard; /* the copy stays, and is only no longer guarded */
+	/* For `guard`: the namespace's last entry before the standbys were listed; 0: any. */
+	int64_t entry;
+	struct volume_shown *shown; /* NULL: the copy is removed in any state */
 };
 /* agentd.volume.export and import. The answer has a ticket until the client has connected. */
 struct volume_archive {
@@ -199,6 +210,7 @@ DEFINE_MODEL(volume_order);
 DEFINE_MODEL(ticket);
 DEFINE_MODEL(volume_send);
 DEFINE_MODEL(volume_step);
+DEFINE_MODEL(volume_shown);
 DEFINE_MODEL(volume_remove);
 DEFINE_MODEL(volume_archive);
 DEFINE_MODEL(volume_move);
@@ -208,6 +220,9 @@ const struct volume_copy *volume_listed_find(const struct volume_listed *listed,
 					     const char *volume, int64_t generation);
 /* Whether the copy, which may be NULL, has all its data. */
 bool volume_copy_is_complete(const struct volume_copy *copy);
+/* Returns a text that names the recorded copy, and differs after a move or a restore, and for a
+ * later volume of that name. The caller owns it. */
+char *volume_record_key(const char *ns, const struct head_volume *record);
 /* Whether Docker and Podman accept this name for a volume. */
 bool volume_engine_name_valid(const char *name);
 /* Sets `why` to the reason and the next step for a volume that a committed service mounts, and

@@ -465,6 +465,30 @@ static int check_removal(const struct membership *membership, const struct membe
 	return check_operator(&membership->keyring, member, request, failure);
 }
 
+/* The operator has confirmed the loss of the volumes that were shown, and of no others. */
+static int check_shown(const struct membership *membership, const struct member *member,
+		       const struct machine_state *request, struct failure *failure)
+{
+	const struct head_volume *volume;
+
+	for (size_t i = 0; request->asked && i < membership->n_heads; i++) {
+		const struct head_row *row = &membership->heads[i];
+
+		for (size_t j = 0; row->head && (volume = head_volume_at(row->head, j)); j++) {
+			_cleanup_free_ char *key = volume_record_key(row->ns, volume);
+
+			if (streq(volume->machine, member->id) &&
+			    !strv_contains(request->shown, key))
+				return failure_set(
+					failure, FAILURE_STALE, NEXT_REPEAT,
+					"cannot remove machine %s: it has got volume %s/%s "
+					"since the question",
+					member_name(member), row->ns, volume->name);
+		}
+	}
+	return 0;
+}
+
 enum step { NOP, SET, EMPTY, REMOVE, REFUSE };
 /* Rows are the current state, columns the requested state. */
 static const unsigned char steps[][MACHINE_REMOVED + 1] = {
@@ -504,6 +528,8 @@ int member_state(const struct membership *membership, const struct machine_state
 		break;
 	case REMOVE:
 		r = check_removal(membership, row->member, request, failure);
+		if (r >= 0)
+			r = check_shown(membership, row->member, request, failure);
 		if (r >= 0 && !request->force)
 			r = check_empty(membership, row->member, to, failure);
 		break;

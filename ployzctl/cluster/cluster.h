@@ -1,7 +1,7 @@
 /* The verbs `machine`, `region`, `rebalance`, `quorum`, `recover`, `store`, `lease`, `backup` and
  * `restore`: they manage the machines and the store.
  *
- * It may use ployzctl/, access/, deploy/ and lib/. */
+ * It may use ployzctl/, access/, deploy/, volume/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_CLUSTER_H
 #define PLOYZ_PLOYZCTL_CLUSTER_H
 
@@ -84,9 +84,23 @@ int verb_machine_invite(struct ployzctl *ctl, int argc, char **argv);
 
 /* --- machine-stakes.c */
 
-/* Prints the volumes that the removal of a machine gives up, and fills `ret`. Runs the loop
- * meanwhile. Returns 0, or an exit code after printing an error. */
-int machine_stakes_warn(struct ployzctl *ctl, const char *machine, bool force, struct stakes *ret);
+/* What the removal of a machine gives up. */
+struct machine_stakes {
+	struct stakes stakes;
+	bool known;	/* the heads were read */
+	char **records; /* of its volumes, as from volume_record_key() */
+	char **copies;	/* one key for each snapshot, standby and unrecorded copy */
+	bool silent;	/* the machine has not listed its copies */
+};
+void machine_stakes_clear(struct machine_stakes *stakes);
+/* These two run the loop, and return 0 or an exit code after printing an error. The first prints
+ * the stakes with their next steps, and fills `ret`. */
+int machine_stakes_warn(struct ployzctl *ctl, const char *machine, bool force,
+			struct machine_stakes *ret);
+/* Refuses the removal if the machine has a copy that was not shown, or has returned. meshd refuses
+ * a volume that was not shown, but does not know the other copies. */
+int machine_stakes_check(struct ployzctl *ctl, const char *machine,
+			 const struct machine_stakes *shown);
 
 /* --- machine.c */
 

@@ -63,6 +63,7 @@ static void attempt_clear(struct drain_job *job)
 {
 	bus_request_cancelp(&job->request);
 	follow_free(steal(job->follow));
+	head_free(steal(job->head));
 	release_free(steal(job->release));
 	plan_free(steal(job->plan));
 	failure_clear(&job->failure);
@@ -77,6 +78,7 @@ static void job_free(void *value)
 	attempt_clear(job);
 	head_free(job->first);
 	pairs_free(&job->approved);
+	strv_free(job->shown);
 	failure_clear(&job->refusal);
 	free(job->deploy);
 	free(job);
@@ -227,7 +229,7 @@ static void on_release(const struct failure *failure, const struct stream_entry 
 	job->release = take_entry(job, failure, entry, &release_schema);
 	if (!job->release)
 		return;
-	if (!release_is_of(job->release, job->first->ns, job->revision)) {
+	if (!release_is_of(job->release, job->first->ns, job->head->revision)) {
 		take_entry(job, NULL, NULL, &release_schema);
 		return;
 	}
@@ -260,9 +262,10 @@ static void on_head(const struct failure *failure, const struct stream_entry *en
 		job->deploy = xstrdup(head->open->deploy);
 		watch(job, NULL);
 	} else {
-		job->revision = head->revision;
-		stream_at(drain->ctl->bus, STORE_DOMAIN, STREAM_MANIFESTS, (uint64_t)head->release,
-			  REQUEST_USEC, on_release, job, &job->request);
+		job->head = steal(head);
+		stream_at(drain->ctl->bus, STORE_DOMAIN, STREAM_MANIFESTS,
+			  (uint64_t)job->head->release, REQUEST_USEC, on_release, job,
+			  &job->request);
 	}
 }
 
@@ -308,24 +311,54 @@ static void share_secrets(const struct drain_job *job, const struct plan_slot *s
 	}
 }
 
-static bool is_approved(struct drain_job *job)
+/* Returns the key of the record that the plan moves, or NULL. The caller owns it. */
+static char *source_key(const struct drain_job *job, const struct plan_volume *volume)
+{
+	const struct head_volume *record =
+		volume->from ? head_volume(job->head, volume->name, volume->from) : NULL;
+
+	if (!record || record->generation != volume->generation)
+		return NULL;
+	return volume_record_key(job->head->ns, record);
+}
+
+void drain_job_approve(struct drain_job *job)
+{
+	for (size_t i = 0; i < job->plan->n_volumes; i++) {
+		const struct plan_volume *volume = &job->plan->volumes[i];
+		char *key = source_key(job, volume);
+
+		if (volume->from)
+			pairs_add(&job->approved, volume->name, volume->machine);
+		if (key)
+			strv_push(&job->shown, key);
+	}
+}
+
+/* Collects the volumes that the plan moves in `names`. */
+static bool is_approved(struct drain_job *job, char ***names)
 {
 	for (size_t i = 0; i < job->plan->n_volumes; i++) {
 		const struct plan_volume *volume = &job->plan->volumes[i];
 		const char *shown = pairs_get(&job->approved, volume->name);
+		_cleanup_free_ char *key = source_key(job, volume);
 
-		if (volume->from && shown && !streq(shown, volume->machine))
+		if (!volume->from)
+			continue;
+		if (!shown || !key || !strv_contains(job->shown, key)) {
+			failure_set(&job->failure, FAILURE_REFUSED, NULL,
+				    "cannot move volume %s/%s: %s", job->first->ns, volume->name,
+				    shown ? "it has got other data since it was shown"
+					  : "it was not in the approved plan");
+			return false;
+		}
+		if (!streq(shown, volume->machine))
 			terminal_line(
 				stderr,
 				"%s: volume %s moves to machine %s instead of %s, because the "
 				"cluster has changed",
 				job->first->ns, volume->name, volume->machine, shown);
-		if (volume->from && !shown) {
-			failure_set(&job->failure, FAILURE_REFUSED, NULL,
-				    "cannot move volume %s/%s: it was not in the approved plan",
-				    job->first->ns, volume->name);
-			return false;
-		}
+		strv_push(names, xstrdup(volume->name));
 	}
 	return true;
 }
@@ -356,19 +389,24 @@ void drain_job_print(const struct drain_job *job, FILE *to)
 static void submit(struct drain_job *job)
 {
 	struct drain *drain = job->drain;
+	_cleanup_(strv_freep) char **volumes = NULL;
+	struct relocation relocation = drain->relocation;
 	struct deploy_request request = {
 		.ns = job->first->ns,
 		.verb = (char *)drain->verb,
 		.from = (char *)drain->ctl->machine,
 		.why = (char *)drain->why,
 		.plan_seq = job->plan->sequence,
-		.relocation = &drain->relocation,
+		.relocation = &relocation,
 	};
 
-	if (!job->plan->changes || !is_approved(job)) {
+	if (!job->plan->changes || !is_approved(job, &volumes)) {
 		end(job, NULL);
 		return;
 	}
+	/* leased plans again, and a volume that could not move just now may be able to then. */
+	relocation.volumes = volumes != NULL;
+	relocation.only = volumes;
 	for (size_t i = 0; i < job->plan->n_slots; i++)
 		share_secrets(job, &job->plan->slots[i]);
 	if (drain->ctl->signalled)

@@ -21,32 +21,48 @@ static struct drain_tally *read_tally(struct drain *drain, struct failure *failu
 	struct ployzctl *ctl = drain->ctl;
 	struct awaited_records awaited = { .failure = failure };
 	_cleanup_(drain_heads_clear) struct map heads = MAP_INIT;
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_(records_read_freep) struct records_read *read =
 		records_read(ctl, NULL, NULL, on_records, &awaited);
+	struct drain_tally *tally;
 
 	while (!awaited.records && sd_event_run(ctl->loop, UINT64_MAX) >= 0)
 		;
 	if (!awaited.records || failure_is_set(failure) ||
+	    (drain->relocation.from && lookup_states(ctl, NULL, NULL, &inventory)) ||
 	    (drain_heads_read(ctl, &heads, failure) < 0 && !heads.count))
 		return NULL;
-	return drain_tally_make(drain, &heads, awaited.records);
+	tally = drain_tally_make(drain, &heads, awaited.records);
+	drain_tally_copies(tally, drain, &inventory);
+	return tally;
 }
+
+enum noun { NOUN_SLOT, NOUN_VOLUME, NOUN_SNAPSHOT, NOUN_STANDBY, NOUN_COUNT };
 
 static char *count_text(const struct drain_item *items, size_t count)
 {
-	size_t slots = 0, volumes = 0;
+	static const char *const nouns[NOUN_COUNT] = { "slot", "volume", "snapshot", "standby" };
+	size_t counts[NOUN_COUNT] = { 0 }, left = 0;
 	struct strbuf text = STRBUF_INIT;
 
-	for (size_t i = 0; i < count; i++) {
-		slots += !!items[i].service;
-		volumes += !!items[i].volume;
+	for (size_t i = 0; i < count; i++)
+		if (items[i].snapshot)
+			counts[streq(items[i].snapshot, STANDBY_NAME) ? NOUN_STANDBY
+								      : NOUN_SNAPSHOT]++;
+		else if (items[i].service || items[i].volume)
+			counts[items[i].service ? NOUN_SLOT : NOUN_VOLUME]++;
+	for (size_t i = 0; i < NOUN_COUNT; i++)
+		left += counts[i] > 0;
+	if (!left)
+		return xstrdup("nothing");
+	for (size_t i = 0; i < NOUN_COUNT; i++) {
+		if (!counts[i])
+			continue;
+		strbuf_printf(&text, "%zu %s%s", counts[i], nouns[i], counts[i] == 1 ? "" : "s");
+		if (--left)
+			strbuf_puts(&text, left == 1 ? " and " : ", ");
 	}
-	if (slots)
-		strbuf_printf(&text, "%zu slot%s", slots, slots == 1 ? "" : "s");
-	if (volumes)
-		strbuf_printf(&text, "%s%zu volume%s", slots ? " and " : "", volumes,
-			      volumes == 1 ? "" : "s");
-	return slots || volumes ? strbuf_steal(&text) : xstrdup("nothing");
+	return strbuf_steal(&text);
 }
 
 static void print_tally(const struct drain *drain, const char *subject,
@@ -56,7 +72,7 @@ static void print_tally(const struct drain *drain, const char *subject,
 	_cleanup_free_ char *stays = count_text(tally->stays, tally->n_stays);
 	_cleanup_(strv_freep) char **lines = drain_tally_lines(tally);
 
-	if (drain->relocation.spread || !complete)
+	if (drain->relocation.spread || !complete || (tally->unlisted && !tally->n_stays))
 		terminal_line(stdout, "%s: %s moved", subject, moved);
 	else
 		terminal_line(stdout, "%s: %s moved off, %s %s", subject, moved, stays,
@@ -86,5 +102,5 @@ int drain_report(struct drain *drain, const char *subject, json_t *document)
 	if (failure_is_set(&failure))
 		session_refuse((enum failure_code)failure.code, failure.hint,
 			       "cannot list all that stays: %s", failure.message);
-	return complete ? (int)tally->n_stays : -EIO;
+	return complete ? (int)(tally->n_stays + strv_count(tally->unlisted)) : -EIO;
 }

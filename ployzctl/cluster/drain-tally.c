@@ -9,6 +9,7 @@ static const struct codec_field drain_item_fields[] = {
 	FIELD(struct drain_item, slot, CODEC_INT, .flags = CODEC_OMIT, .min = -1, .max = INT64_MAX,
 	      .initial = -1),
 	FIELD(struct drain_item, volume, CODEC_STRING),
+	FIELD(struct drain_item, snapshot, CODEC_STRING),
 	FIELD(struct drain_item, machine, CODEC_NAME),
 	FIELD(struct drain_item, to, CODEC_NAME),
 	FIELD(struct drain_item, reason, CODEC_STRING),
@@ -20,6 +21,7 @@ static const struct codec_field drain_tally_fields[] = {
 	FIELD_LIST(struct drain_tally, moved, n_moved, CODEC_LIST, &drain_item_schema),
 	FIELD_LIST(struct drain_tally, stays, n_stays, CODEC_LIST, &drain_item_schema),
 	FIELD_KEY(struct drain_tally, pending, "cleanup_pending", CODEC_STRV),
+	FIELD(struct drain_tally, unlisted, CODEC_STRV),
 	FIELD_END,
 };
 const struct codec_schema drain_tally_schema = SCHEMA(drain_tally);
@@ -308,12 +310,59 @@ struct drain_tally *drain_tally_make(const struct drain *drain, const struct map
 	return tally;
 }
 
+/* --- snapshots and standbys */
+
+/* A machine of a release without the feature has no snapshots. */
+static bool may_have_snapshots(const struct inventory *inventory, const char *machine)
+{
+	const struct machine_facts *facts = snapshot_machine_facts(inventory->snapshot, machine);
+
+	return inventory->n_items &&
+	       (!facts || strv_contains(facts->features, feature_name(FEATURE_BRANCHES)));
+}
+
+void drain_tally_copies(struct drain_tally *tally, const struct drain *drain,
+			const struct inventory *inventory)
+{
+	char *const *from = drain->relocation.from;
+
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+		_cleanup_free_ char *hint = NULL;
+
+		if (!advice_is_kept(item) || !strv_contains(from, item->machine))
+			continue;
+		hint = advice_vacate(inventory, item, from);
+		add_stay(tally,
+			 (struct drain_item){ .ns = (char *)item->ns,
+					      .slot = -1,
+					      .volume = (char *)item->volume,
+					      .snapshot = item->copy->capture->name,
+					      .machine = (char *)item->machine },
+			 item->state == ITEM_STANDBY ? "a drain moves no standby"
+						     : "a snapshot does not move with its volume",
+			 hint);
+	}
+	for (size_t i = 0; i < inventory->n_machines; i++) {
+		const struct inventory_machine *machine = &inventory->machines[i];
+
+		if (!machine->listed && strv_contains(from, machine->id) &&
+		    may_have_snapshots(inventory, machine->id))
+			strv_push(&tally->unlisted, xstrdup(machine->id));
+	}
+}
+
 /* --- text */
 
 static char *item_name(const struct drain_item *item)
 {
 	if (item->service)
 		return xasprintf("%s/%s/%lld", item->ns, item->service, (long long)item->slot);
+	if (streq(item->snapshot, STANDBY_NAME))
+		return xasprintf("the standby of volume %s/%s", item->ns, item->volume);
+	if (item->snapshot)
+		return xasprintf("snapshot %s of volume %s/%s", item->snapshot, item->ns,
+				 item->volume);
 	return item->volume ? xasprintf("volume %s/%s", item->ns, item->volume)
 			    : xasprintf("namespace %s", item->ns);
 }
@@ -355,6 +404,11 @@ char **drain_tally_lines(const struct drain_tally *tally)
 		if (line)
 			strv_push(&lines, line);
 	}
+	for (char **machine = tally->unlisted; machine && *machine; machine++)
+		strv_push(&lines,
+			  xasprintf("machine %s does not list its copies, so snapshots and "
+				    "standbys may stay on it; repeat the command when it answers",
+				    *machine));
 	for (char **ns = tally->pending; ns && *ns; ns++)
 		strv_push(&lines, xasprintf("the clean-up of namespace %s is pending; when every "
 					    "machine answers or is removed, run `ployzctl deploy "

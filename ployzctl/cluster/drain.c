@@ -36,10 +36,7 @@ static void on_measured(const struct failure *failure, const struct moves *moves
 		return;
 	}
 	moves_print(moves, stderr);
-	for (size_t i = 0; i < job->plan->n_volumes; i++)
-		if (job->plan->volumes[i].from)
-			pairs_add(&job->approved, job->plan->volumes[i].name,
-				  job->plan->volumes[i].machine);
+	drain_job_approve(job);
 	if (job->approved.count)
 		drain_job_warn(job);
 }

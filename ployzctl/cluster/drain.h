@@ -4,7 +4,7 @@
 #define PLOYZ_PLOYZCTL_DRAIN_H
 
 #include "ployzctl/cluster/cluster.h"
-#include "ployzctl/deploy/deploy.h"
+#include "ployzctl/volume/volume.h"
 
 enum drain_state {
 	DRAIN_IDLE,
@@ -18,11 +18,12 @@ struct drain_job {
 	enum drain_state state;
 	struct head *first;	/* the head when the command began */
 	struct pairs approved;	/* volume that may move → the target that was shown */
+	char **shown;		/* their records, as from volume_record_key() */
 	struct failure refusal; /* why no volume may move */
 	bool may_attach;	/* an open deploy with the same verb is followed first */
 	bool pending;		/* the last commit has left a clean-up */
 	/* The remaining fields belong to the last attempt. */
-	int64_t revision; /* of the head that names `release` */
+	struct head *head; /* names `release` */
 	struct release *release;
 	struct plan *plan;
 	struct failure failure;
@@ -51,6 +52,8 @@ int drain_heads_read(struct ployzctl *ctl, struct map *ret, struct failure *fail
 void drain_heads_clear(struct map *heads);
 /* Adds a job in state DRAIN_IDLE; the head is copied. */
 struct drain_job *drain_job_add(struct drain *drain, const struct head *head);
+/* Records that the operator has been shown the volumes that the job's plan moves. */
+void drain_job_approve(struct drain_job *job);
 /* Prints one line for each slot that the job's plan changes. */
 void drain_job_print(const struct drain_job *job, FILE *to);
 /* Prints the plan's warnings about services; the report covers machines and volumes. */
@@ -69,15 +72,17 @@ struct drain_item {
 	char *service; /* NULL: not a slot */
 	int64_t slot;  /* -1: not a slot */
 	char *volume;
-	char *machine; /* where it was, or where it stays */
-	char *to;      /* NULL: it stays, or it was removed */
-	char *reason;  /* why it stays */
+	char *snapshot; /* name of a snapshot or standby of that volume, or NULL */
+	char *machine;	/* where it was, or where it stays */
+	char *to;	/* NULL: it stays, or it was removed */
+	char *reason;	/* why it stays */
 	char *hint;
 };
 struct drain_tally {
 	struct drain_item *moved, *stays;
 	size_t n_moved, n_stays;
-	char **pending; /* namespaces whose clean-up is pending */
+	char **pending;	 /* namespaces whose clean-up is pending */
+	char **unlisted; /* machines that may have snapshots, and have not listed their copies */
 };
 DEFINE_MODEL(drain_tally);
 /* Whether the head has a slot, or a volume, on one of the machines. */
@@ -90,14 +95,17 @@ bool drain_job_is_foreign(const struct drain_job *job);
 /* Compares the current `heads` with those of the jobs; the caller owns the result. */
 struct drain_tally *drain_tally_make(const struct drain *drain, const struct map *heads,
 				     const struct records *records);
+/* Adds the snapshots and standbys on the drained machines to what stays. */
+void drain_tally_copies(struct drain_tally *tally, const struct drain *drain,
+			const struct inventory *inventory);
 /* Returns the lines that list what stays and what is pending; the caller owns the list. */
 char **drain_tally_lines(const struct drain_tally *tally);
 
 /* --- drain-report.c */
 
 /* Reads the heads and the deploy records again, and prints the tally under the heading `subject`;
- * with --json, adds it to `document` instead. Returns the number of items that stay, or a negative
- * errno after printing an error. */
+ * with --json, adds it to `document` instead. Returns the number of items that stay or may stay, or
+ * a negative errno after printing an error. */
 int drain_report(struct drain *drain, const char *subject, json_t *document);
 
 /* --- drain.c */

@@ -1,44 +1,197 @@
-/* Keeps `ployzctl machine rm` from giving up a volume without naming it. */
+/* Keeps `ployzctl machine rm` from giving up a volume, a snapshot or a standby without naming it.
+ */
 #include "ployzctl/cluster/cluster.h"
+#include "ployzctl/volume/volume.h"
 
-/* A machine is often removed just after its loss, while the store elects a leader. The local mirror
- * answers then. */
-static int read_heads(struct ployzctl *ctl, struct record_list *heads, struct failure *failure)
+/* The heads and the members, and the copies on those. Unlike snapshot_read(), a failure to read
+ * them does not end the session. */
+struct holdings {
+	struct snapshot snapshot;
+	struct inventory inventory;
+	const char *id; /* of the machine */
+};
+
+static void holdings_clear(struct holdings *holdings)
 {
-	static const enum subject_id wanted[] = { SUBJECT_NAMESPACE, SUBJECT_COUNT };
-	struct record_query query = { STORE_DOMAIN, STREAM_INTENT, wanted, 0 };
-	int r = await_records(ctl, &query, heads, failure);
+	struct snapshot *snapshot = &holdings->snapshot;
 
-	if (r != -EREMOTEIO)
-		return r;
-	terminal_line(stderr, "ployzctl: %s; reading the volumes from this machine's local mirror",
-		      failure->message);
-	record_list_clear(heads);
-	failure_clear(failure);
-	query.domain = ctl->local;
-	return await_records(ctl, &query, heads, failure);
+	inventory_clear(&holdings->inventory);
+	for (size_t i = 0; i < snapshot->n_heads; i++)
+		head_free(snapshot->heads[i].head);
+	for (size_t i = 0; i < snapshot->n_members; i++)
+		member_free(snapshot->members[i]);
+	free(snapshot->heads);
+	free(snapshot->members);
 }
 
-static void add_record(struct stakes *stakes, const struct backup_record *record,
-		       const char *machine)
+void machine_stakes_clear(struct machine_stakes *stakes)
 {
-	_cleanup_(head_freep) struct head *head = NULL;
+	stakes_clear(&stakes->stakes);
+	strv_free(stakes->records);
+	strv_free(stakes->copies);
+}
 
-	if (codec_decode_new(&head_schema, record->value, CODEC_LENIENT, (void **)&head, NULL) < 0)
+/* --- reading */
+
+static void add_record(struct snapshot *snapshot, const struct backup_record *record)
+{
+	bool is_head = subject_match(SUBJECT_NAMESPACE, record->subject, NULL, NULL);
+	void *object = NULL;
+
+	codec_decode_new(is_head ? &head_schema : &member_schema, record->value, CODEC_LENIENT,
+			 &object, NULL);
+	if (object && is_head)
+		*array_add(snapshot->heads, snapshot->n_heads) =
+			(struct snapshot_head){ .head = object };
+	else if (object)
+		*array_add(snapshot->members, snapshot->n_members) = object;
+	else if (is_head)
 		session_refuse(FAILURE_INVALID, "the machine may hold some of them",
 			       "cannot list the volumes in %s: the entry cannot be decoded",
 			       record->subject);
-	else
-		stakes_add(stakes, head, machine);
 }
 
-int machine_stakes_warn(struct ployzctl *ctl, const char *machine, bool force, struct stakes *ret)
+/* A machine is often removed just after its loss, while the store elects a leader. The local mirror
+ * answers then. */
+static int read_log(struct ployzctl *ctl, struct snapshot *snapshot, struct failure *failure)
+{
+	static const enum subject_id wanted[] = { SUBJECT_NAMESPACE, SUBJECT_MEMBER,
+						  SUBJECT_COUNT };
+	struct record_query query = { STORE_DOMAIN, STREAM_INTENT, wanted, 0 };
+	_cleanup_(record_list_clear) struct record_list records = { NULL, 0 };
+	int r = await_records(ctl, &query, &records, failure);
+
+	if (r == -EREMOTEIO) {
+		terminal_line(stderr,
+			      "ployzctl: %s; reading the volumes from this machine's local mirror",
+			      failure->message);
+		record_list_clear(&records);
+		failure_clear(failure);
+		query.domain = ctl->local;
+		snapshot->mirror = true;
+		r = await_records(ctl, &query, &records, failure);
+	}
+	for (size_t i = 0; i < records.count; i++)
+		add_record(snapshot, &records.items[i]);
+	return r;
+}
+
+static bool is_given_up(const struct holdings *holdings, const struct inventory_item *item)
+{
+	return streq(item->machine, holdings->id) &&
+	       (advice_is_kept(item) ||
+		(item->state == ITEM_UNRECORDED && volume_copy_is_complete(item->copy)));
+}
+
+static char *copy_key(const struct inventory_item *item)
+{
+	return xasprintf("%s/%s/%lld/%s", item->ns, item->volume, (long long)item->generation,
+			 item->copy->since ?: "");
+}
+
+static bool is_silent(const struct holdings *holdings)
+{
+	for (size_t i = 0; i < holdings->inventory.n_machines; i++)
+		if (streq(holdings->inventory.machines[i].id, holdings->id))
+			return !holdings->inventory.machines[i].listed;
+	return false;
+}
+
+static void take_stakes(const struct holdings *holdings, struct machine_stakes *ret)
+{
+	const struct inventory *inventory = &holdings->inventory;
+
+	for (size_t i = 0; i < holdings->snapshot.n_heads; i++)
+		stakes_add(&ret->stakes, holdings->snapshot.heads[i].head, holdings->id);
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+
+		if (item->record && streq(item->machine, holdings->id))
+			strv_push(&ret->records, volume_record_key(item->ns, item->record));
+		else if (is_given_up(holdings, item))
+			strv_push(&ret->copies, copy_key(item));
+	}
+	ret->silent = is_silent(holdings);
+}
+
+/* --- the warnings */
+
+static void warn_of_volumes(struct ployzctl *ctl, struct holdings *holdings, const char *machine,
+			    const struct stakes *stakes)
+{
+	struct inventory *inventory = &holdings->inventory;
+	_cleanup_free_ char *volumes = stakes_text(stakes);
+
+	if (volumes)
+		terminal_line(stderr, "the cluster loses %s with machine %s", volumes, machine);
+	if (stakes->binding && !is_silent(holdings))
+		terminal_line(stderr,
+			      "  to keep the data, run `ployzctl machine drain %s --all` first",
+			      machine);
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+		_cleanup_free_ char *offer = NULL;
+
+		if (!item->record || !streq(item->machine, holdings->id))
+			continue;
+		lookup_release(ctl, item->head, inventory);
+		offer = advice_offer(inventory, item, holdings->id);
+		if (offer)
+			terminal_line(stderr,
+				      "  volume %s/%s has another copy; after the removal, %s",
+				      item->ns, item->volume, offer);
+	}
+	if (stakes->binding && is_silent(holdings))
+		terminal_line(
+			stderr,
+			"  to keep the data, run `ployzctl machine drain %s --all` first, while "
+			"the machine is up",
+			machine);
+}
+
+static void warn_of_copy(const struct holdings *holdings, const struct inventory_item *item)
+{
+	char *const leaving[] = { (char *)holdings->id, NULL };
+	_cleanup_free_ char *name = inventory_name(item), *step = NULL;
+
+	if (advice_is_kept(item))
+		step = advice_vacate(&holdings->inventory, item, leaving);
+	else
+		step = xasprintf("run `ployzctl volume show %s/%s` to see whether it is needed",
+				 item->ns, item->volume);
+	terminal_line(stderr, "the cluster loses %s with machine %s", name, item->machine);
+	terminal_line(stderr, "  before the removal: %s", step);
+}
+
+/* Only the records tell what a machine that does not answer has. */
+static void warn_of_unlisted(const struct holdings *holdings, const char *machine)
+{
+	const struct inventory *inventory = &holdings->inventory;
+
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+
+		if (item->record && strv_contains(item->record->standbys, holdings->id))
+			terminal_line(
+				stderr,
+				"the cluster loses the standby of volume %s/%s with machine %s",
+				item->ns, item->volume, machine);
+	}
+	if (inventory->n_items)
+		terminal_line(
+			stderr,
+			"machine %s does not list its copies; the cluster loses any snapshots "
+			"and standbys on it",
+			machine);
+}
+
+int machine_stakes_warn(struct ployzctl *ctl, const char *machine, bool force,
+			struct machine_stakes *ret)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(record_list_clear) struct record_list heads = { NULL, 0 };
-	_cleanup_free_ char *volumes = NULL;
-	const char *id = names_id(machine);
-	int r = read_heads(ctl, &heads, &failure);
+	_cleanup_(holdings_clear) struct holdings holdings = { .id = names_id(machine) ?: machine };
+	const struct inventory *inventory = &holdings.inventory;
+	int r = read_log(ctl, &holdings.snapshot, &failure), code;
 
 	if (r == -EINTR || (r < 0 && !force))
 		return await_report(ctl, &failure);
@@ -47,15 +200,49 @@ int machine_stakes_warn(struct ployzctl *ctl, const char *machine, bool force, s
 		session_refuse(FAILURE_FAILED, "run `ployzctl doctor` after the removal",
 			       "cannot list the volumes of machine %s: %s", machine,
 			       failure.message);
-	for (size_t i = 0; i < heads.count; i++)
-		add_record(ret, &heads.items[i], id ? id : machine);
-	volumes = stakes_text(ret);
-	if (volumes)
-		terminal_line(stderr, "the cluster loses %s with machine %s", volumes, machine);
-	if (ret->binding)
-		terminal_line(stderr,
-			      "  to keep the data, run `ployzctl machine drain %s "
-			      "--all` first, while the machine is up",
-			      machine);
+	holdings.inventory.snapshot = &holdings.snapshot;
+	code = lookup_members(ctl, &holdings.inventory);
+	if (code)
+		return code;
+	ret->known = r >= 0;
+	take_stakes(&holdings, ret);
+	warn_of_volumes(ctl, &holdings, machine, &ret->stakes);
+	for (size_t i = 0; i < inventory->n_items; i++)
+		if (is_given_up(&holdings, &inventory->items[i]))
+			warn_of_copy(&holdings, &inventory->items[i]);
+	if (ret->silent)
+		warn_of_unlisted(&holdings, machine);
 	return 0;
+}
+
+int machine_stakes_check(struct ployzctl *ctl, const char *machine,
+			 const struct machine_stakes *shown)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(holdings_clear) struct holdings holdings = { .id = names_id(machine) ?: machine };
+	const struct inventory *inventory = &holdings.inventory;
+	int code;
+
+	if (!shown->known)
+		return 0;
+	if (read_log(ctl, &holdings.snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	holdings.inventory.snapshot = &holdings.snapshot;
+	code = lookup_members(ctl, &holdings.inventory);
+	if (!code && shown->silent && !is_silent(&holdings))
+		code = session_refuse(
+			FAILURE_STALE, NEXT_REPEAT,
+			"cannot remove machine %s: it has returned since the question", machine);
+	for (size_t i = 0; !code && i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+		_cleanup_free_ char *key = is_given_up(&holdings, item) ? copy_key(item) : NULL;
+		_cleanup_free_ char *name = inventory_name(item);
+
+		if (key && !strv_contains(shown->copies, key))
+			code = session_refuse(FAILURE_STALE, NEXT_REPEAT,
+					      "cannot remove machine %s: it has got %s since the "
+					      "question",
+					      machine, name);
+	}
+	return code;
 }

@@ -11,12 +11,12 @@ struct machine_options {
 struct machine_task {
 	struct ployzctl *ctl;
 	struct machine_options options;
-	const char *machine;	   /* id or name */
-	char *note;		   /* printed after a removal, or NULL */
-	struct quorum *current;	   /* the quorum according to the local meshd, or NULL */
-	int life_cycle;		   /* the requested state */
-	struct quorum_task quorum; /* moves the store off a machine before its removal */
-	struct stakes stakes;	   /* what a removal gives up */
+	const char *machine;	     /* id or name */
+	char *note;		     /* printed after a removal, or NULL */
+	struct quorum *current;	     /* the quorum according to the local meshd, or NULL */
+	int life_cycle;		     /* the requested state */
+	struct quorum_task quorum;   /* moves the store off a machine before its removal */
+	struct machine_stakes shown; /* what a removal gives up */
 };
 
 static void machine_task_clear(struct machine_task *task)
@@ -24,7 +24,7 @@ static void machine_task_clear(struct machine_task *task)
 	quorum_task_clear(&task->quorum);
 	free(task->note);
 	quorum_free(task->current);
-	stakes_clear(&task->stakes);
+	machine_stakes_clear(&task->shown);
 }
 
 /* --- ls */
@@ -414,9 +414,9 @@ static void on_changed(const struct failure *failure, void *answer, void *userda
 	}
 	terminal_line(stdout, "machine %s: %s", member_name(member),
 		      life_cycle_names[member->life_cycle]);
-	if (task->stakes.instances || task->stakes.binding)
+	if (task->shown.stakes.instances || task->shown.stakes.binding)
 		terminal_line(stdout, "  run `ployzctl doctor` for the steps that replace its %s",
-			      task->stakes.binding ? "volumes and instances" : "instances");
+			      task->shown.stakes.binding ? "volumes and instances" : "instances");
 	if (task->note)
 		terminal_line(stdout, "  %s", task->note);
 	session_end(task->ctl, EXIT_DONE);
@@ -425,10 +425,15 @@ static void on_changed(const struct failure *failure, void *answer, void *userda
 static void ask_state(void *userdata)
 {
 	struct machine_task *task = userdata;
+	/* Without a question, a hostile machine must not prevent its removal by recording volumes.
+	 */
+	bool asked = task->shown.known && !task->options.yes;
 	const struct machine_state request = {
 		.machine = (char *)task->machine,
 		.life_cycle = task->life_cycle,
 		.force = task->options.force,
+		.asked = asked,
+		.shown = asked ? task->shown.records : NULL,
 		.why = task->options.why,
 	};
 
@@ -458,10 +463,13 @@ static int confirm_removal(struct machine_task *task)
 			  task->options.force ? " Its instances will no longer receive traffic, "
 						"and the data in its volumes will be lost."
 					      : "");
-	int code =
-		machine_stakes_warn(task->ctl, task->machine, task->options.force, &task->stakes);
+	int code = machine_stakes_warn(task->ctl, task->machine, task->options.force, &task->shown);
 
 	if (code || !session_confirm(task->options.yes, question, what, &code))
+		return code;
+	if (!task->options.yes)
+		code = machine_stakes_check(task->ctl, task->machine, &task->shown);
+	if (code)
 		return code;
 	return machine_keys_release(task->ctl, task->machine, task->options.force, &task->note);
 }

@@ -206,12 +206,14 @@ static void add_removable(const struct status *status, const char *machine, cons
 {
 	_cleanup_(stakes_clear) struct stakes stakes = { NULL, 0, 0 };
 	_cleanup_(strbuf_clear) struct strbuf steps = STRBUF_INIT;
-	_cleanup_free_ char *volumes = NULL;
+	_cleanup_free_ char *volumes = NULL, *offers = shortfall_offers(&status->census, machine);
 
 	for (size_t i = 0; i < status->snapshot->n_heads; i++)
 		stakes_add(&stakes, status->snapshot->heads[i].head, machine);
 	volumes = stakes_text(&stakes);
 	strbuf_printf(&steps, "start the machine, or run `ployzctl doctor` there; ");
+	if (offers)
+		strbuf_printf(&steps, "if it is dead, %s; ", offers);
 	if (stakes.instances)
 		strbuf_printf(&steps, "`ployzctl machine drain %s` replaces its instances%s; ",
 			      machine, stakes.binding ? " that have no volume there" : "");

@@ -1,6 +1,7 @@
 /* Names the data that a command deletes, asks, and removes first the records and then the copies.
  *
- * Only the copies that were named are deleted, and agentd refuses one that a head still names. */
+ * Only the copies that were named are deleted, and agentd refuses one that has changed since, or
+ * that a head still names. */
 #include "ployzctl/volume/volume.h"
 
 #define REMOVE_POLL_USEC 100000ull
@@ -11,34 +12,109 @@ void deletion_clear(struct deletion *deletion)
 	free(steal(deletion->targets));
 }
 
-static char *describe(const struct inventory_item *item)
-{
-	_cleanup_free_ char *size = inventory_size(item);
+/* --- the selection */
 
-	if (!item->copy)
-		return xasprintf("the record of volume %s/%s on machine %s (%s)", item->ns,
-				 item->volume, item->machine,
-				 item->state == ITEM_LOST ? "not a member; its disk is not touched"
-							  : "the machine has no data");
-	if (item->state == ITEM_SNAPSHOT)
-		return xasprintf("snapshot %s of volume %s/%s on machine %s (%s)",
-				 item->copy->capture->name, item->ns, item->volume, item->machine,
-				 size ? size : "size unknown");
-	return xasprintf("volume %s/%s on machine %s (%s, %s)", item->ns, item->volume,
-			 item->machine, item_state_names[item->state],
-			 size ? size : "size unknown");
+static bool selects(const struct deletion *deletion, const struct inventory *inventory,
+		    const struct inventory_item *item)
+{
+	const struct capture *capture = item->copy ? item->copy->capture : NULL;
+
+	if (deletion->prune)
+		return inventory_may_prune(inventory, item);
+	return (!deletion->snapshot || (capture && streq(capture->name, deletion->snapshot))) &&
+	       (!deletion->machine || streq(item->machine, deletion->machine)) &&
+	       (!deletion->generation || item->generation == deletion->generation);
 }
 
-static int refuse_unreachable(const struct inventory_item *item, const char *what)
+int deletion_find(struct deletion *deletion)
 {
-	_cleanup_free_ char *hint =
-		xasprintf("repeat the command when the machine answers; if it is gone for good, "
-			  "first run `ployzctl machine rm --force %s`",
-			  item->machine);
+	struct inventory *inventory = &deletion->inventory;
+	int code = lookup_copies(deletion->ctl, deletion->ns, deletion->volume, inventory);
+
+	if (code)
+		return code;
+	if (deletion->machine)
+		deletion->machine = lookup_machine(inventory, deletion->machine);
+	if (deletion->ns)
+		deletion->sequence = lookup_sequence(inventory, deletion->ns);
+	for (size_t i = 0; i < inventory->n_items; i++)
+		if (selects(deletion, inventory, &inventory->items[i]))
+			*array_add(deletion->targets, deletion->n_targets) = &inventory->items[i];
+	return 0;
+}
+
+static bool is_target(const struct deletion *deletion, const struct inventory_item *item)
+{
+	for (size_t i = 0; i < deletion->n_targets; i++)
+		if (inventory_is_same(deletion->targets[i], item))
+			return true;
+	return false;
+}
+
+static bool is_new(const struct deletion *deletion, const struct inventory *current,
+		   const struct inventory_item *item)
+{
+	return selects(deletion, current, item) && !is_target(deletion, item);
+}
+
+/* --- the question */
+
+static bool is_still_selected(const struct deletion *deletion, const struct inventory *current,
+			      const struct inventory_item *target)
+{
+	for (size_t i = 0; i < current->n_items; i++)
+		if (inventory_is_unchanged(target, &current->items[i]))
+			return selects(deletion, current, &current->items[i]);
+	return false;
+}
+
+static int refuse_changed(const struct inventory_item *item, const char *what, const char *change)
+{
+	_cleanup_free_ char *text = inventory_describe(item);
+
+	return session_refuse(FAILURE_STALE, "nothing was deleted; " NEXT_REPEAT,
+			      "cannot %s: %s %s", what, text, change);
+}
+
+/* leased and agentd refuse each record and copy that has changed. This check refuses the command as
+ * a whole, and also sees the other machines: a copy that has become the last one is not pruned. */
+static int check_again(const struct deletion *deletion, const char *what)
+{
+	_cleanup_(inventory_clear) struct inventory current = { 0 };
+	int code = lookup_traced(deletion->ctl, deletion->ns, deletion->volume, &current);
+
+	for (size_t i = 0; !code && i < deletion->n_targets; i++)
+		if (!is_still_selected(deletion, &current, deletion->targets[i]))
+			code = refuse_changed(deletion->targets[i], what,
+					      "or its volume has changed since the question");
+	for (size_t i = 0; !code && i < current.n_items; i++)
+		if (is_new(deletion, &current, &current.items[i]))
+			code = refuse_changed(&current.items[i], what, "was not in the question");
+	return code;
+}
+
+static int refuse_unreachable(const struct inventory *inventory, const struct inventory_item *item,
+			      const char *what)
+{
+	_cleanup_free_ char *offer = advice_offer(inventory, item, NULL);
+	_cleanup_free_ char *hint = xasprintf(
+		"%s%srepeat the command when the machine answers; if it is gone for good, "
+		"first run `ployzctl machine rm --force %s`",
+		offer ?: "", offer ? "; to delete the volume instead, " : "", item->machine);
 
 	return session_refuse(FAILURE_UNREACHABLE, hint,
 			      "cannot %s: machine %s, which has volume %s/%s, does not answer",
 			      what, item->machine, item->ns, item->volume);
+}
+
+static void offer_instead(const struct inventory *inventory, const struct inventory_item *item)
+{
+	_cleanup_free_ char *offer =
+		advice_is_lost(item) ? advice_offer(inventory, item, NULL) : NULL;
+
+	if (offer)
+		terminal_line(stderr, "volume %s/%s has another copy; instead of this command, %s",
+			      item->ns, item->volume, offer);
 }
 
 int deletion_confirm(const struct deletion *deletion, const char *question, const char *what)
@@ -50,15 +126,20 @@ int deletion_confirm(const struct deletion *deletion, const char *question, cons
 				      "cannot %s: the store does not answer", what);
 	for (size_t i = 0; i < deletion->n_targets; i++)
 		if (deletion->targets[i]->state == ITEM_UNREACHABLE)
-			return refuse_unreachable(deletion->targets[i], what);
+			return refuse_unreachable(&deletion->inventory, deletion->targets[i], what);
 	for (size_t i = 0; i < deletion->n_targets; i++) {
-		_cleanup_free_ char *text = describe(deletion->targets[i]);
+		_cleanup_free_ char *text = inventory_describe(deletion->targets[i]);
 
 		terminal_line(stderr, "to delete: %s", text);
 	}
-	session_confirm(deletion->options->yes, question, what, &code);
-	return code;
+	for (size_t i = 0; i < deletion->n_targets; i++)
+		offer_instead(&deletion->inventory, deletion->targets[i]);
+	if (!session_confirm(deletion->options->yes, question, what, &code))
+		return code;
+	return deletion->options->yes ? 0 : check_again(deletion, what);
 }
+
+/* --- the removal */
 
 static struct submitted remove_records(const struct deletion *deletion)
 {
@@ -81,12 +162,12 @@ static struct submitted remove_records(const struct deletion *deletion)
 			      deletion->options->verbose);
 }
 
-static int ask_removal(struct ployzctl *ctl, const struct inventory_item *item, bool guard,
-		       struct failure *failure)
+static int ask_removal(struct ployzctl *ctl, const struct inventory_item *item,
+		       struct volume_remove request, struct failure *failure)
 {
-	const struct volume_remove request = { (char *)item->ns, (char *)item->volume,
-					       item->generation, guard };
-
+	request.ns = (char *)item->ns;
+	request.volume = (char *)item->volume;
+	request.generation = item->generation;
 	for (;;) {
 		_cleanup_(volume_step_freep) struct volume_step *step = NULL;
 		int r = await_machine(ctl, SUBJECT_COPY_REMOVE, item->machine, &request,
@@ -105,60 +186,37 @@ static int ask_removal(struct ployzctl *ctl, const struct inventory_item *item, 
 int deletion_remove_copy(struct ployzctl *ctl, const struct inventory_item *item,
 			 struct failure *failure)
 {
-	return ask_removal(ctl, item, false, failure);
+	return ask_removal(ctl, item, (struct volume_remove){ 0 }, failure);
 }
 
-static bool is_target(const struct deletion *deletion, const struct inventory_item *item)
+/* The caller owns the result. */
+static struct volume_shown *shown_of(const struct deletion *deletion,
+				     const struct inventory_item *item)
 {
-	for (size_t i = 0; i < deletion->n_targets; i++)
-		if (deletion->targets[i] == item)
-			return true;
-	return false;
-}
+	const struct head_volume *record =
+		item->head && !item->record ? head_volume(item->head, item->volume, NULL) : NULL;
+	struct volume_shown *shown = xmalloc(sizeof(*shown));
 
-static bool keeps_standby(const struct deletion *deletion, const struct inventory_item *live)
-{
-	const struct inventory *inventory = &deletion->inventory;
-
-	for (size_t i = 0; i < inventory->n_machines; i++)
-		if (!inventory->machines[i].listed)
-			return true;
-	for (size_t i = 0; i < inventory->n_items; i++) {
-		const struct inventory_item *item = &inventory->items[i];
-
-		if (item->state == ITEM_STANDBY && streq(item->ns, live->ns) &&
-		    streq(item->volume, live->volume) && !is_target(deletion, item))
-			return true;
-	}
-	return false;
-}
-
-int deletion_release_guards(const struct deletion *deletion)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	bool standby = !deletion->n_targets;
-
-	for (size_t i = 0; i < deletion->n_targets; i++)
-		standby |= deletion->targets[i]->state == ITEM_STANDBY;
-	for (size_t i = 0; standby && i < deletion->inventory.n_items; i++) {
-		const struct inventory_item *item = &deletion->inventory.items[i];
-
-		if (item->state == ITEM_LIVE && item->copy->guarded && !is_target(deletion, item) &&
-		    !keeps_standby(deletion, item) &&
-		    ask_removal(deletion->ctl, item, true, &failure) < 0)
-			return failure_is_set(&failure) ? session_report(&failure)
-							: EXIT_INTERRUPTED;
-	}
-	return EXIT_DONE;
+	*shown = (struct volume_shown){
+		.state = item->copy->state,
+		.deploy = xstrdup(item->copy->deploy),
+		.since = xstrdup(item->copy->since),
+		.sequence = deletion->ns ? deletion->sequence
+					 : lookup_sequence(&deletion->inventory, item->ns),
+		.record = record ? volume_record_key(item->ns, record) : NULL,
+	};
+	return shown;
 }
 
 /* Returns the exit code. */
-static int delete_copy(struct ployzctl *ctl, const struct inventory_item *item)
+static int delete_copy(const struct deletion *deletion, const struct inventory_item *item)
 {
+	struct ployzctl *ctl = deletion->ctl;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_free_ char *text = describe(item), *command = inventory_rm_command(item);
+	_cleanup_free_ char *text = inventory_describe(item), *command = inventory_rm_command(item);
 	_cleanup_free_ char *hint = NULL;
-	int r = deletion_remove_copy(ctl, item, &failure);
+	_cleanup_(volume_shown_freep) struct volume_shown *shown = shown_of(deletion, item);
+	int r = ask_removal(ctl, item, (struct volume_remove){ .shown = shown }, &failure);
 	bool advised = failure.hint && failure.code != FAILURE_UNKNOWN;
 
 	if (r == 0 && ctl->options.json)
@@ -167,13 +225,105 @@ static int delete_copy(struct ployzctl *ctl, const struct inventory_item *item)
 		terminal_line(stdout, "deleted %s", text);
 	if (!failure_is_set(&failure))
 		return r == 0 ? EXIT_DONE : EXIT_INTERRUPTED;
-	hint = xasprintf("%s%srun `ployzctl %s`", advised ? failure.hint : "",
-			 advised ? "; then " : "", command);
+	if (failure.code == FAILURE_STALE)
+		hint = xstrdup(failure.hint);
+	else
+		hint = xasprintf("%s%srun `ployzctl %s`", advised ? failure.hint : "",
+				 advised ? "; then " : "", command);
 	return session_refuse((enum failure_code)failure.code, hint, "cannot delete %s: %s", text,
 			      failure.message);
 }
 
-int deletion_run(const struct deletion *deletion)
+/* --- afterwards */
+
+static bool is_standby_of(const struct inventory_item *item, const struct inventory_item *live)
+{
+	return item->state == ITEM_STANDBY && streq(item->ns, live->ns) &&
+	       streq(item->volume, live->volume);
+}
+
+static bool loses_standby(const struct deletion *deletion, const struct inventory_item *live)
+{
+	for (size_t i = 0; i < deletion->n_targets; i++)
+		if (is_standby_of(deletion->targets[i], live))
+			return true;
+	return !deletion->n_targets;
+}
+
+static bool may_have_standby(const struct inventory *inventory, const struct inventory_item *live)
+{
+	for (size_t i = 0; i < inventory->n_machines; i++)
+		if (!inventory->machines[i].listed)
+			return true;
+	for (size_t i = 0; i < inventory->n_items; i++)
+		if (is_standby_of(&inventory->items[i], live))
+			return true;
+	return false;
+}
+
+int deletion_release_guards(const struct deletion *deletion, const struct inventory *current)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	for (size_t i = 0; i < current->n_items; i++) {
+		const struct inventory_item *item = &current->items[i];
+		struct volume_remove request = { .guard = true };
+
+		if (item->state != ITEM_LIVE || !item->copy->guarded ||
+		    !loses_standby(deletion, item) || may_have_standby(current, item))
+			continue;
+		request.entry = (int64_t)snapshot_head(current->snapshot, item->ns)->sequence;
+		if (ask_removal(deletion->ctl, item, request, &failure) < 0)
+			return failure_is_set(&failure) ? session_report(&failure)
+							: EXIT_INTERRUPTED;
+	}
+	return EXIT_DONE;
+}
+
+/* Returns the exit code. */
+static int name_left(const struct deletion *deletion, const struct inventory *current)
+{
+	int code = EXIT_DONE;
+
+	for (size_t i = 0; i < current->n_items; i++) {
+		const struct inventory_item *item = &current->items[i];
+		_cleanup_free_ char *text = NULL, *hint = NULL;
+
+		if (!is_new(deletion, current, item))
+			continue;
+		text = inventory_describe(item);
+		hint = xasprintf("run `ployzctl volume show %s/%s` to see its copies now", item->ns,
+				 item->volume);
+		code = session_refuse(FAILURE_STALE, hint, "not deleted: %s was not shown", text);
+	}
+	return code;
+}
+
+/* Lists the copies again. `code` is the exit code so far, and the result the new one. */
+static int conclude(const struct deletion *deletion, int code)
+{
+	_cleanup_(inventory_clear) struct inventory current = { 0 };
+	const struct inventory *last = &deletion->inventory;
+	int result = EXIT_DONE;
+
+	if (deletion->n_targets) {
+		result = lookup_states(deletion->ctl, deletion->ns, deletion->volume, &current);
+		if (result)
+			return result;
+		last = &current;
+	}
+	if (!deletion->prune)
+		result = name_left(deletion, last);
+	if (!code)
+		code = deletion_release_guards(deletion, last);
+	if (lookup_report_silent(&deletion->inventory, deletion->machine,
+				 "its copies stay; repeat the command when the machine answers") &&
+	    !result)
+		result = EXIT_UNREACHABLE;
+	return code ? code : result;
+}
+
+int deletion_run(struct deletion *deletion)
 {
 	struct submitted records = remove_records(deletion);
 	int code = EXIT_DONE;
@@ -182,20 +332,18 @@ int deletion_run(const struct deletion *deletion)
 		terminal_line(stderr, "ployzctl: no data was deleted");
 		return records.code;
 	}
+	if (records.sequence)
+		deletion->sequence = records.sequence;
 	for (size_t i = 0; i < deletion->n_targets && code != EXIT_INTERRUPTED; i++) {
 		int result = deletion->targets[i]->copy
-				     ? delete_copy(deletion->ctl, deletion->targets[i])
+				     ? delete_copy(deletion, deletion->targets[i])
 				     : EXIT_DONE;
 
 		if (result)
 			code = result;
 	}
-	if (!code)
-		code = deletion_release_guards(deletion);
-	if (lookup_report_silent(&deletion->inventory, deletion->machine,
-				 "its copies stay; repeat the command when the machine answers") &&
-	    !code)
-		code = EXIT_UNREACHABLE;
+	if (code != EXIT_INTERRUPTED)
+		code = conclude(deletion, code);
 	if (code && code != EXIT_INTERRUPTED && records.sequence)
 		return EXIT_CLEANUP_PENDING;
 	return code ? code : records.code;

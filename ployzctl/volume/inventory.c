@@ -177,6 +177,9 @@ void inventory_clear(struct inventory *inventory)
 		volume_listed_free(inventory->machines[i].listed);
 		free(inventory->machines[i].error);
 	}
+	for (struct map_item *i = NULL; (i = map_next(&inventory->releases, i));)
+		release_free(i->value);
+	map_clear(&inventory->releases, NULL);
 	free(inventory->machines);
 	free(inventory->items);
 	*inventory = (struct inventory){ 0 };
@@ -212,38 +215,36 @@ const struct inventory_item *inventory_snapshot(const struct inventory *inventor
 
 /* --- judgements */
 
-/* Returns the newest item of the same volume that is in this state and has data, or NULL. An
- * ancestor of the record comes first. */
-static const struct inventory_item *sibling(const struct inventory *inventory,
-					    const struct inventory_item *item,
-					    enum item_state state)
+bool inventory_is_same(const struct inventory_item *a, const struct inventory_item *b)
 {
-	const struct inventory_item *found = NULL;
+	return !compare_volumes(a, b) && streq(a->machine, b->machine) &&
+	       a->generation == b->generation;
+}
 
+bool inventory_is_unchanged(const struct inventory_item *before, const struct inventory_item *now)
+{
+	if (!inventory_is_same(before, now) || before->state != now->state ||
+	    !before->copy != !now->copy)
+		return false;
+	return !now->copy || streq(before->copy->since, now->copy->since);
+}
+
+/* Returns the live item of the same volume that has its data, or NULL. */
+static const struct inventory_item *live_sibling(const struct inventory *inventory,
+						 const struct inventory_item *item)
+{
 	for (size_t i = 0; i < inventory->n_items; i++) {
 		const struct inventory_item *other = &inventory->items[i];
 
-		if (!compare_volumes(other, item) && other->state == state &&
-		    volume_copy_is_complete(other->copy) &&
-		    (!found || (other->ancestor && !found->ancestor)))
-			found = other;
+		if (!compare_volumes(other, item) && other->state == ITEM_LIVE)
+			return other;
 	}
-	return found;
-}
-
-static bool record_is_unreachable(const struct inventory *inventory,
-				  const struct inventory_item *item)
-{
-	for (size_t i = 0; i < inventory->n_items; i++)
-		if (!compare_volumes(&inventory->items[i], item) &&
-		    inventory->items[i].state == ITEM_UNREACHABLE)
-			return true;
-	return false;
+	return NULL;
 }
 
 bool inventory_may_prune(const struct inventory *inventory, const struct inventory_item *item)
 {
-	const struct inventory_item *live = sibling(inventory, item, ITEM_LIVE);
+	const struct inventory_item *live = live_sibling(inventory, item);
 
 	if (item->state == ITEM_SNAPSHOT)
 		return live && item->copy->capture->kind != CAPTURE_EXPORT;
@@ -259,77 +260,6 @@ char *inventory_rm_command(const struct inventory_item *item)
 			 item->machine, (long long)item->generation);
 }
 
-/* Whether `volume adopt` would find data that a record names, or cannot rule that out. */
-static bool blocks_adoption(const struct inventory *inventory, const struct inventory_item *item)
-{
-	for (size_t i = 0; i < inventory->n_items; i++) {
-		const struct inventory_item *other = &inventory->items[i];
-
-		if (compare_volumes(other, item) || !other->record ||
-		    (other->record->mode == VOLUME_SHARED && !streq(other->machine, item->machine)))
-			continue;
-		if (other->state == ITEM_UNREACHABLE ||
-		    (other->state != ITEM_OUTDATED && volume_copy_is_complete(other->copy)))
-			return true;
-	}
-	return false;
-}
-
-/* Returns the step that makes this copy the volume's data, or NULL if there is none. */
-static char *adopt_step(const struct inventory *inventory, const struct inventory_item *item)
-{
-	bool replaced = item && item->copy && item->copy->state == COPY_REPLACED;
-
-	if (!item || !volume_copy_is_complete(item->copy) || blocks_adoption(inventory, item))
-		return NULL;
-	return xasprintf("to use %s, run `ployzctl volume adopt %s/%s --on %s%s%s`",
-			 replaced ? "the data from before the move" : "the unrecorded copy",
-			 item->ns, item->volume, item->machine, replaced ? " --from " : "",
-			 replaced ? item->copy->engine_name : "");
-}
-
-/* Returns the copy that can take the place of a record's data, or NULL. */
-static const struct inventory_item *substitute(const struct inventory *inventory,
-					       const struct inventory_item *item)
-{
-	const struct inventory_item *found = sibling(inventory, item, ITEM_UNRECORDED);
-
-	if (item->record->mode == VOLUME_SHARED)
-		return found && !head_volume(item->head, found->volume, found->machine) ? found
-											: NULL;
-	if (!found)
-		found = sibling(inventory, item, ITEM_OUTDATED);
-	return found ? found : sibling(inventory, item, ITEM_REPLACED);
-}
-
-bool inventory_problem(const struct inventory *inventory, const struct inventory_item *item,
-		       struct failure *failure)
-{
-	static const char *const reasons[ARRAY_SIZE(item_state_names)] = {
-		[ITEM_OUTDATED] = "is recorded, but a later copy has replaced it",
-		[ITEM_MISSING] = "is recorded, but the machine does not have its data",
-		[ITEM_LOST] = "is recorded, but the machine is no longer a member",
-		[ITEM_REPLACED] = "is replaced, but may have data that no live copy has",
-		[ITEM_UNRECORDED] = "is not recorded, so no service uses it",
-	};
-	_cleanup_free_ char *adopt = NULL, *command = NULL, *hint = NULL;
-
-	if (!reasons[item->state] || inventory_may_prune(inventory, item))
-		return false;
-	adopt = adopt_step(inventory, item->record ? substitute(inventory, item) : item);
-	command = inventory_rm_command(item);
-	if (!item->record && record_is_unreachable(inventory, item))
-		hint = xstrdup("keep it until the machine of the recorded copy answers, because it "
-			       "may be the last data");
-	else
-		hint = xasprintf("%s%sto %s, run `ployzctl %s`", adopt ? adopt : "",
-				 adopt ? "; " : "", item->copy ? "delete it" : "give up its data",
-				 command);
-	failure_set(failure, FAILURE_NOT_READY, hint, "volume %s/%s on machine %s %s", item->ns,
-		    item->volume, item->machine, reasons[item->state]);
-	return true;
-}
-
 /* --- text */
 
 char *inventory_size(const struct inventory_item *item)
@@ -337,6 +267,35 @@ char *inventory_size(const struct inventory_item *item)
 	const struct volume_copy *copy = item->copy;
 
 	return copy && copy->bytes >= 0 ? size_human((uint64_t)copy->bytes) : NULL;
+}
+
+char *inventory_name(const struct inventory_item *item)
+{
+	if (item->state == ITEM_SNAPSHOT)
+		return xasprintf("snapshot %s of volume %s/%s", item->copy->capture->name, item->ns,
+				 item->volume);
+	if (item->state == ITEM_STANDBY)
+		return xasprintf("the standby of volume %s/%s", item->ns, item->volume);
+	return xasprintf("the %s copy of volume %s/%s", item_state_names[item->state], item->ns,
+			 item->volume);
+}
+
+char *inventory_describe(const struct inventory_item *item)
+{
+	_cleanup_free_ char *size = inventory_size(item);
+
+	if (!item->copy)
+		return xasprintf("the record of volume %s/%s on machine %s (%s)", item->ns,
+				 item->volume, item->machine,
+				 item->state == ITEM_LOST ? "not a member; its disk is not touched"
+							  : "the machine has no data");
+	if (item->state == ITEM_SNAPSHOT)
+		return xasprintf("snapshot %s of volume %s/%s on machine %s (%s)",
+				 item->copy->capture->name, item->ns, item->volume, item->machine,
+				 size ? size : "size unknown");
+	return xasprintf("volume %s/%s on machine %s (%s, %s)", item->ns, item->volume,
+			 item->machine, item_state_names[item->state],
+			 size ? size : "size unknown");
 }
 
 char *inventory_users(const struct inventory_item *item)

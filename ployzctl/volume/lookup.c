@@ -134,28 +134,60 @@ static int trace(struct ployzctl *ctl, struct inventory *inventory)
 	return code;
 }
 
+void lookup_release(struct ployzctl *ctl, const struct head *head, struct inventory *inventory)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(release_freep) struct release *release = NULL;
+
+	if (!head->release || !head->n_services || inventory->snapshot->mirror ||
+	    map_get(&inventory->releases, head->ns))
+		return;
+	if (await_entry(ctl, STREAM_MANIFESTS, NULL, (uint64_t)head->release, &release_schema,
+			&release, &failure) == 0 &&
+	    release_is_of(release, head->ns, head->revision))
+		map_put(&inventory->releases, head->ns, steal(release));
+}
+
+static int list_members(struct ployzctl *ctl, const struct volume_list *list,
+			struct inventory *inventory)
+{
+	_cleanup_(strv_freep) char **members = snapshot_machines(inventory->snapshot);
+	int code;
+
+	for (char **id = members; id && *id; id++)
+		array_add(inventory->machines, inventory->n_machines)->id = xstrdup(*id);
+	code = ask_machines(ctl, list, inventory);
+	if (code)
+		return code;
+	inventory_join(inventory, list->ns, list->volumes ? list->volumes[0] : NULL);
+	for (size_t i = 0; i < inventory->n_items; i++)
+		if (advice_is_lost(&inventory->items[i]))
+			lookup_release(ctl, inventory->items[i].head, inventory);
+	return ctl->signalled ? EXIT_INTERRUPTED : 0;
+}
+
 static int list_copies(struct ployzctl *ctl, const char *ns, const char *volume, bool measure,
 		       struct inventory *ret)
 {
 	char *volumes[] = { (char *)volume, NULL };
 	const struct volume_list list = { (char *)ns, volume ? volumes : NULL, measure };
-	_cleanup_(strv_freep) char **members = NULL;
-	int code = lookup_snapshot(ctl, ret);
 
-	if (code)
-		return code;
-	members = snapshot_machines(ret->snapshot);
-	for (char **id = members; id && *id; id++)
-		array_add(ret->machines, ret->n_machines)->id = xstrdup(*id);
-	code = ask_machines(ctl, &list, ret);
-	if (!code)
-		inventory_join(ret, ns, volume);
-	return code;
+	return lookup_snapshot(ctl, ret) ?: list_members(ctl, &list, ret);
+}
+
+int lookup_members(struct ployzctl *ctl, struct inventory *inventory)
+{
+	return list_members(ctl, &(const struct volume_list){ .measure = false }, inventory);
 }
 
 int lookup_copies(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret)
 {
 	return list_copies(ctl, ns, volume, true, ret) ?: trace(ctl, ret);
+}
+
+int lookup_traced(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret)
+{
+	return list_copies(ctl, ns, volume, false, ret) ?: trace(ctl, ret);
 }
 
 int lookup_states(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret)

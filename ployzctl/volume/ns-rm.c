@@ -77,7 +77,9 @@ static struct submitted deploy_nothing(struct deletion *deletion, char *ns)
 
 static int remove_all(struct ployzctl *ctl, const struct deploy_options *options, char *ns)
 {
-	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl, .options = options };
+	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl,
+							       .options = options,
+							       .ns = ns };
 	_cleanup_free_ char *what =
 		xasprintf("remove all services, routes and volumes of namespace %s", ns);
 	_cleanup_free_ char *question = xasprintf("R%s, and delete the data for good?", what + 1);
@@ -86,14 +88,11 @@ static int remove_all(struct ployzctl *ctl, const struct deploy_options *options
 	int code = features_require(ctl, FEATURE_VOLUMES, "ns rm --volumes");
 
 	if (!code)
-		code = lookup_copies(ctl, ns, NULL, &deletion.inventory);
+		code = deletion_find(&deletion);
 	if (!code)
 		code = lookup_check_namespace(&deletion.inventory, ns);
 	if (code)
 		return code;
-	deletion.sequence = lookup_sequence(&deletion.inventory, ns);
-	for (size_t i = 0; i < deletion.inventory.n_items; i++)
-		*array_add(deletion.targets, deletion.n_targets) = &deletion.inventory.items[i];
 	at = snapshot_head(deletion.inventory.snapshot, ns);
 	if (at && at->head->lineage)
 		terminal_line(stderr, "to delete: the secrets of branch %s", ns);

@@ -59,26 +59,19 @@ static int remove_volume(struct ployzctl *ctl, const struct rm_options *options,
 {
 	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl,
 							       .options = &options->deploy,
+							       .ns = ns,
+							       .volume = volume,
+							       .snapshot = snapshot,
+							       .machine = options->on,
 							       .generation = options->generation };
 	_cleanup_free_ char *what = xasprintf("remove volume %s/%s", ns, volume);
 	const struct inventory *inventory = &deletion.inventory;
-	int code = lookup_copies(ctl, ns, volume, &deletion.inventory);
+	int code = deletion_find(&deletion);
 
 	if (code)
 		return code;
-	deletion.machine = options->on ? lookup_machine(inventory, options->on) : NULL;
-	deletion.sequence = lookup_sequence(inventory, ns);
-	for (size_t i = 0; i < inventory->n_items; i++) {
-		const struct inventory_item *item = &inventory->items[i];
-
-		if ((!snapshot || (item->copy && item->copy->capture &&
-				   streq(item->copy->capture->name, snapshot))) &&
-		    (!deletion.machine || streq(item->machine, deletion.machine)) &&
-		    (!deletion.generation || item->generation == deletion.generation))
-			*array_add(deletion.targets, deletion.n_targets) = item;
-	}
 	if (!deletion.n_targets && streq(snapshot, STANDBY_NAME) && is_guarded(inventory))
-		return deletion_release_guards(&deletion);
+		return deletion_release_guards(&deletion, inventory);
 	if (!deletion.n_targets && snapshot)
 		return lookup_no_snapshot(inventory, ns, volume, snapshot);
 	if (!deletion.n_targets)
@@ -111,10 +104,11 @@ int verb_volume_rm(struct ployzctl *ctl, int argc, char **argv)
 
 static int prune(struct ployzctl *ctl, const struct rm_options *options, const char *ns)
 {
-	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl,
-							       .options = &options->deploy };
+	_cleanup_(deletion_clear) struct deletion deletion = {
+		.ctl = ctl, .options = &options->deploy, .ns = ns, .prune = true
+	};
 	const struct inventory *inventory = &deletion.inventory;
-	int code = lookup_copies(ctl, ns, NULL, &deletion.inventory);
+	int code = deletion_find(&deletion);
 
 	if (!code)
 		code = lookup_check_namespace(inventory, ns);
@@ -124,9 +118,7 @@ static int prune(struct ployzctl *ctl, const struct rm_options *options, const c
 		const struct inventory_item *item = &inventory->items[i];
 		_cleanup_(failure_clear) struct failure kept = FAILURE_INIT;
 
-		if (inventory_may_prune(inventory, item))
-			*array_add(deletion.targets, deletion.n_targets) = item;
-		else if (item->copy && inventory_problem(inventory, item, &kept))
+		if (item->copy && advice_problem(inventory, item, &kept))
 			session_refuse(FAILURE_NOT_READY, kept.hint, "not pruned: %s",
 				       kept.message);
 	}

@@ -46,7 +46,7 @@ static int report_problems(const struct inventory *inventory)
 		const struct inventory_item *item = &inventory->items[i];
 		_cleanup_(failure_clear) struct failure problem = FAILURE_INIT;
 
-		if (inventory_problem(inventory, item, &problem)) {
+		if (advice_problem(inventory, item, &problem)) {
 			session_report(&problem);
 			failed |= item->record != NULL;
 		} else if (item->copy && item->copy->error) {

@@ -48,6 +48,7 @@ struct inventory {
 	struct inventory_item
 		*items; /* sorted by volume, with records and then newer copies first */
 	size_t n_items;
+	struct map releases; /* namespace → its committed struct release, from lookup_release() */
 };
 /* Fills `items` from the snapshot and the machines. A NULL `ns` or `volume` matches all. */
 void inventory_join(struct inventory *inventory, const char *ns, const char *volume);
@@ -65,9 +66,14 @@ const struct inventory_item *inventory_snapshot(const struct inventory *inventor
 /* Whether a machine has shown the volume as live, and the copy is its replaced ancestor, a
  * snapshot, or a standby on the same machine. */
 bool inventory_may_prune(const struct inventory *inventory, const struct inventory_item *item);
-/* Sets `failure` and returns true if the item needs the operator's attention. */
-bool inventory_problem(const struct inventory *inventory, const struct inventory_item *item,
-		       struct failure *failure);
+/* Whether both items are about the same generation of a volume on one machine. */
+bool inventory_is_same(const struct inventory_item *a, const struct inventory_item *b);
+/* Whether an item of a later inventory is the same copy in the same state. */
+bool inventory_is_unchanged(const struct inventory_item *before, const struct inventory_item *now);
+/* Names a copy without its machine, such as `the standby of volume a/b`. The caller owns it. */
+char *inventory_name(const struct inventory_item *item);
+/* Returns what the item is, such as `snapshot a of volume b/c on machine d`. The caller owns it. */
+char *inventory_describe(const struct inventory_item *item);
 /* Returns the command that deletes only this item, without `ployzctl`. The caller owns it. */
 char *inventory_rm_command(const struct inventory_item *item);
 /* Returns the size as text, or NULL if it is not known. The caller owns it. */
@@ -75,6 +81,24 @@ char *inventory_size(const struct inventory_item *item);
 /* Returns the services and other containers that mount the copy, or NULL. The caller owns it. */
 char *inventory_users(const struct inventory_item *item);
 json_t *inventory_json(const struct inventory_item *item);
+
+/* --- advice.c (pure): the caller owns each text */
+
+/* Whether the item is a record whose data cannot be used now. */
+bool advice_is_lost(const struct inventory_item *item);
+/* Returns the steps that continue on the record's standby or newest copy, or NULL if there is none.
+ * The machine `without`, which may be NULL, counts as removed. */
+char *advice_offer(const struct inventory *inventory, const struct inventory_item *record,
+		   const char *without);
+/* Sets `failure` and returns true if the item needs the operator's attention. */
+bool advice_problem(const struct inventory *inventory, const struct inventory_item *item,
+		    struct failure *failure);
+/* Whether the item is a snapshot or a standby that stays until an operator or a deploy removes it.
+ */
+bool advice_is_kept(const struct inventory_item *item);
+/* Returns the steps that take such an item off its machine, which is one of `leaving`. */
+char *advice_vacate(const struct inventory *inventory, const struct inventory_item *item,
+		    char *const *leaving);
 
 /* --- history.c (pure): which of a volume's moves have taken effect */
 
@@ -108,8 +132,15 @@ int lookup_snapshot(struct ployzctl *ctl, struct inventory *inventory);
 /* Calls lookup_snapshot(), lists and measures the copies on every member, and joins and traces
  * them. */
 int lookup_copies(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret);
+/* Like lookup_copies(), without sizes. */
+int lookup_traced(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret);
 /* Like lookup_copies(), without sizes and ancestors. */
 int lookup_states(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret);
+/* Like lookup_states() for all namespaces, in an inventory that has its snapshot already. */
+int lookup_members(struct ployzctl *ctl, struct inventory *inventory);
+/* Adds the namespace's committed release to the inventory, if the store has it. Without it, the
+ * advice for a lost volume is an adoption. The functions above call this for such a volume. */
+void lookup_release(struct ployzctl *ctl, const struct head *head, struct inventory *inventory);
 /* Reports each member that has not answered, or only `machine` if that is not NULL. Returns true if
  * there is one. */
 bool lookup_report_silent(const struct inventory *inventory, const char *machine, const char *hint);
@@ -150,23 +181,29 @@ int verb_volume_show(struct ployzctl *ctl, int argc, char **argv);
 struct deletion {
 	struct ployzctl *ctl;
 	const struct deploy_options *options;
+	/* The next five fields select the items; NULL and 0 match all. */
+	const char *ns, *volume, *snapshot;
+	const char *machine; /* an id, or a name until deletion_find() */
+	int64_t generation;
+	bool prune; /* only what inventory_may_prune() permits is selected */
 	struct inventory inventory;
 	const struct inventory_item **targets; /* point into the inventory */
 	size_t n_targets;
-	const char *machine; /* only this machine's items are deleted; NULL: any */
-	int64_t generation;  /* only this generation is deleted; 0: any */
-	int64_t sequence;    /* of the commit on which the operator's confirmation is based */
+	int64_t sequence; /* of the last commit of `ns` that the operator has seen or made */
 };
 void deletion_clear(struct deletion *deletion);
-/* Refuses what cannot be deleted now, names the targets and asks `question`. `what` completes
- * "cannot WHAT". Returns 0, or an exit code after printing an error. */
+/* Fills the inventory, the targets and `sequence`. Returns 0, or an exit code after printing an
+ * error. */
+int deletion_find(struct deletion *deletion);
+/* Refuses what cannot be deleted now, names the targets, asks `question`, and refuses if the
+ * selection has changed meanwhile. `what` completes "cannot WHAT". Returns like deletion_find(). */
 int deletion_confirm(const struct deletion *deletion, const char *question, const char *what);
-/* Removes the targets' records, which must be in one namespace, and then their data. Returns the
- * exit code. */
-int deletion_run(const struct deletion *deletion);
-/* Lets the volumes that are left without a standby start at boot again, even if the store is away.
- * Returns the exit code. */
-int deletion_release_guards(const struct deletion *deletion);
+/* Removes the targets' records, which must be in one namespace, and then their data, and names the
+ * selected copies that have appeared since. Returns the exit code. */
+int deletion_run(struct deletion *deletion);
+/* Lets the volumes that `current` shows without a standby start at boot again, even if the store is
+ * away. Returns the exit code. */
+int deletion_release_guards(const struct deletion *deletion, const struct inventory *current);
 /* Deletes one copy without a word. Returns 0, -EINTR after a signal, or another negative errno with
  * `failure`. */
 int deletion_remove_copy(struct ployzctl *ctl, const struct inventory_item *item,

@@ -152,14 +152,14 @@ static void ask_remove(void)
 	ask(SUBJECT_COPY_REMOVE, "{'namespace':'shop','volume':'data','generation':1}");
 }
 
-static void put_head(const char *fields)
+static uint64_t put_head(const char *fields)
 {
 	_cleanup_free_ char *row =
 		xasprintf("{'namespace':'shop','writer':'d1','epoch':5,'generation':1,%s}", fields);
 	_cleanup_json_ json_t *json = json_of(row);
 	_cleanup_free_ char *text = json_text(json);
 
-	store_put(STREAM_INTENT, "ployz.v1.intent.namespace.shop", text);
+	return store_put(STREAM_INTENT, "ployz.v1.intent.namespace.shop", text);
 }
 
 static void remove_copy(const struct removal *row)
@@ -178,6 +178,89 @@ static void remove_copy(const struct removal *row)
 	ok(strv_contains(engine.volumes, OLD) == !!row->refusal, "  with its data");
 	is(state_of(1), row->refusal && row->state ? copy_state_names[row->state] : "none",
 	   "  and its state");
+	machine_end();
+}
+
+#define KEEPER "'record':'shop/data/m2/4/0'"
+#define COMMIT(sequence) "'revision':1,'committed':" #sequence ",'volumes':"
+
+/* The operator has seen copy 1 at sequence 7. With `same`, the request has its real `since`. */
+static const struct change {
+	const char *name, *shown, *head;
+	int state;
+	bool same;
+	const char *refusal; /* NULL: it is removed */
+} changes[] = {
+	{ "a replaced copy as it was shown", "'state':'replaced'," KEEPER, COMMIT(7) ROW("m2", 4),
+	  COPY_REPLACED, true, NULL },
+	{ "after a deploy that has kept the volume", "'state':'replaced'," KEEPER,
+	  COMMIT(9) ROW("m2", 4), COPY_REPLACED, true, NULL },
+	{ "after a restore", "'state':'replaced'," KEEPER, COMMIT(9) ROW("m2", 8), COPY_REPLACED,
+	  true, "its namespace has changed" },
+	{ "after the removal of the record", "'state':'replaced'," KEEPER, COMMIT(9) "[]",
+	  COPY_REPLACED, true, "its namespace has changed" },
+	{ "beside a later volume of that name", "'state':'replaced'," KEEPER,
+	  COMMIT(9) "[{'name':'data','machine':'m2','generation':4,'gaps':[{'before':3}]}]",
+	  COPY_REPLACED, true, "its namespace has changed" },
+	{ "a copy that was replaced at another time", "'state':'replaced','since':'then'," KEEPER,
+	  COMMIT(7) ROW("m2", 4), COPY_REPLACED, false, "the state of the copy has changed" },
+	{ "a replaced copy that is live again", "'state':'replaced'," KEEPER,
+	  COMMIT(7) ROW("m2", 4), COPY_LIVE, false, "the state of the copy has changed" },
+	{ "an unrecorded copy as it was shown", "'state':'live'," KEEPER, COMMIT(7) ROW("m2", 4),
+	  COPY_LIVE, false, NULL },
+	{ "one that a commit may have used", "'state':'live'," KEEPER, COMMIT(9) ROW("m2", 4),
+	  COPY_LIVE, false, "its namespace has changed" },
+	{ "one that a deploy has sealed", "'state':'live'", COMMIT(7) "[]", COPY_SEALED, false,
+	  "another deploy has changed the copy" },
+};
+
+static void remove_shown(const struct change *row)
+{
+	_cleanup_free_ char *since = NULL;
+
+	machine_begin();
+	if (row->state != COPY_LIVE)
+		state_set("d1", 1, (enum copy_state)row->state);
+	if (row->same)
+		since = xasprintf(",'since':'%s'",
+				  copies_get(agentd->copies, "shop", "data", 1)->since);
+	put_head(row->head);
+	ask(SUBJECT_COPY_REMOVE,
+	    "{'namespace':'shop','volume':'data','generation':1,'shown':{'sequence':7,%s%s}}",
+	    row->shown, since ?: "");
+	if (row->refusal)
+		has_part(answer.failure.message, row->refusal, row->name);
+	else
+		is_step("done", NULL, row->name);
+	ok(strv_contains(engine.volumes, OLD) == !!row->refusal, "  with its data");
+	machine_end();
+}
+
+static void repeated_request(void)
+{
+	machine_begin();
+	put_head("'volumes':[]");
+	ask(SUBJECT_COPY_REMOVE,
+	    "{'namespace':'shop','volume':'data','generation':3,'shown':{'state':'kept'}}");
+	is_step("done", NULL, "a copy that was shown and is gone counts as removed");
+	machine_end();
+}
+
+static void guard(void)
+{
+	static const char request[] =
+		"{'namespace':'shop','volume':'data','generation':1,'guard':true,'entry':%llu}";
+	unsigned long long entry;
+
+	machine_begin();
+	HOLDS(marks_set(agentd, MARK_GUARDED, OLD) == 0);
+	entry = put_head("'volumes':" ROW("m1", 1));
+	ask(SUBJECT_COPY_REMOVE, request, entry + 1);
+	is_step("failed", "a new standby",
+		"a guard is not released for another entry than the last");
+	ok(marks_has(agentd, MARK_GUARDED, OLD), "  and stays");
+	ask(SUBJECT_COPY_REMOVE, request, entry);
+	ok(!marks_has(agentd, MARK_GUARDED, OLD), "it is released for the last one");
 	machine_end();
 }
 
@@ -218,6 +301,10 @@ int main(void)
 		adopt(&adoptions[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(removals); i++)
 		remove_copy(&removals[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(changes); i++)
+		remove_shown(&changes[i]);
+	repeated_request();
+	guard();
 	slow_removal();
 	return surroundings_done();
 }

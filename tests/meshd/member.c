@@ -195,6 +195,44 @@ static void test_states(void)
 	}
 }
 
+/* The operator has been shown generation 1 of more/db on gamma. */
+static void test_shown(void)
+{
+	static const struct {
+		const char *name, *record;
+		int result;
+	} rows[] = {
+		{ "the volume that was shown", "'name':'db','machine':'mc'", 0 },
+		{ "a volume that has left", "'name':'db','machine':'ma','generation':3", 0 },
+		{ "another volume", "'name':'logs','machine':'mc'", -ESTALE },
+		{ "a volume that has been restored", "'name':'db','machine':'mc','generation':3",
+		  -ESTALE },
+		{ "a volume that was created again",
+		  "'name':'db','machine':'mc','gaps':[{'before':5}]", -ESTALE },
+	};
+	const struct head_volume shown = { .name = (char *)"db",
+					   .machine = (char *)"mc",
+					   .generation = 1 };
+	_cleanup_free_ char *key = volume_record_key("more", &shown);
+	const struct machine_state request = { .machine = (char *)"gamma",
+					       .life_cycle = MACHINE_REMOVED,
+					       .force = true,
+					       .asked = true,
+					       .shown = (char *[]){ key, NULL } };
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(membership_clear) struct membership m = { .members = NULL };
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_(member_freep) struct member *member = NULL;
+		_cleanup_free_ char *head =
+			xasprintf("{'namespace':'more','volumes':[{%s}]}", rows[i].record);
+
+		cluster(&m);
+		put(&m, 20, HEAD "more", head);
+		is_int(member_state(&m, &request, &member, &failure), rows[i].result, rows[i].name);
+	}
+}
+
 /* The last machine cannot be removed, even if records of removed machines remain. */
 static void test_only(void)
 {
@@ -410,6 +448,7 @@ int main(void)
 {
 	test_interrupted();
 	test_states();
+	test_shown();
 	test_only();
 	test_sets();
 	test_many_labels();

@@ -32,7 +32,8 @@ static void *parse(const struct codec_schema *schema, const char *format, const 
 #define MOVE(deploy, from, to) "'deploy':'" deploy "'," from "," to
 
 /* m1 and m2 are members; NULL: the member does not answer. Each item is `MACHINE STATE`, with
- * `prune`, or with the arguments of the adoption that its problem advises, or with `rm` or `keep`.
+ * `prune`, or with the arguments of the adoption that its problem advises, or with `rm`, or the
+ * first word of another step.
  */
 static const struct {
 	const char *name, *head, *m1, *m2, *expected, *moves[3];
@@ -65,15 +66,15 @@ static const struct {
 	    MOVE("c", FROM("m3", 5), TO("m1", 8)) ",'kind':'adopt'" } },
 	{ "the source of a lost copy is preferred to a failed attempt",
 	  AT("m3", 6),
-	  HAS(COPY(1, "replaced", "")),
-	  HAS(COPY(4, "replaced", "")),
-	  "m3 lost m1 --from e1; m2 replaced m2 --from e4; m1 replaced m1 --from e1",
+	  HAS(COPY(1, "replaced", ",'opened':20")),
+	  HAS(COPY(4, "replaced", ",'opened':10")),
+	  "m3 lost m1 --from e1; m2 replaced m1 --from e1; m1 replaced m1 --from e1",
 	  { MOVE("a", FROM("m1", 1), TO("m3", 6)) } },
 	{ "the successor does not answer",
 	  AT("m2", 4),
 	  HAS(COPY(1, "replaced", "")),
 	  NULL,
-	  "m2 unreachable; m1 replaced keep",
+	  "m2 unreachable m1 --from e1; m1 replaced keep",
 	  { NULL } },
 	{ "the successor is lost",
 	  AT("m3", 4),
@@ -81,6 +82,13 @@ static const struct {
 	  "",
 	  "m3 lost m1 --from e1; m1 replaced m1 --from e1",
 	  { NULL } },
+	{ "a standby of a lost volume",
+	  AT("m3", 4),
+	  "",
+	  HAS(COPY(6, "kept", ",'capture':{'kind':'standby','name':'standby'}")),
+	  "m3 lost m2 --from e6; m2 standby",
+	  { NULL } },
+	{ "a silent machine may have one", AT("m3", 4), "", NULL, "m3 lost start", { NULL } },
 	{ "only the successor's state is left",
 	  AT("m2", 4),
 	  HAS(COPY(1, "replaced", "")),
@@ -148,19 +156,27 @@ static void describe(const struct inventory *inventory, const struct inventory_i
 		      item_state_names[item->state]);
 	if (inventory_may_prune(inventory, item))
 		strbuf_puts(to, " prune");
-	if (!inventory_problem(inventory, item, &problem))
+	if (!advice_problem(inventory, item, &problem))
 		return;
 	adopt = strstr(problem.hint, command);
-	adopt = adopt ? adopt + strlen(command) : str_starts(problem.hint, "keep") ? "keep" : "rm";
-	strbuf_printf(to, " %.*s", (int)strcspn(adopt, "`"), adopt);
+	if (adopt)
+		strbuf_printf(to, " %.*s", (int)strcspn(adopt + strlen(command), "`"),
+			      adopt + strlen(command));
+	else if (strstr(problem.hint, "volume rm"))
+		strbuf_puts(to, " rm");
+	else
+		strbuf_printf(to, " %.*s", (int)strcspn(problem.hint, " "), problem.hint);
 }
 
 static void test_join(size_t row)
 {
 	_cleanup_(head_freep) struct head *head = parse(&head_schema, NS, joins[row].head);
 	const char *const answers[] = { joins[row].m1, joins[row].m2 };
+	struct member m1 = { .id = (char *)"m1" }, m2 = { .id = (char *)"m2" };
 	const struct snapshot snapshot = { .heads = &(struct snapshot_head){ .head = head },
-					   .n_heads = 1 };
+					   .n_heads = 1,
+					   .members = (struct member *[]){ &m1, &m2 },
+					   .n_members = 2 };
 	_cleanup_(inventory_clear) struct inventory inventory = { .snapshot = &snapshot };
 	_cleanup_(history_clear) struct history history = { 0 };
 	_cleanup_(strbuf_clear) struct strbuf got = STRBUF_INIT;

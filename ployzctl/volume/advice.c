@@ -1,0 +1,234 @@
+/* Words the problems of records and copies, and their next steps (pure). No step gives up a volume
+ * or deletes a copy while that copy may be the last data. */
+#include "ployzctl/volume/volume.h"
+
+/* --- a volume without usable data */
+
+bool advice_is_lost(const struct inventory_item *item)
+{
+	return item->state == ITEM_OUTDATED || item->state == ITEM_MISSING ||
+	       item->state == ITEM_LOST || item->state == ITEM_UNREACHABLE;
+}
+
+static bool is_sibling(const struct inventory_item *a, const struct inventory_item *b)
+{
+	return streq(a->ns, b->ns) && streq(a->volume, b->volume);
+}
+
+/* Returns the record in whose place the copy could be used, or NULL. */
+static const struct inventory_item *lost_record(const struct inventory *inventory,
+						const struct inventory_item *copy)
+{
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *other = &inventory->items[i];
+
+		if (is_sibling(other, copy) && advice_is_lost(other) &&
+		    (other->record->mode != VOLUME_SHARED || other->state == ITEM_UNREACHABLE))
+			return other;
+	}
+	return NULL;
+}
+
+/* Whether `volume adopt` would find data that a record names, or cannot rule that out. */
+static bool blocks_adoption(const struct inventory *inventory, const struct inventory_item *item)
+{
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *other = &inventory->items[i];
+
+		if (!is_sibling(other, item) || !other->record ||
+		    (other->record->mode == VOLUME_SHARED && !streq(other->machine, item->machine)))
+			continue;
+		if (other->state == ITEM_UNREACHABLE ||
+		    (other->state != ITEM_OUTDATED && volume_copy_is_complete(other->copy)))
+			return true;
+	}
+	return false;
+}
+
+/* The caller frees `machines`. The machine `without`, which may be NULL, counts as removed. */
+static struct salvage salvage_of(const struct inventory *inventory,
+				 const struct inventory_item *record, const char *without,
+				 struct salvage_machine **machines)
+{
+	const struct release *release = map_get(&inventory->releases, record->ns);
+	size_t count = 0;
+
+	for (size_t i = 0; i < inventory->n_machines; i++) {
+		const struct inventory_machine *machine = &inventory->machines[i];
+
+		if (!streq(machine->id, without))
+			*array_add(*machines, count) = (struct salvage_machine){
+				snapshot_member(inventory->snapshot, machine->id), machine->listed
+			};
+	}
+	return (struct salvage){ .head = record->head,
+				 .volume = record->volume,
+				 .record = record->record,
+				 .manifest = release ? release->manifest : NULL,
+				 .machines = *machines,
+				 .n_machines = count };
+}
+
+char *advice_offer(const struct inventory *inventory, const struct inventory_item *record,
+		   const char *without)
+{
+	_cleanup_free_ struct salvage_machine *machines = NULL;
+	const struct salvage salvage = salvage_of(inventory, record, without, &machines);
+	char *offer;
+
+	if (!without && record->state != ITEM_UNREACHABLE &&
+	    record->record->mode != VOLUME_SHARED && blocks_adoption(inventory, record))
+		return NULL;
+	offer = salvage_offer(&salvage);
+	if (offer && !without && record->state == ITEM_UNREACHABLE) {
+		_cleanup_free_ char *steps = offer;
+
+		return xasprintf("start machine %s; if it is dead, %s", record->machine, steps);
+	}
+	return offer;
+}
+
+static char *record_step(const struct inventory *inventory, const struct inventory_item *item)
+{
+	_cleanup_free_ struct salvage_machine *machines = NULL;
+	const struct salvage salvage = salvage_of(inventory, item, NULL, &machines);
+	const char *silent = salvage_unknown(&salvage);
+	_cleanup_free_ char *offer = advice_offer(inventory, item, NULL);
+	_cleanup_free_ char *command = inventory_rm_command(item);
+	bool shared = item->record->mode == VOLUME_SHARED;
+
+	if (item->state == ITEM_UNREACHABLE || (offer && !shared))
+		return steal(offer);
+	if (silent && !shared)
+		return xasprintf(
+			"start machine %s, which may have a standby or another copy; if it "
+			"is dead, run `ployzctl machine rm --force %s`",
+			silent, silent);
+	return xasprintf("%s%sto %s, run `ployzctl %s`", offer ?: "", offer ? "; " : "",
+			 item->copy ? "delete it" : "give up its data", command);
+}
+
+static char *copy_step(const struct inventory *inventory, const struct inventory_item *item)
+{
+	const struct inventory_item *record = lost_record(inventory, item);
+	bool usable = volume_copy_is_complete(item->copy) && !blocks_adoption(inventory, item);
+	_cleanup_free_ char *adopt = usable ? salvage_adoption(item->machine, item->copy) : NULL;
+	_cleanup_free_ char *offer = NULL, *command = inventory_rm_command(item);
+
+	if (record && record->state == ITEM_UNREACHABLE)
+		return xstrdup("keep it until the machine of the recorded copy answers, because it "
+			       "may be the last data");
+	if (!record || !adopt)
+		return xasprintf("%s%sto delete it, run `ployzctl %s`", adopt ?: "",
+				 adopt ? "; " : "", command);
+	offer = advice_offer(inventory, record, NULL);
+	if (offer && strstr(offer, adopt))
+		return steal(offer);
+	return xasprintf("%s%s%s", offer ?: "", offer ? "; or, " : "", adopt);
+}
+
+bool advice_problem(const struct inventory *inventory, const struct inventory_item *item,
+		    struct failure *failure)
+{
+	static const char *const reasons[ITEM_STANDBY + 1] = {
+		[ITEM_OUTDATED] = "is recorded, but a later copy has replaced it",
+		[ITEM_MISSING] = "is recorded, but the machine does not have its data",
+		[ITEM_UNREACHABLE] = "is recorded, but the machine does not answer",
+		[ITEM_LOST] = "is recorded, but the machine is no longer a member",
+		[ITEM_REPLACED] = "is replaced, but may have data that no live copy has",
+		[ITEM_UNRECORDED] = "is not recorded, so no service uses it",
+	};
+	_cleanup_free_ char *hint = NULL;
+
+	if (!reasons[item->state] || inventory_may_prune(inventory, item))
+		return false;
+	hint = item->record ? record_step(inventory, item) : copy_step(inventory, item);
+	if (hint)
+		failure_set(failure, FAILURE_NOT_READY, hint, "volume %s/%s on machine %s %s",
+			    item->ns, item->volume, item->machine, reasons[item->state]);
+	return hint;
+}
+
+/* --- a snapshot or standby on a machine that is being emptied */
+
+bool advice_is_kept(const struct inventory_item *item)
+{
+	return (item->state == ITEM_SNAPSHOT || item->state == ITEM_STANDBY) &&
+	       !item->copy->absent && item->copy->capture->kind != CAPTURE_EXPORT;
+}
+
+static bool has_standby_elsewhere(const struct inventory *inventory,
+				  const struct inventory_item *item,
+				  const struct head_volume *record, char *const *leaving)
+{
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *other = &inventory->items[i];
+
+		if (other->state == ITEM_STANDBY && is_sibling(other, item) &&
+		    !strv_contains(leaving, other->machine) &&
+		    !streq(other->machine, record->machine) &&
+		    descent_is_standby(record, other->copy) &&
+		    !descent_is_newer(item->copy, other->copy))
+			return true;
+	}
+	return false;
+}
+
+/* Returns a machine (borrowed) that can take a standby, or NULL. */
+static const char *standby_target(const struct inventory *inventory,
+				  const struct head_volume *record, char *const *leaving)
+{
+	for (size_t i = 0; i < inventory->n_machines; i++) {
+		const struct inventory_machine *machine = &inventory->machines[i];
+
+		if (machine->listed && !machine->listed->problem &&
+		    !strv_contains(leaving, machine->id) && !streq(machine->id, record->machine) &&
+		    snapshot_member(inventory->snapshot, machine->id)->life_cycle == MACHINE_ACTIVE)
+			return machine->id;
+	}
+	return NULL;
+}
+
+static char *standby_step(const struct inventory *inventory, const struct inventory_item *item,
+			  const struct head_volume *record, char *const *leaving)
+{
+	const char *to = standby_target(inventory, record, leaving);
+	_cleanup_free_ char *rm = xasprintf("`ployzctl volume rm %s/%s " STANDBY_NAME " --on %s`",
+					    item->ns, item->volume, item->machine);
+
+	if (has_standby_elsewhere(inventory, item, record, leaving))
+		return xasprintf("another machine has a standby too, so run %s", rm);
+	if (to)
+		return xasprintf("run `ployzctl volume standby %s/%s --on %s`, and then %s",
+				 item->ns, item->volume, to, rm);
+	return xasprintf("no other machine can take it: add one and repeat the command, or to do "
+			 "without a standby, run %s",
+			 rm);
+}
+
+char *advice_vacate(const struct inventory *inventory, const struct inventory_item *item,
+		    char *const *leaving)
+{
+	const struct inventory_item *lost = lost_record(inventory, item);
+	const struct head_volume *record =
+		item->head ? head_volume(item->head, item->volume, NULL) : NULL;
+	const char *name = item->copy->capture->name;
+	char *offer = lost ? advice_offer(inventory, lost, NULL) : NULL;
+	_cleanup_free_ char *command = inventory_rm_command(item), *adopt = NULL;
+
+	if (offer)
+		return offer;
+	if (record && descent_is_standby(record, item->copy))
+		return standby_step(inventory, item, record, leaving);
+	if (!record) {
+		adopt = salvage_adoption(item->machine, item->copy);
+		return xasprintf("%s; to delete it, run `ployzctl %s`", adopt, command);
+	}
+	if (item->state == ITEM_STANDBY)
+		return xasprintf("it %s; to delete it, run `ployzctl %s`",
+				 descent_text(descent_of(record, item->copy)), command);
+	return xasprintf("to keep its data, run `ployzctl volume export %s/%s --snapshot %s "
+			 ">%s-%s-%s.tar`; to delete it, run `ployzctl volume rm %s/%s %s --on %s`",
+			 item->ns, item->volume, name, item->ns, item->volume, name, item->ns,
+			 item->volume, name, item->machine);
+}
