@@ -39,6 +39,14 @@ static char **drained_volumes(const struct move *move, const char **ret_machine)
 	return names;
 }
 
+static bool may_move(const struct relocation *relocation, char *const *names)
+{
+	for (; relocation->only && *names; names++)
+		if (!strv_contains(relocation->only, *names))
+			return false;
+	return relocation->volumes;
+}
+
 /* Moves the volumes with their services, or keeps them all. */
 static void drain_together(const struct move *move)
 {
@@ -61,7 +69,7 @@ static void drain_together(const struct move *move)
 		failure.message = paths_explain(placing, placing->path, &failure.hint);
 		to = NULL;
 	}
-	if (to && move->planning->input->relocation->volumes) {
+	if (to && may_move(move->planning->input->relocation, names)) {
 		why = xasprintf("leaves machine %s with its volumes", from);
 		move_plan(move, to, why);
 		return;
@@ -151,10 +159,10 @@ static char *loses_data(struct placing *placing, char **ret_hint)
 		return paths_explain(placing, path, ret_hint);
 	if (!shared && !move.unrecorded)
 		return NULL;
-	*ret_hint = hint_redeploy(placing->planning,
-				  shared ? "to start the slot on another machine, with that "
-					   "machine's volume, which may be empty"
-					 : "to start with an empty volume");
+	*ret_hint = shared ? hint_redeploy(placing->planning,
+					   "to start the slot on another machine, with that "
+					   "machine's volume, which may be empty")
+			   : hint_removed_volume(placing->planning, move.unrecorded);
 	return shared ? xasprintf("the shared volume %s does not move with it", shared)
 		      : xasprintf("volume %s has been removed", move.unrecorded);
 }

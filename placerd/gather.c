@@ -1,4 +1,5 @@
-/* Gather: collects the input for one plan (snapshot, manifests and probes) and runs the planner. */
+/* Gather: collects the input for one plan (snapshot, manifests, probes, copies) and runs the
+ * planner. */
 #include "placerd/placerd.h"
 
 struct gathering {
@@ -70,7 +71,8 @@ static void view_snapshot(struct views *views, const struct snapshot *s, const c
 	for (size_t i = 0; i < s->n_members; i++)
 		views->machines[i] =
 			(struct machine_view){ s->members[i].member, s->members[i].error,
-					       s->members[i].probe, s->members[i].probe_error };
+					       s->members[i].probe, s->members[i].probe_error,
+					       s->members[i].copies };
 	view_namespaces(views, s, own);
 	views->routes.claims = s->claims;
 	views->routes.n_claims = s->n_claims;
@@ -130,10 +132,57 @@ static struct member_entry *find_member(struct gathering *g, const char *machine
 	return NULL;
 }
 
+static bool has_engine(const struct member_entry *entry)
+{
+	return entry && entry->probe && entry->probe->engine;
+}
+
+/* A deploy creates a volume that has no record, but a relocation reports it as removed. */
+static bool lacks_volume(struct gathering *g)
+{
+	const struct manifest *manifest = g->request->manifest;
+	const struct namespace_entry *own = snapshot_namespace(g->snapshot, manifest->ns);
+	const struct head_volume *record;
+
+	for (size_t i = 0; own && (record = head_volume_at(own->head, i)); i++)
+		if (!has_engine(find_member(g, record->machine)))
+			return true;
+	for (size_t i = 0; own && g->request->relocation && i < manifest->n_volumes; i++)
+		if (!head_volume(own->head, manifest->volumes[i].name, NULL))
+			return true;
+	return false;
+}
+
+static void on_copies(const char *machine, const struct failure *failure, void *listed,
+		      void *userdata)
+{
+	struct gathering *g = userdata;
+
+	if (!machine) {
+		g->scatter = NULL;
+		answer(g);
+	} else if (!failure) {
+		find_member(g, machine)->copies = codec_copy(&volume_listed_schema, listed);
+	}
+}
+
+/* The copies are listed last, and only if a next step may have to offer one. */
 static void part_done(struct gathering *g)
 {
-	if (--g->waiting == 0)
+	const struct volume_list list = { .ns = g->request->manifest->ns };
+	_cleanup_(strv_freep) char **machines = NULL;
+
+	if (--g->waiting > 0)
+		return;
+	if (!lacks_volume(g)) {
 		answer(g);
+		return;
+	}
+	for (size_t i = 0; i < g->snapshot->n_members; i++)
+		if (has_engine(&g->snapshot->members[i]))
+			strv_push(&machines, xstrdup(g->snapshot->members[i].member->id));
+	bus_scatter(g->placerd->daemon->bus, SUBJECT_COPY_LIST, machines, &list, AGENT_USEC,
+		    on_copies, g, &g->scatter);
 }
 
 static void on_own_probe(struct probe *probe, void *userdata)

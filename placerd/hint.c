@@ -1,5 +1,5 @@
 /* Hint (pure): words the next step for a slot or a volume that a machine cannot take. */
-#include "placerd/placerd.h"
+#include "placerd/relocation.h"
 
 char *hint_redeploy(const struct planning *planning, const char *purpose)
 {
@@ -172,21 +172,65 @@ char *hint_filter(const struct placing *placing, const struct host *host, enum f
 	return NULL;
 }
 
+/* Returns the steps that continue on another copy, or NULL. *ret_complete: every other machine has
+ * listed its copies. */
+static char *offer_copy(const struct planning *planning, const char *volume,
+			const struct head_volume *record, bool *ret_complete)
+{
+	_cleanup_free_ struct salvage_machine *machines =
+		xcalloc(planning->n_hosts + 1, sizeof(*machines));
+	const struct salvage salvage = { .head = planning->input->head,
+					 .volume = volume,
+					 .record = record,
+					 .manifest = planning->input->before,
+					 .machines = machines,
+					 .n_machines = planning->n_hosts };
+
+	for (size_t i = 0; i < planning->n_hosts; i++)
+		machines[i] = (struct salvage_machine){ planning->hosts[i].view->member,
+							planning->hosts[i].view->copies };
+	*ret_complete = !salvage_unknown(&salvage);
+	return salvage_offer(&salvage);
+}
+
 char *hint_lost_volume(const struct planning *planning, const struct head_volume *record)
 {
 	const struct host *host = host_find(planning, record->machine);
 	const char *ns = planning->plan->ns;
+	bool complete;
+	_cleanup_free_ char *offer = offer_copy(planning, record->name, record, &complete);
 
-	if (!host)
-		return xasprintf("if a member has the data, run `ployzctl volume adopt %s/%s --on "
-				 "MACHINE`; to start with an empty volume, run `ployzctl volume rm "
-				 "%s/%s --on %s`; then deploy again",
-				 ns, record->name, ns, record->name, record->machine);
-	if (host->view->probe)
+	if (host && host->view->probe)
 		return hint_away(host);
-	return xasprintf("start machine %s; if it is lost with its data, run `ployzctl machine rm "
-			 "%s --force`",
-			 record->machine, record->machine);
+	if (host && offer)
+		return xasprintf("start machine %s; if it is dead, %s", record->machine, offer);
+	if (host)
+		return xasprintf(
+			"start machine %s; if it is lost with its data, run `ployzctl machine rm "
+			"%s --force`",
+			record->machine, record->machine);
+	if (offer)
+		return steal(offer);
+	if (!complete)
+		return xasprintf(NEXT_SALVAGE, ns, record->name);
+	return xasprintf("if a member has the data, run `ployzctl volume adopt %s/%s --on "
+			 "MACHINE`; to start with an empty volume, run `ployzctl volume rm "
+			 "%s/%s --on %s`; then deploy again",
+			 ns, record->name, ns, record->name, record->machine);
+}
+
+char *hint_removed_volume(const struct planning *planning, const char *volume)
+{
+	bool complete;
+	char *offer = offer_copy(planning, volume, NULL, &complete);
+	_cleanup_free_ char *empty = NULL;
+
+	if (offer)
+		return offer;
+	empty = hint_redeploy(planning, "to start with an empty volume");
+	if (complete)
+		return steal(empty);
+	return xasprintf(NEXT_SALVAGE "; if it has none, %s", planning->plan->ns, volume, empty);
 }
 
 /* Returns a machine that could take the service if its volumes were there, or NULL. */

@@ -171,7 +171,7 @@ int move_check_source(const struct move *move, struct failure *failure)
 		r = check_service(move->services[i], failure);
 	if (r < 0 || !move->unrecorded)
 		return r;
-	hint = hint_redeploy(move->planning, "to start with an empty volume");
+	hint = hint_removed_volume(move->planning, move->unrecorded);
 	return failure_set(failure, FAILURE_REFUSED, hint, "volume %s has been removed",
 			   move->unrecorded);
 }

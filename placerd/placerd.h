@@ -87,9 +87,10 @@ size_t gather_count(const struct placerd *placerd);
 /* The planner's input for one machine; all fields are borrowed. */
 struct machine_view {
 	const struct member *member;
-	const char *record_error;  /* why the member record cannot be decoded, or NULL */
-	const struct probe *probe; /* NULL if the machine did not answer */
-	const char *probe_error;   /* why the machine did not answer */
+	const char *record_error;	    /* why the member record cannot be decoded, or NULL */
+	const struct probe *probe;	    /* NULL if the machine did not answer */
+	const char *probe_error;	    /* why the machine did not answer */
+	const struct volume_listed *copies; /* as in struct member_entry */
 };
 /* The planner's input for another namespace; all fields are borrowed. */
 struct namespace_view {
@@ -282,8 +283,7 @@ char *hint_redeploy(const struct planning *planning, const char *purpose);
 char *hint_filter(const struct placing *placing, const struct host *host, enum filter filter);
 /* Returns the next step for a volume whose machine is unavailable. */
 char *hint_lost_volume(const struct planning *planning, const struct head_volume *record);
-/* Returns the next step for a service that no machine can take because of its volumes, or NULL if
- * they are not the cause. */
+/* Returns the next step for a service if its volumes keep it from every machine, or else NULL. */
 char *hint_bound(const struct placing *placing);
 
 /* --- volume.c */

@@ -43,4 +43,9 @@ void rebalance_plan(struct planning *planning);
 
 void restart_plan(struct planning *planning);
 
+/* --- hint.c */
+
+/* Returns the next step for a mounted volume without a record. */
+char *hint_removed_volume(const struct planning *planning, const char *volume);
+
 #endif

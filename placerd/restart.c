@@ -7,6 +7,13 @@ static void restart_slot(struct placing *placing, const struct slot *slot)
 	struct planning *planning = placing->planning;
 	_cleanup_free_ char *why = lost_machine(planning, slot->machine);
 	const bool lost = why;
+	const struct head_volume *record = lost ? volume_binding(placing) : NULL;
+	_cleanup_free_ char *hint = NULL;
+
+	if (record && streq(record->machine, slot->machine))
+		hint = hint_lost_volume(planning, record);
+	else if (lost)
+		hint = xstrdup("run `ployzctl doctor`");
 
 	placing->tolerated = host_find(planning, slot->machine);
 	if (!lost && !slots_stay_one(placing, slot))
@@ -14,8 +21,7 @@ static void restart_slot(struct placing *placing, const struct slot *slot)
 	placing->tolerated = NULL;
 	if (!plan_has(placing, slot->slot))
 		plan_refuse(planning, NULL,
-			    lost ? "run `ployzctl doctor`"
-				 : "remove that obstacle, or move the slot to another machine",
+			    hint ?: "remove that obstacle, or move the slot to another machine",
 			    "slot %lld of service %s cannot start on machine %s: %s",
 			    (long long)slot->slot, placing->service->name, slot->machine,
 			    why ?: "the old and the new instance do not fit there together");

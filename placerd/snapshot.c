@@ -46,6 +46,7 @@ void snapshot_free(struct snapshot *s)
 		member_free(s->members[i].placeholder);
 		probe_free(s->members[i].probe);
 		free(s->members[i].probe_error);
+		volume_listed_free(s->members[i].copies);
 	}
 	free(s->namespaces);
 	free(s->members);

@@ -20,11 +20,12 @@ struct namespace_entry {
 	struct stamp *stamp;	 /* borrowed */
 };
 struct member_entry {
-	struct member *placeholder;  /* stands in for an undecodable record, or NULL */
-	const struct member *member; /* the placeholder, or borrowed from the view */
-	const char *error;	     /* why the record cannot be decoded, or NULL */
-	struct probe *probe;	     /* set by gather.c; NULL: the machine did not answer */
-	char *probe_error;	     /* why `probe` is NULL */
+	struct member *placeholder;   /* stands in for an undecodable record, or NULL */
+	const struct member *member;  /* the placeholder, or borrowed from the view */
+	const char *error;	      /* why the record cannot be decoded, or NULL */
+	struct probe *probe;	      /* set by gather.c; NULL: the machine did not answer */
+	char *probe_error;	      /* why `probe` is NULL */
+	struct volume_listed *copies; /* of the planned namespace, from gather.c; NULL: not known */
 };
 /* The fields after `view` are filled when the snapshot is complete. */
 struct snapshot {

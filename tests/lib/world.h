@@ -12,6 +12,8 @@
  * otherwise. A claim is that of the committed deploy unless it names another; `volume` is a record
  * in the head of the planned namespace; `missing` removes that namespace's committed manifest from
  * the store. */
+static const struct volume_listed no_copies;
+
 struct world {
 	struct member *members[MEMBERS_MAX];
 	struct probe *probes[MEMBERS_MAX];
@@ -97,7 +99,10 @@ static void machine_word(struct world *world, size_t i, const char *word)
 	else if (streq(key, "label"))
 		*colon = '\0', pairs_add(&member->labels, value, colon + 1);
 	else if (streq(key, "unreachable"))
-		world->views[i].probe = NULL, world->views[i].probe_error = "nobody listens";
+		world->views[i] =
+			(struct machine_view){ .member = member,
+					       .record_error = world->views[i].record_error,
+					       .probe_error = "nobody listens" };
 	else if (streq(key, "unreadable"))
 		world->views[i].record_error = "not JSON";
 	else if (streq(key, "engine"))
@@ -159,6 +164,7 @@ static void add_machine(struct world *world, char **words)
 	};
 	world->views[i].member = world->members[i];
 	world->views[i].probe = world->probes[i];
+	world->views[i].copies = &no_copies;
 	for (char **word = words + 1; *word; word++) {
 		if (str_starts(*word, "region="))
 			free(steal(world->members[i]->region));

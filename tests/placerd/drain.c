@@ -18,6 +18,42 @@
 	SHOP(SERVICE("a", "") "," SERVICE("b", "") "," SERVICE("c", "") "," SERVICE("d", ""), "")
 #define FOUR_RUN "a.0@m1=ready b.0@m1=ready c.0@m1=ready d.0@m1=ready"
 
+#define LOST                                                                                       \
+	"keep db.0 m1: volume data is on machine m1 and cannot move: volume data cannot be read: " \
+	"machine m1 "
+#define FAIL_OVER                                                                         \
+	"to continue on machine m2 with the standby of T, run `ployzctl migrate shop/db " \
+	"--from-standby`"
+#define DB SHOP(SERVICE("db", MOUNTS("data")), "'data':{}")
+
+/* The last machine has a standby of the volume. */
+static void add_standby(struct world *world)
+{
+	static struct capture capture = { .kind = CAPTURE_STANDBY,
+					  .name = (char *)STANDBY_NAME,
+					  .taken = (char *)"T" };
+	static struct volume_copy copy = { .ns = (char *)"shop",
+					   .volume = (char *)"data",
+					   .generation = 5,
+					   .state = COPY_KEPT,
+					   .capture = &capture,
+					   .engine_name = (char *)"e5" };
+	static const struct volume_listed listed = { .copies = &copy, .n_copies = 1 };
+
+	world->views[world->n_machines - 1].copies = &listed;
+}
+
+static void leave_only_standby(struct world *world)
+{
+	remove_volume(world);
+	add_standby(world);
+}
+
+static void hide_copies(struct world *world)
+{
+	world->views[0].copies = NULL;
+}
+
 static const struct row drains[] = {
 	{ ROW("a slot without a volume leaves", "m1 life=draining; m2", DB_WEB("", ""), RUNS, DRAIN,
 	      "keep db.0 m1: volume data is on machine m1 => run `ployzctl machine drain m1 "
@@ -99,6 +135,26 @@ static const struct row drains[] = {
 	      "to "
 	      "start with an empty volume\nno changes\n"),
 	  .edit = remove_volume },
+	{ ROW("the standby of a removed volume is offered", "m2", DB, "db.0@m1", ALL,
+	      "keep db.0 m1: volume data has been removed => to use the standby of T, run "
+	      "`ployzctl volume adopt shop/data --on m2 --from e5`\nno changes\n"),
+	  .edit = leave_only_standby },
+	{ ROW("so is that of a dead machine", "m1 unreachable; m2", DB, "db.0@m1", ALL,
+	      LOST "did not answer => start machine m1; if it is dead, " FAIL_OVER
+		   "\nvolume data m1\nno changes\n"),
+	  .edit = add_standby },
+	{ ROW("and of a removed one", "m2", DB, "db.0@m1", ALL,
+	      LOST "is not a member => " FAIL_OVER "\nvolume data m1\nno changes\n"),
+	  .edit = add_standby },
+	{ ROW("no empty volume is offered while a machine may have a copy", "m2", DB, "db.0@m1",
+	      ALL,
+	      LOST "is not a member => run `ployzctl volume show shop/data` for the command that "
+		   "continues on its standby or its newest copy\nvolume data m1\nno changes\n"),
+	  .edit = hide_copies },
+	{ ROW("only the volumes that were shown move", "m1; m2", DB, "db.0@m1=ready",
+	      "{'from':['m1'],'volumes':true,'only':['other']}",
+	      "keep db.0 m1: volume data is on machine m1 => run `ployzctl machine drain m1 "
+	      "--all`\nvolume data m1\nno changes\n") },
 	{ ROW("a slot follows its adopted volume", "m2; m3", DB_WEB("", ""),
 	      "db.0@m1 web.0@m2=ready", DRAIN,
 	      "start db.0 m3\nvolume data m3\n" LEFT("is not a member", "db") "needs m2 m3"),

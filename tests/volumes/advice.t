@@ -52,7 +52,7 @@ is_refused 2 'loses snapshot before of volume blog/data.*loses the standby of vo
 while read -r step <&8; do
 	follows "$step"
 done 8<"$work/steps"
-[ "$(tar -xOf "$work/blog-data-before.tar" ./journal)" = blog ] || wrong 'the archive lacks the data of the snapshot'
+[ "$(tar -xOf "$work/blog-data-before.tar" --wildcards '*journal')" = blog ] || wrong 'the archive lacks the data of the snapshot'
 copies shop | grep -q '^m1/' || wrong 'the volume has no standby any more'
 succeeds machine drain m2 --all --yes && said 'nothing stays'
 case_result 'a machine is empty only without its snapshots and standbys, after the printed steps' "$work/out"
@@ -69,11 +69,14 @@ offers 'migrate shop/db --from-standby' plan -f "$work/shop.yaml" || wrong "plan
 offers 'migrate shop/db --from-standby' machine rm m3 --force --yes || wrong "machine rm: $(cat "$work/out")"
 members='m1 m2'
 for verb in doctor 'volume ls shop' 'volume show shop/data' 'ps shop' 'ns show shop' "plan -f $work/shop.yaml" \
-	'restart shop/db' 'migrate shop/db --to m2 --yes' 'volume rm shop/data --on m3' 'volume adopt shop/data --on m2'; do
+	'restart shop/db' 'migrate shop/db --to m2 --yes' 'volume rm shop/data --on m3'; do
 	# shellcheck disable=SC2086 # a list of words
 	offers 'migrate shop/db --from-standby' $verb || wrong "$verb does not offer the standby: $(cat "$work/out")"
 done
-follows "$(steps shop/data | head -n 1)"
+offers '[^`]*(--from-standby|--on m1 --from ployz.shop.data[.0-9]*)' volume adopt shop/data --on m1 ||
+	wrong "volume adopt does not offer the standby: $(cat "$work/out")"
+ctl deploy -f "$work/shop.yaml" >"$work/out" 2>&1 </dev/null
+follows "$(steps standby | head -n 1)"
 within 60 answers shop.test /health ready
 has_lines shop.test shop
 case_result 'every message about a lost volume offers its standby, with a command that works' "$work/out"
