@@ -55,7 +55,7 @@ static bool is_branch_of(const struct head *head, const char *source)
 {
 	_cleanup_(strv_freep) char **sources = head ? head_sources(head) : NULL;
 
-	if (!strv_contains(sources, source))
+	if (!head || !strv_contains(sources, source))
 		return false;
 	return !head_is_empty(head) ||
 	       (head->open && (head->open->sources || streq(head->open->verb, "rollback")));
