@@ -96,6 +96,9 @@ void shortfall_annotate(const struct census *census, const struct head *head, js
  * them. *ret_complete, unless NULL, tells whether every other machine has listed its copies. */
 char *shortfall_offer(const struct census *census, const struct head *head,
 		      const struct head_volume *volume, bool *ret_complete);
+/* The same for a volume that the service mounts, and whose record has been removed. */
+char *shortfall_offer_removed(const struct census *census, const struct head *head,
+			      const struct head_service *service);
 /* Whether a volume may be lost, so that the next steps depend on its copies. */
 bool shortfall_needs_copies(const struct census *census);
 /* Returns the steps that continue on other copies of the volumes of a machine that does not answer,

@@ -1,15 +1,16 @@
 /* Finds the copies on which the lost volumes of a census can continue (pure). */
 #include "ployzctl/census.h"
 
-char *shortfall_offer(const struct census *census, const struct head *head,
-		      const struct head_volume *volume, bool *ret_complete)
+/* `record` is NULL if it has been removed. */
+static char *offer_of(const struct census *census, const struct head *head, const char *volume,
+		      const struct head_volume *record, bool *ret_complete)
 {
 	const struct release *release = map_get(&census->releases, head->ns);
 	_cleanup_free_ struct salvage_machine *machines =
 		xcalloc(census->n_responses + 1, sizeof(*machines));
 	const struct salvage salvage = { .head = head,
-					 .volume = volume->name,
-					 .record = volume,
+					 .volume = volume,
+					 .record = record,
 					 .manifest = release ? release->manifest : NULL,
 					 .machines = machines,
 					 .n_machines = census->n_responses };
@@ -22,6 +23,34 @@ char *shortfall_offer(const struct census *census, const struct head *head,
 	if (ret_complete)
 		*ret_complete = !salvage_unknown(&salvage);
 	return salvage_offer(&salvage);
+}
+
+char *shortfall_offer(const struct census *census, const struct head *head,
+		      const struct head_volume *volume, bool *ret_complete)
+{
+	return offer_of(census, head, volume->name, volume, ret_complete);
+}
+
+/* Returns a volume (borrowed) that the service's slots mount and the head lacks, or NULL. */
+static const char *removed_mount(const struct census *census, const struct head *head,
+				 const struct head_service *service)
+{
+	const struct release *release = map_get(&census->releases, head->ns);
+	const struct service *spec =
+		release ? manifest_service(release->manifest, service->name) : NULL;
+
+	for (size_t i = 0; spec && service->n_slots && i < spec->n_mounts; i++)
+		if (spec->mounts[i].volume && !head_volume(head, spec->mounts[i].volume, NULL))
+			return spec->mounts[i].volume;
+	return NULL;
+}
+
+char *shortfall_offer_removed(const struct census *census, const struct head *head,
+			      const struct head_service *service)
+{
+	const char *volume = removed_mount(census, head, service);
+
+	return volume ? offer_of(census, head, volume, NULL, NULL) : NULL;
 }
 
 char *shortfall_offers(const struct census *census, const char *machine)
@@ -67,19 +96,27 @@ static bool has_unready_slot(const struct census *census, const struct head *hea
 	return false;
 }
 
+static bool may_lack_volume(const struct census *census, const struct head *head)
+{
+	const struct head_volume *volume;
+
+	for (size_t i = 0; (volume = head_volume_at(head, i)); i++)
+		if (!has_answered(census, volume->machine) ||
+		    has_unready_slot(census, head, volume->machine))
+			return true;
+	for (size_t i = 0; i < head->n_services; i++)
+		if (removed_mount(census, head, &head->services[i]))
+			return true;
+	return false;
+}
+
 bool shortfall_needs_copies(const struct census *census)
 {
 	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
 		const struct head *head = census->snapshot->heads[i].head;
-		const struct head_volume *volume;
 
-		for (size_t j = 0;
-		     shortfall_covers(census, head->ns) && (volume = head_volume_at(head, j));
-		     j++) {
-			if (!has_answered(census, volume->machine) ||
-			    has_unready_slot(census, head, volume->machine))
-				return true;
-		}
+		if (shortfall_covers(census, head->ns) && may_lack_volume(census, head))
+			return true;
 	}
 	return false;
 }

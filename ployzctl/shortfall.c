@@ -353,7 +353,8 @@ static char *next_step(const struct service_case *s, const struct slot *slot,
 	const char *ns = s->head->ns;
 	long long revision = (long long)s->head->revision;
 	const struct head_volume *unusable = lost ?: missing_mount(s);
-	char *offer = unusable ? continuation(s, unusable) : NULL;
+	char *offer = unusable ? continuation(s, unusable)
+			       : shortfall_offer_removed(s->census, s->head, s->service);
 
 	if (offer)
 		return offer;

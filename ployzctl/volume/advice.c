@@ -138,14 +138,17 @@ bool advice_problem(const struct inventory *inventory, const struct inventory_it
 		[ITEM_REPLACED] = "is replaced, but may have data that no live copy has",
 		[ITEM_UNRECORDED] = "is not recorded, so no service uses it",
 	};
+	const char *reason = reasons[item->state];
 	_cleanup_free_ char *hint = NULL;
 
-	if (!reasons[item->state] || inventory_may_prune(inventory, item))
+	if (advice_is_kept(item) && !(item->head && head_volume(item->head, item->volume, NULL)))
+		reason = "is left of a volume that is no longer recorded";
+	if (!reason || inventory_may_prune(inventory, item))
 		return false;
 	hint = item->record ? record_step(inventory, item) : copy_step(inventory, item);
 	if (hint)
 		failure_set(failure, FAILURE_NOT_READY, hint, "volume %s/%s on machine %s %s",
-			    item->ns, item->volume, item->machine, reasons[item->state]);
+			    item->ns, item->volume, item->machine, reason);
 	return hint;
 }
 

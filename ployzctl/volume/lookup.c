@@ -140,11 +140,12 @@ void lookup_release(struct ployzctl *ctl, const struct head *head, struct invent
 	_cleanup_(release_freep) struct release *release = NULL;
 
 	if (!head->release || !head->n_services || inventory->snapshot->mirror ||
-	    map_get(&inventory->releases, head->ns))
+	    inventory->store_failed || map_get(&inventory->releases, head->ns))
 		return;
 	if (await_entry(ctl, STREAM_MANIFESTS, NULL, (uint64_t)head->release, &release_schema,
-			&release, &failure) == 0 &&
-	    release_is_of(release, head->ns, head->revision))
+			&release, &failure) < 0)
+		inventory->store_failed = true;
+	else if (release_is_of(release, head->ns, head->revision))
 		map_put(&inventory->releases, head->ns, steal(release));
 }
 

@@ -49,6 +49,7 @@ struct inventory {
 		*items; /* sorted by volume, with records and then newer copies first */
 	size_t n_items;
 	struct map releases; /* namespace → its committed struct release, from lookup_release() */
+	bool store_failed;   /* no more releases are read */
 };
 /* Fills `items` from the snapshot and the machines. A NULL `ns` or `volume` matches all. */
 void inventory_join(struct inventory *inventory, const char *ns, const char *volume);

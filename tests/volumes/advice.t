@@ -81,10 +81,14 @@ within 60 answers shop.test /health ready
 has_lines shop.test shop
 case_result 'every message about a lost volume offers its standby, with a command that works' "$work/out"
 
-ctl deploy -f "$work/blog.yaml" >"$work/out" 2>&1 </dev/null
+succeeds volume rm blog/data --on m3 --yes
+for verb in 'ps blog' 'volume ls blog' doctor; do
+	# shellcheck disable=SC2086 # a list of words
+	offers 'volume adopt blog/data --on m1 --from [a-z.0-9]*' $verb || wrong "$verb: $(cat "$work/out")"
+done
 follows "$(steps 'before the move' | head -n 1)"
 follows "$(steps 'to start service db' | head -n 1)"
 within 60 answers blog.test /health ready
 has_lines blog.test 'blog later'
-case_result 'without a standby, the steps lead to the newest of the old copies' "$work/out"
+case_result 'without a standby or a record, the steps lead to the newest of the old copies' "$work/out"
 done_testing
