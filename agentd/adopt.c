@@ -6,13 +6,16 @@
 #define INSTANCE_LABEL "ployz.instance"
 #define RUN_LABEL "ployz.run"
 
-/* Returns the service from the saved start request; the container's label has only some of the
- * service's fields. */
-static struct service *ordered_service(const struct agentd *agentd, const char *instance)
+/* The container's label has only some of the fields of the saved start request. */
+static void describe(struct control *control, const struct container_seen *seen)
 {
-	_cleanup_(agent_start_freep) struct agent_start *order = order_load(agentd, instance);
+	_cleanup_(agent_start_freep) struct agent_start *order =
+		control->service ? NULL : order_load(control->agentd, control->fact->id);
 
-	return order ? steal(order->service) : NULL;
+	if (order)
+		control_describe(control, order->service, VOLUME_SET(order));
+	else
+		control_describe(control, seen->service, NULL);
 }
 
 /* If the previous process exited before it stored the container's fact, the fact is rebuilt from
@@ -45,10 +48,7 @@ static void adopt(struct agentd *agentd, struct container_seen *seen)
 		control_set_finished(control, true);
 	if (!control->mounts)
 		control->mounts = steal(seen->volumes);
-	if (!control->service)
-		control->service = ordered_service(agentd, control->fact->id);
-	if (!control->service && seen->service)
-		control->service = steal(seen->service);
+	describe(control, seen);
 }
 
 static void found_command(struct agentd *agentd, struct container_seen *seen, struct map *commands)
@@ -232,10 +232,16 @@ void adopt_engine_event(struct agentd *agentd, const json_t *event)
 		runs_died(agentd->runs, run, container);
 	else if (action && container && run && *run && is_removal(action))
 		runs_destroyed(agentd->runs, run, container);
+	if (container && (streq(action, "start") || streq(action, "unpause")))
+		freezer_started(agentd->freezer, container,
+				control ? &control->writer
+					: map_get(&agentd->writers.commands, run ?: ""));
 	/* Ignore events from any other container that has the same instance label. */
 	if (!action || !control || !control->container || !streq(control->container, container))
 		return;
 	log_debug("%s: engine event %s", id, action);
+	if (streq(action, "start") || streq(action, "stop") || is_end(action))
+		writers_forget_process(control);
 	if (streq(action, "oom")) {
 		control_oom(control);
 	} else if (streq(action, "pause") || streq(action, "unpause")) {

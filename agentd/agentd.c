@@ -128,6 +128,7 @@ static void on_engine_down(struct agentd *agentd)
 		client_wake(client);
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
 		((struct control *)i->value)->events = EVENTS_MISSED;
+	freezer_engine_lost(agentd->freezer);
 	commands_poll(agentd->commands);
 }
 
@@ -244,6 +245,22 @@ static void on_freezer_changed(void *userdata)
 		sd_event_exit(agentd->daemon->loop, 0);
 }
 
+/* A deploy may have stopped the instance during the freeze, or sealed its copy. */
+static bool on_thawed(struct agentd *agentd, const char *container)
+{
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
+		struct control *control = i->value;
+
+		if (!streq(control->container, container))
+			continue;
+		if (control->want == WANT_RUN && (control->fact->state == INSTANCE_READY ||
+						  control->fact->state == INSTANCE_UNREADY))
+			control_start(control);
+		return true;
+	}
+	return false;
+}
+
 static void on_recorded(int error, void *userdata)
 {
 	struct agentd *agentd = userdata;
@@ -326,7 +343,7 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 	if (r >= 0)
 		r = copies_new(config->daemon.state, on_copies_changed, agentd, &agentd->copies);
 	if (r >= 0)
-		r = freezer_new(agentd, on_freezer_changed, &agentd->freezer);
+		r = freezer_new(agentd, on_freezer_changed, on_thawed, &agentd->freezer);
 	if (r < 0)
 		return r;
 	agentd->heads = heads_new(agentd, on_head);
@@ -366,6 +383,7 @@ void agentd_free(struct agentd *agentd)
 	trial_free(agentd);
 	filter_free(steal(agentd->filter));
 	map_clear(&agentd->unconfirmed, free);
+	writers_clear(&agentd->writers);
 	commands_free(agentd->commands);
 	queries_free(agentd->queries);
 	abort_free(agentd->aborts);

@@ -152,8 +152,9 @@ struct agentd {
 	struct settle *settle;
 	struct announcements announcements;
 	struct applied_queue applied;
-	struct map unconfirmed;	  /* machine id → uint64_t; see unconfirmed.c */
-	struct map controls;	  /* instance id → struct control */
+	struct map unconfirmed; /* machine id → uint64_t; see unconfirmed.c */
+	struct map controls;	/* instance id → struct control */
+	struct writers writers;
 	struct deferred *changed; /* scheduled whenever an instance changes */
 	bool adopted;		  /* the engine's containers have been listed and adopted */
 	struct timer *end;	  /* at shutdown, limits the wait for pending creations */

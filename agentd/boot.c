@@ -4,67 +4,195 @@
 
 #define START_USEC (30 * 1000000ull)
 
+/* An instance with a saved start request. */
+struct saved {
+	struct boot *boot;
+	struct agent_start *order;
+	struct writer writer;
+	struct container_seen seen; /* `id` is NULL unless it is agentd's container */
+	bool unknown;		    /* the engine has not shown the container's state */
+	bool due;
+};
 struct boot {
 	struct agentd *agentd;
-	char *instance;
+	struct saved *items;
+	size_t n_items;
+	size_t pending; /* requests to the engine */
 };
 
-static void start(const struct boot *boot, const struct container_seen *seen)
+static void boot_free(struct boot *boot)
 {
-	struct agentd *agentd = boot->agentd;
-	_cleanup_(agent_start_freep) struct agent_start *order = order_load(agentd, boot->instance);
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_free_ char *path = xasprintf("/containers/%s/start", seen->id);
+	for (size_t i = 0; i < boot->n_items; i++) {
+		agent_start_free(boot->items[i].order);
+		conflicts_clear(&boot->items[i].writer);
+		container_clear(&boot->items[i].seen);
+	}
+	free(boot->items);
+	free(boot);
+}
 
-	if (!order || records_flag(agentd->records, boot->instance, RECORD_FINISHED) ||
-	    !states_service_restarts(order->service, seen->exit_code))
+static bool is_due(const struct saved *saved)
+{
+	const struct agentd *agentd = saved->boot->agentd;
+	const struct container_seen *seen = &saved->seen;
+	const char *instance = saved->order->instance;
+
+	return seen->id && !seen->running && !seen->created &&
+	       records_restart(agentd->records, instance) &&
+	       !records_flag(agentd->records, instance, RECORD_FINISHED) &&
+	       states_service_restarts(saved->order->service, seen->exit_code) &&
+	       !mounts_barring(agentd, seen->volumes, NULL) &&
+	       !marks_any(agentd, MARK_GUARDED, seen->volumes);
+}
+
+static bool are_rivals(const struct saved *a, const struct saved *b)
+{
+	return a != b && conflicts_volume(&a->writer, &b->writer);
+}
+
+/* Returns another instance that can write to an exclusive volume of this one, or NULL. Of two
+ * instances that are due, the newer one starts. */
+static const struct saved *other_writer(const struct saved *saved)
+{
+	for (size_t i = 0; i < saved->boot->n_items; i++) {
+		const struct saved *other = &saved->boot->items[i];
+		const struct container_seen *seen = &other->seen;
+
+		if (are_rivals(saved, other) &&
+		    (other->unknown || seen->running || seen->restarting ||
+		     (other->due && other->writer.epoch >= saved->writer.epoch)))
+			return other;
+	}
+	return NULL;
+}
+
+static void on_started(const struct engine_answer *answer, void *userdata)
+{
+	const struct saved *saved = userdata;
+	struct boot *boot = saved->boot;
+	struct control *control = control_get(boot->agentd, saved->order->instance);
+
+	if (!engine_ok(answer))
+		log_warning("cannot start %s: %s", saved->order->instance, answer->message);
+	boot->agentd->writers.booting--;
+	if (control)
+		writers_forget_process(control);
+	deferred_schedule(boot->agentd->changed);
+	if (--boot->pending == 0)
+		boot_free(boot);
+}
+
+static void start(struct saved *saved)
+{
+	struct agentd *agentd = saved->boot->agentd;
+	const char *instance = saved->order->instance;
+	const struct saved *other = other_writer(saved);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *path = xasprintf("/containers/%s/start", saved->seen.id);
+
+	if (other) {
+		log_warning("cannot start %s: %s can write to its exclusive volume; retrying when "
+			    "the store answers",
+			    instance, other->order->instance);
 		return;
-	if (mounts_barring(agentd, seen->volumes, NULL) ||
-	    marks_any(agentd, MARK_GUARDED, seen->volumes))
-		return;
+	}
 	if (!filter_load_saved(agentd->filter)) {
 		log_warning("cannot start %s: the packet filter's tables do not exist; the "
 			    "instance will be started when the store answers",
-			    boot->instance);
+			    instance);
 		return;
 	}
-	if (secrets_open_again(agentd, boot->instance, order->service, &failure) < 0) {
-		log_warning("cannot start %s: %s", boot->instance, failure.message);
+	if (secrets_open_again(agentd, instance, saved->order->service, &failure) < 0) {
+		log_warning("cannot start %s: %s", instance, failure.message);
 		return;
 	}
 	log_notice("starting %s, which was running before the machine or the engine restarted",
-		   boot->instance);
-	engine_ask_detached(agentd->engine, "POST", path, START_USEC);
+		   instance);
+	saved->boot->pending++;
+	agentd->writers.booting++;
+	engine_ask(agentd->engine, "POST", path, NULL, START_USEC, on_started, saved, NULL);
+}
+
+static void start_all(struct boot *boot)
+{
+	for (size_t i = 0; i < boot->n_items; i++)
+		boot->items[i].due = is_due(&boot->items[i]);
+	for (size_t i = 0; !boot->agentd->adopted && i < boot->n_items; i++)
+		if (boot->items[i].due)
+			start(&boot->items[i]);
+	if (!boot->pending)
+		boot_free(boot);
 }
 
 static void on_inspected(const struct engine_answer *answer, void *userdata)
 {
-	struct boot *boot = userdata;
-	_cleanup_(container_clear) struct container_seen seen = { 0 };
+	struct saved *saved = userdata;
+	const struct agentd *agentd = saved->boot->agentd;
 
-	container_read(answer->json, "", &seen);
-	if (engine_ok(answer) && !boot->agentd->adopted && !seen.running && !seen.created &&
-	    records_owner(boot->agentd->records, &seen, boot->agentd->config->daemon.machine))
-		start(boot, &seen);
-	free(boot->instance);
-	free(boot);
+	container_read(answer->json, "", &saved->seen);
+	saved->unknown = !engine_ok(answer) && answer->status != 404;
+	if (!engine_ok(answer) ||
+	    !records_owner(agentd->records, &saved->seen, agentd->config->daemon.machine))
+		container_clear(&saved->seen);
+	if (--saved->boot->pending == 0)
+		start_all(saved->boot);
+}
+
+/* Whether agentd restarts the instance, or another writer of one of its exclusive volumes. */
+static bool matters(const struct saved *saved)
+{
+	const struct boot *boot = saved->boot;
+
+	for (size_t i = 0; i < boot->n_items; i++) {
+		const struct saved *other = &boot->items[i];
+
+		if ((other == saved || are_rivals(saved, other)) &&
+		    records_restart(boot->agentd->records, other->order->instance))
+			return true;
+	}
+	return false;
+}
+
+static void add_saved(struct boot *boot, const char *instance)
+{
+	struct agent_start *order = order_load(boot->agentd, instance);
+	struct saved *saved = NULL;
+
+	if (!order)
+		return;
+	saved = array_add(boot->items, boot->n_items);
+	saved->boot = boot;
+	saved->order = order;
+	conflicts_describe(order->command.ns, order->command.epoch, order->service,
+			   VOLUME_SET(order), &saved->writer);
 }
 
 void boot_begin(struct agentd *agentd)
 {
-	_cleanup_(strv_freep) char **instances = orders_list(agentd);
+	_cleanup_(strv_freep) char **instances = agentd->adopted ? NULL : orders_list(agentd);
+	struct boot *boot = NULL;
+	bool any = false;
 
-	for (char **instance = instances; !agentd->adopted && instance && *instance; instance++) {
-		const char *id = records_id(agentd->records, *instance);
-		_cleanup_free_ char *path = id ? xasprintf("/containers/%s/json", id) : NULL;
-		struct boot *boot;
+	for (char **instance = instances; instance && *instance; instance++)
+		any |= records_restart(agentd->records, *instance);
+	if (!any)
+		return;
+	boot = xcalloc(1, sizeof(*boot));
+	boot->agentd = agentd;
+	for (char **instance = instances; instance && *instance; instance++)
+		add_saved(boot, *instance);
+	for (size_t i = 0; i < boot->n_items; i++) {
+		struct saved *saved = &boot->items[i];
+		const char *id = records_id(agentd->records, saved->order->instance);
+		_cleanup_free_ char *path =
+			xasprintf("/containers/%s/json", id ?: saved->order->instance);
 
-		if (!path || !records_restart(agentd->records, *instance))
+		if (!matters(saved))
 			continue;
-		boot = xcalloc(1, sizeof(*boot));
-		boot->agentd = agentd;
-		boot->instance = xstrdup(*instance);
-		engine_ask(agentd->engine, "GET", path, NULL, ENGINE_USEC, on_inspected, boot,
+		boot->pending++;
+		engine_ask(agentd->engine, "GET", path, NULL, ENGINE_USEC, on_inspected, saved,
 			   NULL);
 	}
+	if (!boot->pending)
+		boot_free(boot);
 }

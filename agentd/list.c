@@ -117,10 +117,13 @@ void list_instances(const struct agentd *agentd, const char *ns, struct instance
 
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
 		const struct control *control = i->value;
+		struct instance *instance;
 
-		if (!ns || streq(ns, control->fact->ns))
-			codec_copy_into(&instance_schema, array_add(*instances, *count),
-					control->fact);
+		if (ns && !streq(ns, control->fact->ns))
+			continue;
+		instance = array_add(*instances, *count);
+		codec_copy_into(&instance_schema, instance, control->fact);
+		instance->writes = strv_copy(control->writer.volumes);
 	}
 	facts_each(agentd->facts, add_running, &running);
 }

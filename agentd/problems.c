@@ -95,6 +95,7 @@ static void check(struct problem_list *list, void *userdata)
 	facts_check(agentd->facts, list);
 	check_network(agentd, list);
 	check_containers(agentd, list);
+	writers_check(agentd, list);
 	settle_check(agentd->settle, list);
 	freezer_check(agentd->freezer, list);
 	image_watch_check(agentd, list);

@@ -67,13 +67,96 @@ static void stop_removed_writers(const struct placing *placing, const char *mach
 	}
 }
 
+/* Returns the row's old instance if its machine lists it, or NULL. */
+static const struct instance *old_of(const struct planning *planning, const struct plan_slot *row)
+{
+	const struct host *host = host_find(planning, row->from ?: row->machine);
+
+	return host && row->old ? host_instance(host, row->old) : NULL;
+}
+
+/* Returns an exclusive volume of the service that the row's old instance can write to on this
+ * machine, or NULL. The committed manifest may be missing, and an older agentd lists no `writes`.
+ */
+static const char *contested(const struct placing *placing, const struct plan_slot *row,
+			     const char *machine)
+{
+	const struct plan_input *input = placing->planning->input;
+	const struct service *before = NULL;
+	const struct instance *old = NULL;
+
+	if (!row->old || !streq(row->from ?: row->machine, machine))
+		return NULL;
+	for (size_t i = 0; i < placing->service->n_mounts; i++) {
+		const char *volume = placing->service->mounts[i].volume;
+
+		if (!service_writes_exclusive(input->manifest, placing->service, volume))
+			continue;
+		before = input->before ? manifest_service(input->before, row->service) : NULL;
+		old = old_of(placing->planning, row);
+		if ((before && service_writes(before, volume)) ||
+		    (old && strv_contains(old->writes, volume)))
+			return volume;
+	}
+	return NULL;
+}
+
+static bool gets_new_copy(const struct plan *plan, const char *volume)
+{
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		if (streq(plan->volumes[i].name, volume) &&
+		    (plan->volumes[i].from || plan->volumes[i].fill))
+			return true;
+	return false;
+}
+
+static void warn_pre_deploy(const struct placing *placing, const struct plan_slot *row,
+			    const char *volume)
+{
+	struct planning *planning = placing->planning;
+	const struct instance *old = old_of(planning, row);
+
+	if (!placing->service->pre_deploy || planning->input->relocation || !old || old->finished ||
+	    old->state > INSTANCE_DRAINING || gets_new_copy(planning->plan, volume))
+		return;
+	strv_push_unique(
+		&planning->plan->warnings,
+		xasprintf("the pre_deploy command of service %s and the old instance of service %s "
+			  "can both write to the exclusive volume %s; if the command changes files "
+			  "there, run it at the start of the service's `command` instead",
+			  placing->service->name, row->service, volume));
+}
+
+/* Every old instance that can write to an exclusive volume stops before the new writer starts. */
+static void order_writers(const struct placing *placing, struct plan_slot *starting)
+{
+	const struct plan *plan = placing->planning->plan;
+
+	for (size_t i = 0; placing->service->n_mounts && i < plan->n_slots; i++) {
+		struct plan_slot *row = &plan->slots[i];
+		const char *volume = contested(placing, row, starting->machine);
+
+		if (!volume)
+			continue;
+		warn_pre_deploy(placing, row, volume);
+		if (row != starting)
+			strv_push(&starting->after, xstrdup(row->old));
+		if (row->update == UPDATE_STOP_FIRST)
+			continue;
+		row->update = UPDATE_STOP_FIRST;
+		free(row->why_update);
+		row->why_update = xasprintf("service %s becomes the only writer of volume %s",
+					    placing->service->name, volume);
+	}
+}
+
 void hazards_plan(const struct placing *placing)
 {
 	struct plan *plan = placing->planning->plan;
 	bool starts = false;
 
 	for (size_t i = 0; i < plan->n_slots; i++) {
-		const struct plan_slot *row = &plan->slots[i];
+		struct plan_slot *row = &plan->slots[i];
 		char *warning;
 
 		if ((row->action != SLOT_START && row->action != SLOT_REPLACE) ||
@@ -85,6 +168,7 @@ void hazards_plan(const struct placing *placing)
 			strv_push_unique(&plan->warnings, warning);
 		if (placing->update == UPDATE_STOP_FIRST)
 			stop_removed_writers(placing, row->machine);
+		order_writers(placing, row);
 	}
 	if (starts && runs_again(placing))
 		plan_warn(placing->planning,

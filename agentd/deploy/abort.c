@@ -45,7 +45,7 @@ static void stop(struct control *control)
 		control_command(control, EVENT_STOP, -1, NULL);
 }
 
-/* A control's service names only its exclusive volumes; `mounts` has all of them. */
+/* The service in a label names only the exclusive volumes; `mounts` has all of them. */
 static bool shares_data(const struct control *a, const struct control *b)
 {
 	for (char **name = a->mounts; name && *name; name++)
@@ -67,8 +67,7 @@ static bool is_conflicting(const struct stopped *stopped, const struct control *
 		return true;
 	if (instance && !streq(fact->service, stopped->service) && shares_data(instance, other))
 		return true;
-	return instance &&
-	       services_conflict(instance->fact->ns, instance->service, fact->ns, other->service);
+	return instance && writers_conflict(instance, other);
 }
 
 /* Calls `fn` for each conflicting candidate; `fn` may free the control. */

@@ -141,6 +141,7 @@ static void forget(const struct runs *runs, const char *name)
 {
 	struct instance *fact = fact_of(runs, name);
 
+	writers_remove_command(runs->agentd, name);
 	records_remove(runs->agentd->records, name);
 	files_remove(runs->agentd, name);
 	if (fact)
@@ -398,6 +399,23 @@ static void on_announced(void *userdata)
 	start(run);
 }
 
+/* Returns false after ending the command. The sweep has failed to remove the other one. */
+static bool is_only_command(struct run *run)
+{
+	const struct agent_command *command = &run->order->command;
+	_cleanup_(conflicts_clear) struct writer writer = { 0 };
+	const char *other = NULL, *volume = NULL;
+
+	conflicts_describe(command->ns, command->epoch, run->order->service, VOLUME_SET(run->order),
+			   &writer);
+	other = writers_command(run->runs->agentd, &writer, command->deploy, &volume);
+	if (other)
+		end(run, RAN_FAILED, -1,
+		    xasprintf("the earlier command %s can still write to volume %s; deploy again",
+			      other, volume));
+	return !other;
+}
+
 static void start(struct run *run)
 {
 	_cleanup_free_ char *path = xasprintf("/containers/%s/start", run->container);
@@ -413,6 +431,8 @@ static void start(struct run *run)
 		end(run, RAN_FAILED, -1, xstrdup(failure.message));
 		return;
 	}
+	if (!is_only_command(run))
+		return;
 	/* The wait does not count against the command's timeout. */
 	if (!announce_is_done(run->announcement)) {
 		run->announcing = true;
@@ -433,6 +453,8 @@ static void start(struct run *run)
 		if (run->ownership)
 			return;
 	}
+	writers_add_command(run->runs->agentd, fact_of(run->runs, run->name), run->order->service,
+			    VOLUME_SET(run->order));
 	engine_ask(run->runs->agentd->engine, "POST", path, NULL, ENGINE_USEC, on_started, run,
 		   &run->request);
 }
@@ -722,6 +744,8 @@ void runs_found(struct runs *runs, struct container_seen *seen)
 		fact->container = xstrdup(seen->id);
 		facts_touch(facts, fact);
 	}
+	if (seen->running)
+		writers_add_command(runs->agentd, fact, seen->service, NULL);
 	if (!seen->running && !seen->created) {
 		publish_end(facts, fact);
 	} else if (!fact->address && seen->address) {

@@ -32,17 +32,6 @@ static bool shares_host_port(const struct service *a, const struct service *b)
 	return false;
 }
 
-/* An exclusive volume has one writer, but any number of readers. */
-static bool shares_volume(const struct service *a, const struct service *b)
-{
-	for (size_t i = 0; i < a->n_mounts; i++)
-		for (size_t j = 0; a->mounts[i].volume && j < b->n_mounts; j++)
-			if (streq(a->mounts[i].volume, b->mounts[j].volume) &&
-			    !a->mounts[i].readonly && !b->mounts[j].readonly)
-				return true;
-	return false;
-}
-
 /* Ports of services on the host network are as exclusive as published ports. */
 static bool shares_network_port(const struct service *a, const struct service *b)
 {
@@ -56,13 +45,46 @@ static bool shares_network_port(const struct service *a, const struct service *b
 	return false;
 }
 
-bool services_conflict(const char *ns_a, const struct service *a, const char *ns_b,
-		       const struct service *b)
+bool conflicts_port(const struct service *a, const struct service *b)
 {
-	if (!a || !b)
-		return false;
-	return shares_host_port(a, b) || shares_network_port(a, b) ||
-	       (streq(ns_a, ns_b) && shares_volume(a, b));
+	return a && b && (shares_host_port(a, b) || shares_network_port(a, b));
+}
+
+void conflicts_describe(const char *ns, int64_t epoch, const struct service *service,
+			const struct volume_set *volumes, struct writer *ret)
+{
+	*ret = (struct writer){ .ns = xstrdup(ns), .epoch = epoch };
+	for (size_t i = 0; i < service->n_mounts; i++) {
+		const struct mount *mount = &service->mounts[i];
+		const struct volume *volume =
+			volumes ? volume_set_get(volumes, mount->volume) : NULL;
+
+		if (!mount->volume || mount->readonly)
+			continue;
+		strv_push_unique(&ret->volumes, xstrdup(mount->volume));
+		if (!volume || volume->mode == VOLUME_EXCLUSIVE)
+			strv_push_unique(&ret->exclusive, xstrdup(mount->volume));
+	}
+}
+
+void conflicts_clear(struct writer *writer)
+{
+	free(writer->ns);
+	strv_free(writer->volumes);
+	strv_free(writer->exclusive);
+	*writer = (struct writer){ 0 };
+}
+
+/* A deploy that changes only the mode keeps the instances, so the older one may have an old mode.
+ */
+const char *conflicts_volume(const struct writer *a, const struct writer *b)
+{
+	const struct writer *newer = a->epoch >= b->epoch ? a : b, *older = newer == a ? b : a;
+
+	for (char **name = newer->exclusive; name && *name; name++)
+		if (strv_contains(older->volumes, *name) && streq(a->ns, b->ns))
+			return *name;
+	return NULL;
 }
 
 void conflicts_drop_shared(struct service *service, const struct volume_set *volumes)

@@ -257,10 +257,24 @@ char *container_exit_text(const char *subject, int64_t exit_code, bool oom, bool
 const struct volume *volume_set_get(const struct volume_set *volumes, const char *name);
 /* Returns the generation of a volume to mount, or 0 if it is not a valid number. */
 int64_t volume_set_generation(const struct volume_set *volumes, const char *name);
-bool services_conflict(const char *ns_a, const struct service *a, const char *ns_b,
-		       const struct service *b);
-/* Removes the volumes that are not exclusive from the service's mounts. services_conflict() treats
- * all remaining volumes as exclusive. */
+/* Whether both need the same host port. Either may be NULL. */
+bool conflicts_port(const struct service *a, const struct service *b);
+/* The volumes that a container can write to, named as in the manifest. */
+struct writer {
+	char *ns;
+	int64_t epoch; /* of the deploy that has created the container */
+	char **volumes;
+	char **exclusive; /* those that were exclusive for that deploy */
+};
+/* `volumes` is NULL for the service in a container's label, which names only exclusive volumes. The
+ * caller passes *ret to conflicts_clear(). */
+void conflicts_describe(const char *ns, int64_t epoch, const struct service *service,
+			const struct volume_set *volumes, struct writer *ret);
+void conflicts_clear(struct writer *writer);
+/* Returns an exclusive volume (borrowed) that both can write to, or NULL. Every start of a
+ * container is decided by this function. */
+const char *conflicts_volume(const struct writer *a, const struct writer *b);
+/* Removes the volumes that are not exclusive from the service's mounts, for a container's label. */
 void conflicts_drop_shared(struct service *service, const struct volume_set *volumes);
 
 /* --- user.c (pure): chooses the owner and mode of a volume */

@@ -87,7 +87,7 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 		control_next(control);
 }
 
-/* An instance holds its host ports and volumes until its container has stopped, even while the stop
+/* An instance holds its host ports until its container has stopped, even while the stop
  * is delayed by the engine or, after a restart of agentd, by the wait for the deploy. */
 static bool is_holding(const struct control *control)
 {
@@ -119,8 +119,7 @@ static bool is_blocked(const struct control *control)
 		const struct control *other = i->value;
 
 		if (other != control && (is_holding(other) || (was_ready && may_run(other))) &&
-		    services_conflict(control->fact->ns, control->service, other->fact->ns,
-				      other->service))
+		    conflicts_port(control->service, other->service))
 			return true;
 	}
 	return false;
@@ -229,8 +228,8 @@ void control_start(struct control *control)
 	announce(control);
 	if (control_is_busy(control) || !control->container || !control->agentd->engine->up ||
 	    control->agentd->daemon->stopping || boot_now_usec() < control->start_after ||
-	    bar_start(control) || is_blocked(control) || !announce_is_done(control->announcement) ||
-	    !filter_ensure(control->agentd->filter))
+	    bar_start(control) || !writers_admit(control) || is_blocked(control) ||
+	    !announce_is_done(control->announcement) || !filter_ensure(control->agentd->filter))
 		return;
 	if (secrets_open_again(control->agentd, control->fact->id, control->service, &failure) <
 	    0) {
@@ -247,6 +246,7 @@ void control_start(struct control *control)
 	if (!control->first_start_usec)
 		control->first_start_usec = boot_now_usec();
 	control->own_start = true;
+	control->process = PROCESS_UNKNOWN;
 	path = xasprintf("/containers/%s/start", control->container);
 	engine_http(control->agentd->engine, path, &options, on_started, &control->request);
 }
@@ -517,6 +517,7 @@ static void ask_stop(struct control *control, engine_fn fn)
 	_cleanup_free_ char *path =
 		xasprintf("/containers/%s/stop?t=%lld", control->container, (long long)seconds);
 
+	control->process = PROCESS_UNKNOWN;
 	engine_ask(control->agentd->engine, "POST", path, NULL,
 		   ENGINE_USEC + (uint64_t)seconds * 1000000, fn, control, &control->request);
 }

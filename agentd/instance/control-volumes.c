@@ -19,12 +19,14 @@ static void on_cleared(const struct engine_answer *answer, void *userdata)
 			    answer->message);
 	else if (answer->error == 0)
 		control->engine_restarts = false;
+	if (engine_ok(answer))
+		writers_forget_process(control);
 	/* The copy may be live again. */
 	if (control->fact->state == INSTANCE_READY)
 		control_allow_restarts(control);
 }
 
-static void clear_policy(struct control *control)
+void control_clear_policy(struct control *control)
 {
 	_cleanup_free_ char *path = xasprintf("/containers/%s/update", control->container);
 	_cleanup_json_ json_t *body = json_pack("{s:{s:s}}", "RestartPolicy", "Name", "no");
@@ -37,7 +39,7 @@ static void clear_policy(struct control *control)
 void control_take_restarts(struct control *control)
 {
 	records_set_restart(control->agentd->records, control->fact->id, true);
-	clear_policy(control);
+	control_clear_policy(control);
 }
 
 void control_set_frozen(struct control *control, bool frozen)
@@ -59,7 +61,7 @@ bool control_hold(struct control *control, const struct container_seen *seen)
 	enum instance_state state = (enum instance_state)control->fact->state;
 
 	if (seen->engine_restarts)
-		clear_policy(control);
+		control_clear_policy(control);
 	if (seen->running || seen->restarting) {
 		log_notice("stopping %s: %s", control->fact->id,
 			   reason ? reason : "the head names another copy of its volume");

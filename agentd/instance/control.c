@@ -42,6 +42,7 @@ void control_free(struct control *control)
 	service_free(control->service);
 	agent_start_free(control->order);
 	strv_free(control->mounts);
+	conflicts_clear(&control->writer);
 	free(control->container);
 	free(control->started_at);
 	free(control->subscriber);
@@ -49,10 +50,14 @@ void control_free(struct control *control)
 	free(control);
 }
 
-static void control_set_service(struct control *control, const struct service *service)
+void control_describe(struct control *control, const struct service *service,
+		      const struct volume_set *volumes)
 {
-	service_free(control->service);
+	if (control->service || !service)
+		return;
 	control->service = codec_copy(&service_schema, service);
+	conflicts_describe(control->fact->ns, control->fact->epoch, service, volumes,
+			   &control->writer);
 }
 
 void control_set_container(struct control *control, const char *id)
@@ -286,8 +291,7 @@ static bool take_seen(struct control *control, struct container_seen *seen)
 		fact->digest = steal(now->digest);
 		changed = true;
 	}
-	if (!control->service && seen->service)
-		control->service = steal(seen->service);
+	control_describe(control, seen->service, NULL);
 	if (changed)
 		facts_touch(control->agentd->facts, fact);
 	return count_restarts(control, seen);
@@ -394,6 +398,7 @@ static bool apply_inspection(struct control *control, struct container_seen *see
 	bool restarted;
 
 	control->ended = !seen->running && !seen->restarting;
+	control->process = control->ended ? PROCESS_ENDED : PROCESS_RUNS;
 	if (control_is_barred(control)) {
 		take_seen(control, seen);
 		return control_hold(control, seen);
@@ -489,9 +494,7 @@ void control_order(struct control *control, const struct agent_start *order)
 	if (!control->order && (control->fact->state == INSTANCE_PULLING ||
 				control->fact->state == INSTANCE_CREATED)) {
 		control->order = codec_copy(&agent_start_schema, order);
-		if (!control->service)
-			control_set_service(control, order->service);
-		conflicts_drop_shared(control->service, VOLUME_SET(order));
+		control_describe(control, order->service, VOLUME_SET(order));
 		if (!control->mounts)
 			control->mounts = mounts_names(control->agentd, order->command.ns,
 						       order->service, VOLUME_SET(order));
@@ -569,6 +572,7 @@ void control_continue(struct control *control)
 {
 	/* The engine's events may have been missed. */
 	control->own_start = false;
+	control->process = PROCESS_UNKNOWN;
 	if (control_is_busy(control))
 		return;
 	control->ending = false;

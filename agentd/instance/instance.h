@@ -67,6 +67,8 @@ void prober_free(struct prober *prober);
 enum want { WANT_RUN, WANT_STOP, WANT_REMOVE };
 /* Whether agentd has received the engine's events since the process was last known to run. */
 enum events_seen { EVENTS_UNKNOWN, EVENTS_SEEN, EVENTS_MISSED };
+/* What the last inspection has shown, unless the process may have started or ended since. */
+enum process_seen { PROCESS_UNKNOWN, PROCESS_RUNS, PROCESS_ENDED };
 struct control {
 	struct agentd *agentd;
 	struct instance *fact;	   /* owned by facts.c */
@@ -121,6 +123,8 @@ struct control {
 	/* Beginning of the deadline for `ready.restart`, boot-time clock. */
 	uint64_t first_start_usec;
 	enum events_seen events;
+	enum process_seen process;
+	struct writer writer;
 	bool signalled;	 /* the engine has stopped the process, or sent it a signal */
 	bool confirming; /* the instance finishes when `restart` expires, unless it was stopped */
 };
@@ -141,6 +145,10 @@ bool control_event(struct control *control, enum event event, const char *reason
 bool control_verdict(struct control *control, enum event event, const char *reason);
 /* Requests an inspection and returns its sequence number. */
 uint64_t control_inspect(struct control *control);
+/* Sets the service and what it writes, unless they are known. The arguments are those of
+ * conflicts_describe(), and `service` may be NULL. */
+void control_describe(struct control *control, const struct service *service,
+		      const struct volume_set *volumes);
 void control_order(struct control *control, const struct agent_start *order);
 /* Applies a drain, stop, resume or remove command. If `subscriber` is NULL, the current subscriber
  * is kept. */
@@ -187,6 +195,7 @@ void control_set_finished(struct control *control, bool finished);
 /* --- control-volumes.c: the instances whose copies are not live */
 /* Whether the container must not run on the copies that it mounts. */
 bool control_is_barred(const struct control *control);
+void control_clear_policy(struct control *control);
 /* Clears the container's restart policy, so that agentd restarts it. */
 void control_take_restarts(struct control *control);
 /* A frozen instance is neither probed nor started. */
@@ -195,6 +204,29 @@ void control_set_frozen(struct control *control, bool frozen);
  * its process. An instance that should run starts when it is no longer barred. Returns false if the
  * control was freed. */
 bool control_hold(struct control *control, const struct container_seen *seen);
+
+/* --- writers.c: the one-writer rule */
+struct writers {
+	struct map commands; /* name of a pre_deploy container that may run → struct writer */
+	unsigned booting;    /* pending start requests of boot.c */
+};
+/* Whether both need the same host port, or the same volume that has one writer. */
+bool writers_conflict(const struct control *a, const struct control *b);
+/* Whether no other container can write to the instance's exclusive volumes. If one can, a new
+ * instance fails unless that container is on its way out, and any other waits for `changed`. */
+bool writers_admit(struct control *control);
+/* Returns the name of a pre_deploy container that can write to an exclusive volume of `writer` and
+ * is not of `deploy` (may be NULL), and sets *ret_volume; or returns NULL. Both are borrowed. */
+const char *writers_command(const struct agentd *agentd, const struct writer *writer,
+			    const char *deploy, const char **ret_volume);
+/* Call it when the process may have started or ended. */
+void writers_forget_process(struct control *control);
+/* The arguments are those of conflicts_describe(); `fact` and `service` may be NULL. */
+void writers_add_command(struct agentd *agentd, const struct instance *fact,
+			 const struct service *service, const struct volume_set *volumes);
+void writers_remove_command(struct agentd *agentd, const char *name);
+void writers_clear(struct writers *writers);
+void writers_check(const struct agentd *agentd, struct problem_list *list);
 
 /* --- orders.c: start requests, kept on disk with their secrets sealed */
 /* Returns 0 or a negative errno. */

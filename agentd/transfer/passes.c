@@ -171,7 +171,9 @@ static void begin_pass(struct transfer *transfer, const struct volume_send *send
 	if (!readable)
 		transfer_fail(transfer, NEXT_STATUS, "the copy is %s", copy_state_names[state]);
 	else if (send->final && !is_still(transfer) && transfer->freeze)
-		transfer_fail(transfer, NEXT_LAPSED, REASON_LAPSED);
+		transfer_fail(transfer,
+			      freeze_disturbance(transfer->freeze) ? NEXT_REPEAT : NEXT_LAPSED,
+			      "%s", freeze_disturbance(transfer->freeze) ?: REASON_LAPSED);
 	else if (send->final && !is_still(transfer))
 		transfer_fail(transfer, NEXT_REPEAT, "the copy is not %s for the final pass",
 			      send->origin ? "frozen" : "sealed");
@@ -246,8 +248,9 @@ void passes_confirm(struct bus_call *call, void *request, void *userdata)
 	    (transfer->task == TASK_RECEIVE && transfer->step.state != VOLUME_STEP_DONE)) {
 		bus_call_ok(call, &transfer->step);
 	} else if (transfer->complete && transfer->freeze && !is_still(transfer)) {
-		steps_refuse(transfer->agentd, call, "confirm", transfer->order, NEXT_LAPSED,
-			     REASON_LAPSED);
+		steps_refuse(transfer->agentd, call, "confirm", transfer->order,
+			     freeze_disturbance(transfer->freeze) ? NEXT_REPEAT : NEXT_LAPSED,
+			     freeze_disturbance(transfer->freeze) ?: REASON_LAPSED);
 	} else if (!transfer->complete ||
 		   !(transfer->send ? is_still(transfer)
 				    : transfer_has_set(transfer, COPY_RECEIVING))) {

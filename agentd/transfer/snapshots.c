@@ -10,6 +10,23 @@ static void answer_state(struct bus_call *call, enum step_state state)
 
 /* --- freeze and thaw; they leave the transfer's task alone, except for a failure */
 
+/* The engine may have executed a start since it has listed the containers. */
+static void add_starting(const struct transfer *transfer, const struct engine_volume *volume,
+			 char ***ids)
+{
+	const struct agentd *agentd = transfer->agentd;
+
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
+		const struct control *control = i->value;
+
+		if (control->container && control->process != PROCESS_ENDED &&
+		    strv_contains(control->mounts, transfer->name) &&
+		    freezer_concerns(agentd->freezer, transfer->name, &control->writer) &&
+		    !strv_contains(volume->paused, control->container))
+			strv_push_unique(ids, xstrdup(control->container));
+	}
+}
+
 static void on_writers_listed(const struct map *volumes, const char *error, void *userdata)
 {
 	struct transfer *transfer = userdata;
@@ -27,6 +44,7 @@ static void on_writers_listed(const struct map *volumes, const char *error, void
 	for (char **id = volume->paused; id && *id; id++)
 		if (freezer_knows(agentd->freezer, *id))
 			strv_push(&ids, xstrdup(*id));
+	add_starting(transfer, volume, &ids);
 	r = freeze_new(agentd->freezer, transfer->name, ids, &transfer->freeze);
 	if (r < 0)
 		transfer_fail(transfer, failure_write_hint(r), "cannot write under %s: %s",
@@ -49,6 +67,9 @@ void snapshots_freezer_changed(struct agentd *agentd)
 			continue;
 		if (state == FREEZE_HELD)
 			transfer_step(transfer, &(struct volume_step){ .state = VOLUME_STEP_DONE });
+		else if (state == FREEZE_LAPSED && freeze_disturbance(transfer->freeze))
+			transfer_fail(transfer, NEXT_REPEAT, "%s",
+				      freeze_disturbance(transfer->freeze));
 		else if (state != FREEZE_PAUSING)
 			transfer_fail(transfer, NEXT_ENGINE, "cannot pause its containers: %s",
 				      error ? error : "the engine has not answered in time");
@@ -87,8 +108,9 @@ void snapshots_thaw(struct bus_call *call, void *request, void *userdata)
 	}
 	freeze_end(transfer->freeze);
 	if (freeze_state(transfer->freeze, &error) == FREEZE_LAPSED)
-		steps_refuse(transfer->agentd, call, "capture", transfer->order, NEXT_LAPSED,
-			     REASON_LAPSED);
+		steps_refuse(transfer->agentd, call, "capture", transfer->order,
+			     freeze_disturbance(transfer->freeze) ? NEXT_REPEAT : NEXT_LAPSED,
+			     freeze_disturbance(transfer->freeze) ?: REASON_LAPSED);
 	else
 		answer_state(call, freeze_state(transfer->freeze, &error) == FREEZE_RESUMED
 					   ? VOLUME_STEP_DONE

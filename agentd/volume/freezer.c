@@ -20,6 +20,7 @@ struct paused {
 	char *id;
 	size_t users; /* freezes that need the pause */
 	bool done;    /* the engine has confirmed the pause */
+	bool held;    /* it was running, and is expected to be paused */
 	bool stopped; /* it is stopped instead */
 	unsigned refusals;
 	char **execs; /* ids of its commands */
@@ -37,6 +38,7 @@ struct freeze {
 	char **containers;
 	bool ended;
 	bool lapsed;
+	char *disturbance; /* why it has lapsed early, or NULL */
 	struct timer *limit;
 };
 struct freezer {
@@ -45,6 +47,7 @@ struct freezer {
 	struct map paused; /* container id → struct paused */
 	LIST_HEAD(, freeze) freezes;
 	struct deferred *changed;
+	freezer_start_fn start;
 };
 
 static int save(const struct freezer *freezer)
@@ -120,6 +123,7 @@ static void on_paused(const struct engine_answer *answer, void *userdata)
 	struct paused *paused = userdata;
 
 	paused->done = engine_ok(answer) || answer->status == 304;
+	paused->held = paused->done && !paused->stopped;
 	take_answer(paused, paused->done ? NULL : answer->message);
 	if (answer->error < 0)
 		paused->keep_until = boot_now_usec() + LATE_USEC;
@@ -192,6 +196,7 @@ static void resumed(struct paused *paused)
 	int r;
 
 	take_answer(paused, NULL);
+	paused->held = false;
 	if (paused->users) {
 		advance(paused);
 	} else if (boot_now_usec() < paused->keep_until) {
@@ -204,6 +209,18 @@ static void resumed(struct paused *paused)
 	}
 }
 
+static void disturb(struct freeze *freeze, const char *container);
+
+/* The event about the restart may arrive after the end of the freeze. */
+static void disturb_users(const struct paused *paused)
+{
+	struct freeze *freeze;
+
+	LIST_FOREACH (freeze, &paused->freezer->freezes, entry)
+		if (strv_contains(freeze->containers, paused->id))
+			disturb(freeze, paused->id);
+}
+
 static void on_inspected(const struct engine_answer *answer, void *userdata)
 {
 	struct paused *paused = userdata;
@@ -211,6 +228,8 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 
 	paused->request = NULL;
 	container_read(answer->json, "", &seen);
+	if (paused->held && !seen.paused && (seen.running || seen.restarting))
+		disturb_users(paused);
 	if (answer->status == 404 || (engine_ok(answer) && !seen.paused))
 		resumed(paused);
 	else
@@ -248,7 +267,11 @@ static void advance(void *userdata)
 
 	if (paused->request)
 		return;
-	if (!paused->users) {
+	if (!paused->users && paused->stopped &&
+	    paused->freezer->start(paused->freezer->agentd, paused->id)) {
+		paused->done = paused->stopped = false;
+		resumed(paused);
+	} else if (!paused->users) {
 		paused->done = false;
 		ask(paused, "POST", paused->stopped ? "start" : "unpause",
 		    paused->stopped ? on_started : on_resumed);
@@ -297,6 +320,24 @@ static void lapse(void *userdata)
 	freeze_end(freeze);
 }
 
+/* `container` is NULL if it is not known. */
+static void disturb(struct freeze *freeze, const char *container)
+{
+	if (freeze->lapsed)
+		return;
+	freeze->disturbance =
+		container ? xasprintf("container %.12s was started or resumed during the freeze",
+				      container)
+			  : xstrdup("the engine was unreachable during the freeze");
+	freeze->lapsed = true;
+	freeze_end(freeze);
+}
+
+const char *freeze_disturbance(const struct freeze *freeze)
+{
+	return freeze->disturbance;
+}
+
 int freeze_new(struct freezer *freezer, const char *volume, char *const *containers,
 	       struct freeze **ret)
 {
@@ -332,6 +373,7 @@ void freeze_free(struct freeze *freeze)
 	timer_free(freeze->limit);
 	strv_free(freeze->containers);
 	free(freeze->volume);
+	free(freeze->disturbance);
 	free(freeze);
 }
 
@@ -357,7 +399,8 @@ enum freeze_state freeze_state(const struct freeze *freeze, const char **ret_err
 
 /* --- the freezer */
 
-int freezer_new(struct agentd *agentd, loop_fn changed, struct freezer **ret)
+int freezer_new(struct agentd *agentd, loop_fn changed, freezer_start_fn start,
+		struct freezer **ret)
 {
 	struct freezer *freezer = *ret = xcalloc(1, sizeof(*freezer));
 	_cleanup_(strv_freep) char **ids = NULL;
@@ -365,6 +408,7 @@ int freezer_new(struct agentd *agentd, loop_fn changed, struct freezer **ret)
 	int r;
 
 	freezer->agentd = agentd;
+	freezer->start = start;
 	freezer->path = xasprintf("%s/" FILE_NAME, agentd->config->daemon.state);
 	freezer->changed = deferred_new(agentd->daemon->loop, changed, agentd);
 	r = file_read(freezer->path, FILE_MAX_BYTES, &text, NULL);
@@ -406,6 +450,39 @@ bool freezer_holds(const struct freezer *freezer, char *const *volumes)
 		if (!freeze->ended && strv_contains(volumes, freeze->volume))
 			return true;
 	return false;
+}
+
+bool freezer_concerns(const struct freezer *freezer, const char *volume,
+		      const struct writer *writer)
+{
+	_cleanup_(volume_copy_freep) struct volume_copy *copy = codec_new(&volume_copy_schema);
+
+	return writer && container_volume_parse(freezer->agentd->migrated, volume, copy) &&
+	       streq(copy->ns, writer->ns) && strv_contains(writer->volumes, copy->volume);
+}
+
+void freezer_started(struct freezer *freezer, const char *container, const struct writer *writer)
+{
+	const struct paused *paused = map_get(&freezer->paused, container);
+	struct freeze *freeze;
+
+	LIST_FOREACH (freeze, &freezer->freezes, entry) {
+		if (freeze->ended)
+			continue;
+		if (strv_contains(freeze->containers, container)
+			    ? paused->done
+			    : freezer_concerns(freezer, freeze->volume, writer))
+			disturb(freeze, container);
+	}
+}
+
+void freezer_engine_lost(struct freezer *freezer)
+{
+	struct freeze *freeze;
+
+	LIST_FOREACH (freeze, &freezer->freezes, entry)
+		if (!freeze->ended)
+			disturb(freeze, NULL);
 }
 
 bool freezer_release(struct freezer *freezer)

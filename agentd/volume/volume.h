@@ -116,14 +116,27 @@ int marks_remove(const struct agentd *agentd, enum mark mark, const char *name);
 
 /* --- freezer.c: pauses the writers of volumes for at most FREEZE_USEC */
 struct freezer;
+/* Is offered the start of a container that the freezer has stopped. Returns true if it takes over.
+ */
+typedef bool (*freezer_start_fn)(struct agentd *agentd, const char *container);
 /* `changed` is called with `agentd` after every change. Returns 0, or a negative errno after
  * logging it; the caller frees *ret in both cases. */
-int freezer_new(struct agentd *agentd, loop_fn changed, struct freezer **ret);
+int freezer_new(struct agentd *agentd, loop_fn changed, freezer_start_fn start,
+		struct freezer **ret);
 void freezer_free(struct freezer *freezer);
 /* Whether the freezer has paused this container, or may have. */
 bool freezer_knows(const struct freezer *freezer, const char *container);
 /* Whether one of these engine volumes is frozen, so that no container may start on it. */
 bool freezer_holds(const struct freezer *freezer, char *const *volumes);
+/* Whether the writer (may be NULL) can write to the volume of which `volume` is an engine volume.
+ */
+bool freezer_concerns(const struct freezer *freezer, const char *volume,
+		      const struct writer *writer);
+/* A container has been started or resumed: lets the freezes lapse that it can break. `writer` may
+ * be NULL. */
+void freezer_started(struct freezer *freezer, const char *container, const struct writer *writer);
+/* Lets every freeze lapse, because the engine may start containers unseen. */
+void freezer_engine_lost(struct freezer *freezer);
 /* Lets every freeze lapse. Returns true if no container is left to resume. */
 bool freezer_release(struct freezer *freezer);
 void freezer_check(const struct freezer *freezer, struct problem_list *list);
@@ -142,6 +155,8 @@ int freeze_new(struct freezer *freezer, const char *volume, char *const *contain
 	       struct freeze **ret);
 /* Sets *ret_error (borrowed) in FREEZE_FAILED. */
 enum freeze_state freeze_state(const struct freeze *freeze, const char **ret_error);
+/* Returns why the freeze has lapsed before its time (borrowed), or NULL. */
+const char *freeze_disturbance(const struct freeze *freeze);
 /* Both resume the containers that no other freeze needs. */
 void freeze_end(struct freeze *freeze);
 void freeze_free(struct freeze *freeze);

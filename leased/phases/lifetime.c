@@ -69,6 +69,7 @@ void rollout_free(struct rollout *r)
 		free(r->leftovers[i].machine);
 		free(r->leftovers[i].instance);
 		free(r->leftovers[i].service);
+		strv_free(r->leftovers[i].writes);
 	}
 	free(r->leftovers);
 	plan_free(r->plan);

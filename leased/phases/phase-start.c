@@ -6,10 +6,59 @@
  * readiness may depend on one that still waits. */
 #define CREATING_MAX 64
 
+/* An older agentd lists no `writes`; its instance is assumed to have the mounts of its service. */
+static bool is_in_the_way(const struct rollout *r, const struct leftover *left,
+			  const struct candidate *c)
+{
+	if (!c->service || c->action == SLOT_KEEP || !streq(c->slot->machine, left->machine))
+		return false;
+	for (size_t i = 0; i < c->service->n_mounts; i++) {
+		const char *volume = c->service->mounts[i].volume;
+
+		if (service_writes_exclusive(r->manifest, c->service, volume) &&
+		    (left->writes ? strv_contains(left->writes, volume)
+				  : streq(left->service, c->service->name)))
+			return true;
+	}
+	return false;
+}
+
+/* A pending clean-up is otherwise finished after the commit. No failure resumes its instances. */
+static void remove_writer(struct rollout *r, const struct leftover *left)
+{
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		if (!is_in_the_way(r, left, r->candidates[i]))
+			continue;
+		rollout_note(r, "removing %s first, because it can write to a volume of service %s",
+			     left->instance, r->candidates[i]->service->name);
+		if (!r->removal)
+			r->removal = removal_new(r);
+		removal_add(r->removal, left->machine, left->instance,
+			    rollout_grace(r, left->service), 0);
+		return;
+	}
+}
+
+static enum phase_result poll_removal(struct rollout *r)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	enum phase_result result = removal_poll(r->removal, &failure);
+
+	if (result == PHASE_LOST)
+		return rollout_lose(r, &failure);
+	if (result == PHASE_FAILED)
+		return rollout_failf(r, FAILURE_FAILED, NEXT_SERVICE, "%s", failure.message);
+	if (result == PHASE_DONE)
+		removal_free(steal(r->removal));
+	return result;
+}
+
 enum phase_result phase_start_start(struct rollout *r)
 {
 	if (r->nothing || !r->manifest || !r->plan->changes)
 		return PHASE_DONE;
+	for (size_t i = 0; i < r->n_leftovers; i++)
+		remove_writer(r, &r->leftovers[i]);
 	return phase_start_poll(r);
 }
 
@@ -92,9 +141,11 @@ static enum phase_result poll_all(struct rollout *r, bool *ret_moved)
 
 enum phase_result phase_start_poll(struct rollout *r)
 {
-	enum phase_result result;
+	enum phase_result result = r->removal ? poll_removal(r) : PHASE_DONE;
 	bool moved;
 
+	if (result != PHASE_DONE)
+		return result;
 	/* Repeat while there is progress: a candidate that became ready may unblock another. */
 	do
 		result = poll_all(r, &moved);

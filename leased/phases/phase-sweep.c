@@ -2,7 +2,8 @@
  *
  * A candidate that was never committed is removed now, before the plan: no gateway has ever sent
  * traffic to it. An instance that an earlier head may have listed is removed after the commit,
- * together with the replaced instances. */
+ * together with the replaced instances, or in the `start` phase if it writes a candidate's volume.
+ */
 #include "leased/phases/phases.h"
 
 static bool is_stray(const struct rollout *r, const struct instance *instance)
@@ -52,15 +53,17 @@ static void take_record(struct rollout *r, const char *deploy)
 	read_clear(&r->read);
 }
 
+/* `listed` is NULL if the machine has not answered. */
 static void add_leftover(struct rollout *r, const char *machine, const char *instance,
-			 const char *service, int64_t slot)
+			 const struct instance *listed)
 {
-	struct leftover *left = array_add(r->leftovers, r->n_leftovers);
-
-	left->machine = xstrdup(machine);
-	left->instance = xstrdup(instance);
-	left->service = xstrdup(service);
-	left->slot = slot;
+	*array_add(r->leftovers, r->n_leftovers) = (struct leftover){
+		.machine = xstrdup(machine),
+		.instance = xstrdup(instance),
+		.service = xstrdup(listed ? listed->service : NULL),
+		.slot = listed ? listed->slot : -1,
+		.writes = listed ? strv_copy(listed->writes) : NULL,
+	};
 }
 
 /* Adds the instances that an earlier clean-up could not remove, if their machines did not answer
@@ -73,7 +76,7 @@ static void add_unlisted(struct rollout *r)
 		const struct participant *p = rollout_participant(r, left->machine);
 
 		if (p && !p->listed && !(r->base && head_instance(r->base, left->instance, NULL)))
-			add_leftover(r, left->machine, left->instance, NULL, -1);
+			add_leftover(r, left->machine, left->instance, NULL);
 	}
 }
 
@@ -88,8 +91,7 @@ static void sort(struct rollout *r, const struct participant *p)
 			continue;
 		/* A pre_deploy container has no slot and never appears in a head. */
 		if (instance->slot >= 0 && !strv_contains(r->uncommitted, instance->deploy)) {
-			add_leftover(r, p->machine, instance->id, instance->service,
-				     instance->slot);
+			add_leftover(r, p->machine, instance->id, instance);
 			continue;
 		}
 		rollout_note(r, "removing %s, which deploy %s left on machine %s", instance->id,

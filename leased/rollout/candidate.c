@@ -217,7 +217,7 @@ static enum phase_result poll_stop(struct rollout *r, struct candidate *c)
 		if (!answer->instance || answer->instance->state == INSTANCE_STOPPED ||
 		    answer->instance->state == INSTANCE_GONE ||
 		    answer->instance->state == INSTANCE_FAILED) {
-			if (!c->service || moves_concern(r, c->service))
+			if (!c->service || c->awaited || moves_concern(r, c->service))
 				c->state = CANDIDATE_STOPPED;
 			else if (!rollout_is_stopped(r, "candidate"))
 				enter_starting(r, c);
@@ -305,11 +305,11 @@ enum phase_result candidate_stop_old(struct rollout *r, struct candidate *c)
 		result = poll_drain(r, c);
 	else if (c->state == CANDIDATE_STOPPING)
 		result = poll_stop(r, c);
-	return c->state == CANDIDATE_STOPPED ? PHASE_DONE : result;
+	return c->state >= CANDIDATE_STOPPED ? PHASE_DONE : result;
 }
 
-/* Stops the removed instances that the plan marks as writers of a stop-first service's data. */
-static enum phase_result stop_removed(struct rollout *r, const struct candidate *c)
+/* Stops the old instances of other slots that the plan marks as writers of the candidate's data. */
+static enum phase_result stop_others(struct rollout *r, const struct candidate *c)
 {
 	enum phase_result all = PHASE_DONE;
 
@@ -317,10 +317,13 @@ static enum phase_result stop_removed(struct rollout *r, const struct candidate 
 		return PHASE_DONE;
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		struct candidate *other = r->candidates[i];
+		bool removed = !other->service && streq(other->slot->machine, c->slot->machine);
 		enum phase_result result;
 
-		if (other->service || !streq(other->slot->machine, c->slot->machine))
+		if (!removed &&
+		    !(other->slot->old && strv_contains(c->slot->after, other->slot->old)))
 			continue;
+		other->awaited = true;
 		result = candidate_stop_old(r, other);
 		if (result == PHASE_WAIT)
 			all = result;
@@ -339,24 +342,22 @@ enum phase_result candidate_poll(struct rollout *r, struct candidate *c)
 		return PHASE_DONE;
 	switch (c->state) {
 	case CANDIDATE_WAITING:
+	case CANDIDATE_STOPPED:
 		run = run_of(r, c->service->name);
 		if ((run && run->state != RUN_DONE) || !rollout_may_start(r, c))
 			return PHASE_WAIT;
-		result = stop_removed(r, c);
+		result = stop_others(r, c);
 		if (result != PHASE_DONE)
 			return result;
-		begin(r, c);
+		if (c->state == CANDIDATE_WAITING)
+			begin(r, c);
+		else
+			enter_starting(r, c);
 		return PHASE_WAIT;
 	case CANDIDATE_DRAINING:
 		return poll_drain(r, c);
 	case CANDIDATE_STOPPING:
 		return poll_stop(r, c);
-	case CANDIDATE_STOPPED:
-		result = rollout_may_start(r, c) ? stop_removed(r, c) : PHASE_WAIT;
-		if (result != PHASE_DONE)
-			return result;
-		enter_starting(r, c);
-		return PHASE_WAIT;
 	case CANDIDATE_STARTING:
 	case CANDIDATE_READY:
 		return poll_start(r, c);

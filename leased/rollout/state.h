@@ -244,7 +244,7 @@ enum candidate_state {
 	CANDIDATE_WAITING,  /* waiting for its dependencies or for pre_deploy */
 	CANDIDATE_DRAINING, /* stop-first: the old instance gets no new connections */
 	CANDIDATE_STOPPING, /* stop-first: the old instance is stopping */
-	CANDIDATE_STOPPED,  /* the old instance has stopped, and its volumes are being moved */
+	CANDIDATE_STOPPED,  /* the old instance has stopped, and the new one has to wait */
 	CANDIDATE_STARTING,
 	CANDIDATE_READY,
 };
@@ -268,6 +268,7 @@ struct candidate {
 	uint64_t start_usec; /* when the start was requested (boot-time clock) */
 	uint64_t old_usec;   /* when the drain or stop of the old instance was first requested */
 	bool old_stopped;    /* a command to drain or stop the old instance may have been sent */
+	bool awaited;	     /* another candidate waits until the old instance has stopped */
 	bool resumed;	     /* the old instance was resumed */
 	bool ran;	     /* agentd has reported that the new instance's process was started */
 	enum effect_result resumption; /* result of resuming the old instance */
@@ -302,6 +303,7 @@ struct leftover {
 	char *machine, *instance;
 	char *service; /* NULL: not known */
 	int64_t slot;
+	char **writes; /* as in struct instance */
 };
 
 /* --- the rollout */

@@ -72,6 +72,8 @@ static const struct codec_field instance_fields[] = {
 	FIELD(struct instance, started, CODEC_STRING,
 	      .note = "start time of the process, in the engine's format"),
 	FIELD(struct instance, since, CODEC_STRING, .note = "when the state last changed"),
+	FIELD(struct instance, writes, CODEC_STRV,
+	      .note = "volumes that it can write to; not stored"),
 	FIELD_END,
 };
 const struct codec_schema instance_schema = {

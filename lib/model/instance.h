@@ -48,6 +48,8 @@ struct instance {
 	char *ended;
 	char *started; /* start time of the process, in the engine's format */
 	char *since;   /* when the state last changed; RFC 3339 */
+	/* Only in agentd's answers, and never stored: the volumes that it can write to. */
+	char **writes;
 	/* Not encoded: identifies the text from which instances_parse() decoded the instance. */
 	uint64_t text_hash;
 };

@@ -40,6 +40,22 @@ const char *services_shared_path(const struct service *a, const struct service *
 	return NULL;
 }
 
+bool service_writes(const struct service *service, const char *volume)
+{
+	for (size_t i = 0; volume && i < service->n_mounts; i++)
+		if (streq(service->mounts[i].volume, volume) && !service->mounts[i].readonly)
+			return true;
+	return false;
+}
+
+bool service_writes_exclusive(const struct manifest *manifest, const struct service *service,
+			      const char *volume)
+{
+	const struct volume *declared = volume ? manifest_volume(manifest, volume) : NULL;
+
+	return declared && declared->mode == VOLUME_EXCLUSIVE && service_writes(service, volume);
+}
+
 bool services_write_together(const struct service *a, const struct service *b)
 {
 	for (size_t i = 0; i < a->n_mounts; i++)

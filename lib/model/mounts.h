@@ -9,6 +9,10 @@
  * otherwise NULL. The services may be the same. Sockets are ignored. */
 const char *services_shared_path(const struct service *a, const struct service *b);
 bool host_path_holds_data(const char *path); /* false for NULL */
+bool service_writes(const struct service *service, const char *volume);
+/* Whether the service can write to this volume, and the manifest makes it exclusive. */
+bool service_writes_exclusive(const struct manifest *manifest, const struct service *service,
+			      const char *volume);
 /* Whether two services of a namespace may both write to one volume or host path. */
 bool services_write_together(const struct service *a, const struct service *b);
 /* Returns a warning about the image's volumes that the service does not mount, or NULL. `image` may

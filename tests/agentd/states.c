@@ -582,11 +582,14 @@ static void conflicts(void)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		struct service *a = service_of(rows[i].a), *b = service_of(rows[i].b);
 		const char *ns = rows[i].one_namespace ? "n" : "m";
+		_cleanup_(conflicts_clear) struct writer x = { 0 }, y = { 0 };
 
-		ok(services_conflict("n", a, ns, b) == rows[i].result &&
-			   services_conflict(ns, b, "n", a) == rows[i].result,
+		conflicts_describe("n", 1, a, NULL, &x);
+		conflicts_describe(ns, 2, b, NULL, &y);
+		ok((conflicts_port(a, b) || conflicts_volume(&x, &y)) == rows[i].result &&
+			   (conflicts_port(b, a) || conflicts_volume(&y, &x)) == rows[i].result,
 		   "%s: %s", rows[i].name, rows[i].result ? "conflict" : "none");
-		ok(!services_conflict("n", NULL, ns, b) && !services_conflict("n", a, ns, NULL),
+		ok(!conflicts_port(NULL, b) && !conflicts_port(a, NULL),
 		   "  one that is not known conflicts with none");
 		service_free(a);
 		service_free(b);

@@ -7,6 +7,7 @@
 #define PAIR(web) SHOP(SERVICE("db", WRITES) "," SERVICE("web", READS web), "")
 #define DATA(name, more, mode) \
 	SHOP(SERVICE(name, MOUNTS("data") more), "'data':{'mode':'" mode "'}")
+#define PRE_DEPLOY ",'command':['x'],'pre_deploy':{'command':['y']}"
 #define DB ONE("db", WRITES)
 #define RUNS "db.0@m1=ready"
 #define STAYS "the host path /srv/db does not move with it"
@@ -84,6 +85,25 @@ static const struct row rows[] = {
 	{ ROW("a renamed start-first writer", "m1", DATA("db", "", "colocated"), RUNS,
 	      DATA("pg", "", "colocated"),
 	      "start pg.0 m1\nremove db.0 m1\nvolume data m1\n" GONE) },
+	{ ROW("a volume passes to another service", "m1", DATA("db", "", "exclusive"), RUNS,
+	      SHOP(SERVICE("db", "") "," SERVICE("pg", MOUNTS("data")), "'data':{}"),
+	      "replace db.0 m1 stop-first\nstart pg.0 m1\nvolume data m1\nneeds m1") },
+	{ ROW("a volume becomes exclusive", "m1", DATA("db", ",'replicas':2", "colocated"),
+	      RUNS " db.1@m1=ready", DATA("db", ",'command':['x']", "exclusive"),
+	      "replace db.0 m1 stop-first\nremove db.1 m1 stop-first\nvolume data m1\nneeds m1") },
+	{ ROW("pre_deploy beside a writer", "m1", DATA("db", "", "exclusive"), RUNS,
+	      DATA("db", PRE_DEPLOY, "exclusive"),
+	      "replace db.0 m1 stop-first\nvolume data m1\nwarning: the pre_deploy command of "
+	      "service "
+	      "db and the old instance of service db can both write to the exclusive volume data; "
+	      "if "
+	      "the command changes files there, run it at the start of the service's `command` "
+	      "instead\nneeds m1") },
+	{ ROW("pre_deploy beside a failed writer", "m1", DATA("db", "", "exclusive"),
+	      "db.0@m1=failed", DATA("db", PRE_DEPLOY, "exclusive"),
+	      "replace db.0 m1 stop-first\nvolume data m1\nneeds m1") },
+	{ ROW("a restart runs no pre_deploy", "m1", DATA("db", PRE_DEPLOY, "exclusive"), RUNS,
+	      "{'restart':['db']}", "replace db.0 m1 stop-first\nvolume data m1\nneeds m1") },
 	{ ROW("a finished service", "m1", ONE("db", ",'may_finish':true"), RUNS,
 	      "{'restart':['db']}",
 	      "replace db.0 m1\nwarning: service db runs again, although it has finished; if it "

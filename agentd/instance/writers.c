@@ -1,0 +1,166 @@
+/* Writers: keeps a container from starting while another one can write to its exclusive volume. */
+#include "agentd/agentd.h"
+#include "agentd/instance/instance.h"
+
+#define NEXT_WRITER "run `ployzctl deploy sweep %s`, or deploy again"
+
+static const char *contested(const struct control *a, const struct control *b)
+{
+	return a == b ? NULL : conflicts_volume(&a->writer, &b->writer);
+}
+
+bool writers_conflict(const struct control *a, const struct control *b)
+{
+	return conflicts_port(a->service, b->service) || contested(a, b);
+}
+
+static bool is_in_service(const struct control *control)
+{
+	enum instance_state state = (enum instance_state)control->fact->state;
+
+	return control->want == WANT_RUN && !control->fact->finished &&
+	       !control_is_barred(control) && state >= INSTANCE_STARTING &&
+	       state <= INSTANCE_UNREADY;
+}
+
+/* Whether the engine has shown that the container neither runs nor can start by itself. If not,
+ * sends the request that may show it. A stopped container with a restart policy starts with the
+ * engine. */
+static bool is_quiet(struct control *control)
+{
+	if (control_is_busy(control) || control->policy || control->agentd->writers.booting)
+		return false;
+	if (control->process == PROCESS_UNKNOWN)
+		control_inspect(control);
+	else if (control->process == PROCESS_ENDED && control->engine_restarts)
+		control_clear_policy(control);
+	return control->process == PROCESS_ENDED && !control->engine_restarts;
+}
+
+const char *writers_command(const struct agentd *agentd, const struct writer *writer,
+			    const char *deploy, const char **ret_volume)
+{
+	for (struct map_item *i = NULL; (i = map_next(&agentd->writers.commands, i));) {
+		const struct instance *fact = facts_get(agentd->facts, i->key);
+		const char *volume = conflicts_volume(writer, i->value);
+
+		if (volume && fact && fact->state != INSTANCE_STOPPED &&
+		    !streq(fact->deploy, deploy)) {
+			*ret_volume = volume;
+			return i->key;
+		}
+	}
+	return NULL;
+}
+
+/* The plan has warned if an instance that was ready runs beside a pre_deploy command. */
+static const char *blocking_command(const struct control *control, const char **ret_volume)
+{
+	if (control->fact->state == INSTANCE_UNREADY)
+		return NULL;
+	return writers_command(control->agentd, &control->writer, NULL, ret_volume);
+}
+
+static void refuse(struct control *control, const struct control *other, const char *volume)
+{
+	_cleanup_free_ char *reason =
+		xasprintf("%s has one writer, and %s can write to it; " NEXT_WRITER, volume,
+			  other->fact->id, control->fact->ns);
+
+	control->start_wanted = false;
+	control_event(control, EVENT_REFUSED, reason);
+}
+
+static void note_wait(struct control *control, const char *other, const char *volume)
+{
+	_cleanup_free_ char *reason =
+		xasprintf("it waits until %s cannot write to %s", other, volume);
+
+	if (streq(control->fact->reason, reason))
+		return;
+	log_info("%s: %s", control->fact->id, reason);
+	facts_state(control->agentd->facts, control->fact,
+		    (enum instance_state)control->fact->state, reason, NULL);
+}
+
+bool writers_admit(struct control *control)
+{
+	const char *volume = NULL, *command = blocking_command(control, &volume);
+
+	for (struct map_item *i = NULL; (i = map_next(&control->agentd->controls, i));) {
+		struct control *other = i->value;
+		const char *name = other->container ? contested(control, other) : NULL;
+		_cleanup_free_ char *what = name ? xasprintf("volume %s", name) : NULL;
+
+		if (!name)
+			continue;
+		/* A deploy may resume the old instance before it removes the candidate. */
+		if (control->fact->state != INSTANCE_UNREADY && is_in_service(other)) {
+			refuse(control, other, what);
+			return false;
+		}
+		if (is_quiet(other))
+			continue;
+		if (other->process == PROCESS_RUNS && other->want == WANT_RUN)
+			note_wait(control, other->fact->id, what);
+		return false;
+	}
+	return !command;
+}
+
+void writers_forget_process(struct control *control)
+{
+	control->process = PROCESS_UNKNOWN;
+	deferred_schedule(control->agentd->changed);
+}
+
+static void writer_free(void *p)
+{
+	if (p)
+		conflicts_clear(p);
+	free(p);
+}
+
+void writers_add_command(struct agentd *agentd, const struct instance *fact,
+			 const struct service *service, const struct volume_set *volumes)
+{
+	struct writer *writer = NULL;
+
+	if (!fact || !service || map_get(&agentd->writers.commands, fact->id))
+		return;
+	writer = xcalloc(1, sizeof(*writer));
+	conflicts_describe(fact->ns, fact->epoch, service, volumes, writer);
+	map_put(&agentd->writers.commands, fact->id, writer);
+}
+
+void writers_remove_command(struct agentd *agentd, const char *name)
+{
+	writer_free(map_remove(&agentd->writers.commands, name));
+	deferred_schedule(agentd->changed);
+}
+
+void writers_clear(struct writers *writers)
+{
+	map_clear(&writers->commands, writer_free);
+}
+
+/* Only another program, or an earlier version of agentd, can have started the second writer. */
+void writers_check(const struct agentd *agentd, struct problem_list *list)
+{
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
+		const struct control *a = i->value;
+
+		if (a->process != PROCESS_RUNS || !a->writer.exclusive)
+			continue;
+		for (struct map_item *j = NULL; (j = map_next(&agentd->controls, j));) {
+			const struct control *b = j->value;
+			const char *volume = b->process == PROCESS_RUNS ? contested(a, b) : NULL;
+
+			if (volume && a->fact->epoch > b->fact->epoch)
+				problem_raise(list,
+					      "exclusive volume %s/%s has two writers, %s and "
+					      "%s; " NEXT_WRITER,
+					      a->fact->ns, volume, j->key, i->key, a->fact->ns);
+		}
+	}
+}
