@@ -20,7 +20,7 @@ static void describe(struct control *control, const struct container_seen *seen)
 
 /* If the previous process exited before it stored the container's fact, the fact is rebuilt from
  * the labels. */
-static void adopt(struct agentd *agentd, struct container_seen *seen)
+static void adopt(struct agentd *agentd, struct container_seen *seen, const json_t *item)
 {
 	struct control *control = control_get(agentd, seen->instance->id);
 	struct instance *fact;
@@ -49,6 +49,7 @@ static void adopt(struct agentd *agentd, struct container_seen *seen)
 	if (!control->mounts)
 		control->mounts = steal(seen->volumes);
 	describe(control, seen);
+	image_data_read(agentd, control->fact, item);
 }
 
 static void found_command(struct agentd *agentd, struct container_seen *seen, struct map *commands)
@@ -71,7 +72,7 @@ static void read_containers(struct agentd *agentd, const json_t *list, struct ma
 				  "not create it",
 				  seen.name ? seen.name : "(unnamed)");
 		else if (seen.instance)
-			adopt(agentd, &seen);
+			adopt(agentd, &seen, item);
 		else if (seen.run)
 			found_command(agentd, &seen, commands);
 	}
@@ -147,6 +148,7 @@ static void on_listed(const struct engine_answer *answer, void *userdata)
 	if (first)
 		forget_orders(agentd);
 	agentd->adopted = true;
+	image_data_release(agentd, true);
 	filter_touch(agentd->filter);
 	/* Saved presumed-abort decisions take precedence over the containers' states. */
 	abort_begin(agentd->aborts);

@@ -343,6 +343,8 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 	if (r >= 0)
 		r = copies_new(config->daemon.state, on_copies_changed, agentd, &agentd->copies);
 	if (r >= 0)
+		r = image_data_load(agentd);
+	if (r >= 0)
 		r = freezer_new(agentd, on_freezer_changed, on_thawed, &agentd->freezer);
 	if (r < 0)
 		return r;
@@ -392,6 +394,7 @@ void agentd_free(struct agentd *agentd)
 	map_clear(&agentd->readers, free);
 	heads_free(agentd->heads);
 	map_clear(&agentd->controls, control_free_value);
+	image_data_clear(&agentd->image_dirs);
 	runs_free(agentd->runs);
 	logs_free(agentd->logs);
 	images_free(agentd->images);

@@ -128,6 +128,7 @@ struct agentd {
 	struct filter *filter;	       /* NULL: the packet filter is off */
 	char **migrated;	       /* namespaces from a store of format 1 */
 	struct copies *copies;
+	struct image_dirs image_dirs;
 	struct freezer *freezer;
 	struct records *records;
 	struct facts *facts;

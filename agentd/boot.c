@@ -47,7 +47,10 @@ static bool is_due(const struct saved *saved)
 
 static bool are_rivals(const struct saved *a, const struct saved *b)
 {
-	return a != b && conflicts_volume(&a->writer, &b->writer);
+	return a != b &&
+	       (conflicts_volume(&a->writer, &b->writer) ||
+		(streq(a->writer.ns, b->writer.ns) &&
+		 image_data_shared(a->boot->agentd, a->order->instance, b->order->instance)));
 }
 
 /* Returns another instance that can write to an exclusive volume of this one, or NULL. Of two

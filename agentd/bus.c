@@ -471,6 +471,12 @@ static void execute_seal(struct bus_call *call, void *object, void *userdata)
 		seal_serve(userdata, call, object);
 }
 
+static void answer_list(struct bus_call *call, void *request, void *userdata)
+{
+	list_answer(userdata, call, request);
+}
+
+/* Only a plan needs to know what has been written to the VOLUMEs of images. */
 static void execute_list(struct bus_call *call, void *object, void *userdata)
 {
 	const struct agent_list *request = object;
@@ -480,15 +486,33 @@ static void execute_list(struct bus_call *call, void *object, void *userdata)
 			call, FAILURE_TOO_LARGE, "request fewer images",
 			"cannot list containers: the request has %zu images, but the limit is %d",
 			strv_count(request->images), LIST_IMAGES_MAX);
+	else if (request->focus || request->images)
+		image_scans_serve(userdata, request->focus, call, answer_list);
 	else
-		list_answer(userdata, call, request);
+		answer_list(call, object, userdata);
 }
 
-static void execute_fence(struct bus_call *call, void *object, void *userdata)
+static void answer_fence(struct bus_call *call, void *object, void *userdata)
 {
 	const struct agent_command *command = object;
 
 	list_fenced(userdata, call, command->ns);
+}
+
+static void execute_fence(struct bus_call *call, void *object, void *userdata)
+{
+	image_scans_serve(userdata, ((const struct agent_command *)object)->ns, call, answer_fence);
+}
+
+static void execute_copy_list(struct bus_call *call, void *object, void *userdata)
+{
+	image_scans_serve(userdata, ((const struct volume_list *)object)->ns, call, catalog_serve);
+}
+
+static void execute_copy_remove(struct bus_call *call, void *object, void *userdata)
+{
+	if (!image_data_remove(userdata, call, object))
+		remover_serve(call, object, userdata);
 }
 
 static void execute_logs(struct bus_call *call, void *object, void *userdata)
@@ -573,7 +597,7 @@ static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_AGENT_LOGS] = { execute_logs, NEEDS_NOTHING, NULL },
 	[SUBJECT_IMAGE_COPY] = { execute_image_copy, NEEDS_NOTHING, NULL },
 	[SUBJECT_IMAGE_OFFER] = { execute_image_offer, NEEDS_NOTHING, NULL },
-	[SUBJECT_COPY_LIST] = { catalog_serve, NEEDS_NOTHING, NULL },
+	[SUBJECT_COPY_LIST] = { execute_copy_list, NEEDS_NOTHING, NULL },
 	[SUBJECT_COPY_RECEIVE] = { passes_receive, NEEDS_LOCK | NEEDS_OPEN, NULL },
 	[SUBJECT_COPY_SEND] = { passes_send, NEEDS_LOCK | NEEDS_OPEN, NULL },
 	[SUBJECT_COPY_CONFIRM] = { passes_confirm, NEEDS_LOCK | NEEDS_OPEN, NULL },
@@ -588,7 +612,7 @@ static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_COPY_PROVIDE] = { creation_provide, NEEDS_LOCK | NEEDS_OPEN, NULL },
 	[SUBJECT_COPY_EXPORT] = { archives_export, NEEDS_NOTHING, NULL },
 	[SUBJECT_COPY_IMPORT] = { archives_import, NEEDS_NOTHING, NULL },
-	[SUBJECT_COPY_REMOVE] = { remover_serve, NEEDS_NOTHING, NULL },
+	[SUBJECT_COPY_REMOVE] = { execute_copy_remove, NEEDS_NOTHING, NULL },
 };
 
 static void take(struct bus_call *call, struct agentd *agentd, enum subject_id subject)

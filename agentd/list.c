@@ -124,6 +124,7 @@ void list_instances(const struct agentd *agentd, const char *ns, struct instance
 		instance = array_add(*instances, *count);
 		codec_copy_into(&instance_schema, instance, control->fact);
 		instance->writes = strv_copy(control->writer.volumes);
+		image_data_describe(agentd, instance);
 	}
 	facts_each(agentd->facts, add_running, &running);
 }

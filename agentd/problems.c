@@ -97,6 +97,7 @@ static void check(struct problem_list *list, void *userdata)
 	check_containers(agentd, list);
 	writers_check(agentd, list);
 	settle_check(agentd->settle, list);
+	image_data_check(agentd, list);
 	freezer_check(agentd->freezer, list);
 	image_watch_check(agentd, list);
 }
@@ -108,6 +109,7 @@ static void poll_all(void *userdata)
 	engine_ping(agentd->engine);
 	bridge_watch_poll(agentd);
 	image_watch_poll(agentd);
+	image_scans_poll(agentd);
 }
 
 const struct health_ops agentd_health = { .check = check, .poll = poll_all };

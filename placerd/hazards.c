@@ -150,6 +150,18 @@ static void order_writers(const struct placing *placing, struct plan_slot *start
 	}
 }
 
+static void warn_old_agentd(const struct placing *placing, const struct plan_slot *row)
+{
+	const struct host *host = host_find(placing->planning, row->from ?: row->machine);
+
+	if (row->old && !strv_contains(host->view->probe->features, feature_name(FEATURE_FENCING)))
+		strv_push_unique(
+			&placing->planning->plan->warnings,
+			xasprintf("service %s loses the data in its image's VOLUME on machine "
+				  "%s, which has an older version; upgrade that machine first",
+				  row->service, host->view->member->id));
+}
+
 void hazards_plan(const struct placing *placing)
 {
 	struct plan *plan = placing->planning->plan;
@@ -164,12 +176,18 @@ void hazards_plan(const struct placing *placing)
 			continue;
 		starts = true;
 		warning = service_unmounted_warning(placing->service, image_of(placing, row));
-		if (warning)
+		if (warning) {
 			strv_push_unique(&plan->warnings, warning);
+			warn_old_agentd(placing, row);
+		}
 		if (placing->update == UPDATE_STOP_FIRST)
 			stop_removed_writers(placing, row->machine);
 		order_writers(placing, row);
 	}
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (plan->slots[i].old && streq(plan->slots[i].service, placing->service->name))
+			service_warn_image_data(placing->service, &plan->slots[i],
+						old_of(placing->planning, &plan->slots[i]), plan);
 	if (starts && runs_again(placing))
 		plan_warn(placing->planning,
 			  "service %s runs again, although it has finished; if it must not, first "

@@ -47,8 +47,24 @@ static void settle(struct placing *placing, struct plan_slot *row)
 		steal(why);
 }
 
-static void set_update(struct placing *placing, struct plan_slot *row)
+/* Whether the replacement gets data from a VOLUME of the image. `seen` may be NULL. */
+static bool inherits(const struct service *service, const struct instance *seen)
 {
+	for (size_t i = 0;
+	     seen && service->update != UPDATE_START_FIRST && i < seen->image_data.count; i++)
+		if (!service_mounts_path(service, seen->image_data.items[i].key))
+			return true;
+	return false;
+}
+
+/* `seen` is the old instance if it is on the row's machine, and otherwise NULL. */
+static void set_update(struct placing *placing, struct plan_slot *row, const struct instance *seen)
+{
+	if (placing->update != UPDATE_STOP_FIRST && inherits(placing->service, seen)) {
+		row->update = UPDATE_STOP_FIRST;
+		row->why_update = xstrdup("it inherits the data in its image's VOLUME");
+		return;
+	}
 	row->update = (int)placing->update;
 	row->why_update = xstrdup(placing->why_update);
 }
@@ -73,8 +89,8 @@ static struct plan_slot *replace_here(struct placing *placing, struct host *host
 				      const struct slot *slot, const struct instance *seen,
 				      const char *why)
 {
-	bool frees = seen && instance_runs(seen) && placing->update == UPDATE_STOP_FIRST &&
-		     placing->before;
+	bool stops = placing->update == UPDATE_STOP_FIRST || inherits(placing->service, seen);
+	bool frees = seen && instance_runs(seen) && stops && placing->before;
 	struct plan_slot *row;
 
 	if (frees)
@@ -93,7 +109,7 @@ static struct plan_slot *replace_here(struct placing *placing, struct host *host
 	row->digest = xstrdup(host_digest(host, placing));
 	row->why = xstrdup(why);
 	if (seen)
-		set_update(placing, row);
+		set_update(placing, row, seen);
 	host_take(host, ns_of(placing), placing->service);
 	settle(placing, row);
 	return row;
@@ -210,7 +226,7 @@ void slots_start(struct placing *placing, int64_t number, const struct slot *slo
 	row->digest = xstrdup(host_digest(host, placing));
 	row->why = xstrdup(why);
 	if (old)
-		set_update(placing, row);
+		set_update(placing, row, host_instance(host, old));
 	host_take(host, ns_of(placing), placing->service);
 	settle(placing, row);
 }
@@ -430,6 +446,19 @@ void slots_replace_with(struct planning *planning)
 	}
 }
 
+static void remove_with_service(struct planning *planning, const char *service,
+				const struct slot *slot, const char *why)
+{
+	struct plan *plan = planning->plan;
+
+	if (give_up(planning, service, slot))
+		return;
+	remove_slot(planning, service, slot, why);
+	service_warn_image_data(NULL, &plan->slots[plan->n_slots - 1],
+				host_instance(host_find(planning, slot->machine), slot->instance),
+				plan);
+}
+
 void slots_remove_services(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;
@@ -447,8 +476,7 @@ void slots_remove_services(struct planning *planning)
 				  service->name, service->n_slots,
 				  service->n_slots == 1 ? "" : "s");
 		for (size_t j = 0; j < service->n_slots; j++)
-			if (!give_up(planning, service->name, &service->slots[j]))
-				remove_slot(planning, service->name, &service->slots[j],
+			remove_with_service(planning, service->name, &service->slots[j],
 					    all ? "everything is removed"
 						: "the service is not in the manifest");
 	}

@@ -159,6 +159,10 @@ bool inodes_contain(struct inodes *const *set, dev_t device, ino_t inode);
 void inodes_free(struct inodes *set);
 DEFINE_CLEANUP(struct inodes, inodes_free);
 
+/* --- files.c */
+
+int files_count(const struct work *work, struct failure *failure);
+
 /* --- survey.c */
 
 struct survey {

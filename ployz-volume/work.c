@@ -255,6 +255,7 @@ static const struct {
 	[JOB_REFLINK] = { run_reflink, PATH | WRITES | SOURCE },
 	[JOB_EXPORT] = { tar_export, PATH | STREAM },
 	[JOB_IMPORT] = { run_import, PATH | WRITES | STREAM },
+	[JOB_FILES] = { files_count, PATH },
 	[JOB_SUBVOLUME] = { pool_subvolume, PATH | WRITES | NAME },
 	[JOB_SNAPSHOT] = { pool_snapshot, PATH | WRITES | NAME },
 	[JOB_DESTROY] = { pool_destroy, PATH | WRITES | NAME },

@@ -205,6 +205,17 @@ static bool add_uncopied(json_t *host, const char *name, const struct mount *mou
 	return true;
 }
 
+void container_add_volume(json_t *body, const char *name, const char *target, bool podman)
+{
+	json_t *host = json_object_get(body, "HostConfig");
+
+	if (podman && add_uncopied(host, name, &(const struct mount){ .target = (char *)target }))
+		return;
+	json_array_append_new(json_object_get(host, "Mounts"),
+			      json_pack("{s:s, s:s, s:s, s:{s:b}}", "Type", "volume", "Source",
+					name, "Target", target, "VolumeOptions", "NoCopy", 1));
+}
+
 int container_set_mounts(const struct service *service, const char *ns,
 			 const struct volume_set *volumes, const struct container_context *context,
 			 json_t *host, struct failure *failure)

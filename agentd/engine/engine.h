@@ -206,6 +206,8 @@ char *container_volume(char *const *migrated, const char *ns, const char *volume
 bool container_volume_parse(char *const *migrated, const char *name, struct volume_copy *ret);
 /* Returns the second path at which Docker mounts mounts[index], or NULL. The caller frees it. */
 char *container_second_target(const struct service *service, size_t index);
+/* Adds a writable mount of an existing engine volume to the result of container_config(). */
+void container_add_volume(json_t *body, const char *name, const char *target, bool podman);
 /* Adds the mounts to the HostConfig `host`. Returns 0, or -EINVAL with `failure`. */
 int container_set_mounts(const struct service *service, const char *ns,
 			 const struct volume_set *volumes, const struct container_context *context,

@@ -237,7 +237,7 @@ void control_start(struct control *control)
 		control_event(control, EVENT_REFUSED, failure.message);
 		return;
 	}
-	if (begin_ownership(control) || !use_copies(control))
+	if (begin_ownership(control) || inheritance_record(control) || !use_copies(control))
 		return;
 	/* Clear the state of the previous run. */
 	free(steal(control->started_at));
@@ -418,7 +418,7 @@ static void ask_create(struct control *control, const json_t *image)
 	}
 	creation.address = control->fact->address;
 	body = creation_body(agentd, &creation, &failure);
-	if (!body) {
+	if (!body || inheritance_mount(control, body, &failure) < 0) {
 		control_event(control, EVENT_REFUSED, failure.message);
 		return;
 	}
@@ -492,7 +492,7 @@ void control_create(struct control *control)
 		return;
 	}
 	control->record_wanted = !records_expect(agentd->records, control->fact->id);
-	if (control->record_wanted)
+	if (control->record_wanted || inheritance_compare(control))
 		return;
 	control->volumes =
 		volume_check_new(agentd, control->order->command.ns, control->order->service,
@@ -567,8 +567,10 @@ static void on_removed(const struct engine_answer *answer, void *userdata)
 
 static void ask_delete(struct control *control)
 {
-	/* v=1 removes only anonymous volumes; a namespace's volumes are named and remain. */
-	_cleanup_free_ char *path = xasprintf("/containers/%s?force=1&v=1", control->container);
+	/* v=1 removes only anonymous volumes; image-data.c decides about those that it knows. */
+	_cleanup_free_ char *path =
+		xasprintf("/containers/%s?force=1&v=%d", control->container,
+			  !image_data_is_used(control->agentd, control->fact->id));
 
 	engine_ask(control->agentd->engine, "DELETE", path, NULL, ENGINE_USEC, on_removed, control,
 		   &control->request);

@@ -36,6 +36,7 @@ void control_free(struct control *control)
 	engine_cancel(control->policy);
 	volume_check_free(control->volumes);
 	ownership_free(control->ownership);
+	image_scans_cancel(control->scan);
 	announce_free(control->announcement);
 	prober_free(control->prober);
 	timer_free(control->restart);
@@ -106,12 +107,17 @@ static void begin_probe(struct control *control)
 static void destroy(struct control *control)
 {
 	struct agentd *agentd = control->agentd;
+	bool lost = control->want != WANT_REMOVE || control->aborted;
 
+	if (control->aborted)
+		inheritance_discard(control);
 	files_remove(agentd, control->fact->id);
 	order_remove(agentd, control->fact->id);
 	records_remove(agentd->records, control->fact->id);
 	map_remove(&agentd->controls, control->fact->id);
 	control_free(control);
+	if (agentd->adopted)
+		image_data_release(agentd, lost);
 }
 
 /* Returns false if the control was freed. */
@@ -460,8 +466,10 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 	control->inspected = control->inspections;
 	deferred_schedule(control->agentd->changed);
 	container_read(answer->json, control->agentd->config->network, &seen);
-	if (seen.id && seen.instance && streq(seen.instance->id, control->fact->id))
+	if (seen.id && seen.instance && streq(seen.instance->id, control->fact->id)) {
+		image_data_read(control->agentd, control->fact, answer->json);
 		alive = apply_inspection(control, &seen);
+	}
 	if (alive)
 		control_next(control);
 }
@@ -525,6 +533,7 @@ bool control_command(struct control *control, enum event event, int64_t grace_ms
 	if (event == EVENT_REMOVE &&
 	    (streq(subscriber, control->fact->deploy) || control->fact->state == INSTANCE_FAILED))
 		control->keep_output = true;
+	control->aborted |= event == EVENT_REMOVE && streq(subscriber, control->fact->deploy);
 	records_set_flag(control->agentd->records, control->fact->id, RECORD_RESUMED,
 			 event == EVENT_RESUME);
 	control->want = want_after(control->want, event);

@@ -95,6 +95,10 @@ struct control {
 	bool outdated;			/* the head names another copy of one of its volumes */
 	struct volume_check *volumes;
 	struct ownership *ownership;
+	struct image_scan *scan;
+	bool compared; /* the VOLUMEs of the slot's previous instance have been scanned */
+	bool recorded; /* its own VOLUMEs have been scanned before the first start */
+	bool aborted;  /* its own deploy removes it */
 	/* The first start waits for it; NULL: not begun, or not needed. */
 	struct announcement *announcement;
 	bool volumes_owned;	       /* the owner and mode of its volumes are set */
@@ -132,7 +136,7 @@ struct control {
 /* Whether an answer of the engine or of ployz-volume is pending. */
 static inline bool control_is_busy(const struct control *control)
 {
-	return control->request || control->ownership;
+	return control->request || control->ownership || control->scan;
 }
 struct control *control_new(struct agentd *agentd, struct instance *fact);
 void control_free(struct control *control);
@@ -227,6 +231,17 @@ void writers_add_command(struct agentd *agentd, const struct instance *fact,
 void writers_remove_command(struct agentd *agentd, const char *name);
 void writers_clear(struct writers *writers);
 void writers_check(const struct agentd *agentd, struct problem_list *list);
+
+/* --- inheritance.c: the data in the VOLUMEs of an instance's image */
+/* Returns true if the creation has to wait; control_create() is then called again. */
+bool inheritance_compare(struct control *control);
+/* Adds the inherited directories to the body of /containers/create. Returns 0, or a negative errno
+ * with `failure`. */
+int inheritance_mount(struct control *control, json_t *body, struct failure *failure);
+/* Returns true if the first start has to wait; control_next() is then called. */
+bool inheritance_record(struct control *control);
+/* Gives up the directories that the engine has created for this instance. */
+void inheritance_discard(const struct control *control);
 
 /* --- orders.c: start requests, kept on disk with their secrets sealed */
 /* Returns 0 or a negative errno. */

@@ -4,9 +4,15 @@
 
 #define NEXT_WRITER "run `ployzctl deploy sweep %s`, or deploy again"
 
+/* Returns the name of an exclusive volume, or the path of an inherited VOLUME, or NULL. */
 static const char *contested(const struct control *a, const struct control *b)
 {
-	return a == b ? NULL : conflicts_volume(&a->writer, &b->writer);
+	const char *volume = a == b ? NULL : conflicts_volume(&a->writer, &b->writer);
+
+	if (volume || a == b || a->fact->slot != b->fact->slot ||
+	    !streq(a->fact->service, b->fact->service) || !streq(a->fact->ns, b->fact->ns))
+		return volume;
+	return image_data_shared(a->agentd, a->fact->id, b->fact->id);
 }
 
 bool writers_conflict(const struct control *a, const struct control *b)

@@ -65,6 +65,7 @@ static void ask_start(struct rollout *r, struct candidate *c)
 	size_t n_secrets;
 	_cleanup_free_ struct sealed *secrets =
 		secrets_of(r, c->service, c->slot->machine, &n_secrets);
+	_cleanup_(strv_freep) char **unmounted = service_unmounted(c->service, c->seen);
 	struct agent_start request = {
 		.instance = c->instance,
 		.slot = c->slot->slot,
@@ -76,6 +77,7 @@ static void ask_start(struct rollout *r, struct candidate *c)
 		.secrets = secrets,
 		.n_secrets = n_secrets,
 		.digest = c->digest,
+		.unmounted = unmounted,
 	};
 
 	rollout_command(r, &request.command);

@@ -119,6 +119,8 @@ static const struct codec_field agent_start_fields[] = {
 	FIELD_LIST(struct agent_start, secrets, n_secrets, CODEC_LIST, &sealed_schema),
 	FIELD(struct agent_start, digest, CODEC_STRING,
 	      .note = "image id; absent: the image is selected by name"),
+	FIELD(struct agent_start, unmounted, CODEC_STRV,
+	      .note = "VOLUMEs of the image that the service does not mount"),
 	FIELD_END,
 };
 const struct codec_schema agent_start_schema = SCHEMA(agent_start);

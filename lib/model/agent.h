@@ -111,6 +111,7 @@ struct agent_start {
 	struct sealed *secrets;
 	size_t n_secrets;
 	char *digest;
+	char **unmounted; /* the VOLUMEs of the image that the service does not mount */
 };
 struct agent_instance {		   /* answer to start, drain, stop, resume and remove */
 	struct instance *instance; /* NULL if the container does not exist */

@@ -74,6 +74,8 @@ static const struct codec_field instance_fields[] = {
 	FIELD(struct instance, since, CODEC_STRING, .note = "when the state last changed"),
 	FIELD(struct instance, writes, CODEC_STRV,
 	      .note = "volumes that it can write to; not stored"),
+	FIELD(struct instance, image_data, CODEC_PAIRS,
+	      .note = "name of the data in each written VOLUME of its image; not stored"),
 	FIELD_END,
 };
 const struct codec_schema instance_schema = {

@@ -50,6 +50,9 @@ struct instance {
 	char *since;   /* when the state last changed; RFC 3339 */
 	/* Only in agentd's answers, and never stored: the volumes that it can write to. */
 	char **writes;
+	/* The same for the unmounted VOLUMEs of its image that have data: path → name as a volume.
+	 */
+	struct pairs image_data;
 	/* Not encoded: identifies the text from which instances_parse() decoded the instance. */
 	uint64_t text_hash;
 };

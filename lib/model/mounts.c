@@ -71,7 +71,7 @@ bool services_write_together(const struct service *a, const struct service *b)
 }
 
 /* The engine creates an anonymous volume also below the mount of a parent directory. */
-static bool is_mounted(const struct service *service, const char *path)
+bool service_mounts_path(const struct service *service, const char *path)
 {
 	for (size_t i = 0; i < service->n_mounts; i++)
 		if (is_same(path, service->mounts[i].target))
@@ -82,19 +82,53 @@ static bool is_mounted(const struct service *service, const char *path)
 	return false;
 }
 
-char *service_unmounted_warning(const struct service *service, const struct image_seen *image)
+char **service_unmounted(const struct service *service, const struct image_seen *image)
 {
-	_cleanup_(strv_freep) char **paths = NULL;
-	_cleanup_free_ char *list = NULL;
+	char **paths = NULL;
 
 	for (char **path = image ? image->volumes : NULL; path && *path; path++)
-		if (!is_mounted(service, *path))
+		if (!service_mounts_path(service, *path))
 			strv_push(&paths, str_line(*path));
+	return paths;
+}
+
+char *service_unmounted_warning(const struct service *service, const struct image_seen *image)
+{
+	_cleanup_(strv_freep) char **paths = service_unmounted(service, image);
+	_cleanup_free_ char *list = NULL;
+
 	if (!paths)
 		return NULL;
 	list = strv_join(paths, ", ");
-	return xasprintf("service %s loses the data in its image's VOLUME %s whenever an instance "
-			 "is replaced; to keep it, copy out what is there, and mount a named "
-			 "volume (in a Compose file, `volumes: [NAME:%s]`)",
+	return xasprintf("service %s has no volume for its image's VOLUME %s: data there does not "
+			 "move, and every snapshot, export, standby and branch lacks it; mount a "
+			 "named volume (in a Compose file, `volumes: [NAME:%s]`)",
 			 service->name, list, paths[0]);
+}
+
+void service_warn_image_data(const struct service *service, const struct plan_slot *row,
+			     const struct instance *old, struct plan *plan)
+{
+	for (size_t i = 0; old && i < old->image_data.count; i++) {
+		const struct pair *data = &old->image_data.items[i];
+		_cleanup_free_ char *path = str_line(data->key);
+
+		if (row->action == SLOT_REMOVE || row->from ||
+		    service_mounts_path(service, data->key))
+			strv_push(&plan->warnings,
+				  xasprintf("slot %lld of service %s leaves the data in its "
+					    "image's VOLUME %s on "
+					    "machine %s, as volume %s/%s, until `ployzctl volume "
+					    "prune`",
+					    (long long)row->slot, row->service, path,
+					    row->from ?: row->machine, plan->ns, data->value));
+		else if (row->update != UPDATE_STOP_FIRST)
+			strv_push(&plan->warnings,
+				  xasprintf("slot %lld of service %s loses the data in its image's "
+					    "VOLUME %s, "
+					    "because the manifest specifies `update: start-first`; "
+					    "omit that "
+					    "to keep the data",
+					    (long long)row->slot, row->service, path));
+	}
 }

@@ -4,6 +4,7 @@
 
 #include "lib/model/image.h"
 #include "lib/model/manifest.h"
+#include "lib/model/plan.h"
 
 /* Returns a host path of `a` (borrowed) that overlaps one of `b`, if either may write to it;
  * otherwise NULL. The services may be the same. Sockets are ignored. */
@@ -15,8 +16,17 @@ bool service_writes_exclusive(const struct manifest *manifest, const struct serv
 			      const char *volume);
 /* Whether two services of a namespace may both write to one volume or host path. */
 bool services_write_together(const struct service *a, const struct service *b);
+/* Whether one of the service's mounts or files has exactly this path. */
+bool service_mounts_path(const struct service *service, const char *path);
+/* Returns the image's volumes that the service does not mount; the caller owns the list. `image`
+ * may be NULL. */
+char **service_unmounted(const struct service *service, const struct image_seen *image);
 /* Returns a warning about the image's volumes that the service does not mount, or NULL. `image` may
  * be NULL. The caller frees the result. */
 char *service_unmounted_warning(const struct service *service, const struct image_seen *image);
+/* Adds warnings to the plan about the data in the VOLUMEs of the row's old instance that no new
+ * one inherits. `old` may be NULL, and so may `service` for a removal. */
+void service_warn_image_data(const struct service *service, const struct plan_slot *row,
+			     const struct instance *old, struct plan *plan);
 
 #endif

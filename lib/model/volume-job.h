@@ -27,6 +27,7 @@ enum job_kind {
 	JOB_REFLINK, /* like JOB_COPY, but shares the blocks of the files */
 	JOB_EXPORT,  /* sends a tar archive */
 	JOB_IMPORT,  /* extracts an archive, and syncs the file system */
+	JOB_FILES,   /* reports the number and a digest of the files and links, without a sync */
 	/* Signals the session of process `pid` in container `name`. SIGKILL follows a SIGHUP. */
 	JOB_SIGNAL,
 	/* The `path` of the remaining jobs is a btrfs pool, and `name` a subvolume in it. */
@@ -50,6 +51,8 @@ struct volume_job {
 	uint64_t quota; /* bytes; 0: none */
 	int64_t pass;	/* of a stream: 1 + the passes that have succeeded */
 	int64_t pid, signal;
+	char **skip;  /* JOB_FILES: paths that do not count, each beginning with ./ */
+	int64_t most; /* JOB_FILES: it ends after this many; 0: no limit */
 	bool create;
 	bool basis;  /* JOB_SEND: the receiver has a similar directory */
 	bool local;  /* JOB_SEND: the receiver is on this machine */

@@ -95,6 +95,23 @@ static int take_temporary(struct ployzctl *ctl, const char *ns, char *volume, ch
 	return lookup_snapshot(ctl, &inventory) ?: capture_take(ctl, &inventory, ns, &capture);
 }
 
+/* leased names this data when it takes a snapshot. */
+static void warn_lacking(const struct inventory *inventory)
+{
+	for (size_t i = 0; i < inventory->n_machines; i++) {
+		const struct volume_listed *listed = inventory->machines[i].listed;
+
+		for (size_t j = 0; listed && j < listed->n_image_data; j++)
+			if (listed->image_data[j].state == COPY_LIVE)
+				terminal_line(
+					stderr,
+					"warning: the copy lacks the data of service %s in its "
+					"image's VOLUME %s, which is in no volume",
+					listed->image_data[j].service ?: "-",
+					listed->image_data[j].target ?: "-");
+	}
+}
+
 /* agentd removes a temporary snapshot by itself if this command cannot. */
 static int export_volume(struct ployzctl *ctl, const char *ns, char *volume, const char *snapshot,
 			 int output)
@@ -118,6 +135,8 @@ static int export_volume(struct ployzctl *ctl, const char *ns, char *volume, con
 	item = inventory_snapshot(&inventory, volume, name, NULL);
 	if (!item)
 		return lookup_no_snapshot(&inventory, ns, volume, name);
+	if (snapshot)
+		warn_lacking(&inventory);
 	code = download(ctl, item, output);
 	if (!snapshot && code != EXIT_INTERRUPTED &&
 	    deletion_remove_copy(ctl, item, &failure) < 0 && failure_is_set(&failure))

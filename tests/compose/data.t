@@ -24,7 +24,7 @@ END
 
 export PW=0
 project db
-like "$(ployzctl deploy 2>&1)" "seed loses the data in its image's VOLUME /data" 'a VOLUME without a mount is named'
+like "$(ployzctl deploy 2>&1)" "seed has no volume for its image's VOLUME /data" 'a VOLUME without a mount is named'
 project pg
 ok 'a writer is renamed' ployzctl deploy
 is "$(ployzctl exec app/pg -- cat /d/log | uniq | xargs)" 'db pg' 'the two never write at once'

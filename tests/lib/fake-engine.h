@@ -35,9 +35,10 @@ static struct {
 	const char *pull;    /* … with this output */
 	const char *network; /* its inspection, with ' for "; NULL: as agentd wants it */
 	bool no_network;
-	json_t *image_config; /* borrowed; may be NULL */
-	unsigned number;      /* of the last container or start */
-	char *output;	      /* of containers, in frames; NULL: none */
+	const char *image_volume; /* path of a VOLUME of every image, or NULL */
+	json_t *image_config;	  /* borrowed; may be NULL */
+	unsigned number;	  /* of the last container or start */
+	char *output;		  /* of containers, in frames; NULL: none */
 } engine;
 
 static struct container *engine_find(const char *word)
@@ -199,6 +200,11 @@ static json_t *mounts_of(const struct container *c)
 		json_array_append_new(mounts, json_pack("{s:O, s:O}", "Type",
 							json_object_get(mount, "Type"), "Name",
 							json_object_get(mount, "Source")));
+	json_array_foreach (engine.image_volume ? asked : NULL, i, mount)
+		json_object_update_new(json_array_get(mounts, i),
+				       json_pack("{s:O, s:s}", "Destination",
+						 json_object_get(mount, "Target"), "Source",
+						 "/volumes/anonymous"));
 	json_array_foreach (json_object_get(json_object_get(c->body, "HostConfig"), "Binds"), i,
 			    mount)
 		json_array_append_new(mounts, json_pack("{s:s, s:s%}", "Type", "volume", "Name",
@@ -280,6 +286,21 @@ static bool port_taken(const struct container *c)
 	return false;
 }
 
+static void add_anonymous(json_t *body)
+{
+	json_t *mounts = json_object_get(json_object_get(body, "HostConfig"), "Mounts"), *mount;
+	char *name = NULL;
+	size_t i;
+
+	json_array_foreach (mounts, i, mount)
+		if (streq(json_string_value(json_object_get(mount, "Target")), engine.image_volume))
+			return;
+	name = xasprintf("a%zu", strv_count(engine.volumes) + 1);
+	json_array_append_new(mounts, json_pack("{s:s, s:s, s:s}", "Type", "volume", "Source", name,
+						"Target", engine.image_volume));
+	strv_push(&engine.volumes, name);
+}
+
 static struct container *make_ordered(const char *query, json_t *body)
 {
 	const char *name = strstr(query, "name=") ? strstr(query, "name=") + 5 : "";
@@ -289,6 +310,8 @@ static struct container *make_ordered(const char *query, json_t *body)
 		return NULL;
 	c = engine_make(name, json_object_get(body, "Labels"));
 	c->body = json_incref(body);
+	if (engine.image_volume)
+		add_anonymous(body);
 	free(c->policy);
 	c->policy = xstrdup(json_string_value(json_object_get(
 		json_object_get(json_object_get(body, "HostConfig"), "RestartPolicy"), "Name")));

@@ -19,6 +19,21 @@
 	"warning: service " name " mounts the host path " path \
 	", which is not copied to machine m2\n"
 
+#define UNMOUNTED                                                                                 \
+	"warning: service db has no volume for its image's VOLUME /v/below: data there does not " \
+	"move, "                                                                                  \
+	"and every snapshot, export, standby and branch lacks it; mount a named volume (in a "    \
+	"Compose file, `volumes: [NAME:/v/below]`)\n"
+#define LEAVES                                                                                   \
+	"warning: slot 0 of service db leaves the data in its image's VOLUME /v on machine m1, " \
+	"as "                                                                                    \
+	"volume shop/image-1, until `ployzctl volume prune`\n"
+
+static void write_data(struct world *world)
+{
+	pairs_add(&world->probes[0]->instances[0].image_data, "/v", "image-1");
+}
+
 static void allow(struct world *world)
 {
 	world->policy = from_text(&policy_schema, "{'namespace':'shop','host_paths':['/srv']}");
@@ -112,12 +127,34 @@ static const struct row rows[] = {
 	{ ROW("one that still runs", "m1", ONE("db", ",'may_finish':true"), RUNS,
 	      "{'restart':['db']}", "replace db.0 m1\nneeds m1") },
 	{ ROW("a volume of the image", "m1", DATA("db", "", "colocated"), RUNS,
-	      "{'restart':['db']}",
-	      "replace db.0 m1\nvolume data m1\nwarning: service db loses the data in its image's "
-	      "VOLUME /v/below whenever an instance is replaced; to keep it, copy out what is "
-	      "there, and mount a named volume (in a Compose file, `volumes: "
-	      "[NAME:/v/below]`)\nneeds m1"),
+	      "{'restart':['db']}", "replace db.0 m1\nvolume data m1\n" UNMOUNTED "needs m1"),
 	  .edit = declare },
+	{ ROW("one on an older machine", "m1 feature=daily", DATA("db", "", "colocated"), RUNS,
+	      "{'restart':['db']}",
+	      "replace db.0 m1\nvolume data m1\n" UNMOUNTED
+	      "warning: service db loses the data in its "
+	      "image's VOLUME on machine m1, which has an older version; upgrade that machine "
+	      "first\nneeds m1"),
+	  .edit = declare },
+	{ ROW("its data is inherited", "m1", ONE("db", ""), RUNS, "{'restart':['db']}",
+	      "replace db.0 m1 stop-first\nneeds m1"),
+	  .edit = write_data },
+	{ ROW("start-first gives it up", "m1", ONE("db", ",'update':'start-first'"), RUNS,
+	      "{'restart':['db']}",
+	      "replace db.0 m1\nwarning: slot 0 of service db loses the data in its image's VOLUME "
+	      "/v, because "
+	      "the manifest specifies `update: start-first`; omit that to keep the data\nneeds m1"),
+	  .edit = write_data },
+	{ ROW("a move leaves it", "m1; m2", ONE("db", ""), RUNS, "{'service':'db','to':'m2'}",
+	      "replace db.0 m2 from m1\n" LEAVES "needs m1 m2"),
+	  .edit = write_data },
+	{ ROW("a mount leaves it", "m1", ONE("db", ""), RUNS, DATA("db", "", "colocated"),
+	      "replace db.0 m1\nvolume data m1 new\n" LEAVES "needs m1"),
+	  .edit = write_data },
+	{ ROW("a removal leaves it", "m1", ONE("db", ""), RUNS, SHOP("", ""),
+	      "remove db.0 m1\n" LEAVES
+	      "warning: this plan removes everything in namespace shop\nneeds m1"),
+	  .edit = write_data },
 };
 
 int main(void)

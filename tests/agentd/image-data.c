@@ -1,0 +1,121 @@
+/* Tests who gets the data in an image's VOLUME when it is written late, or cannot be scanned. */
+#include "tests/lib/fake-helper.h"
+
+static struct deploy_of d2;
+
+#define NEXT "shop.web.0.d2"
+#define NAMES_WEB "web/0/" WEB "/d1"
+#define FIRST "a2" /* the engine's second volume */
+#define AS_BUILT "{'state':'done','files':2,'digest':'aa'}"
+#define WRITTEN "{'state':'done','files':2,'digest':'bb'}"
+
+/* Answers the next scan. */
+static void scan(const char *step)
+{
+	job_end(job_take("\"files\""), step);
+	pass(1000);
+}
+
+static void start(const struct deploy_of *deploy)
+{
+	ask(SUBJECT_AGENT_START,
+	    "{%s,'instance':'shop.web.0.%s','slot':0,'unmounted':['/v'],"
+	    "'service':{'name':'web','image':'x'," RUNNING "}}",
+	    command(deploy), deploy->id);
+}
+
+static void begin(void)
+{
+	machine_begin();
+	engine.image_volume = "/v";
+	start(&d1);
+	is(engine_state(WEB), "created", "the first start waits for the scan");
+	scan(AS_BUILT);
+	pass(3 * SECOND);
+	write_head(&d1, false, "d1", NAMES_WEB);
+	ask_unlock(&d1);
+	d2 = (struct deploy_of){ "d2", 6, 0 };
+	open_deploy(&d2, "d1", NAMES_WEB);
+	take_lock(&d2);
+}
+
+static bool next_inherits(void)
+{
+	const struct container *next = engine_find(NEXT);
+	_cleanup_free_ char *text = next ? json_text(next->body) : NULL;
+
+	return text && strstr(text, "\"" FIRST "\"") && streq(next->state, "running");
+}
+
+static void stop_first(const char *step, bool inherits, const char *name)
+{
+	begin();
+	agentd_restart();
+	ask_ref(SUBJECT_AGENT_STOP, &d2, WEB);
+	start(&d2);
+	scan(step);
+	if (!inherits || !streq(step, WRITTEN))
+		scan(inherits ? step : AS_BUILT);
+	ok(next_inherits() == inherits, "%s", name);
+	ask_ref(SUBJECT_AGENT_RESUME, &d2, WEB);
+	pass(3 * SECOND);
+	is(engine_state(WEB), inherits ? "exited" : "running", "  an inherited one has one writer");
+	machine_end();
+}
+
+static void written_after_plan(void)
+{
+	_cleanup_free_ char *reason = NULL;
+
+	begin();
+	start(&d2);
+	scan(WRITTEN);
+	pass(SECOND);
+	reason = published_field("shop", NEXT, "reason");
+	ok(reason && strstr(reason, "must stop first"), "a write since the plan fails start-first");
+	ask(SUBJECT_AGENT_LIST, "{'focus':'shop'}");
+	ok(answer.text && strstr(answer.text, "\"/v\":\"image-" FIRST "\""),
+	   "  and the next plan knows of it");
+	machine_end();
+}
+
+static void removal(const char *step, bool stays, const char *name)
+{
+	begin();
+	write_head(&d2, false, "d2", "");
+	ask_unlock(&d2);
+	ask_ref(SUBJECT_AGENT_REMOVE, &d2, WEB);
+	scan(step);
+	ok(strv_contains(engine.volumes, FIRST) == stays, "%s", name);
+	if (stays) {
+		ask(SUBJECT_COPY_REMOVE,
+		    "{'namespace':'shop','volume':'image-" FIRST "','generation':1}");
+		ok(!strv_contains(engine.volumes, FIRST), "  until it is removed by its name");
+	}
+	machine_end();
+}
+
+static void lost_container(void)
+{
+	begin();
+	engine_remove(WEB);
+	scan(WRITTEN);
+	start(&d2);
+	pass(SECOND);
+	ok(next_inherits(),
+	   "the data of a container that another program has removed is inherited");
+	machine_end();
+}
+
+int main(void)
+{
+	stop_first(AS_BUILT, false, "an unchanged directory is not inherited");
+	stop_first(WRITTEN, true, "a written one is");
+	stop_first(FULL, true, "and so is one that cannot be scanned");
+	written_after_plan();
+	removal(AS_BUILT, false, "an unchanged directory is deleted with its container");
+	removal(WRITTEN, true, "a written one stays");
+	removal(FULL, true, "and so does one that cannot be scanned");
+	lost_container();
+	return tap_done();
+}
