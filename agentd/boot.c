@@ -7,7 +7,8 @@
 /* An instance with a saved start request. */
 struct saved {
 	struct boot *boot;
-	struct agent_start *order;
+	char *instance;
+	struct agent_start *order; /* NULL: not loaded, or unreadable */
 	struct writer writer;
 	struct container_seen seen; /* `id` is NULL unless it is agentd's container */
 	bool unknown;		    /* the engine has not shown the container's state */
@@ -23,6 +24,7 @@ struct boot {
 static void boot_free(struct boot *boot)
 {
 	for (size_t i = 0; i < boot->n_items; i++) {
+		free(boot->items[i].instance);
 		agent_start_free(boot->items[i].order);
 		conflicts_clear(&boot->items[i].writer);
 		container_clear(&boot->items[i].seen);
@@ -31,26 +33,37 @@ static void boot_free(struct boot *boot)
 	free(boot);
 }
 
-static bool is_due(const struct saved *saved)
+/* Whether the container is down, and only agentd would start it. */
+static bool is_down(const struct saved *saved)
 {
 	const struct agentd *agentd = saved->boot->agentd;
 	const struct container_seen *seen = &saved->seen;
-	const char *instance = saved->order->instance;
 
 	return seen->id && !seen->running && !seen->created &&
-	       records_restart(agentd->records, instance) &&
-	       !records_flag(agentd->records, instance, RECORD_FINISHED) &&
-	       states_service_restarts(saved->order->service, seen->exit_code) &&
-	       !mounts_barring(agentd, seen->volumes, NULL) &&
-	       !marks_any(agentd, MARK_GUARDED, seen->volumes);
+	       records_restart(agentd->records, saved->instance) &&
+	       !records_flag(agentd->records, saved->instance, RECORD_FINISHED);
+}
+
+static void load(struct saved *saved)
+{
+	const struct agentd *agentd = saved->boot->agentd;
+	const struct container_seen *seen = &saved->seen;
+	struct agent_start *order = saved->order = order_load(agentd, saved->instance);
+
+	if (!order)
+		return;
+	conflicts_describe(order->command.ns, order->command.epoch, order->service,
+			   VOLUME_SET(order), &saved->writer);
+	saved->due = is_down(saved) && states_service_restarts(order->service, seen->exit_code) &&
+		     !mounts_barring(agentd, seen->volumes, NULL) &&
+		     !marks_any(agentd, MARK_GUARDED, seen->volumes);
 }
 
 static bool are_rivals(const struct saved *a, const struct saved *b)
 {
-	return a != b &&
-	       (conflicts_volume(&a->writer, &b->writer) ||
-		(streq(a->writer.ns, b->writer.ns) &&
-		 image_data_shared(a->boot->agentd, a->order->instance, b->order->instance)));
+	return a != b && (conflicts_volume(&a->writer, &b->writer) ||
+			  (streq(a->writer.ns, b->writer.ns) &&
+			   image_data_shared(a->boot->agentd, a->instance, b->instance)));
 }
 
 /* Returns another instance that can write to an exclusive volume of this one, or NULL. Of two
@@ -73,10 +86,10 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 {
 	const struct saved *saved = userdata;
 	struct boot *boot = saved->boot;
-	struct control *control = control_get(boot->agentd, saved->order->instance);
+	struct control *control = control_get(boot->agentd, saved->instance);
 
 	if (!engine_ok(answer))
-		log_warning("cannot start %s: %s", saved->order->instance, answer->message);
+		log_warning("cannot start %s: %s", saved->instance, answer->message);
 	boot->agentd->writers.booting--;
 	if (control)
 		writers_forget_process(control);
@@ -88,7 +101,7 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 static void start(struct saved *saved)
 {
 	struct agentd *agentd = saved->boot->agentd;
-	const char *instance = saved->order->instance;
+	const char *instance = saved->instance;
 	const struct saved *other = other_writer(saved);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *path = xasprintf("/containers/%s/start", saved->seen.id);
@@ -96,7 +109,7 @@ static void start(struct saved *saved)
 	if (other) {
 		log_warning("cannot start %s: %s can write to its exclusive volume; retrying when "
 			    "the store answers",
-			    instance, other->order->instance);
+			    instance, other->instance);
 		return;
 	}
 	if (!filter_load_saved(agentd->filter)) {
@@ -118,9 +131,13 @@ static void start(struct saved *saved)
 
 static void start_all(struct boot *boot)
 {
-	for (size_t i = 0; i < boot->n_items; i++)
-		boot->items[i].due = is_due(&boot->items[i]);
+	bool any = false;
+
 	for (size_t i = 0; !boot->agentd->adopted && i < boot->n_items; i++)
+		any |= is_down(&boot->items[i]);
+	for (size_t i = 0; any && i < boot->n_items; i++)
+		load(&boot->items[i]);
+	for (size_t i = 0; i < boot->n_items; i++)
 		if (boot->items[i].due)
 			start(&boot->items[i]);
 	if (!boot->pending)
@@ -141,35 +158,6 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 		start_all(saved->boot);
 }
 
-/* Whether agentd restarts the instance, or another writer of one of its exclusive volumes. */
-static bool matters(const struct saved *saved)
-{
-	const struct boot *boot = saved->boot;
-
-	for (size_t i = 0; i < boot->n_items; i++) {
-		const struct saved *other = &boot->items[i];
-
-		if ((other == saved || are_rivals(saved, other)) &&
-		    records_restart(boot->agentd->records, other->order->instance))
-			return true;
-	}
-	return false;
-}
-
-static void add_saved(struct boot *boot, const char *instance)
-{
-	struct agent_start *order = order_load(boot->agentd, instance);
-	struct saved *saved = NULL;
-
-	if (!order)
-		return;
-	saved = array_add(boot->items, boot->n_items);
-	saved->boot = boot;
-	saved->order = order;
-	conflicts_describe(order->command.ns, order->command.epoch, order->service,
-			   VOLUME_SET(order), &saved->writer);
-}
-
 void boot_begin(struct agentd *agentd)
 {
 	_cleanup_(strv_freep) char **instances = agentd->adopted ? NULL : orders_list(agentd);
@@ -182,20 +170,15 @@ void boot_begin(struct agentd *agentd)
 		return;
 	boot = xcalloc(1, sizeof(*boot));
 	boot->agentd = agentd;
-	for (char **instance = instances; instance && *instance; instance++)
-		add_saved(boot, *instance);
+	boot->n_items = boot->pending = strv_count(instances);
+	boot->items = xcalloc(boot->n_items, sizeof(*boot->items));
 	for (size_t i = 0; i < boot->n_items; i++) {
-		struct saved *saved = &boot->items[i];
-		const char *id = records_id(agentd->records, saved->order->instance);
 		_cleanup_free_ char *path =
-			xasprintf("/containers/%s/json", id ?: saved->order->instance);
+			xasprintf("/containers/%s/json",
+				  records_id(agentd->records, instances[i]) ?: instances[i]);
 
-		if (!matters(saved))
-			continue;
-		boot->pending++;
-		engine_ask(agentd->engine, "GET", path, NULL, ENGINE_USEC, on_inspected, saved,
-			   NULL);
+		boot->items[i] = (struct saved){ .boot = boot, .instance = xstrdup(instances[i]) };
+		engine_ask(agentd->engine, "GET", path, NULL, ENGINE_USEC, on_inspected,
+			   &boot->items[i], NULL);
 	}
-	if (!boot->pending)
-		boot_free(boot);
 }
