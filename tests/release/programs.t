@@ -37,7 +37,7 @@ sub help_options {
 # Returns the words with which the release accepts an option of a command, or nothing.
 sub accepted_words {
 	my ($program, $verb, $name, $option) = @_;
-	my @values = grep { defined } $option->{default}, qw(1 json 1s 1024);
+	my @values = grep { defined } $option->{default}, qw(1 json 1s 1024 1280);
 	my @tries = !exists $option->{value} ? map { ["$name=$_"] } 'yes', @values
 		: $option->{value} ? map { [ $name, $_ ] } @values : [$name];
 	for my $words (@tries) {
@@ -58,7 +58,7 @@ sub check_command {
 
 	die "cannot get the help of the release's $command: $old_help\n" if $old_code;
 	# A lost verb of two words could pass as its first word with an argument.
-	check("`$command`", $new_code || $new_help !~ /^Usage: \Q$command\E\b/m ? 'the command is gone' : ()) or return {};
+	check("`$command`", $new_code || $new_help !~ /^[Uu]sage: \Q$command\E\b/m ? 'the command is gone' : ()) or return {};
 	die "cannot test the options of $command: it accepts any\n" unless (run("$NEW/$program", @$verb, qw(--no-such --help)))[0];
 
 	my ($old, $new) = map { help_options($_) } $old_help, $new_help;
@@ -84,11 +84,17 @@ my ($table) = map { /\bstruct verb verbs\[\] = \{(.*?)^\};/ms } values %$sources
 my @verbs = $table =~ /^\t\{ "([a-z -]+)",/mg or die "cannot find the release's table of verbs\n";
 check_command('ployzctl', []);
 # `dev boot` has no help, and only `dev` of the same build runs it.
-for my $verb (grep { $_ ne 'dev boot' && $_ ne 'help' } @verbs) {
+for my $verb (grep { $_ ne 'dev boot' && $_ ne 'help' && $_ ne 'complete' } @verbs) {
 	my @files = grep { m{^ployzctl/} && $sources->{$_} =~ /\(ctl,\s+"\Q$verb\E"/ } keys %$sources;
 	check_command('ployzctl', [ split ' ', $verb ], row_keys(@$sources{@files}));
 }
 check('`ployzctl help`', (run("$NEW/ployzctl", qw(help deploy)))[1] =~ /^Usage: ployzctl deploy/ ? () : 'the command is gone');
+# `complete` has no help either. The completion scripts of the release call it.
+if (grep { $_ eq 'complete' } @verbs) {
+	my ($old, $new) = map { (run("$_/ployzctl", qw(complete -- vol)))[1] } $OLD, $NEW;
+	die "cannot complete a verb with the release: $old\n" unless $old =~ /^volume\b/m;
+	check('`ployzctl complete`', $new =~ /^volume\b/m ? () : 'it does not complete a verb');
+}
 
 # --- the list of exit codes; transcripts.t checks which command returns which
 

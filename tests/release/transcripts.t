@@ -33,8 +33,11 @@ sub commands {
 sub replay {
 	my ($test, $file, $transcript, $programs) = @_;
 	spew("$tree/$file", $transcript);
-	unlink "$tree/build/bin";
-	symlink $programs, "$tree/build/bin" or die "cannot link $programs: $!\n";
+	# `next` has the programs of tests/next, which were built with them.
+	for my $directory (qw(bin next)) {
+		unlink "$tree/build/$directory";
+		symlink $programs =~ s/bin$/$directory/r, "$tree/build/$directory" or die "cannot link $programs: $!\n";
+	}
 	my (undef, $tap) = run(qw(tests/contain 0 env -C), $tree, 'UPDATE=1', "BUILD=$tree/build", $test);
 	my $count = commands($transcript);
 	die "cannot replay $file to its end:\n$tap\n" unless $tap =~ /^1\.\.$count$/m;
