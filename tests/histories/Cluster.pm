@@ -1,0 +1,192 @@
+# The three machines: their faults, and what their disks and containers show without asking Ployz. m1 runs the store.
+package Cluster;
+use strict;
+use warnings;
+use Command;
+use Exporter 'import';
+use History;
+use List::Util qw(all any);
+use Model;
+
+our @EXPORT = qw(members machines_up state_of since gateway_of break_machine repair_machine boot_cut_off await_loss
+	await_answers was_cut_off signal_daemon copies records_in writers import_image restore_image);
+
+my @MACHINES = qw(m1 m2 m3);
+my %state = map { $_ => 'up' } @MACHINES; # or the verb of `ployzctl dev` that has broken it, or `removed`
+my %since;                                # the time at which the last fault took effect
+my @cuts;                                 # { machine, from, to } for each cut and pause
+
+sub members { return grep { $state{$_} ne 'removed' } @MACHINES }
+sub machines_up { return grep { $state{$_} eq 'up' } @MACHINES }
+sub state_of { return $state{ $_[0] } }
+sub since { return $since{ $_[0] } }
+sub mark_removed { $state{ $_[0] } = 'removed' }
+
+sub gateway_of {
+	return (split ' ', $ENV{GATEWAYS})[ substr($_[0], 1) - 1 ];
+}
+
+sub program {
+	my $command = Command->spawn({}, @_)->await;
+	die "`@_` has ended with $command->{code}: " . $command->output . "\n" if $command->{code};
+	return $command->output;
+}
+
+# --- faults
+
+sub dev {
+	note "dev @_";
+	program 'ployzctl', '--dir', $ENV{LAB}, 'dev', @_;
+}
+
+sub boot_pid {
+	my ($machine) = @_;
+	return (Command->spawn({}, 'pgrep', '-of', "dev boot $machine $ENV{LAB}/")->await->output =~ /^(\d+)$/)[0];
+}
+
+# The fault is `kill`, `cut` or `pause`.
+sub break_machine {
+	my ($machine, $fault) = @_;
+	push @cuts, { machine => $machine, from => now, to => $Model::NEVER } if $fault ne 'kill';
+	dev $fault, $machine;
+	happens $LIMIT_S, sub { !boot_pid $machine } or die "$machine does not turn off\n" if $fault eq 'kill';
+	($state{$machine}, $since{$machine}) = ($fault, now);
+}
+
+sub start_machine {
+	my ($machine) = @_;
+	note "dev start $machine";
+	# It is refused until dev has cleaned up after the machine.
+	happens $LIMIT_S, sub { !Command->spawn({}, 'ployzctl', '--dir', $ENV{LAB}, 'dev', 'start', $machine)->await->{code} }, 0.5
+		or die "cannot start $machine\n";
+}
+
+# Starts a machine that is off, without its links, and waits for its engine.
+sub boot_cut_off {
+	my ($machine) = @_;
+	break_machine $machine, 'cut';
+	start_machine $machine;
+	happens $LIMIT_S, sub { !Command->spawn({}, engine_request($machine, '/_ping'))->await->{code} }, 0.5
+		or die "the engine of $machine does not start\n";
+}
+
+sub repair_machine {
+	my ($machine) = @_;
+	if ($state{$machine} eq 'kill') {
+		start_machine $machine;
+	} else {
+		dev $state{$machine} eq 'pause' ? 'resume' : 'heal', $machine;
+	}
+	$state{$machine} = 'up';
+	await_answers();
+	$_->{to} = now for grep { $_->{machine} eq $machine && $_->{to} == $Model::NEVER } @cuts;
+}
+
+# Waits until the store, and leased and agentd of each machine that is up, answer.
+sub await_answers {
+	my $last;
+	my $answers = sub { !($last = Command->query('--machine', $_[0], qw(lease ls)))->{code} };
+	my $lists = sub {
+		my $up = join '|', machines_up;
+		$last = Command->query(qw(volume ls));
+		return $last->{code} <= 1 && $last->output !~ /cannot list[^\n]* machine (?:$up)\b/;
+	};
+	return note 'the machines answer' if happens $LIMIT_S, sub { (all { $answers->($_) } machines_up) && $lists->() }, 0.5;
+	$last->show;
+	violation 'machine-stays-away', "a machine that is up does not answer after $LIMIT_S s";
+}
+
+# Waits until the other machines report the loss.
+sub await_loss {
+	my ($machine) = @_;
+	happens $LIMIT_S, sub { Command->query(qw(volume ls))->output =~ /cannot list[^\n]* machine $machine\b/ }, 0.5
+		or violation 'loss-not-reported', "`volume ls` does not report $machine after $LIMIT_S s";
+}
+
+sub was_cut_off {
+	my ($machine, $time) = @_;
+	return any { $_->{machine} eq $machine && $_->{from} <= $time && $time <= $_->{to} } @cuts;
+}
+
+# `ployzctl dev` starts a killed daemon again.
+sub signal_daemon {
+	my ($machine, $daemon, $signal) = @_;
+	my $boot = boot_pid($machine) // die "$machine is off\n";
+	my $failed = Command->spawn({}, 'nsenter', '-t', $boot, '-p', 'kill', "-$signal",
+		read_file("$ENV{LAB}/$machine/run/$daemon.pid") =~ /(\d+)/)->await->{code};
+	violation 'daemon-exits', "$daemon of $machine does not run" if $failed;
+	note "SIG$signal to $daemon of $machine";
+}
+
+# --- engines
+
+sub engine_request {
+	my ($machine, $path, @options) = @_;
+	return ('curl', '-sS', '--fail-with-body', '--unix-socket', "$ENV{LAB}/$machine/run/docker.sock", @options,
+		"http://engine$path");
+}
+
+# Gives one machine a new image with testsvc, which no registry has. `change` is an instruction of a Dockerfile.
+sub import_image {
+	my ($machine, $name, $change) = @_;
+	my $archive = "$ENV{WORK}/image.tar";
+	note "$machine gets the image $name:1 with `$change`";
+	program 'tar', '-C', "$ENV{BUILD}/tool", '--transform', 's,^,bin/,', '-cf', $archive, 'testsvc';
+	program engine_request $machine, "/images/create?fromSrc=-&repo=$name&tag=1&changes=" . $change =~ s/ /%20/gr,
+		'-H', 'Content-Type: application/x-tar', '--data-binary', "\@$archive";
+	return "$name:1";
+}
+
+# Gives all machines the common image again, after `image prune`.
+sub restore_image {
+	program 'ployzctl', '--dir', "$ENV{LAB}/m1", qw(image push), import_image('m1', 'journal', 'LABEL for=all'),
+		map { ('--to', $_) } qw(m2 m3);
+}
+
+# The copies of the namespace's volume on the disks of the members, each as MACHINE/NAME.
+sub copies {
+	my ($namespace) = @_;
+	return map {
+		my $machine = $_;
+		map { s{.*/}{$machine/}r } glob "$ENV{LAB}/$machine/engine/volumes/ployz.$namespace.data*"
+	} members;
+}
+
+sub records_in {
+	my ($machine, $name) = split m{/}, $_[0];
+	return split ' ', read_file "$ENV{LAB}/$machine/engine/volumes/$name/_data/journal";
+}
+
+my (@writers, %writer_of, $log);
+
+# Every process that could write to the namespace's volume: { service, machine, copy, started, ended, beside }.
+sub writers {
+	my ($namespace) = @_;
+	die 'the watcher has exited: ' . read_file("$ENV{WORK}/writers") . "\n"
+		if read_file("/proc/$ENV{WATCHER}/stat") !~ /\) [^ZX] /;
+	$log or open $log, '<', "$ENV{WORK}/writers" or die "cannot read the watcher's output: $!\n";
+	seek $log, 0, 1;
+	while (my $line = <$log>) {
+		if ($line !~ /\n/) {
+			seek $log, -length $line, 1;
+			last;
+		}
+		my ($event, $time, $pid, @rest) = split ' ', $line;
+		if ($event eq 'start') {
+			my %writer = (started => $time, beside => [], machine => $rest[2] =~ s{/.*}{}r);
+			@writer{qw(namespace service copy)} = @rest;
+			push @writers, $writer_of{$pid} = \%writer;
+			note "process $pid of $rest[0]/$rest[1] starts on $rest[2]", undef, $time;
+		} elsif ($event eq 'beside') {
+			push @{ $writer_of{$pid}{beside} }, $writer_of{ $rest[0] };
+		} elsif ($event eq 'end') {
+			$writer_of{$pid}{ended} = $time;
+			note "process $pid ends", undef, $time;
+		} else {
+			die "the watcher prints: $line";
+		}
+	}
+	return grep { $_->{namespace} eq $namespace } @writers;
+}
+
+1;
