@@ -290,10 +290,11 @@ sub question {
 	);
 	interrupt $space, 'question', {}, $words, sub {
 		my ($op) = @_;
-		$op->{made_meanwhile} = [ pick(@changes)->()->new_copies ];
+		# A move turns the live copy into one that a new prune would delete.
+		$op->{not_asked} = [ pick(@changes)->()->new_copies, $words->[1] eq 'prune' ? $space->{copy} : () ];
 		judge $space;
 	};
-	judge $space if @{ $space->{contents} } && "@$words" !~ /^ns rm/;
+	judge $space if @{ $space->{contents} };
 }
 
 # --- deploys

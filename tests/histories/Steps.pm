@@ -95,10 +95,14 @@ sub snapshot {
 
 # --- disturbances
 
-# Waits until no leased executes a deploy of the namespace. The lease of a dead holder stays held, but is not renewed.
+# Waits until no leased executes a deploy of the namespace. A lease may stay held after the death of its holder.
 sub await_idle {
 	my ($space) = @_;
-	happens 2 * $OUTAGE_S, sub { Command->query(qw(--json lease show), $space->{name})->output !~ /"state":"held"/ }, 0.5;
+	my $is_idle = sub {
+		my $lease = Command->query(qw(--json lease show), $space->{name});
+		return $lease->{code} <= 1 && $lease->output !~ /"state":"held"/;
+	};
+	happens $LIMIT_S, $is_idle, 0.5 or note 'the lease stays held';
 }
 
 # Starts a command, and calls the function when the command has reached the step: a failpoint, or `question`. The
@@ -286,8 +290,14 @@ sub advised_recovery {
 sub clean_up {
 	return if members() < 3;
 	repair_machine $_ for grep { state_of($_) ne 'up' } members;
-	for my $space (grep { copies($_->{name}) || @{ $_->{contents} } } reverse Namespace::all()) {
-		must $space, qw(ns rm), $space->{name}, qw(--volumes --yes);
+	for my $space (reverse Namespace::all()) {
+		my @words = (qw(ns rm), $space->{name}, qw(--volumes --yes));
+		if (@{ $space->{contents} }) {
+			must $space, @words;
+		} elsif (copies $space->{name}) {
+			# The machines may be deleting the remains of a failed branch by themselves.
+			try_once $space, @words;
+		}
 		happens $LIMIT_S, sub { all { $_->{ended} } writers $space->{name} }
 			or violation 'writer-stays', "a process of $space->{name} runs after its removal";
 	}

@@ -25,7 +25,7 @@ sub is_unknown { return $_[0]{code} >= 9 }
 
 sub new_copies {
 	my ($op) = @_;
-	return grep { !$op->{shown}{$_} } copies $op->{space}{name};
+	return grep { !$op->{existed}{$_} } copies $op->{space}{name};
 }
 
 # --- effects
@@ -79,17 +79,15 @@ sub gives_up {
 	}
 }
 
-# The command may delete only copies that existed when it asked, and must name those that it should have deleted.
+# The command must not delete the copies in `not_asked`. If it is to delete all copies, it must name these.
 sub deletes {
 	my ($op, $deletes_all) = @_;
-	my @later;
-	push @{ $op->{on_confirm} }, sub { @later = grep { !$op->{shown}{$_} } @{ $op->{made_meanwhile} // [] } };
 	push @{ $op->{on_finish} }, sub {
 		my %exists = map { $_ => 1 } copies $op->{space}{name};
 		my $rest = $op->{command}->output =~ s/.*\[y\/N\]//sr =~ s/^deleted .*//mgr;
-		for my $copy (@later) {
+		for my $copy (@{ $op->{not_asked} // [] }) {
 			my $machine = $copy =~ s{/.*}{}r;
-			violation 'unconfirmed-deletion', "`$op->{text}` has deleted $copy, which was made after its question"
+			violation 'unconfirmed-deletion', "`$op->{text}` has deleted $copy, about which it has not asked"
 				if !$exists{$copy};
 			violation 'copy-left-silently', "`$op->{text}` does not name $copy, which it has left"
 				if $deletes_all && $op->{code} == 0 && $rest !~ /\b$machine\b/;
@@ -247,7 +245,7 @@ my %EFFECTS = (
 sub start {
 	my ($class, $space, $options, @words) = @_;
 	my $op = bless { %$options, space => $space, words => \@words, text => "ployzctl @words", started => now }, $class;
-	$op->{shown} = { map { $_ => 1 } copies $space->{name} };
+	$op->{existed} = { map { $_ => 1 } copies $space->{name} };
 	for my $length (1, 2) {
 		my $effect = $length <= @words && $EFFECTS{"@words[0 .. $length - 1]"} or next;
 		$effect->($op, @words[ $length .. $#words ]);
@@ -304,7 +302,7 @@ sub tolerates {
 	}
 	# A move that fails returns to the old copy, even if it cannot reach its candidate. No gateway leads to that.
 	return $op->{ended} && !is_done($op) && $op->covers($earlier->{started}) && $writer->{machine} ne $earlier->{machine} &&
-		$op->{shown}{ $writer->{copy} } && !$op->{shown}{ $earlier->{copy} };
+		$op->{existed}{ $writer->{copy} } && !$op->{existed}{ $earlier->{copy} };
 }
 
 1;
