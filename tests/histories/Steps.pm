@@ -95,12 +95,12 @@ sub snapshot {
 
 # --- disturbances
 
-# Waits until no leased executes a deploy of the namespace. A lease may stay held after the death of its holder.
+# Waits until no leased executes a deploy of the namespace. The lease of a dead holder stays held, but expires.
 sub await_idle {
 	my ($space) = @_;
 	my $is_idle = sub {
 		my $lease = Command->query(qw(--json lease show), $space->{name});
-		return $lease->{code} <= 1 && $lease->output !~ /"state":"held"/;
+		return $lease->{code} <= 1 && $lease->output !~ /"free_in_ms":[1-9]/;
 	};
 	happens $LIMIT_S, $is_idle, 0.5 or note 'the lease stays held';
 }
