@@ -15,14 +15,17 @@ void stuck_keep(struct placing *placing, const struct slot *slot, const char *st
 	row->stays_hint = xstrdup(hint);
 }
 
-static char *hint_down(const struct placing *placing)
+static char *hint_down(struct placing *placing)
 {
+	_cleanup_(move_clear) struct move move = move_of(placing);
 	const struct planning *planning = placing->planning;
 	const struct head_volume *record = volume_binding(placing);
 	_cleanup_free_ char *lost = record ? lost_machine(planning, record->machine) : NULL;
 
 	if (lost)
 		return hint_lost_volume(planning, record);
+	if (move.unrecorded)
+		return hint_removed_volume(planning, move.unrecorded);
 	return hint_redeploy(planning, "to replace the instance");
 }
 

@@ -71,8 +71,8 @@ static bool has_record(const struct head *head, const char *wanted)
 	return false;
 }
 
-/* Returns how the copy differs from the one that was shown, or NULL. A copy on which containers can
- * run has no state that tells two volumes of one name apart, so only the log vouches for it. */
+/* Returns how the copy differs from the one that was shown, or NULL. The state of a copy on which
+ * containers can run is the same for two volumes of one name, so any commit counts as a change. */
 static const char *change_of(const struct volume_shown *shown, const struct volume_copy *record,
 			     const struct head *head, uint64_t sequence)
 {

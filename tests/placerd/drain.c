@@ -188,6 +188,11 @@ static const struct row rebalances[] = {
 	{ ROW("a lost slot stays", "m1 unreachable; m2", WEB(""), "web.0@m1", SPREAD,
 	      "keep web.0 m1: machine m1 did not answer => run `ployzctl rollback shop --to 3` to "
 	      "replace the instance\nno changes\n") },
+	{ ROW("and is not replaced on an empty volume beside a standby", "m2", DB, "db.0@m1",
+	      SPREAD,
+	      "keep db.0 m1: machine m1 is not a member => to use the standby of T, run `ployzctl "
+	      "volume adopt shop/data --on m2 --from e5`\nno changes\n"),
+	  .edit = leave_only_standby },
 	{ ROW("a global service gets its missing slots", "m1; m2; m3 life=draining", WEB(GLOBAL),
 	      "web.1@m2=ready", SPREAD, "start web.0 m1\nneeds m1 m2") },
 	{ ROW("within the quota", "m1; m2", WEB(GLOBAL), "web.0@m1=ready", SPREAD,
