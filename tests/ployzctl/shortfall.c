@@ -8,6 +8,10 @@
 #define VOLUME(machine, mode) "{'name':'data','machine':'" machine "','mode':'" mode "'}"
 #define DATA(machine, mode) ",'volumes':[" VOLUME(machine, mode) "]"
 #define MOUNT ",'mounts':[{'volume':'data','target':'/data'}]"
+#define KEPT                                                                                     \
+	"{'namespace':'shop','volume':'data','generation':3,'state':'kept','engine_name':'e3','" \
+	"capture':{'kind':'standby','name':'standby','taken':'T'}}"
+#define ADOPT "to use the standby of T, run `ployzctl volume adopt shop/data --on m2 --from e3`"
 #define GLOBAL ",'replicas':'global'"
 #define ROLLBACK "run `ployzctl rollback shop --to 7` to "
 #define SILENT \
@@ -20,7 +24,8 @@
 
 /* `machines` has one letter for each of m1, m2 and m3. The machine lists its instances as ready
  * (r), also while it is draining (d), or lists none (n); it is silent (s), cut off (c), without an
- * engine (e) or removed (x); or only its facts can be read (f). The facts always say `ready`. */
+ * engine (e) or removed (x); or only its facts can be read (f). With k, it also has a standby. The
+ * facts always say `ready`. */
 static const struct row {
 	const char *name;
 	const char *machines, *head, *spec; /* `spec` NULL: the manifest is not kept */
@@ -53,6 +58,20 @@ static const struct row {
 	{ "a lost volume", "xrr", ON(SLOT(0, "m1")) DATA("m1", "exclusive"), MOUNT,
 	  "0/1 / volume shop/data of shop/db" LOST "then deploy the namespace again / " REMOVED
 	  "adopt or remove the lost volume shop/data first" },
+	{ "its standby is offered instead", "xkr", ON(SLOT(0, "m1")) DATA("m1", "exclusive"),
+	  MOUNT ",'placement':{'machines':['m1']}",
+	  "0/1 / volume shop/data of shop/db lost: machine m1 was removed; " ADOPT
+	  " / " REMOVED ADOPT },
+	{ "also after the removal of the record", "xkr", ON(SLOT(0, "m1")), MOUNT,
+	  "0/1 / " REMOVED ADOPT },
+	{ "and if the machine has lost the data", "nkr", ON(SLOT(0, "m1")) DATA("m1", "exclusive"),
+	  MOUNT ",'placement':{'machines':['m1']}",
+	  "0/1 / instance i0 of shop/db on machine m1 gone: its container no longer "
+	  "exists; " ADOPT },
+	{ "a silent machine may have a standby", "xsr", ON(SLOT(0, "m3")) DATA("m1", "exclusive"),
+	  "",
+	  "1/1 / volume shop/data lost: machine m1 was removed; run `ployzctl volume show "
+	  "shop/data` for the command that continues on its standby or its newest copy" },
 	{ "a lost volume that nothing mounts", "xrr", ON(SLOT(0, "m2")) DATA("m1", "colocated"), "",
 	  "1/1 / volume shop/data" LOST "until then no deploy can mount it" },
 	{ "a lost uncommitted volume", "xrr",
@@ -110,8 +129,11 @@ static void add_response(struct census *census, const char *machine, char letter
 			    : letter == 'e' ? CONTACT_NO_ENGINE
 			    : letter == 'f' ? CONTACT_FACTS
 					    : CONTACT_LISTED;
-	if (response->contact == CONTACT_LISTED)
-		response->listed = codec_copy(&agent_listed_schema, &listed);
+	if (response->contact != CONTACT_LISTED)
+		return;
+	response->listed = codec_copy(&agent_listed_schema, &listed);
+	response->copies =
+		parse(&volume_listed_schema, "{'copies':[", letter == 'k' ? KEPT : "", "]}");
 }
 
 static char *describe(const struct census *census, const struct head *head)

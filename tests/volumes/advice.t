@@ -26,7 +26,7 @@ offers() {
 	offers_step=$1
 	shift
 	ctl "$@" >"$work/out" 2>&1 </dev/null
-	grep -Eq -e "\`ployzctl $offers_step\`" "$work/out" && ! grep -q 'volume rm shop\|empty volume' "$work/out"
+	grep -Eq -e "\`ployzctl $offers_step\`" "$work/out" && ! grep -q 'volume rm [a-z/]* --on\|empty volume' "$work/out"
 }
 
 starts() { # starts NAMESPACE MACHINE MACHINES: deploys it on MACHINE, and then with the placement MACHINES.
@@ -52,7 +52,8 @@ is_refused 2 'loses snapshot before of volume blog/data.*loses the standby of vo
 while read -r step <&8; do
 	follows "$step"
 done 8<"$work/steps"
-[ "$(tar -xOf "$work/blog-data-before.tar" --wildcards '*journal')" = blog ] || wrong 'the archive lacks the data of the snapshot'
+archived=$(tar -xOf "$work/blog-data-before.tar" ./journal 2>&1 | xargs)
+[ "$archived" = blog ] || wrong "the archive has '$archived', after $(cat "$work/steps")"
 copies shop | grep -q '^m1/' || wrong 'the volume has no standby any more'
 succeeds machine drain m2 --all --yes && said 'nothing stays'
 case_result 'a machine is empty only without its snapshots and standbys, after the printed steps' "$work/out"
