@@ -221,5 +221,6 @@ void list_fenced(struct agentd *agentd, struct bus_call *call, const char *ns)
 	if (agentd->engine->up)
 		list_instances(agentd, ns, &listing->listed.instances,
 			       &listing->listed.n_instances);
+	snapshots_list(agentd, ns, &listing->listed.copies, &listing->listed.n_copies);
 	finish(listing);
 }

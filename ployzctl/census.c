@@ -125,10 +125,13 @@ static bool has_services(const struct census *census)
 static void ask_machines(struct census *census)
 {
 	_cleanup_(strv_freep) char **machines = snapshot_machines(census->snapshot);
-	const struct agent_list request = { .command = { .ns = (char *)census->ns } };
 	bool needed = census->leftovers || has_services(census);
 
 	for (size_t i = 0; machines && machines[i]; i++) {
+		_cleanup_(strv_freep) char **images = shortfall_standby_images(census, machines[i]);
+		const struct agent_list request = { .command = { .ns = (char *)census->ns },
+						    .images = images };
+
 		*array_add(census->responses, census->n_responses) =
 			(struct response){ .machine = xstrdup(machines[i]) };
 		if (needed)

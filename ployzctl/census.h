@@ -56,6 +56,18 @@ void census_add_standbys(struct census *census, const char *machine, const json_
 bool census_report(const struct census *census);
 void census_clear(struct census *census);
 
+/* --- shortfall-standbys.c (pure) */
+
+/* Returns the record (borrowed) with the name of the copy's volume, or NULL. */
+const struct head_volume *shortfall_record(const struct census *census,
+					   const struct volume_copy *copy);
+/* Returns the newest standby of a volume on another machine, or NULL. */
+const struct standby *shortfall_standby(const struct census *census, const char *ns,
+					const struct head_volume *volume);
+/* Returns the ids of the images that the standbys on `machine` need. The caller owns the list. */
+char **shortfall_standby_images(const struct census *census, const char *machine);
+void shortfall_standbys(const struct census *census, struct problem_list *problems);
+
 /* --- shortfall.c (pure): compares the manifests with the answers */
 
 #define STATE_UNKNOWN "unknown"

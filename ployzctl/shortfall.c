@@ -196,29 +196,11 @@ static bool mounts(const struct service *spec, const char *volume)
 	return spec && service_mounts(spec, volume);
 }
 
-/* Returns the newest standby of a volume on another machine, or NULL. */
-static const struct standby *standby_of(const struct census *census, const char *ns,
-					const struct head_volume *volume)
-{
-	const struct standby *found = NULL;
-
-	for (size_t i = 0; i < census->n_standbys; i++) {
-		const struct standby *standby = &census->standbys[i];
-		const struct volume_copy *copy = standby->copy;
-
-		if (streq(copy->ns, ns) && descent_is_standby(volume, copy) &&
-		    !streq(standby->machine, volume->machine) &&
-		    (!found || descent_is_newer(copy, found->copy)))
-			found = standby;
-	}
-	return found;
-}
-
-/* Returns the step that continues a service on that standby, or NULL. */
+/* Returns the step that continues a service on its standby, or NULL. */
 static char *standby_step(const struct census *census, const char *ns, const char *service,
 			  const struct head_volume *volume)
 {
-	const struct standby *found = standby_of(census, ns, volume);
+	const struct standby *found = shortfall_standby(census, ns, volume);
 
 	return found ? xasprintf(
 			       "run `ployzctl migrate %s/%s --from-standby` to continue on machine "
@@ -232,31 +214,6 @@ static char *continuation(const struct service_case *s, const struct head_volume
 {
 	return shortfall_offer(s->census, s->head, volume, NULL)
 		       ?: standby_step(s->census, s->head->ns, s->service->name, volume);
-}
-
-/* A machine that does not answer is a problem of its own, and may have the standby. */
-static void check_standbys(const struct census *census, struct problem_list *problems)
-{
-	for (size_t i = 0; i < census->n_responses; i++)
-		if (census->responses[i].contact < CONTACT_FACTS)
-			return;
-	for (size_t i = 0; i < census->n_standbys; i++) {
-		const struct volume_copy *copy = census->standbys[i].copy;
-		const struct snapshot_head *at =
-			copy->capture ? NULL : snapshot_head(census->snapshot, copy->ns);
-		const struct head_volume *volume =
-			at ? head_volume(at->head, copy->volume, census->standbys[i].machine)
-			   : NULL;
-
-		if (volume && volume->generation == copy->generation && !at->head->open &&
-		    !standby_of(census, copy->ns, volume))
-			problem_add(problems,
-				    "volume %s/%s no longer has a standby on another machine; run "
-				    "`ployzctl volume standby %s/%s --on MACHINE`, or to do "
-				    "without one `ployzctl volume rm %s/%s standby --yes`",
-				    copy->ns, copy->volume, copy->ns, copy->volume, copy->ns,
-				    copy->volume);
-	}
 }
 
 static void add_lost_volume(const struct census *census, const struct head *head,
@@ -482,7 +439,7 @@ void shortfall_problems(const struct census *census, struct problem_list *proble
 	for (size_t i = 0; i < census->snapshot->n_heads; i++)
 		if (shortfall_covers(census, census->snapshot->heads[i].head->ns))
 			shortfall_namespace(census, census->snapshot->heads[i].head, problems);
-	check_standbys(census, problems);
+	shortfall_standbys(census, problems);
 }
 
 /* `rebalance` moves neither a slot that mounts a volume nor one on a machine that is down. */

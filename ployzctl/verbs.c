@@ -141,7 +141,7 @@ const struct verb verbs[] = {
 	{ "volume snapshot", "NS[/VOLUME] [--name NAME]", "Keep the current data of volumes",
 	  verb_volume_snapshot, VERB_WRITES | VERB_NEEDS(FEATURE_BRANCHES), VERBS_VOLUMES,
 	  "shop/data --name before-upgrade" },
-	{ "volume restore", "NS[/VOLUME] SNAPSHOT [--yes] [--why TEXT]",
+	{ "volume restore", "NS[/VOLUME] SNAPSHOT [--generation N] [--yes] [--why TEXT]",
 	  "Return volumes to a snapshot", verb_volume_restore,
 	  VERB_WRITES | VERB_NEEDS(FEATURE_BRANCHES), VERBS_VOLUMES, "shop/data before-upgrade" },
 	{ "volume standby", "NS[/VOLUME] --on MACHINE", "Make or refresh a copy on another machine",

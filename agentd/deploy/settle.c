@@ -64,7 +64,7 @@ void settle_free(struct settle *settle)
 	free(settle);
 }
 
-static void poll_head(struct settle *settle, const char *ns)
+static struct pending *keep_polling(struct settle *settle, const char *ns)
 {
 	struct pending *pending = map_get(&settle->pending, ns);
 
@@ -75,8 +75,15 @@ static void poll_head(struct settle *settle, const char *ns)
 		pending->since = boot_now_usec();
 		map_put(&settle->pending, ns, pending);
 	}
-	pending->read = heads_read(settle->agentd->heads, ns);
 	timer_arm_within(settle->tick, ABORT_TICK_USEC);
+	return pending;
+}
+
+static void poll_head(struct settle *settle, const char *ns)
+{
+	struct pending *pending = keep_polling(settle, ns);
+
+	pending->read = heads_read(settle->agentd->heads, ns);
 }
 
 /* Whether no command of the copy's deploy is expected any more. */
@@ -135,10 +142,10 @@ static void on_attached(const struct failure *failure, void *answer, void *userd
 }
 
 /* leased closes the deploy if nobody holds its lease. */
-static void attach(struct pending *pending, const struct volume_copy *copy)
+static void attach(struct pending *pending, char *deploy)
 {
 	const struct agentd *agentd = pending->settle->agentd;
-	const struct deploy_ref ref = { .deploy = copy->deploy, .ns = copy->ns };
+	const struct deploy_ref ref = { .deploy = deploy, .ns = pending->ns };
 
 	if (pending->attach || boot_now_usec() < pending->attach_after)
 		return;
@@ -191,7 +198,7 @@ static bool execute(struct settle *settle, const struct copy_record *record)
 	enum settlement settlement = decide(settle, record);
 
 	if (settlement == SETTLING_WAIT && pending && is_abandoned(agentd, copy))
-		attach(pending, copy);
+		attach(pending, copy->deploy);
 	if (settlement == SETTLING_DISCARD)
 		discard(agentd, copy);
 	if (settlement != SETTLING_LIVE && settlement != SETTLING_REPLACE)
@@ -200,30 +207,51 @@ static bool execute(struct settle *settle, const struct copy_record *record)
 			     settlement == SETTLING_LIVE ? COPY_LIVE : COPY_REPLACED) == 0;
 }
 
-static bool is_outdated(const struct control *control, const struct head *head)
+/* Whether `test` holds for one of the copies that the instance mounts. */
+static bool any_copy(const struct control *control, const struct head *head,
+		     bool (*test)(const struct volume_copy *copy, const struct head *head,
+				  const char *machine))
 {
 	const struct agentd *agentd = control->agentd;
-	bool outdated = false;
+	bool found = false;
 
-	/* The head of the instance's own deploy may not name the copy yet. */
-	if (admission_epoch(head) <= control->fact->epoch)
-		return false;
-	for (char **name = control->mounts; !outdated && name && *name; name++) {
-		struct volume_copy copy = { 0 };
+	for (char **name = control->mounts; !found && name && *name; name++) {
+		struct volume_copy copy = { .guarded = marks_has(agentd, MARK_GUARDED, *name) };
 
-		outdated = container_volume_parse(agentd->migrated, *name, &copy) &&
-			   settling_is_outdated(&copy, head, agentd->config->daemon.machine);
+		found = container_volume_parse(agentd->migrated, *name, &copy) &&
+			test(&copy, head, agentd->config->daemon.machine);
 		codec_clear(&volume_copy_schema, &copy);
 	}
-	return outdated;
+	return found;
+}
+
+/* The head of the instance's own deploy may not name the copy yet. */
+static bool is_outdated(const struct control *control, const struct head *head)
+{
+	return admission_epoch(head) > control->fact->epoch &&
+	       any_copy(control, head, settling_is_outdated);
+}
+
+static bool is_fenced(const struct settle *settle, const struct control *control,
+		      const struct head *head)
+{
+	const struct pending *pending = map_get(&settle->pending, head->ns);
+
+	return any_copy(control, head, settling_is_fenced) &&
+	       !(pending && streq(pending->failed, head->open->deploy));
 }
 
 /* Stops the instances on a copy that the head no longer names, such as after an adoption while this
- * machine was away. The copy keeps its state, because it may have the newest data. */
-static void stop_outdated(struct agentd *agentd, const struct head_seen *seen)
+ * machine was away. The copy keeps its state, because it may have the newest data. An open
+ * failover only keeps instances from starting: it fails if it finds this machine running. Returns
+ * whether there is such an instance. */
+static bool judge_instances(struct settle *settle, const struct head_seen *seen)
 {
+	struct agentd *agentd = settle->agentd;
+	bool any_fenced = false;
+
 	if (!seen->head || admission_epoch(seen->head) < locks_epoch(&agentd->locks, seen->ns))
-		return;
+		return false;
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
 		struct control *control = i->value;
 		bool before = control->outdated;
@@ -233,7 +261,8 @@ static void stop_outdated(struct agentd *agentd, const struct head_seen *seen)
 		control->outdated = is_outdated(control, seen->head);
 		if (!control->verified)
 			deferred_schedule(agentd->changed);
-		control->verified = true;
+		control->verified = !is_fenced(settle, control, seen->head);
+		any_fenced |= !control->verified;
 		if (before || !control->outdated ||
 		    mounts_barring(agentd, control->mounts, control->fact->deploy))
 			continue;
@@ -241,6 +270,7 @@ static void stop_outdated(struct agentd *agentd, const struct head_seen *seen)
 		if (control_command(control, EVENT_STOP, -1, NULL))
 			control_inspect(control);
 	}
+	return any_fenced;
 }
 
 void settle_head(struct settle *settle, const struct head_seen *seen)
@@ -262,8 +292,9 @@ void settle_head(struct settle *settle, const struct head_seen *seen)
 		again |= !execute(settle, records[i]) && abandoned;
 	}
 	free(records);
-	stop_outdated(agentd, seen);
-	if (!again)
+	if (judge_instances(settle, seen))
+		attach(keep_polling(settle, seen->ns), seen->head->open->deploy);
+	else if (!again)
 		pending_free(map_remove(&settle->pending, seen->ns));
 }
 

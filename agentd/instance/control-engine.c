@@ -187,7 +187,7 @@ static bool bar_start(struct control *control)
 			       is_deploy_running(control) ? control->fact->deploy : NULL);
 	_cleanup_free_ char *reason = NULL;
 
-	control->verified |= is_deploy_running(control);
+	control->verified |= control->order && is_deploy_running(control);
 	if (!copy || !settling_is_final(copy))
 		return copy || control->outdated ||
 		       freezer_holds(control->agentd->freezer, control->mounts) ||

@@ -215,7 +215,8 @@ void snapshots_keep(struct bus_call *call, void *request, void *userdata)
 static bool is_rival(const struct volume_copy *copy, const struct volume_order *order)
 {
 	return copy->state == COPY_KEPT && streq(copy->ns, order->command.ns) &&
-	       streq(copy->volume, order->volume) && copy->capture->kind == order->capture->kind;
+	       streq(copy->volume, order->volume) && copy->capture->kind == order->capture->kind &&
+	       descent_of(order->record, copy) == DESCENT_ANCESTOR;
 }
 
 /* The attempts to replace one revision count once: a failed one may have damaged the data, so the
@@ -238,12 +239,14 @@ static const struct volume_copy *surplus(const struct agentd *agentd,
 
 		if (!is_rival(copy, order))
 			continue;
+		if (rank_of(copy) < order->oldest)
+			return copy;
 		strv_push_unique(&ranks, xasprintf("%lld", (long long)rank_of(copy)));
 		if (copy->generation < order->generation &&
 		    (!oldest || copy->generation < oldest->generation))
 			oldest = copy;
 	}
-	return (int64_t)strv_count(ranks) > order->keep ? oldest : NULL;
+	return order->keep && (int64_t)strv_count(ranks) > order->keep ? oldest : NULL;
 }
 
 /* Removes one snapshot for each request; a request that is not repeated leaves the others. */
@@ -251,8 +254,7 @@ void snapshots_trim(struct bus_call *call, void *request, void *userdata)
 {
 	const struct volume_order *order = request;
 	struct agentd *agentd = userdata;
-	const struct volume_copy *copy =
-		order->capture && order->keep ? surplus(agentd, order) : NULL;
+	const struct volume_copy *copy = order->capture ? surplus(agentd, order) : NULL;
 	_cleanup_free_ char *name =
 		copy ? container_volume(agentd->migrated, copy->ns, copy->volume, copy->generation)
 		     : NULL;
@@ -270,24 +272,49 @@ void snapshots_trim(struct bus_call *call, void *request, void *userdata)
 			       order->command.deploy, call, true);
 }
 
-json_t *snapshots_standbys(const struct agentd *agentd)
+/* --- lists */
+
+static bool is_listed(const struct volume_copy *copy, const char *ns)
+{
+	if (copy->state != COPY_KEPT || (ns && !streq(copy->ns, ns)))
+		return false;
+	return copy->capture->kind == CAPTURE_STANDBY ||
+	       (ns && copy->capture->kind == CAPTURE_DEPLOY);
+}
+
+void snapshots_list(const struct agentd *agentd, const char *ns, struct volume_copy **copies,
+		    size_t *count)
 {
 	const struct map_item *cursor = NULL;
 	_cleanup_(strv_freep) char **guarded = marks_list(agentd, MARK_GUARDED);
-	json_t *list = json_array();
 
 	for (const struct copy_record *record; (record = copies_next(agentd->copies, &cursor));)
-		if (record->copy.state == COPY_KEPT &&
-		    record->copy.capture->kind == CAPTURE_STANDBY)
-			json_array_append_new(list,
-					      codec_encode(&volume_copy_schema, &record->copy));
+		if (is_listed(&record->copy, ns))
+			codec_copy_into(&volume_copy_schema, array_add(*copies, *count),
+					&record->copy);
 	for (char **name = guarded; name && *name; name++) {
 		_cleanup_(volume_copy_freep) struct volume_copy *copy =
 			codec_new(&volume_copy_schema);
+		const struct volume_copy *record;
 
+		if (!container_volume_parse(agentd->migrated, *name, copy) ||
+		    (ns && !streq(copy->ns, ns)))
+			continue;
+		record = copies_get(agentd->copies, copy->ns, copy->volume, copy->generation);
 		copy->guarded = true;
-		if (container_volume_parse(agentd->migrated, *name, copy))
-			json_array_append_new(list, codec_encode(&volume_copy_schema, copy));
+		copy->state = record ? record->state : COPY_LIVE;
+		codec_copy_into(&volume_copy_schema, array_add(*copies, *count), copy);
 	}
+}
+
+json_t *snapshots_standbys(const struct agentd *agentd)
+{
+	_cleanup_(volume_listed_freep) struct volume_listed *listed =
+		codec_new(&volume_listed_schema);
+	json_t *list = json_array();
+
+	snapshots_list(agentd, NULL, &listed->copies, &listed->n_copies);
+	for (size_t i = 0; i < listed->n_copies; i++)
+		json_array_append_new(list, codec_encode(&volume_copy_schema, &listed->copies[i]));
 	return list;
 }

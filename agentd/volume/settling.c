@@ -40,7 +40,15 @@ bool settling_is_outdated(const struct volume_copy *copy, const struct head *hea
 {
 	const struct head_volume *row = head_volume(head, copy->volume, NULL);
 
-	return row && row->mode != VOLUME_SHARED && !settling_is_named(copy, head, machine);
+	return (copy->guarded || (row && row->mode != VOLUME_SHARED)) &&
+	       !settling_is_named(copy, head, machine);
+}
+
+bool settling_is_fenced(const struct volume_copy *copy, const struct head *head,
+			const char *machine)
+{
+	return head->open && strv_contains(head->open->failover, copy->volume) &&
+	       settling_is_named(copy, head, machine);
 }
 
 /* What a head shows of the deploy that has set a copy's state. */

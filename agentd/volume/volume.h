@@ -37,9 +37,13 @@ bool settling_may_run(const struct volume_copy *copy, const char *deploy);
 /* Whether the head (may be NULL) names this copy on `machine`. */
 bool settling_is_named(const struct volume_copy *copy, const struct head *head,
 		       const char *machine);
-/* Whether the head names another copy in place of this one. */
+/* Whether the head names another copy in place of this one. A guarded copy is also outdated if the
+ * head names none, because the volume may have been removed after a failover. */
 bool settling_is_outdated(const struct volume_copy *copy, const struct head *head,
 			  const char *machine);
+/* Whether the head's open deploy is a failover that replaces this copy. */
+bool settling_is_fenced(const struct volume_copy *copy, const struct head *head,
+			const char *machine);
 struct settling_input {
 	const struct head *head; /* NULL: the namespace has no entry */
 	uint64_t sequence;	 /* of the head's entry */

@@ -58,6 +58,7 @@ void rollout_free(struct rollout *r)
 	strv_free(r->omitted);
 	removal_free(r->removal);
 	claiming_free(r->claiming);
+	failover_clear(r);
 	rpc_clear(&r->planning);
 	read_clear(&r->read);
 	write_clear(&r->write);

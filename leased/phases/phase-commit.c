@@ -1,12 +1,14 @@
 /* The `commit` phase: appends the new head to the namespace's log by compare-and-set. */
 #include "leased/phases/phases.h"
 
-enum phase_result phase_commit_start(struct rollout *r)
+/* Nothing may delay the append after the last check of a failover. */
+static enum phase_result append(struct rollout *r)
 {
 	_cleanup_free_ char *now = NULL, *nonce = NULL;
+	enum phase_result result = failover_poll(r);
 
-	if (r->nothing || !(r->request->change || (r->manifest && r->plan->changes)))
-		return PHASE_DONE;
+	if (result != PHASE_DONE)
+		return result;
 	rollout_supersede(r);
 	rollout_phase(r, DEPLOY_COMMITTING, NULL);
 	now = r->ops->now_text(r);
@@ -14,13 +16,23 @@ enum phase_result phase_commit_start(struct rollout *r)
 	r->pending_head =
 		r->request->change ? change_head(r, now, nonce) : head_next(r, now, nonce);
 	head_remember(r->pending_head, r->head);
+	standbys_record(r, r->pending_head);
 	r->committing = true;
 	rollout_append_head(r, r->pending_head, false);
 	return PHASE_WAIT;
 }
 
+enum phase_result phase_commit_start(struct rollout *r)
+{
+	if (r->nothing || !(r->request->change || (r->manifest && r->plan->changes)))
+		return PHASE_DONE;
+	return append(r);
+}
+
 enum phase_result phase_commit_poll(struct rollout *r)
 {
+	if (!r->committing)
+		return append(r);
 	switch (r->write.state) {
 	case WRITE_IDLE:
 	case WRITE_WAITING:

@@ -1,7 +1,6 @@
-/* The `guard`, `keep` and `trim` phases: make the captured copies snapshots, and remove older ones.
+/* The `guard` and `keep` phases: make the captured copies snapshots.
  *
- * A snapshot stays if its deploy fails later, because that deploy may have damaged the data. For
- * the same reason, only a rollout that has succeeded removes any. */
+ * A snapshot stays if its deploy fails later, because that deploy may have damaged the data. */
 #include "leased/phases/phases.h"
 
 static bool is_snapshot(const struct move *move)
@@ -88,36 +87,4 @@ enum phase_result phase_keep_poll(struct rollout *r)
 		r->outcome = text;
 	}
 	return PHASE_DONE;
-}
-
-/* A failure is only reported: the rollout has done what it was asked to. */
-static enum phase_result trim(struct rollout *r, struct move *move)
-{
-	struct move_side *side = &move->sides[SIDE_TARGET];
-	const struct volume_step *step = side->rpc.answer;
-	const char *reason = NULL;
-
-	if (!is_snapshot(move) || !captures_keep(r, move) || move->trimmed)
-		return PHASE_DONE;
-	if (rpc_verdict(&side->rpc, r->now_usec, RETRY_LIMIT_USEC) == VERDICT_ERROR)
-		reason = side->rpc.failure.message;
-	else if (move_command(r, move, SIDE_TARGET, SUBJECT_COPY_TRIM, NULL) != PHASE_DONE)
-		return PHASE_WAIT;
-	else if (step->state == VOLUME_STEP_FAILED)
-		reason = move_reason(step);
-	if (reason)
-		rollout_note(r, "an older snapshot of volume %s stays: %s", move->volume->name,
-			     reason);
-	move->trimmed = true;
-	return PHASE_DONE;
-}
-
-enum phase_result phase_trim_start(struct rollout *r)
-{
-	return phase_trim_poll(r);
-}
-
-enum phase_result phase_trim_poll(struct rollout *r)
-{
-	return moves_poll(r, trim);
 }

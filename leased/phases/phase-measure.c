@@ -44,6 +44,25 @@ static void choose_generation(const struct rollout *r, size_t index)
 	move->sides[SIDE_TARGET].generation = move->evidence->generation = highest + 1;
 }
 
+/* An older agentd would replace any standby, whatever its data. */
+static bool would_be_lost(const struct rollout *r, const struct volume_copy *copy)
+{
+	return copy->capture->kind == CAPTURE_STANDBY && !copy->capture->epoch &&
+	       descent_of(head_volume(r->head, copy->volume, NULL), copy) != DESCENT_ANCESTOR;
+}
+
+static enum phase_result refuse_standby(struct rollout *r, const char *verb, const char *machine,
+					const struct volume_copy *copy)
+{
+	_cleanup_free_ char *hint = descent_snapshot_step(copy, machine);
+
+	return rollout_failf(
+		r, FAILURE_REFUSED, hint,
+		"cannot %s the standby of volume %s/%s on machine %s: it %s", verb, r->ns,
+		copy->volume, machine,
+		descent_text(descent_of(head_volume(r->head, copy->volume, NULL), copy)));
+}
+
 /* Finds the previous standby, or refuses a name that is taken. */
 static enum phase_result compare_snapshots(struct rollout *r, struct move *move)
 {
@@ -55,6 +74,8 @@ static enum phase_result compare_snapshots(struct rollout *r, struct move *move)
 
 		if (!copy->capture)
 			continue;
+		if (captures_kind(r) == CAPTURE_STANDBY && would_be_lost(r, copy))
+			return refuse_standby(r, "replace", move->survey.to, copy);
 		if (captures_kind(r) == CAPTURE_STANDBY && copy->capture->kind == CAPTURE_STANDBY)
 			move->basis = MAX2(move->basis, copy->generation);
 		else if (streq(copy->capture->name, name))
@@ -89,10 +110,15 @@ static enum phase_result take(struct rollout *r, size_t index)
 		side->machine ? volume_listed_find(side->rpc.answer, r->ns, move->volume->name,
 						   side->generation)
 			      : NULL;
+	const struct head_volume *record = head_volume(r->head, move->volume->name, NULL);
+	bool from_standby = source->capture && source->capture->kind == CAPTURE_STANDBY;
 
+	if (from_standby && !move->volume->fill->chosen && !descent_is_standby(record, source))
+		return refuse_standby(r, "use", move->survey.from, source);
 	move->method = move_method(&move->survey);
-	move->guarded = (retired && retired->guarded) ||
-			(source->capture && source->capture->kind == CAPTURE_STANDBY);
+	move->source_epoch = source->capture ? descent_epoch(source) : 0;
+	move->guarded = (retired && retired->guarded) || from_standby ||
+			(!retired && record && strv_count(record->standbys));
 	move->evidence->bytes = MAX2(source->bytes, (int64_t)0);
 	move->evidence->files = MAX2(source->files, (int64_t)0);
 	choose_generation(r, index);

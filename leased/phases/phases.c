@@ -24,7 +24,8 @@ const struct phase_row phases[PHASE_COUNT] = {
 	[PHASE_ADOPT]    = { ROW(adopt),    PHASE_ANNOUNCE, PHASE_CLOSE },
 	[PHASE_ANNOUNCE] = { ROW(announce), PHASE_PLAN,     PHASE_CLOSE },
 	[PHASE_PLAN]     = { ROW(plan),     PHASE_LOCK,     PHASE_CLOSE },
-	[PHASE_LOCK]     = { ROW(lock),     PHASE_REUSE,    PHASE_CLOSE },
+	[PHASE_LOCK]     = { ROW(lock),     PHASE_SOURCE,   PHASE_CLOSE },
+	[PHASE_SOURCE]   = { ROW(source),   PHASE_REUSE,    PHASE_CLOSE },
 	[PHASE_REUSE]    = { ROW(reuse),    PHASE_MEASURE,  PHASE_CLOSE },
 	[PHASE_MEASURE]  = { ROW(measure),  PHASE_CLAIM,    PHASE_CLOSE },
 	[PHASE_CLAIM]    = { ROW(claim),    PHASE_PREPARE,  PHASE_CLOSE },
@@ -47,9 +48,10 @@ const struct phase_row phases[PHASE_COUNT] = {
 	[PHASE_EVIDENCE] = { ROW(evidence), PHASE_QUERY,    PHASE_ABORT },
 	[PHASE_QUERY]    = { ROW(query),    PHASE_COMMIT,   PHASE_ABORT },
 	[PHASE_COMMIT]   = { ROW(commit),   PHASE_CONFIRM,  PHASE_ABORT },
-	[PHASE_CONFIRM]  = { ROW(confirm),  PHASE_CLEAN,    PHASE_CLOSE },
-	[PHASE_CLEAN]    = { ROW(clean),    PHASE_TRIM,     PHASE_CLOSE },
-	[PHASE_TRIM]     = { ROW(trim),     PHASE_CLOSE,    PHASE_CLOSE },
+	[PHASE_CONFIRM]  = { ROW(confirm),  PHASE_CLEAN,    PHASE_TRIM },
+	[PHASE_CLEAN]    = { ROW(clean),    PHASE_TRIM,     PHASE_TRIM },
+	[PHASE_TRIM]     = { ROW(trim),     PHASE_SUPPLY,   PHASE_CLOSE },
+	[PHASE_SUPPLY]   = { ROW(supply),   PHASE_CLOSE,    PHASE_CLOSE },
 	[PHASE_ABORT]    = { ROW(abort),    PHASE_UNSEAL,   PHASE_UNSEAL },
 	[PHASE_UNSEAL]   = { ROW(unseal),   PHASE_RESUME,   PHASE_RESUME },
 	[PHASE_RESUME]   = { ROW(resume),   PHASE_DISCARD,  PHASE_DISCARD },
@@ -71,6 +73,7 @@ static void leave(struct rollout *r)
 	confirmation_free(steal(r->confirmation));
 	removal_free(steal(r->removal));
 	claiming_free(steal(r->claiming));
+	failover_clear(r);
 	moves_cancel(r);
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		rpc_clear(&r->candidates[i]->rpc);
@@ -241,6 +244,8 @@ void rollout_on_progress(struct rollout *r, const struct progress *p)
 		if (p->kind == PROGRESS_SLOT)
 			rpc_on_progress(&c->rpc, p->machine);
 	}
+	if (pull && rollout_participant(r, p->machine))
+		rollout_participant(r, p->machine)->repoll = true;
 	if (p->kind == PROGRESS_COPY)
 		on_copy_progress(r, p);
 	if (slot && r->removal)

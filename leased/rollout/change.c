@@ -181,6 +181,18 @@ static int refuse_second_copy(const struct rollout *r, const struct head_volume 
 			   "its record names usable data on machine %s", record->machine);
 }
 
+/* Whether the copy to adopt is from a failover that the store has lost. */
+static bool adopts_newer(const struct rollout *r, const struct head_volume *record)
+{
+	const struct volume_change *change = r->request->change;
+	const struct volume_copy *copy =
+		volume_listed_find(rollout_participant(r, change->machine)->rpc.answer, r->ns,
+				   record->name, change->generation);
+
+	return copy && copy->guarded && copy->state == COPY_LIVE &&
+	       descent_is_ahead(record, copy->generation);
+}
+
 /* A record without usable data may be dropped even if a slot mounts it: that slot cannot run. */
 static int check_record(const struct rollout *r, const struct manifest *manifest,
 			const struct head_volume *record, struct failure *why)
@@ -198,7 +210,7 @@ static int check_record(const struct rollout *r, const struct manifest *manifest
 	usable = volume_copy_is_complete(copy) && copy->state != COPY_REPLACED;
 	/* A restored store leaves a sealed copy in doubt, and only an adoption ends that. */
 	if (change_adopts(r))
-		return usable && copy->state != COPY_SEALED
+		return usable && copy->state != COPY_SEALED && !adopts_newer(r, record)
 			       ? refuse_second_copy(r, record, service, why)
 			       : 0;
 	if (usable && service)
@@ -395,10 +407,32 @@ static void set_text(char **field, const char *text)
 	*field = xstrdup(text);
 }
 
-struct head *change_head(const struct rollout *r, const char *now, const char *nonce)
+/* The record is a committed one, so that no deploy creates an empty volume for it. Nothing shows
+ * from which snapshots the data descends, unless the record has named this very copy. */
+static void add_record(const struct rollout *r, struct head *head)
 {
 	const struct volume_change *change = r->request->change;
 	const struct head_volume *before = head_volume(r->head, change->volumes[0], NULL);
+	struct head_volume *record = array_add(head->volumes, head->n_volumes);
+
+	*record = (struct head_volume){
+		.name = xstrdup(change->volumes[0]),
+		.machine = xstrdup(change->machine),
+		.mode = before ? before->mode : VOLUME_EXCLUSIVE,
+		.driver = r->adopted_driver ? r->adopted_driver : VOLUME_DIR,
+		.generation = change->generation,
+	};
+	if (!before || !streq(before->machine, record->machine) ||
+	    before->generation != record->generation) {
+		descent_add_gap(record, 0, r->lease.epoch);
+		return;
+	}
+	for (size_t i = 0; i < before->n_gaps; i++)
+		descent_add_gap(record, before->gaps[i].after, before->gaps[i].before);
+}
+
+struct head *change_head(const struct rollout *r, const char *now, const char *nonce)
+{
 	struct head *head = head_closed(r->head, NULL, now, nonce);
 
 	head->revision++;
@@ -411,14 +445,7 @@ struct head *change_head(const struct rollout *r, const char *now, const char *n
 	set_text(&head->at, now);
 	drop_records(r, head->volumes, &head->n_volumes);
 	drop_records(r, head->uncommitted, &head->n_uncommitted);
-	/* The record is a committed one, so that no deploy creates an empty volume for it. */
 	if (change_adopts(r))
-		*array_add(head->volumes, head->n_volumes) = (struct head_volume){
-			.name = xstrdup(change->volumes[0]),
-			.machine = xstrdup(change->machine),
-			.mode = before ? before->mode : VOLUME_EXCLUSIVE,
-			.driver = r->adopted_driver ? r->adopted_driver : VOLUME_DIR,
-			.generation = change->generation,
-		};
+		add_record(r, head);
 	return head;
 }

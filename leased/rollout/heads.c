@@ -54,6 +54,7 @@ struct head *head_opened(const struct rollout *rollout, const struct head *befor
 	open->operator_ = xstrdup(request->operator_);
 	open->since = xstrdup(now);
 	open->sources = request->lineage ? lineage_sources(request->lineage) : NULL;
+	open->failover = failover_volumes(request, before);
 	head->open = open;
 	stamp(head, rollout, now, nonce);
 	return head;
@@ -133,10 +134,12 @@ static void add_new_volumes(const struct rollout *rollout, struct head *head)
 {
 	for (size_t i = 0; i < rollout->plan->n_volumes; i++) {
 		const struct plan_volume *planned = &rollout->plan->volumes[i];
+		struct head_volume *volume;
 
 		if (!planned->new_ || head_volume(head, planned->name, planned->machine))
 			continue;
-		*array_add(head->uncommitted, head->n_uncommitted) = (struct head_volume){
+		volume = array_add(head->uncommitted, head->n_uncommitted);
+		*volume = (struct head_volume){
 			.name = xstrdup(planned->name),
 			.machine = xstrdup(planned->machine),
 			.mode = planned->mode,
@@ -144,6 +147,7 @@ static void add_new_volumes(const struct rollout *rollout, struct head *head)
 			.generation = planned->generation,
 			.uncommitted = xstrdup(rollout->request->deploy),
 		};
+		descent_add_gap(volume, 0, rollout->lease.epoch);
 	}
 }
 
@@ -218,6 +222,8 @@ static void move_volumes(const struct rollout *rollout, struct head *head)
 			volume = array_add(head->volumes, head->n_volumes);
 			volume->name = xstrdup(planned->name);
 		}
+		if (move->survey.role != ROLE_MOVE && !streq(volume->machine, planned->machine))
+			descent_add_gap(volume, move->source_epoch, rollout->lease.epoch);
 		free(volume->machine);
 		volume->machine = xstrdup(planned->machine);
 		volume->driver = planned->driver;

@@ -160,11 +160,14 @@ static void ask(struct rollout *r, struct move *move, enum side which, enum subj
 	if (which == SIDE_TARGET && survey->role == ROLE_SNAPSHOT) {
 		capture.name = name = captures_name(r);
 		capture.revision = r->base->revision;
+		capture.source = survey->generation;
 		order.capture = &capture;
 		order.keep = captures_keep(r, move);
 	} else if (which == SIDE_TARGET) {
 		order.quota = volumes_quota(r, move->volume->name);
 	}
+	if (subject == SUBJECT_COPY_TRIM)
+		order.record = (struct head_volume *)head_volume(r->head, order.volume, NULL);
 	rpc_ask(r, &side->rpc, subject, side->machine, &order, AGENT_USEC);
 }
 

@@ -46,8 +46,9 @@ struct move {
 	const struct plan_volume *volume; /* points into rollout->plan */
 	struct move_survey survey;	  /* its answers are valid only in PHASE_MEASURE */
 	enum move_method method;
-	int64_t basis; /* as in struct volume_order */
-	bool guarded;  /* the volume has a standby */
+	int64_t basis;	      /* as in struct volume_order */
+	int64_t source_epoch; /* of the snapshot that is restored; otherwise 0 */
+	bool guarded;	      /* the volume has a standby */
 	bool confirmed, kept, trimmed;
 	struct move_side sides[SIDES];
 	struct pass pass;

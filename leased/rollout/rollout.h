@@ -7,6 +7,7 @@
 #ifndef PLOYZ_LEASED_ROLLOUT_H
 #define PLOYZ_LEASED_ROLLOUT_H
 
+#include "leased/rollout/failover.h"
 #include "leased/rollout/move.h"
 #include "leased/rollout/state.h"
 

@@ -196,6 +196,7 @@ enum phase {
 	PHASE_ANNOUNCE, /* volume.rm, volume.adopt: append to the volumes' histories */
 	PHASE_PLAN,	/* request the final plan */
 	PHASE_LOCK,	/* take the participants' locks, all or none */
+	PHASE_SOURCE,	/* refuse a plan that would leave newer data behind */
 	PHASE_REUSE,	/* refuse a new volume that would get old data */
 	PHASE_MEASURE,	/* check that the volumes can be moved */
 	PHASE_CLAIM,	/* claim the routes */
@@ -217,15 +218,16 @@ enum phase {
 	PHASE_MANIFEST, /* store the release that the commit refers to */
 	PHASE_EVIDENCE, /* store the record of each move */
 	PHASE_QUERY,	/* check every candidate once more */
-	PHASE_COMMIT,
-	PHASE_CONFIRM, /* wait until gateways and resolvers have applied the commit */
-	PHASE_CLEAN,   /* drain and remove the instances that the commit replaced */
-	PHASE_TRIM,    /* remove the snapshots that the new ones supersede */
-	PHASE_ABORT,   /* without a commit: remove the candidates */
-	PHASE_UNSEAL,  /* release the volumes that were to be moved */
-	PHASE_RESUME,  /* resume the instances that were stopped for the candidates */
-	PHASE_DISCARD, /* remove their new copies */
-	PHASE_CLOSE,   /* append the entry that closes an uncommitted deploy */
+	PHASE_COMMIT,	/* a failover first checks once more that its source is lost */
+	PHASE_CONFIRM,	/* wait until gateways and resolvers have applied the commit */
+	PHASE_CLEAN,	/* drain and remove the instances that the commit replaced */
+	PHASE_TRIM,	/* remove the snapshots that the new ones supersede */
+	PHASE_SUPPLY,	/* copy the images that a failover needs to the standbys' machines */
+	PHASE_ABORT,	/* without a commit: remove the candidates */
+	PHASE_UNSEAL,	/* release the volumes that were to be moved */
+	PHASE_RESUME,	/* resume the instances that were stopped for the candidates */
+	PHASE_DISCARD,	/* remove their new copies */
+	PHASE_CLOSE,	/* append the entry that closes an uncommitted deploy */
 	PHASE_UNLOCK,
 	PHASE_RELEASE,
 	PHASE_END,
@@ -297,6 +299,9 @@ struct participant {
 	bool locked;
 	bool lock_sent;	      /* a lock request was sent, so the lock may be held */
 	uint64_t locked_usec; /* send time of the last acknowledged lock request */
+	bool trimmed;	      /* PHASE_TRIM has nothing left to remove there */
+	size_t supplied;      /* number of services for which PHASE_SUPPLY is done */
+	bool repoll;	      /* a progress event arrived, so `rpc` must be repeated */
 };
 /* An instance that is not in the head but may have been part of an earlier revision. */
 struct leftover {
@@ -383,6 +388,7 @@ struct rollout {
 	struct pairs swept; /* removed instances of earlier deploys: instance → machine */
 	size_t next_volume; /* index of the volume that the current phase is at */
 	struct claiming *claiming;
+	struct failover *failover;
 	int releases; /* number of release appends that conflicted with another writer */
 	/* Expected last sequence for re-appending the committed release; 0: no copy is needed. */
 	uint64_t copy_after;

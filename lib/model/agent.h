@@ -186,6 +186,9 @@ struct agent_listed {
 	char **unenforced;	 /* keys of `resources` that the kernel cannot enforce */
 	char **others;		 /* ids of the instances outside `focus` that hold capacity */
 	int64_t other_addresses; /* addresses that the instances outside `focus` hold */
+	/* Only for fence: the standbys, the snapshots of deploys, and the guarded copies. */
+	struct volume_copy *copies;
+	size_t n_copies;
 };
 /* Moves the instances of other namespaces than `focus` into `others` and `other_addresses`. */
 void agent_listed_focus(struct agent_listed *listed, const char *focus);

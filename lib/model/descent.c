@@ -55,6 +55,41 @@ bool descent_is_ahead(const struct head_volume *record, int64_t generation)
 	return generation > record->generation && epoch_of_generation(generation) > known;
 }
 
+char *descent_ahead_step(const char *ns, const struct head_volume *record, const char *machine,
+			 int64_t generation)
+{
+	return xasprintf("to continue with the newer data, run `ployzctl volume adopt %s/%s --on "
+			 "%s`; to delete it, run `ployzctl volume rm %s/%s --on %s --generation "
+			 "%lld`",
+			 ns, record->name, machine, ns, record->name, machine,
+			 (long long)generation);
+}
+
+char *descent_snapshot_step(const struct volume_copy *copy, const char *machine)
+{
+	return xasprintf("to replace the volume's data with it, run `ployzctl volume restore %s/%s "
+			 "%s --generation %lld`; to delete it, run `ployzctl volume rm %s/%s "
+			 "--on %s --generation %lld`",
+			 copy->ns, copy->volume, copy->capture->name, (long long)copy->generation,
+			 copy->ns, copy->volume, machine, (long long)copy->generation);
+}
+
+const struct head_volume *descent_needs_image(const struct head *head,
+					      const struct head_service *service,
+					      const char *machine)
+{
+	const char *home = service->n_slots && service->digest ? service->slots[0].machine : NULL;
+
+	for (size_t i = 1; home && i < service->n_slots; i++)
+		if (!streq(service->slots[i].machine, home))
+			return NULL;
+	for (size_t i = 0; home && i < head->n_volumes; i++)
+		if (streq(head->volumes[i].machine, home) &&
+		    strv_contains(head->volumes[i].standbys, machine))
+			return &head->volumes[i];
+	return NULL;
+}
+
 void descent_add_gap(struct head_volume *record, int64_t after, int64_t epoch)
 {
 	if (!after)

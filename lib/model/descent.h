@@ -27,6 +27,16 @@ bool descent_is_standby(const struct head_volume *record, const struct volume_co
 /* Whether a live copy of this generation was made after the recorded one, by a commit that the
  * store has lost. */
 bool descent_is_ahead(const struct head_volume *record, int64_t generation);
+/* Returns the next step for such a copy on `machine`. The caller owns it. */
+char *descent_ahead_step(const char *ns, const struct head_volume *record, const char *machine,
+			 int64_t generation);
+/* Returns the next step for a snapshot or standby that is not an ancestor. The caller owns it. */
+char *descent_snapshot_step(const struct volume_copy *copy, const char *machine);
+/* Returns a volume (borrowed) that has a standby on `machine`, and on whose own machine all
+ * instances of the service run, so that a failover needs their image; or NULL. */
+const struct head_volume *descent_needs_image(const struct head *head,
+					      const struct head_service *service,
+					      const char *machine);
 /* Records that the deploy with this epoch gives the volume other data: that of the snapshot from
  * epoch `after`, or new data if `after` is 0. */
 void descent_add_gap(struct head_volume *record, int64_t after, int64_t epoch);

@@ -13,6 +13,8 @@ static const struct codec_field fill_fields[] = {
 	      .max = EPOCH_MAX, .note = "of the copy that is read"),
 	FIELD(struct fill, driver, CODEC_ENUM, .flags = CODEC_OMIT, .names = volume_driver_names),
 	FIELD(struct fill, snapshot, CODEC_NAME, .note = "absent: the live copy of the source"),
+	FIELD(struct fill, chosen, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "a standby is used even if the volume does not descend from it"),
 	FIELD_END,
 };
 const struct codec_schema fill_schema = SCHEMA(fill);

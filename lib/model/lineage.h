@@ -14,6 +14,7 @@ struct fill {
 	int64_t generation;
 	int driver;	/* enum volume_driver */
 	char *snapshot; /* its name; NULL: it is live */
+	bool chosen;	/* the operator has named its generation, so it need not be an ancestor */
 };
 DEFINE_MODEL(fill);
 

@@ -124,6 +124,10 @@ static const struct codec_field volume_order_fields[] = {
 	      .note = "the copy becomes a snapshot"),
 	FIELD(struct volume_order, keep, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "for trim: how many snapshots of that kind stay"),
+	FIELD(struct volume_order, oldest, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "for trim: the snapshots of deploys of earlier revisions are removed"),
+	FIELD(struct volume_order, record, CODEC_POINTER, .schema = &head_volume_schema,
+	      .note = "for trim: the snapshots from which it does not descend stay"),
 	FIELD_END,
 };
 const struct codec_schema volume_order_schema = SCHEMA(volume_order);

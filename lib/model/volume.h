@@ -113,6 +113,9 @@ struct volume_order {
 	bool input;		 /* for adopt: the data is an archive from the operator */
 	struct capture *capture; /* the copy becomes a snapshot */
 	int64_t keep;		 /* for trim: how many snapshots of that kind stay */
+	int64_t oldest;		 /* for trim: the snapshots of earlier revisions go in any case */
+	/* For trim: the snapshots from which this record does not descend stay. */
+	struct head_volume *record;
 };
 /* Admits one connection to a machine's agentd. */
 struct ticket {

@@ -24,9 +24,9 @@ int filling_release(struct ployzctl *ctl, const struct head *head, const char *w
 /* Makes the task deploy the committed revision of a namespace. */
 int filling_redeploy(struct filling *filling, const struct inventory *inventory, const char *ns,
 		     const char *what);
-/* Has a volume get the data of a snapshot, on `machine`. */
+/* Has a volume get the data of a snapshot, on `machine`; see struct fill for `chosen`. */
 void filling_add(struct filling *filling, const struct inventory_item *snapshot,
-		 const char *machine);
+		 const char *machine, bool chosen);
 /* Prints the task's plan and its copies, or refuses them. */
 int filling_plan(struct filling *filling);
 /* Returns the exit code of the deploy. */
@@ -35,10 +35,10 @@ void filling_clear(struct filling *filling);
 
 /* --- restore.c */
 
-/* Deploys `release`, which is revision `to`, with the snapshots that were taken when it was
+/* Deploys a revision that has its content, with the snapshots that were taken when it was
  * replaced. `current` is the committed release, or NULL. */
 int restore_revision(struct ployzctl *ctl, const struct deploy_options *options,
-		     const struct release *release, int64_t to, const struct release *current);
+		     const struct revision *revision, const struct release *current);
 /* Continues a service on its standbys; `machine` may be NULL. */
 int restore_standby(struct ployzctl *ctl, const struct deploy_options *options, const char *ns,
 		    const char *service, const char *machine, bool dry_run);

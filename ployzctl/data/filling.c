@@ -40,7 +40,7 @@ int filling_redeploy(struct filling *filling, const struct inventory *inventory,
 }
 
 void filling_add(struct filling *filling, const struct inventory_item *snapshot,
-		 const char *machine)
+		 const char *machine, bool chosen)
 {
 	*array_add(filling->task.fills, filling->task.n_fills) = (struct fill){
 		.volume = xstrdup(snapshot->volume),
@@ -49,6 +49,7 @@ void filling_add(struct filling *filling, const struct inventory_item *snapshot,
 		.generation = snapshot->generation,
 		.driver = snapshot->copy->driver,
 		.snapshot = xstrdup(snapshot->copy->capture->name),
+		.chosen = chosen,
 	};
 }
 

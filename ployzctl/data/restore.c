@@ -6,8 +6,9 @@ struct restore {
 	struct filling filling;
 	struct inventory inventory;
 	struct deploy_options options;
-	char *what;    /* completes "cannot" */
-	char **losses; /* one line for each volume */
+	char *what;	    /* completes "cannot" */
+	char **losses;	    /* one line for each volume, and the warnings */
+	int64_t generation; /* of the snapshot that the operator has chosen; 0: none */
 };
 
 static void restore_clear(struct restore *restore)
@@ -42,7 +43,11 @@ static void add(struct restore *restore, const struct inventory_item *snapshot, 
 	const struct capture *capture = snapshot->copy->capture;
 	_cleanup_free_ char *age = age_of(capture->taken, time_now_usec());
 
-	filling_add(&restore->filling, snapshot, machine);
+	filling_add(&restore->filling, snapshot, machine, restore->generation != 0);
+	if (inventory_descent(snapshot) != DESCENT_ANCESTOR)
+		strv_push(&restore->losses, xasprintf("warning: snapshot %s of volume %s/%s %s",
+						      capture->name, snapshot->ns, snapshot->volume,
+						      descent_text(inventory_descent(snapshot))));
 	strv_push(
 		&restore->losses,
 		xasprintf("volume %s/%s returns to its data of %s (%s old, %s) and loses all later "
@@ -55,25 +60,100 @@ static void add(struct restore *restore, const struct inventory_item *snapshot, 
 			  record && record->copy ? record->machine : ""));
 }
 
+/* leased refuses the same; this check comes before the question. */
+static int check_descent(const struct restore *restore, const struct inventory_item *item)
+{
+	_cleanup_free_ char *hint = NULL;
+
+	if (item->state != ITEM_STANDBY || restore->generation ||
+	    inventory_descent(item) == DESCENT_ANCESTOR)
+		return 0;
+	hint = descent_snapshot_step(item->copy, item->machine);
+	lookup_report_silent(&restore->inventory, NULL, NEXT_STATUS);
+	return session_refuse(FAILURE_REFUSED, hint, "cannot %s: the standby on machine %s %s",
+			      restore->what, item->machine, descent_text(inventory_descent(item)));
+}
+
 /* The volume stays on its machine, unless that has been removed. */
 static int add_in_place(struct restore *restore, const struct inventory_item *snapshot)
 {
 	const struct inventory_item *record =
 		inventory_record(&restore->inventory, snapshot->volume);
 	_cleanup_free_ char *hint = NULL;
+	int code = check_descent(restore, snapshot);
 
+	if (code)
+		return code;
 	if (!record || record->state != ITEM_UNREACHABLE) {
 		add(restore, snapshot,
 		    record && record->state != ITEM_LOST ? record->machine : snapshot->machine);
 		return 0;
 	}
-	hint = xasprintf("start that machine; if it is dead, use `ployzctl migrate NS/SERVICE "
-			 "--from-standby`, or first run `ployzctl machine rm "
-			 "--force %s`",
-			 record->machine);
+	hint = advice_offer(&restore->inventory, record, NULL);
+	if (!hint)
+		hint = xasprintf(
+			"start that machine; if it is dead, first run `ployzctl machine rm "
+			"--force %s`",
+			record->machine);
 	return session_refuse(FAILURE_UNREACHABLE, hint,
 			      "cannot %s: machine %s, which has volume %s, does not answer",
 			      restore->what, record->machine, record->volume);
+}
+
+/* Returns the epoch of the snapshot that a fill reads. */
+static int64_t epoch_of(const struct restore *restore, const struct fill *fill)
+{
+	for (size_t i = 0; i < restore->inventory.n_items; i++) {
+		const struct inventory_item *item = &restore->inventory.items[i];
+
+		if (streq(item->volume, fill->volume) && streq(item->machine, fill->from) &&
+		    item->generation == fill->generation)
+			return descent_epoch(item->copy);
+	}
+	return 0;
+}
+
+static void warn_of_instants(struct restore *restore, const char *ns)
+{
+	const struct deploy_task *task = &restore->filling.task;
+
+	for (size_t i = 1; i < task->n_fills; i++) {
+		if (epoch_of(restore, &task->fills[i]) == epoch_of(restore, &task->fills[0]))
+			continue;
+		strv_push(&restore->losses,
+			  xasprintf("warning: the copies of volumes %s and %s are of different "
+				    "instants, so their data may not match; `ployzctl volume "
+				    "standby %s --on MACHINE` takes all at one instant",
+				    task->fills[0].volume, task->fills[i].volume, ns));
+		return;
+	}
+}
+
+static bool has_volume_to_fill(const struct restore *restore, const char *machine)
+{
+	const struct deploy_task *task = &restore->filling.task;
+
+	for (size_t i = 0; i < task->n_fills; i++) {
+		const struct inventory_item *record =
+			inventory_record(&restore->inventory, task->fills[i].volume);
+
+		if (record && streq(record->machine, machine))
+			return true;
+	}
+	return false;
+}
+
+static void warn_of_silence(struct restore *restore)
+{
+	for (size_t i = 0; i < restore->inventory.n_machines; i++) {
+		const struct inventory_machine *machine = &restore->inventory.machines[i];
+
+		if (!machine->listed && !has_volume_to_fill(restore, machine->id))
+			strv_push(&restore->losses,
+				  xasprintf("warning: machine %s does not answer, and may have a "
+					    "newer standby",
+					    machine->id));
+	}
 }
 
 static int finish(struct restore *restore, const char *question)
@@ -83,6 +163,10 @@ static int finish(struct restore *restore, const char *question)
 
 	if (code)
 		return code;
+	if (streq(restore->filling.task.fills[0].snapshot, STANDBY_NAME)) {
+		warn_of_instants(restore, restore->filling.plan->ns);
+		warn_of_silence(restore);
+	}
 	for (char **line = restore->losses; line && *line; line++)
 		terminal_line(stderr, "%s", *line);
 	if (dry_run || !session_confirm(restore->options.yes, question, restore->what, &code))
@@ -104,10 +188,16 @@ static int not_found(const struct restore *restore, const char *ns, const char *
 
 /* --- volume restore */
 
+struct restore_options {
+	struct deploy_options deploy;
+	int64_t generation;
+};
 static const struct config_row rows[] = {
-	{ "yes", CONFIG_BOOL, offsetof(struct deploy_options, yes), NULL, NULL,
+	{ "generation", CONFIG_INT, offsetof(struct restore_options, generation), NULL, "N",
+	  "use this one of several snapshots or standbys with that name", 1, INT64_MAX },
+	{ "yes", CONFIG_BOOL, offsetof(struct restore_options, deploy.yes), NULL, NULL,
 	  "do not ask for confirmation", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct deploy_options, why), NULL, "TEXT",
+	{ "why", CONFIG_STRING, offsetof(struct restore_options, deploy.why), NULL, "TEXT",
 	  "reason, stored with the revision", 0, 0 },
 	CONFIG_END,
 };
@@ -134,20 +224,29 @@ static int check_others(struct restore *restore, const char *name)
 	return 0;
 }
 
-static int restore_named(struct ployzctl *ctl, const struct deploy_options *options, const char *ns,
-			 const char *volume, const char *name)
+static bool is_wanted(const struct restore *restore, const struct inventory_item *item,
+		      const char *name)
 {
-	_cleanup_(restore_clear) struct restore restore = { 0 };
+	if (!restore->generation)
+		return item == inventory_snapshot(&restore->inventory, item->volume, name, NULL);
+	return (item->state == ITEM_SNAPSHOT || item->state == ITEM_STANDBY) &&
+	       streq(item->copy->capture->name, name) && item->generation == restore->generation &&
+	       !restore->filling.task.n_fills;
+}
+
+static int restore_named(struct ployzctl *ctl, const struct restore_options *options,
+			 const char *ns, const char *volume, const char *name)
+{
+	_cleanup_(restore_clear) struct restore restore = { .generation = options->generation };
 	const struct inventory *inventory = &restore.inventory;
-	int code = begin(&restore, ctl, options, ns,
+	int code = begin(&restore, ctl, &options->deploy, ns,
 			 xasprintf("restore %s%s%s from snapshot %s", ns, volume ? "/" : "",
 				   volume ? volume : "", name));
 
 	for (size_t i = 0; !code && i < inventory->n_items; i++) {
 		const struct inventory_item *item = &inventory->items[i];
 
-		if ((!volume || streq(item->volume, volume)) &&
-		    item == inventory_snapshot(inventory, item->volume, name, NULL))
+		if ((!volume || streq(item->volume, volume)) && is_wanted(&restore, item, name))
 			code = add_in_place(&restore, item);
 	}
 	if (!code && !restore.losses)
@@ -163,13 +262,14 @@ int verb_volume_restore(struct ployzctl *ctl, int argc, char **argv)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_free_ char *ns = NULL, *volume = NULL;
-	struct deploy_options options = { 0 };
+	struct restore_options options = { 0 };
 	CLEANUP_OPTIONS(rows, &options);
 	int code = arguments_take(ctl, "volume restore", rows, NULL, &options, argc, argv, 2, 2,
 				  &words);
 
 	if (!code)
-		code = lookup_target(words[0], &ns, &volume);
+		code = options.generation ? lookup_argument(words[0], &ns, &volume)
+					  : lookup_target(words[0], &ns, &volume);
 	if (!code)
 		code = session_open(ctl);
 	return code ? MAX2(code, 0) : restore_named(ctl, &options, ns, volume, words[1]);
@@ -177,21 +277,43 @@ int verb_volume_restore(struct ployzctl *ctl, int argc, char **argv)
 
 /* --- rollback --with-data */
 
-/* Of several attempts to replace the revision, the last has the most data. */
-static const char *last_snapshot_of(const struct inventory *inventory, int64_t revision)
+/* Returns a snapshot of `deploy`; if that is NULL, of the last attempt to replace the revision. */
+static const struct inventory_item *last_snapshot(const struct inventory *inventory,
+						  int64_t revision, const char *deploy)
 {
-	const struct volume_copy *found = NULL;
+	const struct inventory_item *found = NULL;
 
 	for (size_t i = 0; i < inventory->n_items; i++) {
 		const struct inventory_item *item = &inventory->items[i];
 		const struct capture *capture =
 			item->state == ITEM_SNAPSHOT ? item->copy->capture : NULL;
 
-		if (capture && capture->kind == CAPTURE_DEPLOY && capture->revision == revision &&
-		    (!found || descent_is_newer(item->copy, found)))
-			found = item->copy;
+		if (capture && capture->kind == CAPTURE_DEPLOY &&
+		    (deploy ? streq(item->copy->deploy, deploy) : capture->revision == revision) &&
+		    (!found || descent_is_newer(item->copy, found->copy)))
+			found = item;
 	}
-	return found ? found->capture->name : NULL;
+	return found;
+}
+
+/* The service has continued after a failed attempt, so that snapshot lacks the later writes. */
+static int refuse_without_snapshot(const struct restore *restore, const struct revision *revision)
+{
+	const struct inventory_item *failed =
+		last_snapshot(&restore->inventory, revision->number, NULL);
+	const char *ns = revision->content->ns;
+	_cleanup_free_ char *hint = NULL;
+
+	if (!failed)
+		return not_found(restore, ns, NULL,
+				 "no deploy with `snapshot: before-deploy` has left a snapshot of "
+				 "that revision");
+	hint = xasprintf("to use the older one of a deploy that failed at %s, run `ployzctl "
+			 "rollback %s --to %lld`, and then `ployzctl volume restore %s %s`",
+			 failed->copy->capture->taken ?: "-", ns, (long long)revision->number, ns,
+			 failed->copy->capture->name);
+	return not_found(restore, ns, hint,
+			 "the deploy that replaced that revision has left no snapshot");
 }
 
 /* A failed attempt may have damaged the data before the last one took its snapshot. */
@@ -242,56 +364,69 @@ static int add_of_revision(struct restore *restore, const struct release *releas
 }
 
 int restore_revision(struct ployzctl *ctl, const struct deploy_options *options,
-		     const struct release *release, int64_t to, const struct release *current)
+		     const struct revision *revision, const struct release *current)
 {
 	_cleanup_(restore_clear) struct restore restore = { 0 };
 	struct deploy_task *task = &restore.filling.task;
+	const struct release *release = revision->content;
 	int code = begin(&restore, ctl, options, release->ns,
 			 xasprintf("roll back namespace %s to revision %lld with its data",
-				   release->ns, (long long)to));
-	const char *name = code ? NULL : last_snapshot_of(&restore.inventory, to);
+				   release->ns, (long long)revision->number));
+	const struct inventory_item *item =
+		last_snapshot(&restore.inventory, revision->number, revision->successor);
+	const struct capture *capture = item ? item->copy->capture : NULL;
 
-	for (size_t i = 0; name && !code && i < release->manifest->n_volumes; i++)
-		code = add_of_revision(&restore, release, current, name,
+	for (size_t i = 0; capture && !code && i < release->manifest->n_volumes; i++)
+		code = add_of_revision(&restore, release, current, capture->name,
 				       &release->manifest->volumes[i]);
-	if (!code && !task->n_fills)
-		code = not_found(&restore, release->ns, NULL,
-				 "no deploy with `snapshot: before-deploy` has left a snapshot of "
-				 "that revision");
 	if (code)
 		return code;
-	name_earlier(&restore, to, name);
+	if (!capture || !task->n_fills)
+		return refuse_without_snapshot(&restore, revision);
+	name_earlier(&restore, capture->revision, capture->name);
 	task->verb = "rollback";
 	task->manifest = release->manifest;
 	task->digests = &release->digests;
-	task->to = to;
+	task->to = revision->number;
 	return finish(&restore, "Roll back the services and their data?");
 }
 
 /* --- migrate --from-standby */
 
-/* Returns the unshared volumes of the service and of all that share one with it. */
-static char **volumes_with(const struct manifest *manifest, const struct service *service)
+/* Returns the oldest of the machine's standbys of these volumes, or NULL if it lacks one. */
+static const struct inventory_item *oldest_on(const struct inventory *inventory,
+					      char *const *volumes, const char *machine)
 {
-	char **names = NULL;
+	const struct inventory_item *oldest = NULL;
 
-	for (size_t round = 0; round <= manifest->n_services; round++)
-		for (size_t i = 0; i < manifest->n_services; i++) {
-			const struct service *other = &manifest->services[i];
-			bool joined = other == service;
+	for (; *volumes; volumes++) {
+		const struct inventory_item *item =
+			inventory_snapshot(inventory, *volumes, STANDBY_NAME, machine);
 
-			for (char **name = names; name && *name; name++)
-				joined |= service_mounts(other, *name);
-			for (size_t j = 0; joined && j < manifest->n_volumes; j++)
-				if (manifest->volumes[j].mode != VOLUME_SHARED &&
-				    service_mounts(other, manifest->volumes[j].name))
-					strv_push_unique(&names,
-							 xstrdup(manifest->volumes[j].name));
-		}
-	return names;
+		if (!item || inventory_descent(item) != DESCENT_ANCESTOR)
+			return NULL;
+		if (!oldest || descent_is_newer(oldest->copy, item->copy))
+			oldest = item;
+	}
+	return oldest;
 }
 
-/* The newest standby of the first volume chooses the machine, unless the operator has. */
+/* Returns the machine on which the fewest writes are lost, or NULL if none has all standbys. */
+static const char *best_machine(const struct inventory *inventory, char *const *volumes)
+{
+	const struct inventory_item *best = NULL;
+
+	for (size_t i = 0; i < inventory->n_machines; i++) {
+		const struct inventory_item *item =
+			oldest_on(inventory, volumes, inventory->machines[i].id);
+
+		if (item && (!best || descent_is_newer(item->copy, best->copy)))
+			best = item;
+	}
+	return best ? best->machine : NULL;
+}
+
+/* Without a machine, the newest standby chooses one. */
 static int add_standby(struct restore *restore, const char *ns, const char *service,
 		       const char *volume, const char **machine)
 {
@@ -312,7 +447,7 @@ static int add_standby(struct restore *restore, const char *ns, const char *serv
 		return not_found(restore, ns, NULL, reason);
 	*machine = item->machine;
 	add(restore, item, item->machine);
-	return 0;
+	return check_descent(restore, item);
 }
 
 int restore_standby(struct ployzctl *ctl, const struct deploy_options *options, const char *ns,
@@ -330,14 +465,14 @@ int restore_standby(struct ployzctl *ctl, const struct deploy_options *options, 
 	if (code)
 		return code;
 	manifest = restore.filling.release->manifest;
-	volumes = volumes_with(manifest, manifest_service(manifest, service));
+	volumes = salvage_group(manifest, manifest_service(manifest, service));
 	if (!volumes)
 		return session_refuse(FAILURE_NOT_FOUND, show, "cannot %s: %s", restore.what,
 				      manifest_service(manifest, service)
 					      ? "it mounts no volume that can have one"
 					      : "there is no such service");
-	if (machine)
-		machine = lookup_machine(&restore.inventory, machine);
+	machine = machine ? lookup_machine(&restore.inventory, machine)
+			  : best_machine(&restore.inventory, volumes);
 	for (char **volume = volumes; !code && *volume; volume++)
 		code = add_standby(&restore, ns, service, *volume, &machine);
 	restore.filling.task.dry_run = dry_run;

@@ -86,8 +86,7 @@ static int run(struct ployzctl *ctl, const struct rollback_options *options, con
 			      revision->deploy ? revision->deploy : "-");
 	if (!options->with_data)
 		return redeploy(ctl, &options->deploy, revision);
-	return restore_revision(ctl, &options->deploy, revision->content, revision->number,
-				reading.revisions[1].content);
+	return restore_revision(ctl, &options->deploy, revision, reading.revisions[1].content);
 }
 
 int verb_rollback(struct ployzctl *ctl, int argc, char **argv)

@@ -172,6 +172,7 @@ struct revision {
 	int64_t release;	 /* sequence in PLOYZ_MANIFESTS; 0: the revision has no manifest */
 	struct release *content; /* NULL: there is no manifest, or it is no longer kept */
 	char *deploy;
+	char *successor; /* the deploy that has replaced its manifest, or NULL */
 };
 typedef void (*revisions_fn)(struct revision *revisions, size_t count, void *userdata);
 /* Reads up to two revisions of a namespace with their releases, in the given order. A failure ends

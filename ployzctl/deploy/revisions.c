@@ -229,6 +229,10 @@ static void on_heads_live(_unused_ uint64_t sequence, _unused_ void *userdata)
 		reading.revisions[i] = (struct revision){ .number = row->number,
 							  .release = row->release,
 							  .deploy = row->deploy };
+		for (const struct revision_row *later = reading.list.rows + reading.list.count - 1;
+		     later > row; later--)
+			if (!later->relocated)
+				reading.revisions[i].successor = later->deploy;
 	}
 	deferred_schedule(reading.next);
 }

@@ -229,7 +229,8 @@ static void print_standbys(const struct status *status)
 				? age_of(standby->copy->capture->taken, status->now_usec)
 				: NULL;
 
-		if (standby->copy->capture)
+		if (descent_is_standby(shortfall_record(&status->census, standby->copy),
+				       standby->copy))
 			terminal_line(stdout,
 				      "  standby of volume %s/%s: on machine %s, taken %s ago",
 				      standby->copy->ns, standby->copy->volume, standby->machine,

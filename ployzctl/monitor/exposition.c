@@ -117,6 +117,22 @@ static void add_member(struct page *page, const json_t *member)
 	    1);
 }
 
+/* A standby from which its volume does not descend must not hide that the volume has none. */
+static bool is_standby(const struct page *page, const json_t *json)
+{
+	const json_t *intent = json_object_get(page->scrape->status, "intent"), *each;
+	_cleanup_(volume_copy_freep) struct volume_copy *copy = NULL;
+	_cleanup_(head_freep) struct head *head = NULL;
+	size_t i;
+
+	if (codec_decode_new(&volume_copy_schema, json, CODEC_LENIENT, (void **)&copy, NULL) < 0)
+		return false;
+	json_array_foreach (json_object_get(intent, "namespaces"), i, each)
+		if (!head && streq(text_of(each, "namespace"), copy->ns))
+			codec_decode_new(&head_schema, each, CODEC_LENIENT, (void **)&head, NULL);
+	return descent_is_standby(head ? head_volume(head, copy->volume, NULL) : NULL, copy);
+}
+
 static void add_daemon(struct page *page, const json_t *observed)
 {
 	const json_t *status = json_object_get(observed, "status"), *copy;
@@ -127,10 +143,11 @@ static void add_daemon(struct page *page, const json_t *observed)
 	put(page, METRIC_DAEMON_UP,
 	    LABELS("machine", machine, "daemon", text_of(observed, "daemon")), status != NULL);
 	json_array_foreach (json_object_get(status, "standbys"), i, copy)
-		put(page, METRIC_STANDBY,
-		    LABELS("namespace", text_of(copy, "namespace"), "volume",
-			   text_of(copy, "volume"), "machine", machine),
-		    time_of(json_object_get(copy, "capture"), "taken"));
+		if (is_standby(page, copy))
+			put(page, METRIC_STANDBY,
+			    LABELS("namespace", text_of(copy, "namespace"), "volume",
+				   text_of(copy, "volume"), "machine", machine),
+			    time_of(json_object_get(copy, "capture"), "taken"));
 }
 
 static void add_head(struct page *page, const json_t *head)

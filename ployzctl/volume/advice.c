@@ -127,6 +127,15 @@ static char *copy_step(const struct inventory *inventory, const struct inventory
 	return xasprintf("%s%s%s", offer ?: "", offer ? "; or, " : "", adopt);
 }
 
+static void describe_descent(const struct inventory_item *item, struct failure *failure)
+{
+	_cleanup_free_ char *hint = descent_snapshot_step(item->copy, item->machine);
+
+	failure_set(failure, FAILURE_NOT_READY, hint, "%s%s of volume %s/%s on machine %s %s",
+		    item->state == ITEM_STANDBY ? "a " : "snapshot ", item->copy->capture->name,
+		    item->ns, item->volume, item->machine, descent_text(inventory_descent(item)));
+}
+
 bool advice_problem(const struct inventory *inventory, const struct inventory_item *item,
 		    struct failure *failure)
 {
@@ -141,6 +150,10 @@ bool advice_problem(const struct inventory *inventory, const struct inventory_it
 	const char *reason = reasons[item->state];
 	_cleanup_free_ char *hint = NULL;
 
+	if (inventory_descent(item) != DESCENT_ANCESTOR) {
+		describe_descent(item, failure);
+		return true;
+	}
 	if (advice_is_kept(item) && !(item->head && head_volume(item->head, item->volume, NULL)))
 		reason = "is left of a volume that is no longer recorded";
 	if (!reason || inventory_may_prune(inventory, item))

@@ -164,6 +164,9 @@ void inventory_trace(struct inventory *inventory, const struct inventory_item *r
 			continue;
 		if ((move->kind != MOVE_COPY && move->kind != MOVE_RESTORE) || !move->from)
 			return;
+		/* The copies before a failover may have writes that its standby lacked. */
+		if (move->kind == MOVE_RESTORE && !streq(move->from, move->to))
+			return;
 		mark_ancestor(inventory, record, move);
 		machine = move->from;
 		generation = move->from_generation;
@@ -195,6 +198,23 @@ const struct inventory_item *inventory_record(const struct inventory *inventory,
 	return NULL;
 }
 
+enum descent inventory_descent(const struct inventory_item *item)
+{
+	if (item->state != ITEM_SNAPSHOT && item->state != ITEM_STANDBY)
+		return DESCENT_ANCESTOR;
+	return descent_of(item->head ? head_volume(item->head, item->volume, NULL) : NULL,
+			  item->copy);
+}
+
+static bool is_preferred(const struct inventory_item *a, const struct inventory_item *b)
+{
+	bool ancestor = inventory_descent(a) == DESCENT_ANCESTOR;
+
+	if (ancestor != (inventory_descent(b) == DESCENT_ANCESTOR))
+		return ancestor;
+	return descent_is_newer(a->copy, b->copy);
+}
+
 const struct inventory_item *inventory_snapshot(const struct inventory *inventory,
 						const char *volume, const char *name,
 						const char *machine)
@@ -207,7 +227,7 @@ const struct inventory_item *inventory_snapshot(const struct inventory *inventor
 		if ((item->state == ITEM_SNAPSHOT || item->state == ITEM_STANDBY) &&
 		    !item->copy->absent && streq(item->volume, volume) &&
 		    streq(item->copy->capture->name, name) && matches(machine, item->machine) &&
-		    (!found || descent_is_newer(item->copy, found->copy)))
+		    (!found || is_preferred(item, found)))
 			found = item;
 	}
 	return found;
@@ -246,6 +266,8 @@ bool inventory_may_prune(const struct inventory *inventory, const struct invento
 {
 	const struct inventory_item *live = live_sibling(inventory, item);
 
+	if (inventory_descent(item) != DESCENT_ANCESTOR)
+		return false;
 	if (item->state == ITEM_SNAPSHOT)
 		return live && item->copy->capture->kind != CAPTURE_EXPORT;
 	if (item->state == ITEM_STANDBY)

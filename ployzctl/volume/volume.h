@@ -64,7 +64,10 @@ const struct inventory_item *inventory_record(const struct inventory *inventory,
 const struct inventory_item *inventory_snapshot(const struct inventory *inventory,
 						const char *volume, const char *name,
 						const char *machine);
-/* Whether a machine has shown the volume as live, and the copy is its replaced ancestor, a
+/* Tells whether the volume descends from a snapshot or standby; other items are ancestors. An
+ * ancestor is preferred by inventory_snapshot(). */
+enum descent inventory_descent(const struct inventory_item *item);
+/* Whether a machine has shown the volume as live, and the copy is an ancestor: a replaced copy, a
  * snapshot, or a standby on the same machine. */
 bool inventory_may_prune(const struct inventory *inventory, const struct inventory_item *item);
 /* Whether both items are about the same generation of a volume on one machine. */

@@ -448,6 +448,18 @@ static void line_expect(struct script *s, const char *line)
 	wrong(s, "expected > %s; sent: %s", line, all && all[0] ? all[0] : "nothing");
 }
 
+static void line_fenced(struct script *s, char *line)
+{
+	const char *machine = word(&line);
+	struct participant *p;
+
+	rollout_add_participant(s->rollout, machine);
+	p = rollout_participant(s->rollout, machine);
+	p->listed = !streq(line, "-");
+	p->list.subject = SUBJECT_AGENT_FENCE;
+	p->list.answer = p->listed ? decode(s, &agent_listed_schema, line) : NULL;
+}
+
 static void line_enter(struct script *s, const char *line)
 {
 	struct rollout *r = s->rollout;
@@ -572,6 +584,8 @@ static void run_line(struct script *s, char *line)
 		line_lease(s, line);
 	else if (streq(kind, "members"))
 		line_members(s, line);
+	else if (streq(kind, "fenced"))
+		line_fenced(s, line);
 	else if (streq(kind, "unreached"))
 		strv_push(&s->unreached, xstrdup(line));
 	else if (streq(kind, "progress"))

@@ -1,0 +1,26 @@
+/* The checks of a failover, and the standbys that a rollout sees (part of rollout.h). */
+#ifndef PLOYZ_LEASED_ROLLOUT_FAILOVER_H
+#define PLOYZ_LEASED_ROLLOUT_FAILOVER_H
+
+#include "leased/rollout/state.h"
+
+/* --- failover.c: a restore whose new copy is on another machine than the volume */
+/* Returns the volumes of which the request is a failover, or NULL. `head` may be NULL. The caller
+ * owns the list. */
+char **failover_volumes(const struct deploy_request *request, const struct head *head);
+/* Checks that the recorded copies of those volumes are lost. Call it again while it returns
+ * PHASE_WAIT. Each phase gets its own answers. */
+enum phase_result failover_poll(struct rollout *rollout);
+void failover_clear(struct rollout *rollout);
+
+/* --- standbys.c (pure) */
+/* Iterates over the snapshots and guarded copies of a volume that a machine has reported when it
+ * was fenced; *cursor is 0 at first. */
+const struct volume_copy *standbys_next(const struct participant *participant, const char *volume,
+					size_t *cursor);
+/* Updates the machines with a standby in each record of `head`. */
+void standbys_record(const struct rollout *rollout, struct head *head);
+/* Refuses a plan that uses a recorded copy although a newer one exists. */
+enum phase_result standbys_check_ahead(struct rollout *rollout);
+
+#endif

@@ -1,0 +1,188 @@
+/* Finds the standbys on which a failover could not continue, and the copies that show a failover
+ * which the store has lost (pure). */
+#include "ployzctl/census.h"
+
+const struct head_volume *shortfall_record(const struct census *census,
+					   const struct volume_copy *copy)
+{
+	const struct snapshot_head *at = snapshot_head(census->snapshot, copy->ns);
+
+	return at ? head_volume(at->head, copy->volume, NULL) : NULL;
+}
+
+const struct standby *shortfall_standby(const struct census *census, const char *ns,
+					const struct head_volume *volume)
+{
+	const struct standby *found = NULL;
+
+	for (size_t i = 0; i < census->n_standbys; i++) {
+		const struct standby *standby = &census->standbys[i];
+		const struct volume_copy *copy = standby->copy;
+
+		if (streq(copy->ns, ns) && descent_is_standby(volume, copy) &&
+		    !streq(standby->machine, volume->machine) &&
+		    (!found || descent_is_newer(copy, found->copy)))
+			found = standby;
+	}
+	return found;
+}
+
+char **shortfall_standby_images(const struct census *census, const char *machine)
+{
+	char **images = NULL;
+
+	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
+		const struct head *head = census->snapshot->heads[i].head;
+
+		for (size_t j = 0; shortfall_covers(census, head->ns) && j < head->n_services; j++)
+			if (descent_needs_image(head, &head->services[j], machine))
+				strv_push_unique(&images, xstrdup(head->services[j].digest));
+	}
+	return images;
+}
+
+/* --- the records */
+
+static bool is_silent(const struct response *response)
+{
+	return response->contact == CONTACT_SILENT || response->contact == CONTACT_NO_ENGINE;
+}
+
+static void check_machines(const struct census *census, const struct head *head,
+			   const struct head_volume *volume, struct problem_list *problems)
+{
+	for (size_t i = 0; i < census->n_responses; i++) {
+		const char *machine = census->responses[i].machine;
+
+		if (!is_silent(&census->responses[i]) || !strv_contains(volume->standbys, machine))
+			continue;
+		problem_add(problems,
+			    "the standby of volume %s/%s cannot be used: machine %s or its engine "
+			    "does not answer; start it, or run `ployzctl volume standby %s/%s --on "
+			    "MACHINE` for another machine",
+			    head->ns, volume->name, machine, head->ns, volume->name);
+	}
+}
+
+/* --- the copies */
+
+static bool lacks_image(const struct census *census, const char *machine, const char *digest)
+{
+	for (size_t i = 0; i < census->n_responses; i++) {
+		const struct agent_listed *listed = census->responses[i].listed;
+
+		if (!listed || !streq(census->responses[i].machine, machine))
+			continue;
+		for (size_t j = 0; j < listed->n_images; j++)
+			if (streq(listed->images[j].image, digest))
+				return !listed->images[j].digest;
+	}
+	return false;
+}
+
+static void check_images(const struct census *census, const struct head *head,
+			 const struct head_volume *volume, const char *machine,
+			 struct problem_list *problems)
+{
+	for (size_t i = 0; i < head->n_services; i++) {
+		const struct head_service *service = &head->services[i];
+
+		if (descent_needs_image(head, service, machine) == volume &&
+		    lacks_image(census, machine, service->digest))
+			problem_add(
+				problems,
+				"machine %s has a standby of volume %s/%s, but not the image of "
+				"service %s; run `ployzctl volume standby %s/%s --on %s`",
+				machine, head->ns, volume->name, service->name, head->ns,
+				volume->name, machine);
+	}
+}
+
+static void check_descent(const struct head_volume *volume, const struct standby *standby,
+			  struct problem_list *problems)
+{
+	const struct volume_copy *copy = standby->copy;
+	enum descent descent = descent_of(volume, copy);
+	_cleanup_free_ char *step = descent_snapshot_step(copy, standby->machine);
+
+	if (descent != DESCENT_ANCESTOR)
+		problem_add(problems, "a standby of volume %s/%s on machine %s %s; %s", copy->ns,
+			    copy->volume, standby->machine, descent_text(descent), step);
+}
+
+/* Returns a member whose standbys are not known, or NULL. */
+static const struct response *unobserved(const struct census *census)
+{
+	for (size_t i = 0; i < census->n_responses; i++)
+		if (census->responses[i].contact < CONTACT_FACTS)
+			return &census->responses[i];
+	return NULL;
+}
+
+/* The record lacks the machine of a standby that an earlier version has made. */
+static void check_guarded(const struct census *census, const char *ns,
+			  const struct head_volume *volume, struct problem_list *problems)
+{
+	const struct response *response = unobserved(census);
+
+	if (shortfall_standby(census, ns, volume))
+		return;
+	if (!response)
+		problem_add(problems,
+			    "volume %s/%s no longer has a standby on another machine; run "
+			    "`ployzctl volume standby %s/%s --on MACHINE`, or to do "
+			    "without one `ployzctl volume rm %s/%s standby --yes`",
+			    ns, volume->name, ns, volume->name, ns, volume->name);
+	else if (is_silent(response) && !volume->standbys &&
+		 !streq(response->machine, volume->machine))
+		problem_add(problems,
+			    "volume %s/%s has no standby on a machine that answers; run `ployzctl "
+			    "volume standby %s/%s --on MACHINE`",
+			    ns, volume->name, ns, volume->name);
+}
+
+static void check_ahead(const struct head_volume *volume, const struct standby *guarded,
+			struct problem_list *problems)
+{
+	const struct volume_copy *copy = guarded->copy;
+	_cleanup_free_ char *step =
+		descent_ahead_step(copy->ns, volume, guarded->machine, copy->generation);
+
+	if (copy->state == COPY_LIVE && descent_is_ahead(volume, copy->generation))
+		problem_add(problems,
+			    "volume %s/%s is recorded on machine %s, but machine %s has a newer "
+			    "copy, whose record the store has lost; %s",
+			    copy->ns, copy->volume, volume->machine, guarded->machine, step);
+}
+
+/* An open deploy may be changing the copies. */
+static void check_copy(const struct census *census, const struct standby *standby,
+		       struct problem_list *problems)
+{
+	const struct volume_copy *copy = standby->copy;
+	const struct head_volume *volume = shortfall_record(census, copy);
+	const struct head *head = volume ? snapshot_head(census->snapshot, copy->ns)->head : NULL;
+
+	if (!volume || head->open || volume->mode == VOLUME_SHARED)
+		return;
+	if (copy->capture && !descent_is_standby(volume, copy))
+		check_descent(volume, standby, problems);
+	else if (copy->capture)
+		check_images(census, head, volume, standby->machine, problems);
+	else if (streq(volume->machine, standby->machine) && volume->generation == copy->generation)
+		check_guarded(census, copy->ns, volume, problems);
+	else
+		check_ahead(volume, standby, problems);
+}
+
+void shortfall_standbys(const struct census *census, struct problem_list *problems)
+{
+	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
+		const struct head *head = census->snapshot->heads[i].head;
+
+		for (size_t j = 0; shortfall_covers(census, head->ns) && j < head->n_volumes; j++)
+			check_machines(census, head, &head->volumes[j], problems);
+	}
+	for (size_t i = 0; i < census->n_standbys; i++)
+		check_copy(census, &census->standbys[i], problems);
+}

@@ -1,0 +1,56 @@
+/* Tests the checks that the machine of a failover is lost. */
+#include "tests/rollouts/rows.h"
+
+/* clang-format off */
+#define DB "{\"namespace\":\"shop\",\"volumes\":{\"data\":{}},\"services\":{}}"
+#define DB_HEAD(generation) "{\"namespace\":\"shop\",\"revision\":3,\"deploy\":\"d1\",\"writer\":\"d2\",\"epoch\":3," \
+	"\"open\":{\"deploy\":\"d2\",\"epoch\":3,\"failover\":[\"data\"]}," \
+	"\"volumes\":[{\"name\":\"data\",\"machine\":\"m2\",\"generation\":" #generation "}]}"
+#define FAILOVER "{\"namespace\":\"shop\",\"head\":5,\"changes\":true,\"volumes\":[{\"name\":\"data\"," \
+	"\"machine\":\"m1\",\"from\":\"m2\",\"from_lost\":true,\"fill\":{\"volume\":\"data\",\"machine\":\"m1\"," \
+	"\"from\":\"m1\",\"generation\":2,\"snapshot\":\"standby\"}}]}"
+#define OPTIONS { .manifest = DB, .head = DB_HEAD(1), .plan = FAILOVER }
+
+#define COPY(generation) "{\"copies\":[{\"namespace\":\"shop\",\"volume\":\"data\",\"generation\":" #generation \
+	",\"state\":\"live\"}]}"
+#define FENCED(m1) "fenced m1 " m1 "\nfenced m2 -\n"
+#define BEGIN(phase) FENCED("{}") "enter " phase "\n"
+#define NO_AGENT "! m2 volume.list UNREACHABLE\n"
+#define NO_OTHERS "! m2 applied UNREACHABLE\n! m2 applied UNREACHABLE\n! m2 peers TIMEOUT\n"
+#define PEER(reachable) "{\"peers\":[{\"machine\":\"m2\",\"reachable\":" reachable "}]}"
+#define REACHED(reachable) NO_AGENT NO_OTHERS "< m1 peers " PEER(reachable) "\n! m2 peers UNREACHABLE\n"
+
+static const struct script_row rows[] = {
+	{ "a machine that nobody reaches is lost", OPTIONS,
+	  BEGIN("source") REACHED("false") "= measure" },
+	{ "a machine that has the copy is not lost", OPTIONS,
+	  BEGIN("source") "< m2 volume.list " COPY(1) "\n" NO_OTHERS
+	  "fails REFUSED machine m2 answers, and has it\n= close" },
+	{ "a copy that its agentd reports as missing is lost", OPTIONS,
+	  BEGIN("source") "< m2 volume.list {}\n< m2 applied {}\n< m2 applied {}\n< m2 peers {}\n= measure" },
+	{ "a machine whose engine is down is not lost", OPTIONS,
+	  BEGIN("source") "! m2 volume.list ENGINE\n" NO_OTHERS "fails REFUSED its agentd answers" },
+	{ "a machine whose meshd answers is not lost", OPTIONS,
+	  BEGIN("source") NO_AGENT "! m2 applied TIMEOUT\n! m2 applied TIMEOUT\n< m2 peers {}\n"
+	  "fails REFUSED its meshd answers" },
+	{ "a machine that has just died is awaited", OPTIONS,
+	  BEGIN("source") REACHED("true") "= source\ntick 1\n" REACHED("false") "= measure" },
+	{ "a machine without daemons that a meshd reaches is not lost", OPTIONS,
+	  BEGIN("source") "tick 10\n" REACHED("true") "fails REFUSED machine m1 reaches it" },
+	{ "without the own meshd, nothing is known", OPTIONS,
+	  BEGIN("source") NO_AGENT NO_OTHERS "! m1 peers TIMEOUT\n! m2 peers UNREACHABLE\n"
+	  "fails REFUSED cannot check that machine m2 is lost" },
+	{ "the commit waits for a second check", OPTIONS,
+	  BEGIN("commit") "= commit\n" REACHED("false") "write done 6\nstate committed yes" },
+	{ "a machine that is back prevents the commit", OPTIONS,
+	  BEGIN("commit") "< m2 volume.list " COPY(1) "\n" NO_OTHERS
+	  "fails REFUSED machine m2 answers, and has it\nstate committed no" },
+	{ "a newer copy than the recorded one is not left behind", OPTIONS,
+	  FENCED(COPY(7)) "enter source\nfails REFUSED machine m1 has a newer copy" },
+};
+/* clang-format on */
+
+int main(void)
+{
+	return rows_run(rows, ARRAY_SIZE(rows));
+}
