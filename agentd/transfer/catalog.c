@@ -78,6 +78,32 @@ static void add_missing(struct catalog *catalog, const struct volume_copy *recor
 		copy->error = xasprintf("the engine has no volume %s", copy->engine_name);
 }
 
+/* The request's `volumes` do not apply, because a copy of any volume lacks this data. */
+static void add_image_data(struct catalog *catalog, const struct image_dir *dir,
+			   const struct engine_volume *volume)
+{
+	const struct volume_list *request = bus_call_request(catalog->call);
+	struct volume_listed *listed = &catalog->listed;
+
+	if (!volume || !image_dir_has_data(dir) || dir->discarded ||
+	    (request->ns && !streq(request->ns, dir->ns)))
+		return;
+	*array_add(listed->image_data, listed->n_image_data) = (struct volume_copy){
+		.ns = xstrdup(dir->ns),
+		.volume = image_data_name(dir),
+		.generation = 1,
+		.state = dir->users ? COPY_LIVE : COPY_REPLACED,
+		.engine_name = xstrdup(dir->engine_name),
+		.users = strv_copy(volume->users),
+		.bytes = -1,
+		.files = -1,
+		.service = xstrdup(dir->service),
+		.target = xstrdup(dir->target),
+	};
+	if (request->measure && !request->volumes && volume->path)
+		pairs_add(&catalog->paths, dir->engine_name, volume->path);
+}
+
 /* --- the helper's results */
 
 /* Returns false if a size is not known yet. */
@@ -128,6 +154,8 @@ static bool try_answer(struct catalog *catalog)
 
 	for (size_t i = 0; i < listed->n_copies; i++)
 		complete &= take_size(catalog, &listed->copies[i]);
+	for (size_t i = 0; i < listed->n_image_data; i++)
+		complete &= take_size(catalog, &listed->image_data[i]);
 	if (!complete && timer_is_armed(catalog->wait))
 		return false;
 	listed->measuring = !complete;
@@ -170,6 +198,8 @@ static void on_listed(const struct map *volumes, const char *error, void *userda
 	}
 	for (struct map_item *i = NULL; (i = map_next(volumes, i));)
 		add_volume(catalog, i->key, i->value);
+	for (struct map_item *i = NULL; (i = map_next(&agentd->image_dirs.map, i));)
+		add_image_data(catalog, i->value, map_get(volumes, i->key));
 	while ((record = copies_next(agentd->copies, &cursor)))
 		add_missing(catalog, &record->copy);
 	timer_arm(catalog->wait, TRANSFER_WAIT_USEC);

@@ -79,7 +79,7 @@ static int read_log(struct ployzctl *ctl, struct snapshot *snapshot, struct fail
 static bool is_given_up(const struct holdings *holdings, const struct inventory_item *item)
 {
 	return streq(item->machine, holdings->id) &&
-	       (advice_is_kept(item) ||
+	       (advice_is_kept(item) || (item->copy && item->copy->target) ||
 		(item->state == ITEM_UNRECORDED && volume_copy_is_complete(item->copy)));
 }
 

@@ -8,6 +8,7 @@ const char *const item_state_names[] = {
 	[ITEM_LOST] = "lost",	      [ITEM_INCOMING] = "incoming",
 	[ITEM_REPLACED] = "replaced", [ITEM_UNRECORDED] = "unrecorded",
 	[ITEM_SNAPSHOT] = "snapshot", [ITEM_STANDBY] = "standby",
+	[ITEM_IMAGE] = "image",
 };
 
 /* --- the join */
@@ -63,6 +64,8 @@ static enum item_state copy_state(const struct volume_copy *copy, const struct h
 {
 	if (copy->state == COPY_REPLACED)
 		return ITEM_REPLACED;
+	if (copy->target)
+		return ITEM_IMAGE;
 	if (copy->state == COPY_KEPT && copy->capture)
 		return copy->capture->kind == CAPTURE_STANDBY ? ITEM_STANDBY : ITEM_SNAPSHOT;
 	if (head && head->open && streq(head->open->deploy, copy->deploy))
@@ -132,6 +135,11 @@ void inventory_join(struct inventory *inventory, const char *ns, const char *vol
 			if (matches(ns, listed->copies[j].ns) &&
 			    matches(volume, listed->copies[j].volume))
 				add_copy(inventory, inventory->machines[i].id, &listed->copies[j]);
+		for (size_t j = 0; listed && j < listed->n_image_data; j++)
+			if (matches(ns, listed->image_data[j].ns) &&
+			    matches(volume, listed->image_data[j].volume))
+				add_copy(inventory, inventory->machines[i].id,
+					 &listed->image_data[j]);
 	}
 	if (inventory->n_items)
 		qsort(inventory->items, inventory->n_items, sizeof(*inventory->items),
@@ -272,8 +280,8 @@ bool inventory_may_prune(const struct inventory *inventory, const struct invento
 		return live && item->copy->capture->kind != CAPTURE_EXPORT;
 	if (item->state == ITEM_STANDBY)
 		return live && streq(live->machine, item->machine);
-	return item->state == ITEM_REPLACED &&
-	       (!volume_copy_is_complete(item->copy) || (item->ancestor && live));
+	return item->state == ITEM_REPLACED && (!volume_copy_is_complete(item->copy) ||
+						item->copy->target || (item->ancestor && live));
 }
 
 char *inventory_rm_command(const struct inventory_item *item)
@@ -311,6 +319,10 @@ char *inventory_describe(const struct inventory_item *item)
 				 item->volume, item->machine,
 				 item->state == ITEM_LOST ? "not a member; its disk is not touched"
 							  : "the machine has no data");
+	if (item->copy->target)
+		return xasprintf("volume %s/%s on machine %s (the VOLUME %s of service %s, %s)",
+				 item->ns, item->volume, item->machine, item->copy->target,
+				 item->copy->service ?: "-", size ? size : "size unknown");
 	if (item->state == ITEM_SNAPSHOT)
 		return xasprintf("snapshot %s of volume %s/%s on machine %s (%s)",
 				 item->copy->capture->name, item->ns, item->volume, item->machine,

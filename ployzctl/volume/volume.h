@@ -27,6 +27,7 @@ enum item_state {
 	ITEM_INCOMING, /* the open deploy is creating it */
 	ITEM_REPLACED,
 	ITEM_UNRECORDED,
+	ITEM_IMAGE, /* an instance has it as a VOLUME of its image */
 	ITEM_SNAPSHOT,
 	ITEM_STANDBY,
 };
