@@ -89,9 +89,10 @@ int inheritance_mount(struct control *control, json_t *body, struct failure *fai
 
 		if (bequest == BEQUEST_REFUSE)
 			return failure_set(failure, FAILURE_REFUSED, NULL,
-					   "%s has written to its image's VOLUME %s since the plan "
+					   "the old instance has written to its image's VOLUME %s "
+					   "since the plan "
 					   "was made, and must stop first; repeat the command",
-					   old->fact->id, dir->target);
+					   dir->target);
 		if (bequest == BEQUEST_NONE || strv_contains(targets, dir->target))
 			continue;
 		changed = true;

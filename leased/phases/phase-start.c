@@ -12,6 +12,10 @@ static bool is_in_the_way(const struct rollout *r, const struct leftover *left,
 {
 	if (!c->service || c->action == SLOT_KEEP || !streq(c->slot->machine, left->machine))
 		return false;
+	/* agentd would take it for the slot's previous instance. */
+	if (left->image_data && left->slot == c->slot->slot &&
+	    streq(left->service, c->service->name))
+		return true;
 	for (size_t i = 0; i < c->service->n_mounts; i++) {
 		const char *volume = c->service->mounts[i].volume;
 

@@ -63,7 +63,14 @@ static void add_leftover(struct rollout *r, const char *machine, const char *ins
 		.service = xstrdup(listed ? listed->service : NULL),
 		.slot = listed ? listed->slot : -1,
 		.writes = listed ? strv_copy(listed->writes) : NULL,
+		.image_data = listed && listed->image_data.count,
 	};
+	for (size_t i = 0; listed && i < listed->image_data.count; i++)
+		rollout_note(r,
+			     "warning: %s leaves the data in its image's VOLUME on machine %s, as "
+			     "volume %s/%s, "
+			     "until `ployzctl volume prune`",
+			     instance, machine, r->ns, listed->image_data.items[i].value);
 }
 
 /* Adds the instances that an earlier clean-up could not remove, if their machines did not answer

@@ -308,7 +308,8 @@ struct leftover {
 	char *machine, *instance;
 	char *service; /* NULL: not known */
 	int64_t slot;
-	char **writes; /* as in struct instance */
+	char **writes;	 /* as in struct instance */
+	bool image_data; /* it has written to a VOLUME of its image */
 };
 
 /* --- the rollout */

@@ -116,19 +116,19 @@ void service_warn_image_data(const struct service *service, const struct plan_sl
 		if (row->action == SLOT_REMOVE || row->from ||
 		    service_mounts_path(service, data->key))
 			strv_push(&plan->warnings,
-				  xasprintf("slot %lld of service %s leaves the data in its "
+				  xasprintf("service %s, slot %lld, leaves the data in its "
 					    "image's VOLUME %s on "
 					    "machine %s, as volume %s/%s, until `ployzctl volume "
 					    "prune`",
-					    (long long)row->slot, row->service, path,
+					    row->service, (long long)row->slot, path,
 					    row->from ?: row->machine, plan->ns, data->value));
 		else if (row->update != UPDATE_STOP_FIRST)
 			strv_push(&plan->warnings,
-				  xasprintf("slot %lld of service %s loses the data in its image's "
+				  xasprintf("service %s, slot %lld, loses the data in its image's "
 					    "VOLUME %s, "
 					    "because the manifest specifies `update: start-first`; "
 					    "omit that "
 					    "to keep the data",
-					    (long long)row->slot, row->service, path));
+					    row->service, (long long)row->slot, path));
 	}
 }

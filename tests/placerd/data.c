@@ -24,9 +24,9 @@
 	"move, "                                                                                  \
 	"and every snapshot, export, standby and branch lacks it; mount a named volume (in a "    \
 	"Compose file, `volumes: [NAME:/v/below]`)\n"
-#define LEAVES                                                                                   \
-	"warning: slot 0 of service db leaves the data in its image's VOLUME /v on machine m1, " \
-	"as "                                                                                    \
+#define LEAVES                                                                                  \
+	"warning: service db, slot 0, leaves the data in its image's VOLUME /v on machine m1, " \
+	"as "                                                                                   \
 	"volume shop/image-1, until `ployzctl volume prune`\n"
 
 static void write_data(struct world *world)
@@ -141,7 +141,7 @@ static const struct row rows[] = {
 	  .edit = write_data },
 	{ ROW("start-first gives it up", "m1", ONE("db", ",'update':'start-first'"), RUNS,
 	      "{'restart':['db']}",
-	      "replace db.0 m1\nwarning: slot 0 of service db loses the data in its image's VOLUME "
+	      "replace db.0 m1\nwarning: service db, slot 0, loses the data in its image's VOLUME "
 	      "/v, because "
 	      "the manifest specifies `update: start-first`; omit that to keep the data\nneeds m1"),
 	  .edit = write_data },

@@ -13,6 +13,15 @@ is_in() { # is_in STATE
 	engine_api GET "/containers/$container/json" | grep -q "\"Status\":\"$1\""
 }
 
+has_policy() {
+	engine_api GET "/containers/$container/json" | grep -q '"RestartPolicy":{"Name":"always"'
+}
+
+# After six restarts, the engine waits for several seconds.
+waits_long() {
+	is_in restarting && engine_api GET "/containers/$container/json" | grep -Eq '"RestartCount":([6-9]|[1-9][0-9])'
+}
+
 # A frozen process exits only when it is thawed, unless its cgroup is of version 2.
 kill_process() {
 	pid=$(pgrep -x testsvc)
@@ -52,4 +61,17 @@ disturbed thaw unpause
 case_result 'an operator resumes the writer' "$work/out"
 succeeds volume snapshot shop --name whole
 case_result 'the next snapshot succeeds' "$work/out"
+
+# The engine cannot pause a container that waits for its restart.
+sed 's|\[/bin/testsvc\]|[sh, -c, "[ ! -e /data/crash ] \&\& exec testsvc"]|' "$spaces/shop/manifest.yaml" >"$work/crash.yaml"
+journal_deploy shop <"$work/crash.yaml"
+container=$(containers shop)
+within 30 has_policy || wrong 'the engine does not restart the container'
+touch "$(volumes_dir m1)/ployz.shop.data/_data/crash"
+kill_process
+within 60 waits_long || wrong 'the container does not wait for its restart'
+succeeds volume snapshot shop --name crashing
+rm "$(volumes_dir m1)/ployz.shop.data/_data/crash"
+within 90 answers shop.test /health ready || wrong 'the service does not return'
+case_result 'a writer that waits for its restart is started after the freeze' "$work/out"
 done_testing

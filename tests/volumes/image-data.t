@@ -131,10 +131,25 @@ below_volume() { # below_volume MACHINE OTHER
 	case_result "$1: doctor's steps bring data below a volume into a volume" "$work/out"
 }
 
+# The first deploy ends before its clean-up, and leaves an instance that has written.
+pending_clean_up() {
+	deploys late m1
+	writes late one
+	touch "$PLOYZ_FAILPOINT/late.clean"
+	start "$work/held.log" ployzctl --dir "$cluster_dir" scale late/db=0
+	within 60 grep -q 'before phase clean' "$work/held.log" || wrong 'the deploy does not commit'
+	inside m1 pkill -KILL -x leased
+	rm "$PLOYZ_FAILPOINT/late.clean"
+	within 120 ctl deploy -f "$work/late.yaml" >"$work/out" 2>&1 </dev/null || wrong 'no deploy succeeds'
+	succeeds volume ls late && said 'late/image-[0-9a-f]* +m1 +replaced'
+	case_result 'the instance of a pending clean-up does not block its slot, and its data stays' "$work/out"
+}
+
 machines_start 2 --engine "$PWD/tests/volumes/engine"
 image_make >"$work/out" 2>&1 || bail "cannot make the image: $(cat "$work/out")"
 replacements m1 m2
 replacements m2 m1
 below_volume m1 m2
 below_volume m2 m1
+pending_clean_up
 done_testing
