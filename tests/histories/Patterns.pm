@@ -78,7 +78,7 @@ sub failover_return {
 	old_machine_returns $space, $old;
 }
 
-# The failover meets another fault. The source may have two standbys, and an image that no other machine has.
+# The failover meets another fault, or a second command. The source may have two standbys, and an image that no other machine has.
 sub failover_fault {
 	my $space = Namespace->new;
 	my $old = pick qw(m2 m3);
@@ -89,10 +89,10 @@ sub failover_fault {
 	must $space, qw(image prune --keep 1 --yes) if $has_own_image;
 	lose $old;
 	my $op = chance(0.5) && interrupt $space, pick(steps_of 'failover'), {}, [ failover_words $space ],
-		pick \&Steps::daemon_stalls, \&Steps::daemon_dies, \&Steps::deploy_is_stopped;
+		pick \&Steps::daemon_stalls, \&Steps::daemon_dies, \&Steps::deploy_is_stopped, \&Steps::second_command;
 	if ($op && $op->is_unknown) {
 		recover $space, $op->{command};
-	} elsif (!$op || !$op->is_done) {
+	} elsif (!$op || !$op->is_done && $space->captures('standby')) {
 		fail_over $space;
 	}
 	old_machine_returns $space, $old;
