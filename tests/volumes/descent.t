@@ -46,7 +46,7 @@ machines_start 3
 gateway=$(address m1):80
 
 version() { # version N: prints a sed script for a manifest with snapshots.
-	echo "s/perm: \"0750\"/&, snapshot: before-deploy, keep_snapshots: 2/; s/restart: always/&\n    env: {V: '$1'}/"
+	printf '%s\n' "s/perm: \"0750\"/&, snapshot: before-deploy, keep_snapshots: 2/; s/restart: always/&\n    env: {V: '$1'}/"
 }
 deploys kept m2 "$(version 1)"
 deploys kept 'm2, m3' "$(version 2)"
