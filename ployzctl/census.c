@@ -229,7 +229,8 @@ void census_add_standbys(struct census *census, const char *machine, const json_
 
 		if (codec_parse(&volume_copy_schema, text, strlen(text), CODEC_LENIENT,
 				(void **)&copy, NULL) >= 0 &&
-		    (copy->capture ? copy->capture->taken != NULL : copy->guarded))
+		    (copy->capture ? copy->capture->taken != NULL
+				   : copy->guarded || copy->received))
 			*array_add(census->standbys, census->n_standbys) =
 				(struct standby){ xstrdup(machine), steal(copy) };
 	}

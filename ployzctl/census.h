@@ -31,7 +31,7 @@ struct census {
 	struct problem_list unread; /* the releases that could not be read */
 	struct standby {
 		char *machine;
-		struct volume_copy *copy; /* without a capture: a copy that should have a standby */
+		struct volume_copy *copy; /* without a capture: a guarded or received copy */
 	} *standbys;			  /* known only from census_add_standbys() */
 	size_t n_standbys;
 	char **narrow; /* machines behind a path that drops large packets; set only by `status` */

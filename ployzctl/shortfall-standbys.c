@@ -41,7 +41,7 @@ char **shortfall_standby_images(const struct census *census, const char *machine
 	return images;
 }
 
-/* --- the records */
+/* --- the problems */
 
 static bool is_silent(const struct response *response)
 {
@@ -63,8 +63,6 @@ static void check_machines(const struct census *census, const struct head *head,
 			    head->ns, volume->name, machine, head->ns, volume->name);
 	}
 }
-
-/* --- the copies */
 
 static bool lacks_image(const struct census *census, const char *machine, const char *digest)
 {
@@ -120,11 +118,13 @@ static const struct response *unobserved(const struct census *census)
 }
 
 /* The record lacks the machine of a standby that an earlier version has made. */
-static void check_guarded(const struct census *census, const char *ns,
+static void check_guarded(const struct census *census, const struct head *head,
 			  const struct head_volume *volume, struct problem_list *problems)
 {
 	const struct response *response = unobserved(census);
+	const char *ns = head->ns;
 
+	check_machines(census, head, volume, problems);
 	if (shortfall_standby(census, ns, volume))
 		return;
 	if (!response)
@@ -141,18 +141,18 @@ static void check_guarded(const struct census *census, const char *ns,
 			    ns, volume->name, ns, volume->name);
 }
 
-static void check_ahead(const struct head_volume *volume, const struct standby *guarded,
+static void check_ahead(const struct head_volume *volume, const struct standby *marked,
 			struct problem_list *problems)
 {
-	const struct volume_copy *copy = guarded->copy;
+	const struct volume_copy *copy = marked->copy;
 	_cleanup_free_ char *step =
-		descent_ahead_step(copy->ns, volume, guarded->machine, copy->generation);
+		descent_ahead_step(copy->ns, volume, marked->machine, copy->generation);
 
-	if (copy->state == COPY_LIVE && descent_is_ahead(volume, copy->generation))
+	if (descent_has_succeeded(volume, copy))
 		problem_add(problems,
 			    "volume %s/%s is recorded on machine %s, but machine %s has a newer "
 			    "copy, whose record the store has lost; %s",
-			    copy->ns, copy->volume, volume->machine, guarded->machine, step);
+			    copy->ns, copy->volume, volume->machine, marked->machine, step);
 }
 
 /* An open deploy may be changing the copies. */
@@ -165,24 +165,21 @@ static void check_copy(const struct census *census, const struct standby *standb
 
 	if (!volume || head->open || volume->mode == VOLUME_SHARED)
 		return;
+	/* A volume that was shared has a record for each machine. */
+	volume = head_volume(head, copy->volume, standby->machine) ?: volume;
 	if (copy->capture && !descent_is_standby(volume, copy))
 		check_descent(volume, standby, problems);
 	else if (copy->capture)
 		check_images(census, head, volume, standby->machine, problems);
-	else if (streq(volume->machine, standby->machine) && volume->generation == copy->generation)
-		check_guarded(census, copy->ns, volume, problems);
-	else
+	else if (!streq(volume->machine, standby->machine) ||
+		 volume->generation != copy->generation)
 		check_ahead(volume, standby, problems);
+	else if (copy->guarded)
+		check_guarded(census, head, volume, problems);
 }
 
 void shortfall_standbys(const struct census *census, struct problem_list *problems)
 {
-	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
-		const struct head *head = census->snapshot->heads[i].head;
-
-		for (size_t j = 0; shortfall_covers(census, head->ns) && j < head->n_volumes; j++)
-			check_machines(census, head, &head->volumes[j], problems);
-	}
 	for (size_t i = 0; i < census->n_standbys; i++)
 		check_copy(census, &census->standbys[i], problems);
 }

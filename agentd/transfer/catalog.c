@@ -59,6 +59,7 @@ static void add_volume(struct catalog *catalog, const char *name,
 	copy->users = strv_copy(volume->users);
 	copy->driver = volume->in_pool ? VOLUME_BTRFS : VOLUME_AUTO;
 	copy->guarded = marks_has(catalog->agentd, MARK_GUARDED, name);
+	copy->received = marks_has(catalog->agentd, MARK_RECEIVED, name);
 	if (!copy->error)
 		copy->error = xstrdup(volume->error);
 	if (request->measure && volume->path)

@@ -77,6 +77,8 @@ static bool set_marks(struct transfer *transfer)
 
 	if (r == 0 && transfer->order->guarded)
 		r = marks_set(agentd, MARK_GUARDED, transfer->name);
+	if (r == 0 && transfer->order->generation > 1 && !transfer->order->capture)
+		r = marks_set(agentd, MARK_RECEIVED, transfer->name);
 	if (r < 0)
 		transfer_fail(transfer, failure_write_hint(r), "cannot write under %s: %s",
 			      agentd->config->daemon.state, strerror(-r));

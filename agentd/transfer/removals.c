@@ -80,6 +80,7 @@ static void drop_state(struct removal *removal)
 {
 	const struct volume_remove *copy = removal->copy;
 	int r = marks_remove(removal->agentd, MARK_GUARDED, removal->name)
+			?: marks_remove(removal->agentd, MARK_RECEIVED, removal->name)
 			?: marks_remove(removal->agentd, MARK_POOL, removal->name)
 			?: copies_drop(removal->agentd->copies, copy->ns, copy->volume, copy->generation);
 	_cleanup_free_ char *reason =

@@ -286,13 +286,16 @@ void snapshots_list(const struct agentd *agentd, const char *ns, struct volume_c
 		    size_t *count)
 {
 	const struct map_item *cursor = NULL;
-	_cleanup_(strv_freep) char **guarded = marks_list(agentd, MARK_GUARDED);
+	_cleanup_(strv_freep) char **marked = marks_list(agentd, MARK_GUARDED);
+	_cleanup_(strv_freep) char **received = marks_list(agentd, MARK_RECEIVED);
 
+	for (char **name = received; name && *name; name++)
+		strv_push_unique(&marked, xstrdup(*name));
 	for (const struct copy_record *record; (record = copies_next(agentd->copies, &cursor));)
 		if (is_listed(&record->copy, ns))
 			codec_copy_into(&volume_copy_schema, array_add(*copies, *count),
 					&record->copy);
-	for (char **name = guarded; name && *name; name++) {
+	for (char **name = marked; name && *name; name++) {
 		_cleanup_(volume_copy_freep) struct volume_copy *copy =
 			codec_new(&volume_copy_schema);
 		const struct volume_copy *record;
@@ -301,7 +304,8 @@ void snapshots_list(const struct agentd *agentd, const char *ns, struct volume_c
 		    (ns && !streq(copy->ns, ns)))
 			continue;
 		record = copies_get(agentd->copies, copy->ns, copy->volume, copy->generation);
-		copy->guarded = true;
+		copy->guarded = marks_has(agentd, MARK_GUARDED, *name);
+		copy->received = strv_contains(received, *name);
 		copy->state = record ? record->state : COPY_LIVE;
 		codec_copy_into(&volume_copy_schema, array_add(*copies, *count), copy);
 	}

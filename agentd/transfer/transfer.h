@@ -159,7 +159,7 @@ void snapshots_clone(struct bus_call *call, void *request, void *userdata);
 void snapshots_keep(struct bus_call *call, void *request, void *userdata);
 void snapshots_trim(struct bus_call *call, void *request, void *userdata);
 void snapshots_freezer_changed(struct agentd *agentd);
-/* Appends the standbys and the guarded copies on this machine. With `ns`, these are only those of
+/* Appends the standbys, and the guarded and received copies. With `ns`, these are only those of
  * that namespace, and also the snapshots of its deploys. */
 void snapshots_list(const struct agentd *agentd, const char *ns, struct volume_copy **copies,
 		    size_t *count);

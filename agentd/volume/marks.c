@@ -1,11 +1,14 @@
 /* Marks: the copies whose containers agentd restarts itself, because the engine would do so at the
- * wrong time. A mark is an empty file, so that it holds from the first moment of a boot. */
+ * wrong time, and those that have succeeded another copy. A mark is an empty file, so that it holds
+ * from the first moment of a boot. */
 #include "agentd/agentd.h"
 #include "agentd/volume/volume.h"
 
 static char *path_of(const struct agentd *agentd, enum mark mark, const char *name)
 {
-	static const char *const names[] = { [MARK_GUARDED] = "guarded", [MARK_POOL] = "pool" };
+	static const char *const names[] = {
+		[MARK_GUARDED] = "guarded", [MARK_POOL] = "pool", [MARK_RECEIVED] = "received"
+	};
 
 	return xasprintf("%s/%s.%s", agentd->config->daemon.state, names[mark], name);
 }

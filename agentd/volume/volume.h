@@ -109,8 +109,9 @@ void copies_discard(const struct copies *copies, const struct volume_copy *copy)
 /* --- marks.c: `name` is that of an engine volume. The int functions return 0 or a negative errno.
  */
 enum mark {
-	MARK_GUARDED, /* a standby may have replaced the copy, so the head must be read first */
-	MARK_POOL,    /* the pool may not be mounted yet, and the engine would not try again */
+	MARK_GUARDED,  /* a standby may have replaced the copy, so the head must be read first */
+	MARK_POOL,     /* the pool may not be mounted yet, and the engine would not try again */
+	MARK_RECEIVED, /* a deploy has made it from another copy, which a restored store may name */
 };
 bool marks_has(const struct agentd *agentd, enum mark mark, const char *name);
 bool marks_any(const struct agentd *agentd, enum mark mark, char *const *names);

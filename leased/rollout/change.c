@@ -181,7 +181,7 @@ static int refuse_second_copy(const struct rollout *r, const struct head_volume 
 			   "its record names usable data on machine %s", record->machine);
 }
 
-/* Whether the copy to adopt is from a failover that the store has lost. */
+/* Whether the copy to adopt is from a commit that the store has lost. */
 static bool adopts_newer(const struct rollout *r, const struct head_volume *record)
 {
 	const struct volume_change *change = r->request->change;
@@ -189,8 +189,7 @@ static bool adopts_newer(const struct rollout *r, const struct head_volume *reco
 		volume_listed_find(rollout_participant(r, change->machine)->rpc.answer, r->ns,
 				   record->name, change->generation);
 
-	return copy && copy->guarded && copy->state == COPY_LIVE &&
-	       descent_is_ahead(record, copy->generation);
+	return copy && descent_has_succeeded(record, copy);
 }
 
 /* A record without usable data may be dropped even if a slot mounts it: that slot cannot run. */
@@ -202,7 +201,7 @@ static int check_record(const struct rollout *r, const struct manifest *manifest
 	const struct volume_copy *copy;
 	bool usable;
 
-	if (!p)
+	if (!p || (change_adopts(r) && adopts_newer(r, record)))
 		return 0;
 	if (check_answered(p, why) < 0)
 		return -EHOSTUNREACH;
@@ -210,7 +209,7 @@ static int check_record(const struct rollout *r, const struct manifest *manifest
 	usable = volume_copy_is_complete(copy) && copy->state != COPY_REPLACED;
 	/* A restored store leaves a sealed copy in doubt, and only an adoption ends that. */
 	if (change_adopts(r))
-		return usable && copy->state != COPY_SEALED && !adopts_newer(r, record)
+		return usable && copy->state != COPY_SEALED
 			       ? refuse_second_copy(r, record, service, why)
 			       : 0;
 	if (usable && service)

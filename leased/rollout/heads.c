@@ -222,6 +222,7 @@ static void move_volumes(const struct rollout *rollout, struct head *head)
 			volume = array_add(head->volumes, head->n_volumes);
 			volume->name = xstrdup(planned->name);
 		}
+		descent_add_ancestor(volume, move->source_epoch);
 		if (move->survey.role != ROLE_MOVE && !streq(volume->machine, planned->machine))
 			descent_add_gap(volume, move->source_epoch, rollout->lease.epoch);
 		free(volume->machine);

@@ -81,16 +81,18 @@ enum phase_result standbys_check_ahead(struct rollout *r)
 		const struct plan_volume *volume = &r->plan->volumes[i];
 		const struct head_volume *record = head_volume(r->head, volume->name, NULL);
 
-		if (!record || record->mode == VOLUME_SHARED || !is_used(r, volume))
+		if (!record || !is_used(r, volume))
 			continue;
 		for (size_t j = 0; j < r->n_participants; j++) {
 			const struct participant *p = r->participants[j];
 			const struct volume_copy *copy;
+			/* A volume that was shared has a record for each machine. */
+			const struct head_volume *own =
+				head_volume(r->head, record->name, p->machine);
 			size_t cursor = 0;
 
 			while ((copy = standbys_next(p, record->name, &cursor)))
-				if (copy->state == COPY_LIVE &&
-				    descent_is_ahead(record, copy->generation))
+				if (descent_has_succeeded(own ?: record, copy))
 					return refuse_ahead(r, record, p->machine, copy);
 		}
 	}

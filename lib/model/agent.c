@@ -232,9 +232,10 @@ static const struct codec_field agent_listed_fields[] = {
 	      .note = "ids of the instances outside the focus that run or may be resumed"),
 	FIELD(struct agent_listed, other_addresses, CODEC_INT, .flags = CODEC_OMIT, .max = 65535,
 	      .note = "addresses that the instances outside the focus hold"),
-	FIELD_LIST(struct agent_listed, copies, n_copies, CODEC_LIST, &volume_copy_schema,
-		   .flags = CODEC_OMIT,
-		   .note = "for fence: standbys, snapshots of deploys, and guarded copies"),
+	FIELD_LIST(
+		struct agent_listed, copies, n_copies, CODEC_LIST, &volume_copy_schema,
+		.flags = CODEC_OMIT,
+		.note = "for fence: standbys, snapshots of deploys, guarded and received copies"),
 	FIELD_END,
 };
 const struct codec_schema agent_listed_schema = SCHEMA(agent_listed);

@@ -186,7 +186,7 @@ struct agent_listed {
 	char **unenforced;	 /* keys of `resources` that the kernel cannot enforce */
 	char **others;		 /* ids of the instances outside `focus` that hold capacity */
 	int64_t other_addresses; /* addresses that the instances outside `focus` hold */
-	/* Only for fence: the standbys, the snapshots of deploys, and the guarded copies. */
+	/* Only for fence: the standbys, the snapshots of deploys, and the marked copies. */
 	struct volume_copy *copies;
 	size_t n_copies;
 };

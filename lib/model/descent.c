@@ -55,6 +55,12 @@ bool descent_is_ahead(const struct head_volume *record, int64_t generation)
 	return generation > record->generation && epoch_of_generation(generation) > known;
 }
 
+bool descent_has_succeeded(const struct head_volume *record, const struct volume_copy *copy)
+{
+	return record->mode != VOLUME_SHARED && copy->state == COPY_LIVE &&
+	       (copy->guarded || copy->received) && descent_is_ahead(record, copy->generation);
+}
+
 char *descent_ahead_step(const char *ns, const struct head_volume *record, const char *machine,
 			 int64_t generation)
 {
@@ -101,4 +107,19 @@ void descent_add_gap(struct head_volume *record, int64_t after, int64_t epoch)
 		memmove(record->gaps, record->gaps + 1, --record->n_gaps * sizeof(*record->gaps));
 	}
 	*array_add(record->gaps, record->n_gaps) = (struct gap){ after, epoch };
+}
+
+void descent_add_ancestor(struct head_volume *record, int64_t epoch)
+{
+	_cleanup_free_ struct gap *gaps = steal(record->gaps);
+	size_t count = record->n_gaps;
+
+	record->n_gaps = 0;
+	for (size_t i = 0; i < count; i++) {
+		bool inside = epoch > gaps[i].after && epoch < gaps[i].before;
+
+		descent_add_gap(record, gaps[i].after, inside ? epoch : gaps[i].before);
+		if (inside)
+			descent_add_gap(record, epoch, gaps[i].before);
+	}
 }

@@ -27,6 +27,8 @@ bool descent_is_standby(const struct head_volume *record, const struct volume_co
 /* Whether a live copy of this generation was made after the recorded one, by a commit that the
  * store has lost. */
 bool descent_is_ahead(const struct head_volume *record, int64_t generation);
+/* Whether that is so for a listed copy, which must also be marked as guarded or received. */
+bool descent_has_succeeded(const struct head_volume *record, const struct volume_copy *copy);
 /* Returns the next step for such a copy on `machine`. The caller owns it. */
 char *descent_ahead_step(const char *ns, const struct head_volume *record, const char *machine,
 			 int64_t generation);
@@ -40,5 +42,8 @@ const struct head_volume *descent_needs_image(const struct head *head,
 /* Records that the deploy with this epoch gives the volume other data: that of the snapshot from
  * epoch `after`, or new data if `after` is 0. */
 void descent_add_gap(struct head_volume *record, int64_t after, int64_t epoch);
+
+/* Records that the volume has got the data of the snapshot from this epoch. */
+void descent_add_ancestor(struct head_volume *record, int64_t epoch);
 
 #endif

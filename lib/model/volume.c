@@ -63,6 +63,7 @@ static const struct codec_field volume_copy_fields[] = {
 	      .names = volume_driver_names),
 	FLAG(struct volume_copy, reflink, "its file system can share the blocks of files"),
 	FLAG(struct volume_copy, guarded, "nothing starts on it before the head is read"),
+	FLAG(struct volume_copy, received, "a deploy has made it from another copy"),
 	FIELD(struct volume_copy, users, CODEC_STRV, .note = "containers that mount the copy"),
 	FIELD(struct volume_copy, bytes, CODEC_INT, OPTIONAL_COUNT,
 	      .note = "disk space in use; absent: not measured"),

@@ -61,6 +61,7 @@ struct volume_copy {
 	int driver;    /* enum volume_driver */
 	bool reflink;  /* its file system can share the blocks of files */
 	bool guarded;  /* it has a standby, so nothing starts on it before the head is read */
+	bool received; /* a deploy has made it from another copy */
 	char **users;  /* names of the containers that mount it, running or not */
 	int64_t bytes; /* disk space in use; -1: not measured */
 	int64_t files; /* -1: not measured */

@@ -64,6 +64,24 @@ static void pin_services(struct compose *c, const struct head *head, const char 
 	}
 }
 
+/* A volume that is on one machine may have the data of a service that the project omits for now. */
+static void settle_own_volume(struct compose *c, struct node *volume, const struct user *global,
+			      const struct head_volume *record)
+{
+	if (!record || record->mode == VOLUME_SHARED) {
+		compose_put(volume, "mode", volume, "shared");
+		compose_note(c, global->mount, "each machine has its own volume %s", volume->key);
+		return;
+	}
+	if (global->writes)
+		compose_put(volume, "mode", volume, "colocated");
+	compose_warn(c, global->mount,
+		     "global service %s runs only on machine %s, which has the data of volume %s; "
+		     "for a separate volume on each machine, write `" COMPOSE_OWN
+		     ": {mode: shared}` under the volume",
+		     global->service->key, record->machine, volume->key);
+}
+
 static void settle_volume(struct compose *c, struct node *volume)
 {
 	const struct user global = find_user(c, volume->key, true),
@@ -76,15 +94,13 @@ static void settle_volume(struct compose *c, struct node *volume)
 
 	if (!global.service || streq(mode, "shared"))
 		return;
-	if (!other.service || (global.writes && !other.writes)) {
-		if (mode)
-			return;
-		compose_put(volume, "mode", volume, "shared");
-		compose_note(c, global.mount, "each machine has its own volume %s", volume->key);
-		return;
-	}
 	head = c->get_head ? c->get_head(c->userdata) : NULL;
 	record = head ? head_volume(head, volume->key, NULL) : NULL;
+	if (!other.service || (global.writes && !other.writes)) {
+		if (!mode)
+			settle_own_volume(c, volume, &global, record);
+		return;
+	}
 	if (record && record->mode == VOLUME_SHARED)
 		pin_services(c, head, volume->key);
 	if (mode)

@@ -111,10 +111,14 @@ static char *record_step(const struct inventory *inventory, const struct invento
 static char *copy_step(const struct inventory *inventory, const struct inventory_item *item)
 {
 	const struct inventory_item *record = lost_record(inventory, item);
+	const struct head_volume *row =
+		item->head ? head_volume(item->head, item->volume, NULL) : NULL;
 	bool usable = volume_copy_is_complete(item->copy) && !blocks_adoption(inventory, item);
 	_cleanup_free_ char *adopt = usable ? salvage_adoption(item->machine, item->copy) : NULL;
 	_cleanup_free_ char *offer = NULL, *command = inventory_rm_command(item);
 
+	if (row && descent_has_succeeded(row, item->copy))
+		return descent_ahead_step(item->ns, row, item->machine, item->generation);
 	if (record && record->state == ITEM_UNREACHABLE)
 		return xstrdup("keep it until the machine of the recorded copy answers, because it "
 			       "may be the last data");

@@ -161,6 +161,15 @@ done
 result 'the database waits for its machine'
 
 within 60 all_answer || wrong 'the machines do not answer'
+project new '{}'
+sed -i '/^  db:/,/x-ployz/d' "$work/compose.yaml"
+succeeds deploy -f "$work/compose.yaml"
+said 'global service agent runs only on machine m2'
+deploy_project new '{}'
+! grep -q 'already has its own' "$work/out" || wrong 'the volume has become one for each machine'
+has_lines new.test kept
+result 'the volume stays one while the project omits its database'
+
 deploy_project old '{}'
 said 'each machine already has its own volume data'
 deploy_project old '{}' 'x-ployz: {mode: colocated}'

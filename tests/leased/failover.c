@@ -12,7 +12,7 @@
 #define OPTIONS { .manifest = DB, .head = DB_HEAD(1), .plan = FAILOVER }
 
 #define COPY(generation) "{\"copies\":[{\"namespace\":\"shop\",\"volume\":\"data\",\"generation\":" #generation \
-	",\"state\":\"live\"}]}"
+	",\"state\":\"live\",\"received\":true}]}"
 #define FENCED(m1) "fenced m1 " m1 "\nfenced m2 -\n"
 #define BEGIN(phase) FENCED("{}") "enter " phase "\n"
 #define NO_AGENT "! m2 volume.list UNREACHABLE\n"

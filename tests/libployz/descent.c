@@ -57,6 +57,18 @@ static void check_many_failovers(void)
 	is_int((long long)volume->n_gaps, 1, "new data needs only one gap");
 }
 
+static void check_restore(void)
+{
+	_cleanup_(head_volume_freep) struct head_volume *volume = codec_new(&head_volume_schema);
+
+	descent_add_gap(volume, 20, 30);
+	descent_add_ancestor(volume, 25);
+	for (int64_t epoch = 24; epoch <= 26; epoch++)
+		is_int(descent_at(volume, &(struct row){ .epoch = epoch }),
+		       epoch == 25 ? DESCENT_ANCESTOR : DESCENT_LOST,
+		       "a restore makes only its own snapshot an ancestor");
+}
+
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
@@ -67,6 +79,7 @@ int main(void)
 			     8),
 	   "a copy of a removed volume is not ahead");
 	check_order();
+	check_restore();
 	check_many_failovers();
 	return tap_done();
 }

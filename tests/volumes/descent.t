@@ -101,6 +101,7 @@ succeeds volume standby again/data --on m3
 doctor_says 'again/data'
 follows 'volume restore again/data standby --generation [0-9]+'
 has_lines again.test one
+! doctor_says 'again/data' || wrong 'doctor still reports the restored standby'
 case_result 'a refresh keeps the standby of a removed volume, and only its generation restores it' "$work/out"
 
 succeeds image prune --yes
