@@ -83,7 +83,10 @@ has_lines shop.test shop
 case_result 'every message about a lost volume offers its standby, with a command that works' "$work/out"
 
 succeeds volume rm blog/data --on m3 --yes
-for verb in 'ps blog' 'volume ls blog' doctor; do
+# Without a record, the list also has the step that deletes each copy, after the one that uses it.
+succeeds volume ls blog
+steps . | head -n 1 | grep -q '^volume adopt blog/data --on m1 ' || wrong "volume ls: $(cat "$work/out")"
+for verb in 'ps blog' doctor; do
 	# shellcheck disable=SC2086 # a list of words
 	offers 'volume adopt blog/data --on m1 --from [a-z.0-9]*' $verb || wrong "$verb: $(cat "$work/out")"
 done
