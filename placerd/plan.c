@@ -1,6 +1,5 @@
 /* Plan (pure): computes the actions of a deploy from a manifest, the committed state and the
  * machines. */
-#include "placerd/branches.h"
 #include "placerd/relocation.h"
 
 static struct placing placing_of(struct planning *planning, const struct service *service)
@@ -315,7 +314,7 @@ struct plan *plan_make(const struct plan_input *input)
 	warn_open(&planning);
 	warn_missing(&planning);
 	features_check(&planning);
-	branches_check(&planning);
+	paths_check_branches(&planning);
 	plan_slots(&planning);
 	participants_plan(&planning);
 	volumes_plan(&planning);

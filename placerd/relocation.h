@@ -43,6 +43,12 @@ void rebalance_plan(struct planning *planning);
 
 void restart_plan(struct planning *planning);
 
+/* --- paths.c */
+
+/* Refuses a plan after which a branch would write to a host path of one of its sources, whichever
+ * of the two namespaces the plan is for. */
+void paths_check_branches(struct planning *planning);
+
 /* --- hint.c */
 
 /* Returns the next step for a mounted volume without a record. */
