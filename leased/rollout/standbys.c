@@ -68,8 +68,7 @@ static bool is_used(const struct rollout *r, const struct plan_volume *volume)
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		const struct candidate *c = r->candidates[i];
 
-		if (c->service && c->action != SLOT_KEEP &&
-		    service_mounts(c->service, volume->name))
+		if (c->service && service_mounts(c->service, volume->name))
 			return true;
 	}
 	return volume->from || volume->fill || volume->snapshot;

@@ -321,6 +321,23 @@ static bool may_have_snapshots(const struct inventory *inventory, const char *ma
 	       (!facts || strv_contains(facts->features, feature_name(FEATURE_BRANCHES)));
 }
 
+/* No other machine has this data, which an instance has left behind. */
+static void add_image_data(struct drain_tally *tally, const struct inventory_item *item)
+{
+	_cleanup_free_ char *command = inventory_rm_command(item);
+	_cleanup_free_ char *hint = xasprintf(
+		"to keep it, run `ployzctl volume adopt %s/NAME --on %s --from %s`, mount "
+		"that volume and drain again; to delete it, run `ployzctl %s`",
+		item->ns, item->machine, item->copy->engine_name, command);
+
+	add_stay(tally,
+		 (struct drain_item){ .ns = (char *)item->ns,
+				      .slot = -1,
+				      .volume = (char *)item->volume,
+				      .machine = (char *)item->machine },
+		 "the data in an image's VOLUME does not move", hint);
+}
+
 void drain_tally_copies(struct drain_tally *tally, const struct drain *drain,
 			const struct inventory *inventory)
 {
@@ -330,7 +347,11 @@ void drain_tally_copies(struct drain_tally *tally, const struct drain *drain,
 		const struct inventory_item *item = &inventory->items[i];
 		_cleanup_free_ char *hint = NULL;
 
-		if (!advice_is_kept(item) || !strv_contains(from, item->machine))
+		if (!strv_contains(from, item->machine))
+			continue;
+		if (item->state == ITEM_REPLACED && item->copy->target)
+			add_image_data(tally, item);
+		if (!advice_is_kept(item))
 			continue;
 		hint = advice_vacate(inventory, item, from);
 		add_stay(tally,

@@ -93,6 +93,9 @@ replacements() { # replacements MACHINE OTHER
 	left=$(grep -o 'shop/image-[0-9a-f]*' "$work/out" | head -n 1)
 	leaves "$1" 1
 	succeeds volume ls shop && said "$left +$1 +replaced"
+	! ctl machine drain "$1" --all --yes >"$work/out" 2>&1 </dev/null || wrong 'the machine counts as empty'
+	said "${left#shop/}.*the data in an image's VOLUME does not move"
+	succeeds machine activate "$1"
 	succeeds volume prune shop --yes
 	leaves "$1" 0
 	writes shop four
