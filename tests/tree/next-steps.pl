@@ -56,6 +56,7 @@ sub check {
 	my ($command) = @_;
 	return if $command =~ /^%|^--help$/;
 	$command =~ s/^--(?:machine|dir|context) \S+ //;
+	$command =~ s/ >\S+$//;
 	my ($verb) = grep { $command =~ /^\Q$_\E(?: |%|$)/ } @verbs or return 'no such verb';
 	my $usage = $usages{$verb} //= usage $verb;
 	my @words = split ' ', substr $command, length $verb;
