@@ -8,11 +8,17 @@ remaining=$(others "$drained")
 clients_start
 drain_since=$(uptime_s)
 run on "$drained" machine drain "$drained" --all --yes
-exits 0 "$drained, which has the database, is drained through itself" || diag "$out$err"
-like "$out" "^machine $drained: .* and 1 volume moved off, nothing stays\$" 'the volume has moved, and nothing stays'
+exits 1 "$drained, which has the database and a snapshot, is drained through itself" || diag "$out$err"
+like "$out" "^machine $drained: .* and 1 volume moved off, [0-9]+ snapshots? stays?\$" 'the volume has moved, and its snapshots stay'
 drain_seconds=$(($(uptime_s) - drain_since))
 clients_stop
 echo "drain: machine=$drained seconds=$drain_seconds requests=$sent failed_requests=$unanswered"
+for snapshot in $(printf '%s\n' "$out" | sed -n 's/.*`ployzctl volume rm feeds.data \([a-z0-9-]*\) --on .*/\1/p'); do
+	ok 'a snapshot is deleted by the printed step' on "$drained" volume rm feeds/data "$snapshot" --on "$drained" --yes
+done
+run on "$drained" machine drain "$drained" --all --yes
+exits 0 "$drained is empty" || diag "$out$err"
+like "$out" 'nothing stays$' 'nothing stays'
 unlike "$(db_machine)" "^$drained\$" 'the database runs on another machine'
 
 members=$remaining
