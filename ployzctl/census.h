@@ -105,7 +105,7 @@ void shortfall_annotate(const struct census *census, const struct head *head, js
 /* --- shortfall-copies.c (pure) */
 
 /* Returns the steps that continue on the volume's standby or newest copy, or NULL; the caller owns
- * them. *ret_complete, unless NULL, tells whether every other machine has listed its copies. */
+ * them. *ret_complete, unless NULL, is set if every other machine has listed its copies. */
 char *shortfall_offer(const struct census *census, const struct head *head,
 		      const struct head_volume *volume, bool *ret_complete);
 /* The same for a volume that the service mounts, and whose record has been removed. */

@@ -117,7 +117,9 @@ static char *adoption_offer(const struct rollout *r, const struct manifest *mani
 		return xasprintf("start machine %s; if it is dead, %s", p->machine, offer);
 	if (p && p->rpc.answer)
 		copy = volume_listed_find(p->rpc.answer, r->ns, volume, record->generation);
-	return volume_copy_is_complete(copy) && copy->state != COPY_REPLACED ? NULL : steal(offer);
+	if (copy && volume_copy_is_complete(copy) && copy->state != COPY_REPLACED)
+		return NULL;
+	return steal(offer);
 }
 
 static enum phase_result refuse(struct rollout *r, const char *volume, const struct failure *why)

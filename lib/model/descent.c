@@ -1,4 +1,4 @@
-/* Orders the snapshots of a volume by the log, and tells from which of them its data descends
+/* Orders the snapshots of a volume by the log, and finds from which of them its data descends
  * (pure). */
 #include "lib/model/descent.h"
 

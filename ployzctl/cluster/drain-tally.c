@@ -326,9 +326,9 @@ static void add_image_data(struct drain_tally *tally, const struct inventory_ite
 {
 	_cleanup_free_ char *command = inventory_rm_command(item);
 	_cleanup_free_ char *hint = xasprintf(
-		"to keep it, run `ployzctl volume adopt %s/NAME --on %s --from %s`, mount "
-		"that volume and drain again; to delete it, run `ployzctl %s`",
-		item->ns, item->machine, item->copy->engine_name, command);
+		"to keep it as a volume, run `ployzctl volume adopt %s/kept-%.12s --on %s "
+		"--from %s`, mount that and drain again; to delete it, run `ployzctl %s`",
+		item->ns, item->copy->engine_name, item->machine, item->copy->engine_name, command);
 
 	add_stay(tally,
 		 (struct drain_item){ .ns = (char *)item->ns,

@@ -60,12 +60,45 @@ int capture_take(struct ployzctl *ctl, const struct inventory *inventory, const 
 	return submit_request(ctl, SUBJECT_VOLUME_SNAPSHOT, &request, false).code;
 }
 
+/* A failover needs the standbys of all volumes that services join, and on one machine. */
+static int warn_of_group(struct ployzctl *ctl, const struct head *head, const char *volume,
+			 const char *machine)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(release_freep) struct release *release = NULL;
+
+	if (head->n_volumes < 2 || !head->release)
+		return 0;
+	if (await_entry(ctl, STREAM_MANIFESTS, NULL, (uint64_t)head->release, &release_schema,
+			&release, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (!release_is_of(release, head->ns, head->revision))
+		return 0;
+	for (size_t i = 0; i < release->manifest->n_services; i++) {
+		const struct service *service = &release->manifest->services[i];
+		_cleanup_(strv_freep) char **group = salvage_group(release->manifest, service);
+		_cleanup_free_ char *names = strv_join(group, ", ");
+
+		if (!service_mounts(service, volume) || strv_count(group) < 2)
+			continue;
+		terminal_line(
+			stderr,
+			"warning: a failover of service %s needs standbys of volumes %s on one "
+			"machine; to take them at one instant, run `ployzctl volume standby %s "
+			"--on %s`",
+			service->name, names, head->ns, machine);
+		break;
+	}
+	return 0;
+}
+
 static int take(struct ployzctl *ctl, const char *word, struct capture_request capture)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_free_ char *ns = NULL, *volume = NULL;
 	int code = lookup_target(word, &ns, &volume);
 	char *volumes[] = { volume, NULL };
+	const struct snapshot_head *at;
 	const struct member *member;
 
 	if (!code)
@@ -80,7 +113,10 @@ static int take(struct ployzctl *ctl, const char *word, struct capture_request c
 		return machine_unknown(capture.machine);
 	capture.machine = member ? member->id : NULL;
 	capture.volumes = volume ? volumes : NULL;
-	return capture_take(ctl, &inventory, ns, &capture);
+	at = snapshot_head(inventory.snapshot, ns);
+	if (member && volume && at)
+		code = warn_of_group(ctl, at->head, volume, member->id);
+	return code ? code : capture_take(ctl, &inventory, ns, &capture);
 }
 
 static char *name_by_time(void)

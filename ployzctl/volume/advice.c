@@ -140,6 +140,16 @@ static void describe_descent(const struct inventory_item *item, struct failure *
 		    item->ns, item->volume, item->machine, descent_text(inventory_descent(item)));
 }
 
+static bool precedes_failover(const struct inventory_item *item)
+{
+	const struct head_volume *row =
+		item->head ? head_volume(item->head, item->volume, NULL) : NULL;
+
+	return (item->state == ITEM_UNRECORDED || item->state == ITEM_REPLACED) && row &&
+	       row->n_gaps && row->gaps[row->n_gaps - 1].after &&
+	       item->generation <= row->gaps[row->n_gaps - 1].before;
+}
+
 bool advice_problem(const struct inventory *inventory, const struct inventory_item *item,
 		    struct failure *failure)
 {
@@ -160,6 +170,8 @@ bool advice_problem(const struct inventory *inventory, const struct inventory_it
 	}
 	if (advice_is_kept(item) && !(item->head && head_volume(item->head, item->volume, NULL)))
 		reason = "is left of a volume that is no longer recorded";
+	if (precedes_failover(item))
+		reason = "is not in use, but may have writes that a failover has lost";
 	if (!reason || inventory_may_prune(inventory, item))
 		return false;
 	hint = item->record ? record_step(inventory, item) : copy_step(inventory, item);

@@ -65,7 +65,7 @@ const struct inventory_item *inventory_record(const struct inventory *inventory,
 const struct inventory_item *inventory_snapshot(const struct inventory *inventory,
 						const char *volume, const char *name,
 						const char *machine);
-/* Tells whether the volume descends from a snapshot or standby; other items are ancestors. An
+/* Returns whether the volume descends from a snapshot or standby; other items are ancestors. An
  * ancestor is preferred by inventory_snapshot(). */
 enum descent inventory_descent(const struct inventory_item *item);
 /* Whether a machine has shown the volume as live, and the copy is an ancestor: a replaced copy, a

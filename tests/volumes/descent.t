@@ -68,6 +68,18 @@ has_lines kept.test 'one two'
 succeeds ns rm kept --volumes --yes
 case_result 'rollback --with-data does not take the snapshot of a failed deploy' "$work/out"
 
+deploys pair m2 's/^volumes: {/&files: {}, /; s/mounts: \[/&{volume: files, target: \/files}, /'
+succeeds volume standby pair/files --on m1
+said 'needs standbys of volumes .* run `ployzctl volume standby pair --on m1`'
+succeeds volume standby pair/data --on m1
+ctl volume restore pair standby >"$work/out" 2>&1 </dev/null
+said 'warning: the copies of volumes data and files are of different instants'
+succeeds volume standby pair --on m1
+ctl volume restore pair standby >"$work/out" 2>&1 </dev/null
+! grep -q 'different instants' "$work/out" || wrong 'standbys of one instant get a warning'
+succeeds ns rm pair --volumes --yes
+case_result 'standbys of different instants get a warning' "$work/out"
+
 for ns in shop again; do
 	deploys $ns m2
 	deploys $ns 'm1, m2, m3'

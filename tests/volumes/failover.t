@@ -115,6 +115,7 @@ succeeds volume prune --yes
 has_lines sealed.test one
 for ns in sealed removed; do
 	said "not pruned: volume $ns/data on machine m2"
+	[ $ns = removed ] || said 'sealed/data on machine m2 is not in use, but may have writes that a failover has lost'
 	grep -q two "$(data_dir "m2/ployz.$ns.data")/journal" || wrong "the lost write of $ns is deleted"
 done
 case_result 'prune keeps the copies with the writes that a failover has lost' "$work/out"
