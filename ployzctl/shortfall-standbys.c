@@ -166,7 +166,8 @@ static void check_copy(const struct census *census, const struct standby *standb
 	if (!volume || head->open || volume->mode == VOLUME_SHARED)
 		return;
 	/* A volume that was shared has a record for each machine. */
-	volume = head_volume(head, copy->volume, standby->machine) ?: volume;
+	if (head_volume(head, copy->volume, standby->machine))
+		volume = head_volume(head, copy->volume, standby->machine);
 	if (copy->capture && !descent_is_standby(volume, copy))
 		check_descent(volume, standby, problems);
 	else if (copy->capture)
