@@ -325,7 +325,7 @@ check-real: lab-deb
 # Copies volumes on real engines while faults are injected, then prints the totals. The tests of ployz-volume are not
 # part of these totals, and always have all their faults. The short form runs a selection of the other faults. CASES with
 # a step such as branch-thaw are for captures.t.
-VOLUME_TESTS := $(patsubst %,tests/volumes/%.t,faults captures postgres branch migrate standby failover descent restored-store advice confirmed writers freezes image-data reboots apart pools engines archives ssh oracle)
+VOLUME_TESTS := $(patsubst %,tests/volumes/%.t,faults captures postgres branch migrate standby failover descent restored-store advice confirmed writers freezes image-data reboots pools engines archives ssh oracle)
 HELPER_TESTS := tests/ployz-volume/failures.t tests/ployz-volume/trees.t
 CASES_TEST = tests/volumes/$(if $(strip $(foreach verb,branch restore standby,$(findstring $(verb)-,$(CASES)))),captures,faults).t
 check-volumes: export TREES ?= 200

@@ -110,7 +110,7 @@ ok 'an instance starts on the copies' within 60 answers '"state":"ready"' order 
 is "$(stat -c '%u:%g %a' "$new")" '70:71 700' 'the top directory keeps its owner and mode'
 ok 'an empty copy is not filled from the image' test ! -e "$(directory "ployz.$ns.empty.2")/version"
 ask volume.list "{\"namespace\":\"$ns\",\"volumes\":[\"data\"]}"
-like "$out" "data\\.2\",\"users\":\\[\"$instance\"\\]" 'the list names the user of a copy'
+like "$out" "data\\.2\",\"received\":true,\"users\":\\[\"$instance\"\\]" 'the list names the user of a copy'
 unlike "$out" '"error"' 'which can move again'
 
 ok 'a volume of Compose is adopted' step adopt other 2 "\"source\":\"compose-$tag\""
