@@ -63,7 +63,8 @@ journal_manifest kept 'm2, m3' | sed "$(version 6); s|pull: never|&\n    pre_dep
 ! ctl deploy -f "$work/bad.yaml" >"$work/out" 2>&1 </dev/null || wrong 'the deploy succeeds'
 append kept.test two
 deploys kept 'm2, m3'
-is_refused 1 'has left no snapshot.*a deploy that failed' rollback kept --with-data --yes
+is_refused 1 'has left no snapshot' rollback kept --with-data --yes
+said 'a deploy that failed.*volume restore kept revision-'
 has_lines kept.test 'one two'
 succeeds ns rm kept --volumes --yes
 case_result 'rollback --with-data does not take the snapshot of a failed deploy' "$work/out"
