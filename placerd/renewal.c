@@ -130,12 +130,48 @@ void renewal_plan(struct planning *planning)
 	}
 }
 
+/* Without the committed manifest, any instance may be a writer. */
+static size_t count_writers(const struct plan_input *input, const char *volume)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < input->head->n_services; i++) {
+		const struct head_service *committed = &input->head->services[i];
+		const struct service *service =
+			input->before ? manifest_service(input->before, committed->name) : NULL;
+
+		if (!service || service_writes(service, volume))
+			count += committed->n_slots;
+	}
+	return count;
+}
+
+/* agentd knows the mode with which it has created an instance. A kept instance would therefore run,
+ * and restart, beside the former writers until the clean-up. */
+static char *sole_writer_reason(const struct placing *placing)
+{
+	const struct plan_input *input = placing->planning->input;
+
+	for (size_t i = 0; input->head && i < placing->service->n_mounts; i++) {
+		const char *volume = placing->service->mounts[i].volume;
+		const struct head_volume *record = head_volume(input->head, volume, NULL);
+
+		if (record && record->mode != VOLUME_EXCLUSIVE &&
+		    service_writes_exclusive(input->manifest, placing->service, volume) &&
+		    count_writers(input, volume) > 1)
+			return xasprintf("volume %s becomes exclusive", volume);
+	}
+	return NULL;
+}
+
 char *renewal_reason(const struct placing *placing)
 {
 	const struct plan_volume *row = renewed_mount(placing);
 
-	if (!row || placing->planning->input->relocation)
+	if (placing->planning->input->relocation)
 		return NULL;
+	if (!row)
+		return sole_writer_reason(placing);
 	if (row->fill)
 		return xasprintf("volume %s gets the data of %s", row->name,
 				 row->fill->snapshot ? row->fill->snapshot : "another namespace");

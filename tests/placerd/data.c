@@ -106,6 +106,12 @@ static const struct row rows[] = {
 	{ ROW("a volume becomes exclusive", "m1", DATA("db", ",'replicas':2", "colocated"),
 	      RUNS " db.1@m1=ready", DATA("db", ",'command':['x']", "exclusive"),
 	      "replace db.0 m1 stop-first\nremove db.1 m1 stop-first\nvolume data m1\nneeds m1") },
+	{ ROW("only the mode and the replicas change", "m1",
+	      DATA("db", ",'replicas':2", "colocated"), RUNS " db.1@m1=ready",
+	      DATA("db", "", "exclusive"),
+	      "replace db.0 m1 stop-first\nremove db.1 m1 stop-first\nvolume data m1\nneeds m1") },
+	{ ROW("the only writer stays", "m1", DATA("db", "", "colocated"), RUNS,
+	      DATA("db", "", "exclusive"), "volume data m1\nneeds m1") },
 	{ ROW("pre_deploy beside a writer", "m1", DATA("db", "", "exclusive"), RUNS,
 	      DATA("db", PRE_DEPLOY, "exclusive"),
 	      "replace db.0 m1 stop-first\nvolume data m1\nwarning: the pre_deploy command of "

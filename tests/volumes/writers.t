@@ -64,6 +64,13 @@ last=$(tail -n 1 "$(log_of many data)")
 [ "$(sed -n "/$last/,\$p" "$(log_of many data)" | uniq)" = "$last" ] || wrong 'an old replica writes beside the new one'
 case_result 'a colocated volume becomes exclusive' "$work/out"
 
+service db data 'replicas: 3' | manifest few colocated && deploys
+service db data | manifest few && deploys
+said 'volume data becomes exclusive'
+last=$(tail -n 1 "$(log_of few data)")
+[ "$(sed -n "/$last/,\$p" "$(log_of few data)" | uniq)" = "$last" ] || wrong 'an old replica writes beside the new one'
+case_result 'also if the service itself does not change' "$work/out"
+
 service db data 'pre_deploy: {command: [/bin/true]}' | manifest many && deploys
 said 'warning: the pre_deploy command of service db and the old instance of service db can both write'
 case_result 'the plan warns about pre_deploy' "$work/out"
