@@ -100,9 +100,9 @@ char *sealer_inbox(const struct sealer *sealer, const char *user);
 /* Decrypts a sealed message and points its data at the returned plaintext, which the caller owns.
  * Returns NULL if the message was tampered with, or is for another connection or subject. */
 char *sealer_open(struct sealer *sealer, struct bus_message *message);
-/* Publishes `text` for the connection that owns `inbox`. If that connection is on another machine
- * and has a key, the text is sealed and HEADER_ERROR is omitted. Accepts at most three `headers`;
- * returns the same errors as bus_publish(). */
+/* Publishes `text` for the connection that owns `inbox`. If that connection has a key, and is on
+ * another machine or gets the reply to an operator, the text is sealed and HEADER_ERROR is omitted.
+ * Accepts at most three `headers`; returns the same errors as bus_publish(). */
 int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 		    const struct bus_headers *headers, const char *text);
 

@@ -79,14 +79,16 @@ static const unsigned char *shared_key(struct sealer *sealer, const char *peer)
 	return shared;
 }
 
-/* Returns NULL if the inbox is on this machine or contains no key, as is the case for standard NATS
- * clients and guests. */
-static const unsigned char *inbox_key(struct sealer *sealer, const char *inbox)
+/* Returns NULL if the message stays on this machine, or the inbox contains no key, as is the case
+ * for standard NATS clients and guests. A reply to an operator is sealed on this machine too: all
+ * operators are one user of the bus, and the reply may have a ticket. */
+static const unsigned char *inbox_key(struct sealer *sealer, const char *inbox, const char *subject)
 {
 	_cleanup_free_ char *machine = subject_inbox_machine(inbox);
 	_cleanup_(strv_freep) char **words = NULL;
 
-	if (!sealer || !machine || streq(machine, sealer->machine))
+	if (!sealer || !machine ||
+	    (streq(machine, sealer->machine) && !str_starts(subject, "_INBOX." USER_OPERATOR ".")))
 		return NULL;
 	words = strv_split(inbox, ".");
 	return shared_key(sealer, words[3]);
@@ -95,7 +97,7 @@ static const unsigned char *inbox_key(struct sealer *sealer, const char *inbox)
 int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 		    const struct bus_headers *headers, const char *text)
 {
-	const unsigned char *key = inbox_key(bus->sealer, inbox);
+	const unsigned char *key = inbox_key(bus->sealer, inbox, subject);
 	struct bus_headers visible = { .keys = { HEADER_SEALED }, .count = 1 };
 	_cleanup_free_ unsigned char *sealed = NULL;
 	size_t size = strlen(text);

@@ -81,8 +81,9 @@ static void test_many_peers(void)
 static void test_plain(void)
 {
 	_cleanup_free_ char *own = sealer_inbox(fake_bus.sealer, "operator");
+	_cleanup_free_ char *reply = xasprintf("%s.r", own);
 	const char *const rows[][2] = {
-		{ own, "the same machine" },
+		{ own, "an event on the same machine" },
 		{ "_INBOX.operator.m2.nats", "a standard client" },
 		{ "_INBOX.leased.m2.abcdefghijkl", "an earlier version" },
 		{ "_INBOX.leased.m2.AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA",
@@ -97,6 +98,8 @@ static void test_plain(void)
 		ok(streq(fake_last.data, TEXT) && !fake_last.keys[0], "not sealed for %s",
 		   rows[i][1]);
 	}
+	HOLDS(bus_publish_for(&fake_bus, reply, reply, NULL, TEXT) == 0);
+	ok(opens(fake_bus.sealer, reply, sent_size), "a reply to an operator is sealed there too");
 	ok(!bus_is_sealed(&entry), "the header has no effect on an entry of a stream");
 }
 
