@@ -72,6 +72,14 @@ static void mark_routes(const struct host *host, const struct secure_host *secur
 	}
 }
 
+static bool has_root(const struct host *host)
+{
+	for (size_t i = 0; host && i < host->n_routes; i++)
+		if (streq(host->routes[i]->path, "/"))
+			return true;
+	return false;
+}
+
 /* A host without a route at `/` leaves its other paths to the wildcard, whose service may be the
  * one that the host protects. */
 static void mark_wildcard(const struct map *hosts, const char *name)
@@ -80,13 +88,46 @@ static void mark_wildcard(const struct map *hosts, const char *name)
 	_cleanup_free_ char *key = xasprintf("*%s", name + strcspn(name, "."));
 	const struct host *wildcard = strchr(name, '.') ? map_get(hosts, key) : NULL;
 
-	for (size_t i = 0; i < host->n_routes; i++)
-		if (streq(host->routes[i]->path, "/"))
-			return;
+	if (has_root(host))
+		return;
 	for (size_t i = 0; wildcard && i < host->n_routes; i++)
 		for (size_t j = 0; host->routes[i]->strict && j < wildcard->n_routes; j++)
 			wildcard->routes[j]->strict |=
 				streq(wildcard->routes[j]->ns, host->routes[i]->ns);
+}
+
+/* Returns the key in `hosts` (borrowed) whose routes get the host's other paths, or NULL. */
+static const char *fallback_of(const struct map *hosts, const char *name)
+{
+	_cleanup_free_ char *wildcard = xasprintf("*%s", name + strcspn(name, "."));
+	const struct host *host = map_get(hosts, name);
+	const struct host *other = strchr(name, '.') ? map_get(hosts, wildcard) : NULL;
+
+	if (has_root(host))
+		return NULL;
+	if (!other && !host)
+		other = map_get(hosts, ROUTE_DEFAULT_HOST);
+	return other && other != host ? other->routes[0]->host : NULL;
+}
+
+/* A host stays its owner's also if none of its routes can be served. */
+static void close_hosts(struct table *table, const struct view *view, const struct map *hosts)
+{
+	_cleanup_(map_clear_borrowed) struct map done = MAP_INIT;
+
+	for (size_t i = 0; i < table->n_routes; i++) {
+		char *name = table->routes[i].host;
+		const char *fallback = NULL;
+
+		if (!name || !hostname_valid(name) || map_put(&done, name, name))
+			continue;
+		fallback = fallback_of(hosts, name);
+		if (fallback && !claims_may_fall_back(view, name, fallback))
+			strv_push(&table->closed, xstrdup(name));
+		if (map_get(hosts, ROUTE_DEFAULT_TLS) &&
+		    !claims_may_fall_back(view, name, ROUTE_DEFAULT_TLS))
+			strv_push(&table->closed_tls, xstrdup(name));
+	}
 }
 
 void hosts_apply(struct table *table, const struct view *view, const struct map *secure)
@@ -115,5 +156,6 @@ void hosts_apply(struct table *table, const struct view *view, const struct map 
 	}
 	for (struct map_item *i = NULL; (i = map_next(&hosts, i));)
 		mark_wildcard(&hosts, i->key);
+	close_hosts(table, view, &hosts);
 	map_clear(&hosts, host_free);
 }

@@ -189,6 +189,17 @@ static void add_known_hosts(struct table *table)
 	}
 }
 
+/* A wildcard that is passed through gets the TLS connections of a host that is not `known`. */
+static void close_hosts(struct table *table)
+{
+	for (char **host = table->closed; host && *host; host++) {
+		add_entry(table, xasprintf("%s/", *host), NO_ROUTE);
+		add_entry(table, xasprintf("%s@known", *host), "1");
+	}
+	for (char **host = table->closed_tls; host && *host; host++)
+		add_entry(table, xasprintf("%s@tls", *host), "1");
+}
+
 void options_apply(struct table *table, const struct offers *offers)
 {
 	bool fallback = false;
@@ -206,6 +217,7 @@ void options_apply(struct table *table, const struct offers *offers)
 	}
 	if (fallback || table->passthrough)
 		add_known_hosts(table);
+	close_hosts(table);
 	for (size_t i = 0; i < table->n_challenges; i++) {
 		const struct table_route *route = table_route(table, table->challenges[i].route);
 		_cleanup_free_ char *value = route ? table_map_value(table, route) : NULL;

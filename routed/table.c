@@ -101,6 +101,8 @@ static const struct codec_field table_fields[] = {
 	FIELD_LIST(struct table, needs, n_needs, CODEC_LIST, &need_schema),
 	FIELD(struct table, ended, CODEC_STRV),
 	FIELD_LIST(struct table, challenges, n_challenges, CODEC_LIST, &challenge_schema),
+	FIELD(struct table, closed, CODEC_STRV),
+	FIELD(struct table, closed_tls, CODEC_STRV),
 	FIELD_END,
 };
 const struct codec_schema table_schema = { .name = "table",

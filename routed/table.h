@@ -119,6 +119,9 @@ struct table {
 	char **ended; /* instances whose process has exited */
 	struct table_challenge *challenges;
 	size_t n_challenges;
+	/* Claimed hosts that must not reach another namespace: by their paths without a route, and
+	 * by the default route that is passed through. */
+	char **closed, **closed_tls;
 	/* options_apply() sets the remaining fields, which are not saved. */
 	struct map entries;	 /* key → value: the map's entries besides the routes */
 	bool https, passthrough; /* what HAProxy must listen for */
@@ -203,7 +206,8 @@ void options_apply(struct table *table, const struct offers *offers);
 /* --- hosts.c */
 
 /* Marks the routes that are alone or strict, gives each the TLS of its host (`secure` is the result
- * of claims_secure_hosts()), and reserves each host's challenge for its owner. */
+ * of claims_secure_hosts()), and keeps each host's challenge, other paths and TLS connections from
+ * other namespaces. */
 void hosts_apply(struct table *table, const struct view *view, const struct map *secure);
 
 /* --- build.c */

@@ -8,7 +8,9 @@
  * 3. A host covered by another namespace's wildcard belongs to that namespace if the wildcard was
  *    claimed earlier (lower sequence) and the host is not granted to the claimant. If the
  *    wildcard was claimed later, the claim on the exact host wins.
- * 4. Only a host's owner may route the path of ACME's challenge, which yields a certificate.
+ * 4. What a host's owner does not route goes to another namespace's wildcard or default route only
+ *    if the owner grants it the host, or if that wildcard was claimed earlier.
+ * 5. Only a host's owner may route the path of ACME's challenge, which yields a certificate.
  *
  * A claim blocks other namespaces only once the claimant's head contains the route, so a deploy
  * that has claimed a route but not committed does not affect traffic. */
@@ -136,6 +138,19 @@ const char *claims_owner(const struct view *view, const char *host)
 	struct owner owner = { 0 };
 
 	return find_owner(view, host, &owner) ? owner.claim->ns : NULL;
+}
+
+bool claims_may_fall_back(const struct view *view, const char *host, const char *fallback)
+{
+	struct owner owner = { 0 }, other = { 0 };
+
+	if (!find_owner(view, host, &owner))
+		return true;
+	if (!find_owner(view, fallback, &other))
+		return false;
+	return streq(owner.claim->ns, other.claim->ns) ||
+	       grants_paths(owner.head, host, other.claim->ns) ||
+	       (str_starts(fallback, "*.") && other.sequence < owner.sequence);
 }
 
 static void add_secure_host(const struct view *view, const struct head *head,

@@ -11,6 +11,8 @@ char *claims_refuse(const struct view *view, const struct head *head,
 		    const struct head_route *route);
 /* Returns the namespace (borrowed) that has claimed the host and has a route on it, or NULL. */
 const char *claims_owner(const struct view *view, const char *host);
+/* Whether requests for the claimed `host` may go to `fallback`, a wildcard or a default route. */
+bool claims_may_fall_back(const struct view *view, const char *host, const char *fallback);
 
 /* A host with TLS; the pointers are borrowed from the view. */
 struct secure_host {

@@ -515,11 +515,55 @@ static void test_covers(void)
 	is_int(wrong, 0, "hosts below wildcards are those of route_host_covers");
 }
 
+static void test_closed(void)
+{
+	static const struct {
+		const char *name, *heads[2], *claims[3];
+		bool closed;
+	} cases[] = {
+		{ "another's later wildcard",
+		  { "a h.example/api", "b *.example/" },
+		  { "1 h.example a", "2 h.example/api a", "3 *.example b" },
+		  true },
+		{ "a later wildcard with a grant",
+		  { "a h.example/api grant:h.example=b", "b *.example/" },
+		  { "1 h.example a", "2 h.example/api a", "3 *.example b" },
+		  false },
+		{ "an earlier wildcard",
+		  { "a h.example/api", "b *.example/ grant:h.example=a" },
+		  { "2 h.example a", "3 h.example/api a", "1 *.example b" },
+		  false },
+		{ "the owner's wildcard",
+		  { "a h.example/api *.example/", "b" },
+		  { "1 h.example a", "2 h.example/api a", "3 *.example a" },
+		  false },
+		{ "an earlier default route",
+		  { "a h.example/api", "b */" },
+		  { "2 h.example a", "3 h.example/api a", "1 * b" },
+		  true },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		const char *fallback = strstr(cases[i].name, "default") ? "*" : "*.example";
+		struct view view = { 0 };
+
+		for (size_t j = 0; j < ARRAY_SIZE(cases[i].heads); j++)
+			put_head(&view, cases[i].heads[j]);
+		for (size_t j = 0; j < ARRAY_SIZE(cases[i].claims); j++)
+			put_claim(&view, cases[i].claims[j]);
+		ok(claims_may_fall_back(&view, "h.example", fallback) != cases[i].closed,
+		   "%s gets %s paths of a host", cases[i].name,
+		   cases[i].closed ? "no" : "the other");
+		view_clear(&view);
+	}
+}
+
 int main(void)
 {
 	test_rows();
 	test_worlds();
 	test_committed();
 	test_covers();
+	test_closed();
 	return tap_done();
 }
