@@ -26,8 +26,7 @@ static void copying_clear(struct copying *copying)
 
 	tool_clear(&copying->tar);
 	r = copying->stage ? merge_discard(AT_FDCWD, copying->stage) : 0;
-	/* A copy of `/` may have moved the stage itself. */
-	if (r < 0 && r != -ENOENT)
+	if (r < 0)
 		session_refuse(FAILURE_FAILED, "remove it yourself", "cannot remove %s: %s",
 			       copying->stage, strerror(-r));
 	closep(&copying->stream);
@@ -80,6 +79,21 @@ static int fail_path(struct copying *copying, const char *action, const char *pa
 {
 	return failure_set(&copying->failure, error == ENOENT ? FAILURE_NOT_FOUND : FAILURE_FAILED,
 			   "check the path", "cannot %s %s: %s", action, path, strerror(error));
+}
+
+/* An earlier copy may have left a link at which the container wants this one to read or write. */
+static int check_links(struct copying *copying, bool downloads)
+{
+	_cleanup_free_ char *link = streq(copying->local, STREAM)
+					    ? NULL
+					    : quarantine_link_in(copying->local, downloads);
+
+	if (!link)
+		return 0;
+	return failure_set(&copying->failure, FAILURE_INVALID,
+			   "remove the link, or name its target if you trust it",
+			   "cannot %s %s: %s is a symbolic link from a container",
+			   downloads ? "write" : "read", copying->local, link);
 }
 
 /* --- to the instance */
@@ -170,7 +184,7 @@ static int upload(struct copying *copying)
 /* --- from the instance */
 
 /* In an empty directory, tar writes neither through a link of the archive nor to `..`. */
-static int unpack(struct copying *copying)
+static int unpack(struct copying *copying, const char *tree)
 {
 	const char *const argv[] = { "tar",
 				     "--extract",
@@ -181,7 +195,7 @@ static int unpack(struct copying *copying)
 				     "--warning=no-timestamp",
 				     "--no-unquote",
 				     "--directory",
-				     copying->stage,
+				     tree,
 				     NULL };
 	struct channel_options options = { .input = -1 };
 	int r = tool_start(&copying->tar, argv, STDIN_FILENO, &copying->failure);
@@ -194,16 +208,21 @@ static int unpack(struct copying *copying)
 }
 
 /* Only the entry that was asked for leaves the stage. */
-static int install(struct copying *copying, bool into_directory)
+static int install(struct copying *copying, const char *tree, bool into_directory)
 {
 	_cleanup_free_ char *name = part_of(basename, copying->request.path);
-	_cleanup_free_ char *from = xasprintf("%s/%s", copying->stage, name);
+	_cleanup_free_ char *from = xasprintf("%s/%s", tree, name);
 	_cleanup_free_ char *to = into_directory
 					  ? xasprintf("%s/%s", copying->local,
 						      means_entries(copying->remote) ? "." : name)
 					  : xstrdup(copying->local);
-	int r = merge_entry(AT_FDCWD, from, AT_FDCWD, to);
+	int r = quarantine_tree(from, copying->request.path);
 
+	if (r == 0 && faccessat(AT_FDCWD, from, F_OK, AT_SYMLINK_NOFOLLOW) < 0)
+		return failure_set(&copying->failure, FAILURE_INVALID, "name a file or a directory",
+				   "cannot copy %s: it is a device", copying->remote);
+	if (r == 0)
+		r = merge_entry(AT_FDCWD, from, AT_FDCWD, to);
 	return r < 0 ? fail_path(copying, "write", to, -r) : 0;
 }
 
@@ -214,7 +233,7 @@ static int download(struct copying *copying)
 	const bool directory = stat(copying->local, &st) == 0 && S_ISDIR(st.st_mode);
 	_cleanup_free_ char *parent =
 		directory ? xstrdup(copying->local) : part_of(dirname, copying->local);
-	_cleanup_free_ char *stage = xasprintf("%s/.ployzctl-XXXXXX", parent);
+	_cleanup_free_ char *stage = xasprintf("%s/.ployzctl-XXXXXX", parent), *tree = NULL;
 
 	/* The move would replace a device, or a link such as /dev/stdout. */
 	if (!directory && lstat(copying->local, &st) == 0 && !S_ISREG(st.st_mode))
@@ -236,7 +255,11 @@ static int download(struct copying *copying)
 	if (!mkdtemp(stage))
 		return fail_path(copying, "write to", parent, errno);
 	copying->stage = steal(stage);
-	return unpack(copying) ?: install(copying, directory);
+	/* The archive may set the mode of `tree`, but only this user can enter the stage. */
+	tree = xasprintf("%s/tree", copying->stage);
+	if (mkdir(tree, S_IRWXU) < 0)
+		return fail_path(copying, "write to", parent, errno);
+	return unpack(copying, tree) ?: install(copying, tree, directory);
 }
 
 /* --- the arguments */
@@ -282,7 +305,8 @@ int verb_cp(struct ployzctl *ctl, int argc, char **argv)
 	if (r)
 		return MAX2(r, 0);
 	downloads = is_remote(words[0]);
-	if (take_paths(&copying, words[downloads], words[!downloads]) < 0)
+	if (take_paths(&copying, words[downloads], words[!downloads]) < 0 ||
+	    check_links(&copying, downloads) < 0)
 		return session_report(&copying.failure);
 	unsetenv("TAR_OPTIONS");
 	channel_prepare();

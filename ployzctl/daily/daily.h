@@ -74,6 +74,16 @@ int merge_entry(int from_directory, const char *from, int to_directory, const ch
 /* Removes a tree. Returns 0 or a negative errno. */
 int merge_discard(int directory, const char *name);
 
+/* --- quarantine.c */
+
+/* Prepares an extracted entry for this host: removes its devices, of which it warns under the name
+ * `shown`, clears its setuid and setgid bits, and marks its symbolic links. Returns 0 or a negative
+ * errno. */
+int quarantine_tree(const char *path, const char *shown);
+/* Returns a marked link that opening the path would follow, or NULL. The last part counts only with
+ * `follow_last`. The caller frees the result. */
+char *quarantine_link_in(const char *path, bool follow_last);
+
 /* --- image-upload.c */
 
 /* Returns the name with `:latest` if it has no tag. The caller frees it. */

@@ -62,6 +62,25 @@ copies() {
 	ployzctl exec "$service" -- sh -c 'mkdir -p /tmp/evil/link && echo x >/tmp/evil/link/escaped'
 	run ployzctl cp "$service:/tmp/evil/." "$tree/back"
 	is "$code|$(ls "$tree/outside")" '6|' 'a link from an earlier copy is not followed'
+	ln -s back/link "$tree/own"
+	for destination in back/link back/link/ back/link/file own/file; do
+		run ployzctl cp "$service:/tmp/random" "$tree/$destination"
+		like "$code|$(ls "$tree/outside")|$err" '^2\|\|.*back/link is a symbolic link from a container' "nor as the destination $destination"
+	done
+	run ployzctl cp "$tree/back/link/" "$service:/tmp/stolen"
+	like "$code|$err" '^2\|.*is a symbolic link from a container' 'nor as a source'
+	ln -s back "$tree/mine"
+	ok "the operator's own link is followed" ployzctl cp "$service:/tmp/random" "$tree/mine"
+	mkdir "$tree/armed"
+	mknod "$tree/armed/null" c 1 3
+	install -m 6755 "$work/shop.yaml" "$tree/armed/program"
+	tar -C "$tree" -cf "$tree/armed.tar" armed
+	ployzctl cp - "$service:/data" <"$tree/armed.tar"
+	is "$(ployzctl exec "$service" -- busybox stat -c %A /data/armed/null /data/armed/program | cut -c 1-7 | xargs)" \
+		'crw-r-- -rwsr-s' 'a container has a device and a setuid file'
+	run ployzctl cp "$service:/data/armed" "$tree/disarmed"
+	is "$code|$(find "$tree/disarmed" -mindepth 1 -printf '%P %M')" '0|program -rwxr-xr-x' 'the copy has neither'
+	like "$err" '/data/armed/null is a device, and is not copied' 'and names the device'
 	ployzctl exec "$service" -- sh -c 'mkdir -m 700 /tmp/own && chown 12 /tmp/own && ln -s own /tmp/current'
 	ployzctl cp "$tree/from/sub/." "$service:/tmp/own"
 	is "$(ployzctl exec "$service" -- busybox stat -c '%u %a' /tmp/own)" '12 700' 'DIR/. leaves the owner and mode of the destination'
