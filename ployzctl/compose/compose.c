@@ -128,6 +128,20 @@ char *compose_read(struct compose *c, const struct node *at, const char *path, s
 	return NULL;
 }
 
+void compose_warn_outside(struct compose *c, const struct node *at, const char *path)
+{
+	_cleanup_free_ char *top = realpath(c->directory, NULL), *end = realpath(path, NULL);
+
+	if (!top || !end || streq(top, "/") ||
+	    (str_starts(end, top) && (!end[strlen(top)] || end[strlen(top)] == '/')))
+		return;
+	compose_warn(
+		c, at,
+		"%s is outside the project, and is copied into the manifest, which every operator "
+		"can read; if it is confidential, use `secrets`",
+		end);
+}
+
 /* --- texts */
 
 char *compose_print(const struct compose *c, const char *format, ...)

@@ -81,6 +81,10 @@ bool compose_is_full(struct compose *c, const struct node *at);
 /* Reads a file that the node names. Returns bytes that the caller frees, or NULL after an error. */
 char *compose_read(struct compose *c, const struct node *at, const char *path, size_t *ret_size);
 
+/* Warns if a file whose content goes into the manifest is outside the project, also through a link.
+ */
+void compose_warn_outside(struct compose *c, const struct node *at, const char *path);
+
 /* The strings that the following functions return belong to the document. */
 char *compose_print(const struct compose *c, const char *format, ...) _printf_(2, 3);
 /* Returns a list of the parts between the separators, without their outer spaces. Empty parts
@@ -196,8 +200,9 @@ struct files_survey {
 };
 /* Examines a file or a directory. */
 struct files_survey files_survey(struct compose *c, const char *path);
-/* Copies a file or a directory without a problem into the `files` of a manifest's service. */
-void files_add(struct compose *c, const struct node *at, const char *path, const char *target,
+/* Copies a file or a directory without a problem into the `files` of a manifest's service.
+ * Returns whether the manifest then has content that is not in a secret. */
+bool files_add(struct compose *c, const struct node *at, const char *path, const char *target,
 	       struct node *service);
 /* Returns a mode in octal, or NULL for NULL. A number without a leading zero is decimal. */
 const char *files_mode(const struct compose *c, const struct node *mode);

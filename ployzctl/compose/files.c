@@ -148,10 +148,11 @@ static const char *mode_of(struct compose *c, const struct node *at, const struc
 	return compose_print(c, "%04o", mode);
 }
 
-void files_add(struct compose *c, const struct node *at, const char *path, const char *target,
+bool files_add(struct compose *c, const struct node *at, const char *path, const char *target,
 	       struct node *service)
 {
 	_cleanup_(fts_closep) FTS *tree = open_tree(path);
+	bool readable = false;
 
 	for (const FTSENT *entry = NULL;
 	     !compose_is_full(c, at) && (entry = next_entry(tree, path));) {
@@ -159,12 +160,14 @@ void files_add(struct compose *c, const struct node *at, const char *path, const
 		struct node *file =
 			directory ? node_new(at, NODE_MAP) : content_of(c, at, entry->fts_path);
 
+		readable |= !directory && !node_get(file, "secret");
 		compose_put(file, "directory", at, directory ? "true" : NULL);
 		if (directory || entry->fts_info == FTS_F)
 			compose_put(file, "mode", at, mode_of(c, at, entry->fts_statp));
 		node_set(node_make(service, "files", NODE_MAP),
 			 compose_print(c, "%s%s", target, entry->fts_path + strlen(path)), file);
 	}
+	return readable;
 }
 
 static void add_checked(struct compose *c, const struct node *at, const char *path,
@@ -176,8 +179,8 @@ static void add_checked(struct compose *c, const struct node *at, const char *pa
 		compose_error(c, at,
 			      "cannot copy %s: %s; check the path, or put the files into the image",
 			      compose_relative(c, c->cwd, path), problem);
-	else
-		files_add(c, at, path, target, service);
+	else if (files_add(c, at, path, target, service))
+		compose_warn_outside(c, at, path);
 }
 
 const char *files_mode(const struct compose *c, const struct node *mode)

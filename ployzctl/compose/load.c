@@ -188,6 +188,9 @@ static void read_files(const struct part *part, struct node *service, const char
 		else if (node_boolean(node_get(file, "required")) != 0 || is_file(path))
 			dotenv_read(part->compose, file, path,
 				    streq(compose_text(file, "format"), "raw"), &read);
+		/* Unlike variables, labels are not kept in a secret. */
+		if (path && streq(key, "labels"))
+			compose_warn_outside(part->compose, file, path);
 	}
 	NODE_EACH (value, own)
 		node_set(read.values, value->key, value);

@@ -227,7 +227,8 @@ static void take_files(const struct compose_service *s, const struct node *mount
 	const char *shown = compose_relative(c, c->cwd, path);
 	struct stat st;
 
-	files_add(c, mount, path, compose_text(mount, "target"), s->to);
+	if (files_add(c, mount, path, compose_text(mount, "target"), s->to))
+		compose_warn_outside(c, mount, path);
 	if (compose_is(mount, "read_only"))
 		compose_note(c, mount, "%s is copied into the manifest", shown);
 	else if (stat(path, &st) == 0 && S_ISDIR(st.st_mode) && !is_source(c, path))
