@@ -345,7 +345,7 @@ static void execute_start(struct bus_call *call, void *object, void *userdata)
 		    is_aborted(call, agentd, order))
 			return;
 		control = control_of_order(agentd, order);
-		stored_mark(agentd, order->digest);
+		stored_mark(agentd, order->command.ns, order->digest);
 	}
 	if (control)
 		control_order(control, order);
@@ -382,7 +382,7 @@ static void execute_run(struct bus_call *call, void *object, void *userdata)
 	    !choose_copies(call, agentd, &order->command, order->service, VOLUME_SET(order),
 			   &order->generations))
 		return;
-	stored_mark(agentd, order->digest);
+	stored_mark(agentd, order->command.ns, order->digest);
 	runs_order(agentd->runs, order, &answer);
 	bus_call_ok(call, &answer);
 	codec_clear(&agent_ran_schema, &answer);

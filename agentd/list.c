@@ -75,7 +75,7 @@ static void on_image(_unused_ const struct engine_answer *answer, const struct i
 	finish(listing);
 }
 
-static void ask_images(struct listing *listing, char *const *images)
+static void ask_images(struct listing *listing, const char *ns, char *const *images)
 {
 	for (; images && *images; images++) {
 		struct image_query *query;
@@ -89,7 +89,7 @@ static void ask_images(struct listing *listing, char *const *images)
 		query->listing = listing;
 		query->index = listing->listed.n_images - 1;
 		listing->pending++;
-		image_lookup(listing->agentd, *images, ENGINE_INFO_USEC, on_image, query);
+		image_lookup(listing->agentd, ns, *images, ENGINE_INFO_USEC, on_image, query);
 	}
 }
 
@@ -211,7 +211,8 @@ void list_answer(struct agentd *agentd, struct bus_call *call, const struct agen
 	}
 	engine_ask(agentd->engine, "GET", "/containers/json?all=1", NULL, ENGINE_INFO_USEC,
 		   on_containers, listing, NULL);
-	ask_images(listing, request->images);
+	ask_images(listing, request->images_of ? request->images_of : request->focus,
+		   request->images);
 }
 
 void list_fenced(struct agentd *agentd, struct bus_call *call, const char *ns)

@@ -17,7 +17,7 @@ struct reseal {
 	const struct agentd *agentd;
 	struct bus_call *call;
 	struct keyring keyring;
-	struct keyring_reading *reading;
+	struct store_reading *reading;
 };
 static LIST_HEAD(, reseal) reseals = LIST_HEAD_INITIALIZER(reseals);
 static size_t n_reseals;
@@ -26,7 +26,7 @@ static void reseal_free(struct reseal *reseal)
 {
 	LIST_REMOVE(reseal, entry);
 	n_reseals--;
-	keyring_reading_free(reseal->reading);
+	store_reading_free(reseal->reading);
 	keyring_clear(&reseal->keyring);
 	free(reseal);
 }

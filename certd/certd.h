@@ -234,7 +234,7 @@ struct task {
 	struct cas *cas;
 	char *subject, *text; /* of the pending write */
 	struct keyring keyring;
-	struct keyring_reading *reading;
+	struct store_reading *reading;
 	bool has_keyring;
 };
 struct task *task_new(struct certd *certd, struct bus_call *call, void (*advance)(struct task *));

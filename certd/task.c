@@ -56,7 +56,7 @@ void task_free(struct task *task)
 	if (task->call)
 		bus_call_drop(task->call);
 	cas_free(task->cas);
-	keyring_reading_free(task->reading);
+	store_reading_free(task->reading);
 	keyring_clear(&task->keyring);
 	timer_free(task->timer);
 	free(task->subject);
@@ -164,7 +164,7 @@ static void on_keyring(const struct failure *failure, void *userdata)
 {
 	struct task *task = userdata;
 
-	keyring_reading_free(steal(task->reading));
+	store_reading_free(steal(task->reading));
 	deferred_schedule(task->certd->advance);
 	task->has_keyring = !failure;
 	if (failure)

@@ -262,6 +262,7 @@ static void on_snapshot(const struct failure *failure, void *userdata)
 	}
 	list_images(g);
 	request.images = g->images;
+	request.images_of = g->request->manifest->ns;
 	for (size_t i = 0; i < g->snapshot->n_members; i++)
 		if (!streq(g->snapshot->members[i].member->id, self))
 			strv_push(&others, xstrdup(g->snapshot->members[i].member->id));

@@ -74,6 +74,22 @@ static const char *find_reference(const struct placing *placing)
 	return strchr(name, '@') ? name : other;
 }
 
+/* Returns the image as the machine has it under the service's name, or else under any other.
+ * agentd gives an image the name only if its source has it under that name. */
+static const struct image_seen *source_on(const struct placing *placing, const struct host *host)
+{
+	const struct image_seen *seen = seen_on(placing, host), *named = build_named(placing, host);
+
+	return seen && named && streq(seen->digest, named->digest) ? named : seen;
+}
+
+static bool has_name(const struct placing *placing, const struct host *host)
+{
+	const struct image_seen *seen = source_on(placing, host);
+
+	return seen && streq(seen->image, placing->service->image);
+}
+
 static void find_pinned(struct placing *placing)
 {
 	const struct planning *planning = placing->planning;
@@ -81,9 +97,12 @@ static void find_pinned(struct placing *placing)
 
 	placing->digest = placing->pinned;
 	build_find(placing, &pinned, &placing->build);
-	for (size_t i = 0; i < planning->n_hosts && !placing->source; i++)
-		if (seen_on(placing, &planning->hosts[i]))
-			placing->source = &planning->hosts[i];
+	for (size_t i = 0; i < planning->n_hosts && !has_name(placing, placing->source); i++) {
+		const struct host *host = &planning->hosts[i];
+
+		if (placing->source ? has_name(placing, host) : seen_on(placing, host) != NULL)
+			placing->source = host;
+	}
 	placing->reference = find_reference(placing);
 }
 
@@ -120,7 +139,7 @@ static struct plan_image *add_row(const struct placing *placing, const char *mac
 	image->reference = xstrdup(placing->reference);
 	image->machine = xstrdup(machine);
 	image->source = codec_copy(&image_seen_schema,
-				   seen_on(placing, host_find(placing->planning, machine)));
+				   source_on(placing, host_find(placing->planning, machine)));
 	return image;
 }
 
@@ -135,12 +154,27 @@ static struct plan_image *row_of(const struct placing *placing, const char *mach
 	return add_row(placing, machine);
 }
 
-void image_plan(const struct placing *placing)
+/* Whether the committed id would be kept for want of instances, although the name has changed. */
+static bool is_unresolved(const struct placing *placing)
 {
 	const struct plan *plan = placing->planning->plan;
+
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (plan->slots[i].action != SLOT_REMOVE &&
+		    streq(plan->slots[i].service, placing->service->name))
+			return false;
+	return placing->head && placing->head->digest &&
+	       !(placing->before && streq(placing->before->image, placing->service->image));
+}
+
+void image_plan(const struct placing *placing)
+{
+	struct plan *plan = placing->planning->plan;
 	const struct head_service *head = placing->head;
 
 	newest_warn(placing);
+	if (is_unresolved(placing))
+		strv_push(&plan->unresolved, xstrdup(placing->service->name));
 	if (!placing->source) {
 		/* The machines that ran the committed image are away, but its registry is known. */
 		if (placing->reference && head && head->n_slots &&

@@ -48,12 +48,13 @@ static bool is_usable(const struct placing *placing, const struct image_seen *se
 }
 
 /* A deploy leaves the name on its own build, or on a newer one, wherever it starts an instance. Any
- * other meaning on such a machine was given to the name later. */
+ * other meaning on such a machine was given to the name later, unless agentd reports that the
+ * deploy had no right to the name. */
 static bool is_renamed(const struct choice *choice, const struct host *host)
 {
 	const struct image_seen *seen = build_named(choice->placing, host);
 
-	return seen && has_slot(choice->placing->head, host) &&
+	return seen && !seen->passed_over && has_slot(choice->placing->head, host) &&
 	       !build_has(&choice->committed, seen->digest);
 }
 

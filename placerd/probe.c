@@ -130,7 +130,9 @@ struct probing *probe_make(struct placerd *placerd, const struct probe_request *
 			   probe_fn fn, void *userdata)
 {
 	struct probing *probing = xcalloc(1, sizeof(*probing));
-	const struct agent_list list = { .images = request->images, .focus = request->focus };
+	const struct agent_list list = { .images = request->images,
+					 .focus = request->focus,
+					 .images_of = request->images_of };
 
 	probing->placerd = placerd;
 	probing->fn = fn;

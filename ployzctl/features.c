@@ -22,7 +22,7 @@ struct requirement {
 	char *action; /* completes `cannot …` */
 	struct pairs needs;
 	struct keyring keyring;
-	struct keyring_reading *reading;
+	struct store_reading *reading;
 	struct question *questions;
 	size_t n_questions, pending;
 	loop_fn fn;
@@ -37,7 +37,7 @@ static void requirement_free(struct requirement *requirement)
 		json_decref(requirement->questions[i].status);
 	}
 	free(requirement->questions);
-	keyring_reading_free(requirement->reading);
+	store_reading_free(requirement->reading);
 	keyring_clear(&requirement->keyring);
 	pairs_free(&requirement->needs);
 	free(requirement->action);

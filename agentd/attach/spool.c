@@ -145,7 +145,7 @@ static void on_found(const struct engine_answer *answer, const struct image_seen
 		fail(spool, FAILURE_ENGINE, "use the image's full name", answer->message);
 		return;
 	}
-	stored_mark(spool->client->agentd, seen->digest);
+	stored_mark(spool->client->agentd, NULL, seen->digest);
 	client_finish(spool->client, 0, NULL);
 }
 
@@ -157,7 +157,7 @@ static void on_named(const struct engine_answer *answer, void *userdata)
 	if (!engine_ok(answer))
 		fail(spool, FAILURE_ENGINE, "use the image's full name", answer->message);
 	else
-		spool->lookup = image_lookup(spool->client->agentd, spool->name, ENGINE_USEC,
+		spool->lookup = image_lookup(spool->client->agentd, NULL, spool->name, ENGINE_USEC,
 					     on_found, spool);
 }
 
@@ -166,13 +166,10 @@ static void on_named(const struct engine_answer *answer, void *userdata)
 static void give_name(struct spool *spool, const char *loaded)
 {
 	_cleanup_free_ char *name = xstrndup(loaded, strcspn(loaded, "\\\","));
-	_cleanup_free_ char *from = http_escape(name, "/:@"), *repository = NULL, *version = NULL;
-	_cleanup_free_ char *repo = NULL, *tag = NULL, *path = NULL;
+	_cleanup_free_ char *from = http_escape(name, "/:@");
+	_cleanup_free_ char *path =
+		naming_tag_path(spool->client->agentd->engine, from, spool->name);
 
-	image_split(spool->name, &repository, &version);
-	repo = http_escape(repository, NULL);
-	tag = http_escape(version, NULL);
-	path = xasprintf("/images/%s/tag?repo=%s&tag=%s", from, repo, tag);
 	engine_ask(spool->client->agentd->engine, "POST", path, NULL, ENGINE_USEC, on_named, spool,
 		   &spool->request);
 }

@@ -417,8 +417,9 @@ static json_t *begin(const struct service *service, const struct agent_command *
 		     const char *digest, const struct container_context *context)
 {
 	return json_pack("{s:{}, s:s, s:o, s:o}", "HostConfig", "Image",
-			 digest ? image_ids_local(context->ids, digest) : service->image, "Labels",
-			 labels_of(service, command, digest, context), "Env",
+			 digest ? image_ids_local(context->ids, command->ns, digest)
+				: service->image,
+			 "Labels", labels_of(service, command, digest, context), "Env",
 			 env_of(&service->env, context->opened));
 }
 

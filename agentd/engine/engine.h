@@ -129,16 +129,22 @@ json_t *engine_status(const struct engine *engine);
 /* --- image-ids.c: the engine's own ids of images that the cluster knows by another id */
 struct image_ids {
 	char *path;
-	struct map local; /* the cluster's id → the engine's id; the oldest entry first */
+	/* The cluster's id, after `NS/` if only that namespace has vouched for it → the engine's
+	 * id; the oldest entry first. */
+	struct map local;
 };
 /* Reads the file in the state directory. Returns 0, or a negative errno after logging the reason.
  */
 int image_ids_load(struct image_ids *ids, const char *state);
 void image_ids_clear(struct image_ids *ids);
-/* Returns the engine's id (borrowed), or else `id` itself, which may be NULL or a name. */
-const char *image_ids_local(const struct image_ids *ids, const char *id);
-/* Records and saves the engine's id. Returns 0 or a negative errno. */
-int image_ids_set(struct image_ids *ids, const char *id, const char *local);
+/* Returns the engine's id (borrowed), or else `id` itself, which may be NULL or a name. If `ns` is
+ * NULL, only the entries for all namespaces count. */
+const char *image_ids_local(const struct image_ids *ids, const char *ns, const char *id);
+/* Records and saves the engine's id for `ns`, or for all if that is NULL. Returns 0 or a negative
+ * errno. */
+int image_ids_set(struct image_ids *ids, const char *ns, const char *id, const char *local);
+/* Returns the ids under which any namespace knows the engine's image. The caller owns the list. */
+char **image_ids_aliases(const struct image_ids *ids, const char *local);
 
 /* --- container.c (pure): builds the engine's container configuration for a service */
 /* The volumes listed in a start or pre_deploy request; all are borrowed. */

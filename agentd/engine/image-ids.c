@@ -1,7 +1,9 @@
 /* Image ids: the cluster names an image by its id on the machine that resolved the name. Another
  * image store or architecture gives that image another id, which this table keeps across restarts.
- */
+ * A request can claim that any image has any id, so such a claim holds only for its namespace. */
 #include "agentd/engine/engine.h"
+
+#include <ctype.h>
 
 #define ENTRIES_MAX 4096 /* the oldest entry is dropped beyond this number */
 #define FILE_MAX_BYTES (1U << 20)
@@ -30,11 +32,38 @@ void image_ids_clear(struct image_ids *ids)
 	free(steal(ids->path));
 }
 
-const char *image_ids_local(const struct image_ids *ids, const char *id)
+static char *key_of(const char *ns, const char *id)
 {
-	const char *local = ids && id ? map_get(&ids->local, id) : NULL;
+	return ns ? xasprintf("%s/%s", ns, id) : xstrdup(id);
+}
 
+const char *image_ids_local(const struct image_ids *ids, const char *ns, const char *id)
+{
+	_cleanup_free_ char *key = NULL;
+	const char *local = NULL;
+
+	/* The name `NS/sha256:…` must not find the entry of that namespace. */
+	if (!ids || !id || (!image_is_id(id) && isalnum((unsigned char)*id)))
+		return id;
+	key = key_of(ns, id);
+	local = map_get(&ids->local, key);
+	if (!local)
+		local = map_get(&ids->local, id);
 	return local ? local : id;
+}
+
+char **image_ids_aliases(const struct image_ids *ids, const char *local)
+{
+	char **aliases = NULL;
+
+	for (struct map_item *i = NULL; (i = map_next(&ids->local, i));) {
+		const char *slash = isalnum((unsigned char)*i->key) ? strchr(i->key, '/') : NULL;
+		const char *id = slash ? slash + 1 : i->key;
+
+		if (streq(i->value, local) && image_is_id(id) && !streq(id, local))
+			strv_push_unique(&aliases, xstrdup(id));
+	}
+	return aliases;
 }
 
 static int save(const struct image_ids *ids)
@@ -47,21 +76,22 @@ static int save(const struct image_ids *ids)
 	return file_write_atomic(ids->path, text.text, text.size, 0600);
 }
 
-int image_ids_set(struct image_ids *ids, const char *id, const char *local)
+int image_ids_set(struct image_ids *ids, const char *ns, const char *id, const char *local)
 {
+	_cleanup_free_ char *key = key_of(ns, id);
 	int r;
 
-	if (streq(image_ids_local(ids, id), local))
+	if (streq(image_ids_local(ids, ns, id), local))
 		return 0;
 	if (strpbrk(id, " \n") || strpbrk(local, " \n"))
 		return -EINVAL;
-	free(map_remove(&ids->local, id));
-	if (!streq(id, local))
-		map_put(&ids->local, id, xstrdup(local));
+	free(map_remove(&ids->local, key));
+	if (!streq(image_ids_local(ids, ns, id), local))
+		map_put(&ids->local, key, xstrdup(local));
 	if (ids->local.count > ENTRIES_MAX)
 		free(map_remove(&ids->local, map_next(&ids->local, NULL)->key));
 	r = save(ids);
 	if (r < 0)
-		free(map_remove(&ids->local, id));
+		free(map_remove(&ids->local, key));
 	return r;
 }

@@ -5,8 +5,12 @@
 #define API_MANIFESTS 48 /* from this version, an inspection can list an index's manifests */
 
 struct image_lookup {
+	struct agentd *agentd;
 	struct engine *engine;
+	char *ns;
 	char *name;
+	char **spellings; /* the names under which the engine is asked, in turn */
+	size_t next;
 	uint64_t usec;
 	struct engine_request *request;
 	struct image_seen *seen;
@@ -20,6 +24,8 @@ void image_lookup_cancel(struct image_lookup *lookup)
 		return;
 	engine_cancel(lookup->request);
 	image_seen_free(lookup->seen);
+	strv_free(lookup->spellings);
+	free(lookup->ns);
 	free(lookup->name);
 	free(lookup);
 }
@@ -27,6 +33,9 @@ void image_lookup_cancel(struct image_lookup *lookup)
 static void finish(struct image_lookup *lookup, const struct engine_answer *answer)
 {
 	lookup->request = NULL;
+	if (lookup->seen)
+		lookup->seen->passed_over =
+			naming_is_passed_over(&lookup->agentd->image_ids, lookup->ns, lookup->seen);
 	lookup->fn(answer, lookup->seen, lookup->userdata);
 	image_lookup_cancel(lookup);
 }
@@ -58,38 +67,64 @@ static void ask_index(struct image_lookup *lookup)
 		   &lookup->request);
 }
 
+static void ask_next(struct image_lookup *lookup);
+
+/* Of two spellings, the one with the newer build counts. */
 static void on_inspected(const struct engine_answer *answer, void *userdata)
 {
 	struct image_lookup *lookup = userdata;
 	const struct engine *engine = lookup->engine;
 	enum image_store store = engine->containerd ? STORE_CONTAINERD : STORE_DOCKER;
+	_cleanup_(image_seen_freep) struct image_seen *seen = NULL;
 
 	if (engine_ok(answer) && json_is_string(json_object_get(answer->json, "Id")))
-		lookup->seen = image_read(answer->json, lookup->name,
-					  engine->podman ? STORE_PODMAN : store);
-	if (lookup->seen && lookup->seen->reference && engine->podman)
+		seen = image_read(answer->json, lookup->name,
+				  engine->podman ? STORE_PODMAN : store);
+	if (!seen && answer->status != 404) {
+		image_seen_free(steal(lookup->seen));
+		finish(lookup, answer);
+		return;
+	}
+	if (seen && (!lookup->seen || seen->built_ms > lookup->seen->built_ms)) {
+		image_seen_free(lookup->seen);
+		lookup->seen = steal(seen);
+	}
+	if (lookup->spellings[lookup->next])
+		ask_next(lookup);
+	else if (lookup->seen && lookup->seen->reference && engine->podman)
 		ask_index(lookup);
 	else
 		finish(lookup, answer);
 }
 
-struct image_lookup *image_lookup(struct agentd *agentd, const char *name, uint64_t usec,
-				  image_lookup_fn fn, void *userdata)
+static void ask_next(struct image_lookup *lookup)
+{
+	struct engine *engine = lookup->engine;
+	_cleanup_free_ char *name = http_escape(lookup->spellings[lookup->next++], "/:@");
+	_cleanup_free_ char *path = engine->containerd && engine->api.newest >= API_MANIFESTS
+					    ? xasprintf("/v1.%d/images/%s/json?manifests=1",
+							MAX2(engine->api.used, API_MANIFESTS), name)
+					    : xasprintf("/images/%s/json", name);
+
+	engine_ask(engine, "GET", path, NULL, lookup->usec, on_inspected, lookup, &lookup->request);
+}
+
+struct image_lookup *image_lookup(struct agentd *agentd, const char *ns, const char *name,
+				  uint64_t usec, image_lookup_fn fn, void *userdata)
 {
 	struct image_lookup *lookup = xmalloc(sizeof(*lookup));
-	struct engine *engine = agentd->engine;
-	_cleanup_free_ char *local = http_escape(image_ids_local(&agentd->image_ids, name), "/:@");
-	_cleanup_free_ char *path =
-		engine->containerd && engine->api.newest >= API_MANIFESTS
-			? xasprintf("/v1.%d/images/%s/json?manifests=1",
-				    MAX2(engine->api.used, API_MANIFESTS), local)
-			: xasprintf("/images/%s/json", local);
 
-	*lookup = (struct image_lookup){ .engine = engine,
-					 .name = xstrdup(name),
-					 .usec = usec,
-					 .fn = fn,
-					 .userdata = userdata };
-	engine_ask(engine, "GET", path, NULL, usec, on_inspected, lookup, &lookup->request);
+	*lookup = (struct image_lookup){
+		.agentd = agentd,
+		.engine = agentd->engine,
+		.ns = xstrdup(ns),
+		.name = xstrdup(name),
+		.spellings = naming_spellings(agentd->engine,
+					      image_ids_local(&agentd->image_ids, ns, name)),
+		.usec = usec,
+		.fn = fn,
+		.userdata = userdata,
+	};
+	ask_next(lookup);
 	return lookup;
 }

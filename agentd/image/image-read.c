@@ -62,6 +62,19 @@ static char *content_of(const json_t *image, const struct image_seen *seen)
 	return hash_hex(text, strlen(text));
 }
 
+static bool inherits_env(const json_t *image)
+{
+	const json_t *variables = json_object_get(json_object_get(image, "Config"), "Env");
+
+	for (size_t i = 0; i < json_array_size(variables); i++) {
+		const char *text = json_string_value(json_array_get(variables, i));
+
+		if (text && *text && !strchr(text, '='))
+			return true;
+	}
+	return false;
+}
+
 const char *image_read_reference(const struct image_seen *seen, const char *name,
 				 const char *digest)
 {
@@ -126,6 +139,7 @@ struct image_seen *image_read(const json_t *image, const char *name, enum image_
 	seen->built_ms = time_ms(text_at(image, "Created"));
 	seen->tagged_ms = time_ms(text_at(json_object_get(image, "Metadata"), "LastTagTime"));
 	seen->content = content_of(image, seen);
+	seen->inherits_env = inherits_env(image);
 	for (void *at = json_object_iter(volumes); at && strv_count(seen->volumes) < VOLUMES_MAX;
 	     at = json_object_iter_next(volumes, at))
 		if (strlen(json_object_iter_key(at)) <= VOLUME_PATH_MAX)

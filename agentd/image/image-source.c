@@ -188,7 +188,8 @@ static void list_contents(struct export *e)
 {
 	_cleanup_(strv_freep) char **files = listed_files(e), **layers = NULL;
 	const char *why = NULL;
-	const char *id = files ? files[0] : image_ids_local(&e->exports->agentd->image_ids, e->id);
+	const char *id =
+		files ? files[0] : image_ids_local(&e->exports->agentd->image_ids, NULL, e->id);
 	_cleanup_free_ char *path = content_path(e, id), *config = NULL;
 	size_t size;
 
@@ -239,7 +240,7 @@ static void end_if_stalled(struct export *e)
 static struct export *export_new(struct exports *exports, const char *id)
 {
 	_cleanup_free_ char *path =
-		xasprintf("/images/%s/get", image_ids_local(&exports->agentd->image_ids, id));
+		xasprintf("/images/%s/get", image_ids_local(&exports->agentd->image_ids, NULL, id));
 	struct export *e = xcalloc(1, sizeof(*e));
 	int r;
 

@@ -8,7 +8,9 @@
 #include "agentd/network/network.h"
 #include "agentd/output/output.h"
 #include "agentd/stream/stream.h"
+#include "lib/base/address.h"
 #include "lib/ployz.h"
+#include "lib/store/view.h"
 
 #define PULL_EVENT_USEC 200000ull /* minimum interval between progress reports of a pull */
 /* While a pull produces no output, a notice is sent at this interval; the pull fails after
@@ -47,8 +49,9 @@ void images_forget(struct images *images, const char *ns);
 void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret);
 
 /* --- stored.c: lists and deletes the engine's images */
-/* Records that agentd has fetched, copied or started the image. An error is logged. */
-void stored_mark(const struct agentd *agentd, const char *id);
+/* Records that agentd has fetched, copied or started the image. `ns` may be NULL. An error is
+ * logged. */
+void stored_mark(const struct agentd *agentd, const char *ns, const char *id);
 /* Serves image.list and image.remove. */
 void stored_serve(struct bus_call *call, void *request, void *userdata);
 
@@ -62,14 +65,71 @@ struct image_seen *image_read(const json_t *image, const char *name, enum image_
 const char *image_read_reference(const struct image_seen *seen, const char *name,
 				 const char *digest);
 
+/* --- naming.c: the names of images. The caller frees the strings and lists. */
+/* Whether the name can be given to an image, unlike an id or a digest. */
+bool naming_is_tag(const char *name);
+/* Returns the name in a form that has only one meaning for the engine. */
+char *naming_full(const struct engine *engine, const char *name);
+/* Returns the names under which the engine may have the image. */
+char **naming_spellings(const struct engine *engine, const char *name);
+/* Return the paths of the requests that give `image`, which is escaped, the name; and that pull. */
+char *naming_tag_path(const struct engine *engine, const char *image, const char *name);
+char *naming_pull_path(const struct engine *engine, const char *name);
+/* Whether another machine has the image `seen` under `name`. `source` may be NULL. */
+bool naming_is_source(const struct image_ids *ids, const struct image_seen *seen,
+		      const struct image_seen *source, const char *name);
+/* Whether the build that has the name is older than `seen`. */
+bool naming_is_older(const struct image_ids *ids, const struct image_seen *named,
+		     const struct image_seen *seen);
+/* These record that a deploy has used the name, or has left it on an older build. Errors are
+ * logged.
+ */
+void naming_note_use(struct image_ids *ids, const char *ns, const char *name, const char *digest);
+void naming_note_passed_over(struct image_ids *ids, const char *ns, const struct image_seen *named);
+bool naming_is_passed_over(const struct image_ids *ids, const char *ns,
+			   const struct image_seen *named);
+
+/* --- origin-judge.c (pure): whether a pull may go to a registry in the cluster */
+struct origin {
+	char *registry; /* HOST[:PORT] */
+	char *host;
+	int64_t port;		   /* 0: the name has none */
+	struct address *addresses; /* of the host, with port 0 */
+	size_t n_addresses;
+	bool local; /* one of them belongs to this machine */
+	const char *machine;
+	char *const *gateway_http;
+	char **gateway_https;
+	struct keyring keyring;
+	/* Only origin_refusal() needs the remaining fields. */
+	struct view view;	     /* heads, policies and instances */
+	struct listeners *listeners; /* of this machine */
+};
+/* Sets `registry`, `host` and `port` from the name of an image. Returns 0 or -EINVAL. */
+int origin_take_name(struct origin *origin, const char *image);
+/* Whether an address belongs to a machine or a container of the cluster. */
+bool origin_is_in_cluster(const struct origin *origin);
+/* Returns why the engine must not pull from there, or NULL. The caller frees the result. */
+char *origin_refusal(const struct origin *origin);
+
+/* --- origin.c */
+struct origin_check;
+/* `refusal` is borrowed; NULL: the pull may begin. The callback may free the check. */
+typedef void (*origin_fn)(const char *refusal, void *userdata);
+/* `image` begins with a registry. Calls `fn` once, from the loop. Returns 0 or a negative errno. */
+int origin_check_new(struct agentd *agentd, const char *image, origin_fn fn, void *userdata,
+		     struct origin_check **ret);
+void origin_check_free(struct origin_check *check);
+
 /* --- image-lookup.c */
 struct image_lookup;
 /* `seen` is borrowed. If it is NULL, `answer` has the reason; status 404 means no such image. */
 typedef void (*image_lookup_fn)(const struct engine_answer *answer, const struct image_seen *seen,
 				void *userdata);
-/* Calls `fn` once, after this function has returned; the lookup is freed after that call. */
-struct image_lookup *image_lookup(struct agentd *agentd, const char *name, uint64_t usec,
-				  image_lookup_fn fn, void *userdata);
+/* Calls `fn` once, after this function has returned; the lookup is freed after that call. An id is
+ * one of namespace `ns`, which may be NULL. */
+struct image_lookup *image_lookup(struct agentd *agentd, const char *ns, const char *name,
+				  uint64_t usec, image_lookup_fn fn, void *userdata);
 void image_lookup_cancel(struct image_lookup *lookup);
 
 /* --- pull-progress.c (pure) */

@@ -11,7 +11,8 @@ struct image_job {
 	struct images *images;
 	char *ns, *deploy; /* NULL: requested by an operator */
 	char *image;
-	char *name; /* the service's image; differs from `image` if that is an id */
+	char *name;    /* the service's image; differs from `image` if that is an id */
+	bool resolved; /* leased has resolved the name, and has not described the source */
 	int pull;
 	struct image_seen *source; /* the required image as `from` has it, or NULL */
 	char *committed;	   /* as in struct agent_prepare */
@@ -28,6 +29,7 @@ struct image_job {
 	char **places; /* the names and ids under which the engine may already have the image */
 	size_t place;
 	struct image_lookup *lookup;
+	struct origin_check *check;
 	struct engine_request *request;
 	struct engine_request *pulling;
 	struct timer *idle; /* fires when the pull produces no output */
@@ -56,6 +58,7 @@ static void job_free(void *p)
 	struct image_job *job = p;
 
 	image_lookup_cancel(job->lookup);
+	origin_check_free(job->check);
 	engine_cancel(job->request);
 	engine_cancel(job->pulling);
 	timer_free(job->idle);
@@ -146,7 +149,7 @@ static void fail(struct image_job *job, char *reason)
 
 static void inspect(struct image_job *job, const char *image, image_lookup_fn fn)
 {
-	job->lookup = image_lookup(job->images->agentd, image, ENGINE_USEC, fn, job);
+	job->lookup = image_lookup(job->images->agentd, job->ns, image, ENGINE_USEC, fn, job);
 }
 
 /* --- the image that was found */
@@ -161,7 +164,7 @@ static bool is_image(const struct image_job *job, const struct image_seen *seen,
 {
 	const struct image_seen known = { .digest = (char *)id, .reference = job->registry };
 
-	return streq(seen->digest, image_ids_local(&job->images->agentd->image_ids, id)) ||
+	return streq(seen->digest, image_ids_local(&job->images->agentd->image_ids, job->ns, id)) ||
 	       image_same(seen, &known, job->name) ||
 	       (job->source && image_same(seen, job->source, job->name));
 }
@@ -172,20 +175,9 @@ static void ready(struct image_job *job)
 	report(job, NULL);
 }
 
-/* Under this key, the table of ids has the image that the name meant at its last use here. */
-static char *use_key(const struct image_job *job)
-{
-	return xasprintf("!%s", job->name);
-}
-
 static void ready_named(struct image_job *job)
 {
-	struct image_ids *ids = &job->images->agentd->image_ids;
-	_cleanup_free_ char *key = use_key(job);
-	int r = image_ids_set(ids, key, job->seen->digest);
-
-	if (r < 0)
-		log_errno(LOG_WARNING, r, "cannot write %s", ids->path);
+	naming_note_use(&job->images->agentd->image_ids, job->ns, job->name, job->seen->digest);
 	ready(job);
 }
 
@@ -201,40 +193,42 @@ static void on_named(const struct engine_answer *answer, void *userdata)
 				    answer->message));
 }
 
+/* The request of a deploy can pair any name with any id. `image push` may do that, and a leased of
+ * release 6075a18a resolves the name itself. */
+static bool may_name(const struct image_job *job)
+{
+	return !job->ns || job->resolved ||
+	       naming_is_source(&job->images->agentd->image_ids, job->seen, job->source, job->name);
+}
+
 /* Containers are created from the image id. The tag prevents the engine from pruning the image, and
  * makes the name refer to the same image on all machines. */
 static void name_it(struct image_job *job)
 {
-	_cleanup_free_ char *repository = NULL, *tag = NULL, *repo = NULL, *escaped = NULL,
-			    *path = NULL;
+	struct engine *engine = job->images->agentd->engine;
+	_cleanup_free_ char *path = naming_tag_path(engine, job->seen->digest, job->name);
 
-	image_split(job->name, &repository, &tag);
-	repo = http_escape(repository, NULL);
-	escaped = http_escape(tag, NULL);
-	path = xasprintf("/images/%s/tag?repo=%s&tag=%s", job->seen->digest, repo, escaped);
-	engine_ask(job->images->agentd->engine, "POST", path, NULL, ENGINE_USEC, on_named, job,
-		   &job->request);
+	engine_ask(engine, "POST", path, NULL, ENGINE_USEC, on_named, job, &job->request);
 }
 
 /* An image that is requested by its id takes the name from an older build, because placerd would
- * otherwise conclude that a user has given the name back to that build on purpose. A build with
- * the same time loses the name only if an earlier deploy has used it; otherwise it is a new one.
- * It also takes a name that is free, which another deploy could give to an older build. */
+ * otherwise conclude that a user has given the name back to that build on purpose. It also takes a
+ * name that is free, which another deploy could give to an older build. */
 static void on_name(const struct engine_answer *answer, const struct image_seen *named,
 		    void *userdata)
 {
 	struct image_job *job = userdata;
-	_cleanup_free_ char *key = use_key(job);
-	const char *used = image_ids_local(&job->images->agentd->image_ids, key);
+	struct image_ids *ids = &job->images->agentd->image_ids;
+	const bool wanted = named ? naming_is_older(ids, named, job->seen) : answer->status == 404;
 
 	job->lookup = NULL;
-	if ((!named && answer->status == 404) ||
-	    (named && !streq(named->digest, job->seen->digest) &&
-	     (named->built_ms < job->seen->built_ms ||
-	      (named->built_ms == job->seen->built_ms && streq(named->digest, used)))))
+	if (wanted && may_name(job)) {
 		name_it(job);
-	else
-		ready(job);
+		return;
+	}
+	if (wanted && named)
+		naming_note_passed_over(ids, job->ns, named);
+	ready(job);
 }
 
 static const char *cluster_id(const struct image_job *job, const struct image_seen *seen)
@@ -258,29 +252,52 @@ static const char *reference_of(const struct image_job *job, const struct image_
 	return job->fetched && !job->copy ? image_read_reference(seen, job->name, NULL) : NULL;
 }
 
+/* The id of the image that is copied. */
+static const char *source_id(const struct image_job *job)
+{
+	return job->source && job->source->digest ? job->source->digest : job->wanted;
+}
+
+/* Only a copy proves that two ids are the same image, and so holds for all namespaces. */
+static int record_ids(const struct image_job *job)
+{
+	struct image_ids *ids = &job->images->agentd->image_ids;
+	int r = job->copy ? image_ids_set(ids, NULL, source_id(job), job->seen->digest) : 0;
+
+	return r < 0 ? r : image_ids_set(ids, job->ns, job->digest, job->seen->digest);
+}
+
 /* `named` states whether the image was found under the name in the request. */
 static void take(struct image_job *job, const struct image_seen *seen, bool named)
 {
 	struct agentd *agentd = job->images->agentd;
-	bool is_tag = !strchr(job->name, '@') && !image_is_id(job->name);
+	const bool is_tag = naming_is_tag(job->name);
 	int r;
 
 	if (job->fetched || job->copy)
-		stored_mark(agentd, seen->digest);
+		stored_mark(agentd, NULL, seen->digest);
 	if (!runs_here(job, seen)) {
 		fail(job,
 		     xasprintf("cannot use image %s: it is built for %s, and this machine is %s",
 			       job->name, seen->arch, arch_name(agentd->engine->arch)));
 		return;
 	}
+	if (seen->inherits_env && agentd->engine->podman) {
+		fail(job,
+		     xasprintf("cannot use image %s: it declares a variable without a value, which "
+			       "Podman would take from its own environment; build it with `ENV "
+			       "NAME=VALUE`",
+			       job->name));
+		return;
+	}
 	job->digest = xstrdup(cluster_id(job, seen));
 	job->reference = xstrdup(reference_of(job, seen));
 	job->seen = codec_copy(&image_seen_schema, seen);
-	r = image_ids_set(&agentd->image_ids, job->digest, seen->digest);
+	r = record_ids(job);
 	if (r < 0)
 		fail(job, xasprintf("cannot use image %s: cannot write %s: %s", job->name,
 				    agentd->image_ids.path, strerror(-r)));
-	else if (is_tag && !streq(job->name, job->image))
+	else if (is_tag && (!streq(job->name, job->image) || (!named && !may_name(job))))
 		inspect(job, job->name, on_name);
 	else if (is_tag && !named)
 		name_it(job);
@@ -331,8 +348,6 @@ static void on_copying(void *userdata)
 
 static void copy(struct image_job *job)
 {
-	const char *id = job->source && job->source->digest ? job->source->digest : job->wanted;
-
 	if (!runs_here(job, job->source)) {
 		fail(job, xasprintf("cannot copy image %s from machine %s: it is built for %s, and "
 				    "this machine is %s",
@@ -340,7 +355,8 @@ static void copy(struct image_job *job)
 				    arch_name(job->images->agentd->engine->arch)));
 		return;
 	}
-	job->copy = copy_new(job->images->agentd, id, job->from, on_copying, on_copied, job);
+	job->copy = copy_new(job->images->agentd, source_id(job), job->from, on_copying, on_copied,
+			     job);
 	job->reported = 0;
 	on_copying(job);
 }
@@ -454,15 +470,19 @@ static void on_pull_idle(void *userdata)
 	not_pulled(job, message);
 }
 
-/* `what` is the job's image name or its NAME@DIGEST reference. */
-static void pull(struct image_job *job, const char *what)
+/* A reference may name another registry, which must not get the credentials. */
+static const char *login_for(const struct image_job *job)
 {
-	_cleanup_free_ char *repository = NULL, *tag = NULL, *from = NULL, *escaped = NULL,
-			    *path = NULL;
-	_cleanup_free_ char *message = xasprintf("fetching %s", job->image);
-	/* A reference may name another registry, which must not get the credentials. */
-	_cleanup_free_ char *secret = registry_secret_of_image(what);
-	const char *const headers[] = { streq(secret, job->login_name) ? job->login : NULL, NULL };
+	_cleanup_free_ char *secret = registry_secret_of_image(job->fetched);
+
+	return streq(secret, job->login_name) ? job->login : NULL;
+}
+
+static void ask_engine(struct image_job *job)
+{
+	struct agentd *agentd = job->images->agentd;
+	_cleanup_free_ char *path = naming_pull_path(agentd->engine, job->fetched);
+	const char *const headers[] = { login_for(job), NULL };
 	const struct http_options options = { .method = "POST",
 					      .headers = headers,
 					      .on_body = on_pull,
@@ -470,15 +490,41 @@ static void pull(struct image_job *job, const char *what)
 					      .userdata = job };
 
 	assert(!job->idle);
-	job->idle = timer_new(job->images->agentd->daemon->loop, on_pull_idle, job);
+	job->idle = timer_new(agentd->daemon->loop, on_pull_idle, job);
 	timer_arm(job->idle, PULL_IDLE_USEC);
+	engine_http(agentd->engine, path, &options, NULL, &job->pulling);
+}
+
+static void on_origin(const char *refusal, void *userdata)
+{
+	struct image_job *job = userdata;
+
+	origin_check_free(steal(job->check));
+	if (refusal)
+		not_pulled(job, refusal);
+	else
+		ask_engine(job);
+}
+
+/* `what` is the job's image name or its NAME@DIGEST reference. A pull by digest moves no name, so
+ * any server may answer it, unless that would get credentials. */
+static void pull(struct image_job *job, const char *what)
+{
+	_cleanup_free_ char *message = xasprintf("fetching %s", job->image);
+	int r = 0;
+
 	job->fetched = what;
-	image_split(what, &repository, &tag);
-	from = http_escape(repository, NULL);
-	escaped = http_escape(tag, NULL);
-	path = xasprintf("/images/create?fromImage=%s&tag=%s", from, escaped);
 	report(job, message);
-	engine_http(job->images->agentd->engine, path, &options, NULL, &job->pulling);
+	if (registry_in_image(what) && (naming_is_tag(what) || login_for(job)))
+		r = origin_check_new(job->images->agentd, what, on_origin, job, &job->check);
+	else
+		ask_engine(job);
+	if (r < 0) {
+		_cleanup_free_ char *why =
+			xasprintf("cannot resolve its registry: %s", strerror(-r));
+
+		not_pulled(job, why);
+	}
 }
 
 /* --- local images */
@@ -522,6 +568,8 @@ static void start(struct image_job *job)
 		strv_push_unique(&job->places, xstrdup(job->wanted));
 	if (job->wanted && job->registry)
 		strv_push_unique(&job->places, xstrdup(job->registry));
+	if (job->wanted)
+		strv_push_unique(&job->places, xstrdup(source_id(job)));
 	if (job->pull == PULL_ALWAYS && !job->wanted)
 		pull(job, job->image);
 	else
@@ -554,6 +602,7 @@ void images_prepare(struct images *images, const struct agent_prepare *order,
 		job->deploy = xstrdup(order->command.deploy);
 		job->image = xstrdup(order->image);
 		job->name = xstrdup(order->name ? order->name : order->image);
+		job->resolved = !order->name && !order->source;
 		job->source = codec_copy(&image_seen_schema, order->source);
 		job->committed = xstrdup(order->committed);
 		job->pull = order->pull;

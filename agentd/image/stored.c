@@ -21,13 +21,13 @@ static char *mark_path(const struct agentd *agentd, const char *id)
 	return xasprintf("%s/used-images/%s", agentd->config->daemon.state, id);
 }
 
-void stored_mark(const struct agentd *agentd, const char *id)
+void stored_mark(const struct agentd *agentd, const char *ns, const char *id)
 {
 	_cleanup_free_ char *directory = mark_path(agentd, ""), *path = NULL;
 	_cleanup_close_ int fd = -1;
 	int r;
 
-	id = image_ids_local(&agentd->image_ids, id);
+	id = image_ids_local(&agentd->image_ids, ns, id);
 	if (!id || !layers_digest_valid(id))
 		return;
 	path = mark_path(agentd, id);
@@ -193,9 +193,7 @@ static void add_image(struct survey *survey, const char *id, const json_t *item)
 	json_array_foreach (json_object_get(item, "RepoTags"), index, tag)
 		if (json_is_string(tag) && !strstr(json_string_value(tag), "<none>"))
 			strv_push(&image->tags, xstrdup(json_string_value(tag)));
-	for (struct map_item *i = NULL; (i = map_next(&survey->agentd->image_ids.local, i));)
-		if (streq(i->value, id) && image_is_id(i->key))
-			strv_push(&image->aliases, xstrdup(i->key));
+	image->aliases = image_ids_aliases(&survey->agentd->image_ids, id);
 }
 
 static void on_images(const struct engine_answer *answer, void *userdata)

@@ -454,9 +454,9 @@ static void begin_create(struct control *control)
 		ask_create(control, NULL);
 		return;
 	}
-	image = http_escape(order->digest
-				    ? image_ids_local(&control->agentd->image_ids, order->digest)
-				    : order->service->image,
+	image = http_escape(order->digest ? image_ids_local(&control->agentd->image_ids,
+							    order->command.ns, order->digest)
+					  : order->service->image,
 			    "/:@");
 	path = xasprintf("/images/%s/json", image);
 	engine_ask(control->agentd->engine, "GET", path, NULL, ENGINE_USEC, on_image, control,

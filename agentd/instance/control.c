@@ -51,6 +51,24 @@ void control_free(struct control *control)
 	free(control);
 }
 
+/* Other machines must know who answers at a port before they pull an image from it. */
+static void publish_ports(struct control *control)
+{
+	struct instance *fact = control->fact;
+
+	if (fact->published)
+		return;
+	for (size_t i = 0; i < control->service->n_publish; i++) {
+		const struct host_port port =
+			host_port_of(control->service, &control->service->publish[i]);
+
+		if (port.protocol == PROTOCOL_TCP)
+			strv_push(&fact->published, xasprintf("%lld", (long long)port.port));
+	}
+	if (fact->published)
+		facts_touch(control->agentd->facts, fact);
+}
+
 void control_describe(struct control *control, const struct service *service,
 		      const struct volume_set *volumes)
 {
@@ -59,6 +77,7 @@ void control_describe(struct control *control, const struct service *service,
 	control->service = codec_copy(&service_schema, service);
 	conflicts_describe(control->fact->ns, control->fact->epoch, service, volumes,
 			   &control->writer);
+	publish_ports(control);
 }
 
 void control_set_container(struct control *control, const char *id)

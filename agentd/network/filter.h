@@ -232,6 +232,7 @@ struct listeners {
 };
 /* If the kernel's table cannot be read, every port counts as held. The caller frees the result. */
 struct listeners *listeners_foreign(void);
+struct listeners *listeners_all(void);
 bool listeners_has(const struct listeners *listeners, int64_t port);
 
 /* --- filter-model.c: builds the model from agentd's state */

@@ -1,4 +1,5 @@
-/* Listeners: reads from /proc which TCP ports belong to programs other than the gateway. */
+/* Listeners: reads from /proc which TCP ports are in use, or belong to programs other than the
+ * gateway. */
 #include "agentd/network/network.h"
 
 #include <netinet/tcp.h>
@@ -8,8 +9,8 @@
 
 #define GATEWAY_USER "ployz-gateway"
 
-/* The kernel lists the listening sockets first. */
-static int read_table(const char *path, uid_t gateway, struct listeners *listeners)
+/* The kernel lists the listening sockets first. If `gateway` is NULL, those of all users count. */
+static int read_table(const char *path, const uid_t *gateway, struct listeners *listeners)
 {
 	_cleanup_(fclosep) FILE *file = fopen(path, "re");
 	_cleanup_free_ char *line = NULL;
@@ -30,17 +31,15 @@ static int read_table(const char *path, uid_t gateway, struct listeners *listene
 		number = (uint16_t)strtoul(port + 1, NULL, 16);
 		uid = (uid_t)strtoul(words[7], NULL, 10);
 		/* `ployzctl dev` runs the gateway as agentd's own user. */
-		if (uid != gateway && uid != geteuid())
+		if (!gateway || (uid != *gateway && uid != geteuid()))
 			listeners->bits[number / 8] |= (uint8_t)(1u << number % 8);
 	}
 	return 0;
 }
 
-struct listeners *listeners_foreign(void)
+static struct listeners *read_tables(const uid_t *gateway)
 {
 	struct listeners *listeners = xcalloc(1, sizeof(*listeners));
-	const struct passwd *user = getpwnam(GATEWAY_USER);
-	uid_t gateway = user ? user->pw_uid : geteuid();
 	int r = read_table("/proc/self/net/tcp", gateway, listeners);
 	int r6 = read_table("/proc/self/net/tcp6", gateway, listeners);
 
@@ -51,6 +50,19 @@ struct listeners *listeners_foreign(void)
 		memset(listeners->bits, UINT8_MAX, sizeof(listeners->bits));
 	}
 	return listeners;
+}
+
+struct listeners *listeners_foreign(void)
+{
+	const struct passwd *user = getpwnam(GATEWAY_USER);
+	const uid_t gateway = user ? user->pw_uid : geteuid();
+
+	return read_tables(&gateway);
+}
+
+struct listeners *listeners_all(void)
+{
+	return read_tables(NULL);
 }
 
 bool listeners_has(const struct listeners *listeners, int64_t port)

@@ -62,8 +62,16 @@ static bool may_copy(struct transfer *transfer)
 {
 	const struct volume_order *order = transfer->order;
 	_cleanup_(volume_copy_freep) struct volume_copy *own = codec_new(&volume_copy_schema);
+	const struct image_dir *dir = map_get(&transfer->agentd->image_dirs.map, order->source);
 	const struct volume_copy *record;
 
+	/* Such a name does not show its namespace, so the operator's scope for it is unchecked. */
+	if (dir && !streq(dir->ns, order->command.ns)) {
+		transfer_fail(transfer, "adopt it as a volume of that namespace",
+			      "%s holds data of service %s/%s", order->source, dir->ns,
+			      dir->service);
+		return false;
+	}
 	if (!container_volume_parse(transfer->agentd->migrated, order->source, own))
 		return true;
 	record = copies_get(transfer->agentd->copies, own->ns, own->volume, own->generation);

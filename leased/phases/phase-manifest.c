@@ -6,14 +6,13 @@ static void digests_of(const struct rollout *r, struct pairs *ret)
 {
 	for (size_t i = 0; i < r->manifest->n_services; i++) {
 		const char *name = r->manifest->services[i].name, *digest = NULL;
-		const struct head_service *before = r->base ? head_service(r->base, name) : NULL;
 
 		for (size_t j = 0; j < r->n_candidates && !digest; j++)
 			if (r->candidates[j]->service &&
 			    streq(r->candidates[j]->service->name, name))
 				digest = r->candidates[j]->digest;
-		if (!digest && before)
-			digest = before->digest;
+		if (!digest)
+			digest = head_idle_digest(r, name);
 		if (digest)
 			pairs_add(ret, name, digest);
 	}

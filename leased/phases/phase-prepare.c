@@ -149,7 +149,7 @@ static void ask(struct rollout *r, struct candidate *c, const struct source *sou
 		.reference = (char *)source->reference,
 		.from = streq(source->machine, c->slot->machine) ? NULL : (char *)source->machine,
 		.source = source->seen,
-		.name = by_id ? c->service->image : NULL,
+		.name = source->digest ? c->service->image : NULL,
 	};
 	struct sealed login;
 

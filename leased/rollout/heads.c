@@ -111,6 +111,17 @@ static void describe_image(const struct rollout *rollout, struct head_service *s
 	}
 }
 
+const char *head_idle_digest(const struct rollout *rollout, const char *service)
+{
+	const struct head_service *before =
+		rollout->base ? head_service(rollout->base, service) : NULL;
+	const char *pinned = pairs_get(&rollout->pinned, service);
+
+	if (pinned || !before || strv_contains(rollout->plan->unresolved, service))
+		return pinned;
+	return before->digest;
+}
+
 static void add_service(const struct rollout *rollout, struct head *head,
 			const struct service *wanted)
 {
@@ -124,9 +135,8 @@ static void add_service(const struct rollout *rollout, struct head *head,
 		if (c->service && c->action != SLOT_REMOVE && streq(c->service->name, wanted->name))
 			add_slot(rollout, service, c);
 	}
-	/* A service without instances keeps the digest of the image that it last ran. */
-	if (!service->digest && before)
-		service->digest = xstrdup(before->digest);
+	if (!service->digest)
+		service->digest = xstrdup(head_idle_digest(rollout, wanted->name));
 	describe_image(rollout, service, before);
 }
 

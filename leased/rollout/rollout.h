@@ -113,6 +113,10 @@ struct head *head_closed(const struct head *opened, const char *outcome, const c
 			 const char *nonce);
 /* Returns the open head with the plan's new volumes, which are marked as uncommitted. */
 struct head *head_with_volumes(const struct rollout *rollout, const char *now, const char *nonce);
+/* Returns the image id (borrowed) to record for a service without instances: the pinned one, or
+ * else the one that it last ran under the same image name. NULL: its next start resolves the name.
+ */
+const char *head_idle_digest(const struct rollout *rollout, const char *service);
 /* Whether that entry must also have `open.services`. */
 bool head_needs_names(const struct rollout *rollout);
 struct head *head_next(const struct rollout *rollout, const char *now, const char *nonce);

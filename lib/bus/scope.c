@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "lib/base/str.h"
+#include "lib/model/deploy.h"
 #include "lib/model/policy.h"
 #include "lib/model/secret.h"
 #include "lib/model/usage.h"
@@ -15,7 +16,7 @@ static const struct scope_row rows[SUBJECT_COUNT] = {
 	[SUBJECT_SWEEP] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_MIGRATE] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_VOLUME_RM] = { SCOPE_NAMESPACE, false },
-	/* The engine volume that is adopted may hold the data of any other application. */
+	/* The engine volume may hold the data of any other application; see check_adoption(). */
 	[SUBJECT_VOLUME_ADOPT] = { SCOPE_CLUSTER, false },
 	[SUBJECT_VOLUME_IMPORT] = { SCOPE_NAMESPACE, false },
 	[SUBJECT_VOLUME_SNAPSHOT] = { SCOPE_NAMESPACE, false },
@@ -99,8 +100,7 @@ const struct scope_row *scope_of(enum subject_id subject)
 	return rows[subject].scope == SCOPE_NOBODY ? &daemons_only : &rows[subject];
 }
 
-/* Whether the operator may use namespace `ns`, or every namespace if `ns` is NULL. */
-static bool scope_has_namespace(const struct operator_record *record, const char *ns)
+bool scope_has_namespace(const struct operator_record *record, const char *ns)
 {
 	bool every = strv_contains(record->namespaces, EVERY_NAMESPACE);
 
@@ -176,9 +176,9 @@ static int refuse(const struct operator_record *record, enum subject_id subject,
 }
 
 static int check_listed(const struct operator_record *record, enum subject_id subject,
-			const struct usage_request *request, struct failure *failure)
+			char *const *namespaces, struct failure *failure)
 {
-	for (char **ns = request->namespaces; ns && *ns; ns++) {
+	for (char *const *ns = namespaces; ns && *ns; ns++) {
 		_cleanup_free_ char *missing = xasprintf("namespace %.64s", *ns);
 
 		if (!scope_has_namespace(record, *ns))
@@ -204,6 +204,32 @@ static int check_namespaces(const struct operator_record *record, enum subject_i
 	return 0;
 }
 
+/* Returns the namespaces that may own the engine volume; the caller owns the list. The names of
+ * format 1, `ployz-NS-VOLUME`, can be split at any hyphen. */
+static char **owners_of(const char *volume)
+{
+	char **owners = NULL;
+	const char *rest = str_starts(volume, "ployz") ? volume + strlen("ployz") : "";
+	const char separator = *rest;
+
+	if (separator != '.' && separator != '-')
+		return NULL;
+	for (const char *end = ++rest; (end = strchr(end, separator)); end++)
+		if (separator == '-' || !owners)
+			strv_push(&owners, xstrndup(rest, (size_t)(end - rest)));
+	return owners;
+}
+
+static int check_adoption(const struct operator_record *record,
+			  const struct deploy_request *request, struct failure *failure)
+{
+	const char *source = request->change ? request->change->source : NULL;
+	_cleanup_(strv_freep) char **owners = source ? owners_of(source) : NULL;
+	int r = check_namespaces(record, SUBJECT_VOLUME_ADOPT, request, failure);
+
+	return r < 0 ? r : check_listed(record, SUBJECT_VOLUME_ADOPT, owners, failure);
+}
+
 int scope_check(const struct operator_record *record, enum subject_id subject, const void *request,
 		struct failure *failure)
 {
@@ -212,7 +238,9 @@ int scope_check(const struct operator_record *record, enum subject_id subject, c
 		return 0;
 	case SCOPE_NAMESPACE:
 		if (subjects[subject].request == &usage_request_schema)
-			return check_listed(record, subject, request, failure);
+			return check_listed(record, subject,
+					    ((const struct usage_request *)request)->namespaces,
+					    failure);
 		return check_namespaces(record, subject, request, failure);
 	case SCOPE_CLUSTER:
 		if (subject == SUBJECT_POLICY_SET && !record->system &&
@@ -220,6 +248,8 @@ int scope_check(const struct operator_record *record, enum subject_id subject, c
 			return refuse(record, subject,
 				      "namespace system, which a change of host privileges needs",
 				      failure);
+		if (subject == SUBJECT_VOLUME_ADOPT && record->cluster)
+			return check_adoption(record, request, failure);
 		return record->cluster ? 0 : refuse(record, subject, "the cluster", failure);
 	case SCOPE_EVERY:
 		if (!scope_has_namespace(record, NULL))

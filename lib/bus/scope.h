@@ -21,6 +21,8 @@ struct scope_row {
 /* Returns the scope table's row for a request subject. */
 const struct scope_row *scope_of(enum subject_id subject);
 
+/* Whether the operator may use namespace `ns`, or every namespace if `ns` is NULL. */
+bool scope_has_namespace(const struct operator_record *record, const char *ns);
 /* Checks that the operator may send this request (decoded with the subject's schema). Returns 0, or
  * a negative errno with `failure` set. */
 int scope_check(const struct operator_record *record, enum subject_id subject, const void *request,

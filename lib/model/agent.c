@@ -37,7 +37,7 @@ static const struct codec_field agent_prepare_fields[] = {
 	FIELD(struct agent_prepare, source, CODEC_POINTER, .schema = &image_seen_schema,
 	      .note = "the required image as its source has it"),
 	FIELD(struct agent_prepare, name, CODEC_STRING,
-	      .note = "the service's image, if `image` is an id"),
+	      .note = "the service's image, if `digest` is set"),
 	FIELD(struct agent_prepare, committed, CODEC_STRING,
 	      .note = "id to answer with if the name still means that image"),
 	FIELD_END,
@@ -174,6 +174,8 @@ static const struct codec_field agent_list_fields[] = {
 	FIELD(struct agent_list, images, CODEC_STRV, .note = "images whose ids are requested"),
 	FIELD(struct agent_list, focus, CODEC_NAME,
 	      .note = "the only namespace whose instances are listed in full; absent: all"),
+	FIELD(struct agent_list, images_of, CODEC_NAME,
+	      .note = "the namespace whose image ids are meant; absent: the focus"),
 	FIELD_END,
 };
 const struct codec_schema agent_list_schema = SCHEMA(agent_list);

@@ -53,7 +53,7 @@ struct agent_prepare {
 	struct sealed *login;	   /* credentials for the registry, or NULL */
 	char *login_ns;		   /* namespace of `login`: the command's namespace, or `system` */
 	struct image_seen *source; /* the required image as `from` has it, or NULL */
-	char *name;		   /* the service's image, if `image` is an id; otherwise NULL */
+	char *name;		   /* the service's image, if `digest` is set; otherwise NULL */
 	char *committed;	   /* the id to answer with if the name still means that image */
 };
 enum prepared_state { PREPARED_PULLING, PREPARED_READY, PREPARED_FAILED };
@@ -150,7 +150,8 @@ struct agent_ran {
 struct agent_list {
 	struct agent_command command; /* only `ns` is sent; NULL: all namespaces */
 	char **images;		      /* images whose digests the answer should contain */
-	char *focus; /* the only namespace whose instances are listed in full; NULL: all */
+	char *focus;	 /* the only namespace whose instances are listed in full; NULL: all */
+	char *images_of; /* the namespace whose ids `images` has; NULL: `focus` */
 };
 /* agentd.probe: the final check before the commit. agentd inspects each instance again. */
 struct agent_probe {

@@ -22,7 +22,19 @@ static const struct codec_field attach_command_fields[] = {
 	FIELD(struct attach_command, columns, CODEC_INT, .flags = CODEC_OMIT, .max = UINT16_MAX),
 	FIELD_END,
 };
-const struct codec_schema attach_command_schema = SCHEMA(attach_command);
+
+/* Podman would take the value of `NAME`, or of every `PREFIX*`, from its own environment. */
+static int check_variables(const void *object, struct failure *failure)
+{
+	const struct attach_command *command = object;
+
+	for (char **variable = command->env; variable && *variable; variable++)
+		if (**variable == '=' || !strchr(*variable, '='))
+			return failure_set(failure, FAILURE_INVALID, "write KEY=VALUE",
+					   "env: '%.80s' lacks a name or a value", *variable);
+	return 0;
+}
+const struct codec_schema attach_command_schema = SCHEMA(attach_command, .check = check_variables);
 
 static const struct codec_field attach_file_fields[] = {
 	TARGET_FIELDS(struct attach_file),

@@ -23,6 +23,8 @@ static const struct codec_field image_seen_fields[] = {
 	FIELD(struct image_seen, tagged_ms, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "when it last got a tag on this machine"),
 	FIELD(struct image_seen, volumes, CODEC_STRV, .note = "paths that it declares as volumes"),
+	FIELD(struct image_seen, passed_over, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the namespace has started a newer build here, which did not get the name"),
 	FIELD_END,
 };
 const struct codec_schema image_seen_schema = SCHEMA(image_seen);
@@ -68,6 +70,13 @@ static char *repository_key(const char *name)
 	else
 		return steal(repository);
 	return xasprintf(HUB "%s%s", strchr(path, '/') ? "" : "library/", path);
+}
+
+char *image_qualified(const char *name)
+{
+	if (registry_in_image(name))
+		return xstrdup(name);
+	return xasprintf(HUB "%s%s", strchr(name, '/') ? "" : "library/", name);
 }
 
 bool image_same_repository(const char *a, const char *b)

@@ -19,6 +19,9 @@ struct image_seen {
 	int64_t built_ms;  /* when it was built, since the epoch; 0: unknown */
 	int64_t tagged_ms; /* when it last got a tag on this machine; 0: unknown */
 	char **volumes;	   /* the paths of its VOLUME instructions */
+	bool passed_over;  /* the asking namespace has started a newer build here, without the name
+			    */
+	bool inherits_env; /* not encoded: it declares a variable without a value */
 };
 DEFINE_MODEL(image_seen);
 
@@ -26,6 +29,8 @@ DEFINE_MODEL(image_seen);
 bool image_is_id(const char *name);
 /* Splits a reference into repository and tag; both are owned by the caller. */
 void image_split(const char *reference, char **ret_repository, char **ret_tag);
+/* Returns the name with `docker.io` unless it begins with a registry. The caller frees it. */
+char *image_qualified(const char *name);
 /* Whether two names have the same repository, as `nginx` and `docker.io/library/nginx:1` do. */
 bool image_same_repository(const char *a, const char *b);
 /* Returns the values that identify the image, as described above; the caller owns the list. Any

@@ -54,6 +54,8 @@ static const struct codec_field instance_fields[] = {
 	      .names = instance_state_names),
 	FIELD(struct instance, address, CODEC_STRING, .note = "IPv4 address on the bridge"),
 	FIELD_LIST(struct instance, ports, n_ports, CODEC_MAP, &port_schema),
+	FIELD(struct instance, published, CODEC_STRV,
+	      .note = "the TCP ports of the machine that lead to it"),
 	FIELD(struct instance, image, CODEC_STRING, .note = "image name from the manifest"),
 	FIELD(struct instance, digest, CODEC_STRING, .note = "id of the running image"),
 	FIELD(struct instance, hash, CODEC_STRING,

@@ -36,6 +36,7 @@ struct instance {
 	char *address; /* IPv4 address on ployz0, or NULL */
 	struct port *ports;
 	size_t n_ports;
+	char **published;  /* the TCP ports of the machine that lead to it, in decimal */
 	char *image;	   /* image name from the manifest */
 	char *digest;	   /* id of the running image */
 	char *hash;	   /* service_hash() when the instance was created */

@@ -105,7 +105,11 @@ static void check_target(struct check *c, const struct service *s, const struct 
 static bool image_valid(const char *image)
 {
 	static const char *const excluded[] = { "/.", "//", ":/" };
+	const char *port = image + strcspn(image, ":/");
 
+	/* Podman would read `docker-archive:srv/a.tar` as a file on the machine. */
+	if (*port == ':' && strchr(port, '/') && port[1 + strspn(port + 1, "0123456789")] != '/')
+		return false;
 	for (size_t i = 0; i < ARRAY_SIZE(excluded); i++)
 		if (strstr(image, excluded[i]))
 			return false;

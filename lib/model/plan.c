@@ -105,6 +105,8 @@ static const struct codec_field probe_request_fields[] = {
 	FIELD(struct probe_request, images, CODEC_STRV, .note = "images whose ids are requested"),
 	FIELD(struct probe_request, focus, CODEC_NAME,
 	      .note = "the only namespace whose instances are listed in full; absent: all"),
+	FIELD(struct probe_request, images_of, CODEC_NAME,
+	      .note = "the namespace whose image ids are meant; absent: the focus"),
 	FIELD_END,
 };
 const struct codec_schema probe_request_schema = {
@@ -247,6 +249,8 @@ static const struct codec_field plan_fields[] = {
 	FIELD_LIST(struct plan, slots, n_slots, CODEC_LIST, &plan_slot_schema),
 	FIELD_LIST(struct plan, images, n_images, CODEC_LIST, &plan_image_schema,
 		   .note = "image of each service, if the image is already on some machine"),
+	FIELD(struct plan, unresolved, CODEC_STRV,
+	      .note = "services without slots whose committed image id is of another name"),
 	FIELD_LIST(struct plan, participants, n_participants, CODEC_LIST, &plan_participant_schema,
 		   .note = "machines that take part in the deploy"),
 	FIELD_LIST(struct plan, volumes, n_volumes, CODEC_LIST, &plan_volume_schema),

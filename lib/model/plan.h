@@ -70,8 +70,9 @@ DEFINE_MODEL(obstacle);
 DEFINE_MODEL(probe);
 DEFINE_MODEL(reservation);
 struct probe_request {
-	char **images; /* images whose digests the answer should contain */
-	char *focus;   /* the only namespace whose instances are listed in full; NULL: all */
+	char **images;	 /* images whose digests the answer should contain */
+	char *focus;	 /* the only namespace whose instances are listed in full; NULL: all */
+	char *images_of; /* as in struct agent_list */
 };
 DEFINE_MODEL(probe_request);
 
@@ -149,6 +150,7 @@ struct plan {
 	size_t n_volumes;
 	struct plan_image *images; /* only images that are already on some machine */
 	size_t n_images;
+	char **unresolved; /* services without slots whose committed image id is of another name */
 	struct plan_participant *participants; /* sorted by machine */
 	size_t n_participants;
 	struct plan_route *routes;

@@ -17,6 +17,7 @@ struct privileges {
 	char **devices;
 	char **sysctls;
 	bool host_network, privileged;
+	bool registry; /* the engines may pull images from its services */
 };
 
 /* Whether services in this namespace may have all privileges. All privilege checks use this

@@ -7,7 +7,7 @@
 #include "lib/model/machine.h"
 #include "lib/model/operator.h"
 #include "lib/model/secret.h"
-#include "lib/store/stream.h"
+#include "lib/store/reading.h"
 
 struct keyring {
 	struct map members;   /* id → struct member, only for machines that take part in deploys */
@@ -60,13 +60,10 @@ bool keyring_can_share(const struct keyring *keyring, const struct secret *secre
 /* --- reading */
 
 enum keyring_part { KEYRING_MACHINES, KEYRING_ALL }; /* KEYRING_MACHINES: no secrets */
-struct keyring_reading;
 /* Called once, from the loop. The callback may free the reading. */
 typedef void (*keyring_fn)(const struct failure *failure, void *userdata);
 /* Fills `keyring`, which is borrowed, from the store. */
-struct keyring_reading *keyring_read(struct bus *bus, enum keyring_part part,
-				     struct keyring *keyring, keyring_fn fn, void *userdata);
-void keyring_reading_free(struct keyring_reading *reading);
-DEFINE_CLEANUP(struct keyring_reading, keyring_reading_free);
+struct store_reading *keyring_read(struct bus *bus, enum keyring_part part, struct keyring *keyring,
+				   keyring_fn fn, void *userdata);
 
 #endif

@@ -3,6 +3,7 @@
  *
  *   streams     the configuration of every stream
  *   stream      JetStream: append, read, follow
+ *   reading     the last entries of some subjects, read once
  *   keyring     which machines hold an operator's key, and which can decrypt a secret
  *   bucket      key-value with compare-and-set
  *   cas         an append that is repeated until its outcome is known

@@ -10,7 +10,7 @@ struct welcome {
 	char *machine;
 	char *inviter; /* the operator whose scopes the machine gets, or NULL */
 	struct keyring keyring;
-	struct keyring_reading *reading;
+	struct store_reading *reading;
 	struct operator_record *record;
 	struct cas *cas;
 	struct map_item *secret; /* the secret that is being sealed */
@@ -23,7 +23,7 @@ void welcome_free(struct welcome *welcome)
 {
 	if (!welcome)
 		return;
-	keyring_reading_free(welcome->reading);
+	store_reading_free(welcome->reading);
 	cas_free(welcome->cas);
 	bus_request_cancel(welcome->request);
 	operator_record_free(welcome->record);

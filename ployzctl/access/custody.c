@@ -19,11 +19,11 @@ int custody_read(struct ployzctl *ctl, enum keyring_part part, struct keyring *r
 		 struct failure *failure)
 {
 	struct awaited_keyring awaited = { .failure = failure };
-	struct keyring_reading *reading = keyring_read(ctl->bus, part, ret, on_keyring, &awaited);
+	struct store_reading *reading = keyring_read(ctl->bus, part, ret, on_keyring, &awaited);
 
 	while (!awaited.done && sd_event_run(ctl->loop, UINT64_MAX) >= 0)
 		;
-	keyring_reading_free(reading);
+	store_reading_free(reading);
 	if (!awaited.done)
 		return -EINTR;
 	return failure_is_set(failure) ? -EREMOTEIO : 0;

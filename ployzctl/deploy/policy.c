@@ -35,6 +35,7 @@ static const struct policy_key {
 	{ "host_paths", true, true },	 { "capabilities", true, true },
 	{ "devices", true, true },	 { "sysctls", true, true },
 	{ "host_network", false, true }, { "privileged", false, true },
+	{ "registry", false, true },
 };
 
 /* Returns the key of a KEY=VALUE argument, or NULL. */
@@ -90,8 +91,9 @@ int policy_apply(struct policy **policy, char *const *changes, struct failure *f
 			return failure_set(
 				failure, FAILURE_INVALID,
 				"set instances, memory, cpus, log, secrets, ports, host_paths, "
-				"capabilities, devices, sysctls, host_network or privileged, as in "
-				"memory=2G; an empty value restores the default",
+				"capabilities, devices, sysctls, host_network, privileged or "
+				"registry, "
+				"as in memory=2G; an empty value restores the default",
 				"cannot set policy field '%s': no such field", *changes);
 		json_object_del(json, key->name);
 		if (equals[1])
@@ -220,6 +222,9 @@ static int run(struct policy_task *task)
 
 	if (!code && sets_privileges(task->changes))
 		code = features_require(task->ctl, FEATURE_COMPOSE, "ns policy");
+	for (char *const *word = task->changes; !code && word && *word; word++)
+		if (str_starts(*word, "registry="))
+			code = features_require(task->ctl, FEATURE_REGISTRIES, "ns policy");
 	if (code)
 		return code;
 	stream_last(task->ctl->bus, STORE_DOMAIN, STREAM_INTENT, subject, REQUEST_USEC, on_read,

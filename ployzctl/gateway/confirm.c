@@ -12,7 +12,7 @@ struct confirming {
 	enum confirm_extent extent;
 	int exit_code; /* if the gateways that answer have made the change */
 	struct keyring keyring;
-	struct keyring_reading *reading;
+	struct store_reading *reading;
 	char **asked, **waiting; /* machines of this round, and of the next */
 	struct strbuf lacks;	 /* lines of this round */
 	size_t n_lacks, fewest;
@@ -26,7 +26,7 @@ struct confirming {
 
 static void finish(struct confirming *c, int exit_code)
 {
-	keyring_reading_free(c->reading);
+	store_reading_free(c->reading);
 	keyring_clear(&c->keyring);
 	strv_free(c->asked);
 	strv_free(c->waiting);

@@ -65,7 +65,7 @@ struct status {
 	unsigned pending; /* number of outstanding answers */
 	uint64_t begun_usec;
 	struct records_read *read;
-	struct keyring_reading *keyring_reading;
+	struct store_reading *keyring_reading;
 	struct bus_subscription *pings;
 	struct timer *gather;
 	struct bus_scatter *scatter, *trials;

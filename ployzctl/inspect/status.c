@@ -390,7 +390,7 @@ static void status_clear(struct status *status)
 	lease_list_free(status->leases);
 	store_usage_free(status->usage);
 	records_read_free(status->read);
-	keyring_reading_free(status->keyring_reading);
+	store_reading_free(status->keyring_reading);
 	keyring_clear(&status->keyring);
 	free(status->keyring_error);
 	cert_list_free(status->certificates);

@@ -486,8 +486,8 @@ static void prepared_copy(void)
 		engine.no_image = rows[i].inspection != 200;
 		answer_held("/images/load", rows[i].load, "{}");
 		has_part(progress_take(), rows[i].result, "the result is reported");
-		is_asked("/tag?repo=x&tag=latest", rows[i].inspection == 200,
-			 "a loaded image is tagged");
+		is_asked("/tag?repo=docker%2Eio%2Flibrary%2Fx&tag=latest",
+			 rows[i].inspection == 200, "a loaded image is tagged");
 		ask(SUBJECT_AGENT_PREPARE, "{%s,'image':'x'}", command(&d1));
 		has_part(answer.text, "\"done_bytes\":13,\"total_bytes\":13",
 			 "the bytes are counted");

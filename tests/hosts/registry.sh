@@ -41,20 +41,21 @@ image_layer() {
 	local root="$work/layer" applet
 	mkdir -p "$root/bin" "$root/www" "$root/etc"
 	cp "$BUILD/tool/testsvc" "$(command -v busybox)" "$root/bin"
-	for applet in sh httpd wget; do
+	for applet in cat sh httpd sleep wget; do
 		ln -sf busybox "$root/bin/$applet"
 	done
 	echo "$2" >"$root/www/version"
 	tar -C "$root" --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner -cf "$1" .
 }
 
-# registry_variant NAME TEXT ARCHITECTURE: uploads one image, and prints its entry for an index.
+# registry_variant NAME TEXT ARCHITECTURE: uploads one image, and prints its entry for an index. $registry_env may have
+# its variables as JSON strings.
 registry_variant() {
 	local at="$work/variant"
 	image_layer "$at.tar" "$2 $3"
 	gzip -1nc "$at.tar" >"$at.gz"
-	printf '{"architecture":"%s","os":"linux","created":"%s","config":{"Env":["PATH=/bin"]},%s}' "$3" \
-		"$(date -u +%FT%T.%NZ)" "\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"$(digest_of "$at.tar")\"]}" >"$at.config"
+	printf '{"architecture":"%s","os":"linux","created":"%s","config":{"Env":[%s]},%s}' "$3" \
+		"$(date -u +%FT%T.%NZ)" "${registry_env:-\"PATH=/bin\"}" "\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"$(digest_of "$at.tar")\"]}" >"$at.config"
 	printf '{"schemaVersion":2,"mediaType":"%s","config":{%s},"layers":[{%s}]}' "$OCI.manifest.v1+json" \
 		"$(descriptor config.v1+json "$at.config")" "$(descriptor layer.v1.tar+gzip "$at.gz")" >"$at.manifest"
 	registry_blob "$1" "$at.gz" && registry_blob "$1" "$at.config" &&

@@ -24,7 +24,7 @@ static const struct script_row rows[] = {
 	  "tick 1\n"
 	  "> m1 agentd.prepare\n"
 	  "< m1 prepare {\"state\":\"ready\",\"digest\":\"sha256:2\",\"reference\":\"w@sha256:r\"}\n"
-	  "> m2 agentd.prepare " PREPARE ",\"digest\":\"sha256:2\",\"reference\":\"w@sha256:r\",\"from\":\"m1\"}\n"
+	  "> m2 agentd.prepare " PREPARE ",\"digest\":\"sha256:2\",\"reference\":\"w@sha256:r\",\"from\":\"m1\",\"name\":\"w:2\"}\n"
 	  ">\n"
 	  "< m2 prepare {\"state\":\"failed\",\"reason\":\"no space\"}\n"
 	  "fails FAILED no space\n"
@@ -32,8 +32,8 @@ static const struct script_row rows[] = {
 	{ "an image that the plan knows is fetched on all machines at once",
 	  { .manifest = WEB, .head = HEAD, .plan = PLAN_IMAGE },
 	  "enter prepare\n"
-	  "> m1 agentd.prepare " PREPARE ",\"digest\":\"sha256:2\",\"from\":\"m3\"}\n"
-	  "> m2 agentd.prepare " PREPARE ",\"digest\":\"sha256:2\",\"from\":\"m3\"}\n"
+	  "> m1 agentd.prepare " PREPARE ",\"digest\":\"sha256:2\",\"from\":\"m3\",\"name\":\"w:2\"}\n"
+	  "> m2 agentd.prepare " PREPARE ",\"digest\":\"sha256:2\",\"from\":\"m3\",\"name\":\"w:2\"}\n"
 	  ">\n"
 	  "< m1 prepare {\"state\":\"ready\",\"digest\":\"sha256:2\"}\n"
 	  "= prepare\n"

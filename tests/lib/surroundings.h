@@ -17,6 +17,7 @@
 #include "tests/lib/blocks.h"
 
 #include "agentd/agentd.h"
+#include "lib/base/resolve.h"
 #include "tests/fuzz/fake/loop.h"
 #include "tests/lib/fake-daemon.h"
 #include "tests/lib/fake-engine.h"
@@ -46,6 +47,37 @@ void log_write(_unused_ int level, _unused_ const struct log_about *about, const
 	free(log_lines);
 	free(line);
 	log_lines = all;
+}
+
+/* --- the names of registries, none of which can be resolved */
+
+struct resolution {
+	struct deferred *answer;
+	resolution_fn fn;
+	void *userdata;
+};
+
+static void on_resolution(void *userdata)
+{
+	const struct resolution *resolution = userdata;
+
+	resolution->fn(NULL, resolution->userdata);
+}
+
+int resolution_new(sd_event *loop, _unused_ const char *host, resolution_fn fn, void *userdata,
+		   struct resolution **ret)
+{
+	*ret = xmalloc(sizeof(**ret));
+	**ret = (struct resolution){ deferred_new(loop, on_resolution, *ret), fn, userdata };
+	deferred_schedule((*ret)->answer);
+	return 0;
+}
+
+void resolution_free(struct resolution *resolution)
+{
+	if (resolution)
+		deferred_free(resolution->answer);
+	free(resolution);
 }
 
 /* --- callers */

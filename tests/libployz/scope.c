@@ -17,12 +17,16 @@
 #define ROOT_REMOVED "{\"name\":\"root\"}"
 #define ROOT_LESS "{\"name\":\"root\"," KEY ",\"cluster\":true}"
 #define ROOT_SYSTEM "{\"name\":\"root\"," KEY ",\"system\":true}"
+#define OPS "{\"name\":\"ops\"," KEY ",\"namespaces\":[\"shop\",\"blog\"],\"cluster\":true}"
 #define NONE "{\"name\":\"none\"," KEY "}"
 
 #define MANIFEST(ns) "{\"deploy\":\"d\",\"manifest\":{\"namespace\":\"" ns "\",\"services\":{}}}"
 #define BRANCH(source, ns)                                    \
 	"{\"deploy\":\"d\",\"lineage\":{\"source\":\"" source \
 	"\"},\"manifest\":{\"namespace\":\"" ns "\",\"services\":{}}}"
+#define ADOPT(ns, source)                       \
+	"{\"deploy\":\"d\",\"namespace\":\"" ns \
+	"\",\"change\":{\"volumes\":[\"data\"],\"source\":\"" source "\"}}"
 
 static const struct {
 	enum subject_id subject;
@@ -73,6 +77,13 @@ static const struct {
 	{ SUBJECT_MACHINE_STATE, "{\"machine\":\"m1\",\"life_cycle\":\"draining\"}", "root clu" },
 	{ SUBJECT_REGION_SET, "{\"name\":\"eu\",\"role\":\"compute\"}", "root clu" },
 	{ SUBJECT_REGION_RM, "{\"name\":\"eu\"}", "root clu" },
+	{ SUBJECT_VOLUME_ADOPT, ADOPT("shop", "pgdata"), "root ops" },
+	{ SUBJECT_VOLUME_ADOPT, ADOPT("pay", "pgdata"), "root" },
+	{ SUBJECT_VOLUME_ADOPT, ADOPT("shop", "ployz.shop.data.2"), "root ops" },
+	{ SUBJECT_VOLUME_ADOPT, ADOPT("shop", "ployz.pay.shop.2"), "root" },
+	{ SUBJECT_VOLUME_ADOPT, ADOPT("shop", "ployz.system.data"), "root" },
+	{ SUBJECT_VOLUME_ADOPT, ADOPT("shop", "ployz-shop-data"), "root ops" },
+	{ SUBJECT_VOLUME_ADOPT, ADOPT("shop", "ployz-shop-two-data"), "root" },
 	/* Only daemons send these. */
 	{ SUBJECT_AGENT_START, NULL, "" },
 	{ SUBJECT_AGENT_RUN, NULL, "" },
@@ -81,7 +92,7 @@ static const struct {
 	{ SUBJECT_PROBE, NULL, "" },
 };
 
-static const char *const operators[] = { ROOT, EVERY, SHOP, SYSTEM, CLUSTER, NAMED, NONE };
+static const char *const operators[] = { ROOT, EVERY, SHOP, SYSTEM, CLUSTER, NAMED, NONE, OPS };
 
 static struct operator_record *record_of(const char *text)
 {
@@ -111,7 +122,11 @@ static void test_requests(void)
 			_cleanup_(operator_record_freep) struct operator_record *record =
 				record_of(operators[o]);
 			_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-			bool expected = strv_contains(allowed, record->name);
+			/* `ops` has the scopes of both. */
+			bool expected =
+				strv_contains(allowed, record->name) ||
+				(streq(record->name, "ops") &&
+				 (strv_contains(allowed, "shop") || strv_contains(allowed, "clu")));
 			int r = scope_check(record, rows[i].subject, request, &failure);
 
 			ok((r == 0) == expected && failure_is_set(&failure) == !expected,

@@ -1,0 +1,139 @@
+/* Naming: decides how an image name is spelled for the engine, and which image may get it. All
+ * namespaces share the names, so a deploy may only repeat what a name means on another machine. */
+#include "agentd/image/image.h"
+
+#define SHORT_ID_LENGTH 12 /* as the engines print an id */
+
+static bool is_hex(const char *name)
+{
+	return !name[strspn(name, "0123456789abcdef")];
+}
+
+static bool is_id(const char *name)
+{
+	return image_is_id(name) || (is_hex(name) && strlen(name) >= SHORT_ID_LENGTH);
+}
+
+bool naming_is_tag(const char *name)
+{
+	return !strchr(name, '@') && !is_id(name);
+}
+
+/* Podman would complete a short name with the registry of any local image that ends with it, and
+ * would take `dir:srv` for a directory. */
+char *naming_full(const struct engine *engine, const char *name)
+{
+	return engine->podman && !is_id(name) ? image_qualified(name) : xstrdup(name);
+}
+
+/* Docker would answer for `db` with any image whose id begins with these letters. Podman stores a
+ * local build under `localhost/`. */
+char **naming_spellings(const struct engine *engine, const char *name)
+{
+	char *full = naming_full(engine, name);
+	char **spellings = NULL;
+
+	if (is_hex(full) && !is_id(full)) {
+		free(full);
+		full = xasprintf("%s:latest", name);
+	}
+	strv_push(&spellings, full);
+	if (engine->podman && !is_id(name) && !registry_in_image(name))
+		strv_push(&spellings, xasprintf("localhost/%s", name));
+	return spellings;
+}
+
+/* Returns the request `start`, followed by the repository and the tag of the name. */
+static char *path_with(const struct engine *engine, const char *start, const char *name)
+{
+	_cleanup_free_ char *full = naming_full(engine, name), *repository = NULL, *tag = NULL;
+	_cleanup_free_ char *escaped_repository = NULL, *escaped_tag = NULL;
+
+	image_split(full, &repository, &tag);
+	escaped_repository = http_escape(repository, NULL);
+	escaped_tag = http_escape(tag, NULL);
+	return xasprintf("%s=%s&tag=%s", start, escaped_repository, escaped_tag);
+}
+
+char *naming_tag_path(const struct engine *engine, const char *image, const char *name)
+{
+	_cleanup_free_ char *start = xasprintf("/images/%s/tag?repo", image);
+
+	return path_with(engine, start, name);
+}
+
+char *naming_pull_path(const struct engine *engine, const char *name)
+{
+	return path_with(engine, "/images/create?fromImage", name);
+}
+
+/* Equal content is no proof, because its fingerprint omits settings such as the health check. */
+bool naming_is_source(const struct image_ids *ids, const struct image_seen *seen,
+		      const struct image_seen *source, const char *name)
+{
+	struct image_seen ours = *seen;
+
+	ours.content = NULL;
+	ours.image = NULL;
+	return source && source->digest && streq(source->image, name) &&
+	       (streq(seen->digest, image_ids_local(ids, NULL, source->digest)) ||
+		image_same(&ours, source, name));
+}
+
+/* --- what the table of ids remembers of a name */
+
+/* The image that the name meant at its last use here. */
+static char *use_key(const char *name)
+{
+	return xasprintf("!%s", name);
+}
+
+/* The older build that has kept the name when a namespace started a newer one here. */
+static char *pass_key(const char *name)
+{
+	return xasprintf("?%s", name);
+}
+
+static void remember(struct image_ids *ids, const char *ns, const char *key, const char *value)
+{
+	int r = image_ids_set(ids, ns, key, value);
+
+	if (r < 0)
+		log_errno(LOG_WARNING, r, "cannot write %s", ids->path);
+}
+
+void naming_note_use(struct image_ids *ids, const char *ns, const char *name, const char *digest)
+{
+	_cleanup_free_ char *use = use_key(name), *pass = pass_key(name);
+
+	remember(ids, NULL, use, digest);
+	remember(ids, ns, pass, pass);
+}
+
+void naming_note_passed_over(struct image_ids *ids, const char *ns, const struct image_seen *named)
+{
+	_cleanup_free_ char *key = pass_key(named->image);
+
+	remember(ids, ns, key, named->digest);
+}
+
+bool naming_is_passed_over(const struct image_ids *ids, const char *ns,
+			   const struct image_seen *named)
+{
+	_cleanup_free_ char *key = pass_key(named->image);
+
+	return streq(image_ids_local(ids, ns, key), named->digest);
+}
+
+/* A build with the same time counts as older only if an earlier deploy has used it. */
+bool naming_is_older(const struct image_ids *ids, const struct image_seen *named,
+		     const struct image_seen *seen)
+{
+	_cleanup_free_ char *key = use_key(named->image);
+
+	if (streq(named->digest, seen->digest))
+		return false;
+	if (named->built_ms != seen->built_ms)
+		return named->built_ms < seen->built_ms;
+	return streq(named->digest, image_ids_local(ids, NULL, key));
+}
