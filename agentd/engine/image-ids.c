@@ -6,7 +6,9 @@
 #include <ctype.h>
 
 #define ENTRIES_MAX 4096 /* the oldest entry is dropped beyond this number */
-#define FILE_MAX_BYTES (1U << 20)
+#define GROUP_MAX 1024	 /* the same for the entries of one namespace, and for those of names */
+#define ENTRY_MAX_BYTES 1024
+#define FILE_MAX_BYTES ((size_t)ENTRIES_MAX * ENTRY_MAX_BYTES)
 
 int image_ids_load(struct image_ids *ids, const char *state)
 {
@@ -76,6 +78,22 @@ static int save(const struct image_ids *ids)
 	return file_write_atomic(ids->path, text.text, text.size, 0600);
 }
 
+/* A namespace that fills the table must not displace the entries of the others. */
+static void trim(struct image_ids *ids, const char *ns)
+{
+	_cleanup_free_ char *group = ns ? key_of(ns, "") : xstrdup("!");
+	const char *oldest = NULL;
+	size_t count = 0;
+
+	for (struct map_item *i = NULL; (i = map_next(&ids->local, i));)
+		if (str_starts(i->key, group) && !count++)
+			oldest = i->key;
+	if (count > GROUP_MAX)
+		free(map_remove(&ids->local, oldest));
+	if (ids->local.count > ENTRIES_MAX)
+		free(map_remove(&ids->local, map_next(&ids->local, NULL)->key));
+}
+
 int image_ids_set(struct image_ids *ids, const char *ns, const char *id, const char *local)
 {
 	_cleanup_free_ char *key = key_of(ns, id);
@@ -83,13 +101,13 @@ int image_ids_set(struct image_ids *ids, const char *ns, const char *id, const c
 
 	if (streq(image_ids_local(ids, ns, id), local))
 		return 0;
-	if (strpbrk(id, " \n") || strpbrk(local, " \n"))
+	if (strpbrk(id, " \n") || strpbrk(local, " \n") ||
+	    strlen(key) + strlen(local) + strlen(" \n") > ENTRY_MAX_BYTES)
 		return -EINVAL;
 	free(map_remove(&ids->local, key));
 	if (!streq(image_ids_local(ids, ns, id), local))
 		map_put(&ids->local, key, xstrdup(local));
-	if (ids->local.count > ENTRIES_MAX)
-		free(map_remove(&ids->local, map_next(&ids->local, NULL)->key));
+	trim(ids, ns);
 	r = save(ids);
 	if (r < 0)
 		free(map_remove(&ids->local, key));

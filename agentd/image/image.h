@@ -68,6 +68,8 @@ const char *image_read_reference(const struct image_seen *seen, const char *name
 /* --- naming.c: the names of images. The caller frees the strings and lists. */
 /* Whether the name can be given to an image, unlike an id or a digest. */
 bool naming_is_tag(const char *name);
+/* Whether the engine would pull the name as what naming_is_tag() takes it for. */
+bool naming_is_pullable(const char *name);
 /* Returns the name in a form that has only one meaning for the engine. */
 char *naming_full(const struct engine *engine, const char *name);
 /* Returns the names under which the engine may have the image. */

@@ -515,7 +515,9 @@ static void pull(struct image_job *job, const char *what)
 
 	job->fetched = what;
 	report(job, message);
-	if (registry_in_image(what) && (naming_is_tag(what) || login_for(job)))
+	if (!naming_is_pullable(what))
+		not_pulled(job, "`@` must be followed by a digest; write a tag after `:`");
+	else if (registry_in_image(what) && (naming_is_tag(what) || login_for(job)))
 		r = origin_check_new(job->images->agentd, what, on_origin, job, &job->check);
 	else
 		ask_engine(job);
@@ -570,7 +572,12 @@ static void start(struct image_job *job)
 		strv_push_unique(&job->places, xstrdup(job->registry));
 	if (job->wanted)
 		strv_push_unique(&job->places, xstrdup(source_id(job)));
-	if (job->pull == PULL_ALWAYS && !job->wanted)
+	/* A container is created from `wanted`, and a name could mean an image that was not
+	 * checked. */
+	if (job->wanted && !image_is_id(job->wanted))
+		fail(job, xasprintf("cannot use image %s: '%.80s' is not an image id", job->name,
+				    job->wanted));
+	else if (job->pull == PULL_ALWAYS && !job->wanted)
 		pull(job, job->image);
 	else
 		inspect(job, job->image, on_local);

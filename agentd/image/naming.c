@@ -19,6 +19,18 @@ bool naming_is_tag(const char *name)
 	return !strchr(name, '@') && !is_id(name);
 }
 
+/* The engines take any other text after `@` for a tag, and an empty one for all tags. */
+bool naming_is_pullable(const char *name)
+{
+	const char *at = strchr(name, '@');
+
+	if (!at)
+		return true;
+	return (str_starts(at, "@sha256:") || str_starts(at, "@sha384:") ||
+		str_starts(at, "@sha512:")) &&
+	       is_hex(strchr(at, ':') + 1);
+}
+
 /* Podman would complete a short name with the registry of any local image that ends with it, and
  * would take `dir:srv` for a directory. */
 char *naming_full(const struct engine *engine, const char *name)

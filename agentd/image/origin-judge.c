@@ -1,8 +1,9 @@
 /* Origin judge (pure): finds the namespaces that would answer a pull, and decides whether they may.
  *
  * Whoever answers decides what a name means for all namespaces. A namespace may therefore answer if
- * all its operators can push images anyway, or if its policy has `registry`. The owner of a host
- * with TLS may also answer for that host, unless it has taken the host from another's route. */
+ * all its operators can push images anyway, or if its policy has `registry`, or `host_network`,
+ * with which it is a program of the host. The owner of a host with TLS may also answer for that
+ * host, unless it has taken the host from another's route. */
 #include "agentd/image/image.h"
 
 #include <strings.h>
@@ -231,7 +232,8 @@ static const char *limited_operator(const struct origin *origin, const char *ns)
 	const struct view_item *item = map_get(&origin->view.policies, ns);
 	const struct policy *policy = item ? item->object : NULL;
 
-	if (privileges_unlimited(ns) || (policy && policy->privileges.registry))
+	if (privileges_unlimited(ns) ||
+	    (policy && (policy->privileges.registry || policy->privileges.host_network)))
 		return NULL;
 	for (struct map_item *i = NULL; (i = map_next(&origin->keyring.operators, i));) {
 		const struct operator_record *record = i->value;

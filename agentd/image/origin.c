@@ -5,7 +5,7 @@
 #include <strings.h>
 
 #include "lib/base/address.h"
-#include "lib/base/resolve.h"
+#include "agentd/image/resolve.h"
 
 #define LOCALHOST "localhost"
 

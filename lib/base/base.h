@@ -16,7 +16,6 @@
  *   log         journal fields, or a line on stderr
  *   config      one row per option: command line, file, defaults, --help
  *   loop        sd-event with signals and watchdog, timers, deferred work
- *   resolve     the addresses of a host name, on the loop
  *   frames      queues of bytes for sockets, and frames in them
  *   splicer     two sockets joined in the kernel
  *   http        HTTP requests on the loop (libcurl) */

@@ -92,6 +92,47 @@ static void passed_over(void)
 	world_end();
 }
 
+static void name_as_id(void)
+{
+	world_with_deploy(&d1);
+	prepare("'image':'x@sha256:1','digest':'greedy:1'");
+	has_part(answer.text, "'greedy:1' is not an image id", "a name cannot stand for an id");
+	world_end();
+}
+
+static void flood(void)
+{
+	struct image_ids *ids = NULL;
+
+	world_with_deploy(&d1);
+	ids = &agentd->image_ids;
+	HOLDS(image_ids_set(ids, "pay", "sha256:2", "sha256:1") == 0);
+	for (int i = 0; i < 4000; i++) {
+		_cleanup_free_ char *key = xasprintf("evil/sha256:%0512d", i);
+
+		map_put(&ids->local, key, xstrdup("sha256:1"));
+	}
+	for (int i = 0; i < 100; i++) {
+		_cleanup_free_ char *id = xasprintf("sha256:%d", 100 + i);
+
+		HOLDS(image_ids_set(ids, "evil", id, "sha256:1") == 0);
+	}
+	agentd_restart();
+	is(image_ids_local(&agentd->image_ids, "pay", "sha256:2"), "sha256:1",
+	   "a namespace that fills the table displaces no other, and agentd starts with it");
+	world_end();
+}
+
+static void digests(void)
+{
+	static const char *const refused[] = { "x@1", "x@", "a@5000/x:1", "x@sha256:1@2" };
+
+	ok(naming_is_pullable("x:1") && naming_is_pullable("x:1@sha256:0a"),
+	   "a tag and a digest are pulled");
+	for (size_t i = 0; i < ARRAY_SIZE(refused); i++)
+		ok(!naming_is_pullable(refused[i]), "%s is not", refused[i]);
+}
+
 static void spellings(void)
 {
 	static const struct {
@@ -123,6 +164,9 @@ int main(void)
 	sources();
 	claimed_ids();
 	passed_over();
+	name_as_id();
+	flood();
+	digests();
 	spellings();
 	return tap_done();
 }

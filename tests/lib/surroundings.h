@@ -17,7 +17,7 @@
 #include "tests/lib/blocks.h"
 
 #include "agentd/agentd.h"
-#include "lib/base/resolve.h"
+#include "agentd/image/resolve.h"
 #include "tests/fuzz/fake/loop.h"
 #include "tests/lib/fake-daemon.h"
 #include "tests/lib/fake-engine.h"

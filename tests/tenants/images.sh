@@ -123,6 +123,12 @@ pulling() { # pulling IMAGE
 	echo "web: {image: '$1', pull: always, $SLEEPS, placement: {machines: [m1]}}"
 }
 
+for name in localhost:5000/pay@1 localhost:5000/pay@ localhost@5000/pay:1; do
+	evil "$(pulling "$name")"
+	fails 'must be followed by a digest' eve deploy -f "$work/evil.yaml"
+done
+unharmed refused 'a tag in the place of a digest' 'form of image names'
+
 # poses WHAT REGISTRY MACHINE 'KEYS': the pull is refused, until the policy makes it a registry of the cluster.
 poses() {
 	evil "$(serving "$3" "$4")"

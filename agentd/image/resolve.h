@@ -1,6 +1,6 @@
 /* Resolves a host name without blocking the loop. */
-#ifndef PLOYZ_RESOLVE_H
-#define PLOYZ_RESOLVE_H
+#ifndef PLOYZ_AGENTD_RESOLVE_H
+#define PLOYZ_AGENTD_RESOLVE_H
 
 #include <systemd/sd-event.h>
 

@@ -1,6 +1,6 @@
 /* Runs getaddrinfo() in a thread. The thread shares only a socket with the loop, so it may outlive
  * the resolution. */
-#include "lib/base/resolve.h"
+#include "agentd/image/resolve.h"
 
 #include <errno.h>
 #include <netdb.h>
