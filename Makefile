@@ -47,7 +47,7 @@
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, switch, propagate, start, footprint, filter, dns,
 #                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, exec, compose, migrate,
-#                        branch, volume-memory, plan or scale; MACHINES=3 runs deploy and switch on three machines
+#                        branch, freeze, volume-memory, plan or scale; MACHINES=3 runs deploy and switch on three machines
 #   make bench-all       run every benchmark, or those in BENCHES, and print the table of docs/performance.md
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.
@@ -59,7 +59,8 @@ PREFIX ?= /usr
 CC ?= cc
 DAEMONS := meshd leased placerd routed dnsd agentd certd
 PROGRAMS := $(DAEMONS) ployz-volume ployzctl
-PACKAGES := libnats jansson libsystemd libcurl libknot yaml-0.1 libsodium libmnl libnftables libarchive libssl libcrypto
+PACKAGES := libnats jansson libsystemd libcurl libknot yaml-0.1 libsodium libmnl libnftables libarchive libssl libcrypto \
+	libxxhash libzstd zlib
 
 Q := $(if $(V),,@)
 # TERSE prints one line per program, for targets that build only as a preparation.
@@ -325,14 +326,15 @@ check-real: lab-deb
 # Copies volumes on real engines while faults are injected, then prints the totals. The tests of ployz-volume are not
 # part of these totals, and always have all their faults. The short form runs a selection of the other faults. CASES with
 # a step such as branch-thaw are for captures.t.
-VOLUME_TESTS := $(patsubst %,tests/volumes/%.t,faults captures postgres branch migrate standby failover descent restored-store advice confirmed writers freezes image-data reboots pools engines archives ssh oracle)
-HELPER_TESTS := tests/ployz-volume/failures.t tests/ployz-volume/trees.t
+VOLUME_TESTS := $(patsubst %,tests/volumes/%.t,faults captures postgres branch migrate standby failover descent restored-store advice confirmed contents writers freezes image-data reboots pools engines archives ssh oracle)
+HELPER_TESTS := $(patsubst %,tests/ployz-volume/%.t,failures trees) tests/volumes/old-rsync.t
 CASES_TEST = tests/volumes/$(if $(strip $(foreach verb,branch restore standby,$(findstring $(verb)-,$(CASES)))),captures,faults).t
 check-volumes: export TREES ?= 200
 check-volumes-short: export FAULTS :=
 check-volumes check-volumes-short:
 	@tests/setup/packages -l $(LOG) build run check example
 	@examples/feeds/image --tar >/dev/null
+	@tests/setup/old-rsync $(BUILD)/old-rsync
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@$(if $(CASES),:,BUILD=$(BUILD) PATIENCE_S=3600 FAULTS=whole tests/run $(HELPER_TESTS))
 	@BUILD=$(BUILD) COUNT=volumes tests/crash $(if $(CASES),$(CASES_TEST),$(VOLUME_TESTS))

@@ -5,13 +5,11 @@
 #include <archive_entry.h>
 #include <fcntl.h>
 #include <linux/capability.h>
-#include <locale.h>
 #include <sys/stat.h>
 
 #include "ployz-volume/ployz-volume.h"
 
 #define BLOCK_BYTES 512
-#define READ_BYTES (256 * 1024)
 #define NEXT_ARCHIVE                                                                     \
 	"repeat the command with a whole tar archive that has relative paths, plain or " \
 	"compressed with gzip, xz or zstd"
@@ -46,8 +44,25 @@ static int refuse(struct archive *archive, const char *path, struct failure *fai
 			   reason);
 }
 
+/* GNU tar writes `=` and `%` in the name of an attribute as %3D and %25, and libarchive leaves
+ * that. The caller frees the result. */
+static char *attribute_name(const char *written)
+{
+	char *name = xstrdup(written), *end = name;
+
+	for (; *written; written++)
+		if (str_starts(written, "%3D") || str_starts(written, "%25")) {
+			*end++ = written[1] == '3' ? '=' : '%';
+			written += 2;
+		} else {
+			*end++ = *written;
+		}
+	*end = '\0';
+	return name;
+}
+
 /* Labels of another machine's security policy do not apply here. */
-static void drop_local_attributes(struct archive_entry *entry)
+static void take_attributes(struct archive_entry *entry)
 {
 	struct archive_entry *original = archive_entry_clone(entry);
 	const char *name;
@@ -58,9 +73,12 @@ static void drop_local_attributes(struct archive_entry *entry)
 		mem_exhausted();
 	archive_entry_xattr_clear(entry);
 	archive_entry_xattr_reset(original);
-	while (archive_entry_xattr_next(original, &name, &value, &size) == ARCHIVE_OK)
-		if (!survey_is_local(name))
-			archive_entry_xattr_add_entry(entry, name, value, size);
+	while (archive_entry_xattr_next(original, &name, &value, &size) == ARCHIVE_OK) {
+		_cleanup_free_ char *own = attribute_name(name);
+
+		if (!survey_is_local(own))
+			archive_entry_xattr_add_entry(entry, own, value, size);
+	}
 	archive_entry_free(original);
 }
 
@@ -74,25 +92,28 @@ static int check_end(struct archive *reader, struct failure *failure)
 			   "the archive is truncated: it has no end marker");
 }
 
-/* A name that is not in the character set of the locale causes a warning, and keeps its bytes. */
+static la_ssize_t on_read(_unused_ struct archive *reader, void *unpacker, const void **ret_bytes)
+{
+	return unpacker_read(unpacker, ret_bytes);
+}
+
+/* In the C locale, a name that is not ASCII causes a warning, and keeps its bytes. In a locale with
+ * UTF-8, libarchive would compose its accents. */
 static int extract(const struct work *work, struct archive *reader, struct archive *writer,
-		   struct failure *failure)
+		   struct unpacker *unpacker, struct failure *failure)
 {
 	struct timespec top[2] = { { .tv_nsec = UTIME_OMIT }, { .tv_nsec = UTIME_OMIT } };
 	struct archive_entry *entry;
 	int r;
 
-	archive_read_support_filter_gzip(reader);
-	archive_read_support_filter_xz(reader);
-	archive_read_support_filter_zstd(reader);
 	archive_read_support_format_tar(reader);
 	archive_write_disk_set_options(writer, EXTRACT);
-	if (archive_read_open_fd(reader, work->stream, READ_BYTES) != ARCHIVE_OK)
+	if (archive_read_open(reader, unpacker, NULL, on_read, NULL) != ARCHIVE_OK)
 		return refuse(reader, NULL, failure);
 	while ((r = archive_read_next_header(reader, &entry)) == ARCHIVE_OK || r == ARCHIVE_WARN) {
 		if (r == ARCHIVE_WARN && !strstr(archive_error_string(reader) ?: "", "locale"))
 			break;
-		drop_local_attributes(entry);
+		take_attributes(entry);
 		if (archive_read_extract2(reader, entry, writer) != ARCHIVE_OK)
 			return refuse(reader, archive_entry_pathname(entry), failure);
 		if (streq(archive_entry_pathname(entry), "./"))
@@ -110,6 +131,24 @@ static int extract(const struct work *work, struct archive *reader, struct archi
 	return check_end(reader, failure);
 }
 
+/* The checksum of a compressed archive comes after its end marker. If the input is damaged, that is
+ * also the cause of any other failure. */
+static int unpack(const struct work *work, struct archive *reader, struct archive *writer,
+		  struct failure *failure)
+{
+	_cleanup_(unpacker_freep) struct unpacker *unpacker = unpacker_new(work->stream);
+	const void *rest;
+	int r = extract(work, reader, writer, unpacker, failure);
+
+	while (r == 0 && unpacker_read(unpacker, &rest) > 0)
+		continue;
+	if (!unpacker_error(unpacker))
+		return r;
+	failure_clear(failure);
+	return failure_set(failure, FAILURE_REFUSED, NEXT_ARCHIVE, "cannot read the archive: %s",
+			   unpacker_error(unpacker));
+}
+
 /* The sender resets the connection unless it has read all of its input. */
 int tar_import(const struct work *work, struct failure *failure)
 {
@@ -118,11 +157,10 @@ int tar_import(const struct work *work, struct failure *failure)
 
 	if (!reader || !writer)
 		mem_exhausted();
-	setlocale(LC_CTYPE, "C.UTF-8");
 	if (chdir(SANDBOX_VOLUME) < 0 || !sandbox_limit(CAN_WRITE))
 		r = fail_errno(failure, errno, "confine the extraction");
 	else
-		r = extract(work, reader, writer, failure);
+		r = unpack(work, reader, writer, failure);
 	archive_read_free(reader);
 	archive_write_free(writer);
 	if (r < 0)

@@ -85,31 +85,48 @@ static bool observe_stream(struct job *job)
 
 	if (getsockopt(job->work.stream, IPPROTO_TCP, TCP_INFO, &info, &length) < 0)
 		return true;
-	/* The relay counts what rsync sends. */
+	/* The sender of a pass counts its bytes itself. */
 	if (job->work.job && job->work.job->kind != JOB_SEND)
 		job->work.report->done_bytes =
 			(int64_t)MAX2(info.tcpi_bytes_received, info.tcpi_bytes_acked);
-	if (info.tcpi_segs_in != job->segments || job->work.report->stream_ended) {
+	/* A reader that takes nothing is probed ever more rarely; it has answered the last probe.
+	 */
+	if (info.tcpi_segs_in != job->segments || job->work.report->stream_ended ||
+	    (info.tcpi_backoff && !info.tcpi_probes && !info.tcpi_retransmits)) {
 		job->segments = info.tcpi_segs_in;
 		job->segment_usec = now;
 	}
 	return now - job->segment_usec < SILENCE_S * 1000000ull;
 }
 
+/* A file's name may consist of any bytes. Returns NULL if there is no text. */
+static char *printable(const char *text)
+{
+	_cleanup_free_ char *valid = text && *text ? str_valid(text, strlen(text)) : NULL;
+
+	return valid ? str_line(valid) : NULL;
+}
+
 /* Progress is dropped if agentd does not read it. */
 static void answer(const struct job *job, enum step_state state, const struct failure *failure)
 {
 	struct report *report = job->work.report;
+	const bool done = state == VOLUME_STEP_DONE;
+	_cleanup_free_ char *suspect = done ? printable(report->suspect) : NULL;
+	_cleanup_free_ char *reason = printable(failure->message);
 	struct volume_step step = {
 		.state = (int)state,
-		.reason = failure->message,
+		.reason = reason,
 		.hint = failure->hint,
 		.done_bytes = report->done_bytes,
 		.total_bytes = report->total_bytes,
 		.files = report->files,
 		.elapsed_ms = (int64_t)(boot_now_usec() - job->begun_usec) / 1000,
-		.digest = state == VOLUME_STEP_DONE && report->digest[0] ? report->digest : NULL,
-		.reflink = state == VOLUME_STEP_DONE && report->reflink,
+		.digest = done && report->digest[0] ? report->digest : NULL,
+		.contents = done && report->contents[0] ? report->contents : NULL,
+		.suspect = suspect,
+		.read_ms = done ? report->read_ms : 0,
+		.reflink = done && report->reflink,
 	};
 	_cleanup_free_ char *text = codec_print(&volume_step_schema, &step);
 

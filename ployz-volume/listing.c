@@ -26,6 +26,8 @@ enum {
 	GONE = 4,	 /* removed in this listing's pass */
 	LINKED = 8,	 /* has several names */
 	WAS_LINKED = 16, /* may have several names on the receiver until the pass succeeds */
+	REGULAR = 32,
+	EMPTY = 64,
 };
 
 struct record {
@@ -46,7 +48,6 @@ struct reader {
 struct merge {
 	struct reader old;
 	struct changes *changes;
-	struct inodes *linked; /* the changed inodes that have several names */
 	time_t begun;
 	char *renamed; /* "PATH/" of a directory that may have had another name meanwhile, or NULL
 			*/
@@ -123,7 +124,7 @@ static void count_change(struct merge *m, const struct stat *st, bool linked)
 	struct changes *changes = m->changes;
 	int64_t number = ++changes->files;
 
-	if (linked && inodes_add(&m->linked, st->st_dev, st->st_ino, number) != number)
+	if (linked && inodes_add(&changes->linked, st->st_dev, st->st_ino, number) != number)
 		return;
 	if (!S_ISREG(st->st_mode))
 		return;
@@ -147,7 +148,7 @@ static unsigned compare(struct merge *m, const struct scan_entry *entry)
 		m->renamed = xasprintf("%s/", entry->path);
 	if (!was_linked(&m->old))
 		return SENT;
-	/* rsync writes in place, and would also change the former other names of the file. */
+	/* A pass writes in place, and would also change the former other names of the file. */
 	if (!m->old.committed || !same_inode(old, st))
 		removal_add(m->changes->removals, entry->path);
 	return SENT | WAS_LINKED;
@@ -195,6 +196,8 @@ static int visit(const struct scan_entry *entry, void *userdata, _unused_ struct
 	}
 	if (!S_ISDIR(st->st_mode) && st->st_nlink > 1)
 		record.flags |= LINKED;
+	if (S_ISREG(st->st_mode))
+		record.flags |= st->st_size ? REGULAR : REGULAR | EMPTY;
 	if (st->st_ctim.tv_sec >= m->begun - YOUNG_S)
 		record.flags |= YOUNG;
 	else if ((record.flags & SENT) && S_ISREG(st->st_mode))
@@ -216,25 +219,34 @@ static int finish_file(FILE *file)
 	return 0;
 }
 
-/* Adds the other names of each changed inode, because rsync links only the names that it is given.
- * Returns 0 or a negative errno. */
-static int write_paths(const struct merge *m)
+/* Includes the other names of each changed inode, because rsync links only the names that it is
+ * given. */
+int listing_each(const struct changes *changes, change_fn fn, void *userdata)
 {
-	struct changes *changes = m->changes;
 	struct reader new;
-	int r = finish_file(changes->removals) ?: finish_file(changes->listing);
+	int r = 0;
 
-	if (r < 0)
-		return r;
-	for (reader_start(&new, changes->listing); new.valid; reader_next(&new)) {
+	rewind(changes->listing);
+	for (reader_start(&new, changes->listing); r == 0 && new.valid; reader_next(&new)) {
 		const struct record *record = &new.record;
+		const struct change change = {
+			.path = new.path,
+			.device = record->device,
+			.inode = record->inode,
+			.ctime_s = record->ctime.tv_sec,
+			.regular = record->flags &REGULAR,
+			.empty = record->flags &EMPTY,
+			.linked = record->flags &LINKED,
+			.was_linked = record->flags &WAS_LINKED,
+			.young = record->flags &YOUNG,
+		};
 
 		if ((record->flags & SENT) ||
-		    ((record->flags & LINKED) &&
-		     inodes_contain(&m->linked, record->device, record->inode)))
-			fprintf(changes->paths, SANDBOX_NAME "%s%c", new.path + 1, '\0');
+		    (change.linked &&
+		     inodes_contain(&changes->linked, record->device, record->inode)))
+			r = fn(&change, userdata);
 	}
-	return ferror(changes->listing) ? -EIO : finish_file(changes->paths);
+	return r == 0 && ferror(changes->listing) ? -EIO : r;
 }
 
 /* Returns NULL with errno set on failure. */
@@ -248,9 +260,8 @@ static FILE *open_file(int state, const char *name, int flags)
 /* The lock shows listing_expire() that the listing is in use. Returns 0 or a negative errno. */
 static int create_files(int state, const char *draft, struct changes *changes)
 {
-	if (draft)
-		unlinkat(state, draft, 0);
-	changes->listing = open_file(state, draft ?: ".", draft ? O_CREAT | O_EXCL : O_TMPFILE);
+	unlinkat(state, draft, 0);
+	changes->listing = open_file(state, draft, O_CREAT | O_EXCL);
 	if (!changes->listing || flock(fileno(changes->listing), LOCK_SH) < 0)
 		return -errno;
 	fputc(PENDING, changes->listing);
@@ -262,12 +273,12 @@ static int create_files(int state, const char *draft, struct changes *changes)
 int listing_compare(int state, const char *name, const char *top, struct changes *changes,
 		    struct failure *failure)
 {
-	_cleanup_free_ char *draft = name ? xasprintf(DRAFT_NAME, name) : NULL;
-	_cleanup_(fclosep) FILE *old = name ? open_file(state, name, 0) : NULL;
+	_cleanup_free_ char *draft = xasprintf(DRAFT_NAME, name);
+	_cleanup_(fclosep) FILE *old = open_file(state, name, 0);
 	struct merge m = { .changes = changes };
 	int r;
 
-	if (name && !old && errno != ENOENT)
+	if (!old && errno != ENOENT)
 		return fail_errno(failure, errno, "read the listing of the last pass");
 	r = create_files(state, draft, changes);
 	if (r < 0)
@@ -279,13 +290,12 @@ int listing_compare(int state, const char *name, const char *top, struct changes
 	if (r == 0) {
 		while (m.old.valid)
 			remove_old(&m);
-		r = old && ferror(old) ? -EIO : write_paths(&m);
-		if (r == 0 && name && renameat(state, draft, state, name) < 0)
+		r = old && ferror(old) ? -EIO : finish_file(changes->removals) ?: finish_file(changes->listing);
+		if (r == 0 && renameat(state, draft, state, name) < 0)
 			r = -errno;
 		if (r < 0)
 			fail_errno(failure, -r, "store the listing of the volume");
 	}
-	inodes_free(m.linked);
 	free(m.renamed);
 	malloc_trim(0); /* rsync needs the memory next */
 	return r;
@@ -328,4 +338,5 @@ void changes_clear(struct changes *changes)
 	fclosep(&changes->listing);
 	fclosep(&changes->paths);
 	fclosep(&changes->removals);
+	inodes_free(changes->linked);
 }

@@ -53,7 +53,9 @@ struct report {
 	/* The remaining fields are read after the work has ended. */
 	bool succeeded;
 	bool reflink;
-	char digest[DIGEST_TEXT_SIZE];
+	int64_t read_ms;
+	char digest[DIGEST_TEXT_SIZE], contents[DIGEST_TEXT_SIZE];
+	char suspect[600];
 	char reason[1024];
 	char hint[256];
 };
@@ -63,6 +65,8 @@ struct report {
 
 /* Sets `failure` to "cannot WHAT: ERROR" with the next step for that error. Returns -error. */
 int fail_errno(struct failure *failure, int error, const char *format, ...) _printf_(3, 4);
+/* The same for ENOSPC or EDQUOT while a copy is written. */
+int fail_full(struct failure *failure, int error);
 
 /* --- job.c */
 
@@ -80,6 +84,15 @@ struct work {
 };
 /* Does the job. The caller must be process 1 of a pid namespace, and is confined afterwards. */
 int work_run(struct work *work, struct failure *failure);
+struct sums;
+/* Reports the digests of SANDBOX_VOLUME; that of the contents only with `sums`. */
+int work_digest(const struct work *work, struct sums *sums, struct failure *failure);
+
+/* --- clone.c: both copy SANDBOX_SOURCE to SANDBOX_VOLUME */
+
+int clone_copy(const struct work *work, struct failure *failure);
+/* The files share their blocks if all of them can. */
+int clone_share(const struct work *work, struct failure *failure);
 
 /* --- signal.c */
 
@@ -119,14 +132,50 @@ int program_run(const char *path, char *const *argv, uint64_t capabilities, int 
 int stream_drain(int stream);
 int stream_finish(int stream);
 
-/* --- pool.c: the jobs on a btrfs pool */
+/* --- subvolume.c; unless they take a failure, its int functions return a negative errno */
+
+/* Returns the descriptor of a directory, or -1 with errno set. */
+int subvolume_open(int parent, const char *name);
+bool subvolume_is_root(const struct stat *st);
+int subvolume_create(int parent, const char *name);
+/* Also destroys the subvolumes in it. */
+int subvolume_destroy(int parent, const char *name);
+int subvolume_snapshot(int from, const char *original, int to, const char *name, bool writable);
+/* Takes a snapshot of a volume in the pool, unless it has a nested subvolume. */
+int subvolume_capture(int pool, const char *volume, int to, const char *name, bool writable,
+		      struct failure *failure);
+int subvolume_refuse_nested(const char *path, struct failure *failure);
+/* Calls `fn` for the entries of a directory whose names begin with `prefix`. */
+int subvolume_each(int parent, const char *prefix, int (*fn)(int parent, const char *name));
+/* Sets or removes the quota of the job's volume. */
+int subvolume_limit(const struct volume_job *job, int pool, struct failure *failure);
+
+/* --- stream.c: the passes between two pools */
+
+int stream_send(const struct work *work, struct failure *failure);
+int stream_receive(const struct work *work, struct failure *failure);
+int stream_forget(const struct work *work, struct failure *failure);
+/* Destroys the snapshots that a volume keeps for its standbys. Returns 0 or a negative errno. */
+int stream_drop_bases(int pool, const char *volume);
+
+/* --- pool.c: the other jobs on a btrfs pool */
 
 int pool_subvolume(const struct work *work, struct failure *failure);
 int pool_snapshot(const struct work *work, struct failure *failure);
 int pool_destroy(const struct work *work, struct failure *failure);
-int pool_send(const struct work *work, struct failure *failure);
-int pool_receive(const struct work *work, struct failure *failure);
-int pool_forget(const struct work *work, struct failure *failure);
+
+/* --- unpack.c */
+
+/* The bytes of an archive on a stream, which may be compressed. */
+struct unpacker;
+struct unpacker *unpacker_new(int stream);
+/* Returns the size of the next part and sets *ret_bytes, returns 0 after the last checksum has been
+ * verified, or -1. */
+ssize_t unpacker_read(struct unpacker *unpacker, const void **ret_bytes);
+/* Returns why a read has failed, or NULL. */
+const char *unpacker_error(const struct unpacker *unpacker);
+void unpacker_free(struct unpacker *unpacker);
+DEFINE_CLEANUP(struct unpacker, unpacker_free);
 
 /* --- archive.c */
 
@@ -169,13 +218,26 @@ struct survey {
 	int64_t files;	    /* entries below the top directory */
 	int64_t size_bytes; /* of the regular files; hard links count once */
 	int64_t disk_bytes;
-	char digest[DIGEST_TEXT_SIZE]; /* of the names and metadata */
-	struct failure obstacle;       /* set if rsync cannot copy one of the entries */
+	char digest[DIGEST_TEXT_SIZE];	 /* of the names and metadata */
+	char contents[DIGEST_TEXT_SIZE]; /* digest of the files' bytes; empty without sums */
+	char *suspect;	    /* the first file that does not have its expected digest, or NULL */
+	int64_t busy_bytes; /* disk space of the files that have changed recently */
+	char *largest_busy; /* the largest of them, or NULL */
+	struct failure obstacle; /* set if one of the entries cannot be copied */
 };
-int survey_tree(const char *top, struct survey *survey, struct failure *failure);
+/* `sums` may be NULL. */
+int survey_tree(const char *top, struct sums *sums, struct survey *survey, struct failure *failure);
+/* Fails with the survey's obstacle, if it has one. */
+int survey_refuse(struct survey *survey, struct failure *failure);
 void survey_clear(struct survey *survey);
 /* Whether an extended attribute belongs to the machine or its file system, and is not copied. */
 bool survey_is_local(const char *attribute);
+
+/* --- forecast.c */
+
+/* Returns the time that reading the busy files takes. The survey's tree is the working directory.
+ */
+int64_t forecast_read_ms(const struct survey *survey);
 
 /* --- removal.c */
 
@@ -184,17 +246,21 @@ void removal_add(FILE *list, const char *path);
 /* The receiver makes this path sticky if it is a directory, and otherwise clears its setuid and
  * setgid bits. */
 void removal_add_mode(FILE *list, const char *path);
-int removal_send(FILE *list, int stream, struct failure *failure);
-/* Receives a list, and removes its paths from SANDBOX_VOLUME. */
-int removal_receive(int stream, struct failure *failure);
+/* Writes the list and its end. Returns 0, or a negative errno if the list cannot be read. */
+int removal_copy(FILE *list, FILE *to);
+/* Changes to SANDBOX_VOLUME, receives a list, and removes its paths. */
+int removal_receive(FILE *stream, struct failure *failure);
+/* Removes an entry with all that is below it. Returns 0, or -1 with errno set. */
+int removal_tree(const char *path);
 
 /* --- listing.c */
 
 /* What one pass must send. */
 struct changes {
-	FILE *listing;	/* the new listing */
-	FILE *paths;	/* the paths for rsync, each followed by a zero byte */
-	FILE *removals; /* written by removal_add() */
+	FILE *listing;	       /* the new listing */
+	FILE *paths;	       /* written by rsync_add_path() */
+	FILE *removals;	       /* written by removal_add() */
+	struct inodes *linked; /* the changed inodes that have several names */
 	int64_t files;
 	int64_t size_bytes;
 	int64_t hole_bytes;    /* the part of `size_bytes` that occupies no disk space */
@@ -202,9 +268,22 @@ struct changes {
 	bool first;	       /* there was no earlier pass */
 };
 /* Compares `top` with the listing `name` in the directory `state`, and replaces that listing with
- * one in which the changes are pending. If `name` is NULL, every entry counts as changed. */
+ * one in which the changes are pending. */
 int listing_compare(int state, const char *name, const char *top, struct changes *changes,
 		    struct failure *failure);
+/* An entry that the pass must send, as the listing has it. */
+struct change {
+	const char *path;
+	uint64_t device, inode;
+	time_t ctime_s;
+	bool regular, empty;
+	bool linked;	 /* it has several names */
+	bool was_linked; /* it may have several on the receiver */
+	bool young;	 /* the next pass sends it in any case */
+};
+typedef int (*change_fn)(const struct change *change, void *userdata);
+/* Calls `fn` in the order of the scan. Returns 0, or the first negative errno. */
+int listing_each(const struct changes *changes, change_fn fn, void *userdata);
 /* Records that the receiver has the changes. */
 int listing_commit(const struct changes *changes, struct failure *failure);
 int listing_forget(int state, const char *name, struct failure *failure);
@@ -232,8 +311,8 @@ void relay_finish(struct relay *relay, bool deliver);
 int rsync_check(struct failure *failure);
 int rsync_send(const struct work *work, const struct changes *changes, struct failure *failure);
 int rsync_receive(const struct work *work, struct failure *failure);
-/* Sends the changes from SANDBOX_SOURCE to SANDBOX_VOLUME. */
-int rsync_copy(const struct work *work, const struct changes *changes, struct failure *failure);
+/* Appends a path of a scan to the list for rsync_send(). */
+void rsync_add_path(FILE *paths, const char *path);
 
 /* --- verdict.c (pure) */
 

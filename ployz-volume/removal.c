@@ -6,7 +6,6 @@
  * that begins with MARK_MODE stays, and only its mode changes. */
 #include <arpa/inet.h>
 #include <ftw.h>
-#include <sys/socket.h>
 
 #include "ployz-volume/ployz-volume.h"
 
@@ -28,43 +27,29 @@ void removal_add_mode(FILE *list, const char *path)
 	removal_add(list, marked);
 }
 
-int removal_send(FILE *list, int stream, struct failure *failure)
+int removal_copy(FILE *list, FILE *to)
 {
 	char buffer[BUFSIZ];
 	size_t size;
-	int r = 0;
 
-	while (r == 0 && (size = fread(buffer, 1, sizeof(buffer), list)) > 0)
-		r = fd_write(stream, buffer, size);
-	if (r == 0)
-		r = ferror(list) ? -EIO : fd_write(stream, &(uint16_t){ 0 }, sizeof(uint16_t));
-	return r < 0 ? fail_errno(failure, -r, "write to the stream") : 0;
-}
-
-/* Returns 0 or a negative errno. */
-static int receive_all(int stream, void *bytes, size_t size)
-{
-	for (ssize_t got; size > 0; size -= (size_t)got, bytes = (char *)bytes + got) {
-		got = recv(stream, bytes, size, 0);
-		if (got <= 0)
-			return got < 0 ? -errno : -ECONNRESET;
-	}
-	return 0;
+	while ((size = fread(buffer, 1, sizeof(buffer), list)) > 0)
+		fwrite(buffer, 1, size, to);
+	fwrite(&(uint16_t){ 0 }, sizeof(uint16_t), 1, to);
+	return ferror(list) ? -EIO : 0;
 }
 
 /* Returns the length of the path, or a negative errno. */
-static int receive_path(int stream, char path[SCAN_PATH_MAX + 1])
+static int receive_path(FILE *stream, char path[SCAN_PATH_MAX + 1])
 {
 	uint16_t length;
-	int r = receive_all(stream, &length, sizeof(length));
 
-	if (r < 0)
-		return r;
+	if (fread(&length, sizeof(length), 1, stream) != 1)
+		return -ECONNRESET;
 	length = ntohs(length);
 	if (length > SCAN_PATH_MAX)
 		return -EPROTO;
 	path[length] = '\0';
-	return receive_all(stream, path, length) ?: length;
+	return fread(path, 1, length, stream) == length ? length : -ECONNRESET;
 }
 
 static int remove_entry(const char *path, _unused_ const struct stat *st, _unused_ int kind,
@@ -73,13 +58,18 @@ static int remove_entry(const char *path, _unused_ const struct stat *st, _unuse
 	return remove(path);
 }
 
+int removal_tree(const char *path)
+{
+	return nftw(path, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
+}
+
 /* Returns 0, or -1 with errno set. */
 static int apply(char *path)
 {
 	struct stat st;
 
 	if (path[0] != MARK_MODE)
-		return nftw(path, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
+		return removal_tree(path);
 	path[0] = '.';
 	if (lstat(path, &st) < 0)
 		return -1;
@@ -89,7 +79,7 @@ static int apply(char *path)
 }
 
 /* Nothing else in the sandbox is writable, and the kernel follows no link in the volume. */
-int removal_receive(int stream, struct failure *failure)
+int removal_receive(FILE *stream, struct failure *failure)
 {
 	char path[SCAN_PATH_MAX + 1];
 	int r;

@@ -69,6 +69,14 @@ static int make_root(const char *scratch)
 				 0600);
 }
 
+/* cp needs /proc/self/fd for a directory to which its owner may not write. A user namespace can
+ * refuse the mount; cp then fails for such a directory, and names it. */
+static void mount_proc(void)
+{
+	if (mkdir("proc", S_IRWXU) == 0)
+		mount("proc", "proc", "proc", FOR_PROGRAMS | MS_NOEXEC, "subset=pid");
+}
+
 /* In a chroot, / is not the root of the mount namespace, which the next two functions need. Joining
  * the namespace again leaves the chroot. */
 static int make_private(int mounts)
@@ -131,6 +139,8 @@ int sandbox_enter(const struct sandbox *sandbox, struct failure *failure)
 		if (r < 0)
 			return fail_errno(failure, -r, "mount %s for the job", b->from);
 	}
+	if (sandbox->source)
+		mount_proc();
 	r = switch_root(mounts);
 	return r < 0 ? fail_errno(failure, -r, "enter the root directory of the job") : 0;
 }

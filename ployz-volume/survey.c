@@ -1,12 +1,16 @@
-/* Computes the size of a tree, and a digest of the metadata that rsync copies. The digest leaves
- * out what depends on the file system: inode numbers, link counts, blocks and sizes of directories.
+/* Computes the size of a tree, and digests of its contents and of the metadata that rsync copies.
+ * They leave out what depends on the file system: inode numbers, link counts, blocks and sizes of
+ * directories.
  */
 #include <endian.h>
 #include <fnmatch.h>
 #include <sodium.h>
 #include <sys/xattr.h>
+#include <time.h>
 
-#include "ployz-volume/ployz-volume.h"
+#include "ployz-volume/blocks.h"
+
+#define BUSY_S 60 /* a file that has changed this recently will probably change again */
 
 /* Patterns of extended attributes. rsync.c has the same selection as filter rules. */
 static const char *const copied[] = { "user.*", "security.capability", "system.posix_acl_*", NULL };
@@ -16,7 +20,11 @@ static const char *const local[] = { "security.selinux", "security.SMACK64*", "s
 				     "btrfs.*",		 "trusted.SGI_*",     NULL };
 
 struct surveying {
-	crypto_generichash_state hash;
+	crypto_generichash_state hash, contents;
+	struct sums *sums; /* NULL: the contents are left out */
+	time_t begun;
+	dev_t device; /* of the top directory if that is a subvolume, otherwise 0 */
+	int64_t largest_busy_bytes;
 	struct survey *survey;
 	struct inodes *linked; /* each with the position of its first name */
 	int64_t position;
@@ -112,6 +120,45 @@ static int hash_entry(struct surveying *s, const struct scan_entry *entry, int64
 	return hash_attributes(s, entry->path);
 }
 
+/* The sizes and names of the files are in the other digest. Returns 0 or a negative errno. */
+static int hash_contents(struct surveying *s, const struct scan_entry *entry)
+{
+	struct summary summary;
+	int r = sums_refresh(s->sums, entry->path, &entry->st, &summary);
+
+	if (r < 0)
+		return r;
+	crypto_generichash_update(&s->contents, summary.digest.bytes, sizeof(summary.digest));
+	if (!s->survey->suspect && !hash_equal(&summary.digest, &summary.expected))
+		s->survey->suspect = xstrdup(entry->path);
+	return 0;
+}
+
+static void note_busy(struct surveying *s, const struct scan_entry *entry)
+{
+	const int64_t bytes = entry->st.st_blocks * S_BLKSIZE;
+
+	if (entry->st.st_ctim.tv_sec < s->begun - BUSY_S)
+		return;
+	s->survey->busy_bytes += bytes;
+	if (bytes <= s->largest_busy_bytes)
+		return;
+	s->largest_busy_bytes = bytes;
+	free(s->survey->largest_busy);
+	s->survey->largest_busy = xstrdup(entry->path);
+}
+
+static void note_subvolume(struct surveying *s, const struct scan_entry *entry, bool top)
+{
+	if (!subvolume_is_root(&entry->st))
+		return;
+	if (top)
+		s->device = entry->st.st_dev;
+	else if (s->device && s->device != entry->st.st_dev &&
+		 !failure_is_set(&s->survey->obstacle))
+		subvolume_refuse_nested(entry->path, &s->survey->obstacle);
+}
+
 static int visit(const struct scan_entry *entry, void *userdata, struct failure *failure)
 {
 	struct surveying *s = userdata;
@@ -126,28 +173,52 @@ static int visit(const struct scan_entry *entry, void *userdata, struct failure 
 		s->survey->disk_bytes += st->st_blocks * S_BLKSIZE;
 		s->survey->size_bytes += S_ISREG(st->st_mode) ? st->st_size : 0;
 	}
+	note_subvolume(s, entry, position == 0);
 	r = hash_entry(s, entry, first_name);
+	if (r == 0 && first_name == position && S_ISREG(st->st_mode) && st->st_size) {
+		note_busy(s, entry);
+		r = s->sums ? hash_contents(s, entry) : 0;
+	}
 	if (r < 0 && r != -ENODATA && !scan_is_race(-r))
 		return fail_errno(failure, -r, "read %s", entry->path);
 	return 0;
 }
 
-int survey_tree(const char *top, struct survey *survey, struct failure *failure)
+static void finish(crypto_generichash_state *state, char text[DIGEST_TEXT_SIZE])
 {
-	struct surveying s = { .survey = survey };
 	unsigned char digest[DIGEST_BYTES];
+
+	crypto_generichash_final(state, digest, sizeof(digest));
+	sodium_bin2hex(text, DIGEST_TEXT_SIZE, digest, sizeof(digest));
+}
+
+int survey_tree(const char *top, struct sums *sums, struct survey *survey, struct failure *failure)
+{
+	struct surveying s = { .survey = survey, .sums = sums, .begun = time(NULL) };
 	int r;
 
 	crypto_prepare();
-	crypto_generichash_init(&s.hash, NULL, 0, sizeof(digest));
+	crypto_generichash_init(&s.hash, NULL, 0, DIGEST_BYTES);
+	crypto_generichash_init(&s.contents, NULL, 0, DIGEST_BYTES);
 	r = scan_tree(top, visit, &s, failure);
 	inodes_free(s.linked);
-	crypto_generichash_final(&s.hash, digest, sizeof(digest));
-	sodium_bin2hex(survey->digest, sizeof(survey->digest), digest, sizeof(digest));
+	finish(&s.hash, survey->digest);
+	if (sums)
+		finish(&s.contents, survey->contents);
 	return r;
+}
+
+int survey_refuse(struct survey *survey, struct failure *failure)
+{
+	if (!failure_is_set(&survey->obstacle))
+		return 0;
+	failure_move(failure, &survey->obstacle);
+	return -EOPNOTSUPP;
 }
 
 void survey_clear(struct survey *survey)
 {
 	failure_clear(&survey->obstacle);
+	free(survey->suspect);
+	free(survey->largest_busy);
 }

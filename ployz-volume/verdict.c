@@ -34,6 +34,13 @@ int fail_errno(struct failure *failure, int error, const char *format, ...)
 	return -error;
 }
 
+int fail_full(struct failure *failure, int error)
+{
+	failure_set(failure, FAILURE_FAILED, verdict_hint(error),
+		    "the disk of the new copy is full (%s)", strerror(error));
+	return -error;
+}
+
 /* rsync ends the message of a failed system call with "(ERRNO)". Returns 0 for other lines. */
 static int errno_of(const char *line)
 {
@@ -86,8 +93,7 @@ int verdict_judge(const struct verdict *verdict, int status, struct failure *fai
 	if (!error && (code == 0 || code == RSYNC_PARTIAL || code == RSYNC_VANISHED))
 		return 0;
 	if (error == ENOSPC || error == EDQUOT)
-		return failure_set(failure, FAILURE_FAILED, verdict_hint(error),
-				   "the disk of the new copy is full (%s)", strerror(error));
+		return fail_full(failure, error);
 	if (code < 0)
 		return failure_set(failure, FAILURE_FAILED, "repeat the command",
 				   "rsync was killed by signal %d", WTERMSIG(status));

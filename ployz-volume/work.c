@@ -1,13 +1,12 @@
 /* The steps of each kind of job. */
 #include <fcntl.h>
-#include <linux/capability.h>
 #include <linux/magic.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/vfs.h>
 
-#include "ployz-volume/ployz-volume.h"
+#include "ployz-volume/blocks.h"
 
 /* The first version of XFS's geometry, whose header is not among those of the kernel. */
 struct xfs_geometry {
@@ -65,14 +64,6 @@ static int lock_volume(struct failure *failure)
 	return 0;
 }
 
-static int refuse_obstacle(struct survey *survey, struct failure *failure)
-{
-	if (!failure_is_set(&survey->obstacle))
-		return 0;
-	failure_move(failure, &survey->obstacle);
-	return -EOPNOTSUPP;
-}
-
 static int run_check(_unused_ const struct work *work, struct failure *failure)
 {
 	return rsync_check(failure);
@@ -81,24 +72,32 @@ static int run_check(_unused_ const struct work *work, struct failure *failure)
 static int run_measure(const struct work *work, struct failure *failure)
 {
 	_cleanup_(survey_clear) struct survey survey = { 0 };
-	int r = survey_tree(SANDBOX_VOLUME, &survey, failure);
+	int r = survey_tree(SANDBOX_VOLUME, NULL, &survey, failure);
 
 	if (r < 0)
 		return r;
+	work->report->read_ms = forecast_read_ms(&survey);
 	work->report->total_bytes = survey.disk_bytes;
 	work->report->files = survey.files;
 	work->report->reflink = has_reflinks();
-	return refuse_memory(failure) ?: refuse_obstacle(&survey, failure);
+	return refuse_memory(failure) ?: survey_refuse(&survey, failure);
 }
 
-static int list_changes(const struct work *work, const char *listing, const char *top,
-			struct changes *changes, struct failure *failure)
+static int add_path(const struct change *change, void *paths)
 {
-	int r = listing_compare(work->state, listing, top, changes, failure);
+	rsync_add_path(paths, change->path);
+	return 0;
+}
 
-	work->report->total_bytes = changes->size_bytes;
-	work->report->files = changes->files;
-	return r;
+/* An older receiver expects only the removals before rsync. */
+static int send_removals(const struct work *work, const struct changes *changes,
+			 struct failure *failure)
+{
+	_cleanup_(fclosep) FILE *out = frame_open_stream(work->stream, "w");
+	int r = out ? listing_each(changes, add_path, changes->paths) : -errno;
+
+	r = r ?: removal_copy(changes->removals, out) ?: frame_flush(out);
+	return r < 0 ? fail_errno(failure, -r, "write to the stream") : 0;
 }
 
 /* The sync lies between the listing and the copy. It write-protects every mapped page, so each
@@ -106,89 +105,87 @@ static int list_changes(const struct work *work, const char *listing, const char
 static int run_send(const struct work *work, struct failure *failure)
 {
 	_cleanup_(changes_clear) struct changes changes = { 0 };
+	const struct volume_job *job = work->job;
 	int r = refuse_memory(failure);
 
 	if (r == 0)
-		r = list_changes(work, work->job->listing, SANDBOX_VOLUME, &changes, failure);
-	if (r == 0 && !work->job->frozen)
+		r = listing_compare(work->state, job->listing, SANDBOX_VOLUME, &changes, failure);
+	work->report->total_bytes = changes.size_bytes - (job->blocks ? changes.hole_bytes : 0);
+	work->report->files = changes.files;
+	if (r == 0 && !job->frozen)
 		r = sync_volume(failure);
 	if (r == 0)
-		r = removal_send(changes.removals, work->stream, failure);
+		r = (job->blocks ? blocks_send : send_removals)(work, &changes, failure);
 	if (r == 0)
 		r = rsync_send(work, &changes, failure);
 	return r < 0 ? r : listing_commit(&changes, failure);
 }
 
+/* rsync's bytes follow at once, so nothing is read ahead. */
+static int receive_removals(const struct work *work, struct failure *failure)
+{
+	_cleanup_(fclosep) FILE *in = frame_open_stream(work->stream, "r");
+
+	if (!in)
+		return fail_errno(failure, errno, "read from the stream");
+	setbuf(in, NULL);
+	return removal_receive(in, failure);
+}
+
 static int run_receive(const struct work *work, struct failure *failure)
 {
+	_cleanup_(reception_freep) struct reception *reception = NULL;
 	int r = lock_volume(failure);
 
 	if (r == 0)
-		r = removal_receive(work->stream, failure);
+		r = blocks_arrive(work->stream) ? blocks_receive(work, &reception, failure)
+						: receive_removals(work, failure);
 	if (r == 0)
 		r = rsync_receive(work, failure);
 	work->report->stream_ended = true;
 	shutdown(work->stream, SHUT_WR);
-	return r < 0 ? r : sync_volume(failure);
+	if (r == 0)
+		r = sync_volume(failure);
+	return r == 0 && reception ? blocks_settle(reception, failure) : r;
 }
 
-static int run_digest(const struct work *work, struct failure *failure)
+int work_digest(const struct work *work, struct sums *sums, struct failure *failure)
 {
 	_cleanup_(survey_clear) struct survey survey = { 0 };
+	struct report *report = work->report;
 	int r = (work->job->frozen ? 0 : sync_volume(failure))
-			?: survey_tree(SANDBOX_VOLUME, &survey, failure);
+			?: survey_tree(SANDBOX_VOLUME, sums, &survey, failure);
 
 	if (r < 0)
 		return r;
-	work->report->total_bytes = survey.size_bytes;
-	work->report->files = survey.files;
-	memcpy(work->report->digest, survey.digest, sizeof(survey.digest));
-	return refuse_obstacle(&survey, failure);
+	report->total_bytes = survey.size_bytes;
+	report->files = survey.files;
+	memcpy(report->digest, survey.digest, sizeof(survey.digest));
+	memcpy(report->contents, survey.contents, sizeof(survey.contents));
+	snprintf(report->suspect, sizeof(report->suspect), "%s", survey.suspect ?: "");
+	return survey_refuse(&survey, failure);
 }
 
-static int compare_copy(const struct work *work, struct failure *failure)
+/* There are sums only if the passes have sent blocks. */
+static int run_digest(const struct work *work, struct failure *failure)
 {
-	_cleanup_(survey_clear) struct survey source = { 0 };
-	int r = run_digest(work, failure);
+	_cleanup_(sums_close) struct sums sums = SUMS_INIT;
+	const char *listing = work->job->listing;
+	int r = listing ? sums_open(&sums, work->state, listing, false) : 0;
 
-	if (r == 0)
-		r = survey_tree(SANDBOX_SOURCE, &source, failure);
-	if (r == 0)
-		r = refuse_obstacle(&source, failure);
-	if (r == 0 && !streq(source.digest, work->report->digest))
-		return failure_set(failure, FAILURE_FAILED,
-				   "stop the programs that write to it, and repeat the command",
-				   "the copy differs from %s", work->job->source);
-	return r;
+	if (r < 0)
+		return fail_errno(failure, -r, "read the sums of the volume");
+	return work_digest(work, sums.fd < 0 ? NULL : &sums, failure);
 }
 
 static int run_copy(const struct work *work, struct failure *failure)
 {
-	_cleanup_(changes_clear) struct changes changes = { 0 };
-	int r = lock_volume(failure);
-
-	if (r == 0)
-		r = list_changes(work, NULL, SANDBOX_SOURCE, &changes, failure);
-	/* The top directory exists already; see prepare_receiver(). */
-	if (r == 0 && chmod(SANDBOX_VOLUME, S_IRWXU | S_ISVTX) < 0)
-		r = fail_errno(failure, errno, "set the mode of the volume");
-	if (r == 0)
-		r = rsync_copy(work, &changes, failure);
-	return r < 0 ? r : compare_copy(work, failure);
+	return lock_volume(failure) ?: clone_copy(work, failure);
 }
 
 static int run_reflink(const struct work *work, struct failure *failure)
 {
-	char *argv[] = { "cp",
-			 "--archive",
-			 "--reflink=auto",
-			 "--no-target-directory",
-			 SANDBOX_SOURCE,
-			 SANDBOX_VOLUME,
-			 NULL };
-	int r = lock_volume(failure) ?: program_run(PROGRAM_CP, argv, CAN_WRITE, -1, -1, failure);
-
-	return r < 0 ? r : compare_copy(work, failure);
+	return lock_volume(failure) ?: clone_share(work, failure);
 }
 
 static int run_import(const struct work *work, struct failure *failure)
@@ -200,6 +197,10 @@ static int run_import(const struct work *work, struct failure *failure)
 
 static int run_forget(const struct work *work, struct failure *failure)
 {
+	int r = sums_forget(work->state, work->job->listing);
+
+	if (r < 0)
+		return fail_errno(failure, -r, "remove the sums of listing %s", work->job->listing);
 	return listing_forget(work->state, work->job->listing, failure);
 }
 
@@ -250,7 +251,7 @@ static const struct {
 	[JOB_SEND] = { run_send, PATH | LISTING | STREAM | RSYNC },
 	[JOB_RECEIVE] = { run_receive, PATH | WRITES | STREAM | RSYNC },
 	[JOB_DIGEST] = { run_digest, PATH },
-	[JOB_COPY] = { run_copy, PATH | WRITES | SOURCE | RSYNC },
+	[JOB_COPY] = { run_copy, PATH | WRITES | SOURCE },
 	[JOB_FORGET] = { run_forget, LISTING },
 	[JOB_REFLINK] = { run_reflink, PATH | WRITES | SOURCE },
 	[JOB_EXPORT] = { tar_export, PATH | STREAM },
@@ -259,9 +260,9 @@ static const struct {
 	[JOB_SUBVOLUME] = { pool_subvolume, PATH | WRITES | NAME },
 	[JOB_SNAPSHOT] = { pool_snapshot, PATH | WRITES | NAME },
 	[JOB_DESTROY] = { pool_destroy, PATH | WRITES | NAME },
-	[JOB_STREAM_SEND] = { pool_send, PATH | WRITES | NAME | LISTING | STREAM },
-	[JOB_STREAM_RECEIVE] = { pool_receive, PATH | WRITES | NAME | LISTING | STREAM },
-	[JOB_STREAM_FORGET] = { pool_forget, PATH | WRITES },
+	[JOB_STREAM_SEND] = { stream_send, PATH | WRITES | NAME | LISTING | STREAM },
+	[JOB_STREAM_RECEIVE] = { stream_receive, PATH | WRITES | NAME | LISTING | STREAM },
+	[JOB_STREAM_FORGET] = { stream_forget, PATH | WRITES },
 };
 
 static bool is_file_name(const char *name)
@@ -278,9 +279,11 @@ static const char *missing(const struct work *work, unsigned needs)
 		return "an absolute path";
 	if ((needs & SOURCE) && (!job->source || job->source[0] != '/'))
 		return "an absolute source";
-	if ((needs & LISTING) && !is_file_name(job->listing))
+	if (((needs & LISTING) || job->listing) && !is_file_name(job->listing))
 		return "a file name for its listing";
 	if (((needs & NAME) && !is_file_name(job->name)) ||
+	    (job->kind == JOB_STREAM_FORGET && job->name && !is_file_name(job->name)) ||
+	    (job->standby && !is_file_name(job->standby)) ||
 	    (job->kind == JOB_SNAPSHOT && !is_file_name(job->source)))
 		return "the name of a subvolume";
 	if ((needs & STREAM) && work->stream < 0)

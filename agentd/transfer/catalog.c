@@ -123,6 +123,7 @@ static bool take_size(struct catalog *catalog, struct volume_copy *copy)
 		copy->bytes = step->total_bytes;
 		copy->files = step->files;
 		copy->reflink = step->reflink;
+		copy->read_ms = step->read_ms;
 	}
 	if (step->state == VOLUME_STEP_FAILED && !copy->error)
 		copy->error = xstrdup(step->reason);
@@ -216,6 +217,7 @@ void catalog_serve(struct bus_call *call, _unused_ void *request, void *userdata
 	catalog->call = call;
 	catalog->wait = timer_new(agentd->daemon->loop, catalog_poll, agentd);
 	codec_init(&volume_listed_schema, &catalog->listed);
+	catalog->listed.verifies = true;
 	LIST_INSERT_HEAD(&agentd->transfers.catalogs, catalog, entry);
 	catalog->inventory = inventory_ask(agentd, on_listed, catalog);
 }

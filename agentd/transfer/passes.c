@@ -29,10 +29,14 @@ static void on_admitted(int fd, void *userdata)
 	struct transfer *transfer = userdata;
 	struct volume_job job = { .kind = JOB_RECEIVE,
 				  .path = transfer->path,
-				  .source = transfer->source };
+				  .source = transfer->source,
+				  .listing = transfer->listing,
+				  .standby = transfer_standby(transfer) };
 
-	if (transfer->native)
+	if (transfer->native) {
 		job = transfer_pool_job(transfer, JOB_STREAM_RECEIVE);
+		job.source = transfer->source ? basename(transfer->source) : NULL;
+	}
 	transfer_begin(transfer, TASK_RECEIVE);
 	transfer->complete = false;
 	transfer->job = job_start(transfer->agentd, &job, fd, on_pass, transfer);
@@ -52,6 +56,8 @@ static void answer_ticket(struct transfer *transfer, struct bus_call *call)
 	}
 	ticket.pass = transfer->passes + 1;
 	ticket.basis = transfer->source;
+	ticket.blocks = true;
+	ticket.standby = xstrdup(transfer_standby(transfer));
 	bus_call_ok(call,
 		    &(const struct volume_step){ .state = VOLUME_STEP_DONE, .ticket = &ticket });
 	codec_clear(&ticket_schema, &ticket);
@@ -68,8 +74,7 @@ static void on_target_listed(const struct map *volumes, const char *error, void 
 	transfer->inventory = NULL;
 	transfer->source = xstrdup(basis ? basis->path : NULL);
 	transfer->native = order->native;
-	if (order->native)
-		name_listing(transfer);
+	name_listing(transfer);
 	creation_start(transfer, volumes, error, transfer_done);
 }
 
@@ -106,6 +111,8 @@ static void on_connected(int fd, void *userdata)
 				  .path = transfer->path,
 				  .listing = transfer->listing,
 				  .basis = transfer->send->ticket.basis,
+				  .blocks = transfer->send->ticket.blocks,
+				  .final = transfer->send->final,
 				  .local = transfer->send->local,
 				  .frozen = transfer->freeze };
 
@@ -216,9 +223,13 @@ void passes_send(struct bus_call *call, void *request, void *userdata)
 static void on_digest(const struct volume_step *step, void *userdata)
 {
 	struct transfer *transfer = userdata;
+	struct volume_step own = *step;
 
+	/* Only the target has digests to expect. */
+	if (transfer->send)
+		own.suspect = NULL;
 	if (step->state != VOLUME_STEP_DONE || transfer->send || transfer_confirm(transfer))
-		transfer_step(transfer, step);
+		transfer_step(transfer, &own);
 }
 
 /* The source of a stream may have changed since the snapshot that it has sent. */
@@ -232,6 +243,7 @@ static void begin_digest(struct transfer *transfer)
 			: NULL;
 	const struct volume_job job = { .kind = JOB_DIGEST,
 					.path = sent ? sent : transfer->path,
+					.listing = transfer->listing,
 					.frozen = transfer->freeze };
 
 	transfer_begin(transfer, TASK_CONFIRM);

@@ -116,6 +116,8 @@ bool transfer_store(struct transfer *transfer, enum copy_state state);
 /* Marks the new copy as complete; a snapshot stays incomplete until it is kept. Returns false after
  * failing the task. */
 bool transfer_confirm(struct transfer *transfer);
+/* Returns the machine (borrowed) that gets a standby from the passes, or NULL. */
+char *transfer_standby(const struct transfer *transfer);
 /* Returns a job on the copy's subvolume; its strings are borrowed. */
 struct volume_job transfer_pool_job(const struct transfer *transfer, enum job_kind kind);
 /* Answers a command that does not fit the transfer's state. */

@@ -40,13 +40,14 @@ static void transfer_free(void *p)
 
 void transfer_end(struct transfer *transfer)
 {
-	_cleanup_free_ char *listing = steal(transfer->listing);
-	const struct volume_job forget = {
-		.kind = transfer->native ? JOB_STREAM_FORGET : JOB_FORGET,
-		.path = transfer->native ? transfer->agentd->config->btrfs_pool : NULL,
-		.listing = listing,
-	};
+	struct volume_job forget = { .kind = JOB_FORGET, .listing = transfer->listing };
+	_cleanup_free_ char *listing = NULL;
 
+	if (transfer->native)
+		forget = transfer_pool_job(transfer, JOB_STREAM_FORGET);
+	if (!transfer->complete)
+		forget.standby = NULL;
+	listing = steal(transfer->listing);
 	stop_work(transfer);
 	freeze_free(steal(transfer->freeze));
 	transfer->ended = true;
@@ -189,6 +190,17 @@ bool transfer_confirm(struct transfer *transfer)
 
 /* --- tasks */
 
+char *transfer_standby(const struct transfer *transfer)
+{
+	const struct capture *capture = transfer->order->capture;
+
+	if (transfer->send)
+		return transfer->send->ticket.standby;
+	return capture && capture->kind == CAPTURE_STANDBY
+		       ? transfer->agentd->config->daemon.machine
+		       : NULL;
+}
+
 struct volume_job transfer_pool_job(const struct transfer *transfer, enum job_kind kind)
 {
 	return (struct volume_job){
@@ -198,6 +210,7 @@ struct volume_job transfer_pool_job(const struct transfer *transfer, enum job_ki
 		.listing = transfer->listing,
 		.pass = transfer->passes + 1,
 		.quota = transfer->order->quota,
+		.standby = transfer_standby(transfer),
 	};
 }
 

@@ -56,6 +56,7 @@ void rollout_free(struct rollout *r)
 		return;
 	confirmation_free(r->confirmation);
 	strv_free(r->omitted);
+	free(r->adopted_contents);
 	removal_free(r->removal);
 	claiming_free(r->claiming);
 	failover_clear(r);

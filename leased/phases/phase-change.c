@@ -101,8 +101,10 @@ enum phase_result phase_adopt_poll(struct rollout *r)
 		p->locked_usec = p->rpc.sent_usec;
 		rpc_clear(&p->rpc);
 	}
-	if (step && step->state == VOLUME_STEP_DONE)
+	if (step && step->state == VOLUME_STEP_DONE) {
+		r->adopted_contents = xstrdup(step->contents);
 		return PHASE_DONE;
+	}
 	if (step && step->state == VOLUME_STEP_FAILED)
 		return rollout_failf(r, FAILURE_FAILED, step->hint, "%s", move_reason(step));
 	if (!rpc_is_due(&p->rpc, r->now_usec, r->copy_ended))
@@ -135,6 +137,8 @@ static void append_entry(struct rollout *r, const char *subject, char *volume)
 		.to = adopts ? change->machine : NULL,
 		.generation = adopts ? change->generation : 0,
 		.source = adopts ? change->source : NULL,
+		.contents = r->adopted_contents,
+		.proof = r->adopted_contents ? PROOF_CONTENTS : PROOF_NONE,
 		.at = now,
 		.nonce = nonce,
 	};

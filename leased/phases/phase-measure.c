@@ -116,6 +116,8 @@ static enum phase_result take(struct rollout *r, size_t index)
 	if (from_standby && !move->volume->fill->chosen && !descent_is_standby(record, source))
 		return refuse_standby(r, "use", move->survey.from, source);
 	move->method = move_method(&move->survey);
+	move->verifies = move->method != METHOD_STREAM && move->survey.source->verifies &&
+			 move->survey.target->verifies;
 	move->source_epoch = source->capture ? descent_epoch(source) : 0;
 	move->guarded = (retired && retired->guarded) || from_standby ||
 			(!retired && record && strv_count(record->standbys));
@@ -124,6 +126,21 @@ static enum phase_result take(struct rollout *r, size_t index)
 	choose_generation(r, index);
 	return move->survey.role == ROLE_SNAPSHOT ? compare_snapshots(r, move)
 						  : check_quota(r, move);
+}
+
+/* A snapshot or a standby has no plan that ployzctl could have shown. */
+static void announce(struct rollout *r, const struct move_survey *surveys)
+{
+	_cleanup_free_ char *pause = move_pause_text(surveys, r->n_moves);
+
+	for (size_t i = 0; i < r->n_moves; i++) {
+		_cleanup_free_ char *warning = move_unverified(&surveys[i]);
+
+		if (warning)
+			rollout_note(r, "warning: %s", warning);
+	}
+	if (pause)
+		rollout_note(r, "%s", pause);
 }
 
 static enum phase_result check(struct rollout *r)
@@ -144,6 +161,8 @@ static enum phase_result check(struct rollout *r)
 	r->freezes = move_freezes(surveys, r->n_moves);
 	for (size_t i = 0; result == PHASE_DONE && i < r->n_moves; i++)
 		result = take(r, i);
+	if (result == PHASE_DONE && r->request->capture)
+		announce(r, surveys);
 	return result;
 }
 

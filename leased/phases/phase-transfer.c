@@ -23,12 +23,29 @@ enum phase_result phase_transfer_poll(struct rollout *r)
 
 /* --- digest */
 
+static enum phase_result refuse_contents(struct rollout *r, const struct move *move,
+					 const char *file)
+{
+	return rollout_failf(
+		r, FAILURE_FAILED,
+		"check the disks and the memory of both machines, and that no program of "
+		"the host writes to the volume, then " NEXT_REPEAT,
+		"cannot confirm volume %s/%s: the copy on machine %s differs from the "
+		"original on machine %s in the contents of %s",
+		move->survey.ns, move->volume->name, move->survey.to, move->survey.from,
+		file ? file : "a file");
+}
+
 static enum phase_result compare(struct rollout *r, struct move *move)
 {
 	const struct volume_step *source = move->sides[SIDE_SOURCE].rpc.answer;
 	const struct volume_step *target = move->sides[SIDE_TARGET].rpc.answer;
 	struct volume_move *evidence = move->evidence;
+	const bool same_bytes = source->contents ? streq(source->contents, target->contents)
+						 : !target->contents && !move->verifies;
 
+	if (!same_bytes && target->suspect)
+		return refuse_contents(r, move, target->suspect);
 	if (!source->digest || !streq(source->digest, target->digest) ||
 	    source->files != target->files || source->total_bytes != target->total_bytes)
 		return rollout_failf(
@@ -41,8 +58,10 @@ static enum phase_result compare(struct rollout *r, struct move *move)
 			move->survey.ns, evidence->volume, move->survey.to,
 			(long long)target->files, (long long)target->total_bytes, move->survey.from,
 			(long long)source->files, (long long)source->total_bytes);
+	if (!same_bytes)
+		return refuse_contents(r, move, NULL);
 	move->confirmed = true;
-	evidence->digest = xstrdup(source->digest);
+	move_take_proof(evidence, source, move->method == METHOD_STREAM);
 	evidence->files = source->files;
 	evidence->bytes = source->total_bytes;
 	evidence->final_ms = (int64_t)((r->now_usec - r->transfer_usec) / 1000);

@@ -161,6 +161,7 @@ static void ask(struct rollout *r, struct move *move, enum side which, enum subj
 		capture.name = name = captures_name(r);
 		capture.revision = r->base->revision;
 		capture.source = survey->generation;
+		capture.proof = move->evidence->proof;
 		order.capture = &capture;
 		order.keep = captures_keep(r, move);
 	} else if (which == SIDE_TARGET) {
@@ -208,6 +209,16 @@ enum phase_result move_step(struct rollout *r, struct move *move, enum side side
 		return result;
 	return rollout_failf(r, FAILURE_FAILED, step->hint ? step->hint : NEXT_REPEAT, "%s",
 			     move_reason(step));
+}
+
+void move_take_proof(struct volume_move *evidence, const struct volume_step *step, bool native)
+{
+	evidence->digest = xstrdup(step->digest);
+	evidence->contents = xstrdup(step->contents);
+	if (step->contents)
+		evidence->proof = PROOF_CONTENTS;
+	else
+		evidence->proof = native ? PROOF_FILE_SYSTEM : PROOF_NONE;
 }
 
 const char *move_reason(const struct volume_step *step)

@@ -49,6 +49,7 @@ struct move {
 	int64_t basis;	      /* as in struct volume_order */
 	int64_t source_epoch; /* of the snapshot that is restored; otherwise 0 */
 	bool guarded;	      /* the volume has a standby */
+	bool verifies; /* both machines compare contents, unless the file system makes the copy */
 	bool confirmed, kept, trimmed;
 	struct move_side sides[SIDES];
 	struct pass pass;
@@ -82,6 +83,9 @@ enum phase_result move_command(struct rollout *rollout, struct move *move, enum 
 /* Like move_command(), but VOLUME_STEP_FAILED fails the rollout. */
 enum phase_result move_step(struct rollout *rollout, struct move *move, enum side side,
 			    enum subject_id subject);
+/* Records the digests of a confirmation. `native`: without a digest of the contents, the file
+ * system has made the copy. */
+void move_take_proof(struct volume_move *evidence, const struct volume_step *step, bool native);
 /* Returns the message of a failed step, which names the operation, the volume and the machine. */
 const char *move_reason(const struct volume_step *step);
 

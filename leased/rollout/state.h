@@ -386,8 +386,9 @@ struct rollout {
 	uint64_t paused_usec, sealing_usec, transfer_usec;
 	struct leftover *leftovers;
 	size_t n_leftovers;
-	struct pairs swept; /* removed instances of earlier deploys: instance → machine */
-	size_t next_volume; /* index of the volume that the current phase is at */
+	struct pairs swept;	/* removed instances of earlier deploys: instance → machine */
+	char *adopted_contents; /* digest of the bytes that an adoption has copied, or NULL */
+	size_t next_volume;	/* index of the volume that the current phase is at */
 	struct claiming *claiming;
 	struct failover *failover;
 	int releases; /* number of release appends that conflicted with another writer */

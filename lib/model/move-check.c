@@ -84,6 +84,22 @@ bool move_freezes(const struct move_survey *surveys, size_t count)
 	return captures > 1 || !atomic;
 }
 
+bool move_is_verified(const struct move_survey *survey)
+{
+	return move_method(survey) != METHOD_RSYNC ||
+	       (survey->source->verifies && survey->target->verifies);
+}
+
+char *move_unverified(const struct move_survey *survey)
+{
+	if (move_is_verified(survey))
+		return NULL;
+	return xasprintf(
+		"the contents of the copy of volume %s/%s are not verified, because machine "
+		"%s has an older version; upgrade it first",
+		survey->ns, survey->volume, survey->source->verifies ? survey->to : survey->from);
+}
+
 int64_t move_room(const struct move_survey *survey)
 {
 	return survey->driver == VOLUME_BTRFS ? survey->target->pool_bytes

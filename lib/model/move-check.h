@@ -46,6 +46,15 @@ enum move_method move_method(const struct move_survey *survey);
 bool move_captures(const struct move_survey *survey);
 /* Whether the writers must be frozen for the captures. A single btrfs snapshot is atomic. */
 bool move_freezes(const struct move_survey *surveys, size_t count);
+/* Whether the copy will be proved to have the bytes of its source. */
+bool move_is_verified(const struct move_survey *survey);
+/* Returns a warning if it will not, or NULL. The caller frees it. */
+char *move_unverified(const struct move_survey *survey);
+/* Estimates how long the services are stopped or frozen: if the files that have changed in the last
+ * minute change again, or with `busy` if all do. */
+uint64_t move_pause_usec(const struct move_survey *surveys, size_t count, bool busy);
+/* Returns a line with both estimates, or NULL if there is no pause. The caller frees it. */
+char *move_pause_text(const struct move_survey *surveys, size_t count);
 /* Returns the free space (-1: unknown) where the new copy is created. */
 int64_t move_room(const struct move_survey *survey);
 

@@ -21,7 +21,7 @@ enum job_kind {
 	JOB_MEASURE, /* reports the disk space in use and the entries; fails if they cannot move */
 	JOB_SEND,    /* sends what has changed since the last successful pass of `listing` */
 	JOB_RECEIVE, /* receives one pass, and syncs the file system */
-	JOB_DIGEST,  /* syncs the file system, and reports the digest, the sizes and the entries */
+	JOB_DIGEST,  /* syncs the file system, and reports the digests, the sizes and the entries */
 	JOB_COPY,    /* copies all of `source` to `path`, syncs it, and compares the digests */
 	JOB_FORGET,  /* removes `listing` */
 	JOB_REFLINK, /* like JOB_COPY, but shares the blocks of the files */
@@ -36,14 +36,18 @@ enum job_kind {
 	JOB_DESTROY,
 	JOB_STREAM_SEND,    /* sends a snapshot of it, or its difference to the last pass */
 	JOB_STREAM_RECEIVE, /* replaces it with what JOB_STREAM_SEND sends */
-	JOB_STREAM_FORGET,  /* removes the snapshots of `listing`, or of all listings */
+	/* Removes the snapshots of `listing`, except that `name` and `standby` keep the last as a
+	 * base. Without `listing`, it removes the bases of `name`, or else the snapshots of all
+	 * listings. */
+	JOB_STREAM_FORGET,
 };
 extern const char *const job_kind_names[];
 
 struct volume_job {
 	int kind;   /* enum job_kind */
 	char *path; /* the volume's directory, as the engine reports it */
-	/* The directory to copy; for JOB_RECEIVE a similar one; for JOB_CHECK the pool. */
+	/* The directory to copy; for JOB_RECEIVE a similar one, and for JOB_STREAM_RECEIVE its
+	 * subvolume; for JOB_CHECK the pool. */
 	char *source;
 	char *listing; /* name under which the helper keeps the state of the last pass */
 	int64_t rate;  /* JOB_SEND: bytes per second; 0: unlimited */
@@ -51,9 +55,12 @@ struct volume_job {
 	uint64_t quota; /* bytes; 0: none */
 	int64_t pass;	/* of a stream: 1 + the passes that have succeeded */
 	int64_t pid, signal;
-	char **skip;  /* JOB_FILES: paths that do not count, each beginning with ./ */
-	int64_t most; /* JOB_FILES: it ends after this many; 0: no limit */
+	char **skip;   /* JOB_FILES: paths that do not count, each beginning with ./ */
+	int64_t most;  /* JOB_FILES: it ends after this many; 0: no limit */
+	char *standby; /* the machine that gets a standby from these passes, or NULL */
 	bool create;
+	bool blocks; /* JOB_SEND: the receiver is not older, and compares the sums of blocks */
+	bool final;  /* JOB_SEND: no pass follows */
 	bool basis;  /* JOB_SEND: the receiver has a similar directory */
 	bool local;  /* JOB_SEND: the receiver is on this machine */
 	bool frozen; /* no pass follows, and the writers wait: the volume is not synced */

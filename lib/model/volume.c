@@ -14,6 +14,7 @@ const char *const copy_state_names[] = {
 	[COPY_KEPT] = "kept",
 	NULL,
 };
+const char *const proof_names[] = { "none", "contents", "file-system", NULL };
 const char *const capture_kind_names[] = { "manual", "deploy", "standby", "export", NULL };
 const char *const step_state_names[] = { "running", "done", "failed", NULL };
 
@@ -43,6 +44,8 @@ static const struct codec_field capture_fields[] = {
 	      .note = "of the deploy that took it; orders the snapshots of a volume"),
 	FIELD(struct capture, source, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
 	      .note = "generation of the copy that was read"),
+	FIELD(struct capture, proof, CODEC_ENUM, .flags = CODEC_OMIT, .names = proof_names,
+	      .note = "how the bytes are known to be those of the source"),
 	FIELD_END,
 };
 const struct codec_schema capture_schema = SCHEMA(capture);
@@ -68,6 +71,8 @@ static const struct codec_field volume_copy_fields[] = {
 	FIELD(struct volume_copy, bytes, CODEC_INT, OPTIONAL_COUNT,
 	      .note = "disk space in use; absent: not measured"),
 	FIELD(struct volume_copy, files, CODEC_INT, OPTIONAL_COUNT, .note = "absent: not measured"),
+	FIELD(struct volume_copy, read_ms, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "time to read the files that have changed in the last minute"),
 	FIELD(struct volume_copy, error, CODEC_STRING,
 	      .note = "why the copy cannot be measured or moved"),
 	FIELD(struct volume_copy, absent, CODEC_BOOL, .flags = CODEC_OMIT,
@@ -93,6 +98,7 @@ static const struct codec_field volume_listed_fields[] = {
 	FIELD_LIST(struct volume_listed, image_data, n_image_data, CODEC_LIST, &volume_copy_schema),
 	FIELD(struct volume_listed, measuring, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "a size is not known yet; repeat the request"),
+	FLAG(struct volume_listed, verifies, "the machine compares the contents of its copies"),
 	FIELD(struct volume_listed, free_bytes, CODEC_INT, OPTIONAL_COUNT,
 	      .note = "space for new volumes; absent: unknown"),
 	FIELD(struct volume_listed, pool_bytes, CODEC_INT, OPTIONAL_COUNT,
@@ -141,6 +147,9 @@ static const struct codec_field ticket_fields[] = {
 	FIELD(struct ticket, pass, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "for a volume: 1 + the passes that the target has stored"),
 	FLAG(struct ticket, basis, "the target has a similar copy"),
+	FLAG(struct ticket, blocks, "the target compares the sums of blocks"),
+	FIELD(struct ticket, standby, CODEC_NAME,
+	      .note = "the target, if the copy becomes a standby"),
 	FIELD_END,
 };
 const struct codec_schema ticket_schema = SCHEMA(ticket);
@@ -177,6 +186,12 @@ static const struct codec_field volume_step_fields[] = {
 	FIELD(struct volume_step, elapsed_ms, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct volume_step, digest, CODEC_STRING,
 	      .note = "for confirm: digest of the names and metadata"),
+	FIELD(struct volume_step, contents, CODEC_STRING,
+	      .note = "digest of the bytes of all files"),
+	FIELD(struct volume_step, suspect, CODEC_STRING,
+	      .note = "on the target: the first file that differs from what was sent"),
+	FIELD(struct volume_step, read_ms, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "time to read the files that have changed in the last minute"),
 	FLAG(struct volume_step, reflink, "the file system can share the blocks of files"),
 	FIELD_END,
 };
@@ -238,6 +253,10 @@ static const struct codec_field volume_move_fields[] = {
 	FIELD(struct volume_move, passes, CODEC_INT),
 	FIELD(struct volume_move, digest, CODEC_STRING,
 	      .note = "digest of the names and metadata on both machines"),
+	FIELD(struct volume_move, contents, CODEC_STRING,
+	      .note = "digest of the bytes of all files on both machines"),
+	FIELD(struct volume_move, proof, CODEC_ENUM, .flags = CODEC_OMIT, .names = proof_names,
+	      .note = "how the bytes are known to be those of the source"),
 	FIELD(struct volume_move, copy_ms, CODEC_INT, .note = "the passes while the services ran"),
 	FIELD(struct volume_move, final_ms, CODEC_INT,
 	      .note = "the final pass and the confirmation"),

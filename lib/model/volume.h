@@ -28,6 +28,14 @@ enum copy_state {
 };
 extern const char *const copy_state_names[];
 
+/* How a copy is known to have the bytes of its source. */
+enum proof {
+	PROOF_NONE,	/* only names and metadata were compared, or an older version has made it */
+	PROOF_CONTENTS, /* both sides have computed the same digest of every file */
+	PROOF_FILE_SYSTEM, /* it shares the source's blocks, or is a btrfs stream */
+};
+extern const char *const proof_names[];
+
 enum capture_kind {
 	CAPTURE_MANUAL,
 	CAPTURE_DEPLOY,	 /* taken before a deploy */
@@ -44,6 +52,7 @@ struct capture {
 	char *taken;	  /* RFC 3339; only for display, because clocks differ */
 	int64_t epoch;	  /* of the deploy that took it; 0: an older agentd does not report it */
 	int64_t source;	  /* generation of the copy that was read; 0: not known */
+	int proof;	  /* enum proof */
 };
 
 /* One generation of a volume on one machine. */
@@ -58,16 +67,17 @@ struct volume_copy {
 	struct capture *capture; /* set in COPY_KEPT */
 	/* The remaining fields are observed, and never stored. */
 	char *engine_name;
-	int driver;    /* enum volume_driver */
-	bool reflink;  /* its file system can share the blocks of files */
-	bool guarded;  /* it has a standby, so nothing starts on it before the head is read */
-	bool received; /* a deploy has made it from another copy */
-	char **users;  /* names of the containers that mount it, running or not */
-	int64_t bytes; /* disk space in use; -1: not measured */
-	int64_t files; /* -1: not measured */
-	char *error;   /* why it cannot be measured or moved, or NULL */
-	bool absent;   /* only its state is left; the engine has no such volume */
-	char *service; /* for the data in an image's VOLUME: its service, and its path there */
+	int driver;	 /* enum volume_driver */
+	bool reflink;	 /* its file system can share the blocks of files */
+	bool guarded;	 /* it has a standby, so nothing starts on it before the head is read */
+	bool received;	 /* a deploy has made it from another copy */
+	char **users;	 /* names of the containers that mount it, running or not */
+	int64_t bytes;	 /* disk space in use; -1: not measured */
+	int64_t files;	 /* -1: not measured */
+	int64_t read_ms; /* time to read the files that have changed in the last minute */
+	char *error;	 /* why it cannot be measured or moved, or NULL */
+	bool absent;	 /* only its state is left; the engine has no such volume */
+	char *service;	 /* for the data in an image's VOLUME: its service, and its path there */
 	char *target;
 };
 /* agentd.volume.list is read-only. While the answer has `measuring`, the client repeats the
@@ -85,6 +95,8 @@ struct volume_listed {
 	struct volume_copy *image_data;
 	size_t n_image_data;
 	bool measuring;
+	bool verifies; /* the machine compares the contents of the copies that it sends or receives
+			*/
 	int64_t free_bytes; /* space for new volumes; -1: unknown */
 	int64_t pool_bytes; /* the same for the driver btrfs; -1: see `pool_problem` */
 	char *pool_problem; /* why it has no usable pool although one is configured, or NULL */
@@ -124,7 +136,9 @@ struct ticket {
 	char *token;
 	/* For a volume: 1 + the number of passes that the target has stored; otherwise 0. */
 	int64_t pass;
-	bool basis; /* the target has a similar copy */
+	bool basis;    /* the target has a similar copy */
+	bool blocks;   /* the target compares the sums of blocks */
+	char *standby; /* the target's id if the copy becomes a standby, otherwise NULL */
 };
 /* agentd.volume.send: one pass. A request that repeats `pass` returns the state of that pass. */
 struct volume_send {
@@ -151,8 +165,12 @@ struct volume_step {
 	int64_t total_bytes;   /* send, adopt: size of the changed files; confirm: of all files */
 	int64_t files;	       /* send, adopt: changed entries; confirm: all entries */
 	int64_t elapsed_ms;
-	char *digest; /* confirm: digest of the names and metadata */
-	bool reflink; /* measure: as in struct volume_copy */
+	char *digest;	/* confirm: digest of the names and metadata */
+	char *contents; /* confirm, adopt, clone: digest of the files' bytes; NULL: they were not
+			   read */
+	char *suspect;	/* on the target: the first file that differs from what was sent, or NULL */
+	int64_t read_ms; /* measure: this field and the next are those of struct volume_copy */
+	bool reflink;
 };
 /* A copy as the operator saw it before confirming its removal. */
 struct volume_shown {
@@ -200,6 +218,8 @@ struct volume_move {
 	int64_t sent_bytes; /* of all passes */
 	int64_t passes;	    /* includes the final pass */
 	char *digest;
+	char *contents;	  /* digest of the files' bytes, for PROOF_CONTENTS */
+	int proof;	  /* enum proof */
 	int64_t copy_ms;  /* the passes while the services ran */
 	int64_t final_ms; /* the final pass and the confirmation */
 	int64_t pause_ms; /* how long the services were stopped or frozen */

@@ -2,14 +2,6 @@
 #include "ployzctl/deploy/deploy.h"
 
 #define MEASURE_POLL_USEC 250000ull
-/* The estimate of the pause: stopping and starting the instances, three walks of the tree, and
- * for a busy database a final pass over every file, at the rate of `make bench-migrate`. */
-#define PAUSE_FIXED_USEC (2 * 1000000ull)
-#define PAUSE_FILE_USEC 30ull
-#define PAUSE_BYTES_PER_USEC 50ull
-/* The same for a freeze, in which a final pass on one machine is faster. */
-#define FREEZE_FIXED_USEC 300000ull
-#define LOCAL_BYTES_PER_USEC 400ull
 
 /* The answer of one machine about one namespace. */
 struct listing {
@@ -164,36 +156,6 @@ static uint64_t known(int64_t count)
 	return count > 0 ? (uint64_t)count : 0;
 }
 
-/* Whether the services are stopped for a final pass, as opposed to being frozen or restarted. */
-static bool stops(const struct moves *moves)
-{
-	for (size_t i = 0; i < moves->count; i++)
-		if (moves->surveys[i].role == ROLE_MOVE)
-			return true;
-	return false;
-}
-
-static uint64_t pause_usec(const struct moves *moves, bool busy)
-{
-	uint64_t usec = stops(moves) ? PAUSE_FIXED_USEC : FREEZE_FIXED_USEC;
-
-	if (!stops(moves) && !move_freezes(moves->surveys, moves->count))
-		return 0;
-	for (size_t i = 0; i < moves->count; i++) {
-		const struct move_survey *survey = &moves->surveys[i];
-		const struct volume_copy *copy = move_source(survey);
-		enum move_method method = move_method(survey);
-
-		if (method != METHOD_SNAPSHOT)
-			usec += known(copy->files) * PAUSE_FILE_USEC;
-		if (busy && method == METHOD_RSYNC)
-			usec += known(copy->bytes) / (streq(survey->from, survey->to)
-							      ? LOCAL_BYTES_PER_USEC
-							      : PAUSE_BYTES_PER_USEC);
-	}
-	return usec;
-}
-
 static void print_copy(const struct move_survey *survey, FILE *to)
 {
 	static const char *const actions[] = {
@@ -218,26 +180,17 @@ static void print_copy(const struct move_survey *survey, FILE *to)
 
 void moves_print(const struct moves *moves, FILE *to)
 {
-	_cleanup_free_ char *pause = duration_human(pause_usec(moves, false));
-	_cleanup_free_ char *busy = duration_human(pause_usec(moves, true));
-	_cleanup_free_ char *estimate =
-		streq(pause, busy)
-			? xstrdup(pause)
-			: xasprintf("%s (%s if every file is being written)", pause, busy);
+	_cleanup_free_ char *pause = move_pause_text(moves->surveys, moves->count);
 
-	for (size_t i = 0; i < moves->count; i++)
+	for (size_t i = 0; i < moves->count; i++) {
+		_cleanup_free_ char *warning = move_unverified(&moves->surveys[i]);
+
 		print_copy(&moves->surveys[i], to);
-	if (stops(moves))
-		terminal_line(
-			to,
-			"estimated pause: %s, plus the time that the services need to stop and "
-			"to become ready",
-			estimate);
-	else if (pause_usec(moves, false))
-		terminal_line(to, "estimated pause of namespace %s: %s, and at most %llu s",
-			      moves->surveys[0].ns, estimate, FREEZE_USEC / 1000000);
-	else if (moves->count && move_captures(&moves->surveys[0]))
-		terminal_line(to, "namespace %s is not paused", moves->surveys[0].ns);
+		if (warning)
+			terminal_line(to, "warning: %s", warning);
+	}
+	if (pause)
+		terminal_line(to, "%s", pause);
 }
 
 json_t *moves_json(const struct moves *moves)
@@ -249,15 +202,17 @@ json_t *moves_json(const struct moves *moves)
 		const struct volume_copy *copy = move_source(survey);
 
 		json_array_append_new(volumes,
-				      json_pack("{s:s, s:s, s:s, s:I, s:I, s:I}", "volume",
+				      json_pack("{s:s, s:s, s:s, s:I, s:I, s:I, s:b}", "volume",
 						survey->volume, "from", survey->from, "to",
 						survey->to, "bytes", (json_int_t)copy->bytes,
 						"files", (json_int_t)copy->files, "free_bytes",
-						(json_int_t)move_room(survey)));
+						(json_int_t)move_room(survey), "verified",
+						move_is_verified(survey)));
 	}
 	return json_pack("{s:o, s:I, s:I}", "volumes", volumes, "pause_ms",
-			 (json_int_t)(pause_usec(moves, false) / 1000), "busy_pause_ms",
-			 (json_int_t)(pause_usec(moves, true) / 1000));
+			 (json_int_t)(move_pause_usec(moves->surveys, moves->count, false) / 1000),
+			 "busy_pause_ms",
+			 (json_int_t)(move_pause_usec(moves->surveys, moves->count, true) / 1000));
 }
 
 void moves_show(const struct ployzctl *ctl, const struct moves *moves)

@@ -96,6 +96,16 @@ char *history_figures(const struct volume_move *move)
 			 move->digest ? move->digest : "-");
 }
 
+char *history_proof(enum proof proof, const char *contents)
+{
+	if (proof == PROOF_FILE_SYSTEM)
+		return xstrdup("made by the file system, which needs no verification");
+	if (proof != PROOF_CONTENTS)
+		return xstrdup("contents not verified");
+	return contents ? xasprintf("contents verified, digest %s", contents)
+			: xstrdup("contents verified");
+}
+
 void history_clear(struct history *history)
 {
 	for (size_t i = 0; i < history->n_heads; i++)

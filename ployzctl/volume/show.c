@@ -89,12 +89,36 @@ static void print_move(const struct history *history, size_t index)
 	};
 	const struct volume_move *move = history->moves[index];
 	_cleanup_free_ char *subject = history_subject(move), *figures = history_figures(move);
+	_cleanup_free_ char *proof = history_proof(move->proof, move->contents);
 
 	terminal_line(stdout, "%s: %s", subject, outcomes[history_outcome(history, index)]);
 	terminal_line(stdout, "  deploy %s by %s at %s", move->deploy,
 		      move->operator_ ? move->operator_ : "-", move->at ? move->at : "-");
 	if (figures)
 		terminal_line(stdout, "  %s", figures);
+	if (figures || move->proof != PROOF_NONE)
+		terminal_line(stdout, "  %s", proof);
+}
+
+static void print_captures(const struct inventory *inventory)
+{
+	const char *space = "\n";
+
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+		const struct capture *capture = item->copy ? item->copy->capture : NULL;
+		_cleanup_free_ char *proof = capture ? history_proof(capture->proof, NULL) : NULL;
+
+		if (!capture)
+			continue;
+		fputs(space, stdout);
+		space = "";
+		if (capture->kind == CAPTURE_STANDBY)
+			terminal_line(stdout, "standby on %s: %s", item->machine, proof);
+		else
+			terminal_line(stdout, "snapshot %s on %s: %s", capture->name, item->machine,
+				      proof);
+	}
 }
 
 static void print_json(const char *ns, const char *volume, const struct inventory *inventory,
@@ -133,6 +157,7 @@ static int show(struct ployzctl *ctl, const char *ns, const char *volume)
 		return report_problems(&inventory);
 	}
 	print_table(&inventory);
+	print_captures(&inventory);
 	if (history.n_moves)
 		putchar('\n');
 	for (size_t i = 0; i < history.n_moves; i++)

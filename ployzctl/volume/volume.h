@@ -123,6 +123,8 @@ enum history_outcome history_outcome(const struct history *history, size_t index
 char *history_subject(const struct volume_move *move);
 /* Returns the figures of a move, or NULL for a removal or an adoption. The caller owns it. */
 char *history_figures(const struct volume_move *move);
+/* Describes how a copy was verified; `contents` may be NULL. The caller owns the result. */
+char *history_proof(enum proof proof, const char *contents);
 void history_clear(struct history *history);
 
 /* --- lookup.c: these functions run the loop. Those that return an int return 0, or an exit code

@@ -19,6 +19,8 @@
 #define FAILED(reason) "{\"state\":\"failed\",\"reason\":\"" reason "\"}"
 #define TICKET "{\"state\":\"done\",\"ticket\":{\"address\":\"a:1\",\"token\":\"t\",\"pass\":1}}"
 #define DIGEST(digest) "{\"state\":\"done\",\"digest\":\"" digest "\",\"files\":2,\"total_bytes\":9}"
+#define CONTENTS(contents, more) "{\"state\":\"done\",\"digest\":\"a\",\"contents\":\"" contents "\"" more \
+	",\"files\":2,\"total_bytes\":9}"
 #define LISTED(state, more) "{\"copies\":[{\"namespace\":\"shop\",\"volume\":\"data\",\"generation\":1," \
 	"\"state\":\"" state "\",\"bytes\":1000000000}]" more "}"
 #define GET_TICKET "> m2 agentd.volume.receive\n< m2 volume.receive " TICKET "\n"
@@ -117,6 +119,13 @@ static const struct script_row rows[] = {
 	{ "copies that differ are not started", MIGRATION,
 	  UNTIL_DIGEST "< m1 volume.confirm " DIGEST("a") "\n< m2 volume.confirm " DIGEST("b") "\n"
 	  "fails FAILED differs from the original\n" UNDO },
+	{ "copies whose bytes differ are not started, and the file is named", MIGRATION,
+	  UNTIL_DIGEST "< m1 volume.confirm " CONTENTS("x", "") "\n"
+	  "< m2 volume.confirm " CONTENTS("y", ",\"suspect\":\"./rows\"") "\n"
+	  "fails FAILED in the contents of ./rows\n" UNDO },
+	{ "the contents of one side alone confirm nothing", MIGRATION,
+	  UNTIL_DIGEST "< m1 volume.confirm " CONTENTS("x", "") "\n< m2 volume.confirm " DIGEST("a") "\n"
+	  "fails FAILED in the contents of a file\n" UNDO },
 	{ "an answer without a digest confirms nothing", MIGRATION,
 	  UNTIL_DIGEST "< m1 volume.confirm " DONE "\n< m2 volume.confirm " DONE "\n"
 	  "fails FAILED differs from the original" },

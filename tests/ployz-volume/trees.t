@@ -2,6 +2,7 @@
 # Copies random trees in several passes, with changes between and during the passes, and compares the copies.
 #
 # TREES is the number of trees, and SEED the seed of the first. Each tree is one check, whose name begins with "tree".
+# SENDER_RSYNC and RECEIVER_RSYNC name other programs; BLOCKS=false copies as to an older machine.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -12,11 +13,11 @@ apart "$0"
 seeds=$(seq "${SEED:-1}" $((${SEED:-1} + ${TREES:-6} - 1)))
 outside=$disk/outside
 
-helper_start sender
-helper_start receiver
+RSYNC=${SENDER_RSYNC-} helper_start sender
+RSYNC=${RECEIVER_RSYNC-} helper_start receiver
 mkdir "$outside"
 "$BUILD/tool/volume-tree" "$outside" 0 100 none
-describe "$outside" >"$work/outside.txt"
+cp -a "$outside" "$disk/outside-before"
 
 # change SEED ROUND STEPS
 change() {
@@ -24,7 +25,21 @@ change() {
 }
 
 copied() {
-	copy_pass "$disk/from$1" "$disk/to$1" && same_trees "$disk/from$1" "$disk/to$1"
+	copy_pass "$disk/from$1" "$disk/to$1" && same_trees "$disk/from$1" "$disk/to$1" || return
+	[ "${BLOCKS-}" = false ] || same_contents "$disk/from$1" "$disk/to$1"
+}
+
+copied_early() {
+	early_pass "$disk/from$1" "$disk/to$1"
+}
+
+# tar leaves out sockets, and stores each name of a device or a FIFO as a file of its own.
+archived() {
+	find "$disk/from$1" '(' -type s -o -type b,c,p -links +1 ')' -delete
+	mkdir "$disk/unpacked$1"
+	"$BUILD/tool/volume-job" "$sender" "{\"kind\":\"export\",\"path\":\"$disk/from$1\"}" \
+		"$receiver" "{\"kind\":\"import\",\"path\":\"$disk/unpacked$1\"}" &&
+		same_trees "$disk/from$1" "$disk/unpacked$1"
 }
 
 # The receiver has no volume, so the sender fails after it has listed the changes.
@@ -35,7 +50,7 @@ pass_fails() {
 copied_while_changing() {
 	"$BUILD/tool/volume-tree" "$disk/from$1" "$1" 1000000000 "$outside" &
 	changing=$!
-	copy_pass "$disk/from$1" "$disk/to$1"
+	copied_early "$1"
 	changing_code=$?
 	kill "$changing"
 	wait "$changing"
@@ -73,6 +88,13 @@ each copied
 round=5
 each copied_while_changing
 each copied
+round=6
+each change $round 40
+each copied_early
+round=7
+each change $round 10
+each copied
+each archived
 
 for seed in $seeds; do
 	if [ -e "$work/failed$seed" ]; then
@@ -98,5 +120,5 @@ for name in sticky setuid new; do
 done
 ok 'a device changes its type, and ACLs change with the special bits' copied -odd
 
-is "$(describe "$outside" | diff -a "$work/outside.txt" -)" '' 'the directory to which links point is unchanged'
+ok 'the directory to which links point is unchanged' same_trees "$disk/outside-before" "$outside"
 done_testing

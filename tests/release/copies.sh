@@ -72,6 +72,19 @@ standby_records() {
 	done' sh "$2" | grep third
 }
 
+# standby_is_proved SET WHEN NAMESPACE MACHINE: m2 is the other side, or the target.
+standby_is_proved() {
+	run ctl m1 volume standby "$3/data" --on "$4"
+	exits 0 "$2, $3 gets a standby on $4"
+	if [ "$1" = half ]; then
+		like "$out$err" 'warning: .* not verified, because machine m2 has an older version' "$2, that warns of m2"
+		proof='contents not verified'
+	else
+		proof='contents verified'
+	fi
+	like "$(ctl m1 volume show "$3/data" 2>&1)" "^standby on $4: $proof" "$2, it is shown with: $proof"
+}
+
 copies_use() { # copies_use SET WHEN
 	moved=moved-$1 branch=branch-$1
 	journal_has "$moved" 'first second third' "$2, the moved volume has its data"
@@ -84,7 +97,8 @@ copies_use() { # copies_use SET WHEN
 
 	ok "$2, the release's snapshot is restored" ctl m1 volume restore "$moved/data" kept --yes
 	journal_has "$moved" first "$2, the volume has the data of the snapshot"
-	ok "$2, the standby is refreshed after the restore" ctl m1 volume standby "$moved/data" --on m1
+	standby_is_proved "$1" "$2" "$moved" m1
+	standby_is_proved "$1" "$2" "$branch" m2
 
 	like "$(ctl m1 ns show "$branch" 2>&1)" "^branch +of $moved " "$2, the branch has its source"
 	ok "$2, the source's manifest is deployed to the branch" ctl m1 deploy -f "/root/$moved.yaml" --namespace "$branch"

@@ -12,3 +12,26 @@ debian_mirror() {
 debian_release() {
 	(. /etc/os-release && [ "$ID" != debian ] || echo "${VERSION_ID-}")
 }
+
+# debian_unpack MIRROR SUITE PACKAGE DIR: downloads the package, verifies its signature, and unpacks it into
+# DIR/debs/root. DIR is absolute, and holds a private configuration of apt that shares only the keys and network settings
+# of this machine. Expired lists are accepted: those of sid are valid for only a week, and a program from an outdated
+# mirror is sufficient.
+debian_unpack() {
+	mkdir -p "$4/lists/partial" "$4/cache/archives/partial" "$4/sources" "$4/debs"
+	chmod 755 "$4"
+	printf 'Types: deb\nURIs: %s\nSuites: %s\nComponents: main\nTargets: Packages\nSigned-By: %s\n' \
+		"$1" "$2" "$KEYRING" >"$4/sources/suite.sources"
+	rm -rf "$4"/debs/*
+	private_apt "$4" update -o Acquire::Retries=1 -o Acquire::http::Timeout=20 &&
+		(cd "$4/debs" && private_apt "$4" download "$3/$2") && dpkg-deb -x "$4"/debs/*.deb "$4/debs/root"
+}
+
+private_apt() { # private_apt DIR ARGUMENT…
+	private_dir=$1
+	shift
+	LC_ALL=C apt-get "$@" -q -o Dir::State::Lists="$private_dir/lists" -o Dir::Cache="$private_dir/cache" \
+		-o Dir::Etc::SourceList=/dev/null -o Dir::Etc::SourceParts="$private_dir/sources" \
+		-o Dir::Etc::Preferences=/dev/null -o Dir::Etc::PreferencesParts=/dev/null \
+		-o Acquire::Languages=none -o APT::Sandbox::User=root -o Acquire::Check-Valid-Until=false </dev/null
+}

@@ -23,10 +23,24 @@
 #include "lib/base/base.h"
 
 #define BLOCK 8192
+#define ANY_NAME_BYTES 24
 #define DEPTH 60 /* of the deep path */
 
-static const char *const names[] = { "a",	"b",	     "a.b", "#c",	";d",	 "-e",
-				     "f g\\*[", "new\nline", ".h",  "\xff\xfe", "volume" };
+static char any_name[ANY_NAME_BYTES + 1];
+static const char *const names[] = { "a",
+				     "b",
+				     "a.b",
+				     "#c",
+				     ";d",
+				     "-e",
+				     "f g\\*[",
+				     "new\nline",
+				     ".h",
+				     "\xff\xfe",
+				     "volume",
+				     "e\xcc\x81",
+				     "\xc3\xa9" /* the same letter, composed */,
+				     any_name };
 static const char *outside;
 static unsigned short seed[3];
 
@@ -113,6 +127,44 @@ static int resize(const char *path)
 	return ftruncate(fd, (off_t)pick(3) * 300001);
 }
 
+/* Appends, or cuts off, any number of bytes. */
+static int grow_or_shrink(const char *path)
+{
+	_cleanup_close_ int fd = open_file(path);
+	const off_t size = lseek(fd, 0, SEEK_END);
+	unsigned char bytes[3 * BLOCK];
+
+	if (size > 0 && pick(2))
+		return ftruncate(fd, size - 1 - pick((size_t)MIN2(size, (off_t)sizeof(bytes))));
+	for (size_t i = 0; i < sizeof(bytes); i++)
+		bytes[i] = (unsigned char)pick(UCHAR_MAX + 1);
+	return write(fd, bytes, pick(sizeof(bytes))) < 0 ? -1 : set_time(path, 1);
+}
+
+static int end_in_zeros(const char *path)
+{
+	static const char zeros[2 * BLOCK];
+	_cleanup_close_ int fd = open_file(path);
+	const off_t size = lseek(fd, 0, SEEK_END);
+	const size_t count = 1 + pick(pick(2) ? 2 : sizeof(zeros));
+
+	if (pwrite(fd, zeros, count, MAX2(size - (off_t)count, (off_t)0)) < 0)
+		return -1;
+	return set_time(path, 1);
+}
+
+/* Makes a hole, or allocates the blocks of one without writing to them. */
+static int change_holes(const char *path)
+{
+	_cleanup_close_ int fd = open_file(path);
+	const off_t size = lseek(fd, 0, SEEK_END);
+	const unsigned mode = FALLOC_FL_KEEP_SIZE | (pick(3) ? FALLOC_FL_PUNCH_HOLE : 0U);
+
+	if (size <= 0 || fallocate(fd, (int)mode, pick((size_t)size), 1 + pick((size_t)size)) < 0)
+		return -1;
+	return set_time(path, 1);
+}
+
 static int make_directory(const char *path)
 {
 	unlink(path);
@@ -143,7 +195,7 @@ static int make_special(const char *path)
 
 static int make_symlink(const char *path)
 {
-	const char *targets[] = { outside, "../a", "a", "/usr//bin/." };
+	const char *targets[] = { outside, "../a", "a", "/usr//bin/.", "e\xcc\x81", any_name };
 
 	erase(path);
 	return symlink(targets[pick(ARRAY_SIZE(targets))], path);
@@ -182,7 +234,9 @@ static int set_metadata(const char *path)
 static int set_attribute(const char *path)
 {
 	static const uint32_t capability[5] = { 0x02000001, 1 << 10 };
-	const char *name = pick(2) ? "user.one" : "user.rsync.%stat";
+	static const char *const attributes[] = { "user.one", "user.rsync.%stat", "user.a=%3D",
+						  "user.e\xcc\x81\xff" };
+	const char *name = attributes[pick(ARRAY_SIZE(attributes))];
 	char value[100];
 
 	memset(value, (int)pick(3), sizeof(value));
@@ -218,10 +272,11 @@ static const struct {
 	int (*run)(const char *path);
 	unsigned weight;
 } steps[] = {
-	{ write_block, 24 },  { write_mapped, 6 }, { resize, 4 },	{ make_directory, 14 },
-	{ make_deep, 1 },     { make_special, 3 }, { make_symlink, 3 }, { replace_file, 3 },
-	{ make_link, 14 },    { move, 8 },	   { erase, 2 },	{ set_metadata, 6 },
-	{ set_attribute, 6 }, { set_acl, 5 },	   { change_top, 1 },
+	{ write_block, 15 }, { grow_or_shrink, 6 }, { end_in_zeros, 4 },    { change_holes, 4 },
+	{ write_mapped, 6 }, { resize, 4 },	    { make_directory, 12 }, { make_deep, 1 },
+	{ make_special, 3 }, { make_symlink, 3 },   { replace_file, 3 },    { make_link, 11 },
+	{ move, 8 },	     { erase, 2 },	    { set_metadata, 6 },    { set_attribute, 6 },
+	{ set_acl, 5 },	     { change_top, 1 },
 };
 
 static int write_lines_mapped(const char *path)
@@ -271,6 +326,10 @@ int main(int argc, char **argv)
 	outside = argv[4];
 	seed[1] = (unsigned short)number;
 	seed[2] = (unsigned short)(number >> 16);
+	for (size_t i = 0; i < ANY_NAME_BYTES; i++)
+		do
+			any_name[i] = (char)pick(UCHAR_MAX + 1);
+		while (!any_name[i] || any_name[i] == '/');
 	while (count-- > 0) {
 		_cleanup_free_ char *path = pick_path();
 		size_t i = 0;

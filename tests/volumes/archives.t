@@ -30,6 +30,9 @@ mkdir -p "$tree/a directory" "$work/unpacked"
 echo first >"$tree/journal"
 head -c 300K /dev/urandom >"$tree/a directory/größe"
 echo old >"$tree/$(printf 'latin\351')"
+echo composed >"$tree/$(printf 'caf\303\251')"
+echo decomposed >"$tree/$(printf 'cafe\314\201')"
+ln -s "$(printf 'cafe\314\201')" "$tree/accent"
 echo long >"$tree/$(printf '%0200d' 0)"
 truncate -s 200M "$tree/holes"
 ln "$tree/journal" "$tree/link"
@@ -75,6 +78,15 @@ said 'No space left'
 has_lines shop.test 'first second'
 case_result 'an export that cannot be written fails' "$work/out"
 
+slow_reader() {
+	dd bs=1 count=1 status=none && sleep 45 && cat
+}
+head -c 64M /dev/urandom >"$(data_of shop)/large"
+{ ctl volume export shop/data 2>"$work/out" || echo "the export ends with $?" >"$work/failed"; } | slow_reader |
+	tar -xO ./large | cmp -s - "$(data_of shop)/large" || wrong 'the export differs'
+[ ! -e "$work/failed" ] || wrong "$(cat "$work/failed")"
+case_result 'an export waits for a slow reader' "$work/out"
+
 refuses() { # refuses NAME REGEX: the archive is $work/bad.
 	input=$work/bad is_refused 6 "$2" volume import bad/data
 	[ ! -e "$work/escaped" ] || wrong 'a file was written outside the volume'
@@ -88,6 +100,10 @@ archive() {
 head -c 100K "$work/data.tar" >"$work/bad" && refuses 'an archive that ends within a file' '[Tt]runcated'
 archive file && truncate -s 1024 "$work/bad" && refuses 'an archive that ends between files' truncated
 gzip <"$work/data.tar" | head -c -2000 >"$work/bad" && refuses 'a truncated gzip file' '[Tt]runcated'
+for filter in gzip xz zstd; do
+	"$filter" <"$work/data.tar" | perl -0777 -pe 'substr($_, length() / 2, 1) ^= "\1"' >"$work/bad"
+	refuses "a $filter file with a wrong bit" 'cannot read the archive'
+done
 : >"$work/bad" && refuses 'an empty input' 'archive'
 seq 1000 >"$work/bad" && refuses 'a text' 'archive'
 archive --transform 's,^,../,' file && refuses 'a path with ..' "'\.\./file'"

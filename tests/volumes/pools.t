@@ -1,10 +1,12 @@
 #!/bin/sh
 # Tests the driver btrfs on Docker (m1) and Podman (m2): conversions, moves, quotas and a pool that is not mounted. The
-# engine of m1 is on an XFS, where the driver dir uses reflinks.
+# engine of m1 is on an XFS, where the driver dir uses reflinks. MB is the size of the standby that is refreshed.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
 . tests/volumes/pool.sh
+
+MB=${MB:-64}
 
 need_wireguard
 need_file_systems btrfs xfs
@@ -40,12 +42,16 @@ waits_for_pool() {
 	ctl ps shop 2>&1 | grep -q 'cannot start the container'
 }
 
+has_no_bases() {
+	[ -z "$(find "$pool" -mindepth 2 -maxdepth 2 -name '.base.*')" ]
+}
+
 used_mb() {
 	sync -f "$1" && df -m --output=used "$1" | tail -n 1
 }
 
 pool=$ENGINE_TMPDIR/pool
-pool_make btrfs "$pool" 1G
+pool_make btrfs "$pool" $((MB * 4 + 1024))M
 pool_make xfs "$lab/m1/engine" 1G
 machines_start 2 --engine "$PWD/tests/volumes/engine" --btrfs-pool "$pool"
 gateway=$(address m1):80
@@ -74,6 +80,46 @@ for machine in m2 m1 m2; do
 	btrfs subvolume show "$pool/$(live shop)" | grep -q 'Parent UUID:.*[0-9a-f]-' || wrong 'it is not made from a stream'
 	case_result "a subvolume moves to $machine, by btrfs receive" "$spaces/shop/next.out"
 done
+
+standby_has_ballast() {
+	cmp -s "$pool/$(copies shop | grep '^m1/')/ballast" "$pool/$(live shop)/ballast" || wrong 'the standby differs'
+}
+
+received_bytes() {
+	inside m1 cat /proc/net/dev | awk '$1 == "ployz0:" { print $2 }'
+}
+
+ballast shop $((MB * 1024))
+succeeds volume standby shop/data --on m1
+standby_has_ballast
+perl -e 'open my $file, "+<", $ARGV[0] or die "$!\n";
+	for (my $page = 0; $page < (-s $file) / 8192; $page += 100) { seek $file, $page * 8192, 0; print $file "x" x 8192 }' \
+	"$pool/$(live shop)/ballast"
+before=$(received_bytes)
+succeeds volume standby shop/data --on m1
+sent=$(($(received_bytes) - before))
+diag "the refresh of $MB MB with 1 % changed has sent $sent bytes"
+[ "$sent" -le $((MB * 1048576 / 20)) ] || wrong "the refresh has sent $sent bytes"
+standby_has_ballast
+succeeds volume show shop/data && said 'standby on m1: made by the file system'
+succeeds volume rm shop/data standby --yes
+within 30 has_no_bases || wrong "the pools have $(ls -A "$pool"/*)"
+ballast shop 4096
+case_result 'a btrfs standby is refreshed with what has changed' "$work/out"
+
+btrfs subvolume create "$pool/$(live shop)/inner" >/dev/null || bail 'cannot create a subvolume'
+for verb in 'volume snapshot shop/data --name nested' 'volume standby shop/data --on m1' 'migrate shop/db --to m1 --yes'; do
+	# shellcheck disable=SC2086 # the words of a command
+	is_refused 6 'inner.*subvolume' $verb
+done
+btrfs subvolume delete "$pool/$(live shop)/inner" >/dev/null || bail 'cannot delete the subvolume'
+journal_manifest nest m1 | sed 's/data: {/&driver: btrfs, /' >"$work/nest.yaml"
+journal_deploy nest <"$work/nest.yaml"
+nest=$pool/$(live nest)
+btrfs subvolume create "$nest/inner" >/dev/null || bail 'cannot create a subvolume'
+succeeds ns rm nest --volumes --yes
+[ ! -e "$nest" ] || wrong 'the volume stays'
+case_result 'a nested subvolume is refused by its name, and removed with its volume' "$work/out"
 
 watch_add staging
 cp "$spaces/shop/ballast" "$spaces/staging"

@@ -1,0 +1,397 @@
+/* Sends the contents of the changed files. Each is read once, and the bytes that are hashed are
+ * those that are sent, so the sums describe the receiver's file even if the original changes
+ * meanwhile.
+ *
+ * The sides take turns: all requests, all answers, all contents. Neither can block the other. */
+#include <endian.h>
+#include <fcntl.h>
+#include <sys/socket.h>
+#include <zstd.h>
+
+#include "ployz-volume/blocks.h"
+
+#define USEC_PER_SECOND 1e6
+#define RUNS_PER_SECOND 10 /* at least, under a limit of the rate */
+
+struct sending {
+	const struct work *work;
+	const struct changes *changes;
+	struct sums sums;
+	FILE *in, *out;
+	FILE *requests; /* the digest of each FRAME_FILE */
+	FILE *answers;
+	struct inodes *linked; /* each with the index of its first name */
+	char **first_names;
+	size_t n_first_names;
+	ZSTD_CCtx *packer; /* NULL: the blocks are not compressed */
+	uint64_t begun_usec;
+	bool stream_failed;
+
+	/* The current file. */
+	struct sums_reader theirs;
+	struct sums_writer ours;
+	uint64_t run_index; /* first block of the data or the zeros that wait */
+	size_t run_size;
+	uint64_t run_zeros;
+	char run[RUN_BYTES + 1], packed[RUN_BYTES];
+};
+
+static void sending_free(struct sending *s)
+{
+	sums_close(&s->sums);
+	fclosep(&s->in);
+	fclosep(&s->out);
+	fclosep(&s->requests);
+	fclosep(&s->answers);
+	inodes_free(s->linked);
+	strv_free(s->first_names);
+	ZSTD_freeCCtx(s->packer);
+	free(s);
+}
+DEFINE_CLEANUP(struct sending, sending_free);
+
+/* --- the stream */
+
+static int stream_result(struct sending *s, int r)
+{
+	s->stream_failed |= r < 0;
+	return r;
+}
+
+static void keep_rate(struct sending *s)
+{
+	const double rate = (double)s->work->job->rate;
+	const uint64_t due_usec = s->begun_usec + (uint64_t)((double)s->work->report->done_bytes *
+							     USEC_PER_SECOND / rate);
+	const uint64_t now_usec = boot_now_usec();
+
+	if (due_usec <= now_usec)
+		return;
+	fflush(s->out);
+	for (uint64_t left = due_usec - now_usec, part = 0; left; left -= part) {
+		part = MIN2(left, (uint64_t)USEC_PER_SECOND / RUNS_PER_SECOND);
+		usleep((useconds_t)part);
+	}
+}
+
+static int put(struct sending *s, struct frame frame, const void *data)
+{
+	frame_write(s->out, frame, data);
+	s->work->report->done_bytes += (int64_t)(sizeof(frame) + frame.size);
+	if (s->work->job->rate)
+		keep_rate(s);
+	return stream_result(s, ferror(s->out) ? -EPIPE : 0);
+}
+
+/* Returns 0 for FRAME_END, or a negative errno. rsync's greeting follows, so nothing is buffered.
+ */
+static int read_verdict(const struct sending *s, int flags)
+{
+	struct frame wire = { 0 };
+
+	if (recv(s->work->stream, &wire, sizeof(wire), flags) != sizeof(wire))
+		return -ECONNRESET;
+	if (le32toh(wire.kind) == FRAME_FAILED)
+		return -(int)MIN2(MAX2(le64toh(wire.number), (uint64_t)1), (uint64_t)INT_MAX);
+	return le32toh(wire.kind) == FRAME_END ? 0 : -EPROTO;
+}
+
+/* --- requests and answers */
+
+/* Whether the entry has contents to send. rsync creates an empty file that the receiver lacks. */
+static bool has_contents(const struct sending *s, const struct change *change)
+{
+	return change->regular && !(change->empty && s->changes->first);
+}
+
+/* Returns the name (borrowed) under which this pass first has the entry's file. */
+static const char *first_name(struct sending *s, const struct change *change)
+{
+	size_t index = 0;
+
+	if (!change->linked)
+		return change->path;
+	index = (size_t)inodes_add(&s->linked, change->device, change->inode,
+				   (int64_t)s->n_first_names);
+	if (index == s->n_first_names)
+		strv_add(&s->first_names, &s->n_first_names, xstrdup(change->path));
+	return s->first_names[index];
+}
+
+static int request(const struct change *change, void *userdata)
+{
+	struct sending *s = userdata;
+	const char *first = has_contents(s, change) ? first_name(s, change) : NULL;
+	struct frame frame = { .kind = FRAME_LINK };
+	struct summary last;
+	char *end = s->run;
+	int r = 0;
+
+	if (!first)
+		return 0;
+	if (streq(first, change->path)) {
+		frame.kind = FRAME_FILE;
+		r = sums_get(&s->sums, change->device, change->inode, &last);
+		fwrite(&last.digest, sizeof(last.digest), 1, s->requests);
+		end = mempcpy(end, &last.digest, sizeof(last.digest));
+	} else {
+		end = stpcpy(end, first) + 1;
+	}
+	frame.size = (uint32_t)(stpcpy(end, change->path) - s->run);
+	return r < 0 ? r : put(s, frame, s->run);
+}
+
+static int send_requests(struct sending *s)
+{
+	const enum frame_kind hello = s->work->job->final ? FRAME_FINAL : FRAME_HELLO;
+	int r = 0;
+
+	fwrite(&(uint16_t){ BLOCKS_MARK }, sizeof(uint16_t), 1, s->out);
+	put(s, (struct frame){ hello, 0, s->sums.seed }, NULL);
+	r = removal_copy(s->changes->removals, s->out);
+	if (r == 0)
+		r = listing_each(s->changes, request, s);
+	if (r == 0)
+		r = put(s, (struct frame){ .kind = FRAME_END }, NULL);
+	if (r == 0)
+		r = stream_result(s, frame_flush(s->out));
+	return r < 0 ? r : frame_flush(s->requests);
+}
+
+static int store_answers(struct sending *s)
+{
+	struct frame frame = { 0 };
+	int r = 0;
+
+	while (r == 0 && frame.kind != FRAME_END) {
+		r = stream_result(s, frame_read(s->in, &frame, s->run));
+		if (r == 0 && frame.kind == FRAME_FAILED)
+			return stream_result(s, frame.number == ENOSPC ? -ENOSPC : -ECONNRESET);
+		frame_write(s->answers, frame, s->run);
+		if (r == 0 && frame.kind == FRAME_SUMS)
+			r = frame_copy(s->in, s->answers, frame.number * sizeof(struct sum));
+	}
+	return r < 0 ? r : frame_flush(s->answers);
+}
+
+/* Prepares s->theirs. Returns 1 if that has the sums of the receiver's file, 0 if the file must be
+ * sent whole, or a negative errno. */
+static int take_answer(struct sending *s, const struct change *change)
+{
+	struct frame frame = { 0 };
+	struct summary last;
+	struct hash asked;
+	int r = frame_read(s->answers, &frame, s->run);
+
+	sums_read(&s->theirs, -1, 0, 0);
+	if (r < 0 || fread(&asked, sizeof(asked), 1, s->requests) != 1)
+		return -EPROTO;
+	if (frame.kind == FRAME_SUMS) {
+		sums_read(&s->theirs, fileno(s->answers), ftello(s->answers),
+			  (int64_t)frame.number);
+		r = fseeko(s->answers, (off_t)(frame.number * sizeof(struct sum)), SEEK_CUR);
+		return r < 0 ? -errno : 1;
+	}
+	if (frame.kind != FRAME_SAME)
+		return frame.kind == FRAME_ABSENT ? 0 : -EPROTO;
+	/* After a rename, this pass may already have read that inode under another name. */
+	r = sums_get(&s->sums, change->device, change->inode, &last);
+	if (r < 0 || !hash_equal(&last.digest, &asked))
+		return r;
+	sums_read(&s->theirs, s->sums.fd, last.offset, last.count);
+	return 1;
+}
+
+/* --- the contents of one file */
+
+static int flush_run(struct sending *s)
+{
+	const size_t size = s->run_size;
+	const uint64_t zeros = htole64(s->run_zeros);
+	size_t packed = 0;
+
+	s->run_size = 0;
+	s->run_zeros = 0;
+	if (zeros)
+		return put(s, (struct frame){ FRAME_ZEROS, sizeof(zeros), s->run_index }, &zeros);
+	if (!size)
+		return 0;
+	/* The call fails if the result would be larger. */
+	if (s->packer)
+		packed = ZSTD_compressCCtx(s->packer, s->packed, size, s->run, size, 1);
+	if (packed && !ZSTD_isError(packed))
+		return put(s, (struct frame){ FRAME_PACKED, (uint32_t)packed, s->run_index },
+			   s->packed);
+	return put(s, (struct frame){ FRAME_DATA, (uint32_t)size, s->run_index }, s->run);
+}
+
+/* The receiver has data in blocks below `limit` that are now zeros. */
+static int clear_blocks(struct sending *s, uint64_t limit)
+{
+	int r = 0;
+
+	for (const struct sum *sum = NULL; r == 0 && (sum = sums_next(&s->theirs, limit));) {
+		if (!s->run_zeros || s->run_index + s->run_zeros != le64toh(sum->index)) {
+			r = flush_run(s);
+			s->run_index = le64toh(sum->index);
+		}
+		s->run_zeros++;
+	}
+	return r;
+}
+
+static bool continues_run(const struct sending *s, const struct block *block)
+{
+	const int64_t rate = s->work->job->rate;
+
+	return s->run_size && s->run_size < RUN_BYTES &&
+	       s->run_index + s->run_size / BLOCK_BYTES == block->index &&
+	       (!rate || (int64_t)s->run_size < rate / RUNS_PER_SECOND);
+}
+
+static int on_block(const struct block *block, void *userdata)
+{
+	struct sending *s = userdata;
+	int r = sums_add_block(block, &s->ours);
+	const struct sum *theirs = NULL;
+
+	if (r == 0)
+		r = clear_blocks(s, block->index);
+	theirs = sums_next(&s->theirs, block->index + 1);
+	if (r < 0 || (theirs && hash_equal(&theirs->hash, &block->hash)))
+		return r;
+	if (!continues_run(s, block)) {
+		r = flush_run(s);
+		s->run_index = block->index;
+	}
+	memcpy(s->run + s->run_size, block->bytes, block->size);
+	s->run_size += block->size;
+	return r;
+}
+
+static int send_contents(struct sending *s, int fd, const struct stat *st, bool patch)
+{
+	const uint64_t size = (uint64_t)st->st_size;
+	struct summary summary = { 0 };
+	struct file_end end = { .seconds = htole64((uint64_t)st->st_mtim.tv_sec),
+				.nanoseconds = htole64((uint64_t)st->st_mtim.tv_nsec) };
+	int r = put(s, (struct frame){ patch ? FRAME_PATCH : FRAME_CREATE, 0, size }, NULL);
+
+	sums_write(&s->ours, &s->sums);
+	if (r == 0)
+		r = walk_blocks(&(struct walk){ fd, s->sums.seed, 0, st->st_size, on_block, s });
+	if (r == 0)
+		r = clear_blocks(s, (size + BLOCK_BYTES - 1) / BLOCK_BYTES);
+	if (r == 0)
+		r = s->theirs.error < 0 ? s->theirs.error : flush_run(s);
+	if (r == 0)
+		r = sums_finish(&s->ours, st, &summary);
+	end.digest = summary.digest;
+	return r < 0 ? r : put(s, (struct frame){ FRAME_DONE, sizeof(end), 0 }, &end);
+}
+
+/* Whether rsync can leave a file to the next pass, which has it in any case. rsync would only set a
+ * newer mtime, and the receiver would then have to read the file again. */
+static bool may_wait(const struct sending *s, const struct change *change, int fd)
+{
+	struct stat now;
+
+	if (s->work->job->final || s->changes->first || change->linked || change->was_linked)
+		return false;
+	return change->young || (fstat(fd, &now) == 0 && now.st_ctim.tv_sec > change->ctime_s);
+}
+
+/* Returns 1 if rsync must get the path, 0 if not, or a negative errno. */
+static int send_file(struct sending *s, const struct change *change)
+{
+	const int known = take_answer(s, change);
+	struct stat st;
+	_cleanup_close_ int fd = known < 0 ? known : walk_open(change->path, O_RDONLY, &st);
+	int r = fd;
+
+	if (fd == -ENOENT)
+		r = put(s, (struct frame){ .kind = FRAME_SKIP }, NULL);
+	else if (fd >= 0)
+		r = send_contents(s, fd, &st, known);
+	if (r < 0)
+		return r;
+	return fd < 0 || !known || !may_wait(s, change, fd);
+}
+
+struct turn {
+	struct sending *sending;
+	struct failure *failure;
+};
+
+static int send_change(const struct change *change, void *userdata)
+{
+	const struct turn *turn = userdata;
+	struct sending *s = turn->sending;
+	int r = 1;
+
+	if (has_contents(s, change) && streq(first_name(s, change), change->path))
+		r = send_file(s, change);
+	if (r < 0 && !s->stream_failed)
+		return fail_errno(turn->failure, -r, "copy %s", change->path);
+	if (r > 0)
+		rsync_add_path(s->changes->paths, change->path);
+	return MIN2(r, 0);
+}
+
+/* --- the pass */
+
+static int prepare(struct sending *s)
+{
+	const struct work *work = s->work;
+	const struct volume_job *job = work->job;
+	const int r = sums_open(&s->sums, work->state, job->listing, true);
+
+	if (r < 0)
+		return r;
+	/* The later passes determine the pause, and have little data, so compression costs little.
+	 */
+	if (!job->local && (!s->changes->first || job->basis))
+		s->packer = ZSTD_createCCtx();
+	s->begun_usec = boot_now_usec();
+	s->in = frame_open_stream(work->stream, "r");
+	s->out = frame_open_stream(work->stream, "w");
+	s->requests = frame_open_spool(work->state);
+	s->answers = frame_open_spool(work->state);
+	return s->in && s->out && s->requests && s->answers ? 0 : -errno;
+}
+
+static int exchange(struct sending *s, struct failure *failure)
+{
+	int r = send_requests(s);
+
+	if (r == 0)
+		r = store_answers(s);
+	if (r < 0)
+		return r;
+	rewind(s->requests);
+	rewind(s->answers);
+	r = listing_each(s->changes, send_change, &(struct turn){ s, failure });
+	if (r == 0)
+		r = stream_result(s, frame_flush(s->out));
+	return r < 0 ? r : stream_result(s, read_verdict(s, MSG_WAITALL));
+}
+
+int blocks_send(const struct work *work, const struct changes *changes, struct failure *failure)
+{
+	_cleanup_(sending_freep) struct sending *s = xcalloc(1, sizeof(*s));
+	int r = 0;
+
+	s->work = work;
+	s->changes = changes;
+	s->sums.fd = -1;
+	r = prepare(s);
+	if (r == 0)
+		r = exchange(s, failure);
+	if (r == 0 || failure_is_set(failure))
+		return r;
+	if (!s->stream_failed)
+		return fail_errno(failure, -r, "keep the sums of the volume");
+	if (r == -ENOSPC || read_verdict(s, MSG_DONTWAIT) == -ENOSPC)
+		return fail_full(failure, ENOSPC);
+	return fail_errno(failure, ECONNRESET, "send the contents");
+}

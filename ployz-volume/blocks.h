@@ -1,0 +1,190 @@
+/* The contents of files: their sums, and the exchange that sends the blocks which differ.
+ *
+ * Each side keeps the sums of its own files. A block of zeros has no sum, so holes are never read,
+ * and the sums do not depend on where a file has holes. ployz-wire(7) describes the exchange. */
+#ifndef PLOYZ_VOLUME_BLOCKS_H
+#define PLOYZ_VOLUME_BLOCKS_H
+
+#include <xxhash.h>
+
+#include "ployz-volume/ployz-volume.h"
+
+#define BLOCK_BYTES 8192		     /* a page of most databases */
+#define RUN_BYTES ((size_t)32 * BLOCK_BYTES) /* read or sent at once; fits a processor's cache */
+#define SUMS_BUFFERED 512
+
+/* --- walk.c */
+
+struct hash {
+	unsigned char bytes[sizeof(XXH128_canonical_t)];
+};
+static inline bool hash_equal(const struct hash *a, const struct hash *b)
+{
+	return memcmp(a, b, sizeof(*a)) == 0;
+}
+struct hash hash_from(XXH128_hash_t number);
+
+struct block {
+	uint64_t index;
+	struct hash hash;
+	const char *bytes;
+	size_t size; /* less than BLOCK_BYTES only at the end of the file */
+};
+/* Returns 0, or a negative errno that ends the walk. */
+typedef int (*walk_fn)(const struct block *block, void *userdata);
+struct walk {
+	int fd;
+	uint64_t seed;
+	int64_t start, end; /* bytes; `start` is a multiple of BLOCK_BYTES */
+	walk_fn fn;
+	void *userdata;
+};
+/* Reads the range once, and calls `fn` for each block that is not all zeros. What lies beyond the
+ * end of the file counts as zeros. Returns 0 or a negative errno. */
+int walk_blocks(const struct walk *walk);
+/* Opens a regular file without following a link, and sets *ret_st. Returns the descriptor, -ENOENT
+ * if the path is anything else, or another negative errno. */
+int walk_open(const char *path, int flags, struct stat *ret_st);
+
+/* --- sums.c; its int functions return 0 or a negative errno */
+
+/* The hash of one block, as stored and as sent. */
+struct sum {
+	uint64_t index; /* little-endian */
+	struct hash hash;
+};
+/* What one side knows of a regular file. */
+struct summary {
+	uint64_t device, inode;
+	struct timespec ctime; /* at which the sums were true; zero: they are not */
+	struct hash digest;    /* of the list of sums */
+	struct hash expected;  /* on the receiver: the sender's digest */
+	int64_t offset, count; /* of the list in the store */
+};
+struct sums {
+	int fd; /* -1: there is no store */
+	uint64_t seed;
+	int64_t end; /* where the next list is written */
+	XXH3_state_t *state;
+};
+#define SUMS_INIT { .fd = -1 }
+/* Opens the store of a listing, or a temporary one if `listing` is NULL. A new one gets a random
+ * seed. Without `create`, a missing store leaves sums->fd at -1. */
+int sums_open(struct sums *sums, int state, const char *listing, bool create);
+/* Empties the store unless it has this seed. */
+int sums_use_seed(struct sums *sums, uint64_t seed);
+int sums_forget(int state, const char *listing);
+void sums_close(struct sums *sums);
+/* Finds the summary of an inode, which may be outdated. An unknown inode gets an empty one. */
+int sums_get(const struct sums *sums, uint64_t device, uint64_t inode, struct summary *ret);
+int sums_put(const struct sums *sums, const struct summary *summary);
+/* Returns the summary of a regular file, which is read unless its ctime is that of the summary. */
+int sums_refresh(struct sums *sums, const char *path, const struct stat *st, struct summary *ret);
+/* Returns when a change of a file can no longer get the ctime of an earlier one. */
+void sums_await_tick(void);
+
+/* Reads a list in order. */
+struct sums_reader {
+	int fd;
+	int64_t offset, left;
+	size_t next, held;
+	int error; /* a negative errno that has ended the list, or 0 */
+	struct sum buffer[SUMS_BUFFERED];
+};
+void sums_read(struct sums_reader *reader, int fd, int64_t offset, int64_t count);
+/* Returns the next sum (borrowed) if its index is below `limit`, and otherwise NULL. */
+const struct sum *sums_next(struct sums_reader *reader, uint64_t limit);
+
+/* Appends a list to the store. Only one list is written at a time. */
+struct sums_writer {
+	struct sums *sums;
+	int64_t count;
+	size_t held;
+	int error;
+	struct sum buffer[SUMS_BUFFERED];
+};
+void sums_write(struct sums_writer *writer, struct sums *sums);
+void sums_add(struct sums_writer *writer, const struct sum *sum);
+/* A walk_fn; `writer` is a struct sums_writer. */
+int sums_add_block(const struct block *block, void *writer);
+/* Makes the list that of `summary`, with the inode and ctime of `st`, and stores the summary. */
+int sums_finish(struct sums_writer *writer, const struct stat *st, struct summary *summary);
+
+/* --- frames.c; its int functions return 0 or a negative errno */
+
+/* Precedes the first frame. No path of a removal is this long, so an older sender never sends it.
+ */
+#define BLOCKS_MARK UINT16_MAX
+
+enum frame_kind {
+	FRAME_HELLO = 1, /* number: the seed */
+	FRAME_FINAL,	 /* the same, for the final pass */
+	FRAME_END,	 /* of the requests, the answers, or the pass */
+	FRAME_FAILED,	 /* from the receiver; number: an errno */
+	/* Requests. */
+	FRAME_FILE, /* a struct hash, which is the sender's last digest, and the path */
+	FRAME_LINK, /* an earlier path, a zero byte, and another name of that file */
+	/* Answers to FRAME_FILE. */
+	FRAME_ABSENT,
+	FRAME_SAME,
+	FRAME_SUMS, /* number: how many struct sum follow the frame */
+	/* The contents for each FRAME_FILE: either FRAME_SKIP, or a start, changes and FRAME_DONE.
+	 */
+	FRAME_SKIP,
+	FRAME_CREATE, /* number: the size */
+	FRAME_PATCH,  /* the same, for a file that keeps its other blocks */
+	FRAME_DATA,   /* number: the index of the first block */
+	FRAME_PACKED, /* the same, compressed with zstd */
+	FRAME_ZEROS,  /* the same; the data is the number of blocks in 8 bytes */
+	FRAME_DONE,   /* a struct file_end */
+};
+/* The numbers of these structs are little-endian on the wire. */
+struct frame {
+	uint32_t kind; /* enum frame_kind */
+	uint32_t size; /* of the data that follows */
+	uint64_t number;
+};
+struct file_end {
+	uint64_t seconds, nanoseconds; /* of the mtime */
+	struct hash digest;
+};
+/* `data` has frame.size bytes. Errors are detected when the file is flushed. */
+void frame_write(FILE *file, struct frame frame, const void *data);
+/* Reads a frame and its data, followed by a zero byte. `data` has room for RUN_BYTES + 1 bytes. */
+int frame_read(FILE *file, struct frame *ret, char *data);
+/* Copies bytes from one file to the other. */
+int frame_copy(FILE *from, FILE *to, uint64_t size);
+int frame_flush(FILE *file);
+/* Returns a buffered file for the stream, or a temporary one in `state`; or NULL with errno set. */
+FILE *frame_open_stream(int stream, const char *mode);
+FILE *frame_open_spool(int state);
+
+/* --- place.c: writes files below the working directory, the receiver's volume. Whatever has the
+ * path, or is in the place of one of its directories, is removed. They return a negative errno on
+ * failure. */
+
+/* Returns the descriptor of a new, empty file. */
+int place_file(const char *path);
+/* Copies the file from SANDBOX_BASIS. Returns -ENOENT if that has none. */
+int place_from_basis(const char *path);
+/* Does nothing unless `first` is a regular file. */
+int place_link(const char *first, const char *path);
+int place_bytes(int fd, const char *bytes, size_t size, int64_t offset);
+int place_zeros(int fd, int64_t offset, int64_t size);
+
+/* --- blocks-send.c and blocks-receive.c */
+
+/* Sends the contents of the changed files, and writes the paths that rsync must then send. */
+int blocks_send(const struct work *work, const struct changes *changes, struct failure *failure);
+
+struct reception;
+/* Returns whether the stream continues with blocks; an older sender leaves them to rsync. */
+bool blocks_arrive(int stream);
+/* Receives the contents. *ret is set in any case. */
+int blocks_receive(const struct work *work, struct reception **ret, struct failure *failure);
+/* Reads the files that rsync has changed since, so that the final pass need not. */
+int blocks_settle(struct reception *reception, struct failure *failure);
+void reception_free(struct reception *reception);
+DEFINE_CLEANUP(struct reception, reception_free);
+
+#endif

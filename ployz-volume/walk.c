@@ -1,0 +1,117 @@
+/* Reads the blocks of a file that hold data, and hashes each. */
+#include <fcntl.h>
+
+#include "ployz-volume/blocks.h"
+
+/* With this header, the same hashes use the widest vectors that the processor has. */
+#if defined(__x86_64__) && __has_include(<xxh_x86dispatch.h>)
+#include <xxh_x86dispatch.h>
+#endif
+
+struct hash hash_from(XXH128_hash_t number)
+{
+	XXH128_canonical_t canonical;
+	struct hash hash;
+
+	XXH128_canonicalFromHash(&canonical, number);
+	memcpy(hash.bytes, &canonical, sizeof(hash.bytes));
+	return hash;
+}
+
+/* A FIFO opens without a writer, a socket fails with ENXIO, and a device with EACCES, because the
+ * volume is mounted with nodev. */
+int walk_open(const char *path, int flags, struct stat *ret_st)
+{
+	_cleanup_close_ int fd =
+		open(path, flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, S_IRUSR | S_IWUSR);
+	const int error = errno;
+
+	if (fd >= 0 && fstat(fd, ret_st) < 0)
+		return -errno;
+	if (fd >= 0)
+		return S_ISREG(ret_st->st_mode) ? fd_steal(&fd) : -ENOENT;
+	if (scan_is_race(error) || error == ENXIO || error == EISDIR)
+		return -ENOENT;
+	if (error == EACCES && (lstat(path, ret_st) < 0 || !S_ISREG(ret_st->st_mode)))
+		return -ENOENT;
+	return -error;
+}
+
+static bool is_zero(const char *bytes, size_t size)
+{
+	return !bytes[0] && memcmp(bytes, bytes + 1, size - 1) == 0;
+}
+
+static int read_run(int fd, char *bytes, size_t size, int64_t offset)
+{
+	for (size_t done = 0; done < size;) {
+		const ssize_t got = pread(fd, bytes + done, size - done, offset + (int64_t)done);
+
+		if (got < 0)
+			return -errno;
+		if (got == 0) {
+			memset(bytes + done, 0, size - done);
+			break;
+		}
+		done += (size_t)got;
+	}
+	return 0;
+}
+
+static int walk_run(const struct walk *walk, int64_t offset, size_t size)
+{
+	static char bytes[RUN_BYTES];
+	int r = read_run(walk->fd, bytes, size, offset);
+
+	for (size_t at = 0; r == 0 && at < size; at += BLOCK_BYTES) {
+		struct block block = { .index = ((uint64_t)offset + at) / BLOCK_BYTES,
+				       .bytes = bytes + at,
+				       .size = MIN2(size - at, (size_t)BLOCK_BYTES) };
+
+		if (is_zero(block.bytes, block.size))
+			continue;
+		block.hash = hash_from(XXH3_128bits_withSeed(block.bytes, block.size, walk->seed));
+		r = walk->fn(&block, walk->userdata);
+	}
+	return r;
+}
+
+/* Moves *start to the next block with data, and sets *ret_end to the end of the blocks with data
+ * that follow it. Neither exceeds the walk's end. */
+static int find_data(const struct walk *walk, int64_t *start, int64_t *ret_end)
+{
+	int64_t data = *start, hole = walk->end;
+
+	if (walk->end - *start > (int64_t)RUN_BYTES) {
+		data = lseek(walk->fd, *start, SEEK_DATA);
+		hole = data < 0 ? -1 : lseek(walk->fd, data, SEEK_HOLE);
+	}
+	if (hole < 0 && errno != ENXIO)
+		return -errno;
+	if (hole < 0 || data >= walk->end) {
+		*start = *ret_end = walk->end;
+		return 0;
+	}
+	/* The data may have become a hole between the two searches. */
+	hole = MIN2(MAX2(hole, data + 1), walk->end);
+	*start = data - data % BLOCK_BYTES;
+	*ret_end = hole + MIN2((BLOCK_BYTES - hole % BLOCK_BYTES) % BLOCK_BYTES, walk->end - hole);
+	return 0;
+}
+
+int walk_blocks(const struct walk *walk)
+{
+	int64_t at = walk->start, end = walk->start;
+	int r = 0;
+
+	while (r == 0 && at < walk->end) {
+		const size_t size = (size_t)MIN2(end - at, (int64_t)RUN_BYTES);
+
+		if (size)
+			r = walk_run(walk, at, size);
+		else
+			r = find_data(walk, &at, &end);
+		at += (int64_t)size;
+	}
+	return r;
+}

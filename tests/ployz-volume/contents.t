@@ -1,0 +1,95 @@
+#!/bin/sh
+# Tests that the two sides agree on the contents only if their bytes are equal, and what a pass reads and sends.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/apart.sh
+
+apart "$0"
+. tests/lib/volume-helper.sh
+
+helper_start sender
+helper_start receiver
+receiver_pid=$started
+
+fresh() { # fresh NAME: sets $from and $to.
+	from=$disk/$1 to=$disk/$1-copy
+	mkdir "$from" "$to"
+	head -c 4M /dev/urandom >"$from/table"
+	echo 1024 >"$from/balance"
+}
+
+# flip FILE OFFSET: changes one byte, and keeps the size and the mtime.
+flip() {
+	touch -r "$1" "$work/time"
+	perl -e 'open my $file, "+<", $ARGV[0] or die; seek $file, $ARGV[1], 0; read $file, my $byte, 1;
+		seek $file, $ARGV[1], 0; print $file $byte ^ "\1"' "$1" "$2"
+	touch -r "$work/time" "$1"
+}
+
+sent() {
+	printf '%s\n' "$out" | grep '^1 ' | tail -n 1 | sed -n 's/.*"done_bytes":\([0-9]*\).*/\1/p'
+}
+
+disagree() { # disagree NAME FILE-REGEX
+	isnt "$(contents_of "$receiver" "$to")" "$(contents_of "$sender" "$from")" "$1: the sides disagree"
+	like "$(confirmation "$receiver" "$to")" "\"suspect\":\"./$2\"" "$1: the receiver names the file"
+}
+
+fresh quiet
+quiet=$from
+fresh odd
+head -c 1K /dev/urandom >"$from/$(printf 'a\n\377')"
+fresh busy
+let_age
+
+# --- a copy that is changed between two passes
+
+early_pass "$from" "$to" >/dev/null
+flip "$to/table" 100000
+flip "$from/table" 3000000
+ok 'a wrong byte in a file that has changed: the pass succeeds' copy_pass "$from" "$to"
+ok 'and repairs it' same_trees "$from" "$to"
+ok 'and the sides agree' same_contents "$from" "$to"
+
+from=$quiet to=$quiet-copy
+early_pass "$from" "$to" >/dev/null
+flip "$to/balance" 0
+copy_pass "$from" "$to" >/dev/null
+disagree 'a wrong byte in a file that has not changed' balance
+
+from=$disk/odd to=$disk/odd-copy
+copy_pass "$from" "$to" >/dev/null
+flip "$to/$(printf 'a\n\377')" 5
+disagree 'a name that is no text' 'a.*u000a.*'
+
+# --- a source that is changed after the final pass
+
+from=$disk/busy to=$disk/busy-copy
+flip "$from/table" 7
+isnt "$(contents_of "$sender" "$from")" "$(contents_of "$receiver" "$to")" 'a write after the final pass: the sides disagree'
+
+# --- holes
+
+fresh sparse
+truncate -s 1T "$from/holes"
+printf x | dd of="$from/holes" bs=1 seek=500G conv=notrunc status=none
+run copy_pass "$from" "$to"
+ok 'a terabyte of holes is not sent' [ "$(sent)" -lt 5000000 ]
+printf y | dd of="$from/holes" bs=1 seek=900G conv=notrunc status=none
+fallocate --punch-hole --offset 1M --length 2M "$from/table"
+run copy_pass "$from" "$to"
+ok 'nor in a later pass' [ "$(sent)" -lt 20000 ]
+ok 'the sides agree' same_contents "$from" "$to"
+is "$(dd if="$to/holes" bs=1 skip=900G count=1 status=none) $(($(du -sk "$to" | cut -f 1) < 2300))" 'y 1' \
+	'the copy has the data, and the new hole'
+
+# --- an rsync that writes a wrong byte
+
+end_pid "$receiver_pid" 100
+helper_start receiver --rsync "$BUILD/tool/wrong-rsync"
+fresh wrong
+ok 'rsync writes a wrong byte: the pass succeeds' copy_pass "$from" "$to"
+isnt "$(cat "$to/balance")" 1024 'the byte is wrong'
+is "$(digest_of "$to")" "$(digest_of "$from")" 'the metadata does not show it'
+disagree 'rsync writes a wrong byte' balance
+done_testing
