@@ -85,6 +85,7 @@ static int each_request(struct reception *rx, int (*on_file)(struct reception *r
 		const bool file = frame.kind == FRAME_FILE;
 
 		rx->path = rx->request + (file ? sizeof(struct hash) : strlen(rx->request) + 1);
+		rx->size = (int64_t)MIN2(frame.number, (uint64_t)INT64_MAX);
 		if (file)
 			r = on_file(rx);
 		else if (on_link)
@@ -115,13 +116,16 @@ static int find_file(struct reception *rx, struct stat *ret_st)
 		return is_claimed(rx, ret_st) ? -ENOENT : 0;
 	if (!rx->work->job->source)
 		return -ENOENT;
-	r = place_from_basis(rx->path);
+	r = place_from_basis(rx->path, rx->size);
+	/* A damaged standby must not fail the refresh that replaces it. */
+	if (r == -EIO)
+		return -ENOENT;
 	return r == 0 && lstat(rx->path, ret_st) < 0 ? -errno : r;
 }
 
 static int answer(struct reception *rx)
 {
-	struct summary summary;
+	struct summary summary = { 0 };
 	struct hash theirs;
 	struct stat st;
 	int r = find_file(rx, &st);
@@ -159,13 +163,13 @@ static void keep_sums(struct reception *rx, uint64_t limit)
 /* Replaces the sums of a range that has been written with those of what the file has there. */
 static int read_back(struct reception *rx, uint64_t index, int64_t end)
 {
-	const struct walk walk = { rx->fd, rx->sums.seed,  (int64_t)index * BLOCK_BYTES,
-				   end,	   sums_add_block, &rx->after };
+	const struct extent extent = { rx->fd, rx->sums.seed,  (int64_t)index * BLOCK_BYTES,
+				       end,    sums_add_block, &rx->after };
 
 	keep_sums(rx, index);
 	while (sums_next(&rx->before, rx->next_index))
 		continue;
-	return walk_blocks(&walk);
+	return extent_read(&extent);
 }
 
 /* Returns the number of bytes that the frame changes, which are then in *ret_bytes unless they are
@@ -234,7 +238,7 @@ static int open_patch(struct reception *rx)
 {
 	struct summary summary;
 	struct stat st;
-	_cleanup_close_ int fd = walk_open(rx->path, O_RDWR, &st);
+	_cleanup_close_ int fd = extent_open(rx->path, O_RDWR, &st);
 	const int r = fd < 0 ? fd : sums_refresh(&rx->sums, rx->path, &st, &summary);
 
 	if (r < 0)
@@ -321,6 +325,7 @@ static int explain(const struct reception *rx, int error, struct failure *failur
 
 static int exchange(struct reception *rx, struct failure *failure)
 {
+	struct frame last = { 0 };
 	int r = greet(rx);
 
 	if (r == 0)
@@ -333,8 +338,12 @@ static int exchange(struct reception *rx, struct failure *failure)
 		r = end_turn(rx);
 	if (r == 0)
 		r = each_request(rx, receive_file, receive_link);
-	if (r < 0)
-		return r;
+	/* Without this frame, the sender could buffer the next one, and rsync's greeting with it.
+	 */
+	if (r == 0)
+		r = next_frame(rx, &last);
+	if (r < 0 || last.kind != FRAME_END)
+		return r < 0 ? r : stream_result(rx, -EPROTO);
 	sums_await_tick();
 	return end_turn(rx);
 }
@@ -361,7 +370,7 @@ static int settle(struct reception *rx)
 {
 	struct summary summary;
 	struct stat st;
-	_cleanup_close_ int fd = walk_open(rx->path, O_RDONLY, &st);
+	_cleanup_close_ int fd = extent_open(rx->path, O_RDONLY, &st);
 	const int r = fd < 0 ? fd : sums_refresh(&rx->sums, rx->path, &st, &summary);
 
 	if (r == 0 && rx->work->job->standby)

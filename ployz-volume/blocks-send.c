@@ -11,7 +11,9 @@
 #include "ployz-volume/blocks.h"
 
 #define USEC_PER_SECOND 1e6
-#define RUNS_PER_SECOND 10 /* at least, under a limit of the rate */
+#define RUNS_PER_SECOND 10  /* at least, under a limit of the rate */
+#define CREDIT_USEC 200000U /* the idle time that may be made up for under that limit */
+#define GROWTH_MAX ((int64_t)16 << 20)
 
 struct sending {
 	const struct work *work;
@@ -20,6 +22,8 @@ struct sending {
 	FILE *in, *out;
 	FILE *requests; /* the digest of each FRAME_FILE */
 	FILE *answers;
+	FILE *paths; /* for rsync: a frame with each path, and the size that was sent or INT64_MAX
+		      */
 	struct inodes *linked; /* each with the index of its first name */
 	char **first_names;
 	size_t n_first_names;
@@ -43,6 +47,7 @@ static void sending_free(struct sending *s)
 	fclosep(&s->out);
 	fclosep(&s->requests);
 	fclosep(&s->answers);
+	fclosep(&s->paths);
 	inodes_free(s->linked);
 	strv_free(s->first_names);
 	ZSTD_freeCCtx(s->packer);
@@ -65,6 +70,8 @@ static void keep_rate(struct sending *s)
 							     USEC_PER_SECOND / rate);
 	const uint64_t now_usec = boot_now_usec();
 
+	if (now_usec > due_usec + CREDIT_USEC)
+		s->begun_usec += now_usec - due_usec - CREDIT_USEC;
 	if (due_usec <= now_usec)
 		return;
 	fflush(s->out);
@@ -124,6 +131,7 @@ static int request(const struct change *change, void *userdata)
 	const char *first = has_contents(s, change) ? first_name(s, change) : NULL;
 	struct frame frame = { .kind = FRAME_LINK };
 	struct summary last;
+	struct stat st;
 	char *end = s->run;
 	int r = 0;
 
@@ -131,6 +139,7 @@ static int request(const struct change *change, void *userdata)
 		return 0;
 	if (streq(first, change->path)) {
 		frame.kind = FRAME_FILE;
+		frame.number = lstat(change->path, &st) == 0 ? (uint64_t)st.st_size : 0;
 		r = sums_get(&s->sums, change->device, change->inode, &last);
 		fwrite(&last.digest, sizeof(last.digest), 1, s->requests);
 		end = mempcpy(end, &last.digest, sizeof(last.digest));
@@ -171,6 +180,7 @@ static int store_answers(struct sending *s)
 		if (r == 0 && frame.kind == FRAME_SUMS)
 			r = frame_copy(s->in, s->answers, frame.number * sizeof(struct sum));
 	}
+	s->stream_failed |= feof(s->in) || ferror(s->in);
 	return r < 0 ? r : frame_flush(s->answers);
 }
 
@@ -279,14 +289,16 @@ static int send_contents(struct sending *s, int fd, const struct stat *st, bool 
 
 	sums_write(&s->ours, &s->sums);
 	if (r == 0)
-		r = walk_blocks(&(struct walk){ fd, s->sums.seed, 0, st->st_size, on_block, s });
+		r = extent_read(&(struct extent){ fd, s->sums.seed, 0, st->st_size, on_block, s });
 	if (r == 0)
 		r = clear_blocks(s, (size + BLOCK_BYTES - 1) / BLOCK_BYTES);
 	if (r == 0)
 		r = s->theirs.error < 0 ? s->theirs.error : flush_run(s);
 	if (r == 0)
 		r = sums_finish(&s->ours, st, &summary);
-	end.digest = summary.digest;
+	end.digest = summary.expected = summary.digest;
+	if (r == 0)
+		r = sums_put(&s->sums, &summary);
 	return r < 0 ? r : put(s, (struct frame){ FRAME_DONE, sizeof(end), 0 }, &end);
 }
 
@@ -301,12 +313,13 @@ static bool may_wait(const struct sending *s, const struct change *change, int f
 	return change->young || (fstat(fd, &now) == 0 && now.st_ctim.tv_sec > change->ctime_s);
 }
 
-/* Returns 1 if rsync must get the path, 0 if not, or a negative errno. */
-static int send_file(struct sending *s, const struct change *change)
+/* Returns 1 if rsync must get the path, 0 if not, or a negative errno. Sets *size if it has sent
+ * the file. */
+static int send_file(struct sending *s, const struct change *change, int64_t *size)
 {
 	const int known = take_answer(s, change);
 	struct stat st;
-	_cleanup_close_ int fd = known < 0 ? known : walk_open(change->path, O_RDONLY, &st);
+	_cleanup_close_ int fd = known < 0 ? known : extent_open(change->path, O_RDONLY, &st);
 	int r = fd;
 
 	if (fd == -ENOENT)
@@ -315,6 +328,8 @@ static int send_file(struct sending *s, const struct change *change)
 		r = send_contents(s, fd, &st, known);
 	if (r < 0)
 		return r;
+	if (fd >= 0)
+		*size = st.st_size;
 	return fd < 0 || !known || !may_wait(s, change, fd);
 }
 
@@ -327,15 +342,45 @@ static int send_change(const struct change *change, void *userdata)
 {
 	const struct turn *turn = userdata;
 	struct sending *s = turn->sending;
+	int64_t size = INT64_MAX;
 	int r = 1;
 
 	if (has_contents(s, change) && streq(first_name(s, change), change->path))
-		r = send_file(s, change);
+		r = send_file(s, change, &size);
 	if (r < 0 && !s->stream_failed)
 		return fail_errno(turn->failure, -r, "copy %s", change->path);
 	if (r > 0)
-		rsync_add_path(s->changes->paths, change->path);
+		frame_write(s->paths,
+			    (struct frame){ FRAME_FILE, (uint32_t)strlen(change->path),
+					    (uint64_t)size },
+			    change->path);
 	return MIN2(r, 0);
+}
+
+/* --- the paths for rsync */
+
+/* rsync would append the holes as zeros. The file has changed, so the next pass has it. */
+static bool has_gained_holes(const char *path, int64_t sent_size)
+{
+	struct stat st;
+
+	return lstat(path, &st) == 0 && st.st_size - sent_size > GROWTH_MAX &&
+	       st.st_size - st.st_blocks * S_BLKSIZE > GROWTH_MAX;
+}
+
+static int list_paths(struct sending *s)
+{
+	struct frame frame = { 0 };
+	int r = 0;
+
+	frame_write(s->paths, (struct frame){ .kind = FRAME_END }, NULL);
+	r = frame_flush(s->paths);
+	rewind(s->paths);
+	while (r == 0 && (r = frame_read(s->paths, &frame, s->run)) == 0 && frame.kind != FRAME_END)
+		if (s->work->job->final || frame.number == INT64_MAX ||
+		    !has_gained_holes(s->run, (int64_t)frame.number))
+			rsync_add_path(s->changes->paths, s->run);
+	return r;
 }
 
 /* --- the pass */
@@ -357,7 +402,8 @@ static int prepare(struct sending *s)
 	s->out = frame_open_stream(work->stream, "w");
 	s->requests = frame_open_spool(work->state);
 	s->answers = frame_open_spool(work->state);
-	return s->in && s->out && s->requests && s->answers ? 0 : -errno;
+	s->paths = frame_open_spool(work->state);
+	return s->in && s->out && s->requests && s->answers && s->paths ? 0 : -errno;
 }
 
 static int exchange(struct sending *s, struct failure *failure)
@@ -372,8 +418,12 @@ static int exchange(struct sending *s, struct failure *failure)
 	rewind(s->answers);
 	r = listing_each(s->changes, send_change, &(struct turn){ s, failure });
 	if (r == 0)
+		r = put(s, (struct frame){ .kind = FRAME_END }, NULL);
+	if (r == 0)
 		r = stream_result(s, frame_flush(s->out));
-	return r < 0 ? r : stream_result(s, read_verdict(s, MSG_WAITALL));
+	if (r == 0)
+		r = stream_result(s, read_verdict(s, MSG_WAITALL));
+	return r < 0 ? r : list_paths(s);
 }
 
 int blocks_send(const struct work *work, const struct changes *changes, struct failure *failure)

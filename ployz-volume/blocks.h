@@ -13,7 +13,7 @@
 #define RUN_BYTES ((size_t)32 * BLOCK_BYTES) /* read or sent at once; fits a processor's cache */
 #define SUMS_BUFFERED 512
 
-/* --- walk.c */
+/* --- extent.c */
 
 struct hash {
 	unsigned char bytes[sizeof(XXH128_canonical_t)];
@@ -30,21 +30,21 @@ struct block {
 	const char *bytes;
 	size_t size; /* less than BLOCK_BYTES only at the end of the file */
 };
-/* Returns 0, or a negative errno that ends the walk. */
-typedef int (*walk_fn)(const struct block *block, void *userdata);
-struct walk {
+/* Returns 0, or a negative errno that ends the reading. */
+typedef int (*block_fn)(const struct block *block, void *userdata);
+struct extent {
 	int fd;
 	uint64_t seed;
 	int64_t start, end; /* bytes; `start` is a multiple of BLOCK_BYTES */
-	walk_fn fn;
+	block_fn fn;
 	void *userdata;
 };
 /* Reads the range once, and calls `fn` for each block that is not all zeros. What lies beyond the
  * end of the file counts as zeros. Returns 0 or a negative errno. */
-int walk_blocks(const struct walk *walk);
+int extent_read(const struct extent *extent);
 /* Opens a regular file without following a link, and sets *ret_st. Returns the descriptor, -ENOENT
  * if the path is anything else, or another negative errno. */
-int walk_open(const char *path, int flags, struct stat *ret_st);
+int extent_open(const char *path, int flags, struct stat *ret_st);
 
 /* --- sums.c; its int functions return 0 or a negative errno */
 
@@ -58,7 +58,7 @@ struct summary {
 	uint64_t device, inode;
 	struct timespec ctime; /* at which the sums were true; zero: they are not */
 	struct hash digest;    /* of the list of sums */
-	struct hash expected;  /* on the receiver: the sender's digest */
+	struct hash expected;  /* the digest of what the sender has sent */
 	int64_t offset, count; /* of the list in the store */
 };
 struct sums {
@@ -80,6 +80,8 @@ int sums_get(const struct sums *sums, uint64_t device, uint64_t inode, struct su
 int sums_put(const struct sums *sums, const struct summary *summary);
 /* Returns the summary of a regular file, which is read unless its ctime is that of the summary. */
 int sums_refresh(struct sums *sums, const char *path, const struct stat *st, struct summary *ret);
+/* Stores an empty list for a file that need not be read while it stays as it is. */
+int sums_exempt(const struct sums *sums, const struct stat *st);
 /* Returns when a change of a file can no longer get the ctime of an earlier one. */
 void sums_await_tick(void);
 
@@ -105,7 +107,7 @@ struct sums_writer {
 };
 void sums_write(struct sums_writer *writer, struct sums *sums);
 void sums_add(struct sums_writer *writer, const struct sum *sum);
-/* A walk_fn; `writer` is a struct sums_writer. */
+/* A block_fn; `writer` is a struct sums_writer. */
 int sums_add_block(const struct block *block, void *writer);
 /* Makes the list that of `summary`, with the inode and ctime of `st`, and stores the summary. */
 int sums_finish(struct sums_writer *writer, const struct stat *st, struct summary *summary);
@@ -119,10 +121,10 @@ int sums_finish(struct sums_writer *writer, const struct stat *st, struct summar
 enum frame_kind {
 	FRAME_HELLO = 1, /* number: the seed */
 	FRAME_FINAL,	 /* the same, for the final pass */
-	FRAME_END,	 /* of the requests, the answers, or the pass */
+	FRAME_END,	 /* of a turn */
 	FRAME_FAILED,	 /* from the receiver; number: an errno */
 	/* Requests. */
-	FRAME_FILE, /* a struct hash, which is the sender's last digest, and the path */
+	FRAME_FILE, /* number: the size; the data is the sender's last digest, and the path */
 	FRAME_LINK, /* an earlier path, a zero byte, and another name of that file */
 	/* Answers to FRAME_FILE. */
 	FRAME_ABSENT,
@@ -165,8 +167,8 @@ FILE *frame_open_spool(int state);
 
 /* Returns the descriptor of a new, empty file. */
 int place_file(const char *path);
-/* Copies the file from SANDBOX_BASIS. Returns -ENOENT if that has none. */
-int place_from_basis(const char *path);
+/* Copies at most `size` bytes of the file in SANDBOX_BASIS. Returns -ENOENT if that has none. */
+int place_from_basis(const char *path, int64_t size);
 /* Does nothing unless `first` is a regular file. */
 int place_link(const char *first, const char *path);
 int place_bytes(int fd, const char *bytes, size_t size, int64_t offset);

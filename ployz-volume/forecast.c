@@ -27,14 +27,14 @@ int64_t forecast_read_ms(const struct survey *survey)
 {
 	struct stat st;
 	_cleanup_close_ int fd =
-		survey->largest_busy ? walk_open(survey->largest_busy, O_RDONLY, &st) : -1;
+		survey->largest_busy ? extent_open(survey->largest_busy, O_RDONLY, &st) : -1;
 	struct sample sample = { .begun_usec = boot_now_usec() };
 	double bytes_per_usec = USUAL_BYTES_PER_USEC;
 
-	/* A file of zeros would be read to its end, because the walk reports none of its blocks. */
+	/* A file of zeros would be read to its end, because none of its blocks is reported. */
 	if (fd >= 0)
-		walk_blocks(&(struct walk){ fd, 0, 0, MIN2(st.st_size, SAMPLE_MIN_BYTES << 5U),
-					    on_block, &sample });
+		extent_read(&(struct extent){ fd, 0, 0, MIN2(st.st_size, SAMPLE_MIN_BYTES << 5U),
+					      on_block, &sample });
 	if (sample.bytes >= SAMPLE_MIN_BYTES && sample.usec)
 		bytes_per_usec = (double)sample.bytes / (double)sample.usec;
 	return (int64_t)((double)survey->busy_bytes / bytes_per_usec / USEC_PER_MS);

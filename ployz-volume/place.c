@@ -120,12 +120,12 @@ static int add_block(const struct block *block, void *userdata)
 	return r;
 }
 
-int place_from_basis(const char *path)
+int place_from_basis(const char *path, int64_t size)
 {
 	static struct duplicate copy;
 	_cleanup_free_ char *original = xasprintf(SANDBOX_BASIS "/%s", path);
 	struct stat st;
-	_cleanup_close_ int from = walk_open(original, O_RDONLY, &st);
+	_cleanup_close_ int from = extent_open(original, O_RDONLY, &st);
 	_cleanup_close_ int to = from < 0 ? from : place_file(path);
 	int r = 0;
 
@@ -133,11 +133,12 @@ int place_from_basis(const char *path)
 		return to;
 	if (ioctl(to, FICLONE, from) == 0)
 		return 0;
-	if (ftruncate(to, st.st_size) < 0)
+	size = MIN2(size, st.st_size);
+	if (ftruncate(to, size) < 0)
 		return -errno;
 	copy.fd = to;
 	copy.size = 0;
-	r = walk_blocks(&(struct walk){ from, 0, 0, st.st_size, add_block, &copy });
+	r = extent_read(&(struct extent){ from, 0, 0, size, add_block, &copy });
 	posix_fadvise(from, 0, 0, POSIX_FADV_DONTNEED);
 	return r < 0 ? r : flush(&copy);
 }

@@ -13,8 +13,8 @@
 #include "ployz-volume/ployz-volume.h"
 
 #define RECEIVER (CAN_WRITE | CAN(SYS_ADMIN) | CAN(SYS_CHROOT))
-#define BASE_PREFIX ".base." /* followed by the volume, BASE_SEPARATOR and the standby's machine \
-			      */
+/* The volume, BASE_SEPARATOR and the standby's machine follow it. */
+#define BASE_PREFIX ".base."
 #define BASE_SEPARATOR "@"
 #define BASE_SNAPSHOT "0" /* the parent of pass 1 */
 /* Asks the receiver which snapshot its base was received from. A stream of btrfs begins with `b`.

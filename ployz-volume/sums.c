@@ -138,13 +138,21 @@ int sums_refresh(struct sums *sums, const char *path, const struct stat *st, str
 	if (r < 0 || (ret->ctime.tv_sec == st->st_ctim.tv_sec &&
 		      ret->ctime.tv_nsec == st->st_ctim.tv_nsec && ret->offset))
 		return r;
-	fd = walk_open(path, O_RDONLY, &opened);
+	fd = extent_open(path, O_RDONLY, &opened);
 	if (fd < 0)
 		return fd;
 	sums_write(&writer, sums);
-	r = walk_blocks(
-		&(struct walk){ fd, sums->seed, 0, opened.st_size, sums_add_block, &writer });
+	r = extent_read(
+		&(struct extent){ fd, sums->seed, 0, opened.st_size, sums_add_block, &writer });
 	return r < 0 ? r : sums_finish(&writer, &opened, ret);
+}
+
+int sums_exempt(const struct sums *sums, const struct stat *st)
+{
+	return sums_put(sums, &(struct summary){ .device = st->st_dev,
+						 .inode = st->st_ino,
+						 .ctime = st->st_ctim,
+						 .offset = LISTS_START });
 }
 
 /* The kernel takes the times of files from this clock. */

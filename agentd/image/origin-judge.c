@@ -276,7 +276,8 @@ char *origin_refusal(const struct origin *origin)
 				"namespace %s answers at %s, and its operator %s may not choose "
 				"the "
 				"images of other namespaces; if it runs your registry, run "
-				"`ployzctl ns policy %s registry=true`",
+				"`ployzctl ns policy %s registry=true`, which lets its operators "
+				"choose them, or name the image by its digest",
 				*ns, origin->registry, name, *ns);
 	}
 	/* The engine verifies no certificate there, and any namespace could take a free port, host

@@ -223,13 +223,9 @@ void passes_send(struct bus_call *call, void *request, void *userdata)
 static void on_digest(const struct volume_step *step, void *userdata)
 {
 	struct transfer *transfer = userdata;
-	struct volume_step own = *step;
 
-	/* Only the target has digests to expect. */
-	if (transfer->send)
-		own.suspect = NULL;
 	if (step->state != VOLUME_STEP_DONE || transfer->send || transfer_confirm(transfer))
-		transfer_step(transfer, &own);
+		transfer_step(transfer, step);
 }
 
 /* The source of a stream may have changed since the snapshot that it has sent. */

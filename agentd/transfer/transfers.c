@@ -45,7 +45,9 @@ void transfer_end(struct transfer *transfer)
 
 	if (transfer->native)
 		forget = transfer_pool_job(transfer, JOB_STREAM_FORGET);
-	if (!transfer->complete)
+	/* Only the release of the guard would remove the source's base. */
+	if (!transfer->complete ||
+	    (transfer->send && !marks_has(transfer->agentd, MARK_GUARDED, transfer->name)))
 		forget.standby = NULL;
 	listing = steal(transfer->listing);
 	stop_work(transfer);

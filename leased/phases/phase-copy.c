@@ -4,6 +4,8 @@
  * large one has arrived. */
 #include "leased/phases/phases.h"
 
+#define ROUND_LONG_USEC 2000000U
+
 /* A snapshot does not change, so its final pass is its only one. */
 static bool takes_rounds(const struct move *move)
 {
@@ -22,6 +24,14 @@ static void begin_round(struct rollout *r)
 	for (size_t i = 0; i < r->n_moves; i++)
 		if (takes_rounds(r->moves[i]))
 			pass_begin(r->moves[i], false);
+}
+
+/* The estimate of the plan knows neither how much is written nor the rate of the link. */
+static void announce_pause(struct rollout *r, uint64_t round_usec)
+{
+	_cleanup_free_ char *took = duration_human(round_usec);
+
+	rollout_note(r, "the last pass took %s, and the final one will take about as long", took);
 }
 
 enum phase_result phase_copy_start(struct rollout *r)
@@ -45,6 +55,8 @@ enum phase_result phase_copy_poll(struct rollout *r)
 		begin_round(r);
 		return moves_poll(r, poll_pass);
 	}
+	if (r->rounds > 1 && took > ROUND_LONG_USEC)
+		announce_pause(r, took);
 	for (size_t i = 0; i < r->n_moves; i++)
 		r->moves[i]->evidence->copy_ms = (int64_t)((r->now_usec - r->phase_usec) / 1000);
 	return PHASE_DONE;

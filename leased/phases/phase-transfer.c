@@ -59,7 +59,7 @@ static enum phase_result compare(struct rollout *r, struct move *move)
 			(long long)target->files, (long long)target->total_bytes, move->survey.from,
 			(long long)source->files, (long long)source->total_bytes);
 	if (!same_bytes)
-		return refuse_contents(r, move, NULL);
+		return refuse_contents(r, move, source->suspect);
 	move->confirmed = true;
 	move_take_proof(evidence, source, move->method == METHOD_STREAM);
 	evidence->files = source->files;

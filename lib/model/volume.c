@@ -189,7 +189,7 @@ static const struct codec_field volume_step_fields[] = {
 	FIELD(struct volume_step, contents, CODEC_STRING,
 	      .note = "digest of the bytes of all files"),
 	FIELD(struct volume_step, suspect, CODEC_STRING,
-	      .note = "on the target: the first file that differs from what was sent"),
+	      .note = "the first file that differs from what was sent"),
 	FIELD(struct volume_step, read_ms, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "time to read the files that have changed in the last minute"),
 	FLAG(struct volume_step, reflink, "the file system can share the blocks of files"),

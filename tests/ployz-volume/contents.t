@@ -8,6 +8,7 @@ apart "$0"
 . tests/lib/volume-helper.sh
 
 helper_start sender
+sender_pid=$started
 helper_start receiver
 receiver_pid=$started
 
@@ -67,6 +68,39 @@ disagree 'a name that is no text' 'a.*u000a.*'
 from=$disk/busy to=$disk/busy-copy
 flip "$from/table" 7
 isnt "$(contents_of "$sender" "$from")" "$(contents_of "$receiver" "$to")" 'a write after the final pass: the sides disagree'
+like "$(confirmation "$sender" "$from")" '"suspect":"./table"' 'and the sender names the file'
+
+# --- a pass without files, whose sender is slower than its receiver
+
+from=$quiet to=$quiet-copy
+cp -p "$from/balance" "$to/balance"
+kill -STOP "$receiver_pid"
+copy_pass "$from" "$to" >"$work/pass" &
+passing=$!
+within 30 grep -q '^1 .*"done_bytes"' "$work/pass"
+worker=$(pgrep -P "$(pgrep -n -P "$sender_pid")")
+kill -STOP "$worker"
+kill -CONT "$receiver_pid"
+within 30 grep -q '^2 .*"running"' "$work/pass"
+kill -CONT "$worker"
+ok 'a sender that reads late ends its pass' within 20 gone "$passing"
+wait "$passing"
+is $? 0 'and succeeds'
+
+# --- a basis
+
+fresh shrunk
+small=$work/small
+mkdir "$small"
+mount -t tmpfs -o size=2M tmpfs "$small"
+at_end "umount $small"
+cp "$from/table" "$to/"
+truncate -s 1M "$from/table"
+run "$BUILD/tool/volume-job" "$sender" "{\"kind\":\"send\",\"path\":\"$from\",\"listing\":\"shrunk\",\"blocks\":true}" \
+	"$receiver" "{\"kind\":\"receive\",\"path\":\"$small\",\"source\":\"$to\"}"
+exits 0 'a file that has shrunk needs only the room of its new size'
+ok 'its blocks come from the basis' [ "$(sent)" -lt 20000 ]
+ok 'and are right' same_trees "$from" "$small"
 
 # --- holes
 
@@ -82,6 +116,16 @@ ok 'nor in a later pass' [ "$(sent)" -lt 20000 ]
 ok 'the sides agree' same_contents "$from" "$to"
 is "$(dd if="$to/holes" bs=1 skip=900G count=1 status=none) $(($(du -sk "$to" | cut -f 1) < 2300))" 'y 1' \
 	'the copy has the data, and the new hole'
+
+fresh growing
+early_pass "$from" "$to" 2000000 >"$work/pass" &
+passing=$!
+within 30 test -s "$to/balance"
+truncate -s 1G "$from/balance"
+wait "$passing"
+copy_pass "$from" "$to" >/dev/null
+ok 'a file that gains holes during a pass arrives' same_contents "$from" "$to"
+ok 'with its holes' [ "$(du -sm "$to" | cut -f 1)" -lt 10 ]
 
 # --- an rsync that writes a wrong byte
 

@@ -23,7 +23,8 @@ fetch() {
 	curl -s --max-time 5 -w ' %{http_code}\n' "$@" | tr '\n' ' ' | cut -c 1-100
 }
 pay_state() {
-	local host="$(address m1)"
+	local host
+	host=$(address m1)
 	ctl exec pay/web -- sh -c 'echo "runs $(cat /etc/version) in $(hostname), with $KEY and $(cat /data/file)"'
 	echo "https: $(fetch --cacert "$work/ca.pem" --resolve "bank.example.test:443:$host" https://bank.example.test/api)"
 	echo "another path: $(fetch --cacert "$work/ca.pem" --resolve "bank.example.test:443:$host" https://bank.example.test/login)"

@@ -12,7 +12,7 @@ export TREES
 trees() { # trees NAME SETTING…
 	trees_name=$1
 	shift
-	if env "$@" tests/ployz-volume/trees.t >"$work/output" 2>&1 && grep -q '^ok .*tree 1 ' "$work/output"; then
+	if env "$@" tests/contain 3600 tests/ployz-volume/trees.t >"$work/output" 2>&1 && grep -q '^ok .*tree 1 ' "$work/output"; then
 		pass "$trees_name"
 	else
 		fail "$trees_name" "$(grep -av '^ok' "$work/output" | head -n 40)"

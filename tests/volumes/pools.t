@@ -42,6 +42,10 @@ waits_for_pool() {
 	ctl ps shop 2>&1 | grep -q 'cannot start the container'
 }
 
+lists_nested() {
+	ctl volume ls shop 2>&1 | grep -q 'inner: it is a nested subvolume'
+}
+
 has_no_bases() {
 	[ -z "$(find "$pool" -mindepth 2 -maxdepth 2 -name '.base.*')" ]
 }
@@ -66,6 +70,7 @@ succeeds volume snapshot shop/data --name linked
 [ "$(used_mb "$lab/m1/engine")" -lt $((before + 16)) ] || wrong 'the snapshot shares no blocks'
 ctl volume export shop/data --snapshot linked 2>"$work/out" | tar -xO ./ballast | cmp -s - "$spaces/shop/ballast" ||
 	wrong 'the snapshot differs'
+succeeds volume show shop/data && said 'snapshot linked on m1: made by the file system'
 case_result 'on XFS, a snapshot of a dir shares its blocks' "$work/out"
 
 ballast shop 4096
@@ -86,7 +91,7 @@ standby_has_ballast() {
 }
 
 received_bytes() {
-	inside m1 cat /proc/net/dev | awk '$1 == "ployz0:" { print $2 }'
+	inside m1 cat /proc/net/dev | awk '$1 == "ployz-mesh:" { print $2 }'
 }
 
 ballast shop $((MB * 1024))
@@ -99,7 +104,7 @@ before=$(received_bytes)
 succeeds volume standby shop/data --on m1
 sent=$(($(received_bytes) - before))
 diag "the refresh of $MB MB with 1 % changed has sent $sent bytes"
-[ "$sent" -le $((MB * 1048576 / 20)) ] || wrong "the refresh has sent $sent bytes"
+[ "$sent" -ge $((MB * 1048576 / 100)) ] && [ "$sent" -le $((MB * 1048576 / 20)) ] || wrong "the refresh has sent $sent bytes"
 standby_has_ballast
 succeeds volume show shop/data && said 'standby on m1: made by the file system'
 succeeds volume rm shop/data standby --yes
@@ -108,6 +113,7 @@ ballast shop 4096
 case_result 'a btrfs standby is refreshed with what has changed' "$work/out"
 
 btrfs subvolume create "$pool/$(live shop)/inner" >/dev/null || bail 'cannot create a subvolume'
+within 90 lists_nested || wrong 'volume ls does not report the subvolume'
 for verb in 'volume snapshot shop/data --name nested' 'volume standby shop/data --on m1' 'migrate shop/db --to m1 --yes'; do
 	# shellcheck disable=SC2086 # the words of a command
 	is_refused 6 'inner.*subvolume' $verb

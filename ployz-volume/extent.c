@@ -20,7 +20,7 @@ struct hash hash_from(XXH128_hash_t number)
 
 /* A FIFO opens without a writer, a socket fails with ENXIO, and a device with EACCES, because the
  * volume is mounted with nodev. */
-int walk_open(const char *path, int flags, struct stat *ret_st)
+int extent_open(const char *path, int flags, struct stat *ret_st)
 {
 	_cleanup_close_ int fd =
 		open(path, flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, S_IRUSR | S_IWUSR);
@@ -58,10 +58,10 @@ static int read_run(int fd, char *bytes, size_t size, int64_t offset)
 	return 0;
 }
 
-static int walk_run(const struct walk *walk, int64_t offset, size_t size)
+static int read_blocks(const struct extent *extent, int64_t offset, size_t size)
 {
 	static char bytes[RUN_BYTES];
-	int r = read_run(walk->fd, bytes, size, offset);
+	int r = read_run(extent->fd, bytes, size, offset);
 
 	for (size_t at = 0; r == 0 && at < size; at += BLOCK_BYTES) {
 		struct block block = { .index = ((uint64_t)offset + at) / BLOCK_BYTES,
@@ -70,47 +70,49 @@ static int walk_run(const struct walk *walk, int64_t offset, size_t size)
 
 		if (is_zero(block.bytes, block.size))
 			continue;
-		block.hash = hash_from(XXH3_128bits_withSeed(block.bytes, block.size, walk->seed));
-		r = walk->fn(&block, walk->userdata);
+		block.hash =
+			hash_from(XXH3_128bits_withSeed(block.bytes, block.size, extent->seed));
+		r = extent->fn(&block, extent->userdata);
 	}
 	return r;
 }
 
 /* Moves *start to the next block with data, and sets *ret_end to the end of the blocks with data
- * that follow it. Neither exceeds the walk's end. */
-static int find_data(const struct walk *walk, int64_t *start, int64_t *ret_end)
+ * that follow it. Neither exceeds the end of the extent. */
+static int find_data(const struct extent *extent, int64_t *start, int64_t *ret_end)
 {
-	int64_t data = *start, hole = walk->end;
+	int64_t data = *start, hole = extent->end;
 
-	if (walk->end - *start > (int64_t)RUN_BYTES) {
-		data = lseek(walk->fd, *start, SEEK_DATA);
-		hole = data < 0 ? -1 : lseek(walk->fd, data, SEEK_HOLE);
+	if (extent->end - *start > (int64_t)RUN_BYTES) {
+		data = lseek(extent->fd, *start, SEEK_DATA);
+		hole = data < 0 ? -1 : lseek(extent->fd, data, SEEK_HOLE);
 	}
 	if (hole < 0 && errno != ENXIO)
 		return -errno;
-	if (hole < 0 || data >= walk->end) {
-		*start = *ret_end = walk->end;
+	if (hole < 0 || data >= extent->end) {
+		*start = *ret_end = extent->end;
 		return 0;
 	}
 	/* The data may have become a hole between the two searches. */
-	hole = MIN2(MAX2(hole, data + 1), walk->end);
+	hole = MIN2(MAX2(hole, data + 1), extent->end);
 	*start = data - data % BLOCK_BYTES;
-	*ret_end = hole + MIN2((BLOCK_BYTES - hole % BLOCK_BYTES) % BLOCK_BYTES, walk->end - hole);
+	*ret_end =
+		hole + MIN2((BLOCK_BYTES - hole % BLOCK_BYTES) % BLOCK_BYTES, extent->end - hole);
 	return 0;
 }
 
-int walk_blocks(const struct walk *walk)
+int extent_read(const struct extent *extent)
 {
-	int64_t at = walk->start, end = walk->start;
+	int64_t at = extent->start, end = at;
 	int r = 0;
 
-	while (r == 0 && at < walk->end) {
+	while (r == 0 && at < extent->end) {
 		const size_t size = (size_t)MIN2(end - at, (int64_t)RUN_BYTES);
 
 		if (size)
-			r = walk_run(walk, at, size);
+			r = read_blocks(extent, at, size);
 		else
-			r = find_data(walk, &at, &end);
+			r = find_data(extent, &at, &end);
 		at += (int64_t)size;
 	}
 	return r;
