@@ -28,7 +28,7 @@ bool naming_is_pullable(const char *name)
 		return true;
 	return (str_starts(at, "@sha256:") || str_starts(at, "@sha384:") ||
 		str_starts(at, "@sha512:")) &&
-	       is_hex(strchr(at, ':') + 1);
+	       !strpbrk(strchr(at, ':') + 1, ":/@");
 }
 
 /* Podman would complete a short name with the registry of any local image that ends with it, and
