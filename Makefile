@@ -324,10 +324,10 @@ check-real: lab-deb
 	@BUILD=$(BUILD) tests/real/run
 
 # Copies volumes on real engines while faults are injected, then prints the totals. The tests of ployz-volume are not
-# part of these totals, and always have all their faults. The short form runs a selection of the other faults. CASES with
+# part of these totals. The short form runs a selection of the faults. CASES with
 # a step such as branch-thaw are for captures.t.
 VOLUME_TESTS := $(patsubst %,tests/volumes/%.t,faults captures postgres branch migrate standby failover descent restored-store advice confirmed contents writers freezes image-data reboots pools engines archives ssh oracle)
-HELPER_TESTS := $(patsubst %,tests/ployz-volume/%.t,failures trees) tests/volumes/old-rsync.t
+HELPER_TESTS := tests/ployz-volume/trees.t tests/volumes/old-rsync.t
 CASES_TEST = tests/volumes/$(if $(strip $(foreach verb,branch restore standby,$(findstring $(verb)-,$(CASES)))),captures,faults).t
 check-volumes: export TREES ?= 200
 check-volumes-short: export FAULTS :=
@@ -336,7 +336,7 @@ check-volumes check-volumes-short:
 	@examples/feeds/image --tar >/dev/null
 	@tests/setup/old-rsync $(BUILD)/old-rsync
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
-	@$(if $(CASES),:,BUILD=$(BUILD) PATIENCE_S=3600 FAULTS=whole tests/run $(HELPER_TESTS))
+	@$(if $(CASES),:,BUILD=$(BUILD) PATIENCE_S=3600 tests/run $(HELPER_TESTS))
 	@BUILD=$(BUILD) COUNT=volumes tests/crash $(if $(CASES),$(CASES_TEST),$(VOLUME_TESTS))
 
 # Runs random histories for MINUTES; SEED repeats a run. The last line has the totals.

@@ -1,7 +1,5 @@
 #!/bin/sh
 # Interrupts passes in every way. Both jobs must fail, no rsync may stay, and the next pass must lose nothing.
-#
-#   FAULTS=whole   also kill the receiver's rsync, after which the pass takes five minutes to fail
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/apart.sh
@@ -47,9 +45,9 @@ recovers() {
 	ok "$1: and loses nothing" same_trees "$from" "$to"
 }
 
-# --- the sandbox
+# --- the sandbox; rsync runs long enough to be examined only if it carries the contents
 
-slow_pass
+BLOCKS=false slow_pass
 # confined NAME PID CAPABILITIES ACCESS
 confined() {
 	is "$(sed -n 's/^\(CapBnd\|NoNewPrivs\):\t0*//p' "/proc/$2/status" | xargs)" "$3 1" "the $1 has few capabilities"
@@ -65,12 +63,15 @@ is "$(cut -d ' ' -f 2 "/proc/$(below "$sender_pid" 3)/mounts" | sort | xargs)" '
 # --- processes that are killed
 
 kill "$(child_of $passing volume-job)"
+recovers 'agentd closes both connections of rsync' ''
+slow_pass
+kill "$(child_of $passing volume-job)"
 recovers 'agentd closes both connections' ''
 
 for side in sender receiver; do
 	for depth in 1 2 3; do
-		[ "$side $depth" != 'receiver 3' ] || [ "${FAULTS-}" = whole ] || continue
-		slow_pass
+		[ "$depth" = 3 ] && blocks=false || blocks=true
+		BLOCKS=$blocks slow_pass
 		[ "$side" = sender ] && helper=$sender_pid || helper=$receiver_pid
 		kill -KILL "$(below "$helper" $depth)"
 		recovers "process $depth of the $side is killed"
