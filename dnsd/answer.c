@@ -119,7 +119,7 @@ static void put_text(struct answer *a)
 	char number[TEXT_MAX];
 
 	if (lookup->verdict == LOOKUP_SERVICE) {
-		bool committed = lookup->set == LOOKUP_COMMITTED;
+		bool committed = lookup_is_committed(lookup);
 		const char *deploy = committed ? lookup->ns->deploy : lookup->ns->open;
 
 		text_add(data, &size, "deploy", deploy ? deploy : "");

@@ -2,8 +2,9 @@
  *
  * A candidate can resolve the instances of its own deploy before the commit, so that instances that
  * depend on each other can become ready. A candidate receives the first of these sets that is not
- * empty: ready candidates, ready committed instances, running candidates. All other callers get
- * only committed instances.
+ * empty: ready candidates, ready committed instances, running candidates, running committed
+ * instances. All other callers get only the committed sets. An instance that runs therefore has a
+ * name, which it may need to become ready.
  *
  * Instances on unreachable machines are returned only if there are no others. */
 #include "dnsd/zone.h"
@@ -36,56 +37,89 @@ static bool has_protocol(const struct zone_service *service, int protocol)
 	return false;
 }
 
-/* Selects the set as described at the top of this file. `candidate` or `committed` is NULL if there
- * is no such service. */
-static enum lookup_set choose(const struct zone_service *candidate, size_t ready, size_t running,
-			      const struct zone_service *committed, size_t committed_ready)
+/* The instances of the open deploy, or the committed ones, that could answer for a name. */
+struct offer {
+	const struct zone_service *service; /* NULL: it has no such name */
+	struct zone_set ready, running;
+};
+
+static struct offer offer_service(const struct zone_service *service)
 {
-	if (candidate && ready)
-		return LOOKUP_READY;
-	if (committed && committed_ready)
-		return LOOKUP_COMMITTED;
-	if (candidate && (running || !committed))
-		return LOOKUP_RUNNING;
-	return LOOKUP_COMMITTED;
+	return service ? (struct offer){ service, service->ready, service->running }
+		       : (struct offer){ .service = NULL };
 }
 
-/* Whether ready candidates in the state `observed` take precedence over ready committed
- * instances. */
-static bool comes_first(int observed, bool committed, int committed_observed)
+static struct offer offer_slot(const struct zone_service *service, const struct zone_slot *slot)
 {
-	return observed != OBSERVED_UNREACHABLE || !committed ||
-	       committed_observed == OBSERVED_UNREACHABLE;
+	if (!slot)
+		return (struct offer){ .service = NULL };
+	return (struct offer){ service,
+			       { .count = slot->ready, .nearest = slot->observed },
+			       { .count = slot->running, .nearest = slot->observed } };
+}
+
+/* Whether running candidates come before ready committed instances. A service that follows this one
+ * keeps the address, and a single instance that checks its own name means itself. */
+static bool hides_committed(const struct offer *started, const struct offer *committed,
+			    const char *own)
+{
+	return started->service && committed->service &&
+	       (started->service->followed ||
+		(streq(started->service->name, own) && committed->service->n_slots == 1));
+}
+
+/* Selects the set as described at the top of this file. The facts of an unreachable machine may be
+ * out of date, so its instances come last. */
+static void choose(const struct offer *started, const struct offer *committed, struct lookup *ret)
+{
+	const bool hides = hides_committed(started, committed, ret->own);
+	const struct {
+		enum lookup_set set;
+		const struct zone_set *slots;
+	} rows[] = {
+		{ LOOKUP_READY, &started->ready },
+		{ LOOKUP_RUNNING, hides ? &started->running : NULL },
+		{ LOOKUP_COMMITTED, &committed->ready },
+		{ LOOKUP_RUNNING, &started->running },
+		{ LOOKUP_UNREADY, &committed->running },
+	};
+	const struct zone_set *best = NULL;
+
+	ret->set = committed->service ? LOOKUP_COMMITTED : LOOKUP_RUNNING;
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		const struct zone_set *slots = rows[i].slots;
+
+		if (!slots || !slots->count ||
+		    (best && (best->nearest != OBSERVED_UNREACHABLE ||
+			      slots->nearest == OBSERVED_UNREACHABLE)))
+			continue;
+		best = slots;
+		ret->set = (int)rows[i].set;
+	}
+	ret->service = lookup_is_committed(ret) ? committed->service : started->service;
 }
 
 static int choose_service(const struct zone_service *candidate,
 			  const struct zone_service *committed, struct lookup *ret)
 {
-	static const struct zone_service none = { .name = NULL };
-	const struct zone_set *ready = &(candidate ? candidate : &none)->ready;
-	const struct zone_set *others = &(committed ? committed : &none)->ready;
-	bool first = comes_first(ready->nearest, others->count, others->nearest);
+	const struct offer a = offer_service(candidate), b = offer_service(committed);
 
-	ret->set = choose(candidate, first ? ready->count : 0,
-			  candidate ? candidate->running.count : 0, committed, others->count);
-	ret->service = ret->set == LOOKUP_COMMITTED ? committed : candidate;
+	choose(&a, &b, ret);
 	return LOOKUP_SERVICE;
 }
 
 static int choose_slot(const struct zone_service *candidate, const struct zone_service *committed,
 		       int64_t number, struct lookup *ret)
 {
-	const struct zone_slot *a = candidate ? zone_slot(candidate, number) : NULL;
-	const struct zone_slot *b = committed ? zone_slot(committed, number) : NULL;
-	bool first = a && comes_first(a->observed, b && b->ready, b ? b->observed : 0);
+	const struct zone_slot *new = candidate ? zone_slot(candidate, number) : NULL;
+	const struct zone_slot *old = committed ? zone_slot(committed, number) : NULL;
+	const struct offer a = offer_slot(candidate, new), b = offer_slot(committed, old);
 
-	ret->set = choose(a ? candidate : NULL, first && a->ready, a && a->running,
-			  b ? committed : NULL, b && b->ready);
 	ret->service = committed ? committed : candidate;
-	if (!a && !b)
+	if (!new && !old)
 		return LOOKUP_NO_SLOT;
-	ret->slot = ret->set == LOOKUP_COMMITTED ? b : a;
-	ret->service = ret->set == LOOKUP_COMMITTED ? committed : candidate;
+	choose(&a, &b, ret);
+	ret->slot = lookup_is_committed(ret) ? old : new;
 	return LOOKUP_SLOT;
 }
 
@@ -99,7 +133,7 @@ static int choose_port(const struct zone_service *candidate, const struct zone_s
 		return LOOKUP_NO_PORT;
 	}
 	choose_service(a ? candidate : NULL, b ? committed : NULL, ret);
-	ret->port = ret->set == LOOKUP_COMMITTED ? b : a;
+	ret->port = lookup_is_committed(ret) ? b : a;
 	return LOOKUP_PORT;
 }
 
@@ -290,8 +324,13 @@ static int lookup_verdict(const struct zone *zone, const struct caller *caller,
 void lookup(const struct zone *zone, const struct caller *caller, const struct name *name,
 	    uint16_t type, struct lookup *ret)
 {
-	memset(ret, 0, sizeof(*ret));
+	*ret = (struct lookup){ .own = caller->service };
 	ret->verdict = lookup_verdict(zone, caller, name, type, ret);
+}
+
+bool lookup_is_committed(const struct lookup *lookup)
+{
+	return lookup->set == LOOKUP_COMMITTED || lookup->set == LOOKUP_UNREADY;
 }
 
 bool lookup_exists(const struct lookup *lookup)
@@ -311,14 +350,19 @@ bool lookup_exists(const struct lookup *lookup)
 	}
 }
 
+static bool needs_ready(const struct lookup *lookup)
+{
+	return lookup->set == LOOKUP_COMMITTED || lookup->set == LOOKUP_READY;
+}
+
 static const struct zone_set *set_of(const struct lookup *lookup)
 {
-	return lookup->set == LOOKUP_RUNNING ? &lookup->service->running : &lookup->service->ready;
+	return needs_ready(lookup) ? &lookup->service->ready : &lookup->service->running;
 }
 
 bool lookup_has(const struct lookup *lookup, const struct zone_slot *slot)
 {
-	if (!(lookup->set == LOOKUP_RUNNING ? slot->running : slot->ready))
+	if (!(needs_ready(lookup) ? slot->ready : slot->running))
 		return false;
 	/* The name of a single slot resolves even if its machine is unreachable. */
 	return lookup->verdict == LOOKUP_SLOT || slot->observed == set_of(lookup)->nearest;
@@ -353,7 +397,7 @@ static char *why_service(const struct lookup *lookup, uint16_t type)
 	struct strbuf text = STRBUF_INIT;
 
 	strbuf_printf(&text, "%s in %s, ", service->name, lookup->ns->ns);
-	if (lookup->set == LOOKUP_COMMITTED)
+	if (lookup_is_committed(lookup))
 		strbuf_printf(&text, "revision %lld: ", (long long)lookup->ns->revision);
 	else
 		strbuf_printf(&text, "open deploy %s: ", lookup->ns->open);
@@ -361,6 +405,8 @@ static char *why_service(const struct lookup *lookup, uint16_t type)
 		      service->n_slots);
 	for (size_t i = 0; i < service->n_slots; i++)
 		why_slot(lookup, &service->slots[i], &text);
+	if (lookup->set == LOOKUP_UNREADY)
+		strbuf_puts(&text, "; the answer has the instances that run");
 	if (set_of(lookup)->answered && set_of(lookup)->nearest == OBSERVED_UNREACHABLE)
 		strbuf_puts(&text, "; all of their machines are unreachable, so the answer "
 				   "includes every instance");

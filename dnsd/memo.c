@@ -15,7 +15,8 @@
 
 struct entry {
 	uint64_t generation;
-	const char *ns; /* the caller's namespace; never dereferenced */
+	const char *ns;	     /* the caller's namespace; never dereferenced */
+	const char *service; /* the same for its service */
 	bool candidate;
 	uint16_t query, answer; /* bytes */
 	uint16_t addresses;	/* number of A records to rotate, or 0 */
@@ -66,6 +67,7 @@ static bool answers(const struct memo *memo, const struct entry *entry,
 {
 	return entry && entry->generation == memo->generation && entry->query == size - ID &&
 	       entry->ns == caller->caller.ns && entry->candidate == caller->caller.candidate &&
+	       entry->service == caller->caller.service &&
 	       memcmp(entry->data, query + ID, size - ID) == 0;
 }
 
@@ -147,6 +149,7 @@ void memo_put(struct memo *memo, const struct answer_caller *caller, const uint8
 	*slot = entry = xmalloc(sizeof(*entry) + size + answered);
 	*entry = (struct entry){ .generation = memo->generation,
 				 .ns = caller->caller.ns,
+				 .service = caller->caller.service,
 				 .candidate = caller->caller.candidate,
 				 .query = (uint16_t)(size - ID),
 				 .answer = (uint16_t)(answered - ID),

@@ -16,6 +16,7 @@ void query_identify(const struct zone *zone, const struct client *client, struct
 		return;
 	ret->caller.ns = host->ns->ns;
 	ret->caller.candidate = host->role == ZONE_CANDIDATE;
+	ret->caller.service = ret->caller.candidate ? host->service : NULL;
 }
 
 static struct share *share_of(struct dnsd *dnsd, const struct client *client,

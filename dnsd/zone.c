@@ -390,6 +390,16 @@ static void candidate_finish(struct zone_service *service)
 	service->n_slots = kept;
 }
 
+static void mark_followed(const struct zone_namespace *ns, const struct open_deploy *open)
+{
+	for (size_t i = 0; i < open->n_services; i++) {
+		struct zone_service *service = map_get(&ns->candidates, open->services[i].name);
+
+		if (service)
+			service->followed = open->services[i].followed;
+	}
+}
+
 static void set_add(struct zone_set *set, int observed)
 {
 	set->count++;
@@ -470,6 +480,8 @@ static void build(struct zone *zone, struct zone_namespace *ns)
 	build_facts(zone, ns, &named);
 	for (struct map_item *item = NULL; (item = map_next(&ns->candidates, item));)
 		candidate_finish(item->value);
+	if (ns->open)
+		mark_followed(ns, ns->head->open);
 	namespace_observe(ns, zone->observation);
 	ns->dirty = false;
 }

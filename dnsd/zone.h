@@ -64,6 +64,7 @@ struct zone_service {
 	struct zone_set ready, running;
 	struct zone_port *ports;
 	size_t n_ports;
+	bool followed; /* for candidates: as in struct head_service */
 };
 LIST_HEAD(zone_hosts, zone_host);
 struct zone_namespace {
@@ -190,8 +191,9 @@ bool name_write(const char *text, uint8_t ret[KNOT_DNAME_MAXLEN]);
 /* --- lookup.c */
 
 struct caller {
-	const char *ns; /* namespace of the caller, or NULL */
-	bool candidate; /* belongs to the open deploy, so it can resolve candidates */
+	const char *ns;	     /* namespace of the caller, or NULL */
+	bool candidate;	     /* belongs to the open deploy, so it can resolve candidates */
+	const char *service; /* of a candidate; otherwise NULL */
 };
 enum lookup_verdict {
 	LOOKUP_FORWARD,
@@ -217,6 +219,7 @@ enum lookup_set {
 	LOOKUP_COMMITTED, /* ready committed instances */
 	LOOKUP_READY,	  /* ready candidates */
 	LOOKUP_RUNNING,	  /* running candidates */
+	LOOKUP_UNREADY,	  /* running committed instances */
 };
 struct lookup {
 	int verdict;
@@ -227,11 +230,14 @@ struct lookup {
 	const struct zone_port *port;
 	const struct zone_host *host;
 	char *const *aliased; /* for an alias: the names of its remaining services */
+	const char *own;      /* the caller's `service` */
 };
 void lookup(const struct zone *zone, const struct caller *caller, const struct name *name,
 	    uint16_t type, struct lookup *ret);
 /* Advances to the next service of an alias. Returns false if there is none. */
 bool lookup_next(struct lookup *lookup, const struct caller *caller);
+/* Whether the answer has committed instances. */
+bool lookup_is_committed(const struct lookup *lookup);
 /* Whether the name exists (NOERROR). */
 bool lookup_exists(const struct lookup *lookup);
 /* lookup_has() tests whether a slot of `lookup->service` is part of the answer, and lookup_count()

@@ -1,8 +1,10 @@
 /* Probe: collects this machine's state from /proc and from agentd, which has access to the
  * engine. */
+#include <sys/stat.h>
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "lib/model/firewall.h"
 #include "placerd/placerd.h"
 
 /* /proc/net/tcp has 150 bytes per connection, and a busy gateway has many connections. */
@@ -57,6 +59,17 @@ static void read_kernel(const struct placerd *placerd, struct probe *probe)
 	probe->gateway_https =
 		gateway_https_addresses(probe->gateway_http, placerd->config->gateway_https);
 	probe->gateway_address = xstrdup(placerd->config->gateway_address);
+}
+
+/* systemd has such a link for each unit that runs. */
+static void read_firewalls(struct probe *probe)
+{
+	struct stat st;
+
+	if (firewall_ufw_is_enabled())
+		strv_push(&probe->firewalls, xstrdup(firewall_tool_names[FIREWALL_UFW]));
+	if (lstat("/run/systemd/units/invocation:firewalld.service", &st) == 0)
+		strv_push(&probe->firewalls, xstrdup(firewall_tool_names[FIREWALL_FIREWALLD]));
 }
 
 /* Must be called after take_listed, so that ports published by containers keep their owners. */
@@ -120,6 +133,7 @@ static void on_listed(const struct failure *failure, void *answer, void *userdat
 		take_listed(probe, answer);
 	read_ports(probing->placerd, probe);
 	read_kernel(probing->placerd, probe);
+	read_firewalls(probe);
 	probing->placerd->probes++;
 	probing->probe = NULL;
 	probe_drop(probing);

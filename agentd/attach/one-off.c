@@ -118,7 +118,7 @@ struct one_off *one_off_new(struct client *client, const struct attach_command *
 	adapt_order(one_off, request);
 	map_put(&agentd->attachments.one_offs, one_off->name, one_off);
 	runs_publish(agentd->facts, &one_off->run, NULL, NULL);
-	if (!order->service->host_network)
+	if (service_has_address(order->service))
 		take_address(one_off);
 	return one_off;
 }

@@ -543,7 +543,7 @@ static void create(struct run *run)
 		end(run, RAN_FAILED, -1, xstrdup(CANCELLED));
 		return;
 	}
-	if (!run->address && !run->order->service->host_network && !assign_address(run)) {
+	if (!run->address && service_has_address(run->order->service) && !assign_address(run)) {
 		end(run, RAN_FAILED, -1, xstrdup(network_full));
 		return;
 	}

@@ -49,6 +49,7 @@ static char *spec_text(const struct service *service, const struct volume_set *v
 	spec.resources = service->resources;
 	spec.host_network = service->host_network;
 	spec.expand = service->expand;
+	spec.network = service->network;
 	copy = codec_copy(&service_schema, &spec);
 	conflicts_drop_shared(copy, volumes);
 	return codec_print(&service_schema, copy);
@@ -210,10 +211,15 @@ static void set_limits(const struct service *service, const struct container_con
 	json_object_set_new(host, "OomScoreAdj", json_integer(OOM_SCORE));
 }
 
-static json_t *sysctls_of(const struct pairs *sysctls)
+/* Without NET_RAW, ping needs ICMP sockets. Docker lets every group open them, and Podman at most
+ * the group 0. */
+static json_t *sysctls_of(const struct service *service, const struct container_context *context)
 {
+	const struct pairs *sysctls = &service->sysctls;
 	json_t *object = json_object();
 
+	if (context->podman && !service->host_network)
+		json_object_set_new(object, "net.ipv4.ping_group_range", json_string("0 65535"));
 	for (size_t i = 0; i < sysctls->count; i++)
 		json_object_set_new(object, sysctls->items[i].key,
 				    json_string(sysctls->items[i].value));
@@ -239,6 +245,10 @@ static void set_network(const struct service *service, const char *ns,
 {
 	_cleanup_free_ char *search = xasprintf("%s.ployz.internal", ns);
 
+	if (service->network == NETWORK_NONE) {
+		json_object_set_new(host, "NetworkMode", json_string("none"));
+		return;
+	}
 	/* A system service on the host's network must not depend on dnsd. */
 	if (!service->host_network || !privileges_unlimited(ns)) {
 		json_object_set_new(host, "Dns", json_pack("[s]", context->bridge_address));
@@ -276,8 +286,10 @@ static void set_log(const struct service *service, const struct container_contex
 }
 
 /* Sets capabilities and related options; the service has passed container_permit(). */
-static void set_privileges(const struct service *service, json_t *host)
+static void set_privileges(const struct service *service, const struct container_context *context,
+			   json_t *host)
 {
+	_cleanup_json_ json_t *sysctls = sysctls_of(service, context);
 	json_t *drop = container_strings(service->cap_drop);
 
 	if (!service->privileged && !privileges_contain(service->cap_add, PRIVILEGE_RAW_PACKETS))
@@ -286,9 +298,10 @@ static void set_privileges(const struct service *service, json_t *host)
 	if (service->cap_add)
 		json_object_set_new(host, "CapAdd", container_strings(service->cap_add));
 	/* Prevents privilege escalation through setuid programs and file capabilities. */
-	json_object_set_new(host, "SecurityOpt", json_pack("[s]", "no-new-privileges"));
-	if (service->sysctls.count)
-		json_object_set_new(host, "Sysctls", sysctls_of(&service->sysctls));
+	if (!service->new_privileges)
+		json_object_set_new(host, "SecurityOpt", json_pack("[s]", "no-new-privileges"));
+	if (json_object_size(sysctls))
+		json_object_set(host, "Sysctls", sysctls);
 	if (service->privileged)
 		json_object_set_new(host, "Privileged", json_true());
 }
@@ -375,7 +388,7 @@ static int common(const struct service *service, const char *ns, const struct vo
 			    json_integer((json_int_t)((service->stop_grace + 999999) / 1000000)));
 	if (service->stop_signal)
 		json_object_set_new(body, "StopSignal", json_string(service->stop_signal));
-	set_privileges(service, host);
+	set_privileges(service, context, host);
 	set_options(service, context, body, host);
 	set_network(service, ns, context, body, host);
 	set_limits(service, context, host);

@@ -393,7 +393,8 @@ static bool assign_address(struct control *control)
 	struct network *network = &control->agentd->network;
 	struct instance *fact = control->fact;
 
-	if (control->order->service->host_network || address_is_on(network->address, fact->address))
+	if (!service_has_address(control->order->service) ||
+	    address_is_on(network->address, fact->address))
 		return true;
 	announce_free(steal(control->announcement));
 	free(fact->address);

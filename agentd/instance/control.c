@@ -119,6 +119,8 @@ static void begin_probe(struct control *control)
 		address = control->agentd->network.address;
 	control->prober = prober_new(control->agentd, control->service, control->container, address,
 				     control->fact->state == INSTANCE_READY, on_probe, control);
+	if (control->uptime_usec && control->fact->state == INSTANCE_STARTING)
+		prober_use_uptime(control->prober, control->uptime_usec);
 	prober_use_image(control->prober, control->fact);
 }
 
@@ -521,6 +523,7 @@ void control_order(struct control *control, const struct agent_start *order)
 	if (!control->order && (control->fact->state == INSTANCE_PULLING ||
 				control->fact->state == INSTANCE_CREATED)) {
 		control->order = codec_copy(&agent_start_schema, order);
+		control->uptime_usec = order->uptime;
 		control_describe(control, order->service, VOLUME_SET(order));
 		if (!control->mounts)
 			control->mounts = mounts_names(control->agentd, order->command.ns,

@@ -2,6 +2,8 @@
  * pre_deploy command. */
 #include "agentd/instance/instance.h"
 
+#include "agentd/agentd.h"
+
 json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 		      struct failure *failure)
 {
@@ -18,6 +20,13 @@ json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 	json_t *body = NULL;
 	int r;
 
+	if (service->network == NETWORK_INTERNAL && !agentd->filter) {
+		failure_set(
+			failure, FAILURE_REFUSED, NULL,
+			"`network: internal` needs the packet filter, which agentd's `isolation` "
+			"turns off on this machine");
+		return NULL;
+	}
 	container_context_fill(agentd, &context);
 	context.image = what->image;
 	context.files = files;
@@ -25,7 +34,7 @@ json_t *creation_body(const struct agentd *agentd, const struct creation *what,
 	context.secrets = secrets;
 	context.opened = &opened;
 	r = files_write(agentd, what->name, service, failure);
-	if (r >= 0 && !service->host_network)
+	if (r >= 0 && service_has_address(service))
 		r = files_write_resolver(agentd, what->name, sealed.ns, &resolver, failure);
 	context.resolver = resolver;
 	if (r >= 0)

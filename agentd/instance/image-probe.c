@@ -70,7 +70,7 @@ void image_probe_read(const json_t *image, const struct service *service, struct
 		ready->start_period += usec_of(check, "StartPeriod");
 	} else if (ready->tcp) {
 		ret->source = "the service's first TCP port";
-	} else if (!overridden) {
+	} else if (!overridden && service->network != NETWORK_NONE) {
 		add_ports(ret, json_object_get(config, "ExposedPorts"));
 		ret->source = "the image's EXPOSE";
 		ret->guess_usec = GUESS_PORT_USEC;

@@ -59,6 +59,8 @@ typedef void (*prober_fn)(enum event event, const char *reason, void *userdata);
 struct prober *prober_new(struct agentd *agentd, const struct service *service,
 			  const char *container, const char *address, bool ready, prober_fn fn,
 			  void *userdata);
+/* Replaces the uptime that the default probe of a new prober requires. */
+void prober_use_uptime(struct prober *prober, uint64_t usec);
 /* Applies `ready.image` to a new prober. `fact` must outlive the prober. */
 void prober_use_image(struct prober *prober, const struct instance *fact);
 void prober_free(struct prober *prober);
@@ -126,6 +128,7 @@ struct control {
 	uint64_t start_after; /* earliest time of the next start, boot-time clock */
 	/* Beginning of the deadline for `ready.restart`, boot-time clock. */
 	uint64_t first_start_usec;
+	uint64_t uptime_usec; /* the `uptime` of its start request */
 	enum events_seen events;
 	enum process_seen process;
 	struct writer writer;

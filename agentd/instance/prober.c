@@ -497,6 +497,14 @@ struct prober *prober_new(struct agentd *agentd, const struct service *service,
 	return prober;
 }
 
+void prober_use_uptime(struct prober *prober, uint64_t usec)
+{
+	if (!prober->ready.running || (prober->service->ready && prober->service->ready->running))
+		return;
+	prober->ready.running = usec;
+	timer_arm(prober->due, first_probe(prober));
+}
+
 void prober_use_image(struct prober *prober, const struct instance *fact)
 {
 	if (!prober->ready.image || prober->service->once ||

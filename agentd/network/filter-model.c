@@ -18,6 +18,7 @@ struct gathered {
 	size_t n_ports;
 	struct filter_link *links;
 	size_t n_links;
+	char **internal;
 	struct map addresses; /* addresses added so far; a duplicate would fail the transaction */
 	struct map macs;      /* MAC address → address of a local container, borrowed */
 	const char *bridge;   /* the bridge's address */
@@ -35,6 +36,7 @@ static void gathered_clear(struct gathered *all)
 	free(all->publishes);
 	free(all->ports);
 	free(all->links);
+	strv_free(all->internal);
 }
 
 /* --- containers */
@@ -84,6 +86,23 @@ static void add_entry(const struct filter_entry *entry, const char *machine, str
 				      (struct filter_container){ entry->ns, item->service,
 								 item->address, false, guarded });
 	}
+}
+
+static void add_internal(struct gathered *all, const struct service *service, const char *address)
+{
+	if (service && service->network == NETWORK_INTERNAL && address_is_on(all->bridge, address))
+		strv_push_unique(&all->internal, xstrdup(address));
+}
+
+static void find_internal(const struct agentd *agentd, struct gathered *all)
+{
+	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));) {
+		const struct control *control = i->value;
+
+		add_internal(all, control->service, control->fact->address);
+	}
+	for (struct map_item *i = NULL; (i = map_next(&agentd->network.commands, i));)
+		add_internal(all, ((const struct agent_run *)i->value)->service, i->key);
 }
 
 /* --- ports of the machine */
@@ -268,6 +287,7 @@ char *filter_collect(const struct agentd *agentd, const struct filter_view *view
 			add_entry(i->value, config->daemon.machine, &all);
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
 		add_published(agentd, i->value, &all);
+	find_internal(agentd, &all);
 	add_configured(config, &all);
 	add_routes(config, &all);
 	if (links)
@@ -283,6 +303,7 @@ char *filter_collect(const struct agentd *agentd, const struct filter_view *view
 	model.n_ports = all.n_ports;
 	model.links = all.links;
 	model.n_links = all.n_links;
+	model.internal = all.internal;
 	return filter_rules(&model);
 }
 

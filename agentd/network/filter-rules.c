@@ -440,6 +440,28 @@ static void put_addresses_kept(const struct filter_model *model, const char *net
 			      model->mesh, network);
 }
 
+/* Refuses the connections of internal containers that would leave the cluster. They may still
+ * answer through a published port. */
+static void put_internal(const struct filter_model *model, struct strbuf *rules)
+{
+	struct elements internal = { 0 };
+
+	for (char *const *address = model->internal; address && *address; address++)
+		element(&internal, "%s", *address);
+	if (!internal.count)
+		return;
+	put_set(rules, "set", "internal", "ipv4_addr", &internal);
+	strbuf_printf(rules,
+		      "\tchain outside {\n"
+		      "\t\ttype filter hook forward priority -7; policy accept;\n"
+		      "\t\tip saddr != @internal accept\n"
+		      "\t\toifname { \"%s\", \"%s\" } accept\n"
+		      "\t\tct direction reply accept\n"
+		      "\t\tiifname \"%s\" reject with icmp type net-unreachable\n"
+		      "\t}\n",
+		      model->bridge, model->mesh ? model->mesh : "lo", model->bridge);
+}
+
 /* The ports that other machines may connect to, over IPv4 and IPv6. Transfers listen on
  * ports from 32768. */
 static void put_machines(const struct filter_model *model, struct strbuf *rules)
@@ -597,8 +619,10 @@ char *filter_rules(const struct filter_model *model)
 			put_bridge(model, network, &rules);
 		if (i == 1 && !model->off)
 			put_inet(model, network, &rules);
-		if (i == 1)
+		if (i == 1) {
+			put_internal(model, &rules);
 			put_addresses_kept(model, network, &rules);
+		}
 		strbuf_puts(&rules, "}\n");
 	}
 	return strbuf_steal(&rules);

@@ -71,6 +71,7 @@ struct filter_model {
 	size_t n_ports;
 	const struct filter_link *links;
 	size_t n_links;
+	char *const *internal; /* addresses of local containers that must not reach the outside */
 };
 /* Commands for nft that replace both tables in one transaction; owned by the caller. */
 char *filter_rules(const struct filter_model *model);

@@ -200,7 +200,8 @@ enum volume_verdict {
 };
 typedef void (*volume_fn)(enum volume_verdict verdict, const char *reason, void *userdata);
 struct volume_check;
-/* Checks that the service's volumes exist, except those that the deploy may create.
+/* Checks that the service's volumes exist, except those that the deploy may create, and then
+ * creates its new host paths.
  * Returns NULL if there is nothing to check. Otherwise `fn` is called once, after this function has
  * returned, and may free the check. */
 struct volume_check *volume_check_new(struct agentd *agentd, const char *ns,
@@ -238,5 +239,14 @@ struct ownership *ownership_new(struct agentd *agentd, const char *container,
 				const struct service *service, const struct volume_set *volumes,
 				struct engine_request **request, ownership_fn fn, void *userdata);
 void ownership_free(struct ownership *ownership);
+
+/* --- host-paths.c: creates the directories of new bind mounts */
+struct host_paths;
+/* Returns the body of the request that creates them, or NULL if the service has none (pure). */
+json_t *host_paths_body(const struct service *service, char *const *paths, const char *image);
+/* Calls `fn` once, after this function has returned. `fn` may free the result. */
+struct host_paths *host_paths_new(struct engine *engine, const json_t *body, volume_fn fn,
+				  void *userdata);
+void host_paths_free(struct host_paths *paths);
 
 #endif

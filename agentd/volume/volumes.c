@@ -10,6 +10,8 @@ struct volume_check {
 	char **copies; /* their names in the engine */
 	size_t next;
 	struct engine_request *request;
+	json_t *paths_body; /* as from host_paths_body() */
+	struct host_paths *paths;
 	volume_fn fn;
 	void *userdata;
 };
@@ -21,6 +23,8 @@ void volume_check_free(struct volume_check *check)
 	if (!check)
 		return;
 	engine_cancel(check->request);
+	host_paths_free(check->paths);
+	json_decref(check->paths_body);
 	free(check->ns);
 	strv_free(check->names);
 	strv_free(check->copies);
@@ -39,6 +43,12 @@ static void missing(struct volume_check *check)
 	check->fn(VOLUMES_MISSING, reason, check->userdata);
 }
 
+static void create_paths(struct volume_check *check)
+{
+	check->paths = host_paths_new(check->agentd->engine, check->paths_body, check->fn,
+				      check->userdata);
+}
+
 static void on_inspected(const struct engine_answer *answer, void *userdata)
 {
 	struct volume_check *check = userdata;
@@ -55,6 +65,8 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 		check->fn(VOLUMES_MISSING, reason, check->userdata);
 	} else if (check->names[++check->next]) {
 		ask(check);
+	} else if (check->paths_body) {
+		create_paths(check);
 	} else {
 		check->fn(VOLUMES_THERE, NULL, check->userdata);
 	}
@@ -87,19 +99,27 @@ struct volume_check *volume_check_new(struct agentd *agentd, const char *ns,
 				      void *userdata)
 {
 	char **names = volumes_required(service, volumes->created);
+	json_t *paths_body = host_paths_body(
+		service, volumes->paths,
+		volumes->digest ? image_ids_local(&agentd->image_ids, ns, volumes->digest)
+				: service->image);
 	struct volume_check *check;
 
-	if (!names)
+	if (!names && !paths_body)
 		return NULL;
 	check = xcalloc(1, sizeof(*check));
 	check->agentd = agentd;
 	check->ns = xstrdup(ns);
-	for (char **name = names; *name; name++)
+	for (char **name = names; name && *name; name++)
 		strv_push(&check->copies, container_volume(agentd->migrated, ns, *name,
 							   volume_set_generation(volumes, *name)));
 	check->names = names;
 	check->fn = fn;
 	check->userdata = userdata;
-	ask(check);
+	check->paths_body = paths_body;
+	if (names)
+		ask(check);
+	else
+		create_paths(check);
 	return check;
 }

@@ -62,8 +62,10 @@ static void note_running(struct rollout *r, const struct participant *p)
 				? find(p->rpc.answer, c->slot->old)
 				: NULL;
 
-		if (instance)
+		if (instance) {
 			c->old_runs = runs(instance);
+			c->old_finished = instance->finished;
+		}
 	}
 }
 

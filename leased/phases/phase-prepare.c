@@ -232,6 +232,13 @@ static enum phase_result poll_one(struct rollout *r, struct candidate *c)
 	enum phase_result result;
 	struct source source;
 
+	if (!planned(r, c) && c->service->pull != PULL_ALWAYS &&
+	    str_starts(c->service->image, IMAGE_BUILT))
+		return rollout_failf(
+			r, FAILURE_FAILED, NEXT_BUILD,
+			"cannot start service %s on machine %s: image %s, which `ployzctl "
+			"deploy` has built, is on no machine that answers",
+			c->service->name, c->slot->machine, c->service->image);
 	if (!find_source(r, c, &source))
 		return PHASE_WAIT;
 	switch (rpc_verdict(&c->rpc, r->now_usec, NO_ANSWER_USEC)) {

@@ -124,7 +124,7 @@ static enum phase_result check_plan(struct rollout *r)
 	if (r->plan->n_refusals || !clean)
 		return PHASE_DONE;
 	r->nothing = true;
-	r->outcome = xstrdup("nothing to change");
+	planning_unchanged(r);
 	r->ops->progress(r, &progress);
 	return PHASE_DONE;
 }

@@ -2,10 +2,25 @@
  * has the volume's machine promise that nothing runs on it while the deploy is open. */
 #include "leased/phases/phases.h"
 
+static bool pauses_clients(const struct rollout *r)
+{
+	for (size_t i = 0; i < r->n_candidates; i++)
+		if (ordering_pauses(r->candidates[i]) &&
+		    moves_concern(r, r->candidates[i]->service))
+			return true;
+	return false;
+}
+
 static enum phase_result stop_all(struct rollout *r)
 {
+	const enum phase_result quiet =
+		pauses_clients(r) ? candidates_stop_quiet(r, true) : PHASE_DONE;
 	bool all = true;
 
+	if (quiet != PHASE_DONE) {
+		r->paused_usec = r->now_usec;
+		return quiet;
+	}
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		enum phase_result result = PHASE_DONE;
 
@@ -37,7 +52,10 @@ static enum phase_result seal(struct rollout *r, struct move *move)
 enum phase_result phase_seal_start(struct rollout *r)
 {
 	r->paused_usec = r->now_usec;
-	return r->n_moves ? phase_seal_poll(r) : PHASE_DONE;
+	if (!r->n_moves)
+		return PHASE_DONE;
+	ordering_prepare(r);
+	return phase_seal_poll(r);
 }
 
 enum phase_result phase_seal_poll(struct rollout *r)

@@ -61,6 +61,7 @@ enum phase_result phase_start_start(struct rollout *r)
 {
 	if (r->nothing || !r->manifest || !r->plan->changes)
 		return PHASE_DONE;
+	ordering_prepare(r);
 	for (size_t i = 0; i < r->n_leftovers; i++)
 		remove_writer(r, &r->leftovers[i]);
 	return phase_start_poll(r);
@@ -91,7 +92,7 @@ static bool is_blocked(struct rollout *r, const struct candidate *c)
 {
 	const struct run *run = run_of(r, c->service->name);
 
-	return (run && run->state != RUN_DONE) || !rollout_may_start(r, c);
+	return (run && run->state != RUN_DONE) || !ordering_may_start(r, c) || ordering_holds(r, c);
 }
 
 static enum phase_result poll_candidates(struct rollout *r, bool *moved)

@@ -7,6 +7,10 @@
 
 /* Time allowed for creating and starting the container, in addition to the readiness timeout. */
 #define ENGINE_EXTRA_USEC (180 * 1000000ull)
+#define NEXT_DEADLINE                                                                           \
+	"if it needs more time, raise `ready.start_period` (in a Compose file, `start_period` " \
+	"under "                                                                                \
+	"`healthcheck`); otherwise " NEXT_SERVICE
 
 void candidate_free(struct candidate *c)
 {
@@ -52,7 +56,18 @@ static uint64_t start_limit_usec(const struct candidate *c, const struct instanc
 	service_ready(c->service, &ready);
 	return limit + (ready.restart ? ready_deadline_usec(&ready) : 0) +
 	       (ready.image ? 2 * READY_IMAGE_MAX_USEC : 0) +
-	       (c->service->once ? READY_ONCE_USEC : 0);
+	       (c->service->once ? READY_ONCE_USEC : 0) + (c->deadline_usec ? READY_ONCE_USEC : 0);
+}
+
+/* agentd gets a deadline that outlasts the job, and follow_job() enforces the real one. */
+static void extend_deadline(struct service *service, struct ready *ret)
+{
+	if (service->ready)
+		*ret = *service->ready;
+	else
+		service_ready(service, ret);
+	ret->start_period = MIN2(ret->start_period + READY_ONCE_USEC, READY_PERIOD_MAX_USEC);
+	service->ready = ret;
 }
 
 static void ask_start(struct rollout *r, struct candidate *c)
@@ -66,10 +81,12 @@ static void ask_start(struct rollout *r, struct candidate *c)
 	_cleanup_free_ struct sealed *secrets =
 		secrets_of(r, c->service, c->slot->machine, &n_secrets);
 	_cleanup_(strv_freep) char **unmounted = service_unmounted(c->service, c->seen);
+	struct service service = *c->service;
+	struct ready ready;
 	struct agent_start request = {
 		.instance = c->instance,
 		.slot = c->slot->slot,
-		.service = (struct service *)c->service,
+		.service = &service,
 		.volumes = volumes,
 		.n_volumes = n_volumes,
 		.new_volumes = new_volumes,
@@ -78,8 +95,15 @@ static void ask_start(struct rollout *r, struct candidate *c)
 		.n_secrets = n_secrets,
 		.digest = c->digest,
 		.unmounted = unmounted,
+		.new_paths = c->slot->new_paths,
 	};
 
+	if (!c->started && !service.once && ordering_find_job(r, c))
+		c->deadline_usec = r->now_usec + candidate_ready_usec(c);
+	if (c->deadline_usec)
+		extend_deadline(&service, &ready);
+	if (c->quiet && !c->old_finished && !c->ran && ordering_is_paused(r))
+		request.uptime = PAUSED_UPTIME_USEC;
 	rollout_command(r, &request.command);
 	c->repoll = false;
 	if (!c->started)
@@ -111,6 +135,15 @@ static enum phase_result wait_for_old(struct rollout *r, const struct candidate 
 		(unsigned long long)((r->now_usec - c->old_usec) / 1000000));
 }
 
+static bool has_missed_deadline(const struct rollout *r, const struct candidate *c)
+{
+	struct ready ready;
+
+	service_ready(c->service, &ready);
+	return c->ran && !c->service->once &&
+	       r->now_usec - c->start_usec + ready.interval >= ready_deadline_usec(&ready);
+}
+
 static enum phase_result ended(struct rollout *r, const struct candidate *c,
 			       const struct instance *instance)
 {
@@ -119,10 +152,41 @@ static enum phase_result ended(struct rollout *r, const struct candidate *c,
 			   : instance->state == INSTANCE_FAILED
 				   ? "no reason given"
 				   : "it was stopped or removed outside this deploy";
+	const bool late = instance && instance->state == INSTANCE_FAILED &&
+			  c->state != CANDIDATE_READY && has_missed_deadline(r, c);
 
-	return rollout_fail_reason(
-		r, NEXT_SERVICE, "cannot start service %s, slot %lld on machine %s: %s",
-		c->service->name, (long long)c->slot->slot, c->slot->machine, what);
+	return rollout_fail_reason(r, late ? NEXT_DEADLINE : NEXT_SERVICE,
+				   "cannot start service %s, slot %lld on machine %s: %s",
+				   c->service->name, (long long)c->slot->slot, c->slot->machine,
+				   what);
+}
+
+/* The candidate's time begins when the jobs that it depends on have finished. */
+static enum phase_result follow_job(struct rollout *r, struct candidate *c,
+				    const struct instance *instance)
+{
+	const struct candidate *job = ordering_find_job(r, c);
+	const uint64_t usec = candidate_ready_usec(c);
+	_cleanup_free_ char *limit = duration_human(usec);
+
+	if (job && !c->overdue && r->now_usec - c->start_usec > usec) {
+		c->overdue = true;
+		rollout_note(r,
+			     "service %s is not ready after %s; waiting up to %llu minutes more "
+			     "while service %s runs",
+			     c->service->name, limit, READY_ONCE_USEC / 60000000,
+			     job->service->name);
+	}
+	if (job)
+		c->deadline_usec = r->now_usec + usec;
+	if (r->now_usec <= c->deadline_usec)
+		return PHASE_WAIT;
+	return rollout_failf(
+		r, FAILURE_FAILED, NEXT_DEADLINE,
+		"cannot start service %s, slot %lld on machine %s: not ready within %s "
+		"after the jobs that it depends on have finished%s%s",
+		c->service->name, (long long)c->slot->slot, c->slot->machine, limit,
+		instance->ended ? ": " : "", instance->ended ? instance->ended : "");
 }
 
 static enum phase_result take_start(struct rollout *r, struct candidate *c)
@@ -132,6 +196,9 @@ static enum phase_result take_start(struct rollout *r, struct candidate *c)
 
 	if (!instance)
 		return ended(r, c, NULL);
+	if (!c->ran)
+		c->ran_usec = r->now_usec;
+	c->finished = instance->finished;
 	c->ran |= instance->state == INSTANCE_STARTING || instance->state == INSTANCE_READY ||
 		  instance->state == INSTANCE_UNREADY || instance->ended;
 	switch ((enum instance_state)instance->state) {
@@ -166,6 +233,8 @@ static enum phase_result take_start(struct rollout *r, struct candidate *c)
 			c->service->name, (long long)c->slot->slot, c->slot->machine,
 			instance_state_names[instance->state],
 			(unsigned long long)((r->now_usec - c->start_usec) / 1000000));
+	if (c->deadline_usec && instance->state == INSTANCE_STARTING)
+		return follow_job(r, c, instance);
 	return PHASE_WAIT;
 }
 
@@ -193,6 +262,12 @@ static enum phase_result poll_start(struct rollout *r, struct candidate *c)
 
 static void enter_starting(struct rollout *r, struct candidate *c)
 {
+	const struct candidate *unready = ordering_find_unready(r, c);
+
+	if (unready)
+		rollout_note(
+			r, "starting service %s, although service %s is not ready after %llu s",
+			c->service->name, unready->service->name, READY_STARTED_USEC / 1000000);
 	rpc_clear(&c->rpc);
 	c->state = CANDIDATE_STARTING;
 	ask_start(r, c);
@@ -310,6 +385,26 @@ enum phase_result candidate_stop_old(struct rollout *r, struct candidate *c)
 	return c->state >= CANDIDATE_STOPPED ? PHASE_DONE : result;
 }
 
+enum phase_result candidates_stop_quiet(struct rollout *r, bool moved)
+{
+	enum phase_result all = PHASE_DONE;
+
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		struct candidate *c = r->candidates[i];
+		enum phase_result result;
+
+		if (!c->quiet || !(moved ? moves_concern(r, c->service) : c->late))
+			continue;
+		c->awaited = true;
+		result = candidate_stop_old(r, c);
+		if (result == PHASE_WAIT)
+			all = result;
+		else if (result != PHASE_DONE)
+			return result;
+	}
+	return all;
+}
+
 /* Stops the old instances of other slots that the plan marks as writers of the candidate's data. */
 static enum phase_result stop_others(struct rollout *r, const struct candidate *c)
 {
@@ -346,9 +441,12 @@ enum phase_result candidate_poll(struct rollout *r, struct candidate *c)
 	case CANDIDATE_WAITING:
 	case CANDIDATE_STOPPED:
 		run = run_of(r, c->service->name);
-		if ((run && run->state != RUN_DONE) || !rollout_may_start(r, c))
+		if ((run && run->state != RUN_DONE) || !ordering_may_start(r, c) ||
+		    ordering_holds(r, c))
 			return PHASE_WAIT;
-		result = stop_others(r, c);
+		result = ordering_pauses(c) ? candidates_stop_quiet(r, false) : PHASE_DONE;
+		if (result == PHASE_DONE)
+			result = stop_others(r, c);
 		if (result != PHASE_DONE)
 			return result;
 		if (c->state == CANDIDATE_WAITING)

@@ -181,6 +181,7 @@ static void add_open_service(const struct rollout *rollout, struct open_deploy *
 	service->stop_grace = wanted->stop_grace;
 	for (size_t i = 0; i < rollout->manifest->n_services; i++)
 		named |= strv_contains(rollout->manifest->services[i].replace_with, wanted->name);
+	service->followed = named;
 	for (size_t i = 0; named && i < rollout->n_candidates; i++)
 		if (rollout->candidates[i]->service == wanted &&
 		    rollout->candidates[i]->action == SLOT_KEEP)

@@ -157,6 +157,19 @@ static enum phase_result refuse(struct rollout *r)
 	return rollout_fail(r, &failure);
 }
 
+void planning_unchanged(struct rollout *r)
+{
+	const size_t count = strv_count(r->plan->unready);
+
+	free(r->outcome);
+	if (count)
+		r->outcome =
+			xasprintf("nothing to change, but %zu %s not ready; see `ployzctl ps %s`",
+				  count, count == 1 ? "instance is" : "instances are", r->ns);
+	else
+		r->outcome = xstrdup("nothing to change");
+}
+
 enum phase_result planning_check(struct rollout *r)
 {
 	struct progress progress = { .kind = PROGRESS_PLAN, .slot = -1, .plan = r->plan };
@@ -172,7 +185,7 @@ enum phase_result planning_check(struct rollout *r)
 	if (secrets_check(r) == PHASE_FAILED)
 		return PHASE_FAILED;
 	if (!r->plan->changes)
-		r->outcome = xstrdup("nothing to change");
+		planning_unchanged(r);
 	planning_take(r);
 	return PHASE_DONE;
 }

@@ -372,15 +372,3 @@ bool rollout_is_stopped(struct rollout *r, const char *point)
 	r->stopped = stopped;
 	return stopped;
 }
-
-bool rollout_may_start(const struct rollout *r, const struct candidate *c)
-{
-	for (size_t i = 0; c->service->depends_on && i < r->n_candidates; i++) {
-		const struct candidate *other = r->candidates[i];
-
-		if (other->service && other->state != CANDIDATE_READY &&
-		    strv_contains(c->service->depends_on, other->service->name))
-			return false;
-	}
-	return true;
-}

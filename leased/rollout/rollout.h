@@ -65,8 +65,24 @@ void rollout_conclude(struct rollout *rollout);
 struct watermark rollout_watermark(const struct rollout *rollout);
 /* Whether a failpoint stops the rollout at this point; a stop is reported once. */
 bool rollout_is_stopped(struct rollout *rollout, const char *point);
-/* Whether all dependencies of the candidate's service are ready. */
-bool rollout_may_start(const struct rollout *rollout, const struct candidate *candidate);
+
+/* --- ordering.c */
+/* Sets `quiet` and `late` of the candidates. Call it once their actions are final. */
+void ordering_prepare(struct rollout *rollout);
+/* Whether the replacement takes a service away from its clients until the commit. */
+bool ordering_pauses(const struct candidate *candidate);
+/* Whether such a pause has begun. */
+bool ordering_is_paused(const struct rollout *rollout);
+/* Whether the dependencies of the candidate's service let it start. */
+bool ordering_may_start(const struct rollout *rollout, const struct candidate *candidate);
+/* Returns a dependency that is not ready, or NULL. */
+const struct candidate *ordering_find_unready(const struct rollout *rollout,
+					      const struct candidate *candidate);
+/* Returns a dependency that may be a job and has not finished, or NULL. */
+const struct candidate *ordering_find_job(const struct rollout *rollout,
+					  const struct candidate *candidate);
+/* Whether the candidate holds back, so that no pause includes what can be done before it. */
+bool ordering_holds(const struct rollout *rollout, const struct candidate *candidate);
 
 /* --- rpc.c */
 void rpc_ask(struct rollout *rollout, struct rpc *rpc, enum subject_id subject, const char *machine,
@@ -165,6 +181,8 @@ void planning_restart(struct rollout *rollout);
 enum phase_result planning_check(struct rollout *rollout);
 /* Creates the candidates, runs and participants for rollout->plan. */
 void planning_take(struct rollout *rollout);
+/* Sets the outcome of a rollout whose plan changes nothing. */
+void planning_unchanged(struct rollout *rollout);
 /* Frees the candidates and runs. */
 void planning_clear(struct rollout *rollout);
 
@@ -190,6 +208,9 @@ void candidate_free(struct candidate *candidate);
 enum phase_result candidate_poll(struct rollout *rollout, struct candidate *candidate);
 /* Drains and stops the old instance, if there is one, without starting the candidate. */
 enum phase_result candidate_stop_old(struct rollout *rollout, struct candidate *candidate);
+/* Stops the old instances of the quiet candidates; with `moved`, only those that a move concerns,
+ * and otherwise only the late ones. */
+enum phase_result candidates_stop_quiet(struct rollout *rollout, bool moved);
 /* Whether the old instance is stopped before the candidate starts. */
 bool candidate_stops_first(const struct candidate *candidate);
 const char *candidate_old_machine(const struct candidate *candidate);

@@ -61,6 +61,7 @@ static void ask(struct rollout *r, struct run *run)
 		.secrets = secrets,
 		.n_secrets = n_secrets,
 		.digest = c->digest,
+		.new_paths = c->slot->new_paths,
 	};
 
 	rollout_command(r, &request.command);
@@ -112,7 +113,7 @@ enum phase_result run_poll(struct rollout *r, struct run *run)
 		return PHASE_DONE;
 	}
 	if (run->state == RUN_WAITING) {
-		if (!rollout_may_start(r, c) || rollout_is_stopped(r, "run"))
+		if (!ordering_may_start(r, c) || rollout_is_stopped(r, "run"))
 			return PHASE_WAIT;
 		rollout_note(r, "running pre_deploy of service %s on machine %s", c->service->name,
 			     c->slot->machine);

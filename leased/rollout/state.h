@@ -46,6 +46,8 @@
  * addresses of an unreachable machine. After a shorter outage, gateways restore the addresses at
  * once (lib/store/observation.h). */
 #define OMIT_USEC (10 * 1000000ull)
+/* The uptime after which a quiet candidate without a probe is ready while a service is paused. */
+#define PAUSED_UPTIME_USEC 1000000ull
 /* Maximum number of plans per rollout: the preview, the first real plan, and up to three more if
  * the reply to a lock request contradicts the plan. */
 #define PLAN_ATTEMPTS 5
@@ -275,6 +277,12 @@ struct candidate {
 	bool ran;	     /* agentd has reported that the new instance's process was started */
 	enum effect_result resumption; /* result of resuming the old instance */
 	struct draining *draining;
+	uint64_t ran_usec;	     /* when `ran` was set */
+	uint64_t deadline_usec;	     /* set if it waits for a job; see ordering_find_job() */
+	bool overdue;		     /* its wait for a job has been reported */
+	bool finished, old_finished; /* the process of the new, or of the old, instance */
+	bool quiet;		     /* its service has no ports, and none depends on it */
+	bool late;		     /* it cannot be ready before a pause has begun */
 };
 /* State of a service's pre_deploy command. */
 enum run_state { RUN_WAITING, RUN_RUNNING, RUN_DONE };

@@ -122,6 +122,10 @@ static const struct codec_field agent_start_fields[] = {
 	      .note = "image id; absent: the image is selected by name"),
 	FIELD(struct agent_start, unmounted, CODEC_STRV,
 	      .note = "VOLUMEs of the image that the service does not mount"),
+	FIELD(struct agent_start, new_paths, CODEC_STRV,
+	      .note = "host paths to create if they are absent"),
+	FIELD(struct agent_start, uptime, CODEC_DURATION, .flags = CODEC_OMIT,
+	      .note = "a shorter uptime for the default probe"),
 	FIELD_END,
 };
 const struct codec_schema agent_start_schema = SCHEMA(agent_start);
@@ -155,6 +159,8 @@ static const struct codec_field agent_run_fields[] = {
 	      .note = "generation of each volume that the head does not name yet"),
 	FIELD_LIST(struct agent_run, secrets, n_secrets, CODEC_LIST, &sealed_schema),
 	FIELD(struct agent_run, digest, CODEC_STRING),
+	FIELD(struct agent_run, new_paths, CODEC_STRV,
+	      .note = "host paths to create if they are absent"),
 	FIELD_END,
 };
 const struct codec_schema agent_run_schema = SCHEMA(agent_run);

@@ -112,6 +112,8 @@ struct agent_start {
 	size_t n_secrets;
 	char *digest;
 	char **unmounted; /* the VOLUMEs of the image that the service does not mount */
+	char **new_paths; /* as in struct plan_slot */
+	uint64_t uptime;  /* µs that replace READY_RUNNING_USEC for the first start; 0: none */
 };
 struct agent_instance {		   /* answer to start, drain, stop, resume and remove */
 	struct instance *instance; /* NULL if the container does not exist */
@@ -137,6 +139,7 @@ struct agent_run {
 	struct sealed *secrets;
 	size_t n_secrets;
 	char *digest;
+	char **new_paths;
 };
 enum ran_state { RAN_RUNNING, RAN_DONE, RAN_FAILED };
 extern const char *const ran_state_names[];

@@ -2,7 +2,12 @@
  * report. Ployz's own packet filter restricts that traffic further. */
 #include "lib/model/firewall.h"
 
+#include "lib/base/file.h"
 #include "lib/base/str.h"
+
+#define UFW_CONFIG_MAX 65536 /* bytes */
+
+const char *const firewall_tool_names[] = { "ufw", "firewalld", NULL };
 
 static const struct codec_field firewall_report_fields[] = {
 	FIELD(struct firewall_report, problems, CODEC_STRV,
@@ -29,4 +34,21 @@ char *firewall_rule(enum firewall_tool tool, enum firewall_path path,
 	if (path == FIREWALL_FROM_BRIDGE)
 		return xasprintf("ufw route allow in on %s", links->bridge);
 	return xasprintf("ufw route allow in on %s out on %s", links->mesh, links->bridge);
+}
+
+char *firewall_port_rule(enum firewall_tool tool, int64_t port, const char *protocol)
+{
+	return xasprintf("%s%d/%s",
+			 tool == FIREWALL_UFW ? "ufw allow " : "firewall-cmd --add-port=",
+			 (int)port, protocol);
+}
+
+bool firewall_ufw_is_enabled(void)
+{
+	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_free_ char *text = NULL;
+
+	if (file_read("/etc/ufw/ufw.conf", UFW_CONFIG_MAX, &text, NULL) >= 0)
+		words = strv_split(text, "\n\r \t");
+	return strv_contains(words, "ENABLED=yes");
 }

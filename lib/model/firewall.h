@@ -12,6 +12,7 @@ enum firewall_path {
 	FIREWALL_PATHS,
 };
 enum firewall_tool { FIREWALL_UFW, FIREWALL_FIREWALLD };
+extern const char *const firewall_tool_names[];
 struct firewall_links {
 	const char *bridge;
 	const char *mesh; /* NULL: there is no mesh */
@@ -22,6 +23,10 @@ struct firewall_links {
  * firewalld, it changes only the running configuration. The caller frees the result. */
 char *firewall_rule(enum firewall_tool tool, enum firewall_path path,
 		    const struct firewall_links *links);
+/* Likewise, the command that opens a port of the machine to everyone. */
+char *firewall_port_rule(enum firewall_tool tool, int64_t port, const char *protocol);
+/* Whether ufw is enabled on this machine. */
+bool firewall_ufw_is_enabled(void);
 
 /* agentd.firewall */
 struct firewall_report {

@@ -25,6 +25,13 @@ struct image_seen {
 };
 DEFINE_MODEL(image_seen);
 
+/* The beginning of the names of the images that `ployzctl deploy` builds. No registry has them. */
+#define IMAGE_BUILT "localhost/ployz/"
+#define NEXT_BUILD                                                                        \
+	"start a machine that has it, or run `ployzctl deploy` in the Compose project's " \
+	"directory "                                                                      \
+	"to build it again"
+
 /* Whether `name` is an image id rather than a name. */
 bool image_is_id(const char *name);
 /* Splits a reference into repository and tag; both are owned by the caller. */

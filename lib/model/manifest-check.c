@@ -269,6 +269,19 @@ static void check_ports(struct check *c, const struct service *s)
 	}
 }
 
+static void check_among_depends(struct check *c, const struct service *s, const char *key,
+				char *const *names)
+{
+	if (strv_count(names) > SERVICES_MAX) {
+		refuse(c, AT(s, "%s", key), "must have at most %d items", SERVICES_MAX);
+		return;
+	}
+	for (size_t i = 0; names && names[i]; i++)
+		if (!strv_contains(s->depends_on, names[i]))
+			refuse(c, AT(s, "%s[%zu]", key, i), "'%s' must also be in `depends_on`",
+			       names[i]);
+}
+
 static void check_depends(struct check *c, const struct service *s)
 {
 	for (size_t i = 0; s->depends_on && s->depends_on[i]; i++) {
@@ -279,14 +292,8 @@ static void check_depends(struct check *c, const struct service *s)
 		else if (!map_get(&c->services, name))
 			refuse(c, AT(s, "depends_on[%zu]", i), "there is no service '%s'", name);
 	}
-	if (strv_count(s->replace_with) > SERVICES_MAX) {
-		refuse(c, AT_KEY(s, "replace_with"), "must have at most %d items", SERVICES_MAX);
-		return;
-	}
-	for (size_t i = 0; s->replace_with && s->replace_with[i]; i++)
-		if (!strv_contains(s->depends_on, s->replace_with[i]))
-			refuse(c, AT(s, "replace_with[%zu]", i),
-			       "'%s' must also be in `depends_on`", s->replace_with[i]);
+	check_among_depends(c, s, "replace_with", s->replace_with);
+	check_among_depends(c, s, "depends_on_start", s->depends_on_start);
 }
 
 enum visit { VISIT_NEW, VISIT_ACTIVE, VISIT_ACYCLIC, VISIT_CYCLIC };

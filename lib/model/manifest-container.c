@@ -176,6 +176,11 @@ static bool variable_valid(const struct service *s, const char *text)
 	return !strpbrk(text, "$)") && settings_get(&s->env, text);
 }
 
+static bool created_path_valid(const struct service *s, const char *text)
+{
+	return service_binds(s, text) && !strchr(text, ':');
+}
+
 static void check_items(struct check *c, const struct service *s)
 {
 	const struct {
@@ -195,6 +200,8 @@ static void check_items(struct check *c, const struct service *s)
 		  "HOST[:CONTAINER[:PERMISSIONS]], such as /dev/sdb:/dev/disk:rwm" },
 		{ "expand", s->expand, MANIFEST_MAX_LIST, variable_valid,
 		  "a key of `env` without $ or )" },
+		{ "create_paths", s->create_paths, MANIFEST_MAX_LIST, created_path_valid,
+		  "the `bind` of one of the service's mounts, without a colon" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(lists); i++) {
@@ -224,6 +231,16 @@ static void check_limits(struct check *c, const struct service *s)
 		       "must not be below the reservation in `memory`");
 }
 
+static void check_network(struct check *c, const struct service *s)
+{
+	if (s->network != NETWORK_OPEN && s->host_network)
+		refuse(c, AT_KEY(s, "network"),
+		       "cannot be combined with `host_network`; omit one of them");
+	else if (s->network == NETWORK_NONE && s->n_ports)
+		refuse(c, AT_KEY(s, "ports"),
+		       "a service with `network: none` cannot have ports; omit one of the keys");
+}
+
 void manifest_check_container(struct check *c, const struct service *s)
 {
 	_cleanup_(targets_free) struct target_list targets = targets_of(s);
@@ -231,6 +248,7 @@ void manifest_check_container(struct check *c, const struct service *s)
 	check_texts(c, s);
 	check_items(c, s);
 	check_limits(c, s);
+	check_network(c, s);
 	if (s->working_dir && s->working_dir[0] != '/')
 		refuse(c, AT_KEY(s, "working_dir"), "'%s' is not an absolute path", s->working_dir);
 	for (size_t i = 0; i < s->n_mounts; i++)

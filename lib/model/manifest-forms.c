@@ -161,5 +161,11 @@ static void fit_object(struct node *node, const struct codec_schema *schema)
 
 void manifest_forms(struct node *root)
 {
+	struct node *schema = node_get(root, "$schema"); /* for an editor */
+
+	if (schema) {
+		schema->tag = NODE_RESET;
+		node_prune(root);
+	}
 	fit_object(root, &manifest_schema);
 }

@@ -71,7 +71,7 @@ static const struct hint keys[] = {
 	{ SERVICE "routes" ITEM "/(host|hosts|port|path)", "write " ROUTES },
 	{ SERVICE "routes" ITEM "/(http/)?(tls|https|ssl)",
 	  "write `routes: [{http: {port: http, hosts: [example.com], tls: auto}}]`" },
-	{ SERVICE "network_mode", "remove it, or write `host_network: true`" },
+	{ SERVICE "network_mode", "remove it, or write `host_network: true` or `network: none`" },
 	{ SERVICE "pull_policy", "`pull_policy` is called `pull` here" },
 	{ SERVICE "stop_grace_period", "`stop_grace_period` is called `stop_grace` here" },
 	{ SERVICE "container_name", "remove it, or write `aliases: [my_db]`" },

@@ -12,12 +12,14 @@
 #define HOUR (60 * MINUTE)
 #define DAY (24 * HOUR)
 #define FOR_COMPOSE .flags = CODEC_OMIT, .feature = FEATURE_COMPOSE
+#define FOR_PROJECTS .flags = CODEC_OMIT, .feature = FEATURE_PROJECTS
 
 const char *const protocol_names[] = { "tcp", "udp", NULL };
 const char *const update_order_names[] = { "default", "start-first", "stop-first", NULL };
 static const char *const restart_policy_names[] = { "unless-stopped", "always", "on-failure", "no",
 						    NULL };
 const char *const pull_policy_names[] = { "missing", "always", "never", NULL };
+static const char *const network_access_names[] = { "open", "internal", "none", NULL };
 static const char *const spread_names[] = { "zone", "machine", NULL };
 const char *const volume_mode_names[] = { "exclusive", "shared", "colocated", NULL };
 const char *const volume_driver_names[] = { "auto", "btrfs", "zfs", "dir", NULL };
@@ -258,7 +260,7 @@ static const struct codec_field ready_fields[] = {
 	FIELD(struct ready, timeout, CODEC_DURATION, .min = 10 * MSEC, .max = HOUR,
 	      .initial = 5 * SECOND),
 	FIELD(struct ready, retries, CODEC_INT, .min = 1, .max = 10000, .initial = 30),
-	FIELD(struct ready, start_period, CODEC_DURATION, .min = 0, .max = DAY),
+	FIELD(struct ready, start_period, CODEC_DURATION, .min = 0, .max = READY_PERIOD_MAX_USEC),
 	FIELD(struct ready, image, CODEC_BOOL, FOR_COMPOSE),
 	FIELD(struct ready, restart, CODEC_BOOL, FOR_COMPOSE),
 	FIELD_END,
@@ -370,6 +372,10 @@ static const struct codec_field service_fields[] = {
 	FIELD(struct service, devices, CODEC_STRV, FOR_COMPOSE),
 	FIELD(struct service, group_add, CODEC_STRV, FOR_COMPOSE),
 	FIELD(struct service, expand, CODEC_STRV, FOR_COMPOSE),
+	FIELD(struct service, depends_on_start, CODEC_STRV, FOR_PROJECTS),
+	FIELD(struct service, create_paths, CODEC_STRV, FOR_PROJECTS),
+	FIELD(struct service, network, CODEC_ENUM, FOR_PROJECTS, .names = network_access_names),
+	FIELD(struct service, new_privileges, CODEC_BOOL, FOR_PROJECTS),
 	FIELD_END,
 };
 const struct codec_schema service_schema = SCHEMA(service, .keyed = true, .closed = true);
@@ -471,6 +477,7 @@ static const struct codec_field manifest_fields[] = {
 	      .note = "namespaces that may claim paths on a host, or hosts covered by a wildcard"),
 	FIELD(struct manifest, reachable_from, CODEC_CUSTOM, .custom = &reach_custom,
 	      .note = "default `reachable_from` for all services"),
+	FIELD(struct manifest, variables, CODEC_STRV, FOR_PROJECTS),
 	FIELD_END,
 };
 const struct codec_schema manifest_schema = SCHEMA(manifest, .closed = true);
@@ -497,6 +504,19 @@ bool service_mounts(const struct service *service, const char *volume)
 		if (streq(service->mounts[i].volume, volume))
 			return true;
 	return false;
+}
+
+bool service_binds(const struct service *service, const char *path)
+{
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (streq(service->mounts[i].bind, path))
+			return true;
+	return false;
+}
+
+bool service_has_address(const struct service *service)
+{
+	return !service->host_network && service->network != NETWORK_NONE;
 }
 
 const struct port *service_port(const struct service *service, const char *name)
@@ -568,23 +588,34 @@ uint64_t ready_deadline_usec(const struct ready *ready)
 	return ready->start_period + (uint64_t)ready->retries * ready->interval;
 }
 
+/* A Compose file gets `update: stop-first` for these reasons, without specifying it. */
+static const char *why_stop_first(const struct service *service)
+{
+	if (service->host_network)
+		return "ports on the host network can be held by only one instance";
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (!service->mounts[i].readonly && !service->mounts[i].tmpfs)
+			return "two versions must not write to the same data";
+	return "the manifest specifies stop-first";
+}
+
 enum update_order service_update(const struct manifest *manifest, const struct service *service,
 				 const char **ret_why)
 {
 	const char *why = NULL;
 
-	if (service->update == UPDATE_STOP_FIRST)
-		why = "the manifest specifies stop-first";
-	else if (service->n_publish)
+	if (service->n_publish)
 		why = "a published host port can be held by only one instance";
 	else if (service->host_network && service->n_ports)
-		why = "ports on the host network can be held by only one instance";
+		why = why_stop_first(service);
 	for (size_t i = 0; !why && i < service->n_mounts; i++) {
 		const struct volume *volume = manifest_volume(manifest, service->mounts[i].volume);
 
 		if (service->mounts[i].volume && volume && volume->mode == VOLUME_EXCLUSIVE)
 			why = "an exclusive volume can be held by only one instance";
 	}
+	if (!why && service->update == UPDATE_STOP_FIRST)
+		why = why_stop_first(service);
 	if (ret_why)
 		*ret_why = why ? why
 			   : service->update == UPDATE_START_FIRST
@@ -600,19 +631,27 @@ static char *hash_json(const json_t *json)
 	return hash_hex(text, strlen(text));
 }
 
+static char *const not_the_container[] = {
+	"replicas",  "routes",	     "update",		 "pull",
+	"placement", "depends_on",   "pre_deploy",	 "reachable_from",
+	"aliases",   "replace_with", "depends_on_start", "create_paths",
+	NULL,
+};
+
+bool service_key_is_outside(const char *key)
+{
+	return strv_contains(not_the_container, key);
+}
+
 char *service_hash(const struct service *service, const char *digest)
 {
-	static const char *const not_the_container[] = {
-		"replicas",   "routes",	    "update",	      "pull",	 "placement",
-		"depends_on", "pre_deploy", "reachable_from", "aliases", "replace_with"
-	};
 	static const char *const schedule[] = { "interval", "timeout", "retries", "start_period",
 						"restart" };
 	_cleanup_json_ json_t *json = codec_encode(&service_schema, service);
 	struct ready ready;
 	json_t *probe;
 
-	for (size_t i = 0; i < ARRAY_SIZE(not_the_container); i++)
+	for (size_t i = 0; not_the_container[i]; i++)
 		json_object_del(json, not_the_container[i]);
 	if (digest)
 		json_object_set_new_nocheck(json, "image", json_string_nocheck(digest));

@@ -19,8 +19,11 @@
 #define READY_RUNNING_USEC (2 * 1000000ull)
 /* A service that runs once may run this much longer than its readiness deadline. */
 #define READY_ONCE_USEC (600 * 1000000ull)
+/* How long a deploy waits for the readiness of a service in `depends_on_start`. */
+#define READY_STARTED_USEC (30 * 1000000ull)
 /* Limit for the start period and for the timeout of an image's HEALTHCHECK. */
 #define READY_IMAGE_MAX_USEC (1800 * 1000000ull)
+#define READY_PERIOD_MAX_USEC (86400 * 1000000ull) /* for `ready.start_period` */
 #define REPLICAS_MAX 1000
 #define REPLICAS_GLOBAL (-1) /* one slot on every eligible machine */
 
@@ -85,6 +88,11 @@ struct ready { /* at most one of http, tcp, exec, running, image is set */
 enum update_order { UPDATE_DEFAULT, UPDATE_START_FIRST, UPDATE_STOP_FIRST };
 enum restart_policy { RESTART_UNLESS_STOPPED, RESTART_ALWAYS, RESTART_ON_FAILURE, RESTART_NO };
 enum pull_policy { PULL_MISSING, PULL_ALWAYS, PULL_NEVER };
+enum network_access {
+	NETWORK_OPEN,
+	NETWORK_INTERNAL, /* it cannot connect to anything outside the cluster */
+	NETWORK_NONE,	  /* it has only a loopback interface */
+};
 extern const char *const update_order_names[];
 extern const char *const pull_policy_names[];
 
@@ -172,7 +180,11 @@ struct service {
 	char **extra_hosts; /* NAME:ADDRESS */
 	char **devices;	    /* HOST[:CONTAINER[:PERMISSIONS]] */
 	char **group_add;
-	char **expand; /* keys of `env` that replace $(KEY) in the commands */
+	char **expand;		 /* keys of `env` that replace $(KEY) in the commands */
+	char **depends_on_start; /* the services of `depends_on` that need not become ready */
+	char **create_paths;	 /* host paths that their first deploy creates */
+	int network;		 /* enum network_access */
+	bool new_privileges;	 /* setuid bits and file capabilities take effect */
 };
 
 enum volume_mode {
@@ -212,6 +224,7 @@ struct manifest {
 	size_t n_volumes;
 	struct grants grants;
 	struct reach reachable_from; /* the default for all services */
+	char **variables;	     /* those of a Compose project that had a value */
 };
 extern const char *const volume_mode_names[];
 extern const char *const volume_driver_names[];
@@ -245,6 +258,12 @@ const struct service *manifest_service(const struct manifest *manifest, const ch
 const struct volume *manifest_volume(const struct manifest *manifest, const char *name);
 const struct port *service_port(const struct service *service, const char *name);
 bool service_mounts(const struct service *service, const char *volume);
+/* Whether the service mounts exactly this host path. */
+bool service_binds(const struct service *service, const char *path);
+/* Whether its containers are on the containers' network. */
+bool service_has_address(const struct service *service);
+/* Whether a change of this key of a service leaves its containers as they are. */
+bool service_key_is_outside(const char *key);
 /* Parses `uid:gid`, both numeric. Returns 0 or -EINVAL. */
 int owner_parse(const char *owner, int64_t *ret_uid, int64_t *ret_gid);
 /* Returns the service's `reachable_from` if it is set, otherwise the manifest's. The result is

@@ -32,6 +32,8 @@ static const struct codec_field head_service_fields[] = {
 	      .note = "other namespaces whose containers may connect"),
 	FIELD_LIST(struct head_service, slots, n_slots, CODEC_LIST, &slot_schema),
 	FIELD(struct head_service, aliases, CODEC_STRV, .flags = CODEC_OMIT),
+	FIELD(struct head_service, followed, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "in an open deploy: a replace_with names it"),
 	FIELD_END,
 };
 const struct codec_schema head_service_schema = {

@@ -33,6 +33,7 @@ struct head_service {
 	struct slot *slots;
 	size_t n_slots;
 	char **aliases;
+	bool followed; /* only in an open deploy: a `replace_with` names it */
 };
 /* One route. An http route with several hosts has one entry per host. */
 struct head_route {
@@ -74,7 +75,7 @@ struct open_deploy {
 	char *verb;
 	char *operator_; /* wire: `operator` */
 	char *since;
-	char **sources; /* for a branch: as from lineage_sources() */
+	char **sources;	 /* for a branch: as from lineage_sources() */
 	char **failover; /* the volumes on whose recorded copies nothing may start */
 	/* For the candidates' resolvers, if the manifest has `aliases` or `replace_with`: the name
 	 * and aliases of each service, and the kept slots of those that a `replace_with` names. */

@@ -93,6 +93,7 @@ static const struct codec_field probe_fields[] = {
 	      .note = "ids of the instances outside the focus that run or may be resumed"),
 	FIELD(struct probe, other_addresses, CODEC_INT, .flags = CODEC_OMIT, .max = 65535,
 	      .note = "addresses that the instances outside the focus hold"),
+	FIELD(struct probe, firewalls, CODEC_STRV, .note = "ufw and firewalld, if they are active"),
 	FIELD_END,
 };
 const struct codec_schema probe_schema = {
@@ -138,6 +139,8 @@ static const struct codec_field plan_slot_fields[] = {
 	FIELD(struct plan_slot, stays, CODEC_STRING,
 	      .note = "why a kept slot stays although it should move or does not run"),
 	FIELD(struct plan_slot, stays_hint, CODEC_STRING, .note = "next step for that slot"),
+	FIELD(struct plan_slot, new_paths, CODEC_STRV,
+	      .note = "host paths to create if they are absent"),
 	FIELD_END,
 };
 const struct codec_schema plan_slot_schema = {
@@ -261,6 +264,8 @@ static const struct codec_field plan_fields[] = {
 	FIELD(struct plan, unreachable, CODEC_STRV,
 	      .note = "machines that did not answer the probe"),
 	FIELD(struct plan, hash, CODEC_STRING, .note = "hash of the manifest"),
+	FIELD(struct plan, unready, CODEC_STRV,
+	      .note = "kept instances that run but are not ready"),
 	FIELD_END,
 };
 const struct codec_schema plan_schema = { .name = "plan",

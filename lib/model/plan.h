@@ -64,6 +64,7 @@ struct probe {
 	char **unenforced;	 /* keys of `resources` that the kernel cannot enforce */
 	char **others;		 /* ids of the instances outside `focus` that hold capacity */
 	int64_t other_addresses; /* addresses that the instances outside `focus` hold */
+	char **firewalls;	 /* the active ones of firewall_tool_names */
 };
 DEFINE_MODEL(host_port);
 DEFINE_MODEL(obstacle);
@@ -96,6 +97,7 @@ struct plan_slot {
 	 * contacts its machine nor checks its instance. NULL for an ordinary slot. */
 	char *stays;
 	char *stays_hint; /* next step for `stays` */
+	char **new_paths; /* the host paths to create if they are absent */
 };
 /* The location of a new or existing volume that is mounted by a service in the manifest. */
 struct plan_volume {
@@ -160,6 +162,7 @@ struct plan {
 	size_t n_refusals;
 	char **unreachable; /* machines that did not answer the probe */
 	char *hash;	    /* manifest_hash */
+	char **unready;	    /* kept instances that run but are not ready */
 };
 struct plan_refusal {
 	char *path; /* services.web.publish[0] */

@@ -94,6 +94,8 @@ static const struct codec_field policy_fields[] = {
 		  .flags = CODEC_OMIT),
 	FIELD_KEY(struct policy, privileges.privileged, "privileged", CODEC_BOOL,
 		  .flags = CODEC_OMIT),
+	FIELD_KEY(struct policy, privileges.new_privileges, "new_privileges", CODEC_BOOL,
+		  .flags = CODEC_OMIT),
 	FIELD_KEY(struct policy, privileges.registry, "registry", CODEC_BOOL, .flags = CODEC_OMIT,
 		  .note = "images may be pulled from the namespace's services"),
 	FIELD_KEY(struct policy, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR),

@@ -221,6 +221,10 @@ static void compare(struct checking *p, struct privileges *given, const char *ns
 		refuse(p, xstrdup("privileged"), "is " ONLY_BY_POLICY);
 		given->privileged = p->extends;
 	}
+	if (service->new_privileges && !given->new_privileges) {
+		refuse(p, xstrdup("new_privileges"), "is " ONLY_BY_POLICY);
+		given->new_privileges = p->extends;
+	}
 	if (service->host_network && !given->host_network) {
 		refuse(p, xstrdup("host_network"), "is " ONLY_BY_POLICY);
 		given->host_network = p->extends;

@@ -16,7 +16,7 @@ struct privileges {
 	char **capabilities;
 	char **devices;
 	char **sysctls;
-	bool host_network, privileged;
+	bool host_network, privileged, new_privileges;
 	bool registry; /* the engines may pull images from its services */
 };
 

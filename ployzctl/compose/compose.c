@@ -11,11 +11,23 @@
 #define READ_MAX ((size_t)16 << 20)
 #define READ_MIN 1024 /* what opening a file counts for */
 #define HASH_DIGITS 8
+#define ENUMERATED_MAX 8
+
+struct first_remark {
+	const char *line; /* with the position of its first occurrence */
+	const char *key;  /* in `remarks` */
+	size_t others;
+};
 
 void compose_init(struct compose *c, const struct compose_options *options)
 {
 	*c = (struct compose){ .options = options, .document = document_new() };
 	c->origin = node_new(&(struct node){ .document = c->document }, NODE_MAP);
+	c->usage = (struct compose_usage){ node_new(c->origin, NODE_MAP),
+					   node_new(c->origin, NODE_MAP),
+					   node_new(c->origin, NODE_MAP),
+					   node_new(c->origin, NODE_MAP),
+					   node_new(c->origin, NODE_MAP) };
 	c->cwd = c->directory = document_keep(c->document, get_current_dir_name() ?: xstrdup("/"));
 }
 
@@ -26,6 +38,8 @@ void compose_clear(struct compose *c)
 	free(c->secrets);
 	map_clear(&c->errors, NULL);
 	map_clear(&c->remarks, NULL);
+	map_clear(&c->places, NULL);
+	map_clear(&c->firsts, free);
 	map_clear(&c->sources, NULL);
 	map_clear(&c->confidential, NULL);
 	document_free(c->document);
@@ -33,15 +47,46 @@ void compose_clear(struct compose *c)
 
 /* --- messages */
 
-static void _printf_(4, 0) report(struct map *messages, const struct node *at, const char *kind,
-				  const char *format, va_list args)
+static char *_printf_(2, 0) text_of(const char *kind, const char *format, va_list args)
 {
 	_cleanup_free_ char *whole = xvasprintf(format, args), *text = str_cut(whole, MESSAGE_MAX);
-	_cleanup_free_ char *line =
-		at->file ? xasprintf("%s:%d:%d: %s%s", at->file, at->line, at->column, kind, text)
-			 : xasprintf("%s%s", kind, text);
 
-	map_put(messages, line, messages);
+	return xasprintf("%s%s", kind, text);
+}
+
+static char *line_of(const struct node *at, const char *text)
+{
+	return at->file ? xasprintf("%s:%d:%d: %s", at->file, at->line, at->column, text)
+			: xstrdup(text);
+}
+
+static void _printf_(3, 0)
+	add_error(struct compose *c, const struct node *at, const char *format, va_list args)
+{
+	_cleanup_free_ char *text = text_of("", format, args), *line = line_of(at, text);
+
+	map_put(&c->errors, line, c);
+}
+
+static void _printf_(4, 0) add_remark(struct compose *c, const struct node *at, const char *kind,
+				      const char *format, va_list args)
+{
+	_cleanup_free_ char *text = text_of(kind, format, args), *line = line_of(at, text);
+	struct first_remark *first = map_get(&c->firsts, text);
+
+	if (map_put(&c->places, line, c))
+		return;
+	if (first) {
+		map_remove(&c->remarks, first->key);
+		first->others++;
+		first->key = compose_print(c, "%s (and in %zu other place%s)", first->line,
+					   first->others, first->others == 1 ? "" : "s");
+	} else {
+		first = xcalloc(1, sizeof(*first));
+		first->key = first->line = document_keep(c->document, steal(line));
+		map_put(&c->firsts, text, first);
+	}
+	map_put(&c->remarks, first->key, c);
 }
 
 void compose_error(struct compose *c, const struct node *at, const char *format, ...)
@@ -50,7 +95,7 @@ void compose_error(struct compose *c, const struct node *at, const char *format,
 
 	va_start(args, format);
 	if (c->errors.count < COMPOSE_ERRORS_MAX && !compose_is_full(c, at))
-		report(&c->errors, at, "", format, args);
+		add_error(c, at, format, args);
 	va_end(args);
 }
 
@@ -60,7 +105,7 @@ void compose_note(struct compose *c, const struct node *at, const char *format, 
 
 	va_start(args, format);
 	if (!compose_is_full(c, at))
-		report(&c->remarks, at, "note: ", format, args);
+		add_remark(c, at, "note: ", format, args);
 	va_end(args);
 }
 
@@ -70,7 +115,7 @@ void compose_warn(struct compose *c, const struct node *at, const char *format, 
 
 	va_start(args, format);
 	if (!compose_is_full(c, at))
-		report(&c->remarks, at, "warning: ", format, args);
+		add_remark(c, at, "warning: ", format, args);
 	va_end(args);
 }
 
@@ -90,12 +135,19 @@ char **compose_lines(const struct map *messages)
 	return lines;
 }
 
+const struct service *compose_committed(const struct compose *c, const struct node *service)
+{
+	const struct manifest *manifest = c->get_committed ? c->get_committed(c->userdata) : NULL;
+
+	return manifest ? manifest_service(manifest, service->key) : NULL;
+}
+
 bool compose_is_full(struct compose *c, const struct node *at)
 {
 	_cleanup_free_ char *line = NULL;
 
 	if (!document_is_full(c->document) && c->read_bytes <= READ_MAX &&
-	    c->remarks.count < REMARKS_MAX)
+	    c->places.count < REMARKS_MAX)
 		return false;
 	if (c->errors.count)
 		return true;
@@ -172,6 +224,20 @@ struct node *compose_split(const struct node *at, const char *text, char separat
 						       xstrndup(begin, (size_t)(end - begin)))));
 	}
 	return list;
+}
+
+const char *compose_enumerate(const struct compose *c, const struct node *map)
+{
+	const size_t shown = MIN2(map->count, (size_t)ENUMERATED_MAX);
+	const char *text = "";
+
+	for (size_t i = 0; i < shown; i++) {
+		const char *separator = i + 1 == map->count ? " and " : ", ";
+
+		text = compose_print(c, "%s%s%.100s", text, i ? separator : "", map->items[i]->key);
+	}
+	return shown < map->count ? compose_print(c, "%s and %zu more", text, map->count - shown)
+				  : text;
 }
 
 const char *compose_path(const struct compose *c, const char *directory, const char *path)

@@ -2,7 +2,8 @@
  * on trees of nodes, so that every message has the line that caused it:
  *
  *   load        variables, dotenv, words, scalars, forms, merge, keys, load
- *   translate   runtime, ports, files, mounts, traefik, proxies, order, globals, sealing, translate
+ *   translate   runtime, ports, files, binds, mounts, traefik, proxies, networks, order, globals,
+ *               unset, sealing, translate
  *
  * It may use lib/. */
 #ifndef PLOYZ_PLOYZCTL_COMPOSE_H
@@ -33,27 +34,42 @@ struct compose_secret {
 	size_t size;
 };
 
+/* What the files have used of the variables. Each member is a map. */
+struct compose_usage {
+	struct node *valued; /* the names of those that have a value */
+	struct node *unset;  /* the names of those that are not set */
+	struct node *empty;  /* of these, the ones that count as empty for want of a default */
+	struct node *places; /* the position of a value → the name of such a variable in it */
+	struct node *files;  /* a service → an env file of it that is absent or has no variable */
+};
+
 struct compose {
 	const struct compose_options *options;
 	/* Whether the cluster has a volume of namespace `ns`. NULL: there is no cluster. */
 	bool (*has_volume)(void *userdata, const char *name);
 	/* Returns the head of that namespace, or NULL. NULL: there is no cluster. */
 	const struct head *(*get_head)(void *userdata);
+	/* Likewise, its committed manifest. */
+	const struct manifest *(*get_committed)(void *userdata);
 	void *userdata;
 
 	struct document *document;
 	struct node *origin; /* the position of what is in no file */
 	const char *cwd, *directory;
 	struct map errors, remarks; /* their keys are the lines to print */
-	struct map sources;	    /* path → the root of a Compose file as it was read */
-	struct map confidential;    /* the keys are the paths of env files and secrets */
+	struct map places;	    /* every remark with its position, also if it is not printed */
+	struct map firsts;	    /* the text of a remark → struct first_remark */
+	struct compose_usage usage;
+	struct map sources;	 /* path → the root of a Compose file as it was read */
+	struct map confidential; /* the keys are the paths of env files and secrets */
 	size_t read_bytes;
 
 	struct node *project; /* in long forms, with only the active services */
 	const char *name, *ns;
 
 	struct node *manifest;
-	struct node *builds; /* service → its `build`, with `image`, `platform` and `pull_policy` */
+	struct node
+		*builds; /* service → its `build`, with `image`, `tag`, `platform`, `pull_policy` */
 	struct compose_secret *secrets;
 	size_t n_secrets;
 };
@@ -71,11 +87,14 @@ void compose_init(struct compose *c, const struct compose_options *options);
 void compose_clear(struct compose *c);
 void compose_error(struct compose *c, const struct node *at, const char *format, ...)
 	_printf_(3, 4);
-/* A note states a decision; a warning, that something will not behave as under Compose. */
+/* A note states a decision; a warning, that something will not behave as under Compose. A
+ * text that is repeated is printed once. */
 void compose_note(struct compose *c, const struct node *at, const char *format, ...) _printf_(3, 4);
 void compose_warn(struct compose *c, const struct node *at, const char *format, ...) _printf_(3, 4);
 /* Returns the keys of `errors` or `remarks`, by file and line. The caller owns the list. */
 char **compose_lines(const struct map *messages);
+/* Returns the committed definition of a service of the manifest, or NULL. */
+const struct service *compose_committed(const struct compose *c, const struct node *service);
 /* Returns true after reporting that the project is too large to continue. */
 bool compose_is_full(struct compose *c, const struct node *at);
 /* Reads a file that the node names. Returns bytes that the caller frees, or NULL after an error. */
@@ -90,6 +109,8 @@ char *compose_print(const struct compose *c, const char *format, ...) _printf_(2
 /* Returns a list of the parts between the separators, without their outer spaces. Empty parts
  * count, and square brackets protect what is between them. */
 struct node *compose_split(const struct node *at, const char *text, char separator);
+/* Returns the first keys of a map as an enumeration: "a", "a and b", "a, b, c and 4 more". */
+const char *compose_enumerate(const struct compose *c, const struct node *map);
 /* Returns an absolute path without `.` and `..`. */
 const char *compose_path(const struct compose *c, const char *directory, const char *path);
 const char *compose_relative(const struct compose *c, const char *directory, const char *path);
@@ -115,13 +136,21 @@ struct variables {
 	struct node *values;
 };
 const char *variables_get(const struct variables *scope, const char *name);
+/* Like variables_get(), and records the use in `usage`. */
+const char *variables_use(struct compose *c, const struct variables *scope, const struct node *at,
+			  const char *name);
+/* Returns the name of a variable in this value that is not set, or NULL. */
+const char *variables_unset_at(const struct compose *c, const struct node *at);
+/* Warns about the variables that count as empty. */
+void variables_report(struct compose *c);
 /* Interpolates every scalar of the tree. */
 void variables_apply(struct compose *c, const struct variables *scope, struct node *node);
 
 /* --- dotenv.c */
 
-/* Adds the variables of an env file to scope->values. With `raw`, quotes and `$` are text. */
-void dotenv_read(struct compose *c, const struct node *at, const char *path, bool raw,
+/* Adds the variables of an env file to scope->values. With `raw`, quotes and `$` are text.
+ * Returns whether the file has any. */
+bool dotenv_read(struct compose *c, const struct node *at, const char *path, bool raw,
 		 const struct variables *scope);
 
 /* --- words.c */
@@ -166,6 +195,10 @@ void load_project(struct compose *c, char *const *environment);
 
 /* Translates restarts, health, limits, placement and security. */
 void runtime_translate(const struct compose_service *s);
+/* Decides what depends on whether the service is a job. Call it after applying `x-ployz`. */
+void runtime_finish(const struct compose_service *s);
+/* Whether the service runs the server of a well-known database. */
+bool runtime_is_database(const struct compose_service *s);
 
 /* --- ports.c */
 
@@ -230,6 +263,8 @@ void globals_translate(struct compose *c);
  * lower case. For Traefik itself, its options are added under `options`. */
 void traefik_collect(struct compose *c, const struct node *service, bool is_proxy,
 		     struct node *tree);
+/* Warns about the options of Traefik itself that have no effect. */
+void traefik_check(struct compose *c, const struct node *all);
 /* Makes routes from the service's labels. `all` is the tree of all services. */
 void traefik_translate(const struct compose_service *s, const struct node *all);
 
@@ -239,10 +274,24 @@ void traefik_translate(const struct compose_service *s, const struct node *all);
 bool proxies_is_one(const struct node *service);
 void proxies_translate(struct compose *c);
 
+/* --- networks.c */
+
+/* Translates `network_mode` and internal networks. */
+void networks_translate(const struct compose_service *s);
+/* Checks the project's networks, and finds the uses of fixed addresses. */
+void networks_check(struct compose *c);
+
 /* --- order.c */
 
 /* Translates dependencies and the other names of the services. */
 void order_translate(struct compose *c);
+/* Sets `depends_on_start` and `replace_with`. The services must be complete. */
+void order_finish(struct compose *c);
+
+/* --- unset.c */
+
+/* Sets the manifest's `variables`, and refuses to lose a value of the committed revision. */
+void unset_check(struct compose *c);
 
 /* --- translate.c */
 

@@ -12,6 +12,7 @@ struct dotenv {
 	struct compose *compose;
 	const struct variables *scope;
 	bool raw;
+	bool found; /* a line has a variable */
 	const char *next;
 	struct node at;
 };
@@ -116,6 +117,7 @@ static void take_statement(struct dotenv *d)
 	key = compose_print(d->compose, "%.*s", (int)(end - begin), begin);
 	end = skip_blanks(end);
 	odd = text_invisible(end, 1);
+	d->found = true;
 	if (!*key || !strchr("=:\n", *end)) {
 		compose_error(
 			d->compose, &d->at,
@@ -130,7 +132,7 @@ static void take_statement(struct dotenv *d)
 	}
 }
 
-void dotenv_read(struct compose *c, const struct node *at, const char *path, bool raw,
+bool dotenv_read(struct compose *c, const struct node *at, const char *path, bool raw,
 		 const struct variables *scope)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -154,4 +156,5 @@ void dotenv_read(struct compose *c, const struct node *at, const char *path, boo
 	}
 	free_wiped(bytes);
 	free_wiped(text);
+	return d.found;
 }

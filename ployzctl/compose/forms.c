@@ -174,6 +174,8 @@ static struct node *long_mount(struct compose *c, const struct node *item)
 	}
 	compose_put(mount, "type", item,
 		    parts->count > 1 && strchr("./~", *source->text) ? "bind" : "volume");
+	if (streq(compose_text(mount, "type"), "bind"))
+		compose_put(mount, "bind/create_host_path", item, "true");
 	source->written = item->written;
 	if (parts->count > 1)
 		node_set(mount, "source", source);
@@ -246,6 +248,22 @@ static void local_context(const struct compose *c, struct node *context, const c
 		make_absolute(c, context, directory);
 }
 
+/* The value lists keys or sockets of an agent, separated by commas. */
+static void local_keys(const struct compose *c, struct node *ssh, const char *directory)
+{
+	const struct node *paths = compose_split(ssh, *ssh->text ? node_text(ssh) : NULL, ',');
+	const char *all = NULL;
+
+	NODE_EACH (path, paths) {
+		make_absolute(c, path, directory);
+		all = all ? compose_print(c, "%s,%s", all, path->text) : path->text;
+		if (document_is_full(c->document))
+			return;
+	}
+	if (all)
+		ssh->text = all;
+}
+
 static void long_build(struct compose *c, struct node *service, const char *directory)
 {
 	static const char *const maps[] = { "args", "labels", "additional_contexts", "ssh" };
@@ -260,6 +278,8 @@ static void long_build(struct compose *c, struct node *service, const char *dire
 	local_context(c, node_get(build, "context"), directory);
 	NODE_EACH (context, node_get(build, "additional_contexts"))
 		local_context(c, context, directory);
+	NODE_EACH (ssh, node_get(build, "ssh"))
+		local_keys(c, ssh, directory);
 }
 
 static void long_commands(struct compose *c, struct node *service)

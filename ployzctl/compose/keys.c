@@ -345,6 +345,7 @@ static const struct key include_keys[] = {
 	END,
 };
 static const struct key project_keys[] = {
+	READ("$schema", TEXT),
 	INNER("configs", NAMED, content_keys),
 	INNER("include", OBJECTS, include_keys),
 	REFUSE("models", "run the model as a service"),

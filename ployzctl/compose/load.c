@@ -154,7 +154,7 @@ static struct node *extend(struct part *part, struct node *services, struct node
 
 static struct node *variable(const struct part *part, const struct node *at, const char *name)
 {
-	const char *text = variables_get(&part->scope, name);
+	const char *text = variables_use(part->compose, &part->scope, at, name);
 	struct node *value = text ? node_string(at, text) : NULL;
 
 	if (value)
@@ -181,13 +181,16 @@ static void read_files(const struct part *part, struct node *service, const char
 		return;
 	NODE_EACH (file, files) {
 		const char *path = compose_text(file, "path");
+		bool found = false;
 
 		if (!path)
 			compose_error(part->compose, file, "`%s` needs a path; write `%s: app.env`",
 				      list, list);
 		else if (node_boolean(node_get(file, "required")) != 0 || is_file(path))
-			dotenv_read(part->compose, file, path,
-				    streq(compose_text(file, "format"), "raw"), &read);
+			found = dotenv_read(part->compose, file, path,
+					    streq(compose_text(file, "format"), "raw"), &read);
+		if (path && !found && streq(key, "environment"))
+			node_set(part->compose->usage.files, service->key, node_string(file, path));
 		/* Unlike variables, labels are not kept in a secret. */
 		if (path && streq(key, "labels"))
 			compose_warn_outside(part->compose, file, path);
@@ -443,6 +446,7 @@ void load_project(struct compose *c, char *const *environment)
 	root = load_part(&part, files);
 	if (root)
 		select_services(&part, root);
+	variables_report(c);
 	if (root && !compose_is_full(c, root))
 		c->project = root;
 }

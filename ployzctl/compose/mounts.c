@@ -1,267 +1,66 @@
-/* Decides what each mount becomes: a volume, copied files, a path of the machine, or a tmpfs. */
-#include "ployzctl/compose/compose.h"
-
-#include <sys/stat.h>
+/* Decides what each mount becomes: a volume or a tmpfs, or what binds.c makes of a path. */
+#include "ployzctl/compose/mounts.h"
 
 #define TMPFS_SIZE "1G"
 
-struct mounting {
-	struct compose *compose;
-	struct node
-		*paths; /* a path of the project → a mount of it, a writable one if there is any */
-	struct node *kinds;   /* such a path → AS_…, or the name of its volume */
-	struct node *origins; /* a volume → what it was made from */
-	struct node *names;   /* the `name` of a volume → its key */
-};
-#define AS_FILES "/files"
-#define AS_EMPTY "/empty"
-#define AS_NOTHING "/refused"
+/* --- tmpfs */
 
-static bool exists(const struct compose *c, const char *volume)
+/* `item` is TARGET[:OPTIONS]. */
+static void take_tmpfs(const struct compose_service *s, const struct node *item)
 {
-	return c->has_volume && c->has_volume(c->userdata, volume);
+	static char *const usual[] = { "",	"rw",	   "noexec",   "nosuid",
+				       "nodev", "noatime", "relatime", NULL };
+	const struct node *parts = compose_split(item, item->text, ':');
+	const struct node *options = compose_split(item, node_text(node_item(parts, 1)), ',');
+	struct node *made = binds_add(s, item, "tmpfs", TMPFS_SIZE);
+	const char *ids[2] = { NULL, NULL };
+
+	compose_copy(made, "target", parts->items[0]);
+	NODE_EACH (option, options) {
+		const char *text = option->text, *value = strchrnul(text, '=') + 1;
+
+		if (str_starts(text, "size=") || str_starts(text, "mode="))
+			compose_put(made, *text == 's' ? "tmpfs" : "perm", item, value);
+		else if (str_starts(text, "uid=") || str_starts(text, "gid="))
+			ids[*text == 'g'] = value;
+		else if (streq(text, "exec") || streq(text, "ro"))
+			compose_put(made, *text == 'e' ? "exec" : "readonly", item, "true");
+		else if (!strv_contains(usual, text))
+			compose_error(s->compose, item,
+				      "cannot use the tmpfs option '%s'; use size, mode, uid, gid, "
+				      "exec or ro",
+				      text);
+	}
+	if (ids[0] || ids[1])
+		compose_put(made, "owner", item,
+			    compose_print(s->compose, "%s:%s", ids[0] ?: "0", ids[1] ?: "0"));
+	if (!strstr(item->text, "size="))
+		compose_note(s->compose, item, "the tmpfs may grow to " TMPFS_SIZE);
 }
 
-/* Two origins must never share their data because their names are alike. */
-static const char *declare(const struct mounting *m, const struct node *at, const char *label,
-			   const char *origin)
+/* Unlike the key `tmpfs`, such a volume allows programs by default. */
+static void take_tmpfs_volume(const struct mounting *m, const struct compose_service *s,
+			      const struct node *mount, const struct node *volume)
 {
 	struct compose *c = m->compose;
-	const char *name = compose_name(c, label), *other = node_text(node_get(m->origins, name));
+	const char *options = compose_text(volume, "driver_opts/o") ?: "";
+	const char *replicas = compose_text(s->to, "replicas") ?: "1";
 
-	if (other && !streq(other, origin))
-		compose_error(c, at, "%s and %s would both be volume %s; rename one of them", other,
-			      origin, name);
-	if (!other) {
-		node_set(m->origins, name, node_string(at, origin));
-		node_set(node_make(c->manifest, "volumes", NODE_MAP), name, node_new(at, NODE_MAP));
-	}
-	return name;
-}
-
-static struct node *add_mount(const struct compose_service *s, const struct node *mount,
-			      const char *kind, const char *source)
-{
-	struct node *made =
-		node_add(node_make(s->to, "mounts", NODE_LIST), node_new(mount, NODE_MAP));
-
-	compose_put(made, kind, mount, source);
-	compose_copy(made, "target", compose_at(mount, "target"));
-	compose_copy(made, "readonly", compose_at(mount, "read_only"));
-	return made;
-}
-
-/* --- paths of the project */
-
-static bool looks_like_file(const char *path)
-{
-	const char *dot = strrchr(basename(path), '.');
-
-	return (dot && dot > basename(path) && strlen(dot) > 2 && strlen(dot) <= strlen(".hjson") &&
-		!strpbrk(dot, "0123456789")) ||
-	       streq(basename(path), ".env") || streq(basename(path), "Caddyfile");
-}
-
-static const char *label_of(const struct compose *c, const char *path)
-{
-	const char *relative = compose_relative(c, c->directory, path), *label = "dir";
-
-	for (; str_starts(relative, "../"); relative += strlen("../"))
-		label = compose_print(c, "%s-up", label);
-	return compose_print(c, "%s-%s", label, relative);
-}
-
-static const char *import_command(const struct compose *c, const char *path)
-{
-	const char *shown = compose_relative(c, c->cwd, path);
-	const char *quote = strpbrk(shown, " ;&|<>()$*?\"") ? "'" : "";
-
-	return compose_print(c, "`ployzctl volume import %s/%s -f %s%s%s`", c->ns,
-			     compose_name(c, label_of(c, path)), quote, shown, quote);
-}
-
-/* In a volume, source code would hide that of every later build. */
-static bool is_source(const struct compose *c, const char *path)
-{
-	NODE_EACH (build, c->builds)
-		if (streq(compose_text(build, "context"), path))
-			return true;
-	return false;
-}
-
-static bool looks_like_database(const char *path)
-{
-	static char *const endings[] = { ".db", ".sqlite", ".sqlite3", NULL };
-
-	return strv_contains(endings, strrchr(basename(path), '.') ?: "") ||
-	       streq(basename(path), "acme.json");
-}
-
-static const char *refuse_content(struct compose *c, const struct node *mount, const char *path,
-				  bool directory, const struct files_survey *survey)
-{
-	const char *shown = compose_relative(c, c->cwd, path);
-	const char *why = survey->problem
-				  ?: compose_print(c, "it looks like data (%s) and is writable",
-						   survey->size);
-	const char *other =
-		survey->problem ? "put it into the image, and remove the mount" : "add :ro";
-
-	if (is_source(c, path))
+	if (node_get(m->in_memory, volume->key) || strtol(replicas, NULL, 10) > 1) {
 		compose_error(
 			c, mount,
-			"cannot copy %s, the context of a build (%s); let the Dockerfile copy it, "
-			"move "
-			"the mount to compose.override.yaml, and deploy with `-f compose.yaml`",
-			shown, survey->size);
-	else if (directory)
-		compose_error(c, mount,
-			      "cannot copy %s: %s; if it is data, stop its container and run %s; "
-			      "otherwise %s",
-			      shown, why, import_command(c, path), other);
-	else
-		compose_error(c, mount,
-			      "cannot copy %s: %s; if it is data, move it into a directory and "
-			      "mount that; "
-			      "otherwise %s",
-			      shown, why, other);
-	return AS_NOTHING;
-}
-
-static void explain_volume(struct compose *c, const struct node *mount, const char *path,
-			   const struct files_survey *survey)
-{
-	const char *shown = compose_relative(c, c->cwd, path),
-		   *name = compose_name(c, label_of(c, path));
-
-	if (survey->count)
-		compose_warn(
-			c, mount,
-			"%s is volume %s of the cluster, so the %s here are not used; to replace "
-			"the volume's data with them, remove the volume and run %s",
-			shown, name, survey->size, import_command(c, path));
-	else if (survey->nested && c->has_volume && !exists(c, name))
-		compose_error(
-			c, mount,
-			"%s has only empty directories, which a new volume would lack; run %s",
-			shown, import_command(c, path));
-	else
-		compose_note(c, mount,
-			     "%s has no files, and becomes volume %s; files that you put there "
-			     "later do not reach it",
-			     shown, name);
-}
-
-/* A volume that the cluster has wins over what the path holds now. */
-static const char *classify(const struct mounting *m, const char *path, const struct node *mount)
-{
-	struct compose *c = m->compose;
-	const char *label = label_of(c, path), *shown = compose_relative(c, c->cwd, path);
-	const bool writable = !compose_is(mount, "read_only");
-	struct stat st = { .st_mode = S_IFDIR };
-	const bool absent = lstat(path, &st) < 0 && errno == ENOENT;
-	const bool directory = absent || (stat(path, &st) == 0 && S_ISDIR(st.st_mode));
-	const bool kept = directory && exists(c, compose_name(c, label));
-	struct files_survey survey = { 0 };
-
-	if (!absent)
-		survey = files_survey(c, path);
-	if (absent && !kept &&
-	    ((looks_like_file(path) && looks_like_file(compose_text(mount, "target"))) ||
-	     node_boolean(compose_at(mount, "bind/create_host_path")) == 0)) {
-		compose_error(c, mount,
-			      "cannot mount %s: it does not exist; create that file or directory",
-			      shown);
-		return AS_NOTHING;
+			"cannot share volume %s, which is a tmpfs: each container has its own; "
+			"remove its `driver_opts` to keep the files on the disk",
+			volume->key);
+		return;
 	}
-	if (!kept && (survey.problem ||
-		      (writable && (survey.binary || (!directory && looks_like_database(path))))))
-		return refuse_content(c, mount, path, directory, &survey);
-	if (survey.count && !kept)
-		return AS_FILES;
-	if (!writable && !kept) {
-		compose_warn(c, mount, "%s has no files, so an empty directory is mounted", shown);
-		return AS_EMPTY;
-	}
-	explain_volume(c, mount, path, &survey);
-	return declare(m, mount, label, compose_print(c, "./%s", shown));
-}
-
-/* Under Compose, the mount of a directory also shows what is written to a mount below it. */
-static void check_nesting(const struct mounting *m, const struct node *inner)
-{
-	struct compose *c = m->compose;
-	_cleanup_free_ char *path = xstrdup(inner->key);
-
-	for (char *slash = NULL; !streq(inner->text, AS_NOTHING) && (slash = strrchr(path, '/'));) {
-		const struct node *outer = NULL;
-
-		*slash = '\0';
-		outer = node_get(m->kinds, path);
-		if (!outer || streq(outer->text, AS_NOTHING) ||
-		    (*inner->text == '/' && *outer->text == '/'))
-			continue;
-		if (*inner->text == '/')
-			(streq(inner->text, AS_EMPTY) ? compose_error : compose_warn)(
-				c, inner,
-				"this mount would not show what is written to volume %s; mount %s "
-				"instead",
-				outer->text, compose_relative(c, c->cwd, path));
-		else if (streq(outer->text, AS_FILES))
-			compose_warn(c, outer,
-				     "this mount does not show what is written to volume %s",
-				     inner->text);
-		else
-			compose_error(
-				c, outer,
-				"%s would lack the data of %s, which is a separate volume; mount "
-				"directories that do not contain each other",
-				compose_relative(c, c->cwd, path),
-				compose_relative(c, c->cwd, inner->key));
-	}
-}
-
-static void take_files(const struct compose_service *s, const struct node *mount, const char *path)
-{
-	struct compose *c = s->compose;
-	const char *shown = compose_relative(c, c->cwd, path);
-	struct stat st;
-
-	if (files_add(c, mount, path, compose_text(mount, "target"), s->to))
-		compose_warn_outside(c, mount, path);
-	if (compose_is(mount, "read_only"))
-		compose_note(c, mount, "%s is copied into the manifest", shown);
-	else if (stat(path, &st) == 0 && S_ISDIR(st.st_mode) && !is_source(c, path))
-		compose_warn(c, mount,
-			     "%s is copied into the manifest, and is read-only; add :ro, or if the "
-			     "service writes there, run %s first",
-			     shown, import_command(c, path));
-	else
-		compose_warn(c, mount,
-			     "%s is copied into the manifest, and is read-only; add :ro, or if the "
-			     "service writes it, use a volume",
-			     shown);
-}
-
-static void take_bind(const struct mounting *m, const struct compose_service *s,
-		      const struct node *mount, const char *path)
-{
-	const char *kind =
-		compose_is(mount, "x-of-project") ? node_text(node_get(m->kinds, path)) : NULL;
-
-	if (streq(path, "/etc/localtime") || streq(path, "/etc/timezone"))
-		compose_note(s->compose, mount, "%s is not mounted; set TZ under `environment`",
-			     path);
-	else if (!kind)
-		add_mount(s, mount, "bind", path);
-	else if (streq(kind, AS_FILES))
-		take_files(s, mount, path);
-	else if (streq(kind, AS_EMPTY))
-		compose_put(node_make(node_make(s->to, "files", NODE_MAP),
-				      compose_text(mount, "target"), NODE_MAP),
-			    "directory", mount, "true");
-	else if (!streq(kind, AS_NOTHING))
-		add_mount(s, mount, "volume", kind);
+	node_set(m->in_memory, volume->key, node_new(mount, NODE_MAP));
+	take_tmpfs(s, node_string(mount,
+				  compose_print(c, "%s:%s%s%s", compose_text(mount, "target"),
+						options, strstr(options, "noexec") ? "" : ",exec",
+						compose_is(mount, "read_only") ? ",ro" : "")));
+	compose_note(c, volume, "volume %s becomes a tmpfs, which begins empty at every start",
+		     volume->key);
 }
 
 /* --- volumes */
@@ -279,7 +78,7 @@ static void check_external(const struct mounting *m, const struct node *volume, 
 			      twin->text, volume->key);
 	else if (given)
 		node_set(m->names, given, node_string(volume, volume->key));
-	if (!external || node_boolean(external) == 0 || exists(c, name)) {
+	if (!external || node_boolean(external) == 0 || binds_has_volume(c, name)) {
 		if (given || !streq(name, volume->key))
 			compose_note(c, volume, "volume %s is called %s/%s", given ?: volume->key,
 				     c->ns, name);
@@ -312,7 +111,10 @@ static void take_volume(const struct mounting *m, const struct compose_service *
 			      source, source);
 	} else if (!chosen && streq(driver, "local") && streq(compose_text(options, "o"), "bind") &&
 		   *device == '/') {
-		add_mount(s, mount, "bind", compose_path(c, "/", device));
+		binds_add(s, mount, "bind", compose_path(c, "/", device));
+	} else if (!chosen && streq(driver, "local") &&
+		   streq(compose_text(options, "type"), "tmpfs")) {
+		take_tmpfs_volume(m, s, mount, volume);
 	} else if (!chosen && (!streq(driver, "local") || node_item(options, 0))) {
 		compose_error(c, volume,
 			      "cannot use the driver or the options of volume %s: a volume is on "
@@ -322,9 +124,9 @@ static void take_volume(const struct mounting *m, const struct compose_service *
 			      "`" COMPOSE_OWN ": {driver: auto}` for a local volume",
 			      source);
 	} else {
-		name = declare(m, volume, source, source);
+		name = binds_declare(m, volume, source, source);
 		check_external(m, volume, name);
-		add_mount(s, mount, "volume", name);
+		binds_add(s, mount, "volume", name);
 	}
 }
 
@@ -333,7 +135,7 @@ static void take_anonymous(const struct mounting *m, const struct compose_servic
 {
 	struct compose *c = m->compose;
 	const char *label = compose_print(c, "%s:%s", owner, compose_text(mount, "target"));
-	const char *name = declare(m, mount, label, label);
+	const char *name = binds_declare(m, mount, label, label);
 	const char *replicas =
 		compose_text(s->from, COMPOSE_OWN "/replicas") ?: compose_text(s->to, "replicas");
 
@@ -345,41 +147,7 @@ static void take_anonymous(const struct mounting *m, const struct compose_servic
 		     "the anonymous volume becomes volume %s, which keeps its files when the image "
 		     "changes",
 		     name);
-	add_mount(s, mount, "volume", name);
-}
-
-/* --- tmpfs */
-
-static void take_tmpfs(const struct compose_service *s, const struct node *item)
-{
-	static char *const usual[] = { "",	"rw",	   "noexec",   "nosuid",
-				       "nodev", "noatime", "relatime", NULL };
-	const struct node *parts = compose_split(item, item->text, ':');
-	const struct node *options = compose_split(item, node_text(node_item(parts, 1)), ',');
-	struct node *made = add_mount(s, item, "tmpfs", TMPFS_SIZE);
-	const char *ids[2] = { NULL, NULL };
-
-	compose_copy(made, "target", parts->items[0]);
-	NODE_EACH (option, options) {
-		const char *text = option->text, *value = strchrnul(text, '=') + 1;
-
-		if (str_starts(text, "size=") || str_starts(text, "mode="))
-			compose_put(made, *text == 's' ? "tmpfs" : "perm", item, value);
-		else if (str_starts(text, "uid=") || str_starts(text, "gid="))
-			ids[*text == 'g'] = value;
-		else if (streq(text, "exec") || streq(text, "ro"))
-			compose_put(made, *text == 'e' ? "exec" : "readonly", item, "true");
-		else if (!strv_contains(usual, text))
-			compose_error(s->compose, item,
-				      "cannot use the tmpfs option '%s'; use size, mode, uid, gid, "
-				      "exec or ro",
-				      text);
-	}
-	if (ids[0] || ids[1])
-		compose_put(made, "owner", item,
-			    compose_print(s->compose, "%s:%s", ids[0] ?: "0", ids[1] ?: "0"));
-	if (!strstr(item->text, "size="))
-		compose_note(s->compose, item, "the tmpfs may grow to " TMPFS_SIZE);
+	binds_add(s, mount, "volume", name);
 }
 
 /* --- the mounts of a service */
@@ -451,9 +219,9 @@ static void take_mount(const struct mounting *m, const struct compose_service *s
 	else if (streq(type, "volume"))
 		take_anonymous(m, s, mount, mount->text);
 	else if (streq(type, "bind") && *source)
-		take_bind(m, s, mount, source);
+		binds_take(m, s, mount, source);
 	else if (streq(type, "tmpfs"))
-		compose_put(add_mount(s, mount, "tmpfs",
+		compose_put(binds_add(s, mount, "tmpfs",
 				      compose_text(mount, "tmpfs/size") ?: TMPFS_SIZE),
 			    "perm", mount, files_mode(s->compose, compose_at(mount, "tmpfs/mode")));
 	else
@@ -494,9 +262,16 @@ static struct node *mounts_of(const struct mounting *m, const struct node *servi
 void mounts_translate(struct compose *c)
 {
 	const struct node *services = node_get(c->project, "services");
-	const struct mounting m = { c, node_new(c->project, NODE_MAP),
-				    node_new(c->project, NODE_MAP), node_new(c->project, NODE_MAP),
-				    node_new(c->project, NODE_MAP) };
+	const struct mounting m = {
+		.compose = c,
+		.paths = node_new(c->project, NODE_MAP),
+		.kinds = node_new(c->project, NODE_MAP),
+		.origins = node_new(c->project, NODE_MAP),
+		.names = node_new(c->project, NODE_MAP),
+		.writable = node_new(c->project, NODE_MAP),
+		.folders = node_new(c->project, NODE_MAP),
+		.in_memory = node_new(c->project, NODE_MAP),
+	};
 	struct node *all = node_new(c->project, NODE_MAP);
 
 	NODE_EACH (secret, node_get(c->project, "secrets"))
@@ -507,9 +282,9 @@ void mounts_translate(struct compose *c)
 	NODE_EACH (mount, m.paths)
 		if (!compose_is_full(c, mount))
 			node_set(m.kinds, mount->key,
-				 node_string(mount, classify(&m, mount->key, mount)));
+				 node_string(mount, binds_classify(&m, mount->key, mount)));
 	NODE_EACH (kind, m.kinds)
-		check_nesting(&m, kind);
+		binds_check_nesting(&m, kind);
 	NODE_EACH (mounts, all) {
 		const struct compose_service s =
 			compose_service(c, node_get(services, mounts->key));
@@ -523,8 +298,9 @@ void mounts_translate(struct compose *c)
 		NODE_EACH (own, compose_at(s.from, COMPOSE_OWN "/mounts"))
 			if (node_get(node_get(c->project, "volumes"), compose_text(own, "volume")))
 				node_get(own, "volume")->text =
-					declare(&m, own, compose_text(own, "volume"),
-						compose_text(own, "volume"));
+					binds_declare(&m, own, compose_text(own, "volume"),
+						      compose_text(own, "volume"));
 		files_translate(&s);
 	}
+	binds_report(&m);
 }

@@ -48,47 +48,6 @@ static void take_names(const struct compose_service *s)
 	compose_put(s->to, "hostname", host, name);
 }
 
-static void check_networks(struct compose *c)
-{
-	const struct node *defined = node_get(c->project, "networks");
-	struct node *used = node_new(c->project, NODE_MAP);
-
-	NODE_EACH (service, node_get(c->project, "services")) {
-		if (!node_item(node_get(service, "networks"), 0) &&
-		    !compose_at(service, "network_mode"))
-			node_make(used, "default", NODE_MAP);
-		NODE_EACH (network, node_get(service, "networks"))
-			node_set(used, network->key, node_new(network, NODE_MAP));
-	}
-	NODE_EACH (network, used) {
-		const struct node *driver = compose_at(node_get(defined, network->key), "driver");
-
-		if (!streq(network->key, "default") && !node_get(defined, network->key))
-			compose_error(
-				c, network,
-				"network %s is not defined; add it to the top-level `networks`",
-				network->key);
-		NODE_EACH (option, compose_at(node_get(defined, network->key), "driver_opts"))
-			if (option->key &&
-			    (strstr(option->key, "host_binding") ||
-			     (strstr(option->key, ".enable_i") && node_boolean(option) == 0)))
-				compose_error(c, option,
-					      "cannot apply this restriction; remove it, and begin "
-					      "each private port with its address");
-		if (driver && !streq(driver->text, "bridge") && !streq(driver->text, "overlay"))
-			compose_error(c, driver,
-				      "cannot use the network driver %s; remove it, or write "
-				      "`network_mode: host`",
-				      driver->text);
-	}
-	if (used->count > 1)
-		compose_warn(c, defined ?: used,
-			     "the %zu networks become one, so their separation is lost: every "
-			     "service of the "
-			     "namespace can reach every other",
-			     used->count);
-}
-
 /* --- dependencies */
 
 static struct compose_service depend(const struct compose_service *s, const struct node *at,
@@ -140,32 +99,7 @@ static void take_dependencies(const struct compose_service *s)
 		depend(s, item, compose_split(item, item->text, ':')->items[0]->text);
 }
 
-/* --- proxies that resolve a name only when they start */
-
-static bool names_proxy(const char *text)
-{
-	return text &&
-	       (strstr(text, "nginx") || strstr(text, "openresty") || strstr(text, "haproxy"));
-}
-
-static bool resolves_once(const struct compose_service *s)
-{
-	const char *context = compose_text(s->from, "build/context");
-	_cleanup_free_ char *dockerfile = NULL;
-
-	NODE_EACH (file, node_get(s->to, "files"))
-		if (names_proxy(file->key))
-			return true;
-	if (context && *context == '/' &&
-	    file_read(compose_path(s->compose, context,
-				   compose_text(s->from, "build/dockerfile") ?: "Dockerfile"),
-		      FILES_MAX_BYTES, &dockerfile, NULL) == 0 &&
-	    names_proxy(dockerfile))
-		return true;
-	return names_proxy(s->from->key) || names_proxy(compose_text(s->from, "image")) ||
-	       names_proxy(compose_text(s->from, "build/dockerfile_inline")) ||
-	       names_proxy(node_text(node_item(node_get(s->from, "command"), 0)));
-}
+/* --- the upstreams in the configuration of a proxy */
 
 static bool depends_on(const struct node *services, struct node *service, const struct node *other,
 		       struct map *seen)
@@ -178,55 +112,56 @@ static bool depends_on(const struct node *services, struct node *service, const 
 	return false;
 }
 
-/* Adds the services that a configuration names after `proxy_pass`, `server` and the like. `names`
- * has each service under all its names. */
+static void follow_upstream(const struct compose_service *s, const struct node *file,
+			    struct node *other)
+{
+	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT;
+
+	if (!other || other == s->to)
+		return;
+	if (depends_on(node_get(s->compose->manifest, "services"), other, s->to, &seen)) {
+		compose_warn(s->compose, file,
+			     "service %s resolves %s only when it starts, but has to start first; "
+			     "reverse their `depends_on`",
+			     s->from->key, other->key);
+		return;
+	}
+	compose_list(s->to, "depends_on", file, other->key);
+	if (!compose_is(other, "once"))
+		compose_list(s->to, "replace_with", file, other->key);
+}
+
+/* Returns the word of a directive of nginx or HAProxy that names a server, or NULL. */
+static char *upstream_of(char *directive)
+{
+	char *state = NULL;
+	const char *name = strtok_r(directive, " \t\r", &state);
+	char *first = name ? strtok_r(NULL, " \t\r", &state) : NULL;
+	char *second = first ? strtok_r(NULL, " \t\r", &state) : NULL;
+
+	if (streq(name, "server"))
+		return second && strchr(second, ':') ? second : first;
+	return name && streq(strrchr(name, '_'), "_pass") ? first : NULL;
+}
+
+/* `names` has each service under all its names. */
 static void find_upstreams(const struct compose_service *s, const struct node *file,
 			   const struct map *names)
 {
 	_cleanup_free_ char *text = xstrdup(compose_text(file, "text") ?: "");
-	const char *before = "";
 	char *state = NULL;
 
-	for (char *word = strtok_r(text, " \t\r\n;{", &state); word;
-	     before = word, word = strtok_r(NULL, " \t\r\n;{", &state)) {
-		_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT;
-		char *host = strstr(word, "://") ? strstr(word, "://") + strlen("://") : word;
-		struct node *other = NULL;
+	for (char *directive = strtok_r(text, "\n;{}", &state); directive;
+	     directive = strtok_r(NULL, "\n;{}", &state)) {
+		char *host = upstream_of(directive);
 
+		if (!host)
+			continue;
+		if (strstr(host, "://"))
+			host = strstr(host, "://") + strlen("://");
 		host[strcspn(host, ":/")] = '\0';
-		other = streq(before, "server") || strstr(before, "_pass") ? map_get(names, host)
-									   : NULL;
-		if (other &&
-		    !depends_on(node_get(s->compose->manifest, "services"), other, s->to, &seen))
-			compose_list(s->to, "depends_on", file, other->key);
-		else if (other && other != s->to)
-			compose_warn(s->compose, file,
-				     "service %s resolves %s only when it starts, but has to start "
-				     "first; "
-				     "reverse their `depends_on`",
-				     s->from->key, host);
+		follow_upstream(s, file, map_get(names, host));
 	}
-}
-
-static void follow_upstreams(const struct compose_service *s, const struct map *names)
-{
-	NODE_EACH (file, node_get(s->to, "files"))
-		find_upstreams(s, file, names);
-	NODE_EACH (name, node_get(s->to, "depends_on"))
-		if (!compose_is(map_get(names, name->text), "once"))
-			compose_list(s->to, "replace_with", name, name->text);
-	if (node_get(s->to, "replace_with"))
-		compose_note(s->compose, s->from,
-			     "service %s resolves names only when it starts, so it is replaced "
-			     "together with "
-			     "the services that it uses",
-			     s->from->key);
-	else if (node_item(node_get(s->compose->manifest, "services"), 1))
-		compose_warn(
-			s->compose, s->from,
-			"service %s resolves names only when it starts; if it forwards to other "
-			"services, list them in `depends_on`",
-			s->from->key);
 }
 
 void order_translate(struct compose *c)
@@ -234,7 +169,6 @@ void order_translate(struct compose *c)
 	const struct node *services = node_get(c->project, "services");
 	_cleanup_(map_clear_borrowed) struct map names = MAP_INIT;
 
-	check_networks(c);
 	NODE_EACH (service, services) {
 		const struct compose_service s = compose_service(c, service);
 
@@ -252,7 +186,101 @@ void order_translate(struct compose *c)
 	NODE_EACH (service, services) {
 		const struct compose_service s = compose_service(c, service);
 
-		if (s.to && !compose_is_full(c, service) && resolves_once(&s))
-			follow_upstreams(&s, &names);
+		NODE_EACH (file, node_get(s.to, "files"))
+			if (!compose_is_full(c, file))
+				find_upstreams(&s, file, &names);
 	}
+}
+
+/* --- the complete services */
+
+static bool pauses(const struct compose_service *s)
+{
+	const struct node *volumes = node_get(s->compose->manifest, "volumes");
+
+	NODE_EACH (mount, node_get(s->to, "mounts")) {
+		const struct node *volume = node_get(volumes, compose_text(mount, "volume"));
+
+		if (volume && streq(compose_text(volume, "mode") ?: "exclusive", "exclusive"))
+			return true;
+	}
+	return streq(compose_text(s->to, "update"), "stop-first") || compose_at(s->to, "publish");
+}
+
+/* A service that accepts a pause for its dependency in the committed revision may need that. */
+static bool has_followed(const struct compose_service *s, const char *name)
+{
+	const struct compose *c = s->compose;
+	const struct service *before = compose_committed(c, s->to);
+
+	return before && strv_contains(before->replace_with, name) &&
+	       service_update(c->get_committed(c->userdata), before, NULL) == UPDATE_STOP_FIRST;
+}
+
+/* The services that are replaced with their dependencies, and those that are not. */
+struct followers {
+	struct node *replaced, *kept;
+};
+
+static void follow(const struct compose_service *s, const struct node *name,
+		   const struct node *dependency, const struct followers *followers)
+{
+	const struct node *other = node_get(node_get(s->compose->manifest, "services"), name->text);
+
+	if (compose_is(s->to, "once") || compose_is(other, "once") ||
+	    node_boolean(compose_at(dependency, "restart")) == 0)
+		return;
+	if (!pauses(s) || has_followed(s, name->text))
+		compose_list(s->to, "replace_with", name, name->text);
+	node_set(compose_has(node_get(s->to, "replace_with"), name->text) ? followers->replaced
+									  : followers->kept,
+		 s->from->key, node_new(s->from, NODE_MAP));
+}
+
+static void finish_dependencies(const struct compose_service *s, const struct followers *followers)
+{
+	const struct node *own = compose_at(s->from, COMPOSE_OWN);
+	struct node *written = node_new(s->from, NODE_MAP);
+
+	NODE_EACH (dependency, node_get(s->from, "depends_on"))
+		node_set(written, compose_name(s->compose, dependency->key), node_copy(dependency));
+	NODE_EACH (name, node_get(s->to, "depends_on")) {
+		const struct node *dependency = node_get(written, name->text);
+
+		if (compose_is_full(s->compose, name))
+			return;
+		if (!node_get(own, "depends_on") && !node_get(own, "depends_on_start") &&
+		    streq(compose_text(dependency, "condition") ?: "service_started",
+			  "service_started"))
+			compose_list(s->to, "depends_on_start", name, name->text);
+		if (!node_get(own, "replace_with"))
+			follow(s, name, dependency, followers);
+	}
+}
+
+void order_finish(struct compose *c)
+{
+	const struct followers followers = { node_new(c->project, NODE_MAP),
+					     node_new(c->project, NODE_MAP) };
+
+	NODE_EACH (service, node_get(c->project, "services")) {
+		const struct compose_service s = compose_service(c, service);
+
+		if (s.to)
+			finish_dependencies(&s, &followers);
+	}
+	if (followers.replaced->count)
+		compose_note(
+			c, followers.replaced->items[0],
+			"a replaced container gets a new address, so a deploy also replaces what "
+			"depends on it: %s; `restart: false` under a dependency prevents that",
+			compose_enumerate(c, followers.replaced));
+	if (followers.kept->count)
+		compose_note(
+			c, followers.kept->items[0],
+			"a replaced container gets a new address, but a service that would pause "
+			"is not replaced with its dependencies: %s; for one that resolves names "
+			"only when it starts, write `restart: true` under the dependency in "
+			"`depends_on`",
+			compose_enumerate(c, followers.kept));
 }

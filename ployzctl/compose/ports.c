@@ -2,9 +2,15 @@
 #include "ployzctl/compose/compose.h"
 
 /* Databases, caches and queues, which often trust whoever can connect. */
-static char *const private_ports[] = { "1433", "1521", "2181", "2379",	"3306",	 "4222",  "5432",
-				       "5672", "5984", "6379", "6432",	"7687",	 "8086",  "9042",
-				       "9092", "9200", "9300", "11211", "26257", "27017", NULL };
+static char *const private_ports[] = { "1433", "1521",	"2181",	 "2379",  "3306", "4222",
+				       "5432", "5672",	"5984",	 "6379",  "6432", "7687",
+				       "9042", "11211", "26257", "27017", NULL };
+/* Other programs use these ports too, so the service must also have the product's name. */
+static const char *const shared_ports[][2] = {
+	{ "8086", "influx" },	  { "9092", "kafka" },	    { "9092", "redpanda" },
+	{ "9200", "elastic" },	  { "9200", "opensearch" }, { "9300", "elastic" },
+	{ "9300", "opensearch" },
+};
 /* Behind a gateway, a mail server would take every client for a neighbour, and relay for it. */
 static char *const mail_ports[] = { "25", "110", "143", "465", "587", "993", "995", NULL };
 
@@ -60,6 +66,41 @@ const struct node *ports_guess(const struct compose_service *s, const struct nod
 	return target ?: node_string(at, "80");
 }
 
+static bool publishes(const struct compose_service *s, const char *number, const char *protocol)
+{
+	NODE_EACH (port, node_get(s->from, "ports"))
+		if (streq(compose_text(port, "published"), number) &&
+		    streq(protocol_of(port), protocol))
+			return true;
+	return false;
+}
+
+/* The gateway has port 80, so `mode: host` cannot apply to it. Port 443 goes with it. */
+static bool is_web_port(const struct compose_service *s, const char *number)
+{
+	return streq(number, "80") || (streq(number, "443") && publishes(s, "80", "tcp"));
+}
+
+static void explain_port(const struct compose_service *s, const struct node *port,
+			 const char *number, bool routed)
+{
+	if (streq(number, "53") && streq(compose_text(port, "host_ip") ?: "0.0.0.0", "0.0.0.0"))
+		compose_warn(
+			s->compose, port,
+			"the cluster's resolver has port 53 on one address of each machine; "
+			"begin the port with the machine's own address, as in 192.0.2.1:53:53/udp");
+	else if (routed && streq(compose_text(port, "mode"), "host"))
+		compose_warn(
+			s->compose, port,
+			"`mode: host` has no effect, because the gateway has this port; over HTTP, "
+			"the client's address is in X-Forwarded-For");
+	else if (routed && !streq(number, "443") && publishes(s, number, "udp"))
+		compose_warn(s->compose, port,
+			     "over TCP, every sender has the gateway's address; to keep their "
+			     "addresses, write `{target: %s, published: %s, mode: host}`",
+			     compose_text(port, "target"), number);
+}
+
 static void publish(const struct compose_service *s, const struct node *port, const char *number,
 		    const char *address)
 {
@@ -69,6 +110,7 @@ static void publish(const struct compose_service *s, const struct node *port, co
 	compose_put(item, "port", port, ports_name(s, node_get(port, "target"), protocol_of(port)));
 	compose_put(item, "host_port", port, number);
 	compose_put(item, "address", port, address);
+	explain_port(s, port, number, false);
 	if (address)
 		compose_note(s->compose, port,
 			     "the port is published on %s, only on the service's machine", address);
@@ -97,12 +139,15 @@ static void route(const struct compose_service *s, const struct node *port, cons
 	struct node *made =
 		ports_route(s, plain || secure ? "http" : "tcp", port, node_get(port, "target"));
 
+	explain_port(s, port, number, true);
 	if (!plain)
 		compose_put(made, secure ? "tls" : "listen", port, secure ? "passthrough" : number);
-	compose_note(s->compose, port, "%s",
-		     plain    ? "port 80 becomes the default route, for hosts that have no other"
-		     : secure ? "port 443 gets the TLS connections for hosts that have no route"
-			      : "the port becomes a tcp route, which every machine serves");
+	compose_note(
+		s->compose, port, "%s",
+		plain	 ? "port 80 becomes the default route, for hosts that have no other"
+		: secure ? "port 443 gets the TLS connections for hosts that have no route"
+			 : "the port becomes a tcp route, which every machine serves; the service "
+			   "sees the gateway's address, unless the port has `mode: host`");
 }
 
 /* A gateway listens on both families, so `[::]:80:80` adds nothing to `80:80`. */
@@ -116,15 +161,50 @@ static bool has_twin(const struct node *ports, const struct node *port)
 	return false;
 }
 
+static bool names_product(const struct node *service, const char *product)
+{
+	NODE_EACH (variable, node_get(service, "environment"))
+		if (strncasecmp(variable->key, product, strlen(product)) == 0)
+			return true;
+	return strcasestr(service->key, product) ||
+	       strcasestr(compose_text(service, "image") ?: "", product);
+}
+
+/* A port that the committed revision has on loopback is never opened without a change. */
+static bool was_private(const struct compose_service *s, const char *target)
+{
+	const struct service *before = compose_committed(s->compose, s->to);
+
+	for (size_t i = 0; before && i < before->n_publish; i++)
+		if (!before->publish[i].address &&
+		    streq(before->publish[i].port, compose_print(s->compose, "tcp-%s", target)))
+			return true;
+	return false;
+}
+
+static bool is_database_port(const struct compose_service *s, const char *target)
+{
+	bool shared = false;
+
+	for (size_t i = 0; i < ARRAY_SIZE(shared_ports); i++) {
+		if (!streq(target, shared_ports[i][0]))
+			continue;
+		if (names_product(s->from, shared_ports[i][1]))
+			return true;
+		shared = true;
+	}
+	return shared ? was_private(s, target) : strv_contains(private_ports, target);
+}
+
 static void take_port(const struct compose_service *s, const struct node *port)
 {
 	const char *target = compose_text(port, "target"), *address = compose_text(port, "host_ip");
 	const char *range = compose_text(port, "published") ?: "";
 	const char *number = compose_split(port, range, '-')->items[0]->text;
-	const bool is_private = strv_contains(private_ports, target);
+	const bool is_private = is_database_port(s, target);
 	const bool local = is_private || strv_contains(mail_ports, number) ||
 			   (address && !streq(address, "0.0.0.0")) ||
-			   streq(compose_text(port, "mode"), "host") ||
+			   (streq(compose_text(port, "mode"), "host") && !is_web_port(s, number)) ||
 			   !streq(protocol_of(port), "tcp");
 	const char *kind = local ? "publish" : "routes";
 
@@ -133,7 +213,15 @@ static void take_port(const struct compose_service *s, const struct node *port)
 			      "a port needs `target`; write \"8080:80\", in quotes");
 		return;
 	}
-	ports_name(s, node_get(port, "target"), protocol_of(port));
+	if (!streq(compose_text(s->to, "network"), "none"))
+		ports_name(s, node_get(port, "target"), protocol_of(port));
+	if (compose_at(s->to, "network")) {
+		compose_warn(
+			s->compose, port,
+			"the port is not published, as under Compose, because the service has no "
+			"network other than internal ones");
+		return;
+	}
 	if (strchr(range, '-'))
 		compose_note(s->compose, port, "of the range %s, only the first port is used",
 			     range);

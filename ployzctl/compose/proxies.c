@@ -142,8 +142,8 @@ static void take_caddy(const struct compose_service *s, const struct node *label
 
 /* --- the proxy itself */
 
-/* Whether a mount of the proxy may hold rules or certificates of its own. One option of
- * Traefik is common in such files, and is added to `all`. */
+/* Whether a mount of the proxy may hold rules or certificates of its own. Two options of
+ * Traefik are common in such files, and are added to `all`. */
 static bool may_restrict(struct compose *c, const struct node *mount, struct node *all)
 {
 	static char *const harmless[] = { "docker.sock", "acme",      "acme.json", "acme.sh",
@@ -170,10 +170,16 @@ static bool may_restrict(struct compose *c, const struct node *mount, struct nod
 	if (files_survey(c, path).problem)
 		return true;
 	files_add(c, mount, path, target, copy);
-	NODE_EACH (file, node_get(copy, "files"))
-		if (strcasestr(compose_text(file, "text") ?: "", "exposedByDefault"))
+	NODE_EACH (file, node_get(copy, "files")) {
+		const char *text = compose_text(file, "text") ?: "";
+
+		if (strcasestr(text, "exposedByDefault"))
 			compose_put(all, "options/providers/docker/exposedbydefault", mount,
 				    "false");
+		if (strcasestr(text, "dnsChallenge"))
+			compose_put(all, "options/certificatesresolvers/FILE/acme/dnschallenge",
+				    mount, "true");
+	}
 	NODE_EACH (file, node_get(copy, "files"))
 		for (size_t i = 0; i < ARRAY_SIZE(rules); i++)
 			if (strcasestr(compose_text(file, "text") ?: "", rules[i]))
@@ -305,6 +311,7 @@ void proxies_translate(struct compose *c)
 				      "cannot translate a Caddyfile; " COMPOSE_NEXT_ROUTES);
 		routed |= count_routes(s.to) > before;
 	}
+	traefik_check(c, all);
 	NODE_EACH (service, services)
 		if (is_proxy_or_traefik(service) && routed)
 			check_proxy(c, service, unknown, open);

@@ -12,6 +12,7 @@
 #define RETRIES_MAX 10000
 #define CPU_PERIOD_USEC 100000
 #define PIDS_MAX 32768
+#define NEXT_PRIVILEGES "write `" COMPOSE_OWN ": {new_privileges: true}`, which needs a policy"
 #define LOG_MIN_BYTES (64ULL << 10)
 #define LOG_MAX_BYTES (64ULL << 30)
 
@@ -119,6 +120,44 @@ static void take_restart(const struct compose_service *s)
 		compose_put(s->to, "restart", restart, policy);
 	if (!streq(policy, "no"))
 		compose_put(s->to, "ready/restart", s->from, "true");
+}
+
+/* With a command of its own, the image may serve as a client. */
+bool runtime_is_database(const struct compose_service *s)
+{
+	static char *const databases[] = { "postgres", "postgresql", "postgis", "mysql",
+					   "mariadb",  "mongo",	     "mongodb", "couchdb",
+					   "influxdb", "rabbitmq",   NULL };
+	const char *image = basename(compose_text(s->from, "image") ?: "");
+	_cleanup_free_ char *name = xstrndup(image, strcspn(image, ":@"));
+	const char *program = node_text(node_item(node_get(s->to, "command"), 0)) ?: "-";
+
+	return strv_contains(databases, name) && !compose_is(s->to, "once") &&
+	       !compose_at(s->to, "entrypoint") &&
+	       (*program == '-' || streq(program, "postgres") ||
+		(str_starts(program, name) && streq(program + strlen(name), "d")));
+}
+
+void runtime_finish(const struct compose_service *s)
+{
+	const char *restart = compose_text(s->to, "restart");
+
+	if ((!restart || streq(restart, "no") || streq(restart, "on-failure")) &&
+	    !node_get(s->to, "once") && !node_get(s->to, "may_finish") &&
+	    !compose_at(s->to, "ports") && !runtime_is_database(s))
+		compose_put(s->to, "may_finish", s->from, "true");
+	if (restart)
+		return;
+	/* A second attempt would repeat half of a job's work. */
+	if ((compose_is(s->to, "once") || compose_is(s->to, "may_finish")) &&
+	    compose_at(s->to, "ready/restart") &&
+	    !compose_at(s->from, COMPOSE_OWN "/ready/restart"))
+		compose_at(s->to, "ready/restart")->tag = NODE_RESET;
+	if (!compose_is(s->to, "once"))
+		compose_note(
+			s->compose, s->compose->origin,
+			"a service without `restart` is started again after a crash or a reboot; "
+			"for a job that must run only once, write `" COMPOSE_OWN ": {once: true}`");
 }
 
 /* --- limits */
@@ -234,7 +273,9 @@ static void take_security(struct compose *c, const struct node *option)
 
 	value += *value != '\0';
 	if (str_starts(text, "no-new-privileges") && !streq(value, "false"))
-		compose_note(c, option, "no-new-privileges is always on");
+		compose_note(c, option, "no-new-privileges is the default");
+	else if (str_starts(text, "no-new-privileges"))
+		compose_warn(c, option, "'%s' has no effect; " NEXT_PRIVILEGES, text);
 	else if (streq(value, "false") || streq(value, "unconfined") || streq(value, "disable"))
 		compose_warn(c, option, "'%s' has no effect: this protection stays on", text);
 	else
@@ -245,49 +286,25 @@ static void take_security(struct compose *c, const struct node *option)
 			text);
 }
 
-static bool is_internal(const struct node *network)
+/* A user other than root gets an added capability only from a program that has it in its file. */
+static void check_capabilities(const struct compose_service *s)
 {
-	return compose_is(network, "internal") &&
-	       node_boolean(compose_at(network, COMPOSE_OWN "/internal")) != 0;
-}
+	const struct node *added = compose_at(s->from, "cap_add");
+	const char *user = compose_text(s->from, "user") ?: "0";
+	bool unprivileged =
+		!streq(user, "0") && !str_starts(user, "0:") && !str_starts(user, "root");
 
-/* Returns the `internal` of one of the service's networks if all of them have it. */
-static const struct node *only_internal(const struct compose_service *s)
-{
-	const struct node *defined = node_get(s->compose->project, "networks");
-	const struct node *networks = node_get(s->from, "networks");
-	const struct node *last = node_get(defined, "default");
-
-	NODE_EACH (network, networks) {
-		last = node_get(defined, network->key);
-		if (!is_internal(last))
-			return NULL;
-	}
-	return is_internal(last) ? node_get(last, "internal") : NULL;
-}
-
-static void take_network(const struct compose_service *s)
-{
-	static char *const usual[] = { "", "bridge", "default", NULL };
-	const struct node *mode = compose_at(s->from, "network_mode"), *internal = only_internal(s);
-
-	if (streq(node_text(mode), "host")) {
-		compose_put(s->to, "host_network", mode, "true");
-		compose_put(s->to, "update", mode, "stop-first");
-		return;
-	}
-	if (mode && !strv_contains(usual, mode->text))
-		compose_error(
-			s->compose, mode,
-			"cannot use `network_mode: %s`: a container has its own address in the "
-			"namespace, or the machine's; remove the key if that is safe for it",
-			mode->text);
-	else if (internal)
-		compose_error(
-			s->compose, internal,
-			"cannot keep a network `internal`: every container may connect to the "
-			"outside, though nothing reaches it without a port; if that is enough, add "
-			"`" COMPOSE_OWN ": {internal: false}` to the network");
+	NODE_EACH (option, node_get(s->from, "security_opt"))
+		if (str_starts(option->text, "no-new-privileges"))
+			return;
+	NODE_EACH (name, added)
+		unprivileged |= strcasestr(name->text, "NET_RAW") != NULL;
+	if (node_item(added, 0) && unprivileged &&
+	    !compose_at(s->from, COMPOSE_OWN "/new_privileges"))
+		compose_warn(
+			s->compose, added,
+			"only root gets an added capability, because file capabilities have no "
+			"effect (no-new-privileges); if another user needs it, " NEXT_PRIVILEGES);
 }
 
 static void take_device(const struct compose_service *s, const struct node *device)
@@ -310,9 +327,11 @@ void runtime_translate(const struct compose_service *s)
 	take_limits(s);
 	take_logging(s);
 	take_deploy(s);
-	take_network(s);
+	check_capabilities(s);
 	NODE_EACH (option, node_get(s->from, "security_opt"))
-		take_security(s->compose, option);
+		if (!compose_is(s->from, COMPOSE_OWN "/new_privileges") ||
+		    !str_starts(option->text, "no-new-privileges"))
+			take_security(s->compose, option);
 	NODE_EACH (host, node_get(s->from, "extra_hosts"))
 		if (streq(strchr(host->text, ':'), ":host-gateway"))
 			compose_warn(s->compose, host,

@@ -5,6 +5,9 @@
 
 #define LEVELS_MAX 12
 #define TERMS_MAX 64
+#define NEXT_WILDCARD                                                                             \
+	"run `ployzctl acme set --dns PROVIDER --dns-env FILE`, and give a service `" COMPOSE_OWN \
+	": {routes: [{http: {port: 80, hosts: ['*.example.com'], tls: auto}}]}`"
 
 /* --- labels: a map with a text is a label that also has others below it, such as `tls` */
 
@@ -225,6 +228,14 @@ static void take_middlewares(struct router *r, const struct node *label)
 static void take_tls(struct router *r, const struct node *tls)
 {
 	r->tls |= tls && node_boolean(tls) != 0;
+	NODE_EACH (domains, tls)
+		NODE_EACH (names, domains)
+			if (str_starts(domains->key, "domains") && strchr(names->text, '*'))
+				compose_warn(r->compose, names,
+					     "no wildcard certificate is ordered: each host of a "
+					     "route gets "
+					     "its own, and must reach port 80; for a "
+					     "wildcard, " NEXT_WILDCARD);
 	if (node_get(tls, "options"))
 		refuse(r->compose, node_get(tls, "options"), "setting", "tls.options");
 }
@@ -372,6 +383,19 @@ static void take_router(const struct compose_service *s, const struct node *all,
 	else
 		NODE_EACH (term, terms)
 			add_route(s, &r, term, server, routes);
+}
+
+void traefik_check(struct compose *c, const struct node *all)
+{
+	NODE_EACH (resolver, compose_at(all, "options/certificatesresolvers")) {
+		const struct node *challenge = compose_at(resolver, "acme/dnschallenge");
+
+		if (challenge && node_boolean(challenge) != 0)
+			compose_warn(c, challenge,
+				     "the DNS challenge has no effect: a host gets a certificate "
+				     "only if "
+				     "the CA reaches its port 80; otherwise " NEXT_WILDCARD);
+	}
 }
 
 void traefik_translate(const struct compose_service *s, const struct node *all)

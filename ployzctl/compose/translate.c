@@ -16,6 +16,7 @@ static void take_build(const struct compose_service *s, const char *image)
 	struct node *build = node_set(c->builds, s->to->key, node_copy(node_get(s->from, "build")));
 
 	compose_put(build, "image", build, image);
+	compose_copy(build, "tag", compose_at(s->from, "image"));
 	compose_copy(build, "platform", compose_at(s->from, "platform"));
 	compose_copy(build, "pull_policy", compose_at(s->from, "pull_policy"));
 	NODE_EACH (context, node_get(build, "additional_contexts"))
@@ -75,7 +76,7 @@ static void take_image(const struct compose_service *s)
 	if (!pull || strv_contains(usual, pull->text) || (builds && streq(pull->text, "never")))
 		return;
 	if (streq(pull->text, "daily") || streq(pull->text, "weekly") ||
-	    str_starts(pull->text, "every_")) {
+	    streq(pull->text, "refresh") || str_starts(pull->text, "every_")) {
 		compose_note(c, pull, "the image is pulled by every deploy");
 		compose_put(s->to, "pull", pull, "always");
 	} else {
@@ -110,23 +111,8 @@ static void take_service(struct compose *c, const struct node *from, struct node
 		    strstr(value->text, "{{.Service."))
 			compose_warn(c, value, "the templates of Swarm are not expanded");
 	runtime_translate(&s);
+	networks_translate(&s);
 	ports_translate(&s);
-}
-
-/* With a command of its own, the image may serve as a client. */
-static bool is_database(const struct compose_service *s)
-{
-	static char *const databases[] = { "postgres", "postgresql", "postgis", "mysql",
-					   "mariadb",  "mongo",	     "mongodb", "couchdb",
-					   "influxdb", "rabbitmq",   NULL };
-	const char *image = basename(compose_text(s->from, "image") ?: "");
-	_cleanup_free_ char *name = xstrndup(image, strcspn(image, ":@"));
-	const char *program = node_text(node_item(node_get(s->to, "command"), 0)) ?: "-";
-
-	return strv_contains(databases, name) && !compose_is(s->to, "once") &&
-	       !compose_at(s->to, "entrypoint") &&
-	       (*program == '-' || streq(program, "postgres") ||
-		(str_starts(program, name) && streq(program + strlen(name), "d")));
 }
 
 /* --- x-ployz */
@@ -176,7 +162,6 @@ static void drop_probe(const struct node *service)
 static void apply_own(const struct compose_service *s)
 {
 	const struct node *own = compose_at(s->from, COMPOSE_OWN);
-	const char *restart = NULL;
 
 	if (has_probe(node_get(own, "ready")) || compose_is(own, "once") ||
 	    compose_is(s->to, "once"))
@@ -186,28 +171,10 @@ static void apply_own(const struct compose_service *s)
 	name_ports(s, node_get(own, "publish"));
 	name_ports(s, node_get(own, "ready"));
 	overlay(s->to, own);
-	restart = compose_text(s->to, "restart") ?: "no";
-	if ((streq(restart, "no") || streq(restart, "on-failure")) && !node_get(s->to, "once") &&
-	    !node_get(s->to, "may_finish") && !compose_at(s->to, "ports") && !is_database(s))
-		compose_put(s->to, "may_finish", s->from, "true");
-	if (compose_is(s->to, "may_finish") && !node_get(s->to, "restart"))
-		compose_note(s->compose, s->compose->origin,
-			     "a service without `restart` is restarted whenever it fails; to make "
-			     "the deploy wait for the end of a job, write `" COMPOSE_OWN
-			     ": {once: true}`");
+	runtime_finish(s);
 }
 
 /* --- data */
-
-static void warn_of_lost_data(const struct compose_service *s)
-{
-	if (is_database(s) && !compose_at(s->to, "mounts"))
-		compose_warn(
-			s->compose, s->from,
-			"service %s has no volume, so its data ends with each container, although "
-			"Compose would keep it; mount a volume",
-			s->from->key);
-}
 
 /* Compose never runs two versions of a service on the same data. `writers` maps a volume to the
  * last service that writes it. */
@@ -261,10 +228,8 @@ static void finish_services(struct compose *c)
 	NODE_EACH (service, node_get(c->project, "services")) {
 		const struct compose_service s = compose_service(c, service);
 
-		if (!s.to || compose_is_full(c, service))
-			continue;
-		settle_mounts(&s, &writers);
-		warn_of_lost_data(&s);
+		if (s.to && !compose_is_full(c, service))
+			settle_mounts(&s, &writers);
 	}
 }
 
@@ -300,8 +265,20 @@ void translate_project(struct compose *c)
 			      node_item(node_get(c->project, "services"), 0)
 				      ? ", other than a proxy that the gateway replaces"
 				      : "");
+	else
+		compose_note(
+			c, c->origin,
+			"unlike under Compose, a container lacks NET_RAW, which some versions of "
+			"ping "
+			"need (add `cap_add: [NET_RAW]`); setuid programs and file capabilities "
+			"have "
+			"no effect (add `" COMPOSE_OWN ": {new_privileges: true}`); and it may use "
+			"half of the memory (`mem_limit`), %d threads (`pids_limit`) and %d open "
+			"files (`ulimits`)",
+			RESOURCES_PIDS, RESOURCES_OPEN_FILES);
 	mounts_translate(c);
 	proxies_translate(c);
+	networks_check(c);
 	order_translate(c);
 	finish_services(c);
 	own = compose_at(c->project, COMPOSE_OWN);
@@ -313,6 +290,8 @@ void translate_project(struct compose *c)
 	else
 		overlay(c->manifest, own);
 	node_prune(c->manifest);
+	order_finish(c);
+	unset_check(c);
 	sealing_apply(c);
 	node_prune(c->manifest);
 }

@@ -17,6 +17,55 @@ const char *variables_get(const struct variables *scope, const char *name)
 		     : NULL;
 }
 
+static void add_name(struct node *map, const struct node *at, const char *key, const char *name)
+{
+	if (!node_get(map, key))
+		node_set(map, document_keep(map->document, xstrdup(key)),
+			 node_string(at, document_keep(map->document, xstrdup(name))));
+}
+
+static char *position_of(const struct node *at)
+{
+	return xasprintf("%s:%d:%d", at->file ?: "", at->line, at->column);
+}
+
+const char *variables_use(struct compose *c, const struct variables *scope, const struct node *at,
+			  const char *name)
+{
+	const char *value = variables_get(scope, name);
+	_cleanup_free_ char *position = value ? NULL : position_of(at);
+
+	if (!name || streq(name, "COMPOSE_PROJECT_NAME") || streq(name, "PWD") ||
+	    compose_is_full(c, at))
+		return value;
+	if (value && *value)
+		add_name(c->usage.valued, at, name, name);
+	if (!value)
+		add_name(c->usage.unset, at, name, name);
+	/* In an env file, what follows a `$` may be the rest of a password. */
+	if (!value && !at->written)
+		add_name(c->usage.places, at, position, name);
+	return value;
+}
+
+const char *variables_unset_at(const struct compose *c, const struct node *at)
+{
+	_cleanup_free_ char *position = position_of(at);
+
+	return node_text(node_get(c->usage.places, position));
+}
+
+void variables_report(struct compose *c)
+{
+	const struct node *empty = c->usage.empty;
+
+	if (empty->count)
+		compose_warn(c, empty->items[0],
+			     empty->count == 1 ? "variable %s is not set, and counts as empty"
+					       : "variables %s are not set, and count as empty",
+			     compose_enumerate(c, empty));
+}
+
 static const char *name_end(const char *p, const char *end)
 {
 	if (!isdigit((unsigned char)*p))
@@ -47,7 +96,7 @@ static bool substitute(struct expansion *e, const char *p, const char *end, int 
 {
 	const char *rest = name_end(p, end), *sign = rest + (rest < end && *rest == ':');
 	_cleanup_free_ char *name = xstrndup(p, (size_t)(rest - p));
-	const char *value = variables_get(e->scope, name);
+	const char *value = variables_use(e->compose, e->scope, e->at, name);
 	const bool set = value && (*value || sign == rest);
 
 	if (rest == p || (rest < end && (sign == end || !strchr("-+?", *sign))))
@@ -61,8 +110,7 @@ static bool substitute(struct expansion *e, const char *p, const char *end, int 
 			"a `$` in this value names a variable that is not set, and is left out; "
 			"if it is text, put the value in single quotes");
 	else if (rest == end && !value)
-		compose_warn(e->compose, e->at, "variable %s is not set, and counts as empty",
-			     name);
+		add_name(e->compose->usage.empty, e->at, name, name);
 	else if (!set && *sign == '?')
 		compose_error(e->compose, e->at,
 			      "the required variable %s is %s%s%.*s; set it in .env or in the "

@@ -139,8 +139,8 @@ static void report_done(FILE *to, const struct deploy *record)
 		terminal_line(to, "deploy %s of namespace %s: %s in %s", record->deploy, record->ns,
 			      note ? note : "done", time);
 	else if (!record->revision || !record->changed)
-		terminal_line(to, "deploy %s of namespace %s: nothing to change", record->deploy,
-			      record->ns);
+		terminal_line(to, "deploy %s of namespace %s: %s", record->deploy, record->ns,
+			      note ? note : "nothing to change");
 	else
 		terminal_line(
 			to,

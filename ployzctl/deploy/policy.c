@@ -27,15 +27,23 @@ struct policy_task {
 
 static const struct policy_key {
 	const char *name;
-	bool list, privilege;
+	bool list;
+	enum feature privilege; /* the feature that a privilege needs; FEATURE_NONE: it is none */
 } keys[] = {
-	{ "instances", false, false },	 { "memory", false, false },
-	{ "cpus", false, false },	 { "log", false, false },
-	{ "secrets", false, false },	 { "ports", true, false },
-	{ "host_paths", true, true },	 { "capabilities", true, true },
-	{ "devices", true, true },	 { "sysctls", true, true },
-	{ "host_network", false, true }, { "privileged", false, true },
-	{ "registry", false, true },
+	{ "instances", false, FEATURE_NONE },
+	{ "memory", false, FEATURE_NONE },
+	{ "cpus", false, FEATURE_NONE },
+	{ "log", false, FEATURE_NONE },
+	{ "secrets", false, FEATURE_NONE },
+	{ "ports", true, FEATURE_NONE },
+	{ "host_paths", true, FEATURE_COMPOSE },
+	{ "capabilities", true, FEATURE_COMPOSE },
+	{ "devices", true, FEATURE_COMPOSE },
+	{ "sysctls", true, FEATURE_COMPOSE },
+	{ "host_network", false, FEATURE_COMPOSE },
+	{ "privileged", false, FEATURE_COMPOSE },
+	{ "new_privileges", false, FEATURE_PROJECTS },
+	{ "registry", false, FEATURE_REGISTRIES },
 };
 
 /* Returns the key of a KEY=VALUE argument, or NULL. */
@@ -47,15 +55,18 @@ static const struct policy_key *key_of(const char *change)
 	return NULL;
 }
 
-static bool sets_privileges(char *const *changes)
+/* Returns the latest feature that the changed privileges need, if there are any. */
+static enum feature privileges_feature(char *const *changes)
 {
+	enum feature latest = FEATURE_NONE;
+
 	for (; changes && *changes; changes++) {
 		const struct policy_key *key = key_of(*changes);
 
-		if (key && key->privilege)
-			return true;
+		if (key && key->privilege > latest)
+			latest = key->privilege;
 	}
-	return false;
+	return latest;
 }
 
 /* Converts an argument to JSON: a list, a number, a boolean, or a string such as "4G". */
@@ -91,9 +102,9 @@ int policy_apply(struct policy **policy, char *const *changes, struct failure *f
 			return failure_set(
 				failure, FAILURE_INVALID,
 				"set instances, memory, cpus, log, secrets, ports, host_paths, "
-				"capabilities, devices, sysctls, host_network, privileged or "
-				"registry, "
-				"as in memory=2G; an empty value restores the default",
+				"capabilities, devices, sysctls, host_network, privileged, "
+				"new_privileges or registry, as in memory=2G; an empty value "
+				"restores the default",
 				"cannot set policy field '%s': no such field", *changes);
 		json_object_del(json, key->name);
 		if (equals[1])
@@ -167,7 +178,8 @@ static void change(struct policy_task *task, uint64_t sequence)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct policy_change request = { .sequence = (int64_t)sequence,
-					 .privileges = sets_privileges(task->changes) };
+					 .privileges = privileges_feature(task->changes) !=
+						       FEATURE_NONE };
 
 	if (policy_apply(&task->policy, task->changes, &failure) < 0) {
 		session_fail(task->ctl, &failure);
@@ -220,11 +232,8 @@ static int run(struct policy_task *task)
 	_cleanup_free_ char *subject = subject_make(SUBJECT_POLICY, task->ns, NULL);
 	int code = session_open(task->ctl);
 
-	if (!code && sets_privileges(task->changes))
-		code = features_require(task->ctl, FEATURE_COMPOSE, "ns policy");
-	for (char *const *word = task->changes; !code && word && *word; word++)
-		if (str_starts(*word, "registry="))
-			code = features_require(task->ctl, FEATURE_REGISTRIES, "ns policy");
+	if (!code && privileges_feature(task->changes))
+		code = features_require(task->ctl, privileges_feature(task->changes), "ns policy");
 	if (code)
 		return code;
 	stream_last(task->ctl->bus, STORE_DOMAIN, STREAM_INTENT, subject, REQUEST_USEC, on_read,

@@ -4,23 +4,20 @@
  * reverted change, which the builder's cache answers with an older image, would not be deployed. */
 #include "ployzctl/project/project.h"
 
-#include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/utsname.h>
 
-#define REPOSITORY "localhost/ployz/"
 #define ID_DIGITS 16
 
-struct builder {
+struct building {
 	const struct project *project;
-	const char *engine;
+	struct builder builder;
 	const char *platform; /* that of the session's machine, or NULL if it is this host's */
-	char **environment;
 };
 
-static void builder_clear(const struct builder *builder)
+static void building_clear(struct building *building)
 {
-	strv_free(builder->environment);
+	builder_clear(&building->builder);
 }
 
 /* Returns the build whose result the service runs: its own, or that of a service with its image. */
@@ -45,7 +42,7 @@ static void set_image(struct service *service, const char *image)
 {
 	free(service->image);
 	service->image = xstrdup(image);
-	if (str_starts(image, REPOSITORY))
+	if (str_starts(image, IMAGE_BUILT))
 		service->pull = PULL_MISSING;
 }
 
@@ -62,7 +59,7 @@ void builds_assume(const struct project *project, bool explain)
 			continue;
 		if (service->pull == PULL_NEVER)
 			service->pull = PULL_MISSING;
-		if (running && str_starts(running->image, REPOSITORY))
+		if (running && str_starts(running->image, IMAGE_BUILT))
 			set_image(service, running->image);
 		if (explain)
 			terminal_line(stderr,
@@ -111,25 +108,22 @@ static void add_secret(char ***argv, char ***environment, const struct node *sec
 }
 
 /* Returns the command without its tag and context. */
-static char **command_of(const struct builder *builder, const struct node *build,
-			 char ***environment)
+static char **command_of(const struct building *b, const struct node *build, char ***environment)
 {
 	static const char *const options[][2] = {
 		{ "target", "target" },
 		{ "network", "network" },
 		{ "shm_size", "shm-size" },
-		{ "cache_from", "cache-from" },
-		{ "cache_to", "cache-to" },
 		{ "extra_hosts", "add-host" },
 		{ "labels", "label" },
 		{ "ssh", "ssh" },
 		{ "no_cache_filter", "no-cache-filter" },
 		{ "additional_contexts", "build-context" },
 	};
-	const struct compose *c = &builder->project->compose;
+	const struct compose *c = &b->project->compose;
 	const char *context = compose_text(build, "context"),
 		   *file = compose_text(build, "dockerfile");
-	char **argv = strv_copy((char *[]){ (char *)builder->engine, "build", NULL });
+	char **argv = strv_copy((char *[]){ (char *)b->builder.engine, "build", NULL });
 
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
 		add_option(&argv, options[i][1], compose_text(build, options[i][0]));
@@ -145,9 +139,9 @@ static char **command_of(const struct builder *builder, const struct node *build
 		add_secret(&argv, environment, secret);
 	add_option(&argv, "no-cache", compose_is(build, "no_cache") ? "true" : NULL);
 	add_option(&argv, "pull", compose_is(build, "pull") ? "true" : NULL);
-	add_option(&argv, "platform", compose_text(build, "platform") ?: builder->platform);
+	add_option(&argv, "platform", compose_text(build, "platform") ?: b->platform);
 	/* Podman's own format has no HEALTHCHECK. */
-	add_option(&argv, "format", streq(builder->engine, "podman") ? "docker" : NULL);
+	add_option(&argv, "format", streq(b->builder.engine, "podman") ? "docker" : NULL);
 	add_option(&argv, "file",
 		   compose_at(build, "dockerfile_inline") ? "-"
 		   : file && *context == '/'		  ? compose_path(c, context, file)
@@ -155,48 +149,34 @@ static char **command_of(const struct builder *builder, const struct node *build
 	return argv;
 }
 
+/* Returns whether it has added any. */
+static bool add_caches(char ***argv, const struct builder_mode *mode, const struct node *build)
+{
+	static const char *const options[][2] = { { "cache_from", "cache-from" },
+						  { "cache_to", "cache-to" } };
+	const size_t before = strv_count(*argv);
+
+	for (size_t i = 0; i < ARRAY_SIZE(options); i++) {
+		const struct node *caches = node_get(build, options[i][0]);
+
+		if (caches && !builder_has(mode, options[i][1])) {
+			terminal_line(stderr, "note: the builder ignores `%s` of service %s",
+				      options[i][0], build->key);
+			continue;
+		}
+		NODE_EACH (cache, caches)
+			add_option(argv, options[i][1], cache->text);
+	}
+	return strv_count(*argv) > before;
+}
+
 /* --- building */
 
-static bool succeeds(const struct builder *builder, const char *const *argv)
-{
-	_cleanup_close_ int null = open("/dev/null", O_RDWR | O_CLOEXEC);
-
-	return tool_run(argv, builder->environment, (int[]){ null, null, null }) == 0;
-}
-
-/* `ployzctl dev` may have started the only engine of this host. */
-static int find_engine(struct builder *builder)
-{
-	const char *logs = builder->project->ctl->context.logs;
-	_cleanup_free_ char *socket = logs ? xasprintf("%s/../run/docker.sock", logs) : NULL;
-	static const char *const engines[] = { "docker", "podman" };
-
-	builder->environment = strv_copy(environ);
-	/* An attestation has the time of the build, and so would change the id. */
-	strv_push(&builder->environment, xstrdup("BUILDX_NO_DEFAULT_ATTESTATIONS=1"));
-	if (socket && !getenv("DOCKER_HOST") && access(socket, W_OK) == 0 &&
-	    !succeeds(builder, (const char *[]){ "docker", "version", NULL })) {
-		char *setting = xasprintf("DOCKER_HOST=unix://%s", socket);
-
-		setenv("DOCKER_HOST", strchr(setting, '=') + 1, true);
-		strv_push(&builder->environment, setting);
-	}
-	for (size_t i = 0; !builder->engine && i < ARRAY_SIZE(engines); i++)
-		if (succeeds(builder, (const char *[]){ engines[i], "version", NULL }))
-			builder->engine = engines[i];
-	return builder->engine
-		       ? 0
-		       : session_refuse(
-				 FAILURE_FAILED, "install or start one of them, or set DOCKER_HOST",
-				 "cannot build the images: neither `docker version` nor `podman "
-				 "version` succeeds on this host");
-}
-
-static int find_platform(struct builder *builder)
+static int find_platform(struct building *b)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(agent_listed_freep) struct agent_listed *listed = NULL;
-	const struct project *project = builder->project;
+	const struct project *project = b->project;
 	struct utsname host;
 
 	if (await_answer(project->ctl, SUBJECT_AGENT_LIST,
@@ -205,21 +185,20 @@ static int find_platform(struct builder *builder)
 		return await_report(project->ctl, &failure);
 	if (listed->arch && uname(&host) == 0 &&
 	    !streq(arch_name(host.machine), arch_name(listed->arch)))
-		builder->platform =
-			compose_print(&project->compose, "linux/%s", arch_name(listed->arch));
+		b->platform = compose_print(&project->compose, "linux/%s", arch_name(listed->arch));
 	return 0;
 }
 
 /* A name without a slash would be looked up among the registry's official images. */
-static bool is_published(const struct builder *builder, const struct node *build)
+static bool is_published(const struct building *b, const struct node *build)
 {
 	const char *image = compose_text(build, "image"),
 		   *policy = compose_text(build, "pull_policy");
 
 	if (!strchr(image, '/') || streq(policy, "build") || streq(policy, "never"))
 		return false;
-	if (!succeeds(builder,
-		      (const char *[]){ builder->engine, "manifest", "inspect", image, NULL })) {
+	if (!builder_succeeds(&b->builder, (const char *[]){ b->builder.engine, "manifest",
+							     "inspect", image, NULL })) {
 		terminal_line(stderr, "service %s: the registry does not provide %s", build->key,
 			      image);
 		return false;
@@ -232,64 +211,104 @@ static bool is_published(const struct builder *builder, const struct node *build
 	return true;
 }
 
+/* As under Compose, another build or a `docker push` may use that name. */
+static int add_tag(const struct building *b, const struct node *build, const char *name)
+{
+	const char *tag = compose_text(build, "tag") ?: "";
+
+	if (!*tag || builder_succeeds(&b->builder, (const char *[]){ b->builder.engine, "tag", "--",
+								     name, tag, NULL }))
+		return 0;
+	return session_refuse(FAILURE_INVALID, "write `image` as NAME:TAG, or remove it",
+			      "cannot name the image of service %s '%s': `%s tag` has failed",
+			      build->key, tag, b->builder.engine);
+}
+
 /* Names the image `draft` after its id, and sends it. */
-static int deliver(const struct builder *builder, const char *draft, const char **ret)
+static int deliver(const struct building *b, const struct node *build, const char *draft,
+		   const char **ret)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct ployzctl *ctl = builder->project->ctl;
+	struct ployzctl *ctl = b->project->ctl;
 	_cleanup_free_ char *id = NULL;
 	char *name = NULL;
-	int r = image_find_in(builder->engine, draft, &id, &failure);
+	int r = image_find_in(b->builder.engine, draft, &id, &failure);
 
 	if (r < 0)
 		return session_report(&failure);
 	if (id)
-		name = compose_print(&builder->project->compose, "%.*s:%.*s",
-				     (int)strcspn(draft, ":"), draft, ID_DIGITS,
-				     strchr(id, ':') ? strchr(id, ':') + 1 : id);
+		name = compose_print(&b->project->compose, "%.*s:%.*s", (int)strcspn(draft, ":"),
+				     draft, ID_DIGITS, strchr(id, ':') ? strchr(id, ':') + 1 : id);
 	if (!id ||
-	    !succeeds(builder, (const char *[]){ builder->engine, "tag", draft, name, NULL }) ||
-	    !succeeds(builder, (const char *[]){ builder->engine, "rmi", draft, NULL }))
+	    !builder_succeeds(&b->builder,
+			      (const char *[]){ b->builder.engine, "tag", draft, name, NULL }) ||
+	    !builder_succeeds(&b->builder,
+			      (const char *[]){ b->builder.engine, "rmi", draft, NULL }))
 		return session_refuse(FAILURE_FAILED,
 				      "use a builder that loads its result into the engine",
 				      "cannot name image %s: %s does not have it after the build",
-				      draft, builder->engine);
-	r = image_send(ctl, builder->engine, name, NULL, &failure);
+				      draft, b->builder.engine);
+	r = add_tag(b, build, name);
+	if (r)
+		return r;
+	r = image_send(ctl, b->builder.engine, name, NULL, &failure);
 	*ret = name;
 	return r < 0 ? await_report(ctl, &failure) : r;
 }
 
-static int build_image(const struct builder *builder, const struct node *build, const char **ret)
+/* Uses the caches of the build unless `caches` is NULL, and sets it if there are any. */
+static bool run_build(const struct building *b, const struct builder_mode *mode,
+		      const struct node *build, const char *draft, bool *caches)
 {
 	const char *text = compose_text(build, "dockerfile_inline") ?: "";
-	_cleanup_free_ char *nonce = id_new();
-	_cleanup_free_ char *draft = xasprintf(REPOSITORY "%s/%s:new-%s",
-					       builder->project->manifest->ns, build->key, nonce);
-	_cleanup_(strv_freep) char **environment = strv_copy(builder->environment);
-	_cleanup_(strv_freep) char **argv = command_of(builder, build, &environment);
+	_cleanup_(strv_freep) char **environment = strv_copy(b->builder.environment);
+	_cleanup_(strv_freep) char **argv = command_of(b, build, &environment);
 	_cleanup_close_ int input = memfd_create("Dockerfile", MFD_CLOEXEC);
 
+	if (mode->setting)
+		strv_push(&environment, xstrdup(mode->setting));
+	if (caches)
+		*caches = add_caches(&argv, mode, build);
 	add_option(&argv, "tag", draft);
 	strv_push(&argv, xstrdup("--"));
 	strv_push(&argv, xstrdup(compose_text(build, "context")));
-	terminal_line(stderr, "building service %s with %s", build->key, builder->engine);
-	if (pwrite(input, text, strlen(text), 0) != (ssize_t)strlen(text) ||
-	    tool_run((const char *const *)argv, environment,
-		     (int[]){ input, STDERR_FILENO, STDERR_FILENO }) != 0)
+	return pwrite(input, text, strlen(text), 0) == (ssize_t)strlen(text) &&
+	       tool_run((const char *const *)argv, environment,
+			(int[]){ input, STDERR_FILENO, STDERR_FILENO }) == 0;
+}
+
+static int build_image(const struct building *b, const struct node *build, const char **ret)
+{
+	const struct builder_mode *mode = builder_choose(&b->builder, build);
+	_cleanup_free_ char *nonce = id_new();
+	_cleanup_free_ char *draft =
+		xasprintf(IMAGE_BUILT "%s/%s:new-%s", b->project->manifest->ns, build->key, nonce);
+	bool caches = false, built = false;
+
+	if (!mode)
+		return failure_exit(FAILURE_FAILED);
+	terminal_line(stderr, "building service %s with %s", build->key, b->builder.engine);
+	built = run_build(b, mode, build, draft, &caches);
+	/* Which kinds of cache a builder supports shows only when it uses them. */
+	if (!built && caches) {
+		terminal_line(stderr, "building service %s again, without its caches", build->key);
+		built = run_build(b, mode, build, draft, NULL);
+	}
+	if (!built)
 		return session_refuse(
-			FAILURE_FAILED, "correct what it reports, then " NEXT_REPEAT,
+			FAILURE_FAILED, builder_hint(&b->builder),
 			"cannot build service %s (%s:%d): %s has failed, so nothing was deployed",
-			build->key, build->file, build->line, builder->engine);
-	return deliver(builder, draft, ret);
+			build->key, build->file, build->line, b->builder.engine);
+	return deliver(b, build, draft, ret);
 }
 
 int builds_run(const struct project *project, bool always)
 {
-	_cleanup_(builder_clear) struct builder builder = { .project = project };
+	_cleanup_(building_clear) struct building b = { .project = project };
 	_cleanup_(map_clear_borrowed) struct map images =
 		MAP_INIT; /* a build as JSON → its image */
 	int code = node_item(project->compose.builds, 0)
-			   ? find_engine(&builder) ?: find_platform(&builder)
+			   ? builder_open(&b.builder, project->ctl) ?: find_platform(&b)
 			   : 0;
 
 	for (size_t i = 0; !code && i < project->manifest->n_services; i++) {
@@ -304,10 +323,10 @@ int builds_run(const struct project *project, bool always)
 		key = node_to_json(build, &json, NULL) == 0 ? json_sorted(json)
 							    : xstrdup(build->key);
 		image = map_get(&images, key);
-		if (!image && !always && is_published(&builder, build))
+		if (!image && !always && is_published(&b, build))
 			image = compose_text(build, "image");
 		if (!image)
-			code = build_image(&builder, build, &image);
+			code = build_image(&b, build, &image);
 		if (image) {
 			map_put(&images, key, (char *)image);
 			set_image(service, image);

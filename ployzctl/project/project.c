@@ -36,8 +36,9 @@ static int read_release(struct project *project)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *hash = NULL;
 
-	if (!project->head || !project->head->release)
+	if (!project->head || !project->head->release || project->release_is_read)
 		return 0;
+	project->release_is_read = true;
 	if (await_entry(project->ctl, STREAM_MANIFESTS, NULL, (uint64_t)project->head->release,
 			&release_schema, &project->release, &failure) < 0)
 		return await_report(project->ctl, &failure);
@@ -63,6 +64,46 @@ static const struct head *get_head(void *userdata)
 	return read_head(project) ? NULL : project->head;
 }
 
+static const struct manifest *get_committed(void *userdata)
+{
+	struct project *project = userdata;
+
+	if (!read_head(project))
+		project->head_code = read_release(project);
+	return project->release ? project->release->manifest : NULL;
+}
+
+static bool has_refinements(const struct manifest *manifest)
+{
+	for (size_t i = 0; i < manifest->n_services; i++)
+		if (manifest->services[i].depends_on_start || manifest->services[i].create_paths)
+			return true;
+	return manifest->variables;
+}
+
+/* A project that an older version has deployed must stay deployable during an upgrade. */
+static void drop_refinements(const struct project *project)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct manifest *manifest = project->manifest;
+
+	if (!has_refinements(manifest) ||
+	    features_check(project->ctl, FEATURE_PROJECTS, "use all keys of the project",
+			   &failure) == 0 ||
+	    !failure.message)
+		return;
+	terminal_line(stderr,
+		      "warning: %s; until all machines are upgraded, every `depends_on` waits for "
+		      "readiness, and no host "
+		      "path is created",
+		      failure.message);
+	strv_free(steal(manifest->variables));
+	for (size_t i = 0; i < manifest->n_services; i++) {
+		strv_free(steal(manifest->services[i].depends_on_start));
+		strv_free(steal(manifest->services[i].create_paths));
+	}
+}
+
 static int open_namespace(struct project *project)
 {
 	const struct compose *c = &project->compose;
@@ -72,6 +113,8 @@ static int open_namespace(struct project *project)
 		code = read_release(project);
 	if (code || !c->ns)
 		return code;
+	if (c->project)
+		drop_refinements(project);
 	return manifest_file_adapt(
 		project->manifest, c->ns,
 		project->head && !head_is_empty(project->head) ? project->head->lineage : NULL);
@@ -205,6 +248,7 @@ int project_read(struct project *project, const struct compose_options *options)
 	compose_init(c, options);
 	c->has_volume = project->offline ? NULL : has_volume;
 	c->get_head = project->offline ? NULL : get_head;
+	c->get_committed = project->offline ? NULL : get_committed;
 	c->userdata = project;
 	if (!code && options->files)
 		code = read_first(c, options->files[0]);

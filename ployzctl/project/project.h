@@ -17,7 +17,7 @@ struct project {
 	struct compose compose;
 	struct manifest *manifest;
 
-	bool head_is_read;
+	bool head_is_read, release_is_read;
 	int head_code;
 	struct head *head;	 /* NULL: the namespace has none */
 	struct release *release; /* the committed one, or NULL */
@@ -39,6 +39,31 @@ void project_clear(struct project *project);
  * which values_store() writes. */
 int values_choose(struct project *project);
 int values_store(const struct project *project);
+
+/* --- builder.c */
+
+#define BUILDER_MODES 2 /* with BuildKit, and without */
+/* The operator's docker or podman. */
+struct builder {
+	const char *engine;
+	char **environment;
+	struct builder_mode {
+		const char *setting; /* the variable that selects it, or NULL */
+		char *help;	     /* the text that lists its options */
+	} modes[BUILDER_MODES];	     /* the preferred one first */
+	size_t n_modes;
+	bool lacks_buildkit; /* it is Docker without BuildKit */
+};
+int builder_open(struct builder *builder, const struct ployzctl *ctl);
+void builder_clear(struct builder *builder);
+/* Runs a command without output. */
+bool builder_succeeds(const struct builder *builder, const char *const *argv);
+/* Returns the first mode that has the options of a build, other than its caches. Without one, it
+ * prints an error and returns NULL. */
+const struct builder_mode *builder_choose(const struct builder *builder, const struct node *build);
+bool builder_has(const struct builder_mode *mode, const char *option);
+/* Returns the next step after a failed build. */
+const char *builder_hint(const struct builder *builder);
 
 /* --- builds.c */
 

@@ -36,13 +36,6 @@ static bool file_has_line(const char *path, const char *line)
 
 /* --- the rules that are needed */
 
-static char *port_rule(enum firewall_tool tool, int64_t port, const char *protocol)
-{
-	return xasprintf("%s%d/%s",
-			 tool == FIREWALL_UFW ? UFW "allow " : FIREWALLD ADD "port=", (int)port,
-			 protocol);
-}
-
 static const char *mesh_of(const struct setup *setup)
 {
 	const struct site_config *settings = &setup->survey.settings;
@@ -69,10 +62,10 @@ static char **rules_needed(const struct setup *setup, enum firewall_tool tool)
 
 		if (address_split(*address, ADDRESS_PORT_REQUIRED, &host, &port) == 0 &&
 		    !str_starts(host, "127.") && !streq(host, "::1"))
-			strv_push_unique(&rules, port_rule(tool, port, "tcp"));
+			strv_push_unique(&rules, firewall_port_rule(tool, port, "tcp"));
 	}
 	if (links.mesh) {
-		strv_push(&rules, port_rule(tool, settings->wireguard_port, "udp"));
+		strv_push(&rules, firewall_port_rule(tool, settings->wireguard_port, "udp"));
 		strv_push(&rules, firewall_rule(tool, FIREWALL_MESH, &links));
 		strv_push_unique(&rules, firewall_rule(tool, FIREWALL_TO_BRIDGE, &links));
 	}
@@ -152,7 +145,7 @@ static void survey_firewalld(struct setup *setup)
 int firewall_survey(struct setup *setup, struct failure *failure)
 {
 	survey_firewalld(setup);
-	return file_has_line("/etc/ufw/ufw.conf", "ENABLED=yes") ? survey_ufw(setup, failure) : 0;
+	return firewall_ufw_is_enabled() ? survey_ufw(setup, failure) : 0;
 }
 
 /* --- the record of the added rules */

@@ -6,9 +6,10 @@
  * with slots on the members, a machine with its probe, a region, a route claim, a pinned image; as
  * text, or made of the bytes that follow.
  *
- * covers: placerd/plan.c placerd/host.c placerd/filter.c placerd/choose.c placerd/keep.c
- * placerd/slots.c placerd/volume.c placerd/routes.c placerd/address.c placerd/diff.c
- * placerd/planning.c lib/model/route-owner.c
+ * covers: placerd/planner/plan.c placerd/planner/host.c placerd/planner/filter.c
+ * placerd/planner/choose.c placerd/planner/keep.c placerd/planner/slots.c placerd/planner/volume.c
+ * placerd/planner/routes.c placerd/planner/address.c placerd/planner/diff.c
+ * placerd/planner/planning.c lib/model/route-owner.c
  *
  * options: -max_len=1600 */
 #include "placerd/placerd.h"

@@ -151,12 +151,12 @@ static void test_order(void)
 		c[i].action = SLOT_START;
 		c[i].service = manifest_service(manifest, slots[i].service);
 	}
-	ok(rollout_may_start(&rollout, &c[0]) && !rollout_may_start(&rollout, &c[2]),
+	ok(ordering_may_start(&rollout, &c[0]) && !ordering_may_start(&rollout, &c[2]),
 	   "a service waits for what it depends on");
 	c[0].state = CANDIDATE_READY;
-	ok(!rollout_may_start(&rollout, &c[2]), "for every replica of it");
+	ok(!ordering_may_start(&rollout, &c[2]), "for every replica of it");
 	c[1].state = CANDIDATE_READY;
-	ok(rollout_may_start(&rollout, &c[2]), "and starts when all are ready");
+	ok(ordering_may_start(&rollout, &c[2]), "and starts when all are ready");
 	reserve = participants_reserve(&rollout, "m1");
 	ok(reserve->memory == 64 * 1024 * 1024 && reserve->cpus > 0.4 && reserve->cpus < 0.6,
 	   "a machine's reservation holds what starts there");

@@ -13,7 +13,7 @@ layers certd/
 layers dnsd/
 layers leased/rollout/ leased/phases/ leased/
 layers meshd/wireguard/ meshd/state/ meshd/nats/ meshd/store/ meshd/members/ meshd/mesh/ meshd/leaves/ meshd/quorum/ meshd/join/ meshd/
-layers placerd/
+layers placerd/planner/ placerd/
 layers ployz-volume/
 layers ployzctl/ ployzctl/access/ ployzctl/gateway/ ployzctl/deploy/ ployzctl/volume/ ployzctl/data/ ployzctl/daily/ ployzctl/compose/ ployzctl/project/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/monitor/ ployzctl/dev/ ployzctl/setup/ ployzctl/verbs.c ployzctl/ployzctl.c
 layers routed/

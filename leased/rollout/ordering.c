@@ -1,0 +1,161 @@
+/* Decides when a candidate may start, and when its old instance may stop (pure).
+ *
+ * A service that stops first has no traffic until the commit, and the commit waits for every
+ * candidate. Whatever does not depend on that service is therefore done before its pause. */
+#include "leased/rollout/rollout.h"
+
+static bool is_new(const struct candidate *c)
+{
+	return c->service && c->action != SLOT_KEEP;
+}
+
+bool ordering_pauses(const struct candidate *c)
+{
+	return c->service && candidate_stops_first(c) && c->old_runs && !c->old_finished &&
+	       !c->quiet;
+}
+
+bool ordering_is_paused(const struct rollout *r)
+{
+	for (size_t i = 0; i < r->n_candidates; i++)
+		if (ordering_pauses(r->candidates[i]) && r->candidates[i]->old_stopped)
+			return true;
+	return false;
+}
+
+/* Whether a quiet candidate would write to the data of an older version that has yet to stop. */
+static bool shares_data(const struct rollout *r, const struct candidate *c)
+{
+	if (!c->quiet || !c->service->n_mounts || !candidate_stops_first(c))
+		return false;
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		const struct candidate *other = r->candidates[i];
+
+		if (ordering_pauses(other) && other->state < CANDIDATE_STOPPED &&
+		    services_write_together(c->service, other->service))
+			return true;
+	}
+	return false;
+}
+
+static bool depends_on_any(const struct service *service, const struct map *names)
+{
+	for (char **name = service->depends_on; name && *name; name++)
+		if (map_get(names, *name))
+			return true;
+	return false;
+}
+
+static void find_late(struct rollout *r)
+{
+	_cleanup_(map_clear_borrowed) struct map late = MAP_INIT;
+	size_t known = 0;
+
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		struct candidate *c = r->candidates[i];
+
+		c->late = is_new(c) && (ordering_pauses(c) || shares_data(r, c));
+		if (c->late)
+			map_put(&late, c->service->name, c);
+	}
+	while (known < late.count) {
+		known = late.count;
+		for (size_t i = 0; i < r->n_candidates; i++) {
+			struct candidate *c = r->candidates[i];
+
+			if (!is_new(c) || c->late || !depends_on_any(c->service, &late))
+				continue;
+			c->late = true;
+			map_put(&late, c->service->name, c);
+		}
+	}
+}
+
+void ordering_prepare(struct rollout *r)
+{
+	_cleanup_(map_clear_borrowed) struct map needed = MAP_INIT;
+
+	for (size_t i = 0; r->manifest && i < r->manifest->n_services; i++)
+		for (char **name = r->manifest->services[i].depends_on; name && *name; name++)
+			map_put(&needed, *name, *name);
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		const struct service *service = r->candidates[i]->service;
+
+		r->candidates[i]->quiet = service && !service->n_ports && !service->host_network &&
+					  !map_get(&needed, service->name);
+	}
+	find_late(r);
+}
+
+static bool has_run(const struct rollout *r, const struct candidate *c, uint64_t usec)
+{
+	return c->ran && r->now_usec - c->ran_usec >= usec;
+}
+
+static bool depends_on(const struct candidate *c, const struct candidate *other)
+{
+	return other->service && strv_contains(c->service->depends_on, other->service->name);
+}
+
+bool ordering_may_start(const struct rollout *r, const struct candidate *c)
+{
+	for (size_t i = 0; c->service->depends_on && i < r->n_candidates; i++) {
+		const struct candidate *other = r->candidates[i];
+
+		if (other->state != CANDIDATE_READY && depends_on(c, other) &&
+		    !(has_run(r, other, READY_STARTED_USEC) &&
+		      strv_contains(c->service->depends_on_start, other->service->name)))
+			return false;
+	}
+	return true;
+}
+
+const struct candidate *ordering_find_unready(const struct rollout *r, const struct candidate *c)
+{
+	for (size_t i = 0; c->service->depends_on_start && i < r->n_candidates; i++)
+		if (r->candidates[i]->state != CANDIDATE_READY && depends_on(c, r->candidates[i]))
+			return r->candidates[i];
+	return NULL;
+}
+
+/* A service that may finish is a server if it has a health check, or if its old instance runs. */
+static bool may_be_job(const struct candidate *c)
+{
+	const struct service *service = c->service;
+
+	return service->once || (service->may_finish && !(service->ready && service->ready->exec) &&
+				 (!c->old_runs || c->old_finished));
+}
+
+const struct candidate *ordering_find_job(const struct rollout *r, const struct candidate *c)
+{
+	for (size_t i = 0; c->service->depends_on && i < r->n_candidates; i++) {
+		const struct candidate *other = r->candidates[i];
+
+		if (is_new(other) && !other->finished && may_be_job(other) && depends_on(c, other))
+			return other;
+	}
+	return NULL;
+}
+
+/* A candidate may need the new version of a service that it does not name, so the pause begins when
+ * half of its time is over. */
+static bool is_awaited(const struct rollout *r, const struct candidate *c)
+{
+	return is_new(c) && !c->late && c->state != CANDIDATE_READY &&
+	       !has_run(r, c,
+			(candidate_ready_usec(c) + (c->service->once ? READY_ONCE_USEC : 0)) / 2);
+}
+
+/* The pause of a move has begun before any start. */
+bool ordering_holds(const struct rollout *r, const struct candidate *c)
+{
+	if (r->n_moves)
+		return false;
+	if (!ordering_pauses(c) || c->state != CANDIDATE_WAITING)
+		return c->late && shares_data(r, c);
+	for (size_t i = 0; i < r->n_candidates; i++)
+		if (is_awaited(r, r->candidates[i]))
+			return true;
+	return false;
+}

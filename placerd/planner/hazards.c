@@ -1,0 +1,196 @@
+/* Hazards (pure): finds the data that the start of an instance may delete or overwrite. */
+#include "placerd/planner/planner.h"
+
+/* Returns the new image, or the committed one if the new one has yet to be pulled, or NULL. */
+static const struct image_seen *image_of(const struct placing *placing, const struct plan_slot *row)
+{
+	const struct image_seen *seen = build_on(placing, &placing->build, placing->source);
+	const struct probe *probe =
+		host_find(placing->planning, row->from ?: row->machine)->view->probe;
+
+	for (size_t i = 0; !seen && row->old && i < probe->n_images; i++)
+		if (streq(probe->images[i].image, placing->head->digest))
+			seen = &probe->images[i];
+	return seen;
+}
+
+static bool has_finished(const struct planning *planning, const struct head_service *service)
+{
+	for (size_t i = 0; service && i < service->n_slots; i++) {
+		const struct host *host = host_find(planning, service->slots[i].machine);
+		const struct instance *seen =
+			host ? host_instance(host, service->slots[i].instance) : NULL;
+
+		if (seen && seen->finished)
+			return true;
+	}
+	return false;
+}
+
+/* A deploy is expected to run its jobs; a relocation, a restore and a branch are not. */
+static bool runs_again(const struct placing *placing)
+{
+	const struct plan_input *input = placing->planning->input;
+
+	if (!input->relocation && !input->n_fills)
+		return false;
+	/* The request for a branch identifies its source only by the volumes. */
+	for (size_t i = 0; !placing->head && placing->service->may_finish && i < input->n_others;
+	     i++) {
+		const struct head *head = input->others[i].head;
+
+		if (head_volume(head, input->fills->volume, input->fills->from) &&
+		    has_finished(placing->planning, head_service(head, placing->service->name)))
+			return true;
+	}
+	return placing->service->once || has_finished(placing->planning, placing->head);
+}
+
+/* A removed instance otherwise runs until after the commit, for example beside its renamed self. */
+static void stop_removed_writers(const struct placing *placing, const char *machine)
+{
+	const struct manifest *before = placing->planning->input->before;
+	const struct plan *plan = placing->planning->plan;
+
+	for (size_t i = 0; before && i < plan->n_slots; i++) {
+		struct plan_slot *row = &plan->slots[i];
+		const struct service *old =
+			row->action == SLOT_REMOVE ? manifest_service(before, row->service) : NULL;
+
+		if (!old || old == placing->before || row->why_update ||
+		    !streq(row->machine, machine) ||
+		    !services_write_together(old, placing->service))
+			continue;
+		row->update = UPDATE_STOP_FIRST;
+		row->why_update =
+			xasprintf("service %s writes to the same data", placing->service->name);
+	}
+}
+
+/* Returns the row's old instance if its machine lists it, or NULL. */
+static const struct instance *old_of(const struct planning *planning, const struct plan_slot *row)
+{
+	const struct host *host = host_find(planning, row->from ?: row->machine);
+
+	return host && row->old ? host_instance(host, row->old) : NULL;
+}
+
+/* Returns an exclusive volume of the service that the row's old instance can write to on this
+ * machine, or NULL. The committed manifest may be missing, and an older agentd lists no `writes`.
+ */
+static const char *contested(const struct placing *placing, const struct plan_slot *row,
+			     const char *machine)
+{
+	const struct plan_input *input = placing->planning->input;
+	const struct service *before = NULL;
+	const struct instance *old = NULL;
+
+	if (!row->old || !streq(row->from ?: row->machine, machine))
+		return NULL;
+	for (size_t i = 0; i < placing->service->n_mounts; i++) {
+		const char *volume = placing->service->mounts[i].volume;
+
+		if (!service_writes_exclusive(input->manifest, placing->service, volume))
+			continue;
+		before = input->before ? manifest_service(input->before, row->service) : NULL;
+		old = old_of(placing->planning, row);
+		if ((before && service_writes(before, volume)) ||
+		    (old && strv_contains(old->writes, volume)))
+			return volume;
+	}
+	return NULL;
+}
+
+static bool gets_new_copy(const struct plan *plan, const char *volume)
+{
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		if (streq(plan->volumes[i].name, volume) &&
+		    (plan->volumes[i].from || plan->volumes[i].fill))
+			return true;
+	return false;
+}
+
+static void warn_pre_deploy(const struct placing *placing, const struct plan_slot *row,
+			    const char *volume)
+{
+	struct planning *planning = placing->planning;
+	const struct instance *old = old_of(planning, row);
+
+	if (!placing->service->pre_deploy || planning->input->relocation || !old || old->finished ||
+	    old->state > INSTANCE_DRAINING || gets_new_copy(planning->plan, volume))
+		return;
+	strv_push_unique(
+		&planning->plan->warnings,
+		xasprintf("the pre_deploy command of service %s and the old instance of service %s "
+			  "can both write to the exclusive volume %s; if the command changes files "
+			  "there, run it at the start of the service's `command` instead",
+			  placing->service->name, row->service, volume));
+}
+
+/* Every old instance that can write to an exclusive volume stops before the new writer starts. */
+static void order_writers(const struct placing *placing, struct plan_slot *starting)
+{
+	const struct plan *plan = placing->planning->plan;
+
+	for (size_t i = 0; placing->service->n_mounts && i < plan->n_slots; i++) {
+		struct plan_slot *row = &plan->slots[i];
+		const char *volume = contested(placing, row, starting->machine);
+
+		if (!volume)
+			continue;
+		warn_pre_deploy(placing, row, volume);
+		if (row != starting)
+			strv_push(&starting->after, xstrdup(row->old));
+		if (row->update == UPDATE_STOP_FIRST)
+			continue;
+		row->update = UPDATE_STOP_FIRST;
+		free(row->why_update);
+		row->why_update = xasprintf("service %s becomes the only writer of volume %s",
+					    placing->service->name, volume);
+	}
+}
+
+static void warn_old_agentd(const struct placing *placing, const struct plan_slot *row)
+{
+	const struct host *host = host_find(placing->planning, row->from ?: row->machine);
+
+	if (row->old && !strv_contains(host->view->probe->features, feature_name(FEATURE_FENCING)))
+		strv_push_unique(
+			&placing->planning->plan->warnings,
+			xasprintf("service %s loses the data in its image's VOLUME on machine "
+				  "%s, which has an older version; upgrade that machine first",
+				  row->service, host->view->member->id));
+}
+
+void hazards_plan(const struct placing *placing)
+{
+	struct plan *plan = placing->planning->plan;
+	bool starts = false;
+
+	for (size_t i = 0; i < plan->n_slots; i++) {
+		struct plan_slot *row = &plan->slots[i];
+		char *warning;
+
+		if ((row->action != SLOT_START && row->action != SLOT_REPLACE) ||
+		    !streq(row->service, placing->service->name))
+			continue;
+		starts = true;
+		warning = service_unmounted_warning(placing->service, image_of(placing, row));
+		if (warning) {
+			strv_push_unique(&plan->warnings, warning);
+			warn_old_agentd(placing, row);
+		}
+		if (placing->update == UPDATE_STOP_FIRST)
+			stop_removed_writers(placing, row->machine);
+		order_writers(placing, row);
+	}
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (plan->slots[i].old && streq(plan->slots[i].service, placing->service->name))
+			service_warn_image_data(placing->service, &plan->slots[i],
+						old_of(placing->planning, &plan->slots[i]), plan);
+	if (starts && runs_again(placing))
+		plan_warn(placing->planning,
+			  "service %s runs again, although it has finished; if it must not, first "
+			  "deploy it with 0 replicas",
+			  placing->service->name);
+}

@@ -1,0 +1,47 @@
+/* Planning (pure): adds slots, warnings and refusals to the plan that is being made. */
+#include "placerd/planner/planner.h"
+
+struct plan_slot *plan_add(struct planning *planning, const char *service, int64_t slot,
+			   enum slot_action action, const char *machine)
+{
+	struct plan_slot *row = array_add(planning->plan->slots, planning->plan->n_slots);
+
+	row->service = xstrdup(service);
+	row->slot = slot;
+	row->action = (int)action;
+	row->machine = xstrdup(machine);
+	return row;
+}
+
+bool plan_has(const struct placing *placing, int64_t slot)
+{
+	const struct plan *plan = placing->planning->plan;
+
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (plan->slots[i].slot == slot &&
+		    streq(plan->slots[i].service, placing->service->name))
+			return true;
+	return false;
+}
+
+void plan_warn(struct planning *planning, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	strv_push(&planning->plan->warnings, xvasprintf(format, args));
+	va_end(args);
+}
+
+void plan_refuse(struct planning *planning, char *path, const char *hint, const char *format, ...)
+{
+	struct plan_refusal *refusal =
+		array_add(planning->plan->refusals, planning->plan->n_refusals);
+	va_list args;
+
+	refusal->path = path;
+	refusal->hint = xstrdup(hint);
+	va_start(args, format);
+	refusal->message = xvasprintf(format, args);
+	va_end(args);
+}

@@ -1,0 +1,486 @@
+/* Slots (pure): decides which slots of a service are kept, replaced, started or removed. */
+#include "placerd/planner/planner.h"
+
+static bool is_global(const struct service *service)
+{
+	return service->replicas == REPLICAS_GLOBAL;
+}
+
+static const char *ns_of(const struct placing *placing)
+{
+	return placing->planning->input->manifest->ns;
+}
+
+static size_t count_planned(const struct placing *placing)
+{
+	const struct plan *plan = placing->planning->plan;
+	size_t count = 0;
+
+	for (size_t i = 0; i < plan->n_slots; i++)
+		count += plan->slots[i].action != SLOT_REMOVE &&
+			 streq(plan->slots[i].service, placing->service->name);
+	return count;
+}
+
+static bool is_planned_on(const struct placing *placing, const char *machine)
+{
+	const struct plan *plan = placing->planning->plan;
+
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (plan->slots[i].action != SLOT_REMOVE &&
+		    streq(plan->slots[i].machine, machine) &&
+		    streq(plan->slots[i].service, placing->service->name))
+			return true;
+	return false;
+}
+
+/* Binds the service's volumes to the slot's machine, and mentions any new volumes in the slot's
+ * reason. */
+static void settle(struct placing *placing, struct plan_slot *row)
+{
+	_cleanup_(strv_freep) char **created = volumes_settle(placing, row->machine);
+	_cleanup_free_ char *names = strv_join(created, ", "), *why = row->why;
+
+	if (created)
+		row->why = xasprintf("%s; new volume%s %s", why, created[1] ? "s" : "", names);
+	else
+		steal(why);
+}
+
+/* Whether the replacement gets data from a VOLUME of the image. `seen` may be NULL. */
+static bool inherits(const struct service *service, const struct instance *seen)
+{
+	for (size_t i = 0;
+	     seen && service->update != UPDATE_START_FIRST && i < seen->image_data.count; i++)
+		if (!service_mounts_path(service, seen->image_data.items[i].key))
+			return true;
+	return false;
+}
+
+/* `seen` is the old instance if it is on the row's machine, and otherwise NULL. */
+static void set_update(struct placing *placing, struct plan_slot *row, const struct instance *seen)
+{
+	if (placing->update != UPDATE_STOP_FIRST && inherits(placing->service, seen)) {
+		row->update = UPDATE_STOP_FIRST;
+		row->why_update = xstrdup("it inherits the data in its image's VOLUME");
+		return;
+	}
+	row->update = (int)placing->update;
+	row->why_update = xstrdup(placing->why_update);
+}
+
+static struct plan_slot *keep(struct placing *placing, struct host *host, const struct slot *slot,
+			      const char *digest)
+{
+	struct plan_slot *row = plan_add(placing->planning, placing->service->name, slot->slot,
+					 SLOT_KEEP, slot->machine);
+
+	row->instance = xstrdup(slot->instance);
+	row->digest = xstrdup(digest);
+	row->why = xstrdup("unchanged");
+	host_claim(host, ns_of(placing), placing->service);
+	settle(placing, row);
+	return row;
+}
+
+/* Replaces an instance on its machine if possible. With start-first, both instances must fit
+ * there. */
+static struct plan_slot *replace_here(struct placing *placing, struct host *host,
+				      const struct slot *slot, const struct instance *seen,
+				      const char *why)
+{
+	bool stops = placing->update == UPDATE_STOP_FIRST || inherits(placing->service, seen);
+	bool frees = seen && instance_runs(seen) && stops && placing->before;
+	struct plan_slot *row;
+
+	if (frees)
+		host_release(host, placing->before);
+	if (filter_host(placing, host, true, NULL) != FILTER_COUNT) {
+		if (frees) {
+			host->memory_left -= (int64_t)placing->before->resources.memory;
+			host->cpus_left -= placing->before->resources.cpus;
+			host->instances++;
+		}
+		return NULL;
+	}
+	row = plan_add(placing->planning, placing->service->name, slot->slot,
+		       seen ? SLOT_REPLACE : SLOT_START, slot->machine);
+	row->old = xstrdup(seen ? slot->instance : NULL);
+	row->digest = xstrdup(host_digest(host, placing));
+	row->why = xstrdup(why);
+	if (seen)
+		set_update(placing, row, seen);
+	host_take(host, ns_of(placing), placing->service);
+	settle(placing, row);
+	return row;
+}
+
+struct plan_slot *slots_stay_one(struct placing *placing, const struct slot *slot)
+{
+	struct host *host = host_find(placing->planning, slot->machine);
+	const struct instance *seen = host_instance(host, slot->instance);
+	struct change change = { NULL, NULL };
+	_cleanup_free_ char *why = slot_down(placing->planning, slot);
+
+	if (filter_host(placing, host, false, NULL) != FILTER_COUNT)
+		return NULL;
+	if (!why)
+		why = renewal_reason(placing);
+	if (!why &&
+	    relocation_restarts(placing->planning->input->relocation, placing->service->name))
+		why = xstrdup("restart");
+	if (!why) {
+		find_change(placing, host, slot, seen, &change);
+		why = change.why;
+	}
+	return why ? replace_here(placing, host, slot, seen, why)
+		   : keep(placing, host, slot, change.digest);
+}
+
+/* Whether some machine may run the service, if it has room for it. */
+static bool has_machine(const struct placing *placing)
+{
+	for (size_t i = 0; i < placing->planning->n_hosts; i++)
+		if (filter_host(placing, &placing->planning->hosts[i], false, NULL) == FILTER_COUNT)
+			return true;
+	return false;
+}
+
+static void stay_global(struct placing *placing, const struct slot *slot)
+{
+	const struct host *host = host_find(placing->planning, slot->machine);
+	_cleanup_free_ char *why = NULL, *unfit = NULL;
+
+	if (filter_host(placing, host, false, &unfit) == FILTER_COUNT) {
+		if (!slots_stay_one(placing, slot))
+			filter_refuse(placing, slot->slot);
+	} else if (has_machine(placing)) {
+		why = xasprintf("machine %s can no longer run the service: %s", slot->machine,
+				unfit);
+		remove_slot(placing->planning, placing->service->name, slot, why);
+	}
+}
+
+void slots_stay(struct placing *placing)
+{
+	for (size_t i = 0; i < placing->n_kept; i++) {
+		/* If an invalid head repeats a slot number, only the first slot is used. */
+		if (plan_has(placing, placing->kept[i]->slot))
+			continue;
+		if (is_global(placing->service))
+			stay_global(placing, placing->kept[i]);
+		else
+			slots_stay_one(placing, placing->kept[i]);
+	}
+}
+
+/* Returns why the slot moves to another machine; owned by the caller. */
+static char *why_moved(struct placing *placing, const struct slot *slot)
+{
+	const struct host *host = host_find(placing->planning, slot->machine);
+	_cleanup_free_ char *unfit = NULL;
+	char *lost = lost_machine(placing->planning, slot->machine);
+
+	if (lost)
+		return lost;
+	filter_host(placing, host, true, &unfit);
+	return xasprintf("cannot stay on machine %s: %s", slot->machine,
+			 unfit ? unfit : "the old and the new instance do not fit there together");
+}
+
+/* Returns the slot's instance if a deploy can remove it, otherwise NULL. */
+static const char *removable(const struct planning *planning, const struct slot *slot)
+{
+	_cleanup_free_ char *lost = lost_machine(planning, slot->machine);
+
+	return !lost && host_instance(host_find(planning, slot->machine), slot->instance)
+		       ? slot->instance
+		       : NULL;
+}
+
+static void warn_of_host_paths(const struct placing *placing, const char *to)
+{
+	const struct service *service = placing->service;
+
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (service->mounts[i].bind)
+			strv_push_unique(&placing->planning->plan->warnings,
+					 xasprintf("service %s mounts the host path %s, which is "
+						   "not copied to machine %s",
+						   service->name, service->mounts[i].bind, to));
+}
+
+void slots_start(struct placing *placing, int64_t number, const struct slot *slot,
+		 struct host *host, const char *why)
+{
+	const char *old = slot ? removable(placing->planning, slot) : NULL;
+	struct plan_slot *row;
+
+	row = plan_add(placing->planning, placing->service->name, number,
+		       old ? SLOT_REPLACE : SLOT_START, host->view->member->id);
+	if (slot && !streq(slot->machine, row->machine))
+		warn_of_host_paths(placing, row->machine);
+	row->old = xstrdup(old);
+	row->from =
+		slot && old && !streq(slot->machine, row->machine) ? xstrdup(slot->machine) : NULL;
+	row->digest = xstrdup(host_digest(host, placing));
+	row->why = xstrdup(why);
+	if (old)
+		set_update(placing, row, host_instance(host, old));
+	host_take(host, ns_of(placing), placing->service);
+	settle(placing, row);
+}
+
+static void place(struct placing *placing, int64_t number, const struct slot *slot,
+		  struct host *host, const char *choice)
+{
+	const char *shared = volume_shared(placing);
+	_cleanup_free_ char *moved = slot ? why_moved(placing, slot) : NULL;
+	_cleanup_free_ char *why = xasprintf("%s; %s",
+					     moved	     ? moved
+					     : placing->head ? "new slot"
+							     : "new service",
+					     choice);
+
+	if (slot && shared && !streq(slot->machine, host->view->member->id))
+		plan_warn(placing->planning,
+			  "slot %lld of service %s leaves the data of the shared volume %s on "
+			  "machine "
+			  "%s, and gets the volume of machine %s",
+			  (long long)number, placing->service->name, shared, slot->machine,
+			  host->view->member->id);
+	slots_start(placing, number, slot, host, why);
+}
+
+static bool is_kept_on(const struct placing *placing, const char *machine)
+{
+	for (size_t i = 0; i < placing->n_kept; i++)
+		if (streq(placing->kept[i]->machine, machine) &&
+		    !plan_has(placing, placing->kept[i]->slot))
+			return true;
+	return false;
+}
+
+/* A machine is skipped with a warning if it is ineligible only because of its state, its
+ * capacity, the image or a port. */
+bool slots_place_global(struct placing *placing)
+{
+	struct planning *planning = placing->planning;
+	int64_t number = 0;
+	bool any = false;
+
+	for (size_t i = 0; i < planning->n_hosts; i++) {
+		struct host *host = &planning->hosts[i];
+		_cleanup_free_ char *why = NULL;
+		enum filter filter;
+
+		/* Also skip a machine whose kept slot is not in the plan: a refusal has already
+		 * been recorded for that slot. */
+		if (is_planned_on(placing, host->view->member->id) ||
+		    is_kept_on(placing, host->view->member->id)) {
+			any = true;
+			continue;
+		}
+		filter = filter_host(placing, host, true, &why);
+		if (filter >= FILTER_OBSTACLE && filter != FILTER_COUNT)
+			plan_warn(planning, "service %s gets no instance on machine %s: %s",
+				  placing->service->name, host->view->member->id, why);
+		if (filter != FILTER_COUNT ||
+		    (planning->input->relocation && !quota_admits(placing, host->view->member->id)))
+			continue;
+		while (plan_has(placing, number))
+			number++;
+		place(placing, number, NULL, host, "one on each eligible machine");
+		any = true;
+	}
+	return any;
+}
+
+/* A global service that no machine is eligible for keeps the slots that it has. */
+static void place_global(struct placing *placing)
+{
+	const struct head_service *head = placing->head;
+
+	if (!head || !head->n_slots || has_machine(placing)) {
+		if (!slots_place_global(placing))
+			filter_refuse(placing, -1);
+		return;
+	}
+	for (size_t i = 0; i < head->n_slots; i++)
+		if (!plan_has(placing, head->slots[i].slot) &&
+		    !stuck_plan(placing, &head->slots[i]))
+			return;
+}
+
+/* If the slot can neither be placed nor stay, adds a refusal and returns false. */
+static bool place_slot(struct placing *placing, int64_t number, const struct slot *slot)
+{
+	_cleanup_free_ char *choice = NULL;
+	struct host *host =
+		slot && paths_bind(placing, slot) ? NULL : choose_host(placing, &choice);
+
+	if (!host && slot)
+		return stuck_plan(placing, slot);
+	if (!host) {
+		filter_refuse(placing, number);
+		return false;
+	}
+	place(placing, number, slot, host, choice);
+	return true;
+}
+
+/* Places the kept slots that must move, then the slots on unavailable machines, then new slots with
+ * the lowest free numbers. */
+static void place_replicas(struct placing *placing)
+{
+	int64_t replicas = placing->service->replicas, number = 0;
+	int64_t missing = replicas - (int64_t)count_planned(placing);
+
+	for (size_t i = 0; missing && i < placing->n_kept; i++) {
+		if (plan_has(placing, placing->kept[i]->slot))
+			continue;
+		if (!place_slot(placing, placing->kept[i]->slot, placing->kept[i]))
+			return;
+		missing--;
+	}
+	for (size_t i = 0; missing && i < placing->n_lost; i++) {
+		if (plan_has(placing, placing->lost[i]->slot))
+			continue;
+		if (!place_slot(placing, placing->lost[i]->slot, placing->lost[i]))
+			return;
+		missing--;
+	}
+	for (; missing; missing--) {
+		while (plan_has(placing, number))
+			number++;
+		if (!place_slot(placing, number, NULL))
+			return;
+	}
+}
+
+static bool keeps_instance(const struct plan *plan, const char *instance)
+{
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (streq(plan->slots[i].instance, instance))
+			return true;
+	return false;
+}
+
+void slots_place(struct placing *placing)
+{
+	if (is_global(placing->service))
+		place_global(placing);
+	else
+		place_replicas(placing);
+	for (size_t i = 0; i < placing->n_lost; i++)
+		if (!keeps_instance(placing->planning->plan, placing->lost[i]->instance))
+			give_up(placing->planning, placing->service->name, placing->lost[i]);
+}
+
+/* Turns the plan's row `at`, which keeps a slot, into a replacement on the same machine. */
+static void replace_kept(struct placing *placing, size_t at, const char *other)
+{
+	struct planning *planning = placing->planning;
+	struct plan *plan = planning->plan;
+	struct plan_slot kept = plan->slots[at];
+	const struct slot *slot = head_instance(planning->input->head, kept.instance, NULL);
+	struct host *host = host_find(planning, kept.machine);
+	_cleanup_free_ char *obstacle = lost_machine(planning, kept.machine);
+	_cleanup_free_ char *down = slot_down(planning, slot);
+	_cleanup_free_ char *why =
+		xasprintf("the instances of service %s change (`replace_with`)", other);
+
+	if (obstacle) {
+		plan_warn(planning,
+			  "cannot replace slot %lld of service %s together with service %s: %s; "
+			  "run `ployzctl restart %s/%s` when the machine is back",
+			  (long long)kept.slot, kept.service, other, obstacle, plan->ns,
+			  kept.service);
+		return;
+	}
+	/* A job that has finished uses no address any more. */
+	if (!down && !placing->service->once && host_instance(host, slot->instance)->finished)
+		return;
+	placing->tolerated = host;
+	host_unclaim(host, plan->ns, placing->service);
+	if (replace_here(placing, host, slot, host_instance(host, slot->instance), why)) {
+		plan->slots[at] = plan->slots[--plan->n_slots];
+		/* A drain must still report the slot that it cannot move. */
+		if (!down) {
+			plan->slots[at].stays = steal(kept.stays);
+			plan->slots[at].stays_hint = steal(kept.stays_hint);
+		}
+		codec_clear(&plan_slot_schema, &kept);
+	} else {
+		filter_host(placing, host, true, &obstacle);
+		plan_refuse(planning, xasprintf("services.%s.replace_with", kept.service),
+			    "remove that obstacle, or move the slot to another machine",
+			    "cannot replace slot %lld of service %s on machine %s together with "
+			    "service %s: %s",
+			    (long long)kept.slot, kept.service, kept.machine, other, obstacle);
+	}
+	placing->tolerated = NULL;
+}
+
+/* A replacement can cause further ones, so the search repeats. */
+void slots_replace_with(struct planning *planning)
+{
+	_cleanup_free_ bool *done = xcalloc(planning->n_placings + 1, sizeof(*done));
+	const struct plan *plan = planning->plan;
+	bool found = planning->input->head && !plan->n_refusals;
+
+	while (found) {
+		found = false;
+		for (size_t i = 0; i < planning->n_placings; i++) {
+			struct placing *placing = &planning->placings[i];
+			const char *other =
+				done[i] ? NULL
+					: plan_replaces_with(plan, planning->input->head,
+							     placing->service);
+
+			if (!other)
+				continue;
+			found = done[i] = true;
+			for (size_t j = 0; j < plan->n_slots; j++)
+				if (plan->slots[j].action == SLOT_KEEP &&
+				    streq(plan->slots[j].service, placing->service->name))
+					replace_kept(placing, j, other);
+		}
+	}
+}
+
+static void remove_with_service(struct planning *planning, const char *service,
+				const struct slot *slot, const char *why)
+{
+	struct plan *plan = planning->plan;
+
+	if (give_up(planning, service, slot))
+		return;
+	remove_slot(planning, service, slot, why);
+	service_warn_image_data(NULL, &plan->slots[plan->n_slots - 1],
+				host_instance(host_find(planning, slot->machine), slot->instance),
+				plan);
+}
+
+void slots_remove_services(struct planning *planning)
+{
+	const struct plan_input *input = planning->input;
+	bool all = !input->manifest->n_services; /* if so, plan.c adds a single warning */
+
+	for (size_t i = 0; input->head && i < input->head->n_services; i++) {
+		const struct head_service *service = &input->head->services[i];
+
+		if (manifest_service(input->manifest, service->name))
+			continue;
+		if (!all)
+			plan_warn(planning,
+				  "service %s is not in the manifest: it will be removed, along "
+				  "with its %zu instance%s",
+				  service->name, service->n_slots,
+				  service->n_slots == 1 ? "" : "s");
+		for (size_t j = 0; j < service->n_slots; j++)
+			remove_with_service(planning, service->name, &service->slots[j],
+					    all ? "everything is removed"
+						: "the service is not in the manifest");
+	}
+}
