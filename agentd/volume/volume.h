@@ -242,11 +242,11 @@ void ownership_free(struct ownership *ownership);
 
 /* --- host-paths.c: creates the directories of new bind mounts */
 struct host_paths;
-/* Returns the body of the request that creates them, or NULL if the service has none (pure). */
-json_t *host_paths_body(const struct service *service, char *const *paths, const char *image);
-/* Calls `fn` once, after this function has returned. `fn` may free the result. */
-struct host_paths *host_paths_new(struct engine *engine, const json_t *body, volume_fn fn,
-				  void *userdata);
+/* Returns NULL if there is nothing to create or to check. */
+struct host_paths *host_paths_new(struct engine *engine, const struct service *service,
+				  char *const *new_paths, const char *image);
+/* Calls `fn` once, after this function has returned. `fn` may free `paths`. */
+void host_paths_start(struct host_paths *paths, volume_fn fn, void *userdata);
 void host_paths_free(struct host_paths *paths);
 
 #endif

@@ -10,7 +10,6 @@ struct volume_check {
 	char **copies; /* their names in the engine */
 	size_t next;
 	struct engine_request *request;
-	json_t *paths_body; /* as from host_paths_body() */
 	struct host_paths *paths;
 	volume_fn fn;
 	void *userdata;
@@ -24,7 +23,6 @@ void volume_check_free(struct volume_check *check)
 		return;
 	engine_cancel(check->request);
 	host_paths_free(check->paths);
-	json_decref(check->paths_body);
 	free(check->ns);
 	strv_free(check->names);
 	strv_free(check->copies);
@@ -43,12 +41,6 @@ static void missing(struct volume_check *check)
 	check->fn(VOLUMES_MISSING, reason, check->userdata);
 }
 
-static void create_paths(struct volume_check *check)
-{
-	check->paths = host_paths_new(check->agentd->engine, check->paths_body, check->fn,
-				      check->userdata);
-}
-
 static void on_inspected(const struct engine_answer *answer, void *userdata)
 {
 	struct volume_check *check = userdata;
@@ -65,8 +57,8 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 		check->fn(VOLUMES_MISSING, reason, check->userdata);
 	} else if (check->names[++check->next]) {
 		ask(check);
-	} else if (check->paths_body) {
-		create_paths(check);
+	} else if (check->paths) {
+		host_paths_start(check->paths, check->fn, check->userdata);
 	} else {
 		check->fn(VOLUMES_THERE, NULL, check->userdata);
 	}
@@ -99,13 +91,13 @@ struct volume_check *volume_check_new(struct agentd *agentd, const char *ns,
 				      void *userdata)
 {
 	char **names = volumes_required(service, volumes->created);
-	json_t *paths_body = host_paths_body(
-		service, volumes->paths,
+	struct host_paths *paths = host_paths_new(
+		agentd->engine, service, volumes->paths,
 		volumes->digest ? image_ids_local(&agentd->image_ids, ns, volumes->digest)
 				: service->image);
 	struct volume_check *check;
 
-	if (!names && !paths_body)
+	if (!names && !paths)
 		return NULL;
 	check = xcalloc(1, sizeof(*check));
 	check->agentd = agentd;
@@ -116,10 +108,10 @@ struct volume_check *volume_check_new(struct agentd *agentd, const char *ns,
 	check->names = names;
 	check->fn = fn;
 	check->userdata = userdata;
-	check->paths_body = paths_body;
+	check->paths = paths;
 	if (names)
 		ask(check);
 	else
-		create_paths(check);
+		host_paths_start(check->paths, check->fn, check->userdata);
 	return check;
 }

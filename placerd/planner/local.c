@@ -69,6 +69,7 @@ static bool arrives(const struct placing *placing, const struct plan_slot *row)
 	       !streq(placing->head->slots->machine, row->machine);
 }
 
+/* paths_warn() covers the services that share a path. */
 void local_warn_apart(struct planning *planning)
 {
 	const struct placing *first = NULL;
@@ -83,6 +84,7 @@ void local_warn_apart(struct planning *planning)
 			home = row;
 		}
 		if (!row || streq(row->machine, home->machine) ||
+		    paths_shared(placing, first->service) ||
 		    (!arrives(placing, row) && !arrives(first, home)) ||
 		    (filter_has_placement(placing->service) &&
 		     filter_has_placement(first->service)))

@@ -196,7 +196,9 @@ static const struct row rows[] = {
 	/* only committed instances */
 	{ "rr", "", "web", "c0 c1", "c0 c1" },
 	{ "ru", "", "web", "c0", "c0" },
-	{ "u", "", "web", "", "" },
+	{ "u", "", "web", "c0", "c0" },
+	{ "sdf", "", "web", "c0", "c0" },
+	{ "d", "", "web", "", "" },
 	{ "x", "", "web", "", "" },
 	/* both */
 	{ "rr", "r", "web", "c0 c1", "n0" },
@@ -204,10 +206,12 @@ static const struct row rows[] = {
 	{ "rr", "ss", "web", "c0 c1", "c0 c1" },
 	{ "rr", "pp", "web", "c0 c1", "c0 c1" },
 	{ "rr", "ff", "web", "c0 c1", "c0 c1" },
-	{ "uu", "rr", "web", "", "n0 n1" },
-	{ "uu", "su", "web", "", "n0 n1" },
-	{ "uu", "sp", "web", "", "n0" },
-	{ "uu", "df", "web", "", "" },
+	{ "uu", "rr", "web", "c0 c1", "n0 n1" },
+	{ "uu", "su", "web", "c0 c1", "n0 n1" },
+	{ "uu", "sp", "web", "c0 c1", "n0" },
+	{ "uu", "df", "web", "c0 c1", "c0 c1" },
+	/* a migration: the new copy has no name before the commit */
+	{ "d", "r", "web", "", "n0" },
 	{ "xx", "s", "web", "", "n0" },
 	/* only candidates */
 	{ NULL, "rr", "web", "NX", "n0 n1" },
@@ -220,7 +224,7 @@ static const struct row rows[] = {
 	/* one slot: by its own state, not by that of the service */
 	{ "rr", "rs", "0.web", "c0", "n0" },
 	{ "rr", "rs", "1.web", "c1", "c1" },
-	{ "ru", "rs", "1.web", "", "n1" },
+	{ "ru", "rs", "1.web", "c1", "n1" },
 	{ "r", "rs", "1.web", "NX", "n1" },
 	{ "rr", "r", "1.web", "c1", "c1" },
 	{ "r", "r", "1.web", "NX", "NX" },
@@ -230,7 +234,7 @@ static const struct row rows[] = {
 	{ "rr", "", "_http._tcp.web", ":80 :80 c0 c1", ":80 :80 c0 c1" },
 	{ "rr", "r", "_http._tcp.web", ":80 :80 c0 c1", ":8080 n0" },
 	{ "rr", "s", "_http._tcp.web", ":80 :80 c0 c1", ":80 :80 c0 c1" },
-	{ "u", "su", "_http._tcp.web", "", ":8080 :8080 n0 n1" },
+	{ "u", "su", "_http._tcp.web", ":80 c0", ":8080 :8080 n0 n1" },
 	{ "rr", "s", "_new._tcp.web", "NX", ":9090 n0" },
 	{ "rr", "s", "_9090._tcp.web", "NX", ":9090 n0" },
 	{ "r", "r", "_80._tcp.web", ":80 c0", ":80 c0" },
@@ -319,8 +323,8 @@ static void test_edges(void)
 	struct zone *zone = make_zone("r", "r");
 	struct strbuf text = STRBUF_INIT;
 
-	is_answer(zone, CANDIDATE, "app", KNOT_RRTYPE_A, "n0",
-		  "a candidate finds the committed instance of another service");
+	is_answer(zone, CANDIDATE, "app", KNOT_RRTYPE_A, "n3",
+		  "the only instance of a service finds itself under its name");
 	is_answer(zone, OPERATOR, "web", KNOT_RRTYPE_A, "NX", "the operator has no namespace");
 	is_answer(zone, FOREIGN, "web", KNOT_RRTYPE_A, "NX", "a service of another namespace");
 	is_answer(zone, OPERATOR, "54.1.101.10.in-addr.arpa", KNOT_RRTYPE_PTR, "",

@@ -13,14 +13,16 @@ static const struct {
 	{ "all answer", "rrr", "---", "+++", "012" },
 	{ "one does not", "rrr", "---", "+-+", "02" },
 	{ "none does: by intent", "rrr", "---", "---", "012" },
-	{ "none of those with a ready instance", "rru", "---", "--+", "01" },
+	{ "none of those with a ready instance", "rru", "---", "--+", "2" },
+	{ "none of those with an instance", "rr-", "---", "--+", "01" },
 	{ "one is back", "rrr", "---", "+b+", "02" },
 	{ "one is back and nothing else is left", "rrr", "---", "-b-", "1" },
 	{ "candidates come first", "rrr", "rr-", "+++", "c01" },
 	{ "one of them is not reached", "rrr", "rr-", "-++", "c1" },
 	{ "no candidate is reached", "rrr", "r--", "-++", "12" },
 	{ "nor anything else", "rrr", "r--", "---", "c0" },
-	{ "no committed one is ready", "uuu", "r--", "-++", "c0" },
+	{ "no committed one is ready", "uuu", "r--", "+++", "c0" },
+	{ "and the candidate is not reached", "uuu", "r--", "-++", "12" },
 	{ "running ones", "---", "uuu", "+-+", "c02" },
 	{ "running ones, not reached", "---", "uuu", "---", "c012" },
 };
@@ -108,7 +110,7 @@ static char *answer(const struct zone *zone, size_t *ret_count)
 	struct lookup found;
 
 	find(zone, "web", &found);
-	strbuf_puts(&text, found.set == LOOKUP_COMMITTED ? "" : "c");
+	strbuf_puts(&text, lookup_is_committed(&found) ? "" : "c");
 	for (size_t i = 0; i < found.service->n_slots; i++)
 		if (lookup_has(&found, &found.service->slots[i]))
 			strbuf_puts(&text, found.service->slots[i].machine + 1);

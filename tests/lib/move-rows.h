@@ -39,6 +39,8 @@ static void slot_text(const struct plan_slot *s, struct strbuf *to)
 		strbuf_printf(to, " from %s", s->from);
 	if (s->update == UPDATE_STOP_FIRST)
 		strbuf_puts(to, " stop-first");
+	for (char **path = s->new_paths; path && *path; path++)
+		strbuf_printf(to, " creates %s", *path);
 	if (s->stays)
 		strbuf_printf(to, ": %s => %s", s->stays, s->stays_hint);
 	strbuf_puts(to, "\n");

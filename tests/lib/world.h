@@ -131,6 +131,12 @@ static void machine_word(struct world *world, size_t i, const char *word)
 		free(probe->gateway_address), probe->gateway_address = steal(value);
 	else if (streq(key, "http"))
 		strv_push(&probe->gateway_http, steal(value));
+	else if (streq(key, "firewall"))
+		strv_push(&probe->firewalls, steal(value));
+	else if (streq(key, "subnet"))
+		member->subnet = steal(value);
+	else if (streq(key, "version"))
+		probe->engine_version = steal(value);
 	else if (streq(key, "pool"))
 		probe->btrfs = true;
 	else if (streq(key, "feature"))

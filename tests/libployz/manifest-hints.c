@@ -96,7 +96,9 @@ static char *errors_of_service(const char *yaml)
 		"namespace: %s\nvolumes: {data: {}}\nservices:\n db: {image: x}\n web:\n  %s\n%s%s",
 		str_starts(yaml, "host_network:") ? "system" : "shop", yaml,
 		str_starts(yaml, "image:") ? "" : "  image: x\n",
-		str_starts(yaml, "ports:") ? "" : "  ports: {http: {port: 1}, db: {port: 2}}\n");
+		str_starts(yaml, "ports:") || streq(yaml, "network: none")
+			? ""
+			: "  ports: {http: {port: 1}, db: {port: 2}}\n");
 
 	return errors_of(text);
 }

@@ -18,7 +18,9 @@ static const struct row scale[] = {
 	{ ROW("what runs stays before what does not", "m1", THREE,
 	      "web.0@m1=failed web.1@m1 web.2@m1=starting", WEB(""),
 	      "keep web.2 m1: unchanged\nremove web.0 m1: " NOW_1 "\nremove web.1 m1: " NOW_1
-	      "\nwarning: service web: none of its instances is ready\n") },
+	      "\nwarning: service web: none of its instances is ready\n"
+	      "warning: slot 2 of service web is kept, but is not ready; see `ployzctl logs "
+	      "shop/web`, or replace it with `ployzctl restart shop/web`\n") },
 	{ ROW("two stay of four", "m1", WEB(",'replicas':4"),
 	      "web.0@m1=starting web.1@m1=ready web.2@m1=stopped web.3@m1=ready",
 	      WEB(",'replicas':2"),
@@ -93,6 +95,8 @@ static const struct row changes[] = {
 	{ ROW("ready, starting and unready are no changes", "m1", THREE,
 	      "web.0@m1=ready web.1@m1=starting web.2@m1=unready", THREE,
 	      "keep web.0 m1: unchanged\nkeep web.1 m1: unchanged\nkeep web.2 m1: unchanged\n"
+	      "warning: slot 1 of service web is kept, but is not ready; see `ployzctl logs "
+	      "shop/web`, or replace it with `ployzctl restart shop/web`\n"
 	      "no changes\n") },
 	{ ROW("an instance that has ended", "m1", WEB(""), "web.0@m1=gone", WEB(""),
 	      "replace web.0 m1: instance shop.web.0.old no longer exists\n") },

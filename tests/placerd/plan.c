@@ -11,7 +11,11 @@ static const struct row rows[] = {
 	  "keep web.0 m1: unchanged\nno changes\n", NULL, NULL },
 	{ "starting and unready ones are kept too", "m1", WEB(",'replicas':2"),
 	  "web.0@m1=starting web.1@m1=unready", WEB(",'replicas':2"),
-	  "keep web.0 m1: unchanged\nkeep web.1 m1: unchanged\nno changes\n", NULL, NULL },
+	  "keep web.0 m1: unchanged\nkeep web.1 m1: unchanged\n"
+	  "warning: slot 0 of service web is kept, but is not ready; see `ployzctl logs shop/web`, "
+	  "or replace it with `ployzctl restart shop/web`\n"
+	  "no changes\n",
+	  NULL, NULL },
 	{ "another image", "m1", WEB(""), "web.0@m1=ready", NS "{'web':{'image':'web:2'}}}",
 	  "replace web.0 m1: changed: image web:1 → web:2\n", NULL, NULL },
 	{ "another build of the same name", "m1 image=web:1@sha256:0123456789abcdef", WEB(""),

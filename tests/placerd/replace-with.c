@@ -7,7 +7,15 @@
 #define RESTART "{'restart':['app']}"
 #define PUBLISH ",'ports':{'http':{'port':80}},'publish':[{'port':'http','host_port':8080}]"
 
+static void finish(struct world *world)
+{
+	world->probes[0]->instances[0].finished = true;
+}
+
 static const struct row rows[] = {
+	{ ROW("a job that has finished does not run again", "m1; m2",
+	      PAIR(",'may_finish':true", ""), RUNS, RESTART, "replace app.0 m2\nneeds m1 m2"),
+	  .edit = finish },
 	{ ROW("no change", "m1; m2", PAIR("", ""), RUNS, PAIR("", ""), "no changes\n") },
 	{ ROW("an alias replaces nothing", "m1; m2", PAIR("", ""), RUNS,
 	      PAIR("", ",'aliases':['a_b']"), "needs m1 m2") },

@@ -437,21 +437,23 @@ static void test_outcomes(void)
 
 static void test_done_lines(void)
 {
-	static struct phase_change cleaned = { .phase = DEPLOY_DONE,
-					       .elapsed_ms = 1500,
-					       .note = (char *)"cleaned" };
 	static const struct {
 		const char *verb;
 		int64_t revision;
-		const char *expected;
+		const char *note, *expected;
 	} rows[] = {
-		{ "deploy", 4,
+		{ "deploy", 4, NULL,
 		  "deploy d of namespace shop: committed revision 4 (sequence 17) in 1.5 s\n" },
-		{ "deploy", 0, "deploy d of namespace shop: nothing to change\n" },
-		{ "sweep", 0, "sweep d of namespace shop: cleaned\n" },
+		{ "deploy", 0, NULL, "deploy d of namespace shop: nothing to change\n" },
+		{ "deploy", 0, "nothing to change, but",
+		  "deploy d of namespace shop: nothing to change, but\n" },
+		{ "sweep", 0, "cleaned", "sweep d of namespace shop: cleaned\n" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		struct phase_change done = { .phase = DEPLOY_DONE,
+					     .elapsed_ms = 1500,
+					     .note = (char *)rows[i].note };
 		const struct deploy record = {
 			.deploy = (char *)"d",
 			.ns = (char *)"shop",
@@ -460,7 +462,7 @@ static void test_done_lines(void)
 			.revision = rows[i].revision,
 			.sequence = 17,
 			.changed = rows[i].revision != 0,
-			.phases = &cleaned,
+			.phases = &done,
 			.n_phases = 1,
 		};
 		char *text = NULL;

@@ -1,0 +1,94 @@
+/* Tests the plans for services that use their machine: its loopback address, its files, its
+ * firewall and port 53. */
+#include "tests/lib/move-rows.h"
+
+#define PORT ",'ports':{'p':{'port':80}}"
+#define PUBLISH(port, address) \
+	PORT ",'publish':[{'port':'p','host_port':" port ",'address':'" address "'}]"
+#define LOOPBACK(a, b)                                                                 \
+	SHOP(SERVICE("a", PUBLISH("8001", "127.0.0.1")                                 \
+				  a) "," SERVICE("b", PUBLISH("8002", "127.0.0.1") b), \
+	     "")
+#define CREATES(path) ",'mounts':[{'bind':'" path "','target':'/d'}],'create_paths':['" path "']"
+#define GLOBAL ",'replicas':'global'"
+#define TCP(port) PORT ",'routes':[{'tcp':{'port':'p','listen':" port "}}]"
+#define NOTHING SHOP("", "")
+#define RUNS "web.0@m1=ready"
+#define CHOOSE "`placement: {machines: [m1]}` (in a Compose file, under `x-ployz`)\n"
+#define RULE(where, command)                                                                    \
+	"warning: " where " drops a new port unless it has a rule for it; to open the port to " \
+	"everyone, run `" command "` there\n"
+#define RESOLVER "m1 subnet=10.101.1.0/24 gateway=* port=53:@10.101.1.1"
+
+static void allow(struct world *world)
+{
+	world->policy = from_text(&policy_schema,
+				  "{'namespace':'shop','host_paths':['/srv'],'ports':['53-9000']}");
+}
+
+static const struct row rows[] = {
+	{ ROW("the users of loopback start together", "m1; m2", NOTHING, "", LOOPBACK("", ""),
+	      "start a.0 m1\nstart b.0 m1\nwarning: service a uses the loopback address or the "
+	      "files of machine m1, one of several eligible machines; choose with " CHOOSE
+	      "needs m1") },
+	{ ROW("a second one joins the first", "m1; m2",
+	      SHOP(SERVICE("a", PUBLISH("8001", "127.0.0.1")), ""), "a.0@m2=ready",
+	      LOOPBACK("", ""), "start b.0 m2\nneeds m2") },
+	{ ROW("a migration separates them", "m1; m2", LOOPBACK("", ""), "a.0@m1=ready b.0@m1=ready",
+	      "{'service':'b','to':'m2'}",
+	      "replace b.0 m2 from m1 stop-first\nwarning: services a and b both use the loopback "
+	      "address or the files of their machine, but run on m1 and m2; if they belong on one "
+	      "machine, give both " CHOOSE "needs m1 m2") },
+	{ ROW("two placements are intent", "m1; m2", NOTHING, "", LOOPBACK(ON("m1"), ON("m2")),
+	      "start a.0 m1\nstart b.0 m2\nneeds m1 m2") },
+
+	{ ROW("the first deploy of a mount creates its path", "m1", WEB(""), RUNS,
+	      WEB(CREATES("/srv/a")), "replace web.0 m1 creates /srv/a\nneeds m1"),
+	  .edit = allow },
+	{ ROW("a later one does not", "m1", WEB(CREATES("/srv/a")), RUNS,
+	      WEB(CREATES("/srv/a") ",'user':'7'"), "replace web.0 m1\nneeds m1"),
+	  .edit = allow },
+	{ ROW("nor does a service with a new name", "m1", WEB(CREATES("/srv/a")), RUNS,
+	      SHOP(SERVICE("web", CREATES("/srv/a")) "," SERVICE("new", CREATES("/srv/a")), ""),
+	      "start new.0 m1\nneeds m1"),
+	  .edit = allow },
+	{ ROW("nor a migration", "m1; m2", WEB(CREATES("/srv/a")), RUNS,
+	      "{'service':'web','to':'m2'}",
+	      "replace web.0 m2 from m1\nwarning: service web mounts the host path /srv/a, which "
+	      "is not copied to machine m2\nneeds m1 m2"),
+	  .edit = allow },
+	{ ROW("a global service creates it on a new machine", "m1; m2",
+	      WEB(CREATES("/srv/a") GLOBAL), RUNS, WEB(CREATES("/srv/a") GLOBAL),
+	      "start web.1 m2 creates /srv/a\nneeds m1 m2"),
+	  .edit = allow },
+
+	{ ROW("a new tcp route behind firewalls",
+	      "m1 gateway=* firewall=ufw; m2 gateway=* firewall=firewalld; m3 gateway=*", WEB(PORT),
+	      RUNS, WEB(TCP("8000")),
+	      RULE("ufw on machine m1", "ufw allow 8000/tcp") RULE(
+		      "firewalld on machine m2", "firewall-cmd --add-port=8000/tcp && firewall-cmd "
+						 "--add-port=8000/tcp --permanent") "needs m1") },
+	{ ROW("a committed one", "m1 gateway=* firewall=ufw", WEB(TCP("8000")), RUNS,
+	      WEB(TCP("8000")), "no changes\n") },
+	{ ROW("Docker opens a published port", "m1 firewall=ufw version=docker", NOTHING, "",
+	      WEB(PUBLISH("8000", "0.0.0.0")), "start web.0 m1\nneeds m1") },
+	{ ROW("Podman does not", "m1 firewall=ufw version=podman subnet=10.101.1.0/24", NOTHING, "",
+	      WEB(PUBLISH("8000", "0.0.0.0")),
+	      "start web.0 m1\n" RULE(
+		      "ufw on machine m1",
+		      "ufw route allow proto tcp to 10.101.1.0/24 port 80") "needs m1") },
+
+	{ ROW("a route on port 53", RESOLVER, NOTHING, "", WEB(TCP("53")),
+	      "refused: cannot serve route tcp/53: " RESOLVER_OWNER
+	      ", has that port on every machine => " NEXT_RESOLVER "\n"),
+	  .edit = allow },
+	{ ROW("port 53 on the machine's own address", RESOLVER, NOTHING, "",
+	      WEB(PUBLISH("53", "192.0.2.1")), "start web.0 m1\nneeds m1"),
+	  .edit = allow },
+};
+
+int main(void)
+{
+	try_rows(rows, ARRAY_SIZE(rows));
+	return tap_done();
+}
