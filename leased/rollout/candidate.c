@@ -9,8 +9,7 @@
 #define ENGINE_EXTRA_USEC (180 * 1000000ull)
 #define NEXT_DEADLINE                                                                           \
 	"if it needs more time, raise `ready.start_period` (in a Compose file, `start_period` " \
-	"under "                                                                                \
-	"`healthcheck`); otherwise " NEXT_SERVICE
+	"under `healthcheck`); otherwise " NEXT_SERVICE
 
 void candidate_free(struct candidate *c)
 {

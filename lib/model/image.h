@@ -29,8 +29,7 @@ DEFINE_MODEL(image_seen);
 #define IMAGE_BUILT "localhost/ployz/"
 #define NEXT_BUILD                                                                        \
 	"start a machine that has it, or run `ployzctl deploy` in the Compose project's " \
-	"directory "                                                                      \
-	"to build it again"
+	"directory to build it again"
 
 /* Whether `name` is an image id rather than a name. */
 bool image_is_id(const char *name);

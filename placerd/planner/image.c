@@ -179,8 +179,7 @@ void image_plan(const struct placing *placing)
 	    str_starts(placing->service->image, IMAGE_BUILT))
 		plan_warn(placing->planning,
 			  "image %s of service %s, which `ployzctl deploy` has built, is on no "
-			  "machine "
-			  "that answers; " NEXT_BUILD,
+			  "machine that answers; " NEXT_BUILD,
 			  placing->service->image, placing->service->name);
 	if (!placing->source) {
 		/* The machines that ran the committed image are away, but its registry is known. */

@@ -59,8 +59,8 @@ void slots_warn_unready(struct planning *planning)
 		if (!streq(warned, row->service))
 			plan_warn(planning,
 				  "slot %lld of service %s is kept, but is not ready%s%s; see "
-				  "`ployzctl "
-				  "logs %s/%s`, or replace it with `ployzctl restart %s/%s`",
+				  "`ployzctl logs %s/%s`, or replace it with `ployzctl restart "
+				  "%s/%s`",
 				  (long long)row->slot, row->service, seen->reason ? ": " : "",
 				  seen->reason ? seen->reason : "", plan->ns, row->service,
 				  plan->ns, row->service);

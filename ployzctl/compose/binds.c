@@ -108,12 +108,11 @@ static const char *refuse_content(struct compose *c, const struct node *mount, c
 		survey->problem ? "put it into the image, and remove the mount" : "add :ro";
 
 	if (is_source(c, path))
-		compose_error(
-			c, mount,
-			"cannot copy %s, the context of a build (%s); let the Dockerfile copy it, "
-			"move "
-			"the mount to compose.override.yaml, and deploy with `-f compose.yaml`",
-			shown, survey->size);
+		compose_error(c, mount,
+			      "cannot copy %s, the context of a build (%s); let the Dockerfile "
+			      "copy it, move the mount to compose.override.yaml, and deploy with "
+			      "`-f compose.yaml`",
+			      shown, survey->size);
 	else if (directory)
 		compose_error(c, mount,
 			      "cannot copy %s: %s; if it is data, stop its container and run %s; "
@@ -122,8 +121,7 @@ static const char *refuse_content(struct compose *c, const struct node *mount, c
 	else
 		compose_error(c, mount,
 			      "cannot copy %s: %s; if it is data, move it into a directory and "
-			      "mount that; "
-			      "otherwise %s",
+			      "mount that; otherwise %s",
 			      shown, why, other);
 	return AS_NOTHING;
 }

@@ -38,7 +38,8 @@ static void take_tmpfs(const struct compose_service *s, const struct node *item)
 		compose_note(s->compose, item, "the tmpfs may grow to " TMPFS_SIZE);
 }
 
-/* Unlike the key `tmpfs`, such a volume allows programs by default. */
+/* Unlike the key `tmpfs`, such a volume by default allows programs, and lets every user write. An
+ * old runc ignores the mode if the image has the directory. */
 static void take_tmpfs_volume(const struct mounting *m, const struct compose_service *s,
 			      const struct node *mount, const struct node *volume)
 {
@@ -55,11 +56,15 @@ static void take_tmpfs_volume(const struct mounting *m, const struct compose_ser
 		return;
 	}
 	node_set(m->in_memory, volume->key, node_new(mount, NODE_MAP));
-	take_tmpfs(s, node_string(mount,
-				  compose_print(c, "%s:%s%s%s", compose_text(mount, "target"),
-						options, strstr(options, "noexec") ? "" : ",exec",
-						compose_is(mount, "read_only") ? ",ro" : "")));
-	compose_note(c, volume, "volume %s becomes a tmpfs, which begins empty at every start",
+	take_tmpfs(s,
+		   node_string(mount, compose_print(c, "%s:mode=1777,%s%s%s",
+						    compose_text(mount, "target"), options,
+						    strstr(options, "noexec") ? "" : ",exec",
+						    compose_is(mount, "read_only") ? ",ro" : "")));
+	compose_note(c, volume,
+		     "volume %s becomes a tmpfs, which begins empty at every start; with runc "
+		     "before 1.1.8, it has the mode of the image's directory, so add `uid=` to `o` "
+		     "for a user other than root",
 		     volume->key);
 }
 
@@ -106,8 +111,7 @@ static void take_volume(const struct mounting *m, const struct compose_service *
 	if (!volume) {
 		compose_error(c, mount,
 			      "volume %s is not defined; add it to the top-level `volumes`, or "
-			      "write ./%s "
-			      "for a directory",
+			      "write ./%s for a directory",
 			      source, source);
 	} else if (!chosen && streq(driver, "local") && streq(compose_text(options, "o"), "bind") &&
 		   *device == '/') {
@@ -118,10 +122,9 @@ static void take_volume(const struct mounting *m, const struct compose_service *
 	} else if (!chosen && (!streq(driver, "local") || node_item(options, 0))) {
 		compose_error(c, volume,
 			      "cannot use the driver or the options of volume %s: a volume is on "
-			      "the disk "
-			      "of one machine; mount the storage on the machines and bind its "
-			      "path, or write "
-			      "`" COMPOSE_OWN ": {driver: auto}` for a local volume",
+			      "the disk of one machine; mount the storage on the machines and bind "
+			      "its path, or write `" COMPOSE_OWN
+			      ": {driver: auto}` for a local volume",
 			      source);
 	} else {
 		name = binds_declare(m, volume, source, source);

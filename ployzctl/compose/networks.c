@@ -84,8 +84,7 @@ static void check_definitions(struct compose *c)
 	if (used->count > 1)
 		compose_warn(c, defined ?: used,
 			     "the %zu networks become one, so their separation is lost: every "
-			     "service of the "
-			     "namespace can reach every other",
+			     "service of the namespace can reach every other",
 			     used->count);
 }
 

@@ -75,7 +75,9 @@ static void take_dependency(const struct compose_service *s, const struct node *
 	if (streq(condition, "service_completed_successfully")) {
 		compose_put(other.to, "once", dependency, "true");
 		compose_note(s->compose, other.from,
-			     "service %s runs once, and again when it changes", other.from->key);
+			     "service %s runs once, and again when it changes; if it fails, the "
+			     "earlier containers keep running",
+			     other.from->key);
 	} else if (!streq(condition, "service_started") && !streq(condition, "service_healthy")) {
 		compose_error(s->compose, node_get(dependency, "condition"),
 			      "`condition` must be service_started, service_healthy or "

@@ -272,8 +272,8 @@ static void take_labels(const struct compose_service *s)
 			else if (label->written && *label->written)
 				compose_warn(s->compose, label,
 					     "the label is left out, because it would show the "
-					     "value of a variable; "
-					     "to keep it, move it to `labels` of " COMPOSE_OWN);
+					     "value of a variable; to keep it, move it to `labels` "
+					     "of " COMPOSE_OWN);
 			else
 				node_set(node_make(s->to, "labels", NODE_MAP), label->key,
 					 node_string(label, node_text(label) ?: ""));

@@ -144,8 +144,14 @@ void runtime_finish(const struct compose_service *s)
 
 	if ((!restart || streq(restart, "no") || streq(restart, "on-failure")) &&
 	    !node_get(s->to, "once") && !node_get(s->to, "may_finish") &&
-	    !compose_at(s->to, "ports") && !runtime_is_database(s))
+	    !compose_at(s->to, "ports") && !runtime_is_database(s)) {
 		compose_put(s->to, "may_finish", s->from, "true");
+		compose_note(
+			s->compose, s->compose->origin,
+			"a service without ports may be a job: after an exit with 0, a deploy "
+			"runs it again only if it has changed (`ployzctl restart` repeats it), "
+			"and a failure at its start fails the deploy");
+	}
 	if (restart)
 		return;
 	/* A second attempt would repeat half of a job's work. */

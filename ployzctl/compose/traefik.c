@@ -233,8 +233,7 @@ static void take_tls(struct router *r, const struct node *tls)
 			if (str_starts(domains->key, "domains") && strchr(names->text, '*'))
 				compose_warn(r->compose, names,
 					     "no wildcard certificate is ordered: each host of a "
-					     "route gets "
-					     "its own, and must reach port 80; for a "
+					     "route gets its own, and must reach port 80; for a "
 					     "wildcard, " NEXT_WILDCARD);
 	if (node_get(tls, "options"))
 		refuse(r->compose, node_get(tls, "options"), "setting", "tls.options");
@@ -391,10 +390,10 @@ void traefik_check(struct compose *c, const struct node *all)
 		const struct node *challenge = compose_at(resolver, "acme/dnschallenge");
 
 		if (challenge && node_boolean(challenge) != 0)
-			compose_warn(c, challenge,
-				     "the DNS challenge has no effect: a host gets a certificate "
-				     "only if "
-				     "the CA reaches its port 80; otherwise " NEXT_WILDCARD);
+			compose_warn(
+				c, challenge,
+				"the DNS challenge has no effect: a host gets a certificate only "
+				"if the CA reaches its port 80; otherwise " NEXT_WILDCARD);
 	}
 }
 

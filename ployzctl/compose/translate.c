@@ -200,8 +200,7 @@ static void settle_mounts(const struct compose_service *s, struct map *writers)
 			compose_put(volume, "mode", volume, "colocated");
 			compose_note(c, mount,
 				     "volume %s has several writers; they run on one machine, and "
-				     "stop before "
-				     "they are replaced",
+				     "stop before they are replaced",
 				     volume->key);
 		}
 	}
@@ -269,10 +268,9 @@ void translate_project(struct compose *c)
 		compose_note(
 			c, c->origin,
 			"unlike under Compose, a container lacks NET_RAW, which some versions of "
-			"ping "
-			"need (add `cap_add: [NET_RAW]`); setuid programs and file capabilities "
-			"have "
-			"no effect (add `" COMPOSE_OWN ": {new_privileges: true}`); and it may use "
+			"ping need (add `cap_add: [NET_RAW]`); setuid programs and file "
+			"capabilities have no effect (add `" COMPOSE_OWN
+			": {new_privileges: true}`); and it may use "
 			"half of the memory (`mem_limit`), %d threads (`pids_limit`) and %d open "
 			"files (`ulimits`)",
 			RESOURCES_PIDS, RESOURCES_OPEN_FILES);

@@ -60,6 +60,8 @@ static void find_modes(struct builder *builder, const char *version, bool classi
 		add_mode(builder, NULL);
 		return;
 	}
+	builder->lacks_bridge = !builder_succeeds(
+		builder, (const char *[]){ builder->engine, "network", "inspect", "bridge", NULL });
 	if (!classic && !strstr(version, "Podman"))
 		builder->lacks_buildkit = !add_mode(builder, BUILDKIT "=1");
 	add_mode(builder, BUILDKIT "=0");

@@ -137,6 +137,8 @@ static char **command_of(const struct building *b, const struct node *build, cha
 			add_argument(&argv, environment, arg);
 	NODE_EACH (secret, node_get(build, "secrets"))
 		add_secret(&argv, environment, secret);
+	if (b->builder.lacks_bridge && !compose_at(build, "network"))
+		add_option(&argv, "network", "host");
 	add_option(&argv, "no-cache", compose_is(build, "no_cache") ? "true" : NULL);
 	add_option(&argv, "pull", compose_is(build, "pull") ? "true" : NULL);
 	add_option(&argv, "platform", compose_text(build, "platform") ?: b->platform);

@@ -53,6 +53,7 @@ struct builder {
 	} modes[BUILDER_MODES];	     /* the preferred one first */
 	size_t n_modes;
 	bool lacks_buildkit; /* it is Docker without BuildKit */
+	bool lacks_bridge;   /* it is Docker without its default network, as in `ployzctl dev` */
 };
 int builder_open(struct builder *builder, const struct ployzctl *ctl);
 void builder_clear(struct builder *builder);

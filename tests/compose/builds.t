@@ -34,7 +34,7 @@ for client in $(IFS=:; for directory in $PATH; do readlink -e "$directory/docker
 	deploy
 	like "$said" '^0 ' "$version: a build with caches"
 	is "$(page)" "$version" '  is deployed'
-	is "$(docker run --rm --network none mine:latest cat /page)" "$version" '  and has the name in `image`'
+	is "$(docker run --rm --pull never --network none mine:latest cat /page)" "$version" '  and has the name in `image`'
 
 	project 'RUN --mount=type=secret,id=word cat /run/secrets/word /run/secrets/word >/page' 'secrets: [word], no_cache: true, network: none'
 	deploy
