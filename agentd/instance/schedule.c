@@ -6,6 +6,9 @@
  * between probes then grows up to the service's interval. */
 static const uint64_t early_usec[] = { 5000,  10000,  20000,  30000,  50000,
 				       50000, 100000, 100000, 200000, 400000 };
+/* The last of these delays is kept for as long as a gateway holds a request, because the requests
+ * of a stop-first update wait for the next probe. */
+#define EARLY_PERIOD_USEC (30 * 1000000ull)
 /* Delay before a ready instance is probed again after a failed probe, so that one lost packet does
  * not make the instance unready. */
 #define RECHECK_USEC 1000000ull
@@ -41,6 +44,8 @@ enum schedule_verdict schedule_missed(struct schedule *schedule, const struct re
 	*ret_usec = ready->interval;
 	if (schedule->tries < ARRAY_SIZE(early_usec))
 		*ret_usec = MIN2(early_usec[schedule->tries], ready->interval);
+	else if (now < schedule->begun + EARLY_PERIOD_USEC)
+		*ret_usec = MIN2(early_usec[ARRAY_SIZE(early_usec) - 1], ready->interval);
 	schedule->tries++;
 	/* At most one failure per interval counts, because early probes are more frequent than
 	 * configured. */

@@ -209,6 +209,7 @@ static void probes(void)
 	const struct ready late = {
 		.interval = S, .timeout = 5 * S, .retries = 2, .start_period = 10 * S
 	};
+	const struct ready rare = { .interval = 30 * S, .timeout = S, .retries = 3 };
 	const struct ready often = { .interval = 100 * MS, .timeout = S, .retries = 2 };
 	struct schedule p;
 	uint64_t now = 100 * S, next = 0, early = 0;
@@ -227,7 +228,12 @@ static void probes(void)
 	ok(verdict == SCHEDULE_EXHAUSTED && now - 100 * S >= 3 * S && now - 100 * S < 6 * S,
 	   "three failures an interval apart and it is over (%llu us)",
 	   (unsigned long long)(now - 100 * S));
-	is_int((long long)next, (long long)S, "by then it is probed every interval");
+	schedule_begin(&p, now = 0, false);
+	for (next = 0; now < 30 * S && next <= 400 * MS; now += next)
+		schedule_missed(&p, &rare, now, &next);
+	is_int((long long)next, 400 * (long long)MS, "a slow start is probed often for 30 s");
+	schedule_missed(&p, &rare, now, &next);
+	is_int((long long)next, 30 * (long long)S, "and then every interval");
 	schedule_begin(&p, now = 0, false);
 	for (verdict = SCHEDULE_WAIT; verdict == SCHEDULE_WAIT && now < 100 * S; now += next)
 		verdict = schedule_missed(&p, &late, now, &next);
