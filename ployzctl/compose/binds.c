@@ -272,8 +272,7 @@ static void warn_of_folders(const struct mounting *m)
 		compose_warn(
 			c, first,
 			"files that you put into %s never reach the service, and its files never "
-			"appear there; copy them with `ployzctl cp`, as in `ployzctl cp FILE "
-			"%s/%s`",
+			"appear there; copy them, as in `ployzctl cp FILE %s/%s`",
 			compose_enumerate(c, m->folders), c->ns, first->text);
 }
 

@@ -5,8 +5,9 @@
 
 #define LEVELS_MAX 12
 #define TERMS_MAX 64
-#define NEXT_WILDCARD                                                                             \
-	"run `ployzctl acme set --dns PROVIDER --dns-env FILE`, and give a service `" COMPOSE_OWN \
+#define NEXT_WILDCARD                                                                        \
+	"run `ployzctl acme set --email ADDRESS --dns PROVIDER --dns-env FILE`, and give a " \
+	"service `" COMPOSE_OWN                                                              \
 	": {routes: [{http: {port: 80, hosts: ['*.example.com'], tls: auto}}]}`"
 
 /* --- labels: a map with a text is a label that also has others below it, such as `tls` */
