@@ -410,7 +410,10 @@ static char *explain(const struct placing *placing, enum filter *ret_filter, cha
 		free(groups[i].why);
 		free(groups[i].machines);
 	}
-	*ret_hint = hint_bound(placing);
+	/* The next step for a lost volume would be the failover that is being refused. */
+	*ret_hint = *ret_filter > FILTER_VOLUME && renewal_fails_over(placing)
+			    ? NULL
+			    : hint_bound(placing);
 	if (!*ret_hint)
 		*ret_hint =
 			nearest ? hint_filter(placing, nearest, *ret_filter) : xstrdup(NEXT_STATUS);

@@ -295,6 +295,8 @@ void hazards_plan(const struct placing *placing);
 void renewal_plan(struct planning *planning);
 /* Returns why the service's instances must be replaced, or NULL. The caller owns the string. */
 char *renewal_reason(const struct placing *placing);
+/* Whether the plan replaces a volume of the service whose machine is lost with another copy. */
+bool renewal_fails_over(const struct placing *placing);
 /* Refuses the plan if it keeps a slot of the service on a copy that is replaced. */
 void renewal_check(const struct placing *placing);
 /* Marks the volumes that get a snapshot. Call it when the rest of the plan is complete. */

@@ -111,6 +111,13 @@ static const struct plan_volume *renewed_mount(const struct placing *placing)
 	return NULL;
 }
 
+bool renewal_fails_over(const struct placing *placing)
+{
+	const struct plan_volume *row = renewed_mount(placing);
+
+	return row && row->fill && row->from_lost;
+}
+
 void renewal_plan(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;

@@ -95,7 +95,7 @@ static char *why_stuck(struct placing *placing, char **ret_hint)
 
 	if (!record && placing->path)
 		return paths_explain(placing, placing->path, ret_hint);
-	if (!record)
+	if (!record || renewal_fails_over(placing))
 		return filter_explain(placing, ret_hint);
 	*ret_hint = hint_migrate(placing);
 	return xasprintf("volume %s is on machine %s, which %s", record->name, record->machine,

@@ -7,6 +7,7 @@
 	   "'volumes':{'data':{" keys "}}}"
 #define BTRFS "'driver':'btrfs'"
 #define SNAPSHOT "'snapshot':'before-deploy'"
+#define BUILT IMAGE_BUILT "shop/db"
 #define NEW " feature=branches"
 
 static const struct row rows[] = {
@@ -61,28 +62,32 @@ static void try_case(const struct row *row, bool snapshot)
 	end_world(&world);
 }
 
-static void try_fill(const char *machines, const char *expected, const char *name)
+/* `hint` is a part of the first refusal's next step, or NULL. */
+static void try_fill(const char *machines, const char *db, const char *expected, const char *hint,
+		     const char *name)
 {
 	const struct fill fill = { .volume = (char *)"data",
 				   .machine = (char *)"m2",
 				   .from = (char *)"m2",
 				   .generation = 7,
 				   .snapshot = (char *)"standby" };
-	_cleanup_(manifest_freep) struct manifest *manifest =
-		from_text(&manifest_schema, DB("web:1", ""));
+	_cleanup_(manifest_freep) struct manifest *manifest = from_text(&manifest_schema, db);
 	struct world world = { .n_machines = 0 };
 	_cleanup_(plan_freep) struct plan *plan = NULL;
 	_cleanup_free_ char *text = NULL;
 	struct plan_input input;
 
 	make_world(&world, machines);
-	commit(&world, DB("web:1", ""), "db.0@m1=ready");
+	commit(&world, db, "db.0@m1=ready");
 	input = input_of(&world, manifest);
 	input.fills = &fill;
 	input.n_fills = 1;
 	plan = plan_make(&input);
 	text = plan_text(plan);
 	is(strstr(text, expected) ? expected : text, expected, name);
+	if (hint)
+		ok(plan->n_refusals && strstr(plan->refusals[0].hint, hint), "%s: the next step",
+		   name);
 	end_world(&world);
 }
 
@@ -91,8 +96,12 @@ int main(void)
 	try_rows(rows, ARRAY_SIZE(rows));
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
 		try_case(&cases[i].row, cases[i].snapshot);
-	try_fill("m1 unreachable; m2", "start db.0 m2", "a slot follows its standby");
-	try_fill("m1; m2 unreachable", "cannot copy the data of volume data",
+	try_fill("m1 unreachable; m2", DB("web:1", ""), "start db.0 m2", NULL,
+		 "a slot follows its standby");
+	try_fill("m1; m2 unreachable", DB("web:1", ""), "cannot copy the data of volume data", NULL,
 		 "a standby on a machine that is away is refused");
+	try_fill("m1 unreachable; m2 image=" BUILT "@; pin db=id-" BUILT, DB(BUILT, ""),
+		 "m2: image " BUILT ", which `ployzctl deploy` has built, is on no machine",
+		 "build it again", "a failover without its built image names the image");
 	return tap_done();
 }
