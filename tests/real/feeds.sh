@@ -67,13 +67,6 @@ redeploy() {
 
 # --- clients
 
-# http MACHINE PATH [OPTION…]: sends a request to the machine's gateway, and fails unless the response is a success.
-http() {
-	http_url=http://$(address "$1")$2
-	shift 2
-	curl -sS --fail-with-body --noproxy '*' --max-time 30 -H "Host: $HOST" "$@" "$http_url"
-}
-
 # sql STATEMENT: runs psql on $sql_machine, which reaches the database at $db_address through the mesh.
 sql() {
 	inside "$sql_machine" env PGPASSWORD="$db_password" PGCONNECT_TIMEOUT=10 chroot "$client_root" /usr/bin/psql \
@@ -131,24 +124,6 @@ have_written() {
 	grep -q "^api-$period-" "$work/rows.api" && grep -q "^sql-$period-" "$work/rows.sql"
 }
 
-# Stops the clients. Sets $sent and $unanswered to the number of their requests, and of those that failed.
-clients_stop() {
-	: >"$work/stop"
-	# shellcheck disable=SC2086 # lists of pids
-	{
-		kill -TERM $load_pids
-		wait $load_pids $writer_pids
-	}
-	sent=$(cat "$work"/writer.* | wc -l)
-	unanswered=$(cat "$work"/writer.* | grep -vcx good)
-	for member in $members; do
-		counts=$(sed -n 's/^requests \([1-9][0-9]*\) good \([0-9]*\) .*/\1 \2/p' "$work/load.$member")
-		[ -n "$counts" ] || bail "no request was sent to $member: $(cat "$work/load.$member")"
-		sent=$((sent + ${counts% *}))
-		unanswered=$((unanswered + ${counts% *} - ${counts#* }))
-	done
-}
-
 # clients_check NAME: stops the clients, adds their requests to the totals, and checks that none has failed.
 clients_check() {
 	clients_stop
@@ -181,11 +156,5 @@ serves_again() {
 	all_ready && sql 'SELECT 1' || return
 	for member in $members; do
 		load -k 3 -n 3 -r 5 -s 2 -H "$HOST" "$(address "$member"):80" /healthcheck || return
-	done
-}
-
-has_no_problems() {
-	for member in $members; do
-		[ "$(problems_of "$member")" = none ] || return
 	done
 }

@@ -11,23 +11,15 @@ printf 'DB_PASSWORD=%s\r\nADMIN_PASSWORD="%s"\r\nDB_DELAY=8\r\n' "$db_password" 
 engine_start || bail "$engine_reason"
 ok 'the workstation has the base image' examples/feeds/image
 
-in_project() (
-	cd "$project" && "$@"
-)
-
-containers() {
-	on "$observer" --json ps reader | jq -r '"\(.service) \(.container)"' | sort
-}
-
 # replaces SERVICES NAME VERB…: the command succeeds, and exactly these services get new containers.
 replaces() {
 	replaces_expected=$1 replaces_name=$2
 	shift 2
 	deploys=$((deploys + 1))
-	containers >"$work/before" 2>"$work/out"
+	containers reader >"$work/before" 2>"$work/out"
 	run in_project remote "$@"
 	printf '%s\n' "$out" "$err" >>"$work/printed"
-	is "$code: $(containers | comm -13 "$work/before" - | cut -d ' ' -f 1 | uniq | xargs)" "0: $replaces_expected" \
+	is "$code: $(replaced_since "$work/before" reader)" "0: $replaces_expected" \
 		"$replaces_name" && return
 	failed_deploys=$((failed_deploys + 1))
 	diag "$out $err"
