@@ -14,8 +14,8 @@
 #   make check           the gate: install the dependencies, build, and run the C tests, the tests without containers,
 #                        a deploy on one machine and a deploy over three
 #   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers, check-real,
-#                        check-volumes-short, check-hosts, check-https-short, check-daily, check-compose and
-#                        check-release
+#                        check-volumes-short, check-hosts, check-https-short, check-daily, check-compose,
+#                        check-blog and check-release
 #   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
@@ -23,6 +23,7 @@
 #   make check-lab       test the package on booted machines, from installation to purge; RELEASES="12 13"
 #   make check-hostile   run the attack tests, and print the protection that stops each attempt
 #   make check-real      run examples/feeds on three machines through redeploys, rollbacks and a reboot
+#   make check-blog      run examples/blog on three machines through a rebuild, a rollback, a branch, reboots and a failover
 #   make check-volumes   copy random trees, and inject faults into every step that copies a volume; CASES= selects some
 #                        faults, and check-volumes-short runs a selection
 #   make check-histories  run random sequences of data verbs, deploys and faults on three machines, and compare the data
@@ -31,8 +32,8 @@
 #   make check-https     obtain and renew certificates on three machines under faults, and test the route options;
 #                        check-https-short leaves out the 1,000 certificates
 #   make check-daily     test exec, run, cp, port-forward, restart and scale on both engines, and under faults
-#   make check-compose   deploy Compose projects on real engines; with CORPUS=DIR, compare the reader with Compose on
-#                        the projects in DIR instead
+#   make check-compose   deploy Compose projects on real engines, and compare their behaviour with that under Compose;
+#                        with CORPUS=DIR, compare the reader with Compose on the projects in DIR instead
 #   make check-release   build the commits in tests/release/commits, and check that their commands still work and that
 #                        their clusters can be upgraded; COMMITS= and PARTS= select some
 #   make check-sanitizers  run the daemons under AddressSanitizer and UndefinedBehaviorSanitizer
@@ -109,7 +110,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
-	check-hosts check-https check-https-short check-daily check-compose check-histories bench-all
+	check-hosts check-https check-https-short check-daily check-compose check-blog check-histories bench-all
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -254,7 +255,7 @@ check: setup-gate
 check-all:
 	@$(MAKE) --no-print-directory --keep-going -j1 PARALLEL=-j$(shell nproc) RUNS=100000 \
 		check-suite check-rollouts check-system check-sanitizers check-real check-volumes-short check-hosts \
-		check-https-short check-daily check-compose check-release
+		check-https-short check-daily check-compose check-blog check-release
 
 check-suite: setup-check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
@@ -323,6 +324,11 @@ check-real: lab-deb
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/real/run
 
+check-blog:
+	@tests/setup/packages -l $(LOG) build run check example compose
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+	@BUILD=$(BUILD) tests/blog/run
+
 # Copies volumes on real engines while faults are injected, then prints the totals. The tests of ployz-volume are not
 # part of these totals. The short form runs a selection of the faults. CASES with
 # a step such as branch-thaw are for captures.t.
@@ -365,6 +371,7 @@ check-daily:
 
 check-compose:
 	@tests/setup/packages -l $(LOG) build run check daily compose
+	@tests/setup/compose $(BUILD)/compose
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) $(if $(CORPUS),tests/compose/corpus '$(CORPUS)',COUNT=compose tests/crash $(wildcard tests/compose/*.t))
 

@@ -1,0 +1,239 @@
+# shellcheck shell=sh
+# shellcheck disable=SC2034,SC2154 # tests/blog/run, its steps and its libraries set and use the variables
+# Deploys examples/blog, writes posts and uploads to it, and measures how long it holds requests. Sourced by
+# tests/blog/run.
+
+HOST=localhost
+HOLD_EXTRA_MS=2000 # what a redeploy may add to the web container's own stop and start
+builder=m2         # the machine whose engine builds the image
+observer=m1        # a member, through which the state is read
+period=0           # the number of times that the clients have been started
+lost=0
+: >"$work/written"
+: >"$work/lost"
+
+db_password=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
+admin_password=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
+project=$work/blog
+cp -r examples/blog "$project"
+printf 'DB_PASSWORD=%s\nCRON_SECONDS=10\n' "$db_password" >"$project/.env"
+
+# --- deploys
+
+# with_engine MACHINE COMMAND…: runs the command with that machine's engine.
+with_engine() (
+	export DOCKER_HOST="unix://$lab/$1/run/docker.sock"
+	shift
+	"$@"
+)
+
+# operate VERB…: runs ployzctl in the project's directory, as an operator on $builder.
+operate() {
+	with_engine "$builder" in_project on "$builder" "$@"
+}
+
+# replaces SERVICES NAME VERB…: the command succeeds, and exactly these services get new containers.
+replaces() {
+	replaces_expected=$1 replaces_name=$2
+	shift 2
+	containers blog >"$work/before" 2>"$work/out"
+	run operate "$@"
+	is "$code: $(replaced_since "$work/before" blog)" "0: $replaces_expected" "$replaces_name" && return
+	diag "$out$err"
+	return 1
+}
+
+# set_edition NUMBER: changes the project, so that its image serves this number at /edition.txt.
+set_edition() {
+	echo "$1" >"$project/edition.txt"
+	{ cat examples/blog/Dockerfile && echo 'COPY edition.txt ./'; } >"$project/Dockerfile"
+}
+
+serves_edition() { # serves_edition NUMBER
+	for member in $members; do
+		[ "$(http "$member" /edition.txt)" = "$1" ] || return
+	done
+}
+
+# instance NAMESPACE SERVICE FIELD: prints a field of the service's ready instance.
+instance() {
+	on "$observer" --json ps "$1" | jq -r "select(.service == \"$2\" and .state == \"ready\") | .$3"
+}
+
+machine_of() { # machine_of SERVICE
+	on "$observer" ps blog | awk -v service="$1" '$2 == service { print $4 }'
+}
+
+# is_missed MACHINE: whether another machine has noticed that it is off, and can use the store.
+is_missed() {
+	missed_by=$(others "$1" | cut -d ' ' -f 1)
+	on "$missed_by" status | grep -q "^  machine $1 does not answer" && on "$missed_by" ns history blog
+}
+
+# --- WordPress
+
+# api MACHINE ROUTE [OPTION…]: calls the REST API as the administrator.
+api() {
+	api_machine=$1 api_route=$2
+	shift 2
+	http "$api_machine" "/index.php?rest_route=/wp/v2/$api_route" --cookie "$work/cookies" -H "X-WP-Nonce: $nonce" "$@"
+}
+
+# install_blog MACHINE: fills in the form of a new WordPress.
+install_blog() {
+	http "$1" '/wp-admin/install.php?step=2' --max-time 120 --data "weblog_title=Example&user_name=admin" \
+		--data "admin_password=$admin_password&admin_password2=$admin_password&admin_email=admin@example.com"
+}
+
+write_post() { # write_post NAME MACHINE
+	api "$2" 'posts&_fields=slug' --data "status=publish&title=$1&content=$1" | grep -F "\"slug\":\"$1\""
+}
+
+write_upload() { # write_upload NAME MACHINE
+	echo "$1" | api "$2" 'media&_fields=source_url' --data-binary @- -H 'Content-Type: text/plain' \
+		-H "Content-Disposition: attachment; filename=$1.txt" | grep -F "/$1.txt\""
+}
+
+# list ROUTE FIELD: prints the field of every item.
+list() {
+	list_offset=0
+	while api "$observer" "$1&per_page=100&orderby=id&offset=$list_offset&_fields=$2" >"$work/page" &&
+		jq -er ".[].$2" "$work/page"; do
+		list_offset=$((list_offset + 100))
+	done
+}
+
+# Prints the name of each post, and the content of each upload that the database lists and the web server has.
+contents() {
+	list posts slug
+	list media source_url | sed "s,^http://$HOST/,url = http://$(address "$observer")/," >"$work/urls"
+	http "$observer" /edition.txt --config "$work/urls"
+}
+
+# written_check NAME: checks that every acknowledged post and upload exists, and updates $lost.
+written_check() {
+	contents | sort >"$work/found"
+	sort "$work/written" | comm -23 - "$work/found" >"$work/missing"
+	lost=$(sort -u -o "$work/lost" "$work/lost" "$work/missing" && wc -l <"$work/lost")
+	is "$(head -n 20 "$work/missing")" '' \
+		"all $(grep -c ^post "$work/written") posts and $(grep -c ^upload "$work/written") uploads exist $1"
+}
+
+# Only the service cron publishes a scheduled post. WordPress publishes it at once if it is due within a minute, so the
+# post is scheduled for later, and then moved to the past.
+cron_check() {
+	cron_post=$(api "$observer" posts --data 'status=future&title=scheduled&date=2099-01-01T00:00:00' | jq .id)
+	on "$observer" exec blog/web -- php -r "require 'wp-load.php';
+		\$wpdb->update(\$wpdb->posts, ['post_date_gmt' => '2020-01-01'], ['ID' => $cron_post]);
+		wp_schedule_single_event(time(), 'publish_future_post', [$cron_post]);"
+	ok "cron publishes a scheduled post $1" within 90 is_published "$cron_post"
+	cron_upload=$(grep ^upload "$work/written" | tail -n 1)
+	is "$(on "$observer" exec blog/cron -- sh -c "cat wp-content/uploads/*/*/$cron_upload.txt")" "$cron_upload" \
+		'and has the latest upload'
+}
+
+is_published() { # is_published ID
+	[ "$(api "$observer" "posts/$1&_fields=status")" = '{"status":"publish"}' ]
+}
+
+serves() {
+	[ "$(on "$observer" --json ps blog | jq -r .state | xargs)" = 'ready ready ready' ] || return
+	for member in $members; do
+		api "$member" users/me || return
+	done
+}
+
+has_recovered() {
+	serves && has_no_problems
+}
+
+# --- clients
+
+# writer post|upload: writes until clients_stop. Only an acknowledged write is listed in $work/written.
+writer() {
+	count=0
+	while :; do
+		for gateway in $members; do
+			[ ! -e "$work/stop" ] || return 0
+			count=$((count + 1))
+			if "write_$1" "$1-$period-$count" "$gateway" >"$work/answer.$1" 2>&1; then
+				echo "$1-$period-$count" >>"$work/written"
+				echo good
+			else
+				echo "failed at $(date +%T): $1-$period-$count: $(cat "$work/answer.$1")" | paste -s -d ' '
+			fi
+			sleep 1
+		done
+	done
+}
+
+# Starts two writers, and 8 requests a second to each gateway. These read a static file, so that their time is the time
+# for which they are held.
+clients_start() {
+	period=$((period + 1))
+	rm -f "$work/stop" "$work"/load.*
+	load_pids='' writer_pids=''
+	for member in $members; do
+		start "$work/load.$member" load -k 1 -n 1 -r 4 -H $HOST "$(address "$member"):80" /edition.txt
+		load_pids="$load_pids $started"
+	done
+	for kind in post upload; do
+		start "$work/writer.$kind" writer $kind
+		writer_pids="$writer_pids $started"
+	done
+	writes_continue || bail "the writers do not start: $(cat "$work"/writer.*)"
+}
+
+# Waits for a further post and a further upload.
+writes_continue() {
+	within 60 has_written_since "$(wc -l <"$work/written")"
+}
+
+has_written_since() { # has_written_since COUNT
+	[ "$(tail -n "+$(($1 + 1))" "$work/written" | cut -d - -f 1 | sort -u | xargs)" = 'post upload' ]
+}
+
+# clients_check NAME: stops the clients, and checks that none of their requests has failed.
+clients_check() {
+	writes_continue
+	clients_stop
+	is "$unanswered" 0 "none of $sent requests fails $1" ||
+		diag "$(grep -vx good "$work"/load.* "$work"/writer.* | head -n 60)"
+}
+
+# --- the pause of a redeploy
+
+# own_ms MACHINE OLD NEW: prints the milliseconds that the container OLD took to stop, and that NEW took to start. The
+# stop lasts from the first signal to the exit. The start lasts from the creation until Apache listens, plus the run time
+# of the first health check that passes; the time for which Ployz waits between two checks is not part of it.
+own_ms() {
+	own_listens=$(with_engine "$1" docker logs --timestamps "$3" 2>&1 | awk '/resuming normal operations/ { print $1 }')
+	jq -ers --arg old "$2" --arg new "$3" --argjson listens "$(date -d "${own_listens:-never}" +%s%3N)" '
+		def events($id; $action): map(select((.Actor.ID | startswith($id)) and (.Action | startswith($action))));
+		def ms: .[0].timeNano / 1000000 | floor;
+		(events($new; "exec_die") | map(select(.Actor.Attributes.exitCode == "0"))) as $passed |
+		(events($new; "exec_start") | map(select(.Actor.Attributes.execID == $passed[0].Actor.Attributes.execID))) as $began |
+		([$listens + ($passed | ms) - ($began | ms), ($passed | ms)] | min) as $ready |
+		"\((events($old; "die") | ms) - (events($old; "kill") | ms)) \($ready - (events($new; "create") | ms))"' "$work/events"
+}
+
+# redeploy_check NAME VERB…: under load, the command replaces web and cron, fails no request, and holds none for longer
+# than it may.
+redeploy_check() {
+	redeploy_name=$1 redeploy_old=$(instance blog web container) redeploy_on=$(machine_of web)
+	shift
+	start "$work/events" curl -sSN --unix-socket "$lab/$redeploy_on/run/docker.sock" http://engine/events
+	events_pid=$started
+	clients_start
+	replaces 'cron web' "the $redeploy_name replaces web and cron" "$@"
+	clients_check "during the $redeploy_name"
+	end_pid "$events_pid"
+
+	own=$(own_ms "$redeploy_on" "$redeploy_old" "$(instance blog web container)") ||
+		fail "the engine's events show the stop and the start of web" || return
+	held=$(sed -n 's/.* max_ms \([0-9]*\).*/\1/p' "$work"/load.* | sort -n | tail -n 1)
+	limit=$((${own% *} + ${own#* } + HOLD_EXTRA_MS))
+	echo "$redeploy_name: held_ms=$held stop_ms=${own% *} start_ms=${own#* } limit_ms=$limit" \
+		"load=$(cut -d ' ' -f 1 /proc/loadavg)"
+	ok "no request is held for longer than the stop and start of web plus 2 s" test "$held" -le "$limit" || diag "$out$err"
+}
