@@ -1,5 +1,6 @@
 #!/bin/sh
-# Real ufw and firewalld on booted machines: m1 has ufw and Docker, m2 firewalld and Podman, and m3 firewalld and Docker.
+# Real ufw and firewalld on booted machines: m1 has ufw and Docker, m2 firewalld and Podman, m3 firewalld and Docker, and
+# m4 ufw and Podman.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lab/lab.sh
@@ -27,6 +28,30 @@ greets() { # greets FROM TO
 refused() {
 	run on m1 ployzctl init shop
 	like "$code $err" "^6 ployzctl: cannot $2" "init refuses $1"
+}
+
+# publish MACHINE: deploys a service there with a tcp route on port 8000, and with the published port 8001.
+publish() {
+	cat >"$(lab_root "$1")/root/compose.yaml" <<END
+name: ports
+services:
+  web:
+    image: ployz-hello:1
+    ports: ["8000:8080", {target: 8080, published: 8001, mode: host}]
+    stop_grace_period: 1s
+    x-ployz: {placement: {machines: [$1]}}
+END
+	run on "$1" ployzctl deploy -f /root/compose.yaml
+	exits 0 "a project with ports is deployed on $1"
+	printf '%s\n' "$out" "$err" >"$work/published"
+}
+reaches() { # reaches FROM TO:PORT
+	on "$1" curl -fs --max-time 5 "http://$2/health.txt" >/dev/null
+}
+# follow MACHINE: runs the commands that the last publish has printed for that machine.
+follow() {
+	sed -n "s/.* on machine $1 drops .* run .\(.*\). there.*/\1/p" "$work/published" >"$work/commands"
+	[ -s "$work/commands" ] && on "$1" sh -ec "$(cat "$work/commands")"
 }
 
 lab_begin
@@ -103,6 +128,19 @@ on m1 sh -c 'sed -i "s/.m1./[m1, m2]/" /root/data.yaml && ployzctl deploy -f /ro
 succeeds '  the volume moves to m2' m1 ployzctl migrate data/db --to m2 --yes
 like "$(on m1 curl -sS -H 'Host: data.test' http://m1/file/data/journal)" '^row' '  with its data'
 
+publish m1
+ok '  Docker opens the published port in ufw' reaches m2 m1:8001
+is "$(reaches m2 m1:8000 || echo closed) $(reaches m1 m2:8000 || echo closed)" 'closed closed' '  the route is closed'
+for machine in m1 m2; do
+	ok "  the deploy has printed a rule for $machine" follow $machine
+done
+ok '  which opens it in ufw' reaches m2 m1:8000
+ok '  and in firewalld' reaches m1 m2:8000
+publish m2
+ok '  Podman opens the published port in firewalld' reaches m1 m2:8001
+on m1 sh -c 'ufw delete allow 8000/tcp && ployzctl ns rm ports --yes' >/dev/null
+on m2 firewall-cmd --quiet --permanent --remove-port=8000/tcp
+
 lab_reboot m2 || bail 'm2 does not boot'
 ok 'firewalld: the rules last over a reboot' within 90 on m1 ployzctl doctor
 on m1 ufw delete allow in on ployz0 to any port 53 >/dev/null
@@ -129,4 +167,14 @@ succeeds "firewalld and Docker: the README's session" m3 sh -ec \
 ok '  the gateway answers' greets m3 m3
 succeeds '  uninit succeeds' m3 ployzctl uninit --yes
 is "$(rules m3 | grep ployz)" '' '  and leaves no rule'
+
+lab_machine m4 podman
+on m4 sh -c 'ufw logging off; ufw --force enable' >"$work/ufw" 2>&1 || bail "ufw does not start: $(cat "$work/ufw")"
+lab_install m4
+cp -r examples "$(lab_root m4)/root"
+succeeds 'ufw and Podman: init' m4 sh -ec "ployzctl init shop; $HELLO/image"
+publish m4
+ok '  the deploy has printed rules' follow m4
+ok '  which open the route' reaches m3 m4:8000
+ok '  and the published port' reaches m3 m4:8001
 done_testing

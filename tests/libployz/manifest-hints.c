@@ -135,8 +135,17 @@ static void test_order(void)
 	is(positions.text, "m:2:29:m:9:6:m:9:15:m:10:1:m:11:1:", "errors by line and column");
 }
 
+static void test_schema(void)
+{
+	_cleanup_free_ char *errors =
+		errors_of("{\"$schema\":\"m.json\",\"namespace\":\"a\",\"services\":{}}");
+
+	is(errors, "", "an editor's $schema is ignored");
+}
+
 int main(void)
 {
+	test_schema();
 	for (size_t i = 0; i < ARRAY_SIZE(of_service); i++) {
 		_cleanup_free_ char *errors = errors_of_service(of_service[i].yaml);
 
