@@ -29,6 +29,24 @@ static char *hint_placement(const struct placing *placing, const struct host *ho
 			 name, id);
 }
 
+/* A failover needs the committed image, and a deploy of a new build needs the volume. */
+static char *hint_failover_build(const struct planning *planning)
+{
+	struct strbuf text = STRBUF_INIT;
+
+	strbuf_puts(&text, "start a machine that has it; or run `ployzctl scale");
+	for (size_t i = 0; i < planning->n_placings; i++) {
+		const struct placing *placing = &planning->placings[i];
+
+		if (renewal_fails_over(placing) && str_starts(placing->service->image, IMAGE_BUILT))
+			strbuf_printf(&text, " %s/%s=0", planning->plan->ns,
+				      placing->service->name);
+	}
+	strbuf_puts(&text, "`, repeat this command, and then run `ployzctl deploy` in the Compose "
+			   "project's directory to build it again");
+	return strbuf_steal(&text);
+}
+
 static char *hint_image(const struct placing *placing, const struct host *host)
 {
 	const char *id = host->view->member->id;
@@ -38,7 +56,8 @@ static char *hint_image(const struct placing *placing, const struct host *host)
 		return xasprintf("run `ployzctl image push %s --to %s` on machine %s",
 				 image_source_name(placing), id, placing->source->view->member->id);
 	if (!placing->source && str_starts(placing->service->image, IMAGE_BUILT))
-		return xstrdup(NEXT_BUILD);
+		return renewal_fails_over(placing) ? hint_failover_build(placing->planning)
+						   : xstrdup(NEXT_BUILD);
 	if (placing->held)
 		return xasprintf("start a machine that has the committed image, build %s again, or "
 				 "set `image` to the id of the older build",

@@ -102,6 +102,7 @@ int main(void)
 		 "a standby on a machine that is away is refused");
 	try_fill("m1 unreachable; m2 image=" BUILT "@; pin db=id-" BUILT, DB(BUILT, ""),
 		 "m2: image " BUILT ", which `ployzctl deploy` has built, is on no machine",
-		 "build it again", "a failover without its built image names the image");
+		 "`ployzctl scale shop/db=0`, repeat this command, and then run `ployzctl deploy`",
+		 "a failover without its built image names the image");
 	return tap_done();
 }
