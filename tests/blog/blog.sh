@@ -126,7 +126,8 @@ cron_check() {
 	on "$observer" exec blog/web -- php -r "require 'wp-load.php';
 		\$wpdb->update(\$wpdb->posts, ['post_date_gmt' => '2020-01-01'], ['ID' => $cron_post]);
 		wp_schedule_single_event(time(), 'publish_future_post', [$cron_post]);"
-	ok "cron publishes a scheduled post $1" within 90 is_published "$cron_post"
+	# A run of wp-cron.php that was killed keeps its lock for a minute.
+	ok "cron publishes a scheduled post $1" within 180 is_published "$cron_post"
 	cron_upload=$(grep ^upload "$work/written" | tail -n 1)
 	is "$(on "$observer" exec blog/cron -- sh -c "cat wp-content/uploads/*/*/$cron_upload.txt")" "$cron_upload" \
 		'and has the latest upload'
