@@ -39,7 +39,7 @@ static void take_tmpfs(const struct compose_service *s, const struct node *item)
 }
 
 /* Unlike the key `tmpfs`, such a volume by default allows programs, and lets every user write. An
- * old runc ignores the mode if the image has the directory. */
+ * old runc ignores the mode if the mount point exists: in the image, or from an earlier start. */
 static void take_tmpfs_volume(const struct mounting *m, const struct compose_service *s,
 			      const struct node *mount, const struct node *volume)
 {
@@ -63,7 +63,7 @@ static void take_tmpfs_volume(const struct mounting *m, const struct compose_ser
 						    compose_is(mount, "read_only") ? ",ro" : "")));
 	compose_note(c, volume,
 		     "volume %s becomes a tmpfs, which begins empty at every start; with runc "
-		     "before 1.1.8, it has the mode of the image's directory, so add `uid=` to `o` "
+		     "before 1.1.8, it can get the mode of its mount point, so add `uid=` to `o` "
 		     "for a user other than root",
 		     volume->key);
 }
