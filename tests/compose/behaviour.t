@@ -12,7 +12,7 @@ apart "$0"
 . tests/compose/behaviour-steps.sh
 
 PHASES='deploy change crash restart'
-WORKERS=8
+WORKERS=6
 SETTLE_S=${SETTLE_S:-120}
 
 sources=$PWD/tests/compose/behaviour
@@ -173,6 +173,8 @@ like "$(judged true true)" 'Compose must show' 'and two empty outputs'
 
 # --- the projects
 
+# A deploy is refused if agentd and the engine do not answer within 2 s.
+need_priority
 outside_start || bail 'cannot create the network of the clients'
 # The default pool has only 31 networks.
 ENGINE_IPTABLES=true engine_run_own engine_end dockerd --default-address-pool base=172.20.0.0/16,size=24 --dns "$OUTSIDE" ||
