@@ -492,6 +492,9 @@ install: all install-client
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/feeds $(wildcard examples/feeds/*.*) \
 		examples/feeds/Dockerfile
 	install -m 755 examples/feeds/image examples/feeds/start-postgres $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/feeds/
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/blog $(wildcard examples/blog/*.*) \
+		examples/blog/Dockerfile examples/blog/.dockerignore
+	install -m 755 examples/blog/image examples/blog/start-mariadb $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/blog/
 	install -d $(DESTDIR)$(PREFIX)/lib/systemd/system
 	install -m 644 $(UNITS) $(DESTDIR)$(PREFIX)/lib/systemd/system/
 	cd $(DESTDIR)$(PREFIX)/lib/systemd/system && sed -i 's,=/usr/lib/ployz/,=$(PREFIX)/lib/ployz/,' $(notdir $(UNITS))

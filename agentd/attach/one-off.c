@@ -84,6 +84,7 @@ static void take_address(struct one_off *one_off)
 		fail(one_off, NEXT_STATUS, agentd->network.error ?: network_full);
 		return;
 	}
+	map_put(&agentd->network.commands, one_off->address, &one_off->run);
 	runs_publish(agentd->facts, &one_off->run, NULL, one_off->address);
 	one_off->until = boot_now_usec() + ANNOUNCE_USEC;
 	one_off->announcement = announce_new(agentd, &one_off->run.command, one_off->name,
@@ -215,6 +216,8 @@ void one_off_free(struct one_off *one_off)
 	engine_cancel(one_off->request);
 	announce_free(one_off->announcement);
 	map_remove(&agentd->attachments.one_offs, one_off->name);
+	if (one_off->address)
+		map_remove(&agentd->network.commands, one_off->address);
 	if (!agentd->daemon->stopping)
 		runs_remove(agentd->runs, one_off->name);
 	files_remove(agentd, one_off->name);

@@ -59,8 +59,8 @@ struct network {
 	bool checked;  /* `error` is the result of a check, not the initial text */
 	bool started;  /* network_start was called */
 	int mtu;       /* MTU of the mesh device, in bytes */
-	/* Maps an address to the struct agent_run (borrowed) of the pre_deploy command that uses
-	 * it. */
+	/* Maps an address to the struct agent_run (borrowed) of the pre_deploy or one-off
+	 * command that uses it. */
 	struct map commands;
 	void (*on_ready)(struct agentd *agentd);
 	struct engine_request *request;

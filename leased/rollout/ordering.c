@@ -46,6 +46,7 @@ static bool depends_on_any(const struct service *service, const struct map *name
 	return false;
 }
 
+/* The candidates of a service wait together, so all of them are late if one is. */
 static void find_late(struct rollout *r)
 {
 	_cleanup_(map_clear_borrowed) struct map late = MAP_INIT;
@@ -63,7 +64,9 @@ static void find_late(struct rollout *r)
 		for (size_t i = 0; i < r->n_candidates; i++) {
 			struct candidate *c = r->candidates[i];
 
-			if (!is_new(c) || c->late || !depends_on_any(c->service, &late))
+			if (!is_new(c) || c->late ||
+			    !(map_get(&late, c->service->name) ||
+			      depends_on_any(c->service, &late)))
 				continue;
 			c->late = true;
 			map_put(&late, c->service->name, c);

@@ -115,6 +115,10 @@ void rollout_committed(struct rollout *r)
 	r->record->revision = r->head->revision;
 	r->record->sequence = (int64_t)r->sequence;
 	r->record->changed = true;
+	if (r->plan) {
+		r->record->followers = strv_copy(r->plan->followers);
+		r->record->unready_followers = strv_copy(r->plan->unready_followers);
+	}
 }
 
 enum phase_result rollout_lose(struct rollout *r, const struct failure *failure)

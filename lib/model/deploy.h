@@ -96,6 +96,7 @@ struct deploy {
 	char **unserved; /* routes of this deploy that a gateway cannot serve, with the reason */
 	/* Services that the deploy started before it failed; their output is kept. */
 	char **aborted;
+	char **followers, **unready_followers; /* after a commit: as in struct plan */
 	struct effect *effects;
 	size_t n_effects;
 	bool effects_known; /* the deploy had no effect that `effects` does not list */

@@ -163,6 +163,8 @@ struct plan {
 	char **unreachable; /* machines that did not answer the probe */
 	char *hash;	    /* manifest_hash */
 	char **unready;	    /* kept instances that run but are not ready */
+	/* Services whose `replace_with` the client carries out with a restart after the commit. */
+	char **followers, **unready_followers;
 };
 struct plan_refusal {
 	char *path; /* services.web.publish[0] */

@@ -378,6 +378,32 @@ void slots_place(struct placing *placing)
 }
 
 /* Turns the plan's row `at`, which keeps a slot, into a replacement on the same machine. */
+/* A new instance would find a new copy of a volume by its name, and what it wrote there would be
+ * lost if the deploy failed. A relocation must not fail for a bystander that is not ready, either.
+ */
+static bool is_replaced_later(const struct placing *placing, const struct instance *seen)
+{
+	struct plan *plan = placing->planning->plan;
+	const char *name = placing->service->name;
+	const bool ready = seen && seen->state == INSTANCE_READY;
+	bool later = placing->planning->input->relocation && !ready;
+
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		later |= plan->volumes[i].from || plan->volumes[i].fill;
+	if (!later)
+		return false;
+	if (!strv_contains(plan->followers, name) &&
+	    !strv_contains(plan->unready_followers, name)) {
+		strv_push(ready ? &plan->followers : &plan->unready_followers, xstrdup(name));
+		plan_warn(placing->planning,
+			  "service %s keeps the old addresses of its `replace_with` until it is "
+			  "restarted after the commit; if the command does not do that, run "
+			  "`ployzctl restart %s/%s`",
+			  name, plan->ns, name);
+	}
+	return true;
+}
+
 static void replace_kept(struct placing *placing, size_t at, const char *other)
 {
 	struct planning *planning = placing->planning;
@@ -400,6 +426,8 @@ static void replace_kept(struct placing *placing, size_t at, const char *other)
 	}
 	/* A job that has finished uses no address any more. */
 	if (!down && !placing->service->once && host_instance(host, slot->instance)->finished)
+		return;
+	if (is_replaced_later(placing, host_instance(host, slot->instance)))
 		return;
 	placing->tolerated = host;
 	host_unclaim(host, plan->ns, placing->service);

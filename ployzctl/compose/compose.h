@@ -134,6 +134,7 @@ bool compose_has(const struct node *list, const char *text);
 struct variables {
 	const struct variables *outer;
 	struct node *values;
+	bool is_passed; /* a container gets all of `values` */
 };
 const char *variables_get(const struct variables *scope, const char *name);
 /* Like variables_get(), and records the use in `usage`. */

@@ -127,7 +127,8 @@ static void take_statement(struct dotenv *d)
 	} else if (*end && *end != '\n') {
 		d->next = d->raw ? end + 1 : skip_blanks(end + 1);
 		take_value(d, key);
-	} else if (variables_get(d->scope, key)) {
+	} else if (d->scope->is_passed ? variables_use(d->compose, d->scope, &d->at, key)
+				       : variables_get(d->scope, key)) {
 		node_set(d->scope->values, key, define(d, variables_get(d->scope, key)));
 	}
 }

@@ -174,8 +174,8 @@ static void read_files(const struct part *part, struct node *service, const char
 		       const char *key)
 {
 	struct node *files = compose_at(service, list), *own = section(service, key);
-	const struct variables given = { &part->scope, own };
-	const struct variables read = { &given, files ? node_new(files, NODE_MAP) : NULL };
+	const struct variables given = { &part->scope, own, false };
+	const struct variables read = { &given, files ? node_new(files, NODE_MAP) : NULL, true };
 
 	if (!files || files->type != NODE_LIST || (!own && compose_at(service, key)))
 		return;
@@ -246,7 +246,8 @@ static struct node *include(struct part *parent, const struct node *item, struct
 	struct compose *c = parent->compose;
 	const struct node *files = node_get(item, "path");
 	const char *first = node_text(node_item(files, 0));
-	struct part part = { c, parent, .scope = { &parent->scope, node_new(item, NODE_MAP) } };
+	struct part part = { c, parent,
+			     .scope = { &parent->scope, node_new(item, NODE_MAP), false } };
 	struct node *root = NULL, *taken = node_new(item, NODE_MAP);
 
 	if (!first) {
@@ -417,8 +418,8 @@ static void select_services(const struct part *part, struct node *root)
 
 void load_project(struct compose *c, char *const *environment)
 {
-	const struct variables process = { NULL, node_new(c->origin, NODE_MAP) };
-	const struct variables first = { &process, node_new(c->origin, NODE_MAP) };
+	const struct variables process = { NULL, node_new(c->origin, NODE_MAP), false };
+	const struct variables first = { &process, node_new(c->origin, NODE_MAP), false };
 	struct part part = { .compose = c, .directory = c->cwd, .scope = first };
 	_cleanup_(strv_freep) char **set = NULL;
 	const struct node *files = NULL, *env_files = NULL;
@@ -439,7 +440,7 @@ void load_project(struct compose *c, char *const *environment)
 	if (!files->count)
 		return;
 	part.directory = c->directory = compose_path(c, files->items[0]->text, "..");
-	part.scope = (struct variables){ &first, node_new(c->origin, NODE_MAP) };
+	part.scope = (struct variables){ &first, node_new(c->origin, NODE_MAP), false };
 	if (!env_files->count && (c->options->files || !streq(c->directory, c->cwd)))
 		read_variables(&part, NULL);
 	choose_name(&part, files, process.values);

@@ -149,8 +149,9 @@ void runtime_finish(const struct compose_service *s)
 		compose_note(
 			s->compose, s->compose->origin,
 			"a service without ports may be a job: after an exit with 0, a deploy "
-			"runs it again only if it has changed (`ployzctl restart` repeats it), "
-			"and a failure at its start fails the deploy");
+			"runs it again only if it has changed (`ployzctl restart NS/SERVICE` "
+			"repeats it), "
+			"and a failure at its start fails the deploy, but one after 2 s does not");
 	}
 	if (restart)
 		return;

@@ -24,8 +24,9 @@ static bool is_sealed(const struct setting *setting)
 static void check_value(struct compose *c, struct node *refused, const struct node *value)
 {
 	const char *name = value && !value->written ? variables_unset_at(c, value) : NULL;
+	char *const *recorded = c->get_committed(c->userdata)->variables;
 
-	if (name && !node_get(c->usage.valued, name))
+	if (name && (recorded ? strv_contains(recorded, name) : !node_get(c->usage.valued, name)))
 		refuse(c, refused, value, name);
 }
 
@@ -37,7 +38,8 @@ static void check_command(struct compose *c, struct node *refused, char *const *
 			check_value(c, refused, node_item(command, i) ?: command);
 }
 
-/* A revision without `variables` shows only which of its values came from some variable. */
+/* A revision may lack `variables`, and one name may be set for one part of the project and unset
+ * for another. */
 static void check_values(const struct compose_service *s, const struct service *committed,
 			 struct node *refused)
 {
@@ -115,9 +117,9 @@ void unset_check(struct compose *c)
 		const struct compose_service s = compose_service(c, service);
 		const struct service *before = s.to ? manifest_service(committed, s.to->key) : NULL;
 
-		if (before && !committed->variables)
-			check_values(&s, before, refused);
-		if (before)
-			check_env_file(&s, before);
+		if (!before)
+			continue;
+		check_values(&s, before, refused);
+		check_env_file(&s, before);
 	}
 }

@@ -134,7 +134,8 @@ struct follow;
 /* Called when the deploy has ended or is no longer followed. `record` is the last record received,
  * or NULL. */
 typedef void (*follow_fn)(int exit_code, const struct deploy *record, void *userdata);
-/* Submits the request and follows the deploy to its end; `fn` is called once. */
+/* Submits the request, follows the deploy to its end, and restarts its `followers`. `fn` is called
+ * once. */
 struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *options, follow_fn fn,
 			  void *userdata);
 /* Returns why the deploy is no longer followed, or NULL if its record has the outcome. */

@@ -32,11 +32,65 @@ struct follow {
 	struct deferred *log_end;
 	struct outcome_log found;
 	bool log_failed;
+
+	struct follow *restarts[2]; /* of the record's `followers` and `unready_followers` */
+	int code;		    /* the result so far, while they run */
 };
 
 static void poll_record(void *userdata);
 
 /* --- completion */
+
+static void restart_followers(struct follow *f);
+
+static void on_restarted(int exit_code, _unused_ const struct deploy *record, void *userdata)
+{
+	struct follow *f = userdata;
+
+	if (exit_code) {
+		terminal_line(stderr,
+			      "ployzctl: deploy %s is committed, but the restart after it has "
+			      "failed; correct that, then run `ployzctl restart %s/SERVICE`",
+			      f->deploy, f->record->ns);
+		f->code = f->code ? f->code : EXIT_NO;
+	}
+	restart_followers(f);
+}
+
+/* Those that were not ready come last and apart, because their failure must not undo the others. */
+static void restart_followers(struct follow *f)
+{
+	char **const groups[] = { f->record->followers, f->record->unready_followers };
+	_cleanup_free_ char *id = id_new(), *why = xasprintf("follows deploy %s", f->deploy);
+	struct relocation relocation = { .slot = -1 };
+	const struct deploy_request request = { .deploy = id,
+						.ns = f->record->ns,
+						.verb = (char *)"restart",
+						.from = (char *)f->ctl->machine,
+						.why = why,
+						.plan_seq = -1,
+						.relocation = &relocation };
+	const struct follow_options options = { .request = &request,
+						.subject = SUBJECT_MIGRATE,
+						.deploy = id,
+						.ns = request.ns,
+						.machine = f->machine,
+						.report = true,
+						.shared = f->shared || f->ctl->options.json };
+
+	for (size_t i = 0; i < ARRAY_SIZE(groups); i++) {
+		_cleanup_free_ char *names = strv_join(groups[i], ", ");
+
+		if (!groups[i] || f->restarts[i])
+			continue;
+		relocation.restart = groups[i];
+		terminal_line(stderr, "deploy %s restarts %s of namespace %s", id, names,
+			      request.ns);
+		f->restarts[i] = follow_new(f->ctl, &options, on_restarted, f);
+		return;
+	}
+	f->fn(f->code, f->record, f->userdata);
+}
 
 static void finish(struct follow *f, int code)
 {
@@ -47,7 +101,11 @@ static void finish(struct follow *f, int code)
 		live_end(f->live, NULL);
 	timer_disarm(f->quiet);
 	timer_disarm(f->tick);
-	f->fn(code, f->record, f->userdata);
+	f->code = code;
+	if (f->submitted && f->record && !failure_is_set(&f->failure))
+		restart_followers(f);
+	else
+		f->fn(code, f->record, f->userdata);
 }
 
 static void give_up(struct follow *f, const struct failure *failure)
@@ -435,6 +493,8 @@ void follow_free(struct follow *f)
 		f->ctl->interrupted = NULL;
 		f->ctl->interrupted_data = NULL;
 	}
+	for (size_t i = 0; i < ARRAY_SIZE(f->restarts); i++)
+		follow_free(f->restarts[i]);
 	bus_request_cancelp(&f->request);
 	bus_subscription_free(f->progress);
 	stream_follow_free(f->log);

@@ -76,9 +76,21 @@ static const struct manifest *get_committed(void *userdata)
 static bool has_refinements(const struct manifest *manifest)
 {
 	for (size_t i = 0; i < manifest->n_services; i++)
-		if (manifest->services[i].depends_on_start || manifest->services[i].create_paths)
+		if (manifest->services[i].depends_on_start || manifest->services[i].create_paths ||
+		    (manifest->services[i].may_finish && manifest->services[i].replace_with))
 			return true;
 	return manifest->variables;
+}
+
+/* An older placerd would run a finished job again with each of its dependencies. */
+static void drop_following(const struct project *project, struct service *service)
+{
+	const struct manifest *committed = project->release ? project->release->manifest : NULL;
+	const struct service *before =
+		committed ? manifest_service(committed, service->name) : NULL;
+
+	if (service->may_finish && !(before && before->replace_with))
+		strv_free(steal(service->replace_with));
 }
 
 /* A project that an older version has deployed must stay deployable during an upgrade. */
@@ -94,13 +106,14 @@ static void drop_refinements(const struct project *project)
 		return;
 	terminal_line(stderr,
 		      "warning: %s; until all machines are upgraded, every `depends_on` waits for "
-		      "readiness, and no host "
-		      "path is created",
+		      "readiness, a service that may be a job is not replaced with its "
+		      "dependencies, and no host path is created",
 		      failure.message);
 	strv_free(steal(manifest->variables));
 	for (size_t i = 0; i < manifest->n_services; i++) {
 		strv_free(steal(manifest->services[i].depends_on_start));
 		strv_free(steal(manifest->services[i].create_paths));
+		drop_following(project, &manifest->services[i]);
 	}
 }
 

@@ -50,6 +50,7 @@ END
 	# The Docker of these tests translates no addresses.
 	[ "$engine" = docker ] || like "$(ployzctl exec "$engine/user" -- wget -O- "http://$outside/" 2>&1)" 'HTTP/1.1 404' 'a service reaches the outside'
 	like "$(ployzctl exec "$engine/hidden" -- wget -O- "http://$outside/" 2>&1)" 'unreachable' 'an internal network keeps it from that'
+	like "$(ployzctl run "$engine/hidden" -- wget -O- "http://$outside/" 2>&1)" 'unreachable' '  also for run'
 	is "$(ployzctl exec "$engine/hidden" -- wget -qO- user:8080/health.txt)" well '  which reaches its neighbours'
 
 	mv "$data" "$data.away"
@@ -79,6 +80,32 @@ sed -i '1s/placement:/ready: {retries: 2}, &/' compose.yaml
 deploy
 like "$said" '^[1-9].*raise .ready.start_period.*healthcheck' 'a missed deadline names its key'
 
+# The worker resolves the name once, and `sick` does not become ready again.
+project move <<'END'
+services:
+  db: {<<: *usual, restart: always, volumes: [data:/data], x-ployz: {}}
+  worker:
+    <<: *usual
+    restart: always
+    depends_on: [db]
+    command: [sh, -c, 'nslookup db | busybox grep -o "10\.101\.[0-9.]*$$" | busybox tail -n 1 >/tmp/db; exec sleep 999']
+  sick:
+    <<: *usual
+    restart: always
+    depends_on: [db]
+    healthcheck: {test: "wget -qO- db:8080/health.txt && [ ! -e /tmp/ill ]", interval: 1s, retries: 1}
+volumes: {data: }
+END
+deploy
+like "$said" '^0 ' 'a database with dependents is deployed'
+ployzctl exec move/sick -- sh -c 'echo >/tmp/ill'
+within 30 is_unready move || bail 'the instance stays ready'
+target=m1
+! ployzctl ps move | grep -q ' db .* m1 \|^db.* m1 ' || target=m2
+run ployzctl migrate move/db --to $target --yes
+like "$code $(echo "$err" | xargs -0 | tr '\n' ' ')" '^0 .* restarts worker .* restarts sick ' 'a move restarts them after its commit'
+is "$(ployzctl exec move/worker -- cat /tmp/db)" "$(ployzctl exec move/db -- busybox hostname -i)" '  with the new address'
+
 project secret <<'END'
 services:
   web:
@@ -100,6 +127,12 @@ mv web.env env.away
 deploy
 like "$said" '^2 .*variable TOKEN has a value .* web.env is absent' '  and without an optional env file'
 mv env.away web.env
+echo BARE >>web.env && echo BARE=open >>.env
+deploy
+sed -i /BARE/d .env
+deploy
+like "$said" '^2 .*variable BARE has a value' '  and without the value of a name in that file'
+echo BARE=open >>.env
 
 ployzctl exec secret/web -- sh -c 'echo >/tmp/ill'
 within 30 is_unready secret || bail 'the instance stays ready'
@@ -108,7 +141,7 @@ like "$said" '^0 .*slot 0 of service web is kept, but is not ready.*nothing to c
 	'a deploy that changes nothing names an instance that is not ready'
 is "$(ployzctl exec secret/web -- wget -qO- web:8080/health.txt)" well '  which still has its name'
 
-printf 'PASSWORD=\nMODE=live\n' >.env
+sed -i s/hunter2// .env
 deploy
-like "$said" '^0 .*committed revision 2' 'an empty value is taken as intent'
+like "$said" '^0 .*committed revision 3' 'an empty value is taken as intent'
 done_testing

@@ -60,6 +60,15 @@ static const struct script_row rows[] = {
 	  ">\n"
 	  DB("ready")
 	  "> m1 agentd.drain" },
+	{ "but does not wait for a further slot of its own service",
+	  { .manifest = SHOP(SERVICE("web", PORT)), .head = HEAD, .plan = PLAN(PAUSE_WEB "," ROW("web", "1", "start", "m1", "")) },
+	  "enter lock\n"
+	  "> m1 agentd.lock\n"
+	  "< m1 lock {\"instances\":[" INSTANCE("shop.web.0.d1", "ready") "]}\n"
+	  "> m1 agentd.prepare\n"
+	  "< m1 prepare {\"state\":\"ready\",\"digest\":\"sha256:2\"}\n"
+	  "= start\n"
+	  "> m1 agentd.drain" },
 };
 /* clang-format on */
 

@@ -7,6 +7,12 @@
 #define RESTART "{'restart':['app']}"
 #define PUBLISH ",'ports':{'http':{'port':80}},'publish':[{'port':'http','host_port':8080}]"
 
+#define STORES SHOP(SERVICE("web", WITH("app")) "," SERVICE("app", MOUNTS("data")), "'data':{}")
+#define LATER                                                                                 \
+	"warning: service web keeps the old addresses of its `replace_with` until it is "     \
+	"restarted after the commit; if the command does not do that, run `ployzctl restart " \
+	"shop/web`\n"
+
 static void finish(struct world *world)
 {
 	world->probes[0]->instances[0].finished = true;
@@ -16,6 +22,13 @@ static const struct row rows[] = {
 	{ ROW("a job that has finished does not run again", "m1; m2",
 	      PAIR(",'may_finish':true", ""), RUNS, RESTART, "replace app.0 m2\nneeds m1 m2"),
 	  .edit = finish },
+	{ ROW("nothing starts beside a new copy", "m1; m2", STORES, RUNS,
+	      "{'service':'app','to':'m1'}",
+	      "replace app.0 m1 from m2 stop-first\nvolume data m1 from m2, generation 2\n" LATER
+	      "needs m1 m2") },
+	{ ROW("one that is not ready does not fail a relocation", "m1; m2", PAIR("", ""),
+	      "web.0@m1=unready app.0@m2=ready", RESTART,
+	      "replace app.0 m2\n" LATER "needs m1 m2") },
 	{ ROW("no change", "m1; m2", PAIR("", ""), RUNS, PAIR("", ""), "no changes\n") },
 	{ ROW("an alias replaces nothing", "m1; m2", PAIR("", ""), RUNS,
 	      PAIR("", ",'aliases':['a_b']"), "needs m1 m2") },
