@@ -133,11 +133,11 @@ static void explain_volume(struct compose *c, const struct node *mount, const ch
 		   *name = compose_name(c, label_of(c, path));
 
 	if (survey->count)
-		compose_warn(
-			c, mount,
-			"%s is volume %s of the cluster, so the %s here are not used; to replace "
-			"the volume's data with them, remove the volume and run %s",
-			shown, name, survey->size, import_command(c, path));
+		compose_warn(c, mount,
+			     "%s is volume %s of the cluster, so the %s here are not used; move "
+			     "them away, or to use them instead, deploy without this mount and run "
+			     "`ployzctl volume rm %s/%s`",
+			     shown, name, survey->size, c->ns, name);
 	else if (survey->nested && c->has_volume && !binds_has_volume(c, name))
 		compose_error(
 			c, mount,
@@ -147,7 +147,16 @@ static void explain_volume(struct compose *c, const struct node *mount, const ch
 		compose_note(c, mount, "%s has no files, and becomes volume %s", shown, name);
 }
 
-/* A volume that the cluster has wins over what the path holds now. */
+static bool is_uncommitted(const struct compose *c, const char *volume)
+{
+	const struct head *head = c->get_head ? c->get_head(c->userdata) : NULL;
+	const struct head_volume *record = head ? head_volume(head, volume, NULL) : NULL;
+
+	return record && record->uncommitted;
+}
+
+/* A volume that the cluster has wins over what the path holds now, but one that a failed deploy has
+ * left does not hide files that can be copied. */
 const char *binds_classify(const struct mounting *m, const char *path, const struct node *mount)
 {
 	struct compose *c = m->compose;
@@ -156,11 +165,14 @@ const char *binds_classify(const struct mounting *m, const char *path, const str
 	struct stat st = { .st_mode = S_IFDIR };
 	const bool absent = lstat(path, &st) < 0 && errno == ENOENT;
 	const bool directory = absent || (stat(path, &st) == 0 && S_ISDIR(st.st_mode));
-	const bool kept = directory && binds_has_volume(c, compose_name(c, label));
-	struct files_survey survey = { 0 };
+	const struct files_survey survey =
+		absent ? (struct files_survey){ 0 } : files_survey(c, path);
+	const bool is_data =
+		survey.problem ||
+		(writable && (survey.binary || (!directory && looks_like_database(path))));
+	const bool kept = directory && binds_has_volume(c, compose_name(c, label)) &&
+			  (is_data || !survey.count || !is_uncommitted(c, compose_name(c, label)));
 
-	if (!absent)
-		survey = files_survey(c, path);
 	if (absent && !kept &&
 	    ((looks_like_file(path) && looks_like_file(compose_text(mount, "target"))) ||
 	     node_boolean(compose_at(mount, "bind/create_host_path")) == 0)) {
@@ -169,8 +181,7 @@ const char *binds_classify(const struct mounting *m, const char *path, const str
 			      shown);
 		return AS_NOTHING;
 	}
-	if (!kept && (survey.problem ||
-		      (writable && (survey.binary || (!directory && looks_like_database(path))))))
+	if (!kept && is_data)
 		return refuse_content(c, mount, path, directory, &survey);
 	if (survey.count && !kept)
 		return AS_FILES;
@@ -292,10 +303,13 @@ void binds_take(const struct mounting *m, const struct compose_service *s, const
 	const char *kind =
 		compose_is(mount, "x-of-project") ? node_text(node_get(m->kinds, path)) : NULL;
 
-	if (streq(path, "/etc/localtime") || streq(path, "/etc/timezone"))
-		compose_note(s->compose, mount, "%s is not mounted; set TZ under `environment`",
-			     path);
-	else if (!kind)
+	if (streq(path, "/etc/localtime") || streq(path, "/etc/timezone")) {
+		if (!compose_at(s->from, "environment/TZ"))
+			compose_note(s->compose, mount,
+				     "%s is not mounted; set TZ under `environment`", path);
+		return;
+	}
+	if (!kind)
 		take_host_path(s, mount, path);
 	else if (streq(kind, AS_FILES))
 		take_files(m, s, mount, path);

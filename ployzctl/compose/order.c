@@ -278,11 +278,10 @@ void order_finish(struct compose *c)
 			"depends on it: %s; `restart: false` under a dependency prevents that",
 			compose_enumerate(c, followers.replaced));
 	if (followers.kept->count)
-		compose_note(
-			c, followers.kept->items[0],
-			"a replaced container gets a new address, but a service that would pause "
-			"is not replaced with its dependencies: %s; for one that resolves names "
-			"only when it starts, write `restart: true` under the dependency in "
-			"`depends_on`",
-			compose_enumerate(c, followers.kept));
+		compose_note(c, followers.kept->items[0],
+			     "a replaced container gets a new address, but these dependents keep "
+			     "running, because they would pause: %s; for one that resolves names "
+			     "only when it starts, write `restart: true` under the dependency in "
+			     "`depends_on`",
+			     compose_enumerate(c, followers.kept));
 }

@@ -216,10 +216,9 @@ static void take_port(const struct compose_service *s, const struct node *port)
 	if (!streq(compose_text(s->to, "network"), "none"))
 		ports_name(s, node_get(port, "target"), protocol_of(port));
 	if (compose_at(s->to, "network")) {
-		compose_warn(
-			s->compose, port,
-			"the port is not published, as under Compose, because the service has no "
-			"network other than internal ones");
+		compose_warn(s->compose, port,
+			     "the service has no network to the outside, so neither Compose nor "
+			     "Ployz publishes this port; give it another network");
 		return;
 	}
 	if (strchr(range, '-'))

@@ -113,7 +113,10 @@ static void take_restart(const struct compose_service *s)
 	else if (streq(policy, "any"))
 		policy = "always";
 	if (str_starts(policy, "on-failure:")) {
-		compose_note(s->compose, restart, "the number in `restart` has no effect");
+		compose_warn(
+			s->compose, restart,
+			"the number in `restart` has no effect, so a service that keeps failing is "
+			"restarted without end; for one attempt, write `restart: \"no\"`");
 		policy = "on-failure";
 	}
 	if (*policy)

@@ -64,7 +64,7 @@ static void find_modes(struct builder *builder, const char *version, bool classi
 		builder, (const char *[]){ builder->engine, "network", "inspect", "bridge", NULL });
 	if (!classic && !strstr(version, "Podman"))
 		builder->lacks_buildkit = !add_mode(builder, BUILDKIT "=1");
-	add_mode(builder, BUILDKIT "=0");
+	add_mode(builder, builder->lacks_buildkit ? NULL : BUILDKIT "=0");
 }
 
 /* `ployzctl dev` may have started the only engine of this host. */

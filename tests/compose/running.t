@@ -72,6 +72,29 @@ deploy
 like "$said" '^[1-9].*exit code 4.*attempt 1' 'a job that fails ends the deploy'
 unlike "$said" 'attempt 2' '  after one attempt'
 
+project conf <<'END'
+services:
+  web: {<<: *usual, command: [sh, -c, "cat /conf/file && exec sleep 999"], volumes: [./conf:/conf]}
+END
+deploy
+like "$said" '^[1-9].*volume dir-conf' 'a forgotten directory becomes a volume, and fails the deploy'
+mkdir conf && echo text >conf/file
+deploy
+like "$said" '^0 .*conf is copied into the manifest' '  which does not hide the files afterwards'
+
+project parts <<'END'
+include: [part/compose.yaml]
+services:
+  web: {<<: *usual, env_file: web.env}
+END
+printf 'PASSWORD=one\nURL=db://web:${PASSWORD}@db\n' >web.env
+mkdir part && echo PASSWORD=two >part/.env
+echo 'services: {db: {image: "ployz-hello:1", stop_grace_period: 1s, environment: [PASSWORD]}}' >part/compose.yaml
+deploy
+rm part/.env
+deploy
+like "$said" '^2 .*variable PASSWORD has a value' 'a value elsewhere in the project does not hide a lost variable'
+
 project late <<'END'
 services:
   web: {<<: *usual, restart: always, healthcheck: {test: "false", interval: 1s, retries: 1}}
