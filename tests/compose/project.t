@@ -36,7 +36,7 @@ web() {
 }
 
 run ployzctl deploy
-like "$code $err" '^2 .*cannot copy data: it has 292 KiB' 'live data is refused with its size'
+like "$code $(echo "$err" | tr '\n' ' ')" '^2 .*cannot copy data: it has 292 KiB' 'live data is refused with its size'
 is "$(docker images -q localhost/ployz/blog/web)$(ployzctl --json secret ls | grep blog)" '' 'nothing is built or stored'
 ok 'the printed command imports it' sh -c "$(echo "$err" | grep -o 'ployzctl volume import [^`]*')"
 mkdir -p uploads/cache
