@@ -159,14 +159,14 @@ static bool is_uncommitted(const struct compose *c, const char *volume)
  * left does not hide files that can be copied. */
 const char *binds_classify(const struct mounting *m, const char *path, const struct node *mount)
 {
+	static const struct files_survey nothing = { 0 };
 	struct compose *c = m->compose;
 	const char *label = label_of(c, path), *shown = compose_relative(c, c->cwd, path);
 	const bool writable = !compose_is(mount, "read_only");
 	struct stat st = { .st_mode = S_IFDIR };
 	const bool absent = lstat(path, &st) < 0 && errno == ENOENT;
 	const bool directory = absent || (stat(path, &st) == 0 && S_ISDIR(st.st_mode));
-	const struct files_survey survey =
-		absent ? (struct files_survey){ 0 } : files_survey(c, path);
+	const struct files_survey survey = absent ? nothing : files_survey(c, path);
 	const bool is_data =
 		survey.problem ||
 		(writable && (survey.binary || (!directory && looks_like_database(path))));

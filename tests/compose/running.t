@@ -11,7 +11,7 @@ project() {
 	cat >>compose.yaml
 }
 deploy() {
-	run ployzctl deploy --yes "$@"
+	run ployzctl deploy --yes
 	said="$code $(echo "$err $out" | tr '\n' ' ')"
 }
 is_unready() {
