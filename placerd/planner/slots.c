@@ -377,7 +377,6 @@ void slots_place(struct placing *placing)
 			give_up(placing->planning, placing->service->name, placing->lost[i]);
 }
 
-/* Turns the plan's row `at`, which keeps a slot, into a replacement on the same machine. */
 /* A new instance would find a new copy of a volume by its name, and what it wrote there would be
  * lost if the deploy failed. A relocation must not fail for a bystander that is not ready, either.
  */
@@ -404,6 +403,7 @@ static bool is_replaced_later(const struct placing *placing, const struct instan
 	return true;
 }
 
+/* Turns the plan's row `at`, which keeps a slot, into a replacement on the same machine. */
 static void replace_kept(struct placing *placing, size_t at, const char *other)
 {
 	struct planning *planning = placing->planning;
