@@ -230,18 +230,19 @@ static void check(struct problem_list *list, void *userdata)
 		problem_add(list, "%s", work_problem(certd->work))->advisory = true;
 }
 
-/* Repairs the supply, and repeats a write that has failed. */
-static void poll_supply(void *userdata)
+/* Notices a jump of the clock, repairs the supply, and repeats a write that has failed. */
+static void on_poll(void *userdata)
 {
 	struct certd *certd = userdata;
 
+	work_poll(certd->work);
 	if (!timer_is_armed(certd->supply_timer))
 		supply_write(&certd->supplier);
 }
 
 int certd_serve(struct certd *certd)
 {
-	static const struct health_ops health = { .check = check, .poll = poll_supply };
+	static const struct health_ops health = { .check = check, .poll = on_poll };
 	static const struct bus_endpoint endpoints[] = {
 		{ SUBJECT_CERT_LIST, on_list }, { SUBJECT_CERT_CHECK, on_task },
 		{ SUBJECT_CERT_KEEP, on_task }, { SUBJECT_CERT_RENEW, on_task },

@@ -283,6 +283,8 @@ struct work *work_new(struct certd *certd);
 void work_free(struct work *work);
 /* Skips the delay that keeps the machines from starting at the same time. */
 void work_urge(struct work *work);
+/* After a jump of the wall clock, decides again what is due. */
+void work_poll(struct work *work);
 /* Returns why this machine obtains no certificates (borrowed), or NULL. */
 const char *work_problem(const struct work *work);
 

@@ -11,6 +11,8 @@
 /* Certificates that were issued together are renewed within this fraction of their life. */
 #define SPREAD_PARTS 50
 #define SPREAD_STEPS 256
+/* Two machines that make attempts may each be an hour from the store's clock. */
+#define SKEW_MAX_S (2 * HOUR_S)
 
 static bool has_suffix(const char *host, const char *label)
 {
@@ -74,6 +76,34 @@ static const struct stored *issuer_entry(const struct vault *vault, enum issuer 
 	return vault_get(vault, "", issuer == ISSUER_LOCAL ? ENTRY_CA : ENTRY_ACCOUNT);
 }
 
+/* A local certificate already begins an hour before it is signed. Any other gets the tolerance with
+ * which bundle_check() has accepted it. */
+static bool is_early(const struct certificate *certificate, enum issuer issuer, int64_t now)
+{
+	return certificate->serial &&
+	       now + (issuer == ISSUER_LOCAL ? 0 : HOUR_S) < certificate->not_before_s;
+}
+
+/* Returns the certificate of the cluster's CA (borrowed) if that is the issuer, is not valid now,
+ * and is not being replaced. Only an operator may replace it, because clients trust it. */
+static const struct certificate *invalid_ca(const struct schedule *schedule, enum issuer issuer)
+{
+	const struct stored *stored = vault_get(schedule->vault, "", ENTRY_CA);
+	const struct certificate *ca = NULL;
+
+	if (issuer != ISSUER_LOCAL || !vault_is_current(schedule->vault, stored))
+		return NULL;
+	ca = &stored->entry->certificate;
+	return is_early(ca, issuer, schedule->now_s) || ca->not_after_s <= schedule->now_s ? ca
+											   : NULL;
+}
+
+/* A wait that begins in the future was set by a wrong clock, and does not count. */
+static int64_t wait_end_s(const struct cert_attempt *attempt, int64_t now)
+{
+	return attempt->at_s > now + SKEW_MAX_S ? 0 : attempt->next_s;
+}
+
 int64_t schedule_due(const struct schedule *schedule, const struct secure_host *host)
 {
 	const struct vault *vault = schedule->vault;
@@ -81,21 +111,27 @@ int64_t schedule_due(const struct schedule *schedule, const struct secure_host *
 	const struct stored *own = schedule_entry(vault, host);
 	const struct stored *from = issuer_entry(vault, issuer);
 	const struct tls_entry *entry = own ? own->entry : NULL;
+	const struct certificate *ca = invalid_ca(schedule, issuer);
 
 	if (!tls_has_certificate(host->options->tls.mode) || issuer == ISSUER_OPERATOR ||
 	    (issuer == ISSUER_ACME && schedule_may_order(vault, host->host, NULL) < 0))
 		return SCHEDULE_NEVER;
+	if (ca)
+		return schedule->now_s < ca->not_before_s ? ca->not_before_s : SCHEDULE_NEVER;
 	if (!entry || !from)
 		return 0;
 	/* New settings end the wait after a failure. */
 	if (entry->attempt.state != ATTEMPT_NONE)
 		return issuer == ISSUER_LOCAL || from->sequence > own->sequence
 			       ? 0
-			       : entry->attempt.next_s;
+			       : wait_end_s(&entry->attempt, schedule->now_s);
 	if (!entry->certificate.serial || !vault_is_current(vault, own) ||
 	    !streq(entry->source, from->entry->source))
 		return 0;
-	return MAX2(renewal_s(&entry->certificate), entry->attempt.next_s);
+	/* The dates of an ACME certificate do not come from a machine's clock. */
+	if (issuer == ISSUER_LOCAL && is_early(&entry->certificate, issuer, schedule->now_s))
+		return 0;
+	return MAX2(renewal_s(&entry->certificate), wait_end_s(&entry->attempt, schedule->now_s));
 }
 
 static int64_t backoff_s(int64_t failures)
@@ -132,6 +168,16 @@ void schedule_note(struct cert_attempt *attempt, enum attempt_state state, const
 
 /* --- reports */
 
+static char *replacement_step(const struct secure_host *host)
+{
+	const struct setting *secret = host->options->tls.secret;
+
+	if (!secret)
+		return xasprintf("run `ployzctl cert renew %s`", host->host);
+	return xasprintf("store a new one with `ployzctl secret set %s/%s`, and deploy again",
+			 host->ns, secret->secret);
+}
+
 static char *expiry_problem(const struct cert_view *view, const struct secure_host *host,
 			    int64_t now)
 {
@@ -144,12 +190,30 @@ static char *expiry_problem(const struct cert_view *view, const struct secure_ho
 	if (!certificate->serial || left > (secret ? MIN2(life_s(certificate) / 4, WARNING_MAX_S)
 						   : life_s(certificate) / 4))
 		return NULL;
-	next = secret ? xasprintf("store a new one with `ployzctl secret set %s/%s`, and deploy "
-				  "again",
-				  host->ns, secret->secret)
-		      : xasprintf("run `ployzctl cert renew %s`", host->host);
+	next = replacement_step(host);
 	return xasprintf("certificate of %s %s on %.10s; %s", host->host,
 			 left > 0 ? "expires" : "expired", date, next);
+}
+
+static char *start_problem(const struct cert_view *view, const struct secure_host *host)
+{
+	_cleanup_free_ char *date =
+		time_format((uint64_t)view->certificate.not_before_s * SECOND_USEC);
+	_cleanup_free_ char *next = replacement_step(host);
+
+	return xasprintf("certificate of %s is not valid before %.10s; if the clocks are right, %s",
+			 host->host, date, next);
+}
+
+static char *ca_problem(const struct certificate *ca, const struct secure_host *host, int64_t now)
+{
+	const bool early = now < ca->not_before_s;
+	_cleanup_free_ char *date =
+		time_format((uint64_t)(early ? ca->not_before_s : ca->not_after_s) * SECOND_USEC);
+
+	return xasprintf("host %s has no valid certificate: the cluster's CA %s %.10s; if the "
+			 "clocks are right, run `ployzctl cert rotate`",
+			 host->host, early ? "is not valid before" : "expired on", date);
 }
 
 /* Returns why the host has no new certificate, or NULL. */
@@ -181,6 +245,8 @@ void schedule_view(const struct schedule *schedule, const struct secure_host *ho
 	const struct stored *own = schedule_entry(schedule->vault, host);
 	const struct stored *from = issuer_entry(schedule->vault, issuer);
 	const int64_t due = schedule_due(schedule, host);
+	const struct certificate *ca = invalid_ca(schedule, issuer);
+	const bool early = own && is_early(&own->entry->certificate, issuer, schedule->now_s);
 
 	ret->host = xstrdup(host->host);
 	ret->ns = xstrdup(host->ns);
@@ -191,11 +257,12 @@ void schedule_view(const struct schedule *schedule, const struct secure_host *ho
 	if (own) {
 		codec_copy_into(&certificate_schema, &ret->certificate, &own->entry->certificate);
 		ret->machine = xstrdup(own->entry->attempt.machine);
-		ret->usable = ret->certificate.not_after_s > schedule->now_s &&
+		ret->usable = !ca && !early && ret->certificate.not_after_s > schedule->now_s &&
 			      (issuer == ISSUER_OPERATOR ||
 			       (from && streq(own->entry->source, from->entry->source)));
 	}
-	ret->problem = attempt_problem(schedule, host, issuer, own);
+	ret->problem = ca ? ca_problem(ca, host, schedule->now_s)
+			  : attempt_problem(schedule, host, issuer, own);
 	if (issuer == ISSUER_ACME && own && own->entry->attempt.state == ATTEMPT_ORDERING)
 		ret->state = CERT_ORDERING;
 	else if (due <= schedule->now_s)
@@ -203,5 +270,6 @@ void schedule_view(const struct schedule *schedule, const struct secure_host *ho
 	else if (ret->problem || !ret->usable)
 		ret->state = CERT_FAILED;
 	if (!ret->problem)
-		ret->problem = expiry_problem(ret, host, schedule->now_s);
+		ret->problem = early ? start_problem(ret, host)
+				     : expiry_problem(ret, host, schedule->now_s);
 }

@@ -23,7 +23,8 @@ struct work {
 	bool may_work;		   /* the lease is held, and the clock agrees with the store's */
 	struct attempt_run *run;
 	char *clock_problem;
-	bool lacks_lego; /* an order is due, and this machine cannot place it */
+	int64_t offset_usec; /* CLOCK_REALTIME minus CLOCK_BOOTTIME at the last poll */
+	bool lacks_lego;     /* an order is due, and this machine cannot place it */
 };
 
 /* Returns the host that is due first (borrowed), or NULL; *ret_due_s is its time. */
@@ -203,12 +204,18 @@ static void advance(struct task *task)
 		work->run = attempt_start(task, host->host, issuer);
 }
 
+static int64_t clock_offset_usec(void)
+{
+	return (int64_t)(time_now_usec() - boot_now_usec());
+}
+
 struct work *work_new(struct certd *certd)
 {
 	struct work *work = xcalloc(1, sizeof(*work));
 
 	work->certd = certd;
 	work->incarnation = id_new();
+	work->offset_usec = clock_offset_usec();
 	work->task = task_new(certd, NULL, advance);
 	return work;
 }
@@ -229,6 +236,19 @@ void work_free(struct work *work)
 void work_urge(struct work *work)
 {
 	work->start_usec = boot_now_usec();
+	deferred_schedule(work->certd->advance);
+}
+
+void work_poll(struct work *work)
+{
+	const int64_t offset_usec = clock_offset_usec();
+	const bool jumped = llabs(offset_usec - work->offset_usec) > CHECK_CLOCK_USEC;
+
+	work->offset_usec = offset_usec;
+	if (!jumped)
+		return;
+	free(steal(work->clock_problem));
+	work->start_usec = 0;
 	deferred_schedule(work->certd->advance);
 }
 

@@ -6,6 +6,7 @@
 #include <sodium.h>
 
 #define CA_LIFE_S (20LL * 365 * DAY_S)
+#define CA_START_S 1735689600LL /* 2025-01-01, before any cluster was created */
 #define LEAF_LIFE_S (90 * DAY_S)
 #define COMMON_NAME_MAX 64 /* RFC 5280 */
 #define COORDINATE_BYTES 32
@@ -135,7 +136,17 @@ static bool add_extensions(X509 *certificate, X509 *issuer, const char *host)
 	       add_extension(certificate, issuer, NID_subject_alt_name, names);
 }
 
-/* Validity begins an hour earlier, for clients whose clocks are behind. */
+/* A host's certificate begins an hour earlier, for clients whose clocks are behind. Clients keep
+ * the CA, so it must be valid now even if the clock is wrong by years, in either direction. */
+static bool set_validity(X509 *certificate, bool is_ca, int64_t now_s)
+{
+	const int64_t start_s = is_ca ? CA_START_S : now_s - HOUR_S;
+	const int64_t end_s = is_ca ? MAX2(now_s, CA_START_S) + CA_LIFE_S : now_s + LEAF_LIFE_S;
+
+	return ASN1_TIME_set(X509_getm_notBefore(certificate), start_s) &&
+	       ASN1_TIME_set(X509_getm_notAfter(certificate), end_s);
+}
+
 char *x509_issue(const struct bundle *ca, const char *host, int64_t now_s)
 {
 	_cleanup_(EVP_PKEY_freep) EVP_PKEY *key = EVP_EC_gen("P-256");
@@ -150,10 +161,7 @@ char *x509_issue(const struct bundle *ca, const char *host, int64_t now_s)
 	    !BN_to_ASN1_INTEGER(serial, X509_get_serialNumber(certificate)) ||
 	    !set_name(X509_get_subject_name(certificate), ca ? host : ca_name) ||
 	    !X509_set_issuer_name(certificate, X509_get_subject_name(issuer)) ||
-	    !ASN1_TIME_set(X509_getm_notBefore(certificate), now_s - HOUR_S) ||
-	    !ASN1_TIME_set(X509_getm_notAfter(certificate),
-			   now_s + (ca ? LEAF_LIFE_S : CA_LIFE_S)) ||
-	    !X509_set_pubkey(certificate, key) ||
+	    !set_validity(certificate, !ca, now_s) || !X509_set_pubkey(certificate, key) ||
 	    !add_extensions(certificate, issuer, ca ? host : NULL) ||
 	    X509_sign(certificate, ca ? ca->key : key, EVP_sha256()) <= 0)
 		return NULL;

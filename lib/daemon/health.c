@@ -3,6 +3,7 @@
 
 #include <systemd/sd-daemon.h>
 
+#include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/base/str.h"
 
@@ -21,6 +22,7 @@ struct health {
 	char *notified; /* the last STATUS= that was sent */
 	struct timer *poll, *start;
 	unsigned polls, start_checks;
+	int64_t offset_usec; /* CLOCK_REALTIME minus CLOCK_BOOTTIME at the last check */
 };
 
 /* A failed notification is sent again after the next check. */
@@ -56,6 +58,26 @@ static void check_files(struct health *health)
 	check_disk(&health->files, daemon->name, daemon->config->state);
 }
 
+/* The start of a problem moves with a jump of the wall clock, so that its age stays true. */
+static void follow_clock(struct health *health)
+{
+	const int64_t offset_usec = (int64_t)(time_now_usec() - boot_now_usec());
+	const int64_t jump_usec = offset_usec - health->offset_usec;
+
+	health->offset_usec = offset_usec;
+	if (llabs(jump_usec) <= CHECK_CLOCK_USEC)
+		return;
+	for (size_t i = 0; i < health->list.n_problems; i++) {
+		struct problem *problem = &health->list.problems[i];
+		uint64_t since_usec = 0;
+
+		if (!problem->since || time_parse(problem->since, &since_usec) < 0)
+			continue;
+		free(problem->since);
+		problem->since = time_format((uint64_t)MAX2((int64_t)since_usec + jump_usec, 0));
+	}
+}
+
 /* Causes are listed before their effects. */
 static void check(struct health *health)
 {
@@ -69,6 +91,7 @@ static void check(struct health *health)
 	for (size_t i = 0; i < list.n_problems; i++)
 		if (!list.problems[i].next)
 			list.problems[i].next = xasprintf(NEXT_LOG("%s"), daemon->name);
+	follow_clock(health);
 	problem_list_date(&list, &health->list, time_now_usec());
 	log_changes(&health->list, &list);
 	problem_list_clear(&health->list);

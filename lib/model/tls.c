@@ -115,7 +115,7 @@ static const struct codec_field cert_view_fields[] = {
 	FIELD(struct cert_view, state, CODEC_ENUM, .names = cert_state_names),
 	CERTIFICATE(struct cert_view),
 	FIELD(struct cert_view, usable, CODEC_BOOL,
-	      .note = "not expired, and from the issuer that the route asks for"),
+	      .note = "valid now, and from the issuer that the route asks for"),
 	TIME(struct cert_view, renew_s),
 	FIELD(struct cert_view, machine, CODEC_STRING, .note = "of the last attempt"),
 	FIELD(struct cert_view, problem, CODEC_STRING),

@@ -152,10 +152,26 @@ static void test_passwords(void)
 	}
 }
 
+static void test_ca_dates(void)
+{
+	static const int64_t clocks_s[] = { 0, NOW_S, NOW_S + 10000 * DAY_S };
+
+	for (size_t i = 0; i < ARRAY_SIZE(clocks_s); i++) {
+		_cleanup_(secret_text_freep) char *pem = x509_issue(NULL, NULL, clocks_s[i]);
+		_cleanup_(bundle_clear) struct bundle ca = { NULL };
+
+		bundle_read(pem, strlen(pem), &ca, NULL);
+		ok(ca.certificate.not_before_s < NOW_S &&
+			   ca.certificate.not_after_s > NOW_S + 5000 * DAY_S,
+		   "a CA that is created at %lld s is valid, and lasts", (long long)clocks_s[i]);
+	}
+}
+
 int main(void)
 {
 	make_parts();
 	test_bundles();
+	test_ca_dates();
 	test_checks();
 	test_passwords();
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)

@@ -68,15 +68,20 @@ static int64_t due_s(const struct vault *vault)
 	return schedule_due(&(struct schedule){ vault, false, ISSUED_S }, &shop);
 }
 
-static void reports(const struct vault *vault, int64_t days, const char *expected)
+static void reports_by(const struct schedule *schedule, const char *expected)
 {
 	_cleanup_(cert_view_freep) struct cert_view *view = codec_new(&cert_view_schema);
 	_cleanup_free_ char *text = NULL;
 
-	schedule_view(&(struct schedule){ vault, false, ISSUED_S + days * DAY_S }, &shop, view);
+	schedule_view(schedule, &shop, view);
 	text = xasprintf("%s%s: %s", cert_state_names[view->state], view->usable ? ", usable" : "",
 			 view->problem ?: "-");
 	is(text, expected, expected);
+}
+
+static void reports(const struct vault *vault, int64_t days, const char *expected)
+{
+	reports_by(&(struct schedule){ vault, false, ISSUED_S + days * DAY_S }, expected);
 }
 
 static void test_issuers(void)
@@ -145,10 +150,73 @@ static void test_backoff(void)
 	ok(due_s(&vault) > ISSUED_S, "but not twice");
 }
 
+static void set_ca(struct vault *vault, int64_t start_days, int64_t end_days)
+{
+	struct tls_entry *entry = vault_edit(vault, "", ENTRY_CA);
+
+	entry->certificate.not_before_s = ISSUED_S + start_days * DAY_S;
+	entry->certificate.not_after_s = ISSUED_S + end_days * DAY_S;
+	if (!entry->certificate.serial)
+		entry->certificate.serial = xstrdup("ca");
+	store(vault, entry, "pem", DIRECTORY);
+}
+
+static void reports_locally(const struct vault *vault, int64_t days, const char *expected)
+{
+	reports_by(&(struct schedule){ vault, true, ISSUED_S + days * DAY_S }, expected);
+}
+
+static void test_wrong_clock_local(void)
+{
+	_cleanup_(vault_clear) struct vault vault = { .gateway = NULL };
+
+	add_gateway_key(&vault);
+	set_ca(&vault, -100, 100);
+	issue(&vault);
+	reports_locally(&vault, 0, "valid, usable: -");
+	reports_locally(&vault, -1,
+			"pending: certificate of shop.test is not valid before 2027-01-15; if the "
+			"clocks are right, run `ployzctl cert renew shop.test`");
+	set_ca(&vault, 10, 100);
+	reports_locally(
+		&vault, 1,
+		"failed: host shop.test has no valid certificate: the cluster's CA is not "
+		"valid before 2027-01-25; if the clocks are right, run `ployzctl cert rotate`");
+	is_int(schedule_due(&(struct schedule){ &vault, true, 0 }, &shop), ISSUED_S + 10 * DAY_S,
+	       "a clock that is before the start of the CA signs nothing");
+	set_ca(&vault, -100, -1);
+	reports_locally(
+		&vault, 1,
+		"failed: host shop.test has no valid certificate: the cluster's CA expired on "
+		"2027-01-14; if the clocks are right, run `ployzctl cert rotate`");
+	add_gateway_key(&vault);
+	reports_locally(&vault, 1, "pending, usable: -");
+}
+
+static void test_wrong_clock_acme(void)
+{
+	_cleanup_(vault_clear) struct vault vault = { .gateway = NULL };
+
+	add_gateway_key(&vault);
+	set_account(&vault, DIRECTORY);
+	issue(&vault);
+	reports(&vault, -1,
+		"failed: certificate of shop.test is not valid before 2027-01-15; if the clocks "
+		"are "
+		"right, run `ployzctl cert renew shop.test`");
+	reports_by(&(struct schedule){ &vault, false, ISSUED_S - 60 }, "valid, usable: -");
+	note(&vault, ATTEMPT_FAILED, "refused", ISSUED_S + HOUR_S);
+	ok(due_s(&vault) > ISSUED_S, "a wait counts if the clocks differ a little");
+	note(&vault, ATTEMPT_FAILED, "refused", ISSUED_S + 1000 * DAY_S);
+	is_int(due_s(&vault), 0, "but not if it begins in the future");
+}
+
 int main(void)
 {
 	test_issuers();
 	test_life();
 	test_backoff();
+	test_wrong_clock_local();
+	test_wrong_clock_acme();
 	return tap_done();
 }
