@@ -1,6 +1,7 @@
 /* Formats text tables and fits their columns to the terminal. */
 #include <unistd.h>
 
+#include "lib/daemon/check.h"
 #include "ployzctl/ployzctl.h"
 
 #define GAP 2
@@ -160,10 +161,13 @@ void table_clear(struct table *table)
 
 char *age_of(const char *since, uint64_t now_usec)
 {
+	_cleanup_free_ char *ahead = NULL;
 	uint64_t at;
 
 	if (!since || time_parse(since, &at) < 0)
 		return NULL;
-	/* A timestamp in the future gives an age of 0 instead of wrapping around. */
-	return duration_human(at > now_usec ? 0 : now_usec - at);
+	if (at <= now_usec + CHECK_CLOCK_USEC)
+		return duration_human(now_usec - MIN2(at, now_usec));
+	ahead = duration_human(at - now_usec);
+	return xasprintf("-%s", ahead);
 }

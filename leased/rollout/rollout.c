@@ -27,13 +27,13 @@ void rollout_note(struct rollout *r, const char *format, ...)
 void rollout_slot(struct rollout *r, const struct candidate *c, enum progress_state state,
 		  const char *message)
 {
+	const bool of_old = state == PROGRESS_STOPPING;
 	struct progress progress = {
 		.kind = PROGRESS_SLOT,
-		.machine = state == PROGRESS_STOPPING ? (char *)candidate_old_machine(c)
-						      : c->slot->machine,
+		.machine = of_old ? (char *)candidate_old_machine(c) : c->slot->machine,
 		.service = c->slot->service,
 		.slot = c->slot->slot,
-		.instance = c->instance ?: c->slot->old,
+		.instance = of_old || !c->instance ? c->slot->old : c->instance,
 		.state = state,
 		.message = (char *)message,
 	};

@@ -248,10 +248,9 @@ static void add_mirror(struct table *table, const struct quorum_plan *plan,
 {
 	_cleanup_free_ char *generation = xasprintf("%lld", (long long)mirror->generation);
 	_cleanup_free_ char *sequence = xasprintf("%lld", (long long)mirror->sequence);
-	_cleanup_free_ char *age =
-		mirror->time_usec
-			? duration_human(now_usec - MIN2(now_usec, (uint64_t)mirror->time_usec))
-			: NULL;
+	_cleanup_free_ char *written =
+		mirror->time_usec ? time_format((uint64_t)mirror->time_usec) : NULL;
+	_cleanup_free_ char *age = age_of(written, now_usec);
 	_cleanup_free_ char *missing = missing_text(plan, mirror, age);
 	bool used = streq(pairs_get(&plan->order->sources, mirror->stream), view->machine);
 

@@ -214,16 +214,18 @@ static struct live_slot *slot_of(struct live *live, const struct progress *p)
 	slot = array_add(live->slots, live->n_slots);
 	slot->key = xstrdup(key);
 	slot->name = terminal_text(name);
-	slot->machine = terminal_text(p->machine);
 	return slot;
 }
 
 /* Both agentd and leased report the state of a slot, so a repeated state is not shown. Each restart
- * of a candidate has its own message. */
+ * of a candidate has its own message. A row takes its machine from each event, because an older
+ * leased reports the stop of the old instance, on the old machine, under the id of the new one. */
 static bool slot_changed(struct live *live, const struct progress *p)
 {
 	struct live_slot *slot = slot_of(live, p);
 
+	free(slot->machine);
+	slot->machine = terminal_text(p->machine);
 	if (slot->state == p->state &&
 	    !(p->state == PROGRESS_STARTING && p->message && !streq(p->message, slot->message)))
 		return false;

@@ -163,13 +163,15 @@ static char *reason_text(const struct instance *instance)
 static char *age_text(const struct instance_row *row)
 {
 	const char *started = row->instance->started;
+	_cleanup_free_ char *utc = NULL;
 	uint64_t now = time_now_usec(), at;
 
 	if (row->unknown || !started)
 		return age_of(row->instance->since, now);
 	if (time_parse(started, &at) < 0 && since_parse(started, UINT64_MAX, &at, NULL) < 0)
 		return NULL;
-	return duration_human(now - MIN2(at, now));
+	utc = time_format(at);
+	return age_of(utc, now);
 }
 
 static void print_table(const struct listing *listing)

@@ -134,6 +134,7 @@ static const struct script_row rows[] = {
 	{ "stop-first: drain, wait for connections, stop, start",
 	  { .manifest = WEB, .head = HEAD, .plan = STOP_FIRST },
 	  "enter start\n"
+	  "notes shop.web.0.d1 on machine m1: web/0 is stopping\n"
 	  "> m1 agentd.drain\n"
 	  ">\n"
 	  "< m1 drain " STATE("shop.web.0.d1", "draining") "\n"

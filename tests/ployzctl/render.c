@@ -29,6 +29,7 @@ static const struct {
 	{ "yesterday", NULL },
 	{ "2026-01-01T00:00:00.000Z", "1.0 s" },
 	{ "2026-01-01T00:00:02.000Z", "0 ms" },
+	{ "2026-01-04T00:00:01.000Z", "-3 days" },
 };
 
 static void test_texts(void)
@@ -40,7 +41,7 @@ static void test_texts(void)
 		_cleanup_free_ char *age = age_of(ages[i].since, now);
 
 		if (ages[i].expected)
-			ok(age != NULL, "%s has an age: %s", ages[i].since, age);
+			is(age, ages[i].expected, ages[i].since);
 		else
 			is(age, NULL, "no age of no time");
 	}
@@ -276,6 +277,29 @@ static void test_live(void)
 	free(text);
 }
 
+/* An older leased reports the stop of the old instance under the id of the new one. */
+static void test_moved(void)
+{
+	struct progress event = { .kind = PROGRESS_SLOT,
+				  .service = (char *)"db",
+				  .state = PROGRESS_STOPPING,
+				  .machine = (char *)"m2",
+				  .instance = (char *)"new" };
+	_cleanup_free_ char *text = NULL;
+	size_t size;
+	FILE *to = open_memstream(&text, &size);
+	struct live *live = live_new(to, true, false);
+
+	live_progress(live, &event);
+	event.state = PROGRESS_READY;
+	event.machine = (char *)"m1";
+	live_progress(live, &event);
+	live_free(live);
+	fclose(to);
+	ok(strstr(text, "stopping   m2") && strstr(text, "ready      m1"),
+	   "the block shows each state with the machine of its event");
+}
+
 static void test_repeated(enum progress_kind kind)
 {
 	_cleanup_free_ char *text = NULL;
@@ -485,6 +509,7 @@ int main(void)
 	test_refusals();
 	test_progress();
 	test_live();
+	test_moved();
 	test_repeated(PROGRESS_PULL);
 	test_repeated(PROGRESS_COPY);
 	test_repeated(PROGRESS_NOTE);
