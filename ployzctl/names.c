@@ -16,23 +16,38 @@ static struct {
 
 /* --- mapping ids to names (pure) */
 
-static bool is_live_name(struct member *const *members, size_t count, const char *name)
+/* Returns the text that stands for a machine, which the caller owns. A name alone always means the
+ * one machine to which it resolves. */
+static char *label_of(struct member *const *members, size_t count, const struct member *member)
 {
-	for (size_t i = 0; i < count; i++)
-		if (members[i]->life_cycle != MACHINE_REMOVED && streq(members[i]->name, name))
-			return true;
-	return false;
+	size_t namesakes = 0, removed = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		if (members[i] == member || !streq(members[i]->name, member->name))
+			continue;
+		namesakes++;
+		removed += members[i]->life_cycle == MACHINE_REMOVED;
+	}
+	if (member->life_cycle != MACHINE_REMOVED || !namesakes)
+		return xstrdup(member->name);
+	if (!removed)
+		return xasprintf("%s (removed)", member->name);
+	/* A whole id would be replaced again in a text that is printed as part of another. */
+	return xasprintf("%s (removed, %.6s)", member->name, member->id);
 }
 
 void names_make(struct member *const *members, size_t count, struct map *ret)
 {
-	for (size_t i = 0; i < count; i++) {
-		const struct member *member = members[i];
+	for (size_t i = 0; i < count; i++)
+		if (members[i]->name)
+			free(map_put(ret, members[i]->id, label_of(members, count, members[i])));
+}
 
-		if (member->name && (member->life_cycle != MACHINE_REMOVED ||
-				     !is_live_name(members, count, member->name)))
-			map_put(ret, member->id, member->name);
-	}
+const char *names_word(const struct member *member)
+{
+	_cleanup_free_ char *shown = terminal_text(member->id);
+
+	return strchr(shown, ' ') ? member->id : member_name(member);
 }
 
 const char *names_find(const struct map *names, const char *machine)
@@ -106,7 +121,7 @@ static bool read_members(const struct ployzctl *ctl, const char *domain)
 /* Replaces the names with those read from a JetStream domain. Returns false if the read fails. */
 static bool read_names(const struct ployzctl *ctl, const char *domain)
 {
-	map_clear(&reading.names, NULL);
+	map_clear(&reading.names, free);
 	if (!read_members(ctl, domain))
 		return false;
 	names_make(reading.members, reading.n_members, &reading.names);
@@ -145,14 +160,9 @@ bool names_read(struct ployzctl *ctl)
 
 void names_learn(const char *id, const char *name)
 {
-	struct member *member;
-
 	if (!name || map_get(&reading.names, id) || names_find(&reading.names, name))
 		return;
-	member = codec_new(&member_schema);
-	member->name = xstrdup(name);
-	*array_add(reading.members, reading.n_members) = member;
-	map_put(&reading.names, id, member->name);
+	map_put(&reading.names, id, xstrdup(name));
 }
 
 const char *names_id(const char *name)
@@ -168,7 +178,7 @@ void names_show(bool show)
 void names_clear(void)
 {
 	terminal_words(NULL);
-	map_clear(&reading.names, NULL);
+	map_clear(&reading.names, free);
 	clear_members();
 }
 

@@ -194,9 +194,12 @@ void names_learn(const char *id, const char *name);
 void names_clear(void);
 /* Reports that the machine does not exist; returns the exit code. */
 int machine_unknown(const char *machine);
-/* Builds a map from machine id to name; the names are borrowed from `members`. A removed machine is
- * included only if no current member has its name. */
+/* Builds a map from machine id to name; the map owns the names. A removed machine that shares its
+ * name with another machine gets `NAME (removed)`, and keeps its id in printed commands. */
 void names_make(struct member *const *members, size_t count, struct map *ret);
+/* Returns what to print for the machine of a record, which may be old (borrowed): the name in that
+ * record, or the id if the output must tell the machine from a namesake. */
+const char *names_word(const struct member *member);
 /* Returns the id of the machine with this name, or NULL. The id is borrowed from the map. */
 const char *names_find(const struct map *names, const char *machine);
 
@@ -239,7 +242,8 @@ char *table_render(const struct table *table);
 void table_print(const struct table *table);
 void table_clear(struct table *table);
 /* Returns the time elapsed since an RFC 3339 timestamp, such as "3 min", or NULL if `since` is not
- * a timestamp. The caller owns the result. */
+ * a timestamp. The age is negative if `since` is further ahead than two clocks may differ. The
+ * caller owns the result. */
 char *age_of(const char *since, uint64_t now_usec);
 
 /* --- servers.c: both return 0, or a negative errno and set `failure` */

@@ -110,11 +110,15 @@ static size_t word_length(const char *text)
 	return length;
 }
 
-static void add_word(struct strbuf *out, const char *word, size_t length, char before)
+/* A replacement of several words would break a command, so an argument keeps its word. */
+static void add_word(struct strbuf *out, const char *word, size_t length, char before,
+		     bool is_argument)
 {
 	_cleanup_free_ char *key = xstrndup(word, length);
 	const char *other = before == '.' || before == '/' ? NULL : map_get(replaced, key);
 
+	if (other && is_argument && strchr(other, ' '))
+		other = NULL;
 	strbuf_puts(out, other ? other : key);
 }
 
@@ -122,14 +126,19 @@ static char *with_words(const char *text)
 {
 	struct strbuf out = STRBUF_INIT;
 	char before = ' ';
+	bool in_command = false, after_option = false;
 
 	while (*text) {
 		size_t length = word_length(text);
 
 		if (length)
-			add_word(&out, text, length, before);
+			add_word(&out, text, length, before, in_command || after_option);
 		else
 			strbuf_add(&out, text, length = 1);
+		if (*text == '`')
+			in_command = !in_command;
+		if (*text != ' ' && *text != '=')
+			after_option = str_starts(text, "--");
 		text += length;
 		before = text[-1];
 	}

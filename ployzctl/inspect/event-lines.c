@@ -170,7 +170,7 @@ static void member_lines(const struct member *member, char ***lines)
 
 	if (member->operator_)
 		strbuf_printf(&text, "%s changed ", member->operator_);
-	strbuf_printf(&text, "%s%s%s", member_name(member), member->operator_ ? ": " : " is ",
+	strbuf_printf(&text, "%s%s%s", names_word(member), member->operator_ ? ": " : " is ",
 		      life_cycle_names[member->life_cycle]);
 	if (member->region)
 		strbuf_printf(&text, ", region %s", member->region);

@@ -592,12 +592,60 @@ static void try_names(void)
 
 	names_make(members, ARRAY_SIZE(members), &names);
 	is(map_get(&names, "m1"), "web", "a machine's name");
-	is(map_get(&names, "m2"), NULL, "a removed machine whose name another one has");
+	is(map_get(&names, "m2"), "web (removed)", "a removed machine whose name another one has");
 	is(map_get(&names, "m3"), "db", "a removed machine whose name is free");
 	is(map_get(&names, "m4"), NULL, "a machine without a name");
 	is(names_find(&names, "web"), "m1", "the machine of a name");
 	is(names_find(&names, "m1"), NULL, "an id is no name");
-	map_clear(&names, NULL);
+	map_clear(&names, free);
+}
+
+static void try_namesakes(void)
+{
+	static const struct {
+		const char *text, *expected;
+	} texts[] = {
+		{ "on old1old1old1, not new1new1new1", "on web (removed), not web" },
+		{ "run `machine inspect old1old1old1` for old1old1old1",
+		  "run `machine inspect old1old1old1` for web (removed)" },
+		{ "add --on old1old1old1, or --on=old1old1old1, for old1old1old1",
+		  "add --on old1old1old1, or --on=old1old1old1, for web (removed)" },
+		{ "run `volume rm a/b --on new1new1new1`", "run `volume rm a/b --on web`" },
+		{ "old2old2old2 and old3old3old3",
+		  "db (removed, old2ol) and db (removed, old3ol)" },
+		{ "run `volume rm a/b --on old3old3old3`",
+		  "run `volume rm a/b --on old3old3old3`" },
+	};
+	struct member all[] = {
+		{ .id = (char *)"old1old1old1",
+		  .name = (char *)"web",
+		  .life_cycle = MACHINE_REMOVED },
+		{ .id = (char *)"new1new1new1",
+		  .name = (char *)"web",
+		  .life_cycle = MACHINE_ACTIVE },
+		{ .id = (char *)"old2old2old2",
+		  .name = (char *)"db",
+		  .life_cycle = MACHINE_REMOVED },
+		{ .id = (char *)"old3old3old3",
+		  .name = (char *)"db",
+		  .life_cycle = MACHINE_REMOVED },
+	};
+	struct member *const members[] = { &all[0], &all[1], &all[2], &all[3] };
+	struct map names = MAP_INIT;
+
+	names_make(members, ARRAY_SIZE(members), &names);
+	terminal_words(&names);
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
+		_cleanup_free_ char *once = terminal_text(texts[i].text);
+		_cleanup_free_ char *twice = terminal_text(once);
+
+		is(twice, texts[i].expected, texts[i].expected);
+	}
+	is(names_find(&names, "db"), NULL, "the name of two removed machines selects neither");
+	is(names_word(&all[0]), all[0].id, "the record of a removed namesake is printed by id");
+	is(names_word(&all[1]), "web", "any other by its name");
+	terminal_words(NULL);
+	map_clear(&names, free);
 }
 
 static void try_machines(void)
@@ -662,6 +710,7 @@ static void test_next_steps(void)
 int main(void)
 {
 	try_names();
+	try_namesakes();
 	try_machines();
 	try_targets();
 	try_events();
