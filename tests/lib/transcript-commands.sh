@@ -121,3 +121,10 @@ lab_reachable() {
 		}
 		print "unreachable\n"' "$(awk '/gateway http/ {print $2}' dev.log)" "${1:-10}"
 }
+
+# --- the local mirrors
+
+# mirrored STREAM SEQUENCE: succeeds if the mirror of PLOYZ_STREAM on the bus at $BUS_URL ends with that entry.
+mirrored() {
+	bus "$BUS_URL" request "\$JS.m1.API.STREAM.INFO.PLOYZ_$1" '' | grep -q "\"last_seq\": *$2,"
+}
