@@ -8,7 +8,7 @@
  *   map         strings to pointers
  *   feature     the features that this version supports
  *   file        small files read and written whole
- *   program     the output of another program
+ *   program     the start of another program, and its output
  *   address     IPv4 or IPv6 address and port
  *   netlink     requests to the kernel
  *   nftables    contexts and errors of libnftables

@@ -83,10 +83,10 @@ static char *command_of(enum subject_id subject, const void *request)
 
 char *doubt_hint(enum subject_id subject, const void *request)
 {
-	const struct scope_row *row = scope_of(subject);
+	const struct subject *row = &subjects[subject];
 	_cleanup_free_ char *command = NULL;
 
-	if (row->scope == SCOPE_NOBODY || row->reads || is_repeatable(subject))
+	if (row->scope == SCOPE_NOBODY || row->effect == REQUEST_READS || is_repeatable(subject))
 		return NULL;
 	if (subject == SUBJECT_INVITE)
 		return xstrdup("repeat the command; an invite that is not used expires");

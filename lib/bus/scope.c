@@ -1,4 +1,4 @@
-/* Defines the scope that each request needs, and checks operators against it (pure). */
+/* Checks operators against the scope that each request needs (pure). */
 #include "lib/bus/scope.h"
 
 #include <errno.h>
@@ -8,97 +8,6 @@
 #include "lib/model/policy.h"
 #include "lib/model/secret.h"
 #include "lib/model/usage.h"
-
-/* Operators may not send a request that has no row. */
-static const struct scope_row rows[SUBJECT_COUNT] = {
-	[SUBJECT_DEPLOY] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_ROLLBACK] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_SWEEP] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_MIGRATE] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_VOLUME_RM] = { SCOPE_NAMESPACE, false },
-	/* The engine volume may hold the data of any other application; see check_adoption(). */
-	[SUBJECT_VOLUME_ADOPT] = { SCOPE_CLUSTER, false },
-	[SUBJECT_VOLUME_IMPORT] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_VOLUME_SNAPSHOT] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_VOLUME_RESTORE] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_BRANCH] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_CANCEL] = { SCOPE_NAMESPACE, false },
-	/* `deploy attach` may sweep the namespace to resolve an unknown outcome. */
-	[SUBJECT_ATTACH] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_LEASE_LIST] = { SCOPE_ANY, true },
-	[SUBJECT_LEASE_SHOW] = { SCOPE_ANY, true },
-	[SUBJECT_LEASE_BREAK] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_SECRET_SET] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_SECRET_RM] = { SCOPE_NAMESPACE, false },
-	/* The request names no recipient and returns no key. Every namespace may need the registry
-	 * credentials of namespace `system`. */
-	[SUBJECT_SECRET_SEAL] = { SCOPE_ANY, false },
-	/* A namespace's operator must not be able to raise that namespace's limits. */
-	[SUBJECT_POLICY_SET] = { SCOPE_CLUSTER, false },
-	[SUBJECT_PLAN] = { SCOPE_NAMESPACE, true },
-	[SUBJECT_AGENT_LIST] = { SCOPE_ANY, true },
-	[SUBJECT_AGENT_FIREWALL] = { SCOPE_ANY, true },
-	[SUBJECT_AGENT_LOGS] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_AGENT_REBIND] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_AGENT_EXEC] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_AGENT_SPAWN] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_AGENT_DOWNLOAD] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_AGENT_UPLOAD] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_AGENT_FORWARD] = { SCOPE_NAMESPACE, false },
-	/* The archive may set any tag, and thus decide what any namespace runs next. */
-	[SUBJECT_IMAGE_LOAD] = { SCOPE_CLUSTER, false },
-	[SUBJECT_COPY_LIST] = { SCOPE_ANY, true },
-	[SUBJECT_COPY_EXPORT] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_COPY_IMPORT] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_COPY_REMOVE] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_IMAGE_COPY] = { SCOPE_CLUSTER, false },
-	[SUBJECT_IMAGE_LIST] = { SCOPE_CLUSTER, true },
-	[SUBJECT_IMAGE_REMOVE] = { SCOPE_CLUSTER, false },
-	[SUBJECT_AGENT_USAGE] = { SCOPE_NAMESPACE, true },
-	[SUBJECT_ROUTED_TRAFFIC] = { SCOPE_NAMESPACE, true },
-	[SUBJECT_ROUTED_APPLIED] = { SCOPE_ANY, true },
-	[SUBJECT_ROUTED_DRAINED] = { SCOPE_ANY, true },
-	[SUBJECT_ROUTED_ROUTES] = { SCOPE_ANY, true },
-	[SUBJECT_DNSD_APPLIED] = { SCOPE_ANY, true },
-	[SUBJECT_DNSD_RESOLVE] = { SCOPE_ANY, true },
-	[SUBJECT_ROUTE_PAUSE] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_AGENT_COMPARE] = { SCOPE_NAMESPACE, true },
-	[SUBJECT_AGENT_LEND] = { SCOPE_NAMESPACE, true },
-	[SUBJECT_CERT_CHECK] = { SCOPE_NAMESPACE, true },
-	[SUBJECT_CERT_KEEP] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_CERT_LIST] = { SCOPE_ANY, true },
-	[SUBJECT_CERT_RENEW] = { SCOPE_NAMESPACE, false },
-	[SUBJECT_CERT_CA] = { SCOPE_ANY, false },
-	[SUBJECT_CERT_ROTATE] = { SCOPE_CLUSTER, false },
-	[SUBJECT_ACME_SET] = { SCOPE_CLUSTER, false },
-	[SUBJECT_STORE_USAGE] = { SCOPE_ANY, true },
-	[SUBJECT_STORE_CHECK] = { SCOPE_ANY, true },
-	[SUBJECT_STORE_COMPACT] = { SCOPE_CLUSTER, false },
-	[SUBJECT_STORE_ACCEPT] = { SCOPE_CLUSTER, false },
-	[SUBJECT_STORE_DISMISS] = { SCOPE_CLUSTER, false },
-	[SUBJECT_PEERS] = { SCOPE_ANY, true },
-	[SUBJECT_ENDPOINT] = { SCOPE_CLUSTER, false },
-	[SUBJECT_OPERATOR_ADD] = { SCOPE_CLUSTER, false },
-	[SUBJECT_OPERATOR_RM] = { SCOPE_CLUSTER, false },
-	[SUBJECT_MACHINE_SET] = { SCOPE_CLUSTER, false },
-	[SUBJECT_MACHINE_STATE] = { SCOPE_CLUSTER, false },
-	[SUBJECT_REGION_SET] = { SCOPE_CLUSTER, false },
-	[SUBJECT_REGION_RM] = { SCOPE_CLUSTER, false },
-	[SUBJECT_INVITE] = { SCOPE_CLUSTER, false },
-	[SUBJECT_QUORUM_PLAN] = { SCOPE_ANY, true },
-	[SUBJECT_QUORUM_CHANGE] = { SCOPE_CLUSTER, false },
-	[SUBJECT_QUORUM_PROGRESS] = { SCOPE_ANY, true },
-	[SUBJECT_BACKUP_ORIGIN] = { SCOPE_EVERY, false },
-	[SUBJECT_BACKUP_SAVE] = { SCOPE_EVERY, false },
-	[SUBJECT_BACKUP_READ] = { SCOPE_EVERY, false },
-	[SUBJECT_BACKUP_UPLOAD] = { SCOPE_EVERY, false },
-};
-static const struct scope_row daemons_only = { SCOPE_NOBODY, false };
-
-const struct scope_row *scope_of(enum subject_id subject)
-{
-	return rows[subject].scope == SCOPE_NOBODY ? &daemons_only : &rows[subject];
-}
 
 bool scope_has_namespace(const struct operator_record *record, const char *ns)
 {
@@ -233,7 +142,7 @@ static int check_adoption(const struct operator_record *record,
 int scope_check(const struct operator_record *record, enum subject_id subject, const void *request,
 		struct failure *failure)
 {
-	switch (scope_of(subject)->scope) {
+	switch (subjects[subject].scope) {
 	case SCOPE_ANY:
 		return 0;
 	case SCOPE_NAMESPACE:

@@ -5,22 +5,6 @@
 #include "lib/bus/subjects.h"
 #include "lib/model/operator.h"
 
-enum scope {
-	SCOPE_NOBODY,	 /* not for operators: daemons only */
-	SCOPE_ANY,	 /* every operator */
-	SCOPE_NAMESPACE, /* operators of each namespace that the request names */
-	SCOPE_CLUSTER,	 /* operators with `cluster` */
-	SCOPE_EVERY,	 /* operators with `cluster`, `system` and every namespace */
-};
-struct scope_row {
-	enum scope scope;
-	/* The request is read-only and its answer is sent only to the reply subject. No signature
-	 * is needed if that subject is a daemon's inbox, which operators cannot read. */
-	bool reads;
-};
-/* Returns the scope table's row for a request subject. */
-const struct scope_row *scope_of(enum subject_id subject);
-
 /* Whether the operator may use namespace `ns`, or every namespace if `ns` is NULL. */
 bool scope_has_namespace(const struct operator_record *record, const char *ns);
 /* Checks that the operator may send this request (decoded with the subject's schema). Returns 0, or

@@ -27,19 +27,36 @@
 #include "lib/model/tls.h"
 #include "lib/model/volume.h"
 
+/* The pasted empty string refuses NULL. */
+#define REQUEST(id, pattern, request, reply, owner, askers, scope, effect, note) \
+	_Static_assert(sizeof("" askers) > 1, #id " has no askers");
+#define MESSAGE(id, pattern, kind, payload, owner, note) \
+	_Static_assert((kind) != SUBJECT_REQUEST, #id " needs a REQUEST row");
+#include "lib/bus/subjects.def"
+#undef REQUEST
+#undef MESSAGE
+
 const struct subject subjects[SUBJECT_COUNT] = {
-#define SUBJECT(id, pattern_, kind_, request_, reply_, owner_, note_) \
-	[SUBJECT_##id] = { .pattern = (pattern_),                     \
-			   .kind = (kind_),                           \
-			   .request = &request_##_schema,             \
-			   .reply = &reply_##_schema,                 \
-			   .owner = (owner_),                         \
+#define REQUEST(id, pattern_, request_, reply_, owner_, askers_, scope_, effect_, note_) \
+	[SUBJECT_##id] = { .pattern = (pattern_),                                        \
+			   .kind = SUBJECT_REQUEST,                                      \
+			   .request = &request_##_schema,                                \
+			   .reply = &reply_##_schema,                                    \
+			   .owner = (owner_),                                            \
+			   .askers = (askers_),                                          \
+			   .scope = (scope_),                                            \
+			   .effect = (effect_),                                          \
+			   .note = (note_) },
+#define MESSAGE(id, pattern_, kind_, payload_, owner_, note_) \
+	[SUBJECT_##id] = { .pattern = (pattern_),             \
+			   .kind = (kind_),                   \
+			   .request = &payload_##_schema,     \
+			   .reply = &payload_##_schema,       \
+			   .owner = (owner_),                 \
 			   .note = (note_) },
 #include "lib/bus/subjects.def"
-#undef SUBJECT
-#define ASKERS(id, users) [SUBJECT_##id].askers = (users),
-#include "lib/bus/askers.def"
-#undef ASKERS
+#undef REQUEST
+#undef MESSAGE
 };
 
 char *subject_to_store(const char *subject)

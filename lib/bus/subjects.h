@@ -15,10 +15,30 @@ enum subject_kind {
 	SUBJECT_EVENT,	   /* published, not stored */
 };
 
+/* The operators that may send a request. */
+enum scope {
+	SCOPE_NOBODY,	 /* not for operators: daemons only */
+	SCOPE_ANY,	 /* every operator */
+	SCOPE_NAMESPACE, /* operators of each namespace that the request names */
+	SCOPE_CLUSTER,	 /* operators with `cluster` */
+	SCOPE_EVERY,	 /* operators with `cluster`, `system` and every namespace */
+};
+
+enum subject_effect {
+	/* The request may change something, or hands out more than its answer. If operators may
+	 * send it, it always needs a signature. */
+	REQUEST_ACTS,
+	/* The request is read-only and its answer is sent only to the reply subject. No signature
+	 * is needed if that subject is a daemon's inbox, which operators cannot read. */
+	REQUEST_READS,
+};
+
 enum subject_id {
-#define SUBJECT(id, pattern, kind, request, reply, owner, note) SUBJECT_##id,
+#define REQUEST(id, pattern, request, reply, owner, askers, scope, effect, note) SUBJECT_##id,
+#define MESSAGE(id, pattern, kind, payload, owner, note) SUBJECT_##id,
 #include "lib/bus/subjects.def"
-#undef SUBJECT
+#undef REQUEST
+#undef MESSAGE
 	SUBJECT_COUNT,
 };
 
@@ -29,6 +49,8 @@ struct subject {
 	const struct codec_schema *reply;   /* requests only */
 	const char *owner;		    /* the daemon that answers, or the only writer */
 	const char *askers;		    /* space-separated users that may send this request */
+	enum scope scope;		    /* requests only */
+	enum subject_effect effect;	    /* requests only */
 	const char *note;
 };
 extern const struct subject subjects[SUBJECT_COUNT];

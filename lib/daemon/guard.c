@@ -247,10 +247,10 @@ static void check_signed(struct guard *guard, struct bus_call *call,
 
 static void on_request(struct bus_call *call, const struct bus_message *message, void *userdata)
 {
-	const struct scope_row *row = scope_of(bus_call_subject(call));
+	const struct subject *row = &subjects[bus_call_subject(call)];
 	bool operator_ = message->reply && str_starts(message->reply, OPERATOR_INBOX);
 
-	if (operator_ || (row->scope != SCOPE_NOBODY && !row->reads))
+	if (operator_ || (row->scope != SCOPE_NOBODY && row->effect == REQUEST_ACTS))
 		check_signed(userdata, call, message);
 	else
 		bus_call_serve(call);

@@ -4,7 +4,7 @@
  * restrict rollups, so the streams are configured to refuse them. */
 #include "meshd/nats/nats.h"
 
-/* A user's permissions, in addition to the requests listed in lib/bus/askers.def. Each stream is
+/* A user's permissions, in addition to the requests listed in lib/bus/subjects.def. Each stream is
  * identified by one letter. */
 struct user {
 	const char *name;

@@ -245,12 +245,21 @@ static void test_name(void)
 static void test_daemons(void)
 {
 	for (enum subject_id i = 0; i < SUBJECT_COUNT; i++)
-		if (scope_of(i)->scope != SCOPE_NOBODY && !scope_of(i)->reads)
+		if (subjects[i].scope != SCOPE_NOBODY && subjects[i].effect == REQUEST_ACTS)
 			is(subjects[i].askers, "operator", subjects[i].pattern);
+}
+
+static void test_operators(void)
+{
+	for (enum subject_id i = 0; i < SUBJECT_COUNT; i++)
+		if (subject_user_in(subjects[i].askers, USER_OPERATOR))
+			ok(subjects[i].scope != SCOPE_NOBODY, "%s has a scope for its operators",
+			   subjects[i].pattern);
 }
 
 int main(void)
 {
+	test_operators();
 	test_daemons();
 	test_requests();
 	test_records();

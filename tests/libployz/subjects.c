@@ -136,7 +136,7 @@ static void test_replies(void)
 	   "without sign-in it has none");
 	for (int i = 0; i < SUBJECT_COUNT; i++)
 		ok((subjects[i].kind == SUBJECT_REQUEST) == (subjects[i].askers != NULL),
-		   "%s: askers.def has a row for each request, and no other", subjects[i].pattern);
+		   "%s: each request has askers, and no other subject", subjects[i].pattern);
 }
 
 /* A forged maximum epoch or generation would leave no higher value. */

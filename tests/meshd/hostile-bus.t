@@ -16,7 +16,7 @@ refused() {
 	ok "$refused_name" "$@"
 }
 
-# tries USER NAME PORT PASSWORD: every subject, compared with lib/bus/askers.def and lib/bus/subjects.def.
+# tries USER NAME PORT PASSWORD: every subject, compared with lib/bus/subjects.def.
 tries() {
 	run hostile 127.0.0.1 "$3" "$1" "$4" "$machine"
 	printf '%s\n' "$out" >"$work/tried"

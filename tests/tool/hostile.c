@@ -1,5 +1,5 @@
 /* hostile: probes which subjects a bus user may publish and subscribe to on a real server, and
- * compares the result with lib/bus/askers.def and lib/bus/subjects.def.
+ * compares the result with lib/bus/subjects.def.
  *
  *   hostile HOST PORT USER PASSWORD MACHINE
  *           USER: a daemon or `operator`; `admin`, on the store's port; or the machine's id, on the
