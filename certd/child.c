@@ -2,13 +2,12 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/epoll.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 
 #include "certd/certd.h"
+#include "lib/base/program.h"
 
 #define OUTPUT_MAX_BYTES 8192
-#define EXIT_NOT_STARTED 127
 
 struct child {
 	pid_t pid; /* 0: it has been reaped, or was not started */
@@ -83,41 +82,33 @@ static int on_output(_unused_ sd_event_source *source, int fd, _unused_ uint32_t
 	return 0;
 }
 
-/* The program dies with certd, which has then lost its lease. Other threads exist, so only
- * async-signal-safe functions are called. */
-static _noreturn_ void execute(char *const *argv, char *const *environment, int output,
-			       pid_t parent)
+/* The program dies with certd, which has then lost its lease. */
+static int spawn(struct child *child, char *const *argv, char *const *environment, int output)
 {
-	const int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
-	sigset_t none;
+	const int fds[] = { PROGRAM_NULL, output, output };
+	const struct program_options options = {
+		.argv = argv,
+		.environment = environment ?: (char *[]){ NULL },
+		.fds = fds,
+		.close_others = true,
+		.death_signal = SIGKILL,
+	};
 
-	sigemptyset(&none);
-	if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent && null >= 0 &&
-	    sigprocmask(SIG_SETMASK, &none, NULL) == 0 && dup2(null, STDIN_FILENO) >= 0 &&
-	    dup2(output, STDOUT_FILENO) >= 0 && dup2(output, STDERR_FILENO) >= 0) {
-		closefrom(STDERR_FILENO + 1);
-		execve(argv[0], argv, environment);
-	}
-	_exit(EXIT_NOT_STARTED);
+	return program_start(&options, &child->pid);
 }
 
 static int start(struct child *child, sd_event *loop, char *const *argv, char *const *environment)
 {
-	const pid_t parent = getpid();
 	_cleanup_close_ int output = -1;
-	int ends[2];
-	pid_t pid = 0;
+	int ends[2], r = 0;
 
-	if (access(argv[0], X_OK) < 0 || pipe2(ends, O_CLOEXEC) < 0)
+	if (pipe2(ends, O_CLOEXEC) < 0)
 		return -errno;
 	child->fd = ends[0];
 	output = ends[1];
-	pid = fork();
-	if (pid < 0)
-		return -errno;
-	if (pid == 0)
-		execute(argv, environment, output, parent);
-	child->pid = pid;
+	r = spawn(child, argv, environment, output);
+	if (r < 0)
+		return r;
 	return sd_event_add_io(loop, &child->source, child->fd, EPOLLIN, on_output, child);
 }
 

@@ -8,6 +8,8 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "lib/base/program.h"
+
 #define SUMMARY "manages the mesh, the members and the quorum of the store"
 
 static const struct config_row rows[] = {
@@ -193,15 +195,17 @@ static bool needs_userspace(const struct meshd_config *config)
 /* Returns only after a failure. Unblocks the signals that loop_new blocked. */
 static int run_userspace(const struct meshd_config *config)
 {
-	sigset_t none;
+	char *const argv[] = { (char *)"wireguard-go", (char *)"-f", config->wireguard_device,
+			       NULL };
+	const struct program_options options = {
+		.argv = argv,
+		.search = true,
+		.reset = PROGRAM_RESET_SIGPIPE,
+	};
 
-	sigemptyset(&none);
-	sigprocmask(SIG_SETMASK, &none, NULL);
-	signal(SIGPIPE, SIG_DFL);
 	/* Suppresses wireguard-go's banner, which claims that the kernel supports WireGuard. */
 	setenv("WG_PROCESS_FOREGROUND", "1", 1);
-	execlp("wireguard-go", "wireguard-go", "-f", config->wireguard_device, (char *)NULL);
-	return log_errno(LOG_ERR, errno,
+	return log_errno(LOG_ERR, program_replace(&options),
 			 "cannot run wireguard-go for %s; check that it is installed",
 			 config->wireguard_device);
 }

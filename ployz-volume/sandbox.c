@@ -8,6 +8,7 @@
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
 
+#include "lib/base/program.h"
 #include "ployz-volume/ployz-volume.h"
 
 #define FOR_PROGRAMS (MS_RDONLY | MS_NOSUID | MS_NODEV)
@@ -164,18 +165,35 @@ bool sandbox_limit(uint64_t keep)
 	       prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0;
 }
 
+static int confine_program(void *capabilities)
+{
+	if (dup2(STDERR_FILENO, SPARE_FD) < 0 || !sandbox_limit(*(const uint64_t *)capabilities))
+		return -errno;
+	return 0;
+}
+
+/* The line ends like an error of rsync. */
+static void report_program(const char *name, int error)
+{
+	dprintf(STDERR_FILENO, "cannot run %s: %s (%d)\n", name, strerror(error), error);
+}
+
 pid_t sandbox_spawn(const char *path, char *const *argv, uint64_t capabilities, const int fds[3])
 {
-	pid_t pid = fork();
+	const struct program_options options = {
+		.argv = argv,
+		.path = path,
+		.environment = (char *[]){ NULL },
+		.directory = "/",
+		.fds = fds,
+		.close_others = true,
+		.keep_mask = true,
+		.prepare = confine_program,
+		.report = report_program,
+		.userdata = &capabilities,
+	};
+	pid_t pid = 0;
+	int r = program_start(&options, &pid);
 
-	if (pid != 0)
-		return pid < 0 ? -errno : pid;
-	signal(SIGTERM, SIG_DFL);
-	if (dup2(fds[0], STDIN_FILENO) >= 0 && dup2(fds[1], STDOUT_FILENO) >= 0 &&
-	    dup2(fds[2], STDERR_FILENO) >= 0 && dup2(STDERR_FILENO, SPARE_FD) >= 0 &&
-	    close_range(SPARE_FD + 1, ~0U, 0) == 0 && chdir("/") == 0 &&
-	    sandbox_limit(capabilities))
-		execve(path, argv, (char *[]){ NULL });
-	dprintf(STDERR_FILENO, "cannot run %s: %s (%d)\n", argv[0], strerror(errno), errno);
-	_exit(127);
+	return r < 0 ? r : pid;
 }

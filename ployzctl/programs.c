@@ -1,8 +1,8 @@
 /* Locates executables and runs a program synchronously. */
-#include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "lib/base/program.h"
 #include "ployzctl/ployzctl.h"
 
 #define INSTALLED "/usr/lib/ployz"
@@ -56,11 +56,12 @@ char *programs_find(const char *name)
 
 int programs_run(char *const *argv)
 {
+	const struct program_options options = { .argv = argv, .keep_mask = true };
 	pid_t pid;
-	int status, r = posix_spawn(&pid, argv[0], NULL, NULL, argv, environ);
+	int status, r = program_start(&options, &pid);
 
-	if (r != 0)
-		return -r;
+	if (r < 0)
+		return r;
 	while (waitpid(pid, &status, 0) < 0)
 		if (errno != EINTR)
 			return -errno;

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
+#include "lib/base/program.h"
 #include "ployzctl/context.h"
 #include "ployzctl/multiplex.h"
 
@@ -121,20 +122,25 @@ static int end_ssh(pid_t pid)
 _noreturn_ static void run_relay(const struct ssh *ssh, int control, int stream, char *const *argv)
 {
 	static const int ignored[] = { SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGPIPE };
+	const int fds[] = { stream, stream, ssh->errors };
+	const struct program_options options = {
+		.argv = argv,
+		.fds = fds,
+		.death_signal = SIGKILL,
+		.keep_mask = true,
+	};
 	struct message message;
-	int listener;
-	pid_t pid;
+	int listener, r;
+	pid_t pid = 0;
 
 	for (size_t i = 0; i < ARRAY_SIZE(ignored); i++)
 		signal(ignored[i], SIG_IGN);
 	prctl(PR_SET_CHILD_SUBREAPER, 1);
-	pid = fork();
-	if (pid == 0 && prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 &&
-	    dup2(ssh->errors, STDERR_FILENO) >= 0 && dup2(stream, STDIN_FILENO) >= 0 &&
-	    dup2(stream, STDOUT_FILENO) >= 0)
-		execv(argv[0], argv);
-	if (pid <= 0 || dup2(control, RELAY_CONTROL) < 0 || dup2(ssh->stream, RELAY_STREAM) < 0) {
-		dprintf(ssh->errors, "cannot run %s: %s\n", argv[0], strerror(errno));
+	r = program_start(&options, &pid);
+	if (r == 0 && (dup2(control, RELAY_CONTROL) < 0 || dup2(ssh->stream, RELAY_STREAM) < 0))
+		r = -errno;
+	if (r < 0) {
+		dprintf(ssh->errors, "cannot run %s: %s\n", argv[0], strerror(-r));
 		_exit(SSH_FAILED);
 	}
 	closefrom(STDERR_FILENO + 1);

@@ -4,58 +4,55 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
+
+#include "lib/base/program.h"
 
 #define LOG_MAX 65536
 #define END_TRIES 200
 #define END_TRY_NSEC 10000000
 
-/* Runs in the child after fork(), so it must not allocate. */
-_noreturn_ static void run(char *const *argv, int output, pid_t parent)
+/* child_check() reports a failed start like an early exit, from the last line of the log. */
+static void report(_unused_ const char *name, int error)
 {
-	int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
-	sigset_t none;
+	dprintf(STDERR_FILENO, "%s\n", strerror(error));
+}
 
-	/* Use a separate process group, so that ^C reaches only the parent. */
-	setpgid(0, 0);
-	prctl(PR_SET_PDEATHSIG, SIGTERM);
-	if (getppid() != parent)
-		_exit(127);
-	sigemptyset(&none);
-	sigprocmask(SIG_SETMASK, &none, NULL);
-	signal(SIGPIPE, SIG_DFL);
-	if (dup2(null, STDIN_FILENO) < 0 || dup2(output, STDOUT_FILENO) < 0 ||
-	    dup2(output, STDERR_FILENO) < 0)
-		_exit(127);
-	execvp(argv[0], argv);
-	dprintf(STDERR_FILENO, "%s\n", strerror(errno));
-	_exit(127);
+/* The program has a separate process group, so that ^C reaches only the parent. */
+static int spawn(struct child *child, char *const *argv)
+{
+	_cleanup_close_ int output =
+		open(child->log, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	const int fds[] = { PROGRAM_NULL, output, output };
+	const struct program_options options = {
+		.argv = argv,
+		.search = true,
+		.fds = fds,
+		.group = PROGRAM_OWN_GROUP,
+		.death_signal = SIGTERM,
+		.reset = PROGRAM_RESET_SIGPIPE,
+		.report = report,
+	};
+
+	return output < 0 ? -errno : program_start(&options, &child->pid);
 }
 
 int child_start(struct child *child, char *const *argv, const char *directory,
 		struct failure *failure)
 {
 	const char *slash = strrchr(argv[0], '/');
-	pid_t parent = getpid();
-	int output, r = 0;
+	int r;
 
 	child->name = slash ? slash + 1 : argv[0];
 	child->log = xasprintf("%s/%s.log", directory, child->name);
-	output = open(child->log, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-	child->pid = output < 0 ? -1 : fork();
-	if (child->pid == 0)
-		run(argv, output, parent);
-	if (child->pid < 0) {
-		r = failure_set(failure, FAILURE_FAILED, NULL, "cannot run %s: %s", child->name,
-				strerror(errno));
-		child->pid = 0;
-	}
-	if (output >= 0)
-		close(output);
-	return r;
+	child->pid = 0;
+	r = spawn(child, argv);
+	if (r < 0)
+		return failure_set(failure, FAILURE_FAILED, NULL, "cannot run %s: %s", child->name,
+				   strerror(-r));
+	return 0;
 }
 
 /* Returns the last line of the file; the caller owns it. */

@@ -1,33 +1,23 @@
 /* Runs tar or an engine's client at the other end of a pipe. The program prints its own errors. */
 #include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <sys/wait.h>
 
+#include "lib/base/program.h"
 #include "ployzctl/daily/daily.h"
 
-/* A negative descriptor is inherited. Returns 0 or an errno. */
+/* A descriptor of -1 is inherited. Returns 0 or an errno. */
 static int spawn(const char *const *argv, char *const *environment, const int fds[3], pid_t *ret)
 {
-	posix_spawn_file_actions_t actions;
-	posix_spawnattr_t attributes;
-	sigset_t signals;
-	int error;
+	const struct program_options options = {
+		.argv = (char *const *)argv,
+		.search = true,
+		.environment = environment,
+		.fds = fds,
+		.reset = PROGRAM_RESET_SIGPIPE,
+	};
 
-	posix_spawn_file_actions_init(&actions);
-	for (int as = STDIN_FILENO; as <= STDERR_FILENO; as++)
-		if (fds[as] >= 0)
-			posix_spawn_file_actions_adddup2(&actions, fds[as], as);
-	posix_spawnattr_init(&attributes);
-	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-	sigemptyset(&signals);
-	posix_spawnattr_setsigmask(&attributes, &signals);
-	sigaddset(&signals, SIGPIPE);
-	posix_spawnattr_setsigdefault(&attributes, &signals);
-	error = posix_spawnp(ret, argv[0], &actions, &attributes, (char *const *)argv, environment);
-	posix_spawnattr_destroy(&attributes);
-	posix_spawn_file_actions_destroy(&actions);
-	return error;
+	return -program_start(&options, ret);
 }
 
 int tool_run(const char *const *argv, char *const *environment, const int fds[3])

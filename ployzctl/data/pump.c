@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
+#include "lib/base/program.h"
 #include "ployzctl/data/data.h"
 #include "ployzctl/dial.h"
 
@@ -37,20 +38,30 @@ static void copy(int from, int to, int stream)
 	}
 }
 
+static int enter(void *directory)
+{
+	return fchdir(*(const int *)directory) < 0 ? -errno : 0;
+}
+
 static void run_tar(int directory, int stream)
 {
 	char *argv[] = { "tar", TAR_CREATE_OPTIONS, ".", NULL };
-	pid_t pid = fork();
-	int status;
+	const int fds[] = { PROGRAM_INHERIT, stream, PROGRAM_INHERIT };
+	const struct program_options options = {
+		.argv = argv,
+		.search = true,
+		.fds = fds,
+		.death_signal = SIGKILL,
+		.reset = PROGRAM_RESET_SIGPIPE,
+		.prepare = enter,
+		.userdata = &directory,
+	};
+	pid_t pid = 0;
+	int status, r = program_start(&options, &pid);
 
-	if (pid == 0) {
-		prctl(PR_SET_PDEATHSIG, SIGKILL);
-		signal(SIGPIPE, SIG_DFL);
-		if (fchdir(directory) == 0 && dup2(stream, STDOUT_FILENO) >= 0)
-			execvp(argv[0], argv);
-		fail(directory, stream, "run tar for", errno);
-	}
-	if (pid < 0 || waitpid(pid, &status, 0) < 0)
+	if (r < 0)
+		fail(directory, stream, "run tar for", -r);
+	if (waitpid(pid, &status, 0) < 0)
 		fail(directory, stream, "run tar for", errno);
 	if (status != 0)
 		_exit(EXIT_FAILURE);

@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "lib/base/program.h"
 #include "ployzctl/dev/dev.h"
 
 #define GROUPS "/sys/fs/cgroup"
@@ -122,16 +123,15 @@ static int make_machine(const char *name, const char *run)
 	return r;
 }
 
-static pid_t run_program(char **argv, const sigset_t *before)
+static int run_program(char **argv, const sigset_t *before, pid_t *ret_pid)
 {
-	pid_t pid = fork();
+	const struct program_options options = {
+		.argv = argv,
+		.mask = before,
+		.report = program_report,
+	};
 
-	if (pid != 0)
-		return pid;
-	sigprocmask(SIG_SETMASK, before, NULL);
-	execv(argv[0], argv);
-	fprintf(stderr, "cannot run %s: %s\n", argv[0], strerror(errno));
-	_exit(127);
+	return program_start(&options, ret_pid);
 }
 
 /* Forwards signals and reaps all children, including orphans, until the program exits. */
@@ -171,9 +171,9 @@ int verb_dev_boot(_unused_ struct ployzctl *ctl, int argc, char **argv)
 		return session_refuse(FAILURE_FAILED, NULL, "cannot boot machine %s: %s", argv[1],
 				      strerror(-r));
 	unsetenv("DOCKER_HOST"); /* DOCKER_HOST refers to the host's engine */
-	program = run_program(argv + 3, &before);
-	if (program < 0)
+	r = run_program(argv + 3, &before, &program);
+	if (r < 0)
 		return session_refuse(FAILURE_FAILED, NULL, "cannot run %s: %s", argv[3],
-				      strerror(errno));
+				      strerror(-r));
 	return supervise_main(program, &signals);
 }

@@ -3,43 +3,58 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
 
 #include "ployzctl/dev/supervise.h"
 #include "lib/base/address.h"
+#include "lib/base/program.h"
 
 static bool put(int fd, int at)
 {
 	return fd >= 0 && dup2(fd, at) >= 0;
 }
 
-/* Runs in the child after the fork, and must not allocate memory. */
-_noreturn_ static void child_exec(const struct supervise_child *child, int output,
-				  char *const *environment, pid_t parent)
+/* Opening a FIFO blocks until its other end is open, so the child does it. */
+static int open_files(void *userdata)
 {
-	char *const *argv = child->argv;
-	sigset_t none;
+	const struct supervise_child *child = userdata;
 
-	/* A separate process group keeps ^C from reaching the child; the parent stops its children
-	 * in order. */
-	setpgid(0, 0);
-	prctl(PR_SET_PDEATHSIG, SIGTERM);
-	if (parent && getppid() != parent)
-		_exit(127);
-	sigemptyset(&none);
-	sigprocmask(SIG_SETMASK, &none, NULL);
-	signal(SIGPIPE, SIG_DFL);
-	/* Opening a FIFO blocks until its other end is open, so signals are unblocked first. */
-	if (!put(output, STDERR_FILENO) ||
-	    !put(child->output ? open(child->output, O_WRONLY) : output, STDOUT_FILENO) ||
-	    !put(open(child->input ? child->input : "/dev/null", O_RDONLY), STDIN_FILENO))
-		_exit(127);
-	execve(argv[0], argv, environment);
-	dprintf(STDERR_FILENO, "cannot run %s: %s\n", argv[0], strerror(errno));
-	_exit(127);
+	if (child->output && !put(open(child->output, O_WRONLY), STDOUT_FILENO))
+		return -errno;
+	if (child->input && !put(open(child->input, O_RDONLY), STDIN_FILENO))
+		return -errno;
+	return 0;
+}
+
+static pid_t fork_child(void *userdata)
+{
+	const struct supervise_child *child = userdata;
+
+	return child->fork(child->fork_data);
+}
+
+/* A separate process group keeps ^C from reaching the child; the parent stops its children in
+ * order. */
+static int start(const struct supervise_child *child, int output, char *const *environment,
+		 pid_t *ret_pid)
+{
+	const int fds[] = { PROGRAM_NULL, output, output };
+	const struct program_options options = {
+		.argv = child->argv,
+		.environment = environment,
+		.fds = fds,
+		.group = PROGRAM_OWN_GROUP,
+		.death_signal = SIGTERM,
+		.reset = PROGRAM_RESET_SIGPIPE,
+		.fork = child->fork ? fork_child : NULL,
+		.prepare = open_files,
+		.report = program_report,
+		.userdata = (void *)child,
+	};
+
+	return program_start(&options, ret_pid);
 }
 
 /* Returns the child's environment, without the variables set by the parent's service manager. */
@@ -77,22 +92,17 @@ int supervise_spawn(const struct supervise_child *child, const char *notify, pid
 		    int *ret_output)
 {
 	_cleanup_(strv_freep) char **environment = child_environment(child, notify);
-	/* A child in another PID namespace cannot see its parent's pid. */
-	pid_t parent = child->fork ? 0 : getpid(), pid;
 	_cleanup_close_ int reader = -1, writer = -1;
-	int pipes[2];
+	int pipes[2], r;
 
 	if (pipe2(pipes, O_CLOEXEC) < 0)
 		return -errno;
 	reader = pipes[0];
 	writer = pipes[1];
-	pid = child->fork ? child->fork(child->fork_data) : fork();
-	if (pid == 0)
-		child_exec(child, writer, environment, parent);
-	if (pid < 0)
-		return -errno;
+	r = start(child, writer, environment, ret_pid);
+	if (r < 0)
+		return r;
 	fcntl(reader, F_SETFL, O_NONBLOCK);
-	*ret_pid = pid;
 	*ret_output = fd_steal(&reader);
 	return 0;
 }

@@ -1,9 +1,9 @@
 /* `ployzctl metrics`: gathers the report of `status`, the machines' usage and the gateways'
  * counters for Prometheus. */
-#include <spawn.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 
+#include "lib/base/program.h"
 #include "ployzctl/context.h"
 #include "ployzctl/monitor/monitor.h"
 
@@ -28,7 +28,11 @@ static void pass_option(char ***argv, const char *key, const char *value)
 static int run_status(const struct global_options *options, int output)
 {
 	_cleanup_(strv_freep) char **argv = strv_split("ployzctl status --json", " ");
-	posix_spawn_file_actions_t actions;
+	const int fds[] = { PROGRAM_INHERIT, output, PROGRAM_INHERIT };
+	/* This path remains valid when an upgrade replaces the program. */
+	struct program_options program = { .path = "/proc/self/exe",
+					   .fds = fds,
+					   .keep_mask = true };
 	int status, r;
 	pid_t pid;
 
@@ -36,14 +40,10 @@ static int run_status(const struct global_options *options, int output)
 	pass_option(&argv, "context", options->context);
 	pass_option(&argv, "dir", options->dir);
 	pass_option(&argv, "machine", options->machine);
-	if (posix_spawn_file_actions_init(&actions) ||
-	    posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO))
-		mem_exhausted();
-	/* This path remains valid when an upgrade replaces the program. */
-	r = posix_spawn(&pid, "/proc/self/exe", &actions, NULL, argv, environ);
-	posix_spawn_file_actions_destroy(&actions);
-	if (r)
-		return -r;
+	program.argv = argv;
+	r = program_start(&program, &pid);
+	if (r < 0)
+		return r;
 	if (waitpid(pid, &status, 0) < 0)
 		return -errno;
 	return WIFEXITED(status) ? WEXITSTATUS(status) : -EINTR;

@@ -3,10 +3,11 @@
 
 #include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include "lib/base/program.h"
 
 #define OUTPUT_MAX_BYTES (256u << 10) /* limits the output of a misbehaving remote machine */
 #define KILL_USEC (10 * 1000000ull)   /* delay between SIGTERM and SIGKILL */
@@ -156,26 +157,17 @@ static int open_files(struct process *process, const struct process_options *opt
 
 static int spawn(struct process *process, const struct process_options *options)
 {
-	posix_spawn_file_actions_t files;
-	posix_spawnattr_t attributes;
-	sigset_t none, all;
-	int r;
+	const int fds[] = { process->files[0], process->files[1],
+			    options->prints_errors ? PROGRAM_INHERIT : process->files[2] };
+	const struct program_options program = {
+		.argv = (char *const *)options->argv,
+		.search = true,
+		.fds = fds,
+		.group = PROGRAM_OWN_SESSION,
+		.reset = PROGRAM_RESET_ALL,
+	};
 
-	sigemptyset(&none);
-	sigfillset(&all);
-	posix_spawn_file_actions_init(&files);
-	for (int fd = 0; fd <= (options->prints_errors ? STDOUT_FILENO : STDERR_FILENO); fd++)
-		posix_spawn_file_actions_adddup2(&files, process->files[fd], fd);
-	posix_spawnattr_init(&attributes);
-	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK |
-						      POSIX_SPAWN_SETSID);
-	posix_spawnattr_setsigdefault(&attributes, &all);
-	posix_spawnattr_setsigmask(&attributes, &none);
-	r = posix_spawnp(&process->pid, options->argv[0], &files, &attributes,
-			 (char *const *)options->argv, environ);
-	posix_spawnattr_destroy(&attributes);
-	posix_spawn_file_actions_destroy(&files);
-	return -r;
+	return program_start(&program, &process->pid);
 }
 
 struct process *process_start(struct ployzctl *ctl, const struct process_options *options)
