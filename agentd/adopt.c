@@ -207,6 +207,7 @@ static void on_end(struct control *control, const json_t *event, const char *cod
 
 	control->paused = false;
 	control->own_start = false; /* a subsequent start is not agentd's own */
+	control_count_exit(control);
 	if (code && int_parse(code, 0, 255, &exit_code) == 0 && !may_be_stale(control, event) &&
 	    !control_may_hide_oom(control, exit_code))
 		control_died(control, exit_code);
@@ -251,7 +252,8 @@ void adopt_engine_event(struct agentd *agentd, const json_t *event)
 	} else if (streq(action, "kill") || streq(action, "stop")) {
 		control->signalled = true;
 	} else if (streq(action, "start")) {
-		control->oom = control->signalled = control->killed = false;
+		control_forget_causes(control);
+		control->signalled = false;
 		if (control->own_start)
 			control->own_start = false;
 		else

@@ -30,11 +30,10 @@ static void check_engine_disk(const struct engine *engine, struct problem_list *
 	size_t at = list->n_problems;
 
 	check_disk(list, "the container engine", engine->root);
-	if (at == list->n_problems)
-		return;
-	free(list->problems[at].next);
-	list->problems[at].next =
-		xstrdup("free up space on that disk, for example with `ployzctl image prune`");
+	if (at < list->n_problems)
+		problem_set_next(&list->problems[at],
+				 next_step_new("free up space on that disk, for example with "
+					       "`ployzctl image prune`"));
 }
 
 static void check_engine(const struct engine *engine, struct problem_list *list)
@@ -42,21 +41,22 @@ static void check_engine(const struct engine *engine, struct problem_list *list)
 	const char *error = engine_error(engine);
 
 	if (engine->unsupported)
-		problem_add(list,
-			    "cannot use the container engine at %s: its version is not supported: "
-			    "%s; %s",
-			    engine->socket, engine->error, engine->unsupported);
+		problem_add(
+			list, PROBLEM_ENGINE_UNSUPPORTED, NULL,
+			next_step_new("%s", engine->unsupported),
+			"cannot use the container engine at %s: its version is not supported: %s",
+			engine->socket, engine->error);
 	else if (error)
-		problem_add(list,
-			    "cannot reach the container engine at %s: %s; run `systemctl restart "
-			    "%s`, or " NEXT_LOG("agentd"),
-			    engine->socket, error, engine_units(engine));
+		problem_add(list, PROBLEM_ENGINE_UNREACHABLE, NULL,
+			    next_restart_others(engine_units(engine), "agentd"),
+			    "cannot reach the container engine at %s: %s", engine->socket, error);
 	else if (engine->unanswered_polls >= WATCH_UNANSWERED_POLLS)
 		problem_raise(
-			list,
-			"container engine at %s does not answer: it is suspended or overloaded; "
-			"run `systemctl restart %s`, or resume its process with SIGCONT",
-			engine->socket, engine_units(engine));
+			list, PROBLEM_ENGINE_UNREACHABLE, NULL,
+			next_local("run `systemctl restart %s`, or resume its process with SIGCONT",
+				   engine_units(engine)),
+			"container engine at %s does not answer: it is suspended or overloaded",
+			engine->socket);
 	if (engine->root)
 		check_engine_disk(engine, list);
 }
@@ -65,13 +65,19 @@ static void check_engine(const struct engine *engine, struct problem_list *list)
 static void check_network(struct agentd *agentd, struct problem_list *list)
 {
 	const struct network *network = &agentd->network;
+	const char *filter = filter_problem(agentd->filter);
+	_cleanup_free_ char *reason =
+		network->error ? next_strip(network->error, network->step) : NULL;
+	_cleanup_free_ char *filter_reason = filter ? next_strip(filter, NEXT_FILTER) : NULL;
 
 	if (!network->error)
-		problem_add_failure(list, &network->difference);
+		problem_add_failure(list, PROBLEM_NETWORK_DIFFERS, NULL, &network->difference);
 	else if (agentd->engine->up)
-		problem_add(list, "cannot start containers: %s", network->error);
-	if (filter_problem(agentd->filter))
-		problem_add(list, "cannot start containers: %s", filter_problem(agentd->filter));
+		problem_add(list, PROBLEM_NETWORK_UNUSABLE, NULL, next_of_hint(network->step),
+			    "cannot start containers: %s", reason);
+	if (filter)
+		problem_add(list, PROBLEM_FILTER_UNUSABLE, NULL, next_of_hint(NEXT_FILTER),
+			    "cannot start containers: %s", filter_reason);
 	bridge_watch_check(agentd, list);
 }
 
@@ -82,8 +88,11 @@ static void check_containers(const struct agentd *agentd, struct problem_list *l
 		const struct control *control = i->value;
 
 		if (control->paused && !freezer_knows(agentd->freezer, control->container))
-			problem_raise(list, "container %s paused; run `%s unpause %s`", i->key,
-				      agentd->engine->podman ? "podman" : "docker", i->key);
+			problem_raise(list, PROBLEM_CONTAINER_PAUSED, OBJECT_OF(i->key),
+				      next_local("run `%s unpause %s`",
+						 agentd->engine->podman ? "podman" : "docker",
+						 i->key),
+				      "container %s paused", i->key);
 	}
 }
 

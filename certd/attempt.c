@@ -22,6 +22,7 @@ struct attempt_run {
 	struct bundle bundle;
 	enum attempt_state state;
 	char *error;
+	char *step; /* the next step with which `error` ends */
 };
 
 void attempt_free(struct attempt_run *run)
@@ -35,6 +36,7 @@ void attempt_free(struct attempt_run *run)
 	free(run->host);
 	free(run->source);
 	free(run->error);
+	free(run->step);
 	free(run);
 }
 
@@ -53,15 +55,16 @@ static void enter(struct attempt_run *run, enum stage stage)
 static void fail(struct attempt_run *run, enum attempt_state state, const char *reason)
 {
 	run->state = state;
-	run->error =
-		state == ATTEMPT_UNREACHED
-			? xasprintf("%s, so no order was placed; point it at the cluster's "
-				    "machines, or if it does, run `ployzctl cert renew %s "
-				    "--no-check`",
-				    reason, run->host)
-			: xasprintf("the order failed: %s; correct that, and run `ployzctl cert "
-				    "renew '%s'%s`",
-				    reason, run->host, run->unchecked ? " --no-check" : "");
+	if (state == ATTEMPT_UNREACHED) {
+		run->step = xasprintf("point it at the cluster's machines, or if it does, run "
+				      "`ployzctl cert renew %s --no-check`",
+				      run->host);
+		run->error = xasprintf("%s, so no order was placed; %s", reason, run->step);
+	} else {
+		run->step = xasprintf("correct that, and run `ployzctl cert renew '%s'%s`",
+				      run->host, run->unchecked ? " --no-check" : "");
+		run->error = xasprintf("the order failed: %s; %s", reason, run->step);
+	}
 	bundle_clear(&run->bundle);
 	enter(run, STAGE_RECORDING);
 }
@@ -199,9 +202,11 @@ static void record(struct attempt_run *run)
 
 	if (!run->bundle.pem) {
 		schedule_note(&entry->attempt, run->state, certd->machine, run->error, now_s());
+		entry->attempt.step = xstrdup(run->step);
 	} else if (keys_fill(&certd->vault, entry, &run->bundle, run->source)) {
 		free(entry->attempt.machine);
 		free(entry->attempt.error);
+		free(entry->attempt.step);
 		entry->attempt = (struct cert_attempt){
 			.machine = xstrdup(certd->machine),
 			.at_s = now_s(),

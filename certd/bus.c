@@ -73,6 +73,7 @@ static void request_attempt(struct task *task, const char *host, const bool *unc
 	entry->attempt.state = ATTEMPT_REQUESTED;
 	entry->attempt.next_s = 0;
 	free(steal(entry->attempt.error));
+	free(steal(entry->attempt.step));
 	if (unchecked)
 		entry->unchecked = *unchecked;
 	task_write(task, entry, unchecked != NULL);
@@ -157,6 +158,7 @@ static void answer_ca(struct task *task)
 
 static void set_account(struct task *task)
 {
+	_cleanup_(next_step_clear) struct next_step restart = next_restart("certd");
 	struct certd *certd = task->certd;
 	const struct acme_change *change = bus_call_request(task->call);
 	_cleanup_(value_clear) struct value value = { NULL, 0 };
@@ -170,7 +172,7 @@ static void set_account(struct task *task)
 		return;
 	}
 	if (!value_open(&ACME_ABOUT, change->settings, certd->private_key, &value))
-		failure_set(&failure, FAILURE_INVALID, NEXT_RESTART("certd"),
+		failure_set(&failure, FAILURE_INVALID, restart.text,
 			    "cannot set up ACME: the settings are not sealed to this certd");
 	else if (codec_parse(&acme_schema, value.text, value.size, CODEC_LENIENT, (void **)&acme,
 			     &failure) == 0)
@@ -223,11 +225,12 @@ static void check(struct problem_list *list, void *userdata)
 
 	check_projection(list, certd->projection);
 	if (projection_is_live(certd->projection))
-		problem_add_failure(list, &certd->locked);
-	if (certd->supplier.error)
-		problem_raise(list, "%s", certd->supplier.error);
-	if (work_problem(certd->work))
-		problem_add(list, "%s", work_problem(certd->work))->advisory = true;
+		problem_add_failure(list, PROBLEM_GATEWAY_KEY_LOCKED, NULL, &certd->locked);
+	if (failure_is_set(&certd->supplier.error))
+		problem_add_failure(list, PROBLEM_CERTIFICATES_UNWRITABLE, NULL,
+				    &certd->supplier.error)
+			->log = true;
+	work_check(certd->work, list);
 }
 
 /* Notices a jump of the clock, repairs the supply, and repeats a write that has failed. */

@@ -72,7 +72,7 @@ static int prepare(struct certd *certd)
 		(struct supplier){ .config = certd->config, .private_key = certd->private_key };
 	supply_load(&certd->supplier);
 	if (supply_write(&certd->supplier) < 0 && certd->config->prepare)
-		log_error("%s", certd->supplier.error);
+		log_failure(&certd->supplier.error);
 	return 0;
 }
 

@@ -167,7 +167,7 @@ struct supplier {
 	struct map unsaved;	 /* names of the items whose sealed files are out of date */
 	bool unpublished;	 /* the supply is out of date */
 	struct stat published;	 /* of the supply, when it was written */
-	char *error;		 /* `WHAT; NEXT STEP` of the last write, or NULL */
+	struct failure error;	 /* of the last write */
 };
 /* Reads the sealed files; a damaged one is logged and left out. */
 void supply_load(struct supplier *supplier);
@@ -285,8 +285,8 @@ void work_free(struct work *work);
 void work_urge(struct work *work);
 /* After a jump of the wall clock, decides again what is due. */
 void work_poll(struct work *work);
-/* Returns why this machine obtains no certificates (borrowed), or NULL. */
-const char *work_problem(const struct work *work);
+/* Adds why this machine cannot obtain certificates. */
+void work_check(const struct work *work, struct problem_list *list);
 
 /* --- check.c: both serve their request */
 

@@ -109,6 +109,7 @@ void check_routes(struct task *task)
 static bool keep_secret(struct task *task, const struct tls_check *request,
 			const struct setting *secret)
 {
+	_cleanup_(next_step_clear) struct next_step restart = next_restart("certd");
 	const struct vault *vault = &task->certd->vault;
 	_cleanup_free_ char *name = tls_secret_name(request->manifest->ns, secret);
 	const struct stored *stored = vault_get(vault, ENTRY_SECRET, name);
@@ -120,7 +121,7 @@ static bool keep_secret(struct task *task, const struct tls_check *request,
 	if (!open_secret(task->certd, request, secret, &value) ||
 	    !vault_seal(vault, entry, value.text, value.size)) {
 		failure_set(
-			&failure, FAILURE_INVALID, NEXT_RESTART("certd"),
+			&failure, FAILURE_INVALID, restart.text,
 			"cannot keep secret %s for the gateways: it is not sealed to this certd",
 			name);
 		task_fail(task, &failure);

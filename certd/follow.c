@@ -30,6 +30,7 @@ static void changed(struct certd *certd)
 
 static void on_lent(const struct failure *failure, void *answer, void *userdata)
 {
+	_cleanup_(next_step_clear) struct next_step restart = next_restart("certd");
 	struct certd *certd = userdata;
 	const struct sealed *sealed = answer;
 	const struct secret_version *version = vault_locked(&certd->vault);
@@ -44,11 +45,12 @@ static void on_lent(const struct failure *failure, void *answer, void *userdata)
 		 value_open(&(struct secret_about){ TLS_NAMESPACE, TLS_KEY, version->version },
 			    sealed, certd->private_key, &value))
 		vault_add_key(&certd->vault, version, value.text);
-	if (!failure && version && version == vault_locked(&certd->vault))
-		failure_set(&certd->locked, FAILURE_NOT_READY, NEXT_RESTART("certd"),
+	if (!failure && version && version == vault_locked(&certd->vault)) {
+		failure_set(&certd->locked, FAILURE_NOT_READY, restart.text,
 			    "cannot open the gateway key: agentd has sealed it to another key than "
-			    "this "
-			    "certd's");
+			    "this certd's");
+		certd->locked.local = restart.local;
+	}
 	timer_arm(certd->lend_timer, failure_is_set(&certd->locked) ? RETRY_USEC : 0);
 	changed(certd);
 }

@@ -160,6 +160,7 @@ void schedule_note(struct cert_attempt *attempt, enum attempt_state state, const
 		attempt->next_s = now + backoff_s(attempt->failures);
 	free(attempt->machine);
 	free(attempt->error);
+	free(steal(attempt->step));
 	attempt->state = (int)state;
 	attempt->machine = xstrdup(machine);
 	attempt->error = xstrdup(error);
@@ -178,8 +179,8 @@ static char *replacement_step(const struct secure_host *host)
 			 host->ns, secret->secret);
 }
 
-static char *expiry_problem(const struct cert_view *view, const struct secure_host *host,
-			    int64_t now)
+static void check_expiry(const struct cert_view *view, const struct secure_host *host, int64_t now,
+			 struct problem_list *list)
 {
 	const struct certificate *certificate = &view->certificate;
 	const struct setting *secret = host->options->tls.secret;
@@ -189,58 +190,71 @@ static char *expiry_problem(const struct cert_view *view, const struct secure_ho
 
 	if (!certificate->serial || left > (secret ? MIN2(life_s(certificate) / 4, WARNING_MAX_S)
 						   : life_s(certificate) / 4))
-		return NULL;
+		return;
 	next = replacement_step(host);
-	return xasprintf("certificate of %s %s on %.10s; %s", host->host,
-			 left > 0 ? "expires" : "expired", date, next);
+	problem_add(list, PROBLEM_CERTIFICATE_EXPIRING, OBJECT_OF(host->host), next_of_hint(next),
+		    "certificate of %s %s on %.10s", host->host, left > 0 ? "expires" : "expired",
+		    date);
 }
 
-static char *start_problem(const struct cert_view *view, const struct secure_host *host)
+static void add_early(const struct cert_view *view, const struct secure_host *host,
+		      struct problem_list *list)
 {
 	_cleanup_free_ char *date =
 		time_format((uint64_t)view->certificate.not_before_s * SECOND_USEC);
 	_cleanup_free_ char *next = replacement_step(host);
 
-	return xasprintf("certificate of %s is not valid before %.10s; if the clocks are right, %s",
-			 host->host, date, next);
+	problem_add(list, PROBLEM_CERTIFICATE_EARLY, OBJECT_OF(host->host),
+		    next_step_new("if the clocks are right, %s", next),
+		    "certificate of %s is not valid before %.10s", host->host, date);
 }
 
-static char *ca_problem(const struct certificate *ca, const struct secure_host *host, int64_t now)
+static void add_invalid_ca(const struct certificate *ca, const struct secure_host *host,
+			   int64_t now, struct problem_list *list)
 {
 	const bool early = now < ca->not_before_s;
 	_cleanup_free_ char *date =
 		time_format((uint64_t)(early ? ca->not_before_s : ca->not_after_s) * SECOND_USEC);
 
-	return xasprintf("host %s has no valid certificate: the cluster's CA %s %.10s; if the "
-			 "clocks are right, run `ployzctl cert rotate`",
-			 host->host, early ? "is not valid before" : "expired on", date);
+	problem_add(list, PROBLEM_CERTIFICATE_CA_INVALID, OBJECT_OF(host->host),
+		    next_step_new("if the clocks are right, run `ployzctl cert rotate`"),
+		    "host %s has no valid certificate: the cluster's CA %s %.10s", host->host,
+		    early ? "is not valid before" : "expired on", date);
 }
 
-/* Returns why the host has no new certificate, or NULL. */
-static char *attempt_problem(const struct schedule *schedule, const struct secure_host *host,
-			     enum issuer issuer, const struct stored *own)
+/* Adds why the host has no new certificate. */
+static void check_attempt(const struct schedule *schedule, const struct secure_host *host,
+			  enum issuer issuer, const struct stored *own, struct problem_list *list)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const char *verb = own && own->entry->certificate.serial ? "renew" : "obtain";
 
 	if (issuer == ISSUER_OPERATOR && (!own || !own->entry->certificate.serial))
-		return xasprintf("cannot use secret %s/%s for %s: the gateways have no certificate "
-				 "from it; deploy namespace %s again",
-				 host->ns, host->options->tls.secret->secret, host->host, host->ns);
+		problem_add(
+			list, PROBLEM_CERTIFICATE_FAILED, OBJECT_OF(host->host),
+			next_step_new("deploy namespace %s again", host->ns),
+			"cannot use secret %s/%s for %s: the gateways have no certificate from it",
+			host->ns, host->options->tls.secret->secret, host->host);
 	if (issuer != ISSUER_ACME)
-		return NULL;
-	if (schedule_may_order(schedule->vault, host->host, &failure) < 0)
-		return xasprintf("cannot %s the certificate of %s: %s; %s", verb, host->host,
-				 failure.message, failure.hint);
-	if (own && own->entry->attempt.error)
-		return xasprintf("cannot %s the certificate of %s: %s", verb, host->host,
-				 own->entry->attempt.error);
-	return NULL;
+		return;
+	if (schedule_may_order(schedule->vault, host->host, &failure) < 0) {
+		problem_add(list, PROBLEM_CERTIFICATE_FAILED, OBJECT_OF(host->host),
+			    next_of_failure(&failure), "cannot %s the certificate of %s: %s", verb,
+			    host->host, failure.message);
+	} else if (own && own->entry->attempt.error) {
+		const struct cert_attempt *attempt = &own->entry->attempt;
+		_cleanup_free_ char *reason = next_strip(attempt->error, attempt->step);
+
+		problem_add(list, PROBLEM_CERTIFICATE_FAILED, OBJECT_OF(host->host),
+			    next_of_hint(attempt->step), "cannot %s the certificate of %s: %s",
+			    verb, host->host, reason);
+	}
 }
 
 void schedule_view(const struct schedule *schedule, const struct secure_host *host,
 		   struct cert_view *ret)
 {
+	_cleanup_(problem_list_clear) struct problem_list found = { NULL, 0 };
 	const enum issuer issuer = schedule_issuer(schedule, host->host, host->options->tls.mode);
 	const struct stored *own = schedule_entry(schedule->vault, host);
 	const struct stored *from = issuer_entry(schedule->vault, issuer);
@@ -261,15 +275,22 @@ void schedule_view(const struct schedule *schedule, const struct secure_host *ho
 			      (issuer == ISSUER_OPERATOR ||
 			       (from && streq(own->entry->source, from->entry->source)));
 	}
-	ret->problem = ca ? ca_problem(ca, host, schedule->now_s)
-			  : attempt_problem(schedule, host, issuer, own);
+	if (ca)
+		add_invalid_ca(ca, host, schedule->now_s, &found);
+	else
+		check_attempt(schedule, host, issuer, own, &found);
 	if (issuer == ISSUER_ACME && own && own->entry->attempt.state == ATTEMPT_ORDERING)
 		ret->state = CERT_ORDERING;
 	else if (due <= schedule->now_s)
 		ret->state = CERT_PENDING;
-	else if (ret->problem || !ret->usable)
+	else if (found.n_problems || !ret->usable)
 		ret->state = CERT_FAILED;
-	if (!ret->problem)
-		ret->problem = early ? start_problem(ret, host)
-				     : expiry_problem(ret, host, schedule->now_s);
+	if (!found.n_problems && early)
+		add_early(ret, host, &found);
+	else if (!found.n_problems)
+		check_expiry(ret, host, schedule->now_s, &found);
+	if (found.n_problems) {
+		ret->problem = problem_text(&found.problems[0]);
+		ret->problem_detail = codec_copy(&problem_schema, &found.problems[0]);
+	}
 }

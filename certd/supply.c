@@ -23,7 +23,7 @@ void supply_clear(struct supplier *supplier)
 {
 	map_clear(&supplier->items, item_free);
 	map_clear(&supplier->unsaved, NULL);
-	free(steal(supplier->error));
+	failure_clear(&supplier->error);
 }
 
 void supply_put(struct supplier *supplier, struct supply_item *item)
@@ -153,12 +153,12 @@ int supply_write(struct supplier *supplier)
 	int r = supplier->unpublished || !is_intact(supplier, path) ? publish(supplier, path) : 0;
 	size_t count = 0;
 
-	free(steal(supplier->error));
+	failure_clear(&supplier->error);
 	if (r < 0) {
-		supplier->error =
-			xasprintf("cannot write %s: %s; set `certificates` to a directory "
-				  "on a tmpfs with free space",
-				  path, r == -EMEDIUMTYPE ? "it would be on a disk" : strerror(-r));
+		failure_set(&supplier->error, FAILURE_FAILED,
+			    "set `certificates` to a directory on a tmpfs with free space",
+			    "cannot write %s: %s", path,
+			    r == -EMEDIUMTYPE ? "it would be on a disk" : strerror(-r));
 		return r;
 	}
 	for (struct map_item *i = NULL;
@@ -167,11 +167,10 @@ int supply_write(struct supplier *supplier)
 
 		r = save(supplier, name);
 		if (r < 0) {
-			supplier->error =
-				xasprintf("cannot save certificates in %s for a boot without "
-					  "the store: %s; %s",
-					  supplier->config->daemon.state, strerror(-r),
-					  failure_write_hint(r));
+			failure_set(
+				&supplier->error, FAILURE_FAILED, failure_write_hint(r),
+				"cannot save certificates in %s for a boot without the store: %s",
+				supplier->config->daemon.state, strerror(-r));
 			return r;
 		}
 		map_remove(&supplier->unsaved, name);

@@ -22,7 +22,7 @@ struct work {
 	struct bus_request *clock; /* reads the time at which the store has written the lease */
 	bool may_work;		   /* the lease is held, and the clock agrees with the store's */
 	struct attempt_run *run;
-	char *clock_problem;
+	bool clock_differs;  /* by more than an hour from that of the store */
 	int64_t offset_usec; /* CLOCK_REALTIME minus CLOCK_BOOTTIME at the last poll */
 	bool lacks_lego;     /* an order is due, and this machine cannot place it */
 };
@@ -79,11 +79,8 @@ static void on_clock(const struct failure *failure, const struct stream_entry *e
 	const int64_t offset_s = entry ? now_s() - (int64_t)(entry->time_usec / SECOND_USEC) : 0;
 
 	work->clock = NULL;
-	free(steal(work->clock_problem));
-	if (llabs(offset_s) > HOUR_S)
-		work->clock_problem = xstrdup("this machine obtains no certificates: its clock is "
-					      "more than an hour from the store's; " NEXT_CLOCK);
-	work->may_work = !failure && !work->clock_problem;
+	work->clock_differs = llabs(offset_s) > HOUR_S;
+	work->may_work = !failure && !work->clock_differs;
 	work->task->fresh_usec = boot_now_usec();
 	if (!work->may_work) {
 		work->start_usec = boot_now_usec() + (failure ? RETRY_USEC : CLOCK_PAUSE_USEC);
@@ -229,7 +226,6 @@ void work_free(struct work *work)
 	if (work->watch)
 		lease_watch_free(work->watch);
 	free(work->incarnation);
-	free(work->clock_problem);
 	free(work);
 }
 
@@ -247,14 +243,24 @@ void work_poll(struct work *work)
 	work->offset_usec = offset_usec;
 	if (!jumped)
 		return;
-	free(steal(work->clock_problem));
+	work->clock_differs = false;
 	work->start_usec = 0;
 	deferred_schedule(work->certd->advance);
 }
 
-const char *work_problem(const struct work *work)
+void work_check(const struct work *work, struct problem_list *list)
 {
+	struct problem *problem = NULL;
+
 	if (work->lacks_lego)
-		return "this machine cannot renew certificates: lego is not installed; " NEXT_LEGO;
-	return work->start_usec ? work->clock_problem : NULL;
+		problem = problem_add(
+			list, PROBLEM_RENEWAL_IMPOSSIBLE, NULL, next_step_new(NEXT_LEGO),
+			"this machine cannot renew certificates: lego is not installed");
+	else if (work->start_usec && work->clock_differs)
+		problem = problem_add(list, PROBLEM_RENEWAL_IMPOSSIBLE, NULL,
+				      next_step_new(NEXT_CLOCK),
+				      "this machine obtains no certificates: its clock is more "
+				      "than an hour from the store's");
+	if (problem)
+		problem->advisory = true;
 }

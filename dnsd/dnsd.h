@@ -114,13 +114,13 @@ struct dnsd {
 	const struct listen_ops *listen_ops;
 	struct listener **listeners;
 	size_t n_listeners;
-	int n_inherited;	  /* inherited sockets; closed once the bridge is bound */
-	struct timer *bind_timer; /* retries binding the bridge's address */
-	uint32_t bridge;	  /* bound address of the bridge, host order; 0: none yet */
-	char *bridge_error;	  /* why the bridge is not bound, or NULL */
-	struct udp_batch *batch;  /* buffers for UDP queries and answers */
-	struct memo *memo;	  /* cached answers from the served zone */
-	uint64_t next_id;	  /* next id for a listener or connection */
+	int n_inherited;	     /* inherited sockets; closed once the bridge is bound */
+	struct timer *bind_timer;    /* retries binding the bridge's address */
+	uint32_t bridge;	     /* bound address of the bridge, host order; 0: none yet */
+	struct failure bridge_error; /* why the bridge is not bound */
+	struct udp_batch *batch;     /* buffers for UDP queries and answers */
+	struct memo *memo;	     /* cached answers from the served zone */
+	uint64_t next_id;	     /* next id for a listener or connection */
 	struct connection_list connections; /* the most recently used first */
 	size_t n_connections;
 	struct newcomer newcomers[64];

@@ -109,37 +109,39 @@ static int listener_add(struct dnsd *dnsd, const struct address *address, bool b
 	return 0;
 }
 
-static char *listen_error(const char *address, int error)
+static void listen_error(const char *address, int error, struct failure *failure)
 {
+	const char *reason = strerror(-error), *hint = NULL;
+
 	switch (-error) {
 	case EADDRINUSE:
-		return xasprintf("cannot listen on %s: another process is using this port; stop "
-				 "that process, or set another address with dns-listen",
-				 address);
+		reason = "another process is using this port";
+		hint = "stop that process, or set another address with dns-listen";
+		break;
 	case EADDRNOTAVAIL:
-		return xasprintf("cannot listen on %s: this machine has no such address; set "
-				 "dns-listen to a local address",
-				 address);
+		reason = "this machine has no such address";
+		hint = "set dns-listen to a local address";
+		break;
 	case EACCES:
 	case EPERM:
-		return xasprintf(
-			"cannot listen on %s: ports below 1024 need CAP_NET_BIND_SERVICE; start "
-			"dnsd through its systemd unit, or set a higher port with dns-listen",
-			address);
+		reason = "ports below 1024 need CAP_NET_BIND_SERVICE";
+		hint = "start dnsd through its systemd unit, or set a higher port with dns-listen";
+		break;
 	default:
-		return xasprintf("cannot listen on %s: %s", address, strerror(-error));
+		break;
 	}
+	failure_set(failure, FAILURE_FAILED, hint, "cannot listen on %s: %s", address, reason);
 }
 
 /* Containers query port 53 of the bridge, regardless of dns-listen. */
-static char *bridge_error(const char *address, int error)
+static void bridge_error(const char *address, int error, struct failure *failure)
 {
+	listen_error(address, error, failure);
 	if (error != -EADDRINUSE)
-		return listen_error(address, error);
-	return xasprintf(
-		"cannot listen on %s: another process is using this port; find the process with "
-		"`ss -lntup sport = 53`, then stop it or bind it to other addresses",
-		address);
+		return;
+	free(failure->hint);
+	failure->hint = xstrdup("find the process with `ss -lntup sport = 53`, then stop it or "
+				"bind it to other addresses");
 }
 
 int listen_parse(const char *text, struct address *ret)
@@ -155,6 +157,7 @@ int listen_parse(const char *text, struct address *ret)
 
 int listen_start(struct dnsd *dnsd, const struct listen_ops *ops)
 {
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	dnsd->listen_ops = ops;
 	dnsd->n_inherited = sd_listen_fds(true);
 	if (dnsd->n_inherited < 0)
@@ -170,8 +173,8 @@ int listen_start(struct dnsd *dnsd, const struct listen_ops *ops)
 		r = listener_add(dnsd, &address, false);
 		formatted = address_format(&address);
 		if (r < 0) {
-			message = listen_error(formatted, r);
-			log_error("%s", message);
+			listen_error(formatted, r, &failure);
+			log_failure(&failure);
 			return r;
 		}
 		log_info("listening on %s", formatted);
@@ -240,6 +243,7 @@ static bool find_bridge(const struct dnsd *dnsd, uint32_t *ret)
 
 void listen_bridge(struct dnsd *dnsd)
 {
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct address address = { .length = sizeof(struct sockaddr_in) };
 	struct sockaddr_in *v4 = (struct sockaddr_in *)&address.socket;
 	_cleanup_free_ char *formatted = NULL, *message = NULL;
@@ -258,14 +262,14 @@ void listen_bridge(struct dnsd *dnsd)
 	if (r == 0) {
 		dnsd->bridge = bridge;
 		enable_bridge(dnsd);
-		free(steal(dnsd->bridge_error));
+		failure_clear(&dnsd->bridge_error);
 		return;
 	}
-	message = bridge_error(formatted, r);
-	if (!streq(message, dnsd->bridge_error))
+	bridge_error(formatted, r, &failure);
+	message = next_append(failure.message, failure.hint);
+	if (!streq(failure.message, dnsd->bridge_error.message))
 		log_error("%s; retrying every %llu s", message, BIND_RETRY_USEC / 1000000);
-	free(dnsd->bridge_error);
-	dnsd->bridge_error = steal(message);
+	failure_move(&dnsd->bridge_error, &failure);
 	if (!dnsd->bind_timer)
 		dnsd->bind_timer = timer_new(dnsd->loop, on_bind_timer, dnsd);
 	timer_arm(dnsd->bind_timer, BIND_RETRY_USEC);
@@ -306,5 +310,5 @@ void listen_free(struct dnsd *dnsd)
 	free(steal(dnsd->listeners));
 	dnsd->n_listeners = 0;
 	timer_free(steal(dnsd->bind_timer));
-	free(steal(dnsd->bridge_error));
+	failure_clear(&dnsd->bridge_error);
 }

@@ -32,11 +32,11 @@ static void check_machines(const struct dnsd *dnsd, struct problem_list *list)
 
 		if (!count)
 			continue;
-		problem = problem_add(
-			list,
-			"machine %s unreachable: DNS answers omit its %zu ready instance%s if "
-			"others are available; run `ployzctl machine rtt %s`",
-			*machine, count, count == 1 ? "" : "s", dnsd->machine);
+		problem = problem_add(list, PROBLEM_PEER_UNREACHABLE, OBJECT_OF(*machine),
+				      next_step_new("run `ployzctl machine rtt %s`", dnsd->machine),
+				      "machine %s unreachable: DNS answers omit its %zu ready "
+				      "instance%s if others are available",
+				      *machine, count, count == 1 ? "" : "s");
 		problem->peer = xstrdup(*machine);
 	}
 }
@@ -44,7 +44,8 @@ static void check_machines(const struct dnsd *dnsd, struct problem_list *list)
 static void check_zone(const struct zone *zone, struct problem_list *list)
 {
 	for (struct map_item *item = NULL; zone && (item = map_next(&zone->view.errors, item));)
-		problem_add(list, "cannot decode %s; serving its last good entry",
+		problem_add(list, PROBLEM_ENTRY_UNDECODABLE, OBJECT_OF(item->key),
+			    next_step_new("serving its last good entry"), "cannot decode %s",
 			    (const char *)item->value);
 }
 
@@ -69,22 +70,28 @@ static void check(struct problem_list *list, void *userdata)
 {
 	const struct dnsd *dnsd = userdata;
 
-	if (dnsd->bridge_error)
-		problem_add(list, "containers cannot resolve names: %s", dnsd->bridge_error);
+	if (failure_is_set(&dnsd->bridge_error))
+		problem_add(list, PROBLEM_RESOLVER_UNAVAILABLE, NULL,
+			    next_of_failure(&dnsd->bridge_error),
+			    "containers cannot resolve names: %s", dnsd->bridge_error.message);
 	else if (dnsd->loaded && !dnsd->bridge)
-		problem_add(list, "containers cannot resolve names: this machine has no subnet; "
-				  "waiting for its member record");
+		problem_add(list, PROBLEM_RESOLVER_UNAVAILABLE, NULL,
+			    next_step_new("waiting for its member record"),
+			    "containers cannot resolve names: this machine has no subnet");
 	else if (!dnsd->bridge && dnsd->projection && !projection_stale_since(dnsd->projection))
-		problem_add(list, "containers cannot resolve names: the zone is not loaded yet");
+		problem_add(list, PROBLEM_RESOLVER_UNAVAILABLE, NULL, NEXT_NONE,
+			    "containers cannot resolve names: the zone is not loaded yet");
 	if (upstreams_fail(dnsd->forward))
-		problem_raise(list,
+		problem_raise(list, PROBLEM_UPSTREAMS_FAILING, NULL,
+			      next_step_new("correct /etc/resolv.conf, or set `forward`"),
 			      "containers cannot resolve names outside ployz.internal: no upstream "
-			      "resolver answers; correct /etc/resolv.conf, or set `forward`");
+			      "resolver answers");
 	if (!dnsd->config->forward && !dnsd->forward->n_upstreams)
-		problem_add(list,
+		problem_add(list, PROBLEM_UPSTREAMS_MISSING, NULL,
+			    next_step_new("correct that file, or set `forward` (to `none` if there "
+					  "is no resolver)"),
 			    "containers cannot resolve names outside ployz.internal: " RESOLV_CONF
-			    " lists no usable resolver; correct that file, or set `forward` (to "
-			    "`none` if there is no resolver)")
+			    " lists no usable resolver")
 			->advisory = true;
 	check_projection(list, dnsd->projection);
 	check_machines(dnsd, list);

@@ -8,12 +8,13 @@
 static void check_store(const struct meshd *meshd, struct problem_list *list)
 {
 	if (meshd->step == BOOTSTRAP_WAIT)
-		problem_add(list, "this machine does not belong to a cluster; run `ployzctl init "
-				  "NAME` or `ployzctl join TOKEN`");
-	problem_add_failure(list, &meshd->excluded);
-	problem_add_failure(list, &meshd->error);
-	problem_add_failure(list, &meshd->unreachable.reported);
-	problem_add_failure(list, &meshd->failing.reported);
+		problem_add(list, PROBLEM_NO_CLUSTER, NULL,
+			    next_step_new("run `ployzctl init NAME` or `ployzctl join TOKEN`"),
+			    "this machine does not belong to a cluster");
+	problem_add_failure(list, PROBLEM_MACHINE_EXCLUDED, NULL, &meshd->excluded);
+	problem_add_failure(list, PROBLEM_BOOTSTRAP_FAILED, NULL, &meshd->error);
+	problem_add_failure(list, PROBLEM_STORE_UNREACHABLE, NULL, &meshd->unreachable.reported);
+	problem_add_failure(list, PROBLEM_STORE_FAILING, NULL, &meshd->failing.reported);
 	tracker_check(meshd->tracker, list);
 	lost_check(meshd, list);
 }
@@ -25,14 +26,14 @@ static bool device_is_missing(const struct mesh *mesh)
 
 static void check_mesh(const struct mesh *mesh, struct problem_list *list)
 {
-	problem_add_failure(list, &mesh->error);
+	problem_add_failure(list, PROBLEM_MESH_BROKEN, NULL, &mesh->error);
 	if (mesh->overlaps)
-		problem_raise(
-			list,
-			"cannot route to the containers of %s: their subnet overlaps a "
-			"network of this machine; move that network, or follow `man meshd` under "
-			"\"Changing the subnet\"",
-			mesh->overlaps);
+		problem_raise(list, PROBLEM_SUBNET_OVERLAPS, NULL,
+			      next_step_new("move that network, or follow `man meshd` under "
+					    "\"Changing the subnet\""),
+			      "cannot route to the containers of %s: their subnet overlaps a "
+			      "network of this machine",
+			      mesh->overlaps);
 }
 
 static void check(struct problem_list *list, void *userdata)

@@ -112,8 +112,8 @@ static void answer(struct gathering *g)
 		.fills = g->request->fills,
 		.n_fills = g->request->n_fills,
 	});
-	for (char **warning = s->warnings; warning && *warning; warning++)
-		strv_push(&plan->warnings, xstrdup(*warning));
+	for (size_t i = 0; i < s->n_warnings; i++)
+		plan_add_warning(plan, codec_copy(&warning_schema, s->warnings[i]));
 	log_write(LOG_DEBUG, &(struct log_about){ .ns = plan->ns, .deploy = g->request->deploy },
 		  "plan: %zu slots, %zu refusals, %zu machines", plan->n_slots, plan->n_refusals,
 		  s->n_members);

@@ -40,11 +40,12 @@ static struct manifest *take(struct snapshot *s, const struct namespace_entry *o
 
 	if (codec_parse(&release_schema, entry->data, entry->size, CODEC_PARTIAL, &object,
 			&failure) < 0)
-		strv_push(&s->warnings,
-			  xasprintf("cannot decode entry %llu of " STREAM_MANIFESTS ": %s%s%s",
-				    (unsigned long long)entry->sequence,
-				    failure.path ? failure.path : "", failure.path ? ": " : "",
-				    failure.message));
+		*array_add(s->warnings, s->n_warnings) = warning_new(
+			WARNING_ENTRY_UNDECODABLE,
+			OBJECT_OF(STREAM_MANIFESTS, NUMBER_TEXT(entry->sequence)), NEXT_NONE,
+			"cannot decode entry %llu of " STREAM_MANIFESTS ": %s%s%s",
+			(unsigned long long)entry->sequence, failure.path ? failure.path : "",
+			failure.path ? ": " : "", failure.message);
 	release = object;
 	return release_is_of(release, of->head->ns, of->head->revision) ? steal(release->manifest)
 									: NULL;

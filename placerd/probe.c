@@ -127,6 +127,7 @@ static void on_listed(const struct failure *failure, void *answer, void *userdat
 	void *fn_userdata = probing->userdata;
 
 	probing->request = NULL;
+	probe->agentd_silent = failure;
 	if (failure)
 		probe->engine_error = xstrdup(failure->message);
 	else

@@ -53,7 +53,9 @@ void snapshot_free(struct snapshot *s)
 	free(s->regions);
 	free(s->claims);
 	strv_free(s->unreadable);
-	strv_free(s->warnings);
+	for (size_t i = 0; i < s->n_warnings; i++)
+		warning_free(s->warnings[i]);
+	free(s->warnings);
 	view_clear(&s->view);
 	free(s);
 }
@@ -148,7 +150,9 @@ static void list_errors(struct snapshot *s)
 	for (struct map_item *i = NULL; (i = map_next(&s->view.errors, i));) {
 		_cleanup_free_ char *name = NULL;
 
-		strv_push(&s->warnings, xasprintf("cannot decode %s", (const char *)i->value));
+		*array_add(s->warnings, s->n_warnings) =
+			warning_new(WARNING_ENTRY_UNDECODABLE, OBJECT_OF(i->key), NEXT_NONE,
+				    "cannot decode %s", (const char *)i->value);
 		if (subject_match(SUBJECT_NAMESPACE, i->key, &name, NULL))
 			strv_push(&s->unreadable, steal(name));
 		else if (subject_match(SUBJECT_MEMBER, i->key, &name, NULL))
@@ -162,9 +166,11 @@ static void warn_paused(struct snapshot *s)
 	const struct route_pause *pause = item ? item->object : NULL;
 
 	if (pause && pause->paused)
-		strv_push(&s->warnings, xasprintf("routes of namespace %s stay paused until you "
-						  "run `ployzctl route resume %s`",
-						  pause->ns, pause->ns));
+		*array_add(s->warnings, s->n_warnings) =
+			warning_new(WARNING_ROUTES_PAUSED, OBJECT_OF(pause->ns), NEXT_NONE,
+				    "routes of namespace %s stay paused until you run `ployzctl "
+				    "route resume %s`",
+				    pause->ns, pause->ns);
 }
 
 static bool is_complete(const struct snapshot *s)

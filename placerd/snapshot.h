@@ -42,7 +42,8 @@ struct snapshot {
 	struct route_claimed *claims;
 	size_t n_claims;
 	const struct policy *policy; /* policy of the planned namespace, or NULL */
-	char **warnings;	     /* a warning for each entry that cannot be decoded */
+	struct warning **warnings;   /* about entries that cannot be decoded, and paused routes */
+	size_t n_warnings;
 };
 /* Called once. `failure` is NULL if the snapshot is complete, meaning that it has all of the
  * leader's entries and the namespace's last entry is at sequence `head` or later. */

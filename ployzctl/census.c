@@ -150,13 +150,15 @@ static void take_release(struct census *census, const struct head *head,
 
 	if (codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&release,
 			&failure) < 0)
-		problem_add(&census->unread,
-			    "cannot check the replicas of namespace %s: this version cannot decode "
-			    "%s; %s",
-			    head->ns, failure.path ? failure.path : "its manifest",
-			    codec_is_unknown_key(&failure)
-				    ? "repeat the command with a newer version of ployzctl"
-				    : "deploy the namespace again");
+		problem_add(
+			&census->unread, PROBLEM_CHECK_FAILED, OBJECT_OF("manifest", head->ns),
+			next_step_new(
+				"%s",
+				codec_is_unknown_key(&failure)
+					? "repeat the command with a newer version of ployzctl"
+					: "deploy the namespace again"),
+			"cannot check the replicas of namespace %s: this version cannot decode %s",
+			head->ns, failure.path ? failure.path : "its manifest");
 	/* A store that has lost manifests reuses their sequences. */
 	else if (release_is_of(release, head->ns, head->revision))
 		map_put(&census->releases, head->ns, steal(release));
@@ -169,9 +171,9 @@ static void on_release(const struct failure *failure, const struct stream_entry 
 	struct census *census = query->census;
 
 	if (failure)
-		problem_add(&census->unread,
-			    "cannot compare the replicas with the manifests: they cannot be read; "
-			    "run `ployzctl quorum show` to check the store");
+		problem_add(&census->unread, PROBLEM_CHECK_FAILED, OBJECT_OF("manifests"),
+			    next_step_new("run `ployzctl quorum show` to check the store"),
+			    "cannot compare the replicas with the manifests: they cannot be read");
 	else if (entry)
 		take_release(census, census->snapshot->heads[query->index].head, entry);
 	finish(census);
@@ -208,9 +210,11 @@ bool census_report(const struct census *census)
 
 	for (size_t i = 0; census->leftovers && i < census->n_responses; i++)
 		if (census->responses[i].error)
-			problem_add(&problems, "cannot list the instances of machine %s: %s; %s",
-				    census->responses[i].machine, census->responses[i].error,
-				    "run `ployzctl doctor`");
+			problem_add(&problems, PROBLEM_CHECK_FAILED,
+				    OBJECT_OF("instances", census->responses[i].machine),
+				    next_step_new("run `ployzctl doctor`"),
+				    "cannot list the instances of machine %s: %s",
+				    census->responses[i].machine, census->responses[i].error);
 	shortfall_problems(census, &problems);
 	for (size_t i = 0; i < problems.n_problems; i++)
 		session_refuse(FAILURE_NOT_READY, problems.problems[i].next, "%s",

@@ -3,7 +3,7 @@
 #ifndef PLOYZ_PLOYZCTL_CENSUS_H
 #define PLOYZ_PLOYZCTL_CENSUS_H
 
-#include "lib/daemon/problem.h"
+#include "lib/model/problem.h"
 #include "ployzctl/ployzctl.h"
 
 enum contact {

@@ -8,7 +8,7 @@
 #ifndef PLOYZ_PLOYZCTL_CONTEXT_H
 #define PLOYZ_PLOYZCTL_CONTEXT_H
 
-#include "lib/daemon/problem.h"
+#include "lib/model/problem.h"
 #include "ployzctl/ployzctl.h"
 
 #define CONTEXT_SCHEME "ssh://"

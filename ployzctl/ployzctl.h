@@ -128,10 +128,7 @@ int session_refuse_lines(enum failure_code code, const char *hint, const char *f
 	_printf_(3, 4);
 /* Prints the failure and ends the loop with the failure's exit code. */
 void session_fail(struct ployzctl *ctl, const struct failure *failure);
-/* Returns a copy of `text` that refers to the log files in `logs` instead of the journal, and omits
- * systemctl commands. If `logs` is NULL, the copy is unchanged. The caller owns the result. */
-char *next_step_rewrite(const char *logs, const char *text);
-/* Calls next_step_rewrite with the log directory of the open session. */
+/* Calls older_text_units with the log directory of the open session. */
 char *session_next_step(const char *text);
 void session_end(struct ployzctl *ctl, int exit_code);
 /* Both functions print one line of JSON on stdout. session_json_value consumes the reference to

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "ployzctl/context.h"
+#include "ployzctl/older.h"
 
 #define INSTALLED "/etc/ployz/"
 #define CONFIGURATION INSTALLED "ployz.conf"
@@ -13,12 +14,9 @@
 
 /* --- errors and output */
 
-/* The log directory of the open session; borrowed from its context. */
-static const char *session_logs;
-
 char *session_next_step(const char *text)
 {
-	return next_step_rewrite(session_logs, text);
+	return older_text_units(next_logs(), text);
 }
 
 /* The hint is appended to the first line of the message. Further lines are printed as indented
@@ -434,7 +432,7 @@ int session_find(struct ployzctl *ctl, struct failure *failure)
 
 	if (r < 0 || ctl->context.hosts)
 		return r;
-	session_logs = ctl->context.logs;
+	next_use_logs(ctl->context.logs);
 	find_machine(ctl);
 	return ctl->context.network ? enter_network(ctl->context.network, failure) : 0;
 }
@@ -531,7 +529,7 @@ int session_run(struct ployzctl *ctl)
 
 void session_close(struct ployzctl *ctl)
 {
-	session_logs = NULL;
+	next_use_logs(NULL);
 	names_clear();
 	bus_free(ctl->bus);
 	sd_event_unref(ctl->loop);

@@ -56,11 +56,14 @@ static void check_machines(const struct census *census, const struct head *head,
 
 		if (!is_silent(&census->responses[i]) || !strv_contains(volume->standbys, machine))
 			continue;
-		problem_add(problems,
+		problem_add(problems, PROBLEM_STANDBY_UNREACHABLE,
+			    OBJECT_OF(head->ns, volume->name, machine),
+			    next_step_new("start it, or run `ployzctl volume standby %s/%s --on "
+					  "MACHINE` for another machine",
+					  head->ns, volume->name),
 			    "the standby of volume %s/%s cannot be used: machine %s or its engine "
-			    "does not answer; start it, or run `ployzctl volume standby %s/%s --on "
-			    "MACHINE` for another machine",
-			    head->ns, volume->name, machine, head->ns, volume->name);
+			    "does not answer",
+			    head->ns, volume->name, machine);
 	}
 }
 
@@ -87,12 +90,13 @@ static void check_images(const struct census *census, const struct head *head,
 
 		if (descent_needs_image(head, service, machine) == volume &&
 		    lacks_image(census, machine, service->digest))
-			problem_add(
-				problems,
-				"machine %s has a standby of volume %s/%s, but not the image of "
-				"service %s; run `ployzctl volume standby %s/%s --on %s`",
-				machine, head->ns, volume->name, service->name, head->ns,
-				volume->name, machine);
+			problem_add(problems, PROBLEM_STANDBY_LACKS_IMAGE,
+				    OBJECT_OF(head->ns, service->name, machine),
+				    next_step_new("run `ployzctl volume standby %s/%s --on %s`",
+						  head->ns, volume->name, machine),
+				    "machine %s has a standby of volume %s/%s, but not the image "
+				    "of service %s",
+				    machine, head->ns, volume->name, service->name);
 	}
 }
 
@@ -104,8 +108,10 @@ static void check_descent(const struct head_volume *volume, const struct standby
 	_cleanup_free_ char *step = descent_snapshot_step(copy, standby->machine);
 
 	if (descent != DESCENT_ANCESTOR)
-		problem_add(problems, "a standby of volume %s/%s on machine %s %s; %s", copy->ns,
-			    copy->volume, standby->machine, descent_text(descent), step);
+		problem_add(problems, PROBLEM_STANDBY_UNRELATED,
+			    OBJECT_OF(copy->ns, copy->volume, standby->machine),
+			    next_step_new("%s", step), "a standby of volume %s/%s on machine %s %s",
+			    copy->ns, copy->volume, standby->machine, descent_text(descent));
 }
 
 /* Returns a member whose standbys are not known, or NULL. */
@@ -128,17 +134,19 @@ static void check_guarded(const struct census *census, const struct head *head,
 	if (shortfall_standby(census, ns, volume))
 		return;
 	if (!response)
-		problem_add(problems,
-			    "volume %s/%s no longer has a standby on another machine; run "
-			    "`ployzctl volume standby %s/%s --on MACHINE`, or to do "
-			    "without one `ployzctl volume rm %s/%s standby --yes`",
-			    ns, volume->name, ns, volume->name, ns, volume->name);
+		problem_add(problems, PROBLEM_STANDBY_MISSING, OBJECT_OF(ns, volume->name),
+			    next_step_new("run `ployzctl volume standby %s/%s --on MACHINE`, or to "
+					  "do without one `ployzctl volume rm %s/%s standby --yes`",
+					  ns, volume->name, ns, volume->name),
+			    "volume %s/%s no longer has a standby on another machine", ns,
+			    volume->name);
 	else if (is_silent(response) && !volume->standbys &&
 		 !streq(response->machine, volume->machine))
-		problem_add(problems,
-			    "volume %s/%s has no standby on a machine that answers; run `ployzctl "
-			    "volume standby %s/%s --on MACHINE`",
-			    ns, volume->name, ns, volume->name);
+		problem_add(problems, PROBLEM_STANDBY_MISSING, OBJECT_OF(ns, volume->name),
+			    next_step_new("run `ployzctl volume standby %s/%s --on MACHINE`", ns,
+					  volume->name),
+			    "volume %s/%s has no standby on a machine that answers", ns,
+			    volume->name);
 }
 
 static void check_ahead(const struct head_volume *volume, const struct standby *marked,
@@ -149,10 +157,12 @@ static void check_ahead(const struct head_volume *volume, const struct standby *
 		descent_ahead_step(copy->ns, volume, marked->machine, copy->generation);
 
 	if (descent_has_succeeded(volume, copy))
-		problem_add(problems,
+		problem_add(problems, PROBLEM_VOLUME_BEHIND,
+			    OBJECT_OF(copy->ns, copy->volume, marked->machine),
+			    next_step_new("%s", step),
 			    "volume %s/%s is recorded on machine %s, but machine %s has a newer "
-			    "copy, whose record the store has lost; %s",
-			    copy->ns, copy->volume, volume->machine, marked->machine, step);
+			    "copy, whose record the store has lost",
+			    copy->ns, copy->volume, volume->machine, marked->machine);
 }
 
 /* An open deploy may be changing the copies. */

@@ -230,18 +230,22 @@ static void add_lost_volume(const struct census *census, const struct head *head
 	if (!offer && !complete)
 		offer = xasprintf(NEXT_SALVAGE, head->ns, volume->name);
 	if (offer) {
-		problem_add(problems, "volume %s/%s%s lost: machine %s was removed; %s", head->ns,
-			    volume->name, users.size ? users.text : "", volume->machine, offer);
+		problem_add(problems, PROBLEM_VOLUME_LOST, OBJECT_OF(head->ns, volume->name),
+			    next_step_new("%s", offer),
+			    "volume %s/%s%s lost: machine %s was removed", head->ns, volume->name,
+			    users.size ? users.text : "", volume->machine);
 		return;
 	}
-	problem_add(problems,
-		    "volume %s/%s%s lost: machine %s was removed; `ployzctl volume show %s/%s` "
-		    "lists other copies, and how to adopt one; to give up the lost one, run "
-		    "`ployzctl volume rm %s/%s --on %s --yes`; %s",
-		    head->ns, volume->name, users.size ? users.text : "", volume->machine, head->ns,
-		    volume->name, head->ns, volume->name, volume->machine,
-		    users.size ? "then deploy the namespace again"
-			       : "until then no deploy can mount it");
+	problem_add(
+		problems, PROBLEM_VOLUME_LOST, OBJECT_OF(head->ns, volume->name),
+		next_step_new(
+			"`ployzctl volume show %s/%s` lists other copies, and how to adopt one; to "
+			"give up the lost one, run `ployzctl volume rm %s/%s --on %s --yes`; %s",
+			head->ns, volume->name, head->ns, volume->name, volume->machine,
+			users.size ? "then deploy the namespace again"
+				   : "until then no deploy can mount it"),
+		"volume %s/%s%s lost: machine %s was removed", head->ns, volume->name,
+		users.size ? users.text : "", volume->machine);
 }
 
 static const struct head_volume *lost_mount(const struct service_case *s)
@@ -301,14 +305,43 @@ static char *unobserved_step(const struct service_case *s, const struct response
 			 machine, is_global(s) ? "give up" : "replace");
 }
 
-/* Redeploying the revision replaces an instance that has ended. A removed container has no logs. */
+/* `restart` needs every slot's machine to answer, and its feature on all members. */
+static bool may_restart(const struct service_case *s)
+{
+	for (size_t i = 0; i < s->service->n_slots; i++) {
+		const struct response *response =
+			response_of(s->census, s->service->slots[i].machine);
+
+		if (!response || response->contact < CONTACT_FACTS)
+			return false;
+	}
+	for (size_t i = 0; i < s->census->n_responses; i++) {
+		const struct machine_facts *facts = snapshot_machine_facts(
+			s->census->snapshot, s->census->responses[i].machine);
+
+		if (!facts || !strv_contains(facts->features, feature_name(FEATURE_DAILY)))
+			return false;
+	}
+	return true;
+}
+
+/* Returns the command that replaces an instance that has ended. Redeploying the revision also does
+ * that, and can use another machine. */
+static char *replacement(const struct service_case *s)
+{
+	if (may_restart(s))
+		return xasprintf("`ployzctl restart %s/%s`", s->head->ns, s->service->name);
+	return xasprintf(REDEPLOY, s->head->ns, (long long)s->head->revision);
+}
+
+/* A removed container has no logs. */
 static char *next_step(const struct service_case *s, const struct slot *slot,
 		       const struct slot_state *state)
 {
 	const struct response *response = response_of(s->census, slot->machine);
 	const struct head_volume *lost = lost_mount(s);
 	const char *ns = s->head->ns;
-	long long revision = (long long)s->head->revision;
+	_cleanup_free_ char *command = replacement(s);
 	const struct head_volume *unusable = lost ?: missing_mount(s);
 	char *offer = unusable ? continuation(s, unusable)
 			       : shortfall_offer_removed(s->census, s->head, s->service);
@@ -322,14 +355,13 @@ static char *next_step(const struct service_case *s, const struct slot *slot,
 	if (!state->ended)
 		return xasprintf("run `ployzctl logs %s/%s`", ns, s->service->name);
 	if (state->last && state->last->state == INSTANCE_FAILED)
-		return xasprintf("run `ployzctl logs %s/%s`, then " REDEPLOY
-				 " to replace the instance",
-				 ns, s->service->name, ns, revision);
+		return xasprintf("run `ployzctl logs %s/%s`, then %s to replace the instance", ns,
+				 s->service->name, command);
 	if (!response && !has_alternative(s, slot->machine))
 		return xasprintf("add a machine that the service may use, or change its "
 				 "`placement`; then deploy namespace %s again",
 				 ns);
-	return xasprintf("run " REDEPLOY " to %s the instance", ns, revision,
+	return xasprintf("run %s to %s the instance", command,
 			 !response && is_global(s) ? "give up" : "replace");
 }
 
@@ -345,6 +377,25 @@ static bool is_being_replaced(const struct service_case *s, const struct instanc
 		state->last->state == INSTANCE_STOPPED || state->last->state == INSTANCE_GONE);
 }
 
+/* Whether the process keeps ending and is started again. The instance is ready in between. */
+static bool is_restarting(const struct slot_state *state)
+{
+	return state->last && !state->unknown && !state->ended && !state->last->finished &&
+	       state->last->recent_exits >= INSTANCE_LOOP_EXITS;
+}
+
+static void add_restarting(const struct service_case *s, const struct slot *slot,
+			   const struct instance *instance, struct problem_list *problems)
+{
+	problem_add(
+		problems, PROBLEM_INSTANCE_RESTARTING, OBJECT_OF(slot->instance),
+		next_step_new("run `ployzctl logs %s/%s`", s->head->ns, s->service->name),
+		"instance %s of %s/%s on machine %s restarts repeatedly (%lld exits in a row)%s%s",
+		slot->instance, s->head->ns, s->service->name, slot->machine,
+		(long long)instance->recent_exits, instance->ended ? ": the last time, " : "",
+		instance->ended ?: "");
+}
+
 /* Returns whether the slot's instance is ready. An unreachable store is one problem, and is not
  * repeated for each instance that it hides. */
 static bool check_slot(const struct service_case *s, const struct slot *slot,
@@ -357,14 +408,19 @@ static bool check_slot(const struct service_case *s, const struct slot *slot,
 	_cleanup_free_ char *next = NULL;
 	struct problem *problem;
 
+	if (state.ready && is_restarting(&state))
+		add_restarting(s, slot, state.last, problems);
 	if (state.ready || is_being_replaced(s, fact, &state) ||
 	    (response && response->contact == CONTACT_CUT_OFF))
 		return state.ready;
 	next = next_step(s, slot, &state);
-	problem = problem_add(problems, "instance %s of %s/%s on machine %s %s%s%s; %s",
-			      slot->instance, s->head->ns, s->service->name, slot->machine,
-			      state.label, state.reason ? ": " : "",
-			      state.reason ? state.reason : "", next);
+	problem = problem_add(problems,
+			      is_restarting(&state) ? PROBLEM_INSTANCE_RESTARTING
+						    : PROBLEM_INSTANCE_NOT_READY,
+			      OBJECT_OF(slot->instance), next_step_new("%s", next),
+			      "instance %s of %s/%s on machine %s %s%s%s", slot->instance,
+			      s->head->ns, s->service->name, slot->machine, state.label,
+			      state.reason ? ": " : "", state.reason ? state.reason : "");
 	if (fact && streq(instance_state_label(fact->state), state.label))
 		problem_date(problem, fact->since);
 	return false;
@@ -381,11 +437,13 @@ static size_t check_global(const struct service_case *s, struct problem_list *pr
 		if (!is_eligible(s, response) || slots_on(s->service, response->machine))
 			continue;
 		missing++;
-		problem_add(problems,
-			    "global service %s/%s has no instance on machine %s; run " REDEPLOY
-			    " to start one, or to see why the machine cannot take it",
-			    s->head->ns, s->service->name, response->machine, s->head->ns,
-			    (long long)s->head->revision);
+		problem_add(problems, PROBLEM_REPLICAS_MISSING,
+			    OBJECT_OF(s->head->ns, s->service->name, response->machine),
+			    next_step_new("run " REDEPLOY
+					  " to start one, or to see why the machine cannot take it",
+					  s->head->ns, (long long)s->head->revision),
+			    "global service %s/%s has no instance on machine %s", s->head->ns,
+			    s->service->name, response->machine);
 	}
 	return missing;
 }
@@ -405,11 +463,11 @@ struct tally shortfall_service(const struct census *census, const struct head *h
 		tally.wanted += check_global(&s, problems);
 	} else if (s.spec && (size_t)s.spec->replicas > service->n_slots) {
 		tally.wanted = (size_t)s.spec->replicas;
-		problem_add(problems,
-			    "service %s/%s has only %zu of %zu replicas; run " REDEPLOY
-			    " to start the others",
-			    head->ns, service->name, service->n_slots, tally.wanted, head->ns,
-			    (long long)head->revision);
+		problem_add(problems, PROBLEM_REPLICAS_MISSING, OBJECT_OF(head->ns, service->name),
+			    next_step_new("run " REDEPLOY " to start the others", head->ns,
+					  (long long)head->revision),
+			    "service %s/%s has only %zu of %zu replicas", head->ns, service->name,
+			    service->n_slots, tally.wanted);
 	}
 	return tally;
 }
@@ -452,10 +510,12 @@ static void check_crowding(const struct service_case *s, struct problem_list *no
 	if (response && response->contact >= CONTACT_FACTS && s->spec &&
 	    !mounted_volume(s, false) && slots_on(service, machine) == service->n_slots &&
 	    has_alternative(s, machine))
-		problem_add(notes,
+		problem_add(notes, PROBLEM_REPLICAS_CROWDED,
+			    OBJECT_OF(s->head->ns, s->service->name),
+			    next_step_new("run `ployzctl rebalance %s`", s->head->ns),
 			    "all %zu replicas of %s/%s are on machine %s, although other machines "
-			    "are free; run `ployzctl rebalance %s`",
-			    service->n_slots, s->head->ns, service->name, machine, s->head->ns);
+			    "are free",
+			    service->n_slots, s->head->ns, service->name, machine);
 }
 
 void shortfall_crowding(const struct census *census, struct problem_list *notes)

@@ -5,6 +5,7 @@
 #include <sys/utsname.h>
 
 #include "ployzctl/context.h"
+#include "ployzctl/older.h"
 
 #define ANSWER_USEC (45 * 1000000ull)
 #define PROMPT_USEC (180 * 1000000ull) /* at a terminal, where ssh may ask for a passphrase */
@@ -95,7 +96,7 @@ static int explain(struct tunnel *tunnel, int error, struct failure *failure)
 	if (status == SHELL_NOT_FOUND)
 		return failure_set(failure, FAILURE_UNREACHABLE, "name a machine of the cluster",
 				   "cannot use %s: Ployz is not installed there", tunnel->host);
-	if (status == EXIT_USAGE && strstr(errors, "not a verb"))
+	if (older_text_lacks_verb(status, errors))
 		return failure_set(
 			failure, FAILURE_UNREACHABLE, "run `ployzctl upgrade run` on that machine",
 			"cannot use %s: its version of Ployz does not serve workstations",
@@ -328,9 +329,17 @@ char **tunnel_logins(const struct ployzctl *ctl)
 
 void tunnel_problems(const struct ployzctl *ctl, struct problem_list *list)
 {
-	const json_t *texts = ctl->tunnel ? json_object_get(ctl->tunnel->answer, "problems") : NULL;
+	_cleanup_(problem_list_clear) struct problem_list found = { NULL, 0 };
+	const json_t *answer = ctl->tunnel ? ctl->tunnel->answer : NULL;
+	const json_t *texts = json_object_get(answer, "problems");
 
-	for (size_t i = 0; ctl->tunnel && i < json_array_size(texts); i++)
-		problem_add(list, "on machine %s, %s", ctl->local,
-			    json_string_value(json_array_get(texts, i)) ?: "a check has failed");
+	if (codec_decode(&problem_list_schema, json_object_get(answer, "found"), CODEC_LENIENT,
+			 &found, NULL) < 0)
+		for (size_t i = 0; i < json_array_size(texts); i++)
+			older_text_problem(&found, json_string_value(json_array_get(texts, i))
+							   ?: "a check has failed");
+	for (size_t i = 0; i < found.n_problems; i++)
+		problem_pass_on(list, &found.problems[i], ctl->local, NULL,
+				problem_next(&found.problems[i]), "on machine %s, %s", ctl->local,
+				found.problems[i].what);
 }

@@ -193,7 +193,7 @@ static char *refuse_passthrough(const struct build *build, const struct table_ro
 
 /* Why this route cannot be served, or NULL; owned by the caller. */
 static char *refuse(struct build *build, const struct head *head, const struct head_route *wanted,
-		    const struct table_route *route, const struct head_service *service,
+		    struct table_route *route, const struct head_service *service,
 		    const struct port *port)
 {
 	_cleanup_free_ char *key = NULL;
@@ -206,7 +206,7 @@ static char *refuse(struct build *build, const struct head *head, const struct h
 				 head->n_routes, MANIFEST_MAX_ROUTES);
 	why = refuse_form(route);
 	if (!why)
-		why = claims_refuse(build->view, head, wanted);
+		why = claims_judge(build->view, head, wanted, &route->unclaimed);
 	if (!why)
 		why = refuse_service(build, route, service, port);
 	if (!why)

@@ -63,7 +63,7 @@ struct table *prepare_saved(const struct routed_config *config, json_t **ret_ent
 static int write_failed(struct routed *routed, const char *path, int error)
 {
 	char *why = xasprintf("cannot write %s: %s; a restarted HAProxy would load outdated "
-			      "routes, and deploys cannot be confirmed; retrying every second",
+			      "routes, and deploys cannot be confirmed; " NEXT_RETRYING,
 			      path, strerror(-error));
 
 	if (!streq(routed->files_error, why))
@@ -206,8 +206,7 @@ static char *check_listen(const struct routed *routed, const char *port, int64_t
 {
 	int r = try_listen(routed->config->gateway_address, listen);
 
-	return r < 0 ? xasprintf("cannot listen on port %s: %s; retrying every second", port,
-				 strerror(-r))
+	return r < 0 ? xasprintf("cannot listen on port %s: %s; " NEXT_RETRYING, port, strerror(-r))
 		     : NULL;
 }
 

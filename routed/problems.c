@@ -78,14 +78,30 @@ static void check_machines(const struct routed *routed, struct problem_list *lis
 
 		if (!count)
 			continue;
-		problem = problem_add(
-			list,
-			"machine %s unreachable: its %zu ready instance%s receive%s no requests "
-			"until the machine answers; run `ployzctl machine rtt %s`",
-			*machine, count, count == 1 ? "" : "s", count == 1 ? "s" : "",
-			routed->config->daemon.machine);
+		problem =
+			problem_add(list, PROBLEM_PEER_UNREACHABLE, OBJECT_OF(*machine),
+				    next_step_new("run `ployzctl machine rtt %s`",
+						  routed->config->daemon.machine),
+				    "machine %s unreachable: its %zu ready instance%s receive%s no "
+				    "requests until the machine answers",
+				    *machine, count, count == 1 ? "" : "s", count == 1 ? "s" : "");
 		problem->peer = xstrdup(*machine);
 	}
+}
+
+/* The error may be that of a reload, whose own step then comes first. */
+static void add_proxy_error(const struct routed *routed, enum problem_kind kind, const char *error,
+			    struct next_step next, struct problem_list *list)
+{
+	const char *own = streq(error, routed->reload_error) ? routed->reload_step : NULL;
+	_cleanup_free_ char *reason = next_strip(error, own);
+
+	if (own) {
+		_cleanup_free_ char *general = next.text;
+
+		next = next_step_new("%s; %s", own, general);
+	}
+	problem_add(list, kind, NULL, next, "%s", reason);
 }
 
 /* HAProxy cannot start if an HTTP port is in use, so check the ports too. */
@@ -96,44 +112,64 @@ static void check_proxy(const struct routed *routed, struct problem_list *list)
 	for (size_t i = 0; error && i < routed->n_taken; i++)
 		check_port(list, (unsigned)routed->taken[i], "ployz-gateway");
 	if (error)
-		problem_add(list, "%s; " NEXT_RESTART("gateway"), error);
+		add_proxy_error(routed, PROBLEM_PROXY_UNREACHABLE, error, next_restart("gateway"),
+				list);
 	if (routed->reload_error)
-		problem_add(list, "%s; " NEXT_LOG("gateway"), routed->reload_error);
-	if (routed->files_error)
-		problem_add(list, "%s", routed->files_error);
+		add_proxy_error(routed, PROBLEM_PROXY_RELOAD_FAILED, routed->reload_error,
+				next_log("gateway"), list);
+	if (routed->files_error) {
+		_cleanup_free_ char *reason = next_strip(routed->files_error, NEXT_RETRYING);
+
+		problem_add(list, PROBLEM_PROXY_FILES_UNWRITABLE, NULL, next_of_hint(NEXT_RETRYING),
+			    "%s", reason);
+	}
 	if (routed->keys.error)
-		problem_raise(list, "%s; " NEXT_RESTART("certd"), routed->keys.error);
+		problem_raise(list, PROBLEM_PROXY_KEYS_UNUSABLE, NULL, next_restart("certd"), "%s",
+			      routed->keys.error);
 	if (routed->keys.offers.https_error)
-		problem_raise(list, "%s; free the port, or set `gateway-https`",
+		problem_raise(list, PROBLEM_HTTPS_UNAVAILABLE, NULL,
+			      next_step_new("free the port, or set `gateway-https`"), "%s",
 			      routed->keys.offers.https_error);
 }
 
-static const char *route_next_step(const struct table_route *route)
+/* Returns the next step with which the route's error may end, or NULL; owned by the caller. */
+static char *included_step(const struct routed *routed, const struct table_route *route)
 {
 	if (!route->error)
-		return NEXT_LOG("gateway");
-	return route->kind == KIND_TCP
-		       ? "free the port, or deploy the service with a different port"
-		       : "correct the route or the grant, and deploy again";
+		return xstrdup(routed->reload_step);
+	if (route->unclaimed)
+		return xasprintf(NEXT_CLAIM, route->ns);
+	return route->kind == KIND_TCP ? xstrdup(NEXT_RETRYING) : NULL;
+}
+
+static struct next_step route_next_step(const struct table_route *route, const char *included)
+{
+	if (included && route->kind != KIND_TCP)
+		return next_of_hint(included);
+	if (!route->error)
+		return next_log("gateway");
+	if (route->kind == KIND_TCP)
+		return next_step_new("free the port, or deploy the service with a different port");
+	return next_step_new("correct the route or the grant, and deploy again");
 }
 
 static void check_route(const struct routed *routed, const struct table_route *route,
 			struct problem_list *list)
 {
-	_cleanup_free_ char *error = routed_route_error(routed, route);
+	_cleanup_free_ char *error = routed_route_error(routed, route), *step = NULL,
+			    *reason = NULL;
 	struct problem *problem;
 
 	if (!error)
 		return;
-	problem = problem_add(list, "route %s of %s/%s not served by the gateway: %s", route->key,
-			      route->ns, route->service, error);
+	step = included_step(routed, route);
+	reason = next_strip(error, step);
+	problem = problem_add(
+		list, PROBLEM_ROUTE_REFUSED, OBJECT_OF(route->ns, route->service, route->key),
+		route_next_step(route, step), "route %s of %s/%s not served by the gateway: %s",
+		route->key, route->ns, route->service, reason);
 	if (!problem->route)
 		problem->route = xstrdup(route->key);
-	/* A claim error may already include a next step. */
-	if (!problem->next || route->kind == KIND_TCP) {
-		free(problem->next);
-		problem->next = xstrdup(route_next_step(route));
-	}
 }
 
 static void check(struct problem_list *list, void *userdata)
@@ -145,7 +181,8 @@ static void check(struct problem_list *list, void *userdata)
 	check_projection(list, routed->projection);
 	check_machines(routed, list);
 	for (size_t i = 0; i < table->n_held; i++)
-		problem_add(list, "cannot decode %s; serving its last good entry",
+		problem_add(list, PROBLEM_ENTRY_UNDECODABLE, OBJECT_OF(table->held[i].reason),
+			    next_step_new("serving its last good entry"), "cannot decode %s",
 			    table->held[i].reason);
 	for (size_t i = 0; i < table->n_routes; i++)
 		check_route(routed, &table->routes[i], list);

@@ -74,6 +74,8 @@ struct mark {
 	struct watermark watermark;
 };
 
+#define NEXT_RETRYING "retrying every second" /* ends `files_error` and the errors of ports */
+
 struct routed {
 	const struct routed_config *config;
 	struct daemon *daemon;
@@ -118,6 +120,7 @@ struct routed {
 	uint64_t reload_until;		/* CLOCK_BOOTTIME: reload deadline, or time of the retry */
 	int64_t reloads;		/* number of reloads that this process requested */
 	char *reload_error;		/* why the last reload failed, or NULL */
+	const char *reload_step;	/* the next step with which it ends, or NULL */
 	char *proxy_error;		/* why the last session failed, or NULL */
 	char *files_error;		/* error from writing the gateway's files, or NULL */
 	struct map listen_errors;	/* tcp port → error from listening on it */

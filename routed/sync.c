@@ -176,8 +176,12 @@ static char *one_line(const char *reply)
 }
 
 /* Takes ownership of `why`. Until the retry, changes that need no reload are still applied. */
-static enum sync_state reload_failed(struct routed *routed, char *why)
+static enum sync_state reload_failed(struct routed *routed, const char *step, char *reason)
 {
+	char *why = next_append(reason, step);
+
+	free(reason);
+	routed->reload_step = step;
 	log_error("%s; retrying in 30 s", why);
 	free(routed->reload_error);
 	routed->reload_error = why;
@@ -197,15 +201,15 @@ static enum sync_state after_reload_request(struct routed *routed)
 		return wait_in(routed, SYNC_BACKOFF, MASTER_POLL_USEC);
 	}
 	if (error && error != -ECONNRESET)
-		return reload_failed(routed,
-				     xasprintf("cannot reload HAProxy: its master does not answer "
-					       "at %s (%s); start HAProxy with -W -S",
-					       routed->master, strerror(-error)));
+		return reload_failed(
+			routed, "start HAProxy with -W -S",
+			xasprintf("cannot reload HAProxy: its master does not answer at %s (%s)",
+				  routed->master, strerror(-error)));
 	if (error || !strstr(routed->replies[0], "Success=0"))
 		return wait_in(routed, SYNC_RELOAD_WAITING, RELOAD_POLL_USEC);
 	why = one_line(routed->replies[0]);
 	return reload_failed(
-		routed,
+		routed, NULL,
 		xasprintf("cannot reload HAProxy: it rejected the new configuration: %.600s", why));
 }
 
@@ -218,7 +222,7 @@ static enum sync_state request_reload(struct routed *routed)
 	free(steal(routed->rendered));
 	free(steal(routed->rendered_map));
 	if (prepare_write(routed) < 0)
-		return reload_failed(routed,
+		return reload_failed(routed, NULL,
 				     xasprintf("cannot reload HAProxy: %s", routed->files_error));
 	routed->reloads++;
 	routed->reload_pid = routed->actual.pid;
@@ -416,8 +420,9 @@ static enum sync_state after_reload_check(struct routed *routed)
 	if (boot_now_usec() < routed->reload_until)
 		return wait_in(routed, SYNC_RELOAD_WAITING, RELOAD_POLL_USEC);
 	routed->known = running;
-	return reload_failed(routed, xstrdup("cannot reload HAProxy: it did not load the new "
-					     "configuration; check HAProxy's log"));
+	return reload_failed(
+		routed, "check HAProxy's log",
+		xstrdup("cannot reload HAProxy: it did not load the new configuration"));
 }
 
 /* --- changes */

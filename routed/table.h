@@ -81,6 +81,7 @@ struct table_route {
 	int64_t listen;		      /* tcp */
 	char *owner;		      /* key of its backend; NULL if `error` is set */
 	char *error;		      /* why the route is not served, or NULL */
+	bool unclaimed;		      /* `error` ends with NEXT_CLAIM */
 	struct route_options options; /* `tls`, `plain` and `hsts` are those of the host's owner */
 	bool strict;		      /* a path of this host has `auth` or `allow` */
 	bool paused;

@@ -308,24 +308,28 @@ static void add_problem(const struct settle *settle, const struct copy_record *r
 
 	switch (decide(settle, record)) {
 	case SETTLING_WAIT:
-		problem_raise(
-			list,
-			"%s, and deploy %s has stopped responding; run `ployzctl deploy sweep "
-			"%s` to close it",
-			state, copy->deploy, copy->ns);
+		problem_raise(list, PROBLEM_COPY_UNSETTLED,
+			      OBJECT_OF(copy->ns, copy->volume, NUMBER_TEXT(copy->generation)),
+			      next_step_new("run `ployzctl deploy sweep %s` to close it", copy->ns),
+			      "%s, and deploy %s has stopped responding", state, copy->deploy);
 		break;
 	case SETTLING_DOUBT:
-		problem_raise(list,
-			      "%s, and the store has lost the outcome of deploy %s; %s. If this "
-			      "copy is not the newest, then delete it with `ployzctl volume rm "
-			      "%s/%s --on %s --generation %lld`",
-			      state, copy->deploy, hint, copy->ns, copy->volume,
-			      settle->agentd->config->daemon.machine, (long long)copy->generation);
+		problem_raise(
+			list, PROBLEM_COPY_UNSETTLED,
+			OBJECT_OF(copy->ns, copy->volume, NUMBER_TEXT(copy->generation)),
+			next_step_new("%s. If this copy is not the newest, then delete it with "
+				      "`ployzctl volume rm %s/%s --on %s --generation %lld`",
+				      hint, copy->ns, copy->volume,
+				      settle->agentd->config->daemon.machine,
+				      (long long)copy->generation),
+			"%s, and the store has lost the outcome of deploy %s", state, copy->deploy);
 		break;
 	case SETTLING_LIVE:
 	case SETTLING_REPLACE:
 	case SETTLING_DISCARD:
-		problem_raise(list, "%s, although deploy %s has ended; " NEXT_LOG("agentd"), state,
+		problem_raise(list, PROBLEM_COPY_UNSETTLED,
+			      OBJECT_OF(copy->ns, copy->volume, NUMBER_TEXT(copy->generation)),
+			      next_log("agentd"), "%s, although deploy %s has ended", state,
 			      copy->deploy);
 		break;
 	}
@@ -343,9 +347,14 @@ void settle_check(const struct settle *settle, struct problem_list *list)
 
 		if (copy->state == COPY_REPLACED && seen &&
 		    settling_is_named(copy, seen->head, agentd->config->daemon.machine)) {
-			_cleanup_free_ char *reason = mounts_reason(agentd, copy);
+			_cleanup_free_ char *state = mounts_state(agentd, copy),
+					    *hint = mounts_hint(copy);
 
-			problem_raise(list, "cannot use the recorded volume: %s", reason);
+			problem_raise(
+				list, PROBLEM_COPY_UNUSABLE,
+				OBJECT_OF(copy->ns, copy->volume, NUMBER_TEXT(copy->generation)),
+				next_step_new("%s", hint), "cannot use the recorded volume: %s",
+				state);
 		} else if (is_abandoned(agentd, copy) && pending &&
 			   boot_now_usec() - pending->since >= SETTLE_PROBLEM_USEC) {
 			add_problem(settle, record, list);

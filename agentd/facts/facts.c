@@ -348,11 +348,13 @@ const struct failure *facts_refused(const struct facts *facts, const char *ns)
 void facts_check(const struct facts *facts, struct problem_list *list)
 {
 	if (!facts->loaded)
-		problem_add(list,
-			    "this machine's facts have not been read yet; waiting for the store");
-	problem_add_failure(list, facts_refused(facts, NULL));
+		problem_add(list, PROBLEM_FACTS_UNREAD, NULL,
+			    next_step_new("waiting for the store"),
+			    "this machine's facts have not been read yet");
+	problem_add_failure(list, PROBLEM_FACTS_REFUSED, NULL, facts_refused(facts, NULL));
 	for (struct map_item *i = NULL; (i = map_next(&facts->lists, i));)
-		problem_add_failure(list, facts_refused(facts, i->key));
+		problem_add_failure(list, PROBLEM_FACTS_REFUSED, OBJECT_OF(i->key),
+				    facts_refused(facts, i->key));
 }
 
 json_t *facts_status(const struct facts *facts)

@@ -241,7 +241,8 @@ void control_start(struct control *control)
 		return;
 	/* Clear the state of the previous run. */
 	free(steal(control->started_at));
-	control->ending = control->ended = control->oom = control->killed = false;
+	control_forget_causes(control);
+	control->ending = control->ended = false;
 	control->confirming = control->signalled = false;
 	if (!control->first_start_usec)
 		control->first_start_usec = boot_now_usec();

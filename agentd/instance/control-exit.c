@@ -4,6 +4,9 @@
 
 /* Podman reports a stop after the exit, and a shutdown may reach a container before agentd. */
 #define CONFIRM_USEC 1000000ull
+/* A process may survive the OOM kill of its child, so only an exit within this time is caused by
+ * it. */
+#define OOM_CAUSE_USEC (5 * 1000000ull)
 #define RETRY_STEP_USEC 500000ull
 #define RETRY_LAST_USEC (5 * 1000000ull)
 
@@ -126,6 +129,7 @@ void control_oom(struct control *control)
 	_cleanup_free_ char *old = NULL;
 
 	control->oom = true;
+	control->oom_usec = boot_now_usec();
 	if (!control->killed)
 		return;
 	old = fact->ended;
@@ -133,6 +137,62 @@ void control_oom(struct control *control)
 	replace_prefix(&fact->reason, old, fact->ended);
 	replace_prefix(&control->verdict_reason, old, fact->ended);
 	facts_touch(control->agentd->facts, fact);
+}
+
+/* The flag stays set after the kill of a child. Without an event, only the exit code tells whether
+ * it belongs to this exit. */
+void control_oom_flag(struct control *control, bool oom, int64_t exit_code)
+{
+	if (oom && !control->oom_usec && exit_code == EXIT_KILLED)
+		control->oom = true;
+}
+
+void control_forget_causes(struct control *control)
+{
+	control->oom = control->killed = false;
+	control->oom_usec = 0;
+}
+
+/* An exit is judged when it is first seen; later inspections of it must give the same cause. */
+static char *judge_exit(struct control *control, int64_t exit_code)
+{
+	if (!control->exit_seen && control->oom_usec &&
+	    boot_now_usec() - control->oom_usec > OOM_CAUSE_USEC)
+		control->oom = false;
+	return control_exit_text(control, exit_code);
+}
+
+void control_restarted(struct control *control, int64_t exits)
+{
+	struct instance *fact = control->fact;
+
+	/* The known cause belongs to an earlier exit. */
+	if (exits > 1 || (exits == 1 && !control->exit_seen)) {
+		free(steal(fact->ended));
+		fact->exit_code = -1;
+	}
+	control->exit_seen = false;
+}
+
+void control_count_exit(struct control *control)
+{
+	struct instance *fact = control->fact;
+
+	if (control->signalled || control->want != WANT_RUN ||
+	    (fact->state != INSTANCE_READY && fact->state != INSTANCE_UNREADY) ||
+	    freezer_knows(control->agentd->freezer, control->container))
+		return;
+	fact->recent_exits++;
+	facts_touch(control->agentd->facts, fact);
+	timer_arm(control->quiet, INSTANCE_QUIET_USEC);
+}
+
+void control_on_quiet(void *userdata)
+{
+	struct control *control = userdata;
+
+	control->fact->recent_exits = 0;
+	facts_touch(control->agentd->facts, control->fact);
 }
 
 static char *early_exit_text(const struct control *control, const char *ended)
@@ -153,7 +213,7 @@ bool control_died(struct control *control, int64_t exit_code)
 	struct instance *fact = control->fact;
 	bool will_restart = states_service_restarts(control->service, exit_code);
 	bool never_ready = fact->state == INSTANCE_STARTING || fact->state == INSTANCE_CREATED;
-	_cleanup_free_ char *ended = control_exit_text(control, exit_code);
+	_cleanup_free_ char *ended = judge_exit(control, exit_code);
 	_cleanup_free_ char *reason =
 		never_ready ? early_exit_text(control, ended)
 			    : xasprintf("%s%s", ended, will_restart ? "; restart pending" : "");
@@ -167,6 +227,7 @@ bool control_died(struct control *control, int64_t exit_code)
 	}
 	control->confirming = false;
 	control->killed = exit_code == EXIT_KILLED;
+	control->exit_seen = true;
 	if (fact->exit_code != exit_code || !streq(fact->ended, ended)) {
 		free(fact->ended);
 		fact->ended = steal(ended);

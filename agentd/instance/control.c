@@ -17,6 +17,9 @@ struct control *control_new(struct agentd *agentd, struct instance *fact)
 	control->counted = fact->restarts;
 	control->verdict = EVENT_COUNT;
 	control->restart = timer_new(agentd->daemon->loop, on_restart, control);
+	control->quiet = timer_new(agentd->daemon->loop, control_on_quiet, control);
+	if (fact->recent_exits)
+		timer_arm(control->quiet, INSTANCE_QUIET_USEC);
 	control->container = fact->container && *fact->container ? xstrdup(fact->container) : NULL;
 	assert(!control_get(agentd, fact->id));
 	map_put(&agentd->controls, fact->id, control);
@@ -40,6 +43,7 @@ void control_free(struct control *control)
 	announce_free(control->announcement);
 	prober_free(control->prober);
 	timer_free(control->restart);
+	timer_free(control->quiet);
 	service_free(control->service);
 	agent_start_free(control->order);
 	strv_free(control->mounts);
@@ -288,7 +292,9 @@ static bool count_restarts(struct control *control, const struct container_seen 
 	control->counted = seen->instance->restarts;
 	if (streq(fact->started, seen->started_at))
 		return false;
-	fact->restarts += MAX2(more, (int64_t)restarted);
+	more = MAX2(more, (int64_t)restarted);
+	fact->restarts += more;
+	control_restarted(control, more);
 	free(fact->started);
 	fact->started = xstrdup(seen->started_at);
 	facts_touch(control->agentd->facts, fact);
@@ -337,7 +343,7 @@ static bool apply_running(struct control *control, const struct container_seen *
 		new_process = true;
 	}
 	if (new_process)
-		control->oom = control->killed = false;
+		control_forget_causes(control);
 	free(control->started_at);
 	control->started_at = xstrdup(seen->started_at);
 	if (!control->started_usec || new_process)
@@ -383,7 +389,7 @@ static bool apply_ended(struct control *control, const struct container_seen *se
 	bool may_finish = control->service && control->service->may_finish;
 
 	control->restart_due = false;
-	control->oom |= seen->oom;
+	control_oom_flag(control, seen->oom, seen->exit_code);
 	/* The shutdown may have stopped the process. */
 	if (control->events == EVENTS_UNKNOWN && predates_boot(seen->started_at))
 		control->events = EVENTS_MISSED;

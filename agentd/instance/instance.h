@@ -120,9 +120,12 @@ struct control {
 	uint64_t inspected;   /* sequence number of the last answered inspection */
 	/* agentd requested the start, so the start event is ignored. */
 	bool own_start;
-	bool oom;    /* the OOM killer has killed one of its processes */
-	bool killed; /* the process was killed by SIGKILL and not restarted since */
-	bool paused; /* another program has paused the container */
+	bool oom;	     /* the OOM killer has killed one of its processes */
+	bool killed;	     /* the process was killed by SIGKILL and not restarted since */
+	uint64_t oom_usec;   /* the last OOM event since the start, boot-time clock; 0: none */
+	bool exit_seen;	     /* `ended` of the fact describes the exit before the next start */
+	struct timer *quiet; /* resets `recent_exits` of the fact */
+	bool paused;	     /* another program has paused the container */
 	struct prober *prober;
 	unsigned refusals;    /* consecutive starts that the engine refused */
 	uint64_t start_after; /* earliest time of the next start, boot-time clock */
@@ -189,6 +192,16 @@ char *control_output(const struct engine_answer *answer);
 bool control_may_hide_oom(const struct control *control, int64_t exit_code);
 /* Handles the engine's OOM event, which may arrive before or after the exit event. */
 void control_oom(struct control *control);
+/* Takes the engine's flag from the inspection of a container that has ended. */
+void control_oom_flag(struct control *control, bool oom, int64_t exit_code);
+/* Forgets what is known about the causes of an exit, because a new process has started. */
+void control_forget_causes(struct control *control);
+/* Notes that the process was started again, after this many exits. */
+void control_restarted(struct control *control, int64_t exits);
+/* Counts an exit that the engine has reported, unless a program has stopped the process. */
+void control_count_exit(struct control *control);
+/* The function of the timer `quiet`. */
+void control_on_quiet(void *userdata);
 /* Handles the exit of the container's process. Returns false if the control was freed. */
 bool control_died(struct control *control, int64_t exit_code);
 /* Describes the exit; the caller owns the text. */

@@ -163,10 +163,11 @@ void writers_check(const struct agentd *agentd, struct problem_list *list)
 			const char *volume = b->process == PROCESS_RUNS ? contested(a, b) : NULL;
 
 			if (volume && a->fact->epoch > b->fact->epoch)
-				problem_raise(list,
-					      "exclusive volume %s/%s has two writers, %s and "
-					      "%s; " NEXT_WRITER,
-					      a->fact->ns, volume, j->key, i->key, a->fact->ns);
+				problem_raise(list, PROBLEM_VOLUME_TWO_WRITERS,
+					      OBJECT_OF(a->fact->ns, volume, j->key, i->key),
+					      next_step_new(NEXT_WRITER, a->fact->ns),
+					      "exclusive volume %s/%s has two writers, %s and %s",
+					      a->fact->ns, volume, j->key, i->key);
 		}
 	}
 }

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #define GROUP_BASE 0x5000u /* base nflog group; the subnet's third octet is added */
-#define NEEDS "give agentd CAP_NET_ADMIN, or set `isolation = off`"
 
 struct filter {
 	struct agentd *agentd;
@@ -93,7 +92,7 @@ static void install(struct filter *filter, const char *rules)
 	free(steal(filter->rules));
 	filter->touched = true;
 	reason = nftables_reason(filter->nft);
-	set_error(filter, xasprintf("cannot change the packet filter's tables %s: %s; " NEEDS,
+	set_error(filter, xasprintf("cannot change the packet filter's tables %s: %s; " NEXT_FILTER,
 				    bridge, reason));
 }
 
@@ -246,8 +245,8 @@ static void follow_events(struct filter *filter)
 	r = filter_events_new(agentd->daemon->loop, agentd->config->bridge, &filter->group, &ops,
 			      filter, &filter->events);
 	if (r < 0) {
-		set_error(filter,
-			  xasprintf("cannot monitor the packet filter: %s; " NEEDS, strerror(-r)));
+		set_error(filter, xasprintf("cannot monitor the packet filter: %s; " NEXT_FILTER,
+					    strerror(-r)));
 		return;
 	}
 	if (!filter->group)

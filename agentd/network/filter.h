@@ -217,6 +217,8 @@ bool filter_has_target(const struct filter *filter, const char *machine, const c
 const struct map *filter_members(const struct filter *filter);
 /* Returns why the tables cannot be created, borrowed, or NULL if there is no error. */
 const char *filter_problem(const struct filter *filter);
+/* The next step with which that text ends. */
+#define NEXT_FILTER "give agentd CAP_NET_ADMIN, or set `isolation = off`"
 /* Loads the saved tables. Returns 0, even if none are saved, or a negative errno after logging the
  * reason. */
 int filter_restore(const struct agentd_config *config);

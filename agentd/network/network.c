@@ -42,17 +42,24 @@ void network_free(struct network *network)
 	free(network->address);
 	free(network->overlay);
 	free(network->error);
+	free(network->step);
 }
 
-static void set_error(struct network *network, char *why)
+static void _printf_(3, 4)
+	set_error(struct network *network, const char *step, const char *format, ...)
 {
-	bool changed = !streq(network->error, why);
+	_cleanup_free_ char *old = steal(network->error), *reason = NULL;
+	va_list args;
 
+	va_start(args, format);
+	reason = xvasprintf(format, args);
+	va_end(args);
 	network->ready = false;
 	network->checked = true;
-	free(network->error);
-	network->error = why;
-	if (changed)
+	network->error = next_append(reason, step);
+	free(network->step);
+	network->step = xstrdup(step);
+	if (!streq(old, network->error))
 		log_warning("cannot start containers: %s", network->error);
 }
 
@@ -81,10 +88,10 @@ static void on_created(const struct engine_answer *answer, void *userdata)
 	if (engine_ok(answer))
 		is_ready(network);
 	else
-		set_error(network,
-			  xasprintf("the engine cannot create the network %s (%s, bridge %s): %s",
-				    network->agentd->config->network, network->subnet,
-				    network->agentd->config->bridge, answer->message));
+		set_error(network, NULL,
+			  "the engine cannot create the network %s (%s, bridge %s): %s",
+			  network->agentd->config->network, network->subnet,
+			  network->agentd->config->bridge, answer->message);
 }
 
 /* Returns the name of another interface with the bridge's address, or NULL; owned by the caller.
@@ -138,10 +145,12 @@ static void create(struct network *network)
 	_cleanup_json_ json_t *body = network_body(&plan);
 
 	if (other) {
-		set_error(network,
-			  xasprintf("link %s has address %s, which the containers' network %s "
-				    "needs; if the link is unused, remove it with `ip link del %s`",
-				    other, network->address, config->network, other));
+		_cleanup_free_ char *step =
+			xasprintf("if the link is unused, remove it with `ip link del %s`", other);
+
+		set_error(network, step,
+			  "link %s has address %s, which the containers' network %s needs", other,
+			  network->address, config->network);
 		return;
 	}
 	engine_ask(network->agentd->engine, "POST",
@@ -166,7 +175,7 @@ static void keep(struct network *network, const char *reason, const char *hint)
 		    network->differs, reason);
 	timer_arm(network->retry, NETWORK_RETRY_USEC);
 	if (network->verdict == NETWORK_WRONG) {
-		set_error(network, xasprintf("%s; %s", failure.message, hint));
+		set_error(network, hint, "%s", failure.message);
 		return;
 	}
 	if (!streq(failure.message, network->difference.message))
@@ -248,8 +257,8 @@ static void on_seen(const struct engine_answer *answer, void *userdata)
 	if (answer->status == 404)
 		create(network);
 	else if (!engine_ok(answer))
-		set_error(network, xasprintf("the engine cannot inspect network %s: %s",
-					     network->agentd->config->network, answer->message));
+		set_error(network, NULL, "the engine cannot inspect network %s: %s",
+			  network->agentd->config->network, answer->message);
 	else
 		network->verdict = network_compare(&plan, answer->json, &network->differs);
 	if (network->verdict != NETWORK_GOOD)
@@ -333,9 +342,10 @@ void network_set_member(struct network *network, const struct member *member)
 	free(network->overlay);
 	network->overlay = xstrdup(member->overlay);
 	if (!address) {
-		set_error(network, xasprintf("this machine's member record has no subnet of the "
-					     "form a.b.c.0/24 (found: %s)",
-					     member->subnet ? member->subnet : "none"));
+		set_error(network, NULL,
+			  "this machine's member record has no subnet of the "
+			  "form a.b.c.0/24 (found: %s)",
+			  member->subnet ? member->subnet : "none");
 	} else if (!streq(member->subnet, network->subnet)) {
 		network->ready = false;
 		free(network->subnet);

@@ -56,6 +56,7 @@ struct network {
 	char *overlay; /* this machine's overlay address, or NULL */
 	unsigned last; /* last byte of the most recently assigned address */
 	char *error;   /* why the network is not ready */
+	char *step;    /* the next step with which `error` ends, or NULL */
 	bool checked;  /* `error` is the result of a check, not the initial text */
 	bool started;  /* network_start was called */
 	int mtu;       /* MTU of the mesh device, in bytes */

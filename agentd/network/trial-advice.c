@@ -3,13 +3,14 @@
 #include "agentd/network/network.h"
 
 static const struct {
-	const char *what;
+	const char *name, *what;
 	bool forward, from_mesh;
 } paths[FIREWALL_PATHS] = {
-	[FIREWALL_LOOKUP] = { "the name lookups of containers", false, false },
-	[FIREWALL_MESH] = { "connections from other machines", false, true },
-	[FIREWALL_FROM_BRIDGE] = { "connections between containers", true, false },
-	[FIREWALL_TO_BRIDGE] = { "connections from other machines to containers", true, true },
+	[FIREWALL_LOOKUP] = { "lookup", "the name lookups of containers", false, false },
+	[FIREWALL_MESH] = { "mesh", "connections from other machines", false, true },
+	[FIREWALL_FROM_BRIDGE] = { "from-bridge", "connections between containers", true, false },
+	[FIREWALL_TO_BRIDGE] = { "to-bridge", "connections from other machines to containers", true,
+				 true },
 };
 
 static const char *text_of(const json_t *object, const char *key)
@@ -126,10 +127,11 @@ static char *next_step(const json_t *items, enum firewall_path path,
 			 commands ? "; if that is not enough, " : "", commands ? step : "");
 }
 
-char *trial_advice(const json_t *ruleset, enum firewall_path path,
-		   const struct firewall_links *links)
+void trial_advice(const json_t *ruleset, enum firewall_path path,
+		  const struct firewall_links *links, struct problem_list *list)
 {
 	_cleanup_free_ char *next = next_step(json_object_get(ruleset, "nftables"), path, links);
 
-	return xasprintf("a firewall drops %s; %s", paths[path].what, next);
+	problem_add(list, PROBLEM_FIREWALL_DROPS, OBJECT_OF(paths[path].name),
+		    next_local("%s", next), "a firewall drops %s", paths[path].what);
 }

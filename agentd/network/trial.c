@@ -219,13 +219,23 @@ static void end(struct trial *trial, const struct firewall_report *report)
 	free(calls);
 }
 
+/* An older ployzctl reads only the texts. */
+static void add_texts(struct firewall_report *report)
+{
+	for (size_t i = 0; i < report->found.n_problems; i++)
+		strv_push(&report->problems, problem_text(&report->found.problems[i]));
+}
+
 static void fail(struct trial *trial, const char *reason)
 {
-	_cleanup_free_ char *text =
-		xasprintf("cannot test the firewall: %s; " NEXT_LOG("agentd"), reason);
+	_cleanup_(firewall_report_freep) struct firewall_report *report =
+		codec_new(&firewall_report_schema);
 
 	log_warning("cannot test the firewall: %s", reason);
-	end(trial, &(struct firewall_report){ .problems = (char *[]){ text, NULL } });
+	problem_add(&report->found, PROBLEM_FIREWALL_UNTESTED, NULL, next_log("agentd"),
+		    "cannot test the firewall: %s", reason);
+	add_texts(report);
+	end(trial, report);
 }
 
 static void judge(struct trial *trial, const json_t *counters)
@@ -239,8 +249,9 @@ static void judge(struct trial *trial, const json_t *counters)
 			continue;
 		if (!ruleset)
 			ruleset = list_chains(trial->nft);
-		strv_push(&report->problems, trial_advice(ruleset, path, &trial->model.links));
+		trial_advice(ruleset, path, &trial->model.links, &report->found);
 	}
+	add_texts(report);
 	for (size_t i = 0; i < trial->n_knocks; i++)
 		if (!is_answered(&trial->knocks[i]))
 			strv_push(&report->silent, xstrdup(trial->knocks[i].machine));

@@ -36,8 +36,8 @@ bool trial_is_dropped(const json_t *counters, enum firewall_path path);
 /* --- trial-advice.c (pure) */
 /* Returns `WHAT; NEXT STEP` for a path that is dropped. `ruleset` is nft's JSON listing of the
  * chains and their rules, or NULL. */
-char *trial_advice(const json_t *ruleset, enum firewall_path path,
-		   const struct firewall_links *links);
+void trial_advice(const json_t *ruleset, enum firewall_path path,
+		  const struct firewall_links *links, struct problem_list *list);
 
 /* --- trial-link.c: the link that stands in for a container */
 /* Creates the link, and returns a UDP socket that sends from it, or a negative errno. */

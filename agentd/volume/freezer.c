@@ -500,9 +500,9 @@ void freezer_check(const struct freezer *freezer, struct problem_list *list)
 		const struct paused *paused = i->value;
 
 		if (!paused->users && paused->error && timer_is_armed(paused->retry))
-			problem_raise(list,
-				      "cannot resume the frozen container %.12s: %s; run `docker "
-				      "unpause %.12s`",
-				      paused->id, paused->error, paused->id);
+			problem_raise(list, PROBLEM_CONTAINER_FROZEN, OBJECT_OF(paused->id),
+				      next_local("run `docker unpause %.12s`", paused->id),
+				      "cannot resume the frozen container %.12s: %s", paused->id,
+				      paused->error);
 	}
 }

@@ -353,13 +353,16 @@ void image_data_check(const struct agentd *agentd, struct problem_list *list)
 		target = str_line(dir->target);
 		name = xasprintf("%.40s-%.6s", dir->parent, dir->engine_name);
 		problem = problem_add(
-			list,
+			list, PROBLEM_IMAGE_DATA,
+			OBJECT_OF(dir->ns, dir->service, dir->engine_name),
+			next_step_new(
+				"run `ployzctl scale %s/%s=0` and `ployzctl volume adopt %s/%s "
+				"--on %s --from %s`, then mount volume %s at %s and deploy",
+				dir->ns, dir->service, dir->ns, name,
+				agentd->config->daemon.machine, dir->engine_name, name, target),
 			"service %s/%s has data in its image's VOLUME %s, which is not in volume "
-			"%s, so no snapshot, standby or move has it; run `ployzctl scale %s/%s=0` "
-			"and `ployzctl volume adopt %s/%s --on %s --from %s`, then mount volume %s "
-			"at %s and deploy",
-			dir->ns, dir->service, target, dir->parent, dir->ns, dir->service, dir->ns,
-			name, agentd->config->daemon.machine, dir->engine_name, name, target);
+			"%s, so no snapshot, standby or move has it",
+			dir->ns, dir->service, target, dir->parent);
 		problem->advisory = problem->log = true;
 	}
 }

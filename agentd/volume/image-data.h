@@ -8,7 +8,7 @@
 #include <sys/queue.h>
 
 #include "agentd/engine/engine.h"
-#include "lib/daemon/problem.h"
+#include "lib/model/problem.h"
 #include "lib/model/volume.h"
 
 struct agentd;

@@ -7,7 +7,7 @@
 
 #include "agentd/engine/engine.h"
 #include "agentd/volume/image-data.h"
-#include "lib/daemon/problem.h"
+#include "lib/model/problem.h"
 #include "lib/model/volume-job.h"
 #include "lib/ployz.h"
 

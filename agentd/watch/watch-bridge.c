@@ -77,17 +77,18 @@ static void check_link(const struct agentd *agentd, struct problem_list *list)
 		return; /* check_descriptors reports the reason */
 	snprintf(link.ifr_name, sizeof(link.ifr_name), "%s", bridge);
 	if (ioctl(fd, SIOCGIFFLAGS, &link) < 0)
-		problem_raise(list, "bridge %s missing: containers have no network; run `%s`",
-			      bridge, repair_command(agentd));
+		problem_raise(list, PROBLEM_BRIDGE_BROKEN, OBJECT_OF(bridge),
+			      next_local("run `%s`", repair_command(agentd)),
+			      "bridge %s missing: containers have no network", bridge);
 	else if (!(link.ifr_flags & IFF_UP))
-		problem_raise(list,
-			      "bridge %s down: containers have no network; run `ip link set %s up`",
-			      bridge, bridge);
+		problem_raise(list, PROBLEM_BRIDGE_BROKEN, OBJECT_OF(bridge),
+			      next_local("run `ip link set %s up`", bridge),
+			      "bridge %s down: containers have no network", bridge);
 	else if (!has_address(fd, &link, address))
-		problem_raise(list,
-			      "bridge %s has lost its address: containers cannot be reached; run "
-			      "`ip address add %s/24 dev %s`",
-			      bridge, address, bridge);
+		problem_raise(list, PROBLEM_BRIDGE_BROKEN, OBJECT_OF(bridge),
+			      next_local("run `ip address add %s/24 dev %s`", address, bridge),
+			      "bridge %s has lost its address: containers cannot be reached",
+			      bridge);
 	close(fd);
 }
 
@@ -108,16 +109,18 @@ static void check_forwarding(const struct agentd *agentd, struct problem_list *l
 	const char *const links[] = { agentd->config->bridge, agentd_mesh(agentd->config) };
 
 	if (agentd->bridge_watch.chains.names && forwarding_is_off("all")) {
-		problem_raise(list, "IP forwarding off: containers cannot reach other networks; "
-				    "run `sysctl -w net.ipv4.ip_forward=1`");
+		problem_raise(list, PROBLEM_FORWARDING_OFF, NULL,
+			      next_local("run `sysctl -w net.ipv4.ip_forward=1`"),
+			      "IP forwarding off: containers cannot reach other networks");
 		return;
 	}
 	for (size_t i = 0; agentd->filter && i < ARRAY_SIZE(links); i++)
 		if (links[i] && forwarding_is_off(links[i]))
-			problem_raise(list,
-				      "IP forwarding off on %s: container traffic is dropped; run "
-				      "`sysctl -w net.ipv4.conf.%s.forwarding=1`",
-				      links[i], links[i]);
+			problem_raise(list, PROBLEM_FORWARDING_OFF, OBJECT_OF(links[i]),
+				      next_local("run `sysctl -w net.ipv4.conf.%s.forwarding=1`",
+						 links[i]),
+				      "IP forwarding off on %s: container traffic is dropped",
+				      links[i]);
 }
 
 /* --- the engine's firewall */
@@ -178,10 +181,10 @@ static void check_firewall(struct agentd *agentd, struct problem_list *list)
 		if (count > 0 || seen)
 			strv_push(&names, steal(name));
 		if (count == 0 && seen)
-			problem_raise(list,
+			problem_raise(list, PROBLEM_ENGINE_RULES_FLUSHED, NULL,
+				      next_local("run `%s`", repair_command(agentd)),
 				      "firewall rules of the container engine flushed: published "
-				      "ports and connections to other networks may fail; run `%s`",
-				      repair_command(agentd));
+				      "ports and connections to other networks may fail");
 	}
 	seen_file_set(&watch->chains, names);
 }

@@ -128,11 +128,13 @@ void image_watch_check(const struct agentd *agentd, struct problem_list *list)
 		const struct watched_image *image = i->value;
 
 		if (image->seen && image->absent)
-			problem_raise(list,
+			problem_raise(list, PROBLEM_IMAGE_MISSING, OBJECT_OF(i->key),
+				      next_step_new("pull or rebuild the image, or run `ployzctl "
+						    "image push %s` on a machine that has it",
+						    i->key),
 				      "image %s missing from the container engine: the next deploy "
-				      "of its service will need it; pull or rebuild the image, or "
-				      "run `ployzctl image push %s` on a machine that has it",
-				      i->key, i->key);
+				      "of its service will need it",
+				      i->key);
 	}
 }
 

@@ -163,12 +163,11 @@ static void ask(struct rollout *r, struct candidate *c, const struct source *sou
 /* The plan lacks this warning if no machine had the image. */
 static void warn_unmounted(struct rollout *r, const struct candidate *c)
 {
-	_cleanup_free_ char *warning = service_unmounted_warning(c->service, c->seen);
+	struct warning *warning = service_unmounted_warning(c->service, c->seen);
+	_cleanup_free_ char *text = warning ? warning_text(warning) : NULL;
 
-	if (!warning || strv_contains(r->plan->warnings, warning))
-		return;
-	rollout_note(r, "warning: %s", warning);
-	strv_push(&r->plan->warnings, steal(warning));
+	if (warning && plan_add_warning_once(r->plan, warning))
+		rollout_note(r, "warning: %s", text);
 }
 
 /* Keeps the old instance instead of replacing it if it is running and already uses the resolved

@@ -148,12 +148,11 @@ static enum phase_result refuse(struct rollout *r)
 
 	for (size_t i = 0; i < r->plan->n_refusals; i++) {
 		const struct plan_refusal *refusal = &r->plan->refusals[i];
-		_cleanup_free_ char *message = str_line(refusal->message);
 
-		strbuf_printf(&all, "%s%s%s%s", i ? "\n" : "", refusal->path ? refusal->path : "",
-			      refusal->path ? ": " : "", message);
+		strbuf_printf(&all, "%s%s%s%s", i ? "; " : "", refusal->path ? refusal->path : "",
+			      refusal->path ? ": " : "", refusal->message);
 	}
-	failure_set_lines(&failure, FAILURE_REFUSED, r->plan->refusals[0].hint, all.text);
+	failure_set(&failure, FAILURE_REFUSED, r->plan->refusals[0].hint, "%s", all.text);
 	return rollout_fail(r, &failure);
 }
 

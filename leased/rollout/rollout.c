@@ -153,7 +153,7 @@ static char *step_in(char *reason)
 
 	for (char *at = reason; (at = strstr(at, "; ")); at += 2)
 		last = at;
-	return last && strstr(last, " deploy again") ? last : NULL;
+	return last && strstr(last, " " NEXT_DEPLOY) ? last : NULL;
 }
 
 enum phase_result rollout_fail_reason(struct rollout *r, const char *hint, const char *format, ...)
@@ -322,7 +322,7 @@ void rollout_supersede(struct rollout *r)
 /* The phases and agentd advise to "deploy again", which would not repeat a relocation. */
 static void adapt_hint(struct rollout *r)
 {
-	static const char advice[] = "deploy again";
+	static const char advice[] = NEXT_DEPLOY;
 	_cleanup_free_ char *hint = steal(r->failure.hint);
 	const char *at = hint && (r->request->relocation || r->request->change ||
 				  r->request->capture || r->request->lineage || r->request->n_fills)

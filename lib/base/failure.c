@@ -86,9 +86,11 @@ void failure_move(struct failure *to, struct failure *from)
 
 void failure_copy(struct failure *to, const struct failure *from)
 {
-	struct failure copy = { from->code, xstrdup(from->message), xstrdup(from->hint),
-				xstrdup(from->path), from->in_doubt };
+	struct failure copy = *from;
 
+	copy.message = xstrdup(from->message);
+	copy.hint = xstrdup(from->hint);
+	copy.path = xstrdup(from->path);
 	failure_clear(to);
 	*to = copy;
 }

@@ -56,6 +56,15 @@ enum failure_code {
 #undef X
 };
 
+/* What a program must know about a failure beyond its code. */
+enum failure_cause {
+	CAUSE_NONE,
+	CAUSE_UNKNOWN_KEY,  /* a document has a key that its schema lacks */
+	CAUSE_UNAUTHORISED, /* the daemon has not accepted the operator's signature or scopes */
+};
+/* The only cause that is sent in a reply. */
+#define CAUSE_UNAUTHORISED_NAME "unauthorised"
+
 struct failure {
 	int code;      /* enum failure_code; FAILURE_NONE: nothing went wrong */
 	char *message; /* what was refused and why; owned */
@@ -64,13 +73,18 @@ struct failure {
 	/* A write failed, but may have taken effect, or may still do so. bus_call_fail() reports
 	 * this to an operator as FAILURE_UNKNOWN. */
 	bool in_doubt;
+	bool local; /* the hint is a command or a log on the machine that has failed */
+	enum failure_cause cause;
 };
 
+/* In the hints and reasons of a deploy, leased replaces these words by NEXT_REPEAT if the command
+ * is not `deploy`. Machines of other versions rely on them, so they never change. */
+#define NEXT_DEPLOY "deploy again"
 #define NEXT_REPEAT "run the command again"
 /* The hint for a failure of the store. `ployzctl status` replaces it when it lists problems. */
 #define NEXT_STATUS "run `ployzctl status` to find the cause"
 
-#define FAILURE_INIT { FAILURE_NONE, NULL, NULL, NULL, false }
+#define FAILURE_INIT { FAILURE_NONE, NULL, NULL, NULL, false, false, CAUSE_NONE }
 
 /* Wire names of the codes, indexed by enum failure_code, NULL-terminated; [0] is "NONE". */
 extern const char *const failure_code_names[];

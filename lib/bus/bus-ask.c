@@ -3,6 +3,7 @@
 
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
+#include "lib/model/next.h"
 
 struct ask {
 	enum subject_id subject;
@@ -27,7 +28,7 @@ static void transport_failure(const struct ask *ask, int error, struct failure *
 {
 	const char *owner = subjects[ask->subject].owner;
 	const char *machine = ask->machine ? ask->machine : "this machine";
-	_cleanup_free_ char *hint = NULL, *waited = NULL;
+	_cleanup_free_ char *hint = NULL, *waited = NULL, *journal = NULL;
 
 	switch (error) {
 	case -EHOSTUNREACH:
@@ -39,8 +40,8 @@ static void transport_failure(const struct ask *ask, int error, struct failure *
 		return;
 	case -ETIMEDOUT:
 		waited = duration_human(ask->timeout_usec);
-		hint = xasprintf("on that machine, see the daemon's log: journalctl -u ployz-%s",
-				 owner);
+		journal = next_journal(owner);
+		hint = xasprintf("on that machine, see the daemon's log: %s", journal);
 		failure_set(failure, FAILURE_TIMEOUT, hint,
 			    "%s of machine %s did not answer within %s", owner, machine, waited);
 		return;
@@ -87,6 +88,9 @@ static int answer_decode(enum subject_id subject, const struct bus_message *repl
 		for (int i = 1; code && failure_code_names[i]; i++)
 			if (streq(code, failure_code_names[i]))
 				failure->code = i;
+		if (streq(json_string_value(json_object_get(error, "cause")),
+			  CAUSE_UNAUTHORISED_NAME))
+			failure->cause = CAUSE_UNAUTHORISED;
 		failure_prefix(failure, path);
 		return -EREMOTEIO;
 	}

@@ -359,6 +359,7 @@ static int decode_field(const struct codec_field *field, const struct codec_valu
 static int check_key(const struct codec_value *value, void *userdata)
 {
 	const struct codec_schema *schema = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const char *names[64] = { NULL }, *nearest;
 	size_t n = 0;
 
@@ -368,19 +369,23 @@ static int check_key(const struct codec_value *value, void *userdata)
 		assert(n < ARRAY_SIZE(names) - 1);
 		names[n++] = field->key;
 	}
-	if (value->decoder->mode == CODEC_LENIENT)
-		return schema->keyed && streq(value->key, CODEC_NAME_KEY)
-			       ? 0
-			       : codec_refuse(value, NEXT_NEWER_KEY, CODEC_UNKNOWN_KEY);
-	nearest = str_nearest(value->key, names);
-	return codec_refuse(value, NULL,
+	if (value->decoder->mode == CODEC_LENIENT) {
+		if (schema->keyed && streq(value->key, CODEC_NAME_KEY))
+			return 0;
+		failure_set(&failure, FAILURE_INVALID, NEXT_NEWER_KEY, CODEC_UNKNOWN_KEY);
+	} else {
+		nearest = str_nearest(value->key, names);
+		failure_set(&failure, FAILURE_INVALID, NULL,
 			    nearest ? CODEC_UNKNOWN_KEY " (did you mean '%s'?)" : CODEC_UNKNOWN_KEY,
 			    nearest);
+	}
+	failure.cause = CAUSE_UNKNOWN_KEY;
+	return report(value, &failure);
 }
 
 bool codec_is_unknown_key(const struct failure *failure)
 {
-	return failure->message && str_starts(failure->message, CODEC_UNKNOWN_KEY);
+	return failure->cause == CAUSE_UNKNOWN_KEY;
 }
 
 static int decode_member(const struct codec_field *field, const struct codec_value *parent,

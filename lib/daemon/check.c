@@ -60,10 +60,12 @@ void check_config(struct problem_list *list, const struct config_row *rows, cons
 	if (r >= 0 || r == -ENOENT || r == -EMFILE || r == -ENFILE)
 		return;
 	if (r == -EACCES)
-		problem_raise(list, "cannot read %s: %s; run `chmod 644 %s`", path, strerror(-r),
-			      path);
+		problem_raise(list, PROBLEM_CONFIG_INVALID, OBJECT_OF(path),
+			      next_local("run `chmod 644 %s`", path), "cannot read %s: %s", path,
+			      strerror(-r));
 	else
-		problem_raise(list, "%s; correct that file, or the next start will fail",
+		problem_raise(list, PROBLEM_CONFIG_INVALID, OBJECT_OF(path),
+			      next_step_new("correct that file, or the next start will fail"), "%s",
 			      failure.message);
 }
 
@@ -73,12 +75,17 @@ static void add_inaccessible(struct problem_list *list, const char *verb, const 
 	_cleanup_free_ char *user = user_name(geteuid());
 
 	if (error == EACCES)
-		problem_raise(list, "cannot %s %s: %s; run `chown %s %s && chmod u+rwX %s`", verb,
-			      path, strerror(error), user, path, path);
+		problem_raise(list, PROBLEM_PATH_INACCESSIBLE, OBJECT_OF(path),
+			      next_local("run `chown %s %s && chmod u+rwX %s`", user, path, path),
+			      "cannot %s %s: %s", verb, path, strerror(error));
 	else
-		problem_raise(list, "cannot %s %s: %s; %s", verb, path, strerror(error),
-			      error == ENOENT ? "restore it, and restart the daemon"
-					      : "repair its file system and remount it read-write");
+		problem_raise(
+			list, PROBLEM_PATH_INACCESSIBLE, OBJECT_OF(path),
+			next_step_new("%s",
+				      error == ENOENT
+					      ? "restore it, and restart the daemon"
+					      : "repair its file system and remount it read-write"),
+			"cannot %s %s: %s", verb, path, strerror(error));
 }
 
 void check_directory(struct problem_list *list, const char *path)
@@ -130,8 +137,9 @@ void check_disk(struct problem_list *list, const char *label, const char *path)
 	const char *state = statvfs(path, &disk) == 0 ? disk_state(&disk, true) : NULL;
 
 	if (state)
-		problem_add(list, "the disk used by %s %s (%s); free up space on that disk", label,
-			    state, path);
+		problem_add(list, PROBLEM_DISK_FULL, OBJECT_OF(label),
+			    next_step_new("free up space on that disk"),
+			    "the disk used by %s %s (%s)", label, state, path);
 }
 
 /* --- limits */
@@ -147,14 +155,16 @@ void check_descriptors(struct problem_list *list, const char *name)
 		close(fd);
 	getrlimit(RLIMIT_NOFILE, &limit);
 	if (error == ENFILE)
-		problem_raise(list, "the system-wide open file limit has been reached; raise "
-				    "fs.file-max with sysctl");
+		problem_raise(list, PROBLEM_OPEN_FILES, NULL,
+			      next_step_new("raise fs.file-max with sysctl"),
+			      "the system-wide open file limit has been reached");
 	else if (error == EMFILE ||
 		 (fd >= 0 && (rlim_t)fd * 100 / DESCRIPTORS_PERCENT >= limit.rlim_cur))
-		problem_raise(list,
-			      "%s is at or near its limit of %llu open files; raise LimitNOFILE= "
-			      "in its unit, then restart the unit",
-			      name, (unsigned long long)limit.rlim_cur);
+		problem_raise(
+			list, PROBLEM_OPEN_FILES, NULL,
+			next_step_new("raise LimitNOFILE= in its unit, then restart the unit"),
+			"%s is at or near its limit of %llu open files", name,
+			(unsigned long long)limit.rlim_cur);
 }
 
 /* inotify_init1 also returns EMFILE when the process has no free descriptor. */
@@ -169,10 +179,11 @@ static void add_inotify(struct problem_list *list, const char *limit)
 {
 	_cleanup_free_ char *user = user_name(geteuid());
 
-	problem_raise(list,
-		      "user %s has reached the limit on inotify %s; stop the program that is using "
-		      "them, or raise fs.inotify.max_user_%s with sysctl",
-		      user, limit, limit);
+	problem_raise(list, PROBLEM_INOTIFY_LIMIT, OBJECT_OF(limit),
+		      next_step_new("stop the program that is using them, or raise "
+				    "fs.inotify.max_user_%s with sysctl",
+				    limit),
+		      "user %s has reached the limit on inotify %s", user, limit);
 }
 
 void check_inotify(struct problem_list *list, const char *path)
@@ -214,10 +225,13 @@ void check_port(struct problem_list *list, unsigned port, const char *user)
 		return;
 	owner = user_name(uid);
 	if (uid != geteuid() && !streq(owner, user))
-		problem_raise(list,
-			      "a program running as user %s is listening on port %u, which %s "
-			      "needs; stop that program (run `ss -ltnp sport = %u` to identify it)",
-			      owner, port, user, port);
+		problem_raise(
+			list, PROBLEM_PORT_TAKEN, OBJECT_OF(NUMBER_TEXT(port)),
+			next_step_new(
+				"stop that program (run `ss -ltnp sport = %u` to identify it)",
+				port),
+			"a program running as user %s is listening on port %u, which %s needs",
+			owner, port, user);
 }
 
 /* --- projections and the clock */
@@ -225,13 +239,15 @@ void check_port(struct problem_list *list, unsigned port, const char *user)
 void check_projection(struct problem_list *list, const struct projection *projection)
 {
 	uint64_t since_usec = projection_stale_since(projection);
-	const char *reason = projection_stale_reason(projection);
-	_cleanup_free_ char *since = NULL;
+	const char *text = projection_stale_reason(projection);
+	const char *step = projection_stale_step(projection);
+	_cleanup_free_ char *since = NULL, *reason = text ? next_strip(text, step) : NULL;
 
 	if (!since_usec)
 		return;
 	since = time_format(since_usec);
-	problem_date(problem_add(list, "the view of the store is stale: %s",
+	problem_date(problem_add(list, PROBLEM_VIEW_STALE, NULL, next_of_hint(step),
+				 "the view of the store is stale: %s",
 				 reason ? reason : "it is not loaded yet"),
 		     since);
 }
@@ -248,8 +264,10 @@ void check_clock(struct problem_list *list, struct check_clock *clock, uint64_t 
 	}
 	if (!clock->jumped_usec)
 		clock->jumped_usec = boot_usec;
-	problem_raise(list,
-		      "the clock has jumped %s by %lld s; " NEXT_CLOCK
-		      "; if the new time is correct, this problem clears within 10 min",
-		      jump > 0 ? "forward" : "back", (llabs(jump) + 500000) / 1000000);
+	problem_raise(
+		list, PROBLEM_CLOCK_JUMPED, NULL,
+		next_step_new(NEXT_CLOCK
+			      "; if the new time is correct, this problem clears within 10 min"),
+		"the clock has jumped %s by %lld s", jump > 0 ? "forward" : "back",
+		(llabs(jump) + 500000) / 1000000);
 }

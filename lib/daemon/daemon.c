@@ -128,6 +128,7 @@ int daemon_new(const char *name, const char *summary, const struct config_row *r
 	heap_set_up();
 	terminal_guard();
 	log_open(name);
+	next_use_logs(getenv("PLOYZ_LOGS"));
 	r = configure(rows, config, argc, argv, &failure);
 	if (r < 0) {
 		log_failure(&failure);
@@ -225,9 +226,11 @@ static void notify_ready(struct daemon *daemon)
 
 static void on_bus_state(bool connected, void *userdata)
 {
-	static const struct failure lost = { .code = FAILURE_UNREACHABLE,
-					     .message = (char *)"the local bus is not connected",
-					     .hint = (char *)NEXT_RESTART("nats") };
+	_cleanup_(next_step_clear) struct next_step restart = next_restart("nats");
+	const struct failure lost = { .code = FAILURE_UNREACHABLE,
+				      .message = (char *)"the local bus is not connected",
+				      .hint = restart.text,
+				      .local = restart.local };
 	struct daemon *daemon = userdata;
 
 	health_set_bus(daemon->health, connected ? NULL : &lost);

@@ -2,7 +2,6 @@
  * codec/, model/, bus/ and store/.
  *
  *   guard       who may send requests to a daemon
- *   problem     a current problem, its start time and the next step
  *   check       problems of files, disks, limits, ports, projections and the clock
  *   health      a daemon's list of problems; a part of daemon
  *   daemon      start-up and shutdown of every daemon */

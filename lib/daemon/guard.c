@@ -81,6 +81,7 @@ static void refuse_outdated(struct guard *guard, struct bus_call *call, const ch
 		  "cannot authorise request %s from operator %s: the challenge is not current; "
 		  "sending a new one",
 		  verb_of(call), operator_);
+	failure.cause = CAUSE_UNAUTHORISED;
 	bus_call_challenge(call, challenge_current(&guard->challenges, boot_now_usec()), &failure);
 }
 
@@ -92,7 +93,20 @@ static void refuse_unsigned(struct guard *guard, struct bus_call *call)
 		    "cannot authorise request %s: it is not signed by an operator", verb_of(call));
 	log_warning("refused %s from an unknown operator: the request is not signed",
 		    verb_of(call));
+	failure.cause = CAUSE_UNAUTHORISED;
 	bus_call_challenge(call, challenge_current(&guard->challenges, boot_now_usec()), &failure);
+}
+
+static void refuse_overloaded(const struct guard *guard, struct bus_call *call)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	failure_set(&failure, FAILURE_REFUSED, "repeat the command",
+		    "cannot authorise request %s: %d other requests (%zu bytes) are still being "
+		    "checked",
+		    verb_of(call), guard->count, guard->bytes);
+	failure.cause = CAUSE_UNAUTHORISED;
+	bus_call_fail(call, &failure);
 }
 
 /* --- checking a request against the operator's record */
@@ -132,6 +146,7 @@ static void decide(struct checking *c, const struct operator_record *record)
 
 	bus_call_name(call, c->operator_);
 	if (check(c, record, &failure) < 0) {
+		failure.cause = CAUSE_UNAUTHORISED;
 		checking_free(c);
 		bus_call_fail(call, &failure);
 		return;
@@ -223,11 +238,7 @@ static void check_signed(struct guard *guard, struct bus_call *call,
 		return;
 	}
 	if (guard->count >= CHECKS_MAX || guard->bytes + message->size > CHECKS_MAX_BYTES) {
-		bus_call_failf(
-			call, FAILURE_REFUSED, "repeat the command",
-			"cannot authorise request %s: %d other requests (%zu bytes) are still "
-			"being checked",
-			verb_of(call), guard->count, guard->bytes);
+		refuse_overloaded(guard, call);
 		return;
 	}
 	guard->count++;

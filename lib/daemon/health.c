@@ -40,10 +40,10 @@ static void notify(struct health *health)
 static void log_changes(const struct problem_list *before, const struct problem_list *now)
 {
 	for (size_t i = 0; i < before->n_problems; i++)
-		if (before->problems[i].log && !problem_find(now, before->problems[i].what))
+		if (before->problems[i].log && !problem_find(now, &before->problems[i]))
 			log_notice("resolved: %s", before->problems[i].what);
 	for (size_t i = 0; i < now->n_problems; i++)
-		if (now->problems[i].log && !problem_find(before, now->problems[i].what))
+		if (now->problems[i].log && !problem_find(before, &now->problems[i]))
 			log_warning("%s; %s", now->problems[i].what, now->problems[i].next);
 }
 
@@ -85,12 +85,12 @@ static void check(struct health *health)
 	struct problem_list list = { 0 };
 
 	problem_list_extend(&list, &health->files);
-	problem_add_failure(&list, &health->bus);
+	problem_add_failure(&list, PROBLEM_BUS_UNREACHABLE, NULL, &health->bus);
 	if (daemon->health_ops)
 		daemon->health_ops->check(&list, daemon->userdata);
 	for (size_t i = 0; i < list.n_problems; i++)
 		if (!list.problems[i].next)
-			list.problems[i].next = xasprintf(NEXT_LOG("%s"), daemon->name);
+			problem_set_next(&list.problems[i], next_log(daemon->name));
 	follow_clock(health);
 	problem_list_date(&list, &health->list, time_now_usec());
 	log_changes(&health->list, &list);

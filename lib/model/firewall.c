@@ -12,6 +12,12 @@ const char *const firewall_tool_names[] = { "ufw", "firewalld", NULL };
 static const struct codec_field firewall_report_fields[] = {
 	FIELD(struct firewall_report, problems, CODEC_STRV,
 	      .note = "each kind of packet that was dropped, with the rule to add"),
+	{ .key = "problem_details",
+	  .type = CODEC_LIST,
+	  .offset = offsetof(struct firewall_report, found.problems),
+	  .count_offset = offsetof(struct firewall_report, found.n_problems),
+	  .schema = &problem_schema,
+	  .note = "the problems as fields" },
 	FIELD(struct firewall_report, silent, CODEC_STRV,
 	      .note = "machines that neither accept nor refuse a connection"),
 	FIELD(struct firewall_report, untested, CODEC_STRING, .note = "why nothing was tested"),

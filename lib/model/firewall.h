@@ -3,6 +3,7 @@
 #define PLOYZ_FIREWALL_H
 
 #include "lib/codec/codec.h"
+#include "lib/model/problem.h"
 
 enum firewall_path {
 	FIREWALL_LOOKUP,      /* from containers to the resolver */
@@ -32,7 +33,8 @@ bool firewall_ufw_is_enabled(void);
 struct firewall_report {
 	char **problems; /* `WHAT; NEXT STEP` for each kind of packet that was dropped */
 	char **silent;	 /* machines that neither accept nor refuse a connection through the mesh */
-	char *untested;	 /* why nothing was tested, or NULL */
+	struct problem_list found; /* `problems` as fields; an older agentd sends none */
+	char *untested;		   /* why nothing was tested, or NULL */
 };
 DEFINE_MODEL(firewall_report);
 

@@ -69,6 +69,8 @@ static const struct codec_field instance_fields[] = {
 	FIELD(struct instance, exit_code, CODEC_INT, .flags = CODEC_OMIT, .min = -1, .max = 255,
 	      .initial = -1, .note = "-1: none"),
 	FIELD(struct instance, restarts, CODEC_INT, .flags = CODEC_OMIT),
+	FIELD(struct instance, recent_exits, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "exits of the process since it last ran for 5 min"),
 	FIELD(struct instance, ended, CODEC_STRING,
 	      .note = "how the container's process last exited"),
 	FIELD(struct instance, started, CODEC_STRING,

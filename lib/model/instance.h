@@ -24,6 +24,10 @@ const char *instance_state_label(int state);
  * resolver can map its address to its deploy, but it is never committed and receives no traffic. */
 #define INSTANCE_RUN_SLOT (-1)
 
+/* A process restarts repeatedly if it has ended this often without a quiet period in between. */
+#define INSTANCE_LOOP_EXITS 3
+#define INSTANCE_QUIET_USEC (5 * 60 * 1000000ull)
+
 struct instance {
 	char *id;	 /* container name: <ns>.<service>.<slot>.<deploy> */
 	char *container; /* container id assigned by the engine; NULL before creation */
@@ -45,6 +49,8 @@ struct instance {
 	bool finished;	   /* its process has completed; `ready` then implies no traffic */
 	int64_t exit_code; /* -1: none */
 	int64_t restarts;
+	/* How often the process has ended by itself since it last ran for INSTANCE_QUIET_USEC. */
+	int64_t recent_exits;
 	/* How the process last exited, kept across restarts; NULL if it never exited. */
 	char *ended;
 	char *started; /* start time of the process, in the engine's format */

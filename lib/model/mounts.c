@@ -92,7 +92,8 @@ char **service_unmounted(const struct service *service, const struct image_seen 
 	return paths;
 }
 
-char *service_unmounted_warning(const struct service *service, const struct image_seen *image)
+struct warning *service_unmounted_warning(const struct service *service,
+					  const struct image_seen *image)
 {
 	_cleanup_(strv_freep) char **paths = service_unmounted(service, image);
 	_cleanup_free_ char *list = NULL;
@@ -100,10 +101,13 @@ char *service_unmounted_warning(const struct service *service, const struct imag
 	if (!paths)
 		return NULL;
 	list = strv_join(paths, ", ");
-	return xasprintf("service %s has no volume for its image's VOLUME %s: data there does not "
-			 "move, and every snapshot, export, standby and branch lacks it; mount a "
-			 "named volume (in a Compose file, `volumes: [NAME:%s]`)",
-			 service->name, list, paths[0]);
+	return warning_new(
+		WARNING_IMAGE_VOLUME_UNMOUNTED, OBJECT_OF(service->name),
+		next_step_new("mount a named volume (in a Compose file, `volumes: [NAME:%s]`)",
+			      paths[0]),
+		"service %s has no volume for its image's VOLUME %s: data there does not move, and "
+		"every snapshot, export, standby and branch lacks it",
+		service->name, list);
 }
 
 void service_warn_image_data(const struct service *service, const struct plan_slot *row,
@@ -115,20 +119,25 @@ void service_warn_image_data(const struct service *service, const struct plan_sl
 
 		if (row->action == SLOT_REMOVE || row->from ||
 		    service_mounts_path(service, data->key))
-			strv_push(&plan->warnings,
-				  xasprintf("service %s, slot %lld, leaves the data in its "
-					    "image's VOLUME %s on "
-					    "machine %s, as volume %s/%s, until `ployzctl volume "
-					    "prune`",
+			plan_add_warning(
+				plan,
+				warning_new(WARNING_IMAGE_DATA_LEFT,
+					    OBJECT_OF(row->service, NUMBER_TEXT(row->slot), path),
+					    NEXT_NONE,
+					    "service %s, slot %lld, leaves the data in its image's "
+					    "VOLUME %s on machine %s, as volume %s/%s, until "
+					    "`ployzctl volume prune`",
 					    row->service, (long long)row->slot, path,
 					    row->from ?: row->machine, plan->ns, data->value));
 		else if (row->update != UPDATE_STOP_FIRST)
-			strv_push(&plan->warnings,
-				  xasprintf("service %s, slot %lld, loses the data in its image's "
-					    "VOLUME %s, "
-					    "because the manifest specifies `update: start-first`; "
-					    "omit that "
-					    "to keep the data",
+			plan_add_warning(
+				plan,
+				warning_new(WARNING_IMAGE_DATA_LOST,
+					    OBJECT_OF(row->service, NUMBER_TEXT(row->slot), path),
+					    next_step_new("omit that to keep the data"),
+					    "service %s, slot %lld, loses the data in its image's "
+					    "VOLUME %s, because the manifest specifies `update: "
+					    "start-first`",
 					    row->service, (long long)row->slot, path));
 	}
 }

@@ -23,7 +23,8 @@ bool service_mounts_path(const struct service *service, const char *path);
 char **service_unmounted(const struct service *service, const struct image_seen *image);
 /* Returns a warning about the image's volumes that the service does not mount, or NULL. `image` may
  * be NULL. The caller frees the result. */
-char *service_unmounted_warning(const struct service *service, const struct image_seen *image);
+struct warning *service_unmounted_warning(const struct service *service,
+					  const struct image_seen *image);
 /* Adds warnings to the plan about the data in the VOLUMEs of the row's old instance that no new
  * one inherits. `old` may be NULL, and so may `service` for a removal. */
 void service_warn_image_data(const struct service *service, const struct plan_slot *row,

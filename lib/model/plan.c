@@ -75,6 +75,8 @@ static const struct codec_field probe_fields[] = {
 	FIELD(struct probe, engine, CODEC_BOOL, .note = "whether the engine is reachable"),
 	FIELD(struct probe, engine_version, CODEC_STRING),
 	FIELD(struct probe, engine_error, CODEC_STRING, .note = "why the engine is unreachable"),
+	FIELD(struct probe, agentd_silent, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "agentd has not answered; engine_error says why"),
 	FIELD(struct probe, arch, CODEC_STRING),
 	FIELD_LIST(struct probe, instances, n_instances, CODEC_LIST, &instance_schema),
 	FIELD_LIST(struct probe, reservations, n_reservations, CODEC_LIST, &reservation_schema),
@@ -231,6 +233,8 @@ static const struct codec_field plan_refusal_fields[] = {
 	FIELD(struct plan_refusal, hint, CODEC_STRING),
 	FIELD(struct plan_refusal, invalid, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the service needs a privilege that the namespace lacks"),
+	FIELD(struct plan_refusal, complete, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the message names the operation that is refused"),
 	FIELD_END,
 };
 const struct codec_schema plan_refusal_schema = {
@@ -259,6 +263,8 @@ static const struct codec_field plan_fields[] = {
 	FIELD_LIST(struct plan, volumes, n_volumes, CODEC_LIST, &plan_volume_schema),
 	FIELD_LIST(struct plan, routes, n_routes, CODEC_LIST, &plan_route_schema),
 	FIELD(struct plan, warnings, CODEC_STRV),
+	FIELD_LIST(struct plan, warning_details, n_warning_details, CODEC_LIST, &warning_schema,
+		   .note = "the warnings as fields"),
 	FIELD_LIST(struct plan, refusals, n_refusals, CODEC_LIST, &plan_refusal_schema,
 		   .note = "reasons why the plan cannot be executed"),
 	FIELD(struct plan, unreachable, CODEC_STRV,
@@ -398,4 +404,24 @@ enum failure_code plan_failure_code(const struct plan *plan)
 		if (plan->refusals[i].invalid)
 			return FAILURE_INVALID;
 	return FAILURE_REFUSED;
+}
+
+void plan_add_warning(struct plan *plan, struct warning *warning)
+{
+	strv_push(&plan->warnings, warning_text(warning));
+	codec_copy_into(&warning_schema, array_add(plan->warning_details, plan->n_warning_details),
+			warning);
+	warning_free(warning);
+}
+
+bool plan_add_warning_once(struct plan *plan, struct warning *warning)
+{
+	_cleanup_free_ char *text = warning_text(warning);
+
+	if (strv_contains(plan->warnings, text)) {
+		warning_free(warning);
+		return false;
+	}
+	plan_add_warning(plan, warning);
+	return true;
 }

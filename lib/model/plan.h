@@ -7,6 +7,7 @@
 #include "lib/model/lineage.h"
 #include "lib/model/machine.h"
 #include "lib/model/namespace.h"
+#include "lib/model/warning.h"
 
 /* Resources that are reserved on a machine for as long as a deploy holds that machine's lock. */
 struct reservation {
@@ -46,6 +47,7 @@ struct probe {
 	bool engine; /* whether the engine is reachable */
 	char *engine_version;
 	char *engine_error; /* why the engine is unreachable */
+	bool agentd_silent; /* agentd has not answered, so nothing is known about the engine */
 	char *arch;
 	struct instance *instances; /* current containers that have Ployz labels */
 	size_t n_instances;
@@ -158,6 +160,8 @@ struct plan {
 	struct plan_route *routes;
 	size_t n_routes;
 	char **warnings;
+	struct warning *warning_details; /* the same as fields; an older placerd sends none */
+	size_t n_warning_details;
 	struct plan_refusal *refusals; /* any refusal prevents the execution of the plan */
 	size_t n_refusals;
 	char **unreachable; /* machines that did not answer the probe */
@@ -170,7 +174,8 @@ struct plan_refusal {
 	char *path; /* services.web.publish[0] */
 	char *message;
 	char *hint;
-	bool invalid; /* the service needs a privilege that the namespace lacks */
+	bool invalid;  /* the service needs a privilege that the namespace lacks */
+	bool complete; /* the message names the operation that is refused */
 };
 DEFINE_MODEL(plan_slot);
 DEFINE_MODEL(plan_refusal);
@@ -222,5 +227,10 @@ char *plan_slot_registry(const struct plan_slot *slot, const struct service *ser
  * `head` is the committed state. */
 const char *plan_replaces_with(const struct plan *plan, const struct head *head,
 			       const struct service *service);
+
+/* Adds a warning, as text and as fields, and frees it. */
+void plan_add_warning(struct plan *plan, struct warning *warning);
+/* Like plan_add_warning(), unless the plan already has that text. Returns true if it was added. */
+bool plan_add_warning_once(struct plan *plan, struct warning *warning);
 
 #endif

@@ -18,6 +18,8 @@ static const struct codec_field cert_attempt_fields[] = {
 	      .names = attempt_state_names),
 	FIELD(struct cert_attempt, machine, CODEC_STRING),
 	FIELD(struct cert_attempt, error, CODEC_STRING),
+	FIELD(struct cert_attempt, step, CODEC_STRING,
+	      .note = "the next step with which error ends"),
 	FIELD(struct cert_attempt, failures, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX),
 	TIME(struct cert_attempt, at_s),
 	TIME(struct cert_attempt, next_s),
@@ -119,6 +121,8 @@ static const struct codec_field cert_view_fields[] = {
 	TIME(struct cert_view, renew_s),
 	FIELD(struct cert_view, machine, CODEC_STRING, .note = "of the last attempt"),
 	FIELD(struct cert_view, problem, CODEC_STRING),
+	FIELD(struct cert_view, problem_detail, CODEC_POINTER, .schema = &problem_schema,
+	      .note = "the problem as fields"),
 	FIELD_END,
 };
 const struct codec_schema cert_view_schema = SCHEMA(cert_view);

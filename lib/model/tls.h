@@ -4,6 +4,7 @@
 
 #include "lib/model/plan.h"
 #include "lib/model/secret.h"
+#include "lib/model/problem.h"
 
 /* The state of the last attempt to obtain a host's certificate. */
 enum attempt_state {
@@ -17,6 +18,7 @@ struct cert_attempt {
 	int state;	  /* enum attempt_state */
 	char *machine;	  /* the machine that made it */
 	char *error;	  /* `REASON; NEXT STEP` */
+	char *step;	  /* the next step with which `error` ends, or NULL */
 	int64_t failures; /* consecutive attempts that did not succeed */
 	int64_t at_s;	  /* since the epoch, like all times here */
 	int64_t next_s;	  /* earliest time of the next one */
@@ -108,6 +110,7 @@ struct cert_view {
 	int64_t renew_s; /* when the next attempt is due; 0: never */
 	char *machine;	 /* of the last attempt */
 	char *problem;	 /* `WHAT; NEXT STEP`, or NULL */
+	struct problem *problem_detail; /* the same as fields; an older certd sends none */
 };
 struct cert_list {
 	struct cert_view *certificates;

@@ -112,8 +112,8 @@ static char *refuse_host(const struct view *view, const struct head *head, const
 	return NULL;
 }
 
-char *claims_refuse(const struct view *view, const struct head *head,
-		    const struct head_route *route)
+char *claims_judge(const struct view *view, const struct head *head, const struct head_route *route,
+		   bool *ret_unclaimed)
 {
 	_cleanup_free_ char *root = route->host ? route_key_http(route->host, NULL) : NULL;
 	/* Strip the slash from the key `host/` to get the lower-case host. */
@@ -122,8 +122,9 @@ char *claims_refuse(const struct view *view, const struct head *head,
 	const struct view_item *own = view_claim(view, key);
 	const struct route_claim *claim = own ? own->object : NULL;
 
+	*ret_unclaimed = !claim;
 	if (!claim)
-		return xasprintf("no namespace has claimed %s; deploy %s again", key, head->ns);
+		return xasprintf("no namespace has claimed %s; " NEXT_CLAIM, key, head->ns);
 	if (!streq(claim->ns, head->ns))
 		return xasprintf("namespace %s has claimed %s", claim->ns, key);
 	if (host && route_path_is_challenge(route->path) && claims_owner(view, host) &&
@@ -131,6 +132,14 @@ char *claims_refuse(const struct view *view, const struct head *head,
 		return xasprintf("the path is reserved for namespace %s, which owns host %s",
 				 claims_owner(view, host), host);
 	return host ? refuse_host(view, head, host, own) : NULL;
+}
+
+char *claims_refuse(const struct view *view, const struct head *head,
+		    const struct head_route *route)
+{
+	bool unclaimed;
+
+	return claims_judge(view, head, route, &unclaimed);
 }
 
 const char *claims_owner(const struct view *view, const char *host)

@@ -9,6 +9,11 @@
  * why not. The caller owns the string. */
 char *claims_refuse(const struct view *view, const struct head *head,
 		    const struct head_route *route);
+/* Like claims_refuse(). If it sets *ret_unclaimed, the reason ends with this step for the head's
+ * namespace. */
+#define NEXT_CLAIM "deploy %s again"
+char *claims_judge(const struct view *view, const struct head *head, const struct head_route *route,
+		   bool *ret_unclaimed);
 /* Returns the namespace (borrowed) that has claimed the host and has a route on it, or NULL. */
 const char *claims_owner(const struct view *view, const char *host);
 /* Whether requests for the claimed `host` may go to `fallback`, a wildcard or a default route. */

@@ -9,6 +9,7 @@
 #include "lib/base/str.h"
 #include "lib/bus/subjects.h"
 #include "lib/store/streams.h"
+#include "lib/model/next.h"
 
 /* How long to wait for the store before using the local mirror. */
 #define MIRROR_AFTER_USEC 1000000ull
@@ -64,6 +65,7 @@ struct projection {
 	uint64_t stale_since; /* CLOCK_REALTIME; 0: live */
 	bool stale_reported;
 	char *reason;
+	char *step; /* the next step with which `reason` ends, or NULL */
 	struct timer *mirror_timer, *expect_timer, *withhold_timer;
 	struct deferred *settle;
 };
@@ -119,7 +121,9 @@ static bool is_loaded(const struct projection *p)
 static void now_stale(struct projection *p, const char *reason, const char *hint)
 {
 	free(p->reason);
-	p->reason = xasprintf("%s%s%s", reason, hint ? "; " : "", hint ? hint : "");
+	free(p->step);
+	p->reason = next_append(reason, hint);
+	p->step = xstrdup(hint);
 	if (!p->stale_since)
 		p->stale_since = time_now_usec();
 	if (p->stale_reported)
@@ -136,6 +140,7 @@ static void now_fresh(struct projection *p)
 	p->stale_since = 0;
 	p->stale_reported = false;
 	free(steal(p->reason));
+	free(steal(p->step));
 	if (p->ops->stale)
 		p->ops->stale(false, p->userdata);
 }
@@ -615,6 +620,7 @@ void projection_free(struct projection *p)
 	timer_free(p->withhold_timer);
 	deferred_free(p->settle);
 	free(p->machine);
+	free(p->step);
 	free(p->reason);
 	free(p);
 }
@@ -685,6 +691,11 @@ uint64_t projection_stale_since(const struct projection *p)
 const char *projection_stale_reason(const struct projection *p)
 {
 	return p->reason;
+}
+
+const char *projection_stale_step(const struct projection *p)
+{
+	return p->step;
 }
 
 json_t *projection_status(const struct projection *p)

@@ -58,6 +58,8 @@ bool projection_is_live(const struct projection *projection);
 uint64_t projection_stale_since(const struct projection *projection);
 /* Returns why the view is stale (borrowed), or NULL. */
 const char *projection_stale_reason(const struct projection *projection);
+/* Returns the next step with which that reason ends, or NULL. */
+const char *projection_stale_step(const struct projection *projection);
 /* Returns a new reference to {"subjects":N,"applied":{…}}, for the daemon's status. A stale view
  * also has "stale_since" and "stale_reason". */
 json_t *projection_status(const struct projection *projection);

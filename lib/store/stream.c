@@ -9,6 +9,7 @@
 #include "lib/base/log.h"
 #include "lib/base/str.h"
 #include "lib/store/stream-private.h"
+#include "lib/model/next.h"
 
 #define APPEND_USEC 5000000ull
 
@@ -92,8 +93,24 @@ static void leader_failure(const char *what, struct failure *failure)
 		    "cannot use %s: the store has no leader", what);
 }
 
+static char *log_hint(void)
+{
+	_cleanup_free_ char *journal = next_journal("store");
+
+	return xasprintf("on a machine of the store, see `%s`", journal);
+}
+
+static void undecodable(struct failure *failure, enum failure_code code, const char *what,
+			const char *why)
+{
+	_cleanup_free_ char *hint = log_hint();
+
+	failure_set(failure, code, hint, "cannot decode the store's answer for %s: %s", what, why);
+}
+
 static int api_error(const json_t *json, const char *what, struct failure *failure)
 {
+	_cleanup_free_ char *log = NULL, *disk = NULL;
 	const json_t *error = json_object_get(json, "error");
 	int code = (int)json_integer_value(json_object_get(error, "err_code"));
 	const char *text = json_string_value(json_object_get(error, "description"));
@@ -106,6 +123,8 @@ static int api_error(const json_t *json, const char *what, struct failure *failu
 	}
 	if (code == JS_ERR_STORE_FAILED && text && stream_disk_full(text, NULL, failure))
 		return code;
+	log = log_hint();
+	disk = xasprintf("%s, and run `ployzctl status` to check its free disk space", log);
 	failure_set(failure,
 		    code == JS_ERR_STREAM_NOT_FOUND  ? FAILURE_NOT_FOUND
 		    : code == JS_ERR_ENTRY_TOO_LARGE ? FAILURE_TOO_LARGE
@@ -116,9 +135,7 @@ static int api_error(const json_t *json, const char *what, struct failure *failu
 		    : code == JS_ERR_ENTRY_TOO_LARGE
 			    ? "make the entry smaller; instances, ports, files and environment "
 			      "variables count towards the limit"
-			    : "on a machine of the store, see `journalctl -u ployz-store`, and run "
-			      "`ployzctl status` to check its free "
-			      "disk space",
+			    : disk,
 		    "cannot use %s: the store refused the request: %s (JetStream error %d)", what,
 		    text ? text : "no reason given", code);
 	return code ? code : -1;
@@ -134,9 +151,7 @@ int stream_answer(int error, const struct bus_message *reply, const char *what, 
 	*ret = json_bounded(reply->data, reply->size, 0, NULL);
 	if (json_is_object(*ret))
 		return api_error(*ret, what, failure);
-	failure_set(failure, FAILURE_BUG,
-		    "on a machine of the store, see `journalctl -u ployz-store`",
-		    "cannot decode the store's answer for %s: it is not a JSON object", what);
+	undecodable(failure, FAILURE_BUG, what, "it is not a JSON object");
 	return 0;
 }
 
@@ -178,10 +193,7 @@ static void on_appended(int error, const struct bus_message *reply, void *userda
 	} else if (!sequence) {
 		/* Neither an acknowledgement nor an error: treated as no answer. */
 		outcome = STREAM_UNKNOWN;
-		failure_set(&failure, FAILURE_NO_QUORUM,
-			    "on a machine of the store, see `journalctl -u ployz-store`",
-			    "cannot decode the store's answer for %s: it has no sequence number",
-			    call->what);
+		undecodable(&failure, FAILURE_NO_QUORUM, call->what, "it has no sequence number");
 	}
 	failure.in_doubt = outcome == STREAM_UNKNOWN;
 	call->fn.append(outcome, sequence, outcome == STREAM_DONE ? NULL : &failure,
@@ -249,10 +261,7 @@ static void on_message(int error, const struct bus_message *reply, void *userdat
 		failure_clear(&failure);
 	else if (!failure_is_set(&failure) &&
 		 entry_decode(json_object_get(json, "message"), &entry, &data) < 0)
-		failure_set(&failure, FAILURE_BUG,
-			    "on a machine of the store, see `journalctl -u ployz-store`",
-			    "cannot decode the store's answer for %s: the entry is malformed",
-			    call->what);
+		undecodable(&failure, FAILURE_BUG, call->what, "the entry is malformed");
 	call->fn.entry(failure_is_set(&failure) ? &failure : NULL, data ? &entry : NULL,
 		       call->userdata);
 	js_call_free(call);

@@ -216,8 +216,9 @@ void servers_check(const struct meshd *meshd, struct problem_list *list)
 			continue;
 		check_disk(list, server->label, server->data);
 		if (server->error && !server->full)
-			problem_add(list, "%s reports an error: %s; " NEXT_LOG("%s"), server->label,
-				    server->error, server->name);
+			problem_add(list, PROBLEM_SERVER_ERROR, OBJECT_OF(server->name),
+				    next_log(server->name), "%s reports an error: %s",
+				    server->label, server->error);
 	}
 }
 

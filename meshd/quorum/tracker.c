@@ -97,6 +97,14 @@ static bool lacks_filter(const struct tracker *tracker)
 			(tracker->rules && !filter_has(mesh->device.name, "stores")));
 }
 
+static void fail_with_log(struct failure *failure, const char *message)
+{
+	_cleanup_free_ char *journal = next_journal("meshd");
+	_cleanup_free_ char *hint = xasprintf("see the log: %s", journal);
+
+	failure_set(failure, FAILURE_FAILED, hint, "%s", message);
+}
+
 static void apply_server(struct tracker *tracker, struct failure *failure)
 {
 	struct meshd *meshd = tracker->meshd;
@@ -109,8 +117,7 @@ static void apply_server(struct tracker *tracker, struct failure *failure)
 
 	tracker->unsynced = unsynced;
 	if (store_users_apply(meshd) < 0)
-		failure_set(failure, FAILURE_FAILED, "see the log: journalctl -u ployz-meshd",
-			    "cannot configure the store of this machine");
+		fail_with_log(failure, "cannot configure the store of this machine");
 	/* Request the restart now, because tracker_server_runs() cannot detect an old server that
 	 * is still starting. */
 	if (other && tracker->server) {
@@ -156,9 +163,8 @@ void tracker_apply(struct tracker *tracker)
 		apply_filter(tracker, &failure);
 		apply_server(tracker, &failure);
 		if (meshd->mesh && store_config_remotes(meshd->config, current, meshd->machine) < 0)
-			failure_set(&failure, FAILURE_FAILED,
-				    "see the log: journalctl -u ployz-meshd",
-				    "cannot write the list of stores for the local bus");
+			fail_with_log(&failure,
+				      "cannot write the list of stores for the local bus");
 	}
 	report(tracker, &failure);
 }
@@ -436,9 +442,10 @@ void tracker_polled(struct tracker *tracker)
 static void find_problem(const struct tracker *tracker, struct failure *failure)
 {
 	const struct quorum *current = tracker->note->current;
-	_cleanup_free_ char *replace = xasprintf("move the store with `ployzctl quorum replace "
-						 "%s`, or see its log: journalctl -u ployz-store",
-						 tracker->meshd->machine);
+	_cleanup_(next_step_clear) struct next_step log = next_log("store");
+	_cleanup_free_ char *replace =
+		xasprintf("move the store with `ployzctl quorum replace %s`, or %s",
+			  tracker->meshd->machine, log.text);
 
 	if (failure_is_set(&tracker->error)) {
 		failure_copy(failure, &tracker->error);
@@ -470,7 +477,7 @@ void tracker_check(const struct tracker *tracker, struct problem_list *list)
 
 	if (tracker_require_writable(tracker->meshd, &failure) >= 0)
 		find_problem(tracker, &failure);
-	problem_add_failure(list, &failure);
+	problem_add_failure(list, PROBLEM_QUORUM_UNHEALTHY, NULL, &failure);
 }
 
 json_t *tracker_status(const struct tracker *tracker)

@@ -175,10 +175,10 @@ void lost_check(const struct meshd *meshd, struct problem_list *list)
 		strbuf_printf(&names, "%s%s", i ? ", " : "", report->changes[i].what);
 	if (report->n_changes > NAMED_MAX)
 		strbuf_printf(&names, " and %zu more", report->n_changes - NAMED_MAX);
-	problem_add(list,
-		    "acknowledged changes were lost with an earlier generation of the store: %s; "
-		    "run `ployzctl store dismiss` to list them and end this report, then repeat "
-		    "those that are still needed",
+	problem_add(list, PROBLEM_CHANGES_LOST, NULL,
+		    next_step_new("run `ployzctl store dismiss` to list them and end this report, "
+				  "then repeat those that are still needed"),
+		    "acknowledged changes were lost with an earlier generation of the store: %s",
 		    names.text)
 		->advisory = true;
 }

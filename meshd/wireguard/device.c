@@ -116,6 +116,8 @@ static int without_ipv6(const struct device *device, struct failure *failure, in
 	failure_set(failure, FAILURE_NOT_READY, r == -EACCES ? hint : NEXT_IPV6_KERNEL,
 		    "cannot set the address of %s: the mesh needs IPv6, which is disabled",
 		    device->name);
+	if (failure)
+		failure->local = r == -EACCES;
 	return r;
 }
 

@@ -53,7 +53,7 @@ static void drain_together(const struct move *move)
 	const char *from = NULL;
 	_cleanup_(strv_freep) char **names = drained_volumes(move, &from);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_free_ char *list = NULL, *why = NULL, *hint = NULL;
+	_cleanup_free_ char *list = NULL, *joined = NULL, *why = NULL, *hint = NULL;
 	struct host *to;
 	size_t kept = 0;
 
@@ -75,6 +75,7 @@ static void drain_together(const struct move *move)
 		return;
 	}
 	list = strv_join(names, ", ");
+	joined = strv_join(names, ",");
 	why = xasprintf("volume%s %s %s on machine %s%s%s", names[1] ? "s" : "", list,
 			names[1] ? "are" : "is", from,
 			to ? "" : " and cannot move: ", to ? "" : failure.message);
@@ -82,7 +83,8 @@ static void drain_together(const struct move *move)
 	for (size_t i = 0; i < move->n_services; i++)
 		kept += keep_drained(move->services[i], why, hint);
 	if (!kept)
-		plan_warn(move->planning, "%s; %s", why, hint);
+		plan_warn(move->planning, WARNING_VOLUME_STAYS, OBJECT_OF(joined, from),
+			  next_of_hint(hint), "%s", why);
 }
 
 static bool has_volume(const struct move *move, const struct head_volume *record)
@@ -105,14 +107,15 @@ static void drain_unused(struct planning *planning, const struct head_volume *re
 					      volume_is_ambiguous(planning, record->name)))
 		drain_together(&move);
 	else
-		plan_warn(
-			planning,
-			"volume %s stays on machine %s, because %s; once no slot there mounts it, "
-			"run `ployzctl volume rm %s/%s --on %s` to delete it",
-			record->name, record->machine,
-			record->mode == VOLUME_SHARED ? "it is shared"
-						      : "another machine has a volume of that name",
-			planning->plan->ns, record->name, record->machine);
+		plan_warn(planning, WARNING_VOLUME_STAYS, OBJECT_OF(record->name, record->machine),
+			  next_step_new("once no slot there mounts it, run `ployzctl volume rm "
+					"%s/%s --on %s` to delete it",
+					planning->plan->ns, record->name, record->machine),
+			  "volume %s stays on machine %s, because %s", record->name,
+			  record->machine,
+			  record->mode == VOLUME_SHARED
+				  ? "it is shared"
+				  : "another machine has a volume of that name");
 }
 
 static void drain_volumes(struct planning *planning)

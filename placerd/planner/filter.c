@@ -33,13 +33,15 @@ static char *by_engine(_unused_ const struct placing *placing, const struct host
 {
 	const struct machine_view *view = host->view;
 	const char *error = view->probe ? view->probe->engine_error : view->probe_error;
+	const char *state = "it did not answer";
 
 	if (view->probe && view->probe->engine)
 		return NULL;
-	return xasprintf("%s: %s",
-			 view->probe ? "its container engine cannot be reached"
-				     : "it did not answer",
-			 error ? error : "reason unknown");
+	if (view->probe && view->probe->agentd_silent)
+		state = "the state of its containers is not known";
+	else if (view->probe)
+		state = "its container engine cannot be reached";
+	return xasprintf("%s: %s", state, error ? error : "reason unknown");
 }
 
 static char *not_among(const char *what, const char *value, char *const *wanted)

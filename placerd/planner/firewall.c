@@ -22,13 +22,14 @@ static void warn(struct planning *planning, enum firewall_tool tool, char *const
 		 char *const *rules)
 {
 	_cleanup_free_ char *where = strv_join(machines, ", "), *command = strv_join(rules, " && ");
+	_cleanup_free_ char *joined = strv_join(machines, ",");
 
 	if (machines && rules)
-		plan_warn(
-			planning,
-			"%s on machine%s %s drops a new port unless it has a rule for it; to open "
-			"the port to everyone, run `%s` there",
-			firewall_tool_names[tool], machines[1] ? "s" : "", where, command);
+		plan_warn(planning, WARNING_FIREWALL_CLOSED,
+			  OBJECT_OF(firewall_tool_names[tool], joined),
+			  next_step_new("to open the port to everyone, run `%s` there", command),
+			  "%s on machine%s %s drops a new port unless it has a rule for it",
+			  firewall_tool_names[tool], machines[1] ? "s" : "", where);
 }
 
 static void warn_routes(struct planning *planning, enum firewall_tool tool)

@@ -119,12 +119,15 @@ static void warn_pre_deploy(const struct placing *placing, const struct plan_slo
 	if (!placing->service->pre_deploy || planning->input->relocation || !old || old->finished ||
 	    old->state > INSTANCE_DRAINING || gets_new_copy(planning->plan, volume))
 		return;
-	strv_push_unique(
-		&planning->plan->warnings,
-		xasprintf("the pre_deploy command of service %s and the old instance of service %s "
-			  "can both write to the exclusive volume %s; if the command changes files "
-			  "there, run it at the start of the service's `command` instead",
-			  placing->service->name, row->service, volume));
+	plan_add_warning_once(
+		planning->plan,
+		warning_new(WARNING_COMMAND_SHARES_VOLUME,
+			    OBJECT_OF(placing->service->name, row->service, volume),
+			    next_step_new("if the command changes files there, run it at the start "
+					  "of the service's `command` instead"),
+			    "the pre_deploy command of service %s and the old instance of service "
+			    "%s can both write to the exclusive volume %s",
+			    placing->service->name, row->service, volume));
 }
 
 /* Every old instance that can write to an exclusive volume stops before the new writer starts. */
@@ -155,11 +158,13 @@ static void warn_old_agentd(const struct placing *placing, const struct plan_slo
 	const struct host *host = host_find(placing->planning, row->from ?: row->machine);
 
 	if (row->old && !strv_contains(host->view->probe->features, feature_name(FEATURE_FENCING)))
-		strv_push_unique(
-			&placing->planning->plan->warnings,
-			xasprintf("service %s loses the data in its image's VOLUME on machine "
-				  "%s, which has an older version; upgrade that machine first",
-				  row->service, host->view->member->id));
+		plan_add_warning_once(placing->planning->plan,
+				      warning_new(WARNING_IMAGE_DATA_UNSUPPORTED,
+						  OBJECT_OF(row->service, host->view->member->id),
+						  next_step_new("upgrade that machine first"),
+						  "service %s loses the data in its image's VOLUME "
+						  "on machine %s, which has an older version",
+						  row->service, host->view->member->id));
 }
 
 void hazards_plan(const struct placing *placing)
@@ -169,7 +174,7 @@ void hazards_plan(const struct placing *placing)
 
 	for (size_t i = 0; i < plan->n_slots; i++) {
 		struct plan_slot *row = &plan->slots[i];
-		char *warning;
+		struct warning *warning;
 
 		if ((row->action != SLOT_START && row->action != SLOT_REPLACE) ||
 		    !streq(row->service, placing->service->name))
@@ -177,7 +182,7 @@ void hazards_plan(const struct placing *placing)
 		starts = true;
 		warning = service_unmounted_warning(placing->service, image_of(placing, row));
 		if (warning) {
-			strv_push_unique(&plan->warnings, warning);
+			plan_add_warning_once(plan, warning);
 			warn_old_agentd(placing, row);
 		}
 		if (placing->update == UPDATE_STOP_FIRST)
@@ -189,8 +194,9 @@ void hazards_plan(const struct placing *placing)
 			service_warn_image_data(placing->service, &plan->slots[i],
 						old_of(placing->planning, &plan->slots[i]), plan);
 	if (starts && runs_again(placing))
-		plan_warn(placing->planning,
-			  "service %s runs again, although it has finished; if it must not, first "
-			  "deploy it with 0 replicas",
+		plan_warn(placing->planning, WARNING_SERVICE_RUNS_AGAIN,
+			  OBJECT_OF(placing->service->name),
+			  next_step_new("if it must not, first deploy it with 0 replicas"),
+			  "service %s runs again, although it has finished",
 			  placing->service->name);
 }

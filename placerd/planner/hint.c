@@ -11,6 +11,9 @@ static char *hint_away(const struct host *host)
 {
 	const char *id = host->view->member->id;
 
+	if (host->view->probe && host->view->probe->agentd_silent)
+		return xasprintf(
+			"start agentd on machine %s or wait until it answers, or " NEXT_STATUS, id);
 	if (host->view->probe)
 		return xasprintf(
 			"start the container engine and agentd on machine %s, or " NEXT_STATUS, id);

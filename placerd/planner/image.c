@@ -177,9 +177,10 @@ void image_plan(const struct placing *placing)
 		strv_push(&plan->unresolved, xstrdup(placing->service->name));
 	if (!placing->source && !placing->pinned &&
 	    str_starts(placing->service->image, IMAGE_BUILT))
-		plan_warn(placing->planning,
+		plan_warn(placing->planning, WARNING_IMAGE_MISSING,
+			  OBJECT_OF(placing->service->name), next_step_new(NEXT_BUILD),
 			  "image %s of service %s, which `ployzctl deploy` has built, is on no "
-			  "machine that answers; " NEXT_BUILD,
+			  "machine that answers",
 			  placing->service->image, placing->service->name);
 	if (!placing->source) {
 		/* The machines that ran the committed image are away, but its registry is known. */

@@ -57,13 +57,14 @@ void slots_warn_unready(struct planning *planning)
 			continue;
 		strv_push(&plan->unready, xstrdup(row->instance));
 		if (!streq(warned, row->service))
-			plan_warn(planning,
-				  "slot %lld of service %s is kept, but is not ready%s%s; see "
-				  "`ployzctl logs %s/%s`, or replace it with `ployzctl restart "
-				  "%s/%s`",
+			plan_warn(planning, WARNING_SLOT_UNREADY,
+				  OBJECT_OF(row->service, NUMBER_TEXT(row->slot)),
+				  next_step_new("see `ployzctl logs %s/%s`, or replace it with "
+						"`ployzctl restart %s/%s`",
+						plan->ns, row->service, plan->ns, row->service),
+				  "slot %lld of service %s is kept, but is not ready%s%s",
 				  (long long)row->slot, row->service, seen->reason ? ": " : "",
-				  seen->reason ? seen->reason : "", plan->ns, row->service,
-				  plan->ns, row->service);
+				  seen->reason ? seen->reason : "");
 		warned = row->service;
 	}
 }
@@ -75,7 +76,8 @@ bool give_up(struct planning *planning, const char *service, const struct slot *
 
 	if (!lost)
 		return false;
-	plan_warn(planning,
+	plan_warn(planning, WARNING_SLOT_ABANDONED, OBJECT_OF(service, NUMBER_TEXT(slot->slot)),
+		  NEXT_NONE,
 		  "%s: instance %s of slot %lld of service %s is left on that machine and will get "
 		  "no traffic",
 		  lost, slot->instance, (long long)slot->slot, service);
@@ -214,8 +216,9 @@ static void keep_best(struct placing *placing)
 	for (size_t i = replicas; i < n; i++)
 		drop_rank(placing, &ranks[i], replicas && ranks[0].state == 0);
 	if (replicas && ranks[0].state)
-		plan_warn(placing->planning, "service %s: none of its instances is ready",
-			  placing->service->name);
+		plan_warn(placing->planning, WARNING_SERVICE_UNREADY,
+			  OBJECT_OF(placing->service->name), NEXT_NONE,
+			  "service %s: none of its instances is ready", placing->service->name);
 }
 
 void slots_select(struct placing *placing)

@@ -57,10 +57,12 @@ void local_warn_choice(const struct placing *placing, const struct host *host)
 	const char *id = host->view->member->id;
 
 	if (is_local(placing) && !placing->path && !filter_has_placement(placing->service))
-		plan_warn(placing->planning,
+		plan_warn(placing->planning, WARNING_MACHINE_ARBITRARY,
+			  OBJECT_OF(placing->service->name, id),
+			  next_step_new("choose with " NEXT_PLACEMENT, id),
 			  "service %s uses the loopback address or the files of machine %s, one of "
-			  "several eligible machines; choose with " NEXT_PLACEMENT,
-			  placing->service->name, id, id);
+			  "several eligible machines",
+			  placing->service->name, id);
 }
 
 static bool arrives(const struct placing *placing, const struct plan_slot *row)
@@ -89,11 +91,12 @@ void local_warn_apart(struct planning *planning)
 		    (filter_has_placement(placing->service) &&
 		     filter_has_placement(first->service)))
 			continue;
-		plan_warn(planning,
+		plan_warn(planning, WARNING_SERVICES_APART, OBJECT_OF(home->service, row->service),
+			  next_step_new("if they belong on one machine, give both " NEXT_PLACEMENT,
+					home->machine),
 			  "services %s and %s both use the loopback address or the files of their "
-			  "machine, but run on %s and %s; if they belong on one machine, give "
-			  "both " NEXT_PLACEMENT,
-			  home->service, row->service, home->machine, row->machine, home->machine);
+			  "machine, but run on %s and %s",
+			  home->service, row->service, home->machine, row->machine);
 		return;
 	}
 }

@@ -81,9 +81,11 @@ void migrate_plan(struct planning *planning)
 				relocation->service, (long long)relocation->slot);
 	else
 		r = migrate(placing, relocation, &failure);
-	if (r < 0)
+	if (r < 0) {
 		plan_refuse(planning, NULL, failure.hint, "cannot migrate %s/%s%s to %s: %s", ns,
 			    relocation->service, slot,
 			    relocation->to ? relocation->to : "no machine", failure.message);
+		planning->plan->refusals[planning->plan->n_refusals - 1].complete = true;
+	}
 	stuck_keep_rest(planning);
 }

@@ -317,7 +317,8 @@ static void warn_of_early_writes(const struct placing *placing, const char *to)
 
 	if (count_slots(placing) && (service->n_publish || service->host_network))
 		plan_warn(
-			placing->planning,
+			placing->planning, WARNING_PORTS_BEFORE_COMMIT, OBJECT_OF(service->name),
+			NEXT_NONE,
 			"service %s listens on ports of machine %s before the commit; if the "
 			"migration fails, what clients have written there is only in the new copy",
 			service->name, to);

@@ -189,12 +189,13 @@ static bool matters(const struct placing *placing, const struct host *host,
 
 static void warn_held(const struct placing *placing, const struct host *host)
 {
-	plan_warn(placing->planning,
+	plan_warn(placing->planning, WARNING_IMAGE_OLDER,
+		  OBJECT_OF(placing->service->name, id_of(host)),
+		  next_step_new("to run the older build, set `image` to %s",
+				build_named(placing, host)->digest),
 		  "service %s: image %s on machine %s counts as an older build than the committed "
-		  "one, "
-		  "which stays; to run the older build, set `image` to %s",
-		  placing->service->name, placing->service->image, id_of(host),
-		  build_named(placing, host)->digest);
+		  "one, which stays",
+		  placing->service->name, placing->service->image, id_of(host));
 }
 
 static void warn_other(const struct placing *placing, const struct host *host,
@@ -210,7 +211,8 @@ static void warn_other(const struct placing *placing, const struct host *host,
 		why = xasprintf("%s; to run the other one, set `image` to %s",
 				seen->built_ms < used->built_ms ? ", which is the newer build" : "",
 				seen->digest);
-	plan_warn(placing->planning,
+	plan_warn(placing->planning, WARNING_IMAGE_DIFFERS,
+		  OBJECT_OF(placing->service->name, id_of(host)), NEXT_NONE,
 		  "service %s: image %s differs between machines %s and %s; all instances run the "
 		  "image from machine %s%s",
 		  placing->service->name, name, source, id_of(host), source, why ? why : "");

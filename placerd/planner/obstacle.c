@@ -68,11 +68,11 @@ static void warn_limit(const struct placing *placing, const char *key)
 	if (!machines)
 		return;
 	list = strv_join(machines, ", ");
-	plan_warn(
-		placing->planning,
-		"service %s: `resources.%s` is not enforced on machine%s %s: the kernel lacks the "
-		"cgroup controller for it",
-		placing->service->name, key, machines[1] ? "s" : "", list);
+	plan_warn(placing->planning, WARNING_LIMIT_UNENFORCED,
+		  OBJECT_OF(placing->service->name, key), NEXT_NONE,
+		  "service %s: `resources.%s` is not enforced on machine%s %s: the kernel lacks "
+		  "the cgroup controller for it",
+		  placing->service->name, key, machines[1] ? "s" : "", list);
 }
 
 void obstacle_warn(const struct placing *placing)

@@ -108,17 +108,21 @@ void paths_warn(struct placing *placing, const struct host *host, bool arbitrary
 	const char *apart = placing->path ? paths_apart(placing, host) : NULL;
 
 	if (apart)
-		strv_push_unique(
-			&placing->planning->plan->warnings,
-			xasprintf("service %s gets the host path %s of machine %s, but service %s "
-				  "has its data on another machine; give them the same `placement`",
-				  name, placing->path, id, apart));
+		plan_add_warning_once(placing->planning->plan,
+				      warning_new(WARNING_PATH_APART,
+						  OBJECT_OF(name, placing->path),
+						  next_step_new("give them the same `placement`"),
+						  "service %s gets the host path %s of machine %s, "
+						  "but service %s has its data on another machine",
+						  name, placing->path, id, apart));
 	else if (placing->path && arbitrary && !filter_has_placement(placing->service))
-		plan_warn(placing->planning,
+		plan_warn(placing->planning, WARNING_MACHINE_ARBITRARY, OBJECT_OF(name, id),
+			  next_step_new("choose with `placement: {machines: [%s]}` (in a Compose "
+					"file, under `x-ployz`)",
+					id),
 			  "service %s gets the host path %s of machine %s, one of several eligible "
-			  "machines; choose with `placement: {machines: [%s]}` (in a Compose file, "
-			  "under `x-ployz`)",
-			  name, placing->path, id, id);
+			  "machines",
+			  name, placing->path, id);
 }
 
 /* --- paths that a deploy creates */
@@ -286,8 +290,10 @@ static void check_as_source(struct planning *planning, const struct service *ser
 			    "cannot give service %s the host path %s: branch %s writes to it",
 			    service->name, mount->bind, branch->head->ns);
 	else if (written)
-		plan_warn(planning, "branch %s writes to the host path %s of service %s; %s",
-			  branch->head->ns, mount->bind, service->name, hint);
+		plan_warn(planning, WARNING_BRANCH_SHARES_PATH,
+			  OBJECT_OF(branch->head->ns, mount->bind), next_step_new("%s", hint),
+			  "branch %s writes to the host path %s of service %s", branch->head->ns,
+			  mount->bind, service->name);
 	else if (added && may_add_paths(branch->head))
 		refuse_while_open(planning, service, mount, branch->head);
 }

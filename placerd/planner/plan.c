@@ -54,7 +54,8 @@ static void warn_unreachable(struct planning *planning)
 		if (view->probe)
 			continue;
 		strv_push(&planning->plan->unreachable, xstrdup(view->member->id));
-		plan_warn(planning, "machine %s did not answer: %s", view->member->id,
+		plan_warn(planning, WARNING_MACHINE_UNREACHABLE, OBJECT_OF(view->member->id),
+			  NEXT_NONE, "machine %s did not answer: %s", view->member->id,
 			  view->probe_error ? view->probe_error : "reason unknown");
 	}
 }
@@ -66,7 +67,7 @@ static void warn_open(struct planning *planning)
 
 	if (!open || (input->deploy && streq(open->deploy, input->deploy)))
 		return;
-	plan_warn(planning,
+	plan_warn(planning, WARNING_DEPLOY_OPEN, OBJECT_OF(planning->plan->ns), NEXT_NONE,
 		  "deploy %s of this namespace has been open since %s on machine %s%s%s: this plan "
 		  "does not include its changes",
 		  open->deploy, open->since ? open->since : "an unknown time",
@@ -85,7 +86,8 @@ static void warn_missing(struct planning *planning)
 	const struct plan_input *input = planning->input;
 
 	if (manifest_missing(input))
-		plan_warn(planning,
+		plan_warn(planning, WARNING_MANIFEST_MISSING, OBJECT_OF(planning->plan->ns),
+			  NEXT_NONE,
 			  "the committed manifest (revision %lld, entry %lld of " STREAM_MANIFESTS
 			  ") is not in the store: instances are compared only by their hash, and "
 			  "this deploy stores its manifest again",
@@ -94,7 +96,8 @@ static void warn_missing(struct planning *planning)
 		const struct namespace_view *other = &input->others[i];
 
 		if (other->head->n_services && !other->manifest)
-			plan_warn(planning,
+			plan_warn(planning, WARNING_MANIFEST_MISSING, OBJECT_OF(other->head->ns),
+				  NEXT_NONE,
 				  "the committed manifest of namespace %s is not in the store: the "
 				  "memory and CPU requests of its instances are not counted",
 				  other->head->ns);
@@ -138,14 +141,15 @@ static void find_changes(struct planning *planning)
 		plan->changes |= plan->routes[i].action != ROUTE_KEEP;
 	plan->removes_all = committed && input->head->n_services && !input->manifest->n_services;
 	if (plan->removes_all)
-		plan_warn(planning, "this plan removes everything in namespace %s", plan->ns);
+		plan_warn(planning, WARNING_REMOVES_ALL, OBJECT_OF(plan->ns), NEXT_NONE,
+			  "this plan removes everything in namespace %s", plan->ns);
 }
 
 static void warn_host_network(struct planning *planning, const struct service *service)
 {
 	if (service->host_network && !privileges_unlimited(planning->plan->ns) &&
 	    (service->n_routes || planning->n_placings > 1))
-		plan_warn(planning,
+		plan_warn(planning, WARNING_HOST_NETWORK, OBJECT_OF(service->name), NEXT_NONE,
 			  "service %s uses the host's network: routes and other services cannot "
 			  "reach it by its name",
 			  service->name);

@@ -125,7 +125,8 @@ struct plan *plan_make(const struct plan_input *input);
 struct plan_slot *plan_add(struct planning *planning, const char *service, int64_t slot,
 			   enum slot_action action, const char *machine);
 bool plan_has(const struct placing *placing, int64_t slot);
-void plan_warn(struct planning *planning, const char *format, ...) _printf_(2, 3);
+void plan_warn(struct planning *planning, enum warning_kind kind, const char *const *object,
+	       struct next_step next, const char *format, ...) _printf_(5, 6);
 /* Adds a refusal, which takes ownership of `path`. */
 void plan_refuse(struct planning *planning, char *path, const char *hint, const char *format, ...)
 	_printf_(4, 5);

@@ -24,12 +24,13 @@ bool plan_has(const struct placing *placing, int64_t slot)
 	return false;
 }
 
-void plan_warn(struct planning *planning, const char *format, ...)
+void plan_warn(struct planning *planning, enum warning_kind kind, const char *const *object,
+	       struct next_step next, const char *format, ...)
 {
 	va_list args;
 
 	va_start(args, format);
-	strv_push(&planning->plan->warnings, xvasprintf(format, args));
+	plan_add_warning(planning->plan, warning_vnew(kind, object, next, format, args));
 	va_end(args);
 }
 

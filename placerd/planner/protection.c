@@ -21,12 +21,15 @@ static void warn_changed(struct planning *planning, const struct head_route *rou
 	const struct setting *auth = route->options.auth, *before = was->options.auth;
 
 	if (lacking(route, was))
-		plan_warn(planning, "route %s loses its `%s`", route->key, lacking(route, was));
+		plan_warn(planning, WARNING_ROUTE_LOSES_PROTECTION,
+			  OBJECT_OF(route->key, lacking(route, was)), NEXT_NONE,
+			  "route %s loses its `%s`", route->key, lacking(route, was));
 	if (was->options.tls.mode && !route->options.tls.mode)
-		plan_warn(planning, "route %s loses its `tls`", route->key);
+		plan_warn(planning, WARNING_ROUTE_LOSES_PROTECTION, OBJECT_OF(route->key, "tls"),
+			  NEXT_NONE, "route %s loses its `tls`", route->key);
 	if (auth && before && streq(auth->secret, before->secret) && auth->version &&
 	    auth->version < before->version)
-		plan_warn(planning,
+		plan_warn(planning, WARNING_ROUTE_OLD_PASSWORDS, OBJECT_OF(route->key), NEXT_NONE,
 			  "route %s returns to the passwords in version %lld of secret %s",
 			  route->key, (long long)auth->version, auth->secret);
 }
@@ -37,10 +40,11 @@ static void warn_below(struct planning *planning, const struct head_route *above
 		const struct head_route *route = &planning->wanted->routes[i];
 
 		if (lacking(route, above) && is_below(route, above))
-			plan_warn(planning,
-				  "route %s does not inherit the `%s` of route %s; repeat that key "
-				  "to protect it",
-				  route->key, lacking(route, above), above->key);
+			plan_warn(planning, WARNING_ROUTE_UNPROTECTED,
+				  OBJECT_OF(route->key, above->key),
+				  next_step_new("repeat that key to protect it"),
+				  "route %s does not inherit the `%s` of route %s", route->key,
+				  lacking(route, above), above->key);
 	}
 }
 

@@ -57,8 +57,10 @@ bool quota_admits(const struct placing *placing, const char *machine)
 	policy_use_add(&use, placing->service);
 	if (policy_fits(planning->input->policy, &use, &failure) >= 0)
 		return true;
-	plan_warn(planning, "service %s gets no instance on machine %s: %s; %s",
-		  placing->service->name, machine, failure.message, failure.hint);
+	plan_warn(planning, WARNING_SERVICE_SKIPS_MACHINE,
+		  OBJECT_OF(placing->service->name, machine), next_of_failure(&failure),
+		  "service %s gets no instance on machine %s: %s", placing->service->name, machine,
+		  failure.message);
 	return false;
 }
 

@@ -228,6 +228,7 @@ void renewal_snapshots(struct planning *planning)
 			continue;
 		row->snapshot = !lost;
 		if (lost)
-			plan_warn(planning, "volume %s gets no snapshot: %s", row->name, lost);
+			plan_warn(planning, WARNING_SNAPSHOT_SKIPPED, OBJECT_OF(row->name),
+				  NEXT_NONE, "volume %s gets no snapshot: %s", row->name, lost);
 	}
 }

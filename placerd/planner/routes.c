@@ -129,7 +129,8 @@ static void check_listen(struct planning *planning, const struct head_route *rou
 			return;
 		}
 		if (!this_known && claimed) {
-			plan_warn(planning,
+			plan_warn(planning, WARNING_ROUTE_PORT_TAKEN,
+				  OBJECT_OF(route->key, view->member->id), NEXT_NONE,
 				  "route %s: on machine %s, %s listens on that port; unless that "
 				  "program is the gateway, the route cannot be served there",
 				  route->key, view->member->id, who);
@@ -207,7 +208,7 @@ static void check_tls_owner(struct planning *planning, const struct route_owners
 
 	if (!route_conflict_of(owners, planning->wanted, route, NULL) &&
 	    route_conflict_of(owners, planning->wanted, &root, &conflict))
-		plan_warn(planning,
+		plan_warn(planning, WARNING_ROUTE_TLS_IGNORED, OBJECT_OF(route->key), NEXT_NONE,
 			  "route %s: `tls` has no effect, because namespace %s owns the host and "
 			  "decides",
 			  route->key, conflict.ns);
@@ -231,7 +232,8 @@ static void warn_ungranted(struct planning *planning, const struct head *other,
 		    !route_conflict_of(after, other, route, &conflict))
 			continue;
 		plan_warn(
-			planning,
+			planning, WARNING_ROUTE_LOSES_GRANT, OBJECT_OF(conflict.key, other->ns),
+			NEXT_NONE,
 			"route %s of namespace %s will lose its grant and no longer be served: %s",
 			conflict.key, other->ns, conflict.reason);
 	}

@@ -204,10 +204,14 @@ static void warn_of_host_paths(const struct placing *placing, const char *to)
 
 	for (size_t i = 0; i < service->n_mounts; i++)
 		if (service->mounts[i].bind)
-			strv_push_unique(&placing->planning->plan->warnings,
-					 xasprintf("service %s mounts the host path %s, which is "
-						   "not copied to machine %s",
-						   service->name, service->mounts[i].bind, to));
+			plan_add_warning_once(
+				placing->planning->plan,
+				warning_new(WARNING_PATH_NOT_COPIED,
+					    OBJECT_OF(service->name, service->mounts[i].bind),
+					    NEXT_NONE,
+					    "service %s mounts the host path %s, which is not "
+					    "copied to machine %s",
+					    service->name, service->mounts[i].bind, to));
 }
 
 void slots_start(struct placing *placing, int64_t number, const struct slot *slot,
@@ -243,10 +247,10 @@ static void place(struct placing *placing, int64_t number, const struct slot *sl
 					     choice);
 
 	if (slot && shared && !streq(slot->machine, host->view->member->id))
-		plan_warn(placing->planning,
+		plan_warn(placing->planning, WARNING_SLOT_LEAVES_DATA,
+			  OBJECT_OF(placing->service->name, NUMBER_TEXT(number), shared), NEXT_NONE,
 			  "slot %lld of service %s leaves the data of the shared volume %s on "
-			  "machine "
-			  "%s, and gets the volume of machine %s",
+			  "machine %s, and gets the volume of machine %s",
 			  (long long)number, placing->service->name, shared, slot->machine,
 			  host->view->member->id);
 	slots_start(placing, number, slot, host, why);
@@ -283,7 +287,9 @@ bool slots_place_global(struct placing *placing)
 		}
 		filter = filter_host(placing, host, true, &why);
 		if (filter >= FILTER_OBSTACLE && filter != FILTER_COUNT)
-			plan_warn(planning, "service %s gets no instance on machine %s: %s",
+			plan_warn(planning, WARNING_SERVICE_SKIPS_MACHINE,
+				  OBJECT_OF(placing->service->name, host->view->member->id),
+				  NEXT_NONE, "service %s gets no instance on machine %s: %s",
 				  placing->service->name, host->view->member->id, why);
 		if (filter != FILTER_COUNT ||
 		    (planning->input->relocation && !quota_admits(placing, host->view->member->id)))
@@ -394,11 +400,13 @@ static bool is_replaced_later(const struct placing *placing, const struct instan
 	if (!strv_contains(plan->followers, name) &&
 	    !strv_contains(plan->unready_followers, name)) {
 		strv_push(ready ? &plan->followers : &plan->unready_followers, xstrdup(name));
-		plan_warn(placing->planning,
+		plan_warn(placing->planning, WARNING_FOLLOWER_STALE, OBJECT_OF(name),
+			  next_step_new(
+				  "if the command does not do that, run `ployzctl restart %s/%s`",
+				  plan->ns, name),
 			  "service %s keeps the old addresses of its `replace_with` until it is "
-			  "restarted after the commit; if the command does not do that, run "
-			  "`ployzctl restart %s/%s`",
-			  name, plan->ns, name);
+			  "restarted after the commit",
+			  name);
 	}
 	return true;
 }
@@ -417,11 +425,12 @@ static void replace_kept(struct placing *placing, size_t at, const char *other)
 		xasprintf("the instances of service %s change (`replace_with`)", other);
 
 	if (obstacle) {
-		plan_warn(planning,
-			  "cannot replace slot %lld of service %s together with service %s: %s; "
-			  "run `ployzctl restart %s/%s` when the machine is back",
-			  (long long)kept.slot, kept.service, other, obstacle, plan->ns,
-			  kept.service);
+		plan_warn(planning, WARNING_SLOT_NOT_FOLLOWING,
+			  OBJECT_OF(kept.service, NUMBER_TEXT(kept.slot)),
+			  next_step_new("run `ployzctl restart %s/%s` when the machine is back",
+					plan->ns, kept.service),
+			  "cannot replace slot %lld of service %s together with service %s: %s",
+			  (long long)kept.slot, kept.service, other, obstacle);
 		return;
 	}
 	/* A job that has finished uses no address any more. */
@@ -501,7 +510,8 @@ void slots_remove_services(struct planning *planning)
 		if (manifest_service(input->manifest, service->name))
 			continue;
 		if (!all)
-			plan_warn(planning,
+			plan_warn(planning, WARNING_SERVICE_REMOVED, OBJECT_OF(service->name),
+				  NEXT_NONE,
 				  "service %s is not in the manifest: it will be removed, along "
 				  "with its %zu instance%s",
 				  service->name, service->n_slots,

@@ -183,9 +183,11 @@ bool stuck_plan(struct placing *placing, const struct slot *slot)
 
 	if (!(lost ? keep_lost : keep_reachable)(placing, slot, stays, hint))
 		return false;
-	plan_warn(placing->planning, "slot %lld of service %s stays on machine %s%s: %s",
-		  (long long)slot->slot, placing->service->name, slot->machine,
-		  lost ? " and may not be running" : "", stays);
+	plan_warn(placing->planning, WARNING_SLOT_STAYS,
+		  OBJECT_OF(placing->service->name, NUMBER_TEXT(slot->slot)), NEXT_NONE,
+		  "slot %lld of service %s stays on machine %s%s: %s", (long long)slot->slot,
+		  placing->service->name, slot->machine, lost ? " and may not be running" : "",
+		  stays);
 	return true;
 }
 
@@ -227,7 +229,8 @@ void stuck_warn(struct planning *planning)
 
 		for (char **other = service->depends_on; other && *other; other++)
 			if (stays_down(planning, *other) && starts(planning->plan, service->name))
-				plan_warn(planning,
+				plan_warn(planning, WARNING_DEPENDENCY_UNCHECKED,
+					  OBJECT_OF(service->name, *other), NEXT_NONE,
 					  "service %s starts without waiting for service %s, which "
 					  "it depends on and which may not be running",
 					  service->name, *other);

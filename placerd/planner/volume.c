@@ -267,11 +267,12 @@ char **volumes_settle(struct placing *placing, const char *machine)
 		record = recorded(planning, volume->name, machine);
 		add_row(planning, volume, record, machine);
 		if (volume->mode != VOLUME_SHARED && volume_is_ambiguous(planning, volume->name))
-			plan_warn(
-				planning,
-				"volume %s is on several machines, and service %s gets the data on "
-				"machine %s, which may not be the newest; choose with `placement`",
-				volume->name, placing->service->name, machine);
+			plan_warn(planning, WARNING_VOLUME_AMBIGUOUS,
+				  OBJECT_OF(volume->name, placing->service->name),
+				  next_step_new("choose with `placement`"),
+				  "volume %s is on several machines, and service %s gets the data "
+				  "on machine %s, which may not be the newest",
+				  volume->name, placing->service->name, machine);
 		if (!record)
 			strv_push(&created, xstrdup(volume->name));
 	}
@@ -392,16 +393,20 @@ void volumes_check(struct planning *planning)
 		const struct head_volume *record = recorded(planning, name, NULL);
 
 		if (!manifest_volume(manifest, name) && record)
-			plan_warn(planning,
+			plan_warn(planning, WARNING_VOLUME_UNLISTED,
+				  OBJECT_OF(name, record->machine), NEXT_NONE,
 				  "volume %s is no longer in the manifest: its data stays on "
 				  "machine %s",
 				  name, record->machine);
 	}
 	for (size_t i = 0; head && i < head->n_uncommitted; i++)
 		if (!manifest_volume(manifest, head->uncommitted[i].name))
-			plan_warn(planning,
-				  "volume %s of deploy %s, which has not committed, is not in the "
-				  "manifest: its data stays on machine %s",
-				  head->uncommitted[i].name, head->uncommitted[i].uncommitted,
-				  head->uncommitted[i].machine);
+			plan_warn(
+				planning, WARNING_VOLUME_UNLISTED,
+				OBJECT_OF(head->uncommitted[i].name, head->uncommitted[i].machine),
+				NEXT_NONE,
+				"volume %s of deploy %s, which has not committed, is not in the "
+				"manifest: its data stays on machine %s",
+				head->uncommitted[i].name, head->uncommitted[i].uncommitted,
+				head->uncommitted[i].machine);
 }

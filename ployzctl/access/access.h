@@ -5,7 +5,7 @@
 #ifndef PLOYZ_PLOYZCTL_ACCESS_H
 #define PLOYZ_PLOYZCTL_ACCESS_H
 
-#include "lib/daemon/problem.h"
+#include "lib/model/problem.h"
 #include "ployzctl/ployzctl.h"
 
 /* --- custody-problems.c (pure) */

@@ -90,10 +90,11 @@ static bool check_operator(const struct keyring *keyring, const struct operator_
 		return false;
 	holders = machines_text(coverage.holders);
 	next = next_step(&coverage);
-	problem_add(list,
-		    "the cluster depends on the operator key of %s: root on the other "
-		    "machines lacks its scopes; %s",
-		    holders, next);
+	problem_add(list, PROBLEM_OPERATOR_KEY_SCARCE, OBJECT_OF(record->name),
+		    next_step_new("%s", next),
+		    "the cluster depends on the operator key of %s: root on the other machines "
+		    "lacks its scopes",
+		    holders);
 	return true;
 }
 
@@ -112,10 +113,10 @@ static void check_unpublished(const struct keyring *keyring, struct problem_list
 			continue;
 		machines = machines_text(coverage.unknown);
 		problem_add(
-			list,
-			"the cluster may depend on one machine's operator key: no machine "
-			"reports that it has one; upgrade Ployz on %s, and run `ployzctl doctor`",
-			machines);
+			list, PROBLEM_OPERATOR_KEY_SCARCE, OBJECT_OF(record->name),
+			next_step_new("upgrade Ployz on %s, and run `ployzctl doctor`", machines),
+			"the cluster may depend on one machine's operator key: no machine reports "
+			"that it has one");
 	}
 }
 
@@ -221,8 +222,9 @@ static void check_secrets(const struct keyring *keyring, size_t losses, struct p
 	machines = machines_text(holders);
 	where = where_to_run(keyring, holders[0]);
 	upgrade = upgrade_first(keyring);
-	problem_add(list, "only %s can decrypt secret%s %s; %s%srun `ployzctl secret seal`",
-		    machines, count == 1 ? "" : "s", names.text, upgrade, where);
+	problem_add(list, PROBLEM_SECRETS_SCARCE, NULL,
+		    next_step_new("%s%srun `ployzctl secret seal`", upgrade, where),
+		    "only %s can decrypt secret%s %s", machines, count == 1 ? "" : "s", names.text);
 }
 
 static void check_lost(const struct keyring *keyring, const struct secret *secret,
@@ -233,9 +235,9 @@ static void check_lost(const struct keyring *keyring, const struct secret *secre
 	_cleanup_free_ char *set = secret_set_command(secret->ns, secret->name);
 
 	if (last && !holders)
-		problem_add(list,
-			    "no member can decrypt secret %s/%s; store the value again with `%s`",
-			    secret->ns, secret->name, set);
+		problem_add(list, PROBLEM_SECRET_LOST, OBJECT_OF(secret->ns, secret->name),
+			    next_step_new("store the value again with `%s`", set),
+			    "no member can decrypt secret %s/%s", secret->ns, secret->name);
 }
 
 /* --- all checks */
@@ -257,9 +259,8 @@ void custody_problems(const struct keyring *keyring, struct problem_list *list)
 		const struct operator_record *record = keyring_operator_of(keyring, i->key);
 
 		if (record && keyring_can_spare(keyring, record))
-			problem_add(list,
-				    "machine %s was removed, but its operator was not; run "
-				    "`ployzctl operator prune`",
-				    i->key);
+			problem_add(list, PROBLEM_OPERATOR_LEFT, OBJECT_OF(i->key),
+				    next_step_new("run `ployzctl operator prune`"),
+				    "machine %s was removed, but its operator was not", i->key);
 	}
 }

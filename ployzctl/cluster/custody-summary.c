@@ -12,9 +12,9 @@ void custody_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *
 	size_t losses = quorum_size(quorum) / 2;
 
 	if (custody_read(ctl, KEYRING_ALL, &keyring, &failure) < 0)
-		problem_add(&problems,
-			    "cannot check the keys of the machines: %s; run `ployzctl "
-			    "doctor`",
+		problem_add(&problems, PROBLEM_CHECK_FAILED, OBJECT_OF("keys"),
+			    next_step_new("run `ployzctl doctor`"),
+			    "cannot check the keys of the machines: %s",
 			    failure.message ? failure.message : "interrupted");
 	else
 		custody_dependence(&keyring, MAX2(losses, (size_t)1), &problems);

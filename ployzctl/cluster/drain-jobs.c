@@ -2,6 +2,7 @@
  * The failure of one namespace does not end the session. */
 #include "lib/model/privileges.h"
 #include "ployzctl/cluster/drain.h"
+#include "ployzctl/older.h"
 
 /* --- the heads */
 
@@ -97,6 +98,7 @@ static void end(struct drain_job *job, const struct failure *failure)
 {
 	if (failure)
 		failure_copy(&job->failure, failure);
+	older_text_failure(&job->failure);
 	if (failure_is_set(&job->failure))
 		job->exit_code = failure_exit((enum failure_code)job->failure.code);
 	job->state = DRAIN_IDLE;
@@ -197,6 +199,7 @@ static void on_plan(const struct failure *failure, void *answer, void *userdata)
 		end(job, NULL);
 	} else {
 		job->plan = codec_copy(&plan_schema, plan);
+		older_text_warnings(job->plan);
 		job->state = DRAIN_PLANNED;
 	}
 }
@@ -365,9 +368,13 @@ static bool is_approved(struct drain_job *job, char ***names)
 
 void drain_job_warn(const struct drain_job *job)
 {
-	for (char **text = job->plan->warnings; text && *text; text++)
-		if (str_starts(*text, "service "))
-			terminal_line(stderr, "%s: warning: %s", job->first->ns, *text);
+	for (size_t i = 0; i < job->plan->n_warning_details; i++) {
+		const struct warning *warning = &job->plan->warning_details[i];
+		_cleanup_free_ char *text = warning_text(warning);
+
+		if (streq(warning->topic, TOPIC_SERVICE))
+			terminal_line(stderr, "%s: warning: %s", job->first->ns, text);
+	}
 }
 
 void drain_job_print(const struct drain_job *job, FILE *to)

@@ -1,8 +1,6 @@
 /* Decides from the heads what a drain or rebalance has moved, what stays, and why (pure). */
 #include "ployzctl/cluster/drain.h"
 
-#define UNAUTHORISED "cannot authorise " /* begins the refusals of scope_check() */
-
 static const struct codec_field drain_item_fields[] = {
 	FIELD_KEY(struct drain_item, ns, "namespace", CODEC_NAME),
 	FIELD(struct drain_item, service, CODEC_NAME),
@@ -57,8 +55,7 @@ bool drain_job_mounts(const struct drain_job *job, const char *service, const ch
 
 bool drain_job_is_foreign(const struct drain_job *job)
 {
-	return job->failure.code == FAILURE_REFUSED &&
-	       str_starts(job->failure.message, UNAUTHORISED);
+	return job->failure.cause == CAUSE_UNAUTHORISED;
 }
 
 /* --- what has moved */
@@ -141,7 +138,7 @@ static void add_failed(struct drain_tally *tally, const struct drain_job *job,
 
 	if (drain_job_is_foreign(job))
 		hint = xasprintf("have an operator who also has that scope run `%s`", command);
-	else if (failure->hint && !streq(failure->hint, "deploy again"))
+	else if (failure->hint && !streq(failure->hint, NEXT_DEPLOY))
 		hint = xasprintf("%s; then run `%s` again", failure->hint, command);
 	else
 		hint = xasprintf("run `%s` again", command);
@@ -196,27 +193,13 @@ static bool may_be_mounted(const struct drain_job *job, const struct head *head,
 	return false;
 }
 
-/* Whether the text begins with "volume A " or "volumes A, B ", and one of these is `volume`. */
-static bool is_about(const char *text, const char *volume)
+/* A plan has no row for a volume that no slot mounts, so placerd explains it in a warning. Returns
+ * its text, which the caller frees, or NULL. */
+static char *planned_warning(const struct drain_job *job, const char *volume)
 {
-	_cleanup_(strv_freep) char **words = strv_split(text, " ");
-	_cleanup_free_ char *listed = xasprintf("%s,", volume);
-
-	for (size_t i = 1; str_starts(text, "volume") && words[i]; i++) {
-		if (streq(words[i], volume) || streq(words[i], listed))
-			return true;
-		if (!strchr(words[i], ','))
-			break;
-	}
-	return false;
-}
-
-/* A plan has no row for a volume that no slot mounts, so placerd explains it in a warning. */
-static const char *planned_warning(const struct drain_job *job, const char *volume)
-{
-	for (char **text = job && job->plan ? job->plan->warnings : NULL; text && *text; text++)
-		if (is_about(*text, volume))
-			return *text;
+	for (size_t i = 0; job && job->plan && i < job->plan->n_warning_details; i++)
+		if (warning_is_about(&job->plan->warning_details[i], TOPIC_VOLUME, volume))
+			return warning_text(&job->plan->warning_details[i]);
 	return NULL;
 }
 
@@ -224,7 +207,7 @@ static void explain_volume(struct drain_tally *tally, const struct drain *drain,
 			   const struct head *head, const struct head_volume *volume)
 {
 	const struct drain_job *job = map_get(&drain->jobs, head->ns);
-	const char *warning = planned_warning(job, volume->name);
+	_cleanup_free_ char *warning = planned_warning(job, volume->name);
 	struct drain_item item = volume_item(head, volume);
 	bool mounted = may_be_mounted(job, head, volume);
 	_cleanup_free_ char *hint =

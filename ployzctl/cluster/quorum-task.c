@@ -68,8 +68,9 @@ static void report_end(struct quorum_task *task, const struct quorum_change *cha
 	if (task->ctl->options.json && !task->quiet)
 		session_json(&quorum_change_schema, change);
 	if (change->error) {
-		session_fail(task->ctl, &(struct failure){ change->code, change->error,
-							   change->hint, NULL, false });
+		session_fail(task->ctl, &(struct failure){ .code = change->code,
+							   .message = change->error,
+							   .hint = change->hint });
 		return;
 	}
 	if (change->paused_ms)

@@ -77,11 +77,15 @@ static bool show(struct quorum_task *task, const struct quorum_plan *plan)
 		puts("");
 		terminal_line(stdout, "%s", summary);
 	}
-	if (plan->n_streams < STREAMS_COUNT && !plan->running && may_be_electing(plan))
-		return end_with_problem(
-			task, plan,
-			"most of its machines are up, so it may be electing a leader; if it is "
-			"still down in 30 s, see `journalctl -u ployz-store` on them");
+	if (plan->n_streams < STREAMS_COUNT && !plan->running && may_be_electing(plan)) {
+		_cleanup_free_ char *journal = next_journal("store");
+		_cleanup_free_ char *hint =
+			xasprintf("most of its machines are up, so it may be electing a leader; if "
+				  "it is still down in 30 s, see `%s` on them",
+				  journal);
+
+		return end_with_problem(task, plan, hint);
+	}
 	if (plan->n_streams < STREAMS_COUNT && !plan->running)
 		return end_with_problem(task, plan,
 					"start the machines that run the store; if they are lost, "

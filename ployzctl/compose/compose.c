@@ -38,6 +38,7 @@ void compose_clear(struct compose *c)
 	free(c->secrets);
 	map_clear(&c->errors, NULL);
 	map_clear(&c->remarks, NULL);
+	map_clear(&c->warnings, NULL);
 	map_clear(&c->places, NULL);
 	map_clear(&c->firsts, free);
 	map_clear(&c->sources, NULL);
@@ -68,16 +69,18 @@ static void _printf_(3, 0)
 	map_put(&c->errors, line, c);
 }
 
-static void _printf_(4, 0) add_remark(struct compose *c, const struct node *at, const char *kind,
+static void _printf_(4, 0) add_remark(struct compose *c, const struct node *at, bool warns,
 				      const char *format, va_list args)
 {
-	_cleanup_free_ char *text = text_of(kind, format, args), *line = line_of(at, text);
+	_cleanup_free_ char *text = text_of(warns ? "warning: " : "note: ", format, args),
+			    *line = line_of(at, text);
 	struct first_remark *first = map_get(&c->firsts, text);
 
 	if (map_put(&c->places, line, c))
 		return;
 	if (first) {
 		map_remove(&c->remarks, first->key);
+		map_remove(&c->warnings, first->key);
 		first->others++;
 		first->key = compose_print(c, "%s (and in %zu other place%s)", first->line,
 					   first->others, first->others == 1 ? "" : "s");
@@ -87,6 +90,8 @@ static void _printf_(4, 0) add_remark(struct compose *c, const struct node *at, 
 		map_put(&c->firsts, text, first);
 	}
 	map_put(&c->remarks, first->key, c);
+	if (warns)
+		map_put(&c->warnings, first->key, c);
 }
 
 void compose_error(struct compose *c, const struct node *at, const char *format, ...)
@@ -105,7 +110,7 @@ void compose_note(struct compose *c, const struct node *at, const char *format, 
 
 	va_start(args, format);
 	if (!compose_is_full(c, at))
-		add_remark(c, at, "note: ", format, args);
+		add_remark(c, at, false, format, args);
 	va_end(args);
 }
 
@@ -115,7 +120,7 @@ void compose_warn(struct compose *c, const struct node *at, const char *format, 
 
 	va_start(args, format);
 	if (!compose_is_full(c, at))
-		add_remark(c, at, "warning: ", format, args);
+		add_remark(c, at, true, format, args);
 	va_end(args);
 }
 

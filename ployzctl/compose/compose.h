@@ -57,6 +57,7 @@ struct compose {
 	struct node *origin; /* the position of what is in no file */
 	const char *cwd, *directory;
 	struct map errors, remarks; /* their keys are the lines to print */
+	struct map warnings;	    /* the remarks that are warnings */
 	struct map places;	    /* every remark with its position, also if it is not printed */
 	struct map firsts;	    /* the text of a remark → struct first_remark */
 	struct compose_usage usage;

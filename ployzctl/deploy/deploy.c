@@ -1,5 +1,6 @@
 /* Plans a deploy of any verb, submits it and follows its progress. */
 #include "ployzctl/deploy/deploy.h"
+#include "ployzctl/older.h"
 
 /* Prints the plan without its refusals, because the error message that follows lists them. */
 static void show_plan(const struct deploy_task *task, const struct plan *plan)
@@ -21,7 +22,8 @@ int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
 	_cleanup_free_ char *reasons = strv_join(lines, "\n");
 	const char *verb = streq(task->verb, "rollback") ? "roll back" : task->verb;
 
-	if (task->relocation && str_starts(reasons, "cannot migrate "))
+	if (task->relocation && plan->n_refusals &&
+	    (plan->refusals[0].complete || older_text_is_complete(&plan->refusals[0])))
 		return session_refuse_lines(FAILURE_REFUSED, NULL, "%s", reasons);
 	if (task->relocation && task->relocation->service)
 		return session_refuse_lines(FAILURE_REFUSED, NULL, "cannot migrate %s/%s: %s",

@@ -1,5 +1,6 @@
 /* Requests a plan, and adds what certd finds wrong with its routes. */
 #include "ployzctl/deploy/deploy.h"
+#include "ployzctl/older.h"
 
 struct planning {
 	struct ployzctl *ctl;
@@ -23,8 +24,9 @@ static void plan_ask(void *userdata)
 
 static void add_warning(struct plan *plan, const char *message, const char *hint)
 {
-	strv_push(&plan->warnings,
-		  xasprintf("%s%s%s", message, hint ? "; " : "", hint ? hint : ""));
+	older_text_warnings(plan);
+	plan_add_warning(plan, warning_new(WARNING_CERTIFICATE_UNUSABLE, OBJECT_OF(plan->ns),
+					   next_of_hint(hint), "%s", message));
 }
 
 /* A certificate must not block the return to a stored revision, whose images the request names. */

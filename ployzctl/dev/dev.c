@@ -7,6 +7,7 @@
 #include <systemd/sd-daemon.h>
 
 #include "ployzctl/dev/lab.h"
+#include "ployzctl/older.h"
 #include "ployzctl/dev/migration.h"
 
 #define NAME_WIDTH 8
@@ -100,7 +101,7 @@ static int name_colour(const char *name)
 static void show(const struct dev *dev, const char *name, const char *line)
 {
 	_cleanup_free_ char *logs = xasprintf("%s%s/log", dev->dir, dev->lab ? "/m?" : "");
-	_cleanup_free_ char *text = next_step_rewrite(logs, line);
+	_cleanup_free_ char *text = older_text_units(logs, line);
 	_cleanup_free_ char *padded = xasprintf("%-*s", NAME_WIDTH, name);
 
 	if (dev->colour)
@@ -447,8 +448,12 @@ static const struct supervise_ops supervise_ops = {
 
 static int open_supervisor(struct dev *dev, struct failure *failure)
 {
-	_cleanup_free_ char *log = xasprintf("%s/log", dev->dir);
-	int r = supervise_new(dev->loop, dev->run, log, &supervise_ops, dev, &dev->supervise);
+	_cleanup_free_ char *log = xasprintf("%s/log", dev->dir), *logs = logs_path(dev);
+	int r;
+
+	/* The daemons inherit it, and then name these files in their next steps. */
+	setenv("PLOYZ_LOGS", logs, 1);
+	r = supervise_new(dev->loop, dev->run, log, &supervise_ops, dev, &dev->supervise);
 
 	if (r >= 0 && !dev->lab)
 		r = dev_servers_watch(dev);

@@ -572,7 +572,8 @@ void supervise_problems(const struct supervise *supervise, struct problem_list *
 		const struct child *child = supervise->children[i];
 
 		if (child->status && str_starts(child->status, PROBLEM_STATUS))
-			problem_add(list, "%s: %s", child->spec.name,
+			problem_add(list, PROBLEM_UNKNOWN, OBJECT_OF(child->spec.name), NEXT_NONE,
+				    "%s: %s", child->spec.name,
 				    child->status + strlen(PROBLEM_STATUS));
 	}
 }

@@ -1,5 +1,5 @@
 /* `ployzctl route ls`: lists the routes in effect on each machine's gateway. */
-#include "lib/daemon/problem.h"
+#include "lib/model/problem.h"
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/older.h"
 
@@ -99,6 +99,7 @@ static void print_json(const char *machine, const struct route_list *list)
 static void on_routes(const char *machine, const struct failure *failure, void *answer,
 		      void *userdata)
 {
+	_cleanup_(next_step_clear) struct next_step restart = next_restart("gateway");
 	struct routes *routes = userdata;
 	const struct route_list *list = answer;
 
@@ -118,8 +119,8 @@ static void on_routes(const char *machine, const struct failure *failure, void *
 					    machine, list->stale_since));
 	if (list->proxy_error)
 		add_error(routes, xasprintf("cannot serve any route on machine %s: %s; on that "
-					    "machine, " NEXT_RESTART("gateway"),
-					    machine, list->proxy_error));
+					    "machine, %s",
+					    machine, list->proxy_error, restart.text));
 	if (routes->ctl->options.json)
 		print_json(machine, list);
 	for (size_t i = 0; i < list->n_routes; i++)

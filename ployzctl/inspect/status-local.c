@@ -55,21 +55,27 @@ static void check_file(struct problem_list *list, const struct file_row *row)
 
 	if (stat(row->path, &file) < 0) {
 		if (errno != EACCES && !(errno == ENOENT && row->optional))
-			problem_add(list, "cannot read %s: %s; restore it before Ployz restarts",
-				    row->path, strerror(errno));
+			problem_add(list, PROBLEM_FILE_UNREADABLE, OBJECT_OF(row->path),
+				    next_step_new("restore it before Ployz restarts"),
+				    "cannot read %s: %s", row->path, strerror(errno));
 		return;
 	}
 	mode = file.st_mode & 0777;
 	wanted = (mode | row->required) & ~row->forbidden;
 	if (S_ISREG(file.st_mode) && !file.st_size && !row->optional)
-		problem_add(list, "%s is empty; restore it before Ployz restarts", row->path);
+		problem_add(list, PROBLEM_FILE_UNREADABLE, OBJECT_OF(row->path),
+			    next_step_new("restore it before Ployz restarts"), "%s is empty",
+			    row->path);
 	if (owner && owner->pw_uid != file.st_uid)
-		problem_add(list, "%s not owned by user %s; run `chown %s %s`", row->path,
-			    row->owner, row->owner, row->path);
+		problem_add(list, PROBLEM_FILE_OWNER, OBJECT_OF(row->path),
+			    next_local("run `chown %s %s`", row->owner, row->path),
+			    "%s not owned by user %s", row->path, row->owner);
 	if (mode != wanted)
-		problem_add(list, "%s %s: its mode is %03o; run `chmod %03o %s`", row->path,
+		problem_add(list, PROBLEM_FILE_MODE, OBJECT_OF(row->path),
+			    next_local("run `chmod %03o %s`", wanted, row->path),
+			    "%s %s: its mode is %03o", row->path,
 			    mode & row->forbidden ? "accessible to other users" : "not accessible",
-			    mode, wanted, row->path);
+			    mode);
 }
 
 void status_check_local(const struct ployzctl *ctl, struct problem_list *list)
@@ -82,13 +88,14 @@ void status_check_local(const struct ployzctl *ctl, struct problem_list *list)
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
 		check_file(list, &files[i]);
 	if (servers_check_haproxy(&failure) < 0)
-		problem_add_failure(list, &failure);
+		problem_add_failure(list, PROBLEM_PROGRAM_UNUSABLE, OBJECT_OF("haproxy"), &failure);
 	if (servers_check_nats(&failure) < 0)
-		problem_add_failure(list, &failure);
+		problem_add_failure(list, PROBLEM_PROGRAM_UNUSABLE, OBJECT_OF("nats-server"),
+				    &failure);
 	if (access(TARGET_LINK, F_OK) < 0 && errno == ENOENT)
-		problem_add(list,
-			    "ployz.target disabled: Ployz will not start at the next boot; run "
-			    "`systemctl enable ployz.target`");
+		problem_add(list, PROBLEM_TARGET_DISABLED, NULL,
+			    next_local("run `systemctl enable ployz.target`"),
+			    "ployz.target disabled: Ployz will not start at the next boot");
 	/* The path units that reload and restart the servers count against root's inotify
 	 * limits. */
 	if (geteuid() == 0)

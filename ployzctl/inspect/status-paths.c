@@ -55,16 +55,18 @@ void status_path_problems(const struct status *status, struct problem_list *prob
 	if (named < count)
 		strbuf_printf(&names, " and %zu others", count - named);
 	if (narrow.passes)
-		problem_add(problems,
+		problem_add(problems, PROBLEM_PATH_NARROW, OBJECT_OF(NUMBER_TEXT(narrow.passes)),
+			    next_step_new("set `mtu = %lld` in /etc/ployz/ployz.conf on %s, and "
+					  "run `systemctl restart ployz-meshd ployz-agentd` there",
+					  (long long)narrow.passes,
+					  named < count ? "every machine" : "these machines"),
 			    "the network between machines %s drops large packets: the mesh carries "
-			    "at most %lld bytes; set `mtu = %lld` in /etc/ployz/ployz.conf on %s, "
-			    "and run `systemctl restart ployz-meshd ployz-agentd` there",
-			    names.text, (long long)narrow.passes, (long long)narrow.passes,
-			    named < count ? "every machine" : "these machines");
+			    "at most %lld bytes",
+			    names.text, (long long)narrow.passes);
 	else
-		problem_add(problems,
+		problem_add(problems, PROBLEM_PATH_NARROW, OBJECT_OF(NUMBER_TEXT(narrow.passes)),
+			    next_step_new("make that network pass UDP packets of 1360 bytes"),
 			    "the network between machines %s drops large packets: the mesh cannot "
-			    "carry even its smallest MTU, 1280 bytes; make that network pass UDP "
-			    "packets of 1360 bytes",
+			    "carry even its smallest MTU, 1280 bytes",
 			    names.text);
 }

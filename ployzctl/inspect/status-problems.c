@@ -1,5 +1,6 @@
 /* Derives the list of problems from the data that `ployzctl status` has gathered (pure). */
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/older.h"
 
 /* --- the store */
 
@@ -43,29 +44,35 @@ static bool majority_is_up(const struct status *status, const struct quorum *quo
 	return false;
 }
 
-static const char *outage_step(const struct status *status)
+static struct next_step outage_step(const struct status *status)
 {
 	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
+	_cleanup_(next_step_clear) struct next_step restart = next_restart("store");
 
 	if (!quorum || quorum->n_seats <= 1)
-		return "on the machine that runs the store, " NEXT_RESTART("store");
-	return majority_is_up(status, quorum)
-		       ? NEXT_ELECTION
-		       : "run `ployzctl quorum show` to see which of its machines answer";
+		return next_step_new("on the machine that runs the store, %s", restart.text);
+	if (majority_is_up(status, quorum))
+		return next_step_new(NEXT_ELECTION);
+	return next_step_new("run `ployzctl quorum show` to see which of its machines answer");
 }
 
-/* `error` may already say what has failed. `log` is the next step unless the store is the cause. */
-static void add_unread(const struct status *status, const char *what, const char *error,
-		       const char *log, struct problem_list *problems)
+/* `what` is not repeated if `error` begins with it. The log of `unit` is the next step unless the
+ * store is the cause. */
+static void add_unread(const struct status *status, const char *check, const char *what,
+		       const char *error, const char *unit, struct problem_list *problems)
 {
-	const char *next = status->snapshot->mirror || status->leaderless
-				   ? "run `ployzctl quorum show` to check the store"
-				   : log;
+	struct next_step next;
 
-	if (error && str_starts(error, what))
-		problem_add(problems, "%s; %s", error, next);
-	else if (error)
-		problem_add(problems, "%s: %s; %s", what, error, next);
+	if (!error)
+		return;
+	next = status->snapshot->mirror || status->leaderless
+		       ? next_step_new("run `ployzctl quorum show` to check the store")
+		       : next_log(unit);
+	if (str_starts(error, what))
+		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF(check), next, "%s", error);
+	else
+		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF(check), next, "%s: %s", what,
+			    error);
 }
 
 static void store_problems(const struct status *status, struct problem_list *problems)
@@ -73,34 +80,35 @@ static void store_problems(const struct status *status, struct problem_list *pro
 	const struct snapshot *snapshot = status->snapshot;
 
 	if (snapshot->mirror)
-		problem_add(problems,
-			    "store unreachable: using the local mirrors of machine %s; %s",
-			    status->ctl->local, outage_step(status));
+		problem_add(problems, PROBLEM_STORE_UNREACHABLE, NULL, outage_step(status),
+			    "store unreachable: using the local mirrors of machine %s",
+			    status->ctl->local);
 	for (char **error = snapshot->errors; error && *error; error++)
-		problem_add(problems, "%s; its last good entry stays in effect", *error);
-	add_unread(status, "cannot read the deploy records", status->records_error,
-		   NEXT_LOG("store"), problems);
+		problem_add(problems, PROBLEM_ENTRY_UNDECODABLE, OBJECT_OF(*error),
+			    next_step_new("its last good entry stays in effect"), "%s", *error);
+	add_unread(status, "deploys", "cannot read the deploy records", status->records_error,
+		   "store", problems);
 	for (char **error = status->records ? status->records->errors : NULL; error && *error;
 	     error++)
-		problem_add(problems, "%s", *error);
+		problem_add(problems, PROBLEM_ENTRY_UNDECODABLE, OBJECT_OF(*error), NEXT_NONE, "%s",
+			    *error);
 	if (!status->records_error)
-		add_unread(status, "cannot check the keys of the machines", status->keyring_error,
-			   NEXT_LOG("store"), problems);
+		add_unread(status, "keys", "cannot check the keys of the machines",
+			   status->keyring_error, "store", problems);
 	if (!status->lacks_key) {
-		add_unread(status, "cannot read the leases", status->leases_error,
-			   NEXT_LOG("leased"), problems);
-		add_unread(status, "cannot read the store's usage", status->usage_error,
-			   NEXT_LOG("meshd"), problems);
+		add_unread(status, "leases", "cannot read the leases", status->leases_error,
+			   "leased", problems);
+		add_unread(status, "usage", "cannot read the store's usage", status->usage_error,
+			   "meshd", problems);
 	}
 	for (size_t i = 0; status->usage && i < status->usage->n_streams; i++) {
 		const struct stream_usage *stream = &status->usage->streams[i];
 
 		if (stream->alarm)
-			problem_add(
-				problems,
-				"stream %s nearly full: 80 %% of its limit or more is used; run "
-				"`ployzctl store compact`",
-				stream->stream);
+			problem_add(problems, PROBLEM_STREAM_NEARLY_FULL, OBJECT_OF(stream->stream),
+				    next_step_new("run `ployzctl store compact`"),
+				    "stream %s nearly full: 80 %% of its limit or more is used",
+				    stream->stream);
 	}
 }
 
@@ -108,12 +116,16 @@ static void store_problems(const struct status *status, struct problem_list *pro
 
 struct problem_list *status_reported(const struct observed *observed)
 {
-	void *list = NULL;
+	struct problem_list *list;
+	void *decoded = NULL;
 
 	if (!json_is_array(json_object_get(observed->answer, "problems")) ||
-	    codec_decode_new(&problem_list_schema, observed->answer, CODEC_LENIENT, &list, NULL) <
-		    0)
+	    codec_decode_new(&problem_list_schema, observed->answer, CODEC_LENIENT, &decoded,
+			     NULL) < 0)
 		return NULL;
+	list = decoded;
+	for (size_t i = 0; i < list->n_problems; i++)
+		older_text_complete(&list->problems[i]);
 	return list;
 }
 
@@ -217,11 +229,11 @@ static void add_removable(const struct status *status, const char *machine, cons
 	if (stakes.instances)
 		strbuf_printf(&steps, "`ployzctl machine drain %s` replaces its instances%s; ",
 			      machine, stakes.binding ? " that have no volume there" : "");
-	problem_add(problems,
-		    "machine %s does not answer%s%s%s; %sif it does not return, run `ployzctl "
-		    "machine rm --force %s`%s",
-		    machine, detail, volumes ? ", and it holds " : "", volumes ? volumes : "",
-		    steps.text, machine, volumes ? ", which gives up that data" : "");
+	problem_add(problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF(machine),
+		    next_step_new("%sif it does not return, run `ployzctl machine rm --force %s`%s",
+				  steps.text, machine, volumes ? ", which gives up that data" : ""),
+		    "machine %s does not answer%s%s%s", machine, detail,
+		    volumes ? ", and it holds " : "", volumes ? volumes : "");
 }
 
 /* Whether the machine takes no connection, although the local meshd gets echoes from all others. */
@@ -250,102 +262,107 @@ static void add_unreachable(const struct status *status, const char *machine,
 	if (strv_contains(status->census.narrow, machine))
 		return;
 	if (self && self->life_cycle == MACHINE_REMOVED)
-		problem_add(problems,
+		problem_add(problems, PROBLEM_MACHINE_REMOVED, OBJECT_OF(status->ctl->local),
+			    next_step_new("run the command on a member"),
 			    "machine %s cannot reach any other machine: it was removed from the "
-			    "cluster; run "
-			    "the command on a member",
+			    "cluster",
 			    status->ctl->local);
 	else if (is_filtered(status, machine))
-		problem_add(
-			problems,
-			"machine %s answers echoes, but a firewall there drops connections from "
-			"the mesh; on that machine, accept all input on ployz-mesh, as `ufw allow "
-			"in on ployz-mesh` does",
-			machine);
-	else if (is_isolated(status))
-		problem_add(
-			problems,
-			"machine %s cannot reach any other machine: its links are down, or it "
-			"was removed "
-			"from the cluster; check that no firewall blocks the mesh's UDP port "
-			"(51820 by default), then run `ployzctl machine ls` on another machine; if "
-			"the others have new addresses, run `ployzctl machine endpoint MACHINE "
-			"ADDRESS`; if all other "
-			"machines are lost, run `ployzctl recover` here",
-			status->ctl->local);
-	else if (snapshot->mirror && majority_is_up(status, quorum))
-		problem_add(problems, "cannot query other machines: the store is unreachable; %s",
-			    outage_step(status));
-	else if (seat && quorum->n_seats == 1)
-		problem_add(problems,
-			    "machine %s does not answer (it runs the store); restart the machine, "
-			    "or run `ployzctl recover` if it is lost",
+		problem_add(problems, PROBLEM_MACHINE_FILTERED, OBJECT_OF(machine),
+			    next_step_new("on that machine, accept all input on ployz-mesh, as "
+					  "`ufw allow in on ployz-mesh` does"),
+			    "machine %s answers echoes, but a firewall there drops connections "
+			    "from the mesh",
 			    machine);
-	else if (seat && snapshot->mirror)
-		problem_add(problems,
-			    "the store has no quorum; start the machines that `ployzctl quorum "
-			    "show` cannot reach, or run `ployzctl recover` if they are lost");
-	else if (snapshot->mirror)
-		problem_add(problems,
-			    "cannot query other machines: the store is unreachable; run `ployzctl "
-			    "machine rtt %s` to see which machines are reachable",
+	else if (is_isolated(status))
+		problem_add(problems, PROBLEM_MACHINE_ISOLATED, OBJECT_OF(status->ctl->local),
+			    next_step_new("check that no firewall blocks the mesh's UDP port "
+					  "(51820 by default), then run `ployzctl machine ls` on "
+					  "another machine; if the others have new addresses, run "
+					  "`ployzctl machine endpoint MACHINE ADDRESS`; if all "
+					  "other machines are lost, run `ployzctl recover` here"),
+			    "machine %s cannot reach any other machine: its links are down, or it "
+			    "was removed from the cluster",
 			    status->ctl->local);
+	else if (snapshot->mirror && majority_is_up(status, quorum))
+		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF("machines"),
+			    outage_step(status),
+			    "cannot query other machines: the store is unreachable");
+	else if (seat && quorum->n_seats == 1)
+		problem_add(problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF(machine),
+			    next_step_new(
+				    "restart the machine, or run `ployzctl recover` if it is lost"),
+			    "machine %s does not answer (it runs the store)", machine);
+	else if (seat && snapshot->mirror)
+		problem_add(problems, PROBLEM_STORE_NO_QUORUM, NULL,
+			    next_step_new("start the machines that `ployzctl quorum show` cannot "
+					  "reach, or run `ployzctl recover` if they are lost"),
+			    "the store has no quorum");
+	else if (snapshot->mirror)
+		problem_add(
+			problems, PROBLEM_CHECK_FAILED, OBJECT_OF("machines"),
+			next_step_new(
+				"run `ployzctl machine rtt %s` to see which machines are reachable",
+				status->ctl->local),
+			"cannot query other machines: the store is unreachable");
 	else
 		add_removable(status, machine, seat ? store : ": its instances receive no traffic",
 			      problems);
 }
 
-/* Returns the words that put a step on the machine concerned, or an empty string. A command of
- * ployzctl works on any machine. */
-static const char *where(const struct status *status, const char *machine, const char *next)
+/* Makes a step say so if it must be taken on another machine. */
+static struct next_step on_machine(const struct status *status, const char *machine,
+				   struct next_step next)
 {
-	const char *command = strchr(next, '`');
-	bool local = command ? !str_starts(command, "`ployzctl ") && str_starts(next, "run `")
-			     : str_starts(next, NEXT_LOG(""));
+	if (next.text && next.local && !streq(machine, status->ctl->local)) {
+		_cleanup_free_ char *text = next.text;
 
-	return local && !streq(machine, status->ctl->local) ? "on that machine, " : "";
+		next.text = xasprintf("on that machine, %s", text);
+	}
+	return next;
 }
 
 static void add_unanswered(const struct status *status, const struct observed *o,
 			   struct problem_list *problems)
 {
 	if (is_unknown_machine(status, o->machine))
-		problem_add(problems,
-			    "machine %s is not a member of the cluster; pass one of the machines "
-			    "listed above to --machine",
-			    o->machine);
+		problem_add(problems, PROBLEM_MACHINE_UNKNOWN, OBJECT_OF(o->machine),
+			    next_step_new("pass one of the machines listed above to --machine"),
+			    "machine %s is not a member of the cluster", o->machine);
 	else if (o->logged)
-		problem_add(problems, "%s of machine %s cannot start: %s; " NEXT_LOG("%s"),
-			    o->daemon, o->machine, o->logged, o->daemon);
+		problem_add(problems, PROBLEM_DAEMON_UNREACHABLE, OBJECT_OF(o->machine, o->daemon),
+			    next_log(o->daemon), "%s of machine %s cannot start: %s", o->daemon,
+			    o->machine, o->logged);
 	else if (is_unreachable(status, o->machine) && !streq(o->machine, status->ctl->local))
 		add_unreachable(status, o->machine, problems);
 	else
-		problem_add(problems, "%s of machine %s unreachable: %s; %s" NEXT_RESTART("%s"),
-			    o->daemon, o->machine, o->error,
-			    where(status, o->machine, NEXT_RESTART("")), o->daemon, o->daemon);
+		problem_add(problems, PROBLEM_DAEMON_UNREACHABLE, OBJECT_OF(o->machine, o->daemon),
+			    on_machine(status, o->machine, next_restart(o->daemon)),
+			    "%s of machine %s unreachable: %s", o->daemon, o->machine, o->error);
 }
 
 /* If the daemon's hint is to run `ployzctl status`, suggests reading the daemon's log instead. */
 static void add_reported(const struct status *status, const struct observed *o,
 			 const struct problem *problem, struct problem_list *problems)
 {
-	bool useful = problem->next && !str_starts(problem->next, NEXT_STATUS);
-	_cleanup_free_ char *log = xasprintf(NEXT_LOG("%s"), o->daemon);
-	const char *next = useful ? problem->next : log;
+	struct next_step next =
+		problem->next && !problem->generic ? problem_next(problem) : next_log(o->daemon);
 
-	problem_date(problem_add(problems, "%s of machine %s: %s; %s%s", o->daemon, o->machine,
-				 problem->what, where(status, o->machine, next), next),
-		     problem->since);
+	problem_pass_on(problems, problem, o->machine, o->daemon,
+			on_machine(status, o->machine, next), "%s of machine %s: %s", o->daemon,
+			o->machine, problem->what);
 }
 
 static void firewall_problems(const struct status *status, struct problem_list *problems)
 {
-	for (size_t i = 0; i < status->firewalls.n_problems; i++) {
-		const struct problem *problem = &status->firewalls.problems[i];
-		const char *next = problem->next ? problem->next : NEXT_LOG("agentd");
+	const size_t first = problems->n_problems;
 
-		problem_add(problems, "%s; %s%s", problem->what, where(status, problem->peer, next),
-			    next);
+	problem_list_extend(problems, &status->firewalls);
+	for (size_t i = first; i < problems->n_problems; i++) {
+		struct problem *problem = &problems->problems[i];
+		struct next_step next = problem->next ? problem_next(problem) : next_log("agentd");
+
+		problem_set_next(problem, on_machine(status, problem->machine, next));
 	}
 }
 
@@ -357,9 +374,9 @@ static void reported_problems(const struct status *status, const struct observed
 	_cleanup_(problem_list_freep) struct problem_list *list = status_reported(o);
 
 	if (!list)
-		problem_add(problems,
-			    "%s of machine %s cannot report its problems: it runs an older "
-			    "version; upgrade Ployz on that machine",
+		problem_add(problems, PROBLEM_DAEMON_OUTDATED, OBJECT_OF(o->machine, o->daemon),
+			    next_step_new("upgrade Ployz on that machine"),
+			    "%s of machine %s cannot report its problems: it runs an older version",
 			    o->daemon, o->machine);
 	for (size_t i = 0; list && i < list->n_problems; i++)
 		if (!list->problems[i].peer || !is_unreachable(status, list->problems[i].peer))
@@ -383,7 +400,8 @@ static void clock_problem(const struct status *status, const struct observed *o,
 	if (MAX2(ahead, behind) <= CHECK_CLOCK_USEC)
 		return;
 	difference = duration_human((uint64_t)MAX2(ahead, behind));
-	problem_add(problems, "the clock of machine %s is %s %s the local clock; " NEXT_CLOCK,
+	problem_add(problems, PROBLEM_CLOCK_SKEWED, OBJECT_OF(o->machine),
+		    next_step_new(NEXT_CLOCK), "the clock of machine %s is %s %s the local clock",
 		    o->machine, difference, ahead > 0 ? "ahead of" : "behind");
 }
 
@@ -414,10 +432,10 @@ static void link_problems(const struct status *status, struct problem_list *prob
 		int64_t all = mesh_count(o, "machines"), reachable = mesh_count(o, "reachable");
 
 		if (all > unreachable && reachable < all - unreachable)
-			problem_add(problems,
-				    "machine %s can reach only %lld of %lld other machines; run "
-				    "`ployzctl machine rtt %s`",
-				    o->machine, (long long)reachable, (long long)all, o->machine);
+			problem_add(problems, PROBLEM_LINKS_DOWN, OBJECT_OF(o->machine),
+				    next_step_new("run `ployzctl machine rtt %s`", o->machine),
+				    "machine %s can reach only %lld of %lld other machines",
+				    o->machine, (long long)reachable, (long long)all);
 	}
 }
 
@@ -449,7 +467,7 @@ static void feature_problems(const struct status *status, struct problem_list *p
 					   facts ? facts->features : NULL);
 	}
 	if (support_check(&support, &needs, &failure) < 0)
-		problem_add_failure(problems, &failure);
+		problem_add_failure(problems, PROBLEM_FEATURE_MISSING, NULL, &failure);
 }
 
 /* --- routes */
@@ -507,16 +525,17 @@ static void route_problem(const struct status *status, const struct observed_rou
 	if (!watermark_reached(&routes->list->applied, &wanted) || (view && view->error))
 		return;
 	if (!view)
-		problem_add(problems,
-			    "route %s of namespace %s missing from the gateway on machine "
-			    "%s; %s" NEXT_LOG("routed"),
-			    route->key, head->ns, routes->machine,
-			    where(status, routes->machine, NEXT_LOG("")));
+		problem_add(problems, PROBLEM_ROUTE_MISSING,
+			    OBJECT_OF(routes->machine, head->ns, route->key),
+			    on_machine(status, routes->machine, next_log("routed")),
+			    "route %s of namespace %s missing from the gateway on machine %s",
+			    route->key, head->ns, routes->machine);
 	else if (!route_ready(view) &&
 		 has_ready_instance(&status->census, service, routes->list->applied.facts))
-		problem_add(problems,
-			    "route %s of namespace %s not served by the gateway of machine %s: "
-			    "%s; run `ployzctl route ls`",
+		problem_add(problems, PROBLEM_ROUTE_UNSERVED,
+			    OBJECT_OF(routes->machine, head->ns, route->key),
+			    next_step_new("run `ployzctl route ls`"),
+			    "route %s of namespace %s not served by the gateway of machine %s: %s",
 			    route->key, head->ns, routes->machine, route_state(view));
 }
 
@@ -579,18 +598,18 @@ static void open_problem(const struct status *status, const struct head *head,
 	const struct deploy *record = head->open ? record_of(status, head->open->deploy) : NULL;
 
 	if (record && record->failure && record->failure->code == FAILURE_LEASE_LOST)
-		problem_add(problems,
-			    "deploy %s of namespace %s lost its lease and is still open in the "
-			    "log; run "
-			    "`ployzctl deploy sweep %s`",
-			    record->deploy, head->ns, head->ns);
+		problem_add(problems, PROBLEM_DEPLOY_LEASE_LOST,
+			    OBJECT_OF(head->ns, record->deploy),
+			    next_step_new("run `ployzctl deploy sweep %s`", head->ns),
+			    "deploy %s of namespace %s lost its lease and is still open in the log",
+			    record->deploy, head->ns);
 	if (!head->open || !status->records || record ||
 	    (leased && (!leased->answer || rollout_listed(leased->answer, head->open->deploy))))
 		return;
-	problem_add(problems,
-		    "deploy %s of namespace %s stopped: no leased is executing it; run `ployzctl "
-		    "deploy sweep %s`",
-		    head->open->deploy, head->ns, head->ns);
+	problem_add(problems, PROBLEM_DEPLOY_STOPPED, OBJECT_OF(head->ns, head->open->deploy),
+		    next_step_new("run `ployzctl deploy sweep %s`", head->ns),
+		    "deploy %s of namespace %s stopped: no leased is executing it",
+		    head->open->deploy, head->ns);
 }
 
 /* Whether all gateways now serve the namespace's routes. The gateways' answers supersede the list
@@ -619,34 +638,38 @@ static void deploy_problem(const struct status *status, const struct deploy *rec
 	bool current = at && streq(at->head->deploy, record->deploy);
 
 	if (record->phase == DEPLOY_UNKNOWN)
-		problem_add(problems,
+		problem_add(problems, PROBLEM_DEPLOY_UNKNOWN, OBJECT_OF(record->ns, record->deploy),
+			    next_step_new("run `ployzctl deploy attach %s`", record->deploy),
 			    "deploy %s of namespace %s has an unknown outcome: the commit was not "
-			    "acknowledged; run `ployzctl deploy attach %s`",
-			    record->deploy, record->ns, record->deploy);
+			    "acknowledged",
+			    record->deploy, record->ns);
 	if (record_pending(status->records, record))
-		problem_add(problems,
-			    "deploy %s of namespace %s has a pending clean-up: %zu instance%s not "
-			    "removed; run `ployzctl deploy sweep %s` when every machine answers",
-			    record->deploy, record->ns, record->n_left,
-			    record->n_left == 1 ? "" : "s", record->ns);
+		problem_add(
+			problems, PROBLEM_DEPLOY_LEFTOVERS, OBJECT_OF(record->ns, record->deploy),
+			next_step_new("run `ployzctl deploy sweep %s` when every machine answers",
+				      record->ns),
+			"deploy %s of namespace %s has a pending clean-up: %zu instance%s not "
+			"removed",
+			record->deploy, record->ns, record->n_left, record->n_left == 1 ? "" : "s");
 	else if (record->phase == DEPLOY_DONE && record->n_left && current)
-		problem_add(problems,
-			    "deploy %s of namespace %s left %zu instance%s behind; run `ployzctl "
-			    "deploy sweep %s`",
-			    record->deploy, record->ns, record->n_left,
-			    record->n_left == 1 ? "" : "s", record->ns);
+		problem_add(problems, PROBLEM_DEPLOY_LEFTOVERS,
+			    OBJECT_OF(record->ns, record->deploy),
+			    next_step_new("run `ployzctl deploy sweep %s`", record->ns),
+			    "deploy %s of namespace %s left %zu instance%s behind", record->deploy,
+			    record->ns, record->n_left, record->n_left == 1 ? "" : "s");
 	for (char **route = current && !gateways_serve(status, at) ? record->unserved : NULL;
 	     route && *route; route++)
-		problem_add(problems,
-			    "deploy %s of namespace %s has an unserved route: %s; run `ployzctl "
-			    "route ls`",
-			    record->deploy, record->ns, *route);
+		problem_add(problems, PROBLEM_DEPLOY_UNSERVED,
+			    OBJECT_OF(record->ns, record->deploy, *route),
+			    next_step_new("run `ployzctl route ls`"),
+			    "deploy %s of namespace %s has an unserved route: %s", record->deploy,
+			    record->ns, *route);
 	if (is_orphan(status, record))
-		problem_add(problems,
-			    "deploy %s of namespace %s stopped in phase %s: no leased is executing "
-			    "it; run `ployzctl deploy attach %s`",
-			    record->deploy, record->ns, deploy_phase_names[record->phase],
-			    record->deploy);
+		problem_add(
+			problems, PROBLEM_DEPLOY_STOPPED, OBJECT_OF(record->ns, record->deploy),
+			next_step_new("run `ployzctl deploy attach %s`", record->deploy),
+			"deploy %s of namespace %s stopped in phase %s: no leased is executing it",
+			record->deploy, record->ns, deploy_phase_names[record->phase]);
 }
 
 struct problem_list *status_problems(const struct status *status)
@@ -668,10 +691,5 @@ struct problem_list *status_problems(const struct status *status)
 		deploy_problem(status, status->records->items[i], problems);
 	for (size_t i = 0; i < status->snapshot->n_heads; i++)
 		open_problem(status, status->snapshot->heads[i].head, problems);
-	for (size_t i = 0; i < problems->n_problems; i++) {
-		_cleanup_free_ char *next = problems->problems[i].next;
-
-		problems->problems[i].next = next_step_rewrite(status->ctl->context.logs, next);
-	}
 	return problems;
 }

@@ -304,8 +304,9 @@ static void print_notes(const struct status *status)
 		const struct problem *note = &notes.problems[i];
 
 		if (status->ctl->options.json) {
-			session_json_value(json_pack("{s:s, s:s, s:b}", "what", note->what, "next",
-						     note->next, "note", true));
+			session_json_value(json_pack("{s:s, s:s, s:b, s:s, s:s}", "what",
+						     note->what, "next", note->next, "note", true,
+						     "kind", note->kind, "object", note->object));
 		} else {
 			terminal_line(stdout, "note: %s", note->what);
 			terminal_line(stdout, "  next   %s", note->next);

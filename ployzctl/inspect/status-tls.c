@@ -1,5 +1,6 @@
 /* Finds the problems of certificates and of route options for `status` and `doctor` (pure). */
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/older.h"
 
 static const struct cert_view *certificate_of(const struct status *status, const char *key)
 {
@@ -18,21 +19,25 @@ static const struct cert_view *certificate_of(const struct status *status, const
 static void gateway_problems(const struct status *status, const struct observed_routes *routes,
 			     struct problem_list *problems)
 {
+	_cleanup_(next_step_clear) struct next_step log = next_log("certd");
+
 	for (size_t i = 0; routes->list && i < routes->list->n_routes; i++) {
 		const struct route_view *route = &routes->list->routes[i];
 		const struct cert_view *view =
 			route->lacks ? certificate_of(status, route->key) : NULL;
 
 		if (route->paused)
-			problem_add(problems,
-				    "routes of namespace %s paused; run `ployzctl route resume %s`",
-				    route->ns, route->ns);
+			problem_add(problems, PROBLEM_ROUTES_PAUSED, OBJECT_OF(route->ns),
+				    next_step_new("run `ployzctl route resume %s`", route->ns),
+				    "routes of namespace %s paused", route->ns);
 		if (route->lacks && !route->error && (!view || view->certificate.serial))
 			problem_add(
-				problems,
-				"route %s of namespace %s incomplete on machine %s: %s; deploy the "
-				"namespace again, or on that machine " NEXT_LOG("certd"),
-				route->key, route->ns, routes->machine, route->lacks);
+				problems, PROBLEM_ROUTE_INCOMPLETE,
+				OBJECT_OF(routes->machine, route->ns, route->key),
+				next_step_new("deploy the namespace again, or on that machine %s",
+					      log.text),
+				"route %s of namespace %s incomplete on machine %s: %s", route->key,
+				route->ns, routes->machine, route->lacks);
 	}
 }
 
@@ -45,29 +50,38 @@ static void rotation_problem(const struct keyring *keyring, struct problem_list 
 
 	for (struct map_item *i = NULL; last && (i = map_next(&keyring->removed, i));)
 		if (secret_recipient(last, i->key)) {
-			problem_add(problems,
-				    "removed machine %s knows the keys of the certificates; run "
-				    "`ployzctl cert rotate`",
+			problem_add(problems, PROBLEM_CERTIFICATE_KEYS_EXPOSED, NULL,
+				    next_step_new("run `ployzctl cert rotate`"),
+				    "removed machine %s knows the keys of the certificates",
 				    member_name(i->value))
 				->advisory = true;
 			return;
 		}
 }
 
+static void add_certificate(const struct cert_view *view, struct problem_list *problems)
+{
+	if (view->problem_detail)
+		problem_list_extend(problems, &(struct problem_list){ view->problem_detail, 1 });
+	else
+		older_text_problem(problems, view->problem);
+}
+
 void status_tls_problems(const struct status *status, struct problem_list *problems)
 {
 	if (status->certificates_error)
-		problem_add(problems, "cannot check the certificates: %s; " NEXT_LOG("certd"),
+		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF("certificates"),
+			    next_log("certd"), "cannot check the certificates: %s",
 			    status->certificates_error);
 	for (size_t i = 0; status->certificates && i < status->certificates->n_certificates; i++) {
 		const struct cert_view *view = &status->certificates->certificates[i];
 
 		if (view->problem)
-			problem_add(problems, "%s", view->problem);
+			add_certificate(view, problems);
 		else if (!view->certificate.serial)
-			problem_add(problems,
-				    "host %s has no certificate yet; run `ployzctl cert ls`",
-				    view->host);
+			problem_add(problems, PROBLEM_CERTIFICATE_MISSING, OBJECT_OF(view->host),
+				    next_step_new("run `ployzctl cert ls`"),
+				    "host %s has no certificate yet", view->host);
 	}
 	for (size_t i = 0; i < status->n_routes; i++)
 		gateway_problems(status, &status->routes[i], problems);

@@ -1,5 +1,6 @@
 /* `ployzctl status` and `doctor`: gather the log, the deploy records and every daemon's status. */
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/older.h"
 
 /* `doctor` must report a hung daemon or store within 5 s. */
 #define DOCTOR_USEC 3500000ull
@@ -164,6 +165,20 @@ static bool has_trials(const struct status *status, const char *machine)
 	return false;
 }
 
+static void add_trial(struct status *status, const char *machine,
+		      const struct firewall_report *report)
+{
+	_cleanup_(problem_list_clear) struct problem_list found = { NULL, 0 };
+
+	problem_list_extend(&found, &report->found);
+	for (char **text = report->problems; !report->found.n_problems && text && *text; text++)
+		older_text_problem(&found, *text);
+	for (size_t i = 0; i < found.n_problems; i++)
+		problem_pass_on(&status->firewalls, &found.problems[i], machine, "agentd",
+				problem_next(&found.problems[i]), "machine %s: %s", machine,
+				found.problems[i].what);
+}
+
 static void on_trial(const char *machine, const struct failure *failure, void *answer,
 		     void *userdata)
 {
@@ -177,11 +192,10 @@ static void on_trial(const char *machine, const struct failure *failure, void *a
 	}
 	if (failure && failure->code == FAILURE_TIMEOUT && has_trials(status, machine)) {
 		problem_add(
-			&status->firewalls,
-			"cannot test the firewall of machine %s: the test has not ended in time; "
-			"run `ployzctl doctor` again",
-			machine)
-			->peer = xstrdup(machine);
+			&status->firewalls, PROBLEM_FIREWALL_UNTESTED, OBJECT_OF(machine, "agentd"),
+			next_step_new("run `ployzctl doctor` again"),
+			"cannot test the firewall of machine %s: the test has not ended in time",
+			machine);
 		return;
 	}
 	if (failure || report->untested) {
@@ -191,13 +205,7 @@ static void on_trial(const char *machine, const struct failure *failure, void *a
 	}
 	for (char **silent = report->silent; silent && *silent; silent++)
 		strv_push_unique(&status->silent, xstrdup(*silent));
-	for (char **text = report->problems; text && *text; text++) {
-		struct problem *problem =
-			problem_add(&status->firewalls, "machine %s: %s", machine, *text);
-
-		if (!problem->peer)
-			problem->peer = xstrdup(machine);
-	}
+	add_trial(status, machine, report);
 }
 
 struct question {

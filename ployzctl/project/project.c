@@ -222,13 +222,12 @@ static int read_first(struct compose *c, const char *file)
 	return 0;
 }
 
-static void print_lines(const struct map *messages, const char *kind)
+static void print_lines(const struct map *messages)
 {
 	_cleanup_(strv_freep) char **lines = compose_lines(messages);
 
 	for (char **line = lines; *line; line++)
-		if (strstr(*line, kind))
-			terminal_line(stderr, "%s", *line);
+		terminal_line(stderr, "%s", *line);
 }
 
 static int refuse_files(const struct project *project)
@@ -241,8 +240,8 @@ static int refuse_files(const struct project *project)
 			FAILURE_INVALID, "specify one with -f FILE",
 			"cannot %s: no manifest was given, and there is no compose.yaml here",
 			project->action);
-	print_lines(&c->remarks, "warning: ");
-	print_lines(&c->errors, "");
+	print_lines(&c->warnings);
+	print_lines(&c->errors);
 	if (!file || c->name || (!c->manifest && strstr(file, "compose")))
 		return session_refuse(FAILURE_INVALID,
 				      "correct the errors above (see docs/compose.md)",
@@ -276,7 +275,7 @@ int project_read(struct project *project, const struct compose_options *options)
 		return refuse_files(project);
 	if (project->head_code)
 		return project->head_code;
-	print_lines(&c->remarks, "");
+	print_lines(&c->remarks);
 	if (!c->ns && c->n_secrets)
 		c->ns = compose_print(c, "%s", project->manifest->ns);
 	return project->offline ? 0 : open_namespace(project);

@@ -91,7 +91,8 @@ static int enrol(struct ployzctl *ctl, json_t *wanted)
 	return 0;
 }
 
-static json_t *local_problems(const struct ployzctl *ctl)
+/* An older ployzctl reads only the texts. */
+static void add_problems(const struct ployzctl *ctl, json_t *answer)
 {
 	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
 	json_t *texts = json_array();
@@ -102,7 +103,8 @@ static json_t *local_problems(const struct ployzctl *ctl)
 
 		json_array_append_new(texts, json_utf8(text));
 	}
-	return texts;
+	json_object_set_new(answer, "problems", texts);
+	json_object_set_new(answer, "found", codec_encode(&problem_list_schema, &list));
 }
 
 static int answer(const struct ployzctl *ctl, const json_t *request, const char *machine)
@@ -113,12 +115,13 @@ static int answer(const struct ployzctl *ctl, const json_t *request, const char 
 			? xasprintf("%s %s %s", machine, own->user, own->password)
 			: NULL;
 	_cleanup_json_ json_t *json = json_pack(
-		"{s:s, s:s, s:s*, s:s*, s:o*}", "version", PLOYZ_VERSION, "machine", machine,
-		"login", login, "key",
-		json_is_true(json_object_get(request, "key")) ? own->key : NULL, "problems",
-		json_is_true(json_object_get(request, "problems")) ? local_problems(ctl) : NULL);
-	_cleanup_(secret_text_freep) char *text = json_text(json);
+		"{s:s, s:s, s:s*, s:s*}", "version", PLOYZ_VERSION, "machine", machine, "login",
+		login, "key", json_is_true(json_object_get(request, "key")) ? own->key : NULL);
+	_cleanup_(secret_text_freep) char *text = NULL;
 
+	if (json_is_true(json_object_get(request, "problems")))
+		add_problems(ctl, json);
+	text = json_text(json);
 	return dprintf(STDOUT_FILENO, TUNNEL_MARK "%s\n", text) < 0 ? -errno : 0;
 }
 

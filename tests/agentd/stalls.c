@@ -263,6 +263,76 @@ static void oom_of_committed(void)
 	world_end();
 }
 
+static void is_value(const char *field, const char *expected, const char *name)
+{
+	_cleanup_free_ char *got = published_field("shop", WEB, field);
+
+	is(got ?: "absent", expected, name);
+}
+
+static void start_committed(void)
+{
+	world_with_deploy(&d1);
+	ask_start(&d1, "web", 0, RUNNING);
+	pass(3 * SECOND);
+	ask_unlock(&d1);
+}
+
+static void restart_process(void)
+{
+	engine_restart(WEB);
+	pass(3 * SECOND);
+}
+
+static void cause_of_its_own_exit(void)
+{
+	start_committed();
+	engine_find(WEB)->oom = true;
+	engine_event(engine_find(WEB), "oom");
+	pass(60 * SECOND);
+	engine_die(WEB, 1);
+	pass(SECOND);
+	is_field("ended", "its process ended with exit code 1",
+		 "an earlier OOM kill of a child is not the cause of an exit");
+	restart_process();
+	engine_event(engine_find(WEB), "oom");
+	engine_die(WEB, 1);
+	pass(SECOND);
+	is_field("ended", "its process exceeded its memory limit (OOM) and ended with exit code 1",
+		 "but one just before it is");
+	restart_process();
+	agentd_kill();
+	engine_die(WEB, 2);
+	engine_restart(WEB);
+	agentd_restart();
+	pass(3 * SECOND);
+	is_value("ended", "absent", "an exit that agentd has not seen has no cause");
+	world_end();
+}
+
+static void repeated_exits(void)
+{
+	start_committed();
+	engine_event(engine_find(WEB), "kill");
+	engine_die(WEB, 143);
+	settle();
+	restart_process();
+	is_value("recent_exits", "absent", "a stop through the engine is not counted");
+	for (int i = 0; i < 3; i++) {
+		pass(INSTANCE_QUIET_USEC / 2);
+		kill_process(OOM_EVENT_BEFORE);
+		restart_process();
+	}
+	is_state(WEB, "ready", "between two exits the instance is ready");
+	is_value("recent_exits", "3", "and its exits are counted");
+	agentd_restart();
+	pass(INSTANCE_QUIET_USEC / 2);
+	is_value("recent_exits", "3", "a new agentd keeps the count");
+	pass(INSTANCE_QUIET_USEC);
+	is_value("recent_exits", "absent", "a quiet period ends it");
+	world_end();
+}
+
 static void oom_of_command(void)
 {
 	world_with_deploy(&d1);
@@ -285,6 +355,8 @@ int main(void)
 	output();
 	oom_of_candidate();
 	oom_of_committed();
+	cause_of_its_own_exit();
+	repeated_exits();
 	oom_of_command();
 	return surroundings_done();
 }

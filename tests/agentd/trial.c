@@ -72,8 +72,13 @@ static void advice(void)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_free_ char *text = xasprintf("{\"nftables\":[%s]}", rows[i].items);
 		_cleanup_json_ json_t *ruleset = json_loads(text, 0, NULL);
-		_cleanup_free_ char *problem = trial_advice(ruleset, rows[i].path, &links);
-		_cleanup_(strv_freep) char **parts = strv_split(problem, "`");
+		_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
+		_cleanup_(strv_freep) char **parts = NULL;
+		_cleanup_free_ char *problem = NULL;
+
+		trial_advice(ruleset, rows[i].path, &links, &list);
+		problem = problem_text(&list.problems[0]);
+		parts = strv_split(problem, "`");
 
 		is(strv_count(parts) <= 3 ? parts[1] : problem, rows[i].command, rows[i].command);
 	}

@@ -11,30 +11,80 @@ static void test_list(void)
 	_cleanup_free_ char *status = NULL, *cut = NULL;
 
 	is(problem_list_status(&list), NULL, "no problem, no status");
-	problem_add(&list, "disk full; free space; then retry");
-	problem_add(&list, "disk full; wait");
-	problem_add(&list, "%s", "engine\nREADY=1 \xff");
+	problem_add(&list, PROBLEM_DISK_FULL, OBJECT_OF("a"),
+		    next_step_new("free space; then retry"), "disk full");
+	problem_add(&list, PROBLEM_DISK_FULL, OBJECT_OF("a"), next_step_new("wait"), "disk full");
+	problem_add(&list, PROBLEM_ENGINE_UNREACHABLE, NULL, NEXT_NONE, "%s",
+		    "engine\nREADY=1 \xff");
 	is_int((long long)list.n_problems, 2, "a problem is listed once");
-	is(list.problems[0].next, "free space; then retry", "the next step follows the first `;`");
+	is(list.problems[0].next, "free space; then retry", "with its first next step");
 	status = problem_list_status(&list);
 	is(status, "problem: disk full; free space; then retry | engine\\u000aREADY=1 \xef\xbf\xbd",
 	   "the status is one line of valid text");
-	problem_add(&list, "%9000s", "long");
+	problem_add(&list, PROBLEM_MESH_BROKEN, NULL, NEXT_NONE, "%9000s", "long");
 	cut = problem_list_status(&list);
 	ok(strlen(cut) < 4000, "which fits into a notification");
+}
+
+static void test_fields(void)
+{
+	_cleanup_(problem_list_clear) struct problem_list list = { 0 }, passed = { 0 };
+	const struct failure stale = { .code = FAILURE_NO_QUORUM,
+				       .message = (char *)"stale",
+				       .hint = (char *)NEXT_STATUS };
+	const struct problem *problem = problem_add(
+		&list, PROBLEM_COPY_UNSETTLED, OBJECT_OF("shop", "data", NUMBER_TEXT(2)),
+		next_local("run `x`"), "engine says: %s", "a; b");
+
+	is(problem->what, "engine says: a; b", "a text with a semicolon stays whole");
+	is(problem->next, "run `x`", "and is no part of the next step");
+	is(problem->kind, "copy-unsettled", "the kind");
+	is(problem->object, "shop/data/2", "the object");
+	problem = problem_pass_on(&passed, problem, "m1", "agentd", problem_next(problem), "x");
+	is(problem->object, "m1/agentd/shop/data/2",
+	   "a problem that is passed on names its origin");
+	ok(problem->local && streq(problem->kind, "copy-unsettled"), "and keeps its fields");
+	ok(problem_add_failure(&list, PROBLEM_VIEW_STALE, NULL, &stale)->generic,
+	   "a step that only refers to `status` is marked");
+}
+
+static void test_units(void)
+{
+	static const struct {
+		const char *logs, *expected;
+	} rows[] = {
+		{ "/x/log", "see its log: /x/log/bus.log" },
+		{ NULL,
+		  "run `systemctl restart ployz-nats`, or see its log: journalctl -u ployz-nats" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(next_step_clear) struct next_step step = NEXT_NONE;
+
+		next_use_logs(rows[i].logs);
+		step = next_restart("nats");
+		is(step.text, rows[i].expected, "a step names a unit only if there are units");
+	}
+}
+
+static struct problem *add_peer(struct problem_list *list, const char *machine, const char *what)
+{
+	return problem_add(list, PROBLEM_PEER_UNREACHABLE, OBJECT_OF(machine), NEXT_NONE, "%s",
+			   what);
 }
 
 static void test_dates(void)
 {
 	_cleanup_(problem_list_clear) struct problem_list before = { 0 }, list = { 0 };
 
-	problem_date(problem_add(&before, "old; wait"), "yesterday");
-	problem_add(&list, "new");
-	problem_add(&list, "old; act");
-	problem_date(problem_add(&list, "dated"), "at noon");
+	problem_date(add_peer(&before, "old", "it has 2 instances"), "yesterday");
+	add_peer(&list, "new", "it has 2 instances");
+	add_peer(&list, "old", "it has 3 instances");
+	problem_date(add_peer(&list, "dated", "dated"), "at noon");
 	problem_list_date(&list, &before, 60 * SECONDS);
 	is(list.problems[0].since, "1970-01-01T00:01:00.000Z", "a new problem begins now");
-	is(list.problems[1].since, "yesterday", "a known one keeps its date");
+	is(list.problems[1].since, "yesterday",
+	   "a known one keeps its date, also with another text");
 	is(list.problems[2].since, "at noon", "and so does one that has its own");
 }
 
@@ -70,6 +120,8 @@ static void test_clock(void)
 int main(void)
 {
 	test_list();
+	test_fields();
+	test_units();
 	test_dates();
 	test_clock();
 	return tap_done();

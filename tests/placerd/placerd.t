@@ -87,7 +87,7 @@ has "\"arch\":\"$(uname -m)\"" 'the architecture, as the kernel names it'
 has "\"port\":$bus_port,\"protocol\":\"tcp\",\"address\":\"127.0.0.1\"" 'the port that the local bus listens on, with its address'
 has '"gateway_http":["127.0.0.1:8080"],"gateway_https":["127.0.0.1:8443"],"gateway_address":"127.0.0.1"' 'where the gateway listens'
 plan "$manifest"
-has 'its container engine cannot be reached' 'nothing is placed on such a machine'
+has 'the state of its containers is not known: agentd of machine m1 does not answer' 'nothing is placed on such a machine'
 
 echo '{"ok":{"engine":true,"engine_version":"20.10","arch":"x86_64","disk":100,"disk_free":50,"host_ports":[{"port":'"$bus_port"',"protocol":"tcp","owner":"blog/blog"}],"images":[{"image":"web:1","digest":"sha256:one"}]}}' >"$work/m1.json"
 play m1

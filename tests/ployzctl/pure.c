@@ -1,5 +1,6 @@
 /* Tests the pure decisions and texts of ployzctl. */
 #include "ployzctl/cluster/cluster.h"
+#include "ployzctl/older.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/inspect/inspect.h"
 #include "tests/tap.h"
@@ -699,8 +700,8 @@ static void test_next_steps(void)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
-		_cleanup_free_ char *file = next_step_rewrite("/x/log", steps[i].text);
-		_cleanup_free_ char *journal = next_step_rewrite(NULL, steps[i].text);
+		_cleanup_free_ char *file = older_text_units("/x/log", steps[i].text);
+		_cleanup_free_ char *journal = older_text_units(NULL, steps[i].text);
 
 		is(file, steps[i].expected, "the log of a program of ployzctl dev");
 		is(journal, steps[i].text, "and of an installed one");

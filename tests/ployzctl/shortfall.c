@@ -216,8 +216,68 @@ static void check_lost_standby(char letter, long long expected, const char *name
 	is_int((long long)problems.n_problems, expected, name);
 }
 
+/* Returns `KIND OBJECT: WHAT | NEXT` of the only slot, on a machine that has `restart`. */
+static char *problem_of(const char *instance)
+{
+	_cleanup_(head_freep) struct head *head =
+		parse(&head_schema, "{'namespace':'shop','revision':7,", ON(SLOT(0, "m1")), "}");
+	_cleanup_(instances_freep) struct instances *list =
+		parse(&instances_schema,
+		      "{'machine':'m1','namespace':'shop','instances':[{'id':'i0','namespace':'"
+		      "shop','service':'db',",
+		      instance, "}]}");
+	struct member record = { .id = (char *)"m1", .life_cycle = MACHINE_ACTIVE },
+		      *member = &record;
+	struct machine_facts own = { .machine = record.id,
+				     .features = (char *[]){ (char *)"daily", NULL } },
+			     *facts = &own;
+	const struct snapshot snapshot = {
+		.members = &member, .n_members = 1, .machine_facts = &facts, .n_machine_facts = 1
+	};
+	_cleanup_(census_clear) struct census census = { .snapshot = &snapshot };
+	_cleanup_(problem_list_clear) struct problem_list found = { NULL, 0 };
+
+	add_response(&census, "m1", 'r', list);
+	shortfall_namespace(&census, head, &found);
+	if (!found.n_problems)
+		return NULL;
+	return xasprintf("%s %s: %s | %s", found.problems->kind, found.problems->object,
+			 found.problems->what, found.problems->next);
+}
+
+#define I0 " i0: instance i0 of shop/db on machine m1 "
+#define LOGS " | run `ployzctl logs shop/db`"
+
+static void check_exits(void)
+{
+	static const struct {
+		const char *name, *instance, *expected;
+	} exits[] = {
+		{ "two exits are no problem", "'state':'ready','recent_exits':2", NULL },
+		{ "nor are old restarts", "'state':'ready','restarts':9", NULL },
+		{ "repeated exits are, also while it is ready",
+		  "'state':'ready','recent_exits':3,'ended':'it ended'",
+		  "instance-restarting" I0
+		  "restarts repeatedly (3 exits in a row): the last time, it ended" LOGS },
+		{ "the same problem while it is down; the reason is no part of the step",
+		  "'state':'unready','recent_exits':4,'reason':'it ended; restart pending'",
+		  "instance-restarting" I0 "unready: it ended; restart pending" LOGS },
+		{ "`restart` replaces an instance that has ended",
+		  "'state':'failed','recent_exits':4,'reason':'it ended'",
+		  "instance-not-ready" I0 "failed: it ended" LOGS
+		  ", then `ployzctl restart shop/db` to replace the instance" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(exits); i++) {
+		_cleanup_free_ char *text = problem_of(exits[i].instance);
+
+		is(text, exits[i].expected, exits[i].name);
+	}
+}
+
 int main(void)
 {
+	check_exits();
 	check_lost_standby('r', 1, "a lost standby is a problem");
 	check_lost_standby('f', 1, "also if a list of instances is late or refused");
 	check_lost_standby('s', 0, "a silent machine may have the standby");

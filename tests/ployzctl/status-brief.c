@@ -94,7 +94,8 @@ int main(void)
 	parts[199].head.open = &(struct open_deploy){ .deploy = (char *)"d2" };
 	observed[150].answer = NULL;
 	responses[150] = (struct response){ .machine = parts[150].id, .error = (char *)"silent" };
-	problem_add(&problems, "m150 is down");
+	problem_add(&problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF("m150"), NEXT_NONE,
+		    "m150 is down");
 	shows(COUNT, COUNT,
 	      "1 problem; 200 machines, 200 namespaces, 199 of 200 replicas ready||PROBLEMS| m150 "
 	      "is down||MACHINE");

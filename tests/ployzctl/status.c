@@ -4,6 +4,9 @@
 #include "tests/lib/quorums.h"
 #include "tests/tap.h"
 
+#define NEXT_LOG(unit) "see its log: journalctl -u ployz-" unit
+#define NEXT_RESTART(unit) "run `systemctl restart ployz-" unit "`, or " NEXT_LOG(unit)
+
 #define M1 (char *)"m1"
 
 /* A healthy one-machine cluster; each row changes one detail. */
@@ -460,6 +463,10 @@ static const struct {
 	{ "a next step that is this verb", nothing, IDLE,
 	  "{\"problems\":[{\"what\":\"stale\",\"next\":\"" NEXT_STATUS "\"}]}",
 	  "routed of machine m1: stale; " NEXT_LOG("routed") },
+	{ "fields decide, also for a kind of a newer version", nothing, IDLE,
+	  "{\"problems\":[{\"what\":\"a; "
+	  "b\",\"next\":\"ask\",\"kind\":\"future\",\"generic\":true}]}",
+	  "routed of machine m1: a; b; " NEXT_LOG("routed") },
 	{ "other keys are not problems", nothing, IDLE, "{\"problems\":[],\"error\":\"x\"}", "" },
 	{ "a daemon without a list", nothing, IDLE, "{}", OLDER },
 	{ "a list that cannot be decoded", nothing, IDLE, "{\"problems\":[1]}", OLDER },

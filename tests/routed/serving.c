@@ -88,6 +88,11 @@ uint64_t projection_stale_since(const struct projection *projection)
 	return projection->stale_since;
 }
 
+const char *projection_stale_step(_unused_ const struct projection *projection)
+{
+	return NULL;
+}
+
 const char *projection_stale_reason(_unused_ const struct projection *projection)
 {
 	return "no store answers";

@@ -156,6 +156,15 @@ wanted=$(printf '%s\n' "$failures" | while read -r code exit; do
 done)
 same "$(items ployz-wire.7 FAILURES | cut -f 3)" "$wanted" 'ployz-wire(7) has every failure and its exit code'
 
+# --- the kinds of problem and of warning, with their objects
+
+same "$(items ployz-wire.7 PROBLEMS | cut -f 3)" \
+	"$(sed -n 's/^PROBLEM_KIND(.*, "\(.*\)", "\(.*\)")$/\1 \2/p' lib/model/problems.def | sed 's/ $//')" \
+	'ployz-wire(7) has every kind of problem'
+same "$(items ployz-wire.7 WARNINGS | cut -f 3)" \
+	"$(sed -n 's/^WARNING_KIND(.*, "\(.*\)", "\(.*\)", "\(.*\)")$/\1 \3 (\2)/p' lib/model/warnings.def)" \
+	'and every kind of warning'
+
 # --- messages: each one that a page explains must be in the sources of its programs
 
 # All strings of a source; adjacent ones are joined. `<>` replaces each run of printf conversions.
