@@ -1,9 +1,13 @@
 /* Parsing of the command line: the verb, its arguments and options, and the global options. */
 #include "ployzctl/ployzctl.h"
 
-static const struct short_option global_shorts[] = { { 'h', "help" },
-						     { 'o', "output" },
-						     { 0, NULL } };
+/* These letters apply wherever their option exists. */
+static const struct short_option global_shorts[] = {
+	{ 'h', "help" }, { 'o', "output" }, { 'v', "verbose" }, { 0, NULL }
+};
+static const struct config_row shared_rows[] = {
+	OPTION_YES(""), OPTION_WHY(""), OPTION_DRY_RUN(""), OPTION_VERBOSE(""), CONFIG_END,
+};
 
 const struct verb *verb_match(int argc, char **argv, int *ret_used)
 {
@@ -38,6 +42,11 @@ static const char *short_key(const struct short_option *shorts, char letter)
 	return NULL;
 }
 
+bool arguments_is_shared(const struct config_row *row)
+{
+	return row_find(shared_rows, row->key);
+}
+
 /* --- options */
 
 struct given {
@@ -62,6 +71,8 @@ static bool option_read(const struct config_row *rows, const struct short_option
 	if (!is_option(word))
 		return false;
 	key = word[1] == '-' ? word + 2 : short_key(shorts, word[1]);
+	if (!key)
+		key = short_key(global_shorts, word[1]);
 	value = word[1] == '-' ? word + strcspn(word, "=") : word + 2;
 	row = key ? row_find(rows, key) : NULL;
 	if (!row || (row->type == CONFIG_BOOL && *value && *value != '='))
@@ -75,14 +86,14 @@ static bool option_read(const struct config_row *rows, const struct short_option
 	return true;
 }
 
-const struct config_row *arguments_option(const struct verb_syntax *syntax, char *word,
+const struct config_row *arguments_option(const struct verb_options *options, char *word,
 					  const char **ret_value)
 {
 	char *const argv[] = { word, NULL };
 	struct given option;
 
-	if (!option_read(syntax->rows, syntax->shorts, 1, argv, &option) &&
-	    !option_read(global_rows, global_shorts, 1, argv, &option))
+	if (!(options && option_read(options->rows, options->shorts, 1, argv, &option)) &&
+	    !option_read(global_rows, NULL, 1, argv, &option))
 		return NULL;
 	*ret_value = option.value;
 	return option.row;
@@ -100,7 +111,7 @@ void arguments_verb_first(int argc, char **argv)
 		char *word = argv[i];
 		struct given option;
 
-		if (option_read(global_rows, global_shorts, argc - i, argv + i, &option)) {
+		if (option_read(global_rows, NULL, argc - i, argv + i, &option)) {
 			i += option.words;
 			continue;
 		}
@@ -178,17 +189,19 @@ int arguments_parse(struct global_options *global, const struct config_row *rows
 		    const struct short_option *shorts, void *config, int argc, char **argv,
 		    char ***ret_words, struct failure *failure)
 {
-	_cleanup_(strv_freep) char **own = NULL, **common = NULL, **words = NULL;
+	_cleanup_(strv_freep) char **own = NULL, **shared = NULL, **common = NULL, **words = NULL;
 	int i = 1, r;
 
 	strv_push(&own, xstrdup(""));
+	strv_push(&shared, xstrdup(""));
 	strv_push(&common, xstrdup(""));
 	while (i < argc && !streq(argv[i], "--")) {
 		struct given option = { .words = 1 };
 
 		if (option_read(rows, shorts, argc - i, argv + i, &option))
-			strv_push(&own, option_text(&option));
-		else if (option_read(global_rows, global_shorts, argc - i, argv + i, &option))
+			strv_push(arguments_is_shared(option.row) ? &shared : &own,
+				  option_text(&option));
+		else if (option_read(global_rows, NULL, argc - i, argv + i, &option))
 			strv_push(&common, option_text(&option));
 		else if (is_option(argv[i]))
 			return unknown_option(rows, argv[i], failure);
@@ -199,6 +212,8 @@ int arguments_parse(struct global_options *global, const struct config_row *rows
 	while (++i < argc)
 		strv_push(&words, xstrdup(argv[i]));
 	r = rows ? apply(rows, config, own, failure) : 0;
+	if (r >= 0)
+		r = apply(shared_rows, global, shared, failure);
 	if (r >= 0)
 		r = apply(global_rows, global, common, failure);
 	if (r >= 0)
@@ -245,13 +260,12 @@ static int refuse_surplus(const struct verb *verb, const char *word, bool first)
 }
 
 /* Handles the global options. Returns the same values as arguments_take. */
-static int take_global(const struct ployzctl *ctl, const struct verb *verb,
-		       const struct config_row *rows)
+static int take_global(const struct ployzctl *ctl, const struct verb *verb)
 {
 	const struct global_options *options = &ctl->options;
 
 	if (options->help) {
-		verbs_usage(verb, rows);
+		verbs_usage(verb);
 		return -1;
 	}
 	fit_enable(!options->json && !options->output && !(verb->flags & VERB_LOG));
@@ -267,40 +281,94 @@ static int take_global(const struct ployzctl *ctl, const struct verb *verb,
 	return options->machine ? machine_argument(options->machine) : 0;
 }
 
-int arguments_take(struct ployzctl *ctl, const char *name, const struct config_row *rows,
-		   const struct short_option *shorts, void *config, int argc, char **argv,
-		   size_t min, size_t max, char ***ret_words)
+/* Returns the arguments with `-it` as two options, and with `--` before the command, so that none
+ * of its options passes for one of ployzctl. */
+static char **separate_command(const struct verb_options *options, char *const *argv)
 {
-	const struct verb *verb = verb_find(name);
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int r;
+	size_t words = 0; /* the verb, the service and the program */
+	char **line = NULL;
 
-	assert(verb);
-	if (rows)
-		config_init(rows, config);
-	if (verb_give_syntax(&(struct verb_syntax){ rows, shorts, min, max }))
-		return -1;
-	r = arguments_parse(&ctl->options, rows, shorts, config, argc, argv, &words, &failure);
-	if (r < 0) {
-		if (!failure.hint)
-			failure.hint = xasprintf("run `ployzctl %s --help`", name);
-		return session_report(&failure);
+	for (; *argv && !streq(*argv, "--"); argv++) {
+		const bool both = streq(*argv, "-it") || streq(*argv, "-ti");
+		const char *value = NULL;
+		const struct config_row *row = arguments_option(options, *argv, &value);
+
+		if (**argv != '-' && ++words == 3) {
+			strv_push(&line, xstrdup("--"));
+			break;
+		}
+		strv_push(&line, xstrdup(both ? "-i" : *argv));
+		if (both)
+			strv_push(&line, xstrdup("-t"));
+		else if (row && row->type != CONFIG_BOOL && !value && argv[1])
+			strv_push(&line, xstrdup(*++argv));
 	}
-	r = take_global(ctl, verb, rows);
-	if (r)
-		return r;
-	if (strv_count(words) < min)
-		return refuse_missing(verb);
-	if (words && strv_count(words) > max)
-		return refuse_surplus(verb, words[max], max == 0);
-	*ret_words = steal(words);
-	return 0;
+	for (; *argv; argv++)
+		strv_push(&line, xstrdup(*argv));
+	return line;
 }
 
-void options_clear(const struct options_cleanup *options)
+/* Creates the struct for the verb's own options, with their defaults. */
+static void create_options(const struct verb_options *options, struct command *command)
 {
-	config_clear(options->rows, options->config);
+	size_t count = 0;
+
+	for (const struct config_row *row = options->rows; row->key; row++)
+		if (!arguments_is_shared(row))
+			*array_add(command->rows, count) = *row;
+	*array_add(command->rows, count) = (struct config_row)CONFIG_END;
+	command->options = xcalloc(1, MAX2(options->size, (size_t)1));
+	config_init(command->rows, command->options);
+}
+
+static int parse_line(struct ployzctl *ctl, struct command *command, struct failure *failure)
+{
+	const struct verb_options *options = ctl->verb->options;
+	_cleanup_(strv_freep) char **separated = NULL;
+	char **line = command->argv;
+
+	if (!options)
+		return arguments_parse(&ctl->options, NULL, NULL, NULL, command->argc, line,
+				       &command->words, failure);
+	if (ctl->verb->flags & VERB_COMMAND)
+		line = separated = separate_command(options, line);
+	create_options(options, command);
+	return arguments_parse(&ctl->options, options->rows, options->shorts, command->options,
+			       (int)strv_count(line), line, &command->words, failure);
+}
+
+int arguments_take(struct ployzctl *ctl, struct command *command)
+{
+	const struct verb *verb = ctl->verb;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	size_t count;
+	int r = parse_line(ctl, command, &failure);
+
+	if (r < 0) {
+		if (!failure.hint)
+			failure.hint = xasprintf("run `ployzctl %s --help`", verb->name);
+		return session_report(&failure);
+	}
+	if (!command->words)
+		command->words = xcalloc(1, sizeof(*command->words));
+	r = take_global(ctl, verb);
+	if (r)
+		return r;
+	count = strv_count(command->words);
+	if (count < verb->min)
+		return refuse_missing(verb);
+	if (count > verb->max)
+		return refuse_surplus(verb, command->words[verb->max], verb->max == 0);
+	return count && verb->check ? verb->check(command->words[0]) : 0;
+}
+
+void arguments_clear(struct command *command)
+{
+	if (command->rows)
+		config_clear(command->rows, command->options);
+	free(command->rows);
+	free(command->options);
+	strv_free(command->words);
 }
 
 int assignment_arguments(char *const *words)

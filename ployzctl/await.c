@@ -1,32 +1,117 @@
-/* Synchronous requests, which run the loop until the answer arrives. */
+/* Runs the session's loop until an answer has arrived. */
+#include "lib/store/streams.h"
 #include "ployzctl/ployzctl.h"
 
-struct awaited {
-	bool done;
-	struct failure *failure;
-	const struct codec_schema *schema; /* schema of the answer; NULL: the answer is discarded */
-	void *answer;
-	const struct record_query *query;
-	struct record_list *list;
-};
+/* --- the loop */
 
-static int run_until_done(struct ployzctl *ctl, const struct awaited *awaited)
+static int report_loop_failure(const struct ployzctl *ctl, int error)
 {
-	while (!awaited->done)
-		if (sd_event_run(ctl->loop, UINT64_MAX) < 0)
-			return -EINTR;
-	return failure_is_set(awaited->failure) ? -EREMOTEIO : 0;
+	if (ctl->in_doubt)
+		return session_refuse(FAILURE_UNKNOWN,
+				      "run `ployzctl status -v` to see the outcome",
+				      "cannot follow the change: %s", strerror(-error));
+	if (error == -EACCES) /* the bus rejected the login; lib/bus has logged the error */
+		return EXIT_UNREACHABLE;
+	return session_refuse(FAILURE_BUG, NULL, "cannot run the event loop: %s", strerror(-error));
 }
 
-static void on_answer(const struct failure *failure, void *answer, void *userdata)
+int await_turn(struct ployzctl *ctl, uint64_t usec)
 {
-	struct awaited *awaited = userdata;
+	int r;
 
-	awaited->done = true;
-	if (failure)
-		failure_copy(awaited->failure, failure);
-	else if (awaited->schema)
-		awaited->answer = codec_copy(awaited->schema, answer);
+	if (ctl->ended)
+		return -EINTR;
+	r = sd_event_run(ctl->loop, usec);
+	/* lib/bus ends the loop with a negative errno. */
+	if (r >= 0)
+		sd_event_get_exit_code(ctl->loop, &r);
+	if (r < 0)
+		session_end(ctl, report_loop_failure(ctl, r));
+	return ctl->ended ? -EINTR : 0;
+}
+
+int await_flag(struct ployzctl *ctl, const bool *done)
+{
+	while (!*done)
+		if (await_turn(ctl, UINT64_MAX) < 0)
+			return -EINTR;
+	return 0;
+}
+
+int await_end(struct ployzctl *ctl)
+{
+	while (await_turn(ctl, UINT64_MAX) == 0)
+		continue;
+	return ctl->exit_code;
+}
+
+static void set_flag(void *flag)
+{
+	*(bool *)flag = true;
+}
+
+int await_pause(struct ployzctl *ctl, uint64_t usec)
+{
+	bool done = false;
+	_cleanup_(timer_freep) struct timer *timer = timer_new(ctl->loop, set_flag, &done);
+
+	timer_arm(timer, usec);
+	return await_flag(ctl, &done);
+}
+
+int await_report(const struct ployzctl *ctl, const struct failure *failure)
+{
+	if (failure && failure_is_set(failure))
+		return session_report(failure);
+	return ctl->ended ? ctl->exit_code : EXIT_INTERRUPTED;
+}
+
+/* --- requests */
+
+int await_answers(struct ployzctl *ctl, const struct answers *answers)
+{
+	while (answers->pending)
+		if (await_turn(ctl, UINT64_MAX) < 0)
+			return -EINTR;
+	return 0;
+}
+
+int await_machines(struct ployzctl *ctl, enum subject_id subject, char *const *machines,
+		   const void *request, uint64_t timeout_usec, struct answers *ret)
+{
+	if (ctl->ended)
+		return -EINTR;
+	answers_ask_each(ctl, ret, subject, machines, request, timeout_usec);
+	return await_answers(ctl, ret);
+}
+
+static int await_only_answer(struct ployzctl *ctl, struct answers *answers, struct failure *failure)
+{
+	if (await_answers(ctl, answers) < 0)
+		return -EINTR;
+	if (!failure_is_set(&answers->items[0].failure))
+		return 0;
+	failure_move(failure, &answers->items[0].failure);
+	return -EREMOTEIO;
+}
+
+int await_machine(struct ployzctl *ctl, enum subject_id subject, const char *machine,
+		  const void *request, uint64_t timeout_usec, void *ret, struct failure *failure)
+{
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+	int r;
+
+	/* Nobody would see the outcome of a change that is requested after the end. */
+	if (ctl->ended)
+		return -EINTR;
+	answers_ask(ctl, &answers, subject, machine, request, timeout_usec);
+	r = await_only_answer(ctl, &answers, failure);
+	if (r == 0 && ret) {
+		void *value = steal(answers.items[0].value);
+
+		memcpy(ret, &value, sizeof(value));
+	}
+	return r;
 }
 
 int await_answer(struct ployzctl *ctl, enum subject_id subject, const void *request,
@@ -35,132 +120,205 @@ int await_answer(struct ployzctl *ctl, enum subject_id subject, const void *requ
 	return await_machine(ctl, subject, ctl->machine, request, timeout_usec, ret, failure);
 }
 
-int await_machine(struct ployzctl *ctl, enum subject_id subject, const char *machine,
-		  const void *request, uint64_t timeout_usec, void *ret, struct failure *failure)
+int await_status(struct ployzctl *ctl, const char *machine, const char *daemon,
+		 uint64_t timeout_usec, json_t **ret)
 {
-	struct awaited awaited = { .failure = failure,
-				   .schema = ret ? subjects[subject].reply : NULL };
-	struct bus_request *pending;
+	_cleanup_(answers_clear) struct answers answers = { 0 };
 	int r;
 
-	bus_ask(ctl->bus, subject, machine, request, timeout_usec, on_answer, &awaited, &pending);
-	r = run_until_done(ctl, &awaited);
-	if (!awaited.done)
-		bus_request_cancel(pending);
-	if (r == 0 && ret)
-		memcpy(ret, &awaited.answer, sizeof(awaited.answer));
+	answers_ask_status(ctl, &answers, machine, daemon, timeout_usec);
+	r = await_answers(ctl, &answers);
+	*ret = json_incref(answers.items[0].status);
 	return r;
 }
 
-static void on_read(const struct failure *failure, const struct stream_entry *entry, void *userdata)
-{
-	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
-	struct awaited *awaited = userdata;
+/* --- single entries */
 
-	awaited->done = true;
-	if (failure)
-		failure_copy(awaited->failure, failure);
-	else if (entry && codec_parse(awaited->schema, entry->data, entry->size, CODEC_LENIENT,
-				      &awaited->answer, &why) < 0)
-		failure_set(awaited->failure, FAILURE_REFUSED,
-			    "repeat the command with a newer version of ployzctl",
-			    "cannot decode entry %llu on %s: %s %s",
-			    (unsigned long long)entry->sequence, entry->subject,
-			    why.path ? why.path : "it", why.message);
+int await_raw_entry(struct ployzctl *ctl, const struct entry_query *query,
+		    struct stream_entry **ret, struct failure *failure)
+{
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+	int r;
+
+	answers_ask_entry(ctl, &answers, query);
+	r = await_only_answer(ctl, &answers, failure);
+	*ret = steal(answers.items[0].entry);
+	return r;
 }
 
 int await_entry(struct ployzctl *ctl, const char *stream, const char *subject, uint64_t sequence,
 		const struct codec_schema *schema, void *ret, struct failure *failure)
 {
-	struct awaited awaited = { .failure = failure, .schema = schema };
-	struct bus_request *pending;
-	int r;
+	const struct entry_query query = { .stream = stream,
+					   .subject = subject,
+					   .sequence = sequence };
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+	_cleanup_free_ struct stream_entry *entry = NULL;
+	void *object = NULL;
+	int r = await_raw_entry(ctl, &query, &entry, failure);
 
-	if (subject)
-		stream_last(ctl->bus, STORE_DOMAIN, stream, subject, REQUEST_USEC, on_read,
-			    &awaited, &pending);
-	else
-		stream_at(ctl->bus, STORE_DOMAIN, stream, sequence, REQUEST_USEC, on_read, &awaited,
-			  &pending);
-	r = run_until_done(ctl, &awaited);
-	if (!awaited.done)
-		bus_request_cancel(pending);
-	memcpy(ret, &awaited.answer, sizeof(awaited.answer));
+	if (entry &&
+	    codec_parse(schema, entry->data, entry->size, CODEC_LENIENT, &object, &why) < 0) {
+		failure_set(failure, FAILURE_REFUSED,
+			    "repeat the command with a newer version of ployzctl",
+			    "cannot decode entry %llu on %s: %s %s",
+			    (unsigned long long)entry->sequence, entry->subject,
+			    why.path ? why.path : "it", why.message);
+		r = -EREMOTEIO;
+	}
+	memcpy(ret, &object, sizeof(object));
 	return r;
 }
 
+/* --- reads of the store that end with a callback of lib/store */
+
+struct read {
+	bool done;
+	struct failure failure;
+	struct stream_scan *scan;
+	int64_t generation;
+};
+
+static void on_read(const struct failure *failure, void *userdata)
+{
+	struct read *read = userdata;
+
+	read->done = true;
+	if (failure)
+		failure_copy(&read->failure, failure);
+}
+
+static int await_read(struct ployzctl *ctl, struct read *read, struct failure *failure)
+{
+	if (await_flag(ctl, &read->done) < 0) {
+		failure_clear(&read->failure);
+		return -EINTR;
+	}
+	if (!failure_is_set(&read->failure))
+		return 0;
+	failure_move(failure, &read->failure);
+	return -EREMOTEIO;
+}
+
+static void on_info(const struct failure *failure, const json_t *info, void *userdata)
+{
+	struct read *read = userdata;
+
+	on_read(failure, read);
+	if (!failure)
+		read->generation = streams_generation(info);
+}
+
+int await_generation(struct ployzctl *ctl, uint64_t timeout_usec, int64_t *ret,
+		     struct failure *failure)
+{
+	struct read read = { .done = false };
+	struct bus_request *request;
+	int r;
+
+	stream_info(ctl->bus, STORE_DOMAIN, STREAM_INTENT, timeout_usec, on_info, &read, &request);
+	r = await_read(ctl, &read, failure);
+	if (!read.done)
+		bus_request_cancel(request);
+	*ret = read.generation;
+	return r;
+}
+
+int await_keyring(struct ployzctl *ctl, enum keyring_part part, struct keyring *ret,
+		  struct failure *failure)
+{
+	struct read read = { .done = false };
+	_cleanup_(store_reading_freep) struct store_reading *reading =
+		keyring_read(ctl->bus, part, ret, on_read, &read);
+
+	return await_read(ctl, &read, failure);
+}
+
+/* --- scans */
+
 static void on_entry(const struct stream_entry *entry, void *userdata)
 {
-	struct awaited *awaited = userdata;
+	const struct read *read = userdata;
+
+	if (!read->done)
+		read->scan->take(entry, read->scan->target);
+}
+
+static void on_live(uint64_t sequence, void *userdata)
+{
+	struct read *read = userdata;
+
+	read->scan->last = sequence;
+	read->done = true;
+}
+
+static void on_timeout(void *userdata)
+{
+	struct read *read = userdata;
+
+	failure_set(&read->failure, FAILURE_TIMEOUT, NEXT_STATUS,
+		    "cannot read stream %s: it does not answer in time", read->scan->stream);
+	read->done = true;
+}
+
+int await_scan(struct ployzctl *ctl, struct stream_scan *scan, struct failure *failure)
+{
+	static const struct stream_follow_ops ops = { .entry = on_entry,
+						      .live = on_live,
+						      .lost = on_read };
+	const struct stream_follow_options options = {
+		.domain = scan->domain ? scan->domain : STORE_DOMAIN,
+		.stream = scan->stream,
+		.filters = scan->filters,
+		.from = scan->from,
+		.sequence = scan->sequence,
+		.once = true,
+	};
+	struct read read = { .scan = scan };
+	_cleanup_(timer_freep) struct timer *timer = timer_new(ctl->loop, on_timeout, &read);
+	_cleanup_(stream_follow_freep) struct stream_follow *follow =
+		stream_follow_new(ctl->bus, &options, &ops, &read);
+	int r;
+
+	if (scan->timeout_usec)
+		timer_arm(timer, scan->timeout_usec);
+	r = await_read(ctl, &read, failure);
+	if (r == 0)
+		scan->generation = stream_follow_seen(follow)->generation;
+	return r;
+}
+
+struct record_target {
+	int64_t after;
+	struct record_list *list;
+};
+
+static void take_record(const struct stream_entry *entry, void *userdata)
+{
+	const struct record_target *target = userdata;
 	_cleanup_json_ json_t *value = json_bounded(entry->data, entry->size, 0, NULL);
 
 	if (!json_is_object(value))
 		session_refuse(FAILURE_INVALID, "skipping the entry",
 			       "cannot decode entry %llu on %s: it is not a JSON object",
 			       (unsigned long long)entry->sequence, entry->subject);
-	else if (entry->sequence > (uint64_t)awaited->query->after)
-		record_list_add(awaited->list, entry->subject, steal(value));
-}
-
-static void on_live(_unused_ uint64_t sequence, void *userdata)
-{
-	on_answer(NULL, NULL, userdata);
-}
-
-static void on_lost(const struct failure *why, void *userdata)
-{
-	on_answer(why, NULL, userdata);
+	else if (entry->sequence > (uint64_t)target->after)
+		record_list_add(target->list, entry->subject, steal(value));
 }
 
 int await_records(struct ployzctl *ctl, const struct record_query *query, struct record_list *list,
 		  struct failure *failure)
 {
-	static const struct stream_follow_ops ops = { .entry = on_entry,
-						      .live = on_live,
-						      .lost = on_lost };
-	struct awaited awaited = { .failure = failure, .query = query, .list = list };
 	_cleanup_(strv_freep) char **filters = NULL;
-	_cleanup_(stream_follow_freep) struct stream_follow *follow = NULL;
-	struct stream_follow_options options = {
-		.domain = query->domain,
-		.stream = query->stream,
-		.from = STREAM_FROM_LAST_PER_SUBJECT,
-		.once = true,
-	};
+	struct record_target target = { query->after, list };
+	struct stream_scan scan = { .domain = query->domain,
+				    .stream = query->stream,
+				    .from = STREAM_FROM_LAST_PER_SUBJECT,
+				    .take = take_record,
+				    .target = &target };
 
 	for (const enum subject_id *id = query->subjects; *id != SUBJECT_COUNT; id++)
 		strv_push(&filters, subject_filter(*id));
-	options.filters = (const char *const *)filters;
-	follow = stream_follow_new(ctl->bus, &options, &ops, &awaited);
-	return run_until_done(ctl, &awaited);
-}
-
-int await_report(struct ployzctl *ctl, const struct failure *failure)
-{
-	if (!failure_is_set(failure))
-		return ctl->signalled ? EXIT_INTERRUPTED : EXIT_UNREACHABLE;
-	session_fail(ctl, failure);
-	return ctl->exit_code;
-}
-
-int await_flag(struct ployzctl *ctl, const bool *done)
-{
-	while (!*done)
-		if (sd_event_run(ctl->loop, UINT64_MAX) < 0)
-			return ctl->exit_code ? ctl->exit_code : EXIT_UNREACHABLE;
-	return 0;
-}
-
-static void on_paused(void *done)
-{
-	*(bool *)done = true;
-}
-
-int await_pause(struct ployzctl *ctl, uint64_t usec)
-{
-	bool done = false;
-	_cleanup_(timer_freep) struct timer *timer = timer_new(ctl->loop, on_paused, &done);
-
-	timer_arm(timer, usec);
-	return await_flag(ctl, &done);
+	scan.filters = (const char *const *)filters;
+	return await_scan(ctl, &scan, failure);
 }

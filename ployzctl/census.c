@@ -1,72 +1,7 @@
 /* Takes the census: asks each agentd for its instances, and reads the committed manifests. */
 #include "ployzctl/census.h"
 
-/* An outstanding request. `index` refers to the responses or to the heads. */
-struct query {
-	struct census *census;
-	size_t index;
-};
-
-static struct query *query_new(struct census *census, size_t index)
-{
-	struct query *query = xcalloc(1, sizeof(*query));
-
-	*query = (struct query){ census, index };
-	census->pending++;
-	return query;
-}
-
-static void ask_copies(struct census *census);
-
-static void finish(struct census *census)
-{
-	assert(census->pending > 0);
-	if (census->pending == 1 && !census->copies_asked)
-		ask_copies(census);
-	if (!--census->pending)
-		census->done(census->userdata);
-}
-
-/* --- copies of volumes; they are listed last, and only if a volume may be lost */
-
-static void on_copies(const struct failure *failure, void *answer, void *userdata)
-{
-	_cleanup_free_ struct query *query = userdata;
-
-	if (!failure)
-		query->census->responses[query->index].copies =
-			codec_copy(&volume_listed_schema, answer);
-	finish(query->census);
-}
-
-static void ask_copies(struct census *census)
-{
-	const struct volume_list request = { .ns = (char *)census->ns };
-
-	census->copies_asked = true;
-	if (!shortfall_needs_copies(census))
-		return;
-	for (size_t i = 0; i < census->n_responses; i++)
-		if (!census->responses[i].error || census->responses[i].contact == CONTACT_FACTS)
-			bus_ask(census->ctl->bus, SUBJECT_COPY_LIST, census->responses[i].machine,
-				&request, census->wait_usec, on_copies, query_new(census, i), NULL);
-}
-
 /* --- instances */
-
-static void on_status(int error, const struct bus_message *reply, void *userdata)
-{
-	_cleanup_free_ struct query *query = userdata;
-	_cleanup_json_ json_t *json =
-		error < 0 ? NULL : json_bounded(reply->data, reply->size, JSON_ALLOW_NUL, NULL);
-	const json_t *engine = json_object_get(json_object_get(json, "ok"), "engine");
-
-	if (engine)
-		query->census->responses[query->index].contact =
-			json_is_true(json_object_get(engine, "reachable")) ? CONTACT_FACTS
-									   : CONTACT_NO_ENGINE;
-	finish(query->census);
-}
 
 /* An engine that hangs also delays the list. Unless leftovers are wanted, the facts can replace it,
  * so most of the time is kept for the status. */
@@ -75,27 +10,17 @@ static uint64_t list_usec(const struct census *census)
 	return census->leftovers ? census->wait_usec : census->wait_usec / 3;
 }
 
-/* The status shows whether agentd and its engine run. Unlike the list, it needs no operator. */
-static void ask_status(struct census *census, size_t index)
+/* Returns whether agentd's status may show more. */
+static bool take_list(const struct census *census, struct response *response,
+		      struct machine_answer *answer)
 {
-	_cleanup_free_ char *subject = subject_status(census->responses[index].machine, "agentd");
+	const struct agent_listed *listed = answer->value;
+	const struct failure *failure = &answer->failure;
 
-	bus_request(census->ctl->bus, subject, NULL, "{}", 2,
-		    MAX2(census->wait_usec - list_usec(census), GATHER_USEC), on_status,
-		    query_new(census, index), NULL);
-}
-
-static void on_listed(const struct failure *failure, void *answer, void *userdata)
-{
-	_cleanup_free_ struct query *query = userdata;
-	struct census *census = query->census;
-	struct response *response = &census->responses[query->index];
-	const struct agent_listed *listed = answer;
-
-	if (!failure && listed->engine) {
+	if (listed && listed->engine) {
 		response->contact = CONTACT_LISTED;
-		response->listed = codec_copy(&agent_listed_schema, listed);
-	} else if (!failure) {
+		response->listed = steal(answer->value);
+	} else if (listed) {
 		response->contact = CONTACT_NO_ENGINE;
 		response->error = xstrdup(listed->engine_error ? listed->engine_error
 							       : "its engine does not answer");
@@ -105,10 +30,45 @@ static void on_listed(const struct failure *failure, void *answer, void *userdat
 		response->error = xstrdup("the store is unreachable");
 	} else {
 		response->error = xstrdup(failure->message);
-		if (failure->code == FAILURE_REFUSED || failure->code == FAILURE_TIMEOUT)
-			ask_status(census, query->index);
+		return failure->code == FAILURE_REFUSED || failure->code == FAILURE_TIMEOUT;
 	}
-	finish(census);
+	return false;
+}
+
+static struct response *response_to(const struct census *census,
+				    const struct machine_answer *answer)
+{
+	struct response *response = census->responses;
+
+	while (!streq(response->machine, answer->machine))
+		response++;
+	return response;
+}
+
+/* The status shows whether agentd and its engine run. Unlike the list, it needs no operator. */
+static int take_lists(struct census *census)
+{
+	const uint64_t status_usec = MAX2(census->wait_usec - list_usec(census), GATHER_USEC);
+	_cleanup_(answers_clear) struct answers statuses = { 0 };
+
+	if (await_answers(census->ctl, &census->lists) < 0)
+		return -EINTR;
+	for (size_t i = 0; i < census->lists.count; i++)
+		if (take_list(census, &census->responses[i], &census->lists.items[i]))
+			answers_ask_status(census->ctl, &statuses, census->responses[i].machine,
+					   "agentd", status_usec);
+	if (await_answers(census->ctl, &statuses) < 0)
+		return -EINTR;
+	for (size_t i = 0; i < statuses.count; i++) {
+		const json_t *engine = json_object_get(statuses.items[i].status, "engine");
+
+		if (engine)
+			response_to(census, &statuses.items[i])->contact =
+				json_is_true(json_object_get(engine, "reachable"))
+					? CONTACT_FACTS
+					: CONTACT_NO_ENGINE;
+	}
+	return 0;
 }
 
 static bool has_services(const struct census *census)
@@ -135,8 +95,8 @@ static void ask_machines(struct census *census)
 		*array_add(census->responses, census->n_responses) =
 			(struct response){ .machine = xstrdup(machines[i]) };
 		if (needed)
-			bus_ask(census->ctl->bus, SUBJECT_AGENT_LIST, machines[i], &request,
-				list_usec(census), on_listed, query_new(census, i), NULL);
+			answers_ask(census->ctl, &census->lists, SUBJECT_AGENT_LIST, machines[i],
+				    &request, list_usec(census));
 	}
 }
 
@@ -164,44 +124,87 @@ static void take_release(struct census *census, const struct head *head,
 		map_put(&census->releases, head->ns, steal(release));
 }
 
-static void on_release(const struct failure *failure, const struct stream_entry *entry,
-		       void *userdata)
+static bool needs_release(const struct census *census, const struct head *head)
 {
-	_cleanup_free_ struct query *query = userdata;
-	struct census *census = query->census;
-
-	if (failure)
-		problem_add(&census->unread, PROBLEM_CHECK_FAILED, OBJECT_OF("manifests"),
-			    next_step_new("run `ployzctl quorum show` to check the store"),
-			    "cannot compare the replicas with the manifests: they cannot be read");
-	else if (entry)
-		take_release(census, census->snapshot->heads[query->index].head, entry);
-	finish(census);
+	return head->release && head->n_services && shortfall_covers(census, head->ns);
 }
 
-static void read_releases(struct census *census)
+static void ask_releases(struct census *census)
 {
 	const struct snapshot *snapshot = census->snapshot;
-	const char *domain = snapshot->mirror ? census->ctl->local : STORE_DOMAIN;
 
 	for (size_t i = 0; i < snapshot->n_heads; i++) {
 		const struct head *head = snapshot->heads[i].head;
+		const struct entry_query query = { .domain = snapshot_domain(census->ctl, snapshot),
+						   .stream = STREAM_MANIFESTS,
+						   .sequence = (uint64_t)head->release,
+						   .timeout_usec = census->wait_usec };
 
-		if (head->release && head->n_services && shortfall_covers(census, head->ns))
-			stream_at(census->ctl->bus, domain, STREAM_MANIFESTS,
-				  (uint64_t)head->release, census->wait_usec, on_release,
-				  query_new(census, i), NULL);
+		if (needs_release(census, head))
+			answers_ask_entry(census->ctl, &census->manifests, &query);
 	}
 }
 
-void census_take(struct census *census, loop_fn done, void *userdata)
+static int take_releases(struct census *census)
 {
-	census->done = done;
-	census->userdata = userdata;
-	census->pending = 1;
+	const struct machine_answer *answer = census->manifests.items;
+
+	if (await_answers(census->ctl, &census->manifests) < 0)
+		return -EINTR;
+	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
+		const struct head *head = census->snapshot->heads[i].head;
+
+		if (!needs_release(census, head))
+			continue;
+		if (failure_is_set(&answer->failure))
+			problem_add(&census->unread, PROBLEM_CHECK_FAILED, OBJECT_OF("manifests"),
+				    next_step_new("run `ployzctl quorum show` to check the store"),
+				    "cannot compare the replicas with the manifests: they cannot "
+				    "be read");
+		else if (answer->entry)
+			take_release(census, head, answer->entry);
+		answer++;
+	}
+	return 0;
+}
+
+/* --- copies of volumes; they are listed last, and only if a volume may be lost */
+
+static int list_copies(struct census *census)
+{
+	const struct volume_list request = { .ns = (char *)census->ns };
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+
+	if (!shortfall_needs_copies(census))
+		return 0;
+	for (size_t i = 0; i < census->n_responses; i++)
+		if (!census->responses[i].error || census->responses[i].contact == CONTACT_FACTS)
+			answers_ask(census->ctl, &answers, SUBJECT_COPY_LIST,
+				    census->responses[i].machine, &request, census->wait_usec);
+	if (await_answers(census->ctl, &answers) < 0)
+		return -EINTR;
+	for (size_t i = 0; i < answers.count; i++)
+		response_to(census, &answers.items[i])->copies = steal(answers.items[i].value);
+	return 0;
+}
+
+/* --- the census */
+
+void census_begin(struct census *census)
+{
 	ask_machines(census);
-	read_releases(census);
-	finish(census);
+	ask_releases(census);
+}
+
+int census_finish(struct census *census)
+{
+	return take_lists(census) ?: take_releases(census) ?: list_copies(census);
+}
+
+int census_take(struct census *census)
+{
+	census_begin(census);
+	return census_finish(census);
 }
 
 bool census_report(const struct census *census)
@@ -259,4 +262,6 @@ void census_clear(struct census *census)
 	map_clear(&census->releases, NULL);
 	strv_free(steal(census->narrow));
 	problem_list_clear(&census->unread);
+	answers_clear(&census->lists);
+	answers_clear(&census->manifests);
 }

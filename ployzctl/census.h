@@ -38,17 +38,17 @@ struct census {
 
 	struct ployzctl *ctl;
 	uint64_t wait_usec;
-	bool copies_asked;
-	unsigned pending; /* number of outstanding answers */
-	loop_fn done;
-	void *userdata;
+	struct answers lists, manifests; /* the requests of census_begin() */
 };
 
 /* --- census.c */
 
-/* Asks every member for its instances, reads the committed manifests, and calls `done` once. The
- * caller sets `snapshot`, `ns`, `leftovers`, `ctl` and `wait_usec`. */
-void census_take(struct census *census, loop_fn done, void *userdata);
+/* Asks every member for its instances, and reads the committed manifests. The caller sets
+ * `snapshot`, `ns`, `leftovers`, `ctl` and `wait_usec`. Returns 0 or -EINTR. */
+int census_take(struct census *census);
+/* The two steps of census_take(); the first only sends requests. */
+void census_begin(struct census *census);
+int census_finish(struct census *census);
 /* Adds the standbys in the status of a machine's agentd, which may be NULL. */
 void census_add_standbys(struct census *census, const char *machine, const json_t *status);
 /* Prints each shortfall on stderr, and with `leftovers` each machine that has not listed its

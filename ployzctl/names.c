@@ -6,14 +6,6 @@
  * id. */
 #define NAMES_USEC 1000000ull
 
-/* The names are read once per session and remain valid until the program exits. */
-static struct {
-	struct member **members;
-	size_t n_members;
-	struct map names;
-	bool ended, complete;
-} reading;
-
 /* --- mapping ids to names (pure) */
 
 /* Returns the text that stands for a machine, which the caller owns. A name alone always means the
@@ -60,71 +52,45 @@ const char *names_find(const struct map *names, const char *machine)
 
 /* --- reading the members */
 
-static void on_entry(const struct stream_entry *entry, _unused_ void *userdata)
+static void take_member(const struct stream_entry *entry, void *target)
 {
+	struct names *names = target;
 	void *member = NULL;
 
 	codec_parse(&member_schema, entry->data, entry->size, CODEC_LENIENT, &member, NULL);
 	if (member)
-		*array_add(reading.members, reading.n_members) = member;
+		*array_add(names->members, names->n_members) = member;
 }
 
-static void on_live(_unused_ uint64_t sequence, _unused_ void *userdata)
+void names_clear(struct names *names)
 {
-	reading.ended = reading.complete = true;
-}
-
-static void on_lost(_unused_ const struct failure *why, _unused_ void *userdata)
-{
-	reading.ended = true;
-}
-
-static void clear_members(void)
-{
-	for (size_t i = 0; i < reading.n_members; i++)
-		member_free(reading.members[i]);
-	free(steal(reading.members));
-	reading.n_members = 0;
-}
-
-/* Reads the member records from a JetStream domain, and runs the loop until the read ends. Returns
- * true on success. */
-static bool read_members(const struct ployzctl *ctl, const char *domain)
-{
-	static const struct stream_follow_ops ops = { .entry = on_entry,
-						      .live = on_live,
-						      .lost = on_lost };
-	_cleanup_free_ char *filter = subject_filter(SUBJECT_MEMBER);
-	const char *const filters[] = { filter, NULL };
-	const struct stream_follow_options options = {
-		.domain = domain,
-		.stream = STREAM_INTENT,
-		.filters = filters,
-		.from = STREAM_FROM_LAST_PER_SUBJECT,
-		.once = true,
-	};
-	uint64_t now = boot_now_usec(), deadline = now + NAMES_USEC;
-	_cleanup_(stream_follow_freep) struct stream_follow *follow = NULL;
-
-	clear_members();
-	reading.ended = reading.complete = false;
-	follow = stream_follow_new(ctl->bus, &options, &ops, NULL);
-	for (;
-	     !reading.ended && now < deadline && sd_event_get_state(ctl->loop) != SD_EVENT_FINISHED;
-	     now = boot_now_usec())
-		if (sd_event_run(ctl->loop, deadline - now) < 0)
-			break;
-	/* A mirror that is being rebuilt may appear empty. */
-	return reading.complete && reading.n_members > 0;
+	terminal_words(NULL);
+	map_clear(&names->map, free);
+	for (size_t i = 0; i < names->n_members; i++)
+		member_free(names->members[i]);
+	free(steal(names->members));
+	names->n_members = 0;
 }
 
 /* Replaces the names with those read from a JetStream domain. Returns false if the read fails. */
-static bool read_names(const struct ployzctl *ctl, const char *domain)
+static bool read_names(struct ployzctl *ctl, const char *domain)
 {
-	map_clear(&reading.names, free);
-	if (!read_members(ctl, domain))
+	_cleanup_free_ char *filter = subject_filter(SUBJECT_MEMBER);
+	const char *const filters[] = { filter, NULL };
+	struct names *names = &ctl->names;
+	struct stream_scan scan = { .domain = domain,
+				    .stream = STREAM_INTENT,
+				    .filters = filters,
+				    .from = STREAM_FROM_LAST_PER_SUBJECT,
+				    .timeout_usec = NAMES_USEC,
+				    .take = take_member,
+				    .target = names };
+
+	names_clear(names);
+	/* A mirror that is being rebuilt may appear empty. */
+	if (await_scan(ctl, &scan, NULL) < 0 || !names->n_members)
 		return false;
-	names_make(reading.members, reading.n_members, &reading.names);
+	names_make(names->members, names->n_members, &names->map);
 	return true;
 }
 
@@ -132,10 +98,10 @@ static bool read_names(const struct ployzctl *ctl, const char *domain)
  * even without a member record, so that its daemons can report the missing record. */
 static const char *machine_id(const struct ployzctl *ctl, const char *machine)
 {
-	const char *named = names_find(&reading.names, machine);
+	const char *named = names_find(&ctl->names.map, machine);
 
-	for (size_t i = 0; i < reading.n_members; i++)
-		if (streq(reading.members[i]->id, machine))
+	for (size_t i = 0; i < ctl->names.n_members; i++)
+		if (streq(ctl->names.members[i]->id, machine))
 			return machine;
 	return !named && streq(machine, ctl->context.machine) ? machine : named;
 }
@@ -158,28 +124,20 @@ bool names_read(struct ployzctl *ctl)
 	return true;
 }
 
-void names_learn(const char *id, const char *name)
+void names_learn(struct ployzctl *ctl, const char *id, const char *name)
 {
-	if (!name || map_get(&reading.names, id) || names_find(&reading.names, name))
-		return;
-	map_put(&reading.names, id, xstrdup(name));
+	if (name && !map_get(&ctl->names.map, id) && !names_find(&ctl->names.map, name))
+		map_put(&ctl->names.map, id, xstrdup(name));
 }
 
-const char *names_id(const char *name)
+const char *names_id(const struct ployzctl *ctl, const char *name)
 {
-	return names_find(&reading.names, name);
+	return names_find(&ctl->names.map, name);
 }
 
-void names_show(bool show)
+void names_show(const struct ployzctl *ctl, bool show)
 {
-	terminal_words(show ? &reading.names : NULL);
-}
-
-void names_clear(void)
-{
-	terminal_words(NULL);
-	map_clear(&reading.names, free);
-	clear_members();
+	terminal_words(show ? &ctl->names.map : NULL);
 }
 
 int machine_unknown(const char *machine)

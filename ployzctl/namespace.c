@@ -15,40 +15,17 @@ int namespace_report(const char *ns)
 	return session_report(&failure);
 }
 
-void no_namespace(struct ployzctl *ctl, const char *ns)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-	namespace_unknown(ns, &failure);
-	session_fail(ctl, &failure);
-}
-
-/* State of namespace_require, which is called at most once per session. */
-static struct {
-	struct ployzctl *ctl;
-	const char *ns;
-	loop_fn fn;
-	void *userdata;
-} required;
-
-static void on_last(const struct failure *failure, const struct stream_entry *entry,
-		    _unused_ void *userdata)
-{
-	if (failure || entry)
-		required.fn(required.userdata);
-	else
-		no_namespace(required.ctl, required.ns);
-}
-
-void namespace_require(struct ployzctl *ctl, const char *ns, loop_fn fn, void *userdata)
+int namespace_check(struct ployzctl *ctl, const char *ns, struct failure *failure)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, ns, NULL);
+	const struct entry_query query = { .stream = STREAM_INTENT, .subject = subject };
+	_cleanup_free_ struct stream_entry *entry = NULL;
+	const int r = await_raw_entry(ctl, &query, &entry, NULL);
 
-	assert(!required.ctl);
-	required.ctl = ctl;
-	required.ns = ns;
-	required.fn = fn;
-	required.userdata = userdata;
-	stream_last(ctl->bus, STORE_DOMAIN, STREAM_INTENT, subject, REQUEST_USEC, on_last, NULL,
-		    NULL);
+	if (r == -EINTR)
+		return r;
+	if (r < 0 || entry)
+		return 0;
+	namespace_unknown(ns, failure);
+	return -ENOENT;
 }

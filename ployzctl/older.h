@@ -33,11 +33,10 @@ void older_text_failure(struct failure *failure);
 /* Whether a ployzctl that has ended in this way does not know the verb. */
 bool older_text_lacks_verb(int exit_code, const char *errors);
 
-/* --- older-print.c */
+/* --- older-manifests.c */
 
-/* Adds the manifest to each head in the array `heads`, prints each item of the array `lines`, and
- * ends the session with `code`. `mirror` selects the local mirror. A manifest that cannot be read
- * is reported and left out. It takes its own references, and may be called once per session. */
-void older_print(struct ployzctl *ctl, json_t *lines, json_t *heads, bool mirror, int code);
+/* Adds the manifest to each head in the array `heads`; `mirror` selects the local mirror. A
+ * manifest that cannot be read is noted on stderr and left out. Returns 0 or -EINTR. */
+int older_add_manifests(struct ployzctl *ctl, const json_t *heads, bool mirror);
 
 #endif

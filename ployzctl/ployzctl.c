@@ -34,12 +34,13 @@ int main(int argc, char **argv)
 	struct ployzctl ctl = { 0 };
 	int code = run(&ctl, argc, argv);
 
-	/* Verbs take an early end of the loop for a signal, but the loss of ssh ends it too. */
-	if (code == EXIT_INTERRUPTED && ctl.tunnel && !ctl.signalled && ctl.exit_code)
+	/* Verbs take the end of the session for a signal, but the loss of ssh ends it too. */
+	if (code == EXIT_INTERRUPTED && !ctl.signalled && ctl.exit_code)
 		code = ctl.exit_code;
 	if (code == EXIT_DONE)
 		code = flush_output(&ctl);
 	session_close(&ctl);
 	config_clear(global_rows, &ctl.options);
+	free(ctl.options.why);
 	return code;
 }

@@ -2,8 +2,8 @@
  * session, the arguments, the tables, and the reads that many verbs share. It may use lib/.
  *
  * The verbs are in folders by task, lowest first: access/, gateway/, deploy/, volume/, data/,
- * daily/, compose/, project/, cluster/, inspect/, monitor/, dev/ and setup/. Only ployzctl.c and
- * verbs.c stand above the folders. */
+ * daily/, compose/, project/, cluster/, inspect/, monitor/, dev/, setup/ and completion/. Only
+ * ployzctl.c and verbs.c stand above the folders. */
 #ifndef PLOYZ_PLOYZCTL_H
 #define PLOYZ_PLOYZCTL_H
 
@@ -13,6 +13,7 @@
 
 #include "lib/codec/document.h"
 #include "lib/ployz.h"
+#include "ployzctl/await.h"
 #include "ployzctl/verbs.h"
 
 #define REQUEST_USEC (5 * 1000000ull) /* timeout of an ordinary request */
@@ -40,6 +41,9 @@ struct global_options {
 	char *machine;
 	bool version;
 	bool help;
+	/* These are set only for a verb that lists them among its options; see verbs.h. */
+	bool yes, dry_run, verbose;
+	char *why;
 };
 
 /* Settings for connecting to a cluster, read from a file of `key = value` lines. */
@@ -58,19 +62,29 @@ struct context {
 	char **logins; /* `MACHINE USER PASSWORD`, for ssh accounts that cannot read the password */
 };
 
+/* The machines' names, which are read at the start of a session. */
+struct names {
+	struct member **members;
+	size_t n_members;
+	struct map map; /* id → name */
+};
+
 struct ployzctl {
+	const struct verb *verb; /* the verb that is running, or NULL */
 	struct global_options options;
 	struct context context;
 	char *context_file;  /* file from which the context was read, or NULL */
 	const char *machine; /* id of the machine that receives the requests */
 	const char *local;   /* machine that hosts the bus server; defaults to `machine` */
-	sd_event *loop;	     /* set by session_open */
+	struct names names;
+	sd_event *loop; /* set by session_open */
 	struct bus *bus;
 	struct tunnel *tunnel; /* set by session_open if the cluster is reached through ssh */
-	int exit_code;
-	const struct verb *verb; /* the verb that is running, or NULL */
-	bool signalled;		 /* SIGINT or SIGTERM was received */
-	loop_fn interrupted;	 /* handler of SIGINT and SIGTERM; NULL: the program exits */
+	bool in_doubt;	       /* a change that was submitted is being followed */
+	bool ended;	       /* session_end() was called, so every blocking call fails */
+	int exit_code;	       /* from session_end() */
+	bool signalled;	       /* SIGINT or SIGTERM was received */
+	loop_fn interrupted;   /* handler of SIGINT and SIGTERM; NULL: the session ends */
 	void *interrupted_data;
 };
 
@@ -84,26 +98,16 @@ void arguments_verb_first(int argc, char **argv);
  * sets `failure`. */
 int arguments_once(const struct config_row *rows, int argc, char **argv, struct failure *failure);
 /* Parses the verb's options and the global options, which may appear anywhere among the arguments.
- * Stores the remaining arguments in *ret_words, which the caller owns. Returns 0, or a negative
- * errno and sets `failure`. */
+ * Shared options go to `global`. Stores the remaining arguments in *ret_words, which the caller
+ * owns. Returns 0, or a negative errno and sets `failure`. */
 int arguments_parse(struct global_options *global, const struct config_row *rows,
 		    const struct short_option *shorts, void *config, int argc, char **argv,
 		    char ***ret_words, struct failure *failure);
-/* Parses the command line of a verb that takes `min` to `max` arguments. Returns 0 to continue, -1
- * after printing the help or the version, or an exit code after printing an error. The caller
- * clears `config` in every case. */
-int arguments_take(struct ployzctl *ctl, const char *name, const struct config_row *rows,
-		   const struct short_option *shorts, void *config, int argc, char **argv,
-		   size_t min, size_t max, char ***ret_words);
-
-struct options_cleanup {
-	const struct config_row *rows;
-	void *config;
-};
-void options_clear(const struct options_cleanup *options);
-/* At the end of the enclosing scope, clears the options parsed by arguments_take. */
-#define CLEANUP_OPTIONS(rows, config) \
-	_cleanup_(options_clear) const struct options_cleanup options_cleanup = { rows, config }
+/* Parses the command line of ctl->verb as its row describes. Returns 0 to run the verb, -1 after
+ * printing the help or the version, or an exit code after printing an error. The caller calls
+ * arguments_clear() in every case. */
+int arguments_take(struct ployzctl *ctl, struct command *command);
+void arguments_clear(struct command *command);
 
 /* Checks that no key occurs twice among KEY=VALUE arguments. Returns 0, or an exit code after
  * printing an error. */
@@ -126,10 +130,10 @@ int session_refuse(enum failure_code code, const char *hint, const char *format,
 /* Like session_refuse, but keeps the line ends of the arguments; see failure_set_lines. */
 int session_refuse_lines(enum failure_code code, const char *hint, const char *format, ...)
 	_printf_(3, 4);
-/* Prints the failure and ends the loop with the failure's exit code. */
-void session_fail(struct ployzctl *ctl, const struct failure *failure);
 /* Calls older_text_units with the log directory of the open session. */
 char *session_next_step(const char *text);
+/* Makes the current blocking call and all later ones fail. It is for callbacks; a verb returns its
+ * exit code. */
 void session_end(struct ployzctl *ctl, int exit_code);
 /* Both functions print one line of JSON on stdout. session_json_value consumes the reference to
  * `json`. */
@@ -156,39 +160,31 @@ int session_open(struct ployzctl *ctl);
 /* The two steps of session_open. session_find returns 0, or a negative errno with `failure`. */
 int session_find(struct ployzctl *ctl, struct failure *failure);
 int session_connect(struct ployzctl *ctl);
-/* Starts a verb that has no options of its own: calls arguments_take, validates the first argument
- * (if any) with `check`, and calls session_open. `check` and `ret_words` may be NULL. Returns the
- * same values as arguments_take. */
-int session_begin(struct ployzctl *ctl, const char *name, int argc, char **argv, size_t min,
-		  size_t max, int (*check)(const char *word), char ***ret_words);
-/* Runs the loop until session_end; returns the exit code. */
-int session_run(struct ployzctl *ctl);
 void session_close(struct ployzctl *ctl);
 
 /* --- features.c: refuses a command while a member lacks a feature that it needs */
-/* Calls `fn` if every member supports the features that the manifest needs, and otherwise ends the
- * session. If the manifest needs none, `fn` is called at once, and nothing is read or sent. */
-void features_require_manifest(struct ployzctl *ctl, const struct manifest *manifest, loop_fn fn,
-			       void *userdata);
-/* Checks the feature of a command, such as `secret seal`, and runs the loop meanwhile. Returns 0,
- * or an exit code after printing an error. */
-int features_require(struct ployzctl *ctl, enum feature feature, const char *command);
-/* Like features_require, but the session continues. `action` completes "cannot". Returns like
- * await_answer. */
+/* Checks the features of a manifest; if it needs none, nothing is read or sent. Returns like
+ * await_answer(). */
+int features_check_manifest(struct ployzctl *ctl, const struct manifest *manifest,
+			    struct failure *failure);
+/* The same for one feature. `action` completes "cannot". */
 int features_check(struct ployzctl *ctl, enum feature feature, const char *action,
 		   struct failure *failure);
+/* Checks the feature of a command, such as `secret seal`. Returns 0, or an exit code after printing
+ * an error. */
+int features_require(struct ployzctl *ctl, enum feature feature, const char *command);
 
 /* --- names.c */
 /* Reads the names of all machines, and resolves ctl->machine to an id if it is a name. Returns
  * false only if the member list was read and --machine matches no member. */
 bool names_read(struct ployzctl *ctl);
 /* Returns the id (borrowed) of the machine with this name, or NULL. */
-const char *names_id(const char *name);
+const char *names_id(const struct ployzctl *ctl, const char *name);
 /* Sets whether the output shows machine names instead of ids. */
-void names_show(bool show);
+void names_show(const struct ployzctl *ctl, bool show);
 /* Adds a machine name that names_read did not find; the name is copied. */
-void names_learn(const char *id, const char *name);
-void names_clear(void);
+void names_learn(struct ployzctl *ctl, const char *id, const char *name);
+void names_clear(struct names *names);
 /* Reports that the machine does not exist; returns the exit code. */
 int machine_unknown(const char *machine);
 /* Builds a map from machine id to name; the map owns the names. A removed machine that shares its
@@ -289,16 +285,20 @@ struct snapshot {
 	struct snapshot_facts *instances; /* excludes the facts of removed members */
 	size_t n_instances;
 };
-typedef void (*snapshot_fn)(const struct snapshot *snapshot, void *userdata);
-/* Reads a snapshot and calls `fn` once; a failure ends the session. The snapshot remains valid
- * until the program exits. */
-void snapshot_read(struct ployzctl *ctl, snapshot_fn fn, void *userdata);
+/* Reads the store, or the local mirrors if the store does not answer. It notes that, and each entry
+ * that it skips, on stderr. The caller owns *ret. Returns like await_answer(). */
+int snapshot_read(struct ployzctl *ctl, struct snapshot **ret, struct failure *failure);
+/* Like snapshot_read(), but waits only `usec` for the store. */
+int snapshot_read_within(struct ployzctl *ctl, uint64_t usec, struct snapshot **ret,
+			 struct failure *failure);
+void snapshot_clear(struct snapshot *snapshot);
+void snapshot_free(struct snapshot *snapshot);
+DEFINE_CLEANUP(struct snapshot, snapshot_free);
 /* Returns the decoded entry, which the caller owns, or NULL after adding a message to `errors`. */
 void *snapshot_decode(const struct codec_schema *schema, const struct stream_entry *entry,
 		      char ***errors);
-/* Like snapshot_read, but falls back to the local mirrors if the store does not answer within
- * `usec`. */
-void snapshot_read_within(struct ployzctl *ctl, uint64_t usec, snapshot_fn fn, void *userdata);
+/* Returns the JetStream domain from which the snapshot was read. */
+const char *snapshot_domain(const struct ployzctl *ctl, const struct snapshot *snapshot);
 /* Whether requests to `machine` have no responder because the store is unreachable: requests to
  * other machines pass through the store. */
 bool snapshot_is_cut_off(const struct ployzctl *ctl, const struct snapshot *snapshot,
@@ -327,52 +327,13 @@ void stakes_add(struct stakes *stakes, const struct head *head, const char *mach
 char *stakes_text(const struct stakes *stakes);
 void stakes_clear(struct stakes *stakes);
 
-/* --- record-list.c (pure) */
-struct record_list {
-	struct backup_record *items;
-	size_t count;
-};
-/* Appends a record, and consumes the reference to `value`. */
-void record_list_add(struct record_list *list, const char *subject, json_t *value);
-void record_list_clear(struct record_list *list);
-
-/* --- await.c: synchronous requests, which run the session's loop. They return -EINTR without
- * setting `failure` if a signal ends the session. */
-
-/* Sends a request to the session's machine. If `ret` is not NULL, *ret is set to the decoded
- * answer, which the caller owns. */
-int await_answer(struct ployzctl *ctl, enum subject_id subject, const void *request,
-		 uint64_t timeout_usec, void *ret, struct failure *failure);
-int await_machine(struct ployzctl *ctl, enum subject_id subject, const char *machine,
-		  const void *request, uint64_t timeout_usec, void *ret, struct failure *failure);
-/* Reads the last entry of a subject, or without one the entry at `sequence`, from the store. *ret
- * is the decoded entry, which the caller owns, or NULL if there is none. */
-int await_entry(struct ployzctl *ctl, const char *stream, const char *subject, uint64_t sequence,
-		const struct codec_schema *schema, void *ret, struct failure *failure);
-/* Both return 0, or the exit code if the session ends first. */
-int await_flag(struct ployzctl *ctl, const bool *done);
-int await_pause(struct ployzctl *ctl, uint64_t usec);
-struct record_query {
-	const char *domain, *stream;
-	const enum subject_id *subjects; /* ends with SUBJECT_COUNT */
-	int64_t after;			 /* entries up to this sequence are skipped */
-};
-/* Appends the last entry of each matching subject to `list`, in stream order. */
-int await_records(struct ployzctl *ctl, const struct record_query *query, struct record_list *list,
-		  struct failure *failure);
-/* Prints a failure returned by await_answer or await_records, and returns the exit code. */
-int await_report(struct ployzctl *ctl, const struct failure *failure);
-
 /* --- namespace.c */
 /* Sets *ret to the error for a namespace that does not exist. */
 void namespace_unknown(const char *ns, struct failure *ret);
 /* Prints that error, and returns the exit code. */
 int namespace_report(const char *ns);
-/* Ends the session with that error. */
-void no_namespace(struct ployzctl *ctl, const char *ns);
-/* Calls `fn` if the namespace exists, and otherwise ends the session with an error. If the store
- * does not answer, `fn` is called anyway, and the error is reported when its request fails. May be
- * called only once per session. */
-void namespace_require(struct ployzctl *ctl, const char *ns, loop_fn fn, void *userdata);
+/* Fails with that error if the store has no entry for the namespace. A store that does not answer
+ * is no failure, because the caller's next request reports that. Returns like await_answer(). */
+int namespace_check(struct ployzctl *ctl, const char *ns, struct failure *failure);
 
 #endif

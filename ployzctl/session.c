@@ -64,15 +64,10 @@ int session_refuse_lines(enum failure_code code, const char *hint, const char *f
 	return session_report(&failure);
 }
 
-void session_fail(struct ployzctl *ctl, const struct failure *failure)
-{
-	session_end(ctl, session_report(failure));
-}
-
 void session_end(struct ployzctl *ctl, int exit_code)
 {
+	ctl->ended = true;
 	ctl->exit_code = exit_code;
-	sd_event_exit(ctl->loop, 0);
 }
 
 void session_json_value(json_t *json)
@@ -365,45 +360,27 @@ static int enter_network(const char *path, struct failure *failure)
 			   r == -EINVAL ? "the machine is off" : strerror(-r));
 }
 
-struct migration_check {
-	struct bus_request *request;
-	int exit_code;
-};
-
-static void on_meshd_status(int error, const struct bus_message *reply, void *userdata)
+/* Asks meshd whether the store is being migrated, because a write during a migration would time out
+ * with no explanation. */
+static int check_migration(struct ployzctl *ctl)
 {
-	struct migration_check *check = userdata;
-	_cleanup_json_ json_t *json =
-		error < 0 ? NULL : json_bounded(reply->data, reply->size, 0, NULL);
+	_cleanup_json_ json_t *status = NULL;
 	const char *message, *hint;
 	int paused = 0;
 
-	check->request = NULL;
-	if (json_unpack(json, "{s:{s:{s:b, s:s, s:s}}}", "ok", "quorum", "paused", &paused, "error",
+	if (await_status(ctl, ctl->local, "meshd", GATHER_USEC, &status) < 0)
+		return await_report(ctl, NULL);
+	if (json_unpack(status, "{s:{s:b, s:s, s:s}}", "quorum", "paused", &paused, "error",
 			&message, "hint", &hint) == 0 &&
 	    paused)
-		check->exit_code = session_refuse(FAILURE_REFUSED, hint, "%s", message);
-}
-
-/* Asks meshd whether the store is being migrated, because a write during a migration would time out
- * with no explanation. Runs the loop until meshd answers. */
-static int check_migration(const struct ployzctl *ctl)
-{
-	_cleanup_free_ char *subject = subject_status(ctl->local, "meshd");
-	struct migration_check check = { .request = NULL };
-
-	bus_request(ctl->bus, subject, NULL, "{}", 2, GATHER_USEC, on_meshd_status, &check,
-		    &check.request);
-	while (check.request && sd_event_run(ctl->loop, UINT64_MAX) >= 0)
-		;
-	bus_request_cancelp(&check.request);
-	return check.exit_code;
+		return session_refuse(FAILURE_REFUSED, hint, "%s", message);
+	return 0;
 }
 
 static int check_verb(struct ployzctl *ctl, const struct verb *verb)
 {
 	enum feature feature = verb->flags >> VERB_FEATURE_SHIFT;
-	int code = verb->flags & VERB_WRITES ? check_migration(ctl) : 0;
+	int code = verb->effect == VERB_WRITES ? check_migration(ctl) : 0;
 
 	return code || !feature ? code : features_require(ctl, feature, verb->name);
 }
@@ -413,7 +390,7 @@ static int on_tunnel_lost(sd_event_source *source, _unused_ int fd, _unused_ uin
 			  void *userdata)
 {
 	struct ployzctl *ctl = userdata;
-	bool in_doubt = ctl->exit_code == EXIT_UNKNOWN || bus_asked_change(ctl->bus);
+	bool in_doubt = ctl->in_doubt || bus_asked_change(ctl->bus);
 	_cleanup_free_ char *errors = NULL;
 
 	ssh_stop(&ctl->tunnel->ssh);
@@ -489,48 +466,16 @@ int session_connect(struct ployzctl *ctl)
 				      "cannot choose a machine: the context does not specify one");
 	if (!names_read(ctl) && !ctl->signalled)
 		return machine_unknown(ctl->machine);
-	names_show(true);
-	r = ctl->verb ? check_verb(ctl, ctl->verb) : 0;
-	/* A signal may have ended the loop during these requests. */
-	return sd_event_get_state(ctl->loop) == SD_EVENT_FINISHED ? ctl->exit_code : r;
-}
-
-int session_begin(struct ployzctl *ctl, const char *name, int argc, char **argv, size_t min,
-		  size_t max, int (*check)(const char *word), char ***ret_words)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	int code = arguments_take(ctl, name, NULL, NULL, NULL, argc, argv, min, max, &words);
-
-	if (!code && check && words)
-		code = check(words[0]);
-	if (!code)
-		code = session_open(ctl);
-	if (!code && ret_words)
-		*ret_words = steal(words);
-	return code;
-}
-
-int session_run(struct ployzctl *ctl)
-{
-	int r = sd_event_loop(ctl->loop);
-
-	/* A verb sets this exit code while it follows a change that it has submitted. */
-	if (r < 0 && ctl->exit_code == EXIT_UNKNOWN)
-		return session_refuse(FAILURE_UNKNOWN,
-				      "run `ployzctl status -v` to see the outcome",
-				      "cannot follow the change: %s", strerror(-r));
-	if (r == -EACCES) /* the bus rejected the login; lib/bus has logged the error */
-		return EXIT_UNREACHABLE;
-	if (r < 0)
-		return session_refuse(FAILURE_BUG, NULL, "cannot run the event loop: %s",
-				      strerror(-r));
-	return ctl->exit_code;
+	if (ctl->ended)
+		return ctl->exit_code;
+	names_show(ctl, true);
+	return ctl->verb ? check_verb(ctl, ctl->verb) : 0;
 }
 
 void session_close(struct ployzctl *ctl)
 {
 	next_use_logs(NULL);
-	names_clear();
+	names_clear(&ctl->names);
 	bus_free(ctl->bus);
 	sd_event_unref(ctl->loop);
 	tunnel_free(steal(ctl->tunnel));

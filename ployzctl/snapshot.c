@@ -1,20 +1,6 @@
 /* Reads the last entry of each subject of PLOYZ_INTENT and PLOYZ_FACTS, from the store or else from
  * the local mirrors. */
-#include "lib/store/streams.h"
 #include "ployzctl/ployzctl.h"
-
-/* One snapshot is read at a time, and each remains valid until the program exits. */
-static struct {
-	struct ployzctl *ctl;
-	struct snapshot *snapshot;
-	struct snapshot **all;
-	size_t count;
-	bool facts; /* the intent has been read, and the facts are being read */
-	struct stream_follow *follow;
-	struct deferred *next;
-	snapshot_fn fn;
-	void *userdata;
-} reading;
 
 void *snapshot_decode(const struct codec_schema *schema, const struct stream_entry *entry,
 		      char ***errors)
@@ -42,9 +28,9 @@ static void take_member(struct snapshot *snapshot, const struct stream_entry *en
 	*array_add(snapshot->members, snapshot->n_members) = member;
 }
 
-static void on_entry(const struct stream_entry *entry, _unused_ void *userdata)
+static void take_entry(const struct stream_entry *entry, void *target)
 {
-	struct snapshot *snapshot = reading.snapshot;
+	struct snapshot *snapshot = target;
 	void *object;
 
 	if (subject_match(SUBJECT_NAMESPACE, entry->subject, NULL, NULL)) {
@@ -112,32 +98,7 @@ static void drop_removed(struct snapshot *snapshot)
 	snapshot->n_regions = left;
 }
 
-static void on_live(uint64_t sequence, _unused_ void *userdata)
-{
-	struct snapshot *snapshot = reading.snapshot;
-
-	if (!reading.facts) {
-		if (snapshot->mirror)
-			snapshot->applied.generation =
-				stream_follow_seen(reading.follow)->generation;
-		snapshot->applied.intent = (int64_t)sequence;
-		reading.facts = true;
-		deferred_schedule(reading.next);
-		return;
-	}
-	snapshot->applied.facts = (int64_t)sequence;
-	if (snapshot->n_heads)
-		qsort(snapshot->heads, snapshot->n_heads, sizeof(*snapshot->heads), compare_heads);
-	if (snapshot->n_members)
-		qsort(snapshot->members, snapshot->n_members, sizeof(struct member *),
-		      compare_members);
-	drop_removed(snapshot);
-	for (char **error = snapshot->errors; error && *error; error++)
-		session_refuse(FAILURE_INVALID, "skipping it", "%s", *error);
-	reading.fn(snapshot, reading.userdata);
-}
-
-static void snapshot_clear(struct snapshot *snapshot)
+void snapshot_clear(struct snapshot *snapshot)
 {
 	for (size_t i = 0; i < snapshot->n_heads; i++)
 		head_free(snapshot->heads[i].head);
@@ -158,61 +119,71 @@ static void snapshot_clear(struct snapshot *snapshot)
 	*snapshot = (struct snapshot){ 0 };
 }
 
-static void on_lost(const struct failure *why, _unused_ void *userdata)
+void snapshot_free(struct snapshot *snapshot)
 {
-	if (reading.snapshot->mirror) {
-		session_fail(reading.ctl, why);
-		return;
+	if (snapshot)
+		snapshot_clear(snapshot);
+	free(snapshot);
+}
+
+const char *snapshot_domain(const struct ployzctl *ctl, const struct snapshot *snapshot)
+{
+	return snapshot->mirror ? ctl->local : STORE_DOMAIN;
+}
+
+static int read_streams(struct ployzctl *ctl, struct snapshot *snapshot, struct failure *failure)
+{
+	struct stream_scan scan = { .domain = snapshot_domain(ctl, snapshot),
+				    .stream = STREAM_INTENT,
+				    .from = STREAM_FROM_LAST_PER_SUBJECT,
+				    .take = take_entry,
+				    .target = snapshot };
+	int r = await_scan(ctl, &scan, failure);
+
+	if (r < 0)
+		return r;
+	snapshot->applied.intent = (int64_t)scan.last;
+	if (snapshot->mirror)
+		snapshot->applied.generation = scan.generation;
+	scan.stream = STREAM_FACTS;
+	r = await_scan(ctl, &scan, failure);
+	snapshot->applied.facts = (int64_t)scan.last;
+	return r;
+}
+
+int snapshot_read_within(struct ployzctl *ctl, uint64_t usec, struct snapshot **ret,
+			 struct failure *failure)
+{
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = xcalloc(1, sizeof(*snapshot));
+	int r = await_generation(ctl, usec, &snapshot->applied.generation, &why);
+
+	if (r == 0)
+		r = read_streams(ctl, snapshot, &why);
+	if (r < 0 && r != -EINTR) {
+		terminal_line(stderr, "ployzctl: %s; reading this machine's local mirrors",
+			      why.message);
+		snapshot_clear(snapshot);
+		snapshot->mirror = true;
+		r = read_streams(ctl, snapshot, failure);
 	}
-	terminal_line(stderr, "ployzctl: %s; reading this machine's local mirrors", why->message);
-	snapshot_clear(reading.snapshot);
-	reading.snapshot->mirror = true;
-	reading.facts = false;
-	deferred_schedule(reading.next);
+	if (r < 0)
+		return r;
+	if (snapshot->n_heads)
+		qsort(snapshot->heads, snapshot->n_heads, sizeof(*snapshot->heads), compare_heads);
+	if (snapshot->n_members)
+		qsort(snapshot->members, snapshot->n_members, sizeof(struct member *),
+		      compare_members);
+	drop_removed(snapshot);
+	for (char **error = snapshot->errors; error && *error; error++)
+		session_refuse(FAILURE_INVALID, "skipping it", "%s", *error);
+	*ret = steal(snapshot);
+	return 0;
 }
 
-static void read_next(_unused_ void *userdata)
+int snapshot_read(struct ployzctl *ctl, struct snapshot **ret, struct failure *failure)
 {
-	static const struct stream_follow_ops ops = { .entry = on_entry,
-						      .live = on_live,
-						      .lost = on_lost };
-	const struct stream_follow_options options = {
-		.domain = reading.snapshot->mirror ? reading.ctl->local : STORE_DOMAIN,
-		.stream = reading.facts ? STREAM_FACTS : STREAM_INTENT,
-		.from = STREAM_FROM_LAST_PER_SUBJECT,
-		.once = true,
-	};
-
-	stream_follow_free(reading.follow);
-	reading.follow = stream_follow_new(reading.ctl->bus, &options, &ops, NULL);
-}
-
-static void on_info(const struct failure *failure, const json_t *info, _unused_ void *userdata)
-{
-	if (failure) {
-		on_lost(failure, NULL);
-		return;
-	}
-	reading.snapshot->applied.generation = streams_generation(info);
-	read_next(NULL);
-}
-
-void snapshot_read_within(struct ployzctl *ctl, uint64_t usec, snapshot_fn fn, void *userdata)
-{
-	reading.snapshot = xcalloc(1, sizeof(*reading.snapshot));
-	*array_add(reading.all, reading.count) = reading.snapshot;
-	reading.facts = false;
-	reading.ctl = ctl;
-	reading.fn = fn;
-	reading.userdata = userdata;
-	if (!reading.next)
-		reading.next = deferred_new(ctl->loop, read_next, NULL);
-	stream_info(ctl->bus, STORE_DOMAIN, STREAM_INTENT, usec, on_info, NULL, NULL);
-}
-
-void snapshot_read(struct ployzctl *ctl, snapshot_fn fn, void *userdata)
-{
-	snapshot_read_within(ctl, REQUEST_USEC, fn, userdata);
+	return snapshot_read_within(ctl, REQUEST_USEC, ret, failure);
 }
 
 bool snapshot_is_cut_off(const struct ployzctl *ctl, const struct snapshot *snapshot,

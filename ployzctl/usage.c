@@ -18,12 +18,6 @@ static const char *const group_titles[] = {
 	[VERBS_PROGRAM] = "This program",
 };
 
-/* Set while verb_ask_syntax runs. */
-static struct {
-	verb_syntax_fn fn;
-	void *userdata;
-} asking;
-
 const struct config_row global_rows[] = {
 	{ "json", CONFIG_BOOL, offsetof(struct global_options, json), NULL, NULL,
 	  "print the wire objects, one per line", 0, 0 },
@@ -59,27 +53,6 @@ const struct verb *verb_next(const struct verb *after)
 		if (!(verb->flags & VERB_HIDDEN))
 			return verb;
 	return NULL;
-}
-
-void verb_ask_syntax(const struct verb *verb, verb_syntax_fn fn, void *userdata)
-{
-	_cleanup_(strv_freep) char **words = strv_split(verb->name, " ");
-	struct ployzctl ctl = { .verb = verb };
-
-	strv_push(&words, xstrdup("--help"));
-	asking.fn = fn;
-	asking.userdata = userdata;
-	verb->run(&ctl, 2, words + strv_count(words) - 2);
-	asking.fn = NULL;
-	asking.userdata = NULL;
-}
-
-bool verb_give_syntax(const struct verb_syntax *syntax)
-{
-	if (!asking.fn)
-		return false;
-	asking.fn(syntax, asking.userdata);
-	return true;
 }
 
 /* Prints one verb's entry in its family's help. The summary goes on its own line if the arguments
@@ -146,16 +119,13 @@ bool family_help(const char *family, const char *before)
 	return found;
 }
 
-void verbs_usage(const struct verb *verb, const struct config_row *rows)
+void verbs_usage(const struct verb *verb)
 {
-	/* A verb that parses its own options does not call arguments_take. */
-	if (verb_give_syntax(&(struct verb_syntax){ .rows = rows }))
-		return;
 	printf("Usage: ployzctl %s%s%s\n\n%s.\n", verb->name, *verb->arguments ? " " : "",
 	       verb->arguments, verb->summary);
-	if (rows && rows->key) {
+	if (verb->options) {
 		puts("");
-		config_help(rows, stdout);
+		config_help(verb->options->rows, stdout);
 	}
 	if (verb->example)
 		printf("\nExample:\n  ployzctl %s%s%s\n", verb->name, *verb->example ? " " : "",

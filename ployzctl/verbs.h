@@ -8,13 +8,21 @@
 
 struct ployzctl;
 
-enum verb_flag {
-	VERB_HIDDEN = 1 << 0, /* not listed in --help */
-	VERB_RAW = 1 << 1,    /* parses its own options */
-	VERB_WRITES = 1 << 2, /* writes through leased; refused during a store migration */
-	VERB_LOCAL = 1 << 3,  /* acts on this host: --machine is refused */
-	VERB_LOG = 1 << 4,    /* relays other programs' output; lines are never wrapped */
+enum verb_effect {
+	VERB_READS = 1, /* changes nothing in the cluster or on this host */
+	VERB_CHANGES,
+	VERB_WRITES, /* changes the store through leased, so it is refused during a store migration
+		      */
 };
+enum verb_flag {
+	VERB_HIDDEN = 1 << 0,  /* not listed in --help */
+	VERB_RAW = 1 << 1,     /* parses its own command line */
+	VERB_COMMAND = 1 << 2, /* a command follows the first argument; see EXIT_OWN_FAILURE */
+	VERB_LOCAL = 1 << 3,   /* acts on this host: --machine is refused */
+	VERB_LOG = 1 << 4,     /* relays other programs' output; lines are never wrapped */
+};
+/* The exit code of a VERB_COMMAND that fails by itself; every other code may be the command's. */
+#define EXIT_OWN_FAILURE 125
 /* A further flag: session_open() refuses the verb while a member lacks this enum feature. */
 #define VERB_NEEDS(feature) ((unsigned)(feature) << VERB_FEATURE_SHIFT)
 #define VERB_FEATURE_SHIFT 16
@@ -32,34 +40,61 @@ enum verb_group {
 	VERBS_DEV,
 	VERBS_PROGRAM,
 };
-struct verb {
-	const char *name;      /* one or two words, such as `ns show` */
-	const char *arguments; /* complete-kinds.c lists the placeholders that are completed */
-	const char *summary;
-	int (*run)(struct ployzctl *ctl, int argc,
-		   /* argv[0] is the last word of the verb's name. Returns the exit code. */
-		   char **argv);
-	unsigned flags;
-	enum verb_group group;
-	const char *example; /* what follows the name, in shell syntax; NULL for internal verbs */
-};
 struct short_option {
 	char letter; /* 0 ends the list */
 	const char *key;
 };
-/* What a verb accepts on its command line. */
-struct verb_syntax {
-	const struct config_row *rows;	   /* may be NULL */
+/* The options of a verb. The offsets in `rows` refer to a struct of `size` bytes. */
+struct verb_options {
+	const struct config_row *rows;
+	size_t size;
 	const struct short_option *shorts; /* may be NULL */
-	size_t min, max;		   /* number of arguments */
 };
-typedef void (*verb_syntax_fn)(const struct verb_syntax *syntax, void *userdata);
+/* The shared options. A verb lists them among its rows, with its own note for the help, and finds
+ * their values in ctl->options. */
+#define SHARED_OPTION(key, type, member, argument, note) \
+	{ key, type, offsetof(struct global_options, member), NULL, argument, note, 0, 0 }
+#define OPTION_YES(before) \
+	SHARED_OPTION("yes", CONFIG_BOOL, yes, NULL, "do not ask for confirmation" before)
+#define OPTION_WHY(kept) SHARED_OPTION("why", CONFIG_STRING, why, "TEXT", "reason, " kept)
+#define OPTION_DRY_RUN(note) SHARED_OPTION("dry-run", CONFIG_BOOL, dry_run, NULL, note)
+#define OPTION_VERBOSE(note) SHARED_OPTION("verbose", CONFIG_BOOL, verbose, NULL, note " (-v)")
+/* Their notes for a verb that deploys. */
+#define OPTION_DEPLOY_WHY OPTION_WHY("stored with the revision")
+#define OPTION_DEPLOY_DRY_RUN OPTION_DRY_RUN("show the plan, and change nothing")
+#define OPTION_DEPLOY_VERBOSE OPTION_VERBOSE("print the duration of each phase")
+
+/* A command line that agrees with its verb's row. */
+struct command {
+	int argc;
+	char **argv;		 /* as typed, from the last word of the verb's name on */
+	char **words;		 /* the arguments; ends with NULL, and is never NULL itself */
+	void *options;		 /* the struct that the verb's options describe */
+	struct config_row *rows; /* the options in that struct */
+};
+struct verb {
+	const char *name;      /* one or two words, such as `ns show` */
+	const char *arguments; /* completion/kinds.c lists the placeholders that are completed */
+	const char *summary;
+	/* Returns the exit code. With VERB_RAW, it gets only `argc` and `argv`. */
+	int (*run)(struct ployzctl *ctl, const struct command *command);
+	size_t min, max; /* number of arguments */
+	/* Validates the first one, unless it is NULL. Returns 0, or an exit code after printing an
+	 * error. */
+	int (*check)(const char *word);
+	const struct verb_options *options; /* NULL: only the global options */
+	enum verb_effect effect;
+	unsigned flags;
+	enum verb_group group;
+	const char *example; /* what follows the name, in shell syntax; NULL for internal verbs */
+};
 
 /* --- arguments.c */
 /* Returns the row of the option of the verb, or else the global option, that `word` names, or NULL.
- * *ret_value is the value within `word`, or NULL. */
-const struct config_row *arguments_option(const struct verb_syntax *syntax, char *word,
+ * *ret_value is the value within `word`, or NULL. `options` may be NULL. */
+const struct config_row *arguments_option(const struct verb_options *options, char *word,
 					  const char **ret_value);
+bool arguments_is_shared(const struct config_row *row);
 
 /* --- verbs.c */
 extern const struct verb verbs[];
@@ -68,8 +103,8 @@ extern const size_t n_verbs;
 const struct verb *verbs_nearest(const char *family, const char *word);
 /* Runs a command line, given without the program's name; returns the exit code. */
 int verbs_run(struct ployzctl *ctl, int argc, char **argv);
-int verb_version(struct ployzctl *ctl, int argc, char **argv);
-int verb_help(struct ployzctl *ctl, int argc, char **argv);
+int verb_version(struct ployzctl *ctl, const struct command *command);
+int verb_help(struct ployzctl *ctl, const struct command *command);
 
 /* --- usage.c */
 extern const struct config_row global_rows[];
@@ -77,18 +112,14 @@ extern const struct config_row global_rows[];
 const struct verb *verb_find(const char *name);
 /* Iterates over the verbs that are not hidden; NULL begins and ends the iteration. */
 const struct verb *verb_next(const struct verb *after);
-/* Runs a verb as for --help, but calls `fn` with its syntax instead of printing the help. */
-void verb_ask_syntax(const struct verb *verb, verb_syntax_fn fn, void *userdata);
-/* Passes the syntax to a running verb_ask_syntax. Returns false if there is none. */
-bool verb_give_syntax(const struct verb_syntax *syntax);
 /* A family is the set of verbs with the same first word; `ns ls` belongs to the family `ns`. */
 bool is_of_family(const struct verb *verb, const char *family);
 /* Prints `before`, the family's usage line and its verbs. Returns false if the family does not
  * exist. */
 bool family_help(const char *family, const char *before);
 void verbs_help(FILE *to);
-/* Prints the help for one verb on stdout. `rows` are its options and may be NULL. */
-void verbs_usage(const struct verb *verb, const struct config_row *rows);
+/* Prints the help for one verb on stdout. */
+void verbs_usage(const struct verb *verb);
 void verbs_version(const struct ployzctl *ctl);
 
 #endif

@@ -24,8 +24,6 @@ const char *custody_member(const struct keyring *keyring, const char *machine);
 
 /* --- custody.c: these functions run the session's loop, and return like await_answer() */
 
-int custody_read(struct ployzctl *ctl, enum keyring_part part, struct keyring *ret,
-		 struct failure *failure);
 /* Seals every version of the secret that a member can decrypt to all members. */
 int custody_seal(struct ployzctl *ctl, const struct keyring *keyring, const struct secret *secret,
 		 struct failure *failure);
@@ -36,12 +34,17 @@ int custody_seal_all(struct ployzctl *ctl, const struct keyring *keyring, const 
 
 /* --- sealing.c: encryption of secrets, which only ployzctl and agentd can decrypt */
 
-typedef void (*secrets_fn)(struct secret **secrets, size_t count, void *userdata);
-/* Reads the secrets that match `ns` and `name`; NULL matches all. `fn` also gets those of
- * earlier reads, and a failure ends the session. The secrets remain valid until the program exits.
- */
-void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secrets_fn fn,
-		  void *userdata);
+struct secrets {
+	struct secret **items;
+	size_t count;
+};
+/* Appends the secrets that match `ns` and `name` to `list`; NULL matches all. Like the other int
+ * functions of this file, it returns like await_answer(). */
+int secrets_read(struct ployzctl *ctl, const char *ns, const char *name, struct secrets *list,
+		 struct failure *failure);
+/* Returns the secret (borrowed), or NULL. */
+const struct secret *secrets_find(const struct secrets *list, const char *ns, const char *name);
+void secrets_clear(struct secrets *list);
 /* Returns the machines and operators that cannot decrypt `version`, or all machines and operators
  * if `version` is NULL. The `key` field of each entry is not set. The caller owns the list. */
 struct recipient *recipients_missing(const struct snapshot *snapshot,
@@ -50,15 +53,14 @@ struct recipient *recipients_missing(const struct snapshot *snapshot,
  * not belong to a recipient. */
 bool version_open(const struct secret_version *version, const char *private_key,
 		  struct secret_value_key *ret);
-/* Selects a version of each secret that the manifest refers to, then calls `fn`. If `share` is set,
- * first seals those versions to the machines that cannot decrypt them yet. A failure ends the
- * session. The caller has done both for the secrets in `supplied`, which need not be stored yet. */
-void secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, char *const *supplied,
-		     bool share, loop_fn fn, void *userdata);
-/* Finds the registry credentials that the plan needs, seals them to the machines that cannot
- * decrypt them yet, then calls `fn`. */
-void secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
-			  const struct plan *plan, loop_fn fn, void *userdata);
+/* Selects a version of each secret that the manifest refers to. If `share` is set, also seals those
+ * versions to the machines that cannot decrypt them yet. The caller has done both for the secrets
+ * in `supplied`, which need not be stored yet. */
+int secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, char *const *supplied,
+		    bool share, struct failure *failure);
+/* Seals the registry credentials that the plan needs to the machines that cannot decrypt them. */
+int secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
+			 const struct plan *plan, struct failure *failure);
 
 /* --- secret-copies.c: the int functions run the loop, and return 0 or an exit code after printing
  * an error */
@@ -96,47 +98,51 @@ struct secret_input {
 	char *value; /* wiped and freed by secret_input_clear() */
 	size_t size;
 	bool raw; /* keep every byte of the file */
-	int64_t version;
-	const struct snapshot *snapshot;
 };
 void secret_input_clear(struct secret_input *set);
 /* Reads the value from `file`, or from standard input if `file` is NULL. Returns 0, or an exit code
  * after printing an error. */
 int secret_input_read(struct secret_input *set, const char *file, const char *prompt);
 /* Each of these functions runs a session and returns its exit code. */
-int secret_input_store(struct secret_input *set);
+int secret_input_store(const struct secret_input *set);
 int secret_delete(struct ployzctl *ctl, const char *ns, const char *name);
-int secret_list(struct ployzctl *ctl, bool registries, int argc, char **argv);
-int verb_secret_set(struct ployzctl *ctl, int argc, char **argv);
-int verb_secret_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_secret_seal(struct ployzctl *ctl, int argc, char **argv);
-int verb_secret_rm(struct ployzctl *ctl, int argc, char **argv);
+int secret_list(struct ployzctl *ctl, const char *ns, bool registries);
+extern const struct verb_options options_secret_set;
+int verb_secret_set(struct ployzctl *ctl, const struct command *command);
+int verb_secret_ls(struct ployzctl *ctl, const struct command *command);
+int verb_secret_seal(struct ployzctl *ctl, const struct command *command);
+int verb_secret_rm(struct ployzctl *ctl, const struct command *command);
 
 /* --- registry.c */
 
 /* Returns `USER:PASSWORD` for the registry secret `name` from Docker's config.json, or NULL if the
  * file has no such credentials. The caller frees the result with secret_text_free(). */
 char *registry_import(const json_t *config, const char *name);
-int verb_registry_login(struct ployzctl *ctl, int argc, char **argv);
-int verb_registry_logout(struct ployzctl *ctl, int argc, char **argv);
-int verb_registry_ls(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_registry_login;
+int verb_registry_login(struct ployzctl *ctl, const struct command *command);
+int verb_registry_logout(struct ployzctl *ctl, const struct command *command);
+int verb_registry_ls(struct ployzctl *ctl, const struct command *command);
 
 /* --- contexts.c */
 
-int verb_context_add(struct ployzctl *ctl, int argc, char **argv);
-int verb_context_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_context_use(struct ployzctl *ctl, int argc, char **argv);
-int verb_context_rm(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_context_add;
+int verb_context_add(struct ployzctl *ctl, const struct command *command);
+int verb_context_ls(struct ployzctl *ctl, const struct command *command);
+int verb_context_use(struct ployzctl *ctl, const struct command *command);
+int verb_context_rm(struct ployzctl *ctl, const struct command *command);
 
 /* --- operator.c */
 
-int verb_operator_add(struct ployzctl *ctl, int argc, char **argv);
-int verb_operator_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_operator_rm(struct ployzctl *ctl, int argc, char **argv);
+/* Validates the name of an operator. Returns 0, or an exit code after printing an error. */
+int operator_argument(const char *name);
+extern const struct verb_options options_operator_add;
+int verb_operator_add(struct ployzctl *ctl, const struct command *command);
+int verb_operator_ls(struct ployzctl *ctl, const struct command *command);
+int verb_operator_rm(struct ployzctl *ctl, const struct command *command);
 
 /* --- operator-machines.c */
 
-int verb_operator_grant(struct ployzctl *ctl, int argc, char **argv);
-int verb_operator_prune(struct ployzctl *ctl, int argc, char **argv);
+int verb_operator_grant(struct ployzctl *ctl, const struct command *command);
+int verb_operator_prune(struct ployzctl *ctl, const struct command *command);
 
 #endif

@@ -5,7 +5,6 @@
 struct context_options {
 	char *operator_, *namespaces, *from;
 	char **ssh;
-	bool yes;
 };
 
 static void print_json(const char *name, const struct context *context, bool current)
@@ -33,6 +32,7 @@ static const struct config_row add_rows[] = {
 	  "pass this option to ssh with -o; may be repeated", 0, 0 },
 	CONFIG_END,
 };
+const struct verb_options options_context_add = { add_rows, sizeof(struct context_options), NULL };
 
 static int check_add(const char *name, const struct context_options *options,
 		     struct failure *failure)
@@ -99,7 +99,7 @@ static int verify_and_save(struct ployzctl *ctl, const char *name)
 
 	if (code)
 		return code;
-	if (custody_read(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	record = keyring_operator(&keyring, saved.operator_);
 	if (!record || !streq(record->key, key))
@@ -110,55 +110,50 @@ static int verify_and_save(struct ployzctl *ctl, const char *name)
 	return context_save(name, &saved, &failure) < 0 ? session_report(&failure) : 0;
 }
 
-int verb_context_add(struct ployzctl *ctl, int argc, char **argv)
+int verb_context_add(struct ployzctl *ctl, const struct command *command)
 {
+	struct context_options *options = command->options;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_free_ char *path = NULL;
 	struct context *context = &ctl->context;
-	struct context_options options = { 0 };
-	CLEANUP_OPTIONS(add_rows, &options);
-	int code = arguments_take(ctl, "context add", add_rows, NULL, &options, argc, argv, 2,
-				  SIZE_MAX, &words);
+	int code = EXIT_DONE;
 
-	if (code)
-		return MAX2(code, 0);
-	if (check_add(words[0], &options, &failure) < 0)
+	if (check_add(command->words[0], options, &failure) < 0)
 		return session_report(&failure);
-	context->hosts = strv_copy(words + 1);
-	context->ssh_options = steal(options.ssh);
-	context->operator_ = steal(options.operator_);
-	if (options.from ? take_operator(options.from, context, &failure) < 0
-			 : tunnel_enrol(words[0], context, options.namespaces, &failure) < 0)
+	context->hosts = strv_copy(command->words + 1);
+	context->ssh_options = steal(options->ssh);
+	context->operator_ = steal(options->operator_);
+	if (options->from
+		    ? take_operator(options->from, context, &failure) < 0
+		    : tunnel_enrol(command->words[0], context, options->namespaces, &failure) < 0)
 		return session_report(&failure);
-	code = options.from ? verify_and_save(ctl, words[0]) : 0;
+	code = options->from ? verify_and_save(ctl, command->words[0]) : 0;
 	if (code)
 		return code;
 	if (ctl->options.json) {
-		print_json(words[0], context, false);
+		print_json(command->words[0], context, false);
 		return EXIT_DONE;
 	}
-	path = context_path(words[0]);
-	terminal_line(stdout, "context %s added, as operator %s", words[0], context->operator_);
+	path = context_path(command->words[0]);
+	terminal_line(stdout, "context %s added, as operator %s", command->words[0],
+		      context->operator_);
 	terminal_line(stdout, "  key  %s", path);
-	terminal_line(stdout, "  use  ployzctl context use %s", words[0]);
+	terminal_line(stdout, "  use  ployzctl context use %s", command->words[0]);
 	return EXIT_DONE;
 }
 
 /* --- ls, use and rm */
 
-int verb_context_ls(struct ployzctl *ctl, int argc, char **argv)
+int verb_context_ls(struct ployzctl *ctl, _unused_ const struct command *command)
 {
 	static const char *const heading[] = { "CONTEXT", "CURRENT", "OPERATOR", "HOSTS", NULL };
-	_cleanup_(strv_freep) char **words = NULL, **names = context_names();
+	_cleanup_(strv_freep) char **names = context_names();
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(table_clear) struct table table = { 0 };
 	_cleanup_free_ char *chosen = NULL;
 	const char *current = getenv("PLOYZ_CONTEXT");
-	int code = arguments_take(ctl, "context ls", NULL, NULL, NULL, argc, argv, 0, 0, &words);
+	int code = EXIT_DONE;
 
-	if (code)
-		return MAX2(code, 0);
 	if (context_current(&chosen, &failure) < 0)
 		code = session_report(&failure);
 	if (!current || !*current)
@@ -192,24 +187,20 @@ static int refuse_unknown(const char *verb, const char *name)
 			      name);
 }
 
-int verb_context_use(struct ployzctl *ctl, int argc, char **argv)
+int verb_context_use(struct ployzctl *ctl, const struct command *command)
 {
 	static const char *const variables[] = { "PLOYZ_CONTEXT", "PLOYZ_DIR" };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(strv_freep) char **words = NULL;
-	int code = arguments_take(ctl, "context use", NULL, NULL, NULL, argc, argv, 1, 1, &words);
 
-	if (code)
-		return MAX2(code, 0);
-	if (!context_exists(words[0]) && !streq(words[0], CONTEXT_DEFAULT))
-		return refuse_unknown("use", words[0]);
-	if (context_use(context_exists(words[0]) ? words[0] : NULL, &failure) < 0)
+	if (!context_exists(command->words[0]) && !streq(command->words[0], CONTEXT_DEFAULT))
+		return refuse_unknown("use", command->words[0]);
+	if (context_use(context_exists(command->words[0]) ? command->words[0] : NULL, &failure) < 0)
 		return session_report(&failure);
 	if (ctl->options.json)
-		session_json_value(
-			json_pack("{s:o, s:b}", "name", json_utf8(words[0]), "current", 1));
+		session_json_value(json_pack("{s:o, s:b}", "name", json_utf8(command->words[0]),
+					     "current", 1));
 	else
-		terminal_line(stdout, "using context %s", words[0]);
+		terminal_line(stdout, "using context %s", command->words[0]);
 	for (size_t i = 0; i < ARRAY_SIZE(variables); i++)
 		if (*(getenv(variables[i]) ?: ""))
 			terminal_line(stderr, "warning: %s overrides this choice; run `unset %s`",
@@ -243,24 +234,15 @@ static int remove_context(struct ployzctl *ctl, const char *name)
 	return EXIT_DONE;
 }
 
-int verb_context_rm(struct ployzctl *ctl, int argc, char **argv)
+int verb_context_rm(struct ployzctl *ctl, const struct command *command)
 {
-	static const struct config_row rows[] = {
-		{ "yes", CONFIG_BOOL, offsetof(struct context_options, yes), NULL, NULL,
-		  "do not ask for confirmation", 0, 0 },
-		CONFIG_END,
-	};
-	_cleanup_(strv_freep) char **words = NULL;
-	struct context_options options = { 0 };
-	int code =
-		arguments_take(ctl, "context rm", rows, NULL, &options, argc, argv, 1, 1, &words);
+	const char *name = command->words[0];
+	int code = EXIT_DONE;
 
-	if (code)
-		return MAX2(code, 0);
-	if (!context_exists(words[0]))
-		return refuse_unknown("remove", words[0]);
-	if (!session_confirm(options.yes, "Remove the context and its private key?",
+	if (!context_exists(name))
+		return refuse_unknown("remove", name);
+	if (!session_confirm(ctl->options.yes, "Remove the context and its private key?",
 			     "remove the context", &code))
 		return code;
-	return remove_context(ctl, words[0]);
+	return remove_context(ctl, name);
 }

@@ -1,35 +1,5 @@
-/* Reads the cluster's keyring, and has stored secrets sealed to every member. */
+/* Has stored secrets sealed to every member. */
 #include "ployzctl/access/access.h"
-
-struct awaited_keyring {
-	bool done;
-	struct failure *failure;
-};
-
-static void on_keyring(const struct failure *failure, void *userdata)
-{
-	struct awaited_keyring *awaited = userdata;
-
-	awaited->done = true;
-	if (failure)
-		failure_copy(awaited->failure, failure);
-}
-
-int custody_read(struct ployzctl *ctl, enum keyring_part part, struct keyring *ret,
-		 struct failure *failure)
-{
-	struct awaited_keyring awaited = { .failure = failure };
-	struct store_reading *reading = keyring_read(ctl->bus, part, ret, on_keyring, &awaited);
-
-	while (!awaited.done && sd_event_run(ctl->loop, UINT64_MAX) >= 0)
-		;
-	store_reading_free(reading);
-	if (!awaited.done)
-		return -EINTR;
-	return failure_is_set(failure) ? -EREMOTEIO : 0;
-}
-
-/* --- sealing */
 
 /* Returns 1 if the version is sealed to every member, 0 if this operator cannot decrypt it, or a
  * negative errno. */
@@ -102,5 +72,3 @@ int custody_seal_all(struct ployzctl *ctl, const struct keyring *keyring, const 
 	}
 	return code;
 }
-
-/* --- the summary after a join */

@@ -9,14 +9,14 @@
 static int read_keyring(struct ployzctl *ctl, struct keyring *keyring, struct failure *failure)
 {
 	uint64_t deadline = boot_now_usec() + ELECTION_USEC;
-	int r = custody_read(ctl, KEYRING_ALL, keyring, failure);
+	int r = await_keyring(ctl, KEYRING_ALL, keyring, failure);
 
 	while (r == -EREMOTEIO && failure_is_transient(failure) && boot_now_usec() < deadline) {
 		keyring_clear(keyring);
 		failure_clear(failure);
-		if (sd_event_run(ctl->loop, RETRY_USEC) < 0)
+		if (await_pause(ctl, RETRY_USEC) < 0)
 			return -EINTR;
-		r = custody_read(ctl, KEYRING_ALL, keyring, failure);
+		r = await_keyring(ctl, KEYRING_ALL, keyring, failure);
 	}
 	return r;
 }

@@ -36,37 +36,35 @@ static int grant(struct ployzctl *ctl, const struct keyring *keyring, const char
 	return 0;
 }
 
-int verb_operator_grant(struct ployzctl *ctl, int argc, char **argv)
+int verb_operator_grant(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int code = session_begin(ctl, "operator grant", argc, argv, 1, SIZE_MAX, machine_argument,
-				 &words);
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
-	if (custody_read(ctl, KEYRING_ALL, &keyring, &failure) < 0)
+		return code;
+	if (await_keyring(ctl, KEYRING_ALL, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
-	for (char **word = words; *word; word++)
+	for (char **word = command->words; *word; word++)
 		if (!custody_member(&keyring, *word))
 			return machine_unknown(*word);
-	for (char **word = words; !code && *word; word++)
+	for (char **word = command->words; !code && *word; word++)
 		code = grant(ctl, &keyring, custody_member(&keyring, *word));
 	return code ? code : custody_seal_all(ctl, &keyring, NULL, NULL);
 }
 
 /* --- prune */
 
-int verb_operator_prune(struct ployzctl *ctl, int argc, char **argv)
+int verb_operator_prune(struct ployzctl *ctl, _unused_ const struct command *command)
 {
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int code = session_begin(ctl, "operator prune", argc, argv, 0, 0, NULL, NULL);
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
-	if (custody_read(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+		return code;
+	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	for (struct map_item *i = NULL; (i = map_next(&keyring.removed, i));) {
 		const struct operator_record *record = keyring_operator_of(&keyring, i->key);

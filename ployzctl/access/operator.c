@@ -12,7 +12,7 @@ struct operator_options {
 };
 struct operator_task {
 	struct ployzctl *ctl;
-	struct operator_options options;
+	const struct operator_options *options;
 	const char *name;
 	char *private_key; /* newly generated; NULL if the operator has a key or --key is given */
 	char *path;	   /* path of the new context file */
@@ -41,6 +41,8 @@ static const struct config_row add_rows[] = {
 	  "file for the new operator's context; by default, NAME.conf", 0, 0 },
 	CONFIG_END,
 };
+const struct verb_options options_operator_add = { add_rows, sizeof(struct operator_options),
+						   NULL };
 
 /* Returns a complete context that reaches the cluster in the same way as this session. */
 static char *new_context(const struct operator_task *task)
@@ -79,14 +81,14 @@ static int write_context(struct operator_task *task)
 
 /* `operator ls` shows a machine's operator under the machine's name, so the user may have meant
  * that one. */
-static void warn_of_machine(const char *name)
+static void warn_of_machine(const struct ployzctl *ctl, const char *name)
 {
-	const char *machine = names_id(name);
+	const char *machine = names_id(ctl, name);
 
 	if (!machine || streq(machine, name))
 		return;
 	fflush(stdout);
-	names_show(false);
+	names_show(ctl, false);
 	terminal_line(
 		stderr,
 		"warning: operator %s is new, and the operator of machine %s is unchanged; to "
@@ -94,24 +96,30 @@ static void warn_of_machine(const char *name)
 		name, name, machine);
 }
 
-static void on_added(const struct failure *failure, void *answer, void *userdata)
+/* An existing operator keeps its key; only a new operator gets a generated one. */
+static int make_key(struct operator_task *task)
 {
-	struct operator_task *task = userdata;
-	const struct operator_record *record = answer;
-	_cleanup_free_ char *scopes = NULL;
+	_cleanup_free_ char *subject = subject_make(SUBJECT_OPERATOR, task->name, NULL);
+	const struct entry_query query = { .stream = STREAM_INTENT, .subject = subject };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(operator_record_freep) struct operator_record *record = NULL;
+	_cleanup_free_ struct stream_entry *entry = NULL;
 
-	if (failure) {
-		/* The file has the only copy of the private key. */
-		if (task->private_key && failure->code == FAILURE_UNKNOWN)
-			terminal_line(stderr,
-				      "context %s is kept; delete it if operator %s was not added",
-				      task->path, task->name);
-		else if (task->private_key)
-			unlink(task->path);
-		session_fail(task->ctl, failure);
-		return;
-	}
-	scopes = scope_text(record);
+	if (await_raw_entry(task->ctl, &query, &entry, &failure) < 0)
+		return await_report(task->ctl, &failure);
+	if (entry)
+		codec_parse(&operator_record_schema, entry->data, entry->size, CODEC_LENIENT,
+			    (void **)&record, NULL);
+	if (record && record->key)
+		return 0;
+	task->private_key = signature_private_key();
+	return write_context(task);
+}
+
+static void print_added(const struct operator_task *task, const struct operator_record *record)
+{
+	_cleanup_free_ char *scopes = scope_text(record);
+
 	if (task->ctl->options.json)
 		session_json(&operator_record_schema, record);
 	else
@@ -120,71 +128,41 @@ static void on_added(const struct failure *failure, void *answer, void *userdata
 		printf("  context  %s (contains the private key; share only with %s)\n", task->path,
 		       record->name);
 	if (task->private_key)
-		warn_of_machine(record->name);
-	session_end(task->ctl, EXIT_DONE);
+		warn_of_machine(task->ctl, record->name);
 }
 
-static void send_add(struct operator_task *task)
+static int add(const struct operator_task *task)
 {
 	_cleanup_free_ char *key = task->private_key ? signature_public_key(task->private_key)
-						     : xstrdup(task->options.key);
+						     : xstrdup(task->options->key);
 	_cleanup_(strv_freep) char **namespaces =
-		strv_split(task->options.namespaces ? task->options.namespaces : "", ", ");
-	const struct operator_record record = {
+		strv_split(task->options->namespaces ? task->options->namespaces : "", ", ");
+	const struct operator_record request = {
 		.name = (char *)task->name,
 		.key = key,
 		.namespaces = namespaces,
-		.system = task->options.system,
-		.cluster = task->options.cluster,
+		.system = task->options->system,
+		.cluster = task->options->cluster,
 	};
-
-	bus_ask(task->ctl->bus, SUBJECT_OPERATOR_ADD, task->ctl->machine, &record, CHANGE_USEC,
-		on_added, task, NULL);
-}
-
-/* An existing operator keeps its key; only a new operator gets a generated one. */
-static void on_known(const struct failure *failure, const struct stream_entry *entry,
-		     void *userdata)
-{
-	struct operator_task *task = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(operator_record_freep) struct operator_record *record = NULL;
-	int code = EXIT_DONE;
+	const int r = await_answer(task->ctl, SUBJECT_OPERATOR_ADD, &request, CHANGE_USEC, &record,
+				   &failure);
 
-	if (failure) {
-		session_fail(task->ctl, failure);
-		return;
+	if (r == 0) {
+		print_added(task, record);
+		return EXIT_DONE;
 	}
-	if (entry)
-		codec_parse(&operator_record_schema, entry->data, entry->size, CODEC_LENIENT,
-			    (void **)&record, NULL);
-	if (!record || !record->key) {
-		task->private_key = signature_private_key();
-		code = write_context(task);
-	}
-	if (code)
-		session_end(task->ctl, code);
-	else
-		send_add(task);
+	/* The file has the only copy of the private key. */
+	if (task->private_key && (r == -EINTR || failure.code == FAILURE_UNKNOWN))
+		terminal_line(stderr, "context %s is kept; delete it if operator %s was not added",
+			      task->path, task->name);
+	else if (task->private_key)
+		unlink(task->path);
+	return await_report(task->ctl, &failure);
 }
 
-static int add(struct operator_task *task)
-{
-	_cleanup_free_ char *subject = subject_make(SUBJECT_OPERATOR, task->name, NULL);
-	int code = session_open(task->ctl);
-
-	if (code)
-		return code;
-	task->path = task->options.context ? xstrdup(task->options.context)
-					   : xasprintf("%s.conf", task->name);
-	if (task->options.key)
-		send_add(task);
-	else
-		stream_last(task->ctl->bus, STORE_DOMAIN, STREAM_INTENT, subject, REQUEST_USEC,
-			    on_known, task, NULL);
-	return session_run(task->ctl);
-}
-
-static int name_argument(const char *name)
+int operator_argument(const char *name)
 {
 	return name_valid(name)
 		       ? 0
@@ -194,21 +172,18 @@ static int name_argument(const char *name)
 					"cannot use operator '%s': not a valid name", name);
 }
 
-int verb_operator_add(struct ployzctl *ctl, int argc, char **argv)
+int verb_operator_add(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(operator_task_clear) struct operator_task task = { .ctl = ctl };
-	CLEANUP_OPTIONS(add_rows, &task.options);
-	int code = arguments_take(ctl, "operator add", add_rows, NULL, &task.options, argc, argv, 1,
-				  1, &words);
+	const struct operator_options *options = command->options;
+	_cleanup_(operator_task_clear) struct operator_task task = { .ctl = ctl,
+								     .options = options,
+								     .name = command->words[0] };
+	int code = session_open(ctl);
 
-	if (!code)
-		code = name_argument(words[0]);
-	if (!code) {
-		task.name = words[0];
-		code = add(&task);
-	}
-	return MAX2(code, 0);
+	task.path = options->context ? xstrdup(options->context) : xasprintf("%s.conf", task.name);
+	if (!code && !options->key)
+		code = make_key(&task);
+	return code ? code : add(&task);
 }
 
 /* --- ls */
@@ -246,19 +221,19 @@ static void add_row(struct table *table, const struct operator_record *record)
 	table_row(table, record->name, scopes, key, record->operator_, age);
 }
 
-int verb_operator_ls(struct ployzctl *ctl, int argc, char **argv)
+int verb_operator_ls(struct ployzctl *ctl, _unused_ const struct command *command)
 {
 	static const char *const heading[] = { "OPERATOR", "SCOPES", "KEY", "BY", "AGE", NULL };
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(table_clear) struct table table = { 0 };
-	int code = session_begin(ctl, "operator ls", argc, argv, 0, 0, NULL, NULL);
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
-	if (custody_read(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+		return code;
+	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
-	names_show(!has_name_clash(&keyring));
+	names_show(ctl, !has_name_clash(&keyring));
 	table_init(&table, heading);
 	table.optional = "KEY,BY";
 	for (struct map_item *i = NULL; (i = map_next(&keyring.operators, i));) {
@@ -276,41 +251,30 @@ int verb_operator_ls(struct ployzctl *ctl, int argc, char **argv)
 
 /* --- rm */
 
-static void on_removed(const struct failure *failure, void *answer, void *userdata)
+int verb_operator_rm(struct ployzctl *ctl, const struct command *command)
 {
-	struct ployzctl *ctl = userdata;
-	const struct operator_record *record = answer;
-
-	if (failure) {
-		session_fail(ctl, failure);
-		return;
-	}
-	if (ctl->options.json)
-		session_json(&operator_record_schema, record);
-	else
-		terminal_line(stdout, "operator %s removed", record->name);
-	session_end(ctl, EXIT_DONE);
-}
-
-int verb_operator_rm(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(operator_record_freep) struct operator_record *removed = NULL;
 	const struct operator_record *record;
 	struct operator_ref ref = { .name = NULL };
-	int code = session_begin(ctl, "operator rm", argc, argv, 1, 1, name_argument, &words);
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
-	if (custody_read(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+		return code;
+	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	/* A name that an operator has ever had never means a machine, so that repeating a removal
 	 * removes nothing else. */
-	record =
-		map_get(&keyring.operators, words[0]) ? NULL : machine_operator(&keyring, words[0]);
-	ref.name = record ? record->name : words[0];
-	bus_ask(ctl->bus, SUBJECT_OPERATOR_RM, ctl->machine, &ref, CHANGE_USEC, on_removed, ctl,
-		NULL);
-	return session_run(ctl);
+	record = map_get(&keyring.operators, command->words[0])
+			 ? NULL
+			 : machine_operator(&keyring, command->words[0]);
+	ref.name = record ? record->name : command->words[0];
+	if (await_answer(ctl, SUBJECT_OPERATOR_RM, &ref, CHANGE_USEC, &removed, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (ctl->options.json)
+		session_json(&operator_record_schema, removed);
+	else
+		terminal_line(stdout, "operator %s removed", removed->name);
+	return EXIT_DONE;
 }

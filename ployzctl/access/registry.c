@@ -141,48 +141,41 @@ static const struct config_row login_rows[] = {
 static const struct short_option login_shorts[] = { { 'u', "username" },
 						    { 'f', "file" },
 						    { 0, NULL } };
+const struct verb_options options_registry_login = { login_rows, sizeof(struct login_options),
+						     login_shorts };
 
-int verb_registry_login(struct ployzctl *ctl, int argc, char **argv)
+int verb_registry_login(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
+	const struct login_options *options = command->options;
 	_cleanup_free_ char *name = NULL;
 	_cleanup_(secret_input_clear) struct secret_input input = { .ctl = ctl };
-	struct login_options options = { 0 };
-	CLEANUP_OPTIONS(login_rows, &options);
-	int code = arguments_take(ctl, "registry login", login_rows, login_shorts, &options, argc,
-				  argv, 1, 1, &words);
+	int code = registry_argument(command->words[0], &input.ns, &name);
 
-	if (!code)
-		code = registry_argument(words[0], &input.ns, &name);
 	input.name = name;
 	if (!code)
-		code = options.username ? read_login(&input, options.username, options.file)
-					: import_login(&input, options.file);
+		code = options->username ? read_login(&input, options->username, options->file)
+					 : import_login(&input, options->file);
 	if (!code && input.size > SECRET_VALUE_MAX)
 		code = session_refuse(FAILURE_TOO_LARGE, NULL,
 				      "cannot store the credentials for %s: they exceed %d bytes",
 				      registry_host(name), SECRET_VALUE_MAX);
 	if (!code)
 		code = secret_input_store(&input);
-	return MAX2(code, 0);
+	return code;
 }
 
 /* --- logout and ls */
 
-int verb_registry_logout(struct ployzctl *ctl, int argc, char **argv)
+int verb_registry_logout(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_free_ char *name = NULL;
 	const char *ns = NULL;
-	int code =
-		arguments_take(ctl, "registry logout", NULL, NULL, NULL, argc, argv, 1, 1, &words);
+	const int code = registry_argument(command->words[0], &ns, &name);
 
-	if (!code)
-		code = registry_argument(words[0], &ns, &name);
-	return code ? MAX2(code, 0) : secret_delete(ctl, ns, name);
+	return code ? code : secret_delete(ctl, ns, name);
 }
 
-int verb_registry_ls(struct ployzctl *ctl, int argc, char **argv)
+int verb_registry_ls(struct ployzctl *ctl, const struct command *command)
 {
-	return secret_list(ctl, true, argc, argv);
+	return secret_list(ctl, command->words[0], true);
 }

@@ -6,72 +6,60 @@
 /* Long enough for an election in the store, during which leased retries its write. */
 #define STORE_USEC (15 * 1000000ull)
 
-/* --- reading; the secrets remain valid until the program exits */
+/* --- reading */
 
-static struct {
-	struct ployzctl *ctl;
-	struct stream_follow *follow;
-	struct secret **secrets;
-	size_t count;
-	const struct snapshot *snapshot; /* NULL until read */
-	secrets_fn fn;
-	void *userdata;
-} reading;
-
-static void on_entry(const struct stream_entry *entry, _unused_ void *userdata)
+static void take_secret(const struct stream_entry *entry, void *target)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct secrets *list = target;
 	void *secret = NULL;
 
 	if (str_starts(entry->subject, SECRETS_RESERVED)) /* certd's */
 		return;
 	if (codec_parse(&secret_schema, entry->data, entry->size, CODEC_LENIENT, &secret,
 			&failure) < 0)
-		session_refuse(
-			FAILURE_INVALID, "skipping the entry", "cannot decode entry %llu on %s: %s",
-			(unsigned long long)entry->sequence, entry->subject, failure.message);
+		session_refuse(FAILURE_INVALID, "skipping the entry",
+			       "cannot decode entry %llu on %s: %s %s",
+			       (unsigned long long)entry->sequence, entry->subject,
+			       failure.path ? failure.path : "it", failure.message);
 	else
-		*array_add(reading.secrets, reading.count) = secret;
+		*array_add(list->items, list->count) = secret;
 }
 
-static void on_live(_unused_ uint64_t sequence, _unused_ void *userdata)
+static int read_subjects(struct ployzctl *ctl, const char *const *filters, struct secrets *list,
+			 struct failure *failure)
 {
-	reading.fn(reading.secrets, reading.count, reading.userdata);
+	struct stream_scan scan = { .stream = STREAM_SECRETS,
+				    .filters = filters,
+				    .from = STREAM_FROM_LAST_PER_SUBJECT,
+				    .take = take_secret,
+				    .target = list };
+
+	return await_scan(ctl, &scan, failure);
 }
 
-static void on_lost(const struct failure *why, _unused_ void *userdata)
-{
-	session_fail(reading.ctl, why);
-}
-
-/* Reads the secrets that match `filters`, and appends them to the secrets read earlier. */
-static void read_subjects(struct ployzctl *ctl, const char *const *filters, secrets_fn fn,
-			  void *userdata)
-{
-	static const struct stream_follow_ops ops = { .entry = on_entry,
-						      .live = on_live,
-						      .lost = on_lost };
-	const struct stream_follow_options options = {
-		.domain = STORE_DOMAIN,
-		.stream = STREAM_SECRETS,
-		.filters = filters,
-		.from = STREAM_FROM_LAST_PER_SUBJECT,
-		.once = true,
-	};
-
-	reading.ctl = ctl;
-	reading.fn = fn;
-	reading.userdata = userdata;
-	stream_follow_free(reading.follow);
-	reading.follow = stream_follow_new(ctl->bus, &options, &ops, NULL);
-}
-
-void secrets_read(struct ployzctl *ctl, const char *ns, const char *name, secrets_fn fn,
-		  void *userdata)
+int secrets_read(struct ployzctl *ctl, const char *ns, const char *name, struct secrets *list,
+		 struct failure *failure)
 {
 	_cleanup_free_ char *filter = secret_subject(ns ? ns : "*", name ? name : "*");
 
-	read_subjects(ctl, (const char *const[]){ filter, NULL }, fn, userdata);
+	return read_subjects(ctl, (const char *const[]){ filter, NULL }, list, failure);
+}
+
+const struct secret *secrets_find(const struct secrets *list, const char *ns, const char *name)
+{
+	for (size_t i = 0; i < list->count; i++)
+		if (streq(list->items[i]->ns, ns) && streq(list->items[i]->name, name))
+			return list->items[i];
+	return NULL;
+}
+
+void secrets_clear(struct secrets *list)
+{
+	for (size_t i = 0; i < list->count; i++)
+		secret_free(list->items[i]);
+	free(list->items);
+	*list = (struct secrets){ 0 };
 }
 
 /* --- recipients (pure) */
@@ -89,95 +77,6 @@ struct recipient *recipients_missing(const struct snapshot *snapshot,
 	return list;
 }
 
-/* --- a manifest's secrets */
-
-struct sharing {
-	struct ployzctl *ctl;
-	struct manifest *manifest;
-	char *const *supplied;
-	bool share;
-	char **logins; /* subjects of the registry credentials to seal, or NULL */
-	loop_fn fn;
-	void *userdata;
-	struct secret **secrets;
-	size_t n_secrets;
-	/* Requests that add recipients to existing versions. They have no recipients if this
-	 * operator cannot decrypt the version. */
-	struct secret_set *requests;
-	size_t n_requests, sent;
-};
-
-static void finish(struct sharing *sharing)
-{
-	for (size_t i = 0; i < sharing->n_requests; i++)
-		codec_clear(&secret_set_schema, &sharing->requests[i]);
-	free(sharing->requests);
-	strv_free(sharing->logins);
-	sharing->fn(sharing->userdata);
-	free(sharing);
-}
-
-static void send_next(struct sharing *sharing);
-
-/* A failure is not fatal: the plan may not use the new machines, and an image may be public. leased
- * refuses a deploy that needs the secret there. */
-static void on_sealed(const struct failure *failure, _unused_ void *answer, void *userdata)
-{
-	struct sharing *sharing = userdata;
-
-	if (failure)
-		session_report(failure);
-	send_next(sharing);
-}
-
-/* Has the machines that can decrypt the version seal it to the others. */
-static void ask_machines(struct sharing *sharing)
-{
-	const struct secret_set *set = &sharing->requests[sharing->sent - 1];
-	const struct secret_seal request = { set->ns, set->name, set->version };
-
-	bus_ask(sharing->ctl->bus, SUBJECT_SECRET_SEAL, sharing->ctl->machine, &request, SEAL_USEC,
-		on_sealed, sharing, NULL);
-}
-
-static void on_stored(const struct failure *failure, _unused_ void *answer, void *userdata)
-{
-	struct sharing *sharing = userdata;
-
-	/* The operator has no scope for the secret's namespace, or its quota is used up. */
-	if (failure && failure->code == FAILURE_REFUSED) {
-		ask_machines(sharing);
-		return;
-	}
-	if (failure && !sharing->logins) {
-		session_fail(sharing->ctl, failure);
-		return;
-	}
-	/* A failure is not fatal: the image may be public, or another machine may have it. */
-	if (failure)
-		terminal_line(stderr,
-			      "ployzctl: cannot seal registry credentials to new machines: %s; "
-			      "deploying anyway",
-			      failure->message);
-	send_next(sharing);
-}
-
-static void send_next(struct sharing *sharing)
-{
-	const struct secret_set *set;
-
-	if (sharing->sent == sharing->n_requests) {
-		finish(sharing);
-		return;
-	}
-	set = &sharing->requests[sharing->sent++];
-	if (set->n_recipients)
-		bus_ask(sharing->ctl->bus, SUBJECT_SECRET_SET, sharing->ctl->machine, set,
-			STORE_USEC, on_stored, sharing, NULL);
-	else
-		ask_machines(sharing);
-}
-
 bool version_open(const struct secret_version *version, const char *private_key,
 		  struct secret_value_key *ret)
 {
@@ -187,83 +86,51 @@ bool version_open(const struct secret_version *version, const char *private_key,
 	return false;
 }
 
-static void add_request(struct sharing *sharing, const struct secret *secret, int64_t number,
-			const struct snapshot *snapshot)
+/* --- sealing a version to new machines */
+
+/* Has the machines that can decrypt the version seal it to the others. A failure is only printed:
+ * the plan may not use the new machines, and an image may be public. leased refuses a deploy that
+ * needs the secret there. */
+static int share_through_machines(struct ployzctl *ctl, const struct secret_set *set)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct secret_seal request = { set->ns, set->name, set->version };
+	const int r = await_answer(ctl, SUBJECT_SECRET_SEAL, &request, SEAL_USEC, NULL, &failure);
+
+	if (failure_is_set(&failure))
+		session_report(&failure);
+	return r == -EINTR ? r : 0;
+}
+
+static int share_version(struct ployzctl *ctl, const struct secret *secret, int64_t number,
+			 const struct snapshot *snapshot, struct failure *failure)
 {
 	const struct secret_version *version = secret_version(secret, number);
-	struct secret_set set = { .ns = xstrdup(secret->ns),
-				  .name = xstrdup(secret->name),
-				  .version = number,
-				  .operator_ = session_operator() };
+	_cleanup_(secret_set_freep) struct secret_set *set = xmalloc(sizeof(*set));
 	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
+	int r;
 
-	set.recipients = recipients_missing(snapshot, version, &set.n_recipients);
-	if (!set.n_recipients) {
-		codec_clear(&secret_set_schema, &set);
-		return;
-	}
-	if (version_open(version, sharing->ctl->context.key, &key))
-		set.n_recipients = recipients_seal(set.recipients, set.n_recipients, &key);
-	else
-		while (set.n_recipients)
-			codec_clear(&recipient_schema, &set.recipients[--set.n_recipients]);
-	*array_add(sharing->requests, sharing->n_requests) = set;
+	*set = (struct secret_set){ .ns = xstrdup(secret->ns),
+				    .name = xstrdup(secret->name),
+				    .version = number,
+				    .operator_ = session_operator() };
+	set->recipients = recipients_missing(snapshot, version, &set->n_recipients);
+	if (!set->n_recipients)
+		return 0;
+	if (!version_open(version, ctl->context.key, &key))
+		return share_through_machines(ctl, set);
+	set->n_recipients = recipients_seal(set->recipients, set->n_recipients, &key);
+	if (!set->n_recipients)
+		return share_through_machines(ctl, set);
+	r = await_answer(ctl, SUBJECT_SECRET_SET, set, STORE_USEC, NULL, failure);
+	if (failure->code != FAILURE_REFUSED)
+		return r;
+	/* The operator has no scope for the secret's namespace, or its quota is used up. */
+	failure_clear(failure);
+	return share_through_machines(ctl, set);
 }
 
-static const struct secret *find(const struct sharing *sharing, const char *name)
-{
-	for (size_t i = 0; i < sharing->n_secrets; i++)
-		if (streq(sharing->secrets[i]->name, name))
-			return sharing->secrets[i];
-	return NULL;
-}
-
-static void on_snapshot(const struct snapshot *snapshot, void *userdata)
-{
-	struct sharing *sharing = userdata;
-	_cleanup_(strv_freep) char **seen = NULL;
-
-	reading.snapshot = snapshot;
-	for (size_t i = 0; i < sharing->manifest->n_services; i++) {
-		const struct service *service = &sharing->manifest->services[i];
-
-		for (struct setting *at = NULL; (at = service_any_secret(service, at));) {
-			_cleanup_free_ char *version =
-				xasprintf("%s %lld", at->secret, (long long)at->version);
-
-			if (strv_contains(seen, version) ||
-			    strv_contains(sharing->supplied, at->secret))
-				continue;
-			strv_push(&seen, steal(version));
-			add_request(sharing, find(sharing, at->secret), at->version, snapshot);
-		}
-	}
-	send_next(sharing);
-}
-
-static void on_secrets(struct secret **secrets, size_t count, void *userdata)
-{
-	struct sharing *sharing = userdata;
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-	sharing->secrets = secrets;
-	sharing->n_secrets = count;
-	for (size_t i = 0; i < sharing->manifest->n_services; i++) {
-		const struct service *service = &sharing->manifest->services[i];
-
-		for (struct setting *at = NULL; (at = service_any_secret(service, at));)
-			if (!strv_contains(sharing->supplied, at->secret) &&
-			    secret_choose(sharing->manifest, at->secret, find(sharing, at->secret),
-					  &failure) < 0) {
-				session_fail(sharing->ctl, &failure);
-				return;
-			}
-	}
-	if (sharing->share)
-		snapshot_read(sharing->ctl, on_snapshot, sharing);
-	else
-		finish(sharing);
-}
+/* --- a manifest's secrets */
 
 static bool has_secrets(const struct manifest *manifest)
 {
@@ -273,59 +140,67 @@ static bool has_secrets(const struct manifest *manifest)
 	return false;
 }
 
-void secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, char *const *supplied,
-		     bool share, loop_fn fn, void *userdata)
+static int choose_versions(struct manifest *manifest, char *const *supplied,
+			   const struct secrets *stored, struct failure *failure)
 {
-	struct sharing *sharing;
+	int r = 0;
 
-	if (!has_secrets(manifest)) {
-		fn(userdata);
-		return;
-	}
-	sharing = xcalloc(1, sizeof(*sharing));
-	*sharing = (struct sharing){ .ctl = ctl,
-				     .manifest = manifest,
-				     .supplied = supplied,
-				     .share = share,
-				     .fn = fn,
-				     .userdata = userdata };
-	secrets_read(ctl, manifest->ns, NULL, on_secrets, sharing);
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (struct setting *at = NULL;
+		     r >= 0 && (at = service_any_secret(&manifest->services[i], at));)
+			if (!strv_contains(supplied, at->secret))
+				r = secret_choose(manifest, at->secret,
+						  secrets_find(stored, manifest->ns, at->secret),
+						  failure);
+	return MIN2(r, 0);
+}
+
+static int share_versions(struct ployzctl *ctl, const struct manifest *manifest,
+			  char *const *supplied, const struct secrets *stored,
+			  struct failure *failure)
+{
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(strv_freep) char **seen = NULL;
+	int r = snapshot_read(ctl, &snapshot, failure);
+
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (struct setting *at = NULL;
+		     r == 0 && (at = service_any_secret(&manifest->services[i], at));) {
+			_cleanup_free_ char *version =
+				xasprintf("%s %lld", at->secret, (long long)at->version);
+
+			if (strv_contains(seen, version) || strv_contains(supplied, at->secret))
+				continue;
+			strv_push(&seen, steal(version));
+			r = share_version(ctl, secrets_find(stored, manifest->ns, at->secret),
+					  at->version, snapshot, failure);
+		}
+	return r;
+}
+
+int secrets_prepare(struct ployzctl *ctl, struct manifest *manifest, char *const *supplied,
+		    bool share, struct failure *failure)
+{
+	_cleanup_(secrets_clear) struct secrets stored = { 0 };
+	int r;
+
+	if (!has_secrets(manifest))
+		return 0;
+	r = secrets_read(ctl, manifest->ns, NULL, &stored, failure);
+	if (r == 0)
+		r = choose_versions(manifest, supplied, &stored, failure);
+	if (r == 0 && share)
+		r = share_versions(ctl, manifest, supplied, &stored, failure);
+	return r;
 }
 
 /* --- registry credentials */
 
-static void on_logins_snapshot(const struct snapshot *snapshot, void *userdata)
+/* Returns the subjects of the credentials that the plan may use. The caller owns the list. */
+static char **login_subjects(const struct manifest *manifest, const struct plan *plan)
 {
-	struct sharing *sharing = userdata;
+	char **list = NULL;
 
-	for (size_t i = sharing->n_secrets; i < reading.count; i++)
-		if (reading.secrets[i]->n_versions)
-			add_request(sharing, reading.secrets[i],
-				    secret_version(reading.secrets[i], 0)->version, snapshot);
-	send_next(sharing);
-}
-
-static void on_logins(_unused_ struct secret **secrets, size_t count, void *userdata)
-{
-	struct sharing *sharing = userdata;
-
-	if (count == sharing->n_secrets)
-		finish(sharing);
-	else if (reading.snapshot)
-		on_logins_snapshot(reading.snapshot, sharing);
-	else
-		snapshot_read(sharing->ctl, on_logins_snapshot, sharing);
-}
-
-void secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
-			  const struct plan *plan, loop_fn fn, void *userdata)
-{
-	struct sharing *sharing = xcalloc(1, sizeof(*sharing));
-
-	/* Start `n_secrets` at the current count, to skip the secrets that were read earlier. */
-	*sharing = (struct sharing){
-		.ctl = ctl, .fn = fn, .userdata = userdata, .n_secrets = reading.count
-	};
 	for (size_t i = 0; i < plan->n_slots; i++) {
 		const struct plan_slot *slot = &plan->slots[i];
 		_cleanup_free_ char *name =
@@ -333,11 +208,40 @@ void secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
 
 		if (!name)
 			continue;
-		strv_push_unique(&sharing->logins, secret_subject(manifest->ns, name));
-		strv_push_unique(&sharing->logins, secret_subject(SYSTEM_NAMESPACE, name));
+		strv_push_unique(&list, secret_subject(manifest->ns, name));
+		strv_push_unique(&list, secret_subject(SYSTEM_NAMESPACE, name));
 	}
-	if (sharing->logins)
-		read_subjects(ctl, (const char *const *)sharing->logins, on_logins, sharing);
-	else
-		finish(sharing);
+	return list;
+}
+
+/* A failure is only printed: the image may be public, or another machine may have it. */
+static int share_login(struct ployzctl *ctl, const struct secret *login,
+		       const struct snapshot *snapshot)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const int r =
+		share_version(ctl, login, secret_version(login, 0)->version, snapshot, &failure);
+
+	if (failure_is_set(&failure))
+		terminal_line(stderr,
+			      "ployzctl: cannot seal registry credentials to new machines: %s; "
+			      "deploying anyway",
+			      failure.message);
+	return r == -EINTR ? r : 0;
+}
+
+int secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
+			 const struct plan *plan, struct failure *failure)
+{
+	_cleanup_(strv_freep) char **filters = login_subjects(manifest, plan);
+	_cleanup_(secrets_clear) struct secrets logins = { 0 };
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	int r = filters ? read_subjects(ctl, (const char *const *)filters, &logins, failure) : 0;
+
+	if (r == 0 && logins.count)
+		r = snapshot_read(ctl, &snapshot, failure);
+	for (size_t i = 0; r == 0 && i < logins.count; i++)
+		if (logins.items[i]->n_versions)
+			r = share_login(ctl, logins.items[i], snapshot);
+	return r;
 }

@@ -8,31 +8,11 @@ struct secret_copies {
 	size_t n_requests, sent;
 };
 
-struct reading {
-	bool done;
-	struct secret **secrets;
-	size_t count;
-};
-
-static void on_read(struct secret **secrets, size_t count, void *userdata)
+static int read_all(struct ployzctl *ctl, const char *ns, struct secrets *list)
 {
-	*(struct reading *)userdata = (struct reading){ true, secrets, count };
-}
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-/* The result also has the secrets of all earlier reads. */
-static int read_all(struct ployzctl *ctl, const char *ns, struct reading *ret)
-{
-	ret->done = false;
-	secrets_read(ctl, ns, NULL, on_read, ret);
-	return await_flag(ctl, &ret->done);
-}
-
-static const struct secret *find(const struct reading *all, const char *ns, const char *name)
-{
-	for (size_t i = 0; i < all->count; i++)
-		if (streq(all->secrets[i]->ns, ns) && streq(all->secrets[i]->name, name))
-			return all->secrets[i];
-	return NULL;
+	return secrets_read(ctl, ns, NULL, list, &failure) < 0 ? await_report(ctl, &failure) : 0;
 }
 
 /* Returns the manifest's references to one version. The caller frees the list. */
@@ -65,7 +45,7 @@ static int add_request(struct secret_copies *copies, const struct secret *secret
 
 	if (await_answer(copies->ctl, SUBJECT_AGENT_REBIND, &request, CHANGE_USEC, &set, &failure) <
 	    0)
-		return failure_is_set(&failure) ? session_report(&failure) : EXIT_INTERRUPTED;
+		return await_report(copies->ctl, &failure);
 	set->operator_ = session_operator();
 	set->origin = SECRET_COPIED;
 	*array_add(copies->requests, copies->n_requests) = *set;
@@ -118,13 +98,13 @@ static int by_version(const void *a, const void *b)
 }
 
 /* Fails if the source has lost a version that its manifest uses. */
-static int check_references(const struct reading *all, const char *source,
+static int check_references(const struct secrets *all, const char *source,
 			    struct manifest *manifest)
 {
 	for (size_t i = 0; i < manifest->n_services; i++)
 		for (struct setting *at = NULL;
 		     (at = service_any_secret(&manifest->services[i], at));) {
-			const struct secret *secret = find(all, source, at->secret);
+			const struct secret *secret = secrets_find(all, source, at->secret);
 
 			if (!secret || !secret_version(secret, at->version))
 				return session_refuse(
@@ -137,13 +117,13 @@ static int check_references(const struct reading *all, const char *source,
 
 /* Removing a branch removes its secrets. One that was its own kept the source's value away from it,
  * so the next branch of that name gets that value only on request. */
-static int check_removed(const struct reading *all, const char *source, const char *ns)
+static int check_removed(const struct secrets *all, const char *source, const char *ns)
 {
 	int code = 0;
 
 	for (size_t i = 0; i < all->count; i++) {
-		const struct secret *removed = all->secrets[i];
-		const struct secret *original = find(all, source, removed->name);
+		const struct secret *removed = all->items[i];
+		const struct secret *original = secrets_find(all, source, removed->name);
 		_cleanup_free_ char *command = NULL, *hint = NULL;
 
 		if (!streq(removed->ns, ns) || removed->n_versions || !original ||
@@ -170,7 +150,7 @@ int secret_copies_new(struct ployzctl *ctl, const char *source, struct manifest 
 		      bool replace_own, struct secret_copies **ret)
 {
 	struct secret_copies *copies = *ret = xcalloc(1, sizeof(*copies));
-	struct reading all = { 0 };
+	_cleanup_(secrets_clear) struct secrets all = { 0 };
 	int code = read_all(ctl, source, &all) ?: read_all(ctl, manifest->ns, &all);
 
 	copies->ctl = ctl;
@@ -179,8 +159,8 @@ int secret_copies_new(struct ployzctl *ctl, const char *source, struct manifest 
 	if (!code && !replace_own)
 		code = check_removed(&all, source, manifest->ns);
 	for (size_t i = 0; !code && i < all.count; i++) {
-		const struct secret *secret = all.secrets[i];
-		const struct secret *own = find(&all, manifest->ns, secret->name);
+		const struct secret *secret = all.items[i];
+		const struct secret *own = secrets_find(&all, manifest->ns, secret->name);
 
 		if (!streq(secret->ns, source) || !secret->n_versions)
 			continue;
@@ -201,8 +181,7 @@ int secret_copies_store(struct secret_copies *copies)
 	for (; copies->sent < copies->n_requests; copies->sent++)
 		if (await_answer(copies->ctl, SUBJECT_SECRET_SET, &copies->requests[copies->sent],
 				 CHANGE_USEC, NULL, &failure) < 0)
-			return failure_is_set(&failure) ? session_report(&failure)
-							: EXIT_INTERRUPTED;
+			return await_report(copies->ctl, &failure);
 	return 0;
 }
 
@@ -246,11 +225,11 @@ void secret_copies_free(struct secret_copies *copies)
 
 int secret_copies_remove(struct ployzctl *ctl, const char *ns)
 {
-	struct reading all = { 0 };
+	_cleanup_(secrets_clear) struct secrets all = { 0 };
 	int code = read_all(ctl, ns, &all);
 
 	for (size_t i = 0; !code && i < all.count; i++)
-		if (streq(all.secrets[i]->ns, ns) && all.secrets[i]->n_versions)
-			code = remove_one(ctl, ns, all.secrets[i]->name);
+		if (streq(all.items[i]->ns, ns) && all.items[i]->n_versions)
+			code = remove_one(ctl, ns, all.items[i]->name);
 	return code;
 }

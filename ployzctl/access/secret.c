@@ -41,6 +41,7 @@ static const struct config_row set_rows[] = {
 	CONFIG_END,
 };
 static const struct short_option set_shorts[] = { { 'f', "file" }, { 0, NULL } };
+const struct verb_options options_secret_set = { set_rows, sizeof(struct set_options), set_shorts };
 
 void secret_input_clear(struct secret_input *set)
 {
@@ -118,15 +119,13 @@ int secret_input_read(struct secret_input *set, const char *file, const char *pr
 	return 0;
 }
 
-static void on_set(const struct failure *failure, void *answer, void *userdata)
+static int change(struct ployzctl *ctl, enum subject_id subject, const void *request)
 {
-	struct ployzctl *ctl = userdata;
-	const struct secret_stored *stored = answer;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(secret_stored_freep) struct secret_stored *stored = NULL;
 
-	if (failure) {
-		session_fail(ctl, failure);
-		return;
-	}
+	if (await_answer(ctl, subject, request, STORE_USEC, &stored, &failure) < 0)
+		return await_report(ctl, &failure);
 	if (ctl->options.json)
 		session_json(&secret_stored_schema, stored);
 	else if (stored->version)
@@ -134,38 +133,30 @@ static void on_set(const struct failure *failure, void *answer, void *userdata)
 		       stored->ns, stored->name, (long long)stored->version);
 	else
 		printf("secret %s/%s removed\n", stored->ns, stored->name);
-	session_end(ctl, EXIT_DONE);
+	return EXIT_DONE;
 }
 
-static void send_version(const struct secret_input *set, int64_t running)
+static int send_version(const struct secret_input *set, const struct snapshot *snapshot,
+			int64_t version, int64_t running)
 {
-	const struct snapshot *snapshot = set->snapshot;
-	const struct secret_about about = { set->ns, set->name, set->version };
+	const struct secret_about about = { set->ns, set->name, version };
 	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
-	_cleanup_free_ char *sealed = secret_seal(&about, set->value, set->size, &key);
-	_cleanup_free_ char *operator_ = session_operator();
-	struct secret_set request = { .ns = (char *)set->ns,
-				      .name = (char *)set->name,
-				      .version = set->version,
-				      .sealed = sealed,
-				      .keep = running,
-				      .operator_ = operator_ };
+	_cleanup_(secret_set_freep) struct secret_set *request = xmalloc(sizeof(*request));
 
-	request.recipients = recipients_missing(snapshot, NULL, &request.n_recipients);
-	request.n_recipients = recipients_seal(request.recipients, request.n_recipients, &key);
-	if (request.n_recipients)
-		bus_ask(set->ctl->bus, SUBJECT_SECRET_SET, set->ctl->machine, &request, STORE_USEC,
-			on_set, set->ctl, NULL);
-	else
-		session_end(set->ctl,
-			    session_refuse(FAILURE_NOT_READY,
-					   "run `ployzctl status` to check the machines",
-					   "cannot seal secret %s/%s: no machine has published a "
-					   "key",
-					   set->ns, set->name));
-	for (size_t i = 0; i < request.n_recipients; i++)
-		codec_clear(&recipient_schema, &request.recipients[i]);
-	free(request.recipients);
+	*request = (struct secret_set){ .ns = xstrdup(set->ns),
+					.name = xstrdup(set->name),
+					.version = version,
+					.sealed = secret_seal(&about, set->value, set->size, &key),
+					.keep = running,
+					.operator_ = session_operator() };
+	request->recipients = recipients_missing(snapshot, NULL, &request->n_recipients);
+	request->n_recipients = recipients_seal(request->recipients, request->n_recipients, &key);
+	if (!request->n_recipients)
+		return session_refuse(FAILURE_NOT_READY,
+				      "run `ployzctl status` to check the machines",
+				      "cannot seal secret %s/%s: no machine has published a key",
+				      set->ns, set->name);
+	return change(set->ctl, SUBJECT_SECRET_SET, request);
 }
 
 /* Returns the head's release, which the caller frees, or NULL if `entry` is not that release. A
@@ -184,74 +175,56 @@ static struct release *committed_release(const struct head *head, const struct s
 
 /* A recovery can lose a version that the running instances use. If its number were assigned again,
  * the next deploy would consider them unchanged, and they would keep the old value. */
-static void on_release(const struct failure *failure, const struct stream_entry *entry,
-		       void *userdata)
+static int send_after_running(const struct secret_input *set, const struct snapshot *snapshot,
+			      const struct head *head, int64_t version)
 {
-	struct secret_input *set = userdata;
+	const struct entry_query query = { .stream = STREAM_MANIFESTS,
+					   .sequence = (uint64_t)head->release };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(release_freep) struct release *release = NULL;
+	_cleanup_free_ struct stream_entry *entry = NULL;
 	int64_t running;
 
-	if (failure) {
-		session_fail(set->ctl, failure);
-		return;
-	}
-	release = committed_release(snapshot_head(set->snapshot, set->ns)->head, entry);
-	running = release ? secret_pinned(release->manifest, set->name) : 0;
-	if (release)
-		set->version = MAX2(set->version, running + 1);
-	else
-		set->version += SECRET_VERSIONS_SKIPPED;
-	send_version(set, running);
+	if (await_raw_entry(set->ctl, &query, &entry, &failure) < 0)
+		return await_report(set->ctl, &failure);
+	release = committed_release(head, entry);
+	if (!release)
+		return send_version(set, snapshot, version + SECRET_VERSIONS_SKIPPED, 0);
+	running = secret_pinned(release->manifest, set->name);
+	return send_version(set, snapshot, MAX2(version, running + 1), running);
 }
 
-static void on_snapshot(const struct snapshot *snapshot, void *userdata)
+int secret_input_store(const struct secret_input *set)
 {
-	struct secret_input *set = userdata;
-	const struct snapshot_head *found = snapshot_head(snapshot, set->ns);
-
-	set->snapshot = snapshot;
-	if (found && found->head->release)
-		stream_at(set->ctl->bus, STORE_DOMAIN, STREAM_MANIFESTS,
-			  (uint64_t)found->head->release, REQUEST_USEC, on_release, set, NULL);
-	else
-		send_version(set, 0);
-}
-
-static void on_before(struct secret **secrets, size_t count, void *userdata)
-{
-	struct secret_input *set = userdata;
-
-	set->version = count ? secrets[0]->last + 1 : 1;
-	snapshot_read(set->ctl, on_snapshot, set);
-}
-
-int secret_input_store(struct secret_input *set)
-{
-	int code = session_open(set->ctl);
+	struct ployzctl *ctl = set->ctl;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(secrets_clear) struct secrets before = { 0 };
+	const struct snapshot_head *at;
+	int64_t version;
+	int code = session_open(ctl);
 
 	if (code)
 		return code;
-	secrets_read(set->ctl, set->ns, set->name, on_before, set);
-	return session_run(set->ctl);
+	if (secrets_read(ctl, set->ns, set->name, &before, &failure) < 0 ||
+	    snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	version = before.count ? before.items[0]->last + 1 : 1;
+	at = snapshot_head(snapshot, set->ns);
+	if (at && at->head->release)
+		return send_after_running(set, snapshot, at->head, version);
+	return send_version(set, snapshot, version, 0);
 }
 
-int verb_secret_set(struct ployzctl *ctl, int argc, char **argv)
+int verb_secret_set(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(secret_input_clear) struct secret_input set = { .ctl = ctl };
-	struct set_options options = { 0 };
-	CLEANUP_OPTIONS(set_rows, &options);
-	int code = arguments_take(ctl, "secret set", set_rows, set_shorts, &options, argc, argv, 1,
-				  1, &words);
+	const struct set_options *options = command->options;
+	_cleanup_(secret_input_clear) struct secret_input set = { .ctl = ctl, .raw = options->raw };
+	int code = secret_argument(command->words[0], &set.ns, &set.name);
 
 	if (!code)
-		code = secret_argument(words[0], &set.ns, &set.name);
-	set.raw = options.raw;
-	if (!code)
-		code = secret_input_read(&set, options.file, "Value: ");
-	if (!code)
-		code = secret_input_store(&set);
-	return MAX2(code, 0);
+		code = secret_input_read(&set, options->file, "Value: ");
+	return code ? code : secret_input_store(&set);
 }
 
 /* --- ls */
@@ -290,16 +263,10 @@ static void print_json(struct secret *secret)
 	session_json(&secret_schema, secret);
 }
 
-struct listing {
-	struct ployzctl *ctl;
-	const char *ns;	 /* NULL: all namespaces */
-	bool registries; /* only registry credentials */
-};
-
-static void print_list(const struct listing *listing, struct secret **secrets, size_t count)
+static void print_list(const struct ployzctl *ctl, const struct secrets *list, bool registries)
 {
-	struct ployzctl *ctl = listing->ctl;
-	const char *const heading[] = { listing->registries ? "REGISTRY" : "SECRET",
+	struct secret *const *secrets = list->items;
+	const char *const heading[] = { registries ? "REGISTRY" : "SECRET",
 					"VERSION",
 					"KEPT FROM",
 					"MACHINES",
@@ -310,9 +277,8 @@ static void print_list(const struct listing *listing, struct secret **secrets, s
 
 	table_init(&table, heading);
 	table.optional = "KEPT FROM,BY,MACHINES";
-	for (size_t i = 0; i < count; i++) {
-		const char *label =
-			listing->registries ? registry_host(secrets[i]->name) : secrets[i]->name;
+	for (size_t i = 0; i < list->count; i++) {
+		const char *label = registries ? registry_host(secrets[i]->name) : secrets[i]->name;
 
 		/* Skip secrets without versions; they have been removed. */
 		if (!label || !secrets[i]->n_versions)
@@ -324,43 +290,28 @@ static void print_list(const struct listing *listing, struct secret **secrets, s
 	}
 	if (!ctl->options.json)
 		table_print(&table);
-	session_end(ctl, EXIT_DONE);
-}
-
-static void on_none(void *userdata)
-{
-	print_list(userdata, NULL, 0);
 }
 
 /* The namespace's existence is checked only if no secrets were found, because a namespace may have
  * secrets before its first deploy. */
-static void on_list(struct secret **secrets, size_t count, void *userdata)
+int secret_list(struct ployzctl *ctl, const char *ns, bool registries)
 {
-	const struct listing *listing = userdata;
-
-	if (listing->ns && !count)
-		namespace_require(listing->ctl, listing->ns, on_none, userdata);
-	else
-		print_list(listing, secrets, count);
-}
-
-int secret_list(struct ployzctl *ctl, bool registries, int argc, char **argv)
-{
-	struct listing listing = { .ctl = ctl, .registries = registries };
-	_cleanup_(strv_freep) char **words = NULL;
-	int code = session_begin(ctl, registries ? "registry ls" : "secret ls", argc, argv, 0, 1,
-				 namespace_argument, &words);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(secrets_clear) struct secrets list = { 0 };
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
-	listing.ns = words ? words[0] : NULL;
-	secrets_read(ctl, listing.ns, NULL, on_list, &listing);
-	return session_run(ctl);
+		return code;
+	if (secrets_read(ctl, ns, NULL, &list, &failure) < 0 ||
+	    (ns && !list.count && namespace_check(ctl, ns, &failure) < 0))
+		return await_report(ctl, &failure);
+	print_list(ctl, &list, registries);
+	return EXIT_DONE;
 }
 
-int verb_secret_ls(struct ployzctl *ctl, int argc, char **argv)
+int verb_secret_ls(struct ployzctl *ctl, const struct command *command)
 {
-	return secret_list(ctl, false, argc, argv);
+	return secret_list(ctl, command->words[0], false);
 }
 
 /* --- seal */
@@ -381,36 +332,24 @@ static int require_readable(const struct keyring *keyring, const char *ns, const
 					last ? "no member can decrypt it" : "it does not exist");
 }
 
-int verb_secret_seal(struct ployzctl *ctl, int argc, char **argv)
+int verb_secret_seal(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const char *ns = NULL, *name = NULL;
-	int code = arguments_take(ctl, "secret seal", NULL, NULL, NULL, argc, argv, 0, 1, &words);
+	int code = command->words[0] ? secret_argument(command->words[0], &ns, &name) : 0;
 
-	if (!code && words)
-		code = secret_argument(words[0], &ns, &name);
 	if (!code)
 		code = session_open(ctl);
 	if (code)
-		return MAX2(code, 0);
-	if (custody_read(ctl, KEYRING_ALL, &keyring, &failure) < 0)
+		return code;
+	if (await_keyring(ctl, KEYRING_ALL, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	code = name ? require_readable(&keyring, ns, name) : 0;
 	return code ? code : custody_seal_all(ctl, &keyring, ns, name);
 }
 
 /* --- rm */
-
-struct rm_options {
-	bool yes;
-};
-static const struct config_row rm_rows[] = {
-	{ "yes", CONFIG_BOOL, offsetof(struct rm_options, yes), NULL, NULL,
-	  "do not ask for confirmation", 0, 0 },
-	CONFIG_END,
-};
 
 int secret_delete(struct ployzctl *ctl, const char *ns, const char *name)
 {
@@ -420,27 +359,22 @@ int secret_delete(struct ployzctl *ctl, const char *ns, const char *name)
 
 	if (code)
 		return code;
-	bus_ask(ctl->bus, SUBJECT_SECRET_RM, ctl->machine, &ref, STORE_USEC, on_set, ctl, NULL);
-	return session_run(ctl);
+	return change(ctl, SUBJECT_SECRET_RM, &ref);
 }
 
-int verb_secret_rm(struct ployzctl *ctl, int argc, char **argv)
+int verb_secret_rm(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_free_ char *question = NULL, *what = NULL;
 	const char *ns = NULL, *name = NULL;
-	struct rm_options options = { false };
-	int code =
-		arguments_take(ctl, "secret rm", rm_rows, NULL, &options, argc, argv, 1, 1, &words);
+	int code = secret_argument(command->words[0], &ns, &name);
 
-	if (!code)
-		code = secret_argument(words[0], &ns, &name);
 	if (code)
-		return MAX2(code, 0);
+		return code;
 	question = xasprintf("Remove every version of secret %s/%s? Rollbacks to revisions that "
 			     "use it will fail.",
 			     ns, name);
 	what = xasprintf("remove secret %s/%s", ns, name);
-	return session_confirm(options.yes, question, what, &code) ? secret_delete(ctl, ns, name)
-								   : code;
+	if (!session_confirm(ctl->options.yes, question, what, &code))
+		return code;
+	return secret_delete(ctl, ns, name);
 }

@@ -83,19 +83,14 @@ static int write_key(const char *path, struct failure *failure)
 	return 0;
 }
 
-int verb_backup_key(struct ployzctl *ctl, int argc, char **argv)
+int verb_backup_key(struct ployzctl *ctl, const struct command *command)
 {
-	static const struct config_row rows[] = { CONFIG_END };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(secret_text_freep) char *private_key = NULL;
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_free_ char *public_key = NULL;
-	int code = arguments_take(ctl, "backup key", rows, NULL, NULL, argc, argv, 1, 1, &words);
 
-	if (code)
-		return MAX2(code, 0);
-	if ((access(words[0], F_OK) < 0 && write_key(words[0], &failure) < 0) ||
-	    read_key(words[0], &private_key, &failure) < 0)
+	if ((access(command->words[0], F_OK) < 0 && write_key(command->words[0], &failure) < 0) ||
+	    read_key(command->words[0], &private_key, &failure) < 0)
 		return session_report(&failure);
 	public_key = secret_public_key(private_key);
 	if (ctl->options.json)
@@ -180,22 +175,19 @@ static int show(const struct ployzctl *ctl, const char *path, const char *key_pa
 	return EXIT_DONE;
 }
 
-int verb_backup_show(struct ployzctl *ctl, int argc, char **argv)
-{
-	static const struct config_row rows[] = {
-		{ "key", CONFIG_STRING, offsetof(struct backup_options, key), NULL, "FILE",
-		  "file with the private key that decrypts the backup", 0, 0 },
-		CONFIG_END,
-	};
-	_cleanup_(strv_freep) char **words = NULL;
-	struct backup_options options = { .key = NULL };
-	CLEANUP_OPTIONS(rows, &options);
-	int code =
-		arguments_take(ctl, "backup show", rows, NULL, &options, argc, argv, 1, 1, &words);
+static const struct config_row backup_show_rows[] = {
+	{ "key", CONFIG_STRING, offsetof(struct backup_options, key), NULL, "FILE",
+	  "file with the private key that decrypts the backup", 0, 0 },
+	CONFIG_END,
+};
+const struct verb_options options_backup_show = { backup_show_rows, sizeof(struct backup_options),
+						  NULL };
 
-	if (!code)
-		code = show(ctl, words[0], options.key);
-	return MAX2(code, 0);
+int verb_backup_show(struct ployzctl *ctl, const struct command *command)
+{
+	const struct backup_options *options = command->options;
+
+	return show(ctl, command->words[0], options->key);
 }
 
 /* --- backup */
@@ -310,19 +302,16 @@ static int back_up(struct ployzctl *ctl, const char *path, const char *public_ke
 	return EXIT_DONE;
 }
 
-int verb_backup(struct ployzctl *ctl, int argc, char **argv)
-{
-	static const struct config_row rows[] = {
-		{ "to", CONFIG_STRING, offsetof(struct backup_options, to), NULL, "KEY",
-		  "public key with which to encrypt the backup", 0, 0 },
-		CONFIG_END,
-	};
-	_cleanup_(strv_freep) char **words = NULL;
-	struct backup_options options = { .to = NULL };
-	CLEANUP_OPTIONS(rows, &options);
-	int code = arguments_take(ctl, "backup", rows, NULL, &options, argc, argv, 1, 1, &words);
+static const struct config_row backup_rows[] = {
+	{ "to", CONFIG_STRING, offsetof(struct backup_options, to), NULL, "KEY",
+	  "public key with which to encrypt the backup", 0, 0 },
+	CONFIG_END,
+};
+const struct verb_options options_backup = { backup_rows, sizeof(struct backup_options), NULL };
 
-	if (!code)
-		code = back_up(ctl, words[0], options.to);
-	return MAX2(code, 0);
+int verb_backup(struct ployzctl *ctl, const struct command *command)
+{
+	const struct backup_options *options = command->options;
+
+	return back_up(ctl, command->words[0], options->to);
 }

@@ -33,38 +33,32 @@ char *upgrade_table(const struct quorum_plan *plan);
 
 /* --- quorum-task.c: plans, submits and follows a change of the quorum */
 
+/* Asks the session's machine what `request` would do. The caller owns *ret. Returns like
+ * await_answer(). */
+int quorum_task_plan(struct ployzctl *ctl, const struct quorum_request *request,
+		     struct quorum_plan **ret, struct failure *failure);
 struct quorum_task {
 	struct ployzctl *ctl;
 	struct quorum_request request;
-	/* If not NULL, called with the plan before the plan is executed. Returns false if the
-	 * callback has ended the session. */
-	bool (*planned)(struct quorum_task *task, const struct quorum_plan *plan);
-	bool quiet;   /* do not print the result */
-	loop_fn done; /* called after the result is printed; NULL: the session ends */
-	void *userdata;
-
-	struct change_ref ref; /* identifies the change that is being followed */
-	/* The task is waiting for another command's change, and plans again afterwards. */
-	bool waits;
-	size_t printed;	   /* number of steps printed so far */
-	uint64_t answered; /* CLOCK_BOOTTIME of the coordinator's last answer */
-	struct timer *timer;
+	/* Is asked about each plan, unless it is NULL. Returns 0 to continue, or the exit code. */
+	int (*confirm)(const struct ployzctl *ctl, const struct quorum_plan *plan);
+	bool quiet; /* do not print the result */
 };
-/* Starts the task in an open session. A failure ends the session. */
-void quorum_task_start(struct quorum_task *task);
-/* Opens the session, runs the task and clears it; returns the exit code. */
-int quorum_task_run(struct quorum_task *task);
-void quorum_task_clear(struct quorum_task *task);
+/* Makes the change in an open session, after any that another command has begun. Returns the exit
+ * code. */
+int quorum_task_run(const struct quorum_task *task);
 
 /* --- quorum.c */
 
-int verb_quorum_show(struct ployzctl *ctl, int argc, char **argv);
-int verb_quorum_plan(struct ployzctl *ctl, int argc, char **argv);
-int verb_quorum_set(struct ployzctl *ctl, int argc, char **argv);
-int verb_quorum_replace(struct ployzctl *ctl, int argc, char **argv);
-int verb_quorum_step_down(struct ployzctl *ctl, int argc, char **argv);
-int verb_recover(struct ployzctl *ctl, int argc, char **argv);
-int verb_upgrade_plan(struct ployzctl *ctl, int argc, char **argv);
+int verb_quorum_show(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_quorum_seat;
+int verb_quorum_plan(struct ployzctl *ctl, const struct command *command);
+int verb_quorum_set(struct ployzctl *ctl, const struct command *command);
+int verb_quorum_replace(struct ployzctl *ctl, const struct command *command);
+int verb_quorum_step_down(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_recover;
+int verb_recover(struct ployzctl *ctl, const struct command *command);
+int verb_upgrade_plan(struct ployzctl *ctl, const struct command *command);
 
 /* --- custody-summary.c */
 
@@ -80,7 +74,8 @@ void custody_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *
  * Free the token with secret_text_free. */
 int invite_issue(struct ployzctl *ctl, const struct invite_request *terms, char **ret_token,
 		 struct failure *failure);
-int verb_machine_invite(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_machine_invite;
+int verb_machine_invite(struct ployzctl *ctl, const struct command *command);
 
 /* --- machine-stakes.c */
 
@@ -108,54 +103,65 @@ int machine_stakes_check(struct ployzctl *ctl, const char *machine,
  * result. */
 char *machine_text(const struct member *member, const struct machine_facts *facts,
 		   const struct region *region, uint64_t now_usec);
-int verb_machine_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_inspect(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_label(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_rename(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_activate(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_standby(struct ployzctl *ctl, int argc, char **argv);
-int verb_machine_rm(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_machine_ls;
+int verb_machine_ls(struct ployzctl *ctl, const struct command *command);
+int verb_machine_inspect(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_machine_label;
+int verb_machine_label(struct ployzctl *ctl, const struct command *command);
+int verb_machine_rename(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_machine_state;
+int verb_machine_activate(struct ployzctl *ctl, const struct command *command);
+int verb_machine_standby(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_machine_rm;
+int verb_machine_rm(struct ployzctl *ctl, const struct command *command);
 
 /* --- drain.c; drain.h declares the rest of a drain */
 
-int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_drain;
+int verb_machine_drain(struct ployzctl *ctl, const struct command *command);
 
 /* --- rebalance.c */
 
-int verb_rebalance(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_rebalance;
+int verb_rebalance(struct ployzctl *ctl, const struct command *command);
 
 /* --- endpoint.c */
 
-int verb_machine_endpoint(struct ployzctl *ctl, int argc, char **argv);
+int verb_machine_endpoint(struct ployzctl *ctl, const struct command *command);
 
 /* --- dismiss.c */
 
-int verb_store_dismiss(struct ployzctl *ctl, int argc, char **argv);
+int verb_store_dismiss(struct ployzctl *ctl, const struct command *command);
 
 /* --- rtt.c */
 
-int verb_machine_rtt(struct ployzctl *ctl, int argc, char **argv);
+int verb_machine_rtt(struct ployzctl *ctl, const struct command *command);
 
 /* --- region.c */
 
-int verb_region_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_region_set(struct ployzctl *ctl, int argc, char **argv);
-int verb_region_rm(struct ployzctl *ctl, int argc, char **argv);
+/* Validates the name of a region. Returns 0, or an exit code after printing an error. */
+int region_argument(const char *word);
+int verb_region_ls(struct ployzctl *ctl, const struct command *command);
+int verb_region_set(struct ployzctl *ctl, const struct command *command);
+int verb_region_rm(struct ployzctl *ctl, const struct command *command);
 
 /* --- store.c */
 
-int verb_store_usage(struct ployzctl *ctl, int argc, char **argv);
-int verb_store_compact(struct ployzctl *ctl, int argc, char **argv);
-int verb_store_accept(struct ployzctl *ctl, int argc, char **argv);
+int verb_store_usage(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_store_compact;
+int verb_store_compact(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_store_accept;
+int verb_store_accept(struct ployzctl *ctl, const struct command *command);
 
 /* --- lease.c */
 
 /* Formats a lease as `field value` lines. `now_usec` is CLOCK_REALTIME. The caller owns the
  * result. */
 char *lease_text(const struct lease_view *view, uint64_t now_usec);
-int verb_lease_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_lease_show(struct ployzctl *ctl, int argc, char **argv);
-int verb_lease_break(struct ployzctl *ctl, int argc, char **argv);
+int verb_lease_ls(struct ployzctl *ctl, const struct command *command);
+int verb_lease_show(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_lease_break;
+int verb_lease_break(struct ployzctl *ctl, const struct command *command);
 
 /* --- backup-file.c: A file consists of a format line, a line with a random key sealed to the
  * recipient, the header of a libsodium secretstream under that key, and frames. A frame is a 32-bit
@@ -221,12 +227,15 @@ int backup_read(struct backup *backup, const char *path, const char *key_path,
 		struct failure *failure);
 void backup_print(const struct ployzctl *ctl, const struct backup *backup);
 void backup_clear(struct backup *backup);
-int verb_backup_key(struct ployzctl *ctl, int argc, char **argv);
-int verb_backup_show(struct ployzctl *ctl, int argc, char **argv);
-int verb_backup(struct ployzctl *ctl, int argc, char **argv);
+int verb_backup_key(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_backup_show;
+int verb_backup_show(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_backup;
+int verb_backup(struct ployzctl *ctl, const struct command *command);
 
 /* --- restore.c */
 
-int verb_restore(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_restore;
+int verb_restore(struct ployzctl *ctl, const struct command *command);
 
 #endif

@@ -11,7 +11,7 @@ void custody_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *
 	_cleanup_free_ char *tolerant = quorum_summary(quorum, quorum_size(quorum));
 	size_t losses = quorum_size(quorum) / 2;
 
-	if (custody_read(ctl, KEYRING_ALL, &keyring, &failure) < 0)
+	if (await_keyring(ctl, KEYRING_ALL, &keyring, &failure) < 0)
 		problem_add(&problems, PROBLEM_CHECK_FAILED, OBJECT_OF("keys"),
 			    next_step_new("run `ployzctl doctor`"),
 			    "cannot check the keys of the machines: %s",

@@ -2,72 +2,46 @@
  * reports. */
 #include "ployzctl/cluster/cluster.h"
 
-struct dismiss_task {
-	struct ployzctl *ctl;
-	char **machines;
-	struct lost_report *all;
-	int code;
-	struct bus_scatter *scatter;
-};
-
-static void print(const struct dismiss_task *task)
+static void print(const struct ployzctl *ctl, const struct lost_report *all, bool complete)
 {
 	static const char *const heading[] = { "LOST CHANGE", "TIME", NULL };
 	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
-	for (size_t i = 0; i < task->all->n_changes; i++)
-		table_row(&table, task->all->changes[i].what, task->all->changes[i].at);
-	if (task->ctl->options.json)
-		session_json(&lost_report_schema, task->all);
-	else if (task->all->n_changes)
+	for (size_t i = 0; i < all->n_changes; i++)
+		table_row(&table, all->changes[i].what, all->changes[i].at);
+	if (ctl->options.json)
+		session_json(&lost_report_schema, all);
+	else if (all->n_changes)
 		table_print(&table);
-	else if (task->code == EXIT_DONE)
+	else if (complete)
 		terminal_line(stdout, "no machine reports lost changes");
 }
 
-static void on_report(const char *machine, const struct failure *failure, void *answer,
-		      void *userdata)
+int verb_store_dismiss(struct ployzctl *ctl, _unused_ const struct command *command)
 {
-	struct dismiss_task *task = userdata;
-	const struct lost_report *report = answer;
-
-	if (!machine) {
-		task->scatter = NULL;
-		print(task);
-		session_end(task->ctl, task->code);
-	} else if (failure) {
-		task->code = session_report(failure);
-	} else {
-		for (size_t i = 0; i < report->n_changes; i++)
-			lost_report_add(task->all, report->changes[i].what, report->changes[i].at);
-	}
-}
-
-static void on_snapshot(const struct snapshot *snapshot, void *userdata)
-{
-	struct dismiss_task *task = userdata;
-
-	task->machines = snapshot_machines(snapshot);
-	bus_scatter(task->ctl->bus, SUBJECT_STORE_DISMISS, task->machines, NULL, REQUEST_USEC,
-		    on_report, task, &task->scatter);
-}
-
-static void dismiss_task_clear(struct dismiss_task *task)
-{
-	bus_scatter_cancel(task->scatter);
-	lost_report_free(task->all);
-	strv_free(task->machines);
-}
-
-int verb_store_dismiss(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(dismiss_task_clear) struct dismiss_task task = { .ctl = ctl };
-	int code = session_begin(ctl, "store dismiss", argc, argv, 0, 0, NULL, NULL);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+	_cleanup_(strv_freep) char **machines = NULL;
+	_cleanup_(lost_report_freep) struct lost_report *all = codec_new(&lost_report_schema);
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
-	task.all = codec_new(&lost_report_schema);
-	snapshot_read(ctl, on_snapshot, &task);
-	return session_run(ctl);
+		return code;
+	if (snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	machines = snapshot_machines(snapshot);
+	if (await_machines(ctl, SUBJECT_STORE_DISMISS, machines, NULL, REQUEST_USEC, &answers) < 0)
+		return await_report(ctl, NULL);
+	for (size_t i = 0; i < answers.count; i++) {
+		const struct lost_report *report = answers.items[i].value;
+
+		if (!report)
+			code = session_report(&answers.items[i].failure);
+		for (size_t j = 0; report && j < report->n_changes; j++)
+			lost_report_add(all, report->changes[j].what, report->changes[j].at);
+	}
+	print(ctl, all, code == EXIT_DONE);
+	return code;
 }

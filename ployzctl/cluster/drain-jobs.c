@@ -461,7 +461,7 @@ static int dispatch(struct drain *drain, size_t at_once, bool moves)
 		else if (queued && n_busy < at_once)
 			begin(queued);
 		else if (n_busy)
-			r = sd_event_run(ctl->loop, UINT64_MAX);
+			r = await_turn(ctl, UINT64_MAX);
 		else
 			break;
 	}

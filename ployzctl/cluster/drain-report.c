@@ -1,38 +1,21 @@
 /* Prints what a drain or rebalance has moved and what stays, from the current state of the log. */
 #include "ployzctl/cluster/drain.h"
 
-struct awaited_records {
-	const struct records *records; /* NULL until the read has ended */
-	struct failure *failure;
-};
-
-static void on_records(const struct failure *failure, const struct records *records, void *userdata)
-{
-	struct awaited_records *awaited = userdata;
-
-	awaited->records = records;
-	if (failure)
-		failure_copy(awaited->failure, failure);
-}
-
 /* Returns NULL after a signal. The heads are read last, so that the tally is current. */
 static struct drain_tally *read_tally(struct drain *drain, struct failure *failure)
 {
 	struct ployzctl *ctl = drain->ctl;
-	struct awaited_records awaited = { .failure = failure };
 	_cleanup_(drain_heads_clear) struct map heads = MAP_INIT;
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
-	_cleanup_(records_read_freep) struct records_read *read =
-		records_read(ctl, NULL, NULL, on_records, &awaited);
+	_cleanup_(records_clear) struct records records = { 0 };
 	struct drain_tally *tally;
 
-	while (!awaited.records && sd_event_run(ctl->loop, UINT64_MAX) >= 0)
-		;
-	if (!awaited.records || failure_is_set(failure) ||
-	    (drain->relocation.from && lookup_states(ctl, NULL, NULL, &inventory)) ||
+	if (records_read(ctl, NULL, NULL, &records, failure) < 0 ||
+	    (drain->relocation.from &&
+	     inventory_gather(ctl, NULL, NULL, INVENTORY_STATES, &inventory, failure) < 0) ||
 	    (drain_heads_read(ctl, &heads, failure) < 0 && !heads.count))
 		return NULL;
-	tally = drain_tally_make(drain, &heads, awaited.records);
+	tally = drain_tally_make(drain, &heads, &records);
 	drain_tally_copies(tally, drain, &inventory);
 	return tally;
 }

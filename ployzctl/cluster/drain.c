@@ -2,19 +2,18 @@
  * volumes to other machines. */
 #include "ployzctl/cluster/drain.h"
 
-const struct config_row drain_rows[] = {
+static const struct config_row drain_rows[] = {
 	{ "all", CONFIG_BOOL, offsetof(struct drain_options, all), NULL, NULL,
 	  "also move volumes, which pauses their services; exit with 1 if anything stays", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct drain_options, yes), NULL, NULL,
-	  "do not ask for confirmation before moving volumes", 0, 0 },
+	OPTION_YES(" before moving volumes"),
 	{ "no-move", CONFIG_BOOL, offsetof(struct drain_options, no_move), NULL, NULL,
 	  "only set the mark", 0, 0 },
 	{ "rate", CONFIG_SIZE, offsetof(struct drain_options, rate), NULL, "R",
 	  "bytes per second for copying a volume while its services run, such as 20M", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct drain_options, why), NULL, "TEXT",
-	  "reason, recorded in the log", 0, 0 },
+	OPTION_WHY("recorded in the log"),
 	CONFIG_END,
 };
+const struct verb_options options_drain = { drain_rows, sizeof(struct drain_options), NULL };
 
 int drain_options_check(const struct drain_options *options)
 {
@@ -26,31 +25,19 @@ int drain_options_check(const struct drain_options *options)
 
 /* --- volumes */
 
-static void on_measured(const struct failure *failure, const struct moves *moves, void *userdata)
+/* Returns 0 or -EINTR. */
+static int measure(struct drain_job *job)
 {
-	struct drain_job *job = userdata;
+	_cleanup_(moves_freep) struct moves *moves = NULL;
+	const int r = moves_measure(job->drain->ctl, job->plan, NULL, &moves, &job->refusal);
 
-	job->state = DRAIN_IDLE;
-	if (failure) {
-		failure_copy(&job->refusal, failure);
-		return;
-	}
+	if (r < 0)
+		return r == -EINTR ? r : 0;
 	moves_print(moves, stderr);
 	drain_job_approve(job);
 	if (job->approved.count)
 		drain_job_warn(job);
-}
-
-static int measure(struct drain_job *job)
-{
-	struct ployzctl *ctl = job->drain->ctl;
-	struct moves *moves = moves_measure(ctl, job->plan, NULL, on_measured, job);
-
-	job->state = DRAIN_BUSY;
-	while (job->state == DRAIN_BUSY && sd_event_run(ctl->loop, UINT64_MAX) >= 0)
-		;
-	moves_free(moves);
-	return job->state == DRAIN_BUSY ? -EINTR : 0;
+	return 0;
 }
 
 /* Plans and shows the moves of volumes, and sets job->approved. A namespace whose volumes cannot
@@ -142,7 +129,7 @@ static int move(struct drain *drain, const char *subject, const struct drain_opt
 	if (r < 0)
 		return 0;
 	if (options->all)
-		code = approve_volumes(drain, subject, options->yes);
+		code = approve_volumes(drain, subject, drain->ctl->options.yes);
 	if (!code && (move_slots(drain) < 0 || (options->all && move_volumes(drain) < 0)))
 		code = drain->ctl->signalled ? drain->ctl->exit_code : EXIT_UNKNOWN;
 	return code;
@@ -189,7 +176,7 @@ static int find_work(struct drain *drain, const char *region, enum keyring_part 
 {
 	_cleanup_(drain_heads_clear) struct map heads = MAP_INIT;
 	char ***from = &drain->relocation.from;
-	int r = custody_read(drain->ctl, part, &drain->keyring, failure);
+	int r = await_keyring(drain->ctl, part, &drain->keyring, failure);
 
 	if (r >= 0)
 		r = drain_heads_read(drain->ctl, &heads, failure);
@@ -244,7 +231,7 @@ static int after_mark(struct ployzctl *ctl, const char *name, const struct membe
 	_cleanup_(drain_clear) struct drain drain = {
 		.ctl = ctl,
 		.verb = "drain",
-		.why = options->why,
+		.why = ctl->options.why,
 		.command = xasprintf("ployzctl %s %s%s%s", member ? "machine drain" : "region set",
 				     name, member ? "" : " draining", options->all ? " --all" : ""),
 		.relocation = { .slot = -1,
@@ -277,28 +264,23 @@ int drain_region(struct ployzctl *ctl, const struct region_set *request,
 	return after_mark(ctl, request->name, NULL, region, options);
 }
 
-int verb_machine_drain(struct ployzctl *ctl, int argc, char **argv)
+int verb_machine_drain(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
+	const struct drain_options *options = command->options;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(member_freep) struct member *member = NULL;
 	struct machine_state request = { .life_cycle = MACHINE_DRAINING };
-	struct drain_options options = { .all = false };
-	CLEANUP_OPTIONS(drain_rows, &options);
-	int code = arguments_take(ctl, "machine drain", drain_rows, NULL, &options, argc, argv, 1,
-				  1, &words);
+	int code = machine_argument(command->words[0]);
 
 	if (!code)
-		code = machine_argument(words[0]);
-	if (!code)
-		code = drain_options_check(&options);
+		code = drain_options_check(options);
 	if (!code)
 		code = session_open(ctl);
 	if (code)
-		return MAX2(code, 0);
-	request.machine = words[0];
-	request.why = options.why;
+		return code;
+	request.machine = command->words[0];
+	request.why = ctl->options.why;
 	if (await_answer(ctl, SUBJECT_MACHINE_STATE, &request, CHANGE_USEC, &member, &failure) < 0)
 		return await_report(ctl, &failure);
-	return after_mark(ctl, member_name(member), member, NULL, &options);
+	return after_mark(ctl, member_name(member), member, NULL, options);
 }

@@ -111,11 +111,9 @@ int drain_report(struct drain *drain, const char *subject, json_t *document);
 /* --- drain.c */
 
 struct drain_options {
-	bool all, yes, no_move;
+	bool all, no_move;
 	uint64_t rate;
-	char *why;
 };
-extern const struct config_row drain_rows[];
 /* Returns 0, or an exit code after printing an error. */
 int drain_options_check(const struct drain_options *options);
 /* Marks and drains a region in an open session; returns the exit code. */

@@ -23,9 +23,8 @@ static int await_peer(struct ployzctl *ctl, const char *name, const struct peer_
 {
 	const struct peers_request request = { .machine = set->machine };
 	uint64_t began = boot_now_usec(), silent = began;
-	int code = 0;
 
-	for (; !code && boot_now_usec() - began < WAIT_USEC; code = await_pause(ctl, PAUSE_USEC)) {
+	while (boot_now_usec() - began < WAIT_USEC) {
 		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 		_cleanup_(peer_list_freep) struct peer_list *list = NULL;
 		const struct peer_view *peer;
@@ -38,29 +37,28 @@ static int await_peer(struct ployzctl *ctl, const char *name, const struct peer_
 		else if (streq(peer->endpoint, set->endpoint) ||
 			 boot_now_usec() - silent > STALE_USEC)
 			return report(ctl, peer, set->endpoint);
+		if (await_pause(ctl, PAUSE_USEC) < 0)
+			return await_report(ctl, NULL);
 	}
-	return code ? code
-		    : session_refuse(
-			      FAILURE_UNREACHABLE,
-			      "check that the machine runs, and that no firewall blocks that "
-			      "UDP port",
-			      "cannot reach machine %s at %s: it does not answer", name,
-			      set->endpoint);
+	return session_refuse(
+		FAILURE_UNREACHABLE,
+		"check that the machine runs, and that no firewall blocks that UDP port",
+		"cannot reach machine %s at %s: it does not answer", name, set->endpoint);
 }
 
-int verb_machine_endpoint(struct ployzctl *ctl, int argc, char **argv)
+int verb_machine_endpoint(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(peer_endpoint_freep) struct peer_endpoint *set = NULL;
-	_cleanup_(strv_freep) char **words = NULL;
-	int code = session_begin(ctl, "machine endpoint", argc, argv, 2, 2, NULL, &words);
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
-	if (!name_valid(words[0]))
-		return machine_unknown(words[0]);
-	if (await_answer(ctl, SUBJECT_ENDPOINT, &(struct peer_endpoint){ words[0], words[1] },
+		return code;
+	if (!name_valid(command->words[0]))
+		return machine_unknown(command->words[0]);
+	if (await_answer(ctl, SUBJECT_ENDPOINT,
+			 &(struct peer_endpoint){ command->words[0], command->words[1] },
 			 REQUEST_USEC, &set, &failure) < 0)
 		return await_report(ctl, &failure);
-	return await_peer(ctl, words[0], set);
+	return await_peer(ctl, command->words[0], set);
 }

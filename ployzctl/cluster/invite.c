@@ -17,6 +17,8 @@ static const struct config_row invite_rows[] = {
 	  "do not give root on the new machine your scopes", 0, 0 },
 	CONFIG_END,
 };
+const struct verb_options options_machine_invite = { invite_rows, sizeof(struct invite_options),
+						     NULL };
 
 static char *token_of(const struct invited *invited, const char *machine, char *secret)
 {
@@ -85,15 +87,7 @@ static int invite(struct ployzctl *ctl, const struct invite_options *options)
 	return EXIT_DONE;
 }
 
-int verb_machine_invite(struct ployzctl *ctl, int argc, char **argv)
+int verb_machine_invite(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	struct invite_options options;
-	CLEANUP_OPTIONS(invite_rows, &options);
-	int code = arguments_take(ctl, "machine invite", invite_rows, NULL, &options, argc, argv, 0,
-				  0, &words);
-
-	if (!code)
-		code = invite(ctl, &options);
-	return MAX2(code, 0);
+	return invite(ctl, command->options);
 }

@@ -42,31 +42,22 @@ static void print_leases(const struct lease_list *list)
 	table_print(&table);
 }
 
-static void on_list(const struct failure *failure, void *answer, void *userdata)
+int verb_lease_ls(struct ployzctl *ctl, _unused_ const struct command *command)
 {
-	struct ployzctl *ctl = userdata;
-	const struct lease_list *list = answer;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(lease_list_freep) struct lease_list *list = NULL;
+	int code = session_open(ctl);
 
-	if (failure) {
-		session_fail(ctl, failure);
-		return;
-	}
+	if (code)
+		return code;
+	if (await_answer(ctl, SUBJECT_LEASE_LIST, NULL, REQUEST_USEC, &list, &failure) < 0)
+		return await_report(ctl, &failure);
 	if (!ctl->options.json)
 		print_leases(list);
 	for (size_t i = 0; ctl->options.json && i < list->n_leases; i++)
 		session_json_value(
 			older_fields(codec_encode(&lease_view_schema, &list->leases[i])));
-	session_end(ctl, EXIT_DONE);
-}
-
-int verb_lease_ls(struct ployzctl *ctl, int argc, char **argv)
-{
-	int code = session_begin(ctl, "lease ls", argc, argv, 0, 0, NULL, NULL);
-
-	if (code)
-		return MAX2(code, 0);
-	bus_ask(ctl->bus, SUBJECT_LEASE_LIST, ctl->machine, NULL, REQUEST_USEC, on_list, ctl, NULL);
-	return session_run(ctl);
+	return EXIT_DONE;
 }
 
 /* --- show */
@@ -125,133 +116,71 @@ static void print_lease(const struct ployzctl *ctl, const struct lease_view *vie
 	fputs(text, stdout);
 }
 
-static void on_view(const struct failure *failure, void *answer, void *userdata)
+int verb_lease_show(struct ployzctl *ctl, const struct command *command)
 {
-	struct ployzctl *ctl = userdata;
-
-	if (failure) {
-		session_fail(ctl, failure);
-		return;
-	}
-	print_lease(ctl, answer);
-	session_end(ctl, EXIT_DONE);
-}
-
-static void on_shown(const struct failure *failure, void *answer, void *userdata)
-{
-	struct ployzctl *ctl = userdata;
-	const struct lease_view *view = answer;
+	const struct lease_ref ref = { .ns = command->words[0] };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(lease_view_freep) struct lease_view *view = NULL;
 	_cleanup_free_ char *hint = NULL;
-
-	if (failure || !view->error) {
-		on_view(failure, answer, userdata);
-		return;
-	}
-	print_lease(ctl, view);
-	hint = xasprintf("run `ployzctl lease break %s` to replace it", view->lease.ns);
-	session_end(ctl, session_refuse(FAILURE_NOT_READY, hint,
-					"cannot decode the lease of namespace %s: %s",
-					view->lease.ns, view->error));
-}
-
-int verb_lease_show(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	struct lease_ref ref = { 0 };
-	int code = session_begin(ctl, "lease show", argc, argv, 1, 1, namespace_argument, &words);
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
-	ref.ns = words[0];
-	bus_ask(ctl->bus, SUBJECT_LEASE_SHOW, ctl->machine, &ref, REQUEST_USEC, on_shown, ctl,
-		NULL);
-	return session_run(ctl);
+		return code;
+	if (await_answer(ctl, SUBJECT_LEASE_SHOW, &ref, REQUEST_USEC, &view, &failure) < 0)
+		return await_report(ctl, &failure);
+	print_lease(ctl, view);
+	if (!view->error)
+		return EXIT_DONE;
+	hint = xasprintf("run `ployzctl lease break %s` to replace it", view->lease.ns);
+	return session_refuse(FAILURE_NOT_READY, hint,
+			      "cannot decode the lease of namespace %s: %s", view->lease.ns,
+			      view->error);
 }
 
 /* --- break */
 
-struct break_options {
-	bool yes;
-	char *why;
-};
 static const struct config_row break_rows[] = {
-	{ "yes", CONFIG_BOOL, offsetof(struct break_options, yes), NULL, NULL,
-	  "do not ask for confirmation", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct break_options, why), NULL, "TEXT",
-	  "reason, recorded in leased's log", 0, 0 },
+	OPTION_YES(""),
+	OPTION_WHY("recorded in leased's log"),
 	CONFIG_END,
 };
-
-struct breaking {
-	struct ployzctl *ctl;
-	struct break_options options;
-	const char *ns;
-};
+const struct verb_options options_lease_break = { break_rows, 0, NULL };
 
 /* Breaking a lease makes the holder's deploy fail, so the operator must confirm it. */
-static bool confirmed(const struct breaking *breaking, const struct lease_view *view)
+static bool confirm(const struct ployzctl *ctl, const char *ns, const struct lease_view *view,
+		    int *ret_code)
 {
-	_cleanup_free_ char *what = xasprintf("break the lease of namespace %s", breaking->ns);
+	_cleanup_free_ char *what = xasprintf("break the lease of namespace %s", ns);
 	_cleanup_free_ char *text = lease_text(view, time_now_usec());
-	int code = EXIT_DONE;
 
-	if (!breaking->options.yes)
+	if (!ctl->options.yes)
 		fputs(text, stderr);
-	if (session_confirm(breaking->options.yes,
-			    "The deploy that holds the lease will fail. Break the lease?", what,
-			    &code))
-		return true;
-	session_end(breaking->ctl, code);
-	return false;
+	return session_confirm(ctl->options.yes,
+			       "The deploy that holds the lease will fail. Break the lease?", what,
+			       ret_code);
 }
 
-static void on_held(const struct failure *failure, void *answer, void *userdata)
+int verb_lease_break(struct ployzctl *ctl, const struct command *command)
 {
-	const struct breaking *breaking = userdata;
-	const struct lease_view *view = answer;
-	struct ployzctl *ctl = breaking->ctl;
-	struct lease_ref ref = { .ns = (char *)breaking->ns, .why = breaking->options.why };
-
-	if (failure) {
-		session_fail(ctl, failure);
-		return;
-	}
-	if (view->lease.state == LEASE_FREE) {
-		terminal_line(stderr, "lease of namespace %s is free: nothing to break",
-			      breaking->ns);
-		on_view(NULL, answer, ctl);
-		return;
-	}
-	if (confirmed(breaking, view))
-		bus_ask(ctl->bus, SUBJECT_LEASE_BREAK, ctl->machine, &ref, BREAK_USEC, on_view, ctl,
-			NULL);
-}
-
-static int break_lease(struct breaking *breaking)
-{
-	struct lease_ref ref = { .ns = (char *)breaking->ns };
-	int code = session_open(breaking->ctl);
+	struct lease_ref ref = { .ns = command->words[0] };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(lease_view_freep) struct lease_view *view = NULL, *broken = NULL;
+	int code = session_open(ctl);
 
 	if (code)
 		return code;
-	bus_ask(breaking->ctl->bus, SUBJECT_LEASE_SHOW, breaking->ctl->machine, &ref, REQUEST_USEC,
-		on_held, breaking, NULL);
-	return session_run(breaking->ctl);
-}
-
-int verb_lease_break(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	struct breaking breaking = { .ctl = ctl };
-	CLEANUP_OPTIONS(break_rows, &breaking.options);
-	int code = arguments_take(ctl, "lease break", break_rows, NULL, &breaking.options, argc,
-				  argv, 1, 1, &words);
-
-	if (!code)
-		code = namespace_argument(words[0]);
-	if (!code) {
-		breaking.ns = words[0];
-		code = break_lease(&breaking);
+	if (await_answer(ctl, SUBJECT_LEASE_SHOW, &ref, REQUEST_USEC, &view, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (view->lease.state == LEASE_FREE) {
+		terminal_line(stderr, "lease of namespace %s is free: nothing to break", ref.ns);
+		print_lease(ctl, view);
+		return EXIT_DONE;
 	}
-	return MAX2(code, 0);
+	if (!confirm(ctl, ref.ns, view, &code))
+		return code;
+	ref.why = ctl->options.why;
+	if (await_answer(ctl, SUBJECT_LEASE_BREAK, &ref, BREAK_USEC, &broken, &failure) < 0)
+		return await_report(ctl, &failure);
+	print_lease(ctl, broken);
+	return EXIT_DONE;
 }

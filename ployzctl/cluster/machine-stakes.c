@@ -3,8 +3,8 @@
 #include "ployzctl/cluster/cluster.h"
 #include "ployzctl/volume/volume.h"
 
-/* The heads and the members, and the copies on those. Unlike snapshot_read(), a failure to read
- * them does not end the session. */
+/* The heads and the members, and the copies on those. Unlike a whole snapshot, they do not depend
+ * on the facts, which a hostile machine can write. */
 struct holdings {
 	struct snapshot snapshot;
 	struct inventory inventory;
@@ -13,15 +13,8 @@ struct holdings {
 
 static void holdings_clear(struct holdings *holdings)
 {
-	struct snapshot *snapshot = &holdings->snapshot;
-
 	inventory_clear(&holdings->inventory);
-	for (size_t i = 0; i < snapshot->n_heads; i++)
-		head_free(snapshot->heads[i].head);
-	for (size_t i = 0; i < snapshot->n_members; i++)
-		member_free(snapshot->members[i]);
-	free(snapshot->heads);
-	free(snapshot->members);
+	snapshot_clear(&holdings->snapshot);
 }
 
 void machine_stakes_clear(struct machine_stakes *stakes)
@@ -134,7 +127,7 @@ static void warn_of_volumes(struct ployzctl *ctl, struct holdings *holdings, con
 
 		if (!item->record || !streq(item->machine, holdings->id))
 			continue;
-		lookup_release(ctl, item->head, inventory);
+		inventory_read_release(ctl, item->head, inventory);
 		offer = advice_offer(inventory, item, holdings->id);
 		if (offer)
 			terminal_line(stderr,
@@ -189,7 +182,8 @@ int machine_stakes_warn(struct ployzctl *ctl, const char *machine, bool force,
 			struct machine_stakes *ret)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(holdings_clear) struct holdings holdings = { .id = names_id(machine) ?: machine };
+	_cleanup_(holdings_clear) struct holdings holdings = { .id = names_id(ctl, machine)
+									     ?: machine };
 	const struct inventory *inventory = &holdings.inventory;
 	int r = read_log(ctl, &holdings.snapshot, &failure), code;
 
@@ -201,7 +195,7 @@ int machine_stakes_warn(struct ployzctl *ctl, const char *machine, bool force,
 			       "cannot list the volumes of machine %s: %s", machine,
 			       failure.message);
 	holdings.inventory.snapshot = &holdings.snapshot;
-	code = lookup_members(ctl, &holdings.inventory);
+	code = lookup_copies(ctl, NULL, NULL, INVENTORY_STATES, &holdings.inventory);
 	if (code)
 		return code;
 	ret->known = r >= 0;
@@ -219,7 +213,8 @@ int machine_stakes_check(struct ployzctl *ctl, const char *machine,
 			 const struct machine_stakes *shown)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(holdings_clear) struct holdings holdings = { .id = names_id(machine) ?: machine };
+	_cleanup_(holdings_clear) struct holdings holdings = { .id = names_id(ctl, machine)
+									     ?: machine };
 	const struct inventory *inventory = &holdings.inventory;
 	int code;
 
@@ -228,7 +223,7 @@ int machine_stakes_check(struct ployzctl *ctl, const char *machine,
 	if (read_log(ctl, &holdings.snapshot, &failure) < 0)
 		return await_report(ctl, &failure);
 	holdings.inventory.snapshot = &holdings.snapshot;
-	code = lookup_members(ctl, &holdings.inventory);
+	code = lookup_copies(ctl, NULL, NULL, INVENTORY_STATES, &holdings.inventory);
 	if (!code && shown->silent && !is_silent(&holdings))
 		code = session_refuse(
 			FAILURE_STALE, NEXT_REPEAT,

@@ -4,28 +4,9 @@
 struct machine_options {
 	bool all;
 	char *region, *zone;
-	bool force, yes;
+	bool force;
 	char **with;
-	char *why;
 };
-struct machine_task {
-	struct ployzctl *ctl;
-	struct machine_options options;
-	const char *machine;	     /* id or name */
-	char *note;		     /* printed after a removal, or NULL */
-	struct quorum *current;	     /* the quorum according to the local meshd, or NULL */
-	int life_cycle;		     /* the requested state */
-	struct quorum_task quorum;   /* moves the store off a machine before its removal */
-	struct machine_stakes shown; /* what a removal gives up */
-};
-
-static void machine_task_clear(struct machine_task *task)
-{
-	quorum_task_clear(&task->quorum);
-	free(task->note);
-	quorum_free(task->current);
-	machine_stakes_clear(&task->shown);
-}
 
 /* --- ls */
 
@@ -34,6 +15,7 @@ static const struct config_row ls_rows[] = {
 	  "include removed machines", 0, 0 },
 	CONFIG_END,
 };
+const struct verb_options options_machine_ls = { ls_rows, sizeof(struct machine_options), NULL };
 
 static char *labels_text(const struct pairs *labels)
 {
@@ -78,45 +60,43 @@ static void print_member(const struct snapshot *snapshot, const struct member *m
 	session_json_value(json);
 }
 
-static void on_list(const struct snapshot *snapshot, void *userdata)
+static void print_list(const struct ployzctl *ctl, const struct snapshot *snapshot, bool all)
 {
 	static const char *const heading[] = { "NAME", "ID",	 "STATE",     "REGION",
 					       "ZONE", "SUBNET", "INSTANCES", "VERSION",
 					       "AGE",  "LABELS", NULL };
-	struct machine_task *task = userdata;
 	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
 	table.optional = "ID,SUBNET,AGE,LABELS,VERSION,ZONE";
-	names_show(false);
+	names_show(ctl, false);
 	for (size_t i = 0; i < snapshot->n_members; i++) {
 		const struct member *member = snapshot->members[i];
 
-		if (member->life_cycle == MACHINE_REMOVED && !task->options.all)
+		if (member->life_cycle == MACHINE_REMOVED && !all)
 			continue;
-		if (task->ctl->options.json)
+		if (ctl->options.json)
 			print_member(snapshot, member);
 		else
 			add_machine(&table, snapshot, member);
 	}
-	if (!task->ctl->options.json)
+	if (!ctl->options.json)
 		table_print(&table);
-	session_end(task->ctl, EXIT_DONE);
 }
 
-int verb_machine_ls(struct ployzctl *ctl, int argc, char **argv)
+int verb_machine_ls(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(machine_task_clear) struct machine_task task = { .ctl = ctl };
-	int code = arguments_take(ctl, "machine ls", ls_rows, NULL, &task.options, argc, argv, 0, 0,
-				  &words);
+	const struct machine_options *options = command->options;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	int code = session_open(ctl);
 
-	if (!code)
-		code = session_open(ctl);
 	if (code)
-		return MAX2(code, 0);
-	snapshot_read(ctl, on_list, &task);
-	return session_run(ctl);
+		return code;
+	if (snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	print_list(ctl, snapshot, options->all);
+	return EXIT_DONE;
 }
 
 /* --- inspect */
@@ -183,69 +163,56 @@ static void print_instances(const struct snapshot *snapshot, const char *machine
 	}
 }
 
-static void on_inspected(const struct snapshot *snapshot, void *userdata)
+/* `current` is the quorum according to the local meshd, or NULL. */
+static void print_machine(const struct ployzctl *ctl, const struct snapshot *snapshot,
+			  const struct member *member, const struct quorum *current)
 {
-	struct machine_task *task = userdata;
-	const struct member *member = snapshot_member(snapshot, task->machine);
-	const struct machine_facts *facts;
+	const struct machine_facts *facts = snapshot_machine_facts(snapshot, member->id);
 	const struct region *region = NULL;
 	struct member shown;
 	_cleanup_free_ char *text = NULL;
 
-	if (!member) {
-		session_end(task->ctl, machine_unknown(task->machine));
-		return;
-	}
-	facts = snapshot_machine_facts(snapshot, member->id);
 	for (size_t i = 0; i < snapshot->n_regions; i++)
 		if (streq(snapshot->regions[i]->name, member->region))
 			region = snapshot->regions[i];
 	/* Use the current quorum to determine whether the machine runs a store, because a machine
 	 * that is down or removed cannot update its own record. */
 	shown = *member;
-	if (task->current)
-		shown.seat = quorum_seat(task->current, member->id);
-	if (task->ctl->options.json) {
+	if (current)
+		shown.seat = quorum_seat(current, member->id);
+	if (ctl->options.json) {
 		session_json(&member_schema, &shown);
 		if (facts)
 			session_json(&machine_facts_schema, facts);
 	} else {
-		names_show(false);
+		names_show(ctl, false);
 		text = machine_text(&shown, facts, region, time_now_usec());
 		fputs(text, stdout);
 		print_instances(snapshot, member->id);
 	}
-	session_end(task->ctl, EXIT_DONE);
 }
 
-static void on_meshd_status(int error, const struct bus_message *reply, void *userdata)
+int verb_machine_inspect(struct ployzctl *ctl, const struct command *command)
 {
-	struct machine_task *task = userdata;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_json_ json_t *json =
-		error < 0 ? NULL : json_bounded(reply->data, reply->size, JSON_ALLOW_NUL, NULL);
-	void *quorum = NULL;
-
-	codec_decode_new(&quorum_schema, json_object_get(json_object_get(json, "ok"), "quorum"),
-			 CODEC_LENIENT, &quorum, &failure);
-	task->current = quorum;
-	snapshot_read(task->ctl, on_inspected, task);
-}
-
-int verb_machine_inspect(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(machine_task_clear) struct machine_task task = { .ctl = ctl };
-	_cleanup_free_ char *subject = NULL;
-	int code =
-		session_begin(ctl, "machine inspect", argc, argv, 1, 1, machine_argument, &words);
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(quorum_freep) struct quorum *current = NULL;
+	_cleanup_json_ json_t *status = NULL;
+	const struct member *member;
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
-	task.machine = words[0];
-	subject = subject_status(ctl->local, "meshd");
-	bus_request(ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, on_meshd_status, &task, NULL);
-	return session_run(ctl);
+		return code;
+	if (await_status(ctl, ctl->local, "meshd", REQUEST_USEC, &status) < 0 ||
+	    snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	codec_decode_new(&quorum_schema, json_object_get(status, "quorum"), CODEC_LENIENT,
+			 (void **)&current, NULL);
+	member = snapshot_member(snapshot, command->words[0]);
+	if (!member)
+		return machine_unknown(command->words[0]);
+	print_machine(ctl, snapshot, member, current);
+	return EXIT_DONE;
 }
 
 /* --- label, rename */
@@ -257,39 +224,29 @@ static const struct config_row label_rows[] = {
 	  "set the zone, which is used to spread replicas; use - to remove the zone", 0, 0 },
 	CONFIG_END,
 };
+const struct verb_options options_machine_label = { label_rows, sizeof(struct machine_options),
+						    NULL };
 
-static void on_set(const struct failure *failure, void *answer, void *userdata)
+static int send_set(struct ployzctl *ctl, const struct machine_set *request)
 {
-	struct machine_task *task = userdata;
-	const struct member *member = answer;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(member_freep) struct member *member = NULL;
 	_cleanup_free_ char *labels = NULL;
+	const int code = machine_argument(request->machine) ?: session_open(ctl);
 
-	if (failure) {
-		session_fail(task->ctl, failure);
-		return;
-	}
+	if (code)
+		return code;
+	if (await_answer(ctl, SUBJECT_MACHINE_SET, request, CHANGE_USEC, &member, &failure) < 0)
+		return await_report(ctl, &failure);
 	labels = labels_text(&member->labels);
-	names_show(false);
-	if (task->ctl->options.json)
+	names_show(ctl, false);
+	if (ctl->options.json)
 		session_json(&member_schema, member);
 	else
 		terminal_line(stdout, "machine %s: region %s, zone %s, labels %s",
 			      member_name(member), member->region ? member->region : "-",
 			      member->zone ? member->zone : "-", *labels ? labels : "-");
-	session_end(task->ctl, EXIT_DONE);
-}
-
-static int send_set(struct machine_task *task, struct machine_set *request)
-{
-	int code = machine_argument(request->machine);
-
-	if (!code)
-		code = session_open(task->ctl);
-	if (code)
-		return code;
-	bus_ask(task->ctl->bus, SUBJECT_MACHINE_SET, task->ctl->machine, request, CHANGE_USEC,
-		on_set, task, NULL);
-	return session_run(task->ctl);
+	return EXIT_DONE;
 }
 
 /* Parses KEY=VALUE arguments. An empty value removes the label. */
@@ -309,226 +266,199 @@ static int take_labels(char *const *words, struct pairs *ret)
 	return 0;
 }
 
-int verb_machine_label(struct ployzctl *ctl, int argc, char **argv)
+int verb_machine_label(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(machine_task_clear) struct machine_task task = { .ctl = ctl };
+	const struct machine_options *options = command->options;
+	char *const *words = command->words;
 	_cleanup_(pairs_free) struct pairs labels = { NULL, 0 };
-	struct machine_set request = { .machine = NULL };
-	CLEANUP_OPTIONS(label_rows, &task.options);
-	int code = arguments_take(ctl, "machine label", label_rows, NULL, &task.options, argc, argv,
-				  1, 1 + 64, &words);
+	int code;
 
-	if (!code && !words[1] && !task.options.region && !task.options.zone)
-		code = session_refuse(FAILURE_INVALID, "run `ployzctl machine label --help`",
+	if (!words[1] && !options->region && !options->zone)
+		return session_refuse(FAILURE_INVALID, "run `ployzctl machine label --help`",
 				      "cannot label machine %s: no label, region or zone was given",
 				      words[0]);
-	if (!code)
-		code = assignment_arguments(words + 1);
-	if (!code)
-		code = take_labels(words + 1, &labels);
-	if (!code) {
-		request.machine = words[0];
-		request.labels = labels;
-		request.region = task.options.region;
-		request.zone = task.options.zone;
-		code = send_set(&task, &request);
-	}
-	return MAX2(code, 0);
+	code = assignment_arguments(words + 1) ?: take_labels(words + 1, &labels);
+	if (code)
+		return code;
+	return send_set(ctl, &(struct machine_set){ .machine = words[0],
+						    .labels = labels,
+						    .region = options->region,
+						    .zone = options->zone });
 }
 
-int verb_machine_rename(struct ployzctl *ctl, int argc, char **argv)
+int verb_machine_rename(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(machine_task_clear) struct machine_task task = { .ctl = ctl };
-	struct machine_set request = { .machine = NULL };
-	int code =
-		arguments_take(ctl, "machine rename", NULL, NULL, NULL, argc, argv, 2, 2, &words);
+	char *const *words = command->words;
 
-	if (!code && !name_valid(words[1]))
-		code = session_refuse(
+	if (!name_valid(words[1]))
+		return session_refuse(
 			FAILURE_INVALID,
 			"use 1 to 63 characters from a-z, 0-9 and '-', starting with a letter",
 			"cannot rename machine %s: '%s' is not a valid name", words[0], words[1]);
-	if (!code) {
-		request.machine = words[0];
-		request.name = words[1];
-		code = send_set(&task, &request);
-	}
-	return MAX2(code, 0);
+	return send_set(ctl, &(struct machine_set){ .machine = words[0], .name = words[1] });
 }
 
 /* --- activate, standby, rm */
 
 static const struct config_row state_rows[] = {
-	{ "why", CONFIG_STRING, offsetof(struct machine_options, why), NULL, "TEXT",
-	  "reason, recorded in the log", 0, 0 },
+	OPTION_WHY("recorded in the log"),
 	CONFIG_END,
 };
+const struct verb_options options_machine_state = { state_rows, 0, NULL };
 static const struct config_row rm_rows[] = {
 	{ "force", CONFIG_BOOL, offsetof(struct machine_options, force), NULL, NULL,
 	  "remove the machine even if it is active or has instances or volumes", 0, 0 },
 	{ "with", CONFIG_STRV, offsetof(struct machine_options, with), NULL, "MACHINE",
 	  "machine that takes over the removed machine's store", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct machine_options, yes), NULL, NULL,
-	  "do not ask for confirmation", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct machine_options, why), NULL, "TEXT",
-	  "reason, recorded in the log", 0, 0 },
+	OPTION_YES(""),
+	OPTION_WHY("recorded in the log"),
 	CONFIG_END,
 };
+const struct verb_options options_machine_rm = { rm_rows, sizeof(struct machine_options), NULL };
 
-static void ask_state(void *userdata);
-
-static void move_store(struct machine_task *task)
+static void print_state(const struct ployzctl *ctl, const struct member *member)
 {
-	task->quorum = (struct quorum_task){
-		.ctl = task->ctl,
-		.request = { .verb = QUORUM_VACATE,
-			     .with = task->options.with,
-			     .machine = (char *)task->machine,
-			     .force = task->options.force },
-		.done = ask_state,
-		.userdata = task,
-	};
-	quorum_task_start(&task->quorum);
-}
-
-static void on_changed(const struct failure *failure, void *answer, void *userdata)
-{
-	struct machine_task *task = userdata;
-	const struct member *member = answer;
-
-	if (failure && failure->code == FAILURE_HAS_STORE && !task->quorum.ctl) {
-		move_store(task);
-		return;
-	}
-
-	if (failure) {
-		session_fail(task->ctl, failure);
-		return;
-	}
-	if (task->ctl->options.json) {
+	if (ctl->options.json)
 		session_json(&member_schema, member);
-		session_end(task->ctl, EXIT_DONE);
-		return;
-	}
-	terminal_line(stdout, "machine %s: %s", member_name(member),
-		      life_cycle_names[member->life_cycle]);
-	if (task->shown.stakes.instances || task->shown.stakes.binding)
-		terminal_line(stdout, "  run `ployzctl doctor` for the steps that replace its %s",
-			      task->shown.stakes.binding ? "volumes and instances" : "instances");
-	if (task->note)
-		terminal_line(stdout, "  %s", task->note);
-	session_end(task->ctl, EXIT_DONE);
+	else
+		terminal_line(stdout, "machine %s: %s", member_name(member),
+			      life_cycle_names[member->life_cycle]);
 }
 
-static void ask_state(void *userdata)
+static int change_state(struct ployzctl *ctl, char *machine, int life_cycle)
 {
-	struct machine_task *task = userdata;
-	/* Without a question, a hostile machine must not prevent its removal by recording volumes.
-	 */
-	bool asked = task->shown.known && !task->options.yes;
-	const struct machine_state request = {
-		.machine = (char *)task->machine,
-		.life_cycle = task->life_cycle,
-		.force = task->options.force,
-		.asked = asked,
-		.shown = asked ? task->shown.records : NULL,
-		.why = task->options.why,
-	};
+	const struct machine_state request = { .machine = machine,
+					       .life_cycle = life_cycle,
+					       .why = ctl->options.why };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(member_freep) struct member *member = NULL;
+	int code = session_open(ctl);
 
-	bus_ask(task->ctl->bus, SUBJECT_MACHINE_STATE, task->ctl->machine, &request, CHANGE_USEC,
-		on_changed, task, NULL);
+	if (code)
+		return code;
+	if (await_answer(ctl, SUBJECT_MACHINE_STATE, &request, CHANGE_USEC, &member, &failure) < 0)
+		return await_report(ctl, &failure);
+	print_state(ctl, member);
+	return EXIT_DONE;
 }
 
-/* Validates --with here, because meshd receives the option only if the machine runs a store. */
-static void check_successors(const struct snapshot *snapshot, void *userdata)
+int verb_machine_activate(struct ployzctl *ctl, const struct command *command)
 {
-	struct machine_task *task = userdata;
+	return change_state(ctl, command->words[0], MACHINE_ACTIVE);
+}
 
-	for (char **machine = task->options.with; *machine; machine++)
-		if (!snapshot_member(snapshot, *machine)) {
-			session_end(task->ctl, machine_unknown(*machine));
-			return;
-		}
-	ask_state(task);
+int verb_machine_standby(struct ployzctl *ctl, const struct command *command)
+{
+	return change_state(ctl, command->words[0], MACHINE_STANDBY);
+}
+
+struct removal {
+	struct ployzctl *ctl;
+	const struct machine_options *options;
+	char *machine;		     /* id or name */
+	struct machine_stakes shown; /* what the removal gives up */
+	char *note;		     /* printed after the removal, or NULL */
+};
+
+static void removal_clear(struct removal *removal)
+{
+	machine_stakes_clear(&removal->shown);
+	free(removal->note);
 }
 
 /* Names the volumes at stake, asks, and seals the secrets. Returns 0 or an exit code. */
-static int confirm_removal(struct machine_task *task)
+static int confirm_removal(struct removal *removal)
 {
-	_cleanup_free_ char *what = xasprintf("remove machine %s", task->machine);
+	struct ployzctl *ctl = removal->ctl;
+	const char *machine = removal->machine;
+	const bool force = removal->options->force;
+	_cleanup_free_ char *what = xasprintf("remove machine %s", machine);
 	_cleanup_free_ char *question =
-		xasprintf("Remove machine %s from the cluster?%s", task->machine,
-			  task->options.force ? " Its instances will no longer receive traffic, "
-						"and the data in its volumes will be lost."
-					      : "");
-	int code = machine_stakes_warn(task->ctl, task->machine, task->options.force, &task->shown);
+		xasprintf("Remove machine %s from the cluster?%s", machine,
+			  force ? " Its instances will no longer receive traffic, and the data in "
+				  "its volumes will be lost."
+				: "");
+	int code = machine_stakes_warn(ctl, machine, force, &removal->shown);
 
-	if (code || !session_confirm(task->options.yes, question, what, &code))
+	if (code || !session_confirm(ctl->options.yes, question, what, &code))
 		return code;
-	if (!task->options.yes)
-		code = machine_stakes_check(task->ctl, task->machine, &task->shown);
-	if (code)
-		return code;
-	return machine_keys_release(task->ctl, task->machine, task->options.force, &task->note);
+	if (!ctl->options.yes)
+		code = machine_stakes_check(ctl, machine, &removal->shown);
+	return code ? code : machine_keys_release(ctl, machine, force, &removal->note);
 }
 
-static int send_state(struct machine_task *task, int life_cycle)
+/* Validates --with here, because meshd receives the option only if the machine runs a store. */
+static int check_successors(struct ployzctl *ctl, char *const *with)
 {
-	int code = machine_argument(task->machine);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+
+	if (!with)
+		return 0;
+	if (snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	for (; *with; with++)
+		if (!snapshot_member(snapshot, *with))
+			return machine_unknown(*with);
+	return 0;
+}
+
+/* If the machine runs a store, that is moved off it first. */
+static int remove_member(const struct removal *removal, struct member **ret)
+{
+	struct ployzctl *ctl = removal->ctl;
+	/* Without a question, a hostile machine must not prevent its removal by recording volumes.
+	 */
+	const bool asked = removal->shown.known && !ctl->options.yes;
+	const struct machine_state request = {
+		.machine = removal->machine,
+		.life_cycle = MACHINE_REMOVED,
+		.force = removal->options->force,
+		.asked = asked,
+		.shown = asked ? removal->shown.records : NULL,
+		.why = ctl->options.why,
+	};
+	const struct quorum_task vacate = { .ctl = ctl,
+					    .request = { .verb = QUORUM_VACATE,
+							 .with = removal->options->with,
+							 .machine = removal->machine,
+							 .force = removal->options->force } };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int r = await_answer(ctl, SUBJECT_MACHINE_STATE, &request, CHANGE_USEC, ret, &failure);
+
+	if (failure.code == FAILURE_HAS_STORE) {
+		const int code = quorum_task_run(&vacate);
+
+		if (code)
+			return code;
+		failure_clear(&failure);
+		r = await_answer(ctl, SUBJECT_MACHINE_STATE, &request, CHANGE_USEC, ret, &failure);
+	}
+	return r < 0 ? await_report(ctl, &failure) : 0;
+}
+
+int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
+{
+	_cleanup_(removal_clear) struct removal removal = { .ctl = ctl,
+							    .options = command->options,
+							    .machine = command->words[0] };
+	const struct stakes *stakes = &removal.shown.stakes;
+	_cleanup_(member_freep) struct member *member = NULL;
+	int code = session_open(ctl);
 
 	if (!code)
-		code = session_open(task->ctl);
-	if (!code && life_cycle == MACHINE_REMOVED)
-		code = confirm_removal(task);
+		code = confirm_removal(&removal);
+	if (!code)
+		code = check_successors(ctl, removal.options->with);
+	if (!code)
+		code = remove_member(&removal, &member);
 	if (code)
 		return code;
-	task->life_cycle = life_cycle;
-	if (task->options.with)
-		snapshot_read(task->ctl, check_successors, task);
-	else
-		ask_state(task);
-	return session_run(task->ctl);
-}
-
-static int change_state(struct ployzctl *ctl, const char *verb, int life_cycle, int argc,
-			char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(machine_task_clear) struct machine_task task = { .ctl = ctl };
-	CLEANUP_OPTIONS(state_rows, &task.options);
-	int code = arguments_take(ctl, verb, state_rows, NULL, &task.options, argc, argv, 1, 1,
-				  &words);
-
-	if (!code) {
-		task.machine = words[0];
-		code = send_state(&task, life_cycle);
-	}
-	return MAX2(code, 0);
-}
-
-int verb_machine_activate(struct ployzctl *ctl, int argc, char **argv)
-{
-	return change_state(ctl, "machine activate", MACHINE_ACTIVE, argc, argv);
-}
-
-int verb_machine_standby(struct ployzctl *ctl, int argc, char **argv)
-{
-	return change_state(ctl, "machine standby", MACHINE_STANDBY, argc, argv);
-}
-
-int verb_machine_rm(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(machine_task_clear) struct machine_task task = { .ctl = ctl };
-	CLEANUP_OPTIONS(rm_rows, &task.options);
-	int code = arguments_take(ctl, "machine rm", rm_rows, NULL, &task.options, argc, argv, 1, 1,
-				  &words);
-
-	if (!code) {
-		task.machine = words[0];
-		code = send_state(&task, MACHINE_REMOVED);
-	}
-	return MAX2(code, 0);
+	print_state(ctl, member);
+	if (!ctl->options.json && (stakes->instances || stakes->binding))
+		terminal_line(stdout, "  run `ployzctl doctor` for the steps that replace its %s",
+			      stakes->binding ? "volumes and instances" : "instances");
+	if (!ctl->options.json && removal.note)
+		terminal_line(stdout, "  %s", removal.note);
+	return EXIT_DONE;
 }

@@ -4,11 +4,16 @@
 
 #define PROGRESS_USEC 200000ull
 
-static void ask_plan(struct quorum_task *task, const struct quorum_request *request,
-		     bus_answer_fn fn)
+int quorum_task_plan(struct ployzctl *ctl, const struct quorum_request *request,
+		     struct quorum_plan **ret, struct failure *failure)
 {
-	bus_ask(task->ctl->bus, SUBJECT_QUORUM_PLAN, task->ctl->machine, request, PLAN_USEC, fn,
-		task, NULL);
+	const int r = await_answer(ctl, SUBJECT_QUORUM_PLAN, request, PLAN_USEC, ret, failure);
+
+	/* Take the names from the plan, because names_read may fail to reach both the mirror and
+	 * the store just after a quorum change. */
+	for (size_t i = 0; r == 0 && i < (*ret)->n_machines; i++)
+		names_learn(ctl, (*ret)->machines[i].machine, (*ret)->machines[i].name);
+	return r;
 }
 
 static void suggest_removals(const struct quorum_plan *plan)
@@ -21,13 +26,9 @@ static void suggest_removals(const struct quorum_plan *plan)
 				      plan->machines[i].name, plan->machines[i].name);
 }
 
-static void print_result(const struct quorum_task *task, const struct failure *failure,
-			 const struct quorum_plan *plan)
+static void print_result(const struct quorum_task *task, const struct quorum_plan *plan)
 {
-	if (failure) {
-		terminal_line(stderr, "cannot read the state of the quorum after the change: %s",
-			      failure->message);
-	} else if (task->ctl->options.json) {
+	if (task->ctl->options.json) {
 		session_json(&quorum_plan_schema, plan);
 	} else {
 		_cleanup_free_ char *summary = quorum_plan_summary(
@@ -42,175 +43,159 @@ static void print_result(const struct quorum_task *task, const struct failure *f
 	}
 }
 
-static void on_result(const struct failure *failure, void *answer, void *userdata)
-{
-	struct quorum_task *task = userdata;
+/* --- following a change */
 
-	if (!task->quiet)
-		print_result(task, failure, answer);
-	if (task->done)
-		task->done(task->userdata);
-	else
-		session_end(task->ctl, EXIT_DONE);
+/* Prints the steps that are new. */
+static void print_steps(const struct quorum_change *change, size_t *printed)
+{
+	*printed = MIN2(*printed, strv_count(change->steps));
+	while (*printed < strv_count(change->steps))
+		terminal_line(stderr, "  %s", change->steps[(*printed)++]);
 }
 
-static void report_end(struct quorum_task *task, const struct quorum_change *change)
+/* Sends `order`, unless it is NULL, and polls the change until it has ended. Errors are tolerated
+ * for SILENT_USEC, because the local bus may restart during the change. */
+static int poll_change(struct ployzctl *ctl, const struct change_ref *ref,
+		       const struct quorum_order *order, struct quorum_change **ret)
+{
+	uint64_t answered_usec = boot_now_usec();
+	size_t printed = 0;
+
+	do {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_(quorum_change_freep) struct quorum_change *change = NULL;
+
+		if (order)
+			await_machine(ctl, SUBJECT_QUORUM_CHANGE, order->coordinator, order,
+				      REQUEST_USEC, &change, &failure);
+		else
+			await_machine(ctl, SUBJECT_QUORUM_PROGRESS, ctl->local, ref, REQUEST_USEC,
+				      &change, &failure);
+		/* Without an answer the order may still have been accepted. */
+		if (order && failure_is_set(&failure) && failure.code != FAILURE_UNKNOWN &&
+		    failure.code != FAILURE_TIMEOUT)
+			return session_report(&failure);
+		order = NULL;
+		if (change) {
+			answered_usec = boot_now_usec();
+			print_steps(change, &printed);
+		}
+		if (change && change->ended) {
+			*ret = steal(change);
+			return 0;
+		}
+		if (failure_is_set(&failure) && boot_now_usec() - answered_usec >= SILENT_USEC)
+			return session_refuse(
+				FAILURE_UNKNOWN, "run `ployzctl quorum show` to see the outcome",
+				"cannot follow the quorum change: %s", failure.message);
+	} while (await_pause(ctl, PROGRESS_USEC) == 0);
+	return await_report(ctl, NULL);
+}
+
+/* A signal ends the session meanwhile, also for a verb that otherwise finishes its stage. */
+static int follow(struct ployzctl *ctl, const struct change_ref *ref,
+		  const struct quorum_order *order, struct quorum_change **ret)
+{
+	const loop_fn interrupted = steal(ctl->interrupted);
+	int code;
+
+	ctl->in_doubt = order != NULL;
+	code = poll_change(ctl, ref, order, ret);
+	ctl->in_doubt = false;
+	ctl->interrupted = interrupted;
+	if (code == EXIT_INTERRUPTED)
+		terminal_line(stderr,
+			      "the change continues on machine %s; repeat the command to follow it",
+			      ref->coordinator);
+	return code;
+}
+
+/* --- making a change */
+
+static void sign(const struct context *context, struct quorum *next)
+{
+	_cleanup_free_ char *text = NULL;
+
+	free(next->operator_);
+	free(next->signature);
+	next->operator_ = xstrdup(context->operator_);
+	text = quorum_text(next);
+	next->signature = signature_make(context->signing_key, text);
+}
+
+static int report_end(const struct quorum_task *task, const struct quorum_change *change)
 {
 	static const struct quorum_request show = { .verb = QUORUM_SHOW };
+	struct ployzctl *ctl = task->ctl;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(quorum_plan_freep) struct quorum_plan *plan = NULL;
 	_cleanup_free_ char *paused = duration_human((uint64_t)change->paused_ms * 1000);
 
-	task->ctl->interrupted = NULL;
-	task->ctl->exit_code = EXIT_DONE;
-	if (task->waits) {
-		quorum_task_start(task);
-		return;
-	}
-	if (task->ctl->options.json && !task->quiet)
+	if (ctl->options.json && !task->quiet)
 		session_json(&quorum_change_schema, change);
-	if (change->error) {
-		session_fail(task->ctl, &(struct failure){ .code = change->code,
-							   .message = change->error,
-							   .hint = change->hint });
-		return;
-	}
+	if (change->error)
+		return session_report(&(struct failure){
+			.code = change->code, .message = change->error, .hint = change->hint });
 	if (change->paused_ms)
 		terminal_line(stderr, "writes were paused for %s", paused);
-	ask_plan(task, &show, on_result);
-}
-
-/* Errors are tolerated for SILENT_USEC, because the local bus may restart during the change. */
-static void on_progress(const struct failure *failure, void *answer, void *userdata)
-{
-	struct quorum_task *task = userdata;
-	const struct quorum_change *change = answer;
-
-	if (change) {
-		task->answered = boot_now_usec();
-		task->printed = MIN2(task->printed, strv_count(change->steps));
-		while (task->printed < strv_count(change->steps))
-			terminal_line(stderr, "  %s", change->steps[task->printed++]);
-	}
-	if (change && change->ended)
-		report_end(task, change);
-	else if (failure && boot_now_usec() - task->answered >= SILENT_USEC)
-		session_end(task->ctl,
-			    session_refuse(FAILURE_UNKNOWN,
-					   "run `ployzctl quorum show` to see the outcome",
-					   "cannot follow the quorum change: %s",
-					   failure->message));
+	if (quorum_task_plan(ctl, &show, &plan, &failure) == -EINTR)
+		return await_report(ctl, NULL);
+	if (task->quiet)
+		return EXIT_DONE;
+	if (plan)
+		print_result(task, plan);
 	else
-		timer_arm(task->timer, PROGRESS_USEC);
+		terminal_line(stderr, "cannot read the state of the quorum after the change: %s",
+			      failure.message);
+	return EXIT_DONE;
 }
 
-static void ask_progress(void *userdata)
+static int execute(const struct quorum_task *task, const struct quorum_plan *plan)
 {
-	struct quorum_task *task = userdata;
+	struct quorum_order *order = plan->order;
+	const struct change_ref ref = { .coordinator = order->coordinator, .id = order->id };
+	_cleanup_free_ char *text = quorum_order_text(plan);
+	_cleanup_(quorum_change_freep) struct quorum_change *change = NULL;
 
-	bus_ask(task->ctl->bus, SUBJECT_QUORUM_PROGRESS, task->ctl->local, &task->ref, REQUEST_USEC,
-		on_progress, task, NULL);
+	terminal_line(stderr, "%s", text);
+	if (task->ctl->context.signing_key)
+		sign(&task->ctl->context, order->next);
+	return follow(task->ctl, &ref, order, &change) ?: report_end(task, change);
 }
 
-static void on_interrupt(void *userdata)
+static int await_other(struct ployzctl *ctl, const struct quorum_plan *plan)
 {
-	struct quorum_task *task = userdata;
+	const struct change_ref ref = { .coordinator = plan->running->coordinator,
+					.id = plan->running->id };
+	_cleanup_(quorum_change_freep) struct quorum_change *change = NULL;
 
-	terminal_line(stderr, "the change continues on machine %s; repeat the command to follow it",
-		      task->ref.coordinator);
-	session_end(task->ctl, EXIT_INTERRUPTED);
+	terminal_line(stderr, "waiting for machine %s to finish changing the quorum",
+		      ref.coordinator);
+	return follow(ctl, &ref, NULL, &change);
 }
 
-static void follow_change(struct quorum_task *task, const char *coordinator, const char *id,
-			  bool waits)
+int quorum_task_run(const struct quorum_task *task)
 {
-	quorum_task_clear(task);
-	task->ref = (struct change_ref){ .coordinator = xstrdup(coordinator), .id = xstrdup(id) };
-	task->timer = timer_new(task->ctl->loop, ask_progress, task);
-	task->waits = waits;
-	task->printed = 0;
-	task->answered = boot_now_usec();
-	task->ctl->interrupted = on_interrupt;
-	task->ctl->interrupted_data = task;
-}
+	struct ployzctl *ctl = task->ctl;
+	int code = 0;
 
-/* Without an answer the order may still have been accepted, so its progress is polled. */
-static void on_ordered(const struct failure *failure, void *answer, void *userdata)
-{
-	struct quorum_task *task = userdata;
+	while (!code) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_(quorum_plan_freep) struct quorum_plan *plan = NULL;
 
-	if (failure && failure->code != FAILURE_UNKNOWN && failure->code != FAILURE_TIMEOUT)
-		session_fail(task->ctl, failure);
-	else
-		on_progress(failure, answer, task);
-}
-
-/* Signs and sends a change request (an order), then follows the progress of the change. */
-static void quorum_task_order(struct quorum_task *task, struct quorum_order *order)
-{
-	const struct context *context = &task->ctl->context;
-	_cleanup_free_ char *text = NULL;
-
-	if (context->signing_key) {
-		free(order->next->operator_);
-		free(order->next->signature);
-		order->next->operator_ = xstrdup(context->operator_);
-		text = quorum_text(order->next);
-		order->next->signature = signature_make(context->signing_key, text);
+		if (quorum_task_plan(ctl, &task->request, &plan, &failure) < 0)
+			return await_report(ctl, &failure);
+		code = task->confirm ? task->confirm(ctl, plan) : 0;
+		if (code)
+			return code;
+		if (plan->order)
+			return execute(task, plan);
+		if (!plan->running) {
+			if (!task->quiet)
+				print_result(task, plan);
+			return EXIT_DONE;
+		}
+		code = await_other(ctl, plan);
 	}
-	follow_change(task, order->coordinator, order->id, false);
-	task->ctl->exit_code = EXIT_UNKNOWN;
-	bus_ask(task->ctl->bus, SUBJECT_QUORUM_CHANGE, order->coordinator, order, REQUEST_USEC,
-		on_ordered, task, NULL);
-}
-
-static void on_plan(const struct failure *failure, void *answer, void *userdata)
-{
-	struct quorum_task *task = userdata;
-	const struct quorum_plan *plan = answer;
-	_cleanup_free_ char *text = NULL;
-
-	if (failure) {
-		session_fail(task->ctl, failure);
-		return;
-	}
-	/* Take the names from the plan, because names_read may fail to reach both the mirror and
-	 * the store just after a quorum change. */
-	for (size_t i = 0; i < plan->n_machines; i++)
-		names_learn(plan->machines[i].machine, plan->machines[i].name);
-	if (task->planned && !task->planned(task, plan))
-		return;
-	if (plan->order) {
-		text = quorum_order_text(plan);
-		terminal_line(stderr, "%s", text);
-		quorum_task_order(task, plan->order);
-	} else if (plan->running) {
-		terminal_line(stderr, "waiting for machine %s to finish changing the quorum",
-			      plan->running->coordinator);
-		follow_change(task, plan->running->coordinator, plan->running->id, true);
-		ask_progress(task);
-	} else {
-		on_result(NULL, answer, task);
-	}
-}
-
-void quorum_task_start(struct quorum_task *task)
-{
-	ask_plan(task, &task->request, on_plan);
-}
-
-void quorum_task_clear(struct quorum_task *task)
-{
-	timer_free(steal(task->timer));
-	codec_clear(&change_ref_schema, &task->ref);
-}
-
-int quorum_task_run(struct quorum_task *task)
-{
-	int code = session_open(task->ctl);
-
-	if (code)
-		return code;
-	quorum_task_start(task);
-	code = session_run(task->ctl);
-	quorum_task_clear(task);
 	return code;
 }

@@ -1,14 +1,11 @@
 /* `ployzctl rebalance`: spreads the slots without a volume over the active machines again. */
 #include "ployzctl/cluster/drain.h"
 
-struct rebalance_options {
-	bool dry_run;
-};
 static const struct config_row rows[] = {
-	{ "dry-run", CONFIG_BOOL, offsetof(struct rebalance_options, dry_run), NULL, NULL,
-	  "show what would move, and change nothing", 0, 0 },
+	OPTION_DRY_RUN("show what would move, and change nothing"),
 	CONFIG_END,
 };
+const struct verb_options options_rebalance = { rows, 0, NULL };
 
 /* Queues namespace `ns`, or all namespaces if it is NULL. Returns 0, or an exit code after printing
  * an error. */
@@ -18,7 +15,7 @@ static int find_work(struct drain *drain, const char *ns)
 	_cleanup_(drain_heads_clear) struct map heads = MAP_INIT;
 
 	/* The report names a head that cannot be decoded. */
-	if (custody_read(drain->ctl, KEYRING_ALL, &drain->keyring, &failure) < 0 ||
+	if (await_keyring(drain->ctl, KEYRING_ALL, &drain->keyring, &failure) < 0 ||
 	    (drain_heads_read(drain->ctl, &heads, &failure) < 0 && !heads.count))
 		return await_report(drain->ctl, &failure);
 	for (struct map_item *i = NULL; (i = map_next(&heads, i));)
@@ -86,15 +83,7 @@ static int run(struct ployzctl *ctl, const char *ns, bool dry_run)
 	return !code && r < 0 ? EXIT_NO : code;
 }
 
-int verb_rebalance(struct ployzctl *ctl, int argc, char **argv)
+int verb_rebalance(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	struct rebalance_options options = { .dry_run = false };
-	int code = arguments_take(ctl, "rebalance", rows, NULL, &options, argc, argv, 0, 1, &words);
-
-	if (!code && words)
-		code = namespace_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
-	return code ? MAX2(code, 0) : run(ctl, words ? words[0] : NULL, options.dry_run);
+	return session_open(ctl) ?: run(ctl, command->words[0], ctl->options.dry_run);
 }

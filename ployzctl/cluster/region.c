@@ -13,10 +13,9 @@ static size_t machines_in(const struct snapshot *snapshot, const char *region)
 	return count;
 }
 
-static void on_list(const struct snapshot *snapshot, void *userdata)
+static void print_list(const struct ployzctl *ctl, const struct snapshot *snapshot)
 {
 	static const char *const heading[] = { "REGION", "ROLE", "MACHINES", "BY", "AGE", NULL };
-	struct ployzctl *ctl = userdata;
 	_cleanup_(table_clear) struct table table = { 0 };
 
 	table_init(&table, heading);
@@ -35,39 +34,40 @@ static void on_list(const struct snapshot *snapshot, void *userdata)
 	}
 	if (!ctl->options.json)
 		table_print(&table);
-	session_end(ctl, EXIT_DONE);
 }
 
-int verb_region_ls(struct ployzctl *ctl, int argc, char **argv)
+int verb_region_ls(struct ployzctl *ctl, _unused_ const struct command *command)
 {
-	int code = session_begin(ctl, "region ls", argc, argv, 0, 0, NULL, NULL);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
-	snapshot_read(ctl, on_list, ctl);
-	return session_run(ctl);
+		return code;
+	if (snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	print_list(ctl, snapshot);
+	return EXIT_DONE;
 }
 
 /* --- set, rm */
 
-static void on_changed(const struct failure *failure, void *answer, void *userdata)
+static int change(struct ployzctl *ctl, enum subject_id subject, const void *request)
 {
-	struct ployzctl *ctl = userdata;
-	const struct region *region = answer;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(region_freep) struct region *region = NULL;
 
-	if (failure) {
-		session_fail(ctl, failure);
-		return;
-	}
+	if (await_answer(ctl, subject, request, CHANGE_USEC, &region, &failure) < 0)
+		return await_report(ctl, &failure);
 	if (ctl->options.json)
 		session_json(&region_schema, region);
 	else
 		terminal_line(stdout, "region %s: %s", region->name,
 			      region->removed ? "removed" : region_role_names[region->role]);
-	session_end(ctl, EXIT_DONE);
+	return EXIT_DONE;
 }
 
-static int region_argument(const char *word)
+int region_argument(const char *word)
 {
 	return name_valid(word) ? 0
 				: session_refuse(FAILURE_INVALID,
@@ -89,54 +89,38 @@ static int role_argument(const char *word, int *ret)
 	return session_refuse(FAILURE_INVALID, hint, "cannot use role '%s': unknown role", word);
 }
 
-static int options_check(const struct drain_options *options, const struct region_set *request)
+static int options_check(const struct ployzctl *ctl, const struct drain_options *options,
+			 const struct region_set *request)
 {
 	if (request->role == REGION_DRAINING)
 		return drain_options_check(options);
-	if (!options->all && !options->yes && !options->no_move && !options->rate && !options->why)
+	if (!options->all && !ctl->options.yes && !options->no_move && !options->rate &&
+	    !ctl->options.why)
 		return 0;
 	return session_refuse(FAILURE_INVALID, "leave them out",
 			      "cannot set role %s: the options apply only to the role draining",
 			      region_role_names[request->role]);
 }
 
-int verb_region_set(struct ployzctl *ctl, int argc, char **argv)
+int verb_region_set(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	struct region_set request = { .name = NULL };
-	struct drain_options options = { .all = false };
-	CLEANUP_OPTIONS(drain_rows, &options);
-	int code = arguments_take(ctl, "region set", drain_rows, NULL, &options, argc, argv, 2, 2,
-				  &words);
+	struct region_set request = { .name = command->words[0] };
+	int code = role_argument(command->words[1], &request.role);
 
 	if (!code)
-		code = region_argument(words[0]);
-	if (!code)
-		code = role_argument(words[1], &request.role);
-	if (!code)
-		code = options_check(&options, &request);
+		code = options_check(ctl, command->options, &request);
 	if (!code)
 		code = session_open(ctl);
 	if (code)
-		return MAX2(code, 0);
-	request.name = words[0];
+		return code;
 	if (request.role == REGION_DRAINING)
-		return drain_region(ctl, &request, &options);
-	bus_ask(ctl->bus, SUBJECT_REGION_SET, ctl->machine, &request, CHANGE_USEC, on_changed, ctl,
-		NULL);
-	return session_run(ctl);
+		return drain_region(ctl, &request, command->options);
+	return change(ctl, SUBJECT_REGION_SET, &request);
 }
 
-int verb_region_rm(struct ployzctl *ctl, int argc, char **argv)
+int verb_region_rm(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	struct region_ref request = { .name = NULL };
-	int code = session_begin(ctl, "region rm", argc, argv, 1, 1, region_argument, &words);
+	const struct region_ref request = { .name = command->words[0] };
 
-	if (code)
-		return MAX2(code, 0);
-	request.name = words[0];
-	bus_ask(ctl->bus, SUBJECT_REGION_RM, ctl->machine, &request, CHANGE_USEC, on_changed, ctl,
-		NULL);
-	return session_run(ctl);
+	return session_open(ctl) ?: change(ctl, SUBJECT_REGION_RM, &request);
 }

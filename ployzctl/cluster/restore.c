@@ -3,7 +3,6 @@
 
 struct restore_options {
 	char *key;
-	bool yes;
 };
 struct restore {
 	struct ployzctl *ctl;
@@ -220,7 +219,7 @@ static int run(struct restore *restore, bool yes)
 	const struct backup_origin *origin = restore->backup.origin;
 	struct backup_ref ref = { origin->cluster, origin->store, origin->generation,
 				  restore->upload };
-	_cleanup_(quorum_task_clear) struct quorum_task task = {
+	const struct quorum_task task = {
 		.ctl = restore->ctl,
 		.request = { .verb = QUORUM_RECOVER, .backup = &ref },
 	};
@@ -236,8 +235,7 @@ static int run(struct restore *restore, bool yes)
 		return await_report(restore->ctl, &restore->failure);
 	/* The task requests a new plan, because the old store may have come back during the
 	 * upload. */
-	quorum_task_start(&task);
-	code = session_run(restore->ctl);
+	code = quorum_task_run(&task);
 	if (code == EXIT_DONE)
 		terminal_line(stderr, "backup restored; deploy %s, then make a new backup",
 			      restore->new_machine
@@ -246,24 +244,20 @@ static int run(struct restore *restore, bool yes)
 	return code;
 }
 
-int verb_restore(struct ployzctl *ctl, int argc, char **argv)
-{
-	static const struct config_row rows[] = {
-		{ "key", CONFIG_STRING, offsetof(struct restore_options, key), NULL, "FILE",
-		  "file with the private key that decrypts the backup", 0, 0 },
-		{ "yes", CONFIG_BOOL, offsetof(struct restore_options, yes), NULL, NULL,
-		  "do not ask for confirmation", 0, 0 },
-		CONFIG_END,
-	};
-	_cleanup_(restore_clear) struct restore restore = { .ctl = ctl, .upload = id_new() };
-	_cleanup_(strv_freep) char **words = NULL;
-	struct restore_options options = { .key = NULL };
-	CLEANUP_OPTIONS(rows, &options);
-	int code = arguments_take(ctl, "restore", rows, NULL, &options, argc, argv, 1, 1, &words);
+static const struct config_row restore_rows[] = {
+	{ "key", CONFIG_STRING, offsetof(struct restore_options, key), NULL, "FILE",
+	  "file with the private key that decrypts the backup", 0, 0 },
+	OPTION_YES(""),
+	CONFIG_END,
+};
+const struct verb_options options_restore = { restore_rows, sizeof(struct restore_options), NULL };
 
-	if (!code && backup_read(&restore.backup, words[0], options.key, &restore.failure) < 0)
-		code = session_report(&restore.failure);
-	else if (!code)
-		code = run(&restore, options.yes);
-	return MAX2(code, 0);
+int verb_restore(struct ployzctl *ctl, const struct command *command)
+{
+	const struct restore_options *options = command->options;
+	_cleanup_(restore_clear) struct restore restore = { .ctl = ctl, .upload = id_new() };
+
+	if (backup_read(&restore.backup, command->words[0], options->key, &restore.failure) < 0)
+		return session_report(&restore.failure);
+	return run(&restore, ctl->options.yes);
 }

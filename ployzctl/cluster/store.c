@@ -10,13 +10,7 @@
 
 struct store_options {
 	int64_t keep;
-	bool yes;
 	bool force;
-	char *why;
-};
-struct store_task {
-	struct ployzctl *ctl;
-	struct store_options options;
 };
 
 /* --- usage */
@@ -80,15 +74,16 @@ static int report_alarms(const struct store_usage *usage)
 	return code;
 }
 
-static void on_usage(const struct failure *failure, void *answer, void *userdata)
+int verb_store_usage(struct ployzctl *ctl, _unused_ const struct command *command)
 {
-	struct ployzctl *ctl = userdata;
-	const struct store_usage *usage = answer;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(store_usage_freep) struct store_usage *usage = NULL;
+	int code = session_open(ctl);
 
-	if (failure) {
-		session_fail(ctl, failure);
-		return;
-	}
+	if (code)
+		return code;
+	if (await_answer(ctl, SUBJECT_STORE_USAGE, NULL, STORE_CHANGE_USEC, &usage, &failure) < 0)
+		return await_report(ctl, &failure);
 	if (ctl->options.json) {
 		session_json(&store_usage_schema, usage);
 	} else {
@@ -96,18 +91,7 @@ static void on_usage(const struct failure *failure, void *answer, void *userdata
 		print_streams(usage);
 		print_namespaces(usage);
 	}
-	session_end(ctl, report_alarms(usage));
-}
-
-int verb_store_usage(struct ployzctl *ctl, int argc, char **argv)
-{
-	int code = session_begin(ctl, "store usage", argc, argv, 0, 0, NULL, NULL);
-
-	if (code)
-		return MAX2(code, 0);
-	bus_ask(ctl->bus, SUBJECT_STORE_USAGE, ctl->machine, NULL, STORE_CHANGE_USEC, on_usage, ctl,
-		NULL);
-	return session_run(ctl);
+	return report_alarms(usage);
 }
 
 /* --- compact */
@@ -115,10 +99,11 @@ int verb_store_usage(struct ployzctl *ctl, int argc, char **argv)
 static const struct config_row compact_rows[] = {
 	{ "keep", CONFIG_INT, offsetof(struct store_options, keep), COMPACT_KEEP, "N",
 	  "number of entries to keep for each subject", 1, 256 },
-	{ "yes", CONFIG_BOOL, offsetof(struct store_options, yes), NULL, NULL,
-	  "do not ask for confirmation", 0, 0 },
+	OPTION_YES(""),
 	CONFIG_END,
 };
+const struct verb_options options_store_compact = { compact_rows, sizeof(struct store_options),
+						    NULL };
 
 static bool can_keep_less(const char *stream, int64_t keep)
 {
@@ -128,16 +113,10 @@ static bool can_keep_less(const char *stream, int64_t keep)
 	       keep > (streq(stream, STREAM_MANIFESTS) ? 1 + COMPACT_MARGIN : 1);
 }
 
-static void on_compacted(const struct failure *failure, void *answer, void *userdata)
+static void print_compacted(const struct ployzctl *ctl, const struct store_compacted *compacted,
+			    int64_t keep)
 {
-	const struct store_task *task = userdata;
-	const struct store_compacted *compacted = answer;
-
-	if (failure) {
-		session_fail(task->ctl, failure);
-		return;
-	}
-	if (task->ctl->options.json) {
+	if (ctl->options.json) {
 		session_json(&store_compacted_schema, compacted);
 	} else {
 		_cleanup_free_ char *before = size_human(compacted->bytes_before);
@@ -152,42 +131,31 @@ static void on_compacted(const struct failure *failure, void *answer, void *user
 			      "warning: stream %s is still nearly full; run `ployzctl store usage` "
 			      "to see what fills it%s",
 			      *stream,
-			      can_keep_less(*stream, task->options.keep)
-				      ? ", or give a smaller --keep"
-				      : "");
-	session_end(task->ctl, EXIT_DONE);
+			      can_keep_less(*stream, keep) ? ", or give a smaller --keep" : "");
 }
 
-static int compact(struct store_task *task)
+int verb_store_compact(struct ployzctl *ctl, const struct command *command)
 {
+	const struct store_options *options = command->options;
+	const struct store_compact_request request = { .keep = options->keep };
 	_cleanup_free_ char *question = xasprintf("Drop all but the last %" PRId64
 						  " entries of each subject? You will no longer be "
 						  "able to show or roll back to older revisions.",
-						  task->options.keep);
-	const struct store_compact_request request = { .keep = task->options.keep };
+						  options->keep);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(store_compacted_freep) struct store_compacted *compacted = NULL;
 	int code = EXIT_DONE;
 
-	if (!session_confirm(task->options.yes, question, "drop entries from the store", &code))
+	if (!session_confirm(ctl->options.yes, question, "drop entries from the store", &code))
 		return code;
-	code = session_open(task->ctl);
+	code = session_open(ctl);
 	if (code)
 		return code;
-	bus_ask(task->ctl->bus, SUBJECT_STORE_COMPACT, task->ctl->machine, &request,
-		STORE_CHANGE_USEC, on_compacted, task, NULL);
-	return session_run(task->ctl);
-}
-
-int verb_store_compact(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	struct store_task task = { .ctl = ctl };
-	CLEANUP_OPTIONS(compact_rows, &task.options);
-	int code = arguments_take(ctl, "store compact", compact_rows, NULL, &task.options, argc,
-				  argv, 0, 0, &words);
-
-	if (!code)
-		code = compact(&task);
-	return MAX2(code, 0);
+	if (await_answer(ctl, SUBJECT_STORE_COMPACT, &request, STORE_CHANGE_USEC, &compacted,
+			 &failure) < 0)
+		return await_report(ctl, &failure);
+	print_compacted(ctl, compacted, options->keep);
+	return EXIT_DONE;
 }
 
 /* --- accept */
@@ -195,31 +163,14 @@ int verb_store_compact(struct ployzctl *ctl, int argc, char **argv)
 static const struct config_row accept_rows[] = {
 	{ "force", CONFIG_BOOL, offsetof(struct store_options, force), NULL, NULL,
 	  "accept the store even if meshd has detected no loss", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct store_options, yes), NULL, NULL,
-	  "do not ask for confirmation", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct store_options, why), NULL, "TEXT",
-	  "reason, recorded in meshd's log", 0, 0 },
+	OPTION_YES(""),
+	OPTION_WHY("recorded in meshd's log"),
 	CONFIG_END,
 };
+const struct verb_options options_store_accept = { accept_rows, sizeof(struct store_options),
+						   NULL };
 
-static void on_accept(const struct failure *failure, void *answer, void *userdata)
-{
-	const struct store_task *task = userdata;
-	const struct store_accepted *accepted = answer;
-
-	if (failure) {
-		session_fail(task->ctl, failure);
-		return;
-	}
-	if (task->ctl->options.json)
-		session_json(&store_accepted_schema, accepted);
-	else
-		terminal_line(stdout, "store accepted as generation %" PRId64,
-			      accepted->generation);
-	session_end(task->ctl, EXIT_DONE);
-}
-
-static int accept_store(struct store_task *task)
+int verb_store_accept(struct ployzctl *ctl, const struct command *command)
 {
 	static const char question[] =
 		"The store is missing entries that this cluster has already seen. Gateways, "
@@ -228,29 +179,25 @@ static int accept_store(struct store_task *task)
 		"and names will no longer be served.\n"
 		"If a backup or a local mirror exists, restore the store from it instead.\n"
 		"Accept the store as it is?";
-	const struct store_accept_request request = { .why = task->options.why,
-						      .force = task->options.force };
+	const struct store_options *options = command->options;
+	const struct store_accept_request request = { .why = ctl->options.why,
+						      .force = options->force };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(store_accepted_freep) struct store_accepted *accepted = NULL;
 	int code = EXIT_DONE;
 
-	if (!session_confirm(task->options.yes, question, "accept the store", &code))
+	if (!session_confirm(ctl->options.yes, question, "accept the store", &code))
 		return code;
-	code = session_open(task->ctl);
+	code = session_open(ctl);
 	if (code)
 		return code;
-	bus_ask(task->ctl->bus, SUBJECT_STORE_ACCEPT, task->ctl->machine, &request,
-		STORE_CHANGE_USEC, on_accept, task, NULL);
-	return session_run(task->ctl);
-}
-
-int verb_store_accept(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	struct store_task task = { .ctl = ctl };
-	CLEANUP_OPTIONS(accept_rows, &task.options);
-	int code = arguments_take(ctl, "store accept", accept_rows, NULL, &task.options, argc, argv,
-				  0, 0, &words);
-
-	if (!code)
-		code = accept_store(&task);
-	return MAX2(code, 0);
+	if (await_answer(ctl, SUBJECT_STORE_ACCEPT, &request, STORE_CHANGE_USEC, &accepted,
+			 &failure) < 0)
+		return await_report(ctl, &failure);
+	if (ctl->options.json)
+		session_json(&store_accepted_schema, accepted);
+	else
+		terminal_line(stdout, "store accepted as generation %" PRId64,
+			      accepted->generation);
+	return EXIT_DONE;
 }

@@ -295,16 +295,13 @@ static void name_slot(const struct replica *replica)
 			      service->n_slots);
 }
 
-int verb_cp(struct ployzctl *ctl, int argc, char **argv)
+int verb_cp(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
+	char *const *words = command->words;
 	_cleanup_(copying_clear) struct copying copying = { .ctl = ctl, .stream = -1 };
-	int r = arguments_take(ctl, "cp", NULL, NULL, NULL, argc, argv, 2, 2, &words);
-	bool downloads;
+	const bool downloads = is_remote(words[0]);
+	int r;
 
-	if (r)
-		return MAX2(r, 0);
-	downloads = is_remote(words[0]);
 	if (take_paths(&copying, words[downloads], words[!downloads]) < 0 ||
 	    check_links(&copying, downloads) < 0)
 		return session_report(&copying.failure);

@@ -100,12 +100,15 @@ int image_upload(struct ployzctl *ctl, const char *image);
 
 /* --- exec.c, cp.c, forward.c, restart.c, manifest.c and image.c */
 
-int verb_exec(struct ployzctl *ctl, int argc, char **argv); /* also `run` */
-int verb_cp(struct ployzctl *ctl, int argc, char **argv);
-int verb_port_forward(struct ployzctl *ctl, int argc, char **argv);
-int verb_restart(struct ployzctl *ctl, int argc, char **argv);
-int verb_scale(struct ployzctl *ctl, int argc, char **argv);
-int verb_ns_manifest(struct ployzctl *ctl, int argc, char **argv);
-int verb_image_push(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_exec;
+int verb_exec(struct ployzctl *ctl, const struct command *command); /* also `run` */
+int verb_cp(struct ployzctl *ctl, const struct command *command);
+int verb_port_forward(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_redeploy;
+int verb_restart(struct ployzctl *ctl, const struct command *command);
+int verb_scale(struct ployzctl *ctl, const struct command *command);
+int verb_ns_manifest(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_image_push;
+int verb_image_push(struct ployzctl *ctl, const struct command *command);
 
 #endif

@@ -1,8 +1,6 @@
 /* `ployzctl exec` and `run`: a command in an instance, or in a new container like it. */
 #include "ployzctl/daily/daily.h"
 
-#define EXIT_OWN_FAILURE 125 /* every other code may be the command's */
-
 static const struct config_row rows[] = {
 	{ "interactive", CONFIG_BOOL, offsetof(struct attach_command, input), NULL, NULL,
 	  "pass standard input to the command (-i)", 0, 0 },
@@ -20,34 +18,7 @@ static const struct short_option shorts[] = {
 	{ 'i', "interactive" }, { 't', "tty" },	    { 'e', "env" },
 	{ 'u', "user" },	{ 'w', "workdir" }, { 0, NULL },
 };
-
-/* Returns the arguments with `-it` as two options, and with `--` before the command, so that none
- * of its options passes for one of ployzctl. */
-static char **separate(char *const *argv)
-{
-	const struct verb_syntax syntax = { .rows = rows, .shorts = shorts };
-	size_t words = 0; /* the verb, the service and the program */
-	char **line = NULL;
-
-	for (; *argv && !streq(*argv, "--"); argv++) {
-		const bool both = streq(*argv, "-it") || streq(*argv, "-ti");
-		const char *value = NULL;
-		const struct config_row *row = arguments_option(&syntax, *argv, &value);
-
-		if (**argv != '-' && ++words == 3) {
-			strv_push(&line, xstrdup("--"));
-			break;
-		}
-		strv_push(&line, xstrdup(both ? "-i" : *argv));
-		if (both)
-			strv_push(&line, xstrdup("-t"));
-		else if (row && row->type != CONFIG_BOOL && !value && argv[1])
-			strv_push(&line, xstrdup(*++argv));
-	}
-	for (; *argv; argv++)
-		strv_push(&line, xstrdup(*argv));
-	return line;
-}
+const struct verb_options options_exec = { rows, sizeof(struct attach_command), shorts };
 
 static int check(char *const *line, const struct attach_command *command, struct failure *failure)
 {
@@ -92,22 +63,18 @@ static int attach(struct ployzctl *ctl, struct replica *replica, struct attach_c
 	return stream < 0 ? stream : channel_run(stream, &options, failure);
 }
 
-int verb_exec(struct ployzctl *ctl, _unused_ int argc, char **argv)
+int verb_exec(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(strv_freep) char **line = separate(argv), **words = NULL;
 	_cleanup_(replica_clear) struct replica replica = { 0 };
-	struct attach_command command = { 0 };
-	CLEANUP_OPTIONS(rows, &command);
-	int r = arguments_take(ctl, ctl->verb->name, rows, shorts, &command, (int)strv_count(line),
-			       line, 2, SIZE_MAX, &words);
+	struct attach_command request = *(const struct attach_command *)command->options;
+	int r = replica_parse(command->words[0], &replica, &failure);
 
-	if (r)
-		return r < 0 ? EXIT_DONE : EXIT_OWN_FAILURE;
-	command.command = words + 1;
-	r = replica_parse(words[0], &replica, &failure) ?: check(line, &command, &failure);
+	request.command = command->words + 1;
 	if (r == 0)
-		r = attach(ctl, &replica, &command, &failure);
+		r = check(command->argv, &request, &failure);
+	if (r == 0)
+		r = attach(ctl, &replica, &request, &failure);
 	if (failure_is_set(&failure))
 		session_report(&failure);
 	if (r >= 0)

@@ -105,9 +105,7 @@ static int serve(const struct listener *listener)
 /* Open connections keep flowing while a new one waits for its ticket. */
 static int serve_all(struct forwarding *forwarding)
 {
-	int code;
-
-	while (!(code = await_flag(forwarding->ctl, &forwarding->ready))) {
+	while (await_flag(forwarding->ctl, &forwarding->ready) == 0) {
 		forwarding->ready = false;
 		for (size_t i = 0; i < forwarding->n_listeners && !forwarding->ctl->signalled;
 		     i++) {
@@ -121,7 +119,7 @@ static int serve_all(struct forwarding *forwarding)
 			sd_event_source_set_enabled(forwarding->listeners[i].source, SD_EVENT_ON);
 		}
 	}
-	return code;
+	return await_report(forwarding->ctl, NULL);
 }
 
 /* --- listeners */
@@ -226,19 +224,15 @@ static int begin(struct forwarding *forwarding, struct failure *failure)
 	return r;
 }
 
-int verb_port_forward(struct ployzctl *ctl, int argc, char **argv)
+int verb_port_forward(struct ployzctl *ctl, const struct command *command)
 {
+	char *const *words = command->words;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(forwarding_clear) struct forwarding forwarding = { .ctl = ctl };
 	struct rlimit files;
-	int r = arguments_take(ctl, "port-forward", NULL, NULL, NULL, argc, argv, 2, SIZE_MAX,
-			       &words);
+	int r = replica_parse(words[0], &forwarding.replica, &failure);
 
-	if (r)
-		return MAX2(r, 0);
-	r = replica_parse(words[0], &forwarding.replica, &failure);
-	for (char **word = words + 1; r == 0 && *word; word++)
+	for (char *const *word = words + 1; r == 0 && *word; word++)
 		r = add_listener(&forwarding, *word, &failure);
 	if (r < 0)
 		return session_report(&failure);

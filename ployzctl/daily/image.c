@@ -11,49 +11,54 @@ static const struct config_row rows[] = {
 	  "copy to this machine; may be repeated; by default, copy to all active machines", 0, 0 },
 	CONFIG_END,
 };
+const struct verb_options options_image_push = { rows, sizeof(struct push_options), NULL };
 
+/* The copy to one machine. */
+struct copying {
+	const char *machine;
+	uint64_t begun_usec;
+	struct live_throttle throttle;
+};
 struct push {
 	struct ployzctl *ctl;
 	const struct push_options *options;
 	char *image;
-	struct agent_list list; /* request for the image's digest on each machine */
-	const struct snapshot *snapshot;
+	struct snapshot *snapshot;
 	char **machines;	 /* machines that have the image */
 	struct image_seen *seen; /* the image on each of `machines` */
 	size_t n_seen;
 	struct pairs archs; /* machine → architecture */
 	struct image_seen *source;
 	char *from;
-	struct copying *copies;
-	size_t left;
+	struct copying *copies; /* those that have not ended */
+	size_t n_copies;
 	int code;
 };
-/* State of the copy to one machine. */
-struct copying {
-	struct push *push;
-	const char *machine;
-	struct timer *poll;
-	uint64_t begun_usec;
-	struct live_throttle throttle;
-};
 
-static void end_one(struct push *push)
+static void push_clear(struct push *push)
 {
-	assert(push->left > 0);
-	if (--push->left == 0)
-		session_end(push->ctl, push->code);
+	free(push->copies);
+	strv_free(push->machines);
+	for (size_t i = 0; i < push->n_seen; i++)
+		codec_clear(&image_seen_schema, &push->seen[i]);
+	free(push->seen);
+	pairs_free(&push->archs);
+	snapshot_free(push->snapshot);
 }
 
-static void show_end(const struct copying *c, const struct agent_prepared *answer)
+/* --- copying */
+
+static void show_end(const struct push *push, const struct copying *c,
+		     const struct agent_prepared *answer)
 {
 	_cleanup_free_ char *size = size_human((uint64_t)answer->done_bytes);
 	_cleanup_free_ char *took = duration_human(boot_now_usec() - c->begun_usec);
 
-	if (c->push->ctl->options.json)
+	if (push->ctl->options.json)
 		session_json_from(c->machine, &agent_prepared_schema, answer);
 	else if (answer->total_bytes)
 		terminal_line(stdout, "machine %s: copied from machine %s, %s in %s", c->machine,
-			      c->push->from, size, took);
+			      push->from, size, took);
 	else
 		terminal_line(stdout, "machine %s: already has the image", c->machine);
 }
@@ -67,43 +72,54 @@ static void show_progress(struct copying *c, const struct agent_prepared *answer
 		terminal_line(stderr, "machine %s: %s of %s", c->machine, done, total);
 }
 
-static void on_copying(const struct failure *failure, void *object, void *userdata)
+/* Returns whether the copy continues. */
+static bool take_answer(struct push *push, struct copying *c, const struct machine_answer *answer)
 {
-	const struct agent_prepared *answer = object;
-	struct copying *c = userdata;
+	const struct agent_prepared *prepared = answer->value;
+	const struct failure *failure = &answer->failure;
+	const char *reason = failure->message;
 
-	if (failure || answer->state == PREPARED_FAILED) {
-		c->push->code = session_refuse(
-			failure ? (enum failure_code)failure->code : FAILURE_NOT_READY,
-			failure && failure->hint ? failure->hint : "fix the cause and retry",
-			"cannot push image %s to machine %s: %s", c->push->image, c->machine,
-			failure		 ? failure->message
-			: answer->reason ? answer->reason
-					 : "no reason given");
-		end_one(c->push);
-	} else if (answer->state == PREPARED_READY) {
-		show_end(c, answer);
-		end_one(c->push);
-	} else {
-		show_progress(c, answer);
-		timer_arm(c->poll, COPY_POLL_USEC);
+	if (prepared && prepared->state == PREPARED_READY) {
+		show_end(push, c, prepared);
+		return false;
 	}
+	if (prepared && prepared->state != PREPARED_FAILED) {
+		show_progress(c, prepared);
+		return true;
+	}
+	if (prepared)
+		reason = prepared->reason ? prepared->reason : "no reason given";
+	push->code = session_refuse(prepared ? FAILURE_NOT_READY : (enum failure_code)failure->code,
+				    failure->hint ? failure->hint : "fix the cause and retry",
+				    "cannot push image %s to machine %s: %s", push->image,
+				    c->machine, reason);
+	return false;
 }
 
-/* The first request starts the copy; repeating the request returns its progress. */
-static void ask(void *userdata)
+/* The first request starts a copy; repeating the request returns its progress. */
+static int poll_copies(struct push *push)
 {
-	struct copying *c = userdata;
 	const struct image_copy request = {
-		.image = c->push->image,
-		.digest = c->push->source->digest,
-		.source = c->push->source,
-		.from = c->push->from,
+		.image = push->image,
+		.digest = push->source->digest,
+		.source = push->source,
+		.from = push->from,
 	};
+	_cleanup_(answers_clear) struct answers answers = { 0 };
 
-	bus_ask(c->push->ctl->bus, SUBJECT_IMAGE_COPY, c->machine, &request, REQUEST_USEC,
-		on_copying, c, NULL);
+	for (size_t i = 0; i < push->n_copies; i++)
+		answers_ask(push->ctl, &answers, SUBJECT_IMAGE_COPY, push->copies[i].machine,
+			    &request, REQUEST_USEC);
+	if (await_answers(push->ctl, &answers) < 0)
+		return -EINTR;
+	push->n_copies = 0;
+	for (size_t i = 0; i < answers.count; i++)
+		if (take_answer(push, &push->copies[i], &answers.items[i]))
+			push->copies[push->n_copies++] = push->copies[i];
+	return 0;
 }
+
+/* --- the source and the targets */
 
 /* The targets are the machines named with --to, or else all active machines. The source is always
  * excluded. */
@@ -146,32 +162,20 @@ static bool is_passed_over(const struct push *push, const struct member *member)
 	return !push->options->to && (newer || !runs);
 }
 
-static void copy_all(struct push *push)
+static void choose_targets(struct push *push)
 {
-	const struct snapshot *snapshot = push->snapshot;
+	for (size_t i = 0; i < push->snapshot->n_members; i++) {
+		const struct member *member = push->snapshot->members[i];
+		struct copying *c;
 
-	push->copies = xcalloc(snapshot->n_members + 1, sizeof(*push->copies));
-	for (size_t i = 0; i < snapshot->n_members; i++) {
-		struct copying *c = &push->copies[push->left];
-
-		if (snapshot->members[i]->life_cycle == MACHINE_REMOVED ||
-		    !is_target(push, snapshot->members[i]) ||
-		    is_passed_over(push, snapshot->members[i]))
+		if (member->life_cycle == MACHINE_REMOVED || !is_target(push, member) ||
+		    is_passed_over(push, member))
 			continue;
-		push->left++;
-		c->push = push;
-		c->machine = snapshot->members[i]->id;
+		c = array_add(push->copies, push->n_copies);
+		c->machine = member->id;
 		c->begun_usec = boot_now_usec();
 		live_throttle_due(&c->throttle, c->begun_usec);
-		c->poll = timer_new(push->ctl->loop, ask, c);
-		ask(c);
 	}
-	if (push->left)
-		return;
-	if (!push->ctl->options.json)
-		terminal_line(stdout, "machine %s: %s the image", push->from,
-			      push->ctl->tunnel ? "has" : "already has");
-	session_end(push->ctl, EXIT_DONE);
 }
 
 /* The operator chooses the build by the session's machine. If that lacks the image, the newest
@@ -186,39 +190,32 @@ static void choose_source(struct push *push)
 	for (size_t i = 0; i < push->n_seen; i++)
 		if (streq(push->machines[i], push->ctl->machine))
 			chosen = i;
-	if (!push->machines) {
-		session_end(push->ctl,
-			    session_refuse(FAILURE_NOT_FOUND,
-					   "build or load the image on one machine first",
-					   "cannot push image %s: no machine has it", push->image));
-		return;
-	}
 	push->from = push->machines[chosen];
 	push->source = &push->seen[chosen];
-	copy_all(push);
 }
 
-static void on_listed(const char *machine, const struct failure *failure, void *answer,
-		      void *userdata)
+/* A failed query is ignored; an error is reported later if the copy to that machine also fails. */
+static int find_image(struct push *push)
 {
-	const struct agent_listed *listed = answer;
-	struct push *push = userdata;
+	char *images[] = { push->image, NULL };
+	const struct agent_list request = { .images = images };
+	_cleanup_(strv_freep) char **machines = snapshot_machines(push->snapshot);
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+	const int r = await_machines(push->ctl, SUBJECT_AGENT_LIST, machines, &request,
+				     REQUEST_USEC, &answers);
 
-	if (!machine) {
-		choose_source(push);
-		return;
+	for (size_t i = 0; r == 0 && i < answers.count; i++) {
+		const struct agent_listed *listed = answers.items[i].value;
+
+		if (listed && listed->arch)
+			pairs_add(&push->archs, answers.items[i].machine, listed->arch);
+		if (!listed || !listed->n_images || !listed->images[0].digest)
+			continue;
+		strv_push(&push->machines, xstrdup(answers.items[i].machine));
+		codec_copy_into(&image_seen_schema, array_add(push->seen, push->n_seen),
+				&listed->images[0]);
 	}
-	/* Ignore a failed query; an error is reported later if the copy to that machine also
-	 * fails. */
-	if (failure)
-		return;
-	if (listed->arch)
-		pairs_add(&push->archs, machine, listed->arch);
-	if (!listed->n_images || !listed->images[0].digest)
-		return;
-	strv_push(&push->machines, xstrdup(machine));
-	codec_copy_into(&image_seen_schema, array_add(push->seen, push->n_seen),
-			&listed->images[0]);
+	return r;
 }
 
 static bool is_member(const struct snapshot *snapshot, const char *machine)
@@ -231,62 +228,47 @@ static bool is_member(const struct snapshot *snapshot, const char *machine)
 	return false;
 }
 
-static void on_snapshot(const struct snapshot *snapshot, void *userdata)
-{
-	struct push *push = userdata;
-	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
+/* --- the verb */
 
-	push->snapshot = snapshot;
+static int push_image(struct push *push)
+{
+	struct ployzctl *ctl = push->ctl;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (snapshot_read(ctl, &push->snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
 	for (char **to = push->options->to; to && *to; to++)
-		if (!is_member(snapshot, *to)) {
-			session_end(push->ctl,
-				    session_refuse(FAILURE_NOT_FOUND, "run `ployzctl machine ls`",
-						   "cannot push image %s to machine %s: no machine "
-						   "has this name or id",
-						   push->image, *to));
-			return;
-		}
-	bus_scatter(push->ctl->bus, SUBJECT_AGENT_LIST, machines, &push->list, REQUEST_USEC,
-		    on_listed, push, NULL);
+		if (!is_member(push->snapshot, *to))
+			return session_refuse(FAILURE_NOT_FOUND, "run `ployzctl machine ls`",
+					      "cannot push image %s to machine %s: no machine has "
+					      "this name or id",
+					      push->image, *to);
+	if (find_image(push) < 0)
+		return await_report(ctl, NULL);
+	if (!push->machines)
+		return session_refuse(FAILURE_NOT_FOUND,
+				      "build or load the image on one machine first",
+				      "cannot push image %s: no machine has it", push->image);
+	choose_source(push);
+	choose_targets(push);
+	if (!push->n_copies && !ctl->options.json)
+		terminal_line(stdout, "machine %s: %s the image", push->from,
+			      ctl->tunnel ? "has" : "already has");
+	while (push->n_copies)
+		if (poll_copies(push) < 0 ||
+		    (push->n_copies && await_pause(ctl, COPY_POLL_USEC) < 0))
+			return await_report(ctl, NULL);
+	return push->code;
 }
 
-static void push_clear(struct push *push)
+int verb_image_push(struct ployzctl *ctl, const struct command *command)
 {
-	for (size_t i = 0; push->copies && push->copies[i].push; i++)
-		timer_free(push->copies[i].poll);
-	free(push->copies);
-	strv_free(push->machines);
-	for (size_t i = 0; i < push->n_seen; i++)
-		codec_clear(&image_seen_schema, &push->seen[i]);
-	free(push->seen);
-	pairs_free(&push->archs);
-}
-
-static int push_image(struct ployzctl *ctl, const struct push_options *options, char *image)
-{
-	char *images[] = { image, NULL };
-	_cleanup_(push_clear) struct push push = {
-		.ctl = ctl, .options = options, .image = image, .list.images = images
-	};
+	_cleanup_(push_clear) struct push push = { .ctl = ctl,
+						   .options = command->options,
+						   .image = command->words[0] };
 	int code = session_open(ctl);
 
 	if (!code && ctl->tunnel)
-		code = image_upload(ctl, image);
-	if (code)
-		return code;
-	snapshot_read(ctl, on_snapshot, &push);
-	return session_run(ctl);
-}
-
-int verb_image_push(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	struct push_options options;
-	CLEANUP_OPTIONS(rows, &options);
-	int code =
-		arguments_take(ctl, "image push", rows, NULL, &options, argc, argv, 1, 1, &words);
-
-	if (!code)
-		code = push_image(ctl, &options, words[0]);
-	return MAX2(code, 0);
+		code = image_upload(ctl, push.image);
+	return code ? code : push_image(&push);
 }

@@ -1,11 +1,6 @@
 /* `ployzctl ns manifest`: prints the manifest of a revision. */
 #include "ployzctl/daily/daily.h"
 
-struct printing {
-	struct ployzctl *ctl;
-	const char *ns;
-};
-
 static bool has_secrets(const struct manifest *manifest)
 {
 	for (size_t i = 0; i < manifest->n_services; i++)
@@ -14,20 +9,19 @@ static bool has_secrets(const struct manifest *manifest)
 	return false;
 }
 
-static int print(const struct printing *printing, const struct revision *revision)
+static int print(const struct ployzctl *ctl, const char *ns, const struct revision *revision)
 {
-	_cleanup_free_ char *hint = xasprintf("run `ployzctl ns history %s`", printing->ns),
-			    *text = NULL;
+	_cleanup_free_ char *hint = xasprintf("run `ployzctl ns history %s`", ns), *text = NULL;
 	_cleanup_json_ json_t *json = NULL;
 
 	if (!revision->content)
 		return session_refuse(FAILURE_NOT_FOUND, hint,
 				      "cannot print revision %lld of namespace %s: %s",
-				      (long long)revision->number, printing->ns,
+				      (long long)revision->number, ns,
 				      revision->release ? "its manifest is no longer kept"
 							: "it has no manifest");
 	json = codec_encode(&manifest_schema, revision->content->manifest);
-	if (printing->ctl->options.json) {
+	if (ctl->options.json) {
 		session_json_value(steal(json));
 		return EXIT_DONE;
 	}
@@ -39,29 +33,19 @@ static int print(const struct printing *printing, const struct revision *revisio
 	return EXIT_DONE;
 }
 
-static void on_revisions(struct revision *revisions, _unused_ size_t count, void *userdata)
+int verb_ns_manifest(struct ployzctl *ctl, const struct command *command)
 {
-	const struct printing *printing = userdata;
-
-	session_end(printing->ctl, print(printing, revisions));
-}
-
-int verb_ns_manifest(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	struct printing printing = { .ctl = ctl };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(revisions_clear) struct revisions revisions = { 0 };
+	const char *ns = command->words[0];
 	int64_t wanted = REVISION_CURRENT;
-	int code = arguments_take(ctl, "ns manifest", NULL, NULL, NULL, argc, argv, 1, 2, &words);
+	int code = command->words[1] ? revision_argument(command->words[1], &wanted) : 0;
 
-	if (!code)
-		code = namespace_argument(words[0]);
-	if (!code && words[1])
-		code = revision_argument(words[1], &wanted);
 	if (!code)
 		code = session_open(ctl);
 	if (code)
-		return MAX2(code, 0);
-	printing.ns = words[0];
-	revisions_read(ctl, printing.ns, &wanted, 1, on_revisions, &printing);
-	return session_run(ctl);
+		return code;
+	if (revisions_read(ctl, ns, &wanted, 1, &revisions, &failure) < 0)
+		return await_report(ctl, &failure);
+	return print(ctl, ns, &revisions.items[0]);
 }

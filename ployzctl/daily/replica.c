@@ -43,7 +43,7 @@ static bool matches(const struct replica *replica, const struct slot *slot)
 static int read_head(struct ployzctl *ctl, struct replica *replica, struct failure *failure)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, replica->ns, NULL);
-	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 	struct head *head = NULL;
 	int r = await_entry(ctl, STREAM_INTENT, subject, 0, &head_schema, &head, failure);
 
@@ -53,9 +53,10 @@ static int read_head(struct ployzctl *ctl, struct replica *replica, struct failu
 		const struct snapshot_head *at;
 
 		failure_clear(failure);
-		if (lookup_snapshot(ctl, &inventory))
-			return -EINTR;
-		at = snapshot_head(inventory.snapshot, replica->ns);
+		r = snapshot_read(ctl, &snapshot, failure);
+		if (r < 0)
+			return r;
+		at = snapshot_head(snapshot, replica->ns);
 		head = at ? codec_copy(&head_schema, at->head) : NULL;
 	}
 	if (!head) {

@@ -2,24 +2,19 @@
 #include "ployzctl/daily/daily.h"
 
 struct redeploy {
-	struct deploy_options options;
-	bool dry_run;
-	char **words;
+	char **words; /* borrowed */
 	char *ns;
 	struct filling filling;
 	struct relocation relocation;
 	struct failure failure;
 };
 static const struct config_row rows[] = {
-	{ "dry-run", CONFIG_BOOL, offsetof(struct redeploy, dry_run), NULL, NULL,
-	  "show the plan, and change nothing", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct redeploy, options.why), NULL, "TEXT",
-	  "reason, stored with the revision; by default, the arguments", 0, 0 },
-	{ "verbose", CONFIG_BOOL, offsetof(struct redeploy, options.verbose), NULL, NULL,
-	  "print the duration of each phase (-v)", 0, 0 },
+	OPTION_DEPLOY_DRY_RUN,
+	OPTION_WHY("stored with the revision; by default, the arguments"),
+	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
-static const struct short_option shorts[] = { { 'v', "verbose" }, { 0, NULL } };
+const struct verb_options options_redeploy = { rows, 0, NULL };
 
 /* Changes the task for one service, which is NULL while the arguments are only being checked.
  * `suffix` is what follows NS/SERVICE. Returns 0, or an exit code after printing an error. */
@@ -28,8 +23,6 @@ typedef int (*change_fn)(struct redeploy *redeploy, struct service *service, con
 
 static void redeploy_clear(struct redeploy *redeploy)
 {
-	config_clear(rows, redeploy);
-	strv_free(redeploy->words);
 	free(redeploy->ns);
 	filling_clear(&redeploy->filling);
 	strv_free(redeploy->relocation.restart);
@@ -74,11 +67,9 @@ static int deploy(struct ployzctl *ctl, struct redeploy *redeploy, change_fn cha
 	struct filling *filling = &redeploy->filling;
 	int code;
 
-	filling->task = (struct deploy_task){ .ctl = ctl,
-					      .options = &redeploy->options,
-					      .verb = ctl->verb->name,
-					      .subject = SUBJECT_DEPLOY,
-					      .dry_run = redeploy->dry_run };
+	filling->task = (struct deploy_task){
+		.ctl = ctl, .verb = ctl->verb->name, .subject = SUBJECT_DEPLOY, .approved = true
+	};
 	code = lookup_snapshot(ctl, &inventory)
 		       ?: filling_redeploy(filling, &inventory, redeploy->ns, what);
 	for (char **word = redeploy->words; !code && *word; word++)
@@ -86,24 +77,24 @@ static int deploy(struct ployzctl *ctl, struct redeploy *redeploy, change_fn cha
 			     change);
 	if (code)
 		return code;
-	redeploy->options.plan_seq = lookup_sequence(&inventory, redeploy->ns);
-	if (!redeploy->options.why)
-		redeploy->options.why = str_cut(line, TEXT_MAX_WHY);
+	filling->task.plan_seq = lookup_sequence(&inventory, redeploy->ns);
+	if (!ctl->options.why)
+		ctl->options.why = str_cut(line, TEXT_MAX_WHY);
 	code = filling_plan(filling);
-	return code || redeploy->dry_run ? code : filling_submit(filling);
+	return code || ctl->options.dry_run ? code : deploy_task_submit(&filling->task);
 }
 
-static int run(struct ployzctl *ctl, int argc, char **argv, change_fn change)
+static int run(struct ployzctl *ctl, char **words, change_fn change)
 {
-	_cleanup_(redeploy_clear) struct redeploy redeploy = { .relocation.slot = -1 };
-	int code = arguments_take(ctl, ctl->verb->name, rows, shorts, &redeploy, argc, argv, 1,
-				  SIZE_MAX, &redeploy.words);
+	_cleanup_(redeploy_clear) struct redeploy redeploy = { .words = words,
+							       .relocation.slot = -1 };
+	int code = 0;
 
 	for (char **word = redeploy.words; !code && *word; word++)
 		code = apply(&redeploy, NULL, *word, change);
 	if (!code)
 		code = session_open(ctl);
-	return code ? MAX2(code, 0) : deploy(ctl, &redeploy, change);
+	return code ? code : deploy(ctl, &redeploy, change);
 }
 
 static int restart(struct redeploy *redeploy, struct service *service, const char *word,
@@ -121,9 +112,9 @@ static int restart(struct redeploy *redeploy, struct service *service, const cha
 	return 0;
 }
 
-int verb_restart(struct ployzctl *ctl, int argc, char **argv)
+int verb_restart(struct ployzctl *ctl, const struct command *command)
 {
-	return run(ctl, argc, argv, restart);
+	return run(ctl, command->words, restart);
 }
 
 static int scale(struct redeploy *redeploy, struct service *service, const char *word,
@@ -147,7 +138,7 @@ static int scale(struct redeploy *redeploy, struct service *service, const char 
 	return 0;
 }
 
-int verb_scale(struct ployzctl *ctl, int argc, char **argv)
+int verb_scale(struct ployzctl *ctl, const struct command *command)
 {
-	return run(ctl, argc, argv, scale);
+	return run(ctl, command->words, scale);
 }

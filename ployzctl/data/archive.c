@@ -11,7 +11,6 @@ struct archive_options {
 	char *snapshot;
 	char *file;
 	char *on;
-	char *why;
 };
 
 /* --- export */
@@ -21,6 +20,8 @@ static const struct config_row export_rows[] = {
 	  "export this snapshot instead of the current data", 0, 0 },
 	CONFIG_END,
 };
+const struct verb_options options_volume_export = { export_rows, sizeof(struct archive_options),
+						    NULL };
 
 struct download {
 	int output;
@@ -76,12 +77,10 @@ static int download(struct ployzctl *ctl, const struct inventory_item *item, int
 				  &step, &failure);
 		if (r == 0)
 			r = advance(ctl, &download, step, &failure);
-		if (r > 0 && await_pause(ctl, ARCHIVE_POLL_USEC))
-			return EXIT_INTERRUPTED;
+		if (r > 0 && await_pause(ctl, ARCHIVE_POLL_USEC) < 0)
+			r = -EINTR;
 	}
-	if (r == 0)
-		return 0;
-	return failure_is_set(&failure) ? session_report(&failure) : EXIT_INTERRUPTED;
+	return r < 0 ? await_report(ctl, &failure) : 0;
 }
 
 static int take_temporary(struct ployzctl *ctl, const char *ns, char *volume, char *name)
@@ -129,7 +128,7 @@ static int export_volume(struct ployzctl *ctl, const char *ns, char *volume, con
 			      "interruption",
 			      name);
 	if (!code)
-		code = lookup_states(ctl, ns, volume, &inventory);
+		code = lookup_copies(ctl, ns, volume, INVENTORY_STATES, &inventory);
 	if (code)
 		return code;
 	item = inventory_snapshot(&inventory, volume, name, NULL);
@@ -148,31 +147,26 @@ static int export_volume(struct ployzctl *ctl, const char *ns, char *volume, con
 	return code;
 }
 
-int verb_volume_export(struct ployzctl *ctl, int argc, char **argv)
+int verb_volume_export(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
+	const struct archive_options *options = command->options;
 	_cleanup_free_ char *ns = NULL, *volume = NULL;
 	_cleanup_close_ int output = -1;
-	struct archive_options options = { 0 };
-	CLEANUP_OPTIONS(export_rows, &options);
-	int code = arguments_take(ctl, "volume export", export_rows, NULL, &options, argc, argv, 1,
-				  1, &words);
+	int code = lookup_argument(command->words[0], &ns, &volume);
 
-	if (!code)
-		code = lookup_argument(words[0], &ns, &volume);
 	if (code)
-		return MAX2(code, 0);
+		return code;
 	if (isatty(STDOUT_FILENO))
 		return session_refuse(FAILURE_INVALID, "redirect it to a file or a pipe",
 				      "cannot export volume %s: standard output is a terminal",
-				      words[0]);
+				      command->words[0]);
 	/* Everything else that the command prints goes to standard error. */
 	output = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 	if (output < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0)
 		return session_refuse(FAILURE_INVALID, NULL, "cannot use standard output: %s",
 				      strerror(errno));
 	setvbuf(stdout, NULL, _IOLBF, 0);
-	return session_open(ctl) ?: export_volume(ctl, ns, volume, options.snapshot, output);
+	return session_open(ctl) ?: export_volume(ctl, ns, volume, options->snapshot, output);
 }
 
 /* --- import */
@@ -182,11 +176,12 @@ static const struct config_row import_rows[] = {
 	  "tar archive or directory (-f); by default, standard input", 0, 0 },
 	{ "on", CONFIG_STRING, offsetof(struct archive_options, on), NULL, "MACHINE",
 	  "machine that gets the volume; by default, the one that receives the command", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct archive_options, why), NULL, "TEXT",
-	  "reason, stored with the revision", 0, 0 },
+	OPTION_DEPLOY_WHY,
 	CONFIG_END,
 };
 static const struct short_option import_shorts[] = { { 'f', "file" }, { 0, NULL } };
+const struct verb_options options_volume_import = { import_rows, sizeof(struct archive_options),
+						    import_shorts };
 
 /* Asks for the ticket while the deploy is followed. The deploy reports what agentd finds wrong. */
 struct upload {
@@ -220,8 +215,12 @@ static void on_ticket(const struct failure *failure, void *answer, void *userdat
 	}
 	upload->pump =
 		pump_start(upload->ctl, step->ticket, upload->direction, upload->input, &why);
-	if (upload->pump < 0)
-		session_fail(upload->ctl, &why);
+	if (upload->pump >= 0)
+		return;
+	session_end(upload->ctl, session_report(&why));
+	terminal_line(stderr,
+		      "ployzctl: deploy %s waits for the data; run `ployzctl deploy cancel %s`",
+		      upload->request.id, upload->request.id);
 }
 
 static void ask_ticket(void *userdata)
@@ -241,7 +240,7 @@ static int import_volume(struct upload *upload, const struct archive_options *op
 	struct volume_change change = { .volumes = volumes };
 	struct deploy_request request = { .deploy = upload->request.id,
 					  .ns = upload->request.ns,
-					  .why = options->why,
+					  .why = ctl->options.why,
 					  .plan_seq = -1,
 					  .change = &change };
 	const struct member *member;
@@ -255,7 +254,7 @@ static int import_volume(struct upload *upload, const struct archive_options *op
 	upload->machine = change.machine = member->id;
 	upload->timer = timer_new(ctl->loop, ask_ticket, upload);
 	timer_arm(upload->timer, ARCHIVE_POLL_USEC);
-	return submit_request(ctl, SUBJECT_VOLUME_IMPORT, &request, false).code;
+	return submit_request(ctl, SUBJECT_VOLUME_IMPORT, &request).code;
 }
 
 static int open_input(const char *file, struct upload *upload)
@@ -275,27 +274,22 @@ static int open_input(const char *file, struct upload *upload)
 	return 0;
 }
 
-int verb_volume_import(struct ployzctl *ctl, int argc, char **argv)
+int verb_volume_import(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
+	const struct archive_options *options = command->options;
 	_cleanup_free_ char *ns = NULL, *volume = NULL, *id = id_new();
 	_cleanup_(upload_clear) struct upload upload = { .ctl = ctl, .input = -1 };
-	struct archive_options options = { 0 };
-	CLEANUP_OPTIONS(import_rows, &options);
-	int code = arguments_take(ctl, "volume import", import_rows, import_shorts, &options, argc,
-				  argv, 1, 1, &words);
+	int code = lookup_argument(command->words[0], &ns, &volume);
 
+	if (!code && options->on)
+		code = machine_argument(options->on);
 	if (!code)
-		code = lookup_argument(words[0], &ns, &volume);
-	if (!code && options.on)
-		code = machine_argument(options.on);
-	if (!code)
-		code = open_input(options.file, &upload);
+		code = open_input(options->file, &upload);
 	if (!code)
 		code = session_open(ctl);
 	upload.request = (struct volume_archive){ .ns = ns, .volume = volume, .id = id };
 	if (!code)
-		code = import_volume(&upload, &options);
+		code = import_volume(&upload, options);
 	closep(&upload.input);
-	return MAX2(code, 0);
+	return code;
 }

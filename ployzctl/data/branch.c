@@ -2,13 +2,11 @@
 #include "ployzctl/data/data.h"
 
 struct branch_options {
-	struct deploy_options deploy;
 	char *volumes;
 	char **hosts;
 	int64_t replicas;
 	char *to;
 	bool copy_secrets;
-	bool dry_run;
 };
 static const struct config_row rows[] = {
 	{ "volumes", CONFIG_STRING, offsetof(struct branch_options, volumes), "copy", "copy|fresh",
@@ -21,21 +19,17 @@ static const struct config_row rows[] = {
 	  "run the whole branch on this machine", 0, 0 },
 	{ "copy-secrets", CONFIG_BOOL, offsetof(struct branch_options, copy_secrets), NULL, NULL,
 	  "copy a secret also if an earlier branch of this name had its own", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct branch_options, deploy.yes), NULL, NULL,
-	  "do not ask for confirmation before copying volumes", 0, 0 },
-	{ "dry-run", CONFIG_BOOL, offsetof(struct branch_options, dry_run), NULL, NULL,
-	  "show the plan, and change nothing", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct branch_options, deploy.why), NULL, "TEXT",
-	  "reason, stored with the revision", 0, 0 },
-	{ "verbose", CONFIG_BOOL, offsetof(struct branch_options, deploy.verbose), NULL, NULL,
-	  "print the duration of each phase (-v)", 0, 0 },
+	OPTION_YES(" before copying volumes"),
+	OPTION_DEPLOY_DRY_RUN,
+	OPTION_DEPLOY_WHY,
+	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
-static const struct short_option shorts[] = { { 'v', "verbose" }, { 0, NULL } };
+const struct verb_options options_branch = { rows, sizeof(struct branch_options), NULL };
 
 struct branch {
 	struct ployzctl *ctl;
-	struct branch_options options;
+	const struct branch_options *options;
 	const char *source, *ns;
 	char *what; /* completes "cannot" */
 	struct inventory inventory;
@@ -71,8 +65,8 @@ static int take_host(struct branch *branch, const char *word)
 
 static int take_options(struct branch *branch)
 {
-	const struct branch_options *options = &branch->options;
-	int code = namespace_argument(branch->source) ?: namespace_argument(branch->ns);
+	const struct branch_options *options = branch->options;
+	int code = namespace_argument(branch->ns);
 
 	if (!code && !streq(options->volumes, "copy") && !streq(options->volumes, "fresh"))
 		code = session_refuse(FAILURE_INVALID, "use copy or fresh",
@@ -199,7 +193,7 @@ static void inherit(struct lineage *lineage, const struct lineage *parent)
 
 static int describe(struct branch *branch, struct manifest *manifest)
 {
-	const struct branch_options *options = &branch->options;
+	const struct branch_options *options = branch->options;
 	const struct member *member =
 		options->to ? snapshot_member(branch->inventory.snapshot, options->to) : NULL;
 	struct lineage *lineage = &branch->lineage;
@@ -225,13 +219,12 @@ static int describe(struct branch *branch, struct manifest *manifest)
  * taken the name meanwhile. The copies of volumes are removed by their machines. */
 static void undo(struct branch *branch)
 {
-	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = branch->ctl,
-							       .options = &branch->options.deploy };
+	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = branch->ctl };
 	const struct inventory *inventory = &deletion.inventory;
 	const char *deploy = branch->filling.task.deploy;
 	const struct snapshot_head *at;
 
-	if (lookup_states(branch->ctl, branch->ns, NULL, &deletion.inventory))
+	if (lookup_copies(branch->ctl, branch->ns, NULL, INVENTORY_STATES, &deletion.inventory))
 		return;
 	at = snapshot_head(inventory->snapshot, branch->ns);
 	if (at &&
@@ -249,7 +242,8 @@ static void undo(struct branch *branch)
 
 static int execute(struct branch *branch)
 {
-	int code = secret_copies_store(branch->secrets) ?: filling_submit(&branch->filling);
+	int code =
+		secret_copies_store(branch->secrets) ?: deploy_task_submit(&branch->filling.task);
 
 	/* After any other end, the branch exists or may still commit. */
 	if (code == EXIT_USAGE || code == EXIT_LEASE_HELD || code == EXIT_STALE ||
@@ -264,11 +258,9 @@ static int run(struct branch *branch)
 	int code = lookup_snapshot(branch->ctl, &branch->inventory) ?: check_namespaces(branch);
 
 	*task = (struct deploy_task){ .ctl = branch->ctl,
-				      .options = &branch->options.deploy,
 				      .verb = VERB_BRANCH,
 				      .subject = SUBJECT_BRANCH,
-				      .lineage = &branch->lineage,
-				      .dry_run = branch->options.dry_run };
+				      .lineage = &branch->lineage };
 	if (!code)
 		code = filling_redeploy(&branch->filling, &branch->inventory, branch->source,
 					branch->what);
@@ -276,29 +268,23 @@ static int run(struct branch *branch)
 		code = describe(branch, branch->filling.release->manifest);
 	if (!code)
 		code = secret_copies_new(branch->ctl, branch->source, task->manifest,
-					 branch->options.copy_secrets, &branch->secrets);
+					 branch->options->copy_secrets, &branch->secrets);
 	if (!code)
 		code = filling_plan(&branch->filling);
-	if (code || task->dry_run ||
-	    !session_confirm(branch->options.deploy.yes || !branch->lineage.n_volumes,
+	if (code || branch->ctl->options.dry_run ||
+	    !session_confirm(branch->ctl->options.yes || !branch->lineage.n_volumes,
 			     "Copy the volumes, and start the branch?", branch->what, &code))
 		return code;
 	return execute(branch);
 }
 
-int verb_branch(struct ployzctl *ctl, int argc, char **argv)
+int verb_branch(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(branch_clear) struct branch branch = { .ctl = ctl };
-	CLEANUP_OPTIONS(rows, &branch.options);
-	int code = arguments_take(ctl, "branch", rows, shorts, &branch.options, argc, argv, 2, 2,
-				  &words);
+	_cleanup_(branch_clear) struct branch branch = { .ctl = ctl,
+							 .options = command->options,
+							 .source = command->words[0],
+							 .ns = command->words[1] };
 
-	if (code)
-		return MAX2(code, 0);
-	branch.source = words[0];
-	branch.ns = words[1];
-	branch.what = xasprintf("branch namespace %s as %s", words[0], words[1]);
-	branch.options.deploy.plan_seq = -1;
+	branch.what = xasprintf("branch namespace %s as %s", branch.source, branch.ns);
 	return take_options(&branch) ?: session_open(ctl) ?: run(&branch);
 }

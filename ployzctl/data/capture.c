@@ -13,11 +13,15 @@ static const struct config_row snapshot_rows[] = {
 	  "name of the snapshot; by default, it is made from the time", 0, 0 },
 	CONFIG_END,
 };
+const struct verb_options options_volume_snapshot = { snapshot_rows, sizeof(struct capture_options),
+						      NULL };
 static const struct config_row standby_rows[] = {
 	{ "on", CONFIG_STRING, offsetof(struct capture_options, on), NULL, "MACHINE",
 	  "machine that keeps the standby", 0, 0 },
 	CONFIG_END,
 };
+const struct verb_options options_volume_standby = { standby_rows, sizeof(struct capture_options),
+						     NULL };
 
 static char **all_volumes(const struct head *head)
 {
@@ -57,7 +61,7 @@ int capture_take(struct ployzctl *ctl, const struct inventory *inventory, const 
 				"cannot take a snapshot of volume %s/%s: snapshot %s exists", ns,
 				*volume, wanted.name);
 	}
-	return submit_request(ctl, SUBJECT_VOLUME_SNAPSHOT, &request, false).code;
+	return submit_request(ctl, SUBJECT_VOLUME_SNAPSHOT, &request).code;
 }
 
 /* A failover needs the standbys of all volumes that services join, and on one machine. */
@@ -104,8 +108,9 @@ static int take(struct ployzctl *ctl, const char *word, struct capture_request c
 	if (!code)
 		code = session_open(ctl);
 	if (!code)
-		code = capture.machine ? lookup_snapshot(ctl, &inventory)
-				       : lookup_states(ctl, ns, volume, &inventory);
+		code = capture.machine
+			       ? lookup_snapshot(ctl, &inventory)
+			       : lookup_copies(ctl, ns, volume, INVENTORY_STATES, &inventory);
 	if (code)
 		return code;
 	member = capture.machine ? snapshot_member(inventory.snapshot, capture.machine) : NULL;
@@ -129,48 +134,33 @@ static char *name_by_time(void)
 	return xstrdup(text);
 }
 
-int verb_volume_snapshot(struct ployzctl *ctl, int argc, char **argv)
+int verb_volume_snapshot(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	struct capture_options options = { 0 };
-	CLEANUP_OPTIONS(snapshot_rows, &options);
-	int code = arguments_take(ctl, "volume snapshot", snapshot_rows, NULL, &options, argc, argv,
-				  1, 1, &words);
+	const struct capture_options *options = command->options;
+	_cleanup_free_ char *name = options->name ? xstrdup(options->name) : name_by_time();
 
-	if (code)
-		return MAX2(code, 0);
-	if (!options.name)
-		options.name = name_by_time();
-	if (!name_valid(options.name) || streq(options.name, STANDBY_NAME))
+	if (!name_valid(name) || streq(name, STANDBY_NAME))
 		return session_refuse(
 			FAILURE_INVALID,
-			name_valid(options.name)
+			name_valid(name)
 				? "choose another name"
 				: "begin the name with a letter, and use only a-z, 0-9 and -",
-			"cannot name a snapshot '%s': the name is %s", options.name,
-			name_valid(options.name) ? "reserved" : "invalid");
-	return take(ctl, words[0],
-		    (struct capture_request){ .kind = CAPTURE_MANUAL, .name = options.name });
+			"cannot name a snapshot '%s': the name is %s", name,
+			name_valid(name) ? "reserved" : "invalid");
+	return take(ctl, command->words[0],
+		    (struct capture_request){ .kind = CAPTURE_MANUAL, .name = name });
 }
 
-int verb_volume_standby(struct ployzctl *ctl, int argc, char **argv)
+int verb_volume_standby(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	struct capture_options options = { 0 };
-	CLEANUP_OPTIONS(standby_rows, &options);
-	int code = arguments_take(ctl, "volume standby", standby_rows, NULL, &options, argc, argv,
-				  1, 1, &words);
+	const struct capture_options *options = command->options;
+	const struct capture_request capture = { .kind = CAPTURE_STANDBY,
+						 .name = (char *)STANDBY_NAME,
+						 .machine = options->on };
 
-	if (!code && !options.on)
-		code = session_refuse(FAILURE_INVALID, "specify one with --on MACHINE",
+	if (!options->on)
+		return session_refuse(FAILURE_INVALID, "specify one with --on MACHINE",
 				      "cannot make a standby of %s: no machine was given",
-				      words[0]);
-	if (!code)
-		code = machine_argument(options.on);
-	if (code)
-		return MAX2(code, 0);
-	return take(ctl, words[0],
-		    (struct capture_request){ .kind = CAPTURE_STANDBY,
-					      .name = (char *)STANDBY_NAME,
-					      .machine = options.on });
+				      command->words[0]);
+	return machine_argument(options->on) ?: take(ctl, command->words[0], capture);
 }

@@ -7,16 +7,13 @@
 
 #include "ployzctl/volume/volume.h"
 
-/* The int functions run the loop. They return 0, or an exit code after printing an error. */
+/* The int functions return 0, or an exit code after printing an error. */
 
 /* --- filling.c: a deploy that gives volumes other data */
 
 struct filling {
-	struct deploy_task task; /* first, so that its callbacks can find the filling */
+	struct deploy_task task;
 	struct release *release; /* owned; may be NULL */
-	struct plan *plan;
-	bool done;
-	int code;
 };
 /* Reads the committed release of a head. `what` completes "cannot". */
 int filling_release(struct ployzctl *ctl, const struct head *head, const char *what,
@@ -29,28 +26,28 @@ void filling_add(struct filling *filling, const struct inventory_item *snapshot,
 		 const char *machine, bool chosen);
 /* Prints the task's plan and its copies, or refuses them. */
 int filling_plan(struct filling *filling);
-/* Returns the exit code of the deploy. */
-int filling_submit(struct filling *filling);
 void filling_clear(struct filling *filling);
 
 /* --- restore.c */
 
 /* Deploys a revision that has its content, with the snapshots that were taken when it was
  * replaced. `current` is the committed release, or NULL. */
-int restore_revision(struct ployzctl *ctl, const struct deploy_options *options,
-		     const struct revision *revision, const struct release *current);
+int restore_revision(struct ployzctl *ctl, const struct revision *revision,
+		     const struct release *current);
 /* Continues a service on its standbys; `machine` may be NULL. */
-int restore_standby(struct ployzctl *ctl, const struct deploy_options *options, const char *ns,
-		    const char *service, const char *machine, bool dry_run);
-int verb_volume_restore(struct ployzctl *ctl, int argc, char **argv);
+int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, const char *machine);
+extern const struct verb_options options_volume_restore;
+int verb_volume_restore(struct ployzctl *ctl, const struct command *command);
 
 /* --- capture.c */
 
 /* Takes the snapshots; without `volumes`, of all volumes that can have one. */
 int capture_take(struct ployzctl *ctl, const struct inventory *inventory, const char *ns,
 		 struct capture_request *capture);
-int verb_volume_snapshot(struct ployzctl *ctl, int argc, char **argv);
-int verb_volume_standby(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_volume_snapshot;
+int verb_volume_snapshot(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_volume_standby;
+int verb_volume_standby(struct ployzctl *ctl, const struct command *command);
 
 /* --- pump.c: a child process that moves the bytes of an archive, so that the loop keeps running */
 
@@ -65,11 +62,17 @@ void pump_stop(const pid_t *pid);
 
 /* --- archive.c, branch.c, promote.c, migrate.c and rollback.c */
 
-int verb_volume_export(struct ployzctl *ctl, int argc, char **argv);
-int verb_volume_import(struct ployzctl *ctl, int argc, char **argv);
-int verb_branch(struct ployzctl *ctl, int argc, char **argv);
-int verb_promote(struct ployzctl *ctl, int argc, char **argv);
-int verb_migrate(struct ployzctl *ctl, int argc, char **argv);
-int verb_rollback(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_volume_export;
+int verb_volume_export(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_volume_import;
+int verb_volume_import(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_branch;
+int verb_branch(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_promote;
+int verb_promote(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_migrate;
+int verb_migrate(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_rollback;
+int verb_rollback(struct ployzctl *ctl, const struct command *command);
 
 #endif

@@ -1,4 +1,4 @@
-/* Plans, shows and submits a deploy that gives volumes other data, one step at a time. */
+/* Prepares a deploy of a committed revision, which may give volumes other data. */
 #include "ployzctl/data/data.h"
 
 int filling_release(struct ployzctl *ctl, const struct head *head, const char *what,
@@ -53,77 +53,13 @@ void filling_add(struct filling *filling, const struct inventory_item *snapshot,
 	};
 }
 
-static int await_step(struct filling *filling)
-{
-	int code = await_flag(filling->task.ctl, &filling->done);
-
-	filling->done = false;
-	return code ? code : filling->code;
-}
-
-static void on_planned(struct deploy_task *task, const struct plan *plan)
-{
-	struct filling *filling = (struct filling *)task;
-
-	filling->plan = codec_copy(&plan_schema, plan);
-	filling->done = true;
-}
-
-static void on_measured(const struct failure *failure, const struct moves *moves, void *userdata)
-{
-	struct filling *filling = userdata;
-
-	filling->done = true;
-	if (failure)
-		filling->code = session_report(failure);
-	else if (filling->task.dry_run)
-		moves_show(filling->task.ctl, moves);
-	else if (!filling->task.ctl->options.json)
-		moves_print(moves, stderr);
-}
-
 int filling_plan(struct filling *filling)
 {
-	struct deploy_task *task = &filling->task;
-	struct moves *moves;
-	int code;
-
-	task->review = on_planned;
-	deploy_task_start(task);
-	code = await_step(filling);
-	if (code)
-		return code;
-	moves = moves_measure(task->ctl, filling->plan,
-			      task->lineage ? task->lineage->source : NULL, on_measured, filling);
-	code = await_step(filling);
-	moves_free(moves);
-	return code;
-}
-
-static void on_ended(struct deploy_task *task, int exit_code)
-{
-	struct filling *filling = (struct filling *)task;
-
-	filling->code = exit_code;
-	filling->done = true;
-}
-
-int filling_submit(struct filling *filling)
-{
-	int code;
-
-	filling->task.ended = on_ended;
-	deploy_task_submit(&filling->task, filling->plan);
-	code = await_step(filling);
-	follow_free(steal(filling->task.follow));
-	return code;
+	return deploy_task_plan(&filling->task) ?: deploy_task_measure(&filling->task);
 }
 
 void filling_clear(struct filling *filling)
 {
-	for (size_t i = 0; i < filling->task.n_fills; i++)
-		codec_clear(&fill_schema, &filling->task.fills[i]);
-	free(filling->task.fills);
+	deploy_task_clear(&filling->task);
 	release_free(filling->release);
-	plan_free(filling->plan);
 }

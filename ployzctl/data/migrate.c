@@ -2,9 +2,7 @@
 #include "ployzctl/data/data.h"
 
 struct migrate_options {
-	struct deploy_options deploy;
 	char *to;
-	bool dry_run;
 	bool from_standby;
 	uint64_t rate;
 };
@@ -14,93 +12,27 @@ static const struct config_row rows[] = {
 	  "machine to which the service moves", 0, 0 },
 	{ "from-standby", CONFIG_BOOL, offsetof(struct migrate_options, from_standby), NULL, NULL,
 	  "continue on the standbys of its volumes, because their machine is dead", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct migrate_options, deploy.yes), NULL, NULL,
-	  "do not ask for confirmation before moving volumes", 0, 0 },
-	{ "dry-run", CONFIG_BOOL, offsetof(struct migrate_options, dry_run), NULL, NULL,
-	  "show the plan, and change nothing", 0, 0 },
+	OPTION_YES(" before moving volumes"),
+	OPTION_DEPLOY_DRY_RUN,
 	{ "rate", CONFIG_SIZE, offsetof(struct migrate_options, rate), NULL, "R",
 	  "bytes per second while the service runs, such as 20M; by default, unlimited", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct migrate_options, deploy.why), NULL, "TEXT",
-	  "reason, stored with the revision", 0, 0 },
-	{ "verbose", CONFIG_BOOL, offsetof(struct migrate_options, deploy.verbose), NULL, NULL,
-	  "print the duration of each phase (-v)", 0, 0 },
+	OPTION_DEPLOY_WHY,
+	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
-static const struct short_option shorts[] = { { 'v', "verbose" }, { 0, NULL } };
+const struct verb_options options_migrate = { rows, sizeof(struct migrate_options), NULL };
 
 struct migration {
-	struct deploy_task task; /* first, so that the task's callback can find the migration */
-	struct migrate_options options;
+	struct ployzctl *ctl;
+	const struct migrate_options *options;
 	char *ns;
 	struct relocation relocation;
-	struct moves *moves;
 };
 
-static void on_measured(const struct failure *failure, const struct moves *moves, void *userdata)
+static void migration_clear(struct migration *migration)
 {
-	struct migration *migration = userdata;
-	struct ployzctl *ctl = migration->task.ctl;
-	_cleanup_free_ char *what = xasprintf("pause service %s/%s and move its volumes",
-					      migration->ns, migration->relocation.service);
-	int code = EXIT_DONE;
-
-	if (failure) {
-		session_fail(ctl, failure);
-		return;
-	}
-	if (migration->options.dry_run) {
-		moves_show(ctl, moves);
-		session_end(ctl, EXIT_DONE);
-		return;
-	}
-	if (!ctl->options.json)
-		moves_print(moves, stderr);
-	if (session_confirm(migration->options.deploy.yes || !moves_count(moves),
-			    "Copy the volumes, and then pause their services to move them?", what,
-			    &code))
-		deploy_task_submit(&migration->task, moves_plan(moves));
-	else
-		session_end(ctl, code);
-}
-
-static void review(struct deploy_task *task, const struct plan *plan)
-{
-	struct migration *migration = (struct migration *)task;
-
-	migration->moves = moves_measure(task->ctl, plan, NULL, on_measured, migration);
-}
-
-static void on_revisions(struct revision *revisions, _unused_ size_t count, void *userdata)
-{
-	struct migration *migration = userdata;
-	const struct release *release = revisions[0].content;
-
-	if (!release) {
-		session_end(migration->task.ctl,
-			    session_refuse(FAILURE_NOT_FOUND,
-					   "deploy its manifest once more, then " NEXT_REPEAT,
-					   "cannot migrate a service of namespace %s: its manifest "
-					   "is not in the store",
-					   migration->ns));
-		return;
-	}
-	migration->task.manifest = release->manifest;
-	migration->task.digests = &release->digests;
-	deploy_task_start(&migration->task);
-}
-
-static void on_snapshot(const struct snapshot *snapshot, void *userdata)
-{
-	static const int64_t wanted = REVISION_CURRENT;
-	struct migration *migration = userdata;
-	const struct member *member = snapshot_member(snapshot, migration->options.to);
-
-	if (!member) {
-		session_end(migration->task.ctl, machine_unknown(migration->options.to));
-		return;
-	}
-	migration->relocation.to = member->id;
-	revisions_read(migration->task.ctl, migration->ns, &wanted, 1, on_revisions, migration);
+	free(migration->relocation.service);
+	free(migration->ns);
 }
 
 /* Parses NS/SERVICE or NS/SERVICE/SLOT. Returns 0, or an exit code after printing an error. */
@@ -123,7 +55,7 @@ static int take_target(struct migration *migration, const char *word)
 
 static int take_options(struct migration *migration)
 {
-	const struct migrate_options *options = &migration->options;
+	const struct migrate_options *options = migration->options;
 
 	if (options->from_standby && (options->rate || migration->relocation.slot >= 0))
 		return session_refuse(
@@ -136,48 +68,75 @@ static int take_options(struct migration *migration)
 				      "cannot migrate %s/%s: no machine was given", migration->ns,
 				      migration->relocation.service);
 	migration->relocation.rate = (int64_t)MIN2(options->rate, (uint64_t)INT64_MAX);
-	migration->options.deploy.plan_seq = -1;
-	migration->task.dry_run = options->dry_run;
 	return options->to ? machine_argument(options->to) : 0;
 }
 
-static void migration_clear(struct migration *migration)
+static int move(struct migration *migration, const struct release *release)
 {
-	follow_free(migration->task.follow);
-	moves_free(migration->moves);
-	free(migration->relocation.service);
-	free(migration->ns);
+	struct ployzctl *ctl = migration->ctl;
+	_cleanup_(deploy_task_clear) struct deploy_task task = {
+		.ctl = ctl,
+		.verb = "migrate",
+		.subject = SUBJECT_MIGRATE,
+		.manifest = release->manifest,
+		.digests = &release->digests,
+		.relocation = &migration->relocation,
+	};
+	_cleanup_free_ char *what = xasprintf("pause service %s/%s and move its volumes",
+					      migration->ns, migration->relocation.service);
+	int code = deploy_task_plan(&task) ?: deploy_task_measure(&task);
+
+	if (code || ctl->options.dry_run ||
+	    !session_confirm(ctl->options.yes || !task.n_copies,
+			     "Copy the volumes, and then pause their services to move them?", what,
+			     &code))
+		return code;
+	return deploy_task_submit(&task);
 }
 
-int verb_migrate(struct ployzctl *ctl, int argc, char **argv)
+static int migrate(struct migration *migration)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(migration_clear) struct migration migration = {
-		.task = { .ctl = ctl,
-			  .options = &migration.options.deploy,
-			  .verb = "migrate",
-			  .subject = SUBJECT_MIGRATE,
-			  .relocation = &migration.relocation,
-			  .review = review },
-		.relocation.slot = -1,
-	};
-	CLEANUP_OPTIONS(rows, &migration.options);
-	int code = arguments_take(ctl, "migrate", rows, shorts, &migration.options, argc, argv, 1,
-				  1, &words);
+	struct ployzctl *ctl = migration->ctl;
+	const int64_t wanted = REVISION_CURRENT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(revisions_clear) struct revisions revisions = { 0 };
+	const struct member *member;
 
-	if (!code)
-		code = take_target(&migration, words[0]);
+	if (snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	member = snapshot_member(snapshot, migration->options->to);
+	if (!member)
+		return machine_unknown(migration->options->to);
+	migration->relocation.to = member->id;
+	if (revisions_read(ctl, migration->ns, &wanted, 1, &revisions, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (!revisions.items[0].content)
+		return session_refuse(FAILURE_NOT_FOUND,
+				      "deploy its manifest once more, then " NEXT_REPEAT,
+				      "cannot migrate a service of namespace %s: its manifest is "
+				      "not in the store",
+				      migration->ns);
+	return move(migration, revisions.items[0].content);
+}
+
+int verb_migrate(struct ployzctl *ctl, const struct command *command)
+{
+	const struct migrate_options *options = command->options;
+	_cleanup_(migration_clear) struct migration migration = { .ctl = ctl,
+								  .options = options,
+								  .relocation.slot = -1 };
+	int code = take_target(&migration, command->words[0]);
+
 	if (!code)
 		code = take_options(&migration);
 	if (!code)
 		code = session_open(ctl);
 	if (code)
-		return MAX2(code, 0);
-	if (migration.options.from_standby)
-		return features_require(ctl, FEATURE_BRANCHES, "migrate --from-standby")
-			       ?: restore_standby(ctl, &migration.options.deploy, migration.ns,
-						  migration.relocation.service,
-						  migration.options.to, migration.options.dry_run);
-	snapshot_read(ctl, on_snapshot, &migration);
-	return session_run(ctl);
+		return code;
+	if (!options->from_standby)
+		return migrate(&migration);
+	return features_require(ctl, FEATURE_BRANCHES, "migrate --from-standby")
+		       ?: restore_standby(ctl, migration.ns, migration.relocation.service,
+					  options->to);
 }

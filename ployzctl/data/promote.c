@@ -1,20 +1,13 @@
 /* `ployzctl promote`: deploys the images of a branch with the manifest of its source. */
 #include "ployzctl/data/data.h"
 
-struct promote_options {
-	struct deploy_options deploy;
-	bool dry_run;
-};
 static const struct config_row rows[] = {
-	{ "dry-run", CONFIG_BOOL, offsetof(struct promote_options, dry_run), NULL, NULL,
-	  "show the plan, and change nothing", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct promote_options, deploy.why), NULL, "TEXT",
-	  "reason, stored with the revision; by default, the branch and its revision", 0, 0 },
-	{ "verbose", CONFIG_BOOL, offsetof(struct promote_options, deploy.verbose), NULL, NULL,
-	  "print the duration of each phase (-v)", 0, 0 },
+	OPTION_DEPLOY_DRY_RUN,
+	OPTION_WHY("stored with the revision; by default, the branch and its revision"),
+	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
-static const struct short_option shorts[] = { { 'v', "verbose" }, { 0, NULL } };
+const struct verb_options options_promote = { rows, 0, NULL };
 
 static void take_images(struct release *source, const struct release *branch)
 {
@@ -43,18 +36,13 @@ static void take_images(struct release *source, const struct release *branch)
 				      branch->manifest->services[i].name);
 }
 
-static int promote(struct ployzctl *ctl, struct promote_options *options, const char *ns,
-		   const char *source)
+static int promote(struct ployzctl *ctl, const char *ns, const char *source)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_(release_freep) struct release *branch = NULL;
 	_cleanup_free_ char *what = xasprintf("promote %s to %s", ns, source);
 	_cleanup_(filling_clear) struct filling filling = {
-		.task = { .ctl = ctl,
-			  .options = &options->deploy,
-			  .verb = "promote",
-			  .subject = SUBJECT_DEPLOY,
-			  .dry_run = options->dry_run },
+		.task = { .ctl = ctl, .verb = "promote", .subject = SUBJECT_DEPLOY },
 	};
 	int code = lookup_snapshot(ctl, &inventory);
 	const struct snapshot_head *at = code ? NULL : snapshot_head(inventory.snapshot, ns);
@@ -70,24 +58,18 @@ static int promote(struct ployzctl *ctl, struct promote_options *options, const 
 	if (code)
 		return code;
 	take_images(filling.release, branch);
-	options->deploy.plan_seq = lookup_sequence(&inventory, source);
-	if (!options->deploy.why)
-		options->deploy.why = xasprintf("the images of revision %lld of branch %s",
-						(long long)at->head->revision, ns);
+	filling.task.approved = true;
+	filling.task.plan_seq = lookup_sequence(&inventory, source);
+	if (!ctl->options.why)
+		ctl->options.why = xasprintf("the images of revision %lld of branch %s",
+					     (long long)at->head->revision, ns);
 	code = filling_plan(&filling);
-	return code || options->dry_run ? code : filling_submit(&filling);
+	return code || ctl->options.dry_run ? code : deploy_task_submit(&filling.task);
 }
 
-int verb_promote(struct ployzctl *ctl, int argc, char **argv)
+int verb_promote(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	struct promote_options options = { 0 };
-	CLEANUP_OPTIONS(rows, &options);
-	int code = arguments_take(ctl, "promote", rows, shorts, &options, argc, argv, 2, 2, &words);
+	const char *ns = command->words[0], *source = command->words[1];
 
-	if (!code)
-		code = namespace_argument(words[0]) ?: namespace_argument(words[1]);
-	if (!code)
-		code = session_open(ctl);
-	return code ? MAX2(code, 0) : promote(ctl, &options, words[0], words[1]);
+	return namespace_argument(source) ?: session_open(ctl) ?: promote(ctl, ns, source);
 }

@@ -23,10 +23,10 @@ _noreturn_ static void fail(int fd, int stream, const char *verb, int error)
 /* Discards the input if `to` is -1. */
 static void copy(int from, int to, int stream)
 {
-	static char buffer[BUFFER_BYTES];
+	_cleanup_free_ char *buffer = xmalloc(BUFFER_BYTES);
 
 	for (;;) {
-		ssize_t size = read(from, buffer, sizeof(buffer));
+		ssize_t size = read(from, buffer, BUFFER_BYTES);
 		int r = size > 0 && to >= 0 ? fd_write(to, buffer, (size_t)size) : 0;
 
 		if (size < 0)

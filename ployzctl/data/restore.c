@@ -5,7 +5,6 @@
 struct restore {
 	struct filling filling;
 	struct inventory inventory;
-	struct deploy_options options;
 	char *what;	    /* completes "cannot" */
 	char **losses;	    /* one line for each volume, and the warnings */
 	int64_t generation; /* of the snapshot that the operator has chosen; 0: none */
@@ -20,19 +19,17 @@ static void restore_clear(struct restore *restore)
 }
 
 /* Takes ownership of `what`. The deploy is refused if the namespace changes after this. */
-static int begin(struct restore *restore, struct ployzctl *ctl,
-		 const struct deploy_options *options, const char *ns, char *what)
+static int begin(struct restore *restore, struct ployzctl *ctl, const char *ns, char *what)
 {
-	int code = lookup_states(ctl, ns, NULL, &restore->inventory);
+	int code = lookup_copies(ctl, ns, NULL, INVENTORY_STATES, &restore->inventory);
 
 	restore->what = what;
-	restore->options = *options;
 	restore->filling.task = (struct deploy_task){ .ctl = ctl,
-						      .options = &restore->options,
+						      .approved = true,
 						      .verb = VERB_RESTORE,
 						      .subject = SUBJECT_VOLUME_RESTORE };
 	if (!code)
-		restore->options.plan_seq = lookup_sequence(&restore->inventory, ns);
+		restore->filling.task.plan_seq = lookup_sequence(&restore->inventory, ns);
 	return code;
 }
 
@@ -158,20 +155,20 @@ static void warn_of_silence(struct restore *restore)
 
 static int finish(struct restore *restore, const char *question)
 {
-	bool dry_run = restore->filling.task.dry_run;
+	const struct global_options *options = &restore->filling.task.ctl->options;
 	int code = filling_plan(&restore->filling);
 
 	if (code)
 		return code;
 	if (streq(restore->filling.task.fills[0].snapshot, STANDBY_NAME)) {
-		warn_of_instants(restore, restore->filling.plan->ns);
+		warn_of_instants(restore, restore->filling.task.plan->ns);
 		warn_of_silence(restore);
 	}
 	for (char **line = restore->losses; line && *line; line++)
 		terminal_line(stderr, "%s", *line);
-	if (dry_run || !session_confirm(restore->options.yes, question, restore->what, &code))
+	if (options->dry_run || !session_confirm(options->yes, question, restore->what, &code))
 		return code;
-	return filling_submit(&restore->filling);
+	return deploy_task_submit(&restore->filling.task);
 }
 
 /* A machine that does not answer may have what was not found. */
@@ -189,18 +186,16 @@ static int not_found(const struct restore *restore, const char *ns, const char *
 /* --- volume restore */
 
 struct restore_options {
-	struct deploy_options deploy;
 	int64_t generation;
 };
 static const struct config_row rows[] = {
 	{ "generation", CONFIG_INT, offsetof(struct restore_options, generation), NULL, "N",
 	  "use this one of several snapshots or standbys with that name", 1, INT64_MAX },
-	{ "yes", CONFIG_BOOL, offsetof(struct restore_options, deploy.yes), NULL, NULL,
-	  "do not ask for confirmation", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct restore_options, deploy.why), NULL, "TEXT",
-	  "reason, stored with the revision", 0, 0 },
+	OPTION_YES(""),
+	OPTION_DEPLOY_WHY,
 	CONFIG_END,
 };
+const struct verb_options options_volume_restore = { rows, sizeof(struct restore_options), NULL };
 
 /* A machine that does not answer may have a part of the snapshot. */
 static int check_others(struct restore *restore, const char *name)
@@ -239,7 +234,7 @@ static int restore_named(struct ployzctl *ctl, const struct restore_options *opt
 {
 	_cleanup_(restore_clear) struct restore restore = { .generation = options->generation };
 	const struct inventory *inventory = &restore.inventory;
-	int code = begin(&restore, ctl, &options->deploy, ns,
+	int code = begin(&restore, ctl, ns,
 			 xasprintf("restore %s%s%s from snapshot %s", ns, volume ? "/" : "",
 				   volume ? volume : "", name));
 
@@ -258,21 +253,16 @@ static int restore_named(struct ployzctl *ctl, const struct restore_options *opt
 	return code ? code : finish(&restore, "Stop the services, and replace their data?");
 }
 
-int verb_volume_restore(struct ployzctl *ctl, int argc, char **argv)
+int verb_volume_restore(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
+	const struct restore_options *options = command->options;
 	_cleanup_free_ char *ns = NULL, *volume = NULL;
-	struct restore_options options = { 0 };
-	CLEANUP_OPTIONS(rows, &options);
-	int code = arguments_take(ctl, "volume restore", rows, NULL, &options, argc, argv, 2, 2,
-				  &words);
+	int code = options->generation ? lookup_argument(command->words[0], &ns, &volume)
+				       : lookup_target(command->words[0], &ns, &volume);
 
 	if (!code)
-		code = options.generation ? lookup_argument(words[0], &ns, &volume)
-					  : lookup_target(words[0], &ns, &volume);
-	if (!code)
 		code = session_open(ctl);
-	return code ? MAX2(code, 0) : restore_named(ctl, &options, ns, volume, words[1]);
+	return code ? code : restore_named(ctl, options, ns, volume, command->words[1]);
 }
 
 /* --- rollback --with-data */
@@ -363,13 +353,13 @@ static int add_of_revision(struct restore *restore, const struct release *releas
 	return 0;
 }
 
-int restore_revision(struct ployzctl *ctl, const struct deploy_options *options,
-		     const struct revision *revision, const struct release *current)
+int restore_revision(struct ployzctl *ctl, const struct revision *revision,
+		     const struct release *current)
 {
 	_cleanup_(restore_clear) struct restore restore = { 0 };
 	struct deploy_task *task = &restore.filling.task;
 	const struct release *release = revision->content;
-	int code = begin(&restore, ctl, options, release->ns,
+	int code = begin(&restore, ctl, release->ns,
 			 xasprintf("roll back namespace %s to revision %lld with its data",
 				   release->ns, (long long)revision->number));
 	const struct inventory_item *item =
@@ -450,14 +440,13 @@ static int add_standby(struct restore *restore, const char *ns, const char *serv
 	return check_descent(restore, item);
 }
 
-int restore_standby(struct ployzctl *ctl, const struct deploy_options *options, const char *ns,
-		    const char *service, const char *machine, bool dry_run)
+int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, const char *machine)
 {
 	_cleanup_(restore_clear) struct restore restore = { 0 };
 	_cleanup_(strv_freep) char **volumes = NULL;
 	_cleanup_free_ char *show = xasprintf("run `ployzctl ns show %s`", ns);
 	const struct manifest *manifest;
-	int code = begin(&restore, ctl, options, ns,
+	int code = begin(&restore, ctl, ns,
 			 xasprintf("continue service %s/%s on a standby", ns, service));
 
 	if (!code)
@@ -471,10 +460,9 @@ int restore_standby(struct ployzctl *ctl, const struct deploy_options *options, 
 				      manifest_service(manifest, service)
 					      ? "it mounts no volume that can have one"
 					      : "there is no such service");
-	machine = machine ? lookup_machine(&restore.inventory, machine)
+	machine = machine ? lookup_machine(ctl, &restore.inventory, machine)
 			  : best_machine(&restore.inventory, volumes);
 	for (char **volume = volumes; !code && *volume; volume++)
 		code = add_standby(&restore, ns, service, *volume, &machine);
-	restore.filling.task.dry_run = dry_run;
 	return code ? code : finish(&restore, "Continue with the data of the standby?");
 }

@@ -2,33 +2,20 @@
 #include "ployzctl/data/data.h"
 
 struct rollback_options {
-	struct deploy_options deploy;
+	int64_t to;
 	bool with_data;
 };
 static const struct config_row rows[] = {
-	{ "to", CONFIG_INT, offsetof(struct rollback_options, deploy.to), NULL, "N",
+	{ "to", CONFIG_INT, offsetof(struct rollback_options, to), NULL, "N",
 	  "revision to deploy; by default, the previous revision", 1, INT64_MAX },
 	{ "with-data", CONFIG_BOOL, offsetof(struct rollback_options, with_data), NULL, NULL,
 	  "also return the volumes to their snapshots from the end of that revision", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct rollback_options, deploy.yes), NULL, NULL,
-	  "do not ask for confirmation before removing all services or replacing data", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct rollback_options, deploy.why), NULL, "TEXT",
-	  "reason, stored with the revision", 0, 0 },
-	{ "verbose", CONFIG_BOOL, offsetof(struct rollback_options, deploy.verbose), NULL, NULL,
-	  "print the duration of each phase (-v)", 0, 0 },
+	OPTION_YES(" before removing all services or replacing data"),
+	OPTION_DEPLOY_WHY,
+	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
-static const struct short_option shorts[] = { { 'v', "verbose" }, { 0, NULL } };
-
-struct reading {
-	bool done;
-	const struct revision *revisions;
-};
-
-static void on_revisions(struct revision *revisions, _unused_ size_t count, void *userdata)
-{
-	*(struct reading *)userdata = (struct reading){ true, revisions };
-}
+const struct verb_options options_rollback = { rows, sizeof(struct rollback_options), NULL };
 
 static int refuse_missing(const char *ns, const struct revision *revision)
 {
@@ -43,41 +30,36 @@ static int refuse_missing(const char *ns, const struct revision *revision)
 						: "that revision has no services");
 }
 
-static int redeploy(struct ployzctl *ctl, const struct deploy_options *options,
-		    const struct revision *revision)
+static int redeploy(struct ployzctl *ctl, const struct revision *revision)
 {
-	struct deploy_task task = { .ctl = ctl,
-				    .options = options,
-				    .verb = "rollback",
-				    .subject = SUBJECT_ROLLBACK,
-				    .manifest = revision->content->manifest,
-				    .digests = &revision->content->digests,
-				    .to = revision->number };
-	int code;
+	_cleanup_(deploy_task_clear) struct deploy_task task = {
+		.ctl = ctl,
+		.verb = "rollback",
+		.subject = SUBJECT_ROLLBACK,
+		.manifest = revision->content->manifest,
+		.digests = &revision->content->digests,
+		.to = revision->number,
+	};
 
-	deploy_task_start(&task);
-	code = session_run(ctl);
-	follow_free(task.follow);
-	return code;
+	return deploy_task_run(&task);
 }
 
-static int run(struct ployzctl *ctl, const struct rollback_options *options, const char *ns)
+int verb_rollback(struct ployzctl *ctl, const struct command *command)
 {
-	const int64_t wanted[] = { options->deploy.to ? options->deploy.to : REVISION_BEFORE,
-				   REVISION_CURRENT };
-	struct reading reading = { 0 };
-	const struct revision *revision;
-	int code = options->with_data
-			   ? features_require(ctl, FEATURE_BRANCHES, "rollback --with-data")
-			   : 0;
+	const struct rollback_options *options = command->options;
+	const char *ns = command->words[0];
+	const int64_t wanted[] = { options->to ? options->to : REVISION_BEFORE, REVISION_CURRENT };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(revisions_clear) struct revisions revisions = { 0 };
+	const struct revision *revision = &revisions.items[0];
+	int code = session_open(ctl);
 
+	if (!code && options->with_data)
+		code = features_require(ctl, FEATURE_BRANCHES, "rollback --with-data");
 	if (code)
 		return code;
-	revisions_read(ctl, ns, wanted, options->with_data ? 2 : 1, on_revisions, &reading);
-	code = await_flag(ctl, &reading.done);
-	if (code)
-		return code;
-	revision = &reading.revisions[0];
+	if (revisions_read(ctl, ns, wanted, options->with_data ? 2 : 1, &revisions, &failure) < 0)
+		return await_report(ctl, &failure);
 	if (!revision->content)
 		return refuse_missing(ns, revision);
 	if (!ctl->options.json)
@@ -85,22 +67,6 @@ static int run(struct ployzctl *ctl, const struct rollback_options *options, con
 			      ns, (long long)revision->number,
 			      revision->deploy ? revision->deploy : "-");
 	if (!options->with_data)
-		return redeploy(ctl, &options->deploy, revision);
-	return restore_revision(ctl, &options->deploy, revision, reading.revisions[1].content);
-}
-
-int verb_rollback(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	struct rollback_options options = { 0 };
-	CLEANUP_OPTIONS(rows, &options);
-	int code =
-		arguments_take(ctl, "rollback", rows, shorts, &options, argc, argv, 1, 1, &words);
-
-	if (!code)
-		code = namespace_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
-	options.deploy.plan_seq = -1;
-	return code ? MAX2(code, 0) : run(ctl, &options, words[0]);
+		return redeploy(ctl, revision);
+	return restore_revision(ctl, revision, revisions.items[1].content);
 }

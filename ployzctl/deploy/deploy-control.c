@@ -1,86 +1,32 @@
 /* `ployzctl deploy attach`, `cancel` and `sweep`: act on running deploys and pending clean-ups. */
 #include "ployzctl/deploy/deploy.h"
 
-struct control_options {
-	bool verbose;
-};
 static const struct config_row rows[] = {
-	{ "verbose", CONFIG_BOOL, offsetof(struct control_options, verbose), NULL, NULL,
-	  "print the duration of each phase (-v)", 0, 0 },
+	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
-static const struct short_option shorts[] = { { 'v', "verbose" }, { 0, NULL } };
-
-struct control {
-	struct ployzctl *ctl;
-	struct control_options options;
-	const char *deploy;
-	struct records_read *read;
-	bool absent; /* cancel: the store has no record of the deploy */
-	struct follow *follow;
-	struct deferred *next; /* sweep: schedules the next namespace */
-	char **namespaces;     /* sweep: the namespaces to sweep */
-	size_t done;	       /* sweep: number of sweeps started so far */
-	int code;	       /* sweep: the first non-zero exit code */
-};
-
-static void control_clear(struct control *control)
-{
-	follow_free(control->follow);
-	records_read_free(control->read);
-	deferred_free(control->next);
-	strv_free(control->namespaces);
-}
-
-static void on_ended(int exit_code, _unused_ const struct deploy *record, void *userdata)
-{
-	struct control *control = userdata;
-
-	session_end(control->ctl, exit_code);
-}
-
-/* Runs a verb whose argument is a deploy id; `fn` receives the record of that deploy. */
-static int find_deploy(struct ployzctl *ctl, const char *verb, int argc, char **argv, records_fn fn)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(control_clear) struct control control = { .ctl = ctl };
-	int code =
-		arguments_take(ctl, verb, rows, shorts, &control.options, argc, argv, 1, 1, &words);
-
-	if (!code)
-		code = deploy_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
-	if (code)
-		return MAX2(code, 0);
-	control.deploy = words[0];
-	control.read = records_read(ctl, NULL, control.deploy, fn, &control);
-	return session_run(ctl);
-}
+const struct verb_options options_control = { rows, 0, NULL };
 
 /* --- attach */
 
 /* The request names the namespace, because an operator may attach only to deploys within the
  * operator's scopes. If no record was found, the request is sent anyway: the store may be
  * unreachable, or the deploy may have just begun. */
-static void on_attach_found(_unused_ const struct failure *failure, const struct records *records,
-			    void *userdata)
+int verb_deploy_attach(struct ployzctl *ctl, const struct command *command)
 {
-	struct control *control = userdata;
-	const struct follow_options options = {
-		.deploy = control->deploy,
-		.ns = records->count ? records->items[0]->ns : NULL,
-		.machine = control->ctl->machine,
-		.verbose = control->options.verbose,
-		.report = true,
-	};
+	_cleanup_(records_clear) struct records records = { 0 };
+	struct follow_options options = { .deploy = command->words[0],
+					  .verbose = ctl->options.verbose,
+					  .report = true };
+	int code = session_open(ctl);
 
-	control->follow = follow_new(control->ctl, &options, on_ended, control);
-}
-
-int verb_deploy_attach(struct ployzctl *ctl, int argc, char **argv)
-{
-	return find_deploy(ctl, "deploy attach", argc, argv, on_attach_found);
+	if (code)
+		return code;
+	if (records_read(ctl, NULL, options.deploy, &records, NULL) == -EINTR)
+		return await_report(ctl, NULL);
+	options.ns = records.count ? records.items[0]->ns : NULL;
+	options.machine = ctl->machine;
+	return follow_run(ctl, &options, NULL);
 }
 
 /* --- cancel */
@@ -93,62 +39,43 @@ static void report_cancelled(const struct deploy *record)
 }
 
 /* The cancellation succeeded if the deploy ended without committing. */
-static void on_cancel_ended(int exit_code, const struct deploy *record, void *userdata)
+static int report_end(const struct ployzctl *ctl, const struct deploy *record)
 {
-	struct control *control = userdata;
-	struct ployzctl *ctl = control->ctl;
+	_cleanup_free_ char *hint = xasprintf("run `ployzctl rollback %s` to undo it", record->ns);
 
-	if (!record || !deploy_phase_is_end((enum deploy_phase)record->phase)) {
-		session_end(ctl, exit_code);
-	} else if (record->phase == DEPLOY_FAILED || record->phase == DEPLOY_REFUSED) {
-		if (!ctl->options.json)
-			report_cancelled(record);
-		session_end(ctl, EXIT_DONE);
-	} else if (record->phase == DEPLOY_UNKNOWN) {
-		session_end(ctl, outcome_report(stderr, record, false));
-	} else {
-		_cleanup_free_ char *hint =
-			xasprintf("run `ployzctl rollback %s` to undo it", record->ns);
-
-		session_end(
-			ctl,
-			session_refuse(
-				FAILURE_NOT_FOUND, hint,
-				"cannot cancel deploy %s of namespace %s: it has already committed",
-				record->deploy, record->ns));
-	}
+	if (record->phase == DEPLOY_UNKNOWN)
+		return outcome_report(stderr, record, false);
+	if (record->phase != DEPLOY_FAILED && record->phase != DEPLOY_REFUSED)
+		return session_refuse(
+			FAILURE_NOT_FOUND, hint,
+			"cannot cancel deploy %s of namespace %s: it has already committed",
+			record->deploy, record->ns);
+	if (!ctl->options.json)
+		report_cancelled(record);
+	return EXIT_DONE;
 }
 
-static void on_cancelled(const struct failure *failure, void *answer, void *userdata)
+/* `record` is the one in leased's answer, or NULL. */
+static int await_cancellation(struct ployzctl *ctl, const char *deploy, const struct deploy *record)
 {
-	struct control *control = userdata;
-	const struct deploy_accepted *accepted = answer;
-	const struct deploy *record = accepted ? accepted->record : NULL;
 	const struct follow_options options = {
-		.deploy = control->deploy,
+		.deploy = deploy,
 		.ns = record ? record->ns : NULL,
-		.machine = record && record->machine ? record->machine : control->ctl->machine,
-		.verbose = control->options.verbose,
+		.machine = record && record->machine ? record->machine : ctl->machine,
+		.verbose = ctl->options.verbose,
 	};
+	_cleanup_(deploy_freep) struct deploy *last = NULL;
+	int code;
 
-	if (failure && failure->code == FAILURE_NOT_FOUND && control->absent) {
-		session_end(control->ctl,
-			    session_refuse(FAILURE_NOT_FOUND, "run `ployzctl deploy ls`",
-					   "cannot cancel deploy %s: there is no record of it",
-					   control->deploy));
-		return;
-	}
-	if (failure) {
-		session_fail(control->ctl, failure);
-		return;
-	}
 	if (record && deploy_phase_is_end((enum deploy_phase)record->phase)) {
-		if (control->ctl->options.json)
+		if (ctl->options.json)
 			session_json(&deploy_schema, record);
-		on_cancel_ended(EXIT_DONE, record, control);
-		return;
+		return report_end(ctl, record);
 	}
-	control->follow = follow_new(control->ctl, &options, on_cancel_ended, control);
+	code = follow_run(ctl, &options, &last);
+	if (!last || !deploy_phase_is_end((enum deploy_phase)last->phase))
+		return code;
+	return report_end(ctl, last);
 }
 
 /* If the deploy can no longer be cancelled, prints the reason and returns the exit code. Returns 0
@@ -177,48 +104,40 @@ static int refuse_ended(const struct deploy *record)
 /* The request is sent to the machine named in the deploy's record. If no record was found, it is
  * sent to the session's machine: the store may be unreachable, or the deploy may have just
  * begun. */
-static void on_found(const struct failure *failure, const struct records *records, void *userdata)
+int verb_deploy_cancel(struct ployzctl *ctl, const struct command *command)
 {
-	struct control *control = userdata;
-	const struct deploy *record = records->count ? records->items[0] : NULL;
-	int code = record ? refuse_ended(record) : EXIT_DONE;
-	const struct deploy_ref ref = { .deploy = (char *)control->deploy,
-					.ns = record ? record->ns : NULL };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(records_clear) struct records records = { 0 };
+	_cleanup_(deploy_accepted_freep) struct deploy_accepted *accepted = NULL;
+	struct deploy_ref ref = { .deploy = command->words[0] };
+	const struct deploy *record;
+	bool absent;
+	int code = session_open(ctl);
 
-	if (code) {
-		session_end(control->ctl, code);
-		return;
-	}
-	control->absent = !failure && !record && !records->errors;
-	bus_ask(control->ctl->bus, SUBJECT_CANCEL,
-		record && record->machine ? record->machine : control->ctl->machine, &ref,
-		REQUEST_USEC, on_cancelled, control, NULL);
-}
-
-int verb_deploy_cancel(struct ployzctl *ctl, int argc, char **argv)
-{
-	return find_deploy(ctl, "deploy cancel", argc, argv, on_found);
+	if (code)
+		return code;
+	absent = records_read(ctl, NULL, ref.deploy, &records, NULL) == 0 && !records.count &&
+		 !records.errors;
+	record = records.count ? records.items[0] : NULL;
+	code = record ? refuse_ended(record) : 0;
+	if (code)
+		return code;
+	ref.ns = record ? record->ns : NULL;
+	if (await_machine(ctl, SUBJECT_CANCEL,
+			  record && record->machine ? record->machine : ctl->machine, &ref,
+			  REQUEST_USEC, &accepted, &failure) == 0)
+		return await_cancellation(ctl, ref.deploy, accepted->record);
+	if (failure.code == FAILURE_NOT_FOUND && absent)
+		return session_refuse(FAILURE_NOT_FOUND, "run `ployzctl deploy ls`",
+				      "cannot cancel deploy %s: there is no record of it",
+				      ref.deploy);
+	return await_report(ctl, &failure);
 }
 
 /* --- sweep, one namespace at a time */
 
-static void on_swept(int exit_code, _unused_ const struct deploy *record, void *userdata)
+static int sweep(struct ployzctl *ctl, char *ns)
 {
-	struct control *control = userdata;
-
-	if (!control->code)
-		control->code = exit_code;
-	if (control->ctl->signalled)
-		session_end(control->ctl, exit_code);
-	else
-		deferred_schedule(control->next);
-}
-
-static void sweep_next(void *userdata)
-{
-	struct control *control = userdata;
-	struct ployzctl *ctl = control->ctl;
-	char *ns = control->namespaces ? control->namespaces[control->done] : NULL;
 	_cleanup_free_ char *deploy = id_new();
 	const struct deploy_request request = {
 		.deploy = deploy,
@@ -233,58 +152,53 @@ static void sweep_next(void *userdata)
 		.deploy = deploy,
 		.ns = ns,
 		.machine = ctl->machine,
-		.verbose = control->options.verbose,
+		.verbose = ctl->options.verbose,
 		.report = true,
 	};
 
-	follow_free(steal(control->follow));
-	if (!ns) {
-		session_end(ctl, control->code);
-		return;
-	}
-	control->done++;
-	control->follow = follow_new(ctl, &options, on_swept, control);
+	return follow_run(ctl, &options, NULL);
 }
 
-static void on_pending(const struct failure *failure, const struct records *records, void *userdata)
+/* Returns the first exit code that is not 0. */
+static int sweep_pending(struct ployzctl *ctl)
 {
-	struct control *control = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(records_clear) struct records records = { 0 };
+	_cleanup_(strv_freep) char **namespaces = NULL;
+	int first = EXIT_DONE;
 
-	if (failure) {
-		session_fail(control->ctl, failure);
-		return;
-	}
-	for (size_t i = 0; i < records->count; i++) {
-		const struct deploy *record = records->items[i];
+	if (records_read(ctl, NULL, NULL, &records, &failure) < 0)
+		return await_report(ctl, &failure);
+	for (size_t i = 0; i < records.count; i++) {
+		const struct deploy *record = records.items[i];
 
-		if ((record_pending(records, record) || record_left_open(records, record)) &&
-		    !strv_contains(control->namespaces, record->ns))
-			strv_push(&control->namespaces, xstrdup(record->ns));
+		if (record_pending(&records, record) || record_left_open(&records, record))
+			strv_push_unique(&namespaces, xstrdup(record->ns));
 	}
-	if (!control->namespaces && !control->ctl->options.json)
+	if (!namespaces && !ctl->options.json)
 		puts("no clean-up is pending");
-	sweep_next(control);
+	for (char **ns = namespaces; ns && *ns; ns++) {
+		const int code = sweep(ctl, *ns);
+
+		if (ctl->signalled || ctl->ended)
+			return code;
+		if (!first)
+			first = code;
+	}
+	return first;
 }
 
-int verb_deploy_sweep(struct ployzctl *ctl, int argc, char **argv)
+int verb_deploy_sweep(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(control_clear) struct control control = { .ctl = ctl };
-	int code = arguments_take(ctl, "deploy sweep", rows, shorts, &control.options, argc, argv,
-				  0, 1, &words);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	char *ns = command->words[0];
+	int code = session_open(ctl);
 
-	if (!code && words)
-		code = namespace_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
 	if (code)
-		return MAX2(code, 0);
-	control.next = deferred_new(ctl->loop, sweep_next, &control);
-	if (words) {
-		strv_push(&control.namespaces, xstrdup(words[0]));
-		namespace_require(ctl, words[0], sweep_next, &control);
-	} else {
-		control.read = records_read(ctl, NULL, NULL, on_pending, &control);
-	}
-	return session_run(ctl);
+		return code;
+	if (!ns)
+		return sweep_pending(ctl);
+	if (namespace_check(ctl, ns, &failure) < 0)
+		return await_report(ctl, &failure);
+	return sweep(ctl, ns);
 }

@@ -13,7 +13,7 @@ static void show_plan(const struct deploy_task *task, const struct plan *plan)
 	shown.changes = plan->changes || plan->n_refusals;
 	shown.n_refusals = 0;
 	tree_plan(&shown, task->source, &text);
-	fputs(text.text, task->dry_run ? stdout : stderr);
+	fputs(text.text, task->ctl->options.dry_run ? stdout : stderr);
 }
 
 int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
@@ -34,50 +34,68 @@ int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
 				    verb, plan->ns, reasons);
 }
 
-/* A plan that removes everything requires --yes or interactive confirmation. */
-static bool confirmed(const struct deploy_task *task, const struct plan *plan, int *ret_code)
+int deploy_task_plan(struct deploy_task *task)
 {
-	_cleanup_free_ char *question =
-		xasprintf("Remove all services and routes of namespace %s?", plan->ns);
-	_cleanup_free_ char *what =
-		xasprintf("remove all services and routes of namespace %s", plan->ns);
+	struct ployzctl *ctl = task->ctl;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct plan_request request = {
+		.manifest = task->manifest,
+		.relocation = task->relocation,
+		.fills = task->lineage ? task->lineage->volumes : task->fills,
+		.n_fills = task->lineage ? task->lineage->n_volumes : task->n_fills,
+	};
 
-	return session_confirm(!plan->removes_all || task->options->yes, question, what, ret_code);
+	if (task->digests)
+		request.digests = *task->digests;
+	if (!task->lineage && secrets_prepare(ctl, task->manifest, task->supplied,
+					      !ctl->options.dry_run, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (plan_request(ctl, &request, &task->plan, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (!task->plan->head && streq(task->verb, "remove"))
+		return namespace_report(task->plan->ns);
+	show_plan(task, task->plan);
+	return task->plan->n_refusals ? deploy_task_refuse(task, task->plan) : 0;
 }
 
-static void end(struct deploy_task *task, int exit_code)
+int deploy_task_measure(struct deploy_task *task)
 {
-	if (task->ended)
-		task->ended(task, exit_code);
-	else
-		session_end(task->ctl, exit_code);
+	struct ployzctl *ctl = task->ctl;
+	const char *origin = task->lineage ? task->lineage->source : NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(moves_freep) struct moves *moves = NULL;
+
+	if (moves_measure(ctl, task->plan, origin, &moves, &failure) < 0)
+		return await_report(ctl, &failure);
+	task->n_copies = moves_count(moves);
+	if (ctl->options.dry_run)
+		moves_show(ctl, moves);
+	else if (!ctl->options.json)
+		moves_print(moves, stderr);
+	return 0;
 }
 
-/* The revision is committed, so every failure is reported like a route that is not served. */
-static void on_obtained(int exit_code, void *userdata)
+/* Has certd keep the secrets of the routes. */
+static int keep_secrets(const struct deploy_task *task)
 {
-	struct deploy_task *task = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int code;
 
-	end(task, task->exit_code ? task->exit_code : exit_code ? EXIT_NO : EXIT_DONE);
+	if (task->relocation || !manifest_has_route_secrets(task->manifest) ||
+	    lend_secrets(task->ctl, SUBJECT_CERT_KEEP, task->manifest, NULL, &failure) == 0)
+		return 0;
+	code = await_report(task->ctl, &failure);
+	if (task->ctl->ended)
+		return code;
+	/* The gateways usually still have the secrets of a stored revision. */
+	if (task->subject != SUBJECT_DEPLOY && task->subject != SUBJECT_BRANCH)
+		return 0;
+	return code == EXIT_NO_QUORUM ? code : EXIT_FAILED;
 }
 
-static void on_ended(int exit_code, const struct deploy *record, void *userdata)
+static int execute(struct deploy_task *task, struct deploy **ret_record)
 {
-	struct deploy_task *task = userdata;
-
-	task->exit_code = exit_code;
-	if (record && (record->phase == DEPLOY_DONE || record->phase == DEPLOY_CLEANUP_PENDING) &&
-	    !task->relocation && tls_is_needed(task->manifest))
-		obtain_certificates(task->ctl, SUBJECT_CERT_RENEW,
-				    &(struct cert_request){ .ns = task->manifest->ns }, on_obtained,
-				    task);
-	else
-		end(task, exit_code);
-}
-
-static void submit(void *userdata)
-{
-	struct deploy_task *task = userdata;
+	struct ployzctl *ctl = task->ctl;
 	_cleanup_free_ char *deploy = id_new();
 	/* leased reads the manifest from the store. */
 	bool stored = task->subject != SUBJECT_DEPLOY && task->subject != SUBJECT_BRANCH;
@@ -86,10 +104,10 @@ static void submit(void *userdata)
 		.ns = stored ? task->manifest->ns : NULL,
 		.manifest = stored ? NULL : (struct manifest *)task->manifest,
 		.verb = (char *)task->verb,
-		.from = (char *)task->ctl->machine,
-		.why = task->options->why,
-		.yes = task->options->yes || task->removes_all, /* the user has already confirmed */
-		.plan_seq = task->options->plan_seq >= 0 ? task->options->plan_seq : task->sequence,
+		.from = (char *)ctl->machine,
+		.why = ctl->options.why,
+		.yes = ctl->options.yes || task->plan->removes_all, /* the user has confirmed */
+		.plan_seq = task->approved ? task->plan_seq : task->plan->sequence,
 		.to = task->to,
 		.relocation = task->relocation,
 		.lineage = task->lineage,
@@ -102,89 +120,57 @@ static void submit(void *userdata)
 		.subject = task->subject,
 		.deploy = deploy,
 		.ns = task->manifest->ns,
-		.machine = task->ctl->machine,
-		.verbose = task->options->verbose,
+		.machine = ctl->machine,
+		.verbose = ctl->options.verbose,
 		.report = true,
 	};
 
-	if (!task->ctl->options.json)
+	if (!ctl->options.json)
 		terminal_line(stderr, "deploy %s", deploy);
 	snprintf(task->deploy, sizeof(task->deploy), "%s", deploy);
-	task->follow = follow_new(task->ctl, &options, on_ended, task);
+	return follow_run(ctl, &options, ret_record);
 }
 
-static void on_kept(const struct failure *failure, _unused_ const void *answer, void *userdata)
+int deploy_task_submit(struct deploy_task *task)
 {
-	struct deploy_task *task = userdata;
-	/* The gateways usually still have the secrets of a stored revision. */
-	const bool needed = task->subject == SUBJECT_DEPLOY || task->subject == SUBJECT_BRANCH;
-	const int code = failure ? session_report(failure) : EXIT_DONE;
+	struct ployzctl *ctl = task->ctl;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(deploy_freep) struct deploy *record = NULL;
+	int code, certificates;
 
-	if (failure && needed)
-		end(task, code == EXIT_NO_QUORUM ? code : EXIT_FAILED);
-	else
-		submit(task);
+	if (secrets_share_logins(ctl, task->manifest, task->plan, &failure) < 0)
+		return await_report(ctl, &failure);
+	code = keep_secrets(task) ?: execute(task, &record);
+	if (!record || (record->phase != DEPLOY_DONE && record->phase != DEPLOY_CLEANUP_PENDING) ||
+	    ctl->signalled || task->relocation || !tls_is_needed(task->manifest))
+		return code;
+	certificates = obtain_certificates(ctl, SUBJECT_CERT_RENEW,
+					   &(struct cert_request){ .ns = task->manifest->ns });
+	if (ctl->ended)
+		return certificates;
+	/* The revision is committed, so every failure is reported like a route that is not served.
+	 */
+	return !code && certificates ? EXIT_NO : code;
 }
 
-static void keep_secrets(void *userdata)
+int deploy_task_run(struct deploy_task *task)
 {
-	struct deploy_task *task = userdata;
+	const char *ns = task->manifest->ns;
+	_cleanup_free_ char *question =
+		xasprintf("Remove all services and routes of namespace %s?", ns);
+	_cleanup_free_ char *what = xasprintf("remove all services and routes of namespace %s", ns);
+	int code = deploy_task_plan(task);
 
-	if (!task->relocation && manifest_has_route_secrets(task->manifest))
-		lend_secrets(task->ctl, SUBJECT_CERT_KEEP, task->manifest, on_kept, task);
-	else
-		submit(task);
+	if (code || !session_confirm(task->ctl->options.yes || !task->plan->removes_all, question,
+				     what, &code))
+		return code;
+	return deploy_task_submit(task);
 }
 
-void deploy_task_submit(struct deploy_task *task, const struct plan *plan)
+void deploy_task_clear(struct deploy_task *task)
 {
-	secrets_share_logins(task->ctl, task->manifest, plan, keep_secrets, task);
-}
-
-static void on_planned(const struct plan *plan, void *userdata)
-{
-	struct deploy_task *task = userdata;
-	_cleanup_(failure_clear) struct failure unknown = FAILURE_INIT;
-	int code = EXIT_DONE;
-
-	if (!plan->head && streq(task->verb, "remove")) {
-		namespace_unknown(plan->ns, &unknown);
-		session_fail(task->ctl, &unknown);
-		return;
-	}
-	show_plan(task, plan);
-	task->removes_all = plan->removes_all;
-	task->sequence = plan->sequence;
-	if (plan->n_refusals)
-		session_end(task->ctl, deploy_task_refuse(task, plan));
-	else if (task->review)
-		task->review(task, plan);
-	else if (!confirmed(task, plan, &code))
-		session_end(task->ctl, code);
-	else
-		deploy_task_submit(task, plan);
-}
-
-static void on_prepared(void *userdata)
-{
-	struct deploy_task *task = userdata;
-	struct plan_request request = {
-		.manifest = task->manifest,
-		.relocation = task->relocation,
-		.fills = task->lineage ? task->lineage->volumes : task->fills,
-		.n_fills = task->lineage ? task->lineage->n_volumes : task->n_fills,
-	};
-
-	if (task->digests)
-		request.digests = *task->digests;
-	plan_request(task->ctl, &request, on_planned, task);
-}
-
-void deploy_task_start(struct deploy_task *task)
-{
-	if (task->lineage)
-		on_prepared(task);
-	else
-		secrets_prepare(task->ctl, task->manifest, task->supplied, !task->dry_run,
-				on_prepared, task);
+	for (size_t i = 0; i < task->n_fills; i++)
+		codec_clear(&fill_schema, &task->fills[i]);
+	free(task->fills);
+	plan_free(task->plan);
 }

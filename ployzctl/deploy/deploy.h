@@ -6,6 +6,7 @@
 #define PLOYZ_PLOYZCTL_DEPLOY_H
 
 #include "ployzctl/access/access.h"
+#include "ployzctl/census.h"
 #include "ployzctl/gateway/gateway.h"
 #include "ployzctl/ployzctl.h"
 
@@ -24,26 +25,22 @@ char **tree_refusals(const struct plan *plan, const struct node *source);
 
 /* --- plan.c */
 
-typedef void (*plan_fn)(const struct plan *plan, void *userdata);
-/* Requests a plan; the members of `request` are borrowed. A failure ends the session. */
-void plan_request(struct ployzctl *ctl, const struct plan_request *request, plan_fn fn,
-		  void *userdata);
+/* The caller owns *ret. Returns like await_answer(). */
+int plan_request(struct ployzctl *ctl, const struct plan_request *request, struct plan **ret,
+		 struct failure *failure);
 
 /* --- moves.c: the volumes that a plan copies */
 
 struct moves;
-/* `failure` is set if a machine does not answer or a volume cannot be moved. `fn` may not free
- * `moves`. */
-typedef void (*moves_fn)(const struct failure *failure, const struct moves *moves, void *userdata);
-/* Asks the machines for sizes and free space. Calls `fn` once, after this function has returned,
- * also if the plan copies no volume. `origin` is the source of a branch, or NULL. */
-struct moves *moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *origin,
-			    moves_fn fn, void *userdata);
+/* Asks the machines for sizes and free space, and fails if one does not answer or a volume cannot
+ * be moved. `origin` is the source of a branch, or NULL. The caller owns *ret, which borrows
+ * `plan`. Returns like await_answer(). */
+int moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *origin,
+		  struct moves **ret, struct failure *failure);
 void moves_free(struct moves *moves);
-const struct plan *moves_plan(const struct moves *moves);
+DEFINE_CLEANUP(struct moves, moves_free);
 size_t moves_count(const struct moves *moves);
-/* Both show the bytes, the free space and the estimated pause, and require that `fn` was called
- * without a failure. */
+/* Both show the bytes, the free space and the estimated pause. */
 void moves_print(const struct moves *moves, FILE *to);
 json_t *moves_json(const struct moves *moves);
 /* Completes the result of a dry run on stdout; as JSON, that is the whole plan. */
@@ -141,6 +138,10 @@ struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *opt
 /* Returns why the deploy is no longer followed, or NULL if its record has the outcome. */
 const struct failure *follow_failure(const struct follow *follow);
 void follow_free(struct follow *follow);
+/* Follows one deploy, and blocks until it ends. Returns the exit code. *ret_record, which the
+ * caller owns, is the last record received, or NULL; `ret_record` may be NULL. */
+int follow_run(struct ployzctl *ctl, const struct follow_options *options,
+	       struct deploy **ret_record);
 
 /* --- records.c: deploy records of PLOYZ_STATUS */
 
@@ -149,14 +150,11 @@ struct records {
 	size_t count;
 	char **errors; /* records that cannot be decoded */
 };
-typedef void (*records_fn)(const struct failure *failure, const struct records *records,
-			   void *userdata);
-struct records_read;
-/* Reads the records that match `ns` and `deploy`; NULL matches all. Calls `fn` once. */
-struct records_read *records_read(struct ployzctl *ctl, const char *ns, const char *deploy,
-				  records_fn fn, void *userdata);
-void records_read_free(struct records_read *read);
-DEFINE_CLEANUP(struct records_read, records_read_free);
+/* Reads the records that match `ns` and `deploy`; NULL matches all. The caller clears `ret` in
+ * every case. Returns like await_answer(). */
+int records_read(struct ployzctl *ctl, const char *ns, const char *deploy, struct records *ret,
+		 struct failure *failure);
+void records_clear(struct records *records);
 /* Whether leased's status reply lists the deploy as running. */
 bool rollout_listed(const json_t *status, const char *deploy);
 /* Whether the clean-up of this deploy is pending, and no later deploy has taken it over. */
@@ -175,11 +173,6 @@ struct revision {
 	char *deploy;
 	char *successor; /* the deploy that has replaced its manifest, or NULL */
 };
-typedef void (*revisions_fn)(struct revision *revisions, size_t count, void *userdata);
-/* Reads up to two revisions of a namespace with their releases, in the given order. A failure ends
- * the session. The revisions remain valid until the program exits. */
-void revisions_read(struct ployzctl *ctl, const char *ns, const int64_t *wanted, size_t count,
-		    revisions_fn fn, void *userdata);
 /* Returns the decoded head, which the caller owns, or NULL after printing an error. */
 struct head *revision_head(const struct stream_entry *entry);
 /* The revisions found in a namespace's log entries, from oldest to newest. */
@@ -199,6 +192,16 @@ void revision_list_clear(struct revision_list *list);
  * or NULL and sets `failure`. */
 const struct revision_row *revision_list_find(const struct revision_list *list, const char *ns,
 					      int64_t wanted, struct failure *failure);
+struct revisions {
+	struct revision items[2];
+	struct revision_list list;
+};
+/* Reads up to two revisions of a namespace with their releases, in the given order, from the store
+ * or else from the local mirrors. The caller clears `ret` in every case. Returns like
+ * await_answer(). */
+int revisions_read(struct ployzctl *ctl, const char *ns, const int64_t *wanted, size_t count,
+		   struct revisions *ret, struct failure *failure);
+void revisions_clear(struct revisions *revisions);
 
 /* --- release-diff.c: differences between two releases */
 
@@ -218,19 +221,11 @@ void differences_clear(struct differences *differences);
  * result. */
 char *differences_text(const struct differences *differences);
 
-/* --- deploy.c */
+/* --- deploy.c: the int functions return 0, or an exit code after printing an error */
 
-struct deploy_options {
-	bool yes;
-	int64_t plan_seq;
-	int64_t to;
-	char *why;
-	bool verbose;
-};
-/* A deploy of any verb to plan, confirm, submit and follow. */
+/* A deploy of any verb. The shared options, such as --why, are those in ctl->options. */
 struct deploy_task {
 	struct ployzctl *ctl;
-	const struct deploy_options *options;
 	const char *verb;
 	enum subject_id subject;
 	struct manifest *manifest;
@@ -239,56 +234,96 @@ struct deploy_task {
 	const struct pairs *digests;   /* the images that the services must run, or NULL */
 	int64_t to;		       /* target revision of a rollback */
 	struct relocation *relocation; /* what a migration moves */
-	struct fill *fills;	       /* what a restore gives to volumes */
+	struct fill *fills;	       /* what a restore gives to volumes; owned */
 	size_t n_fills;
 	struct lineage *lineage; /* for a branch, whose secrets the caller provides */
-	/* Replaces the end of the session after the deploy; may be NULL. */
-	void (*ended)(struct deploy_task *task, int exit_code);
-	/* Replaces the confirmation of a plan without refusals; may be NULL. It calls
-	 * deploy_task_submit() or ends the session. */
-	void (*review)(struct deploy_task *task, const struct plan *plan);
-	bool dry_run;	  /* the plan is the result, and no secret is written */
-	bool removes_all; /* from the plan */
-	int64_t sequence; /* from the plan */
-	char deploy[16];  /* its id, once it is submitted */
-	struct follow *follow;
-	int exit_code; /* of the deploy itself, while its certificates are being obtained */
+	/* If `approved` is set, the deploy is refused unless the namespace is at `plan_seq`.
+	 * Otherwise that is the sequence of its own plan. */
+	bool approved;
+	int64_t plan_seq;
+
+	struct plan *plan; /* from deploy_task_plan() */
+	size_t n_copies;   /* from deploy_task_measure(): the number of volumes that are copied */
+	char deploy[16];   /* its id, once it is submitted */
 };
-/* Starts the task in an open session. The session ends when the deploy ends. */
-void deploy_task_start(struct deploy_task *task);
-void deploy_task_submit(struct deploy_task *task, const struct plan *plan);
+/* The steps of a deploy, in their order. A verb asks its own questions between them. The first
+ * prepares the secrets, and prints the plan or its refusals. */
+int deploy_task_plan(struct deploy_task *task);
+/* Prints the sizes of the volumes that the plan copies, and refuses a copy that cannot be made. */
+int deploy_task_measure(struct deploy_task *task);
+/* Follows the deploy to its end, and obtains its certificates. */
+int deploy_task_submit(struct deploy_task *task);
+/* Plans and submits, and asks in between if the plan removes everything. */
+int deploy_task_run(struct deploy_task *task);
+void deploy_task_clear(struct deploy_task *task);
 /* Prints the refusals of the plan, and returns the exit code. */
 int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan);
 
 /* --- deploy-control.c */
 
-int verb_deploy_attach(struct ployzctl *ctl, int argc, char **argv);
-int verb_deploy_cancel(struct ployzctl *ctl, int argc, char **argv);
-int verb_deploy_sweep(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_control;
+int verb_deploy_attach(struct ployzctl *ctl, const struct command *command);
+int verb_deploy_cancel(struct ployzctl *ctl, const struct command *command);
+int verb_deploy_sweep(struct ployzctl *ctl, const struct command *command);
 
 /* --- deploys.c */
 
-int verb_deploy_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_deploy_show(struct ployzctl *ctl, int argc, char **argv);
+int verb_deploy_ls(struct ployzctl *ctl, const struct command *command);
+int verb_deploy_show(struct ployzctl *ctl, const struct command *command);
 
 /* --- diff.c */
 
-int verb_diff(struct ployzctl *ctl, int argc, char **argv);
+int verb_diff(struct ployzctl *ctl, const struct command *command);
+
+/* --- ns-gather.c: the int functions return like await_answer(), and the caller clears `ret` in
+ * every case */
+
+struct ns_view {
+	struct snapshot *snapshot;
+	struct census census;
+};
+/* Gathers one namespace, or all if `ns` is NULL. */
+int ns_gather(struct ployzctl *ctl, const char *ns, struct ns_view *ret, struct failure *failure);
+/* Whether the view has this namespace. A removed one is included only if it was asked for. */
+bool ns_view_has(const struct ns_view *view, const struct head *head);
+/* Returns an array with the head of each namespace, as a new reference. */
+json_t *ns_view_json(const struct ns_view *view);
+void ns_view_clear(struct ns_view *view);
+
+struct ns_history {
+	struct ns_revision {
+		int64_t number;
+		char *verb, *deploy;
+		struct head *head; /* NULL: only a later entry names the revision */
+		uint64_t sequence; /* of that entry */
+	} *items;		   /* oldest first */
+	size_t count;
+	struct revision_list kept;
+	int64_t dropped;       /* the last revision whose manifest is no longer kept; 0: none */
+	struct failure oldest; /* why `dropped` is not known */
+};
+int ns_history_gather(struct ployzctl *ctl, const char *ns, struct ns_history *ret,
+		      struct failure *failure);
+/* Returns an array with the head of each revision, as a new reference. */
+json_t *ns_history_json(const struct ns_history *history);
+void ns_history_clear(struct ns_history *history);
 
 /* --- ns.c */
 
-int verb_ns_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_ns_show(struct ployzctl *ctl, int argc, char **argv);
-int verb_ns_history(struct ployzctl *ctl, int argc, char **argv);
+int verb_ns_ls(struct ployzctl *ctl, const struct command *command);
+int verb_ns_show(struct ployzctl *ctl, const struct command *command);
+int verb_ns_history(struct ployzctl *ctl, const struct command *command);
 /* Prints the volumes of a namespace without services on stderr, if it has any. */
 void ns_note_volumes(const struct head *head);
 
 /* --- policy.c */
 
+#define POLICY_KEYS 14 /* number of keys that `ns policy` can set */
 /* Applies KEY=VALUE changes to a policy; KEY= restores the default. Returns 0, or a negative errno
  * and sets `failure`. */
 int policy_apply(struct policy **policy, char *const *changes, struct failure *failure);
 char *policy_text(const struct policy *policy); /* owned by the caller */
-int verb_ns_policy(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_ns_policy;
+int verb_ns_policy(struct ployzctl *ctl, const struct command *command);
 
 #endif

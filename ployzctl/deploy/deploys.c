@@ -1,12 +1,6 @@
 /* `ployzctl deploy ls` and `deploy show`: print the deploy records of the last 90 days. */
 #include "ployzctl/deploy/deploy.h"
 
-struct listing {
-	struct ployzctl *ctl;
-	const char *ns;	    /* ls: the namespace; NULL: all namespaces */
-	const char *deploy; /* show: the deploy's id */
-};
-
 static void print_errors(const struct records *records)
 {
 	for (char **error = records->errors; error && *error; error++)
@@ -36,48 +30,24 @@ static void print_list(const struct records *records)
 	table_print(&table);
 }
 
-static void on_none(void *userdata)
+int verb_deploy_ls(struct ployzctl *ctl, const struct command *command)
 {
-	static const struct records none = { .count = 0 };
-	const struct listing *listing = userdata;
-
-	if (!listing->ctl->options.json)
-		print_list(&none);
-	session_end(listing->ctl, EXIT_DONE);
-}
-
-static void on_list(const struct failure *failure, const struct records *records, void *userdata)
-{
-	struct listing *listing = userdata;
-
-	if (failure) {
-		session_fail(listing->ctl, failure);
-		return;
-	}
-	if (listing->ns && !records->count && !records->errors) {
-		namespace_require(listing->ctl, listing->ns, on_none, listing);
-		return;
-	}
-	print_errors(records);
-	if (!listing->ctl->options.json)
-		print_list(records);
-	for (size_t i = 0; listing->ctl->options.json && i < records->count; i++)
-		session_json(&deploy_schema, records->items[i]);
-	session_end(listing->ctl, records->errors ? EXIT_NO : EXIT_DONE);
-}
-
-int verb_deploy_ls(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(records_read_freep) struct records_read *read = NULL;
-	struct listing listing = { .ctl = ctl };
-	int code = session_begin(ctl, "deploy ls", argc, argv, 0, 1, namespace_argument, &words);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(records_clear) struct records records = { 0 };
+	const char *ns = command->words[0];
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
-	listing.ns = words ? words[0] : NULL;
-	read = records_read(ctl, listing.ns, NULL, on_list, &listing);
-	return session_run(ctl);
+		return code;
+	if (records_read(ctl, ns, NULL, &records, &failure) < 0 ||
+	    (ns && !records.count && !records.errors && namespace_check(ctl, ns, &failure) < 0))
+		return await_report(ctl, &failure);
+	print_errors(&records);
+	if (!ctl->options.json)
+		print_list(&records);
+	for (size_t i = 0; ctl->options.json && i < records.count; i++)
+		session_json(&deploy_schema, records.items[i]);
+	return records.errors ? EXIT_NO : EXIT_DONE;
 }
 
 /* --- show */
@@ -144,39 +114,24 @@ static void print_record(const struct deploy *record)
 	print_rest(record);
 }
 
-static void on_shown(const struct failure *failure, const struct records *records, void *userdata)
+int verb_deploy_show(struct ployzctl *ctl, const struct command *command)
 {
-	const struct listing *listing = userdata;
-	struct ployzctl *ctl = listing->ctl;
-
-	if (failure) {
-		session_fail(ctl, failure);
-		return;
-	}
-	print_errors(records);
-	if (!records->count) {
-		session_end(ctl, session_refuse(FAILURE_NOT_FOUND, "run `ployzctl deploy ls`",
-						"cannot show deploy %s: there is no record of it",
-						listing->deploy));
-		return;
-	}
-	if (ctl->options.json)
-		session_json(&deploy_schema, records->items[0]);
-	else
-		print_record(records->items[0]);
-	session_end(ctl, EXIT_DONE);
-}
-
-int verb_deploy_show(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(records_read_freep) struct records_read *read = NULL;
-	struct listing listing = { .ctl = ctl };
-	int code = session_begin(ctl, "deploy show", argc, argv, 1, 1, deploy_argument, &words);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(records_clear) struct records records = { 0 };
+	const char *deploy = command->words[0];
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
-	listing.deploy = words[0];
-	read = records_read(ctl, NULL, words[0], on_shown, &listing);
-	return session_run(ctl);
+		return code;
+	if (records_read(ctl, NULL, deploy, &records, &failure) < 0)
+		return await_report(ctl, &failure);
+	print_errors(&records);
+	if (!records.count)
+		return session_refuse(FAILURE_NOT_FOUND, "run `ployzctl deploy ls`",
+				      "cannot show deploy %s: there is no record of it", deploy);
+	if (ctl->options.json)
+		session_json(&deploy_schema, records.items[0]);
+	else
+		print_record(records.items[0]);
+	return EXIT_DONE;
 }

@@ -47,6 +47,16 @@ static void on_restarted(int exit_code, _unused_ const struct deploy *record, vo
 {
 	struct follow *f = userdata;
 
+	if (f->ctl->signalled) {
+		for (char **name = f->record->unready_followers; name && *name && !f->restarts[1];
+		     name++)
+			terminal_line(stderr,
+				      "ployzctl: service %s is not restarted yet; after that "
+				      "deploy, run `ployzctl restart %s/%s`",
+				      *name, f->record->ns, *name);
+		f->fn(f->code ? f->code : exit_code, f->record, f->userdata);
+		return;
+	}
 	if (exit_code) {
 		terminal_line(stderr,
 			      "ployzctl: deploy %s is committed, but the restart after it has "
@@ -425,6 +435,9 @@ static void on_interrupted(void *userdata)
 {
 	struct follow *f = userdata;
 
+	for (size_t i = 0; f->ended && i < ARRAY_SIZE(f->restarts); i++)
+		if (f->restarts[i] && !f->restarts[i]->ended)
+			f = f->restarts[i];
 	fprintf(stderr,
 		"\n"
 		"ployzctl: detached while deploy %s continues; run `ployzctl deploy attach %s`\n",
@@ -463,8 +476,7 @@ struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *opt
 	f->machine = xstrdup(options->machine);
 	f->submitted = options->request != NULL;
 	f->in_doubt = f->submitted || !options->report;
-	if (f->in_doubt)
-		ctl->exit_code = EXIT_UNKNOWN;
+	ctl->in_doubt |= f->in_doubt;
 	f->report = options->report;
 	f->verbose = options->verbose;
 	f->shared = options->shared;
@@ -508,4 +520,33 @@ void follow_free(struct follow *f)
 	free(f->ns);
 	free(f->machine);
 	free(f);
+}
+
+/* --- following one deploy with a blocking call */
+
+struct result {
+	bool done;
+	int code;
+};
+
+static void on_result(int exit_code, _unused_ const struct deploy *record, void *userdata)
+{
+	*(struct result *)userdata = (struct result){ true, exit_code };
+}
+
+int follow_run(struct ployzctl *ctl, const struct follow_options *options,
+	       struct deploy **ret_record)
+{
+	struct result result = { .done = false };
+	struct follow *f;
+
+	if (ctl->ended)
+		return ctl->exit_code;
+	f = follow_new(ctl, options, on_result, &result);
+	if (await_flag(ctl, &result.done) < 0)
+		result.code = ctl->exit_code;
+	else if (ret_record)
+		*ret_record = steal(f->record);
+	follow_free(f);
+	return result.code;
 }

@@ -5,31 +5,17 @@
 
 /* The answer of one machine about one namespace. */
 struct listing {
-	struct moves *moves;
 	const char *machine, *ns;
-	char **volumes; /* those that are read there */
-	struct bus_request *request;
+	char **volumes;		      /* those that are read there */
 	struct volume_listed *listed; /* NULL until it is complete */
 };
 
 struct moves {
-	struct ployzctl *ctl;
-	struct plan *plan;
+	const struct plan *plan;
 	struct map listings; /* machine and namespace → struct listing */
 	struct move_survey *surveys;
 	size_t count;
-	struct timer *timer;
-	moves_fn fn; /* NULL once it has been called */
-	void *userdata;
 };
-
-static void finish(struct moves *moves, const struct failure *failure)
-{
-	moves_fn fn = steal(moves->fn);
-
-	if (fn)
-		fn(failure, moves, moves->userdata);
-}
 
 static struct listing *listing_of(struct moves *moves, const char *machine, const char *ns)
 {
@@ -39,90 +25,87 @@ static struct listing *listing_of(struct moves *moves, const char *machine, cons
 	if (listing)
 		return listing;
 	listing = xcalloc(1, sizeof(*listing));
-	*listing = (struct listing){ .moves = moves, .machine = machine, .ns = ns };
+	*listing = (struct listing){ .machine = machine, .ns = ns };
 	map_put(&moves->listings, key, listing);
 	return listing;
 }
 
-static void check(struct moves *moves)
+/* Asks for the listings that are not complete. Returns how many of them are still being measured.
+ */
+static int ask_listings(struct ployzctl *ctl, const struct moves *moves, struct failure *failure)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+	struct machine_answer *answer;
+	int measuring = 0;
 
-	for (size_t i = 0; i < moves->count; i++) {
-		struct move_survey *survey = &moves->surveys[i];
-		const struct listing *source = listing_of(moves, survey->from, survey->ns);
-		const struct listing *target = listing_of(moves, survey->to, moves->plan->ns);
-
-		survey->source = source->listed;
-		survey->target = target->listed;
-		if (!survey->source || !survey->target)
-			return;
-	}
-	finish(moves, move_check(moves->surveys, moves->count, &failure) < 0 ? &failure : NULL);
-}
-
-static void on_listed(const struct failure *failure, void *answer, void *userdata)
-{
-	struct listing *listing = userdata;
-	const struct volume_listed *listed = answer;
-
-	listing->request = NULL;
-	if (failure) {
-		finish(listing->moves, failure);
-	} else if (listed->measuring) {
-		timer_arm_within(listing->moves->timer, MEASURE_POLL_USEC);
-	} else {
-		listing->listed = codec_copy(&volume_listed_schema, listed);
-		check(listing->moves);
-	}
-}
-
-static void ask(void *userdata)
-{
-	struct moves *moves = userdata;
-
-	for (struct map_item *i = NULL; moves->fn && (i = map_next(&moves->listings, i));) {
-		struct listing *listing = i->value;
+	for (struct map_item *i = NULL; (i = map_next(&moves->listings, i));) {
+		const struct listing *listing = i->value;
 		const struct volume_list list = { (char *)listing->ns, listing->volumes,
 						  listing->volumes != NULL };
 
-		if (!listing->listed && !listing->request)
-			bus_ask(moves->ctl->bus, SUBJECT_COPY_LIST, listing->machine, &list,
-				REQUEST_USEC, on_listed, listing, &listing->request);
+		if (!listing->listed)
+			answers_ask(ctl, &answers, SUBJECT_COPY_LIST, listing->machine, &list,
+				    REQUEST_USEC);
 	}
-	if (!moves->count)
-		check(moves);
+	if (await_answers(ctl, &answers) < 0)
+		return -EINTR;
+	answer = answers.items;
+	for (struct map_item *i = NULL; (i = map_next(&moves->listings, i));) {
+		struct listing *listing = i->value;
+
+		if (listing->listed)
+			continue;
+		if (!answer->value) {
+			failure_move(failure, &answer->failure);
+			return -EREMOTEIO;
+		}
+		if (((const struct volume_listed *)answer->value)->measuring)
+			measuring++;
+		else
+			listing->listed = steal(answer->value);
+		answer++;
+	}
+	return measuring;
 }
 
-struct moves *moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *origin,
-			    moves_fn fn, void *userdata)
+int moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *origin,
+		  struct moves **ret, struct failure *failure)
 {
-	struct moves *moves = xcalloc(1, sizeof(*moves));
+	_cleanup_(moves_freep) struct moves *moves = xcalloc(1, sizeof(*moves));
+	int r;
 
-	*moves = (struct moves){ .ctl = ctl,
-				 .plan = codec_copy(&plan_schema, plan),
-				 .timer = timer_new(ctl->loop, ask, moves),
-				 .fn = fn,
-				 .userdata = userdata };
+	moves->plan = plan;
 	for (size_t i = 0; i < plan->n_volumes; i++)
-		move_add(moves->plan, &moves->plan->volumes[i], origin, NULL, &moves->surveys,
-			 &moves->count);
+		move_add(plan, &plan->volumes[i], origin, NULL, &moves->surveys, &moves->count);
 	for (size_t i = 0; i < moves->count; i++) {
 		const struct move_survey *survey = &moves->surveys[i];
 
 		strv_push_unique(&listing_of(moves, survey->from, survey->ns)->volumes,
 				 xstrdup(survey->volume));
-		listing_of(moves, survey->to, moves->plan->ns);
+		listing_of(moves, survey->to, plan->ns);
 	}
-	timer_arm(moves->timer, 0);
-	return moves;
+	while ((r = ask_listings(ctl, moves, failure)) > 0)
+		if (await_pause(ctl, MEASURE_POLL_USEC) < 0)
+			return -EINTR;
+	if (r < 0)
+		return r;
+	for (size_t i = 0; i < moves->count; i++) {
+		struct move_survey *survey = &moves->surveys[i];
+
+		survey->source = listing_of(moves, survey->from, survey->ns)->listed;
+		survey->target = listing_of(moves, survey->to, plan->ns)->listed;
+	}
+	r = move_check(moves->surveys, moves->count, failure);
+	if (r < 0)
+		return r;
+	*ret = steal(moves);
+	return 0;
 }
 
 static void listing_free(void *value)
 {
 	struct listing *listing = value;
 
-	bus_request_cancelp(&listing->request);
 	volume_listed_free(listing->listed);
 	strv_free(listing->volumes);
 	free(listing);
@@ -133,18 +116,11 @@ void moves_free(struct moves *moves)
 	if (!moves)
 		return;
 	map_clear(&moves->listings, listing_free);
-	timer_free(moves->timer);
-	plan_free(moves->plan);
 	free(moves->surveys);
 	free(moves);
 }
 
 /* --- the description */
-
-const struct plan *moves_plan(const struct moves *moves)
-{
-	return moves->plan;
-}
 
 size_t moves_count(const struct moves *moves)
 {

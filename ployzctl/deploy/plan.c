@@ -2,26 +2,6 @@
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/older.h"
 
-struct planning {
-	struct ployzctl *ctl;
-	struct plan_request request;
-	bool repeated;
-	struct plan *plan; /* while certd checks the routes */
-	plan_fn fn;
-	void *userdata;
-};
-
-static void on_plan(const struct failure *failure, void *answer, void *userdata);
-
-static void plan_ask(void *userdata)
-{
-	struct planning *planning = userdata;
-	struct ployzctl *ctl = planning->ctl;
-
-	bus_ask(ctl->bus, SUBJECT_PLAN, ctl->machine, &planning->request, PLAN_USEC, on_plan,
-		planning, NULL);
-}
-
 static void add_warning(struct plan *plan, const char *message, const char *hint)
 {
 	older_text_warnings(plan);
@@ -30,19 +10,18 @@ static void add_warning(struct plan *plan, const char *message, const char *hint
 }
 
 /* A certificate must not block the return to a stored revision, whose images the request names. */
-static void on_checked(const struct failure *failure, const void *answer, void *userdata)
+static int check_routes(struct ployzctl *ctl, const struct plan_request *request, struct plan *plan,
+			struct failure *failure)
 {
-	_cleanup_free_ struct planning *planning = userdata;
-	_cleanup_(plan_freep) struct plan *plan = planning->plan;
-	const struct tls_verdict *verdict = answer;
-	const bool refuses = !planning->request.digests.count;
+	_cleanup_(tls_verdict_freep) struct tls_verdict *verdict = NULL;
+	const bool refuses = !request->digests.count;
+	const int r = lend_secrets(ctl, SUBJECT_CERT_CHECK, request->manifest, &verdict, failure);
 
-	if (failure && refuses) {
-		session_fail(planning->ctl, failure);
-		return;
-	}
-	if (failure)
+	if (r == -EINTR || (r < 0 && refuses))
+		return r;
+	if (r < 0)
 		add_warning(plan, failure->message, failure->hint);
+	failure_clear(failure);
 	for (size_t i = 0; verdict && i < verdict->n_refusals; i++)
 		if (refuses)
 			codec_copy_into(&plan_refusal_schema,
@@ -50,44 +29,26 @@ static void on_checked(const struct failure *failure, const void *answer, void *
 					&verdict->refusals[i]);
 		else
 			add_warning(plan, verdict->refusals[i].message, verdict->refusals[i].hint);
-	planning->fn(plan, planning->userdata);
+	return 0;
 }
 
-/* placerd waits only a few seconds for the store. A leader election can take longer, so the request
- * is retried once. */
-static void on_plan(const struct failure *failure, void *answer, void *userdata)
+int plan_request(struct ployzctl *ctl, const struct plan_request *request, struct plan **ret,
+		 struct failure *failure)
 {
-	struct planning *planning = userdata;
+	_cleanup_(plan_freep) struct plan *plan = NULL;
+	int r = features_check_manifest(ctl, request->manifest, failure);
 
-	if (failure && failure->code == FAILURE_NO_QUORUM && !planning->repeated) {
-		planning->repeated = true;
-		plan_ask(planning);
-		return;
+	if (r < 0)
+		return r;
+	r = await_answer(ctl, SUBJECT_PLAN, request, PLAN_USEC, &plan, failure);
+	/* placerd waits only a few seconds for the store, and a leader election can take longer. */
+	if (failure->code == FAILURE_NO_QUORUM) {
+		failure_clear(failure);
+		r = await_answer(ctl, SUBJECT_PLAN, request, PLAN_USEC, &plan, failure);
 	}
-	if (!failure && !planning->request.relocation &&
-	    tls_is_needed(planning->request.manifest)) {
-		planning->plan = codec_copy(&plan_schema, answer);
-		lend_secrets(planning->ctl, SUBJECT_CERT_CHECK, planning->request.manifest,
-			     on_checked, planning);
-		return;
-	}
-	if (failure)
-		session_fail(planning->ctl, failure);
-	else
-		planning->fn(answer, planning->userdata);
-	free(planning);
-}
-
-void plan_request(struct ployzctl *ctl, const struct plan_request *request, plan_fn fn,
-		  void *userdata)
-{
-	struct planning *planning = xcalloc(1, sizeof(*planning));
-
-	*planning = (struct planning){
-		.ctl = ctl,
-		.request = *request,
-		.fn = fn,
-		.userdata = userdata,
-	};
-	features_require_manifest(ctl, request->manifest, plan_ask, planning);
+	if (r == 0 && !request->relocation && tls_is_needed(request->manifest))
+		r = check_routes(ctl, request, plan, failure);
+	if (r == 0)
+		*ret = steal(plan);
+	return r;
 }

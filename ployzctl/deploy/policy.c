@@ -6,22 +6,11 @@
 /* Long enough for an election in the store, during which leased retries its write. */
 #define POLICY_USEC (25 * 1000000ull)
 
-struct policy_options {
-	char *why;
-};
 static const struct config_row policy_rows[] = {
-	{ "why", CONFIG_STRING, offsetof(struct policy_options, why), NULL, "TEXT",
-	  "reason, stored with the policy", 0, 0 },
+	OPTION_WHY("stored with the policy"),
 	CONFIG_END,
 };
-
-struct policy_task {
-	struct ployzctl *ctl;
-	struct policy_options options;
-	const char *ns;
-	char *const *changes;  /* KEY=VALUE arguments; NULL: only show the policy */
-	struct policy *policy; /* the stored policy, to which the changes are applied */
-};
+const struct verb_options options_ns_policy = { policy_rows, 0, NULL };
 
 /* --- changes (pure) */
 
@@ -29,7 +18,7 @@ static const struct policy_key {
 	const char *name;
 	bool list;
 	enum feature privilege; /* the feature that a privilege needs; FEATURE_NONE: it is none */
-} keys[] = {
+} keys[POLICY_KEYS] = {
 	{ "instances", false, FEATURE_NONE },
 	{ "memory", false, FEATURE_NONE },
 	{ "cpus", false, FEATURE_NONE },
@@ -150,118 +139,72 @@ char *policy_text(const struct policy *policy)
 
 /* --- the verb */
 
-static void show(void *userdata)
+static int show(const struct ployzctl *ctl, const struct policy *policy)
 {
-	const struct policy_task *task = userdata;
 	_cleanup_free_ char *text = NULL;
 
-	if (task->ctl->options.json) {
-		session_json(&policy_schema, task->policy);
+	if (ctl->options.json) {
+		session_json(&policy_schema, policy);
 	} else {
-		text = policy_text(task->policy);
+		text = policy_text(policy);
 		fputs(text, stdout);
 	}
-	session_end(task->ctl, EXIT_DONE);
+	return EXIT_DONE;
 }
 
-static void on_changed(const struct failure *failure, _unused_ void *answer, void *userdata)
+/* `sequence` is that of the stored policy, or 0. */
+static int change(struct ployzctl *ctl, struct policy **policy, char *const *changes,
+		  uint64_t sequence, struct failure *failure)
 {
-	struct policy_task *task = userdata;
-
-	if (failure)
-		session_fail(task->ctl, failure);
-	else
-		show(task);
-}
-
-static void change(struct policy_task *task, uint64_t sequence)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct policy_change request = { .sequence = (int64_t)sequence,
-					 .privileges = privileges_feature(task->changes) !=
-						       FEATURE_NONE };
+					 .privileges =
+						 privileges_feature(changes) != FEATURE_NONE };
+	const int r = policy_apply(policy, changes, failure);
 
-	if (policy_apply(&task->policy, task->changes, &failure) < 0) {
-		session_fail(task->ctl, &failure);
-		return;
-	}
-	request.policy = task->policy;
+	if (r < 0)
+		return r;
+	request.policy = *policy;
 	free(request.policy->operator_);
 	request.policy->operator_ = session_operator();
 	free(request.policy->why);
-	request.policy->why = xstrdup(task->options.why);
+	request.policy->why = xstrdup(ctl->options.why);
 	free(request.policy->at);
 	request.policy->at = time_format(time_now_usec());
-	bus_ask(task->ctl->bus, SUBJECT_POLICY_SET, task->ctl->machine, &request, POLICY_USEC,
-		on_changed, task, NULL);
+	return await_answer(ctl, SUBJECT_POLICY_SET, &request, POLICY_USEC, NULL, failure);
 }
 
-/* A policy that cannot be decoded is replaced entirely. */
-static void on_read(const struct failure *failure, const struct stream_entry *entry, void *userdata)
+static int run(struct ployzctl *ctl, const char *ns, char *const *changes)
 {
-	struct policy_task *task = userdata;
-	_cleanup_(failure_clear) struct failure broken = FAILURE_INIT;
-	void *policy = NULL;
+	_cleanup_free_ char *subject = subject_make(SUBJECT_POLICY, ns, NULL);
+	const struct entry_query query = { .stream = STREAM_INTENT, .subject = subject };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(policy_freep) struct policy *policy = NULL;
+	_cleanup_free_ struct stream_entry *entry = NULL;
+	int r = await_raw_entry(ctl, &query, &entry, &failure);
 
-	if (failure) {
-		session_fail(task->ctl, failure);
-		return;
-	}
-	if (entry &&
-	    codec_parse(&policy_schema, entry->data, entry->size, CODEC_LENIENT, &policy, &broken) <
-		    0 &&
-	    !task->changes) {
-		session_fail(task->ctl, &broken);
-		return;
-	}
+	/* A change replaces a policy that cannot be decoded. */
+	if (entry)
+		codec_parse(&policy_schema, entry->data, entry->size, CODEC_LENIENT,
+			    (void **)&policy, *changes ? NULL : &failure);
+	if (r < 0 || failure_is_set(&failure))
+		return await_report(ctl, &failure);
 	if (!policy) {
 		policy = codec_new(&policy_schema);
-		((struct policy *)policy)->ns = xstrdup(task->ns);
+		policy->ns = xstrdup(ns);
 	}
-	task->policy = policy;
-	if (task->changes)
-		change(task, entry ? entry->sequence : 0);
-	else if (entry)
-		show(task);
-	else
-		namespace_require(task->ctl, task->ns, show, task);
+	if (*changes)
+		r = change(ctl, &policy, changes, entry ? entry->sequence : 0, &failure);
+	else if (!entry)
+		r = namespace_check(ctl, ns, &failure);
+	return r < 0 ? await_report(ctl, &failure) : show(ctl, policy);
 }
 
-static int run(struct policy_task *task)
+int verb_ns_policy(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_free_ char *subject = subject_make(SUBJECT_POLICY, task->ns, NULL);
-	int code = session_open(task->ctl);
+	char *const *changes = command->words + 1;
+	int code = assignment_arguments(changes) ?: session_open(ctl);
 
-	if (!code && privileges_feature(task->changes))
-		code = features_require(task->ctl, privileges_feature(task->changes), "ns policy");
-	if (code)
-		return code;
-	stream_last(task->ctl->bus, STORE_DOMAIN, STREAM_INTENT, subject, REQUEST_USEC, on_read,
-		    task, NULL);
-	return session_run(task->ctl);
-}
-
-static void policy_task_clear(struct policy_task *task)
-{
-	policy_free(task->policy);
-}
-
-int verb_ns_policy(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(policy_task_clear) struct policy_task task = { .ctl = ctl };
-	CLEANUP_OPTIONS(policy_rows, &task.options);
-	int code = arguments_take(ctl, "ns policy", policy_rows, NULL, &task.options, argc, argv, 1,
-				  1 + ARRAY_SIZE(keys), &words);
-
-	if (!code)
-		code = namespace_argument(words[0]);
-	if (!code)
-		code = assignment_arguments(words + 1);
-	if (!code) {
-		task.ns = words[0];
-		task.changes = words[1] ? words + 1 : NULL;
-		code = run(&task);
-	}
-	return MAX2(code, 0);
+	if (!code && privileges_feature(changes))
+		code = features_require(ctl, privileges_feature(changes), "ns policy");
+	return code ? code : run(ctl, command->words[0], changes);
 }

@@ -1,13 +1,6 @@
 /* Reads the last record of each deploy from PLOYZ_STATUS. */
 #include "ployzctl/deploy/deploy.h"
 
-struct records_read {
-	struct records records;
-	records_fn fn;
-	void *userdata;
-	struct stream_follow *follow;
-};
-
 bool rollout_listed(const json_t *status, const char *deploy)
 {
 	const json_t *list = json_object_get(status, "rollouts"), *rollout;
@@ -49,64 +42,35 @@ bool record_left_open(const struct records *records, const struct deploy *record
 	return true;
 }
 
-static void on_entry(const struct stream_entry *entry, void *userdata)
+static void take_record(const struct stream_entry *entry, void *target)
 {
-	struct records_read *read = userdata;
-	struct deploy *record = snapshot_decode(&deploy_schema, entry, &read->records.errors);
+	struct records *records = target;
+	struct deploy *record = snapshot_decode(&deploy_schema, entry, &records->errors);
 
 	if (record)
-		*array_add(read->records.items, read->records.count) = record;
+		*array_add(records->items, records->count) = record;
 }
 
-/* Frees the follower first; otherwise a later loss of the store would invoke the callback again. */
-static void end(struct records_read *read, const struct failure *why)
+int records_read(struct ployzctl *ctl, const char *ns, const char *deploy, struct records *ret,
+		 struct failure *failure)
 {
-	stream_follow_free(steal(read->follow));
-	read->fn(why, &read->records, read->userdata);
-}
-
-static void on_live(_unused_ uint64_t sequence, void *userdata)
-{
-	end(userdata, NULL);
-}
-
-static void on_lost(const struct failure *why, void *userdata)
-{
-	end(userdata, why);
-}
-
-struct records_read *records_read(struct ployzctl *ctl, const char *ns, const char *deploy,
-				  records_fn fn, void *userdata)
-{
-	static const struct stream_follow_ops ops = { .entry = on_entry,
-						      .live = on_live,
-						      .lost = on_lost };
-	struct records_read *read = xcalloc(1, sizeof(*read));
 	_cleanup_free_ char *filter =
 		subject_make(SUBJECT_DEPLOY_STATUS, ns ? ns : "*", deploy ? deploy : "*");
 	const char *const filters[] = { filter, NULL };
-	const struct stream_follow_options options = {
-		.domain = STORE_DOMAIN,
-		.stream = STREAM_STATUS,
-		.filters = filters,
-		.from = STREAM_FROM_LAST_PER_SUBJECT,
-		.once = true,
-	};
+	struct stream_scan scan = { .stream = STREAM_STATUS,
+				    .filters = filters,
+				    .from = STREAM_FROM_LAST_PER_SUBJECT,
+				    .take = take_record,
+				    .target = ret };
 
-	read->fn = fn;
-	read->userdata = userdata;
-	read->follow = stream_follow_new(ctl->bus, &options, &ops, read);
-	return read;
+	return await_scan(ctl, &scan, failure);
 }
 
-void records_read_free(struct records_read *read)
+void records_clear(struct records *records)
 {
-	if (!read)
-		return;
-	stream_follow_free(read->follow);
-	for (size_t i = 0; i < read->records.count; i++)
-		deploy_free(read->records.items[i]);
-	free(read->records.items);
-	strv_free(read->records.errors);
-	free(read);
+	for (size_t i = 0; i < records->count; i++)
+		deploy_free(records->items[i]);
+	free(records->items);
+	strv_free(records->errors);
+	*records = (struct records){ 0 };
 }

@@ -101,100 +101,6 @@ const struct revision_row *revision_list_find(const struct revision_list *list, 
 
 /* --- reading */
 
-/* Revisions are read once per session and remain valid until the program exits. */
-static struct {
-	struct ployzctl *ctl;
-	const char *ns;
-	int64_t wanted[2];
-	struct revision revisions[2];
-	size_t count, done; /* number of releases wanted, and number read so far */
-	bool mirror;	    /* the store does not answer, so the local mirrors are read */
-	struct revision_list list;
-	struct stream_follow *follow;
-	struct deferred *next;
-	revisions_fn fn;
-	void *userdata;
-} reading;
-
-static const char *domain(void)
-{
-	return reading.mirror ? reading.ctl->local : STORE_DOMAIN;
-}
-
-/* If the store becomes unreachable, the read restarts from the local mirrors. */
-static void on_lost(const struct failure *why, _unused_ void *userdata)
-{
-	if (reading.mirror) {
-		session_fail(reading.ctl, why);
-		return;
-	}
-	terminal_line(stderr, "ployzctl: %s; reading this machine's local mirrors", why->message);
-	reading.mirror = true;
-	for (; reading.done > 0; reading.done--)
-		release_free(steal(reading.revisions[reading.done - 1].content));
-	revision_list_clear(&reading.list);
-	deferred_schedule(reading.next);
-}
-
-/* --- releases */
-
-/* Returns 0, or an exit code after printing an error that ends the session. */
-static int decode_release(const struct stream_entry *entry, struct revision *revision)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(release_freep) struct release *release = NULL;
-
-	if (codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&release,
-			&failure) < 0) {
-		if (codec_is_unknown_key(&failure))
-			return session_refuse(FAILURE_REFUSED,
-					      "repeat the command with a newer version of ployzctl",
-					      "cannot read revision %lld of namespace %s: this "
-					      "version does not know its key %s",
-					      (long long)revision->number, reading.ns,
-					      failure.path);
-		session_refuse(FAILURE_INVALID, NULL, "cannot decode entry %llu on %s: %s%s%s",
-			       (unsigned long long)entry->sequence, entry->subject,
-			       failure.path ? failure.path : "", failure.path ? " " : "",
-			       failure.message);
-		return 0;
-	}
-	if (release_is_of(release, reading.ns, revision->number))
-		revision->content = steal(release);
-	return 0;
-}
-
-static void on_release(const struct failure *failure, const struct stream_entry *entry,
-		       _unused_ void *userdata)
-{
-	int code = !failure && entry ? decode_release(entry, &reading.revisions[reading.done]) : 0;
-
-	if (failure) {
-		on_lost(failure, NULL);
-		return;
-	}
-	if (code) {
-		session_end(reading.ctl, code);
-		return;
-	}
-	reading.done++;
-	deferred_schedule(reading.next);
-}
-
-static void next_release(void)
-{
-	while (reading.done < reading.count && !reading.revisions[reading.done].release)
-		reading.done++;
-	if (reading.done < reading.count)
-		stream_at(reading.ctl->bus, domain(), STREAM_MANIFESTS,
-			  (uint64_t)reading.revisions[reading.done].release, REQUEST_USEC,
-			  on_release, NULL, NULL);
-	else
-		reading.fn(reading.revisions, reading.count, reading.userdata);
-}
-
-/* --- the namespace's entries */
-
 struct head *revision_head(const struct stream_entry *entry)
 {
 	void *head = NULL;
@@ -206,71 +112,102 @@ struct head *revision_head(const struct stream_entry *entry)
 	return head;
 }
 
-static void on_head(const struct stream_entry *entry, _unused_ void *userdata)
+static void take_head(const struct stream_entry *entry, void *list)
 {
 	_cleanup_(head_freep) struct head *head = revision_head(entry);
 
 	if (head)
-		revision_list_add(&reading.list, head);
+		revision_list_add(list, head);
 }
 
-static void on_heads_live(_unused_ uint64_t sequence, _unused_ void *userdata)
+static int find_revision(const struct revision_list *list, const char *ns, int64_t wanted,
+			 struct revision *ret, struct failure *failure)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct revision_row *row = revision_list_find(list, ns, wanted, failure);
 
-	for (size_t i = 0; i < reading.count; i++) {
-		const struct revision_row *row =
-			revision_list_find(&reading.list, reading.ns, reading.wanted[i], &failure);
+	if (!row)
+		return -ENOENT;
+	*ret = (struct revision){ .number = row->number,
+				  .release = row->release,
+				  .deploy = row->deploy };
+	for (const struct revision_row *later = list->rows + list->count - 1; later > row; later--)
+		if (!later->relocated)
+			ret->successor = later->deploy;
+	return 0;
+}
 
-		if (!row) {
-			session_fail(reading.ctl, &failure);
-			return;
-		}
-		reading.revisions[i] = (struct revision){ .number = row->number,
-							  .release = row->release,
-							  .deploy = row->deploy };
-		for (const struct revision_row *later = reading.list.rows + reading.list.count - 1;
-		     later > row; later--)
-			if (!later->relocated)
-				reading.revisions[i].successor = later->deploy;
+static int read_release(struct ployzctl *ctl, const char *domain, const char *ns,
+			struct revision *revision, struct failure *failure)
+{
+	const struct entry_query query = { .domain = domain,
+					   .stream = STREAM_MANIFESTS,
+					   .sequence = (uint64_t)revision->release };
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+	_cleanup_(release_freep) struct release *release = NULL;
+	_cleanup_free_ struct stream_entry *entry = NULL;
+	const int r = revision->release ? await_raw_entry(ctl, &query, &entry, failure) : 0;
+
+	if (!entry)
+		return r;
+	if (codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&release,
+			&why) < 0) {
+		if (codec_is_unknown_key(&why))
+			return failure_set(failure, FAILURE_REFUSED,
+					   "repeat the command with a newer version of ployzctl",
+					   "cannot read revision %lld of namespace %s: this "
+					   "version does not know its key %s",
+					   (long long)revision->number, ns, why.path);
+		session_refuse(FAILURE_INVALID, NULL, "cannot decode entry %llu on %s: %s%s%s",
+			       (unsigned long long)entry->sequence, entry->subject,
+			       why.path ? why.path : "", why.path ? " " : "", why.message);
+		return 0;
 	}
-	deferred_schedule(reading.next);
+	if (release_is_of(release, ns, revision->number))
+		revision->content = steal(release);
+	return 0;
 }
 
-static void read_next(_unused_ void *userdata)
+/* Returns -EREMOTEIO if the domain cannot be read. */
+static int read_from(struct ployzctl *ctl, const char *domain, const char *ns,
+		     const int64_t *wanted, size_t count, struct revisions *ret,
+		     struct failure *failure)
 {
-	static const struct stream_follow_ops ops = { .entry = on_head,
-						      .live = on_heads_live,
-						      .lost = on_lost };
-	_cleanup_free_ char *filter = subject_make(SUBJECT_NAMESPACE, reading.ns, NULL);
+	_cleanup_free_ char *filter = subject_make(SUBJECT_NAMESPACE, ns, NULL);
 	const char *const filters[] = { filter, NULL };
-	const struct stream_follow_options options = {
-		.domain = domain(),
-		.stream = STREAM_INTENT,
-		.filters = filters,
-		.from = STREAM_FROM_ALL,
-		.once = true,
-	};
+	struct stream_scan scan = { .domain = domain,
+				    .stream = STREAM_INTENT,
+				    .filters = filters,
+				    .from = STREAM_FROM_ALL,
+				    .take = take_head,
+				    .target = &ret->list };
+	int r = await_scan(ctl, &scan, failure);
 
-	if (reading.list.count) {
-		next_release();
-		return;
-	}
-	stream_follow_free(reading.follow);
-	reading.follow = stream_follow_new(reading.ctl->bus, &options, &ops, NULL);
+	for (size_t i = 0; r == 0 && i < count; i++)
+		r = find_revision(&ret->list, ns, wanted[i], &ret->items[i], failure);
+	for (size_t i = 0; r == 0 && i < count; i++)
+		r = read_release(ctl, domain, ns, &ret->items[i], failure);
+	return r;
 }
 
-void revisions_read(struct ployzctl *ctl, const char *ns, const int64_t *wanted, size_t count,
-		    revisions_fn fn, void *userdata)
+int revisions_read(struct ployzctl *ctl, const char *ns, const int64_t *wanted, size_t count,
+		   struct revisions *ret, struct failure *failure)
 {
-	assert(!reading.ctl && count <= ARRAY_SIZE(reading.wanted));
-	reading.ctl = ctl;
-	reading.ns = ns;
-	reading.count = count;
-	reading.fn = fn;
-	reading.userdata = userdata;
-	for (size_t i = 0; i < count; i++)
-		reading.wanted[i] = wanted[i];
-	reading.next = deferred_new(ctl->loop, read_next, NULL);
-	read_next(NULL);
+	int r;
+
+	assert(count <= ARRAY_SIZE(ret->items));
+	r = read_from(ctl, STORE_DOMAIN, ns, wanted, count, ret, failure);
+	if (r != -EREMOTEIO)
+		return r;
+	terminal_line(stderr, "ployzctl: %s; reading this machine's local mirrors",
+		      failure->message);
+	failure_clear(failure);
+	revisions_clear(ret);
+	return read_from(ctl, ctl->local, ns, wanted, count, ret, failure);
+}
+
+void revisions_clear(struct revisions *revisions)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(revisions->items); i++)
+		release_free(steal(revisions->items[i].content));
+	revision_list_clear(&revisions->list);
 }

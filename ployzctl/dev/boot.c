@@ -150,14 +150,15 @@ static int supervise_main(pid_t program, const sigset_t *signals)
 	}
 }
 
-int verb_dev_boot(_unused_ struct ployzctl *ctl, int argc, char **argv)
+int verb_dev_boot(_unused_ struct ployzctl *ctl, const struct command *command)
 {
 	static const int taken[] = { SIGCHLD, SIGTERM, SIGINT, SIGHUP };
+	char **argv = command->argv;
 	sigset_t signals, before;
 	pid_t program;
 	int r;
 
-	if (argc < 4 || getpid() != 1)
+	if (command->argc < 4 || getpid() != 1)
 		return session_refuse(FAILURE_INVALID, "run `ployzctl dev --machines N`",
 				      "cannot boot a machine: `dev boot` is for internal use");
 	/* The kernel kills the machine when the lab process exits. */

@@ -133,22 +133,12 @@ static int request(const char *dir, const char *text)
 	return EXIT_DONE;
 }
 
-int verb_dev_fault(struct ployzctl *ctl, int argc, char **argv)
+int verb_dev_fault(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_free_ char *name = xasprintf("dev %s", argv[0]), *text = NULL;
-	_cleanup_(strv_freep) char **words = NULL, **all = NULL;
-	size_t min, max;
-	char *dir;
-	int code;
+	const char *dir = ctl->options.dir ? ctl->options.dir : getenv("PLOYZ_DIR");
+	_cleanup_free_ char *arguments = strv_join(command->words, " ");
+	_cleanup_free_ char *text =
+		xasprintf("%s%s%s", command->argv[0], command->words[0] ? " " : "", arguments);
 
-	faults_arguments(argv[0], &min, &max);
-	code = arguments_take(ctl, name, NULL, NULL, NULL, argc, argv, min, max, &words);
-	if (code)
-		return MAX2(code, 0);
-	strv_push(&all, xstrdup(argv[0]));
-	for (char **word = words; word && *word; word++)
-		strv_push(&all, xstrdup(*word));
-	text = strv_join(all, " ");
-	dir = ctl->options.dir ? ctl->options.dir : getenv("PLOYZ_DIR");
 	return request(dir ? dir : DEV_DIR, text);
 }

@@ -82,6 +82,7 @@ static const struct config_row rows[] = {
 	  0 },
 	CONFIG_END,
 };
+const struct verb_options options_dev = { rows, sizeof(struct dev_config), NULL };
 
 static void stop(struct dev *dev, int exit_code);
 
@@ -614,18 +615,18 @@ static int parse_options(struct dev_config *config, int argc, char **argv, struc
 	return config->inside ? 0 : arguments_once(rows, argc, argv, failure);
 }
 
-int verb_dev(_unused_ struct ployzctl *ctl, int argc, char **argv)
+int verb_dev(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(dev_clear) struct dev dev = { .lock = -1, .begun_usec = boot_now_usec() };
 	struct failure failure = FAILURE_INIT;
-	int r = parse_options(&dev.config, argc, argv, &failure);
+	int r = parse_options(&dev.config, command->argc, command->argv, &failure);
 
 	if (r < 0) {
 		refuse(&dev, &failure);
 		return EXIT_USAGE;
 	}
 	if (dev.config.help) {
-		verbs_usage(verb_find("dev"), rows);
+		verbs_usage(ctl->verb);
 		return EXIT_DONE;
 	}
 	if (!dev.config.dir)
@@ -643,8 +644,8 @@ int verb_dev(_unused_ struct ployzctl *ctl, int argc, char **argv)
 		return session_refuse(FAILURE_BUG, NULL, "cannot create the event loop: %s",
 				      strerror(-r));
 	}
-	for (int i = 1; i < argc; i++)
-		strv_push(&dev.options, xstrdup(argv[i]));
+	for (int i = 1; i < command->argc; i++)
+		strv_push(&dev.options, xstrdup(command->argv[i]));
 	run(&dev, &failure);
 	if (failure.message)
 		refuse(&dev, &failure);

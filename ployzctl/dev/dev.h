@@ -198,9 +198,10 @@ int dev_read_id(const char *dir, char **ret);
 
 /* --- the verbs, each in the file of its family */
 
-int verb_dev_boot(struct ployzctl *ctl, int argc, char **argv);
-int verb_dev_fault(struct ployzctl *ctl, int argc, char **argv);
-int verb_dev(struct ployzctl *ctl, int argc, char **argv);
-int verb_dev_mesh(struct ployzctl *ctl, int argc, char **argv);
+int verb_dev_boot(struct ployzctl *ctl, const struct command *command);
+int verb_dev_fault(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_dev;
+int verb_dev(struct ployzctl *ctl, const struct command *command);
+int verb_dev_mesh(struct ployzctl *ctl, const struct command *command);
 
 #endif

@@ -174,15 +174,6 @@ static const struct verb_row *find(const char *verb)
 	return NULL;
 }
 
-void faults_arguments(const char *verb, size_t *ret_min, size_t *ret_max)
-{
-	const struct verb_row *row = find(verb);
-
-	assert(row);
-	*ret_min = row->machines_min + row->value;
-	*ret_max = row->machines_max + row->value;
-}
-
 char *faults_run(struct lab *lab, char *const *words)
 {
 	size_t count = strv_count(words);

@@ -104,8 +104,6 @@ void control_free(struct lab *lab);
 /* Prefix of the error message for a machine that does not exist. */
 #define FAULTS_NO_MACHINE "there is no machine"
 
-/* Returns the minimum and maximum number of arguments of a fault verb. */
-void faults_arguments(const char *verb, size_t *ret_min, size_t *ret_max);
 /* Executes a fault verb; `words` are its name and arguments. Returns NULL, or an error message that
  * the caller owns. */
 char *faults_run(struct lab *lab, char *const *words);

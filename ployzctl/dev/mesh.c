@@ -22,15 +22,6 @@ static int read_ids(char *const *directories, char ***ids, struct failure *failu
 	return 0;
 }
 
-struct mesh_wait {
-	struct ployzctl *ctl;
-	char **machines;	/* machine ids, starting with m1 */
-	bool old;		/* not the first run, so machines may have been removed */
-	uint64_t until_usec;	/* deadline, in CLOCK_BOOTTIME */
-	struct failure missing; /* error for a link that failed in this round */
-	struct timer *timer;
-};
-
 static bool reaches(const struct peer_list *list, const char *machine)
 {
 	for (size_t i = 0; i < list->n_peers; i++)
@@ -39,95 +30,72 @@ static bool reaches(const struct peer_list *list, const char *machine)
 	return false;
 }
 
-static void end_round(struct mesh_wait *wait)
+/* Sets `missing` if the first machine has joins left to complete. */
+static void check_joins(struct ployzctl *ctl, const char *issuer, struct failure *missing)
 {
-	if (!failure_is_set(&wait->missing)) {
-		session_end(wait->ctl, EXIT_DONE);
-	} else if (boot_now_usec() < wait->until_usec) {
-		timer_arm(wait->timer, ROUND_USEC);
-	} else {
-		session_report(&wait->missing);
-		session_end(wait->ctl, wait->old ? EXIT_DONE : EXIT_UNREACHABLE);
-	}
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+	const struct machine_answer *answer;
+
+	answers_ask_status(ctl, &answers, issuer, "meshd", REQUEST_USEC);
+	await_answers(ctl, &answers);
+	answer = answers.items;
+	if (answer->error == -ETIMEDOUT ||
+	    json_array_size(json_object_get(answer->status, "arriving")))
+		failure_set(missing, FAILURE_UNREACHABLE, "run `ployzctl doctor`",
+			    "cannot complete the joins: machine %s %s", issuer,
+			    answer->status ? "has not finished them" : "does not answer");
 }
 
-static void on_issuer(int error, const struct bus_message *reply, void *userdata)
-{
-	struct mesh_wait *wait = userdata;
-	_cleanup_json_ json_t *json =
-		error < 0 ? NULL : json_bounded(reply->data, reply->size, 0, NULL);
-	const json_t *status = json_object_get(json, "ok");
-
-	if (error == -ETIMEDOUT || json_array_size(json_object_get(status, "arriving")))
-		failure_set(&wait->missing, FAILURE_UNREACHABLE, "run `ployzctl doctor`",
-			    "cannot complete the joins: machine %s %s", wait->machines[0],
-			    status ? "has not finished them" : "does not answer");
-	end_round(wait);
-}
-
-static void ask_issuer(struct mesh_wait *wait)
-{
-	_cleanup_free_ char *subject = subject_status(wait->machines[0], "meshd");
-
-	bus_request(wait->ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, on_issuer, wait, NULL);
-}
-
-static void on_peers(const char *machine, const struct failure *failure, void *answer,
-		     void *userdata)
-{
-	struct mesh_wait *wait = userdata;
-
-	if (!machine) {
-		if (failure_is_set(&wait->missing))
-			end_round(wait);
-		else
-			ask_issuer(wait);
-		return;
-	}
-	if (failure) {
-		failure_copy(&wait->missing, failure);
-		return;
-	}
-	for (char **other = wait->machines; *other; other++)
-		if (!streq(*other, machine) && !reaches(answer, *other))
-			failure_set(&wait->missing, FAILURE_UNREACHABLE,
-				    "run `ployzctl machine rtt`",
-				    "cannot reach machine %s from machine %s: it does not answer",
-				    *other, machine);
-}
-
-static void begin_round(void *userdata)
+/* Sets `missing` if a link between two machines fails. */
+static void check_links(struct ployzctl *ctl, char *const *machines, struct failure *missing)
 {
 	static const struct peers_request all = { .machine = NULL };
-	struct mesh_wait *wait = userdata;
+	_cleanup_(answers_clear) struct answers answers = { 0 };
 
-	failure_clear(&wait->missing);
-	bus_scatter(wait->ctl->bus, SUBJECT_PEERS, wait->machines, &all, REQUEST_USEC, on_peers,
-		    wait, NULL);
+	if (await_machines(ctl, SUBJECT_PEERS, machines, &all, REQUEST_USEC, &answers) < 0)
+		return;
+	for (size_t i = 0; i < answers.count; i++) {
+		const struct machine_answer *answer = &answers.items[i];
+
+		if (!answer->value)
+			failure_copy(missing, &answer->failure);
+		for (char *const *other = machines; answer->value && *other; other++)
+			if (!streq(*other, answer->machine) && !reaches(answer->value, *other))
+				failure_set(missing, FAILURE_UNREACHABLE,
+					    "run `ployzctl machine rtt`",
+					    "cannot reach machine %s from machine %s: it does not "
+					    "answer",
+					    *other, answer->machine);
+	}
 }
 
-static void wait_clear(struct mesh_wait *wait)
+int verb_dev_mesh(struct ployzctl *ctl, const struct command *command)
 {
-	timer_free(wait->timer);
-	failure_clear(&wait->missing);
-	strv_free(wait->machines);
-}
-
-int verb_dev_mesh(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(wait_clear) struct mesh_wait wait = { .ctl = ctl };
-	_cleanup_(strv_freep) char **words = NULL;
-	int code = session_begin(ctl, "dev mesh", argc, argv, 2, SIZE_MAX, NULL, &words);
+	/* After the first run, machines may have been removed. */
+	const bool old = streq(command->words[0], "old");
+	_cleanup_(failure_clear) struct failure missing = FAILURE_INIT;
+	_cleanup_(strv_freep) char **machines = NULL;
+	uint64_t until_usec;
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
-	if (read_ids(words + 1, &wait.machines, &wait.missing) < 0) {
-		session_report(&wait.missing);
+		return code;
+	if (read_ids(command->words + 1, &machines, &missing) < 0) {
+		session_report(&missing);
 		return EXIT_NO;
 	}
-	wait.old = streq(words[0], "old");
-	wait.until_usec = boot_now_usec() + (wait.old ? OLD_USEC : NEW_USEC);
-	wait.timer = timer_new(ctl->loop, begin_round, &wait);
-	begin_round(&wait);
-	return session_run(ctl);
+	until_usec = boot_now_usec() + (old ? OLD_USEC : NEW_USEC);
+	do {
+		failure_clear(&missing);
+		check_links(ctl, machines, &missing);
+		if (!failure_is_set(&missing))
+			check_joins(ctl, machines[0], &missing);
+	} while (failure_is_set(&missing) && boot_now_usec() < until_usec &&
+		 await_pause(ctl, ROUND_USEC) == 0);
+	if (ctl->ended)
+		return await_report(ctl, NULL);
+	if (!failure_is_set(&missing))
+		return EXIT_DONE;
+	session_report(&missing);
+	return old ? EXIT_DONE : EXIT_UNREACHABLE;
 }

@@ -8,50 +8,28 @@
 
 static const enum streams_id old_streams[] = { STREAMS_INTENT, STREAMS_STATUS, STREAMS_LEASES };
 
-struct answer {
-	bool done;
-	int error;
-	json_t *json;
-};
-
-static void on_reply(int error, const struct bus_message *reply, void *userdata)
-{
-	struct answer *answer = userdata;
-
-	answer->done = true;
-	answer->error = error;
-	if (reply)
-		answer->json = json_loadb(reply->data, reply->size, 0, NULL);
-}
-
 /* Sends a request to JetStream. `body` and `ret` may be NULL; the caller owns *ret. */
 static int ask(struct bus *bus, const char *subject, const json_t *body, json_t **ret,
 	       struct failure *failure)
 {
 	_cleanup_free_ char *text = body ? json_text(body) : xstrdup("");
-	_cleanup_json_ json_t *json = NULL;
-	struct answer answer = { .done = false };
-	struct bus_request *request;
+	struct ployzctl session = { .loop = bus_loop(bus), .bus = bus };
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+	struct machine_answer *answer;
 	const char *refusal;
 
-	bus_request(bus, subject, NULL, text, strlen(text), ANSWER_USEC, on_reply, &answer,
-		    &request);
-	while (!answer.done && answer.error >= 0) {
-		int r = sd_event_run(bus_loop(bus), UINT64_MAX);
-
-		if (r < 0)
-			answer.error = r;
-	}
-	if (!answer.done)
-		bus_request_cancel(request);
-	json = answer.json;
-	refusal = json_string_value(json_object_get(json_object_get(json, "error"), "description"));
-	if (!json || refusal)
+	answers_ask_json(&session, &answers, subject, text, ANSWER_USEC);
+	answer = answers.items;
+	if (await_answers(&session, &answers) < 0)
+		answer->error = -ECONNRESET;
+	refusal = json_string_value(
+		json_object_get(json_object_get(answer->reply, "error"), "description"));
+	if (!answer->reply || refusal)
 		return failure_set(
 			failure, FAILURE_FAILED, NULL, "the request %s failed: %s", subject,
-			refusal ? refusal : strerror(answer.error ? -answer.error : EBADMSG));
+			refusal ? refusal : strerror(answer->error ? -answer->error : EBADMSG));
 	if (ret)
-		*ret = steal(json);
+		*ret = json_incref(answer->reply);
 	return 0;
 }
 

@@ -27,6 +27,7 @@ static const struct config_row rows[] = {
 	  "resolver through which lego looks for its record; may be given several times", 0, 0 },
 	CONFIG_END,
 };
+const struct verb_options options_acme_set = { rows, sizeof(struct acme_options), NULL };
 
 /* Sets *ret to the text, unless `path` is NULL. Returns an exit code. */
 static int read_text(const char *path, char **ret)
@@ -115,7 +116,7 @@ static int send_settings(struct ployzctl *ctl, const char *text)
 	const struct machine_facts *facts = NULL;
 	struct sealed sealed = { (char *)ACME_ABOUT.name, ACME_ABOUT.version, value, NULL };
 
-	if (custody_read(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	facts = map_get(&keyring.facts, ctl->machine);
 	sealed.key = wrapped = facts ? secret_wrap(&key, facts->certd_key) : NULL;
@@ -129,29 +130,26 @@ static int send_settings(struct ployzctl *ctl, const char *text)
 	return 0;
 }
 
-int verb_acme_set(struct ployzctl *ctl, int argc, char **argv)
+int verb_acme_set(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
+	const struct acme_options *options = command->options;
 	_cleanup_(secret_text_freep) char *text = NULL;
-	struct acme_options options = { .email = NULL };
-	CLEANUP_OPTIONS(rows, &options);
-	int code = arguments_take(ctl, "acme set", rows, NULL, &options, argc, argv, 0, 0, &words);
+	int code;
 
-	if (!code && !options.email)
-		code = session_refuse(FAILURE_INVALID, "give one with --email ADDRESS",
+	if (!options->email)
+		return session_refuse(FAILURE_INVALID, "give one with --email ADDRESS",
 				      "cannot set up ACME: the account has no email address");
-	if (!code)
-		code = read_settings(&options, &text) ?: session_open(ctl) ?: send_settings(ctl, text);
+	code = read_settings(options, &text) ?: session_open(ctl) ?: send_settings(ctl, text);
 	if (code)
-		return MAX2(code, 0);
+		return code;
 	if (ctl->options.json)
 		session_json_value(json_pack("{s:o, s:o}", "directory",
-					     json_utf8(options.directory), "email",
-					     json_utf8(options.email)));
+					     json_utf8(options->directory), "email",
+					     json_utf8(options->email)));
 	else
 		terminal_line(stdout, "`tls: auto` orders certificates from %s, as %s, %s%s",
-			      options.directory, options.email,
-			      options.dns ? "and wildcards through " : "without wildcards",
-			      options.dns ? options.dns : "");
+			      options->directory, options->email,
+			      options->dns ? "and wildcards through " : "without wildcards",
+			      options->dns ? options->dns : "");
 	return EXIT_DONE;
 }

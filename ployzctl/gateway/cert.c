@@ -2,11 +2,6 @@
  */
 #include "ployzctl/gateway/gateway.h"
 
-static void on_ended(int exit_code, void *userdata)
-{
-	session_end(userdata, exit_code);
-}
-
 /* --- ls */
 
 static void add_row(struct table *table, const struct cert_view *view)
@@ -21,21 +16,19 @@ static void add_row(struct table *table, const struct cert_view *view)
 		  minute, view->certificate.issuer);
 }
 
-int verb_cert_ls(struct ployzctl *ctl, int argc, char **argv)
+int verb_cert_ls(struct ployzctl *ctl, const struct command *command)
 {
 	static const char *const heading[] = { "HOST",	  "NAMESPACE",		"SOURCE", "STATE",
 					       "EXPIRES", "NEXT ATTEMPT (UTC)", "ISSUER", NULL };
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(cert_list_freep) struct cert_list *list = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(table_clear) struct table table = { 0 };
-	int code = session_begin(ctl, "cert ls", argc, argv, 0, 1, namespace_argument, &words);
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
-	if (await_answer(ctl, SUBJECT_CERT_LIST,
-			 &(struct cert_request){ .ns = words ? words[0] : NULL }, CERTD_USEC,
-			 (void *)&list, &failure) < 0)
+		return code;
+	if (await_answer(ctl, SUBJECT_CERT_LIST, &(struct cert_request){ .ns = command->words[0] },
+			 CERTD_USEC, (void *)&list, &failure) < 0)
 		return await_report(ctl, &failure);
 	table_init(&table, heading);
 	table.optional = "ISSUER,NEXT ATTEMPT (UTC),NAMESPACE";
@@ -64,21 +57,19 @@ static const struct config_row renew_rows[] = {
 	  "order without testing that the name leads here, also at later renewals", 0, 0 },
 	CONFIG_END,
 };
+const struct verb_options options_cert_renew = { renew_rows, sizeof(struct cert_request), NULL };
 
-int verb_cert_renew(struct ployzctl *ctl, int argc, char **argv)
+int verb_cert_renew(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
+	const struct cert_request *options = command->options;
+	struct cert_request request = { .host = command->words[0],
+					.unchecked = options->unchecked };
 	_cleanup_(cert_list_freep) struct cert_list *list = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct cert_request request = { .ns = NULL };
-	int code = arguments_take(ctl, "cert renew", renew_rows, NULL, &request, argc, argv, 1, 1,
-				  &words);
+	int code = session_open(ctl);
 
-	if (!code)
-		code = session_open(ctl);
 	if (code)
-		return MAX2(code, 0);
-	request.host = words[0];
+		return code;
 	if (await_answer(ctl, SUBJECT_CERT_LIST, &request, CERTD_USEC, (void *)&list, &failure) < 0)
 		return await_report(ctl, &failure);
 	if (!list->n_certificates)
@@ -87,20 +78,19 @@ int verb_cert_renew(struct ployzctl *ctl, int argc, char **argv)
 				      request.host);
 	/* The request is checked against the operator's scope for this namespace. */
 	request.ns = list->certificates[0].ns;
-	obtain_certificates(ctl, SUBJECT_CERT_RENEW, &request, on_ended, ctl);
-	return session_run(ctl);
+	return obtain_certificates(ctl, SUBJECT_CERT_RENEW, &request);
 }
 
 /* --- ca */
 
-int verb_cert_ca(struct ployzctl *ctl, int argc, char **argv)
+int verb_cert_ca(struct ployzctl *ctl, _unused_ const struct command *command)
 {
 	_cleanup_(cert_ca_freep) struct cert_ca *ca = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	const int code = session_begin(ctl, "cert ca", argc, argv, 0, 0, NULL, NULL);
+	const int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
+		return code;
 	if (await_answer(ctl, SUBJECT_CERT_CA, NULL, CERTD_USEC, (void *)&ca, &failure) < 0)
 		return await_report(ctl, &failure);
 	if (ctl->options.json)
@@ -112,42 +102,24 @@ int verb_cert_ca(struct ployzctl *ctl, int argc, char **argv)
 
 /* --- rotate */
 
-static const struct config_row rotate_rows[] = {
-	{ "yes", CONFIG_BOOL, 0, NULL, NULL, "do not ask for confirmation", 0, 0 },
-	CONFIG_END,
-};
-
-static void on_rotated(int exit_code, void *userdata)
+int verb_cert_rotate(struct ployzctl *ctl, _unused_ const struct command *command)
 {
-	struct ployzctl *ctl = userdata;
+	int code = session_open(ctl);
 
-	if (exit_code == EXIT_DONE && !ctl->options.json)
-		terminal_line(stdout,
-			      "keys and certificates replaced; give clients the new `ployzctl "
-			      "cert ca`, and replace the secrets of routes yourself");
-	else if (exit_code == EXIT_NO)
-		terminal_line(stderr, "the rotation is incomplete; clients may already need the "
-				      "new `ployzctl cert ca`");
-	session_end(ctl, exit_code);
-}
-
-int verb_cert_rotate(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	bool yes = false;
-	int code = arguments_take(ctl, "cert rotate", rotate_rows, NULL, &yes, argc, argv, 0, 0,
-				  &words);
-
-	if (!code)
-		code = session_open(ctl);
 	if (code)
-		return MAX2(code, 0);
-	if (!session_confirm(yes,
+		return code;
+	if (!session_confirm(ctl->options.yes,
 			     "Replace the cluster's CA and the ACME account's key, and order every "
 			     "certificate again? Clients that trust the old CA will fail.",
 			     "replace the keys of the gateways", &code))
 		return code;
-	obtain_certificates(ctl, SUBJECT_CERT_ROTATE, &(struct cert_request){ .ns = NULL },
-			    on_rotated, ctl);
-	return session_run(ctl);
+	code = obtain_certificates(ctl, SUBJECT_CERT_ROTATE, &(struct cert_request){ .ns = NULL });
+	if (code == EXIT_DONE && !ctl->options.json)
+		terminal_line(stdout,
+			      "keys and certificates replaced; give clients the new `ployzctl "
+			      "cert ca`, and replace the secrets of routes yourself");
+	else if (code == EXIT_NO)
+		terminal_line(stderr, "the rotation is incomplete; clients may already need the "
+				      "new `ployzctl cert ca`");
+	return code;
 }

@@ -10,46 +10,18 @@ struct confirming {
 	struct ployzctl *ctl;
 	const char *ns;
 	enum confirm_extent extent;
-	int exit_code; /* if the gateways that answer have made the change */
-	struct keyring keyring;
-	struct store_reading *reading;
-	char **asked, **waiting; /* machines of this round, and of the next */
-	struct strbuf lacks;	 /* lines of this round */
-	size_t n_lacks, fewest;
-	struct bus_scatter *scatter;
-	struct timer *timer;
-	uint64_t deadline_usec;
 	confirm_judge_fn judge;
-	confirm_fn fn;
-	void *userdata;
+	const void *wanted;
+	int exit_code;	     /* if the gateways that answer have made the change */
+	char **waiting;	     /* the machines of the next round */
+	struct strbuf lacks; /* lines of this round */
+	size_t n_lacks;
 };
 
-static void finish(struct confirming *c, int exit_code)
+static void confirming_clear(struct confirming *c)
 {
-	store_reading_free(c->reading);
-	keyring_clear(&c->keyring);
-	strv_free(c->asked);
 	strv_free(c->waiting);
 	strbuf_clear(&c->lacks);
-	timer_free(c->timer);
-	c->fn(exit_code, c->userdata);
-	free(c);
-}
-
-static void end_round(struct confirming *c)
-{
-	if (c->n_lacks < c->fewest) {
-		c->fewest = c->n_lacks;
-		c->deadline_usec = boot_now_usec() + TIMEOUT_USEC;
-	}
-	if (!c->waiting)
-		finish(c, c->exit_code);
-	else if (boot_now_usec() < c->deadline_usec)
-		timer_arm(c->timer, REPEAT_USEC);
-	else
-		finish(c, session_refuse_lines(FAILURE_NOT_READY, NEXT_STATUS,
-					       "not every gateway has made the change%s",
-					       c->lacks.text));
 }
 
 static void add_lack(struct confirming *c, const char *machine, const char *route, const char *lack)
@@ -61,17 +33,9 @@ static void add_lack(struct confirming *c, const char *machine, const char *rout
 		strbuf_printf(&c->lacks, "\n%s on machine %s: %s", route, machine, line);
 }
 
-static void on_routes(const char *machine, const struct failure *failure, void *answer,
-		      void *userdata)
+static void judge_gateway(struct confirming *c, const char *machine, const struct route_list *list)
 {
-	struct confirming *c = userdata;
-	const struct route_list *list = answer;
-
-	if (!machine) {
-		end_round(c);
-		return;
-	}
-	if (failure && c->extent == CONFIRM_ALL) {
+	if (!list && c->extent == CONFIRM_ALL) {
 		session_refuse(FAILURE_NOT_READY, NEXT_STATUS,
 			       "cannot confirm the recorded change on machine %s: its routed does "
 			       "not answer, and its gateway may serve as before",
@@ -79,7 +43,7 @@ static void on_routes(const char *machine, const struct failure *failure, void *
 		c->exit_code = EXIT_NO;
 		return;
 	}
-	if (failure) {
+	if (!list) {
 		terminal_line(
 			stderr,
 			"the gateway of machine %s does not answer; it follows when it is back",
@@ -93,50 +57,57 @@ static void on_routes(const char *machine, const struct failure *failure, void *
 		if ((route->error && c->extent == CONFIRM_SERVED) ||
 		    (c->ns && !streq(route->ns, c->ns)))
 			continue;
-		lack = list->proxy_error ? list->proxy_error : c->judge(route, c->userdata);
+		lack = list->proxy_error ? list->proxy_error : c->judge(route, c->wanted);
 		if (lack)
 			add_lack(c, machine, route->key, lack);
 	}
 }
 
-static void begin_round(void *userdata)
+static int ask_gateways(struct confirming *c)
 {
-	struct confirming *c = userdata;
+	_cleanup_(strv_freep) char **asked = steal(c->waiting);
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+	const int r =
+		await_machines(c->ctl, SUBJECT_ROUTED_ROUTES, asked, NULL, ANSWER_USEC, &answers);
 
-	strv_free(c->asked);
-	c->asked = steal(c->waiting);
 	strbuf_clear(&c->lacks);
 	c->n_lacks = 0;
-	bus_scatter(c->ctl->bus, SUBJECT_ROUTED_ROUTES, c->asked, NULL, ANSWER_USEC, on_routes, c,
-		    &c->scatter);
+	for (size_t i = 0; r == 0 && i < answers.count; i++)
+		judge_gateway(c, answers.items[i].machine, answers.items[i].value);
+	return r;
 }
 
-static void on_members(const struct failure *failure, void *userdata)
+int confirm_gateways(struct ployzctl *ctl, const char *ns, enum confirm_extent extent,
+		     confirm_judge_fn judge, const void *wanted)
 {
-	struct confirming *c = userdata;
+	_cleanup_(confirming_clear) struct confirming c = {
+		.ctl = ctl, .ns = ns, .extent = extent, .judge = judge, .wanted = wanted
+	};
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	uint64_t deadline_usec = 0;
+	size_t fewest = SIZE_MAX;
 
-	if (failure) {
-		session_report(failure);
-		finish(c, EXIT_NO);
-		return;
+	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0) {
+		const int code = await_report(ctl, &failure);
+
+		return ctl->ended ? code : EXIT_NO;
 	}
-	for (struct map_item *i = NULL; (i = map_next(&c->keyring.members, i));)
-		strv_push(&c->waiting, xstrdup(i->key));
-	begin_round(c);
-}
-
-void confirm_gateways(struct ployzctl *ctl, const char *ns, enum confirm_extent extent,
-		      confirm_judge_fn judge, confirm_fn fn, void *userdata)
-{
-	struct confirming *c = xcalloc(1, sizeof(*c));
-
-	*c = (struct confirming){ .ctl = ctl,
-				  .ns = ns,
-				  .extent = extent,
-				  .fewest = SIZE_MAX,
-				  .judge = judge,
-				  .fn = fn,
-				  .userdata = userdata };
-	c->timer = timer_new(ctl->loop, begin_round, c);
-	c->reading = keyring_read(ctl->bus, KEYRING_MACHINES, &c->keyring, on_members, c);
+	for (struct map_item *i = NULL; (i = map_next(&keyring.members, i));)
+		strv_push(&c.waiting, xstrdup(i->key));
+	while (ask_gateways(&c) == 0) {
+		if (!c.waiting)
+			return c.exit_code;
+		if (c.n_lacks < fewest) {
+			fewest = c.n_lacks;
+			deadline_usec = boot_now_usec() + TIMEOUT_USEC;
+		}
+		if (boot_now_usec() >= deadline_usec)
+			return session_refuse_lines(FAILURE_NOT_READY, NEXT_STATUS,
+						    "not every gateway has made the change%s",
+						    c.lacks.text);
+		if (await_pause(ctl, REPEAT_USEC) < 0)
+			break;
+	}
+	return await_report(ctl, NULL);
 }

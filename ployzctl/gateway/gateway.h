@@ -12,49 +12,49 @@
 
 /* --- lend.c: passes the secrets of a manifest's routes to certd */
 
-/* Exactly one of `failure` and `answer` is set; both are borrowed. */
-typedef void (*lend_fn)(const struct failure *failure, const void *answer, void *userdata);
-/* Sends certd.check or certd.keep with the secrets that exist. `manifest` is borrowed. */
-void lend_secrets(struct ployzctl *ctl, enum subject_id subject, const struct manifest *manifest,
-		  lend_fn fn, void *userdata);
+/* Sends certd.check or certd.keep with the secrets that exist. Returns like await_answer(). */
+int lend_secrets(struct ployzctl *ctl, enum subject_id subject, const struct manifest *manifest,
+		 void *ret, struct failure *failure);
 
 /* --- confirm.c: waits until every gateway has made a change */
 
 /* Returns what the gateway still lacks for the route (borrowed), or NULL. */
-typedef const char *(*confirm_judge_fn)(const struct route_view *route, void *userdata);
-/* Gets EXIT_DONE, or an exit code after an error was printed. */
-typedef void (*confirm_fn)(int exit_code, void *userdata);
+typedef const char *(*confirm_judge_fn)(const struct route_view *route, const void *wanted);
 enum confirm_extent {
 	CONFIRM_SERVED, /* skips routes with an error, and only mentions a silent gateway */
 	CONFIRM_ALL,
 };
-/* Judges the routes of `ns`, or of all namespaces if that is NULL. */
-void confirm_gateways(struct ployzctl *ctl, const char *ns, enum confirm_extent extent,
-		      confirm_judge_fn judge, confirm_fn fn, void *userdata);
+/* Judges the routes of `ns`, or of all namespaces if that is NULL. Returns 0, or an exit code after
+ * printing an error. */
+int confirm_gateways(struct ployzctl *ctl, const char *ns, enum confirm_extent extent,
+		     confirm_judge_fn judge, const void *wanted);
 
 /* --- obtain.c */
 
 /* Sends certd.renew or certd.rotate, shows the progress, and waits until every gateway has the
- * certificates. The members of `request` are borrowed. */
-void obtain_certificates(struct ployzctl *ctl, enum subject_id subject,
-			 const struct cert_request *request, confirm_fn fn, void *userdata);
+ * certificates. Returns like confirm_gateways(). */
+int obtain_certificates(struct ployzctl *ctl, enum subject_id subject,
+			const struct cert_request *request);
 /* Returns the end of the certificate as YYYY-MM-DD, or NULL. The caller owns the result. */
 char *obtain_end_date(const struct certificate *certificate);
 
 /* --- acme.c */
 
-int verb_acme_set(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_acme_set;
+int verb_acme_set(struct ployzctl *ctl, const struct command *command);
 
 /* --- cert.c */
 
-int verb_cert_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_cert_renew(struct ployzctl *ctl, int argc, char **argv);
-int verb_cert_ca(struct ployzctl *ctl, int argc, char **argv);
-int verb_cert_rotate(struct ployzctl *ctl, int argc, char **argv);
+int verb_cert_ls(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_cert_renew;
+int verb_cert_renew(struct ployzctl *ctl, const struct command *command);
+int verb_cert_ca(struct ployzctl *ctl, const struct command *command);
+int verb_cert_rotate(struct ployzctl *ctl, const struct command *command);
 
 /* --- pause.c */
 
-int verb_route_pause(struct ployzctl *ctl, int argc, char **argv);
-int verb_route_resume(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_route_pause;
+int verb_route_pause(struct ployzctl *ctl, const struct command *command);
+int verb_route_resume(struct ployzctl *ctl, const struct command *command);
 
 #endif

@@ -2,36 +2,6 @@
  * needs no key of its own for this, and certd can decrypt no other secret. */
 #include "ployzctl/gateway/gateway.h"
 
-struct lending {
-	struct ployzctl *ctl;
-	enum subject_id subject;
-	struct tls_check request; /* its manifest is borrowed */
-	struct secret **secrets;  /* borrowed; the newest entries come last */
-	size_t n_secrets;
-	lend_fn fn;
-	void *userdata;
-};
-
-static void on_answer(const struct failure *failure, void *answer, void *userdata)
-{
-	struct lending *lending = userdata;
-
-	lending->fn(failure, answer, lending->userdata);
-	lending->request.manifest = NULL;
-	codec_clear(&tls_check_schema, &lending->request);
-	free(lending);
-}
-
-static const struct secret_version *stored_version(const struct lending *lending,
-						   const struct setting *wanted)
-{
-	for (size_t i = lending->n_secrets; i-- > 0;)
-		if (streq(lending->secrets[i]->ns, lending->request.manifest->ns) &&
-		    streq(lending->secrets[i]->name, wanted->secret))
-			return secret_version(lending->secrets[i], wanted->version);
-	return NULL;
-}
-
 static bool is_lent(const struct tls_check *request, const struct setting *wanted)
 {
 	for (size_t i = 0; i < request->n_secrets; i++)
@@ -41,77 +11,50 @@ static bool is_lent(const struct tls_check *request, const struct setting *wante
 	return false;
 }
 
-/* Returns a secret that exists and has not been lent yet, or NULL. */
-static const struct setting *next_secret(const struct lending *lending)
+/* Adds the secret to the request, if it exists and has not been lent yet. */
+static int lend(struct ployzctl *ctl, const struct secrets *stored, const struct setting *wanted,
+		struct tls_check *request, struct failure *failure)
 {
-	const struct manifest *manifest = lending->request.manifest;
+	const struct secret *secret = secrets_find(stored, request->manifest->ns, wanted->secret);
+	const struct secret_version *version =
+		secret && wanted->version ? secret_version(secret, wanted->version) : NULL;
+	_cleanup_free_ struct sealed *sealed = NULL;
+	struct secret_set original = { .ns = request->manifest->ns, .name = wanted->secret };
+	int r;
 
-	for (size_t i = 0; i < manifest->n_services; i++)
-		for (const struct setting *at = NULL;
-		     (at = service_route_secret(&manifest->services[i], at));)
-			if (at->version && stored_version(lending, at) &&
-			    !is_lent(&lending->request, at))
-				return at;
-	return NULL;
-}
-
-static void send_next(struct lending *lending);
-
-static void on_lent(const struct failure *failure, void *answer, void *userdata)
-{
-	struct lending *lending = userdata;
-
-	if (failure) {
-		on_answer(failure, NULL, lending);
-		return;
-	}
-	codec_copy_into(&sealed_schema,
-			array_add(lending->request.secrets, lending->request.n_secrets), answer);
-	send_next(lending);
-}
-
-static void send_next(struct lending *lending)
-{
-	const struct ployzctl *ctl = lending->ctl;
-	const struct setting *wanted = next_secret(lending);
-	const struct secret_version *version = wanted ? stored_version(lending, wanted) : NULL;
-	struct secret_set original = { .ns = lending->request.manifest->ns };
-
-	if (!version) {
-		bus_ask(ctl->bus, lending->subject, ctl->machine, &lending->request, CERTD_USEC,
-			on_answer, lending, NULL);
-		return;
-	}
-	original.name = wanted->secret;
+	if (!version || is_lent(request, wanted))
+		return 0;
 	original.version = version->version;
 	original.sealed = version->sealed;
 	original.recipients = version->recipients;
 	original.n_recipients = version->n_recipients;
-	bus_ask(ctl->bus, SUBJECT_AGENT_LEND, ctl->machine, &(struct secret_lend){ &original },
-		CHANGE_USEC, on_lent, lending, NULL);
+	r = await_answer(ctl, SUBJECT_AGENT_LEND, &(struct secret_lend){ &original }, CHANGE_USEC,
+			 &sealed, failure);
+	if (r == 0)
+		*array_add(request->secrets, request->n_secrets) = *sealed;
+	return r;
 }
 
-static void on_secrets(struct secret **secrets, size_t count, void *userdata)
+/* The request borrows its manifest. */
+static void request_clear(struct tls_check *request)
 {
-	struct lending *lending = userdata;
-
-	lending->secrets = secrets;
-	lending->n_secrets = count;
-	send_next(lending);
+	request->manifest = NULL;
+	codec_clear(&tls_check_schema, request);
 }
 
-void lend_secrets(struct ployzctl *ctl, enum subject_id subject, const struct manifest *manifest,
-		  lend_fn fn, void *userdata)
+int lend_secrets(struct ployzctl *ctl, enum subject_id subject, const struct manifest *manifest,
+		 void *ret, struct failure *failure)
 {
-	struct lending *lending = xcalloc(1, sizeof(*lending));
+	_cleanup_(request_clear) struct tls_check request = { .manifest =
+								      (struct manifest *)manifest };
+	_cleanup_(secrets_clear) struct secrets stored = { 0 };
+	int r = 0;
 
-	*lending = (struct lending){ .ctl = ctl,
-				     .subject = subject,
-				     .request.manifest = (struct manifest *)manifest,
-				     .fn = fn,
-				     .userdata = userdata };
 	if (manifest_has_route_secrets(manifest))
-		secrets_read(ctl, manifest->ns, NULL, on_secrets, lending);
-	else
-		send_next(lending);
+		r = secrets_read(ctl, manifest->ns, NULL, &stored, failure);
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (const struct setting *at = NULL;
+		     r == 0 && (at = service_route_secret(&manifest->services[i], at));)
+			r = lend(ctl, &stored, at, &request, failure);
+	return r < 0 ? r : await_answer(ctl, subject, &request, CERTD_USEC, ret, failure);
 }

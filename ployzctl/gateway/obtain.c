@@ -7,16 +7,12 @@
 #define DNS_TIMEOUT_USEC (600 * 1000000ULL) /* the same while a wildcard is being ordered */
 
 struct obtaining {
-	struct ployzctl *ctl;
-	struct cert_request request; /* its members are borrowed */
-	bool insists;		     /* an old certificate does not count as success */
-	struct cert_list *list;	     /* the last answer */
-	struct map hosts;	     /* host → its item in `list` */
+	const struct cert_request *request;
+	bool insists;		/* an old certificate does not count as success */
+	struct cert_list *list; /* the last answer */
+	struct map hosts;	/* host → its item in `list` */
 	uint64_t progress_usec;
-	struct timer *timer;
 	int exit_code;
-	confirm_fn fn;
-	void *userdata;
 };
 
 char *obtain_end_date(const struct certificate *certificate)
@@ -29,25 +25,20 @@ char *obtain_end_date(const struct certificate *certificate)
 	return date;
 }
 
-static void finish(int exit_code, void *userdata)
+static void obtaining_clear(struct obtaining *o)
 {
-	struct obtaining *o = userdata;
-
 	cert_list_free(o->list);
 	map_clear(&o->hosts, NULL);
-	timer_free(o->timer);
-	o->fn(o->exit_code ? o->exit_code : exit_code, o->userdata);
-	free(o);
 }
 
 /* A host without a certificate has been reported, or belongs to another namespace. */
-static const char *judge(const struct route_view *route, void *userdata)
+static const char *judge(const struct route_view *route, const void *wanted)
 {
-	const struct obtaining *o = userdata;
+	const struct obtaining *o = wanted;
 	_cleanup_free_ char *host = xstrndup(route->key, strcspn(route->key, "/"));
 	const struct cert_view *view = map_get(&o->hosts, host);
 
-	if (view ? !view->usable : o->request.host != NULL)
+	if (view ? !view->usable : o->request->host != NULL)
 		return NULL;
 	if (route->lacks || !view)
 		return route->lacks;
@@ -91,14 +82,15 @@ static void report(struct obtaining *o, const struct cert_view *view)
 		o->exit_code = EXIT_NO;
 }
 
-/* Returns how long to wait for further progress; 0 if no certificate is awaited. */
-static uint64_t take(struct obtaining *o, const struct cert_list *answer)
+/* Takes ownership of `answer`. Returns how long to wait for further progress; 0 if no certificate
+ * is awaited. */
+static uint64_t take(struct obtaining *o, struct cert_list *answer)
 {
 	_cleanup_(cert_list_freep) struct cert_list *old = o->list;
 	_cleanup_(map_clear_borrowed) struct map before = o->hosts;
 	uint64_t timeout = 0;
 
-	o->list = codec_copy(&cert_list_schema, answer);
+	o->list = answer;
 	o->hosts = (struct map)MAP_INIT;
 	for (size_t i = 0; i < o->list->n_certificates; i++) {
 		struct cert_view *view = &o->list->certificates[i];
@@ -116,44 +108,38 @@ static uint64_t take(struct obtaining *o, const struct cert_list *answer)
 	return timeout;
 }
 
-static void on_list(const struct failure *failure, void *answer, void *userdata)
+/* Polls certd until no certificate is awaited, or none has made progress for too long. */
+static int follow(struct ployzctl *ctl, struct obtaining *o, enum subject_id subject,
+		  struct failure *failure)
 {
-	struct obtaining *o = userdata;
-	uint64_t timeout = 0;
+	for (;; subject = SUBJECT_CERT_LIST) {
+		struct cert_list *list = NULL;
+		const int r = await_answer(ctl, subject, o->request, CERTD_USEC, &list, failure);
+		uint64_t timeout;
 
-	if (failure) {
-		finish(session_report(failure), o);
-		return;
+		if (r < 0)
+			return r;
+		timeout = take(o, list);
+		if (!timeout || boot_now_usec() >= o->progress_usec + timeout)
+			return 0;
+		if (await_pause(ctl, REPEAT_USEC + REPEAT_HOST_USEC * list->n_certificates) < 0)
+			return -EINTR;
 	}
-	timeout = take(o, answer);
-	if (timeout && boot_now_usec() < o->progress_usec + timeout) {
-		timer_arm(o->timer, REPEAT_USEC + REPEAT_HOST_USEC * o->list->n_certificates);
-		return;
-	}
-	for (size_t i = 0; i < o->list->n_certificates; i++)
-		report(o, &o->list->certificates[i]);
-	confirm_gateways(o->ctl, o->request.ns, CONFIRM_SERVED, judge, finish, o);
 }
 
-static void on_timer(void *userdata)
+int obtain_certificates(struct ployzctl *ctl, enum subject_id subject,
+			const struct cert_request *request)
 {
-	struct obtaining *o = userdata;
+	_cleanup_(obtaining_clear) struct obtaining o = {
+		.request = request, .insists = request->host || subject == SUBJECT_CERT_ROTATE
+	};
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int code;
 
-	bus_ask(o->ctl->bus, SUBJECT_CERT_LIST, o->ctl->machine, &o->request, CERTD_USEC, on_list,
-		o, NULL);
-}
-
-void obtain_certificates(struct ployzctl *ctl, enum subject_id subject,
-			 const struct cert_request *request, confirm_fn fn, void *userdata)
-{
-	struct obtaining *o = xcalloc(1, sizeof(*o));
-
-	*o = (struct obtaining){ .ctl = ctl,
-				 .request = *request,
-				 .insists = request->host || subject == SUBJECT_CERT_ROTATE,
-				 .fn = fn,
-				 .userdata = userdata };
-	o->timer = timer_new(ctl->loop, on_timer, o);
-	ctl->interrupted = NULL;
-	bus_ask(ctl->bus, subject, ctl->machine, request, CERTD_USEC, on_list, o, NULL);
+	if (follow(ctl, &o, subject, &failure) < 0)
+		return await_report(ctl, &failure);
+	for (size_t i = 0; i < o.list->n_certificates; i++)
+		report(&o, &o.list->certificates[i]);
+	code = confirm_gateways(ctl, request->ns, CONFIRM_SERVED, judge, &o);
+	return o.exit_code && !ctl->ended ? o.exit_code : code;
 }

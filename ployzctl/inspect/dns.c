@@ -15,11 +15,7 @@ static const struct config_row dns_rows[] = {
 	  "a record type, such as A, SRV or TXT", 0, 0 },
 	CONFIG_END,
 };
-
-struct query {
-	struct ployzctl *ctl;
-	struct resolve_request request;
-};
+const struct verb_options options_dns_query = { dns_rows, sizeof(struct dns_options), NULL };
 
 static void print_answer(const struct resolve_request *request, const struct resolved *resolved)
 {
@@ -44,55 +40,29 @@ static void print_answer(const struct resolve_request *request, const struct res
 			       resolved->stale_since);
 }
 
-static void on_resolved(const struct failure *failure, void *answer, void *userdata)
+int verb_dns_query(struct ployzctl *ctl, const struct command *command)
 {
-	const struct query *query = userdata;
-	struct ployzctl *ctl = query->ctl;
-	const struct resolved *resolved = answer;
+	const struct dns_options *options = command->options;
+	const struct resolve_request request = { .name = command->words[0],
+						 .type = options->type,
+						 .ns = options->as };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(resolved_freep) struct resolved *resolved = NULL;
+	int code = options->as ? namespace_argument(options->as) : 0;
 
-	if (failure) {
-		session_fail(ctl, failure);
-		return;
-	}
+	if (!code)
+		code = session_open(ctl);
+	if (code)
+		return code;
+	if ((options->as && namespace_check(ctl, options->as, &failure) < 0) ||
+	    await_answer(ctl, SUBJECT_DNSD_RESOLVE, &request, REQUEST_USEC, &resolved, &failure) <
+		    0)
+		return await_report(ctl, &failure);
 	if (ctl->options.json)
 		session_json_value(older_fields(codec_encode(&resolved_schema, resolved)));
 	else
-		print_answer(&query->request, resolved);
-	session_end(ctl, streq(resolved->status, "NOERROR") || streq(resolved->status, "FORWARDED")
-				 ? EXIT_DONE
-				 : EXIT_NO);
-}
-
-static void ask(void *userdata)
-{
-	struct query *query = userdata;
-
-	bus_ask(query->ctl->bus, SUBJECT_DNSD_RESOLVE, query->ctl->machine, &query->request,
-		REQUEST_USEC, on_resolved, query, NULL);
-}
-
-int verb_dns_query(struct ployzctl *ctl, int argc, char **argv)
-{
-	_cleanup_(strv_freep) char **words = NULL;
-	struct dns_options options;
-	struct query query = { .ctl = ctl };
-	CLEANUP_OPTIONS(dns_rows, &options);
-	int code = arguments_take(ctl, "dns query", dns_rows, NULL, &options, argc, argv, 1, 1,
-				  &words);
-
-	if (!code && options.as)
-		code = namespace_argument(options.as);
-	if (!code)
-		code = session_open(ctl);
-	if (!code) {
-		query.request = (struct resolve_request){ .name = words[0],
-							  .type = options.type,
-							  .ns = options.as };
-		if (options.as)
-			namespace_require(ctl, options.as, ask, &query);
-		else
-			ask(&query);
-		code = session_run(ctl);
-	}
-	return MAX2(code, 0);
+		print_answer(&request, resolved);
+	if (streq(resolved->status, "NOERROR") || streq(resolved->status, "FORWARDED"))
+		return EXIT_DONE;
+	return EXIT_NO;
 }

@@ -20,6 +20,7 @@ static const struct config_row events_rows[] = {
 	CONFIG_END,
 };
 static const struct short_option shorts[] = { { 'f', "follow" }, { 0, NULL } };
+const struct verb_options options_events = { events_rows, sizeof(struct events_options), shorts };
 
 /* A formatted entry, buffered until all streams have been read. */
 struct held_entry {
@@ -190,14 +191,6 @@ static void end(void *userdata)
 	session_end(userdata, EXIT_DONE);
 }
 
-static void end_unless_following(void *userdata)
-{
-	const struct events *events = userdata;
-
-	if (!events->options.follow)
-		end(events->ctl);
-}
-
 static void on_live(_unused_ uint64_t sequence, void *userdata)
 {
 	struct source *source = userdata;
@@ -212,10 +205,6 @@ static void on_live(_unused_ uint64_t sequence, void *userdata)
 	show_held(events);
 	events->live = true;
 	fflush(stdout);
-	if (events->ns && !events->found)
-		namespace_require(events->ctl, events->ns, end_unless_following, events);
-	else
-		end_unless_following(events);
 }
 
 static void on_restart(void *userdata)
@@ -238,7 +227,7 @@ static void on_lost(const struct failure *why, void *userdata)
 	if (events->switching)
 		return;
 	if (events->mirror) {
-		session_fail(events->ctl, why);
+		session_end(events->ctl, session_report(why));
 		return;
 	}
 	terminal_line(stderr, "ployzctl: %s; reading this machine's local mirrors", why->message);
@@ -282,6 +271,18 @@ static void attach(void *userdata)
 	}
 }
 
+/* The callbacks print the stored entries, and with --follow the later ones. */
+static int await_entries(struct events *events)
+{
+	struct ployzctl *ctl = events->ctl;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (await_flag(ctl, &events->live) < 0 ||
+	    (events->ns && !events->found && namespace_check(ctl, events->ns, &failure) < 0))
+		return await_report(ctl, &failure);
+	return events->options.follow ? await_end(ctl) : EXIT_DONE;
+}
+
 static int read_log(struct events *events)
 {
 	static const struct {
@@ -306,25 +307,17 @@ static int read_log(struct events *events)
 						      .name = streams[i].name };
 	events->reattach = deferred_new(ctl->loop, attach, events);
 	attach(events);
-	code = session_run(ctl);
+	code = await_entries(events);
 	detach(events);
 	deferred_free(events->reattach);
 	return code;
 }
 
-int verb_events(struct ployzctl *ctl, int argc, char **argv)
+int verb_events(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	struct events events = { .ctl = ctl };
-	CLEANUP_OPTIONS(events_rows, &events.options);
-	int code = arguments_take(ctl, "events", events_rows, shorts, &events.options, argc, argv,
-				  0, 1, &words);
+	struct events events = { .ctl = ctl,
+				 .options = *(const struct events_options *)command->options,
+				 .ns = command->words[0] };
 
-	if (!code && words)
-		code = namespace_argument(words[0]);
-	if (!code) {
-		events.ns = words ? words[0] : NULL;
-		code = read_log(&events);
-	}
-	return MAX2(code, 0);
+	return read_log(&events);
 }

@@ -34,12 +34,12 @@ struct observed_routes {
 struct status {
 	struct ployzctl *ctl;
 	const struct snapshot *snapshot;
-	bool doctor;		       /* print only the problems */
-	bool verbose;		       /* print the full report */
-	uint64_t wait_usec;	       /* timeout of each request */
+	struct snapshot *owned; /* `snapshot`, if status_gather() has read it */
+	bool doctor;		/* test the firewalls, and skip what only the full report shows */
+	uint64_t wait_usec;	/* timeout of each request */
 	uint64_t asked_usec, now_usec; /* CLOCK_REALTIME before and after the requests */
 	struct problem_list local;     /* problems found by status_check_local */
-	const struct records *records; /* deploy records; NULL: see `records_error` */
+	struct records *records;       /* deploy records; NULL: see `records_error` */
 	char *records_error;
 	struct lease_list *leases; /* NULL if the request failed */
 	char *leases_error;
@@ -61,14 +61,6 @@ struct status {
 	struct problem_list firewalls;
 	char **silent;	       /* machines that such a test could not connect to */
 	struct pairs untested; /* machine → why it has made no such test */
-
-	unsigned pending; /* number of outstanding answers */
-	uint64_t begun_usec;
-	struct records_read *read;
-	struct store_reading *keyring_reading;
-	struct bus_subscription *pings;
-	struct timer *gather;
-	struct bus_scatter *scatter, *trials;
 };
 
 /* --- status-problems.c (pure) */
@@ -104,8 +96,9 @@ void status_print_brief(const struct status *status, const struct problem_list *
 void status_list_problems(const struct problem_list *problems);
 /* Prints the full report. */
 void status_print(const struct status *status, const struct problem_list *problems);
-/* Prints the report as one line of JSON, and then ends the session with `code`. */
-void status_print_json(const struct status *status, const struct problem_list *problems, int code);
+/* Returns the report as a new reference. Its heads lack the manifests; see older_add_manifests().
+ */
+json_t *status_json(const struct status *status, const struct problem_list *problems);
 
 /* Prints only the problems and the notes, for `doctor`. */
 void status_print_problems(const struct status *status, const struct problem_list *problems);
@@ -114,18 +107,48 @@ void status_print_problems(const struct status *status, const struct problem_lis
 
 /* Checks this machine's keys, directories, programs and limits, and adds any problems to `list`. */
 void status_check_local(const struct ployzctl *ctl, struct problem_list *list);
-/* Returns the error that a local daemon logged in the last few seconds, or NULL. The caller owns
- * the result. */
-char *status_last_error(const struct ployzctl *ctl, const char *daemon);
+/* Returns the error that a local daemon logged since a few seconds before `asked_usec`
+ * (CLOCK_REALTIME), or NULL. The caller owns the result. */
+char *status_last_error(const struct ployzctl *ctl, const char *daemon, uint64_t asked_usec);
+
+/* --- status-gather.c */
+
+/* Fills `status`, in which the caller has set `ctl` and `doctor`. What does not answer is part of
+ * the result, so only the loss of both the store and the mirrors is a failure. Returns like
+ * await_answer(). */
+int status_gather(struct status *status, struct failure *failure);
+void status_clear(struct status *status);
 
 /* --- status.c */
 
-int verb_status(struct ployzctl *ctl, int argc, char **argv);
-int verb_doctor(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_status;
+int verb_status(struct ployzctl *ctl, const struct command *command);
+int verb_doctor(struct ployzctl *ctl, const struct command *command);
+
+/* --- ps-gather.c */
+
+struct ps_listing {
+	const char *ns; /* NULL: all namespaces */
+	struct snapshot *snapshot;
+	struct instance_row {
+		char *machine;
+		struct instance *instance;
+		bool unknown; /* `instance` is only the last report */
+	} *rows;	      /* sorted by namespace, service and slot */
+	size_t n_rows;
+	struct census census;
+};
+/* The caller clears `ret` in every case. Returns like await_answer(). */
+int ps_gather(struct ployzctl *ctl, const char *ns, struct ps_listing *ret,
+	      struct failure *failure);
+bool ps_is_committed(const struct ps_listing *listing, const struct instance *instance);
+/* Returns a new reference. */
+json_t *ps_json(const struct ps_listing *listing, const struct instance_row *row);
+void ps_clear(struct ps_listing *listing);
 
 /* --- ps.c */
 
-int verb_ps(struct ployzctl *ctl, int argc, char **argv);
+int verb_ps(struct ployzctl *ctl, const struct command *command);
 
 /* --- targets.c: the services selected by the arguments of `logs` */
 
@@ -154,7 +177,8 @@ int since_parse(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct 
 
 /* --- logs.c */
 
-int verb_logs(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_logs;
+int verb_logs(struct ployzctl *ctl, const struct command *command);
 
 /* --- event-lines.c: entries of the log as text */
 
@@ -172,7 +196,8 @@ void event_lines(struct event_memory *memory, const struct stream_entry *entry, 
 
 /* --- events.c */
 
-int verb_events(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_events;
+int verb_events(struct ployzctl *ctl, const struct command *command);
 
 /* --- route.c */
 
@@ -180,11 +205,15 @@ int verb_events(struct ployzctl *ctl, int argc, char **argv);
  * server" or "error". */
 size_t route_ready(const struct route_view *route);
 const char *route_state(const struct route_view *route);
-int verb_route_ls(struct ployzctl *ctl, int argc, char **argv);
+/* Asks each member's gateway; the value of an answer is a struct route_list. Returns like
+ * await_answer(). */
+int route_gather(struct ployzctl *ctl, struct answers *ret, struct failure *failure);
+int verb_route_ls(struct ployzctl *ctl, const struct command *command);
 
 /* --- dns.c */
 
-int verb_dns_query(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_dns_query;
+int verb_dns_query(struct ployzctl *ctl, const struct command *command);
 
 /* --- schema.c */
 
@@ -194,6 +223,7 @@ const struct codec_schema **schema_list(size_t *ret_count);
 /* Describes a field's type, such as "integer 1 to 65535" or "list of slot". The caller owns the
  * result. */
 char *schema_type(const struct codec_field *field);
-int verb_schema(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_schema;
+int verb_schema(struct ployzctl *ctl, const struct command *command);
 
 #endif

@@ -37,6 +37,7 @@ static const struct config_row logs_rows[] = {
 	CONFIG_END,
 };
 static const struct short_option shorts[] = { { 'f', "follow" }, { 'p', "previous" }, { 0, NULL } };
+const struct verb_options options_logs = { logs_rows, sizeof(struct logs_options), shorts };
 
 struct logs;
 
@@ -72,7 +73,7 @@ struct logs {
 	struct replaced replaced; /* empty without --previous */
 	uint64_t since_usec;	  /* value of --since, as CLOCK_REALTIME */
 	char **machines;
-	struct records_read *records;
+	struct records records; /* read only if the output of a failed deploy is wanted */
 	struct timer *renew;
 	size_t width; /* width of the longest line prefix so far */
 	bool colours;
@@ -406,91 +407,64 @@ static int open_output(struct logs *logs, struct output *output, char *const *ma
 	return bus_subscribe(logs->ctl->bus, subject, on_progress, output, NULL);
 }
 
-static void open_outputs(struct logs *logs)
+/* Finds the targets among the instances that were replaced. */
+static int choose_previous(struct logs *logs, struct failure *failure)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-	for (size_t i = 0; i < logs->n_outputs; i++) {
-		struct output *output = &logs->outputs[i];
-
-		if (open_output(logs, output, logs->machines) < 0) {
-			failure_set(&failure, FAILURE_UNREACHABLE, "run `ployzctl status`",
-				    "cannot subscribe to container output: the local bus is not "
-				    "connected");
-			session_fail(logs->ctl, &failure);
-			return;
-		}
-		for (size_t j = 0; j < output->n_sources; j++)
-			request_lines(&output->sources[j]);
-	}
-	timer_arm(logs->renew, RENEW_USEC);
-	end_when_all_ended(logs);
-}
-
-static void on_records(const struct failure *lost, const struct records *records, void *userdata)
-{
-	struct logs *logs = userdata;
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int r;
-
-	if (lost) {
-		session_fail(logs->ctl, lost);
-		return;
-	}
-	r = logs->options.deploy ? choose_of_deploy(logs, records, &failure)
-				 : choose(logs, records, &failure);
-	if (r < 0)
-		session_fail(logs->ctl, &failure);
-	else
-		open_outputs(logs);
-}
-
-static void open_previous(struct logs *logs)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
 	for (struct map_item *i = NULL; (i = map_next(&logs->replaced.services, i));) {
 		_cleanup_(strv_freep) char **names = strv_split(i->key, "/");
 
 		targets_add(&logs->known, names[0], names[1]);
 	}
-	if (choose(logs, NULL, &failure) < 0) {
-		session_fail(logs->ctl, &failure);
-		return;
-	}
-	for (size_t i = 0; i < logs->n_outputs; i++) {
-		_cleanup_(strv_freep) char **replaced = replaced_of(&logs->outputs[i]);
-
-		if (replaced)
-			continue;
-		session_end(logs->ctl, refuse_previous(&logs->outputs[i].target,
-						       "its history has no replaced instance"));
-		return;
-	}
-	open_outputs(logs);
+	return choose(logs, NULL, failure);
 }
 
 /* Deploy records have no local mirror, so they are read only when needed. */
-static void on_snapshot(const struct snapshot *snapshot, void *userdata)
+static int find_outputs(struct logs *logs, struct failure *failure)
 {
-	struct logs *logs = userdata;
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct ployzctl *ctl = logs->ctl;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	int r = snapshot_read(ctl, &snapshot, failure);
 
+	if (r < 0)
+		return r;
 	logs->machines = snapshot_machines(snapshot);
-	if (logs->options.deploy) {
-		logs->records =
-			records_read(logs->ctl, NULL, logs->options.deploy, on_records, logs);
-		return;
-	}
+	if (logs->options.deploy)
+		return records_read(ctl, NULL, logs->options.deploy, &logs->records, failure)
+			       ?: choose_of_deploy(logs, &logs->records, failure);
 	gather_known(snapshot, &logs->known);
 	if (logs->options.previous)
-		open_previous(logs);
-	else if (choose(logs, NULL, &failure) >= 0)
-		open_outputs(logs);
-	else if (failure.code == FAILURE_NOT_FOUND)
-		logs->records = records_read(logs->ctl, NULL, NULL, on_records, logs);
-	else
-		session_fail(logs->ctl, &failure);
+		return choose_previous(logs, failure);
+	r = choose(logs, NULL, failure);
+	if (r >= 0 || failure->code != FAILURE_NOT_FOUND)
+		return r;
+	failure_clear(failure);
+	return records_read(ctl, NULL, NULL, &logs->records, failure)
+		       ?: choose(logs, &logs->records, failure);
+}
+
+/* Requests the streams; callbacks print them from here on. Returns the exit code. */
+static int follow_outputs(struct logs *logs)
+{
+	for (size_t i = 0; logs->options.previous && i < logs->n_outputs; i++) {
+		_cleanup_(strv_freep) char **replaced = replaced_of(&logs->outputs[i]);
+
+		if (!replaced)
+			return refuse_previous(&logs->outputs[i].target,
+					       "its history has no replaced instance");
+	}
+	for (size_t i = 0; i < logs->n_outputs; i++) {
+		struct output *output = &logs->outputs[i];
+
+		if (open_output(logs, output, logs->machines) < 0)
+			return session_refuse(FAILURE_UNREACHABLE, "run `ployzctl status`",
+					      "cannot subscribe to container output: the local bus "
+					      "is not connected");
+		for (size_t j = 0; j < output->n_sources; j++)
+			request_lines(&output->sources[j]);
+	}
+	timer_arm(logs->renew, RENEW_USEC);
+	end_when_all_ended(logs);
+	return await_end(logs->ctl);
 }
 
 static void stop(const struct source *source)
@@ -528,6 +502,7 @@ static void on_interrupt(void *userdata)
 static int stream(struct logs *logs)
 {
 	struct ployzctl *ctl = logs->ctl;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int code = session_open(ctl);
 
 	if (!code && logs->options.previous)
@@ -540,12 +515,13 @@ static int stream(struct logs *logs)
 	ctl->interrupted_data = logs;
 	logs->colours = isatty(STDOUT_FILENO) && !getenv("NO_COLOR");
 	logs->renew = timer_new(ctl->loop, renew, logs);
-	snapshot_read(ctl, on_snapshot, logs);
-	return session_run(ctl);
+	if (find_outputs(logs, &failure) < 0)
+		return await_report(ctl, &failure);
+	return follow_outputs(logs);
 }
 
-/* Pending subscriptions and requests may still refer to `logs`. That is safe: the loop has ended,
- * and session_close cancels them without invoking their callbacks. */
+/* Pending subscriptions and requests may still refer to `logs`. That is safe: the loop does not run
+ * again, and session_close cancels them without invoking their callbacks. */
 static void logs_clear(struct logs *logs)
 {
 	for (size_t i = 0; i < logs->n_outputs; i++) {
@@ -560,7 +536,7 @@ static void logs_clear(struct logs *logs)
 	targets_clear(&logs->known);
 	strv_free(logs->machines);
 	past_clear(&logs->replaced);
-	records_read_free(logs->records);
+	records_clear(&logs->records);
 }
 
 /* Returns 0, or an exit code after printing an error. */
@@ -586,18 +562,13 @@ static int check_arguments(struct logs *logs)
 	return options->deploy ? deploy_argument(options->deploy) : 0;
 }
 
-int verb_logs(struct ployzctl *ctl, int argc, char **argv)
+int verb_logs(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(logs_clear) struct logs logs = { .ctl = ctl };
-	CLEANUP_OPTIONS(logs_rows, &logs.options);
-	int code = arguments_take(ctl, "logs", logs_rows, shorts, &logs.options, argc, argv, 0,
-				  SIZE_MAX, &words);
+	_cleanup_(logs_clear) struct logs logs = {
+		.ctl = ctl,
+		.options = *(const struct logs_options *)command->options,
+		.names = command->words[0] ? command->words : NULL,
+	};
 
-	logs.names = words;
-	if (!code)
-		code = check_arguments(&logs);
-	if (!code)
-		code = stream(&logs);
-	return MAX2(code, 0);
+	return check_arguments(&logs) ?: stream(&logs);
 }

@@ -5,11 +5,10 @@ struct reading {
 	past_fn fn;
 	void *userdata;
 	uint64_t sequence;
-	bool done;
 	int code;
 };
 
-static void on_entry(const struct stream_entry *entry, void *userdata)
+static void take_head(const struct stream_entry *entry, void *userdata)
 {
 	struct reading *reading = userdata;
 	_cleanup_(strv_freep) char **errors = NULL;
@@ -24,41 +23,24 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 			"%s", errors[0]);
 }
 
-static void on_live(_unused_ uint64_t sequence, void *userdata)
-{
-	((struct reading *)userdata)->done = true;
-}
-
-static void on_lost(const struct failure *why, void *userdata)
-{
-	struct reading *reading = userdata;
-
-	reading->code = session_report(why);
-	reading->done = true;
-}
-
 int past_read(struct ployzctl *ctl, uint64_t *sequence, past_fn fn, void *userdata)
 {
-	static const struct stream_follow_ops ops = { .entry = on_entry,
-						      .live = on_live,
-						      .lost = on_lost };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct reading reading = { .fn = fn, .userdata = userdata, .sequence = *sequence };
 	_cleanup_free_ char *filter = subject_filter(SUBJECT_NAMESPACE);
 	const char *const filters[] = { filter, NULL };
-	const struct stream_follow_options options = {
-		.domain = STORE_DOMAIN,
+	struct stream_scan scan = {
 		.stream = STREAM_INTENT,
 		.filters = filters,
 		.from = *sequence ? STREAM_FROM_SEQUENCE : STREAM_FROM_ALL,
 		.sequence = *sequence ? *sequence + 1 : 0,
-		.once = true,
+		.take = take_head,
+		.target = &reading,
 	};
-	_cleanup_(stream_follow_freep) struct stream_follow *follow =
-		stream_follow_new(ctl->bus, &options, &ops, &reading);
-	int code = await_flag(ctl, &reading.done);
+	const int r = await_scan(ctl, &scan, &failure);
 
 	*sequence = reading.sequence;
-	return code ? code : reading.code;
+	return r < 0 ? await_report(ctl, &failure) : reading.code;
 }
 
 void past_note_replaced(const struct head *head, void *userdata)

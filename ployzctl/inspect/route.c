@@ -36,9 +36,7 @@ const char *route_state(const struct route_view *route)
 }
 
 struct routes {
-	struct ployzctl *ctl;
 	struct table table;
-	struct bus_scatter *scatter;
 	char **errors; /* printed after the table */
 	int code;
 };
@@ -96,23 +94,10 @@ static void print_json(const char *machine, const struct route_list *list)
 	session_json_value(older_fields(json));
 }
 
-static void on_routes(const char *machine, const struct failure *failure, void *answer,
-		      void *userdata)
+static void add_gateway(struct routes *routes, const char *machine, const struct route_list *list)
 {
 	_cleanup_(next_step_clear) struct next_step restart = next_restart("gateway");
-	struct routes *routes = userdata;
-	const struct route_list *list = answer;
 
-	if (!machine) {
-		routes->scatter = NULL;
-		session_end(routes->ctl, routes->code);
-		return;
-	}
-	if (failure) {
-		session_report(failure);
-		routes->code = EXIT_NO;
-		return;
-	}
 	if (list->stale_since)
 		add_error(routes, xasprintf("gateway of machine %s stale since %s: it cannot "
 					    "follow the store and is serving the last known state",
@@ -121,44 +106,58 @@ static void on_routes(const char *machine, const struct failure *failure, void *
 		add_error(routes, xasprintf("cannot serve any route on machine %s: %s; on that "
 					    "machine, %s",
 					    machine, list->proxy_error, restart.text));
-	if (routes->ctl->options.json)
-		print_json(machine, list);
 	for (size_t i = 0; i < list->n_routes; i++)
 		add_route(routes, machine, list, &list->routes[i]);
 }
 
-static void on_snapshot(const struct snapshot *snapshot, void *userdata)
-{
-	struct routes *routes = userdata;
-	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
-
-	bus_scatter(routes->ctl->bus, SUBJECT_ROUTED_ROUTES, machines, NULL, REQUEST_USEC,
-		    on_routes, routes, &routes->scatter);
-}
-
 static void routes_clear(struct routes *routes)
 {
-	bus_scatter_cancel(routes->scatter);
 	table_clear(&routes->table);
 	strv_free(routes->errors);
 }
 
-int verb_route_ls(struct ployzctl *ctl, int argc, char **argv)
+int route_gather(struct ployzctl *ctl, struct answers *ret, struct failure *failure)
+{
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(strv_freep) char **machines = NULL;
+	const int r = snapshot_read(ctl, &snapshot, failure);
+
+	if (r < 0)
+		return r;
+	machines = snapshot_machines(snapshot);
+	return await_machines(ctl, SUBJECT_ROUTED_ROUTES, machines, NULL, REQUEST_USEC, ret);
+}
+
+int verb_route_ls(struct ployzctl *ctl, _unused_ const struct command *command)
 {
 	static const char *const heading[] = { "ROUTE", "KIND",	   "SERVICE", "PORT", "READY",
 					       "STATE", "GATEWAY", "SERVERS", NULL };
-	_cleanup_(routes_clear) struct routes routes = { .ctl = ctl };
-	int code = session_begin(ctl, "route ls", argc, argv, 0, 0, NULL, NULL);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+	_cleanup_(routes_clear) struct routes routes = { .code = EXIT_DONE };
+	int code = session_open(ctl);
 
 	if (code)
-		return MAX2(code, 0);
+		return code;
+	if (route_gather(ctl, &answers, &failure) < 0)
+		return await_report(ctl, &failure);
 	table_init(&routes.table, heading);
 	routes.table.optional = "KIND,PORT,SERVERS";
-	snapshot_read(ctl, on_snapshot, &routes);
-	code = session_run(ctl);
+	for (size_t i = 0; i < answers.count; i++) {
+		const struct machine_answer *answer = &answers.items[i];
+
+		if (!answer->value) {
+			session_report(&answer->failure);
+			routes.code = EXIT_NO;
+			continue;
+		}
+		if (ctl->options.json)
+			print_json(answer->machine, answer->value);
+		add_gateway(&routes, answer->machine, answer->value);
+	}
 	if (!ctl->options.json)
 		table_print(&routes.table);
 	for (char **error = routes.errors; error && *error; error++)
 		session_refuse(FAILURE_NOT_READY, NULL, "%s", *error);
-	return code;
+	return routes.code;
 }

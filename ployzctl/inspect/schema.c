@@ -11,6 +11,7 @@ static const struct config_row schema_rows[] = {
 	  0, 0 },
 	CONFIG_END,
 };
+const struct verb_options options_schema = { schema_rows, sizeof(struct schema_options), NULL };
 
 static bool known(const struct codec_schema *const *schemas, size_t n,
 		  const struct codec_schema *schema)
@@ -228,20 +229,16 @@ static bool print_schemas(const struct ployzctl *ctl, const struct codec_schema 
 	return found;
 }
 
-int verb_schema(struct ployzctl *ctl, int argc, char **argv)
+int verb_schema(struct ployzctl *ctl, const struct command *command)
 {
-	struct schema_options options;
-	_cleanup_(strv_freep) char **words = NULL;
+	const struct schema_options *options = command->options;
+	const char *name = command->words[0];
 	_cleanup_free_ const struct codec_schema **schemas = NULL;
 	size_t n;
-	int code = arguments_take(ctl, "schema", schema_rows, NULL, &options, argc, argv, 0, 1,
-				  &words);
 
-	if (code)
-		return MAX2(code, 0);
 	schemas = schema_list(&n);
-	if (options.all || words) {
-		const char *word = options.all ? NULL : words[0];
+	if (options->all || name) {
+		const char *word = options->all ? NULL : name;
 
 		return print_schemas(ctl, schemas, n, word)
 			       ? EXIT_DONE

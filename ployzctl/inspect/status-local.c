@@ -104,7 +104,7 @@ void status_check_local(const struct ployzctl *ctl, struct problem_list *list)
 
 /* Seeks to the last error logged by a process of this user. Returns false if there is no recent
  * error. */
-static bool seek_error(sd_journal *journal, uid_t uid)
+static bool seek_error(sd_journal *journal, uid_t uid, uint64_t asked_usec)
 {
 	_cleanup_free_ char *match = xasprintf("_UID=%u", (unsigned)uid);
 	uint64_t at_usec;
@@ -113,10 +113,10 @@ static bool seek_error(sd_journal *journal, uid_t uid)
 	       sd_journal_add_match(journal, "PRIORITY=3", 0) >= 0 &&
 	       sd_journal_seek_tail(journal) >= 0 && sd_journal_previous(journal) > 0 &&
 	       sd_journal_get_realtime_usec(journal, &at_usec) >= 0 &&
-	       time_now_usec() - at_usec < RECENT_USEC;
+	       at_usec + RECENT_USEC > asked_usec;
 }
 
-char *status_last_error(const struct ployzctl *ctl, const char *daemon)
+char *status_last_error(const struct ployzctl *ctl, const char *daemon, uint64_t asked_usec)
 {
 	_cleanup_(sd_journal_closep) sd_journal *journal = NULL;
 	_cleanup_free_ char *name = xasprintf("ployz-%s", daemon);
@@ -126,7 +126,7 @@ char *status_last_error(const struct ployzctl *ctl, const char *daemon)
 	size_t size;
 
 	if (!user || sd_journal_open(&journal, SD_JOURNAL_LOCAL_ONLY) < 0 ||
-	    !seek_error(journal, user->pw_uid) ||
+	    !seek_error(journal, user->pw_uid, asked_usec) ||
 	    sd_journal_get_data(journal, "MESSAGE", &field, &size) < 0)
 		return NULL;
 	return str_valid((const char *)field + skipped, size - skipped);

@@ -406,9 +406,8 @@ static json_t *readiness_json(const struct status *status)
 	return list;
 }
 
-void status_print_json(const struct status *status, const struct problem_list *problems, int code)
+json_t *status_json(const struct status *status, const struct problem_list *problems)
 {
-	_cleanup_json_ json_t *lines = json_array();
 	json_t *intent = intent_json(status->snapshot);
 	json_t *deploys = json_array(), *list = json_array(), *json;
 
@@ -428,7 +427,5 @@ void status_print_json(const struct status *status, const struct problem_list *p
 	json_object_set_new(json, "readiness", readiness_json(status));
 	json_object_set_new(json, "whole", json_boolean(!problems->n_problems));
 	json_object_set_new(intent, "machines", machines_json(status->snapshot));
-	json_array_append_new(lines, older_fields(json));
-	older_print(status->ctl, lines, json_object_get(intent, "namespaces"),
-		    status->snapshot->mirror, code);
+	return older_fields(json);
 }

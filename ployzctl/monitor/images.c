@@ -7,18 +7,16 @@
 
 struct prune_options {
 	int64_t keep;
-	bool dry_run, yes;
 };
 static const struct config_row prune_rows[] = {
 	{ "keep", CONFIG_INT, offsetof(struct prune_options, keep), "3", "N",
 	  "keep the images of each namespace's last N revisions, including the current one", 1,
 	  1000 },
-	{ "dry-run", CONFIG_BOOL, offsetof(struct prune_options, dry_run), NULL, NULL,
-	  "only list the images that would be deleted", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct prune_options, yes), NULL, NULL,
-	  "do not ask for confirmation", 0, 0 },
+	OPTION_DRY_RUN("only list the images that would be deleted"),
+	OPTION_YES(""),
 	CONFIG_END,
 };
+const struct verb_options options_image_prune = { prune_rows, sizeof(struct prune_options), NULL };
 
 static const char *const state_names[] = {
 	[IMAGE_NEEDED] = "needed", [IMAGE_FOREIGN] = "foreign", [IMAGE_USED] = "used",
@@ -68,24 +66,25 @@ static void add_items(struct stock *stock, const struct machine_answer *answer, 
 static int stock_read(struct stock *stock, bool only_unused)
 {
 	_cleanup_(strv_freep) char **machines = NULL;
-	const struct snapshot *snapshot;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 	bool answered = false;
-	int code = answers_snapshot(stock->ctl, &snapshot);
+	int code;
 
-	if (code)
-		return code;
+	if (snapshot_read(stock->ctl, &snapshot, &failure) < 0)
+		return await_report(stock->ctl, &failure);
 	machines = snapshot_machines(snapshot);
-	code = answers_gather(stock->ctl, SUBJECT_IMAGE_LIST, machines, NULL, LIST_USEC,
-			      &stock->answers);
-	if (!code)
-		code = needs_update(stock->ctl, &stock->needs);
+	if (await_machines(stock->ctl, SUBJECT_IMAGE_LIST, machines, NULL, LIST_USEC,
+			   &stock->answers) < 0)
+		return await_report(stock->ctl, NULL);
+	code = needs_update(stock->ctl, &stock->needs);
 	if (code)
 		return code;
 	for (size_t i = 0; i < stock->answers.count; i++) {
 		add_items(stock, &stock->answers.items[i], only_unused);
 		answered |= stock->answers.items[i].value != NULL;
 	}
-	code = answers_report(&stock->answers);
+	code = usage_report(&stock->answers);
 	stock->incomplete = code != 0;
 	return answered ? 0 : code;
 }
@@ -137,15 +136,15 @@ static void print_table(const struct stock *stock)
 	fflush(stdout);
 }
 
-int verb_image_ls(struct ployzctl *ctl, int argc, char **argv)
+int verb_image_ls(struct ployzctl *ctl, _unused_ const struct command *command)
 {
 	_cleanup_(stock_clear) struct stock stock = { .ctl = ctl, .needs.keep = KEEP_DEFAULT };
-	int code = session_begin(ctl, "image ls", argc, argv, 0, 0, NULL, NULL);
+	int code = session_open(ctl);
 
 	if (!code)
 		code = stock_read(&stock, false);
 	if (code)
-		return MAX2(code, 0);
+		return code;
 	if (ctl->options.json)
 		print_json(&stock);
 	else
@@ -191,12 +190,13 @@ static int delete_image(struct stock *stock, char *id)
 		if (state_of(stock, item) == IMAGE_UNUSED && !map_put(&items, item->machine, item))
 			strv_push(&machines, xstrdup(item->machine));
 	}
-	code = answers_gather(stock->ctl, SUBJECT_IMAGE_REMOVE, machines,
-			      &(struct image_ref){ .id = id }, DELETE_USEC, &answers);
+	if (await_machines(stock->ctl, SUBJECT_IMAGE_REMOVE, machines,
+			   &(struct image_ref){ .id = id }, DELETE_USEC, &answers) < 0)
+		code = await_report(stock->ctl, NULL);
 	for (size_t i = 0; i < answers.count; i++)
 		((struct item *)map_get(&items, answers.items[i].machine))->deleted =
 			answers.items[i].value != NULL;
-	stock->incomplete |= !code && answers_report(&answers);
+	stock->incomplete |= !code && usage_report(&answers);
 	return code;
 }
 
@@ -220,34 +220,29 @@ static void print_total(const struct stock *stock, bool dry_run)
 		puts("nothing to prune");
 }
 
-int verb_image_prune(struct ployzctl *ctl, int argc, char **argv)
+int verb_image_prune(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(stock_clear) struct stock stock = { .ctl = ctl };
-	struct prune_options options = { 0 };
-	int code = arguments_take(ctl, "image prune", prune_rows, NULL, &options, argc, argv, 0, 0,
-				  &words);
+	const struct prune_options *options = command->options;
+	_cleanup_(stock_clear) struct stock stock = { .ctl = ctl, .needs.keep = options->keep };
+	int code = session_open(ctl);
 
-	stock.needs.keep = options.keep;
-	if (!code)
-		code = session_open(ctl);
 	if (!code)
 		code = stock_read(&stock, true);
 	if (!code && stock.count)
 		code = check_idle(&stock.needs);
 	if (code)
-		return MAX2(code, 0);
+		return code;
 	if (stock.count && !ctl->options.json)
 		print_table(&stock);
-	if (!session_confirm(options.yes || options.dry_run || !stock.count,
+	if (!session_confirm(ctl->options.yes || ctl->options.dry_run || !stock.count,
 			     "Delete the unused images?", "prune images", &code))
 		return code;
-	for (size_t i = 0; !code && !options.dry_run && i < stock.count; i++)
+	for (size_t i = 0; !code && !ctl->options.dry_run && i < stock.count; i++)
 		if (!stock.items[i].tried)
 			code = delete_image(&stock, stock.items[i].image->id);
 	if (ctl->options.json)
 		print_json(&stock);
 	else
-		print_total(&stock, options.dry_run);
+		print_total(&stock, ctl->options.dry_run);
 	return !code && stock.incomplete ? EXIT_NO : code;
 }

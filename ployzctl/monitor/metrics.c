@@ -1,13 +1,8 @@
 /* `ployzctl metrics`: gathers the report of `status`, the machines' usage and the gateways'
  * counters for Prometheus. */
-#include <sys/mman.h>
-#include <sys/wait.h>
-
-#include "lib/base/program.h"
 #include "ployzctl/context.h"
+#include "ployzctl/inspect/inspect.h"
 #include "ployzctl/monitor/monitor.h"
-
-#define STATUS_MAX_BYTES (1U << 30)
 
 struct metrics_options {
 	char *listen;
@@ -17,55 +12,21 @@ static const struct config_row metrics_rows[] = {
 	  "serve /metrics over HTTP at this address, such as 127.0.0.1:9742", 0, 0 },
 	CONFIG_END,
 };
-
-static void pass_option(char ***argv, const char *key, const char *value)
-{
-	if (value)
-		strv_push(argv, xasprintf("--%s=%s", key, value));
-}
-
-/* Returns the exit code of `status --json`, or a negative errno. */
-static int run_status(const struct global_options *options, int output)
-{
-	_cleanup_(strv_freep) char **argv = strv_split("ployzctl status --json", " ");
-	const int fds[] = { PROGRAM_INHERIT, output, PROGRAM_INHERIT };
-	/* This path remains valid when an upgrade replaces the program. */
-	struct program_options program = { .path = "/proc/self/exe",
-					   .fds = fds,
-					   .keep_mask = true };
-	int status, r;
-	pid_t pid;
-
-	pass_option(&argv, "bus", options->bus);
-	pass_option(&argv, "context", options->context);
-	pass_option(&argv, "dir", options->dir);
-	pass_option(&argv, "machine", options->machine);
-	program.argv = argv;
-	r = program_start(&program, &pid);
-	if (r < 0)
-		return r;
-	if (waitpid(pid, &status, 0) < 0)
-		return -errno;
-	return WIFEXITED(status) ? WEXITSTATUS(status) : -EINTR;
-}
+const struct verb_options options_metrics = { metrics_rows, sizeof(struct metrics_options), NULL };
 
 /* The metrics are made from the report of `status`, so that the two never disagree. */
-static int read_status(const struct ployzctl *ctl, json_t **ret)
+static int read_status(struct ployzctl *ctl, json_t **ret)
 {
-	_cleanup_close_ int fd = memfd_create("status", MFD_CLOEXEC);
-	_cleanup_free_ char *text = NULL;
-	int code = fd < 0 ? -errno : run_status(&ctl->options, fd), r = code;
+	_cleanup_(status_clear) struct status status = { .ctl = ctl };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
 
-	if (r >= 0)
-		r = lseek(fd, 0, SEEK_SET) < 0 ? -errno
-					       : fd_read(fd, STATUS_MAX_BYTES, &text, NULL);
-	*ret = r < 0 ? NULL : json_loads(text, JSON_ALLOW_NUL, NULL);
-	if (*ret)
-		return 0;
-	if (code > 0 && streq(text, ""))
-		return code;
-	return session_refuse(FAILURE_FAILED, NEXT_STATUS, "cannot read the cluster's status: %s",
-			      strerror(r < 0 ? -r : EBADMSG));
+	status_check_local(ctl, &status.local);
+	if (status_gather(&status, &failure) < 0)
+		return await_report(ctl, &failure);
+	problems = status_problems(&status);
+	*ret = status_json(&status, problems);
+	return 0;
 }
 
 /* A daemon that has not answered `status` is not asked, so that its timeout passes only once. */
@@ -76,7 +37,6 @@ static int ask(struct ployzctl *ctl, const struct scrape *scrape, enum subject_i
 	_cleanup_(strv_freep) char **machines = NULL;
 	json_t *observed;
 	size_t i;
-	int code;
 
 	json_array_foreach (json_object_get(scrape->status, "observation"), i, observed) {
 		const char *machine, *daemon;
@@ -86,12 +46,12 @@ static int ask(struct ployzctl *ctl, const struct scrape *scrape, enum subject_i
 		    streq(daemon, subjects[subject].owner) && !(certificates && machines))
 			strv_push(&machines, xstrdup(machine));
 	}
-	code = answers_gather(ctl, subject, machines, certificates ? NULL : &scrape->scope,
-			      REQUEST_USEC, ret);
+	if (await_machines(ctl, subject, machines, certificates ? NULL : &scrape->scope,
+			   REQUEST_USEC, ret) < 0)
+		return await_report(ctl, NULL);
 	/* The metrics count these failures. */
-	if (!code)
-		answers_report(ret);
-	return code;
+	usage_report(ret);
+	return 0;
 }
 
 static void scrape_clear(struct scrape *scrape)
@@ -106,13 +66,11 @@ static void scrape_clear(struct scrape *scrape)
 static int collect(struct ployzctl *ctl, char **ret)
 {
 	_cleanup_(scrape_clear) struct scrape scrape = { 0 };
-	int code = read_status(ctl, &scrape.status);
+	int code = session_open(ctl) ?: read_status(ctl, &scrape.status);
 	const json_t *mirror = json_object_get(json_object_get(scrape.status, "intent"), "mirror");
 
 	if (!code)
-		code = session_open(ctl);
-	if (!code)
-		code = answers_scope(ctl, json_is_true(mirror), &scrape.scope);
+		code = usage_scope(ctl, json_is_true(mirror), &scrape.scope);
 	if (!code)
 		code = ask(ctl, &scrape, SUBJECT_AGENT_USAGE, &scrape.usage);
 	if (!code)
@@ -139,23 +97,18 @@ static int keep_context(struct global_options *options)
 	return 0;
 }
 
-int verb_metrics(struct ployzctl *ctl, int argc, char **argv)
+int verb_metrics(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
+	const struct metrics_options *options = command->options;
 	_cleanup_free_ char *text = NULL;
-	struct metrics_options options = { 0 };
-	CLEANUP_OPTIONS(metrics_rows, &options);
-	int code = arguments_take(ctl, "metrics", metrics_rows, NULL, &options, argc, argv, 0, 0,
-				  &words);
+	int code;
 
-	if (code)
-		return MAX2(code, 0);
 	if (ctl->options.json)
 		return session_refuse(
 			FAILURE_INVALID, "run `ployzctl top --json` or `ployzctl status --json`",
 			"cannot print metrics as JSON: they have Prometheus's format");
-	if (options.listen)
-		return keep_context(&ctl->options) ?: exporter_run(ctl, options.listen, collect);
+	if (options->listen)
+		return keep_context(&ctl->options) ?: exporter_run(ctl, options->listen, collect);
 	code = collect(ctl, &text);
 	if (text)
 		terminal_raw(stdout, text, strlen(text));

@@ -7,31 +7,17 @@
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/ployzctl.h"
 
-/* --- answers.c: these run the loop, and return 0, or an exit code after printing an error */
+/* --- usage.c: both return 0, or an exit code after printing an error */
 
-struct answers {
-	struct machine_answer {
-		char *machine;
-		void *value; /* NULL: see `failure` */
-		struct failure failure;
-	} *items;
-	size_t count;
-	enum subject_id subject;
-	bool done;
-};
-/* Asks the machines at once. The answers are in the order of `machines`. */
-int answers_gather(struct ployzctl *ctl, enum subject_id subject, char *const *machines,
-		   const void *request, uint64_t usec, struct answers *ret);
 /* Prints each failure. A refusal of the operator is the same everywhere, and is printed once. */
-int answers_report(const struct answers *answers);
-void answers_clear(struct answers *answers);
-int answers_snapshot(struct ployzctl *ctl, const struct snapshot **ret);
+int usage_report(const struct answers *answers);
 /* Reads the namespaces of the session's operator, from the local mirror if `mirror` is set. */
-int answers_scope(struct ployzctl *ctl, bool mirror, struct usage_request *ret);
+int usage_scope(struct ployzctl *ctl, bool mirror, struct usage_request *ret);
 
 /* --- top.c */
 
-int verb_top(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_top;
+int verb_top(struct ployzctl *ctl, const struct command *command);
 
 /* --- exposition.c (pure) */
 
@@ -53,7 +39,8 @@ int exporter_run(struct ployzctl *ctl, const char *listen_at, exporter_fn fn);
 
 /* --- metrics.c */
 
-int verb_metrics(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_metrics;
+int verb_metrics(struct ployzctl *ctl, const struct command *command);
 
 /* --- needs.c: the images that revisions need */
 
@@ -76,7 +63,8 @@ void needs_clear(struct needs *needs);
 
 /* --- images.c */
 
-int verb_image_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_image_prune(struct ployzctl *ctl, int argc, char **argv);
+int verb_image_ls(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_image_prune;
+int verb_image_prune(struct ployzctl *ctl, const struct command *command);
 
 #endif

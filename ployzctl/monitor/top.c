@@ -15,6 +15,7 @@ static const struct config_row top_rows[] = {
 	  "print one table and exit, also on a terminal", 0, 0 },
 	CONFIG_END,
 };
+const struct verb_options options_top = { top_rows, sizeof(struct top_options), NULL };
 
 enum figure { CPU, MEMORY, LIMIT, RECEIVED, SENT, FIGURES };
 static const char *const figure_keys[FIGURES] = { "cpu_percent", "memory_bytes",
@@ -198,54 +199,51 @@ static int watch(struct ployzctl *ctl, char *const *machines, const struct usage
 		 bool live)
 {
 	_cleanup_(answers_clear) struct answers now = { 0 };
-	int code = answers_gather(ctl, SUBJECT_AGENT_USAGE, machines, request, REQUEST_USEC, &now);
+	int r = await_machines(ctl, SUBJECT_AGENT_USAGE, machines, request, REQUEST_USEC, &now);
 
-	for (bool shown = false; !code;) {
+	for (bool shown = false; r == 0;) {
 		_cleanup_(answers_clear) struct answers before = now;
 		int failed;
 
 		now = (struct answers){ 0 };
-		code = await_pause(ctl, shown ? REFRESH_USEC : FIRST_USEC);
-		if (!code)
-			code = answers_gather(ctl, SUBJECT_AGENT_USAGE, machines, request,
-					      REQUEST_USEC, &now);
-		if (code)
+		r = await_pause(ctl, shown ? REFRESH_USEC : FIRST_USEC);
+		if (r == 0)
+			r = await_machines(ctl, SUBJECT_AGENT_USAGE, machines, request,
+					   REQUEST_USEC, &now);
+		if (r < 0)
 			break;
 		shown |= show(ctl, &before, &now, live);
-		failed = answers_report(&now);
+		failed = usage_report(&now);
 		if (!shown || !live)
 			return shown && failed ? EXIT_NO : failed;
 	}
-	return live && ctl->signalled ? EXIT_DONE : code;
+	return live && ctl->signalled ? EXIT_DONE : await_report(ctl, NULL);
 }
 
-int verb_top(struct ployzctl *ctl, int argc, char **argv)
+int verb_top(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL, **machines = NULL;
+	const struct top_options *options = command->options;
+	const char *ns = command->words[0];
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(strv_freep) char **machines = NULL;
 	_cleanup_(usage_request_freep) struct usage_request *request =
 		codec_new(&usage_request_schema);
-	const struct snapshot *snapshot = NULL;
-	struct top_options options = { 0 };
-	int code = arguments_take(ctl, "top", top_rows, NULL, &options, argc, argv, 0, 1, &words);
+	int code = session_open(ctl) ?: features_require(ctl, FEATURE_DAILY, "top");
 
-	if (!code && words)
-		code = namespace_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
-	if (!code)
-		code = features_require(ctl, FEATURE_DAILY, "top");
-	if (!code)
-		code = answers_snapshot(ctl, &snapshot);
 	if (code)
-		return MAX2(code, 0);
-	if (words && !snapshot_head(snapshot, words[0]))
-		return namespace_report(words[0]);
-	if (words)
-		request->namespaces = steal(words);
+		return code;
+	if (snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (ns && !snapshot_head(snapshot, ns))
+		return namespace_report(ns);
+	if (ns)
+		strv_push(&request->namespaces, xstrdup(ns));
 	else
-		code = answers_scope(ctl, snapshot->mirror, request);
+		code = usage_scope(ctl, snapshot->mirror, request);
+	if (code)
+		return code;
 	machines = snapshot_machines(snapshot);
-	return code ? code
-		    : watch(ctl, machines, request,
-			    !options.once && !ctl->options.json && isatty(STDOUT_FILENO));
+	return watch(ctl, machines, request,
+		     !options->once && !ctl->options.json && isatty(STDOUT_FILENO));
 }

@@ -76,8 +76,10 @@ int builds_run(const struct project *project, bool always);
 
 /* --- commands.c */
 
-int verb_plan(struct ployzctl *ctl, int argc, char **argv);
-int verb_deploy(struct ployzctl *ctl, int argc, char **argv);
-int verb_convert(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_file;
+int verb_plan(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_deploy;
+int verb_deploy(struct ployzctl *ctl, const struct command *command);
+int verb_convert(struct ployzctl *ctl, const struct command *command);
 
 #endif

@@ -2,17 +2,6 @@
  * unchanged project replaces nothing. An operator may be unable to decrypt, so agentd compares. */
 #include "ployzctl/project/project.h"
 
-struct stored {
-	bool done;
-	struct secret **secrets;
-	size_t count;
-};
-
-static void on_read(struct secret **secrets, size_t count, void *userdata)
-{
-	*(struct stored *)userdata = (struct stored){ true, secrets, count };
-}
-
 /* Returns 1 if the version has the value of `candidate`, 0 if not, or a negative errno. */
 static int has_value(struct ployzctl *ctl, const struct secret_version *version,
 		     struct secret_set *candidate, struct failure *failure)
@@ -94,26 +83,20 @@ int values_choose(struct project *project)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const struct compose *c = &project->compose;
 	struct ployzctl *ctl = project->ctl;
-	struct stored stored = { 0 };
-	int code = 0;
+	_cleanup_(secrets_clear) struct secrets stored = { 0 };
+	const char *ns = project->manifest->ns;
 
 	if (!c->n_secrets)
 		return 0;
 	if (features_check(ctl, FEATURE_COMPOSE, "store the secrets of a project", &failure) < 0 ||
-	    custody_read(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+	    await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0 ||
+	    secrets_read(ctl, ns, NULL, &stored, &failure) < 0)
 		return await_report(ctl, &failure);
-	secrets_read(ctl, project->manifest->ns, NULL, on_read, &stored);
-	code = await_flag(ctl, &stored.done);
-	for (size_t i = 0; !code && i < c->n_secrets; i++) {
-		const struct secret *secret = NULL;
-
-		for (size_t j = 0; j < stored.count; j++)
-			if (streq(stored.secrets[j]->name, c->secrets[i].name))
-				secret = stored.secrets[j];
-		if (choose(project, &c->secrets[i], secret, &keyring, &failure) < 0)
-			code = await_report(ctl, &failure);
-	}
-	return code;
+	for (size_t i = 0; i < c->n_secrets; i++)
+		if (choose(project, &c->secrets[i], secrets_find(&stored, ns, c->secrets[i].name),
+			   &keyring, &failure) < 0)
+			return await_report(ctl, &failure);
+	return 0;
 }
 
 int values_store(const struct project *project)

@@ -19,6 +19,7 @@ static const struct config_row rows[] = {
 	REMOTE_SSH_ROW,
 	CONFIG_END,
 };
+const struct verb_options options_machine_add = { rows, sizeof(struct remote_options), NULL };
 
 /* --- stages; each stage finishes on all hosts of a batch before the next begins */
 
@@ -218,15 +219,11 @@ static int add(struct remote *remote, char *const *destinations)
 	return code;
 }
 
-int verb_machine_add(struct ployzctl *ctl, int argc, char **argv)
+int verb_machine_add(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(remote_clear) struct remote remote = { .ctl = ctl };
-	CLEANUP_OPTIONS(rows, &remote.options);
-	int code = arguments_take(ctl, "machine add", rows, NULL, &remote.options, argc, argv, 1,
-				  SIZE_MAX, &words);
+	_cleanup_(remote_clear) struct remote remote = {
+		.ctl = ctl, .options = *(const struct remote_options *)command->options
+	};
 
-	if (!code)
-		code = add(&remote, words);
-	return MAX2(code, 0);
+	return add(&remote, command->words);
 }

@@ -47,8 +47,8 @@ static int ask_exactly(const struct setup *setup, const char *method, const char
 
 	if (r >= 0)
 		r = http_start(http, &options, NULL);
-	while (r >= 0 && !reply->ended)
-		r = sd_event_run(setup->ctl->loop, UINT64_MAX);
+	if (r >= 0)
+		r = await_flag(setup->ctl, &reply->ended);
 	if (r < 0 || reply->error)
 		return failure_set(failure, FAILURE_ENGINE, "start or restart the engine", "%s",
 				   strerror(r < 0 ? -r : -reply->error));

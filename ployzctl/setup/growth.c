@@ -5,23 +5,6 @@
 /* Timeout of the migration. The inviting machine is unreachable while it copies the streams. */
 #define MIGRATION_USEC (180 * 1000000ull)
 
-struct growth_task {
-	struct ployzctl *ctl;
-	const char *issuer;
-	size_t machines;
-	json_t *status; /* the issuer's quorum after the join; NULL until then */
-	struct timer *timer;
-	uint64_t deadline; /* CLOCK_BOOTTIME */
-};
-
-static void request_status(struct ployzctl *ctl, const char *issuer, bus_reply_fn fn,
-			   void *userdata)
-{
-	_cleanup_free_ char *subject = subject_status(issuer, "meshd");
-
-	bus_request(ctl->bus, subject, NULL, "{}", 2, REQUEST_USEC, fn, userdata, NULL);
-}
-
 static void print_refusal(const json_t *status)
 {
 	const char *refusal = json_string_value(json_object_get(status, "not_grown"));
@@ -30,7 +13,7 @@ static void print_refusal(const json_t *status)
 		terminal_line(stderr, "%s", refusal);
 }
 
-static void report(const struct growth_task *task, const json_t *status)
+static void report(struct ployzctl *ctl, size_t machines, const json_t *status)
 {
 	_cleanup_(quorum_freep) struct quorum *quorum = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -39,91 +22,54 @@ static void report(const struct growth_task *task, const json_t *status)
 	if (codec_decode_new(&quorum_schema, status, CODEC_LENIENT, (void **)&quorum, &failure) < 0)
 		return; /* older versions do not report a quorum */
 	print_refusal(status);
-	summary = quorum_summary(quorum, task->machines);
-	custody_print_summary(task->ctl, task->ctl->options.json ? stderr : stdout, quorum,
-			      summary);
+	summary = quorum_summary(quorum, machines);
+	custody_print_summary(ctl, ctl->options.json ? stderr : stdout, quorum, summary);
 }
 
 /* Whether the issuer has yet to give this machine its operator and the secrets. */
-static bool is_arriving(const struct growth_task *task, const json_t *answer)
+static bool is_arriving(const struct ployzctl *ctl, const json_t *answer)
 {
 	const json_t *machine;
 	size_t i;
 
 	json_array_foreach (json_object_get(answer, "arriving"), i, machine)
-		if (streq(json_string_value(machine), task->ctl->local))
+		if (streq(json_string_value(machine), ctl->local))
 			return true;
 	return false;
 }
 
-static void on_status(int error, const struct bus_message *reply, void *userdata)
-{
-	struct growth_task *task = userdata;
-	_cleanup_json_ json_t *json =
-		error ? NULL : json_bounded(reply->data, reply->size, 0, NULL);
-	const json_t *answer = json_object_get(json, "ok");
-	const json_t *status = json_object_get(answer, "quorum");
-
-	if (answer && !json_is_true(json_object_get(status, "growing")) &&
-	    !is_arriving(task, answer)) {
-		task->status = status ? json_deep_copy(status) : json_null();
-	} else if (boot_now_usec() < task->deadline) {
-		timer_arm(task->timer, STATUS_USEC);
-	} else {
-		session_end(
-			task->ctl,
-			session_refuse(FAILURE_UNKNOWN, "run `ployzctl status`",
-				       "cannot confirm where the store runs: machine %s %s",
-				       task->issuer,
-				       answer ? "has not finished the join" : "does not answer"));
-	}
-}
-
-static void ask_status(void *userdata)
-{
-	struct growth_task *task = userdata;
-
-	request_status(task->ctl, task->issuer, on_status, task);
-}
-
 int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines)
 {
-	struct growth_task task = {
-		.ctl = ctl,
-		.issuer = issuer,
-		.machines = machines,
-		.deadline = boot_now_usec() + MIGRATION_USEC,
-	};
-	_cleanup_(timer_freep) struct timer *timer = timer_new(ctl->loop, ask_status, &task);
+	const uint64_t deadline = boot_now_usec() + MIGRATION_USEC;
 
 	terminal_line(stderr, "waiting for machine %s to finish the join", issuer);
 	ctl->interrupted = NULL;
-	task.timer = timer;
-	ask_status(&task);
-	while (!task.status && sd_event_run(ctl->loop, UINT64_MAX) >= 0)
-		;
-	if (!task.status)
-		return ctl->exit_code ? ctl->exit_code : EXIT_UNREACHABLE;
-	report(&task, task.status);
-	json_decref(task.status);
-	return EXIT_DONE;
-}
+	do {
+		_cleanup_json_ json_t *answer = NULL;
+		const json_t *status;
 
-static void on_explained(int error, const struct bus_message *reply, void *userdata)
-{
-	_cleanup_json_ json_t *json =
-		error ? NULL : json_bounded(reply->data, reply->size, 0, NULL);
-
-	print_refusal(json_object_get(json_object_get(json, "ok"), "quorum"));
-	*(bool *)userdata = true;
+		if (await_status(ctl, issuer, "meshd", REQUEST_USEC, &answer) < 0)
+			break;
+		status = json_object_get(answer, "quorum");
+		if (answer && !json_is_true(json_object_get(status, "growing")) &&
+		    !is_arriving(ctl, answer)) {
+			report(ctl, machines, status);
+			return EXIT_DONE;
+		}
+		if (boot_now_usec() >= deadline)
+			return session_refuse(
+				FAILURE_UNKNOWN, "run `ployzctl status`",
+				"cannot confirm where the store runs: machine %s %s", issuer,
+				answer ? "has not finished the join" : "does not answer");
+	} while (await_pause(ctl, STATUS_USEC) == 0);
+	return await_report(ctl, NULL);
 }
 
 void growth_explain(struct ployzctl *ctl, const char *issuer)
 {
-	bool answered = false;
+	_cleanup_json_ json_t *answer = NULL;
 
 	ctl->interrupted = NULL;
-	request_status(ctl, issuer, on_explained, &answered);
-	while (!answered && sd_event_run(ctl->loop, UINT64_MAX) >= 0)
-		;
+	await_status(ctl, issuer, "meshd", REQUEST_USEC, &answer);
+	print_refusal(json_object_get(answer, "quorum"));
 }

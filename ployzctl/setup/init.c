@@ -9,6 +9,7 @@ static const struct config_row rows[] = {
 	  0, 0 },
 	CONFIG_END,
 };
+const struct verb_options options_init = { rows, sizeof(struct setup_options), NULL };
 
 static int init(struct setup *setup, const char *cluster)
 {
@@ -34,15 +35,12 @@ static int init(struct setup *setup, const char *cluster)
 	return EXIT_DONE;
 }
 
-int verb_init(struct ployzctl *ctl, int argc, char **argv)
+int verb_init(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(setup_clear) struct setup setup = { .ctl = ctl, .lock = -1 };
-	CLEANUP_OPTIONS(rows, &setup.options);
-	int code =
-		arguments_take(ctl, "init", rows, NULL, &setup.options, argc, argv, 1, 1, &words);
+	_cleanup_(setup_clear) struct setup setup = {
+		.ctl = ctl, .options = *(const struct setup_options *)command->options, .lock = -1
+	};
+	const int code = init(&setup, command->words[0]);
 
-	if (!code)
-		code = init(&setup, words[0]);
-	return MAX2(code, 0);
+	return code < 0 ? EXIT_DONE : code;
 }

@@ -6,6 +6,7 @@
 #define TOKEN_MAX 4096
 
 static const struct config_row rows[] = { SETUP_ROWS, CONFIG_END };
+const struct verb_options options_join = { rows, sizeof(struct setup_options), NULL };
 
 /* Erases the token from argv, because other users can read the arguments of every process. */
 static void hide(char **argv, const char *token)
@@ -66,18 +67,13 @@ static int join(struct setup *setup, char *text)
 	return code ? code : finish(setup);
 }
 
-int verb_join(struct ployzctl *ctl, int argc, char **argv)
+int verb_join(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(secret_text_freep) char *token = NULL;
-	_cleanup_(setup_clear) struct setup setup = { .ctl = ctl, .lock = -1 };
-	CLEANUP_OPTIONS(rows, &setup.options);
-	int code =
-		arguments_take(ctl, "join", rows, NULL, &setup.options, argc, argv, 1, 1, &words);
+	_cleanup_(secret_text_freep) char *token = read_token(command->words[0], command->argv);
+	_cleanup_(setup_clear) struct setup setup = {
+		.ctl = ctl, .options = *(const struct setup_options *)command->options, .lock = -1
+	};
+	const int code = token ? join(&setup, token) : EXIT_USAGE;
 
-	if (!code) {
-		token = read_token(words[0], argv);
-		code = token ? join(&setup, token) : EXIT_USAGE;
-	}
-	return MAX2(code, 0);
+	return code < 0 ? EXIT_DONE : code;
 }

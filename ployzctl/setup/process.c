@@ -194,7 +194,7 @@ struct process *process_start(struct ployzctl *ctl, const struct process_options
 void process_wait(struct ployzctl *ctl, struct process *process, bool interruptible)
 {
 	while (!process->ended) {
-		int r = sd_event_run(ctl->loop, UINT64_MAX);
+		int r = await_turn(ctl, UINT64_MAX);
 
 		if (r < 0)
 			finish(process, r);

@@ -1,6 +1,7 @@
 /* Runs the actions of remote.sh on several machines at once, and reports their results. */
 #include "ployzctl/setup/remote.h"
 
+#include "ployzctl/cluster/cluster.h"
 #include "ployzctl/context.h"
 
 #define ARCHIVE_MAX_BYTES (256u << 20)
@@ -14,13 +15,11 @@ extern const char remote_script[] __attribute__((visibility("hidden")));
 int remote_quorum(struct ployzctl *ctl, struct quorum_plan **ret, struct failure *failure)
 {
 	static const struct quorum_request show = { .verb = QUORUM_SHOW };
-	int r = await_answer(ctl, SUBJECT_QUORUM_PLAN, &show, PLAN_USEC, ret, failure);
+	int r = quorum_task_plan(ctl, &show, ret, failure);
 
 	if (r == -EINTR)
 		return failure_set(failure, FAILURE_UNREACHABLE, "run `ployzctl status`",
 				   "cannot read the quorum: the connection to the bus was closed");
-	for (size_t i = 0; r >= 0 && i < (*ret)->n_machines; i++)
-		names_learn((*ret)->machines[i].machine, (*ret)->machines[i].name);
 	return r;
 }
 
@@ -171,8 +170,9 @@ static size_t collect_ended(struct remote *remote)
 	size_t running = 0;
 
 	for (struct host *host = remote->hosts; host < remote->hosts + remote->n_hosts; host++) {
-		/* If the loop has ended, process_wait marks the process as failed immediately. */
-		if (host->process && sd_event_get_state(remote->ctl->loop) == SD_EVENT_FINISHED)
+		/* If the session has ended, process_wait marks the process as failed immediately.
+		 */
+		if (host->process && remote->ctl->ended)
 			process_wait(remote->ctl, host->process, false);
 		if (host->process && host->process->ended)
 			collect(host);
@@ -185,10 +185,8 @@ static void wait_for_at_most(struct remote *remote, size_t most)
 {
 	while (collect_ended(remote) > most) {
 		bool signalled = remote->ctl->signalled;
-		int r = sd_event_run(remote->ctl->loop, UINT64_MAX);
 
-		if (r < 0)
-			sd_event_exit(remote->ctl->loop, r);
+		await_turn(remote->ctl, UINT64_MAX);
 		if (remote->ctl->signalled && !signalled)
 			terminal_line(stderr,
 				      "interrupted; waiting for the running stages to finish");

@@ -38,7 +38,7 @@ struct host {
 struct remote_options {
 	char **packages, **ssh;
 	char *engine, *gateway, *region;
-	bool keep_store, no_operator, yes;
+	bool keep_store, no_operator;
 };
 #define REMOTE_SSH_ROW                                        \
 	{ "ssh-option",                                       \

@@ -68,7 +68,7 @@ static int enrol(struct ployzctl *ctl, json_t *wanted)
 		return session_refuse(FAILURE_INVALID,
 				      "use `ployzctl context add NAME ssh://USER@HOST`",
 				      "cannot add an operator: the request is incomplete");
-	if (custody_read(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	existing = keyring_operator(&keyring, record.name);
 	if (existing && !streq(existing->key, record.key))
@@ -161,16 +161,12 @@ static int serve(struct ployzctl *ctl, const json_t *request)
 					    "cannot serve the workstation: %s", strerror(-r));
 }
 
-int verb_context_serve(struct ployzctl *ctl, int argc, char **argv)
+int verb_context_serve(struct ployzctl *ctl, _unused_ const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(strbuf_clear) struct strbuf line = STRBUF_INIT;
 	_cleanup_json_ json_t *request = NULL;
-	int code = arguments_take(ctl, "context serve", NULL, NULL, NULL, argc, argv, 0, 0, &words);
 	char c;
 
-	if (code)
-		return MAX2(code, 0);
 	while (line.size < TUNNEL_LINE_MAX && read(STDIN_FILENO, &c, 1) == 1 && c != '\n')
 		strbuf_add(&line, &c, 1);
 	request = json_bounded(line.text ?: "", line.size, 0, NULL);

@@ -55,9 +55,9 @@ int setup_run(struct setup *setup)
 	    check_machine(setup, &failure) < 0)
 		return session_report(&failure);
 	plan_setup(setup, &steps);
-	if (setup->survey.system || setup->options.dry_run)
+	if (setup->survey.system || setup->ctl->options.dry_run)
 		steps_print(setup, &steps);
-	return setup->options.dry_run ? -1 : execute(setup, &steps);
+	return setup->ctl->options.dry_run ? -1 : execute(setup, &steps);
 }
 
 static bool has_enabled_target(const struct setup *setup)

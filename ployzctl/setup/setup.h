@@ -31,8 +31,8 @@
 
 struct setup_options {
 	char *config, *engine, *gateway, *name, *wireguard;
-	bool no_start, dry_run;
-	bool yes, keep_containers, keep_state; /* options of uninit */
+	bool no_start;
+	bool keep_containers, keep_state; /* options of uninit */
 };
 /* clang-format off */
 #define SETUP_ROWS \
@@ -46,8 +46,7 @@ struct setup_options {
 	  "configuration file of the daemons", 0, 0 }, \
 	{ "no-start", CONFIG_BOOL, offsetof(struct setup_options, no_start), NULL, NULL, \
 	  "only write files; do not enable or start any unit", 0, 0 }, \
-	{ "dry-run", CONFIG_BOOL, offsetof(struct setup_options, dry_run), NULL, NULL, \
-	  "check this machine, print the steps, and change nothing", 0, 0 }
+	OPTION_DRY_RUN("check this machine, print the steps, and change nothing")
 /* clang-format on */
 
 struct engine_kind {
@@ -215,13 +214,18 @@ void growth_explain(struct ployzctl *ctl, const char *issuer);
 
 /* --- the verbs, each in the file of its family */
 
-int verb_machine_add(struct ployzctl *ctl, int argc, char **argv);
-int verb_init(struct ployzctl *ctl, int argc, char **argv);
-int verb_join(struct ployzctl *ctl, int argc, char **argv);
-int verb_uninit(struct ployzctl *ctl, int argc, char **argv);
-int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_machine_add;
+int verb_machine_add(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_init;
+int verb_init(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_join;
+int verb_join(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_uninit;
+int verb_uninit(struct ployzctl *ctl, const struct command *command);
+extern const struct verb_options options_upgrade_run;
+int verb_upgrade_run(struct ployzctl *ctl, const struct command *command);
 
 /* --- serve.c */
-int verb_context_serve(struct ployzctl *ctl, int argc, char **argv);
+int verb_context_serve(struct ployzctl *ctl, const struct command *command);
 
 #endif

@@ -245,7 +245,7 @@ void steps_print(const struct setup *setup, const struct steps *steps)
 		terminal_line(to, "%3zu. %s", i + 1, text);
 		json_array_append_new(list, json_string(text));
 	}
-	if (json && setup->options.dry_run)
+	if (json && setup->ctl->options.dry_run)
 		session_json_value(json_pack("{s:O}", "steps", list));
 	fflush(to);
 }

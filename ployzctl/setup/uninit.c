@@ -6,12 +6,11 @@ static const struct config_row rows[] = {
 	  NULL, "keep the containers and their network", 0, 0 },
 	{ "keep-state", CONFIG_BOOL, offsetof(struct setup_options, keep_state), NULL, NULL,
 	  "keep the configuration, the keys and the store", 0, 0 },
-	{ "dry-run", CONFIG_BOOL, offsetof(struct setup_options, dry_run), NULL, NULL,
-	  "print the steps, and change nothing", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct setup_options, yes), NULL, NULL,
-	  "do not ask for confirmation", 0, 0 },
+	OPTION_DRY_RUN("print the steps, and change nothing"),
+	OPTION_YES(""),
 	CONFIG_END,
 };
+const struct verb_options options_uninit = { rows, sizeof(struct setup_options), NULL };
 
 static void warn_of_volumes(const struct setup *setup)
 {
@@ -101,8 +100,9 @@ static int uninit(struct setup *setup)
 	plan_removal(setup, &steps);
 	steps_print(setup, &steps);
 	warn(setup);
-	if (setup->options.dry_run || !process_confirm(setup->options.yes || !steps.count,
-						       "remove Ployz from this machine", &code))
+	if (setup->ctl->options.dry_run ||
+	    !process_confirm(setup->ctl->options.yes || !steps.count,
+			     "remove Ployz from this machine", &code))
 		return code;
 	code = execute(setup, &steps);
 	if (!code)
@@ -110,16 +110,12 @@ static int uninit(struct setup *setup)
 	return code;
 }
 
-int verb_uninit(struct ployzctl *ctl, int argc, char **argv)
+int verb_uninit(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(setup_clear) struct setup setup = { .ctl = ctl, .lock = -1 };
-	CLEANUP_OPTIONS(rows, &setup.options);
-	int code =
-		arguments_take(ctl, "uninit", rows, NULL, &setup.options, argc, argv, 0, 0, &words);
+	_cleanup_(setup_clear) struct setup setup = {
+		.ctl = ctl, .options = *(const struct setup_options *)command->options, .lock = -1
+	};
 
 	setup.options.config = (char *)SETUP_CONFIG;
-	if (!code)
-		code = uninit(&setup);
-	return MAX2(code, 0);
+	return uninit(&setup);
 }

@@ -11,10 +11,10 @@ static const struct config_row rows[] = {
 	  "install this package instead of the newest version available from apt; may be repeated",
 	  0, 0 },
 	REMOTE_SSH_ROW,
-	{ "yes", CONFIG_BOOL, offsetof(struct remote_options, yes), NULL, NULL,
-	  "do not ask for confirmation", 0, 0 },
+	OPTION_YES(""),
 	CONFIG_END,
 };
+const struct verb_options options_upgrade_run = { rows, sizeof(struct remote_options), NULL };
 
 /* --- conditions for health_await */
 
@@ -79,34 +79,20 @@ static void await_quorum(struct remote *remote, struct host *host)
 	health_await(remote->ctl, may_restart, host->machine, REMOTE_QUORUM_USEC, &host->failure);
 }
 
-static void on_stepped_down(void *done)
-{
-	*(bool *)done = true;
-}
-
-/* If the step-down fails, the quorum task prints the error and ends the loop. */
+/* If the step-down fails, the quorum task prints the error. */
 static void step_down(struct remote *remote, struct host *host)
 {
-	struct ployzctl *ctl = remote->ctl;
-	loop_fn interrupted = ctl->interrupted;
-	bool done = false;
-	_cleanup_(quorum_task_clear) struct quorum_task task = {
-		.ctl = ctl,
+	const struct quorum_task task = {
+		.ctl = remote->ctl,
 		.request = { .verb = QUORUM_STEP_DOWN, .machine = host->machine },
 		.quiet = true,
-		.done = on_stepped_down,
-		.userdata = &done,
 	};
 
 	if (quorum_size(remote->plan->current) == 1 ||
 	    !quorum_seat(remote->plan->current, host->machine))
 		return;
 	remote_stage(host, "step-down");
-	quorum_task_start(&task);
-	while (!done && sd_event_run(ctl->loop, UINT64_MAX) >= 0)
-		;
-	ctl->interrupted = interrupted;
-	if (!done)
+	if (quorum_task_run(&task))
 		failure_set(&host->failure, FAILURE_FAILED, "repeat the command",
 			    "cannot upgrade %s: its store did not step down", host->label);
 }
@@ -289,7 +275,7 @@ static int upgrade(struct remote *remote, char *const *words)
 		add_if_selected(remote, order[i], own, words);
 	if (!check_hosts(remote) || !print_plan(remote))
 		return remote_report(remote);
-	if (!process_confirm(remote->options.yes, "upgrade the machines", &code))
+	if (!process_confirm(remote->ctl->options.yes, "upgrade the machines", &code))
 		return code;
 	for (size_t i = 0; i < remote->n_hosts; i++)
 		if (remote->hosts[i].facts.changes && !upgrade_host(remote, &remote->hosts[i]))
@@ -297,19 +283,12 @@ static int upgrade(struct remote *remote, char *const *words)
 	return remote_report(remote);
 }
 
-int verb_upgrade_run(struct ployzctl *ctl, int argc, char **argv)
+int verb_upgrade_run(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	_cleanup_(remote_clear) struct remote remote = { .ctl = ctl };
-	CLEANUP_OPTIONS(rows, &remote.options);
-	int code = arguments_take(ctl, "upgrade run", rows, NULL, &remote.options, argc, argv, 0,
-				  SIZE_MAX, &words);
+	_cleanup_(remote_clear) struct remote remote = {
+		.ctl = ctl, .options = *(const struct remote_options *)command->options
+	};
+	char **machines = command->words[0] ? command->words : NULL;
 
-	if (!code)
-		code = remote_open(&remote);
-	if (!code)
-		code = await_replicas(&remote);
-	if (!code)
-		code = upgrade(&remote, words);
-	return MAX2(code, 0);
+	return remote_open(&remote) ?: await_replicas(&remote) ?: upgrade(&remote, machines);
 }

@@ -4,17 +4,16 @@
 struct adopt_options {
 	char *on;
 	char *from;
-	char *why;
 };
 static const struct config_row rows[] = {
 	{ "on", CONFIG_STRING, offsetof(struct adopt_options, on), NULL, "MACHINE",
 	  "machine that has the data", 0, 0 },
 	{ "from", CONFIG_STRING, offsetof(struct adopt_options, from), NULL, "ENGINE-VOLUME",
 	  "copy the data from this volume of the container engine", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct adopt_options, why), NULL, "TEXT",
-	  "reason, stored with the revision", 0, 0 },
+	OPTION_DEPLOY_WHY,
 	CONFIG_END,
 };
+const struct verb_options options_volume_adopt = { rows, sizeof(struct adopt_options), NULL };
 
 static int check_options(const struct adopt_options *options, const char *word)
 {
@@ -36,7 +35,7 @@ static int adopt(struct ployzctl *ctl, const struct adopt_options *options, char
 	char *volumes[] = { volume, NULL };
 	struct volume_change change = { .volumes = volumes, .source = options->from };
 	struct deploy_request request = {
-		.ns = ns, .why = options->why, .plan_seq = -1, .change = &change
+		.ns = ns, .why = ctl->options.why, .plan_seq = -1, .change = &change
 	};
 	const struct member *member;
 	int code = lookup_snapshot(ctl, &inventory);
@@ -47,23 +46,18 @@ static int adopt(struct ployzctl *ctl, const struct adopt_options *options, char
 	if (!member || member->life_cycle == MACHINE_REMOVED)
 		return machine_unknown(options->on);
 	change.machine = member->id;
-	return submit_request(ctl, SUBJECT_VOLUME_ADOPT, &request, false).code;
+	return submit_request(ctl, SUBJECT_VOLUME_ADOPT, &request).code;
 }
 
-int verb_volume_adopt(struct ployzctl *ctl, int argc, char **argv)
+int verb_volume_adopt(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
+	const struct adopt_options *options = command->options;
 	_cleanup_free_ char *ns = NULL, *volume = NULL;
-	struct adopt_options options = { 0 };
-	CLEANUP_OPTIONS(rows, &options);
-	int code =
-		arguments_take(ctl, "volume adopt", rows, NULL, &options, argc, argv, 1, 1, &words);
+	int code = lookup_argument(command->words[0], &ns, &volume);
 
 	if (!code)
-		code = lookup_argument(words[0], &ns, &volume);
-	if (!code)
-		code = check_options(&options, words[0]);
+		code = check_options(options, command->words[0]);
 	if (!code)
 		code = session_open(ctl);
-	return code ? MAX2(code, 0) : adopt(ctl, &options, ns, volume);
+	return code ? code : adopt(ctl, options, ns, volume);
 }

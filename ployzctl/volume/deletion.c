@@ -29,12 +29,13 @@ static bool selects(const struct deletion *deletion, const struct inventory *inv
 int deletion_find(struct deletion *deletion)
 {
 	struct inventory *inventory = &deletion->inventory;
-	int code = lookup_copies(deletion->ctl, deletion->ns, deletion->volume, inventory);
+	int code = lookup_copies(deletion->ctl, deletion->ns, deletion->volume, INVENTORY_SIZES,
+				 inventory);
 
 	if (code)
 		return code;
 	if (deletion->machine)
-		deletion->machine = lookup_machine(inventory, deletion->machine);
+		deletion->machine = lookup_machine(deletion->ctl, inventory, deletion->machine);
 	if (deletion->ns)
 		deletion->sequence = lookup_sequence(inventory, deletion->ns);
 	for (size_t i = 0; i < inventory->n_items; i++)
@@ -81,7 +82,8 @@ static int refuse_changed(const struct inventory_item *item, const char *what, c
 static int check_again(const struct deletion *deletion, const char *what)
 {
 	_cleanup_(inventory_clear) struct inventory current = { 0 };
-	int code = lookup_traced(deletion->ctl, deletion->ns, deletion->volume, &current);
+	int code = lookup_copies(deletion->ctl, deletion->ns, deletion->volume, INVENTORY_ANCESTORS,
+				 &current);
 
 	for (size_t i = 0; !code && i < deletion->n_targets; i++)
 		if (!is_still_selected(deletion, &current, deletion->targets[i]))
@@ -134,9 +136,9 @@ int deletion_confirm(const struct deletion *deletion, const char *question, cons
 	}
 	for (size_t i = 0; i < deletion->n_targets; i++)
 		offer_instead(&deletion->inventory, deletion->targets[i]);
-	if (!session_confirm(deletion->options->yes, question, what, &code))
+	if (!session_confirm(deletion->ctl->options.yes, question, what, &code))
 		return code;
-	return deletion->options->yes ? 0 : check_again(deletion, what);
+	return deletion->ctl->options.yes ? 0 : check_again(deletion, what);
 }
 
 /* --- the removal */
@@ -146,7 +148,7 @@ static struct submitted remove_records(const struct deletion *deletion)
 	_cleanup_(strv_freep) char **volumes = NULL;
 	struct volume_change change = { .machine = (char *)deletion->machine,
 					.generation = deletion->generation };
-	struct deploy_request request = { .why = deletion->options->why,
+	struct deploy_request request = { .why = deletion->ctl->options.why,
 					  .plan_seq = deletion->sequence,
 					  .change = &change };
 
@@ -158,8 +160,7 @@ static struct submitted remove_records(const struct deletion *deletion)
 	if (!volumes)
 		return (struct submitted){ .succeeded = true };
 	change.volumes = volumes;
-	return submit_request(deletion->ctl, SUBJECT_VOLUME_RM, &request,
-			      deletion->options->verbose);
+	return submit_request(deletion->ctl, SUBJECT_VOLUME_RM, &request);
 }
 
 static int ask_removal(struct ployzctl *ctl, const struct inventory_item *item,
@@ -307,7 +308,8 @@ static int conclude(const struct deletion *deletion, int code)
 	int result = EXIT_DONE;
 
 	if (deletion->n_targets) {
-		result = lookup_states(deletion->ctl, deletion->ns, deletion->volume, &current);
+		result = lookup_copies(deletion->ctl, deletion->ns, deletion->volume,
+				       INVENTORY_STATES, &current);
 		if (result)
 			return result;
 		last = &current;

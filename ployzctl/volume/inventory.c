@@ -191,6 +191,7 @@ void inventory_clear(struct inventory *inventory)
 	for (struct map_item *i = NULL; (i = map_next(&inventory->releases, i));)
 		release_free(i->value);
 	map_clear(&inventory->releases, NULL);
+	snapshot_free(inventory->owned);
 	free(inventory->machines);
 	free(inventory->items);
 	*inventory = (struct inventory){ 0 };

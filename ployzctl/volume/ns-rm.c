@@ -2,57 +2,38 @@
 #include "ployzctl/volume/volume.h"
 
 struct ns_rm_options {
-	struct deploy_options deploy;
 	bool volumes;
 };
 static const struct config_row rows[] = {
 	{ "volumes", CONFIG_BOOL, offsetof(struct ns_rm_options, volumes), NULL, NULL,
 	  "also delete the volumes, with all their copies", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct ns_rm_options, deploy.yes), NULL, NULL,
-	  "do not ask for confirmation", 0, 0 },
-	{ "why", CONFIG_STRING, offsetof(struct ns_rm_options, deploy.why), NULL, "TEXT",
-	  "reason, stored with the revision", 0, 0 },
-	{ "verbose", CONFIG_BOOL, offsetof(struct ns_rm_options, deploy.verbose), NULL, NULL,
-	  "print the duration of each phase (-v)", 0, 0 },
+	OPTION_YES(""),
+	OPTION_DEPLOY_WHY,
+	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
-static const struct short_option shorts[] = { { 'v', "verbose" }, { 0, NULL } };
+const struct verb_options options_ns_rm = { rows, sizeof(struct ns_rm_options), NULL };
 
 /* --- without --volumes */
 
-struct removal {
-	struct deploy_task task;
-	struct head *head; /* before the removal, which changes no volume; NULL: not known */
-};
-
-/* The plan reports a store that does not answer, and a namespace that does not exist. */
-static void on_head(_unused_ const struct failure *failure, const struct stream_entry *entry,
-		    void *userdata)
-{
-	struct removal *removal = userdata;
-
-	removal->head = entry ? revision_head(entry) : NULL;
-	deploy_task_start(&removal->task);
-}
-
-static int remove_services(struct ployzctl *ctl, const struct deploy_options *options, char *ns)
+static int remove_services(struct ployzctl *ctl, char *ns)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, ns, NULL);
+	const struct entry_query query = { .stream = STREAM_INTENT, .subject = subject };
 	struct manifest nothing = { .ns = ns };
-	struct removal removal = { .task = { .ctl = ctl,
-					     .options = options,
-					     .verb = "remove",
-					     .subject = SUBJECT_DEPLOY,
-					     .manifest = &nothing } };
+	_cleanup_(deploy_task_clear) struct deploy_task task = {
+		.ctl = ctl, .verb = "remove", .subject = SUBJECT_DEPLOY, .manifest = &nothing
+	};
+	_cleanup_free_ struct stream_entry *entry = NULL;
+	_cleanup_(head_freep) struct head *head = NULL; /* the removal changes no volume in it */
 	int code;
 
-	stream_last(ctl->bus, STORE_DOMAIN, STREAM_INTENT, subject, REQUEST_USEC, on_head, &removal,
-		    NULL);
-	code = session_run(ctl);
-	follow_free(removal.task.follow);
-	if (removal.head && (code == EXIT_DONE || code == EXIT_CLEANUP_PENDING))
-		ns_note_volumes(removal.head);
-	head_free(removal.head);
+	/* The plan reports a store that does not answer, and a namespace that does not exist. */
+	await_raw_entry(ctl, &query, &entry, NULL);
+	head = entry ? revision_head(entry) : NULL;
+	code = deploy_task_run(&task);
+	if (head && (code == EXIT_DONE || code == EXIT_CLEANUP_PENDING))
+		ns_note_volumes(head);
 	return code;
 }
 
@@ -64,22 +45,19 @@ static struct submitted deploy_nothing(struct deletion *deletion, char *ns)
 	struct manifest nothing = { .ns = ns };
 	struct deploy_request request = { .manifest = &nothing,
 					  .verb = (char *)"remove",
-					  .why = deletion->options->why,
+					  .why = deletion->ctl->options.why,
 					  .yes = true,
 					  .plan_seq = deletion->sequence };
-	struct submitted result =
-		submit_request(deletion->ctl, SUBJECT_DEPLOY, &request, deletion->options->verbose);
+	struct submitted result = submit_request(deletion->ctl, SUBJECT_DEPLOY, &request);
 
 	if (result.sequence)
 		deletion->sequence = result.sequence;
 	return result;
 }
 
-static int remove_all(struct ployzctl *ctl, const struct deploy_options *options, char *ns)
+static int remove_all(struct ployzctl *ctl, char *ns)
 {
-	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl,
-							       .options = options,
-							       .ns = ns };
+	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl, .ns = ns };
 	_cleanup_free_ char *what =
 		xasprintf("remove all services, routes and volumes of namespace %s", ns);
 	_cleanup_free_ char *question = xasprintf("R%s, and delete the data for good?", what + 1);
@@ -118,20 +96,13 @@ static int remove_all(struct ployzctl *ctl, const struct deploy_options *options
 	return code ? code : services.code;
 }
 
-int verb_ns_rm(struct ployzctl *ctl, int argc, char **argv)
+int verb_ns_rm(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	struct ns_rm_options options = { 0 };
-	CLEANUP_OPTIONS(rows, &options);
-	int code = arguments_take(ctl, "ns rm", rows, shorts, &options, argc, argv, 1, 1, &words);
+	const struct ns_rm_options *options = command->options;
+	char *ns = command->words[0];
+	int code = session_open(ctl);
 
-	if (!code)
-		code = namespace_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
 	if (code)
-		return MAX2(code, 0);
-	options.deploy.plan_seq = -1;
-	return options.volumes ? remove_all(ctl, &options.deploy, words[0])
-			       : remove_services(ctl, &options.deploy, words[0]);
+		return code;
+	return options->volumes ? remove_all(ctl, ns) : remove_services(ctl, ns);
 }

@@ -2,30 +2,19 @@
 #include "ployzctl/volume/volume.h"
 
 struct rm_options {
-	struct deploy_options deploy;
 	char *on;
 	int64_t generation;
 };
-#define YES_ROW                                    \
-	{ "yes",                                   \
-	  CONFIG_BOOL,                             \
-	  offsetof(struct rm_options, deploy.yes), \
-	  NULL,                                    \
-	  NULL,                                    \
-	  "do not ask for confirmation",           \
-	  0,                                       \
-	  0 }
 static const struct config_row rm_rows[] = {
 	{ "on", CONFIG_STRING, offsetof(struct rm_options, on), NULL, "MACHINE",
 	  "delete only what this machine has", 0, 0 },
 	{ "generation", CONFIG_INT, offsetof(struct rm_options, generation), NULL, "N",
 	  "delete only this generation", 1, INT64_MAX },
-	YES_ROW,
-	{ "why", CONFIG_STRING, offsetof(struct rm_options, deploy.why), NULL, "TEXT",
-	  "reason, stored with the revision", 0, 0 },
+	OPTION_YES(""),
+	OPTION_DEPLOY_WHY,
 	CONFIG_END,
 };
-static const struct config_row prune_rows[] = { YES_ROW, CONFIG_END };
+const struct verb_options options_volume_rm = { rm_rows, sizeof(struct rm_options), NULL };
 
 /* --- rm */
 
@@ -58,7 +47,6 @@ static int remove_volume(struct ployzctl *ctl, const struct rm_options *options,
 			 const char *volume, const char *snapshot)
 {
 	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl,
-							       .options = &options->deploy,
 							       .ns = ns,
 							       .volume = volume,
 							       .snapshot = snapshot,
@@ -82,31 +70,25 @@ static int remove_volume(struct ployzctl *ctl, const struct rm_options *options,
 	return code ? code : deletion_run(&deletion);
 }
 
-int verb_volume_rm(struct ployzctl *ctl, int argc, char **argv)
+int verb_volume_rm(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
+	const struct rm_options *options = command->options;
 	_cleanup_free_ char *ns = NULL, *volume = NULL;
-	struct rm_options options = { 0 };
-	CLEANUP_OPTIONS(rm_rows, &options);
-	int code =
-		arguments_take(ctl, "volume rm", rm_rows, NULL, &options, argc, argv, 1, 2, &words);
+	int code = lookup_argument(command->words[0], &ns, &volume);
 
-	if (!code)
-		code = lookup_argument(words[0], &ns, &volume);
-	if (!code && options.on)
-		code = machine_argument(options.on);
+	if (!code && options->on)
+		code = machine_argument(options->on);
 	if (!code)
 		code = session_open(ctl);
-	return code ? MAX2(code, 0) : remove_volume(ctl, &options, ns, volume, words[1]);
+	return code ? code : remove_volume(ctl, options, ns, volume, command->words[1]);
 }
 
 /* --- prune */
 
-static int prune(struct ployzctl *ctl, const struct rm_options *options, const char *ns)
+static int prune(struct ployzctl *ctl, const char *ns)
 {
-	_cleanup_(deletion_clear) struct deletion deletion = {
-		.ctl = ctl, .options = &options->deploy, .ns = ns, .prune = true
-	};
+	_cleanup_(
+		deletion_clear) struct deletion deletion = { .ctl = ctl, .ns = ns, .prune = true };
 	const struct inventory *inventory = &deletion.inventory;
 	int code = deletion_find(&deletion);
 
@@ -130,17 +112,7 @@ static int prune(struct ployzctl *ctl, const struct rm_options *options, const c
 	return code ? code : deletion_run(&deletion);
 }
 
-int verb_volume_prune(struct ployzctl *ctl, int argc, char **argv)
+int verb_volume_prune(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
-	struct rm_options options = { 0 };
-	CLEANUP_OPTIONS(prune_rows, &options);
-	int code = arguments_take(ctl, "volume prune", prune_rows, NULL, &options, argc, argv, 0, 1,
-				  &words);
-
-	if (!code && words)
-		code = namespace_argument(words[0]);
-	if (!code)
-		code = session_open(ctl);
-	return code ? MAX2(code, 0) : prune(ctl, &options, words ? words[0] : NULL);
+	return session_open(ctl) ?: prune(ctl, command->words[0]);
 }

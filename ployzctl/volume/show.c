@@ -57,19 +57,18 @@ static int report_problems(const struct inventory *inventory)
 	return failed ? EXIT_NO : EXIT_DONE;
 }
 
-int verb_volume_ls(struct ployzctl *ctl, int argc, char **argv)
+int verb_volume_ls(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
-	int code = session_begin(ctl, "volume ls", argc, argv, 0, 1, namespace_argument, &words);
-	const char *ns = words ? words[0] : NULL;
+	int code = session_open(ctl);
+	const char *ns = command->words[0];
 
 	if (!code)
-		code = lookup_copies(ctl, ns, NULL, &inventory);
+		code = lookup_copies(ctl, ns, NULL, INVENTORY_SIZES, &inventory);
 	if (!code)
 		code = lookup_check_namespace(&inventory, ns);
 	if (code)
-		return MAX2(code, 0);
+		return code;
 	if (!ctl->options.json)
 		print_table(&inventory);
 	for (size_t i = 0; ctl->options.json && i < inventory.n_items; i++)
@@ -144,12 +143,11 @@ static int show(struct ployzctl *ctl, const char *ns, const char *volume)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_(history_clear) struct history history = { 0 };
-	int code = lookup_copies(ctl, ns, volume, &inventory);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (!code)
-		code = lookup_history(ctl, inventory.snapshot, ns, volume, &history);
-	if (code)
-		return code;
+	if (inventory_gather(ctl, ns, volume, INVENTORY_SIZES, &inventory, &failure) < 0 ||
+	    inventory_read_history(ctl, inventory.snapshot, ns, volume, &history, &failure) < 0)
+		return await_report(ctl, &failure);
 	if (!inventory.n_items && !history.n_moves)
 		return lookup_not_found(&inventory, ns, volume, NULL);
 	if (ctl->options.json) {
@@ -165,15 +163,12 @@ static int show(struct ployzctl *ctl, const char *ns, const char *volume)
 	return report_problems(&inventory);
 }
 
-int verb_volume_show(struct ployzctl *ctl, int argc, char **argv)
+int verb_volume_show(struct ployzctl *ctl, const struct command *command)
 {
-	_cleanup_(strv_freep) char **words = NULL;
 	_cleanup_free_ char *ns = NULL, *volume = NULL;
-	int code = arguments_take(ctl, "volume show", NULL, NULL, NULL, argc, argv, 1, 1, &words);
+	int code = lookup_argument(command->words[0], &ns, &volume);
 
 	if (!code)
-		code = lookup_argument(words[0], &ns, &volume);
-	if (!code)
 		code = session_open(ctl);
-	return code ? MAX2(code, 0) : show(ctl, ns, volume);
+	return code ? code : show(ctl, ns, volume);
 }

@@ -43,7 +43,8 @@ struct inventory_item {
 	bool ancestor;			  /* moves lead from this copy to a recorded one */
 };
 struct inventory {
-	const struct snapshot *snapshot; /* borrowed */
+	const struct snapshot *snapshot;
+	struct snapshot *owned; /* `snapshot`, unless that is borrowed */
 	struct inventory_machine *machines;
 	size_t n_machines;
 	struct inventory_item
@@ -127,8 +128,27 @@ char *history_figures(const struct volume_move *move);
 char *history_proof(enum proof proof, const char *contents);
 void history_clear(struct history *history);
 
-/* --- lookup.c: these functions run the loop. Those that return an int return 0, or an exit code
- * after printing an error. */
+/* --- inventory-gather.c: the int functions print nothing on stdout, and return like
+ * await_answer(). The caller clears `ret` in every case. */
+
+enum inventory_depth {
+	INVENTORY_STATES,    /* the state of each copy */
+	INVENTORY_ANCESTORS, /* also whether a recorded copy descends from it */
+	INVENTORY_SIZES,     /* also its size */
+};
+/* Lists the copies on every member, and joins them with the records. A NULL `ns` or `volume`
+ * matches all. It reads a snapshot unless the inventory has one. */
+int inventory_gather(struct ployzctl *ctl, const char *ns, const char *volume,
+		     enum inventory_depth depth, struct inventory *ret, struct failure *failure);
+/* Adds the namespace's committed release to the inventory, if the store has it. Without it, the
+ * advice for a lost volume is an adoption. inventory_gather() calls this for such a volume. */
+void inventory_read_release(struct ployzctl *ctl, const struct head *head,
+			    struct inventory *inventory);
+/* Reads a volume's moves and the entries of its namespace. */
+int inventory_read_history(struct ployzctl *ctl, const struct snapshot *snapshot, const char *ns,
+			   const char *volume, struct history *ret, struct failure *failure);
+
+/* --- lookup.c: the int functions return 0, or an exit code after printing an error */
 
 /* Splits NS/VOLUME; the caller owns both parts. */
 int lookup_argument(const char *word, char **ret_ns, char **ret_volume);
@@ -136,18 +156,9 @@ int lookup_argument(const char *word, char **ret_ns, char **ret_volume);
 int lookup_target(const char *word, char **ret_ns, char **ret_volume);
 /* Reads the snapshot into the inventory. */
 int lookup_snapshot(struct ployzctl *ctl, struct inventory *inventory);
-/* Calls lookup_snapshot(), lists and measures the copies on every member, and joins and traces
- * them. */
-int lookup_copies(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret);
-/* Like lookup_copies(), without sizes. */
-int lookup_traced(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret);
-/* Like lookup_copies(), without sizes and ancestors. */
-int lookup_states(struct ployzctl *ctl, const char *ns, const char *volume, struct inventory *ret);
-/* Like lookup_states() for all namespaces, in an inventory that has its snapshot already. */
-int lookup_members(struct ployzctl *ctl, struct inventory *inventory);
-/* Adds the namespace's committed release to the inventory, if the store has it. Without it, the
- * advice for a lost volume is an adoption. The functions above call this for such a volume. */
-void lookup_release(struct ployzctl *ctl, const struct head *head, struct inventory *inventory);
+/* Calls inventory_gather(). */
+int lookup_copies(struct ployzctl *ctl, const char *ns, const char *volume,
+		  enum inventory_depth depth, struct inventory *ret);
 /* Reports each member that has not answered, or only `machine` if that is not NULL. Returns true if
  * there is one. */
 bool lookup_report_silent(const struct inventory *inventory, const char *machine, const char *hint);
@@ -159,12 +170,10 @@ int lookup_not_found(const struct inventory *inventory, const char *ns, const ch
 int lookup_no_snapshot(const struct inventory *inventory, const char *ns, const char *volume,
 		       const char *name);
 /* Returns the id (borrowed) of a member or a removed machine, or else `machine` itself. */
-const char *lookup_machine(const struct inventory *inventory, const char *machine);
+const char *lookup_machine(const struct ployzctl *ctl, const struct inventory *inventory,
+			   const char *machine);
 /* Returns the sequence of the namespace's last commit; 0: none. */
 int64_t lookup_sequence(const struct inventory *inventory, const char *ns);
-/* Reads a volume's moves and the entries of its namespace. */
-int lookup_history(struct ployzctl *ctl, const struct snapshot *snapshot, const char *ns,
-		   const char *volume, struct history *ret);
 
 /* --- submit.c */
 
@@ -175,19 +184,18 @@ struct submitted {
 };
 /* Completes the request with an id unless it has one, submits it and follows it to its end. */
 struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
-				struct deploy_request *request, bool verbose);
+				struct deploy_request *request);
 
 /* --- show.c */
 
-int verb_volume_ls(struct ployzctl *ctl, int argc, char **argv);
-int verb_volume_show(struct ployzctl *ctl, int argc, char **argv);
+int verb_volume_ls(struct ployzctl *ctl, const struct command *command);
+int verb_volume_show(struct ployzctl *ctl, const struct command *command);
 
 /* --- deletion.c */
 
 /* The items that one command deletes. */
 struct deletion {
 	struct ployzctl *ctl;
-	const struct deploy_options *options;
 	/* The next five fields select the items; NULL and 0 match all. */
 	const char *ns, *volume, *snapshot;
 	const char *machine; /* an id, or a name until deletion_find() */
@@ -218,15 +226,18 @@ int deletion_remove_copy(struct ployzctl *ctl, const struct inventory_item *item
 
 /* --- remove.c */
 
-int verb_volume_rm(struct ployzctl *ctl, int argc, char **argv);
-int verb_volume_prune(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_volume_rm;
+int verb_volume_rm(struct ployzctl *ctl, const struct command *command);
+int verb_volume_prune(struct ployzctl *ctl, const struct command *command);
 
 /* --- ns-rm.c */
 
-int verb_ns_rm(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_ns_rm;
+int verb_ns_rm(struct ployzctl *ctl, const struct command *command);
 
 /* --- adopt.c */
 
-int verb_volume_adopt(struct ployzctl *ctl, int argc, char **argv);
+extern const struct verb_options options_volume_adopt;
+int verb_volume_adopt(struct ployzctl *ctl, const struct command *command);
 
 #endif

@@ -5,12 +5,11 @@
 
 struct options {
 	char *file;
-	bool yes;
 	int64_t number;
 };
 static const struct config_row rows[] = {
 	{ "file", CONFIG_STRING, offsetof(struct options, file), NULL, "FILE", "a file", 0, 0 },
-	{ "yes", CONFIG_BOOL, offsetof(struct options, yes), NULL, NULL, "do not ask", 0, 0 },
+	OPTION_YES(""),
 	{ "number", CONFIG_INT, offsetof(struct options, number), "7", "N", "a number", -1, 99 },
 	CONFIG_END,
 };
@@ -73,7 +72,7 @@ static void test_line(size_t i)
 		is(joined ? joined : "", lines[i].words, lines[i].typed);
 		is(options.file, lines[i].file, "its file");
 		is(global.machine, lines[i].machine, "its machine");
-		ok(options.yes == lines[i].yes && global.json == lines[i].json &&
+		ok(global.yes == lines[i].yes && global.json == lines[i].json &&
 			   options.number == lines[i].number,
 		   "its flags and number");
 	}
@@ -121,10 +120,25 @@ static void test_verbs(void)
 		   "%s is listed once, with a summary and a function", verbs[i].name);
 }
 
+/* A verb that only reads has nothing to confirm, record or try. */
+static void test_effects(void)
+{
+	for (const struct verb *verb = verbs; verb < verbs + n_verbs; verb++) {
+		const struct config_row *row = verb->options ? verb->options->rows : NULL;
+		bool agrees = verb->effect != 0;
+
+		for (; row && row->key; row++)
+			if (arguments_is_shared(row) && !streq(row->key, "verbose"))
+				agrees &= verb->effect != VERB_READS;
+		ok(agrees, "the effect of %s is stated, and agrees with its options", verb->name);
+	}
+}
+
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(lines); i++)
 		test_line(i);
 	test_verbs();
+	test_effects();
 	return tap_done();
 }

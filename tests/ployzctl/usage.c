@@ -1,33 +1,25 @@
 /* Tests that the example of each verb parses, and what completion derives from usage lines. */
 #include <wordexp.h>
 
-#include "ployzctl/complete.h"
+#include "ployzctl/completion/completion.h"
 #include "tests/tap.h"
-
-#define OPTIONS_BYTES 65536 /* more than the options of any verb */
 
 struct example {
 	const struct verb *verb;
 	wordexp_t words;
-	struct failure failure;
 	bool parses;
 };
 
-static void parse(const struct verb_syntax *syntax, void *userdata)
+static void parse(struct example *example)
 {
-	struct example *example = userdata;
-	_cleanup_free_ void *config = xcalloc(1, OPTIONS_BYTES);
-	_cleanup_(strv_freep) char **words = NULL;
-	struct global_options global = { 0 };
-	int r = arguments_parse(&global, syntax->rows, syntax->shorts, config,
-				(int)example->words.we_wordc, example->words.we_wordv, &words,
-				&example->failure);
+	const struct verb *verb = example->verb;
+	struct ployzctl ctl = { .verb = verb };
+	_cleanup_(arguments_clear) struct command command = { .argc = (int)example->words.we_wordc,
+							      .argv = example->words.we_wordv };
 
-	example->parses =
-		r >= 0 && strv_count(words) >= syntax->min && strv_count(words) <= syntax->max;
-	if (syntax->rows)
-		config_clear(syntax->rows, config);
-	config_clear(global_rows, &global);
+	example->parses = arguments_take(&ctl, &command) == 0;
+	config_clear(global_rows, &ctl.options);
+	free(ctl.options.why);
 }
 
 /* An option outside brackets is required. */
@@ -53,11 +45,8 @@ static void test_example(const struct verb *verb)
 		ok(false, "%s has an example in shell syntax", verb->name);
 		return;
 	}
-	verb_ask_syntax(verb, parse, &example);
-	if (!ok(example.parses && has_required(&example), "ployzctl %s %s", verb->name,
-		verb->example))
-		tap_show("error", example.failure.message);
-	failure_clear(&example.failure);
+	parse(&example);
+	ok(example.parses && has_required(&example), "ployzctl %s %s", verb->name, verb->example);
 	wordfree(&example.words);
 }
 

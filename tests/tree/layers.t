@@ -15,7 +15,7 @@ layers leased/rollout/ leased/phases/ leased/
 layers meshd/wireguard/ meshd/state/ meshd/nats/ meshd/store/ meshd/members/ meshd/mesh/ meshd/leaves/ meshd/quorum/ meshd/join/ meshd/
 layers placerd/planner/ placerd/
 layers ployz-volume/
-layers ployzctl/ ployzctl/access/ ployzctl/gateway/ ployzctl/deploy/ ployzctl/volume/ ployzctl/data/ ployzctl/daily/ ployzctl/compose/ ployzctl/project/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/monitor/ ployzctl/dev/ ployzctl/setup/ ployzctl/verbs.c ployzctl/ployzctl.c
+layers ployzctl/ ployzctl/access/ ployzctl/gateway/ ployzctl/deploy/ ployzctl/volume/ ployzctl/data/ ployzctl/daily/ ployzctl/compose/ ployzctl/project/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/monitor/ ployzctl/dev/ ployzctl/setup/ ployzctl/completion/ ployzctl/verbs.c ployzctl/ployzctl.c
 layers routed/
 END
 
@@ -48,6 +48,42 @@ is "$(sed -n 's,^layers \([a-z-]*\)/.*,\1,p' "$work/table" | sort | xargs)" \
 sed -nE '/^layers /{s,^layers ([a-z-]+)/,\1 \1/,; s, [a-z-]+/( |$), (top)\1,; s, [a-z-]+/, ,g; s,/,,g; p}' "$work/table" | sort >"$work/rows"
 is "$(sed -nE '/^### Layers/,/^.\(top/s/^    ([a-z-]+) +/\1 /p' HACKING.md | sed 's/ < / /g' | sort)" "$(cat "$work/rows")" \
 	'HACKING.md shows the same layers'
+
+# --- how the verbs of ployzctl are written
+
+# users REGEX: the source files of ployzctl that use a symbol with such a name.
+users() {
+	find ployzctl -name '*.c' | sort | while read -r source; do
+		nm -u "$BUILD/${source%.c}.o" | grep -qE " ($1)$" && echo "${source#ployzctl/}"
+	done | xargs
+}
+
+# Every other file only makes blocking calls.
+cat >"$work/loops" <<'END'
+await.c runs the session's loop for every blocking call
+cluster/drain-jobs.c deploys several namespaces at once
+daily/forward.c passes on several connections at once
+deploy/follow.c follows the progress of a deploy
+dev/dev.c supervises the development cluster
+inspect/events.c follows the log
+inspect/logs.c follows the output of containers
+setup/engine.c waits for this host's engine over HTTP
+setup/process.c waits for a child process
+setup/remote.c works on several hosts at once
+END
+is "$(users 'sd_event_(run|loop|wait)|await_(turn|flag|end)')" "$(cut -d ' ' -f 1 "$work/loops" | sort | xargs)" \
+	'only the listed files of ployzctl run an event loop'
+is "$(($(wc -l <"$work/loops") <= 10))" 1 'they are at most ten'
+is "$(users 'sd_event_(run|loop|wait)')" 'await.c dev/dev.c' 'a session has one loop, and the development cluster another'
+is "$(users 'bus_scatter|bus_request')" answers.c 'one file asks many machines'
+is "$(users 'stdout|puts|printf|__printf_chk|table_print|session_json.*' | xargs -n 1 | grep -e '-gather\.c$')" '' \
+	'a file that gathers for other front ends prints no output'
+# A line is FILE SYMBOL. The sanitizers add symbols whose names begin with a dot or an underscore.
+is "$(find ployzctl -name '*.c' | sort | while read -r source; do
+	objdump -t "$BUILD/${source%.c}.o" | awk -v file="${source#ployzctl/}" '
+		/ O \.(bss|data)(\.rel(\.local)?)?\t/ && $NF !~ /^[._]/ { sub(/\.[0-9]+$/, "", $NF); print file, $NF }'
+done)" 'fit.c enabled
+fit.c utf8' 'static variables hold only settings of the output'
 
 # --- each rule finds its violation in a small tree
 

@@ -1,6 +1,9 @@
-/* Completion of command lines, for the shell functions in completion/. */
-#ifndef PLOYZ_PLOYZCTL_COMPLETE_H
-#define PLOYZ_PLOYZCTL_COMPLETE_H
+/* Completion of command lines, for the shell functions in this folder. It reads the rows of the
+ * verbs, and runs none.
+ *
+ * It may use ployzctl/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_COMPLETION_H
+#define PLOYZ_PLOYZCTL_COMPLETION_H
 
 #include "ployzctl/ployzctl.h"
 
@@ -23,7 +26,7 @@ struct complete_kind {
 	const char *suffix; /* follows each name from the cluster */
 };
 
-/* --- complete-kinds.c (pure) */
+/* --- kinds.c (pure) */
 
 /* Returns the placeholder of the argument at `index` in a verb's `arguments`, or NULL. The caller
  * owns the result. */
@@ -31,7 +34,7 @@ char *complete_placeholder(const char *arguments, size_t index);
 /* `verb` is the name of the verb whose argument it is, or "" for the value of an option. */
 struct complete_kind complete_kind(const char *verb, const char *placeholder);
 
-/* --- complete-names.c: the caller owns the lists */
+/* --- names.c: the caller owns the lists */
 
 /* Returns names from the cluster that ctl->options selects. Blocks for at most 2 s, prints nothing,
  * and returns NULL if no cluster answers. */
@@ -42,6 +45,6 @@ char **complete_contexts(void);
 
 /* Prints one candidate per line, with a tab before its description if it has one. The lines
  * `:files` and `:directories` tell the shell to add those. */
-int verb_complete(struct ployzctl *ctl, int argc, char **argv);
+int verb_complete(struct ployzctl *ctl, const struct command *command);
 
 #endif

@@ -1,5 +1,5 @@
 /* `ployzctl complete`: lists the words that may end a command line. */
-#include "ployzctl/complete.h"
+#include "ployzctl/completion/completion.h"
 
 struct completion {
 	struct ployzctl *ctl;
@@ -98,9 +98,9 @@ static void take_option(struct completion *c, const struct config_row *row, cons
 			config_set(global_rows, &c->ctl->options, row->key, text, NULL);
 }
 
-static void on_syntax(const struct verb_syntax *syntax, void *userdata)
+static void complete(struct completion *c)
 {
-	struct completion *c = userdata;
+	const struct verb_options *options = c->verb ? c->verb->options : NULL;
 	_cleanup_(strv_freep) char **plain = NULL;
 	const struct config_row *row = NULL; /* the option whose value comes next */
 	const char *value = NULL;
@@ -111,7 +111,7 @@ static void on_syntax(const struct verb_syntax *syntax, void *userdata)
 		else if (streq(*word, "--"))
 			return;
 		else if (**word == '-' && (*word)[1])
-			row = arguments_option(syntax, *word, &value);
+			row = arguments_option(options, *word, &value);
 		else
 			strv_push(&plain, xstrdup(*word));
 		if (row && value)
@@ -120,11 +120,11 @@ static void on_syntax(const struct verb_syntax *syntax, void *userdata)
 			row = NULL;
 	}
 	if (!row && strchr(c->current, '='))
-		row = arguments_option(syntax, c->current, &c->prefix);
+		row = arguments_option(options, c->current, &c->prefix);
 	if (row) {
 		offer_values(c, "", row->argument ? row->argument : "");
 	} else if (*c->current == '-') {
-		offer_options(c, syntax->rows);
+		offer_options(c, options ? options->rows : NULL);
 		if (!c->verb || !(c->verb->flags & VERB_RAW))
 			offer_options(c, global_rows);
 	} else {
@@ -132,8 +132,10 @@ static void on_syntax(const struct verb_syntax *syntax, void *userdata)
 	}
 }
 
-int verb_complete(struct ployzctl *ctl, int argc, char **argv)
+int verb_complete(struct ployzctl *ctl, const struct command *command)
 {
+	const int argc = command->argc;
+	char **argv = command->argv;
 	struct completion c = { .ctl = ctl, .current = argv[argc - 1], .prefix = argv[argc - 1] };
 	_cleanup_free_ char **words = NULL;
 	int count = argc - 3, used;
@@ -147,10 +149,8 @@ int verb_complete(struct ployzctl *ctl, int argc, char **argv)
 	arguments_verb_first(count, words);
 	c.words = words;
 	c.verb = verb_match(count, words, &used);
-	if (!c.verb)
-		on_syntax(&(struct verb_syntax){ .rows = NULL }, &c);
-	else if (!(c.verb->flags & VERB_HIDDEN))
-		verb_ask_syntax(c.verb, on_syntax, &c);
+	if (!c.verb || !(c.verb->flags & VERB_HIDDEN))
+		complete(&c);
 	map_clear(&c.offered, NULL);
 	return EXIT_DONE;
 }

@@ -1,5 +1,5 @@
 /* Derives from a usage line what may be typed for each argument (pure). */
-#include "ployzctl/complete.h"
+#include "ployzctl/completion/completion.h"
 
 #define SERVICE_OR_SLOT (COMPLETE_SERVICE | COMPLETE_SLOT)
 

@@ -6,7 +6,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "ployzctl/complete.h"
+#include "ployzctl/completion/completion.h"
 
 #define LOOKUP_SECONDS 2     /* covers a login with ssh */
 #define STORE_USEC 300000ull /* after this time, the local mirrors are read */
@@ -47,10 +47,12 @@ static void put_namespace(const struct lookup *lookup, const struct head *head)
 		put(lookup, COMPLETE_VOLUME, head->ns, head->uncommitted[i].name);
 }
 
-static void on_snapshot(const struct snapshot *snapshot, void *userdata)
+static int put_names(const struct lookup *lookup)
 {
-	const struct lookup *lookup = userdata;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 
+	if (snapshot_read_within(lookup->ctl, STORE_USEC, &snapshot, NULL) < 0)
+		return EXIT_UNREACHABLE;
 	for (size_t i = 0; i < snapshot->n_heads; i++)
 		put_namespace(lookup, snapshot->heads[i].head);
 	for (size_t i = 0; i < snapshot->n_members; i++)
@@ -60,7 +62,7 @@ static void on_snapshot(const struct snapshot *snapshot, void *userdata)
 		}
 	for (size_t i = 0; i < snapshot->n_regions; i++)
 		put(lookup, COMPLETE_REGION, NULL, snapshot->regions[i]->name);
-	session_end(lookup->ctl, EXIT_DONE);
+	return EXIT_DONE;
 }
 
 static void on_alarm(_unused_ int number)
@@ -83,11 +85,7 @@ static int run_lookup(struct lookup *lookup)
 	setenv("SSH_ASKPASS_REQUIRE", "never", 1);
 	signal(SIGALRM, on_alarm);
 	alarm(LOOKUP_SECONDS);
-	code = session_open(lookup->ctl);
-	if (!code) {
-		snapshot_read_within(lookup->ctl, STORE_USEC, on_snapshot, lookup);
-		code = session_run(lookup->ctl);
-	}
+	code = session_open(lookup->ctl) ?: put_names(lookup);
 	session_close(lookup->ctl);
 	return code;
 }

@@ -1,0 +1,346 @@
+/* Gathers the log, the deploy records and every daemon's status, and prints nothing. */
+#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/older.h"
+
+/* `doctor` must report a hung daemon or store within 5 s. */
+#define DOCTOR_USEC 3500000ull
+#define DOCTOR_MIRROR_USEC 1000000ull /* timeout for the daemons if the store is down */
+
+static const char *const daemons[] = { DAEMON_NAMES, "certd" };
+
+/* All of these are pending at the same time, so that their timeouts do not add up. */
+struct requests {
+	struct answers daemons, trials, routes;
+	struct answers certificates, leases, usage; /* at most one each */
+	struct bus_subscription *pings;
+	uint64_t pings_end_usec; /* CLOCK_BOOTTIME; 0: no ping was sent */
+};
+
+static void requests_clear(struct requests *requests)
+{
+	answers_clear(&requests->daemons);
+	answers_clear(&requests->trials);
+	answers_clear(&requests->routes);
+	answers_clear(&requests->certificates);
+	answers_clear(&requests->leases);
+	answers_clear(&requests->usage);
+	bus_subscription_free(requests->pings);
+}
+
+/* --- asking */
+
+/* If the store is unreachable, the other requests would only report the same outage again. */
+static bool asks_only_daemons(const struct status *status)
+{
+	return status->doctor && status->snapshot->mirror;
+}
+
+/* An older machine has no certd, and its store passes no request to another machine's. */
+static bool has_certd(const struct snapshot *snapshot)
+{
+	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
+
+	for (char **machine = machines; machine && *machine; machine++) {
+		const struct machine_facts *facts = snapshot_machine_facts(snapshot, *machine);
+
+		if (facts && !strv_contains(facts->features, feature_name(FEATURE_TLS)))
+			return false;
+	}
+	return snapshot->n_machine_facts > 0;
+}
+
+static bool has_tls(const struct snapshot *snapshot)
+{
+	for (size_t i = 0; i < snapshot->n_heads; i++)
+		if (head_has_tls(snapshot->heads[i].head))
+			return true;
+	return false;
+}
+
+static void ask_daemons(struct status *status, char *const *machines, struct answers *answers)
+{
+	const size_t count = ARRAY_SIZE(daemons) - !has_certd(status->snapshot);
+
+	for (; *machines; machines++)
+		for (size_t i = 0; i < count; i++) {
+			*array_add(status->observed, status->n_observed) =
+				(struct observed){ .machine = xstrdup(*machines),
+						   .daemon = xstrdup(daemons[i]) };
+			answers_ask_status(status->ctl, answers, *machines, daemons[i],
+					   status->wait_usec);
+		}
+}
+
+static void on_pong(const struct bus_message *message, void *userdata)
+{
+	struct status *status = userdata;
+	_cleanup_json_ json_t *json = json_bounded(message->data, message->size, 0, NULL);
+	const char *name = json_string_value(json_object_get(json, "name"));
+	const char *version = json_string_value(json_object_get(json, "version"));
+	const char *machine =
+		json_string_value(json_object_get(json_object_get(json, "metadata"), "machine"));
+
+	for (size_t i = 0; i < status->n_observed; i++)
+		if (streq(status->observed[i].daemon, name) &&
+		    streq(status->observed[i].machine, machine) && !status->observed[i].version)
+			status->observed[i].version = xstrdup(version);
+}
+
+/* NATS Services protocol: every service answers $SRV.PING with its version. */
+static void ask_versions(struct status *status, struct requests *requests)
+{
+	struct bus *bus = status->ctl->bus;
+	_cleanup_free_ char *inbox = bus_inbox(bus);
+
+	requests->pings_end_usec = boot_now_usec() + GATHER_USEC;
+	if (bus_subscribe(bus, inbox, on_pong, status, &requests->pings) >= 0)
+		bus_publish(bus, "$SRV.PING", inbox, NULL, "", 0);
+}
+
+static void ask_all(struct status *status, struct requests *requests)
+{
+	struct ployzctl *ctl = status->ctl;
+	const uint64_t usec = status->wait_usec;
+	_cleanup_(strv_freep) char **machines = snapshot_machines(status->snapshot);
+
+	/* If the store belongs to another cluster, it has no member record of this machine. Query
+	 * the machine anyway, so that its meshd can report the mismatch. */
+	strv_push_unique(&machines, xstrdup(ctl->machine));
+	ask_daemons(status, machines, &requests->daemons);
+	status->census =
+		(struct census){ .ctl = ctl, .snapshot = status->snapshot, .wait_usec = usec };
+	census_begin(&status->census);
+	if (status->doctor)
+		answers_ask_each(ctl, &requests->trials, SUBJECT_AGENT_FIREWALL, machines, NULL,
+				 usec);
+	if (asks_only_daemons(status))
+		return;
+	if (!status->doctor)
+		ask_versions(status, requests);
+	if (has_tls(status->snapshot))
+		answers_ask(ctl, &requests->certificates, SUBJECT_CERT_LIST, ctl->machine, NULL,
+			    usec);
+	answers_ask(ctl, &requests->leases, SUBJECT_LEASE_LIST, ctl->machine, NULL, usec);
+	answers_ask(ctl, &requests->usage, SUBJECT_STORE_USAGE, ctl->machine, NULL, usec);
+	answers_ask_each(ctl, &requests->routes, SUBJECT_ROUTED_ROUTES, machines, NULL, usec);
+}
+
+static int await_all(struct ployzctl *ctl, const struct requests *requests)
+{
+	const struct answers *const all[] = { &requests->daemons, &requests->trials,
+					      &requests->routes,  &requests->certificates,
+					      &requests->leases,  &requests->usage };
+	uint64_t now = 0;
+
+	for (size_t i = 0; i < ARRAY_SIZE(all); i++)
+		if (await_answers(ctl, all[i]) < 0)
+			return -EINTR;
+	now = boot_now_usec();
+	return now < requests->pings_end_usec ? await_pause(ctl, requests->pings_end_usec - now)
+					      : 0;
+}
+
+/* --- the answers */
+
+static const char *error_text(const struct status *status, const char *machine, int error)
+{
+	if (error != -EHOSTUNREACH)
+		return error == -ETIMEDOUT ? "does not answer" : strerror(-error);
+	if (snapshot_is_cut_off(status->ctl, status->snapshot, machine))
+		return "unknown (the store is unreachable)";
+	return "not running";
+}
+
+static void take_status(const struct status *status, struct observed *observed,
+			const struct machine_answer *answer)
+{
+	observed->took_ms = (int64_t)(answer->took_usec / 1000);
+	observed->answer = json_incref(answer->status);
+	if (answer->error < 0)
+		observed->error = xstrdup(error_text(status, observed->machine, answer->error));
+	else if (!observed->answer)
+		observed->error = xstrdup("answer cannot be decoded");
+	if (answer->error == -EHOSTUNREACH && streq(observed->machine, status->ctl->local))
+		observed->logged =
+			status_last_error(status->ctl, observed->daemon, status->asked_usec);
+}
+
+/* An agentd that lists no features is too old for the request. */
+static bool has_trials(const struct status *status, const char *machine)
+{
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+
+		if (streq(o->machine, machine) && streq(o->daemon, "agentd"))
+			return json_object_get(o->answer, "features");
+	}
+	return false;
+}
+
+static void add_trial(struct status *status, const char *machine,
+		      const struct firewall_report *report)
+{
+	_cleanup_(problem_list_clear) struct problem_list found = { NULL, 0 };
+
+	problem_list_extend(&found, &report->found);
+	for (char **text = report->problems; !report->found.n_problems && text && *text; text++)
+		older_text_problem(&found, *text);
+	for (size_t i = 0; i < found.n_problems; i++)
+		problem_pass_on(&status->firewalls, &found.problems[i], machine, "agentd",
+				problem_next(&found.problems[i]), "machine %s: %s", machine,
+				found.problems[i].what);
+}
+
+static void take_trial(struct status *status, const struct machine_answer *answer)
+{
+	const struct firewall_report *report = answer->value;
+	const char *machine = answer->machine;
+
+	if (answer->failure.code == FAILURE_TIMEOUT && has_trials(status, machine)) {
+		problem_add(
+			&status->firewalls, PROBLEM_FIREWALL_UNTESTED, OBJECT_OF(machine, "agentd"),
+			next_step_new("run `ployzctl doctor` again"),
+			"cannot test the firewall of machine %s: the test has not ended in time",
+			machine);
+		return;
+	}
+	if (!report || report->untested) {
+		pairs_add(&status->untested, machine,
+			  report ? report->untested : "its agentd does not answer this request");
+		return;
+	}
+	for (char **silent = report->silent; silent && *silent; silent++)
+		strv_push_unique(&status->silent, xstrdup(*silent));
+	add_trial(status, machine, report);
+}
+
+/* Returns the value of the only answer, which the caller owns, or NULL. A machine may have joined
+ * without an operator, so a refused request is not a problem there. */
+static void *take_value(struct status *status, const struct answers *answers, char **ret_error)
+{
+	const struct ployzctl *ctl = status->ctl;
+	struct machine_answer *answer = answers->items;
+
+	if (!answer)
+		return NULL;
+	*ret_error = xstrdup(answer->failure.message);
+	status->leaderless |= answer->failure.code == FAILURE_NO_QUORUM;
+	if (answer->failure.code == FAILURE_REFUSED &&
+	    (!ctl->context.signing_key || streq(ctl->context.operator_, ctl->local)))
+		status->lacks_key = true;
+	return steal(answer->value);
+}
+
+static void take_all(struct status *status, const struct requests *requests)
+{
+	for (size_t i = 0; i < status->n_observed; i++)
+		take_status(status, &status->observed[i], &requests->daemons.items[i]);
+	for (size_t i = 0; i < requests->trials.count; i++)
+		take_trial(status, &requests->trials.items[i]);
+	for (size_t i = 0; i < requests->routes.count; i++) {
+		struct machine_answer *answer = &requests->routes.items[i];
+
+		*array_add(status->routes, status->n_routes) =
+			(struct observed_routes){ xstrdup(answer->machine), steal(answer->value) };
+	}
+	status->leases = take_value(status, &requests->leases, &status->leases_error);
+	status->usage = take_value(status, &requests->usage, &status->usage_error);
+	status->certificates =
+		take_value(status, &requests->certificates, &status->certificates_error);
+	if (status->lacks_key)
+		free(steal(status->certificates_error));
+	for (size_t i = 0; i < status->n_observed; i++)
+		if (streq(status->observed[i].daemon, "agentd"))
+			census_add_standbys(&status->census, status->observed[i].machine,
+					    status->observed[i].answer);
+	status->census.narrow = status_narrow(status);
+}
+
+/* --- the store */
+
+static void read_keyring(struct status *status)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (await_keyring(status->ctl, KEYRING_ALL, &status->keyring, &failure) == 0)
+		return;
+	status->keyring_error = steal(failure.message);
+	keyring_clear(&status->keyring);
+}
+
+static void read_records(struct status *status)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct records records = { 0 };
+
+	if (records_read(status->ctl, NULL, NULL, &records, &failure) == 0) {
+		status->records = xmemdup(&records, sizeof(records));
+		return;
+	}
+	status->records_error = steal(failure.message);
+	records_clear(&records);
+}
+
+int status_gather(struct status *status, struct failure *failure)
+{
+	struct ployzctl *ctl = status->ctl;
+	_cleanup_(requests_clear) struct requests requests = { 0 };
+	int r = 0;
+
+	status->wait_usec = status->doctor ? DOCTOR_USEC : REQUEST_USEC;
+	r = snapshot_read_within(ctl, status->wait_usec, &status->owned, failure);
+	if (r < 0)
+		return r;
+	status->snapshot = status->owned;
+	if (asks_only_daemons(status))
+		status->wait_usec = DOCTOR_MIRROR_USEC;
+	status->asked_usec = time_now_usec();
+	ask_all(status, &requests);
+	if (!status->snapshot->mirror)
+		read_keyring(status);
+	if (census_finish(&status->census) < 0 || await_all(ctl, &requests) < 0)
+		return -EINTR;
+	take_all(status, &requests);
+	/* The records are read last, so that a deploy that leased no longer executes already has
+	 * its final record. */
+	if (!asks_only_daemons(status))
+		read_records(status);
+	status->now_usec = time_now_usec();
+	return ctl->ended ? -EINTR : 0;
+}
+
+void status_clear(struct status *status)
+{
+	for (size_t i = 0; i < status->n_observed; i++) {
+		free(status->observed[i].machine);
+		free(status->observed[i].daemon);
+		free(status->observed[i].version);
+		free(status->observed[i].error);
+		free(status->observed[i].logged);
+		json_decref(status->observed[i].answer);
+	}
+	free(status->observed);
+	for (size_t i = 0; i < status->n_routes; i++) {
+		free(status->routes[i].machine);
+		route_list_free(status->routes[i].list);
+	}
+	free(status->routes);
+	census_clear(&status->census);
+	problem_list_clear(&status->local);
+	free(status->records_error);
+	free(status->leases_error);
+	free(status->usage_error);
+	lease_list_free(status->leases);
+	store_usage_free(status->usage);
+	if (status->records)
+		records_clear(status->records);
+	free(status->records);
+	keyring_clear(&status->keyring);
+	free(status->keyring_error);
+	cert_list_free(status->certificates);
+	free(status->certificates_error);
+	problem_list_clear(&status->firewalls);
+	strv_free(status->silent);
+	pairs_free(&status->untested);
+	snapshot_free(status->owned);
+}
