@@ -405,6 +405,31 @@ static void clock_problem(const struct status *status, const struct observed *o,
 		    o->machine, difference, ahead > 0 ? "ahead of" : "behind");
 }
 
+/* Once its time has passed, such a standby looks newer than it is. */
+static void standby_date_problems(const struct status *status, struct problem_list *problems)
+{
+	for (size_t i = 0; i < status->census.n_standbys; i++) {
+		const char *machine = status->census.standbys[i].machine;
+		const struct volume_copy *copy = status->census.standbys[i].copy;
+		const struct head_volume *record = shortfall_record(&status->census, copy);
+		uint64_t taken_usec = 0;
+
+		if (!record || streq(record->machine, machine) ||
+		    !descent_is_standby(record, copy) ||
+		    time_parse(copy->capture->taken, &taken_usec) < 0 ||
+		    taken_usec <= status->now_usec + CHECK_CLOCK_USEC)
+			continue;
+		problem_add(problems, PROBLEM_STANDBY_MISDATED,
+			    OBJECT_OF(copy->ns, copy->volume, machine),
+			    next_step_new("if the clocks are right, run `ployzctl volume standby "
+					  "%s/%s --on %s`",
+					  copy->ns, copy->volume, machine),
+			    "the standby of volume %s/%s on machine %s has an unknown age: its "
+			    "time %s is in the future",
+			    copy->ns, copy->volume, machine, copy->capture->taken);
+	}
+}
+
 static void daemon_problems(const struct status *status, struct problem_list *problems)
 {
 	for (size_t i = 0; i < status->n_observed; i++) {
@@ -687,6 +712,7 @@ struct problem_list *status_problems(const struct status *status)
 	route_problems(status, problems);
 	status_tls_problems(status, problems);
 	shortfall_problems(&status->census, problems);
+	standby_date_problems(status, problems);
 	for (size_t i = 0; status->records && i < status->records->count; i++)
 		deploy_problem(status, status->records->items[i], problems);
 	for (size_t i = 0; i < status->snapshot->n_heads; i++)

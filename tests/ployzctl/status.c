@@ -145,6 +145,28 @@ static void slow_answer(void)
 	status.asked_usec = 3600 * 1000000ull;
 	status.now_usec = 3660 * 1000000ull;
 }
+static void standby_ahead(void)
+{
+	static struct head_volume volume = { .name = (char *)"data",
+					     .machine = M1,
+					     .generation = 1 };
+	static struct capture capture = { .kind = CAPTURE_STANDBY,
+					  .taken = (char *)"1970-01-01T01:01:00.000Z" };
+	static struct volume_copy copy = {
+		.ns = (char *)"shop", .volume = (char *)"data", .generation = 2, .capture = &capture
+	};
+	static struct standby standby = { (char *)"m2", &copy };
+
+	head.volumes = &volume;
+	head.n_volumes = 1;
+	status.census.standbys = &standby;
+	status.census.n_standbys = 1;
+}
+static void standby_recent(void)
+{
+	standby_ahead();
+	status.now_usec = 3650 * 1000000ULL;
+}
 static void machine_away(void)
 {
 	daemon_silent();
@@ -477,6 +499,12 @@ static const struct {
 	  "the clock of machine m1 is 10 min ahead of the local clock; " NEXT_CLOCK },
 	{ "a clock that is behind", slow_answer, IDLE, CLOCK("00:50:00"),
 	  "the clock of machine m1 is 10 min behind the local clock; " NEXT_CLOCK },
+	{ "a standby with a time in the future", standby_ahead, IDLE, FINE,
+	  "the standby of volume shop/data on machine m2 has an unknown age: its time "
+	  "1970-01-01T01:01:00.000Z is in the future; if the clocks are right, run `ployzctl "
+	  "volume "
+	  "standby shop/data --on m2`" },
+	{ "one within the usual difference of clocks", standby_recent, IDLE, FINE, "" },
 	{ "an instance that is being created", instance_creating, IDLE, FINE, I1 "creating" LOGS },
 	{ "an instance that is not ready", instance_unready, IDLE, FINE,
 	  I1 "unready: probe failed" LOGS },
