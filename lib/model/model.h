@@ -37,6 +37,7 @@
 #include "lib/model/setting.h"
 #include "lib/model/store.h"
 #include "lib/model/support.h"
+#include "lib/model/times.h"
 #include "lib/model/tls.h"
 #include "lib/model/usage.h"
 #include "lib/model/volume-job.h"
