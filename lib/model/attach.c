@@ -36,6 +36,12 @@ static int check_variables(const void *object, struct failure *failure)
 }
 const struct codec_schema attach_command_schema = SCHEMA(attach_command, .check = check_variables);
 
+static const struct codec_field attach_job_fields[] = {
+	TARGET_FIELDS(struct attach_job),
+	FIELD_END,
+};
+const struct codec_schema attach_job_schema = SCHEMA(attach_job);
+
 static const struct codec_field attach_file_fields[] = {
 	TARGET_FIELDS(struct attach_file),
 	FIELD(struct attach_file, path, CODEC_STRING, .flags = CODEC_REQUIRED, .max = PATH_MAX),

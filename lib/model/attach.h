@@ -10,6 +10,8 @@
 /* The most input that a client may have sent without getting credit for it. agentd can therefore
  * always read, so input that a process leaves unread delays neither a signal nor a ping. */
 #define ATTACH_WINDOW_BYTES (1024 * 1024)
+/* The longest `stop_grace` that a job gets when its run is ended early. */
+#define ATTACH_JOB_GRACE_USEC (20 * 1000000ull)
 
 /* The kinds of frames (lib/base/frames.h). Both sides ignore others. */
 enum attach_frame {
@@ -28,7 +30,7 @@ static inline uint32_t attach_size(uint16_t rows, uint16_t columns)
 	return (uint32_t)rows << 16 | columns;
 }
 
-/* The first member of the next three requests. */
+/* The first member of the next four requests. */
 struct attach_target {
 	char *ns;
 	char *instance;
@@ -43,6 +45,9 @@ struct attach_command { /* agentd.exec, agentd.spawn */
 	bool input;
 	bool terminal;
 	int64_t rows, columns;
+};
+struct attach_job { /* agentd.job */
+	struct attach_target target;
 };
 struct attach_file { /* agentd.download, agentd.upload */
 	struct attach_target target;
@@ -65,6 +70,7 @@ struct attach_result {
 	struct error *error;
 };
 DEFINE_MODEL(attach_command);
+DEFINE_MODEL(attach_job);
 DEFINE_MODEL(attach_file);
 DEFINE_MODEL(attach_port);
 DEFINE_MODEL(image_load);

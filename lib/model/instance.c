@@ -23,9 +23,11 @@ const char *instance_state_label(int state)
 
 const char *instance_label(const struct instance *instance)
 {
-	if (instance->finished && instance->state == INSTANCE_READY)
-		return "finished";
-	return instance_state_label(instance->state);
+	if (!instance->finished || instance->state != INSTANCE_READY)
+		return instance_state_label(instance->state);
+	if (instance->job)
+		return instance->running ? "running" : "idle";
+	return "finished";
 }
 
 bool instance_holds_capacity(const struct instance *instance)
@@ -66,6 +68,10 @@ static const struct codec_field instance_fields[] = {
 	      .note = "the instance is gone because its container disappeared"),
 	FIELD(struct instance, finished, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the process has completed; the instance is ready but gets no traffic"),
+	FIELD(struct instance, job, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it has a schedule, and counts as finished also during a run"),
+	FIELD(struct instance, running, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "a run of the job is in progress; not stored"),
 	FIELD(struct instance, exit_code, CODEC_INT, .flags = CODEC_OMIT, .min = -1, .max = 255,
 	      .initial = -1, .note = "-1: none"),
 	FIELD(struct instance, restarts, CODEC_INT, .flags = CODEC_OMIT),

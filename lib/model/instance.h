@@ -47,6 +47,8 @@ struct instance {
 	char *reason;	   /* reason for the state unready, failed or gone */
 	bool lost;	   /* the instance is gone because its container disappeared */
 	bool finished;	   /* its process has completed; `ready` then implies no traffic */
+	bool job;	   /* it has a `schedule`, and counts as finished also during a run */
+	bool running;	   /* only in agentd's answers: a run of the job is in progress */
 	int64_t exit_code; /* -1: none */
 	int64_t restarts;
 	/* How often the process has ended by itself since it last ran for INSTANCE_QUIET_USEC. */
@@ -87,7 +89,8 @@ bool instance_id_valid(const char *id);
 /* Whether the text is an IPv4 address; false for NULL. */
 bool instance_address_valid(const char *address);
 const struct instance *instances_find(const struct instances *instances, const char *id);
-/* Like instance_state_label(), but a ready instance that has finished is shown as `finished`. */
+/* Like instance_state_label(), but a ready instance that has finished is shown as `finished`, and
+ * a job as `idle` or `running`. */
 const char *instance_label(const struct instance *instance);
 /* Whether the instance is running, or is stopped and may be resumed. */
 bool instance_holds_capacity(const struct instance *instance);

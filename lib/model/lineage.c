@@ -137,7 +137,8 @@ char **lineage_apply(const struct lineage *lineage, const char *ns, struct manif
 		struct service *service = &manifest->services[i];
 
 		drop_traffic(lineage, service, &omitted);
-		if (lineage->replicas && service->replicas && !is_sole_writer(manifest, service))
+		if (lineage->replicas && service->replicas && !service->schedule &&
+		    !is_sole_writer(manifest, service))
 			service->replicas = lineage->replicas;
 		if (!lineage->machine)
 			continue;

@@ -235,6 +235,31 @@ static void check_once(struct check *c, const struct service *s)
 		       "a service that runs once cannot have routes; omit `routes` or `once`");
 }
 
+static void check_job(struct check *c, const struct service *s)
+{
+	const struct {
+		bool used;
+		const char *key, *reason;
+	} keys[] = {
+		{ s->replicas != 1, "replicas", "has exactly one replica" },
+		{ s->n_routes, "routes", "gets no traffic" },
+		{ s->n_publish, "publish", "gets no traffic" },
+		{ s->ready, "ready", "is not probed" },
+		{ s->restart == RESTART_ALWAYS || s->restart == RESTART_ON_FAILURE, "restart",
+		  "is not restarted" },
+		{ s->once, "once", "is not run by a deploy" },
+		{ s->may_finish, "may_finish", "is not run by a deploy" },
+		{ s->pre_deploy, "pre_deploy", "is not run by a deploy" },
+		{ s->replace_with, "replace_with", "resolves names in each run" },
+	};
+
+	for (size_t i = 0; s->schedule && i < ARRAY_SIZE(keys); i++)
+		if (keys[i].used)
+			refuse(c, AT(s, "%s", keys[i].key),
+			       "a service with `schedule` %s; omit `%s` or `schedule`",
+			       keys[i].reason, keys[i].key);
+}
+
 struct checked_service {
 	struct check *check;
 	const struct service *service;
@@ -286,11 +311,17 @@ static void check_depends(struct check *c, const struct service *s)
 {
 	for (size_t i = 0; s->depends_on && s->depends_on[i]; i++) {
 		const char *name = s->depends_on[i];
+		const struct service *other = map_get(&c->services, name);
 
 		if (streq(name, s->name))
 			refuse(c, AT(s, "depends_on[%zu]", i), "a service cannot depend on itself");
-		else if (!map_get(&c->services, name))
+		else if (!other)
 			refuse(c, AT(s, "depends_on[%zu]", i), "there is no service '%s'", name);
+		else if (other->schedule)
+			refuse(c, AT(s, "depends_on[%zu]", i),
+			       "service '%s' has a `schedule`, so a deploy does not run it; remove "
+			       "the dependency",
+			       name);
 	}
 	check_among_depends(c, s, "replace_with", s->replace_with);
 	check_among_depends(c, s, "depends_on_start", s->depends_on_start);
@@ -432,6 +463,7 @@ static void check_service(struct check *c, const struct service *s)
 	check_routes(c, s);
 	check_ready(c, s);
 	check_once(c, s);
+	check_job(c, s);
 	check_privileges(c, s);
 }
 

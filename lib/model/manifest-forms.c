@@ -84,6 +84,19 @@ static void fit_custom(struct node *node, const struct codec_field *field)
 		node_prune(node);
 }
 
+/* The text of a schedule is its cron expression. */
+static void fit_schedule(struct node *node)
+{
+	struct node *cron = NULL;
+
+	if (!node_text(node))
+		return;
+	cron = node_string(node, node->text);
+	cron->written = node->written;
+	node->type = NODE_MAP;
+	node_set(node, "cron", cron);
+}
+
 static void fit_field(struct node *node, const struct codec_field *field)
 {
 	switch (field->type) {
@@ -121,6 +134,8 @@ static void fit_field(struct node *node, const struct codec_field *field)
 		break;
 	case CODEC_STRUCT:
 	case CODEC_POINTER:
+		if (field->schema == &job_schedule_schema)
+			fit_schedule(node);
 		fit_object(node, field->schema);
 		break;
 	case CODEC_LIST:

@@ -110,6 +110,7 @@ static const struct hint shapes[] = {
 	{ SERVICE "depends_on",
 	  "write `depends_on: [db]`; a deploy waits until the listed services are ready" },
 	{ SERVICE "pre_deploy", "write `pre_deploy: {command: [/bin/migrate]}`" },
+	{ SERVICE "schedule", "write `schedule: \"0 3 * * *\"` or `schedule: {every: 5m}`" },
 	{ NULL, NULL },
 };
 

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "lib/base/clock.h"
 #include "lib/base/str.h"
 #include "lib/codec/text.h"
 #include "lib/model/manifest-check.h"
@@ -123,6 +124,24 @@ static void on_broken_rule(const char *path, const char *message, void *userdata
 	report(c, node_nearest(c->root, path), path, message, NULL);
 }
 
+/* Only a new text is checked, so that a stored manifest stays usable where a zone is missing. */
+static void check_schedules(struct collector *c, const struct manifest *manifest)
+{
+	const int64_t now_s = (int64_t)(time_now_usec() / 1000000);
+
+	for (size_t i = 0; i < manifest->n_services; i++) {
+		const struct service *service = &manifest->services[i];
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_free_ char *path = NULL;
+
+		if (!service->schedule ||
+		    times_check(&service->schedule->times, now_s, &failure) == 0)
+			continue;
+		path = xasprintf("services.%s.schedule", service->name);
+		report(c, node_nearest(c->root, path), path, failure.message, failure.hint);
+	}
+}
+
 static void name_default_routes(struct manifest *manifest)
 {
 	for (size_t i = 0; i < manifest->n_services; i++)
@@ -153,6 +172,7 @@ int manifest_from_nodes(struct node *root, struct manifest **ret, char ***ret_er
 	    !c.skip_rules) {
 		name_default_routes(manifest);
 		manifest_check(manifest, on_broken_rule, &c);
+		check_schedules(&c, manifest);
 	}
 	*ret_errors = c.errors;
 	if (c.errors)

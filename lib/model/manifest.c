@@ -319,6 +319,22 @@ static const struct codec_field pre_deploy_fields[] = {
 };
 const struct codec_schema pre_deploy_schema = SCHEMA(pre_deploy);
 
+static int check_times(const void *object, struct failure *failure)
+{
+	return times_schema.check(&((const struct job_schedule *)object)->times, failure);
+}
+
+static const struct codec_field job_schedule_fields[] = {
+	FIELD_KEY(struct job_schedule, times.cron, "cron", CODEC_STRING,
+		  .note = "cron expression; excludes `every`"),
+	FIELD_KEY(struct job_schedule, times.every, "every", CODEC_DURATION, .flags = CODEC_OMIT),
+	FIELD_KEY(struct job_schedule, times.zone, "zone", CODEC_STRING, .note = "absent: UTC"),
+	FIELD(struct job_schedule, timeout, CODEC_DURATION, .flags = CODEC_OMIT, .min = SECOND,
+	      .max = 7 * DAY, .initial = HOUR, .note = "of one run; absent: 1 h"),
+	FIELD_END,
+};
+const struct codec_schema job_schedule_schema = SCHEMA(job_schedule, .check = check_times);
+
 static const struct codec_field service_fields[] = {
 	FIELD(struct service, image, CODEC_STRING, .flags = CODEC_REQUIRED,
 	      .note = "image reference, by tag or digest"),
@@ -376,6 +392,8 @@ static const struct codec_field service_fields[] = {
 	FIELD(struct service, create_paths, CODEC_STRV, FOR_PROJECTS),
 	FIELD(struct service, network, CODEC_ENUM, FOR_PROJECTS, .names = network_access_names),
 	FIELD(struct service, new_privileges, CODEC_BOOL, FOR_PROJECTS),
+	FIELD(struct service, schedule, CODEC_POINTER, .schema = &job_schedule_schema,
+	      .feature = FEATURE_SCHEDULES),
 	FIELD_END,
 };
 const struct codec_schema service_schema = SCHEMA(service, .keyed = true, .closed = true);
@@ -653,6 +671,8 @@ char *service_hash(const struct service *service, const char *digest)
 
 	for (size_t i = 0; not_the_container[i]; i++)
 		json_object_del(json, not_the_container[i]);
+	if (service->schedule)
+		json_object_set_new_nocheck(json, "schedule", json_true());
 	if (digest)
 		json_object_set_new_nocheck(json, "image", json_string_nocheck(digest));
 	/* The default probe depends on the order of the ports, which is lost when the keys are

@@ -4,6 +4,7 @@
 
 #include "lib/model/route-options.h"
 #include "lib/model/setting.h"
+#include "lib/model/times.h"
 #include "lib/model/ulimit.h"
 
 #define MANIFEST_MAX_BYTES (256 * 1024)
@@ -131,6 +132,10 @@ struct pre_deploy {
 	char **command;
 	uint64_t timeout; /* µs */
 };
+struct job_schedule {
+	struct times times;
+	uint64_t timeout; /* of one run, in µs */
+};
 
 /* The other namespaces whose containers may connect to a service. */
 struct reach {
@@ -180,11 +185,12 @@ struct service {
 	char **extra_hosts; /* NAME:ADDRESS */
 	char **devices;	    /* HOST[:CONTAINER[:PERMISSIONS]] */
 	char **group_add;
-	char **expand;		 /* keys of `env` that replace $(KEY) in the commands */
-	char **depends_on_start; /* the services of `depends_on` that need not become ready */
-	char **create_paths;	 /* host paths that their first deploy creates */
-	int network;		 /* enum network_access */
-	bool new_privileges;	 /* setuid bits and file capabilities take effect */
+	char **expand;		       /* keys of `env` that replace $(KEY) in the commands */
+	char **depends_on_start;       /* the services of `depends_on` that need not become ready */
+	char **create_paths;	       /* host paths that their first deploy creates */
+	int network;		       /* enum network_access */
+	bool new_privileges;	       /* setuid bits and file capabilities take effect */
+	struct job_schedule *schedule; /* NULL: not a job */
 };
 
 enum volume_mode {
@@ -230,6 +236,7 @@ extern const char *const volume_mode_names[];
 extern const char *const volume_driver_names[];
 
 DEFINE_MODEL(grant);
+DEFINE_MODEL(job_schedule);
 DEFINE_MODEL(mount);
 DEFINE_MODEL(port);
 DEFINE_MODEL(pre_deploy);
@@ -291,9 +298,9 @@ uint64_t ready_deadline_usec(const struct ready *ready);
  */
 enum update_order service_update(const struct manifest *manifest, const struct service *service,
 				 const char **ret_why);
-/* Returns the SHA-256 hash of the fields that affect the container. Replicas, routes, placement and
- * the probe schedule are excluded. If `digest` is not NULL, it replaces the image name. The caller
- * frees the result. */
+/* Returns the SHA-256 hash of the fields that affect the container. Replicas, routes, placement,
+ * the probe schedule and the times of a job are excluded. If `digest` is not NULL, it replaces the
+ * image name. The caller frees the result. */
 char *service_hash(const struct service *service, const char *digest);
 /* Returns the SHA-256 hash of the whole manifest. The caller frees it. */
 char *manifest_hash(const struct manifest *manifest);

@@ -34,6 +34,8 @@ static const struct codec_field head_service_fields[] = {
 	FIELD(struct head_service, aliases, CODEC_STRV, .flags = CODEC_OMIT),
 	FIELD(struct head_service, followed, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "in an open deploy: a replace_with names it"),
+	FIELD(struct head_service, schedule, CODEC_POINTER, .schema = &job_schedule_schema,
+	      .note = "absent: the service is not a job"),
 	FIELD_END,
 };
 const struct codec_schema head_service_schema = {
@@ -317,6 +319,7 @@ struct head_service *head_add_service(struct head *head, const struct manifest *
 	service->name = xstrdup(wanted->name);
 	service->aliases = strv_copy(wanted->aliases);
 	service->stop_grace = wanted->stop_grace;
+	service->schedule = codec_copy(&job_schedule_schema, wanted->schedule);
 	reach_copy(&service->reachable_from, manifest_reach(manifest, wanted));
 	for (size_t i = 0; i < wanted->n_ports; i++)
 		codec_copy_into(&port_schema, array_add(service->ports, service->n_ports),

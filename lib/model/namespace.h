@@ -33,7 +33,8 @@ struct head_service {
 	struct slot *slots;
 	size_t n_slots;
 	char **aliases;
-	bool followed; /* only in an open deploy: a `replace_with` names it */
+	bool followed;		       /* only in an open deploy: a `replace_with` names it */
+	struct job_schedule *schedule; /* NULL: not a job */
 };
 /* One route. An http route with several hosts has one entry per host. */
 struct head_route {

@@ -335,6 +335,25 @@ static const struct row rows[] = {
 	{ "replace_with: [db]", "must also be in `depends_on`" },
 	{ "once: true\nmay_finish: true", "cannot be combined" },
 	{ "once: true\nroutes: [{tcp: {port: http, listen: 5000}}]", "cannot have routes" },
+	{ "schedule: '0 3 * * *'", NULL },
+	{ "schedule: {cron: '@daily', zone: UTC, timeout: 2h}\nrestart: no", NULL },
+	{ "schedule: {every: 10s}", NULL },
+	{ "schedule: {every: 9s}", "schedule: the interval is shorter" },
+	{ "schedule: {every: 10s, timeout: 0s}", "schedule.timeout: " },
+	{ "schedule: {}", "schedule: neither a cron expression nor an interval" },
+	{ "schedule: [a]", "write `schedule: " },
+	{ "schedule: '61 * * * *'", "services.web.schedule: " },
+	{ "schedule: '0 0 30 2 *'", "schedule: the schedule is never due" },
+	{ "schedule: {cron: '@daily', zone: Mars/Gale}", "`Mars/Gale` is unknown" },
+	{ "schedule: '@daily'\nreplicas: 0", "replicas: a service with `schedule` has exactly" },
+	{ "schedule: '@daily'\nreplicas: global", "omit `replicas` or `schedule`" },
+	{ "schedule: '@daily'\nroutes: [{tcp: {port: http, listen: 5000}}]", "omit `routes`" },
+	{ "schedule: '@daily'\npublish: [{port: http, host_port: 5000}]", "omit `publish`" },
+	{ "schedule: '@daily'\nready: {running: 1s}", "omit `ready`" },
+	{ "schedule: '@daily'\nrestart: on-failure", "omit `restart`" },
+	{ "schedule: '@daily'\nonce: true", "omit `once`" },
+	{ "schedule: '@daily'\nmay_finish: true", "omit `may_finish`" },
+	{ "schedule: '@daily'\npre_deploy: {command: [a]}", "omit `pre_deploy`" },
 	{ "routes: [{http: {port: http, hosts: [a.b], tls: {secret: s, field: "
 	  "f}}}]",
 	  "tls.field: is allowed only" },
@@ -539,6 +558,43 @@ static void test_all_at_once(void)
 		if (!ok(strstr(said, expected[i]) != NULL, "all at once: %s", expected[i]))
 			tap_show("got", said);
 	is_int((long long)strv_count(errors), ARRAY_SIZE(expected), "all at once: nothing else");
+}
+
+static char *hash_with(const char *keys)
+{
+	_cleanup_free_ char *text = xasprintf("namespace: a\nservices: {b: {image: c, %s}}", keys);
+	_cleanup_(manifest_freep) struct manifest *manifest = NULL;
+	_cleanup_(strv_freep) char **errors = NULL;
+
+	if (manifest_parse("m", text, strlen(text), &manifest, &errors) < 0)
+		abort();
+	return service_hash(manifest->services, NULL);
+}
+
+static void test_jobs(void)
+{
+	static const char needed[] =
+		"namespace: a\nservices:\n  b: {image: c, schedule: '@daily'}\n"
+		"  d: {image: c, depends_on: [b]}";
+	static const char stored[] = "{\"namespace\":\"a\",\"services\":{\"b\":{\"image\":\"c\","
+				     "\"schedule\":{\"cron\":\"@daily\",\"zone\":\"Mars/Gale\"}}}}";
+	_cleanup_free_ char *daily = hash_with("schedule: '@daily'"), *none = hash_with("");
+	_cleanup_free_ char *often = hash_with("schedule: {every: 1m, timeout: 1m}");
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(manifest_freep) struct manifest *manifest = NULL;
+	_cleanup_(strv_freep) char **errors = NULL;
+
+	is(daily, often, "the times of a job are not part of its container");
+	ok(!streq(daily, none), "a service that becomes a job is replaced");
+	manifest_parse("m", needed, strlen(needed), &manifest, &errors);
+	ok(errors && str_starts(errors[0], "m:4:30: services.d.depends_on[0]: service 'b' has a"),
+	   "no service depends on a job");
+	codec_parse(&manifest_schema, stored, strlen(stored), CODEC_LENIENT, (void **)&manifest,
+		    NULL);
+	if (!ok(manifest && manifest_recheck(manifest, &failure) == 0,
+		"a stored manifest is valid without its zone"))
+		return;
+	is_int((long long)manifest->services->schedule->timeout, 3600000000, "a run has an hour");
 }
 
 static void test_large(void)
@@ -862,6 +918,7 @@ int main(void)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		test_row(&rows[i]);
 	test_all_at_once();
+	test_jobs();
 	test_large();
 	test_limits();
 	test_large_lists();
