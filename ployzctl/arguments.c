@@ -6,7 +6,8 @@ static const struct short_option global_shorts[] = {
 	{ 'h', "help" }, { 'o', "output" }, { 'v', "verbose" }, { 0, NULL }
 };
 static const struct config_row shared_rows[] = {
-	OPTION_YES(""), OPTION_WHY(""), OPTION_DRY_RUN(""), OPTION_VERBOSE(""), CONFIG_END,
+	OPTION_YES(""),	    OPTION_WHY(""), OPTION_DRY_RUN(""),
+	OPTION_VERBOSE(""), OPTION_WAIT,    CONFIG_END,
 };
 
 const struct verb *verb_match(int argc, char **argv, int *ret_used)
@@ -45,6 +46,11 @@ static const char *short_key(const struct short_option *shorts, char letter)
 bool arguments_is_shared(const struct config_row *row)
 {
 	return row_find(shared_rows, row->key);
+}
+
+bool arguments_has(const struct verb *verb, const char *key)
+{
+	return verb->options && row_find(verb->options->rows, key);
 }
 
 /* --- options */
@@ -163,6 +169,12 @@ static int unknown_option(const struct config_row *rows, const char *word, struc
 			   name);
 }
 
+/* Compose has a flag of this name, which takes no value. */
+static bool is_bare_wait(const struct given *option)
+{
+	return streq(option->row->key, "wait") && (!option->value || is_option(option->value));
+}
+
 static int apply(const struct config_row *rows, void *config, char **options,
 		 struct failure *failure)
 {
@@ -207,6 +219,12 @@ int arguments_parse(struct global_options *global, const struct config_row *rows
 			return unknown_option(rows, argv[i], failure);
 		else
 			strv_push(&words, xstrdup(argv[i]));
+		if (option.row && is_bare_wait(&option))
+			return failure_set(
+				failure, FAILURE_INVALID,
+				"write --wait 10m to wait for another deploy's lease, or leave "
+				"it out: a deploy always waits until its services are ready",
+				"cannot use option --wait: it needs a duration");
 		i += option.words;
 	}
 	while (++i < argc)

@@ -94,7 +94,7 @@ const struct verb verbs[] = {
 	{ "deploy cancel", "ID [-v]", "Stop a deploy that has not committed", verb_deploy_cancel, 1,
 	  1, deploy_argument, &options_control, VERB_CHANGES, 0, VERBS_DEPLOYS, "cuj2f6vljwtz" },
 	{ "deploy sweep", "[NS] [-v]", "Finish pending clean-ups", verb_deploy_sweep, 0, 1,
-	  namespace_argument, &options_control, VERB_WRITES, 0, VERBS_DEPLOYS, "shop" },
+	  namespace_argument, &options_sweep, VERB_WRITES, 0, VERBS_DEPLOYS, "shop" },
 	{ "lease ls", "", "List the holders of leases", verb_lease_ls, 0, 0, NULL, NULL, VERB_READS,
 	  0, VERBS_DEPLOYS, "" },
 	{ "lease show", "NS", "Show a namespace's lease: holder, verb, age, expiry",

@@ -59,6 +59,10 @@ struct verb_options {
 #define OPTION_WHY(kept) SHARED_OPTION("why", CONFIG_STRING, why, "TEXT", "reason, " kept)
 #define OPTION_DRY_RUN(note) SHARED_OPTION("dry-run", CONFIG_BOOL, dry_run, NULL, note)
 #define OPTION_VERBOSE(note) SHARED_OPTION("verbose", CONFIG_BOOL, verbose, NULL, note " (-v)")
+/* Every verb that takes a namespace's lease has this one; follow_new() asserts that. */
+#define OPTION_WAIT                                              \
+	SHARED_OPTION("wait", CONFIG_DURATION, wait, "DURATION", \
+		      "wait this long for a lease that another deploy holds, such as 10m")
 /* Their notes for a verb that deploys. */
 #define OPTION_DEPLOY_WHY OPTION_WHY("stored with the revision")
 #define OPTION_DEPLOY_DRY_RUN OPTION_DRY_RUN("show the plan, and change nothing")
@@ -95,6 +99,8 @@ struct verb {
 const struct config_row *arguments_option(const struct verb_options *options, char *word,
 					  const char **ret_value);
 bool arguments_is_shared(const struct config_row *row);
+/* Whether the verb has its own or a shared option with this key. */
+bool arguments_has(const struct verb *verb, const char *key);
 
 /* --- verbs.c */
 extern const struct verb verbs[];

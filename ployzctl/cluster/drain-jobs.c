@@ -115,7 +115,7 @@ static void on_interrupted(void *userdata)
 	for (struct map_item *i = NULL; (i = map_next(&drain->jobs, i));) {
 		const struct drain_job *job = i->value;
 
-		if (!job->deploy)
+		if (!job->deploy || follow_is_waiting(job->follow))
 			continue;
 		terminal_line(stderr,
 			      "ployzctl: detached while deploy %s of namespace %s continues; run "
@@ -158,7 +158,7 @@ static void on_ended(int exit_code, const struct deploy *record, void *userdata)
 	job->exit_code = exit_code;
 	free(steal(job->deploy));
 	/* Without a plan, the deploy was that of an earlier command. */
-	if (!job->plan)
+	if (!job->plan || waiting_repeats(job->drain->ctl, &job->waiting))
 		job->state = DRAIN_QUEUED;
 }
 
@@ -174,6 +174,7 @@ static void watch(struct drain_job *job, const struct deploy_request *request)
 		.machine = ctl->machine,
 		.report = true,
 		.shared = true,
+		.replan = &job->waiting,
 	};
 
 	if (!ctl->options.json)
@@ -499,6 +500,7 @@ int drain_jobs_move(struct drain *drain, size_t at_once)
 		struct drain_job *job = i->value;
 
 		job->may_attach = job->state == DRAIN_QUEUED;
+		job->waiting = (struct waiting){ 0 };
 		if (job->state == DRAIN_QUEUED)
 			map_put(&queued, i->key, job);
 	}

@@ -11,6 +11,7 @@ static const struct config_row drain_rows[] = {
 	{ "rate", CONFIG_SIZE, offsetof(struct drain_options, rate), NULL, "R",
 	  "bytes per second for copying a volume while its services run, such as 20M", 0, 0 },
 	OPTION_WHY("recorded in the log"),
+	OPTION_WAIT,
 	CONFIG_END,
 };
 const struct verb_options options_drain = { drain_rows, sizeof(struct drain_options), NULL };

@@ -22,6 +22,7 @@ struct drain_job {
 	struct failure refusal; /* why no volume may move */
 	bool may_attach;	/* an open deploy with the same verb is followed first */
 	bool pending;		/* the last commit has left a clean-up */
+	struct waiting waiting;
 	/* The remaining fields belong to the last attempt. */
 	struct head *head; /* names `release` */
 	struct release *release;

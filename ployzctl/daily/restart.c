@@ -11,6 +11,7 @@ struct redeploy {
 static const struct config_row rows[] = {
 	OPTION_DEPLOY_DRY_RUN,
 	OPTION_WHY("stored with the revision; by default, the arguments"),
+	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
@@ -59,7 +60,8 @@ static int apply(struct redeploy *redeploy, const struct head *head, const char 
 	return code;
 }
 
-static int deploy(struct ployzctl *ctl, struct redeploy *redeploy, change_fn change)
+static int deploy(struct ployzctl *ctl, struct redeploy *redeploy, change_fn change,
+		  struct waiting *waiting)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_free_ char *line = strv_join(redeploy->words, " ");
@@ -68,7 +70,11 @@ static int deploy(struct ployzctl *ctl, struct redeploy *redeploy, change_fn cha
 	int code;
 
 	filling->task = (struct deploy_task){
-		.ctl = ctl, .verb = ctl->verb->name, .subject = SUBJECT_DEPLOY, .approved = true
+		.ctl = ctl,
+		.verb = ctl->verb->name,
+		.subject = SUBJECT_DEPLOY,
+		.approved = true,
+		.replan = waiting,
 	};
 	code = lookup_snapshot(ctl, &inventory)
 		       ?: filling_redeploy(filling, &inventory, redeploy->ns, what);
@@ -88,13 +94,23 @@ static int run(struct ployzctl *ctl, char **words, change_fn change)
 {
 	_cleanup_(redeploy_clear) struct redeploy redeploy = { .words = words,
 							       .relocation.slot = -1 };
+	struct waiting waiting = { 0 };
 	int code = 0;
 
 	for (char **word = redeploy.words; !code && *word; word++)
 		code = apply(&redeploy, NULL, *word, change);
 	if (!code)
 		code = session_open(ctl);
-	return code ? code : deploy(ctl, &redeploy, change);
+	if (code)
+		return code;
+	do {
+		_cleanup_(redeploy_clear) struct redeploy attempt = { .words = words,
+								      .ns = xstrdup(redeploy.ns),
+								      .relocation.slot = -1 };
+
+		code = deploy(ctl, &attempt, change, &waiting);
+	} while (waiting_repeats(ctl, &waiting));
+	return code;
 }
 
 static int restart(struct redeploy *redeploy, struct service *service, const char *word,

@@ -18,6 +18,7 @@ struct archive_options {
 static const struct config_row export_rows[] = {
 	{ "snapshot", CONFIG_STRING, offsetof(struct archive_options, snapshot), NULL, "NAME",
 	  "export this snapshot instead of the current data", 0, 0 },
+	OPTION_WAIT,
 	CONFIG_END,
 };
 const struct verb_options options_volume_export = { export_rows, sizeof(struct archive_options),
@@ -91,7 +92,8 @@ static int take_temporary(struct ployzctl *ctl, const char *ns, char *volume, ch
 					   .kind = CAPTURE_EXPORT,
 					   .name = name };
 
-	return lookup_snapshot(ctl, &inventory) ?: capture_take(ctl, &inventory, ns, &capture);
+	return lookup_snapshot(ctl, &inventory)
+		       ?: capture_take(ctl, &inventory, ns, &capture, NULL);
 }
 
 /* leased names this data when it takes a snapshot. */
@@ -177,6 +179,7 @@ static const struct config_row import_rows[] = {
 	{ "on", CONFIG_STRING, offsetof(struct archive_options, on), NULL, "MACHINE",
 	  "machine that gets the volume; by default, the one that receives the command", 0, 0 },
 	OPTION_DEPLOY_WHY,
+	OPTION_WAIT,
 	CONFIG_END,
 };
 static const struct short_option import_shorts[] = { { 'f', "file" }, { 0, NULL } };
@@ -231,7 +234,8 @@ static void ask_ticket(void *userdata)
 		REQUEST_USEC, on_ticket, upload, &upload->asking);
 }
 
-static int import_volume(struct upload *upload, const struct archive_options *options)
+static int import_volume(struct upload *upload, const struct archive_options *options,
+			 struct waiting *waiting)
 {
 	struct ployzctl *ctl = upload->ctl;
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
@@ -254,7 +258,7 @@ static int import_volume(struct upload *upload, const struct archive_options *op
 	upload->machine = change.machine = member->id;
 	upload->timer = timer_new(ctl->loop, ask_ticket, upload);
 	timer_arm(upload->timer, ARCHIVE_POLL_USEC);
-	return submit_request(ctl, SUBJECT_VOLUME_IMPORT, &request).code;
+	return submit_request(ctl, SUBJECT_VOLUME_IMPORT, &request, waiting).code;
 }
 
 static int open_input(const char *file, struct upload *upload)
@@ -274,11 +278,27 @@ static int open_input(const char *file, struct upload *upload)
 	return 0;
 }
 
+/* The ticket belongs to the id of the deploy, so each attempt asks for its own. */
+static int import_attempts(const struct upload *base, const struct archive_options *options)
+{
+	struct waiting waiting = { 0 };
+	int code;
+
+	do {
+		_cleanup_free_ char *id = id_new();
+		_cleanup_(upload_clear) struct upload upload = *base;
+
+		upload.request.id = id;
+		code = import_volume(&upload, options, &waiting);
+	} while (waiting_repeats(base->ctl, &waiting));
+	return code;
+}
+
 int verb_volume_import(struct ployzctl *ctl, const struct command *command)
 {
 	const struct archive_options *options = command->options;
-	_cleanup_free_ char *ns = NULL, *volume = NULL, *id = id_new();
-	_cleanup_(upload_clear) struct upload upload = { .ctl = ctl, .input = -1 };
+	_cleanup_free_ char *ns = NULL, *volume = NULL;
+	struct upload upload = { .ctl = ctl, .input = -1 };
 	int code = lookup_argument(command->words[0], &ns, &volume);
 
 	if (!code && options->on)
@@ -287,9 +307,9 @@ int verb_volume_import(struct ployzctl *ctl, const struct command *command)
 		code = open_input(options->file, &upload);
 	if (!code)
 		code = session_open(ctl);
-	upload.request = (struct volume_archive){ .ns = ns, .volume = volume, .id = id };
+	upload.request = (struct volume_archive){ .ns = ns, .volume = volume };
 	if (!code)
-		code = import_volume(&upload, options);
+		code = import_attempts(&upload, options);
 	closep(&upload.input);
 	return code;
 }

@@ -22,6 +22,7 @@ static const struct config_row rows[] = {
 	OPTION_YES(" before copying volumes"),
 	OPTION_DEPLOY_DRY_RUN,
 	OPTION_DEPLOY_WHY,
+	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
@@ -37,6 +38,7 @@ struct branch {
 	struct lineage lineage;
 	struct filling filling;
 	struct secret_copies *secrets;
+	struct waiting *waiting;
 };
 
 static void branch_clear(struct branch *branch)
@@ -100,6 +102,9 @@ static int check_namespaces(struct branch *branch)
 	}
 	if (!source->head->open)
 		return 0;
+	branch->waiting->repeat = waiting_await(branch->ctl, branch->waiting, branch->source) > 0;
+	if (branch->waiting->repeat || branch->ctl->ended)
+		return await_report(branch->ctl, NULL);
 	hint = xasprintf("run `ployzctl deploy attach %s` to wait for its end, then " NEXT_REPEAT,
 			 source->head->open->deploy);
 	return session_refuse(FAILURE_LEASE_HELD, hint,
@@ -260,7 +265,8 @@ static int run(struct branch *branch)
 	*task = (struct deploy_task){ .ctl = branch->ctl,
 				      .verb = VERB_BRANCH,
 				      .subject = SUBJECT_BRANCH,
-				      .lineage = &branch->lineage };
+				      .lineage = &branch->lineage,
+				      .replan = branch->waiting };
 	if (!code)
 		code = filling_redeploy(&branch->filling, &branch->inventory, branch->source,
 					branch->what);
@@ -278,13 +284,25 @@ static int run(struct branch *branch)
 	return execute(branch);
 }
 
-int verb_branch(struct ployzctl *ctl, const struct command *command)
+static int attempt(struct ployzctl *ctl, const struct command *command, struct waiting *waiting)
 {
 	_cleanup_(branch_clear) struct branch branch = { .ctl = ctl,
 							 .options = command->options,
 							 .source = command->words[0],
-							 .ns = command->words[1] };
+							 .ns = command->words[1],
+							 .waiting = waiting };
 
 	branch.what = xasprintf("branch namespace %s as %s", branch.source, branch.ns);
-	return take_options(&branch) ?: session_open(ctl) ?: run(&branch);
+	return take_options(&branch) ?: (ctl->bus ? 0 : session_open(ctl)) ?: run(&branch);
+}
+
+int verb_branch(struct ployzctl *ctl, const struct command *command)
+{
+	struct waiting waiting = { 0 };
+	int code;
+
+	do
+		code = attempt(ctl, command, &waiting);
+	while (waiting_repeats(ctl, &waiting));
+	return code;
 }

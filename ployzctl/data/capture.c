@@ -11,6 +11,7 @@ struct capture_options {
 static const struct config_row snapshot_rows[] = {
 	{ "name", CONFIG_STRING, offsetof(struct capture_options, name), NULL, "NAME",
 	  "name of the snapshot; by default, it is made from the time", 0, 0 },
+	OPTION_WAIT,
 	CONFIG_END,
 };
 const struct verb_options options_volume_snapshot = { snapshot_rows, sizeof(struct capture_options),
@@ -18,6 +19,7 @@ const struct verb_options options_volume_snapshot = { snapshot_rows, sizeof(stru
 static const struct config_row standby_rows[] = {
 	{ "on", CONFIG_STRING, offsetof(struct capture_options, on), NULL, "MACHINE",
 	  "machine that keeps the standby", 0, 0 },
+	OPTION_WAIT,
 	CONFIG_END,
 };
 const struct verb_options options_volume_standby = { standby_rows, sizeof(struct capture_options),
@@ -37,7 +39,7 @@ static char **all_volumes(const struct head *head)
 }
 
 int capture_take(struct ployzctl *ctl, const struct inventory *inventory, const char *ns,
-		 struct capture_request *capture)
+		 struct capture_request *capture, struct waiting *replan)
 {
 	const struct snapshot_head *at = snapshot_head(inventory->snapshot, ns);
 	_cleanup_(strv_freep) char **all = at && !capture->volumes ? all_volumes(at->head) : NULL;
@@ -61,7 +63,7 @@ int capture_take(struct ployzctl *ctl, const struct inventory *inventory, const 
 				"cannot take a snapshot of volume %s/%s: snapshot %s exists", ns,
 				*volume, wanted.name);
 	}
-	return submit_request(ctl, SUBJECT_VOLUME_SNAPSHOT, &request).code;
+	return submit_request(ctl, SUBJECT_VOLUME_SNAPSHOT, &request, replan).code;
 }
 
 /* A failover needs the standbys of all volumes that services join, and on one machine. */
@@ -96,34 +98,6 @@ static int warn_of_group(struct ployzctl *ctl, const struct head *head, const ch
 	return 0;
 }
 
-static int take(struct ployzctl *ctl, const char *word, struct capture_request capture)
-{
-	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
-	_cleanup_free_ char *ns = NULL, *volume = NULL;
-	int code = lookup_target(word, &ns, &volume);
-	char *volumes[] = { volume, NULL };
-	const struct snapshot_head *at;
-	const struct member *member;
-
-	if (!code)
-		code = session_open(ctl);
-	if (!code)
-		code = capture.machine
-			       ? lookup_snapshot(ctl, &inventory)
-			       : lookup_copies(ctl, ns, volume, INVENTORY_STATES, &inventory);
-	if (code)
-		return code;
-	member = capture.machine ? snapshot_member(inventory.snapshot, capture.machine) : NULL;
-	if (capture.machine && (!member || member->life_cycle == MACHINE_REMOVED))
-		return machine_unknown(capture.machine);
-	capture.machine = member ? member->id : NULL;
-	capture.volumes = volume ? volumes : NULL;
-	at = snapshot_head(inventory.snapshot, ns);
-	if (member && volume && at)
-		code = warn_of_group(ctl, at->head, volume, member->id);
-	return code ? code : capture_take(ctl, &inventory, ns, &capture);
-}
-
 static char *name_by_time(void)
 {
 	char text[sizeof("s20260101-235959")];
@@ -134,12 +108,72 @@ static char *name_by_time(void)
 	return xstrdup(text);
 }
 
+static bool has_snapshot(const struct inventory *inventory, const char *name)
+{
+	for (size_t i = 0; i < inventory->n_items; i++)
+		if (inventory_snapshot(inventory, inventory->items[i].volume, name, NULL))
+			return true;
+	return false;
+}
+
+/* The command before this one may have taken its snapshot in the same second. */
+static char *unused_name(struct ployzctl *ctl, const struct inventory *inventory)
+{
+	char *name = name_by_time();
+
+	if (!has_snapshot(inventory, name))
+		return name;
+	free(name);
+	await_pause(ctl, 1000000);
+	return name_by_time();
+}
+
+static int attempt(struct ployzctl *ctl, const char *ns, char *volume,
+		   struct capture_request capture, struct waiting *waiting)
+{
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	_cleanup_free_ char *name = NULL;
+	char *volumes[] = { volume, NULL };
+	const struct snapshot_head *at;
+	const struct member *member;
+	int code = capture.machine ? lookup_snapshot(ctl, &inventory)
+				   : lookup_copies(ctl, ns, volume, INVENTORY_STATES, &inventory);
+
+	if (code)
+		return code;
+	member = capture.machine ? snapshot_member(inventory.snapshot, capture.machine) : NULL;
+	if (capture.machine && (!member || member->life_cycle == MACHINE_REMOVED))
+		return machine_unknown(capture.machine);
+	if (!capture.name)
+		capture.name = name = unused_name(ctl, &inventory);
+	capture.machine = member ? member->id : NULL;
+	capture.volumes = volume ? volumes : NULL;
+	at = snapshot_head(inventory.snapshot, ns);
+	if (member && volume && at)
+		code = warn_of_group(ctl, at->head, volume, member->id);
+	return code ? code : capture_take(ctl, &inventory, ns, &capture, waiting);
+}
+
+static int take(struct ployzctl *ctl, const char *word, struct capture_request capture)
+{
+	_cleanup_free_ char *ns = NULL, *volume = NULL;
+	struct waiting waiting = { 0 };
+	int code = lookup_target(word, &ns, &volume) ?: session_open(ctl);
+
+	if (code)
+		return code;
+	do
+		code = attempt(ctl, ns, volume, capture, &waiting);
+	while (waiting_repeats(ctl, &waiting));
+	return code;
+}
+
 int verb_volume_snapshot(struct ployzctl *ctl, const struct command *command)
 {
 	const struct capture_options *options = command->options;
-	_cleanup_free_ char *name = options->name ? xstrdup(options->name) : name_by_time();
+	char *name = options->name;
 
-	if (!name_valid(name) || streq(name, STANDBY_NAME))
+	if (name && (!name_valid(name) || streq(name, STANDBY_NAME)))
 		return session_refuse(
 			FAILURE_INVALID,
 			name_valid(name)

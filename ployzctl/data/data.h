@@ -41,9 +41,10 @@ int verb_volume_restore(struct ployzctl *ctl, const struct command *command);
 
 /* --- capture.c */
 
-/* Takes the snapshots; without `volumes`, of all volumes that can have one. */
+/* Takes the snapshots; without `volumes`, of all volumes that can have one. See struct
+ * follow_options for `replan`. */
 int capture_take(struct ployzctl *ctl, const struct inventory *inventory, const char *ns,
-		 struct capture_request *capture);
+		 struct capture_request *capture, struct waiting *replan);
 extern const struct verb_options options_volume_snapshot;
 int verb_volume_snapshot(struct ployzctl *ctl, const struct command *command);
 extern const struct verb_options options_volume_standby;

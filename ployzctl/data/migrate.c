@@ -17,6 +17,7 @@ static const struct config_row rows[] = {
 	{ "rate", CONFIG_SIZE, offsetof(struct migrate_options, rate), NULL, "R",
 	  "bytes per second while the service runs, such as 20M; by default, unlimited", 0, 0 },
 	OPTION_DEPLOY_WHY,
+	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
@@ -27,6 +28,7 @@ struct migration {
 	const struct migrate_options *options;
 	char *ns;
 	struct relocation relocation;
+	struct waiting waiting;
 };
 
 static void migration_clear(struct migration *migration)
@@ -81,6 +83,7 @@ static int move(struct migration *migration, const struct release *release)
 		.manifest = release->manifest,
 		.digests = &release->digests,
 		.relocation = &migration->relocation,
+		.replan = &migration->waiting,
 	};
 	_cleanup_free_ char *what = xasprintf("pause service %s/%s and move its volumes",
 					      migration->ns, migration->relocation.service);
@@ -134,9 +137,12 @@ int verb_migrate(struct ployzctl *ctl, const struct command *command)
 		code = session_open(ctl);
 	if (code)
 		return code;
-	if (!options->from_standby)
-		return migrate(&migration);
-	return features_require(ctl, FEATURE_BRANCHES, "migrate --from-standby")
-		       ?: restore_standby(ctl, migration.ns, migration.relocation.service,
-					  options->to);
+	if (options->from_standby)
+		return features_require(ctl, FEATURE_BRANCHES, "migrate --from-standby")
+			       ?: restore_standby(ctl, migration.ns, migration.relocation.service,
+						  options->to);
+	do
+		code = migrate(&migration);
+	while (waiting_repeats(ctl, &migration.waiting));
+	return code;
 }

@@ -4,6 +4,7 @@
 static const struct config_row rows[] = {
 	OPTION_DEPLOY_DRY_RUN,
 	OPTION_WHY("stored with the revision; by default, the branch and its revision"),
+	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
@@ -36,13 +37,17 @@ static void take_images(struct release *source, const struct release *branch)
 				      branch->manifest->services[i].name);
 }
 
-static int promote(struct ployzctl *ctl, const char *ns, const char *source)
+static int promote(struct ployzctl *ctl, const char *ns, const char *source,
+		   struct waiting *waiting)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_(release_freep) struct release *branch = NULL;
 	_cleanup_free_ char *what = xasprintf("promote %s to %s", ns, source);
 	_cleanup_(filling_clear) struct filling filling = {
-		.task = { .ctl = ctl, .verb = "promote", .subject = SUBJECT_DEPLOY },
+		.task = { .ctl = ctl,
+			  .verb = "promote",
+			  .subject = SUBJECT_DEPLOY,
+			  .replan = waiting },
 	};
 	int code = lookup_snapshot(ctl, &inventory);
 	const struct snapshot_head *at = code ? NULL : snapshot_head(inventory.snapshot, ns);
@@ -70,6 +75,16 @@ static int promote(struct ployzctl *ctl, const char *ns, const char *source)
 int verb_promote(struct ployzctl *ctl, const struct command *command)
 {
 	const char *ns = command->words[0], *source = command->words[1];
+	const bool has_why = ctl->options.why;
+	struct waiting waiting = { 0 };
+	int code = namespace_argument(source) ?: session_open(ctl);
 
-	return namespace_argument(source) ?: session_open(ctl) ?: promote(ctl, ns, source);
+	if (code)
+		return code;
+	do {
+		if (!has_why)
+			free(steal(ctl->options.why));
+		code = promote(ctl, ns, source, &waiting);
+	} while (waiting_repeats(ctl, &waiting));
+	return code;
 }

@@ -193,6 +193,7 @@ static const struct config_row rows[] = {
 	  "use this one of several snapshots or standbys with that name", 1, INT64_MAX },
 	OPTION_YES(""),
 	OPTION_DEPLOY_WHY,
+	OPTION_WAIT,
 	CONFIG_END,
 };
 const struct verb_options options_volume_restore = { rows, sizeof(struct restore_options), NULL };

@@ -12,6 +12,7 @@ static const struct config_row rows[] = {
 	  "also return the volumes to their snapshots from the end of that revision", 0, 0 },
 	OPTION_YES(" before removing all services or replacing data"),
 	OPTION_DEPLOY_WHY,
+	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };

@@ -6,6 +6,12 @@ static const struct config_row rows[] = {
 	CONFIG_END,
 };
 const struct verb_options options_control = { rows, 0, NULL };
+static const struct config_row sweep_rows[] = {
+	OPTION_WAIT,
+	OPTION_DEPLOY_VERBOSE,
+	CONFIG_END,
+};
+const struct verb_options options_sweep = { sweep_rows, 0, NULL };
 
 /* --- attach */
 

@@ -45,6 +45,7 @@ int deploy_task_plan(struct deploy_task *task)
 		.n_fills = task->lineage ? task->lineage->n_volumes : task->n_fills,
 	};
 
+	plan_free(steal(task->plan));
 	if (task->digests)
 		request.digests = *task->digests;
 	if (!task->lineage && secrets_prepare(ctl, task->manifest, task->supplied,
@@ -123,6 +124,7 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.machine = ctl->machine,
 		.verbose = ctl->options.verbose,
 		.report = true,
+		.replan = task->replan,
 	};
 
 	if (!ctl->options.json)

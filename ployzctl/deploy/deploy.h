@@ -112,6 +112,29 @@ void live_progress(struct live *live, const struct progress *progress);
 void live_end(struct live *live, const char *outcome);
 void live_free(struct live *live);
 
+/* --- waiting.c: --wait */
+
+#define WAITING_POLL_USEC 500000ull
+/* The wait for one namespace's lease, over all attempts. All zero at the start. */
+struct waiting {
+	uint64_t began_usec;
+	int64_t epoch;	      /* of the holder that was named last */
+	unsigned unexplained; /* refusals since a holder was last seen */
+	bool repeat;	      /* the attempt has ended without an effect and without a report */
+};
+/* Counts a refusal. Returns false if the command must report it instead of waiting. */
+bool waiting_may_begin(const struct ployzctl *ctl, struct waiting *waiting);
+bool waiting_is_over(const struct ployzctl *ctl, const struct waiting *waiting);
+/* Takes leased's answer to lease.show, and names a new holder. Returns false if another attempt may
+ * get the lease. */
+bool waiting_is_held(const struct ployzctl *ctl, struct waiting *waiting,
+		     const struct failure *failure, const struct lease_view *view);
+/* For a command that has found a deploy open in `ns`. Returns 1 when its lease is free, 0 if the
+ * command may not wait any longer, or -EINTR. */
+int waiting_await(struct ployzctl *ctl, struct waiting *waiting, const char *ns);
+/* Whether the verb must make another attempt; the condition of its loop. */
+bool waiting_repeats(const struct ployzctl *ctl, struct waiting *waiting);
+
 /* --- follow.c */
 
 struct follow_options {
@@ -126,6 +149,10 @@ struct follow_options {
 	/* Other deploys are followed at the same time: each line of progress begins with `ns`, no
 	 * JSON is printed, and the caller handles signals. */
 	bool shared;
+	/* What follows a wait for the lease. NULL: the same request is sent again under a new id,
+	 * and its `plan_seq` refuses it if the holder has committed. Otherwise the caller makes a
+	 * new request from the new head, for as long as waiting_repeats(). */
+	struct waiting *replan;
 };
 struct follow;
 /* Called when the deploy has ended or is no longer followed. `record` is the last record received,
@@ -137,6 +164,8 @@ struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *opt
 			  void *userdata);
 /* Returns why the deploy is no longer followed, or NULL if its record has the outcome. */
 const struct failure *follow_failure(const struct follow *follow);
+/* Whether no deploy is running, because the request waits for the lease. */
+bool follow_is_waiting(const struct follow *follow);
 void follow_free(struct follow *follow);
 /* Follows one deploy, and blocks until it ends. Returns the exit code. *ret_record, which the
  * caller owns, is the last record received, or NULL; `ret_record` may be NULL. */
@@ -241,6 +270,7 @@ struct deploy_task {
 	 * Otherwise that is the sequence of its own plan. */
 	bool approved;
 	int64_t plan_seq;
+	struct waiting *replan; /* see struct follow_options */
 
 	struct plan *plan; /* from deploy_task_plan() */
 	size_t n_copies;   /* from deploy_task_measure(): the number of volumes that are copied */
@@ -261,7 +291,7 @@ int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan);
 
 /* --- deploy-control.c */
 
-extern const struct verb_options options_control;
+extern const struct verb_options options_control, options_sweep;
 int verb_deploy_attach(struct ployzctl *ctl, const struct command *command);
 int verb_deploy_cancel(struct ployzctl *ctl, const struct command *command);
 int verb_deploy_sweep(struct ployzctl *ctl, const struct command *command);

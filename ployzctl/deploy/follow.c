@@ -33,28 +33,44 @@ struct follow {
 	struct outcome_log found;
 	bool log_failed;
 
+	enum subject_id subject;
+	struct deploy_request *resend; /* a copy of the request if it may be sent again */
+	struct waiting *waiting;       /* the caller's, or `own_waiting` */
+	struct waiting own_waiting;
+	struct timer *lease_poll;
+	bool waits; /* the request was refused, and the lease is being polled */
+
 	struct follow *restarts[2]; /* of the record's `followers` and `unready_followers` */
 	int code;		    /* the result so far, while they run */
 };
 
 static void poll_record(void *userdata);
+static bool begin_wait(struct follow *f, const struct deploy *record);
 
 /* --- completion */
 
 static void restart_followers(struct follow *f);
+
+static void name_unrestarted(const char *ns, char *const *services)
+{
+	for (; services && *services; services++)
+		terminal_line(stderr,
+			      "ployzctl: service %s is not restarted yet; after that deploy, run "
+			      "`ployzctl restart %s/%s`",
+			      *services, ns, *services);
+}
 
 static void on_restarted(int exit_code, _unused_ const struct deploy *record, void *userdata)
 {
 	struct follow *f = userdata;
 
 	if (f->ctl->signalled) {
-		for (char **name = f->record->unready_followers; name && *name && !f->restarts[1];
-		     name++)
-			terminal_line(stderr,
-				      "ployzctl: service %s is not restarted yet; after that "
-				      "deploy, run `ployzctl restart %s/%s`",
-				      *name, f->record->ns, *name);
-		f->fn(f->code ? f->code : exit_code, f->record, f->userdata);
+		char **const groups[] = { f->record->followers, f->record->unready_followers };
+
+		for (size_t i = 0; i < ARRAY_SIZE(groups); i++)
+			if (!f->restarts[i] || f->restarts[i]->waits)
+				name_unrestarted(f->record->ns, groups[i]);
+		f->fn(f->code ?: exit_code, f->record, f->userdata);
 		return;
 	}
 	if (exit_code) {
@@ -111,6 +127,7 @@ static void finish(struct follow *f, int code)
 		live_end(f->live, NULL);
 	timer_disarm(f->quiet);
 	timer_disarm(f->tick);
+	timer_disarm(f->lease_poll);
 	f->code = code;
 	if (f->submitted && f->record && !failure_is_set(&f->failure))
 		restart_followers(f);
@@ -143,6 +160,8 @@ static void finish_record(struct follow *f, const struct deploy *record)
 	int code = EXIT_DONE;
 
 	keep_record(f, record);
+	if (begin_wait(f, record))
+		return;
 	if (json && !f->shared)
 		session_json(&deploy_schema, record);
 	if (f->live)
@@ -387,7 +406,7 @@ static void on_progress(const struct bus_message *message, void *userdata)
 	struct follow *f = userdata;
 	_cleanup_(progress_freep) struct progress *p = NULL;
 
-	if (f->ended || !bus_is_event(message) ||
+	if (f->ended || f->waits || !bus_is_event(message) ||
 	    codec_parse(&progress_schema, message->data, message->size, CODEC_LENIENT, (void **)&p,
 			NULL) < 0)
 		return;
@@ -423,6 +442,107 @@ static void on_accepted(const struct failure *failure, void *answer, void *userd
 	timer_arm(f->quiet, POLL_USEC);
 }
 
+static void submit(struct follow *f, const struct deploy_request *request)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_PROGRESS, f->ctl->local, f->deploy);
+
+	bus_subscription_free(steal(f->progress));
+	bus_subscribe(f->ctl->bus, subject, on_progress, f, &f->progress);
+	if (request)
+		bus_ask(f->ctl->bus, f->subject, f->machine, request, REQUEST_USEC, on_accepted, f,
+			&f->request);
+	else
+		poll_record(f);
+}
+
+/* --- --wait: every request that takes a namespace's lease meets its holder here */
+
+/* A plan that was made while the holder's deploy was open is stale once that deploy commits. */
+static bool begin_wait(struct follow *f, const struct deploy *record)
+{
+	const int code = record->failure ? record->failure->code : FAILURE_NONE;
+
+	if (!f->submitted || f->waits || record->phase != DEPLOY_REFUSED ||
+	    deploy_has_effects(record) ||
+	    !(code == FAILURE_LEASE_HELD || (code == FAILURE_STALE && !f->resend)) ||
+	    !waiting_may_begin(f->ctl, f->waiting))
+		return false;
+	f->waits = true;
+	bus_request_cancelp(&f->request);
+	timer_disarm(f->quiet);
+	timer_arm(f->lease_poll, WAITING_POLL_USEC);
+	return true;
+}
+
+/* leased remembers the refusal under the old id. */
+static void resend(struct follow *f)
+{
+	free(f->deploy);
+	f->deploy = id_new();
+	free(f->resend->deploy);
+	f->resend->deploy = xstrdup(f->deploy);
+	deploy_free(steal(f->record));
+	f->waits = false;
+	if (f->live)
+		live_print(f->live, "deploy %s", f->deploy);
+	submit(f, f->resend);
+}
+
+/* Without a view, the first refusal is reported. */
+static void end_wait(struct follow *f, const struct lease_view *view)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(deploy_freep) struct deploy *record = NULL;
+
+	if (view)
+		lease_refusal(&view->lease, (uint64_t)view->quiet_ms * 1000, time_now_usec(),
+			      &failure);
+	else
+		error_to_failure(f->record->failure, &failure);
+	record = record_with(f, DEPLOY_REFUSED, &failure);
+	finish_record(f, record);
+}
+
+static void on_lease(const struct failure *failure, void *answer, void *userdata)
+{
+	struct follow *f = userdata;
+
+	f->request = NULL;
+	if (f->ended)
+		return;
+	if (waiting_is_held(f->ctl, f->waiting, failure, answer)) {
+		if (waiting_is_over(f->ctl, f->waiting))
+			end_wait(f, failure ? NULL : answer);
+		else
+			timer_arm(f->lease_poll, WAITING_POLL_USEC);
+	} else if (f->resend) {
+		resend(f);
+	} else {
+		terminal_line(stderr,
+			      "deploy %s has changed nothing; starting again from the current "
+			      "state of namespace %s",
+			      f->deploy, f->ns);
+		f->waiting->repeat = true;
+		error_to_failure(f->record->failure, &f->failure);
+		finish(f, failure_exit((enum failure_code)f->failure.code));
+	}
+}
+
+static void poll_lease(void *userdata)
+{
+	struct follow *f = userdata;
+
+	bus_ask(f->ctl->bus, SUBJECT_LEASE_SHOW, f->machine, &(struct lease_ref){ .ns = f->ns },
+		REQUEST_USEC, on_lease, f, &f->request);
+}
+
+bool follow_is_waiting(const struct follow *f)
+{
+	return f->waits;
+}
+
+/* --- the display and signals */
+
 static void on_tick(void *userdata)
 {
 	struct follow *f = userdata;
@@ -438,6 +558,15 @@ static void on_interrupted(void *userdata)
 	for (size_t i = 0; f->ended && i < ARRAY_SIZE(f->restarts); i++)
 		if (f->restarts[i] && !f->restarts[i]->ended)
 			f = f->restarts[i];
+	if (f->waits) {
+		fputc('\n', stderr);
+		terminal_line(stderr,
+			      "ployzctl: interrupted while waiting for the lease of namespace %s; "
+			      "deploy %s has changed nothing",
+			      f->ns, f->deploy);
+		finish(f, EXIT_INTERRUPTED);
+		return;
+	}
 	fprintf(stderr,
 		"\n"
 		"ployzctl: detached while deploy %s continues; run `ployzctl deploy attach %s`\n",
@@ -466,8 +595,8 @@ struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *opt
 			  void *userdata)
 {
 	struct follow *f = xcalloc(1, sizeof(*f));
-	_cleanup_free_ char *subject = subject_make(SUBJECT_PROGRESS, ctl->local, options->deploy);
 
+	assert(!options->request || arguments_has(ctl->verb, "wait"));
 	f->ctl = ctl;
 	f->fn = fn;
 	f->userdata = userdata;
@@ -480,6 +609,11 @@ struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *opt
 	f->report = options->report;
 	f->verbose = options->verbose;
 	f->shared = options->shared;
+	f->subject = options->subject;
+	f->waiting = options->replan ?: &f->own_waiting;
+	if (options->request && ctl->options.wait && !options->replan)
+		f->resend = codec_copy(&deploy_request_schema, options->request);
+	f->lease_poll = timer_new(ctl->loop, poll_lease, f);
 	f->quiet = timer_new(ctl->loop, poll_record, f);
 	f->tick = timer_new(ctl->loop, on_tick, f);
 	f->log_end = deferred_new(ctl->loop, on_log_end, f);
@@ -488,12 +622,7 @@ struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *opt
 		ctl->interrupted = on_interrupted;
 		ctl->interrupted_data = f;
 	}
-	bus_subscribe(ctl->bus, subject, on_progress, f, &f->progress);
-	if (options->request)
-		bus_ask(ctl->bus, options->subject, f->machine, options->request, REQUEST_USEC,
-			on_accepted, f, &f->request);
-	else
-		poll_record(f);
+	submit(f, options->request);
 	return f;
 }
 
@@ -513,6 +642,8 @@ void follow_free(struct follow *f)
 	deferred_free(f->log_end);
 	timer_free(f->quiet);
 	timer_free(f->tick);
+	timer_free(f->lease_poll);
+	deploy_request_free(f->resend);
 	live_free(f->live);
 	deploy_free(f->record);
 	failure_clear(&f->failure);

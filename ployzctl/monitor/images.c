@@ -14,6 +14,7 @@ static const struct config_row prune_rows[] = {
 	  1000 },
 	OPTION_DRY_RUN("only list the images that would be deleted"),
 	OPTION_YES(""),
+	OPTION_WAIT,
 	CONFIG_END,
 };
 const struct verb_options options_image_prune = { prune_rows, sizeof(struct prune_options), NULL };
@@ -26,6 +27,7 @@ static const char *const state_names[] = {
 struct stock {
 	struct ployzctl *ctl;
 	struct needs needs;
+	struct waiting waiting;
 	struct answers answers;
 	struct item {
 		const char *machine;
@@ -155,12 +157,19 @@ int verb_image_ls(struct ployzctl *ctl, _unused_ const struct command *command)
 /* --- prune */
 
 /* The store does not record the images of a deploy until it has fetched them. */
-static int check_idle(const struct needs *needs)
+static int check_idle(struct stock *stock)
 {
+	struct needs *needs = &stock->needs;
 	_cleanup_free_ char *hint = NULL;
+	int code = 0;
 
-	if (!needs->deploying)
-		return 0;
+	while (!code && needs->deploying &&
+	       waiting_await(stock->ctl, &stock->waiting, needs->deploying) > 0)
+		code = needs_update(stock->ctl, needs);
+	if (code || !needs->deploying)
+		return code;
+	if (stock->ctl->ended)
+		return await_report(stock->ctl, NULL);
 	hint = xasprintf("repeat the command when it has ended; `ployzctl deploy ls %s` shows it",
 			 needs->deploying);
 	return session_refuse(
@@ -178,7 +187,7 @@ static int delete_image(struct stock *stock, char *id)
 	int code = needs_update(stock->ctl, &stock->needs);
 
 	if (!code)
-		code = check_idle(&stock->needs);
+		code = check_idle(stock);
 	if (code)
 		return code;
 	for (size_t i = 0; i < stock->count; i++) {
@@ -229,7 +238,7 @@ int verb_image_prune(struct ployzctl *ctl, const struct command *command)
 	if (!code)
 		code = stock_read(&stock, true);
 	if (!code && stock.count)
-		code = check_idle(&stock.needs);
+		code = check_idle(&stock);
 	if (code)
 		return code;
 	if (stock.count && !ctl->options.json)

@@ -32,6 +32,7 @@ static const struct config_row deploy_rows[] = {
 	  "sequence number of the approved plan; exit with 5 if the namespace has since changed",
 	  -1, INT64_MAX },
 	OPTION_DEPLOY_WHY,
+	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
@@ -97,16 +98,52 @@ static int supply(const struct project *project, const struct deploy_task *task,
 	return code ?: builds_run(project, build) ?: values_store(project);
 }
 
+/* Returns the versions of secrets that the file leaves open. The caller frees the array. */
+static int64_t **open_versions(const struct manifest *manifest, size_t *ret_count)
+{
+	int64_t **versions = NULL;
+	size_t count = 0;
+
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (struct setting *at = NULL;
+		     (at = service_any_secret(&manifest->services[i], at));)
+			if (!at->version)
+				*array_add(versions, count) = &at->version;
+	*ret_count = count;
+	return versions;
+}
+
+/* Each attempt chooses the versions again, because the holder of the lease may have deployed newer
+ * ones. */
+static int attempt_all(const struct project *project, struct deploy_task *task, bool build)
+{
+	size_t count;
+	_cleanup_free_ int64_t **versions = open_versions(project->manifest, &count);
+	int code = supply(project, task, build);
+
+	if (code)
+		return code;
+	code = deploy_task_run(task);
+	while (task->replan && waiting_repeats(task->ctl, task->replan)) {
+		for (size_t i = 0; i < count; i++)
+			*versions[i] = 0;
+		code = deploy_task_run(task);
+	}
+	return code;
+}
+
 int verb_deploy(struct ployzctl *ctl, const struct command *command)
 {
 	const struct project_options *options = command->options;
 	_cleanup_(project_clear) struct project project = { .ctl = ctl, .action = "deploy" };
+	struct waiting waiting = { 0 };
 	_cleanup_(deploy_task_clear) struct deploy_task task = {
 		.ctl = ctl,
 		.verb = "deploy",
 		.subject = SUBJECT_DEPLOY,
 		.approved = options->plan_seq >= 0,
 		.plan_seq = options->plan_seq,
+		.replan = options->plan_seq >= 0 ? NULL : &waiting,
 	};
 	const int code = project_read(&project, &options->files) ?: values_choose(&project);
 
@@ -115,7 +152,7 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 	task.manifest = project.manifest;
 	task.source = project.compose.manifest;
 	task.supplied = project.supplied;
-	return supply(&project, &task, options->build) ?: deploy_task_run(&task);
+	return attempt_all(&project, &task, options->build);
 }
 
 /* --- convert */

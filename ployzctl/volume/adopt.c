@@ -11,6 +11,7 @@ static const struct config_row rows[] = {
 	{ "from", CONFIG_STRING, offsetof(struct adopt_options, from), NULL, "ENGINE-VOLUME",
 	  "copy the data from this volume of the container engine", 0, 0 },
 	OPTION_DEPLOY_WHY,
+	OPTION_WAIT,
 	CONFIG_END,
 };
 const struct verb_options options_volume_adopt = { rows, sizeof(struct adopt_options), NULL };
@@ -46,7 +47,7 @@ static int adopt(struct ployzctl *ctl, const struct adopt_options *options, char
 	if (!member || member->life_cycle == MACHINE_REMOVED)
 		return machine_unknown(options->on);
 	change.machine = member->id;
-	return submit_request(ctl, SUBJECT_VOLUME_ADOPT, &request).code;
+	return submit_request(ctl, SUBJECT_VOLUME_ADOPT, &request, NULL).code;
 }
 
 int verb_volume_adopt(struct ployzctl *ctl, const struct command *command)

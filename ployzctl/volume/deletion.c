@@ -160,7 +160,7 @@ static struct submitted remove_records(const struct deletion *deletion)
 	if (!volumes)
 		return (struct submitted){ .succeeded = true };
 	change.volumes = volumes;
-	return submit_request(deletion->ctl, SUBJECT_VOLUME_RM, &request);
+	return submit_request(deletion->ctl, SUBJECT_VOLUME_RM, &request, NULL);
 }
 
 static int ask_removal(struct ployzctl *ctl, const struct inventory_item *item,

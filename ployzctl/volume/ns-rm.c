@@ -9,6 +9,7 @@ static const struct config_row rows[] = {
 	  "also delete the volumes, with all their copies", 0, 0 },
 	OPTION_YES(""),
 	OPTION_DEPLOY_WHY,
+	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
 	CONFIG_END,
 };
@@ -48,7 +49,7 @@ static struct submitted deploy_nothing(struct deletion *deletion, char *ns)
 					  .why = deletion->ctl->options.why,
 					  .yes = true,
 					  .plan_seq = deletion->sequence };
-	struct submitted result = submit_request(deletion->ctl, SUBJECT_DEPLOY, &request);
+	struct submitted result = submit_request(deletion->ctl, SUBJECT_DEPLOY, &request, NULL);
 
 	if (result.sequence)
 		deletion->sequence = result.sequence;

@@ -12,6 +12,7 @@ static const struct config_row rm_rows[] = {
 	  "delete only this generation", 1, INT64_MAX },
 	OPTION_YES(""),
 	OPTION_DEPLOY_WHY,
+	OPTION_WAIT,
 	CONFIG_END,
 };
 const struct verb_options options_volume_rm = { rm_rows, sizeof(struct rm_options), NULL };

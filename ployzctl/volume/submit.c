@@ -2,7 +2,7 @@
 #include "ployzctl/volume/volume.h"
 
 struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
-				struct deploy_request *request)
+				struct deploy_request *request, struct waiting *replan)
 {
 	_cleanup_free_ char *id = request->deploy ? xstrdup(request->deploy) : id_new();
 	const struct follow_options options = {
@@ -13,6 +13,7 @@ struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
 		.machine = ctl->machine,
 		.verbose = ctl->options.verbose,
 		.report = true,
+		.replan = replan,
 	};
 	_cleanup_(deploy_freep) struct deploy *record = NULL;
 	int code;

@@ -182,9 +182,10 @@ struct submitted {
 	bool succeeded;	  /* it has committed, or had nothing to change */
 	int64_t sequence; /* of its commit; 0: none */
 };
-/* Completes the request with an id unless it has one, submits it and follows it to its end. */
+/* Completes the request with an id unless it has one, submits it and follows it to its end. See
+ * struct follow_options for `replan`. */
 struct submitted submit_request(struct ployzctl *ctl, enum subject_id subject,
-				struct deploy_request *request);
+				struct deploy_request *request, struct waiting *replan);
 
 /* --- show.c */
 
