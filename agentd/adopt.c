@@ -42,13 +42,13 @@ static void adopt(struct agentd *agentd, struct container_seen *seen, const json
 	}
 	control_set_container(control, seen->id);
 	control->paused = seen->paused;
+	describe(control, seen);
 	/* The store may not have received the last facts of the previous process. */
 	if (!control->fact->finished &&
 	    records_flag(agentd->records, control->fact->id, RECORD_FINISHED))
 		control_set_finished(control, true);
 	if (!control->mounts)
 		control->mounts = steal(seen->volumes);
-	describe(control, seen);
 	image_data_read(agentd, control->fact, item);
 }
 
@@ -207,6 +207,10 @@ static void on_end(struct control *control, const json_t *event, const char *cod
 
 	control->paused = false;
 	control->own_start = false; /* a subsequent start is not agentd's own */
+	if (control->fact->job) {
+		control_inspect(control);
+		return;
+	}
 	control_count_exit(control);
 	if (code && int_parse(code, 0, 255, &exit_code) == 0 && !may_be_stale(control, event) &&
 	    !control_may_hide_oom(control, exit_code))

@@ -742,6 +742,7 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_COPY_REMOVE, on_copy_remove },
 		{ SUBJECT_AGENT_EXEC, process_serve },
 		{ SUBJECT_AGENT_SPAWN, process_serve },
+		{ SUBJECT_AGENT_JOB, process_serve_job },
 		{ SUBJECT_AGENT_DOWNLOAD, spool_serve_file },
 		{ SUBJECT_AGENT_UPLOAD, spool_serve_file },
 		{ SUBJECT_AGENT_FORWARD, forward_serve },

@@ -125,6 +125,7 @@ void list_instances(const struct agentd *agentd, const char *ns, struct instance
 		codec_copy_into(&instance_schema, instance, control->fact);
 		instance->writes = strv_copy(control->writer.volumes);
 		image_data_describe(agentd, instance);
+		control_job_describe(control, instance);
 	}
 	facts_each(agentd->facts, add_running, &running);
 }

@@ -34,6 +34,7 @@ struct log_tail {
 	struct timer *hold;   /* delay before an incomplete line is sent */
 	uint64_t pause_until; /* no output is read before this time, boot-time clock */
 	bool paused;	      /* the transfer from the engine is paused */
+	uint64_t ended_usec;  /* when its output last ended, since the epoch */
 };
 
 struct logs {
@@ -194,6 +195,7 @@ static void on_end(const struct http_answer *answer, void *userdata)
 	struct log_stream *stream = tail->stream;
 
 	tail->request = NULL;
+	tail->ended_usec = time_now_usec();
 	lines_flush(&tail->lines);
 	if (answer->error < 0 || answer->status >= 300)
 		log_debug("cannot read the output of %s: %s", tail->instance,
@@ -204,14 +206,20 @@ static void on_end(const struct http_answer *answer, void *userdata)
 		deferred_schedule(stream->finish);
 }
 
-static void read_output(struct log_tail *tail)
+/* A `since_usec` other than 0 replaces the limits of the stream. */
+static void read_output(struct log_tail *tail, uint64_t since_usec)
 {
 	const struct log_stream *stream = tail->stream;
-	_cleanup_free_ char *count =
-		stream->tail < 0 ? xstrdup("all") : xasprintf("%" PRId64, stream->tail);
+	_cleanup_free_ char *count = stream->tail < 0 || since_usec
+					     ? xstrdup("all")
+					     : xasprintf("%" PRId64, stream->tail);
+	_cleanup_free_ char *since = since_usec
+					     ? xasprintf("%" PRIu64 ".%06" PRIu64 "000",
+							 since_usec / 1000000, since_usec % 1000000)
+					     : xasprintf("%" PRId64, stream->since_s);
 	_cleanup_free_ char *path =
-		xasprintf("/containers/%s/logs?stdout=1&stderr=1&follow=%d&tail=%s&since=%" PRId64,
-			  tail->container, stream->follow, count, stream->since_s);
+		xasprintf("/containers/%s/logs?stdout=1&stderr=1&follow=%d&tail=%s&since=%s",
+			  tail->container, stream->follow, count, since);
 
 	engine_stream(stream->logs->agentd->engine, "GET", path, NULL, on_output, on_end, tail,
 		      &tail->request);
@@ -255,7 +263,7 @@ static void add_tails(struct log_stream *stream)
 		if (!tail)
 			continue;
 		tail->container = xstrdup(control->container);
-		read_output(tail);
+		read_output(tail, 0);
 	}
 }
 
@@ -331,7 +339,8 @@ static void follow_again(struct log_stream *stream)
 		if (tail->request || tail->kept || !control || !control->container)
 			continue;
 		stream->tail = 0;
-		read_output(tail);
+		/* A whole run of a job may lie between two requests. */
+		read_output(tail, control->fact->job ? tail->ended_usec : 0);
 	}
 }
 

@@ -1,6 +1,6 @@
-/* Attaches operators to instances: commands, one-off containers, files and ports. A request returns
- * a ticket, and the work lasts as long as that stream. It may use engine/, facts/, network/,
- * volume/, instance/, stream/, image/, deploy/ and lib/. */
+/* Attaches operators to instances: commands, one-off containers, jobs, files and ports. A request
+ * returns a ticket, and the work lasts as long as that stream. It may use engine/, facts/, locks/,
+ * network/, volume/, instance/, stream/, image/, deploy/ and lib/. */
 #ifndef PLOYZ_AGENTD_ATTACH_H
 #define PLOYZ_AGENTD_ATTACH_H
 
@@ -112,8 +112,22 @@ void one_off_free(struct one_off *one_off);
 /* The file of records has been written, or has failed with a negative errno. */
 void one_off_saved(struct agentd *agentd, int error);
 
-/* --- process.c: serves agentd.exec and agentd.spawn */
+/* --- job-run.c: one run of a job. Every failure goes to the client. */
+struct job_run;
+struct job_run *job_run_new(struct client *client, struct control *control);
+/* Returns the id of the container (borrowed) once that may start, otherwise NULL. */
+const char *job_run_poll(struct job_run *run);
+/* Call it until it returns true, when the process has started. */
+bool job_run_start(struct job_run *run);
+void job_run_stop(struct job_run *run);
+/* `not_started` is the engine's reason, or NULL. */
+void job_run_finish(struct job_run *run, int64_t exit_code, const char *not_started);
+/* Has the process stopped if it still runs. Accepts NULL. */
+void job_run_free(struct job_run *run);
+
+/* --- process.c: serves agentd.exec, agentd.spawn and agentd.job */
 void process_serve(struct bus_call *call, void *request, void *userdata);
+void process_serve_job(struct bus_call *call, void *request, void *userdata);
 
 /* --- spool.c: serves agentd.download, agentd.upload and agentd.image.load */
 void spool_serve_file(struct bus_call *call, void *request, void *userdata);

@@ -62,6 +62,7 @@ static void adapt_order(struct one_off *one_off, const struct attach_command *re
 	strv_free(service->pre_deploy->command);
 	service->pre_deploy->command = strv_copy(request->command);
 	strv_free(steal(service->expand)); /* the operator's words are literal */
+	job_schedule_free(steal(service->schedule));
 	one_off->run = (struct agent_run){ .command = order->command,
 					   .service = service,
 					   .secrets = order->secrets,

@@ -1,5 +1,5 @@
-/* Runs an operator's command in an instance or in a one-off container, and passes on its streams,
- * its signals, the size of its terminal and its exit code. */
+/* Runs an operator's command in an instance or in a one-off container, or a job, and passes on its
+ * streams, its signals, the size of its terminal and its exit code. */
 #include "agentd/agentd.h"
 
 #include <signal.h>
@@ -14,13 +14,15 @@
 #define EXIT_NOT_EXECUTABLE 126
 #define EXIT_NOT_FOUND 127
 
-enum step { STEP_CREATE, STEP_ATTACH, STEP_RUN, STEP_REMOVE };
+enum step { STEP_CREATE, STEP_ATTACH, STEP_START, STEP_RUN, STEP_REMOVE };
 
 struct process {
 	struct client *client;
 	struct attach_command *command;
 	enum step step;
-	bool spawns; /* it runs in a one-off container */
+	char *what;  /* for messages */
+	bool spawns; /* it is the first process of a one-off container or of a job */
+	struct job_run *job;
 	struct one_off *one_off;
 	struct exec *exec;
 	char *container; /* id of the instance's container */
@@ -42,9 +44,8 @@ struct process {
 
 static void fail(const struct process *process, const char *hint, const char *why)
 {
-	client_fail(process->client, FAILURE_ENGINE, hint, "cannot %s `%.200s` %s %s: %s",
-		    process->pid ? "follow" : "run", process->command->command[0],
-		    process->spawns ? "beside" : "in", process->command->target.instance, why);
+	client_fail(process->client, FAILURE_ENGINE, hint, "cannot %s %s: %s",
+		    process->pid ? "follow" : "run", process->what, why);
 }
 
 static void ask(struct process *process, const char *method, const char *suffix, engine_fn fn)
@@ -79,9 +80,7 @@ static void finish(const struct process *process)
 	failure_set(&failure, FAILURE_FAILED,
 		    missing ? "name a program that the image has"
 			    : "check the command and its options",
-		    "cannot run `%.200s` %s %s: %s", process->command->command[0],
-		    process->spawns ? "beside" : "in", process->command->target.instance,
-		    missing ? "no such command" : why);
+		    "cannot run %s: %s", process->what, missing ? "no such command" : why);
 	client_finish(process->client, missing ? EXIT_NOT_FOUND : EXIT_NOT_EXECUTABLE, &failure);
 }
 
@@ -93,7 +92,9 @@ static void on_removed(_unused_ const struct engine_answer *answer, void *userda
 
 static void poll_remove(struct process *process)
 {
-	if (!process->spawns)
+	if (process->job)
+		job_run_finish(process->job, process->exit_code, process->not_started);
+	else if (!process->spawns)
 		finish(process);
 	else if (!process->request)
 		ask(process, "DELETE", "?force=1&v=1", on_removed);
@@ -227,7 +228,9 @@ static void pass_signal(struct process *process)
 	if (!process->signal || !process->pid)
 		return;
 	path = xasprintf("%s/kill?signal=%d", process->object, process->signal);
-	if (process->spawns)
+	if (process->job)
+		job_run_stop(process->job);
+	else if (process->spawns)
 		engine_ask_detached(process->client->agentd->engine, "POST", path, ENGINE_USEC);
 	else
 		exec_signal(process->exec, process->container, process->pid, process->signal);
@@ -296,11 +299,20 @@ static void poll_attach(struct process *process)
 		process->step = STEP_REMOVE;
 	} else if (r < 0) {
 		fail(process, NEXT_STATUS, why);
+	} else if (r > 0 && process->job) {
+		process->step = STEP_START;
 	} else if (r > 0 && process->spawns) {
 		ask(process, "POST", "/start", on_started);
 	} else if (r > 0) {
 		process->step = STEP_RUN;
 	}
+}
+
+static void poll_start(struct process *process)
+{
+	process->attached_usec = boot_now_usec();
+	if (job_run_start(process->job))
+		process->step = STEP_RUN;
 }
 
 static void attach(struct process *process, const char *id)
@@ -358,7 +370,12 @@ static void poll_create(struct process *process)
 	_cleanup_free_ char *path = xasprintf("/containers/%s/exec", process->container);
 	struct client *client = process->client;
 
-	if (process->spawns) {
+	if (process->job) {
+		const char *id = job_run_poll(process->job);
+
+		if (id)
+			attach(process, id);
+	} else if (process->spawns) {
 		const char *id;
 
 		if (!process->one_off)
@@ -379,10 +396,8 @@ static void poll_create(struct process *process)
 static void on_poll(void *work)
 {
 	static void (*const polls[])(struct process *process) = {
-		[STEP_CREATE] = poll_create,
-		[STEP_ATTACH] = poll_attach,
-		[STEP_RUN] = poll_run,
-		[STEP_REMOVE] = poll_remove,
+		[STEP_CREATE] = poll_create, [STEP_ATTACH] = poll_attach, [STEP_START] = poll_start,
+		[STEP_RUN] = poll_run,	     [STEP_REMOVE] = poll_remove,
 	};
 	struct process *process = work;
 	const enum step step = process->step;
@@ -410,8 +425,10 @@ static void on_release(void *work)
 	hijack_close(&process->hijack);
 	exec_release(process->exec, process->exit_code >= 0);
 	one_off_free(process->one_off);
+	job_run_free(process->job);
 	timer_free(process->pause);
 	attach_command_free(process->command);
+	free(process->what);
 	free(process->container);
 	free(process->object);
 	free(process->not_started);
@@ -423,36 +440,65 @@ static void on_pause_end(void *userdata)
 	client_wake(((struct process *)userdata)->client);
 }
 
-/* The arguments are not logged, because they may hold a password. */
-void process_serve(struct bus_call *call, void *request, void *userdata)
+/* Returns NULL after failing the call. */
+static struct process *process_new(struct bus_call *call, const struct control *control,
+				   const struct attach_command *command, bool spawns)
 {
 	static const struct client_ops ops = { on_poll, on_signal, on_release };
-	const struct attach_command *command = request;
-	const bool spawns = bus_call_subject(call) == SUBJECT_AGENT_SPAWN;
-	struct agentd *agentd = userdata;
-	const struct control *control = target_find(
-		agentd, call, spawns ? "create a container like" : "run a command in", !spawns);
-	struct process *process;
+	struct process *process = xmalloc(sizeof(*process));
 	struct client *client;
 
-	if (!control)
-		return;
-	process = xmalloc(sizeof(*process));
 	*process = (struct process){
 		.command = codec_copy(&attach_command_schema, command),
 		.spawns = spawns,
 		.container = xstrdup(control->container),
 		.hijack.fd = -1,
-		.pause = timer_new(agentd->daemon->loop, on_pause_end, process),
+		.pause = timer_new(control->agentd->daemon->loop, on_pause_end, process),
 		.pause_usec = INSPECT_FIRST_USEC,
 		.exit_code = -1,
 	};
-	client = client_new(agentd, call, command->target.ns, &ops, process);
+	client = client_new(control->agentd, call, command->target.ns, &ops, process);
 	if (!client)
-		return;
+		return NULL;
 	process->client = client;
 	client->size = attach_size((uint16_t)command->rows, (uint16_t)command->columns);
+	return process;
+}
+
+/* The arguments are not logged, because they may hold a password. */
+void process_serve(struct bus_call *call, void *request, void *userdata)
+{
+	const struct attach_command *command = request;
+	const bool spawns = bus_call_subject(call) == SUBJECT_AGENT_SPAWN;
+	const struct control *control = target_find(
+		userdata, call, spawns ? "create a container like" : "run a command in", !spawns);
+	struct process *process = control ? process_new(call, control, command, spawns) : NULL;
+
+	if (!process)
+		return;
+	process->what = xasprintf("`%.200s` %s %s", command->command[0], spawns ? "beside" : "in",
+				  command->target.instance);
 	target_log(&command->target, "runs `%.200s` in %s%s", command->command[0],
 		   spawns ? "a container like " : "", command->target.instance);
-	client_invite(client, false);
+	client_invite(process->client, false);
+}
+
+void process_serve_job(struct bus_call *call, void *request, void *userdata)
+{
+	struct attach_command command = { .target = ((const struct attach_job *)request)->target };
+	struct control *control = target_find(userdata, call, "run job", false);
+	struct process *process = NULL;
+
+	if (!control)
+		return;
+	command.terminal = control->service && control->service->tty;
+	process = process_new(call, control, &command, true);
+	if (!process)
+		return;
+	process->what = xasprintf("job %s/%s", control->fact->ns, control->fact->service);
+	process->job = job_run_new(process->client, control);
+	if (process->client->finished)
+		return;
+	target_log(&command.target, "runs %s", process->what);
+	client_invite(process->client, false);
 }

@@ -2,6 +2,7 @@
 #include "agentd/agentd.h"
 
 static const char finished[] = REASON_FINISHED;
+static const char idle[] = "the job is idle";
 
 /* Returns why the instance cannot be used, or NULL. */
 static const char *obstacle(const struct agentd *agentd, const struct control *control,
@@ -11,10 +12,10 @@ static const char *obstacle(const struct agentd *agentd, const struct control *c
 		return "agentd has no connection to the container engine";
 	if (!control || !streq(control->fact->ns, ns) || !control->container)
 		return REASON_MISSING;
-	if (running && control->fact->finished)
+	if (running && control->fact->finished && !control->fact->job)
 		return finished;
 	if (running && (control->ended || control->fact->state >= INSTANCE_STOPPED))
-		return "it is not running";
+		return control->fact->job ? idle : "it is not running";
 	return NULL;
 }
 
@@ -28,7 +29,8 @@ struct control *target_find(struct agentd *agentd, struct bus_call *call, const 
 	if (!why)
 		return control;
 	bus_call_failf(call, FAILURE_NOT_READY,
-		       why == finished ? "use `ployzctl run NS/SERVICE -- COMMAND`" : NEXT_STATUS,
+		       why == finished || why == idle ? "use `ployzctl run NS/SERVICE -- COMMAND`"
+						      : NEXT_STATUS,
 		       "cannot %s %.200s on machine %s: %s", action, target->instance,
 		       agentd->config->daemon.machine, why);
 	return NULL;

@@ -69,6 +69,7 @@ struct head_seen {
 	struct head *head; /* NULL: the namespace has no entry */
 	uint64_t sequence;
 	uint64_t begun, done; /* sequence numbers of the last started and last completed reads */
+	uint64_t succeeded;   /* that of the read that has returned `head` */
 	bool queued;	      /* another read is queued */
 	struct bus_request *request;
 };

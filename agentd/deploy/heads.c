@@ -69,6 +69,7 @@ static int take(struct head_seen *seen, const struct stream_entry *entry, struct
 	seen->head = head;
 	seen->sequence = entry ? entry->sequence : 0;
 	seen->known = true;
+	seen->succeeded = seen->done;
 	return 0;
 }
 

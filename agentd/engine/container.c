@@ -44,6 +44,7 @@ static char *spec_text(const struct service *service, const struct volume_set *v
 	spec.restart = service->restart;
 	spec.once = service->once;
 	spec.may_finish = service->may_finish;
+	spec.schedule = service->schedule;
 	spec.mounts = service->mounts;
 	spec.n_mounts = service->n_mounts;
 	spec.resources = service->resources;

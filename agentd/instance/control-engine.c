@@ -177,10 +177,8 @@ static bool is_deploy_running(const struct control *control)
 			  control->fact->deploy, boot_now_usec());
 }
 
-/* Returns true if the instance must not start on its copies. It waits for a copy that may become
- * live, and fails on a replaced one. Once the lock has ended, the source of an uncommitted copy may
- * be in use again. */
-static bool bar_start(struct control *control)
+/* Once the lock has ended, the source of an uncommitted copy may be in use again. */
+bool control_bar_start(struct control *control)
 {
 	const struct volume_copy *copy =
 		mounts_barring(control->agentd, control->mounts,
@@ -210,7 +208,7 @@ static bool use_copies(struct control *control)
 	return r == 0;
 }
 
-void control_start(struct control *control)
+void control_ask_start(struct control *control, engine_fn fn)
 {
 	/* While dockerd shuts down, it still serves its open connections. A container that is
 	 * started through one of them may never start again. */
@@ -219,8 +217,15 @@ void control_start(struct control *control)
 					      .timeout_usec = ENGINE_USEC,
 					      .max = ENGINE_ANSWER_MAX,
 					      .userdata = control };
+	_cleanup_free_ char *path = xasprintf("/containers/%s/start", control->container);
+
+	control->process = PROCESS_UNKNOWN;
+	engine_http(control->agentd->engine, path, &options, fn, &control->request);
+}
+
+void control_start(struct control *control)
+{
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_free_ char *path = NULL;
 
 	if (control->fact->finished)
 		return;
@@ -228,7 +233,7 @@ void control_start(struct control *control)
 	announce(control);
 	if (control_is_busy(control) || !control->container || !control->agentd->engine->up ||
 	    control->agentd->daemon->stopping || boot_now_usec() < control->start_after ||
-	    bar_start(control) || !writers_admit(control) || is_blocked(control) ||
+	    control_bar_start(control) || !writers_admit(control) || is_blocked(control) ||
 	    !announce_is_done(control->announcement) || !filter_ensure(control->agentd->filter))
 		return;
 	if (secrets_open_again(control->agentd, control->fact->id, control->service, &failure) <
@@ -237,7 +242,13 @@ void control_start(struct control *control)
 		control_event(control, EVENT_REFUSED, failure.message);
 		return;
 	}
-	if (begin_ownership(control) || inheritance_record(control) || !use_copies(control))
+	if (begin_ownership(control) || inheritance_record(control))
+		return;
+	if (control->fact->job) {
+		control_job_prepared(control);
+		return;
+	}
+	if (!use_copies(control))
 		return;
 	/* Clear the state of the previous run. */
 	free(steal(control->started_at));
@@ -247,9 +258,7 @@ void control_start(struct control *control)
 	if (!control->first_start_usec)
 		control->first_start_usec = boot_now_usec();
 	control->own_start = true;
-	control->process = PROCESS_UNKNOWN;
-	path = xasprintf("/containers/%s/start", control->container);
-	engine_http(control->agentd->engine, path, &options, on_started, &control->request);
+	control_ask_start(control, on_started);
 }
 
 static void on_policy(const struct engine_answer *answer, void *userdata)
@@ -520,6 +529,8 @@ static void ask_stop(struct control *control, engine_fn fn)
 		xasprintf("/containers/%s/stop?t=%lld", control->container, (long long)seconds);
 
 	control->process = PROCESS_UNKNOWN;
+	/* Podman may report the stop only after the run has been judged. */
+	control->signalled |= control->fact->job;
 	engine_ask(control->agentd->engine, "POST", path, NULL,
 		   ENGINE_USEC + (uint64_t)seconds * 1000000, fn, control, &control->request);
 }

@@ -48,6 +48,11 @@ void control_set_finished(struct control *control, bool finished)
 	facts_touch(control->agentd->facts, fact);
 	if (!finished || fact->state > INSTANCE_UNREADY)
 		return;
+	if (fact->job) {
+		facts_state(control->agentd->facts, fact, INSTANCE_READY, NULL,
+			    control->subscriber);
+		return;
+	}
 	log_info("%s: " REASON_FINISHED, fact->id);
 	prober_free(steal(control->prober));
 	control->confirming = false;

@@ -52,6 +52,7 @@ void control_free(struct control *control)
 	free(control->started_at);
 	free(control->subscriber);
 	free(control->verdict_reason);
+	free(control->job.error);
 	free(control);
 }
 
@@ -79,6 +80,7 @@ void control_describe(struct control *control, const struct service *service,
 	if (control->service || !service)
 		return;
 	control->service = codec_copy(&service_schema, service);
+	control->fact->job = service->schedule;
 	conflicts_describe(control->fact->ns, control->fact->epoch, service, volumes,
 			   &control->writer);
 	publish_ports(control);
@@ -201,7 +203,7 @@ bool control_event(struct control *control, enum event event, const char *reason
 	deferred_schedule(agentd->changed);
 	if (fact->finished && move.action == ACTION_START) {
 		move = (struct move){ INSTANCE_READY, ACTION_NOP };
-		reason = REASON_FINISHED;
+		reason = fact->job ? NULL : REASON_FINISHED;
 	}
 	/* A start that a deploy requests does not count as a restart. */
 	if (move.next == INSTANCE_STOPPED || move.action == ACTION_START)
@@ -432,6 +434,10 @@ static bool apply_inspection(struct control *control, struct container_seen *see
 
 	control->ended = !seen->running && !seen->restarting;
 	control->process = control->ended ? PROCESS_ENDED : PROCESS_RUNS;
+	if (control->fact->job && control->fact->finished) {
+		control_job_inspected(control, seen);
+		return true;
+	}
 	if (control_is_barred(control)) {
 		take_seen(control, seen);
 		return control_hold(control, seen);

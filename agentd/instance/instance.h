@@ -71,6 +71,12 @@ enum want { WANT_RUN, WANT_STOP, WANT_REMOVE };
 enum events_seen { EVENTS_UNKNOWN, EVENTS_SEEN, EVENTS_MISSED };
 /* What the last inspection has shown, unless the process may have started or ended since. */
 enum process_seen { PROCESS_UNKNOWN, PROCESS_RUNS, PROCESS_ENDED };
+enum job_step { JOB_IDLE, JOB_CLAIMED, JOB_STARTING, JOB_STARTED };
+struct job_state {
+	enum job_step step; /* of the run that a client follows */
+	char *error;	    /* why the engine has not started that run, or NULL */
+	int64_t exit_code;  /* from the last inspection */
+};
 struct control {
 	struct agentd *agentd;
 	struct instance *fact;	   /* owned by facts.c */
@@ -137,6 +143,7 @@ struct control {
 	struct writer writer;
 	bool signalled;	 /* the engine has stopped the process, or sent it a signal */
 	bool confirming; /* the instance finishes when `restart` expires, unless it was stopped */
+	struct job_state job;
 };
 
 /* Whether an answer of the engine or of ployz-volume is pending. */
@@ -177,6 +184,11 @@ void control_set_container(struct control *control, const char *id);
 /* --- control-engine.c: engine requests for instance control */
 void control_create(struct control *control);
 void control_start(struct control *control);
+/* Returns true if the instance must not start on its copies. It waits for a copy that may become
+ * live, and fails on a replaced one. */
+bool control_bar_start(struct control *control);
+/* Only sends the request. */
+void control_ask_start(struct control *control, engine_fn fn);
 void control_halt(struct control *control);
 bool control_end(struct control *control);
 /* Enables automatic restarts of an instance that has become ready. */
@@ -224,6 +236,23 @@ void control_set_frozen(struct control *control, bool frozen);
  * its process. An instance that should run starts when it is no longer barred. Returns false if the
  * control was freed. */
 bool control_hold(struct control *control, const struct container_seen *seen);
+
+/* --- control-job.c: the runs of a job, each of which starts the instance's own container */
+/* Takes the place of the first start. */
+void control_job_prepared(struct control *control);
+/* Applies an inspection. A process is stopped if no client follows it, or if it is barred. */
+void control_job_inspected(struct control *control, const struct container_seen *seen);
+/* Adds the current or last run to a copy of the fact. Does nothing for other instances. */
+void control_job_describe(const struct control *control, struct instance *instance);
+/* Returns false if a client already follows a run of this job on this machine. */
+bool control_job_claim(struct control *control);
+/* Returns why the container must not start now (borrowed), or NULL. */
+const char *control_job_obstacle(struct control *control);
+/* Call it only if there is no obstacle. The engine's answer leads to JOB_STARTED. */
+void control_job_start(struct control *control);
+void control_job_stop(struct control *control);
+/* Ends the claim, and has the process stopped if it still runs. */
+void control_job_release(struct control *control);
 
 /* --- writers.c: the one-writer rule */
 struct writers {

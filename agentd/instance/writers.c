@@ -82,7 +82,7 @@ static void note_wait(struct control *control, const char *other, const char *vo
 	_cleanup_free_ char *reason =
 		xasprintf("it waits until %s cannot write to %s", other, volume);
 
-	if (streq(control->fact->reason, reason))
+	if (control->fact->finished || streq(control->fact->reason, reason))
 		return;
 	log_info("%s: %s", control->fact->id, reason);
 	facts_state(control->agentd->facts, control->fact,
@@ -101,7 +101,8 @@ bool writers_admit(struct control *control)
 		if (!name)
 			continue;
 		/* A deploy may resume the old instance before it removes the candidate. */
-		if (control->fact->state != INSTANCE_UNREADY && is_in_service(other)) {
+		if (control->fact->state != INSTANCE_UNREADY && !control->fact->finished &&
+		    is_in_service(other)) {
 			refuse(control, other, what);
 			return false;
 		}

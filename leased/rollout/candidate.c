@@ -97,7 +97,7 @@ static void ask_start(struct rollout *r, struct candidate *c)
 		.new_paths = c->slot->new_paths,
 	};
 
-	if (!c->started && !service.once && ordering_find_job(r, c))
+	if (!c->started && !service.once && !service.schedule && ordering_find_job(r, c))
 		c->deadline_usec = r->now_usec + candidate_ready_usec(c);
 	if (c->deadline_usec)
 		extend_deadline(&service, &ready);

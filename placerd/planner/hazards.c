@@ -21,7 +21,7 @@ static bool has_finished(const struct planning *planning, const struct head_serv
 		const struct instance *seen =
 			host ? host_instance(host, service->slots[i].instance) : NULL;
 
-		if (seen && seen->finished)
+		if (seen && seen->finished && !seen->job)
 			return true;
 	}
 	return false;
@@ -32,7 +32,7 @@ static bool runs_again(const struct placing *placing)
 {
 	const struct plan_input *input = placing->planning->input;
 
-	if (!input->relocation && !input->n_fills)
+	if (placing->service->schedule || (!input->relocation && !input->n_fills))
 		return false;
 	/* The request for a branch identifies its source only by the volumes. */
 	for (size_t i = 0; !placing->head && placing->service->may_finish && i < input->n_others;
@@ -116,8 +116,9 @@ static void warn_pre_deploy(const struct placing *placing, const struct plan_slo
 	struct planning *planning = placing->planning;
 	const struct instance *old = old_of(planning, row);
 
-	if (!placing->service->pre_deploy || planning->input->relocation || !old || old->finished ||
-	    old->state > INSTANCE_DRAINING || gets_new_copy(planning->plan, volume))
+	if (!placing->service->pre_deploy || planning->input->relocation || !old ||
+	    (old->finished && !old->job) || old->state > INSTANCE_DRAINING ||
+	    gets_new_copy(planning->plan, volume))
 		return;
 	plan_add_warning_once(
 		planning->plan,

@@ -203,7 +203,9 @@ static void read_signal(struct channel *channel)
 	} else {
 		frame_add_number(&channel->sending, FRAME_SIGNAL, info.ssi_signo);
 		channel->signalled = true;
-		channel->end_at = info.ssi_signo == SIGTERM ? boot_now_usec() + TERMINATE_USEC : 0;
+		if (info.ssi_signo == SIGTERM)
+			channel->end_at = boot_now_usec() +
+					  (channel->options->terminate_usec ?: TERMINATE_USEC);
 	}
 }
 

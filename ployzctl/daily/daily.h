@@ -1,5 +1,5 @@
 /* The verbs that work on what already runs: `exec`, `run`, `cp`, `port-forward`, `restart`,
- * `scale`, `ns manifest` and `image push`.
+ * `scale`, `ns manifest`, `image push` and `schedule job`.
  *
  * It may use ployzctl/, deploy/, volume/, data/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DAILY_H
@@ -53,9 +53,10 @@ void tool_clear(struct tool *tool);
 struct channel_options {
 	int input; /* -1: none */
 	int output;
-	struct tool *producer; /* the input is complete only if this succeeds; may be NULL */
-	bool command;	       /* signals are passed on */
-	bool terminal;	       /* the terminal's size is passed on, and its input is raw */
+	struct tool *producer;	 /* the input is complete only if this succeeds; may be NULL */
+	bool command;		 /* signals are passed on */
+	bool terminal;		 /* the terminal's size is passed on, and its input is raw */
+	uint64_t terminate_usec; /* for the command to exit after SIGTERM; 0: the default */
 };
 /* Blocks the signals that channel_run() handles. Call it before session_open(). */
 void channel_prepare(void);
@@ -98,10 +99,11 @@ int image_send(struct ployzctl *ctl, const char *engine, char *image, const char
  * nothing if this host lacks it. Returns 0, or an exit code after printing an error. */
 int image_upload(struct ployzctl *ctl, const char *image);
 
-/* --- exec.c, cp.c, forward.c, restart.c, manifest.c and image.c */
+/* --- exec.c, job.c, cp.c, forward.c, restart.c, manifest.c and image.c */
 
 extern const struct verb_options options_exec;
 int verb_exec(struct ployzctl *ctl, const struct command *command); /* also `run` */
+int verb_schedule_job(struct ployzctl *ctl, const struct command *command);
 int verb_cp(struct ployzctl *ctl, const struct command *command);
 int verb_port_forward(struct ployzctl *ctl, const struct command *command);
 extern const struct verb_options options_redeploy;

@@ -8,6 +8,7 @@
 #define SERVICES(ns, db, web)                                                                     \
 	"namespace: " ns "\nvolumes: {data: {}}\nservices:\n"                                     \
 	"  db: {image: x, ports: {sql: {port: 1}}, mounts: [{volume: data, target: /d}]" db "}\n" \
+	"  job: {image: x, schedule: '@daily'}\n"                                                 \
 	"  idle: {image: x, replicas: 0}\n"                                                       \
 	"  web: {image: x, ports: {http: {port: 2}}" web "}\n"
 
