@@ -230,7 +230,7 @@ static void follow(const struct compose_service *s, const struct node *name,
 	const struct node *other = node_get(node_get(s->compose->manifest, "services"), name->text);
 
 	if (compose_is(s->to, "once") || compose_is(other, "once") ||
-	    node_boolean(compose_at(dependency, "restart")) == 0)
+	    compose_at(s->to, "schedule") || node_boolean(compose_at(dependency, "restart")) == 0)
 		return;
 	if (!pauses(s) || has_followed(s, name->text))
 		compose_list(s->to, "replace_with", name, name->text);

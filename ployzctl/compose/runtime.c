@@ -141,10 +141,25 @@ bool runtime_is_database(const struct compose_service *s)
 		(str_starts(program, name) && streq(program + strlen(name), "d")));
 }
 
+/* These keys are translated for every service. Those in `x-ployz` stay, and are refused. */
+static void finish_scheduled(const struct compose_service *s)
+{
+	static char *const unused[] = { "ready", "restart", "replace_with", NULL };
+
+	NODE_EACH (item, s->to)
+		if (strv_contains(unused, item->key) &&
+		    !node_get(compose_at(s->from, COMPOSE_OWN), item->key))
+			item->tag = NODE_RESET;
+}
+
 void runtime_finish(const struct compose_service *s)
 {
 	const char *restart = compose_text(s->to, "restart");
 
+	if (compose_at(s->to, "schedule")) {
+		finish_scheduled(s);
+		return;
+	}
 	if ((!restart || streq(restart, "no") || streq(restart, "on-failure")) &&
 	    !node_get(s->to, "once") && !node_get(s->to, "may_finish") &&
 	    !compose_at(s->to, "ports") && !runtime_is_database(s)) {

@@ -121,13 +121,17 @@ written_check() {
 
 # Only the service cron publishes a scheduled post. WordPress publishes it at once if it is due within a minute, so the
 # post is scheduled for later, and then moved to the past.
-cron_check() {
+cron_publishes() {
 	cron_post=$(api "$observer" posts --data 'status=future&title=scheduled&date=2099-01-01T00:00:00' | jq .id)
 	on "$observer" exec blog/web -- php -r "require 'wp-load.php';
 		\$wpdb->update(\$wpdb->posts, ['post_date_gmt' => '2020-01-01'], ['ID' => $cron_post]);
 		wp_schedule_single_event(time(), 'publish_future_post', [$cron_post]);"
 	# A run of wp-cron.php that was killed keeps its lock for a minute.
 	ok "cron publishes a scheduled post $1" within 180 is_published "$cron_post"
+}
+
+cron_check() {
+	cron_publishes "$1"
 	cron_upload=$(grep ^upload "$work/written" | tail -n 1)
 	is "$(on "$observer" exec blog/cron -- sh -c "cat wp-content/uploads/*/*/$cron_upload.txt")" "$cron_upload" \
 		'and has the latest upload'
