@@ -13,6 +13,7 @@
 #define REQUEST_MAX_BYTES 8192
 #define REQUEST_S 5
 #define RESPONSE_S 60
+#define HTTP_PORT 80
 
 static int respond(int fd, const char *status, const char *body)
 {
@@ -31,8 +32,41 @@ static int respond(int fd, const char *status, const char *body)
 	return EXIT_DONE;
 }
 
+static bool names_loopback(const char *value)
+{
+	_cleanup_free_ char *host = NULL;
+	struct address address;
+	int64_t port;
+
+	if (address_split(value, HTTP_PORT, &host, &port) < 0)
+		return false;
+	if (strcasecmp(host, "localhost") == 0 || strcasecmp(host, "localhost.") == 0)
+		return true;
+	return address_parse(value, HTTP_PORT, &address) == 0 && address_is_loopback(&address);
+}
+
+/* A web page can point its own name at a loopback address, and then read the answers (DNS
+ * rebinding). The browser sends that name, and never omits the header. */
+static bool has_foreign_host(const char *request)
+{
+	_cleanup_free_ char *head =
+		xstrndup(request, (size_t)(strstr(request, "\r\n\r\n") - request));
+	_cleanup_(strv_freep) char **lines = strv_split(head, "\r\n");
+
+	for (char **line = lines; line && *line; line++) {
+		_cleanup_(strv_freep) char **words = NULL;
+
+		if (strncasecmp(*line, "Host:", strlen("Host:")) != 0)
+			continue;
+		words = strv_split(*line + strlen("Host:"), " \t");
+		if (strv_count(words) != 1 || !names_loopback(words[0]))
+			return true;
+	}
+	return false;
+}
+
 /* SIGALRM ends the process of a client that stalls. */
-static int serve(struct ployzctl *ctl, int fd, exporter_fn fn)
+static int serve(struct ployzctl *ctl, int fd, bool loopback, exporter_fn fn)
 {
 	char request[REQUEST_MAX_BYTES + 1] = "";
 	_cleanup_free_ char *text = NULL;
@@ -50,6 +84,10 @@ static int serve(struct ployzctl *ctl, int fd, exporter_fn fn)
 		size += (size_t)n;
 	}
 	alarm(RESPONSE_S);
+	if (loopback && has_foreign_host(request))
+		return respond(fd, "403 Forbidden",
+			       "cannot serve this Host on a loopback address; use localhost or the "
+			       "address\n");
 	if (!str_starts(request, "GET "))
 		return respond(fd, "405 Method Not Allowed", "use GET\n");
 	if (!str_starts(request, "GET /metrics ") && !str_starts(request, "GET /metrics?"))
@@ -137,5 +175,5 @@ int exporter_run(struct ployzctl *ctl, const char *listen_at, exporter_fn fn)
 	close(fd_steal(&listener));
 	prctl(PR_SET_PDEATHSIG, SIGTERM);
 	sigprocmask(SIG_UNBLOCK, &set, NULL);
-	return serve(ctl, fd, fn);
+	return serve(ctl, fd, address_is_loopback(&address), fn);
 }
