@@ -117,15 +117,13 @@ static void on_engine_up(struct agentd *agentd)
 	network_ensure(&agentd->network);
 	adopt_begin(agentd);
 	boot_begin(agentd);
+	client_wake_all(agentd);
 	update_status(agentd);
 }
 
 static void on_engine_down(struct agentd *agentd)
 {
-	struct client *client;
-
-	LIST_FOREACH (client, &agentd->attachments.clients, link)
-		client_wake(client);
+	client_wake_all(agentd);
 	for (struct map_item *i = NULL; (i = map_next(&agentd->controls, i));)
 		((struct control *)i->value)->events = EVENTS_MISSED;
 	freezer_engine_lost(agentd->freezer);
@@ -239,6 +237,7 @@ static void on_freezer_changed(void *userdata)
 		control_set_frozen(i->value, freezer_holds(agentd->freezer,
 							   ((struct control *)i->value)->mounts));
 	snapshots_freezer_changed(agentd);
+	client_wake_all(agentd);
 	deferred_schedule(agentd->changed);
 	if (timer_is_armed(agentd->end) && freezer_release(agentd->freezer) &&
 	    !agentd->engine->creating)

@@ -16,6 +16,7 @@
 #define CLIENT_OUTPUT_BYTES (256 * 1024)
 
 struct agentd;
+struct client;
 
 struct attachments {
 	LIST_HEAD(, client) clients;
@@ -29,6 +30,11 @@ struct attachments {
  * NULL. `action` completes "cannot … INSTANCE". */
 struct control *target_find(struct agentd *agentd, struct bus_call *call, const char *action,
 			    bool running);
+/* Returns whether the client's work may begin: the engine answers, and agentd has not paused
+ * `container`, which may be NULL. Otherwise the client is woken later, or *ret_why is set to the
+ * reason for giving up. */
+bool target_await(struct client *client, const char *container, bool terminal,
+		  const char **ret_why);
 void target_log(const struct attach_target *target, const char *format, ...) _printf_(2, 3);
 
 /* --- client.c: a stream of frames to ployzctl */
@@ -49,6 +55,8 @@ struct client {
 	struct timer *tick;
 	struct deferred *wake;
 	uint64_t silent_usec;
+	uint64_t waiting_usec; /* since when target_await() waits; boot-time clock, or 0 */
+	bool wait_reported;
 	struct queue received, output; /* frames */
 	struct queue input;	       /* the work drops what it has used */
 	size_t uncredited;
@@ -63,6 +71,7 @@ struct client *client_new(struct agentd *agentd, struct bus_call *call, const ch
 /* Answers the call with a ticket. */
 void client_invite(struct client *client, bool directory);
 void client_wake(struct client *client);
+void client_wake_all(struct agentd *agentd);
 /* Both end the work with a result, which goes to the call if that is still open. Only the first
  * result counts. The work is released later, from the loop. */
 void client_finish(struct client *client, int64_t exit_code, const struct failure *failure);
@@ -86,6 +95,8 @@ int hijack_await(struct hijack *hijack, char **ret_reason);
 /* Sends `input`, followed by its end if `last` is set, and adds to `received` if `read` is set.
  * Returns 0 or a negative errno. */
 int hijack_pass(struct hijack *hijack, struct queue *input, bool last, bool read);
+/* Whether the engine still has its end open, regardless of output that is unread. */
+bool hijack_is_open(const struct hijack *hijack);
 void hijack_close(struct hijack *hijack);
 
 /* --- exec.c: the processes of commands in instances, which the engines never end */
@@ -114,6 +125,16 @@ void one_off_saved(struct agentd *agentd, int error);
 
 /* --- process.c: serves agentd.exec and agentd.spawn */
 void process_serve(struct bus_call *call, void *request, void *userdata);
+
+/* --- prune.c: removes the directories that a container has from an archive for it */
+struct prune;
+/* `file` holds the archive for the directory `destination`, and stays the caller's. */
+struct prune *prune_new(struct client *client, const char *container, const char *destination,
+			int file);
+/* Returns false until it has ended, and wakes the client meanwhile. *ret_error is then the reason
+ * of a failure (borrowed), or NULL. */
+bool prune_poll(struct prune *prune, const char **ret_error);
+void prune_free(struct prune *prune);
 
 /* --- spool.c: serves agentd.download, agentd.upload and agentd.image.load */
 void spool_serve_file(struct bus_call *call, void *request, void *userdata);

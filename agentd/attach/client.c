@@ -44,6 +44,14 @@ void client_wake(struct client *client)
 	deferred_schedule(client->wake);
 }
 
+void client_wake_all(struct agentd *agentd)
+{
+	struct client *client;
+
+	LIST_FOREACH (client, &agentd->attachments.clients, link)
+		client_wake(client);
+}
+
 static void take_frame(struct client *client, const struct frame *frame)
 {
 	const uint32_t number = frame_number(frame);

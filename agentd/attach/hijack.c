@@ -2,6 +2,7 @@
  * cannot hand over a connection, nor close one direction of it. */
 #include "agentd/agentd.h"
 
+#include <poll.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 
@@ -109,6 +110,11 @@ int hijack_pass(struct hijack *hijack, struct queue *input, bool last, bool read
 		hijack->input_closed = true;
 	}
 	return r ?: watch(hijack, read, !hijack->input_closed && queue_size(input));
+}
+
+bool hijack_is_open(const struct hijack *hijack)
+{
+	return poll(&(struct pollfd){ .fd = hijack->fd, .events = POLLRDHUP }, 1, 0) == 0;
 }
 
 void hijack_close(struct hijack *hijack)

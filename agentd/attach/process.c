@@ -7,6 +7,7 @@
 #define INSPECT_FIRST_USEC 2000ull /* doubles up to WATCH_USEC */
 #define WATCH_USEC 200000ull
 #define START_USEC 1000000ull
+#define DEFER_USEC (10 * 1000000ull) /* the longest wait of a pause for the pid of a command */
 /* Docker discards the output that is unread two seconds after the exit. It holds less than this. */
 #define REST_BYTES (4 * 1024 * 1024)
 /* The engines end the stream at a sequence of keys, which cannot be turned off. */
@@ -14,7 +15,7 @@
 #define EXIT_NOT_EXECUTABLE 126
 #define EXIT_NOT_FOUND 127
 
-enum step { STEP_CREATE, STEP_ATTACH, STEP_RUN, STEP_REMOVE };
+enum step { STEP_WAIT, STEP_CREATE, STEP_ATTACH, STEP_RUN, STEP_REMOVE };
 
 struct process {
 	struct client *client;
@@ -34,10 +35,12 @@ struct process {
 	int signal;		/* to be sent; 0: none */
 	uint32_t size;		/* that the terminal has */
 	bool has_output;
-	bool engine_lost;  /* the end of the output may then be only that of the connection */
-	bool drained;	   /* the output had ended when the last inspection began */
-	int64_t exit_code; /* -1: it has not exited */
-	char *not_started; /* the reason, or NULL */
+	bool defers_pause;     /* freezer_defer() has been called */
+	unsigned breaks;       /* the engine's breaks that cannot have ended this output */
+	uint64_t give_up_usec; /* of inspections that fail; boot-time clock, or 0 */
+	bool drained;	       /* the output had ended when the last inspection began */
+	int64_t exit_code;     /* -1: it has not exited */
+	char *not_started;     /* the reason, or NULL */
 };
 
 static void fail(const struct process *process, const char *hint, const char *why)
@@ -60,6 +63,19 @@ static struct process *answered(struct process *process)
 	process->request = NULL;
 	client_wake(process->client);
 	return process;
+}
+
+static bool is_paused(const struct process *process)
+{
+	return !process->spawns &&
+	       freezer_knows(process->client->agentd->freezer, process->container);
+}
+
+static void allow_pause(struct process *process)
+{
+	if (process->defers_pause)
+		freezer_proceed(process->client->agentd->freezer, process->container);
+	process->defers_pause = false;
 }
 
 /* --- the end */
@@ -101,6 +117,22 @@ static void poll_remove(struct process *process)
 
 /* --- while it runs */
 
+/* The command does not depend on its inspections, so one that fails for a passing reason is
+ * repeated. */
+static void on_inspection_failed(struct process *process, const struct engine_answer *answer)
+{
+	const uint64_t now = boot_now_usec();
+
+	if (!process->give_up_usec)
+		process->give_up_usec = now + ENGINE_USEC;
+	if (answer->status == 404)
+		fail(process, NEXT_STATUS, REASON_MISSING);
+	else if ((engine_unreachable(answer) || is_paused(process)) && now < process->give_up_usec)
+		timer_arm(process->pause, WATCH_USEC);
+	else
+		fail(process, NEXT_STATUS, answer->message);
+}
+
 static void on_inspected(const struct engine_answer *answer, void *userdata)
 {
 	struct process *process = answered(userdata);
@@ -109,10 +141,10 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 	const json_t *code = json_object_get(state, "ExitCode");
 
 	if (!engine_ok(answer)) {
-		fail(process, NEXT_STATUS,
-		     answer->status == 404 ? REASON_MISSING : answer->message);
+		on_inspection_failed(process, answer);
 		return;
 	}
+	process->give_up_usec = 0;
 	if (!process->pid) {
 		process->pid = (pid_t)json_integer_value(json_object_get(state, "Pid"));
 		process->size = 0; /* the terminal may not have existed yet */
@@ -198,12 +230,15 @@ static int pass_output(struct process *process)
 	return 0;
 }
 
-/* The request fails if the process has not started or has exited, which is harmless. */
-static void on_resized(_unused_ const struct engine_answer *answer, void *userdata)
+/* The request fails if the process has not started or has exited, which is harmless. Docker also
+ * refuses it during a pause, after which it is repeated. */
+static void on_resized(const struct engine_answer *answer, void *userdata)
 {
 	struct process *process = userdata;
 
 	process->resizing = NULL;
+	if (!engine_ok(answer) && is_paused(process))
+		process->size = 0;
 	client_wake(process->client);
 }
 
@@ -212,7 +247,8 @@ static void pass_size(struct process *process)
 	const uint32_t size = process->client->size;
 	_cleanup_free_ char *path = NULL;
 
-	if (!process->command->terminal || size == process->size || process->resizing)
+	if (!process->command->terminal || size == process->size || process->resizing ||
+	    is_paused(process))
 		return;
 	process->size = size;
 	path = xasprintf("%s/resize?h=%u&w=%u", process->object, size >> 16, size & UINT16_MAX);
@@ -234,6 +270,17 @@ static void pass_signal(struct process *process)
 	process->signal = 0;
 }
 
+/* An engine that exits ends the output like a command does. A slow answer is no sign of that, and
+ * neither is a break that this connection has outlasted. */
+static bool may_be_cut_off(struct process *process)
+{
+	const struct engine *engine = process->client->agentd->engine;
+
+	if (process->breaks != engine->breaks && engine->up && hijack_is_open(&process->hijack))
+		process->breaks = engine->breaks;
+	return process->breaks != engine->breaks && process->hijack.ended;
+}
+
 /* Docker would take the end of a terminal's input for a request to detach. */
 static void poll_run(struct process *process)
 {
@@ -249,8 +296,9 @@ static void poll_run(struct process *process)
 		fail(process, NEXT_STATUS, "the engine has broken off its output");
 		return;
 	}
-	process->engine_lost |= !client->agentd->engine->up;
-	if (ended && process->engine_lost) {
+	if (process->pid || ended || boot_now_usec() - process->attached_usec > DEFER_USEC)
+		allow_pause(process);
+	if (may_be_cut_off(process)) {
 		fail(process, "check what the command has done before you repeat it",
 		     "the connection to the engine was lost, and the output may be incomplete");
 		return;
@@ -374,15 +422,33 @@ static void poll_create(struct process *process)
 	}
 }
 
+/* The engines refuse a command in a paused container, and Docker hangs if the pause comes during
+ * the start. */
+static void poll_wait(struct process *process)
+{
+	struct client *client = process->client;
+	const char *why = NULL;
+
+	if (!target_await(client, process->spawns ? NULL : process->container,
+			  process->command->terminal, &why)) {
+		if (why)
+			fail(process, NEXT_STATUS, why);
+		return;
+	}
+	process->defers_pause = !process->spawns;
+	if (process->defers_pause)
+		freezer_defer(client->agentd->freezer, process->container);
+	process->breaks = client->agentd->engine->breaks;
+	process->step = STEP_CREATE;
+}
+
 /* --- the client */
 
 static void on_poll(void *work)
 {
 	static void (*const polls[])(struct process *process) = {
-		[STEP_CREATE] = poll_create,
-		[STEP_ATTACH] = poll_attach,
-		[STEP_RUN] = poll_run,
-		[STEP_REMOVE] = poll_remove,
+		[STEP_WAIT] = poll_wait, [STEP_CREATE] = poll_create, [STEP_ATTACH] = poll_attach,
+		[STEP_RUN] = poll_run,	 [STEP_REMOVE] = poll_remove,
 	};
 	struct process *process = work;
 	const enum step step = process->step;
@@ -397,7 +463,7 @@ static void on_signal(void *work, int number)
 	struct process *process = work;
 
 	process->signal = number;
-	if (process->step == STEP_CREATE)
+	if (process->step <= STEP_CREATE)
 		client_finish(process->client, 128 + number, NULL);
 }
 
@@ -408,6 +474,7 @@ static void on_release(void *work)
 	engine_cancel(process->request);
 	engine_cancel(process->resizing);
 	hijack_close(&process->hijack);
+	allow_pause(process);
 	exec_release(process->exec, process->exit_code >= 0);
 	one_off_free(process->one_off);
 	timer_free(process->pause);

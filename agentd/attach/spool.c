@@ -20,6 +20,7 @@ struct spool {
 	off_t size, sent;
 	struct engine_request *request;
 	struct image_lookup *lookup;
+	struct prune *prune;
 	bool asked;	    /* the archive's request has been sent */
 	struct strbuf head; /* of the archive that shows whether `name` is a directory */
 };
@@ -189,6 +190,25 @@ static void on_loaded(const struct engine_answer *answer, void *userdata)
 		on_named(answer, spool);
 }
 
+/* Returns whether the archive may go to the instance now. ask_archive() reports a missing one. */
+static bool is_prepared(struct spool *spool)
+{
+	const struct control *control = control_get(spool->client->agentd, spool->instance);
+	const char *why = NULL;
+	bool prepared;
+
+	if (!control || !control->container)
+		return true;
+	if (!spool->prune)
+		spool->prune =
+			prune_new(spool->client, control->container, spool->name, spool->file);
+	prepared = prune_poll(spool->prune, &why) && !why &&
+		   target_await(spool->client, control->container, false, &why);
+	if (why)
+		fail(spool, FAILURE_ENGINE, NEXT_STATUS, why);
+	return prepared;
+}
+
 static void poll_upload(void *work)
 {
 	struct spool *spool = work;
@@ -198,7 +218,7 @@ static void poll_upload(void *work)
 	if (spool->asked || !append(spool, queue_data(&client->input), size))
 		return;
 	queue_drop(&client->input, size);
-	spool->asked = client->input_ended;
+	spool->asked = client->input_ended && (!spool->instance || is_prepared(spool));
 	if (spool->asked && spool->instance)
 		ask_archive(spool, spool->name,
 			    (struct http_options){ .method = "PUT",
@@ -249,6 +269,7 @@ static void on_release(void *work)
 
 	engine_cancel(spool->request);
 	image_lookup_cancel(spool->lookup);
+	prune_free(spool->prune);
 	closep(&spool->file);
 	strbuf_clear(&spool->head);
 	free(spool->action);

@@ -1,14 +1,26 @@
-/* Finds the instance that an operator's request names, and logs its use. */
+/* Finds the instance that an operator's request names, waits until it can be used, and logs its
+ * use. */
 #include "agentd/agentd.h"
 
+#define WAIT_USEC                                                                             \
+	(FREEZE_USEC + ENGINE_USEC)	  /* the longest freeze, and the request that ends it \
+					   */
+#define WAIT_SILENT_USEC (2 * 1000000ull) /* a longer wait is reported to the operator */
+
 static const char finished[] = REASON_FINISHED;
+static const char no_engine[] = "agentd has no connection to the container engine";
+
+static bool is_engine_gone(const struct agentd *agentd)
+{
+	return !agentd->engine->up && !engine_is_returning(agentd->engine);
+}
 
 /* Returns why the instance cannot be used, or NULL. */
 static const char *obstacle(const struct agentd *agentd, const struct control *control,
 			    const char *ns, bool running)
 {
-	if (!agentd->engine->up || !agentd->adopted)
-		return "agentd has no connection to the container engine";
+	if (is_engine_gone(agentd) || !agentd->adopted)
+		return no_engine;
 	if (!control || !streq(control->fact->ns, ns) || !control->container)
 		return REASON_MISSING;
 	if (running && control->fact->finished)
@@ -32,6 +44,43 @@ struct control *target_find(struct agentd *agentd, struct bus_call *call, const 
 		       "cannot %s %.200s on machine %s: %s", action, target->instance,
 		       agentd->config->daemon.machine, why);
 	return NULL;
+}
+
+/* Returns what the work has to wait for, or NULL. */
+static const char *delay_of(const struct agentd *agentd, const char *container)
+{
+	if (!agentd->engine->up)
+		return "the container engine does not answer";
+	if (container && freezer_knows(agentd->freezer, container))
+		return "the instance is paused for a copy of its volume";
+	return NULL;
+}
+
+static void report_wait(struct client *client, const char *delay, bool terminal)
+{
+	_cleanup_free_ char *note =
+		xasprintf("ployzctl: %s; waiting%s\n", delay, terminal ? "\r" : "");
+
+	frame_add(&client->output, FRAME_STDERR, note, strlen(note));
+	client->wait_reported = true;
+}
+
+bool target_await(struct client *client, const char *container, bool terminal, const char **ret_why)
+{
+	const char *delay = delay_of(client->agentd, container);
+	const uint64_t now = boot_now_usec();
+
+	if (!delay)
+		return true;
+	if (!client->waiting_usec)
+		client->waiting_usec = now;
+	if (is_engine_gone(client->agentd))
+		*ret_why = no_engine;
+	else if (now - client->waiting_usec > WAIT_USEC)
+		*ret_why = delay;
+	else if (now - client->waiting_usec > WAIT_SILENT_USEC && !client->wait_reported)
+		report_wait(client, delay, terminal);
+	return false;
 }
 
 void target_log(const struct attach_target *target, const char *format, ...)

@@ -339,12 +339,13 @@ void engine_lost(struct engine *engine, const char *why)
 	bool changed = engine->up || !engine->tried;
 	char *error = xstrdup(why);
 
+	if (engine->up)
+		engine->lost_usec = boot_now_usec();
 	engine->up = false;
 	engine->tried = true;
 	free(engine->error);
 	engine->error = error;
 	engine_cancel(steal(engine->info));
-	engine_cancel(steal(engine->events));
 	strbuf_clear(&engine->line);
 	timer_arm(engine->timer, ENGINE_RETRY_USEC);
 	if (!changed)
@@ -355,11 +356,20 @@ void engine_lost(struct engine *engine, const char *why)
 	engine->ops->down(engine->agentd);
 }
 
+bool engine_is_returning(const struct engine *engine)
+{
+	const uint64_t limit_usec = engine->events ? ENGINE_USEC : ENGINE_INFO_USEC;
+
+	return !engine->up && engine->lost_usec && boot_now_usec() - engine->lost_usec < limit_usec;
+}
+
 static enum http_flow on_events(_unused_ int status, const char *data, size_t size, void *userdata)
 {
 	struct engine *engine = userdata;
 	size_t begin = 0;
 
+	if (!engine->up)
+		return HTTP_GO_ON;
 	strbuf_add(&engine->line, data, size);
 	for (size_t i = 0; i < engine->line.size; i++) {
 		_cleanup_json_ json_t *event = NULL;
@@ -380,6 +390,7 @@ static void on_events_end(const struct http_answer *answer, void *userdata)
 	struct engine *engine = userdata;
 
 	engine->events = NULL;
+	engine->breaks++;
 	engine_lost(engine, answer->error < 0 ? answer->text : "its event stream ended");
 }
 
@@ -395,6 +406,7 @@ static void follow_events(struct engine *engine)
 		xasprintf("/events?since=%llu&filters=%s",
 			  (unsigned long long)(time_now_usec() / 1000000 - 1), escaped);
 
+	engine_cancel(steal(engine->events));
 	engine_stream(engine, "GET", path, NULL, on_events, on_events_end, engine, &engine->events);
 }
 

@@ -25,9 +25,7 @@ static unsigned checksum(const unsigned char *header)
 	return sum;
 }
 
-/* Parses octal digits with optional leading spaces and a terminating space or NUL; returns -1 on
- * error. */
-static int64_t octal(const unsigned char *field, size_t size)
+int64_t tar_octal(const unsigned char *field, size_t size)
 {
 	int64_t value = 0;
 	size_t i = 0, digits = 0;
@@ -37,6 +35,11 @@ static int64_t octal(const unsigned char *field, size_t size)
 	for (; i < size && field[i] >= '0' && field[i] <= '7'; i++, digits++)
 		value = value * 8 + (field[i] - '0');
 	return digits && (i == size || field[i] == ' ' || !field[i]) ? value : -1;
+}
+
+bool tar_is_header(const unsigned char header[TAR_BLOCK])
+{
+	return tar_octal(header + CHECKSUM, 8) == checksum(header);
 }
 
 uint64_t tar_padded(uint64_t size)
@@ -86,6 +89,13 @@ void tar_directory(const char *name, const struct file_access *access, unsigned 
 	snprintf(text + CHECKSUM, 8, "%06o", checksum(ret));
 }
 
+void tar_filler(unsigned char ret[TAR_BLOCK])
+{
+	tar_header("PaxHeader", 0, ret);
+	ret[TYPE] = 'x';
+	snprintf((char *)ret + CHECKSUM, 8, "%06o", checksum(ret));
+}
+
 /* `records` is the content of an extended header, whose values override those of `field`. */
 static int64_t get_id(const unsigned char *field, const char *records, const char *key)
 {
@@ -95,7 +105,7 @@ static int64_t get_id(const unsigned char *field, const char *records, const cha
 	if (record)
 		return strtoll(record + strlen(key), NULL, 10);
 	if (field[0] != 0x80)
-		return octal(field, 8);
+		return tar_octal(field, 8);
 	for (int i = 1; i < 8; i++)
 		id = id << 8 | field[i];
 	return id;
@@ -111,7 +121,7 @@ static int first_member(const void *data, size_t size, const unsigned char **ret
 
 	if (size < TAR_BLOCK)
 		return -EAGAIN;
-	length = octal(header + SIZE, NUMBER_SIZE);
+	length = tar_octal(header + SIZE, NUMBER_SIZE);
 	if (header[TYPE] == 'x' && length >= 0) {
 		if (size < 2 * TAR_BLOCK + tar_padded((uint64_t)length))
 			return -EAGAIN;
@@ -119,7 +129,7 @@ static int first_member(const void *data, size_t size, const unsigned char **ret
 		header += TAR_BLOCK + tar_padded((uint64_t)length);
 	}
 	*ret = header;
-	return octal(header + CHECKSUM, 8) == checksum(header) ? 0 : -EINVAL;
+	return tar_is_header(header) ? 0 : -EINVAL;
 }
 
 int tar_read_directory(const void *data, size_t size, struct file_access *ret)
@@ -132,7 +142,7 @@ int tar_read_directory(const void *data, size_t size, struct file_access *ret)
 		return r;
 	*ret = (struct file_access){ .uid = get_id(header + UID, records, " uid="),
 				     .gid = get_id(header + GID, records, " gid="),
-				     .mode = octal(header + MODE, 8) };
+				     .mode = tar_octal(header + MODE, 8) };
 	if (header[TYPE] != '5' || ret->uid < 0 || ret->gid < 0 || ret->mode < 0)
 		return -EINVAL;
 	ret->mode &= 07777;
@@ -147,7 +157,7 @@ char *tar_text(const void *data, size_t size)
 
 	if (first_member(data, size, &header, &records) < 0 || header[TYPE] != '0')
 		return NULL;
-	length = octal(header + SIZE, NUMBER_SIZE);
+	length = tar_octal(header + SIZE, NUMBER_SIZE);
 	if (length < 0 || length > TAR_TEXT_MAX ||
 	    length > (const unsigned char *)data + size - header - TAR_BLOCK)
 		return NULL;
@@ -163,7 +173,7 @@ static int take_header(struct tar_reader *reader)
 {
 	static const unsigned char zeros[TAR_BLOCK];
 	const unsigned char *header = reader->header;
-	int64_t size = octal(header + SIZE, NUMBER_SIZE);
+	int64_t size = tar_octal(header + SIZE, NUMBER_SIZE);
 	unsigned char type = header[TYPE];
 
 	reader->have = 0;
@@ -171,7 +181,7 @@ static int take_header(struct tar_reader *reader)
 		reader->ended = true;
 		return 0;
 	}
-	if (size < 0 || octal(header + CHECKSUM, 8) != checksum(header))
+	if (size < 0 || !tar_is_header(header))
 		return -EINVAL;
 	/* Links and directories have no content, regardless of their size field. */
 	if (type >= '1' && type <= '6')

@@ -44,7 +44,8 @@ struct freeze {
 struct freezer {
 	struct agentd *agentd;
 	char *path;
-	struct map paused; /* container id → struct paused */
+	struct map paused;   /* container id → struct paused */
+	struct map starting; /* container id → size_t, the calls of freezer_defer() */
 	LIST_HEAD(, freeze) freezes;
 	struct deferred *changed;
 	freezer_start_fn start;
@@ -275,7 +276,8 @@ static void advance(void *userdata)
 		paused->done = false;
 		ask(paused, "POST", paused->stopped ? "start" : "unpause",
 		    paused->stopped ? on_started : on_resumed);
-	} else if (!paused->done && !paused->error) {
+	} else if (!paused->done && !paused->error &&
+		   !map_get(&paused->freezer->starting, paused->id)) {
 		ask(paused, "GET", "json", on_execs);
 	}
 }
@@ -432,6 +434,7 @@ void freezer_free(struct freezer *freezer)
 	if (!freezer)
 		return;
 	map_clear(&freezer->paused, paused_free);
+	map_clear(&freezer->starting, free);
 	deferred_free(freezer->changed);
 	free(freezer->path);
 	free(freezer);
@@ -440,6 +443,29 @@ void freezer_free(struct freezer *freezer)
 bool freezer_knows(const struct freezer *freezer, const char *container)
 {
 	return map_get(&freezer->paused, container);
+}
+
+void freezer_defer(struct freezer *freezer, const char *container)
+{
+	size_t *count = map_get(&freezer->starting, container);
+
+	if (!count) {
+		count = xcalloc(1, sizeof(*count));
+		map_put(&freezer->starting, container, count);
+	}
+	++*count;
+}
+
+void freezer_proceed(struct freezer *freezer, const char *container)
+{
+	const struct paused *paused = map_get(&freezer->paused, container);
+	size_t *count = map_get(&freezer->starting, container);
+
+	if (--*count)
+		return;
+	free(map_remove(&freezer->starting, container));
+	if (paused)
+		timer_arm(paused->retry, 0);
 }
 
 bool freezer_holds(const struct freezer *freezer, char *const *volumes)

@@ -132,6 +132,10 @@ int freezer_new(struct agentd *agentd, loop_fn changed, freezer_start_fn start,
 void freezer_free(struct freezer *freezer);
 /* Whether the freezer has paused this container, or may have. */
 bool freezer_knows(const struct freezer *freezer, const char *container);
+/* Keeps the freezer from pausing a container while a command is being started in it. Each call of
+ * the first function needs one of the second. */
+void freezer_defer(struct freezer *freezer, const char *container);
+void freezer_proceed(struct freezer *freezer, const char *container);
 /* Whether one of these engine volumes is frozen, so that no container may start on it. */
 bool freezer_holds(const struct freezer *freezer, char *const *volumes);
 /* Whether the writer (may be NULL) can write to the volume of which `volume` is an engine volume.

@@ -44,7 +44,9 @@ static int make_writable(int directory, const char *name, bool *ret_is_directory
 
 int merge_entry(int from_directory, const char *from, int to_directory, const char *to)
 {
-	_cleanup_close_ int target = openat(to_directory, to, DIRECTORY_FLAGS);
+	/* With O_PATH, a directory that this user cannot read is merged too, and not replaced. */
+	_cleanup_close_ int target = openat(to_directory, to, DIRECTORY_FLAGS | O_PATH);
+	const int error = target < 0 ? errno : 0;
 	_cleanup_(closedirp) DIR *entries = NULL;
 	const char *name;
 	bool is_directory = false;
@@ -52,6 +54,8 @@ int merge_entry(int from_directory, const char *from, int to_directory, const ch
 
 	if (r < 0)
 		return r;
+	if (error && error != ENOENT && error != ENOTDIR && error != ELOOP)
+		return -error;
 	if (!is_directory || target < 0)
 		return renameat(from_directory, from, to_directory, to) < 0 ? -errno : 0;
 	entries = open_entries(from_directory, from);

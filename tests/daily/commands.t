@@ -96,6 +96,38 @@ copies() {
 	like "$err" 'in memory; use' 'a tmpfs is refused'
 }
 
+access_of() { # access_of PATH…
+	ployzctl exec "$service" -- busybox stat -c '%u:%g/%a' "$@" | xargs
+}
+
+keeps_directories() {
+	tree=$work/$engine-kept long=$(printf '%0120d' 0)
+	set -- /data /data/up /data/up/in "/data/up/$long" '/data/up/[id]' '/data/up/[id]/in' /data/up/empty
+	kept=$(printf '12:34/770 %.0s' "$@" | xargs)
+	mkdir -p "$tree/data/up/in" "$tree/data/up/$long" "$tree/data/up/[id]/in" "$tree/data/up/empty"
+	mkdir -m 750 "$tree/data/up/new" "$tree/data/up/[new]"
+	echo one >"$tree/data/up/in/file"
+	ployzctl exec "$service" -- sh -c 'mkdir -p "$@" && chown 12:34 "$@" && chmod 770 "$@"' sh "$@"
+	ok 'cp: a directory goes onto one that exists' ployzctl cp "$tree/data/up" "$service:/data"
+	is "$(access_of "$@")" "$kept" 'which keeps its owner and mode, like those in it'
+	is "$(access_of /data/up/new '/data/up/[new]' /data/up/in/file)" '0:0/750 0:0/750 0:0/644' 'what is new has its own mode'
+	ok 'DIR/.' ployzctl cp "$tree/data/." "$service:/data"
+	ok 'a mount point' ployzctl cp "$tree/data" "$service:/"
+	ok 'a destination that Podman takes for a pattern' ployzctl cp "$tree/data/up/[id]/." "$service:/data/up/[id]"
+	is "$(access_of "$@")" "$kept" 'change none either'
+	for format in gnu pax; do
+		tar -C "$tree/data" --format=$format -cf "$tree/archive" .
+		ok "an archive in $format format" sh -c 'ployzctl cp - "$0" <"$1"' "$service:/data" "$tree/archive"
+	done
+	is "$(access_of "$@")" "$kept" 'nor do they'
+	mkdir -p "$tree/clash/file"
+	run ployzctl cp "$tree/clash/." "$service:/data/up/in"
+	is "$(ployzctl exec "$service" -- cat /data/up/in/file)" one 'a directory does not replace a file'
+	chmod 711 "$tree/data/up" "$tree/data/up/empty"
+	ok 'a copy to this host' ployzctl cp "$service:/data/up" "$tree/data"
+	is "$(stat -c '%u/%a' "$tree/data/up" "$tree/data/up/empty" | xargs)" '0/711 0/711' 'keeps them too'
+}
+
 for name in docker podman; do
 	use $name
 	for verb in exec run; do
@@ -107,6 +139,7 @@ for name in docker podman; do
 	like "$err" "volume data-$machine is not mounted" 'and the missing volume is named'
 	ok 'no container of run is left' has_no_one_off
 	copies
+	keeps_directories
 
 	forward_start "$service" :http
 	is "$(curl -s --noproxy '*' --max-time 120 -Z --parallel-immediate "http://$forwarded/health.txt?[1-100]" 2>/dev/null | grep -cx well)" 100 \

@@ -12,6 +12,8 @@ apart "$0"
 . tests/lib/lab.sh
 
 lab=$ENGINE_TMPDIR/lab
+export PLOYZ_FAILPOINT="$work/hold"
+mkdir "$PLOYZ_FAILPOINT"
 
 use() {
 	engine=$1 service=shop/$1 machine=m1 other=m2
