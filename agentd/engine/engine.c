@@ -19,6 +19,7 @@ struct engine_request {
 
 static void ask_version(void *userdata);
 static void on_unsent(void *userdata);
+static void take_failure(struct engine *engine, const struct engine_answer *answer);
 
 int engine_check_address(const char *address, struct failure *failure)
 {
@@ -138,7 +139,7 @@ static void on_answer(const struct http_answer *http, void *userdata)
 	 * can save the state it needs after reconnecting. */
 	fn(&answer, data);
 	if (engine_unreachable(&answer) && engine->up)
-		engine_lost(engine, message);
+		take_failure(engine, &answer);
 	if (!engine->creating)
 		engine->ops->idle(engine->agentd);
 }
@@ -334,7 +335,7 @@ void engine_ask_detached(struct engine *engine, const char *method, const char *
 		   NULL);
 }
 
-void engine_lost(struct engine *engine, const char *why)
+static void set_down(struct engine *engine, const char *why)
 {
 	bool changed = engine->up || !engine->tried;
 	char *error = xstrdup(why);
@@ -354,6 +355,22 @@ void engine_lost(struct engine *engine, const char *why)
 		    "answers (containers keep running)",
 		    engine->socket, error);
 	engine->ops->down(engine->agentd);
+}
+
+void engine_lost(struct engine *engine, const char *why)
+{
+	engine_cancel(steal(engine->events));
+	engine->breaks++;
+	set_down(engine, why);
+}
+
+/* An engine that is only slow keeps its connections. */
+static void take_failure(struct engine *engine, const struct engine_answer *answer)
+{
+	if (answer->error == -ETIMEDOUT)
+		set_down(engine, answer->message);
+	else
+		engine_lost(engine, answer->message);
 }
 
 bool engine_is_returning(const struct engine *engine)
@@ -390,7 +407,6 @@ static void on_events_end(const struct http_answer *answer, void *userdata)
 	struct engine *engine = userdata;
 
 	engine->events = NULL;
-	engine->breaks++;
 	engine_lost(engine, answer->error < 0 ? answer->text : "its event stream ended");
 }
 
@@ -456,7 +472,7 @@ static void on_controllers(const struct engine_answer *answer, void *userdata)
 
 	engine->info = NULL;
 	if (!engine_ok(answer)) {
-		engine_lost(engine, answer->message);
+		take_failure(engine, answer);
 		return;
 	}
 	engine->limits_pids &= lists(controllers, "pids");
@@ -484,7 +500,7 @@ static void on_info(const struct engine_answer *answer, void *userdata)
 
 	engine->info = NULL;
 	if (!engine_ok(answer)) {
-		engine_lost(engine, answer->message);
+		take_failure(engine, answer);
 		return;
 	}
 	arch = json_string_value(json_object_get(answer->json, "Architecture"));
@@ -522,7 +538,7 @@ static void on_version(const struct engine_answer *answer, void *userdata)
 	version = json_string_value(json_object_get(answer->json, "Version"));
 	free(steal(engine->unsupported));
 	if (!engine_ok(answer)) {
-		engine_lost(engine, answer->message);
+		take_failure(engine, answer);
 		return;
 	}
 	if (engine_api_choose(answer->json, &engine->api, &failure) < 0) {

@@ -81,9 +81,9 @@ struct engine {
 	bool limits_memory, limits_pids; /* the kernel supports these limits */
 	char **unenforced;		 /* keys of `resources` that the kernel cannot enforce */
 	struct engine_request *info;
-	/* It stays open while the engine is not `up`, to show whether the engine's process ends. */
+	/* It stays open after a timeout, to show whether the engine's process ends. */
 	struct engine_request *events;
-	unsigned breaks;    /* how often that stream has ended; other streams may have ended too */
+	unsigned breaks;    /* failures other than timeouts, which may have ended other streams */
 	uint64_t lost_usec; /* when `up` was last cleared; boot-time clock */
 	struct http_request *ping;
 	unsigned unanswered_polls; /* health polls since the engine last answered */

@@ -106,6 +106,15 @@ static void pending_inspections(void)
 	world_with_web(RUNNING);
 	engine.hold = "/json";
 	send_event("start", NULL, 0);
+	answer_held("/json", -ETIMEDOUT, NULL);
+	ok(engine_is_returning(agentd->engine) && !agentd->engine->breaks, "a timeout is no break");
+	fake_end(awaited("/events"), 0, 200);
+	ok(agentd->engine->breaks, "unless the engine then ends its event stream");
+	world_end();
+
+	world_with_web(RUNNING);
+	engine.hold = "/json";
+	send_event("start", NULL, 0);
 	send_event("die", "1", 0);
 	is_state(WEB, "unready", "an exit counts during an inspection");
 	world_end();
