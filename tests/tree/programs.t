@@ -8,7 +8,7 @@ cat >"$work/forks" <<'END'
 lib/base/program.c it starts the programs
 ployz-volume/job.c the work is process 1 of a new pid namespace, so that all its programs end with it
 ployz-volume/ployz-volume.c each job has its own process, also without systemd
-ployzctl/complete-names.c a lookup that hangs or fails must not disturb the shell's completion
+ployzctl/completion/names.c a lookup that hangs or fails must not disturb the shell's completion
 ployzctl/data/pump.c an archive is copied while the verb waits for answers
 ployzctl/dev/machine.c the hook with which program_start() creates a lab machine in its namespaces and cgroup
 ployzctl/monitor/exporter.c each scrape has its own process and session
