@@ -257,7 +257,7 @@ static bool is_removed(struct bus_call *call, const struct agentd *agentd, const
 {
 	if (!locks_refuses(&agentd->locks, ns, instance))
 		return false;
-	bus_call_failf(call, FAILURE_REFUSED, "deploy again",
+	bus_call_failf(call, FAILURE_REFUSED, NEXT_DEPLOY,
 		       "cannot start %s: its deploy has removed it", instance);
 	return true;
 }
@@ -272,7 +272,7 @@ static bool is_aborted(struct bus_call *call, const struct agentd *agentd,
 
 	if (!abort_is_presumed(agentd->aborts, command->ns, command->deploy))
 		return false;
-	bus_call_failf(call, FAILURE_REFUSED, "deploy again",
+	bus_call_failf(call, FAILURE_REFUSED, NEXT_DEPLOY,
 		       "cannot start %s: machine %s lost contact with the deploy and has resumed "
 		       "the committed instances",
 		       order->instance, agentd->config->daemon.machine);

@@ -49,7 +49,7 @@ static enum admission not_reached(const struct admission_input *input, struct fa
 				    "deploy was opened at entry %lld",
 				    (long long)command->opened);
 
-	return fenced(command, failure, "deploy again", why);
+	return fenced(command, failure, NEXT_DEPLOY, why);
 }
 
 static enum admission other_shown(const struct admission_input *input, const struct shown *shown,
@@ -77,11 +77,11 @@ static enum admission admit_shown(const struct admission_input *input, const str
 	_cleanup_free_ char *why = NULL;
 
 	if (input->needs & NEEDS_OPEN && !shown->open)
-		return fenced(command, failure, "deploy again", "the deploy is closed");
+		return fenced(command, failure, NEXT_DEPLOY, "the deploy is closed");
 	/* The request was delayed, and the deploy has ended without replacing the instance. */
 	if (input->named && !shown->open)
 		return fenced(
-			command, failure, "deploy again",
+			command, failure, NEXT_DEPLOY,
 			"the deploy is closed, and the instance belongs to the committed revision");
 	if (command->epoch < input->stored && !(input->needs & NEEDS_NO_EPOCH)) {
 		why = xasprintf(
@@ -91,7 +91,7 @@ static enum admission admit_shown(const struct admission_input *input, const str
 			      "the lease holder will raise its epoch and reopen the deploy", why);
 	}
 	if (input->needs & NEEDS_LOCK && !input->locked) {
-		failure_set(failure, FAILURE_REFUSED, "deploy again",
+		failure_set(failure, FAILURE_REFUSED, NEXT_DEPLOY,
 			    "cannot execute a command of deploy %s in namespace %s: the deploy has "
 			    "no lock on this machine (a lock expires %llu s after its holder's "
 			    "last message)",

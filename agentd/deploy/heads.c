@@ -59,7 +59,7 @@ static int take(struct head_seen *seen, const struct stream_entry *entry, struct
 	if (entry && codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT,
 				 (void **)&head, &why) < 0) {
 		failure_set(failure, FAILURE_FAILED,
-			    "run the same version of leased and agentd, then deploy again",
+			    "run the same version of leased and agentd, then " NEXT_DEPLOY,
 			    "cannot decode entry %llu on %s: %s%s%s",
 			    (unsigned long long)entry->sequence, entry->subject,
 			    why.path ? why.path : "", why.path ? ": " : "", why.message);

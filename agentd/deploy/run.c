@@ -411,7 +411,7 @@ static bool is_only_command(struct run *run)
 	other = writers_command(run->runs->agentd, &writer, command->deploy, &volume);
 	if (other)
 		end(run, RAN_FAILED, -1,
-		    xasprintf("the earlier command %s can still write to volume %s; deploy again",
+		    xasprintf("the earlier command %s can still write to volume %s; " NEXT_DEPLOY,
 			      other, volume));
 	return !other;
 }
@@ -477,7 +477,7 @@ static void on_found(const struct engine_answer *answer, void *userdata)
 	if (!records_owner(agentd->records, &seen, agentd->config->daemon.machine)) {
 		end(run, RAN_FAILED, -1,
 		    xasprintf("a container that agentd did not create is already named %s; remove "
-			      "or rename it, then deploy again",
+			      "or rename it, then " NEXT_DEPLOY,
 			      run->name));
 	} else {
 		run->container = xstrdup(seen.id);

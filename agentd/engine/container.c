@@ -363,7 +363,7 @@ int container_permit(const char *ns, const struct service *service, const struct
 
 	if (manifest_permits(ns, service, volumes, n_volumes, &broken) == 0)
 		return 0;
-	return failure_set(failure, FAILURE_INVALID, "correct the manifest, then deploy again",
+	return failure_set(failure, FAILURE_INVALID, "correct the manifest, then " NEXT_DEPLOY,
 			   "cannot start service %s of namespace %s: %s: %s", service->name, ns,
 			   broken.path ? broken.path : "manifest", broken.message);
 }

@@ -81,7 +81,7 @@ char *engine_disk_message(const struct engine *engine, char *message)
 	if (!strstr(text, "no space left on device"))
 		return steal(text);
 	return xasprintf("the container engine's disk on machine %s is full (%s): %s; free up "
-			 "space on that disk, then deploy again",
+			 "space on that disk, then " NEXT_DEPLOY,
 			 engine->agentd->config->daemon.machine,
 			 engine->root ? engine->root : engine->socket, text);
 }

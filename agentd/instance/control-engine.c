@@ -343,7 +343,7 @@ static void on_found(const struct engine_answer *answer, void *userdata)
 	if (!ours)
 		refuse(control, name_taken,
 		       "a container that agentd did not create has the same name; remove or rename "
-		       "it, then deploy again");
+		       "it, then " NEXT_DEPLOY);
 	else if (control->want == WANT_RUN)
 		control_inspect(control);
 	else

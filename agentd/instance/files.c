@@ -18,7 +18,7 @@ static int write_failure(const char *directory, int error, struct failure *failu
 	return failure_set(
 		failure, FAILURE_FAILED, NULL, "cannot write the container's files under %s: %s%s",
 		directory, strerror(-error),
-		error == -ENOSPC ? "; free up space on that disk, then deploy again" : "");
+		error == -ENOSPC ? "; free up space on that disk, then " NEXT_DEPLOY : "");
 }
 
 int files_write_resolver(const struct agentd *agentd, const char *instance, const char *ns,

@@ -70,7 +70,7 @@ static int select_field(const char *ns, const struct setting *setting, char **va
 	secret_value_free(steal(*value), *size);
 	if (!json_is_string(member))
 		return failure_set(failure, FAILURE_INVALID,
-				   "correct `field` or the secret, then deploy again",
+				   "correct `field` or the secret, then " NEXT_DEPLOY,
 				   "cannot read field %s of secret %s/%s: %s", setting->field, ns,
 				   setting->secret,
 				   !json_is_object(json) ? "the secret is not a JSON object"
@@ -103,7 +103,7 @@ static int open_value(const struct agentd *agentd, const struct sealed_list *fro
 		return setting->field
 			       ? select_field(from->ns, setting, ret_value, ret_size, failure)
 			       : 0;
-	return failure_set(failure, FAILURE_FAILED, "deploy again",
+	return failure_set(failure, FAILURE_FAILED, NEXT_DEPLOY,
 			   "cannot decrypt version %lld of secret %s/%s: %s",
 			   (long long)setting->version, from->ns, setting->secret, why);
 }
@@ -213,7 +213,7 @@ int secrets_open_again(const struct agentd *agentd, const char *instance,
 	order = order_load(agentd, instance);
 	if (!order)
 		return failure_set(
-			failure, FAILURE_FAILED, "deploy again",
+			failure, FAILURE_FAILED, NEXT_DEPLOY,
 			"cannot decrypt the secrets of %s: its saved start request is missing",
 			instance);
 	return secrets_open(

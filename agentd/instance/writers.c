@@ -2,7 +2,7 @@
 #include "agentd/agentd.h"
 #include "agentd/instance/instance.h"
 
-#define NEXT_WRITER "run `ployzctl deploy sweep %s`, or deploy again"
+#define NEXT_WRITER "run `ployzctl deploy sweep %s`, or " NEXT_DEPLOY
 
 /* Returns the name of an exclusive volume, or the path of an inherited VOLUME, or NULL. */
 static const char *contested(const struct control *a, const struct control *b)

@@ -52,13 +52,13 @@ void locks_failure(const struct agentd *agentd, struct failure *failure)
 
 	if (agentd->locks.error == -ENOSPC)
 		failure_set(failure, FAILURE_FAILED,
-			    "free up space on that disk, then deploy again",
+			    "free up space on that disk, then " NEXT_DEPLOY,
 			    "cannot store the epoch on machine %s: the disk with agentd's state "
 			    "directory is full (%s)",
 			    machine, state);
 	else
 		failure_set(failure, FAILURE_FAILED,
-			    "make that directory writable, then deploy again",
+			    "make that directory writable, then " NEXT_DEPLOY,
 			    "cannot store the epoch on machine %s: cannot write under %s: %s",
 			    machine, state, strerror(-agentd->locks.error));
 }

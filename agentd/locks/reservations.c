@@ -41,13 +41,13 @@ static int conflict(const struct reservation *want, const struct lock *other,
 			return port_taken(want->host_ports[i].port, by, failure);
 	if (shares(want->volumes, other->reserve.volumes, &what))
 		return failure_set(failure, FAILURE_REFUSED,
-				   "deploy again when that deploy has ended",
+				   NEXT_DEPLOY " when that deploy has ended",
 				   "cannot reserve volume %s: %s has reserved it", what, by);
 	if (shares(want->routes, other->reserve.routes, &what))
-		return failure_set(
-			failure, FAILURE_REFUSED,
-			"choose another route, or deploy again when that deploy has ended",
-			"cannot reserve route %s: %s has reserved it", what, by);
+		return failure_set(failure, FAILURE_REFUSED,
+				   "choose another route, or " NEXT_DEPLOY
+				   " when that deploy has ended",
+				   "cannot reserve route %s: %s has reserved it", what, by);
 	return 0;
 }
 

@@ -95,7 +95,7 @@ char *mounts_hint(const struct volume_copy *copy)
 {
 	return xasprintf(
 		"find the standby or the newest copy with `ployzctl volume ls %s`, record it with "
-		"`ployzctl volume adopt %s/%s --on MACHINE`, and deploy again",
+		"`ployzctl volume adopt %s/%s --on MACHINE`, and " NEXT_DEPLOY,
 		copy->ns, copy->ns, copy->volume);
 }
 
@@ -139,7 +139,7 @@ int mounts_permit(const struct agentd *agentd, const struct agent_command *comma
 		hint = xasprintf(NEXT_SALVAGE
 				 "; or, because the new volume needs its name, delete the old copy "
 				 "with `ployzctl volume "
-				 "rm %s/%s --on %s --generation %lld`, and deploy again",
+				 "rm %s/%s --on %s --generation %lld`, and " NEXT_DEPLOY,
 				 copy->ns, copy->volume, copy->ns, copy->volume,
 				 agentd->config->daemon.machine, (long long)copy->generation);
 	else

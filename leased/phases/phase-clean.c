@@ -35,7 +35,7 @@ enum phase_result phase_confirm_poll(struct rollout *r)
 	if (r->confirmation)
 		return confirmation_poll(r->confirmation);
 	failure_set(&failure, FAILURE_NO_QUORUM,
-		    "run `ployzctl deploy sweep` or deploy again to finish the clean-up",
+		    "run `ployzctl deploy sweep` or " NEXT_DEPLOY " to finish the clean-up",
 		    "cannot remove the replaced instances: the list of machines is not up to date");
 	if (rollout_may_retry(r, &failure))
 		return PHASE_WAIT;
@@ -117,13 +117,13 @@ static enum phase_result cleaned(struct rollout *r, size_t n_omitted)
 	if (n_omitted)
 		return rollout_failf(
 			r, FAILURE_CLEANUP_PENDING,
-			"run `ployzctl deploy sweep` or deploy again to finish the clean-up",
+			"run `ployzctl deploy sweep` or " NEXT_DEPLOY " to finish the clean-up",
 			"cannot remove %zu replaced instance%s: machine %s does not answer",
 			n_omitted, n_omitted == 1 ? "" : "s", omitted);
 	if (machine)
 		return rollout_failf(
 			r, FAILURE_CLEANUP_PENDING,
-			"run `ployzctl deploy sweep` or deploy again to finish the clean-up",
+			"run `ployzctl deploy sweep` or " NEXT_DEPLOY " to finish the clean-up",
 			"cannot determine which instances deploy %s left on machine %s: they were "
 			"not recorded, and the machine does not answer",
 			r->previous->deploy, machine);

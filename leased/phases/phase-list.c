@@ -22,7 +22,7 @@ static enum phase_result ask_all(struct rollout *r)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (!r->ops->members(r, &machines) || !machines) {
-		failure_set(&failure, FAILURE_NO_QUORUM, NEXT_STATUS ", then deploy again",
+		failure_set(&failure, FAILURE_NO_QUORUM, NEXT_STATUS ", then " NEXT_DEPLOY,
 			    "cannot fence the machines of namespace %s: the list of machines is "
 			    "not up to date",
 			    r->ns);

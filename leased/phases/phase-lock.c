@@ -72,7 +72,7 @@ static void note_running(struct rollout *r, const struct participant *p)
 static enum phase_result replan(struct rollout *r, const char *machine, const char *instance)
 {
 	if (r->plans >= PLAN_ATTEMPTS)
-		return rollout_failf(r, FAILURE_FAILED, "deploy again",
+		return rollout_failf(r, FAILURE_FAILED, NEXT_DEPLOY,
 				     "cannot execute the plan: instance %s on machine %s, which "
 				     "the plan keeps, has stopped running",
 				     instance, machine);

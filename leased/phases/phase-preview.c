@@ -27,7 +27,7 @@ static enum phase_result ask_lists(struct rollout *r)
 	if (checking < 0)
 		return rollout_fail(r, &failure);
 	if (!r->ops->members(r, &machines) || !machines) {
-		failure_set(&failure, FAILURE_NO_QUORUM, NEXT_STATUS ", then deploy again",
+		failure_set(&failure, FAILURE_NO_QUORUM, NEXT_STATUS ", then " NEXT_DEPLOY,
 			    "cannot list the instances of namespace %s: the list of machines is "
 			    "not loaded yet",
 			    r->ns);

@@ -40,7 +40,7 @@ static enum phase_result check_locks(struct rollout *r)
 	if (participants_are_locked(r, &machine))
 		return PHASE_DONE;
 	return rollout_failf(
-		r, FAILURE_FAILED, "deploy again",
+		r, FAILURE_FAILED, NEXT_DEPLOY,
 		"cannot commit deploy %s: machine %s has not confirmed its lock for %llu s",
 		r->request->deploy, machine, (unsigned long long)(NO_ANSWER_USEC / 1000000));
 }

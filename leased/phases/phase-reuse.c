@@ -26,7 +26,7 @@ static enum phase_result refuse_unrecorded(struct rollout *r, const char *machin
 {
 	_cleanup_free_ char *hint = xasprintf(
 		"to use it, run `ployzctl volume adopt %s/%s --on %s`; to delete it, run `ployzctl "
-		"volume rm %s/%s --on %s --generation %lld`; then deploy again",
+		"volume rm %s/%s --on %s --generation %lld`; then " NEXT_DEPLOY,
 		r->ns, copy->volume, machine, r->ns, copy->volume, machine,
 		(long long)copy->generation);
 

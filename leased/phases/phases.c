@@ -114,7 +114,7 @@ static enum phase_result check(struct rollout *r)
 	 * lease's timer has not fired yet. */
 	if (r->now_usec >= r->lease.deadline_usec) {
 		_cleanup_free_ char *hint = xasprintf(
-			"run `ployzctl lease show %s` to find the holder, then deploy again",
+			"run `ployzctl lease show %s` to find the holder, then " NEXT_DEPLOY,
 			r->ns);
 
 		failure_set(&failure, FAILURE_LEASE_LOST, hint,

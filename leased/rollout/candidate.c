@@ -128,7 +128,7 @@ static enum phase_result wait_for_old(struct rollout *r, const struct candidate 
 		return PHASE_WAIT;
 	return rollout_failf(
 		r, FAILURE_FAILED,
-		"check whether the machine's engine or the store is overloaded, then deploy again",
+		"check whether the machine's engine or the store is overloaded, then " NEXT_DEPLOY,
 		"cannot replace %s on machine %s: the instance is still not %s after %llu s",
 		c->slot->old, candidate_old_machine(c), what,
 		(unsigned long long)((r->now_usec - c->old_usec) / 1000000));
@@ -226,7 +226,7 @@ static enum phase_result take_start(struct rollout *r, struct candidate *c)
 	if (r->now_usec - c->start_usec > start_limit_usec(c, instance))
 		return rollout_failf(
 			r, FAILURE_FAILED,
-			"check whether the machine's engine is overloaded, then deploy again",
+			"check whether the machine's engine is overloaded, then " NEXT_DEPLOY,
 			"cannot start service %s, slot %lld on machine %s: it is still "
 			"%s after %llu s",
 			c->service->name, (long long)c->slot->slot, c->slot->machine,

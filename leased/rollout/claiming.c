@@ -226,7 +226,7 @@ static void write_next(struct claiming *claiming)
 static enum phase_result reread(struct claiming *claiming)
 {
 	if (++claiming->attempts >= ATTEMPTS_MAX)
-		return rollout_failf(claiming->rollout, FAILURE_REFUSED, "deploy again",
+		return rollout_failf(claiming->rollout, FAILURE_REFUSED, NEXT_DEPLOY,
 				     "cannot claim the routes of namespace %s: other deploys keep "
 				     "changing the claims",
 				     claiming->rollout->ns);

@@ -34,7 +34,7 @@ enum phase_result planning_poll(struct rollout *r)
 	plan = r->planning.answer;
 	/* leased executes a plan only if it is based on this deploy's opening entry. */
 	if ((uint64_t)plan->head != r->sequence)
-		return rollout_failf(r, FAILURE_STALE, "deploy again",
+		return rollout_failf(r, FAILURE_STALE, NEXT_DEPLOY,
 				     "cannot execute the plan: placerd based it on entry %lld of "
 				     "namespace %s, but this deploy opened entry %llu",
 				     (long long)plan->head, r->ns, (unsigned long long)r->sequence);

@@ -56,7 +56,7 @@ bool record_resolve(struct deploy *record, const struct head *next, uint64_t seq
 			    record->deploy, (long long)next->revision);
 	} else {
 		record->phase = DEPLOY_FAILED;
-		failure_set(&failure, FAILURE_FAILED, "deploy again",
+		failure_set(&failure, FAILURE_FAILED, NEXT_DEPLOY,
 			    "deploy %s did not commit: it was superseded by entry %llu of "
 			    "namespace %s, written by deploy %s",
 			    record->deploy, (unsigned long long)sequence, record->ns,
@@ -73,7 +73,7 @@ void record_unopened(struct deploy *record)
 	record->phase = DEPLOY_FAILED;
 	deploy_clear_effects(record);
 	record->effects_known = true;
-	failure_set(&failure, FAILURE_FAILED, "deploy again",
+	failure_set(&failure, FAILURE_FAILED, NEXT_DEPLOY,
 		    "deploy %s did not commit: it wrote no entry to the log of namespace %s",
 		    record->deploy, record->ns);
 	error_free(record->failure);

@@ -182,7 +182,7 @@ static void describe(const struct removal *removal, struct failure *ret)
 			      item->machine);
 	}
 	failure_set(ret, FAILURE_CLEANUP_PENDING,
-		    "run `ployzctl deploy sweep` or deploy again to finish the clean-up",
+		    "run `ployzctl deploy sweep` or " NEXT_DEPLOY " to finish the clean-up",
 		    "cannot remove %s: %s", names.text ? names.text : "",
 		    last && last->last.message ? last->last.message : "no answer");
 }

@@ -139,7 +139,7 @@ enum phase_result rollout_fenced(struct rollout *r, const char *why)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *hint = xasprintf(
-		"run `ployzctl ns history %s` to find the other deploy, then deploy again", r->ns);
+		"run `ployzctl ns history %s` to find the other deploy, then " NEXT_DEPLOY, r->ns);
 
 	failure_set(&failure, FAILURE_FENCED, hint, "cannot continue deploy %s: %s",
 		    r->request->deploy, why);
@@ -170,7 +170,7 @@ enum phase_result rollout_fail_reason(struct rollout *r, const char *hint, const
 		*step = '\0';
 		hint = step + 2;
 	} else if (strcasestr(message, strerror(ENOSPC))) {
-		hint = "free up space on that machine, then deploy again";
+		hint = "free up space on that machine, then " NEXT_DEPLOY;
 	}
 	return rollout_failf(r, FAILURE_FAILED, hint, "%s", message);
 }
@@ -350,7 +350,7 @@ void rollout_conclude(struct rollout *r)
 	if (r->failure.code == FAILURE_LEASE_LOST && r->opened && !r->committed && !r->unknown) {
 		free(r->failure.hint);
 		r->failure.hint = xasprintf("run `ployzctl deploy sweep %s` to clean up after this "
-					    "deploy, or deploy again",
+					    "deploy, or " NEXT_DEPLOY,
 					    r->ns);
 	}
 	adapt_hint(r);

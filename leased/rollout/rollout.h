@@ -21,7 +21,7 @@ enum phase_result rollout_fail(struct rollout *rollout, const struct failure *fa
 enum phase_result rollout_failf(struct rollout *rollout, enum failure_code code, const char *hint,
 				const char *format, ...) _printf_(4, 5);
 #define NEXT_SERVICE \
-	"correct the service, or the machine if `ployzctl doctor` names it, then deploy again"
+	"correct the service, or the machine if `ployzctl doctor` names it, then " NEXT_DEPLOY
 /* For a message that ends in a reason from agentd. `hint` applies unless that reason has its own
  * next step, or is a full disk. */
 enum phase_result rollout_fail_reason(struct rollout *rollout, const char *hint, const char *format,

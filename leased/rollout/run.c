@@ -90,7 +90,7 @@ static enum phase_result take(struct rollout *r, struct run *run)
 		run->result = ran->state == RAN_DONE ? EFFECT_DONE : EFFECT_UNFINISHED;
 	if (ran->state == RAN_FAILED)
 		return rollout_fail_reason(
-			r, "correct the command or the image, then deploy again",
+			r, "correct the command or the image, then " NEXT_DEPLOY,
 			"cannot deploy service %s: its pre_deploy command failed: %s", service,
 			ran->reason ? ran->reason : "no reason given");
 	if (ran->state != RAN_DONE)

@@ -75,7 +75,7 @@ enum phase_result secrets_check(struct rollout *r)
 		if (!closed)
 			continue;
 		hint = xasprintf("run `ployzctl secret seal %s/%s`, or store the value again with "
-				 "`ployzctl secret set %s/%s`, and then deploy again",
+				 "`ployzctl secret set %s/%s`, and then " NEXT_DEPLOY,
 				 r->ns, closed->secret, r->ns, closed->secret);
 		return rollout_failf(r, FAILURE_REFUSED, hint,
 				     "cannot start service %s on machine %s: version %lld "

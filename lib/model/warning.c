@@ -1,4 +1,4 @@
-/* Creates the warnings of a plan, and tells what they are about (pure). */
+/* Creates the warnings of a plan, and reports what they are about (pure). */
 #include "lib/model/warning.h"
 
 #include "lib/base/str.h"

@@ -251,7 +251,7 @@ char *hint_lost_volume(const struct planning *planning, const struct head_volume
 		return xasprintf(NEXT_SALVAGE, ns, record->name);
 	return xasprintf("if a member has the data, run `ployzctl volume adopt %s/%s --on "
 			 "MACHINE`; to start with an empty volume, run `ployzctl volume rm "
-			 "%s/%s --on %s`; then deploy again",
+			 "%s/%s --on %s`; then " NEXT_DEPLOY,
 			 ns, record->name, ns, record->name, record->machine);
 }
 

@@ -263,7 +263,7 @@ static void on_log_end(void *userdata)
 		return;
 	}
 	failure_set(&failure, committed ? FAILURE_CLEANUP_PENDING : FAILURE_FAILED,
-		    committed ? NULL : "deploy again", "leased on machine %s exited", machine);
+		    committed ? NULL : NEXT_DEPLOY, "leased on machine %s exited", machine);
 	record = record_with(f, committed ? DEPLOY_CLEANUP_PENDING : DEPLOY_FAILED, &failure);
 	outcome_log_apply(&f->found, record);
 	finish_record(f, record);

@@ -157,6 +157,10 @@ is "$(head_of system 2>/dev/null)" '' 'before it is opened'
 ask m1 deploy "{\"deploy\":\"long\",\"manifest\":{\"namespace\":\"system\",\"services\":{\"web\":{\"image\":\"ok:1\",\"ports\":{\"http\":{\"port\":80}},\"routes\":[{\"http\":{\"port\":\"http\",\"hosts\":[$hosts],\"path\":\"$path\"}}]}}}}" >"$work/out"
 ok 'a deploy whose routes alone are too large' within 30 ended m1 long failed
 like "$(record m1 long)" 'cannot store the services and their routes: [0-9]+ bytes exceed the limit of 131392' 'is refused by the plan'
+nowhere='{"image":"ok:1","placement":{"regions":["none"]}}'
+ask m1 deploy "{\"deploy\":\"twice\",\"manifest\":{\"namespace\":\"system\",\"services\":{\"a\":$nowhere,\"b\":$nowhere}}}" >"$work/out"
+ok 'a deploy whose plan has two refusals' within 30 ended m1 twice failed
+like "$(record m1 twice)" 'services\.a\.placement: [^\\]*; services\.b\.placement: ' 'has both in one line'
 ask m1 deploy "{\"deploy\":\"many\",\"manifest\":{\"namespace\":\"large\",\"services\":{\"a\":{\"image\":\"x\",\"replicas\":1000},\"b\":{\"image\":\"x\",\"replicas\":1000},\"c\":{\"image\":\"x\"}}}}" >"$work/out"
 like "$(cat "$work/out")" '2001 slots exceed the limit of 2000 per namespace; split the namespace, or use fewer replicas' 'more slots than a namespace may have are refused over the bus too'
 

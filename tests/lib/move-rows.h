@@ -6,6 +6,7 @@
 #include "tests/lib/blocks.h"
 
 #include "tests/lib/world.h"
+#include "tests/lib/warnings.h"
 #include "tests/tap.h"
 
 #define SHOP(services, volumes) \
@@ -69,6 +70,7 @@ static char *plan_text(const struct plan *plan)
 		slot_text(&plan->slots[i], &b);
 	for (size_t i = 0; i < plan->n_volumes; i++)
 		volume_text(&plan->volumes[i], &b);
+	warnings_check(plan);
 	for (char **w = plan->warnings; w && *w; w++)
 		if (!strstr(*w, "nobody listens"))
 			strbuf_printf(&b, "warning: %s\n", *w);

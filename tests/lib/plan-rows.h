@@ -7,6 +7,7 @@
 #include "tests/lib/blocks.h"
 
 #include "tests/lib/world.h"
+#include "tests/lib/warnings.h"
 #include "tests/tap.h"
 
 static char *plan_text(const struct plan *plan)
@@ -37,6 +38,7 @@ static char *plan_text(const struct plan *plan)
 		strbuf_printf(&b, "refused %s: %s\n",
 			      plan->refusals[i].path ? plan->refusals[i].path : "-",
 			      plan->refusals[i].message);
+	warnings_check(plan);
 	for (char **w = plan->warnings; w && *w; w++)
 		strbuf_printf(&b, "warning: %s\n", *w);
 	strbuf_puts(&b, plan->changes ? "" : "no changes\n");

@@ -94,6 +94,7 @@ like "$err" "cluster 'Prod_1'.*a-z" 'is named, with what is valid'
 ok 'no request was left' test ! -e "$state/init.json"
 ask store.accept '{}'
 like "$out" 'cannot authorise request store.accept: it is not signed.*ployzctl init' 'there is no operator yet, and nothing to accept'
+like "$out" '"cause":"unauthorised"' 'a field states that cause'
 ask store.compact '{"keep":10}'
 like "$out" 'not signed.*ployzctl init' 'nor to compact'
 ask store.usage '{}'
