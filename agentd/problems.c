@@ -48,13 +48,13 @@ static void check_engine(const struct engine *engine, struct problem_list *list)
 			engine->socket, engine->error);
 	else if (error)
 		problem_add(list, PROBLEM_ENGINE_UNREACHABLE, NULL,
-			    next_restart_others(engine_units(engine), "agentd"),
+			    next_restart_or(engine_units(engine), next_log("agentd")),
 			    "cannot reach the container engine at %s: %s", engine->socket, error);
 	else if (engine->unanswered_polls >= WATCH_UNANSWERED_POLLS)
 		problem_raise(
 			list, PROBLEM_ENGINE_UNREACHABLE, NULL,
-			next_local("run `systemctl restart %s`, or resume its process with SIGCONT",
-				   engine_units(engine)),
+			next_restart_or(engine_units(engine),
+					next_local("resume its process with SIGCONT")),
 			"container engine at %s does not answer: it is suspended or overloaded",
 			engine->socket);
 	if (engine->root)

@@ -93,18 +93,18 @@ struct next_step next_log(const char *unit)
 	return next_local("see its log: %s", journal);
 }
 
-struct next_step next_restart_others(const char *others, const char *unit)
+struct next_step next_restart_or(const char *units, struct next_step other)
 {
-	_cleanup_(next_step_clear) struct next_step log = next_log(unit);
+	_cleanup_free_ char *text = other.text;
 
 	if (logs)
-		return next_local("%s", log.text);
-	return next_local("run `systemctl restart %s`, or %s", others, log.text);
+		return next_local("%s", text);
+	return next_local("run `systemctl restart %s`, or %s", units, text);
 }
 
 struct next_step next_restart(const char *unit)
 {
 	_cleanup_free_ char *name = xasprintf("ployz-%s", unit);
 
-	return next_restart_others(name, unit);
+	return next_restart_or(name, next_log(unit));
 }

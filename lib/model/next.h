@@ -38,7 +38,7 @@ char *next_log_path(const char *directory, const char *unit);
 struct next_step next_log(const char *unit);
 /* Advises to restart the unit, or to read its log. */
 struct next_step next_restart(const char *unit);
-/* Advises to restart the units `others` (whole names), or to read the log of `unit`. */
-struct next_step next_restart_others(const char *others, const char *unit);
+/* Advises to restart `units` (whole names) if there are units, or else to take the other step. */
+struct next_step next_restart_or(const char *units, struct next_step other);
 
 #endif
