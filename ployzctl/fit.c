@@ -10,8 +10,6 @@
 #define TAB_WIDTH 8    /* maximum width of a tab */
 #define ELLIPSIS "\u2026"
 
-static bool enabled;
-
 /* --- widths */
 
 /* The output is UTF-8 regardless of the user's locale. If the locale C.UTF-8 is missing, each
@@ -150,14 +148,13 @@ size_t fit_terminal(int fd)
 	return columns ? (size_t)MAX2(columns, COLUMNS_MIN) : 0;
 }
 
-size_t fit_columns(int fd)
+size_t fit_columns(const FILE *file)
 {
-	return enabled ? fit_terminal(fd) : 0;
+	return terminal_wraps(file) ? fit_terminal(terminal_descriptor(file)) : 0;
 }
 
 void fit_enable(bool enable)
 {
-	enabled = enable;
-	terminal_wrap(stdout, fit_wrap, fit_columns(terminal_descriptor(stdout)));
-	terminal_wrap(stderr, fit_wrap, fit_columns(terminal_descriptor(stderr)));
+	terminal_wrap(stdout, fit_wrap, enable ? fit_terminal(terminal_descriptor(stdout)) : 0);
+	terminal_wrap(stderr, fit_wrap, enable ? fit_terminal(terminal_descriptor(stderr)) : 0);
 }

@@ -8,6 +8,7 @@
 
 #include "lib/base/failure.h"
 #include "lib/base/file.h"
+#include "lib/base/terminal.h"
 
 #define WINDOW_BYTES (1u << 20)	 /* sent on one channel, and not yet delivered */
 #define BATCH_BYTES (256u << 10) /* read in one step; also the limit of a frame */
@@ -311,9 +312,10 @@ int multiplex_step(struct multiplex *m, struct pollfd *others, size_t n_others)
 void multiplex_open(struct multiplex *m, int fd, const char *target)
 {
 	struct channel *c = channel_new(m, ++m->last_id, fd);
+	_cleanup_free_ char *address = xstrndup(target, strcspn(target, " "));
 
 	if (!streq(target, MULTIPLEX_BUS))
-		c->agentd = xstrndup(target, strcspn(target, " "));
+		c->agentd = terminal_escape(address);
 	if (prepare_socket(fd) < 0)
 		channel_free(m, c);
 	else

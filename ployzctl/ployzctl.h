@@ -127,9 +127,9 @@ int session_report(const struct failure *failure);
 /* Formats a failure and prints it as session_report does. `hint` may be NULL. */
 int session_refuse(enum failure_code code, const char *hint, const char *format, ...)
 	_printf_(3, 4);
-/* Like session_refuse, but keeps the line ends of the arguments; see failure_set_lines. */
-int session_refuse_lines(enum failure_code code, const char *hint, const char *format, ...)
-	_printf_(3, 4);
+/* Like session_refuse, followed by one indented line for each of `details`, which may be NULL. */
+int session_refuse_details(enum failure_code code, const char *hint, char *const *details,
+			   const char *format, ...) _printf_(4, 5);
 /* Calls older_text_units with the log directory of the open session. */
 char *session_next_step(const char *text);
 /* Makes the current blocking call and all later ones fail. It is for callbacks; a verb returns its
@@ -148,6 +148,9 @@ char *session_operator(void);
  * the user declines or there is no terminal. `what` names the action in the error message "cannot
  * WHAT". */
 bool session_confirm(bool yes, const char *question, const char *what, int *ret_code);
+/* Like session_confirm, with the NULL-terminated lines `warnings` before the question. */
+bool session_confirm_warned(bool yes, const char *const *warnings, const char *question,
+			    const char *what, int *ret_code);
 /* Like session_confirm, for a command that has already changed something; `declined` describes the
  * state in which a refusal leaves the cluster. */
 bool session_ask(bool yes, const char *question, const char *what, const char *declined,
@@ -211,12 +214,12 @@ char *fit_take(const char **text, size_t columns);
 char *fit_wrap(const char *line, size_t columns);
 /* Returns $COLUMNS, or else the width of the terminal at `fd`, or else 0. */
 size_t fit_terminal(int fd);
-/* Like fit_terminal, but returns 0 while fitting is disabled. */
-size_t fit_columns(int fd);
+/* Like fit_terminal, but returns 0 while fitting is disabled for the stream. */
+size_t fit_columns(const FILE *file);
 /* Sets whether tables and other lines on stdout and stderr are fitted to the terminal width. */
 void fit_enable(bool enable);
 
-/* --- table.c (pure, except for table_render and table_print) */
+/* --- table.c (pure, except for table_write and table_print) */
 struct table {
 	char **cells;
 	size_t n_cells, columns;
@@ -228,10 +231,10 @@ void table_init(struct table *table, const char *const *heading); /* NULL-termin
 /* Adds a row from one `const char *` per column. A NULL or empty cell is shown as "-". */
 void table_row(struct table *table, ...);
 bool table_is_empty(const struct table *table);
-/* Formats the table for a width of `width` columns (0: unlimited). The caller owns the result. */
-char *table_fit(const struct table *table, size_t width);
-/* Formats the table for the width of stdout. */
-char *table_render(const struct table *table);
+/* Prints the table for a width of `width` columns (0: unlimited). */
+void table_fit(FILE *to, const struct table *table, size_t width);
+/* Both print the table for the width of the stream; table_print prints on stdout. */
+void table_write(FILE *to, const struct table *table);
 void table_print(const struct table *table);
 void table_clear(struct table *table);
 /* Returns the time elapsed since an RFC 3339 timestamp, such as "3 min", or NULL if `since` is not

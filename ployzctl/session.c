@@ -19,24 +19,31 @@ char *session_next_step(const char *text)
 	return older_text_units(next_logs(), text);
 }
 
-/* The hint is appended to the first line of the message. Further lines are printed as indented
- * details. */
+static void print_details(char *const *details)
+{
+	for (; details && *details; details++) {
+		_cleanup_free_ char *detail = session_next_step(*details);
+
+		terminal_line(stderr, "  %s", detail);
+	}
+}
+
+/* The hint is appended to the first line of the message. */
 int session_report(const struct failure *failure)
 {
-	_cleanup_free_ char *message = session_next_step(failure->message);
+	const char *text = failure->message ? failure->message : "no reason given";
+	_cleanup_(strv_freep) char **lines = strv_split(text, failure->detailed ? "\n" : "");
+	_cleanup_free_ char *message = lines ? session_next_step(lines[0]) : NULL;
 	_cleanup_free_ char *hint = session_next_step(failure->hint ? failure->hint : "");
-	_cleanup_(strv_freep) char **lines =
-		strv_split(message ? message : "no reason given", "\n");
 	const char *path = failure->path ? failure->path : "";
 
 	/* In a file that has both outputs, the error must follow what was printed before it. */
 	fflush(stdout);
-	for (char **line = lines; line && *line; line++)
-		if (line == lines)
-			terminal_line(stderr, "ployzctl: %s%s%s%s%s", path, *path ? ": " : "",
-				      *line, *hint ? "; " : "", hint);
-		else
-			terminal_line(stderr, "  %s", *line);
+	if (lines) {
+		terminal_line(stderr, "ployzctl: %s%s%s%s%s", path, *path ? ": " : "", message,
+			      *hint ? "; " : "", hint);
+		print_details(lines + 1);
+	}
 	return failure_exit((enum failure_code)failure->code);
 }
 
@@ -51,17 +58,19 @@ int session_refuse(enum failure_code code, const char *hint, const char *format,
 	return session_report(&failure);
 }
 
-int session_refuse_lines(enum failure_code code, const char *hint, const char *format, ...)
+int session_refuse_details(enum failure_code code, const char *hint, char *const *details,
+			   const char *format, ...)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_free_ char *lines = NULL;
 	va_list args;
+	int exit_code;
 
 	va_start(args, format);
-	lines = xvasprintf(format, args);
+	failure_vset(&failure, code, hint, format, args);
 	va_end(args);
-	failure_set_lines(&failure, code, hint, lines);
-	return session_report(&failure);
+	exit_code = session_report(&failure);
+	print_details(details);
+	return exit_code;
 }
 
 void session_end(struct ployzctl *ctl, int exit_code)
@@ -74,7 +83,7 @@ void session_json_value(json_t *json)
 {
 	_cleanup_free_ char *text = json_text(json);
 
-	puts(text);
+	terminal_verbatim(stdout, "%s", text);
 	json_decref(json);
 }
 
@@ -99,13 +108,11 @@ char *session_operator(void)
 	return xstrdup(user ? user->pw_name : name && *name ? name : "unknown");
 }
 
-bool session_ask(bool yes, const char *question, const char *what, const char *declined,
-		 int *ret_code)
+static bool ask(const char *const *warnings, const char *question, const char *what,
+		const char *declined, int *ret_code)
 {
 	char answer[16];
 
-	if (yes)
-		return true;
 	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO)) {
 		*ret_code = session_refuse(
 			FAILURE_INVALID, "repeat the command with --yes",
@@ -113,18 +120,31 @@ bool session_ask(bool yes, const char *question, const char *what, const char *d
 			what);
 		return false;
 	}
-	fprintf(stderr, "%s [y/N] ", question);
-	fflush(stderr);
+	for (; warnings && *warnings; warnings++)
+		terminal_line(stderr, "%s", *warnings);
+	terminal_prompt(question, "[y/N]");
 	if (fgets(answer, sizeof(answer), stdin) && (answer[0] == 'y' || answer[0] == 'Y'))
 		return true;
-	fprintf(stderr, "ployzctl: declined, %s\n", declined);
+	terminal_line(stderr, "ployzctl: declined, %s", declined);
 	*ret_code = EXIT_NO;
 	return false;
 }
 
+bool session_ask(bool yes, const char *question, const char *what, const char *declined,
+		 int *ret_code)
+{
+	return yes || ask(NULL, question, what, declined, ret_code);
+}
+
+bool session_confirm_warned(bool yes, const char *const *warnings, const char *question,
+			    const char *what, int *ret_code)
+{
+	return yes || ask(warnings, question, what, "nothing changed", ret_code);
+}
+
 bool session_confirm(bool yes, const char *question, const char *what, int *ret_code)
 {
-	return session_ask(yes, question, what, "nothing changed", ret_code);
+	return session_confirm_warned(yes, NULL, question, what, ret_code);
 }
 
 /* --- the context */

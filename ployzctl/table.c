@@ -1,6 +1,4 @@
 /* Formats text tables and fits their columns to the terminal. */
-#include <unistd.h>
-
 #include "lib/daemon/check.h"
 #include "ployzctl/ployzctl.h"
 
@@ -22,6 +20,20 @@ void table_init(struct table *table, const char *const *heading)
 	table->n_cells = table->columns;
 }
 
+/* A tab is escaped too, because it would move the rest of the row into other columns. */
+static char *cell_of(const char *text)
+{
+	_cleanup_free_ char *safe = terminal_text(text && *text ? text : "-");
+	struct strbuf cell = STRBUF_INIT;
+
+	for (const char *c = safe; *c; c++)
+		if (*c == '\t')
+			strbuf_puts(&cell, "\\u0009");
+		else
+			strbuf_add(&cell, c, 1);
+	return strbuf_steal(&cell);
+}
+
 void table_row(struct table *table, ...)
 {
 	va_list args;
@@ -29,11 +41,8 @@ void table_row(struct table *table, ...)
 	table->cells =
 		xrealloc(table->cells, table->n_cells + table->columns + 1, sizeof(*table->cells));
 	va_start(args, table);
-	for (size_t i = 0; i < table->columns; i++) {
-		const char *text = va_arg(args, const char *);
-
-		table->cells[table->n_cells++] = text && *text ? terminal_text(text) : xstrdup("-");
-	}
+	for (size_t i = 0; i < table->columns; i++)
+		table->cells[table->n_cells++] = cell_of(va_arg(args, const char *));
 	va_end(args);
 	table->cells[table->n_cells] = NULL;
 }
@@ -96,11 +105,11 @@ static void narrow(struct column *columns, size_t count, size_t width, bool shor
 
 /* --- the text */
 
-/* Appends one output line of a row, and advances each pointer in `rest` past the text shown.
+/* Prints one output line of a row, and advances each pointer in `rest` past the text shown.
  * Returns whether text remains. */
-static bool add_line(struct strbuf *text, const struct column *columns, size_t count,
-		     const char **rest)
+static bool print_line(FILE *to, const struct column *columns, size_t count, const char **rest)
 {
+	_cleanup_(strbuf_clear) struct strbuf line = STRBUF_INIT;
 	size_t blanks = 0;
 	bool more = false;
 
@@ -112,21 +121,20 @@ static bool add_line(struct strbuf *text, const struct column *columns, size_t c
 		words = fit_take(&rest[i], columns[i].width);
 		shown = fit_shorten(words, columns[i].width);
 		if (*shown) {
-			strbuf_printf(text, "%*s%s", (int)blanks, "", shown);
+			strbuf_printf(&line, "%*s%s", (int)blanks, "", shown);
 			blanks = 0;
 		}
 		blanks += columns[i].width - text_width(shown) + GAP;
 		more = more || *rest[i];
 	}
-	strbuf_puts(text, "\n");
+	terminal_verbatim(to, "%s", line.text ? line.text : "");
 	return more;
 }
 
-char *table_fit(const struct table *table, size_t width)
+void table_fit(FILE *to, const struct table *table, size_t width)
 {
 	_cleanup_free_ struct column *columns = xcalloc(table->columns + 1, sizeof(*columns));
 	_cleanup_free_ const char **rest = xmemdup(table->cells, table->n_cells * sizeof(*rest));
-	struct strbuf text = STRBUF_INIT;
 
 	for (size_t i = 0; i < table->n_cells; i++)
 		measure(&columns[i % table->columns], table->cells[i]);
@@ -136,21 +144,18 @@ char *table_fit(const struct table *table, size_t width)
 		narrow(columns, table->columns, width, true);
 	}
 	for (size_t i = 0; i < table->n_cells; i += table->columns)
-		while (add_line(&text, columns, table->columns, rest + i))
+		while (print_line(to, columns, table->columns, rest + i))
 			continue;
-	return strbuf_steal(&text);
 }
 
-char *table_render(const struct table *table)
+void table_write(FILE *to, const struct table *table)
 {
-	return table_fit(table, fit_columns(STDOUT_FILENO));
+	table_fit(to, table, fit_columns(to));
 }
 
 void table_print(const struct table *table)
 {
-	_cleanup_free_ char *text = table_render(table);
-
-	fputs(text, stdout);
+	table_write(stdout, table);
 }
 
 void table_clear(struct table *table)

@@ -61,32 +61,38 @@ static void print_verb(const struct verb *verb, FILE *to)
 {
 	_cleanup_free_ char *left = xasprintf("%s %s", verb->name, verb->arguments);
 
-	if (strlen(left) >= USAGE_COLUMN)
-		fprintf(to, "  %s\n  %-*s %s\n", left, USAGE_COLUMN, "", verb->summary);
-	else
-		fprintf(to, "  %-*s %s\n", USAGE_COLUMN, left, verb->summary);
+	if (strlen(left) >= USAGE_COLUMN) {
+		terminal_line(to, "  %s", left);
+		terminal_line(to, "  %-*s %s", USAGE_COLUMN, "", verb->summary);
+	} else {
+		terminal_line(to, "  %-*s %s", USAGE_COLUMN, left, verb->summary);
+	}
 }
 
 void verbs_help(FILE *to)
 {
-	fprintf(to, "ployzctl: command-line client of a Ployz cluster\n"
-		    "\n"
-		    "Usage: ployzctl [OPTION]... VERB [ARGUMENT]...\n"
-		    "Run `ployzctl help VERB` for a verb's arguments and an example.\n");
+	terminal_line(to, "ployzctl: command-line client of a Ployz cluster");
+	terminal_newline(to);
+	terminal_line(to, "Usage: ployzctl [OPTION]... VERB [ARGUMENT]...");
+	terminal_line(to, "Run `ployzctl help VERB` for a verb's arguments and an example.");
 	for (size_t group = 0; group < ARRAY_SIZE(group_titles); group++) {
-		fprintf(to, "\n%s:\n", group_titles[group]);
+		terminal_newline(to);
+		terminal_line(to, "%s:", group_titles[group]);
 		for (const struct verb *verb = NULL; (verb = verb_next(verb));)
 			if (verb->group == group)
-				fprintf(to, "  %-*s %s\n", NAME_COLUMN, verb->name, verb->summary);
+				terminal_line(to, "  %-*s %s", NAME_COLUMN, verb->name,
+					      verb->summary);
 	}
-	fprintf(to, "\nOptions:\n");
+	terminal_newline(to);
+	terminal_line(to, "Options:");
 	config_help(global_rows, to);
-	fprintf(to, "\nExit codes:\n");
-#define X(id, code, meaning) fprintf(to, "  %-3d %s\n", code, meaning);
+	terminal_newline(to);
+	terminal_line(to, "Exit codes:");
+#define X(id, code, meaning) terminal_line(to, "  %-3d %s", code, meaning);
 	EXIT_CODES(X)
 #undef X
-	fprintf(to, "\n"
-		    "See also: ployzctl(1), ployz-manifest(5)\n");
+	terminal_newline(to);
+	terminal_line(to, "See also: ployzctl(1), ployz-manifest(5)");
 }
 
 void verbs_version(const struct ployzctl *ctl)
@@ -94,7 +100,7 @@ void verbs_version(const struct ployzctl *ctl)
 	if (ctl->options.json)
 		session_json_value(json_pack("{s:s}", "version", PLOYZ_VERSION));
 	else
-		printf("ployzctl %s\n", PLOYZ_VERSION);
+		terminal_line(stdout, "ployzctl %s", PLOYZ_VERSION);
 }
 
 bool is_of_family(const struct verb *verb, const char *family)
@@ -105,32 +111,47 @@ bool is_of_family(const struct verb *verb, const char *family)
 	       verb->name[n] == ' ';
 }
 
+static bool has_family(const char *family)
+{
+	for (size_t i = 0; i < n_verbs; i++)
+		if (is_of_family(&verbs[i], family))
+			return true;
+	return false;
+}
+
 bool family_help(const char *family, const char *before)
 {
-	bool found = false;
-
+	if (!has_family(family))
+		return false;
+	terminal_line(stdout, "%s ployzctl %s VERB [ARGUMENT]...", before, family);
+	terminal_newline(stdout);
 	for (size_t i = 0; i < n_verbs; i++)
-		if (is_of_family(&verbs[i], family)) {
-			if (!found)
-				printf("%s ployzctl %s VERB [ARGUMENT]...\n\n", before, family);
-			found = true;
+		if (is_of_family(&verbs[i], family))
 			print_verb(&verbs[i], stdout);
-		}
-	return found;
+	return true;
 }
 
 void verbs_usage(const struct verb *verb)
 {
-	printf("Usage: ployzctl %s%s%s\n\n%s.\n", verb->name, *verb->arguments ? " " : "",
-	       verb->arguments, verb->summary);
+	terminal_line(stdout, "Usage: ployzctl %s%s%s", verb->name, *verb->arguments ? " " : "",
+		      verb->arguments);
+	terminal_newline(stdout);
+	terminal_line(stdout, "%s.", verb->summary);
 	if (verb->options) {
-		puts("");
+		terminal_newline(stdout);
 		config_help(verb->options->rows, stdout);
 	}
-	if (verb->example)
-		printf("\nExample:\n  ployzctl %s%s%s\n", verb->name, *verb->example ? " " : "",
-		       verb->example);
-	family_help(verb->name, "\nOr:");
-	puts("\n"
-	     "Run `ployzctl --help` to list the global options, such as `-o wide|json`.");
+	if (verb->example) {
+		terminal_newline(stdout);
+		terminal_line(stdout, "Example:");
+		terminal_line(stdout, "  ployzctl %s%s%s", verb->name, *verb->example ? " " : "",
+			      verb->example);
+	}
+	if (has_family(verb->name)) {
+		terminal_newline(stdout);
+		family_help(verb->name, "Or:");
+	}
+	terminal_newline(stdout);
+	terminal_line(stdout,
+		      "Run `ployzctl --help` to list the global options, such as `-o wide|json`.");
 }

@@ -37,28 +37,34 @@ static int code_errno(enum failure_code code)
 	}
 }
 
+static int set(struct failure *f, enum failure_code code, const char *hint, const char *message,
+	       bool detailed)
+{
+	struct failure made = { .code = code, .detailed = detailed };
+
+	if (!f)
+		return code_errno(code);
+	/* Copy the new texts first, because the old ones may be among the arguments. */
+	made.message = xstrdup(message);
+	made.hint = xstrdup(hint);
+	failure_clear(f);
+	*f = made;
+	return code_errno(code);
+}
+
 int failure_vset(struct failure *f, enum failure_code code, const char *hint, const char *format,
 		 va_list args)
 {
 	_cleanup_free_ char *text = f ? xvasprintf(format, args) : NULL;
 	_cleanup_free_ char *line = f ? str_line(text) : NULL;
 
-	return failure_set_lines(f, code, hint, line);
+	return set(f, code, hint, line, false);
 }
 
 int failure_set_lines(struct failure *f, enum failure_code code, const char *hint,
 		      const char *lines)
 {
-	struct failure made = { .code = code };
-
-	if (!f)
-		return code_errno(code);
-	/* Copy the new texts first, because the old ones may be among the arguments. */
-	made.message = xstrdup(lines);
-	made.hint = xstrdup(hint);
-	failure_clear(f);
-	*f = made;
-	return code_errno(code);
+	return set(f, code, hint, lines, true);
 }
 
 int failure_set(struct failure *f, enum failure_code code, const char *hint, const char *format,

@@ -75,6 +75,7 @@ struct failure {
 	bool in_doubt;
 	bool local; /* the hint is a command or a log on the machine that has failed */
 	enum failure_cause cause;
+	bool detailed; /* the further lines of the message are details; see failure_set_lines() */
 };
 
 /* In the hints and reasons of a deploy, leased replaces these words by NEXT_REPEAT if the command
@@ -84,7 +85,7 @@ struct failure {
 /* The hint for a failure of the store. `ployzctl status` replaces it when it lists problems. */
 #define NEXT_STATUS "run `ployzctl status` to find the cause"
 
-#define FAILURE_INIT { FAILURE_NONE, NULL, NULL, NULL, false, false, CAUSE_NONE }
+#define FAILURE_INIT { FAILURE_NONE, NULL, NULL, NULL, false, false, CAUSE_NONE, false }
 
 /* Wire names of the codes, indexed by enum failure_code, NULL-terminated; [0] is "NONE". */
 extern const char *const failure_code_names[];
@@ -97,8 +98,8 @@ int failure_set(struct failure *f, enum failure_code code, const char *hint, con
 /* Like failure_set(), with a va_list. */
 int failure_vset(struct failure *f, enum failure_code code, const char *hint, const char *format,
 		 va_list args) _printf_(4, 0);
-/* Like failure_set(), for a message whose further lines are details. Each line must be free of a
- * user's line ends (str_line). */
+/* Like failure_set(), for a message whose further lines are details, such as the error output of a
+ * child process. Only such a failure is printed as several lines. */
 int failure_set_lines(struct failure *f, enum failure_code code, const char *hint,
 		      const char *lines);
 /* Moves `from` into `to` (which may be NULL) and leaves `from` empty. */

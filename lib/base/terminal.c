@@ -81,7 +81,7 @@ static void convert(struct strbuf *out, const unsigned char *s, size_t size, boo
 	}
 }
 
-static char *escaped(const char *text)
+char *terminal_escape(const char *text)
 {
 	struct strbuf out = STRBUF_INIT;
 
@@ -149,7 +149,7 @@ char *terminal_text(const char *text)
 {
 	_cleanup_free_ char *words = replaced && text ? with_words(text) : NULL;
 
-	return escaped(words ? words : text);
+	return terminal_escape(words ? words : text);
 }
 
 /* --- stdout and stderr */
@@ -268,6 +268,13 @@ void terminal_wrap(FILE *file, terminal_wrap_fn fn, size_t columns)
 	guard->columns = columns;
 }
 
+bool terminal_wraps(const FILE *file)
+{
+	const struct guard *guard = guard_of(file);
+
+	return guard && guard->columns;
+}
+
 int terminal_descriptor(const FILE *file)
 {
 	const struct guard *guard = guard_of(file);
@@ -311,6 +318,41 @@ void terminal_print(FILE *to, const char *format, ...)
 	fputs(safe, to);
 }
 
+void terminal_verbatim(FILE *to, const char *format, ...)
+{
+	_cleanup_free_ char *text = NULL, *safe = NULL;
+	va_list args;
+
+	va_start(args, format);
+	text = xvasprintf(format, args);
+	va_end(args);
+	safe = terminal_escape(text);
+	fprintf(to, "%s\n", safe);
+}
+
+void terminal_newline(FILE *to)
+{
+	fputc('\n', to);
+}
+
+void terminal_prompt(const char *question, const char *choices)
+{
+	_cleanup_free_ char *text = xasprintf("%s %s ", question, choices);
+	_cleanup_free_ char *safe = terminal_escape(text);
+
+	fputs(safe, stderr);
+	fflush(stderr);
+}
+
+void terminal_document(FILE *to, const char *text)
+{
+	_cleanup_(strbuf_clear) struct strbuf safe = STRBUF_INIT;
+
+	convert(&safe, (const unsigned char *)text, strlen(text), false);
+	if (safe.size)
+		terminal_raw(to, safe.text, safe.size);
+}
+
 void terminal_raw(FILE *to, const void *data, size_t size)
 {
 	struct guard *guard = guard_of(to);
@@ -330,7 +372,8 @@ void terminal_raw(FILE *to, const void *data, size_t size)
 
 void terminal_coloured(FILE *to, int colour, const char *name, const char *text)
 {
-	_cleanup_free_ char *safe_name = escaped(name), *safe = escaped(text), *line = NULL;
+	_cleanup_free_ char *safe_name = terminal_escape(name), *safe = terminal_escape(text),
+			    *line = NULL;
 
 	if (!colour) {
 		fprintf(to, "%s %s\n", safe_name, safe);

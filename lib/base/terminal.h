@@ -1,7 +1,7 @@
 /* Escapes terminal control characters in output.
  *
  * Text from containers, the engine and the bus may contain characters that move the cursor, hide
- * lines or inject input. */
+ * lines or inject input, and line ends that make it look like a line of the program's own. */
 #ifndef PLOYZ_TERMINAL_H
 #define PLOYZ_TERMINAL_H
 
@@ -13,6 +13,8 @@
  * hide text, and invalid bytes are escaped (`\u001b`, `\u202e`, `\xff`). JSON text still decodes to
  * the same value. NULL yields "". The caller owns the result. */
 char *terminal_text(const char *text);
+/* Like terminal_text(), without replacing words. */
+char *terminal_escape(const char *text);
 /* Sets the word substitutions that terminal_text(), terminal_print() and terminal_line() apply, to
  * show machine ids as names. Words inside a path or subject are not replaced. The map is borrowed
  * and its values are strings; NULL disables the replacement. */
@@ -26,10 +28,21 @@ typedef char *(*terminal_wrap_fn)(const char *line, size_t columns);
 /* Passes each subsequent line written to `file` (stdout or stderr) through `fn`, except raw output.
  * If `columns` is 0, lines are not wrapped. */
 void terminal_wrap(FILE *file, terminal_wrap_fn fn, size_t columns);
-/* These functions print one line of text; only terminal_line() appends a newline. Newlines inside
- * the arguments are escaped. */
+bool terminal_wraps(const FILE *file);
+/* These functions print one line of text; terminal_print() does not end it. Newlines in the format
+ * and in the arguments are escaped. */
 void terminal_print(FILE *to, const char *format, ...) _printf_(2, 3);
 void terminal_line(FILE *to, const char *format, ...) _printf_(2, 3);
+/* Like terminal_line(), without replacing words: for data, and for the result of terminal_text().
+ */
+void terminal_verbatim(FILE *to, const char *format, ...) _printf_(2, 3);
+/* Prints an empty line, or ends the line that terminal_print() has begun. */
+void terminal_newline(FILE *to);
+/* Prints `QUESTION CHOICES ` on stderr and flushes it, without replacing words. */
+void terminal_prompt(const char *question, const char *choices);
+/* Prints the content of a file, such as YAML or PEM, whose format defines its lines. Newlines are
+ * kept, other control characters are escaped, and no line is wrapped. */
+void terminal_document(FILE *to, const char *text);
 /* Prints a name (which may be padded) followed by one line of another program's output, without
  * replacing words. `colour` is the SGR code for the name, or 0 for none. */
 void terminal_coloured(FILE *to, int colour, const char *name, const char *text);

@@ -123,10 +123,11 @@ static void print_added(const struct operator_task *task, const struct operator_
 	if (task->ctl->options.json)
 		session_json(&operator_record_schema, record);
 	else
-		printf("operator %s: %s\n", record->name, scopes);
+		terminal_line(stdout, "operator %s: %s", record->name, scopes);
 	if (task->private_key && !task->ctl->options.json)
-		printf("  context  %s (contains the private key; share only with %s)\n", task->path,
-		       record->name);
+		terminal_line(stdout,
+			      "  context  %s (contains the private key; share only with %s)",
+			      task->path, record->name);
 	if (task->private_key)
 		warn_of_machine(task->ctl, record->name);
 }

@@ -129,10 +129,12 @@ static int change(struct ployzctl *ctl, enum subject_id subject, const void *req
 	if (ctl->options.json)
 		session_json(&secret_stored_schema, stored);
 	else if (stored->version)
-		printf("secret %s/%s: version %lld stored; it takes effect with the next deploy\n",
-		       stored->ns, stored->name, (long long)stored->version);
+		terminal_line(
+			stdout,
+			"secret %s/%s: version %lld stored; it takes effect with the next deploy",
+			stored->ns, stored->name, (long long)stored->version);
 	else
-		printf("secret %s/%s removed\n", stored->ns, stored->name);
+		terminal_line(stdout, "secret %s/%s removed", stored->ns, stored->name);
 	return EXIT_DONE;
 }
 

@@ -96,7 +96,7 @@ int verb_backup_key(struct ployzctl *ctl, const struct command *command)
 	if (ctl->options.json)
 		session_json_value(json_pack("{s:s}", "public_key", public_key));
 	else
-		puts(public_key);
+		terminal_verbatim(stdout, "%s", public_key);
 	return EXIT_DONE;
 }
 
@@ -169,9 +169,12 @@ static int show(const struct ployzctl *ctl, const char *path, const char *key_pa
 	if (backup_read(&backup, path, key_path, &failure) < 0)
 		return session_report(&failure);
 	backup_print(ctl, &backup);
-	if (!ctl->options.json && backup.origin->configuration)
-		printf("\nconfiguration of %s (Ployz %s):\n%s", backup.origin->machine,
-		       backup.origin->version, backup.origin->configuration);
+	if (!ctl->options.json && backup.origin->configuration) {
+		terminal_newline(stdout);
+		terminal_verbatim(stdout, "configuration of %s (Ployz %s):", backup.origin->machine,
+				  backup.origin->version);
+		terminal_document(stdout, backup.origin->configuration);
+	}
 	return EXIT_DONE;
 }
 

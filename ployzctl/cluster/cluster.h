@@ -18,18 +18,18 @@ char *quorum_observed_summary(const struct quorum *quorum, size_t machines, size
 /* Like quorum_observed_summary, but takes the number of answering stores from the plan, excluding
  * `except` (may be NULL). */
 char *quorum_plan_summary(const struct quorum_plan *plan, const char *except);
-char *quorum_machines_table(const struct quorum_plan *plan);
-char *quorum_streams_table(const struct quorum_plan *plan);
+void quorum_machines_table(FILE *to, const struct quorum_plan *plan);
+void quorum_streams_table(FILE *to, const struct quorum_plan *plan);
 /* Describes the requested change, plan->order, in one line. */
 char *quorum_order_text(const struct quorum_plan *plan);
 /* Returns the first problem of the quorum, or NULL if there is none. */
 char *quorum_problem(const struct quorum_plan *plan);
-/* Returns a table of the mirrors available for a recovery and the entries that each lacks. */
-char *recover_table(const struct quorum_plan *plan, uint64_t now_usec);
+/* Prints a table of the mirrors available for a recovery and the entries that each lacks. */
+void recover_table(FILE *to, const struct quorum_plan *plan, uint64_t now_usec);
 /* Both functions list the machines in rolling-upgrade order: the first as a NULL-terminated array,
  * the second as a table. */
 const struct probed_machine **upgrade_order(const struct quorum_plan *plan);
-char *upgrade_table(const struct quorum_plan *plan);
+void upgrade_table(FILE *to, const struct quorum_plan *plan);
 
 /* --- quorum-task.c: plans, submits and follows a change of the quorum */
 
@@ -99,9 +99,8 @@ int machine_stakes_check(struct ployzctl *ctl, const char *machine,
 
 /* --- machine.c */
 
-/* Formats a member as `field value` lines. `facts` and `region` may be NULL. The caller owns the
- * result. */
-char *machine_text(const struct member *member, const struct machine_facts *facts,
+/* Prints a member as `field value` lines. `facts` and `region` may be NULL. */
+void machine_print(FILE *to, const struct member *member, const struct machine_facts *facts,
 		   const struct region *region, uint64_t now_usec);
 extern const struct verb_options options_machine_ls;
 int verb_machine_ls(struct ployzctl *ctl, const struct command *command);
@@ -155,9 +154,8 @@ int verb_store_accept(struct ployzctl *ctl, const struct command *command);
 
 /* --- lease.c */
 
-/* Formats a lease as `field value` lines. `now_usec` is CLOCK_REALTIME. The caller owns the
- * result. */
-char *lease_text(const struct lease_view *view, uint64_t now_usec);
+/* Prints a lease as `field value` lines. `now_usec` is CLOCK_REALTIME. */
+void lease_print(FILE *to, const struct lease_view *view, uint64_t now_usec);
 int verb_lease_ls(struct ployzctl *ctl, const struct command *command);
 int verb_lease_show(struct ployzctl *ctl, const struct command *command);
 extern const struct verb_options options_lease_break;

@@ -111,7 +111,7 @@ static void on_interrupted(void *userdata)
 	struct drain *drain = userdata;
 	int code = EXIT_INTERRUPTED;
 
-	fputc('\n', stderr);
+	terminal_newline(stderr);
 	for (struct map_item *i = NULL; (i = map_next(&drain->jobs, i));) {
 		const struct drain_job *job = i->value;
 

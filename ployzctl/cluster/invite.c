@@ -80,7 +80,7 @@ static int invite(struct ployzctl *ctl, const struct invite_options *options)
 		session_json_value(
 			json_pack("{s:s, s:s}", "token", token, "lifetime", options->lifetime));
 	} else {
-		puts(token);
+		terminal_verbatim(stdout, "%s", token);
 		terminal_line(stderr, "the token admits one machine and expires in %s",
 			      options->lifetime);
 	}

@@ -62,58 +62,50 @@ int verb_lease_ls(struct ployzctl *ctl, _unused_ const struct command *command)
 
 /* --- show */
 
-static void add(struct strbuf *text, const char *what, const char *value)
+static void print_field(FILE *to, const char *what, const char *value)
 {
-	_cleanup_free_ char *safe = terminal_text(value);
-
 	if (value)
-		strbuf_printf(text, "%-10s %s\n", what, safe);
+		terminal_line(to, "%-10s %s", what, value);
 }
 
-char *lease_text(const struct lease_view *view, uint64_t now_usec)
+void lease_print(FILE *to, const struct lease_view *view, uint64_t now_usec)
 {
 	const struct lease *lease = &view->lease;
 	_cleanup_free_ char *age = age_of(lease->since, now_usec), *left = free_in(view);
 	_cleanup_free_ char *since = age ? xasprintf("%s (%s ago)", lease->since, age) : NULL;
 	_cleanup_free_ char *epoch = xasprintf("%" PRId64, lease->epoch);
-	struct strbuf text = STRBUF_INIT;
 
-	add(&text, "namespace", lease->ns);
+	print_field(to, "namespace", lease->ns);
 	if (view->error) {
-		add(&text, "state", "undecodable");
-		add(&text, "reason", view->error);
-		return strbuf_steal(&text);
+		print_field(to, "state", "undecodable");
+		print_field(to, "reason", view->error);
+		return;
 	}
-	add(&text, "state", lease_state_names[lease->state]);
-	add(&text, lease->state == LEASE_HELD ? "held by" : "last held", lease->operator_);
-	add(&text, "verb", lease->verb);
-	add(&text, "deploy", lease->deploy);
-	add(&text, "machine", lease->machine);
-	add(&text, "epoch", epoch);
-	add(&text, "since", since);
+	print_field(to, "state", lease_state_names[lease->state]);
+	print_field(to, lease->state == LEASE_HELD ? "held by" : "last held", lease->operator_);
+	print_field(to, "verb", lease->verb);
+	print_field(to, "deploy", lease->deploy);
+	print_field(to, "machine", lease->machine);
+	print_field(to, "epoch", epoch);
+	print_field(to, "since", since);
 	if (lease->state == LEASE_HELD) {
 		if (view->quiet_ms >= 0) {
 			_cleanup_free_ char *quiet =
 				duration_human((uint64_t)view->quiet_ms * 1000);
 			_cleanup_free_ char *renewed = xasprintf("%s ago", quiet);
 
-			add(&text, "renewed", renewed);
+			print_field(to, "renewed", renewed);
 		}
-		add(&text, "max wait", left);
+		print_field(to, "max wait", left);
 	}
-	return strbuf_steal(&text);
 }
 
 static void print_lease(const struct ployzctl *ctl, const struct lease_view *view)
 {
-	_cleanup_free_ char *text = NULL;
-
-	if (ctl->options.json) {
+	if (ctl->options.json)
 		session_json_value(older_fields(codec_encode(&lease_view_schema, view)));
-		return;
-	}
-	text = lease_text(view, time_now_usec());
-	fputs(text, stdout);
+	else
+		lease_print(stdout, view, time_now_usec());
 }
 
 int verb_lease_show(struct ployzctl *ctl, const struct command *command)
@@ -151,10 +143,9 @@ static bool confirm(const struct ployzctl *ctl, const char *ns, const struct lea
 		    int *ret_code)
 {
 	_cleanup_free_ char *what = xasprintf("break the lease of namespace %s", ns);
-	_cleanup_free_ char *text = lease_text(view, time_now_usec());
 
 	if (!ctl->options.yes)
-		fputs(text, stderr);
+		lease_print(stderr, view, time_now_usec());
 	return session_confirm(ctl->options.yes,
 			       "The deploy that holds the lease will fail. Break the lease?", what,
 			       ret_code);

@@ -101,15 +101,13 @@ int verb_machine_ls(struct ployzctl *ctl, const struct command *command)
 
 /* --- inspect */
 
-static void add(struct strbuf *text, const char *what, const char *value)
+static void print_field(FILE *to, const char *what, const char *value)
 {
-	_cleanup_free_ char *safe = terminal_text(value);
-
 	if (value && *value)
-		strbuf_printf(text, "%-10s %s\n", what, safe);
+		terminal_line(to, "%-10s %s", what, value);
 }
 
-static void add_facts(struct strbuf *text, const struct machine_facts *facts)
+static void print_facts(FILE *to, const struct machine_facts *facts)
 {
 	_cleanup_free_ char *memory = size_human(facts->memory);
 	_cleanup_free_ char *size = xasprintf("%lld CPUs, %s of memory, %s", (long long)facts->cpus,
@@ -117,13 +115,13 @@ static void add_facts(struct strbuf *text, const struct machine_facts *facts)
 	_cleanup_free_ char *endpoints = strv_join(facts->endpoints, ", ");
 	_cleanup_free_ char *features = strv_join(facts->features, ", ");
 
-	add(text, "size", size);
-	add(text, "version", facts->version);
-	add(text, "features", features);
-	add(text, "endpoints", endpoints);
+	print_field(to, "size", size);
+	print_field(to, "version", facts->version);
+	print_field(to, "features", features);
+	print_field(to, "endpoints", endpoints);
 }
 
-char *machine_text(const struct member *member, const struct machine_facts *facts,
+void machine_print(FILE *to, const struct member *member, const struct machine_facts *facts,
 		   const struct region *region, uint64_t now_usec)
 {
 	_cleanup_free_ char *labels = labels_text(&member->labels);
@@ -132,23 +130,21 @@ char *machine_text(const struct member *member, const struct machine_facts *fact
 	_cleanup_free_ char *where =
 		region ? xasprintf("%s (%s)", region->name, region_role_names[region->role])
 		       : xstrdup(member->region);
-	struct strbuf text = STRBUF_INIT;
 
-	add(&text, "name", member->name);
-	add(&text, "id", member->id);
-	add(&text, "state", life_cycle_names[member->life_cycle]);
-	add(&text, "changed by", member->operator_);
-	add(&text, "why", member->why);
-	add(&text, "region", where);
-	add(&text, "zone", member->zone);
-	add(&text, "labels", labels);
-	add(&text, "containers", member->subnet);
-	add(&text, "overlay", member->overlay);
-	add(&text, "store", member->seat ? "yes" : NULL);
-	add(&text, "since", since);
+	print_field(to, "name", member->name);
+	print_field(to, "id", member->id);
+	print_field(to, "state", life_cycle_names[member->life_cycle]);
+	print_field(to, "changed by", member->operator_);
+	print_field(to, "why", member->why);
+	print_field(to, "region", where);
+	print_field(to, "zone", member->zone);
+	print_field(to, "labels", labels);
+	print_field(to, "containers", member->subnet);
+	print_field(to, "overlay", member->overlay);
+	print_field(to, "store", member->seat ? "yes" : NULL);
+	print_field(to, "since", since);
 	if (facts)
-		add_facts(&text, facts);
-	return strbuf_steal(&text);
+		print_facts(to, facts);
 }
 
 static void print_instances(const struct snapshot *snapshot, const char *machine)
@@ -170,7 +166,6 @@ static void print_machine(const struct ployzctl *ctl, const struct snapshot *sna
 	const struct machine_facts *facts = snapshot_machine_facts(snapshot, member->id);
 	const struct region *region = NULL;
 	struct member shown;
-	_cleanup_free_ char *text = NULL;
 
 	for (size_t i = 0; i < snapshot->n_regions; i++)
 		if (streq(snapshot->regions[i]->name, member->region))
@@ -186,8 +181,7 @@ static void print_machine(const struct ployzctl *ctl, const struct snapshot *sna
 			session_json(&machine_facts_schema, facts);
 	} else {
 		names_show(ctl, false);
-		text = machine_text(&shown, facts, region, time_now_usec());
-		fputs(text, stdout);
+		machine_print(stdout, &shown, facts, region, time_now_usec());
 		print_instances(snapshot, member->id);
 	}
 }

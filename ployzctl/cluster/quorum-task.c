@@ -33,9 +33,8 @@ static void print_result(const struct quorum_task *task, const struct quorum_pla
 	} else {
 		_cleanup_free_ char *summary = quorum_plan_summary(
 			plan, task->request.verb == QUORUM_VACATE ? task->request.machine : NULL);
-		_cleanup_free_ char *streams = quorum_streams_table(plan);
 
-		fputs(streams, stdout);
+		quorum_streams_table(stdout, plan);
 		terminal_line(stdout, "%s", summary);
 		fflush(stdout);
 		if (task->request.verb == QUORUM_RECOVER && !task->request.backup)

@@ -96,7 +96,7 @@ static char *role_text(const struct quorum_plan *plan, const struct probed_machi
 	return xstrdup(role);
 }
 
-char *quorum_machines_table(const struct quorum_plan *plan)
+void quorum_machines_table(FILE *to, const struct quorum_plan *plan)
 {
 	static const char *const heading[] = { "MACHINE", "STORE", "ZONE", "RTT",
 					       "FREE",	  "NATS",  "NOTE", NULL };
@@ -118,10 +118,10 @@ char *quorum_machines_table(const struct quorum_plan *plan)
 			  probe ? probe->nats_version : NULL,
 			  probe ? view->unfit : "does not answer");
 	}
-	return table_render(&table);
+	table_write(to, &table);
 }
 
-char *quorum_streams_table(const struct quorum_plan *plan)
+void quorum_streams_table(FILE *to, const struct quorum_plan *plan)
 {
 	static const char *const heading[] = { "STREAM",  "SEQUENCE", "LEADER", "REPLICAS",
 					       "CURRENT", "LAG",      NULL };
@@ -145,7 +145,7 @@ char *quorum_streams_table(const struct quorum_plan *plan)
 		lag = xasprintf("%lld", (long long)most);
 		table_row(&table, view->stream, sequence, view->leader, replicas, current, lag);
 	}
-	return table_render(&table);
+	table_write(to, &table);
 }
 
 char *quorum_order_text(const struct quorum_plan *plan)
@@ -258,7 +258,7 @@ static void add_mirror(struct table *table, const struct quorum_plan *plan,
 		  missing);
 }
 
-char *recover_table(const struct quorum_plan *plan, uint64_t now_usec)
+void recover_table(FILE *to, const struct quorum_plan *plan, uint64_t now_usec)
 {
 	static const char *const heading[] = { "STREAM", "MIRROR", "GENERATION", "SEQUENCE",
 					       "AGE",	 "USED",   "LACKS",	 NULL };
@@ -274,7 +274,7 @@ char *recover_table(const struct quorum_plan *plan, uint64_t now_usec)
 			if (mirror)
 				add_mirror(&table, plan, &plan->machines[k], mirror, now_usec);
 		}
-	return table_render(&table);
+	table_write(to, &table);
 }
 
 /* --- upgrade */
@@ -304,8 +304,8 @@ const struct probed_machine **upgrade_order(const struct quorum_plan *plan)
 	return order;
 }
 
-/* Adds a line for each feature of ployzctl or of a machine that another machine lacks. */
-static void add_features(struct strbuf *text, const struct probed_machine *const *order)
+/* Prints a line for each feature of ployzctl or of a machine that another machine lacks. */
+static void print_features(FILE *to, const struct probed_machine *const *order)
 {
 	_cleanup_(strv_freep) char **known = strv_copy(features_supported);
 
@@ -316,27 +316,24 @@ static void add_features(struct strbuf *text, const struct probed_machine *const
 				strv_push_unique(&known, xstrdup(*name));
 	for (char **name = known; *name; name++) {
 		_cleanup_(strv_freep) char **machines = NULL;
-		_cleanup_free_ char *list = NULL, *safe = NULL;
+		_cleanup_free_ char *list = NULL;
 
 		for (size_t i = 0; order[i]; i++)
 			if (order[i]->probe && !strv_contains(order[i]->probe->features, *name))
 				strv_push(&machines, xstrdup(order[i]->name ? order[i]->name
 									    : order[i]->machine));
 		list = strv_join(machines, ", ");
-		safe = terminal_text(list);
 		if (machines)
-			strbuf_printf(text, "feature %s is missing on %s\n", *name, safe);
+			terminal_line(to, "feature %s is missing on %s", *name, list);
 	}
 }
 
-char *upgrade_table(const struct quorum_plan *plan)
+void upgrade_table(FILE *to, const struct quorum_plan *plan)
 {
 	static const char *const heading[] = { "MACHINE",	   "PLOYZ", "NATS", "STORE",
 					       "BEFORE UPGRADING", NULL };
 	_cleanup_free_ const struct probed_machine **order = upgrade_order(plan);
 	_cleanup_(table_clear) struct table table;
-	_cleanup_free_ char *rendered = NULL;
-	struct strbuf text = STRBUF_INIT;
 
 	table_init(&table, heading);
 	table.optional = "NATS";
@@ -347,8 +344,6 @@ char *upgrade_table(const struct quorum_plan *plan)
 		table_row(&table, view->name, view->probe ? view->probe->version : NULL,
 			  view->probe ? view->probe->nats_version : NULL, role, note);
 	}
-	rendered = table_render(&table);
-	strbuf_puts(&text, rendered);
-	add_features(&text, order);
-	return strbuf_steal(&text);
+	table_write(to, &table);
+	print_features(to, order);
 }

@@ -25,18 +25,6 @@ const struct verb_options options_recover = { recover_rows, sizeof(struct quorum
 
 /* --- printing a plan */
 
-/* Prints `table`, or the plan with --json, and frees `table`. Returns false with --json, in which
- * case the caller must print no further text. */
-static bool print_plan(const struct ployzctl *ctl, const struct quorum_plan *plan, char *table)
-{
-	if (ctl->options.json)
-		session_json(&quorum_plan_schema, plan);
-	else
-		fputs(table, stdout);
-	free(table);
-	return !ctl->options.json;
-}
-
 /* Returns the exit code, after printing the quorum's problem if it has one. */
 static int report_problem(const struct ployzctl *ctl, const struct quorum_plan *plan,
 			  const char *hint)
@@ -67,13 +55,17 @@ static bool may_be_electing(const struct quorum_plan *plan)
 
 static int show(const struct ployzctl *ctl, const struct quorum_plan *plan)
 {
-	_cleanup_free_ char *streams = quorum_streams_table(plan);
 	_cleanup_free_ char *summary = quorum_plan_summary(plan, NULL);
 
-	if (print_plan(ctl, plan, quorum_machines_table(plan))) {
-		if (plan->n_streams)
-			printf("\n%s", streams);
-		puts("");
+	if (ctl->options.json) {
+		session_json(&quorum_plan_schema, plan);
+	} else {
+		quorum_machines_table(stdout, plan);
+		if (plan->n_streams) {
+			terminal_newline(stdout);
+			quorum_streams_table(stdout, plan);
+		}
+		terminal_newline(stdout);
 		terminal_line(stdout, "%s", summary);
 	}
 	if (plan->n_streams < STREAMS_COUNT && !plan->running && may_be_electing(plan)) {
@@ -98,37 +90,52 @@ static int show_order(const struct ployzctl *ctl, const struct quorum_plan *plan
 
 	if (plan->running)
 		return report_problem(ctl, plan, "repeat the command when the change has finished");
-	if (print_plan(ctl, plan, quorum_machines_table(plan)))
+	if (ctl->options.json) {
+		session_json(&quorum_plan_schema, plan);
+	} else {
+		quorum_machines_table(stdout, plan);
 		terminal_line(stdout, "plan: %s", text ? text : "nothing to change");
+	}
 	return plan->order ? EXIT_NO : EXIT_DONE;
 }
 
 static int show_upgrade(const struct ployzctl *ctl, const struct quorum_plan *plan)
 {
-	if (print_plan(ctl, plan, upgrade_table(plan)))
-		puts("upgrade one machine at a time, in this order; use `ployzctl upgrade run` to "
-		     "do so automatically");
+	if (ctl->options.json) {
+		session_json(&quorum_plan_schema, plan);
+	} else {
+		upgrade_table(stdout, plan);
+		terminal_line(stdout, "upgrade one machine at a time, in this order; use `ployzctl "
+				      "upgrade run` to "
+				      "do so automatically");
+	}
 	return report_problem(ctl, plan, "fix this before the upgrade");
 }
 
 static int confirm_recovery(const struct ployzctl *ctl, const struct quorum_plan *plan)
 {
-	static const char question[] =
+	static const char *const warnings[] = {
 		"Entries missing from these mirrors will be lost permanently, even if the old "
-		"stores come back.\n"
-		"Make sure that the old stores are down, not just cut off from this machine.\n"
-		"Create a new store on this machine?";
+		"stores come back.",
+		"Make sure that the old stores are down, not just cut off from this machine.",
+		NULL,
+	};
 	int code = EXIT_DONE;
 
-	if (print_plan(ctl, plan, recover_table(plan, time_now_usec())))
+	if (ctl->options.json) {
+		session_json(&quorum_plan_schema, plan);
+	} else {
+		recover_table(stdout, plan, time_now_usec());
 		for (size_t i = 0; i < plan->n_machines; i++)
 			if (!plan->machines[i].probe)
 				terminal_line(
 					stdout,
 					"machine %s does not answer: its mirrors may be fresher",
 					plan->machines[i].name);
+	}
 	fflush(stdout);
-	session_confirm(ctl->options.yes, question, "recover the store", &code);
+	session_confirm_warned(ctl->options.yes, warnings, "Create a new store on this machine?",
+			       "recover the store", &code);
 	return code;
 }
 

@@ -188,15 +188,21 @@ static void warn_unopened(const char *secret)
 
 static bool confirm(const struct restore *restore, bool yes, int *ret_code)
 {
-	static const char on_new[] = "The machines in the backup will be marked as removed, and no "
-				     "instances will be started.\n"
-				     "Their volumes are lost to the cluster until you adopt them; "
-				     "`ployzctl doctor` names each one after the restore.\n"
-				     "Replace the store of this machine with the backup?";
-	static const char on_member[] =
-		"Deploys and changes to secrets made since the backup will be lost permanently.\n"
-		"Make sure that the old stores are down, not just cut off from this machine.\n"
-		"Create a new store on this machine?";
+	static const char *const on_new[] = {
+		"The machines in the backup will be marked as removed, and no instances will be "
+		"started.",
+		"Their volumes are lost to the cluster until you adopt them; `ployzctl doctor` "
+		"names each one after the restore.",
+		NULL,
+	};
+	static const char *const on_member[] = {
+		"Deploys and changes to secrets made since the backup will be lost permanently.",
+		"Make sure that the old stores are down, not just cut off from this machine.",
+		NULL,
+	};
+	const char *question = restore->new_machine
+				       ? "Replace the store of this machine with the backup?"
+				       : "Create a new store on this machine?";
 	const struct probed_machine *freshest =
 		quorum_plan_freshest(restore->plan, STREAM_INTENT, NULL);
 
@@ -210,8 +216,8 @@ static bool confirm(const struct restore *restore, bool yes, int *ret_code)
 			      freshest->name);
 	for (char **name = restore->unopened; name && *name; name++)
 		warn_unopened(*name);
-	return session_confirm(yes, restore->new_machine ? on_new : on_member, "restore the backup",
-			       ret_code);
+	return session_confirm_warned(yes, restore->new_machine ? on_new : on_member, question,
+				      "restore the backup", ret_code);
 }
 
 static int run(struct restore *restore, bool yes)

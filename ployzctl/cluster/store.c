@@ -172,13 +172,14 @@ const struct verb_options options_store_accept = { accept_rows, sizeof(struct st
 
 int verb_store_accept(struct ployzctl *ctl, const struct command *command)
 {
-	static const char question[] =
+	static const char *const warnings[] = {
 		"The store is missing entries that this cluster has already seen. Gateways, "
-		"resolvers and deploys still work with the last known state.\n"
+		"resolvers and deploys still work with the last known state.",
 		"If you accept the store, the missing entries will be dropped, and their routes "
-		"and names will no longer be served.\n"
-		"If a backup or a local mirror exists, restore the store from it instead.\n"
-		"Accept the store as it is?";
+		"and names will no longer be served.",
+		"If a backup or a local mirror exists, restore the store from it instead.",
+		NULL,
+	};
 	const struct store_options *options = command->options;
 	const struct store_accept_request request = { .why = ctl->options.why,
 						      .force = options->force };
@@ -186,7 +187,8 @@ int verb_store_accept(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(store_accepted_freep) struct store_accepted *accepted = NULL;
 	int code = EXIT_DONE;
 
-	if (!session_confirm(ctl->options.yes, question, "accept the store", &code))
+	if (!session_confirm_warned(ctl->options.yes, warnings, "Accept the store as it is?",
+				    "accept the store", &code))
 		return code;
 	code = session_open(ctl);
 	if (code)

@@ -16,7 +16,7 @@ static void offer(struct completion *c, const char *word, const char *suffix, co
 		xasprintf("%.*s%s%s", (int)(c->prefix - c->current), c->current, word, suffix);
 
 	if (str_starts(text, c->current) && !map_put(&c->offered, text, c))
-		printf("%s%s%s\n", text, note ? "\t" : "", note ? note : "");
+		terminal_verbatim(stdout, "%s%s%s", text, note ? "\t" : "", note ? note : "");
 }
 
 /* Offers the second words of a family, or without one all first words. */
@@ -64,9 +64,9 @@ static void offer_values(struct completion *c, const char *verb, const char *pla
 		words = strv_split(placeholder, "|");
 	offer_all(c, words, kind.suffix);
 	if (kind.names & COMPLETE_FILE)
-		puts(":files");
+		terminal_line(stdout, ":files");
 	if (kind.names & COMPLETE_DIRECTORY)
-		puts(":directories");
+		terminal_line(stdout, ":directories");
 }
 
 /* `plain` has the earlier words that are not options, including those of the verb. */

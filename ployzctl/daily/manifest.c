@@ -26,10 +26,12 @@ static int print(const struct ployzctl *ctl, const char *ns, const struct revisi
 		return EXIT_DONE;
 	}
 	if (has_secrets(revision->content->manifest))
-		puts("# A secret with a `version` keeps that value; remove the key to get the "
-		     "latest.");
+		terminal_line(
+			stdout,
+			"# A secret with a `version` keeps that value; remove the key to get the "
+			"latest.");
 	text = document_yaml(json);
-	terminal_raw(stdout, text, strlen(text));
+	terminal_document(stdout, text);
 	return EXIT_DONE;
 }
 

@@ -176,7 +176,7 @@ static int sweep_pending(struct ployzctl *ctl)
 			strv_push_unique(&namespaces, xstrdup(record->ns));
 	}
 	if (!namespaces && !ctl->options.json)
-		puts("no clean-up is pending");
+		terminal_line(stdout, "no clean-up is pending");
 	for (char **ns = namespaces; ns && *ns; ns++) {
 		const int code = sweep(ctl, *ns);
 

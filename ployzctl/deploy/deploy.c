@@ -5,33 +5,33 @@
 /* Prints the plan without its refusals, because the error message that follows lists them. */
 static void show_plan(const struct deploy_task *task, const struct plan *plan)
 {
-	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 	struct plan shown = *plan;
 
 	if (task->ctl->options.json)
 		return;
 	shown.changes = plan->changes || plan->n_refusals;
 	shown.n_refusals = 0;
-	tree_plan(&shown, task->source, &text);
-	fputs(text.text, task->ctl->options.dry_run ? stdout : stderr);
+	tree_print(task->ctl->options.dry_run ? stdout : stderr, &shown, task->source);
 }
 
 int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
 {
 	_cleanup_(strv_freep) char **lines = tree_refusals(plan, task->source);
-	_cleanup_free_ char *reasons = strv_join(lines, "\n");
+	const char *first = lines ? lines[0] : "";
+	char *const *others = lines ? lines + 1 : NULL;
 	const char *verb = streq(task->verb, "rollback") ? "roll back" : task->verb;
 
 	if (task->relocation && plan->n_refusals &&
 	    (plan->refusals[0].complete || older_text_is_complete(&plan->refusals[0])))
-		return session_refuse_lines(FAILURE_REFUSED, NULL, "%s", reasons);
+		return session_refuse_details(FAILURE_REFUSED, NULL, others, "%s", first);
 	if (task->relocation && task->relocation->service)
-		return session_refuse_lines(FAILURE_REFUSED, NULL, "cannot migrate %s/%s: %s",
-					    plan->ns, task->relocation->service, reasons);
+		return session_refuse_details(FAILURE_REFUSED, NULL, others,
+					      "cannot migrate %s/%s: %s", plan->ns,
+					      task->relocation->service, first);
 	if (task->lineage || streq(verb, "promote"))
 		verb = "deploy";
-	return session_refuse_lines(plan_failure_code(plan), NULL, "cannot %s namespace %s: %s",
-				    verb, plan->ns, reasons);
+	return session_refuse_details(plan_failure_code(plan), NULL, others,
+				      "cannot %s namespace %s: %s", verb, plan->ns, first);
 }
 
 int deploy_task_plan(struct deploy_task *task)

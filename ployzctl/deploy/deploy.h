@@ -18,8 +18,10 @@ int manifest_file_adapt(struct manifest *manifest, const char *ns, const struct 
 
 /* --- tree.c (pure): a plan as a tree, with the reason for each slot */
 
-/* If `source` is not NULL, each refusal is prefixed with its position in the manifest. */
-void tree_plan(const struct plan *plan, const struct node *source, struct strbuf *to);
+/* Returns the lines, which are not escaped yet; the caller owns the list. If `source` is not NULL,
+ * each refusal is prefixed with its position in the manifest. */
+char **tree_plan(const struct plan *plan, const struct node *source);
+void tree_print(FILE *to, const struct plan *plan, const struct node *source);
 /* Returns one line per refusal, sorted by position. The caller owns the list. */
 char **tree_refusals(const struct plan *plan, const struct node *source);
 
@@ -217,9 +219,8 @@ struct differences {
 };
 void release_diff(const struct release *from, const struct release *to, struct differences *ret);
 void differences_clear(struct differences *differences);
-/* Formats the differences as lines marked `+`, `-` or `~`, grouped by part. The caller owns the
- * result. */
-char *differences_text(const struct differences *differences);
+/* Prints the differences as lines marked `+`, `-` or `~`, grouped by part. */
+void differences_print(FILE *to, const struct differences *differences);
 
 /* --- deploy.c: the int functions return 0, or an exit code after printing an error */
 
@@ -322,7 +323,7 @@ void ns_note_volumes(const struct head *head);
 /* Applies KEY=VALUE changes to a policy; KEY= restores the default. Returns 0, or a negative errno
  * and sets `failure`. */
 int policy_apply(struct policy **policy, char *const *changes, struct failure *failure);
-char *policy_text(const struct policy *policy); /* owned by the caller */
+void policy_print(FILE *to, const struct policy *policy);
 extern const struct verb_options options_ns_policy;
 int verb_ns_policy(struct ployzctl *ctl, const struct command *command);
 

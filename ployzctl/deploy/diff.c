@@ -15,12 +15,11 @@ static void print_json(const char *ns, const struct differences *differences)
 static void print_text(const char *ns, const struct revision *revisions,
 		       const struct differences *differences)
 {
-	_cleanup_free_ char *text = differences_text(differences);
-
-	printf("namespace %s: revision %lld (deploy %s) to revision %lld (deploy %s)\n%s", ns,
-	       (long long)revisions[0].number, revisions[0].deploy ? revisions[0].deploy : "-",
-	       (long long)revisions[1].number, revisions[1].deploy ? revisions[1].deploy : "-",
-	       text);
+	terminal_line(
+		stdout, "namespace %s: revision %lld (deploy %s) to revision %lld (deploy %s)", ns,
+		(long long)revisions[0].number, revisions[0].deploy ? revisions[0].deploy : "-",
+		(long long)revisions[1].number, revisions[1].deploy ? revisions[1].deploy : "-");
+	differences_print(stdout, differences);
 }
 
 /* A revision that never had a manifest is treated as empty. A revision whose manifest was dropped

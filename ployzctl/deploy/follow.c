@@ -438,9 +438,10 @@ static void on_interrupted(void *userdata)
 	for (size_t i = 0; f->ended && i < ARRAY_SIZE(f->restarts); i++)
 		if (f->restarts[i] && !f->restarts[i]->ended)
 			f = f->restarts[i];
-	fprintf(stderr,
-		"\n"
-		"ployzctl: detached while deploy %s continues; run `ployzctl deploy attach %s`\n",
+	terminal_newline(stderr);
+	terminal_line(
+		stderr,
+		"ployzctl: detached while deploy %s continues; run `ployzctl deploy attach %s`",
 		f->deploy, f->deploy);
 	finish(f, EXIT_NO);
 }

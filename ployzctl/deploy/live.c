@@ -136,14 +136,15 @@ static void erase(struct live *live)
 	live->drawn = 0;
 }
 
-/* Draws one line of the block. `text` is already escaped. The line is truncated to the terminal
- * width, because erase() would miscount a line that wraps. */
+/* Draws one line of the block. The line is truncated to the terminal width, because
+ * erase() would miscount a line that wraps. */
 static void draw_line(struct live *live, const char *text)
 {
 	size_t columns = fit_terminal(terminal_descriptor(live->to));
-	size_t bytes = fit_prefix(text, (columns ? columns : USUAL_COLUMNS) - 1);
+	_cleanup_free_ char *safe = terminal_escape(text);
+	size_t bytes = fit_prefix(safe, (columns ? columns : USUAL_COLUMNS) - 1);
 
-	terminal_control(live->to, "%.*s\n", (int)bytes, text);
+	terminal_control(live->to, "%.*s\n", (int)bytes, safe);
 	live->drawn++;
 }
 
@@ -176,12 +177,15 @@ void live_tick(struct live *live)
 	draw(live);
 }
 
-static void print_above(struct live *live, const char *line)
+/* `line` is a result of terminal_text(). The lines in `more`, which may be NULL, have no label. */
+static void print_above(struct live *live, const char *line, char *const *more)
 {
 	if (live->animated)
 		erase(live);
-	fprintf(live->to, "%s%s%s\n", live->label ? live->label : "", live->label ? ": " : "",
-		line);
+	terminal_verbatim(live->to, "%s%s%s", live->label ? live->label : "",
+			  live->label ? ": " : "", line);
+	for (; more && *more; more++)
+		terminal_line(live->to, "%s", *more);
 	if (live->animated)
 		draw(live);
 	fflush(live->to);
@@ -196,7 +200,7 @@ void live_print(struct live *live, const char *format, ...)
 	text = xvasprintf(format, args);
 	va_end(args);
 	safe = terminal_text(text);
-	print_above(live, safe);
+	print_above(live, safe, NULL);
 }
 
 /* --- events */
@@ -290,12 +294,10 @@ static bool copy_changed(struct live *live, const struct progress *p)
 
 static void show_plan(struct live *live, const struct plan *plan)
 {
-	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	_cleanup_(strv_freep) char **lines = tree_plan(plan, NULL);
+	_cleanup_free_ char *heading = terminal_text(lines[0]);
 
-	tree_plan(plan, NULL, &text);
-	if (text.size)
-		text.text[text.size - 1] = '\0';
-	print_above(live, text.text);
+	print_above(live, heading, lines + 1);
 }
 
 static void show(struct live *live, const struct progress *p)

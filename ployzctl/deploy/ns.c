@@ -159,7 +159,7 @@ static void show_head(const struct head *head, uint64_t sequence)
 			      head->from ? head->from : "-", head->verb ? head->verb : "deploy",
 			      head->deploy ? head->deploy : "-");
 	} else {
-		puts("revision   none, nothing committed yet");
+		terminal_line(stdout, "revision   none, nothing committed yet");
 	}
 	if (head->why)
 		terminal_line(stdout, "why        %s", head->why);

@@ -109,11 +109,11 @@ static int report_failure(const struct deploy *record)
 		next = xasprintf("%s%srun `ployzctl logs --deploy %s` to see the container output",
 				 failure.hint ? failure.hint : "", failure.hint ? "; " : "",
 				 record->deploy);
-	code = session_refuse_lines(failure.code ? (enum failure_code)failure.code : FAILURE_FAILED,
-				    next ? next : failure.hint,
-				    "deploy %s of namespace %s %s%s: %s", record->deploy,
-				    record->ns, state, unchanged ? ", nothing changed" : "",
-				    failure.message ? failure.message : "no reason given");
+	code = session_refuse(failure.code ? (enum failure_code)failure.code : FAILURE_FAILED,
+			      next ? next : failure.hint, "deploy %s of namespace %s %s%s: %s",
+			      record->deploy, record->ns, state,
+			      unchanged ? ", nothing changed" : "",
+			      failure.message ? failure.message : "no reason given");
 	outcome_effects(stderr, record);
 	switch ((enum deploy_phase)record->phase) {
 	case DEPLOY_UNKNOWN:
@@ -156,7 +156,7 @@ static int report_left(const struct deploy *record, int code)
 {
 	_cleanup_free_ char *hint =
 		xasprintf("run `ployzctl deploy sweep %s` when every machine answers", record->ns);
-	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	_cleanup_(strv_freep) char **details = NULL;
 
 	if (!record->n_left)
 		return code;
@@ -164,27 +164,24 @@ static int report_left(const struct deploy *record, int code)
 		const struct left *left = &record->left[i];
 		const char *reason = outcome_detail(record, left->reason);
 
-		strbuf_printf(&text, "\n%s on machine %s%s%s", left->instance, left->machine,
-			      reason ? ": " : "", reason ? reason : "");
+		strv_push(&details, xasprintf("%s on machine %s%s%s", left->instance, left->machine,
+					      reason ? ": " : "", reason ? reason : ""));
 	}
-	session_refuse_lines(FAILURE_CLEANUP_PENDING, hint,
-			     "%zu instance%s of namespace %s not removed%s", record->n_left,
-			     record->n_left == 1 ? "" : "s", record->ns, text.text);
+	session_refuse_details(FAILURE_CLEANUP_PENDING, hint, details,
+			       "%zu instance%s of namespace %s not removed", record->n_left,
+			       record->n_left == 1 ? "" : "s", record->ns);
 	return code == EXIT_DONE ? EXIT_CLEANUP_PENDING : code;
 }
 
 static int report_unserved(const struct deploy *record, int code)
 {
-	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 	size_t n = strv_count(record->unserved);
 
 	if (!n)
 		return code;
-	for (char **route = record->unserved; *route; route++)
-		strbuf_printf(&text, "\n%s", *route);
-	session_refuse_lines(FAILURE_NOT_READY, "run `ployzctl route ls`",
-			     "%zu route%s of namespace %s not served%s", n, n == 1 ? "" : "s",
-			     record->ns, text.text);
+	session_refuse_details(FAILURE_NOT_READY, "run `ployzctl route ls`", record->unserved,
+			       "%zu route%s of namespace %s not served", n, n == 1 ? "" : "s",
+			       record->ns);
 	return code == EXIT_DONE ? EXIT_NO : code;
 }
 

@@ -107,48 +107,46 @@ int policy_apply(struct policy **policy, char *const *changes, struct failure *f
 	return 0;
 }
 
-static void add(struct strbuf *text, const char *what, char *value)
+static void print_field(FILE *to, const char *what, char *value)
 {
-	_cleanup_free_ char *owned = value, *safe = terminal_text(value);
+	_cleanup_free_ char *owned = value;
 
-	strbuf_printf(text, "%-10s %s\n", what, safe);
+	terminal_line(to, "%-10s %s", what, value);
 }
 
-char *policy_text(const struct policy *policy)
+void policy_print(FILE *to, const struct policy *policy)
 {
 	_cleanup_free_ char *privileges = policy_privileges(policy);
-	struct strbuf text = STRBUF_INIT;
 
-	add(&text, "namespace", xstrdup(policy->ns));
-	add(&text, "instances",
-	    policy->instances ? xasprintf("%" PRId64, policy->instances) : xstrdup("no limit"));
-	add(&text, "memory", policy->memory ? size_human(policy->memory) : xstrdup("no limit"));
-	add(&text, "cpus", policy->cpus > 0 ? xasprintf("%g", policy->cpus) : xstrdup("no limit"));
-	add(&text, "log", policy->log ? size_human(policy->log) : xstrdup("no limit"));
-	add(&text, "secrets", size_human(policy->secrets ? policy->secrets : POLICY_SECRETS));
-	add(&text, "ports", policy_ports(policy));
+	print_field(to, "namespace", xstrdup(policy->ns));
+	print_field(to, "instances",
+		    policy->instances ? xasprintf("%" PRId64, policy->instances)
+				      : xstrdup("no limit"));
+	print_field(to, "memory",
+		    policy->memory ? size_human(policy->memory) : xstrdup("no limit"));
+	print_field(to, "cpus",
+		    policy->cpus > 0 ? xasprintf("%g", policy->cpus) : xstrdup("no limit"));
+	print_field(to, "log", policy->log ? size_human(policy->log) : xstrdup("no limit"));
+	print_field(to, "secrets", size_human(policy->secrets ? policy->secrets : POLICY_SECRETS));
+	print_field(to, "ports", policy_ports(policy));
 	if (*privileges)
-		add(&text, "privileges", xstrdup(privileges + 1));
+		print_field(to, "privileges", xstrdup(privileges + 1));
 	if (policy->at)
-		add(&text, "set",
-		    xasprintf("by %s at %s%s%s",
-			      policy->operator_ ? policy->operator_ : "an unnamed operator",
-			      policy->at, policy->why ? ": " : "", policy->why ? policy->why : ""));
-	return strbuf_steal(&text);
+		print_field(to, "set",
+			    xasprintf("by %s at %s%s%s",
+				      policy->operator_ ? policy->operator_ : "an unnamed operator",
+				      policy->at, policy->why ? ": " : "",
+				      policy->why ? policy->why : ""));
 }
 
 /* --- the verb */
 
 static int show(const struct ployzctl *ctl, const struct policy *policy)
 {
-	_cleanup_free_ char *text = NULL;
-
-	if (ctl->options.json) {
+	if (ctl->options.json)
 		session_json(&policy_schema, policy);
-	} else {
-		text = policy_text(policy);
-		fputs(text, stdout);
-	}
+	else
+		policy_print(stdout, policy);
 	return EXIT_DONE;
 }
 

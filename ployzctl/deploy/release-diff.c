@@ -188,36 +188,32 @@ static char *shown(const char *field, const char *value)
 		return xasprintf("%.*s", (int)(colon - value) + 1 + DIGEST_SHOWN, value);
 	if (strchr(value, '\n') || text_width(value) > SHOWN_MAX)
 		return xasprintf("(%zu bytes)", strlen(value));
-	return terminal_text(*value ? value : "(empty)");
+	return xstrdup(*value ? value : "(empty)");
 }
 
-char *differences_text(const struct differences *differences)
+void differences_print(FILE *to, const struct differences *differences)
 {
-	struct strbuf text = STRBUF_INIT;
 	const char *part = NULL;
 
 	for (size_t i = 0; i < differences->count; i++) {
 		const struct difference *d = &differences->items[i];
-		_cleanup_free_ char *from = d->from ? shown(d->field, d->from) : NULL;
-		_cleanup_free_ char *to = d->to ? shown(d->field, d->to) : NULL;
-		_cleanup_free_ char *field = terminal_text(d->field);
-		_cleanup_free_ char *part_name = terminal_text(d->part);
+		_cleanup_free_ char *before = d->from ? shown(d->field, d->from) : NULL;
+		_cleanup_free_ char *after = d->to ? shown(d->field, d->to) : NULL;
 
 		if (!d->field) {
-			strbuf_printf(&text, "%s %s (%s)\n", from ? "-" : "+", part_name,
-				      from ? from : to);
+			terminal_line(to, "%s %s (%s)", before ? "-" : "+", d->part,
+				      before ? before : after);
 			continue;
 		}
 		if (!streq(part, d->part))
-			strbuf_printf(&text, "~ %s\n", part_name);
+			terminal_line(to, "~ %s", d->part);
 		part = d->part;
-		if (from && to)
-			strbuf_printf(&text, "    ~ %s: %s to %s\n", field, from, to);
+		if (before && after)
+			terminal_line(to, "    ~ %s: %s to %s", d->field, before, after);
 		else
-			strbuf_printf(&text, "    %s %s: %s\n", from ? "-" : "+", field,
-				      from ? from : to);
+			terminal_line(to, "    %s %s: %s", before ? "-" : "+", d->field,
+				      before ? before : after);
 	}
 	if (!differences->count)
-		strbuf_puts(&text, "  no difference\n");
-	return strbuf_steal(&text);
+		terminal_line(to, "  no difference");
 }

@@ -8,30 +8,32 @@ static const char *const signs[] = {
 	[SLOT_REMOVE] = "-",
 };
 
-static void slot_line(const struct plan_slot *slot, struct strbuf *to)
+static void slot_lines(const struct plan_slot *slot, char ***lines)
 {
-	strbuf_printf(to, "    %s %lld %s", signs[slot->action], (long long)slot->slot,
+	struct strbuf line = STRBUF_INIT;
+
+	strbuf_printf(&line, "    %s %lld %s", signs[slot->action], (long long)slot->slot,
 		      slot_action_names[slot->action]);
 	if (slot->machine)
-		strbuf_printf(to, " %s %s", slot->action == SLOT_REMOVE ? "from" : "on",
+		strbuf_printf(&line, " %s %s", slot->action == SLOT_REMOVE ? "from" : "on",
 			      slot->machine);
 	if (slot->from && !streq(slot->from, slot->machine))
-		strbuf_printf(to, " (was on %s)", slot->from);
+		strbuf_printf(&line, " (was on %s)", slot->from);
 	if (slot->why)
-		strbuf_printf(to, ": %s", slot->why);
-	strbuf_puts(to, "\n");
+		strbuf_printf(&line, ": %s", slot->why);
+	strv_push(lines, strbuf_steal(&line));
 	if (slot->stays)
-		strbuf_printf(to, "        stays: %s%s%s\n", slot->stays,
-			      slot->stays_hint ? "; " : "",
-			      slot->stays_hint ? slot->stays_hint : "");
+		strv_push(lines, xasprintf("        stays: %s%s%s", slot->stays,
+					   slot->stays_hint ? "; " : "",
+					   slot->stays_hint ? slot->stays_hint : ""));
 	if ((slot->action == SLOT_REPLACE || slot->action == SLOT_REMOVE) &&
 	    slot->update != UPDATE_DEFAULT)
-		strbuf_printf(to, "        %s%s%s\n", update_order_names[slot->update],
-			      slot->why_update ? ": " : "",
-			      slot->why_update ? slot->why_update : "");
+		strv_push(lines, xasprintf("        %s%s%s", update_order_names[slot->update],
+					   slot->why_update ? ": " : "",
+					   slot->why_update ? slot->why_update : ""));
 }
 
-static void slots(const struct plan *plan, struct strbuf *to)
+static void slots(const struct plan *plan, char ***lines)
 {
 	const char *service = NULL;
 	bool removing = false;
@@ -43,95 +45,98 @@ static void slots(const struct plan *plan, struct strbuf *to)
 		/* Removals come last in the plan, so their service heading may have to be
 		 * repeated. */
 		if (!streq(service, slot->service) || removed != removing)
-			strbuf_printf(to, "  %s\n", slot->service);
+			strv_push(lines, xasprintf("  %s", slot->service));
 		service = slot->service;
 		removing = removed;
-		slot_line(slot, to);
+		slot_lines(slot, lines);
 	}
 }
 
-static void routes(const struct plan *plan, struct strbuf *to)
+static void routes(const struct plan *plan, char ***lines)
 {
 	static const char *const route_signs[] = {
 		[ROUTE_ADD] = "+", [ROUTE_KEEP] = "=", [ROUTE_CHANGE] = "~", [ROUTE_REMOVE] = "-"
 	};
 
 	if (plan->n_routes)
-		strbuf_puts(to, "  routes\n");
+		strv_push(lines, xstrdup("  routes"));
 	for (size_t i = 0; i < plan->n_routes; i++) {
 		const struct plan_route *route = &plan->routes[i];
 
-		strbuf_printf(to, "    %s %s%s%s\n", route_signs[route->action], route->key,
-			      route->service ? " to " : "", route->service ? route->service : "");
+		strv_push(lines, xasprintf("    %s %s%s%s", route_signs[route->action], route->key,
+					   route->service ? " to " : "",
+					   route->service ? route->service : ""));
 	}
 }
 
-static void volumes(const struct plan *plan, struct strbuf *to)
+static void volumes(const struct plan *plan, char ***lines)
 {
 	if (plan->n_volumes)
-		strbuf_puts(to, "  volumes\n");
+		strv_push(lines, xstrdup("  volumes"));
 	for (size_t i = 0; i < plan->n_volumes; i++) {
 		const struct plan_volume *volume = &plan->volumes[i];
+		struct strbuf line = STRBUF_INIT;
 
-		strbuf_printf(to, "    %s %s on %s%s",
+		strbuf_printf(&line, "    %s %s on %s%s",
 			      volume->new_   ? "+"
 			      : volume->from ? "~"
 			      : volume->fill ? "+"
 					     : "=",
 			      volume->name, volume->machine, volume->new_ ? ": new, empty" : "");
 		if (volume->fill && volume->fill->snapshot)
-			strbuf_printf(to, ": gets the data of %s", volume->fill->snapshot);
+			strbuf_printf(&line, ": gets the data of %s", volume->fill->snapshot);
 		else if (volume->fill)
-			strbuf_puts(to, ": new, a copy");
+			strbuf_puts(&line, ": new, a copy");
 		else if (volume->from_driver)
-			strbuf_printf(to, ": converted from %s to %s",
+			strbuf_printf(&line, ": converted from %s to %s",
 				      volume_driver_names[volume->from_driver],
 				      volume_driver_names[volume->driver]);
 		else if (volume->from)
-			strbuf_printf(to, ": moves from %s", volume->from);
+			strbuf_printf(&line, ": moves from %s", volume->from);
 		if (volume->snapshot)
-			strbuf_puts(to, ", after a snapshot");
+			strbuf_puts(&line, ", after a snapshot");
 		if (volume->uncommitted)
-			strbuf_printf(to,
+			strbuf_printf(&line,
 				      ": existing, kept from deploy %s, which has not committed",
 				      volume->uncommitted);
-		strbuf_puts(to, "\n");
+		strv_push(lines, strbuf_steal(&line));
 	}
 }
 
 /* The section is omitted if the only participant is ready. */
-static void participants(const struct plan *plan, struct strbuf *to)
+static void participants(const struct plan *plan, char ***lines)
 {
 	if (plan->n_participants < 2 && (!plan->n_participants || !plan->participants[0].fetches))
 		return;
-	strbuf_puts(to, "  machines\n");
+	strv_push(lines, xstrdup("  machines"));
 	for (size_t i = 0; i < plan->n_participants; i++) {
 		const struct plan_participant *participant = &plan->participants[i];
 		_cleanup_free_ char *fetches = strv_join(participant->fetches, ", ");
 
-		strbuf_printf(to, "    %s %s%s\n", participant->machine,
-			      participant->fetches ? "fetches " : "ready",
-			      participant->fetches ? fetches : "");
+		strv_push(lines, xasprintf("    %s %s%s", participant->machine,
+					   participant->fetches ? "fetches " : "ready",
+					   participant->fetches ? fetches : ""));
 	}
 }
 
-static void totals(const struct plan *plan, struct strbuf *to)
+static void totals(const struct plan *plan, char ***lines)
 {
 	size_t counts[4] = { 0 };
 
 	for (size_t i = 0; i < plan->n_slots; i++)
 		counts[plan->slots[i].action]++;
 	if (!plan->changes && !plan->n_refusals)
-		strbuf_puts(to, "  nothing to change\n");
+		strv_push(lines, xstrdup("  nothing to change"));
 	else
-		strbuf_printf(to, "  %zu to start, %zu to replace, %zu to remove, %zu kept\n",
-			      counts[SLOT_START], counts[SLOT_REPLACE], counts[SLOT_REMOVE],
-			      counts[SLOT_KEEP]);
+		strv_push(lines,
+			  xasprintf("  %zu to start, %zu to replace, %zu to remove, %zu kept",
+				    counts[SLOT_START], counts[SLOT_REPLACE], counts[SLOT_REMOVE],
+				    counts[SLOT_KEEP]));
 }
 
 static char *refusal_line(const struct plan_refusal *refusal, const struct node *source)
 {
-	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	struct strbuf text = STRBUF_INIT;
 	const struct node *at = refusal->path ? node_nearest(source, refusal->path) : NULL;
 
 	if (at)
@@ -139,7 +144,7 @@ static char *refusal_line(const struct plan_refusal *refusal, const struct node 
 	strbuf_printf(&text, "%s%s%s%s%s", refusal->path ? refusal->path : "",
 		      refusal->path ? ": " : "", refusal->message, refusal->hint ? "; " : "",
 		      refusal->hint ? refusal->hint : "");
-	return str_line(text.text);
+	return strbuf_steal(&text);
 }
 
 /* Lines begin with FILE:LINE:COLUMN; strverscmp compares the numbers numerically. */
@@ -159,34 +164,35 @@ char **tree_refusals(const struct plan *plan, const struct node *source)
 	return lines;
 }
 
-void tree_plan(const struct plan *plan, const struct node *source, struct strbuf *to)
+char **tree_plan(const struct plan *plan, const struct node *source)
 {
-	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
-	_cleanup_(strv_freep) char **lines = NULL, **refusals = tree_refusals(plan, source);
+	_cleanup_(strv_freep) char **refusals = tree_refusals(plan, source);
+	char **lines = NULL;
 
 	if (plan->revision)
-		strbuf_printf(&text, "namespace %s, from revision %lld (sequence %lld)\n", plan->ns,
-			      (long long)plan->revision, (long long)plan->sequence);
+		strv_push(&lines,
+			  xasprintf("namespace %s, from revision %lld (sequence %lld)", plan->ns,
+				    (long long)plan->revision, (long long)plan->sequence));
 	else
-		strbuf_printf(&text, "namespace %s, nothing committed yet\n", plan->ns);
-	slots(plan, &text);
-	routes(plan, &text);
-	volumes(plan, &text);
-	participants(plan, &text);
-	totals(plan, &text);
-	for (char **warning = plan->warnings; warning && *warning; warning++) {
-		_cleanup_free_ char *line = str_line(*warning);
-
-		strbuf_printf(&text, "  warning: %s\n", line);
-	}
+		strv_push(&lines, xasprintf("namespace %s, nothing committed yet", plan->ns));
+	slots(plan, &lines);
+	routes(plan, &lines);
+	volumes(plan, &lines);
+	participants(plan, &lines);
+	totals(plan, &lines);
+	for (char **warning = plan->warnings; warning && *warning; warning++)
+		strv_push(&lines, xasprintf("  warning: %s", *warning));
 	for (char **machine = plan->unreachable; machine && *machine; machine++)
-		strbuf_printf(&text, "  warning: machine %s does not answer\n", *machine);
+		strv_push(&lines, xasprintf("  warning: machine %s does not answer", *machine));
 	for (char **refusal = refusals; refusal && *refusal; refusal++)
-		strbuf_printf(&text, "  refused: %s\n", *refusal);
-	lines = strv_split(text.text, "\n");
-	for (char **line = lines; line && *line; line++) {
-		_cleanup_free_ char *safe = terminal_text(*line);
+		strv_push(&lines, xasprintf("  refused: %s", *refusal));
+	return lines;
+}
 
-		strbuf_printf(to, "%s\n", safe);
-	}
+void tree_print(FILE *to, const struct plan *plan, const struct node *source)
+{
+	_cleanup_(strv_freep) char **lines = tree_plan(plan, source);
+
+	for (char **line = lines; *line; line++)
+		terminal_line(to, "%s", *line);
 }

@@ -142,20 +142,26 @@ static void show_ready(const struct dev *dev)
 	const char *known = getenv("PLOYZ_DIR");
 	bool usual = !dev->config.dir || streq(dev->config.dir, known);
 
-	printf("\nready in %s: store, bus, gateway, meshd, agentd, placerd, leased, dnsd, routed, "
-	       "certd\n",
-	       took);
-	printf("  machine   %s\n", dev->machine);
-	printf("  gateway   http://%s\n", dev->config.gateway_http);
-	printf("  resolver  %s (dig @%.*s -p %s SERVICE.NAMESPACE.ployz.internal)\n", listens,
-	       (int)(colon - first), first, colon + 1);
-	printf("  engine    unix://%s%s\n", dev->engine,
-	       dev->engine_own ? " (started by dev)" : "");
-	printf("  state     %s/state\n  logs      %s/log\n", dev->dir, dev->dir);
-	printf("  image     DOCKER_HOST=unix://%s examples/image\n", dev->engine);
-	printf("  deploy    ployzctl%s%s deploy -f examples/hello.yaml\n", usual ? "" : " --dir ",
-	       usual ? "" : dev->dir);
-	printf("  stop      ^C%s\n\n", dev->config.keep ? " (--keep: containers are kept)" : "");
+	terminal_newline(stdout);
+	terminal_line(
+		stdout,
+		"ready in %s: store, bus, gateway, meshd, agentd, placerd, leased, dnsd, routed, "
+		"certd",
+		took);
+	terminal_line(stdout, "  machine   %s", dev->machine);
+	terminal_line(stdout, "  gateway   http://%s", dev->config.gateway_http);
+	terminal_line(stdout, "  resolver  %s (dig @%.*s -p %s SERVICE.NAMESPACE.ployz.internal)",
+		      listens, (int)(colon - first), first, colon + 1);
+	terminal_line(stdout, "  engine    unix://%s%s", dev->engine,
+		      dev->engine_own ? " (started by dev)" : "");
+	terminal_line(stdout, "  state     %s/state", dev->dir);
+	terminal_line(stdout, "  logs      %s/log", dev->dir);
+	terminal_line(stdout, "  image     DOCKER_HOST=unix://%s examples/image", dev->engine);
+	terminal_line(stdout, "  deploy    ployzctl%s%s deploy -f examples/hello.yaml",
+		      usual ? "" : " --dir ", usual ? "" : dev->dir);
+	terminal_line(stdout, "  stop      ^C%s",
+		      dev->config.keep ? " (--keep: containers are kept)" : "");
+	terminal_newline(stdout);
 	fflush(stdout);
 }
 

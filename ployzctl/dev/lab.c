@@ -328,22 +328,25 @@ void lab_show_ready(const struct lab *lab)
 					   ? xstrdup("ployzctl")
 					   : xasprintf("ployzctl --dir %s", dev->dir);
 
-	printf("\nready in %s: %zu machine%s\n", took, lab->n_machines,
-	       lab->n_machines == 1 ? "" : "s");
+	terminal_newline(stdout);
+	terminal_line(stdout, "ready in %s: %zu machine%s", took, lab->n_machines,
+		      lab->n_machines == 1 ? "" : "s");
 	for (size_t i = 0; i < lab->n_machines; i++) {
 		const struct lab_machine *machine = &lab->machines[i];
 		_cleanup_free_ char *address = ports_address(lab->ports, machine->number);
 
-		printf("  %-8s %-14s gateway http://%s, resolver %s, files %s\n", machine->name,
-		       address, address, address, machine->dir);
+		terminal_line(stdout, "  %-8s %-14s gateway http://%s, resolver %s, files %s",
+			      machine->name, address, address, address, machine->dir);
 	}
-	printf("  status   %s status\n", ctl);
-	printf("  image    DOCKER_HOST=unix://%s examples/image\n", dev->engine);
-	printf("  deploy   %s deploy -f examples/hello.yaml\n", ctl);
-	printf("  query    ployzctl --dir %s machine ls\n", last->dir);
-	printf("  cut      %s dev cut %s\n", ctl, last->name);
-	printf("  heal     %s dev heal\n", ctl);
-	printf("  kill     %s dev kill %s\n", ctl, last->name);
-	printf("  stop     ^C%s\n\n", dev->config.keep ? " (--keep: containers are kept)" : "");
+	terminal_line(stdout, "  status   %s status", ctl);
+	terminal_line(stdout, "  image    DOCKER_HOST=unix://%s examples/image", dev->engine);
+	terminal_line(stdout, "  deploy   %s deploy -f examples/hello.yaml", ctl);
+	terminal_line(stdout, "  query    ployzctl --dir %s machine ls", last->dir);
+	terminal_line(stdout, "  cut      %s dev cut %s", ctl, last->name);
+	terminal_line(stdout, "  heal     %s dev heal", ctl);
+	terminal_line(stdout, "  kill     %s dev kill %s", ctl, last->name);
+	terminal_line(stdout, "  stop     ^C%s",
+		      dev->config.keep ? " (--keep: containers are kept)" : "");
+	terminal_newline(stdout);
 	fflush(stdout);
 }

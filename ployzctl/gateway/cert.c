@@ -96,7 +96,7 @@ int verb_cert_ca(struct ployzctl *ctl, _unused_ const struct command *command)
 	if (ctl->options.json)
 		session_json(&cert_ca_schema, ca);
 	else
-		fputs(ca->pem, stdout);
+		terminal_document(stdout, ca->pem);
 	return EXIT_DONE;
 }
 

@@ -12,16 +12,16 @@ struct confirming {
 	enum confirm_extent extent;
 	confirm_judge_fn judge;
 	const void *wanted;
-	int exit_code;	     /* if the gateways that answer have made the change */
-	char **waiting;	     /* the machines of the next round */
-	struct strbuf lacks; /* lines of this round */
+	int exit_code;	/* if the gateways that answer have made the change */
+	char **waiting; /* the machines of the next round */
+	char **lacks;	/* lines of this round */
 	size_t n_lacks;
 };
 
 static void confirming_clear(struct confirming *c)
 {
 	strv_free(c->waiting);
-	strbuf_clear(&c->lacks);
+	strv_free(c->lacks);
 }
 
 static void add_lack(struct confirming *c, const char *machine, const char *route, const char *lack)
@@ -30,7 +30,7 @@ static void add_lack(struct confirming *c, const char *machine, const char *rout
 
 	strv_push_unique(&c->waiting, xstrdup(machine));
 	if (c->n_lacks++ < LINES_MAX)
-		strbuf_printf(&c->lacks, "\n%s on machine %s: %s", route, machine, line);
+		strv_push(&c->lacks, xasprintf("%s on machine %s: %s", route, machine, line));
 }
 
 static void judge_gateway(struct confirming *c, const char *machine, const struct route_list *list)
@@ -70,7 +70,7 @@ static int ask_gateways(struct confirming *c)
 	const int r =
 		await_machines(c->ctl, SUBJECT_ROUTED_ROUTES, asked, NULL, ANSWER_USEC, &answers);
 
-	strbuf_clear(&c->lacks);
+	strv_free(steal(c->lacks));
 	c->n_lacks = 0;
 	for (size_t i = 0; r == 0 && i < answers.count; i++)
 		judge_gateway(c, answers.items[i].machine, answers.items[i].value);
@@ -103,9 +103,8 @@ int confirm_gateways(struct ployzctl *ctl, const char *ns, enum confirm_extent e
 			deadline_usec = boot_now_usec() + TIMEOUT_USEC;
 		}
 		if (boot_now_usec() >= deadline_usec)
-			return session_refuse_lines(FAILURE_NOT_READY, NEXT_STATUS,
-						    "not every gateway has made the change%s",
-						    c.lacks.text);
+			return session_refuse_details(FAILURE_NOT_READY, NEXT_STATUS, c.lacks,
+						      "not every gateway has made the change");
 		if (await_pause(ctl, REPEAT_USEC) < 0)
 			break;
 	}

@@ -27,7 +27,7 @@ struct held_entry {
 	uint64_t time_usec;
 	size_t source;
 	uint64_t sequence;
-	char *text;
+	char **lines;
 };
 struct events;
 struct source {
@@ -53,7 +53,7 @@ struct events {
 	size_t n_held;
 };
 
-static char *entry_json(const struct source *source, const struct stream_entry *entry)
+static char **entry_json(const struct source *source, const struct stream_entry *entry)
 {
 	_cleanup_free_ char *time = time_format(entry->time_usec);
 	json_t *data = json_bounded(entry->data, entry->size, JSON_ALLOW_NUL, NULL);
@@ -61,47 +61,51 @@ static char *entry_json(const struct source *source, const struct stream_entry *
 		json_pack("{s:s, s:I, s:s, s:s, s:o}", "stream", source->stream, "sequence",
 			  (json_int_t)entry->sequence, "time", time, "subject", entry->subject,
 			  "entry", data ? data : json_null());
-	_cleanup_free_ char *text = json_text(older_fields(json));
+	char **lines = NULL;
 
-	return xasprintf("%s\n", text);
+	strv_push(&lines, json_text(older_fields(json)));
+	return lines;
 }
 
-/* Formats the lines of one entry. The result is empty if the entry changed nothing. */
-static char *entry_text(const struct source *source, const struct stream_entry *entry,
-			const char *about, char *const *lines)
+/* Formats the lines of one entry. The result is NULL if the entry changed nothing. */
+static char **entry_text(const struct source *source, const struct stream_entry *entry,
+			 const char *about, char *const *lines)
 {
 	_cleanup_free_ char *time = time_format(entry->time_usec);
-	struct strbuf text = STRBUF_INIT;
+	char **shown = NULL;
 
 	for (; lines && *lines; lines++) {
 		_cleanup_free_ char *safe = terminal_text(*lines);
 
-		strbuf_printf(&text, "%s %-8s %6" PRIu64 "  %-12s %s\n", time, source->name,
-			      entry->sequence, about, safe);
+		strv_push(&shown, xasprintf("%s %-8s %6" PRIu64 "  %-12s %s", time, source->name,
+					    entry->sequence, about, safe));
 	}
-	return strbuf_steal(&text);
+	return shown;
 }
 
-static void show(const struct events *events, const char *text)
+static void show(const struct events *events, char *const *lines)
 {
+	for (; *lines; lines++)
+		terminal_verbatim(stdout, "%s", *lines);
 	/* main() reports a write error, unless the reader of the output has exited. */
-	if (fputs(text, stdout) == EOF || (events->live && fflush(stdout) != 0))
+	if (ferror(stdout) || (events->live && fflush(stdout) != 0))
 		session_end(events->ctl, EXIT_DONE);
 }
 
 /* --- buffering until all streams have been read */
 
-static void hold(struct events *events, size_t source, const struct stream_entry *entry, char *text)
+static void hold(struct events *events, size_t source, const struct stream_entry *entry,
+		 char **lines)
 {
 	struct held_entry *held = array_add(events->held, events->n_held);
 
-	*held = (struct held_entry){ entry->time_usec, source, entry->sequence, text };
+	*held = (struct held_entry){ entry->time_usec, source, entry->sequence, lines };
 }
 
 static void drop_held(struct events *events)
 {
 	for (size_t i = 0; i < events->n_held; i++)
-		free(events->held[i].text);
+		strv_free(events->held[i].lines);
 	free(steal(events->held));
 	events->n_held = 0;
 }
@@ -134,7 +138,7 @@ static void show_held(struct events *events)
 		first = events->n_held - LAST_SHOWN;
 	for (size_t i = first; i < events->n_held; i++)
 		if (wanted(events, events->held[i].time_usec))
-			show(events, events->held[i].text);
+			show(events, events->held[i].lines);
 	drop_held(events);
 }
 
@@ -148,7 +152,7 @@ static void bound_held(struct events *events)
 	qsort(events->held, events->n_held, sizeof(*events->held), compare_held);
 	dropped = events->n_held - keep;
 	for (size_t i = 0; i < dropped; i++)
-		free(events->held[i].text);
+		strv_free(events->held[i].lines);
 	memmove(events->held, events->held + dropped, keep * sizeof(*events->held));
 	memset(events->held + keep, 0, dropped * sizeof(*events->held));
 	events->n_held = keep;
@@ -161,8 +165,8 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 	struct source *source = userdata;
 	struct events *events = source->events;
 	bool intent = source == &events->sources[0];
-	_cleanup_free_ char *about = NULL, *text = NULL;
-	_cleanup_(strv_freep) char **lines = NULL;
+	_cleanup_free_ char *about = NULL;
+	_cleanup_(strv_freep) char **lines = NULL, **shown = NULL;
 
 	event_lines(&events->memory, entry, &about, &lines);
 	if (intent && (int64_t)entry->sequence < events->options.since)
@@ -173,15 +177,15 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 		return;
 	events->found = true;
 	if (events->ctl->options.json)
-		text = entry_json(source, entry);
+		shown = entry_json(source, entry);
 	else
-		text = entry_text(source, entry, about, lines);
-	if (!*text)
+		shown = entry_text(source, entry, about, lines);
+	if (!shown)
 		return;
 	if (events->live && wanted(events, entry->time_usec)) {
-		show(events, text);
+		show(events, shown);
 	} else if (!events->live) {
-		hold(events, (size_t)(source - events->sources), entry, steal(text));
+		hold(events, (size_t)(source - events->sources), entry, steal(shown));
 		bound_held(events);
 	}
 }

@@ -104,7 +104,7 @@ static void print_raw(const char *name, const struct progress *line)
 		terminal_raw(stdout, bytes, size);
 	else if (line->message)
 		terminal_raw(stdout, line->message, strlen(line->message));
-	putchar('\n');
+	terminal_newline(stdout);
 }
 
 static void print_line(struct logs *logs, const struct progress *line)

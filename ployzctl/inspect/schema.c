@@ -140,7 +140,7 @@ static void print_table(const struct codec_schema *schema)
 	static const char *const heading[] = { "FIELD", "TYPE", "REQUIRED", "NOTE", NULL };
 	_cleanup_(table_clear) struct table table = { 0 };
 
-	printf("%s\n", schema->name);
+	terminal_line(stdout, "%s", schema->name);
 	table_init(&table, heading);
 	if (schema->keyed)
 		add_field(&table, &name_field);
@@ -221,7 +221,7 @@ static bool print_schemas(const struct ployzctl *ctl, const struct codec_schema 
 			print_json(schemas[i]);
 		else {
 			if (found)
-				putchar('\n');
+				terminal_newline(stdout);
 			print_table(schemas[i]);
 		}
 		found = true;

@@ -140,7 +140,7 @@ static void print_machines(const struct brief *brief)
 
 		table_row(&table, names, row->life_cycle, row->daemons, ready, row->version);
 	}
-	puts("");
+	terminal_newline(stdout);
 	table_print(&table);
 }
 
@@ -203,7 +203,7 @@ static void print_namespaces(const struct brief *brief)
 
 		table_row(&table, more, ready, NULL, NULL, NULL, NULL);
 	}
-	puts("");
+	terminal_newline(stdout);
 	table_print(&table);
 }
 
@@ -239,7 +239,7 @@ void status_print_brief(const struct status *status, const struct problem_list *
 	if (brief.n_namespaces)
 		print_namespaces(&brief);
 	if (store) {
-		puts("");
+		terminal_newline(stdout);
 		terminal_line(stdout, "%s", store);
 	}
 }

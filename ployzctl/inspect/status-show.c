@@ -103,7 +103,7 @@ static void print_store(const struct status *status)
 	static const char *const heading[] = { "  NAMESPACE", "BYTES", "MESSAGES", NULL };
 	_cleanup_(table_clear) struct table table = { 0 };
 
-	puts("");
+	terminal_newline(stdout);
 	terminal_line(stdout, "STORE (sizes reported by meshd on machine %s)",
 		      status->ctl->machine);
 	print_seats(status);
@@ -137,7 +137,8 @@ static void print_deploys(const struct status *status)
 	size_t first = n > STATUS_DEPLOYS ? n - STATUS_DEPLOYS : 0;
 	_cleanup_(table_clear) struct table table = { 0 };
 
-	puts("\nSTATUS (deploys as recorded by leased)");
+	terminal_newline(stdout);
+	terminal_line(stdout, "STATUS (deploys as recorded by leased)");
 	table_init(&table, heading);
 	table.optional = "MACHINE,WHO,REVISION";
 	for (size_t i = 0; i < n; i++) {
@@ -160,7 +161,7 @@ static void print_deploys(const struct status *status)
 		terminal_line(stdout, "  unreadable: %s",
 			      status->records_error ? status->records_error : "-");
 	else if (table_is_empty(&table))
-		puts("  none");
+		terminal_line(stdout, "  none");
 	else
 		table_print(&table);
 }
@@ -215,9 +216,9 @@ static void print_leases(const struct status *status)
 			      lease->deploy ? lease->deploy : "-", age ? age : "-");
 	}
 	if (!held && status->snapshot->mirror)
-		puts("  leases: unknown, because the store is unreachable");
+		terminal_line(stdout, "  leases: unknown, because the store is unreachable");
 	else if (!held)
-		puts("  leases: none held");
+		terminal_line(stdout, "  leases: none held");
 }
 
 static void print_standbys(const struct status *status)
@@ -244,7 +245,7 @@ static void print_observation(const struct status *status)
 					       "OBSERVED",  "AFTER",  NULL };
 	_cleanup_(table_clear) struct table table = { 0 };
 
-	puts("");
+	terminal_newline(stdout);
 	terminal_line(stdout, "OBSERVATION (queried just now via machine %s)",
 		      status->ctl->machine);
 	table_init(&table, heading);
@@ -264,9 +265,10 @@ static void print_observation(const struct status *status)
 
 void status_list_problems(const struct problem_list *problems)
 {
-	printf("\nPROBLEMS\n");
+	terminal_newline(stdout);
+	terminal_line(stdout, "PROBLEMS");
 	if (!problems->n_problems)
-		puts("  none");
+		terminal_line(stdout, "  none");
 	for (size_t i = 0; i < problems->n_problems; i++) {
 		_cleanup_free_ char *text = problem_text(&problems->problems[i]);
 

@@ -27,13 +27,21 @@ struct page {
 /* Names and values in turn; a label whose value is NULL is left out. */
 #define LABELS(...) ((const char *const[]){ __VA_ARGS__, NULL })
 
+/* The format has no escape for control characters: those of ASCII become blanks, and the others
+ * are written as in every other output. */
 static void add_label(struct strbuf *out, const char *name, const char *value)
 {
+	_cleanup_free_ char *line = xstrdup(value), *safe = NULL;
+
+	for (char *p = line; *p; p++)
+		if ((unsigned char)*p < ' ')
+			*p = ' ';
+	safe = terminal_escape(line);
 	strbuf_printf(out, "%s%s=\"", out->size ? "," : "", name);
-	for (const char *p = value; *p; p++) {
+	for (const char *p = safe; *p; p++) {
 		if (*p == '"' || *p == '\\')
 			strbuf_puts(out, "\\");
-		strbuf_add(out, (unsigned char)*p < ' ' ? " " : p, 1);
+		strbuf_add(out, p, 1);
 	}
 	strbuf_puts(out, "\"");
 }

@@ -217,7 +217,7 @@ static void print_total(const struct stock *stock, bool dry_run)
 			      dry_run ? "would delete" : "deleted", count, count == 1 ? "" : "s",
 			      size);
 	else
-		puts("nothing to prune");
+		terminal_line(stdout, "nothing to prune");
 }
 
 int verb_image_prune(struct ployzctl *ctl, const struct command *command)

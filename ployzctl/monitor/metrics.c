@@ -111,6 +111,6 @@ int verb_metrics(struct ployzctl *ctl, const struct command *command)
 		return keep_context(&ctl->options) ?: exporter_run(ctl, options->listen, collect);
 	code = collect(ctl, &text);
 	if (text)
-		terminal_raw(stdout, text, strlen(text));
+		terminal_document(stdout, text);
 	return code;
 }

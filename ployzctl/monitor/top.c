@@ -170,7 +170,7 @@ static void print_tables(const struct rows *rows, bool live)
 	if (live && ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_row > 2 * other_lines)
 		room = size.ws_row - other_lines;
 	room -= print_table(rows, false, room / 3);
-	putchar('\n');
+	terminal_newline(stdout);
 	print_table(rows, true, room);
 }
 

@@ -57,7 +57,6 @@ static int plan_project(const struct project *project, bool explain, struct plan
 int verb_plan(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(project_clear) struct project project = { .ctl = ctl, .action = "plan a deploy" };
-	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 	_cleanup_(plan_freep) struct plan *plan = NULL;
 	const struct project_options *options = command->options;
 	const int code = project_read(&project, &options->files)
@@ -65,12 +64,10 @@ int verb_plan(struct ployzctl *ctl, const struct command *command)
 
 	if (!plan)
 		return code;
-	if (ctl->options.json) {
+	if (ctl->options.json)
 		session_json(&plan_schema, plan);
-	} else {
-		tree_plan(plan, project.compose.manifest, &text);
-		fputs(text.text, stdout);
-	}
+	else
+		tree_print(stdout, plan, project.compose.manifest);
 	return plan->n_refusals ? failure_exit(plan_failure_code(plan))
 	       : plan->changes	? EXIT_NO
 				: EXIT_DONE;
@@ -156,6 +153,6 @@ int verb_convert(struct ployzctl *ctl, const struct command *command)
 		return EXIT_DONE;
 	}
 	text = document_yaml(json);
-	terminal_raw(stdout, text, strlen(text));
+	terminal_document(stdout, text);
 	return EXIT_DONE;
 }

@@ -31,7 +31,7 @@ static int init(struct setup *setup, const char *cluster)
 	terminal_line(stdout, "cluster %s: this machine is %s", cluster,
 		      plan_starts(setup) ? "ready" : "prepared");
 	setup_print_result(setup);
-	puts("  deploy   ployzctl deploy -f FILE");
+	terminal_line(stdout, "  deploy   ployzctl deploy -f FILE");
 	return EXIT_DONE;
 }
 

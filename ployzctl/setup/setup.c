@@ -72,8 +72,8 @@ void setup_print_result(const struct setup *setup)
 	_cleanup_free_ char *gateway = strv_join(survey->settings.gateway_http, ", ");
 
 	if (!plan_starts(setup)) {
-		puts("  start    systemctl enable --now " SETUP_TARGET "\n"
-		     "  check    ployzctl status");
+		terminal_line(stdout, "  start    systemctl enable --now " SETUP_TARGET);
+		terminal_line(stdout, "  check    ployzctl status");
 		return;
 	}
 	terminal_line(stdout, "  enabled  %s",
@@ -87,7 +87,7 @@ void setup_print_result(const struct setup *setup)
 			terminal_line(stdout,
 				      "  unused   %s is enabled, but Ployz does not need it",
 				      *unit);
-	puts("  check    ployzctl status");
+	terminal_line(stdout, "  check    ployzctl status");
 }
 
 void setup_print_json(const struct setup *setup, json_t *result)

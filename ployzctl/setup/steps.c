@@ -250,6 +250,16 @@ void steps_print(const struct setup *setup, const struct steps *steps)
 	fflush(to);
 }
 
+/* Returns the exit code. */
+static int report_step(const char *text, const struct failure *failure)
+{
+	_cleanup_(strv_freep) char **lines =
+		strv_split(failure->message, failure->detailed ? "\n" : "");
+
+	return session_refuse_details(FAILURE_FAILED, failure->hint, lines ? lines + 1 : NULL,
+				      "cannot %s: %s", text, lines ? lines[0] : "");
+}
+
 int step_run(struct setup *setup, const struct steps *steps, size_t index)
 {
 	const struct step *step = &steps->list[index];
@@ -266,6 +276,5 @@ int step_run(struct setup *setup, const struct steps *steps, size_t index)
 		return EXIT_INTERRUPTED;
 	if (setup->reported)
 		return setup->reported;
-	return session_refuse_lines(FAILURE_FAILED, failure.hint, "cannot %s: %s", text,
-				    failure.message);
+	return report_step(text, &failure);
 }

@@ -108,7 +108,7 @@ static int prune(struct ployzctl *ctl, const char *ns)
 		code = deletion_confirm(&deletion, "Delete these copies for good?",
 					"delete the old copies");
 	else if (!ctl->options.json)
-		puts("nothing to prune");
+		terminal_line(stdout, "nothing to prune");
 	return code ? code : deletion_run(&deletion);
 }
 

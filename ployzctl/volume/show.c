@@ -101,7 +101,7 @@ static void print_move(const struct history *history, size_t index)
 
 static void print_captures(const struct inventory *inventory)
 {
-	const char *space = "\n";
+	bool first = true;
 
 	for (size_t i = 0; i < inventory->n_items; i++) {
 		const struct inventory_item *item = &inventory->items[i];
@@ -110,8 +110,9 @@ static void print_captures(const struct inventory *inventory)
 
 		if (!capture)
 			continue;
-		fputs(space, stdout);
-		space = "";
+		if (first)
+			terminal_newline(stdout);
+		first = false;
 		if (capture->kind == CAPTURE_STANDBY)
 			terminal_line(stdout, "standby on %s: %s", item->machine, proof);
 		else
@@ -157,7 +158,7 @@ static int show(struct ployzctl *ctl, const char *ns, const char *volume)
 	print_table(&inventory);
 	print_captures(&inventory);
 	if (history.n_moves)
-		putchar('\n');
+		terminal_newline(stdout);
 	for (size_t i = 0; i < history.n_moves; i++)
 		print_move(&history, i);
 	return report_problems(&inventory);

@@ -1,5 +1,6 @@
 /* Tests fitting lines and tables to the width of a terminal. */
 #include "ployzctl/ployzctl.h"
+#include "tests/lib/printed.h"
 #include "tests/tap.h"
 
 static const struct {
@@ -45,7 +46,7 @@ static const struct {
 
 static bool fits(const struct table *table, size_t width)
 {
-	_cleanup_free_ char *text = table_fit(table, width);
+	_cleanup_free_ char *text = PRINTED(table_fit, table, width);
 	_cleanup_(strv_freep) char **rows = strv_split(text, "\n");
 
 	for (char **row = rows; *row; row++)
@@ -64,7 +65,7 @@ static void test_tables(void)
 	table.optional = "ID,AGE";
 	table_row(&table, "storefront-web-1", "abcdef", "3 s", "its process ended with status 13");
 	for (size_t i = 0; i < ARRAY_SIZE(tables); i++) {
-		_cleanup_free_ char *text = table_fit(&table, tables[i].width);
+		_cleanup_free_ char *text = PRINTED(table_fit, &table, tables[i].width);
 
 		is(text, tables[i].expected, tables[i].name);
 	}

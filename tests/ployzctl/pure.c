@@ -3,6 +3,7 @@
 #include "ployzctl/older.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/inspect/inspect.h"
+#include "tests/lib/printed.h"
 #include "tests/tap.h"
 
 /* --- targets of logs */
@@ -190,7 +191,7 @@ static void try_leases(void)
 	_cleanup_free_ char *held = NULL, *free_ = NULL;
 
 	time_parse("2026-01-01T00:00:05.000Z", &now);
-	held = lease_text(&view, now);
+	held = PRINTED(lease_print, &view, now);
 	is(held,
 	   "namespace  shop\nstate      held\nheld by    ada\nverb       deploy\ndeploy     "
 	   "d1\nmachine    m1\nepoch      3\n"
@@ -198,7 +199,7 @@ static void try_leases(void)
 	   "s\n",
 	   "a lease that is held");
 	view = (struct lease_view){ .lease = { .ns = (char *)"shop", .epoch = 3 } };
-	free_ = lease_text(&view, now);
+	free_ = PRINTED(lease_print, &view, now);
 	is(free_, "namespace  shop\nstate      free\nepoch      3\n", "a lease that is free");
 }
 
@@ -235,7 +236,7 @@ static void try_policies(void)
 		policy->ns = xstrdup("shop");
 		policy->log = 1 << 20;
 		r = policy_apply(&policy, list, &failure);
-		text = policy_text(policy);
+		text = PRINTED(policy_print, policy);
 		if (changes[i].error)
 			ok(r < 0 && strstr(failure.message, changes[i].error), "%s: %s",
 			   changes[i].change, failure.message ? failure.message : "accepted");
@@ -569,7 +570,7 @@ static void try_diffs(void)
 		_cleanup_free_ char *text = NULL;
 
 		release_diff(from, to, &differences);
-		text = differences_text(&differences);
+		text = PRINTED(differences_print, &differences);
 		is(text, diffs[i].expected, diffs[i].name);
 	}
 }
@@ -668,8 +669,8 @@ static void try_machines(void)
 		.version = (char *)"1.0", .arch = (char *)"x86_64", .cpus = 2, .memory = 1ull << 30
 	};
 	const struct region region = { .name = (char *)"eu", .role = REGION_COMPUTE };
-	_cleanup_free_ char *text = machine_text(&member, &facts, &region, 0);
-	_cleanup_free_ char *bare = machine_text(&member, NULL, NULL, 0);
+	_cleanup_free_ char *text = PRINTED(machine_print, &member, &facts, &region, 0);
+	_cleanup_free_ char *bare = PRINTED(machine_print, &member, NULL, NULL, 0);
 
 	is(text,
 	   "name       web\nid         m1\nstate      draining\nchanged by ada\nwhy        new "

@@ -1,11 +1,27 @@
 /* Tests the text output about the quorum. */
 #include "ployzctl/cluster/cluster.h"
 #include "tests/lib/quorums.h"
+#include "tests/lib/printed.h"
 #include "tests/tap.h"
 
 static char *summary(const struct quorum_plan *plan)
 {
 	return quorum_plan_summary(plan, NULL);
+}
+
+static char *machines_table(const struct quorum_plan *plan)
+{
+	return PRINTED(quorum_machines_table, plan);
+}
+
+static char *streams_table(const struct quorum_plan *plan)
+{
+	return PRINTED(quorum_streams_table, plan);
+}
+
+static char *upgrades_table(const struct quorum_plan *plan)
+{
+	return PRINTED(upgrade_table, plan);
 }
 
 static const struct {
@@ -25,14 +41,13 @@ static const struct {
 	{ quorum_problem, "abc", "abc", "c:down",
 	  "machine c, which runs a store, does not answer" },
 	{ quorum_problem, "abc", "abc", "c:cut", "machine c cannot use the store" },
-	{ quorum_machines_table, "abc", "abc", "a:zone a:slow",
+	{ machines_table, "abc", "abc", "a:zone a:slow",
 	  "|a leader z 251.0 ms 4.0 GiB 2.10.27 -|b follower " },
-	{ quorum_machines_table, "abcd", "abc", "c:down",
-	  "|c unknown - - - - does not answer|d - " },
-	{ quorum_streams_table, "abc", "bca", "", "|PLOYZ_INTENT 5000 b 3 3 0|" },
-	{ upgrade_table, "abcd", "abc", "", "UPGRADING|d 1 2.10.27 - -|b 1 2.10.27 follower " },
-	{ upgrade_table, "abc", "abc", "", "quorum step-down c|a 1 2.10.27 leader " },
-	{ upgrade_table, "ab", "a", "b:down",
+	{ machines_table, "abcd", "abc", "c:down", "|c unknown - - - - does not answer|d - " },
+	{ streams_table, "abc", "bca", "", "|PLOYZ_INTENT 5000 b 3 3 0|" },
+	{ upgrades_table, "abcd", "abc", "", "UPGRADING|d 1 2.10.27 - -|b 1 2.10.27 follower " },
+	{ upgrades_table, "abc", "abc", "", "quorum step-down c|a 1 2.10.27 leader " },
+	{ upgrades_table, "ab", "a", "b:down",
 	  "|b - - - start it|a 1 2.10.27 leader let running deploys finish" },
 };
 
@@ -57,7 +72,7 @@ static void test_problems(void)
 	plan->streams[0].replicas[1].current = false;
 	plan->streams[0].replicas[1].lag = 12;
 	has(quorum_problem(plan), "the replica of PLOYZ_INTENT on machine b is not current");
-	has(quorum_streams_table(plan), "|PLOYZ_INTENT 5000 a 3 2 12|");
+	has(PRINTED(quorum_streams_table, plan), "|PLOYZ_INTENT 5000 a 3 2 12|");
 	has(summary(plan), "tolerates the loss of one");
 	for (size_t i = 0; i < plan->n_streams; i++)
 		plan->streams[i].replicas[1].current = false;
@@ -65,9 +80,9 @@ static void test_problems(void)
 	free(steal(plan->streams[0].leader));
 	has(quorum_problem(plan), "PLOYZ_INTENT has no leader");
 	plan->streams[0].leader = xstrdup("b");
-	has(quorum_machines_table(plan), "|a leads 5 of 6 streams ");
-	has(quorum_machines_table(plan), "|b leads 1 of 6 streams ");
-	has(upgrade_table(plan), "step-down c|a 1 2.10.27 leads 5 of 6 streams ");
+	has(PRINTED(quorum_machines_table, plan), "|a leads 5 of 6 streams ");
+	has(PRINTED(quorum_machines_table, plan), "|b leads 1 of 6 streams ");
+	has(PRINTED(upgrade_table, plan), "step-down c|a 1 2.10.27 leads 5 of 6 streams ");
 	plan->current->unfinished = true;
 	has(quorum_problem(plan), "has not finished");
 	codec_clear(&stream_view_schema, &plan->streams[--plan->n_streams]);
@@ -98,13 +113,14 @@ static void test_recovery(void)
 			.sequence = 4999 + i,
 			.subject = xasprintf("ployz.v1.intent.namespace.n%d", i),
 		};
-	has(recover_table(plan, 0), "|PLOYZ_INTENT a 2 5000 - yes any entries|");
-	has(recover_table(plan, 0), " b 2 4999 - no 1 entry available on a: namespace.n1|");
-	has(recover_table(plan, 0),
+	has(PRINTED(recover_table, plan, 0), "|PLOYZ_INTENT a 2 5000 - yes any entries|");
+	has(PRINTED(recover_table, plan, 0),
+	    " b 2 4999 - no 1 entry available on a: namespace.n1|");
+	has(PRINTED(recover_table, plan, 0),
 	    " 1001 entries available on a: namespace.n1, namespace.n0, ...|");
-	has(recover_table(plan, 0), " d 1 5000 - no generation 2 (available on a)|");
+	has(PRINTED(recover_table, plan, 0), " d 1 5000 - no generation 2 (available on a)|");
 	freshest->mirrors[0].time_usec = 1000000;
-	has(recover_table(plan, 181000000), " yes any entries from the last 3 min");
+	has(PRINTED(recover_table, plan, 181000000), " yes any entries from the last 3 min");
 }
 
 int main(void)

@@ -1,24 +1,29 @@
 /* Tests the output of ployzctl: tables, plans, progress, outcomes. */
 #include "ployzctl/deploy/deploy.h"
+#include "tests/lib/printed.h"
 #include "tests/tap.h"
 
 static void test_tables(void)
 {
 	static const char *const heading[] = { "NAME", "STATE", "WHY", NULL };
-	_cleanup_free_ char *empty = NULL, *text = NULL;
+	_cleanup_free_ char *empty = NULL, *text = NULL, *tabbed = NULL;
 	struct table table;
 
 	table_init(&table, heading);
-	empty = table_render(&table);
+	empty = PRINTED(table_write, &table);
 	is(empty, "NAME  STATE  WHY\n", "a table without rows is its heading");
 	table_row(&table, "web", "ready", "");
 	table_row(&table, "gr\u00fc\u00dfe", NULL, "a\033[31mb\nc");
-	text = table_render(&table);
+	text = PRINTED(table_write, &table);
 	is(text,
 	   "NAME   STATE  WHY\n"
 	   "web    ready  -\n"
 	   "gr\u00fc\u00dfe  -      a\\u001b[31mb\\u000ac\n",
 	   "columns fit letters, not bytes; nothing moves the cursor");
+	table_row(&table, "a\tb", "c", "d");
+	tabbed = PRINTED(table_write, &table);
+	ok(strstr(tabbed, "\na\\u0009b  c      d\n"),
+	   "a tab does not move text into another column");
 	table_clear(&table);
 }
 
@@ -51,11 +56,9 @@ static void test_texts(void)
 
 static void check_plan(const struct plan *plan, const char *expected, const char *name)
 {
-	struct strbuf text = STRBUF_INIT;
+	_cleanup_free_ char *text = PRINTED(tree_print, plan, NULL);
 
-	tree_plan(plan, NULL, &text);
-	is(text.text, expected, name);
-	strbuf_clear(&text);
+	is(text, expected, name);
 }
 
 static void test_moves(void)
@@ -184,7 +187,7 @@ static void test_refusals(void)
 		"http, host_port: 80}\n";
 	_cleanup_(document_freep) struct document *document = document_new();
 	struct node *source = NULL;
-	struct strbuf tree = STRBUF_INIT;
+	_cleanup_free_ char *tree = NULL;
 
 	check_plan(&plan,
 		   "namespace shop, from revision 3 (sequence 17)\n"
@@ -193,11 +196,10 @@ static void test_refusals(void)
 		   "  refused: no room\n",
 		   "refusals with their path and the next step");
 	document_read(document, "shop.yaml", text, sizeof(text) - 1, &source, NULL);
-	tree_plan(&plan, source, &tree);
-	ok(strstr(tree.text, "  refused: shop.yaml:5:9: services.web.publish[0]: host port 80") &&
-		   strstr(tree.text, "  refused: no room\n"),
-	   "and with their position in the manifest: %s", tree.text);
-	strbuf_clear(&tree);
+	tree = PRINTED(tree_print, &plan, source);
+	ok(strstr(tree, "  refused: shop.yaml:5:9: services.web.publish[0]: host port 80") &&
+		   strstr(tree, "  refused: no room\n"),
+	   "and with their position in the manifest: %s", tree);
 }
 
 /* --- progress */

@@ -51,11 +51,12 @@ is "$(sed -nE '/^### Layers/,/^.\(top/s/^    ([a-z-]+) +/\1 /p' HACKING.md | sed
 
 # --- how the verbs of ployzctl are written
 
+# A line is `OBJECT: U SYMBOL`.
+find ployzctl -name '*.c' | sed 's/\.c$/.o/' | (cd "$BUILD" && xargs nm -A -u) >"$work/used"
+
 # users REGEX: the source files of ployzctl that use a symbol with such a name.
 users() {
-	find ployzctl -name '*.c' | sort | while read -r source; do
-		nm -u "$BUILD/${source%.c}.o" | grep -qE " ($1)$" && echo "${source#ployzctl/}"
-	done | xargs
+	sed -nE "s,^ployzctl/(.*)\.o:.* ($1)\$,\1.c,p" "$work/used" | sort -u | xargs
 }
 
 # Every other file only makes blocking calls.
@@ -76,14 +77,53 @@ is "$(users 'sd_event_(run|loop|wait)|await_(turn|flag|end)')" "$(cut -d ' ' -f 
 is "$(($(wc -l <"$work/loops") <= 10))" 1 'they are at most ten'
 is "$(users 'sd_event_(run|loop|wait)')" 'await.c dev/dev.c' 'a session has one loop, and the development cluster another'
 is "$(users 'bus_scatter|bus_request')" answers.c 'one file asks many machines'
-is "$(users 'stdout|puts|printf|__printf_chk|table_print|session_json.*' | xargs -n 1 | grep -e '-gather\.c$')" '' \
+is "$(users 'stdout|table_print|session_json.*' | xargs -n 1 | grep -e '-gather\.c$')" '' \
 	'a file that gathers for other front ends prints no output'
 # A line is FILE SYMBOL. The sanitizers add symbols whose names begin with a dot or an underscore.
 is "$(find ployzctl -name '*.c' | sort | while read -r source; do
 	objdump -t "$BUILD/${source%.c}.o" | awk -v file="${source#ployzctl/}" '
 		/ O \.(bss|data)(\.rel(\.local)?)?\t/ && $NF !~ /^[._]/ { sub(/\.[0-9]+$/, "", $NF); print file, $NF }'
-done)" 'fit.c enabled
-fit.c utf8' 'static variables hold only settings of the output'
+done)" 'fit.c utf8' 'the only static variable holds a locale'
+
+# --- how ployzctl prints
+
+# only_listed REGEX NAME: the files that use such a symbol are those on standard input, each with its reason.
+only_listed() {
+	is "$(users "$1")" "$(cut -d ' ' -f 1 | sort | xargs)" "$2"
+}
+
+# The functions of lib/base/terminal.h escape the line ends in their arguments; those of the C library do not.
+only_listed '(__)?(v?f?printf|f?puts|f?putc|putchar|fwrite|overflow|perror|v?(err|warn)x?|error)(_unlocked|_chk)?' \
+	'no output bypasses lib/base/terminal.h' <<'END'
+cluster/backup-file.c writes the backup file
+END
+only_listed '(__)?v?dprintf(_chk)?' 'nor does output to a descriptor' <<'END'
+completion/names.c passes valid names to its parent through a pipe
+data/pump.c prints a fixed message in a child process
+dev/check.c writes a pid file
+dev/supervise.c writes log files and pid files
+multiplex.c prints a message with an escaped address in a child process
+setup/serve.c sends one line of JSON to the ployzctl at the other end of ssh
+ssh.c passes an error to its parent through a file
+END
+only_listed 'terminal_(raw|control)' 'few files print control characters' <<'END'
+deploy/live.c redraws the block of a deploy
+inspect/logs.c has the option --raw
+monitor/top.c clears the screen
+END
+only_listed terminal_document 'few files print line ends that are part of a text' <<'END'
+cluster/backup.c prints a configuration file
+daily/manifest.c prints YAML
+gateway/cert.c prints PEM
+monitor/metrics.c prints the format of Prometheus
+project/commands.c prints YAML
+END
+only_listed failure_set_lines 'few failures have several lines' <<'END'
+setup/firewall.c reports the error output of a child process
+setup/remote.c reports the error output of ssh
+setup/steps.c reports the error output of systemctl
+tunnel.c lists the failure of each host
+END
 
 # --- each rule finds its violation in a small tree
 
