@@ -22,16 +22,24 @@
 # A VALUE is JSON in which simple words need no quotes. A line that starts with a tab continues the previous one.
 # Requests for the status of a daemon are not listed.
 # In results, `...` matches any text, and values that differ between runs are replaced: see mask().
+#
+# With POISON set to the arguments of tests/tool/poison.c, that program adds control characters to the answers, events
+# and entries. The results are then not compared: a command passes if it prints the characters as text, and a comment
+# names each field that it has printed.
 use strict;
 use warnings;
 use Cwd qw(abs_path);
 use IO::Select;
 use IO::Socket::INET;
 use IO::Socket::UNIX;
+use IPC::Open2;
 use JSON::PP;
 use POSIX qw(WNOHANG strftime);
+use Time::HiRes ();
 
 my $TIMEOUT_S = 60;
+# A changed answer can leave a command waiting. It gets SIGTERM after this time, and has printed its output by then.
+my $POISONED_S = 1.5;
 my $WORD = qr{[A-Za-z_][\w./-]*};
 my ($file, $directory, $port) = @ARGV;
 $file = abs_path($file);
@@ -70,6 +78,37 @@ sub quote_words {
 
 sub unquote_words {
 	return $_[0] =~ s{"((?:[^"\\]|\\.)*)"}{my $text = $1; $text =~ /^$WORD\z/ ? $text : qq("$text")}ger;
+}
+
+# --- control characters
+
+my ($from_poison, $to_poison);
+open2($from_poison, $to_poison, 'poison', split ' ', $ENV{POISON}) if $ENV{POISON};
+
+# Returns the JSON text for a subject, with control characters if POISON is set.
+sub poison {
+	my ($subject, $text) = @_;
+	my $valid_id = 'placeholder2';
+
+	return $text unless $to_poison;
+	print $to_poison "$subject ", $text =~ s/\bID\b/$valid_id/gr, "\n";
+	return (<$from_poison> // die "poison has exited\n") =~ s/\n\z//r =~ s/$valid_id/ID/gr;
+}
+
+# Returns the faults in the output of a command. Some commands print a file, whose line ends are its own.
+sub faults {
+	my ($command, $output) = @_;
+	my $prints_file = $command =~ /\bployzctl (?:cert ca|backup show)\b/;
+	my @faults;
+
+	return () if $command =~ /\bployzctl logs .*--raw\b/;
+	for my $line (split /\n/, $output) {
+		my $shown = $line =~ s/([^ -~])/sprintf '<%02x>', ord $1/ger;
+		push @faults, "a control character: $shown" if $line =~ /[\x00-\x08\x0b-\x1f\x7f]|\xc2[\x80-\x9f]|\xe2\x80[\xa8-\xae]/;
+		push @faults, "a forged line: $shown" if $line =~ /^\s*FORGED/ && !($prints_file && $line =~ /^FORGED:\w+\.(?:pem|configuration):/);
+		push @faults, "invalid JSON: $shown" if $line =~ /^\{".*\}\z/ && !eval { decode_json($line) };
+	}
+	return @faults;
 }
 
 # --- the bus
@@ -169,9 +208,11 @@ sub add_daemon_answer {
 	my ($pattern, $text) = @_;
 	return forget($pattern) if $text eq 'down';
 	if ($text =~ /^([A-Z_]+) (.*?)(?:; (.*))?$/) {
-		$text = $json->encode({ error => { code => $1, message => $2, $3 ? (hint => $3) : () } });
+		my ($code, $reason) = ($1, $json->encode({ message => $2, $3 ? (hint => $3) : () }));
+		$text = $json->encode({ error => { code => $code, %{ $json->decode(poison('error', $reason)) } } });
 	} elsif ($text ne 'none') {
-		$text = quote_words($pattern =~ /^\$/ ? $text : "{ok:$text}");
+		$text = poison($pattern, quote_words($text));
+		$text = qq({"ok":$text}) unless $pattern =~ /^\$/;
 	}
 	add_answer($pattern, $text);
 	return if $subscriptions{$pattern};
@@ -223,6 +264,7 @@ sub run {
 	my ($command, $interrupt) = @_;
 	my $select = IO::Select->new($engine, $bus || ());
 	my $deadline = time + $TIMEOUT_S;
+	my $stop = $ENV{POISON} && Time::HiRes::time() + $POISONED_S;
 
 	flush_bus();
 	rename 'calls', 'calls.before';
@@ -233,6 +275,7 @@ sub run {
 	my $pid = fork() // die "cannot fork: $!\n";
 	if (!$pid) {
 		$SIG{INT} = 'DEFAULT';
+		setpgrp if $stop;
 		POSIX::dup2(fileno $running, 30);
 		open STDIN, '<', '/dev/null';
 		open STDOUT, '>', 'stdout';
@@ -249,6 +292,10 @@ sub run {
 		if ($interrupt && results() =~ /$interrupt/) {
 			kill 'INT', $pid;
 			undef $interrupt;
+		}
+		if ($stop && Time::HiRes::time() > $stop) {
+			kill 'TERM', -$pid;
+			$stop += $POISONED_S;
 		}
 		kill 'KILL', $pid if time > $deadline;
 	}
@@ -280,6 +327,32 @@ sub check {
 	return join '', map { "$_\n" } @got;
 }
 
+# Whether the command discards its output, or fails before it sends a request.
+sub prints_no_answer {
+	my ($command, @expected) = @_;
+
+	return 1 if $command =~ /^(?:reply_with|exit_codes) |\bscript -/;
+	return $command =~ /^ployzctl [^;&>]*\z/ && "@expected" =~ /^!.*\[\d+\]\z/;
+}
+
+sub check_poisoned {
+	my ($command, @expected) = @_;
+
+	if (prints_no_answer($command, @expected)) {
+		undef $interrupt;
+		return;
+	}
+	run($command, $interrupt);
+	undef $interrupt;
+	my $output = slurp('stdout') . "\n" . slurp('stderr');
+	my @faults = faults($command, $output);
+	my %fields = map { $_ => 1 } $output =~ /FORGED:([\w.]+):/g;
+	printf "%sok %d - %s: %s\n", @faults ? 'not ' : '', ++$count, $title, $command =~ tr/#//dr;
+	print map { "#   $_\n" } @faults;
+	print map { "# printed $_\n" } sort keys %fields;
+	$failed++ if @faults;
+}
+
 sub directive {
 	local $_ = shift;
 	if (/^(#+) ?(.*)/) {
@@ -288,15 +361,15 @@ sub directive {
 	} elsif (/^= (\w+) (.*)/) {
 		$macros{"$1"} = expand("$2");
 	} elsif (/^\+ (\S+) (.*)/) {
-		store("$1", quote_words(expand("$2")));
+		store("$1", poison("$1", quote_words(expand("$2"))));
 	} elsif (/^<\+ (\S+) (.*)/) {
-		push @$last_answer, ["$1", quote_words(expand("$2"))];
+		push @$last_answer, ["$1", poison("$1", quote_words(expand("$2")))];
 	} elsif (/^< ([A-Z]+ \S+) (.*)/) {
 		add_answer("$1", quote_words(expand("$2")));
 	} elsif (/^< (\S+) (.*)/) {
 		add_daemon_answer("$1", expand("$2"));
 	} elsif (/^<< (.*)/) {
-		push @$last_answer, quote_words(expand("$1"));
+		push @$last_answer, poison('progress.m1.id', quote_words(expand("$1")));
 	} elsif (/^\^C (.*)/) {
 		$interrupt = $1;
 	} elsif (/\S/) {
@@ -315,11 +388,15 @@ while (defined(my $line = shift @lines)) {
 	if ($line =~ /^\$ (.*)/) {
 		my $command = $1;
 		push @expected, shift(@lines) =~ s/\n//r while @lines && $lines[0] =~ /^[>|!\[]/;
-		$updated .= check($command, @expected);
+		if ($ENV{POISON}) {
+			check_poisoned($command, @expected);
+		} else {
+			$updated .= check($command, @expected);
+		}
 	} else {
 		directive($line);
 	}
 }
-spew('>', $file, $updated) if $ENV{UPDATE};
+spew('>', $file, $updated) if $ENV{UPDATE} && !$ENV{POISON};
 print "1..$count\n";
 exit($failed ? 1 : 0);

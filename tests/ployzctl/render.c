@@ -461,6 +461,23 @@ static void test_outcomes(void)
 	fclose(nowhere);
 }
 
+static void test_failure_lines(void)
+{
+	struct failure failure = { .code = FAILURE_FAILED, .message = (char *)"a\nb" };
+	FILE *terminal = stderr;
+	_cleanup_free_ char *text = NULL;
+	size_t size = 0;
+
+	stderr = open_memstream(&text, &size);
+	session_report(&failure);
+	failure.detailed = true;
+	session_report(&failure);
+	fclose(stderr);
+	stderr = terminal;
+	is(text, "ployzctl: a\\u000ab\nployzctl: a\n  b\n",
+	   "only a failure with details is printed as several lines");
+}
+
 static void test_done_lines(void)
 {
 	static const struct {
@@ -518,6 +535,7 @@ int main(void)
 	test_throttle();
 	test_reasons();
 	test_outcomes();
+	test_failure_lines();
 	test_done_lines();
 	return tap_done();
 }
