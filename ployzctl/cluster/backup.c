@@ -161,6 +161,19 @@ int backup_read(struct backup *backup, const char *path, const char *key_path,
 	return r;
 }
 
+static void print_configuration(const struct backup_origin *origin)
+{
+	terminal_newline(stdout);
+	terminal_verbatim(stdout, "configuration of %s (Ployz %s):", origin->machine,
+			  origin->version);
+	for (const char *line = origin->configuration; *line;) {
+		const size_t length = strcspn(line, "\n");
+
+		terminal_verbatim(stdout, "%.*s", (int)length, line);
+		line += length + (line[length] == '\n');
+	}
+}
+
 static int show(const struct ployzctl *ctl, const char *path, const char *key_path)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -169,12 +182,8 @@ static int show(const struct ployzctl *ctl, const char *path, const char *key_pa
 	if (backup_read(&backup, path, key_path, &failure) < 0)
 		return session_report(&failure);
 	backup_print(ctl, &backup);
-	if (!ctl->options.json && backup.origin->configuration) {
-		terminal_newline(stdout);
-		terminal_verbatim(stdout, "configuration of %s (Ployz %s):", backup.origin->machine,
-				  backup.origin->version);
-		terminal_document(stdout, backup.origin->configuration);
-	}
+	if (!ctl->options.json && backup.origin->configuration)
+		print_configuration(backup.origin);
 	return EXIT_DONE;
 }
 

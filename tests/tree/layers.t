@@ -112,7 +112,6 @@ inspect/logs.c has the option --raw
 monitor/top.c clears the screen
 END
 only_listed terminal_document 'few files print line ends that are part of a text' <<'END'
-cluster/backup.c prints a configuration file
 daily/manifest.c prints YAML
 gateway/cert.c prints PEM
 monitor/metrics.c prints the format of Prometheus
