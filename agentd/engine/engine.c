@@ -19,6 +19,7 @@ struct engine_request {
 
 static void ask_version(void *userdata);
 static void on_unsent(void *userdata);
+static void take_failure(struct engine *engine, const struct engine_answer *answer);
 
 int engine_check_address(const char *address, struct failure *failure)
 {
@@ -80,7 +81,7 @@ char *engine_disk_message(const struct engine *engine, char *message)
 	if (!strstr(text, "no space left on device"))
 		return steal(text);
 	return xasprintf("the container engine's disk on machine %s is full (%s): %s; free up "
-			 "space on that disk, then deploy again",
+			 "space on that disk, then " NEXT_DEPLOY,
 			 engine->agentd->config->daemon.machine,
 			 engine->root ? engine->root : engine->socket, text);
 }
@@ -138,7 +139,7 @@ static void on_answer(const struct http_answer *http, void *userdata)
 	 * can save the state it needs after reconnecting. */
 	fn(&answer, data);
 	if (engine_unreachable(&answer) && engine->up)
-		engine_lost(engine, message);
+		take_failure(engine, &answer);
 	if (!engine->creating)
 		engine->ops->idle(engine->agentd);
 }
@@ -334,17 +335,18 @@ void engine_ask_detached(struct engine *engine, const char *method, const char *
 		   NULL);
 }
 
-void engine_lost(struct engine *engine, const char *why)
+static void set_down(struct engine *engine, const char *why)
 {
 	bool changed = engine->up || !engine->tried;
 	char *error = xstrdup(why);
 
+	if (engine->up)
+		engine->lost_usec = boot_now_usec();
 	engine->up = false;
 	engine->tried = true;
 	free(engine->error);
 	engine->error = error;
 	engine_cancel(steal(engine->info));
-	engine_cancel(steal(engine->events));
 	strbuf_clear(&engine->line);
 	timer_arm(engine->timer, ENGINE_RETRY_USEC);
 	if (!changed)
@@ -355,11 +357,36 @@ void engine_lost(struct engine *engine, const char *why)
 	engine->ops->down(engine->agentd);
 }
 
+void engine_lost(struct engine *engine, const char *why)
+{
+	engine_cancel(steal(engine->events));
+	engine->breaks++;
+	set_down(engine, why);
+}
+
+/* An engine that is only slow keeps its connections. */
+static void take_failure(struct engine *engine, const struct engine_answer *answer)
+{
+	if (answer->error == -ETIMEDOUT)
+		set_down(engine, answer->message);
+	else
+		engine_lost(engine, answer->message);
+}
+
+bool engine_is_returning(const struct engine *engine)
+{
+	const uint64_t limit_usec = engine->events ? ENGINE_USEC : ENGINE_INFO_USEC;
+
+	return !engine->up && engine->lost_usec && boot_now_usec() - engine->lost_usec < limit_usec;
+}
+
 static enum http_flow on_events(_unused_ int status, const char *data, size_t size, void *userdata)
 {
 	struct engine *engine = userdata;
 	size_t begin = 0;
 
+	if (!engine->up)
+		return HTTP_GO_ON;
 	strbuf_add(&engine->line, data, size);
 	for (size_t i = 0; i < engine->line.size; i++) {
 		_cleanup_json_ json_t *event = NULL;
@@ -395,6 +422,7 @@ static void follow_events(struct engine *engine)
 		xasprintf("/events?since=%llu&filters=%s",
 			  (unsigned long long)(time_now_usec() / 1000000 - 1), escaped);
 
+	engine_cancel(steal(engine->events));
 	engine_stream(engine, "GET", path, NULL, on_events, on_events_end, engine, &engine->events);
 }
 
@@ -444,7 +472,7 @@ static void on_controllers(const struct engine_answer *answer, void *userdata)
 
 	engine->info = NULL;
 	if (!engine_ok(answer)) {
-		engine_lost(engine, answer->message);
+		take_failure(engine, answer);
 		return;
 	}
 	engine->limits_pids &= lists(controllers, "pids");
@@ -472,7 +500,7 @@ static void on_info(const struct engine_answer *answer, void *userdata)
 
 	engine->info = NULL;
 	if (!engine_ok(answer)) {
-		engine_lost(engine, answer->message);
+		take_failure(engine, answer);
 		return;
 	}
 	arch = json_string_value(json_object_get(answer->json, "Architecture"));
@@ -510,7 +538,7 @@ static void on_version(const struct engine_answer *answer, void *userdata)
 	version = json_string_value(json_object_get(answer->json, "Version"));
 	free(steal(engine->unsupported));
 	if (!engine_ok(answer)) {
-		engine_lost(engine, answer->message);
+		take_failure(engine, answer);
 		return;
 	}
 	if (engine_api_choose(answer->json, &engine->api, &failure) < 0) {

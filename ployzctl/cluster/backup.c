@@ -96,7 +96,7 @@ int verb_backup_key(struct ployzctl *ctl, const struct command *command)
 	if (ctl->options.json)
 		session_json_value(json_pack("{s:s}", "public_key", public_key));
 	else
-		puts(public_key);
+		terminal_verbatim(stdout, "%s", public_key);
 	return EXIT_DONE;
 }
 
@@ -161,6 +161,19 @@ int backup_read(struct backup *backup, const char *path, const char *key_path,
 	return r;
 }
 
+static void print_configuration(const struct backup_origin *origin)
+{
+	terminal_newline(stdout);
+	terminal_verbatim(stdout, "configuration of %s (Ployz %s):", origin->machine,
+			  origin->version);
+	for (const char *line = origin->configuration; *line;) {
+		const size_t length = strcspn(line, "\n");
+
+		terminal_verbatim(stdout, "%.*s", (int)length, line);
+		line += length + (line[length] == '\n');
+	}
+}
+
 static int show(const struct ployzctl *ctl, const char *path, const char *key_path)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -170,8 +183,7 @@ static int show(const struct ployzctl *ctl, const char *path, const char *key_pa
 		return session_report(&failure);
 	backup_print(ctl, &backup);
 	if (!ctl->options.json && backup.origin->configuration)
-		printf("\nconfiguration of %s (Ployz %s):\n%s", backup.origin->machine,
-		       backup.origin->version, backup.origin->configuration);
+		print_configuration(backup.origin);
 	return EXIT_DONE;
 }
 

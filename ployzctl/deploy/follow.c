@@ -282,7 +282,7 @@ static void on_log_end(void *userdata)
 		return;
 	}
 	failure_set(&failure, committed ? FAILURE_CLEANUP_PENDING : FAILURE_FAILED,
-		    committed ? NULL : "deploy again", "leased on machine %s exited", machine);
+		    committed ? NULL : NEXT_DEPLOY, "leased on machine %s exited", machine);
 	record = record_with(f, committed ? DEPLOY_CLEANUP_PENDING : DEPLOY_FAILED, &failure);
 	outcome_log_apply(&f->found, record);
 	finish_record(f, record);
@@ -559,7 +559,7 @@ static void on_interrupted(void *userdata)
 		if (f->restarts[i] && !f->restarts[i]->ended)
 			f = f->restarts[i];
 	if (f->waits) {
-		fputc('\n', stderr);
+		terminal_newline(stderr);
 		terminal_line(stderr,
 			      "ployzctl: interrupted while waiting for the lease of namespace %s; "
 			      "deploy %s has changed nothing",
@@ -567,9 +567,10 @@ static void on_interrupted(void *userdata)
 		finish(f, EXIT_INTERRUPTED);
 		return;
 	}
-	fprintf(stderr,
-		"\n"
-		"ployzctl: detached while deploy %s continues; run `ployzctl deploy attach %s`\n",
+	terminal_newline(stderr);
+	terminal_line(
+		stderr,
+		"ployzctl: detached while deploy %s continues; run `ployzctl deploy attach %s`",
 		f->deploy, f->deploy);
 	finish(f, EXIT_NO);
 }
