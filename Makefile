@@ -58,7 +58,7 @@ comma := ,
 BUILD ?= build$(if $(SAN),-$(subst $(comma),-,$(SAN)))
 PREFIX ?= /usr
 CC ?= cc
-DAEMONS := meshd leased placerd routed dnsd agentd certd
+DAEMONS := meshd leased placerd routed dnsd agentd certd timerd
 PROGRAMS := $(DAEMONS) ployz-volume ployzctl
 PACKAGES := libnats jansson libsystemd libcurl libknot yaml-0.1 libsodium libmnl libnftables libarchive libssl libcrypto \
 	libxxhash libzstd zlib

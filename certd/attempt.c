@@ -15,7 +15,7 @@ struct attempt_run {
 	char *host;
 	char *source; /* see struct tls_entry */
 	enum stage stage;
-	struct child *probe;
+	struct subprocess *probe;
 	struct timer *unchecked; /* runs in place of the probe */
 	struct lego *lego;
 	/* The result: a bundle with `pem`, or a state and an error. */
@@ -29,7 +29,7 @@ void attempt_free(struct attempt_run *run)
 {
 	if (!run)
 		return;
-	child_free(run->probe);
+	subprocess_free(run->probe);
 	timer_free(run->unchecked);
 	lego_free(run->lego);
 	bundle_clear(&run->bundle);
@@ -101,7 +101,7 @@ static void on_tested(int status, const char *output, void *userdata)
 	const struct stored *own = vault_get(&run->task->certd->vault, ENTRY_HOST, run->host);
 	_cleanup_free_ char *reason = str_line(*output ? output : "its name cannot be tested");
 
-	child_free(steal(run->probe));
+	subprocess_free(steal(run->probe));
 	if (status == PROBE_REACHED ||
 	    (status == PROBE_PARTLY && own && streq(own->entry->source, run->source)))
 		enter(run, STAGE_ANNOUNCING);
@@ -119,8 +119,8 @@ static void begin_test(struct attempt_run *run, const struct stored *own)
 		again ? "0" : TIMEOUT_S, NULL
 	};
 
-	run->probe = child_start(certd->loop, (char *const *)argv, (char *const[]){ NULL },
-				 PROBE_USEC, on_tested, run);
+	run->probe = subprocess_start(certd->loop, (char *const *)argv, (char *const[]){ NULL },
+				      PROBE_USEC, on_tested, run);
 }
 
 static void on_waited(void *userdata)

@@ -8,6 +8,7 @@
 
 #include "certd/x509.h"
 #include "lib/daemon/health.h"
+#include "lib/daemon/subprocess.h"
 #include "lib/store/claims.h"
 
 #define SECOND_USEC 1000000ULL
@@ -111,18 +112,6 @@ void schedule_note(struct cert_attempt *attempt, enum attempt_state state, const
 /* Fills the zeroed `ret`. */
 void schedule_view(const struct schedule *schedule, const struct secure_host *host,
 		   struct cert_view *ret);
-
-/* --- child.c: runs a program, and collects its output */
-
-struct child;
-/* `status` is the exit code, or negative if the program was killed or could not be started.
- * `output` is the end of what it has printed. The callback may free the child. */
-typedef void (*child_fn)(int status, const char *output, void *userdata);
-/* `argv[0]` is a path. `fn` is called once, after this function has returned. */
-struct child *child_start(sd_event *loop, char *const *argv, char *const *environment,
-			  uint64_t timeout_usec, child_fn fn, void *userdata);
-/* Kills the program if it still runs. */
-void child_free(struct child *child);
 
 /* --- probe.c */
 

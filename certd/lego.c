@@ -26,7 +26,7 @@ struct lego {
 	bool exposes;	/* the key of the binding is an argument */
 	char *error;	/* why the order cannot begin, or NULL */
 	struct deferred *begin;
-	struct child *child;
+	struct subprocess *child;
 	lego_fn fn;
 	void *userdata;
 };
@@ -235,7 +235,7 @@ static void on_exit_status(int status, const char *output, void *userdata)
 	_cleanup_(secret_text_freep) char *pem = status == 0 ? read_result(lego) : NULL;
 	_cleanup_free_ char *error = pem ? NULL : reason(lego, output);
 
-	child_free(steal(lego->child));
+	subprocess_free(steal(lego->child));
 	if (!pem && lego->acme->eab && !lego->registers && strstr(output, "accountDoesNotExist")) {
 		register_account(lego);
 		return;
@@ -255,9 +255,10 @@ static void begin(void *userdata)
 	if (error)
 		lego->fn(NULL, error, lego->userdata);
 	else
-		lego->child = child_start(lego->loop, argv, env,
-					  *lego->host == '*' ? DNS_ORDER_USEC : HTTP_ORDER_USEC,
-					  on_exit_status, lego);
+		lego->child =
+			subprocess_start(lego->loop, argv, env,
+					 *lego->host == '*' ? DNS_ORDER_USEC : HTTP_ORDER_USEC,
+					 on_exit_status, lego);
 }
 
 struct lego *lego_order(sd_event *loop, const struct certd_config *config, const struct acme *acme,
@@ -287,7 +288,7 @@ void lego_free(struct lego *lego)
 {
 	if (!lego)
 		return;
-	child_free(lego->child);
+	subprocess_free(lego->child);
 	deferred_free(lego->begin);
 	remove_files(lego);
 	acme_wipe(lego->acme);

@@ -82,6 +82,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The standby of {{ $labels.namespace }}/{{ $labels.volume }} is over a day old; refresh it with `ployzctl volume standby`."
+      - alert: PloyzScheduleFailing
+        expr: ployz_schedule_failing == 1 or time() - ployz_schedule_next_timestamp_seconds > 3600
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Schedule {{ $labels.schedule }} has failed or is overdue; run `ployzctl schedule show {{ $labels.schedule }}`."
       - alert: PloyzProblems
         expr: ployz_problems > 0
         for: 10m

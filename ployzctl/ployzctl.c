@@ -7,6 +7,7 @@ static int run(struct ployzctl *ctl, int argc, char **argv)
 	fit_enable(true);
 	log_open("ployzctl");
 	log_set_level(LOG_WARNING);
+	ctl->schedule = getenv("PLOYZ_SCHEDULE");
 	config_init(global_rows, &ctl->options);
 	return verbs_run(ctl, argc - 1, argv + 1);
 }

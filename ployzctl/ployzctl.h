@@ -2,8 +2,8 @@
  * session, the arguments, the tables, and the reads that many verbs share. It may use lib/.
  *
  * The verbs are in folders by task, lowest first: access/, gateway/, deploy/, volume/, data/,
- * daily/, compose/, project/, cluster/, inspect/, monitor/, dev/, setup/ and completion/. Only
- * ployzctl.c and verbs.c stand above the folders. */
+ * daily/, compose/, project/, cluster/, inspect/, monitor/, unattended/, dev/, setup/ and
+ * completion/. Only ployzctl.c and verbs.c stand above the folders. */
 #ifndef PLOYZ_PLOYZCTL_H
 #define PLOYZ_PLOYZCTL_H
 
@@ -72,6 +72,7 @@ struct names {
 
 struct ployzctl {
 	const struct verb *verb; /* the verb that is running, or NULL */
+	const char *schedule;	 /* whose run this command is, or NULL */
 	struct global_options options;
 	struct context context;
 	char *context_file;  /* file from which the context was read, or NULL */
@@ -317,6 +318,14 @@ const struct machine_facts *snapshot_machine_facts(const struct snapshot *snapsh
 const struct member *snapshot_member(const struct snapshot *snapshot, const char *machine);
 /* Returns the ids of the members that are not removed. The caller owns the list. */
 char **snapshot_machines(const struct snapshot *snapshot);
+
+/* --- schedules.c */
+/* Fills the timetable. The jobs are those of `snapshot`, or without one, those in the store.
+ * Returns like await_answer(). */
+int schedules_read(struct ployzctl *ctl, const struct snapshot *snapshot, struct timetable *ret,
+		   struct failure *failure);
+/* Returns the names of the schedules and jobs, sorted. The caller owns the list. */
+char **schedules_names(const struct timetable *timetable);
 
 /* --- stakes.c (pure): what the cluster loses with a machine */
 struct stakes {

@@ -481,6 +481,8 @@ int session_connect(struct ployzctl *ctl)
 				      "restore the `operator` and `signing-key` lines in that file",
 				      "cannot sign requests: %s has no valid operator key",
 				      ctl->context_file);
+	if (ctl->context.signing_key && ctl->schedule)
+		bus_sign_for(ctl->bus, ctl->schedule);
 	if (!ctl->machine)
 		return session_refuse(FAILURE_INVALID, "use --machine",
 				      "cannot choose a machine: the context does not specify one");

@@ -10,6 +10,7 @@ static const char *const group_titles[] = {
 	[VERBS_IMAGES] = "Secrets and images",
 	[VERBS_ROUTES] = "Routes, certificates and names",
 	[VERBS_VOLUMES] = "Volumes and branches",
+	[VERBS_UNATTENDED] = "Schedules and alerts",
 	[VERBS_MACHINES] = "Machines and regions",
 	[VERBS_SETUP] = "Installation and upgrades",
 	[VERBS_ACCESS] = "Access",

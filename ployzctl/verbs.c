@@ -12,6 +12,7 @@
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/project/project.h"
 #include "ployzctl/setup/setup.h"
+#include "ployzctl/unattended/unattended.h"
 #include "ployzctl/volume/volume.h"
 
 static const struct config_row yes_rows[] = { OPTION_YES(""), CONFIG_END };
@@ -332,6 +333,28 @@ const struct verb verbs[] = {
 	  "Create a new store from the mirrors when the quorum is lost", verb_recover, 0, 0, NULL,
 	  &options_recover, VERB_CHANGES, 0, VERBS_STORE, "--from m2" },
 
+	{ "schedule add", "NAME (--cron EXPR | --every DURATION) [OPTION]... -- VERB [ARGUMENT]...",
+	  "Run a command at given times", verb_schedule_add, 2, SIZE_MAX, schedule_argument,
+	  &options_schedule_add, VERB_WRITES, VERB_NEEDS(FEATURE_SCHEDULES), VERBS_UNATTENDED,
+	  "standby --every 15m -- volume standby shop" },
+	{ "schedule ls", "", "List the schedules and jobs", verb_schedule_ls, 0, 0, NULL, NULL,
+	  VERB_READS, 0, VERBS_UNATTENDED, "" },
+	{ "schedule show", "SCHEDULE [--run NUMBER]", "Show the last runs, and the output of one",
+	  verb_schedule_show, 1, 1, schedule_argument, &options_schedule_show, VERB_READS, 0,
+	  VERBS_UNATTENDED, "standby" },
+	{ "schedule run", "SCHEDULE", "Run a schedule or job now, and wait for the result",
+	  verb_schedule_run, 1, 1, schedule_argument, NULL, VERB_WRITES,
+	  VERB_NEEDS(FEATURE_SCHEDULES), VERBS_UNATTENDED, "shop/report" },
+	{ "schedule pause", "SCHEDULE", "Start no further runs", verb_schedule_pause, 1, 1,
+	  schedule_argument, NULL, VERB_WRITES, VERB_NEEDS(FEATURE_SCHEDULES), VERBS_UNATTENDED,
+	  "standby" },
+	{ "schedule resume", "SCHEDULE", "Start runs again", verb_schedule_resume, 1, 1,
+	  schedule_argument, NULL, VERB_WRITES, VERB_NEEDS(FEATURE_SCHEDULES), VERBS_UNATTENDED,
+	  "standby" },
+	{ "schedule rm", "SCHEDULE", "Remove a schedule, and stop its run", verb_schedule_rm, 1, 1,
+	  schedule_argument, NULL, VERB_WRITES, VERB_NEEDS(FEATURE_SCHEDULES), VERBS_UNATTENDED,
+	  "standby" },
+
 	{ "dev", "[OPTION]...", "Run the whole cluster on this machine, in the foreground",
 	  verb_dev, 0, 0, NULL, &options_dev, VERB_CHANGES, VERB_RAW, VERBS_DEV, "--machines 3" },
 	{ "dev boot", "NAME DIR PROGRAM [ARGUMENT]...", "Run a program as a lab machine",
@@ -455,8 +478,12 @@ static int run_verb(struct ployzctl *ctl, int argc, char **argv)
 {
 	const struct verb *verb = ctl->verb;
 	_cleanup_(arguments_clear) struct command command = { .argc = argc, .argv = argv };
-	int code = verb->flags & VERB_RAW ? 0 : arguments_take(ctl, &command);
+	int code = ctl->schedule ? schedulable_admit(ctl) : 0;
 
+	if (!code && !(verb->flags & VERB_RAW))
+		code = arguments_take(ctl, &command);
+	if (ctl->schedule && !ctl->options.wait)
+		ctl->options.wait = SCHEDULE_LATE_S * 1000000ull;
 	if (code < 0)
 		return EXIT_DONE;
 	if (code)

@@ -31,7 +31,7 @@ enum phase_result phase_abort_start(struct rollout *r)
 	}
 	/* A pre_deploy command may be running even if the request to start it was not answered. */
 	for (size_t i = 0; i < r->n_runs; i++) {
-		if (r->runs[i]->state != RUN_RUNNING)
+		if (r->runs[i]->state != RUN_STARTED)
 			continue;
 		remove_run(r, r->runs[i]);
 		note_aborted(r, r->runs[i]->where->service);

@@ -117,7 +117,7 @@ enum phase_result run_poll(struct rollout *r, struct run *run)
 			return PHASE_WAIT;
 		rollout_note(r, "running pre_deploy of service %s on machine %s", c->service->name,
 			     c->slot->machine);
-		run->state = RUN_RUNNING;
+		run->state = RUN_STARTED;
 		ask(r, run);
 		return PHASE_WAIT;
 	}

@@ -285,7 +285,7 @@ struct candidate {
 	bool late;		     /* it cannot be ready before a pause has begun */
 };
 /* State of a service's pre_deploy command. */
-enum run_state { RUN_WAITING, RUN_RUNNING, RUN_DONE };
+enum run_state { RUN_WAITING, RUN_STARTED, RUN_DONE };
 struct run {
 	const struct candidate *where;
 	enum run_state state;

@@ -120,6 +120,7 @@ void doubt_set(struct failure *failure, enum subject_id subject, const char *hin
 #define HEADER_OPERATOR "Ployz-Operator"
 #define HEADER_CHALLENGE "Ployz-Challenge"
 #define HEADER_SIGNATURE "Ployz-Signature"
+#define HEADER_SCHEDULE "Ployz-Schedule"
 #define CHALLENGE_NONE "none" /* sent while the client has no challenge yet */
 
 /* A request that may have to be signed again. */

@@ -11,6 +11,7 @@
 
 struct signer {
 	char *operator_, *key;
+	char *schedule;	       /* may be NULL */
 	struct map challenges; /* `ployz.v1.<machine>.<daemon>` → challenge text */
 };
 struct signed_message {
@@ -32,6 +33,12 @@ int bus_sign_as(struct bus *bus, const char *operator_, const char *private_key)
 	return 0;
 }
 
+void bus_sign_for(struct bus *bus, const char *schedule)
+{
+	free(bus->signer->schedule);
+	bus->signer->schedule = xstrdup(schedule);
+}
+
 void signer_free(struct signer *signer)
 {
 	if (!signer)
@@ -39,6 +46,7 @@ void signer_free(struct signer *signer)
 	map_clear(&signer->challenges, free);
 	signature_key_free(signer->key);
 	free(signer->operator_);
+	free(signer->schedule);
 	free(signer);
 }
 
@@ -80,11 +88,12 @@ int signed_message_send(struct bus *bus, struct signed_message *message)
 		.reply = message->reply,
 		.data = message->data,
 		.size = message->size,
+		.schedule = signer->schedule,
 	};
 	struct bus_headers headers = {
-		.keys = { HEADER_OPERATOR, HEADER_CHALLENGE, HEADER_SIGNATURE },
-		.values = { request.operator_, request.challenge },
-		.count = 3,
+		.keys = { HEADER_OPERATOR, HEADER_CHALLENGE, HEADER_SIGNATURE, HEADER_SCHEDULE },
+		.values = { request.operator_, request.challenge, NULL, request.schedule },
+		.count = request.schedule ? 4 : 3,
 	};
 
 	text = signature_text(&request);

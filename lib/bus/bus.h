@@ -149,6 +149,8 @@ static inline void bus_request_cancelp(struct bus_request **request)
 /* Signs all further requests to daemons as this operator. Returns -EINVAL if the name or the
  * private key (lib/crypto/signature.h) is invalid. */
 int bus_sign_as(struct bus *bus, const char *operator_, const char *private_key);
+/* After bus_sign_as(): names the schedule in those requests, which limits them to its scopes. */
+void bus_sign_for(struct bus *bus, const char *schedule);
 
 /* Sends a request to a daemon: encodes `request` with the subject's request schema (NULL request:
  * `{}`) and decodes the answer with its reply schema. `fn` gets either a failure or the decoded

@@ -22,6 +22,7 @@
 #include "lib/model/quorum.h"
 #include "lib/model/release.h"
 #include "lib/model/route.h"
+#include "lib/model/schedule.h"
 #include "lib/model/secret.h"
 #include "lib/model/store.h"
 #include "lib/model/tls.h"

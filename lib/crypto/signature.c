@@ -40,11 +40,13 @@ static bool key_pair(const char *private_key, struct key_pair *ret)
 char *signature_text(const struct signed_request *request)
 {
 	_cleanup_free_ char *hash = hash_hex(request->data, request->size);
+	_cleanup_free_ char *schedule =
+		request->schedule ? xasprintf("schedule %s\n", request->schedule) : NULL;
 
 	return xasprintf("ployz request 1\noperator %s\nchallenge %s\nsubject %s\nreply %s\n"
-			 "sha256 %s\n",
+			 "sha256 %s\n%s",
 			 request->operator_, request->challenge, request->subject, request->reply,
-			 hash);
+			 hash, schedule ?: "");
 }
 
 char *signature_private_key(void)

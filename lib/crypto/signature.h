@@ -15,6 +15,7 @@ struct signed_request {
 	const char *reply;
 	const void *data; /* the body */
 	size_t size;
+	const char *schedule; /* whose run sends the request, or NULL */
 };
 /* Returns the text to sign, owned by the caller: one line per field, with the body replaced by its
  * SHA-256 hash. Names and subjects are validated earlier, so no value contains a newline. */

@@ -4,6 +4,7 @@
  *   guard       who may send requests to a daemon
  *   check       problems of files, disks, limits, ports, projections and the clock
  *   health      a daemon's list of problems; a part of daemon
+ *   subprocess  a program that a daemon runs and waits for
  *   daemon      start-up and shutdown of every daemon */
 
 /* Start-up and shutdown steps shared by the run() function of every daemon. */

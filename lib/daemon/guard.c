@@ -10,6 +10,7 @@
 #include "lib/bus/scope.h"
 #include "lib/crypto/challenge.h"
 #include "lib/crypto/signature.h"
+#include "lib/model/schedule.h"
 #include "lib/store/stream.h"
 
 /* Time limit for reading a record. A read from the store and a second read from the local mirror
@@ -32,9 +33,11 @@ struct checking {
 	struct bus_call *call;
 	struct bus_request *request;
 	char *operator_, *challenge, *reply, *text, *signature;
-	size_t size; /* size of the request */
-	bool absent; /* the store has no such record */
-	bool mirror; /* the record is being read from the local mirror */
+	char *schedule; /* whose run has sent the request, or NULL */
+	char *creator;	/* of that schedule, once it has been read */
+	size_t size;	/* size of the request */
+	bool absent;	/* the store has no such record */
+	bool mirror;	/* the record is being read from the local mirror */
 };
 struct guard {
 	struct bus *bus;
@@ -58,6 +61,8 @@ static void checking_free(struct checking *c)
 	free(c->reply);
 	free(c->text);
 	free(c->signature);
+	free(c->schedule);
+	free(c->creator);
 	free(c);
 }
 
@@ -139,21 +144,128 @@ static int check(struct checking *c, const struct operator_record *record, struc
 	return scope_check(record, bus_call_subject(c->call), bus_call_request(c->call), failure);
 }
 
+/* Ends the check. `name` is what the log will show as the operator. */
+static void conclude(struct checking *c, const char *name, struct failure *failure)
+{
+	struct bus_call *call = c->call;
+
+	if (failure_is_set(failure)) {
+		if (failure->code == FAILURE_REFUSED)
+			failure->cause = CAUSE_UNAUTHORISED;
+		checking_free(c);
+		bus_call_fail(call, failure);
+		return;
+	}
+	scope_sign_request(bus_call_subject(call), bus_call_request(call), name);
+	checking_free(c);
+	bus_call_serve(call);
+}
+
+/* --- the requests of a schedule need the scopes of the signer, of the schedule and of its creator
+ */
+
+static void conclude_with(struct checking *c, const struct operator_record *scopes)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *name = NULL;
+
+	if (c->creator)
+		name = xasprintf("schedule %s of %s (run by %s)", c->schedule, c->creator,
+				 c->operator_);
+	else
+		name = xasprintf("job %s (run by %s)", c->schedule, c->operator_);
+	scope_check(scopes, bus_call_subject(c->call), bus_call_request(c->call), &failure);
+	conclude(c, name, &failure);
+}
+
+static void refuse_schedule(struct checking *c, const struct failure *unread, const char *missing)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *hint = xasprintf("run `ployzctl schedule show %s`", c->schedule);
+
+	if (unread)
+		failure_set(&failure, FAILURE_NO_QUORUM, NEXT_STATUS,
+			    "cannot authorise request %s of schedule %s: %s", verb_of(c->call),
+			    c->schedule, unread->message);
+	else
+		failure_set(&failure, FAILURE_REFUSED, hint,
+			    "cannot authorise request %s of schedule %s: %s was removed",
+			    verb_of(c->call), c->schedule, missing);
+	conclude(c, NULL, &failure);
+}
+
+static void on_creator(const struct failure *failure, const struct stream_entry *entry,
+		       void *userdata)
+{
+	struct checking *c = userdata;
+	_cleanup_(operator_record_freep) struct operator_record *record = NULL;
+
+	c->request = NULL;
+	if (entry)
+		codec_parse(&operator_record_schema, entry->data, entry->size, CODEC_LENIENT,
+			    (void **)&record, NULL);
+	if (record && record->key)
+		conclude_with(c, record);
+	else
+		refuse_schedule(c, failure, "the operator who created it");
+}
+
+static void on_schedule(const struct failure *failure, const struct stream_entry *entry,
+			void *userdata)
+{
+	struct checking *c = userdata;
+	_cleanup_(schedule_record_freep) struct schedule_record *record = NULL;
+	_cleanup_(operator_record_freep) struct operator_record *scopes = NULL;
+	_cleanup_(failure_clear) struct failure refusal = FAILURE_INIT;
+	_cleanup_free_ char *subject = NULL;
+
+	c->request = NULL;
+	if (entry)
+		codec_parse(&schedule_record_schema, entry->data, entry->size, CODEC_LENIENT,
+			    (void **)&record, NULL);
+	if (!record || !record->command || !record->creator || !name_valid(record->creator)) {
+		refuse_schedule(c, failure, "it");
+		return;
+	}
+	scopes = schedule_scopes(record->namespaces, record->cluster);
+	scopes->name = xasprintf("%s in schedule %s", record->creator, c->schedule);
+	if (scope_check(scopes, bus_call_subject(c->call), bus_call_request(c->call), &refusal) <
+	    0) {
+		conclude(c, NULL, &refusal);
+		return;
+	}
+	c->creator = xstrdup(record->creator);
+	subject = subject_make(SUBJECT_OPERATOR, c->creator, NULL);
+	stream_last(c->guard->bus, STORE_DOMAIN, STREAM_INTENT, subject, RECORD_USEC, on_creator, c,
+		    &c->request);
+}
+
+/* A job belongs to a revision, and has the scope of its namespace. */
+static void check_job(struct checking *c)
+{
+	_cleanup_free_ char *ns = xstrndup(c->schedule, strcspn(c->schedule, "/"));
+	_cleanup_(operator_record_freep) struct operator_record *scopes =
+		schedule_scopes((char *const[]){ ns, NULL }, false);
+
+	scopes->name = xstrdup(c->schedule);
+	conclude_with(c, scopes);
+}
+
 static void decide(struct checking *c, const struct operator_record *record)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct bus_call *call = c->call;
+	_cleanup_free_ char *subject = NULL;
 
-	bus_call_name(call, c->operator_);
-	if (check(c, record, &failure) < 0) {
-		failure.cause = CAUSE_UNAUTHORISED;
-		checking_free(c);
-		bus_call_fail(call, &failure);
-		return;
+	bus_call_name(c->call, c->operator_);
+	if (check(c, record, &failure) < 0 || !c->schedule) {
+		conclude(c, c->operator_, &failure);
+	} else if (schedule_is_job(c->schedule)) {
+		check_job(c);
+	} else {
+		subject = subject_make(SUBJECT_SCHEDULE, c->schedule, NULL);
+		stream_last(c->guard->bus, STORE_DOMAIN, STREAM_INTENT, subject, RECORD_USEC,
+			    on_schedule, c, &c->request);
 	}
-	scope_sign_request(bus_call_subject(call), bus_call_request(call), c->operator_);
-	checking_free(c);
-	bus_call_serve(call);
 }
 
 /* --- reading the operator's record */
@@ -224,12 +336,14 @@ static void check_signed(struct guard *guard, struct bus_call *call,
 		.reply = message->reply,
 		.data = message->data,
 		.size = message->size,
+		.schedule = bus_header(message, HEADER_SCHEDULE),
 	};
 	const char *signature = bus_header(message, HEADER_SIGNATURE);
 	struct checking *c;
 
 	if (!request.operator_ || !name_valid(request.operator_) || !signature ||
-	    !request.challenge || !request.reply) {
+	    !request.challenge || !request.reply ||
+	    (request.schedule && !schedule_name_valid(request.schedule))) {
 		refuse_unsigned(guard, call);
 		return;
 	}
@@ -251,6 +365,7 @@ static void check_signed(struct guard *guard, struct bus_call *call,
 	c->challenge = xstrdup(request.challenge);
 	c->reply = xstrdup(request.reply);
 	c->signature = xstrdup(signature);
+	c->schedule = xstrdup(request.schedule);
 	c->text = signature_text(&request);
 	LIST_INSERT_HEAD(&guard->all, c, entry);
 	read_record(c);

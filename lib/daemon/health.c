@@ -109,7 +109,8 @@ static void on_poll(void *userdata)
 	if (health->polls++ % FILES_POLLS == 0)
 		check_files(health);
 	check(health);
-	timer_arm(health->poll, POLL_USEC);
+	timer_arm(health->poll,
+		  ops && ops->idle_usec && !health->list.n_problems ? ops->idle_usec : POLL_USEC);
 }
 
 static void on_start(void *userdata)

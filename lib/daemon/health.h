@@ -14,6 +14,8 @@ struct health_ops {
 	void (*check)(struct problem_list *list, void *userdata);
 	/* Called every second before `check`, to poll state that no event reports. May be NULL. */
 	void (*poll)(void *userdata);
+	/* If set, replaces that second while the daemon has no problem. */
+	uint64_t idle_usec;
 };
 
 /* Only lib/daemon/daemon.c calls the functions below. */

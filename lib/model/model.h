@@ -33,6 +33,7 @@
 #include "lib/model/release.h"
 #include "lib/model/route.h"
 #include "lib/model/salvage.h"
+#include "lib/model/schedule.h"
 #include "lib/model/secret.h"
 #include "lib/model/setting.h"
 #include "lib/model/store.h"

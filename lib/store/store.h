@@ -5,6 +5,7 @@
  *   stream      JetStream: append, read, follow
  *   reading     the last entries of some subjects, read once
  *   keyring     which machines hold an operator's key, and which can decrypt a secret
+ *   timetable   the schedules and jobs, with their runs
  *   bucket      key-value with compare-and-set
  *   cas         an append that is repeated until its outcome is known
  *   lease       leases: observed, held, broken
@@ -24,5 +25,6 @@
 #include "lib/store/projection.h"
 #include "lib/store/stream.h"
 #include "lib/store/streams.h"
+#include "lib/store/timetable.h"
 
 #endif

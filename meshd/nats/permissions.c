@@ -26,10 +26,10 @@ static const char letters[STREAMS_COUNT + 1] = {
 };
 
 /* Manifests contain environment variables and files, so only leased, placerd and operators may read
- * them. Secrets are sealed, and are read by leased, certd and operators. meshd reads both only to
- * count their sizes, and to find the secrets that a recovery has lost. A consumer can deliver to
- * subjects on which its creator may not publish, so users may create consumers only where reading
- * single entries is not enough. */
+ * them. Secrets are sealed, and are read by leased, certd, timerd and operators. meshd reads both
+ * only to count their sizes, and to find the secrets that a recovery has lost. A consumer can
+ * deliver to subjects on which its creator may not publish, so users may create consumers only
+ * where reading single entries is not enough. */
 static const struct user users[] = {
 	{ .name = "meshd",
 	  .reads = "",
@@ -56,6 +56,7 @@ static const struct user users[] = {
 	  .mirrors = "IX",
 	  .leases = LEASE_TLS,
 	  .health = true },
+	{ .name = "timerd", .follows = "IFXS", .mirrors = "IFX", .health = true, .observes = true },
 	{ .name = USER_OPERATOR,
 	  .follows = "IFMXSL",
 	  .mirrors = "IFML",
@@ -64,8 +65,8 @@ static const struct user users[] = {
 	  .observes = true },
 };
 
-const char *const permission_users[] = { "meshd",  "leased", "placerd",	    "routed", "dnsd",
-					 "agentd", "certd",  USER_OPERATOR, NULL };
+const char *const permission_users[] = { "meshd",  "leased", "placerd", "routed",      "dnsd",
+					 "agentd", "certd",  "timerd",	USER_OPERATOR, NULL };
 
 /* The API subjects that lib/store/stream, lib/store/bucket and lib/store/cas need to read and
  * follow a stream; %s is the stream. */

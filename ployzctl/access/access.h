@@ -145,4 +145,10 @@ int verb_operator_rm(struct ployzctl *ctl, const struct command *command);
 int verb_operator_grant(struct ployzctl *ctl, const struct command *command);
 int verb_operator_prune(struct ployzctl *ctl, const struct command *command);
 
+/* --- creators.c */
+
+/* Names the schedules of a removed operator on stderr. With `inherit`, they pass to the session's
+ * operator. */
+void creators_removed(struct ployzctl *ctl, const char *operator_, bool inherit);
+
 #endif

@@ -277,5 +277,6 @@ int verb_operator_rm(struct ployzctl *ctl, const struct command *command)
 		session_json(&operator_record_schema, removed);
 	else
 		terminal_line(stdout, "operator %s removed", removed->name);
+	creators_removed(ctl, removed->name, false);
 	return EXIT_DONE;
 }

@@ -431,6 +431,20 @@ static int remove_member(const struct removal *removal, struct member **ret)
 	return r < 0 ? await_report(ctl, &failure) : 0;
 }
 
+/* No machine is special, so its operator's schedules outlast it. */
+static void inherit_schedules(struct ployzctl *ctl, const char *machine)
+{
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	const struct machine_facts *facts = NULL;
+
+	/* Without the keyring, `status` still reports such schedules. */
+	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, NULL) == 0)
+		facts = map_get(&keyring.facts, machine);
+	if (facts && facts->operator_ && !keyring_operator(&keyring, facts->operator_))
+		creators_removed(ctl, facts->operator_,
+				 !streq(facts->operator_, ctl->context.operator_));
+}
+
 int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(removal_clear) struct removal removal = { .ctl = ctl,
@@ -454,5 +468,6 @@ int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 			      stakes->binding ? "volumes and instances" : "instances");
 	if (!ctl->options.json && removal.note)
 		terminal_line(stdout, "  %s", removal.note);
+	inherit_schedules(ctl, member->id);
 	return EXIT_DONE;
 }

@@ -15,10 +15,11 @@ enum complete_name {
 	COMPLETE_VOLUME = 1 << 4,	/* NS/VOLUME */
 	COMPLETE_MACHINE = 1 << 5,
 	COMPLETE_REGION = 1 << 6,
-	COMPLETE_LIVE = (1 << 7) - 1, /* the names above, which come from the cluster */
-	COMPLETE_CONTEXT = 1 << 7,
-	COMPLETE_FILE = 1 << 8,
-	COMPLETE_DIRECTORY = 1 << 9,
+	COMPLETE_SCHEDULE = 1 << 7,
+	COMPLETE_LIVE = (1 << 8) - 1, /* the names above, which come from the cluster */
+	COMPLETE_CONTEXT = 1 << 8,
+	COMPLETE_FILE = 1 << 9,
+	COMPLETE_DIRECTORY = 1 << 10,
 };
 /* What may be typed for a placeholder. */
 struct complete_kind {

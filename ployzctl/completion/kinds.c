@@ -23,6 +23,7 @@ static const struct {
 	{ "", "SOURCE", { COMPLETE_NAMESPACE, "" } },
 	{ "", "BRANCH", { COMPLETE_NAMESPACE, "" } },
 	{ "", "TARGET", { COMPLETE_NAMESPACE | COMPLETE_SERVICE | COMPLETE_BARE_SERVICE, "" } },
+	{ "", "SCHEDULE", { COMPLETE_SCHEDULE, "" } },
 	{ "", "MACHINE", { COMPLETE_MACHINE, "" } },
 	{ "", "REGION", { COMPLETE_REGION, "" } },
 	{ "", "NAME|FILE", { COMPLETE_CONTEXT | COMPLETE_FILE, "" } },

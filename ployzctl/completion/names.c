@@ -47,6 +47,20 @@ static void put_namespace(const struct lookup *lookup, const struct head *head)
 		put(lookup, COMPLETE_VOLUME, head->ns, head->uncommitted[i].name);
 }
 
+static int put_schedules(const struct lookup *lookup, const struct snapshot *snapshot)
+{
+	_cleanup_(timetable_clear) struct timetable timetable = { .rows = MAP_INIT };
+	_cleanup_(strv_freep) char **names = NULL;
+
+	if (schedules_read(lookup->ctl, snapshot, &timetable, NULL) < 0)
+		return EXIT_UNREACHABLE;
+	names = schedules_names(&timetable);
+	for (char **name = names; name && *name; name++)
+		if (schedule_name_valid(*name))
+			dprintf(lookup->fd, "%s\n", *name);
+	return EXIT_DONE;
+}
+
 static int put_names(const struct lookup *lookup)
 {
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
@@ -62,7 +76,7 @@ static int put_names(const struct lookup *lookup)
 		}
 	for (size_t i = 0; i < snapshot->n_regions; i++)
 		put(lookup, COMPLETE_REGION, NULL, snapshot->regions[i]->name);
-	return EXIT_DONE;
+	return lookup->names & COMPLETE_SCHEDULE ? put_schedules(lookup, snapshot) : EXIT_DONE;
 }
 
 static void on_alarm(_unused_ int number)

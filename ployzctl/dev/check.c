@@ -178,8 +178,8 @@ int dev_check_dir(struct dev *dev, struct failure *failure)
 
 int dev_check_programs(struct dev *dev, struct failure *failure)
 {
-	static const char *const daemons[] = { "meshd", "agentd", "leased", "placerd",
-					       "dnsd",	"routed", "certd",  "ployz-volume" };
+	static const char *const daemons[] = { "meshd",	 "agentd", "leased", "placerd",	    "dnsd",
+					       "routed", "certd",  "timerd", "ployz-volume" };
 
 	if (programs_check_daemons(failure) < 0)
 		return -ENOENT;

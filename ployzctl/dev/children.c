@@ -22,7 +22,7 @@ static bool may_filter(void)
 
 int dev_configure(struct dev *dev, struct failure *failure)
 {
-	_cleanup_free_ char *path = xasprintf(CONFIGURATION, dev->dir);
+	_cleanup_free_ char *path = xasprintf(CONFIGURATION, dev->dir), *self = programs_self();
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
 	const char *dir = dev->dir;
 	int r;
@@ -36,6 +36,7 @@ int dev_configure(struct dev *dev, struct failure *failure)
 	strbuf_printf(&text, "certificates = %s/.certd\n", dev->secrets);
 	strbuf_printf(&text, "gateway-keys = %s/.gateway\n", dev->secrets);
 	strbuf_puts(&text, "local-ca = yes\n");
+	strbuf_printf(&text, "ployzctl = %s\n", self);
 	strbuf_printf(&text, "log-level = %d\n", (int)dev->config.log_level);
 	if (dev->config.name)
 		strbuf_printf(&text, "name = %s\n", dev->config.name);
@@ -352,6 +353,7 @@ int dev_children(struct dev *dev)
 	add_daemon(dev, "dnsd", NULL);
 	add_daemon(dev, "routed", "gateway");
 	add_daemon(dev, "certd", "keys");
+	add_daemon(dev, "timerd", NULL);
 	return 0;
 }
 

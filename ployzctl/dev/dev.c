@@ -146,7 +146,7 @@ static void show_ready(const struct dev *dev)
 	terminal_line(
 		stdout,
 		"ready in %s: store, bus, gateway, meshd, agentd, placerd, leased, dnsd, routed, "
-		"certd",
+		"certd, timerd",
 		took);
 	terminal_line(stdout, "  machine   %s", dev->machine);
 	terminal_line(stdout, "  gateway   http://%s", dev->config.gateway_http);

@@ -239,6 +239,25 @@ static void pause_lines(const struct route_pause *pause, char ***lines)
 	add_line(lines, &text);
 }
 
+static void schedule_lines(const struct schedule_record *record, char ***lines)
+{
+	static const char *const done[] = { [SCHEDULE_ADD] = "added",
+					    [SCHEDULE_PAUSE] = "paused",
+					    [SCHEDULE_RESUME] = "resumed",
+					    [SCHEDULE_REMOVE] = "removed" };
+	struct strbuf text = STRBUF_INIT;
+
+	strbuf_printf(&text, "%s %s schedule %s", or_else(record->operator_, "unknown operator"),
+		      done[record->action], record->name);
+	if (record->action == SCHEDULE_ADD && record->times && record->command) {
+		_cleanup_free_ char *times = times_text(record->times);
+		_cleanup_free_ char *command = strv_join(record->command, " ");
+
+		strbuf_printf(&text, " (%s): %s", times, command);
+	}
+	add_line(lines, &text);
+}
+
 static void release_lines(const struct release *release, char ***lines)
 {
 	const struct manifest *manifest = release->manifest;
@@ -325,6 +344,7 @@ static const struct kind {
 	{ SUBJECT_ROUTE, "route" },	      { SUBJECT_POLICY, NULL },
 	{ SUBJECT_OPERATOR, "operator" },     { SUBJECT_INVITE_RECORD, "machine" },
 	{ SUBJECT_VOLUME_MOVE, NULL },	      { SUBJECT_PAUSE, NULL },
+	{ SUBJECT_SCHEDULE, "schedule" },
 };
 
 static void object_lines(struct event_memory *memory, enum subject_id kind, const char *subject,
@@ -358,6 +378,9 @@ static void object_lines(struct event_memory *memory, enum subject_id kind, cons
 		return;
 	case SUBJECT_PAUSE:
 		pause_lines(object, lines);
+		return;
+	case SUBJECT_SCHEDULE:
+		schedule_lines(object, lines);
 		return;
 	case SUBJECT_POLICY:
 		policy_lines(object, lines);

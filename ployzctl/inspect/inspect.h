@@ -52,6 +52,8 @@ struct status {
 	char *keyring_error;
 	struct cert_list *certificates; /* NULL if no route has TLS, or the request failed */
 	char *certificates_error;
+	struct timetable timetable;
+	char *timetable_error;
 	struct observed *observed;
 	size_t n_observed;
 	struct observed_routes *routes;
@@ -78,6 +80,19 @@ char *status_store_summary(const struct status *status);
 
 /* Adds the problems of certificates, and the namespaces that are paused. */
 void status_tls_problems(const struct status *status, struct problem_list *problems);
+
+/* --- status-schedules.c (pure); the caller owns the texts */
+
+char *status_due_text(int64_t time_s);
+/* Returns the outcome with its reason, such as `failed with exit code 3`. */
+char *status_run_text(const struct schedule_run *run);
+/* Returns the last run that is not running (borrowed), or NULL. `state` may be NULL. */
+const struct schedule_run *status_ended_run(const struct schedule_state *state);
+/* Returns the first due time that has no record yet, or TIMES_NEVER. */
+int64_t status_next_due(const struct timetable_row *row);
+/* Returns the schedule with its runs, as a new reference. */
+json_t *status_schedule_json(const struct timetable_row *row);
+void status_schedule_problems(const struct status *status, struct problem_list *problems);
 
 /* --- status-paths.c (pure): paths between machines that drop large packets */
 

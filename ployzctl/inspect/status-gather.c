@@ -6,8 +6,6 @@
 #define DOCTOR_USEC 3500000ull
 #define DOCTOR_MIRROR_USEC 1000000ull /* timeout for the daemons if the store is down */
 
-static const char *const daemons[] = { DAEMON_NAMES, "certd" };
-
 /* All of these are pending at the same time, so that their timeouts do not add up. */
 struct requests {
 	struct answers daemons, trials, routes;
@@ -35,15 +33,14 @@ static bool asks_only_daemons(const struct status *status)
 	return status->doctor && status->snapshot->mirror;
 }
 
-/* An older machine has no certd, and its store passes no request to another machine's. */
-static bool has_certd(const struct snapshot *snapshot)
+static bool all_have(const struct snapshot *snapshot, enum feature feature)
 {
 	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
 
 	for (char **machine = machines; machine && *machine; machine++) {
 		const struct machine_facts *facts = snapshot_machine_facts(snapshot, *machine);
 
-		if (facts && !strv_contains(facts->features, feature_name(FEATURE_TLS)))
+		if (facts && !strv_contains(facts->features, feature_name(feature)))
 			return false;
 	}
 	return snapshot->n_machine_facts > 0;
@@ -57,9 +54,12 @@ static bool has_tls(const struct snapshot *snapshot)
 	return false;
 }
 
+/* An older machine lacks the last two, and its store passes no request to another machine's. */
 static void ask_daemons(struct status *status, char *const *machines, struct answers *answers)
 {
-	const size_t count = ARRAY_SIZE(daemons) - !has_certd(status->snapshot);
+	static const char *const daemons[] = { DAEMON_NAMES, "certd", "timerd" };
+	const size_t count = ARRAY_SIZE(daemons) - !all_have(status->snapshot, FEATURE_TLS) -
+			     !all_have(status->snapshot, FEATURE_SCHEDULES);
 
 	for (; *machines; machines++)
 		for (size_t i = 0; i < count; i++) {
@@ -281,6 +281,16 @@ static void read_records(struct status *status)
 	records_clear(&records);
 }
 
+static void read_schedules(struct status *status)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (schedules_read(status->ctl, status->snapshot, &status->timetable, &failure) == 0)
+		return;
+	status->timetable_error = steal(failure.message);
+	timetable_clear(&status->timetable);
+}
+
 int status_gather(struct status *status, struct failure *failure)
 {
 	struct ployzctl *ctl = status->ctl;
@@ -305,6 +315,8 @@ int status_gather(struct status *status, struct failure *failure)
 	 * its final record. */
 	if (!asks_only_daemons(status))
 		read_records(status);
+	if (status->records)
+		read_schedules(status);
 	status->now_usec = time_now_usec();
 	return ctl->ended ? -EINTR : 0;
 }
@@ -339,6 +351,8 @@ void status_clear(struct status *status)
 	free(status->keyring_error);
 	cert_list_free(status->certificates);
 	free(status->certificates_error);
+	timetable_clear(&status->timetable);
+	free(status->timetable_error);
 	problem_list_clear(&status->firewalls);
 	strv_free(status->silent);
 	pairs_free(&status->untested);

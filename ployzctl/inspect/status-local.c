@@ -34,6 +34,7 @@ static const struct file_row files[] = {
 	{ CREDENTIALS "/leased.conf", "root", 0400, 0077, false },
 	{ CREDENTIALS "/routed.conf", "root", 0400, 0077, false },
 	{ CREDENTIALS "/certd.conf", "root", 0400, 0077, false },
+	{ CREDENTIALS "/timerd.conf", "root", 0400, 0077, false },
 	{ CREDENTIALS "/dnsd.conf", "root", 0400, 0077, false },
 	{ "/run/ployz/nats.conf", "root", 0440, 0027, true },
 	{ "/var/lib/ployz/bus", "ployz-nats", 0700, 0027, true },

@@ -408,6 +408,18 @@ static json_t *readiness_json(const struct status *status)
 	return list;
 }
 
+static void add_schedules(const struct status *status, json_t *json)
+{
+	_cleanup_(strv_freep) char **names = schedules_names(&status->timetable);
+
+	if (names)
+		json_object_set_new(json, "schedules", json_array());
+	for (char **name = names; name && *name; name++)
+		json_array_append_new(
+			json_object_get(json, "schedules"),
+			status_schedule_json(map_get(&status->timetable.rows, *name)));
+}
+
 json_t *status_json(const struct status *status, const struct problem_list *problems)
 {
 	json_t *intent = intent_json(status->snapshot);
@@ -426,6 +438,7 @@ json_t *status_json(const struct status *status, const struct problem_list *prob
 				    codec_encode(&store_usage_schema, status->usage));
 	if (status->leases)
 		json_object_update_new(json, codec_encode(&lease_list_schema, status->leases));
+	add_schedules(status, json);
 	json_object_set_new(json, "readiness", readiness_json(status));
 	json_object_set_new(json, "whole", json_boolean(!problems->n_problems));
 	json_object_set_new(intent, "machines", machines_json(status->snapshot));

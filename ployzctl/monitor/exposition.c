@@ -204,6 +204,30 @@ static void add_store(struct page *page, const json_t *json)
 	}
 }
 
+static void add_schedule(struct page *page, const json_t *schedule)
+{
+	const json_t *namespaces = json_object_get(schedule, "namespaces"), *run = NULL;
+	const char *ns = json_string_value(json_array_get(namespaces, 0));
+	const char *const *labels = LABELS("schedule", text_of(schedule, "name"), "namespace",
+					   streq(ns, EVERY_NAMESPACE) ? NULL : ns);
+	bool failing = false;
+	size_t i = 0;
+
+	json_array_foreach (json_object_get(schedule, "runs"), i, run) {
+		const char *outcome = text_of(run, "outcome");
+
+		if (!streq(outcome, run_outcome_names[RUN_RUNNING]))
+			failing = !streq(outcome, run_outcome_names[RUN_SUCCEEDED]);
+		if (streq(outcome, run_outcome_names[RUN_SUCCEEDED]))
+			put(page, METRIC_SCHEDULE_SUCCESS, labels, number_of(run, "due_s"));
+	}
+	put(page, METRIC_SCHEDULE_PAUSED, labels,
+	    json_is_true(json_object_get(schedule, "paused")));
+	put(page, METRIC_SCHEDULE_FAILING, labels, failing);
+	if (json_object_get(schedule, "next_s"))
+		put(page, METRIC_SCHEDULE_NEXT, labels, number_of(schedule, "next_s"));
+}
+
 static void add_status(struct page *page, const json_t *status)
 {
 	const json_t *intent = json_object_get(status, "intent");
@@ -213,6 +237,7 @@ static void add_status(struct page *page, const json_t *status)
 	each(page, status, "observation", add_daemon);
 	each(page, status, "readiness", add_service);
 	each(page, status, "deploys", add_deploy);
+	each(page, status, "schedules", add_schedule);
 	add_store(page, json_object_get(status, "store"));
 	put(page, METRIC_STORE_UP, NULL, json_is_false(json_object_get(intent, "mirror")));
 	/* Problems concern all namespaces. */

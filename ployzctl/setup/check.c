@@ -65,7 +65,7 @@ static int check_daemons(struct setup *setup, struct failure *failure)
 {
 	_cleanup_free_ char *directory = programs_directory();
 
-	for (const char *const *daemon = ARGV(DAEMON_NAMES, "certd"); *daemon; daemon++) {
+	for (const char *const *daemon = ARGV(DAEMON_NAMES, "certd", "timerd"); *daemon; daemon++) {
 		_cleanup_free_ char *program = xasprintf("%s/%s", directory, *daemon);
 		const struct process_options options = { .argv = ARGV(program, "--check"),
 							 .timeout_usec = SETUP_STEP_USEC };

@@ -130,7 +130,7 @@ action_join() {
 
 # The package does not restart a server whose program was replaced, and policy-rc.d can prevent the other restarts.
 outdated_units() {
-	for name in store nats meshd agentd placerd leased routed dnsd certd; do
+	for name in store nats meshd agentd placerd leased routed dnsd certd timerd; do
 		pid=$(systemctl show --property=MainPID --value "ployz-$name.service")
 		case $(as_root readlink "/proc/$pid/exe") in *' (deleted)') echo "ployz-$name.service" ;; esac
 	done

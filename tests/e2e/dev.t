@@ -7,7 +7,7 @@
 . tests/lib/cluster.sh
 
 engine_start || bail "$engine_reason"
-names='store bus gateway volume meshd agentd placerd leased dnsd routed certd'
+names='store bus gateway volume meshd agentd placerd leased dnsd routed certd timerd'
 
 said() {
 	grep -Eq -e "$1" "$work/dev.log"
@@ -43,7 +43,7 @@ ok 'the network comes' within 20 network_is_there
 operator() {
 	sed -n "s/^$1 = //p" "$cluster_dir/run/operator.conf"
 }
-for name in meshd agentd placerd leased dnsd routed certd; do
+for name in meshd agentd placerd leased dnsd routed certd timerd; do
 	for question in PING INFO STATS; do
 		run bus "nats://127.0.0.1:$bus_port" "$(operator user):$(operator password)" request "\$SRV.$question.$name" ''
 		like "$out" "\"type\":\"io.nats.micro.v1.$(echo $question | tr A-Z a-z)_response\",\"name\":\"$name\"" \

@@ -6,7 +6,7 @@
 . tests/lib/engine.sh
 . tests/lib/cluster.sh
 
-PROGRAMS='meshd leased placerd routed dnsd agentd certd bus store gateway'
+PROGRAMS='meshd leased placerd routed dnsd agentd certd timerd bus store gateway'
 
 export PLOYZ_FAILPOINT=$work/hold
 mkdir "$PLOYZ_FAILPOINT"

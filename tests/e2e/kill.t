@@ -6,7 +6,7 @@
 . tests/lib/engine.sh
 . tests/lib/cluster.sh
 
-DAEMONS='meshd leased placerd routed dnsd agentd certd'
+DAEMONS='meshd leased placerd routed dnsd agentd certd timerd'
 
 cluster_with_images
 

@@ -9,7 +9,7 @@
 
 ENGINE=${LAB_ENGINE:-docker}
 EXAMPLES=/usr/share/doc/ployz/examples
-DAEMONS='meshd leased placerd routed dnsd agentd certd'
+DAEMONS='meshd leased placerd routed dnsd agentd certd timerd'
 SERVERS='wireguard nats store gateway'
 FAILPOINTS=/var/lib/ployz/leased/failpoints
 

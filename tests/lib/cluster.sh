@@ -189,7 +189,7 @@ gates_make() {
 	mkdir -p "$gates" "$work/gated"
 	# dev starts the daemons that are in its own directory.
 	cp "$BUILD/bin/ployzctl" "$work/gated/"
-	for gated in meshd leased placerd routed dnsd agentd certd ployz-volume; do
+	for gated in meshd leased placerd routed dnsd agentd certd timerd ployz-volume; do
 		gate_make "$gated" "$gated" "$BUILD/bin/$gated"
 	done
 	gate_make nats-server '$(basename "${2-none}" .conf)' "$(command -v nats-server)"

@@ -24,19 +24,21 @@ static const struct {
 	struct signed_request request;
 } changed[] = {
 	{ "another operator",
-	  { "bob", "c1", "ployz.v1.m1.leased.deploy", "_INBOX.operator.x.1", "{}", 2 } },
+	  { "bob", "c1", "ployz.v1.m1.leased.deploy", "_INBOX.operator.x.1", "{}", 2, NULL } },
 	{ "another challenge",
-	  { "ada", "c2", "ployz.v1.m1.leased.deploy", "_INBOX.operator.x.1", "{}", 2 } },
+	  { "ada", "c2", "ployz.v1.m1.leased.deploy", "_INBOX.operator.x.1", "{}", 2, NULL } },
 	{ "another machine",
-	  { "ada", "c1", "ployz.v1.m2.leased.deploy", "_INBOX.operator.x.1", "{}", 2 } },
+	  { "ada", "c1", "ployz.v1.m2.leased.deploy", "_INBOX.operator.x.1", "{}", 2, NULL } },
 	{ "another verb",
-	  { "ada", "c1", "ployz.v1.m1.leased.sweep", "_INBOX.operator.x.1", "{}", 2 } },
+	  { "ada", "c1", "ployz.v1.m1.leased.sweep", "_INBOX.operator.x.1", "{}", 2, NULL } },
 	{ "another reply subject",
-	  { "ada", "c1", "ployz.v1.m1.leased.deploy", "_INBOX.operator.x.2", "{}", 2 } },
+	  { "ada", "c1", "ployz.v1.m1.leased.deploy", "_INBOX.operator.x.2", "{}", 2, NULL } },
 	{ "another body",
-	  { "ada", "c1", "ployz.v1.m1.leased.deploy", "_INBOX.operator.x.1", "{ }", 3 } },
+	  { "ada", "c1", "ployz.v1.m1.leased.deploy", "_INBOX.operator.x.1", "{ }", 3, NULL } },
+	{ "a schedule",
+	  { "ada", "c1", "ployz.v1.m1.leased.deploy", "_INBOX.operator.x.1", "{}", 2, "nightly" } },
 	{ "a part of the body",
-	  { "ada", "c1", "ployz.v1.m1.leased.deploy", "_INBOX.operator.x.1", "{}", 1 } },
+	  { "ada", "c1", "ployz.v1.m1.leased.deploy", "_INBOX.operator.x.1", "{}", 1, NULL } },
 };
 
 static const struct {

@@ -7,7 +7,7 @@
 . tests/lib/meshd.sh
 
 need_nats "${NATS_VERSION-oldest}"
-users='meshd leased placerd routed dnsd agentd certd operator'
+users='meshd leased placerd routed dnsd agentd certd timerd operator'
 
 # refused WHAT PROTECTION COMMAND…: the command verifies that the attempt had no effect.
 refused() {

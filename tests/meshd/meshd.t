@@ -45,7 +45,7 @@ is "$(stat -c %a "$credentials"/* "$work"/run/*.conf | sort -u)" 600 'and every 
 is "$(stat -c %a "$work/run/store")" 700 'so is the directory of the store'\''s configuration'
 is "$(stat -c %a "$work/etc")" 755 'the directory above is not'
 is "$(sed -n 's/^user = //p' "$credentials"/*.conf | sort | tr '\n' ' ')" \
-	"admin agentd certd dnsd leased meshd operator placerd routed " 'a user for each'
+	"admin agentd certd dnsd leased meshd operator placerd routed timerd " 'a user for each'
 key=$(sed -n 's/^bus = //p' "$credentials/public-keys")
 like "$key" '^U[A-Z2-7]{55}$' 'the local bus has a key'
 like "$(cat "$work/run/store/store.conf")" "nkey: \"$key\"" 'which the store knows'
@@ -227,7 +227,7 @@ may_only() {
 	is "$(cat "$work/may.$1")" "$2" "what $1 may do, and no more"
 }
 trying=
-for user in meshd leased placerd agentd routed dnsd certd operator; do
+for user in meshd leased placerd agentd routed dnsd certd timerd operator; do
 	may "$user" >"$work/may.$user" &
 	trying="$trying $!"
 done
@@ -247,6 +247,7 @@ $(appends 'its instances')"
 may_only routed "$(reads "$both" "$both")"
 may_only dnsd "$(reads "$both" "$both")"
 may_only certd "$(reads "$both PLOYZ_SECRETS KV_PLOYZ_LEASES" 'PLOYZ_INTENT PLOYZ_SECRETS')"
+may_only timerd "$(reads "$both PLOYZ_SECRETS PLOYZ_STATUS" "$both PLOYZ_SECRETS")"
 may_only operator "$(reads "$all" "$three")
 yes ask ployz.v1.SELF.meshd.status"
 run bus "$url" request ployz.v1.x.y.z '{}'

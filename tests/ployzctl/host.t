@@ -15,7 +15,7 @@ ln -s "$work/engine.sock" /run/docker.sock
 for program in systemctl ssh dpkg-deb; do
 	ln -s "$PWD/tests/lib/fake-host/$program" /usr/local/sbin/
 done
-for program in meshd agentd placerd leased routed dnsd certd; do
+for program in meshd agentd placerd leased routed dnsd certd timerd; do
 	ln -sf "$PWD/tests/lib/fake-host/daemon" "$work/bin/$program"
 done
 BUS_PORT=$bus_port tests/lib/transcript.pl tests/transcripts/host.txt "$work" "$bus_port"

@@ -5,7 +5,7 @@
 . tests/lib/fixture.sh
 . tests/lab/lab.sh
 
-running='wireguard nats store meshd leased placerd routed dnsd agentd certd gateway'
+running='wireguard nats store meshd leased placerd routed dnsd agentd certd timerd gateway'
 EXPOSURE_MAX=2.0
 # ployz-volume must be root to read and create the files of every user.
 VOLUME_EXPOSURE_MAX=4.0
@@ -86,7 +86,8 @@ ployz-meshd wireguard
 ployz-nats nats
 ployz-placerd placerd
 ployz-routed routed
-ployz-store store' 'each program runs as the user of its unit'
+ployz-store store
+ployz-timerd timerd' 'each program runs as the user of its unit'
 is "$(connections_to_stranger)" '' "none of them is connected to Debian's nats-server"
 
 # --- A deploy.

@@ -44,9 +44,9 @@ static struct {
 #define ADMIN "admin" /* of the store */
 
 static const char *const daemons[] = { "meshd", "leased", "placerd", "routed",
-				       "dnsd",	"agentd", "certd" };
-static const char *const users[] = { "meshd",  "leased", "placerd",	"routed", "dnsd",
-				     "agentd", "certd",	 USER_OPERATOR, NULL };
+				       "dnsd",	"agentd", "certd",   "timerd" };
+static const char *const users[] = { "meshd",  "leased", "placerd", "routed",	   "dnsd",
+				     "agentd", "certd",	 "timerd",  USER_OPERATOR, NULL };
 
 static void add(bool publish, char *subject, bool allowed)
 {
@@ -175,13 +175,13 @@ static void add_inboxes(void)
 static const struct {
 	const char *reads, *follows, *mirrors;
 } readers[STREAMS_COUNT] = {
-	[STREAMS_INTENT] = { "", "meshd leased placerd routed dnsd agentd certd operator",
-			     "meshd leased placerd routed dnsd agentd certd operator" },
-	[STREAMS_FACTS] = { "leased", "meshd routed dnsd agentd certd operator",
-			    "meshd routed dnsd agentd operator" },
+	[STREAMS_INTENT] = { "", "meshd leased placerd routed dnsd agentd certd timerd operator",
+			     "meshd leased placerd routed dnsd agentd certd timerd operator" },
+	[STREAMS_FACTS] = { "leased", "meshd routed dnsd agentd certd timerd operator",
+			    "meshd routed dnsd agentd timerd operator" },
 	[STREAMS_MANIFESTS] = { "leased placerd", "meshd operator", "operator" },
-	[STREAMS_SECRETS] = { "leased", "meshd certd operator", "meshd certd" },
-	[STREAMS_STATUS] = { "leased", "meshd operator", "" },
+	[STREAMS_SECRETS] = { "leased", "meshd certd timerd operator", "meshd certd timerd" },
+	[STREAMS_STATUS] = { "leased", "meshd timerd operator", "" },
 	[STREAMS_LEASES] = { "", "meshd leased certd operator", "operator" },
 };
 

@@ -6,7 +6,7 @@
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
-daemons='meshd leased placerd routed dnsd agentd certd'
+daemons='meshd leased placerd routed dnsd agentd certd timerd'
 tab=$(printf '\t')
 
 # items PAGE SECTION: prints the list items of a section, one per line: subsection, enclosing items, heading and text.
@@ -53,7 +53,7 @@ for program in $daemons; do
 done
 options_agree ployz-volume.8 "$(ployz-volume --help | help_options)"
 # ployz(8) has the options that all daemons have with the same default, and the page of a daemon has only its others.
-sort "$work"/*.options | uniq -c | sed -n 's/^ *7 //p' >"$work/common"
+sort "$work"/*.options | uniq -c | sed -n 's/^ *8 //p' >"$work/common"
 options_agree ployz.8 "$(cat "$work/common")" OPTIONS
 for program in $daemons; do
 	own=$(grep -vxFf "$work/common" "$work/$program.options")
@@ -176,7 +176,7 @@ explained() {
 	sed -n '/^\.Sh DIAGNOSTICS/,/^\.Sh SEE/p' "man/$1" | sed -n 's/^\.It //p'
 }
 for page in ployz.8:lib meshd.8:meshd leased.8:leased placerd.8:placerd routed.8:routed dnsd.8:dnsd agentd.8:agentd \
-	certd.8:certd ployz-volume.8:ployz-volume ployzctl.1:ployzctl ployzctl-dev.1:ployzctl/dev; do
+	certd.8:certd timerd.8:timerd ployz-volume.8:ployz-volume ployzctl.1:ployzctl ployzctl-dev.1:ployzctl/dev; do
 	# shellcheck disable=SC2046 # a list of files
 	strings_of $(find "${page#*:}" lib -name '*.c') >"$work/strings"
 	explained "${page%:*}" | sed 's/\[[^]]*\]\|<[a-z ]*>/<>/g' | while read -r message; do

@@ -3,7 +3,7 @@
 . "$(dirname "$0")/../lib/tap.sh"
 . "$(dirname "$0")/../lib/fixture.sh"
 
-programs="meshd leased placerd routed dnsd agentd certd"
+programs="meshd leased placerd routed dnsd agentd certd timerd"
 
 # has UNIT LINE: whether a whole line of the unit matches the extended regular expression.
 has() {

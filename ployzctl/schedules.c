@@ -1,0 +1,52 @@
+/* Reads the schedules, the jobs and their runs from the store. */
+#include "ployzctl/ployzctl.h"
+
+static void take_entry(const struct stream_entry *entry, void *target)
+{
+	timetable_take(target, entry);
+}
+
+static int scan(struct ployzctl *ctl, const char *stream, const char *const *filters,
+		struct timetable *timetable, struct failure *failure)
+{
+	struct stream_scan order = { .stream = stream,
+				     .filters = filters,
+				     .from = STREAM_FROM_LAST_PER_SUBJECT,
+				     .timeout_usec = REQUEST_USEC,
+				     .take = take_entry,
+				     .target = timetable };
+
+	return await_scan(ctl, &order, failure);
+}
+
+int schedules_read(struct ployzctl *ctl, const struct snapshot *snapshot, struct timetable *ret,
+		   struct failure *failure)
+{
+	_cleanup_free_ char *schedules = subject_filter(SUBJECT_SCHEDULE);
+	_cleanup_free_ char *states = subject_filter(SUBJECT_SCHEDULE_STATE);
+	const char *const intent[] = { schedules, snapshot ? NULL : INTENT_NAMESPACES, NULL };
+	const int r = scan(ctl, STREAM_INTENT, intent, ret, failure);
+
+	for (size_t i = 0; snapshot && i < snapshot->n_heads; i++)
+		timetable_take_head(ret, snapshot->heads[i].head->ns, snapshot->heads[i].head);
+	if (r < 0 || !ret->rows.count)
+		return r;
+	return scan(ctl, STREAM_STATUS, (const char *const[]){ states, NULL }, ret, failure);
+}
+
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+char **schedules_names(const struct timetable *timetable)
+{
+	char **names = NULL;
+
+	for (struct map_item *i = NULL; (i = map_next(&timetable->rows, i));)
+		if (timetable_schedule(i->value))
+			strv_push(&names, xstrdup(i->key));
+	if (names)
+		qsort(names, strv_count(names), sizeof(*names), compare_names);
+	return names;
+}

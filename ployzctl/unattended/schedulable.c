@@ -1,0 +1,256 @@
+/* Decides which commands may be scheduled, and which scopes they need. */
+#include "ployzctl/daily/daily.h"
+#include "ployzctl/unattended/unattended.h"
+
+/* The forms of the arguments that name something of a namespace. */
+enum form {
+	FORM_NAMESPACE = 1 << 0, /* NS */
+	FORM_SERVICE = 1 << 1,	 /* NS/SERVICE */
+	FORM_SLOT = 1 << 2,	 /* NS/SERVICE/SLOT */
+	FORM_COUNT = 1 << 3,	 /* NS/SERVICE=N */
+	FORM_VOLUME = 1 << 4,	 /* NS/VOLUME */
+};
+static const struct schedulable {
+	const char *verb;
+	unsigned forms;
+	bool cluster;	     /* it needs that scope, and no namespace */
+	const char *refused; /* an option with which it cannot run unattended, or twice */
+	const char *why;
+} schedulables[] = {
+	{ "run", FORM_SERVICE | FORM_SLOT, false, "interactive", "a run has no input" },
+	{ "exec", FORM_SERVICE | FORM_SLOT, false, "interactive", "a run has no input" },
+	{ "restart", FORM_NAMESPACE | FORM_SERVICE, false, NULL, NULL },
+	{ "scale", FORM_COUNT, false, NULL, NULL },
+	{ "volume snapshot", FORM_NAMESPACE | FORM_VOLUME, false, "name",
+	  "each snapshot needs another name" },
+	{ "volume standby", FORM_NAMESPACE | FORM_VOLUME, false, NULL, NULL },
+	{ "volume prune", FORM_NAMESPACE, false, NULL, NULL },
+	{ "image prune", 0, true, NULL, NULL },
+	{ "heal", 0, false, NULL, NULL },
+};
+
+static const struct schedulable *find(const struct verb *verb)
+{
+	for (size_t i = 0; verb && i < ARRAY_SIZE(schedulables); i++)
+		if (streq(schedulables[i].verb, verb->name))
+			return &schedulables[i];
+	return NULL;
+}
+
+static int refuse_verb(const char *name)
+{
+	_cleanup_(strbuf_clear) struct strbuf hint = STRBUF_INIT;
+
+	for (size_t i = 0; i < ARRAY_SIZE(schedulables); i++)
+		strbuf_printf(&hint, "%s%s", i ? ", " : "use one of: ", schedulables[i].verb);
+	return session_refuse(FAILURE_INVALID, hint.text,
+			      "cannot schedule '%s': not a verb that can run unattended", name);
+}
+
+int schedulable_admit(const struct ployzctl *ctl)
+{
+	const bool job = schedule_is_job(ctl->schedule);
+
+	if (job ? !streq(ctl->verb->name, "schedule job") : !find(ctl->verb))
+		return refuse_verb(ctl->verb->name);
+	return 0;
+}
+
+/* --- the command by itself */
+
+static const struct config_row *find_option(const struct config_row *rows, const char *key)
+{
+	for (; rows && rows->key; rows++)
+		if (streq(rows->key, key))
+			return rows;
+	return NULL;
+}
+
+static bool is_given(const struct command *command, const char *key)
+{
+	const struct config_row *row = find_option(command->rows, key);
+	const char *at = row ? (const char *)command->options + row->offset : NULL;
+
+	if (!row)
+		return false;
+	return row->type == CONFIG_BOOL ? *(const bool *)at : *(char *const *)at != NULL;
+}
+
+static int check_options(const struct ployzctl *trial, const struct command *command)
+{
+	const struct schedulable *row = find(trial->verb);
+	const struct verb_options *options = trial->verb->options;
+	const struct global_options *given = &trial->options;
+
+	if (given->context || given->bus || given->dir || given->machine)
+		return session_refuse(FAILURE_INVALID, "put such options before `--`",
+				      "cannot schedule `%s` with --context, --bus, --dir or "
+				      "--machine: it runs in this cluster, on any machine",
+				      row->verb);
+	if (row->refused && is_given(command, row->refused))
+		return session_refuse(FAILURE_INVALID, "leave out that option",
+				      "cannot schedule `%s` with --%s: %s", row->verb, row->refused,
+				      row->why);
+	if (options && find_option(options->rows, "yes") && !given->yes && !given->dry_run)
+		return session_refuse(FAILURE_INVALID, "add --yes to the scheduled command",
+				      "cannot schedule `%s`: it would ask for confirmation",
+				      row->verb);
+	return 0;
+}
+
+/* An argument, split at its separators. */
+struct parts {
+	char *ns, *name; /* `name` may be NULL */
+	unsigned forms;	 /* those that it may have; 0: none */
+};
+
+static void parts_clear(struct parts *parts)
+{
+	free(parts->ns);
+	free(parts->name);
+}
+
+static struct parts split(const char *word)
+{
+	struct parts parts = { .ns = xstrndup(word, strcspn(word, "/")) };
+	const char *rest = word + strlen(parts.ns);
+	int64_t number = 0;
+
+	if (*rest) {
+		parts.name = xstrndup(rest + 1, strcspn(rest + 1, "/="));
+		rest += 1 + strlen(parts.name);
+	}
+	if (!name_valid(parts.ns) || (parts.name && !name_valid(parts.name)))
+		return parts;
+	if (!*rest)
+		parts.forms = parts.name ? FORM_SERVICE | FORM_VOLUME : FORM_NAMESPACE;
+	else if (int_parse(rest + 1, 0, INT32_MAX, &number) == 0)
+		parts.forms = *rest == '=' ? FORM_COUNT : FORM_SLOT;
+	return parts;
+}
+
+static int take_targets(const struct verb *verb, char *const *words,
+			struct schedule_record *schedule, char ***ret_targets)
+{
+	_cleanup_free_ char *hint = xasprintf("write `%s %s`", verb->name, verb->arguments);
+
+	for (char *const *word = words; *word; word++) {
+		_cleanup_(parts_clear) struct parts parts = split(*word);
+
+		if (!(parts.forms & find(verb)->forms))
+			return session_refuse(FAILURE_INVALID, hint,
+					      "cannot schedule `%s`: '%s' is not a valid argument",
+					      verb->name, *word);
+		strv_push_unique(&schedule->namespaces, xstrdup(parts.ns));
+		strv_push(ret_targets, xstrdup(*word));
+		if (verb->flags & VERB_COMMAND)
+			break;
+	}
+	if (strv_count(schedule->namespaces) > 1)
+		return session_refuse(FAILURE_INVALID, "add one schedule for each namespace",
+				      "cannot schedule `%s`: it changes only one namespace",
+				      verb->name);
+	schedule->cluster = find(verb)->cluster;
+	return 0;
+}
+
+static void trial_clear(struct ployzctl *trial)
+{
+	config_clear(global_rows, &trial->options);
+	free(trial->options.why);
+}
+
+static int check_text(char *const *words)
+{
+	for (; *words; words++) {
+		_cleanup_free_ char *valid = str_valid(*words, strlen(*words));
+
+		if (!streq(valid, *words))
+			return session_refuse(FAILURE_INVALID, "put it into a script",
+					      "cannot schedule argument '%s': it is not UTF-8",
+					      valid);
+	}
+	return 0;
+}
+
+int schedulable_parse(struct schedule_record *schedule, char ***ret_targets)
+{
+	const int count = (int)strv_count(schedule->command);
+	int used = 0, code = check_text(schedule->command);
+	_cleanup_(trial_clear) struct ployzctl trial = { .verb = verb_match(
+								 count, schedule->command, &used) };
+	_cleanup_(arguments_clear) struct command command = { .argc = count - used + 1 };
+
+	config_init(global_rows, &trial.options);
+	if (code)
+		return code;
+	if (!find(trial.verb))
+		return refuse_verb(trial.verb ? trial.verb->name : schedule->command[0]);
+	command.argv = schedule->command + used - 1;
+	code = arguments_take(&trial, &command);
+	if (code < 0)
+		return session_refuse(FAILURE_INVALID, "leave out --help and --version",
+				      "cannot schedule `%s`: it would do nothing",
+				      trial.verb->name);
+	if (!code)
+		code = check_options(&trial, &command);
+	return code ? code : take_targets(trial.verb, command.words, schedule, ret_targets);
+}
+
+/* --- the command in this cluster */
+
+static int check_target(const struct schedulable *row, const struct head *head, const char *target)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(parts_clear) struct parts parts = split(target);
+
+	if (!head || head_is_empty(head))
+		return namespace_report(parts.ns);
+	if (row->forms & FORM_VOLUME) {
+		if (parts.name ? head_volume(head, parts.name, NULL) != NULL : head->n_volumes > 0)
+			return 0;
+		return session_refuse(FAILURE_NOT_FOUND, "run `ployzctl volume ls`",
+				      "cannot schedule `%s %s`: no such volume", row->verb, target);
+	}
+	if (!parts.name || head_service(head, parts.name))
+		return 0;
+	replica_unknown(head, parts.name, &failure);
+	return session_report(&failure);
+}
+
+/* A command for all namespaces gets what its operator has beyond them. */
+static int take_own_scopes(struct ployzctl *ctl, struct schedule_record *schedule)
+{
+	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct operator_record *own = NULL;
+
+	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (ctl->context.operator_)
+		own = keyring_operator(&keyring, ctl->context.operator_);
+	strv_push(&schedule->namespaces, xstrdup(EVERY_NAMESPACE));
+	if (own && own->system)
+		strv_push(&schedule->namespaces, xstrdup(SYSTEM_NAMESPACE));
+	return 0;
+}
+
+int schedulable_resolve(struct ployzctl *ctl, struct schedule_record *schedule,
+			char *const *targets)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(head_freep) struct head *head = NULL;
+	_cleanup_free_ char *subject = NULL;
+	int used = 0, code = 0;
+	const struct schedulable *row =
+		find(verb_match((int)strv_count(schedule->command), schedule->command, &used));
+
+	if (!targets)
+		return schedule->cluster ? 0 : take_own_scopes(ctl, schedule);
+	subject = subject_make(SUBJECT_NAMESPACE, schedule->namespaces[0], NULL);
+	if (await_entry(ctl, STREAM_INTENT, subject, 0, &head_schema, (void *)&head, &failure) < 0)
+		return await_report(ctl, &failure);
+	for (; !code && *targets; targets++)
+		code = check_target(row, head, *targets);
+	return code;
+}

@@ -1,0 +1,73 @@
+#!/bin/sh
+# Schedules on one machine with the fake engine: a due run, `schedule run`, the lease, and the scopes of the creator.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/engine.sh
+. tests/lib/cluster.sh
+
+engine_start_fake || bail "$(cat "$work/engine.log")"
+cluster_start
+
+deploy() { # deploy NAMESPACE SERVICE
+	echo "{namespace: $1, services: {$2: {image: any, ready: {running: 1ms}, stop_grace: 10ms}}}" | ctl deploy -f - --yes >"$work/deploy.log" 2>&1 ||
+		bail "$(cat "$work/deploy.log")"
+}
+bob() {
+	ployzctl --context "$work/bob.conf" "$@"
+}
+has_outcome() { # has_outcome SCHEDULE OUTCOME
+	ctl --json schedule show "$1" | grep -q "\"outcome\":\"$2\""
+}
+problems() {
+	ctl --json status | grep -o '"kind":"schedule[^"]*"' | xargs
+}
+
+deploy shop web
+deploy pay web
+run ctl schedule add often --every 10s -- scale pay/web=2
+exits 0 'a schedule is added'
+ctl operator add bob --namespaces shop,other --file "$work/bob.conf" >/dev/null
+
+run bob schedule add theirs --every 1h -- restart pay
+like "$code $err" '^6 .*operator bob lacks a scope' 'a command that its operator may not run is refused'
+run bob schedule add nightly --cron '0 3 29 2 *' --zone Europe/Berlin -- restart shop/web
+exits 0 'one within its scopes is accepted'
+run bob schedule run nightly
+exits 0 'and runs on demand'
+like "$out" '^\| .*revision 2' '  with the output of the command'
+like "$(ctl events shop)" 'schedule nightly of bob \(run by ' 'the log names the schedule and its creator'
+run bob schedule pause often
+exits 6 'the schedule of another namespace cannot be changed'
+
+deploy shop api
+run bob schedule run nightly
+exits 1 'a run fails when its service is gone'
+is "$(problems)" kind:schedule-failed '  which is a problem'
+deploy shop web
+run bob schedule run nightly
+is "$code $(problems)" '0 ' '  until a later run succeeds'
+
+ctl operator add bob --namespaces other >/dev/null
+run ctl schedule run nightly
+like "$out" 'operator bob has no scope for namespace shop' 'a run has the present scopes of its creator'
+run ctl operator rm bob
+like "$err" 'schedule nightly of operator bob can no longer run' 'the removal of an operator names its schedules'
+like "$(problems)" schedule-orphaned '  and so does status'
+ctl schedule resume nightly >/dev/null
+run ctl schedule run nightly
+is "$code $(problems)" '0 ' 'another operator takes it over'
+
+ok 'the first schedule has run by itself' within 30 has_outcome often succeeded
+is "$(ctl --json ps pay | grep -c '"service":"web"')" 2 '  and has had its effect'
+ctl operator add bob --namespaces shop --file "$work/bob2.conf" >/dev/null
+run ployzctl --context "$work/bob2.conf" schedule show often
+is "$code $(printf '%s\n' "$out" | grep -c '^| ')" '6 0' 'its output is not shown outside its scope'
+
+run env PLOYZ_SCHEDULE=often ployzctl --dir "$cluster_dir" secret ls
+like "$code $err" "^2 .*cannot schedule 'secret ls'" 'a run cannot use another verb'
+run env PLOYZ_SCHEDULE=often ployzctl --dir "$cluster_dir" restart shop
+like "$code $err" '^6 .*has no scope for namespace shop' 'nor a namespace that its schedule has not declared'
+ctl schedule rm often >/dev/null
+run env PLOYZ_SCHEDULE=often ployzctl --dir "$cluster_dir" restart pay
+like "$code $err" '^6 .*of schedule often: it was removed' 'a removed schedule can do nothing'
+done_testing

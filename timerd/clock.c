@@ -1,0 +1,136 @@
+/* Compares this machine's clock with those of a few others. The store's clock decides only a tie,
+ * because the store's leader may be the machine whose clock is wrong. */
+#include "timerd/timerd.h"
+
+#define VOTERS_MAX 4 /* other machines */
+#define ASK_USEC (SECOND_USEC / 2)
+#define AGREES_USEC (60 * SECOND_USEC) /* for how long a verdict holds */
+#define DIFFERS_USEC (15 * SECOND_USEC)
+
+struct clock_vote {
+	struct timerd *timerd;
+	struct bus_scatter *scatter;
+	struct bus_request *request;
+	size_t agreeing, differing; /* other machines */
+	enum clock_verdict verdict;
+	uint64_t until_usec; /* boot-time clock */
+	int64_t offset_usec; /* of the wall clock from the boot-time clock, at the vote */
+};
+
+static int64_t offset_usec(void)
+{
+	return (int64_t)(time_now_usec() - boot_now_usec());
+}
+
+static bool agrees(uint64_t other_usec)
+{
+	return llabs((int64_t)(other_usec - time_now_usec())) <= CHECK_CLOCK_USEC;
+}
+
+static void conclude(struct clock_vote *vote, enum clock_verdict verdict, uint64_t holds_usec)
+{
+	vote->verdict = verdict;
+	vote->until_usec = boot_now_usec() + holds_usec;
+	deferred_schedule(vote->timerd->advance);
+}
+
+static void on_info(const struct failure *failure, const json_t *info, void *userdata)
+{
+	struct clock_vote *vote = userdata;
+	const char *time = failure ? NULL : json_string_value(json_object_get(info, "ts"));
+	uint64_t store_usec = 0;
+
+	vote->request = NULL;
+	if (!time || time_parse(time, &store_usec) < 0)
+		conclude(vote, CLOCK_PENDING, RETRY_USEC);
+	else if (agrees(store_usec))
+		conclude(vote, CLOCK_AGREES, AGREES_USEC);
+	else
+		conclude(vote, CLOCK_DIFFERS, DIFFERS_USEC);
+}
+
+static void count(struct clock_vote *vote)
+{
+	if (vote->agreeing && vote->agreeing >= vote->differing)
+		conclude(vote, CLOCK_AGREES, AGREES_USEC);
+	else if (vote->differing > vote->agreeing + 1)
+		conclude(vote, CLOCK_DIFFERS, DIFFERS_USEC);
+	else
+		stream_info(vote->timerd->daemon->bus, STORE_DOMAIN, STREAM_STATUS, CAS_STORE_USEC,
+			    on_info, vote, &vote->request);
+}
+
+static void on_reading(const char *machine, const struct failure *failure, void *answer,
+		       void *userdata)
+{
+	struct clock_vote *vote = userdata;
+	const struct clock_reading *reading = answer;
+
+	if (!machine) {
+		vote->scatter = NULL;
+		count(vote);
+	} else if (!failure && agrees((uint64_t)reading->now_ms * 1000)) {
+		vote->agreeing++;
+	} else if (!failure) {
+		vote->differing++;
+	}
+}
+
+static void start(struct clock_vote *vote)
+{
+	const struct timerd *timerd = vote->timerd;
+	_cleanup_(strv_freep) char **voters = NULL;
+
+	vote->agreeing = vote->differing = 0;
+	vote->offset_usec = offset_usec();
+	for (struct map_item *i = NULL; (i = map_next(&timerd->keyring.members, i));)
+		if (!streq(i->key, timerd->machine) && strv_count(voters) < VOTERS_MAX)
+			strv_push(&voters, xstrdup(i->key));
+	if (voters)
+		bus_scatter(timerd->daemon->bus, SUBJECT_TIMER_CLOCK, voters, NULL, ASK_USEC,
+			    on_reading, vote, &vote->scatter);
+	else
+		count(vote);
+}
+
+static bool has_jumped(const struct clock_vote *vote)
+{
+	return llabs(offset_usec() - vote->offset_usec) > (int64_t)SECOND_USEC;
+}
+
+enum clock_verdict clock_verdict(struct clock_vote *vote)
+{
+	if (vote->scatter || vote->request)
+		return CLOCK_PENDING;
+	if (boot_now_usec() < vote->until_usec && !has_jumped(vote))
+		return vote->verdict;
+	start(vote);
+	return CLOCK_PENDING;
+}
+
+void clock_check(const struct clock_vote *vote, struct problem_list *list)
+{
+	if (vote->verdict == CLOCK_DIFFERS && !has_jumped(vote) &&
+	    boot_now_usec() < vote->until_usec + AGREES_USEC)
+		problem_raise(list, PROBLEM_SCHEDULES_CLOCK, NULL, next_local(NEXT_CLOCK),
+			      "this machine runs no schedules: its clock differs from the others "
+			      "by more than 30 s");
+}
+
+struct clock_vote *clock_new(struct timerd *timerd)
+{
+	struct clock_vote *vote = xcalloc(1, sizeof(*vote));
+
+	vote->timerd = timerd;
+	return vote;
+}
+
+void clock_free(struct clock_vote *vote)
+{
+	if (!vote)
+		return;
+	if (vote->scatter)
+		bus_scatter_cancel(vote->scatter);
+	bus_request_cancel(vote->request);
+	free(vote);
+}

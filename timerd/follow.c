@@ -1,0 +1,152 @@
+/* Follows the schedules, the jobs, their runs, the operators and the members. */
+#include "timerd/timerd.h"
+
+/* A claim is a compare-and-set, so a view that is behind does no harm, and need not be noticed
+ * soon. */
+#define HEARTBEAT_USEC (30 * SECOND_USEC)
+
+static void changed(void *userdata)
+{
+	deferred_schedule(((struct timerd *)userdata)->advance);
+}
+
+/* --- intent and facts */
+
+static void on_entry(const char *subject, uint64_t sequence, const char *data, size_t size,
+		     void *userdata)
+{
+	struct timerd *timerd = userdata;
+	struct stream_entry entry = { subject, sequence, 0, data, size };
+
+	if (timetable_take(&timerd->timetable, &entry))
+		return;
+	entry.data = data ?: "";
+	keyring_take(&timerd->keyring, &entry);
+}
+
+static void on_settled(_unused_ const struct watermark *applied, void *userdata)
+{
+	changed(userdata);
+}
+
+static void on_stale(_unused_ bool stale, void *userdata)
+{
+	changed(userdata);
+}
+
+/* --- the runs */
+
+/* This machine's own writes are in the timetable before the follower delivers them. */
+void follow_take_state(struct timerd *timerd, const struct stream_entry *entry)
+{
+	_cleanup_free_ char *key = NULL, *name = NULL;
+	const struct timetable_row *row = NULL;
+
+	if (!subject_match(SUBJECT_SCHEDULE_STATE, entry->subject, &key, NULL))
+		return;
+	name = schedule_name(key);
+	row = map_get(&timerd->timetable.rows, name);
+	if (row && row->state_sequence >= entry->sequence)
+		return;
+	timetable_take(&timerd->timetable, entry);
+	turn_changed(timerd, name);
+	changed(timerd);
+}
+
+static void on_state(const struct stream_entry *entry, void *userdata)
+{
+	follow_take_state(userdata, entry);
+}
+
+static void on_live(_unused_ uint64_t sequence, void *userdata)
+{
+	failure_clear(&((struct timerd *)userdata)->states_lost);
+	changed(userdata);
+}
+
+static void on_restart(void *userdata)
+{
+	const struct timerd *timerd = userdata;
+
+	for (struct map_item *i = NULL; (i = map_next(&timerd->timetable.rows, i));) {
+		struct timetable_row *row = i->value;
+
+		schedule_state_free(steal(row->state));
+		row->state_sequence = 0;
+	}
+}
+
+static void on_lost(const struct failure *why, void *userdata)
+{
+	failure_copy(&((struct timerd *)userdata)->states_lost, why);
+}
+
+static void follow_states(struct timerd *timerd)
+{
+	static const struct stream_follow_ops ops = { .entry = on_state,
+						      .live = on_live,
+						      .reached = on_live,
+						      .restart = on_restart,
+						      .lost = on_lost };
+	_cleanup_free_ char *states = subject_filter(SUBJECT_SCHEDULE_STATE);
+	const struct stream_follow_options options = {
+		.domain = STORE_DOMAIN,
+		.stream = STREAM_STATUS,
+		.filters = (const char *const[]){ states, NULL },
+		.from = STREAM_FROM_LAST_PER_SUBJECT,
+		.heartbeat_usec = HEARTBEAT_USEC,
+	};
+
+	timerd->states = stream_follow_new(timerd->daemon->bus, &options, &ops, timerd);
+}
+
+void follow_start(struct timerd *timerd)
+{
+	static const struct projection_ops ops = {
+		.entry = on_entry, .settled = on_settled, .stale = on_stale, .checked = changed
+	};
+	_cleanup_free_ char *schedules = subject_filter(SUBJECT_SCHEDULE);
+	_cleanup_free_ char *heads = subject_filter(SUBJECT_NAMESPACE);
+	_cleanup_free_ char *operators = subject_filter(SUBJECT_OPERATOR);
+	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
+	_cleanup_free_ char *facts = subject_filter(SUBJECT_MACHINE_FACTS);
+	const struct projection_options options = {
+		.machine = timerd->machine,
+		.intent = (const char *const[]){ schedules, heads, operators, members, NULL },
+		.facts = (const char *const[]){ facts, NULL },
+	};
+
+	timerd->projection = projection_new(timerd->daemon->bus, &options, &ops, timerd);
+	follow_states(timerd);
+}
+
+bool follow_is_fresh(struct timerd *timerd, uint64_t since_usec)
+{
+	const bool log = projection_checked(timerd->projection) >= MAX2(since_usec, 1);
+	const bool states = stream_follow_checked(timerd->states) >= MAX2(since_usec, 1);
+
+	/* A follower that is not live retries by itself. */
+	if (!log && projection_is_live(timerd->projection))
+		projection_check(timerd->projection);
+	if (!states && stream_follow_is_live(timerd->states))
+		stream_follow_check(timerd->states);
+	return log && states;
+}
+
+bool follow_may_act(const struct timerd *timerd, const struct operator_record *scopes,
+		    struct failure *failure)
+{
+	const struct own_operator *own = &timerd->own;
+	const struct operator_record *record =
+		own->name ? keyring_operator(&timerd->keyring, own->name) : NULL;
+	_cleanup_free_ char *hint = NULL;
+
+	if (!timerd->daemon->guard ||
+	    (record && streq(record->key, own->public_key) && scope_covers(record, scopes)))
+		return true;
+	hint = xasprintf("run `ployzctl operator grant %s`", timerd->machine);
+	failure_set(failure, FAILURE_NOT_READY, hint,
+		    "machine %s has no operator with the scopes that the command needs",
+		    timerd->machine);
+	return false;
+}
