@@ -32,6 +32,7 @@
 #   make check-https     obtain and renew certificates on three machines under faults, and test the route options;
 #                        check-https-short leaves out the 1,000 certificates
 #   make check-daily     test exec, run, cp, port-forward, restart and scale on both engines, and under faults
+#   make check-unattended  run schedules, jobs, alerts and heal on three machines under faults
 #   make check-compose   deploy Compose projects on real engines, and compare their behaviour with that under Compose;
 #                        with CORPUS=DIR, compare the reader with Compose on the projects in DIR instead
 #   make check-release   build the commits in tests/release/commits, and check that their commands still work and that
@@ -110,7 +111,8 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
-	check-hosts check-https check-https-short check-daily check-compose check-blog check-histories bench-all
+	check-hosts check-https check-https-short check-daily check-compose check-blog check-histories check-unattended \
+	bench-all
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -255,7 +257,7 @@ check: setup-gate
 check-all:
 	@$(MAKE) --no-print-directory --keep-going -j1 PARALLEL=-j$(shell nproc) RUNS=100000 \
 		check-suite check-rollouts check-system check-sanitizers check-real check-volumes-short check-hosts \
-		check-https-short check-daily check-compose check-blog check-release
+		check-https-short check-daily check-unattended check-compose check-blog check-release
 
 check-suite: setup-check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
@@ -368,6 +370,12 @@ check-daily:
 	@tests/setup/packages -l $(LOG) build run check daily
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) COUNT=daily tests/crash $(wildcard tests/daily/*.t)
+
+check-unattended:
+	@tests/setup/packages -l $(LOG) build run check daily
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run $(wildcard tests/unattended/*.t)
+	@BUILD=$(BUILD) tests/unattended/run
 
 check-compose:
 	@tests/setup/packages -l $(LOG) build run check daily compose

@@ -193,6 +193,18 @@ verb 'route pause' 'namespace pay' pay
 verb 'route resume' 'namespace pay' pay
 verb run 'namespace pay' pay/web -- sh -c 'echo x >/data/file'
 verb scale 'namespace pay' pay/web=0
+must ctl schedule add pays --cron @yearly -- restart pay
+for name in add pause resume rm run; do
+	tried="$tried schedule-$name"
+	if [ $name = add ]; then
+		fails 'lacks a scope that it needs' eve schedule add eves --every 10s -- restart pay
+	else
+		fails 'lacks a scope that it needs' eve schedule $name pays
+	fi
+	unharmed refused "\`schedule $name\`" scope
+done
+verb 'schedule ls' works
+verb 'schedule show' works pays
 verb 'secret seal' works pay/key
 verb 'store dismiss' 'the cluster'
 verb top 'namespace pay' pay --once
