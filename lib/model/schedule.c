@@ -5,6 +5,7 @@
 #include "lib/model/privileges.h"
 
 #define SCHEDULE_NAME_MAX (2 * NAME_LENGTH_MAX + 1)
+#define TIME_MAX_S (1ll << 40) /* leaves room for microseconds and for sums */
 #define NAME_FIELD(type)                                                                   \
 	FIELD(type, name, CODEC_STRING, .flags = CODEC_REQUIRED, .max = SCHEDULE_NAME_MAX, \
 	      .note = "NAME, or NAMESPACE/SERVICE for a job")
@@ -59,10 +60,11 @@ static const struct codec_field schedule_record_fields[] = {
 const struct codec_schema schedule_record_schema = SCHEMA(schedule_record, .check = check_name);
 
 static const struct codec_field schedule_run_fields[] = {
-	FIELD(struct schedule_run, number, CODEC_INT, .min = 0, .max = EPOCH_MAX),
+	FIELD(struct schedule_run, number, CODEC_INT, .max = EPOCH_MAX),
 	FIELD(struct schedule_run, outcome, CODEC_ENUM, .names = run_outcome_names),
-	FIELD(struct schedule_run, due_s, CODEC_INT, .note = "seconds since the epoch"),
-	FIELD(struct schedule_run, last_due_s, CODEC_INT, .flags = CODEC_OMIT,
+	FIELD(struct schedule_run, due_s, CODEC_INT, .max = TIME_MAX_S,
+	      .note = "seconds since the epoch"),
+	FIELD(struct schedule_run, last_due_s, CODEC_INT, .max = TIME_MAX_S, .flags = CODEC_OMIT,
 	      .note = "the last of several due times in a row without a run"),
 	FIELD_KEY(struct schedule_run, operator_, "operator", CODEC_STRING,
 		  .note = "who has used `schedule run`"),
@@ -82,10 +84,10 @@ static const struct codec_field schedule_state_fields[] = {
 	      .note = "of the schedule; absent: it no longer exists"),
 	FIELD(struct schedule_state, basis, CODEC_STRING,
 	      .note = "identifies the times for which `through_s` holds"),
-	FIELD(struct schedule_state, generation, CODEC_INT),
-	FIELD(struct schedule_state, through_s, CODEC_INT,
+	FIELD(struct schedule_state, generation, CODEC_INT, .max = EPOCH_MAX),
+	FIELD(struct schedule_state, through_s, CODEC_INT, .max = TIME_MAX_S,
 	      .note = "every due time up to this one has its record"),
-	FIELD(struct schedule_state, written_s, CODEC_INT),
+	FIELD(struct schedule_state, written_s, CODEC_INT, .max = TIME_MAX_S),
 	FIELD_LIST(struct schedule_state, runs, n_runs, CODEC_LIST, &schedule_run_schema,
 		   .note = "oldest first"),
 	FIELD(struct schedule_state, nonce, CODEC_STRING, .note = "identifies this write"),
