@@ -61,6 +61,8 @@ double proc_loadavg(const char *text);
 /* Parses one of /proc/net/{tcp,tcp6,udp,udp6} and adds its listening ports to the probe, each with
  * its address and without an owner. Ports that the probe already has are skipped. */
 void proc_listeners(const char *text, enum protocol protocol, struct probe *probe);
+/* Whether a line of /proc/net/tcp or tcp6 describes a socket that does not listen. */
+bool proc_is_connection(const char *line);
 
 /* --- probe.c */
 

@@ -1,5 +1,6 @@
 /* Probe: collects this machine's state from /proc and from agentd, which has access to the
  * engine. */
+#include <stdio.h>
 #include <sys/stat.h>
 #include <sys/utsname.h>
 #include <unistd.h>
@@ -7,8 +8,8 @@
 #include "lib/model/firewall.h"
 #include "placerd/placerd.h"
 
-/* /proc/net/tcp has 150 bytes per connection, and a busy gateway has many connections. */
 #define PROC_FILE_MAX (16u * 1024 * 1024)
+#define SOCKET_LINE_BYTES 150 /* of a line in /proc/net/tcp */
 
 struct probing {
 	LIST_ENTRY(probing) entry;
@@ -36,7 +37,7 @@ static char *read_proc(const struct placerd *placerd, const char *name)
 
 	if (r == 0)
 		return text;
-	/* A kernel without IPv6 has no /proc/net/tcp6. */
+	/* A kernel without IPv6 lacks the files for it. */
 	if (r != -ENOENT)
 		log_errno(LOG_WARNING, r, "cannot read %s", path);
 	return xstrdup("");
@@ -72,24 +73,38 @@ static void read_firewalls(struct probe *probe)
 		strv_push(&probe->firewalls, xstrdup(firewall_tool_names[FIREWALL_FIREWALLD]));
 }
 
+/* The kernel needs milliseconds to walk its table of connections, even an empty one. It lists the
+ * listening sockets first, and walks only as far as is read. */
+static void read_tcp_ports(const struct placerd *placerd, const char *name, struct probe *probe)
+{
+	_cleanup_free_ char *path = xasprintf("%s/%s", placerd->config->proc, name);
+	_cleanup_free_ char *line = NULL;
+	char buffer[SOCKET_LINE_BYTES];
+	_cleanup_(fclosep) FILE *file = fopen(path, "re");
+	size_t room = 0;
+
+	if (file) {
+		setvbuf(file, buffer, _IOFBF, sizeof(buffer));
+		while (getline(&line, &room, file) > 0 && !proc_is_connection(line))
+			proc_listeners(line, PROTOCOL_TCP, probe);
+	}
+	/* A kernel without IPv6 has no /proc/net/tcp6. */
+	if (file ? ferror(file) : errno != ENOENT)
+		log_errno(LOG_WARNING, -errno, "cannot read %s", path);
+}
+
 /* Must be called after take_listed, so that ports published by containers keep their owners. */
 static void read_ports(const struct placerd *placerd, struct probe *probe)
 {
-	static const struct {
-		const char *name;
-		enum protocol protocol;
-	} files[] = {
-		{ "net/tcp", PROTOCOL_TCP },
-		{ "net/tcp6", PROTOCOL_TCP },
-		{ "net/udp", PROTOCOL_UDP },
-		{ "net/udp6", PROTOCOL_UDP },
-	};
+	_cleanup_free_ char *counts = read_proc(placerd, "net/sockstat6");
+	_cleanup_free_ char *udp = read_proc(placerd, "net/udp");
+	_cleanup_free_ char *udp6 = read_proc(placerd, "net/udp6");
 
-	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
-		_cleanup_free_ char *text = read_proc(placerd, files[i].name);
-
-		proc_listeners(text, files[i].protocol, probe);
-	}
+	read_tcp_ports(placerd, "net/tcp", probe);
+	if (!str_starts(counts, "TCP6: inuse 0\n"))
+		read_tcp_ports(placerd, "net/tcp6", probe);
+	proc_listeners(udp, PROTOCOL_UDP, probe);
+	proc_listeners(udp6, PROTOCOL_UDP, probe);
 }
 
 /* Moves agentd's answer into the probe. */

@@ -83,3 +83,11 @@ void proc_listeners(const char *text, enum protocol protocol, struct probe *prob
 			add_port(probe, port, protocol, address);
 	}
 }
+
+bool proc_is_connection(const char *line)
+{
+	unsigned state;
+
+	return sscanf(line, " %*u: %*[0-9A-Fa-f]:%*x %*[0-9A-Fa-f]:%*x %2x", &state) == 1 &&
+	       state != TCP_LISTEN;
+}

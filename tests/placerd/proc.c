@@ -107,6 +107,21 @@ static void single_lines(void)
 	}
 }
 
+static void connections(void)
+{
+	static const struct {
+		const char *name, *line;
+		bool connection;
+	} rows[] = {
+		{ "the titles are no connection", TITLES, false },
+		{ "nor is a listening socket", "   0: 0100007F:0050 00000000:0000 0A 0\n", false },
+		{ "an established one is", "  12: 0100007F:0050 0100007F:9C40 01 0\n", true },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+		is_int(proc_is_connection(rows[i].line), rows[i].connection, rows[i].name);
+}
+
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(memory); i++)
@@ -120,5 +135,6 @@ int main(void)
 	listeners();
 	many_connections();
 	single_lines();
+	connections();
 	return tap_done();
 }
