@@ -174,7 +174,8 @@ int listen_start(struct dnsd *dnsd, const struct listen_ops *ops)
 		formatted = address_format(&address);
 		if (r < 0) {
 			listen_error(formatted, r, &failure);
-			log_failure(&failure);
+			message = next_append(failure.message, failure.hint);
+			log_error("%s", message);
 			return r;
 		}
 		log_info("listening on %s", formatted);
