@@ -414,10 +414,21 @@ static bool check_slot(const struct service_case *s, const struct slot *slot,
 	    (response && response->contact == CONTACT_CUT_OFF))
 		return state.ready;
 	next = next_step(s, slot, &state);
-	problem = problem_add(problems,
-			      is_restarting(&state) ? PROBLEM_INSTANCE_RESTARTING
-						    : PROBLEM_INSTANCE_NOT_READY,
-			      OBJECT_OF(slot->instance), next_step_new("%s", next),
+	/* The start of a loop is not recorded, and the time of its last exit must not pass for it.
+	 */
+	if (is_restarting(&state)) {
+		problem_add(
+			problems, PROBLEM_INSTANCE_RESTARTING, OBJECT_OF(slot->instance),
+			next_step_new("%s", next),
+			"instance %s of %s/%s on machine %s restarts repeatedly (%lld exits in a "
+			"row), and is %s%s%s",
+			slot->instance, s->head->ns, s->service->name, slot->machine,
+			(long long)state.last->recent_exits, state.label, state.reason ? ": " : "",
+			state.reason ?: "");
+		return false;
+	}
+	problem = problem_add(problems, PROBLEM_INSTANCE_NOT_READY, OBJECT_OF(slot->instance),
+			      next_step_new("%s", next),
 			      "instance %s of %s/%s on machine %s %s%s%s", slot->instance,
 			      s->head->ns, s->service->name, slot->machine, state.label,
 			      state.reason ? ": " : "", state.reason ? state.reason : "");

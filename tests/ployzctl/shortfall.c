@@ -261,7 +261,9 @@ static void check_exits(void)
 		  "restarts repeatedly (3 exits in a row): the last time, it ended" LOGS },
 		{ "the same problem while it is down; the reason is no part of the step",
 		  "'state':'unready','recent_exits':4,'reason':'it ended; restart pending'",
-		  "instance-restarting" I0 "unready: it ended; restart pending" LOGS },
+		  "instance-restarting" I0
+		  "restarts repeatedly (4 exits in a row), and is unready: it ended; restart "
+		  "pending" LOGS },
 		{ "`restart` replaces an instance that has ended",
 		  "'state':'failed','recent_exits':4,'reason':'it ended'",
 		  "instance-not-ready" I0 "failed: it ended" LOGS
