@@ -81,7 +81,7 @@ static const char *missed_reason(const struct schedule_state *state, int64_t due
 	uint64_t started_usec = 0;
 
 	if (last && last->started && time_parse(last->started, &started_usec) == 0 &&
-	    (last->outcome == RUN_UNKNOWN ||
+	    ((last->outcome == RUN_UNKNOWN && !last->took) ||
 	     started_usec + last->took >= (uint64_t)due_s * SECOND_USEC))
 		return "the previous run had not ended";
 	return "the store had no quorum, or no machine could run it";

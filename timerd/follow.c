@@ -26,11 +26,13 @@ static void on_entry(const char *subject, uint64_t sequence, const char *data, s
 
 static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 {
+	turns_reconsider(userdata);
 	changed(userdata);
 }
 
 static void on_stale(_unused_ bool stale, void *userdata)
 {
+	turns_reconsider(userdata);
 	changed(userdata);
 }
 
@@ -66,8 +68,9 @@ static void on_live(_unused_ uint64_t sequence, void *userdata)
 
 static void on_restart(void *userdata)
 {
-	const struct timerd *timerd = userdata;
+	struct timerd *timerd = userdata;
 
+	turns_reconsider(timerd);
 	for (struct map_item *i = NULL; (i = map_next(&timerd->timetable.rows, i));) {
 		struct timetable_row *row = i->value;
 

@@ -13,6 +13,8 @@ struct run {
 	uint64_t begun_usec, renewed_usec; /* boot-time clock */
 	struct subprocess *subprocess;	   /* NULL: it has ended */
 	char *reason;			   /* why it was stopped, or NULL */
+	bool timed_out;
+	enum run_outcome outcome;
 	int status;
 	uint64_t took_usec;
 	char *output; /* NULL: none, or no longer to be stored */
@@ -21,6 +23,17 @@ struct run {
 	struct writer writer;
 	bool last_write; /* the writer has the result, and not a renewal */
 };
+
+/* The exit code of a command that was stopped does not show what it has done: a process may exit
+ * with 0 on SIGTERM, and a deploy continues without its client. */
+static enum run_outcome outcome_of(const struct run *run)
+{
+	if (run->timed_out)
+		return RUN_FAILED;
+	if (run->reason)
+		return RUN_UNKNOWN;
+	return run->status == 0 ? RUN_SUCCEEDED : RUN_FAILED;
+}
 
 static void on_end(int status, const char *output, void *userdata)
 {
@@ -32,8 +45,10 @@ static void on_end(int status, const char *output, void *userdata)
 	subprocess_free(steal(run->subprocess));
 	if (status < 0 && !run->reason)
 		run->reason = xstrdup("ployzctl was killed, or could not be started");
-	log_write(status ? LOG_WARNING : LOG_INFO, NULL, "schedule %s: run %lld %s", run->name,
-		  (long long)run->number, status ? "failed" : "succeeded");
+	run->outcome = outcome_of(run);
+	log_write(run->outcome == RUN_SUCCEEDED ? LOG_INFO : LOG_WARNING, NULL,
+		  "schedule %s: run %lld: %s", run->name, (long long)run->number,
+		  run_outcome_names[run->outcome]);
 	deferred_schedule(run->timerd->advance);
 }
 
@@ -120,6 +135,7 @@ static void supervise(struct run *run, const struct timetable_row *row)
 		_cleanup_free_ char *limit = duration_human(run->timeout_usec);
 		_cleanup_free_ char *reason = xasprintf("it was stopped at its limit of %s", limit);
 
+		run->timed_out |= !run->reason;
 		stop(run, reason, GRACE_USEC);
 	}
 	if (projection_is_live(timerd->projection) && !(schedule && streq(schedule->id, run->id)))
@@ -170,7 +186,7 @@ static void store_result(struct run *run, const struct timetable_row *row)
 		codec_copy(&schedule_state_schema, row->state);
 	struct schedule_run *record = record_in(run, state);
 
-	record->outcome = run->status == 0 ? RUN_SUCCEEDED : RUN_FAILED;
+	record->outcome = (int)run->outcome;
 	record->exit_code = MAX2(run->status, -1);
 	record->took = run->took_usec;
 	record->has_output = run->has_output;

@@ -79,7 +79,8 @@ struct timerd {
 	struct timetable timetable;
 	struct keyring keyring;
 	struct clock_vote *clock;
-	struct map turns; /* name of a schedule → struct turn */
+	struct map turns;    /* name of a schedule → struct turn */
+	int64_t offset_usec; /* of the wall clock from the boot-time clock, as the turns know it */
 	LIST_HEAD(, task) tasks;
 	struct deferred *advance; /* advances the tasks and the turns; every event schedules it */
 	struct timer *wake;	  /* schedules `advance` when something is due */
@@ -154,6 +155,8 @@ void write_clear(struct writer *writer);
 void turns_advance(struct timerd *timerd);
 /* Notes that a new state of the schedule has arrived. */
 void turn_changed(struct timerd *timerd, const char *name);
+/* Makes every turn decide again, after a change that may concern any schedule. */
+void turns_reconsider(struct timerd *timerd);
 bool turn_is_writing(const struct timerd *timerd, const char *name);
 bool turn_is_running(const struct timerd *timerd, const char *name);
 struct due_input turn_input(struct timerd *timerd, const struct timetable_row *row);

@@ -5,6 +5,7 @@
 struct turn {
 	uint64_t changed_usec; /* when the state last changed; boot-time clock */
 	uint64_t ready_usec;   /* when this machine may write what is due; 0: nothing is */
+	uint64_t idle_usec; /* until then, nothing is due unless the store or the clock changes */
 	struct writer writer;
 	struct schedule_record *claimed; /* as it was when the pending write claimed a run */
 	int64_t number;			 /* of that run */
@@ -44,7 +45,13 @@ void turn_changed(struct timerd *timerd, const char *name)
 	struct turn *turn = turn_of(timerd, name);
 
 	turn->changed_usec = boot_now_usec();
-	turn->ready_usec = 0;
+	turn->ready_usec = turn->idle_usec = 0;
+}
+
+void turns_reconsider(struct timerd *timerd)
+{
+	for (struct map_item *i = NULL; (i = map_next(&timerd->turns, i));)
+		((struct turn *)i->value)->idle_usec = 0;
 }
 
 bool turn_is_writing(const struct timerd *timerd, const char *name)
@@ -109,7 +116,7 @@ void turn_write(struct timerd *timerd, const struct timetable_row *row,
 		turn->number = last->number;
 	}
 	turn->call = call;
-	turn->ready_usec = 0;
+	turn->ready_usec = turn->idle_usec = 0;
 	write_state(&turn->writer, row, state);
 }
 
@@ -191,13 +198,22 @@ static void decide(struct timerd *timerd, struct turn *turn, const struct timeta
 		return;
 	}
 	turn->ready_usec = 0;
-	if (wait_usec != UINT64_MAX)
-		timer_arm_within(timerd->wake,
-				 wait_usec > fraction_usec ? wait_usec - fraction_usec : wait_usec);
+	if (wait_usec == UINT64_MAX)
+		turn->idle_usec = UINT64_MAX;
+	else
+		turn->idle_usec = boot_now_usec() + wait_usec -
+				  (wait_usec > fraction_usec ? fraction_usec : 0);
 }
 
 void turns_advance(struct timerd *timerd)
 {
+	const uint64_t now_usec = boot_now_usec();
+	const int64_t offset_usec = (int64_t)(time_now_usec() - now_usec);
+
+	if (llabs(offset_usec - timerd->offset_usec) > (int64_t)SECOND_USEC) {
+		timerd->offset_usec = offset_usec;
+		turns_reconsider(timerd);
+	}
 	for (struct map_item *i = NULL; (i = map_next(&timerd->timetable.rows, i));) {
 		const struct timetable_row *row = i->value;
 		struct turn *turn = turn_of(timerd, row->name);
@@ -208,8 +224,10 @@ void turns_advance(struct timerd *timerd)
 			end_claim(timerd, turn);
 		if (turn->run && !run_advance(turn->run, row))
 			run_free(steal(turn->run));
-		if (!turn->run)
+		if (!turn->run && turn->idle_usec <= now_usec)
 			decide(timerd, turn, row);
+		if (turn->idle_usec > now_usec && turn->idle_usec != UINT64_MAX)
+			timer_arm_within(timerd->wake, turn->idle_usec - now_usec);
 	}
 	for (struct map_item *i = NULL; (i = map_next(&timerd->turns, i));)
 		if (!map_get(&timerd->timetable.rows, i->key))

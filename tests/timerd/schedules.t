@@ -57,6 +57,12 @@ ctl schedule resume nightly >/dev/null
 run ctl schedule run nightly
 is "$code $(problems)" '0 ' 'another operator takes it over'
 
+ctl schedule add slow --cron @yearly --timeout 1s -- restart shop >/dev/null
+kill -STOP "$(pid_of leased)"
+run ctl schedule run slow
+kill -CONT "$(pid_of leased)"
+like "$code $(printf '%s\n' "$out" | tail -n 1)" '^1 .*failed.*stopped at its limit of 1' 'a run is stopped at its time limit'
+
 ok 'the first schedule has run by itself' within 30 has_outcome often succeeded
 is "$(ctl --json ps pay | grep -c '"service":"web"')" 2 '  and has had its effect'
 ctl operator add bob --namespaces shop --file "$work/bob2.conf" >/dev/null
