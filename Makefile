@@ -372,7 +372,7 @@ check-daily:
 	@BUILD=$(BUILD) COUNT=daily tests/crash $(wildcard tests/daily/*.t)
 
 check-unattended:
-	@tests/setup/packages -l $(LOG) build run check daily
+	@tests/setup/packages -l $(LOG) build run check daily times
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run $(wildcard tests/unattended/*.t)
 	@BUILD=$(BUILD) tests/unattended/run
