@@ -1,5 +1,5 @@
 /* The `head` and `load` phases: read the head and, for a rollback, a restore or a relocation, the
- * stored release to deploy. A snapshot reads the history instead; see struct head. */
+ * stored release to deploy. Some deploys first read the history; see `earlier` in struct head. */
 #include "leased/phases/phases.h"
 
 static void read_head(struct rollout *r)
@@ -71,22 +71,35 @@ static enum phase_result load_committed(struct rollout *r)
 	return PHASE_WAIT;
 }
 
+/* Entries without a commit must not push the revisions out of the log, however often a command is
+ * repeated. They come from snapshots, and from deploys that fail. */
+static bool must_remember(const struct rollout *r)
+{
+	return r->base && !r->remembered && (r->request->capture || r->head->outcome);
+}
+
+static enum phase_result read_history(struct rollout *r)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, r->ns, NULL);
+
+	r->read.state = RPC_WAITING;
+	r->ops->read_history(&r->read, subject);
+	return PHASE_WAIT;
+}
+
 enum phase_result phase_load_start(struct rollout *r)
 {
-	_cleanup_free_ char *subject = NULL;
-
+	if (must_remember(r))
+		return read_history(r);
 	if (rollout_redeploys(r) || (r->request->capture && !r->base))
 		return load_committed(r);
-	if (!streq(r->request->verb, "rollback") && !r->request->capture)
+	if (!streq(r->request->verb, "rollback"))
 		return PHASE_DONE;
 	if (!r->base)
 		return rollout_failf(r, FAILURE_INVALID, NULL,
 				     "cannot roll back namespace %s: it has no committed revision",
 				     r->ns);
-	subject = subject_make(SUBJECT_NAMESPACE, r->ns, NULL);
-	r->read.state = RPC_WAITING;
-	r->ops->read_history(&r->read, subject);
-	return PHASE_WAIT;
+	return read_history(r);
 }
 
 /* Searches the namespace's entries for the sequence of a revision's release; returns 0 if it is not
@@ -157,9 +170,11 @@ enum phase_result phase_load_poll(struct rollout *r)
 	result = rollout_poll_read(r);
 	if (result != PHASE_DONE)
 		return result;
-	if (r->request->capture) {
+	if (must_remember(r)) {
 		captures_remember(r, &r->read);
-		return PHASE_DONE;
+		r->remembered = true;
+		read_clear(&r->read);
+		return phase_load_start(r);
 	}
 	if (r->read.n_entries &&
 	    !subject_match(SUBJECT_NAMESPACE, r->read.entries[0].subject, NULL, NULL))

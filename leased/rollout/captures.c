@@ -141,7 +141,7 @@ enum phase_result captures_plan(struct rollout *r)
 	return PHASE_DONE;
 }
 
-/* --- the revisions that the entries of snapshots push out of the log */
+/* --- the revisions that entries without a commit push out of the log */
 
 void captures_remember(struct rollout *r, const struct store_read *history)
 {

@@ -370,6 +370,7 @@ struct rollout {
 	int plans;	     /* number of plans made so far */
 	int openings;	     /* opening entries sent so far */
 	int64_t epoch_floor; /* highest epoch reported by a machine; ours must be higher */
+	bool remembered;     /* PHASE_LOAD has added the earlier revisions to the head */
 	bool fencing;	     /* PHASE_LIST has sent its requests */
 	bool reopening;
 	/* The deploy has nothing to change and nothing to clean up. */

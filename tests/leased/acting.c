@@ -378,6 +378,23 @@ static void rollback(void)
 	like(last(intent, HEAD), "\"digest\":\"sha256:ok:2\"", "and is deployed");
 }
 
+static void failures_keep_revisions(void)
+{
+	store_refusal =
+		"{\"error\":{\"code\":400,\"err_code\":10054,\"description\":\"too large\"}}";
+	deploy("d1", "ok:1");
+	ended("d1", "done", "the first revision");
+	deploy("d2", "ok:2");
+	ended("d2", "done", "and the second");
+	fault(HEAD, "\"revision\":3", STORE_REFUSES, 2);
+	deploy("d3", "ok:3");
+	ended("d3", "failed", "are followed by a deploy that fails");
+	deploy("d4", "ok:3");
+	ended("d4", "failed", "and by another");
+	like(last(intent, HEAD), "\"earlier\":[{\"revision\":1,",
+	     "whose entries keep the first revision, in case the log drops it");
+}
+
 static void rollback_unread(void)
 {
 	uint64_t began;
@@ -644,6 +661,7 @@ int main(void)
 	in_world("a full disk", full_disk);
 	in_world("a cancelled write", cancelled_write);
 	in_world("rollback", rollback);
+	in_world("failures keep the revisions", failures_keep_revisions);
 	in_world("rollback without answers", rollback_unread);
 	in_world("an unread head", unread_head);
 	in_world("a store that has lost entries", lost_entries);
