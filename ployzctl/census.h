@@ -85,6 +85,10 @@ struct tally {
 };
 /* Whether the census includes this namespace. */
 bool shortfall_covers(const struct census *census, const char *ns);
+/* Whether the facts of every member list the feature. */
+bool shortfall_has_feature(const struct census *census, enum feature feature);
+/* Whether the role of the region keeps new instances off its machines. */
+bool shortfall_region_is_closed(const struct snapshot *snapshot, const char *name);
 struct slot_state shortfall_state(const struct census *census, const char *machine,
 				  const char *instance);
 /* Counts the instances of a service, and adds each shortfall to `problems` (may be NULL). */

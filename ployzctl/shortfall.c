@@ -117,7 +117,7 @@ static bool has_labels(const struct census *census, const struct member *member,
 	return true;
 }
 
-static bool is_region_closed(const struct snapshot *snapshot, const char *name)
+bool shortfall_region_is_closed(const struct snapshot *snapshot, const char *name)
 {
 	for (size_t i = 0; i < snapshot->n_regions; i++)
 		if (streq(snapshot->regions[i]->name, name))
@@ -135,7 +135,7 @@ static bool is_eligible(const struct service_case *s, const struct response *res
 	const struct member *member = snapshot_member(s->census->snapshot, response->machine);
 
 	return response->contact >= CONTACT_FACTS && member->life_cycle == MACHINE_ACTIVE &&
-	       !is_region_closed(s->census->snapshot, member->region) &&
+	       !shortfall_region_is_closed(s->census->snapshot, member->region) &&
 	       (is_among(member->id, placement->machines) ||
 		is_among(member_name(member), placement->machines)) &&
 	       is_among(member->region, placement->regions) &&
@@ -305,6 +305,18 @@ static char *unobserved_step(const struct service_case *s, const struct response
 			 machine, is_global(s) ? "give up" : "replace");
 }
 
+bool shortfall_has_feature(const struct census *census, enum feature feature)
+{
+	for (size_t i = 0; i < census->n_responses; i++) {
+		const struct machine_facts *facts =
+			snapshot_machine_facts(census->snapshot, census->responses[i].machine);
+
+		if (!facts || !strv_contains(facts->features, feature_name(feature)))
+			return false;
+	}
+	return true;
+}
+
 /* `restart` needs every slot's machine to answer, and its feature on all members. */
 static bool may_restart(const struct service_case *s)
 {
@@ -315,14 +327,7 @@ static bool may_restart(const struct service_case *s)
 		if (!response || response->contact < CONTACT_FACTS)
 			return false;
 	}
-	for (size_t i = 0; i < s->census->n_responses; i++) {
-		const struct machine_facts *facts = snapshot_machine_facts(
-			s->census->snapshot, s->census->responses[i].machine);
-
-		if (!facts || !strv_contains(facts->features, feature_name(FEATURE_DAILY)))
-			return false;
-	}
-	return true;
+	return shortfall_has_feature(s->census, FEATURE_DAILY);
 }
 
 /* Returns the command that replaces an instance that has ended. Redeploying the revision also does

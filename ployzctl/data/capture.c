@@ -18,7 +18,8 @@ const struct verb_options options_volume_snapshot = { snapshot_rows, sizeof(stru
 						      NULL };
 static const struct config_row standby_rows[] = {
 	{ "on", CONFIG_STRING, offsetof(struct capture_options, on), NULL, "MACHINE",
-	  "machine that keeps the standby", 0, 0 },
+	  "machine that keeps the standby; by default, the one that has it, or else a suitable one",
+	  0, 0 },
 	OPTION_WAIT,
 	CONFIG_END,
 };
@@ -38,6 +39,12 @@ static char **all_volumes(const struct head *head)
 	return names;
 }
 
+static int refuse_without_volume(const char *ns)
+{
+	return session_refuse(FAILURE_NOT_FOUND, "run `ployzctl volume ls`",
+			      "cannot take a snapshot of namespace %s: it has no volume", ns);
+}
+
 int capture_take(struct ployzctl *ctl, const struct inventory *inventory, const char *ns,
 		 struct capture_request *capture, struct waiting *replan)
 {
@@ -51,9 +58,7 @@ int capture_take(struct ployzctl *ctl, const struct inventory *inventory, const 
 	if (all)
 		wanted.volumes = all;
 	if (!wanted.volumes)
-		return session_refuse(FAILURE_NOT_FOUND, "run `ployzctl volume ls`",
-				      "cannot take a snapshot of namespace %s: it has no volume",
-				      ns);
+		return refuse_without_volume(ns);
 	for (char **volume = wanted.volumes; *volume; volume++) {
 		if (!head_volume(at->head, *volume, NULL))
 			return lookup_not_found(inventory, ns, *volume, NULL);
@@ -128,8 +133,51 @@ static char *unused_name(struct ployzctl *ctl, const struct inventory *inventory
 	return name_by_time();
 }
 
-static int attempt(struct ployzctl *ctl, const char *ns, char *volume,
-		   struct capture_request capture, struct waiting *waiting)
+/* Makes one deploy for each machine that is chosen. Returns the first exit code that is not 0. */
+static int take_standbys(struct ployzctl *ctl, const char *ns, char *volume,
+			 struct capture_request capture, struct waiting *waiting)
+{
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	_cleanup_(pairs_free) struct pairs chosen = { NULL, 0 };
+	_cleanup_(strv_freep) char **wanted = NULL, **machines = NULL;
+	const struct snapshot_head *at;
+	int first = lookup_copies(ctl, ns, NULL, INVENTORY_STATES, &inventory);
+
+	if (first)
+		return first;
+	at = snapshot_head(inventory.snapshot, ns);
+	if (!at)
+		return namespace_report(ns);
+	/* The open deploy may be moving the volumes. */
+	waiting->repeat = at->head->open && waiting_await(ctl, waiting, ns) > 0;
+	if (waiting->repeat || ctl->ended)
+		return await_report(ctl, NULL);
+	if (volume)
+		strv_push(&wanted, xstrdup(volume));
+	else
+		wanted = all_volumes(at->head);
+	if (!wanted)
+		return refuse_without_volume(ns);
+	first = standby_choose(ctl, &inventory, at->head, wanted, &chosen);
+	for (size_t i = 0; i < chosen.count; i++)
+		strv_push_unique(&machines, xstrdup(chosen.items[i].value));
+	for (char **to = machines; to && *to && !waiting->repeat && !ctl->signalled; to++) {
+		_cleanup_(strv_freep) char **volumes = NULL;
+		int code = volume ? warn_of_group(ctl, at->head, volume, *to) : 0;
+
+		for (size_t i = 0; i < chosen.count; i++)
+			if (streq(chosen.items[i].value, *to))
+				strv_push(&volumes, xstrdup(chosen.items[i].key));
+		capture.machine = *to;
+		capture.volumes = volumes;
+		code = code ?: capture_take(ctl, &inventory, ns, &capture, waiting);
+		first = first ?: code;
+	}
+	return !first && ctl->signalled ? EXIT_INTERRUPTED : first;
+}
+
+static int take_once(struct ployzctl *ctl, const char *ns, char *volume,
+		     struct capture_request capture, struct waiting *waiting)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_free_ char *name = NULL;
@@ -163,7 +211,9 @@ static int take(struct ployzctl *ctl, const char *word, struct capture_request c
 	if (code)
 		return code;
 	do
-		code = attempt(ctl, ns, volume, capture, &waiting);
+		code = capture.kind == CAPTURE_STANDBY && !capture.machine
+			       ? take_standbys(ctl, ns, volume, capture, &waiting)
+			       : take_once(ctl, ns, volume, capture, &waiting);
 	while (waiting_repeats(ctl, &waiting));
 	return code;
 }
@@ -191,10 +241,7 @@ int verb_volume_standby(struct ployzctl *ctl, const struct command *command)
 	const struct capture_request capture = { .kind = CAPTURE_STANDBY,
 						 .name = (char *)STANDBY_NAME,
 						 .machine = options->on };
+	const int code = options->on ? machine_argument(options->on) : 0;
 
-	if (!options->on)
-		return session_refuse(FAILURE_INVALID, "specify one with --on MACHINE",
-				      "cannot make a standby of %s: no machine was given",
-				      command->words[0]);
-	return machine_argument(options->on) ?: take(ctl, command->words[0], capture);
+	return code ?: take(ctl, command->words[0], capture);
 }

@@ -39,6 +39,13 @@ int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, c
 extern const struct verb_options options_volume_restore;
 int verb_volume_restore(struct ployzctl *ctl, const struct command *command);
 
+/* --- standby.c */
+
+/* Adds to `ret` the machine for the standby of each volume, and prints why. A volume for which none
+ * is found is reported and left out. The inventory has the states of the namespace's copies. */
+int standby_choose(struct ployzctl *ctl, struct inventory *inventory, const struct head *head,
+		   char *const *volumes, struct pairs *ret);
+
 /* --- capture.c */
 
 /* Takes the snapshots; without `volumes`, of all volumes that can have one. See struct
