@@ -291,6 +291,8 @@ static const struct codec_field relocation_fields[] = {
 	      .note = "the drain also moves volumes"),
 	FIELD(struct relocation, only, CODEC_STRV,
 	      .note = "the volumes that may move; absent: all"),
+	FIELD(struct relocation, heal, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the machines are unreachable, and their instances may still run"),
 	FIELD(struct relocation, spread, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "spread the slots that have no volume"),
 	FIELD(struct relocation, rate, CODEC_INT, .flags = CODEC_OMIT,
@@ -309,6 +311,9 @@ static int relocation_check(const void *object, struct failure *failure)
 		return failure_set(failure, FAILURE_INVALID, NULL,
 				   "must have either `service` and `to`, or `from`, or `spread`, "
 				   "or `restart`");
+	if (relocation->heal && (!relocation->from || relocation->volumes))
+		return failure_set(failure, FAILURE_INVALID, NULL,
+				   "may have `heal` only with `from`, and without `volumes`");
 	return 0;
 }
 const struct codec_schema relocation_schema = SCHEMA(relocation, .check = relocation_check);
@@ -324,13 +329,15 @@ const char *relocation_verb(const struct relocation *relocation)
 		return "restart";
 	if (relocation->service)
 		return "migrate";
+	if (relocation->heal)
+		return "heal";
 	return relocation->from ? "drain" : "rebalance";
 }
 
 bool relocation_is_verb(const char *verb)
 {
 	return streq(verb, "migrate") || streq(verb, "drain") || streq(verb, "rebalance") ||
-	       streq(verb, "restart");
+	       streq(verb, "restart") || streq(verb, "heal");
 }
 
 static const struct codec_field plan_request_fields[] = {

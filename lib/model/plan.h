@@ -191,6 +191,7 @@ struct relocation {
 	char **from;	/* drain: the machines to empty */
 	bool volumes;	/* drain: also move volumes, and the slots that mount them */
 	char **only;	/* with `volumes`: the volumes that may move; NULL: all */
+	bool heal;	/* with `from`: only what may start while the old instance still runs */
 	bool spread;	/* rebalance: spread the slots without a volume */
 	int64_t rate;	/* limit for the passes while the services run, bytes per second; 0: none */
 	char **restart; /* the services whose instances are replaced on their machines */
@@ -198,7 +199,7 @@ struct relocation {
 DEFINE_MODEL(relocation);
 /* Accepts a NULL relocation. */
 bool relocation_restarts(const struct relocation *relocation, const char *service);
-/* Returns the verb of the deploy: migrate, drain, rebalance or restart. */
+/* Returns the verb of the deploy: migrate, drain, heal, rebalance or restart. */
 const char *relocation_verb(const struct relocation *relocation);
 /* Whether a revision with this verb has the manifest and the images of the one before it. */
 bool relocation_is_verb(const char *verb);

@@ -170,12 +170,42 @@ static char *loses_data(struct placing *placing, char **ret_hint)
 		      : xasprintf("volume %s has been removed", move.unrecorded);
 }
 
+/* Returns why a heal keeps a slot that a drain would move to `to`, or NULL. The caller owns both
+ * results. */
+static char *heal_keeps(const struct placing *placing, const struct slot *slot,
+			const struct host *to, char **ret_hint)
+{
+	const struct service *service = placing->service;
+	const struct host *from = host_find(placing->planning, slot->machine);
+
+	if (!placing->planning->input->relocation->heal)
+		return NULL;
+	if (from && from->view->probe) {
+		*ret_hint = xstrdup("run `ployzctl machine rtt`");
+		return xstrdup("the machine answers");
+	}
+	if (service->replicas == REPLICAS_GLOBAL) {
+		*ret_hint =
+			xasprintf("if the machine does not return, run `ployzctl machine drain %s`",
+				  slot->machine);
+		return xstrdup("the service is global, so the slot belongs to its machine");
+	}
+	if (service->update != UPDATE_STOP_FIRST || !to)
+		return NULL;
+	*ret_hint = xasprintf("if the machine is off, run `ployzctl migrate %s/%s/%lld --to %s`",
+			      placing->planning->plan->ns, service->name, (long long)slot->slot,
+			      to->view->member->id);
+	return xstrdup("the service has `update: stop-first`, and its instance may still run");
+}
+
 static void drain_slot(struct placing *placing, const struct slot *slot)
 {
 	_cleanup_free_ char *hint = NULL, *choice = NULL, *why = loses_data(placing, &hint);
 	struct host *to = why ? NULL : choose_host(placing, &choice);
 
-	if (to) {
+	if (!why)
+		why = heal_keeps(placing, slot, to, &hint);
+	if (to && !why) {
 		why = xasprintf("leaves machine %s; %s", slot->machine, choice);
 		move_slot(placing, slot, to, why);
 		return;
@@ -207,7 +237,8 @@ static void drain_service(struct placing *placing)
 
 		if (plan_has(placing, slot->slot))
 			continue;
-		if (placing->service->replicas != REPLICAS_GLOBAL || !keeps_a_slot(placing))
+		if (placing->service->replicas != REPLICAS_GLOBAL || !keeps_a_slot(placing) ||
+		    planning->input->relocation->heal)
 			drain_slot(placing, slot);
 		else if (!give_up(planning, name, slot))
 			remove_slot(planning, name, slot,

@@ -14,7 +14,7 @@ static char *by_life_cycle(const struct placing *placing, const struct host *hos
 		return xasprintf("its member record cannot be decoded: %s", view->record_error);
 	/* The preview of a drain may be made before the machine is marked. */
 	if (relocation && strv_contains(relocation->from, view->member->id))
-		return xstrdup("it is draining");
+		return xstrdup(relocation->heal ? "it is unreachable" : "it is draining");
 	if (view->member->life_cycle == MACHINE_ACTIVE)
 		return NULL;
 	return xasprintf("it is %s", life_cycle_names[view->member->life_cycle]);

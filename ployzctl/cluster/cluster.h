@@ -1,5 +1,5 @@
-/* The verbs `machine`, `region`, `rebalance`, `quorum`, `recover`, `store`, `lease`, `backup` and
- * `restore`: they manage the machines and the store.
+/* The verbs `machine`, `region`, `rebalance`, `heal`, `quorum`, `recover`, `store`, `lease`,
+ * `backup` and `restore`: they manage the machines and the store.
  *
  * It may use ployzctl/, access/, deploy/, volume/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_CLUSTER_H
@@ -123,6 +123,11 @@ int verb_machine_drain(struct ployzctl *ctl, const struct command *command);
 
 extern const struct verb_options options_rebalance;
 int verb_rebalance(struct ployzctl *ctl, const struct command *command);
+
+/* --- heal.c */
+
+extern const struct verb_options options_heal;
+int verb_heal(struct ployzctl *ctl, const struct command *command);
 
 /* --- endpoint.c */
 

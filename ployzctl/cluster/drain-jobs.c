@@ -160,6 +160,8 @@ static void on_ended(int exit_code, const struct deploy *record, void *userdata)
 	/* Without a plan, the deploy was that of an earlier command. */
 	if (!job->plan || waiting_repeats(job->drain->ctl, &job->waiting))
 		job->state = DRAIN_QUEUED;
+	else
+		job->waiting = (struct waiting){ 0 };
 }
 
 /* Follows job->deploy, which is running already if `request` is NULL. */
@@ -500,7 +502,6 @@ int drain_jobs_move(struct drain *drain, size_t at_once)
 		struct drain_job *job = i->value;
 
 		job->may_attach = job->state == DRAIN_QUEUED;
-		job->waiting = (struct waiting){ 0 };
 		if (job->state == DRAIN_QUEUED)
 			map_put(&queued, i->key, job);
 	}

@@ -1,6 +1,23 @@
 /* Prints what a drain or rebalance has moved and what stays, from the current state of the log. */
 #include "ployzctl/cluster/drain.h"
 
+void drain_show_plans(const struct drain *drain, json_t *document)
+{
+	json_t *plans = json_array();
+
+	json_object_set_new(document, "plans", plans);
+	for (struct map_item *i = NULL; (i = map_next(&drain->jobs, i));) {
+		const struct drain_job *job = i->value;
+
+		if (job->plan && drain->ctl->options.json)
+			json_array_append_new(plans, codec_encode(&plan_schema, job->plan));
+		else if (job->plan && job->plan->changes)
+			drain_job_print(job, stdout);
+		else if (job->plan)
+			terminal_line(stdout, "%s: nothing to change", i->key);
+	}
+}
+
 /* Returns NULL after a signal. The heads are read last, so that the tally is current. */
 static struct drain_tally *read_tally(struct drain *drain, struct failure *failure)
 {
@@ -8,10 +25,11 @@ static struct drain_tally *read_tally(struct drain *drain, struct failure *failu
 	_cleanup_(drain_heads_clear) struct map heads = MAP_INIT;
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_(records_clear) struct records records = { 0 };
+	const bool heals = drain->relocation.heal; /* it reports only its own work */
 	struct drain_tally *tally;
 
-	if (records_read(ctl, NULL, NULL, &records, failure) < 0 ||
-	    (drain->relocation.from &&
+	if ((!heals && records_read(ctl, NULL, NULL, &records, failure) < 0) ||
+	    (!heals && drain->relocation.from &&
 	     inventory_gather(ctl, NULL, NULL, INVENTORY_STATES, &inventory, failure) < 0) ||
 	    (drain_heads_read(ctl, &heads, failure) < 0 && !heads.count))
 		return NULL;
@@ -55,7 +73,8 @@ static void print_tally(const struct drain *drain, const char *subject,
 	_cleanup_free_ char *stays = count_text(tally->stays, tally->n_stays);
 	_cleanup_(strv_freep) char **lines = drain_tally_lines(tally);
 
-	if (drain->relocation.spread || !complete || (tally->unlisted && !tally->n_stays))
+	if (drain->relocation.spread || drain->relocation.heal || !complete ||
+	    (tally->unlisted && !tally->n_stays))
 		terminal_line(stdout, "%s: %s moved", subject, moved);
 	else
 		terminal_line(stdout, "%s: %s moved off, %s %s", subject, moved, stays,

@@ -90,7 +90,9 @@ static void add_moved(struct drain_tally *tally, const struct relocation *reloca
 		      const struct drain_item *item)
 {
 	if (!streq(item->machine, item->to) &&
-	    (relocation->spread ? !!item->to : strv_contains(relocation->from, item->machine)))
+	    (relocation->spread || relocation->heal
+		     ? !!item->to
+		     : strv_contains(relocation->from, item->machine)))
 		codec_copy_into(&drain_item_schema, array_add(tally->moved, tally->n_moved), item);
 }
 
@@ -243,9 +245,10 @@ static void find_left(struct drain_tally *tally, const struct drain *drain, cons
 			explain_volume(tally, drain, head, volume);
 }
 
-/* No head shows which slots a rebalance should have moved, so its jobs are reported. */
-static void find_unbalanced(struct drain_tally *tally, const struct drain_job *job)
+/* No head shows which slots a rebalance or a heal should have moved, so its jobs are reported. */
+static void find_unmoved(struct drain_tally *tally, const struct drain_job *job)
 {
+	const struct relocation *relocation = &job->drain->relocation;
 	struct drain_item item = { .ns = job->first->ns, .slot = -1 };
 
 	if (failure_is_set(&job->failure))
@@ -256,7 +259,8 @@ static void find_unbalanced(struct drain_tally *tally, const struct drain_job *j
 		item.service = slot->service;
 		item.slot = slot->slot;
 		item.machine = slot->machine;
-		if (slot->stays)
+		if (slot->stays &&
+		    (relocation->spread || strv_contains(relocation->from, slot->machine)))
 			add_stay(tally, item, slot->stays, slot->stays_hint);
 	}
 }
@@ -284,9 +288,10 @@ struct drain_tally *drain_tally_make(const struct drain *drain, const struct map
 
 		if (job)
 			find_moved(tally, &drain->relocation, job->first, i->value);
-		if (job && drain->relocation.spread)
-			find_unbalanced(tally, job);
-		find_left(tally, drain, i->value);
+		if (!drain->relocation.spread && !drain->relocation.heal)
+			find_left(tally, drain, i->value);
+		else if (job)
+			find_unmoved(tally, job);
 		if ((job && job->pending) || has_leftovers(drain, i->key, records))
 			strv_push(&tally->pending, xstrdup(i->key));
 	}

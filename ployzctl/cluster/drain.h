@@ -1,4 +1,4 @@
-/* What `machine drain`, `region set NAME draining` and `rebalance` share: one deploy of the
+/* What `machine drain`, `region set NAME draining`, `rebalance` and `heal` share: one deploy of the
  * committed revision for each namespace, and the report of what has moved and what stays. */
 #ifndef PLOYZ_PLOYZCTL_DRAIN_H
 #define PLOYZ_PLOYZCTL_DRAIN_H
@@ -36,7 +36,7 @@ struct drain_job {
 };
 struct drain {
 	struct ployzctl *ctl;
-	const char *verb;	      /* drain or rebalance */
+	const char *verb;	      /* drain, rebalance or heal */
 	const char *why;	      /* may be NULL */
 	char *command;		      /* the command line that continues the work */
 	struct relocation relocation; /* owns `from` */
@@ -104,6 +104,8 @@ char **drain_tally_lines(const struct drain_tally *tally);
 
 /* --- drain-report.c */
 
+/* Prints the plans of a dry run; with --json, adds them to `document` instead. */
+void drain_show_plans(const struct drain *drain, json_t *document);
 /* Reads the heads and the deploy records again, and prints the tally under the heading `subject`;
  * with --json, adds it to `document` instead. Returns the number of items that stay or may stay, or
  * a negative errno after printing an error. */

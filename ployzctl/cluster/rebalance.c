@@ -29,23 +29,6 @@ static int find_work(struct drain *drain, const char *ns)
 	return session_report(&failure);
 }
 
-static void show_plans(const struct drain *drain, json_t *document)
-{
-	json_t *plans = json_array();
-
-	json_object_set_new(document, "plans", plans);
-	for (struct map_item *i = NULL; (i = map_next(&drain->jobs, i));) {
-		const struct drain_job *job = i->value;
-
-		if (job->plan && drain->ctl->options.json)
-			json_array_append_new(plans, codec_encode(&plan_schema, job->plan));
-		else if (job->plan && job->plan->changes)
-			drain_job_print(job, stdout);
-		else if (job->plan)
-			terminal_line(stdout, "%s: nothing to change", i->key);
-	}
-}
-
 /* Returns the first code that is not 0. A namespace outside the operator's scope counts only if the
  * operator has named it. */
 static int exit_code(const struct drain *drain, bool named)
@@ -76,7 +59,7 @@ static int run(struct ployzctl *ctl, const char *ns, bool dry_run)
 	if ((dry_run ? drain_jobs_plan(&drain) : drain_jobs_move(&drain, 1)) < 0)
 		return ctl->signalled ? ctl->exit_code : EXIT_UNKNOWN;
 	if (dry_run)
-		show_plans(&drain, document);
+		drain_show_plans(&drain, document);
 	r = drain_report(&drain, dry_run ? "dry run" : "rebalance", document);
 	if (ctl->options.json)
 		session_json_value(steal(document));

@@ -142,7 +142,7 @@ int verb_deploy_cancel(struct ployzctl *ctl, const struct command *command)
 
 /* --- sweep, one namespace at a time */
 
-static int sweep(struct ployzctl *ctl, char *ns)
+int sweep_run(struct ployzctl *ctl, char *ns, bool shared)
 {
 	_cleanup_free_ char *deploy = id_new();
 	const struct deploy_request request = {
@@ -160,6 +160,7 @@ static int sweep(struct ployzctl *ctl, char *ns)
 		.machine = ctl->machine,
 		.verbose = ctl->options.verbose,
 		.report = true,
+		.shared = shared,
 	};
 
 	return follow_run(ctl, &options, NULL);
@@ -184,7 +185,7 @@ static int sweep_pending(struct ployzctl *ctl)
 	if (!namespaces && !ctl->options.json)
 		terminal_line(stdout, "no clean-up is pending");
 	for (char **ns = namespaces; ns && *ns; ns++) {
-		const int code = sweep(ctl, *ns);
+		const int code = sweep_run(ctl, *ns, false);
 
 		if (ctl->signalled || ctl->ended)
 			return code;
@@ -206,5 +207,5 @@ int verb_deploy_sweep(struct ployzctl *ctl, const struct command *command)
 		return sweep_pending(ctl);
 	if (namespace_check(ctl, ns, &failure) < 0)
 		return await_report(ctl, &failure);
-	return sweep(ctl, ns);
+	return sweep_run(ctl, ns, false);
 }

@@ -134,6 +134,8 @@ bool waiting_is_held(const struct ployzctl *ctl, struct waiting *waiting,
 /* For a command that has found a deploy open in `ns`. Returns 1 when its lease is free, 0 if the
  * command may not wait any longer, or -EINTR. */
 int waiting_await(struct ployzctl *ctl, struct waiting *waiting, const char *ns);
+/* For a command that has other work meanwhile: whether the lease is held, and time is left. */
+bool waiting_postpones(struct ployzctl *ctl, struct waiting *waiting, const char *ns);
 /* Whether the verb must make another attempt; the condition of its loop. */
 bool waiting_repeats(const struct ployzctl *ctl, struct waiting *waiting);
 
@@ -295,6 +297,8 @@ int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan);
 extern const struct verb_options options_control, options_sweep;
 int verb_deploy_attach(struct ployzctl *ctl, const struct command *command);
 int verb_deploy_cancel(struct ployzctl *ctl, const struct command *command);
+/* Sweeps one namespace, and returns the exit code. See struct follow_options for `shared`. */
+int sweep_run(struct ployzctl *ctl, char *ns, bool shared);
 int verb_deploy_sweep(struct ployzctl *ctl, const struct command *command);
 
 /* --- deploys.c */

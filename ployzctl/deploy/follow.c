@@ -455,7 +455,7 @@ static void submit(struct follow *f, const struct deploy_request *request)
 		poll_record(f);
 }
 
-/* --- --wait: every request that takes a namespace's lease meets its holder here */
+/* --- waiting: every request that takes a namespace's lease meets its holder here */
 
 /* A plan that was made while the holder's deploy was open is stale once that deploy commits. */
 static bool begin_wait(struct follow *f, const struct deploy *record)

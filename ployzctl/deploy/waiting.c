@@ -4,13 +4,17 @@
 /* Ends the attempts of a command that is refused again and again although the lease is free. */
 #define UNEXPLAINED_MAX 10
 
-bool waiting_may_begin(const struct ployzctl *ctl, struct waiting *waiting)
+/* The first call starts the time. */
+static bool has_time(const struct ployzctl *ctl, struct waiting *waiting)
 {
-	if (!ctl->options.wait)
-		return false;
 	if (!waiting->began_usec)
 		waiting->began_usec = boot_now_usec();
-	return !waiting_is_over(ctl, waiting) && waiting->unexplained++ < UNEXPLAINED_MAX;
+	return !waiting_is_over(ctl, waiting);
+}
+
+bool waiting_may_begin(const struct ployzctl *ctl, struct waiting *waiting)
+{
+	return has_time(ctl, waiting) && waiting->unexplained++ < UNEXPLAINED_MAX;
 }
 
 bool waiting_is_over(const struct ployzctl *ctl, const struct waiting *waiting)
@@ -45,22 +49,30 @@ bool waiting_is_held(const struct ployzctl *ctl, struct waiting *waiting,
 	return true;
 }
 
-int waiting_await(struct ployzctl *ctl, struct waiting *waiting, const char *ns)
+static bool ask_is_held(struct ployzctl *ctl, struct waiting *waiting, const char *ns)
 {
 	const struct lease_ref ref = { .ns = (char *)ns };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(lease_view_freep) struct lease_view *view = NULL;
 
+	await_answer(ctl, SUBJECT_LEASE_SHOW, &ref, REQUEST_USEC, &view, &failure);
+	return waiting_is_held(ctl, waiting, view ? NULL : &failure, view);
+}
+
+bool waiting_postpones(struct ployzctl *ctl, struct waiting *waiting, const char *ns)
+{
+	return has_time(ctl, waiting) && ask_is_held(ctl, waiting, ns);
+}
+
+int waiting_await(struct ployzctl *ctl, struct waiting *waiting, const char *ns)
+{
 	if (!waiting_may_begin(ctl, waiting))
 		return 0;
 	do {
-		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-		_cleanup_(lease_view_freep) struct lease_view *view = NULL;
-
-		if (await_pause(ctl, WAITING_POLL_USEC) < 0 ||
-		    await_answer(ctl, SUBJECT_LEASE_SHOW, &ref, REQUEST_USEC, &view, &failure) ==
-			    -EINTR)
+		if (await_pause(ctl, WAITING_POLL_USEC) < 0)
 			return -EINTR;
-		if (!waiting_is_held(ctl, waiting, view ? NULL : &failure, view))
-			return 1;
+		if (!ask_is_held(ctl, waiting, ns))
+			return ctl->ended ? -EINTR : 1;
 	} while (!waiting_is_over(ctl, waiting));
 	return 0;
 }

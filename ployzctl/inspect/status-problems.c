@@ -229,6 +229,9 @@ static void add_removable(const struct status *status, const char *machine, cons
 	if (stakes.instances)
 		strbuf_printf(&steps, "`ployzctl machine drain %s` replaces its instances%s; ",
 			      machine, stakes.binding ? " that have no volume there" : "");
+	if (stakes.instances && shortfall_has_feature(&status->census, FEATURE_SCHEDULES))
+		strbuf_printf(&steps, "after a minute, `ployzctl heal` replaces those that may run "
+				      "twice, and leaves the machine active; ");
 	problem_add(problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF(machine),
 		    next_step_new("%sif it does not return, run `ployzctl machine rm --force %s`%s",
 				  steps.text, machine, volumes ? ", which gives up that data" : ""),

@@ -3,6 +3,7 @@
 
 #define DRAIN "{'from':['m1']}"
 #define ALL "{'from':['m1'],'volumes':true}"
+#define HEAL "{'from':['m1'],'heal':true}"
 #define SPREAD "{'spread':true}"
 #define RUNS "db.0@m1=ready web.0@m1=ready"
 #define GLOBAL ",'replicas':'global'"
@@ -202,9 +203,26 @@ static const struct row rebalances[] = {
 	  .edit = limit_to_one },
 };
 
+static const struct row heals[] = {
+	{ ROW("a heal replaces a replica", "m1 unreachable; m2", WEB(""), "web.0@m1", HEAL,
+	      "start web.0 m2\n" LEFT("did not answer", "web") "needs m2") },
+	{ ROW("not of a machine that answers", "m1; m2", WEB(""), "web.0@m1=ready", HEAL,
+	      "keep web.0 m1: the machine answers => run `ployzctl machine rtt`\nno changes\n") },
+	{ ROW("not of a service that must not run twice", "m1 unreachable; m2",
+	      WEB(",'update':'stop-first'"), "web.0@m1", HEAL,
+	      "keep web.0 m1: the service has `update: stop-first`, and its instance may still run "
+	      "=> if the machine is off, run `ployzctl migrate shop/web/0 --to m2`\nno "
+	      "changes\n") },
+	{ ROW("not of a global service", "m1 unreachable; m2", WEB(GLOBAL),
+	      "web.0@m1 web.1@m2=ready", HEAL,
+	      "keep web.0 m1: the service is global, so the slot belongs to its machine => if the "
+	      "machine does not return, run `ployzctl machine drain m1`\nno changes\n") },
+};
+
 int main(void)
 {
 	try_rows(drains, ARRAY_SIZE(drains));
+	try_rows(heals, ARRAY_SIZE(heals));
 	try_rows(rebalances, ARRAY_SIZE(rebalances));
 	return tap_done();
 }

@@ -176,6 +176,7 @@ verb 'cert rotate' 'the cluster' --yes
 verb convert works -f "$work/compose.yaml" --namespace pay
 verb cp 'namespace pay' "$work/value" pay/web:/data/file
 verb exec 'namespace pay' pay/web -- sh -c 'echo x >/data/file'
+verb heal works
 verb 'image ls' 'the cluster'
 verb 'image prune' 'the cluster' --yes
 verb 'machine endpoint' 'the cluster' m2 192.0.2.1
