@@ -302,7 +302,7 @@ static int conclude(struct heal *heal)
 	if (ctl->options.json)
 		session_json_value(steal(document));
 	else if (!code && !drain->jobs.count && !json_array_size(swept))
-		puts("nothing to heal");
+		terminal_line(stdout, "nothing to heal");
 	return code;
 }
 

@@ -158,7 +158,7 @@ static int check_room(const struct group *group, char *machine, struct failure *
 
 /* Returns the best candidate that passes the checks. Otherwise its `member` is NULL, and `reasons`
  * has a line for each one that was tried. */
-static struct candidate choose_new(const struct group *group, struct strbuf *reasons)
+static struct candidate choose_new(const struct group *group, char ***reasons)
 {
 	size_t count;
 	_cleanup_free_ struct candidate *list = list_candidates(group, &count);
@@ -171,7 +171,7 @@ static struct candidate choose_new(const struct group *group, struct strbuf *rea
 		    check_room(group, machine, &failure) == 0)
 			return list[i];
 		if (failure.message)
-			strbuf_printf(reasons, "\n%s", failure.message);
+			strv_push(reasons, steal(failure.message));
 	}
 	return (struct candidate){ NULL };
 }
@@ -206,7 +206,7 @@ static void name_others(const struct group *group, const char *volume, const cha
 static int choose(const struct group *group, const char *volume, const char **ret_machine,
 		  const char **ret_why)
 {
-	_cleanup_(strbuf_clear) struct strbuf reasons = STRBUF_INIT;
+	_cleanup_(strv_freep) char **reasons = NULL;
 	_cleanup_free_ char *hint = NULL;
 	struct candidate best;
 
@@ -231,12 +231,10 @@ static int choose(const struct group *group, const char *volume, const char **re
 	hint = xasprintf("add or activate a machine that the services may use, or name one with "
 			 "`ployzctl volume standby %s/%s --on MACHINE`",
 			 group->head->ns, volume);
-	return session_refuse_lines(FAILURE_REFUSED, hint,
-				    "cannot choose a machine for the standby of volume %s/%s: no "
-				    "other active machine %s%s",
-				    group->head->ns, volume,
-				    reasons.size ? "can take it" : "answers",
-				    reasons.size ? reasons.text : "");
+	return session_refuse_details(FAILURE_REFUSED, hint, reasons,
+				      "cannot choose a machine for the standby of volume %s/%s: no "
+				      "other active machine %s",
+				      group->head->ns, volume, reasons ? "can take it" : "answers");
 }
 
 /* Without its volume, a standby is the only good copy, and must stay as it is. */
