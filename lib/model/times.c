@@ -1,5 +1,7 @@
-/* Checks the times of a schedule, and computes the next one (pure, apart from the zone's file). */
+/* Checks the times of a schedule, and computes the next one. */
 #include "lib/model/times.h"
+
+#include <stdio.h>
 
 #include "lib/base/str.h"
 #include "lib/model/cron.h"
@@ -69,10 +71,36 @@ static const struct codec_field times_fields[] = {
 };
 const struct codec_schema times_schema = SCHEMA(times, .check = check_syntax);
 
-/* Leaves `ret` NULL for UTC, which needs no file. */
-static int read_zone(const char *name, struct tzfile **ret, struct failure *failure)
+/* Reading a zone takes ten times as long as using it, so each thread keeps the last one for a
+ * second. `ret` is valid until the thread's next call. */
+static int read_cached(const char *name, const struct tzfile **ret)
 {
-	int r = !name || streq(name, "UTC") ? 0 : tzfile_read(name, ret);
+	static __thread struct {
+		char name[ZONE_MAX_BYTES + 1];
+		struct tzfile *zone;
+		uint64_t read_usec;
+	} last;
+	uint64_t now_usec = boot_now_usec();
+
+	if (!streq(last.name, name) || now_usec - last.read_usec >= SECOND_USEC) {
+		struct tzfile *zone;
+		int r = tzfile_read(name, &zone);
+
+		if (r < 0)
+			return r;
+		tzfile_free(last.zone);
+		last.zone = zone;
+		last.read_usec = now_usec;
+		snprintf(last.name, sizeof(last.name), "%s", name);
+	}
+	*ret = last.zone;
+	return 0;
+}
+
+/* Leaves `ret` NULL for UTC, which needs no file. */
+static int read_zone(const char *name, const struct tzfile **ret, struct failure *failure)
+{
+	int r = !name || streq(name, "UTC") ? 0 : read_cached(name, ret);
 
 	if (r == -ENOENT)
 		return failure_set(failure, FAILURE_INVALID,
@@ -136,8 +164,7 @@ static int64_t next_reached(const struct cron *cron, const struct tzfile *zone, 
 /* Returns the next due time, or a negative errno. */
 static int64_t find_next(const struct times *times, int64_t after_s, struct failure *failure)
 {
-	_cleanup_(tzfile_freep) struct tzfile *zone = NULL;
-	int64_t every_s = (int64_t)(times->every / SECOND_USEC);
+	const struct tzfile *zone = NULL;
 	struct cron cron;
 
 	if (parse(times, &cron, failure) < 0 || read_zone(times->zone, &zone, failure) < 0)
@@ -145,8 +172,11 @@ static int64_t find_next(const struct times *times, int64_t after_s, struct fail
 	if (after_s >= CRON_END_S)
 		return TIMES_NEVER;
 	after_s = MAX2(after_s, -1);
-	if (every_s)
+	if (times->every) {
+		int64_t every_s = (int64_t)(times->every / SECOND_USEC);
+
 		return (after_s + every_s) / every_s * every_s;
+	}
 	return cron_is_hourly(&cron) ? next_shown(&cron, zone, after_s)
 				     : next_reached(&cron, zone, after_s);
 }

@@ -7,7 +7,7 @@
 #define TIMES_NEVER INT64_MAX
 
 /* The schema checks only the syntax, so that an entry also decodes on a machine that lacks the
- * zone. All functions may be called from any thread; each call reads the zone's file. */
+ * zone. All functions may be called from any thread. An update of tzdata needs no restart. */
 struct times {
 	char *cron;	/* NULL with `every` */
 	uint64_t every; /* microseconds; 0 with `cron` */
