@@ -240,7 +240,7 @@ setup-gate:
 	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats
 
 setup-check: setup-gate
-	@tests/setup/packages -l $(LOG) fuzz daily
+	@tests/setup/packages -l $(LOG) fuzz daily times
 
 demo: setup
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all $(BUILD)/tool/load

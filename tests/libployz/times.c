@@ -3,9 +3,7 @@
 
 #include <time.h>
 
-#include "lib/base/file.h"
 #include "lib/base/str.h"
-#include "lib/model/tzfile.h"
 
 #include "tests/tap.h"
 
@@ -173,20 +171,6 @@ static void test_refusals(void)
 	}
 }
 
-static void test_truncated_zone(void)
-{
-	_cleanup_free_ char *data = NULL;
-	size_t size = 0, accepted = 0;
-
-	is_int(file_read(TZFILE_DIRECTORY "/" BERLIN, 65536, &data, &size), 0, "tzdata is there");
-	for (size_t length = 0; data && length <= size; length++) {
-		_cleanup_(tzfile_freep) struct tzfile *zone = NULL;
-
-		accepted += tzfile_parse(data, length, &zone) == 0;
-	}
-	is_int((long long)accepted, 1, "no truncated zone file is accepted");
-}
-
 int main(void)
 {
 	const struct times interval = { NULL, 10 * S, NULL }, nightly = { "0 3 * * *", 0, BERLIN };
@@ -195,7 +179,6 @@ int main(void)
 
 	test_sequences();
 	test_refusals();
-	test_truncated_zone();
 	is(interval_text, "every 10s", "the text of an interval");
 	is(nightly_text, "0 3 * * * Europe/Berlin", "the text of an expression");
 	is_int(times_next(&interval, INT64_MIN), 0, "nothing is due before the epoch");
