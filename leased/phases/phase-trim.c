@@ -99,8 +99,27 @@ static bool trim(struct rollout *r, struct move *move)
 	return all;
 }
 
+/* A snapshot replaces no instance. What it could not remove belongs to an earlier deploy, such as a
+ * failover from a machine that is still down, and stays in the record of that deploy. */
+static void disown_clean_up(struct rollout *r)
+{
+	if (r->failure.code == FAILURE_CLEANUP_PENDING) {
+		rollout_note(r, "an earlier clean-up stays pending: %s", r->failure.message);
+		failure_clear(&r->failure);
+	}
+	while (r->record->n_left) {
+		struct left *left = &r->record->left[--r->record->n_left];
+
+		free(left->instance);
+		free(left->machine);
+		free(left->reason);
+	}
+}
+
 enum phase_result phase_trim_start(struct rollout *r)
 {
+	if (r->request->capture)
+		disown_clean_up(r);
 	r->next_volume = 0;
 	return phase_trim_poll(r);
 }

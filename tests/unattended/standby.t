@@ -65,6 +65,8 @@ case_result "without the volume's machine, the standby stays as it is" "$work/ou
 ctl migrate shop/db --from-standby --yes >"$work/out" 2>&1 </dev/null
 within 60 answers shop.test /health ready || wrong "the failover has failed: $(cat "$work/out")"
 goes_to m1 'it is in another zone'
+goes_to m1 'it has the newest standby'
+[ "$(copies shop | grep -c ^m1/)" -eq 1 ] || wrong "the copies are $(copies shop | xargs)"
 case_result 'after a failover, another machine gets the standby' "$work/out"
 
 fault start m2
