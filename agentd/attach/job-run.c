@@ -9,7 +9,7 @@ struct job_run {
 	struct client *client;
 	char *instance;
 	char *name;	       /* NS/SERVICE */
-	uint64_t read;	       /* number of the read of the head that admits it */
+	uint64_t read;	       /* number of the read of the head that admits it; 0: none yet */
 	uint64_t until;	       /* for obstacles; boot-time clock */
 	uint64_t timeout_usec; /* from that head */
 	struct timer *poll, *limit;
@@ -72,7 +72,6 @@ struct job_run *job_run_new(struct client *client, struct control *control)
 		.client = client,
 		.instance = xstrdup(control->fact->id),
 		.name = xasprintf("%s/%s", control->fact->ns, control->fact->service),
-		.until = boot_now_usec() + OBSTACLE_USEC,
 		.poll = timer_new(agentd->daemon->loop, on_poll, run),
 		.limit = timer_new(agentd->daemon->loop, on_limit, run),
 	};
@@ -85,8 +84,8 @@ struct job_run *job_run_new(struct client *client, struct control *control)
 	if (!run->claimed)
 		fail(run, FAILURE_REFUSED, "wait until that run has ended",
 		     "it is already running");
-	else if (!refuse_if_locked(run))
-		run->read = heads_read(agentd->heads, client->ns);
+	else
+		refuse_if_locked(run);
 	return run;
 }
 
@@ -123,6 +122,10 @@ const char *job_run_poll(struct job_run *run)
 	struct control *control = control_of(run);
 	const char *obstacle = NULL;
 
+	if (!run->read) {
+		run->read = heads_read(agentd->heads, run->client->ns);
+		run->until = boot_now_usec() + OBSTACLE_USEC;
+	}
 	timer_arm(run->poll, POLL_USEC);
 	if (refuse_if_locked(run) || !is_committed(run))
 		return NULL;

@@ -103,12 +103,32 @@ for name in docker podman; do
 	is "$(ployzctl schedule job "$job" 2>&1)" 5 'the next run has the restored data'
 done
 
+echo '# a terminal, and a program that is missing'
+{
+	printf 'namespace: odd\nservices:\n'
+	for machine in m1 m2; do
+		keys="image: 'ployz-hello:1', schedule: '$NEVER', placement: {machines: [$machine]}"
+		echo "  tty-$machine: {$keys, tty: true, entrypoint: [sh, -c, 'test -t 1 && echo terminal']}"
+		echo "  missing-$machine: {$keys, entrypoint: [/nowhere]}"
+	done
+} >"$work/odd.yaml"
+on m1 deploy -f "$work/odd.yaml" >"$work/out" 2>&1 || bail "$(cat "$work/out")"
+for machine in m1 m2; do
+	is "$(ployzctl schedule job odd/tty-$machine 2>&1 | tr -d '\r')" terminal "a job has its terminal on $machine"
+	for attempt in first second; do
+		run ployzctl schedule job odd/missing-$machine
+		like "$code $err" '^125 .*cannot run job odd/missing.*nowhere' "the $attempt run names the missing program"
+	done
+done
+on m1 ns rm odd --yes >"$work/out" 2>&1
+
 echo '# changes of the schedule'
 container=$(shown container)
 ok 'the time limit is changed' deploy_night "{cron: '$NEVER', timeout: 3s}"
 is "$(shown container)" "$container" 'which replaces nothing'
-begin
-ends 125 'stopping .*time limit of 3' 'agentd keeps to the limit'
+plan 'trap "exit 0" TERM; /bin/sleep 7050 & wait'
+run ployzctl schedule job "$job"
+like "$code $(sleepers 7050) $err" '^125 0 .*time limit of 3' 'agentd keeps to the limit'
 ok 'the namespace is rolled back' on m1 rollback night --yes
 is "$(on m1 --json ns show night | jq -c '[.. | .schedule? // empty] | unique')" "[{\"cron\":\"$NEVER\"}]" \
 	'to the earlier schedule'
@@ -118,7 +138,7 @@ deploy_night "'$NEVER'" 'slow: {image: "ployz-hello:1", placement: {machines: [m
     pre_deploy: {command: [sleep, "6"]}}' >"$work/deploy.log" 2>&1 &
 within 60 is_locked
 run ployzctl schedule job "$job"
-like "$code $out $err" '^0 7 .*is in progress; waiting' 'a run waits for a deploy'
+like "$code $out $err" '^0 [0-9]+ .*is in progress; waiting' 'a run waits for a deploy'
 wait $!
 
 echo '# moves'
@@ -139,7 +159,7 @@ run on m1 migrate free/heavy --to m2 --yes
 exits 0 'a migration begins during a run'
 is "$(echo "$out$err" | grep -c 'runs again')" 0 'and does not announce one'
 ends 125 'stopping .*stopped by a deploy' 'it stops the run'
-is "$(ployzctl schedule job $job 2>&1) $(shown machine)" "2 $(id_of m2)" 'the next one continues on the new machine'
+is "$(ployzctl schedule job "$job" 2>&1) $(shown machine)" "2 $(id_of m2)" 'the next one continues on the new machine'
 ok 'a job without a volume moves' on m1 migrate free/light --to m2 --yes
 
 echo '# faults'
@@ -152,16 +172,19 @@ fault start m2 >"$work/out"
 ok 'the machine returns' within 120 on m1 status
 is "$(shown state) $(sleepers 7050)" 'idle 0' 'the job is idle after the reboot'
 plan ''
-is "$(ployzctl schedule job $job 2>&1)" 4 'and runs'
-is "$(ployzctl schedule job night/podman 2>&1)" 8 'also with a secret file'
+is "$(ployzctl schedule job "$job" 2>&1)" 4 'and runs'
+job=night/podman
+plan 'cat /run/password; exit'
+is "$(ployzctl schedule job "$job" 2>&1)" sesame 'also with a secret file'
+job=free/heavy
 
 ok 'its volume gets a standby' on m1 volume standby free --on m1
 fault cut m2 >"$work/out"
 on m1 migrate free/heavy --from-standby --yes >"$work/out" 2>&1
-is "$(on m1 schedule job $job 2>&1)" 5 'after a failover, the job runs on the standby' || diag "$(cat "$work/out")"
-run on m2 schedule job $job
+is "$(on m1 schedule job "$job" 2>&1)" 5 'after a failover, the job runs on the standby' || diag "$(cat "$work/out")"
+run on m2 schedule job "$job"
 is "$code $out" '125 ' 'the machine that is cut off does not run it on the old copy'
-like "$(on m1 status 2>&1 | tr -s '\n ' ' ')" 'free/light[^;]*;[^;]*ployzctl machine drain m2' 'status has the next step'
+like "$(on m1 status 2>&1 | tr -s '\n ' ' ')" 'ployzctl machine drain m2. replaces' 'status has the next step'
 on m1 machine drain m2 --yes >"$work/out" 2>&1
 is "$(on m1 schedule job free/light 2>&1)" light 'which moves the job' || diag "$(cat "$work/out")"
 done_testing
