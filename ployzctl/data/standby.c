@@ -56,16 +56,31 @@ static bool is_standby(const struct group *group, const struct inventory_item *i
 	       !streq(item->machine, group->home->id);
 }
 
-/* Returns the machine of the newest standby among the active machines, or among the others. */
-static const char *newest_standby(const struct group *group, bool active)
+/* Whether the machine is in another zone or region than the volumes. */
+static bool is_apart(const struct group *group, const char *machine)
+{
+	const struct member *member = snapshot_member(group->inventory->snapshot, machine);
+
+	return !streq(member->zone, group->home->zone) ||
+	       !streq(member->region, group->home->region);
+}
+
+enum among { AMONG_APART, AMONG_ACTIVE, AMONG_ALL };
+
+/* Returns the machine of the newest standby among these machines, or NULL. Those apart are also
+ * active. */
+static const char *newest_standby(const struct group *group, enum among among)
 {
 	const struct inventory_item *newest = NULL;
 
 	for (size_t i = 0; i < group->inventory->n_items; i++) {
 		const struct inventory_item *item = &group->inventory->items[i];
 
-		if (is_standby(group, item) && is_active(group, item->machine) == active &&
-		    (!newest || descent_is_newer(item->copy, newest->copy)))
+		if (!is_standby(group, item) ||
+		    (among != AMONG_ALL && !is_active(group, item->machine)) ||
+		    (among == AMONG_APART && !is_apart(group, item->machine)))
+			continue;
+		if (!newest || descent_is_newer(item->copy, newest->copy))
 			newest = item;
 	}
 	return newest ? newest->machine : NULL;
@@ -75,7 +90,7 @@ static const char *newest_standby(const struct group *group, bool active)
 
 struct candidate {
 	const struct member *member;
-	bool apart; /* it is in another zone or region than the volumes */
+	bool apart;
 	int64_t free_bytes;
 };
 
@@ -105,8 +120,7 @@ static struct candidate *list_candidates(const struct group *group, size_t *ret_
 		if (listed && member != home && is_active(group, member->id))
 			*array_add(list, count) = (struct candidate){
 				member,
-				!streq(member->zone, home->zone) ||
-					!streq(member->region, home->region),
+				is_apart(group, member->id),
 				listed->free_bytes,
 			};
 	}
@@ -210,7 +224,12 @@ static int choose(const struct group *group, const char *volume, const char **re
 	_cleanup_free_ char *hint = NULL;
 	struct candidate best;
 
-	*ret_machine = newest_standby(group, true);
+	/* While that machine was down, a newer standby may have been made in the volumes' zone. */
+	*ret_machine = newest_standby(group, AMONG_APART);
+	*ret_why = "it has the newest standby in another zone";
+	if (*ret_machine)
+		return 0;
+	*ret_machine = newest_standby(group, AMONG_ACTIVE);
 	*ret_why = "it has the newest standby";
 	if (*ret_machine)
 		return 0;
@@ -224,7 +243,7 @@ static int choose(const struct group *group, const char *volume, const char **re
 					"another zone does";
 		return 0;
 	}
-	*ret_machine = newest_standby(group, false);
+	*ret_machine = newest_standby(group, AMONG_ALL);
 	*ret_why = "it has the newest standby, and no active machine can take one";
 	if (*ret_machine)
 		return 0;
