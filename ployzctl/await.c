@@ -132,6 +132,36 @@ int await_status(struct ployzctl *ctl, const char *machine, const char *daemon,
 	return r;
 }
 
+/* --- HTTP */
+
+static void on_http(const struct http_answer *answer, void *userdata)
+{
+	struct http_call *call = userdata;
+
+	call->error = answer->error;
+	call->status = answer->status;
+	call->text = str_valid(answer->text, strlen(answer->text));
+}
+
+int await_http(struct ployzctl *ctl, struct http_call *calls, size_t count)
+{
+	_cleanup_(http_freep) struct http *http = NULL;
+	const int made = count ? http_new(ctl->loop, &http) : 0;
+
+	for (size_t i = 0; i < count; i++) {
+		calls[i].options.done = on_http;
+		calls[i].options.userdata = &calls[i];
+		calls[i].error = made < 0 ? made : http_start(http, &calls[i].options, NULL);
+		if (calls[i].error < 0)
+			calls[i].text = xstrdup(strerror(-calls[i].error));
+	}
+	for (size_t i = 0; i < count; i++)
+		while (!calls[i].text)
+			if (await_turn(ctl, UINT64_MAX) < 0)
+				return -EINTR;
+	return 0;
+}
+
 /* --- single entries */
 
 int await_raw_entry(struct ployzctl *ctl, const struct entry_query *query,

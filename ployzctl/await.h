@@ -127,6 +127,15 @@ int await_records(struct ployzctl *ctl, const struct record_query *query, struct
 int await_keyring(struct ployzctl *ctl, enum keyring_part part, struct keyring *ret,
 		  struct failure *failure);
 
+struct http_call {
+	struct http_options options; /* without callbacks */
+	/* As in struct http_answer; the body is dropped. The caller frees `text`. */
+	int error, status;
+	char *text;
+};
+/* Sends the requests at the same time, and waits for all. Each has its own result. */
+int await_http(struct ployzctl *ctl, struct http_call *calls, size_t count);
+
 /* The last three are for code that has callbacks, because it follows a stream or runs several
  * things in parallel. tests/tree/layers.t lists the files that may use them. */
 

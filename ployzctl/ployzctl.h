@@ -285,6 +285,8 @@ struct snapshot {
 	size_t n_members;
 	struct region **regions; /* excludes removed regions */
 	size_t n_regions;
+	struct alert **alerts; /* sorted by name; excludes removed alerts */
+	size_t n_alerts;
 	struct machine_facts **machine_facts;
 	size_t n_machine_facts;
 	struct snapshot_facts *instances; /* excludes the facts of removed members */

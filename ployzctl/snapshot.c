@@ -28,6 +28,20 @@ static void take_member(struct snapshot *snapshot, const struct stream_entry *en
 	*array_add(snapshot->members, snapshot->n_members) = member;
 }
 
+static void take_alert(struct snapshot *snapshot, const struct stream_entry *entry)
+{
+	_cleanup_(alert_freep) struct alert *alert =
+		snapshot_decode(&alert_schema, entry, &snapshot->errors);
+	size_t at = snapshot->n_alerts;
+
+	if (!alert || alert->removed)
+		return;
+	*array_add(snapshot->alerts, snapshot->n_alerts) = NULL;
+	for (; at && strcmp(snapshot->alerts[at - 1]->name, alert->name) > 0; at--)
+		snapshot->alerts[at] = snapshot->alerts[at - 1];
+	snapshot->alerts[at] = steal(alert);
+}
+
 static void take_entry(const struct stream_entry *entry, void *target)
 {
 	struct snapshot *snapshot = target;
@@ -40,6 +54,8 @@ static void take_entry(const struct stream_entry *entry, void *target)
 				(struct snapshot_head){ object, entry->sequence, entry->time_usec };
 	} else if (subject_match(SUBJECT_MEMBER, entry->subject, NULL, NULL)) {
 		take_member(snapshot, entry);
+	} else if (subject_match(SUBJECT_ALERT, entry->subject, NULL, NULL)) {
+		take_alert(snapshot, entry);
 	} else if (subject_match(SUBJECT_REGION, entry->subject, NULL, NULL)) {
 		object = snapshot_decode(&region_schema, entry, &snapshot->errors);
 		if (object)
@@ -110,6 +126,9 @@ void snapshot_clear(struct snapshot *snapshot)
 		machine_facts_free(snapshot->machine_facts[i]);
 	for (size_t i = 0; i < snapshot->n_instances; i++)
 		instances_free(snapshot->instances[i].list);
+	for (size_t i = 0; i < snapshot->n_alerts; i++)
+		alert_free(snapshot->alerts[i]);
+	free(snapshot->alerts);
 	free(snapshot->heads);
 	free(snapshot->members);
 	free(snapshot->regions);

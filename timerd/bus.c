@@ -8,6 +8,7 @@ static void on_task(struct bus_call *call, _unused_ void *request, void *userdat
 		[SUBJECT_SCHEDULE_CHANGE] = schedules_change,
 		[SUBJECT_SCHEDULE_RUN] = schedules_run,
 		[SUBJECT_SCHEDULE_READ] = schedules_output,
+		[SUBJECT_ALERT_SET] = alerts_set,
 	};
 
 	task_new(userdata, call, functions[bus_call_subject(call)]);
@@ -22,8 +23,9 @@ static json_t *status(void *userdata)
 {
 	const struct timerd *timerd = userdata;
 
-	return json_pack("{s:o, s:I}", "log", projection_status(timerd->projection), "running",
-			 (json_int_t)turns_running(timerd));
+	return json_pack("{s:o, s:I, s:o*}", "log", projection_status(timerd->projection),
+			 "running", (json_int_t)turns_running(timerd), "alerts",
+			 alerts_status(timerd->alerts));
 }
 
 static void check_times(const struct timerd *timerd, struct problem_list *list)
@@ -59,9 +61,10 @@ int timerd_serve(struct timerd *timerd)
 {
 	static const struct health_ops health = { .check = check, .idle_usec = 30 * SECOND_USEC };
 	static const struct bus_endpoint endpoints[] = {
-		{ SUBJECT_SCHEDULE_ADD, on_task }, { SUBJECT_SCHEDULE_CHANGE, on_task },
-		{ SUBJECT_SCHEDULE_RUN, on_task }, { SUBJECT_SCHEDULE_READ, on_task },
-		{ SUBJECT_TIMER_CLOCK, on_clock },
+		{ SUBJECT_SCHEDULE_ADD, on_task },   { SUBJECT_SCHEDULE_CHANGE, on_task },
+		{ SUBJECT_SCHEDULE_RUN, on_task },   { SUBJECT_SCHEDULE_READ, on_task },
+		{ SUBJECT_TIMER_CLOCK, on_clock },   { SUBJECT_ALERT_SET, on_task },
+		{ SUBJECT_ALERT_TEST, alerts_test },
 	};
 
 	timerd->daemon->health_ops = &health;

@@ -3,12 +3,10 @@
 
 /* ployzctl refuses an option that is given twice, so the words cannot select another context, bus
  * or machine. */
-struct subprocess *command_start(const struct timerd *timerd, const char *schedule,
-				 char *const *words, uint64_t timeout_usec, subprocess_fn fn,
-				 void *userdata)
+static char **argv_of(const struct timerd *timerd, char *const *words)
 {
 	const struct daemon_config *config = &timerd->config->daemon;
-	_cleanup_(strv_freep) char **argv = NULL, **environment = NULL;
+	char **argv = NULL;
 
 	strv_push(&argv, xstrdup(timerd->config->ployzctl));
 	strv_push(&argv, xasprintf("--context=%s/" USER_OPERATOR ".conf", config->credentials));
@@ -16,7 +14,31 @@ struct subprocess *command_start(const struct timerd *timerd, const char *schedu
 	strv_push(&argv, xasprintf("--machine=%s", timerd->machine));
 	for (; *words; words++)
 		strv_push(&argv, xstrdup(*words));
-	if (schedule)
-		strv_push(&environment, xasprintf("PLOYZ_SCHEDULE=%s", schedule));
+	return argv;
+}
+
+struct subprocess *command_start(const struct timerd *timerd, const char *schedule,
+				 char *const *words, uint64_t timeout_usec, subprocess_fn fn,
+				 void *userdata)
+{
+	_cleanup_(strv_freep) char **argv = argv_of(timerd, words), **environment = NULL;
+
+	strv_push(&environment, xasprintf("PLOYZ_SCHEDULE=%s", schedule));
 	return subprocess_start(timerd->loop, argv, environment, timeout_usec, fn, userdata);
+}
+
+struct subprocess *command_ask(const struct timerd *timerd, char *const *words, const char *input,
+			       uint64_t timeout_usec, subprocess_fn fn, void *userdata)
+{
+	static const char *const inherited[] = { "HTTPS_PROXY", "https_proxy", "NO_PROXY",
+						 "no_proxy" };
+	_cleanup_(strv_freep) char **argv = argv_of(timerd, words), **environment = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(inherited); i++) {
+		const char *value = getenv(inherited[i]);
+
+		if (value)
+			strv_push(&environment, xasprintf("%s=%s", inherited[i], value));
+	}
+	return subprocess_ask(timerd->loop, argv, environment, input, timeout_usec, fn, userdata);
 }

@@ -1,4 +1,4 @@
-/* Follows the schedules, the jobs, their runs, the operators and the members. */
+/* Follows the schedules, the jobs, their runs, the alerts, the operators and the members. */
 #include "timerd/timerd.h"
 
 /* A claim is a compare-and-set, so a view that is behind does no harm, and need not be noticed
@@ -18,7 +18,7 @@ static void on_entry(const char *subject, uint64_t sequence, const char *data, s
 	struct timerd *timerd = userdata;
 	struct stream_entry entry = { subject, sequence, 0, data, size };
 
-	if (timetable_take(&timerd->timetable, &entry))
+	if (timetable_take(&timerd->timetable, &entry) || alerts_take(timerd->alerts, &entry))
 		return;
 	entry.data = data ?: "";
 	keyring_take(&timerd->keyring, &entry);
@@ -109,13 +109,15 @@ void follow_start(struct timerd *timerd)
 		.entry = on_entry, .settled = on_settled, .stale = on_stale, .checked = changed
 	};
 	_cleanup_free_ char *schedules = subject_filter(SUBJECT_SCHEDULE);
+	_cleanup_free_ char *alerts = subject_filter(SUBJECT_ALERT);
 	_cleanup_free_ char *heads = subject_filter(SUBJECT_NAMESPACE);
 	_cleanup_free_ char *operators = subject_filter(SUBJECT_OPERATOR);
 	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
 	_cleanup_free_ char *facts = subject_filter(SUBJECT_MACHINE_FACTS);
 	const struct projection_options options = {
 		.machine = timerd->machine,
-		.intent = (const char *const[]){ schedules, heads, operators, members, NULL },
+		.intent =
+			(const char *const[]){ schedules, alerts, heads, operators, members, NULL },
 		.facts = (const char *const[]){ facts, NULL },
 	};
 

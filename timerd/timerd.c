@@ -46,6 +46,7 @@ static void on_advance(void *userdata)
 	timer_disarm(timerd->wake);
 	turns_advance(timerd);
 	tasks_advance(timerd);
+	alerts_advance(timerd->alerts);
 	if (timerd->daemon->stopping && !turns_running(timerd))
 		sd_event_exit(timerd->loop, 0);
 }
@@ -72,6 +73,7 @@ static void timerd_clear(struct timerd *timerd)
 	while (!LIST_EMPTY(&timerd->tasks))
 		task_free(LIST_FIRST(&timerd->tasks));
 	turns_free(timerd);
+	alerts_free(timerd->alerts);
 	clock_free(timerd->clock);
 	stream_follow_free(timerd->states);
 	projection_free(timerd->projection);
@@ -103,6 +105,7 @@ static int run(int argc, char **argv)
 	timerd.advance = deferred_new(timerd.loop, on_advance, &timerd);
 	timerd.wake = timer_new(timerd.loop, on_wake, &timerd);
 	timerd.clock = clock_new(&timerd);
+	timerd.alerts = alerts_new(&timerd);
 	daemon->may_end = may_end;
 	daemon->may_end_userdata = &timerd;
 	read_operator(&timerd);

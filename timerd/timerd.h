@@ -81,6 +81,7 @@ struct timerd {
 	struct clock_vote *clock;
 	struct map turns;    /* name of a schedule → struct turn */
 	int64_t offset_usec; /* of the wall clock from the boot-time clock, as the turns know it */
+	struct alerts *alerts;
 	LIST_HEAD(, task) tasks;
 	struct deferred *advance; /* advances the tasks and the turns; every event schedules it */
 	struct timer *wake;	  /* schedules `advance` when something is due */
@@ -109,10 +110,13 @@ void clock_check(const struct clock_vote *vote, struct problem_list *list);
 
 /* --- command.c */
 
-/* Starts ployzctl as this machine's operator. `schedule` is NULL if the command is timerd's own. */
+/* Starts ployzctl as this machine's operator. */
 struct subprocess *command_start(const struct timerd *timerd, const char *schedule,
 				 char *const *words, uint64_t timeout_usec, subprocess_fn fn,
 				 void *userdata);
+/* Starts a command of timerd's own, as subprocess_ask() does. It may use the HTTPS proxy. */
+struct subprocess *command_ask(const struct timerd *timerd, char *const *words, const char *input,
+			       uint64_t timeout_usec, subprocess_fn fn, void *userdata);
 
 /* --- run.c: one run on this machine, from its claim until its result is stored */
 
@@ -194,6 +198,39 @@ void schedules_add(struct task *task);
 void schedules_change(struct task *task);
 void schedules_run(struct task *task);
 void schedules_output(struct task *task);
+
+/* --- alerts.c: the alerts, their URLs, and the requests of operators */
+
+struct alerts *alerts_new(struct timerd *timerd);
+void alerts_free(struct alerts *alerts);
+/* Takes an entry of the projection, and returns whether it is that of an alert. */
+bool alerts_take(struct alerts *alerts, const struct stream_entry *entry);
+/* Starts or ends the checks, as the alerts require; call it after every event. */
+void alerts_advance(struct alerts *alerts);
+/* Whether the machine has an operator, and can decrypt the URLs of an alert. */
+bool alerts_may_run(const struct alerts *alerts, const char *machine);
+/* Starts `ployzctl alert check` for all alerts. `error` is as in struct alert_order. */
+struct subprocess *alerts_start_check(const struct alerts *alerts,
+				      const struct alert_memory *memory, const char *error,
+				      subprocess_fn fn, void *userdata);
+/* Returns the memory with which that command has answered, or NULL with the reason in *ret_error.
+ * The caller owns both. */
+struct alert_memory *alerts_answer(struct subprocess *process, int status, const char *output,
+				   char **ret_error);
+/* Returns a new reference to an alert_report, or NULL if this machine cannot run the checks. */
+json_t *alerts_status(const struct alerts *alerts);
+void alerts_set(struct task *task);
+void alerts_test(struct bus_call *call, void *request, void *userdata);
+
+/* --- checks.c: exists only while the cluster has an alert */
+
+/* `projection` is borrowed. */
+struct checks *checks_new(struct timerd *timerd, struct projection *projection);
+void checks_free(struct checks *checks);
+/* Decides at once, because the alerts or the machines have changed. */
+void checks_wake(struct checks *checks);
+/* Returns a new reference to an alert_report. */
+json_t *checks_report(const struct checks *checks);
 
 /* --- bus.c */
 

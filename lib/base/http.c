@@ -365,7 +365,9 @@ int http_start(struct http *http, const struct http_options *options, struct htt
 {
 	struct http_request *request;
 
-	if (!str_starts(options->url, "http://") || strlen(options->url) > URL_MAX)
+	if ((!str_starts(options->url, "http://") &&
+	     !(options->external && str_starts(options->url, "https://"))) ||
+	    strlen(options->url) > URL_MAX)
 		return -EINVAL;
 	request = xcalloc(1, sizeof(*request));
 	request->http = http;
@@ -385,12 +387,19 @@ int http_start(struct http *http, const struct http_options *options, struct htt
 	}
 	curl.easy_setopt(request->easy, CURLOPT_PRIVATE, request);
 	curl.easy_setopt(request->easy, CURLOPT_URL, options->url);
-	curl.easy_setopt(request->easy, CURLOPT_PROTOCOLS_STR, "http");
+	curl.easy_setopt(request->easy, CURLOPT_PROTOCOLS_STR,
+			 options->external ? "http,https" : "http");
 	/* Do not normalise the path: an image name that contains /../ would address a different
 	 * endpoint. */
 	curl.easy_setopt(request->easy, CURLOPT_PATH_AS_IS, 1l);
-	/* Proxies from the environment must not be used for local services. */
-	curl.easy_setopt(request->easy, CURLOPT_PROXY, "");
+	if (options->external) {
+		curl.easy_setopt(request->easy, CURLOPT_USERAGENT, "Ployz");
+		/* Otherwise a request that times out waits for its lookup, and blocks the loop. */
+		curl.easy_setopt(request->easy, CURLOPT_QUICK_EXIT, 1l);
+	} else {
+		/* Proxies from the environment must not be used for local services. */
+		curl.easy_setopt(request->easy, CURLOPT_PROXY, "");
+	}
 	curl.easy_setopt(request->easy, CURLOPT_NOSIGNAL, 1l);
 	curl.easy_setopt(request->easy, CURLOPT_ERRORBUFFER, request->text);
 	curl.easy_setopt(request->easy, CURLOPT_WRITEFUNCTION, on_body);

@@ -42,7 +42,7 @@ typedef enum http_flow (*http_body_fn)(int status, const char *data, size_t size
 struct http_options {
 	const char *socket;	    /* a Unix socket's path; NULL: TCP */
 	const char *method;	    /* NULL: GET */
-	const char *url;	    /* http://… only */
+	const char *url;	    /* http://…, or with `external` also https://… */
 	const char *const *headers; /* `Name: value`, NULL-terminated; or NULL */
 	const void *body;	    /* copied */
 	size_t size;
@@ -53,6 +53,7 @@ struct http_options {
 	uint64_t timeout_usec; /* time limit for the whole request; 0: none */
 	uint64_t idle_usec;    /* longest time without incoming data; 0: no limit */
 	size_t max;	       /* size limit of a buffered response; 0: HTTP_ANSWER_MAX */
+	bool external;	       /* not a local service: the environment's proxy is used */
 	bool fresh;	       /* use a new connection and close it afterwards */
 	http_body_fn on_body;  /* streams 2xx responses; other responses are buffered */
 	http_done_fn done;     /* called once unless cancelled, never from within http_start() */

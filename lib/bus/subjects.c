@@ -5,6 +5,7 @@
 
 #include "lib/base/str.h"
 #include "lib/model/agent.h"
+#include "lib/model/alert.h"
 #include "lib/model/attach.h"
 #include "lib/model/backup.h"
 #include "lib/model/deploy.h"

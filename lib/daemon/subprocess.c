@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/epoll.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -15,6 +16,7 @@
 struct subprocess {
 	pid_t pid; /* 0: it has been reaped, or was not started */
 	int fd;
+	int input, answer; /* files in memory; -1 without an input */
 	bool stopping;
 	sd_event_source *source;
 	struct timer *timer;
@@ -46,6 +48,8 @@ void subprocess_free(struct subprocess *process)
 	sd_event_source_disable_unref(process->source);
 	timer_free(process->timer);
 	closep(&process->fd);
+	closep(&process->input);
+	closep(&process->answer);
 	strbuf_clear(&process->output);
 	free(process);
 }
@@ -90,7 +94,9 @@ static int on_output(_unused_ sd_event_source *source, int fd, _unused_ uint32_t
 static int spawn(struct subprocess *process, char *const *argv, char *const *environment,
 		 int output)
 {
-	const int fds[] = { PROGRAM_NULL, output, output };
+	const bool asks = process->input >= 0;
+	const int fds[] = { asks ? process->input : PROGRAM_NULL, asks ? process->answer : output,
+			    output };
 	const struct program_options options = {
 		.argv = argv,
 		.environment = environment ?: (char *[]){ NULL },
@@ -118,19 +124,55 @@ static int start(struct subprocess *process, sd_event *loop, char *const *argv,
 	return sd_event_add_io(loop, &process->source, process->fd, EPOLLIN, on_output, process);
 }
 
-struct subprocess *subprocess_start(sd_event *loop, char *const *argv, char *const *environment,
-				    uint64_t timeout_usec, subprocess_fn fn, void *userdata)
+static int open_files(struct subprocess *process, const char *input)
+{
+	int r = 0;
+
+	process->input = memfd_create("input", MFD_CLOEXEC);
+	if (process->input < 0)
+		return -errno;
+	process->answer = memfd_create("answer", MFD_CLOEXEC);
+	if (process->answer < 0)
+		return -errno;
+	r = fd_write(process->input, input, strlen(input));
+	return lseek(process->input, 0, SEEK_SET) < 0 ? -errno : r;
+}
+
+struct subprocess *subprocess_ask(sd_event *loop, char *const *argv, char *const *environment,
+				  const char *input, uint64_t timeout_usec, subprocess_fn fn,
+				  void *userdata)
 {
 	struct subprocess *process = xcalloc(1, sizeof(*process));
 	int r = 0;
 
-	*process = (struct subprocess){ .fd = -1, .fn = fn, .userdata = userdata };
+	*process = (struct subprocess){
+		.fd = -1, .input = -1, .answer = -1, .fn = fn, .userdata = userdata
+	};
 	process->timer = timer_new(loop, on_timeout, process);
-	r = start(process, loop, argv, environment);
+	if (input)
+		r = open_files(process, input);
+	if (r == 0)
+		r = start(process, loop, argv, environment);
 	if (r < 0)
 		strbuf_printf(&process->output, "cannot run %s: %s", argv[0], strerror(-r));
 	timer_arm(process->timer, r < 0 ? 0 : timeout_usec);
 	return process;
+}
+
+struct subprocess *subprocess_start(sd_event *loop, char *const *argv, char *const *environment,
+				    uint64_t timeout_usec, subprocess_fn fn, void *userdata)
+{
+	return subprocess_ask(loop, argv, environment, NULL, timeout_usec, fn, userdata);
+}
+
+char *subprocess_answer(const struct subprocess *process, size_t max)
+{
+	char *text = NULL;
+
+	if (lseek(process->answer, 0, SEEK_SET) < 0 ||
+	    fd_read(process->answer, max, &text, NULL) < 0)
+		return NULL;
+	return text;
 }
 
 void subprocess_stop(struct subprocess *process, uint64_t grace_usec)

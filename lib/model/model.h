@@ -4,6 +4,7 @@
 #define PLOYZ_MODEL_MODEL_H
 
 #include "lib/model/agent.h"
+#include "lib/model/alert.h"
 #include "lib/model/attach.h"
 #include "lib/model/backup.h"
 #include "lib/model/deploy.h"

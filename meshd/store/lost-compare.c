@@ -59,7 +59,7 @@ static char *record_of(const char *subject)
 		{ SUBJECT_POLICY, "policy of" },    { SUBJECT_MEMBER, "machine" },
 		{ SUBJECT_OPERATOR, "operator" },   { SUBJECT_REGION, "region" },
 		{ SUBJECT_ROUTE, "route" },	    { SUBJECT_VOLUME_MOVE, "move of volume" },
-		{ SUBJECT_SCHEDULE, "schedule" },
+		{ SUBJECT_SCHEDULE, "schedule" },   { SUBJECT_ALERT, "alert" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {

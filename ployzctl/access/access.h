@@ -103,6 +103,8 @@ void secret_input_clear(struct secret_input *set);
 /* Reads the value from `file`, or from standard input if `file` is NULL. Returns 0, or an exit code
  * after printing an error. */
 int secret_input_read(struct secret_input *set, const char *file, const char *prompt);
+/* Stores the value in the open session. The caller owns *ret. Returns like secret_input_read(). */
+int secret_input_send(const struct secret_input *set, struct secret_stored **ret);
 /* Each of these functions runs a session and returns its exit code. */
 int secret_input_store(const struct secret_input *set);
 int secret_delete(struct ployzctl *ctl, const char *ns, const char *name);

@@ -119,13 +119,18 @@ int secret_input_read(struct secret_input *set, const char *file, const char *pr
 	return 0;
 }
 
-static int change(struct ployzctl *ctl, enum subject_id subject, const void *request)
+static int change(struct ployzctl *ctl, enum subject_id subject, const void *request,
+		  struct secret_stored **ret)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(secret_stored_freep) struct secret_stored *stored = NULL;
 
-	if (await_answer(ctl, subject, request, STORE_USEC, &stored, &failure) < 0)
+	if (await_answer(ctl, subject, request, STORE_USEC, ret, &failure) < 0)
 		return await_report(ctl, &failure);
+	return 0;
+}
+
+static int print_stored(const struct ployzctl *ctl, const struct secret_stored *stored)
+{
 	if (ctl->options.json)
 		session_json(&secret_stored_schema, stored);
 	else if (stored->version)
@@ -139,7 +144,7 @@ static int change(struct ployzctl *ctl, enum subject_id subject, const void *req
 }
 
 static int send_version(const struct secret_input *set, const struct snapshot *snapshot,
-			int64_t version, int64_t running)
+			int64_t version, int64_t running, struct secret_stored **ret)
 {
 	const struct secret_about about = { set->ns, set->name, version };
 	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
@@ -158,7 +163,7 @@ static int send_version(const struct secret_input *set, const struct snapshot *s
 				      "run `ployzctl status` to check the machines",
 				      "cannot seal secret %s/%s: no machine has published a key",
 				      set->ns, set->name);
-	return change(set->ctl, SUBJECT_SECRET_SET, request);
+	return change(set->ctl, SUBJECT_SECRET_SET, request, ret);
 }
 
 /* Returns the head's release, which the caller frees, or NULL if `entry` is not that release. A
@@ -178,7 +183,7 @@ static struct release *committed_release(const struct head *head, const struct s
 /* A recovery can lose a version that the running instances use. If its number were assigned again,
  * the next deploy would consider them unchanged, and they would keep the old value. */
 static int send_after_running(const struct secret_input *set, const struct snapshot *snapshot,
-			      const struct head *head, int64_t version)
+			      const struct head *head, int64_t version, struct secret_stored **ret)
 {
 	const struct entry_query query = { .stream = STREAM_MANIFESTS,
 					   .sequence = (uint64_t)head->release };
@@ -191,12 +196,12 @@ static int send_after_running(const struct secret_input *set, const struct snaps
 		return await_report(set->ctl, &failure);
 	release = committed_release(head, entry);
 	if (!release)
-		return send_version(set, snapshot, version + SECRET_VERSIONS_SKIPPED, 0);
+		return send_version(set, snapshot, version + SECRET_VERSIONS_SKIPPED, 0, ret);
 	running = secret_pinned(release->manifest, set->name);
-	return send_version(set, snapshot, MAX2(version, running + 1), running);
+	return send_version(set, snapshot, MAX2(version, running + 1), running, ret);
 }
 
-int secret_input_store(const struct secret_input *set)
+int secret_input_send(const struct secret_input *set, struct secret_stored **ret)
 {
 	struct ployzctl *ctl = set->ctl;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -204,18 +209,23 @@ int secret_input_store(const struct secret_input *set)
 	_cleanup_(secrets_clear) struct secrets before = { 0 };
 	const struct snapshot_head *at;
 	int64_t version;
-	int code = session_open(ctl);
 
-	if (code)
-		return code;
 	if (secrets_read(ctl, set->ns, set->name, &before, &failure) < 0 ||
 	    snapshot_read(ctl, &snapshot, &failure) < 0)
 		return await_report(ctl, &failure);
 	version = before.count ? before.items[0]->last + 1 : 1;
 	at = snapshot_head(snapshot, set->ns);
 	if (at && at->head->release)
-		return send_after_running(set, snapshot, at->head, version);
-	return send_version(set, snapshot, version, 0);
+		return send_after_running(set, snapshot, at->head, version, ret);
+	return send_version(set, snapshot, version, 0, ret);
+}
+
+int secret_input_store(const struct secret_input *set)
+{
+	_cleanup_(secret_stored_freep) struct secret_stored *stored = NULL;
+	const int code = session_open(set->ctl) ?: secret_input_send(set, &stored);
+
+	return code ?: print_stored(set->ctl, stored);
 }
 
 int verb_secret_set(struct ployzctl *ctl, const struct command *command)
@@ -357,11 +367,10 @@ int secret_delete(struct ployzctl *ctl, const char *ns, const char *name)
 {
 	_cleanup_free_ char *operator_ = session_operator();
 	const struct secret_ref ref = { (char *)ns, (char *)name, operator_ };
-	int code = session_open(ctl);
+	_cleanup_(secret_stored_freep) struct secret_stored *stored = NULL;
+	const int code = session_open(ctl) ?: change(ctl, SUBJECT_SECRET_RM, &ref, &stored);
 
-	if (code)
-		return code;
-	return change(ctl, SUBJECT_SECRET_RM, &ref);
+	return code ?: print_stored(ctl, stored);
 }
 
 int verb_secret_rm(struct ployzctl *ctl, const struct command *command)

@@ -16,10 +16,11 @@ enum complete_name {
 	COMPLETE_MACHINE = 1 << 5,
 	COMPLETE_REGION = 1 << 6,
 	COMPLETE_SCHEDULE = 1 << 7,
-	COMPLETE_LIVE = (1 << 8) - 1, /* the names above, which come from the cluster */
-	COMPLETE_CONTEXT = 1 << 8,
-	COMPLETE_FILE = 1 << 9,
-	COMPLETE_DIRECTORY = 1 << 10,
+	COMPLETE_ALERT = 1 << 8,
+	COMPLETE_LIVE = (1 << 9) - 1, /* the names above, which come from the cluster */
+	COMPLETE_CONTEXT = 1 << 9,
+	COMPLETE_FILE = 1 << 10,
+	COMPLETE_DIRECTORY = 1 << 11,
 };
 /* What may be typed for a placeholder. */
 struct complete_kind {

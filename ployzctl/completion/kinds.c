@@ -23,6 +23,7 @@ static const struct {
 	{ "", "SOURCE", { COMPLETE_NAMESPACE, "" } },
 	{ "", "BRANCH", { COMPLETE_NAMESPACE, "" } },
 	{ "", "TARGET", { COMPLETE_NAMESPACE | COMPLETE_SERVICE | COMPLETE_BARE_SERVICE, "" } },
+	{ "", "ALERT", { COMPLETE_ALERT, "" } },
 	{ "", "SCHEDULE", { COMPLETE_SCHEDULE, "" } },
 	{ "", "MACHINE", { COMPLETE_MACHINE, "" } },
 	{ "", "REGION", { COMPLETE_REGION, "" } },

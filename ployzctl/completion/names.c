@@ -76,6 +76,8 @@ static int put_names(const struct lookup *lookup)
 		}
 	for (size_t i = 0; i < snapshot->n_regions; i++)
 		put(lookup, COMPLETE_REGION, NULL, snapshot->regions[i]->name);
+	for (size_t i = 0; i < snapshot->n_alerts; i++)
+		put(lookup, COMPLETE_ALERT, NULL, snapshot->alerts[i]->name);
 	return lookup->names & COMPLETE_SCHEDULE ? put_schedules(lookup, snapshot) : EXIT_DONE;
 }
 

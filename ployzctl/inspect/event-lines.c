@@ -258,6 +258,19 @@ static void schedule_lines(const struct schedule_record *record, char ***lines)
 	add_line(lines, &text);
 }
 
+static void alert_lines(const struct alert *alert, char ***lines)
+{
+	struct strbuf text = STRBUF_INIT;
+
+	strbuf_printf(&text, "%s %s alert %s", or_else(alert->operator_, "unknown operator"),
+		      alert->removed ? "removed" : "added", alert->name);
+	if (alert->webhook)
+		strbuf_printf(&text, ", with a webhook at %s", alert->webhook);
+	if (alert->heartbeat)
+		strbuf_printf(&text, ", with a heartbeat at %s", alert->heartbeat);
+	add_line(lines, &text);
+}
+
 static void release_lines(const struct release *release, char ***lines)
 {
 	const struct manifest *manifest = release->manifest;
@@ -344,7 +357,7 @@ static const struct kind {
 	{ SUBJECT_ROUTE, "route" },	      { SUBJECT_POLICY, NULL },
 	{ SUBJECT_OPERATOR, "operator" },     { SUBJECT_INVITE_RECORD, "machine" },
 	{ SUBJECT_VOLUME_MOVE, NULL },	      { SUBJECT_PAUSE, NULL },
-	{ SUBJECT_SCHEDULE, "schedule" },
+	{ SUBJECT_SCHEDULE, "schedule" },     { SUBJECT_ALERT, "alert" },
 };
 
 static void object_lines(struct event_memory *memory, enum subject_id kind, const char *subject,
@@ -378,6 +391,9 @@ static void object_lines(struct event_memory *memory, enum subject_id kind, cons
 		return;
 	case SUBJECT_PAUSE:
 		pause_lines(object, lines);
+		return;
+	case SUBJECT_ALERT:
+		alert_lines(object, lines);
 		return;
 	case SUBJECT_SCHEDULE:
 		schedule_lines(object, lines);

@@ -36,6 +36,7 @@ struct status {
 	const struct snapshot *snapshot;
 	struct snapshot *owned; /* `snapshot`, if status_gather() has read it */
 	bool doctor;		/* test the firewalls, and skip what only the full report shows */
+	bool skips_firewalls;	/* with `doctor`: do not test them */
 	uint64_t wait_usec;	/* timeout of each request */
 	uint64_t asked_usec, now_usec; /* CLOCK_REALTIME before and after the requests */
 	struct problem_list local;     /* problems found by status_check_local */
@@ -93,6 +94,12 @@ int64_t status_next_due(const struct timetable_row *row);
 /* Returns the schedule with its runs, as a new reference. */
 json_t *status_schedule_json(const struct timetable_row *row);
 void status_schedule_problems(const struct status *status, struct problem_list *problems);
+
+/* --- status-alerts.c (pure) */
+
+/* The next step for a URL that fails; the argument is the alert's name. */
+#define NEXT_ALERT_URL "if the URL is wrong, add alert %s again with the right one"
+void status_alert_problems(const struct status *status, struct problem_list *problems);
 
 /* --- status-paths.c (pure): paths between machines that drop large packets */
 

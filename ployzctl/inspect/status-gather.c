@@ -110,7 +110,7 @@ static void ask_all(struct status *status, struct requests *requests)
 	status->census =
 		(struct census){ .ctl = ctl, .snapshot = status->snapshot, .wait_usec = usec };
 	census_begin(&status->census);
-	if (status->doctor)
+	if (status->doctor && !status->skips_firewalls)
 		answers_ask_each(ctl, &requests->trials, SUBJECT_AGENT_FIREWALL, machines, NULL,
 				 usec);
 	if (asks_only_daemons(status))

@@ -194,6 +194,7 @@ while read -r verb; do
 		'machine label') set -- "$@" a=b ;;
 		migrate) set -- "$@" --to other ;;
 		logs) set -- shop ;;
+		'alert add') set -- "$@" --webhook http://127.0.0.1/hook ;;
 		'operator add') set -- "$@" --cluster --file "$work/other" ;;
 		esac
 		case $usage in
@@ -285,6 +286,8 @@ outline() {
 		"backup show $work/backup --key $work/key"
 } >"$work/views"
 while read -r view; do
+	# The alert exists only briefly, because its webhook would become a problem between two calls of `status`.
+	[ "$view" != 'alert ls' ] || ends 0 'added' alert add ops --webhook "http://127.0.0.1:$(free_port)/hook"
 	for columns in 60 80; do
 		run terminal -c $columns ployzctl $view
 		is "$((code <= 1))$(longer $columns <"$work/run.out")" 1 "$view fits $columns columns"
@@ -297,6 +300,7 @@ while read -r view; do
 	is "$(terminal -c 60 ployzctl $view -o wide </dev/null | outline)" "$(cat "$work/run.out" "$work/run.err" | outline)" "$view -o wide omits nothing"
 	run terminal -c 60 ployzctl $view -o json
 	ok "$view -o json" perl -MJSON::PP -ne 'decode_json($_); END { $. or die "no output" }' "$work/run.out"
+	[ "$view" != 'alert ls' ] || ends 0 'removed' alert rm ops
 done <"$work/views"
 like "$(COLUMNS=60 ployzctl ps shop)" '^shop +web +0 +box +ready' 'a narrow table keeps the names and the state'
 is "$(COLUMNS=60 ployzctl events shop | xargs)" "$(ployzctl events shop | xargs)" 'lines are broken between words only'

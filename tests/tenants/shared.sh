@@ -113,6 +113,8 @@ takes 'the directory of the engine' policy 'host_paths' "mounts: [{bind: '$lab/m
 
 fails 'has no scope for namespace pay' eve registry login pay/192.0.2.1:5000 -u eve -f "$work/value"
 fails 'has no scope for namespace system' eve registry login system/192.0.2.1:5000 -u eve -f "$work/value"
+fails 'has no scope for namespace system' eve alert add eve --webhook http://127.0.0.1/hook
+fails 'has no scope for every namespace' eve alert rm eve
 fails 'has no scope for namespace pay' eve registry logout pay/192.0.2.1:5000
 unharmed refused 'its registry credentials' scope
 

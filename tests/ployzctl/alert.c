@@ -1,0 +1,327 @@
+/* Tests which problems alerts send and when, which ones a check cannot see, and the formats. */
+#include "ployzctl/unattended/unattended.h"
+
+#include "tests/tap.h"
+
+#define NOW "2026-01-01T00:00:00.000Z"
+#define TARGET(name_) "{\"alert\":{\"name\":\"" name_ "\",\"version\":1,\"webhook\":\"a.test\"}}"
+
+static struct alert_order *order_new(const char *targets)
+{
+	_cleanup_free_ char *text = xasprintf("{\"machine\":\"m1\",\"targets\":[%s]}", targets);
+	void *order = NULL;
+
+	codec_parse(&alert_order_schema, text, strlen(text), CODEC_STRICT, &order, NULL);
+	return order;
+}
+
+static bool is_blind(_unused_ const struct problem *problem, const void *userdata)
+{
+	return *(const bool *)userdata;
+}
+
+/* The memory passes through its text, as it does between two checks. */
+static void decide(struct alert_order *order, const struct problem_list *problems, int second,
+		   bool blind)
+{
+	_cleanup_json_ json_t *json = codec_encode(&alert_memory_schema, &order->memory);
+
+	codec_clear(&alert_memory_schema, &order->memory);
+	codec_decode(&alert_memory_schema, json, CODEC_STRICT, &order->memory, NULL);
+	alert_memory_advance(&order->memory, (uint64_t)second * 1000000);
+	alert_decide(order, &(struct alert_findings){ problems, is_blind, &blind, blind, NOW });
+}
+
+/* Each letter is a problem, whose text differs in each check. `?` makes the check blind. */
+static void check(struct alert_order *order, int second, const char *letters)
+{
+	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
+
+	for (const char *c = letters; *c; c++)
+		if (*c >= 'a')
+			problem_add(&list, PROBLEM_DISK_FULL, OBJECT_OF(((char[]){ *c, 0 })),
+				    NEXT_NONE, "%c at %d", *c, second);
+	decide(order, &list, second, strchr(letters, '?'));
+}
+
+/* Appends `+a` for a new problem, `=a` for a reminder and `-a` for an end. */
+static void add_owed(const struct alert_order *order, const char *alert, struct strbuf *out)
+{
+	for (size_t i = 0; i < order->memory.n_problems; i++) {
+		const struct alert_problem *entry = &order->memory.problems[i];
+
+		if (alert_is_owed(entry, alert))
+			strbuf_printf(out, "%c%s", "-+="[entry->open + entry->repeated],
+				      entry -> problem.object);
+	}
+}
+
+static void owes(const struct alert_order *order, const char *alert, const char *expected,
+		 const char *name)
+{
+	_cleanup_(strbuf_clear) struct strbuf out = STRBUF_INIT;
+
+	add_owed(order, alert, &out);
+	is(out.text ?: "", expected, name);
+}
+
+/* A check is SECOND:LETTERS; with `!`, the webhook fails. */
+static const struct {
+	const char *name, *checks, *sent;
+} histories[] = {
+	{ "a short problem", "0:a 15:a 19:a 20: 40:", "" },
+	{ "once after 20 s, and once at its end", "0:a 15:a 20:a 35:a 50: 65:", "20+a 50-a " },
+	{ "an interruption starts the wait again", "0:a 10: 15:a 30:a 35:a", "35+a " },
+	{ "problems that begin together", "0:ab 10:abc 20:abc 30:bc", "20+a+b 30-a+c " },
+	{ "a problem that comes and goes", "0:a 20:a 30: 40:a 60:a 70: 80:a 619:a 620:a",
+	  "20+a 30-a 620+a " },
+	{ "a reminder each day", "0:a 20:a 86419:a 86420:a 86435:a", "20+a 86420=a " },
+	{ "a blind check ends nothing", "0:a 20:a 35:? 86500:? 86515:", "20+a 86515-a " },
+	{ "and announces only what it finds", "0:a 10:?b 20:?b 30:?b 35:a", "30+b 35+a-b " },
+	{ "a failed message is sent again", "0:a 20:a! 35:a! 50:a 65:a", "50+a " },
+	{ "an end replaces an undelivered start", "0:a 20:a! 35:! 50:", "50-a " },
+	{ "an undelivered end waits while the problem is back",
+	  "0:a 20:a 35:! 50:a 65:", "20+a 65-a " },
+	{ "a reboot does not count as time", "900:a 1:a 20:a 21:a", "21+a " },
+};
+
+static void test_histories(void)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(histories); i++) {
+		_cleanup_(alert_order_freep) struct alert_order *order = order_new(TARGET("ops"));
+		_cleanup_(strv_freep) char **checks = strv_split(histories[i].checks, " ");
+		_cleanup_(strbuf_clear) struct strbuf sent = STRBUF_INIT;
+
+		for (char **step = checks; *step; step++) {
+			_cleanup_(strbuf_clear) struct strbuf owed = STRBUF_INIT;
+			char *letters = NULL;
+			const int second = (int)strtol(*step, &letters, 10);
+
+			check(order, second, letters + 1);
+			add_owed(order, "ops", &owed);
+			if (!owed.size || strchr(letters, '!'))
+				continue;
+			strbuf_printf(&sent, "%d%s ", second, owed.text);
+			alert_delivered(&order->memory, "ops");
+		}
+		is(sent.text ?: "", histories[i].sent, histories[i].name);
+	}
+}
+
+static void test_alerts(void)
+{
+	_cleanup_(alert_order_freep) struct alert_order *order =
+		order_new(TARGET("ops") "," TARGET("chat"));
+
+	check(order, 0, "a");
+	is_int(order->memory.check_ms, 15000, "checks are 15 s apart");
+	check(order, 1, "?");
+	is_int(order->memory.check_ms, 5000, "or 5 s, while a new problem cannot be confirmed");
+	check(order, 17, "a");
+	is_int(order->memory.check_ms, 3000, "one is due when a problem has lasted 20 s");
+	check(order, 20, "a");
+	alert_delivered(&order->memory, "ops");
+	check(order, 35, "a");
+	owes(order, "ops", "", "an alert that has its message");
+	owes(order, "chat", "+a", "does not keep another from getting it");
+	order->targets[0].alert.version++;
+	check(order, 50, "a");
+	owes(order, "ops", "+a", "an alert with a new URL gets the open problems");
+	is_int((long long)order->memory.n_deliveries, 2, "and its old state is dropped");
+	check(order, 65, "");
+	check(order, 65 + 86400, "");
+	is_int((long long)order->memory.n_problems, 0, "an undelivered end is dropped after a day");
+}
+
+static void test_merge(void)
+{
+	_cleanup_(alert_order_freep) struct alert_order *alone = order_new(TARGET("ops"));
+	_cleanup_(alert_order_freep) struct alert_order *stored = order_new(TARGET("ops"));
+
+	check(alone, 0, "a");
+	check(alone, 20, "ab");
+	alert_delivered(&alone->memory, "ops");
+	ok(alert_memory_is_unshared(&alone->memory), "the store lacks what was sent without it");
+	check(stored, 0, "");
+	alert_memory_merge(&stored->memory, &alone->memory);
+	is_int((long long)stored->memory.n_problems, 1, "only that is merged");
+	check(stored, 15, "");
+	owes(stored, "ops", "-a", "so another machine sends its end");
+}
+
+/* --- limits */
+
+static void test_limits(void)
+{
+	_cleanup_(alert_order_freep) struct alert_order *order = order_new(TARGET("ops"));
+	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
+	_cleanup_free_ char *quotes = memset(xcalloc(1, 3000), '"', 2999), *text = NULL;
+	const struct alert_problem *entry = NULL;
+
+	for (int i = 0; i < 40 * 30; i++) {
+		_cleanup_free_ char *object = xasprintf("%d%s", i, quotes);
+
+		problem_add(&list, (enum problem_kind)(i / 30), OBJECT_OF(object),
+			    next_step_new("%s", quotes), "%s", object);
+	}
+	decide(order, &list, 0, false);
+	decide(order, &list, 20, false);
+	text = codec_print(&alert_memory_schema, &order->memory);
+	ok(strlen(text) < ALERT_MEMORY_MAX / 2, "1,200 long problems fit into the memory");
+	entry = alert_memory_problem(
+		&order->memory,
+		&(struct problem){ .kind = list.problems[1199].kind, .object = (char *)"*" });
+	ok(entry && entry->open && str_starts(entry->problem.what, "30 more of this kind"),
+	   "the last kind is still announced");
+	for (int format = ALERT_SLACK; format <= ALERT_NTFY; format++) {
+		_cleanup_(alert_message_clear) struct alert_message message = { .body = NULL };
+		_cleanup_json_ json_t *json = NULL;
+		const char *shown = NULL;
+
+		order->targets[0].alert.format = format;
+		alert_message(order, &order->targets[0].alert, NOW, &message);
+		json = json_loads(message.body, 0, NULL);
+		shown = json ? json_string_value(json_object_get(json, "text")) : message.body;
+		ok(strlen(shown) <= (json ? 2000 : 4096) &&
+			   strstr(shown, " more; `ployzctl doctor`"),
+		   "a message for %s counts what does not fit", alert_format_names[format]);
+	}
+}
+
+/* --- what a check cannot see */
+
+static void test_hidden(void)
+{
+	static const struct {
+		const char *kind, *object, *machine;
+		bool with_store, without;
+	} rows[] = {
+		{ "disk-full", "m1/agentd/x", "m1", false, false },
+		{ "disk-full", "m2/agentd/x", "m2", true, true },
+		{ "disk-full", "removed/agentd/x", "removed", false, false },
+		{ "peer-unreachable", "m1/agentd/m2", "m1", true, true },
+		{ "daemon-unreachable", "m1/agentd", NULL, false, false },
+		{ "daemon-unreachable", "m2/agentd", NULL, true, true },
+		{ "machine-unreachable", "m1", NULL, false, false },
+		{ "machine-unreachable", "m2", NULL, false, true },
+		{ "route-missing", "m2/shop/a.test/", NULL, true, true },
+		{ "instance-restarting", "i2", NULL, true, true },
+		{ "instance-restarting", "replaced", NULL, false, true },
+		{ "deploy-stopped", "shop/d1", NULL, true, true },
+		{ "volume-lost", "shop/data", NULL, false, true },
+		{ "store-no-quorum", NULL, NULL, false, true },
+	};
+	struct slot slot = { .instance = (char *)"i2", .machine = (char *)"m2" };
+	struct head_service service = { .slots = &slot, .n_slots = 1 };
+	struct snapshot_head head = { .head = &(struct head){ .services = &service,
+							      .n_services = 1 } };
+	struct snapshot snapshot = { .heads = &head, .n_heads = 1 };
+	struct observed observed[] = {
+		{ .machine = (char *)"m1", .daemon = (char *)"agentd", .answer = json_true() },
+		{ .machine = slot.machine, .daemon = (char *)"agentd" },
+	};
+	const struct status status = {
+		.snapshot = &snapshot,
+		.observed = observed,
+		.n_observed = ARRAY_SIZE(observed),
+		.routes = &(struct observed_routes){ slot.machine, NULL },
+		.n_routes = 1,
+		.census = { .snapshot = &snapshot,
+			    .responses = &(struct response){ .machine = slot.machine },
+			    .n_responses = 1 },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		const struct problem problem = { .kind = (char *)rows[i].kind,
+						 .object = (char *)rows[i].object,
+						 .machine = (char *)rows[i].machine,
+						 .daemon = (char *)"agentd" };
+		bool right = alert_is_hidden(&problem, &(struct status){ .snapshot = NULL });
+
+		snapshot.mirror = false;
+		right &= alert_is_hidden(&problem, &status) == rows[i].with_store;
+		snapshot.mirror = true;
+		right &= alert_is_hidden(&problem, &status) == rows[i].without;
+		ok(right, "%s %s while m2 is silent", rows[i].kind, rows[i].object ?: "");
+	}
+}
+
+/* --- formats */
+
+#define BREAK "\xe2\x80\x8b"
+
+static void test_formats(void)
+{
+	static const char *const bodies[] = {
+		[ALERT_JSON] =
+			"{\"alert\":\"ops\",\"machine\":\"m1\",\"time\":\"" NOW "\",\"title\":"
+			"\"Ployz alert ops: 1 problem (from machine m1)\",\"test\":false,"
+			"\"problems\":[{\"since\":\"" NOW "\",\"what\":\"<!channel> x@here @ada "
+			"``` \\\\u001b\\\\u000aTitle: x\",\"next\":\"run `a b@c`\",\"kind\":"
+			"\"disk-full\",\"object\":\"a\"}],\"ended\":[]}",
+		[ALERT_SLACK] =
+			"{\"text\":\"Ployz alert ops: 1 problem (from machine m1)\\n```\\nproblem: "
+			"&lt;!channel&gt; x@" BREAK "here @" BREAK
+			"ada ''` \\\\u001b\\\\u000aTitle: "
+			"x\\n  next: run `a b@c`\\n```\",\"unfurl_links\":false,"
+			"\"unfurl_media\":false}",
+		[ALERT_NTFY] = "problem: <!channel> x@here @ada ``` \\u001b\\u000aTitle: x\n"
+			       "  next: run `a b@c`\n",
+	};
+	_cleanup_(alert_order_freep) struct alert_order *order = order_new(TARGET("ops"));
+	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
+	_cleanup_(alert_message_clear) struct alert_message message = { .body = NULL };
+	struct alert *alert = &order->targets[0].alert;
+	_cleanup_free_ char *headers = NULL;
+
+	problem_add(&list, PROBLEM_DISK_FULL, OBJECT_OF("a"), next_step_new("run `a b@c`"),
+		    "<!channel> x@here @ada ``` \x1b\nTitle: x");
+	decide(order, &list, 0, false);
+	ok(!alert_message(order, alert, NOW, &message), "no message without a change");
+	decide(order, &list, 20, false);
+	for (size_t i = 0; i < ARRAY_SIZE(bodies); i++) {
+		alert->format = (int)i;
+		alert_message_clear(&message);
+		alert_message(order, alert, NOW, &message);
+		is(message.body, bodies[i], alert_format_names[i]);
+	}
+	headers = strv_join(message.headers, "|");
+	is(headers, "Title: Ployz alert ops: 1 problem (from machine m1)|Priority: high",
+	   "the headers have no text of a problem");
+}
+
+static void test_urls(void)
+{
+	static const char *const rows[][2] = {
+		{ "https://Hooks.example.com/a/b?c#d", "hooks.example.com" },
+		{ "http://ada:word@10.0.0.1:8080?token=a@b", "10.0.0.1:8080" },
+		{ "http://[fd00::1]:81/x", "[fd00::1]:81" },
+		{ "https://ada:wo/rd@a.test/", "-" },
+		{ "https://a@b@c.test/", "-" },
+		{ "https://a.test/a b", "-" },
+		{ "https://a.test/\r\nHost: b", "-" },
+		{ "http://[x]/", "-" },
+		{ "http:///x", "-" },
+		{ "file:///etc/hostname", "-" },
+		{ "a.test/x", "-" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_free_ char *host = alert_url_host(rows[i][0]),
+				    *name = str_line(rows[i][0]);
+
+		is(host ?: "-", rows[i][1], name);
+	}
+}
+
+int main(void)
+{
+	test_histories();
+	test_alerts();
+	test_merge();
+	test_limits();
+	test_hidden();
+	test_formats();
+	test_urls();
+	return tap_done();
+}
