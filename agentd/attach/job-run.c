@@ -76,7 +76,7 @@ struct job_run *job_run_new(struct client *client, struct control *control)
 		.limit = timer_new(agentd->daemon->loop, on_limit, run),
 	};
 	if (!control->fact->job || !control->service) {
-		fail(run, FAILURE_INVALID, "give it a `schedule`, and deploy again",
+		fail(run, FAILURE_INVALID, "give it a `schedule`, and " NEXT_DEPLOY,
 		     "the service is not a job");
 		return run;
 	}

@@ -76,7 +76,7 @@ int verb_schedule_ls(struct ployzctl *ctl, _unused_ const struct command *comman
 	if (!table_is_empty(&table))
 		table_print(&table);
 	else if (!ctl->options.json)
-		terminal_line(stdout, "no schedules; see `ployzctl help schedule add`");
+		terminal_line(stdout, "no schedules; see `ployzctl schedule add --help`");
 	return EXIT_DONE;
 }
 

@@ -36,6 +36,7 @@ sub check_ployzctl {
 	my ($verbs, $command) = @_;
 	my ($verb) = grep { $command =~ /^\Q$_\E(?![\w-])/ } sort { length $b <=> length $a } @$verbs;
 	return "ployzctl has no verb for `$command`" unless $verb;
+	return map { check_ployzctl($verbs, $_) } split / -- /, $command, 2 if $verb eq 'schedule add' && $command =~ / -- /;
 	my @options = $command =~ / (--?[a-z][a-z-]*)/g or return;
 	my $help = help(split / /, $verb) . help();
 	return map { "ployzctl $verb has no option $_" } grep { $help !~ /(?<![\w-])\Q$_\E(?![\w-])/ } @options;

@@ -35,7 +35,7 @@ lib/store/stream-health.c: "no space left on device"
 meshd/store/snapshot.c: "archive/tar"
 END
 # shellcheck disable=SC2046 # a list of files
-is "$(comparisons $(find agentd certd dnsd leased lib meshd placerd ployz-volume ployzctl routed -name '*.[ch]' ! -name older-text.c) |
+is "$(comparisons $(find agentd certd dnsd leased lib meshd placerd ployz-volume ployzctl routed timerd -name '*.[ch]' ! -name older-text.c) |
 	grep -vxFf "$work/foreign")" '' 'no program compares its own messages with a text'
 # shellcheck disable=SC2046
 is "$(literal_steps $(find agentd leased placerd -name '*.[ch]'))" '' 'the hints of a deploy use NEXT_DEPLOY'
