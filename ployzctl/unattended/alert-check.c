@@ -214,7 +214,7 @@ int verb_alert_check(struct ployzctl *ctl, _unused_ const struct command *comman
 	_cleanup_free_ char *now = time_format(time_now_usec());
 	int r = read_order(&order);
 
-	if (r)
+	if (!order)
 		return r;
 	if (session_find(ctl, &failure) < 0)
 		return session_report(&failure);
