@@ -76,7 +76,7 @@ static const struct codec_field probe_fields[] = {
 	FIELD(struct probe, engine_version, CODEC_STRING),
 	FIELD(struct probe, engine_error, CODEC_STRING, .note = "why the engine is unreachable"),
 	FIELD(struct probe, agentd_silent, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "agentd has not answered; engine_error says why"),
+	      .note = "agentd has not answered; engine_error has the reason"),
 	FIELD(struct probe, arch, CODEC_STRING),
 	FIELD_LIST(struct probe, instances, n_instances, CODEC_LIST, &instance_schema),
 	FIELD_LIST(struct probe, reservations, n_reservations, CODEC_LIST, &reservation_schema),

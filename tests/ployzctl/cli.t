@@ -14,7 +14,7 @@ ends() {
 	ends_code=$1 ends_regex=$2
 	shift 2
 	# These verbs leave every other code to their command.
-	case " $* " in *' upgrade run '*) ;; *' exec '* | *' run '*) [ "$ends_code" -eq 0 ] || ends_code=125 ;; esac
+	case " $* " in *' upgrade run '* | *' schedule '*) ;; *' exec '* | *' run '*) [ "$ends_code" -eq 0 ] || ends_code=125 ;; esac
 	run timeout 20 ployzctl "$@"
 	if [ "$code" -eq "$ends_code" ]; then
 		like "$out$err" "$ends_regex" "$*"
@@ -35,7 +35,7 @@ longer() {
 # example PLACEHOLDER: a valid value.
 example() {
 	case $1 in
-	A | N | SEQ | PORT) echo 1 ;;
+	A | N | NUMBER | SEQ | PORT) echo 1 ;;
 	DURATION) echo 1m ;;
 	NS/NAME) echo shop/db ;;
 	R) echo 1M ;;
@@ -195,6 +195,7 @@ while read -r verb; do
 		migrate) set -- "$@" --to other ;;
 		logs) set -- shop ;;
 		'alert add') set -- "$@" --webhook http://127.0.0.1/hook ;;
+		'schedule add') set -- nightly --every 1h -- restart shop ;;
 		'operator add') set -- "$@" --cluster --file "$work/other" ;;
 		esac
 		case $usage in
@@ -285,6 +286,7 @@ outline() {
 		'machine inspect box' 'machine rtt' "plan -f $work/crash.yaml" 'dns query web --as shop' 'status -v' \
 		"backup show $work/backup --key $work/key"
 } >"$work/views"
+ends 0 'runs next' schedule add nightly --cron @yearly -- restart shop
 while read -r view; do
 	# The alert exists only briefly, because its webhook would become a problem between two calls of `status`.
 	[ "$view" != 'alert ls' ] || ends 0 'added' alert add ops --webhook "http://127.0.0.1:$(free_port)/hook"
