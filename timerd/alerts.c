@@ -330,6 +330,10 @@ void alerts_test(struct bus_call *call, void *request, void *userdata)
 	struct test *test = NULL;
 
 	if (check_test(alerts, wanted, &failure) < 0) {
+		/* After a change of the store, a view may be behind until its next heartbeat. */
+		projection_check(timerd->projection);
+		if (alerts->projection)
+			projection_check(alerts->projection);
 		bus_call_fail(call, &failure);
 		return;
 	}
