@@ -87,7 +87,12 @@ static int deploy(struct ployzctl *ctl, struct redeploy *redeploy, change_fn cha
 	if (!ctl->options.why)
 		ctl->options.why = str_cut(line, TEXT_MAX_WHY);
 	code = filling_plan(filling);
-	return code || ctl->options.dry_run ? code : deploy_task_submit(&filling->task);
+	if (code || ctl->options.dry_run)
+		return code;
+	/* The records of a schedule's empty deploys would push out those of real ones. */
+	if (ctl->schedule && !filling->task.plan->changes)
+		return EXIT_DONE;
+	return deploy_task_submit(&filling->task);
 }
 
 static int run(struct ployzctl *ctl, char **words, change_fn change)

@@ -26,10 +26,14 @@ entries() {
 		echo "$stream $(admin INFO $stream '' | jq .state.messages)"
 	done
 }
+# The share of the libraries is left out, because it depends on what else runs.
 own_kb() {
 	for name in $daemons; do
-		awk -v name="$name" '$1 == "Pss:" { print name, $2 }' "/proc/$(pid_of "$name")/smaps_rollup"
+		awk -v name="$name" '$1 == "Pss_Anon:" { print name, $2 }' "/proc/$(pid_of "$name")/smaps_rollup"
 	done
+}
+deploys() {
+	ctl --json deploy ls shop | jq -r .deploy
 }
 deploy() { # deploy NUMBER
 	echo "{namespace: shop, services: {web: {image: 'web:$1', stop_grace: 0s, ready: {running: 1ms}}}}" >"$work/shop.yaml"
@@ -59,7 +63,7 @@ must ctl schedule add heal --cron @yearly -- heal
 must ctl schedule add broken --cron @yearly -- exec shop/web/7 -- true
 limit INTENT 64
 limit STATUS 256
-ctl --json deploy ls shop >"$work/deploys"
+deploys >"$work/deploys"
 
 runs $((RUNS / 3 + 2))
 entries >"$work/entries"
@@ -70,7 +74,7 @@ own_kb >"$work/late"
 is "$(head -n 5 "$work/unexpected")" '' 'every run ends as it should'
 ok "there were $RUNS runs" sh -c "ployzctl --dir '$cluster_dir' --json schedule ls | jq -se 'map(.runs[-1].number) | add >= $RUNS - 3'"
 is "$(entries)" "$(cat "$work/entries")" 'the store has as many entries as after the first third'
-is "$(ctl --json deploy ls shop)" "$(cat "$work/deploys")" 'the records of the deploys are all there'
+is "$(deploys)" "$(cat "$work/deploys")" 'the records of the deploys are all there'
 ok 'and so is the first revision' ctl rollback shop --to 1 --yes
 diag "$(paste "$work/early" "$work/late" | awk '{ printf "%-8s %5d kB, then %5d kB\n", $1, $2, $4 }')"
 ok 'the daemons have grown by at most 5 %' sh -c "paste '$work/early' '$work/late' |
