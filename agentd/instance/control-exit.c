@@ -144,7 +144,7 @@ void control_oom(struct control *control)
 	facts_touch(control->agentd->facts, fact);
 }
 
-/* The flag stays set after the kill of a child. Without an event, only the exit code tells whether
+/* The flag stays set after the kill of a child. Without an event, only the exit code shows whether
  * it belongs to this exit. */
 void control_oom_flag(struct control *control, bool oom, int64_t exit_code)
 {

@@ -155,11 +155,16 @@ static int execute(const struct quorum_task *task, const struct quorum_plan *pla
 	const struct change_ref ref = { .coordinator = order->coordinator, .id = order->id };
 	_cleanup_free_ char *text = quorum_order_text(plan);
 	_cleanup_(quorum_change_freep) struct quorum_change *change = NULL;
+	int code = 0;
 
 	terminal_line(stderr, "%s", text);
 	if (task->ctl->context.signing_key)
 		sign(&task->ctl->context, order->next);
-	return follow(task->ctl, &ref, order, &change) ?: report_end(task, change);
+	code = follow(task->ctl, &ref, order, &change);
+	if (code)
+		return code;
+	assert(change);
+	return report_end(task, change);
 }
 
 static int await_other(struct ployzctl *ctl, const struct quorum_plan *plan)

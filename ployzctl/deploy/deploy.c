@@ -163,8 +163,11 @@ int deploy_task_run(struct deploy_task *task)
 	_cleanup_free_ char *what = xasprintf("remove all services and routes of namespace %s", ns);
 	int code = deploy_task_plan(task);
 
-	if (code || !session_confirm(task->ctl->options.yes || !task->plan->removes_all, question,
-				     what, &code))
+	if (code)
+		return code;
+	assert(task->plan);
+	if (!session_confirm(task->ctl->options.yes || !task->plan->removes_all, question, what,
+			     &code))
 		return code;
 	return deploy_task_submit(task);
 }
