@@ -239,9 +239,10 @@ static void take_all(struct status *status, const struct requests *requests)
 		take_trial(status, &requests->trials.items[i]);
 	for (size_t i = 0; i < requests->routes.count; i++) {
 		struct machine_answer *answer = &requests->routes.items[i];
+		struct observed_routes *routes = array_add(status->routes, status->n_routes);
 
-		*array_add(status->routes, status->n_routes) =
-			(struct observed_routes){ xstrdup(answer->machine), steal(answer->value) };
+		routes->machine = xstrdup(answer->machine);
+		routes->list = steal(answer->value);
 	}
 	status->leases = take_value(status, &requests->leases, &status->leases_error);
 	status->usage = take_value(status, &requests->usage, &status->usage_error);
