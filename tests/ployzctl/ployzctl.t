@@ -442,7 +442,7 @@ is "$(printf '%s\n' "$out" | sed 's/ (.*)$//')" 'meshd of machine box: the store
   since  2026-01-01T00:00:00.000Z
   next   accept it' 'and prints what, since when, and the next step'
 run ctl --json doctor
-like "$out" '^\{"since":"2026-01-01T00:00:00.000Z","what":"meshd of [^"]*lost entries","next":"accept it"\}$' 'in JSON too'
+like "$out" '^\{"since":"2026-01-01T00:00:00.000Z","what":"meshd of [^"]*lost entries","next":"accept it","kind":"unknown","object":"m1/meshd/[^"]*","machine":"m1","daemon":"meshd"\}$' 'in JSON too'
 answer meshd.status '{"ok":{"problems":[]}}'
 run ctl doctor
 exits 0 'doctor, when nothing is wrong'

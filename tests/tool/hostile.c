@@ -83,7 +83,8 @@ static void add_event(enum subject_id id, const char *subject, bool own)
 	    progress ? is_user("leased agentd") && !(matrix.leaf && own)
 		     : !matrix.leaf && is_user("meshd"));
 	add(false, xstrdup(subject),
-	    own && is_user(progress ? "leased operator" : "meshd leased routed dnsd operator"));
+	    own && is_user(progress ? "leased operator"
+				    : "meshd leased routed dnsd timerd operator"));
 }
 
 static void add_subject(enum subject_id id, const char *machine)
