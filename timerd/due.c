@@ -2,7 +2,7 @@
  * one is claimed (pure). */
 #include "timerd/timerd.h"
 
-/* The due times after a change count if the change is this recent. An older one may have had runs
+/* The due times after a change are run if the change is this recent. An older one may have had runs
  * whose records are lost, or may be dated by a wrong clock. */
 #define CHANGE_S 30
 /* PLOYZ_STATUS drops an entry after 90 days. */
@@ -116,12 +116,12 @@ static void rebase(struct schedule_state *state, const struct due_input *input)
 		state->id = xstrdup(schedule->id);
 	}
 	if (!streq(state->basis, basis)) {
-		const bool recent = changed_s >= input->now_s - CHANGE_S;
-
 		free(state->basis);
 		state->basis = steal(basis);
-		state->through_s = MAX2(state->through_s,
-					recent ? MIN2(changed_s, input->now_s) : input->now_s);
+		state->through_s = MAX2(state->through_s, MIN2(changed_s, input->now_s));
+		if (changed_s < input->now_s - CHANGE_S && !timetable_is_paused(row))
+			skip(state, schedule->times, input->now_s, RUN_UNKNOWN,
+			     "no machine has recorded it, or the store has lost its record");
 	} else if (state->generation != input->generation && !timetable_is_paused(row)) {
 		skip(state, schedule->times, input->now_s, RUN_UNKNOWN,
 		     "the store was replaced, and may have lost the record of a run");

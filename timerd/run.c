@@ -65,6 +65,9 @@ struct run *run_start(struct timerd *timerd, const struct schedule_record *sched
 			     .begun_usec = boot_now_usec(),
 			     .renewed_usec = claimed_usec,
 			     .writer = { .timerd = timerd } };
+	/* agentd enforces the limit of a job from its start, before which it may wait as long. */
+	if (schedule_is_job(run->name))
+		run->timeout_usec *= 2;
 	log_info("schedule %s: run %lld started", run->name, (long long)number);
 	run->subprocess = command_start(timerd, run->name, schedule->command,
 					run->timeout_usec + 2 * GRACE_USEC, on_end, run);

@@ -38,6 +38,17 @@ static const struct timetable_row *find(struct task *task, const char *verb)
 	return NULL;
 }
 
+static bool is_orphan(const struct timerd *timerd, const struct schedule_record *schedule)
+{
+	const struct operator_record *creator =
+		schedule->creator ? keyring_operator(&timerd->keyring, schedule->creator) : NULL;
+	_cleanup_(operator_record_freep) struct operator_record *scopes =
+		schedule_scopes(schedule->namespaces, schedule->cluster);
+
+	return timerd->daemon->guard && !schedule_is_job(schedule->name) &&
+	       !(creator && scope_covers(creator, scopes));
+}
+
 /* --- add */
 
 /* Returns what two schedules must share to be the same; the caller owns the text. */
@@ -93,7 +104,7 @@ static int check_room(const struct timetable *timetable, const struct schedule_r
 	return 0;
 }
 
-/* Adding the same schedule again changes nothing. */
+/* Adding the same schedule again changes nothing, unless it has lost its creator. */
 void schedules_add(struct task *task)
 {
 	const struct timerd *timerd = task->timerd;
@@ -115,14 +126,14 @@ void schedules_add(struct task *task)
 		task_fail(task, &failure);
 		return;
 	}
-	if (old) {
+	if (old && !is_orphan(timerd, old)) {
 		task_ok(task, old);
 		return;
 	}
 	free(wanted->creator);
 	wanted->creator = xstrdup(wanted->operator_);
 	free(wanted->id);
-	wanted->id = id_new();
+	wanted->id = old ? xstrdup(old->id) : id_new();
 	wanted->paused = false;
 	wanted->action = SCHEDULE_ADD;
 	free(steal(wanted->branch));
@@ -130,17 +141,6 @@ void schedules_add(struct task *task)
 }
 
 /* --- pause, resume, remove, and take over (SCHEDULE_ADD) */
-
-static bool is_orphan(const struct timerd *timerd, const struct schedule_record *schedule)
-{
-	const struct operator_record *creator =
-		schedule->creator ? keyring_operator(&timerd->keyring, schedule->creator) : NULL;
-	_cleanup_(operator_record_freep) struct operator_record *scopes =
-		schedule_scopes(schedule->namespaces, schedule->cluster);
-
-	return timerd->daemon->guard && !schedule_is_job(schedule->name) &&
-	       !(creator && scope_covers(creator, scopes));
-}
 
 /* Returns the entry to write, which the caller owns, or NULL if nothing changes. */
 static struct schedule_record *changed_record(const struct timerd *timerd,

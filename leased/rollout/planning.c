@@ -74,7 +74,8 @@ static bool has_run_before(const struct rollout *r, const struct service *servic
 	const struct lineage *lineage = r->request->lineage;
 	const struct head_service *before = r->base ? head_service(r->base, service->name) : NULL;
 
-	if (streq(r->request->verb, VERB_SCALE))
+	/* The verb of a scheduled `scale` has a suffix. */
+	if (r->request->verb && str_starts(r->request->verb, VERB_SCALE))
 		return before && before->n_slots;
 	for (size_t i = 0; lineage && i < r->plan->n_volumes; i++)
 		if (!r->plan->volumes[i].fill && service_mounts(service, r->plan->volumes[i].name))

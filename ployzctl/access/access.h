@@ -149,8 +149,9 @@ int verb_operator_prune(struct ployzctl *ctl, const struct command *command);
 
 /* --- creators.c */
 
-/* Names the schedules of a removed operator on stderr. With `inherit`, they pass to the session's
- * operator. */
+/* Both pause the schedules, and name them on stderr. With `inherit`, they pass to the session's
+ * operator instead. */
 void creators_removed(struct ployzctl *ctl, const char *operator_, bool inherit);
+void creators_namespace_removed(struct ployzctl *ctl, const char *ns);
 
 #endif

@@ -159,7 +159,7 @@ static int replace(struct heal *heal)
 		    drain_has_slots(head, drain->relocation.from) &&
 		    waiting_postpones(ctl, &job->waiting, i->key))
 			heal->postponed = true;
-		else
+		else if (job->exit_code != EXIT_FAILED) /* the next `heal` tries again */
 			job->state = DRAIN_QUEUED;
 	}
 	r = ctl->options.dry_run ? drain_jobs_plan(drain) : drain_jobs_move(drain, DRAIN_AT_ONCE);

@@ -71,7 +71,8 @@ static int deploy(struct ployzctl *ctl, struct redeploy *redeploy, change_fn cha
 
 	filling->task = (struct deploy_task){
 		.ctl = ctl,
-		.verb = ctl->verb->name,
+		.verb = ctl->schedule && streq(ctl->verb->name, VERB_SCALE) ? VERB_SCHEDULED_SCALE
+									    : ctl->verb->name,
 		.subject = SUBJECT_DEPLOY,
 		.approved = true,
 		.replan = waiting,

@@ -37,8 +37,9 @@ static void take_images(struct release *source, const struct release *branch)
 				      branch->manifest->services[i].name);
 }
 
+/* *first is the deploy of the branch that the first attempt has found; the caller frees it. */
 static int promote(struct ployzctl *ctl, const char *ns, const char *source,
-		   struct waiting *waiting)
+		   struct waiting *waiting, char **first)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_(release_freep) struct release *branch = NULL;
@@ -58,6 +59,11 @@ static int promote(struct ployzctl *ctl, const char *ns, const char *source,
 		return session_refuse(
 			FAILURE_REFUSED, "run `ployzctl ns ls` to see the source of each branch",
 			"cannot %s: namespace %s is not a branch of %s", what, ns, source);
+	if (*first && !streq(*first, at->head->deploy))
+		return session_refuse(FAILURE_STALE, "test the branch, and " NEXT_REPEAT,
+				      "cannot %s: the branch has changed during the wait", what);
+	if (!*first)
+		*first = xstrdup(at->head->deploy);
 	code = filling_release(ctl, at->head, what, &branch)
 		       ?: filling_redeploy(&filling, &inventory, source, what);
 	if (code)
@@ -76,6 +82,7 @@ int verb_promote(struct ployzctl *ctl, const struct command *command)
 {
 	const char *ns = command->words[0], *source = command->words[1];
 	const bool has_why = ctl->options.why;
+	_cleanup_free_ char *first = NULL;
 	struct waiting waiting = { 0 };
 	int code = namespace_argument(source) ?: session_open(ctl);
 
@@ -84,7 +91,7 @@ int verb_promote(struct ployzctl *ctl, const struct command *command)
 	do {
 		if (!has_why)
 			free(steal(ctl->options.why));
-		code = promote(ctl, ns, source, &waiting);
+		code = promote(ctl, ns, source, &waiting, &first);
 	} while (waiting_repeats(ctl, &waiting));
 	return code;
 }

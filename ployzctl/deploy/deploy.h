@@ -255,6 +255,9 @@ void differences_print(FILE *to, const struct differences *differences);
 
 /* --- deploy.c: the int functions return 0, or an exit code after printing an error */
 
+/* No operator has seen such a revision, so a rollback does not count it. */
+#define VERB_SCHEDULED_SCALE VERB_SCALE "-scheduled"
+
 /* A deploy of any verb. The shared options, such as --why, are those in ctl->options. */
 struct deploy_task {
 	struct ployzctl *ctl;

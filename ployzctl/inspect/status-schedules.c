@@ -139,8 +139,7 @@ static void creator_problem(const struct status *status, const struct timetable_
 	_cleanup_(operator_record_freep) struct operator_record *scopes =
 		schedule_scopes(schedule->namespaces, schedule->cluster);
 
-	if (creator && !(creator->key && scope_covers(creator, scopes)) &&
-	    !timetable_is_paused(row))
+	if (creator && !(creator->key && scope_covers(creator, scopes)))
 		problem_add(
 			problems, PROBLEM_SCHEDULE_ORPHANED, OBJECT_OF(row->name),
 			next_step_new("take it over with `ployzctl schedule resume %s`", row->name),

@@ -124,7 +124,7 @@ static struct parts split(const char *word)
 		return parts;
 	if (!*rest)
 		parts.forms = parts.name ? FORM_SERVICE | FORM_VOLUME : FORM_NAMESPACE;
-	else if (int_parse(rest + 1, 0, INT32_MAX, &number) == 0)
+	else if (int_parse(rest + 1, 0, REPLICAS_MAX, &number) == 0)
 		parts.forms = *rest == '=' ? FORM_COUNT : FORM_SLOT;
 	return parts;
 }

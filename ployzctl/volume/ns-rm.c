@@ -1,4 +1,5 @@
 /* `ployzctl ns rm`: deploys an empty manifest, and with --volumes also deletes the volumes. */
+#include "ployzctl/access/access.h"
 #include "ployzctl/volume/volume.h"
 
 struct ns_rm_options {
@@ -105,5 +106,8 @@ int verb_ns_rm(struct ployzctl *ctl, const struct command *command)
 
 	if (code)
 		return code;
-	return options->volumes ? remove_all(ctl, ns) : remove_services(ctl, ns);
+	code = options->volumes ? remove_all(ctl, ns) : remove_services(ctl, ns);
+	if (code == EXIT_DONE || code == EXIT_CLEANUP_PENDING)
+		creators_namespace_removed(ctl, ns);
+	return code;
 }

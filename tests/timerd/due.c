@@ -137,9 +137,9 @@ static void lost_records(void)
 	has_runs("unknown 60-120", "a new generation of the store repeats no run");
 	put(SUBJECT_SCHEDULE_STATE, "s", NULL);
 	turn("m1", 250, 0);
-	has_runs("", "nor does a store that has lost the record");
+	has_runs("unknown 60-240", "nor does a store that has lost the record");
 	turn("m1", 300, 0);
-	has_runs("running 300", "the next run happens");
+	has_runs("unknown 60-240, running 300", "the next run happens");
 
 	begin("{\"cron\":\"@yearly\"}");
 	ok(turn("m1", 31 * 86400, 0), "the record is written again before the store drops it");

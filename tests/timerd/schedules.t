@@ -73,6 +73,9 @@ run env PLOYZ_SCHEDULE=often ployzctl --dir "$cluster_dir" secret ls
 like "$code $err" "^2 .*cannot schedule 'secret ls'" 'a run cannot use another verb'
 run env PLOYZ_SCHEDULE=often ployzctl --dir "$cluster_dir" restart shop
 like "$code $err" '^6 .*has no scope for namespace shop' 'nor a namespace that its schedule has not declared'
+like "$(ctl rollback pay --yes 2>&1)" 'has no earlier revision with another manifest' 'a scheduled scale is no revision to roll back from'
+run ctl ns rm shop --yes
+like "$err" 'schedule nightly of namespace shop can no longer run, and is paused' 'the removal of a namespace pauses its schedules'
 ctl schedule rm often >/dev/null
 run env PLOYZ_SCHEDULE=often ployzctl --dir "$cluster_dir" restart pay
 like "$code $err" '^6 .*of schedule often: it was removed' 'a removed schedule can do nothing'
