@@ -123,7 +123,11 @@ static void on_interrupted(void *userdata)
 			      job->deploy, i->key, job->deploy);
 		code = EXIT_NO;
 	}
-	terminal_line(stderr, "ployzctl: interrupted; run `%s` to continue", drain->command);
+	if (drain->ctl->options.dry_run)
+		terminal_line(stderr, "ployzctl: interrupted, nothing changed");
+	else
+		terminal_line(stderr, "ployzctl: interrupted; run `%s` to continue",
+			      drain->command);
 	session_end(drain->ctl, code);
 }
 

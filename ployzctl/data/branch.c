@@ -224,8 +224,14 @@ static void undo(struct branch *branch)
 	const char *deploy = branch->filling.task.deploy;
 	const struct snapshot_head *at;
 
-	if (lookup_copies(branch->ctl, branch->ns, NULL, INVENTORY_STATES, &deletion.inventory))
+	if (lookup_copies(branch->ctl, branch->ns, NULL, INVENTORY_STATES, &deletion.inventory)) {
+		terminal_line(
+			stderr,
+			"warning: namespace %s may still have copied secrets and volumes; see "
+			"`ployzctl secret ls %s` and `ployzctl volume ls %s`",
+			branch->ns, branch->ns, branch->ns);
 		return;
+	}
 	at = snapshot_head(inventory->snapshot, branch->ns);
 	if (at &&
 	    (at->head->n_services || (at->head->open && !streq(at->head->open->deploy, deploy))))

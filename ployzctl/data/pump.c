@@ -1,5 +1,5 @@
 /* Copies an archive between a local file and an agentd's stream, in a child process. The parent has
- * threads, so the child only makes system calls and prints. */
+ * threads, so the child uses neither the bus nor the loop. */
 #include <signal.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
