@@ -225,7 +225,10 @@ int secret_input_store(const struct secret_input *set)
 	_cleanup_(secret_stored_freep) struct secret_stored *stored = NULL;
 	const int code = session_open(set->ctl) ?: secret_input_send(set, &stored);
 
-	return code ?: print_stored(set->ctl, stored);
+	if (code)
+		return code;
+	assert(stored);
+	return print_stored(set->ctl, stored);
 }
 
 int verb_secret_set(struct ployzctl *ctl, const struct command *command)
