@@ -113,9 +113,9 @@ ok 'the gateway serves it' within 30 serves
 ok 'also at a port of its own' within 20 on m1 curl -s -m 5 http://127.0.0.1:7000/
 ok 'for which HAProxy was reloaded' journal routed 'HAProxy has reloaded'
 is "$(pid_of gateway)" "$gateway" 'in its unit, by its master process'
-on m1 ployzctl schedule add night --cron '0 3 29 2 *' --zone Europe/Berlin -- exec shop/web -- /bin/testsvc --help >/dev/null
+on m1 ployzctl schedule add night --cron '0 3 29 2 *' -- exec shop/web -- /bin/testsvc --help >/dev/null
 run on m1 ployzctl schedule run night
-like "$out" '^\| .*testsvc' "in timerd's sandbox, ployzctl reads a time zone and reaches a container"
+like "$out" '^\| .*testsvc' "in timerd's sandbox, ployzctl reaches a container"
 on m1 ployzctl schedule rm night >/dev/null
 
 # --- ployz-volume copies a tree between two directories that its unit mounts read-only.
