@@ -124,7 +124,7 @@ mkdir "$tree/build" and symlink "$ENV{RELEASE}/build/tool", "$tree/build/tool" a
 	or die "cannot prepare $tree: $!\n";
 # The release's fake host needs a fake of each newer program. Its HAProxy and its engine must state their versions, as
 # the real ones always have.
-for my $file ("$tree/tests/lib/fake-host.sh", grep { -e } "$tree/tests/ployzctl-host.t") {
+for my $file ("$tree/tests/lib/fake-host.sh", grep { -e } "$tree/tests/ployzctl-host.t", "$tree/tests/ployzctl/host.t") {
 	spew($file, slurp($file) =~ s/^for program in \K(?=meshd )/certd timerd ployz-volume /mr);
 }
 must('cp', 'tests/lib/fake-program.pl', "$tree/tests/lib");
