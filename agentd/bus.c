@@ -178,6 +178,7 @@ static void execute_lock(struct bus_call *call, void *object, void *userdata)
 		return;
 	}
 	before = locks_encode(&agentd->locks);
+	progress_forget_previous(agentd, ns, order->command.deploy);
 	other = locks_take(&agentd->locks, order, boot_now_usec());
 	abort_locked(agentd->aborts, ns, order->command.deploy);
 	after = locks_encode(&agentd->locks);

@@ -9,15 +9,21 @@
 #define KEY_VARIANT sodium_base64_VARIANT_URLSAFE_NO_PADDING
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
 #define OVERHEAD_BYTES (NONCE_BYTES + crypto_aead_xchacha20poly1305_ietf_ABYTES)
-/* Maximum number of cached shared keys. During a deploy, leased receives replies from three daemons
- * on each machine. */
-#define SHARED_MAX 1024
+/* Maximum numbers of cached shared keys. During a deploy, leased receives replies from three
+ * daemons on each machine. Each run of ployzctl has a new key, so few of those are needed again. */
+#define DAEMONS_MAX 1024
+#define OPERATORS_MAX 64
+
+struct key_cache {
+	struct map keys; /* a peer's public key → crypto_box_BEFORENMBYTES bytes */
+	size_t max;
+};
 
 struct sealer {
 	char *machine;
 	char public_key[sodium_base64_ENCODED_LEN(crypto_box_PUBLICKEYBYTES, KEY_VARIANT)];
 	unsigned char private_key[crypto_box_SECRETKEYBYTES];
-	struct map shared; /* a peer's public key → crypto_box_BEFORENMBYTES bytes */
+	struct key_cache daemons, operators;
 };
 
 struct sealer *sealer_new(const char *machine)
@@ -28,6 +34,8 @@ struct sealer *sealer_new(const char *machine)
 	if (sodium_init() < 0)
 		abort();
 	sealer->machine = xstrdup(machine);
+	sealer->daemons.max = DAEMONS_MAX;
+	sealer->operators.max = OPERATORS_MAX;
 	crypto_box_keypair(key, sealer->private_key);
 	sodium_bin2base64(sealer->public_key, sizeof(sealer->public_key), key, sizeof(key),
 			  KEY_VARIANT);
@@ -44,7 +52,8 @@ void sealer_free(struct sealer *sealer)
 {
 	if (!sealer)
 		return;
-	map_clear(&sealer->shared, shared_free);
+	map_clear(&sealer->daemons.keys, shared_free);
+	map_clear(&sealer->operators.keys, shared_free);
 	sodium_memzero(sealer->private_key, sizeof(sealer->private_key));
 	free(sealer->machine);
 	free(sealer);
@@ -57,9 +66,10 @@ char *sealer_inbox(const struct sealer *sealer, const char *user)
 
 /* Returns the key shared with `peer`, valid until the next call, or NULL if `peer` is not a public
  * key. */
-static const unsigned char *shared_key(struct sealer *sealer, const char *peer)
+static const unsigned char *shared_key(const struct sealer *sealer, struct key_cache *cache,
+				       const char *peer)
 {
-	unsigned char key[crypto_box_PUBLICKEYBYTES], *shared = map_get(&sealer->shared, peer);
+	unsigned char key[crypto_box_PUBLICKEYBYTES], *shared = map_get(&cache->keys, peer);
 	size_t size;
 
 	if (shared)
@@ -73,9 +83,9 @@ static const unsigned char *shared_key(struct sealer *sealer, const char *peer)
 		free(shared);
 		return NULL;
 	}
-	if (sealer->shared.count >= SHARED_MAX)
-		map_clear(&sealer->shared, shared_free);
-	map_put(&sealer->shared, peer, shared);
+	if (cache->keys.count >= cache->max)
+		map_clear(&cache->keys, shared_free);
+	map_put(&cache->keys, peer, shared);
 	return shared;
 }
 
@@ -91,7 +101,9 @@ static const unsigned char *inbox_key(struct sealer *sealer, const char *inbox, 
 	    (streq(machine, sealer->machine) && !str_starts(subject, "_INBOX." USER_OPERATOR ".")))
 		return NULL;
 	words = strv_split(inbox, ".");
-	return shared_key(sealer, words[3]);
+	return shared_key(sealer,
+			  streq(words[1], USER_OPERATOR) ? &sealer->operators : &sealer->daemons,
+			  words[3]);
 }
 
 int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
@@ -129,7 +141,8 @@ bool bus_is_sealed(const struct bus_message *message)
 
 char *sealer_open(struct sealer *sealer, struct bus_message *message)
 {
-	const unsigned char *key = shared_key(sealer, bus_header(message, HEADER_SEALED));
+	const unsigned char *key =
+		shared_key(sealer, &sealer->daemons, bus_header(message, HEADER_SEALED));
 	const unsigned char *sealed = (const unsigned char *)message->data;
 	_cleanup_free_ char *text = NULL;
 

@@ -352,6 +352,20 @@ static void readers(void)
 	world_end();
 }
 
+static void past_readers(void)
+{
+	struct deploy_of d2 = { "d2", 6, 0 };
+
+	caller_inbox = "client";
+	world_with_deploy(&d1);
+	open_deploy(&d2, NULL, "");
+	take_lock(&d2);
+	ok(agentd->readers.count == 1 && map_get(&agentd->readers, "d2"),
+	   "the client of a deploy is forgotten when the next one has the lock");
+	caller_inbox = NULL;
+	world_end();
+}
+
 /* --- requests that wait */
 
 static void waiting_requests(void)
@@ -645,6 +659,7 @@ int main(void)
 	network_bodies();
 	network_changes();
 	readers();
+	past_readers();
 	waiting_requests();
 	lock_terms();
 	full_store();

@@ -1,5 +1,6 @@
 /* Sealing: which messages are sealed, and who can open them. */
 #include "tests/fuzz/fake/bus.h"
+#include "tests/lib/blocks.h"
 #include "tests/tap.h"
 
 #define SUBJECT_OF_TEST "ployz.v1.progress.m2.d1"
@@ -63,19 +64,22 @@ static void test_sealed(void)
 	sealer_free(other);
 }
 
-static void test_many_peers(void)
+/* Returns how many blocks of memory the keys have added. */
+static long test_many_peers(const char *user, size_t count)
 {
+	const long before = blocks_live;
 	size_t opened = 0;
 
-	for (size_t i = 0; i < 1100; i++) {
+	for (size_t i = 0; i < count; i++) {
 		struct sealer *reader = sealer_new("m2");
-		_cleanup_free_ char *inbox = sealer_inbox(reader, "operator");
+		_cleanup_free_ char *inbox = sealer_inbox(reader, user);
 
 		send_to(inbox, NULL);
 		opened += opens(reader, SUBJECT_OF_TEST, sent_size);
 		sealer_free(reader);
 	}
-	ok(opened == 1100, "more peers than cached keys");
+	ok(opened == count, "more connections of %s than cached keys", user);
+	return blocks_live - before;
 }
 
 static void test_plain(void)
@@ -105,10 +109,12 @@ static void test_plain(void)
 
 int main(void)
 {
+	blocks_begin();
 	fake_bus.sealer = sealer_new("m1");
 	fake_published = on_published;
 	test_sealed();
-	test_many_peers();
+	ok(test_many_peers("operator", 1000) <= 2 * 64L, "the keys of ended commands are dropped");
+	test_many_peers("leased", 1100);
 	test_plain();
 	sealer_free(fake_bus.sealer);
 	fake_bus_end();
