@@ -35,7 +35,7 @@ static const struct alert *find(const struct alerts *alerts, const char *name)
 	return row ? row->alert : NULL;
 }
 
-static size_t count(const struct alerts *alerts)
+size_t alerts_count(const struct alerts *alerts)
 {
 	size_t n = 0;
 
@@ -161,7 +161,7 @@ static void stop(struct alerts *alerts)
 
 void alerts_advance(struct alerts *alerts)
 {
-	if (!count(alerts))
+	if (!alerts_count(alerts))
 		stop(alerts);
 	else if (!alerts->checks)
 		start(alerts);
@@ -239,7 +239,7 @@ static int check_change(const struct alerts *alerts, const struct alert *wanted,
 	if (wanted->removed)
 		return failure_set(failure, FAILURE_NOT_FOUND, NEXT_ALERTS,
 				   "cannot remove alert %s: it does not exist", wanted->name);
-	if (count(alerts) >= ALERTS_MAX)
+	if (alerts_count(alerts) >= ALERTS_MAX)
 		return failure_set(
 			failure, FAILURE_REFUSED, "remove one that `ployzctl alert ls` lists",
 			"cannot add alert %s: the cluster has %d alerts", wanted->name, ALERTS_MAX);

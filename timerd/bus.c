@@ -59,7 +59,7 @@ static void check(struct problem_list *list, void *userdata)
 
 int timerd_serve(struct timerd *timerd)
 {
-	static const struct health_ops health = { .check = check, .idle_usec = 30 * SECOND_USEC };
+	static const struct health_ops health = { .check = check, .no_idle_polls = true };
 	static const struct bus_endpoint endpoints[] = {
 		{ SUBJECT_SCHEDULE_ADD, on_task },   { SUBJECT_SCHEDULE_CHANGE, on_task },
 		{ SUBJECT_SCHEDULE_RUN, on_task },   { SUBJECT_SCHEDULE_READ, on_task },

@@ -31,6 +31,8 @@ static void conclude(struct clock_vote *vote, enum clock_verdict verdict, uint64
 {
 	vote->verdict = verdict;
 	vote->until_usec = boot_now_usec() + holds_usec;
+	if (verdict == CLOCK_DIFFERS)
+		health_changed(vote->timerd->daemon->health);
 	deferred_schedule(vote->timerd->advance);
 }
 

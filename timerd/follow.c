@@ -24,16 +24,21 @@ static void on_entry(const char *subject, uint64_t sequence, const char *data, s
 	keyring_take(&timerd->keyring, &entry);
 }
 
+static void view_changed(struct timerd *timerd)
+{
+	turns_reconsider(timerd);
+	health_changed(timerd->daemon->health);
+	changed(timerd);
+}
+
 static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 {
-	turns_reconsider(userdata);
-	changed(userdata);
+	view_changed(userdata);
 }
 
 static void on_stale(_unused_ bool stale, void *userdata)
 {
-	turns_reconsider(userdata);
-	changed(userdata);
+	view_changed(userdata);
 }
 
 /* --- the runs */
@@ -123,6 +128,19 @@ void follow_start(struct timerd *timerd)
 
 	timerd->projection = projection_new(timerd->daemon->bus, &options, &ops, timerd);
 	follow_states(timerd);
+	follow_advance(timerd);
+}
+
+/* Requests and runs call follow_is_fresh() first. Only two things rely on deliveries alone: the
+ * checks of the alerts read the facts, and another machine may claim a run and abandon it. */
+void follow_advance(struct timerd *timerd)
+{
+	bool scheduled = false;
+
+	for (struct map_item *i = NULL; (i = map_next(&timerd->timetable.rows, i));)
+		scheduled |= timetable_schedule(i->value) != NULL;
+	stream_follow_set_quiet(timerd->states, !scheduled);
+	projection_set_facts_quiet(timerd->projection, !alerts_count(timerd->alerts));
 }
 
 bool follow_is_fresh(struct timerd *timerd, uint64_t since_usec)

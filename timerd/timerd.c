@@ -44,6 +44,7 @@ static void on_advance(void *userdata)
 	struct timerd *timerd = userdata;
 
 	timer_disarm(timerd->wake);
+	follow_advance(timerd);
 	turns_advance(timerd);
 	tasks_advance(timerd);
 	alerts_advance(timerd->alerts);

@@ -90,6 +90,8 @@ struct timerd {
 /* --- follow.c */
 
 void follow_start(struct timerd *timerd);
+/* Turns off the heartbeats that are not needed; call it after every event. */
+void follow_advance(struct timerd *timerd);
 /* Takes the entry if it has the runs of a schedule, and is newer than the known one. */
 void follow_take_state(struct timerd *timerd, const struct stream_entry *entry);
 /* Whether the view is known to have everything that the store had at `since_usec` (boot-time
@@ -203,6 +205,7 @@ void schedules_output(struct task *task);
 
 struct alerts *alerts_new(struct timerd *timerd);
 void alerts_free(struct alerts *alerts);
+size_t alerts_count(const struct alerts *alerts);
 /* Takes an entry of the projection, and returns whether it is that of an alert. */
 bool alerts_take(struct alerts *alerts, const struct stream_entry *entry);
 /* Starts or ends the checks, as the alerts require; call it after every event. */

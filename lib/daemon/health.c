@@ -97,6 +97,8 @@ static void check(struct health *health)
 	problem_list_clear(&health->list);
 	health->list = list;
 	notify(health);
+	if (list.n_problems)
+		health_changed(health);
 }
 
 static void on_poll(void *userdata)
@@ -109,8 +111,8 @@ static void on_poll(void *userdata)
 	if (health->polls++ % FILES_POLLS == 0)
 		check_files(health);
 	check(health);
-	timer_arm(health->poll,
-		  ops && ops->idle_usec && !health->list.n_problems ? ops->idle_usec : POLL_USEC);
+	if (!ops || !ops->no_idle_polls)
+		timer_arm(health->poll, POLL_USEC);
 }
 
 static void on_start(void *userdata)
@@ -153,6 +155,11 @@ void health_start(struct health *health)
 	timer_arm(health->poll, POLL_USEC);
 }
 
+void health_changed(struct health *health)
+{
+	timer_arm_within(health->poll, POLL_USEC);
+}
+
 void health_ready(struct health *health)
 {
 	health->start_checks = 0;
@@ -165,6 +172,7 @@ void health_set_bus(struct health *health, const struct failure *failure)
 	failure_clear(&health->bus);
 	if (failure)
 		failure_copy(&health->bus, failure);
+	health_changed(health);
 }
 
 void health_set_activity(struct health *health, const char *activity)

@@ -14,9 +14,12 @@ struct health_ops {
 	void (*check)(struct problem_list *list, void *userdata);
 	/* Called every second before `check`, to poll state that no event reports. May be NULL. */
 	void (*poll)(void *userdata);
-	/* If set, replaces that second while the daemon has no problem. */
-	uint64_t idle_usec;
+	/* While the daemon has no problem, only requests and health_changed() cause a check. */
+	bool no_idle_polls;
 };
+
+/* Runs the checks within a second. */
+void health_changed(struct health *health);
 
 /* Only lib/daemon/daemon.c calls the functions below. */
 

@@ -44,6 +44,7 @@ struct part {
 	struct map mirrored;	      /* subject → struct pending, from the mirror */
 	struct map withheld;	      /* subject → struct pending; see withholds() */
 	bool loaded;		      /* the reader has a complete view of the stream */
+	bool quiet;		      /* see stream_follow_set_quiet() */
 	bool replacing;		      /* `arrived` will replace the whole view */
 	uint64_t ready;	    /* every entry up to this sequence is in `items` or in `arrived` */
 	int64_t generation; /* generation of the reader's view */
@@ -381,6 +382,10 @@ static void on_store_lost(const struct failure *why, void *userdata)
 			    why->code == FAILURE_REFUSED ? why->hint : "");
 	free(part->why);
 	part->why = xstrdup(why->message);
+	/* The same fault may have ended the consumer of a quiet follower. */
+	for (struct part *other = NULL; !p->stale_since && (other = next_part(p, other));)
+		if (other->quiet && part_is_live(other))
+			stream_follow_kick(other->store);
 	if (!earlier_part_failed(part))
 		now_stale(p, why->message, why->hint);
 }
@@ -415,6 +420,7 @@ static void follow_store(struct part *part, const struct stream_seen *mirror)
 	stream_follow_free(part->store);
 	on_store_restart(part);
 	part->store = stream_follow_new(part->projection->bus, &options, &store_ops, part);
+	stream_follow_set_quiet(part->store, part->quiet);
 }
 
 /* --- the local mirror */
@@ -641,6 +647,15 @@ void projection_check(struct projection *p)
 	for (struct part *part = NULL; (part = next_part(p, part));)
 		if (part->store)
 			stream_follow_check(part->store);
+}
+
+void projection_set_facts_quiet(struct projection *p, bool quiet)
+{
+	struct part *facts = &p->parts[1];
+
+	facts->quiet = quiet;
+	if (facts->store)
+		stream_follow_set_quiet(facts->store, quiet);
 }
 
 void projection_reattach(struct projection *p)

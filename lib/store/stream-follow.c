@@ -20,6 +20,8 @@
 #define LAG_USEC 1000000ull
 #define LAG_ONCE_MAX 5		/* how many times a `once` follower replaces a lagging consumer */
 #define VERIFY_USEC 30000000ull /* interval between checks against the leader while live */
+/* Both intervals of a quiet follower; the server allows no flow control without heartbeats. */
+#define QUIET_USEC (24ull * 3600 * 1000000)
 
 /* Flow control needs a subscription that the store propagates to every machine. Flow control is
  * therefore disabled if the stream is at most this large, or if the consumer is at most this many
@@ -40,6 +42,7 @@ struct stream_follow {
 	enum stream_from from;
 	uint64_t start; /* first sequence to deliver; 0 if not known yet, or no lower bound */
 	uint64_t heartbeat_usec;
+	bool quiet;
 	bool once;
 	bool headers_only;
 	const struct stream_follow_ops *ops;
@@ -76,6 +79,11 @@ struct stream_follow {
 };
 
 static void attach(void *userdata);
+
+static uint64_t heartbeat_usec(const struct stream_follow *f)
+{
+	return f->quiet ? QUIET_USEC : f->heartbeat_usec;
+}
 
 static void consumer_delete(struct stream_follow *f)
 {
@@ -172,7 +180,7 @@ static void on_silence(void *userdata)
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 
 	failure_set(&why, FAILURE_NO_QUORUM, NEXT_STATUS, "no heartbeat from %s for %llu s",
-		    f->stream, (unsigned long long)(f->heartbeat_usec * 5 / 2 / 1000000));
+		    f->stream, (unsigned long long)(heartbeat_usec(f) * 5 / 2 / 1000000));
 	f->retry_usec = 0;
 	lost(f, &why);
 }
@@ -206,7 +214,7 @@ static void check_complete(struct stream_follow *f)
 		return;
 	}
 	timer_disarm(f->lag);
-	timer_arm(f->verify, VERIFY_USEC);
+	timer_arm(f->verify, f->quiet ? QUIET_USEC : VERIFY_USEC);
 	f->live = true;
 	f->checking = false;
 	f->checked_usec = f->asked_usec;
@@ -233,8 +241,9 @@ static void on_lag(void *userdata)
 		lag_arm(f);
 		return;
 	}
-	/* The next consumer may be on another replica. */
-	if (f->once && f->lags++ < LAG_ONCE_MAX) {
+	/* The next consumer may be on another replica. A quiet follower's may have ended long ago.
+	 */
+	if ((f->once && f->lags++ < LAG_ONCE_MAX) || (f->quiet && f->live)) {
 		stream_follow_kick(f);
 		return;
 	}
@@ -353,7 +362,7 @@ static void on_delivery(const struct bus_message *message, void *userdata)
 	int64_t size;
 	int status = bus_status(message);
 
-	timer_arm(f->silence, f->heartbeat_usec * 5 / 2);
+	timer_arm(f->silence, heartbeat_usec(f) * 5 / 2);
 	if (status == 100) {
 		on_control(f, message);
 		return;
@@ -419,7 +428,7 @@ static void create(struct stream_follow *f)
 		.filters = f->filters,
 		.last_per_subject = f->from == STREAM_FROM_LAST_PER_SUBJECT,
 		.start = f->last ? f->last + 1 : f->start,
-		.heartbeat_usec = f->heartbeat_usec,
+		.heartbeat_usec = heartbeat_usec(f),
 		.headers_only = f->headers_only,
 		.no_flow_control = lacks_little(f),
 	};
@@ -444,7 +453,7 @@ static void create(struct stream_follow *f)
 	more = filter ? xasprintf("%s.%s", f->consumer, filter) : xstrdup(f->consumer);
 	api = stream_api(f->domain, "CONSUMER.CREATE", f->stream, more);
 	text = json_text(request);
-	timer_arm(f->silence, f->heartbeat_usec * 5 / 2);
+	timer_arm(f->silence, heartbeat_usec(f) * 5 / 2);
 	bus_request(f->bus, api, NULL, text, strlen(text), ATTACH_USEC, on_created, f,
 		    &f->creation);
 	bus_request_idempotent(f->creation, api, text);
@@ -549,6 +558,15 @@ void stream_follow_kick(struct stream_follow *f)
 {
 	detach(f);
 	timer_arm(f->retry, 0);
+}
+
+void stream_follow_set_quiet(struct stream_follow *f, bool quiet)
+{
+	if (f->quiet == quiet)
+		return;
+	f->quiet = quiet;
+	if (f->consumer)
+		stream_follow_kick(f);
 }
 
 void stream_follow_check(struct stream_follow *f)

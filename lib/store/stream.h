@@ -157,6 +157,9 @@ void stream_follow_free(struct stream_follow *follow);
 DEFINE_CLEANUP(struct stream_follow, stream_follow_free);
 /* Reattaches immediately, resuming after the last delivered sequence. */
 void stream_follow_kick(struct stream_follow *follow);
+/* A quiet follower gets its entries, but has heartbeats and checks only once a day. It may thus
+ * have lost its consumer, and its reader must call stream_follow_check() before it acts. */
+void stream_follow_set_quiet(struct stream_follow *follow, bool quiet);
 /* Checks the follower against the leader's last entries now, then calls `reached`, or reattaches if
  * entries are missing. A follower that is not attached retries at once. */
 void stream_follow_check(struct stream_follow *follow);

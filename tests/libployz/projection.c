@@ -545,6 +545,24 @@ static void test_lost_facts(void)
 	end();
 }
 
+static void test_quiet_facts(void)
+{
+	begin();
+	put(intent, A, "x");
+	start();
+	projection_set_facts_quiet(projection, true);
+	store_run();
+	ok(strstr(store_last_creation, "\"idle_heartbeat\":86400000000000"),
+	   "the follower of the facts can be quiet from the start");
+	forget();
+	store_forget_consumers();
+	put(facts, F, "y");
+	store_pass(S(14));
+	ok(strstr(seen.text, "fa=1y") && projection_is_live(projection),
+	   "its consumer is replaced when another follower has lost its own");
+	end();
+}
+
 int main(void)
 {
 	blocks_begin();
@@ -559,5 +577,6 @@ int main(void)
 	test_status();
 	test_reason();
 	test_attach_again();
+	test_quiet_facts();
 	return tap_done();
 }

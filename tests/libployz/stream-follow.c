@@ -506,6 +506,36 @@ static void test_silence(void)
 	follow_end();
 }
 
+static void test_quiet(void)
+{
+	size_t infos = 0;
+
+	follow_begin();
+	fill();
+	start(STREAM_FROM_LAST_PER_SUBJECT, members);
+	stream_follow_set_quiet(follow, true);
+	store_run();
+	ok(strstr(store_last_creation, "\"idle_heartbeat\":86400000000000"),
+	   "a quiet follower asks for one heartbeat a day");
+	forget();
+	put(A);
+	store_run();
+	ok(has_heard("6 "), "it gets its entries");
+	infos = store_n_infos;
+	store_forget_consumers();
+	put(A);
+	store_pass(S(3600));
+	ok(losses == 0 && store_n_infos == infos, "it neither checks nor misses a heartbeat");
+	stream_follow_check(follow);
+	store_pass(S(1));
+	ok(has_heard("7 L7 ") && losses == 0, "a check replaces a lost consumer without a report");
+	stream_follow_set_quiet(follow, false);
+	store_run();
+	ok(strstr(store_last_creation, "\"idle_heartbeat\":5000000000,"),
+	   "the heartbeats return when it is no longer quiet");
+	follow_end();
+}
+
 static bool attaches_with_flow_control(void)
 {
 	stream_follow_kick(follow);
@@ -540,6 +570,7 @@ int main(void)
 	test_verify();
 	test_check();
 	test_silence();
+	test_quiet();
 	test_flow_control();
 	return tap_done();
 }
