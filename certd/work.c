@@ -201,11 +201,6 @@ static void advance(struct task *task)
 		work->run = attempt_start(task, host->host, issuer);
 }
 
-static int64_t clock_offset_usec(void)
-{
-	return (int64_t)(time_now_usec() - boot_now_usec());
-}
-
 struct work *work_new(struct certd *certd)
 {
 	struct work *work = xcalloc(1, sizeof(*work));

@@ -52,11 +52,6 @@ static const struct projection_ops projection_ops = {
 	.settled = on_settled,
 };
 
-static int compare_names(const void *a, const void *b)
-{
-	return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
 bool leased_members(const struct leased *leased, char ***ret)
 {
 	const struct map_item *item = NULL;
@@ -64,8 +59,7 @@ bool leased_members(const struct leased *leased, char ***ret)
 
 	while ((item = map_next(&leased->members, item)))
 		strv_push(&members, xstrdup(item->key));
-	if (members)
-		qsort(members, strv_count(members), sizeof(char *), compare_names);
+	strv_sort(members);
 	*ret = members;
 	return projection_is_live(leased->projection);
 }

@@ -17,11 +17,6 @@ struct clock_vote {
 	int64_t offset_usec; /* of the wall clock from the boot-time clock, at the vote */
 };
 
-static int64_t offset_usec(void)
-{
-	return (int64_t)(time_now_usec() - boot_now_usec());
-}
-
 static bool agrees(uint64_t other_usec)
 {
 	return llabs((int64_t)(other_usec - time_now_usec())) <= CHECK_CLOCK_USEC;
@@ -84,7 +79,7 @@ static void start(struct clock_vote *vote)
 	_cleanup_(strv_freep) char **voters = NULL;
 
 	vote->agreeing = vote->differing = 0;
-	vote->offset_usec = offset_usec();
+	vote->offset_usec = clock_offset_usec();
 	for (struct map_item *i = NULL; (i = map_next(&timerd->keyring.members, i));)
 		if (!streq(i->key, timerd->machine) && strv_count(voters) < VOTERS_MAX)
 			strv_push(&voters, xstrdup(i->key));
@@ -97,7 +92,7 @@ static void start(struct clock_vote *vote)
 
 static bool has_jumped(const struct clock_vote *vote)
 {
-	return llabs(offset_usec() - vote->offset_usec) > (int64_t)SECOND_USEC;
+	return llabs(clock_offset_usec() - vote->offset_usec) > (int64_t)SECOND_USEC;
 }
 
 enum clock_verdict clock_verdict(struct clock_vote *vote)

@@ -208,7 +208,7 @@ static void decide(struct timerd *timerd, struct turn *turn, const struct timeta
 void turns_advance(struct timerd *timerd)
 {
 	const uint64_t now_usec = boot_now_usec();
-	const int64_t offset_usec = (int64_t)(time_now_usec() - now_usec);
+	const int64_t offset_usec = clock_offset_usec();
 
 	if (llabs(offset_usec - timerd->offset_usec) > (int64_t)SECOND_USEC) {
 		timerd->offset_usec = offset_usec;

@@ -481,6 +481,28 @@ char *strv_join(char *const *v, const char *separator)
 	return strbuf_steal(&b);
 }
 
+static int compare_strings(const void *a, const void *b)
+{
+	return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+void strv_sort(char **v)
+{
+	if (v)
+		qsort(v, strv_count(v), sizeof(*v), compare_strings);
+}
+
+char *strv_find_invalid(char *const *v)
+{
+	for (; v && *v; v++) {
+		_cleanup_free_ char *valid = str_valid(*v, strlen(*v));
+
+		if (!streq(valid, *v))
+			return steal(valid);
+	}
+	return NULL;
+}
+
 char **strv_split(const char *s, const char *separators)
 {
 	char **v = NULL;

@@ -96,6 +96,11 @@ void strv_push_unique(char ***v, char *s);
 /* Like strv_push(), in amortised constant time. The list must have been built only with this
  * function; *count is its length. */
 void strv_add(char ***v, size_t *count, char *s);
+/* Sorts the list by the bytes of its strings. */
+void strv_sort(char **v);
+/* Returns the first string that is not UTF-8, converted by str_valid(), or NULL if there is none.
+ * The caller owns the result. */
+char *strv_find_invalid(char *const *v);
 char *strv_join(char *const *v, const char *separator);
 /* Splits `s` at each byte in `separators`; empty parts are dropped. */
 char **strv_split(const char *s, const char *separators);

@@ -61,7 +61,7 @@ static void check_files(struct health *health)
 /* The start of a problem moves with a jump of the wall clock, so that its age stays true. */
 static void follow_clock(struct health *health)
 {
-	const int64_t offset_usec = (int64_t)(time_now_usec() - boot_now_usec());
+	const int64_t offset_usec = clock_offset_usec();
 	const int64_t jump_usec = offset_usec - health->offset_usec;
 
 	health->offset_usec = offset_usec;
