@@ -131,6 +131,8 @@ DEFINE_MODEL(capture_request);
 #define VERB_BRANCH "branch"
 #define VERB_RESTORE "restore"
 #define VERB_SCALE "scale"
+/* No operator has seen such a revision, so a rollback does not count it. */
+#define VERB_SCHEDULED_SCALE VERB_SCALE "-scheduled"
 #define VERB_SNAPSHOT "snapshot"
 
 /* leased.deploy, and every other request that starts a rollout */

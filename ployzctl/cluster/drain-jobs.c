@@ -63,7 +63,7 @@ struct drain_job *drain_job_add(struct drain *drain, const struct head *head)
 static void attempt_clear(struct drain_job *job)
 {
 	bus_request_cancelp(&job->request);
-	follow_free(steal(job->follow));
+	follow_chain_free(steal(job->follow));
 	head_free(steal(job->head));
 	release_free(steal(job->release));
 	plan_free(steal(job->plan));
@@ -115,7 +115,7 @@ static void on_interrupted(void *userdata)
 	for (struct map_item *i = NULL; (i = map_next(&drain->jobs, i));) {
 		const struct drain_job *job = i->value;
 
-		if (!job->deploy || follow_is_waiting(job->follow))
+		if (!job->deploy || follow_is_waiting(follow_chain_first(job->follow)))
 			continue;
 		terminal_line(stderr,
 			      "ployzctl: detached while deploy %s of namespace %s continues; run "
@@ -154,7 +154,7 @@ static void take_record(struct drain_job *job, const struct deploy *record)
 static void on_ended(int exit_code, const struct deploy *record, void *userdata)
 {
 	struct drain_job *job = userdata;
-	const struct failure *failure = follow_failure(job->follow);
+	const struct failure *failure = follow_failure(follow_chain_first(job->follow));
 
 	if (!failure)
 		take_record(job, record);
@@ -187,7 +187,7 @@ static void watch(struct drain_job *job, const struct deploy_request *request)
 		terminal_line(stderr, "%s: %sdeploy %s", job->first->ns,
 			      request ? "" : "waiting for the earlier ", job->deploy);
 	job->state = DRAIN_BUSY;
-	job->follow = follow_new(ctl, &options, on_ended, job);
+	job->follow = follow_chain_new(ctl, &options, on_ended, job);
 }
 
 /* --- planning */

@@ -32,7 +32,7 @@ struct drain_job {
 	bool refused; /* leased or an agentd refused the deploy before it had any effect */
 	struct bus_request *request;
 	char *deploy; /* id of the deploy that is being followed */
-	struct follow *follow;
+	struct follow_chain *follow;
 };
 struct drain {
 	struct ployzctl *ctl;

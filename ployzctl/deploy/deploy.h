@@ -139,6 +139,18 @@ bool waiting_postpones(struct ployzctl *ctl, struct waiting *waiting, const char
 /* Whether the verb must make another attempt; the condition of its loop. */
 bool waiting_repeats(const struct ployzctl *ctl, struct waiting *waiting);
 
+/* --- lease-poll.c: the same wait in the event loop */
+
+struct lease_poll;
+/* `held`: the time is over. `view` is NULL if leased has not answered. */
+typedef void (*lease_poll_fn)(bool held, const struct lease_view *view, void *userdata);
+/* Borrows its arguments. `fn` is called once after each lease_poll_start(). */
+struct lease_poll *lease_poll_new(struct ployzctl *ctl, struct waiting *waiting,
+				  const char *machine, char *ns, lease_poll_fn fn, void *userdata);
+void lease_poll_start(struct lease_poll *poll);
+void lease_poll_stop(struct lease_poll *poll);
+void lease_poll_free(struct lease_poll *poll);
+
 /* --- follow.c */
 
 struct follow_options {
@@ -160,18 +172,28 @@ struct follow_options {
 };
 struct follow;
 /* Called when the deploy has ended or is no longer followed. `record` is the last record received,
- * or NULL. */
+ * or NULL; it is valid until the follow is freed. */
 typedef void (*follow_fn)(int exit_code, const struct deploy *record, void *userdata);
-/* Submits the request, follows the deploy to its end, and restarts its `followers`. `fn` is called
- * once. */
+/* Submits the request, and follows the deploy to its end. `fn` is called once. */
 struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *options, follow_fn fn,
 			  void *userdata);
 /* Returns why the deploy is no longer followed, or NULL if its record has the outcome. */
 const struct failure *follow_failure(const struct follow *follow);
 /* Whether no deploy is running, because the request waits for the lease. */
 bool follow_is_waiting(const struct follow *follow);
+/* Makes a signal end this follow, even if it is `shared`. */
+void follow_take_signals(struct follow *follow);
 void follow_free(struct follow *follow);
-/* Follows one deploy, and blocks until it ends. Returns the exit code. *ret_record, which the
+
+/* --- follow-chain.c: a deploy, and the restarts of its `followers` */
+
+struct follow_chain;
+/* Like follow_new(), but `fn` is called after the restarts. */
+struct follow_chain *follow_chain_new(struct ployzctl *ctl, const struct follow_options *options,
+				      follow_fn fn, void *userdata);
+const struct follow *follow_chain_first(const struct follow_chain *chain);
+void follow_chain_free(struct follow_chain *chain);
+/* Follows one chain, and blocks until it ends. Returns the exit code. *ret_record, which the
  * caller owns, is the last record received, or NULL; `ret_record` may be NULL. */
 int follow_run(struct ployzctl *ctl, const struct follow_options *options,
 	       struct deploy **ret_record);
@@ -254,9 +276,6 @@ void differences_clear(struct differences *differences);
 void differences_print(FILE *to, const struct differences *differences);
 
 /* --- deploy.c: the int functions return 0, or an exit code after printing an error */
-
-/* No operator has seen such a revision, so a rollback does not count it. */
-#define VERB_SCHEDULED_SCALE VERB_SCALE "-scheduled"
 
 /* A deploy of any verb. The shared options, such as --why, are those in ctl->options. */
 struct deploy_task {

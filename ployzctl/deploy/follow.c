@@ -37,86 +37,14 @@ struct follow {
 	struct deploy_request *resend; /* a copy of the request if it may be sent again */
 	struct waiting *waiting;       /* the caller's, or `own_waiting` */
 	struct waiting own_waiting;
-	struct timer *lease_poll;
+	struct lease_poll *lease_poll;
 	bool waits; /* the request was refused, and the lease is being polled */
-
-	struct follow *restarts[2]; /* of the record's `followers` and `unready_followers` */
-	int code;		    /* the result so far, while they run */
 };
 
 static void poll_record(void *userdata);
 static bool begin_wait(struct follow *f, const struct deploy *record);
 
 /* --- completion */
-
-static void restart_followers(struct follow *f);
-
-static void name_unrestarted(const char *ns, char *const *services)
-{
-	for (; services && *services; services++)
-		terminal_line(stderr,
-			      "ployzctl: service %s is not restarted yet; after that deploy, run "
-			      "`ployzctl restart %s/%s`",
-			      *services, ns, *services);
-}
-
-static void on_restarted(int exit_code, _unused_ const struct deploy *record, void *userdata)
-{
-	struct follow *f = userdata;
-
-	if (f->ctl->signalled) {
-		char **const groups[] = { f->record->followers, f->record->unready_followers };
-
-		for (size_t i = 0; i < ARRAY_SIZE(groups); i++)
-			if (!f->restarts[i] || f->restarts[i]->waits)
-				name_unrestarted(f->record->ns, groups[i]);
-		f->fn(f->code ?: exit_code, f->record, f->userdata);
-		return;
-	}
-	if (exit_code) {
-		terminal_line(stderr,
-			      "ployzctl: deploy %s is committed, but the restart after it has "
-			      "failed; correct that, then run `ployzctl restart %s/SERVICE`",
-			      f->deploy, f->record->ns);
-		f->code = f->code ? f->code : EXIT_NO;
-	}
-	restart_followers(f);
-}
-
-/* Those that were not ready come last and apart, because their failure must not undo the others. */
-static void restart_followers(struct follow *f)
-{
-	char **const groups[] = { f->record->followers, f->record->unready_followers };
-	_cleanup_free_ char *id = id_new(), *why = xasprintf("follows deploy %s", f->deploy);
-	struct relocation relocation = { .slot = -1 };
-	const struct deploy_request request = { .deploy = id,
-						.ns = f->record->ns,
-						.verb = (char *)"restart",
-						.from = (char *)f->ctl->machine,
-						.why = why,
-						.plan_seq = -1,
-						.relocation = &relocation };
-	const struct follow_options options = { .request = &request,
-						.subject = SUBJECT_MIGRATE,
-						.deploy = id,
-						.ns = request.ns,
-						.machine = f->machine,
-						.report = true,
-						.shared = f->shared || f->ctl->options.json };
-
-	for (size_t i = 0; i < ARRAY_SIZE(groups); i++) {
-		_cleanup_free_ char *names = strv_join(groups[i], ", ");
-
-		if (!groups[i] || f->restarts[i])
-			continue;
-		relocation.restart = groups[i];
-		terminal_line(stderr, "deploy %s restarts %s of namespace %s", id, names,
-			      request.ns);
-		f->restarts[i] = follow_new(f->ctl, &options, on_restarted, f);
-		return;
-	}
-	f->fn(f->code, f->record, f->userdata);
-}
 
 static void finish(struct follow *f, int code)
 {
@@ -127,12 +55,8 @@ static void finish(struct follow *f, int code)
 		live_end(f->live, NULL);
 	timer_disarm(f->quiet);
 	timer_disarm(f->tick);
-	timer_disarm(f->lease_poll);
-	f->code = code;
-	if (f->submitted && f->record && !failure_is_set(&f->failure))
-		restart_followers(f);
-	else
-		f->fn(code, f->record, f->userdata);
+	lease_poll_stop(f->lease_poll);
+	f->fn(code, f->record, f->userdata);
 }
 
 static void give_up(struct follow *f, const struct failure *failure)
@@ -470,7 +394,7 @@ static bool begin_wait(struct follow *f, const struct deploy *record)
 	f->waits = true;
 	bus_request_cancelp(&f->request);
 	timer_disarm(f->quiet);
-	timer_arm(f->lease_poll, WAITING_POLL_USEC);
+	lease_poll_start(f->lease_poll);
 	return true;
 }
 
@@ -503,18 +427,12 @@ static void end_wait(struct follow *f, const struct lease_view *view)
 	finish_record(f, record);
 }
 
-static void on_lease(const struct failure *failure, void *answer, void *userdata)
+static void on_lease(bool held, const struct lease_view *view, void *userdata)
 {
 	struct follow *f = userdata;
 
-	f->request = NULL;
-	if (f->ended)
-		return;
-	if (waiting_is_held(f->ctl, f->waiting, failure, answer)) {
-		if (waiting_is_over(f->ctl, f->waiting))
-			end_wait(f, failure ? NULL : answer);
-		else
-			timer_arm(f->lease_poll, WAITING_POLL_USEC);
+	if (held) {
+		end_wait(f, view);
 	} else if (f->resend) {
 		resend(f);
 	} else {
@@ -526,14 +444,6 @@ static void on_lease(const struct failure *failure, void *answer, void *userdata
 		error_to_failure(f->record->failure, &f->failure);
 		finish(f, failure_exit((enum failure_code)f->failure.code));
 	}
-}
-
-static void poll_lease(void *userdata)
-{
-	struct follow *f = userdata;
-
-	bus_ask(f->ctl->bus, SUBJECT_LEASE_SHOW, f->machine, &(struct lease_ref){ .ns = f->ns },
-		REQUEST_USEC, on_lease, f, &f->request);
 }
 
 bool follow_is_waiting(const struct follow *f)
@@ -555,9 +465,6 @@ static void on_interrupted(void *userdata)
 {
 	struct follow *f = userdata;
 
-	for (size_t i = 0; f->ended && i < ARRAY_SIZE(f->restarts); i++)
-		if (f->restarts[i] && !f->restarts[i]->ended)
-			f = f->restarts[i];
 	if (f->waits) {
 		terminal_newline(stderr);
 		terminal_line(stderr,
@@ -573,6 +480,12 @@ static void on_interrupted(void *userdata)
 		"ployzctl: detached while deploy %s continues; run `ployzctl deploy attach %s`",
 		f->deploy, f->deploy);
 	finish(f, EXIT_NO);
+}
+
+void follow_take_signals(struct follow *f)
+{
+	f->ctl->interrupted = on_interrupted;
+	f->ctl->interrupted_data = f;
 }
 
 /* --- construction */
@@ -614,15 +527,13 @@ struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *opt
 	f->waiting = options->replan ?: &f->own_waiting;
 	if (options->request && ctl->options.wait && !options->replan)
 		f->resend = codec_copy(&deploy_request_schema, options->request);
-	f->lease_poll = timer_new(ctl->loop, poll_lease, f);
+	f->lease_poll = lease_poll_new(ctl, f->waiting, f->machine, f->ns, on_lease, f);
 	f->quiet = timer_new(ctl->loop, poll_record, f);
 	f->tick = timer_new(ctl->loop, on_tick, f);
 	f->log_end = deferred_new(ctl->loop, on_log_end, f);
 	open_display(f);
-	if (!f->shared) {
-		ctl->interrupted = on_interrupted;
-		ctl->interrupted_data = f;
-	}
+	if (!f->shared)
+		follow_take_signals(f);
 	submit(f, options->request);
 	return f;
 }
@@ -635,15 +546,13 @@ void follow_free(struct follow *f)
 		f->ctl->interrupted = NULL;
 		f->ctl->interrupted_data = NULL;
 	}
-	for (size_t i = 0; i < ARRAY_SIZE(f->restarts); i++)
-		follow_free(f->restarts[i]);
 	bus_request_cancelp(&f->request);
 	bus_subscription_free(f->progress);
 	stream_follow_free(f->log);
 	deferred_free(f->log_end);
 	timer_free(f->quiet);
 	timer_free(f->tick);
-	timer_free(f->lease_poll);
+	lease_poll_free(f->lease_poll);
 	deploy_request_free(f->resend);
 	live_free(f->live);
 	deploy_free(f->record);
@@ -652,33 +561,4 @@ void follow_free(struct follow *f)
 	free(f->ns);
 	free(f->machine);
 	free(f);
-}
-
-/* --- following one deploy with a blocking call */
-
-struct result {
-	bool done;
-	int code;
-};
-
-static void on_result(int exit_code, _unused_ const struct deploy *record, void *userdata)
-{
-	*(struct result *)userdata = (struct result){ true, exit_code };
-}
-
-int follow_run(struct ployzctl *ctl, const struct follow_options *options,
-	       struct deploy **ret_record)
-{
-	struct result result = { .done = false };
-	struct follow *f;
-
-	if (ctl->ended)
-		return ctl->exit_code;
-	f = follow_new(ctl, options, on_result, &result);
-	if (await_flag(ctl, &result.done) < 0)
-		result.code = ctl->exit_code;
-	else if (ret_record)
-		*ret_record = steal(f->record);
-	follow_free(f);
-	return result.code;
 }

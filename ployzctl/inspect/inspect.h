@@ -70,6 +70,17 @@ struct status {
 
 /* Returns all problems. The caller owns the list. */
 struct problem_list *status_problems(const struct status *status);
+
+/* --- status-daemons.c (pure) */
+
+void status_firewall_problems(const struct status *status, struct problem_list *problems);
+/* Adds the problems of machines, their links and their daemons. */
+void status_daemon_problems(const struct status *status, struct problem_list *problems);
+/* Returns the next step for a store that does not answer. */
+struct next_step status_outage_step(const struct status *status);
+/* Makes a step say so if it must be taken on another machine. */
+struct next_step status_on_machine(const struct status *status, const char *machine,
+				   struct next_step next);
 /* Returns the problems that a daemon reports, or NULL if its answer has no valid list. The caller
  * owns the list. */
 struct problem_list *status_reported(const struct observed *observed);

@@ -65,7 +65,7 @@ cat >"$work/loops" <<'END'
 await.c runs the session's loop for every blocking call
 cluster/drain-jobs.c deploys several namespaces at once
 daily/forward.c passes on several connections at once
-deploy/follow.c follows the progress of a deploy
+deploy/follow-chain.c follows the progress of a deploy
 dev/dev.c supervises the development cluster
 inspect/events.c follows the log
 inspect/logs.c follows the output of containers

@@ -1,0 +1,393 @@
+/* Derives the problems of machines and their daemons from their answers to `ployzctl status`
+ * (pure). */
+#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/older.h"
+
+/* --- the store's machines */
+
+#define NEXT_ELECTION \
+	"it may be electing a leader; if it is still down in 30 s, run `ployzctl quorum show`"
+
+/* Returns the count `key` ("machines" or "reachable") from the status of a meshd, or 0 for other
+ * daemons. */
+static int64_t mesh_count(const struct observed *observed, const char *key)
+{
+	return json_integer_value(json_object_get(json_object_get(observed->answer, "mesh"), key));
+}
+
+/* Returns the quorum according to the local meshd, or NULL if that meshd does not answer. */
+static struct quorum *status_quorum(const struct status *status)
+{
+	void *quorum = NULL;
+
+	for (size_t i = 0; !quorum && i < status->n_observed; i++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+		if (streq(status->observed[i].machine, status->ctl->local))
+			codec_decode_new(&quorum_schema,
+					 json_object_get(status->observed[i].answer, "quorum"),
+					 CODEC_LENIENT, &quorum, &failure);
+	}
+	return quorum;
+}
+
+/* Whether the mesh reaches so many machines that a majority of the store's machines must be up. A
+ * recovery is then refused, and not needed. */
+static bool majority_is_up(const struct status *status, const struct quorum *quorum)
+{
+	for (size_t i = 0; quorum && i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+		int64_t away = mesh_count(o, "machines") - mesh_count(o, "reachable");
+
+		if (streq(o->machine, status->ctl->local) && mesh_count(o, "machines"))
+			return 2 * away < (int64_t)quorum->n_seats;
+	}
+	return false;
+}
+
+struct next_step status_outage_step(const struct status *status)
+{
+	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
+	_cleanup_(next_step_clear) struct next_step restart = next_restart("store");
+
+	if (!quorum || quorum->n_seats <= 1)
+		return next_step_new("on the machine that runs the store, %s", restart.text);
+	if (majority_is_up(status, quorum))
+		return next_step_new(NEXT_ELECTION);
+	return next_step_new("run `ployzctl quorum show` to see which of its machines answer");
+}
+
+/* --- daemons */
+
+struct problem_list *status_reported(const struct observed *observed)
+{
+	struct problem_list *list;
+	void *decoded = NULL;
+
+	if (!json_is_array(json_object_get(observed->answer, "problems")) ||
+	    codec_decode_new(&problem_list_schema, observed->answer, CODEC_LENIENT, &decoded,
+			     NULL) < 0)
+		return NULL;
+	list = decoded;
+	for (size_t i = 0; i < list->n_problems; i++)
+		older_text_complete(&list->problems[i]);
+	return list;
+}
+
+/* Whether --machine names a machine that is not in the cluster. */
+static bool is_unknown_machine(const struct status *status, const char *machine)
+{
+	const struct snapshot *snapshot = status->snapshot;
+
+	for (size_t i = 0; i < snapshot->n_members; i++)
+		if (streq(snapshot->members[i]->id, machine))
+			return false;
+	return streq(status->ctl->options.machine, machine);
+}
+
+/* Whether the machine is down or disconnected, that is, none of its daemons answers. */
+static bool is_unreachable(const struct status *status, const char *machine)
+{
+	size_t asked = 0;
+
+	for (size_t i = 0; i < status->n_observed; i++) {
+		if (!streq(status->observed[i].machine, machine))
+			continue;
+		if (status->observed[i].answer)
+			return false;
+		asked++;
+	}
+	return asked > 1;
+}
+
+/* Whether this machine can reach neither the store nor any other machine. Either the network has
+ * failed, or the machine was removed while it was offline; the two cases cannot be distinguished
+ * here. */
+static bool is_isolated(const struct status *status)
+{
+	bool others = false;
+
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+
+		if (mesh_count(o, "reachable") > 0)
+			return false;
+		if (streq(o->machine, status->ctl->local))
+			continue;
+		if (!is_unreachable(status, o->machine))
+			return false;
+		others = true;
+	}
+	return others && status->snapshot->mirror;
+}
+
+static bool stores_report_error(const struct status *status, const struct quorum *quorum)
+{
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+
+		if (quorum_seat(quorum, o->machine) &&
+		    json_object_get(json_object_get(o->answer, "quorum"), "error"))
+			return true;
+	}
+	return false;
+}
+
+char *status_store_summary(const struct status *status)
+{
+	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
+	_cleanup_(strv_freep) char **machines = snapshot_machines(status->snapshot);
+	_cleanup_free_ char *seats = quorum ? quorum_machines(quorum) : NULL;
+	size_t count = strv_count(machines), stores = 0;
+
+	if (!quorum)
+		return NULL;
+	/* While the store is unreachable, a machine that does not answer may still be running. */
+	if (status->snapshot->mirror && quorum_size(quorum) > 1)
+		return xasprintf("the store runs on %s; this machine cannot use it", seats);
+	if (stores_report_error(status, quorum) && quorum_size(quorum) > 1)
+		return xasprintf("the store runs on %s; see its problems", seats);
+	for (size_t i = 0; i < quorum->n_seats; i++)
+		stores += !quorum->seats[i].leaving &&
+			  !is_unreachable(status, quorum->seats[i].machine);
+	/* Count only reachable machines, because `quorum set 3` needs three of them. */
+	for (char **machine = machines; count > 2 && *machine; machine++)
+		count -= is_unreachable(status, *machine);
+	return quorum_observed_summary(quorum, count, stores);
+}
+
+/* Reports a machine that does not answer while the store works. Its volumes are named before the
+ * advice to remove it. */
+static void add_removable(const struct status *status, const char *machine, const char *detail,
+			  struct problem_list *problems)
+{
+	_cleanup_(stakes_clear) struct stakes stakes = { NULL, 0, 0 };
+	_cleanup_(strbuf_clear) struct strbuf steps = STRBUF_INIT;
+	_cleanup_free_ char *volumes = NULL, *offers = shortfall_offers(&status->census, machine);
+
+	for (size_t i = 0; i < status->snapshot->n_heads; i++)
+		stakes_add(&stakes, status->snapshot->heads[i].head, machine);
+	volumes = stakes_text(&stakes);
+	strbuf_printf(&steps, "start the machine, or run `ployzctl doctor` there; ");
+	if (offers)
+		strbuf_printf(&steps, "if it is dead, %s; ", offers);
+	if (stakes.instances)
+		strbuf_printf(&steps, "`ployzctl machine drain %s` replaces its instances%s; ",
+			      machine, stakes.binding ? " that have no volume there" : "");
+	if (stakes.instances && shortfall_has_feature(&status->census, FEATURE_SCHEDULES))
+		strbuf_printf(&steps, "after a minute, `ployzctl heal` replaces those that may run "
+				      "twice, and leaves the machine active; ");
+	problem_add(problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF(machine),
+		    next_step_new("%sif it does not return, run `ployzctl machine rm --force %s`%s",
+				  steps.text, machine, volumes ? ", which gives up that data" : ""),
+		    "machine %s does not answer%s%s%s", machine, detail,
+		    volumes ? ", and it holds " : "", volumes ? volumes : "");
+}
+
+/* Whether the machine takes no connection, although the local meshd gets echoes from all others. */
+static bool is_filtered(const struct status *status, const char *machine)
+{
+	for (size_t i = 0; strv_contains(status->silent, machine) && i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+
+		if (streq(o->machine, status->ctl->local) && mesh_count(o, "machines"))
+			return mesh_count(o, "reachable") == mesh_count(o, "machines");
+	}
+	return false;
+}
+
+static void add_unreachable(const struct status *status, const char *machine,
+			    struct problem_list *problems)
+{
+	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
+	const struct snapshot *snapshot = status->snapshot;
+	const struct member *self = snapshot_member(snapshot, status->ctl->local);
+	bool seat = quorum_seat(quorum, machine);
+	_cleanup_free_ char *store =
+		seat ? xasprintf(" (it runs one of the %zu stores)", quorum->n_seats) : NULL;
+
+	/* The machine runs, and the path is reported with its own cure. */
+	if (strv_contains(status->census.narrow, machine))
+		return;
+	if (self && self->life_cycle == MACHINE_REMOVED)
+		problem_add(problems, PROBLEM_MACHINE_REMOVED, OBJECT_OF(status->ctl->local),
+			    next_step_new("run the command on a member"),
+			    "machine %s cannot reach any other machine: it was removed from the "
+			    "cluster",
+			    status->ctl->local);
+	else if (is_filtered(status, machine))
+		problem_add(problems, PROBLEM_MACHINE_FILTERED, OBJECT_OF(machine),
+			    next_step_new("on that machine, accept all input on ployz-mesh, as "
+					  "`ufw allow in on ployz-mesh` does"),
+			    "machine %s answers echoes, but a firewall there drops connections "
+			    "from the mesh",
+			    machine);
+	else if (is_isolated(status))
+		problem_add(problems, PROBLEM_MACHINE_ISOLATED, OBJECT_OF(status->ctl->local),
+			    next_step_new("check that no firewall blocks the mesh's UDP port "
+					  "(51820 by default), then run `ployzctl machine ls` on "
+					  "another machine; if the others have new addresses, run "
+					  "`ployzctl machine endpoint MACHINE ADDRESS`; if all "
+					  "other machines are lost, run `ployzctl recover` here"),
+			    "machine %s cannot reach any other machine: its links are down, or it "
+			    "was removed from the cluster",
+			    status->ctl->local);
+	else if (snapshot->mirror && majority_is_up(status, quorum))
+		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF("machines"),
+			    status_outage_step(status),
+			    "cannot query other machines: the store is unreachable");
+	else if (seat && quorum->n_seats == 1)
+		problem_add(problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF(machine),
+			    next_step_new(
+				    "restart the machine, or run `ployzctl recover` if it is lost"),
+			    "machine %s does not answer (it runs the store)", machine);
+	else if (seat && snapshot->mirror)
+		problem_add(problems, PROBLEM_STORE_NO_QUORUM, NULL,
+			    next_step_new("start the machines that `ployzctl quorum show` cannot "
+					  "reach, or run `ployzctl recover` if they are lost"),
+			    "the store has no quorum");
+	else if (snapshot->mirror)
+		problem_add(
+			problems, PROBLEM_CHECK_FAILED, OBJECT_OF("machines"),
+			next_step_new(
+				"run `ployzctl machine rtt %s` to see which machines are reachable",
+				status->ctl->local),
+			"cannot query other machines: the store is unreachable");
+	else
+		add_removable(status, machine, seat ? store : ": its instances receive no traffic",
+			      problems);
+}
+
+struct next_step status_on_machine(const struct status *status, const char *machine,
+				   struct next_step next)
+{
+	if (next.text && next.local && !streq(machine, status->ctl->local)) {
+		_cleanup_free_ char *text = next.text;
+
+		next.text = xasprintf("on that machine, %s", text);
+	}
+	return next;
+}
+
+static void add_unanswered(const struct status *status, const struct observed *o,
+			   struct problem_list *problems)
+{
+	if (is_unknown_machine(status, o->machine))
+		problem_add(problems, PROBLEM_MACHINE_UNKNOWN, OBJECT_OF(o->machine),
+			    next_step_new("pass one of the machines listed above to --machine"),
+			    "machine %s is not a member of the cluster", o->machine);
+	else if (o->logged)
+		problem_add(problems, PROBLEM_DAEMON_UNREACHABLE, OBJECT_OF(o->machine, o->daemon),
+			    next_log(o->daemon), "%s of machine %s cannot start: %s", o->daemon,
+			    o->machine, o->logged);
+	else if (is_unreachable(status, o->machine) && !streq(o->machine, status->ctl->local))
+		add_unreachable(status, o->machine, problems);
+	else
+		problem_add(problems, PROBLEM_DAEMON_UNREACHABLE, OBJECT_OF(o->machine, o->daemon),
+			    status_on_machine(status, o->machine, next_restart(o->daemon)),
+			    "%s of machine %s unreachable: %s", o->daemon, o->machine, o->error);
+}
+
+/* If the daemon's hint is to run `ployzctl status`, suggests reading the daemon's log instead. */
+static void add_reported(const struct status *status, const struct observed *o,
+			 const struct problem *problem, struct problem_list *problems)
+{
+	struct next_step next =
+		problem->next && !problem->generic ? problem_next(problem) : next_log(o->daemon);
+
+	problem_pass_on(problems, problem, o->machine, o->daemon,
+			status_on_machine(status, o->machine, next), "%s of machine %s: %s",
+			o->daemon, o->machine, problem->what);
+}
+
+void status_firewall_problems(const struct status *status, struct problem_list *problems)
+{
+	const size_t first = problems->n_problems;
+
+	problem_list_extend(problems, &status->firewalls);
+	for (size_t i = first; i < problems->n_problems; i++) {
+		struct problem *problem = &problems->problems[i];
+		struct next_step next = problem->next ? problem_next(problem) : next_log("agentd");
+
+		problem_set_next(problem, status_on_machine(status, problem->machine, next));
+	}
+}
+
+/* An unreachable machine is listed once, not again for each gateway and resolver that reports
+ * it. */
+static void reported_problems(const struct status *status, const struct observed *o,
+			      struct problem_list *problems)
+{
+	_cleanup_(problem_list_freep) struct problem_list *list = status_reported(o);
+
+	if (!list)
+		problem_add(problems, PROBLEM_DAEMON_OUTDATED, OBJECT_OF(o->machine, o->daemon),
+			    next_step_new("upgrade Ployz on that machine"),
+			    "%s of machine %s cannot report its problems: it runs an older version",
+			    o->daemon, o->machine);
+	for (size_t i = 0; list && i < list->n_problems; i++)
+		if (!list->problems[i].peer || !is_unreachable(status, list->problems[i].peer))
+			add_reported(status, o, &list->problems[i], problems);
+}
+
+/* meshd read its clock between `asked_usec` and `now_usec`, so only a time outside that interval
+ * indicates skew. */
+static void clock_problem(const struct status *status, const struct observed *o,
+			  struct problem_list *problems)
+{
+	const char *text = json_string_value(json_object_get(o->answer, "time"));
+	_cleanup_free_ char *difference = NULL;
+	int64_t ahead, behind;
+	uint64_t usec;
+
+	if (!text || time_parse(text, &usec) < 0)
+		return;
+	ahead = (int64_t)(usec - status->now_usec);
+	behind = (int64_t)(status->asked_usec - usec);
+	if (MAX2(ahead, behind) <= CHECK_CLOCK_USEC)
+		return;
+	difference = duration_human((uint64_t)MAX2(ahead, behind));
+	problem_add(problems, PROBLEM_CLOCK_SKEWED, OBJECT_OF(o->machine),
+		    next_step_new(NEXT_CLOCK), "the clock of machine %s is %s %s the local clock",
+		    o->machine, difference, ahead > 0 ? "ahead of" : "behind");
+}
+
+static void daemon_problems(const struct status *status, struct problem_list *problems)
+{
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+
+		if (o->answer)
+			reported_problems(status, o, problems);
+		else
+			add_unanswered(status, o, problems);
+		clock_problem(status, o, problems);
+	}
+}
+
+/* Requests are routed through the store, so two machines can both answer while the link between
+ * them is down. Unreachable machines are already listed and do not count here. */
+static void link_problems(const struct status *status, struct problem_list *problems)
+{
+	int64_t unreachable = 0;
+
+	for (size_t i = 0; i < status->n_observed; i++)
+		unreachable += streq(status->observed[i].daemon, "meshd") &&
+			       is_unreachable(status, status->observed[i].machine);
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+		int64_t all = mesh_count(o, "machines"), reachable = mesh_count(o, "reachable");
+
+		if (all > unreachable && reachable < all - unreachable)
+			problem_add(problems, PROBLEM_LINKS_DOWN, OBJECT_OF(o->machine),
+				    next_step_new("run `ployzctl machine rtt %s`", o->machine),
+				    "machine %s can reach only %lld of %lld other machines",
+				    o->machine, (long long)reachable, (long long)all);
+	}
+}
+
+void status_daemon_problems(const struct status *status, struct problem_list *problems)
+{
+	daemon_problems(status, problems);
+	link_problems(status, problems);
+}
