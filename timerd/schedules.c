@@ -137,6 +137,7 @@ void schedules_add(struct task *task)
 	wanted->paused = false;
 	wanted->action = SCHEDULE_ADD;
 	free(steal(wanted->branch));
+	wanted->first_revision = 0;
 	write_record(&task->writer, wanted);
 }
 
@@ -148,7 +149,9 @@ static struct schedule_record *changed_record(const struct timerd *timerd,
 					      const struct schedule_ref *ref)
 {
 	const struct schedule_record *schedule = timetable_schedule(row);
-	const struct schedule_record bare = { .name = row->name, .branch = schedule->branch };
+	const struct schedule_record bare = { .name = row->name,
+					      .branch = schedule->branch,
+					      .first_revision = schedule->first_revision };
 	const bool removes = ref->action == SCHEDULE_REMOVE, before = timetable_is_paused(row);
 	const bool paused = ref->action == SCHEDULE_ADD ? before : ref->action == SCHEDULE_PAUSE;
 	const bool takes_over =

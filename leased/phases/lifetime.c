@@ -86,6 +86,7 @@ void rollout_free(struct rollout *r)
 	pairs_free(&r->pinned);
 	pairs_free(&r->swept);
 	free(r->release_hash);
+	free(r->release_branch);
 	strv_free(r->unserved);
 	strv_free(r->uncommitted);
 	strv_free(r->maybe_committed);

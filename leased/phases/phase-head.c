@@ -102,6 +102,20 @@ enum phase_result phase_load_start(struct rollout *r)
 	return read_history(r);
 }
 
+/* Returns the sequence of the release if `known` is the wanted revision, or else `release`. */
+static uint64_t consider(struct rollout *r, const struct head_revision *known, int64_t wanted,
+			 uint64_t release)
+{
+	if (known->revision != wanted || !known->release)
+		return release;
+	free(r->release_hash);
+	r->release_hash = xstrdup(known->hash);
+	/* An older leased lists a revision without its branch. */
+	if (!r->release_branch)
+		r->release_branch = xstrdup(known->branch);
+	return (uint64_t)known->release;
+}
+
 /* Searches the namespace's entries for the sequence of a revision's release; returns 0 if it is not
  * found. */
 static uint64_t find_release(struct rollout *r, int64_t revision)
@@ -110,18 +124,14 @@ static uint64_t find_release(struct rollout *r, int64_t revision)
 
 	for (size_t i = 0; i < r->read.n_entries; i++) {
 		_cleanup_(head_freep) struct head *head = entry_head(&r->read.entries[i], NULL);
+		struct head_revision own;
 
-		for (size_t j = 0; head && j < head->n_earlier; j++)
-			if (head->earlier[j].revision == revision && head->earlier[j].release) {
-				release = (uint64_t)head->earlier[j].release;
-				free(r->release_hash);
-				r->release_hash = steal(head->earlier[j].hash);
-			}
-		if (!head || head->revision != revision || !head->release)
+		if (!head)
 			continue;
-		release = (uint64_t)head->release;
-		free(r->release_hash);
-		r->release_hash = steal(head->hash);
+		for (size_t j = 0; j < head->n_earlier; j++)
+			release = consider(r, &head->earlier[j], revision, release);
+		own = head_own_revision(head);
+		release = consider(r, &own, revision, release);
 	}
 	return release;
 }

@@ -291,6 +291,25 @@ static struct lineage *lineage_next(const struct rollout *rollout, const char *n
 	return lineage;
 }
 
+/* The pauses of jobs depend on both fields. `head` has its lineage. */
+static void add_origin(const struct rollout *rollout, struct head *head)
+{
+	const struct head *base = rollout->base;
+
+	if (!base)
+		return;
+	head->first_revision = base->first_revision;
+	if (streq(rollout->request->verb, "rollback")) {
+		if (!streq(rollout->release_branch, head_branch(head)))
+			head->former_branch = xstrdup(rollout->release_branch);
+		return;
+	}
+	if (!base->n_services)
+		head->first_revision = head->revision;
+	if (!head_is_empty(base) && !rollout->request->lineage)
+		head->former_branch = xstrdup(base->former_branch);
+}
+
 /* An older leased would drop the lineage, and an older agentd would not find the subvolume. */
 static bool needs_branches(const struct head *head)
 {
@@ -325,6 +344,7 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 	head_take_routes(head, rollout->manifest);
 	add_volumes(rollout, head);
 	head->lineage = lineage_next(rollout, now);
+	add_origin(rollout, head);
 	if (needs_branches(head))
 		strv_push_unique(&head->features, xstrdup(feature_name(FEATURE_BRANCHES)));
 	stamp(head, rollout, now, nonce);

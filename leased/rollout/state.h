@@ -339,6 +339,7 @@ struct rollout {
 	struct manifest *manifest; /* the manifest to deploy; NULL if the rollout only cleans up */
 	struct pairs pinned;	   /* stored revision: service → image id */
 	char *release_hash;	   /* rollback: hash of the revision's manifest; NULL: not known */
+	char *release_branch;	   /* of the revision to roll back to, as from head_branch() */
 	struct secret **secrets;   /* the sealed secrets that the manifest refers to */
 	size_t n_secrets;
 	struct deploy *record; /* the current status record */

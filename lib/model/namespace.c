@@ -2,6 +2,7 @@
 #include "lib/model/namespace.h"
 
 #include "lib/base/str.h"
+#include "lib/model/deploy.h"
 #include "lib/model/route.h"
 
 static const struct codec_field slot_fields[] = {
@@ -130,6 +131,8 @@ static const struct codec_field head_revision_fields[] = {
 	FIELD(struct head_revision, hash, CODEC_STRING),
 	FIELD(struct head_revision, deploy, CODEC_STRING),
 	FIELD(struct head_revision, verb, CODEC_STRING),
+	FIELD(struct head_revision, branch, CODEC_STRING,
+	      .note = "the deploy that made the branch to which the revision belongs"),
 	FIELD_END,
 };
 const struct codec_schema head_revision_schema = SCHEMA(head_revision);
@@ -169,8 +172,12 @@ static const struct codec_field head_fields[] = {
 		   .note = "volumes that deploys have placed and no commit has mounted"),
 	FIELD(struct head, lineage, CODEC_POINTER, .schema = &lineage_schema,
 	      .note = "absent: the namespace is not a branch"),
+	FIELD(struct head, first_revision, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "the revision that has used the name again after a removal"),
+	FIELD(struct head, former_branch, CODEC_STRING,
+	      .note = "the deploy that made a removed branch to which a rollback has returned"),
 	FIELD_LIST(struct head, earlier, n_earlier, CODEC_LIST, &head_revision_schema,
-		   .note = "the last 10 revisions before this one"),
+		   .note = "10 revisions before this one, for a rollback"),
 	FIELD(struct head, open, CODEC_POINTER, .schema = &open_deploy_schema,
 	      .note = "the deploy in progress; absent: none"),
 	FIELD(struct head, outcome, CODEC_STRING,
@@ -188,6 +195,45 @@ uint64_t head_committed(const struct head *head, uint64_t sequence)
 	return head->committed ? (uint64_t)head->committed : sequence;
 }
 
+const char *head_branch(const struct head *head)
+{
+	if (head->former_branch || !head->lineage)
+		return head->former_branch;
+	return head->lineage->deploy ?: head->ns;
+}
+
+struct head_revision head_own_revision(const struct head *head)
+{
+	return (struct head_revision){ .revision = head->revision,
+				       .release = head->release,
+				       .hash = head->hash,
+				       .deploy = head->deploy,
+				       .verb = head->verb,
+				       .branch = (char *)head_branch(head) };
+}
+
+/* A schedule can commit any number of these, and none has a manifest that an operator would
+ * miss. */
+static bool is_routine(const struct head_revision *revision)
+{
+	return streq(revision->verb, "restart") || streq(revision->verb, "heal") ||
+	       streq(revision->verb, VERB_SCHEDULED_SCALE);
+}
+
+static void forget_one(struct head *head)
+{
+	size_t at = 0;
+
+	while (at < head->n_earlier && !is_routine(&head->earlier[at]))
+		at++;
+	if (at == head->n_earlier)
+		at = 0;
+	codec_clear(&head_revision_schema, &head->earlier[at]);
+	head->n_earlier--;
+	memmove(head->earlier + at, head->earlier + at + 1,
+		(head->n_earlier - at) * sizeof(*head->earlier));
+}
+
 static void remember(struct head *head, const struct head_revision *revision)
 {
 	size_t at = 0;
@@ -202,20 +248,18 @@ static void remember(struct head *head, const struct head_revision *revision)
 			(head->n_earlier - at - 1) * sizeof(*head->earlier));
 	}
 	codec_copy_into(&head_revision_schema, &head->earlier[at], revision);
-	if (head->n_earlier <= HEAD_EARLIER_MAX)
-		return;
-	codec_clear(&head_revision_schema, &head->earlier[0]);
-	memmove(head->earlier, head->earlier + 1, --head->n_earlier * sizeof(*head->earlier));
+	if (head->n_earlier > HEAD_EARLIER_MAX)
+		forget_one(head);
 }
 
 void head_remember(struct head *head, const struct head *entry)
 {
+	const struct head_revision own = head_own_revision(entry);
+
 	for (size_t i = 0; i < entry->n_earlier; i++)
 		remember(head, &entry->earlier[i]);
 	if (entry->revision && entry->revision < head->revision)
-		remember(head,
-			 &(const struct head_revision){ entry->revision, entry->release,
-							entry->hash, entry->deploy, entry->verb });
+		remember(head, &own);
 }
 
 char **head_sources(const struct head *head)

@@ -90,6 +90,7 @@ struct head_revision {
 	char *hash;
 	char *deploy;
 	char *verb;
+	char *branch; /* as from head_branch() */
 };
 #define HEAD_EARLIER_MAX 10
 
@@ -129,6 +130,11 @@ struct head {
 	struct head_volume *uncommitted;
 	size_t n_uncommitted;
 	struct lineage *lineage; /* NULL: not a branch; an empty head keeps it for a rollback */
+	/* The last revision that has followed one without services and is no rollback; 0: none. It
+	 * distinguishes a namespace from a removed one with its name. */
+	int64_t first_revision;
+	/* Set by a rollback to a revision of a removed branch: the deploy that made that branch. */
+	char *former_branch;
 	/* What a rollback needs of the last revisions, whose own entries the log may drop. */
 	struct head_revision *earlier; /* oldest first */
 	size_t n_earlier;
@@ -150,7 +156,12 @@ uint64_t head_committed(const struct head *head, uint64_t sequence);
 char **head_sources(const struct head *head);
 /* Whether the namespace has neither services nor volumes, so that its name is free. */
 bool head_is_empty(const struct head *head);
-/* Adds the revisions that `entry` knows to head->earlier, which keeps the last HEAD_EARLIER_MAX. */
+/* Identifies the branch whose credentials the revision has (borrowed), or returns NULL. */
+const char *head_branch(const struct head *head);
+/* Returns the head's own revision, which borrows its strings. */
+struct head_revision head_own_revision(const struct head *head);
+/* Adds the revisions that `entry` knows to head->earlier, which keeps HEAD_EARLIER_MAX. It drops
+ * first those of a restart, a heal or a scheduled scale, and then the oldest. */
 void head_remember(struct head *head, const struct head *entry);
 const struct head_service *head_service(const struct head *head, const char *name);
 /* Returns the slot that holds this instance (borrowed), or NULL. `ret_service` may be NULL. */

@@ -49,6 +49,8 @@ static const struct codec_field schedule_record_fields[] = {
 	FIELD(struct schedule_record, paused, CODEC_BOOL),
 	FIELD(struct schedule_record, branch, CODEC_STRING,
 	      .note = "for a job, the deploy that has made its namespace a branch"),
+	FIELD(struct schedule_record, first_revision, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "for a job, as in the head of its namespace"),
 	FIELD(struct schedule_record, action, CODEC_ENUM, .names = schedule_action_names,
 	      .note = "what this entry has done"),
 	FIELD_KEY(struct schedule_record, operator_, "operator", CODEC_STRING,

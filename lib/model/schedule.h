@@ -29,8 +29,9 @@ struct schedule_record {
 	char *creator; /* the operator whose scopes the runs have; NULL for a job */
 	char *id;      /* differs from that of an earlier schedule with this name */
 	bool paused;
-	char *branch; /* of a job: the deploy that has made its namespace a branch, or NULL */
-	int action;   /* enum schedule_action: what this entry has done */
+	char *branch;		/* of a job: as from head_branch() */
+	int64_t first_revision; /* of a job: as in the head of its namespace */
+	int action;		/* enum schedule_action: what this entry has done */
 	char *operator_;
 	char *at;    /* RFC 3339 */
 	char *nonce; /* identifies this write */

@@ -43,9 +43,10 @@ static struct schedule_record *job_new(const struct head *head, const struct hea
 	strv_push(&job->command, xstrdup("job"));
 	strv_push(&job->command, xstrdup(job->name));
 	strv_push(&job->namespaces, xstrdup(head->ns));
-	job->branch = head->lineage ? xstrdup(head->lineage->deploy ?: head->ns) : NULL;
+	job->branch = xstrdup(head_branch(head));
+	job->first_revision = head->first_revision;
 	job->id = xstrdup(job->branch ?: "job");
-	job->paused = head->lineage;
+	job->paused = job->branch;
 	job->operator_ = xstrdup(head->operator_);
 	job->at = xstrdup(head->at);
 	return job;
@@ -130,11 +131,12 @@ const struct schedule_state *timetable_state(const struct timetable_row *row)
 	return schedule && row->state && streq(row->state->id, schedule->id) ? row->state : NULL;
 }
 
-/* Returns the entry that has paused or resumed the schedule last. What was decided for one branch
- * does not hold for the next one with its name. */
+/* Returns the entry that has paused or resumed the schedule last. What was decided for one
+ * namespace or branch does not hold for the next one with its name. */
 static const struct schedule_record *decisive(const struct timetable_row *row)
 {
-	if (row->job && !(row->stored && streq(row->stored->branch, row->job->branch)))
+	if (row->job && !(row->stored && streq(row->stored->branch, row->job->branch) &&
+			  row->stored->first_revision == row->job->first_revision))
 		return row->job;
 	return row->stored;
 }

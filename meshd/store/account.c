@@ -84,6 +84,8 @@ void account_head(struct account *account, const struct head *head)
 		summary->slots += (int64_t)head->services[i].n_slots;
 	summary->release = head->release;
 	summary->wanted = MAX2(head->revision, HEAD_EARLIER_MAX + 1) - HEAD_EARLIER_MAX;
+	if (head->n_earlier)
+		summary->wanted = MIN2(summary->wanted, head->earlier[0].revision);
 	summary->found = head->revision ? INT64_MAX : 0;
 	free(map_put(&account->summaries, head->ns, summary));
 }

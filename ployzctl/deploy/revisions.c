@@ -29,13 +29,13 @@ static void add_row(struct revision_list *list, const struct head_revision *revi
 
 void revision_list_add(struct revision_list *list, const struct head *head)
 {
+	const struct head_revision own = head_own_revision(head);
+
 	list->exists = true;
 	for (size_t i = 0; i < head->n_earlier; i++)
 		add_row(list, &head->earlier[i]);
 	if (head->revision)
-		add_row(list,
-			&(const struct head_revision){ head->revision, head->release, head->hash,
-						       head->deploy, head->verb });
+		add_row(list, &own);
 }
 
 void revision_list_clear(struct revision_list *list)
@@ -58,6 +58,11 @@ static int not_kept(const struct revision_list *list, const char *ns, int64_t wa
 				   "the store has no earlier revision%s",
 				   ns, (long long)last,
 				   first == last ? "" : " with another manifest");
+	if (first < wanted && wanted < last)
+		return failure_set(failure, FAILURE_NOT_FOUND, hint,
+				   "cannot find revision %lld of namespace %s: its history no "
+				   "longer has that revision",
+				   (long long)wanted, ns);
 	if (first == last)
 		return failure_set(failure, FAILURE_NOT_FOUND, hint,
 				   "cannot find revision %lld of namespace %s: its history has "

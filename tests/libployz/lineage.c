@@ -2,6 +2,7 @@
 #include "lib/model/lineage.h"
 
 #include "lib/base/str.h"
+#include "lib/model/deploy.h"
 #include "lib/model/namespace.h"
 #include "tests/tap.h"
 
@@ -63,6 +64,21 @@ static void try_remember(void)
 	is_int(next->earlier[HEAD_EARLIER_MAX - 1].release, 128, "to the one before its own");
 }
 
+static void try_routine(const char *verb)
+{
+	_cleanup_(head_freep) struct head *head = codec_new(&head_schema);
+
+	head->revision = 100;
+	for (int64_t n = 1; n < 100; n++)
+		head_remember(head,
+			      &(const struct head){
+				      .revision = n,
+				      .verb = (char *)(n <= 3 || n == 50 ? "deploy" : verb) });
+	ok(head->n_earlier == HEAD_EARLIER_MAX && head->earlier[0].revision == 1 &&
+		   head->earlier[3].revision == 50 && head->earlier[4].revision == 94,
+	   "revisions of %s push out no deploy", verb);
+}
+
 int main(void)
 {
 	try_apply(source,
@@ -71,5 +87,8 @@ int main(void)
 		  "a branch keeps only the renamed hosts, and one writer of an exclusive volume");
 	try_apply(branch, "", "the manifest of the branch itself stays as it is");
 	try_remember();
+	try_routine("restart");
+	try_routine("heal");
+	try_routine(VERB_SCHEDULED_SCALE);
 	return tap_done();
 }

@@ -170,10 +170,31 @@ static void test_needed(void)
 	}
 }
 
+static void test_restarts(void)
+{
+	_cleanup_(head_freep) struct head *head = make_head("shop", 5, 1, 0);
+	struct account *account = account_new();
+	const char *subject = NULL;
+
+	head->revision = 100;
+	for (int64_t n = 1; n < 100; n++)
+		head_remember(head, &(struct head){ .revision = n,
+						    .release = MIN2(n, 5),
+						    .verb = n > 5 ? "restart" : "deploy" });
+	for (int64_t n = 1; n <= 5; n++)
+		account_entry(account, "ployz.v1.manifest.shop", n, 100);
+	account_head(account, head);
+	account_revisions(account, head, 300);
+	is_int(account_needed(account, STREAMS_MANIFESTS, &subject), 5,
+	       "the manifests from before many restarts stay");
+	account_free(account);
+}
+
 int main(void)
 {
 	test_usage();
 	test_kept();
 	test_needed();
+	test_restarts();
 	return tap_done();
 }

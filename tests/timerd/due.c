@@ -188,6 +188,13 @@ static void jobs(void)
 	ok(!timetable_is_paused(job), "until it is resumed");
 	put_head("\"lineage\":{\"source\":\"shop\",\"deploy\":\"d2\"},");
 	ok(timetable_is_paused(job), "which does not hold for the next branch with that name");
+	put_head("\"first_revision\":3,\"former_branch\":\"d1\",");
+	ok(timetable_is_paused(job), "nor after a rollback to the removed branch");
+	put_head("");
+	put(SUBJECT_SCHEDULE, "pr_mail", "{\"name\":\"pr/mail\",\"paused\":true}");
+	ok(timetable_is_paused(job), "a job is paused");
+	put_head("\"first_revision\":3,");
+	ok(!timetable_is_paused(job), "but not that of the next namespace with that name");
 }
 
 static void stagger(void)

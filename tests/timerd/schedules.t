@@ -1,5 +1,5 @@
 #!/bin/sh
-# Schedules on one machine with the fake engine: a due run, `schedule run`, the lease, and the scopes of the creator.
+# Schedules and jobs on one machine with the fake engine: a due run, `schedule run`, the lease, scopes, and pauses.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
@@ -11,6 +11,16 @@ cluster_start
 deploy() { # deploy NAMESPACE SERVICE
 	echo "{namespace: $1, services: {$2: {image: any, ready: {running: 1ms}, stop_grace: 10ms}}}" | ctl deploy -f - --yes >"$work/deploy.log" 2>&1 ||
 		bail "$(cat "$work/deploy.log")"
+}
+deploy_job() { # deploy_job NAMESPACE SCHEDULE
+	echo "{namespace: $1, services: {report: {image: any, schedule: $2, stop_grace: 10ms}}}" | ctl deploy -f - >"$work/deploy.log" 2>&1 ||
+		bail "$(cat "$work/deploy.log")"
+}
+must() {
+	ctl "$@" >"$work/must.log" 2>&1 </dev/null || bail "$(cat "$work/must.log")"
+}
+paused() { # paused SCHEDULE: prints true or false.
+	ctl --json schedule show "$1" | sed -n 's/.*"paused":\([a-z]*\).*/\1/p'
 }
 bob() {
 	ployzctl --context "$work/bob.conf" "$@"
@@ -24,6 +34,7 @@ problems() {
 
 deploy shop web
 deploy pay web
+deploy_job night "'0 3 29 2 *'"
 run ctl schedule add often --every 10s -- scale pay/web=2
 exits 0 'a schedule is added'
 ctl operator add bob --namespaces shop,other --file "$work/bob.conf" >/dev/null
@@ -38,6 +49,22 @@ like "$out" '^\| .*revision 2' '  with the output of the command'
 like "$(ctl events shop)" 'schedule nightly of bob \(run by ' 'the log names the schedule and its creator'
 run bob schedule pause often
 exits 6 'the schedule of another namespace cannot be changed'
+for refused in 'run often' 'rm often' 'pause night/report' 'run night/report' 'add images --every 1h -- image prune --yes'; do
+	# shellcheck disable=SC2086 # the words of the command
+	run bob schedule $refused
+	like "$code $err" '^6 .*operator bob lacks a scope' "  nor may that operator use \`schedule $refused\`"
+done
+run bob schedule ls
+is "$code $(printf '%s\n' "$out" | cut -d ' ' -f 1 | xargs)" '0 NAME night/report nightly often' 'it lists all schedules'
+run bob schedule show nightly
+like "$code $(printf '%s\n' "$out" | grep '^| ' | tr '\n' ' ')" '^0 .*revision 2' '  and sees the output of its own'
+
+echo '{namespace: shop, services: {web: {image: any, ready: {running: 3s}, stop_grace: 10ms}}}' | ctl deploy -f - >"$work/holder.log" 2>&1 &
+holder=$!
+within 30 lease_is_held shop
+run bob schedule run nightly
+wait $holder
+like "$code $(printf '%s\n' "$out" | tr '\n' ' ')" '^0 .*waiting up to .* for the lease of namespace shop' 'a run waits for a held lease'
 
 deploy shop api
 run bob schedule run nightly
@@ -79,4 +106,23 @@ like "$err" 'schedule nightly of namespace shop can no longer run, and is paused
 ctl schedule rm often >/dev/null
 run env PLOYZ_SCHEDULE=often ployzctl --dir "$cluster_dir" restart pay
 like "$code $err" '^6 .*of schedule often: it was removed' 'a removed schedule can do nothing'
+
+echo '# the pause of a job'
+must schedule pause night/report
+deploy_job night "'0 4 29 2 *'"
+is "$(paused night/report)" true 'a pause outlasts a deploy'
+must ns rm night --yes
+deploy_job night "'0 3 29 2 *'"
+is "$(paused night/report)" false 'but not the namespace'
+must branch night stage --yes
+must schedule resume stage/report
+is "$(paused stage/report)" false 'the job of a branch is resumed'
+must ns rm stage --yes
+deploy_job stage "'0 5 29 2 *'"
+must rollback stage --to 1
+is "$(paused stage/report)" true 'a rollback to the removed branch pauses it'
+must restart stage
+is "$(paused stage/report)" true '  also beyond the next deploy'
+must rollback stage --to 3
+is "$(paused stage/report)" false '  but not the job of the later namespace'
 done_testing
