@@ -53,6 +53,20 @@ bool arguments_has(const struct verb *verb, const char *key)
 	return verb->options && row_find(verb->options->rows, key);
 }
 
+const void *arguments_value(const struct command *command, const char *key)
+{
+	const struct config_row *row = row_find(command->rows, key);
+	const void *at = row ? (const char *)command->options + row->offset : NULL;
+
+	if (!row)
+		return NULL;
+	if (row->type == CONFIG_BOOL)
+		return *(const bool *)at ? at : NULL;
+	if (row->type == CONFIG_STRING || row->type == CONFIG_STRV)
+		return *(void *const *)at ? at : NULL;
+	return *(const uint64_t *)at ? at : NULL;
+}
+
 /* --- options */
 
 struct given {

@@ -326,6 +326,8 @@ char **snapshot_machines(const struct snapshot *snapshot);
  * Returns like await_answer(). */
 int schedules_read(struct ployzctl *ctl, const struct snapshot *snapshot, struct timetable *ret,
 		   struct failure *failure);
+/* The same without jobs and runs. */
+int schedules_read_commands(struct ployzctl *ctl, struct timetable *ret, struct failure *failure);
 /* Returns the names of the schedules and jobs, sorted. The caller owns the list. */
 char **schedules_names(const struct timetable *timetable);
 

@@ -34,9 +34,11 @@ int schedules_read(struct ployzctl *ctl, const struct snapshot *snapshot, struct
 	return scan(ctl, STREAM_STATUS, (const char *const[]){ states, NULL }, ret, failure);
 }
 
-static int compare_names(const void *a, const void *b)
+int schedules_read_commands(struct ployzctl *ctl, struct timetable *ret, struct failure *failure)
 {
-	return strcmp(*(char *const *)a, *(char *const *)b);
+	_cleanup_free_ char *schedules = subject_filter(SUBJECT_SCHEDULE);
+
+	return scan(ctl, STREAM_INTENT, (const char *const[]){ schedules, NULL }, ret, failure);
 }
 
 char **schedules_names(const struct timetable *timetable)
@@ -46,7 +48,6 @@ char **schedules_names(const struct timetable *timetable)
 	for (struct map_item *i = NULL; (i = map_next(&timetable->rows, i));)
 		if (timetable_schedule(i->value))
 			strv_push(&names, xstrdup(i->key));
-	if (names)
-		qsort(names, strv_count(names), sizeof(*names), compare_names);
+	strv_sort(names);
 	return names;
 }

@@ -102,6 +102,9 @@ const struct config_row *arguments_option(const struct verb_options *options, ch
 bool arguments_is_shared(const struct config_row *row);
 /* Whether the verb has its own or a shared option with this key. */
 bool arguments_has(const struct verb *verb, const char *key);
+/* Returns the field of the verb's own option with this key, or NULL if the verb has no such option
+ * or its value is NULL, 0 or false. */
+const void *arguments_value(const struct command *command, const char *key);
 
 /* --- verbs.c */
 extern const struct verb verbs[];

@@ -18,7 +18,7 @@ static char **read_names(struct ployzctl *ctl, struct timetable *timetable)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (schedules_read(ctl, NULL, timetable, &failure) < 0 && !ctl->ended)
+	if (schedules_read_commands(ctl, timetable, &failure) < 0 && !ctl->ended)
 		terminal_line(stderr, "cannot check the schedules: %s; run `ployzctl schedule ls`",
 			      failure.message);
 	return schedules_names(timetable);
@@ -61,8 +61,7 @@ void creators_namespace_removed(struct ployzctl *ctl, const char *ns)
 		const struct schedule_record *schedule =
 			timetable_schedule(map_get(&timetable.rows, *name));
 
-		if (!schedule_is_job(*name) && strv_count(schedule->namespaces) == 1 &&
-		    streq(schedule->namespaces[0], ns))
+		if (strv_count(schedule->namespaces) == 1 && streq(schedule->namespaces[0], ns))
 			retire(ctl, *name, "namespace", ns);
 	}
 }

@@ -108,6 +108,9 @@ int verb_cp(struct ployzctl *ctl, const struct command *command);
 int verb_port_forward(struct ployzctl *ctl, const struct command *command);
 extern const struct verb_options options_redeploy;
 int verb_restart(struct ployzctl *ctl, const struct command *command);
+/* Refuses a service whose replicas cannot be set. Returns 0, or an exit code after printing an
+ * error that quotes `word`. */
+int scale_check(const struct service *service, const char *word);
 int verb_scale(struct ployzctl *ctl, const struct command *command);
 int verb_ns_manifest(struct ployzctl *ctl, const struct command *command);
 extern const struct verb_options options_image_push;

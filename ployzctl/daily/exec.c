@@ -22,14 +22,11 @@ const struct verb_options options_exec = { rows, sizeof(struct attach_command), 
 
 static int check(char *const *line, const struct attach_command *command, struct failure *failure)
 {
-	for (char *const *word = line; *word; word++) {
-		_cleanup_free_ char *valid = str_valid(*word, strlen(*word));
+	_cleanup_free_ char *invalid = strv_find_invalid(line);
 
-		if (!streq(valid, *word))
-			return failure_set(failure, FAILURE_INVALID,
-					   "pass such bytes as input, with -i",
-					   "cannot pass argument '%s': it is not UTF-8", valid);
-	}
+	if (invalid)
+		return failure_set(failure, FAILURE_INVALID, "pass such bytes as input, with -i",
+				   "cannot pass argument '%s': it is not UTF-8", invalid);
 	for (char **variable = command->env; variable && *variable; variable++)
 		if (**variable == '=' || !strchr(*variable, '='))
 			return failure_set(failure, FAILURE_INVALID, "write KEY=VALUE",

@@ -139,10 +139,27 @@ int verb_restart(struct ployzctl *ctl, const struct command *command)
 	return run(ctl, command->words, restart);
 }
 
+int scale_check(const struct service *service, const char *word)
+{
+	_cleanup_free_ char *pause =
+		xasprintf("to stop its runs, run `ployzctl schedule pause %.*s`",
+			  (int)strcspn(word, "="), word);
+
+	if (service->schedule)
+		return session_refuse(FAILURE_REFUSED, pause,
+				      "cannot scale %s: the service is a job", word);
+	if (service->replicas == REPLICAS_GLOBAL)
+		return session_refuse(FAILURE_REFUSED,
+				      "deploy a manifest with a number of `replicas`",
+				      "cannot scale %s: the service is global", word);
+	return 0;
+}
+
 static int scale(struct redeploy *redeploy, struct service *service, const char *word,
 		 const char *suffix)
 {
 	int64_t replicas;
+	int code;
 
 	if (!strchr(word, '/') || *suffix != '=' ||
 	    int_parse(suffix + 1, 0, REPLICAS_MAX, &replicas) < 0)
@@ -152,12 +169,10 @@ static int scale(struct redeploy *redeploy, struct service *service, const char 
 			REPLICAS_MAX);
 	if (!service)
 		return assignment_arguments(redeploy->words);
-	if (service->replicas == REPLICAS_GLOBAL)
-		return session_refuse(FAILURE_REFUSED,
-				      "deploy a manifest with a number of `replicas`",
-				      "cannot scale %s: the service is global", word);
-	service->replicas = replicas;
-	return 0;
+	code = scale_check(service, word);
+	if (!code)
+		service->replicas = replicas;
+	return code;
 }
 
 int verb_scale(struct ployzctl *ctl, const struct command *command)

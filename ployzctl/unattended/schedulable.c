@@ -58,28 +58,9 @@ int schedulable_admit(const struct ployzctl *ctl)
 
 /* --- the command by itself */
 
-static const struct config_row *find_option(const struct config_row *rows, const char *key)
-{
-	for (; rows && rows->key; rows++)
-		if (streq(rows->key, key))
-			return rows;
-	return NULL;
-}
-
-static bool is_given(const struct command *command, const char *key)
-{
-	const struct config_row *row = find_option(command->rows, key);
-	const char *at = row ? (const char *)command->options + row->offset : NULL;
-
-	if (!row)
-		return false;
-	return row->type == CONFIG_BOOL ? *(const bool *)at : *(char *const *)at != NULL;
-}
-
 static int check_options(const struct ployzctl *trial, const struct command *command)
 {
 	const struct schedulable *row = find(trial->verb);
-	const struct verb_options *options = trial->verb->options;
 	const struct global_options *given = &trial->options;
 
 	if (given->context || given->bus || given->dir || given->machine)
@@ -87,11 +68,16 @@ static int check_options(const struct ployzctl *trial, const struct command *com
 				      "cannot schedule `%s` with --context, --bus, --dir or "
 				      "--machine: it runs in this cluster, on any machine",
 				      row->verb);
-	if (row->refused && is_given(command, row->refused))
+	if (row->refused && arguments_value(command, row->refused))
 		return session_refuse(FAILURE_INVALID, "leave out that option",
 				      "cannot schedule `%s` with --%s: %s", row->verb, row->refused,
 				      row->why);
-	if (options && find_option(options->rows, "yes") && !given->yes && !given->dry_run)
+	if (arguments_has(trial->verb, "older-than") && !arguments_value(command, "older-than"))
+		return session_refuse(
+			FAILURE_INVALID,
+			"add an age to the scheduled command, such as --older-than 168h",
+			"cannot schedule `%s`: it would also delete the newest copies", row->verb);
+	if (arguments_has(trial->verb, "yes") && !given->yes && !given->dry_run)
 		return session_refuse(FAILURE_INVALID, "add --yes to the scheduled command",
 				      "cannot schedule `%s`: it would ask for confirmation",
 				      row->verb);
@@ -160,30 +146,26 @@ static void trial_clear(struct ployzctl *trial)
 	free(trial->options.why);
 }
 
-static int check_text(char *const *words)
+void schedulable_names_clear(struct schedulable_names *names)
 {
-	for (; *words; words++) {
-		_cleanup_free_ char *valid = str_valid(*words, strlen(*words));
-
-		if (!streq(valid, *words))
-			return session_refuse(FAILURE_INVALID, "put it into a script",
-					      "cannot schedule argument '%s': it is not UTF-8",
-					      valid);
-	}
-	return 0;
+	strv_free(names->targets);
+	free(names->machine);
 }
 
-int schedulable_parse(struct schedule_record *schedule, char ***ret_targets)
+int schedulable_parse(struct schedule_record *schedule, struct schedulable_names *ret)
 {
 	const int count = (int)strv_count(schedule->command);
-	int used = 0, code = check_text(schedule->command);
+	_cleanup_free_ char *invalid = strv_find_invalid(schedule->command);
+	char *const *on = NULL;
+	int used = 0, code = 0;
 	_cleanup_(trial_clear) struct ployzctl trial = { .verb = verb_match(
 								 count, schedule->command, &used) };
 	_cleanup_(arguments_clear) struct command command = { .argc = count - used + 1 };
 
 	config_init(global_rows, &trial.options);
-	if (code)
-		return code;
+	if (invalid)
+		return session_refuse(FAILURE_INVALID, "put it into a script",
+				      "cannot schedule argument '%s': it is not UTF-8", invalid);
 	if (!find(trial.verb))
 		return refuse_verb(trial.verb ? trial.verb->name : schedule->command[0]);
 	command.argv = schedule->command + used - 1;
@@ -194,7 +176,11 @@ int schedulable_parse(struct schedule_record *schedule, char ***ret_targets)
 				      trial.verb->name);
 	if (!code)
 		code = check_options(&trial, &command);
-	return code ? code : take_targets(trial.verb, command.words, schedule, ret_targets);
+	if (code)
+		return code;
+	on = arguments_value(&command, "on");
+	ret->machine = on ? xstrdup(*on) : NULL;
+	return take_targets(trial.verb, command.words, schedule, &ret->targets);
 }
 
 /* --- the command in this cluster */
@@ -218,6 +204,33 @@ static int check_target(const struct schedulable *row, const struct head *head, 
 	return session_report(&failure);
 }
 
+/* Only the manifest shows which services are global. */
+static int check_counts(struct ployzctl *ctl, const struct head *head, char *const *targets)
+{
+	_cleanup_(release_freep) struct release *release = NULL;
+	int code = filling_release(ctl, head, "schedule `scale`", &release);
+
+	for (char *const *target = targets; !code && *target; target++) {
+		_cleanup_(parts_clear) struct parts parts = split(*target);
+		const struct service *service = manifest_service(release->manifest, parts.name);
+
+		code = service ? scale_check(service, *target) : 0;
+	}
+	return code ?: assignment_arguments(targets);
+}
+
+static int check_machine(const struct ployzctl *ctl, const char *machine)
+{
+	for (size_t i = 0; i < ctl->names.n_members; i++) {
+		const struct member *member = ctl->names.members[i];
+
+		if (member->life_cycle != MACHINE_REMOVED &&
+		    (streq(member->id, machine) || streq(member->name, machine)))
+			return 0;
+	}
+	return machine_unknown(machine);
+}
+
 /* A command for all namespaces gets what its operator has beyond them. */
 static int take_own_scopes(struct ployzctl *ctl, struct schedule_record *schedule)
 {
@@ -236,7 +249,7 @@ static int take_own_scopes(struct ployzctl *ctl, struct schedule_record *schedul
 }
 
 int schedulable_resolve(struct ployzctl *ctl, struct schedule_record *schedule,
-			char *const *targets)
+			const struct schedulable_names *names)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(head_freep) struct head *head = NULL;
@@ -245,12 +258,16 @@ int schedulable_resolve(struct ployzctl *ctl, struct schedule_record *schedule,
 	const struct schedulable *row =
 		find(verb_match((int)strv_count(schedule->command), schedule->command, &used));
 
-	if (!targets)
+	if (!names->targets)
 		return schedule->cluster ? 0 : take_own_scopes(ctl, schedule);
 	subject = subject_make(SUBJECT_NAMESPACE, schedule->namespaces[0], NULL);
 	if (await_entry(ctl, STREAM_INTENT, subject, 0, &head_schema, (void *)&head, &failure) < 0)
 		return await_report(ctl, &failure);
-	for (; !code && *targets; targets++)
-		code = check_target(row, head, *targets);
+	for (char *const *target = names->targets; !code && *target; target++)
+		code = check_target(row, head, *target);
+	if (!code && row->forms & FORM_COUNT)
+		code = check_counts(ctl, head, names->targets);
+	if (!code && names->machine)
+		code = check_machine(ctl, names->machine);
 	return code;
 }

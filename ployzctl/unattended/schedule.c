@@ -76,7 +76,7 @@ int verb_schedule_add(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(schedule_record_freep) struct schedule_record *wanted =
 		codec_new(&schedule_record_schema);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(strv_freep) char **targets = NULL;
+	_cleanup_(schedulable_names_clear) struct schedulable_names names = { NULL, NULL };
 	int code = 0;
 
 	wanted->name = xstrdup(command->words[0]);
@@ -85,11 +85,11 @@ int verb_schedule_add(struct ployzctl *ctl, const struct command *command)
 	wanted->command = strv_copy(command->words + 1);
 	code = check_schedule(wanted);
 	if (!code)
-		code = schedulable_parse(wanted, &targets);
+		code = schedulable_parse(wanted, &names);
 	if (!code)
 		code = session_open(ctl);
 	if (!code)
-		code = schedulable_resolve(ctl, wanted, targets);
+		code = schedulable_resolve(ctl, wanted, &names);
 	if (code)
 		return code;
 	if (await_answer(ctl, SUBJECT_SCHEDULE_ADD, wanted, CHANGE_USEC, &added, &failure) < 0)

@@ -1,6 +1,6 @@
 /* The verbs `schedule` and `alert`: what the cluster does while no operator watches.
  *
- * It may use ployzctl/, access/, daily/, inspect/ and lib/. */
+ * It may use ployzctl/, access/, data/, daily/, inspect/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_UNATTENDED_H
 #define PLOYZ_PLOYZCTL_UNATTENDED_H
 
@@ -11,12 +11,18 @@
 /* Checks the verb of a command that timerd has started. Returns 0, or an exit
  * code after printing an error. */
 int schedulable_admit(const struct ployzctl *ctl);
+/* What a command names in the cluster. */
+struct schedulable_names {
+	char **targets;
+	char *machine; /* of --on, or NULL */
+};
+void schedulable_names_clear(struct schedulable_names *names);
 /* Checks schedule->command by itself, and sets the scopes that it needs. Returns like
  * schedulable_admit(). */
-int schedulable_parse(struct schedule_record *schedule, char ***ret_targets);
-/* Checks that the cluster has what those targets name, and completes the scopes. */
+int schedulable_parse(struct schedule_record *schedule, struct schedulable_names *ret);
+/* Checks that the cluster has what the command names, and completes the scopes. */
 int schedulable_resolve(struct ployzctl *ctl, struct schedule_record *schedule,
-			char *const *targets);
+			const struct schedulable_names *names);
 
 /* --- schedule-show.c */
 

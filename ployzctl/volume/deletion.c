@@ -14,13 +14,23 @@ void deletion_clear(struct deletion *deletion)
 
 /* --- the selection */
 
+/* The age of a replaced copy counts from its replacement. A copy of unknown age is never older. */
+static bool is_older(const struct volume_copy *copy, uint64_t before_usec)
+{
+	const char *time = copy->capture ? copy->capture->taken : copy->since;
+	uint64_t usec = 0;
+
+	return time && time_parse(time, &usec) == 0 && usec < before_usec;
+}
+
 static bool selects(const struct deletion *deletion, const struct inventory *inventory,
 		    const struct inventory_item *item)
 {
 	const struct capture *capture = item->copy ? item->copy->capture : NULL;
 
 	if (deletion->prune)
-		return inventory_may_prune(inventory, item);
+		return inventory_may_prune(inventory, item) &&
+		       (!deletion->before_usec || is_older(item->copy, deletion->before_usec));
 	return (!deletion->snapshot || (capture && streq(capture->name, deletion->snapshot))) &&
 	       (!deletion->machine || streq(item->machine, deletion->machine)) &&
 	       (!deletion->generation || item->generation == deletion->generation);

@@ -86,10 +86,27 @@ int verb_volume_rm(struct ployzctl *ctl, const struct command *command)
 
 /* --- prune */
 
-static int prune(struct ployzctl *ctl, const char *ns)
+struct prune_options {
+	uint64_t older_than;
+};
+static const struct config_row prune_rows[] = {
+	{ "older-than", CONFIG_DURATION, offsetof(struct prune_options, older_than), NULL,
+	  "DURATION", "delete only what was taken or replaced more than this time ago", 0, 0 },
+	OPTION_YES(""),
+	CONFIG_END,
+};
+const struct verb_options options_volume_prune = { prune_rows, sizeof(struct prune_options), NULL };
+
+static int prune(struct ployzctl *ctl, const char *ns, uint64_t age_usec)
 {
-	_cleanup_(
-		deletion_clear) struct deletion deletion = { .ctl = ctl, .ns = ns, .prune = true };
+	const uint64_t now_usec = time_now_usec();
+	_cleanup_(deletion_clear) struct deletion deletion = {
+		.ctl = ctl,
+		.ns = ns,
+		.prune = true,
+		/* A longer age must not reach 0, which selects every copy. */
+		.before_usec = age_usec ? now_usec - MIN2(age_usec, now_usec - 1) : 0,
+	};
 	const struct inventory *inventory = &deletion.inventory;
 	int code = deletion_find(&deletion);
 
@@ -115,5 +132,7 @@ static int prune(struct ployzctl *ctl, const char *ns)
 
 int verb_volume_prune(struct ployzctl *ctl, const struct command *command)
 {
-	return session_open(ctl) ?: prune(ctl, command->words[0]);
+	const struct prune_options *options = command->options;
+
+	return session_open(ctl) ?: prune(ctl, command->words[0], options->older_than);
 }

@@ -201,7 +201,8 @@ struct deletion {
 	const char *ns, *volume, *snapshot;
 	const char *machine; /* an id, or a name until deletion_find() */
 	int64_t generation;
-	bool prune; /* only what inventory_may_prune() permits is selected */
+	bool prune;	      /* only what inventory_may_prune() permits is selected */
+	uint64_t before_usec; /* with `prune`: only older copies, by the wall clock; 0: all */
 	struct inventory inventory;
 	const struct inventory_item **targets; /* point into the inventory */
 	size_t n_targets;
@@ -227,7 +228,7 @@ int deletion_remove_copy(struct ployzctl *ctl, const struct inventory_item *item
 
 /* --- remove.c */
 
-extern const struct verb_options options_volume_rm;
+extern const struct verb_options options_volume_rm, options_volume_prune;
 int verb_volume_rm(struct ployzctl *ctl, const struct command *command);
 int verb_volume_prune(struct ployzctl *ctl, const struct command *command);
 

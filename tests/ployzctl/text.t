@@ -26,6 +26,8 @@ cat >"$work/replays" <<END
 deploy deploy features member.name progress.machine progress.instance
 cluster deploy features member.name
 drain $ties
+heal $ties service
+standby deploy features machine member.id service
 data $ties
 volume $ties
 gateway deploy features member.name
