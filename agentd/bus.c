@@ -598,6 +598,7 @@ static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_AGENT_LOGS] = { execute_logs, NEEDS_NOTHING, NULL },
 	[SUBJECT_IMAGE_COPY] = { execute_image_copy, NEEDS_NOTHING, NULL },
 	[SUBJECT_IMAGE_OFFER] = { execute_image_offer, NEEDS_NOTHING, NULL },
+	[SUBJECT_IMAGE_SAVE] = { execute_image_offer, NEEDS_NOTHING, NULL },
 	[SUBJECT_COPY_LIST] = { execute_copy_list, NEEDS_NOTHING, NULL },
 	[SUBJECT_COPY_RECEIVE] = { passes_receive, NEEDS_LOCK | NEEDS_OPEN, NULL },
 	[SUBJECT_COPY_SEND] = { passes_send, NEEDS_LOCK | NEEDS_OPEN, NULL },
@@ -649,6 +650,7 @@ ENDPOINT(on_list, SUBJECT_AGENT_LIST)
 ENDPOINT(on_logs, SUBJECT_AGENT_LOGS)
 ENDPOINT(on_image_copy, SUBJECT_IMAGE_COPY)
 ENDPOINT(on_image_offer, SUBJECT_IMAGE_OFFER)
+ENDPOINT(on_image_save, SUBJECT_IMAGE_SAVE)
 ENDPOINT(on_copy_list, SUBJECT_COPY_LIST)
 ENDPOINT(on_copy_receive, SUBJECT_COPY_RECEIVE)
 ENDPOINT(on_copy_send, SUBJECT_COPY_SEND)
@@ -715,6 +717,7 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_AGENT_FIREWALL, trial_serve },
 		{ SUBJECT_IMAGE_COPY, on_image_copy },
 		{ SUBJECT_IMAGE_OFFER, on_image_offer },
+		{ SUBJECT_IMAGE_SAVE, on_image_save },
 		{ SUBJECT_IMAGE_LIST, stored_serve },
 		{ SUBJECT_IMAGE_REMOVE, stored_serve },
 		{ SUBJECT_AGENT_USAGE, usage_serve },

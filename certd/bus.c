@@ -200,9 +200,10 @@ static void rotate(struct task *task)
 static void on_task(struct bus_call *call, _unused_ void *request, void *userdata)
 {
 	static void (*const functions[SUBJECT_COUNT])(struct task *) = {
-		[SUBJECT_CERT_CHECK] = check_routes, [SUBJECT_CERT_KEEP] = check_keep,
-		[SUBJECT_CERT_RENEW] = renew,	     [SUBJECT_CERT_CA] = answer_ca,
-		[SUBJECT_CERT_ROTATE] = rotate,	     [SUBJECT_ACME_SET] = set_account,
+		[SUBJECT_CERT_CHECK] = check_routes,  [SUBJECT_CERT_KEEP] = check_keep,
+		[SUBJECT_CERT_RENEW] = renew,	      [SUBJECT_CERT_CA] = answer_ca,
+		[SUBJECT_CERT_ROTATE] = rotate,	      [SUBJECT_ACME_SET] = set_account,
+		[SUBJECT_CERT_IMPORT] = import_entry,
 	};
 
 	task_new(userdata, call, functions[bus_call_subject(call)]);
@@ -250,7 +251,7 @@ int certd_serve(struct certd *certd)
 		{ SUBJECT_CERT_LIST, on_list }, { SUBJECT_CERT_CHECK, on_task },
 		{ SUBJECT_CERT_KEEP, on_task }, { SUBJECT_CERT_RENEW, on_task },
 		{ SUBJECT_CERT_CA, on_task },	{ SUBJECT_CERT_ROTATE, on_task },
-		{ SUBJECT_ACME_SET, on_task },
+		{ SUBJECT_ACME_SET, on_task },	{ SUBJECT_CERT_IMPORT, on_task },
 	};
 
 	certd->daemon->health_ops = &health;

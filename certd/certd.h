@@ -17,11 +17,6 @@
 /* Delay after a failure of the store or of agentd. */
 #define RETRY_USEC (2 * SECOND_USEC)
 
-#define ENTRY_ACCOUNT "account"
-#define ENTRY_CA "ca"
-#define ENTRY_HOST "host:"
-#define ENTRY_SECRET "secret:"
-
 struct certd_config {
 	struct daemon_config daemon;
 	bool prepare;
@@ -281,6 +276,10 @@ void work_check(const struct work *work, struct problem_list *list);
 
 void check_routes(struct task *task);
 void check_keep(struct task *task);
+
+/* --- import.c: serves its request */
+
+void import_entry(struct task *task);
 
 /* --- follow.c */
 

@@ -53,6 +53,16 @@ static int check_restore(const struct deploy_request *request, struct failure *f
 	return check_namespace(request, failure);
 }
 
+/* The data of a backup is imported before its deploy, so a lineage has no volumes to copy. */
+static int check_recovery(const struct deploy_request *request, struct failure *failure)
+{
+	if (request->lineage && (request->lineage->n_volumes || request->n_fills))
+		return failure_set(
+			failure, FAILURE_INVALID, NULL,
+			"cannot execute the request: a restored branch copies no volume");
+	return request->lineage ? check_branch(request, failure) : check_manifest(request, failure);
+}
+
 /* Replies with the record, or with an error if `ns` is set and the deploy belongs to another
  * namespace. */
 static void answer_record(struct bus_call *call, const struct deploy *record, const char *ns)
@@ -81,9 +91,13 @@ static void execute(struct leased *leased, struct bus_call *call, struct deploy_
 		volume_change_free(steal(request->change));
 	if (check != captures_check)
 		capture_request_free(steal(request->capture));
-	if (check != check_branch)
+	if (check != check_branch && check != check_recovery)
 		lineage_free(steal(request->lineage));
-	while (check != check_restore && request->n_fills)
+	if (check != check_recovery)
+		pairs_free(&request->references);
+	if (request->change && !streq(verb, VERB_VOLUME_IMPORT))
+		capture_free(steal(request->change->snapshot));
+	while (check != check_restore && check != check_recovery && request->n_fills)
 		codec_clear(&fill_schema, &request->fills[--request->n_fills]);
 	if (check(request, &failure) < 0) {
 		bus_call_fail(call, &failure);
@@ -106,7 +120,7 @@ static void on_deploy(struct bus_call *call, void *request, void *userdata)
 	struct deploy_request *asked = request;
 
 	/* These verbs select what a rollout does, so they belong to their own subjects. */
-	char *reserved[] = { "rollback", "sweep", VERB_RESTORE, VERB_SNAPSHOT, NULL };
+	char *reserved[] = { "rollback", "sweep", VERB_RESTORE, VERB_RECOVER, VERB_SNAPSHOT, NULL };
 
 	execute(userdata, call, asked, strv_contains(reserved, asked->verb) ? "deploy" : NULL,
 		check_manifest);
@@ -159,6 +173,11 @@ static void on_volume_restore(struct bus_call *call, void *request, void *userda
 static void on_branch(struct bus_call *call, void *request, void *userdata)
 {
 	execute(userdata, call, request, VERB_BRANCH, check_branch);
+}
+
+static void on_recover(struct bus_call *call, void *request, void *userdata)
+{
+	execute(userdata, call, request, VERB_RECOVER, check_recovery);
 }
 
 static void on_attach(struct bus_call *call, void *request, void *userdata)
@@ -402,6 +421,7 @@ int leased_serve(struct leased *leased)
 		{ SUBJECT_VOLUME_SNAPSHOT, on_volume_snapshot },
 		{ SUBJECT_VOLUME_RESTORE, on_volume_restore },
 		{ SUBJECT_BRANCH, on_branch },
+		{ SUBJECT_RECOVER, on_recover },
 		{ SUBJECT_CANCEL, on_cancel },
 		{ SUBJECT_LEASE_LIST, on_lease_list },
 		{ SUBJECT_LEASE_SHOW, on_lease_show },

@@ -35,6 +35,7 @@ struct census {
 	} *standbys;			  /* known only from census_add_standbys() */
 	size_t n_standbys;
 	char **narrow; /* machines behind a path that drops large packets; set only by `status` */
+	const struct offsite_state *offsite; /* likewise; may be NULL */
 
 	struct ployzctl *ctl;
 	uint64_t wait_usec;

@@ -2,8 +2,8 @@
  * session, the arguments, the tables, and the reads that many verbs share. It may use lib/.
  *
  * The verbs are in folders by task, lowest first: access/, gateway/, deploy/, volume/, data/,
- * daily/, compose/, project/, cluster/, inspect/, monitor/, unattended/, dev/, setup/ and
- * completion/. Only ployzctl.c and verbs.c stand above the folders. */
+ * daily/, compose/, project/, cluster/, inspect/, monitor/, unattended/, offsite/, dev/, setup/
+ * and completion/. Only ployzctl.c and verbs.c stand above the folders. */
 #ifndef PLOYZ_PLOYZCTL_H
 #define PLOYZ_PLOYZCTL_H
 
@@ -244,6 +244,13 @@ void table_clear(struct table *table);
  * caller owns the result. */
 char *age_of(const char *since, uint64_t now_usec);
 
+/* --- input.c: the int functions read standard input for `-`, and nothing for a NULL path. They
+ * return 0, or an exit code after printing an error. */
+int input_text(const char *path, size_t max, char **ret);
+int input_variables(const char *path, struct pairs *ret);
+/* Removes white space, and then a pair of quotes, from both ends. Returns a part of `text`. */
+char *input_trim(char *text);
+
 /* --- servers.c: both return 0, or a negative errno and set `failure` */
 
 /* The directories in which systemd looks for the program of a unit. */
@@ -330,6 +337,10 @@ int schedules_read(struct ployzctl *ctl, const struct snapshot *snapshot, struct
 int schedules_read_commands(struct ployzctl *ctl, struct timetable *ret, struct failure *failure);
 /* Returns the names of the schedules and jobs, sorted. The caller owns the list. */
 char **schedules_names(const struct timetable *timetable);
+/* Sets *ret to the record of the off-site backups, or to NULL if there is none. Returns like
+ * await_answer(). */
+int schedules_read_offsite(struct ployzctl *ctl, struct offsite_state **ret,
+			   struct failure *failure);
 
 /* --- stakes.c (pure): what the cluster loses with a machine */
 struct stakes {

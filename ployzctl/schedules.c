@@ -51,3 +51,12 @@ char **schedules_names(const struct timetable *timetable)
 	strv_sort(names);
 	return names;
 }
+
+int schedules_read_offsite(struct ployzctl *ctl, struct offsite_state **ret,
+			   struct failure *failure)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_OFFSITE_STATE, NULL, NULL);
+
+	return await_entry(ctl, STREAM_STATUS, subject, 0, &offsite_state_schema, (void *)ret,
+			   failure);
+}

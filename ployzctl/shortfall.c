@@ -213,7 +213,8 @@ static char *standby_step(const struct census *census, const char *ns, const cha
 static char *continuation(const struct service_case *s, const struct head_volume *volume)
 {
 	return shortfall_offer(s->census, s->head, volume, NULL)
-		       ?: standby_step(s->census, s->head->ns, s->service->name, volume);
+		       ?: standby_step(s->census, s->head->ns, s->service->name, volume)
+		       ?: offsite_offer(s->census->offsite, s->head->ns, volume->name);
 }
 
 static void add_lost_volume(const struct census *census, const struct head *head,
@@ -229,6 +230,8 @@ static void add_lost_volume(const struct census *census, const struct head *head
 				      head->services[i].name);
 	if (!offer && !complete)
 		offer = xasprintf(NEXT_SALVAGE, head->ns, volume->name);
+	if (!offer)
+		offer = offsite_offer(census->offsite, head->ns, volume->name);
 	if (offer) {
 		problem_add(problems, PROBLEM_VOLUME_LOST, OBJECT_OF(head->ns, volume->name),
 			    next_step_new("%s", offer),

@@ -10,6 +10,7 @@
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/monitor/monitor.h"
 #include "ployzctl/ployzctl.h"
+#include "ployzctl/offsite/restore.h"
 #include "ployzctl/project/project.h"
 #include "ployzctl/setup/setup.h"
 #include "ployzctl/unattended/unattended.h"
@@ -352,12 +353,30 @@ const struct verb verbs[] = {
 	{ "schedule pause", "SCHEDULE", "Start no further runs", verb_schedule_pause, 1, 1,
 	  schedule_argument, NULL, VERB_WRITES, VERB_NEEDS(FEATURE_SCHEDULES), VERBS_UNATTENDED,
 	  "standby" },
-	{ "schedule resume", "SCHEDULE", "Start runs again", verb_schedule_resume, 1, 1,
+	{ "schedule resume", "SCHEDULE...", "Start runs again", verb_schedule_resume, 1, SIZE_MAX,
 	  schedule_argument, NULL, VERB_WRITES, VERB_NEEDS(FEATURE_SCHEDULES), VERBS_UNATTENDED,
 	  "standby" },
 	{ "schedule rm", "SCHEDULE", "Remove a schedule, and stop its run", verb_schedule_rm, 1, 1,
 	  schedule_argument, NULL, VERB_WRITES, VERB_NEEDS(FEATURE_SCHEDULES), VERBS_UNATTENDED,
 	  "standby" },
+	{ "offsite set", "REPOSITORY [OPTION]...", "Back up the whole cluster there every night",
+	  verb_offsite_set, 1, 1, NULL, &options_offsite_set, VERB_WRITES,
+	  VERB_NEEDS(FEATURE_OFFSITE), VERBS_UNATTENDED,
+	  "s3:s3.example/backups --env-file s3.env" },
+	{ "offsite backup", "[NS]", "Make an off-site backup now", verb_offsite_backup, 0, 1,
+	  namespace_argument, &options_offsite_backup, VERB_WRITES, VERB_NEEDS(FEATURE_OFFSITE),
+	  VERBS_UNATTENDED, "" },
+	{ "offsite ls", "[--from FILE]", "List the off-site backups", verb_offsite_ls, 0, 0, NULL,
+	  &options_offsite_ls, VERB_READS, 0, VERBS_UNATTENDED, "" },
+	{ "offsite verify", "[NS] [--from FILE] [--at TIME]", "Read an off-site backup back",
+	  verb_offsite_verify, 0, 1, namespace_argument, &options_offsite_verify, VERB_READS, 0,
+	  VERBS_UNATTENDED, "" },
+	{ "offsite restore", "[NS] [--from FILE] [OPTION]...",
+	  "Bring back the cluster, or one namespace", verb_offsite_restore, 0, 1,
+	  namespace_argument, &options_offsite_restore, VERB_WRITES, VERB_NEEDS(FEATURE_OFFSITE),
+	  VERBS_UNATTENDED, "--from prod.recovery" },
+	{ "offsite task", "", "Run restic on this machine, for timerd", verb_offsite_task, 0, 0,
+	  NULL, NULL, VERB_CHANGES, VERB_HIDDEN, VERBS_UNATTENDED, NULL },
 	{ "alert add", "NAME [--webhook URL] [--format FORMAT] [--heartbeat URL]",
 	  "Send the cluster's problems to a webhook", verb_alert_add, 1, 1, alert_argument,
 	  &options_alert_add, VERB_WRITES, VERB_NEEDS(FEATURE_SCHEDULES), VERBS_UNATTENDED,

@@ -9,6 +9,7 @@ static void on_task(struct bus_call *call, _unused_ void *request, void *userdat
 		[SUBJECT_SCHEDULE_RUN] = schedules_run,
 		[SUBJECT_SCHEDULE_READ] = schedules_output,
 		[SUBJECT_ALERT_SET] = alerts_set,
+		[SUBJECT_OFFSITE_RECORD] = offsite_record,
 	};
 
 	task_new(userdata, call, functions[bus_call_subject(call)]);
@@ -61,10 +62,11 @@ int timerd_serve(struct timerd *timerd)
 {
 	static const struct health_ops health = { .check = check, .no_idle_polls = true };
 	static const struct bus_endpoint endpoints[] = {
-		{ SUBJECT_SCHEDULE_ADD, on_task },   { SUBJECT_SCHEDULE_CHANGE, on_task },
-		{ SUBJECT_SCHEDULE_RUN, on_task },   { SUBJECT_SCHEDULE_READ, on_task },
-		{ SUBJECT_TIMER_CLOCK, on_clock },   { SUBJECT_ALERT_SET, on_task },
-		{ SUBJECT_ALERT_TEST, alerts_test },
+		{ SUBJECT_SCHEDULE_ADD, on_task },	{ SUBJECT_SCHEDULE_CHANGE, on_task },
+		{ SUBJECT_SCHEDULE_RUN, on_task },	{ SUBJECT_SCHEDULE_READ, on_task },
+		{ SUBJECT_TIMER_CLOCK, on_clock },	{ SUBJECT_ALERT_SET, on_task },
+		{ SUBJECT_ALERT_TEST, alerts_test },	{ SUBJECT_OFFSITE_RECORD, on_task },
+		{ SUBJECT_OFFSITE_TASK, offsite_task },
 	};
 
 	timerd->daemon->health_ops = &health;

@@ -17,11 +17,29 @@ static char **argv_of(const struct timerd *timerd, char *const *words)
 	return argv;
 }
 
+/* Alerts and restic may need the HTTPS proxy, and restic keeps a cache. */
+static char **environment_of(const struct timerd *timerd)
+{
+	static const char *const inherited[] = { "PATH", "HTTPS_PROXY", "https_proxy", "NO_PROXY",
+						 "no_proxy" };
+	char **environment = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(inherited); i++) {
+		const char *value = getenv(inherited[i]);
+
+		if (value)
+			strv_push(&environment, xasprintf("%s=%s", inherited[i], value));
+	}
+	strv_push(&environment, xasprintf("XDG_CACHE_HOME=%s", timerd->config->daemon.state));
+	return environment;
+}
+
 struct subprocess *command_start(const struct timerd *timerd, const char *schedule,
 				 char *const *words, uint64_t timeout_usec, subprocess_fn fn,
 				 void *userdata)
 {
-	_cleanup_(strv_freep) char **argv = argv_of(timerd, words), **environment = NULL;
+	_cleanup_(strv_freep) char **argv = argv_of(timerd, words);
+	_cleanup_(strv_freep) char **environment = environment_of(timerd);
 
 	strv_push(&environment, xasprintf("PLOYZ_SCHEDULE=%s", schedule));
 	return subprocess_start(timerd->loop, argv, environment, timeout_usec, fn, userdata);
@@ -30,15 +48,8 @@ struct subprocess *command_start(const struct timerd *timerd, const char *schedu
 struct subprocess *command_ask(const struct timerd *timerd, char *const *words, const char *input,
 			       uint64_t timeout_usec, subprocess_fn fn, void *userdata)
 {
-	static const char *const inherited[] = { "HTTPS_PROXY", "https_proxy", "NO_PROXY",
-						 "no_proxy" };
-	_cleanup_(strv_freep) char **argv = argv_of(timerd, words), **environment = NULL;
+	_cleanup_(strv_freep) char **argv = argv_of(timerd, words);
+	_cleanup_(strv_freep) char **environment = environment_of(timerd);
 
-	for (size_t i = 0; i < ARRAY_SIZE(inherited); i++) {
-		const char *value = getenv(inherited[i]);
-
-		if (value)
-			strv_push(&environment, xasprintf("%s=%s", inherited[i], value));
-	}
 	return subprocess_ask(timerd->loop, argv, environment, input, timeout_usec, fn, userdata);
 }

@@ -134,7 +134,6 @@ void schedules_add(struct task *task)
 	wanted->creator = xstrdup(wanted->operator_);
 	free(wanted->id);
 	wanted->id = old ? xstrdup(old->id) : id_new();
-	wanted->paused = false;
 	wanted->action = SCHEDULE_ADD;
 	free(steal(wanted->branch));
 	wanted->first_revision = 0;

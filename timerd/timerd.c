@@ -75,6 +75,7 @@ static void timerd_clear(struct timerd *timerd)
 		task_free(LIST_FIRST(&timerd->tasks));
 	turns_free(timerd);
 	alerts_free(timerd->alerts);
+	offsite_clear(timerd);
 	clock_free(timerd->clock);
 	stream_follow_free(timerd->states);
 	projection_free(timerd->projection);

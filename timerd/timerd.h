@@ -82,6 +82,7 @@ struct timerd {
 	struct map turns;    /* name of a schedule → struct turn */
 	int64_t offset_usec; /* of the wall clock from the boot-time clock, as the turns know it */
 	struct alerts *alerts;
+	struct map errands; /* id → struct errand; see offsite.c */
 	LIST_HEAD(, task) tasks;
 	struct deferred *advance; /* advances the tasks and the turns; every event schedules it */
 	struct timer *wake;	  /* schedules `advance` when something is due */
@@ -116,7 +117,7 @@ void clock_check(const struct clock_vote *vote, struct problem_list *list);
 struct subprocess *command_start(const struct timerd *timerd, const char *schedule,
 				 char *const *words, uint64_t timeout_usec, subprocess_fn fn,
 				 void *userdata);
-/* Starts a command of timerd's own, as subprocess_ask() does. It may use the HTTPS proxy. */
+/* Starts a command of timerd's own, as subprocess_ask() does. */
 struct subprocess *command_ask(const struct timerd *timerd, char *const *words, const char *input,
 			       uint64_t timeout_usec, subprocess_fn fn, void *userdata);
 
@@ -234,6 +235,12 @@ void checks_free(struct checks *checks);
 void checks_wake(struct checks *checks);
 /* Returns a new reference to an alert_report. */
 json_t *checks_report(const struct checks *checks);
+
+/* --- offsite.c: the first two serve their requests */
+
+void offsite_record(struct task *task);
+void offsite_task(struct bus_call *call, void *object, void *userdata);
+void offsite_clear(struct timerd *timerd);
 
 /* --- bus.c */
 

@@ -5,6 +5,7 @@
 
 #include <sys/queue.h>
 
+#include "lib/codec/tar.h"
 #include "lib/ployz.h"
 
 #define PODMAN_API "/v4.0.0" /* API version of Podman's native /libpod paths */
@@ -307,8 +308,6 @@ struct file_access user_volume(const struct volume *volume, const struct file_ac
 			       struct file_access current);
 
 /* --- tar.c (pure): archives of images */
-#define TAR_BLOCK 512
-#define TAR_SIZE_MAX (8ull << 30) /* maximum member size (eleven octal digits) */
 struct tar_ops {
 	/* Called at the start of a regular file, for each chunk, and at its end. Returning false
 	 * aborts. */
@@ -328,9 +327,6 @@ struct tar_reader {
 /* Returns 0, -EINVAL for a malformed archive, or -ECANCELED if a function of `ops` returned
  * false. */
 int tar_feed(struct tar_reader *reader, const void *data, size_t size);
-/* Builds the header of a regular file. `size` must be below TAR_SIZE_MAX, and `name` shorter than
- * 100 bytes. */
-void tar_header(const char *name, uint64_t size, unsigned char ret[TAR_BLOCK]);
 /* Builds a tar header that sets the owner and mode of a directory. With the name `/`, that is the
  * directory into which it is extracted. `name` must be at most TAR_NAME_MAX bytes long. */
 #define TAR_NAME_MAX 99
@@ -346,8 +342,6 @@ int tar_read_directory(const void *data, size_t size, struct file_access *ret);
 /* Returns the content of the regular file that is an archive's first member, or NULL if there is no
  * such file or it exceeds TAR_TEXT_MAX. The caller frees the result. */
 char *tar_text(const void *data, size_t size);
-/* `size` rounded up to whole blocks. */
-uint64_t tar_padded(uint64_t size);
 /* Parses octal digits with optional leading spaces and a terminating space or NUL; returns -1 on
  * error. */
 int64_t tar_octal(const unsigned char *field, size_t size);

@@ -5,26 +5,6 @@
 
 #include "agentd/engine/engine.h"
 
-/* Field offsets in the POSIX.1-1988 ustar header. */
-#define NAME 0
-#define MODE 100
-#define UID 108
-#define GID 116
-#define SIZE 124
-#define CHECKSUM 148
-#define TYPE 156
-#define MAGIC 257
-#define NUMBER_SIZE 12
-
-static unsigned checksum(const unsigned char *header)
-{
-	unsigned sum = 0;
-
-	for (size_t i = 0; i < TAR_BLOCK; i++)
-		sum += i >= CHECKSUM && i < CHECKSUM + 8 ? ' ' : header[i];
-	return sum;
-}
-
 int64_t tar_octal(const unsigned char *field, size_t size)
 {
 	int64_t value = 0;
@@ -39,30 +19,7 @@ int64_t tar_octal(const unsigned char *field, size_t size)
 
 bool tar_is_header(const unsigned char header[TAR_BLOCK])
 {
-	return tar_octal(header + CHECKSUM, 8) == checksum(header);
-}
-
-uint64_t tar_padded(uint64_t size)
-{
-	return (size + TAR_BLOCK - 1) / TAR_BLOCK * TAR_BLOCK;
-}
-
-void tar_header(const char *name, uint64_t size, unsigned char ret[TAR_BLOCK])
-{
-	char text[TAR_BLOCK + 1] = { 0 };
-
-	assert(size < TAR_SIZE_MAX && strlen(name) < MODE - NAME);
-	snprintf(text + NAME, MODE - NAME, "%s", name);
-	snprintf(text + MODE, 8, "%07o", 0644u);
-	snprintf(text + MODE + 8, 8, "%07o", 0u);
-	snprintf(text + MODE + 16, 8, "%07o", 0u);
-	snprintf(text + SIZE, NUMBER_SIZE, "%011llo", (unsigned long long)size);
-	snprintf(text + SIZE + NUMBER_SIZE, NUMBER_SIZE, "%011o", 0u);
-	text[TYPE] = '0';
-	memcpy(text + MAGIC, "ustar\00000", 8);
-	snprintf(text + CHECKSUM, 8, "%06o", checksum((unsigned char *)text));
-	text[CHECKSUM + 7] = ' ';
-	memcpy(ret, text, TAR_BLOCK);
+	return tar_octal(header + TAR_CHECKSUM, 8) == tar_checksum(header);
 }
 
 /* Ids that need more than seven octal digits are written in GNU's base-256 form. */
@@ -82,18 +39,18 @@ void tar_directory(const char *name, const struct file_access *access, unsigned 
 	char *text = (char *)ret;
 
 	tar_header(name, 0, ret);
-	put_id(text + MODE, access->mode);
-	put_id(text + UID, access->uid);
-	put_id(text + GID, access->gid);
-	text[TYPE] = '5';
-	snprintf(text + CHECKSUM, 8, "%06o", checksum(ret));
+	put_id(text + TAR_MODE, access->mode);
+	put_id(text + TAR_UID, access->uid);
+	put_id(text + TAR_GID, access->gid);
+	text[TAR_TYPE] = '5';
+	snprintf(text + TAR_CHECKSUM, 8, "%06o", tar_checksum(ret));
 }
 
 void tar_filler(unsigned char ret[TAR_BLOCK])
 {
 	tar_header("PaxHeader", 0, ret);
-	ret[TYPE] = 'x';
-	snprintf((char *)ret + CHECKSUM, 8, "%06o", checksum(ret));
+	ret[TAR_TYPE] = 'x';
+	snprintf((char *)ret + TAR_CHECKSUM, 8, "%06o", tar_checksum(ret));
 }
 
 /* `records` is the content of an extended header, whose values override those of `field`. */
@@ -121,8 +78,8 @@ static int first_member(const void *data, size_t size, const unsigned char **ret
 
 	if (size < TAR_BLOCK)
 		return -EAGAIN;
-	length = tar_octal(header + SIZE, NUMBER_SIZE);
-	if (header[TYPE] == 'x' && length >= 0) {
+	length = tar_octal(header + TAR_SIZE, TAR_NUMBER_SIZE);
+	if (header[TAR_TYPE] == 'x' && length >= 0) {
 		if (size < 2 * TAR_BLOCK + tar_padded((uint64_t)length))
 			return -EAGAIN;
 		*ret_records = str_valid(header + TAR_BLOCK, (size_t)length);
@@ -140,10 +97,10 @@ int tar_read_directory(const void *data, size_t size, struct file_access *ret)
 
 	if (r < 0)
 		return r;
-	*ret = (struct file_access){ .uid = get_id(header + UID, records, " uid="),
-				     .gid = get_id(header + GID, records, " gid="),
-				     .mode = tar_octal(header + MODE, 8) };
-	if (header[TYPE] != '5' || ret->uid < 0 || ret->gid < 0 || ret->mode < 0)
+	*ret = (struct file_access){ .uid = get_id(header + TAR_UID, records, " uid="),
+				     .gid = get_id(header + TAR_GID, records, " gid="),
+				     .mode = tar_octal(header + TAR_MODE, 8) };
+	if (header[TAR_TYPE] != '5' || ret->uid < 0 || ret->gid < 0 || ret->mode < 0)
 		return -EINVAL;
 	ret->mode &= 07777;
 	return 0;
@@ -155,9 +112,9 @@ char *tar_text(const void *data, size_t size)
 	const unsigned char *header;
 	int64_t length;
 
-	if (first_member(data, size, &header, &records) < 0 || header[TYPE] != '0')
+	if (first_member(data, size, &header, &records) < 0 || header[TAR_TYPE] != '0')
 		return NULL;
-	length = tar_octal(header + SIZE, NUMBER_SIZE);
+	length = tar_octal(header + TAR_SIZE, TAR_NUMBER_SIZE);
 	if (length < 0 || length > TAR_TEXT_MAX ||
 	    length > (const unsigned char *)data + size - header - TAR_BLOCK)
 		return NULL;
@@ -166,15 +123,15 @@ char *tar_text(const void *data, size_t size)
 
 bool tar_member_is(const struct tar_reader *reader, const char *name)
 {
-	return strncmp((const char *)reader->header + NAME, name, MODE - NAME) == 0;
+	return strncmp((const char *)reader->header + TAR_NAME, name, TAR_MODE - TAR_NAME) == 0;
 }
 
 static int take_header(struct tar_reader *reader)
 {
 	static const unsigned char zeros[TAR_BLOCK];
 	const unsigned char *header = reader->header;
-	int64_t size = tar_octal(header + SIZE, NUMBER_SIZE);
-	unsigned char type = header[TYPE];
+	int64_t size = tar_octal(header + TAR_SIZE, TAR_NUMBER_SIZE);
+	unsigned char type = header[TAR_TYPE];
 
 	reader->have = 0;
 	if (memcmp(header, zeros, TAR_BLOCK) == 0) {

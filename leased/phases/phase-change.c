@@ -50,17 +50,18 @@ enum phase_result phase_survey_poll(struct rollout *r)
 /* --- adopt: locks the machine, which confirms the copy. Without a commit, agentd undoes that when
  * the lock ends. */
 
-static void ask_adoption(struct rollout *r, struct participant *p)
+static void ask_adoption(struct rollout *r, struct participant *p, enum subject_id subject)
 {
 	const struct volume_change *change = r->request->change;
 	struct volume_order order = { .volume = change->volumes[0],
 				      .generation = change->generation,
 				      .source = change_imports(r) ? NULL : change->source,
-				      .input = change_imports(r) };
+				      .input = change_imports(r),
+				      .capture = change->snapshot };
 
 	rollout_command(r, &order.command);
 	if (p->locked)
-		rpc_ask(r, &p->rpc, SUBJECT_COPY_ADOPT, p->machine, &order, AGENT_USEC);
+		rpc_ask(r, &p->rpc, subject, p->machine, &order, AGENT_USEC);
 	else
 		participants_ask(r, p, &p->rpc);
 }
@@ -93,6 +94,7 @@ enum phase_result phase_adopt_poll(struct rollout *r)
 	struct participant *p = rollout_participant(r, change->machine);
 	enum rpc_verdict verdict = rpc_verdict(&p->rpc, r->now_usec, NO_ANSWER_USEC);
 	const struct volume_step *step = p->locked ? p->rpc.answer : NULL;
+	const bool keeps = p->locked && p->rpc.subject == SUBJECT_COPY_KEEP;
 
 	if (verdict == VERDICT_ERROR)
 		return rollout_rpc_error(r, &p->rpc);
@@ -100,6 +102,10 @@ enum phase_result phase_adopt_poll(struct rollout *r)
 		p->locked = true;
 		p->locked_usec = p->rpc.sent_usec;
 		rpc_clear(&p->rpc);
+	}
+	if (step && step->state == VOLUME_STEP_DONE && change->snapshot && !keeps) {
+		ask_adoption(r, p, SUBJECT_COPY_KEEP);
+		return PHASE_WAIT;
 	}
 	if (step && step->state == VOLUME_STEP_DONE) {
 		r->adopted_contents = xstrdup(step->contents);
@@ -112,7 +118,7 @@ enum phase_result phase_adopt_poll(struct rollout *r)
 	r->copy_ended = false;
 	if (step)
 		report_copy(r, step);
-	ask_adoption(r, p);
+	ask_adoption(r, p, keeps ? SUBJECT_COPY_KEEP : SUBJECT_COPY_ADOPT);
 	return PHASE_WAIT;
 }
 
@@ -185,7 +191,7 @@ static enum phase_result announce(struct rollout *r, char *volume)
 enum phase_result phase_announce_start(struct rollout *r)
 {
 	r->next_volume = 0;
-	return r->request->change && !r->nothing ? phase_announce_poll(r) : PHASE_DONE;
+	return change_commits(r) && !r->nothing ? phase_announce_poll(r) : PHASE_DONE;
 }
 
 enum phase_result phase_announce_poll(struct rollout *r)

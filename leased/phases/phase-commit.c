@@ -24,7 +24,7 @@ static enum phase_result append(struct rollout *r)
 
 enum phase_result phase_commit_start(struct rollout *r)
 {
-	if (r->nothing || !(r->request->change || (r->manifest && r->plan->changes)))
+	if (r->nothing || !(change_commits(r) || (r->manifest && r->plan->changes)))
 		return PHASE_DONE;
 	return append(r);
 }

@@ -45,7 +45,8 @@ static enum phase_result judge(struct rollout *r, const struct head *head)
 
 enum phase_result phase_origin_start(struct rollout *r)
 {
-	if (!r->request->lineage)
+	/* The volumes of a restored branch were imported before its deploy. */
+	if (!r->request->lineage || (rollout_recovers(r) && !(r->head && r->head->n_services)))
 		return PHASE_DONE;
 	if (r->head && !head_is_empty(r->head))
 		return refuse(r, FAILURE_REFUSED,
@@ -78,7 +79,9 @@ enum phase_result phase_origin_poll(struct rollout *r)
 
 enum phase_result phase_recheck_start(struct rollout *r)
 {
-	return r->request->lineage && r->n_moves ? phase_origin_poll(r) : PHASE_DONE;
+	if (!r->request->lineage || !r->n_moves || rollout_recovers(r))
+		return PHASE_DONE;
+	return phase_origin_poll(r);
 }
 
 enum phase_result phase_recheck_poll(struct rollout *r)

@@ -65,6 +65,9 @@ static const struct plan_image *planned(const struct rollout *r, const struct ca
 static bool find_source(const struct rollout *r, const struct candidate *c, struct source *ret)
 {
 	const struct plan_image *image = planned(r, c);
+	const char *reference = strchr(c->service->image, '@')
+					? c->service->image
+					: pairs_get(&r->request->references, c->service->name);
 
 	*ret = (struct source){ NULL, NULL, NULL, NULL };
 	if (image) {
@@ -73,8 +76,8 @@ static bool find_source(const struct rollout *r, const struct candidate *c, stru
 		return true;
 	}
 	/* A digest means the same image on every machine, whatever its id there. */
-	if (pin_of(c) && strchr(c->service->image, '@')) {
-		*ret = (struct source){ pin_of(c), c->service->image, NULL, NULL };
+	if (pin_of(c) && reference) {
+		*ret = (struct source){ pin_of(c), reference, NULL, NULL };
 		return true;
 	}
 	for (size_t i = 0; i < r->n_candidates; i++) {

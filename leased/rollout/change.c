@@ -24,6 +24,7 @@ int change_check_adoption(const struct deploy_request *request, struct failure *
 	int r = change_check_removal(request, failure);
 
 	if (r < 0 || (change->machine && !change->volumes[1] &&
+		      (!change->snapshot || change->snapshot->kind == CAPTURE_MANUAL) &&
 		      (!change->source || volume_engine_name_valid(change->source))))
 		return r;
 	return failure_set(failure, FAILURE_INVALID, NULL,
@@ -42,13 +43,18 @@ bool change_adopts(const struct rollout *r)
 	       (r->request->change && streq(r->request->verb, VERB_VOLUME_ADOPT));
 }
 
+bool change_commits(const struct rollout *r)
+{
+	return r->request->change && !r->request->change->snapshot;
+}
+
 /* An adoption takes the place of every record of the volume, unless each machine has its own. */
 static bool drops(const struct rollout *r, const struct head_volume *record)
 {
 	const struct volume_change *change = r->request->change;
 	bool here = !change->machine || streq(record->machine, change->machine);
 
-	if (!strv_contains(change->volumes, record->name))
+	if (!change_commits(r) || !strv_contains(change->volumes, record->name))
 		return false;
 	if (change_adopts(r))
 		return here || record->mode != VOLUME_SHARED;
@@ -344,6 +350,9 @@ static char *describe(const struct rollout *r, const struct manifest *manifest)
 	const char *service = NULL;
 	struct strbuf text = STRBUF_INIT;
 
+	if (change->snapshot)
+		return xasprintf("machine %s has snapshot %s of volume %s", change->machine,
+				 change->snapshot->name, volumes);
 	for (char **volume = change->volumes; *volume && !service; volume++)
 		service =
 			mounted_by(r, manifest, *volume, change_adopts(r) ? NULL : change->machine);
@@ -353,6 +362,9 @@ static char *describe(const struct rollout *r, const struct manifest *manifest)
 	else
 		strbuf_printf(&text, "removed the record%s %s",
 			      change->volumes[1] ? "s of volumes" : " of volume", volumes);
+	/* The command that has named the archive continues with a deploy. */
+	if (change_imports(r) && change->source)
+		return strbuf_steal(&text);
 	if (service && offer)
 		strbuf_printf(&text, "; %s", offer);
 	else if (service)

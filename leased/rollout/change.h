@@ -10,6 +10,8 @@ int change_check_removal(const struct deploy_request *request, struct failure *f
 int change_check_adoption(const struct deploy_request *request, struct failure *failure);
 /* An import is an adoption whose data is an archive. */
 bool change_imports(const struct rollout *rollout);
+/* Whether the rollout is a change other than the import of a snapshot. */
+bool change_commits(const struct rollout *r);
 bool change_adopts(const struct rollout *rollout);
 /* Returns the first record of this volume that the change drops (borrowed), or NULL. */
 const struct head_volume *change_dropped(const struct rollout *rollout, const char *volume);

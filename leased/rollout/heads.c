@@ -310,6 +310,22 @@ static void add_origin(const struct rollout *rollout, struct head *head)
 		head->former_branch = xstrdup(base->former_branch);
 }
 
+/* The jobs of a restored namespace begin paused, so that a drill does not run them. */
+static void add_restoration(const struct rollout *rollout, struct head *head)
+{
+	const struct head *base = rollout->base;
+
+	if (base && (base->n_services || streq(rollout->request->verb, "rollback"))) {
+		head->restored = base->restored;
+		head->held_jobs = strv_copy(base->held_jobs);
+		return;
+	}
+	head->restored = rollout_recovers(rollout);
+	for (size_t i = 0; head->restored && i < head->n_services; i++)
+		if (head->services[i].schedule)
+			strv_push(&head->held_jobs, xstrdup(head->services[i].name));
+}
+
 /* An older leased would drop the lineage, and an older agentd would not find the subvolume. */
 static bool needs_branches(const struct head *head)
 {
@@ -345,6 +361,9 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 	add_volumes(rollout, head);
 	head->lineage = lineage_next(rollout, now);
 	add_origin(rollout, head);
+	add_restoration(rollout, head);
+	if (head->held_jobs)
+		strv_push_unique(&head->features, xstrdup(feature_name(FEATURE_OFFSITE)));
 	if (needs_branches(head))
 		strv_push_unique(&head->features, xstrdup(feature_name(FEATURE_BRANCHES)));
 	stamp(head, rollout, now, nonce);

@@ -67,8 +67,19 @@ static struct candidate *candidate_new(struct rollout *r, const struct plan_slot
 	return c;
 }
 
-/* The pre_deploy of the committed revision has already run, also on the data that a branch copies.
- */
+static bool mounts_new_volume(const struct rollout *r, const struct service *service)
+{
+	for (size_t i = 0; i < r->plan->n_volumes; i++) {
+		const struct plan_volume *volume = &r->plan->volumes[i];
+
+		if ((volume->new_ || volume->uncommitted) && service_mounts(service, volume->name))
+			return true;
+	}
+	return false;
+}
+
+/* The pre_deploy of the committed revision has already run, also on the data that a branch copies
+ * or that a backup has. */
 static bool has_run_before(const struct rollout *r, const struct service *service)
 {
 	const struct lineage *lineage = r->request->lineage;
@@ -77,6 +88,8 @@ static bool has_run_before(const struct rollout *r, const struct service *servic
 	/* The verb of a scheduled `scale` has a suffix. */
 	if (r->request->verb && str_starts(r->request->verb, VERB_SCALE))
 		return before && before->n_slots;
+	if (rollout_recovers(r))
+		return !mounts_new_volume(r, service);
 	for (size_t i = 0; lineage && i < r->plan->n_volumes; i++)
 		if (!r->plan->volumes[i].fill && service_mounts(service, r->plan->volumes[i].name))
 			return false;

@@ -11,6 +11,11 @@ bool rollout_redeploys(const struct rollout *r)
 	return r->request->relocation || streq(r->request->verb, VERB_RESTORE);
 }
 
+bool rollout_recovers(const struct rollout *r)
+{
+	return streq(r->request->verb, VERB_RECOVER);
+}
+
 void rollout_note(struct rollout *r, const char *format, ...)
 {
 	_cleanup_free_ char *text = NULL;
@@ -324,10 +329,11 @@ static void adapt_hint(struct rollout *r)
 {
 	static const char advice[] = NEXT_DEPLOY;
 	_cleanup_free_ char *hint = steal(r->failure.hint);
-	const char *at = hint && (r->request->relocation || r->request->change ||
-				  r->request->capture || r->request->lineage || r->request->n_fills)
-				 ? strstr(hint, advice)
-				 : NULL;
+	const char *at =
+		hint && (r->request->relocation || r->request->change || r->request->capture ||
+			 r->request->lineage || r->request->n_fills || rollout_recovers(r))
+			? strstr(hint, advice)
+			: NULL;
 
 	r->failure.hint =
 		at ? xasprintf("%.*s" NEXT_REPEAT "%s", (int)(at - hint), hint, at + strlen(advice))

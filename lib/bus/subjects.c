@@ -16,6 +16,7 @@
 #include "lib/model/machine.h"
 #include "lib/model/mesh.h"
 #include "lib/model/namespace.h"
+#include "lib/model/offsite.h"
 #include "lib/model/operator.h"
 #include "lib/model/pause.h"
 #include "lib/model/plan.h"

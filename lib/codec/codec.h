@@ -1,6 +1,7 @@
 /* Conversion between text and structs. It may use base/.
  *
  *   text        the encodings and line ends of text files
+ *   tar         the headers of tar archives
  *   codec       one row per field: JSON to struct and back
  *   document    JSON and YAML text with the line and column of each value */
 

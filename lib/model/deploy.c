@@ -183,7 +183,9 @@ static const struct codec_field volume_change_fields[] = {
 	FIELD(struct volume_change, generation, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "generation of the copy to adopt"),
 	FIELD(struct volume_change, source, CODEC_STRING, .max = 255,
-	      .note = "engine volume whose data is adopted"),
+	      .note = "engine volume whose data is adopted, or the origin of an archive"),
+	FIELD(struct volume_change, snapshot, CODEC_POINTER, .schema = &capture_schema,
+	      .note = "an import keeps the data as this snapshot, and commits nothing"),
 	FIELD_END,
 };
 const struct codec_schema volume_change_schema = SCHEMA(volume_change);
@@ -224,11 +226,13 @@ static const struct codec_field deploy_request_fields[] = {
 	FIELD(struct deploy_request, capture, CODEC_POINTER, .schema = &capture_request_schema,
 	      .note = "only for volume.snapshot requests"),
 	FIELD(struct deploy_request, lineage, CODEC_POINTER, .schema = &lineage_schema,
-	      .note = "only for branch requests"),
+	      .note = "only for branch and recover requests"),
 	FIELD_LIST(struct deploy_request, fills, n_fills, CODEC_LIST, &fill_schema,
-		   .note = "only for restore requests"),
+		   .note = "only for restore and recover requests"),
 	FIELD(struct deploy_request, digests, CODEC_PAIRS,
 	      .note = "with a manifest: image id that each service must run"),
+	FIELD(struct deploy_request, references, CODEC_PAIRS,
+	      .note = "only for recover requests: NAME@DIGEST of each such image in a registry"),
 	FIELD_END,
 };
 const struct codec_schema deploy_request_schema = {

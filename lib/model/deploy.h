@@ -116,7 +116,9 @@ struct volume_change {
 	char **volumes;	    /* the volumes to remove, or the one to adopt */
 	char *machine;	    /* adopt: machine that has the data; remove: NULL for all machines */
 	int64_t generation; /* adopt: generation of the copy on that machine; 0 with `source` */
-	char *source;	    /* adopt: engine volume whose data is copied, or NULL */
+	/* adopt: engine volume whose data is copied; import: names the archive; may be NULL */
+	char *source;
+	struct capture *snapshot; /* import: the data becomes this snapshot, without a commit */
 };
 DEFINE_MODEL(volume_change);
 /* Snapshots of several volumes at one instant. */
@@ -129,6 +131,7 @@ struct capture_request {
 DEFINE_MODEL(capture_request);
 
 #define VERB_BRANCH "branch"
+#define VERB_RECOVER "offsite-restore"
 #define VERB_RESTORE "restore"
 #define VERB_SCALE "scale"
 /* No operator has seen such a revision, so a rollback does not count it. */
@@ -152,10 +155,11 @@ struct deploy_request {
 	struct relocation *relocation;	 /* migrate only */
 	struct volume_change *change;	 /* volume.rm, volume.adopt and volume.import only */
 	struct capture_request *capture; /* volume.snapshot only */
-	struct lineage *lineage;	 /* branch only */
-	struct fill *fills;		 /* restore only */
+	struct lineage *lineage;	 /* branch and recover only */
+	struct fill *fills;		 /* restore and recover only */
 	size_t n_fills;
-	struct pairs digests; /* with `manifest`: image id that each service must run */
+	struct pairs digests;	 /* with `manifest`: image id that each service must run */
+	struct pairs references; /* recover: NAME@DIGEST of those that a registry has */
 };
 DEFINE_MODEL(deploy_request);
 struct deploy_accepted {

@@ -409,6 +409,8 @@ static const struct codec_field volume_fields[] = {
 	      .names = snapshot_policy_names, .feature = FEATURE_BRANCHES),
 	FIELD(struct volume, keep_snapshots, CODEC_INT, .flags = CODEC_OMIT, .min = 1, .max = 100,
 	      .feature = FEATURE_BRANCHES, .note = "absent: 3"),
+	FIELD(struct volume, backup, CODEC_BOOL, .flags = CODEC_OMIT, .initial = true,
+	      .feature = FEATURE_OFFSITE),
 	FIELD_END,
 };
 const struct codec_schema volume_schema = SCHEMA(volume, .keyed = true, .closed = true);

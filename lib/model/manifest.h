@@ -210,6 +210,7 @@ struct volume {
 	char *perm;		/* octal */
 	int snapshot;		/* enum snapshot_policy */
 	int64_t keep_snapshots; /* 0: KEEP_SNAPSHOTS_DEFAULT */
+	bool backup;		/* an off-site backup saves it */
 };
 
 /* Namespaces that may claim paths on a host, or hosts covered by a wildcard. */

@@ -24,6 +24,7 @@
 #include "lib/model/move-check.h"
 #include "lib/model/namespace.h"
 #include "lib/model/next.h"
+#include "lib/model/offsite.h"
 #include "lib/model/operator.h"
 #include "lib/model/pause.h"
 #include "lib/model/plan.h"

@@ -135,6 +135,8 @@ struct head {
 	int64_t first_revision;
 	/* Set by a rollback to a revision of a removed branch: the deploy that made that branch. */
 	char *former_branch;
+	bool restored;	  /* an off-site backup has brought the namespace's first services */
+	char **held_jobs; /* the jobs among them, which begin paused */
 	/* What a rollback needs of the last revisions, whose own entries the log may drop. */
 	struct head_revision *earlier; /* oldest first */
 	size_t n_earlier;

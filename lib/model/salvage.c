@@ -122,7 +122,7 @@ static bool is_among(const char *value, char *const *wanted)
 }
 
 /* The label `arch` is optional, because the engine reports the architecture. */
-static bool admits(const struct placement *placement, const struct member *member)
+bool salvage_admits(const struct placement *placement, const struct member *member)
 {
 	for (size_t i = 0; i < placement->labels.count; i++) {
 		const struct pair *wanted = &placement->labels.items[i];
@@ -164,7 +164,7 @@ static bool may_fail_over(const struct salvage *s, const struct salvage_machine 
 		return false;
 	for (size_t i = 0; i < s->manifest->n_services; i++)
 		if (service_mounts(&s->manifest->services[i], volume) &&
-		    !admits(&s->manifest->services[i].placement, to->member))
+		    !salvage_admits(&s->manifest->services[i].placement, to->member))
 			return false;
 	return true;
 }

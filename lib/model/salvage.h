@@ -33,6 +33,8 @@ char *salvage_offer(const struct salvage *salvage);
 const char *salvage_unknown(const struct salvage *salvage);
 /* Returns the step that makes one copy the volume. The caller owns it. */
 char *salvage_adoption(const char *machine, const struct volume_copy *copy);
+/* Whether a `placement` permits the member, as far as its record shows. */
+bool salvage_admits(const struct placement *placement, const struct member *member);
 /* Returns the unshared volumes of a service, which may be NULL, and of all services that share one
  * with it. The caller owns the list. */
 char **salvage_group(const struct manifest *manifest, const struct service *service);

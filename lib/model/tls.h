@@ -32,6 +32,10 @@ struct certificate {
 
 extern const struct codec_schema certificate_schema;
 
+#define ENTRY_ACCOUNT "account"
+#define ENTRY_CA "ca"
+#define ENTRY_HOST "host:"
+#define ENTRY_SECRET "secret:"
 /* ployz.v1.secret.sealed._cert.<name>: a value that is sealed to the gateway key. */
 struct tls_entry {
 	char *name;	  /* `account`, `ca`, `host:HOST` or `secret:NS/NAME/VERSION` */

@@ -13,8 +13,10 @@
 #define VOLUME_MESSAGE_MAX 16384 /* bytes */
 
 /* The arguments with which tar writes all that a volume may hold to its standard output. */
-#define TAR_CREATE_OPTIONS \
-	"--create", "--file=-", "--format=pax", "--numeric-owner", "--sparse", "--acls", "--xattrs"
+/* Unchanged files give the same bytes in each archive, so that a backup can share them. */
+#define TAR_CREATE_OPTIONS                                                               \
+	"--create", "--file=-", "--format=pax", "--numeric-owner", "--sparse", "--acls", \
+		"--xattrs", "--sort=name", "--pax-option=delete=atime,delete=ctime"
 
 enum job_kind {
 	JOB_CHECK,   /* fails if rsync cannot run confined; reports the free space */

@@ -46,7 +46,7 @@ static struct schedule_record *job_new(const struct head *head, const struct hea
 	job->branch = xstrdup(head_branch(head));
 	job->first_revision = head->first_revision;
 	job->id = xstrdup(job->branch ?: "job");
-	job->paused = job->branch;
+	job->paused = job->branch || strv_contains(head->held_jobs, service->name);
 	job->operator_ = xstrdup(head->operator_);
 	job->at = xstrdup(head->at);
 	return job;

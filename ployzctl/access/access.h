@@ -53,6 +53,10 @@ struct recipient *recipients_missing(const struct snapshot *snapshot,
  * not belong to a recipient. */
 bool version_open(const struct secret_version *version, const char *private_key,
 		  struct secret_value_key *ret);
+/* Returns the references to one version in a manifest, which may be NULL. The caller frees the
+ * list. */
+struct setting **secrets_references(const struct manifest *manifest, const char *name,
+				    int64_t version, size_t *ret_count);
 /* Selects a version of each secret that the manifest refers to. If `share` is set, also seals those
  * versions to the machines that cannot decrypt them yet. The caller has done both for the secrets
  * in `supplied`, which need not be stored yet. */
@@ -71,6 +75,9 @@ struct secret_copies;
  * removed one that had its own value. The caller frees *ret in every case. */
 int secret_copies_new(struct ployzctl *ctl, const char *source, struct manifest *manifest,
 		      bool replace_own, struct secret_copies **ret);
+/* The same for the secrets in `list`, which need not be in the store. It adds to the list. */
+int secret_copies_from(struct ployzctl *ctl, struct secrets *list, const char *source,
+		       struct manifest *manifest, bool replace_own, struct secret_copies **ret);
 int secret_copies_store(struct secret_copies *copies);
 /* Removes the secrets that it has stored. */
 void secret_copies_undo(struct secret_copies *copies);

@@ -140,6 +140,20 @@ static bool has_secrets(const struct manifest *manifest)
 	return false;
 }
 
+struct setting **secrets_references(const struct manifest *manifest, const char *name,
+				    int64_t version, size_t *ret_count)
+{
+	struct setting **list = NULL;
+
+	*ret_count = 0;
+	for (size_t i = 0; manifest && i < manifest->n_services; i++)
+		for (struct setting *at = NULL;
+		     (at = service_any_secret(&manifest->services[i], at));)
+			if (streq(at->secret, name) && at->version == version)
+				*array_add(list, *ret_count) = at;
+	return list;
+}
+
 static int choose_versions(struct manifest *manifest, char *const *supplied,
 			   const struct secrets *stored, struct failure *failure)
 {

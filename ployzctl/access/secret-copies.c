@@ -15,21 +15,6 @@ static int read_all(struct ployzctl *ctl, const char *ns, struct secrets *list)
 	return secrets_read(ctl, ns, NULL, list, &failure) < 0 ? await_report(ctl, &failure) : 0;
 }
 
-/* Returns the manifest's references to one version. The caller frees the list. */
-static struct setting **references(const struct manifest *manifest, const char *name,
-				   int64_t version, size_t *ret_count)
-{
-	struct setting **list = NULL;
-
-	*ret_count = 0;
-	for (size_t i = 0; i < manifest->n_services; i++)
-		for (struct setting *at = NULL;
-		     (at = service_any_secret(&manifest->services[i], at));)
-			if (streq(at->secret, name) && at->version == version)
-				*array_add(list, *ret_count) = at;
-	return list;
-}
-
 static int add_request(struct secret_copies *copies, const struct secret *secret,
 		       const struct secret_version *version, const struct secret_about *about)
 {
@@ -68,7 +53,7 @@ static int add_secret(struct secret_copies *copies, const struct secret *secret,
 						    version->version + shift };
 		size_t count = 0;
 		_cleanup_free_ struct setting **list =
-			references(manifest, secret->name, version->version, &count);
+			secrets_references(manifest, secret->name, version->version, &count);
 
 		if (used ? count > 0 : i + 1 == secret->n_versions)
 			code = add_request(copies, secret, version, &about);
@@ -146,21 +131,20 @@ static int check_removed(const struct secrets *all, const char *source, const ch
 	return code;
 }
 
-int secret_copies_new(struct ployzctl *ctl, const char *source, struct manifest *manifest,
-		      bool replace_own, struct secret_copies **ret)
+int secret_copies_from(struct ployzctl *ctl, struct secrets *list, const char *source,
+		       struct manifest *manifest, bool replace_own, struct secret_copies **ret)
 {
 	struct secret_copies *copies = *ret = xcalloc(1, sizeof(*copies));
-	_cleanup_(secrets_clear) struct secrets all = { 0 };
-	int code = read_all(ctl, source, &all) ?: read_all(ctl, manifest->ns, &all);
+	int code = read_all(ctl, manifest->ns, list);
 
 	copies->ctl = ctl;
 	if (!code)
-		code = check_references(&all, source, manifest);
+		code = check_references(list, source, manifest);
 	if (!code && !replace_own)
-		code = check_removed(&all, source, manifest->ns);
-	for (size_t i = 0; !code && i < all.count; i++) {
-		const struct secret *secret = all.items[i];
-		const struct secret *own = secrets_find(&all, manifest->ns, secret->name);
+		code = check_removed(list, source, manifest->ns);
+	for (size_t i = 0; !code && i < list->count; i++) {
+		const struct secret *secret = list->items[i];
+		const struct secret *own = secrets_find(list, manifest->ns, secret->name);
 
 		if (!streq(secret->ns, source) || !secret->n_versions)
 			continue;
@@ -172,6 +156,15 @@ int secret_copies_new(struct ployzctl *ctl, const char *source, struct manifest 
 	if (copies->n_requests)
 		qsort(copies->requests, copies->n_requests, sizeof(*copies->requests), by_version);
 	return code;
+}
+
+int secret_copies_new(struct ployzctl *ctl, const char *source, struct manifest *manifest,
+		      bool replace_own, struct secret_copies **ret)
+{
+	_cleanup_(secrets_clear) struct secrets list = { 0 };
+
+	return read_all(ctl, source, &list)
+		       ?: secret_copies_from(ctl, &list, source, manifest, replace_own, ret);
 }
 
 int secret_copies_store(struct secret_copies *copies)

@@ -36,8 +36,9 @@ void replica_clear(struct replica *replica);
 
 struct tool {
 	const char *name;
-	pid_t pid; /* 0: it is not running */
-	int fd;	   /* this end of the pipe, while it runs */
+	pid_t pid;  /* 0: it is not running */
+	int fd;	    /* this end of the pipe, while it runs */
+	int status; /* from waitpid(), after tool_finish() */
 };
 /* `piped` is STDIN_FILENO or STDOUT_FILENO. argv[0] is borrowed. */
 int tool_start(struct tool *tool, const char *const *argv, int piped, struct failure *failure);

@@ -43,18 +43,17 @@ int tool_start(struct tool *tool, const char *const *argv, int piped, struct fai
 				   error == ENOENT ? "install it" : NEXT_REPEAT,
 				   "cannot run %s: %s", argv[0], strerror(error));
 	}
-	*tool = (struct tool){ argv[0], pid, ends[!piped] };
+	*tool = (struct tool){ argv[0], pid, ends[!piped], 0 };
 	return 0;
 }
 
 int tool_finish(struct tool *tool, struct failure *failure)
 {
-	int status = -1;
-
+	tool->status = -1;
 	close(fd_steal(&tool->fd));
-	waitpid(tool->pid, &status, 0);
+	waitpid(tool->pid, &tool->status, 0);
 	tool->pid = 0;
-	if (status == 0)
+	if (tool->status == 0)
 		return 0;
 	return failure_set(failure, FAILURE_FAILED, "correct what it reports, then " NEXT_REPEAT,
 			   "cannot complete the copy: %s has failed", tool->name);

@@ -25,7 +25,7 @@ const struct verb_options options_volume_export = { export_rows, sizeof(struct a
 						    NULL };
 
 struct download {
-	int output;
+	const struct pump *options;
 	pid_t pump; /* 0: none is running */
 	bool connected, received;
 };
@@ -43,8 +43,7 @@ static int advance(struct ployzctl *ctl, struct download *download, const struct
 
 	if (step->ticket && !download->connected) {
 		download->connected = true;
-		download->pump =
-			pump_start(ctl, step->ticket, PUMP_RECEIVE, download->output, failure);
+		download->pump = pump_start(ctl, step->ticket, download->options, failure);
 		if (download->pump < 0)
 			return download->pump;
 	}
@@ -56,32 +55,43 @@ static int advance(struct ployzctl *ctl, struct download *download, const struct
 		return failure_set(failure, FAILURE_FAILED, step->hint, "%s",
 				   step->reason ? step->reason : "no reason given");
 	/* A ticket after the connection has ended is that of a restarted agentd. */
-	if (status != 0 || (download->received && step->ticket))
+	if (status != 0 || (download->received && step->ticket) ||
+	    (!download->connected && step->state == VOLUME_STEP_DONE))
 		return failure_set(failure, FAILURE_FAILED, NEXT_REPEAT,
 				   "cannot export the volume: the archive is incomplete");
 	return !(download->received && step->state == VOLUME_STEP_DONE);
 }
 
-static int download(struct ployzctl *ctl, const struct inventory_item *item, int output)
+int archive_receive(struct ployzctl *ctl, const char *machine, const struct volume_archive *request,
+		    const struct pump *pump, struct failure *failure)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(download_clear) struct download download = { .output = output };
-	_cleanup_free_ char *id = id_new();
-	const struct volume_archive request = { (char *)item->ns, (char *)item->volume,
-						item->generation, id };
+	_cleanup_(download_clear) struct download download = { .options = pump };
 	int r = 1;
 
 	while (r > 0) {
 		_cleanup_(volume_step_freep) struct volume_step *step = NULL;
 
-		r = await_machine(ctl, SUBJECT_COPY_EXPORT, item->machine, &request, CHANGE_USEC,
-				  &step, &failure);
+		r = await_machine(ctl, SUBJECT_COPY_EXPORT, machine, request, CHANGE_USEC, &step,
+				  failure);
 		if (r == 0)
-			r = advance(ctl, &download, step, &failure);
+			r = advance(ctl, &download, step, failure);
 		if (r > 0 && await_pause(ctl, ARCHIVE_POLL_USEC) < 0)
 			r = -EINTR;
 	}
-	return r < 0 ? await_report(ctl, &failure) : 0;
+	return r;
+}
+
+static int download(struct ployzctl *ctl, const struct inventory_item *item, int output)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *id = id_new();
+	const struct volume_archive request = { (char *)item->ns, (char *)item->volume,
+						item->generation, id };
+	const struct pump pump = { .direction = PUMP_RECEIVE, .fd = output };
+
+	if (archive_receive(ctl, item->machine, &request, &pump, &failure) < 0)
+		return await_report(ctl, &failure);
+	return 0;
 }
 
 static int take_temporary(struct ployzctl *ctl, const char *ns, char *volume, char *name)
@@ -191,8 +201,7 @@ struct upload {
 	struct ployzctl *ctl;
 	const char *machine;
 	struct volume_archive request;
-	int input;
-	enum pump_direction direction;
+	const struct pump *options;
 	struct timer *timer;
 	struct bus_request *asking;
 	pid_t pump;
@@ -216,8 +225,7 @@ static void on_ticket(const struct failure *failure, void *answer, void *userdat
 		timer_arm(upload->timer, failure ? POLL_USEC : ARCHIVE_POLL_USEC);
 		return;
 	}
-	upload->pump =
-		pump_start(upload->ctl, step->ticket, upload->direction, upload->input, &why);
+	upload->pump = pump_start(upload->ctl, step->ticket, upload->options, &why);
 	if (upload->pump >= 0)
 		return;
 	session_end(upload->ctl, session_report(&why));
@@ -234,19 +242,41 @@ static void ask_ticket(void *userdata)
 		REQUEST_USEC, on_ticket, upload, &upload->asking);
 }
 
-static int import_volume(struct upload *upload, const struct archive_options *options,
-			 struct waiting *waiting)
+/* The ticket belongs to the id of the deploy, so each attempt asks for its own. */
+struct submitted archive_send(struct ployzctl *ctl, struct deploy_request *request,
+			      const struct pump *pump)
 {
-	struct ployzctl *ctl = upload->ctl;
+	struct waiting waiting = { 0 };
+	struct submitted submitted;
+
+	do {
+		_cleanup_free_ char *id = id_new();
+		_cleanup_(upload_clear) struct upload upload = {
+			.ctl = ctl,
+			.machine = request->change->machine,
+			.request = { .ns = request->ns,
+				     .volume = request->change->volumes[0],
+				     .id = id },
+			.options = pump,
+		};
+
+		upload.timer = timer_new(ctl->loop, ask_ticket, &upload);
+		timer_arm(upload.timer, ARCHIVE_POLL_USEC);
+		request->deploy = id;
+		submitted = submit_request(ctl, SUBJECT_VOLUME_IMPORT, request, &waiting);
+	} while (waiting_repeats(ctl, &waiting));
+	return submitted;
+}
+
+static int import_volume(struct ployzctl *ctl, char *ns, char *volume, const char *machine,
+			 const struct pump *pump)
+{
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
-	const char *machine = options->on ? options->on : ctl->machine;
-	char *volumes[] = { upload->request.volume, NULL };
+	char *volumes[] = { volume, NULL };
 	struct volume_change change = { .volumes = volumes };
-	struct deploy_request request = { .deploy = upload->request.id,
-					  .ns = upload->request.ns,
-					  .why = ctl->options.why,
-					  .plan_seq = -1,
-					  .change = &change };
+	struct deploy_request request = {
+		.ns = ns, .why = ctl->options.why, .plan_seq = -1, .change = &change
+	};
 	const struct member *member;
 	int code = lookup_snapshot(ctl, &inventory);
 
@@ -255,13 +285,11 @@ static int import_volume(struct upload *upload, const struct archive_options *op
 	member = snapshot_member(inventory.snapshot, machine);
 	if (!member || member->life_cycle == MACHINE_REMOVED)
 		return machine_unknown(machine);
-	upload->machine = change.machine = member->id;
-	upload->timer = timer_new(ctl->loop, ask_ticket, upload);
-	timer_arm(upload->timer, ARCHIVE_POLL_USEC);
-	return submit_request(ctl, SUBJECT_VOLUME_IMPORT, &request, waiting).code;
+	change.machine = member->id;
+	return archive_send(ctl, &request, pump).code;
 }
 
-static int open_input(const char *file, struct upload *upload)
+static int open_input(const char *file, struct pump *pump)
 {
 	bool standard = !file || streq(file, "-");
 	struct stat st;
@@ -269,47 +297,31 @@ static int open_input(const char *file, struct upload *upload)
 	if (standard && isatty(STDIN_FILENO))
 		return session_refuse(FAILURE_INVALID, "name a tar archive or a directory with -f",
 				      "cannot import a volume: standard input is a terminal");
-	upload->input = standard ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
-				 : open(file, O_RDONLY | O_CLOEXEC);
-	if (upload->input < 0 || fstat(upload->input, &st) < 0)
+	pump->fd = standard ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
+			    : open(file, O_RDONLY | O_CLOEXEC);
+	if (pump->fd < 0 || fstat(pump->fd, &st) < 0)
 		return session_refuse(FAILURE_INVALID, "check the path", "cannot read %s: %s",
 				      standard ? "standard input" : file, strerror(errno));
-	upload->direction = S_ISDIR(st.st_mode) ? PUMP_SEND_DIRECTORY : PUMP_SEND;
+	pump->direction = S_ISDIR(st.st_mode) ? PUMP_SEND_DIRECTORY : PUMP_SEND;
 	return 0;
-}
-
-/* The ticket belongs to the id of the deploy, so each attempt asks for its own. */
-static int import_attempts(const struct upload *base, const struct archive_options *options)
-{
-	struct waiting waiting = { 0 };
-	int code;
-
-	do {
-		_cleanup_free_ char *id = id_new();
-		_cleanup_(upload_clear) struct upload upload = *base;
-
-		upload.request.id = id;
-		code = import_volume(&upload, options, &waiting);
-	} while (waiting_repeats(base->ctl, &waiting));
-	return code;
 }
 
 int verb_volume_import(struct ployzctl *ctl, const struct command *command)
 {
 	const struct archive_options *options = command->options;
 	_cleanup_free_ char *ns = NULL, *volume = NULL;
-	struct upload upload = { .ctl = ctl, .input = -1 };
+	struct pump pump = { .fd = -1 };
 	int code = lookup_argument(command->words[0], &ns, &volume);
 
 	if (!code && options->on)
 		code = machine_argument(options->on);
 	if (!code)
-		code = open_input(options->file, &upload);
+		code = open_input(options->file, &pump);
 	if (!code)
 		code = session_open(ctl);
-	upload.request = (struct volume_archive){ .ns = ns, .volume = volume };
 	if (!code)
-		code = import_attempts(&upload, options);
-	closep(&upload.input);
+		code = import_volume(ctl, ns, volume, options->on ? options->on : ctl->machine,
+				     &pump);
+	closep(&pump.fd);
 	return code;
 }

@@ -52,7 +52,7 @@ static void branch_clear(struct branch *branch)
 
 /* --- the request */
 
-static int take_host(struct branch *branch, const char *word)
+static int take_host(struct lineage *lineage, const char *word)
 {
 	const char *equals = strchr(word, '=');
 	_cleanup_free_ char *old = equals ? xstrndup(word, (size_t)(equals - word)) : NULL;
@@ -61,8 +61,17 @@ static int take_host(struct branch *branch, const char *word)
 		return session_refuse(FAILURE_INVALID,
 				      "write OLD=NEW, such as shop.example=staging.shop.example",
 				      "cannot use --host '%s': not two host names", word);
-	pairs_add(&branch->lineage.hosts, old, equals + 1);
+	pairs_add(&lineage->hosts, old, equals + 1);
 	return 0;
+}
+
+int branch_take_hosts(char *const *words, struct lineage *lineage)
+{
+	int code = 0;
+
+	for (char *const *word = words; !code && word && *word; word++)
+		code = take_host(lineage, *word);
+	return code || !words ? code : assignment_arguments(words);
 }
 
 static int take_options(struct branch *branch)
@@ -76,9 +85,7 @@ static int take_options(struct branch *branch)
 				      options->volumes);
 	if (!code && options->to)
 		code = machine_argument(options->to);
-	for (char **host = options->hosts; !code && host && *host; host++)
-		code = take_host(branch, *host);
-	return code || !options->hosts ? code : assignment_arguments(options->hosts);
+	return code ? code : branch_take_hosts(options->hosts, &branch->lineage);
 }
 
 static int check_namespaces(struct branch *branch)
@@ -112,27 +119,28 @@ static int check_namespaces(struct branch *branch)
 			      source->head->open->deploy);
 }
 
-static int check_hosts(const struct branch *branch, const struct manifest *manifest)
+static int check_hosts(const struct lineage *lineage, const struct manifest *manifest,
+		       const char *what)
 {
 	_cleanup_free_ char *show =
-		xasprintf("run `ployzctl ns show %s` to list its routes", branch->source);
+		xasprintf("run `ployzctl ns show %s` to list its routes", lineage->source);
 
-	for (size_t i = 0; i < branch->lineage.hosts.count; i++) {
-		const struct pair *host = &branch->lineage.hosts.items[i];
+	for (size_t i = 0; i < lineage->hosts.count; i++) {
+		const struct pair *host = &lineage->hosts.items[i];
 
 		if (!lineage_has_host(manifest, host->key))
 			return session_refuse(FAILURE_INVALID, show,
 					      "cannot %s: the source has no route for host %s",
-					      branch->what, host->key);
+					      what, host->key);
 		if (lineage_has_host(manifest, host->value))
 			return session_refuse(FAILURE_INVALID, "choose another new name",
-					      "cannot %s: host %s belongs to the source",
-					      branch->what, host->value);
+					      "cannot %s: host %s belongs to the source", what,
+					      host->value);
 	}
 	return 0;
 }
 
-static int check_paths(const struct branch *branch, const struct manifest *manifest)
+static int check_paths(const struct manifest *manifest, const char *what)
 {
 	for (size_t i = 0; i < manifest->n_services; i++) {
 		const struct service *service = &manifest->services[i];
@@ -144,7 +152,7 @@ static int check_paths(const struct branch *branch, const struct manifest *manif
 				"move that data into a volume, mount it read-only, or deploy a "
 				"file with another path as the new namespace",
 				"cannot %s: service %s would write to the source's host path %s",
-				branch->what, service->name, path);
+				what, service->name, path);
 	}
 	return 0;
 }
@@ -196,13 +204,22 @@ static void inherit(struct lineage *lineage, const struct lineage *parent)
 	}
 }
 
+int branch_adapt(struct manifest *manifest, const char *ns, struct lineage *lineage,
+		 const struct lineage *parent, const char *what)
+{
+	const int code = check_hosts(lineage, manifest, what) ?: check_paths(manifest, what);
+
+	if (!code && parent)
+		inherit(lineage, parent);
+	return code ? code : manifest_file_adapt(manifest, ns, lineage);
+}
+
 static int describe(struct branch *branch, struct manifest *manifest)
 {
 	const struct branch_options *options = branch->options;
 	const struct member *member =
 		options->to ? snapshot_member(branch->inventory.snapshot, options->to) : NULL;
 	struct lineage *lineage = &branch->lineage;
-	int code;
 
 	if (options->to && (!member || member->life_cycle == MACHINE_REMOVED))
 		return machine_unknown(options->to);
@@ -212,10 +229,7 @@ static int describe(struct branch *branch, struct manifest *manifest)
 	lineage->machine = xstrdup(member ? member->id : NULL);
 	for (size_t i = 0; streq(options->volumes, "copy") && i < manifest->n_volumes; i++)
 		add_volume(branch, manifest, &manifest->volumes[i]);
-	code = check_hosts(branch, manifest) ?: check_paths(branch, manifest);
-	if (!code && branch->head->lineage)
-		inherit(lineage, branch->head->lineage);
-	return code ? code : manifest_file_adapt(manifest, branch->ns, lineage);
+	return branch_adapt(manifest, branch->ns, lineage, branch->head->lineage, branch->what);
 }
 
 /* --- the deploy */

@@ -59,16 +59,59 @@ int verb_volume_standby(struct ployzctl *ctl, const struct command *command);
 
 /* --- pump.c: a child process that moves the bytes of an archive, so that the loop keeps running */
 
-#define PUMP_FILE_ERROR 2 /* exit code; the child has printed the error */
-enum pump_direction { PUMP_RECEIVE, PUMP_SEND, PUMP_SEND_DIRECTORY };
-/* Connects with the ticket, and copies between that stream and `fd`. Returns the pid, or a negative
- * errno with `failure`. The child prints its own errors. */
-pid_t pump_start(struct ployzctl *ctl, const struct ticket *ticket, enum pump_direction direction,
-		 int fd, struct failure *failure);
+#define PUMP_FILE_ERROR 2 /* exit code; without a `sum`, the child has printed the error */
+#define PUMP_STALL_S 600  /* with a `sum`, the child ends if no byte has passed for this time */
+enum pump_direction {
+	PUMP_RECEIVE,
+	PUMP_RECEIVE_IMAGE, /* makes an archive of the files of an offered image */
+	PUMP_SEND,
+	PUMP_SEND_DIRECTORY,
+	PUMP_MEASURE, /* only reads `fd`, and needs no ticket */
+};
+/* What has passed through a pump; the child writes it. */
+struct pump_sum {
+	int64_t bytes;
+	char digest[33]; /* XXH128, in hex; empty until the input has ended */
+};
+struct pump_sum *pump_sum_new(void);
+void pump_sum_free(struct pump_sum *sum);
+struct pump {
+	enum pump_direction direction;
+	int fd;
+	struct pump_sum *sum; /* may be NULL */
+	const char *expected; /* with `sum`: input with another digest is not sent to its end */
+	const struct image_offered *image;
+	const char *image_name;
+};
+/* Connects with the ticket, and copies between that stream and the pump's descriptor. Returns the
+ * pid, or a negative errno with `failure`. */
+pid_t pump_start(struct ployzctl *ctl, const struct ticket *ticket, const struct pump *pump,
+		 struct failure *failure);
+/* Like pump_start(), and waits for a successful end. Returns like await_answer(). */
+int pump_run(struct ployzctl *ctl, const struct ticket *ticket, const struct pump *pump,
+	     struct failure *failure);
 /* Ends the child unless `pid` is 0. */
 void pump_stop(const pid_t *pid);
 
-/* --- archive.c, branch.c, promote.c, migrate.c and rollback.c */
+/* --- archive.c */
+
+/* Passes the archive of a snapshot through the pump. Returns like await_answer(). */
+int archive_receive(struct ployzctl *ctl, const char *machine, const struct volume_archive *request,
+		    const struct pump *pump, struct failure *failure);
+/* Submits the import of the pump's archive, and follows it to its end. */
+struct submitted archive_send(struct ployzctl *ctl, struct deploy_request *request,
+			      const struct pump *pump);
+
+/* --- branch.c */
+
+/* Takes the words OLD=NEW of --host, which may be NULL. */
+int branch_take_hosts(char *const *words, struct lineage *lineage);
+/* Checks that the manifest can have a branch, and makes it that of `ns`. `parent` is the lineage of
+ * the source, or NULL. `what` completes "cannot". */
+int branch_adapt(struct manifest *manifest, const char *ns, struct lineage *lineage,
+		 const struct lineage *parent, const char *what);
+
+/* --- the verbs in archive.c, branch.c, promote.c, migrate.c and rollback.c */
 
 extern const struct verb_options options_volume_export;
 int verb_volume_export(struct ployzctl *ctl, const struct command *command);

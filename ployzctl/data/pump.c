@@ -1,52 +1,147 @@
 /* Copies an archive between a local file and an agentd's stream, in a child process. The parent has
  * threads, so the child uses neither the bus nor the loop. */
 #include <signal.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
+#include <xxhash.h>
 
 #include "lib/base/program.h"
+#include "lib/codec/tar.h"
 #include "ployzctl/data/data.h"
 #include "ployzctl/dial.h"
 
 #define BUFFER_BYTES (128 * 1024)
+#define POLL_PUMP_USEC 20000ull
+#define UNTIL_END (-1)
+
+/* The state of the child. */
+struct flow {
+	const struct pump *pump;
+	int stream;
+	XXH3_state_t *hash; /* NULL: the pump has no `sum` */
+};
 
 /* agentd reports the errors of the stream. */
-_noreturn_ static void fail(int fd, int stream, const char *verb, int error)
+_noreturn_ static void fail(const struct flow *flow, int fd, const char *verb, int error)
 {
-	if (fd != stream)
+	if (fd != flow->stream && !flow->hash)
 		dprintf(STDERR_FILENO, "ployzctl: cannot %s the archive: %s\n", verb,
 			strerror(error));
-	_exit(fd == stream ? EXIT_FAILURE : PUMP_FILE_ERROR);
+	_exit(fd == flow->stream ? EXIT_FAILURE : PUMP_FILE_ERROR);
 }
 
-/* Discards the input if `to` is -1. */
-static void copy(int from, int to, int stream)
+/* Discards the bytes if `to` is -1. */
+static void pass(const struct flow *flow, int to, const void *bytes, size_t size)
+{
+	const int r = to < 0 ? 0 : fd_write(to, bytes, size);
+
+	if (r < 0)
+		fail(flow, to, "write", -r);
+	if (!flow->hash)
+		return;
+	XXH3_128bits_update(flow->hash, bytes, size);
+	flow->pump->sum->bytes += (int64_t)size;
+	alarm(PUMP_STALL_S);
+}
+
+/* Passes `left` bytes, or UNTIL_END. */
+static void copy(const struct flow *flow, int from, int to, int64_t left)
 {
 	_cleanup_free_ char *buffer = xmalloc(BUFFER_BYTES);
 
-	for (;;) {
-		ssize_t size = read(from, buffer, BUFFER_BYTES);
-		int r = size > 0 && to >= 0 ? fd_write(to, buffer, (size_t)size) : 0;
+	while (left != 0) {
+		const size_t wanted = left < 0 ? BUFFER_BYTES : (size_t)MIN2(left, BUFFER_BYTES);
+		const ssize_t size = read(from, buffer, wanted);
 
-		if (size < 0)
-			fail(from, stream, "read", errno);
-		if (r < 0)
-			fail(to, stream, "write", -r);
+		if (size < 0 || (size == 0 && left > 0))
+			fail(flow, from, "read", size < 0 ? errno : EPIPE);
 		if (size == 0)
 			return;
+		pass(flow, to, buffer, (size_t)size);
+		if (left > 0)
+			left -= size;
 	}
 }
+
+static void end_sum(struct flow *flow)
+{
+	const struct pump *pump = flow->pump;
+	XXH128_hash_t hash;
+
+	if (!flow->hash)
+		return;
+	hash = XXH3_128bits_digest(steal(flow->hash));
+	snprintf(pump->sum->digest, sizeof(pump->sum->digest), "%016llx%016llx",
+		 (unsigned long long)hash.high64, (unsigned long long)hash.low64);
+	alarm(0);
+	if (pump->expected && !streq(pump->expected, pump->sum->digest))
+		_exit(PUMP_FILE_ERROR);
+}
+
+/* --- an image, in the form that `docker load` reads */
+
+/* Without `text`, the member is the next `size` bytes of the stream. */
+static void add_member(const struct flow *flow, const char *name, const char *text, int64_t size)
+{
+	unsigned char block[TAR_BLOCK];
+
+	if (size < 0 || (uint64_t)size >= TAR_SIZE_MAX || strlen(name) >= TAR_MODE)
+		fail(flow, flow->stream, "read", EFBIG);
+	tar_header(name, (uint64_t)size, block);
+	pass(flow, flow->pump->fd, block, sizeof(block));
+	if (text)
+		pass(flow, flow->pump->fd, text, (size_t)size);
+	else
+		copy(flow, flow->stream, flow->pump->fd, size);
+	memset(block, 0, sizeof(block));
+	pass(flow, flow->pump->fd, block, tar_padded((uint64_t)size) - (uint64_t)size);
+}
+
+/* The first file is the configuration. An image may have a layer twice. */
+static void receive_image(const struct flow *flow)
+{
+	static const unsigned char end[2 * TAR_BLOCK];
+	const struct image_offered *image = flow->pump->image;
+	_cleanup_(strv_freep) char **names = NULL;
+	_cleanup_json_ json_t *layers = json_array(), *manifest = NULL;
+	_cleanup_free_ char *text = NULL;
+
+	for (size_t i = 0; i < image->n_blobs; i++) {
+		const char *digest = image->blobs[i].digest;
+		const char *name = strchr(digest, ':') ? strchr(digest, ':') + 1 : digest;
+
+		if (i > 0)
+			json_array_append_new(layers, json_utf8(name));
+		if (strv_contains(names, name))
+			continue;
+		strv_push(&names, xstrdup(name));
+		if (dprintf(flow->stream, "%s 0\n", digest) < 0)
+			fail(flow, flow->stream, "write", errno);
+		add_member(flow, name, NULL, image->blobs[i].size);
+	}
+	if (!names)
+		fail(flow, flow->stream, "read", ENOENT);
+	manifest = json_pack("[{s:s, s:[s], s:O}]", "Config", names[0], "RepoTags",
+			     flow->pump->image_name, "Layers", layers);
+	text = json_text(manifest);
+	add_member(flow, "manifest.json", text, (int64_t)strlen(text));
+	pass(flow, flow->pump->fd, end, sizeof(end));
+}
+
+/* --- a directory */
 
 static int enter(void *directory)
 {
 	return fchdir(*(const int *)directory) < 0 ? -errno : 0;
 }
 
-static void run_tar(int directory, int stream)
+static void run_tar(const struct flow *flow)
 {
+	int directory = flow->pump->fd;
 	char *argv[] = { "tar", TAR_CREATE_OPTIONS, ".", NULL };
-	const int fds[] = { PROGRAM_INHERIT, stream, PROGRAM_INHERIT };
+	const int fds[] = { PROGRAM_INHERIT, flow->stream, PROGRAM_INHERIT };
 	const struct program_options options = {
 		.argv = argv,
 		.search = true,
@@ -60,52 +155,96 @@ static void run_tar(int directory, int stream)
 	int status, r = program_start(&options, &pid);
 
 	if (r < 0)
-		fail(directory, stream, "run tar for", -r);
+		fail(flow, directory, "run tar for", -r);
 	if (waitpid(pid, &status, 0) < 0)
-		fail(directory, stream, "run tar for", errno);
+		fail(flow, directory, "run tar for", errno);
 	if (status != 0)
 		_exit(EXIT_FAILURE);
 }
 
-_noreturn_ static void run(enum pump_direction direction, int fd, int stream)
+/* --- the process */
+
+_noreturn_ static void run(const struct pump *pump, int stream)
 {
+	const enum pump_direction direction = pump->direction;
+	struct flow flow = { pump, stream, pump->sum ? XXH3_createState() : NULL };
 	sigset_t none;
 
 	sigemptyset(&none);
 	sigprocmask(SIG_SETMASK, &none, NULL);
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	if (pump->sum && (!flow.hash || XXH3_128bits_reset(flow.hash) != XXH_OK))
+		mem_exhausted();
+	alarm(pump->sum ? PUMP_STALL_S : 0);
 	if (direction == PUMP_RECEIVE)
-		copy(stream, fd, stream);
-	else if (direction == PUMP_SEND)
-		copy(fd, stream, stream);
+		copy(&flow, stream, pump->fd, UNTIL_END);
+	else if (direction == PUMP_RECEIVE_IMAGE)
+		receive_image(&flow);
+	else if (direction == PUMP_SEND_DIRECTORY)
+		run_tar(&flow);
 	else
-		run_tar(fd, stream);
-	if (direction == PUMP_RECEIVE)
+		copy(&flow, pump->fd, stream, UNTIL_END);
+	end_sum(&flow);
+	if (direction == PUMP_RECEIVE || direction == PUMP_RECEIVE_IMAGE)
 		setsockopt(stream, SOL_SOCKET, SO_LINGER, &(struct linger){ 0, 0 },
 			   sizeof(struct linger));
-	else if (shutdown(stream, SHUT_WR) == 0)
-		copy(stream, -1, stream);
+	else if (direction != PUMP_MEASURE && shutdown(stream, SHUT_WR) == 0)
+		copy(&flow, stream, -1, UNTIL_END);
 	_exit(EXIT_SUCCESS);
 }
 
-pid_t pump_start(struct ployzctl *ctl, const struct ticket *ticket, enum pump_direction direction,
-		 int fd, struct failure *failure)
+pid_t pump_start(struct ployzctl *ctl, const struct ticket *ticket, const struct pump *pump,
+		 struct failure *failure)
 {
 	static const struct linger reset = { 1, 0 };
-	_cleanup_close_ int stream = dial_ticket(ctl, ticket, failure);
-	pid_t pid;
+	_cleanup_close_ int stream = ticket ? dial_ticket(ctl, ticket, failure) : -1;
+	pid_t pid = -1;
 
-	if (stream < 0)
+	if (ticket && stream < 0)
 		return stream;
 	/* A stream that is not ended in order is reset, so that its part is not taken for the
 	 * whole. */
-	pid = setsockopt(stream, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)) < 0 ? -1 : fork();
+	if (!ticket || setsockopt(stream, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)) == 0)
+		pid = fork();
 	if (pid < 0)
 		return failure_set(failure, FAILURE_FAILED, NULL, "cannot start a process: %s",
 				   strerror(errno));
 	if (pid == 0)
-		run(direction, fd, stream);
+		run(pump, stream);
 	return pid;
+}
+
+int pump_run(struct ployzctl *ctl, const struct ticket *ticket, const struct pump *pump,
+	     struct failure *failure)
+{
+	_cleanup_(pump_stop) pid_t pid = pump_start(ctl, ticket, pump, failure);
+	int status = -1;
+
+	if (pid < 0)
+		return pid;
+	while (waitpid(pid, &status, WNOHANG) == 0)
+		if (await_pause(ctl, POLL_PUMP_USEC) < 0)
+			return -EINTR;
+	pid = 0;
+	if (status == 0)
+		return 0;
+	return failure_set(failure, FAILURE_FAILED, NEXT_REPEAT, "the archive is incomplete");
+}
+
+struct pump_sum *pump_sum_new(void)
+{
+	void *shared = mmap(NULL, sizeof(struct pump_sum), PROT_READ | PROT_WRITE,
+			    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+
+	if (shared == MAP_FAILED)
+		mem_exhausted();
+	return shared;
+}
+
+void pump_sum_free(struct pump_sum *sum)
+{
+	if (sum)
+		munmap(sum, sizeof(*sum));
 }
 
 void pump_stop(const pid_t *pid)

@@ -28,7 +28,7 @@ int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan)
 		return session_refuse_details(FAILURE_REFUSED, NULL, others,
 					      "cannot migrate %s/%s: %s", plan->ns,
 					      task->relocation->service, first);
-	if (task->lineage || streq(verb, "promote"))
+	if (task->lineage || streq(verb, "promote") || streq(verb, VERB_RECOVER))
 		verb = "deploy";
 	return session_refuse_details(plan_failure_code(plan), NULL, others,
 				      "cannot %s namespace %s: %s", verb, plan->ns, first);
@@ -76,6 +76,13 @@ int deploy_task_measure(struct deploy_task *task)
 	return 0;
 }
 
+/* Whether leased reads the manifest from the store. */
+static bool is_stored(const struct deploy_task *task)
+{
+	return task->subject != SUBJECT_DEPLOY && task->subject != SUBJECT_BRANCH &&
+	       task->subject != SUBJECT_RECOVER;
+}
+
 /* Has certd keep the secrets of the routes. */
 static int keep_secrets(const struct deploy_task *task)
 {
@@ -89,7 +96,7 @@ static int keep_secrets(const struct deploy_task *task)
 	if (task->ctl->ended)
 		return code;
 	/* The gateways usually still have the secrets of a stored revision. */
-	if (task->subject != SUBJECT_DEPLOY && task->subject != SUBJECT_BRANCH)
+	if (is_stored(task))
 		return 0;
 	return code == EXIT_NO_QUORUM ? code : EXIT_FAILED;
 }
@@ -98,8 +105,7 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 {
 	struct ployzctl *ctl = task->ctl;
 	_cleanup_free_ char *deploy = id_new();
-	/* leased reads the manifest from the store. */
-	bool stored = task->subject != SUBJECT_DEPLOY && task->subject != SUBJECT_BRANCH;
+	bool stored = is_stored(task);
 	const struct deploy_request request = {
 		.deploy = deploy,
 		.ns = stored ? task->manifest->ns : NULL,
@@ -115,6 +121,7 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.fills = task->fills,
 		.n_fills = task->n_fills,
 		.digests = task->digests && !stored ? *task->digests : (struct pairs){ NULL, 0 },
+		.references = task->references ? *task->references : (struct pairs){ NULL, 0 },
 	};
 	const struct follow_options options = {
 		.request = &request,
@@ -143,8 +150,10 @@ int deploy_task_submit(struct deploy_task *task)
 	if (secrets_share_logins(ctl, task->manifest, task->plan, &failure) < 0)
 		return await_report(ctl, &failure);
 	code = keep_secrets(task) ?: execute(task, &record);
-	if (!record || (record->phase != DEPLOY_DONE && record->phase != DEPLOY_CLEANUP_PENDING) ||
-	    ctl->signalled || task->relocation || !tls_is_needed(task->manifest))
+	task->committed =
+		record && (record->phase == DEPLOY_DONE || record->phase == DEPLOY_CLEANUP_PENDING);
+	if (!task->committed || ctl->signalled || task->relocation ||
+	    !tls_is_needed(task->manifest))
 		return code;
 	certificates = obtain_certificates(ctl, SUBJECT_CERT_RENEW,
 					   &(struct cert_request){ .ns = task->manifest->ns });

@@ -283,12 +283,13 @@ struct deploy_task {
 	const char *verb;
 	enum subject_id subject;
 	struct manifest *manifest;
-	const struct node *source;     /* NULL: the manifest was not read from a file */
-	char *const *supplied;	       /* see secrets_prepare() */
-	const struct pairs *digests;   /* the images that the services must run, or NULL */
-	int64_t to;		       /* target revision of a rollback */
-	struct relocation *relocation; /* what a migration moves */
-	struct fill *fills;	       /* what a restore gives to volumes; owned */
+	const struct node *source;	/* NULL: the manifest was not read from a file */
+	char *const *supplied;		/* see secrets_prepare() */
+	const struct pairs *digests;	/* the images that the services must run, or NULL */
+	const struct pairs *references; /* as in struct deploy_request, or NULL */
+	int64_t to;			/* target revision of a rollback */
+	struct relocation *relocation;	/* what a migration moves */
+	struct fill *fills;		/* what a restore gives to volumes; owned */
 	size_t n_fills;
 	struct lineage *lineage; /* for a branch, whose secrets the caller provides */
 	/* If `approved` is set, the deploy is refused unless the namespace is at `plan_seq`.
@@ -300,6 +301,7 @@ struct deploy_task {
 	struct plan *plan; /* from deploy_task_plan() */
 	size_t n_copies;   /* from deploy_task_measure(): the number of volumes that are copied */
 	char deploy[16];   /* its id, once it is submitted */
+	bool committed;	   /* from deploy_task_submit(); also if it had nothing to change */
 };
 /* The steps of a deploy, in their order. A verb asks its own questions between them. The first
  * prepares the secrets, and prints the plan or its refusals. */

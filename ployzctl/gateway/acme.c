@@ -2,8 +2,6 @@
 #include "ployzctl/gateway/gateway.h"
 
 #define LETS_ENCRYPT "https://acme-v02.api.letsencrypt.org/directory"
-#include "lib/codec/text.h"
-
 #define FILE_MAX_BYTES 16384
 
 struct acme_options {
@@ -29,79 +27,22 @@ static const struct config_row rows[] = {
 };
 const struct verb_options options_acme_set = { rows, sizeof(struct acme_options), NULL };
 
-/* Sets *ret to the text, unless `path` is NULL. Returns an exit code. */
-static int read_text(const char *path, char **ret)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(secret_text_freep) char *bytes = NULL;
-	size_t size = 0;
-	int r = 0;
-
-	if (!path)
-		return 0;
-	r = streq(path, "-") ? fd_read(STDIN_FILENO, FILE_MAX_BYTES, &bytes, &size)
-			     : file_read(path, FILE_MAX_BYTES, &bytes, &size);
-	if (r < 0)
-		return session_refuse(FAILURE_INVALID, "name a file, or - for standard input",
-				      "cannot read %s: %s", path, strerror(-r));
-	return text_decode(path, bytes, size, ret, &failure) < 0 ? session_report(&failure) : 0;
-}
-
-/* Removes white space, and then a pair of quotes, from both ends. Returns a part of `text`. */
-static char *trim(char *text)
-{
-	size_t length = 0;
-
-	text += strspn(text, " \t\r\n");
-	length = strlen(text);
-	while (length && strchr(" \t\r\n", text[length - 1]))
-		text[--length] = '\0';
-	if (length < 2 || !strchr("\"'", *text) || text[length - 1] != *text)
-		return text;
-	text[length - 1] = '\0';
-	return text + 1;
-}
-
-static int take_variables(const char *path, char *text, struct pairs *env)
-{
-	size_t number = 1;
-
-	for (char *rest = text, *line = NULL; (line = strsep(&rest, "\n")); number++) {
-		char *equals = strchr(line, '=');
-
-		line += strspn(line, " \t\r");
-		if (!*line || *line == '#')
-			continue;
-		if (!equals)
-			return session_refuse(FAILURE_INVALID, "write one NAME=VALUE on each line",
-					      "cannot read %s: line %zu has no =", path, number);
-		*equals = '\0';
-		line = trim(line + (str_starts(line, "export ") ? strlen("export ") : 0));
-		if (pairs_get(env, line))
-			return session_refuse(FAILURE_INVALID, "remove one of the lines",
-					      "cannot read %s: it sets %s twice", path, line);
-		pairs_add(env, line, trim(equals + 1));
-	}
-	return 0;
-}
-
 /* Sets *ret to the settings as JSON. Returns an exit code. */
 static int read_settings(const struct acme_options *options, char **ret)
 {
-	_cleanup_(secret_text_freep) char *roots = NULL, *eab = NULL, *variables = NULL;
+	_cleanup_(secret_text_freep) char *roots = NULL, *eab = NULL;
 	_cleanup_(pairs_free) struct pairs env = { NULL, 0 };
-	const int code = read_text(options->ca, &roots) ?: read_text(options->eab, &eab)
-			 ?: read_text(options->dns_env, &variables)
-			 ?: take_variables(options->dns_env, variables, &env);
+	const int code = input_text(options->ca, FILE_MAX_BYTES, &roots) ?: input_text(options->eab, FILE_MAX_BYTES, &eab) ?: input_variables(options->dns_env, &env);
 
 	if (!code)
-		*ret = codec_print(&acme_schema, &(struct acme){ .directory = options->directory,
-								 .email = options->email,
-								 .roots = roots,
-								 .eab = eab ? trim(eab) : NULL,
-								 .dns = options->dns,
-								 .env = env,
-								 .resolvers = options->resolvers });
+		*ret = codec_print(&acme_schema,
+				   &(struct acme){ .directory = options->directory,
+						   .email = options->email,
+						   .roots = roots,
+						   .eab = eab ? input_trim(eab) : NULL,
+						   .dns = options->dns,
+						   .env = env,
+						   .resolvers = options->resolvers });
 	return code;
 }
 

@@ -55,6 +55,8 @@ struct status {
 	char *certificates_error;
 	struct timetable timetable;
 	char *timetable_error;
+	struct offsite_state *offsite; /* NULL without off-site settings or without a record */
+	char *offsite_error;
 	struct observed *observed;
 	size_t n_observed;
 	struct observed_routes *routes;
@@ -105,6 +107,15 @@ int64_t status_next_due(const struct timetable_row *row);
 /* Returns the schedule with its runs, as a new reference. */
 json_t *status_schedule_json(const struct timetable_row *row);
 void status_schedule_problems(const struct status *status, struct problem_list *problems);
+
+/* --- status-offsite.c (pure) */
+
+/* Returns the secret with the settings (borrowed), or NULL if the cluster has none. */
+const struct secret_version *status_offsite_settings(const struct status *status);
+/* Returns a line with the age of the last complete backup, or NULL. The caller owns it. */
+char *status_offsite_summary(const struct status *status);
+void status_offsite_problems(const struct status *status, struct problem_list *problems);
+void status_offsite_notes(const struct status *status, struct problem_list *notes);
 
 /* --- status-alerts.c (pure) */
 

@@ -225,6 +225,7 @@ void status_print_brief(const struct status *status, const struct problem_list *
 	_cleanup_(brief_clear) struct brief brief = { .status = status };
 	_cleanup_(strv_freep) char **ids = snapshot_machines(status->snapshot);
 	_cleanup_free_ char *store = status_store_summary(status);
+	_cleanup_free_ char *offsite = status_offsite_summary(status);
 	size_t count = strv_count(ids);
 
 	for (size_t i = 0; i < status->snapshot->n_heads; i++)
@@ -238,8 +239,10 @@ void status_print_brief(const struct status *status, const struct problem_list *
 	print_machines(&brief);
 	if (brief.n_namespaces)
 		print_namespaces(&brief);
-	if (store) {
+	if (store || offsite)
 		terminal_newline(stdout);
+	if (store)
 		terminal_line(stdout, "%s", store);
-	}
+	if (offsite)
+		terminal_line(stdout, "%s", offsite);
 }

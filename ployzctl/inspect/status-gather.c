@@ -292,6 +292,15 @@ static void read_schedules(struct status *status)
 	timetable_clear(&status->timetable);
 }
 
+static void read_offsite(struct status *status)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (schedules_read_offsite(status->ctl, &status->offsite, &failure) < 0)
+		status->offsite_error = steal(failure.message);
+	status->census.offsite = status->offsite;
+}
+
 int status_gather(struct status *status, struct failure *failure)
 {
 	struct ployzctl *ctl = status->ctl;
@@ -318,6 +327,8 @@ int status_gather(struct status *status, struct failure *failure)
 		read_records(status);
 	if (status->records)
 		read_schedules(status);
+	if (status_offsite_settings(status))
+		read_offsite(status);
 	status->now_usec = time_now_usec();
 	return ctl->ended ? -EINTR : 0;
 }
@@ -354,6 +365,8 @@ void status_clear(struct status *status)
 	free(status->certificates_error);
 	timetable_clear(&status->timetable);
 	free(status->timetable_error);
+	offsite_state_free(status->offsite);
+	free(status->offsite_error);
 	problem_list_clear(&status->firewalls);
 	strv_free(status->silent);
 	pairs_free(&status->untested);

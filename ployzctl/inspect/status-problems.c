@@ -333,6 +333,7 @@ struct problem_list *status_problems(const struct status *status)
 	route_problems(status, problems);
 	status_tls_problems(status, problems);
 	status_schedule_problems(status, problems);
+	status_offsite_problems(status, problems);
 	status_alert_problems(status, problems);
 	shortfall_problems(&status->census, problems);
 	standby_date_problems(status, problems);

@@ -93,9 +93,12 @@ static void print_streams(const struct store_usage *usage)
 static void print_seats(const struct status *status)
 {
 	_cleanup_free_ char *text = status_store_summary(status);
+	_cleanup_free_ char *offsite = status_offsite_summary(status);
 
 	if (text)
 		terminal_line(stdout, "  %s", text);
+	if (offsite)
+		terminal_line(stdout, "  %s", offsite);
 }
 
 static void print_store(const struct status *status)
@@ -302,6 +305,7 @@ static void print_notes(const struct status *status)
 	_cleanup_(problem_list_clear) struct problem_list notes = { NULL, 0 };
 
 	shortfall_crowding(&status->census, &notes);
+	status_offsite_notes(status, &notes);
 	for (size_t i = 0; i < notes.n_problems; i++) {
 		const struct problem *note = &notes.problems[i];
 
@@ -439,6 +443,9 @@ json_t *status_json(const struct status *status, const struct problem_list *prob
 	if (status->leases)
 		json_object_update_new(json, codec_encode(&lease_list_schema, status->leases));
 	add_schedules(status, json);
+	if (status->offsite)
+		json_object_set_new(json, "offsite",
+				    codec_encode(&offsite_state_schema, status->offsite));
 	json_object_set_new(json, "readiness", readiness_json(status));
 	json_object_set_new(json, "whole", json_boolean(!problems->n_problems));
 	json_object_set_new(intent, "machines", machines_json(status->snapshot));

@@ -65,6 +65,8 @@ static bool lacks_source(const struct status *status, const char *kind)
 	} sources[] = {
 		{ "deploy-", !status->records },
 		{ "schedule-", !status->records || status->timetable_error },
+		{ "offsite-", !status->records || status->timetable_error ||
+				      status->keyring_error || status->offsite_error },
 		{ "entry-", !status->records },
 		{ "operator-", status->keyring_error },
 		{ "secret", status->keyring_error },

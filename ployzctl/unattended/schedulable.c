@@ -10,23 +10,28 @@ enum form {
 	FORM_COUNT = 1 << 3,	 /* NS/SERVICE=N */
 	FORM_VOLUME = 1 << 4,	 /* NS/VOLUME */
 };
+/* The scopes that a command needs beyond the namespace that it names. */
+enum needs { NEEDS_NO_MORE, NEEDS_CLUSTER, NEEDS_EVERYTHING };
 static const struct schedulable {
 	const char *verb;
 	unsigned forms;
-	bool cluster;	     /* it needs that scope, and no namespace */
+	enum needs needs;
 	const char *refused; /* an option with which it cannot run unattended, or twice */
 	const char *why;
 } schedulables[] = {
-	{ "run", FORM_SERVICE | FORM_SLOT, false, "interactive", "a run has no input" },
-	{ "exec", FORM_SERVICE | FORM_SLOT, false, "interactive", "a run has no input" },
-	{ "restart", FORM_NAMESPACE | FORM_SERVICE, false, NULL, NULL },
-	{ "scale", FORM_COUNT, false, NULL, NULL },
-	{ "volume snapshot", FORM_NAMESPACE | FORM_VOLUME, false, "name",
+	{ "run", FORM_SERVICE | FORM_SLOT, NEEDS_NO_MORE, "interactive", "a run has no input" },
+	{ "exec", FORM_SERVICE | FORM_SLOT, NEEDS_NO_MORE, "interactive", "a run has no input" },
+	{ "restart", FORM_NAMESPACE | FORM_SERVICE, NEEDS_NO_MORE, NULL, NULL },
+	{ "scale", FORM_COUNT, NEEDS_NO_MORE, NULL, NULL },
+	{ "volume snapshot", FORM_NAMESPACE | FORM_VOLUME, NEEDS_NO_MORE, "name",
 	  "each snapshot needs another name" },
-	{ "volume standby", FORM_NAMESPACE | FORM_VOLUME, false, NULL, NULL },
-	{ "volume prune", FORM_NAMESPACE, false, NULL, NULL },
-	{ "image prune", 0, true, NULL, NULL },
-	{ "heal", 0, false, NULL, NULL },
+	{ "volume standby", FORM_NAMESPACE | FORM_VOLUME, NEEDS_NO_MORE, NULL, NULL },
+	{ "volume prune", FORM_NAMESPACE, NEEDS_NO_MORE, NULL, NULL },
+	{ "image prune", 0, NEEDS_CLUSTER, NULL, NULL },
+	{ "heal", 0, NEEDS_NO_MORE, NULL, NULL },
+	{ "offsite backup", FORM_NAMESPACE, NEEDS_EVERYTHING, NULL, NULL },
+	{ "offsite verify", FORM_NAMESPACE, NEEDS_EVERYTHING, "from",
+	  "each machine has its own files" },
 };
 
 static const struct schedulable *find(const struct verb *verb)
@@ -136,7 +141,7 @@ static int take_targets(const struct verb *verb, char *const *words,
 		return session_refuse(FAILURE_INVALID, "add one schedule for each namespace",
 				      "cannot schedule `%s`: it changes only one namespace",
 				      verb->name);
-	schedule->cluster = find(verb)->cluster;
+	schedule->cluster = find(verb)->needs != NEEDS_NO_MORE;
 	return 0;
 }
 
@@ -258,6 +263,10 @@ int schedulable_resolve(struct ployzctl *ctl, struct schedule_record *schedule,
 	const struct schedulable *row =
 		find(verb_match((int)strv_count(schedule->command), schedule->command, &used));
 
+	if (row->needs == NEEDS_EVERYTHING) {
+		strv_push_unique(&schedule->namespaces, xstrdup(EVERY_NAMESPACE));
+		strv_push_unique(&schedule->namespaces, xstrdup(SYSTEM_NAMESPACE));
+	}
 	if (!names->targets)
 		return schedule->cluster ? 0 : take_own_scopes(ctl, schedule);
 	subject = subject_make(SUBJECT_NAMESPACE, schedule->namespaces[0], NULL);

@@ -108,7 +108,7 @@ static int change(struct ployzctl *ctl, char *name, enum schedule_action action,
 {
 	const struct schedule_ref ref = { .name = name, .action = (int)action };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	const int code = session_open(ctl);
+	const int code = ctl->bus ? 0 : session_open(ctl);
 
 	if (code)
 		return code;
@@ -128,7 +128,13 @@ int verb_schedule_pause(struct ployzctl *ctl, const struct command *command)
 
 int verb_schedule_resume(struct ployzctl *ctl, const struct command *command)
 {
-	return change(ctl, command->words[0], SCHEDULE_RESUME, "resumed");
+	int code = 0;
+
+	for (char **name = command->words; !code && *name; name++)
+		code = schedule_argument(*name);
+	for (char **name = command->words; !code && *name; name++)
+		code = change(ctl, *name, SCHEDULE_RESUME, "resumed");
+	return code;
 }
 
 int verb_schedule_rm(struct ployzctl *ctl, const struct command *command)

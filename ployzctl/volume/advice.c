@@ -80,6 +80,8 @@ char *advice_offer(const struct inventory *inventory, const struct inventory_ite
 	    record->record->mode != VOLUME_SHARED && blocks_adoption(inventory, record))
 		return NULL;
 	offer = salvage_offer(&salvage);
+	if (!offer && !salvage_unknown(&salvage))
+		offer = offsite_offer(inventory->offsite, record->ns, record->volume);
 	if (offer && !without && record->state == ITEM_UNREACHABLE) {
 		_cleanup_free_ char *steps = offer;
 

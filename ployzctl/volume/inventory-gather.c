@@ -115,8 +115,12 @@ void inventory_read_release(struct ployzctl *ctl, const struct head *head,
 {
 	_cleanup_(release_freep) struct release *release = NULL;
 
-	if (!head->release || !head->n_services || inventory->snapshot->mirror ||
-	    inventory->store_failed || map_get(&inventory->releases, head->ns))
+	if (inventory->snapshot->mirror || inventory->store_failed ||
+	    map_get(&inventory->releases, head->ns))
+		return;
+	if (!inventory->offsite && schedules_read_offsite(ctl, &inventory->offsite, NULL) < 0)
+		inventory->store_failed = true;
+	if (inventory->store_failed || !head->release || !head->n_services)
 		return;
 	if (await_entry(ctl, STREAM_MANIFESTS, NULL, (uint64_t)head->release, &release_schema,
 			&release, NULL) < 0)

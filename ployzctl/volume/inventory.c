@@ -190,6 +190,7 @@ void inventory_clear(struct inventory *inventory)
 	}
 	for (struct map_item *i = NULL; (i = map_next(&inventory->releases, i));)
 		release_free(i->value);
+	offsite_state_free(inventory->offsite);
 	map_clear(&inventory->releases, NULL);
 	snapshot_free(inventory->owned);
 	free(inventory->machines);

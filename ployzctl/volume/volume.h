@@ -52,6 +52,7 @@ struct inventory {
 	size_t n_items;
 	struct map releases; /* namespace → its committed struct release, from lookup_release() */
 	bool store_failed;   /* no more releases are read */
+	struct offsite_state *offsite; /* read with the first release; may be NULL */
 };
 /* Fills `items` from the snapshot and the machines. A NULL `ns` or `volume` matches all. */
 void inventory_join(struct inventory *inventory, const char *ns, const char *volume);

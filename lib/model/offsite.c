@@ -1,0 +1,116 @@
+/* Schemas of the record of off-site backups and of their tasks, and lookups in that record. */
+#include "lib/model/offsite.h"
+
+#include <time.h>
+
+#include "lib/base/str.h"
+#include "lib/model/mounts.h"
+
+#define TIME_FIELD(type, member, ...) \
+	FIELD(type, member, CODEC_INT, .max = 1ll << 40, .flags = CODEC_OMIT, __VA_ARGS__)
+
+static const struct codec_field offsite_saved_fields[] = {
+	FIELD_KEY(struct offsite_saved, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
+	TIME_FIELD(struct offsite_saved, at_s, .note = "seconds since the epoch"),
+	FIELD(struct offsite_saved, volumes, CODEC_STRV),
+	FIELD_END,
+};
+const struct codec_schema offsite_saved_schema = SCHEMA(offsite_saved);
+
+static const struct codec_field offsite_state_fields[] = {
+	FIELD(struct offsite_state, repository, CODEC_STRING, .note = "without credentials"),
+	TIME_FIELD(struct offsite_state, since_s, .note = "when this cluster began to use it"),
+	TIME_FIELD(struct offsite_state, completed_s,
+		   .note = "start of the last backup that has every namespace"),
+	FIELD_LIST(struct offsite_state, saved, n_saved, CODEC_LIST, &offsite_saved_schema,
+		   .note = "the last good backup of each namespace"),
+	FIELD(struct offsite_state, run, CODEC_NAME, .flags = CODEC_REQUIRED,
+	      .note = "the command that may change the repository"),
+	FIELD(struct offsite_state, serial, CODEC_INT, .max = EPOCH_MAX,
+	      .note = "counts the writes of that command"),
+	FIELD(struct offsite_state, running, CODEC_BOOL),
+	FIELD(struct offsite_state, machine, CODEC_NAME),
+	FIELD(struct offsite_state, hosts, CODEC_STRV,
+	      .note = "on which restic may have left a lock"),
+	TIME_FIELD(struct offsite_state, hosts_from_s, .note = "when it was first started there"),
+	TIME_FIELD(struct offsite_state, hosts_until_s, .note = "when it was last known to run"),
+	FIELD(struct offsite_state, nonce, CODEC_STRING, .note = "identifies this write"),
+	FIELD_END,
+};
+const struct codec_schema offsite_state_schema = SCHEMA(offsite_state);
+
+static const struct codec_field offsite_record_fields[] = {
+	FIELD(struct offsite_record, state, CODEC_POINTER, .flags = CODEC_REQUIRED,
+	      .schema = &offsite_state_schema),
+	FIELD(struct offsite_record, sequence, CODEC_INT,
+	      .note = "of the last entry that the command has seen; 0: none"),
+	FIELD_END,
+};
+const struct codec_schema offsite_record_schema = SCHEMA(offsite_record);
+
+static const struct codec_field offsite_task_fields[] = {
+	FIELD(struct offsite_task, id, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct offsite_task, order, CODEC_POINTER, .schema = &sealed_schema,
+	      .note = "sealed to the machine's operator; only in the first request"),
+	FIELD_END,
+};
+const struct codec_schema offsite_task_schema = SCHEMA(offsite_task);
+
+static const struct codec_field offsite_progress_fields[] = {
+	FIELD(struct offsite_progress, host, CODEC_STRING, .note = "the machine's host name"),
+	FIELD(struct offsite_progress, answer, CODEC_STRING, .note = "absent: the task still runs"),
+	FIELD_END,
+};
+const struct codec_schema offsite_progress_schema = SCHEMA(offsite_progress);
+
+struct offsite_saved *offsite_saved_of(const struct offsite_state *state, const char *ns)
+{
+	for (size_t i = 0; state && i < state->n_saved; i++)
+		if (streq(state->saved[i].ns, ns))
+			return &state->saved[i];
+	return NULL;
+}
+
+bool offsite_has_volume(const struct offsite_state *state, const char *ns, const char *volume)
+{
+	const struct offsite_saved *saved = offsite_saved_of(state, ns);
+
+	return saved && strv_contains(saved->volumes, volume);
+}
+
+char *offsite_offer(const struct offsite_state *state, const char *ns, const char *volume)
+{
+	_cleanup_free_ char *time = NULL;
+
+	if (!offsite_has_volume(state, ns, volume))
+		return NULL;
+	time = offsite_time(offsite_saved_of(state, ns)->at_s);
+	return xasprintf("to return namespace %s to its off-site backup of %s, run `ployzctl "
+			 "offsite restore %s`",
+			 ns, time, ns);
+}
+
+char *offsite_time(int64_t time_s)
+{
+	const time_t time = (time_t)time_s;
+	char text[sizeof("2000-01-01T00:00:00Z") + 16] = "-";
+	struct tm parts;
+
+	if (gmtime_r(&time, &parts))
+		strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%SZ", &parts);
+	return xstrdup(text);
+}
+
+char **offsite_host_paths(const struct manifest *manifest)
+{
+	char **paths = NULL;
+
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (size_t j = 0; j < manifest->services[i].n_mounts; j++) {
+			const struct mount *mount = &manifest->services[i].mounts[j];
+
+			if (host_path_holds_data(mount->bind) && !mount->readonly)
+				strv_push_unique(&paths, xstrdup(mount->bind));
+		}
+	return paths;
+}

@@ -1,0 +1,70 @@
+/* Off-site backups: what the store records of them, and the tasks that timerd starts for them. */
+#ifndef PLOYZ_MODEL_OFFSITE_H
+#define PLOYZ_MODEL_OFFSITE_H
+
+#include "lib/model/deploy.h"
+#include "lib/model/secret.h"
+
+#define OFFSITE_SECRET "ployz-offsite" /* in namespace `system`; it has the settings */
+#define OFFSITE_SCHEDULE "offsite"
+/* The time limit of that schedule; a first backup may have to upload everything. */
+#define OFFSITE_RUN_USEC (20 * 3600 * 1000000ull)
+
+/* The last good backup of one namespace. */
+struct offsite_saved {
+	char *ns;
+	int64_t at_s; /* since the epoch, like all times here */
+	char **volumes;
+};
+/* ployz.v1.status.offsite.state. Only the command that has written `run` may change the
+ * repository. */
+struct offsite_state {
+	char *repository;    /* without credentials */
+	int64_t since_s;     /* when this cluster began to use it */
+	int64_t completed_s; /* start of the last backup that has every namespace; 0: none */
+	struct offsite_saved *saved;
+	size_t n_saved;
+
+	char *run;	/* chosen by the command */
+	int64_t serial; /* counts the writes of that run */
+	bool running;
+	char *machine; /* that has received the command */
+	/* The hosts on which restic may have left a lock, and the period in which it has run. */
+	char **hosts;
+	int64_t hosts_from_s, hosts_until_s;
+	char *nonce; /* identifies this write */
+};
+DEFINE_MODEL(offsite_saved);
+DEFINE_MODEL(offsite_state);
+
+/* timerd.offsite.record. It is refused if another run has written since `sequence`. */
+struct offsite_record {
+	struct offsite_state *state;
+	int64_t sequence; /* of the last entry that the command has seen; 0: none */
+};
+DEFINE_MODEL(offsite_record);
+
+/* timerd.offsite.task: runs `ployzctl offsite task`, for as long as the request is repeated. */
+struct offsite_task {
+	char *id;
+	struct sealed *order; /* the input, sealed to the machine's operator; only in the first */
+};
+struct offsite_progress {
+	char *host;   /* the machine's host name */
+	char *answer; /* what the command has printed; NULL while it runs */
+};
+DEFINE_MODEL(offsite_task);
+DEFINE_MODEL(offsite_progress);
+#define OFFSITE_TASK_IDLE_USEC (10 * 1000000ull)
+
+/* Returns the namespace's row (borrowed), or NULL. `state` may be NULL. */
+struct offsite_saved *offsite_saved_of(const struct offsite_state *state, const char *ns);
+bool offsite_has_volume(const struct offsite_state *state, const char *ns, const char *volume);
+/* Returns the step that brings a volume back, or NULL if no backup has it. The caller owns it. */
+char *offsite_offer(const struct offsite_state *state, const char *ns, const char *volume);
+/* Returns RFC 3339 without a fraction. The caller owns the text. */
+char *offsite_time(int64_t time_s);
+/* Returns the host paths to which a service may write data. The caller owns the list. */
+char **offsite_host_paths(const struct manifest *manifest);
+
+#endif

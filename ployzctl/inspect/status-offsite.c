@@ -1,0 +1,136 @@
+/* Describes the off-site backups for `status`, and finds the data that no copy protects (pure). */
+#include "ployzctl/inspect/inspect.h"
+
+#define DAY_S 86400
+
+const struct secret_version *status_offsite_settings(const struct status *status)
+{
+	_cleanup_free_ char *subject = secret_subject(SYSTEM_NAMESPACE, OFFSITE_SECRET);
+	const struct secret *secret = map_get(&status->keyring.secrets, subject);
+
+	return secret ? secret_version(secret, 0) : NULL;
+}
+
+char *status_offsite_summary(const struct status *status)
+{
+	const struct offsite_state *state = status->offsite;
+	_cleanup_free_ char *time = NULL, *age = NULL;
+
+	if (!status_offsite_settings(status) || status->offsite_error)
+		return NULL;
+	if (!state || !state->completed_s)
+		return xstrdup("off-site backup: this cluster has no complete one");
+	time = time_format((uint64_t)state->completed_s * 1000000);
+	age = age_of(time, status->now_usec);
+	return xasprintf("off-site backup: the last complete one is %s old", age ?: "-");
+}
+
+/* The record expires after 90 days without a command; the settings do not. */
+static int64_t protected_since_s(const struct status *status)
+{
+	uint64_t usec = 0;
+
+	if (status->offsite && status->offsite->since_s)
+		return MAX2(status->offsite->completed_s, status->offsite->since_s);
+	time_parse(status_offsite_settings(status)->since ?: "", &usec);
+	return (int64_t)(usec / 1000000);
+}
+
+static struct next_step overdue_step(const struct timetable_row *row)
+{
+	if (!timetable_schedule(row))
+		return next_step_new("run `ployzctl offsite backup`; `ployzctl offsite set "
+				     "REPOSITORY` schedules it again");
+	if (timetable_is_paused(row))
+		return next_step_new("run `ployzctl schedule resume " OFFSITE_SCHEDULE "`");
+	return next_step_new("run `ployzctl schedule run " OFFSITE_SCHEDULE "`");
+}
+
+/* A backup is overdue when a run after the last complete one has had its time. */
+void status_offsite_problems(const struct status *status, struct problem_list *problems)
+{
+	const struct timetable_row *row = map_get(&status->timetable.rows, OFFSITE_SCHEDULE);
+	const struct schedule_record *schedule = timetable_schedule(row);
+	const struct schedule_run *last = schedule_last_run(timetable_state(row));
+	const int64_t now_s = (int64_t)(status->now_usec / 1000000);
+	_cleanup_free_ char *time = NULL, *due = NULL;
+	int64_t due_s = 0, grace_s = SCHEDULE_LATE_S;
+
+	if (!status_offsite_settings(status) || status->timetable_error)
+		return;
+	if (status->offsite_error) {
+		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF("offsite"),
+			    next_step_new("run `ployzctl offsite ls`"),
+			    "cannot check the off-site backups: %s", status->offsite_error);
+		return;
+	}
+	due_s = schedule ? times_next(schedule->times, protected_since_s(status))
+			 : protected_since_s(status) + DAY_S;
+	if (due_s > now_s || !status->records)
+		return;
+	if (schedule)
+		grace_s = MIN2(grace_s, times_next(schedule->times, due_s) - due_s);
+	/* The first run that was due is still at work. */
+	if (schedule && last && last->outcome == RUN_RUNNING && last->due_s <= due_s)
+		return;
+	if (now_s <= due_s + grace_s)
+		return;
+	due = offsite_time(due_s);
+	time = status->offsite && status->offsite->completed_s
+		       ? offsite_time(status->offsite->completed_s)
+		       : NULL;
+	problem_add(problems, PROBLEM_OFFSITE_OVERDUE, NULL, overdue_step(row),
+		    "the off-site backup that was due at %s is missing; %s%s", due,
+		    time ? "the last complete one is of " : "this cluster has no complete one",
+		    time ?: "");
+}
+
+/* --- notes */
+
+static struct next_step protection_step(const struct status *status, const struct head *head,
+					const struct volume *spec, const struct head_volume *volume)
+{
+	if (volume->mode == VOLUME_SHARED)
+		return next_step_new("if its data matters, deploy it with the mode colocated");
+	if (spec && !spec->backup)
+		return next_step_new("if its data matters, remove `backup: false` from it");
+	if (status_offsite_settings(status))
+		return next_step_new("run `ployzctl offsite backup %s`", head->ns);
+	return next_step_new("run `ployzctl offsite set REPOSITORY`");
+}
+
+static void add_notes(const struct status *status, const struct head *head,
+		      struct problem_list *notes)
+{
+	const struct release *release = map_get(&status->census.releases, head->ns);
+	_cleanup_(strv_freep) char **paths = release ? offsite_host_paths(release->manifest) : NULL;
+	_cleanup_free_ char *list = strv_join(paths, ", ");
+
+	for (size_t i = 0; i < head->n_volumes; i++) {
+		const struct head_volume *volume = &head->volumes[i];
+		const struct volume *spec =
+			release ? manifest_volume(release->manifest, volume->name) : NULL;
+
+		if (!offsite_has_volume(status->offsite, head->ns, volume->name) &&
+		    !shortfall_standby(&status->census, head->ns, volume))
+			problem_add(notes, PROBLEM_VOLUME_UNPROTECTED,
+				    OBJECT_OF(head->ns, volume->name),
+				    protection_step(status, head, spec, volume),
+				    "volume %s/%s has neither a standby nor an off-site backup",
+				    head->ns, volume->name);
+	}
+	if (paths)
+		problem_add(
+			notes, PROBLEM_HOST_PATHS_UNSAVED, OBJECT_OF(head->ns),
+			next_step_new("move that data into a volume, or back it up in another way"),
+			"namespace %s can write to host paths that no off-site backup has: %s",
+			head->ns, list);
+}
+
+void status_offsite_notes(const struct status *status, struct problem_list *notes)
+{
+	if (status->snapshot->mirror || status->keyring_error || status->offsite_error)
+		return;
+	for (size_t i = 0; i < status->snapshot->n_heads; i++)
+		add_notes(status, status->snapshot->heads[i].head, notes);
+}

@@ -1,0 +1,402 @@
+/* `ployzctl offsite backup`: saves the namespaces, then the log and the catalogue, and then removes
+ * the backups that are no longer kept. */
+#include <sys/utsname.h>
+
+#include "ployzctl/offsite/offsite.h"
+
+#define RECIPIENT_LOG "backup" /* as record_list_seal() names it */
+
+static const struct config_row rows[] = {
+	OPTION_WAIT,
+	CONFIG_END,
+};
+const struct verb_options options_offsite_backup = { rows, 0, NULL };
+
+struct run {
+	struct saving saving;
+	const char *only; /* NULL: every namespace */
+	struct offsite_settings *settings;
+	struct shelf shelf;
+	bool forced; /* a lock was removed whose process may still be ending */
+	int code;    /* of the first failure */
+};
+
+static void run_clear(struct run *run)
+{
+	turn_clear(&run->saving.turn);
+	repository_close(&run->saving.repository);
+	snapshot_free(run->saving.snapshot);
+	catalogue_free(run->saving.catalogue);
+	strv_free(run->saving.tags);
+	strv_free(run->saving.uploaded);
+	offsite_settings_free(run->settings);
+	shelf_clear(&run->shelf);
+}
+
+/* --- before the first write */
+
+static int prepare(struct run *run, struct failure *failure)
+{
+	struct saving *saving = &run->saving;
+	struct ployzctl *ctl = saving->ctl;
+	_cleanup_(backup_origin_freep) struct backup_origin *origin = NULL;
+	struct catalogue *catalogue = NULL;
+	int r = await_answer(ctl, SUBJECT_BACKUP_ORIGIN, NULL, REQUEST_USEC, &origin, failure)
+			?: settings_require(ctl, &run->settings, failure);
+
+	if (r < 0)
+		return r;
+	assert(origin && run->settings);
+	catalogue = saving->catalogue = xmalloc(sizeof(*catalogue));
+	*catalogue = (struct catalogue){ .format = OFFSITE_FORMAT,
+					 .id = id_new(),
+					 .store = xstrdup(origin->store),
+					 .cluster = xstrdup(origin->cluster),
+					 .version = xstrdup(PLOYZ_VERSION),
+					 .keep = xstrdup(run->settings->keep) };
+	catalogue->public_key = secret_public_key(run->settings->recovery->log_key);
+	r = repository_open(ctl, run->settings->recovery, &saving->repository, failure);
+	return r == 0 && run->only ? namespace_check(ctl, run->only, failure) : r;
+}
+
+/* A restored cluster may be a drill, beside the cluster that still uses the repository. */
+static int check_owner(const struct run *run, struct failure *failure)
+{
+	const struct shelf *shelf = &run->shelf;
+	_cleanup_free_ char *subject = subject_make(SUBJECT_SCHEDULE, OFFSITE_SCHEDULE, NULL);
+	_cleanup_(schedule_record_freep) struct schedule_record *schedule = NULL;
+	int r = 0;
+
+	if (!shelf->count || shelf_has_store(shelf, run->saving.catalogue->store))
+		return 0;
+	r = await_entry(run->saving.ctl, STREAM_INTENT, subject, 0, &schedule_record_schema,
+			(void *)&schedule, failure);
+	if (r < 0 || (schedule && schedule->command && !schedule->paused))
+		return r;
+	return failure_set(failure, FAILURE_REFUSED,
+			   schedule && schedule->command
+				   ? "if that cluster is gone, take the repository over with "
+				     "`ployzctl schedule resume " OFFSITE_SCHEDULE "`"
+				   : "choose a repository with `ployzctl offsite set`",
+			   "cannot back up to %s: it has the backups of another cluster, %s",
+			   run->settings->recovery->repository, shelf->backups[0].cluster);
+}
+
+static int remove_locks(struct run *run, struct failure *failure)
+{
+	struct utsname names = { .nodename = "" };
+	const int r = locks_remove(&run->saving.repository, &run->saving.turn, failure);
+
+	run->forced |= r > 0;
+	uname(&names);
+	return r < 0 ? r : turn_add_host(&run->saving.turn, names.nodename, failure);
+}
+
+static int begin(struct run *run, struct failure *failure)
+{
+	struct saving *saving = &run->saving;
+	int r = 0;
+
+	saving->catalogue->began_s = offsite_now_s();
+	saving->tags = catalogue_part_tags(saving->catalogue);
+	turn_use_repository(&saving->turn, run->settings->recovery->repository);
+	r = catalogue_list(&saving->repository, &run->shelf, failure) ?: check_owner(run, failure);
+	if (r < 0)
+		return r;
+	saving->catalogue->number = run->shelf.count ? run->shelf.backups[0].number + 1 : 1;
+	return remove_locks(run, failure) ?: snapshot_read(saving->ctl, &saving->snapshot, failure);
+}
+
+/* --- the namespaces */
+
+static void note_failure(struct run *run, const char *ns, int code)
+{
+	struct catalogue *catalogue = run->saving.catalogue;
+	struct saved_namespace *saved =
+		(struct saved_namespace *)catalogue_namespace(catalogue, ns);
+
+	if (saved) {
+		codec_clear(&saved_namespace_schema, saved);
+		*saved = catalogue->namespaces[--catalogue->n_namespaces];
+	}
+	strv_push_unique(&catalogue->failed, xstrdup(ns));
+	run->code = run->code ?: code;
+}
+
+/* The names come from the subjects, so that a head that cannot be decoded is not overlooked. */
+static int save_namespaces(struct run *run, struct failure *failure)
+{
+	static const enum subject_id heads[] = { SUBJECT_NAMESPACE, SUBJECT_COUNT };
+	struct saving *saving = &run->saving;
+	_cleanup_(record_list_clear) struct record_list list = { NULL, 0 };
+	_cleanup_(strv_freep) char **names = NULL;
+	const int r = await_records(saving->ctl,
+				    &(struct record_query){ STORE_DOMAIN, STREAM_INTENT, heads, 0 },
+				    &list, failure);
+
+	for (size_t i = 0; i < list.count; i++) {
+		_cleanup_(head_freep) struct head *head =
+			catalogue_record(&list.items[i], SUBJECT_NAMESPACE);
+		char *ns = NULL;
+
+		if ((!head || head->n_services || head->n_volumes) &&
+		    subject_match(SUBJECT_NAMESPACE, list.items[i].subject, &ns, NULL))
+			strv_push(&names, ns);
+	}
+	if (r == 0 && run->only && !strv_contains(names, run->only))
+		return failure_set(
+			failure, FAILURE_NOT_FOUND, "run `ployzctl ns ls`",
+			"cannot back up namespace %s: it has neither services nor volumes",
+			run->only);
+	strv_sort(names);
+	for (char **ns = names; r == 0 && ns && *ns && !saving->ctl->ended; ns++) {
+		int code = 0;
+
+		if (run->only && !streq(run->only, *ns))
+			strv_push(&saving->catalogue->skipped, xstrdup(*ns));
+		else
+			code = save_namespace(saving, *ns);
+		if (code)
+			note_failure(run, *ns, code);
+		if (saving->ctl->signalled)
+			session_end(saving->ctl, EXIT_INTERRUPTED);
+	}
+	return saving->ctl->ended ? -EINTR : r;
+}
+
+/* --- the log */
+
+/* Reads the records, and returns the secrets that are not sealed to the log's key in every version.
+ */
+static int read_records(struct run *run, char ***ret_unopened, struct failure *failure)
+{
+	static const enum subject_id intent[] = { SUBJECT_MEMBER, SUBJECT_OPERATOR, SUBJECT_REGION,
+						  SUBJECT_POLICY, SUBJECT_SCHEDULE, SUBJECT_ALERT,
+						  SUBJECT_COUNT };
+	static const enum subject_id secrets[] = { SUBJECT_SECRET, SUBJECT_COUNT };
+	struct ployzctl *ctl = run->saving.ctl;
+	struct record_list *records = &run->saving.catalogue->records;
+	int r = 0;
+
+	record_list_clear(records);
+	*records = (struct record_list){ NULL, 0 };
+	strv_free(steal(*ret_unopened));
+	r = await_records(ctl, &(struct record_query){ STORE_DOMAIN, STREAM_INTENT, intent, 0 },
+			  records, failure)
+		    ?: await_records(
+			       ctl,
+			       &(struct record_query){ STORE_DOMAIN, STREAM_SECRETS, secrets, 0 },
+			       records, failure);
+	record_list_seal(records, ctl->context.key, run->saving.catalogue->public_key,
+			 ret_unopened);
+	return r;
+}
+
+/* Returns a member that can decrypt the version, or NULL. */
+static const char *holder_of(const struct snapshot *snapshot, const struct secret_version *version)
+{
+	for (size_t i = 0; i < version->n_recipients; i++) {
+		const struct member *member = snapshot_member(snapshot, version->recipients[i].to);
+
+		if (member && member->life_cycle != MACHINE_REMOVED)
+			return member->id;
+	}
+	return NULL;
+}
+
+/* A restore needs the last version, and the one that the manifest uses. */
+static void check_secret(struct run *run, const struct secret *secret)
+{
+	const struct saved_namespace *saved =
+		catalogue_namespace(run->saving.catalogue, secret->ns);
+	const int64_t pinned =
+		saved && saved->release ? secret_pinned(saved->release->manifest, secret->name) : 0;
+	const struct secret_version *needed[] = { secret_version(secret, pinned),
+						  secret_version(secret, 0) };
+
+	for (size_t i = 0; i < ARRAY_SIZE(needed); i++) {
+		const char *holder = needed[i] ? holder_of(run->saving.snapshot, needed[i]) : NULL;
+
+		if (!needed[i] || secret_recipient(needed[i], RECIPIENT_LOG))
+			continue;
+		if (holder)
+			note_failure(
+				run, secret->ns,
+				session_refuse(FAILURE_UNREACHABLE, NEXT_STATUS,
+					       "cannot back up secret %s/%s: machine %s, which "
+					       "can decrypt it, has not shared it",
+					       secret->ns, secret->name, holder));
+		else
+			terminal_line(stderr,
+				      "warning: secret %s/%s is not in the backup: no machine can "
+				      "decrypt it",
+				      secret->ns, secret->name);
+		return;
+	}
+}
+
+static int save_log(struct run *run, struct failure *failure)
+{
+	const struct record_list *records = &run->saving.catalogue->records;
+	_cleanup_(strv_freep) char **unopened = NULL;
+	int r = read_records(run, &unopened, failure);
+
+	if (r < 0 || !unopened)
+		return r;
+	/* check_secret() reports what this does not achieve. */
+	for (char **name = unopened; *name; name++) {
+		_cleanup_free_ char *ns = xstrndup(*name, strcspn(*name, "/"));
+
+		await_answer(run->saving.ctl, SUBJECT_SECRET_SEAL,
+			     &(struct secret_seal){ ns, *name + strlen(ns) + 1, 0 }, SEAL_USEC,
+			     NULL, NULL);
+	}
+	r = read_records(run, &unopened, failure);
+	for (size_t i = 0; r == 0 && i < records->count; i++) {
+		_cleanup_(secret_freep) struct secret *secret =
+			catalogue_record(&records->items[i], SUBJECT_SECRET);
+
+		if (secret)
+			check_secret(run, secret);
+	}
+	return r;
+}
+
+/* --- the catalogue */
+
+static void update_state(struct run *run)
+{
+	const struct catalogue *catalogue = run->saving.catalogue;
+	struct offsite_state *state = run->saving.turn.state;
+	_cleanup_(strv_freep) char **existing = shelved_namespaces(&run->shelf.backups[0]);
+
+	for (size_t i = state->n_saved; i-- > 0;)
+		if (!strv_contains(existing, state->saved[i].ns)) {
+			codec_clear(&offsite_saved_schema, &state->saved[i]);
+			state->saved[i] = state->saved[--state->n_saved];
+		}
+	for (size_t i = 0; i < catalogue->n_namespaces; i++)
+		turn_note_saved(&run->saving.turn, &catalogue->namespaces[i], catalogue->began_s);
+	if (shelved_is_complete(&run->shelf.backups[0]))
+		state->completed_s = catalogue->began_s;
+}
+
+static int write_catalogue(struct run *run, struct failure *failure)
+{
+	struct saving *saving = &run->saving;
+	const struct catalogue *catalogue = saving->catalogue;
+	_cleanup_(strv_freep) char **tags = catalogue_tags(catalogue);
+	_cleanup_free_ char *text = codec_print(&catalogue_schema, catalogue);
+	_cleanup_(part_freep) struct part *part = codec_new(&part_schema);
+	int r = turn_renew(&saving->turn, failure);
+
+	if (r < 0)
+		return r;
+	part->file = xstrdup("catalogue.json");
+	r = transfer_put_text(&saving->repository, tags, text, part, failure);
+	if (r < 0)
+		return offsite_cannot(r, failure, "write the catalogue of the backup");
+	shelf_add(&run->shelf, part->snapshot, tags);
+	for (char **id = saving->uploaded; id && *id; id++) {
+		_cleanup_free_ char *short_id = xstrndup(*id, 8);
+
+		if (!strv_contains(run->shelf.backups[0].parts, short_id))
+			*array_add(run->shelf.debris, run->shelf.n_debris) =
+				(struct debris){ xstrdup(*id), xstrdup(catalogue->store),
+						 catalogue->began_s };
+	}
+	update_state(run);
+	return 0;
+}
+
+static void print_saved(const struct run *run)
+{
+	const struct catalogue *catalogue = run->saving.catalogue;
+
+	for (size_t i = 0; i < catalogue->n_namespaces; i++) {
+		const struct saved_namespace *saved = &catalogue->namespaces[i];
+		_cleanup_(strv_freep) char **unsaved = catalogue_unsaved(saved);
+
+		for (char **line = unsaved; line && *line; line++)
+			terminal_line(stderr, "namespace %s: %s", saved->head->ns, *line);
+	}
+	listing_print_new(run->saving.ctl, &run->shelf.backups[0]);
+}
+
+/* --- the retention */
+
+static int forget(struct run *run, struct failure *failure)
+{
+	_cleanup_(strv_freep) char **doomed = NULL, **arguments = NULL;
+	struct keep keep = { 0 };
+	size_t backups = 0;
+	int r = retention_parse(run->settings->keep, &keep, failure);
+
+	if (r == 0 && run->code)
+		r = remove_locks(run, failure);
+	if (r < 0)
+		return r;
+	doomed = retention_decide(&run->shelf, &keep, &backups);
+	if (!doomed)
+		return 0;
+	strv_push(&arguments, xstrdup("forget"));
+	if (!run->forced)
+		strv_push(&arguments, xstrdup("--prune"));
+	for (char **id = doomed; *id; id++)
+		strv_push(&arguments, xstrdup(*id));
+	r = turn_renew(&run->saving.turn, failure)
+		    ?: restic_run(&run->saving.repository, (const char *const *)arguments,
+				  OFFSITE_RUN_USEC, NULL, failure);
+	if (r == 0 && backups && !run->saving.ctl->options.json)
+		terminal_line(stdout, "removed %zu backup%s that %s no longer kept", backups,
+			      backups == 1 ? "" : "s", backups == 1 ? "is" : "are");
+	return offsite_cannot(r, failure, "remove the old backups");
+}
+
+/* --- the verb */
+
+/* Returns the exit code. */
+static int back_up(struct run *run)
+{
+	struct ployzctl *ctl = run->saving.ctl;
+	const struct catalogue *catalogue = run->saving.catalogue;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *failed = NULL;
+	int code = 0;
+
+	if (begin(run, &failure) < 0 || save_namespaces(run, &failure) < 0 ||
+	    save_log(run, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (catalogue->n_namespaces || !catalogue->failed) {
+		if (write_catalogue(run, &failure) < 0)
+			return await_report(ctl, &failure);
+		print_saved(run);
+		if (forget(run, &failure) < 0)
+			code = await_report(ctl, &failure);
+	}
+	if (!catalogue->failed && !code)
+		turn_forget_hosts(&run->saving.turn);
+	if (!catalogue->failed || ctl->ended)
+		return code && !ctl->ended ? EXIT_CLEANUP_PENDING : code;
+	failed = strv_join(catalogue->failed, ", ");
+	return session_refuse(FAILURE_FAILED, "correct the cause above, then " NEXT_REPEAT,
+			      "cannot complete the backup: it lacks %s; earlier backups of %s stay",
+			      failed, catalogue->failed[1] ? "these" : "that namespace");
+}
+
+int verb_offsite_backup(struct ployzctl *ctl, const struct command *command)
+{
+	_cleanup_(run_clear) struct run run = { .saving.ctl = ctl, .only = command->words[0] };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int code = session_open(ctl);
+
+	if (code)
+		return code;
+	if (prepare(&run, &failure) < 0 || turn_take(ctl, &run.saving.turn, &failure) < 0)
+		return await_report(ctl, &failure);
+	code = back_up(&run);
+	if (ctl->ended || turn_release(&run.saving.turn, &failure) == 0)
+		return code;
+	await_report(ctl, &failure);
+	return code ?: EXIT_CLEANUP_PENDING;
+}

@@ -1,0 +1,217 @@
+/* The catalogue of a backup: its schema and its tags, and how it is found and read. */
+#include "ployzctl/offsite/offsite.h"
+
+#define SHORT_ID "%.8s"
+
+static const struct codec_field part_fields[] = {
+	FIELD(struct part, name, CODEC_STRING),
+	FIELD(struct part, snapshot, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct part, file, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct part, bytes, CODEC_INT),
+	FIELD_KEY(struct part, digest, "xxh128", CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD_END,
+};
+const struct codec_schema part_schema = SCHEMA(part);
+
+static const struct codec_field saved_namespace_fields[] = {
+	FIELD(struct saved_namespace, head, CODEC_POINTER, .flags = CODEC_REQUIRED,
+	      .schema = &head_schema),
+	FIELD(struct saved_namespace, release, CODEC_POINTER, .schema = &release_schema),
+	FIELD(struct saved_namespace, taken, CODEC_STRING),
+	FIELD_LIST(struct saved_namespace, volumes, n_volumes, CODEC_LIST, &part_schema),
+	FIELD_LIST(struct saved_namespace, images, n_images, CODEC_LIST, &part_schema),
+	FIELD_END,
+};
+const struct codec_schema saved_namespace_schema = SCHEMA(saved_namespace);
+
+static const struct codec_field catalogue_fields[] = {
+	FIELD(struct catalogue, format, CODEC_INT, .flags = CODEC_REQUIRED),
+	FIELD(struct catalogue, id, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct catalogue, number, CODEC_INT),
+	FIELD(struct catalogue, began_s, CODEC_INT, .max = EPOCH_MAX),
+	FIELD(struct catalogue, store, CODEC_STRING),
+	FIELD(struct catalogue, cluster, CODEC_STRING, .text = "-"),
+	FIELD(struct catalogue, version, CODEC_STRING),
+	FIELD(struct catalogue, keep, CODEC_STRING, .text = KEEP_DEFAULT),
+	FIELD(struct catalogue, public_key, CODEC_STRING),
+	FIELD_LIST(struct catalogue, namespaces, n_namespaces, CODEC_LIST, &saved_namespace_schema),
+	FIELD(struct catalogue, failed, CODEC_STRV),
+	FIELD(struct catalogue, skipped, CODEC_STRV),
+	{ .key = "records",
+	  .type = CODEC_LIST,
+	  .offset = offsetof(struct catalogue, records.items),
+	  .count_offset = offsetof(struct catalogue, records.count),
+	  .schema = &backup_record_schema },
+	FIELD_END,
+};
+const struct codec_schema catalogue_schema = SCHEMA(catalogue);
+
+/* --- tags; shelf.c reads them */
+
+char **catalogue_part_tags(const struct catalogue *catalogue)
+{
+	char **tags = NULL;
+
+	strv_push(&tags, xstrdup("ployz"));
+	strv_push(&tags, xasprintf("format:%d", OFFSITE_FORMAT));
+	strv_push(&tags, xasprintf("backup:%s", catalogue->id));
+	strv_push(&tags, xasprintf("store:%s", catalogue->store));
+	strv_push(&tags, xasprintf("began:%lld", (long long)catalogue->began_s));
+	return tags;
+}
+
+int64_t catalogue_bytes(const struct saved_namespace *saved)
+{
+	int64_t bytes = 0;
+
+	for (size_t i = 0; i < saved->n_volumes; i++)
+		bytes += saved->volumes[i].bytes;
+	for (size_t i = 0; i < saved->n_images; i++)
+		bytes += saved->images[i].bytes;
+	return bytes;
+}
+
+char **catalogue_tags(const struct catalogue *catalogue)
+{
+	char **tags = catalogue_part_tags(catalogue);
+	int64_t bytes = 0;
+
+	strv_push(&tags, xstrdup("catalogue"));
+	strv_push(&tags, xasprintf("number:%lld", (long long)catalogue->number));
+	strv_push(&tags, xasprintf("cluster:%s", catalogue->cluster));
+	for (size_t i = 0; i < catalogue->n_namespaces; i++) {
+		const struct saved_namespace *saved = &catalogue->namespaces[i];
+		const char *ns = saved->head->ns;
+
+		bytes += catalogue_bytes(saved);
+		strv_push(&tags, xasprintf("saved:%s", ns));
+		for (size_t j = 0; j < saved->n_volumes; j++)
+			strv_push(&tags,
+				  xasprintf("volume:%s/%s:" SHORT_ID, ns, saved->volumes[j].name,
+					    saved->volumes[j].snapshot));
+		for (size_t j = 0; j < saved->n_images; j++)
+			strv_push(&tags,
+				  xasprintf("image:%s/%.19s:" SHORT_ID, ns, saved->images[j].name,
+					    saved->images[j].snapshot));
+	}
+	for (char **ns = catalogue->failed; ns && *ns; ns++)
+		strv_push(&tags, xasprintf("failed:%s", *ns));
+	for (char **ns = catalogue->skipped; ns && *ns; ns++)
+		strv_push(&tags, xasprintf("skipped:%s", *ns));
+	strv_push(&tags, xasprintf("bytes:%lld", (long long)bytes));
+	return tags;
+}
+
+/* --- lookups */
+
+const struct saved_namespace *catalogue_namespace(const struct catalogue *catalogue, const char *ns)
+{
+	for (size_t i = 0; i < catalogue->n_namespaces; i++)
+		if (streq(catalogue->namespaces[i].head->ns, ns))
+			return &catalogue->namespaces[i];
+	return NULL;
+}
+
+const struct part *catalogue_image(const struct saved_namespace *saved, const char *id)
+{
+	for (size_t i = 0; i < saved->n_images; i++)
+		if (streq(saved->images[i].name, id))
+			return &saved->images[i];
+	return NULL;
+}
+
+void *catalogue_record(const struct backup_record *record, enum subject_id subject)
+{
+	void *object = NULL;
+
+	if (subject_match(subject, record->subject, NULL, NULL))
+		codec_decode_new(subjects[subject].request, record->value, CODEC_LENIENT, &object,
+				 NULL);
+	return object;
+}
+
+char **catalogue_unsaved(const struct saved_namespace *saved)
+{
+	const struct head *head = saved->head;
+	const struct manifest *manifest = saved->release ? saved->release->manifest : NULL;
+	_cleanup_(strv_freep) char **paths = manifest ? offsite_host_paths(manifest) : NULL;
+	char **lines = NULL;
+
+	for (size_t i = 0; i < head->n_volumes; i++) {
+		const char *name = head->volumes[i].name;
+		const struct volume *volume = manifest ? manifest_volume(manifest, name) : NULL;
+
+		if (volume && !volume->backup)
+			strv_push_unique(&lines, xasprintf("volume %s is not in the backup: it has "
+							   "`backup: false`",
+							   name));
+		else if (head->volumes[i].mode == VOLUME_SHARED)
+			strv_push_unique(&lines, xasprintf("volume %s is not in the backup: it is "
+							   "shared, so each machine has its own",
+							   name));
+	}
+	for (char **path = paths; path && *path; path++)
+		strv_push(&lines, xasprintf("host path %s is not in the backup", *path));
+	return lines;
+}
+
+/* --- reading. restic has authenticated these texts, so they need no bounds. A reader takes no
+ * lock, and so works on a repository that is full, read-only or locked. */
+
+int catalogue_list(const struct repository *repository, struct shelf *ret, struct failure *failure)
+{
+	static const char *const arguments[] = { "snapshots", "--no-lock", "--json", "--tag=ployz",
+						 NULL };
+	_cleanup_free_ char *text = NULL;
+	_cleanup_json_ json_t *json = NULL;
+	int r = restic_run(repository, arguments, RESTIC_QUICK_USEC, &text, failure);
+
+	json = r == 0 ? json_loads(text, JSON_DECODE_ANY, NULL) : NULL;
+	if (r == 0 && shelf_parse(json, ret) < 0)
+		r = failure_set(failure, FAILURE_FAILED, "install restic 0.14 or later",
+				"restic's list of snapshots is not valid");
+	return offsite_cannot(r, failure, "read repository %s", repository->recovery->repository);
+}
+
+static int refuse_newer(struct failure *failure)
+{
+	return failure_set(failure, FAILURE_REFUSED,
+			   NEXT_NEWER ", or choose an earlier backup with --at",
+			   "it is from a newer version");
+}
+
+static int load(const struct repository *repository, const struct shelved *backup,
+		struct catalogue **ret, struct failure *failure)
+{
+	const char *const arguments[] = { "dump", "--no-lock", backup->snapshot, "/catalogue.json",
+					  NULL };
+	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+	_cleanup_free_ char *text = NULL;
+	_cleanup_json_ json_t *json = NULL;
+	int r = 0;
+
+	if (backup->format > OFFSITE_FORMAT)
+		return refuse_newer(failure);
+	r = restic_run(repository, arguments, RESTIC_STALL_USEC, &text, failure);
+	if (r < 0 && failure_is_set(failure)) {
+		free(failure->hint);
+		failure->hint = xstrdup(NEXT_REPEAT ", or choose an earlier backup with --at");
+	}
+	if (r < 0)
+		return r;
+	json = json_loads(text, 0, NULL);
+	if (codec_decode_new(&catalogue_schema, json, CODEC_LENIENT, (void **)ret, &why) == 0)
+		return 0;
+	if (codec_is_unknown_key(&why))
+		return refuse_newer(failure);
+	return failure_set(failure, FAILURE_REFUSED,
+			   NEXT_NEWER ", or choose an earlier backup with --at",
+			   "its catalogue is not valid: %s %s", why.path ?: "it", why.message);
+}
+
+int catalogue_read(const struct repository *repository, const struct shelved *backup,
+		   struct catalogue **ret, struct failure *failure)
+{
+	return offsite_cannot(load(repository, backup, ret, failure), failure, "read backup %lld",
+			      (long long)backup->number);
+}

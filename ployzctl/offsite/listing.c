@@ -1,0 +1,121 @@
+/* `ployzctl offsite ls`, and the line that reports a new backup. */
+#include "ployzctl/offsite/offsite.h"
+
+struct ls_options {
+	char *from;
+};
+static const struct config_row rows[] = {
+	OPTION_FROM(struct ls_options),
+	CONFIG_END,
+};
+const struct verb_options options_offsite_ls = { rows, sizeof(struct ls_options), NULL };
+
+static size_t count_of(char *const *parts, const char *ns)
+{
+	size_t count = 0;
+
+	for (; parts && *parts; parts++)
+		count += str_starts(*parts, ns) && (*parts)[strlen(ns)] == '/';
+	return count;
+}
+
+static char *contents_of(const struct shelved *backup)
+{
+	struct strbuf text = STRBUF_INIT;
+
+	for (char **ns = backup->saved; ns && *ns; ns++) {
+		const size_t volumes = count_of(backup->volumes, *ns);
+		const size_t images = count_of(backup->images, *ns);
+
+		strbuf_printf(&text, "%s%s%s", text.size ? ", " : "", *ns,
+			      volumes || images ? " (" : "");
+		if (volumes)
+			strbuf_printf(&text, "%zu volume%s%s", volumes, volumes == 1 ? "" : "s",
+				      images ? ", " : ")");
+		if (images)
+			strbuf_printf(&text, "%zu image%s)", images, images == 1 ? "" : "s");
+	}
+	if (!text.size)
+		strbuf_puts(&text, "no namespace");
+	return strbuf_steal(&text);
+}
+
+static const char *state_of(const struct shelved *backup)
+{
+	if (backup->format > OFFSITE_FORMAT)
+		return "newer format";
+	if (backup->failed)
+		return "incomplete";
+	return backup->skipped ? "partial" : "complete";
+}
+
+static json_t *names_json(char *const *names)
+{
+	json_t *list = json_array();
+
+	for (; names && *names; names++)
+		json_array_append_new(list, json_utf8(*names));
+	return list;
+}
+
+static void print_json(const struct shelved *backup)
+{
+	_cleanup_free_ char *time = offsite_time(backup->began_s);
+
+	session_json_value(json_pack(
+		"{s:I, s:s, s:o, s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:o}", "backup",
+		(json_int_t)backup->number, "time", time, "cluster", json_utf8(backup->cluster),
+		"state", state_of(backup), "bytes", (json_int_t)backup->bytes, "namespaces",
+		names_json(backup->saved), "failed", names_json(backup->failed), "skipped",
+		names_json(backup->skipped), "volumes", names_json(backup->volumes), "images",
+		names_json(backup->images), "catalogue", json_utf8(backup->snapshot)));
+}
+
+void listing_print_new(const struct ployzctl *ctl, const struct shelved *backup)
+{
+	_cleanup_free_ char *time = offsite_time(backup->began_s), *contents = contents_of(backup);
+	_cleanup_free_ char *size = size_human((uint64_t)backup->bytes);
+
+	if (ctl->options.json)
+		print_json(backup);
+	else
+		terminal_line(stdout, "backup %lld of %s has %s; %s", (long long)backup->number,
+			      time, contents, size);
+}
+
+static void add_row(struct table *table, const struct shelved *backup)
+{
+	_cleanup_free_ char *number = xasprintf("%lld", (long long)backup->number);
+	_cleanup_free_ char *time = offsite_time(backup->began_s), *contents = contents_of(backup);
+	_cleanup_free_ char *size = size_human((uint64_t)backup->bytes);
+	_cleanup_free_ char *failed = strv_join(backup->failed, ", ");
+	_cleanup_free_ char *state =
+		xasprintf("%s%s%s", state_of(backup), backup->failed ? ", lacks " : "",
+			  backup->failed ? failed : "");
+
+	table_row(table, number, time, backup->cluster, size, state, contents);
+}
+
+int verb_offsite_ls(struct ployzctl *ctl, const struct command *command)
+{
+	static const char *const heading[] = { "BACKUP", "TIME",     "CLUSTER", "SIZE",
+					       "STATE",	 "CONTENTS", NULL };
+	const struct ls_options *options = command->options;
+	_cleanup_(source_clear) struct backup_source source = { NULL };
+	_cleanup_(table_clear) struct table table = { 0 };
+	const int code = source_connect(ctl, options->from)
+				 ?: source_open(ctl, options->from, NULL, &source);
+
+	if (code)
+		return code;
+	table_init(&table, heading);
+	table.optional = "CLUSTER";
+	for (size_t i = source.shelf.count; i-- > 0;)
+		if (ctl->options.json)
+			print_json(&source.shelf.backups[i]);
+		else
+			add_row(&table, &source.shelf.backups[i]);
+	if (!ctl->options.json)
+		table_print(&table);
+	return EXIT_DONE;
+}

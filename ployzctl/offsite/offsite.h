@@ -1,0 +1,361 @@
+/* The verbs `offsite`: backups of the whole cluster in a restic repository, and their restore.
+ *
+ * One backup is several restic snapshots, its parts, and a catalogue that is written last. A part
+ * that no catalogue names is debris.
+ *
+ * It may use ployzctl/, access/, gateway/, deploy/, volume/, data/, daily/, cluster/, inspect/ and
+ * lib/. Unless noted otherwise, the int functions return like await_answer(). */
+#ifndef PLOYZ_PLOYZCTL_OFFSITE_H
+#define PLOYZ_PLOYZCTL_OFFSITE_H
+
+#include "ployzctl/daily/daily.h"
+#include "ployzctl/inspect/inspect.h"
+
+#define OFFSITE_FORMAT 1 /* of the recovery file, the tags and the catalogue */
+#define NEXT_NEWER "use the version of Ployz that wrote it, or a later one"
+
+static inline int64_t offsite_now_s(void)
+{
+	return (int64_t)(time_now_usec() / 1000000);
+}
+
+/* --- location.c (pure): the names of repositories, and their credentials */
+
+enum location_kind { LOCATION_DIRECTORY, LOCATION_S3, LOCATION_SFTP, LOCATION_REST };
+struct location {
+	enum location_kind kind;
+	char *user, *host, *port; /* for SFTP; `port` may be NULL */
+};
+/* The caller clears `ret` in every case. */
+int location_parse(const char *repository, struct location *ret, struct failure *failure);
+void location_clear(struct location *location);
+/* Checks that the variables are those that this kind of repository needs. */
+int location_check_variables(enum location_kind kind, const struct pairs *variables,
+			     struct failure *failure);
+/* Returns the repository as restic needs it, which may be with a password. The caller frees it with
+ * secret_text_free(). */
+char *location_with_login(const char *repository, const struct pairs *variables);
+
+/* --- settings.c */
+
+/* The content of a recovery file. */
+struct recovery {
+	int64_t format;
+	char *repository;
+	char *password;
+	struct pairs variables;
+	char *ssh_key;
+	char *known_hosts;
+	char *log_key; /* the private key to which a catalogue's secrets are sealed */
+};
+/* The value of the secret OFFSITE_SECRET. */
+struct offsite_settings {
+	struct recovery *recovery;
+	char *keep;
+};
+DEFINE_MODEL(recovery);
+DEFINE_MODEL(offsite_settings);
+/* Both return 0, or an exit code after printing an error. The second replaces no file. */
+int settings_read_file(const char *path, struct recovery **ret);
+int settings_write_file(const char *path, const struct recovery *recovery);
+/* Sets *ret to the cluster's settings, or to NULL if it has none. */
+int settings_read(struct ployzctl *ctl, struct offsite_settings **ret, struct failure *failure);
+/* Like settings_read(), but fails without settings. */
+int settings_require(struct ployzctl *ctl, struct offsite_settings **ret, struct failure *failure);
+/* Returns 0, or an exit code after printing an error. */
+int settings_store(struct ployzctl *ctl, const struct offsite_settings *settings);
+
+/* --- restic.c: runs restic */
+
+#define RESTIC_QUICK_USEC (90 * 1000000ull) /* for a command that reads no index */
+#define RESTIC_STALL_USEC (PUMP_STALL_S * 1000000ull)
+
+struct repository {
+	struct ployzctl *ctl; /* NULL: it is not open */
+	const struct recovery *recovery;
+	struct location location;
+	char *program;
+	char **environment;
+	int key, known_hosts; /* files in memory, for ssh */
+	bool uncached;
+};
+/* Runs nothing yet. `recovery` is borrowed. Without `known_hosts`, ssh accepts the first key that
+ * it sees. The caller closes `ret` in every case. */
+int repository_open(struct ployzctl *ctl, const struct recovery *recovery, struct repository *ret,
+		    struct failure *failure);
+/* Returns the host's key as ssh has recorded it, or NULL. The caller frees it. */
+char *repository_known_hosts(const struct repository *repository);
+void repository_close(struct repository *repository);
+
+struct restic {
+	const struct repository *repository; /* NULL: it was not started */
+	pid_t pid;			     /* 0: it has ended with `status` */
+	int status;
+	int output, errors; /* files in memory */
+};
+/* `input` and `output` are descriptors; -1 means no input, and output into memory. */
+int restic_start(const struct repository *repository, const char *const *arguments, int input,
+		 int output, struct restic *ret, struct failure *failure);
+/* Returns whether restic has ended within that time. */
+bool restic_await(struct restic *restic, uint64_t usec);
+/* Waits for a successful exit. *ret_output, unless that is NULL, is what restic has printed. The
+ * failure's message is only the reason. Its code is FAILURE_REFUSED for a wrong password, and
+ * FAILURE_TIMEOUT if restic was stopped. */
+int restic_finish(struct restic *restic, uint64_t usec, char **ret_output, struct failure *failure);
+/* Stops restic if it is running. */
+void restic_clear(struct restic *restic);
+/* Starts restic without input, and finishes it. */
+int restic_run(const struct repository *repository, const char *const *arguments, uint64_t usec,
+	       char **ret_output, struct failure *failure);
+/* Puts `cannot ACTION: ` before the message, if the failure is set, and returns `r`. */
+int offsite_cannot(int r, struct failure *failure, const char *format, ...) _printf_(3, 4);
+
+/* --- shelf.c (pure): the backups that the tags of a repository's snapshots describe */
+
+struct shelved {
+	int64_t format, number, began_s, bytes;
+	char *id, *store, *cluster;
+	char *snapshot; /* of the catalogue */
+	/* Every namespace of that time is in one of these three. `failed` also has those that have
+	 * lost a part since. */
+	char **saved, **failed, **skipped;
+	char **volumes, **images; /* NAMESPACE/NAME of each part */
+	char **parts;		  /* their snapshots */
+};
+struct shelf {
+	struct shelved *backups; /* newest first */
+	size_t count;
+	struct debris {
+		char *snapshot, *store;
+		int64_t began_s;
+	} *debris;
+	size_t n_debris;
+};
+/* Takes the answer of `restic snapshots --json`. Returns 0 or -EINVAL. */
+int shelf_parse(const json_t *snapshots, struct shelf *ret);
+/* Adds a backup as the newest, from the tags of its catalogue. All its parts exist. */
+void shelf_add(struct shelf *shelf, const char *snapshot, char *const *tags);
+void shelf_clear(struct shelf *shelf);
+bool shelved_is_complete(const struct shelved *backup);
+/* Returns the newest backup that began at `at_s` or before, and that has saved `ns` unless that is
+ * NULL. One in a newer format may have any namespace. Returns NULL if there is none. */
+const struct shelved *shelf_find(const struct shelf *shelf, const char *ns, int64_t at_s);
+/* Returns the namespaces that existed at the time of the backup, sorted. The caller owns them. */
+char **shelved_namespaces(const struct shelved *backup);
+bool shelf_has_store(const struct shelf *shelf, const char *store);
+
+/* --- retention.c (pure) */
+
+#define KEEP_DEFAULT "daily=7,weekly=4,monthly=6"
+enum keep_period { KEEP_LAST, KEEP_HOURLY, KEEP_DAILY, KEEP_WEEKLY, KEEP_MONTHLY, KEEP_YEARLY };
+struct keep {
+	bool all;
+	int64_t counts[KEEP_YEARLY + 1];
+};
+int retention_parse(const char *text, struct keep *ret, struct failure *failure);
+/* Returns the snapshots to forget, which the caller owns, for a shelf whose newest backup is that
+ * of the running command. *ret_backups is the number of backups among them. */
+char **retention_decide(const struct shelf *shelf, const struct keep *keep, size_t *ret_backups);
+
+/* --- catalogue.c */
+
+/* One file in a snapshot of its own. */
+struct part {
+	char *name; /* of the volume, or the id of the image */
+	char *snapshot;
+	char *file;
+	int64_t bytes;
+	char *digest; /* see struct pump_sum */
+};
+struct saved_namespace {
+	struct head *head;
+	struct release *release; /* NULL: it had no services */
+	char *taken;		 /* the instant of its volumes; RFC 3339 */
+	struct part *volumes, *images;
+	size_t n_volumes, n_images;
+};
+struct catalogue {
+	int64_t format, number, began_s;
+	char *id, *store, *cluster, *version, *keep;
+	char *public_key; /* to which its secrets are sealed */
+	struct saved_namespace *namespaces;
+	size_t n_namespaces;
+	char **failed, **skipped;
+	struct record_list records; /* the last entries of the log, other than the heads */
+};
+DEFINE_MODEL(part);
+DEFINE_MODEL(saved_namespace);
+DEFINE_MODEL(catalogue);
+/* Both return tags that the caller owns: those of each part, and those of the catalogue itself. */
+char **catalogue_part_tags(const struct catalogue *catalogue);
+char **catalogue_tags(const struct catalogue *catalogue);
+int64_t catalogue_bytes(const struct saved_namespace *saved);
+const struct saved_namespace *catalogue_namespace(const struct catalogue *catalogue,
+						  const char *ns);
+const struct part *catalogue_image(const struct saved_namespace *saved, const char *id);
+/* Returns the decoded record, which the caller owns, or NULL if it has another subject. */
+void *catalogue_record(const struct backup_record *record, enum subject_id subject);
+/* Returns a line for each kind of data of the namespace that no backup has. The caller owns it. */
+char **catalogue_unsaved(const struct saved_namespace *saved);
+int catalogue_list(const struct repository *repository, struct shelf *ret, struct failure *failure);
+int catalogue_read(const struct repository *repository, const struct shelved *backup,
+		   struct catalogue **ret, struct failure *failure);
+
+/* --- transfer.c: the bytes of parts. The caller sets `file` in the part, and a message is only the
+ * reason. */
+
+int transfer_put_text(const struct repository *repository, char *const *tags, const char *text,
+		      struct part *part, struct failure *failure);
+int transfer_put_volume(const struct repository *repository, char *const *tags, const char *machine,
+			const struct volume_archive *export, struct part *part,
+			struct failure *failure);
+/* `id` is the image's id on that machine. */
+int transfer_put_image(const struct repository *repository, char *const *tags, const char *machine,
+		       const char *id, struct part *part, struct failure *failure);
+/* Returns the name that the archive of an image gives it. The caller owns the name. */
+char *transfer_image_name(const char *id);
+
+/* A part that restic writes into a pipe. */
+struct retrieval {
+	const struct part *part; /* NULL: it was not started */
+	struct restic restic;
+	struct pump pump; /* has the end of the pipe */
+};
+int transfer_get(const struct repository *repository, const struct part *part,
+		 enum pump_direction direction, struct retrieval *ret, struct failure *failure);
+/* After the pump has read to the end: checks that it has got the part. */
+int transfer_check(struct retrieval *retrieval, struct failure *failure);
+void transfer_clear(struct retrieval *retrieval);
+
+/* --- turn.c: the right to change the repository, which one command has at a time */
+
+struct turn {
+	struct ployzctl *ctl;
+	struct offsite_state *state; /* the command changes it, and each write stores it */
+	int64_t sequence;
+	struct timer *timer;
+	struct bus_request *renewal;
+	uint64_t sent_usec, renewed_usec;
+	bool starts_restic;
+	/* The exports that have not begun. agentd removes a snapshot for which nobody asks. */
+	struct turn_export {
+		const char *machine;
+		struct volume_archive request;
+	} *exports;
+	size_t n_exports;
+};
+/* Takes the turn, and renews it during every blocking call. If it is lost, the session ends. The
+ * caller clears `ret` in every case. */
+int turn_take(struct ployzctl *ctl, struct turn *ret, struct failure *failure);
+/* Records that restic runs on this host. */
+int turn_add_host(struct turn *turn, const char *host, struct failure *failure);
+void turn_forget_hosts(struct turn *turn);
+/* Makes the state that of this repository, unless it already is. */
+void turn_use_repository(struct turn *turn, const char *repository);
+void turn_note_saved(struct turn *turn, const struct saved_namespace *saved, int64_t at_s);
+int turn_renew(struct turn *turn, struct failure *failure);
+int turn_release(struct turn *turn, struct failure *failure);
+void turn_clear(struct turn *turn);
+
+/* --- locks.c */
+
+/* Removes the locks of runs that have ended. Returns 1 if restic itself would not yet have taken
+ * one of them for stale. */
+int locks_remove(const struct repository *repository, struct turn *turn, struct failure *failure);
+
+/* --- task.c: work that another machine's timerd has ployzctl do */
+
+/* With `marker`, the task reads that snapshot under a lock; otherwise it saves a volume. */
+struct task_order {
+	struct recovery *recovery;
+	char *marker;
+	char **tags;
+	char *file;
+	struct volume_archive *export;
+};
+struct remote_task {
+	const char *machine;
+	char *id;
+	char *host; /* the machine's host name */
+};
+/* Fails with FAILURE_NOT_READY if the machine has no operator that may do the work. */
+int task_start(struct ployzctl *ctl, const struct snapshot *snapshot,
+	       const struct task_order *order, struct remote_task *task, struct failure *failure);
+/* Asks once. Returns 1 while the task runs. `ret` may be NULL. */
+int task_poll(struct ployzctl *ctl, const struct remote_task *task, struct part *ret,
+	      struct failure *failure);
+int task_await(struct ployzctl *ctl, const struct remote_task *task, struct part *ret,
+	       struct failure *failure);
+void task_clear(struct remote_task *task);
+int verb_offsite_task(struct ployzctl *ctl, const struct command *command);
+
+/* --- save.c: the parts of one namespace */
+
+struct saving {
+	struct ployzctl *ctl;
+	struct repository repository;
+	struct turn turn;
+	struct snapshot *snapshot;
+	struct catalogue *catalogue;
+	char **tags;	 /* of each part */
+	char **uploaded; /* the snapshots of all parts so far, also of a namespace that has failed
+			  */
+};
+/* Adds the namespace to the catalogue, unless it is empty. Returns 0, or an exit code after
+ * printing an error. */
+int save_namespace(struct saving *saving, const char *ns);
+
+/* --- listing.c */
+
+void listing_print_new(const struct ployzctl *ctl, const struct shelved *backup);
+extern const struct verb_options options_offsite_ls;
+int verb_offsite_ls(struct ployzctl *ctl, const struct command *command);
+
+/* --- set.c, backup.c and verify.c */
+
+extern const struct verb_options options_offsite_set, options_offsite_backup,
+	options_offsite_verify;
+int verb_offsite_set(struct ployzctl *ctl, const struct command *command);
+int verb_offsite_backup(struct ployzctl *ctl, const struct command *command);
+int verb_offsite_verify(struct ployzctl *ctl, const struct command *command);
+
+/* --- source.c: the backups that a command reads */
+
+#define OPTION_FROM(type)                                                    \
+	{ "from",                                                            \
+	  CONFIG_STRING,                                                     \
+	  offsetof(type, from),                                              \
+	  NULL,                                                              \
+	  "FILE",                                                            \
+	  "recovery file; by default, the cluster's own repository is read", \
+	  0,                                                                 \
+	  0 }
+#define OPTION_AT(type)                                             \
+	{ "at",                                                     \
+	  CONFIG_STRING,                                            \
+	  offsetof(type, at),                                       \
+	  NULL,                                                     \
+	  "TIME",                                                   \
+	  "use the last backups that began at this time or before", \
+	  0,                                                        \
+	  0 }
+
+struct backup_source {
+	struct recovery *recovery;
+	struct repository repository;
+	struct shelf shelf;
+	int64_t at_s;
+	struct map catalogues; /* id → struct catalogue */
+};
+/* Opens the session, unless a recovery file makes that needless. Returns like source_open(). */
+int source_connect(struct ployzctl *ctl, const char *from);
+/* Opens the repository of a recovery file, or without one that of the open session's cluster.
+ * Returns 0, or an exit code after printing an error. The caller clears `ret` in every case. */
+int source_open(struct ployzctl *ctl, const char *from, const char *at, struct backup_source *ret);
+/* Sets *ret to the catalogue (borrowed) of the backup that shelf_find() returns. Fails with
+ * FAILURE_NOT_FOUND if there is none. */
+int source_catalogue(struct backup_source *source, const char *ns, const struct catalogue **ret,
+		     struct failure *failure);
+void source_clear(struct backup_source *source);
+
+#endif

@@ -1,0 +1,189 @@
+/* Prints the plan of a restore, and what the operator must do after it. */
+#include "ployzctl/offsite/restore.h"
+
+static void print_volume(FILE *to, const struct revival *revival,
+			 const struct revived_volume *volume)
+{
+	const char *name = volume->part->name;
+	const struct head_volume *record =
+		revival->head ? head_volume(revival->head, name, NULL) : NULL;
+	_cleanup_free_ char *size = size_human((uint64_t)volume->part->bytes);
+
+	terminal_line(to, "  volume %s: %s, on machine %s%s", name, size, volume->machine,
+		      volume->present ? ", already read" : "");
+	if (record && volume->arrival == ARRIVAL_SNAPSHOT)
+		terminal_line(
+			to,
+			"    it loses all later writes; what machine %s has of them stays until "
+			"it is pruned",
+			record->machine);
+}
+
+static json_t *plan_json(const struct revival *revival, char *const *notes)
+{
+	json_t *volumes = json_array(), *lines = json_array();
+
+	for (size_t i = 0; revival->volumes && i < revival->saved->n_volumes; i++) {
+		const struct revived_volume *volume = &revival->volumes[i];
+
+		json_array_append_new(volumes,
+				      json_pack("{s:s, s:s?, s:I, s:b}", "volume",
+						volume->part->name, "machine", volume->machine,
+						"bytes", (json_int_t)volume->part->bytes,
+						"replaces", volume->arrival == ARRIVAL_SNAPSHOT));
+	}
+	for (; notes && *notes; notes++)
+		json_array_append_new(lines, json_utf8(*notes));
+	return json_pack("{s:s, s:I, s:s?, s:b, s:o, s:o}", "namespace", revival->ns, "backup",
+			 (json_int_t)revival->catalogue->number, "time", revival->saved->taken,
+			 "restored", revival->done, "volumes", volumes, "notes", lines);
+}
+
+static char **notes_of(const struct revival *revival)
+{
+	char **notes = catalogue_unsaved(revival->saved);
+	const struct head *head = revival->head;
+
+	for (char **note = revival->notes; note && *note; note++)
+		strv_push(&notes, xstrdup(*note));
+	for (size_t i = 0; head && i < head->n_volumes; i++)
+		if (!head_volume(revival->saved->head, head->volumes[i].name, NULL))
+			strv_push_unique(&notes,
+					 xasprintf("volume %s is newer than the backup, and "
+						   "keeps its data",
+						   head->volumes[i].name));
+	for (size_t i = 0; head && i < head->n_services; i++)
+		if (!manifest_service(revival->manifest, head->services[i].name))
+			strv_push(&notes,
+				  xasprintf("service %s is not in the backup, and is removed",
+					    head->services[i].name));
+	return notes;
+}
+
+void report_plan(const struct ployzctl *ctl, const struct revival *revival)
+{
+	const struct saved_namespace *saved = revival->saved;
+	FILE *to = ctl->options.dry_run && !ctl->options.json ? stdout : stderr;
+	_cleanup_(strv_freep) char **notes = revival->done ? NULL : notes_of(revival);
+	_cleanup_free_ char *age = age_of(saved->taken, time_now_usec());
+	_cleanup_free_ char *time = offsite_time(revival->catalogue->began_s);
+
+	if (ctl->options.dry_run && ctl->options.json)
+		session_json_value(plan_json(revival, notes));
+	if (revival->done) {
+		terminal_line(to, "namespace %s: already restored", revival->ns);
+		return;
+	}
+	terminal_line(to, "namespace %s: revision %lld of %s/%s, from backup %lld of %s (%s old)",
+		      revival->ns, (long long)saved->head->revision, revival->catalogue->cluster,
+		      saved->head->ns, (long long)revival->catalogue->number, time, age ?: "-");
+	for (size_t i = 0; i < revival->manifest->n_services; i++) {
+		const struct service *service = &revival->manifest->services[i];
+		const struct head_service *former = head_service(saved->head, service->name);
+
+		terminal_line(to, "  service %s: image %s%s", service->name, service->image,
+			      former && catalogue_image(saved, former->digest) ? ", from the backup"
+									       : "");
+	}
+	for (size_t i = 0; i < saved->n_volumes; i++)
+		print_volume(to, revival, &revival->volumes[i]);
+	for (char **note = notes; note && *note; note++)
+		terminal_line(to, "  %s", *note);
+}
+
+void report_restored(const struct ployzctl *ctl, const struct revival *revival)
+{
+	_cleanup_(strv_freep) char **notes = notes_of(revival);
+	_cleanup_free_ char *time = offsite_time(revival->catalogue->began_s);
+
+	if (ctl->options.json)
+		session_json_value(plan_json(revival, notes));
+	else
+		terminal_line(stdout, "namespace %s: restored from backup %lld of %s", revival->ns,
+			      (long long)revival->catalogue->number, time);
+}
+
+/* Adds the schedules and jobs that were not paused at the time of the backup. A NULL `ns` selects
+ * the schedules, and otherwise the jobs of that namespace. */
+static void add_active(const struct catalogue *catalogue, const char *ns, char ***names)
+{
+	_cleanup_(timetable_clear) struct timetable timetable = { 0 };
+	_cleanup_(strv_freep) char **all = NULL;
+
+	for (size_t i = 0; i < catalogue->records.count; i++) {
+		const struct backup_record *record = &catalogue->records.items[i];
+		_cleanup_free_ char *text = json_text(record->value);
+
+		timetable_take(&timetable,
+			       &(struct stream_entry){ record->subject, 1, 0, text, strlen(text) });
+	}
+	if (ns)
+		timetable_take_head(&timetable, ns, catalogue_namespace(catalogue, ns)->head);
+	all = schedules_names(&timetable);
+	for (char **name = all; name && *name; name++)
+		if (schedule_is_job(*name) == (ns != NULL) &&
+		    !timetable_is_paused(map_get(&timetable.rows, *name)))
+			strv_push(names, xstrdup(*name));
+}
+
+void report_paused(struct ployzctl *ctl, const struct catalogue *whole,
+		   const struct revival *revivals, size_t count)
+{
+	_cleanup_(timetable_clear) struct timetable current = { 0 };
+	_cleanup_(strv_freep) char **active = NULL, **paused = NULL;
+	_cleanup_free_ char *list = NULL;
+
+	if (whole)
+		add_active(whole, NULL, &active);
+	for (size_t i = 0; i < count; i++)
+		if (revivals[i].done && streq(revivals[i].ns, revivals[i].saved->head->ns))
+			add_active(revivals[i].catalogue, revivals[i].ns, &active);
+	if (!active)
+		return;
+	if (schedules_read(ctl, NULL, &current, NULL) < 0)
+		terminal_line(stderr, "restored schedules are paused; run `ployzctl schedule ls`");
+	for (char **name = active; *name; name++) {
+		const struct timetable_row *row = map_get(&current.rows, *name);
+
+		if (timetable_schedule(row) && timetable_is_paused(row))
+			strv_push(&paused, xstrdup(*name));
+	}
+	list = strv_join(paused, " ");
+	if (paused)
+		terminal_line(
+			ctl->options.json ? stderr : stdout,
+			"the schedules are paused; unless this is a drill, run `ployzctl schedule "
+			"resume %s`",
+			list);
+}
+
+static void print_omitted(const char *kind, char *const *names)
+{
+	_cleanup_free_ char *list = strv_join(names, ", ");
+
+	if (names)
+		terminal_line(stderr, "%ss are not restored; add %s again with `ployzctl %s add`",
+			      kind, list, kind);
+}
+
+void report_omitted(const struct catalogue *catalogue, const struct layout *layout)
+{
+	_cleanup_(strv_freep) char **operators = NULL, **alerts = NULL;
+
+	for (size_t i = 0; i < catalogue->records.count; i++) {
+		const struct backup_record *record = &catalogue->records.items[i];
+		_cleanup_(operator_record_freep) struct operator_record *operator_ =
+			catalogue_record(record, SUBJECT_OPERATOR);
+		_cleanup_(alert_freep) struct alert *alert =
+			catalogue_record(record, SUBJECT_ALERT);
+
+		/* The operator of a machine is lost with it, and `init` has made the first one. */
+		if (operator_ && operator_->key && operator_->operator_ &&
+		    !pairs_get(&layout->names, operator_->name))
+			strv_push(&operators, xstrdup(operator_->name));
+		if (alert && !alert->removed)
+			strv_push(&alerts, xstrdup(alert->name));
+	}
+	print_omitted("operator", operators);
+	print_omitted("alert", alerts);
+}

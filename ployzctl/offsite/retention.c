@@ -1,0 +1,152 @@
+/* Decides which backups stay (pure). The rules are applied to the complete backups, and again to
+ * the backups of each namespace, so that a namespace that fails keeps its last good ones. */
+#include <time.h>
+
+#include "ployzctl/offsite/offsite.h"
+
+#define HOUR_S 3600LL
+#define DAY_S (24 * HOUR_S)
+#define EPOCH_WEEKDAY 3 /* the epoch began on a Thursday */
+#define COUNT_MAX 100000
+/* A cluster that shares the repository may still be writing its younger parts. */
+#define FOREIGN_DEBRIS_S (2 * DAY_S)
+
+static const char *const period_names[] = {
+	"last", "hourly", "daily", "weekly", "monthly", "yearly"
+};
+
+static bool take_rule(char *rule, struct keep *keep)
+{
+	const char *name = strsep(&rule, "=");
+
+	for (size_t i = 0; rule && i < ARRAY_SIZE(period_names); i++)
+		if (streq(name, period_names[i]))
+			return !keep->counts[i] &&
+			       int_parse(rule, 1, COUNT_MAX, &keep->counts[i]) == 0;
+	return false;
+}
+
+int retention_parse(const char *text, struct keep *ret, struct failure *failure)
+{
+	_cleanup_(strv_freep) char **rules = strv_split(text, ", ");
+	bool valid = rules;
+
+	*ret = (struct keep){ .all = streq(text, "all") };
+	for (char **rule = rules; valid && !ret->all && *rule; rule++)
+		valid = take_rule(*rule, ret);
+	if (valid)
+		return 0;
+	return failure_set(failure, FAILURE_INVALID,
+			   "write `all`, or give each of last, hourly, daily, weekly, monthly and "
+			   "yearly at most one number above 0, as in " KEEP_DEFAULT,
+			   "cannot use --keep '%s': not a valid list", text);
+}
+
+struct decision {
+	const struct shelf *shelf;
+	bool *kept;
+	bool *foreign; /* another cluster has written it since this one began */
+};
+
+/* Returns the number of the period in which a backup began. Periods are in UTC, and a week begins
+ * on Monday. */
+static int64_t bucket_of(const struct shelf *shelf, size_t index, enum keep_period period)
+{
+	const time_t time = (time_t)shelf->backups[index].began_s;
+	struct tm parts = { 0 };
+
+	gmtime_r(&time, &parts);
+	switch (period) {
+	case KEEP_HOURLY:
+		return time / HOUR_S;
+	case KEEP_DAILY:
+		return time / DAY_S;
+	case KEEP_WEEKLY:
+		return (time / DAY_S + EPOCH_WEEKDAY) / 7;
+	case KEEP_MONTHLY:
+		return (int64_t)parts.tm_year * 12 + parts.tm_mon;
+	case KEEP_YEARLY:
+		return parts.tm_year;
+	case KEEP_LAST:
+		break;
+	}
+	return (int64_t)index;
+}
+
+/* Keeps the newest backup of each of the last `count` periods that have one. A NULL `ns` selects
+ * the complete backups. */
+static void keep_series(const struct decision *decision, const char *ns, enum keep_period period,
+			int64_t count)
+{
+	int64_t last = -1;
+
+	for (size_t i = 0; count > 0 && i < decision->shelf->count; i++) {
+		const struct shelved *backup = &decision->shelf->backups[i];
+		const int64_t bucket = bucket_of(decision->shelf, i, period);
+
+		if (decision->foreign[i] || bucket == last ||
+		    !(ns ? strv_contains(backup->saved, ns) : shelved_is_complete(backup)))
+			continue;
+		last = bucket;
+		decision->kept[i] = true;
+		count--;
+	}
+}
+
+/* The backups from before a restore belong to the series of the restored cluster. */
+static void find_foreign(const struct decision *decision)
+{
+	const struct shelf *shelf = decision->shelf;
+	bool begun = false;
+
+	for (size_t i = shelf->count; i-- > 0;) {
+		const bool own = streq(shelf->backups[i].store, shelf->backups[0].store);
+
+		begun |= own;
+		decision->foreign[i] = begun && !own;
+	}
+}
+
+/* A backup that is typed after an accident must not replace the one of that night. */
+static bool is_recent(const struct shelf *shelf, size_t index, const struct keep *keep)
+{
+	return !keep->counts[KEEP_LAST] &&
+	       llabs(shelf->backups[0].began_s - shelf->backups[index].began_s) < DAY_S;
+}
+
+char **retention_decide(const struct shelf *shelf, const struct keep *keep, size_t *ret_backups)
+{
+	_cleanup_free_ bool *kept = xcalloc(shelf->count, sizeof(*kept));
+	_cleanup_free_ bool *foreign = xcalloc(shelf->count, sizeof(*foreign));
+	const struct decision decision = { shelf, kept, foreign };
+	const struct shelved *newest = &shelf->backups[0];
+	_cleanup_(strv_freep) char **namespaces = shelved_namespaces(newest);
+	char **doomed = NULL;
+	size_t count = 0;
+
+	*ret_backups = 0;
+	if (keep->all)
+		return NULL;
+	find_foreign(&decision);
+	for (enum keep_period period = KEEP_LAST; period <= KEEP_YEARLY; period++) {
+		keep_series(&decision, NULL, period, keep->counts[period]);
+		for (char **ns = namespaces; ns && *ns; ns++)
+			keep_series(&decision, *ns, period, keep->counts[period]);
+	}
+	for (size_t i = 1; i < shelf->count; i++) {
+		const struct shelved *backup = &shelf->backups[i];
+
+		if (kept[i] || foreign[i] || backup->format > OFFSITE_FORMAT ||
+		    is_recent(shelf, i, keep))
+			continue;
+		++*ret_backups;
+		strv_add(&doomed, &count, xstrdup(backup->snapshot));
+		for (char **part = backup->parts; part && *part; part++)
+			strv_add(&doomed, &count, xstrdup(*part));
+	}
+	for (size_t i = 0; i < shelf->n_debris; i++)
+		if (streq(shelf->debris[i].store, newest->store) ||
+		    shelf->debris[i].began_s < newest->began_s - FOREIGN_DEBRIS_S)
+			strv_add(&doomed, &count, xstrdup(shelf->debris[i].snapshot));
+	return doomed;
+}

@@ -1,0 +1,380 @@
+/* Brings back the volumes, the images and the services of one namespace.
+ *
+ * A volume that the cluster lacks is imported. One that it has gets a snapshot with the backup's
+ * data while its services run; one deploy then replaces the code and the data, and keeps the old
+ * copies. A repeated command finds both kinds by their label. */
+#include <sys/wait.h>
+
+#include "ployzctl/offsite/restore.h"
+
+/* --- what the cluster already has */
+
+/* Sets *ret to the label (owned by the caller) of the restore that has made the volume, unless a
+ * revision has had services since. */
+static int unused_label(struct ployzctl *ctl, const struct inventory *inventory,
+			const struct head *head, const struct head_volume *record, char **ret)
+{
+	_cleanup_(history_clear) struct history history = { 0 };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct volume_move *made = NULL;
+
+	if (inventory_read_history(ctl, inventory->snapshot, head->ns, record->name, &history,
+				   &failure) < 0)
+		return await_report(ctl, &failure);
+	for (size_t i = 0; i < history.n_moves; i++)
+		if (history.moves[i]->generation == record->generation &&
+		    streq(history.moves[i]->to, record->machine))
+			made = history.moves[i];
+	if (!made || !made->source || !str_starts(made->source, REVIVAL_LABEL))
+		return 0;
+	for (size_t i = history.n_heads; i-- > 0 && !history.heads[i].head->n_services;)
+		if (!*ret && streq(history.heads[i].head->deploy, made->deploy))
+			*ret = xstrdup(made->source);
+	return 0;
+}
+
+int revive_is_unused(struct ployzctl *ctl, const struct inventory *inventory,
+		     const struct head *head, const char *label, bool *ret)
+{
+	int code = 0;
+
+	*ret = !head->n_services;
+	for (size_t i = 0; !code && *ret && i < head->n_volumes; i++) {
+		_cleanup_free_ char *own = NULL;
+
+		code = unused_label(ctl, inventory, head, &head->volumes[i], &own);
+		*ret = own && (!label || streq(own, label));
+	}
+	return code;
+}
+
+/* Returns the snapshot with the backup's data or, without `label`, the record; or NULL. */
+static const struct inventory_item *item_of(const struct inventory *inventory, const char *ns,
+					    const char *volume, const char *label)
+{
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+
+		if (!streq(item->ns, ns) || !streq(item->volume, volume))
+			continue;
+		if (label ? item->state == ITEM_SNAPSHOT && !item->copy->absent &&
+				    streq(item->copy->capture->name, label)
+			  : item->record != NULL)
+			return item;
+	}
+	return NULL;
+}
+
+static int survey_volume(struct ployzctl *ctl, const struct inventory *inventory,
+			 const struct revival *revival, struct revived_volume *volume)
+{
+	const char *name = volume->part->name;
+	const struct inventory_item *record = item_of(inventory, revival->ns, name, NULL);
+	const struct inventory_item *staged = item_of(inventory, revival->ns, name, revival->label);
+	_cleanup_free_ char *label = NULL;
+	int code = 0;
+
+	if (record && record->state == ITEM_LIVE && !revival->head->n_services)
+		code = unused_label(ctl, inventory, revival->head, record->record, &label);
+	if (record && streq(label, revival->label)) {
+		*volume = (struct revived_volume){ .part = volume->part,
+						   .present = true,
+						   .machine = record->machine };
+		return code;
+	}
+	/* An import would give the running revision the data of another. */
+	if (record || (revival->head && revival->head->n_services &&
+		       manifest_volume(revival->manifest, name)))
+		volume->arrival = ARRIVAL_SNAPSHOT;
+	/* A volume stays on its machine while that answers. */
+	if (volume->arrival == ARRIVAL_SNAPSHOT && staged &&
+	    !(record && record->copy && !streq(record->machine, staged->machine))) {
+		volume->present = true;
+		volume->machine = staged->machine;
+	}
+	return code;
+}
+
+int revive_survey(struct ployzctl *ctl, const struct inventory *inventory, struct revival *revival)
+{
+	int code = 0;
+
+	revival->volumes = xcalloc(revival->saved->n_volumes + 1, sizeof(*revival->volumes));
+	for (size_t i = 0; i < revival->saved->n_volumes; i++)
+		revival->volumes[i].part = &revival->saved->volumes[i];
+	for (size_t i = 0; !code && i < revival->saved->n_volumes; i++)
+		code = survey_volume(ctl, inventory, revival, &revival->volumes[i]);
+	return code;
+}
+
+/* --- volumes */
+
+static void remove_snapshots(struct ployzctl *ctl, const struct revival *revival,
+			     const struct inventory *inventory)
+{
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_free_ char *command = NULL;
+
+		if (item->state != ITEM_SNAPSHOT ||
+		    !streq(item->copy->capture->name, revival->label) ||
+		    deletion_remove_copy(ctl, item, &failure) == 0)
+			continue;
+		command = inventory_rm_command(item);
+		terminal_line(stderr,
+			      "warning: snapshot %s of volume %s/%s stays: %s; run `ployzctl %s`",
+			      revival->label, item->ns, item->volume,
+			      failure.message ?: "interrupted", command);
+	}
+}
+
+/* Removes what has arrived of a backup that cannot be read to its end. */
+static void discard(struct ployzctl *ctl, const struct revival *revival)
+{
+	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl, .ns = revival->ns };
+
+	if (lookup_copies(ctl, revival->ns, NULL, INVENTORY_STATES, &deletion.inventory))
+		return;
+	remove_snapshots(ctl, revival, &deletion.inventory);
+	deletion.sequence = revival->sequence;
+	for (size_t i = 0; i < revival->saved->n_volumes; i++) {
+		const struct revived_volume *volume = &revival->volumes[i];
+		const struct inventory_item *record =
+			item_of(&deletion.inventory, revival->ns, volume->part->name, NULL);
+
+		if (record && volume->imported)
+			*array_add(deletion.targets, deletion.n_targets) = record;
+	}
+	if (deletion.n_targets)
+		deletion_run(&deletion);
+}
+
+/* If the repository answers, the part itself is the cause. */
+static int report_unreadable(const struct repository *repository, const struct revival *revival,
+			     const char *kind, struct retrieval *retrieval)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(shelf_clear) struct shelf shelf = { 0 };
+	_cleanup_free_ char *before = offsite_time(revival->catalogue->began_s - 1);
+	_cleanup_free_ char *hint = xasprintf(
+		NEXT_REPEAT "; if that fails too, use an earlier backup with --at %s", before);
+	bool damaged = false;
+
+	if (transfer_check(retrieval, &failure) == 0 || !failure_is_set(&failure))
+		return 0;
+	damaged = !WIFSIGNALED(retrieval->restic.status) &&
+		  catalogue_list(repository, &shelf, NULL) == 0;
+	if (damaged)
+		discard(repository->ctl, revival);
+	return session_refuse(FAILURE_FAILED, damaged ? hint : failure.hint,
+			      "cannot read %s %s of backup %lld: %s", kind, retrieval->part->name,
+			      (long long)revival->catalogue->number, failure.message);
+}
+
+static int import_volume(const struct repository *repository, struct revival *revival,
+			 struct revived_volume *volume)
+{
+	struct ployzctl *ctl = repository->ctl;
+	_cleanup_(transfer_clear) struct retrieval retrieval = { NULL };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct capture snapshot = { .kind = CAPTURE_MANUAL,
+				    .name = revival->label,
+				    .taken = revival->saved->taken };
+	struct volume_change change = { .volumes = (char *[]){ volume->part->name, NULL },
+					.machine = (char *)volume->machine,
+					.source = revival->label };
+	struct deploy_request request = { .ns = (char *)revival->ns,
+					  .why = ctl->options.why,
+					  .plan_seq = revival->sequence,
+					  .change = &change };
+	struct submitted submitted;
+
+	if (volume->arrival == ARRIVAL_SNAPSHOT)
+		change.snapshot = &snapshot;
+	if (transfer_get(repository, volume->part, PUMP_SEND, &retrieval, &failure) < 0)
+		return await_report(ctl, &failure);
+	submitted = archive_send(ctl, &request, &retrieval.pump);
+	if (submitted.succeeded) {
+		volume->imported = volume->arrival == ARRIVAL_IMPORT;
+		revival->sequence = submitted.sequence ?: revival->sequence;
+		return 0;
+	}
+	if (!*retrieval.pump.sum->digest || ctl->ended)
+		return submitted.code;
+	return report_unreadable(repository, revival, "volume", &retrieval) ?: submitted.code;
+}
+
+int revive_volumes(const struct repository *repository, struct revival *revival)
+{
+	int code = 0;
+
+	for (size_t i = 0; !code && i < revival->saved->n_volumes; i++) {
+		if (repository->ctl->signalled)
+			return EXIT_INTERRUPTED;
+		if (!revival->volumes[i].present)
+			code = import_volume(repository, revival, &revival->volumes[i]);
+	}
+	return code;
+}
+
+/* --- images */
+
+/* Sets *ret_id to the image's id on the first of the machines that has it, or leaves it NULL. */
+static int find_image(struct ployzctl *ctl, char *const *machines, const char *ns,
+		      const char *image, char **ret_id)
+{
+	const struct agent_list request = { .images = (char *[]){ (char *)image, NULL },
+					    .images_of = (char *)ns };
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+
+	if (await_machines(ctl, SUBJECT_AGENT_LIST, machines, &request, CHANGE_USEC, &answers) < 0)
+		return await_report(ctl, NULL);
+	for (size_t i = 0; !*ret_id && i < answers.count; i++) {
+		const struct agent_listed *listed = answers.items[i].value;
+
+		if (listed && listed->n_images)
+			*ret_id = xstrdup(listed->images[0].digest);
+	}
+	return 0;
+}
+
+/* agentd gives the engine nothing before restic has succeeded. */
+static int send_image(const struct repository *repository, const struct revival *revival,
+		      const struct part *part, char *name)
+{
+	struct ployzctl *ctl = repository->ctl;
+	_cleanup_(transfer_clear) struct retrieval retrieval = { NULL };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_close_ int stream =
+		replica_open_on(ctl, ctl->machine, SUBJECT_IMAGE_LOAD,
+				&(struct image_load){ .image = name }, NULL, &failure);
+	struct channel_options options = { .output = STDERR_FILENO };
+	struct tool producer = { .name = "restic" };
+	int r = stream < 0 ? stream
+			   : transfer_get(repository, part, PUMP_SEND, &retrieval, &failure);
+
+	if (r < 0)
+		return await_report(ctl, &failure);
+	terminal_line(stderr, "loading image %s on machine %s", name, ctl->machine);
+	producer.pid = retrieval.restic.pid;
+	options.input = producer.fd = retrieval.pump.fd;
+	options.producer = &producer;
+	r = channel_run(stream, &options, &failure);
+	if (!producer.pid) {
+		retrieval.pump.fd = -1;
+		retrieval.restic.pid = 0;
+		retrieval.restic.status = producer.status;
+	}
+	if (r < 0 && producer.status != 0)
+		return report_unreadable(repository, revival, "image", &retrieval);
+	return r < 0 ? await_report(ctl, &failure) : r;
+}
+
+/* A name that the cluster has keeps its meaning. Another image store gives the image another id, so
+ * *ret_id is the one to deploy. */
+static int provide_image(const struct repository *repository, const struct revival *revival,
+			 char *const *machines, const struct part *part, const char *wanted,
+			 char **ret_id)
+{
+	struct ployzctl *ctl = repository->ctl;
+	_cleanup_free_ char *taken = NULL, *name = NULL;
+	int code = find_image(ctl, machines, revival->ns, part->name, ret_id);
+
+	if (*ret_id) {
+		free(*ret_id);
+		*ret_id = xstrdup(part->name);
+		return 0;
+	}
+	code = code ?: find_image(ctl, machines, revival->ns, wanted, &taken);
+	if (taken || strchr(wanted, '@') || image_is_id(wanted))
+		name = transfer_image_name(part->name);
+	else
+		name = xstrdup(wanted);
+	code = code ?: send_image(repository, revival, part, name);
+	return code
+		       ?: find_image(ctl, (char *const[]){ (char *)ctl->machine, NULL },
+				     revival->ns, name, ret_id);
+}
+
+int revive_images(const struct repository *repository, const struct snapshot *snapshot,
+		  struct revival *revival)
+{
+	const struct saved_namespace *saved = revival->saved;
+	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
+	_cleanup_(pairs_free) struct pairs provided = { NULL, 0 };
+
+	for (size_t i = 0; i < revival->manifest->n_services; i++) {
+		const struct service *spec = &revival->manifest->services[i];
+		const struct head_service *service = head_service(saved->head, spec->name);
+		const struct part *part = service ? catalogue_image(saved, service->digest) : NULL;
+		_cleanup_free_ char *id = part ? xstrdup(pairs_get(&provided, part->name)) : NULL;
+		int code = 0;
+
+		if (part && !id)
+			code = provide_image(repository, revival, machines, part, spec->image, &id);
+		if (code)
+			return code;
+		if (id)
+			pairs_add(&provided, part->name, id);
+		if (service && service->digest)
+			pairs_add(&revival->digests, spec->name, id ?: service->digest);
+		if (service && service->reference && !part)
+			pairs_add(&revival->references, spec->name, service->reference);
+	}
+	return 0;
+}
+
+/* --- the deploy */
+
+static int add_fills(const struct revival *revival, const struct inventory *inventory,
+		     struct filling *filling)
+{
+	for (size_t i = 0; i < revival->saved->n_volumes; i++) {
+		const struct revived_volume *volume = &revival->volumes[i];
+		const struct inventory_item *item = inventory_snapshot(
+			inventory, volume->part->name, revival->label, volume->machine);
+
+		if (volume->arrival != ARRIVAL_SNAPSHOT)
+			continue;
+		if (!item)
+			return lookup_no_snapshot(inventory, revival->ns, volume->part->name,
+						  revival->label);
+		filling_add(filling, item, volume->machine, true);
+	}
+	return 0;
+}
+
+int revive_services(struct ployzctl *ctl, struct revival *revival)
+{
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	_cleanup_(filling_clear) struct filling filling = {
+		.task = { .ctl = ctl,
+			  .verb = VERB_RECOVER,
+			  .subject = SUBJECT_RECOVER,
+			  .manifest = revival->manifest,
+			  .digests = &revival->digests,
+			  .references = &revival->references,
+			  .approved = true,
+			  .plan_seq = revival->sequence },
+	};
+	struct deploy_task *task = &filling.task;
+	int code = lookup_copies(ctl, revival->ns, NULL, INVENTORY_STATES, &inventory)
+			   ?: add_fills(revival, &inventory, &filling);
+
+	if (code)
+		return code;
+	if (!task->n_fills && !revival->manifest->n_services &&
+	    !(revival->head && revival->head->n_services)) {
+		revival->done = true;
+		return 0;
+	}
+	/* A namespace that exists stays what it is. */
+	if (!task->n_fills && !(revival->head && revival->head->n_services))
+		task->lineage = revival->lineage;
+	code = filling_plan(&filling) ?: deploy_task_submit(task);
+	revival->done = task->committed;
+	if (revival->done && !ctl->ended)
+		remove_snapshots(ctl, revival, &inventory);
+	return code;
+}

@@ -1,0 +1,508 @@
+/* `ployzctl offsite set`: opens or creates a repository, tests it from every machine, and only then
+ * stores the settings and the schedule. */
+#include <pwd.h>
+#include <sys/stat.h>
+
+#include "ployzctl/offsite/offsite.h"
+
+#define CRON_DEFAULT "17 2 * * *"
+#define PASSWORD_BYTES 32
+#define KEY_MAX_BYTES 16384
+#define RUNNER_USER "ployz-timerd"
+#define PROBE_POLL_USEC 200000ull
+
+struct set_options {
+	char *env_file, *ssh_key, *keep, *recovery_file;
+	struct times times;
+};
+static const struct config_row rows[] = {
+	{ "env-file", CONFIG_STRING, offsetof(struct set_options, env_file), NULL, "FILE",
+	  "the repository's credentials, as lines NAME=VALUE", 0, 0 },
+	{ "ssh-key", CONFIG_STRING, offsetof(struct set_options, ssh_key), NULL, "FILE",
+	  "private key for SFTP, without a passphrase", 0, 0 },
+	{ "keep", CONFIG_STRING, offsetof(struct set_options, keep), NULL, "RULES",
+	  "which backups stay; at first, " KEEP_DEFAULT, 0, 0 },
+	{ "cron", CONFIG_STRING, offsetof(struct set_options, times.cron), NULL, "EXPR",
+	  "times of the backups; at first, '" CRON_DEFAULT "'", 0, 0 },
+	{ "zone", CONFIG_STRING, offsetof(struct set_options, times.zone), NULL, "TZ",
+	  "time zone of the expression, such as Europe/Berlin; by default, UTC", 0, 0 },
+	{ "recovery-file", CONFIG_STRING, offsetof(struct set_options, recovery_file), NULL, "FILE",
+	  "where to write the recovery file; by default, CLUSTER.recovery", 0, 0 },
+	CONFIG_END,
+};
+const struct verb_options options_offsite_set = { rows, sizeof(struct set_options), NULL };
+
+struct setup {
+	struct ployzctl *ctl;
+	const struct set_options *options;
+	struct offsite_settings *wanted;
+	struct offsite_settings *before;  /* the cluster's, or NULL */
+	struct schedule_record *schedule; /* the cluster's, or NULL */
+	struct backup_origin *origin;
+	char *path;		/* of the recovery file */
+	struct recovery *filed; /* what that file has; NULL: it does not exist */
+	bool new_password;	/* it was made here, so it opens no existing repository */
+	struct repository repository;
+};
+
+static void setup_clear(struct setup *setup)
+{
+	repository_close(&setup->repository);
+	offsite_settings_free(setup->wanted);
+	offsite_settings_free(setup->before);
+	schedule_record_free(setup->schedule);
+	backup_origin_free(setup->origin);
+	recovery_free(setup->filed);
+	free(setup->path);
+}
+
+static bool is_same_repository(const struct setup *setup)
+{
+	return setup->before &&
+	       streq(setup->before->recovery->repository, setup->wanted->recovery->repository);
+}
+
+/* --- the command line; these functions return 0, or an exit code after printing an error */
+
+static int take_variables(const char *path, struct recovery *recovery)
+{
+	_cleanup_(pairs_free) struct pairs variables = { NULL, 0 };
+	const int code = input_variables(path, &variables);
+
+	for (size_t i = 0; i < variables.count; i++) {
+		const struct pair *variable = &variables.items[i];
+
+		if (streq(variable->key, "RESTIC_PASSWORD") && *variable->value)
+			recovery->password = xstrdup(variable->value);
+		else if (!streq(variable->key, "RESTIC_REPOSITORY") ||
+			 !streq(variable->value, recovery->repository))
+			pairs_add(&recovery->variables, variable->key, variable->value);
+	}
+	return code;
+}
+
+static int take_key(const char *path, struct recovery *recovery)
+{
+	_cleanup_(secret_text_freep) char *text = NULL;
+	const int code = input_text(path, KEY_MAX_BYTES, &text);
+
+	if (code || !text)
+		return code;
+	if (!strstr(text, "PRIVATE KEY-----"))
+		return session_refuse(FAILURE_INVALID, "name the file without .pub",
+				      "cannot use %s: it is not a private key for ssh", path);
+	/* ssh refuses a key without its last line end. */
+	recovery->ssh_key = xasprintf("%s%s", text, text[strlen(text) - 1] == '\n' ? "" : "\n");
+	return 0;
+}
+
+static int take_options(struct setup *setup, const char *repository)
+{
+	const struct set_options *options = setup->options;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(location_clear) struct location location = { 0 };
+	struct recovery *recovery = codec_new(&recovery_schema);
+	struct times times = options->times;
+	struct keep keep;
+
+	setup->wanted = codec_new(&offsite_settings_schema);
+	setup->wanted->recovery = recovery;
+	recovery->format = OFFSITE_FORMAT;
+	recovery->repository = xstrdup(repository);
+	times.cron = times.cron ?: CRON_DEFAULT;
+	if (times_check(&times, offsite_now_s(), &failure) < 0)
+		offsite_cannot(0, &failure, "schedule the backups");
+	if (failure_is_set(&failure) || location_parse(repository, &location, &failure) < 0 ||
+	    (options->keep && retention_parse(options->keep, &keep, &failure) < 0))
+		return session_report(&failure);
+	return take_variables(options->env_file, recovery) ?: take_key(options->ssh_key, recovery);
+}
+
+/* --- what earlier commands have left */
+
+static int read_cluster(struct setup *setup, struct failure *failure)
+{
+	struct ployzctl *ctl = setup->ctl;
+	_cleanup_free_ char *subject = subject_make(SUBJECT_SCHEDULE, OFFSITE_SCHEDULE, NULL);
+	_cleanup_free_ char *command = NULL;
+	const int r = await_answer(ctl, SUBJECT_BACKUP_ORIGIN, NULL, REQUEST_USEC, &setup->origin,
+				   failure)
+			      ?: settings_read(ctl, &setup->before, failure)
+			      ?: await_entry(ctl, STREAM_INTENT, subject, 0, &schedule_record_schema,
+					     (void *)&setup->schedule, failure);
+
+	if (setup->schedule && !(setup->schedule->command && setup->schedule->times))
+		schedule_record_free(steal(setup->schedule));
+	command = setup->schedule ? strv_join(setup->schedule->command, " ") : NULL;
+	if (command && !streq(command, "offsite backup"))
+		return failure_set(
+			failure, FAILURE_REFUSED,
+			"add it under another name, and run `ployzctl schedule rm " OFFSITE_SCHEDULE
+			"`",
+			"cannot schedule the backups: schedule " OFFSITE_SCHEDULE
+			" runs another command");
+	return r;
+}
+
+/* What the command line leaves out stays as it was. The recovery file of an interrupted command may
+ * have the only copy of the password. */
+static void complete(struct setup *setup)
+{
+	struct recovery *recovery = setup->wanted->recovery;
+	const struct recovery *earlier = is_same_repository(setup) ? setup->before->recovery : NULL;
+	const char *kept = setup->before ? setup->before->keep : KEEP_DEFAULT;
+
+	if (!earlier && setup->filed && streq(setup->filed->repository, recovery->repository))
+		earlier = setup->filed;
+	free(setup->wanted->keep);
+	setup->wanted->keep = xstrdup(setup->options->keep ?: kept);
+	for (size_t i = 0; earlier && !setup->options->env_file && i < earlier->variables.count;
+	     i++)
+		pairs_add(&recovery->variables, earlier->variables.items[i].key,
+			  earlier->variables.items[i].value);
+	if (earlier && !recovery->ssh_key)
+		recovery->ssh_key = xstrdup(earlier->ssh_key);
+	/* The repository may have moved, with the backups that need the same keys. */
+	if (!earlier && setup->before)
+		earlier = setup->before->recovery;
+	setup->new_password = !recovery->password && !earlier;
+	if (!recovery->password)
+		recovery->password =
+			earlier ? xstrdup(earlier->password) : hex_random(PASSWORD_BYTES);
+	recovery->log_key = earlier ? xstrdup(earlier->log_key) : secret_private_key();
+}
+
+static int refuse_file(const struct setup *setup)
+{
+	return session_refuse(
+		FAILURE_REFUSED, "name a new file with --recovery-file",
+		"cannot write the recovery file %s: it exists, and has other settings",
+		setup->path);
+}
+
+static int read_file(struct setup *setup)
+{
+	struct stat st;
+	int code = 0;
+
+	setup->path = setup->options->recovery_file
+			      ? xstrdup(setup->options->recovery_file)
+			      : xasprintf("%s.recovery", setup->origin->cluster);
+	if (lstat(setup->path, &st) < 0)
+		return 0;
+	code = settings_read_file(setup->path, &setup->filed);
+	if (code || !streq(setup->filed->repository, setup->wanted->recovery->repository))
+		return refuse_file(setup);
+	return 0;
+}
+
+/* --- the repository; these functions return 0, or an exit code after printing an error */
+
+static int ensure_file(const struct setup *setup)
+{
+	_cleanup_json_ json_t *wanted = codec_encode(&recovery_schema, setup->wanted->recovery);
+	_cleanup_json_ json_t *filed = NULL;
+
+	if (!setup->filed)
+		return settings_write_file(setup->path, setup->wanted->recovery);
+	filed = codec_encode(&recovery_schema, setup->filed);
+	return json_equal(wanted, filed) ? 0 : refuse_file(setup);
+}
+
+/* The scheduled runs of an installed system have their own user, and restic.c runs restic as the
+ * owner of the directory. If this fails, restic or the test from the machines reports it. */
+static void prepare_directory(const struct setup *setup)
+{
+	const char *path = setup->wanted->recovery->repository;
+	const struct passwd *runner = getpwnam(RUNNER_USER);
+
+	if (runner && !setup->ctl->context.logs && mkdir(path, 0700) == 0 &&
+	    chown(path, runner->pw_uid, runner->pw_gid) < 0)
+		rmdir(path);
+}
+
+/* The recovery file is written first, so that no repository exists without its password. */
+static int create(struct setup *setup)
+{
+	static const char *const init[] = { "init", NULL };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const int code = ensure_file(setup);
+	int r = 0;
+
+	if (code)
+		return code;
+	if (setup->repository.location.kind == LOCATION_DIRECTORY)
+		prepare_directory(setup);
+	r = restic_run(&setup->repository, init, RESTIC_QUICK_USEC, NULL, &failure);
+	if (r == 0)
+		return 0;
+	if (!setup->filed && r != -EINTR)
+		unlink(setup->path);
+	offsite_cannot(r, &failure, "create repository %s", setup->wanted->recovery->repository);
+	return await_report(setup->ctl, &failure);
+}
+
+static int check_owner(const struct setup *setup, const struct shelf *shelf)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(catalogue_freep) struct catalogue *newest = NULL;
+	_cleanup_free_ char *public_key = secret_public_key(setup->wanted->recovery->log_key);
+	const char *name = setup->wanted->recovery->repository;
+
+	if (!shelf->count || is_same_repository(setup))
+		return 0;
+	if (!shelf_has_store(shelf, setup->origin->store))
+		return session_refuse(
+			FAILURE_REFUSED,
+			"choose another location, or bring that cluster back with "
+			"`ployzctl offsite restore`",
+			"cannot use repository %s: it has the backups of another cluster, "
+			"%s",
+			name, shelf->backups[0].cluster);
+	if (catalogue_read(&setup->repository, &shelf->backups[0], &newest, &failure) < 0)
+		return await_report(setup->ctl, &failure);
+	assert(newest);
+	if (streq(newest->public_key, public_key))
+		return 0;
+	return session_refuse(FAILURE_REFUSED, "name its recovery file with --recovery-file",
+			      "cannot use repository %s: its backups need another key", name);
+}
+
+/* restic 0.14 fails alike for a repository that is absent and one that does not answer; its `init`
+ * replaces none. */
+static int open_or_create(struct setup *setup)
+{
+	struct recovery *recovery = setup->wanted->recovery;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(shelf_clear) struct shelf shelf = { 0 };
+	int r = repository_open(setup->ctl, recovery, &setup->repository, &failure);
+
+	if (r < 0)
+		return await_report(setup->ctl, &failure);
+	r = catalogue_list(&setup->repository, &shelf, &failure);
+	recovery->known_hosts = repository_known_hosts(&setup->repository);
+	if (r == 0)
+		return check_owner(setup, &shelf) ?: ensure_file(setup);
+	if (failure.code == FAILURE_REFUSED)
+		return session_refuse(
+			FAILURE_REFUSED,
+			"choose an empty location; if the repository is yours, put its "
+			"RESTIC_PASSWORD into the file of --env-file",
+			"cannot open repository %s: %s", recovery->repository,
+			setup->new_password ? "it exists, and may belong to another cluster"
+					    : "the password is wrong");
+	if (r == -EINTR || failure.code == FAILURE_TIMEOUT ||
+	    (setup->repository.location.kind == LOCATION_SFTP && !recovery->known_hosts))
+		return await_report(setup->ctl, &failure);
+	return create(setup);
+}
+
+/* --- the test from every machine, since any may get a scheduled run */
+
+static int report_probe(const struct setup *setup, const char *machine, struct failure *failure)
+{
+	const char *name = setup->wanted->recovery->repository;
+	_cleanup_free_ char *hint = NULL;
+
+	if (failure_is_no_answer(failure)) {
+		terminal_line(stderr, "warning: machine %s has not tested the repository: %s",
+			      machine, failure->message);
+		return 0;
+	}
+	if (setup->repository.location.kind == LOCATION_DIRECTORY &&
+	    failure->code == FAILURE_FAILED)
+		hint = xasprintf(
+			"mount the same storage below /mnt on every machine, and run `chown "
+			"-R " RUNNER_USER ": %s`",
+			name);
+	return session_refuse(FAILURE_REFUSED, hint ?: failure->hint,
+			      "cannot use repository %s: %s", name, failure->message);
+}
+
+static int probe_machines(const struct setup *setup, const struct snapshot *snapshot, char *marker)
+{
+	struct ployzctl *ctl = setup->ctl;
+	const struct task_order order = { .recovery = setup->wanted->recovery, .marker = marker };
+	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
+	_cleanup_free_ struct remote_task *tasks =
+		xcalloc(strv_count(machines) + 1, sizeof(*tasks));
+	size_t next = 0, running = 0;
+	int code = 0;
+
+	/* Each round starts one task and asks the others, so that none is idle for long. */
+	while ((next < strv_count(machines) || running) && !ctl->ended) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+		if (next < strv_count(machines)) {
+			tasks[running] = (struct remote_task){ .machine = machines[next++] };
+			if (task_start(ctl, snapshot, &order, &tasks[running], &failure) == 0)
+				running++;
+			else
+				task_clear(&tasks[running]);
+		}
+		/* A machine without an operator runs no schedule. */
+		if (failure_is_set(&failure) && failure.code != FAILURE_NOT_READY)
+			code = report_probe(setup, machines[next - 1], &failure) ?: code;
+		await_pause(ctl, PROBE_POLL_USEC);
+		for (size_t i = running; i-- > 0;) {
+			failure_clear(&failure);
+			if (task_poll(ctl, &tasks[i], NULL, &failure) > 0)
+				continue;
+			if (failure_is_set(&failure))
+				code = report_probe(setup, tasks[i].machine, &failure) ?: code;
+			task_clear(&tasks[i]);
+			tasks[i] = tasks[--running];
+		}
+	}
+	while (running)
+		task_clear(&tasks[--running]);
+	return ctl->ended ? await_report(ctl, NULL) : code;
+}
+
+/* Every machine must see the snapshot that this command has just written, and take a lock. */
+static int test(const struct setup *setup)
+{
+	struct ployzctl *ctl = setup->ctl;
+	_cleanup_free_ char *id = id_new();
+	_cleanup_(strv_freep) char **tags = catalogue_part_tags(&(struct catalogue){
+		.id = id, .store = setup->origin->store, .began_s = offsite_now_s() });
+	_cleanup_(part_freep) struct part *marker = codec_new(&part_schema);
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int code = 0;
+
+	marker->file = xstrdup("test");
+	if (offsite_cannot(transfer_put_text(&setup->repository, tags, id, marker, &failure),
+			   &failure, "write to repository %s",
+			   setup->wanted->recovery->repository) < 0 ||
+	    snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	code = probe_machines(setup, snapshot, marker->snapshot);
+	if (!ctl->ended && !streq(setup->wanted->keep, "all") &&
+	    restic_run(&setup->repository,
+		       (const char *const[]){ "forget", marker->snapshot, NULL }, RESTIC_QUICK_USEC,
+		       NULL, &failure) < 0 &&
+	    failure_is_set(&failure))
+		terminal_line(
+			stderr,
+			"warning: cannot remove a test snapshot: %s; if the repository permits "
+			"no deletion, use --keep all",
+			failure.message);
+	return code;
+}
+
+/* --- the cluster */
+
+static int add_schedule(struct setup *setup, struct failure *failure)
+{
+	const struct times *given = &setup->options->times;
+	const struct schedule_record *old = setup->schedule;
+	const struct schedule_ref removal = { .name = OFFSITE_SCHEDULE, .action = SCHEDULE_REMOVE };
+	struct times times = { .cron = given->cron ?: CRON_DEFAULT, .zone = given->zone };
+	const struct schedule_record wanted = {
+		.name = OFFSITE_SCHEDULE,
+		.times = old && !given->cron && !given->zone ? old->times : &times,
+		.timeout = OFFSITE_RUN_USEC,
+		.command = (char *[]){ "offsite", "backup", NULL },
+		.namespaces = (char *[]){ EVERY_NAMESPACE, SYSTEM_NAMESPACE, NULL },
+		.cluster = true,
+		.paused = old && old->paused && is_same_repository(setup),
+	};
+	_cleanup_free_ char *before = old ? times_text(old->times) : NULL, *after = NULL;
+	struct schedule_record *added = NULL;
+	int r = 0;
+
+	if (old && old->times->cron && !given->cron)
+		times.cron = old->times->cron;
+	after = times_text(wanted.times);
+	if (old && streq(before, after) && old->paused == wanted.paused)
+		return 0;
+	if (old)
+		r = await_answer(setup->ctl, SUBJECT_SCHEDULE_CHANGE, &removal, CHANGE_USEC, NULL,
+				 failure);
+	if (r == 0)
+		r = await_answer(setup->ctl, SUBJECT_SCHEDULE_ADD, &wanted, CHANGE_USEC, &added,
+				 failure);
+	schedule_record_free(setup->schedule);
+	setup->schedule = added;
+	return r;
+}
+
+static int store(struct setup *setup)
+{
+	struct ployzctl *ctl = setup->ctl;
+	_cleanup_(turn_clear) struct turn turn = { NULL };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int code = 0;
+
+	if (turn_take(ctl, &turn, &failure) < 0)
+		return await_report(ctl, &failure);
+	code = settings_store(ctl, setup->wanted);
+	if (!code)
+		turn_use_repository(&turn, setup->wanted->recovery->repository);
+	if (turn_release(&turn, &failure) < 0 || (!code && add_schedule(setup, &failure) < 0))
+		return await_report(ctl, &failure);
+	return code;
+}
+
+static void print_result(const struct setup *setup)
+{
+	const struct recovery *recovery = setup->wanted->recovery;
+	const struct schedule_record *schedule = setup->schedule;
+	_cleanup_(strv_freep) char **keys = strv_split(recovery->known_hosts ?: "", "\n");
+	_cleanup_free_ char *next = status_due_text(times_next(schedule->times, offsite_now_s()));
+
+	if (keys)
+		terminal_line(stderr, "the server's key is stored: %s", keys[0]);
+	if (setup->ctl->options.json) {
+		session_json_value(json_pack("{s:o, s:o, s:o, s:s, s:b}", "repository",
+					     json_utf8(recovery->repository), "recovery_file",
+					     json_utf8(setup->path), "keep",
+					     json_utf8(setup->wanted->keep), "schedule",
+					     OFFSITE_SCHEDULE, "paused", schedule->paused));
+		return;
+	}
+	terminal_line(stdout, "backups go to %s, which keeps %s", recovery->repository,
+		      setup->wanted->keep);
+	if (schedule->paused)
+		terminal_line(stdout, "schedule " OFFSITE_SCHEDULE " is paused; run `ployzctl "
+				      "schedule resume " OFFSITE_SCHEDULE "`");
+	else
+		terminal_line(stdout,
+			      "schedule " OFFSITE_SCHEDULE
+			      " runs next at %s; make a backup now with "
+			      "`ployzctl offsite backup`",
+			      next);
+	terminal_line(
+		stdout,
+		"the recovery file %s is all that a restore needs, and opens every secret; keep "
+		"it outside the cluster, and delete it here",
+		setup->path);
+}
+
+int verb_offsite_set(struct ployzctl *ctl, const struct command *command)
+{
+	_cleanup_(setup_clear) struct setup setup = { .ctl = ctl, .options = command->options };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int code = take_options(&setup, command->words[0]) ?: session_open(ctl);
+
+	if (code)
+		return code;
+	if (read_cluster(&setup, &failure) < 0)
+		return await_report(ctl, &failure);
+	code = read_file(&setup);
+	if (code)
+		return code;
+	complete(&setup);
+	code = open_or_create(&setup);
+	if (code)
+		return code;
+	code = test(&setup) ?: store(&setup);
+	if (code)
+		terminal_line(stderr,
+			      "keep %s for the next attempt: it has the repository's password",
+			      setup.path);
+	else
+		print_result(&setup);
+	return code;
+}

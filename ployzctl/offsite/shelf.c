@@ -1,0 +1,214 @@
+/* Reads the backups from the tags of a repository's snapshots (pure). restic needs a second to read
+ * one catalogue, so the tags repeat what a listing and the retention need of it. */
+#include "ployzctl/offsite/offsite.h"
+
+#define SHORT_ID_LENGTH 8 /* as `restic backup` prints it */
+
+/* Returns what follows `KEY:` (borrowed), or NULL for another tag. */
+static const char *value_of(const char *tag, const char *key)
+{
+	return str_starts(tag, key) && tag[strlen(key)] == ':' ? tag + strlen(key) + 1 : NULL;
+}
+
+static const char *text_in(char *const *tags, const char *key)
+{
+	for (; tags && *tags; tags++)
+		if (value_of(*tags, key))
+			return value_of(*tags, key);
+	return "";
+}
+
+static int64_t number_in(char *const *tags, const char *key)
+{
+	int64_t number = 0;
+
+	int_parse(text_in(tags, key), 0, EPOCH_MAX, &number);
+	return number;
+}
+
+static char **tags_of(const json_t *snapshot)
+{
+	const json_t *list = json_object_get(snapshot, "tags");
+	char **tags = NULL;
+	size_t count = 0;
+
+	for (size_t i = 0; i < json_array_size(list); i++)
+		strv_add(&tags, &count, xstrdup(json_string_value(json_array_get(list, i)) ?: ""));
+	return tags;
+}
+
+/* Takes `NAMESPACE/NAME:SNAPSHOT`. `existing` has the short ids of all snapshots; NULL: any. */
+static void take_part(struct shelved *backup, char ***names, const char *value,
+		      const struct map *existing)
+{
+	const char *colon = strrchr(value, ':');
+
+	if (!colon || (existing && !map_get(existing, colon + 1))) {
+		strv_push_unique(&backup->failed, xstrndup(value, strcspn(value, "/")));
+		return;
+	}
+	strv_push(names, xstrndup(value, (size_t)(colon - value)));
+	strv_push_unique(&backup->parts, xstrdup(colon + 1));
+}
+
+static struct shelved shelved_of(const char *snapshot, char *const *tags,
+				 const struct map *existing)
+{
+	struct shelved backup = { .format = number_in(tags, "format"),
+				  .number = number_in(tags, "number"),
+				  .began_s = number_in(tags, "began"),
+				  .bytes = number_in(tags, "bytes"),
+				  .id = xstrdup(text_in(tags, "backup")),
+				  .store = xstrdup(text_in(tags, "store")),
+				  .cluster = xstrdup(text_in(tags, "cluster")),
+				  .snapshot = xstrdup(snapshot) };
+
+	for (char *const *tag = tags; *tag; tag++)
+		if (value_of(*tag, "volume"))
+			take_part(&backup, &backup.volumes, value_of(*tag, "volume"), existing);
+		else if (value_of(*tag, "image"))
+			take_part(&backup, &backup.images, value_of(*tag, "image"), existing);
+		else if (value_of(*tag, "failed"))
+			strv_push_unique(&backup.failed, xstrdup(value_of(*tag, "failed")));
+		else if (value_of(*tag, "skipped"))
+			strv_push(&backup.skipped, xstrdup(value_of(*tag, "skipped")));
+	for (char *const *tag = tags; *tag; tag++)
+		if (value_of(*tag, "saved") &&
+		    !strv_contains(backup.failed, value_of(*tag, "saved")))
+			strv_push(&backup.saved, xstrdup(value_of(*tag, "saved")));
+	return backup;
+}
+
+/* The number decides, because the clock of one machine may be wrong. */
+static int newest_first(const void *a, const void *b)
+{
+	const struct shelved *x = a, *y = b;
+
+	if (x->number != y->number)
+		return x->number < y->number ? 1 : -1;
+	return (x->began_s < y->began_s) - (x->began_s > y->began_s);
+}
+
+static void sort(struct shelf *shelf)
+{
+	if (shelf->count)
+		qsort(shelf->backups, shelf->count, sizeof(*shelf->backups), newest_first);
+}
+
+static bool is_named(const struct shelf *shelf, const char *short_id)
+{
+	for (size_t i = 0; i < shelf->count; i++)
+		if (strv_contains(shelf->backups[i].parts, short_id))
+			return true;
+	return false;
+}
+
+static const char *id_of(const json_t *snapshot)
+{
+	return json_string_value(json_object_get(snapshot, "id")) ?: "";
+}
+
+int shelf_parse(const json_t *snapshots, struct shelf *ret)
+{
+	_cleanup_(map_clear_borrowed) struct map existing = MAP_INIT;
+	json_t *snapshot = NULL;
+	size_t index = 0;
+
+	if (!json_is_array(snapshots) && !json_is_null(snapshots))
+		return -EINVAL;
+	json_array_foreach (snapshots, index, snapshot) {
+		_cleanup_free_ char *short_id = xstrndup(id_of(snapshot), SHORT_ID_LENGTH);
+
+		if (strlen(short_id) < SHORT_ID_LENGTH)
+			return -EINVAL;
+		map_put(&existing, short_id, snapshot);
+	}
+	json_array_foreach (snapshots, index, snapshot) {
+		_cleanup_(strv_freep) char **tags = tags_of(snapshot);
+
+		if (strv_contains(tags, "ployz") && strv_contains(tags, "catalogue"))
+			*array_add(ret->backups, ret->count) =
+				shelved_of(id_of(snapshot), tags, &existing);
+	}
+	sort(ret);
+	json_array_foreach (snapshots, index, snapshot) {
+		_cleanup_(strv_freep) char **tags = tags_of(snapshot);
+		_cleanup_free_ char *short_id = xstrndup(id_of(snapshot), SHORT_ID_LENGTH);
+
+		if (strv_contains(tags, "ployz") && !strv_contains(tags, "catalogue") &&
+		    number_in(tags, "format") == OFFSITE_FORMAT && !is_named(ret, short_id))
+			*array_add(ret->debris, ret->n_debris) =
+				(struct debris){ xstrdup(id_of(snapshot)),
+						 xstrdup(text_in(tags, "store")),
+						 number_in(tags, "began") };
+	}
+	return 0;
+}
+
+void shelf_add(struct shelf *shelf, const char *snapshot, char *const *tags)
+{
+	*array_add(shelf->backups, shelf->count) = shelved_of(snapshot, tags, NULL);
+	sort(shelf);
+}
+
+void shelf_clear(struct shelf *shelf)
+{
+	for (size_t i = 0; i < shelf->count; i++) {
+		struct shelved *backup = &shelf->backups[i];
+
+		free(backup->id);
+		free(backup->store);
+		free(backup->cluster);
+		free(backup->snapshot);
+		strv_free(backup->saved);
+		strv_free(backup->failed);
+		strv_free(backup->skipped);
+		strv_free(backup->volumes);
+		strv_free(backup->images);
+		strv_free(backup->parts);
+	}
+	for (size_t i = 0; i < shelf->n_debris; i++) {
+		free(shelf->debris[i].snapshot);
+		free(shelf->debris[i].store);
+	}
+	free(shelf->backups);
+	free(shelf->debris);
+	*shelf = (struct shelf){ 0 };
+}
+
+bool shelved_is_complete(const struct shelved *backup)
+{
+	return !backup->failed && !backup->skipped;
+}
+
+const struct shelved *shelf_find(const struct shelf *shelf, const char *ns, int64_t at_s)
+{
+	for (size_t i = 0; i < shelf->count; i++) {
+		const struct shelved *backup = &shelf->backups[i];
+
+		if (backup->began_s <= at_s &&
+		    (!ns || backup->format > OFFSITE_FORMAT || strv_contains(backup->saved, ns)))
+			return backup;
+	}
+	return NULL;
+}
+
+char **shelved_namespaces(const struct shelved *backup)
+{
+	char *const *const lists[] = { backup->saved, backup->failed, backup->skipped };
+	char **names = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
+		for (char *const *ns = lists[i]; ns && *ns; ns++)
+			strv_push_unique(&names, xstrdup(*ns));
+	strv_sort(names);
+	return names;
+}
+
+bool shelf_has_store(const struct shelf *shelf, const char *store)
+{
+	for (size_t i = 0; i < shelf->count; i++)
+		if (streq(shelf->backups[i].store, store))
+			return true;
+	return false;
+}

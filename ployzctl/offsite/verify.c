@@ -1,0 +1,109 @@
+/* `ployzctl offsite verify`: reads back what a restore would use, and compares it with the digests
+ * in the catalogue. */
+#include "ployzctl/offsite/offsite.h"
+
+#define NEXT_DAMAGE \
+	"run `restic check --read-data` on the repository, as the guide to backups describes"
+
+struct verify_options {
+	char *from, *at;
+};
+static const struct config_row rows[] = {
+	OPTION_FROM(struct verify_options),
+	OPTION_AT(struct verify_options),
+	CONFIG_END,
+};
+const struct verb_options options_offsite_verify = { rows, sizeof(struct verify_options), NULL };
+
+static int read_part(const struct repository *repository, const struct part *part,
+		     struct failure *failure)
+{
+	_cleanup_(transfer_clear) struct retrieval retrieval = { NULL };
+	int r = transfer_get(repository, part, PUMP_MEASURE, &retrieval, failure);
+
+	if (r == 0)
+		r = pump_run(repository->ctl, NULL, &retrieval.pump, failure);
+	return *retrieval.pump.sum->digest ? transfer_check(&retrieval, failure) : r;
+}
+
+/* A retention may move the packs under a reader, so a part gets a second attempt. */
+static bool verify_part(const struct repository *repository, const char *ns, const char *kind,
+			const struct part *part)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	for (int attempt = 0; attempt < 2 && !repository->ctl->ended; attempt++) {
+		failure_clear(&failure);
+		if (read_part(repository, part, &failure) == 0)
+			return true;
+	}
+	if (failure_is_set(&failure))
+		session_refuse(FAILURE_FAILED, NEXT_DAMAGE,
+			       "cannot verify %s %s of namespace %s: %s", kind, part->name, ns,
+			       failure.message);
+	return false;
+}
+
+/* Returns the exit code. */
+static int verify_namespace(struct backup_source *source, const char *ns)
+{
+	struct ployzctl *ctl = source->repository.ctl;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *size = NULL, *time = NULL;
+	const struct catalogue *catalogue = NULL;
+	const struct saved_namespace *saved = NULL;
+	bool intact = true;
+
+	if (source_catalogue(source, ns, &catalogue, &failure) < 0)
+		return await_report(ctl, &failure);
+	assert(catalogue);
+	saved = catalogue_namespace(catalogue, ns);
+	for (size_t i = 0; i < saved->n_volumes; i++)
+		intact &= verify_part(&source->repository, ns, "volume", &saved->volumes[i]);
+	for (size_t i = 0; i < saved->n_images; i++)
+		intact &= verify_part(&source->repository, ns, "image", &saved->images[i]);
+	if (ctl->ended)
+		return await_report(ctl, NULL);
+	size = size_human((uint64_t)catalogue_bytes(saved));
+	time = offsite_time(catalogue->began_s);
+	if (ctl->options.json)
+		session_json_value(json_pack("{s:s, s:I, s:s, s:I, s:b}", "namespace", ns, "backup",
+					     (json_int_t)catalogue->number, "time", time, "bytes",
+					     (json_int_t)catalogue_bytes(saved), "intact", intact));
+	else
+		terminal_line(stdout, "namespace %s: backup %lld of %s %s (%s)", ns,
+			      (long long)catalogue->number, time,
+			      intact ? "is intact" : "cannot be read back", size);
+	return intact ? EXIT_DONE : EXIT_NO;
+}
+
+int verb_offsite_verify(struct ployzctl *ctl, const struct command *command)
+{
+	const struct verify_options *options = command->options;
+	_cleanup_(source_clear) struct backup_source source = { NULL };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(strv_freep) char **namespaces = NULL;
+	const struct catalogue *newest = NULL;
+	int code = source_connect(ctl, options->from)
+			   ?: source_open(ctl, options->from, options->at, &source);
+
+	if (code)
+		return code;
+	/* The cache would hide damage to the index and to the trees. */
+	source.repository.uncached = true;
+	if (command->words[0])
+		return verify_namespace(&source, command->words[0]);
+	if (source_catalogue(&source, NULL, &newest, &failure) < 0)
+		return await_report(ctl, &failure);
+	namespaces = shelved_namespaces(shelf_find(&source.shelf, NULL, source.at_s));
+	if (!namespaces && !ctl->options.json)
+		terminal_line(stdout, "backup %lld is intact, and has no namespace",
+			      (long long)newest->number);
+	for (char **ns = namespaces; ns && *ns && !ctl->ended; ns++) {
+		const int result = verify_namespace(&source, *ns);
+
+		if (!code || ctl->ended)
+			code = result;
+	}
+	return code;
+}

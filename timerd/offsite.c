@@ -1,0 +1,159 @@
+/* Serves the requests of off-site backups: writes their record, and runs ployzctl for the volumes
+ * of this machine, so that their bytes do not cross the mesh. */
+#include <sys/utsname.h>
+
+#include "timerd/timerd.h"
+
+#define ERRANDS_MAX 16
+#define ANSWER_MAX_BYTES 65536
+
+/* --- the record */
+
+static void on_last(const struct failure *failure, const struct stream_entry *entry, void *userdata)
+{
+	struct task *task = userdata;
+	const struct offsite_record *record = bus_call_request(task->call);
+	struct offsite_state *state = record->state;
+	const uint64_t sequence = entry ? entry->sequence : 0;
+	_cleanup_(offsite_state_freep) struct offsite_state *last = NULL;
+	_cleanup_(failure_clear) struct failure taken = FAILURE_INIT;
+	bool own = false;
+
+	task->request = NULL;
+	if (entry)
+		codec_parse(&offsite_state_schema, entry->data, entry->size, CODEC_LENIENT,
+			    (void **)&last, NULL);
+	own = last && streq(last->run, state->run);
+	if (!failure && !own && sequence != (uint64_t)record->sequence)
+		failure_set(&taken, FAILURE_STALE, NEXT_REPEAT,
+			    "cannot use the off-site repository: another command has taken it");
+	if (failure || failure_is_set(&taken)) {
+		task_fail(task, failure ?: &taken);
+		return;
+	}
+	/* A renewal may be overtaken by the last write of its run. */
+	if (own && last->serial >= state->serial) {
+		task_ok(task, NULL);
+		return;
+	}
+	free(state->nonce);
+	state->nonce = id_new();
+	write_entry(&task->writer, STREAM_STATUS, subject_make(SUBJECT_OFFSITE_STATE, NULL, NULL),
+		    codec_print(&offsite_state_schema, state), state->nonce, sequence);
+}
+
+void offsite_record(struct task *task)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_OFFSITE_STATE, NULL, NULL);
+
+	if (task->writer.stored)
+		task_ok(task, NULL);
+	else
+		stream_last(task->timerd->daemon->bus, STORE_DOMAIN, STREAM_STATUS, subject,
+			    CAS_STORE_USEC, on_last, task, &task->request);
+}
+
+/* --- tasks */
+
+/* One `ployzctl offsite task`. It is killed when its client no longer asks for it. */
+struct errand {
+	struct timerd *timerd;
+	char *id;
+	struct subprocess *subprocess; /* NULL: it has ended */
+	struct timer *idle;
+	char *answer; /* NULL: see `failure` */
+	struct failure failure;
+};
+
+static void errand_free(void *value)
+{
+	struct errand *errand = value;
+
+	subprocess_free(errand->subprocess);
+	timer_free(errand->idle);
+	failure_clear(&errand->failure);
+	free(errand->answer);
+	free(errand->id);
+	free(errand);
+}
+
+static void on_idle(void *userdata)
+{
+	const struct errand *errand = userdata;
+
+	errand_free(map_remove(&errand->timerd->errands, errand->id));
+}
+
+static void on_end(int status, const char *output, void *userdata)
+{
+	struct errand *errand = userdata;
+
+	if (status == 0)
+		errand->answer = subprocess_answer(errand->subprocess, ANSWER_MAX_BYTES);
+	if (!errand->answer)
+		failure_set(&errand->failure, FAILURE_FAILED, NEXT_REPEAT,
+			    "ployzctl has ended on machine %s: %s", errand->timerd->machine,
+			    *output ? output : "it was killed");
+	subprocess_free(steal(errand->subprocess));
+}
+
+static struct errand *errand_start(struct timerd *timerd, const struct offsite_task *request)
+{
+	struct errand *errand = xcalloc(1, sizeof(*errand));
+	_cleanup_free_ char *input = codec_print(&offsite_task_schema, request);
+
+	errand->timerd = timerd;
+	errand->id = xstrdup(request->id);
+	errand->idle = timer_new(timerd->loop, on_idle, errand);
+	errand->subprocess = command_ask(timerd, (char *const[]){ "offsite", "task", NULL }, input,
+					 OFFSITE_RUN_USEC, on_end, errand);
+	map_put(&timerd->errands, errand->id, errand);
+	return errand;
+}
+
+/* FAILURE_NOT_READY means that the client must do the work itself. */
+static int check_start(const struct timerd *timerd, const struct offsite_task *request,
+		       struct failure *failure)
+{
+	_cleanup_(operator_record_freep) struct operator_record *scopes =
+		schedule_scopes((char *const[]){ EVERY_NAMESPACE, SYSTEM_NAMESPACE, NULL }, true);
+
+	if (!request->order)
+		return failure_set(failure, FAILURE_NOT_FOUND, NEXT_REPEAT,
+				   "timerd on machine %s has restarted", timerd->machine);
+	if (timerd->errands.count >= ERRANDS_MAX)
+		return failure_set(failure, FAILURE_REFUSED, NEXT_REPEAT,
+				   "timerd on machine %s has %d other tasks", timerd->machine,
+				   ERRANDS_MAX);
+	return follow_may_act(timerd, scopes, failure) ? 0 : -EPERM;
+}
+
+void offsite_task(struct bus_call *call, void *object, void *userdata)
+{
+	const struct offsite_task *request = object;
+	struct timerd *timerd = userdata;
+	struct errand *errand = map_get(&timerd->errands, request->id);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct utsname names = { .nodename = "" };
+
+	if (!errand && check_start(timerd, request, &failure) < 0) {
+		bus_call_fail(call, &failure);
+		return;
+	}
+	if (!errand)
+		errand = errand_start(timerd, request);
+	timer_arm(errand->idle, OFFSITE_TASK_IDLE_USEC);
+	uname(&names);
+	if (failure_is_set(&errand->failure))
+		bus_call_fail(call, &errand->failure);
+	else
+		bus_call_ok(call, &(struct offsite_progress){ names.nodename, errand->answer });
+	/* A backup of many small volumes would otherwise fill the table. */
+	if (!errand->subprocess)
+		timer_arm(errand->idle, SECOND_USEC);
+}
+
+void offsite_clear(struct timerd *timerd)
+{
+	map_clear(&timerd->errands, errand_free);
+}
