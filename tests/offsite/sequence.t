@@ -91,7 +91,8 @@ said 'namespace shop: backup 1 of .* is intact'
 case_result 'the schedule makes a backup, and verify reads it back' "$work/out"
 
 snapshot=$(by_hand dump --tag catalogue latest /catalogue.json | jq -r '.namespaces[0].volumes[] | select(.name == "data") | .snapshot')
-[ "$(by_hand dump "$snapshot" /shop.data.tar | tar -xO ./journal)" = a ] || wrong 'restic does not return the file'
+by_hand dump "$snapshot" /shop.data.tar | tar -xO ./journal >"$work/out" 2>&1
+said '^a $'
 ! by_hand dump --tag catalogue latest /catalogue.json | grep -q first-token || wrong 'the catalogue shows a secret'
 case_result 'restic alone returns a file'
 
@@ -165,7 +166,8 @@ case_result "another cluster's repository is refused"
 cp -a "$repository" "$work/intact"
 snapshot=$(by_hand dump --tag catalogue latest /catalogue.json | jq -r '.namespaces[0].volumes[1].snapshot')
 blob=$(by_hand cat blob "$(by_hand cat snapshot "$snapshot" | jq -r .tree)" | jq -r '.nodes[0].content[0]')
-pack=$(by_hand find --blob --show-pack-id "$blob" | sed -n 's/^Object belongs to pack //p' | head -n 1)
+pack=$(for index in $(by_hand list -q index); do by_hand cat index "$index"; done |
+	jq -r ".packs[] | select(any(.blobs[]; .id == \"$blob\")) | .id")
 pack=$(find "$repository/data" -name "${pack:-none}")
 dd if=/dev/zero of="$pack" bs=1 count=16 seek=20 conv=notrunc status=none
 ctl offsite verify --from "$recovery" >"$work/out" 2>&1 && wrong 'verify succeeds'
