@@ -180,26 +180,37 @@ static void note_dropped(struct revival *revival, const struct service *service,
 			    service->name, key));
 }
 
-static void fit_service(const struct layout *layout, struct revival *revival,
-			struct service *service)
+/* Each key stays if a machine satisfies it together with those that have stayed before it. */
+static void drop_unmet(const struct layout *layout, struct revival *revival,
+		       struct service *service)
 {
 	struct placement *placement = &service->placement;
-	int64_t machines = 0;
+	struct placement kept = { .machines = placement->machines, .labels = placement->labels };
 
-	map_machines(layout, revival, service);
+	if (kept.labels.count && !count_admitted(layout, &kept)) {
+		pairs_free(&placement->labels);
+		note_dropped(revival, service, "labels");
+	}
+	kept.labels = placement->labels;
+	kept.regions = placement->regions;
+	if (kept.regions && !count_admitted(layout, &kept)) {
+		strv_free(steal(placement->regions));
+		note_dropped(revival, service, "regions");
+	}
 	if (placement->zones && !count_admitted(layout, placement)) {
 		strv_free(steal(placement->zones));
 		note_dropped(revival, service, "zones");
 	}
-	if (placement->regions && !count_admitted(layout, placement)) {
-		strv_free(steal(placement->regions));
-		note_dropped(revival, service, "regions");
-	}
-	if (placement->labels.count && !count_admitted(layout, placement)) {
-		pairs_free(&placement->labels);
-		note_dropped(revival, service, "labels");
-	}
-	machines = (int64_t)count_admitted(layout, placement);
+}
+
+static void fit_service(const struct layout *layout, struct revival *revival,
+			struct service *service)
+{
+	int64_t machines = 0;
+
+	map_machines(layout, revival, service);
+	drop_unmet(layout, revival, service);
+	machines = (int64_t)count_admitted(layout, &service->placement);
 	if ((service->n_publish || service->host_network) && service->replicas > machines) {
 		strv_push(
 			&revival->notes,
@@ -279,7 +290,8 @@ static bool suits(const struct revival *revival, char *const *group, const struc
 	return true;
 }
 
-/* Prefers the placements, then a machine with room, then the successor of the former machine. */
+/* Prefers the placements, then a machine that can take the data, then the successor of the
+ * former machine. */
 static size_t best_home(const struct layout *layout, const struct revival *revival,
 			char *const *group, const char *former)
 {
@@ -295,7 +307,8 @@ static size_t best_home(const struct layout *layout, const struct revival *reviv
 		if (!member)
 			continue;
 		rank = 4 * suits(revival, group, member) +
-		       2 * (layout->room[i] - SPARE_BYTES >= need) +
+		       2 * (layout->room[i] - SPARE_BYTES >= need &&
+			    !layout->inventory->machines[i].listed->problem) +
 		       streq(member_name(member), successor);
 		if (rank > best_rank ||
 		    (rank == best_rank && layout->room[i] > layout->room[best])) {

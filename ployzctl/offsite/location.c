@@ -48,7 +48,8 @@ static int parse_sftp(const char *rest, struct location *ret, struct failure *fa
 		return refuse(failure, "remove it, and name a key with --ssh-key",
 			      "its name has a password");
 	if (!is_word(ret->user, "._-") || !is_word(ret->host, bracketed ? ":." : "._-") ||
-	    (ret->port && int_parse(ret->port, 1, UINT16_MAX, &port) < 0) || !*path || !path[1])
+	    (ret->port && int_parse(ret->port, 1, UINT16_MAX, &port) < 0) ||
+	    *path != (url ? '/' : ':') || !path[1])
 		return refuse(failure, NEXT_FORMS, "its name is not valid for SFTP");
 	return 0;
 }
@@ -113,6 +114,9 @@ int location_check_variables(enum location_kind kind, const struct pairs *variab
 	_cleanup_(strv_freep) char **names = NULL;
 	_cleanup_free_ char *list = NULL, *hint = NULL;
 
+	if (streq(pairs_get(variables, "RESTIC_PASSWORD"), ""))
+		return refuse(failure, "fill it in, or remove the line to get a random one",
+			      "RESTIC_PASSWORD is empty");
 	strv_push(&names, xstrdup("RESTIC_PASSWORD"));
 	for (size_t i = 0; i < ARRAY_SIZE(known); i++) {
 		const char *value = pairs_get(variables, known[i].name);
