@@ -44,7 +44,7 @@ machines_of() { # machines_of SERVICE
 	on m2 ployzctl ps | awk -v service="$1" '$2 == service { print $4 }' | sort -u | xargs
 }
 reports_only_the_loss() {
-	[ "$(on m2 ployzctl doctor 2>&1 | grep -v '^  ')" = 'machine m1 does not answer (it runs one of the 3 stores)' ]
+	[ "$(on m2 ployzctl doctor 2>&1 | grep -Ev '^  |^note: volume .* nor an off-site backup$')" = 'machine m1 does not answer (it runs one of the 3 stores)' ]
 }
 # Each stream elects its leader separately. Until all have, the command exits with 8 and asks to be repeated.
 removal_is_decided() {

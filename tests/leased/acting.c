@@ -522,6 +522,48 @@ static void pre_deploy(void)
 	is_int((long long)count(&requests, "-d4\",\"slot\""), 0, "nor a new instance");
 }
 
+/* --- the restore of an off-site backup */
+
+#define SAVED ",'pre_deploy':{'command':['x']}"
+#define PINNED ",'digests':{'web':'sha256:ok:1'},'references':{'web':'ok@sha256:r'}"
+
+static const struct recovery_row {
+	const char *name, *subject, *more;
+	const char *refusal; /* NULL: it is deployed */
+	bool restores;
+} recovery_rows[] = {
+	{ "a restore", "recover", PINNED, NULL, true },
+	{ "a restore as a branch of a namespace that is gone", "recover",
+	  PINNED ",'lineage':{'source':'old','revision':4}", NULL, true },
+	{ "a deploy that claims to be one", "deploy", PINNED ",'verb':'" VERB_RECOVER "'", NULL,
+	  false },
+	{ "a restored branch of itself", "recover", ",'lineage':{'source':'shop'}",
+	  "must name another namespace", false },
+	{ "a restored branch with a volume to copy", "recover",
+	  ",'lineage':{'source':'old','volumes':[{'volume':'data','machine':'m1','from':'m1','"
+	  "generation':1}]}",
+	  "copies no volume", false },
+};
+static const struct recovery_row *recovery_row;
+
+static void recovery(void)
+{
+	const struct recovery_row *wanted = recovery_row;
+
+	ask(wanted->subject, "{" DEPLOY "," MANIFEST "%s}", "d1", "d1", "ok:1", SAVED,
+	    wanted->more);
+	if (wanted->refusal) {
+		like(answer, wanted->refusal, "it is refused");
+		return;
+	}
+	ended("d1", "done", "it is deployed");
+	is_int(has(&requests, "agentd.run"), !wanted->restores, "only a deploy runs pre_deploy");
+	is_int(has(&requests, "\"reference\":\"ok@sha256:r\""), wanted->restores,
+	       "only a restore pulls the image by the backup's reference");
+	is_int(strstr(last(intent, HEAD), "\"restored\":true") != NULL, wanted->restores,
+	       "the head records a restore");
+}
+
 /* --- failpoints */
 
 static char points[] = "/tmp/plt-points.XXXXXX";
@@ -670,6 +712,9 @@ int main(void)
 	in_world("strange progress", strange_progress);
 	in_world("stop-first", stop_first);
 	in_world("pre_deploy", pre_deploy);
+	for (recovery_row = recovery_rows; recovery_row < recovery_rows + ARRAY_SIZE(recovery_rows);
+	     recovery_row++)
+		in_world(recovery_row->name, recovery);
 	refusals();
 	if (!mkdtemp(points))
 		return EXIT_FAILURE;

@@ -204,6 +204,17 @@ static const struct script_row rows[] = {
 	  { .manifest = VOLUMES, .plan = PLAN_VOLUMES },
 	  "enter start\n"
 	  "> m1 agentd.run {\"namespace\":\"shop\",\"epoch\":3,\"deploy\":\"d2\",\"generation\":1,\"opened\":5,\"service\":{\"image\":\"w:2\",\"replicas\":1,\"stop_grace\":\"10s\",\"mounts\":[{\"tmpfs\":\"64M\",\"target\":\"/t\"},{\"volume\":\"data\",\"target\":\"/d\"},{\"volume\":\"old\",\"target\":\"/o\"}],\"pre_deploy\":{\"command\":[\"/m\"],\"timeout\":\"5m\"},\"name\":\"web\"},\"volumes\":{\"data\":{},\"old\":{}},\"new_volumes\":[\"data\"]}" },
+	{ "a restore from a backup runs no pre_deploy",
+	  { .manifest = PRE, .verb = VERB_RECOVER, .plan = PLAN(ROW("db", "0", "start", "m1", "") "," ROW("web", "0", "start", "m1", "")) },
+	  "enter start\n"
+	  "> m1 agentd.start\n"
+	  "< m1 start " STATE("shop.db.0.d2", "ready") "\n"
+	  "> m1 agentd.start\n"
+	  ">" },
+	{ "except for a volume that the backup lacks",
+	  { .manifest = VOLUMES, .verb = VERB_RECOVER, .plan = PLAN_VOLUMES },
+	  "enter start\n"
+	  "> m1 agentd.run" },
 	{ "a pre_deploy without an answer fails the deploy",
 	  { .manifest = VOLUMES, .plan = PLAN_VOLUMES },
 	  "enter start\n"

@@ -15,11 +15,12 @@
 #define STANDBY COPY(6, "kept", ",'capture':{'kind':'standby','name':'standby','taken':'T'}")
 #define RM "'volumes':['data']"
 #define ON_M2 "'volumes':['data'],'machine':'m2'"
+#define AS_SNAPSHOT ",'snapshot':{'kind':'manual','name':'night'}"
 
 /* --- the machines' copies, and a plan that creates the volume on m1 */
 
 static const char *copies[MACHINES]; /* NULL: the machine does not answer */
-static const char *adoption;
+static const char *adoption, *keeping;
 
 static char *quoted(char *text)
 {
@@ -37,6 +38,8 @@ static char *fake_reply(const char *subject)
 			      : xstrdup("{'error':{'code':'TIMEOUT','message':'no answer'}}");
 	if (strstr(subject, "agentd.volume.adopt"))
 		return xasprintf("{'ok':{%s}}", adoption);
+	if (strstr(subject, "agentd.volume.keep"))
+		return xasprintf("{'ok':{%s}}", keeping);
 	if (!strstr(subject, "placerd.plan"))
 		return NULL;
 	return xasprintf(
@@ -69,7 +72,7 @@ static void seed(const char *head, const char *m1, const char *m2)
 	store_elsewhere = on_sent;
 	copies[0] = m1;
 	copies[1] = m2;
-	adoption = "'state':'done'";
+	adoption = keeping = "'state':'done'";
 	store_put(manifests, "ployz.v1.manifest.shop", quoted(release));
 	if (head)
 		store_put(intent, HEAD, quoted(text));
@@ -163,12 +166,22 @@ static const struct change_row {
 	  COPY(8, "replaced", ""), "", "1 m2/9", "is now recorded on machine m2" },
 	{ "an engine volume beside recorded data", "volume.adopt", ON_M2 ",'source':'pg'", AT("m2"),
 	  "", COPY(1, "live", ""), "3 m2/1", "names usable data on machine m2" },
+	{ "an import beside recorded data", "volume.import", ON_M2, AT("m2"), "",
+	  COPY(1, "live", ""), "3 m2/1", "import under another name" },
+	{ "an import into a snapshot", "volume.import", ON_M2 AS_SNAPSHOT, SERVICE("m2") AT("m2"),
+	  "", COPY(1, "live", ",'users':['db0']"), "3 m2/1",
+	  "machine m2 has snapshot night of volume data" },
+	{ "such an import leaves the record of a lost volume", "volume.import", ON_M2 AS_SNAPSHOT,
+	  SERVICE("m3") AT("m3"), "", "", "3 m3/1", "machine m2 has snapshot night" },
+	{ "an adoption ignores a snapshot", "volume.adopt", ON_M2 AS_SNAPSHOT, AT("m3"), "",
+	  COPY(5, "live", ""), "4 m2/5", "recorded on machine m2" },
 };
 static const struct change_row *row;
 
 static void decision(void)
 {
 	bool commits = row->records[0] != '3';
+	bool keeps = strstr(row->text, "has snapshot");
 
 	seed(row->head, row->m1, row->m2);
 	request(row->verb, row->change);
@@ -177,7 +190,9 @@ static void decision(void)
 	like(record("d1"), row->text, "the record explains the outcome");
 	is_int((long long)written(intent, HISTORY), commits, "only a change is in the history");
 	is_int(has(&requests, "volume.adopt {\"namespace\""),
-	       commits && streq(row->verb, "volume.adopt"), "agentd adopts only what is committed");
+	       keeps || (commits && streq(row->verb, "volume.adopt")),
+	       "agentd adopts only what is committed, or kept as a snapshot");
+	is_int(has(&requests, "agentd.volume.keep"), keeps, "and keeps nothing else");
 }
 
 /* --- failures */
@@ -193,6 +208,8 @@ static void bad_requests(void)
 	like(answer, "INVALID", "an adoption needs a machine");
 	request("volume.adopt", ON_M2 ",'source':'../x'");
 	like(answer, "INVALID", "a source is not a path");
+	request("volume.import", ON_M2 ",'snapshot':{'kind':'standby','name':'standby'}");
+	like(answer, "INVALID", "an archive cannot become a standby");
 	request("sweep", RM);
 	ended("d1", "done", "a sweep ignores a change");
 	has_records("3 m1/1", "and keeps the record");
@@ -212,6 +229,19 @@ static void failed_copy(void)
 	like(record("d1"), "the disk is full", "with its reason");
 	has_records("3 m3/1", "the record stays");
 	ok(has(&requests, "m2.agentd.unlock"), "the machine is unlocked");
+}
+
+static void failed_snapshot(void)
+{
+	seed(AT("m2"), "", COPY(1, "live", ""));
+	keeping = "'state':'running'";
+	request("volume.import", ON_M2 AS_SNAPSHOT);
+	pass(5);
+	is_int((long long)count(&requests, "agentd.volume.adopt"), 1,
+	       "the archive is not asked for again while it becomes a snapshot");
+	keeping = "'state':'failed','reason':'the disk is full'";
+	ended("d1", "failed", "a snapshot that fails, fails the import");
+	has_records("3 m2/1", "the record stays");
 }
 
 static void lost_commit(void)
@@ -280,6 +310,7 @@ int main(void)
 		in_world(row->name, decision);
 	in_world("bad requests", bad_requests);
 	in_world("a failed copy", failed_copy);
+	in_world("a failed snapshot", failed_snapshot);
 	in_world("a lost commit", lost_commit);
 	in_world("a lost acknowledgement", lost_acknowledgement);
 	in_world("a reused name", reuse);

@@ -2,6 +2,7 @@
  * services. */
 #include "leased/rollout/rollout.h"
 
+#include "lib/store/timetable.h"
 #include "tests/tap.h"
 
 /* Two services of a namespace, enough for heads and order. */
@@ -164,9 +165,51 @@ static void test_order(void)
 	manifest_free(manifest);
 }
 
+static void test_held_jobs(void)
+{
+	/* Each commit follows the one before it; a NULL verb removes the namespace. */
+	static const struct {
+		const char *name, *verb;
+		bool paused;
+	} rows[] = {
+		{ "the jobs of a restored namespace begin paused", VERB_RECOVER, true },
+		{ "a deploy does not resume them", "deploy", true },
+		{ "a new namespace of that name runs its jobs", NULL, false },
+		{ "a restore in a running namespace does not pause them", VERB_RECOVER, false },
+	};
+	_cleanup_(manifest_freep) struct manifest *manifest =
+		manifest_of("{\"namespace\":\"shop\",\"services\":{\"report\":{\"image\":\"w:1\","
+			    "\"schedule\":{\"every\":\"1h\"}}}}");
+	_cleanup_(head_freep) struct head *head = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(timetable_clear) struct timetable timetable = { 0 };
+		_cleanup_(head_freep) struct head *base = steal(head);
+		struct deploy_request request = { .deploy = (char *)"d1",
+						  .manifest = manifest,
+						  .verb = (char *)(rows[i].verb ?: "deploy") };
+		struct plan plan = { 0 };
+		struct rollout rollout = { .request = &request,
+					   .ns = manifest->ns,
+					   .manifest = manifest,
+					   .plan = &plan,
+					   .base = base };
+
+		while (!rows[i].verb && base->n_services)
+			codec_clear(&head_service_schema, &base->services[--base->n_services]);
+		head = head_next(&rollout, "t", "n");
+		timetable_take_head(&timetable, "shop", head);
+		is_int(timetable_is_paused(map_get(&timetable.rows, "shop/report")), rows[i].paused,
+		       rows[i].name);
+		is_int(strv_contains(head->features, "offsite"), rows[i].paused,
+		       "a head with held jobs needs the feature");
+	}
+}
+
 int main(void)
 {
 	test_heads();
+	test_held_jobs();
 	test_order();
 	return tap_done();
 }

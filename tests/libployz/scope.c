@@ -84,6 +84,11 @@ static const struct {
 	{ SUBJECT_VOLUME_ADOPT, ADOPT("shop", "ployz.system.data"), "root" },
 	{ SUBJECT_VOLUME_ADOPT, ADOPT("shop", "ployz-shop-data"), "root ops" },
 	{ SUBJECT_VOLUME_ADOPT, ADOPT("shop", "ployz-shop-two-data"), "root" },
+	{ SUBJECT_RECOVER, MANIFEST("shop"), "root" },
+	{ SUBJECT_IMAGE_SAVE, NULL, "root" },
+	{ SUBJECT_CERT_IMPORT, NULL, "root" },
+	{ SUBJECT_OFFSITE_RECORD, NULL, "root" },
+	{ SUBJECT_OFFSITE_TASK, NULL, "root" },
 	/* Only daemons send these. */
 	{ SUBJECT_AGENT_START, NULL, "" },
 	{ SUBJECT_AGENT_RUN, NULL, "" },

@@ -196,6 +196,8 @@ while read -r verb; do
 		logs) set -- shop ;;
 		'alert add') set -- "$@" --webhook http://127.0.0.1/hook ;;
 		'schedule add') set -- nightly --every 1h -- restart shop ;;
+		'offsite set') set -- "$work/repository" ;;
+		'offsite restore') set -- shop ;;
 		'operator add') set -- "$@" --cluster --file "$work/other" ;;
 		esac
 		case $usage in

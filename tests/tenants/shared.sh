@@ -185,6 +185,16 @@ verb 'machine endpoint' 'the cluster' m2 192.0.2.1
 verb metrics works
 verb migrate 'namespace pay' pay/web --to m2 --yes
 verb 'ns manifest' works pay
+verb 'offsite backup' 'every namespace' pay
+verb 'offsite restore' 'every namespace' pay --as evil --yes
+verb 'offsite set' 'every namespace' "$work/repository" --recovery-file "$work/eve.recovery"
+must ctl secret set system/ployz-offsite --file "$work/value"
+for name in ls verify; do
+	tried="$tried offsite-$name"
+	fails 'has no key that decrypts them' eve offsite $name
+	unharmed refused "\`offsite $name\`" 'sealed secrets'
+done
+must ctl secret rm system/ployz-offsite --yes
 verb 'operator add' 'the cluster' eve --namespaces pay --file "$work/more.conf"
 verb 'operator grant' 'the cluster' m2
 verb 'operator prune' works

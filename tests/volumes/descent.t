@@ -16,7 +16,7 @@ deploys() { # deploys NAMESPACE MACHINES [SED SCRIPT]
 }
 
 doctor_says() { # doctor_says REGEX
-	ctl doctor 2>&1 | tr -s '\n ' ' ' | tee "$work/out" | grep -Eq -e "$1"
+	ctl doctor 2>&1 | sed '/^note: .* nor an off-site backup$/,+1d' | tr -s '\n ' ' ' | tee "$work/out" | grep -Eq -e "$1"
 }
 
 is_noticed() { # is_noticed MACHINE

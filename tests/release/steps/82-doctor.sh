@@ -2,7 +2,9 @@
 # shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
 # Runs the commands that `doctor` recommends for the upgraded cluster. No problem may remain.
 
-ctl m1 --json doctor | grep -o '`ployzctl [^`]*`' | tr -d '`' | awk '!seen[$0]++' >"$work/advice"
+# The step for a volume without a backup needs a repository.
+ctl m1 --json doctor | grep -v '"kind":"volume-unprotected"' |
+	grep -o '`ployzctl [^`]*`' | tr -d '`' | awk '!seen[$0]++' >"$work/advice"
 while read -r advice <&4; do
 	# shellcheck disable=SC2086 # the words of the command
 	ok "the recommended \`$advice\` works" on m1 $advice
