@@ -242,10 +242,9 @@ int tunnel_open(struct ployzctl *ctl, struct failure *failure)
 {
 	static const char *const login_keys[] = { "machine", "user", "password" };
 	const char *verb = ctl->verb ? ctl->verb->name : "";
-	/* Only a backup needs the machine's key: it seals every secret to the key of the backup. */
 	_cleanup_json_ json_t *request =
 		json_pack("{s:b, s:b}", "problems", streq(verb, "status") || streq(verb, "doctor"),
-			  "key", streq(verb, "backup"));
+			  "key", ctl->verb && (ctl->verb->flags & VERB_DECRYPTS));
 	_cleanup_(strv_freep) char **login = NULL;
 	int port;
 

@@ -15,11 +15,12 @@ enum verb_effect {
 		      */
 };
 enum verb_flag {
-	VERB_HIDDEN = 1 << 0,  /* not listed in --help */
-	VERB_RAW = 1 << 1,     /* parses its own command line */
-	VERB_COMMAND = 1 << 2, /* a command follows the first argument; see EXIT_OWN_FAILURE */
-	VERB_LOCAL = 1 << 3,   /* acts on this host: --machine is refused */
-	VERB_LOG = 1 << 4,     /* relays other programs' output; lines are never wrapped */
+	VERB_HIDDEN = 1 << 0,	/* not listed in --help */
+	VERB_RAW = 1 << 1,	/* parses its own command line */
+	VERB_COMMAND = 1 << 2,	/* a command follows the first argument; see EXIT_OWN_FAILURE */
+	VERB_LOCAL = 1 << 3,	/* acts on this host: --machine is refused */
+	VERB_LOG = 1 << 4,	/* relays other programs' output; lines are never wrapped */
+	VERB_DECRYPTS = 1 << 5, /* opens secrets, so over ssh it asks for the machine's key */
 };
 /* The exit code of a VERB_COMMAND that fails by itself; every other code may be the command's. */
 #define EXIT_OWN_FAILURE 125

@@ -4,7 +4,7 @@
 
 #include "timerd/timerd.h"
 
-#define ERRANDS_MAX 16
+#define TRANSFERS_MAX 16
 #define ANSWER_MAX_BYTES 65536
 
 /* --- the record */
@@ -56,7 +56,7 @@ void offsite_record(struct task *task)
 /* --- tasks */
 
 /* One `ployzctl offsite task`. It is killed when its client no longer asks for it. */
-struct errand {
+struct transfer {
 	struct timerd *timerd;
 	char *id;
 	struct subprocess *subprocess; /* NULL: it has ended */
@@ -65,50 +65,50 @@ struct errand {
 	struct failure failure;
 };
 
-static void errand_free(void *value)
+static void transfer_free(void *value)
 {
-	struct errand *errand = value;
+	struct transfer *transfer = value;
 
-	subprocess_free(errand->subprocess);
-	timer_free(errand->idle);
-	failure_clear(&errand->failure);
-	free(errand->answer);
-	free(errand->id);
-	free(errand);
+	subprocess_free(transfer->subprocess);
+	timer_free(transfer->idle);
+	failure_clear(&transfer->failure);
+	free(transfer->answer);
+	free(transfer->id);
+	free(transfer);
 }
 
 static void on_idle(void *userdata)
 {
-	const struct errand *errand = userdata;
+	const struct transfer *transfer = userdata;
 
-	errand_free(map_remove(&errand->timerd->errands, errand->id));
+	transfer_free(map_remove(&transfer->timerd->transfers, transfer->id));
 }
 
 static void on_end(int status, const char *output, void *userdata)
 {
-	struct errand *errand = userdata;
+	struct transfer *transfer = userdata;
 
 	if (status == 0)
-		errand->answer = subprocess_answer(errand->subprocess, ANSWER_MAX_BYTES);
-	if (!errand->answer)
-		failure_set(&errand->failure, FAILURE_FAILED, NEXT_REPEAT,
-			    "ployzctl has ended on machine %s: %s", errand->timerd->machine,
+		transfer->answer = subprocess_answer(transfer->subprocess, ANSWER_MAX_BYTES);
+	if (!transfer->answer)
+		failure_set(&transfer->failure, FAILURE_FAILED, NEXT_REPEAT,
+			    "ployzctl has ended on machine %s: %s", transfer->timerd->machine,
 			    *output ? output : "it was killed");
-	subprocess_free(steal(errand->subprocess));
+	subprocess_free(steal(transfer->subprocess));
 }
 
-static struct errand *errand_start(struct timerd *timerd, const struct offsite_task *request)
+static struct transfer *transfer_start(struct timerd *timerd, const struct offsite_task *request)
 {
-	struct errand *errand = xcalloc(1, sizeof(*errand));
+	struct transfer *transfer = xcalloc(1, sizeof(*transfer));
 	_cleanup_free_ char *input = codec_print(&offsite_task_schema, request);
 
-	errand->timerd = timerd;
-	errand->id = xstrdup(request->id);
-	errand->idle = timer_new(timerd->loop, on_idle, errand);
-	errand->subprocess = command_ask(timerd, (char *const[]){ "offsite", "task", NULL }, input,
-					 OFFSITE_RUN_USEC, on_end, errand);
-	map_put(&timerd->errands, errand->id, errand);
-	return errand;
+	transfer->timerd = timerd;
+	transfer->id = xstrdup(request->id);
+	transfer->idle = timer_new(timerd->loop, on_idle, transfer);
+	transfer->subprocess = command_ask(timerd, (char *const[]){ "offsite", "task", NULL },
+					   input, OFFSITE_RUN_USEC, on_end, transfer);
+	map_put(&timerd->transfers, transfer->id, transfer);
+	return transfer;
 }
 
 /* FAILURE_NOT_READY means that the client must do the work itself. */
@@ -121,10 +121,10 @@ static int check_start(const struct timerd *timerd, const struct offsite_task *r
 	if (!request->order)
 		return failure_set(failure, FAILURE_NOT_FOUND, NEXT_REPEAT,
 				   "timerd on machine %s has restarted", timerd->machine);
-	if (timerd->errands.count >= ERRANDS_MAX)
+	if (timerd->transfers.count >= TRANSFERS_MAX)
 		return failure_set(failure, FAILURE_REFUSED, NEXT_REPEAT,
 				   "timerd on machine %s has %d other tasks", timerd->machine,
-				   ERRANDS_MAX);
+				   TRANSFERS_MAX);
 	return follow_may_act(timerd, scopes, failure) ? 0 : -EPERM;
 }
 
@@ -132,28 +132,28 @@ void offsite_task(struct bus_call *call, void *object, void *userdata)
 {
 	const struct offsite_task *request = object;
 	struct timerd *timerd = userdata;
-	struct errand *errand = map_get(&timerd->errands, request->id);
+	struct transfer *transfer = map_get(&timerd->transfers, request->id);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct utsname names = { .nodename = "" };
 
-	if (!errand && check_start(timerd, request, &failure) < 0) {
+	if (!transfer && check_start(timerd, request, &failure) < 0) {
 		bus_call_fail(call, &failure);
 		return;
 	}
-	if (!errand)
-		errand = errand_start(timerd, request);
-	timer_arm(errand->idle, OFFSITE_TASK_IDLE_USEC);
+	if (!transfer)
+		transfer = transfer_start(timerd, request);
+	timer_arm(transfer->idle, OFFSITE_TASK_IDLE_USEC);
 	uname(&names);
-	if (failure_is_set(&errand->failure))
-		bus_call_fail(call, &errand->failure);
+	if (failure_is_set(&transfer->failure))
+		bus_call_fail(call, &transfer->failure);
 	else
-		bus_call_ok(call, &(struct offsite_progress){ names.nodename, errand->answer });
+		bus_call_ok(call, &(struct offsite_progress){ names.nodename, transfer->answer });
 	/* A backup of many small volumes would otherwise fill the table. */
-	if (!errand->subprocess)
-		timer_arm(errand->idle, SECOND_USEC);
+	if (!transfer->subprocess)
+		timer_arm(transfer->idle, SECOND_USEC);
 }
 
 void offsite_clear(struct timerd *timerd)
 {
-	map_clear(&timerd->errands, errand_free);
+	map_clear(&timerd->transfers, transfer_free);
 }

@@ -82,7 +82,7 @@ struct timerd {
 	struct map turns;    /* name of a schedule → struct turn */
 	int64_t offset_usec; /* of the wall clock from the boot-time clock, as the turns know it */
 	struct alerts *alerts;
-	struct map errands; /* id → struct errand; see offsite.c */
+	struct map transfers; /* id → struct transfer; see offsite.c */
 	LIST_HEAD(, task) tasks;
 	struct deferred *advance; /* advances the tasks and the turns; every event schedules it */
 	struct timer *wake;	  /* schedules `advance` when something is due */

@@ -106,8 +106,7 @@ static int take_temporary(struct ployzctl *ctl, const char *ns, char *volume, ch
 		       ?: capture_take(ctl, &inventory, ns, &capture, NULL);
 }
 
-/* leased names this data when it takes a snapshot. */
-static void warn_lacking(const struct inventory *inventory)
+void archive_warn_lacking(const struct inventory *inventory)
 {
 	for (size_t i = 0; i < inventory->n_machines; i++) {
 		const struct volume_listed *listed = inventory->machines[i].listed;
@@ -147,7 +146,7 @@ static int export_volume(struct ployzctl *ctl, const char *ns, char *volume, con
 	if (!item)
 		return lookup_no_snapshot(&inventory, ns, volume, name);
 	if (snapshot)
-		warn_lacking(&inventory);
+		archive_warn_lacking(&inventory);
 	code = download(ctl, item, output);
 	if (!snapshot && code != EXIT_INTERRUPTED &&
 	    deletion_remove_copy(ctl, item, &failure) < 0 && failure_is_set(&failure))

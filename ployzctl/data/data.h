@@ -98,6 +98,8 @@ void pump_stop(const pid_t *pid);
 /* Passes the archive of a snapshot through the pump. Returns like await_answer(). */
 int archive_receive(struct ployzctl *ctl, const char *machine, const struct volume_archive *request,
 		    const struct pump *pump, struct failure *failure);
+/* Names the data in images' VOLUMEs, as leased does when it takes a snapshot. */
+void archive_warn_lacking(const struct inventory *inventory);
 /* Submits the import of the pump's archive, and follows it to its end. */
 struct submitted archive_send(struct ployzctl *ctl, struct deploy_request *request,
 			      const struct pump *pump);

@@ -42,7 +42,9 @@ static struct next_step overdue_step(const struct timetable_row *row)
 		return next_step_new("run `ployzctl offsite backup`; `ployzctl offsite set "
 				     "REPOSITORY` schedules it again");
 	if (timetable_is_paused(row))
-		return next_step_new("run `ployzctl schedule resume " OFFSITE_SCHEDULE "`");
+		return next_step_new(
+			"unless this is a drill, run `ployzctl schedule resume " OFFSITE_SCHEDULE
+			"`");
 	return next_step_new("run `ployzctl schedule run " OFFSITE_SCHEDULE "`");
 }
 

@@ -319,8 +319,8 @@ static int explain(const struct restic *restic, enum failure_code code, const ch
 		{ "no space left", "make room in the repository, then " NEXT_REPEAT },
 		{ "already locked", "wait for that restic to end, then " NEXT_REPEAT },
 		{ "Host key verification",
-		  "if the server has a new key, run `ployzctl offsite set` again, or remove "
-		  "`known_hosts` from a copy of the recovery file" },
+		  "if you know that the server has a new key, run `ployzctl offsite set REPOSITORY "
+		  "--accept-host-key`, or remove `known_hosts` from a copy of the recovery file" },
 		{ "(publickey", "let the server accept the key, which must have no passphrase" },
 	};
 	_cleanup_free_ char *text = complaint(restic);

@@ -200,6 +200,19 @@ static int put_volumes(struct work *work, struct failure *failure)
 	return r;
 }
 
+/* Without a snapshot, leased names no data that the backup lacks. */
+static int warn_lacking(struct work *work, struct failure *failure)
+{
+	int r = 0;
+
+	work->inventory.snapshot = work->saving->snapshot;
+	r = inventory_gather(work->saving->ctl, work->ns, NULL, INVENTORY_STATES, &work->inventory,
+			     failure);
+	if (r == 0)
+		archive_warn_lacking(&work->inventory);
+	return r;
+}
+
 /* --- images */
 
 /* A registry that runs in the cluster is lost with it. */
@@ -321,7 +334,8 @@ int save_namespace(struct saving *saving, const char *ns)
 	assert(work.saved && work.saved->head);
 	if (!work.saved->head->n_services && !work.saved->head->n_volumes)
 		return 0;
-	if ((work.volumes && put_volumes(&work, &failure) < 0) || save_images(&work, &failure) < 0)
+	if ((work.volumes ? put_volumes(&work, &failure) : warn_lacking(&work, &failure)) < 0 ||
+	    save_images(&work, &failure) < 0)
 		return await_report(saving->ctl, &failure);
 	codec_copy_into(&saved_namespace_schema,
 			array_add(catalogue->namespaces, catalogue->n_namespaces), work.saved);

@@ -14,12 +14,15 @@
 struct set_options {
 	char *env_file, *ssh_key, *keep, *recovery_file;
 	struct times times;
+	bool accept_host_key;
 };
 static const struct config_row rows[] = {
 	{ "env-file", CONFIG_STRING, offsetof(struct set_options, env_file), NULL, "FILE",
 	  "the repository's credentials, as lines NAME=VALUE", 0, 0 },
 	{ "ssh-key", CONFIG_STRING, offsetof(struct set_options, ssh_key), NULL, "FILE",
 	  "private key for SFTP, without a passphrase", 0, 0 },
+	{ "accept-host-key", CONFIG_BOOL, offsetof(struct set_options, accept_host_key), NULL, NULL,
+	  "trust the key that the SFTP server has now, in place of the stored one", 0, 0 },
 	{ "keep", CONFIG_STRING, offsetof(struct set_options, keep), NULL, "RULES",
 	  "which backups stay; at first, " KEEP_DEFAULT, 0, 0 },
 	{ "cron", CONFIG_STRING, offsetof(struct set_options, times.cron), NULL, "EXPR",
@@ -162,6 +165,8 @@ static void complete(struct setup *setup)
 			  earlier->variables.items[i].value);
 	if (earlier && !recovery->ssh_key)
 		recovery->ssh_key = xstrdup(earlier->ssh_key);
+	if (earlier && !setup->options->accept_host_key)
+		recovery->known_hosts = xstrdup(earlier->known_hosts);
 	/* The repository may have moved, with the backups that need the same keys. */
 	if (!earlier && setup->before)
 		earlier = setup->before->recovery;
@@ -280,7 +285,8 @@ static int open_or_create(struct setup *setup)
 	if (r < 0)
 		return await_report(setup->ctl, &failure);
 	r = catalogue_list(&setup->repository, &shelf, &failure);
-	recovery->known_hosts = repository_known_hosts(&setup->repository);
+	if (!recovery->known_hosts)
+		recovery->known_hosts = repository_known_hosts(&setup->repository);
 	if (r == 0)
 		return check_owner(setup, &shelf) ?: ensure_file(setup);
 	if (failure.code == FAILURE_REFUSED)
@@ -311,10 +317,11 @@ static int report_probe(const struct setup *setup, const char *machine, struct f
 	}
 	if (setup->repository.location.kind == LOCATION_DIRECTORY &&
 	    failure->code == FAILURE_FAILED)
-		hint = xasprintf(
-			"mount the same storage below /mnt on every machine, and run `chown "
-			"-R " RUNNER_USER ": %s`",
-			name);
+		hint = xasprintf("mount the same storage below /mnt on every machine, give the "
+				 "user " RUNNER_USER
+				 " the same id on all of them, and run `chown -R " RUNNER_USER
+				 ": %s`",
+				 name);
 	return session_refuse(FAILURE_REFUSED, hint ?: failure->hint,
 			      "cannot use repository %s: %s", name, failure->message);
 }
@@ -473,6 +480,10 @@ static void print_result(const struct setup *setup)
 			      " runs next at %s; make a backup now with "
 			      "`ployzctl offsite backup`",
 			      next);
+	if (!setup->before)
+		terminal_line(stdout,
+			      "to read a backup back every week, run `ployzctl schedule add "
+			      "verify --cron '0 12 * * sun' -- offsite verify`");
 	terminal_line(
 		stdout,
 		"the recovery file %s is all that a restore needs, and opens every secret; keep "
