@@ -77,7 +77,7 @@ static int check_owner(const struct run *run, struct failure *failure)
 			   schedule && schedule->command
 				   ? "if that cluster is gone, take the repository over with "
 				     "`ployzctl schedule resume " OFFSITE_SCHEDULE "`"
-				   : "choose a repository with `ployzctl offsite set`",
+				   : "run `ployzctl offsite set REPOSITORY`",
 			   "cannot back up to %s: it has the backups of another cluster, %s",
 			   run->settings->recovery->repository, shelf->backups[0].cluster);
 }

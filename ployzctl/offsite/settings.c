@@ -3,7 +3,7 @@
 
 #include "ployzctl/offsite/offsite.h"
 
-#define NEXT_FILE "name the file that `ployzctl offsite set` has written"
+#define NEXT_FILE "name the file that `offsite set` has written"
 
 static const struct codec_field recovery_fields[] = {
 	FIELD_KEY(struct recovery, format, "ployz_recovery", CODEC_INT, .flags = CODEC_REQUIRED),
