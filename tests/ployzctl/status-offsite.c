@@ -34,7 +34,7 @@ static const struct row {
 	{ .name = "but not twice", "'times':{'every':'10m'}", 21, MISSING("28T00:10") NONE, RUN },
 	{ .name = "a weekly schedule has a week", "'times':{'cron':'0 2 * * 1'}", 7 * DAY, .completed = 2 * HOUR },
 	{ .name = "a paused schedule", NIGHTLY ",'paused':true", DAY, MISSING("28T02:00") NONE,
-	  "run `ployzctl schedule resume offsite`" },
+	  "unless this is a drill, run `ployzctl schedule resume offsite`" },
 	{ .name = "without a schedule, a backup lasts a day", NULL, DAY + 3 * HOUR, .completed = 2 * HOUR },
 	{ .name = "and must then be typed", NULL, DAY + 3 * HOUR + 1, MISSING("29T02:00") LAST,
 	  "run `ployzctl offsite backup`", .completed = 2 * HOUR },

@@ -42,10 +42,10 @@ sub usage {
 	my ($line) = $help =~ /^Usage: ployzctl \Q$verb\E(.*)/m or die "next-steps.pl: `$verb` has no usage line\n";
 	$line =~ s/\[OPTION\]\.\.\.//;
 	$options{$1} = defined $2 while $line =~ s/\[($OPTION)( [^]]+)?\](?:\.\.\.)?//;
-	my @required;
-	while ($line =~ s/ ($OPTION) [A-Z]+//) {
-		push @required, $1;
-		$options{$1} = 1;
+	my @required;    # lists of alternatives
+	while ($line =~ s/ (\($OPTION [^)]*\)|$OPTION [A-Z]+)//) {
+		push @required, [ "$1" =~ /$OPTION/g ];
+		$options{$_} = 1 for @{ $required[-1] };
 	}
 	my $most = $line =~ /\.\.\./ ? 'inf' : split ' ', $line;
 	1 while $line =~ s/\[[^][]*\](?:\.\.\.)?//;
@@ -57,6 +57,7 @@ sub check {
 	return if $command =~ /^%|^--help$/;
 	$command =~ s/^--(?:machine|dir|context) \S+ //;
 	$command =~ s/ >\S+$//;
+	$command =~ s/'[^']*'/VALUE/g;
 	my ($verb) = grep { $command =~ /^\Q$_\E(?: |%|$)/ } @verbs or return 'no such verb';
 	my $usage = $usages{$verb} //= usage $verb;
 	my @words = split ' ', substr $command, length $verb;
@@ -70,7 +71,7 @@ sub check {
 	return if $given{'--help'};
 	return 'an argument is missing' if $arguments < $usage->{least};
 	return 'too many arguments' if $arguments > $usage->{most};
-	return map { "$_ is missing" } grep { !$given{$_} } @{ $usage->{required} };
+	return map { join(' or ', @$_) . ' is missing' } grep { !grep { $given{$_} } @$_ } @{ $usage->{required} };
 }
 
 # Returns [LINE, COMMAND] for each command. Adjacent strings are joined; a macro between them counts as an argument.

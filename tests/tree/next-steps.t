@@ -27,6 +27,8 @@ done <<'END'
 "run `ployzctl machine rm %s --now`"|no option --now
 "run `ployzctl rollback %s --to`"|--to has no value
 "run `ployzctl backup %s`"|--to is missing
+"run `ployzctl schedule add a --cron '0 3 * * *' -- heal`"|
+"run `ployzctl schedule add a -- heal`"|--cron or --every is missing
 "run `ployzctl plan --help`"|
 "next  ployzctl deploy resume %s"|too many arguments
 /* "`ployzctl nothing`" */|
