@@ -283,8 +283,9 @@ id=$(cat "$cluster_dir/etc/credentials/machine")
 outline() {
 	tr -d '\r' | awk '/^[ A-Z-]*$/ {$1 = $1; print; next} {print $1}'
 }
+PATH=$PWD/tests/lib/fake-restic:$PATH
 {
-	grep -E ' ls$|^(ps|status)$' "$work/verbs"
+	grep -E ' ls$|^(ps|status)$' "$work/verbs" | sed 's,^offsite ls$,& --from tests/lib/fake-restic/recovery,'
 	printf '%s\n' 'events shop' schema 'schema service' "ns show $long" 'ns history shop' 'ns policy shop' \
 		"deploy show $failed" 'lease show shop' 'store usage' 'quorum show' 'quorum plan 1' 'upgrade plan' \
 		'machine inspect box' 'machine rtt' "plan -f $work/crash.yaml" 'dns query web --as shop' 'status -v' \
