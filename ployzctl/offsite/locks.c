@@ -2,7 +2,10 @@
  *
  * restic itself removes a lock whose process on this host has ended, or that was not refreshed for
  * 30 minutes. Otherwise it can only remove all locks, so that is done only if each is from a host
- * and a time at which a command of this cluster has run it. That command has lost its turn. */
+ * and a time at which a command of this cluster has run it. That command has lost its turn.
+ * A command that finds another lock records no hosts, since that lock may be from one of them. */
+#include <sys/utsname.h>
+
 #include "ployzctl/offsite/offsite.h"
 
 #define SKEW_S 60 /* between the clocks of two machines */
@@ -18,16 +21,19 @@ static int list(const struct repository *repository, char ***ret, struct failure
 	return r;
 }
 
-/* restic runs with TZ=UTC here, so the time of such a lock ends with Z. */
+/* restic runs with TZ=UTC here, so the time of such a lock ends with Z. A lock of this host that
+ * restic has not removed has a process. */
 static bool is_own(const json_t *lock, const struct offsite_state *state)
 {
 	const char *host = json_string_value(json_object_get(lock, "hostname"));
 	const char *time = json_string_value(json_object_get(lock, "time")) ?: "";
 	_cleanup_free_ char *from = offsite_time(state->hosts_from_s - SKEW_S);
 	_cleanup_free_ char *until = offsite_time(state->hosts_until_s + SKEW_S);
+	struct utsname names = { .nodename = "" };
 
-	return host && strv_contains(state->hosts, host) && strchr(time, 'Z') &&
-	       strcmp(time, from) >= 0 && strcmp(time, until) <= 0;
+	uname(&names);
+	return host && strv_contains(state->hosts, host) && !streq(host, names.nodename) &&
+	       strchr(time, 'Z') && strcmp(time, from) >= 0 && strcmp(time, until) <= 0;
 }
 
 /* A lock that cannot be read may have been removed by its owner meanwhile. */
@@ -60,7 +66,9 @@ int locks_remove(const struct repository *repository, struct turn *turn, struct 
 	if (r == 0 && ids)
 		r = restic_run(repository, stale, RESTIC_QUICK_USEC, NULL, failure)
 			    ?: list(repository, &ids, failure);
-	if (r == 0 && ids && !(turn->state->hosts && are_own(repository, ids, turn->state)))
+	turn->beside_lock =
+		r == 0 && ids && !(turn->state->hosts && are_own(repository, ids, turn->state));
+	if (turn->beside_lock)
 		return 0;
 	if (r == 0 && ids)
 		r = restic_run(repository, all, RESTIC_QUICK_USEC, NULL, failure);

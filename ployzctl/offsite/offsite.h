@@ -237,6 +237,7 @@ struct turn {
 	struct bus_request *renewal;
 	uint64_t sent_usec, renewed_usec;
 	bool starts_restic;
+	bool beside_lock; /* somebody else's restic has a lock */
 	/* The exports that have not begun. agentd removes a snapshot for which nobody asks. */
 	struct turn_export {
 		const char *machine;
@@ -247,7 +248,7 @@ struct turn {
 /* Takes the turn, and renews it during every blocking call. If it is lost, the session ends. The
  * caller clears `ret` in every case. */
 int turn_take(struct ployzctl *ctl, struct turn *ret, struct failure *failure);
-/* Records that restic runs on this host. */
+/* Records that restic runs on this host, unless `beside_lock` is set. */
 int turn_add_host(struct turn *turn, const char *host, struct failure *failure);
 void turn_forget_hosts(struct turn *turn);
 /* Makes the state that of this repository, unless it already is. */

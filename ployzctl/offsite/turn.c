@@ -170,6 +170,8 @@ int turn_add_host(struct turn *turn, const char *host, struct failure *failure)
 {
 	struct offsite_state *state = turn->state;
 
+	if (turn->beside_lock)
+		return 0;
 	if (!state->hosts)
 		state->hosts_from_s = offsite_now_s();
 	strv_push_unique(&state->hosts, str_valid(host, strlen(host)));
