@@ -77,7 +77,7 @@ static int on_ready(_unused_ sd_event_source *source, _unused_ int fd, uint32_t 
 }
 
 /* These options fail on a Unix socket, which needs none of them. */
-static void tune(int socket)
+void splicer_tune(int socket)
 {
 	static const struct {
 		int level, name, value;
@@ -104,7 +104,7 @@ static void reset_at_close(int socket, bool reset)
 
 static int open_end(sd_event *loop, struct splicer *splicer, struct end *end)
 {
-	tune(end->socket);
+	splicer_tune(end->socket);
 	reset_at_close(end->socket, true);
 	if (fcntl(end->socket, F_SETFL, O_NONBLOCK) < 0 || pipe2(end->pipe, O_CLOEXEC) < 0)
 		return -errno;

@@ -11,5 +11,7 @@ struct splicer;
 int splicer_new(sd_event *loop, int a, int b, loop_fn done, void *userdata, struct splicer **ret);
 /* Resets a connection whose data is incomplete. Accepts NULL. */
 void splicer_free(struct splicer *splicer);
+/* Sets a socket up as a splicer does: it sends at once, and fails if its peer has died. */
+void splicer_tune(int socket);
 
 #endif

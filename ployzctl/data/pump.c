@@ -8,6 +8,7 @@
 #include <xxhash.h>
 
 #include "lib/base/program.h"
+#include "lib/base/splicer.h"
 #include "lib/codec/tar.h"
 #include "ployzctl/data/data.h"
 #include "ployzctl/dial.h"
@@ -202,6 +203,8 @@ pid_t pump_start(struct ployzctl *ctl, const struct ticket *ticket, const struct
 
 	if (ticket && stream < 0)
 		return stream;
+	if (ticket)
+		splicer_tune(stream);
 	/* A stream that is not ended in order is reset, so that its part is not taken for the
 	 * whole. */
 	if (!ticket || setsockopt(stream, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)) == 0)

@@ -177,6 +177,9 @@ int transfer_put_image(const struct repository *repository, char *const *tags, c
 		repository->ctl,
 		&(struct ticket){ .address = offer->address ?: "", .token = offer->token ?: "" },
 		&deposit.pump, failure);
+	if (r < 0 && failure->code == FAILURE_FAILED)
+		failure_set(failure, FAILURE_FAILED, NEXT_STATUS,
+			    "machine %s has not sent all of it", machine);
 	return deposit_finish(&deposit, r, part, failure);
 }
 
