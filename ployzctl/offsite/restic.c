@@ -317,6 +317,8 @@ static int explain(const struct restic *restic, enum failure_code code, const ch
 		const char *words, *hint;
 	} advice[] = {
 		{ "no space left", "make room in the repository, then " NEXT_REPEAT },
+		{ "SSH_FX_FAILURE",
+		  "make room in the repository if it is full, then " NEXT_REPEAT },
 		{ "already locked", "wait for that restic to end, then " NEXT_REPEAT },
 		{ "Host key verification",
 		  "if you know that the server has a new key, run `ployzctl offsite set REPOSITORY "

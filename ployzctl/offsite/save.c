@@ -182,17 +182,17 @@ static int put_volume(struct work *work, struct turn_export *export, struct fail
 	return 0;
 }
 
-/* agentd removes a snapshot that stays here within two minutes. */
+/* agentd removes a snapshot that stays here, but only when it has made none for a minute. */
 static int put_volumes(struct work *work, struct failure *failure)
 {
 	struct turn *turn = &work->saving->turn;
 	int r = find_snapshots(work, failure);
 
-	for (size_t i = 0; r == 0 && i < work->n_exports; i++) {
+	for (size_t i = 0; i < work->n_exports; i++) {
 		turn->exports = work->exports + i + 1;
-		turn->n_exports = work->n_exports - i - 1;
-		r = put_volume(work, &work->exports[i], failure);
-		if (r == 0)
+		turn->n_exports = r == 0 ? work->n_exports - i - 1 : 0;
+		r = r ?: put_volume(work, &work->exports[i], failure);
+		if (r != -EINTR && !failure_is_transient(failure))
 			deletion_remove_copy(work->saving->ctl,
 					     item_of(work, work->exports[i].request.volume), NULL);
 	}
