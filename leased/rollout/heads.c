@@ -267,6 +267,13 @@ static void add_volumes(const struct rollout *rollout, struct head *head)
 		if (volume)
 			volume->mode = planned->mode;
 	}
+	for (size_t i = 0; i < head->n_volumes; i++) {
+		const struct volume *spec =
+			manifest_volume(rollout->manifest, head->volumes[i].name);
+
+		if (spec)
+			head->volumes[i].unsaved = !spec->backup;
+	}
 }
 
 /* A namespace stays a branch until it is empty, and a deploy uses its name again. */
@@ -314,14 +321,17 @@ static void add_origin(const struct rollout *rollout, struct head *head)
 static void add_restoration(const struct rollout *rollout, struct head *head)
 {
 	const struct head *base = rollout->base;
+	const bool recovers = rollout_recovers(rollout);
 
+	if (recovers)
+		head->restored = xstrdup(rollout->request->backup);
 	if (base && (base->n_services || streq(rollout->request->verb, "rollback"))) {
-		head->restored = base->restored;
+		if (!recovers)
+			head->restored = xstrdup(base->restored);
 		head->held_jobs = strv_copy(base->held_jobs);
 		return;
 	}
-	head->restored = rollout_recovers(rollout);
-	for (size_t i = 0; head->restored && i < head->n_services; i++)
+	for (size_t i = 0; recovers && i < head->n_services; i++)
 		if (head->services[i].schedule)
 			strv_push(&head->held_jobs, xstrdup(head->services[i].name));
 }

@@ -233,6 +233,8 @@ static const struct codec_field deploy_request_fields[] = {
 	      .note = "with a manifest: image id that each service must run"),
 	FIELD(struct deploy_request, references, CODEC_PAIRS,
 	      .note = "only for recover requests: NAME@DIGEST of each such image in a registry"),
+	FIELD(struct deploy_request, backup, CODEC_NAME,
+	      .note = "only for recover requests: the id of the off-site backup"),
 	FIELD_END,
 };
 const struct codec_schema deploy_request_schema = {

@@ -160,6 +160,7 @@ struct deploy_request {
 	size_t n_fills;
 	struct pairs digests;	 /* with `manifest`: image id that each service must run */
 	struct pairs references; /* recover: NAME@DIGEST of those that a registry has */
+	char *backup;		 /* recover: the id of the off-site backup */
 };
 DEFINE_MODEL(deploy_request);
 struct deploy_accepted {

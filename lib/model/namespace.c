@@ -92,6 +92,8 @@ static const struct codec_field head_volume_fields[] = {
 		   .note = "the epochs from whose snapshots the data does not descend"),
 	FIELD(struct head_volume, standbys, CODEC_STRV,
 	      .note = "machines on which a deploy has last seen a standby"),
+	FIELD(struct head_volume, unsaved, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the last manifest that named the volume had backup: false"),
 	FIELD_END,
 };
 const struct codec_schema head_volume_schema = {
@@ -176,10 +178,10 @@ static const struct codec_field head_fields[] = {
 	      .note = "the revision that has used the name again after a removal"),
 	FIELD(struct head, former_branch, CODEC_STRING,
 	      .note = "the deploy that made a removed branch to which a rollback has returned"),
-	FIELD(struct head, restored, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "an off-site backup has brought the first services"),
+	FIELD(struct head, restored, CODEC_STRING,
+	      .note = "the id of the last off-site backup that was restored"),
 	FIELD(struct head, held_jobs, CODEC_STRV,
-	      .note = "the jobs among them, which begin paused"),
+	      .note = "the jobs of a restored namespace, which begin paused"),
 	FIELD_LIST(struct head, earlier, n_earlier, CODEC_LIST, &head_revision_schema,
 		   .note = "10 revisions before this one, for a rollback"),
 	FIELD(struct head, open, CODEC_POINTER, .schema = &open_deploy_schema,

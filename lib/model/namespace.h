@@ -67,6 +67,7 @@ struct head_volume {
 	struct gap *gaps; /* oldest first */
 	size_t n_gaps;
 	char **standbys; /* the machines on which a deploy has last seen a standby */
+	bool unsaved;	 /* the last manifest that named it had `backup: false` */
 };
 struct open_deploy {
 	char *deploy;
@@ -135,8 +136,8 @@ struct head {
 	int64_t first_revision;
 	/* Set by a rollback to a revision of a removed branch: the deploy that made that branch. */
 	char *former_branch;
-	bool restored;	  /* an off-site backup has brought the namespace's first services */
-	char **held_jobs; /* the jobs among them, which begin paused */
+	char *restored;	  /* the id of the last off-site backup that was restored; otherwise NULL */
+	char **held_jobs; /* the jobs of a restored namespace, which begin paused */
 	/* What a rollback needs of the last revisions, whose own entries the log may drop. */
 	struct head_revision *earlier; /* oldest first */
 	size_t n_earlier;

@@ -121,6 +121,7 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.fills = task->fills,
 		.n_fills = task->n_fills,
 		.digests = task->digests && !stored ? *task->digests : (struct pairs){ NULL, 0 },
+		.backup = task->backup,
 		.references = task->references ? *task->references : (struct pairs){ NULL, 0 },
 	};
 	const struct follow_options options = {

@@ -90,11 +90,11 @@ void status_offsite_problems(const struct status *status, struct problem_list *p
 /* --- notes */
 
 static struct next_step protection_step(const struct status *status, const struct head *head,
-					const struct volume *spec, const struct head_volume *volume)
+					const struct head_volume *volume)
 {
 	if (volume->mode == VOLUME_SHARED)
 		return next_step_new("if its data matters, deploy it with the mode colocated");
-	if (spec && !spec->backup)
+	if (volume->unsaved)
 		return next_step_new("if its data matters, remove `backup: false` from it");
 	if (status_offsite_settings(status))
 		return next_step_new("run `ployzctl offsite backup %s`", head->ns);
@@ -110,14 +110,12 @@ static void add_notes(const struct status *status, const struct head *head,
 
 	for (size_t i = 0; i < head->n_volumes; i++) {
 		const struct head_volume *volume = &head->volumes[i];
-		const struct volume *spec =
-			release ? manifest_volume(release->manifest, volume->name) : NULL;
 
 		if (!offsite_has_volume(status->offsite, head->ns, volume->name) &&
 		    !shortfall_standby(&status->census, head->ns, volume))
 			problem_add(notes, PROBLEM_VOLUME_UNPROTECTED,
 				    OBJECT_OF(head->ns, volume->name),
-				    protection_step(status, head, spec, volume),
+				    protection_step(status, head, volume),
 				    "volume %s/%s has neither a standby nor an off-site backup",
 				    head->ns, volume->name);
 	}

@@ -204,61 +204,85 @@ static const char *holder_of(const struct snapshot *snapshot, const struct secre
 	return NULL;
 }
 
-/* A restore needs the last version, and the one that the manifest uses. */
-static void check_secret(struct run *run, const struct secret *secret)
+/* Returns whether the version is sealed to the backup. A machine that has not shared it fails the
+ * namespace, since a later attempt can succeed. */
+static bool has_version(struct run *run, const struct secret *secret,
+			const struct secret_version *version)
 {
-	const struct saved_namespace *saved =
-		catalogue_namespace(run->saving.catalogue, secret->ns);
+	const char *holder = version ? holder_of(run->saving.snapshot, version) : NULL;
+
+	if (version && secret_recipient(version, RECIPIENT_LOG))
+		return true;
+	if (holder)
+		note_failure(run, secret->ns,
+			     session_refuse(FAILURE_UNREACHABLE, NEXT_STATUS,
+					    "cannot back up secret %s/%s: machine %s, which can "
+					    "decrypt it, has not shared it",
+					    secret->ns, secret->name, holder));
+	return false;
+}
+
+/* A restore needs the last version of each secret, and those that the manifests use. Adds
+ * NAMESPACE/NAME to `usable` if a service can get a value. */
+static void check_secret(struct run *run, const struct secret *secret, char ***usable)
+{
+	const struct catalogue *catalogue = run->saving.catalogue;
+	const struct saved_namespace *saved = catalogue_namespace(catalogue, secret->ns);
 	const int64_t pinned =
 		saved && saved->release ? secret_pinned(saved->release->manifest, secret->name) : 0;
-	const struct secret_version *needed[] = { secret_version(secret, pinned),
-						  secret_version(secret, 0) };
+	const struct secret_version *used = secret_version(secret, pinned);
+	const struct secret_version *last = secret_version(secret, 0);
+	const bool has_used = has_version(run, secret, used);
+	const bool has_last = used == last ? has_used : has_version(run, secret, last);
 
-	for (size_t i = 0; i < ARRAY_SIZE(needed); i++) {
-		const char *holder = needed[i] ? holder_of(run->saving.snapshot, needed[i]) : NULL;
+	if (has_used || has_last)
+		strv_push(usable, xasprintf("%s/%s", secret->ns, secret->name));
+	if (last && !has_last && !strv_contains(catalogue->failed, secret->ns))
+		terminal_line(
+			stderr,
+			"warning: secret %s/%s is not in the backup: no machine can decrypt it",
+			secret->ns, secret->name);
+}
 
-		if (!needed[i] || secret_recipient(needed[i], RECIPIENT_LOG))
-			continue;
-		if (holder)
-			note_failure(
-				run, secret->ns,
-				session_refuse(FAILURE_UNREACHABLE, NEXT_STATUS,
-					       "cannot back up secret %s/%s: machine %s, which "
-					       "can decrypt it, has not shared it",
-					       secret->ns, secret->name, holder));
-		else
-			terminal_line(stderr,
-				      "warning: secret %s/%s is not in the backup: no machine can "
-				      "decrypt it",
-				      secret->ns, secret->name);
-		return;
-	}
+static void note_lacking_secrets(struct saved_namespace *saved, char *const *usable)
+{
+	const struct manifest *manifest = saved->release ? saved->release->manifest : NULL;
+
+	for (size_t i = 0; manifest && i < manifest->n_services; i++)
+		for (const struct setting *at = NULL;
+		     (at = service_any_secret(&manifest->services[i], at));) {
+			_cleanup_free_ char *name = xasprintf("%s/%s", saved->head->ns, at->secret);
+
+			if (!strv_contains(usable, name))
+				strv_push_unique(&saved->lacks, xasprintf("secret %s", at->secret));
+		}
 }
 
 static int save_log(struct run *run, struct failure *failure)
 {
-	const struct record_list *records = &run->saving.catalogue->records;
-	_cleanup_(strv_freep) char **unopened = NULL;
+	struct catalogue *catalogue = run->saving.catalogue;
+	_cleanup_(strv_freep) char **unopened = NULL, **usable = NULL;
 	int r = read_records(run, &unopened, failure);
 
-	if (r < 0 || !unopened)
-		return r;
 	/* check_secret() reports what this does not achieve. */
-	for (char **name = unopened; *name; name++) {
+	for (char **name = unopened; r == 0 && name && *name; name++) {
 		_cleanup_free_ char *ns = xstrndup(*name, strcspn(*name, "/"));
 
 		await_answer(run->saving.ctl, SUBJECT_SECRET_SEAL,
 			     &(struct secret_seal){ ns, *name + strlen(ns) + 1, 0 }, SEAL_USEC,
 			     NULL, NULL);
 	}
-	r = read_records(run, &unopened, failure);
-	for (size_t i = 0; r == 0 && i < records->count; i++) {
+	if (r == 0 && unopened)
+		r = read_records(run, &unopened, failure);
+	for (size_t i = 0; r == 0 && i < catalogue->records.count; i++) {
 		_cleanup_(secret_freep) struct secret *secret =
-			catalogue_record(&records->items[i], SUBJECT_SECRET);
+			catalogue_record(&catalogue->records.items[i], SUBJECT_SECRET);
 
 		if (secret)
-			check_secret(run, secret);
+			check_secret(run, secret, &usable);
 	}
+	for (size_t i = 0; r == 0 && i < catalogue->n_namespaces; i++)
+		note_lacking_secrets(&catalogue->namespaces[i], usable);
 	return r;
 }
 
@@ -297,6 +321,7 @@ static int write_catalogue(struct run *run, struct failure *failure)
 	if (r < 0)
 		return offsite_cannot(r, failure, "write the catalogue of the backup");
 	shelf_add(&run->shelf, part->snapshot, tags);
+	shelf_disown(&run->shelf, catalogue->store);
 	for (char **id = saving->uploaded; id && *id; id++) {
 		_cleanup_free_ char *short_id = xstrndup(*id, 8);
 
@@ -355,6 +380,43 @@ static int forget(struct run *run, struct failure *failure)
 
 /* --- the verb */
 
+/* The data is worth keeping, but the services would not start from this backup. */
+static int report_flaws(const struct run *run)
+{
+	const struct catalogue *catalogue = run->saving.catalogue;
+	int code = 0;
+
+	for (size_t i = 0; i < catalogue->n_namespaces; i++) {
+		const struct saved_namespace *saved = &catalogue->namespaces[i];
+		_cleanup_free_ char *lacks = strv_join(saved->lacks, ", ");
+
+		if (saved->lacks)
+			code = session_refuse(
+				FAILURE_FAILED,
+				"provide that, deploy the namespace, then " NEXT_REPEAT,
+				"cannot complete the backup: it has the data of namespace %s, but "
+				"lacks %s",
+				saved->head->ns, lacks);
+	}
+	return code;
+}
+
+/* A new cluster could not tell whose backups to restore. Each is reported once. */
+static bool report_intruder(const struct run *run)
+{
+	const struct shelf *shelf = &run->shelf;
+
+	if (shelf->count < 2 || !shelf->backups[1].foreign)
+		return false;
+	session_refuse(
+		FAILURE_REFUSED,
+		"on the cluster that is a copy, run `ployzctl schedule pause " OFFSITE_SCHEDULE "`",
+		"cannot keep the repository for this cluster: another one, %s, has written "
+		"backup %lld",
+		shelf->backups[1].cluster, (long long)shelf->backups[1].number);
+	return true;
+}
+
 /* Returns the exit code. */
 static int back_up(struct run *run)
 {
@@ -374,10 +436,14 @@ static int back_up(struct run *run)
 		if (forget(run, &failure) < 0)
 			code = await_report(ctl, &failure);
 	}
+	if (ctl->ended)
+		return code;
 	if (!catalogue->failed && !code)
 		turn_forget_hosts(&run->saving.turn);
-	if (!catalogue->failed || ctl->ended)
-		return code && !ctl->ended ? EXIT_CLEANUP_PENDING : code;
+	code = report_intruder(run) || code ? EXIT_CLEANUP_PENDING : 0;
+	code = report_flaws(run) ?: code;
+	if (!catalogue->failed)
+		return code;
 	failed = strv_join(catalogue->failed, ", ");
 	return session_refuse(FAILURE_FAILED, "correct the cause above, then " NEXT_REPEAT,
 			      "cannot complete the backup: it lacks %s; earlier backups of %s stay",

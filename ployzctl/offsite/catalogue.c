@@ -20,6 +20,7 @@ static const struct codec_field saved_namespace_fields[] = {
 	FIELD(struct saved_namespace, taken, CODEC_STRING),
 	FIELD_LIST(struct saved_namespace, volumes, n_volumes, CODEC_LIST, &part_schema),
 	FIELD_LIST(struct saved_namespace, images, n_images, CODEC_LIST, &part_schema),
+	FIELD(struct saved_namespace, lacks, CODEC_STRV),
 	FIELD_END,
 };
 const struct codec_schema saved_namespace_schema = SCHEMA(saved_namespace);
@@ -85,6 +86,12 @@ char **catalogue_tags(const struct catalogue *catalogue)
 
 		bytes += catalogue_bytes(saved);
 		strv_push(&tags, xasprintf("saved:%s", ns));
+		if (saved->lacks)
+			strv_push(&tags, xasprintf("flawed:%s", ns));
+		if (!saved->head->n_services)
+			strv_push(&tags, xasprintf("bare:%s", ns));
+		if (saved->head->lineage)
+			strv_push(&tags, xasprintf("branch:%s", ns));
 		for (size_t j = 0; j < saved->n_volumes; j++)
 			strv_push(&tags,
 				  xasprintf("volume:%s/%s:" SHORT_ID, ns, saved->volumes[j].name,
@@ -139,9 +146,8 @@ char **catalogue_unsaved(const struct saved_namespace *saved)
 
 	for (size_t i = 0; i < head->n_volumes; i++) {
 		const char *name = head->volumes[i].name;
-		const struct volume *volume = manifest ? manifest_volume(manifest, name) : NULL;
 
-		if (volume && !volume->backup)
+		if (head->volumes[i].unsaved)
 			strv_push_unique(&lines, xasprintf("volume %s is not in the backup: it has "
 							   "`backup: false`",
 							   name));
@@ -152,6 +158,9 @@ char **catalogue_unsaved(const struct saved_namespace *saved)
 	}
 	for (char **path = paths; path && *path; path++)
 		strv_push(&lines, xasprintf("host path %s is not in the backup", *path));
+	for (char **lack = saved->lacks; lack && *lack; lack++)
+		strv_push(&lines,
+			  xasprintf("%s is not in the backup: the cluster had lost it", *lack));
 	return lines;
 }
 

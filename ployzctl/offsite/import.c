@@ -87,67 +87,121 @@ struct arriving {
 	const struct secret *saved;
 	const struct secret *current; /* NULL: the cluster has never had it */
 	int64_t last;		      /* the highest number that is taken */
+	int64_t running;	      /* the version that the cluster's revision uses, or 0 */
+	const struct secret_version *stored; /* the last one that store_version() has written */
 };
 
-/* Sets *ret to the version's number in the cluster, or to 0 if it cannot be decrypted. */
-static int import_version(struct arriving *arriving, const struct secret_version *version,
-			  int64_t *ret)
+/* The version keeps its number if that is still free. */
+static int store_version(struct arriving *arriving, const struct secret_version *version,
+			 struct plain *plain)
 {
-	const struct importing *importing = arriving->importing;
 	const struct secret *saved = arriving->saved;
 	const struct secret_about about = { saved->ns, saved->name,
 					    MAX2(version->version, arriving->last + 1) };
 	_cleanup_(secret_set_freep) struct secret_set *set = codec_new(&secret_set_schema);
-	_cleanup_(plain_clear) struct plain plain = { .value = NULL };
 
-	plain_open(&plain, saved, version, importing->recovery->log_key);
-	*ret = plain.value ? find_equal(importing->ctl, arriving->current, version, &plain) : 0;
-	if (*ret || !plain.value)
-		return 0;
 	*set = (struct secret_set){ .ns = xstrdup(about.ns),
 				    .name = xstrdup(about.name),
 				    .version = about.version,
+				    .keep = arriving->running,
 				    .origin = saved->origin };
 	if (about.version == version->version)
 		set->sealed = xstrdup(version->sealed);
 	else
-		set->sealed = secret_seal(&about, plain.value, plain.size, &plain.key);
-	set->recipients = members_of(importing->snapshot, &plain, &set->n_recipients);
-	*ret = arriving->last = about.version;
-	if (arriving->current && arriving->current->n_versions)
-		terminal_line(stderr,
-			      "secret %s/%s gets the backup's value as version %lld, which later "
-			      "deploys use too",
-			      about.ns, about.name, (long long)about.version);
-	return ask(importing->ctl, SUBJECT_SECRET_SET, set, CHANGE_USEC);
+		set->sealed = secret_seal(&about, plain->value, plain->size, &plain->key);
+	set->recipients = members_of(arriving->importing->snapshot, plain, &set->n_recipients);
+	arriving->last = about.version;
+	arriving->stored = version;
+	return ask(arriving->importing->ctl, SUBJECT_SECRET_SET, set, CHANGE_USEC);
 }
 
-/* The last version is what the next deploy takes, unless the cluster has a later one. A reference
- * is negative once it has its new number. */
-static int import_secret(struct arriving *arriving, struct manifest *manifest)
+/* Gives the manifest's references to a version the number that its value has in the cluster. A
+ * reference is negative once it has that number. */
+static int import_used(struct arriving *arriving, const struct secret_version *version,
+		       struct manifest *manifest, bool may_store)
 {
-	const struct secret *saved = arriving->saved, *current = arriving->current;
+	const struct importing *importing = arriving->importing;
+	const struct secret *saved = arriving->saved;
+	_cleanup_(plain_clear) struct plain plain = { .value = NULL };
+	size_t count = 0;
+	_cleanup_free_ struct setting **users =
+		secrets_references(manifest, saved->name, version->version, &count);
+	int64_t number = 0;
 	int code = 0;
 
-	for (size_t i = 0; !code && i < saved->n_versions; i++) {
-		const bool ahead = current && current->n_versions && current->last >= saved->last;
-		size_t count = 0;
-		_cleanup_free_ struct setting **users = secrets_references(
-			manifest, saved->name, saved->versions[i].version, &count);
-		int64_t number = 0;
-
-		if (count || (i + 1 == saved->n_versions && !ahead))
-			code = import_version(arriving, &saved->versions[i], &number);
-		for (size_t j = 0; number && j < count; j++)
-			users[j]->version = -number;
+	if (count)
+		plain_open(&plain, saved, version, importing->recovery->log_key);
+	if (!plain.value)
+		return 0;
+	number = find_equal(importing->ctl, arriving->current, version, &plain);
+	if (!number && !may_store)
+		return session_refuse(
+			FAILURE_REFUSED,
+			"run `ployzctl secret seal`, and repeat the command as root on "
+			"a machine",
+			"cannot restore secret %s/%s: this context cannot decrypt its "
+			"last version, which must stay the last",
+			saved->ns, saved->name);
+	if (!number) {
+		code = store_version(arriving, version, &plain);
+		number = arriving->last;
 	}
+	for (size_t i = 0; i < count; i++)
+		users[i]->version = -number;
 	return code;
+}
+
+/* Returns the cluster's last version, or NULL if it has none that an operator has set: an
+ * interrupted restore may have stored only the version that the manifest uses. */
+static const struct secret_version *own_last(const struct arriving *arriving)
+{
+	const struct secret *saved = arriving->saved;
+	const struct secret_version *last =
+		arriving->current ? secret_version(arriving->current, 0) : NULL;
+
+	for (size_t i = 0; last && i + 1 < saved->n_versions; i++)
+		if (streq(saved->versions[i].sealed, last->sealed))
+			return NULL;
+	return last;
+}
+
+/* Later deploys take the last version. If the cluster has one, it stays the last, because the value
+ * in the backup may have been revoked. */
+static int import_secret(struct arriving *arriving, struct manifest *manifest)
+{
+	const struct importing *importing = arriving->importing;
+	const struct secret *saved = arriving->saved;
+	const struct secret_version *own = own_last(arriving);
+	const struct secret_version *last = own ?: secret_version(saved, 0);
+	_cleanup_(plain_clear) struct plain plain = { .value = NULL };
+	int code = 0;
+
+	plain_open(&plain, saved, last,
+		   own ? importing->ctl->context.key : importing->recovery->log_key);
+	for (size_t i = 0; !code && i < saved->n_versions; i++)
+		code = import_used(arriving, &saved->versions[i], manifest, !own || plain.value);
+	if (code || !plain.value || arriving->stored == last || (own && !arriving->stored))
+		return code;
+	return store_version(arriving, last, &plain);
+}
+
+/* Returns the manifest of the cluster's revision, or NULL. The caller owns the release. */
+static struct release *running_release(const struct importing *importing, const char *ns)
+{
+	const struct snapshot_head *at = snapshot_head(importing->snapshot, ns);
+	struct release *release = NULL;
+
+	if (at && at->head->n_services)
+		await_entry(importing->ctl, STREAM_MANIFESTS, NULL, (uint64_t)at->head->release,
+			    &release_schema, (void *)&release, NULL);
+	return release;
 }
 
 int import_secrets(const struct importing *importing, const char *ns, struct manifest *manifest)
 {
 	_cleanup_(secrets_clear) struct secrets saved = { 0 }, current = { 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(release_freep) struct release *running = running_release(importing, ns);
 	int code = 0;
 
 	read_saved(importing->catalogue, ns, &saved);
@@ -155,7 +209,14 @@ int import_secrets(const struct importing *importing, const char *ns, struct man
 		return await_report(importing->ctl, &failure);
 	for (size_t i = 0; !code && i < saved.count; i++) {
 		const struct secret *own = secrets_find(&current, ns, saved.items[i]->name);
-		struct arriving arriving = { importing, saved.items[i], own, own ? own->last : 0 };
+		struct arriving arriving = {
+			.importing = importing,
+			.saved = saved.items[i],
+			.current = own,
+			.last = own ? own->last : 0,
+			.running = running ? secret_pinned(running->manifest, saved.items[i]->name)
+					   : 0,
+		};
 
 		code = import_secret(&arriving, manifest);
 	}

@@ -175,9 +175,9 @@ static void map_machines(const struct layout *layout, struct revival *revival,
 
 static void note_dropped(struct revival *revival, const struct service *service, const char *key)
 {
-	strv_push(&revival->notes,
-		  xasprintf("service %s loses the %s of its placement: no machine has them",
-			    service->name, key));
+	strv_push(&revival->notes, xasprintf("service %s loses the %s of its placement: no active "
+					     "machine that answers has them",
+					     service->name, key));
 }
 
 /* Each key stays if a machine satisfies it together with those that have stayed before it. */

@@ -119,6 +119,10 @@ struct shelved {
 	/* Every namespace of that time is in one of these three. `failed` also has those that have
 	 * lost a part since. */
 	char **saved, **failed, **skipped;
+	char **damaged;		  /* those of `failed` that have lost a part */
+	char **flawed;		  /* those of `saved` that lack a secret or an image */
+	char **bare, **branches;  /* those of `saved` without services, and with a lineage */
+	bool foreign;		  /* see shelf_disown() */
 	char **volumes, **images; /* NAMESPACE/NAME of each part */
 	char **parts;		  /* their snapshots */
 };
@@ -136,10 +140,18 @@ int shelf_parse(const json_t *snapshots, struct shelf *ret);
 /* Adds a backup as the newest, from the tags of its catalogue. All its parts exist. */
 void shelf_add(struct shelf *shelf, const char *snapshot, char *const *tags);
 void shelf_clear(struct shelf *shelf);
+/* Marks the backups that other clusters have written since the first one of this store. Those from
+ * before it are the predecessor's, and count as its own. */
+void shelf_disown(struct shelf *shelf, const char *store);
 bool shelved_is_complete(const struct shelved *backup);
-/* Returns the newest backup that began at `at_s` or before, and that has saved `ns` unless that is
- * NULL. One in a newer format may have any namespace. Returns NULL if there is none. */
+/* Returns the newest backup that is not foreign, began at `at_s` or before, and has saved `ns`
+ * unless that is NULL. One in a newer format may have any namespace. Returns NULL if there is none.
+ */
 const struct shelved *shelf_find(const struct shelf *shelf, const char *ns, int64_t at_s);
+/* Returns the newest backup that shelf_find() passes over because it has lost a part of `ns`. */
+const struct shelved *shelf_find_damaged(const struct shelf *shelf, const char *ns, int64_t at_s);
+/* Like shelf_find(), for a backup in which `ns` has services. */
+const struct shelved *shelf_find_serving(const struct shelf *shelf, const char *ns, int64_t at_s);
 /* Returns the namespaces that existed at the time of the backup, sorted. The caller owns them. */
 char **shelved_namespaces(const struct shelved *backup);
 bool shelf_has_store(const struct shelf *shelf, const char *store);
@@ -155,7 +167,7 @@ struct keep {
 int retention_parse(const char *text, struct keep *ret, struct failure *failure);
 /* Returns the snapshots to forget, which the caller owns, for a shelf whose newest backup is that
  * of the running command. *ret_backups is the number of backups among them. */
-char **retention_decide(const struct shelf *shelf, const struct keep *keep, size_t *ret_backups);
+char **retention_decide(struct shelf *shelf, const struct keep *keep, size_t *ret_backups);
 
 /* --- catalogue.c */
 
@@ -173,6 +185,8 @@ struct saved_namespace {
 	char *taken;		 /* the instant of its volumes; RFC 3339 */
 	struct part *volumes, *images;
 	size_t n_volumes, n_images;
+	char **lacks; /* what its services need, and the cluster no longer had; as in `secret KEY`
+		       */
 };
 struct catalogue {
 	int64_t format, number, began_s;
@@ -225,6 +239,9 @@ int transfer_get(const struct repository *repository, const struct part *part,
 		 enum pump_direction direction, struct retrieval *ret, struct failure *failure);
 /* After the pump has read to the end: checks that it has got the part. */
 int transfer_check(struct retrieval *retrieval, struct failure *failure);
+/* Reads the part to its end, and checks it. */
+int transfer_verify(const struct repository *repository, const struct part *part,
+		    struct failure *failure);
 void transfer_clear(struct retrieval *retrieval);
 
 /* --- turn.c: the right to change the repository, which one command has at a time */
@@ -343,6 +360,7 @@ int verb_offsite_verify(struct ployzctl *ctl, const struct command *command);
 
 struct backup_source {
 	struct recovery *recovery;
+	struct backup_origin *origin; /* NULL: there is no session */
 	struct repository repository;
 	struct shelf shelf;
 	int64_t at_s;

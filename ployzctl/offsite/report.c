@@ -132,7 +132,10 @@ void report_paused(struct ployzctl *ctl, const struct catalogue *whole,
 	_cleanup_(timetable_clear) struct timetable current = { 0 };
 	_cleanup_(strv_freep) char **active = NULL, **paused = NULL;
 	_cleanup_free_ char *list = NULL;
+	bool unfinished = false;
 
+	for (size_t i = 0; i < count; i++)
+		unfinished |= !revivals[i].done;
 	if (whole)
 		add_active(whole, NULL, &active);
 	for (size_t i = 0; i < count; i++)
@@ -150,11 +153,13 @@ void report_paused(struct ployzctl *ctl, const struct catalogue *whole,
 	}
 	list = strv_join(paused, " ");
 	if (paused)
-		terminal_line(
-			ctl->options.json ? stderr : stdout,
-			"the schedules are paused; unless this is a drill, run `ployzctl schedule "
-			"resume %s`",
-			list);
+		terminal_line(ctl->options.json ? stderr : stdout,
+			      "the schedules are paused; unless this is a drill, %srun `ployzctl "
+			      "schedule resume %s`",
+			      unfinished ? "finish the restore first, because later backups lack "
+					   "what it has left; then "
+					 : "",
+			      list);
 }
 
 static void print_omitted(const char *kind, char *const *names)

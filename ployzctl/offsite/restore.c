@@ -32,7 +32,6 @@ struct recovering {
 	struct ployzctl *ctl;
 	const struct restore_options *options;
 	const char *only; /* NULL: the whole cluster */
-	struct backup_origin *origin;
 	struct backup_source source;
 	const struct catalogue *newest; /* of those that are used */
 	struct inventory inventory;
@@ -64,7 +63,6 @@ static void recovering_clear(struct recovering *recovering)
 	layout_clear(&recovering->layout);
 	inventory_clear(&recovering->inventory);
 	source_clear(&recovering->source);
-	backup_origin_free(recovering->origin);
 }
 
 static struct importing importing_of(const struct recovering *recovering,
@@ -110,6 +108,25 @@ static int take_options(struct recovering *recovering)
 
 /* --- which backups are used */
 
+/* Adds to the plan why the backup may not be the one that the operator expects. */
+static void note_choice(const struct backup_source *source, struct revival *revival)
+{
+	const char *ns = revival->saved->head->ns;
+	const struct shelved *newest = shelf_find(&source->shelf, NULL, source->at_s);
+	const struct shelved *serving = shelf_find_serving(&source->shelf, ns, source->at_s);
+	_cleanup_free_ char *time = serving ? offsite_time(serving->began_s) : NULL;
+
+	if (strv_contains(newest->failed, ns))
+		strv_push(&revival->notes,
+			  xasprintf("backup %lld is newer, but lacks this namespace",
+				    (long long)newest->number));
+	if (serving && !revival->saved->release)
+		strv_push(&revival->notes,
+			  xasprintf("this backup has no services; for the last one that has, add "
+				    "--at %s",
+				    time));
+}
+
 static void add_revival(struct recovering *recovering, const struct catalogue *catalogue,
 			const char *ns)
 {
@@ -134,6 +151,7 @@ static void add_revival(struct recovering *recovering, const struct catalogue *c
 	at = snapshot_head(recovering->inventory.snapshot, revival->ns);
 	revival->head = at ? at->head : NULL;
 	revival->sequence = lookup_sequence(&recovering->inventory, revival->ns);
+	note_choice(&recovering->source, revival);
 }
 
 /* A namespace can claim a path on a host only after the owner of that host has granted it. */
@@ -185,11 +203,28 @@ static int select_backups(struct recovering *recovering, struct failure *failure
 
 /* --- what may be replaced */
 
+static int refuse_other_backup(const struct recovering *recovering, const struct head *head)
+{
+	const struct shelf *shelf = &recovering->source.shelf;
+	_cleanup_free_ char *time = NULL, *hint = NULL;
+
+	for (size_t i = 0; !time && i < shelf->count; i++)
+		if (streq(shelf->backups[i].id, head->restored))
+			time = offsite_time(shelf->backups[i].began_s);
+	hint = xasprintf("to replace its data, name the namespace in the command%s%s",
+			 time ? "; to continue that restore, use --at " : "", time ?: "");
+	return session_refuse(FAILURE_REFUSED, hint,
+			      "cannot restore the whole cluster: namespace %s is already restored "
+			      "from another backup",
+			      head->ns);
+}
+
 /* Every namespace of the cluster must be from an earlier attempt. */
 static int check_whole(struct recovering *recovering)
 {
 	const struct snapshot *snapshot = recovering->inventory.snapshot;
-	const bool in_use = shelf_has_store(&recovering->source.shelf, recovering->origin->store);
+	const bool in_use =
+		shelf_has_store(&recovering->source.shelf, recovering->source.origin->store);
 
 	for (size_t i = 0; i < snapshot->n_heads; i++) {
 		const struct head *head = snapshot->heads[i].head;
@@ -204,6 +239,8 @@ static int check_whole(struct recovering *recovering)
 				revival = &recovering->revivals[j];
 		if (revival)
 			revival->done = head->restored && head->n_services && !in_use;
+		if (revival && revival->done && !streq(head->restored, revival->catalogue->id))
+			return refuse_other_backup(recovering, head);
 		if (revival && !revival->done)
 			code = revive_is_unused(recovering->ctl, &recovering->inventory, head, NULL,
 						&unused);
@@ -229,7 +266,7 @@ static int check_namesake(const struct recovering *recovering, const struct revi
 	int code = 0;
 
 	if (!revival->head || head_is_empty(revival->head) ||
-	    streq(revival->catalogue->store, recovering->origin->store))
+	    streq(revival->catalogue->store, recovering->source.origin->store))
 		return 0;
 	code = revive_is_unused(recovering->ctl, &recovering->inventory, revival->head, NULL,
 				&unused);
@@ -306,9 +343,6 @@ static int plan(struct recovering *recovering)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int code = 0;
 
-	if (await_answer(ctl, SUBJECT_BACKUP_ORIGIN, NULL, REQUEST_USEC, &recovering->origin,
-			 &failure) < 0)
-		return await_report(ctl, &failure);
 	code = source_open(ctl, options->from, options->at, &recovering->source)
 		       ?: lookup_copies(ctl, options->as ?: recovering->only, NULL, INVENTORY_SIZES,
 					&recovering->inventory);

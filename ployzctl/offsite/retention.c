@@ -44,8 +44,8 @@ int retention_parse(const char *text, struct keep *ret, struct failure *failure)
 
 struct decision {
 	const struct shelf *shelf;
+	const struct keep *keep;
 	bool *kept;
-	bool *foreign; /* another cluster has written it since this one began */
 };
 
 /* Returns the number of the period in which a backup began. Periods are in UTC, and a week begins
@@ -73,37 +73,69 @@ static int64_t bucket_of(const struct shelf *shelf, size_t index, enum keep_peri
 	return (int64_t)index;
 }
 
-/* Keeps the newest backup of each of the last `count` periods that have one. A NULL `ns` selects
- * the complete backups. */
-static void keep_series(const struct decision *decision, const char *ns, enum keep_period period,
-			int64_t count)
+/* The backups to which the rules are applied together. */
+struct series {
+	const char *ns; /* NULL: the complete backups */
+	bool flawless;	/* only those that have every secret and image of the namespace */
+};
+
+static bool is_in_series(const struct shelved *backup, struct series series)
 {
-	int64_t last = -1;
+	if (backup->foreign)
+		return false;
+	if (!series.ns)
+		return shelved_is_complete(backup);
+	return strv_contains(backup->saved, series.ns) &&
+	       !(series.flawless && strv_contains(backup->flawed, series.ns));
+}
 
-	for (size_t i = 0; count > 0 && i < decision->shelf->count; i++) {
-		const struct shelved *backup = &decision->shelf->backups[i];
-		const int64_t bucket = bucket_of(decision->shelf, i, period);
+/* For each rule, keeps the newest backup of each of its last periods that have one. */
+static void keep_series(const struct decision *decision, struct series series)
+{
+	for (enum keep_period period = KEEP_LAST; period <= KEEP_YEARLY; period++) {
+		int64_t count = decision->keep->counts[period], last = -1;
 
-		if (decision->foreign[i] || bucket == last ||
-		    !(ns ? strv_contains(backup->saved, ns) : shelved_is_complete(backup)))
-			continue;
-		last = bucket;
-		decision->kept[i] = true;
-		count--;
+		for (size_t i = 0; count > 0 && i < decision->shelf->count; i++) {
+			const int64_t bucket = bucket_of(decision->shelf, i, period);
+
+			if (bucket == last || !is_in_series(&decision->shelf->backups[i], series))
+				continue;
+			last = bucket;
+			decision->kept[i] = true;
+			count--;
+		}
 	}
 }
 
-/* The backups from before a restore belong to the series of the restored cluster. */
-static void find_foreign(const struct decision *decision)
+/* Returns whether a rule would reach back to this backup if each of its periods had one. */
+static bool is_in_reach(const struct decision *decision, size_t index)
 {
-	const struct shelf *shelf = decision->shelf;
-	bool begun = false;
+	for (enum keep_period period = KEEP_LAST; period <= KEEP_YEARLY; period++) {
+		const int64_t periods = llabs(bucket_of(decision->shelf, 0, period) -
+					      bucket_of(decision->shelf, index, period));
 
-	for (size_t i = shelf->count; i-- > 0;) {
-		const bool own = streq(shelf->backups[i].store, shelf->backups[0].store);
+		if (periods < decision->keep->counts[period])
+			return true;
+	}
+	return false;
+}
 
-		begun |= own;
-		decision->foreign[i] = begun && !own;
+/* A removed namespace has no series, but keeps its last backup. Previews come and go, and would
+ * keep every night's, so a branch keeps only one that was made for it alone. */
+static void keep_removed(const struct decision *decision)
+{
+	_cleanup_(strv_freep) char **seen = shelved_namespaces(&decision->shelf->backups[0]);
+
+	for (size_t i = 1; i < decision->shelf->count; i++) {
+		const struct shelved *backup = &decision->shelf->backups[i];
+
+		for (char **ns = backup->saved; !backup->foreign && ns && *ns; ns++) {
+			if (strv_contains(seen, *ns) ||
+			    (strv_contains(backup->branches, *ns) && !backup->skipped))
+				continue;
+			strv_push(&seen, xstrdup(*ns));
+			decision->kept[i] |= is_in_reach(decision, i);
+		}
 	}
 }
 
@@ -114,11 +146,10 @@ static bool is_recent(const struct shelf *shelf, size_t index, const struct keep
 	       llabs(shelf->backups[0].began_s - shelf->backups[index].began_s) < DAY_S;
 }
 
-char **retention_decide(const struct shelf *shelf, const struct keep *keep, size_t *ret_backups)
+char **retention_decide(struct shelf *shelf, const struct keep *keep, size_t *ret_backups)
 {
 	_cleanup_free_ bool *kept = xcalloc(shelf->count, sizeof(*kept));
-	_cleanup_free_ bool *foreign = xcalloc(shelf->count, sizeof(*foreign));
-	const struct decision decision = { shelf, kept, foreign };
+	const struct decision decision = { shelf, keep, kept };
 	const struct shelved *newest = &shelf->backups[0];
 	_cleanup_(strv_freep) char **namespaces = shelved_namespaces(newest);
 	char **doomed = NULL;
@@ -127,16 +158,17 @@ char **retention_decide(const struct shelf *shelf, const struct keep *keep, size
 	*ret_backups = 0;
 	if (keep->all)
 		return NULL;
-	find_foreign(&decision);
-	for (enum keep_period period = KEEP_LAST; period <= KEEP_YEARLY; period++) {
-		keep_series(&decision, NULL, period, keep->counts[period]);
-		for (char **ns = namespaces; ns && *ns; ns++)
-			keep_series(&decision, *ns, period, keep->counts[period]);
+	shelf_disown(shelf, newest->store);
+	keep_series(&decision, (struct series){ .ns = NULL });
+	for (char **ns = namespaces; ns && *ns; ns++) {
+		keep_series(&decision, (struct series){ .ns = *ns });
+		keep_series(&decision, (struct series){ .ns = *ns, .flawless = true });
 	}
+	keep_removed(&decision);
 	for (size_t i = 1; i < shelf->count; i++) {
 		const struct shelved *backup = &shelf->backups[i];
 
-		if (kept[i] || foreign[i] || backup->format > OFFSITE_FORMAT ||
+		if (kept[i] || backup->foreign || backup->format > OFFSITE_FORMAT ||
 		    is_recent(shelf, i, keep))
 			continue;
 		++*ret_backups;

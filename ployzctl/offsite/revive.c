@@ -150,11 +150,11 @@ static void discard(struct ployzctl *ctl, const struct revival *revival)
 		deletion_run(&deletion);
 }
 
-/* If the repository answers, the part itself is the cause. */
+/* The part itself is the cause if the repository answers, and a second reading fails too. */
 static int report_unreadable(const struct repository *repository, const struct revival *revival,
 			     const char *kind, struct retrieval *retrieval)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT, again = FAILURE_INIT;
 	_cleanup_(shelf_clear) struct shelf shelf = { 0 };
 	_cleanup_free_ char *before = offsite_time(revival->catalogue->began_s - 1);
 	_cleanup_free_ char *hint = xasprintf(
@@ -164,7 +164,9 @@ static int report_unreadable(const struct repository *repository, const struct r
 	if (transfer_check(retrieval, &failure) == 0 || !failure_is_set(&failure))
 		return 0;
 	damaged = !WIFSIGNALED(retrieval->restic.status) &&
-		  catalogue_list(repository, &shelf, NULL) == 0;
+		  catalogue_list(repository, &shelf, NULL) == 0 &&
+		  transfer_verify(repository, retrieval->part, &again) < 0 &&
+		  !repository->ctl->ended;
 	if (damaged)
 		discard(repository->ctl, revival);
 	return session_refuse(FAILURE_FAILED, damaged ? hint : failure.hint,
@@ -267,7 +269,8 @@ static int send_image(const struct repository *repository, const struct revival 
 		retrieval.restic.status = producer.status;
 	}
 	if (r < 0 && producer.status != 0)
-		return report_unreadable(repository, revival, "image", &retrieval);
+		return report_unreadable(repository, revival, "image", &retrieval)
+			       ?: await_report(ctl, &failure);
 	return r < 0 ? await_report(ctl, &failure) : r;
 }
 
@@ -355,6 +358,7 @@ int revive_services(struct ployzctl *ctl, struct revival *revival)
 			  .manifest = revival->manifest,
 			  .digests = &revival->digests,
 			  .references = &revival->references,
+			  .backup = revival->catalogue->id,
 			  .approved = true,
 			  .plan_seq = revival->sequence },
 	};

@@ -38,11 +38,8 @@ static void choose_volumes(struct work *work)
 	strv_free(steal(work->volumes));
 	for (size_t i = 0; i < saved->head->n_volumes; i++) {
 		const struct head_volume *record = &saved->head->volumes[i];
-		const struct volume *volume =
-			saved->release ? manifest_volume(saved->release->manifest, record->name)
-				       : NULL;
 
-		if (record->mode != VOLUME_SHARED && (!volume || volume->backup))
+		if (record->mode != VOLUME_SHARED && !record->unsaved)
 			strv_push_unique(&work->volumes, xstrdup(record->name));
 	}
 }
@@ -294,11 +291,7 @@ static int save_image(struct work *work, const struct head_service *service,
 		return offsite_cannot(r, failure, "back up the image of service %s/%s", work->ns,
 				      service->name);
 	if (r > 0) {
-		terminal_line(
-			stderr,
-			"warning: the image of service %s/%s is not in the backup: no machine "
-			"has it",
-			work->ns, service->name);
+		strv_push(&saved->lacks, xasprintf("the image of service %s", service->name));
 		return 0;
 	}
 	strv_push_unique(&work->saving->uploaded, xstrdup(part->snapshot));

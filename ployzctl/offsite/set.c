@@ -46,6 +46,7 @@ struct setup {
 	struct recovery *filed; /* what that file has; NULL: it does not exist */
 	bool new_password;	/* it was made here, so it opens no existing repository */
 	struct repository repository;
+	bool opened; /* the repository exists, and the file has its password */
 };
 
 static void setup_clear(struct setup *setup)
@@ -435,7 +436,8 @@ static int add_schedule(struct setup *setup, struct failure *failure)
 	return r;
 }
 
-static int store(struct setup *setup)
+/* Nothing is written while a backup runs, since the test removes a snapshot. */
+static int configure(struct setup *setup)
 {
 	struct ployzctl *ctl = setup->ctl;
 	_cleanup_(turn_clear) struct turn turn = { NULL };
@@ -444,7 +446,11 @@ static int store(struct setup *setup)
 
 	if (turn_take(ctl, &turn, &failure) < 0)
 		return await_report(ctl, &failure);
-	code = settings_store(ctl, setup->wanted);
+	code = open_or_create(setup);
+	setup->opened = !code;
+	code = code ?: test(setup) ?: settings_store(ctl, setup->wanted);
+	if (ctl->ended)
+		return code ?: await_report(ctl, NULL);
 	if (!code)
 		turn_use_repository(&turn, setup->wanted->recovery->repository);
 	if (turn_release(&turn, &failure) < 0 || (!code && add_schedule(setup, &failure) < 0))
@@ -505,15 +511,12 @@ int verb_offsite_set(struct ployzctl *ctl, const struct command *command)
 	if (code)
 		return code;
 	complete(&setup);
-	code = open_or_create(&setup);
-	if (code)
-		return code;
-	code = test(&setup) ?: store(&setup);
-	if (code)
+	code = configure(&setup);
+	if (code && setup.opened)
 		terminal_line(stderr,
 			      "keep %s for the next attempt: it has the repository's password",
 			      setup.path);
-	else
+	if (!code)
 		print_result(&setup);
 	return code;
 }

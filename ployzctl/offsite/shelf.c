@@ -18,6 +18,16 @@ static const char *text_in(char *const *tags, const char *key)
 	return "";
 }
 
+static char **values_in(char *const *tags, const char *key)
+{
+	char **values = NULL;
+
+	for (; tags && *tags; tags++)
+		if (value_of(*tags, key))
+			strv_push(&values, xstrdup(value_of(*tags, key)));
+	return values;
+}
+
 static int64_t number_in(char *const *tags, const char *key)
 {
 	int64_t number = 0;
@@ -45,6 +55,7 @@ static void take_part(struct shelved *backup, char ***names, const char *value,
 
 	if (!colon || (existing && !map_get(existing, colon + 1))) {
 		strv_push_unique(&backup->failed, xstrndup(value, strcspn(value, "/")));
+		strv_push_unique(&backup->damaged, xstrndup(value, strcspn(value, "/")));
 		return;
 	}
 	strv_push(names, xstrndup(value, (size_t)(colon - value)));
@@ -61,17 +72,18 @@ static struct shelved shelved_of(const char *snapshot, char *const *tags,
 				  .id = xstrdup(text_in(tags, "backup")),
 				  .store = xstrdup(text_in(tags, "store")),
 				  .cluster = xstrdup(text_in(tags, "cluster")),
-				  .snapshot = xstrdup(snapshot) };
+				  .snapshot = xstrdup(snapshot),
+				  .failed = values_in(tags, "failed"),
+				  .skipped = values_in(tags, "skipped"),
+				  .flawed = values_in(tags, "flawed"),
+				  .bare = values_in(tags, "bare"),
+				  .branches = values_in(tags, "branch") };
 
 	for (char *const *tag = tags; *tag; tag++)
 		if (value_of(*tag, "volume"))
 			take_part(&backup, &backup.volumes, value_of(*tag, "volume"), existing);
 		else if (value_of(*tag, "image"))
 			take_part(&backup, &backup.images, value_of(*tag, "image"), existing);
-		else if (value_of(*tag, "failed"))
-			strv_push_unique(&backup.failed, xstrdup(value_of(*tag, "failed")));
-		else if (value_of(*tag, "skipped"))
-			strv_push(&backup.skipped, xstrdup(value_of(*tag, "skipped")));
 	for (char *const *tag = tags; *tag; tag++)
 		if (value_of(*tag, "saved") &&
 		    !strv_contains(backup.failed, value_of(*tag, "saved")))
@@ -163,6 +175,10 @@ void shelf_clear(struct shelf *shelf)
 		strv_free(backup->saved);
 		strv_free(backup->failed);
 		strv_free(backup->skipped);
+		strv_free(backup->damaged);
+		strv_free(backup->flawed);
+		strv_free(backup->bare);
+		strv_free(backup->branches);
 		strv_free(backup->volumes);
 		strv_free(backup->images);
 		strv_free(backup->parts);
@@ -176,9 +192,26 @@ void shelf_clear(struct shelf *shelf)
 	*shelf = (struct shelf){ 0 };
 }
 
+void shelf_disown(struct shelf *shelf, const char *store)
+{
+	bool begun = false;
+
+	for (size_t i = shelf->count; i-- > 0;) {
+		const bool own = streq(shelf->backups[i].store, store);
+
+		begun |= own;
+		shelf->backups[i].foreign = begun && !own;
+	}
+}
+
 bool shelved_is_complete(const struct shelved *backup)
 {
-	return !backup->failed && !backup->skipped;
+	return !backup->failed && !backup->skipped && !backup->flawed;
+}
+
+static bool is_eligible(const struct shelved *backup, int64_t at_s)
+{
+	return !backup->foreign && backup->began_s <= at_s;
 }
 
 const struct shelved *shelf_find(const struct shelf *shelf, const char *ns, int64_t at_s)
@@ -186,8 +219,31 @@ const struct shelved *shelf_find(const struct shelf *shelf, const char *ns, int6
 	for (size_t i = 0; i < shelf->count; i++) {
 		const struct shelved *backup = &shelf->backups[i];
 
-		if (backup->began_s <= at_s &&
+		if (is_eligible(backup, at_s) &&
 		    (!ns || backup->format > OFFSITE_FORMAT || strv_contains(backup->saved, ns)))
+			return backup;
+	}
+	return NULL;
+}
+
+const struct shelved *shelf_find_damaged(const struct shelf *shelf, const char *ns, int64_t at_s)
+{
+	const struct shelved *found = shelf_find(shelf, ns, at_s);
+
+	for (size_t i = 0; i < shelf->count && &shelf->backups[i] != found; i++)
+		if (is_eligible(&shelf->backups[i], at_s) &&
+		    strv_contains(shelf->backups[i].damaged, ns))
+			return &shelf->backups[i];
+	return NULL;
+}
+
+const struct shelved *shelf_find_serving(const struct shelf *shelf, const char *ns, int64_t at_s)
+{
+	for (size_t i = 0; i < shelf->count; i++) {
+		const struct shelved *backup = &shelf->backups[i];
+
+		if (is_eligible(backup, at_s) && strv_contains(backup->saved, ns) &&
+		    !strv_contains(backup->bare, ns))
 			return backup;
 	}
 	return NULL;

@@ -34,6 +34,13 @@ int source_open(struct ployzctl *ctl, const char *from, const char *at, struct b
 	if (repository_open(ctl, ret->recovery, &ret->repository, &failure) < 0 ||
 	    catalogue_list(&ret->repository, &ret->shelf, &failure) < 0)
 		return await_report(ctl, &failure);
+	if (!ctl->bus)
+		return 0;
+	if (await_answer(ctl, SUBJECT_BACKUP_ORIGIN, NULL, REQUEST_USEC, &ret->origin, &failure) <
+	    0)
+		return await_report(ctl, &failure);
+	assert(ret->origin);
+	shelf_disown(&ret->shelf, ret->origin->store);
 	return 0;
 }
 
@@ -97,6 +104,7 @@ void source_clear(struct backup_source *source)
 	shelf_clear(&source->shelf);
 	repository_close(&source->repository);
 	recovery_free(source->recovery);
+	backup_origin_free(source->origin);
 }
 
 int source_connect(struct ployzctl *ctl, const char *from)

@@ -214,6 +214,17 @@ int transfer_check(struct retrieval *retrieval, struct failure *failure)
 			   "its digest differs from the one that was taken for the backup");
 }
 
+int transfer_verify(const struct repository *repository, const struct part *part,
+		    struct failure *failure)
+{
+	_cleanup_(transfer_clear) struct retrieval retrieval = { NULL };
+	int r = transfer_get(repository, part, PUMP_MEASURE, &retrieval, failure);
+
+	if (r == 0)
+		r = pump_run(repository->ctl, NULL, &retrieval.pump, failure);
+	return *retrieval.pump.sum->digest ? transfer_check(&retrieval, failure) : r;
+}
+
 void transfer_clear(struct retrieval *retrieval)
 {
 	if (!retrieval->part)

@@ -15,17 +15,6 @@ static const struct config_row rows[] = {
 };
 const struct verb_options options_offsite_verify = { rows, sizeof(struct verify_options), NULL };
 
-static int read_part(const struct repository *repository, const struct part *part,
-		     struct failure *failure)
-{
-	_cleanup_(transfer_clear) struct retrieval retrieval = { NULL };
-	int r = transfer_get(repository, part, PUMP_MEASURE, &retrieval, failure);
-
-	if (r == 0)
-		r = pump_run(repository->ctl, NULL, &retrieval.pump, failure);
-	return *retrieval.pump.sum->digest ? transfer_check(&retrieval, failure) : r;
-}
-
 /* A retention may move the packs under a reader, so a part gets a second attempt. */
 static bool verify_part(const struct repository *repository, const char *ns, const char *kind,
 			const struct part *part)
@@ -34,7 +23,7 @@ static bool verify_part(const struct repository *repository, const char *ns, con
 
 	for (int attempt = 0; attempt < 2 && !repository->ctl->ended; attempt++) {
 		failure_clear(&failure);
-		if (read_part(repository, part, &failure) == 0)
+		if (transfer_verify(repository, part, &failure) == 0)
 			return true;
 	}
 	if (failure_is_set(&failure))
@@ -42,6 +31,27 @@ static bool verify_part(const struct repository *repository, const char *ns, con
 			       "cannot verify %s %s of namespace %s: %s", kind, part->name, ns,
 			       failure.message);
 	return false;
+}
+
+/* Returns whether a restore would get the last backup that was made, and all that it needs. */
+static bool verify_whole(const struct backup_source *source, const struct saved_namespace *saved)
+{
+	const char *ns = saved->head->ns;
+	const struct shelved *damaged = shelf_find_damaged(&source->shelf, ns, source->at_s);
+	_cleanup_free_ char *lacks = strv_join(saved->lacks, ", ");
+
+	if (damaged)
+		session_refuse(FAILURE_FAILED,
+			       "find out what has removed it, and run `ployzctl offsite backup`",
+			       "cannot verify backup %lld of namespace %s: one of its snapshots is "
+			       "no longer in the repository",
+			       (long long)damaged->number, ns);
+	if (saved->lacks)
+		session_refuse(
+			FAILURE_FAILED,
+			"provide that, deploy the namespace, and run `ployzctl offsite backup`",
+			"cannot verify namespace %s: its backup lacks %s", ns, lacks);
+	return !damaged && !saved->lacks;
 }
 
 /* Returns the exit code. */
@@ -74,7 +84,7 @@ static int verify_namespace(struct backup_source *source, const char *ns)
 		terminal_line(stdout, "namespace %s: backup %lld of %s %s (%s)", ns,
 			      (long long)catalogue->number, time,
 			      intact ? "is intact" : "cannot be read back", size);
-	return intact ? EXIT_DONE : EXIT_NO;
+	return verify_whole(source, saved) && intact ? EXIT_DONE : EXIT_NO;
 }
 
 int verb_offsite_verify(struct ployzctl *ctl, const struct command *command)

@@ -525,7 +525,7 @@ static void pre_deploy(void)
 /* --- the restore of an off-site backup */
 
 #define SAVED ",'pre_deploy':{'command':['x']}"
-#define PINNED ",'digests':{'web':'sha256:ok:1'},'references':{'web':'ok@sha256:r'}"
+#define PINNED ",'digests':{'web':'sha256:ok:1'},'references':{'web':'ok@sha256:r'},'backup':'b1'"
 
 static const struct recovery_row {
 	const char *name, *subject, *more;
@@ -560,7 +560,7 @@ static void recovery(void)
 	is_int(has(&requests, "agentd.run"), !wanted->restores, "only a deploy runs pre_deploy");
 	is_int(has(&requests, "\"reference\":\"ok@sha256:r\""), wanted->restores,
 	       "only a restore pulls the image by the backup's reference");
-	is_int(strstr(last(intent, HEAD), "\"restored\":true") != NULL, wanted->restores,
+	is_int(strstr(last(intent, HEAD), "\"restored\":\"b1\"") != NULL, wanted->restores,
 	       "the head records a restore");
 }
 

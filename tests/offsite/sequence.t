@@ -195,6 +195,7 @@ append shop.test new
 succeeds offsite restore --from "$recovery" --yes
 said 'already restored'
 has_lines shop.test 'a b new'
+is_refused 6 'already restored from another backup' offsite restore --from "$recovery" --at "$(time_of 2)" --yes
 is_refused 6 'backups of another cluster.*schedule resume offsite' offsite backup
 succeeds schedule resume nightly offsite shop/report
 succeeds schedule run offsite
@@ -202,5 +203,39 @@ said 'backup 5 of'
 succeeds restart shop
 has_lines shop.test 'a b new'
 case_result 'a repeated restore changes nothing, and the backups continue only after the resumption' "$work/out"
+
+# --- what is gone from the cluster or from the repository
+
+succeeds secret rm shop/token --yes
+ctl offsite backup >"$work/out" 2>&1 && wrong 'a backup without a secret succeeds'
+said 'has the data of namespace shop, but lacks secret token'
+succeeds offsite ls
+said 'incomplete, lacks a secret or an image of shop'
+ctl offsite verify >"$work/out" 2>&1 && wrong 'verify succeeds without a secret'
+said 'its backup lacks secret token'
+case_result 'a backup that lacks a secret of its services is not good' "$work/out"
+
+echo third-token | ctl secret set shop/token >/dev/null
+succeeds offsite restore shop --at "$(time_of 5)" --yes
+has_token shop second-token
+succeeds deploy -f "$work/shop.yaml"
+has_token shop third-token
+case_result 'a restore gives a revoked secret to its own revision, and to no later deploy' "$work/out"
+
+succeeds offsite backup
+succeeds ns rm shop --yes
+succeeds offsite backup
+said 'has shop \(2 volumes\)'
+succeeds offsite restore shop --dry-run
+said "this backup has no services; for the last one that has, add --at $(time_of 7)"
+case_result 'a volume stays opted out without its manifest, and a plan names the last backup with services' "$work/out"
+
+by_hand forget "$(by_hand dump --tag catalogue latest /catalogue.json | jq -r '.namespaces[0].volumes[0].snapshot')" >/dev/null
+ctl offsite verify >"$work/out" 2>&1 && wrong 'verify succeeds without a snapshot'
+said 'cannot verify backup 8 of namespace shop'
+succeeds offsite restore shop --yes
+said 'backup 8 is newer, but lacks this namespace'
+has_lines shop.test 'a b new'
+case_result 'verify reports a snapshot that is gone, and a restore says that it uses an earlier backup' "$work/out"
 
 done_testing

@@ -47,7 +47,7 @@ static bool forget(const char *prefix)
 	return false;
 }
 
-static void add_namespace(struct catalogue *catalogue, char name, bool loses_part)
+static void add_namespace(struct catalogue *catalogue, char name, char outcome)
 {
 	struct saved_namespace *saved = array_add(catalogue->namespaces, catalogue->n_namespaces);
 
@@ -61,12 +61,20 @@ static void add_namespace(struct catalogue *catalogue, char name, bool loses_par
 		(struct part){ .name = xstrdup("sha256:0123456789abcdef"),
 			       .snapshot = add_snapshot(catalogue_part_tags(catalogue)),
 			       .bytes = 10 };
-	if (loses_part)
+	if (outcome != 'o')
+		*array_add(saved->head->services, saved->head->n_services) =
+			(struct head_service){ .name = xstrdup("web") };
+	if (outcome == 'b')
+		saved->head->lineage = codec_new(&lineage_schema);
+	if (outcome == '~')
+		strv_push(&saved->lacks, xstrdup("secret key"));
+	if (outcome == '?')
 		forget(saved->volumes[0].snapshot);
 }
 
 /* `outcomes` has one character for each of the namespaces a, b, …: `+` saved, `!` failed after its
- * first part, `-` skipped, `?` saved with a part that is lost since, `.` it does not exist. With
+ * first part, `-` skipped, `?` saved with a part that is lost since, `.` it does not exist, `~`
+ * saved without a secret, `b` saved as a branch, `o` saved without services. With
  * `#`, the run dies after one more part; with `@`, it is a run of another cluster. */
 static void add_run(int64_t hour, const char *outcomes)
 {
@@ -78,8 +86,8 @@ static void add_run(int64_t hour, const char *outcomes)
 	for (const char *at = outcomes; *at; at++) {
 		const char name = (char)('a' + (at - outcomes));
 
-		if (*at == '+' || *at == '?')
-			add_namespace(catalogue, name, *at == '?');
+		if (strchr("+?~bo", *at))
+			add_namespace(catalogue, name, *at);
 		if (*at == '!' || *at == '#')
 			free(add_snapshot(catalogue_part_tags(catalogue)));
 		if (*at == '!' || *at == '-')
@@ -153,6 +161,7 @@ static void test_listing(void)
 		{ "so is the part of a namespace that failed", "0:+!", "0*, debris 1" },
 		{ "a backup of one namespace is not complete", "0:+-", "0*" },
 		{ "nor is one that has lost a part", "0:+?", "0*" },
+		{ "nor one that lacks a secret", "0:+~", "0*" },
 		{ "the number orders them, not the clock", "48:+ 0:+ 24:+", "48 0 24" },
 	};
 
@@ -192,6 +201,22 @@ static void test_find(void)
 	is_int(shelf.backups[3].bytes, 220, "a backup has the size of its parts");
 	ok(shelf_has_store(&shelf, "own") && !shelf_has_store(&shelf, "other"),
 	   "and the store that wrote it");
+}
+
+static void test_passed_over(void)
+{
+	_cleanup_(shelf_clear) struct shelf shelf = { 0 };
+
+	fill("0:++@ 1:++ 2:o+ 3:o? 4:++@");
+	list(&shelf);
+	is_int(shelf_find(&shelf, "a", INT64_MAX)->number, 5, "a new cluster takes any backup");
+	shelf_disown(&shelf, "own");
+	is_int(shelf_find(&shelf, "a", INT64_MAX)->number, 4, "a cluster takes none of its copy");
+	is_int(shelf_find(&shelf, "a", MONDAY_S)->number, 1, "but those of its predecessor");
+	is_int(shelf_find_serving(&shelf, "a", INT64_MAX)->number, 2, "the last one with services");
+	is_int(shelf_find_damaged(&shelf, "b", INT64_MAX)->number, 4,
+	       "a newer one has lost a part");
+	ok(!shelf_find_damaged(&shelf, "a", INT64_MAX), "which is of another namespace");
 }
 
 static void test_answers(void)
@@ -267,7 +292,15 @@ static void test_decisions(void)
 		{ "also those that are not complete", "last=1", "0:++ 1:!+ 2:+! 3:+!", "0 1* 3*" },
 		{ "so does one that is skipped", "last=1", "0:-+ 1:+- 2:+-", "0* 2*" },
 		{ "a backup that has lost a part is not counted", "last=2", "0:+ 1:? 2:+", "0 2" },
-		{ "a removed namespace keeps none", "last=1", "0:++ 1:+.", "1" },
+		{ "one that lacks a secret displaces none that has it", "last=1", "0:!+ 1:+~ 2:+~",
+		  "0* 2*" },
+		{ "a removed namespace keeps its last backup", "daily=1,monthly=2",
+		  "100:++ 101:-+ 102:+. 900:+.", "101* 102 900" },
+		{ "also one of the last ones", "last=2", "0:-+ 1:+.", "0* 1" },
+		{ "until no rule reaches it", "daily=1,monthly=2", "101:-+ 900:+. 2000:+.",
+		  "900 2000" },
+		{ "a removed branch keeps no nightly one", "monthly=2", "100:+b 200:+.", "200" },
+		{ "but one that was made for it", "monthly=2", "100:-b 101:+b 200:+.", "100* 200" },
 		{ "the backups from before a restore expire", "last=2", "0:+@ 1:+@ 2:+", "1 2" },
 		{ "later ones of another cluster stay, and are not counted", "last=2",
 		  "0:+ 1:+ 2:+@ 3:+@ 4:+", "1 2 3 4" },
@@ -413,6 +446,7 @@ int main(int argc, char **argv)
 {
 	test_listing();
 	test_find();
+	test_passed_over();
 	test_answers();
 	test_rules();
 	test_decisions();
