@@ -169,6 +169,7 @@ static void execute_lock(struct bus_call *call, void *object, void *userdata)
 	struct agentd *agentd = userdata;
 	const struct agent_lock *order = object;
 	const char *ns = order->command.ns;
+	const struct lock *lock = locks_get(&agentd->locks, ns);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_json_ json_t *before = NULL, *after = NULL;
 	bool other;
@@ -178,7 +179,8 @@ static void execute_lock(struct bus_call *call, void *object, void *userdata)
 		return;
 	}
 	before = locks_encode(&agentd->locks);
-	progress_forget_previous(agentd, ns, order->command.deploy);
+	if (lock && lock->last_deploy && !streq(lock->last_deploy, order->command.deploy))
+		progress_forget_reader(agentd, lock->last_deploy);
 	other = locks_take(&agentd->locks, order, boot_now_usec());
 	abort_locked(agentd->aborts, ns, order->command.deploy);
 	after = locks_encode(&agentd->locks);

@@ -23,8 +23,7 @@ struct agentd;
 /* --- progress.c */
 /* Records that progress for `deploy` is to be sent to the sender of `call`. */
 void progress_set_reader(struct agentd *agentd, const char *deploy, const struct bus_call *call);
-/* Call it before `deploy` takes the lock of `ns`: the previous holder needs no more progress. */
-void progress_forget_previous(struct agentd *agentd, const char *ns, const char *deploy);
+void progress_forget_reader(struct agentd *agentd, const char *deploy);
 /* Sends a deploy's progress to the sender of the deploy's last command. After a restart of agentd,
  * progress is published locally until the next command arrives. */
 void progress_send(struct agentd *agentd, const char *deploy, struct progress *progress);

@@ -15,12 +15,9 @@ void progress_set_reader(struct agentd *agentd, const char *deploy, const struct
 	free(map_put(&agentd->readers, deploy, xstrdup(inbox)));
 }
 
-void progress_forget_previous(struct agentd *agentd, const char *ns, const char *deploy)
+void progress_forget_reader(struct agentd *agentd, const char *deploy)
 {
-	const struct lock *lock = locks_get(&agentd->locks, ns);
-
-	if (lock && lock->last_deploy && !streq(lock->last_deploy, deploy))
-		free(map_remove(&agentd->readers, lock->last_deploy));
+	free(map_remove(&agentd->readers, deploy));
 }
 
 void progress_send_to(struct agentd *agentd, const char *reader, const char *id,
