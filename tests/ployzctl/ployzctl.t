@@ -436,17 +436,20 @@ facts_of ready
 reported='"since":"2026-01-01T00:00:00.000Z","what":"the store has lost entries","next":"accept it"'
 answer meshd.status "{\"ok\":{\"problems\":[{$reported}]}}"
 problem 'a problem of a daemon' 'meshd of machine box: the store has lost entries; accept it$'
+note='
+note: volume shop/data has neither a standby nor an off-site backup
+  next   run `ployzctl offsite set REPOSITORY`'
 run ctl doctor
 exits 1 'doctor says no'
 is "$(printf '%s\n' "$out" | sed 's/ (.*)$//')" 'meshd of machine box: the store has lost entries
   since  2026-01-01T00:00:00.000Z
-  next   accept it' 'and prints what, since when, and the next step'
+  next   accept it'"$note" 'and prints what, since when, and the next step'
 run ctl --json doctor
 like "$out" '^\{"since":"2026-01-01T00:00:00.000Z","what":"meshd of [^"]*lost entries","next":"accept it","kind":"unknown","object":"m1/meshd/[^"]*","machine":"m1","daemon":"meshd"\}$' 'in JSON too'
 answer meshd.status '{"ok":{"problems":[]}}'
 run ctl doctor
 exits 0 'doctor, when nothing is wrong'
-is "$out" 'no problems: 6 daemons answer' 'says so'
+is "$out" "no problems: 6 daemons answer$note" 'says so'
 append ployz.v1.intent.namespace.broken '{"revision":1}' >"$work/out"
 problem 'an entry that cannot be decoded' 'cannot decode entry [0-9]+ on ployz\.v1\.intent\.namespace\.broken'
 
