@@ -35,6 +35,20 @@ char *input_trim(char *text)
 	return text + 1;
 }
 
+/* As in a shell, a comment begins with a # after a blank, outside the quotes. */
+static char *without_comment(char *value)
+{
+	char *start = value + strspn(value, " \t");
+	char *end = *start && strchr("\"'", *start) ? strchr(start + 1, *start) : NULL;
+
+	for (char *at = end ?: value; *at; at++)
+		if (strchr(" \t", *at) && at[1] == '#') {
+			*at = '\0';
+			break;
+		}
+	return value;
+}
+
 static int take_variables(const char *path, char *text, struct pairs *env)
 {
 	size_t number = 1;
@@ -53,7 +67,7 @@ static int take_variables(const char *path, char *text, struct pairs *env)
 		if (pairs_get(env, line))
 			return session_refuse(FAILURE_INVALID, "remove one of the lines",
 					      "cannot read %s: it sets %s twice", path, line);
-		pairs_add(env, line, input_trim(equals + 1));
+		pairs_add(env, line, input_trim(without_comment(equals + 1)));
 	}
 	return 0;
 }

@@ -113,7 +113,7 @@ int verb_offsite_ls(struct ployzctl *ctl, const struct command *command)
 	if (code)
 		return code;
 	table_init(&table, heading);
-	table.optional = "CLUSTER";
+	table.optional = "CLUSTER,SIZE";
 	for (size_t i = source.shelf.count; i-- > 0;)
 		if (ctl->options.json)
 			print_json(&source.shelf.backups[i]);

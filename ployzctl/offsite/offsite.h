@@ -55,8 +55,9 @@ struct offsite_settings {
 };
 DEFINE_MODEL(recovery);
 DEFINE_MODEL(offsite_settings);
-/* Both return 0, or an exit code after printing an error. The second replaces no file. */
-int settings_read_file(const char *path, struct recovery **ret);
+/* Both return 0, or an exit code after printing an error. `next` is the step for a file of another
+ * kind. The second replaces no file. */
+int settings_read_file(const char *path, const char *next, struct recovery **ret);
 int settings_write_file(const char *path, const struct recovery *recovery);
 /* Sets *ret to the cluster's settings, or to NULL if it has none. */
 int settings_read(struct ployzctl *ctl, struct offsite_settings **ret, struct failure *failure);

@@ -196,8 +196,11 @@ static int read_file(struct setup *setup)
 			      : xasprintf("%s.recovery", setup->origin->cluster);
 	if (lstat(setup->path, &st) < 0)
 		return 0;
-	code = settings_read_file(setup->path, &setup->filed);
-	if (code || !streq(setup->filed->repository, setup->wanted->recovery->repository))
+	code = settings_read_file(setup->path, "name a new file with --recovery-file",
+				  &setup->filed);
+	if (code)
+		return code;
+	if (!streq(setup->filed->repository, setup->wanted->recovery->repository))
 		return refuse_file(setup);
 	return 0;
 }
@@ -281,11 +284,8 @@ static int open_or_create(struct setup *setup)
 	struct recovery *recovery = setup->wanted->recovery;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(shelf_clear) struct shelf shelf = { 0 };
-	int r = repository_open(setup->ctl, recovery, &setup->repository, &failure);
+	const int r = catalogue_list(&setup->repository, &shelf, &failure);
 
-	if (r < 0)
-		return await_report(setup->ctl, &failure);
-	r = catalogue_list(&setup->repository, &shelf, &failure);
 	if (!recovery->known_hosts)
 		recovery->known_hosts = repository_known_hosts(&setup->repository);
 	if (r == 0)
@@ -444,7 +444,8 @@ static int configure(struct setup *setup)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int code = 0;
 
-	if (turn_take(ctl, &turn, &failure) < 0)
+	if (repository_open(ctl, setup->wanted->recovery, &setup->repository, &failure) < 0 ||
+	    turn_take(ctl, &turn, &failure) < 0)
 		return await_report(ctl, &failure);
 	code = open_or_create(setup);
 	setup->opened = !code;

@@ -3,8 +3,6 @@
 
 #include "ployzctl/offsite/offsite.h"
 
-#define NEXT_FILE "name the file that `offsite set` has written"
-
 static const struct codec_field recovery_fields[] = {
 	FIELD_KEY(struct recovery, format, "ployz_recovery", CODEC_INT, .flags = CODEC_REQUIRED),
 	FIELD(struct recovery, repository, CODEC_STRING, .flags = CODEC_REQUIRED),
@@ -27,7 +25,7 @@ const struct codec_schema offsite_settings_schema = SCHEMA(offsite_settings);
 
 /* --- the file; no message quotes it */
 
-int settings_read_file(const char *path, struct recovery **ret)
+int settings_read_file(const char *path, const char *next, struct recovery **ret)
 {
 	_cleanup_(secret_text_freep) char *text = NULL;
 	_cleanup_(recovery_freep) struct recovery *recovery = NULL;
@@ -44,7 +42,7 @@ int settings_read_file(const char *path, struct recovery **ret)
 	codec_decode_new(&recovery_schema, json, CODEC_LENIENT, (void **)&recovery, NULL);
 	public_key = recovery ? secret_public_key(recovery->log_key) : NULL;
 	if (!public_key)
-		return session_refuse(FAILURE_INVALID, NEXT_FILE,
+		return session_refuse(FAILURE_INVALID, next,
 				      "cannot read %s: it is not a recovery file, or it is damaged",
 				      path);
 	*ret = steal(recovery);

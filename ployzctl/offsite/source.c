@@ -7,7 +7,8 @@ static int read_recovery(struct ployzctl *ctl, const char *from, struct recovery
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (from)
-		return settings_read_file(from, ret);
+		return settings_read_file(from, "name the file that `offsite set` has written",
+					  ret);
 	if (settings_require(ctl, &settings, &failure) < 0)
 		return await_report(ctl, &failure);
 	assert(settings);

@@ -68,7 +68,9 @@ is_refused 6 'cannot create repository' offsite set /proc/none/repository --reco
 [ ! -e "$recovery" ] || wrong 'a refusal leaves a recovery file'
 case_result 'without a repository, doctor names the volumes, and set refuses what it cannot use'
 
-succeeds offsite set "$repository" --recovery-file "$recovery"
+echo 'RESTIC_PASSWORD="a #b"  # chosen by the operator' >"$work/env"
+succeeds offsite set "$repository" --recovery-file "$recovery" --env-file "$work/env"
+[ "$(jq -r .password "$recovery")" = 'a #b' ] || wrong 'the password has its quotes or its comment'
 said 'is all that a restore needs'
 [ "$(stat -c %a "$recovery")" = 600 ] || wrong 'others can read the recovery file'
 cp "$recovery" "$work/first.recovery"
@@ -92,7 +94,7 @@ case_result 'the schedule makes a backup, and verify reads it back' "$work/out"
 
 snapshot=$(by_hand dump --tag catalogue latest /catalogue.json | jq -r '.namespaces[0].volumes[] | select(.name == "data") | .snapshot')
 by_hand dump "$snapshot" /shop.data.tar | tar -xO ./journal >"$work/out" 2>&1
-said '^a $'
+said '^ *a *$'
 ! by_hand dump --tag catalogue latest /catalogue.json | grep -q first-token || wrong 'the catalogue shows a secret'
 case_result 'restic alone returns a file'
 
@@ -166,10 +168,10 @@ case_result "another cluster's repository is refused"
 cp -a "$repository" "$work/intact"
 snapshot=$(by_hand dump --tag catalogue latest /catalogue.json | jq -r '.namespaces[0].volumes[1].snapshot')
 blob=$(by_hand cat blob "$(by_hand cat snapshot "$snapshot" | jq -r .tree)" | jq -r '.nodes[0].content[0]')
-pack=$(for index in $(by_hand list -q index); do by_hand cat index "$index"; done |
-	jq -r ".packs[] | select(any(.blobs[]; .id == \"$blob\")) | .id")
-pack=$(find "$repository/data" -name "${pack:-none}")
-dd if=/dev/zero of="$pack" bs=1 count=16 seek=20 conv=notrunc status=none
+place=$(for index in $(by_hand list -q index); do by_hand cat index "$index"; done |
+	jq -r ".packs[] | .id as \$pack | .blobs[] | select(.id == \"$blob\") | \"\(\$pack) \(.offset)\"" | head -n 1)
+pack=$(find "$repository/data" -name "${place% *}")
+dd if=/dev/zero of="$pack" bs=1 count=16 seek=$((${place#* } + 20)) conv=notrunc status=none
 ctl offsite verify --from "$recovery" >"$work/out" 2>&1 && wrong 'verify succeeds'
 said 'cannot verify volume files of namespace shop'
 is_refused 6 'cannot read volume files of backup 4.*--at' offsite restore --from "$recovery" --yes
@@ -196,7 +198,8 @@ succeeds offsite restore --from "$recovery" --yes
 said 'already restored'
 has_lines shop.test 'a b new'
 is_refused 6 'already restored from another backup' offsite restore --from "$recovery" --at "$(time_of 2)" --yes
-is_refused 6 'backups of another cluster.*schedule resume offsite' offsite backup
+is_refused 6 'backups of another cluster' offsite backup
+said 'schedule resume offsite'
 succeeds schedule resume nightly offsite shop/report
 succeeds schedule run offsite
 said 'backup 5 of'
