@@ -255,7 +255,7 @@ struct turn {
 	struct bus_request *renewal;
 	uint64_t sent_usec, renewed_usec;
 	bool starts_restic;
-	bool beside_lock; /* somebody else's restic has a lock */
+	bool beside_lock; /* another restic has a lock */
 	/* The exports that have not begun. agentd removes a snapshot for which nobody asks. */
 	struct turn_export {
 		const char *machine;
