@@ -79,6 +79,7 @@ struct repository {
 	char **environment;
 	int key, known_hosts; /* files in memory, for ssh */
 	bool uncached;
+	bool may_be_absent; /* restic gets one attempt to find it */
 };
 /* Runs nothing yet. `recovery` is borrowed. Without `known_hosts`, ssh accepts the first key that
  * it sees. The caller closes `ret` in every case. */
@@ -92,7 +93,7 @@ struct restic {
 	const struct repository *repository; /* NULL: it was not started */
 	pid_t pid;			     /* 0: it has ended with `status` */
 	int status;
-	int output, errors; /* files in memory */
+	int output, errors, ssh_log; /* files in memory */
 };
 /* `input` and `output` are descriptors; -1 means no input, and output into memory. */
 int restic_start(const struct repository *repository, const char *const *arguments, int input,

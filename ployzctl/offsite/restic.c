@@ -137,19 +137,22 @@ void repository_close(struct repository *repository)
 
 /* --- starting */
 
-/* restic splits this at spaces, and runs no shell. location.c has checked the three words. */
-static char *ssh_option(const struct repository *repository)
+/* restic splits this at spaces, and runs no shell. location.c has checked the three words. ssh gets
+ * a log of its own, because restic may exit before it has passed on ssh's errors. */
+static char *ssh_option(const struct restic *restic)
 {
+	const struct repository *repository = restic->repository;
 	const struct location *location = &repository->location;
 
-	return xasprintf("--option=sftp.command=ssh -F /dev/null -i /proc/%d/fd/%d "
-			 "-o UserKnownHostsFile=/proc/%d/fd/%d -o GlobalKnownHostsFile=/dev/null "
-			 "-o StrictHostKeyChecking=%s -o UpdateHostKeys=no -o IdentitiesOnly=yes "
-			 "-o BatchMode=yes -o LogLevel=ERROR -o ConnectTimeout=20 "
-			 "-o ServerAliveInterval=10 -p %s -l %s %s -s sftp",
-			 getpid(), repository->key, getpid(), repository->known_hosts,
-			 repository->recovery->known_hosts ? "yes" : "accept-new",
-			 location->port ?: "22", location->user, location->host);
+	return xasprintf(
+		"--option=sftp.command=ssh -F /dev/null -E /proc/%d/fd/%d -i /proc/%d/fd/%d "
+		"-o UserKnownHostsFile=/proc/%d/fd/%d -o GlobalKnownHostsFile=/dev/null "
+		"-o StrictHostKeyChecking=%s -o UpdateHostKeys=no -o IdentitiesOnly=yes "
+		"-o BatchMode=yes -o LogLevel=ERROR -o ConnectTimeout=20 "
+		"-o ServerAliveInterval=10 -p %s -l %s %s -s sftp",
+		getpid(), restic->ssh_log, getpid(), repository->key, getpid(),
+		repository->known_hosts, repository->recovery->known_hosts ? "yes" : "accept-new",
+		location->port ?: "22", location->user, location->host);
 }
 
 /* The files of a directory must stay readable for the user of the scheduled runs. A change of the
@@ -194,14 +197,16 @@ int restic_start(const struct repository *repository, const char *const *argumen
 
 	*ret = (struct restic){ .repository = repository,
 				.output = memory_file(NULL),
-				.errors = memory_file(NULL) };
+				.errors = memory_file(NULL),
+				.ssh_log = memory_file(NULL) };
 	strv_add(&argv, &count, xstrdup(repository->program));
 	strv_add(&argv, &count, xstrdup(repository->uncached ? "--no-cache" : "--cleanup-cache"));
 	if (repository->location.kind == LOCATION_SFTP)
-		strv_add(&argv, &count, ssh_option(repository));
+		strv_add(&argv, &count, ssh_option(ret));
 	for (; *arguments; arguments++)
 		strv_add(&argv, &count, xstrdup(*arguments));
 	r = MIN2(ret->output, ret->errors);
+	r = MIN2(r, ret->ssh_log);
 	if (r >= 0)
 		r = spawn(ret, argv, input, output);
 	if (r < 0)
@@ -219,11 +224,22 @@ static bool has_ended(struct restic *restic)
 	return !restic->pid;
 }
 
+/* restic 0.18 repeats its first request for 15 minutes, also if the bucket is absent or the key is
+ * wrong. restic still writes the file, so its offset must not move. */
+static bool is_in_vain(const struct restic *restic)
+{
+	char text[REASON_MAX_BYTES] = "";
+
+	return restic->repository->may_be_absent &&
+	       pread(restic->errors, text, sizeof(text) - 1, 0) > 0 &&
+	       strstr(text, "(<config/>) returned error, retrying");
+}
+
 bool restic_await(struct restic *restic, uint64_t usec)
 {
 	const uint64_t end_usec = boot_now_usec() + usec;
 
-	while (!has_ended(restic) && boot_now_usec() < end_usec)
+	while (!has_ended(restic) && boot_now_usec() < end_usec && !is_in_vain(restic))
 		if (await_pause(restic->repository->ctl, POLL_RESTIC_USEC) < 0)
 			break;
 	return !restic->pid;
@@ -253,6 +269,7 @@ void restic_clear(struct restic *restic)
 	stop(restic);
 	closep(&restic->output);
 	closep(&restic->errors);
+	closep(&restic->ssh_log);
 	restic->repository = NULL;
 }
 
@@ -276,7 +293,17 @@ static void hide(char *text, const char *secret)
 		at = (char *)memset(at, '*', strlen(secret)) + strlen(secret);
 }
 
-/* Returns the first and the last line of the error output, or NULL. The caller frees it. */
+/* ssh gives its reason after its warnings. Returns NULL if it has logged nothing. */
+static char *ssh_complaint(const struct restic *restic)
+{
+	_cleanup_free_ char *text = read_end(restic->ssh_log, ERRORS_MAX_BYTES);
+	_cleanup_(strv_freep) char **lines = strv_split(text ?: "", "\r\n");
+
+	return lines ? xstrdup(lines[strv_count(lines) - 1]) : NULL;
+}
+
+/* Returns ssh's reason or else the first line of the error output, and its last line; or NULL. The
+ * caller frees it. */
 static char *complaint(const struct restic *restic)
 {
 	const struct recovery *recovery = restic->repository->recovery;
@@ -285,7 +312,10 @@ static char *complaint(const struct restic *restic)
 	_cleanup_free_ char *text = read_end(restic->errors, ERRORS_MAX_BYTES), *joined = NULL;
 	_cleanup_free_ char *valid = NULL;
 	_cleanup_(strv_freep) char **lines = strv_split(text ?: "", "\r\n"), **kept = NULL;
+	char *of_ssh = ssh_complaint(restic);
 
+	if (of_ssh)
+		strv_push(&kept, of_ssh);
 	for (char **line = lines; line && *line; line++) {
 		_cleanup_json_ json_t *json = json_bounded(*line, strlen(*line), 0, NULL);
 		const char *message = json_string_value(json_object_get(json, "message")) ?: *line;
@@ -342,9 +372,10 @@ int restic_finish(struct restic *restic, uint64_t usec, char **ret_output, struc
 {
 	if (!restic_await(restic, usec)) {
 		stop(restic);
-		return restic->repository->ctl->ended
-			       ? -EINTR
-			       : explain(restic, FAILURE_TIMEOUT, "has not ended in time", failure);
+		if (restic->repository->ctl->ended)
+			return -EINTR;
+		if (!is_in_vain(restic))
+			return explain(restic, FAILURE_TIMEOUT, "has not ended in time", failure);
 	}
 	if (restic->status != 0)
 		return explain(restic, FAILURE_FAILED,

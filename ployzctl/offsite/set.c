@@ -284,8 +284,11 @@ static int open_or_create(struct setup *setup)
 	struct recovery *recovery = setup->wanted->recovery;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(shelf_clear) struct shelf shelf = { 0 };
-	const int r = catalogue_list(&setup->repository, &shelf, &failure);
+	int r = 0;
 
+	setup->repository.may_be_absent = true;
+	r = catalogue_list(&setup->repository, &shelf, &failure);
+	setup->repository.may_be_absent = false;
 	if (!recovery->known_hosts)
 		recovery->known_hosts = repository_known_hosts(&setup->repository);
 	if (r == 0)
