@@ -14,8 +14,8 @@
 #   make check           the gate: install the dependencies, build, and run the C tests, the tests without containers,
 #                        a deploy on one machine and a deploy over three
 #   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers, check-real,
-#                        check-volumes-short, check-hosts, check-https-short, check-daily, check-compose,
-#                        check-blog and check-release
+#                        check-volumes-short, check-hosts, check-https-short, check-daily, check-unattended,
+#                        check-offsite, check-compose, check-blog and check-release
 #   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
@@ -33,6 +33,8 @@
 #                        check-https-short leaves out the 1,000 certificates
 #   make check-daily     test exec, run, cp, port-forward, restart and scale on both engines, and under faults
 #   make check-unattended  run schedules, jobs, alerts and heal on three machines under faults
+#   make check-offsite   back up both examples over SFTP and S3, destroy their machines, and restore them on new ones;
+#                        inject faults into every step of a backup and a restore
 #   make check-compose   deploy Compose projects on real engines, and compare their behaviour with that under Compose;
 #                        with CORPUS=DIR, compare the reader with Compose on the projects in DIR instead
 #   make check-release   build the commits in tests/release/commits, and check that their commands still work and that
@@ -112,7 +114,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
 	check-hosts check-https check-https-short check-daily check-compose check-blog check-histories check-unattended \
-	bench-all
+	check-offsite bench-all
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -257,7 +259,7 @@ check: setup-gate
 check-all:
 	@$(MAKE) --no-print-directory --keep-going -j1 PARALLEL=-j$(shell nproc) RUNS=100000 \
 		check-suite check-rollouts check-system check-sanitizers check-real check-volumes-short check-hosts \
-		check-https-short check-daily check-unattended check-compose check-blog check-release
+		check-https-short check-daily check-unattended check-offsite check-compose check-blog check-release
 
 check-suite: setup-check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
@@ -376,6 +378,13 @@ check-unattended:
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run $(wildcard tests/unattended/*.t)
 	@BUILD=$(BUILD) tests/unattended/run
+
+# Tests off-site backups, then prints the totals.
+check-offsite: lab-deb
+	@tests/setup/packages -l $(LOG) build run check example offsite
+	@tests/setup/conda $(BUILD)/conda
+	@examples/feeds/image --tar >/dev/null && examples/blog/image --tar >/dev/null
+	@BUILD=$(BUILD) COUNT=offsite tests/crash $(wildcard tests/offsite/*.t)
 
 check-compose:
 	@tests/setup/packages -l $(LOG) build run check daily compose
