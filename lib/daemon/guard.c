@@ -116,7 +116,8 @@ static void refuse_overloaded(const struct guard *guard, struct bus_call *call)
 
 /* --- checking a request against the operator's record */
 
-static int check(struct checking *c, const struct operator_record *record, struct failure *failure)
+static int check(struct checking *c, const struct operator_record *record, uint64_t now_usec,
+		 struct failure *failure)
 {
 	/* The machine's own operator needs a grant if it has no record, or has a new key. */
 	_cleanup_free_ char *grant =
@@ -136,7 +137,7 @@ static int check(struct checking *c, const struct operator_record *record, struc
 				   "cannot authorise request %s: the signature does not match the "
 				   "key of operator %s",
 				   verb_of(c->call), c->operator_);
-	if (!challenge_accept(&c->guard->challenges, c->challenge, c->reply, boot_now_usec()))
+	if (!challenge_accept(&c->guard->challenges, c->challenge, c->reply, now_usec))
 		return failure_set(
 			failure, FAILURE_REFUSED, "repeat the command",
 			"cannot authorise request %s: the same request was already accepted",
@@ -255,9 +256,16 @@ static void decide(struct checking *c, const struct operator_record *record)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *subject = NULL;
+	const uint64_t now_usec = boot_now_usec();
 
+	/* The challenge may have expired while the record was being read. */
+	if (!challenge_known(&c->guard->challenges, c->challenge, now_usec)) {
+		refuse_outdated(c->guard, c->call, c->operator_, c->challenge);
+		checking_free(c);
+		return;
+	}
 	bus_call_name(c->call, c->operator_);
-	if (check(c, record, &failure) < 0 || !c->schedule) {
+	if (check(c, record, now_usec, &failure) < 0 || !c->schedule) {
 		conclude(c, c->operator_, &failure);
 	} else if (schedule_is_job(c->schedule)) {
 		check_job(c);

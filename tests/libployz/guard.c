@@ -21,7 +21,8 @@
 
 static struct store_stream *store, *mirror;
 static struct guard *guard;
-static char *served; /* `deploy by ada`; NULL: no handler was called */
+static char *served;	      /* `deploy by ada`; NULL: no handler was called */
+static uint64_t reading_usec; /* passes before the store answers */
 
 static void on_deploy(struct bus_call *call, void *request, _unused_ void *userdata)
 {
@@ -94,6 +95,7 @@ static void deliver(const char *subject, const char *reply, const char *data,
 	fake_log_line[0] = '\0';
 	fake_last_clear();
 	fake_deliver(sub, subject, reply, headers, data, strlen(data));
+	fake_now += reading_usec;
 	store_run();
 }
 
@@ -253,6 +255,31 @@ static void test_again(void)
 	end();
 }
 
+static void test_expiry(void)
+{
+	struct signed_message *message;
+	struct fake_headers headers;
+	char *keys[4], *values[4];
+
+	begin();
+	request_as("ada", ADA, DEPLOY, PAY);
+	fake_now += 2 * CHALLENGE_TERM_USEC - 1;
+	message = signed_message_new(&fake_bus, DEPLOY, INBOX, PAY, strlen(PAY));
+	HOLDS(signed_message_send(&fake_bus, message) == 0);
+	reading_usec = 1;
+	carry(DEPLOY, INBOX, PAY);
+	reading_usec = 0;
+	copy_headers(&headers, keys, values);
+	if (ok(!served && signed_message_retry(&fake_bus, message,
+					       &(struct bus_message){ .native = &headers }),
+	       "a request whose challenge expires during its check gets the new one"))
+		carry(DEPLOY, INBOX, PAY);
+	is(served, "deploy by ada", "and is then served");
+	free_headers(keys, values);
+	signed_message_free(message);
+	end();
+}
+
 static struct operator_record *local(const char *name, _unused_ void *userdata)
 {
 	struct operator_record *record = codec_new(&operator_record_schema);
@@ -328,6 +355,7 @@ int main(void)
 	test_requests();
 	test_unsigned();
 	test_again();
+	test_expiry();
 	test_store();
 	test_crowd();
 	return tap_done();
