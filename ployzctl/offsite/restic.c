@@ -396,7 +396,7 @@ int restic_run(const struct repository *repository, const char *const *arguments
 
 int offsite_cannot(int r, struct failure *failure, const char *format, ...)
 {
-	_cleanup_free_ char *action = NULL, *reason = steal(failure->message);
+	_cleanup_free_ char *action = NULL, *reason = failure ? steal(failure->message) : NULL;
 	va_list args;
 
 	if (!reason)
