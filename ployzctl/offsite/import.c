@@ -118,7 +118,7 @@ static int store_version(struct arriving *arriving, const struct secret_version 
 /* Gives the manifest's references to a version the number that its value has in the cluster. A
  * reference is negative once it has that number. */
 static int import_used(struct arriving *arriving, const struct secret_version *version,
-		       struct manifest *manifest, bool may_store)
+		       struct manifest *manifest, const struct secret_version *own, bool may_store)
 {
 	const struct importing *importing = arriving->importing;
 	const struct secret *saved = arriving->saved;
@@ -146,6 +146,11 @@ static int import_used(struct arriving *arriving, const struct secret_version *v
 		code = store_version(arriving, version, &plain);
 		number = arriving->last;
 	}
+	if (own && number != own->version)
+		terminal_line(stderr,
+			      "warning: secret %s/%s has changed since the backup: the restored "
+			      "revision gets the old value, and the next deploy the last one",
+			      saved->ns, saved->name);
 	for (size_t i = 0; i < count; i++)
 		users[i]->version = -number;
 	return code;
@@ -179,7 +184,8 @@ static int import_secret(struct arriving *arriving, struct manifest *manifest)
 	plain_open(&plain, saved, last,
 		   own ? importing->ctl->context.key : importing->recovery->log_key);
 	for (size_t i = 0; !code && i < saved->n_versions; i++)
-		code = import_used(arriving, &saved->versions[i], manifest, !own || plain.value);
+		code = import_used(arriving, &saved->versions[i], manifest, own,
+				   !own || plain.value);
 	if (code || !plain.value || arriving->stored == last || (own && !arriving->stored))
 		return code;
 	return store_version(arriving, last, &plain);

@@ -12,11 +12,10 @@ static void print_volume(FILE *to, const struct revival *revival,
 	terminal_line(to, "  volume %s: %s, on machine %s%s", name, size, volume->machine,
 		      volume->present ? ", already read" : "");
 	if (record && volume->arrival == ARRIVAL_SNAPSHOT)
-		terminal_line(
-			to,
-			"    it loses all later writes; what machine %s has of them stays until "
-			"it is pruned",
-			record->machine);
+		terminal_line(to,
+			      "    its present data is replaced, and stays on machine %s until "
+			      "`volume prune`",
+			      record->machine);
 }
 
 static json_t *plan_json(const struct revival *revival, char *const *notes)
@@ -104,7 +103,7 @@ void report_restored(const struct ployzctl *ctl, const struct revival *revival)
 }
 
 /* Adds the schedules and jobs that were not paused at the time of the backup. A NULL `ns` selects
- * the schedules, and otherwise the jobs of that namespace. */
+ * the schedules, and otherwise the jobs of that namespace and the schedules that act on it. */
 static void add_active(const struct catalogue *catalogue, const char *ns, char ***names)
 {
 	_cleanup_(timetable_clear) struct timetable timetable = { 0 };
@@ -120,10 +119,16 @@ static void add_active(const struct catalogue *catalogue, const char *ns, char *
 	if (ns)
 		timetable_take_head(&timetable, ns, catalogue_namespace(catalogue, ns)->head);
 	all = schedules_names(&timetable);
-	for (char **name = all; name && *name; name++)
-		if (schedule_is_job(*name) == (ns != NULL) &&
-		    !timetable_is_paused(map_get(&timetable.rows, *name)))
-			strv_push(names, xstrdup(*name));
+	for (char **name = all; name && *name; name++) {
+		const struct timetable_row *row = map_get(&timetable.rows, *name);
+		const struct schedule_record *schedule = timetable_schedule(row);
+		bool selected = ns;
+
+		if (!schedule_is_job(*name))
+			selected = !ns || (schedule && strv_contains(schedule->namespaces, ns));
+		if (selected && !timetable_is_paused(row))
+			strv_push_unique(names, xstrdup(*name));
+	}
 }
 
 void report_paused(struct ployzctl *ctl, const struct catalogue *whole,

@@ -203,14 +203,20 @@ static int select_backups(struct recovering *recovering, struct failure *failure
 
 /* --- what may be replaced */
 
+/* Returns the backup from which the namespace was last restored, or NULL. */
+static const struct shelved *origin_of(const struct shelf *shelf, const struct head *head)
+{
+	for (size_t i = 0; i < shelf->count; i++)
+		if (streq(shelf->backups[i].id, head->restored))
+			return &shelf->backups[i];
+	return NULL;
+}
+
 static int refuse_other_backup(const struct recovering *recovering, const struct head *head)
 {
-	const struct shelf *shelf = &recovering->source.shelf;
-	_cleanup_free_ char *time = NULL, *hint = NULL;
+	const struct shelved *origin = origin_of(&recovering->source.shelf, head);
+	_cleanup_free_ char *time = origin ? offsite_time(origin->began_s) : NULL, *hint = NULL;
 
-	for (size_t i = 0; !time && i < shelf->count; i++)
-		if (streq(shelf->backups[i].id, head->restored))
-			time = offsite_time(shelf->backups[i].began_s);
 	hint = xasprintf("to replace its data, name the namespace in the command%s%s",
 			 time ? "; to continue that restore, use --at " : "", time ?: "");
 	return session_refuse(FAILURE_REFUSED, hint,
@@ -261,12 +267,14 @@ static int check_whole(struct recovering *recovering)
 /* The namespace of another cluster does not replace its namesake. */
 static int check_namesake(const struct recovering *recovering, const struct revival *revival)
 {
+	const struct shelf *shelf = &recovering->source.shelf;
 	_cleanup_(offsite_settings_freep) struct offsite_settings *own = NULL;
 	bool unused = false;
 	int code = 0;
 
 	if (!revival->head || head_is_empty(revival->head) ||
-	    streq(revival->catalogue->store, recovering->source.origin->store))
+	    shelf_has_store(shelf, recovering->source.origin->store) ||
+	    origin_of(shelf, revival->head))
 		return 0;
 	code = revive_is_unused(recovering->ctl, &recovering->inventory, revival->head, NULL,
 				&unused);

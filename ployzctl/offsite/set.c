@@ -271,10 +271,16 @@ static int check_owner(const struct setup *setup, const struct shelf *shelf)
 	if (catalogue_read(&setup->repository, &shelf->backups[0], &newest, &failure) < 0)
 		return await_report(setup->ctl, &failure);
 	assert(newest);
-	if (streq(newest->public_key, public_key))
-		return 0;
-	return session_refuse(FAILURE_REFUSED, "name its recovery file with --recovery-file",
-			      "cannot use repository %s: its backups need another key", name);
+	if (!streq(newest->public_key, public_key))
+		return session_refuse(
+			FAILURE_REFUSED, "name its recovery file with --recovery-file",
+			"cannot use repository %s: its backups need another key", name);
+	/* The default rules would remove what longer ones have kept. */
+	if (!setup->options->keep) {
+		free(setup->wanted->keep);
+		setup->wanted->keep = xstrdup(newest->keep);
+	}
+	return 0;
 }
 
 /* restic 0.14 fails alike for a repository that is absent and one that does not answer; its `init`
@@ -294,13 +300,16 @@ static int open_or_create(struct setup *setup)
 	if (r == 0)
 		return check_owner(setup, &shelf) ?: ensure_file(setup);
 	if (failure.code == FAILURE_REFUSED)
-		return session_refuse(
-			FAILURE_REFUSED,
-			"choose an empty location; if the repository is yours, put its "
-			"RESTIC_PASSWORD into the file of --env-file",
-			"cannot open repository %s: %s", recovery->repository,
-			setup->new_password ? "it exists, and may belong to another cluster"
-					    : "the password is wrong");
+		return session_refuse(FAILURE_REFUSED,
+				      "choose an empty location; if the repository is yours, name "
+				      "its recovery file "
+				      "with --recovery-file, or if it has none, put "
+				      "RESTIC_PASSWORD into the file of "
+				      "--env-file",
+				      "cannot open repository %s: %s", recovery->repository,
+				      setup->new_password
+					      ? "it exists, and may belong to another cluster"
+					      : "the password is wrong");
 	if (r == -EINTR || failure.code == FAILURE_TIMEOUT ||
 	    (setup->repository.location.kind == LOCATION_SFTP && !recovery->known_hosts))
 		return await_report(setup->ctl, &failure);

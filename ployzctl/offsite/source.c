@@ -52,7 +52,9 @@ static int refuse_missing(const struct backup_source *source, const char *ns,
 	const bool bounded = source->at_s != INT64_MAX;
 
 	return failure_set(failure, FAILURE_NOT_FOUND,
-			   "list its backups with `ployzctl offsite ls`, and the same --from",
+			   source->shelf.count ? "list its backups with `ployzctl offsite ls`, and "
+						 "any --from of this command"
+					       : "make one with `ployzctl offsite backup`",
 			   "cannot find a backup%s%s: repository %s has none%s%s",
 			   ns ? " of namespace " : "", ns ?: "", source->recovery->repository,
 			   bounded ? " until " : "", bounded ? time : "");

@@ -220,6 +220,7 @@ case_result 'a backup that lacks a secret of its services is not good' "$work/ou
 
 echo third-token | ctl secret set shop/token >/dev/null
 succeeds offsite restore shop --at "$(time_of 5)" --yes
+said 'secret shop/token has changed since the backup'
 has_token shop second-token
 succeeds deploy -f "$work/shop.yaml"
 has_token shop third-token
@@ -237,8 +238,16 @@ by_hand forget "$(by_hand dump --tag catalogue latest /catalogue.json | jq -r '.
 ctl offsite verify >"$work/out" 2>&1 && wrong 'verify succeeds without a snapshot'
 said 'cannot verify backup 8 of namespace shop'
 succeeds offsite restore shop --yes
+said 'schedule resume nightly shop/report'
 said 'backup 8 is newer, but lacks this namespace'
 has_lines shop.test 'a b new'
 case_result 'verify reports a snapshot that is gone, and a restore says that it uses an earlier backup' "$work/out"
+
+succeeds schedule rm offsite
+succeeds secret rm system/ployz-offsite --yes
+succeeds offsite restore shop --from "$recovery" --at "$(time_of 5)" --dry-run
+succeeds offsite set "$repository" --recovery-file "$recovery"
+said 'which keeps last=3'
+case_result 'the backups are turned off, and continue with the same rules' "$work/out"
 
 done_testing
