@@ -103,9 +103,12 @@ int task_await(struct ployzctl *ctl, const struct remote_task *task, struct part
 
 		if (r > 0)
 			answered_usec = boot_now_usec();
-		else if (!failure_is_transient(failure) ||
-			 boot_now_usec() > answered_usec + OFFSITE_TASK_IDLE_USEC)
+		else if (!failure_is_transient(failure))
 			return r;
+		else if (boot_now_usec() > answered_usec + OFFSITE_TASK_IDLE_USEC)
+			return failure_set(failure, FAILURE_UNREACHABLE, NEXT_STATUS,
+					   "machine %s, or its timerd, has stopped answering",
+					   task->machine);
 		failure_clear(failure);
 	}
 	return -EINTR;
