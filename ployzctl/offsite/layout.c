@@ -417,3 +417,19 @@ int layout_place(struct layout *layout, struct revival *revival, struct failure 
 	}
 	return r;
 }
+
+char **layout_hosts(const struct layout *layout, const struct revival *revival,
+		    const struct service *service)
+{
+	char **hosts = NULL;
+
+	for (size_t i = 0; !hosts && i < revival->saved->n_volumes; i++)
+		if (service_mounts(service, revival->volumes[i].part->name))
+			strv_push(&hosts, xstrdup(revival->volumes[i].machine));
+	if (hosts)
+		return hosts;
+	for (size_t i = 0; i < layout->inventory->n_machines; i++)
+		if (usable(layout, i) && salvage_admits(&service->placement, usable(layout, i)))
+			strv_push(&hosts, xstrdup(layout->inventory->machines[i].id));
+	return hosts;
+}

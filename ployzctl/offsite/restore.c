@@ -446,7 +446,7 @@ static void revive(struct recovering *recovering, struct revival *revival)
 {
 	const struct repository *repository = &recovering->source.repository;
 	const int code = revive_volumes(repository, revival)
-				 ?: revive_images(repository, recovering->inventory.snapshot, revival)
+				 ?: revive_images(repository, &recovering->layout, revival)
 				 ?: import_records(recovering, revival)
 				 ?: revive_services(recovering->ctl, revival);
 

@@ -50,6 +50,9 @@ int layout_begin(struct layout *layout, const struct catalogue *catalogue, struc
 const char *layout_successor(const struct layout *layout, const char *machine);
 /* Adapts the manifest, and chooses a machine for each volume. Returns like await_answer(). */
 int layout_place(struct layout *layout, struct revival *revival, struct failure *failure);
+/* Returns the machines on which a service of a placed namespace may run. The caller owns them. */
+char **layout_hosts(const struct layout *layout, const struct revival *revival,
+		    const struct service *service);
 void layout_clear(struct layout *layout);
 
 /* --- revive.c */
@@ -62,7 +65,7 @@ int revive_is_unused(struct ployzctl *ctl, const struct inventory *inventory,
 		     const struct head *head, const char *label, bool *ret);
 /* The steps, in their order. The last one needs the namespace's secrets in the store. */
 int revive_volumes(const struct repository *repository, struct revival *revival);
-int revive_images(const struct repository *repository, const struct snapshot *snapshot,
+int revive_images(const struct repository *repository, const struct layout *layout,
 		  struct revival *revival);
 int revive_services(struct ployzctl *ctl, struct revival *revival);
 

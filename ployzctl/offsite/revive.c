@@ -243,13 +243,13 @@ static int find_image(struct ployzctl *ctl, char *const *machines, const char *n
 
 /* agentd gives the engine nothing before restic has succeeded. */
 static int send_image(const struct repository *repository, const struct revival *revival,
-		      const struct part *part, char *name)
+		      const struct part *part, char *name, const char *machine)
 {
 	struct ployzctl *ctl = repository->ctl;
 	_cleanup_(transfer_clear) struct retrieval retrieval = { NULL };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_close_ int stream =
-		replica_open_on(ctl, ctl->machine, SUBJECT_IMAGE_LOAD,
+		replica_open_on(ctl, machine, SUBJECT_IMAGE_LOAD,
 				&(struct image_load){ .image = name }, NULL, &failure);
 	struct channel_options options = { .output = STDERR_FILENO };
 	struct tool producer = { .name = "restic" };
@@ -258,7 +258,7 @@ static int send_image(const struct repository *repository, const struct revival 
 
 	if (r < 0)
 		return await_report(ctl, &failure);
-	terminal_line(stderr, "loading image %s on machine %s", name, ctl->machine);
+	terminal_line(stderr, "loading image %s on machine %s", name, machine);
 	producer.pid = retrieval.restic.pid;
 	options.input = producer.fd = retrieval.pump.fd;
 	options.producer = &producer;
@@ -268,57 +268,85 @@ static int send_image(const struct repository *repository, const struct revival 
 		retrieval.restic.pid = 0;
 		retrieval.restic.status = producer.status;
 	}
+	if (r < 0)
+		offsite_cannot(r, &failure, "load image %s on machine %s", name, machine);
 	if (r < 0 && producer.status != 0)
 		return report_unreadable(repository, revival, "image", &retrieval)
 			       ?: await_report(ctl, &failure);
 	return r < 0 ? await_report(ctl, &failure) : r;
 }
 
-/* A name that the cluster has keeps its meaning. Another image store gives the image another id, so
- * *ret_id is the one to deploy. */
-static int provide_image(const struct repository *repository, const struct revival *revival,
-			 char *const *machines, const struct part *part, const char *wanted,
-			 char **ret_id)
-{
-	struct ployzctl *ctl = repository->ctl;
-	_cleanup_free_ char *taken = NULL, *name = NULL;
-	int code = find_image(ctl, machines, revival->ns, part->name, ret_id);
+/* One image of the backup. */
+struct providing {
+	const struct repository *repository;
+	const struct revival *revival;
+	char *const *machines; /* all of them */
+	const struct part *part;
+	const char *wanted; /* its name in the manifest */
+	char *id;	    /* the one to deploy; another image store gives an image another id */
+};
 
-	if (*ret_id) {
-		free(*ret_id);
-		*ret_id = xstrdup(part->name);
-		return 0;
-	}
-	code = code ?: find_image(ctl, machines, revival->ns, wanted, &taken);
-	if (taken || strchr(wanted, '@') || image_is_id(wanted))
-		name = transfer_image_name(part->name);
+/* Loads the image on `machine`, unless one of `holders` has it. A name that the cluster has keeps
+ * its meaning. */
+static int provide_image(struct providing *image, char *const *holders, const char *machine)
+{
+	struct ployzctl *ctl = image->repository->ctl;
+	const char *ns = image->revival->ns, *known = image->id ?: image->part->name;
+	_cleanup_free_ char *found = NULL, *taken = NULL, *name = NULL;
+	int code = find_image(ctl, holders, ns, known, &found);
+
+	if (found && !image->id)
+		image->id = xstrdup(known);
+	if (code || found)
+		return code;
+	code = find_image(ctl, image->machines, ns, image->wanted, &taken);
+	if ((taken && !streq(taken, known)) || strchr(image->wanted, '@') ||
+	    image_is_id(image->wanted))
+		name = transfer_image_name(image->part->name);
 	else
-		name = xstrdup(wanted);
-	code = code ?: send_image(repository, revival, part, name);
+		name = xstrdup(image->wanted);
+	code = code ?: send_image(image->repository, image->revival, image->part, name, machine);
 	return code
-		       ?: find_image(ctl, (char *const[]){ (char *)ctl->machine, NULL },
-				     revival->ns, name, ret_id);
+		       ?: find_image(ctl, (char *const[]){ (char *)machine, NULL }, ns, name,
+				     &image->id);
 }
 
-int revive_images(const struct repository *repository, const struct snapshot *snapshot,
+/* A deploy copies no image of a service that has `pull: never`. */
+static int provide_service(struct providing *image, const struct layout *layout,
+			   const struct service *spec)
+{
+	_cleanup_(strv_freep) char **hosts = NULL;
+	int code = 0;
+
+	if (spec->pull == PULL_NEVER)
+		hosts = layout_hosts(layout, image->revival, spec);
+	if (!hosts)
+		return provide_image(image, image->machines, image->repository->ctl->machine);
+	for (char **host = hosts; !code && *host; host++)
+		code = provide_image(image, (char *const[]){ *host, NULL }, *host);
+	return code;
+}
+
+int revive_images(const struct repository *repository, const struct layout *layout,
 		  struct revival *revival)
 {
 	const struct saved_namespace *saved = revival->saved;
-	_cleanup_(strv_freep) char **machines = snapshot_machines(snapshot);
+	_cleanup_(strv_freep) char **machines = snapshot_machines(layout->inventory->snapshot);
 	_cleanup_(pairs_free) struct pairs provided = { NULL, 0 };
 
 	for (size_t i = 0; i < revival->manifest->n_services; i++) {
 		const struct service *spec = &revival->manifest->services[i];
 		const struct head_service *service = head_service(saved->head, spec->name);
 		const struct part *part = service ? catalogue_image(saved, service->digest) : NULL;
-		_cleanup_free_ char *id = part ? xstrdup(pairs_get(&provided, part->name)) : NULL;
-		int code = 0;
+		const char *earlier = part ? pairs_get(&provided, part->name) : NULL;
+		struct providing image = { repository, revival,	    machines,
+					   part,       spec->image, xstrdup(earlier) };
+		const int code = part ? provide_service(&image, layout, spec) : 0;
+		_cleanup_free_ char *id = image.id;
 
-		if (part && !id)
-			code = provide_image(repository, revival, machines, part, spec->image, &id);
 		if (code)
 			return code;
-		if (id)
+		if (id && !earlier)
 			pairs_add(&provided, part->name, id);
 		if (service && service->digest)
 			pairs_add(&revival->digests, spec->name, id ?: service->digest);
