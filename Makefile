@@ -471,7 +471,7 @@ bench-failover bench-lease bench-quorum bench-fleet: setup-check
 bench-all:
 	@BUILD=$(BUILD) tests/bench/all
 bench-%: tests/bench/%
-	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate branch,$*),example)
+	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate branch,$*),example) $(filter offsite,$*)
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/bench/$*
 
