@@ -130,11 +130,11 @@ static void add_committed(const struct rollout *r, const struct candidate *c,
 			  struct agent_prepare *prepare)
 {
 	const struct head_service *head = r->base ? head_service(r->base, c->service->name) : NULL;
-	const char *pinned = pin_of(c);
+	const char *committed = head ? head->digest : NULL;
 
-	if (prepare->digest || (!head && !pinned))
+	if (prepare->digest)
 		return;
-	prepare->committed = pinned ? (char *)pinned : head->digest;
+	prepare->committed = (char *)(pin_of(c) ?: committed);
 	if (head && c->service->pull == PULL_ALWAYS && streq(prepare->committed, head->digest))
 		prepare->reference = head->reference;
 }

@@ -381,24 +381,25 @@ static int forget(struct run *run, struct failure *failure)
 /* --- the verb */
 
 /* The data is worth keeping, but the services would not start from this backup. */
-static int report_flaws(const struct run *run)
+static bool report_flaws(const struct run *run)
 {
 	const struct catalogue *catalogue = run->saving.catalogue;
-	int code = 0;
+	bool found = false;
 
 	for (size_t i = 0; i < catalogue->n_namespaces; i++) {
 		const struct saved_namespace *saved = &catalogue->namespaces[i];
 		_cleanup_free_ char *lacks = strv_join(saved->lacks, ", ");
 
+		found |= saved->lacks != NULL;
 		if (saved->lacks)
-			code = session_refuse(
+			session_refuse(
 				FAILURE_FAILED,
 				"provide that, deploy the namespace, then " NEXT_REPEAT,
 				"cannot complete the backup: it has the data of namespace %s, but "
 				"lacks %s",
 				saved->head->ns, lacks);
 	}
-	return code;
+	return found;
 }
 
 /* A new cluster could not tell whose backups to restore. Each is reported once. */
@@ -440,8 +441,10 @@ static int back_up(struct run *run)
 		return code;
 	if (!catalogue->failed && !code)
 		turn_forget_hosts(&run->saving.turn);
-	code = report_intruder(run) || code ? EXIT_CLEANUP_PENDING : 0;
-	code = report_flaws(run) ?: code;
+	if (report_intruder(run) || code)
+		code = EXIT_CLEANUP_PENDING;
+	if (report_flaws(run))
+		code = EXIT_FAILED;
 	if (!catalogue->failed)
 		return code;
 	failed = strv_join(catalogue->failed, ", ");

@@ -318,7 +318,9 @@ static int open_or_create(struct setup *setup)
 
 /* --- the test from every machine, since any may get a scheduled run */
 
-static int report_probe(const struct setup *setup, const char *machine, struct failure *failure)
+/* Sets *code unless the machine has merely not answered. */
+static void report_probe(const struct setup *setup, const char *machine,
+			 const struct failure *failure, int *code)
 {
 	const char *name = setup->wanted->recovery->repository;
 	_cleanup_free_ char *hint = NULL;
@@ -326,7 +328,7 @@ static int report_probe(const struct setup *setup, const char *machine, struct f
 	if (failure_is_no_answer(failure)) {
 		terminal_line(stderr, "warning: machine %s has not tested the repository: %s",
 			      machine, failure->message);
-		return 0;
+		return;
 	}
 	if (setup->repository.location.kind == LOCATION_DIRECTORY &&
 	    failure->code == FAILURE_FAILED)
@@ -335,8 +337,8 @@ static int report_probe(const struct setup *setup, const char *machine, struct f
 				 " the same id on all of them, and run `chown -R " RUNNER_USER
 				 ": %s`",
 				 name);
-	return session_refuse(FAILURE_REFUSED, hint ?: failure->hint,
-			      "cannot use repository %s: %s", name, failure->message);
+	*code = session_refuse(FAILURE_REFUSED, hint ?: failure->hint,
+			       "cannot use repository %s: %s", name, failure->message);
 }
 
 static int probe_machines(const struct setup *setup, const struct snapshot *snapshot, char *marker)
@@ -362,14 +364,14 @@ static int probe_machines(const struct setup *setup, const struct snapshot *snap
 		}
 		/* A machine without an operator runs no schedule. */
 		if (failure_is_set(&failure) && failure.code != FAILURE_NOT_READY)
-			code = report_probe(setup, machines[next - 1], &failure) ?: code;
+			report_probe(setup, machines[next - 1], &failure, &code);
 		await_pause(ctl, PROBE_POLL_USEC);
 		for (size_t i = running; i-- > 0;) {
 			failure_clear(&failure);
 			if (task_poll(ctl, &tasks[i], NULL, &failure) > 0)
 				continue;
 			if (failure_is_set(&failure))
-				code = report_probe(setup, tasks[i].machine, &failure) ?: code;
+				report_probe(setup, tasks[i].machine, &failure, &code);
 			task_clear(&tasks[i]);
 			tasks[i] = tasks[--running];
 		}

@@ -3,7 +3,7 @@
 # Features with a machine that is down, with downgraded daemons, and with a machine of the release that joins. The
 # manifest key is that of tests/next. The step ends with this tree's programs on every machine.
 
-DAEMONS='meshd agentd placerd leased routed dnsd certd'
+DAEMONS='meshd agentd placerd leased routed dnsd certd timerd'
 
 # replace_daemons MACHINE DIRECTORY DAEMON…: installs the directory's programs, and restarts them.
 replace_daemons() (
@@ -11,6 +11,7 @@ replace_daemons() (
 	shift 2
 	for daemon; do
 		[ "$from/$daemon" != "$RELEASE/build/bin/certd" ] || release_has tls || continue
+		[ "$from/$daemon" != "$RELEASE/build/bin/timerd" ] || [ -e "$from/$daemon" ] || continue
 		install "$from/$daemon" "$(lab_root "$machine")/usr/lib/ployz/$daemon" &&
 			on "$machine" systemctl restart "ployz-$daemon" || exit
 	done
