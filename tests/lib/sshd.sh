@@ -49,6 +49,8 @@ sshd_start() {
 	StrictModes no
 	PidFile none
 	MaxSessions 1
+	KexAlgorithms curve25519-sha256
+	Subsystem sftp internal-sftp
 	DisableForwarding yes
 	SetEnv PATH=$ssh_dir/remote:/usr/bin:/bin PLOYZ_CONTEXT=$2
 	END

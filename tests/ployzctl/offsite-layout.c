@@ -60,6 +60,15 @@ static const struct row {
 	  { ONE, TWO }, { ROOMY, ROOMY },
 	  "web {}; service web gets 2 of its 3 replicas: each needs the ports of a machine" },
 
+	{ .name = "an image that no deploy copies goes to every machine", WEB("'pull':'never'"),
+	  { ONE, TWO }, { ROOMY, ROOMY }, "web {}; its image on m1 m2" },
+	{ .name = "that answers", WEB("'pull':'never'"),
+	  { ONE, TWO }, { NULL, ROOMY }, "web {}; its image on m2" },
+	{ .name = "and that the placement admits", WEB("'pull':'never'," PLACED("'zones':['a']")),
+	  { ONE, ACTIVE("two", ",'zone':'a'") }, { ROOMY, ROOMY }, "web {'zones':['a']}; its image on m2" },
+	{ .name = "or only to that of its volume", DB("", ",'pull':'never'"),
+	  { ONE, TWO }, { ROOMY, ROOMY }, "db {}; its image on m2; data m2" },
+
 	{ .name = "a volume goes to the successor of its machine", DB("", ""),
 	  { ONE, TWO }, { ROOMY, FREE(2) }, "db {}; data m2" },
 	{ .name = "unless that lacks the room", DB("", ""),
@@ -109,7 +118,7 @@ static const struct row {
 	"," RECORD("o2", ACTIVE("west", "")) "," RECORD("o3", \
 							"'life_cycle':'removed','name':'gone'")
 
-static char *describe(const struct revival *revival)
+static char *describe(const struct layout *layout, const struct revival *revival)
 {
 	_cleanup_(strv_freep) char **parts = NULL;
 	char *text = NULL;
@@ -118,8 +127,12 @@ static char *describe(const struct revival *revival)
 		const struct service *service = &revival->manifest->services[i];
 		_cleanup_free_ char *placement =
 			codec_print(&placement_schema, &service->placement);
+		_cleanup_(strv_freep) char **hosts = layout_hosts(layout, revival, service);
+		_cleanup_free_ char *list = strv_join(hosts, " ");
 
 		strv_push(&parts, xasprintf("%s %s", service->name, placement));
+		if (service->pull == PULL_NEVER)
+			strv_push(&parts, xasprintf("its image on %s", list));
 	}
 	for (size_t i = 0; i < revival->saved->n_volumes; i++)
 		strv_push(&parts, xasprintf("%s %s", revival->volumes[i].part->name,
@@ -163,7 +176,7 @@ static char *outcome(const struct row *row, const struct inventory *inventory)
 	    layout_place(&layout, &revival, &failure) < 0)
 		text = steal(failure.message);
 	else
-		text = describe(&revival);
+		text = describe(&layout, &revival);
 	strv_free(revival.notes);
 	return text;
 }
