@@ -3,7 +3,8 @@
 # schedule backs them up: over SFTP with Debian's restic, then over S3 with a newer one. The machines are destroyed with
 # their disks, and each backup is restored on two new ones.
 #
-# The test itself is m9 on the lab's switch. It has the clients, the repositories and a registry.
+# The test itself is m9 on the lab's switch. It has the clients, the repositories and a registry. ONLY=sftp or ONLY=s3
+# leaves the other repository out.
 # shellcheck disable=SC2030,SC2031 # a client of another host sets HOST in a subshell
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
@@ -114,7 +115,7 @@ write_all() {
 			for kind in $KINDS; do
 				! "write_$kind" "$kind-$count" "$gateway" || echo "$kind-$count $(date +%s)" >>"$work/written"
 			done
-			sleep 2
+			sleep 3
 		done
 	done
 }
@@ -169,7 +170,13 @@ deploy_blog() {
 	prepare on m1 docker import -c 'ENV PATH=/usr/bin' - ployz-mariadb:1 <"$(echo "$blog_tars" | grep /mariadb-)"
 	set_edition 1
 	echo "DB_PASSWORD=$db_password" >"$project/.env"
-	echo "services: {web: {x-ployz: {routes: [{http: {port: 80, hosts: [$HOST], tls: auto}}]}}}" >"$project/compose.override.yaml"
+	cat >"$project/compose.override.yaml" <<-END
+	services:
+	  web:
+	    x-ployz:
+	      routes: [{http: {port: 80, hosts: [$HOST], tls: auto}}]
+	      placement: {machines: [m1]}
+	END
 	cp -r "$project" "$(lab_root m1)/root/"
 	prepare on m1 env -C /root/blog ployzctl deploy
 	ctl cert ca >"$work/ca.pem"
@@ -200,7 +207,7 @@ run_since() {
 }
 
 has_ended() { # has_ended SECOND
-	outcome=$(run_since "$1") && [ "$outcome" != running ] || ! sleep 2
+	outcome=$(run_since "$1") && [ "$outcome" != running ] || ! sleep 5
 }
 
 # back_up NAME REPOSITORY OPTION…: lets the schedule make one backup. Keeps $work/NAME.recovery, and lists the writes
@@ -223,7 +230,7 @@ back_up() {
 		wrong "timerd has not run restic on the volume's machine"
 	cat "$(lab_root m3)/mnt/restic.log" >>"$work/seen" && : >"$(lab_root m3)/mnt/restic.log"
 	began=$(ctl --json offsite ls | jq -rs 'map(select(.state == "complete") | .time | fromdate) | max // empty')
-	[ -n "$began" ] || bail "there is no complete backup: $problems"
+	[ -n "$began" ] || bail "there is no complete backup: $(cat "$work/out")"
 	awk -v began="$began" '$2 < began { print $1 }' "$work/written" | sort >"$work/$name.expected"
 	within 300 has_written 1 "$(date +%s)" || wrong "the applications take no more writes: $(tail "$work/writer.log")"
 	case_result "$name: the schedule backs up both applications while they take writes" "$work/out"
@@ -294,9 +301,11 @@ case_result 'the applications serve over HTTPS'
 start "$work/writer.log" write_all
 writer_pid=$started
 
-cp "$servers/sftp.key" "$(lab_root m1)/root/"
-back_up sftp "$sftp/shop" --ssh-key sftp.key
-if has_conda; then
+if [ "${ONLY-}" != s3 ]; then
+	cp "$servers/sftp.key" "$(lab_root m1)/root/"
+	back_up sftp "$sftp/shop" --ssh-key sftp.key
+fi
+if [ "${ONLY-}" != sftp ] && has_conda; then
 	s3_start $OUTSIDE m9
 	use_newer_restic
 	cp "$servers/s3.env" "$(lab_root m1)/root/"
@@ -309,20 +318,20 @@ registry_publish notes latest second "$ARCHITECTURE"
 
 # --- the new clusters
 
-machines_boot m4 m5
-recover sftp
-machines_destroy
-
-if has_conda; then
+if [ -e "$work/sftp.recovery" ]; then
+	machines_boot m4 m5
+	recover sftp
+	machines_destroy
+fi
+if [ -e "$work/s3.recovery" ]; then
 	machines_boot m6 m7
 	use_newer_restic
 	recover s3
 	machines_destroy
-else
-	skip 'the recovery over S3' 'micromamba is not installed'
 fi
+has_conda || skip 'the recovery over S3' 'micromamba is not installed'
 
-grep -q 'ssh .* -s sftp' "$work/arguments" || wrong 'the arguments of ssh were not seen'
+grep -aq 'restic .* backup --stdin' "$work/arguments" || wrong 'the arguments of restic were not seen'
 grep -aq '^_SYSTEMD_UNIT=ployz-timerd' "$work/seen" || wrong "timerd's journal was not read"
 grep -aFf "$work/credentials" "$work/arguments" "$work/seen" >"$work/out" && wrong 'a credential is shown'
 case_result 'no argument, journal or output has a credential' "$work/out"
