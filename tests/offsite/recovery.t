@@ -236,6 +236,11 @@ back_up() {
 	case_result "$name: the schedule backs up both applications while they take writes" "$work/out"
 }
 
+# The restored schedule is paused, and is due every minute.
+is_only_overdue() {
+	ctl doctor >"$work/doctor" || [ "$(grep -v '^  ' "$work/doctor" | sed 's/ at .*//')" = 'the off-site backup that was due' ]
+}
+
 # recover NAME: makes a cluster of the two $members, and restores that backup. A restore that fails is repeated, as it
 # advises, so that the remaining checks can run.
 recover() {
@@ -265,8 +270,8 @@ recover() {
 	done
 	succeeds offsite ls
 	said ' complete '
-	within 120 ctl doctor || wrong "doctor finds a problem: $(ctl doctor)"
-	case_result "$name: the new cluster takes writes, reads the repository, and has no problem"
+	within 120 is_only_overdue || wrong "doctor finds another problem: $(ctl doctor)"
+	case_result "$name: the new cluster takes writes, reads the repository, and lacks only its next backup"
 }
 
 # --- the first cluster
