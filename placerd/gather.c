@@ -92,6 +92,7 @@ static void answer(struct gathering *g)
 	plan = plan_make(&(struct plan_input){
 		.manifest = g->request->manifest,
 		.digests = &g->request->digests,
+		.references = &g->request->references,
 		.head = own ? own->head : NULL,
 		.entry = own ? own->stamp->sequence : 0,
 		.sequence = own && own->head->revision

@@ -10,6 +10,7 @@ void planning_ask(struct rollout *r, bool preview)
 		.deploy = r->request->deploy,
 		.head = (int64_t)(preview ? r->sequence : r->opened),
 		.digests = r->pinned,
+		.references = r->request->references,
 		.relocation = r->request->relocation,
 		.fills = lineage ? lineage->volumes : r->request->fills,
 		.n_fills = lineage ? lineage->n_volumes : r->request->n_fills,

@@ -349,6 +349,8 @@ static const struct codec_field plan_request_fields[] = {
 	      .note = "the plan must be based on a namespace entry with at least this sequence"),
 	FIELD(struct plan_request, digests, CODEC_PAIRS,
 	      .note = "for a rollback: image id that each service must run"),
+	FIELD(struct plan_request, references, CODEC_PAIRS,
+	      .note = "for a recovery: NAME@DIGEST of each such image in a registry"),
 	FIELD(struct plan_request, relocation, CODEC_POINTER, .schema = &relocation_schema,
 	      .note = "for a migration, drain or rebalance: what moves"),
 	FIELD_LIST(struct plan_request, fills, n_fills, CODEC_LIST, &fill_schema,

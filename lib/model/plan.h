@@ -210,6 +210,7 @@ struct plan_request {
 	char *deploy;
 	int64_t head;		       /* minimum sequence of the namespace's last entry; 0: any */
 	struct pairs digests;	       /* for a rollback: image id that each service must run */
+	struct pairs references;       /* for a recovery: NAME@DIGEST of those in a registry */
 	struct relocation *relocation; /* NULL for a deploy or rollback */
 	struct fill *fills;
 	size_t n_fills;

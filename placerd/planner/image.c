@@ -104,6 +104,9 @@ static void find_pinned(struct placing *placing)
 			placing->source = host;
 	}
 	placing->reference = find_reference(placing);
+	/* A recovered image may be one that this cluster has never seen. */
+	if (!placing->reference && planning->input->references)
+		placing->reference = pairs_get(planning->input->references, placing->service->name);
 }
 
 /* An image keeps the id under which it was committed, whichever machine now provides it. */

@@ -25,12 +25,13 @@ struct namespace_view {
 /* The input of the planner; all fields are borrowed. */
 struct plan_input {
 	const struct manifest *manifest;
-	const struct pairs *digests;   /* service → required image id; may be NULL */
-	const struct head *head;       /* the namespace's head, or NULL */
-	uint64_t entry;		       /* sequence of the entry that holds `head`, or 0 */
-	uint64_t sequence;	       /* sequence of the last commit, or 0 */
-	const struct manifest *before; /* committed manifest; NULL if not in the store */
-	const struct policy *policy;   /* the namespace's policy; NULL for the defaults */
+	const struct pairs *digests;	/* service → required image id; may be NULL */
+	const struct pairs *references; /* service → its NAME@DIGEST; may be NULL */
+	const struct head *head;	/* the namespace's head, or NULL */
+	uint64_t entry;			/* sequence of the entry that holds `head`, or 0 */
+	uint64_t sequence;		/* sequence of the last commit, or 0 */
+	const struct manifest *before;	/* committed manifest; NULL if not in the store */
+	const struct policy *policy;	/* the namespace's policy; NULL for the defaults */
 	const struct namespace_view *others;
 	size_t n_others;
 	const struct machine_view *machines; /* members that take part in deploys */

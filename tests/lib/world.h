@@ -32,7 +32,7 @@ struct world {
 	size_t n_claims;
 	const struct head *heads[5];
 	struct route_known routes;
-	struct pairs pins;
+	struct pairs pins, references;
 	char **volumes; /* of the planned namespace's head, from the text */
 	struct policy *policy;
 	bool missing;
@@ -219,6 +219,8 @@ static void make_world(struct world *world, const char *text)
 		else if (streq(words[0], "pin"))
 			*strchr(words[1], '=') = '\0', pairs_add(&world->pins, words[1],
 								 words[1] + strlen(words[1]) + 1);
+		else if (streq(words[0], "reference"))
+			pairs_add(&world->references, words[1], words[2]);
 		else
 			add_machine(world, words);
 	}
@@ -349,6 +351,7 @@ static struct plan_input input_of(struct world *world, const struct manifest *ma
 	return (struct plan_input){
 		.manifest = manifest,
 		.digests = &world->pins,
+		.references = &world->references,
 		.head = world->head,
 		.entry = world->head ? 43 : 0,
 		.sequence = world->head ? 41 : 0,
@@ -383,6 +386,7 @@ static void end_world(struct world *world)
 	policy_free(world->policy);
 	manifest_free(world->before);
 	pairs_free(&world->pins);
+	pairs_free(&world->references);
 	strv_free(world->volumes);
 }
 

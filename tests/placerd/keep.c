@@ -199,6 +199,9 @@ static const struct row rollback[] = {
 	{ ROW("an instance of the pinned image stays where the machine lists no image",
 	      "m1 image=web:1@; pin web=id-web:1", WEB(""), "web.0@m1=ready", WEB(""),
 	      "keep web.0 m1: unchanged\nno changes\n") },
+	{ ROW("a recovered image that only its registry has",
+	      "m1 image=web:1@; pin web=id-old; reference web web@sha256:1", NULL, NULL, WEB(""),
+	      "start web.0 m1: new service; the only machine\n") },
 	{ ROW("a pin for another service", "m1 image=web:1@id-new; pin api=id-old", NULL, NULL,
 	      WEB(""), "start web.0 m1: new service; the only machine\n") },
 };
