@@ -48,6 +48,8 @@ int deploy_task_plan(struct deploy_task *task)
 	plan_free(steal(task->plan));
 	if (task->digests)
 		request.digests = *task->digests;
+	if (task->references)
+		request.references = *task->references;
 	if (!task->lineage && secrets_prepare(ctl, task->manifest, task->supplied,
 					      !ctl->options.dry_run, &failure) < 0)
 		return await_report(ctl, &failure);
