@@ -323,7 +323,7 @@ static char *complaint(const struct restic *restic)
 		if (is_noise(message) || streq(message, url) ||
 		    streq(message, recovery->repository))
 			continue;
-		if (strv_count(kept) == 2)
+		if (kept && kept[1])
 			free(steal(kept[1]));
 		strv_push_unique(&kept, xstrndup(message, strcspn(message, "\n")));
 	}

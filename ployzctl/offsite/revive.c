@@ -346,7 +346,7 @@ int revive_images(const struct repository *repository, const struct layout *layo
 
 		if (code)
 			return code;
-		if (id && !earlier)
+		if (part && id && !earlier)
 			pairs_add(&provided, part->name, id);
 		if (service && service->digest)
 			pairs_add(&revival->digests, spec->name, id ?: service->digest);

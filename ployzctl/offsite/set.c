@@ -478,8 +478,10 @@ static void print_result(const struct setup *setup)
 	const struct recovery *recovery = setup->wanted->recovery;
 	const struct schedule_record *schedule = setup->schedule;
 	_cleanup_(strv_freep) char **keys = strv_split(recovery->known_hosts ?: "", "\n");
-	_cleanup_free_ char *next = status_due_text(times_next(schedule->times, offsite_now_s()));
+	_cleanup_free_ char *next = NULL;
 
+	assert(schedule);
+	next = status_due_text(times_next(schedule->times, offsite_now_s()));
 	if (keys)
 		terminal_line(stderr, "the server's key is stored: %s", keys[0]);
 	if (setup->ctl->options.json) {
