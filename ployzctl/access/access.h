@@ -98,6 +98,11 @@ int machine_keys_release(struct ployzctl *ctl, const char *machine, bool force, 
 /* More versions of one secret than a recovery can plausibly lose. */
 #define SECRET_VERSIONS_SKIPPED 1000
 
+/* Reads the release whose versions of secrets are running. The caller owns *ret, which is NULL if
+ * the store has lost that release. */
+int secrets_running_release(struct ployzctl *ctl, const struct head *head, struct release **ret,
+			    struct failure *failure);
+
 /* A value that is being stored as the next version of a secret. */
 struct secret_input {
 	struct ployzctl *ctl;

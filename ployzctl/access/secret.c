@@ -166,18 +166,27 @@ static int send_version(const struct secret_input *set, const struct snapshot *s
 	return change(set->ctl, SUBJECT_SECRET_SET, request, ret);
 }
 
-/* Returns the head's release, which the caller frees, or NULL if `entry` is not that release. A
- * store that has lost manifests reuses their sequences. */
-static struct release *committed_release(const struct head *head, const struct stream_entry *entry)
+int secrets_running_release(struct ployzctl *ctl, const struct head *head, struct release **ret,
+			    struct failure *failure)
 {
+	const struct entry_query query = { .stream = STREAM_MANIFESTS,
+					   .sequence = (uint64_t)head->release };
 	_cleanup_(release_freep) struct release *release = NULL;
+	_cleanup_free_ struct stream_entry *entry = NULL;
 	_cleanup_free_ char *hash = NULL;
+	const int r = await_raw_entry(ctl, &query, &entry, failure);
 
+	*ret = NULL;
+	if (r < 0)
+		return r;
 	if (!entry || codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT,
 				  (void **)&release, NULL) < 0)
-		return NULL;
+		return 0;
+	/* A store that has lost manifests reuses their sequences. */
 	hash = manifest_hash(release->manifest);
-	return streq(hash, head->hash) ? steal(release) : NULL;
+	if (streq(hash, head->hash))
+		*ret = steal(release);
+	return 0;
 }
 
 /* A recovery can lose a version that the running instances use. If its number were assigned again,
@@ -185,16 +194,12 @@ static struct release *committed_release(const struct head *head, const struct s
 static int send_after_running(const struct secret_input *set, const struct snapshot *snapshot,
 			      const struct head *head, int64_t version, struct secret_stored **ret)
 {
-	const struct entry_query query = { .stream = STREAM_MANIFESTS,
-					   .sequence = (uint64_t)head->release };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(release_freep) struct release *release = NULL;
-	_cleanup_free_ struct stream_entry *entry = NULL;
 	int64_t running;
 
-	if (await_raw_entry(set->ctl, &query, &entry, &failure) < 0)
+	if (secrets_running_release(set->ctl, head, &release, &failure) < 0)
 		return await_report(set->ctl, &failure);
-	release = committed_release(head, entry);
 	if (!release)
 		return send_version(set, snapshot, version + SECRET_VERSIONS_SKIPPED, 0, ret);
 	running = secret_pinned(release->manifest, set->name);

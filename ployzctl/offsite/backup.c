@@ -323,7 +323,7 @@ static int write_catalogue(struct run *run, struct failure *failure)
 	shelf_add(&run->shelf, part->snapshot, tags);
 	shelf_disown(&run->shelf, catalogue->store);
 	for (char **id = saving->uploaded; id && *id; id++) {
-		_cleanup_free_ char *short_id = xstrndup(*id, 8);
+		_cleanup_free_ char *short_id = xstrndup(*id, SHORT_ID_LENGTH);
 
 		if (!strv_contains(run->shelf.backups[0].parts, short_id))
 			*array_add(run->shelf.debris, run->shelf.n_debris) =

@@ -191,27 +191,19 @@ static int import_secret(struct arriving *arriving, struct manifest *manifest)
 	return store_version(arriving, last, &plain);
 }
 
-/* Returns the manifest of the cluster's revision, or NULL. The caller owns the release. */
-static struct release *running_release(const struct importing *importing, const char *ns)
-{
-	const struct snapshot_head *at = snapshot_head(importing->snapshot, ns);
-	struct release *release = NULL;
-
-	if (at && at->head->n_services)
-		await_entry(importing->ctl, STREAM_MANIFESTS, NULL, (uint64_t)at->head->release,
-			    &release_schema, (void *)&release, NULL);
-	return release;
-}
-
+/* A number that running instances use is taken, even if the store has lost that version. */
 int import_secrets(const struct importing *importing, const char *ns, struct manifest *manifest)
 {
+	const struct snapshot_head *last = snapshot_head(importing->snapshot, ns);
+	const bool runs = last && last->head->n_services;
 	_cleanup_(secrets_clear) struct secrets saved = { 0 }, current = { 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(release_freep) struct release *running = running_release(importing, ns);
+	_cleanup_(release_freep) struct release *running = NULL;
 	int code = 0;
 
 	read_saved(importing->catalogue, ns, &saved);
-	if (secrets_read(importing->ctl, ns, NULL, &current, &failure) < 0)
+	if (secrets_read(importing->ctl, ns, NULL, &current, &failure) < 0 ||
+	    (runs && secrets_running_release(importing->ctl, last->head, &running, &failure) < 0))
 		return await_report(importing->ctl, &failure);
 	for (size_t i = 0; !code && i < saved.count; i++) {
 		const struct secret *own = secrets_find(&current, ns, saved.items[i]->name);
@@ -224,6 +216,9 @@ int import_secrets(const struct importing *importing, const char *ns, struct man
 					   : 0,
 		};
 
+		arriving.last = MAX2(arriving.last, arriving.running);
+		if (runs && !running)
+			arriving.last += SECRET_VERSIONS_SKIPPED;
 		code = import_secret(&arriving, manifest);
 	}
 	for (size_t i = 0; !code && manifest && i < manifest->n_services; i++)

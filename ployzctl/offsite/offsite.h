@@ -95,6 +95,10 @@ struct restic {
 	int status;
 	int output, errors, ssh_log; /* files in memory */
 };
+#define SHORT_ID_LENGTH 8 /* of a snapshot, as `restic backup` prints it */
+
+/* Returns the descriptor of a file in memory that has this text (NULL: none), or -errno. */
+int restic_file(const char *text);
 /* `input` and `output` are descriptors; -1 means no input, and output into memory. */
 int restic_start(const struct repository *repository, const char *const *arguments, int input,
 		 int output, struct restic *ret, struct failure *failure);

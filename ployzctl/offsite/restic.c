@@ -18,7 +18,7 @@
 
 /* --- the repository */
 
-static int memory_file(const char *text)
+int restic_file(const char *text)
 {
 	_cleanup_close_ int fd = memfd_create("ployzctl", MFD_CLOEXEC);
 
@@ -94,8 +94,8 @@ int repository_open(struct ployzctl *ctl, const struct recovery *recovery, struc
 	ret->environment = environment_of(recovery);
 	ret->uncached = location->kind == LOCATION_DIRECTORY ||
 			!(getenv("HOME") || getenv("XDG_CACHE_HOME"));
-	ret->key = memory_file(recovery->ssh_key);
-	ret->known_hosts = memory_file(recovery->known_hosts);
+	ret->key = restic_file(recovery->ssh_key);
+	ret->known_hosts = restic_file(recovery->known_hosts);
 	if (ret->key < 0 || ret->known_hosts < 0)
 		return failure_set(failure, FAILURE_FAILED, NEXT_REPEAT,
 				   "cannot create a file in memory: %s",
@@ -196,9 +196,9 @@ int restic_start(const struct repository *repository, const char *const *argumen
 	int r = 0;
 
 	*ret = (struct restic){ .repository = repository,
-				.output = memory_file(NULL),
-				.errors = memory_file(NULL),
-				.ssh_log = memory_file(NULL) };
+				.output = restic_file(NULL),
+				.errors = restic_file(NULL),
+				.ssh_log = restic_file(NULL) };
 	strv_add(&argv, &count, xstrdup(repository->program));
 	strv_add(&argv, &count, xstrdup(repository->uncached ? "--no-cache" : "--cleanup-cache"));
 	if (repository->location.kind == LOCATION_SFTP)

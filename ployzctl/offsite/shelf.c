@@ -2,8 +2,6 @@
  * one catalogue, so the tags repeat what a listing and the retention need of it. */
 #include "ployzctl/offsite/offsite.h"
 
-#define SHORT_ID_LENGTH 8 /* as `restic backup` prints it */
-
 /* Returns what follows `KEY:` (borrowed), or NULL for another tag. */
 static const char *value_of(const char *tag, const char *key)
 {

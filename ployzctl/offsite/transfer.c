@@ -74,8 +74,8 @@ int transfer_put_text(const struct repository *repository, char *const *tags, co
 		      struct part *part, struct failure *failure)
 {
 	_cleanup_(restic_clear) struct restic restic = { NULL };
-	_cleanup_close_ int input = memfd_create("ployzctl", MFD_CLOEXEC);
-	int r = input < 0 ? -errno : fd_write(input, text, strlen(text));
+	_cleanup_close_ int input = restic_file(text);
+	int r = MIN2(input, 0);
 
 	if (r == 0 && lseek(input, 0, SEEK_SET) < 0)
 		r = -errno;
