@@ -155,7 +155,7 @@ codes_of() { # codes_of STEP/FAULT
 # A runner that is killed has another host name than the next one, so restic cannot tell that its lock is stale. An
 # archive that agentd is to cut short must be larger than all buffers.
 backup_case() { # backup_case STEP FAULT
-	[ "$2" != agentd ] || head -c 24M /dev/zero >"$(data_dir "$(live_copy shop/data)")/large"
+	[ "$2" != agentd ] || head -c 24M /dev/urandom >"$(data_dir "$(live_copy shop/data)")/large"
 	files_in locks >"$work/left"
 	arm_backup "$1"
 	[ "$2" = runner ] && search=$work/elsewhere:$PATH || search=$PATH

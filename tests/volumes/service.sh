@@ -130,6 +130,11 @@ disk_free() {
 	rm "$(volumes_dir "$1")/filler"
 }
 
+# The mounts of a machine outlast its first process for a moment, and a new mount would get the old file system.
+disk_is_released() { # disk_is_released DIRECTORY
+	[ -z "$(losetup --associated "/run/disks/$(echo "$1" | tr / -)")" ]
+}
+
 # power_cut MACHINE: turns off a machine that has disks. They lose what has not been synced.
 power_cut() {
 	power_pid=$(boot_pid "$1")
@@ -143,6 +148,7 @@ power_cut() {
 			inside "$member" sh -c '! grep -q " $1 " /proc/mounts || umount "$1"' sh "$disk"
 		done
 		umount "$disk"
+		within 60 disk_is_released "$disk" || bail "$disk stays in use: $(grep -ls " $disk " /proc/[0-9]*/mounts | xargs)"
 		disk_mount "$disk"
 	done
 }
