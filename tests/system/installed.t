@@ -67,7 +67,7 @@ token=$out
 machine=m3
 run on $machine ployzctl join "$token"
 exits 0 'join' || { diag "$err"; explain; }
-like "$out" '^the store runs on m1, m2, m3, and tolerates the loss of one' 'ends with three stores' ||
+like "$out" '^the store runs on m1, (m2, m3|m3, m2), and tolerates the loss of one' 'ends with three stores' ||
 	{ diag "$err"; explain; machine=m1; explain; bail 'the store has not grown'; }
 is "$(on $machine systemctl is-enabled ployz.target)" enabled 'and has enabled the units'
 for i in 1 2 3; do

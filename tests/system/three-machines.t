@@ -18,7 +18,7 @@ who=/file/etc/hostname
 image=plt-three
 
 lab_start 3
-like "$(on m1 quorum show 2>&1)" '^the store runs on m1, m2, m3[,;]' 'each machine has a replica of the store'
+like "$(on m1 quorum show 2>&1)" '^the store runs on m1, (m2, m3|m3, m2)[,;]' 'each machine has a replica of the store'
 DOCKER_HOST=unix://$lab/m1/run/docker.sock engine_image "$image:v1" || bail 'the engine takes no image'
 next_deploy m2
 becomes_whole 60
