@@ -42,11 +42,11 @@ stopped=$(instance_of 0) removed=$(instance_of 1)
 engine_api POST "/containers/$stopped/stop?t=1" >"$work/out"
 ok 'stopped by hand: failed' within 30 state_is failed "$stopped"
 run ctl ps shop
-like "$err" "instance $stopped of shop/web .* failed: .*the engine will not restart it; run .*ployzctl rollback shop --to 1" \
+like "$err" "instance $stopped of shop/web .* failed: .*the engine will not restart it; run .*ployzctl restart shop/web" \
 	'ps says why, and what to do'
 run ctl status
 exits 1 'status says no'
-like "$out" "instance $stopped of shop/web .*ployzctl rollback shop --to 1" 'and the same'
+like "$out" "instance $stopped of shop/web .*ployzctl restart shop/web" 'and the same'
 run ctl plan -f "$work/shop.yaml"
 exits 1 'the plan has something to change'
 like "$out" '~ 0 replace .* the engine will not restart it' 'replaces it, and says why'
@@ -56,7 +56,7 @@ engine_api POST "/containers/$stopped/stop?t=1" >"$work/out"
 engine_api DELETE "/containers/$removed?force=1" >"$work/out"
 within 30 state_is failed "$stopped"
 ok 'one whose container was removed is listed, too' within 30 state_is '\(gone\|failed\)' "$removed"
-run ctl rollback shop --to 1
+run ctl restart shop/web
 exits 0 'the command that ps and status name'
 run ctl status
 exits 0 'brings both back'

@@ -146,6 +146,7 @@ arm_backup() { # arm_backup STEP
 codes_of() { # codes_of STEP/FAULT
 	case $1 in
 	*/runner) echo 137 ;;
+	forget/full) echo 0 7 ;; # the files that restic removes first may make enough room
 	forget/* | prune/*) echo 7 ;;
 	image/machine) echo 0 6 ;; # the rest of the image may have been on its way
 	*) echo 6 ;;
@@ -156,6 +157,7 @@ codes_of() { # codes_of STEP/FAULT
 # archive that agentd is to cut short must be larger than all buffers.
 backup_case() { # backup_case STEP FAULT
 	[ "$2" != agentd ] || head -c 24M /dev/urandom >"$(data_dir "$(live_copy shop/data)")/large"
+	[ "$1/$2" != prune/runner ] || backs_up # a run that must force an unlock prunes nothing
 	files_in locks >"$work/left"
 	arm_backup "$1"
 	[ "$2" = runner ] && search=$work/elsewhere:$PATH || search=$PATH

@@ -217,7 +217,7 @@ clocks() {
 	mkdir "$work/bin"
 	cp "$BUILD/bin/ployzctl" "$BUILD/bin/ployz-volume" "$work/bin/"
 	for program in "$BUILD/bin/meshd" "$BUILD/bin/leased" "$BUILD/bin/placerd" "$BUILD/bin/routed" "$BUILD/bin/dnsd" \
-		"$BUILD/bin/agentd" "$BUILD/bin/certd" "$(command -v date)"; do
+		"$BUILD/bin/agentd" "$BUILD/bin/certd" "$BUILD/bin/timerd" "$(command -v date)"; do
 		cat >"$work/bin/${program##*/}" <<-END
 		#!/bin/sh
 		read -r name </proc/sys/kernel/hostname

@@ -130,8 +130,12 @@ disk_free() {
 	rm "$(volumes_dir "$1")/filler"
 }
 
-# The mounts of a machine outlast its first process for a moment, and a new mount would get the old file system.
-disk_is_released() { # disk_is_released DIRECTORY
+# Unmounts the disk in every mount namespace that has inherited it. While one has it, a new mount would get the file
+# system that was shut down.
+disk_release() { # disk_release DIRECTORY
+	while disk_user=$(grep -ls " $1 " /proc/[0-9]*/mounts | head -n 1 | cut -d / -f 3) && [ -n "$disk_user" ]; do
+		nsenter --target "$disk_user" --mount --pid umount "$1" || return
+	done
 	[ -z "$(losetup --associated "/run/disks/$(echo "$1" | tr / -)")" ]
 }
 
@@ -143,12 +147,7 @@ power_cut() {
 		# EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH
 		perl -e 'open my $disk, "<", $ARGV[0] or die "$!\n"; ioctl $disk, 0x8004587d, my $flags = pack "L", 2 or die "$!\n"' \
 			"$disk" || bail "cannot shut down $disk"
-		# Every machine has inherited the mount.
-		for member in $(others "$1"); do
-			inside "$member" sh -c '! grep -q " $1 " /proc/mounts || umount "$1"' sh "$disk"
-		done
-		umount "$disk"
-		within 60 disk_is_released "$disk" || bail "$disk stays in use: $(grep -ls " $disk " /proc/[0-9]*/mounts | xargs)"
+		within 60 disk_release "$disk" || bail "cannot unmount $disk"
 		disk_mount "$disk"
 	done
 }
