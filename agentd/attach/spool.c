@@ -7,6 +7,8 @@
 #include <libgen.h>
 #include <sys/statvfs.h>
 
+#include "lib/daemon/flush.h"
+
 /* The free space is checked only beyond this size, so that a small file fits on a full disk. */
 #define UNCHECKED_BYTES (16 * 1024 * 1024)
 #define LOADED_NAME "Loaded image: "
@@ -21,6 +23,7 @@ struct spool {
 	struct engine_request *request;
 	struct image_lookup *lookup;
 	struct prune *prune;
+	struct flush *flush;
 	bool asked;	    /* the archive's request has been sent */
 	struct strbuf head; /* of the archive that shows whether `name` is a directory */
 };
@@ -136,6 +139,30 @@ static void on_uploaded(const struct engine_answer *answer, void *userdata)
 		client_finish(spool->client, 0, NULL);
 }
 
+static void on_flushed(int error, void *userdata)
+{
+	const struct spool *spool = userdata;
+
+	if (error)
+		fail(spool, FAILURE_FAILED, NEXT_REPEAT, strerror(-error));
+	else
+		client_finish(spool->client, 0, NULL);
+}
+
+/* Docker syncs its list of images, but not their files. After a power cut, it would have an image
+ * that cannot run and that nothing loads again. agentd cannot open the engine's directory. */
+static void flush_image(struct spool *spool)
+{
+	int r;
+
+	closep(&spool->file);
+	spool->file = -1;
+	r = flush_start(spool->client->agentd->daemon->loop, NULL, on_flushed, spool,
+			&spool->flush);
+	if (r < 0)
+		on_flushed(r, spool);
+}
+
 static void on_found(const struct engine_answer *answer, const struct image_seen *seen,
 		     void *userdata)
 {
@@ -147,7 +174,7 @@ static void on_found(const struct engine_answer *answer, const struct image_seen
 		return;
 	}
 	stored_mark(spool->client->agentd, NULL, seen->digest);
-	client_finish(spool->client, 0, NULL);
+	flush_image(spool);
 }
 
 static void on_named(const struct engine_answer *answer, void *userdata)
@@ -270,6 +297,7 @@ static void on_release(void *work)
 	engine_cancel(spool->request);
 	image_lookup_cancel(spool->lookup);
 	prune_free(spool->prune);
+	flush_free(spool->flush);
 	closep(&spool->file);
 	strbuf_clear(&spool->head);
 	free(spool->action);

@@ -5,6 +5,7 @@
  *   check       problems of files, disks, limits, ports, projections and the clock
  *   health      a daemon's list of problems; a part of daemon
  *   subprocess  a program that a daemon runs and waits for
+ *   flush       writes a file system to its disk
  *   daemon      start-up and shutdown of every daemon */
 
 /* Start-up and shutdown steps shared by the run() function of every daemon. */
@@ -114,7 +115,7 @@ void daemon_free(struct daemon *daemon);
 DEFINE_CLEANUP(struct daemon, daemon_free);
 
 #ifndef PLOYZ_VERSION
-#define PLOYZ_VERSION "0.1.0"
+#define PLOYZ_VERSION "0.2.0"
 #endif
 
 #endif

@@ -3,9 +3,7 @@
 #include "meshd/quorum/quorum.h"
 #include "meshd/meshd.h"
 
-#include <fcntl.h>
-#include <pthread.h>
-#include <unistd.h>
+#include "lib/daemon/flush.h"
 
 static const struct codec_field load_request_fields[] = {
 	FIELD(struct load_request, config, CODEC_CUSTOM, .custom = &verbatim_custom,
@@ -235,69 +233,19 @@ void load_serve_inspect(struct meshd *meshd, struct direct_call *call, _unused_ 
 /* --- flushing */
 
 /* nats-server does not sync the files of a restored stream, and meshd cannot open them. meshd
- * therefore syncs their file system, in a thread because that may take seconds. */
+ * therefore syncs their file system. */
 
-struct flush {
-	int directory; /* descriptor on the file system to sync; -1: sync all file systems */
-	int result;    /* socket on which the thread reports its result as an errno */
-};
-
-static void *flush_thread(void *userdata)
-{
-	_cleanup_free_ struct flush *flush = userdata;
-	int error = 0;
-
-	if (flush->directory < 0) {
-		sync();
-	} else {
-		error = syncfs(flush->directory) < 0 ? errno : 0;
-		close(flush->directory);
-	}
-	send(flush->result, &error, sizeof(error), MSG_NOSIGNAL);
-	close(flush->result);
-	return NULL;
-}
-
-static void end_flush(struct direct_call *call, int error)
+static void on_flushed(int error, void *call)
 {
 	if (error)
-		direct_call_refuse(call, "cannot flush the store to disk: %s", strerror(error));
+		direct_call_refuse(call, "cannot flush the store to disk: %s", strerror(-error));
 	else
 		direct_call_end(call, NULL, NULL);
 }
 
-static int on_flushed(sd_event_source *source, int fd, _unused_ uint32_t revents, void *userdata)
+static void release_flush(void *flush)
 {
-	int error = 0;
-
-	if (recv(fd, &error, sizeof(error), 0) != sizeof(error))
-		error = EIO;
-	end_flush(userdata, error);
-	return sd_event_source_set_enabled(source, SD_EVENT_OFF);
-}
-
-static void release_source(void *source)
-{
-	sd_event_source_disable_unref(source);
-}
-
-/* Takes ownership of `result`. Returns 0 or a positive errno. */
-static int start_flush(const char *directory, int result)
-{
-	struct flush *flush = xmalloc(sizeof(*flush));
-	pthread_t thread;
-	int error;
-
-	flush->directory = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	flush->result = result;
-	error = pthread_create(&thread, NULL, flush_thread, flush);
-	if (!error)
-		return pthread_detach(thread);
-	if (flush->directory >= 0)
-		close(flush->directory);
-	close(result);
-	free(flush);
-	return error;
+	flush_free(flush);
 }
 
 /* After a power cut, the server may have lost some of the entries that it received. */
@@ -315,23 +263,14 @@ static bool is_uninterrupted(const struct tracker *tracker, struct direct_call *
 
 void load_serve_flush(struct meshd *meshd, struct direct_call *call, _unused_ const void *request)
 {
-	sd_event_source *source = NULL;
-	int pair[2], error;
+	struct flush *flush = NULL;
+	int r;
 
 	if (!is_permitted(meshd->tracker, call) || !is_uninterrupted(meshd->tracker, call))
 		return;
-	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) < 0) {
-		end_flush(call, errno);
-		return;
-	}
-	error = start_flush(meshd->config->store_data, pair[1]);
-	if (!error)
-		error = -sd_event_add_io(meshd->loop, &source, pair[0], EPOLLIN, on_flushed, call);
-	if (error > 0) {
-		close(pair[0]);
-		end_flush(call, error);
-		return;
-	}
-	sd_event_source_set_io_fd_own(source, true);
-	direct_call_own(call, release_source, source);
+	r = flush_start(meshd->loop, meshd->config->store_data, on_flushed, call, &flush);
+	if (r < 0)
+		on_flushed(r, call);
+	else
+		direct_call_own(call, release_flush, flush);
 }
