@@ -206,8 +206,9 @@ strike() { # strike FAULT
 	machine) power_cut m2 ;;
 	agentd | timerd) kill_program m2 "$1" ;;
 	cut)
-		# shellcheck disable=SC2046 # a list of pids
-		kill -KILL "$sshd_pid" $(descendants "$sshd_pid")
+		sessions=$(descendants "$sshd_pid")
+		# shellcheck disable=SC2086 # a list of pids, of which some may have ended meanwhile
+		kill -KILL "$sshd_pid" && { kill -KILL $sessions 2>/dev/null || true; }
 		;;
 	silence)
 		nft "add table inet silence; add chain inet silence in { type filter hook input priority 0; };
