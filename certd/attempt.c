@@ -22,7 +22,8 @@ struct attempt_run {
 	struct bundle bundle;
 	enum attempt_state state;
 	char *error;
-	char *step; /* the next step with which `error` ends */
+	char *step;	 /* the next step with which `error` ends */
+	int64_t retry_s; /* end of the CA's rate limit, or 0 */
 };
 
 void attempt_free(struct attempt_run *run)
@@ -60,6 +61,9 @@ static void fail(struct attempt_run *run, enum attempt_state state, const char *
 				      "`ployzctl cert renew %s --no-check`",
 				      run->host);
 		run->error = xasprintf("%s, so no order was placed; %s", reason, run->step);
+	} else if (run->retry_s > now_s()) {
+		run->step = xstrdup("Ployz orders again when the CA's limit has ended");
+		run->error = xasprintf("the order failed: %s; %s", reason, run->step);
 	} else {
 		run->step = xasprintf("correct that, and run `ployzctl cert renew '%s'%s`",
 				      run->host, run->unchecked ? " --no-check" : "");
@@ -83,10 +87,11 @@ static void take(struct attempt_run *run, const char *pem)
 	fail(run, ATTEMPT_FAILED, reason);
 }
 
-static void on_ordered(const char *pem, const char *error, void *userdata)
+static void on_ordered(const char *pem, const char *error, int64_t retry_s, void *userdata)
 {
 	struct attempt_run *run = userdata;
 
+	run->retry_s = retry_s;
 	if (pem)
 		take(run, pem);
 	else
@@ -202,6 +207,7 @@ static void record(struct attempt_run *run)
 
 	if (!run->bundle.pem) {
 		schedule_note(&entry->attempt, run->state, certd->machine, run->error, now_s());
+		schedule_postpone(&entry->attempt, run->retry_s, now_s());
 		entry->attempt.step = xstrdup(run->step);
 	} else if (keys_fill(&certd->vault, entry, &run->bundle, run->source)) {
 		free(entry->attempt.machine);

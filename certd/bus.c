@@ -48,7 +48,8 @@ static void on_list(struct bus_call *call, void *request, void *userdata)
 
 /* --- renew */
 
-/* A deploy ends the wait after a failure, unless the order was placed for that very commit. */
+/* A deploy ends the wait after a failure, unless the order was placed for that very commit, or the
+ * CA has asked for the wait. */
 static bool waits_for_deploy(const struct task *task, const struct secure_host *host,
 			     const struct tls_entry *entry)
 {
@@ -61,7 +62,7 @@ static bool waits_for_deploy(const struct task *task, const struct secure_host *
 		return false;
 	time_parse(head->at, &committed_usec);
 	return attempt->state == ATTEMPT_UNREACHED ||
-	       (attempt->state == ATTEMPT_FAILED &&
+	       (attempt->state == ATTEMPT_FAILED && !attempt->limited &&
 		attempt->at_s < (int64_t)(committed_usec / SECOND_USEC));
 }
 

@@ -104,6 +104,10 @@ int64_t schedule_due(const struct schedule *schedule, const struct secure_host *
 /* Records an attempt that has begun or has failed, and sets the time of the next one. */
 void schedule_note(struct cert_attempt *attempt, enum attempt_state state, const char *machine,
 		   const char *error, int64_t now);
+/* Moves the next attempt to the end of the CA's rate limit, unless that time is past. */
+void schedule_postpone(struct cert_attempt *attempt, int64_t retry_s, int64_t now);
+/* Returns the time from which the gateways answer the host's challenges; 0: always. */
+int64_t schedule_challenges_from(const struct schedule *schedule, const struct secure_host *host);
 /* Fills the zeroed `ret`. */
 void schedule_view(const struct schedule *schedule, const struct secure_host *host,
 		   struct cert_view *ret);
@@ -114,20 +118,31 @@ enum probe_result { PROBE_REACHED, PROBE_WRONG, PROBE_PARTLY };
 /* Implements `certd probe HOST PORT THUMBPRINT SECONDS`, and returns an enum probe_result. */
 int probe_main(char **argv);
 
+/* --- lego-program.c */
+
+struct lego_program {
+	char *path;	     /* of the first lego 4.x; NULL: see `lack` */
+	struct failure lack; /* its message is only the reason */
+	char *stamp;	     /* identifies the files that were examined */
+};
+/* Updates `program`, which is zeroed at first. If a file has changed, this runs it and waits. */
+void lego_program_find(struct lego_program *program, const struct certd_config *config);
+void lego_program_clear(struct lego_program *program);
+/* Whether the program's file contains the text; false if it cannot be read. */
+bool lego_contains(const char *path, const char *text);
+
 /* --- lego.c: one order at an ACME directory */
 
 struct lego;
-/* Exactly one of `pem` (the chain and the key) and `error` is set. May free the order. */
-typedef void (*lego_fn)(const char *pem, const char *error, void *userdata);
+/* Exactly one of `pem` (the chain and the key) and `error` is set; `retry_s` is the result of
+ * lego_retry_s(). May free the order. */
+typedef void (*lego_fn)(const char *pem, const char *error, int64_t retry_s, void *userdata);
 /* `config` is borrowed. `fn` is called once, after this function has returned. */
 struct lego *lego_order(sd_event *loop, const struct certd_config *config, const struct acme *acme,
 			const char *host, lego_fn fn, void *userdata);
 void lego_free(struct lego *lego);
-/* Returns the path of the program, which the caller owns, or NULL if it is not installed. */
-char *lego_find(const struct certd_config *config);
-#define NEXT_LEGO "install it with `apt install lego`"
-/* Whether the program's file contains the text; false if it cannot be read. */
-bool lego_contains(const char *path, const char *text);
+/* Returns the time at which a rate limit of the CA ends, or 0 if lego's output names none. */
+int64_t lego_retry_s(const char *output);
 #define EAB_VARIABLE "LEGO_EAB_HMAC"
 #define EAB_EXPOSED                                                                             \
 	"takes the key of the external account binding only as an argument, which local users " \

@@ -45,13 +45,16 @@ static void update_host(struct supplier *supplier, const struct schedule *schedu
 		schedule_issuer(schedule, host->host, host->options->tls.mode) == ISSUER_ACME;
 	const char *thumbprint = answers ? vault->acme->thumbprint : NULL;
 	const char *key = own && own->entry->key ? own->entry->key : "";
-	_cleanup_free_ char *source = xasprintf("%s %s %s", host->ns, thumbprint ?: "", key);
+	const int64_t from_s = answers ? schedule_challenges_from(schedule, host) : 0;
+	_cleanup_free_ char *source =
+		xasprintf("%s %s %lld %s", host->ns, thumbprint ?: "", (long long)from_s, key);
 	struct supply_item *item = NULL;
 
 	if (old && streq(old->source, source))
 		return;
 	item = item_new(host->host, host->ns, source);
 	item->thumbprint = xstrdup(thumbprint);
+	item->challenges_from_s = from_s;
 	take_certificate(item, vault, host, own);
 	if (!item->pem && old && streq(old->ns, host->ns)) {
 		item->pem = xstrdup(old->pem);

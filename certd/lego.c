@@ -1,9 +1,7 @@
 /* Has lego place one order. certd makes the key, so lego sees only the signing request and the
  * account's key, in a directory on the tmpfs that lasts as long as the order. */
-#include <fcntl.h>
 #include <ftw.h>
 #include <glob.h>
-#include <sys/mman.h>
 
 #include "certd/certd.h"
 
@@ -14,7 +12,7 @@
 #define DESCRIPTORS 8
 #define PROBLEM "urn:ietf:params:acme:error:"
 #define STAMP_LENGTH (sizeof("2006/01/02 15:04:05 ") - 1)
-#define SYSTEM_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin"
+#define RETRY_AFTER "retry after "
 
 struct lego {
 	sd_event *loop;
@@ -30,37 +28,6 @@ struct lego {
 	lego_fn fn;
 	void *userdata;
 };
-
-char *lego_find(const struct certd_config *config)
-{
-	_cleanup_(strv_freep) char **directories = strv_split(getenv("PATH") ?: SYSTEM_PATH, ":");
-
-	if (strchr(config->lego, '/'))
-		return access(config->lego, X_OK) == 0 ? xstrdup(config->lego) : NULL;
-	for (char **directory = directories; directory && *directory; directory++) {
-		_cleanup_free_ char *path = xasprintf("%s/%s", *directory, config->lego);
-
-		if (access(path, X_OK) == 0)
-			return steal(path);
-	}
-	return NULL;
-}
-
-bool lego_contains(const char *path, const char *text)
-{
-	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
-	struct stat status;
-	void *program = MAP_FAILED;
-	bool found = false;
-
-	if (fd >= 0 && fstat(fd, &status) == 0)
-		program = mmap(NULL, (size_t)status.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
-	if (program == MAP_FAILED)
-		return false;
-	found = memmem(program, (size_t)status.st_size, text, strlen(text));
-	munmap(program, (size_t)status.st_size);
-	return found;
-}
 
 /* --- files */
 
@@ -217,6 +184,18 @@ static char *reason(const struct lego *lego, const char *output)
 	return str_cut(line + strspn(line, " \t"), REASON_MAX_BYTES);
 }
 
+/* lego does not pass on the header Retry-After, but Let's Encrypt repeats the time in its text. */
+int64_t lego_retry_s(const char *output)
+{
+	const char *limit = strstr(output, PROBLEM "rateLimited");
+	const char *after = limit ? strstr(limit, RETRY_AFTER) : NULL;
+	struct tm time = { 0 };
+	const char *rest = after ? strptime(after + strlen(RETRY_AFTER), "%Y-%m-%d", &time) : NULL;
+
+	/* A space or a `T` follows the date. */
+	return rest && *rest && strptime(rest + 1, "%H:%M:%S", &time) ? timegm(&time) : 0;
+}
+
 /* `acme set` has checked only the lego of one machine. */
 static void register_account(struct lego *lego)
 {
@@ -240,7 +219,7 @@ static void on_exit_status(int status, const char *output, void *userdata)
 		register_account(lego);
 		return;
 	}
-	lego->fn(pem, error, lego->userdata);
+	lego->fn(pem, error, pem ? 0 : lego_retry_s(output), lego->userdata);
 }
 
 static void begin(void *userdata)
@@ -253,7 +232,7 @@ static void begin(void *userdata)
 		      : xstrdup(lego->error);
 
 	if (error)
-		lego->fn(NULL, error, lego->userdata);
+		lego->fn(NULL, error, 0, lego->userdata);
 	else
 		lego->child =
 			subprocess_start(lego->loop, argv, env,
@@ -264,11 +243,13 @@ static void begin(void *userdata)
 struct lego *lego_order(sd_event *loop, const struct certd_config *config, const struct acme *acme,
 			const char *host, lego_fn fn, void *userdata)
 {
+	_cleanup_(lego_program_clear) struct lego_program program = { NULL };
 	struct lego *lego = xcalloc(1, sizeof(*lego));
 
+	lego_program_find(&program, config);
 	*lego = (struct lego){ .loop = loop,
 			       .config = config,
-			       .program = lego_find(config) ?: xstrdup(config->lego),
+			       .program = xstrdup(program.path ?: config->lego),
 			       .directory = xasprintf("%s/order", config->certificates),
 			       .host = xstrdup(host),
 			       .key = x509_key_new(),
@@ -276,7 +257,9 @@ struct lego *lego_order(sd_event *loop, const struct certd_config *config, const
 			       .begin = deferred_new(loop, begin, lego),
 			       .fn = fn,
 			       .userdata = userdata };
-	if (!lego->key)
+	if (!program.path)
+		lego->error = xstrdup(program.lack.message);
+	else if (!lego->key)
 		lego->error = xstrdup("OpenSSL cannot make a key");
 	else if (supply_directory(config) < 0)
 		lego->error = xasprintf("%s is not a directory on a tmpfs", config->certificates);

@@ -107,7 +107,18 @@ static int ask_all(struct test *test, uint64_t until_usec)
 	return r;
 }
 
-/* A machine without IPv6 cannot test such an address, which therefore does not count. */
+/* Let's Encrypt uses IPv4 if it cannot connect over IPv6, so such an address does not count.
+ * Neither does it on a machine without IPv6, which cannot test it. */
+static bool is_passed_over(const struct test *test, const struct target *target)
+{
+	if (!strchr(target->address, ':'))
+		return false;
+	for (size_t i = 0; i < test->n_targets; i++)
+		if (test->targets[i].reached && !strchr(test->targets[i].address, ':'))
+			return true;
+	return target->error == -ENETUNREACH || target->error == -EADDRNOTAVAIL;
+}
+
 static enum probe_result judge(const struct test *test)
 {
 	size_t reached = 0, wrong = 0, silent = 0, shown = 0;
@@ -117,9 +128,7 @@ static enum probe_result judge(const struct test *test)
 
 		reached += target->reached;
 		wrong += !target->reached && target->status;
-		silent += !target->status &&
-			  !(strchr(target->address, ':') &&
-			    (target->error == -ENETUNREACH || target->error == -EADDRNOTAVAIL));
+		silent += !target->status && !is_passed_over(test, target);
 	}
 	if (reached && !wrong && !silent)
 		return PROBE_REACHED;

@@ -13,6 +13,9 @@
 #define SPREAD_STEPS 256
 /* Two machines that make attempts may each be an hour from the store's clock. */
 #define SKEW_MAX_S (2 * HOUR_S)
+#define RATE_LIMIT_MAX_S (31 * DAY_S)
+/* Allows for the difference between two clocks. */
+#define MARGIN_S (5 * MINUTE_S)
 
 static bool has_suffix(const char *host, const char *label)
 {
@@ -165,6 +168,25 @@ void schedule_note(struct cert_attempt *attempt, enum attempt_state state, const
 	attempt->machine = xstrdup(machine);
 	attempt->error = xstrdup(error);
 	attempt->at_s = now;
+}
+
+void schedule_postpone(struct cert_attempt *attempt, int64_t retry_s, int64_t now)
+{
+	attempt->limited = retry_s > now;
+	if (attempt->limited)
+		attempt->next_s = MIN2(retry_s, now + RATE_LIMIT_MAX_S) + MINUTE_S;
+}
+
+/* The gateways compare the time themselves, so a machine answers even if its certd is down. If its
+ * clock is too far behind, the test of the name fails once, and the state then has it answer. */
+int64_t schedule_challenges_from(const struct schedule *schedule, const struct secure_host *host)
+{
+	const struct stored *own = schedule_entry(schedule->vault, host);
+	const int state = own ? own->entry->attempt.state : ATTEMPT_NONE;
+
+	if (state != ATTEMPT_NONE && state != ATTEMPT_FAILED)
+		return 0;
+	return MAX2(schedule_due(schedule, host) - MARGIN_S, 0);
 }
 
 /* --- reports */

@@ -68,7 +68,8 @@ static int check_dns(const struct acme *acme, const char *lego, struct failure *
 			      "the DNS provider %s is not permitted", acme->dns);
 	if (!has_only(acme->dns, LOWER DIGITS "-") || !lego_has_provider(lego, acme->dns))
 		return REFUSE("choose one that `lego dnshelp` lists; for those that Debian leaves "
-			      "out, install lego's own build on every machine",
+			      "out, install lego's own build of a 4.x as /usr/local/bin/lego on "
+			      "every machine",
 			      "%s has no DNS provider '%s'", lego, acme->dns);
 	for (char **resolver = acme->resolvers; resolver && *resolver; resolver++)
 		if (!has_only(*resolver, LOWER DIGITS "-.:[]"))
@@ -81,7 +82,7 @@ static int check_dns(const struct acme *acme, const char *lego, struct failure *
 int settings_check(const struct acme *acme, const struct certd_config *config,
 		   struct failure *failure)
 {
-	_cleanup_free_ char *lego = lego_find(config);
+	_cleanup_(lego_program_clear) struct lego_program lego = { NULL };
 	const char *colon = acme->eab ? strrchr(acme->eab, ':') : NULL;
 
 	if (!url_valid(acme->directory))
@@ -96,11 +97,12 @@ int settings_check(const struct acme *acme, const struct certd_config *config,
 			      "the external account binding is malformed");
 	if (acme->roots && !strstr(acme->roots, "-----BEGIN CERTIFICATE-----"))
 		return REFUSE("give a PEM file", "%s", "the file of --ca has no certificate");
-	if (!lego)
-		return failure_set(failure, FAILURE_REFUSED, NEXT_LEGO,
-				   "cannot set up ACME: lego is not installed");
-	if (acme->eab && !config->eab_in_argument && !lego_contains(lego, EAB_VARIABLE))
+	lego_program_find(&lego, config);
+	if (!lego.path)
+		return failure_set(failure, FAILURE_REFUSED, lego.lack.hint,
+				   "cannot set up ACME: %s", lego.lack.message);
+	if (acme->eab && !config->eab_in_argument && !lego_contains(lego.path, EAB_VARIABLE))
 		return failure_set(failure, FAILURE_REFUSED, NEXT_EAB,
-				   "cannot set up ACME: %s " EAB_EXPOSED, lego);
-	return check_dns(acme, lego, failure);
+				   "cannot set up ACME: %s " EAB_EXPOSED, lego.path);
+	return check_dns(acme, lego.path, failure);
 }

@@ -24,25 +24,26 @@ struct work {
 	struct attempt_run *run;
 	bool clock_differs;  /* by more than an hour from that of the store */
 	int64_t offset_usec; /* CLOCK_REALTIME minus CLOCK_BOOTTIME at the last poll */
-	bool lacks_lego;     /* an order is due, and this machine cannot place it */
+	struct lego_program lego;
+	bool lacks_lego; /* an order is due, and this machine cannot place it */
 };
 
 /* Returns the host that is due first (borrowed), or NULL; *ret_due_s is its time. */
 static const struct secure_host *next_host(struct work *work, int64_t *ret_due_s)
 {
 	const struct schedule schedule = certd_schedule(work->certd);
-	_cleanup_free_ char *lego =
-		work->certd->hosts.count ? lego_find(work->certd->config) : NULL;
 	const struct secure_host *first = NULL;
 
+	if (work->certd->hosts.count)
+		lego_program_find(&work->lego, work->certd->config);
 	*ret_due_s = SCHEDULE_NEVER;
 	work->lacks_lego = false;
 	for (struct map_item *i = NULL; *ret_due_s && (i = map_next(&work->certd->hosts, i));) {
 		const struct secure_host *host = i->value;
 		const int64_t due = schedule_due(&schedule, host);
 
-		if (!lego && schedule_issuer(&schedule, host->host, host->options->tls.mode) ==
-				     ISSUER_ACME) {
+		if (!work->lego.path && schedule_issuer(&schedule, host->host,
+							host->options->tls.mode) == ISSUER_ACME) {
 			work->lacks_lego = true;
 		} else if (due < *ret_due_s) {
 			*ret_due_s = due;
@@ -220,6 +221,7 @@ void work_free(struct work *work)
 	attempt_free(work->run);
 	if (work->watch)
 		lease_watch_free(work->watch);
+	lego_program_clear(&work->lego);
 	free(work->incarnation);
 	free(work);
 }
@@ -249,8 +251,8 @@ void work_check(const struct work *work, struct problem_list *list)
 
 	if (work->lacks_lego)
 		problem = problem_add(
-			list, PROBLEM_RENEWAL_IMPOSSIBLE, NULL, next_step_new(NEXT_LEGO),
-			"this machine cannot renew certificates: lego is not installed");
+			list, PROBLEM_RENEWAL_IMPOSSIBLE, NULL, next_of_failure(&work->lego.lack),
+			"this machine cannot renew certificates: %s", work->lego.lack.message);
 	else if (work->start_usec && work->clock_differs)
 		problem = problem_add(list, PROBLEM_RENEWAL_IMPOSSIBLE, NULL,
 				      next_step_new(NEXT_CLOCK),

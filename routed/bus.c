@@ -138,6 +138,21 @@ static json_t *proxy_status(const struct routed *routed)
 	return proxy;
 }
 
+/* Whether `gateway-ipv6 = ::` would make the gateway reachable over IPv6. */
+static bool is_ipv4_only(const struct routed_config *config)
+{
+	bool wildcard = false;
+
+	for (char **bind = config->gateway_http; bind && *bind; bind++) {
+		_cleanup_free_ char *ipv6 = render_ipv6_bind(*bind, "::");
+
+		if (strchr(*bind, ':') != strrchr(*bind, ':'))
+			return false;
+		wildcard |= ipv6 != NULL;
+	}
+	return wildcard && !config->gateway_ipv6;
+}
+
 static json_t *status(void *userdata)
 {
 	const struct routed *routed = userdata;
@@ -149,6 +164,8 @@ static json_t *status(void *userdata)
 			    codec_encode(&watermark_schema, &routed->applied.watermark));
 	json_object_set_new(json, "routes", json_integer((json_int_t)routed->table->n_routes));
 	json_object_set_new(json, "haproxy", proxy_status(routed));
+	if (is_ipv4_only(routed->config))
+		json_object_set_new(json, "ipv4_only", json_true());
 	json_object_set_new(json, "held", held);
 	json_object_set_new(json, "unserved", unserved);
 	return json;

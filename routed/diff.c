@@ -443,6 +443,8 @@ static void change_frontends(const struct table *table, const struct actual *act
 	if (table->access_log != actual_has_backend(actual, HAS_ACCESS_LOG))
 		reload(diff,
 		       xasprintf("the access log is turned %s", table->access_log ? "on" : "off"));
+	if (table->ipv6 != actual_has_backend(actual, HAS_IPV6))
+		reload(diff, xasprintf("IPv6 is turned %s", table->ipv6 ? "on" : "off"));
 	if (table->default_tls && actual_has_backend(actual, HAS_PASSTHROUGH) &&
 	    !actual_has_backend(actual, HAS_DEFAULT_TLS))
 		reload(diff, xstrdup("the configuration cannot pass a default route through"));

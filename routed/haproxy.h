@@ -18,6 +18,7 @@
 #define HAS_PASSTHROUGH "terminate"
 #define HAS_DEFAULT_TLS "default-tls"
 #define HAS_ACCESS_LOG "access-log"
+#define HAS_IPV6 "ipv6"
 /* Maximum number of headers in a request or response. */
 #define HEADERS_MAX 500
 /* Maximum concurrent requests on one connection; HAProxy's default for HTTP/2. */
@@ -95,6 +96,7 @@ struct render {
 	const char *list;    /* path of the crt-list */
 	const char *token;   /* shows that a connection is from the frontend that reads the SNI */
 	const char *address; /* listen address of tcp routes */
+	const char *ipv6;    /* see render_ipv6_bind() */
 	const char *socket;  /* runtime socket */
 	const char *relay;   /* socket through which an old process forwards requests */
 	const char *map;     /* path of the map file */
@@ -116,6 +118,9 @@ static inline void render_https_ports(struct strbuf *out, const struct render *r
 /* The caller owns the returned strings. */
 char *render_config(const struct table *table, const struct render *render);
 char *render_map(const struct table *table);
+/* Returns where the gateway listens in addition to `bind`, which is ADDRESS:PORT, or NULL. `ipv6`
+ * is NULL or an address; `::` applies only to a bind for all IPv4 addresses. */
+char *render_ipv6_bind(const char *bind, const char *ipv6);
 /* Like address_split(), but refuses text that is unsafe in HAProxy's configuration. */
 int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port);
 

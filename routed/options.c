@@ -118,6 +118,15 @@ static char *tls_lack(const struct table_route *route, const struct offers *offe
 	return item && item->serial ? NULL : xstrdup(LACK_CERTIFICATE);
 }
 
+static void add_challenge(struct table *table, const char *host, const struct supply_item *item)
+{
+	_cleanup_free_ char *from = xasprintf("%lld", (long long)item->challenges_from_s);
+
+	add_entry(table, xasprintf("%s@acme", host), item->thumbprint);
+	if (item->challenges_from_s)
+		add_entry(table, xasprintf("%s@acme-from", host), from);
+}
+
 static void add_tls(struct table *table, struct table_route *route, const struct offers *offers,
 		    struct strbuf *flags)
 {
@@ -129,7 +138,7 @@ static void add_tls(struct table *table, struct table_route *route, const struct
 	table->passthrough |= !offers->https_error && options->tls.mode == TLS_PASSTHROUGH;
 	table->default_tls |= !offers->https_error && streq(route->host, ROUTE_DEFAULT_TLS);
 	if (item && item->thumbprint)
-		add_entry(table, xasprintf("%s@acme", route->host), item->thumbprint);
+		add_challenge(table, route->host, item);
 	strbuf_puts(flags,
 		    route->lacks || options->plain == PLAIN_SERVE ? FLAG_PLAIN : FLAG_SECURE);
 	if (options->tls.mode == TLS_PASSTHROUGH)

@@ -13,6 +13,14 @@
 /* Size limit for table.json; larger than any table that the streams can produce. */
 #define SAVED_MAX_BYTES (256u * 1024 * 1024)
 
+/* HAProxy would refuse its whole configuration. */
+static bool kernel_lacks_ipv6(void)
+{
+	_cleanup_close_ int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	return fd < 0 && errno == EAFNOSUPPORT;
+}
+
 void prepare_paths(struct routed *routed)
 {
 	const struct daemon_config *config = &routed->config->daemon;
@@ -22,6 +30,8 @@ void prepare_paths(struct routed *routed)
 		  routed->config->certificates ? routed->config->certificates : SUPPLY_DIRECTORY);
 	routed->https = gateway_https_addresses(routed->config->gateway_http,
 						routed->config->gateway_https);
+	if (routed->config->gateway_ipv6 && !kernel_lacks_ipv6())
+		routed->ipv6 = routed->config->gateway_ipv6;
 	routed->socket = xasprintf("%s/haproxy.sock", config->run);
 	routed->master = xasprintf("%s/haproxy-master.sock", config->run);
 	routed->relay = xasprintf("%s/haproxy-relay.sock", config->run);
@@ -104,6 +114,7 @@ int prepare_write(struct routed *routed)
 		.https = routed->table->https ? routed->https : NULL,
 		.list = routed->keys.list_path,
 		.address = routed->config->gateway_address,
+		.ipv6 = routed->table->ipv6 ? routed->ipv6 : NULL,
 		.socket = routed->socket,
 		.relay = routed->relay,
 		.map = routed->map_path,
@@ -171,7 +182,7 @@ int prepare_save(struct routed *routed)
 /* Tests whether an address can be bound. Returns a negative errno only for errors that HAProxy
  * would also get. Other errors return 0, because HAProxy may accept other address formats, and may
  * have privileges that this process lacks. */
-static int try_listen(const char *host, int64_t port)
+static int try_address(const char *host, int64_t port)
 {
 	struct address address;
 	int r = address_parse_listen(host, (int)port, &address) < 0
@@ -179,6 +190,30 @@ static int try_listen(const char *host, int64_t port)
 			: address_try_bind(&address, SOCK_STREAM);
 
 	return r == -EADDRINUSE || r == -EADDRNOTAVAIL || r == -EINVAL ? r : 0;
+}
+
+/* Tests the IPv6 address that belongs to an address, while HAProxy may hold the latter. */
+static int try_ipv6(const struct routed *routed, const char *host, int64_t port)
+{
+	_cleanup_free_ char *text = xasprintf("%s:%lld", host, (long long)port);
+	_cleanup_free_ char *ipv6 = render_ipv6_bind(text, routed->ipv6);
+	_cleanup_close_ int fd = -1;
+	struct address address;
+	const int on = 1;
+
+	if (!ipv6 || address_parse(ipv6, 0, &address) < 0)
+		return 0;
+	fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (fd < 0 || setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on)) < 0 ||
+	    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) < 0 ||
+	    bind(fd, (const struct sockaddr *)&address.socket, address.length) == 0)
+		return 0;
+	return errno == EACCES ? 0 : -errno;
+}
+
+static int try_listen(const struct routed *routed, const char *host, int64_t port)
+{
+	return try_address(host, port) ?: (routed->ipv6_error ? 0 : try_ipv6(routed, host, port));
 }
 
 static void drop_backend(struct table *table, const char *owner)
@@ -204,7 +239,7 @@ static void drop_backend(struct table *table, const char *owner)
 /* Returns why listening on the port fails, or NULL; owned by the caller. */
 static char *check_listen(const struct routed *routed, const char *port, int64_t listen)
 {
-	int r = try_listen(routed->config->gateway_address, listen);
+	int r = try_listen(routed, routed->config->gateway_address, listen);
 
 	return r < 0 ? xasprintf("cannot listen on port %s: %s; " NEXT_RETRYING, port, strerror(-r))
 		     : NULL;
@@ -252,7 +287,7 @@ static char *check_https(const struct routed *routed, const char *bind)
 					 bind, routed->table->routes[i].key);
 	if (r == 0 && !actual_has_backend(&routed->actual, HAS_HTTPS) &&
 	    !is_listening(&routed->actual, strrchr(bind, ':') + 1))
-		r = try_listen(address, port);
+		r = try_listen(routed, address, port);
 	return r < 0 ? xasprintf("cannot listen for HTTPS on %s: %s", bind, strerror(-r)) : NULL;
 }
 
@@ -267,6 +302,43 @@ static char *https_error(const struct routed *routed)
 	return routed->https ? error : xstrdup("cannot listen for HTTPS: it has no address");
 }
 
+/* Returns the addresses that the table needs, as ADDRESS:PORT. The caller owns the list. */
+static char **all_binds(const struct routed *routed)
+{
+	char **binds = strv_copy(routed->config->gateway_http);
+
+	for (char **bind = routed->https; bind && *bind && has_tls(routed->table); bind++)
+		strv_push(&binds, xstrdup(*bind));
+	for (size_t i = 0; i < routed->table->n_routes; i++)
+		if (routed->table->routes[i].kind == KIND_TCP && routed->table->routes[i].owner)
+			strv_push(&binds, xasprintf("%s:%lld", routed->config->gateway_address,
+						    (long long)routed->table->routes[i].listen));
+	return binds;
+}
+
+/* IPv6 is turned on only if all its ports are free, so that it cannot take the gateway down.
+ * Returns why not, or NULL; owned by the caller. */
+static char *ipv6_error(const struct routed *routed)
+{
+	_cleanup_(strv_freep) char **binds = NULL;
+
+	if (!routed->ipv6 || actual_has_backend(&routed->actual, HAS_IPV6))
+		return NULL;
+	binds = all_binds(routed);
+	for (char **bind = binds; bind && *bind; bind++) {
+		_cleanup_free_ char *host = NULL;
+		int64_t port = 0;
+		const int r = render_bind_parse(*bind, &host, &port) < 0
+				      ? 0
+				      : try_ipv6(routed, host, port);
+
+		if (r < 0)
+			return xasprintf("cannot listen on [%s]:%lld: %s", routed->ipv6,
+					 (long long)port, strerror(-r));
+	}
+	return NULL;
+}
+
 void prepare_options(struct routed *routed)
 {
 	if (keys_are_outdated(&routed->keys) || routed->keys.error)
@@ -275,6 +347,7 @@ void prepare_options(struct routed *routed)
 		routed->keys.offers.https_error = https_error(routed);
 	options_apply(routed->table, &routed->keys.offers);
 	routed->table->access_log = routed->config->access_log;
+	routed->table->ipv6 = routed->ipv6 && !routed->ipv6_error;
 	routed->table->passthrough |= routed->table->https && routed->config->passthrough;
 }
 
@@ -283,6 +356,8 @@ void prepare_check_listens(struct routed *routed)
 {
 	struct map errors = MAP_INIT;
 
+	free(routed->ipv6_error);
+	routed->ipv6_error = ipv6_error(routed);
 	for (size_t i = 0; i < routed->table->n_routes; i++) {
 		struct table_route *route = &routed->table->routes[i];
 		_cleanup_free_ char *port = xasprintf("%lld", (long long)route->listen);
@@ -317,7 +392,7 @@ bool prepare_listen_is_free(const struct routed *routed)
 		int64_t port;
 
 		if (int_parse(i->key, 1, 65535, &port) == 0 &&
-		    try_listen(routed->config->gateway_address, port) == 0)
+		    try_listen(routed, routed->config->gateway_address, port) == 0)
 			return true;
 	}
 	return false;
@@ -356,7 +431,7 @@ static int check_binds(const struct routed_config *config)
 		int r = render_bind_parse(*bind, &address, &port);
 
 		if (r == 0)
-			r = try_listen(address, port);
+			r = try_address(address, port);
 		if (r < 0) {
 			log_error("cannot listen on %s: %s; %s, or choose another address with "
 				  "gateway-http",

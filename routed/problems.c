@@ -130,6 +130,10 @@ static void check_proxy(const struct routed *routed, struct problem_list *list)
 		problem_raise(list, PROBLEM_HTTPS_UNAVAILABLE, NULL,
 			      next_step_new("free the port, or set `gateway-https`"), "%s",
 			      routed->keys.offers.https_error);
+	if (routed->ipv6_error)
+		problem_raise(list, PROBLEM_IPV6_UNAVAILABLE, NULL,
+			      next_step_new("free the port, or change `gateway-ipv6`"), "%s",
+			      routed->ipv6_error);
 }
 
 /* Returns the next step with which the route's error may end, or NULL; owned by the caller. */

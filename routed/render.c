@@ -12,6 +12,28 @@ int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port)
 	return address_split(bind, ADDRESS_PORT_REQUIRED, ret_address, ret_port);
 }
 
+char *render_ipv6_bind(const char *bind, const char *ipv6)
+{
+	_cleanup_free_ char *host = NULL;
+	int64_t port;
+
+	if (!ipv6 || render_bind_parse(bind, &host, &port) < 0 || strchr(host, ':') ||
+	    (address_is_any(ipv6) && !address_is_any(host)))
+		return NULL;
+	return xasprintf("[%s]:%lld", ipv6, (long long)port);
+}
+
+/* v6only: a client with IPv4 keeps its address, instead of one that is mapped into IPv6. */
+static void render_bind(struct strbuf *out, const struct render *render, const char *bind,
+			const char *options)
+{
+	_cleanup_free_ char *ipv6 = render_ipv6_bind(bind, render->ipv6);
+
+	strbuf_printf(out, "\tbind %s%s\n", bind, options);
+	if (ipv6)
+		strbuf_printf(out, "\tbind %s v6only%s\n", ipv6, options);
+}
+
 /* If HAProxy runs as a separate user, the service manager creates the sockets and makes routed
  * their owner; see ployz-gateway.service.
  *
@@ -168,9 +190,10 @@ static char *inner_socket(const struct render *render)
 static void render_https(struct strbuf *out, const struct table *table, const struct render *render)
 {
 	_cleanup_free_ char *inner = table->passthrough ? inner_socket(render) : NULL;
+	_cleanup_free_ char *tls = xasprintf(TLS_BIND, render->list);
 
 	for (char **bind = render->https; !inner && *bind; bind++)
-		strbuf_printf(out, "\tbind %s" TLS_BIND "\n", *bind, render->list);
+		render_bind(out, render, *bind, tls);
 	if (inner)
 		strbuf_printf(out,
 			      "\tbind %s name inner accept-proxy" TLS_BIND "\n"
@@ -195,7 +218,7 @@ static void render_passthrough(struct strbuf *out, const struct render *render, 
 		      "\tunique-id-format %s\n",
 		      render->token);
 	for (char **bind = render->https; *bind; bind++)
-		strbuf_printf(out, "\tbind %s\n", *bind);
+		render_bind(out, render, *bind, "");
 	render_client_limit(out, render, 0);
 	if (log)
 		render_log(out, LOG_OWNER, "ms=%Tt");
@@ -240,7 +263,7 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 			 "\toption http-no-delay\n"
 			 "\toption idle-close-on-response\n");
 	for (char **bind = render->http; bind && *bind; bind++)
-		strbuf_printf(out, "\tbind %s\n", *bind);
+		render_bind(out, render, *bind, "");
 	strbuf_printf(out, "\tbind \"${PLOYZ_GATEWAY_RELAY-%s}\" mode 600 accept-proxy\n",
 		      render->relay);
 	render_client_limit(out, render, render->connections / STREAMS_MAX);
@@ -257,6 +280,8 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 		      render->https ? "backend " HAS_HTTPS " from common\n" : "");
 	if (table->access_log)
 		strbuf_puts(out, "backend " HAS_ACCESS_LOG " from common\n");
+	if (table->ipv6)
+		strbuf_puts(out, "backend " HAS_IPV6 " from common\n");
 	strbuf_puts(out, "defaults service from common\n");
 	rules_render_service(out, render);
 	strbuf_puts(out, "\n");
@@ -291,16 +316,17 @@ static void render_tcp(struct strbuf *out, const struct table_backend *backend,
 {
 	_cleanup_free_ char *name = table_backend_name(backend);
 	_cleanup_free_ char *owner = xasprintf("str(%s)", backend->owner);
+	_cleanup_free_ char *bind =
+		xasprintf("%s:%lld", render->address, (long long)backend->listen);
 
 	name[strcspn(name, ".")] = '\0';
 	strbuf_printf(out,
 		      "\n# %s\n"
 		      "frontend listen-%lld from common\n"
-		      "\tmode tcp\n"
-		      "\tbind %s:%lld\n"
-		      "\ttimeout client 1h\n",
-		      backend->owner, (long long)backend->listen, render->address,
-		      (long long)backend->listen);
+		      "\tmode tcp\n",
+		      backend->owner, (long long)backend->listen);
+	render_bind(out, render, bind, "");
+	strbuf_puts(out, "\ttimeout client 1h\n");
 	render_client_limit(out, render, 0);
 	if (log)
 		render_log(out, owner, "ms=%Tt");

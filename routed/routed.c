@@ -25,6 +25,9 @@ static const struct config_row rows[] = {
 	  NULL, "stay ready to pass TLS through without a reload", 0, 0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct routed_config, gateway_address), "*",
 	  "ADDRESS", "address on which tcp routes listen", 0, 0 },
+	{ "gateway-ipv6", CONFIG_STRING, offsetof(struct routed_config, gateway_ipv6), NULL,
+	  "ADDRESS",
+	  "IPv6 address on which the gateway also listens, with the same ports; :: for all", 0, 0 },
 	{ "gateway-connections", CONFIG_INT, offsetof(struct routed_config, connections), "10000",
 	  "N",
 	  "maximum number of active requests and connections per namespace and per client address",
@@ -88,6 +91,11 @@ static int check_values(const void *values)
 			  address);
 		return -EINVAL;
 	}
+	if (config->gateway_ipv6 && ip_family(config->gateway_ipv6) != AF_INET6) {
+		log_error("cannot use gateway-ipv6 '%s': it is not an IPv6 address without a port",
+			  config->gateway_ipv6);
+		return -EINVAL;
+	}
 	for (char **network = config->trust; network && *network; network++)
 		if (!rules_network_valid(*network)) {
 			log_error("cannot use gateway-trust '%s': it is neither an address nor a "
@@ -143,6 +151,7 @@ void routed_free(struct routed *routed)
 	free(routed->rendered);
 	free(routed->rendered_map);
 	free(routed->files_error);
+	free(routed->ipv6_error);
 	free(routed);
 }
 

@@ -44,6 +44,7 @@ struct routed_config {
 	char *certificates;    /* --certificates: directory of certd's supply */
 	char *keys;	       /* --gateway-keys: directory of HAProxy's certificates */
 	char *gateway_address; /* --gateway-address: where tcp routes listen */
+	char *gateway_ipv6;    /* --gateway-ipv6: see render_ipv6_bind(); or NULL */
 	char **trust;	       /* --gateway-trust: trusted load balancers */
 	int64_t head;	       /* --gateway-head: maximum size of request headers, bytes */
 	int64_t connections;   /* --gateway-connections: limit per namespace and address */
@@ -94,7 +95,9 @@ struct routed {
 	struct diff diff;     /* being sent to HAProxy */
 	int64_t *taken;	      /* ports of the HTTP gateway */
 	size_t n_taken;
-	char **https; /* HTTPS listen addresses */
+	char **https;	  /* HTTPS listen addresses */
+	const char *ipv6; /* --gateway-ipv6, unless the kernel lacks IPv6 */
+	char *ipv6_error; /* why it is not used, or NULL */
 	struct keys keys;
 	struct loader *loader;
 	char *socket, *master, *relay, *map_path, *config_path, *saved_path;

@@ -16,7 +16,9 @@
 #define HSTS "var(txn.to),field(2,|),field(2,~)"
 
 #define IS_SET(field) "{ " field " -m len gt 0 }"
+#define IS_CHALLENGE "{ var(txn.challenge) -m found }"
 #define HAS(flag) "{ " FLAGS " -m sub " flag " }"
+#define IS_INSECURE HAS(FLAG_SECURE) " !secure !" IS_CHALLENGE
 
 static void rule_if(struct strbuf *out, const char *condition, const char *action)
 {
@@ -24,21 +26,27 @@ static void rule_if(struct strbuf *out, const char *condition, const char *actio
 }
 
 /* The answer needs no state: it is the token and the account's thumbprint (RFC 8555, 8.3). Only a
- * token's characters are reflected. */
+ * token's characters are reflected. While no order is due, a challenge is the service's own. */
 void rules_render_challenge(struct strbuf *out, const struct render *render)
 {
-	_cleanup_free_ char *lookup = xasprintf(
+	_cleanup_free_ char *thumbprint = xasprintf(
 		"set-var(txn.thumbprint) var(txn.host),concat(@acme),map_str(%s)", render->map);
+	_cleanup_free_ char *from =
+		xasprintf("set-var(txn.challenge) var(txn.host),concat(@acme-from),map_str(%s,0)",
+			  render->map);
 
-	rule_if(out, "{ path_beg " ROUTE_CHALLENGE_PATH "/ }", lookup);
 	rule_if(out,
-		"{ var(txn.thumbprint) -m found } { " TOKEN " -m len 22:128 } "
+		"{ path_beg " ROUTE_CHALLENGE_PATH "/ } { " TOKEN " -m len 22:128 } "
 		"{ " TOKEN ",ltrim(" BASE64URL ") -m len 0 }",
+		from);
+	rule_if(out, IS_CHALLENGE " { date,sub(txn.challenge) ge 0 }", thumbprint);
+	rule_if(out, "{ var(txn.thumbprint) -m found }",
 		"return status 200 " PLAIN "lf-string \"%[" TOKEN "].%[var(txn.thumbprint)]\" "
 		"hdr x-content-type-options nosniff");
 }
 
-/* A trusted load balancer may have ended TLS itself. */
+/* A trusted load balancer may have ended TLS itself. A challenge is not redirected, unless the
+ * route needs TLS for a password or for the service. */
 static void require_tls(struct strbuf *out, const struct render *render)
 {
 	const char *colon = strrchr(render->https[0], ':');
@@ -46,12 +54,13 @@ static void require_tls(struct strbuf *out, const struct render *render)
 		xasprintf("redirect location https://%%[var(txn.host)]%s%%[pathq] code 308",
 			  streq(colon, ":443") ? "" : colon);
 
+	rule_if(out, IS_SET(SALT) " or " HAS(FLAG_PASSED " " FLAG_UNAVAILABLE),
+		"unset-var(txn.challenge)");
 	if (render_trusts(render)) {
-		rule_if(out, HAS(FLAG_SECURE) " !secure !trusted", redirect);
-		rule_if(out, HAS(FLAG_SECURE) " !secure !{ req.fhdr(x-forwarded-proto) -i https }",
-			redirect);
+		rule_if(out, IS_INSECURE " !trusted", redirect);
+		rule_if(out, IS_INSECURE " !{ req.fhdr(x-forwarded-proto) -i https }", redirect);
 	} else {
-		rule_if(out, HAS(FLAG_SECURE) " !secure", redirect);
+		rule_if(out, IS_INSECURE, redirect);
 	}
 	strbuf_printf(out,
 		      "\thttp-after-response set-header strict-transport-security max-age=%%[%s] "

@@ -127,7 +127,7 @@ struct table {
 	struct map entries;	 /* key → value: the map's entries besides the routes */
 	bool https, passthrough; /* what HAProxy must listen for */
 	bool default_tls;	 /* a default route is passed through */
-	bool access_log;	 /* set by prepare_options() */
+	bool access_log, ipv6;	 /* set by prepare_options() */
 };
 extern const struct codec_schema table_schema;
 void table_free(struct table *table);

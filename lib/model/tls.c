@@ -23,6 +23,8 @@ static const struct codec_field cert_attempt_fields[] = {
 	FIELD(struct cert_attempt, failures, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX),
 	TIME(struct cert_attempt, at_s),
 	TIME(struct cert_attempt, next_s),
+	FIELD(struct cert_attempt, limited, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the CA has named next_s"),
 	FIELD_END,
 };
 static const struct codec_schema cert_attempt_schema = SCHEMA(cert_attempt);
@@ -148,6 +150,7 @@ static const struct codec_field supply_item_fields[] = {
 	FIELD(struct supply_item, pem, CODEC_STRING),
 	FIELD(struct supply_item, serial, CODEC_STRING),
 	FIELD(struct supply_item, thumbprint, CODEC_STRING),
+	FIELD(struct supply_item, challenges_from_s, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct supply_item, not_ecdsa, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct supply_item, salt, CODEC_STRING),
 	FIELD(struct supply_item, digests, CODEC_STRV),

@@ -22,6 +22,7 @@ struct cert_attempt {
 	int64_t failures; /* consecutive attempts that did not succeed */
 	int64_t at_s;	  /* since the epoch, like all times here */
 	int64_t next_s;	  /* earliest time of the next one */
+	bool limited;	  /* the CA has named that time */
 };
 /* The public properties of a certificate. */
 struct certificate {
@@ -134,11 +135,12 @@ DEFINE_MODEL(cert_ca);
 struct supply_item {
 	char *name; /* the host, or the result of tls_secret_name() */
 	char *ns;
-	char *source;	  /* changes whenever the other fields do */
-	char *pem;	  /* the chain, then the key; NULL: there is none yet */
-	char *serial;	  /* of the chain's first certificate */
-	char *thumbprint; /* for the answer to ACME's HTTP challenge, or NULL */
-	bool not_ecdsa;	  /* the key is of another type, such as RSA */
+	char *source;		   /* changes whenever the other fields do */
+	char *pem;		   /* the chain, then the key; NULL: there is none yet */
+	char *serial;		   /* of the chain's first certificate */
+	char *thumbprint;	   /* for the answer to ACME's HTTP challenge, or NULL */
+	int64_t challenges_from_s; /* before this time, a challenge is not one of certd */
+	bool not_ecdsa;		   /* the key is of another type, such as RSA */
 	char *salt;
 	char **digests; /* for each user: SHA-256 of base64(USER:PASSWORD) and the salt, in hex */
 };

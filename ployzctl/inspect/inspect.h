@@ -117,6 +117,11 @@ char *status_offsite_summary(const struct status *status);
 void status_offsite_problems(const struct status *status, struct problem_list *problems);
 void status_offsite_notes(const struct status *status, struct problem_list *notes);
 
+/* --- status-ipv6.c */
+
+/* May look up the hosts of the routes, for at most a second. */
+void status_ipv6_notes(const struct status *status, struct problem_list *notes);
+
 /* --- status-alerts.c (pure) */
 
 /* The next step for a URL that fails; the argument is the alert's name. */

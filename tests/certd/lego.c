@@ -1,4 +1,4 @@
-/* Tests how the key of an external account binding reaches lego, with a script in its place. */
+/* Tests which lego certd chooses, and what passes between them, with scripts in its place. */
 #include "certd/certd.h"
 
 #include "tests/tap.h"
@@ -24,7 +24,8 @@ static const struct row {
 	{ "an old lego with consent", "OTHER", true, true, "key in argument" },
 };
 
-static void on_order(_unused_ const char *pem, const char *error, void *userdata)
+static void on_order(_unused_ const char *pem, const char *error, _unused_ int64_t retry_s,
+		     void *userdata)
 {
 	*(char **)userdata = xstrdup(error);
 }
@@ -51,6 +52,68 @@ static void check(sd_event *loop, struct certd_config *config, const struct row 
 	lego_free(lego);
 }
 
+/* `text` NULL removes the program. */
+static void install(const char *directory, const char *text)
+{
+	_cleanup_free_ char *path = xasprintf("%s/lego", directory);
+	_cleanup_free_ char *script = xasprintf("#!/bin/sh\necho lego version %s\n", text ?: "");
+
+	if (!text)
+		unlink(path);
+	else if (directory_make(directory, 0700) < 0 ||
+		 file_write_atomic(path, script, strlen(script), 0700) < 0)
+		ok(false, "%s is installed", path);
+}
+
+static void test_versions(const char *prefix)
+{
+	static const struct {
+		const char *first, *second, *found;
+	} versions[] = {
+		{ "4.9.1 linux/amd64", "4.35.2", "first/lego" },
+		{ "5.0.4 linux/amd64", "dev linux/amd64", "second/lego" },
+		{ "v5.1.0", NULL, "first/lego is lego 5, and Ployz works only with lego 4.x" },
+		{ NULL, "dev # github.com/go-acme/lego/v5/cmd", "second/lego is lego 5" },
+		{ NULL, NULL, "lego is not installed" },
+	};
+	_cleanup_free_ char *first = xasprintf("%s.first", prefix);
+	_cleanup_free_ char *second = xasprintf("%s.second", prefix);
+	_cleanup_free_ char *path = xasprintf("%s:%s", first, second);
+	_cleanup_(lego_program_clear) struct lego_program program = { NULL };
+
+	setenv("PATH", path, 1);
+	for (size_t i = 0; i < ARRAY_SIZE(versions); i++) {
+		const char *found = NULL;
+
+		install(first, versions[i].first);
+		install(second, versions[i].second);
+		lego_program_find(&program, &(struct certd_config){ .lego = (char *)"lego" });
+		found = program.path ?: program.lack.message;
+		ok(strstr(found, versions[i].found) && !program.path == !!strstr(found, " is "),
+		   "%s", versions[i].found);
+	}
+	rmdir(first);
+	rmdir(second);
+}
+
+static void test_rate_limits(void)
+{
+#define LIMITED "acme: error: 429 :: urn:ietf:params:acme:error:rateLimited :: too many, "
+	static const struct {
+		const char *output;
+		int64_t retry_s;
+	} limits[] = {
+		{ LIMITED "retry after 2027-01-15 08:00:00 UTC: see the limits", 1800000000 },
+		{ LIMITED "retry after 2027-01-15T08:00:00Z", 1800000000 },
+		{ LIMITED "retry after 2027-01-15", 0 },
+		{ LIMITED "retry after a while", 0 },
+		{ "urn:ietf:params:acme:error:dns :: retry after 2027-01-15 08:00:00 UTC", 0 },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(limits); i++)
+		ok(lego_retry_s(limits[i].output) == limits[i].retry_s, "rate limit %zu", i);
+}
+
 int main(_unused_ int argc, char **argv)
 {
 	char directory[] = "/dev/shm/ployz-lego-XXXXXX";
@@ -64,6 +127,8 @@ int main(_unused_ int argc, char **argv)
 		check(loop, &config, &rows[i]);
 	sd_event_unref(loop);
 	unlink(program);
+	test_versions(program);
+	test_rate_limits();
 	is_int(rmdir(directory), 0, "no file of an order is left");
 	return tap_done();
 }

@@ -211,11 +211,39 @@ static void test_wrong_clock_acme(void)
 	is_int(due_s(&vault), 0, "but not if it begins in the future");
 }
 
+static int64_t challenges_s(const struct vault *vault)
+{
+	return schedule_challenges_from(&(struct schedule){ vault, false, ISSUED_S }, &shop);
+}
+
+static void test_rate_limit(void)
+{
+	_cleanup_(vault_clear) struct vault vault = { .gateway = NULL };
+	struct tls_entry *entry = NULL;
+
+	add_gateway_key(&vault);
+	set_account(&vault, DIRECTORY);
+	is_int(challenges_s(&vault), 0, "the gateways answer for a host without a certificate");
+	issue(&vault);
+	is_int(challenges_s(&vault), due_s(&vault) - 300, "and from shortly before a renewal");
+	note(&vault, ATTEMPT_UNREACHED, "elsewhere", ISSUED_S);
+	is_int(challenges_s(&vault), 0, "and whatever their clock shows after a failed test");
+
+	note(&vault, ATTEMPT_FAILED, "rateLimited", ISSUED_S);
+	entry = vault_edit(&vault, ENTRY_HOST, "shop.test");
+	schedule_postpone(&entry->attempt, ISSUED_S - 1, ISSUED_S);
+	is_int(entry->attempt.next_s, ISSUED_S + 900, "a limit that has ended changes nothing");
+	schedule_postpone(&entry->attempt, ISSUED_S + 3 * DAY_S, ISSUED_S);
+	store(&vault, entry, NULL, NULL);
+	is_int(due_s(&vault), ISSUED_S + 3 * DAY_S + 60, "a rate limit is waited out");
+}
+
 int main(void)
 {
 	test_issuers();
 	test_life();
 	test_backoff();
+	test_rate_limit();
 	test_wrong_clock_local();
 	test_wrong_clock_acme();
 	return tap_done();

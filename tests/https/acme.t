@@ -35,6 +35,7 @@ knot_start() {
 	{
 		echo '@ 1 SOA ns test 1 60 60 600 1' && echo '@ 1 NS ns'
 		printf '%s 1 A %s\n' ns "$outside" ca "$outside" wrong "$outside" first "$(address m1)"
+		echo "six 1 A $(address m1)" && echo "six 1 AAAA fd70:6c6f:797a:$(address m1 | cut -d . -f 3)::254"
 		for member in $members; do
 			echo "* 1 A $(address "$member")"
 		done
@@ -110,6 +111,9 @@ like "$(echo | openssl s_client -connect "$(address m3):443" -servername shop.ex
 	-verify_return_error 2>&1 | grep -aE '^(ALPN|Verification)' | xargs)" 'Verification: OK ALPN protocol: h2' 'openssl agrees'
 deploys shop m3
 is "$code $(orders)" '0 1' 'another deploy places no order'
+answer=$(curl -si -H 'Host: shop.example' "http://$(address m3)/.well-known/acme-challenge/a-token-of-the-service-itself")
+unlike "$answer" 'itself\.|^location' 'the gateway neither answers nor redirects a challenge that Ployz has not ordered'
+like "$answer" '^HTTP/1.1 (200|404)' '  and the service does answer'
 
 # --- renewal under load; a relay adds TLS to each connection of the clients
 cat >"$work/relay.cfg" <<END
@@ -153,6 +157,12 @@ ok 'the printed step works once the name is corrected' served wrong.example
 ctl cert renew right.example --no-check >"$work/out" 2>&1 || bail "$(cat "$work/out")"
 run ctl cert rotate --yes
 exits 0 "an order without the test succeeds right after the account's key was replaced"
+
+# --- an IPv6 address that refuses connections
+site six 'hosts: [six.example], tls: auto'
+deploys six
+unlike "$err" 'no order was placed' 'an IPv6 address that refuses connections does not prevent the first order'
+ctl ns rm six --yes >"$work/out" 2>&1 || bail "$(cat "$work/out")"
 
 # --- wildcards
 acme_set 14000 --dns rfc2136 --dns-env "$work/dns.env"

@@ -11,7 +11,7 @@ apart "$0"
 
 secure=127.0.0.1:$(free_port)
 tcp_port=$(free_port)
-routed_more="--gateway-https $secure --certificates $work/certd --gateway-trust 127.0.0.77"
+routed_more="--gateway-https $secure --certificates $work/certd --gateway-trust 127.0.0.77 --gateway-ipv6 ::1"
 pool=8
 revision=0
 CHALLENGE=/.well-known/acme-challenge
@@ -147,6 +147,7 @@ is "$(haproxy_command "show map $run_dir/haproxy-routes.map" | grep -o ' new.tes
 	'a protected route is added before the open one above it'
 like "$(curl -s --interface 127.0.0.5 "http://127.0.0.1:$tcp_port/")" '^proxied for 127.0.0.5$' \
 	"proxy_protocol passes the client's address"
+like "$(curl -s "http://[::1]:$tcp_port/")" '^proxied for ' 'a tcp route also listens on IPv6'
 intent=$(bus "$bus_url" append ployz.v1.intent.pause.shop '{"namespace":"shop","paused":true,"message":"<b> \"%[src]\"; back at 5"}' any)
 applies
 like "$(http plain.test /)" '<p>&#60;b&#62; &#34;%\[src\]&#34;; back at 5</p>' 'a pause shows its message as text'
@@ -184,6 +185,11 @@ is "$(status_of https a.wild.test /)" 200 'a wildcard is served'
 is "$(http one.test "$CHALLENGE/$TOKEN" | tail -n 1)" "$TOKEN.thumb" 'the gateway answers the challenge'
 is "$(status_of http one.test "$CHALLENGE/$TOKEN<b>") $(status_of http both.test "$CHALLENGE/$TOKEN")" '308 200' \
 	'but reflects no other text, and leaves other hosts alone'
+supply_certificate one.test "\"thumbprint\":\"thumb\",\"challenges_from_s\":$(($(date +%s) + 3600))"
+ok 'while no order is due, a challenge reaches the service' within 30 eval \
+	'http one.test "$CHALLENGE/$TOKEN" | grep "^GET $CHALLENGE/$TOKEN "'
+supply_certificate one.test "\"thumbprint\":\"thumb\",\"challenges_from_s\":$(($(date +%s) + 3))"
+ok 'the gateway answers again when one is' within 30 eval 'http one.test "$CHALLENGE/$TOKEN" | grep -x "$TOKEN.thumb"'
 is "$(status_of http later.test /) $(status_of http later.test /admin)" '200 503' \
 	'until its certificate arrives, a host is served over HTTP, except with a password'
 like "$(https later.test /)" 'unrecognized name' "and gets no other host's certificate"
