@@ -61,6 +61,9 @@ struct context {
 	char **hosts;  /* ssh://[USER@]HOST[:PORT]; NULL: the bus is reached directly */
 	char **ssh_options;
 	char **logins; /* `MACHINE USER PASSWORD`, for ssh accounts that cannot read the password */
+	/* These are set only while `init` runs, and are not saved. */
+	const char *ssh_sharing; /* option of ssh that selects an open connection */
+	bool ssh_as_root;
 };
 
 /* The machines' names, which are read at the start of a session. */
@@ -254,7 +257,9 @@ char *input_trim(char *text);
 /* --- servers.c: both return 0, or a negative errno and set `failure` */
 
 /* The directories in which systemd looks for the program of a unit. */
-#define UNITS_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+/* The first directory has the package's own nats-server, if the machine uses that. */
+#define NATS_DIRECTORY "/usr/lib/ployz/nats"
+#define UNITS_PATH NATS_DIRECTORY ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 int servers_check_haproxy(struct failure *failure);
 int servers_check_nats(struct failure *failure);
 
@@ -264,6 +269,8 @@ char *programs_self(void);
 /* Returns the directory that contains the daemons: ployzctl's own directory in a build tree,
  * otherwise the installation directory. The caller owns the result. */
 char *programs_directory(void);
+/* Returns the directory in which the user sees ployzctl, or NULL. */
+char *programs_client_directory(void);
 /* Returns 0 if the daemons are installed, or a negative errno and sets `failure`. */
 int programs_check_daemons(struct failure *failure);
 /* Looks up a program in $PATH. Returns its path, which the caller owns, or NULL. */

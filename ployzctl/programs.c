@@ -1,4 +1,5 @@
 /* Locates executables and runs a program synchronously. */
+#include <libgen.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -27,17 +28,30 @@ char *programs_directory(void)
 	return access(beside, X_OK) == 0 ? xstrdup(self) : xasprintf("%s/../lib/ployz", self);
 }
 
+/* The client's archive starts ployzctl through its own loader, which is in the subdirectory lib. */
+char *programs_client_directory(void)
+{
+	_cleanup_free_ char *self = programs_self();
+	char *slash = strrchr(self, '/');
+
+	if (!slash)
+		return NULL;
+	*slash = '\0';
+	return str_starts(slash + 1, "ld-linux") ? xstrdup(dirname(self)) : steal(self);
+}
+
 int programs_check_daemons(struct failure *failure)
 {
 	_cleanup_free_ char *directory = programs_directory();
 
 	if (access(directory, F_OK) == 0)
 		return 0;
-	return failure_set(failure, FAILURE_FAILED,
-			   "install the package ployz, or reach a cluster with `ployzctl context "
-			   "add NAME ssh://USER@HOST`",
-			   "cannot use this computer as a machine: only the client is installed, "
-			   "without the daemons");
+	return failure_set(
+		failure, FAILURE_FAILED,
+		"create a cluster on servers with `ployzctl init NAME ssh://USER@HOST`, or "
+		"install the package ployz",
+		"cannot use this computer as a machine: only the client is installed, "
+		"without the daemons");
 }
 
 char *programs_find(const char *name)

@@ -269,7 +269,8 @@ static int local_context(struct ployzctl *ctl, struct failure *failure)
 	if (programs_check_daemons(NULL) < 0)
 		return failure_set(failure, FAILURE_UNREACHABLE,
 				   "run `ployzctl context add NAME ssh://USER@HOST` and `ployzctl "
-				   "context use NAME`",
+				   "context use NAME`, or create a cluster with `ployzctl init "
+				   "NAME ssh://USER@HOST`",
 				   "cannot find a cluster: no context is chosen");
 	return failure_set(failure, FAILURE_UNREACHABLE,
 			   "start one with `ployzctl init NAME` or `ployzctl dev`, or specify one "

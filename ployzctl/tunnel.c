@@ -11,6 +11,8 @@
 #define PROMPT_USEC (180 * 1000000ull) /* at a terminal, where ssh may ask for a passphrase */
 #define SIGNAL_POLL_MSEC 200
 #define SHELL_NOT_FOUND 127
+#define SERVE "ployzctl context serve"
+#define SERVE_AS_ROOT "sh -c '[ $(id -u) = 0 ] || set -- sudo -n; exec \"$@\" " SERVE "'"
 #define ERROR_PREFIX "ployzctl: "
 
 void tunnel_free(struct tunnel *tunnel)
@@ -38,10 +40,12 @@ static char **command_for(const char *program, const struct context *context, co
 				      "-Tax",
 				      "--",
 				      host,
-				      "ployzctl context serve" };
+				      context->ssh_as_root ? SERVE_AS_ROOT : SERVE };
 	char **argv = NULL;
 
 	strv_push(&argv, xstrdup(program));
+	if (context->ssh_sharing)
+		strv_push(&argv, xstrdup(context->ssh_sharing));
 	for (char **option = context->ssh_options; option && *option; option++)
 		strv_push(&argv, xasprintf("-o%s", *option));
 	for (size_t i = 0; i < ARRAY_SIZE(fixed); i++)
@@ -94,7 +98,9 @@ static int explain(struct tunnel *tunnel, int error, struct failure *failure)
 	const char *own = strstr(errors, ERROR_PREFIX);
 
 	if (status == SHELL_NOT_FOUND)
-		return failure_set(failure, FAILURE_UNREACHABLE, "name a machine of the cluster",
+		return failure_set(failure, FAILURE_UNREACHABLE,
+				   "name a machine of the cluster, or create one with `ployzctl "
+				   "init NAME ssh://USER@HOST`",
 				   "cannot use %s: Ployz is not installed there", tunnel->host);
 	if (older_text_lacks_verb(status, errors))
 		return failure_set(

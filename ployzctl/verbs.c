@@ -251,9 +251,9 @@ const struct verb verbs[] = {
 	{ "region rm", "NAME", "Remove a region that has no machines", verb_region_rm, 1, 1,
 	  region_argument, NULL, VERB_CHANGES, 0, VERBS_MACHINES, "us" },
 
-	{ "init", "NAME [--engine ENGINE] [--gateway ADDR] [OPTION]...",
-	  "Set up this machine as the first member of a cluster", verb_init, 1, 1, NULL,
-	  &options_init, VERB_CHANGES, VERB_LOCAL, VERBS_SETUP, "production" },
+	{ "init", "NAME [--engine ENGINE] [OPTION]... [ssh://HOST]...",
+	  "Create a cluster on these hosts, or on this machine", verb_init, 1, SIZE_MAX, NULL,
+	  &options_init, VERB_CHANGES, VERB_LOCAL, VERBS_SETUP, "prod ssh://root@a.example.com" },
 	{ "machine add", "[--package FILE]... [OPTION]... USER@HOST...",
 	  "Install Ployz on machines over ssh, and make them members", verb_machine_add, 1,
 	  SIZE_MAX, NULL, &options_machine_add, VERB_CHANGES, 0, VERBS_SETUP,

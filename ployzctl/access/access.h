@@ -139,6 +139,12 @@ int verb_registry_ls(struct ployzctl *ctl, const struct command *command);
 
 /* --- contexts.c */
 
+/* Checks that a context can store these options. Returns 0, or a negative errno with `failure`
+ * set. */
+int contexts_check_ssh_options(char *const *options, struct failure *failure);
+/* Warns if the environment selects another context than the chosen one. */
+void contexts_warn_overridden(void);
+
 extern const struct verb_options options_context_add;
 int verb_context_add(struct ployzctl *ctl, const struct command *command);
 int verb_context_ls(struct ployzctl *ctl, const struct command *command);

@@ -34,6 +34,17 @@ static const struct config_row add_rows[] = {
 };
 const struct verb_options options_context_add = { add_rows, sizeof(struct context_options), NULL };
 
+int contexts_check_ssh_options(char *const *options, struct failure *failure)
+{
+	for (char *const *option = options; option && *option; option++)
+		if (!**option || strpbrk(*option, "#\n"))
+			return failure_set(failure, FAILURE_INVALID, "set it in ~/.ssh/config",
+					   "cannot store ssh option '%s': it is empty, or contains "
+					   "a '#' or a line break",
+					   *option);
+	return 0;
+}
+
 static int check_add(const char *name, const struct context_options *options,
 		     struct failure *failure)
 {
@@ -53,13 +64,7 @@ static int check_add(const char *name, const struct context_options *options,
 		return failure_set(failure, FAILURE_INVALID, "omit --operator and --namespaces",
 				   "cannot add context %s: --from names an operator that exists",
 				   name);
-	for (char **option = options->ssh; option && *option; option++)
-		if (!**option || strpbrk(*option, "#\n"))
-			return failure_set(failure, FAILURE_INVALID, "set it in ~/.ssh/config",
-					   "cannot store ssh option '%s': it is empty, or contains "
-					   "a '#' or a line break",
-					   *option);
-	return 0;
+	return contexts_check_ssh_options(options->ssh, failure);
 }
 
 /* Takes the key and the passwords; the addresses in the file are those of another computer. */
@@ -187,9 +192,18 @@ static int refuse_unknown(const char *verb, const char *name)
 			      name);
 }
 
-int verb_context_use(struct ployzctl *ctl, const struct command *command)
+void contexts_warn_overridden(void)
 {
 	static const char *const variables[] = { "PLOYZ_CONTEXT", "PLOYZ_DIR" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(variables); i++)
+		if (*(getenv(variables[i]) ?: ""))
+			terminal_line(stderr, "warning: %s overrides this choice; run `unset %s`",
+				      variables[i], variables[i]);
+}
+
+int verb_context_use(struct ployzctl *ctl, const struct command *command)
+{
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	if (!context_exists(command->words[0]) && !streq(command->words[0], CONTEXT_DEFAULT))
@@ -201,10 +215,7 @@ int verb_context_use(struct ployzctl *ctl, const struct command *command)
 					     "current", 1));
 	else
 		terminal_line(stdout, "using context %s", command->words[0]);
-	for (size_t i = 0; i < ARRAY_SIZE(variables); i++)
-		if (*(getenv(variables[i]) ?: ""))
-			terminal_line(stderr, "warning: %s overrides this choice; run `unset %s`",
-				      variables[i], variables[i]);
+	contexts_warn_overridden();
 	return EXIT_DONE;
 }
 

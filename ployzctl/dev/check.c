@@ -192,7 +192,10 @@ int dev_check_programs(struct dev *dev, struct failure *failure)
 					   "run `make` to build all programs, or install Ployz",
 					   "cannot run daemon %s: %s", program, strerror(errno));
 	}
-	dev->nats_server = programs_find("nats-server");
+	if (access(NATS_DIRECTORY "/nats-server", X_OK) == 0)
+		dev->nats_server = xstrdup(NATS_DIRECTORY "/nats-server");
+	else
+		dev->nats_server = programs_find("nats-server");
 	if (!dev->nats_server)
 		return failure_set(failure, FAILURE_FAILED,
 				   "install nats-server 2.10 or newer" PATH_HINT,

@@ -58,6 +58,8 @@ int dev_configure(struct dev *dev, struct failure *failure)
 	if (dev->config.gateway_https)
 		strbuf_printf(&text, "gateway-https = %s\n", dev->config.gateway_https);
 	strbuf_printf(&text, "gateway-address = %s\n", dev->config.gateway_address);
+	if (dev->config.gateway_ipv6)
+		strbuf_printf(&text, "gateway-ipv6 = %s\n", dev->config.gateway_ipv6);
 	for (char **at = dev->config.dns_listen; at && *at; at++)
 		strbuf_printf(&text, "dns-listen = %s\n", *at);
 	for (char **to = dev->config.forward; to && *to; to++)

@@ -66,6 +66,8 @@ static const struct config_row rows[] = {
 	  0 },
 	{ "gateway-address", CONFIG_STRING, offsetof(struct dev_config, gateway_address),
 	  "127.0.0.1", "ADDRESS", "address on which the gateway listens for TCP routes", 0, 0 },
+	{ "gateway-ipv6", CONFIG_STRING, offsetof(struct dev_config, gateway_ipv6), NULL, "ADDRESS",
+	  "IPv6 address on which the gateway also listens, with the same ports", 0, 0 },
 	{ "dns-listen", CONFIG_STRV, offsetof(struct dev_config, dns_listen), "127.0.0.1:5353",
 	  "ADDRESS:PORT",
 	  "address on which the resolver listens, in addition to the bridge; may be repeated", 0,

@@ -47,6 +47,7 @@ struct dev_config {
 	char *gateway_http;
 	char *gateway_https; /* NULL: the default of routed */
 	char *gateway_address;
+	char *gateway_ipv6; /* NULL: only IPv4 */
 	char **dns_listen;
 	char **forward;
 	char *btrfs_pool;

@@ -91,6 +91,7 @@ static int open_network(struct lab *lab, struct failure *failure)
 	r = ports_open(lab->ports, LAN_HOST, interface);
 	if (r >= 0) {
 		open_uplink(lab, interface);
+		lab->ipv6 = ports_add_ipv6(lab->ports, LAN_HOST, interface) == 0;
 		return 0;
 	}
 	return failure_set(failure, FAILURE_FAILED,
@@ -208,6 +209,9 @@ static char **command(const struct lab_machine *machine)
 	push(&argv, "--wireguard", xstrdup("auto"));
 	push(&argv, "--gateway-http", xasprintf("%s:80", address));
 	push(&argv, "--gateway-address", xstrdup(address));
+	if (machine->lab->ipv6)
+		push(&argv, "--gateway-ipv6",
+		     ports_address_ipv6(machine->lab->ports, machine->number));
 	for (char **option = dev->options; option && *option; option++)
 		strv_push(&argv, xstrdup(*option));
 	push(&argv, "--dns-listen", xasprintf("%s:53", address));
@@ -323,6 +327,7 @@ void lab_show_ready(const struct lab *lab)
 {
 	const struct dev *dev = lab->dev;
 	const struct lab_machine *last = &lab->machines[lab->n_machines - 1];
+	_cleanup_free_ char *ipv6 = ports_address_ipv6(lab->ports, 1);
 	_cleanup_free_ char *took = duration_human(boot_now_usec() - dev->begun_usec);
 	_cleanup_free_ char *ctl = streq(dev->dir, DEV_DIR)
 					   ? xstrdup("ployzctl")
@@ -338,6 +343,8 @@ void lab_show_ready(const struct lab *lab)
 		terminal_line(stdout, "  %-8s %-14s gateway http://%s, resolver %s, files %s",
 			      machine->name, address, address, address, machine->dir);
 	}
+	if (lab->ipv6)
+		terminal_line(stdout, "  IPv6     m1 is also at [%s], and so on", ipv6);
 	terminal_line(stdout, "  status   %s status", ctl);
 	terminal_line(stdout, "  image    DOCKER_HOST=unix://%s examples/image", dev->engine);
 	terminal_line(stdout, "  deploy   %s deploy -f examples/hello.yaml", ctl);

@@ -27,6 +27,7 @@ struct lab_machine {
 struct lab {
 	struct dev *dev;
 	struct ports *ports;
+	bool ipv6; /* the host and the machines have IPv6 addresses */
 	struct uplink *uplink;
 	int hierarchy; /* descriptor of the cgroup2 root */
 	struct lab_machine *machines;

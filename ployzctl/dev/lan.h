@@ -74,6 +74,11 @@ DEFINE_CLEANUP(struct ports, ports_free);
 struct lan *ports_lan(struct ports *ports);
 /* Returns the IP address of the machine on a port, as text. The caller owns the result. */
 char *ports_address(const struct ports *ports, unsigned port);
+/* The same for the IPv6 address, which is fd70:6c6f:797a:X::N in the network 10.199.X.0/24. */
+char *ports_address_ipv6(const struct ports *ports, unsigned port);
+/* Gives the port's TAP device, which is in the current network namespace, that address. Returns 0
+ * or a negative errno. */
+int ports_add_ipv6(const struct ports *ports, unsigned port, const char *name);
 /* Creates a TAP device in the current network namespace, assigns its address, and connects it to
  * the port, which must be closed. Also adds a default route, except on the host. Returns 0 or a
  * negative errno. */

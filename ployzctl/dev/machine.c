@@ -29,6 +29,8 @@ static int prepare(struct lab_machine *machine)
 	ports_close(machine->lab->ports, machine->number);
 	if (r >= 0)
 		r = ports_open(machine->lab->ports, machine->number, INTERFACE);
+	if (r >= 0 && machine->lab->ipv6)
+		r = ports_add_ipv6(machine->lab->ports, machine->number, INTERFACE);
 	if (r >= 0)
 		r = uplink_forward(true); /* containers need forwarding */
 	if (machine->group >= 0)

@@ -68,6 +68,8 @@ int dev_check_options(const struct dev_config *config, struct failure *failure)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		if (!rows[i].valid(rows[i].value))
 			return refuse(rows[i].option, rows[i].value, rows[i].wanted, failure);
+	if (config->gateway_ipv6 && ip_family(config->gateway_ipv6) != AF_INET6)
+		return refuse("gateway-ipv6", config->gateway_ipv6, "an IPv6 address", failure);
 	for (char **to = config->forward; to && *to; to++)
 		if (!streq(*to, "none") && address_parse(*to, 53, &address) < 0)
 			return refuse("forward", *to, "ADDRESS, ADDRESS:PORT or none", failure);

@@ -2,6 +2,7 @@
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <linux/if_tun.h>
+#include <linux/rtnetlink.h>
 #include <net/if.h>
 #include <net/if_arp.h>
 #include <net/route.h>
@@ -197,6 +198,44 @@ struct lan *ports_lan(struct ports *ports)
 char *ports_address(const struct ports *ports, unsigned port)
 {
 	return ipv4_format(ports->network + host_part(port));
+}
+
+char *ports_address_ipv6(const struct ports *ports, unsigned port)
+{
+	return xasprintf("fd70:6c6f:797a:%u::%u", ports->network >> 8 & 0xff, host_part(port));
+}
+
+/* A machine's address is deprecated, so that the mesh does not choose it as an endpoint. */
+int ports_add_ipv6(const struct ports *ports, unsigned port, const char *name)
+{
+	_cleanup_free_ char *text = ports_address_ipv6(ports, port);
+	_cleanup_close_ int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
+	struct {
+		struct nlmsghdr header;
+		struct ifaddrmsg message;
+		struct rtattr address_header;
+		struct in6_addr address;
+		struct rtattr lifetime_header;
+		struct ifa_cacheinfo lifetime;
+	} request = {
+		.header = { sizeof(request), RTM_NEWADDR,
+			    NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE },
+		.message = { AF_INET6, 64, IFA_F_NODAD, 0, if_nametoindex(name) },
+		.address_header = { RTA_LENGTH(sizeof(request.address)), IFA_LOCAL },
+		.lifetime_header = { RTA_LENGTH(sizeof(request.lifetime)), IFA_CACHEINFO },
+		.lifetime = { .ifa_prefered = port == LAN_HOST ? UINT32_MAX : 0,
+			      .ifa_valid = UINT32_MAX },
+	};
+	struct {
+		struct nlmsghdr header;
+		struct nlmsgerr result;
+	} answer;
+
+	inet_pton(AF_INET6, text, &request.address);
+	if (fd < 0 || send(fd, &request, sizeof(request), 0) < 0 ||
+	    recv(fd, &answer, sizeof(answer), 0) < 0)
+		return -errno;
+	return answer.result.error;
 }
 
 struct ports *ports_new(sd_event *loop, uint32_t network)

@@ -5,7 +5,10 @@
 
 static const struct config_row rows[] = {
 	{ "package", CONFIG_STRV, offsetof(struct remote_options, packages), NULL, "FILE",
-	  "install this package instead of a copy of the local one; may be repeated", 0, 0 },
+	  "install this package instead of that beside the client or the installed one; may be "
+	  "repeated",
+	  0, 0 },
+	REMOTE_DIST_ROW(struct remote_options),
 	{ "engine", CONFIG_STRING, offsetof(struct remote_options, engine), NULL, "ENGINE",
 	  "container engine of the new machines: docker, podman or unix://PATH", 0, 0 },
 	{ "gateway", CONFIG_STRING, offsetof(struct remote_options, gateway), NULL, "ADDR",
@@ -23,8 +26,19 @@ const struct verb_options options_machine_add = { rows, sizeof(struct remote_opt
 
 /* --- stages; each stage finishes on all hosts of a batch before the next begins */
 
+static void check_package(struct remote *remote, struct host *host, const char *version)
+{
+	const struct dist_package *package = dist_package(&remote->dist, host, &host->failure);
+
+	if (package && strverscmp(package->version, version) < 0)
+		failure_set(&host->failure, FAILURE_REFUSED, "name a newer release with --dist",
+			    "cannot add %s: %s is too old for this cluster, which runs %s",
+			    host->label, package->file, version);
+}
+
 static void check(struct remote *remote, struct host *host)
 {
+	const char *version = remote->ctl->tunnel ? remote->ctl->tunnel->version : PLOYZ_VERSION;
 	const struct probed_machine *member =
 		quorum_plan_machine(remote->plan, host->facts.machine);
 
@@ -33,17 +47,18 @@ static void check(struct remote *remote, struct host *host)
 			host->result = "skipped: listed twice";
 			return;
 		}
-	if (!member || member->life_cycle == MACHINE_REMOVED)
-		host_check_new(host,
-			       remote->ctl->tunnel ? remote->ctl->tunnel->version : PLOYZ_VERSION,
-			       &host->failure);
-	else if (member->life_cycle != MACHINE_JOINING)
+	if (!member || member->life_cycle == MACHINE_REMOVED) {
+		if (host_check_new(host, version, &host->failure) == 0 && !host->facts.version &&
+		    remote->dist.directory)
+			check_package(remote, host, version);
+	} else if (member->life_cycle != MACHINE_JOINING) {
 		host->result = "already a member";
-	else
+	} else {
 		failure_set(&host->failure, FAILURE_CLEANUP_PENDING,
 			    "run `ployzctl doctor` on that machine",
 			    "cannot add %s: it was admitted, but has not connected to the cluster",
 			    host->label);
+	}
 }
 
 /* This step precedes the installation, so that a machine that the cluster cannot admit is left
@@ -61,40 +76,50 @@ static void invite(struct remote *remote, struct host *host)
 			    "cannot invite %s: the connection to the bus was closed", host->label);
 }
 
-/* Installs Ployz on the host. The package pulls in Docker unless another engine is installed at the
- * same time. */
-static void install(struct remote *remote, struct host *host)
+/* The package pulls in Docker unless another engine is installed at the same time. */
+void add_install(struct remote *remote, struct host *host)
 {
 	const struct engine_kind *engine = engine_kind_find(remote->options.engine);
 	const char *package = engine && engine != engine_kinds ? engine->package : NULL;
+	struct remote_action action = { "install", "install Ployz on",
+					.words = ARGV("install", package) };
 
-	if (host->facts.version)
+	if (host->facts.version || host->installed)
 		return;
 	host->stage = "install";
-	if (remote_archive(remote, &host->failure) < 0)
+	if (remote_packages(remote, host, &action) < 0)
 		return;
-	remote_start(remote, host,
-		     &(struct remote_action){ "install", "install Ployz on",
-					      ARGV("install", package), remote->archive->output,
-					      remote->archive->output_size, 0 });
+	host->installed = true;
+	remote_start(remote, host, &action);
 }
 
-static void join(struct remote *remote, struct host *host)
+char **add_words(const struct remote *remote, const char *action)
 {
-	_cleanup_(strv_freep) char **words = NULL;
+	char **words = NULL;
 
-	strv_push(&words, xstrdup("join"));
+	strv_push(&words, xstrdup(action));
+	if (remote->nats_server)
+		strv_push(&words, xasprintf("--nats-server=%s", remote->nats_server));
+	if (remote->admits)
+		strv_push(&words, xstrdup("--admit"));
 	if (remote->options.engine)
 		strv_push(&words, xasprintf("--engine=%s", remote->options.engine));
 	if (remote->options.gateway)
 		strv_push(&words, xasprintf("--gateway=%s", remote->options.gateway));
+	return words;
+}
+
+static void join(struct remote *remote, struct host *host)
+{
+	_cleanup_(strv_freep) char **words = add_words(remote, "join");
+
 	remote_start(remote, host,
 		     &(struct remote_action){ "join", "add", (const char *const *)words,
 					      host->token, strlen(host->token), 0 });
 }
 
 /* Preserves host->stage, so that the report shows the stage that failed. */
-static void uninstall(struct remote *remote, struct host *host)
+void add_uninstall(struct remote *remote, struct host *host)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	const char *stage = host->stage;
@@ -113,19 +138,25 @@ static void uninstall(struct remote *remote, struct host *host)
 	host->failure.code = FAILURE_CLEANUP_PENDING;
 }
 
-/* Determines the final result for a host that was invited. */
+/* Determines the final result for a host that was invited or changed. */
 static void conclude(struct remote *remote, struct host *host)
 {
+	if (host->facts.machine && host->facts.nats_server && remote->nats_server &&
+	    !streq(host->facts.nats_server, remote->nats_server))
+		terminal_line(stderr,
+			      "warning: %s runs nats-server %s, and the store %s, so it gets no "
+			      "store; see \"The choice of nats-server\" in ployz(8)",
+			      host->label, host->facts.nats_server, remote->nats_server);
 	if (host->facts.machine && !host->status) {
 		host->result = host->facts.version ? "joined" : "installed, joined";
 	} else if (host->facts.machine || host->status == EXIT_CLEANUP_PENDING) {
 		host->result = host->facts.machine ? "joined, not ready" : "failed, changes remain";
 		host->failure.code = FAILURE_CLEANUP_PENDING;
-	} else if (host->failure.code == FAILURE_UNREACHABLE) {
+	} else if (host->token && host->failure.code == FAILURE_UNREACHABLE) {
 		host->result = "unknown: repeat the command";
 		host->failure.code = FAILURE_UNKNOWN;
 	} else if (host->facts.undo) {
-		uninstall(remote, host);
+		add_uninstall(remote, host);
 	}
 }
 
@@ -133,8 +164,8 @@ static void conclude(struct remote *remote, struct host *host)
  * joined. */
 static void add_batch(struct remote *remote, struct host *hosts, size_t count)
 {
-	static void (*const stages[])(struct remote *, struct host *) = { check, invite, install,
-									  join };
+	static void (*const stages[])(struct remote *, struct host *) = { check, invite,
+									  add_install, join };
 
 	for (size_t i = 0; i < ARRAY_SIZE(stages); i++) {
 		for (struct host *host = hosts; host < hosts + count; host++)
@@ -144,7 +175,7 @@ static void add_batch(struct remote *remote, struct host *hosts, size_t count)
 		remote_wait(remote);
 	}
 	for (struct host *host = hosts; host < hosts + count; host++)
-		if (host->token)
+		if (host->token || (host->installed && !host->result))
 			conclude(remote, host);
 }
 
@@ -191,6 +222,58 @@ static void print_store(const struct remote *remote)
 	custody_print_summary(ctl, ctl->options.json ? stderr : stdout, plan->current, summary);
 }
 
+/* Returns the version of nats-server that a store runs (borrowed), or NULL. */
+static const char *store_version(const struct quorum_plan *plan)
+{
+	for (size_t i = 0; i < plan->n_machines; i++) {
+		const struct probed_machine *view = &plan->machines[i];
+		const char *version = view->probe ? view->probe->nats_version : NULL;
+
+		/* The version becomes a line of the script's input. */
+		if (version && quorum_seat(plan->current, view->machine) &&
+		    !version[strspn(version, "0123456789.")])
+			return version;
+	}
+	return NULL;
+}
+
+int add_hosts(struct remote *remote)
+{
+	int code;
+
+	remote->ctl->machine = choose_issuer(remote->ctl, remote->plan);
+	remote->nats_server = store_version(remote->plan);
+	for (size_t i = 0; i < remote->n_hosts; i += REMOTE_PARALLEL)
+		add_batch(remote, remote->hosts + i, MIN2(remote->n_hosts - i, REMOTE_PARALLEL));
+	code = remote_report(remote);
+	print_store(remote);
+	return code;
+}
+
+/* The context then works without its first hosts, and `upgrade run` finds the machine. A host that
+ * needs further options of ssh is left out. */
+static void remember(const struct remote *remote, const struct host *host)
+{
+	const char *path = remote->ctl->context_file;
+	_cleanup_free_ char *url = xasprintf(
+		"%s%s", str_starts(host->destination, CONTEXT_SCHEME) ? "" : CONTEXT_SCHEME,
+		host->destination);
+	_cleanup_(secret_text_freep) char *before = NULL, *after = NULL;
+	int r;
+
+	if (!host->token || !host->facts.machine || context_check_host(url, NULL) < 0 ||
+	    strv_contains(remote->ctl->context.hosts, url))
+		return;
+	r = file_read(path, SETUP_FILE_MAX_BYTES, &before, NULL);
+	if (r == 0) {
+		after = xasprintf("%s%sssh = %s\n", before,
+				  *before && before[strlen(before) - 1] != '\n' ? "\n" : "", url);
+		r = file_write_atomic(path, after, strlen(after), 0600);
+	}
+	if (r < 0)
+		terminal_line(stderr, "warning: cannot add %s to %s: %s", url, path, strerror(-r));
+}
+
 static int add(struct remote *remote, char *const *destinations)
 {
 	const struct setup_options passed = { .engine = remote->options.engine,
@@ -210,12 +293,11 @@ static int add(struct remote *remote, char *const *destinations)
 	code = remote_open(remote);
 	if (code)
 		return code;
-	remote->ctl->machine = choose_issuer(remote->ctl, remote->plan);
+	remote->admits = remote->ctl->tunnel && remote->ctl->context_file && !remote->options.ssh;
 	remote_probe(remote);
-	for (size_t i = 0; i < remote->n_hosts; i += REMOTE_PARALLEL)
-		add_batch(remote, remote->hosts + i, MIN2(remote->n_hosts - i, REMOTE_PARALLEL));
-	code = remote_report(remote);
-	print_store(remote);
+	code = add_hosts(remote);
+	for (size_t i = 0; remote->admits && i < remote->n_hosts; i++)
+		remember(remote, &remote->hosts[i]);
 	return code;
 }
 

@@ -146,6 +146,18 @@ static int check_port(const char *text, int type, const char *user, const char *
 			   type == SOCK_DGRAM ? "UDP" : "TCP", port + 1, user);
 }
 
+/* routed leaves IPv6 out if the kernel lacks it. */
+static int check_ipv6_port(const struct site_config *settings, struct failure *failure)
+{
+	_cleanup_free_ char *address = xasprintf("[%s]%s", settings->gateway_ipv6,
+						 strrchr(settings->gateway_http[0], ':') ?: "");
+
+	if (access("/proc/sys/net/ipv6", F_OK) < 0)
+		return 0;
+	return check_port(address, SOCK_STREAM, "the gateway",
+			  "choose another address with --gateway", failure);
+}
+
 static int check_ports(struct setup *setup, struct failure *failure)
 {
 	const struct site_config *settings = &setup->survey.settings;
@@ -171,6 +183,8 @@ static int check_ports(struct setup *setup, struct failure *failure)
 	for (char **address = settings->gateway_http; r >= 0 && *address; address++)
 		r = check_port(*address, SOCK_STREAM, "the gateway",
 			       "choose another address with --gateway", failure);
+	if (r >= 0 && settings->gateway_ipv6)
+		r = check_ipv6_port(settings, failure);
 	for (size_t i = 0; r >= 0 && i < ARRAY_SIZE(ports); i++)
 		if (ports[i].address)
 			r = check_port(ports[i].address, ports[i].type, ports[i].user,

@@ -4,20 +4,28 @@
 
 #include "ployzctl/setup/remote.h"
 
-#define DEBIAN_MIN "12"
 #define SYSTEMD_MIN 252
+#define GLIBC_MIN "2.36"
 
 #define ROW(key, type, member) \
 	{ key, type, offsetof(struct host_facts, member), NULL, NULL, NULL, 0, INT32_MAX }
 static const struct config_row rows[] = {
-	ROW("system", CONFIG_STRING, system),
-	ROW("release", CONFIG_STRING, release),
 	ROW("boot", CONFIG_STRING, boot),
 	ROW("systemd", CONFIG_INT, systemd),
+	ROW("glibc", CONFIG_STRING, glibc),
+	ROW("architecture", CONFIG_STRING, architecture),
+	ROW("nats-server", CONFIG_STRING, nats_server),
+	ROW("port", CONFIG_STRV, ports),
+	ROW("udp-port", CONFIG_STRV, udp_ports),
+	ROW("lacks-ipv6", CONFIG_BOOL, lacks_ipv6),
+	ROW("client", CONFIG_BOOL, client),
 	ROW("apt", CONFIG_BOOL, apt),
 	ROW("root", CONFIG_BOOL, root),
 	ROW("version", CONFIG_STRING, version),
 	ROW("machine", CONFIG_STRING, machine),
+	ROW("cluster", CONFIG_STRING, cluster),
+	ROW("store", CONFIG_STRING, store),
+	ROW("packaged", CONFIG_STRV, packaged),
 	ROW("undo", CONFIG_STRV, undo),
 	ROW("change", CONFIG_STRV, changes),
 	CONFIG_END,
@@ -57,16 +65,10 @@ void host_facts_clear(struct host_facts *facts)
 	config_clear(rows, facts);
 }
 
-/* Debian's testing and unstable have no release number. */
-static bool is_old_debian(const struct host_facts *facts)
-{
-	return streq(facts->system, "debian") && facts->release && *facts->release &&
-	       strverscmp(facts->release, DEBIAN_MIN) < 0;
-}
-
 int host_check_new(const struct host *host, const char *version, struct failure *failure)
 {
-	static const char newer[] = "install Debian " DEBIAN_MIN " or newer there";
+	static const char newer[] =
+		"install a newer system there, such as Debian 12 or Ubuntu 24.04";
 	const struct host_facts *facts = &host->facts;
 
 	if (facts->machine)
@@ -74,14 +76,18 @@ int host_check_new(const struct host *host, const char *version, struct failure 
 				   "cannot add %s: it belongs to another cluster, or was removed "
 				   "from this one",
 				   host->label);
-	if (is_old_debian(facts))
+	if (facts->glibc && strverscmp(facts->glibc, GLIBC_MIN) < 0)
 		return failure_set(failure, FAILURE_REFUSED, newer,
-				   "cannot add %s: Debian %s is too old", host->label,
-				   facts->release);
+				   "cannot add %s: it has glibc %s, and Ployz needs " GLIBC_MIN,
+				   host->label, facts->glibc);
 	if (facts->systemd < SYSTEMD_MIN)
 		return failure_set(failure, FAILURE_REFUSED, newer,
 				   "cannot add %s: it does not run systemd %d or newer",
 				   host->label, SYSTEMD_MIN);
+	if (facts->client)
+		return failure_set(failure, FAILURE_REFUSED, "run `apt-get remove ployzctl` there",
+				   "cannot add %s: it has the package with only the client",
+				   host->label);
 	if (facts->version && strverscmp(facts->version, version) < 0)
 		return failure_set(failure, FAILURE_REFUSED, "upgrade or remove Ployz there",
 				   "cannot add %s: its Ployz version %s is too old for this "

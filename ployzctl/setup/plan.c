@@ -114,6 +114,18 @@ static const char *engine_value(const struct setup *setup)
 	return kind ? kind->url : word;
 }
 
+/* A machine that is set up already may have a firewall only for IPv4, so nothing is opened there.
+ * An operator who has chosen addresses gets no others. */
+static const char *ipv6_value(const struct survey *survey)
+{
+	char *const *http = survey->settings.gateway_http;
+
+	if (!survey->system || survey->cluster || survey->identity ||
+	    is_configured(survey, "gateway-ipv6"))
+		return NULL;
+	return str_starts(http[0], "*:") && !http[1] ? "::" : NULL;
+}
+
 int plan_settings(struct setup *setup, struct failure *failure)
 {
 	const struct setup_options *options = &setup->options;
@@ -123,6 +135,9 @@ int plan_settings(struct setup *setup, struct failure *failure)
 
 	if (r >= 0)
 		r = set(setup, "gateway-http", &settings->gateway_http[0], gateway, failure);
+	if (r >= 0)
+		r = set(setup, "gateway-ipv6", &settings->gateway_ipv6, ipv6_value(&setup->survey),
+			failure);
 	/* Only init sets the name here; a joining machine sends its name in the join request. */
 	if (r >= 0 && setup->cluster)
 		r = set(setup, "name", &settings->name, options->name, failure);

@@ -164,6 +164,7 @@ static int spawn(struct process *process, const struct process_options *options)
 		.search = true,
 		.fds = fds,
 		.group = PROGRAM_OWN_SESSION,
+		.death_signal = options->ends_with_parent ? SIGTERM : 0,
 		.reset = PROGRAM_RESET_ALL,
 	};
 

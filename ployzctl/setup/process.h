@@ -13,8 +13,9 @@ struct process_options {
 	size_t input_size;
 	size_t output_max; /* limit in bytes for stdout and for stderr; 0: the default */
 	uint64_t timeout_usec;
-	bool prints_errors; /* the child inherits standard error */
-	bool interruptible; /* process_run terminates the child if a signal arrives */
+	bool prints_errors;    /* the child inherits standard error */
+	bool ends_with_parent; /* the child is killed if ployzctl is */
+	bool interruptible;    /* process_run terminates the child if a signal arrives */
 };
 struct process {
 	bool ended;

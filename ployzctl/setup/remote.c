@@ -28,8 +28,8 @@ int remote_open(struct remote *remote)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int code = process_prepare(remote->ctl);
 
-	if (!code && remote->options.packages && remote_archive(remote, &failure) < 0)
-		code = session_report(&failure);
+	if (!code)
+		code = remote_find_packages(remote);
 	if (!code)
 		code = session_open(remote->ctl);
 	if (!code && remote_quorum(remote->ctl, &remote->plan, &failure) < 0)
@@ -55,16 +55,16 @@ static char *login_command(void)
 }
 
 /* ssh uses the first value given for an option, so the operator's options precede the defaults. */
-static char **command_for(const struct remote *remote, const char *destination)
+char **remote_ssh(const struct remote *remote, const char *const *first, const char *destination)
 {
 	const char *const *fixed =
 		ARGV("-oBatchMode=yes", "-oConnectTimeout=10", "-oLogLevel=ERROR",
 		     "-oServerAliveInterval=10", "-T", "--", destination);
 	char **argv = NULL;
 
-	if (!destination)
-		return strv_copy((char *const *)ARGV("sh", "-c", remote_script));
 	strv_push(&argv, xstrdup("ssh"));
+	for (; *first; first++)
+		strv_push(&argv, xstrdup(*first));
 	for (char **option = remote->options.ssh; option && *option; option++) {
 		strv_push(&argv, xstrdup("-o"));
 		strv_push(&argv, xstrdup(*option));
@@ -74,6 +74,16 @@ static char **command_for(const struct remote *remote, const char *destination)
 			strv_push(&argv, xasprintf("-o%s", *option));
 	for (; *fixed; fixed++)
 		strv_push(&argv, xstrdup(*fixed));
+	return argv;
+}
+
+static char **command_for(const struct remote *remote, const char *destination)
+{
+	char **argv = NULL;
+
+	if (!destination)
+		return strv_copy((char *const *)ARGV("sh", "-c", remote_script));
+	argv = remote_ssh(remote, ARGV(remote->sharing, "-oControlMaster=no"), destination);
 	strv_push(&argv, login_command());
 	return argv;
 }
@@ -103,7 +113,9 @@ static struct process *start_script(const struct remote *remote, const char *des
 		});
 }
 
-int remote_archive(struct remote *remote, struct failure *failure)
+/* Builds remote->archive on first use, from the --package files or else from the installed package.
+ */
+static int build_archive(struct remote *remote, struct failure *failure)
 {
 	_cleanup_(strv_freep) char **words = NULL;
 	/* A workstation copies the package of the machine to which it is connected. */
@@ -125,7 +137,54 @@ int remote_archive(struct remote *remote, struct failure *failure)
 			   "cannot read the package: %s", remote->archive->errors);
 }
 
-static void failure_of(const struct host *host, const struct process *process, struct failure *ret)
+int remote_find_packages(struct remote *remote)
+{
+	const struct remote_options *options = &remote->options;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int r;
+
+	if (options->packages && options->dist)
+		return session_refuse(FAILURE_INVALID, "omit one of them",
+				      "cannot use --package with --dist: both name the packages");
+	r = options->packages ? build_archive(remote, &failure)
+			      : dist_open(&remote->dist, options->dist, &failure);
+	return r < 0 ? session_report(&failure) : 0;
+}
+
+/* The action `archive` reports the architectures of its packages on standard error. */
+static bool archive_fits(const struct process *archive, const struct host *host)
+{
+	_cleanup_(host_facts_clear) struct host_facts facts = { NULL };
+
+	host_facts_read(&facts, archive->errors);
+	return !facts.packaged || !host->facts.architecture ||
+	       strv_contains(facts.packaged, host->facts.architecture) ||
+	       strv_contains(facts.packaged, "all");
+}
+
+int remote_packages(struct remote *remote, struct host *host, struct remote_action *action)
+{
+	const struct dist_package *package = NULL;
+
+	if (remote->dist.directory) {
+		package = dist_package(&remote->dist, host, &host->failure);
+		action->data = package ? package->data : NULL;
+		action->size = package ? package->size : 0;
+		return package ? 0 : -ENOPKG;
+	}
+	if (build_archive(remote, &host->failure) < 0)
+		return -ENOPKG;
+	action->data = remote->archive->output;
+	action->size = remote->archive->output_size;
+	if (archive_fits(remote->archive, host))
+		return 0;
+	return failure_set(&host->failure, FAILURE_REFUSED,
+			   "name the output of `make dist` with --dist",
+			   "cannot install Ployz on %s: no package is for its architecture, %s",
+			   host->label, host->facts.architecture);
+}
+
+void remote_failure(const struct host *host, const struct process *process, struct failure *ret)
 {
 	_cleanup_free_ char *errors = str_valid(process->errors, strlen(process->errors));
 	_cleanup_(strv_freep) char **lines = strv_split(errors, "\r\n");
@@ -157,7 +216,7 @@ static void collect(struct host *host)
 		      host->status ? "failed" : "done");
 	if (!host->status)
 		return;
-	failure_of(host, process, &failure);
+	remote_failure(host, process, &failure);
 	if (failure_is_set(&host->failure))
 		session_report(&failure);
 	else
@@ -218,11 +277,12 @@ void remote_probe(struct remote *remote)
 					     .timeout_usec = REMOTE_PROBE_USEC };
 	size_t begun = 0;
 
-	while (begun < remote->n_hosts && !remote->ctl->signalled)
-		remote_start(remote, &remote->hosts[begun++], &probe);
+	for (; begun < remote->n_hosts && !remote->ctl->signalled; begun++)
+		if (!failure_is_set(&remote->hosts[begun].failure))
+			remote_start(remote, &remote->hosts[begun], &probe);
 	remote_wait(remote);
 	for (struct host *host = remote->hosts; host < remote->hosts + begun; host++) {
-		if (host->status)
+		if (failure_is_set(&host->failure))
 			continue;
 		host->stage = "check";
 		if (!host->facts.root)
@@ -277,6 +337,8 @@ int remote_report(const struct remote *remote)
 
 void remote_clear(struct remote *remote)
 {
+	connections_close(remote);
+	dist_clear(&remote->dist);
 	for (size_t i = 0; i < remote->n_hosts; i++) {
 		struct host *host = &remote->hosts[i];
 

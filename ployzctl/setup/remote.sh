@@ -1,10 +1,11 @@
-# What `machine add` and `upgrade run` execute on a machine, which may lack Ployz. It is compiled into ployzctl.
+# What `init`, `machine add` and `upgrade run` execute on a machine, which may lack Ployz. It is compiled into ployzctl.
 #
-# Standard input has an action and its arguments, one per line, then an empty line, then a token or an archive of
-# packages. The result is lines of KEY=VALUE on standard output; the reason for a failure is on standard error.
+# Standard input has an action and its arguments, one per line, then an empty line, then a token, a package or an
+# archive of packages. The result is lines of KEY=VALUE on standard output; the reason for a failure is on standard error.
 set -eu
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C
 umask 022
+CHOOSE_NATS=/usr/lib/ployz/choose-nats-server
 
 fail() {
 	echo "$*" >&2
@@ -34,6 +35,26 @@ is_member() {
 	as_root test -e /var/lib/ployz/meshd/store.json || as_root test -e /var/lib/ployz/meshd/init.json
 }
 
+print_membership() {
+	is_member || return 0
+	echo "machine=$(as_root cat /etc/ployz/credentials/machine)"
+	as_root cat /var/lib/ployz/meshd/init.json /var/lib/ployz/meshd/store.json 2>/dev/null |
+		grep -Eo '"(cluster|store)": *"[^"]*' | sed 's/^"//; s/": *"/=/'
+}
+
+# Stores the packages for this machine's architecture.
+receive() {
+	cat >"$work/input"
+	if dpkg-deb --info "$work/input" >/dev/null 2>&1; then
+		mv "$work/input" "$work/packages/ployz.deb"
+	else
+		tar -x --no-same-owner -C "$work/packages" -f "$work/input"
+	fi
+	for file in "$work"/packages/*.deb; do
+		case $(dpkg-deb --field "$file" Architecture) in all | "$(dpkg --print-architecture)") ;; *) rm "$file" ;; esac
+	done
+}
+
 # --- on the machine of the operator
 
 # Rebuilds the installed package, without files that the configuration of dpkg excludes.
@@ -60,26 +81,41 @@ action_archive() {
 	[ $# -gt 0 ] || repack
 	for file; do
 		name=$(dpkg-deb --field -- "$file" Package)
-		[ ! -e "$work/packages/$name.deb" ] || fail "two files contain the package $name"
-		cat -- "$file" >"$work/packages/$name.deb"
+		copy=$work/packages/${name}_$(dpkg-deb --field -- "$file" Architecture).deb
+		[ ! -e "$copy" ] || fail "two files contain the package $name"
+		cat -- "$file" >"$copy"
+	done
+	for file in "$work"/packages/*.deb; do
+		echo "packaged=$(dpkg-deb --field "$file" Architecture)" >&2
 	done
 	tar -c -C "$work/packages" .
 }
 
-# --- machine add
+# --- init and machine add
+
+state_of() {
+	dpkg-query --show --showformat '${db:Status-Status}' "$1" 2>/dev/null || true
+}
+
+is_half_installed() {
+	case $(state_of ployz) in half-* | unpacked) ;; *) return 1 ;; esac
+}
 
 action_probe() {
-	ID=unknown VERSION_ID=
-	[ ! -e /etc/os-release ] || . /etc/os-release
-	echo "system=$ID"
-	echo "release=$VERSION_ID"
 	echo "boot=$(cat /proc/sys/kernel/random/boot_id) $(readlink /proc/self/ns/pid)"
 	[ ! -d /run/systemd/system ] || echo "systemd=$(systemctl --version | sed -n '1s/^systemd \([0-9]*\).*/\1/p')"
+	getconf GNU_LIBC_VERSION 2>/dev/null | sed 's/^glibc /glibc=/'
+	! has dpkg || echo "architecture=$(dpkg --print-architecture)"
+	! has nats-server || nats-server --version 2>&1 | sed -n 's/^nats-server: v/nats-server=/p'
+	sed -n 's/^ *[0-9]*: [0-9A-F]*:\([0-9A-F]*\) [^ ]* 0A .*/port=\1/p' /proc/net/tcp* | sort -u
 	! has apt-get || echo apt=yes
-	! has ployzctl || echo "version=$(ployzctl version | cut -d ' ' -f 2)"
+	[ "$(state_of ployzctl)" != installed ] || echo client=yes
+	[ "$(cat /proc/sys/net/ipv6/conf/default/disable_ipv6 2>/dev/null)" = 0 ] || echo lacks-ipv6=yes
+	sed -n 's/^ *[0-9]*: [0-9A-F]*:\([0-9A-F]*\) .*/udp-port=\1/p' /proc/net/udp /proc/net/udp6 2>/dev/null | sort -u
+	! has ployzctl || is_half_installed || echo "version=$(ployzctl version | cut -d ' ' -f 2)"
 	as_root true || return 0
 	echo root=yes
-	! is_member || echo "machine=$(as_root cat /etc/ployz/credentials/machine)"
+	print_membership
 }
 
 # Prints the packages that dpkg knows, except those in these states.
@@ -94,7 +130,12 @@ had_files() {
 
 # Installs the archive and the named packages. Prints the arguments for action_uninstall, even after a failure.
 action_install() {
-	tar -x --no-same-owner -C "$work/packages"
+	receive
+	# apt refuses to work after dpkg was interrupted. dpkg fails if dependencies are missing, which apt then adds.
+	if is_half_installed; then
+		as_root env DEBIAN_FRONTEND=noninteractive dpkg --force-confold --configure --pending >"$work/apt.log" 2>&1 </dev/null || true
+		apt_get update && apt_get install --fix-broken --no-remove || apt_fail
+	fi
 	set -- install --no-remove "$work"/packages/*.deb "$@"
 	apt_get --download-only "$@" || { apt_get update && apt_get --download-only "$@"; } || apt_fail
 	packages_except not-installed >"$work/known"
@@ -117,22 +158,52 @@ action_uninstall() {
 		as_root env DEBIAN_FRONTEND=noninteractive xargs -r dpkg --purge >"$work/apt.log" 2>&1 || apt_fail
 }
 
-# Passes on the exit status and the errors, without the progress.
-action_join() {
-	status=0
-	as_root ployzctl join "$@" - >"$work/join.log" 2>&1 || status=$?
-	! is_member || echo "machine=$(as_root cat /etc/ployz/credentials/machine)"
+# Lets later logins of this account reach the bus without sudo.
+admit() {
+	[ "$(id -u)" = 0 ] || as_root usermod --append --groups ployz "$(id -un)"
+}
+
+# set_up VERB [--nats-server=VERSION] [--admit] ARGUMENT…: passes on the exit status and the errors, without the progress.
+set_up() {
+	verb=$1 status=0
+	shift
+	case ${1-} in --nats-server=*)
+		is_member || [ ! -x $CHOOSE_NATS ] || as_root $CHOOSE_NATS "${1#*=}" >/dev/null
+		"$(chosen_nats)" --version 2>&1 | sed -n 's/^nats-server: v/nats-server=/p'
+		shift
+		;;
+	esac
+	admits=false
+	[ "${1-}" != --admit ] || { admits=true && shift; }
+	as_root ployzctl "$verb" "$@" >"$work/join.log" 2>&1 || status=$?
+	! $admits || ! is_member || admit
+	print_membership
 	[ $status = 0 ] || sed -En 's/^(ployzctl|meshd|sudo): //p' "$work/join.log" >&2
 	return $status
 }
 
+action_join() {
+	set_up join "$@" -
+}
+
+action_init() {
+	set_up init "$@"
+}
+
 # --- upgrade run; the argument is `archive` or `sources`
+
+chosen_nats() {
+	PATH=/usr/lib/ployz/nats:$PATH command -v nats-server
+}
 
 # The package does not restart a server whose program was replaced, and policy-rc.d can prevent the other restarts.
 outdated_units() {
 	for name in store nats meshd agentd placerd leased routed dnsd certd timerd; do
 		pid=$(systemctl show --property=MainPID --value "ployz-$name.service")
-		case $(as_root readlink "/proc/$pid/exe") in *' (deleted)') echo "ployz-$name.service" ;; esac
+		case $name:$(as_root readlink "/proc/$pid/exe") in
+		*' (deleted)') echo "ployz-$name.service" ;;
+		store:?* | nats:?*) as_root test "/proc/$pid/exe" -ef "$(chosen_nats)" || echo "ployz-$name.service" ;;
+		esac
 	done
 }
 
@@ -144,7 +215,7 @@ is_installed() {
 # A file whose version is installed is left out: apt would install another build of it again.
 apt_upgrade() {
 	if [ "$1" = archive ]; then
-		tar -x --no-same-owner -C "$work/packages"
+		receive
 		for file in "$work"/packages/*.deb; do
 			is_installed "$file" || set -- "$@" "$file"
 		done

@@ -81,7 +81,8 @@ void setup_print_result(const struct setup *setup)
 						: "nothing: " SETUP_TARGET " was already enabled");
 	terminal_line(stdout, "  engine   %s%s", engine ? engine->name : survey->settings.engine,
 		      engine ? ", which starts with " SETUP_TARGET : "");
-	terminal_line(stdout, "  gateway  %s", gateway);
+	terminal_line(stdout, "  gateway  %s%s", gateway,
+		      survey->settings.gateway_ipv6 ? ", also on IPv6" : "");
 	for (const char *const *unit = ARGV(SETUP_UNUSED); *unit; unit++)
 		if (strv_contains(survey->enabled, *unit))
 			terminal_line(stdout,

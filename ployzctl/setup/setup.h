@@ -31,6 +31,7 @@
 
 struct setup_options {
 	char *config, *engine, *gateway, *name, *wireguard;
+	char *dist, **packages, **ssh; /* options of init with hosts */
 	bool no_start;
 	bool keep_containers, keep_state; /* options of uninit */
 };
@@ -46,7 +47,7 @@ struct setup_options {
 	  "configuration file of the daemons", 0, 0 }, \
 	{ "no-start", CONFIG_BOOL, offsetof(struct setup_options, no_start), NULL, NULL, \
 	  "only write files; do not enable or start any unit", 0, 0 }, \
-	OPTION_DRY_RUN("check this machine, print the steps, and change nothing")
+	OPTION_DRY_RUN("make the checks, print the steps, and change nothing")
 /* clang-format on */
 
 struct engine_kind {
@@ -58,7 +59,7 @@ struct engine_kind {
 /* The subset of the daemons' configuration that setup needs. */
 struct site_config {
 	char *engine, *network, *bridge, *subnet, *name;
-	char *bus, *store_listen, **gateway_http, **gateway_https;
+	char *bus, *store_listen, **gateway_http, **gateway_https, *gateway_ipv6;
 	char *wireguard, *wireguard_device;
 	int64_t wireguard_port;
 };
@@ -211,6 +212,11 @@ int growth_await(struct ployzctl *ctl, const char *issuer, size_t machines);
 /* Prints why the last join did not migrate the store, if `issuer` answers and knows a reason. Ends
  * the open session. */
 void growth_explain(struct ployzctl *ctl, const char *issuer);
+
+/* --- init-hosts.c */
+/* Creates the cluster on the hosts, over ssh. Returns the exit code. */
+int init_hosts(struct ployzctl *ctl, const struct setup_options *options, const char *cluster,
+	       char *const *hosts);
 
 /* --- the verbs, each in the file of its family */
 

@@ -10,6 +10,7 @@ static const struct config_row rows[] = {
 	{ "package", CONFIG_STRV, offsetof(struct remote_options, packages), NULL, "FILE",
 	  "install this package instead of the newest version available from apt; may be repeated",
 	  0, 0 },
+	REMOTE_DIST_ROW(struct remote_options),
 	REMOTE_SSH_ROW,
 	OPTION_YES(""),
 	CONFIG_END,
@@ -61,16 +62,12 @@ static int check_health(struct ployzctl *ctl, const char *machine, struct failur
 static void start_action(struct remote *remote, struct host *host, const char *stage,
 			 const char *action)
 {
-	const struct process *archive = remote->archive;
+	const bool sends = remote->archive || remote->dist.directory;
+	struct remote_action started = { stage, "upgrade",
+					 .words = ARGV(action, sends ? "archive" : "sources") };
 
-	remote_start(remote, host,
-		     &(struct remote_action){
-			     .stage = stage,
-			     .doing = "upgrade",
-			     .words = ARGV(action, archive ? "archive" : "sources"),
-			     .data = archive ? archive->output : NULL,
-			     .size = archive ? archive->output_size : 0,
-		     });
+	if (!sends || remote_packages(remote, host, &started) == 0)
+		remote_start(remote, host, &started);
 }
 
 static void await_quorum(struct remote *remote, struct host *host)
@@ -176,8 +173,57 @@ static void add_if_selected(struct remote *remote, const struct probed_machine *
 	};
 }
 
+static bool has_only_name(const struct host *host)
+{
+	return streq(host->destination, host->label);
+}
+
+/* A workstation rarely resolves the names of the machines, but its context lists their hosts. */
+static void find_destinations(struct remote *remote)
+{
+	const struct ployzctl *ctl = remote->ctl;
+	_cleanup_(remote_clear) struct remote known = { .ctl = remote->ctl,
+							.options.ssh = remote->options.ssh };
+	bool needed = false;
+
+	for (size_t i = 0; i < remote->n_hosts; i++)
+		needed |= ctl->tunnel && has_only_name(&remote->hosts[i]);
+	for (char **url = ctl->context.hosts; needed && *url; url++)
+		if (!streq(*url, ctl->tunnel->host))
+			*array_add(known.hosts, known.n_hosts) =
+				(struct host){ .label = xstrdup(*url),
+					       .destination = xstrdup(*url) };
+	remote_probe(&known);
+	for (struct host *host = remote->hosts; host < remote->hosts + remote->n_hosts; host++)
+		for (size_t i = 0; i < known.n_hosts && has_only_name(host); i++)
+			if (streq(known.hosts[i].facts.machine, host->machine)) {
+				free(host->destination);
+				host->destination = xstrdup(known.hosts[i].destination);
+			}
+}
+
+static void check_version(struct remote *remote, struct host *host)
+{
+	const struct dist_package *package = dist_package(&remote->dist, host, &host->failure);
+
+	if (package && host->facts.version && strverscmp(package->version, host->facts.version) < 0)
+		failure_set(&host->failure, FAILURE_REFUSED,
+			    "run the ployzctl of the newest client archive",
+			    "cannot upgrade %s: it runs version %s, which is newer than %s/%s",
+			    host->label, host->facts.version, remote->dist.directory,
+			    package->file);
+}
+
 static void preview(struct remote *remote, struct host *host)
 {
+	if (host->failure.code == FAILURE_UNREACHABLE && has_only_name(host)) {
+		_cleanup_free_ char *hint = steal(host->failure.hint);
+
+		host->failure.hint = xasprintf(
+			"%s, or name every machine, this one as %s=USER@HOST", hint, host->label);
+	}
+	if (!failure_is_set(&host->failure) && remote->dist.directory)
+		check_version(remote, host);
 	if (failure_is_set(&host->failure) || remote->ctl->signalled)
 		return;
 	if (streq(host->facts.machine, host->machine))
@@ -273,6 +319,7 @@ static int upgrade(struct remote *remote, char *const *words)
 				      "cannot begin the upgrade: %s", problem);
 	for (size_t i = 0; order[i]; i++)
 		add_if_selected(remote, order[i], own, words);
+	find_destinations(remote);
 	if (!check_hosts(remote) || !print_plan(remote))
 		return remote_report(remote);
 	if (!process_confirm(remote->ctl->options.yes, "upgrade the machines", &code))

@@ -51,6 +51,8 @@ static void steps_are(const struct steps *steps, const char *expected, const cha
 	is(all.text, expected, name);
 }
 
+#define IPV6 "configure gateway-ipv6 = ::|"
+
 static void test_settings(void)
 {
 	static const struct {
@@ -59,11 +61,15 @@ static void test_settings(void)
 		enum failure_code code;
 		const char *changes;
 	} rows[] = {
-		{ .machine = { .engines = "docker podman" } },
+		{ .machine = { .engines = "docker podman" }, .changes = IPV6 },
+		{ .machine = { "", .config = "gateway-ipv6 = ::1" } },
 		{ .machine = { .engines = "podman" },
-		  .changes = "configure engine = unix:///run/ployz-podman.sock|" },
-		{ .machine = { "podman", .config = "engine = " ENGINE_DEFAULT } },
-		{ { .gateway = ":81" }, { .engines = "" }, 0, "configure gateway-http = *:81|" },
+		  .changes = "configure engine = unix:///run/ployz-podman.sock|" IPV6 },
+		{ .machine = { "podman", .config = "engine = " ENGINE_DEFAULT }, .changes = IPV6 },
+		{ { .gateway = ":81" },
+		  { .engines = "" },
+		  0,
+		  "configure gateway-http = *:81|" IPV6 },
 		{ { .gateway = "::1" },
 		  { .engines = "" },
 		  0,
@@ -218,10 +224,10 @@ static void test_hosts(void)
 	static const struct {
 		const char *output, *refusal;
 	} rows[] = {
-		{ "Welcome\nTERM=x\nsystem=debian\nrelease=12\nsystemd=252\napt=yes\n", NULL },
-		{ "system=debian\nrelease=\nsystemd=258\nversion=0.10.0\n", NULL },
-		{ "system=debian\nrelease=9\nsystemd=252\napt=yes\n", "Debian 9 is too old" },
-		{ "system=ubuntu\nrelease=22.04\nsystemd=249\napt=yes\n", "systemd 252" },
+		{ "Welcome\nTERM=x\nglibc=2.36\nsystemd=252\napt=yes\n", NULL },
+		{ "glibc=2.100\nsystemd=258\nversion=0.10.0\n", NULL },
+		{ "glibc=2.9\nsystemd=252\napt=yes\n", "glibc 2.9" },
+		{ "glibc=2.39\nsystemd=249\napt=yes\n", "systemd 252" },
 		{ "", "systemd 252" },
 		{ "systemd=252\nversion=0.1.9\n", "version 0.1.9 is too old" },
 		{ "systemd=252\n", "neither Ployz nor apt-get" },
@@ -249,6 +255,33 @@ static void test_hosts(void)
 		ok(host_check_destination(*text, NULL) < 0, "no destination: '%s'", *text);
 }
 
+#define SUM "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+
+static void test_dist(void)
+{
+	static const struct {
+		const char *name, *sums, *file;
+	} rows[] = {
+		{ "a package", SUM "  ployz_0.2.0_arm64.deb\n", "ployz_0.2.0_arm64.deb" },
+		{ "binary mode and CRLF", SUM " *ployz_0.2.0_arm64.deb\r\n",
+		  "ployz_0.2.0_arm64.deb" },
+		{ "the highest version",
+		  SUM "  ployz_0.10.0_arm64.deb\n" SUM "  ployz_0.9.0_arm64.deb",
+		  "ployz_0.10.0_arm64.deb" },
+		{ "the client's package", SUM "  ployzctl_0.2.0_arm64.deb\n", NULL },
+		{ "a path", SUM "  ployz_/../x_arm64.deb\n", NULL },
+		{ "a short digest", "0123  ployz_0.2.0_arm64.deb\n", NULL },
+		{ "other lines", "\n \n" SUM "\n" SUM " a b\n", NULL },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(dist_clear) struct dist dist = { NULL };
+
+		dist_parse(&dist, rows[i].sums);
+		is(dist.n_packages == 1 ? dist.packages[0].file : NULL, rows[i].file, rows[i].name);
+	}
+}
+
 int main(void)
 {
 	test_settings();
@@ -257,5 +290,6 @@ int main(void)
 	test_lost_state();
 	test_rules();
 	test_hosts();
+	test_dist();
 	return tap_done();
 }

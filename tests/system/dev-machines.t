@@ -106,6 +106,8 @@ for machine in m1 m2 m3; do
 	ok "$machine answers on its own" within 60 ployzctl --dir "$lab/$machine" status
 	ok 'and to this machine' busybox ping -c 1 -W 2 "$(address "$machine")"
 	is "$(curl -s -o /dev/null -w '%{http_code}' --max-time 5 "http://$(address "$machine")/")" 404 'so does its gateway'
+	is "$(curl -s -o /dev/null -w '%{http_code}' --max-time 5 \
+		"http://[fd70:6c6f:797a:$(address "$machine" | cut -d . -f 3)::${machine#m}]/")" 404 '  also over IPv6'
 done
 ok 'the first one is that of the directory' within 60 ployzctl --dir "$lab" status
 run ployzctl --dir "$lab" --machine m2 machine ls
