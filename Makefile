@@ -5,22 +5,26 @@
 #   make install         install; DESTDIR= PREFIX=/usr
 #   make install-client  install only ployzctl, its manuals and its completions
 #   make deb             build the Debian packages into $(BUILD)/deb/RELEASE; RELEASES="12 13"
+#   make dist            write a release into $(BUILD)/dist: packages, apt repository, client archives and checksums;
+#                        KEY= signs it with that key of gpg; ARCHITECTURES="amd64 arm64"
 #   make demo            install the dependencies, build, and run three machines, of which one is removed and one loses
 #                        power; KEEP=1 leaves the cluster running, and make demo-end stops it
 #   make lint            run the static checks of tests/lint; CHECKS= and FILES= select some
-#   make lint-new        run them on the files that were added after the release 6075a18a
+#   make lint-new        run them on the files that tests/new-files lists
 #   make format          rewrite the C sources, or FILES, with clang-format
 #
 #   make check           the gate: install the dependencies, build, and run the C tests, the tests without containers,
 #                        a deploy on one machine and a deploy over three
 #   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers, check-real,
 #                        check-volumes-short, check-hosts, check-https-short, check-daily, check-unattended,
-#                        check-offsite, check-compose, check-blog and check-release
+#                        check-offsite, check-compose, check-blog, check-install and check-release
 #   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
 #                        (WireGuard in the kernel) and check-machines (several machines)
 #   make check-lab       test the package on booted machines, from installation to purge; RELEASES="12 13"
+#   make check-install   create a cluster of Debian 12, 13 and testing from the client archive, serve HTTPS, upgrade and purge
+#   make check-arm64     cross-build for arm64, and run the C tests and a deploy under qemu-user
 #   make check-hostile   run the attack tests, and print the protection that stops each attempt
 #   make check-real      run examples/feeds on three machines through redeploys, rollbacks and a reboot
 #   make check-blog      run examples/blog on three machines through a rebuild, a rollback, a branch, reboots and a failover
@@ -56,11 +60,13 @@
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.
 
-VERSION := 0.1.0
+VERSION := 0.2.0
 comma := ,
 BUILD ?= build$(if $(SAN),-$(subst $(comma),-,$(SAN)))
 PREFIX ?= /usr
 CC ?= cc
+OBJCOPY ?= objcopy
+PKG_CONFIG ?= pkg-config
 DAEMONS := meshd leased placerd routed dnsd agentd certd timerd
 PROGRAMS := $(DAEMONS) ployz-volume ployzctl
 PACKAGES := libnats jansson libsystemd libcurl libknot yaml-0.1 libsodium libmnl libnftables libarchive libssl libcrypto \
@@ -72,8 +78,8 @@ say = $(if $(V),,@$(if $(and $(TERSE),$(filter CC CLANG,$(1))),,printf '  %-7s %
 
 # pkg-config runs once. Its errors are ignored, so that `make demo` works before the packages are installed.
 ifeq ($(origin PKG_CFLAGS),undefined)
-PKG_CFLAGS := $(shell pkg-config --cflags $(PACKAGES) 2>/dev/null)
-PKG_LIBS := $(shell pkg-config --libs $(PACKAGES) 2>/dev/null)
+PKG_CFLAGS := $(shell $(PKG_CONFIG) --cflags $(PACKAGES) 2>/dev/null)
+PKG_LIBS := $(shell $(PKG_CONFIG) --libs $(PACKAGES) 2>/dev/null)
 endif
 
 WARNINGS := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla -Wformat=2 -Wpointer-arith -Wundef -Werror
@@ -87,8 +93,10 @@ override CFLAGS += -std=gnu11 $(WARNINGS) $(HARDENING) $(SANITIZE)
 override CPPFLAGS += -I. -D_GNU_SOURCE -DPLOYZ_VERSION='"$(VERSION)"' $(PKG_CFLAGS) -MMD -MP
 override LDFLAGS += -pie -Wl,-z,relro,-z,now,-z,noexecstack,--as-needed $(if $(SAN),-fsanitize=$(SAN))
 # Packed relocations save each daemon about 90 kB of memory. The linker of Debian 12 has them only for x86.
-override LDFLAGS += $(if $(filter x86_64-%,$(MAKE_HOST)),-z pack-relative-relocs)
-LIBS := $(PKG_LIBS) -lm -pthread
+override LDFLAGS += $(if $(filter x86_64-%,$(shell $(CC) -dumpmachine 2>/dev/null)),-z pack-relative-relocs)
+# The package links libknot statically.
+KNOT_LIBS ?= -lknot
+LIBS := $(patsubst -lknot,$(KNOT_LIBS),$(PKG_LIBS)) -lm -pthread
 
 LIB_OBJECTS := $(patsubst %.c,$(BUILD)/%.o,$(wildcard lib/*/*.c))
 BINARIES := $(addprefix $(BUILD)/bin/,$(PROGRAMS))
@@ -114,7 +122,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
 	check-hosts check-https check-https-short check-daily check-compose check-blog check-histories check-unattended \
-	check-offsite bench-all
+	check-offsite bench-all dist check-install check-arm64
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -129,6 +137,9 @@ tools: $(TOOLS) $(TOOL_SCRIPTS) $(NEXT_BINARIES)
 $(BUILD)/%.o: %.c
 	@mkdir -p $(@D)
 	$(call say,CC,$<)$(CC) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
+
+# The changelog changes with VERSION.
+$(patsubst %.c,$(BUILD)/%.o,$(shell grep -rlsF --include='*.c' PLOYZ_VERSION lib tests $(PROGRAMS))): debian/changelog
 
 # The assembler includes the script, so the compiler does not list it as a dependency.
 $(BUILD)/ployzctl/setup/remote.o: ployzctl/setup/remote.sh
@@ -148,7 +159,7 @@ program_of = $(filter $(PROGRAMS),$(sort $(firstword $(subst /, ,$(1))) $(firstw
 program_objects = $(if $(1),$(patsubst $(BUILD)/$(1)/$(1).o,$(BUILD)/$(1)/$(1).guest.o,$(call objects,$(1))))
 
 $(BUILD)/%.guest.o: $(BUILD)/%.o
-	@objcopy --redefine-sym main=program_main $< $@
+	@$(OBJCOPY) --redefine-sym main=program_main $< $@
 
 # The tests of leased run rollouts in the simulated cluster of tests/rollouts/.
 $(filter $(BUILD)/tests/leased/%,$(TESTS)): $(call objects,tests/rollouts)
@@ -259,7 +270,8 @@ check: setup-gate
 check-all:
 	@$(MAKE) --no-print-directory --keep-going -j1 PARALLEL=-j$(shell nproc) RUNS=100000 \
 		check-suite check-rollouts check-system check-sanitizers check-real check-volumes-short check-hosts \
-		check-https-short check-daily check-unattended check-offsite check-compose check-blog check-release
+		check-https-short check-daily check-unattended check-offsite check-compose check-blog check-install \
+		check-release
 
 check-suite: setup-check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
@@ -282,6 +294,22 @@ for_releases = set -e; export BUILD=$(BUILD); for release in $(RELEASES); do $(1
 deb:
 	@tests/setup/packages -l $(LOG) build system
 	@$(call for_releases,debian/build-package release $$release; debian/build-package check $$release)
+
+ARCHITECTURES ?= amd64 arm64
+dist:
+	@tests/setup/packages -l $(LOG) build system
+	@BUILD=$(BUILD) KEY='$(KEY)' debian/dist $(ARCHITECTURES)
+
+# The last line has the totals.
+check-install:
+	@tests/setup/packages -l $(LOG) build check system https
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+	@BUILD=$(BUILD) tests/install/run
+
+check-arm64:
+	@tests/setup/packages -l $(LOG) build run check system arm64
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+	@BUILD=$(BUILD) tests/arm64/run
 
 # Prerequisites of a lab: the package, made from the existing objects, and the root file system of the machines.
 lab-deb:

@@ -49,11 +49,13 @@ lab_pid() (
 	[ -e "$lab/$1" ] && read -r pid birth <"$lab/$1" && [ "$(born "$pid")" = "$birth" ] && alive "$pid" && echo "$pid"
 )
 
-# Fills the empty directory $lab, and starts the switch.
+# Fills the empty directory $lab, and starts the switch. With LAB_BARE, the test chooses $lab_tree and the package.
 lab_open() {
-	lab_tree=$(tests/setup/tree machine "$LAB_RELEASE") || bail "cannot make the tree of Debian $LAB_RELEASE"
-	cp "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb "$lab/ployz.deb" ||
-		bail "cannot find the package; run \`make lab-deb RELEASES=$LAB_RELEASE\`"
+	if [ -z "${LAB_BARE-}" ]; then
+		lab_tree=$(tests/setup/tree machine "$LAB_RELEASE") || bail "cannot make the tree of Debian $LAB_RELEASE"
+		cp "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb "$lab/ployz.deb" ||
+			bail "cannot find the package; run \`make lab-deb RELEASES=$LAB_RELEASE\`"
+	fi
 	mkfifo "$lab/commands" "$lab/answers"
 	: >"$lab/events"
 	setsid switch <>"$lab/commands" 1<>"$lab/answers" 2>"$lab/switch.log" &
@@ -153,20 +155,22 @@ lab_configure() (
 	cp root/.ssh/id_ed25519.pub root/.ssh/authorized_keys
 	sed 's/^/* /' etc/ssh/ssh_host_ed25519_key.pub >etc/ssh/ssh_known_hosts
 	# Podman's default limit needs a controller that the machine's control group may lack.
-	printf '[containers]\npids_limit = 0\n' >etc/containers/containers.conf
+	[ ! -d etc/containers ] || printf '[containers]\npids_limit = 0\n' >etc/containers/containers.conf
 	# The kernel is the host's.
 	ln -s /dev/null etc/systemd/system/systemd-modules-load.service
-	cp "$lab/ployz.deb" ".$LAB_DEB"
+	[ ! -e "$lab/ployz.deb" ] || cp "$lab/ployz.deb" ".$LAB_DEB"
 )
 
 # lab_keep_engine MACHINE ENGINE
 lab_keep_engine() {
 	echo "$2" >"$lab/$1/engine"
+	[ "$2" != absent ] || return 0
 	[ "$2" = podman ] || lab_offline "$1" dpkg --purge podman || return
 	[ "$2" = docker ] || lab_offline "$1" sh -c 'dpkg --purge docker.io docker-cli containerd && groupdel docker'
 }
 
 # lab_machine MACHINE [docker|podman|none]: creates and boots a machine with only this engine, and without Ployz.
+# `absent` is for a tree that has no engine.
 lab_machine() {
 	mkdir "$lab/$1" "$lab/$1/upper" "$lab/$1/work" "$lab/$1/root" "$lab/$1/cgroups" || bail "cannot create $1"
 	{

@@ -236,8 +236,9 @@ is "$(on m1 systemctl is-enabled haproxy nats-server | xargs)" 'enabled enabled'
 apt 'purge of the servers' purge haproxy nats-server
 before=$(enabled_units)
 # shellcheck disable=SC2046 # a list of files
-apt 'install with dependencies' install $LAB_DEB $(on m1 find /root/servers -name '*.deb')
-like "$out$err" 'disabled nats-server.service' 'it prints what it has disabled'
+apt 'install with dependencies' install $LAB_DEB $(on m1 find /root/servers -name 'haproxy*.deb')
+like "$out$err" 'disabled haproxy.service' 'it prints what it has disabled'
+like "$out$err" "uses the package's nats-server 2\." '  and which nats-server it uses'
 is "$(enabled_units)" "$before" 'it enables no unit'
 is "$(on m1 ps -C haproxy,nats-server -o comm=)" '' 'and leaves no server running'
 if [ -z "${LAB_SHORT-}" ]; then
@@ -251,10 +252,10 @@ $clean_stored" 'purge in one step: nothing is left'
 if [ -z "${LAB_SHORT-}" ]; then
 	apt 'second purge of the servers' purge haproxy nats-server
 	printf '[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n' \
-		>"$(lab_root m1)/etc/systemd/system/nats-server.service"
-	on m1 systemctl --quiet enable --now nats-server
+		>"$(lab_root m1)/etc/systemd/system/haproxy.service"
+	on m1 systemctl --quiet enable --now haproxy
 	# shellcheck disable=SC2046 # a list of files
-	apt 'install beside a server that has no package' install $LAB_DEB $(on m1 find /root/servers -name '*.deb')
-	ok 'it is still enabled, and runs' on m1 sh -c 'systemctl is-enabled nats-server && systemctl is-active nats-server'
+	apt 'install beside a server that has no package' install $LAB_DEB $(on m1 find /root/servers -name 'haproxy*.deb')
+	ok 'it is still enabled, and runs' on m1 sh -c 'systemctl is-enabled haproxy && systemctl is-active haproxy'
 fi
 done_testing

@@ -8,7 +8,8 @@
 
 ok 'lintian has no error or warning' debian/build-package check "$LAB_RELEASE"
 depends=$(dpkg-deb --field "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb Depends)
-like "$depends" 'nats-server \(>= 2\.10\)' 'it depends on nats-server 2.10'
+unlike "$depends" 'nats|knot|sodium' 'it carries nats-server, and the libraries whose names change'
+like "$depends" 'libssl3.*libsystemd0' "it depends on the host's OpenSSL and systemd"
 like "$depends" 'haproxy' 'on HAProxy'
 like "$depends" 'docker\.io \| podman' 'on either engine'
 unlike "$depends" 'wireguard' 'and on no tool of WireGuard'
@@ -23,5 +24,5 @@ for package in ployz ployzctl; do
 done
 set -- "$BUILD/deb/$LAB_RELEASE"/ployzctl_*.deb
 is "$(dpkg-deb --field "$1" Depends | tr , '\n' | grep -v '^ *lib' | xargs)" openssh-client 'the client needs only libraries and ssh'
-unlike "$(dpkg-deb --contents "$1")" '/lib/' 'and has no daemon or unit'
+unlike "$(dpkg-deb --contents "$1")" '/lib/(ployz|systemd)/' 'and has no daemon or unit'
 done_testing

@@ -184,19 +184,19 @@ exits 1 'init of another cluster is refused'
 lab_machine m2 podman
 lab_machine m3 podman
 on m3 sh -ec 'useradd --create-home --password "*" admin && cp -r /root/.ssh /home/admin && chown -R admin /home/admin'
-on m2 sh -c 'printf "ID=debian\nVERSION_ID=11\n" >/run/os-release && mount --bind /run/os-release /etc/os-release'
+on m2 sh -c 'printf "#!/bin/sh\necho glibc 2.31\n" >/usr/local/bin/getconf && chmod 755 /usr/local/bin/getconf'
 remember m2
 remember m3
 run on m1 ployzctl machine add root@m2 admin@m3 root@m9
 exits 6 'machine add with three unfit machines'
-like "$err" 'cannot add root@m2: Debian 11 is too old; ' '  one is too old'
+like "$err" 'cannot add root@m2: it has glibc 2.31, and Ployz needs 2.36; ' '  one is too old'
 like "$err" 'cannot modify admin@m3: the user cannot become root; ' '  one has a user without privileges'
 like "$err" 'cannot reach root@m9: ssh: ' '  one cannot be reached'
 is "$(echo "$out" | sed -n 's/ *failed, unchanged$//p' | xargs)" 'root@m2 check admin@m3 check root@m9 connect' \
 	'  the report has the stage of each'
 unchanged m2
 unchanged m3
-on m2 umount /etc/os-release
+on m2 rm /usr/local/bin/getconf
 on m3 sh -c 'echo "admin ALL=NOPASSWD: ALL" >/etc/sudoers.d/admin'
 
 occupy m2 Stream 80

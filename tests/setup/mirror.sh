@@ -1,4 +1,4 @@
-# Shell functions that find this machine's Debian mirror and release. Sourced.
+# Shell functions that find this machine's Debian mirror and release, and use the packages and trees of others. Sourced.
 
 KEYRING=/usr/share/keyrings/debian-archive-keyring.gpg
 
@@ -13,11 +13,27 @@ debian_release() {
 	(. /etc/os-release && [ "$ID" != debian ] || echo "${VERSION_ID-}")
 }
 
-# debian_unpack MIRROR SUITE PACKAGE DIR: downloads the package, verifies its signature, and unpacks it into
-# DIR/debs/root. DIR is absolute, and holds a private configuration of apt that shares only the keys and network settings
-# of this machine. Expired lists are accepted: those of sid are valid for only a week, and a program from an outdated
-# mirror is sufficient.
+# package_directory RELEASE ARCHITECTURE: prints the name of the directory in BUILD/deb that has those packages.
+package_directory() {
+	if [ "$2" = "$(dpkg --print-architecture)" ]; then echo "$1"; else echo "$1-$2"; fi
+}
+
+# in_tree TREE DIR COMMAND…: runs the command in a tree of tests/setup/tree, without a network, and with DIR as /mnt.
+in_tree() {
+	unshare --mount --pid --net --fork --kill-child --mount-proc="$1/proc" sh -ec '
+		root=$1
+		mount --bind "$2" "$root/mnt"
+		mount --rbind /dev "$root/dev"
+		shift 2
+		exec chroot "$root" env -u TMPDIR LC_ALL=C.UTF-8 "$@"' sh "$@"
+}
+
+# debian_unpack MIRROR SUITE PACKAGE DIR [ARCHITECTURE]: downloads the package, verifies its signature, and unpacks it
+# into DIR/debs/root. DIR is absolute, and holds a private configuration of apt that shares only the keys and network
+# settings of this machine. Expired lists are accepted: those of sid are valid for only a week, and a program from an
+# outdated mirror is sufficient.
 debian_unpack() {
+	private_architecture=${5:-$(dpkg --print-architecture)}
 	mkdir -p "$4/lists/partial" "$4/cache/archives/partial" "$4/sources" "$4/debs"
 	chmod 755 "$4"
 	printf 'Types: deb\nURIs: %s\nSuites: %s\nComponents: main\nTargets: Packages\nSigned-By: %s\n' \
@@ -33,5 +49,6 @@ private_apt() { # private_apt DIR ARGUMENT…
 	LC_ALL=C apt-get "$@" -q -o Dir::State::Lists="$private_dir/lists" -o Dir::Cache="$private_dir/cache" \
 		-o Dir::Etc::SourceList=/dev/null -o Dir::Etc::SourceParts="$private_dir/sources" \
 		-o Dir::Etc::Preferences=/dev/null -o Dir::Etc::PreferencesParts=/dev/null \
+		-o APT::Architecture="$private_architecture" -o APT::Architectures="$private_architecture" \
 		-o Acquire::Languages=none -o APT::Sandbox::User=root -o Acquire::Check-Valid-Until=false </dev/null
 }

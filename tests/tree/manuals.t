@@ -23,7 +23,7 @@ same() {
 
 # From a --help: `--key ARGUMENT` and its default after a tab.
 help_options() {
-	sed -n 's/^  \(--[a-z-]*\( [^ ][^ ]*\)\{0,1\}\)  *\(.*\)$/\1'"$tab"'\3/p' | sed 's/'"$tab"'.*(default \(.*\))$/'"$tab"'\1/; t
+	sed -n 's/^  \(--[a-z0-9-]*\( [^ ][^ ]*\)\{0,1\}\)  *\(.*\)$/\1'"$tab"'\3/p' | sed 's/'"$tab"'.*(default \(.*\))$/'"$tab"'\1/; t
 		s/'"$tab"'.*/'"$tab"'/'
 }
 
@@ -98,7 +98,7 @@ printf '%s\n' "$usages" | while read -r usage; do
 	own=$(ployzctl $verb --help | help_options | cut -f 1)
 	listed=$(page_options ployzctl.1 "$usage" | cut -f 1)
 	[ "$(printf '%s\n' "$own" | sort)" = "$(printf '%s\n' "$listed" | sort)" ] ||
-		echo "$verb: the page lists: $(echo $listed); the program: $(echo $own)"
+		echo "$verb: the page lists: $(echo "$listed" | xargs); the program: $(echo "$own" | xargs)"
 done >"$work/verbs"
 is "$(cat "$work/verbs")" '' "ployzctl(1) lists every verb's own options, and no others"
 
@@ -141,6 +141,7 @@ same "$(page_variables ployz.8)" "$(variables lib/*/*.c; printf 'NOTIFY_SOCKET\n
 dev='ployzctl/dev/*.c'
 # shellcheck disable=SC2086 # patterns of files
 same "$(page_variables ployzctl-dev.1)" "$(variables $dev; defaults $dev)" 'ployzctl-dev(1) has its own'
+# shellcheck disable=SC2046 # a list of files
 same "$(page_variables ployzctl.1)" "$(variables $(find ployzctl -name '*.c' ! -path '*/dev/*'))" 'ployzctl(1) has those of the verbs'
 for program in $daemons; do
 	# shellcheck disable=SC2046 # a list of files

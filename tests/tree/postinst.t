@@ -5,8 +5,8 @@
 . tests/lib/fixture.sh
 
 mkdir -p "$work/bin" "$work/run/systemd/system" "$work/run/ployz/store"
-sed -E "/confmodule/d; s,([ =])(/run|/etc)/,\1$work\2/,g" debian/ployz.postinst >"$work/postinst"
-echo '#!/bin/sh' >"$work/bin/systemctl"
+sed -E "/confmodule/d; s,([ =])(/run|/etc)/,\1$work\2/,g; s,/usr/lib/ployz/,$work/bin/," debian/ployz.postinst >"$work/postinst"
+printf '#!/bin/sh\necho systemd 252\n' | tee "$work/bin/systemctl" >"$work/bin/choose-nats-server"
 cat >"$work/bin/deb-systemd-invoke" <<END
 #!/bin/sh
 echo "\$2" >>"$work/units"

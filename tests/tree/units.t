@@ -1,7 +1,7 @@
 #!/bin/sh
 # Checks that the units of all daemons have the same dependencies, credentials, watchdog and restrictions.
-. "$(dirname "$0")/../lib/tap.sh"
-. "$(dirname "$0")/../lib/fixture.sh"
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
 
 programs="meshd leased placerd routed dnsd agentd certd timerd"
 
@@ -39,7 +39,7 @@ is "$(grep -l -d skip '^.Install' ./*/ployz[-.]* ./*/units/ployz[-.]*)" ./meshd/
 for prefix in /usr /usr/local; do
 	root=$work/root${prefix##*/}
 	ok "make install PREFIX=$prefix" make -s -o all -o "$BUILD/bin/ployzctl" install BUILD="$BUILD" DESTDIR="$root" PREFIX=$prefix
-	is "$(sed -n 's,^Exec[A-Za-z]*=\([^ ]*/ployz/[^ ]*\).*,\1,p' "$root$prefix"/lib/systemd/system/* | sort -u)" \
+	is "$(sed -n '/^ExecSearchPath/d; s,^Exec[A-Za-z]*=\([^ ]*/ployz/[^ ]*\).*,\1,p' "$root$prefix"/lib/systemd/system/* | sort -u)" \
 		"$(find "$root" -path '*/lib/ployz/*' -printf '/%P\n' | sort)" 'the units run the programs that it installs'
 done
 done_testing

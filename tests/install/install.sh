@@ -1,0 +1,78 @@
+# shellcheck shell=sh
+# shellcheck disable=SC2034,SC2154 # the test and its libraries set and use the variables
+# Machines as a provider delivers them, and the workstation m4, on which the user ann has only the client archive and
+# ssh. Sourced after tests/lib/tap.sh and fixture.sh.
+. tests/lab/lab.sh
+
+CLIENT=/home/ann/client
+
+must() { # must NAME COMMAND…: like `ok`, for a command without which the later steps mean nothing.
+	ok "$@" || bail "cannot continue after: $1"
+}
+
+# server MACHINE RELEASE: boots a machine without Ployz and without its dependencies.
+server() {
+	lab_tree=$(tests/setup/tree server "$2") || bail "cannot make the tree of Debian $2"
+	lab_machine "$1" absent
+}
+
+# give_ipv6 MACHINE: machine mN gets fd09::N.
+give_ipv6() {
+	on "$1" ip address add "fd09::${1#m}/64" dev eth0 nodad || bail "$1 takes no IPv6 address"
+}
+
+# ann COMMAND…: runs the command on the workstation.
+ann() {
+	on m4 setpriv --reuid ann --regid ann --init-groups env -C /home/ann HOME=/home/ann USER=ann "$@" </dev/null
+}
+
+ctl() {
+	ann "$CLIENT/ployzctl" "$@"
+}
+
+# The workstation knows no host's key.
+workstation_start() {
+	server m4 12
+	give_ipv6 m4
+	home=$(lab_root m4)/home/ann
+	rm "$(lab_root m4)/etc/ssh/ssh_known_hosts"
+	on m4 useradd --create-home ann && ann ssh-keygen -q -t ed25519 -N '' -f /home/ann/.ssh/id_ed25519 &&
+		cp "$BUILD"/dist/ployzctl-*-linux-"$(dpkg --print-architecture)".tar.gz "$home/client.tar.gz" &&
+		ann mkdir client && ann tar -x --strip-components 1 -C client -f client.tar.gz ||
+		bail 'cannot set the workstation up'
+}
+
+# account MACHINE USER [SUDO-RULE]: lets ann log in as that user.
+account() {
+	[ "$2" = root ] || on "$1" useradd --create-home --password '*' "$2" || bail "cannot add $2 on $1"
+	[ -z "${3-}" ] || echo "$2 ALL=$3" >"$(lab_root "$1")/etc/sudoers.d/$2"
+	on "$1" su "$2" -c 'mkdir -p ~/.ssh && cat >>~/.ssh/authorized_keys' <"$home/.ssh/id_ed25519.pub" ||
+		bail "cannot authorise ann on $1"
+}
+
+# outside COMMAND…: runs a program of this machine in the workstation's network.
+outside() {
+	nsenter --target "$(lab_pid m4/init)" --net "$@"
+}
+
+# name HOST ADDRESS MACHINE…
+name() {
+	name_line="$2 $1"
+	shift 2
+	for machine; do
+		echo "$name_line" >>"$(lab_root "$machine")/etc/hosts"
+	done
+}
+
+nats_version() { # nats_version MACHINE: prints that of the running local bus.
+	on "$1" sh -c '"/proc/$(systemctl show --property=MainPID --value ployz-nats)/exe" --version' 2>&1
+}
+
+# remains MACHINE: prints the files, users, processes, links and rules of Ployz, other than in an engine's data.
+remains() {
+	on "$1" sh -c '
+		find /etc /run /usr /var -path /var/lib/docker -prune -o -path /var/log -prune -o -path /run/systemd -prune -o \
+			-name "*ployz*" -print
+		{ cat /etc/passwd /etc/group; ls /sys/class/net; nft list ruleset; readlink /proc/[0-9]*/exe; } 2>&1 | grep ployz
+		ls /var/lib/docker/containers' 2>&1
+}
