@@ -194,7 +194,7 @@ static void on_named(const struct engine_answer *answer, void *userdata)
 }
 
 /* The request of a deploy can pair any name with any id. `image push` may do that, and a leased of
- * release 6075a18a resolves the name itself. */
+ * format 2 resolves the name itself. */
 static bool may_name(const struct image_job *job)
 {
 	return !job->ns || job->resolved ||
