@@ -131,10 +131,11 @@ had_files() {
 # Installs the archive and the named packages. Prints the arguments for action_uninstall, even after a failure.
 action_install() {
 	receive
-	# apt refuses to work after dpkg was interrupted. dpkg fails if dependencies are missing, which apt then adds.
+	# apt refuses to work after dpkg was interrupted. A new installation also brings the recommended packages.
 	if is_half_installed; then
-		as_root env DEBIAN_FRONTEND=noninteractive dpkg --force-confold --configure --pending >"$work/apt.log" 2>&1 </dev/null || true
-		apt_get update && apt_get install --fix-broken --no-remove || apt_fail
+		as_root env DEBIAN_FRONTEND=noninteractive sh -c \
+			'dpkg --remove --force-remove-reinstreq ployz && dpkg --force-confold --configure --pending' \
+			>"$work/apt.log" 2>&1 </dev/null || apt_fail
 	fi
 	set -- install --no-remove "$work"/packages/*.deb "$@"
 	apt_get --download-only "$@" || { apt_get update && apt_get --download-only "$@"; } || apt_fail
