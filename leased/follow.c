@@ -28,10 +28,26 @@ static void on_entry(const char *subject, uint64_t sequence, const char *data, s
 	member_free(decoded);
 }
 
+/* An idle timerd has no heartbeats from the store, and relies on this event. */
+static void publish_position(const struct leased *leased)
+{
+	const struct watermark unknown = { 0 };
+	const bool live = projection_is_live(leased->projection);
+
+	bus_event(leased->daemon->bus, SUBJECT_LOG_POSITION, leased->machine, NULL,
+		  live ? projection_applied(leased->projection) : &unknown);
+}
+
+static void on_stale(_unused_ bool stale, void *userdata)
+{
+	publish_position(userdata);
+}
+
 static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 {
 	struct leased *leased = userdata;
 
+	publish_position(leased);
 	daemon_status(leased->daemon, "%zu machine%s taking part in deploys", leased->members.count,
 		      leased->members.count == 1 ? "" : "s");
 }
@@ -50,6 +66,7 @@ static const struct projection_ops projection_ops = {
 	.checked = on_checked,
 	.entry = on_entry,
 	.settled = on_settled,
+	.stale = on_stale,
 };
 
 bool leased_members(const struct leased *leased, char ***ret)

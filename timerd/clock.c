@@ -2,6 +2,8 @@
  * because the store's leader may be the machine whose clock is wrong. */
 #include "timerd/timerd.h"
 
+#include <sys/timerfd.h>
+
 #define VOTERS_MAX 4 /* other machines */
 #define ASK_USEC (SECOND_USEC / 2)
 #define AGREES_USEC (60 * SECOND_USEC) /* for how long a verdict holds */
@@ -11,6 +13,7 @@ struct clock_vote {
 	struct timerd *timerd;
 	struct bus_scatter *scatter;
 	struct bus_request *request;
+	sd_event_source *setting;   /* of the wall clock */
 	size_t agreeing, differing; /* other machines */
 	enum clock_verdict verdict;
 	uint64_t until_usec; /* boot-time clock */
@@ -114,6 +117,41 @@ void clock_check(const struct clock_vote *vote, struct problem_list *list)
 			      "by more than 30 s");
 }
 
+/* The timer never expires, but the kernel cancels it when the clock is set. */
+static int arm_until_set(int fd)
+{
+	const struct itimerspec never = { .it_value = { .tv_sec = INT64_MAX } };
+
+	if (timerfd_settime(fd, TFD_TIMER_ABSTIME | TFD_TIMER_CANCEL_ON_SET, &never, NULL) < 0 &&
+	    errno != ECANCELED)
+		return -errno;
+	return 0;
+}
+
+static int on_set(_unused_ sd_event_source *source, int fd, _unused_ uint32_t revents,
+		  void *userdata)
+{
+	const struct clock_vote *vote = userdata;
+	const int r = arm_until_set(fd);
+
+	deferred_schedule(vote->timerd->advance);
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot watch the wall clock") : 0;
+}
+
+int clock_watch(struct clock_vote *vote)
+{
+	_cleanup_close_ int fd = timerfd_create(CLOCK_REALTIME, TFD_NONBLOCK | TFD_CLOEXEC);
+	int r = fd < 0 ? -errno : arm_until_set(fd);
+
+	if (r >= 0)
+		r = sd_event_add_io(vote->timerd->loop, &vote->setting, fd, EPOLLIN, on_set, vote);
+	if (r < 0)
+		return log_errno(LOG_ERR, r, "cannot watch the wall clock");
+	sd_event_source_set_io_fd_own(vote->setting, true);
+	fd = -1;
+	return 0;
+}
+
 struct clock_vote *clock_new(struct timerd *timerd)
 {
 	struct clock_vote *vote = xcalloc(1, sizeof(*vote));
@@ -129,5 +167,6 @@ void clock_free(struct clock_vote *vote)
 	if (vote->scatter)
 		bus_scatter_cancel(vote->scatter);
 	bus_request_cancel(vote->request);
+	sd_event_source_disable_unref(vote->setting);
 	free(vote);
 }

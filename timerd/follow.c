@@ -41,6 +41,25 @@ static void on_stale(_unused_ bool stale, void *userdata)
 	view_changed(userdata);
 }
 
+/* leased follows the same log with heartbeats, and so notices what a quiet follower cannot. */
+static void on_position(const struct bus_message *message, void *userdata)
+{
+	struct timerd *timerd = userdata;
+	_cleanup_(watermark_freep) struct watermark *position = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (!bus_is_event(message))
+		return;
+	if (codec_parse(&watermark_schema, message->data, message->size, CODEC_LENIENT,
+			(void **)&position, &failure) < 0)
+		log_warning("cannot decode the event on %s: %s; asking the store for heartbeats",
+			    message->subject, failure.message);
+	timerd->store_in_doubt = !position || !position->intent;
+	if (!timerd->store_in_doubt)
+		projection_expect(timerd->projection, position);
+	changed(timerd);
+}
+
 /* --- the runs */
 
 /* This machine's own writes are in the timetable before the follower delivers them. */
@@ -108,7 +127,7 @@ static void follow_states(struct timerd *timerd)
 	timerd->states = stream_follow_new(timerd->daemon->bus, &options, &ops, timerd);
 }
 
-void follow_start(struct timerd *timerd)
+int follow_start(struct timerd *timerd)
 {
 	static const struct projection_ops ops = {
 		.entry = on_entry, .settled = on_settled, .stale = on_stale, .checked = changed
@@ -119,28 +138,30 @@ void follow_start(struct timerd *timerd)
 	_cleanup_free_ char *operators = subject_filter(SUBJECT_OPERATOR);
 	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
 	_cleanup_free_ char *facts = subject_filter(SUBJECT_MACHINE_FACTS);
+	_cleanup_free_ char *position = subject_make(SUBJECT_LOG_POSITION, timerd->machine, NULL);
 	const struct projection_options options = {
 		.machine = timerd->machine,
 		.intent =
 			(const char *const[]){ schedules, alerts, heads, operators, members, NULL },
 		.facts = (const char *const[]){ facts, NULL },
 	};
+	int r;
 
 	timerd->projection = projection_new(timerd->daemon->bus, &options, &ops, timerd);
 	follow_states(timerd);
 	follow_advance(timerd);
+	r = bus_subscribe(timerd->daemon->bus, position, on_position, timerd, &timerd->position);
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot subscribe to %s", position) : 0;
 }
 
-/* Requests and runs call follow_is_fresh() first. Only two things rely on deliveries alone: the
- * checks of the alerts read the facts, and another machine may claim a run and abandon it. */
+/* Requests and runs call follow_is_fresh() first, but the checks of the alerts rely on deliveries
+ * alone. Each change replaces the consumers, which a fault of the store may have ended. */
 void follow_advance(struct timerd *timerd)
 {
-	bool scheduled = false;
+	const bool quiet = !alerts_count(timerd->alerts) && !timerd->store_in_doubt;
 
-	for (struct map_item *i = NULL; (i = map_next(&timerd->timetable.rows, i));)
-		scheduled |= timetable_schedule(i->value) != NULL;
-	stream_follow_set_quiet(timerd->states, !scheduled);
-	projection_set_facts_quiet(timerd->projection, !alerts_count(timerd->alerts));
+	stream_follow_set_quiet(timerd->states, quiet);
+	projection_set_quiet(timerd->projection, quiet);
 }
 
 bool follow_is_fresh(struct timerd *timerd, uint64_t since_usec)

@@ -77,6 +77,7 @@ static void timerd_clear(struct timerd *timerd)
 	alerts_free(timerd->alerts);
 	offsite_clear(timerd);
 	clock_free(timerd->clock);
+	bus_subscription_free(timerd->position);
 	stream_follow_free(timerd->states);
 	projection_free(timerd->projection);
 	timer_free(timerd->wake);
@@ -111,8 +112,11 @@ static int run(int argc, char **argv)
 	daemon->may_end = may_end;
 	daemon->may_end_userdata = &timerd;
 	read_operator(&timerd);
-	follow_start(&timerd);
-	r = timerd_serve(&timerd);
+	r = clock_watch(timerd.clock);
+	if (r >= 0)
+		r = follow_start(&timerd);
+	if (r >= 0)
+		r = timerd_serve(&timerd);
 	return r < 0 ? r : daemon_loop(daemon);
 }
 

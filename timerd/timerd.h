@@ -73,9 +73,11 @@ struct timerd {
 	sd_event *loop;
 	const char *machine;
 	struct own_operator own;
-	struct projection *projection; /* of the schedules, heads, operators and members */
-	struct stream_follow *states;  /* of the runs */
-	struct failure states_lost;    /* why that follower is not live */
+	struct projection *projection;	   /* of the schedules, heads, operators and members */
+	struct stream_follow *states;	   /* of the runs */
+	struct failure states_lost;	   /* why that follower is not live */
+	struct bus_subscription *position; /* of the log, as leased sees it */
+	bool store_in_doubt;		   /* leased cannot follow the log */
 	struct timetable timetable;
 	struct keyring keyring;
 	struct clock_vote *clock;
@@ -90,7 +92,8 @@ struct timerd {
 
 /* --- follow.c */
 
-void follow_start(struct timerd *timerd);
+/* Returns 0, or a negative errno that it has logged. */
+int follow_start(struct timerd *timerd);
 /* Turns off the heartbeats that are not needed; call it after every event. */
 void follow_advance(struct timerd *timerd);
 /* Takes the entry if it has the runs of a schedule, and is newer than the known one. */
@@ -106,6 +109,9 @@ bool follow_may_act(const struct timerd *timerd, const struct operator_record *s
 
 enum clock_verdict { CLOCK_PENDING, CLOCK_AGREES, CLOCK_DIFFERS };
 struct clock_vote *clock_new(struct timerd *timerd);
+/* Calls `advance` whenever the wall clock is set. Returns 0, or a negative errno that it has
+ * logged. */
+int clock_watch(struct clock_vote *vote);
 void clock_free(struct clock_vote *vote);
 /* Compares the clocks unless that was done recently; `advance` is called afterwards. */
 enum clock_verdict clock_verdict(struct clock_vote *vote);

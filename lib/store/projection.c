@@ -44,7 +44,6 @@ struct part {
 	struct map mirrored;	      /* subject → struct pending, from the mirror */
 	struct map withheld;	      /* subject → struct pending; see withholds() */
 	bool loaded;		      /* the reader has a complete view of the stream */
-	bool quiet;		      /* see stream_follow_set_quiet() */
 	bool replacing;		      /* `arrived` will replace the whole view */
 	uint64_t ready;	    /* every entry up to this sequence is in `items` or in `arrived` */
 	int64_t generation; /* generation of the reader's view */
@@ -65,6 +64,7 @@ struct projection {
 	int64_t served_generation;
 	uint64_t stale_since; /* CLOCK_REALTIME; 0: live */
 	bool stale_reported;
+	bool quiet; /* see stream_follow_set_quiet() */
 	char *reason;
 	char *step; /* the next step with which `reason` ends, or NULL */
 	struct timer *mirror_timer, *expect_timer, *withhold_timer;
@@ -384,7 +384,7 @@ static void on_store_lost(const struct failure *why, void *userdata)
 	part->why = xstrdup(why->message);
 	/* The same fault may have ended the consumer of a quiet follower. */
 	for (struct part *other = NULL; !p->stale_since && (other = next_part(p, other));)
-		if (other->quiet && part_is_live(other))
+		if (p->quiet && part_is_live(other))
 			stream_follow_kick(other->store);
 	if (!earlier_part_failed(part))
 		now_stale(p, why->message, why->hint);
@@ -420,7 +420,7 @@ static void follow_store(struct part *part, const struct stream_seen *mirror)
 	stream_follow_free(part->store);
 	on_store_restart(part);
 	part->store = stream_follow_new(part->projection->bus, &options, &store_ops, part);
-	stream_follow_set_quiet(part->store, part->quiet);
+	stream_follow_set_quiet(part->store, part->projection->quiet);
 }
 
 /* --- the local mirror */
@@ -649,13 +649,12 @@ void projection_check(struct projection *p)
 			stream_follow_check(part->store);
 }
 
-void projection_set_facts_quiet(struct projection *p, bool quiet)
+void projection_set_quiet(struct projection *p, bool quiet)
 {
-	struct part *facts = &p->parts[1];
-
-	facts->quiet = quiet;
-	if (facts->store)
-		stream_follow_set_quiet(facts->store, quiet);
+	p->quiet = quiet;
+	for (struct part *part = NULL; (part = next_part(p, part));)
+		if (part->store)
+			stream_follow_set_quiet(part->store, quiet);
 }
 
 void projection_reattach(struct projection *p)

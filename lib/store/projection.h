@@ -47,8 +47,8 @@ const struct watermark *projection_applied(const struct projection *projection);
 char *projection_seen(const struct projection *projection);
 /* Asks the store's leaders for their state now, unless such a request is pending. */
 void projection_check(struct projection *projection);
-/* Calls stream_follow_set_quiet() for the follower of PLOYZ_FACTS. */
-void projection_set_facts_quiet(struct projection *projection, bool quiet);
+/* Calls stream_follow_set_quiet() for each follower. */
+void projection_set_quiet(struct projection *projection, bool quiet);
 /* Replaces the consumers immediately. Use this when their server may be down. */
 void projection_reattach(struct projection *projection);
 /* Returns the time (boot_now_usec()) up to which the view is known to match the leaders, including

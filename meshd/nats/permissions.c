@@ -18,6 +18,7 @@ struct user {
 	bool health;	     /* requests the store's health */
 	bool browses;	     /* uses standard NATS clients */
 	bool observes;	     /* subscribes to reachability events */
+	bool sleeps;	     /* subscribes to the position of the log, instead of heartbeats */
 };
 
 static const char letters[STREAMS_COUNT + 1] = {
@@ -56,7 +57,12 @@ static const struct user users[] = {
 	  .mirrors = "IX",
 	  .leases = LEASE_TLS,
 	  .health = true },
-	{ .name = "timerd", .follows = "IFXS", .mirrors = "IFX", .health = true, .observes = true },
+	{ .name = "timerd",
+	  .follows = "IFXS",
+	  .mirrors = "IFX",
+	  .health = true,
+	  .observes = true,
+	  .sleeps = true },
 	{ .name = USER_OPERATOR,
 	  .follows = "IFMXSL",
 	  .mirrors = "IFML",
@@ -272,6 +278,11 @@ void permissions_local(const char *name, const char *machine, struct permissions
 		strv_push_unique(&ret->subscribe, subject_make(SUBJECT_REACH, machine, NULL));
 	if (streq(name, subjects[SUBJECT_REACH].owner))
 		strv_push_unique(&ret->publish, subject_make(SUBJECT_REACH, machine, NULL));
+	if (user->sleeps)
+		strv_push_unique(&ret->subscribe,
+				 subject_make(SUBJECT_LOG_POSITION, machine, NULL));
+	if (streq(name, subjects[SUBJECT_LOG_POSITION].owner))
+		strv_push_unique(&ret->publish, subject_make(SUBJECT_LOG_POSITION, machine, NULL));
 	add_outgoing(&ret->publish, user, machine);
 	if (user->manages) {
 		strv_push_unique(&ret->publish, stream_health_subject(machine));

@@ -545,21 +545,24 @@ static void test_lost_facts(void)
 	end();
 }
 
-static void test_quiet_facts(void)
+static void test_quiet(void)
 {
 	begin();
 	put(intent, A, "x");
 	start();
-	projection_set_facts_quiet(projection, true);
+	projection_set_quiet(projection, true);
 	store_run();
 	ok(strstr(store_last_creation, "\"idle_heartbeat\":86400000000000"),
-	   "the follower of the facts can be quiet from the start");
+	   "the followers can be quiet from the start");
 	forget();
 	store_forget_consumers();
 	put(facts, F, "y");
-	store_pass(S(14));
+	store_pass(S(60));
+	ok(!seen.text, "they then do not notice that their consumers have ended");
+	projection_check(projection);
+	store_pass(S(2));
 	ok(strstr(seen.text, "fa=1y") && projection_is_live(projection),
-	   "its consumer is replaced when another follower has lost its own");
+	   "a check finds the missed entry, and the view stays live");
 	end();
 }
 
@@ -577,6 +580,6 @@ int main(void)
 	test_status();
 	test_reason();
 	test_attach_again();
-	test_quiet_facts();
+	test_quiet();
 	return tap_done();
 }

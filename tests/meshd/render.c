@@ -333,6 +333,10 @@ static const struct {
 	{ "leased", false, "ployz.v1.maaa.meshd.reach", true },
 	{ "routed", false, "ployz.v1.maaa.meshd.reach", true },
 	{ "agentd", false, "ployz.v1.maaa.meshd.reach", false },
+	{ "leased", true, "ployz.v1.maaa.leased.log", true },
+	{ "leased", true, "ployz.v1.mbbb.leased.log", false },
+	{ "timerd", true, "ployz.v1.maaa.leased.log", false },
+	{ "timerd", false, "ployz.v1.maaa.leased.log", true },
 	{ "dnsd", false, "_INBOX.dnsd.maaa.1", true },
 	{ "dnsd", false, "_INBOX.leased.maaa.1", false },
 	{ "dnsd", false, "_INBOX.dnsd.mbbb.1", false },
@@ -585,6 +589,7 @@ static void test_leaf_covers(void)
 			if (!str_starts(*p, "$JS.maaa.") && !str_starts(*p, "$JS.API.") &&
 			    !str_starts(*p, "_INBOX.") && !streq(*p, "$JS.SNAPSHOT.RESTORE.>") &&
 			    !streq(*p, "$HEALTH.maaa") && !streq(*p, "ployz.v1.maaa.meshd.reach") &&
+			    !streq(*p, "ployz.v1.maaa.leased.log") &&
 			    !strv_contains(leaf.publish, *p))
 				missing = *p;
 		ok(!missing, "the leaf link passes what %s publishes%s%s", *user,
