@@ -7,8 +7,6 @@
 #include <libgen.h>
 #include <sys/statvfs.h>
 
-#include "lib/daemon/flush.h"
-
 /* The free space is checked only beyond this size, so that a small file fits on a full disk. */
 #define UNCHECKED_BYTES (16 * 1024 * 1024)
 #define LOADED_NAME "Loaded image: "
@@ -149,16 +147,13 @@ static void on_flushed(int error, void *userdata)
 		client_finish(spool->client, 0, NULL);
 }
 
-/* Docker syncs its list of images, but not their files. After a power cut, it would have an image
- * that cannot run and that nothing loads again. agentd cannot open the engine's directory. */
 static void flush_image(struct spool *spool)
 {
 	int r;
 
 	closep(&spool->file);
 	spool->file = -1;
-	r = flush_start(spool->client->agentd->daemon->loop, NULL, on_flushed, spool,
-			&spool->flush);
+	r = stored_flush(spool->client->agentd, on_flushed, spool, &spool->flush);
 	if (r < 0)
 		on_flushed(r, spool);
 }

@@ -58,6 +58,7 @@ struct copy {
 	size_t n_contents, at;
 	int archive; /* file descriptor; -1: not open yet */
 	off_t archive_size;
+	struct flush *flush;
 };
 
 static void disconnect(struct copy *copy)
@@ -87,6 +88,7 @@ static void release(struct copy *copy)
 	disconnect(copy);
 	bus_request_cancel(steal(copy->offer_request));
 	engine_cancel(steal(copy->request));
+	flush_free(steal(copy->flush));
 	timer_disarm(copy->retry);
 	timer_disarm(copy->stall);
 	timer_disarm(copy->limit);
@@ -192,6 +194,14 @@ char *copy_load_error(const struct engine_answer *answer, char **loaded)
 	return NULL;
 }
 
+static void on_flushed(int error, void *userdata)
+{
+	if (error)
+		finish_errno(userdata, "cannot write the image to the disk", -error);
+	else
+		finish(userdata, NULL);
+}
+
 static void on_loaded(const struct engine_answer *answer, void *userdata)
 {
 	struct copy *copy = userdata;
@@ -199,7 +209,15 @@ static void on_loaded(const struct engine_answer *answer, void *userdata)
 
 	copy->request = NULL;
 	if (!error) {
-		finish(copy, NULL);
+		int r;
+
+		/* Otherwise the archive would be written too. */
+		close(copy->archive);
+		copy->archive = -1;
+		timer_arm(copy->stall, COPY_STALL_USEC);
+		r = stored_flush(copy->agentd, on_flushed, copy, &copy->flush);
+		if (r < 0)
+			on_flushed(r, copy);
 	} else if (copy->have && !copy->all_layers) {
 		/* The local image with the shared layers may have been removed in the meantime. */
 		log_info("cannot load image %s: %s; copying all of its layers", copy->id, error);
@@ -582,7 +600,14 @@ static void on_stall(void *userdata)
 {
 	struct copy *copy = userdata;
 
-	finish(copy, copy->error ? copy->error : "no data has arrived for 60 s");
+	if (!copy->flush) {
+		finish(copy, copy->error ? copy->error : "no data has arrived for 60 s");
+		return;
+	}
+	/* The flush may be waiting for an unrelated file system that hangs. */
+	log_warning("cannot write image %s to the disk within 60 s; continuing without waiting",
+		    copy->id);
+	finish(copy, NULL);
 }
 
 static void on_limit(void *userdata)

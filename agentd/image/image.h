@@ -9,6 +9,7 @@
 #include "agentd/output/output.h"
 #include "agentd/stream/stream.h"
 #include "lib/base/address.h"
+#include "lib/daemon/flush.h"
 #include "lib/ployz.h"
 #include "lib/store/view.h"
 
@@ -52,6 +53,8 @@ void images_copy(struct images *images, const struct image_copy *order, struct a
 /* Records that agentd has fetched, copied or started the image. `ns` may be NULL. An error is
  * logged. */
 void stored_mark(const struct agentd *agentd, const char *ns, const char *id);
+/* Writes the files of a loaded image to the disk, as flush_start() does. */
+int stored_flush(const struct agentd *agentd, flush_fn fn, void *userdata, struct flush **ret);
 /* Serves image.list and image.remove. */
 void stored_serve(struct bus_call *call, void *request, void *userdata);
 

@@ -21,6 +21,20 @@ static char *mark_path(const struct agentd *agentd, const char *id)
 	return xasprintf("%s/used-images/%s", agentd->config->daemon.state, id);
 }
 
+/* Docker syncs its list of images, but not their files. After a power cut, it would have an image
+ * that cannot run and that nothing loads again. agentd cannot open the engine's directory, so it
+ * flushes every file system unless its own directory is on the same one. */
+int stored_flush(const struct agentd *agentd, flush_fn fn, void *userdata, struct flush **ret)
+{
+	const struct engine *engine = agentd->engine;
+	const char *own = agentd->config->daemon.state;
+	struct stat ours, theirs;
+	const bool shared = engine->root && !engine->containerd && stat(own, &ours) == 0 &&
+			    stat(engine->root, &theirs) == 0 && ours.st_dev == theirs.st_dev;
+
+	return flush_start(agentd->daemon->loop, shared ? own : NULL, fn, userdata, ret);
+}
+
 void stored_mark(const struct agentd *agentd, const char *ns, const char *id)
 {
 	_cleanup_free_ char *directory = mark_path(agentd, ""), *path = NULL;

@@ -10,6 +10,7 @@
 
 #include "agentd/agentd.h"
 #include "lib/base/address.h"
+#include "tests/lib/fake-flush.h"
 #include "tests/tap.h"
 
 #define SPEED 40
@@ -511,7 +512,7 @@ static void try_row(const struct row *row)
 	struct copy *copy;
 
 	has_base = row->base;
-	offers = loads = 0;
+	offers = loads = flushes.count = 0;
 	result.ended = false;
 	relay_start(row->faults, ARRAY_SIZE(row->faults));
 	copy = copy_new(&target.agentd, row->id ? row->id : image.id, "m1", on_progress, on_done,
@@ -522,8 +523,8 @@ static void try_row(const struct row *row)
 		ok(result.ended && result.error && strstr(result.error, row->error) && !loads,
 		   "%s: %s", row->name, result.error);
 	else
-		ok(result.ended && !result.error && loads == 1 && done == total &&
-			   done == LAYER_BYTES * (row->base ? 1 : 2) &&
+		ok(result.ended && !result.error && loads == 1 && flushes.count == 1 &&
+			   done == total && done == LAYER_BYTES * (row->base ? 1 : 2) &&
 			   !map_get(&loaded, image.base_digest) == row->base,
 		   "%s (%s, %zu loads, %lld of %lld bytes)", row->name,
 		   result.error ? result.error : "no error", loads, (long long)done,

@@ -281,6 +281,28 @@ static void loads(void)
 	}
 }
 
+static void flushed_loads(void)
+{
+	copy_begin(true);
+	serve_image();
+	flushes.error = -EIO;
+	answer_held("/images/load", 200, "{}");
+	has_part(result, "cannot write the image to the disk", "a failed flush fails the copy");
+	flushes.error = 0;
+	copy_end();
+
+	copy_begin(true);
+	serve_image();
+	flushes.held = true;
+	answer_held("/images/load", 200, "{}");
+	pass(COPY_STALL_USEC - SECOND);
+	is(result, NULL, "a copy waits until the image is on the disk");
+	pass(2 * SECOND);
+	is(result, "loaded", "  but not for a file system that hangs");
+	flushes.held = false;
+	copy_end();
+}
+
 static void refused_sizes(void)
 {
 	static const struct {
@@ -747,6 +769,7 @@ int main(void)
 	id = digest_of(config);
 	listen_on_loopback();
 	loads();
+	flushed_loads();
 	refused_sizes();
 	offered_addresses();
 	offers();

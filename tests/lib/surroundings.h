@@ -21,6 +21,7 @@
 #include "tests/fuzz/fake/loop.h"
 #include "tests/lib/fake-daemon.h"
 #include "tests/lib/fake-engine.h"
+#include "tests/lib/fake-flush.h"
 #include "tests/lib/fake-store.h"
 #include "tests/tap.h"
 
