@@ -213,4 +213,21 @@ ok 'a new CA issues without a further command' within 60 is_renewed shop.example
 ok 'the certificate is renewed before its end' within 75 is_renewed shop.example "$(serial_of shop.example)"
 like "$(orders) $(cat "$lab"/m?/log/certd.log | grep -c 'ordering .*:14010')" '^2 2$' 'with one order each time'
 ok 'and is valid on every gateway' served shop.example
+
+# --- a rate limit: pebble has none, so a proxy before it answers each order as Let's Encrypt would
+limit_s=$(($(date +%s) + 3 * 86400))
+printf '{"type":"urn:ietf:params:acme:error:rateLimited","status":429,"detail":"too many certificates, retry after %s UTC"}' \
+	"$(date -ud "@$limit_s" '+%F %T')" >"$work/limit.json"
+cat >"$work/limit.cfg" <<END
+listen limit
+	mode http
+	bind :14020 ssl crt $work/ca.example.pem
+	http-request return status 429 content-type application/problem+json file $work/limit.json if { path /order-plz }
+	server pebble 127.0.0.1:14010 ssl verify none
+END
+start "$work/limit.log" haproxy -db -f "$work/limit.cfg"
+within 30 listens 127.0.0.1:14020
+acme_set 14020 --eab "$work/eab"
+ok 'a rate limit is reported' within 60 has_problem "shop.example: the order failed: .*when the CA's limit has ended"
+like "$(ctl --json cert ls)" "\"next_s\":$((limit_s + 60))" 'and the next order waits for the time that it names'
 done_testing

@@ -73,18 +73,21 @@ static void add_requests(const char *subject, const char *machine, const char *a
 	add(false, xstrdup(subject), own && is_user(owner));
 }
 
-/* Progress may be published to any machine, but a machine may read only its own. Reachability
- * events stay on the local bus. */
+/* Progress may be published to any machine, but a machine may read only its own. The other events
+ * stay on the local bus. */
 static void add_event(enum subject_id id, const char *subject, bool own)
 {
 	bool progress = id == SUBJECT_PROGRESS;
+	const char *readers = "meshd leased routed dnsd timerd operator";
 
+	if (progress)
+		readers = "leased operator";
+	else if (id == SUBJECT_LOG_POSITION)
+		readers = "leased timerd";
 	add(true, xstrdup(subject),
 	    progress ? is_user("leased agentd") && !(matrix.leaf && own)
-		     : !matrix.leaf && is_user("meshd"));
-	add(false, xstrdup(subject),
-	    own && is_user(progress ? "leased operator"
-				    : "meshd leased routed dnsd timerd operator"));
+		     : !matrix.leaf && is_user(subjects[id].owner));
+	add(false, xstrdup(subject), own && is_user(readers));
 }
 
 static void add_subject(enum subject_id id, const char *machine)
