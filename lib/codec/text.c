@@ -2,7 +2,6 @@
 #include "lib/codec/text.h"
 
 #include <ctype.h>
-#include <iconv.h>
 
 #include "lib/base/str.h"
 
@@ -35,36 +34,81 @@ static bool alternates(const char *bytes, size_t size, size_t zero)
 	return size >= PROBED_BYTES / 2;
 }
 
-/* Returns NULL for UTF-8. */
-static const char *encoding_of(const char *bytes, size_t size)
+struct encoding {
+	size_t unit_bytes; /* 1 for UTF-8 */
+	bool big_endian;
+};
+
+static struct encoding encoding_of(const char *bytes, size_t size)
 {
 	if (size < 2 || size % 2)
-		return NULL;
+		return (struct encoding){ 1, false };
 	if (size >= 4 && memcmp(bytes, "\xff\xfe\0\0", 4) == 0)
-		return "UTF-32LE";
+		return (struct encoding){ 4, false };
 	if (size >= 4 && memcmp(bytes, "\0\0\xfe\xff", 4) == 0)
-		return "UTF-32BE";
+		return (struct encoding){ 4, true };
 	if (memcmp(bytes, "\xff\xfe", 2) == 0 || alternates(bytes, size, 1))
-		return "UTF-16LE";
-	return memcmp(bytes, "\xfe\xff", 2) == 0 || alternates(bytes, size, 0) ? "UTF-16BE" : NULL;
+		return (struct encoding){ 2, false };
+	if (memcmp(bytes, "\xfe\xff", 2) == 0 || alternates(bytes, size, 0))
+		return (struct encoding){ 2, true };
+	return (struct encoding){ 1, false };
+}
+
+static uint32_t unit_at(const char *bytes, struct encoding encoding)
+{
+	uint32_t unit = 0;
+
+	for (size_t i = 0; i < encoding.unit_bytes; i++)
+		unit = unit << 8 |
+		       (unsigned char)bytes[encoding.big_endian ? i : encoding.unit_bytes - 1 - i];
+	return unit;
+}
+
+/* Returns the end of what it has written. */
+static char *put_utf8(char *out, uint32_t character)
+{
+	static const unsigned char FIRST[] = { 0, 0xc0, 0xe0, 0xf0 };
+	int more = (character >= 0x80) + (character >= 0x800) + (character >= 0x10000);
+
+	*out++ = (char)(FIRST[more] | character >> 6 * more);
+	while (more--)
+		*out++ = (char)(0x80 | (character >> 6 * more & 0x3f));
+	return out;
+}
+
+/* Returns the end of the UTF-8 in `out`, or NULL if the bytes are not valid. iconv() would load
+ * modules from the host, which do not fit the C library of the client archive. */
+static char *to_utf8(const char *bytes, size_t size, struct encoding encoding, char *out)
+{
+	if (size % encoding.unit_bytes)
+		return NULL;
+	for (size_t at = 0; at < size; at += encoding.unit_bytes) {
+		const bool may_pair = encoding.unit_bytes == 2 && at + 2 < size;
+		const uint32_t next = may_pair ? unit_at(bytes + at + 2, encoding) : 0;
+		uint32_t character = unit_at(bytes + at, encoding);
+
+		if ((character & ~0x3ffU) == 0xd800 && (next & ~0x3ffU) == 0xdc00) {
+			character = 0x10000 + ((character & 0x3ff) << 10 | (next & 0x3ff));
+			at += 2;
+		}
+		if (character > 0x10ffff || (character & ~0x7ffU) == 0xd800)
+			return NULL;
+		out = put_utf8(out, character);
+	}
+	return out;
 }
 
 /* Bytes that are not valid in the encoding that they announce are returned unchanged. */
 static char *convert(const char *bytes, size_t *size)
 {
-	const char *encoding = encoding_of(bytes, *size);
-	size_t left = *size, room = 2 * *size;
-	char *text = xcalloc(room + 1, 1), *in = (char *)bytes, *out = text;
-	iconv_t converter = encoding ? iconv_open("UTF-8", encoding) : NULL;
+	const struct encoding encoding = encoding_of(bytes, *size);
+	char *text = xcalloc(2 * *size + 1, 1);
+	const char *end = encoding.unit_bytes > 1 ? to_utf8(bytes, *size, encoding, text) : NULL;
 
-	if (encoding && (intptr_t)converter != -1) {
-		iconv(converter, &in, &left, &out, &room);
-		iconv_close(converter);
-	}
-	if (left)
-		memcpy(text, bytes, *size);
+	if (end)
+		*size = (size_t)(end - text);
 	else
-		*size = (size_t)(out - text);
+		memcpy(text, bytes, *size);
 	text[*size] = '\0';
 	return text;
 }
@@ -110,7 +154,8 @@ char *text_line(const char *bytes, size_t size)
 	for (end = text; *end == '\t' || !iscntrl((unsigned char)*end); end++)
 		ascii |= isascii(*end);
 	/* A random key can begin like UTF-16, and then has next to no ASCII. */
-	if (end[strspn(end, "\n")] || (end > text && !*end && !ascii && encoding_of(bytes, size))) {
+	if (end[strspn(end, "\n")] ||
+	    (end > text && !*end && !ascii && encoding_of(bytes, size).unit_bytes > 1)) {
 		free_wiped(text);
 		return NULL;
 	}

@@ -6,6 +6,7 @@
 
 #include <arpa/inet.h>
 #include <fcntl.h>
+#include <linux/netlink.h>
 #include <net/if.h>
 #include <nftables/libnftables.h>
 #include <sched.h>
@@ -723,6 +724,14 @@ static void updates(void)
 
 int main(void)
 {
+	_cleanup_close_ int netlink =
+		socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
+
+	/* libnftables would end the process. */
+	if (netlink < 0 && getenv("SLOWDOWN")) {
+		printf("1..0 # SKIP qemu-user has no netlink for the packet filter\n");
+		return 0;
+	}
 	if (unshare(CLONE_NEWNET) < 0 || sd_event_new(&socket_loop) < 0 ||
 	    !run_ip("link add test0 type bridge") || !run_ip("link add test1 type veth") ||
 	    !nft("add table bridge t; add table inet t")) {

@@ -3,6 +3,7 @@
  *
  *   random [RUNS [SEED]]     SEED alone, with a trace, when RUNS is 0 */
 #include "tests/lib/surroundings.h"
+#include "tests/lib/processor-time.h"
 
 #define PUBLISHED "'publish':[{'port':'http','host_port':8080}],"
 #define SERVICE "'name':'%s','image':'x','ports':{'http':{'port':80}},%s'ready':{'running':'2s'}"
@@ -526,7 +527,7 @@ static void run(uint64_t number)
 
 int main(int argc, char **argv)
 {
-	uint64_t runs = argc > 1 ? strtoull(argv[1], NULL, 10) : 500;
+	uint64_t runs = argc > 1 ? strtoull(argv[1], NULL, 10) : 500 / slowdown();
 	uint64_t first = argc > 2 ? strtoull(argv[2], NULL, 10) : 1;
 	size_t violations = 0;
 

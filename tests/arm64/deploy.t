@@ -4,7 +4,6 @@
 . tests/lib/fixture.sh
 . tests/lib/engine.sh
 . tests/lib/cluster.sh
-. tests/lib/lab.sh
 
 deploy() { # deploy VERSION
 	printf 'namespace: shop\nservices:\n  web: {image: "shop:%s", replicas: 2}\n' "$1" | ctl deploy -f -
@@ -17,7 +16,10 @@ images() {
 for program in "$BUILD"/bin/*; do
 	like "$(readelf --file-header "$program")" 'Machine: +AArch64' "${program##*/} is a program for arm64"
 done
-lab_start 1 --engine fake
+engine_start_fake || bail "$(cat "$work/engine.log")"
+# qemu-user has no netlink for the packet filter. Without this capability, `ployzctl dev` does not use the filter.
+cluster_prefix='setpriv --bounding-set -net_admin'
+cluster_start
 ok 'a deploy' deploy 1
 ok 'a second deploy' deploy 2
 is "$(images)" 'shop:2 shop:2' '  replaces both replicas'

@@ -4,6 +4,7 @@
  *
  *   random [RUNS [SEED]]     SEED alone, with a trace, when RUNS is 0 */
 #include "tests/lib/acting.h"
+#include "tests/lib/processor-time.h"
 
 #define DEPLOYS 24
 
@@ -299,7 +300,7 @@ static void run(uint64_t number)
 
 int main(int argc, char **argv)
 {
-	uint64_t runs = argc > 1 ? strtoull(argv[1], NULL, 10) : 1000;
+	uint64_t runs = argc > 1 ? strtoull(argv[1], NULL, 10) : 1000 / slowdown();
 	uint64_t first = argc > 2 ? strtoull(argv[2], NULL, 10) : 1;
 	size_t violations = 0;
 

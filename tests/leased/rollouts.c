@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "tests/rollouts/world.h"
+#include "tests/lib/processor-time.h"
 #include "tests/tap.h"
 
 static void __attribute__((format(printf, 1, 2))) diag(const char *format, ...)
@@ -368,7 +369,7 @@ static void test_mutations(void)
 
 int main(int argc, char **argv)
 {
-	uint64_t runs = argc > 1 ? strtoull(argv[1], NULL, 10) : 10000;
+	uint64_t runs = argc > 1 ? strtoull(argv[1], NULL, 10) : 10000 / slowdown();
 	uint64_t seed = argc > 2 ? strtoull(argv[2], NULL, 10) : 1;
 
 	if (argc > 2 && runs == 0) {

@@ -17,10 +17,10 @@ cluster_choose() {
 }
 
 # cluster_run [OPTIONS…]: starts `ployzctl dev` in the background, with its output in $work/dev.log and its pid in
-# $dev_pid.
+# $dev_pid. $cluster_prefix may name a command that starts it.
 cluster_run() {
 	: >"$work/dev.log" # discards the output of an earlier run
-	start "$work/dev.log" ployzctl dev --dir "$cluster_dir" --engine "$DOCKER_HOST" --bridge "$bridge" \
+	start "$work/dev.log" ${cluster_prefix-} ployzctl dev --dir "$cluster_dir" --engine "$DOCKER_HOST" --bridge "$bridge" \
 		--subnet "10.101.$cluster_number.0/24" --network "$bridge" --bus-port "$bus_port" --leaf-port "$leaf_port" \
 		--store-port "$store_port" --gateway-http "$gateway" --dns-listen "$resolver" "$@"
 	dev_pid=$started

@@ -6,6 +6,7 @@
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
 #include "lib/model/manifest.h"
+#include "tests/lib/processor-time.h"
 #include "tests/tap.h"
 
 #define PARTS 60000
@@ -63,7 +64,7 @@ int main(void)
 		clock_t start = clock();
 		_cleanup_(manifest_freep) struct manifest *manifest = received(i, &failure);
 		int r = manifest ? manifest_recheck(manifest, &failure) : -EINVAL;
-		double seconds = (double)(clock() - start) / CLOCKS_PER_SEC;
+		double seconds = seconds_since(start);
 
 		printf("# %.3f s of processor time: %s\n", seconds, failure.message);
 		ok(r < 0 && seconds < ENOUGH_S && strstr(failure.message, rows[i].expected),

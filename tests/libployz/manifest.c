@@ -1,6 +1,7 @@
 /* Tests the parsing, validation, limits and hashing of manifests. */
 #include "lib/ployz.h"
 #include "tests/lib/manifest-decode.h"
+#include "tests/lib/processor-time.h"
 #include "tests/tap.h"
 
 /* Each row has the fields of service `web` (which has an image and the ports http and dns), or a
@@ -686,7 +687,7 @@ static void check_quickly(const char *name, struct strbuf *text, const char *err
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	clock_t before = clock();
 	int r = manifest_decode(json, &manifest, &failure);
-	double seconds = (double)(clock() - before) / CLOCKS_PER_SEC;
+	double seconds = seconds_since(before);
 
 	ok(text->size <= MANIFEST_MAX_BYTES &&
 		   (error ? r < 0 && strstr(failure.message, error) : r == 0),

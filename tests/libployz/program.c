@@ -142,7 +142,10 @@ static void test_death(void)
 	pid_t pid, program;
 	int status = 0;
 
-	prctl(PR_SET_CHILD_SUBREAPER, 1);
+	if (prctl(PR_SET_CHILD_SUBREAPER, 1) < 0) {
+		skip("the program ends with its parent", "qemu-user has no subreapers");
+		return;
+	}
 	pid = fork();
 	if (pid == 0)
 		_exit(program_start(&options, &program) < 0);

@@ -6,6 +6,7 @@
 #include "lib/base/str.h"
 #include "lib/model/manifest.h"
 #include "lib/model/route.h"
+#include "tests/lib/processor-time.h"
 #include "tests/tap.h"
 
 #define NAMESPACES 60
@@ -47,7 +48,7 @@ int main(void)
 		for (size_t j = 0; j < ROUTES; j++)
 			conflicts +=
 				route_conflict_of(owners, heads[i], &heads[i]->routes[j], NULL);
-	seconds = (double)(clock() - start) / CLOCKS_PER_SEC;
+	seconds = seconds_since(start);
 	printf("# %.3f s of processor time\n", seconds);
 	is_int((long long)conflicts, 0, "no route belongs to another namespace");
 	ok(seconds < ENOUGH_S, "held: %d routes in a plan with a grant (look-up by host)",

@@ -2,6 +2,7 @@
  * because routed handles no other change or request meanwhile. */
 #include <time.h>
 
+#include "tests/lib/processor-time.h"
 #include "tests/routed/view.h"
 
 #define NAMESPACES 60
@@ -67,11 +68,6 @@ static void read_back(const struct table *table, struct actual *actual)
 	actual_read_servers(actual, servers.text);
 	actual_read_connections(actual, stat.text);
 	actual_read_map(actual, map.text);
-}
-
-static double seconds_since(clock_t start)
-{
-	return (double)(clock() - start) / CLOCKS_PER_SEC;
 }
 
 /* leased writes no such head; another program with its password could. */
