@@ -243,7 +243,7 @@ static void begin(void *userdata)
 struct lego *lego_order(sd_event *loop, const struct certd_config *config, const struct acme *acme,
 			const char *host, lego_fn fn, void *userdata)
 {
-	_cleanup_(lego_program_clear) struct lego_program program = { NULL };
+	_cleanup_(lego_program_clear) struct lego_program program = { 0 };
 	struct lego *lego = xcalloc(1, sizeof(*lego));
 
 	lego_program_find(&program, config);

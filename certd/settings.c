@@ -82,7 +82,7 @@ static int check_dns(const struct acme *acme, const char *lego, struct failure *
 int settings_check(const struct acme *acme, const struct certd_config *config,
 		   struct failure *failure)
 {
-	_cleanup_(lego_program_clear) struct lego_program lego = { NULL };
+	_cleanup_(lego_program_clear) struct lego_program lego = { 0 };
 	const char *colon = acme->eab ? strrchr(acme->eab, ':') : NULL;
 
 	if (!url_valid(acme->directory))

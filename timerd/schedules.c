@@ -297,7 +297,7 @@ void schedules_output(struct task *task)
 	if (!row)
 		return;
 	if (!run || !run->has_output) {
-		task_ok(task, &(struct schedule_output){ NULL });
+		task_ok(task, &(struct schedule_output){ 0 });
 		return;
 	}
 	subject = output_subject(ref->name, ref->number);

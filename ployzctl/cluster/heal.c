@@ -96,7 +96,7 @@ static void judge(struct heal *heal, const char *machine, const struct peer_list
 static int observe(struct heal *heal, struct failure *failure)
 {
 	struct ployzctl *ctl = heal->ctl;
-	const struct peers_request request = { NULL };
+	const struct peers_request request = { 0 };
 	_cleanup_(peer_list_freep) struct peer_list *own = NULL;
 	_cleanup_(answers_clear) struct answers others = { 0 };
 	int r = await_answer(ctl, SUBJECT_PEERS, &request, REQUEST_USEC, &own, failure);

@@ -187,7 +187,7 @@ static struct candidate choose_new(const struct group *group, char ***reasons)
 		if (failure.message)
 			strv_push(reasons, steal(failure.message));
 	}
-	return (struct candidate){ NULL };
+	return (struct candidate){ 0 };
 }
 
 /* --- the choice */

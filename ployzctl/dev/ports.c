@@ -1,6 +1,7 @@
 /* Implements the switch ports as TAP devices, one in the network namespace of each machine. */
 #include <arpa/inet.h>
 #include <fcntl.h>
+#include <libmnl/libmnl.h>
 #include <linux/if_tun.h>
 #include <linux/rtnetlink.h>
 #include <net/if.h>
@@ -13,9 +14,11 @@
 
 #include "ployzctl/dev/lan.h"
 #include "lib/base/address.h"
+#include "lib/base/netlink.h"
 
 /* Maximum number of frames read from one port per wake-up, so that no port starves the others. */
 #define FRAMES_PER_WAKE 64
+#define REQUEST_BYTES 128 /* of a request for an address */
 
 struct lan_port {
 	struct ports *ports;
@@ -209,33 +212,24 @@ char *ports_address_ipv6(const struct ports *ports, unsigned port)
 int ports_add_ipv6(const struct ports *ports, unsigned port, const char *name)
 {
 	_cleanup_free_ char *text = ports_address_ipv6(ports, port);
-	_cleanup_close_ int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
-	struct {
-		struct nlmsghdr header;
-		struct ifaddrmsg message;
-		struct rtattr address_header;
-		struct in6_addr address;
-		struct rtattr lifetime_header;
-		struct ifa_cacheinfo lifetime;
-	} request = {
-		.header = { sizeof(request), RTM_NEWADDR,
-			    NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE },
-		.message = { AF_INET6, 64, IFA_F_NODAD, 0, if_nametoindex(name) },
-		.address_header = { RTA_LENGTH(sizeof(request.address)), IFA_LOCAL },
-		.lifetime_header = { RTA_LENGTH(sizeof(request.lifetime)), IFA_CACHEINFO },
-		.lifetime = { .ifa_prefered = port == LAN_HOST ? UINT32_MAX : 0,
-			      .ifa_valid = UINT32_MAX },
-	};
-	struct {
-		struct nlmsghdr header;
-		struct nlmsgerr result;
-	} answer;
+	_cleanup_(netlink_closep) struct mnl_socket *socket = NULL;
+	_Alignas(struct nlmsghdr) char buffer[REQUEST_BYTES];
+	struct nlmsghdr *header = mnl_nlmsg_put_header(buffer);
+	struct ifaddrmsg *message = mnl_nlmsg_put_extra_header(header, sizeof(*message));
+	const struct ifa_cacheinfo lifetime = { .ifa_prefered = port == LAN_HOST ? UINT32_MAX : 0,
+						.ifa_valid = UINT32_MAX };
+	struct in6_addr address = IN6ADDR_ANY_INIT;
+	const int r = netlink_open(NETLINK_ROUTE, 0, &socket);
 
-	inet_pton(AF_INET6, text, &request.address);
-	if (fd < 0 || send(fd, &request, sizeof(request), 0) < 0 ||
-	    recv(fd, &answer, sizeof(answer), 0) < 0)
-		return -errno;
-	return answer.result.error;
+	if (r < 0)
+		return r;
+	inet_pton(AF_INET6, text, &address);
+	header->nlmsg_type = RTM_NEWADDR;
+	header->nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE;
+	*message = (struct ifaddrmsg){ AF_INET6, 64, IFA_F_NODAD, 0, if_nametoindex(name) };
+	mnl_attr_put(header, IFA_LOCAL, sizeof(address), &address);
+	mnl_attr_put(header, IFA_CACHEINFO, sizeof(lifetime), &lifetime);
+	return netlink_ask(socket, header, NULL, NULL);
 }
 
 struct ports *ports_new(sd_event *loop, uint32_t network)

@@ -105,7 +105,7 @@ int verb_offsite_ls(struct ployzctl *ctl, const struct command *command)
 	static const char *const heading[] = { "BACKUP", "TIME",     "CLUSTER", "SIZE",
 					       "STATE",	 "CONTENTS", NULL };
 	const struct ls_options *options = command->options;
-	_cleanup_(source_clear) struct backup_source source = { NULL };
+	_cleanup_(source_clear) struct backup_source source = { 0 };
 	_cleanup_(table_clear) struct table table = { 0 };
 	const int code = source_connect(ctl, options->from)
 				 ?: source_open(ctl, options->from, NULL, &source);

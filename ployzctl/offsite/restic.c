@@ -388,7 +388,7 @@ int restic_finish(struct restic *restic, uint64_t usec, char **ret_output, struc
 int restic_run(const struct repository *repository, const char *const *arguments, uint64_t usec,
 	       char **ret_output, struct failure *failure)
 {
-	_cleanup_(restic_clear) struct restic restic = { NULL };
+	_cleanup_(restic_clear) struct restic restic = { 0 };
 	const int r = restic_start(repository, arguments, -1, -1, &restic, failure);
 
 	return r < 0 ? r : restic_finish(&restic, usec, ret_output, failure);

@@ -388,7 +388,7 @@ static int import_settings(const struct recovering *recovering)
 						   recovering->newest->keep };
 	_cleanup_(offsite_settings_freep) struct offsite_settings *own = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(turn_clear) struct turn turn = { NULL };
+	_cleanup_(turn_clear) struct turn turn = { 0 };
 
 	if (settings_read(ctl, &own, &failure) < 0 || (!own && turn_take(ctl, &turn, &failure) < 0))
 		return await_report(ctl, &failure);

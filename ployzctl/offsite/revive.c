@@ -178,7 +178,7 @@ static int import_volume(const struct repository *repository, struct revival *re
 			 struct revived_volume *volume)
 {
 	struct ployzctl *ctl = repository->ctl;
-	_cleanup_(transfer_clear) struct retrieval retrieval = { NULL };
+	_cleanup_(transfer_clear) struct retrieval retrieval = { 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct capture snapshot = { .kind = CAPTURE_MANUAL,
 				    .name = revival->label,
@@ -246,7 +246,7 @@ static int send_image(const struct repository *repository, const struct revival 
 		      const struct part *part, char *name, const char *machine)
 {
 	struct ployzctl *ctl = repository->ctl;
-	_cleanup_(transfer_clear) struct retrieval retrieval = { NULL };
+	_cleanup_(transfer_clear) struct retrieval retrieval = { 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_close_ int stream =
 		replica_open_on(ctl, machine, SUBJECT_IMAGE_LOAD,

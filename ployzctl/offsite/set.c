@@ -454,7 +454,7 @@ static int add_schedule(struct setup *setup, struct failure *failure)
 static int configure(struct setup *setup)
 {
 	struct ployzctl *ctl = setup->ctl;
-	_cleanup_(turn_clear) struct turn turn = { NULL };
+	_cleanup_(turn_clear) struct turn turn = { 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int code = 0;
 

@@ -147,7 +147,7 @@ static struct task_order *read_order(const struct ployzctl *ctl)
 static int work(struct ployzctl *ctl, const struct task_order *order, struct part **ret,
 		struct failure *failure)
 {
-	_cleanup_(repository_close) struct repository repository = { NULL };
+	_cleanup_(repository_close) struct repository repository = { 0 };
 	_cleanup_(part_freep) struct part *part = codec_new(&part_schema);
 	int r = 0;
 

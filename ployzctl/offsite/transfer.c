@@ -73,7 +73,7 @@ static int finish_backup(struct restic *restic, struct part *part, struct failur
 int transfer_put_text(const struct repository *repository, char *const *tags, const char *text,
 		      struct part *part, struct failure *failure)
 {
-	_cleanup_(restic_clear) struct restic restic = { NULL };
+	_cleanup_(restic_clear) struct restic restic = { 0 };
 	_cleanup_close_ int input = restic_file(text);
 	int r = MIN2(input, 0);
 
@@ -217,7 +217,7 @@ int transfer_check(struct retrieval *retrieval, struct failure *failure)
 int transfer_verify(const struct repository *repository, const struct part *part,
 		    struct failure *failure)
 {
-	_cleanup_(transfer_clear) struct retrieval retrieval = { NULL };
+	_cleanup_(transfer_clear) struct retrieval retrieval = { 0 };
 	int r = transfer_get(repository, part, PUMP_MEASURE, &retrieval, failure);
 
 	if (r == 0)

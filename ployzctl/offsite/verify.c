@@ -90,7 +90,7 @@ static int verify_namespace(struct backup_source *source, const char *ns)
 int verb_offsite_verify(struct ployzctl *ctl, const struct command *command)
 {
 	const struct verify_options *options = command->options;
-	_cleanup_(source_clear) struct backup_source source = { NULL };
+	_cleanup_(source_clear) struct backup_source source = { 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(strv_freep) char **namespaces = NULL;
 	const struct catalogue *newest = NULL;

@@ -84,7 +84,7 @@ static void check_mesh(struct host *host)
 
 static void check_new(struct remote *remote, struct host *host)
 {
-	struct remote_action install = { NULL };
+	struct remote_action install = { 0 };
 
 	if (host->facts.cluster) {
 		failure_set(&host->failure, FAILURE_REFUSED,

@@ -154,7 +154,7 @@ int remote_find_packages(struct remote *remote)
 /* The action `archive` reports the architectures of its packages on standard error. */
 static bool archive_fits(const struct process *archive, const struct host *host)
 {
-	_cleanup_(host_facts_clear) struct host_facts facts = { NULL };
+	_cleanup_(host_facts_clear) struct host_facts facts = { 0 };
 
 	host_facts_read(&facts, archive->errors);
 	return !facts.packaged || !host->facts.architecture ||
