@@ -2,6 +2,7 @@
 #include "dnsd/dnsd.h"
 
 #define BLOCKS_GUARDED
+#include "tests/lib/processor-time.h"
 #include "tests/lib/blocks.h"
 
 #include "tests/tap.h"
@@ -480,7 +481,7 @@ static void test_size(void)
 	started = boot_now_usec();
 	zone_apply(zone, NULL);
 	zone_settle(zone);
-	ok(boot_now_usec() - started < 250000 && ready(zone) == MANIFEST_MAX_SLOTS,
+	ok(boot_now_usec() - started < 250000 * slowdown() && ready(zone) == MANIFEST_MAX_SLOTS,
 	   "2,000 slots: rebuilt in %llu us", (unsigned long long)(boot_now_usec() - started));
 	strbuf_clear(&slots);
 	strbuf_clear(&facts);

@@ -229,5 +229,5 @@ start "$work/limit.log" haproxy -db -f "$work/limit.cfg"
 within 30 listens 127.0.0.1:14020
 acme_set 14020 --eab "$work/eab"
 ok 'a rate limit is reported' within 60 has_problem "shop.example: the order failed: .*when the CA's limit has ended"
-like "$(ctl --json cert ls)" "\"next_s\":$((limit_s + 60))" 'and the next order waits for the time that it names'
+like "$(ctl --json cert ls)" "\"renew_s\":$((limit_s + 60))" 'and the next order waits for the time that it names'
 done_testing

@@ -159,7 +159,7 @@ fault 'engine too old' agentd 'systemctl stop docker.socket docker; old_engine' 
 slow fault 'socket of the engine closed' agentd 'chmod 600 /run/docker.sock' \
 	'cannot reach the container engine .*: Permission denied; run'
 fault 'container removed' - 'docker rm -f $(web)' \
-	'instance shop.web.*: its container (was removed|does not exist|no longer exists).*`ployzctl rollback shop' 'deploy'
+	'instance shop.web.*: its container (was removed|does not exist|no longer exists).*`ployzctl restart shop/web`'
 fault 'container paused' agentd 'docker pause $(web)' 'container shop.web.* paused; run'
 fault 'image gone' agentd 'docker save -o /root/image plt/svc:1; docker rmi -f plt/svc:1' \
 	'image .*plt/svc:1 missing .*; pull or rebuild the image' 'docker load -i /root/image'
@@ -185,7 +185,8 @@ slow fault 'WireGuard stopped' meshd 'systemctl stop ployz-wireguard' 'ployz-mes
 # --- files
 fault 'configuration unreadable' routed 'chmod 600 $CONFIG' 'cannot read /etc/ployz/ployz.conf: Permission denied; run'
 fault 'configuration invalid' routed 'configure "pool = many"' 'ployz.conf:[0-9]+: .*pool.*; correct that file' 'restore $CONFIG'
-fault 'state file unreadable' meshd 'chmod 0 /var/lib/ployz/meshd/store.json' 'cannot read .*store.json: Permission denied; run'
+# Not store.json, which meshd replaces within 10 s after each new entry, and so repairs.
+fault 'state file unreadable' meshd 'chmod 0 /var/lib/ployz/meshd/facts.json' 'cannot read .*facts.json: Permission denied; run'
 fault 'state directory of another user' dnsd 'chown root /var/lib/ployz/dnsd' 'cannot write to /var/lib/ployz/dnsd: .*; run'
 fault 'data of the store open to all' - 'chmod 777 /var/lib/ployz/store' '/var/lib/ployz/store accessible to other users: .*; run'
 fault 'key unreadable' - 'chmod 0 $KEYS/wireguard.key' 'wireguard.key not accessible: .*; run'

@@ -84,6 +84,10 @@ static bool prepare_network(void)
 		unavailable = "only root can create a network namespace";
 		return false;
 	}
+	if (getenv("SLOWDOWN")) {
+		unavailable = "qemu-user has no generic netlink";
+		return false;
+	}
 	if (device_needs_userspace(WIREGUARD_AUTO, DEVICE) && !start_program()) {
 		unavailable = "neither the kernel has WireGuard, nor does wireguard-go run";
 		return false;

@@ -113,8 +113,6 @@ takes 'the directory of the engine' policy 'host_paths' "mounts: [{bind: '$lab/m
 
 fails 'has no scope for namespace pay' eve registry login pay/192.0.2.1:5000 -u eve -f "$work/value"
 fails 'has no scope for namespace system' eve registry login system/192.0.2.1:5000 -u eve -f "$work/value"
-fails 'has no scope for namespace system' eve alert add eve --webhook http://127.0.0.1/hook
-fails 'has no scope for every namespace' eve alert rm eve
 fails 'has no scope for namespace pay' eve registry logout pay/192.0.2.1:5000
 unharmed refused 'its registry credentials' scope
 
@@ -179,6 +177,12 @@ verb convert works -f "$work/compose.yaml" --namespace pay
 verb cp 'namespace pay' "$work/value" pay/web:/data/file
 verb exec 'namespace pay' pay/web -- sh -c 'echo x >/data/file'
 verb heal works
+must ctl alert add ops --webhook http://127.0.0.1:9/hook
+verb 'alert add' 'namespace system' eve --webhook http://127.0.0.1:9/hook
+verb 'alert ls' works
+verb 'alert test' 'every namespace' ops
+verb 'alert rm' 'every namespace' ops
+must ctl alert rm ops
 verb 'image ls' 'the cluster'
 verb 'image prune' 'the cluster' --yes
 verb 'machine endpoint' 'the cluster' m2 192.0.2.1
@@ -186,7 +190,6 @@ verb metrics works
 verb migrate 'namespace pay' pay/web --to m2 --yes
 verb 'ns manifest' works pay
 verb 'offsite backup' 'every namespace' pay
-verb 'offsite restore' 'every namespace' pay --as evil --yes
 verb 'offsite set' 'every namespace' "$work/repository" --recovery-file "$work/eve.recovery"
 must ctl secret set system/ployz-offsite --file "$work/value"
 for name in ls verify; do
@@ -194,6 +197,9 @@ for name in ls verify; do
 	fails 'has no key that decrypts them' eve offsite $name
 	unharmed refused "\`offsite $name\`" 'sealed secrets'
 done
+tried="$tried offsite-restore"
+fails 'has no key that decrypts them' eve offsite restore pay --as evil --yes
+unharmed refused '`offsite restore`' 'sealed secrets'
 must ctl secret rm system/ployz-offsite --yes
 verb 'operator add' 'the cluster' eve --namespaces pay --file "$work/more.conf"
 verb 'operator grant' 'the cluster' m2
