@@ -395,7 +395,10 @@ int main(void)
 	test_failed();
 	test_again();
 	test_off();
-	test_traced();
+	if (getenv("SLOWDOWN"))
+		skip("a traced program", "qemu-user has no ptrace");
+	else
+		test_traced();
 	test_stubborn();
 	return tap_done();
 }
