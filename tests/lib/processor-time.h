@@ -1,4 +1,4 @@
-/* Scales the tests' limits and their numbers of random runs. Under an emulator, SLOWDOWN says how
+/* Scales the tests' limits and their numbers of random runs. Under an emulator, SLOWDOWN states how
  * many times slower the programs run. */
 #ifndef PLOYZ_TESTS_LIB_PROCESSOR_TIME_H
 #define PLOYZ_TESTS_LIB_PROCESSOR_TIME_H
