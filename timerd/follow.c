@@ -186,7 +186,7 @@ bool follow_may_act(const struct timerd *timerd, const struct operator_record *s
 	_cleanup_free_ char *hint = NULL;
 
 	if (!timerd->daemon->guard ||
-	    (record && streq(record->key, own->public_key) && scope_covers(record, scopes)))
+	    (record && streq(operator_key(record), own->public_key) && scope_covers(record, scopes)))
 		return true;
 	hint = xasprintf("run `ployzctl operator grant %s`", timerd->machine);
 	failure_set(failure, FAILURE_NOT_READY, hint,

@@ -3,7 +3,8 @@
 
 #define NEXT_LIST "run `ployzctl schedule ls`"
 
-/* The guard has verified the name. Which scopes a request needs depends on the stored schedule. */
+/* The guard has verified the name, and has refused every change by a read-only operator. Which
+ * scopes a request needs depends on the stored schedule. */
 static int authorise(const struct timerd *timerd, const char *operator_, const char *verb,
 		     const struct schedule_record *schedule, struct failure *failure)
 {
@@ -13,7 +14,7 @@ static int authorise(const struct timerd *timerd, const char *operator_, const c
 		schedule_scopes(schedule->namespaces, schedule->cluster);
 	_cleanup_free_ char *needed = scope_text(scopes);
 
-	if (!timerd->daemon->guard || (by && scope_covers(by, scopes)))
+	if (!timerd->daemon->guard || (by && scope_sees(by, scopes)))
 		return 0;
 	return failure_set(failure, FAILURE_REFUSED,
 			   "run `ployzctl operator ls` to see each operator's scopes",

@@ -238,7 +238,8 @@ static const char *limited_operator(const struct origin *origin, const char *ns)
 	for (struct map_item *i = NULL; (i = map_next(&origin->keyring.operators, i));) {
 		const struct operator_record *record = i->value;
 
-		if (record->key && !record->cluster && scope_has_namespace(record, ns))
+		if (operator_key(record) && !record->cluster && !operator_only_reads(record) &&
+		    scope_has_namespace(record, ns))
 			return record->name;
 	}
 	return NULL;

@@ -115,6 +115,8 @@ static enum phase_result check_plan(struct rollout *r)
 	struct progress progress = { .kind = PROGRESS_PLAN, .slot = -1, .plan = r->plan };
 	bool clean = is_clean(r), unconfirmed = r->plan->removes_all && !r->request->yes;
 
+	if (planning_check_approval(r) == PHASE_FAILED)
+		return PHASE_FAILED;
 	/* A refusal from placerd may be caused by instances left over from a crashed deploy, so the
 	 * sweep runs before the plan is rejected. */
 	if (r->plan->n_refusals ? clean : unconfirmed)

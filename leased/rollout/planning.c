@@ -1,6 +1,7 @@
 /* Requests plans from placerd and derives candidates, pre_deploy runs and participants from
  * them. */
 #include "leased/rollout/rollout.h"
+#include "lib/model/approval.h"
 
 void planning_ask(struct rollout *r, bool preview)
 {
@@ -184,11 +185,22 @@ void planning_unchanged(struct rollout *r)
 		r->outcome = xstrdup("nothing to change");
 }
 
+enum phase_result planning_check_approval(struct rollout *r)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (approval_check(r->plan, r->request->approved, &failure) < 0)
+		return rollout_fail(r, &failure);
+	return PHASE_DONE;
+}
+
 enum phase_result planning_check(struct rollout *r)
 {
 	struct progress progress = { .kind = PROGRESS_PLAN, .slot = -1, .plan = r->plan };
 
 	r->ops->progress(r, &progress);
+	if (planning_check_approval(r) == PHASE_FAILED)
+		return PHASE_FAILED;
 	if (r->plan->n_refusals)
 		return refuse(r);
 	if (r->plan->removes_all && !r->request->yes)

@@ -179,6 +179,8 @@ void planning_ask(struct rollout *rollout, bool preview);
 enum phase_result planning_poll(struct rollout *rollout);
 /* Discards the plan and requests a new one based on the deploy's opening entry. */
 void planning_restart(struct rollout *rollout);
+/* Fails if the request has approved another plan than rollout->plan. */
+enum phase_result planning_check_approval(struct rollout *rollout);
 /* Checks whether rollout->plan may be executed and, if so, calls planning_take(). */
 enum phase_result planning_check(struct rollout *rollout);
 /* Creates the candidates, runs and participants for rollout->plan. */

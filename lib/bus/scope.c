@@ -11,13 +11,19 @@
 
 bool scope_has_namespace(const struct operator_record *record, const char *ns)
 {
-	bool every = strv_contains(record->namespaces, EVERY_NAMESPACE);
-
 	if (!ns)
-		return every && record->system;
+		return strv_contains(operator_namespaces(record), EVERY_NAMESPACE) &&
+		       operator_has_system(record);
 	if (streq(ns, SYSTEM_NAMESPACE) || streq(ns, TLS_NAMESPACE))
-		return record->system;
-	return every || strv_contains(record->namespaces, ns);
+		return operator_has_system(record);
+	return operator_list_matches(operator_namespaces(record), ns);
+}
+
+/* The data and the secrets of `system` give root on the machines, so `branch_from` excludes them. */
+static bool may_branch(const struct operator_record *record, const char *ns)
+{
+	return record->narrow && name_valid(ns) && !streq(ns, SYSTEM_NAMESPACE) &&
+	       operator_list_matches(record->narrow->branch_from, ns);
 }
 
 static const struct codec_field *field_find(const struct codec_schema *schema, const char *key)
@@ -56,21 +62,28 @@ static const char *inner_string(const struct codec_schema *schema, void *request
 
 #define NAMESPACES_MAX 4
 
+struct named_namespace {
+	const char *name;
+	bool branched; /* the request only copies from it into a branch */
+};
+
 /* Collects the namespaces that a request names: directly, in its manifest, or as its source. */
-static size_t namespaces_of(enum subject_id subject, void *request, const char *ret[NAMESPACES_MAX])
+static size_t namespaces_of(enum subject_id subject, void *request,
+			    struct named_namespace ret[NAMESPACES_MAX])
 {
 	const struct codec_schema *schema = subjects[subject].request;
 	char **ns = string_of(schema, request, "namespace");
-	const char *all[NAMESPACES_MAX] = {
-		ns ? *ns : NULL,
-		inner_string(schema, request, "manifest", "namespace"),
-		inner_string(schema, request, "lineage", "source"),
-		inner_string(schema, request, "original", "namespace"),
+	const struct named_namespace all[NAMESPACES_MAX] = {
+		{ ns ? *ns : NULL, false },
+		{ inner_string(schema, request, "manifest", "namespace"), false },
+		{ inner_string(schema, request, "lineage", "source"), subject == SUBJECT_BRANCH },
+		{ inner_string(schema, request, "original", "namespace"),
+		  subject == SUBJECT_AGENT_REBIND },
 	};
 	size_t n = 0;
 
 	for (size_t i = 0; i < NAMESPACES_MAX; i++)
-		if (all[i])
+		if (all[i].name)
 			ret[n++] = all[i];
 	return n;
 }
@@ -99,15 +112,19 @@ static int check_listed(const struct operator_record *record, enum subject_id su
 static int check_namespaces(const struct operator_record *record, enum subject_id subject,
 			    const void *request, struct failure *failure)
 {
-	const char *names[NAMESPACES_MAX] = { NULL };
-	size_t n = namespaces_of(subject, (void *)request, names);
+	struct named_namespace named[NAMESPACES_MAX] = { 0 };
+	size_t n = namespaces_of(subject, (void *)request, named);
 
 	for (size_t i = 0; i < MAX2(n, 1); i++) {
+		const char *name = named[i].name;
 		_cleanup_free_ char *missing =
-			names[i] ? xasprintf("namespace %.64s", names[i])
-				 : xstrdup("every namespace (the request does not name one)");
+			name ? xasprintf("namespace %.64s", name)
+			     : xstrdup("every namespace (the request does not name one)");
 
-		if (!scope_has_namespace(record, names[i]))
+		/* The first name is that of the branch itself. */
+		if (i > 0 && named[i].branched && may_branch(record, name))
+			continue;
+		if (!scope_has_namespace(record, name))
 			return refuse(record, subject, missing, failure);
 	}
 	return 0;
@@ -139,9 +156,25 @@ static int check_adoption(const struct operator_record *record,
 	return r < 0 ? r : check_listed(record, SUBJECT_VOLUME_ADOPT, owners, failure);
 }
 
+/* A comparison of secrets changes nothing, but it would confirm a guess of a value. */
+static bool only_shows(enum subject_id subject)
+{
+	return subject == SUBJECT_AGENT_LOGS ||
+	       (subjects[subject].effect == REQUEST_READS && subject != SUBJECT_AGENT_COMPARE &&
+		subject != SUBJECT_ALERT_TEST);
+}
+
 int scope_check(const struct operator_record *record, enum subject_id subject, const void *request,
 		struct failure *failure)
 {
+	if (operator_only_reads(record) && !only_shows(subject))
+		return failure_set(failure, FAILURE_REFUSED,
+				   "ask an operator who may make changes to run the command",
+				   "cannot authorise request %s: operator %s may only read",
+				   subject_verb(subject), record->name);
+	if (operator_only_reads(record) && subject == SUBJECT_IMAGE_LIST)
+		return check_listed(record, subject, (char *const[]){ EVERY_NAMESPACE, NULL },
+				    failure);
 	switch (subjects[subject].scope) {
 	case SCOPE_ANY:
 		return 0;
@@ -174,15 +207,25 @@ int scope_check(const struct operator_record *record, enum subject_id subject, c
 			   subjects[subject].owner, subject_verb(subject));
 }
 
-bool scope_covers(const struct operator_record *by, const struct operator_record *record)
+bool scope_sees(const struct operator_record *by, const struct operator_record *record)
 {
-	if ((record->system && !by->system) || (record->cluster && !by->cluster))
+	if ((operator_has_system(record) && !operator_has_system(by)) ||
+	    (record->cluster && !by->cluster))
 		return false;
-	for (char **ns = record->namespaces; ns && *ns; ns++)
-		if (streq(*ns, EVERY_NAMESPACE) ? !strv_contains(by->namespaces, EVERY_NAMESPACE)
-						: !scope_has_namespace(by, *ns))
+	for (char *const *ns = operator_namespaces(record); ns && *ns; ns++)
+		if (!scope_has_namespace(by, *ns))
 			return false;
 	return true;
+}
+
+bool scope_covers(const struct operator_record *by, const struct operator_record *record)
+{
+	if (operator_only_reads(by) && !operator_only_reads(record))
+		return false;
+	for (char **ns = record->narrow ? record->narrow->branch_from : NULL; ns && *ns; ns++)
+		if (!scope_has_namespace(by, *ns))
+			return false;
+	return scope_sees(by, record);
 }
 
 int scope_check_change(const struct operator_record *by, const struct operator_record *old,
@@ -190,14 +233,14 @@ int scope_check_change(const struct operator_record *by, const struct operator_r
 {
 	const char *verb = removal ? "remove" : "add";
 
-	if (removal && (!old || !old->key))
+	if (removal && !operator_key(old))
 		return failure_set(failure, FAILURE_NOT_FOUND,
 				   "run `ployzctl operator ls` to list the operators",
 				   "cannot remove operator %s: it does not exist", wanted->name);
-	if (!removal && !wanted->key)
+	if (!removal && !operator_key(wanted))
 		return failure_set(failure, FAILURE_INVALID, "specify its public key",
 				   "cannot add operator %s: the request has no key", wanted->name);
-	if (!scope_covers(by, wanted) || (old && old->key && !scope_covers(by, old)))
+	if (!scope_covers(by, wanted) || (operator_key(old) && !scope_covers(by, old)))
 		return failure_set(
 			failure, FAILURE_REFUSED,
 			"run `ployzctl operator ls` to see each operator's scopes",
@@ -216,16 +259,20 @@ int scope_check_change(const struct operator_record *by, const struct operator_r
 char *scope_text(const struct operator_record *record)
 {
 	_cleanup_(strv_freep) char **parts = NULL;
+	_cleanup_free_ char *list = NULL;
 
-	if (strv_contains(record->namespaces, EVERY_NAMESPACE))
+	if (strv_contains(operator_namespaces(record), EVERY_NAMESPACE))
 		strv_push(&parts, xstrdup("every namespace"));
-	else if (record->namespaces)
-		parts = strv_copy(record->namespaces);
-	if (record->system)
+	else
+		parts = strv_copy(operator_namespaces(record));
+	if (operator_has_system(record))
 		strv_push(&parts, xstrdup(SYSTEM_NAMESPACE));
 	if (record->cluster)
 		strv_push(&parts, xstrdup("cluster"));
-	return parts ? strv_join(parts, ", ") : xstrdup("none");
+	for (char **ns = record->narrow ? record->narrow->branch_from : NULL; ns && *ns; ns++)
+		strv_push(&parts, xasprintf("branches of %s", *ns));
+	list = parts ? strv_join(parts, ", ") : xstrdup("none");
+	return operator_only_reads(record) ? xasprintf("%s (read-only)", list) : steal(list);
 }
 
 void scope_sign_request(enum subject_id subject, void *request, const char *operator_)

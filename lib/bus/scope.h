@@ -5,7 +5,8 @@
 #include "lib/bus/subjects.h"
 #include "lib/model/operator.h"
 
-/* Whether the operator may use namespace `ns`, or every namespace if `ns` is NULL. */
+/* Whether the operator has namespace `ns`, or every namespace if `ns` is NULL. A read-only operator
+ * has the namespaces that it may see. */
 bool scope_has_namespace(const struct operator_record *record, const char *ns);
 /* Checks that the operator may send this request (decoded with the subject's schema). Returns 0, or
  * a negative errno with `failure` set. */
@@ -13,6 +14,8 @@ int scope_check(const struct operator_record *record, enum subject_id subject, c
 		struct failure *failure);
 /* Whether `by` has every scope of `record`; operators can grant only the scopes that they have. */
 bool scope_covers(const struct operator_record *by, const struct operator_record *record);
+/* The same, even if `by` may only read. */
+bool scope_sees(const struct operator_record *by, const struct operator_record *record);
 /* Checks that operator `by` may change the record `old` (NULL for a new operator) to `wanted`. `by`
  * must already be authorised to manage operators. Returns 0, or a negative errno with `failure`
  * set. */

@@ -123,16 +123,16 @@ static int check(struct checking *c, const struct operator_record *record, uint6
 	_cleanup_free_ char *grant =
 		streq(c->operator_, c->guard->machine) ? xasprintf(GRANT_HINT, c->operator_) : NULL;
 
-	if ((!record || !record->key) && grant)
+	if (!operator_key(record) && grant)
 		return failure_set(failure, FAILURE_REFUSED, grant,
 				   "cannot authorise request %s: machine %s has no operator",
 				   verb_of(c->call), c->operator_);
-	if (!record || !record->key)
+	if (!operator_key(record))
 		return failure_set(failure, FAILURE_REFUSED,
 				   "run `ployzctl operator ls` to list the operators",
 				   "cannot authorise request %s: operator %s does not exist",
 				   verb_of(c->call), c->operator_);
-	if (!signature_valid(record->key, c->text, c->signature))
+	if (!signature_valid(operator_key(record), c->text, c->signature))
 		return failure_set(failure, FAILURE_REFUSED, grant ? grant : UNSIGNED_HINT,
 				   "cannot authorise request %s: the signature does not match the "
 				   "key of operator %s",
@@ -205,7 +205,7 @@ static void on_creator(const struct failure *failure, const struct stream_entry 
 	if (entry)
 		codec_parse(&operator_record_schema, entry->data, entry->size, CODEC_LENIENT,
 			    (void **)&record, NULL);
-	if (record && record->key)
+	if (operator_key(record))
 		conclude_with(c, record);
 	else
 		refuse_schedule(c, failure, "the operator who created it");

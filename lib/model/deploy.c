@@ -1,6 +1,8 @@
 /* Schemas of deploy records, deploy requests and progress events. */
 #include "lib/model/deploy.h"
 
+#include "lib/model/approval.h"
+
 const char *const deploy_phase_names[] = {
 	[DEPLOY_PLANNING] = "planning",
 	[DEPLOY_STARTING] = "starting",
@@ -217,6 +219,8 @@ static const struct codec_field deploy_request_fields[] = {
 	FIELD(struct deploy_request, plan_seq, CODEC_INT, .min = -1, .max = INT64_MAX,
 	      .initial = -1,
 	      .note = "sequence of the commit on which the approved plan is based; -1: any"),
+	FIELD(struct deploy_request, approved, CODEC_STRING, .max = APPROVAL_LENGTH,
+	      .note = "digest that the executed plan must have"),
 	FIELD(struct deploy_request, to, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "revision to roll back to; 0: the previous revision"),
 	FIELD(struct deploy_request, relocation, CODEC_POINTER, .schema = &relocation_schema,

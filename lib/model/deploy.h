@@ -151,6 +151,7 @@ struct deploy_request {
 	char *why;
 	bool yes;	  /* permit a plan that removes everything */
 	int64_t plan_seq; /* sequence of the commit that the approved plan is based on; -1: any */
+	char *approved;	  /* approval_digest() that the executed plan must have; NULL: any */
 	int64_t to;	  /* revision to roll back to; 0: the previous revision */
 	struct relocation *relocation;	 /* migrate only */
 	struct volume_change *change;	 /* volume.rm, volume.adopt and volume.import only */

@@ -275,6 +275,8 @@ static const struct codec_field plan_fields[] = {
 	FIELD(struct plan, followers, CODEC_STRV, .note = "services to restart after the commit"),
 	FIELD(struct plan, unready_followers, CODEC_STRV,
 	      .note = "those that are not ready; they are restarted separately"),
+	FIELD(struct plan, digest, CODEC_STRING,
+	      .note = "only from ployzctl plan: the value for deploy --approved"),
 	FIELD_END,
 };
 const struct codec_schema plan_schema = { .name = "plan",

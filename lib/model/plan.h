@@ -169,6 +169,7 @@ struct plan {
 	char **unready;	    /* kept instances that run but are not ready */
 	/* Services whose `replace_with` the client carries out with a restart after the commit. */
 	char **followers, **unready_followers;
+	char *digest; /* set only by `ployzctl plan`; see approval_digest() */
 };
 struct plan_refusal {
 	char *path; /* services.web.publish[0] */

@@ -11,14 +11,12 @@
 
 bool usage_covers(const struct usage_request *request, const char *ns)
 {
-	return strv_contains(request->namespaces, ns) ||
-	       (strv_contains(request->namespaces, EVERY_NAMESPACE) &&
-		!streq(ns, SYSTEM_NAMESPACE));
+	return operator_list_matches(request->namespaces, ns);
 }
 
 static const struct codec_field usage_request_fields[] = {
 	FIELD(struct usage_request, namespaces, CODEC_STRV,
-	      .note = "names, or * for all except system"),
+	      .note = "names and patterns; * means all except system"),
 	FIELD_END,
 };
 const struct codec_schema usage_request_schema = SCHEMA(usage_request);

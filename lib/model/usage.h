@@ -8,7 +8,7 @@
 #define USAGE_UNKNOWN (-1)
 
 struct usage_request {	   /* agentd.usage, routed.traffic */
-	char **namespaces; /* names, or EVERY_NAMESPACE */
+	char **namespaces; /* as for operator_list_matches() */
 };
 /* Whether the request includes the namespace. */
 bool usage_covers(const struct usage_request *request, const char *ns);

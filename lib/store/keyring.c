@@ -88,7 +88,7 @@ const struct operator_record *keyring_operator(const struct keyring *keyring, co
 {
 	const struct operator_record *record = name ? map_get(&keyring->operators, name) : NULL;
 
-	return record && record->key ? record : NULL;
+	return operator_key(record) ? record : NULL;
 }
 
 const struct operator_record *keyring_operator_on(const struct keyring *keyring,
@@ -98,7 +98,7 @@ const struct operator_record *keyring_operator_on(const struct keyring *keyring,
 	const struct operator_record *record =
 		facts ? keyring_operator(keyring, facts->operator_) : NULL;
 
-	return record && streq(record->key, facts->signing_key) ? record : NULL;
+	return record && streq(operator_key(record), facts->signing_key) ? record : NULL;
 }
 
 const struct operator_record *keyring_operator_of(const struct keyring *keyring,
@@ -154,7 +154,7 @@ struct operator_record *keyring_grant(const struct keyring *keyring, const char 
 	}
 	taken = keyring_operator(keyring, facts->operator_);
 	if (!facts->own_operator ||
-	    (taken && !streq(taken->name, machine) && !streq(taken->key, facts->signing_key))) {
+	    (taken && !streq(taken->name, machine) && !streq(operator_key(taken), facts->signing_key))) {
 		failure_set(
 			failure, FAILURE_REFUSED,
 			"remove the lines `operator` and `signing-key` from its operator.conf, "

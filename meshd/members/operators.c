@@ -67,7 +67,7 @@ static void on_written(enum cas_outcome outcome, _unused_ uint64_t sequence,
 		change_fail(change, failure);
 		return;
 	}
-	if (record->key)
+	if (operator_key(record))
 		log_notice("operator %s was granted the scopes %s by %s", record->name, scopes,
 			   record->operator_);
 	else
@@ -83,10 +83,11 @@ static void on_target(const struct failure *failure, const struct stream_entry *
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 	_cleanup_(operator_record_freep) struct operator_record *old = decode(failure, entry, &why);
 	bool removal = bus_call_subject(change->call) == SUBJECT_OPERATOR_RM;
+	char **key = change->wanted->narrow ? &change->wanted->narrow->key : &change->wanted->key;
 
 	change->request = NULL;
-	if (!removal && old && !change->wanted->key)
-		change->wanted->key = xstrdup(old->key);
+	if (!removal && !*key)
+		*key = xstrdup(operator_key(old));
 	if (failure_is_set(&why) ||
 	    scope_check_change(change->by, old, change->wanted, removal, &why) < 0) {
 		change_fail(change, &why);

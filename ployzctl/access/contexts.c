@@ -107,7 +107,7 @@ static int verify_and_save(struct ployzctl *ctl, const char *name)
 	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	record = keyring_operator(&keyring, saved.operator_);
-	if (!record || !streq(record->key, key))
+	if (!record || !streq(operator_key(record), key))
 		return session_refuse(
 			FAILURE_REFUSED, "get a new file from `ployzctl operator add NAME`",
 			"cannot add context %s: the cluster has no operator %s with this key", name,

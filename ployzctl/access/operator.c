@@ -5,8 +5,8 @@
 #include "ployzctl/context.h"
 
 struct operator_options {
-	char *namespaces;
-	bool system, cluster;
+	char *namespaces, *branch_from;
+	bool system, cluster, read_only;
 	char *key;
 	char *context;
 };
@@ -28,8 +28,14 @@ static void operator_task_clear(struct operator_task *task)
 
 static const struct config_row add_rows[] = {
 	{ "namespaces", CONFIG_STRING, offsetof(struct operator_options, namespaces), NULL, "LIST",
-	  "comma-separated namespaces that the operator may deploy to; '*' for all except system",
+	  "comma-separated namespaces or patterns, such as 'pr-*', that the operator may deploy "
+	  "to; '*' for all except system",
 	  0, 0 },
+	{ "read-only", CONFIG_BOOL, offsetof(struct operator_options, read_only), NULL, NULL,
+	  "allow only reading state, plans and logs; by default, of all namespaces except system",
+	  0, 0 },
+	{ "branch-from", CONFIG_STRING, offsetof(struct operator_options, branch_from), NULL, "LIST",
+	  "allow branches of these namespaces, which disclose their data and secrets", 0, 0 },
 	{ "system", CONFIG_BOOL, offsetof(struct operator_options, system), NULL, NULL,
 	  "allow deploys to namespace system, whose containers may have every privilege", 0, 0 },
 	{ "cluster", CONFIG_BOOL, offsetof(struct operator_options, cluster), NULL, NULL,
@@ -110,7 +116,7 @@ static int make_key(struct operator_task *task)
 	if (entry)
 		codec_parse(&operator_record_schema, entry->data, entry->size, CODEC_LENIENT,
 			    (void **)&record, NULL);
-	if (record && record->key)
+	if (operator_key(record))
 		return 0;
 	task->private_key = signature_private_key();
 	return write_context(task);
@@ -132,23 +138,68 @@ static void print_added(const struct operator_task *task, const struct operator_
 		warn_of_machine(task->ctl, record->name);
 }
 
+int operator_submit(struct ployzctl *ctl, const struct operator_record *wanted, bool read_only,
+		    char *const *branch_from, struct operator_record **ret, struct failure *failure)
+{
+	_cleanup_(operator_record_freep) struct operator_record *request =
+		codec_copy(&operator_record_schema, wanted);
+	_cleanup_free_ char *action = xasprintf("give operator %s a narrow key", wanted->name);
+	int r = 0;
+
+	operator_narrow(request, read_only, branch_from);
+	if (request->narrow)
+		r = features_check(ctl, FEATURE_NARROW_KEYS, action, failure);
+	return r ?: await_answer(ctl, SUBJECT_OPERATOR_ADD, request, CHANGE_USEC, ret, failure);
+}
+
+static char **split_list(const char *list)
+{
+	return strv_split(list ?: "", ", ");
+}
+
+/* Returns why the options contradict each other, or NULL. */
+static const char *contradiction(const struct operator_options *options)
+{
+	_cleanup_(strv_freep) char **sources = split_list(options->branch_from);
+	_cleanup_(operator_record_freep) struct operator_record *record =
+		codec_new(&operator_record_schema);
+
+	record->namespaces = split_list(options->namespaces);
+	if (options->branch_from && options->read_only)
+		return "a read-only key cannot branch";
+	if (options->branch_from && (!sources || !record->namespaces))
+		return "--branch-from needs a source, and --namespaces for the names of the branches";
+	if (strv_contains(sources, SYSTEM_NAMESPACE))
+		return "a branch of namespace system would give root on the machines";
+	operator_narrow(record, options->read_only, sources);
+	if (record->narrow && options->cluster)
+		return "the scope for the cluster can obtain every other scope, so it excludes "
+		       "--read-only, --branch-from and patterns";
+	if (record->narrow && options->system && !options->read_only)
+		return "the scope for namespace system gives root on the machines, so it excludes "
+		       "--branch-from and patterns";
+	return NULL;
+}
+
 static int add(const struct operator_task *task)
 {
-	_cleanup_free_ char *key = task->private_key ? signature_public_key(task->private_key)
-						     : xstrdup(task->options->key);
-	_cleanup_(strv_freep) char **namespaces =
-		strv_split(task->options->namespaces ? task->options->namespaces : "", ", ");
+	const struct operator_options *options = task->options;
+	_cleanup_free_ char *key =
+		task->private_key ? signature_public_key(task->private_key) : xstrdup(options->key);
+	_cleanup_(strv_freep) char **namespaces = split_list(
+		!options->namespaces && options->read_only ? EVERY_NAMESPACE : options->namespaces);
+	_cleanup_(strv_freep) char **sources = split_list(options->branch_from);
 	const struct operator_record request = {
 		.name = (char *)task->name,
 		.key = key,
 		.namespaces = namespaces,
-		.system = task->options->system,
-		.cluster = task->options->cluster,
+		.system = options->system,
+		.cluster = options->cluster,
 	};
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(operator_record_freep) struct operator_record *record = NULL;
-	const int r = await_answer(task->ctl, SUBJECT_OPERATOR_ADD, &request, CHANGE_USEC, &record,
-				   &failure);
+	const int r =
+		operator_submit(task->ctl, &request, options->read_only, sources, &record, &failure);
 
 	if (r == 0) {
 		print_added(task, record);
@@ -179,8 +230,13 @@ int verb_operator_add(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(operator_task_clear) struct operator_task task = { .ctl = ctl,
 								     .options = options,
 								     .name = command->words[0] };
-	int code = session_open(ctl);
+	const char *reason = contradiction(options);
+	int code = 0;
 
+	if (reason)
+		return session_refuse(FAILURE_INVALID, "run `ployzctl operator add --help`",
+				      "cannot add operator %s: %s", task.name, reason);
+	code = session_open(ctl);
 	task.path = options->context ? xstrdup(options->context) : xasprintf("%s.conf", task.name);
 	if (!code && !options->key)
 		code = make_key(&task);
@@ -216,7 +272,7 @@ static bool has_name_clash(const struct keyring *keyring)
 
 static void add_row(struct table *table, const struct operator_record *record)
 {
-	_cleanup_free_ char *scopes = scope_text(record), *key = str_cut(record->key, 16);
+	_cleanup_free_ char *scopes = scope_text(record), *key = str_cut(operator_key(record), 16);
 	_cleanup_free_ char *age = age_of(record->since, time_now_usec());
 
 	table_row(table, record->name, scopes, key, record->operator_, age);
@@ -240,9 +296,9 @@ int verb_operator_ls(struct ployzctl *ctl, _unused_ const struct command *comman
 	for (struct map_item *i = NULL; (i = map_next(&keyring.operators, i));) {
 		const struct operator_record *record = i->value;
 
-		if (record->key && ctl->options.json)
+		if (operator_key(record) && ctl->options.json)
 			session_json(&operator_record_schema, record);
-		else if (record->key)
+		else if (operator_key(record))
 			add_row(&table, record);
 	}
 	if (!ctl->options.json)

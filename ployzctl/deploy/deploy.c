@@ -1,5 +1,7 @@
 /* Plans a deploy of any verb, submits it and follows its progress. */
 #include "ployzctl/deploy/deploy.h"
+
+#include "lib/model/approval.h"
 #include "ployzctl/older.h"
 
 /* Prints the plan without its refusals, because the error message that follows lists them. */
@@ -58,6 +60,8 @@ int deploy_task_plan(struct deploy_task *task)
 	if (!task->plan->head && streq(task->verb, "remove"))
 		return namespace_report(task->plan->ns);
 	show_plan(task, task->plan);
+	if (approval_check(task->plan, task->digest, &failure) < 0)
+		return session_report(&failure);
 	return task->plan->n_refusals ? deploy_task_refuse(task, task->plan) : 0;
 }
 
@@ -117,6 +121,7 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.why = ctl->options.why,
 		.yes = ctl->options.yes || task->plan->removes_all, /* the user has confirmed */
 		.plan_seq = task->approved ? task->plan_seq : task->plan->sequence,
+		.approved = task->digest,
 		.to = task->to,
 		.relocation = task->relocation,
 		.lineage = task->lineage,

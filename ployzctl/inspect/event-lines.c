@@ -303,7 +303,7 @@ static void operator_lines(const struct operator_record *record, char ***lines)
 	_cleanup_free_ char *scopes = scope_text(record);
 	struct strbuf text = STRBUF_INIT;
 
-	if (record->key)
+	if (operator_key(record))
 		strbuf_printf(&text, "%s gave operator %s the scopes %s", by, record->name, scopes);
 	else
 		strbuf_printf(&text, "%s removed operator %s", by, record->name);

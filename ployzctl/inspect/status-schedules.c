@@ -139,12 +139,12 @@ static void creator_problem(const struct status *status, const struct timetable_
 	_cleanup_(operator_record_freep) struct operator_record *scopes =
 		schedule_scopes(schedule->namespaces, schedule->cluster);
 
-	if (creator && !(creator->key && scope_covers(creator, scopes)))
+	if (creator && !(operator_key(creator) && scope_covers(creator, scopes)))
 		problem_add(
 			problems, PROBLEM_SCHEDULE_ORPHANED, OBJECT_OF(row->name),
 			next_step_new("take it over with `ployzctl schedule resume %s`", row->name),
 			"schedule %s cannot run: its operator %s %s", row->name, creator->name,
-			creator->key ? "has lost a scope that it needs" : "was removed");
+			operator_key(creator) ? "has lost a scope that it needs" : "was removed");
 }
 
 void status_schedule_problems(const struct status *status, struct problem_list *problems)

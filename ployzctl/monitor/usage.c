@@ -40,12 +40,12 @@ int usage_scope(struct ployzctl *ctl, bool mirror, struct usage_request *ret)
 
 		if (codec_decode_new(&operator_record_schema, list.items[i].value, CODEC_LENIENT,
 				     (void **)&record, NULL) < 0 ||
-		    !record->key || !streq(record->name, ctl->context.operator_))
+		    !operator_key(record) || !streq(record->name, ctl->context.operator_))
 			continue;
-		for (char **ns = record->namespaces; ns && *ns; ns++)
+		for (char *const *ns = operator_namespaces(record); ns && *ns; ns++)
 			if (!streq(*ns, SYSTEM_NAMESPACE))
 				strv_push(&ret->namespaces, xstrdup(*ns));
-		if (record->system)
+		if (operator_has_system(record))
 			strv_push(&ret->namespaces, xstrdup(SYSTEM_NAMESPACE));
 		return 0;
 	}

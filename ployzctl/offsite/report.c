@@ -188,7 +188,7 @@ void report_omitted(const struct catalogue *catalogue, const struct layout *layo
 			catalogue_record(record, SUBJECT_ALERT);
 
 		/* The operator of a machine is lost with it, and `init` has made the first one. */
-		if (operator_ && operator_->key && operator_->operator_ &&
+		if (operator_key(operator_) && operator_->operator_ &&
 		    !pairs_get(&layout->names, operator_->name))
 			strv_push(&operators, xstrdup(operator_->name));
 		if (alert && !alert->removed)

@@ -1,10 +1,12 @@
 /* `ployzctl plan`, `deploy` and `convert`. */
+#include "lib/model/approval.h"
 #include "ployzctl/project/project.h"
 
 struct project_options {
 	struct compose_options files;
 	int64_t plan_seq;
-	bool build;
+	char *approved;
+	bool build, no_build;
 };
 
 #define OPTION(key, type, member, argument, help) \
@@ -23,10 +25,18 @@ struct project_options {
 static const struct config_row file_rows[] = { FILE_OPTIONS, CONFIG_END };
 static const struct short_option file_shorts[] = { { 'f', "file" }, { 0, NULL } };
 const struct verb_options options_file = { file_rows, sizeof(struct project_options), file_shorts };
+#define NO_BUILD_OPTION                                  \
+	OPTION("no-build", CONFIG_BOOL, no_build, NULL, \
+	       "build nothing, and use the images that `image` names")
+static const struct config_row plan_rows[] = { FILE_OPTIONS, NO_BUILD_OPTION, CONFIG_END };
+const struct verb_options options_plan = { plan_rows, sizeof(struct project_options), file_shorts };
 static const struct config_row deploy_rows[] = {
 	FILE_OPTIONS,
 	{ "build", CONFIG_BOOL, offsetof(struct project_options, build), NULL, NULL,
 	  "build also the images that are published", 0, 0 },
+	NO_BUILD_OPTION,
+	OPTION("approved", CONFIG_STRING, approved, "DIGEST",
+	       "run only the plan with this digest, and build nothing; otherwise exit with 5"),
 	OPTION_YES(" before removing all services"),
 	{ "plan-seq", CONFIG_INT, offsetof(struct project_options, plan_seq), "-1", "N",
 	  "sequence number of the approved plan; exit with 5 if the namespace has since changed",
@@ -55,20 +65,66 @@ static int plan_project(const struct project *project, bool explain, struct plan
 	return 0;
 }
 
+static int read_project(struct project *project, const struct project_options *options)
+{
+	const int code = project_read(project, &options->files);
+
+	if (!code && (options->no_build || options->approved))
+		return builds_omit(project) ?: values_choose(project);
+	return code ?: values_choose(project);
+}
+
+/* The digest can cover an image only if the plan knows its id. */
+static void note_unpinned(const struct manifest *manifest, const struct plan *plan)
+{
+	_cleanup_(strv_freep) char **images = NULL;
+
+	for (size_t i = 0; i < plan->n_slots; i++) {
+		const struct plan_slot *slot = &plan->slots[i];
+		const struct service *service = manifest_service(manifest, slot->service);
+
+		if ((slot->action == SLOT_START || slot->action == SLOT_REPLACE) && service &&
+		    !slot->digest && !strchr(service->image, '@'))
+			strv_push_unique(&images, xstrdup(service->image));
+	}
+	for (char **image = images; image && *image; image++)
+		terminal_line(stdout,
+			      "  the deploy pulls %s, so the digest covers only that name; to "
+			      "cover its content, write NAME@sha256:...",
+			      *image);
+}
+
+static void print_digest(const struct project *project, const struct plan *plan)
+{
+	if (!plan->changes || plan->n_refusals)
+		return;
+	if (!plan->digest) {
+		terminal_line(stdout, "no digest, because the deploy builds images; to get one, build "
+				      "and push them first, and add --no-build");
+		return;
+	}
+	terminal_line(stdout, "digest %s", plan->digest);
+	note_unpinned(project->manifest, plan);
+}
+
 int verb_plan(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(project_clear) struct project project = { .ctl = ctl, .action = "plan a deploy" };
 	_cleanup_(plan_freep) struct plan *plan = NULL;
-	const struct project_options *options = command->options;
-	const int code = project_read(&project, &options->files)
-				 ?: values_choose(&project) ?: plan_project(&project, true, &plan);
+	const int code =
+		read_project(&project, command->options) ?: plan_project(&project, true, &plan);
 
 	if (!plan)
 		return code;
-	if (ctl->options.json)
+	free(steal(plan->digest));
+	if (!plan->n_refusals && !node_item(project.compose.builds, 0))
+		plan->digest = approval_digest(plan);
+	if (ctl->options.json) {
 		session_json(&plan_schema, plan);
-	else
+	} else {
 		tree_print(stdout, plan, project.compose.manifest);
+		print_digest(&project, plan);
+	}
 	return plan->n_refusals ? failure_exit(plan_failure_code(plan))
 	       : plan->changes	? EXIT_NO
 				: EXIT_DONE;
@@ -79,12 +135,15 @@ int verb_plan(struct ployzctl *ctl, const struct command *command)
 /* Nothing is built or stored for a deploy that would be refused. */
 static int supply(const struct project *project, const struct deploy_task *task, bool build)
 {
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(plan_freep) struct plan *plan = NULL;
 	int code = 0;
 
 	if (!project->n_sets && !node_item(project->compose.builds, 0))
 		return 0;
 	code = plan_project(project, false, &plan);
+	if (plan && approval_check(plan, task->digest, &failure) < 0)
+		return session_report(&failure);
 	if (plan && plan->n_refusals)
 		return deploy_task_refuse(task, plan);
 	if (plan && task->approved && task->plan_seq != plan->sequence)
@@ -129,6 +188,21 @@ static int attempt_all(const struct project *project, struct deploy_task *task, 
 	return code;
 }
 
+static int check_options(const struct project_options *options)
+{
+	const char *digest = options->approved;
+
+	if (digest && (strlen(digest) != APPROVAL_LENGTH || digest[strspn(digest, "0123456789abcdef")]))
+		return session_refuse(FAILURE_INVALID, "copy it from the output of `ployzctl plan`",
+				      "cannot use --approved '%.80s': a digest has %d hex digits",
+				      digest, APPROVAL_LENGTH);
+	if (options->build && (digest || options->no_build))
+		return session_refuse(FAILURE_INVALID, "leave out --build",
+				      "cannot use --build: with %s, nothing is built",
+				      digest ? "--approved" : "--no-build");
+	return 0;
+}
+
 int verb_deploy(struct ployzctl *ctl, const struct command *command)
 {
 	const struct project_options *options = command->options;
@@ -140,10 +214,13 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 		.subject = SUBJECT_DEPLOY,
 		.approved = options->plan_seq >= 0,
 		.plan_seq = options->plan_seq,
-		.replan = options->plan_seq >= 0 ? NULL : &waiting,
+		.digest = options->approved,
+		.replan = options->plan_seq >= 0 || options->approved ? NULL : &waiting,
 	};
-	const int code = project_read(&project, &options->files) ?: values_choose(&project);
+	int code = check_options(options) ?: read_project(&project, options);
 
+	if (!code && options->approved)
+		code = features_require(ctl, FEATURE_APPROVAL, "deploy --approved");
 	if (code)
 		return code;
 	task.manifest = project.manifest;

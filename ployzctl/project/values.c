@@ -19,6 +19,15 @@ static int has_value(struct ployzctl *ctl, const struct secret_version *version,
 	r = await_answer(ctl, SUBJECT_AGENT_COMPARE,
 			 &(struct secret_compare){ &original, candidate }, CHANGE_USEC, &answer,
 			 failure);
+	/* A deploy with such a plan's digest compares the values itself. */
+	if (failure->cause == CAUSE_UNAUTHORISED && ctl->verb->effect == VERB_READS) {
+		terminal_line(stderr,
+			      "note: this key may not compare secrets, so the plan assumes that the "
+			      "value of %s/%s is unchanged",
+			      candidate->ns, candidate->name);
+		failure_clear(failure);
+		return 1;
+	}
 	return r < 0 ? r : answer->equal;
 }
 

@@ -71,7 +71,7 @@ static int enrol(struct ployzctl *ctl, json_t *wanted)
 	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	existing = keyring_operator(&keyring, record.name);
-	if (existing && !streq(existing->key, record.key))
+	if (existing && !streq(operator_key(existing), record.key))
 		return session_refuse(FAILURE_REFUSED,
 				      "choose another name with --operator, or pass that "
 				      "operator's file with --from",
@@ -86,7 +86,7 @@ static int enrol(struct ployzctl *ctl, json_t *wanted)
 		record.system = own->system;
 		record.cluster = own->cluster;
 	}
-	if (await_answer(ctl, SUBJECT_OPERATOR_ADD, &record, CHANGE_USEC, NULL, &failure) < 0)
+	if (operator_submit(ctl, &record, false, NULL, NULL, &failure) < 0)
 		return await_report(ctl, &failure);
 	return 0;
 }
