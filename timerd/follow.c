@@ -185,8 +185,8 @@ bool follow_may_act(const struct timerd *timerd, const struct operator_record *s
 		own->name ? keyring_operator(&timerd->keyring, own->name) : NULL;
 	_cleanup_free_ char *hint = NULL;
 
-	if (!timerd->daemon->guard ||
-	    (record && streq(operator_key(record), own->public_key) && scope_covers(record, scopes)))
+	if (!timerd->daemon->guard || (record && streq(operator_key(record), own->public_key) &&
+				       scope_covers(record, scopes)))
 		return true;
 	hint = xasprintf("run `ployzctl operator grant %s`", timerd->machine);
 	failure_set(failure, FAILURE_NOT_READY, hint,

@@ -19,7 +19,8 @@ bool scope_has_namespace(const struct operator_record *record, const char *ns)
 	return operator_list_matches(operator_namespaces(record), ns);
 }
 
-/* The data and the secrets of `system` give root on the machines, so `branch_from` excludes them. */
+/* The data and the secrets of `system` give root on the machines, so `branch_from` excludes them.
+ */
 static bool may_branch(const struct operator_record *record, const char *ns)
 {
 	return record->narrow && name_valid(ns) && !streq(ns, SYSTEM_NAMESPACE) &&

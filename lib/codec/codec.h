@@ -72,9 +72,9 @@ typedef int (*codec_decode_fn)(const struct codec_value *value, void *at);
 
 /* A field type that has several JSON forms. `at` is the address of the member. */
 struct codec_custom {
-	const char *type; /* for the man page: `int or "global"` */
+	const char *type;	 /* for the man page: `int or "global"` */
 	const char *json_schema; /* the forms that `decode` accepts, as the text of a JSON Schema */
-	size_t size;	  /* size of a member that owns no memory and needs no `copy` or `free` */
+	size_t size; /* size of a member that owns no memory and needs no `copy` or `free` */
 	codec_decode_fn decode;			  /* `free` is called after an error */
 	json_t *(*encode)(const void *at);	  /* returns NULL to omit the field */
 	void (*copy)(void *to, const void *from); /* `to` is zeroed */

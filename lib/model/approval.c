@@ -65,9 +65,9 @@ int approval_check(const struct plan *plan, const char *approved, struct failure
 
 	if (streq(digest, approved))
 		return 0;
-	return failure_set(failure, FAILURE_STALE,
-			   "run `ployzctl plan` again, and have the new plan approved",
-			   "cannot execute the approved plan: the manifest, an image or the state of "
-			   "namespace %s differs from that of the plan",
-			   plan->ns);
+	return failure_set(
+		failure, FAILURE_STALE, "run `ployzctl plan` again, and have the new plan approved",
+		"cannot execute the approved plan: the manifest, an image or the state of "
+		"namespace %s differs from that of the plan",
+		plan->ns);
 }

@@ -28,6 +28,9 @@ bool operator_list_matches(char *const *list, const char *ns)
 {
 	if (streq(ns, SYSTEM_NAMESPACE))
 		return strv_contains(list, ns);
+	/* Other special characters would let a text match more than the pattern that it matches. */
+	if (strpbrk(ns, "?[\\"))
+		return false;
 	for (; list && *list; list++)
 		if (fnmatch(*list, ns, 0) == 0)
 			return true;
@@ -106,9 +109,10 @@ static int check_narrow(const void *object, struct failure *failure)
 	if (narrow->branch_from && narrow->read_only)
 		return failure_set(failure, FAILURE_INVALID, NULL,
 				   "is read-only, and therefore cannot branch");
-	return check_key(narrow->key, failure)		      ?:
-	       check_list(narrow->namespaces, true, failure) ?:
-							       check_list(narrow->branch_from, true, failure);
+	if (check_key(narrow->key, failure) < 0 ||
+	    check_list(narrow->namespaces, true, failure) < 0)
+		return -EINVAL;
+	return check_list(narrow->branch_from, true, failure);
 }
 
 static const struct codec_field narrow_key_fields[] = {

@@ -26,12 +26,12 @@ struct operator_record {
 	char *name;
 	char *key; /* ed25519 public key, 64 hex digits; see operator_key() */
 	char **namespaces;
-	bool system;	 /* may change namespace `system`, whose containers may be privileged */
-	bool cluster;	 /* may run cluster-wide commands and manage operators */
+	bool system;  /* may change namespace `system`, whose containers may be privileged */
+	bool cluster; /* may run cluster-wide commands and manage operators */
 	struct narrow_key *narrow; /* replaces the four fields above, or is NULL */
-	char *operator_; /* operator who wrote this entry; NULL if `init` created it */
-	char *since;	 /* RFC 3339 */
-	char *nonce;	 /* identifies this write */
+	char *operator_;	   /* operator who wrote this entry; NULL if `init` created it */
+	char *since;		   /* RFC 3339 */
+	char *nonce;		   /* identifies this write */
 };
 DEFINE_MODEL(operator_record);
 struct operator_ref { /* meshd.operator.rm */

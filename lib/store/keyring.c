@@ -153,8 +153,8 @@ struct operator_record *keyring_grant(const struct keyring *keyring, const char 
 		return NULL;
 	}
 	taken = keyring_operator(keyring, facts->operator_);
-	if (!facts->own_operator ||
-	    (taken && !streq(taken->name, machine) && !streq(operator_key(taken), facts->signing_key))) {
+	if (!facts->own_operator || (taken && !streq(taken->name, machine) &&
+				     !streq(operator_key(taken), facts->signing_key))) {
 		failure_set(
 			failure, FAILURE_REFUSED,
 			"remove the lines `operator` and `signing-key` from its operator.conf, "

@@ -159,7 +159,8 @@ extern const struct verb_options options_operator_add;
 /* Adds or changes an operator, who gets a narrow key if the arguments or a pattern require one.
  * Returns like await_answer(). */
 int operator_submit(struct ployzctl *ctl, const struct operator_record *wanted, bool read_only,
-		    char *const *branch_from, struct operator_record **ret, struct failure *failure);
+		    char *const *branch_from, struct operator_record **ret,
+		    struct failure *failure);
 int verb_operator_add(struct ployzctl *ctl, const struct command *command);
 int verb_operator_ls(struct ployzctl *ctl, const struct command *command);
 int verb_operator_rm(struct ployzctl *ctl, const struct command *command);

@@ -34,8 +34,9 @@ static const struct config_row add_rows[] = {
 	{ "read-only", CONFIG_BOOL, offsetof(struct operator_options, read_only), NULL, NULL,
 	  "allow only reading state, plans and logs; by default, of all namespaces except system",
 	  0, 0 },
-	{ "branch-from", CONFIG_STRING, offsetof(struct operator_options, branch_from), NULL, "LIST",
-	  "allow branches of these namespaces, which disclose their data and secrets", 0, 0 },
+	{ "branch-from", CONFIG_STRING, offsetof(struct operator_options, branch_from), NULL,
+	  "LIST", "allow branches of these namespaces, which disclose their data and secrets", 0,
+	  0 },
 	{ "system", CONFIG_BOOL, offsetof(struct operator_options, system), NULL, NULL,
 	  "allow deploys to namespace system, whose containers may have every privilege", 0, 0 },
 	{ "cluster", CONFIG_BOOL, offsetof(struct operator_options, cluster), NULL, NULL,
@@ -168,7 +169,8 @@ static const char *contradiction(const struct operator_options *options)
 	if (options->branch_from && options->read_only)
 		return "a read-only key cannot branch";
 	if (options->branch_from && (!sources || !record->namespaces))
-		return "--branch-from needs a source, and --namespaces for the names of the branches";
+		return "--branch-from needs a source, and --namespaces for the names of the "
+		       "branches";
 	if (strv_contains(sources, SYSTEM_NAMESPACE))
 		return "a branch of namespace system would give root on the machines";
 	operator_narrow(record, options->read_only, sources);
@@ -198,8 +200,8 @@ static int add(const struct operator_task *task)
 	};
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(operator_record_freep) struct operator_record *record = NULL;
-	const int r =
-		operator_submit(task->ctl, &request, options->read_only, sources, &record, &failure);
+	const int r = operator_submit(task->ctl, &request, options->read_only, sources, &record,
+				      &failure);
 
 	if (r == 0) {
 		print_added(task, record);

@@ -297,7 +297,7 @@ struct deploy_task {
 	 * Otherwise that is the sequence of its own plan. */
 	bool approved;
 	int64_t plan_seq;
-	char *digest; /* of the only plan that may be executed; NULL: any */
+	char *digest;		/* of the only plan that may be executed; NULL: any */
 	struct waiting *replan; /* see struct follow_options */
 
 	struct plan *plan; /* from deploy_task_plan() */

@@ -70,27 +70,6 @@ void builds_assume(const struct project *project, bool explain)
 	}
 }
 
-int builds_omit(struct project *project)
-{
-	for (size_t i = 0; i < project->manifest->n_services; i++) {
-		struct service *service = &project->manifest->services[i];
-
-		if (!build_of(project, service))
-			continue;
-		if (str_starts(service->image, IMAGE_BUILT))
-			return session_refuse(
-				FAILURE_INVALID,
-				"build its image, send it with `ployzctl image push IMAGE`, and name "
-				"it in `image`",
-				"cannot %s without building: service %s has `build`, but no `image`",
-				project->action, service->name);
-		if (service->pull == PULL_NEVER)
-			service->pull = PULL_MISSING;
-	}
-	project->compose.builds = NULL;
-	return 0;
-}
-
 /* --- the builder's command */
 
 static void add_option(char ***argv, const char *option, const char *value)

@@ -25,7 +25,7 @@ struct project_options {
 static const struct config_row file_rows[] = { FILE_OPTIONS, CONFIG_END };
 static const struct short_option file_shorts[] = { { 'f', "file" }, { 0, NULL } };
 const struct verb_options options_file = { file_rows, sizeof(struct project_options), file_shorts };
-#define NO_BUILD_OPTION                                  \
+#define NO_BUILD_OPTION                                 \
 	OPTION("no-build", CONFIG_BOOL, no_build, NULL, \
 	       "build nothing, and use the images that `image` names")
 static const struct config_row plan_rows[] = { FILE_OPTIONS, NO_BUILD_OPTION, CONFIG_END };
@@ -69,8 +69,9 @@ static int read_project(struct project *project, const struct project_options *o
 {
 	const int code = project_read(project, &options->files);
 
-	if (!code && (options->no_build || options->approved))
-		return builds_omit(project) ?: values_choose(project);
+	/* Each service then runs the image that its build would be tagged with. */
+	if (options->no_build || options->approved)
+		project->compose.builds = NULL;
 	return code ?: values_choose(project);
 }
 
@@ -99,8 +100,9 @@ static void print_digest(const struct project *project, const struct plan *plan)
 	if (!plan->changes || plan->n_refusals)
 		return;
 	if (!plan->digest) {
-		terminal_line(stdout, "no digest, because the deploy builds images; to get one, build "
-				      "and push them first, and add --no-build");
+		terminal_line(stdout,
+			      "no digest, because the deploy builds images; to get one, build "
+			      "and push them first, and add --no-build");
 		return;
 	}
 	terminal_line(stdout, "digest %s", plan->digest);
@@ -192,7 +194,8 @@ static int check_options(const struct project_options *options)
 {
 	const char *digest = options->approved;
 
-	if (digest && (strlen(digest) != APPROVAL_LENGTH || digest[strspn(digest, "0123456789abcdef")]))
+	if (digest &&
+	    (strlen(digest) != APPROVAL_LENGTH || digest[strspn(digest, "0123456789abcdef")]))
 		return session_refuse(FAILURE_INVALID, "copy it from the output of `ployzctl plan`",
 				      "cannot use --approved '%.80s': a digest has %d hex digits",
 				      digest, APPROVAL_LENGTH);

@@ -70,8 +70,6 @@ const char *builder_hint(const struct builder *builder);
 
 /* Gives each service that is built the image that it runs now, for a plan that builds nothing. */
 void builds_assume(const struct project *project, bool explain);
-/* Makes each service that is built run the image that its `image` names, and forgets the builds. */
-int builds_omit(struct project *project);
 /* Builds the images, sends them to the session's machine, and names them in the manifest. Without
  * `always`, an image that is published is not built. */
 int builds_run(const struct project *project, bool always);

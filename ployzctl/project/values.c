@@ -21,10 +21,11 @@ static int has_value(struct ployzctl *ctl, const struct secret_version *version,
 			 failure);
 	/* A deploy with such a plan's digest compares the values itself. */
 	if (failure->cause == CAUSE_UNAUTHORISED && ctl->verb->effect == VERB_READS) {
-		terminal_line(stderr,
-			      "note: this key may not compare secrets, so the plan assumes that the "
-			      "value of %s/%s is unchanged",
-			      candidate->ns, candidate->name);
+		terminal_line(
+			stderr,
+			"note: this key may not compare secrets, so the plan assumes that the "
+			"value of %s/%s is unchanged",
+			candidate->ns, candidate->name);
 		failure_clear(failure);
 		return 1;
 	}

@@ -189,6 +189,11 @@ static const struct {
 } invalid[] = {
 	{ "a key that is none", "{\"name\":\"eve\",\"key\":\"abc\"}" },
 	{ "a namespace that is none", "{\"name\":\"eve\",\"namespaces\":[\"a.b\"]}" },
+	{ "a pattern that an older version would read",
+	  "{\"name\":\"eve\",\"namespaces\":[\"a*\"]}" },
+	{ "scopes beside a narrow key", "{\"name\":\"eve\",\"cluster\":true,\"narrow\":{}}" },
+	{ "a narrow key that may change system",
+	  "{\"name\":\"eve\",\"narrow\":{\"system\":true}}" },
 	{ "a name that is none", "{\"name\":\"Eve!\"}" },
 };
 
@@ -232,6 +237,59 @@ static void test_records(void)
 	}
 }
 
+#define NARROW(fields) "{\"name\":\"narrow\",\"narrow\":{" KEY "," fields "}}"
+#define READER NARROW("\"namespaces\":[\"*\"],\"read_only\":true")
+#define PATTERNS NARROW("\"namespaces\":[\"pr-*\",\"s*m\",\"*-test\"]")
+#define BRANCHER NARROW("\"namespaces\":[\"pr-*\"],\"branch_from\":[\"s*\"]")
+#define LOGS(ns) "{\"stream\":\"s\",\"namespace\":\"" ns "\"}"
+
+static const struct {
+	const char *record, *request;
+	enum subject_id subject;
+	bool allowed;
+} narrow_rows[] = {
+	{ READER, LOGS("shop"), SUBJECT_AGENT_LOGS, true },
+	{ READER, LOGS("system"), SUBJECT_AGENT_LOGS, false },
+	{ READER, MANIFEST("shop"), SUBJECT_PLAN, true },
+	{ READER, MANIFEST("shop"), SUBJECT_DEPLOY, false },
+	{ READER, "{}", SUBJECT_CERT_CA, false },
+	{ PATTERNS, MANIFEST("pr-1"), SUBJECT_DEPLOY, true },
+	{ PATTERNS, MANIFEST("shop-test"), SUBJECT_DEPLOY, true },
+	{ PATTERNS, MANIFEST("pr"), SUBJECT_DEPLOY, false },
+	{ PATTERNS, MANIFEST("system"), SUBJECT_DEPLOY, false },
+	{ PATTERNS, "{\"deploy\":\"d\"}", SUBJECT_CANCEL, false },
+	{ PATTERNS, "{\"namespaces\":[\"pr-1*\"]}", SUBJECT_AGENT_USAGE, true },
+	{ PATTERNS, "{\"namespaces\":[\"p*\"]}", SUBJECT_AGENT_USAGE, false },
+	{ PATTERNS, "{\"namespaces\":[\"s[!x]m\"]}", SUBJECT_AGENT_USAGE, false },
+	{ PATTERNS, BRANCH("shop", "pr-1"), SUBJECT_BRANCH, false },
+	{ BRANCHER, BRANCH("shop", "pr-1"), SUBJECT_BRANCH, true },
+	{ BRANCHER, BRANCH("shop", "pr-1"), SUBJECT_DEPLOY, false },
+	{ BRANCHER, BRANCH("pr-1", "shop"), SUBJECT_BRANCH, false },
+	{ BRANCHER, BRANCH("blog", "pr-1"), SUBJECT_BRANCH, false },
+	{ BRANCHER, BRANCH("system", "pr-1"), SUBJECT_BRANCH, false },
+	{ BRANCHER, "{\"deploy\":\"d\",\"lineage\":{\"source\":\"shop\"}}", SUBJECT_BRANCH, false },
+	{ BRANCHER, LOGS("shop"), SUBJECT_AGENT_LOGS, false },
+};
+
+static void test_narrow(void)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(narrow_rows); i++) {
+		const enum subject_id subject = narrow_rows[i].subject;
+		const char *text = narrow_rows[i].request;
+		_cleanup_(operator_record_freep) struct operator_record *record =
+			record_of(narrow_rows[i].record);
+		void *request = NULL;
+
+		codec_parse(subjects[subject].request, text, strlen(text), CODEC_LENIENT, &request,
+			    NULL);
+		ok((scope_check(record, subject, request, NULL) == 0) == narrow_rows[i].allowed,
+		   narrow_rows[i].allowed ? "allowed: %s %s for a narrow key"
+					  : "refused: %s %s for a narrow key (scope)",
+		   subject_verb(subject), text);
+		codec_destroy(subjects[subject].request, request);
+	}
+}
+
 static void test_name(void)
 {
 	struct deploy_request *request = codec_new(&deploy_request_schema);
@@ -268,6 +326,7 @@ int main(void)
 	test_daemons();
 	test_requests();
 	test_records();
+	test_narrow();
 	test_name();
 	return tap_done();
 }

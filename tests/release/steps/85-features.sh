@@ -80,7 +80,22 @@ lab_remove m5
 
 # --- downgrades
 
+must 'a read-only operator is added' ctl m1 operator add reader --read-only --file /root/reader.conf
+must 'an operator with a pattern is added' ctl m1 operator add previews --namespaces 'k*' --file /root/previews.conf
 switch_machine m2 "$RELEASE/build/bin"
+for narrow in reader previews; do
+	ok "the key of $narrow works with this tree's daemons" ctl m1 --context "/root/$narrow.conf" lease show keyed
+	for words in 'lease show keyed' 'deploy sweep keyed'; do
+		# shellcheck disable=SC2086 # the words of a command
+		run ctl m1 --context "/root/$narrow.conf" --machine m2 $words
+		like "$code $err" "^6 .*operator $narrow does not exist" "the release's leased refuses its \`$words\`"
+	done
+	must 'that operator is removed' ctl m1 operator rm $narrow
+done
+run ctl m1 operator add reader --read-only --file /root/later.conf
+refused_for m2 'no narrow key is added while a machine lacks the feature'
+run ctl m1 deploy -f /root/plain.yaml --approved "$(printf '%064d' 0)"
+refused_for m2 'nor is an approved plan sent to a leased that might ignore the digest'
 like "$(ctl m1 doctor 2>&1)" 'namespace keyed needs feature test-feature, which machine m2 lacks' 'doctor reports a downgrade'
 if release_has secret-seal; then
 	run on m1 /root/release-ployzctl rollback keyed --to 1
