@@ -13,12 +13,11 @@ static void read_previous(struct rollout *r)
 	r->ops->read_last(&r->read, STREAM_STATUS, subject);
 }
 
-/* These requests carry no epoch, so they do not fence the machines. */
-static enum phase_result ask_lists(struct rollout *r)
+/* Waits until the machine view agrees with the store. */
+static enum phase_result find_machines(struct rollout *r)
 {
 	_cleanup_(strv_freep) char **machines = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	const struct agent_list list = { .command = { .ns = (char *)r->ns } };
 	int checking;
 
 	checking = r->ops->checking(r, 0, &failure);
@@ -33,12 +32,26 @@ static enum phase_result ask_lists(struct rollout *r)
 			    r->ns);
 		return rollout_retry(r, &failure);
 	}
-	for (char **machine = machines; *machine; machine++) {
+	for (char **machine = machines; *machine; machine++)
 		rollout_add_participant(r, *machine);
-		rpc_ask(r, &rollout_participant(r, *machine)->list, SUBJECT_AGENT_LIST, *machine,
-			&list, AGENT_USEC);
-	}
 	return PHASE_DONE;
+}
+
+/* These requests carry no epoch, so they do not fence the machines. */
+static enum phase_result poll_lists(struct rollout *r)
+{
+	const struct agent_list list = { .command = { .ns = (char *)r->ns } };
+	enum phase_result result = PHASE_DONE;
+
+	for (size_t i = 0; i < r->n_participants; i++) {
+		struct participant *p = r->participants[i];
+
+		if (p->list.state == RPC_IDLE)
+			rpc_ask(r, &p->list, SUBJECT_AGENT_LIST, p->machine, &list, AGENT_USEC);
+		if (rpc_await(&p->list))
+			result = PHASE_WAIT;
+	}
+	return result;
 }
 
 enum phase_result phase_preview_start(struct rollout *r)
@@ -46,7 +59,7 @@ enum phase_result phase_preview_start(struct rollout *r)
 	if (r->manifest)
 		planning_ask(r, true);
 	read_previous(r);
-	return ask_lists(r) == PHASE_FAILED ? PHASE_FAILED : PHASE_WAIT;
+	return phase_preview_poll(r);
 }
 
 static void take_previous(struct rollout *r)
@@ -131,15 +144,22 @@ static enum phase_result check_plan(struct rollout *r)
 	return PHASE_DONE;
 }
 
+/* A deploy with changes lists the instances anyway, when it fences the machines. */
+static bool needs_lists(const struct rollout *r)
+{
+	return !r->manifest || (r->plan && (!r->plan->changes || r->plan->n_refusals));
+}
+
 enum phase_result phase_preview_poll(struct rollout *r)
 {
-	enum phase_result result;
+	enum phase_result result = r->n_participants ? PHASE_DONE : find_machines(r);
 
-	if (!r->n_participants) {
-		result = ask_lists(r);
-		if (result != PHASE_DONE)
-			return result;
-	}
+	if (result == PHASE_DONE && r->manifest && !r->plan)
+		result = planning_poll(r);
+	if (result == PHASE_DONE && needs_lists(r))
+		result = poll_lists(r);
+	if (result != PHASE_DONE)
+		return result;
 	if (r->read.state == RPC_WAITING)
 		return PHASE_WAIT;
 	if (r->read.state == RPC_FAILED && !rollout_may_retry(r, &r->read.failure))
@@ -151,20 +171,12 @@ enum phase_result phase_preview_poll(struct rollout *r)
 	}
 	if (r->read.state == RPC_ANSWERED)
 		take_previous(r);
-	for (size_t i = 0; i < r->n_participants; i++)
-		if (rpc_await(&r->participants[i]->list))
-			return PHASE_WAIT;
 	if (!r->manifest) {
 		r->nothing = !r->request->change && !r->request->capture && is_clean(r);
 		r->outcome = xstrdup(r->nothing ? "nothing to clean" : "cleaned");
 		if (r->nothing)
 			note_unlisted(r);
 		return PHASE_DONE;
-	}
-	if (!r->plan) {
-		result = planning_poll(r);
-		if (result != PHASE_DONE)
-			return result;
 	}
 	return check_plan(r);
 }

@@ -463,9 +463,9 @@ static const struct script_row rows[] = {
 	  { .manifest = WEB, .head = HEAD },
 	  "enter preview\n"
 	  "read 3 " PENDING "\n"
+	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":false}\n"
 	  "< m1 list {\"instances\":[" OLD "]}\n"
 	  "< m2 list {}\n"
-	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":false}\n"
 	  "= open\n"
 	  "write done 5\n"
 	  "< m1 fence {\"instances\":[" OLD "]}\n"
@@ -601,8 +601,6 @@ static const struct script_row rows[] = {
 	  { .manifest = WEB, .head = HEAD },
 	  "enter preview\n"
 	  "read 3 " PENDING "\n"
-	  "< m1 list {}\n"
-	  "< m2 list {}\n"
 	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":true}\n"
 	  "= open\n"
 	  "write done 5\n"
@@ -626,8 +624,6 @@ static const struct script_row rows[] = {
 	  { .manifest = WEB, .head = HEAD },
 	  "enter preview\n"
 	  "read 3 " PENDING "\n"
-	  "< m1 list {}\n"
-	  "< m2 list {}\n"
 	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":true}\n"
 	  "write done 5\n"
 	  "< m1 fence {}\n"

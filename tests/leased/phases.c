@@ -101,13 +101,13 @@ static const struct script_row rows[] = {
 	  { .manifest = WEB, .head = HEAD },
 	  "enter preview\n"
 	  "> m1 placerd.plan\n"
-	  "> m1 agentd.list\n"
-	  "> m2 agentd.list\n"
 	  "> read last PLOYZ_STATUS ployz.v1.status.deploy.shop.d1\n"
 	  "read\n"
+	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":false}\n"
+	  "> m1 agentd.list\n"
+	  "> m2 agentd.list\n"
 	  "< m1 list {}\n"
 	  "< m2 list {}\n"
-	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":false}\n"
 	  "state nothing yes\n"
 	  "= release\n"
 	  "> lease release\n"
@@ -118,21 +118,30 @@ static const struct script_row rows[] = {
 	  { .manifest = WEB, .head = HEAD },
 	  "enter preview\n"
 	  "> m1 placerd.plan\n"
-	  "> m1 agentd.list\n"
-	  "> m2 agentd.list\n"
 	  "> read last\n"
 	  "read\n"
+	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":false}\n"
+	  "> m1 agentd.list\n"
+	  "> m2 agentd.list\n"
 	  "< m1 list {\"instances\":[" INSTANCE("shop.web.0.d0", "ready") "]}\n"
 	  "< m2 list {}\n"
-	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":false}\n"
 	  "= open" },
 	{ "nor while the record of what is committed says unknown",
 	  { .manifest = WEB, .head = HEAD },
 	  "enter preview\n"
 	  "read 3 {\"deploy\":\"d1\",\"namespace\":\"shop\",\"phase\":\"unknown\"}\n"
+	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":false}\n"
 	  "< m1 list {}\n"
 	  "< m2 list {}\n"
-	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":false}\n"
+	  "= open" },
+	{ "a plan with changes needs no list of the instances",
+	  { .manifest = WEB, .head = HEAD },
+	  "enter preview\n"
+	  "> m1 placerd.plan\n"
+	  "> read last\n"
+	  "read\n"
+	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":true}\n"
+	  "> append\n"
 	  "= open" },
 	{ "a machine view that is not live is an error, never nobody to ask",
 	  { .manifest = WEB, .head = HEAD },
@@ -157,6 +166,8 @@ static const struct script_row rows[] = {
 	  "read\n"
 	  "tick 20\n"
 	  "= preview\n"
+	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":false}\n"
+	  ">\n"
 	  "members m1 m2\n"
 	  "tick 1\n"
 	  "> m1 agentd.list\n"
@@ -199,8 +210,6 @@ static const struct script_row rows[] = {
 	  { .manifest = WEB, .head = HEAD },
 	  "enter preview\n"
 	  "read\n"
-	  "< m1 list {}\n"
-	  "< m2 list {}\n"
 	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":true,\"removes_all\":true}\n"
 	  "fails REFUSED removes everything\n"
 	  "= release" },
@@ -208,8 +217,6 @@ static const struct script_row rows[] = {
 	  { .manifest = WEB, .head = HEAD },
 	  "enter preview\n"
 	  "read\n"
-	  "< m1 list {}\n"
-	  "< m2 list {}\n"
 	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":true}\n"
 	  "= open\n"
 	  "> append\n"

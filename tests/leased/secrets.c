@@ -111,16 +111,12 @@ static const struct script_row rows[] = {
 	  { .manifest = SECRET("") },
 	  "enter secrets\n"
 	  "read 9 " SEALED "\n"
-	  "< m1 list {}\n"
-	  "< m2 list {}\n"
 	  "< m1 plan " PLANNED("m1") "\n"
 	  "= open" },
 	{ "refused: starting it where they are not sealed to (recipients), before anything is opened",
 	  { .manifest = SECRET("") },
 	  "enter secrets\n"
 	  "read 9 " SEALED "\n"
-	  "< m1 list {}\n"
-	  "< m2 list {}\n"
 	  "< m1 plan " PLANNED("m2") "\n"
 	  "fails REFUSED version 3 of secret shop/db is not sealed to that machine\n"
 	  "= release" },
