@@ -381,16 +381,24 @@ static int enter_network(const char *path, struct failure *failure)
 			   r == -EINVAL ? "the machine is off" : strerror(-r));
 }
 
-/* Asks meshd whether the store is being migrated, because a write during a migration would time out
- * with no explanation. */
-static int check_migration(struct ployzctl *ctl)
+/* A write during a migration of the store would time out with no explanation, so meshd is asked.
+ * The request travels while the names are read, unless the context does not name its machine. */
+static void ask_migration(struct ployzctl *ctl, struct answers *answers)
 {
-	_cleanup_json_ json_t *status = NULL;
+	if (!answers->count && ctl->verb && ctl->verb->effect == VERB_WRITES)
+		answers_ask_status(ctl, answers, ctl->local, "meshd", GATHER_USEC);
+}
+
+static int check_migration(struct ployzctl *ctl, struct answers *answers)
+{
+	json_t *status = NULL;
 	const char *message, *hint;
 	int paused = 0;
 
-	if (await_status(ctl, ctl->local, "meshd", GATHER_USEC, &status) < 0)
+	ask_migration(ctl, answers);
+	if (await_answers(ctl, answers) < 0)
 		return await_report(ctl, NULL);
+	status = answers->count ? answers->items[0].status : NULL;
 	if (json_unpack(status, "{s:{s:b, s:s, s:s}}", "quorum", "paused", &paused, "error",
 			&message, "hint", &hint) == 0 &&
 	    paused)
@@ -398,12 +406,22 @@ static int check_migration(struct ployzctl *ctl)
 	return 0;
 }
 
-static int check_verb(struct ployzctl *ctl, const struct verb *verb)
+/* The first requests of a session. */
+static int check_cluster(struct ployzctl *ctl)
 {
-	enum feature feature = verb->flags >> VERB_FEATURE_SHIFT;
-	int code = verb->effect == VERB_WRITES ? check_migration(ctl) : 0;
+	const enum feature feature = ctl->verb ? ctl->verb->flags >> VERB_FEATURE_SHIFT : 0;
+	_cleanup_(answers_clear) struct answers migration = { 0 };
+	int code = 0;
 
-	return code || !feature ? code : features_require(ctl, feature, verb->name);
+	if (ctl->context.machine)
+		ask_migration(ctl, &migration);
+	if (!names_read(ctl) && !ctl->signalled)
+		return machine_unknown(ctl->machine);
+	if (ctl->ended)
+		return ctl->exit_code;
+	names_show(ctl, true);
+	code = check_migration(ctl, &migration);
+	return code || !feature ? code : features_require(ctl, feature, ctl->verb->name);
 }
 
 /* The session cannot move to another host, because replies are addressed to one machine's bus. */
@@ -487,12 +505,7 @@ int session_connect(struct ployzctl *ctl)
 	if (!ctl->machine)
 		return session_refuse(FAILURE_INVALID, "use --machine",
 				      "cannot choose a machine: the context does not specify one");
-	if (!names_read(ctl) && !ctl->signalled)
-		return machine_unknown(ctl->machine);
-	if (ctl->ended)
-		return ctl->exit_code;
-	names_show(ctl, true);
-	return ctl->verb ? check_verb(ctl, ctl->verb) : 0;
+	return check_cluster(ctl);
 }
 
 void session_close(struct ployzctl *ctl)
