@@ -31,6 +31,7 @@ standby deploy features machine member.id service
 data $ties
 volume $ties
 gateway deploy features member.name
+trace deploy features member.name member.id machine instance instance.id namespace key host path service name
 monitor deploy features
 streams deploy features member.name
 daily deploy features
