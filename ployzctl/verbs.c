@@ -8,6 +8,7 @@
 #include "ployzctl/dev/dev.h"
 #include "ployzctl/gateway/gateway.h"
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/inspect/trace.h"
 #include "ployzctl/monitor/monitor.h"
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/offsite/restore.h"
@@ -138,6 +139,8 @@ const struct verb verbs[] = {
 
 	{ "route ls", "", "List what each gateway serves", verb_route_ls, 0, 0, NULL, NULL,
 	  VERB_READS, 0, VERBS_ROUTES, "" },
+	{ "route trace", "URL", "Find the step at which a request fails", verb_route_trace, 1, 1,
+	  NULL, NULL, VERB_READS, 0, VERBS_ROUTES, "https://shop.example.com/cart" },
 	{ "route pause", "NS [--message TEXT]", "Show a maintenance page instead of a namespace",
 	  verb_route_pause, 1, 1, namespace_argument, &options_route_pause, VERB_WRITES,
 	  VERB_NEEDS(FEATURE_TLS), VERBS_ROUTES, "shop --message 'Back at 14:00'" },

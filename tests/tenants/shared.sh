@@ -210,6 +210,7 @@ verb rebalance 'namespace pay' pay
 verb restart 'namespace pay' pay/web
 verb 'route pause' 'namespace pay' pay
 verb 'route resume' 'namespace pay' pay
+verb 'route trace' works http://plain.pay.test/api
 verb run 'namespace pay' pay/web -- sh -c 'echo x >/data/file'
 verb scale 'namespace pay' pay/web=0
 must ctl schedule add pays --cron @yearly -- restart pay
