@@ -114,7 +114,7 @@ static bool is_isolated(const struct status *status)
 			return false;
 		if (streq(o->machine, status->ctl->local))
 			continue;
-		if (!is_unreachable(status, o->machine))
+		if (o->answer)
 			return false;
 		others = true;
 	}
