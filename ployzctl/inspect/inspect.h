@@ -136,6 +136,9 @@ char **status_narrow(const struct status *status);
 
 /* --- status-brief.c */
 
+#define STATUS_DAEMONS_OK "ok"
+/* Returns the condition of a machine's daemons, such as "no answer". The caller owns it. */
+char *status_daemons_text(const struct status *status, const char *machine);
 /* Prints the verdict, the problems, the machines and the namespaces. */
 void status_print_brief(const struct status *status, const struct problem_list *problems);
 

@@ -54,7 +54,7 @@ static char *tally_text(struct tally tally)
 
 /* --- machines */
 
-static char *daemons_text(const struct status *status, const char *machine)
+char *status_daemons_text(const struct status *status, const char *machine)
 {
 	size_t asked = 0, answered = 0;
 	bool reports = false;
@@ -76,7 +76,7 @@ static char *daemons_text(const struct status *status, const char *machine)
 				       : "no answer");
 	if (answered < asked)
 		return xasprintf("%zu of %zu answer", answered, asked);
-	return xstrdup(reports ? "report problems" : "ok");
+	return xstrdup(reports ? "report problems" : STATUS_DAEMONS_OK);
 }
 
 static void count_slots(const struct census *census, const struct head *head, const char *machine,
@@ -107,7 +107,7 @@ static void add_machine(struct brief *brief, const char *id, bool merge)
 	struct machine_row row = {
 		.life_cycle = life_cycle_names[snapshot_member(status->snapshot, id)->life_cycle],
 		.version = facts ? facts->version : NULL,
-		.daemons = daemons_text(status, id),
+		.daemons = status_daemons_text(status, id),
 	};
 
 	for (size_t i = 0; i < brief->n_namespaces; i++)

@@ -1,0 +1,156 @@
+/* Selects and orders the problems of an overview, and lists what is stale or unknown (pure). */
+#include "ployzctl/overview/overview.h"
+
+/* --- the namespace of a problem */
+
+static const char *object_form(const char *kind)
+{
+	static const struct {
+		const char *kind, *form;
+	} rows[] = {
+#define PROBLEM_KIND(id, name, object) { name, object },
+#include "lib/model/problems.def"
+#undef PROBLEM_KIND
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+		if (streq(rows[i].kind, kind))
+			return rows[i].form;
+	return "";
+}
+
+static const char *instance_namespace(const struct snapshot *snapshot, const char *instance)
+{
+	for (size_t i = 0; i < snapshot->n_heads; i++)
+		if (head_instance(snapshot->heads[i].head, instance, NULL))
+			return snapshot->heads[i].head->ns;
+	return NULL;
+}
+
+/* Whether the problem's object belongs to another namespace. The problems of machines, of the store
+ * and of unknown kinds may affect every namespace. */
+static bool is_elsewhere(const struct status *status, const struct problem *problem, const char *ns)
+{
+	_cleanup_(strv_freep) char **form = strv_split(object_form(problem->kind), "/[]");
+	_cleanup_(strv_freep) char **parts = strv_split(problem->object ?: "", "/");
+	const size_t origin = (size_t)(problem->machine != NULL) + (problem->daemon != NULL);
+
+	for (size_t i = 0; i < strv_count(form) && origin + i < strv_count(parts); i++) {
+		char *const *part = &parts[origin + i];
+
+		/* The name of a job is NAMESPACE/SERVICE. */
+		if (streq(form[i], "NAMESPACE") || (streq(form[i], "SCHEDULE") && part[1]))
+			return !streq(*part, ns);
+		if (streq(form[i], "INSTANCE"))
+			return !streq(instance_namespace(status->snapshot, *part) ?: ns, ns);
+	}
+	return false;
+}
+
+/* --- the order */
+
+struct kind {
+	const struct problem **problems;
+	size_t count;
+};
+
+static void kind_free(void *value)
+{
+	struct kind *kind = value;
+
+	free(kind->problems);
+	free(kind);
+}
+
+static void add_to_kind(struct map *kinds, const struct problem *problem)
+{
+	struct kind *kind = map_get(kinds, problem->kind ?: "");
+
+	if (!kind) {
+		kind = xcalloc(1, sizeof(*kind));
+		map_put(kinds, problem->kind ?: "", kind);
+	}
+	*array_add(kind->problems, kind->count) = problem;
+}
+
+static void add_problem(struct overview *overview, const struct problem *problem, size_t alike)
+{
+	const struct overview_problem item = {
+		.kind = xstrdup(problem->kind),
+		.object = xstrdup(problem->object),
+		.what = xstrdup(problem->what),
+		.since = xstrdup(problem->since),
+		.next = xstrdup(problem->next),
+		.alike = (int64_t)alike,
+	};
+
+	overview_add(overview, PART_PROBLEMS, &item, true);
+}
+
+/* The kinds take turns, so that many problems of one kind cannot displace another kind. */
+static void add_in_turns(struct overview *overview, const struct map *kinds)
+{
+	for (size_t turn = 0; overview->counts[PART_PROBLEMS] < (size_t)overview->totals.problems;
+	     turn++)
+		for (struct map_item *i = NULL; (i = map_next(kinds, i));) {
+			const struct kind *kind = i->value;
+
+			if (turn < kind->count)
+				add_problem(overview, kind->problems[turn],
+					    turn ? 0 : kind->count - 1);
+		}
+}
+
+/* --- what is not known; the problems have the reasons */
+
+static void add_gap(struct overview *overview, char *what)
+{
+	overview_add(overview, PART_UNKNOWN, &(struct overview_gap){ what }, true);
+}
+
+static void add_gaps(struct overview *overview, const struct status *status)
+{
+	const struct {
+		bool unknown;
+		const char *what;
+	} rows[] = {
+		{ status->lacks_key,
+		  "leases, routing tables and snapshots are unknown: an operator key is required" },
+		{ (!status->leases || status->snapshot->mirror) && !status->lacks_key,
+		  "the leases are unknown" },
+		{ !status->records, "failed deploys and schedules are unknown, and the changes "
+				    "have only the current revisions" },
+		{ status->timetable_error != NULL, "the schedules are unknown" },
+		{ status->snapshot->mirror || status->keyring_error,
+		  "off-site backups and changes of secrets are unknown" },
+		{ status->offsite_error != NULL, "the off-site backups are unknown" },
+	};
+
+	overview->stale = status->snapshot->mirror;
+	if (overview->stale)
+		add_gap(overview,
+			xasprintf("intent may be stale: the store is unreachable, so it is "
+				  "from the local mirrors of machine %s",
+				  status->ctl->local));
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+		if (rows[i].unknown)
+			add_gap(overview, xstrdup(rows[i].what));
+}
+
+void overview_add_problems(struct overview *overview, const struct status *status,
+			   const struct problem_list *problems)
+{
+	struct map kinds = MAP_INIT;
+
+	for (size_t i = 0; i < problems->n_problems; i++) {
+		if (overview->ns && is_elsewhere(status, &problems->problems[i], overview->ns)) {
+			overview->other_problems++;
+			continue;
+		}
+		overview->totals.problems++;
+		add_to_kind(&kinds, &problems->problems[i]);
+	}
+	add_in_turns(overview, &kinds);
+	map_clear(&kinds, kind_free);
+	add_gaps(overview, status);
+}
