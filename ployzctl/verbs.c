@@ -12,6 +12,7 @@
 #include "ployzctl/monitor/monitor.h"
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/offsite/restore.h"
+#include "ployzctl/overview/overview.h"
 #include "ployzctl/project/project.h"
 #include "ployzctl/setup/setup.h"
 #include "ployzctl/unattended/unattended.h"
@@ -23,6 +24,8 @@ static const struct verb_options options_yes = { yes_rows, 0, NULL };
 const struct verb verbs[] = {
 	{ "status", "[-v]", "Show the problems, the machines and the namespaces", verb_status, 0, 0,
 	  NULL, &options_status, VERB_READS, 0, VERBS_DAILY, "-v" },
+	{ "describe", "[NS]", "Summarise the cluster for one reading, in at most 16 KB",
+	  verb_describe, 0, 1, namespace_argument, NULL, VERB_READS, 0, VERBS_DAILY, "shop" },
 	{ "ps", "[NS]", "List the instances of all machines", verb_ps, 0, 1, namespace_argument,
 	  NULL, VERB_READS, 0, VERBS_DAILY, "shop" },
 	{ "top", "[NS] [--once]", "Show the CPU, memory and network use of instances and machines",

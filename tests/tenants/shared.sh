@@ -175,6 +175,7 @@ verb 'cert renew' 'namespace pay' bank.example.test
 verb 'cert rotate' 'the cluster' --yes
 verb convert works -f "$work/compose.yaml" --namespace pay
 verb cp 'namespace pay' "$work/value" pay/web:/data/file
+verb describe works pay
 verb exec 'namespace pay' pay/web -- sh -c 'echo x >/data/file'
 verb heal works
 must ctl alert add ops --webhook http://127.0.0.1:9/hook
