@@ -32,6 +32,7 @@ static void verbatim_free(void *at)
 
 const struct codec_custom verbatim_custom = {
 	.type = "any",
+	.json_schema = "{}",
 	.decode = verbatim_decode,
 	.encode = verbatim_encode,
 	.copy = verbatim_copy,

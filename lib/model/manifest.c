@@ -54,6 +54,8 @@ static void replicas_default(void *at)
 
 static const struct codec_custom replicas_custom = {
 	.type = "int or \"global\"",
+	.json_schema = "{\"anyOf\":[{\"type\":\"integer\",\"minimum\":0,\"maximum\":1000},"
+		       "{\"const\":\"global\"}]}",
 	.size = sizeof(int64_t),
 	.decode = replicas_decode,
 	.encode = replicas_encode,
@@ -100,6 +102,9 @@ static void status_default(void *at)
 
 static const struct codec_custom status_custom = {
 	.type = "int or \"first-last\"",
+	.json_schema = "{\"anyOf\":[{\"type\":\"integer\",\"minimum\":100,\"maximum\":599},"
+		       "{\"type\":\"string\","
+		       "\"pattern\":\"^0*[1-5][0-9]{2}(-0*[1-5][0-9]{2})?$\"}]}",
 	.size = sizeof(struct status_range),
 	.decode = status_decode,
 	.encode = status_encode,
@@ -165,6 +170,8 @@ static void reach_free(void *at)
 
 const struct codec_custom reach_custom = {
 	.type = "list of namespaces or \"all\"",
+	.json_schema = "{\"anyOf\":[{\"const\":\"all\"},{\"type\":\"array\",\"maxItems\":256,"
+		       "\"items\":{\"$ref\":\"#/definitions/name\"}}]}",
 	.decode = reach_decode,
 	.encode = reach_encode,
 	.copy = reach_copy,
@@ -475,6 +482,9 @@ static void grants_free(void *at)
 
 static const struct codec_custom grants_custom = {
 	.type = "map of host to list of namespaces",
+	.json_schema = "{\"type\":\"object\",\"additionalProperties\":{\"type\":\"array\","
+		       "\"minItems\":1,\"maxItems\":256,"
+		       "\"items\":{\"$ref\":\"#/definitions/name\"}}}",
 	.decode = grants_decode,
 	.encode = grants_encode,
 	.copy = grants_copy,

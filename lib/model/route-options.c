@@ -59,6 +59,8 @@ static void tls_free(void *at)
 
 const struct codec_custom route_tls_custom = {
 	.type = "\"auto\", \"local\", \"passthrough\", \"off\" or env_value",
+	.json_schema = "{\"anyOf\":[{\"enum\":[\"off\",\"auto\",\"local\",\"passthrough\"]},"
+		       "{\"$ref\":\"#/definitions/env_value\"}]}",
 	.decode = tls_decode,
 	.encode = tls_encode,
 	.copy = tls_copy,

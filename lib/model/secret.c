@@ -45,6 +45,7 @@ static void name_free(void *at)
 
 static const struct codec_custom name_custom = {
 	.type = "name or \"" REGISTRY_SECRET "HOST\"",
+	.json_schema = "{\"type\":\"string\"}",
 	.decode = name_decode,
 	.encode = name_encode,
 	.copy = name_copy,
@@ -63,6 +64,7 @@ static int namespace_decode(const struct codec_value *value, void *at)
 
 static const struct codec_custom namespace_custom = {
 	.type = "name or \"" TLS_NAMESPACE "\"",
+	.json_schema = "{\"type\":\"string\"}",
 	.decode = namespace_decode,
 	.encode = name_encode,
 	.copy = name_copy,

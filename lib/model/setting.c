@@ -158,6 +158,8 @@ static json_t *settings_encode(const void *at)
 
 const struct codec_custom env_custom = {
 	.type = "map of string or env_value",
+	.json_schema = "{\"type\":\"object\",\"additionalProperties\":{\"anyOf\":["
+		       "{\"type\":\"string\"},{\"$ref\":\"#/definitions/env_value\"}]}}",
 	.decode = env_decode,
 	.encode = settings_encode,
 	.copy = settings_copy,
@@ -165,6 +167,8 @@ const struct codec_custom env_custom = {
 };
 const struct codec_custom files_custom = {
 	.type = "map of string or file_value",
+	.json_schema = "{\"type\":\"object\",\"additionalProperties\":{\"anyOf\":["
+		       "{\"type\":\"string\"},{\"$ref\":\"#/definitions/file_value\"}]}}",
 	.decode = files_decode,
 	.encode = settings_encode,
 	.copy = settings_copy,

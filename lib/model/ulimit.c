@@ -97,6 +97,12 @@ static void ulimits_free(void *at)
 
 const struct codec_custom ulimits_custom = {
 	.type = "map of int or ulimit",
+	.json_schema = "{\"type\":\"object\",\"propertyNames\":{\"enum\":[\"core\",\"cpu\","
+		       "\"data\",\"fsize\",\"locks\",\"memlock\",\"msgqueue\",\"nice\","
+		       "\"nofile\",\"nproc\",\"rss\",\"rtprio\",\"rttime\",\"sigpending\","
+		       "\"stack\"]},\"additionalProperties\":{\"anyOf\":["
+		       "{\"type\":\"integer\",\"minimum\":-1},"
+		       "{\"$ref\":\"#/definitions/ulimit\"}]}}",
 	.decode = ulimits_decode,
 	.encode = ulimits_encode,
 	.copy = ulimits_copy,
