@@ -1,5 +1,5 @@
-/* The verbs `status`, `doctor`, `ps`, `logs`, `events`, `route`, `dns` and `schema`: they show the
- * cluster and change nothing.
+/* The verbs `status`, `doctor`, `ps`, `logs`, `events`, `route` and `dns`: they show the cluster
+ * and change nothing.
  *
  * It may use ployzctl/, access/, deploy/, volume/, cluster/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_INSPECT_H
@@ -266,16 +266,5 @@ int verb_route_ls(struct ployzctl *ctl, const struct command *command);
 
 extern const struct verb_options options_dns_query;
 int verb_dns_query(struct ployzctl *ctl, const struct command *command);
-
-/* --- schema.c */
-
-/* Returns every wire schema once, each followed by the schemas that it refers to. The caller owns
- * the list. */
-const struct codec_schema **schema_list(size_t *ret_count);
-/* Describes a field's type, such as "integer 1 to 65535" or "list of slot". The caller owns the
- * result. */
-char *schema_type(const struct codec_field *field);
-extern const struct verb_options options_schema;
-int verb_schema(struct ployzctl *ctl, const struct command *command);
 
 #endif

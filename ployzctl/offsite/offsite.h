@@ -311,6 +311,7 @@ int task_poll(struct ployzctl *ctl, const struct remote_task *task, struct part 
 int task_await(struct ployzctl *ctl, const struct remote_task *task, struct part *ret,
 	       struct failure *failure);
 void task_clear(struct remote_task *task);
+extern const struct codec_schema task_answer_schema;
 int verb_offsite_task(struct ployzctl *ctl, const struct command *command);
 
 /* --- save.c: the parts of one namespace */

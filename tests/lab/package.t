@@ -21,6 +21,8 @@ done
 for package in ployz ployzctl; do
 	is "$(dpkg-deb --contents "$BUILD/deb/$LAB_RELEASE/$package"_*.deb | grep -cE '(bin|completions[.d]*)/_?ployzctl')" 4 \
 		"$package has the client and three completions"
+	is "$(dpkg-deb --contents "$BUILD/deb/$LAB_RELEASE/$package"_*.deb | grep -c 'share/ployz/schemas/.*\.json')" 3 \
+		"$package has the JSON Schemas"
 done
 set -- "$BUILD/deb/$LAB_RELEASE"/ployzctl_*.deb
 is "$(dpkg-deb --field "$1" Depends | tr , '\n' | grep -v '^ *lib' | xargs)" openssh-client 'the client needs only libraries and ssh'

@@ -3,6 +3,7 @@
 #include "ployzctl/older.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/schema/schema.h"
 #include "tests/lib/printed.h"
 #include "tests/tap.h"
 

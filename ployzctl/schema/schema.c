@@ -1,50 +1,22 @@
-/* `ployzctl schema`: prints the subjects and wire objects, using the same tables as the daemons. */
+/* `ployzctl schema`: prints the subjects, the wire objects and the JSON Schemas, using the same
+ * tables as the daemons. */
 #include <inttypes.h>
 
-#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/schema/schema.h"
+
+#define LIST_JSON_SCHEMAS "`ployzctl schema --json-schema` for a list"
 
 struct schema_options {
-	bool all;
+	bool all, json_schema;
 };
 static const struct config_row schema_rows[] = {
 	{ "all", CONFIG_BOOL, offsetof(struct schema_options, all), NULL, NULL, "show every schema",
 	  0, 0 },
+	{ "json-schema", CONFIG_BOOL, offsetof(struct schema_options, json_schema), NULL, NULL,
+	  "print the JSON Schema NAME, or list the names", 0, 0 },
 	CONFIG_END,
 };
 const struct verb_options options_schema = { schema_rows, sizeof(struct schema_options), NULL };
-
-static bool known(const struct codec_schema *const *schemas, size_t n,
-		  const struct codec_schema *schema)
-{
-	for (size_t i = 0; i < n; i++)
-		if (schemas[i] == schema)
-			return true;
-	return false;
-}
-
-/* Adds a schema and, recursively, the schemas that its fields refer to. */
-static void gather(const struct codec_schema ***schemas, size_t *n,
-		   const struct codec_schema *schema)
-{
-	if (known(*schemas, *n, schema))
-		return;
-	*array_add(*schemas, *n) = schema;
-	for (const struct codec_field *field = schema->fields; field->key; field++)
-		if (field->schema)
-			gather(schemas, n, field->schema);
-}
-
-const struct codec_schema **schema_list(size_t *ret_count)
-{
-	const struct codec_schema **schemas = NULL;
-
-	*ret_count = 0;
-	for (int i = 0; i < SUBJECT_COUNT; i++) {
-		gather(&schemas, ret_count, subjects[i].request);
-		gather(&schemas, ret_count, subjects[i].reply);
-	}
-	return schemas;
-}
 
 static void add_range(struct strbuf *text, const struct codec_field *field)
 {
@@ -229,13 +201,111 @@ static bool print_schemas(const struct ployzctl *ctl, const struct codec_schema 
 	return found;
 }
 
+/* --- JSON Schemas */
+
+static const struct {
+	const char *name;
+	json_t *(*make)(void);
+} documents[] = {
+	{ "manifest", input_manifest },
+	{ "x-ployz", input_compose },
+	{ "verbs", output_all },
+};
+
+static char **json_schema_names(void)
+{
+	char **names = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(documents); i++)
+		strv_push(&names, xstrdup(documents[i].name));
+	for (const struct output *output = outputs; output->verb; output++)
+		if (output->lines[0])
+			strv_push(&names, xstrdup(output->verb));
+	return names;
+}
+
+static int list_json_schemas(const struct ployzctl *ctl)
+{
+	_cleanup_(strv_freep) char **names = json_schema_names();
+
+	for (char **name = names; *name; name++)
+		if (ctl->options.json)
+			session_json_value(json_pack("{s:s}", "name", *name));
+		else
+			terminal_line(stdout, "%s", *name);
+	return EXIT_DONE;
+}
+
+static int unknown_json_schema(const char *name)
+{
+	_cleanup_(strv_freep) char **names = json_schema_names();
+	const char *similar = output_find(name) ? NULL : str_nearest(name, (const char **)names);
+	_cleanup_free_ char *hint =
+		similar ? xasprintf("did you mean '%s'? Run " LIST_JSON_SCHEMAS, similar)
+			: xstrdup("run " LIST_JSON_SCHEMAS);
+
+	return session_refuse(FAILURE_NOT_FOUND, hint, "cannot show JSON Schema '%s': %s", name,
+			      output_find(name) ? "the verb prints no JSON" : "it does not exist");
+}
+
+/* Each definition has one line, so a change of an object changes one line of the installed
+ * files. */
+static void print_members(json_t *object, const char *indent)
+{
+	size_t left = json_object_size(object);
+	const char *key = NULL;
+	json_t *value = NULL;
+
+	json_object_foreach (object, key, value) {
+		_cleanup_free_ char *text = json_text(value);
+		const char *comma = --left ? "," : "";
+
+		if (streq(key, "definitions")) {
+			terminal_verbatim(stdout, "%s\"%s\": {", indent, key);
+			print_members(value, "    ");
+			terminal_verbatim(stdout, "%s}%s", indent, comma);
+		} else {
+			terminal_verbatim(stdout, "%s\"%s\": %s%s", indent, key, text, comma);
+		}
+	}
+}
+
+static int print_json_schema(const struct ployzctl *ctl, const char *name)
+{
+	const struct output *output = output_find(name);
+	_cleanup_json_ json_t *json = output && output->lines[0] ? output_schema(output) : NULL;
+
+	for (size_t i = 0; !json && i < ARRAY_SIZE(documents); i++)
+		if (streq(documents[i].name, name))
+			json = documents[i].make();
+	if (!json)
+		return unknown_json_schema(name);
+	if (ctl->options.json) {
+		session_json_value(steal(json));
+		return EXIT_DONE;
+	}
+	terminal_line(stdout, "{");
+	print_members(json, "  ");
+	terminal_line(stdout, "}");
+	return EXIT_DONE;
+}
+
 int verb_schema(struct ployzctl *ctl, const struct command *command)
 {
 	const struct schema_options *options = command->options;
-	const char *name = command->words[0];
+	_cleanup_free_ char *name = command->words[0] ? strv_join(command->words, " ") : NULL;
 	_cleanup_free_ const struct codec_schema **schemas = NULL;
 	size_t n;
 
+	if (options->json_schema && options->all)
+		return session_refuse(FAILURE_INVALID, "run `ployzctl schema --json-schema verbs`",
+				      "cannot use --all with --json-schema");
+	if (options->json_schema)
+		return name ? print_json_schema(ctl, name) : list_json_schemas(ctl);
+	if (strv_count(command->words) > 1)
+		return session_refuse(
+			FAILURE_INVALID, "for the output of a verb, add --json-schema",
+			"cannot show schema '%s': an object's name is one word", name);
 	schemas = schema_list(&n);
 	if (options->all || name) {
 		const char *word = options->all ? NULL : name;
