@@ -30,6 +30,26 @@ eventually() {
 	done
 }
 
+# With JSON_RECORDS, each command gets --json, and leaves its arguments and its output in a new directory there. A command
+# that the transcript interrupts is run with `exec`, and so stays as it is.
+if [ -n "${JSON_RECORDS-}" ]; then
+	ployzctl() (
+		record=$(mktemp -d "$JSON_RECORDS/XXXXXXXX")
+		printf '%s\0' "$@" >"$record/arguments"
+		case " $* " in
+		*' --json '* | *' -o'* | *' --output'*) ;;
+		# Later commands need the text of these.
+		*' backup key '* | *' machine invite '*) ;;
+		*) set -- --json "$@" ;;
+		esac
+		{
+			command ployzctl "$@"
+			echo $? >"$record/code"
+		} | tee "$record/output"
+		exit "$(cat "$record/code")"
+	)
+fi
+
 # --- `ployzctl dev` in the background, in the directory d
 
 dev_run() {

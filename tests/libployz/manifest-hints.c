@@ -1,6 +1,7 @@
 /* Tests the order and the hints of the errors for a manifest that is written like a Compose
  * file. */
 #include "lib/ployz.h"
+#include "tests/lib/manifest-record.h"
 #include "tests/tap.h"
 
 struct row {

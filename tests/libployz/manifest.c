@@ -1,6 +1,7 @@
 /* Tests the parsing, validation, limits and hashing of manifests. */
 #include "lib/ployz.h"
 #include "tests/lib/manifest-decode.h"
+#include "tests/lib/manifest-record.h"
 #include "tests/lib/processor-time.h"
 #include "tests/tap.h"
 
