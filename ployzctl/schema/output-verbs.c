@@ -1,5 +1,6 @@
 /* The objects that each verb prints with --json (pure). */
 #include "ployzctl/cluster/drain.h"
+#include "ployzctl/inspect/trace.h"
 #include "ployzctl/offsite/offsite.h"
 #include "ployzctl/schema/schema.h"
 
@@ -191,6 +192,7 @@ const struct output outputs[] = {
 	{ "image push", { &pushed_output } },
 
 	{ "route ls", { &routes_output } },
+	{ "route trace", { &trace_schema } },
 	{ "route pause", { &pause_change_schema } },
 	{ "route resume", { &pause_change_schema } },
 	{ "acme set", { &acme_output } },
