@@ -3,7 +3,7 @@
 #
 #   make                 build into $(BUILD)
 #   make install         install; DESTDIR= PREFIX=/usr
-#   make install-client  install only ployzctl, its manuals and its completions
+#   make install-client  install only ployzctl, its manuals, its completions and the JSON Schemas
 #   make deb             build the Debian packages into $(BUILD)/deb/RELEASE; RELEASES="12 13"
 #   make dist            write a release into $(BUILD)/dist: packages, apt repository, client archives and checksums;
 #                        KEY= signs it with that key of gpg; ARCHITECTURES="amd64 arm64"
@@ -527,6 +527,7 @@ install-client: $(BUILD)/bin/ployzctl
 	install -D -m 644 ployzctl/completion/_ployzctl \
 		$(DESTDIR)$(PREFIX)/share/zsh/$(if $(filter /usr,$(PREFIX)),vendor-completions,site-functions)/_ployzctl
 	install -D -m 644 ployzctl/completion/ployzctl.fish $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/ployzctl.fish
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/ployz/schemas $(wildcard ployzctl/schema/*.json)
 
 install: all install-client
 	install -d $(DESTDIR)$(PREFIX)/lib/ployz $(DESTDIR)$(PREFIX)/share/doc/ployz/examples

@@ -14,6 +14,7 @@
 #include "ployzctl/offsite/restore.h"
 #include "ployzctl/overview/overview.h"
 #include "ployzctl/project/project.h"
+#include "ployzctl/schema/schema.h"
 #include "ployzctl/setup/setup.h"
 #include "ployzctl/unattended/unattended.h"
 #include "ployzctl/volume/volume.h"
@@ -426,9 +427,10 @@ const struct verb verbs[] = {
 	{ "complete", "-- [WORD]... PREFIX", "List the completions of a command line",
 	  verb_complete, 1, SIZE_MAX, NULL, NULL, VERB_READS, VERB_HIDDEN | VERB_RAW, VERBS_PROGRAM,
 	  NULL },
-	{ "schema", "[NAME | --all]", "Show the subjects, or the fields of a wire object",
-	  verb_schema, 0, 1, NULL, &options_schema, VERB_READS, VERB_HIDDEN | VERB_LOCAL,
-	  VERBS_PROGRAM, "service" },
+	{ "schema", "[--json-schema] [NAME | --all]",
+	  "Show the subjects, the fields of a wire object, or a JSON Schema", verb_schema, 0, 2,
+	  NULL, &options_schema, VERB_READS, VERB_HIDDEN | VERB_LOCAL, VERBS_PROGRAM,
+	  "--json-schema manifest" },
 	{ "version", "", "Print the version", verb_version, 0, 0, NULL, NULL, VERB_READS,
 	  VERB_LOCAL, VERBS_PROGRAM, "" },
 	{ "help", "[VERB]", "Print this help, or the help for VERB", verb_help, 0, 2, NULL, NULL,

@@ -2,6 +2,7 @@
 #include "ployzctl/cluster/drain.h"
 #include "ployzctl/inspect/trace.h"
 #include "ployzctl/offsite/offsite.h"
+#include "ployzctl/overview/overview.h"
 #include "ployzctl/schema/schema.h"
 
 /* Defines NAME_output from its rows. */
@@ -146,6 +147,7 @@ OBJECT(version, HAS("version", STRING));
 
 const struct output outputs[] = {
 	{ "status", { &status_output } },
+	{ "describe", { &overview_schema } },
 	{ "ps", { &instance_output } },
 	{ "top", { &usage_output } },
 	{ "logs", { &progress_schema } },
