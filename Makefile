@@ -54,7 +54,7 @@
 #   make fuzz            fuzz the parsers of untrusted input (tests/fuzz/NAME.c); make fuzz-corpus also saves the inputs
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, switch, propagate, start, footprint, filter, dns,
-#                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, exec, compose, migrate,
+#                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, describe, exec, compose, migrate,
 #                        branch, freeze, volume-memory, plan or scale; MACHINES=3 runs deploy and switch on three machines
 #   make bench-all       run every benchmark, or those in BENCHES, and print the table of docs/performance.md
 #

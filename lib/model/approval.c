@@ -45,7 +45,7 @@ char *approval_digest(const struct plan *plan)
 	_cleanup_json_ json_t *rows =
 		json_pack("[s, I, s?, o, o, o]", plan->ns, (json_int_t)plan->sequence, plan->hash,
 			  images(plan), texts(plan->followers), texts(plan->unready_followers));
-	_cleanup_free_ char *text = NULL;
+	_cleanup_free_ char *text = NULL, *hash = NULL;
 
 	for (size_t i = 0; i < plan->n_slots; i++)
 		json_array_append_new(rows, slot_row(&plan->slots[i]));
@@ -56,7 +56,8 @@ char *approval_digest(const struct plan *plan)
 						      plan->routes[i].service,
 						      route_action_names[plan->routes[i].action]));
 	text = json_sorted(rows);
-	return hash_hex(text, strlen(text));
+	hash = hash_hex(text, strlen(text));
+	return xstrndup(hash, APPROVAL_LENGTH);
 }
 
 int approval_check(const struct plan *plan, const char *approved, struct failure *failure)

@@ -4,11 +4,12 @@
 
 #include "lib/model/plan.h"
 
-#define APPROVAL_LENGTH 64 /* hex digits */
+#define APPROVAL_LENGTH 48 /* hex digits; it fits a narrow terminal, and still resists collisions \
+			    */
 
-/* Returns the SHA-256 of the manifest, the commit that the plan is based on, the images, and what
- * happens to each slot, volume and route. Reasons, warnings and the sources of images are not part
- * of it. The caller owns the result. */
+/* Returns a SHA-256 prefix of the manifest, the commit that the plan is based on, the images, and
+ * what happens to each slot, volume and route. Reasons, warnings and the sources of images are not
+ * part of it. The caller owns the result. */
 char *approval_digest(const struct plan *plan);
 /* Returns 0 if `approved` is NULL or the digest of the plan, and otherwise a negative errno with
  * FAILURE_STALE. */

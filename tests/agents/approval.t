@@ -39,7 +39,7 @@ manifest two 1 two
 manifest more 2 two
 
 digest=$(digest_of -f "$work/one.yaml")
-like "$digest" '^[0-9a-f]{64}$' 'a plan has a digest'
+like "$digest" '^[0-9a-f]{48}$' 'a plan has a digest'
 is "$(digest_of -f "$work/one.yaml")" "$digest" 'the same plan has the same digest'
 like "$(ctl --json plan -f "$work/one.yaml")" "\"digest\":\"$digest\"}" 'the JSON has it too'
 refused 'another manifest is refused' "$digest" -f "$work/two.yaml"

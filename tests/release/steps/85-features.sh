@@ -94,7 +94,7 @@ for narrow in reader previews; do
 done
 run ctl m1 operator add reader --read-only --file /root/later.conf
 refused_for m2 'no narrow key is added while a machine lacks the feature'
-run ctl m1 deploy -f /root/plain.yaml --approved "$(printf '%064d' 0)"
+run ctl m1 deploy -f /root/plain.yaml --approved "$(printf '%048d' 0)"
 refused_for m2 'nor is an approved plan sent to a leased that might ignore the digest'
 like "$(ctl m1 doctor 2>&1)" 'namespace keyed needs feature test-feature, which machine m2 lacks' 'doctor reports a downgrade'
 if release_has secret-seal; then
