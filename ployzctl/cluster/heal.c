@@ -11,6 +11,7 @@ static const struct config_row rows[] = {
 	{ "unreachable-for", CONFIG_DURATION, offsetof(struct heal_options, unreachable_for), "1m",
 	  "DURATION", "how long a machine must have been unreachable", 0, 0 },
 	OPTION_DRY_RUN("show what would be replaced, and change nothing"),
+	OPTION_DEPLOY_WHY,
 	OPTION_WAIT,
 	CONFIG_END,
 };
@@ -316,6 +317,7 @@ int verb_heal(struct ployzctl *ctl, const struct command *command)
 		.limit_usec = options->unreachable_for,
 		.drain = { .ctl = ctl,
 			   .verb = "heal",
+			   .why = ctl->options.why,
 			   .command = xasprintf("ployzctl heal --unreachable-for %s", limit),
 			   .relocation = { .slot = -1, .heal = true } },
 	};
