@@ -34,8 +34,10 @@ void filling_clear(struct filling *filling);
  * replaced. `current` is the committed release, or NULL. */
 int restore_revision(struct ployzctl *ctl, const struct revision *revision,
 		     const struct release *current);
-/* Continues a service on its standbys; `machine` may be NULL. */
-int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, const char *machine);
+/* Continues a service on its standbys; `machine` and `accepted`, the value of --accept-loss, may
+ * be NULL. */
+int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, const char *machine,
+		    const char *accepted);
 extern const struct verb_options options_volume_restore;
 int verb_volume_restore(struct ployzctl *ctl, const struct command *command);
 

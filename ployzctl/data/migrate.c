@@ -4,6 +4,7 @@
 struct migrate_options {
 	char *to;
 	bool from_standby;
+	char *accept_loss;
 	uint64_t rate;
 };
 
@@ -12,6 +13,10 @@ static const struct config_row rows[] = {
 	  "machine to which the service moves", 0, 0 },
 	{ "from-standby", CONFIG_BOOL, offsetof(struct migrate_options, from_standby), NULL, NULL,
 	  "continue on the standbys of its volumes, because their machine is dead", 0, 0 },
+	{ "accept-loss", CONFIG_STRING, offsetof(struct migrate_options, accept_loss), NULL, "LOSS",
+	  "in place of the question, accept only this loss; any other value shows it, and exits "
+	  "with 5",
+	  0, 0 },
 	OPTION_YES(" before moving volumes"),
 	OPTION_DEPLOY_DRY_RUN,
 	{ "rate", CONFIG_SIZE, offsetof(struct migrate_options, rate), NULL, "R",
@@ -65,6 +70,9 @@ static int take_options(struct migration *migration)
 			"cannot migrate %s/%s: a standby serves the whole service, and "
 			"is on its machine already",
 			migration->ns, migration->relocation.service);
+	if (options->accept_loss && !options->from_standby)
+		return session_refuse(FAILURE_INVALID, "leave it out",
+				      "cannot use --accept-loss: only --from-standby loses data");
 	if (!options->to && !options->from_standby)
 		return session_refuse(FAILURE_INVALID, "specify one with --to MACHINE",
 				      "cannot migrate %s/%s: no machine was given", migration->ns,
@@ -140,7 +148,7 @@ int verb_migrate(struct ployzctl *ctl, const struct command *command)
 	if (options->from_standby)
 		return features_require(ctl, FEATURE_BRANCHES, "migrate --from-standby")
 			       ?: restore_standby(ctl, migration.ns, migration.relocation.service,
-						  options->to);
+						  options->to, options->accept_loss);
 	do
 		code = migrate(&migration);
 	while (waiting_repeats(ctl, &migration.waiting));

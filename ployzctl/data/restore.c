@@ -2,12 +2,19 @@
  * say what will be lost, and deploy with their data. */
 #include "ployzctl/data/data.h"
 
+#define LOSS_VALID_USEC (15 * 60 * 1000000ull) /* how long a loss that was shown may be accepted \
+						*/
+#define LOSS_DIGITS 8
+
 struct restore {
 	struct filling filling;
 	struct inventory inventory;
 	char *what;	    /* completes "cannot" */
 	char **losses;	    /* one line for each volume, and the warnings */
 	int64_t generation; /* of the snapshot that the operator has chosen; 0: none */
+	const char *accepted; /* the value of --accept-loss, or NULL */
+	struct strbuf copies; /* identifies the snapshots that are used */
+	uint64_t age_usec;    /* of the oldest */
 };
 
 static void restore_clear(struct restore *restore)
@@ -15,6 +22,7 @@ static void restore_clear(struct restore *restore)
 	filling_clear(&restore->filling);
 	inventory_clear(&restore->inventory);
 	strv_free(restore->losses);
+	strbuf_clear(&restore->copies);
 	free(restore->what);
 }
 
@@ -38,8 +46,14 @@ static void add(struct restore *restore, const struct inventory_item *snapshot, 
 	const struct inventory_item *record =
 		inventory_record(&restore->inventory, snapshot->volume);
 	const struct capture *capture = snapshot->copy->capture;
-	_cleanup_free_ char *age = age_of(capture->taken, time_now_usec());
+	const uint64_t now_usec = time_now_usec();
+	_cleanup_free_ char *age = age_of(capture->taken, now_usec);
+	uint64_t taken_usec = 0;
 
+	if (capture->taken && time_parse(capture->taken, &taken_usec) == 0 && taken_usec < now_usec)
+		restore->age_usec = MAX2(restore->age_usec, now_usec - taken_usec);
+	strbuf_printf(&restore->copies, "%s/%s %s %lld %s\n", snapshot->ns, snapshot->volume,
+		      snapshot->machine, (long long)snapshot->generation, capture->taken ?: "-");
 	filling_add(&restore->filling, snapshot, machine, restore->generation != 0);
 	if (inventory_descent(snapshot) != DESCENT_ANCESTOR)
 		strv_push(&restore->losses, xasprintf("warning: snapshot %s of volume %s/%s %s",
@@ -153,6 +167,51 @@ static void warn_of_silence(struct restore *restore)
 	}
 }
 
+/* Returns a duration that people can read and duration_parse() accepts, such as 2h5m. */
+static char *loss_age(uint64_t usec)
+{
+	const unsigned long long seconds = usec / 1000000, minutes = seconds / 60;
+
+	if (minutes < 2)
+		return xasprintf("%llus", seconds);
+	return minutes < 60 ? xasprintf("%llum", minutes)
+			    : xasprintf("%lluh%llum", minutes / 60, minutes % 60);
+}
+
+/* Returns `AGE:MARK`. The mark is a hash of the age and the copies, so that it fits no other. */
+static char *loss_text(const struct restore *restore, const char *age)
+{
+	_cleanup_free_ char *text = xasprintf("%s\n%s", age, restore->copies.text);
+	_cleanup_free_ char *hash = hash_hex(text, strlen(text));
+
+	return xasprintf("%s:%.*s", age, LOSS_DIGITS, hash);
+}
+
+/* The age grows between the command that shows it and the one that accepts it. */
+static bool is_accepted(const struct restore *restore)
+{
+	_cleanup_free_ char *age = xstrndup(restore->accepted, strcspn(restore->accepted, ":"));
+	_cleanup_free_ char *shown = loss_text(restore, age);
+	uint64_t shown_usec = 0;
+
+	return streq(shown, restore->accepted) && duration_parse(age, &shown_usec) == 0 &&
+	       restore->age_usec <= shown_usec + LOSS_VALID_USEC;
+}
+
+static int refuse_loss(const struct restore *restore)
+{
+	_cleanup_free_ char *age = loss_age(restore->age_usec), *loss = loss_text(restore, age);
+	_cleanup_free_ char *hint =
+		xasprintf("if the machine cannot return and these writes may be "
+			  "lost, repeat the command with --accept-loss %s",
+			  loss);
+
+	return session_refuse(FAILURE_STALE, hint,
+			      "cannot %s: it loses the writes of the last %s, and this loss was "
+			      "not accepted",
+			      restore->what, age);
+}
+
 static int finish(struct restore *restore, const char *question)
 {
 	const struct global_options *options = &restore->filling.task.ctl->options;
@@ -166,7 +225,10 @@ static int finish(struct restore *restore, const char *question)
 	}
 	for (char **line = restore->losses; line && *line; line++)
 		terminal_line(stderr, "%s", *line);
-	if (options->dry_run || !session_confirm(options->yes, question, restore->what, &code))
+	if (restore->accepted && !is_accepted(restore))
+		return refuse_loss(restore);
+	if (options->dry_run ||
+	    !session_confirm(options->yes || restore->accepted, question, restore->what, &code))
 		return code;
 	return deploy_task_submit(&restore->filling.task);
 }
@@ -441,9 +503,10 @@ static int add_standby(struct restore *restore, const char *ns, const char *serv
 	return check_descent(restore, item);
 }
 
-int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, const char *machine)
+int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, const char *machine,
+		    const char *accepted)
 {
-	_cleanup_(restore_clear) struct restore restore = { 0 };
+	_cleanup_(restore_clear) struct restore restore = { .accepted = accepted };
 	_cleanup_(strv_freep) char **volumes = NULL;
 	_cleanup_free_ char *show = xasprintf("run `ployzctl ns show %s`", ns);
 	const struct manifest *manifest;
