@@ -157,7 +157,7 @@ static bool is_uncommitted(const struct compose *c, const char *volume)
 
 /* A volume that the cluster has wins over what the path holds now, but one that a failed deploy has
  * left does not hide files that can be copied. */
-const char *binds_classify(const struct mounting *m, const char *path, const struct node *mount)
+static const char *classify(const struct mounting *m, const char *path, const struct node *mount)
 {
 	static const struct files_survey nothing = { 0 };
 	struct compose *c = m->compose;
@@ -191,6 +191,17 @@ const char *binds_classify(const struct mounting *m, const char *path, const str
 	}
 	explain_volume(c, mount, path, &survey);
 	return binds_declare(m, mount, label, compose_print(c, "./%s", shown));
+}
+
+const char *binds_classify(const struct mounting *m, const char *path, const struct node *mount)
+{
+	struct compose *c = m->compose;
+
+	if (compose_may_read(c, path))
+		return classify(m, path, mount);
+	compose_error(c, mount, "cannot mount %s: it " COMPOSE_CONFINED "; move it there",
+		      compose_relative(c, c->cwd, path));
+	return AS_NOTHING;
 }
 
 /* Under Compose, the mount of a directory also shows what is written to a mount below it. */

@@ -3,6 +3,7 @@
 #include "ployzctl/compose/compose.h"
 
 #include <ctype.h>
+#include <sys/stat.h>
 
 #include "lib/crypto/secret.h"
 
@@ -29,6 +30,8 @@ void compose_init(struct compose *c, const struct compose_options *options)
 					   node_new(c->origin, NODE_MAP),
 					   node_new(c->origin, NODE_MAP) };
 	c->cwd = c->directory = document_keep(c->document, get_current_dir_name() ?: xstrdup("/"));
+	if (options->confine)
+		c->cwd = c->directory = compose_path(c, c->cwd, options->confine);
 }
 
 void compose_clear(struct compose *c)
@@ -163,6 +166,28 @@ bool compose_is_full(struct compose *c, const struct node *at)
 	return true;
 }
 
+static bool is_below(const char *path, const char *top)
+{
+	return streq(top, "/") || (str_starts(path, top) && strchr("/", path[strlen(top)]));
+}
+
+/* A path that does not exist is judged by its directory, so the answer shows nothing about the
+ * files outside. A link that leads nowhere is refused for the same reason. */
+bool compose_may_read(const struct compose *c, const char *path)
+{
+	_cleanup_free_ char *top = NULL, *known = NULL, *end = NULL;
+	struct stat st;
+
+	if (!c->options->confine)
+		return true;
+	known = xstrdup(path);
+	for (char *slash = NULL; lstat(known, &st) < 0 && (slash = strrchr(known, '/'));)
+		*slash = '\0';
+	top = realpath(c->cwd, NULL);
+	end = realpath(known, NULL);
+	return top && end && is_below(end, top);
+}
+
 char *compose_read(struct compose *c, const struct node *at, const char *path, size_t *ret_size)
 {
 	const char *name = NULL;
@@ -171,6 +196,11 @@ char *compose_read(struct compose *c, const struct node *at, const char *path, s
 
 	if (compose_is_full(c, at))
 		return NULL;
+	if (!compose_may_read(c, path)) {
+		compose_error(c, at, "cannot read %s: it " COMPOSE_CONFINED "; move it there",
+			      compose_relative(c, c->cwd, path));
+		return NULL;
+	}
 	r = file_read(path, COMPOSE_FILE_MAX, &bytes, ret_size);
 	c->read_bytes += READ_MIN + (r == 0 ? *ret_size : r == -EFBIG ? COMPOSE_FILE_MAX : 0);
 	if (r == 0)
@@ -189,8 +219,7 @@ void compose_warn_outside(struct compose *c, const struct node *at, const char *
 {
 	_cleanup_free_ char *top = realpath(c->directory, NULL), *end = realpath(path, NULL);
 
-	if (!top || !end || streq(top, "/") ||
-	    (str_starts(end, top) && (!end[strlen(top)] || end[strlen(top)] == '/')))
+	if (!top || !end || is_below(end, top))
 		return;
 	compose_warn(
 		c, at,
@@ -248,9 +277,10 @@ const char *compose_enumerate(const struct compose *c, const struct node *map)
 const char *compose_path(const struct compose *c, const char *directory, const char *path)
 {
 	const bool at_home = streq(path, "~") || str_starts(path, "~/");
+	const char *home = c->options->confine ? COMPOSE_NO_HOME : getenv("HOME") ?: "/root";
 	char *whole = compose_print(c, "/%s/%s",
 				    *path == '/' ? ""
-				    : at_home	 ? getenv("HOME") ?: "/root"
+				    : at_home	 ? home
 						 : directory,
 				    path + at_home);
 	char *end = whole;

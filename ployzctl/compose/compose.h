@@ -19,12 +19,16 @@
 #define COMPOSE_NESTING_MAX 32		   /* of includes, of extends, and of variables */
 #define COMPOSE_ERRORS_MAX 100		   /* further errors are not reported */
 #define COMPOSE_OWN "x-ployz"
+#define COMPOSE_NO_HOME "/~" /* what `~` becomes with the option `confine` */
 
 struct compose_options {
 	char **files; /* NULL: search as Compose does */
 	char **env_files;
 	char **profiles;
 	char *ns;
+	/* If set, this is the current directory, no file outside it is read, and neither variables
+	 * of the environment nor `~` are expanded. */
+	char *confine;
 };
 
 /* The value of a secret to which the manifest refers. */
@@ -98,6 +102,9 @@ char **compose_lines(const struct map *messages);
 const struct service *compose_committed(const struct compose *c, const struct node *service);
 /* Returns true after reporting that the project is too large to continue. */
 bool compose_is_full(struct compose *c, const struct node *at);
+/* Whether the option `confine` permits an absolute path, after its links are resolved. */
+bool compose_may_read(const struct compose *c, const char *path);
+#define COMPOSE_CONFINED "is outside the directory that may be read"
 /* Reads a file that the node names. Returns bytes that the caller frees, or NULL after an error. */
 char *compose_read(struct compose *c, const struct node *at, const char *path, size_t *ret_size);
 

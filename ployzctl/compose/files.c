@@ -77,11 +77,15 @@ static void survey_entry(struct compose *c, const FTSENT *entry, struct files_su
 
 struct files_survey files_survey(struct compose *c, const char *path)
 {
-	_cleanup_(fts_closep) FTS *tree = open_tree(path);
+	_cleanup_(fts_closep) FTS *tree = NULL;
 	_cleanup_free_ char *size = NULL;
 	struct files_survey survey = { 0 };
 	size_t entries = 0;
 
+	if (!compose_may_read(c, path))
+		return (struct files_survey){ .size = "not read",
+					      .problem = "it " COMPOSE_CONFINED };
+	tree = open_tree(path);
 	for (const FTSENT *entry = NULL; entries < COUNTED_MAX && (entry = next_entry(tree, path));
 	     entries++)
 		if (entry->fts_info != FTS_D)

@@ -206,6 +206,10 @@ static void long_mounts(struct compose *c, const struct node *mounts, const char
 		if (!node_text(source) || !*source->text ||
 		    !streq(compose_text(mount, "type"), "bind"))
 			continue;
+		if (c->options->confine && *source->text == '~')
+			compose_error(c, source,
+				      "`~` is not expanded, because it depends on this host; write "
+				      "the whole path");
 		if (is_of_project(source))
 			compose_put(mount, "x-of-project", mount, "true");
 		make_absolute(c, source, directory);

@@ -23,11 +23,12 @@ struct chain {
 	int length;
 };
 
-static bool is_file(const char *path)
+/* A file that may not be read counts as present, so that it is refused instead of left out. */
+static bool is_file(const struct compose *c, const char *path)
 {
 	struct stat st;
 
-	return stat(path, &st) == 0 && !S_ISDIR(st.st_mode);
+	return !compose_may_read(c, path) || (stat(path, &st) == 0 && !S_ISDIR(st.st_mode));
 }
 
 static struct node *section(const struct node *root, const char *key)
@@ -186,7 +187,8 @@ static void read_files(const struct part *part, struct node *service, const char
 		if (!path)
 			compose_error(part->compose, file, "`%s` needs a path; write `%s: app.env`",
 				      list, list);
-		else if (node_boolean(node_get(file, "required")) != 0 || is_file(path))
+		else if (node_boolean(node_get(file, "required")) != 0 ||
+			 is_file(part->compose, path))
 			found = dotenv_read(part->compose, file, path,
 					    streq(compose_text(file, "format"), "raw"), &read);
 		if (path && !found && streq(key, "environment"))
@@ -231,7 +233,7 @@ static void read_variables(const struct part *part, const struct node *files)
 
 	NODE_EACH (file, files)
 		dotenv_read(c, file, file->text, false, &part->scope);
-	if (!node_item(files, 0) && is_file(path))
+	if (!node_item(files, 0) && is_file(c, path))
 		dotenv_read(c, c->origin, path, false, &part->scope);
 }
 
@@ -324,7 +326,7 @@ static const char *find_in(const struct compose *c, const char *directory, const
 		const char *path = compose_path(
 			c, directory, compose_print(c, "%s%s.%s", names[i][0], kind, names[i][1]));
 
-		if (is_file(path))
+		if (is_file(c, path))
 			return path;
 	}
 	return NULL;
@@ -340,7 +342,8 @@ static struct node *find_files(struct compose *c, const struct variables *scope)
 		files->count ? compose_path(c, files->items[0]->text, "..") : c->cwd;
 	const char *other = NULL;
 
-	while (!files->count && !find_in(c, directory, "") && !streq(directory, "/"))
+	while (!files->count && !c->options->confine && !find_in(c, directory, "") &&
+	       !streq(directory, "/"))
 		directory = compose_path(c, directory, "..");
 	other = find_in(c, directory, ".override");
 	if (files->count == 1 && other)

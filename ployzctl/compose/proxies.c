@@ -163,7 +163,7 @@ static bool may_restrict(struct compose *c, const struct node *mount, struct nod
 		return false;
 	if (!path || !streq(compose_text(mount, "type"), "bind"))
 		return false;
-	if (!compose_is(mount, "x-of-project"))
+	if (!compose_is(mount, "x-of-project") || !compose_may_read(c, path))
 		return true;
 	if (access(path, F_OK) < 0 && errno == ENOENT)
 		return false;

@@ -20,7 +20,9 @@ struct project_options {
 		OPTION("env-file", CONFIG_STRV, files.env_files, "FILE",                      \
 		       "read the variables of a Compose file from here instead of .env"),     \
 		OPTION("profile", CONFIG_STRV, files.profiles, "NAME",                        \
-		       "include the services of this Compose profile")
+		       "include the services of this Compose profile"),                       \
+		OPTION("confine", CONFIG_STRING, files.confine, "DIR",                        \
+		       "read only files below DIR, ignore the environment, and build nothing")
 
 static const struct config_row file_rows[] = { FILE_OPTIONS, CONFIG_END };
 static const struct short_option file_shorts[] = { { 'f', "file" }, { 0, NULL } };
@@ -70,7 +72,7 @@ static int read_project(struct project *project, const struct project_options *o
 	const int code = project_read(project, &options->files);
 
 	/* Each service then runs the image that its build would be tagged with. */
-	if (options->no_build || options->approved)
+	if (options->no_build || options->approved || options->files.confine)
 		project->compose.builds = NULL;
 	return code ?: values_choose(project);
 }
@@ -199,10 +201,12 @@ static int check_options(const struct project_options *options)
 		return session_refuse(FAILURE_INVALID, "copy it from the output of `ployzctl plan`",
 				      "cannot use --approved '%.80s': a digest has %d hex digits",
 				      digest, APPROVAL_LENGTH);
-	if (options->build && (digest || options->no_build))
+	if (options->build && (digest || options->no_build || options->files.confine))
 		return session_refuse(FAILURE_INVALID, "leave out --build",
 				      "cannot use --build: with %s, nothing is built",
-				      digest ? "--approved" : "--no-build");
+				      digest		  ? "--approved"
+				      : options->no_build ? "--no-build"
+							  : "--confine");
 	return 0;
 }
 

@@ -176,17 +176,36 @@ static void warn_of_variables(struct compose *c)
 		}
 }
 
+/* The errors about a file of another kind could show a secret that it contains. */
+static int check_confined(const struct compose *c, const char *file)
+{
+	static char *const endings[] = { ".yaml", ".yml", ".json", NULL };
+
+	if (!c->options->confine || streq(file, "-"))
+		return 0;
+	if (!compose_may_read(c, compose_path(c, c->cwd, file)))
+		return session_refuse(FAILURE_INVALID, "move it there",
+				      "cannot read manifest %s: it " COMPOSE_CONFINED, file);
+	if (!strv_contains(endings, strrchr(file, '.') ?: ""))
+		return session_refuse(FAILURE_INVALID, "name a manifest or a Compose file",
+				      "cannot read manifest %s: its name does not end in .yaml, "
+				      ".yml or .json",
+				      file);
+	return 0;
+}
+
 /* Reads the first file. Sets compose.manifest if it is a manifest. */
 static int read_first(struct compose *c, const char *file)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const bool standard = streq(file, "-");
 	const char *name = standard ? "stdin" : file;
+	const char *path = c->options->confine ? compose_path(c, c->cwd, file) : file;
 	_cleanup_free_ char *text = NULL;
 	struct node *root = NULL;
 	size_t size = 0;
 	const int r = standard ? fd_read(STDIN_FILENO, COMPOSE_FILE_MAX, &text, &size)
-			       : file_read(file, COMPOSE_FILE_MAX, &text, &size);
+			       : file_read(path, COMPOSE_FILE_MAX, &text, &size);
 
 	if (r == -EFBIG)
 		return session_refuse(FAILURE_TOO_LARGE,
@@ -203,6 +222,12 @@ static int read_first(struct compose *c, const char *file)
 		return 0;
 	}
 	if (is_compose(name, root)) {
+		if (standard && c->options->confine)
+			return session_refuse(
+				FAILURE_INVALID,
+				"begin a manifest with `namespace: NAME`, or name a Compose file",
+				"cannot use the text as a Compose file: it could show the values "
+				"of the directory's variables");
 		load_provide(c, file, root);
 		return 0;
 	}
@@ -263,11 +288,11 @@ int project_read(struct project *project, const struct compose_options *options)
 	c->get_committed = project->offline ? NULL : get_committed;
 	c->userdata = project;
 	if (!code && options->files)
-		code = read_first(c, options->files[0]);
+		code = check_confined(c, options->files[0]) ?: read_first(c, options->files[0]);
 	if (code)
 		return code;
 	if (!c->manifest && !c->errors.count)
-		load_project(c, environ);
+		load_project(c, options->confine ? (char *[]){ NULL } : environ);
 	if (c->project)
 		translate_project(c);
 	project->manifest = translate_finish(c);
