@@ -39,6 +39,8 @@
 #   make check-unattended  run schedules, jobs, alerts and heal on three machines under faults
 #   make check-offsite   back up both examples over SFTP and S3, destroy their machines, and restore them on new ones;
 #                        inject faults into every step of a backup and a restore
+#   make check-agents    test narrow keys, approved plans, describe, route trace and the JSON Schemas, and call every tool
+#                        of ployzctl mcp with the official SDK and the Inspector
 #   make check-compose   deploy Compose projects on real engines, and compare their behaviour with that under Compose;
 #                        with CORPUS=DIR, compare the reader with Compose on the projects in DIR instead
 #   make check-release   build the commits in tests/release/commits, and check that their commands still work and that
@@ -122,7 +124,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
 	check-hosts check-https check-https-short check-daily check-compose check-blog check-histories check-unattended \
-	check-offsite bench-all dist check-install check-arm64
+	check-offsite check-agents bench-all dist check-install check-arm64
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -414,6 +416,14 @@ check-offsite: lab-deb
 	@examples/feeds/image --tar >/dev/null && examples/blog/image --tar >/dev/null
 	@BUILD=$(BUILD) COUNT=offsite tests/crash $(wildcard tests/offsite/*.t)
 
+# Runs the tests for operators that are programs, then prints the totals.
+check-agents:
+	@tests/setup/packages -l $(LOG) build run check daily
+	@tests/setup/conda $(BUILD)/node nodejs=22
+	@PATH=$(abspath $(BUILD))/node/bin:$$PATH tests/setup/npm tests/agents $(BUILD)/clients
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+	@BUILD=$(BUILD) tests/agents/run
+
 check-compose:
 	@tests/setup/packages -l $(LOG) build run check daily compose
 	@tests/setup/compose $(BUILD)/compose
@@ -523,6 +533,7 @@ install-client: $(BUILD)/bin/ployzctl
 	install -D -m 755 $< $(DESTDIR)$(PREFIX)/bin/ployzctl
 	install -D -m 644 man/ployzctl.1 $(DESTDIR)$(PREFIX)/share/man/man1/ployzctl.1
 	install -D -m 644 man/ployz-manifest.5 $(DESTDIR)$(PREFIX)/share/man/man5/ployz-manifest.5
+	install -D -m 644 ployzctl/mcp/SKILL.md $(DESTDIR)$(PREFIX)/share/ployz/skills/ployz/SKILL.md
 	install -D -m 644 ployzctl/completion/ployzctl.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/ployzctl
 	install -D -m 644 ployzctl/completion/_ployzctl \
 		$(DESTDIR)$(PREFIX)/share/zsh/$(if $(filter /usr,$(PREFIX)),vendor-completions,site-functions)/_ployzctl

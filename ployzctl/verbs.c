@@ -9,6 +9,7 @@
 #include "ployzctl/gateway/gateway.h"
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/inspect/trace.h"
+#include "ployzctl/mcp/mcp.h"
 #include "ployzctl/monitor/monitor.h"
 #include "ployzctl/ployzctl.h"
 #include "ployzctl/offsite/restore.h"
@@ -248,7 +249,7 @@ const struct verb verbs[] = {
 	{ "rebalance", "[NS] [--dry-run]", "Spread slots again after a machine returns or joins",
 	  verb_rebalance, 0, 1, namespace_argument, &options_rebalance, VERB_WRITES,
 	  VERB_NEEDS(FEATURE_VOLUMES), VERBS_MACHINES, "shop --dry-run" },
-	{ "heal", "[--unreachable-for DURATION] [--dry-run]",
+	{ "heal", "[--unreachable-for DURATION] [--dry-run] [--why TEXT]",
 	  "Replace the replicas of unreachable machines", verb_heal, 0, 0, NULL, &options_heal,
 	  VERB_WRITES, 0, VERBS_MACHINES, "--unreachable-for 5m" },
 	{ "region ls", "", "List regions and their roles", verb_region_ls, 0, 0, NULL, NULL,
@@ -293,6 +294,9 @@ const struct verb verbs[] = {
 	  NULL, &options_yes, VERB_CHANGES, VERB_LOCAL, VERBS_ACCESS, "prod" },
 	{ "context serve", "[ARGUMENT]...", "Answer a workstation over ssh", verb_context_serve, 0,
 	  0, NULL, NULL, VERB_CHANGES, VERB_LOCAL | VERB_HIDDEN, VERBS_ACCESS, NULL },
+	{ "mcp", "[--allow-changes] [--directory DIR] [--timeout DURATION]",
+	  "Serve tools to an agent over the Model Context Protocol", verb_mcp, 0, 0, NULL,
+	  &options_mcp, VERB_CHANGES, VERB_LOG, VERBS_ACCESS, "--allow-changes --directory ~/shop" },
 	{ "operator add",
 	  "NAME [--namespaces LIST] [--read-only] [--branch-from LIST] [--system] [--cluster] "
 	  "[--key KEY] [--file FILE]",

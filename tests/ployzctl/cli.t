@@ -173,6 +173,7 @@ before=$(written)
 while read -r verb; do
 	case $verb in
 	dev) ends 2 'not a known option' --machine nosuch dev --help ;;
+	mcp) ;; # it passes the option to the verbs of its tools
 	context\ * | dev\ * | init | uninit | join | help | version | convert | 'backup key' | 'backup show')
 		ends 2 'on machine nosuch: the verb acts only on this host' --machine nosuch $verb too many words for it ;;
 	*)
