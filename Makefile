@@ -17,7 +17,7 @@
 #                        a deploy on one machine and a deploy over three
 #   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers, check-real,
 #                        check-volumes-short, check-hosts, check-https-short, check-daily, check-unattended,
-#                        check-offsite, check-compose, check-blog, check-install and check-release
+#                        check-offsite, check-compose, check-blog, check-install, check-agents and check-release
 #   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
@@ -273,7 +273,7 @@ check-all:
 	@$(MAKE) --no-print-directory --keep-going -j1 PARALLEL=-j$(shell nproc) RUNS=100000 \
 		check-suite check-rollouts check-system check-sanitizers check-real check-volumes-short check-hosts \
 		check-https-short check-daily check-unattended check-offsite check-compose check-blog check-install \
-		check-release
+		check-agents check-release
 
 check-suite: setup-check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
@@ -418,10 +418,11 @@ check-offsite: lab-deb
 
 # Runs the tests for operators that are programs, then prints the totals.
 check-agents:
-	@tests/setup/packages -l $(LOG) build run check daily
+	@tests/setup/packages -l $(LOG) build run check agents daily example
 	@tests/setup/conda $(BUILD)/node nodejs=22
 	@PATH=$(abspath $(BUILD))/node/bin:$$PATH tests/setup/npm tests/agents $(BUILD)/clients
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+	@examples/feeds/image --tar >/dev/null
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools $(addprefix $(BUILD)/tests/libployz/,manifest manifest-hints)
 	@BUILD=$(BUILD) tests/agents/run
 
 check-compose:

@@ -1,9 +1,8 @@
 /* ployzctl is the command-line client of a cluster. The files at the top are its lowest layer: the
  * session, the arguments, the tables, and the reads that many verbs share. It may use lib/.
  *
- * The verbs are in folders by task, lowest first: access/, gateway/, deploy/, volume/, data/,
- * daily/, compose/, project/, cluster/, inspect/, monitor/, unattended/, offsite/, dev/, setup/
- * and completion/. Only ployzctl.c and verbs.c stand above the folders. */
+ * The verbs are in folders by task, which HACKING.md lists in their order. Only ployzctl.c and
+ * verbs.c stand above the folders. */
 #ifndef PLOYZ_PLOYZCTL_H
 #define PLOYZ_PLOYZCTL_H
 

@@ -164,6 +164,7 @@ const struct output outputs[] = {
 	{ "doctor", { &problem_output } },
 	{ "events", { &event_output } },
 	{ "metrics", NO_JSON },
+	{ "mcp", NO_JSON },
 
 	{ "ns ls", { &head_output } },
 	{ "ns show", { &head_output } },

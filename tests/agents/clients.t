@@ -94,7 +94,7 @@ has_ended() { # has_ended DEPLOY
 deploys() {
 	db_machines=m2
 	manifest one >"$work/project/$client.yaml"
-	gives plan "{\"file\": \"$client.yaml\"}" '^ok .*exit code 1 \(there are changes\).* digest [0-9a-f]{64}' 'reads a file'
+	gives plan "{\"file\": \"$client.yaml\"}" '^ok .*exit code 1 \(there are changes\).* digest [0-9a-f]{48}' 'reads a file'
 	first=$(digest)
 	gives deploy "{\"file\": \"$client.yaml\", \"digest\": \"$first\", \"why\": \"first\"}" '^ok .*committed revision 1' \
 		'runs the plan'
@@ -102,7 +102,7 @@ deploys() {
 
 	db_machines='m2, m3'
 	source=$(manifest two | jq -Rs .)
-	gives plan "{\"manifest\": $source}" '^ok .* digest [0-9a-f]{64}' 'reads a text'
+	gives plan "{\"manifest\": $source}" '^ok .* digest [0-9a-f]{48}' 'reads a text'
 	second=$(digest)
 	gives deploy "{\"manifest\": $source, \"digest\": \"$first\", \"why\": \"stale\"}" '^error .*exit code 5 ' \
 		'refuses the digest of another plan'
