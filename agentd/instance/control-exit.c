@@ -244,8 +244,8 @@ bool control_died(struct control *control, int64_t exit_code)
 	if (never_ready || !will_restart)
 		return control_verdict(control, will_restart ? EVENT_DIED : EVENT_ENDED, reason);
 	arm_restart(control);
-	/* The state stays the same, but how the process was started no longer explains it. */
-	if (fact->state == INSTANCE_UNREADY && streq(fact->reason, STARTED_OUTSIDE))
+	/* The state stays the same, but the earlier reason no longer explains it. */
+	if (fact->state == INSTANCE_UNREADY && !streq(fact->reason, reason))
 		facts_state(control->agentd->facts, fact, INSTANCE_UNREADY, reason, NULL);
 	return control_event(control, EVENT_DIED, reason);
 }

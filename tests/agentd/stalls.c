@@ -310,6 +310,19 @@ static void cause_of_its_own_exit(void)
 	world_end();
 }
 
+static void exit_while_unready(void)
+{
+	start_committed();
+	engine_die(WEB, 0);
+	settle();
+	engine_restart(WEB);
+	settle();
+	kill_process(OOM_EVENT_BEFORE);
+	is_field("reason", OOM "; restart pending",
+		 "an unready instance has its last exit's cause");
+	world_end();
+}
+
 static void repeated_exits(void)
 {
 	start_committed();
@@ -356,6 +369,7 @@ int main(void)
 	oom_of_candidate();
 	oom_of_committed();
 	cause_of_its_own_exit();
+	exit_while_unready();
 	repeated_exits();
 	oom_of_command();
 	return surroundings_done();
