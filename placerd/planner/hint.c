@@ -20,14 +20,34 @@ static char *hint_away(const struct host *host)
 	return xasprintf("start machine %s, or " NEXT_STATUS, id);
 }
 
+/* Returns a machine that the service's `placement` allows, but that is not active; or NULL. */
+static const struct member *allowed_inactive(const struct placing *placing)
+{
+	for (size_t i = 0; i < placing->planning->n_hosts; i++) {
+		const struct host *host = &placing->planning->hosts[i];
+
+		if (!host->view->record_error &&
+		    !filter_placement_key(&placing->service->placement, host->view->member) &&
+		    filter_host(placing, host, true, NULL) == FILTER_LIFE_CYCLE)
+			return host->view->member;
+	}
+	return NULL;
+}
+
 static char *hint_placement(const struct placing *placing, const struct host *host)
 {
 	const char *name = placing->service->name, *id = host->view->member->id;
+	const struct member *inactive = allowed_inactive(placing);
 
 	if (placing->planning->input->relocation || placing->with_volumes)
 		return xasprintf("first deploy service %s with a `placement` that also allows "
 				 "machine %s",
 				 name, id);
+	if (inactive)
+		return xasprintf(
+			"change `placement` of service %s so that it allows a machine such "
+			"as %s, or run `ployzctl machine activate %s`",
+			name, id, inactive->id);
 	return xasprintf("change `placement` of service %s so that it allows a machine such as %s",
 			 name, id);
 }

@@ -23,7 +23,9 @@
 #define PINNED                                                                                \
 	"no machine is eligible (m1: its name is m1, but the service requires m2; m2: it is " \
 	"draining)"
-#define UNPIN "change `placement` of service web so that it allows a machine such as m1"
+#define UNPIN                                                                               \
+	"change `placement` of service web so that it allows a machine such as m1, or run " \
+	"`ployzctl machine activate m2`"
 #define MISPLACED                                                                                \
 	"refused: cannot place slot 0 of service db: m1: volume data is on machine m2; m2: its " \
 	"name is m2, but the service requires m1 => "
