@@ -37,6 +37,7 @@
 #                        check-https-short leaves out the 1,000 certificates
 #   make check-daily     test exec, run, cp, port-forward, restart and scale on both engines, and under faults
 #   make check-unattended  run schedules, jobs, alerts and heal on three machines under faults
+#   make check-incidents  break three machines in 12 ways, and repair each through ployzctl mcp; NAMES= selects some
 #   make check-offsite   back up both examples over SFTP and S3, destroy their machines, and restore them on new ones;
 #                        inject faults into every step of a backup and a restore
 #   make check-agents    test narrow keys, approved plans, describe, route trace and the JSON Schemas, and call every tool
@@ -124,7 +125,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
 	check-hosts check-https check-https-short check-daily check-compose check-blog check-histories check-unattended \
-	check-offsite check-agents bench-all dist check-install check-arm64
+	check-offsite check-agents check-incidents bench-all dist check-install check-arm64
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -408,6 +409,11 @@ check-unattended:
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run $(wildcard tests/unattended/*.t)
 	@BUILD=$(BUILD) tests/unattended/run
+
+check-incidents:
+	@tests/setup/packages -l $(LOG) build run check daily
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+	@BUILD=$(BUILD) tests/incidents/run
 
 # Tests off-site backups, then prints the totals.
 check-offsite: lab-deb
