@@ -9,6 +9,7 @@
 #                        KEY= signs it with that key of gpg; ARCHITECTURES="amd64 arm64"
 #   make demo            install the dependencies, build, and run three machines, of which one is removed and one loses
 #                        power; KEEP=1 leaves the cluster running, and make demo-end stops it
+#   make screenshots     take the pictures in docs/images again
 #   make lint            run the static checks of tests/lint; CHECKS= and FILES= select some
 #   make lint-new        run them on the files that tests/new-files lists
 #   make format          rewrite the C sources, or FILES, with clang-format
@@ -17,7 +18,8 @@
 #                        a deploy on one machine and a deploy over three
 #   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers, check-real,
 #                        check-volumes-short, check-hosts, check-https-short, check-daily, check-unattended,
-#                        check-offsite, check-compose, check-blog, check-install, check-agents and check-release
+#                        check-offsite, check-compose, check-blog, check-install, check-agents, check-ui and
+#                        check-release
 #   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
@@ -42,6 +44,7 @@
 #                        inject faults into every step of a backup and a restore
 #   make check-agents    test narrow keys, approved plans, describe, route trace and the JSON Schemas, and call every tool
 #                        of ployzctl mcp with the official SDK and the Inspector
+#   make check-ui        drive the page of ployzctl ui in Chromium against three machines; SHOTS=DIR keeps pictures
 #   make check-compose   deploy Compose projects on real engines, and compare their behaviour with that under Compose;
 #                        with CORPUS=DIR, compare the reader with Compose on the projects in DIR instead
 #   make check-release   build the commits in tests/release/commits, and check that their commands still work and that
@@ -125,7 +128,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
 	check-hosts check-https check-https-short check-daily check-compose check-blog check-histories check-unattended \
-	check-offsite check-agents check-incidents bench-all dist check-install check-arm64
+	check-offsite check-agents check-incidents check-ui screenshots setup-browser bench-all dist check-install check-arm64
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -144,7 +147,8 @@ $(BUILD)/%.o: %.c
 # The changelog changes with VERSION.
 $(patsubst %.c,$(BUILD)/%.o,$(shell grep -rlsF --include='*.c' PLOYZ_VERSION lib tests $(PROGRAMS))): debian/changelog
 
-# The assembler includes the script, so the compiler does not list it as a dependency.
+# The assembler includes these files, so the compiler does not list them as dependencies.
+$(BUILD)/ployzctl/ui/assets.o: $(wildcard ployzctl/ui/page/*)
 $(BUILD)/ployzctl/setup/remote.o: ployzctl/setup/remote.sh
 
 $(BUILD)/libployz.a: $(LIB_OBJECTS)
@@ -274,7 +278,7 @@ check-all:
 	@$(MAKE) --no-print-directory --keep-going -j1 PARALLEL=-j$(shell nproc) RUNS=100000 \
 		check-suite check-rollouts check-system check-sanitizers check-real check-volumes-short check-hosts \
 		check-https-short check-daily check-unattended check-offsite check-compose check-blog check-install \
-		check-agents check-release
+		check-agents check-ui check-release
 
 check-suite: setup-check
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
@@ -430,6 +434,19 @@ check-agents:
 	@examples/feeds/image --tar >/dev/null
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools $(addprefix $(BUILD)/tests/libployz/,manifest manifest-hints)
 	@BUILD=$(BUILD) tests/agents/run
+
+setup-browser:
+	@tests/setup/packages -l $(LOG) build run check browser example
+	@tests/setup/conda $(BUILD)/node nodejs=22
+	@PATH=$(abspath $(BUILD))/node/bin:$$PATH tests/setup/npm tests/ui $(BUILD)/browser
+	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+
+check-ui: setup-browser
+	@BUILD=$(BUILD) tests/ui/run
+
+screenshots: setup-browser
+	@examples/feeds/image --tar >/dev/null
+	@BUILD=$(BUILD) tests/contain 900 tests/ui/screenshots
 
 check-compose:
 	@tests/setup/packages -l $(LOG) build run check daily compose

@@ -129,9 +129,11 @@ int await_keyring(struct ployzctl *ctl, enum keyring_part part, struct keyring *
 
 struct http_call {
 	struct http_options options; /* without callbacks */
-	/* As in struct http_answer; the body is dropped. The caller frees `text`. */
+	bool wants_json;
+	/* As in struct http_answer. The caller frees `text` and `json`. */
 	int error, status;
 	char *text;
+	json_t *json; /* with `wants_json`: the body, or NULL if it is not JSON */
 };
 /* Sends the requests at the same time, and waits for all. Each has its own result. */
 int await_http(struct ployzctl *ctl, struct http_call *calls, size_t count);

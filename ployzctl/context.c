@@ -189,3 +189,25 @@ int context_save(const char *name, const struct context *context, struct failure
 		       ?: write_result(file_write_atomic(path, text, strlen(text), 0600), path,
 				       failure);
 }
+
+int context_pin(const struct global_options *options, char ***argv)
+{
+	const struct pair given[] = { { "context", options->context },
+				      { "dir", options->dir },
+				      { "bus", options->bus },
+				      { "machine", options->machine } };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *current = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(given); i++)
+		if (given[i].value)
+			strv_push(argv, xasprintf("--%s=%s", given[i].key, given[i].value));
+	if (options->context || options->dir || options->bus || *(getenv("PLOYZ_CONTEXT") ?: "") ||
+	    *(getenv("PLOYZ_DIR") ?: ""))
+		return 0;
+	if (context_current(&current, &failure) < 0)
+		return session_report(&failure);
+	if (current || !context_exists(CONTEXT_DEFAULT))
+		strv_push(argv, xasprintf("--context=%s", current ?: CONTEXT_DEFAULT));
+	return 0;
+}

@@ -40,6 +40,14 @@ char *programs_client_directory(void)
 	return str_starts(slash + 1, "ld-linux") ? xstrdup(dirname(self)) : steal(self);
 }
 
+char *programs_client(void)
+{
+	_cleanup_free_ char *self = programs_self(), *directory = programs_client_directory();
+
+	return str_starts(basename(self), "ld-linux") ? xasprintf("%s/ployzctl", directory)
+						      : xstrdup("/proc/self/exe");
+}
+
 int programs_check_daemons(struct failure *failure)
 {
 	_cleanup_free_ char *directory = programs_directory();

@@ -17,6 +17,7 @@
 #include "ployzctl/project/project.h"
 #include "ployzctl/schema/schema.h"
 #include "ployzctl/setup/setup.h"
+#include "ployzctl/ui/ui.h"
 #include "ployzctl/unattended/unattended.h"
 #include "ployzctl/volume/volume.h"
 
@@ -28,6 +29,8 @@ const struct verb verbs[] = {
 	  NULL, &options_status, VERB_READS, 0, VERBS_DAILY, "-v" },
 	{ "describe", "[NS]", "Summarise the cluster for one reading, in at most 16 KB",
 	  verb_describe, 0, 1, namespace_argument, NULL, VERB_READS, 0, VERBS_DAILY, "shop" },
+	{ "ui", "[--port PORT]", "Serve a read-only page that shows the cluster", verb_ui, 0, 0,
+	  NULL, &options_ui, VERB_READS, 0, VERBS_DAILY, "--port 9743" },
 	{ "ps", "[NS]", "List the instances of all machines", verb_ps, 0, 1, namespace_argument,
 	  NULL, VERB_READS, 0, VERBS_DAILY, "shop" },
 	{ "top", "[NS] [--once]", "Show the CPU, memory and network use of instances and machines",
@@ -135,7 +138,7 @@ const struct verb verbs[] = {
 	  1, namespace_argument, NULL, VERB_READS, 0, VERBS_IMAGES, "shop" },
 	{ "image ls", "", "List the images of all machines", verb_image_ls, 0, 0, NULL, NULL,
 	  VERB_READS, VERB_NEEDS(FEATURE_DAILY), VERBS_IMAGES, "" },
-	{ "image prune", "[--keep N] [--dry-run] [--yes]", "Delete images that no rollback needs",
+	{ "image prune", "[--keep N] [--dry-run] [--yes]", "Delete images that no recent revision uses",
 	  verb_image_prune, 0, 0, NULL, &options_image_prune, VERB_CHANGES,
 	  VERB_NEEDS(FEATURE_DAILY), VERBS_IMAGES, "--keep 5 --dry-run" },
 	{ "image push", "IMAGE [--to MACHINE]...",
@@ -296,7 +299,8 @@ const struct verb verbs[] = {
 	  0, NULL, NULL, VERB_CHANGES, VERB_LOCAL | VERB_HIDDEN, VERBS_ACCESS, NULL },
 	{ "mcp", "[--allow-changes] [--directory DIR] [--timeout DURATION]",
 	  "Serve tools to an agent over the Model Context Protocol", verb_mcp, 0, 0, NULL,
-	  &options_mcp, VERB_CHANGES, VERB_LOG, VERBS_ACCESS, "--allow-changes --directory ~/shop" },
+	  &options_mcp, VERB_CHANGES, VERB_LOG, VERBS_ACCESS,
+	  "--allow-changes --directory ~/shop" },
 	{ "operator add",
 	  "NAME [--namespaces LIST] [--read-only] [--branch-from LIST] [--system] [--cluster] "
 	  "[--key KEY] [--file FILE]",

@@ -214,6 +214,7 @@ static enum phase_result take_start(struct rollout *r, struct candidate *c)
 		free(c->address);
 		c->address = xstrdup(instance->address);
 		c->facts = answer->sequence;
+		c->ready_usec = c->ready_usec ?: r->now_usec;
 		c->state = CANDIDATE_READY;
 		return PHASE_DONE;
 	case INSTANCE_PULLING:

@@ -147,6 +147,11 @@ size_t head_size(struct rollout *rollout, size_t *ret_limit);
  * effects of the plan, because the holder may exit before it stores another record. */
 void effects_update(struct rollout *rollout, enum deploy_phase phase);
 
+/* --- starts.c (pure) */
+
+/* Lists the candidates in the record. */
+void starts_update(struct rollout *rollout);
+
 /* --- volumes.c */
 enum volume_use {
 	VOLUME_UNUSED,	  /* no slot of the plan mounts the volume on this machine */

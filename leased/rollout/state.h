@@ -270,6 +270,7 @@ struct candidate {
 	bool started;	     /* a start request was sent, so the instance may exist */
 	int64_t facts;	     /* sequence of the candidate's `ready` fact */
 	uint64_t start_usec; /* when the start was requested (boot-time clock) */
+	uint64_t ready_usec; /* when it was first found ready; 0: never */
 	uint64_t old_usec;   /* when the drain or stop of the old instance was first requested */
 	bool old_stopped;    /* a command to drain or stop the old instance may have been sent */
 	bool awaited;	     /* another candidate waits until the old instance has stopped */

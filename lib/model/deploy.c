@@ -101,6 +101,22 @@ static const struct codec_schema effect_schema = {
 	.fields = effect_fields,
 };
 
+#define ELAPSED(member, text)                                                       \
+	FIELD(struct slot_start, member, CODEC_INT, .flags = CODEC_OMIT, .min = -1, \
+	      .max = INT64_MAX, .initial = -1, .note = (text))
+static const struct codec_field slot_start_fields[] = {
+	FIELD(struct slot_start, service, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct slot_start, slot, CODEC_INT),
+	FIELD(struct slot_start, machine, CODEC_STRING),
+	FIELD(struct slot_start, placed, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "this deploy has chosen the machine"),
+	FIELD(struct slot_start, why, CODEC_STRING, .note = "the reason in the plan"),
+	ELAPSED(started_ms, "since the deploy began; absent: not started"),
+	ELAPSED(ready_ms, "since the deploy began; absent: not ready"),
+	FIELD_END,
+};
+const struct codec_schema slot_start_schema = SCHEMA(slot_start);
+
 void deploy_clear_effects(struct deploy *record)
 {
 	for (size_t i = 0; i < record->n_effects; i++)
@@ -169,6 +185,8 @@ static const struct codec_field deploy_fields[] = {
 	FIELD(struct deploy, effects_known, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the list of effects is complete"),
 	FIELD_LIST(struct deploy, phases, n_phases, CODEC_LIST, &phase_change_schema),
+	FIELD_LIST(struct deploy, starts, n_starts, CODEC_LIST, &slot_start_schema,
+		   .note = "the first 200 new instances"),
 	FIELD(struct deploy, failure, CODEC_POINTER, .schema = &error_schema),
 	FIELD(struct deploy, at, CODEC_STRING),
 	FIELD_END,

@@ -74,6 +74,18 @@ struct effect {
 	char *snapshot;
 };
 
+/* A new instance of a deploy. Its times count from the deploy's beginning; -1: not reached. */
+struct slot_start {
+	char *service;
+	int64_t slot;
+	char *machine;
+	bool placed; /* the deploy has chosen the machine, so `why` is also the reason for that */
+	char *why;
+	int64_t started_ms, ready_ms;
+};
+DEFINE_MODEL(slot_start);
+#define DEPLOY_STARTS_MAX 200 /* a record has only the first ones */
+
 /* ployz.v1.status.deploy.<ns>.<deploy> */
 struct deploy {
 	char *deploy;
@@ -102,6 +114,8 @@ struct deploy {
 	bool effects_known; /* the deploy had no effect that `effects` does not list */
 	struct phase_change *phases;
 	size_t n_phases;
+	struct slot_start *starts;
+	size_t n_starts;
 	struct error *failure;
 	char *at; /* when this record was written */
 };

@@ -334,6 +334,11 @@ int verb_deploy_show(struct ployzctl *ctl, const struct command *command);
 
 /* --- diff.c */
 
+/* Reads and compares two revisions. The caller clears both results in every case. Returns like
+ * await_answer(). */
+int revisions_diff(struct ployzctl *ctl, const char *ns, const int64_t wanted[2],
+		   struct revisions *ret_revisions, struct differences *ret,
+		   struct failure *failure);
 int verb_diff(struct ployzctl *ctl, const struct command *command);
 
 /* --- ns-gather.c: the int functions return like await_answer(), and the caller clears `ret` in

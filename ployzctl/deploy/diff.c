@@ -24,16 +24,25 @@ static void print_text(const char *ns, const struct revision *revisions,
 
 /* A revision that never had a manifest is treated as empty. A revision whose manifest was dropped
  * from the store cannot be compared. */
-static int check_kept(const char *ns, const struct revision *revision)
+int revisions_diff(struct ployzctl *ctl, const char *ns, const int64_t wanted[2],
+		   struct revisions *ret_revisions, struct differences *ret,
+		   struct failure *failure)
 {
 	_cleanup_free_ char *hint = xasprintf("run `ployzctl ns history %s`", ns);
+	const struct revision *both = ret_revisions->items;
+	const int r = revisions_read(ctl, ns, wanted, 2, ret_revisions, failure);
 
-	if (revision->content || !revision->release)
-		return 0;
-	return session_refuse(
-		FAILURE_NOT_FOUND, hint,
-		"cannot compare revision %lld of namespace %s: its manifest is no longer kept",
-		(long long)revision->number, ns);
+	if (r < 0)
+		return r;
+	for (size_t i = 0; i < 2; i++)
+		if (!both[i].content && both[i].release)
+			return failure_set(
+				failure, FAILURE_NOT_FOUND, hint,
+				"cannot compare revision %lld of namespace %s: its manifest is "
+				"no longer kept",
+				(long long)both[i].number, ns);
+	release_diff(both[0].content, both[1].content, ret);
+	return 0;
 }
 
 int verb_diff(struct ployzctl *ctl, const struct command *command)
@@ -51,12 +60,8 @@ int verb_diff(struct ployzctl *ctl, const struct command *command)
 		code = session_open(ctl);
 	if (code)
 		return code;
-	if (revisions_read(ctl, ns, wanted, 2, &revisions, &failure) < 0)
+	if (revisions_diff(ctl, ns, wanted, &revisions, &differences, &failure) < 0)
 		return await_report(ctl, &failure);
-	code = check_kept(ns, &revisions.items[0]) ?: check_kept(ns, &revisions.items[1]);
-	if (code)
-		return code;
-	release_diff(revisions.items[0].content, revisions.items[1].content, &differences);
 	if (ctl->options.json)
 		print_json(ns, &differences);
 	else

@@ -64,22 +64,12 @@ static int memory_file(const char *text, int *ret)
 	return r == 0 && lseek(*ret, 0, SEEK_SET) < 0 ? -errno : r;
 }
 
-/* /proc/self/exe is this version also after an upgrade has replaced the file. In the client's
- * archive it is the loader, which a script starts. */
-static char *program_path(void)
-{
-	_cleanup_free_ char *self = programs_self(), *directory = programs_client_directory();
-
-	return str_starts(basename(self), "ld-linux") ? xasprintf("%s/ployzctl", directory)
-						      : xstrdup("/proc/self/exe");
-}
-
 /* The child has no terminal, so ssh cannot ask for a password. */
 static int spawn(struct call *call, const struct invocation *invocation, char *const *cluster)
 {
 	_cleanup_(strv_freep) char **argv = command_line(invocation, cluster);
 	_cleanup_(strv_freep) char **variables = environment();
-	_cleanup_free_ char *path = program_path();
+	_cleanup_free_ char *path = programs_client();
 	_cleanup_close_ int in = -1;
 	const int r = memory_file(invocation->input ?: "", &in) ?: memory_file("", &call->out) ?: memory_file("", &call->err);
 	const struct program_options options = {

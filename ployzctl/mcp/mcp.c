@@ -192,32 +192,6 @@ static int serve(struct server *server)
 
 /* --- the start */
 
-/* A later `context use` must not give the server another cluster or other rights. Returns 0, or an
- * exit code after printing an error. */
-static int choose_cluster(const struct global_options *options, char ***ret)
-{
-	const struct {
-		const char *key, *value;
-	} given[] = { { "context", options->context },
-		      { "dir", options->dir },
-		      { "bus", options->bus },
-		      { "machine", options->machine } };
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_free_ char *current = NULL;
-
-	for (size_t i = 0; i < ARRAY_SIZE(given); i++)
-		if (given[i].value)
-			strv_push(ret, xasprintf("--%s=%s", given[i].key, given[i].value));
-	if (options->context || options->dir || options->bus || *(getenv("PLOYZ_CONTEXT") ?: "") ||
-	    *(getenv("PLOYZ_DIR") ?: ""))
-		return 0;
-	if (context_current(&current, &failure) < 0)
-		return session_report(&failure);
-	if (current || !context_exists(CONTEXT_DEFAULT))
-		strv_push(ret, xasprintf("--context=%s", current ?: CONTEXT_DEFAULT));
-	return 0;
-}
-
 static int check_options(const struct mcp_options *options)
 {
 	struct stat st = { .st_mode = S_IFDIR };
@@ -252,7 +226,7 @@ int verb_mcp(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(server_clear) struct server server = { .protocol.options = command->options,
 							 .exits = -1 };
 	const int code =
-		check_options(command->options) ?: choose_cluster(&ctl->options, &server.cluster);
+		check_options(command->options) ?: context_pin(&ctl->options, &server.cluster);
 	const int r = code ? 0 : take_signals(&server) ?: serve(&server);
 
 	if (r < 0)

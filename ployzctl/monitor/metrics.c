@@ -82,19 +82,15 @@ static int collect(struct ployzctl *ctl, char **ret)
 	return code;
 }
 
-/* Each scrape finds its cluster again, and must not follow a later `context use`. */
-static int keep_context(struct global_options *options)
+static int serve(struct ployzctl *ctl, const char *listen_at)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(strv_freep) char **argv = NULL;
+	int code = 0;
 
-	if (options->context || options->dir || options->bus || *(getenv("PLOYZ_CONTEXT") ?: "") ||
-	    *(getenv("PLOYZ_DIR") ?: ""))
-		return 0;
-	if (context_current(&options->context, &failure) < 0)
-		return session_report(&failure);
-	if (!options->context && !context_exists(CONTEXT_DEFAULT))
-		options->context = xstrdup(CONTEXT_DEFAULT);
-	return 0;
+	strv_push(&argv, programs_client());
+	code = context_pin(&ctl->options, &argv);
+	strv_push(&argv, xstrdup("metrics"));
+	return code ?: exporter_run(ctl, listen_at, argv);
 }
 
 int verb_metrics(struct ployzctl *ctl, const struct command *command)
@@ -108,7 +104,7 @@ int verb_metrics(struct ployzctl *ctl, const struct command *command)
 			FAILURE_INVALID, "run `ployzctl top --json` or `ployzctl status --json`",
 			"cannot print metrics as JSON: they have Prometheus's format");
 	if (options->listen)
-		return keep_context(&ctl->options) ?: exporter_run(ctl, options->listen, collect);
+		return serve(ctl, options->listen);
 	code = collect(ctl, &text);
 	if (text)
 		terminal_document(stdout, text);

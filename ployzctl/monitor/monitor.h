@@ -1,6 +1,6 @@
 /* The verbs `top`, `metrics`, `image ls` and `image prune`: what the cluster uses of its machines.
  *
- * It may use ployzctl/, deploy/, inspect/ and lib/. */
+ * It may use ployzctl/, deploy/, inspect/, web/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_MONITOR_H
 #define PLOYZ_PLOYZCTL_MONITOR_H
 
@@ -31,11 +31,9 @@ char *exposition_text(const struct scrape *scrape);
 
 /* --- exporter.c */
 
-/* Returns 0 and a text that the caller owns, or an exit code after printing an error. */
-typedef int (*exporter_fn)(struct ployzctl *ctl, char **ret);
-/* Serves GET /metrics until SIGINT or SIGTERM, and returns the exit code. Each connection gets a
- * process, in which `fn` runs and this function returns too. No session may be open. */
-int exporter_run(struct ployzctl *ctl, const char *listen_at, exporter_fn fn);
+/* Serves GET /metrics with the output of `argv` until SIGINT or SIGTERM, and returns the exit code.
+ * No session may be open. */
+int exporter_run(struct ployzctl *ctl, const char *listen_at, char *const *argv);
 
 /* --- metrics.c */
 

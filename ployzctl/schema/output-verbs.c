@@ -53,6 +53,7 @@ OBJECT(event, HAS("stream", STRING), HAS("sequence", INT), HAS("time", STRING),
        HAS("subject", STRING),
        HAS("entry", CUSTOM, .custom = &verbatim_custom, .note = "the object of the subject"));
 OBJECT(forward, HAS("address", STRING), HAS("local", INT), HAS("port", INT));
+OBJECT(page, HAS("url", STRING, .note = "with the token"));
 
 /* --- namespaces, secrets and images */
 
@@ -161,6 +162,7 @@ const struct output outputs[] = {
 	{ "schedule job", NO_JSON },
 	{ "cp", NO_JSON },
 	{ "port-forward", { &forward_output } },
+	{ "ui", { &page_output } },
 	{ "doctor", { &problem_output } },
 	{ "events", { &event_output } },
 	{ "metrics", NO_JSON },

@@ -7,8 +7,7 @@
 #define ANSWER_MAX_BYTES (16u << 20)   /* enough for a list of several hundred containers */
 
 struct engine_reply {
-	bool ended;
-	int error, status;
+	int status;
 	json_t *body;
 };
 
@@ -17,41 +16,28 @@ static void engine_reply_clear(struct engine_reply *reply)
 	json_decref(reply->body);
 }
 
-static void on_answer(const struct http_answer *answer, void *userdata)
-{
-	*(struct engine_reply *)userdata = (struct engine_reply){
-		.ended = true,
-		.error = answer->error,
-		.status = answer->status,
-		.body = json_loadb(answer->body, answer->size, 0, NULL),
-	};
-}
-
 /* 304 and 404 are not failures: the object is already stopped or gone. */
 static int ask_exactly(const struct setup *setup, const char *method, const char *path,
 		       uint64_t usec, struct engine_reply *reply, struct failure *failure)
 {
 	const char *engine = setup->survey.settings.engine, *message;
 	_cleanup_free_ char *url = xasprintf("http://engine%s", path);
-	_cleanup_(http_freep) struct http *http = NULL;
-	const struct http_options options = {
-		.socket = str_starts(engine, SCHEME) ? engine + strlen(SCHEME) : engine,
-		.method = method,
-		.url = url,
-		.timeout_usec = usec,
-		.max = ANSWER_MAX_BYTES,
-		.done = on_answer,
-		.userdata = reply,
+	struct http_call call = {
+		.options = { .socket =
+				     str_starts(engine, SCHEME) ? engine + strlen(SCHEME) : engine,
+			     .method = method,
+			     .url = url,
+			     .timeout_usec = usec,
+			     .max = ANSWER_MAX_BYTES },
+		.wants_json = true,
 	};
-	int r = http_new(setup->ctl->loop, &http);
+	const int r = await_http(setup->ctl, &call, 1) ?: call.error;
 
-	if (r >= 0)
-		r = http_start(http, &options, NULL);
-	if (r >= 0)
-		r = await_flag(setup->ctl, &reply->ended);
-	if (r < 0 || reply->error)
+	free(call.text);
+	*reply = (struct engine_reply){ call.status, call.json };
+	if (r < 0)
 		return failure_set(failure, FAILURE_ENGINE, "start or restart the engine", "%s",
-				   strerror(r < 0 ? -r : -reply->error));
+				   strerror(-r));
 	if (reply->status < 400 || reply->status == 404)
 		return 0;
 	message = json_string_value(json_object_get(reply->body, "message"));

@@ -141,7 +141,7 @@ all alert-ls
 END
 # These act on this host without a key, or only run the verbs above.
 LOCAL='backup-key backup-show context-add context-ls context-rm context-use convert dev dev-cut dev-delay dev-heal dev-kill
-	dev-loss dev-pause dev-resume dev-start help init join mcp schema uninit version'
+	dev-loss dev-pause dev-resume dev-start help init join mcp schema ui uninit version'
 
 is "$(ployzctl help | sed -n '/^Options/q; s/^  \([a-z][a-z-]*\( [a-z][a-z-]*\)\{0,1\}\)  .*/\1/p' | tr ' ' - |
 	grep -vxF "$({ cut -d ' ' -f 2 "$work/decisions" && echo "$LOCAL"; } | xargs -n 1)" | xargs)" '' 'every verb has a decision'

@@ -179,6 +179,7 @@ verb describe works pay
 verb exec 'namespace pay' pay/web -- sh -c 'echo x >/data/file'
 verb heal works
 verb mcp works
+tried="$tried ui" # it only has the requests of the verbs that read
 must ctl alert add ops --webhook http://127.0.0.1:9/hook
 verb 'alert add' 'namespace system' eve --webhook http://127.0.0.1:9/hook
 verb 'alert ls' works

@@ -15,7 +15,7 @@ layers leased/rollout/ leased/phases/ leased/
 layers meshd/wireguard/ meshd/state/ meshd/nats/ meshd/store/ meshd/members/ meshd/mesh/ meshd/leaves/ meshd/quorum/ meshd/join/ meshd/
 layers placerd/planner/ placerd/
 layers ployz-volume/
-layers ployzctl/ ployzctl/access/ ployzctl/gateway/ ployzctl/deploy/ ployzctl/volume/ ployzctl/data/ ployzctl/daily/ ployzctl/compose/ ployzctl/project/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/overview/ ployzctl/monitor/ ployzctl/unattended/ ployzctl/offsite/ ployzctl/schema/ ployzctl/dev/ ployzctl/setup/ ployzctl/mcp/ ployzctl/completion/ ployzctl/verbs.c ployzctl/ployzctl.c
+layers ployzctl/ ployzctl/access/ ployzctl/gateway/ ployzctl/deploy/ ployzctl/volume/ ployzctl/data/ ployzctl/daily/ ployzctl/compose/ ployzctl/project/ ployzctl/cluster/ ployzctl/inspect/ ployzctl/overview/ ployzctl/web/ ployzctl/ui/ ployzctl/monitor/ ployzctl/unattended/ ployzctl/offsite/ ployzctl/schema/ ployzctl/dev/ ployzctl/setup/ ployzctl/mcp/ ployzctl/completion/ ployzctl/verbs.c ployzctl/ployzctl.c
 layers routed/
 layers timerd/
 END
@@ -69,9 +69,9 @@ deploy/follow-chain.c follows the progress of a deploy
 dev/dev.c supervises the development cluster
 inspect/events.c follows the log
 inspect/logs.c follows the output of containers
-setup/engine.c waits for this host's engine over HTTP
 setup/process.c waits for a child process
 setup/remote.c works on several hosts at once
+web/server.c serves several HTTP clients at once
 END
 is "$(users 'sd_event_(run|loop|wait)|await_(turn|flag|end)')" "$(cut -d ' ' -f 1 "$work/loops" | sort | xargs)" \
 	'only the listed files of ployzctl run an event loop'

@@ -1,0 +1,139 @@
+// The view `data`: the copies of each volume and what a loss of its machine would cost, the branches, and the moves.
+import { h } from './dom.js';
+import { CLOCK_MS, counted, span } from './format.js';
+import { badge, command, empty, heading, link, loaded, muted, notice, section, table, time } from './parts.js';
+import { topic } from './store.js';
+/** @import { Child } from './dom.js' */
+/** @import { Address, Cluster, Copy, Head, State, Topics, View, Volume } from './model.js' */
+
+/** @param {Copy} copy */
+function takenMs(copy) {
+	return Date.parse(copy.copy?.capture?.taken ?? '');
+}
+
+/** @param {Cluster} cluster @param {string} namespace @param {Volume} volume @param {Topics['copies']} listed */
+function protection({ status }, namespace, volume, { copies, silent }) {
+	const own = copies.filter(copy => copy.namespace === namespace && copy.volume === volume.name).sort((a, b) => takenMs(b) - takenMs(a));
+	const saved = status?.offsite?.saved?.find(backup => backup.namespace === namespace && backup.volumes?.includes(volume.name));
+
+	return {
+		record: own.find(copy => copy.machine === volume.machine && 'record' in copy),
+		snapshots: own.filter(copy => copy.state === 'snapshot'),
+		standbys: own.filter(copy => copy.state === 'standby' && copy.machine !== volume.machine),
+		unlisted: (volume.standbys ?? []).filter(machine => silent.includes(machine)),
+		backupMs: saved && saved.at_s * 1000,
+	};
+}
+
+/** A snapshot is lost with its machine, so only standbys and backups count. @param {Cluster} cluster @param {ReturnType<typeof protection>} has @returns {State} */
+function cost({ status }, { standbys, unlisted, backupMs }) {
+	const times = [...standbys.filter(copy => !copy.unrelated).map(takenMs), backupMs ?? NaN];
+	const newest = Math.max(...times.filter(ms => ms <= Date.now() + CLOCK_MS));
+
+	if (Number.isFinite(newest)) return { label: `the last ${span(Math.max(Date.now() - newest, 0))} of writes`, tone: 'good' };
+	if (unlisted.length || !status || status.offsite_error || times.some(Number.isFinite)) return { label: 'unknown', tone: 'unknown' };
+	return { label: 'all its data', tone: 'bad' };
+}
+
+/** @param {Cluster} cluster @param {string} namespace @param {Volume} volume @param {Topics['copies']} listed */
+function volumeRow(cluster, namespace, volume, listed) {
+	const name = `${namespace}/${volume.name}`;
+	const has = protection(cluster, namespace, volume, listed), { record, snapshots, standbys, unlisted, backupMs } = has;
+	const loss = cost(cluster, has);
+	const unprotected = loss.tone === 'bad' && volume.mode !== 'shared' && cluster.machines.size > 1;
+	const noBackup = volume.unsaved ? 'left out' : 'none';
+
+	return {
+		key: `${name} ${volume.machine}`,
+		cells: [
+			link(['data', namespace, volume.name], name),
+			[cluster.nameOf(volume.machine), record && record.state !== 'live' && [' ', badge({ label: record.state, tone: 'bad' })]],
+			snapshots.length ? [`${snapshots.length}, newest `, time(takenMs(snapshots[0]))] : muted(listed.silent.includes(volume.machine) ? 'unknown' : 'none'),
+			[
+				standbys.map(copy => h('div', {}, `on ${cluster.nameOf(copy.machine)}, `, time(takenMs(copy)), copy.unrelated && muted(`; it ${copy.unrelated}`))),
+				unlisted.map(machine => h('div', {}, `on ${cluster.nameOf(machine)}, which does not answer`)),
+				!standbys.length && !unlisted.length && muted('none'),
+			],
+			backupMs ? time(backupMs) : muted(cluster.status?.offsite_error ? 'unknown' : noBackup),
+			[badge(loss), unprotected && h('div', {}, command(`ployzctl volume standby ${name}`))],
+		],
+	};
+}
+
+/** @param {Cluster} cluster @param {{ namespace: string, volume: Volume }[]} volumes */
+function volumeTable(cluster, volumes) {
+	return loaded(cluster, topic('copies'), listed => [
+		listed.silent.length > 0 && notice('warn', `The copies on ${listed.silent.map(cluster.nameOf).join(', ')} cannot be listed.`),
+		table(['Volume', 'Machine', 'Snapshots', 'Standby', 'Off-site backup', 'Losing the machine costs'],
+			volumes.map(({ namespace, volume }) => volumeRow(cluster, namespace, volume, listed))),
+	]);
+}
+
+/** A name can be used again, so the lineages may form a cycle. @param {Head[]} heads */
+function branches(heads) {
+	const children = Map.groupBy(heads.filter(head => head.lineage), head => head.lineage?.source ?? '');
+	const drawn = new Set();
+	/** @param {string} name @returns {Child} */
+	function node(name) {
+		const head = heads.find(other => other.namespace === name), lineage = head?.lineage;
+
+		if (drawn.has(name)) return null;
+		drawn.add(name);
+		return h('li', { 'data-key': name },
+			head ? link(['namespaces', name], name) : [name, muted(' (removed)')],
+			lineage && muted(` from revision ${lineage.revision ?? 0} with ${lineage.volumes ? 'a copy of the data' : 'no data'}, by ${lineage.operator ?? 'unknown'}, `, time(lineage.at)),
+			children.has(name) && h('ul', {}, children.get(name)?.map(child => node(child.namespace))));
+	}
+	const sources = [...children.keys()];
+	const roots = sources.filter(name => !heads.some(head => head.namespace === name && head.lineage));
+
+	if (!sources.length) return empty('No namespace is a branch. ', heads.length > 0 && ['To copy one with its data, run ', command(`ployzctl branch ${heads[0].namespace} ${heads[0].namespace}-test`)]);
+	return h('div', { class: 'card padded' }, h('ul', { class: 'tree' }, [...roots, ...sources].map(node)));
+}
+
+/** @param {Cluster} cluster @param {string} namespace @param {string} name @returns {View} */
+function volumeView(cluster, namespace, name) {
+	const title = `Volume ${namespace}/${name}`;
+	const records = cluster.heads.find(head => head.namespace === namespace)?.volumes?.filter(volume => volume.name === name) ?? [];
+	/** @type {Record<string, State['tone']>} */
+	const tones = { committed: 'good', open: 'busy', unknown: 'unknown' };
+
+	if (!records.length) return { title, content: [heading(title, 'The cluster has no such volume.'), empty(link(['data'], 'List the volumes'))] };
+	return {
+		title,
+		topics: ['copies', `moves/${namespace}/${name}`],
+		content: [
+			heading(title, ['For its size, run ', command(`ployzctl volume show ${namespace}/${name}`)]),
+			section('Protection', volumeTable(cluster, records.map(volume => ({ namespace, volume })))),
+			section('Copies', loaded(cluster, topic('copies'), ({ copies }) => table(['Copy', 'Machine', 'Taken', 'To return to it'],
+				copies.filter(copy => copy.namespace === namespace && copy.volume === name).map((copy, i) => {
+					const snapshot = copy.state === 'snapshot' && copy.copy?.capture?.name;
+
+					return { key: `${i}`, cells: [snapshot ? `snapshot ${snapshot}` : copy.state, cluster.nameOf(copy.machine), copy.copy?.capture && time(takenMs(copy)),
+						snapshot && (copy.unrelated ? muted(`it ${copy.unrelated}`) : command(`ployzctl volume restore ${namespace}/${name} ${snapshot}`))] };
+				})))),
+			section('Moves', loaded(cluster, topic('moves', namespace, name), moves => !moves.length ? empty('The volume has never moved.')
+				: table(['What', 'Outcome', 'Evidence', 'Who', 'When'], moves.toReversed().map((move, i) => ({
+					key: `${i}`,
+					cells: [cluster.named(move.what), badge({ label: move.outcome, tone: tones[move.outcome] ?? 'bad' }),
+						[move.figures, h('div', { class: 'muted' }, move.proof)], move.operator, time(move.at)],
+				}))))),
+		],
+	};
+}
+
+/** @param {Cluster} cluster @param {Address} address @returns {View} */
+export function dataView(cluster, { path: [namespace, name] }) {
+	const volumes = cluster.heads.flatMap(head => (head.volumes ?? []).map(volume => ({ namespace: head.namespace, volume })));
+
+	if (name) return volumeView(cluster, namespace, name);
+	return {
+		title: 'Data',
+		topics: volumes.length ? ['copies'] : [],
+		content: [
+			heading('Data', `${counted(volumes.length, 'volume')}. Choose one for its copies and the evidence of its moves.`),
+			section('Volumes', volumes.length ? volumeTable(cluster, volumes) : empty('No namespace has a volume.')),
+			section('Branches', branches(cluster.heads)),
+		],
+	};
+}

@@ -1,0 +1,125 @@
+// The view `deploys`: the last change of each namespace, or the history of one, with a timeline and a difference.
+import { h } from './dom.js';
+import { compare } from './format.js';
+import { address, badge, choice, command, empty, folded, heading, link, loaded, muted, notice, section, step, table, time, unknownNamespace } from './parts.js';
+import { entries, store, topic } from './store.js';
+import { isRunning, timeline } from './timeline.js';
+/** @import { Address, Cluster, Deploy, Difference, Revision, State, View } from './model.js' */
+
+/** @param {Cluster} cluster @returns {View} */
+function overview({ heads }) {
+	const rows = heads.toSorted((a, b) => Number(!!b.open) - Number(!!a.open) || compare(b.at ?? '', a.at ?? '')).map(head => ({
+		key: head.namespace,
+		cells: [
+			link(['deploys', head.namespace], head.namespace),
+			[head.revision || muted('none'), head.open && [' ', badge({ label: `${head.open.verb ?? 'deploy'} open`, tone: 'busy' })]],
+			head.verb, head.operator, head.why && h('div', { class: 'why' }, head.why), head.revision ? time(head.at) : null,
+		],
+	}));
+
+	return {
+		title: 'Deploys',
+		content: [
+			heading('Deploys', 'The last commit of each namespace. Choose a namespace for its history.'),
+			rows.length ? table(['Namespace', 'Revision', 'Command', 'Who', 'Why', 'When'], rows) : empty('Nothing is deployed yet. Run ', command('ployzctl deploy')),
+		],
+	};
+}
+
+/** @param {Deploy} deploy @returns {State} */
+function outcome(deploy) {
+	if (isRunning(deploy)) return { label: deploy.phase, tone: 'busy' };
+	if (deploy.phase === 'done') return deploy.changed ? { label: 'committed', tone: 'good' } : { label: 'done, no commit', tone: 'idle' };
+	if (deploy.phase === 'cleanup_pending') return { label: 'committed, clean-up pending', tone: 'warn' };
+	return deploy.phase === 'unknown' ? { label: 'outcome unknown', tone: 'unknown' } : { label: deploy.phase, tone: 'bad' };
+}
+
+/** The records of deploys expire before the revisions do. Newest first. @param {string} namespace @param {Revision[]} revisions @returns {Deploy[]} */
+function history(namespace, revisions) {
+	const records = entries('deploys', 'deploy').filter(record => record.namespace === namespace).reverse();
+	const recorded = new Set(records.map(record => record.deploy));
+	const older = revisions.filter(({ deploy }) => deploy && !recorded.has(deploy)).reverse()
+		.map(revision => ({ deploy: '', ...revision, namespace, phase: 'done', changed: true }));
+	/** @param {Deploy} deploy */
+	const began = deploy => deploy.phases?.[0]?.at ?? deploy.at ?? '';
+
+	return [...records.sort((a, b) => compare(began(b), began(a))), ...older];
+}
+
+/** @param {Cluster} cluster @param {Deploy} deploy */
+function details(cluster, deploy) {
+	const { failure, aborted } = deploy;
+
+	return h('div', { class: 'card padded' },
+		h('p', { class: 'title' }, badge(outcome(deploy)),
+			h('span', {}, `${deploy.verb ?? 'deploy'} by ${deploy.operator ?? 'unknown'}, `, time(deploy.at), deploy.why && `: ${deploy.why}`)),
+		failure && notice(outcome(deploy).tone, cluster.named(failure.message), failure.hint && ['; ', step(cluster.named(failure.hint))],
+			aborted && [' To see the output of its containers, run ', command(`ployzctl logs --deploy ${deploy.deploy}`)]),
+		deploy.phases ? timeline(cluster, deploy) : muted('The record of this deploy is no longer kept.'));
+}
+
+/** @param {Difference} difference @param {string | undefined} text @param {string} tag */
+function value({ hidden }, text, tag) {
+	if (text === undefined) return muted('none');
+	return hidden ? muted('hidden') : h(tag, {}, text.split('\n').map(line => h('div', {}, line || ' ')));
+}
+
+/** @param {Cluster} cluster @param {string} namespace @param {Address} here @param {Revision[]} revisions @param {Deploy | undefined} shown */
+function difference(cluster, namespace, { path, query }, revisions, shown) {
+	const numbers = revisions.map(({ revision }) => revision);
+	/** @param {string} name @param {number | undefined} otherwise */
+	const chosen = (name, otherwise) => numbers.find(number => `${number}` === query.get(name)) ?? otherwise;
+	const to = chosen('to', shown?.changed ? shown.revision : numbers.at(-1)) ?? 1;
+	const from = chosen('from', numbers.findLast(number => number < to) ?? to) ?? 1;
+	const values = query.has('values');
+	/** @param {Record<string, string>} change */
+	const href = change => address(['deploys', ...path], { from: `${from}`, to: `${to}`, ...change });
+	/** @param {string} label @param {string} name @param {number} current */
+	const select = (label, name, current) => choice(label, numbers.toReversed().map(
+		number => ({ text: `revision ${number}`, href: href({ [name]: `${number}` }), current: number === current })));
+	const words = values ? [namespace, from, to, 'values'] : [namespace, from, to];
+
+	if (numbers.length < 2) return { content: empty('There is no second revision to compare.') };
+	return {
+		key: ['diff', ...words].join('/'),
+		content: [
+			h('div', { class: 'controls' }, select('From', 'from', from), select('To', 'to', to),
+				h('a', { href: href(values ? {} : { values: 'yes' }) }, values ? 'Hide variables and files' : 'Show variables and files')),
+			loaded(cluster, topic('diff', ...words), rows => !rows.length ? empty('The manifests and images do not differ.')
+				: table(['Part', 'Key', `Revision ${from}`, `Revision ${to}`], rows.map(row => ({
+					key: `${row.part} ${row.field}`, cells: [row.part, row.field, value(row, row.from, 'del'), value(row, row.to, 'ins')],
+				})))),
+			from < to && h('p', { class: 'muted' }, `To return to revision ${from}, run `, command(`ployzctl rollback ${namespace} --to ${from}`)),
+		],
+	};
+}
+
+/** @param {Cluster} cluster @param {Address} here @returns {View} */
+export function deploysView(cluster, here) {
+	const [namespace, id] = here.path;
+	if (!namespace) return overview(cluster);
+	if (!cluster.replicas.has(namespace)) return unknownNamespace(namespace);
+	const revisions = topic('history', namespace), { loaded: complete, error } = store.feeds.deploys;
+	const all = history(namespace, revisions.value ?? []);
+	const shown = id ? all.find(({ deploy }) => deploy === id) : all[0];
+	const compared = difference(cluster, namespace, here, revisions.value ?? [], shown);
+	const records = { value: complete ? all : undefined, error: error ?? undefined, ms: store.lastEventMs };
+
+	return {
+		title: `Deploys of ${namespace}`,
+		topics: [`deploys/${namespace}`, `history/${namespace}`, compared.key ?? ''],
+		content: [
+			heading(`Deploys of ${namespace}`, link(['namespaces', namespace], 'Show the namespace')),
+			section(shown ? `Deploy ${shown.deploy}` : 'Deploy', loaded(cluster, records, () => shown ? details(cluster, shown) : empty('There is no record of it.'))),
+			section('Difference', loaded(cluster, revisions, () => compared.content)),
+			section('History', folded(all, 25, some => table(['Deploy', 'Outcome', 'Revision', 'Command', 'Who', 'Why', 'When'], some.map(deploy => ({
+				key: deploy.deploy,
+				current: deploy === shown,
+				cells: [
+					link(['deploys', namespace, deploy.deploy], h('code', {}, deploy.deploy)), badge(outcome(deploy)), deploy.changed && deploy.revision,
+					deploy.verb, deploy.operator, deploy.why && h('div', { class: 'why' }, deploy.why), time(deploy.at),
+				],
+			}))))),
+		],
+	};
+}

@@ -1,0 +1,60 @@
+// The view `logs`: the live output of a service or a namespace.
+import { h } from './dom.js';
+import { counted } from './format.js';
+import { address, choice, command, empty, heading, notice, unknownNamespace } from './parts.js';
+import { store } from './store.js';
+/** @import { Address, Cluster, Line, View } from './model.js' */
+
+/** @param {Line & { number: number }} line */
+function draw({ number, at, service, slot, message, stream }) {
+	const date = new Date(at ?? NaN);
+
+	return h('div', { 'data-key': number },
+		h('span', { class: 'muted' }, Number.isNaN(date.getTime()) ? '' : date.toLocaleTimeString('en-GB')),
+		h('span', { class: 'source', title: stream }, `${service}/${slot ?? 'pre_deploy'}`),
+		h('span', { class: 'message' }, message));
+}
+
+/** @param {Cluster} cluster */
+function failures(cluster) {
+	const errors = [...new Set([...store.log.sources].filter(([machine]) => cluster.machines.has(machine)).map(([, error]) => error))].filter(Boolean);
+
+	return errors.length > 0 && notice('warn', 'Output may be missing: ', cluster.named(errors.slice(0, 3).join('; ')), errors.length > 3 && `, and ${errors.length - 3} more`);
+}
+
+/** @param {Cluster} cluster @param {Address} here @returns {View} */
+export function logsView(cluster, { path, query }) {
+	const heads = cluster.heads.filter(head => head.services);
+	const [namespace = heads[0]?.namespace, service] = path;
+	const head = cluster.heads.find(other => other.namespace === namespace);
+	if (!namespace) return { title: 'Logs', content: [heading('Logs', 'The output of the services.'), empty('No service runs yet. Run ', command('ployzctl deploy'))] };
+	if (!head) return unknownNamespace(namespace);
+	const target = service ? `${namespace}/${service}` : namespace;
+	const filter = query.get('filter') ?? '';
+	const { lines, dropped, sources } = store.log;
+	// Each machine sends its own last lines first, so only their times give a common order.
+	const shown = lines.filter(line => (line.message ?? '').toLowerCase().includes(filter.toLowerCase()))
+		.sort((a, b) => Date.parse(a.at ?? '') - Date.parse(b.at ?? '') || a.number - b.number);
+	let nothing = sources.size ? 'No output yet.' : 'Loading…';
+
+	if (lines.length) nothing = 'No line matches the filter.';
+	return {
+		title: `Logs of ${target}`,
+		topics: [`logs/${target}`],
+		content: [
+			heading('Logs', ['The last lines, and new ones as they arrive. For all lines, run ', command(`ployzctl logs ${target}`)]),
+			h('div', { class: 'controls' },
+				choice('Namespace', heads.map(other => ({ text: other.namespace, href: address(['logs', other.namespace]), current: other === head }))),
+				choice('Service', [
+					{ text: 'all', href: address(['logs', namespace]), current: !service },
+					...(head.services ?? []).map(({ name }) => ({ text: name, href: address(['logs', namespace, name]), current: name === service })),
+				]),
+				h('label', { class: 'wide' }, 'Filter', h('input', { type: 'search', 'data-value': filter })),
+				h('span', { class: 'muted' }, filter ? `${shown.length} of ${counted(lines.length, 'line')}` : counted(lines.length, 'line'))),
+			failures(cluster),
+			dropped > 0 && notice('warn', `${counted(dropped, 'line')} came too fast for this page, and are left out.`),
+			h('div', { class: 'card log', 'data-key': target, tabindex: 0, role: 'region', 'aria-label': `Output of ${target}` },
+				shown.length ? shown.map(draw) : h('p', { class: 'muted' }, nothing)),
+		],
+	};
+}

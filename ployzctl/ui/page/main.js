@@ -1,0 +1,173 @@
+// Chooses the view from the address, draws it within the frame, and handles the keyboard and the mouse.
+import { certificatesView } from './certificates.js';
+import { clusterView, verdict } from './cluster.js';
+import { dataView } from './data.js';
+import { deploysView } from './deploys.js';
+import { h, update } from './dom.js';
+import { counted } from './format.js';
+import { logsView } from './logs.js';
+import { cluster } from './model.js';
+import { namespaceView } from './namespace.js';
+import { badge, command, empty, heading, link, notice, step, time } from './parts.js';
+import { schedulesView } from './schedules.js';
+import { start, store, topic, watch } from './store.js';
+/** @import { Address, Cluster, State, View } from './model.js' */
+
+const DRAW_MS = 200; // the least time between two drawings that events cause
+const STALE_MS = 20000; // age at which an observation counts as out of date
+
+/** @type {Map<string, { label: string, view: (cluster: Cluster, address: Address) => View }>} */
+const VIEWS = new Map([
+	['cluster', { label: 'Cluster', view: clusterView }],
+	['namespaces', { label: 'Namespaces', view: namespaceView }],
+	['deploys', { label: 'Deploys', view: deploysView }],
+	['data', { label: 'Data', view: dataView }],
+	['logs', { label: 'Logs', view: logsView }],
+	['schedules', { label: 'Schedules', view: schedulesView }],
+	['certificates', { label: 'Certificates', view: certificatesView }],
+]);
+const root = /** @type {HTMLElement} */ (document.getElementById('page'));
+let timer = 0, drawnMs = 0;
+
+// --- the address
+
+function here() {
+	const [path, query] = location.hash.slice(1).split('?');
+	const [name = 'cluster', ...words] = path.split('/').filter(Boolean);
+
+	return { name, valid: words.every(word => /^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$/.test(word)), path: words, query: new URLSearchParams(query) };
+}
+
+// The token leaves the address at once, so that the address of a view can be shown to others. Each port has its own storage.
+function takeToken() {
+	const given = /^#token=(\w+)$/.exec(location.hash)?.[1];
+
+	if (given) {
+		localStorage.setItem('token', given);
+		history.replaceState(null, '', '#/');
+	}
+	return localStorage.getItem('token') ?? '';
+}
+
+// --- the frame
+
+/** Returns why the page may show an old state. @param {Cluster} state @returns {import('./dom.js').Child} */
+function staleness(state) {
+	const { value, error, ms } = topic('status');
+	const lost = store.feeds.intent.error ?? store.feeds.facts.error;
+
+	if (store.connection === 'lost') {
+		return ['There is no connection to ployzctl. ', store.lastEventMs > 0 && ['This is the state of ', time(store.lastEventMs), '. '],
+			'If the command has ended, run it again, and open its new address: ', command('ployzctl ui')];
+	}
+	if (value?.mirror) return `The store does not answer. This is the last state that machine ${state.nameOf(store.machine)} knows.`;
+	if (error) return ['The cluster cannot be checked: ', step(state.named(error))];
+	if (lost) return `Changes do not reach this page: ${state.named(lost)}.`;
+	return value && Date.now() - ms > STALE_MS && ['The machines were last checked ', time(ms), '.'];
+}
+
+/** @param {Cluster} state @param {ReturnType<typeof here>} address @returns {View} */
+function viewOf(state, address) {
+	const view = address.valid && VIEWS.get(address.name)?.view;
+
+	if (store.connection === 'refused') return { title: 'No access', content: [heading('No access', 'ployzctl has refused this page.'), empty(step(store.refusal))] };
+	if (!view) return { title: 'Not found', content: [heading('Not found', 'No view has this address.'), empty(link([], 'Show the cluster'))] };
+	if (!store.feeds.intent.loaded || !store.feeds.facts.loaded) return { title: 'Loading', content: h('div', { 'data-loading': true }, heading('Loading…', 'Reading the log of the cluster.')) };
+	return view(state, address);
+}
+
+/** @param {string} current @param {State} overall */
+function header(current, overall) {
+	return h('header', {},
+		h('button', { type: 'button', class: 'skip' }, 'Skip to the content'),
+		h('a', { class: 'brand', href: '#/' }, h('img', { src: 'icon.svg', alt: '', width: 24, height: 24 }), 'Ployz'),
+		h('nav', { 'aria-label': 'Views' }, [...VIEWS].map(([name, { label }]) =>
+			h('a', { href: name === 'cluster' ? '#/' : `#/${name}`, 'aria-current': name === current && 'page' }, label))),
+		h('a', { class: 'overall', href: '#/' }, badge(overall)));
+}
+
+/** @param {Cluster} state */
+function silentMachines(state) {
+	const names = [...state.machines.values()].filter(machine => machine.state.tone === 'bad').map(machine => machine.name);
+
+	if (names.length === 1) return notice('bad', `Machine ${names[0]} does not answer, so the state of its instances is unknown.`);
+	return names.length > 0 && notice('bad', `${counted(names.length, 'machine')} do not answer, so the state of their instances is unknown. `, link([], 'Show them'));
+}
+
+function draw() {
+	const known = cluster(), address = here();
+	const stale = staleness(known);
+	const state = { ...known, stale: Boolean(stale) };
+	const view = viewOf(state, address), overall = verdict(state);
+	const log = root.querySelector('.log');
+	const atEnd = !log || log.scrollHeight - log.scrollTop - log.clientHeight < 30;
+
+	clearTimeout(timer);
+	timer = 0;
+	watch(['status', ...view.topics?.filter(Boolean) ?? []]);
+	document.title = `${view.title} · Ployz`;
+	update(root, [
+		header(address.name, overall),
+		h('main', { class: stale ? 'stale' : null },
+			h('div', { class: 'alerts', 'data-key': 'alerts' }, stale && notice('warn', h('b', {}, 'Out of date. '), stale), address.name !== 'cluster' && silentMachines(state)),
+			h('div', { 'data-key': [address.name, address.path[0]].join('/') }, view.content)),
+		h('footer', {}, 'This page only reads', store.machine && `, through machine ${state.nameOf(store.machine)}`, store.operator && ` as operator ${state.nameOf(store.operator)}`, '.'),
+	]);
+	for (const field of root.querySelectorAll('select, input')) {
+		const wanted = field.getAttribute('data-value');
+
+		if ('value' in field && wanted !== null && field.value !== wanted) field.value = wanted;
+	}
+	if (atEnd) root.querySelector('.log')?.scrollTo(0, 1e9);
+	announce(overall.label);
+	drawnMs = performance.now();
+}
+
+function drawSoon() {
+	timer ||= window.setTimeout(draw, Math.max(drawnMs + DRAW_MS - performance.now(), 0));
+}
+
+/** Tells a screen reader about a change. @param {string} text */
+function announce(text) {
+	const region = document.getElementById('announcement');
+
+	if (region && region.textContent !== text) region.textContent = text;
+}
+
+// --- input
+
+/** @param {Element} button */
+async function copy(button) {
+	getSelection()?.selectAllChildren(button);
+	await navigator.clipboard.writeText(button.textContent ?? '');
+	button.animate([{ outline: '2px solid var(--good)' }, { outline: '2px solid transparent' }], 900);
+}
+
+root.addEventListener('click', ({ target }) => {
+	const button = target instanceof Element && target.closest('button');
+
+	if (!button) return;
+	if (button.hasAttribute('data-copy')) copy(button);
+	else root.querySelector('h1')?.focus();
+});
+
+root.addEventListener('input', ({ target }) => {
+	if (target instanceof HTMLSelectElement) {
+		location.hash = target.value;
+	} else if (target instanceof HTMLInputElement) {
+		history.replaceState(null, '', `${location.hash.split('?')[0]}?${new URLSearchParams({ filter: target.value })}`);
+		draw();
+	}
+});
+
+window.addEventListener('hashchange', ({ oldURL, newURL }) => {
+	start(takeToken(), drawSoon);
+	draw();
+	if (oldURL.split('?')[0] === newURL.split('?')[0] || document.activeElement instanceof HTMLSelectElement) return;
+	scrollTo(0, 0);
+	root.querySelector('h1')?.focus({ preventScroll: true });
+});
+
+start(takeToken(), drawSoon);
+draw();
+setInterval(drawSoon, 1000);

@@ -1,0 +1,139 @@
+// The view `namespaces`: their list, or the routes, services, volumes, replicas and usage of one.
+import { diagram } from './diagram.js';
+import { h } from './dom.js';
+import { bytes, counted } from './format.js';
+import { readiness } from './model.js';
+import { badge, command, empty, folded, heading, link, loaded, muted, notice, section, step, table, time, unknownNamespace } from './parts.js';
+import { plot } from './plot.js';
+import { entries, store, topic } from './store.js';
+/** @import { Address, Cluster, Head, Replica, Start, View } from './model.js' */
+
+/** @param {string} namespace */
+function isPaused(namespace) {
+	return entries('intent', 'route_pause').some(pause => pause.namespace === namespace && pause.paused);
+}
+
+/** @param {Head} head */
+function hosts({ routes = [] }) {
+	if (!routes.length) return muted('none');
+	return [routes[0].key, routes.length > 1 && muted(` and ${routes.length - 1} more`)];
+}
+
+/** @param {Cluster} cluster */
+export function namespaceTable({ heads, replicas }) {
+	if (!heads.length) return empty('Nothing is deployed yet. In the directory of a Compose project, run ', command('ployzctl deploy'));
+	return table(['Namespace', 'Replicas', 'Routes', 'Revision', 'Last change'], heads.map(head => ({
+		key: head.namespace,
+		cells: [
+			[link(['namespaces', head.namespace], head.namespace), head.lineage && muted(` branch of ${head.lineage.source}`)],
+			badge(readiness(replicas.get(head.namespace) ?? [])),
+			[hosts(head), isPaused(head.namespace) && [' ', badge({ label: 'paused', tone: 'warn' })]],
+			head.revision ? link(['deploys', head.namespace], head.revision) : muted('none'),
+			head.revision ? [time(head.at), ` by ${head.operator ?? 'unknown'}`, head.why && h('div', { class: 'muted why' }, head.why)] : muted('none'),
+		],
+	})));
+}
+
+/** @param {Cluster} cluster @param {Head} head @param {Replica[]} replicas */
+function structure(cluster, head, replicas) {
+	const { namespace, routes = [], services = [], volumes = [] } = head;
+	const paused = isPaused(namespace);
+	/** @param {string} service */
+	const stateOf = service => readiness(replicas.filter(replica => replica.service === service));
+
+	if (!services.length && !volumes.length) return empty('This namespace has no services yet.');
+	return loaded(cluster, topic('layout', namespace), layout => diagram('Routes, services and volumes', [
+		{
+			title: 'Routes',
+			boxes: routes.map(({ key, service, options }) => {
+				const tcp = key.startsWith('tcp/'), protocol = options?.tls ? 'https' : 'http';
+				const held = paused && !tcp;
+
+				return { key: `route ${key}`, title: key, detail: `${tcp ? 'tcp' : protocol}${held ? ', paused' : ''} to ${service}`,
+					tone: held ? 'warn' : stateOf(service).tone, to: [`service ${service}`] };
+			}),
+		}, {
+			title: 'Services',
+			boxes: services.map(({ name }) => ({
+				key: `service ${name}`, title: name, detail: [stateOf(name).label, layout[name]?.image].filter(Boolean).join(' · '),
+				tone: stateOf(name).tone, to: layout[name]?.volumes.map(volume => `volume ${volume}`),
+			})),
+		}, {
+			title: 'Volumes',
+			boxes: [...Map.groupBy(volumes, volume => volume.name)].map(([name, copies]) => {
+				const away = copies.some(({ machine }) => (cluster.machines.get(machine)?.state.tone ?? 'bad') === 'bad');
+
+				return { key: `volume ${name}`, title: name, tone: away ? 'bad' : 'good',
+					detail: `on ${copies.map(copy => cluster.nameOf(copy.machine)).join(', ')}${away ? ': no answer' : ''}` };
+			}),
+		},
+	]));
+}
+
+/** Maps SERVICE/SLOT/MACHINE to the last start that has chosen that machine. */
+function placements() {
+	const committed = entries('deploys', 'deploy').filter(deploy => deploy.changed).sort((a, b) => (a.revision ?? 0) - (b.revision ?? 0));
+
+	return new Map(committed.flatMap(({ deploy, starts = [] }) => starts.filter(start => start.placed)
+		.map(start => [`${start.service}/${start.slot}/${start.machine}`, { ...start, deploy }])));
+}
+
+/** @param {Cluster} cluster @param {string} namespace @param {Start & { deploy: string } | undefined} start */
+function reason(cluster, namespace, start) {
+	if (start) return [cluster.named(start.why ?? 'no reason was given'), ' ', link(['deploys', namespace, start.deploy], 'deploy')];
+	return muted(store.feeds.deploys.loaded ? 'not recorded' : 'not read yet');
+}
+
+/** @param {Cluster} cluster @param {Replica[]} replicas */
+function replicaTable(cluster, replicas) {
+	const placed = placements();
+
+	return folded(replicas, 100, some => table(['Replica', 'State', 'Machine', 'Why there', 'Restarts'], some.map(
+		({ namespace, service, slot, machine, state, fact }) => ({
+			key: `${service}/${slot}`,
+			cells: [
+				[`${service}/${slot} `, link(['logs', namespace, service], 'logs')],
+				[badge(state), state.reason && h('div', { class: 'muted' }, cluster.named(state.reason))],
+				cluster.nameOf(machine),
+				reason(cluster, namespace, placed.get(`${service}/${slot}/${machine}`)),
+				fact?.restarts ?? 0,
+			],
+		}))));
+}
+
+/** @param {Cluster} cluster @param {Head} head */
+function usage(cluster, { namespace, services = [] }) {
+	return loaded(cluster, topic('usage', namespace), machines => [
+		[...new Set(machines.map(machine => machine.error))].map(error => error && notice('warn', 'The plots are incomplete: ', step(cluster.named(error)))),
+		h('div', { class: 'plots' }, services.map(({ name }) => {
+			const samples = store.samples.get(`${namespace}/${name}`) ?? [];
+
+			return h('div', { class: 'card', 'data-key': name }, h('h3', {}, name),
+				plot('CPU', samples.flatMap(({ ms, cpu }) => cpu === null ? [] : [{ ms, value: cpu }]), cores => `${(cores * 100).toFixed(1)} %`, 0.05),
+				plot('Memory', samples.map(({ ms, memory }) => ({ ms, value: memory })), bytes, 1));
+		})),
+	]);
+}
+
+/** @param {Cluster} cluster @param {Address} address @returns {View} */
+export function namespaceView(cluster, { path: [namespace] }) {
+	const head = cluster.heads.find(other => other.namespace === namespace);
+	const replicas = cluster.replicas.get(namespace) ?? [];
+
+	if (!namespace) return { title: 'Namespaces', content: [heading('Namespaces', counted(cluster.heads.length, 'namespace')), namespaceTable(cluster)] };
+	if (!head) return unknownNamespace(namespace);
+	return {
+		title: namespace,
+		topics: [head.revision ? `layout/${namespace}` : '', `usage/${namespace}`, `deploys/${namespace}`],
+		content: [
+			heading(namespace, head.revision ? [
+				link(['deploys', namespace], `Revision ${head.revision}`), ` by ${head.operator ?? 'unknown'}, `, time(head.at), head.why && `: ${head.why}`,
+				head.lineage && [' · branch of ', link(['namespaces', head.lineage.source], head.lineage.source)],
+			] : 'Nothing is committed yet.', badge(readiness(replicas))),
+			head.open && notice('busy', `Deploy ${head.open.deploy} is open. `, link(['deploys', namespace, head.open.deploy], 'Follow it')),
+			isPaused(namespace) && notice('warn', 'The routes show a maintenance page. To end that, run ', command(`ployzctl route resume ${namespace}`)),
+			section('Structure', structure(cluster, head, replicas)),
+			replicas.length > 0 && [section('Replicas', replicaTable(cluster, replicas)), section('Usage', usage(cluster, head))],
+		],
+	};
+}

@@ -1,0 +1,28 @@
+// Gives examples/feeds a history, a standby and two branches, and takes the pictures of the manual.
+import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { json, launch, must, serve, show } from './browser.mjs';
+
+const manifest = readFileSync('examples/feeds/feeds.yaml', 'utf8');
+
+for (const secret of ['db-password', 'admin-password']) await must(['secret', 'set', `feeds/${secret}`], crypto.randomUUID());
+await must(['deploy', '-f', '-', '--why', 'first release'], manifest);
+await must(['branch', 'feeds', 'staging', '--replicas', '2', '--host', 'feeds.localhost=staging.feeds.localhost', '--yes']);
+await must(['branch', 'staging', 'pr-42', '--replicas', '1', '--host', 'staging.feeds.localhost=pr-42.feeds.localhost', '--yes']);
+await must(['volume', 'snapshot', 'feeds', '--name', 'before-polling']);
+await must(['volume', 'standby', 'feeds']);
+await must(['deploy', '-f', '-', '--why', 'poll the feeds more often'], manifest.replace('POLLING_FREQUENCY: 60', 'POLLING_FREQUENCY: 30'));
+if ((await json('status'))[0].problems.length) throw new Error('the cluster has problems');
+
+const browser = await launch();
+const page = await browser.newPage({ viewport: { width: 1200, height: 600 }, deviceScaleFactor: 1.5 });
+
+await page.goto((await serve()).url);
+for (const [name, hash] of Object.entries({ cluster: '#/', namespace: '#/namespaces/feeds', deploys: '#/deploys/feeds?values', data: '#/data' })) {
+	await show(page, hash);
+	// The plots fill for one minute.
+	if (name === 'namespace') await sleep(60000);
+	await page.screenshot({ path: `docs/images/${name}.png`, fullPage: true });
+}
+await browser.close();
+process.exit(0);
