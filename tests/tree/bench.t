@@ -1,0 +1,34 @@
+#!/bin/sh
+# The table of docs/performance.md is the one that `make bench-all` prints for the recorded figures. make is faked, so
+# nothing is measured.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+
+mkdir "$work/bin"
+cat >"$work/bin/make" <<'END'
+#!/bin/sh
+name=${2#bench-}
+[ "$name" != "${BROKEN-}" ] || { echo 'missed: lost is 1, and 0 is allowed' && exit 1; }
+sed -n "s/^$name${MACHINES:+:$MACHINES} /$name: /p" tests/bench/figures.txt
+END
+chmod +x "$work/bin/make"
+bench_all() {
+	env -u MACHINES -u BENCHES PATH="$work/bin:$PATH" BUILD="$work" "$@" tests/bench/all
+}
+
+run bench_all
+exits 0 'every benchmark has the figures that its rows need'
+is "$(printf '%s\n' "$out" | grep '^|')" "$(grep '^|' docs/performance.md)" 'docs/performance.md has that table, and no other'
+is "$(sed -n 's/^\([a-z][a-z-]*\) .*/\1/p' "$work/bench/figures.txt" | while read -r bench; do
+	grep -q "\`make bench-$bench\` |\$" docs/performance.md || echo "$bench"
+done)" '' 'every benchmark has a row'
+
+run bench_all BENCHES='lan failover' BROKEN=failover
+exits 1 'a benchmark that fails makes the run fail'
+like "$out" '\| \*\*no result\*\* \|.*bench-failover' 'its rows have no result'
+like "$err" 'missed: lost is 1' 'the limit that it has missed is printed'
+unlike "$out" 'bench-deploy|Deploys' 'a benchmark that has not run is left out'
+
+echo 'lan mbit_s=499' >"$work/slow"
+like "$(perl tests/bench/table.pl "$work/slow")" '499 Mbit/s .* \*\*missed\*\*' 'a figure below its limit is marked'
+done_testing
