@@ -13,8 +13,10 @@ like "$depends" 'libssl3.*libsystemd0' "it depends on the host's OpenSSL and sys
 like "$depends" 'haproxy' 'on HAProxy'
 like "$depends" 'docker\.io \| podman' 'on either engine'
 unlike "$depends" 'wireguard' 'and on no tool of WireGuard'
-is "$(dpkg-deb --contents "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb | grep -o 'docs/..*' | sort)" "$(ls docs/*.md)" \
-	'it has the guides, uncompressed'
+for package in ployz ployzctl; do
+	is "$(dpkg-deb --contents "$BUILD/deb/$LAB_RELEASE/$package"_*.deb | grep -o 'docs/.*[^/]$' | sort)" "$(find docs -type f | sort)" \
+		"$package has the guides and their images, uncompressed"
+done
 for field in Provides Replaces Conflicts; do
 	like "$(dpkg-deb --field "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb $field)" '^ployzctl' "$field names the client package"
 done

@@ -223,6 +223,9 @@ is "$(grep -oh '/usr/share/doc/ployz/[a-z/.-]*[a-z]' man/*.[1-9] docs/*.md | sor
 	[ -e "$work/root$path" ] || echo "$path"
 done)" '' 'it installs the documents that the pages name'
 
+ok 'make install-client' make -s -o "$BUILD/bin/ployzctl" install-client BUILD="$BUILD" DESTDIR="$work/client" PREFIX=/usr
+is "$(diff -r docs "$work/client/usr/share/doc/ployz/docs" 2>&1)" '' 'the client has the guides too, with their images'
+
 # Prints the wire format from the page and from the programs, with one line for each subject and field.
 page_subjects() {
 	awk '/^\.Sh /{on = /SUBJECTS/} on && /^\.It Li /{print $3}' man/ployz-wire.7
