@@ -3,10 +3,11 @@
 #
 #   make                 build into $(BUILD)
 #   make install         install; DESTDIR= PREFIX=/usr
-#   make install-client  install only ployzctl, its manuals, its completions and the JSON Schemas
+#   make install-client  install only ployzctl, its manuals, the guides, its completions and the JSON Schemas
 #   make deb             build the Debian packages into $(BUILD)/deb/RELEASE; RELEASES="12 13"
-#   make dist            write a release into $(BUILD)/dist: packages, apt repository, client archives and checksums;
+#   make dist            write a release into $(BUILD)/dist: packages, apt repository, client archives, checksums and site;
 #                        KEY= signs it with that key of gpg; ARCHITECTURES="amd64 arm64"
+#   make site            render the guides and the manual pages as HTML into $(BUILD)/site
 #   make demo            install the dependencies, build, and run three machines, of which one is removed and one loses
 #                        power; KEEP=1 leaves the cluster running, and make demo-end stops it
 #   make screenshots     take the pictures in docs/images again
@@ -128,7 +129,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
 	check-hosts check-https check-https-short check-daily check-compose check-blog check-histories check-unattended \
-	check-offsite check-agents check-incidents check-ui screenshots setup-browser bench-all dist check-install check-arm64
+	check-offsite check-agents check-incidents check-ui screenshots setup-browser bench-all dist site check-install check-arm64
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -302,9 +303,13 @@ deb:
 	@tests/setup/packages -l $(LOG) build system
 	@$(call for_releases,debian/build-package release $$release; debian/build-package check $$release)
 
+site:
+	@tests/setup/packages -l $(LOG) site
+	$(call say,SITE,$(BUILD)/site/index.html)rm -rf $(BUILD)/site && site/render $(BUILD)/site
+
 ARCHITECTURES ?= amd64 arm64
 dist:
-	@tests/setup/packages -l $(LOG) build system
+	@tests/setup/packages -l $(LOG) build system site
 	@BUILD=$(BUILD) KEY='$(KEY)' debian/dist $(ARCHITECTURES)
 
 # The last line has the totals.
@@ -558,6 +563,7 @@ install-client: $(BUILD)/bin/ployzctl
 	install -D -m 644 man/ployzctl.1 $(DESTDIR)$(PREFIX)/share/man/man1/ployzctl.1
 	install -D -m 644 man/ployz-manifest.5 $(DESTDIR)$(PREFIX)/share/man/man5/ployz-manifest.5
 	install -D -m 644 ployzctl/mcp/SKILL.md $(DESTDIR)$(PREFIX)/share/ployz/skills/ployz/SKILL.md
+	$(foreach file,$(wildcard docs/*.md docs/images/*),install -D -m 644 $(file) $(DESTDIR)$(PREFIX)/share/doc/ployz/$(file) &&) :
 	install -D -m 644 ployzctl/completion/ployzctl.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/ployzctl
 	install -D -m 644 ployzctl/completion/_ployzctl \
 		$(DESTDIR)$(PREFIX)/share/zsh/$(if $(filter /usr,$(PREFIX)),vendor-completions,site-functions)/_ployzctl
@@ -567,7 +573,6 @@ install-client: $(BUILD)/bin/ployzctl
 install: all install-client
 	install -d $(DESTDIR)$(PREFIX)/lib/ployz $(DESTDIR)$(PREFIX)/share/doc/ployz/examples
 	install -m 755 $(addprefix $(BUILD)/bin/,$(DAEMONS) ployz-volume) $(DESTDIR)$(PREFIX)/lib/ployz/
-	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/docs $(wildcard docs/*.md)
 	install -m 644 $(wildcard examples/*.*) $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/
 	install -m 755 examples/image $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/feeds $(wildcard examples/feeds/*.*) \
