@@ -129,7 +129,7 @@ for name in $KEYS; do
 	done <"$work/decisions"
 	unchanged "$name: the requests have changed nothing"
 
-	# The bus drops these without an answer, so all wait at the same time.
+	# The bus drops these without an answer, so eight wait at the same time.
 	grep -v ' request .*operator' "$work/subjects" | sed "s/<machine>/$machine/; s/<[a-z-]*>/shop/g" >"$work/others"
 	senders=
 	while read -r subject kind _; do
@@ -138,10 +138,12 @@ for name in $KEYS; do
 		*) signed "$name" request "_R_.$subject" '{}' 2 ;;
 		esac >"$work/answer.$subject" &
 		senders="$senders $!"
+		# shellcheck disable=SC2086 # a list of pids
+		[ "$(echo $senders | wc -w)" -lt 8 ] || { wait $senders; senders=; }
 	done <"$work/others"
 	# shellcheck disable=SC2086 # a list of pids
-	wait $senders
-	is "$(grep -L 'Permissions Violation for Publish' "$work"/answer.*)" '' "$name: the bus refuses the $(wc -l <"$work/others") other subjects"
+	[ -z "$senders" ] || wait $senders
+	is "$(grep -L 'Permissions Violation for Publish' "$work"/answer.* | xargs -r tail -v)" '' "$name: the bus refuses the $(wc -l <"$work/others") other subjects"
 	unchanged "$name: they have changed nothing"
 done
 

@@ -189,7 +189,8 @@ async function checkViews() {
 		head.services.flatMap(({ name, slots }) => slots.map(({ slot, machine }) => [`${name}/${slot} logs`, 'ready', nameOf(machine)]))]);
 	await says('namespace: a replica has the reason for its machine', 'tr[data-key="web/0"]', /best of 3 eligible machines/);
 	await says('namespace: a moved replica has the reason for its move', 'tr[data-key="db/0"]', /migrat|moved/);
-	await says('namespace: CPU and memory are plotted', '.plots [data-key="web"]', /CPU[\d.]+ %.*Memory[\d.]+ [KM]iB/);
+	const isAccounted = JSON.stringify(await json('top', 'shop')).match(/"service":"web"[^}]*"memory_bytes"/);
+	await says('namespace: the plots have values if top has them', '.plots [data-key="web"]', isAccounted ? /CPU[\d.]+ %.*Memory[\d.]+ [KM]iB/ : /Memoryno value/);
 
 	await show(page, '#/deploys/shop');
 	const deploys = (await json('deploy', 'ls', 'shop')).reverse();
@@ -210,11 +211,11 @@ async function checkViews() {
 	like(await text('tr[data-key^="shop/data"]'), /1, newest .*on m1, .*the last \d+ \w+ of writes/, 'data: a standby limits the loss');
 	like(await text('tr[data-key^="pr-1/data"]'), /all its data/, 'data: without one, everything is lost');
 	like(await text('.tree > [data-key="shop"] > ul > li'), /^pr-1 from revision 2 with a copy of the data/, 'data: the branch is below its source');
-	await page.getByText('ployzctl volume standby pr-1/data').press('Enter');
+	await page.getByRole('button', { name: 'ployzctl volume standby pr-1/data' }).press('Enter');
 	await agrees('a command is copied with the keyboard', async () => [await page.evaluate(() => navigator.clipboard.readText()), 'ployzctl volume standby pr-1/data']);
 	await show(page, '#/data/shop/data');
 	const [{ moves, copies: own }] = await json('volume', 'show', 'shop/data');
-	is((await rows(page, 'Moves')).map(row => row.slice(0, 2)), moves.map(move => [`move from ${nameOf(move.from)} to ${nameOf(move.to)}`, move.outcome]), 'data: the moves are those of volume show');
+	is((await rows(page, 'Moves')).map(([move, outcome]) => [move.replace(/ \(generation \d+\)/g, ''), outcome]), moves.map(move => [`move from ${nameOf(move.from)} to ${nameOf(move.to)}`, move.outcome]), 'data: the moves are those of volume show');
 	is((await rows(page, 'Copies')).map(row => row[1]), own.map(copy => nameOf(copy.machine)), 'data: so are the copies');
 
 	await show(page, '#/logs/shop/talker');
@@ -310,6 +311,9 @@ async function checkLarge(events) {
 	is([await large.locator('.machine').count(), await large.locator('.machine .mark.good').count()], [MACHINES, INSTANCES], 'a large cluster is drawn whole');
 	ok(ms <= 1000, 'within 1 s', ms);
 	if (process.env.SHOTS) await large.screenshot({ path: `${process.env.SHOTS}/large.png` });
+	await large.evaluate(() => { location.hash = '#/namespaces/app-1'; });
+	await agrees('the plots add up the counters of the replicas', async () => [
+		await large.locator('.plots [data-key="part-0"] figcaption').allTextContents(), ['CPU50.0 %', 'Memory30 MiB']]);
 	await large.close();
 }
 

@@ -56,12 +56,21 @@ function enlarge(events) {
 	];
 }
 
+// Two replicas use a quarter of a core and 15 MiB each.
+function usageAt(second) {
+	const usage = { at_ms: second * 1000, cpu_usec: second * 250000, memory_bytes: 15 << 20 };
+	const instances = range(2).map(slot => ({ instance: `app-1.part-0.${slot}`, namespace: 'app-1', service: 'part-0', usage }));
+
+	return { type: 'topic', key: 'usage/app-1', value: [{ instances }] };
+}
+
 // Resolves to the page, and to the time from the arrival of the last byte to the frame after the drawing.
 export async function replay(context, url, events) {
 	const text = enlarge(events).map(event => `${JSON.stringify(event)}\n`).join('');
 	const server = createServer(async (request, response) => {
 		if (request.url === '/stream') {
-			const beat = setInterval(() => response.write('{"type":"beat"}\n'), 1000);
+			let second = 0;
+			const beat = setInterval(() => response.write(`${JSON.stringify(usageAt(++second))}\n`), 1000);
 
 			response.on('close', () => clearInterval(beat)).write(text);
 		} else if (request.url.startsWith('/watch')) {

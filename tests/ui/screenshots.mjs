@@ -1,6 +1,5 @@
 // Gives examples/feeds a history, a standby and two branches, and takes the pictures of the manual.
 import { readFileSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { json, launch, must, serve, show } from './browser.mjs';
 
 const manifest = readFileSync('examples/feeds/feeds.yaml', 'utf8');
@@ -20,9 +19,10 @@ const page = await browser.newPage({ viewport: { width: 1200, height: 600 }, dev
 await page.goto((await serve()).url);
 for (const [name, hash] of Object.entries({ cluster: '#/', namespace: '#/namespaces/feeds', deploys: '#/deploys/feeds?values', data: '#/data' })) {
 	await show(page, hash);
-	// The plots fill for one minute.
-	if (name === 'namespace') await sleep(60000);
-	await page.screenshot({ path: `docs/images/${name}.png`, fullPage: true });
+	// The plots are empty at first, so the picture of a namespace ends above them.
+	const plots = name === 'namespace' && await page.locator('section[data-key="Usage"]').boundingBox();
+
+	await page.screenshot({ path: `docs/images/${name}.png`, fullPage: true, ...plots && { clip: { x: 0, y: 0, width: 1200, height: plots.y } } });
 }
 await browser.close();
 process.exit(0);

@@ -110,7 +110,7 @@ function usage(cluster, { namespace, services = [] }) {
 
 			return h('div', { class: 'card', 'data-key': name }, h('h3', {}, name),
 				plot('CPU', samples.flatMap(({ ms, cpu }) => cpu === null ? [] : [{ ms, value: cpu }]), cores => `${(cores * 100).toFixed(1)} %`, 0.05),
-				plot('Memory', samples.map(({ ms, memory }) => ({ ms, value: memory })), bytes, 1));
+				plot('Memory', samples.flatMap(({ ms, memory }) => memory === null ? [] : [{ ms, value: memory }]), bytes, 1));
 		})),
 	]);
 }

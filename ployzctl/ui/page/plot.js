@@ -23,10 +23,10 @@ export function plot(label, points, format, floor) {
 	});
 	return h('figure', { class: 'plot' },
 		h('figcaption', {}, label, h('b', {}, last && now - last.ms < GAP_MS ? format(last.value) : 'no value')),
-		svg('svg', { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: 'none', role: 'img', 'aria-label': `${label}: at most ${format(peak)}` },
+		svg('svg', { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: 'none', role: 'img', 'aria-label': `${label}: ${last ? `at most ${format(peak)}` : 'no value'}` },
 			runs.map(run => [
 				svg('path', { class: 'area', d: `M${run[0][0]} ${HEIGHT}L${run.join(' ')}V${HEIGHT}z` }),
 				svg('path', { class: 'line', d: `M${run[0]}L${run.join(' ')}` }),
 			])),
-		h('div', { class: 'axis' }, h('span', {}, `${span(window)} ago`), h('span', {}, `peak ${format(peak)}`), h('span', {}, 'now')));
+		h('div', { class: 'axis' }, h('span', {}, `${span(window)} ago`), h('span', {}, last && `peak ${format(peak)}`), h('span', {}, 'now')));
 }

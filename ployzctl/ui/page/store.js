@@ -14,7 +14,7 @@ const SAMPLES_MAX = 1800;
  * @property {boolean} loaded
  * @property {string | null} error Why the entries may be out of date.
  */
-/** @typedef {{ ms: number, cpu: number | null, memory: number }} Sample */
+/** @typedef {{ ms: number, cpu: number | null, memory: number | null }} Sample */
 /**
  * @typedef {{ type: 'hello', page: string, machine: string, operator: string | null }
  *   | { type: 'beat' }
@@ -84,20 +84,20 @@ export function topic(name, ...words) {
 	return { value: /** @type {Topics[T] | undefined} */ (found?.value), error: found?.error, ms: found?.ms ?? 0 };
 }
 
-/** Adds one sample to each service. CPU is in cores. @param {Usage[]} machines */
+/** Adds one sample to each service. CPU is in cores; null means that no engine has reported a value. @param {Usage[]} machines */
 function takeUsage(machines) {
 	/** @type {Map<string, Sample>} */
 	const sums = new Map();
 
 	for (const { instance, namespace, service, usage } of machines.flatMap(machine => machine.instances ?? [])) {
 		const key = `${namespace}/${service}`;
-		const sum = sums.get(key) ?? { ms: Date.now(), cpu: null, memory: 0 };
+		const sum = sums.get(key) ?? { ms: Date.now(), cpu: null, memory: null };
 		const before = counters.get(instance);
 
 		if (before?.cpu_usec !== undefined && usage.cpu_usec !== undefined && usage.at_ms > before.at_ms) {
 			sum.cpu = (sum.cpu ?? 0) + Math.max(usage.cpu_usec - before.cpu_usec, 0) / 1000 / (usage.at_ms - before.at_ms);
 		}
-		sum.memory += usage.memory_bytes ?? 0;
+		if (usage.memory_bytes !== undefined) sum.memory = (sum.memory ?? 0) + usage.memory_bytes;
 		counters.set(instance, usage);
 		sums.set(key, sum);
 	}
