@@ -35,7 +35,7 @@
 #                        faults, and check-volumes-short runs a selection
 #   make check-histories  run random sequences of data verbs, deploys and faults on three machines, and compare the data
 #                        with a model; MINUTES=10 SEED=
-#   make check-hosts     run the README's session on the newest engines and HAProxy, behind firewalls and on narrow paths
+#   make check-hosts     deploy the example hello on the newest engines and HAProxy, behind firewalls and on narrow paths
 #   make check-https     obtain and renew certificates on three machines under faults, and test the route options;
 #                        check-https-short leaves out the 1,000 certificates
 #   make check-daily     test exec, run, cp, port-forward, restart and scale on both engines, and under faults

@@ -100,7 +100,7 @@ run on m2 ployzctl join "$token"
 exits 0 'firewalld: join succeeds'
 like "$out" 'add the firewall rule firewall-cmd --zone=trusted --add-interface=ployz-mesh' '  and prints its rules'
 
-succeeds "ufw and firewalld: the README's image is built" m1 $HELLO/image
+succeeds "ufw and firewalld: the example's image is built" m1 $HELLO/image
 succeeds '  and its manifest is deployed' m1 ployzctl deploy -f $HELLO/hello.yaml
 ok '  the gateway behind ufw answers' greets m2 m1
 ok '  the gateway behind firewalld answers' greets m1 m2
@@ -162,7 +162,7 @@ lab_machine m3 docker
 on m3 sh -c 'systemctl enable --quiet --now firewalld && systemctl restart docker'
 lab_install m3
 cp -r examples "$(lab_root m3)/root"
-succeeds "firewalld and Docker: the README's session" m3 sh -ec \
+succeeds "firewalld and Docker: the example's session" m3 sh -ec \
 	"ployzctl init shop; $HELLO/image; ployzctl deploy -f $HELLO/hello.yaml; ployzctl doctor"
 ok '  the gateway answers' greets m3 m3
 succeeds '  uninit succeeds' m3 ployzctl uninit --yes

@@ -66,7 +66,7 @@ changes_nothing() {
 
 # --- the cases
 
-readme_session() {
+example_session() {
 	must env DOCKER_HOST="unix://$lab/m1/run/docker.sock" examples/image
 	must ctl deploy -f examples/compose.yaml
 	must ctl ps hello
@@ -76,7 +76,7 @@ readme_session() {
 		prints '^Greetings from '
 	done
 	healthy
-	case_result "$1: the README's session"
+	case_result "$1: the example's session"
 	changes_nothing examples/compose.yaml
 	must ctl ns rm hello --yes
 	case_result "$1: an unchanged manifest changes nothing"
@@ -122,7 +122,7 @@ has_owner() {
 }
 
 every_case() { # every_case NAME
-	readme_session "$1"
+	example_session "$1"
 	copy_images "$1"
 	move_volume "$1"
 }

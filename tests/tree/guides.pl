@@ -37,6 +37,7 @@ sub check_ployzctl {
 	my ($verb) = grep { $command =~ /^\Q$_\E(?![\w-])/ } sort { length $b <=> length $a } @$verbs;
 	return "ployzctl has no verb for `$command`" unless $verb;
 	return map { check_ployzctl($verbs, $_) } split / -- /, $command, 2 if $verb eq 'schedule add' && $command =~ / -- /;
+	$command =~ s/ -- .*//; # the rest is a command for a container
 	my @options = $command =~ / (--?[a-z][a-z-]*)/g or return;
 	my $help = help(split / /, $verb) . help();
 	return map { "ployzctl $verb has no option $_" } grep { $help !~ /(?<![\w-])\Q$_\E(?![\w-])/ } @options;
