@@ -68,7 +68,7 @@ int approval_check(const struct plan *plan, const char *approved, struct failure
 		return 0;
 	return failure_set(
 		failure, FAILURE_STALE, "run `ployzctl plan` again, and have the new plan approved",
-		"cannot execute the approved plan: the manifest, an image or the state of "
-		"namespace %s differs from that of the plan",
+		"cannot execute the approved plan: the manifest, an image, the choice of machines "
+		"or the state of namespace %s differs from that of the plan",
 		plan->ns);
 }

@@ -92,8 +92,8 @@ static void note_unpinned(const struct manifest *manifest, const struct plan *pl
 	}
 	for (char **image = images; image && *image; image++)
 		terminal_line(stdout,
-			      "  the deploy pulls %s, so the digest covers only that name; to "
-			      "cover its content, write NAME@sha256:...",
+			      "  a machine must still get %s, so the digest covers only that "
+			      "name; to cover its content, write NAME@sha256:...",
 			      *image);
 }
 
@@ -121,8 +121,11 @@ int verb_plan(struct ployzctl *ctl, const struct command *command)
 	if (!plan)
 		return code;
 	free(steal(plan->digest));
-	if (!plan->n_refusals && !node_item(project.compose.builds, 0))
-		plan->digest = approval_digest(plan);
+	if (!plan->n_refusals && !node_item(project.compose.builds, 0)) {
+		_cleanup_free_ char *digest = approval_digest(plan);
+
+		plan->digest = values_bind(&project, digest);
+	}
 	if (ctl->options.json) {
 		session_json(&plan_schema, plan);
 	} else {
@@ -136,26 +139,47 @@ int verb_plan(struct ployzctl *ctl, const struct command *command)
 
 /* --- deploy */
 
-/* Nothing is built or stored for a deploy that would be refused. */
-static int supply(const struct project *project, const struct deploy_task *task, bool build)
+/* leased never sees the values that the deploy stores. So they are checked here, and leased gets
+ * the digest without them. */
+static int check_values(struct project *project, const struct plan *plan, struct deploy_task *task)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *bound = NULL, *names = strv_join(project->supplied, ", ");
+
+	project->digest = approval_digest(plan);
+	bound = values_bind(project, project->digest);
+	if (!streq(bound, task->digest))
+		return session_refuse(
+			FAILURE_STALE,
+			"run `ployzctl plan` again with a key that may deploy, and have the new "
+			"plan approved",
+			"cannot execute the approved plan: it differs from the current one, which "
+			"stores new values of these secrets: %s",
+			names);
+	task->digest = project->digest;
+	return 0;
+}
+
+/* Nothing is built or stored for a deploy that would be refused. */
+static int supply(struct project *project, struct deploy_task *task, bool build)
+{
 	_cleanup_(plan_freep) struct plan *plan = NULL;
 	int code = 0;
 
 	if (!project->n_sets && !node_item(project->compose.builds, 0))
 		return 0;
 	code = plan_project(project, false, &plan);
-	if (plan && approval_check(plan, task->digest, &failure) < 0)
-		return session_report(&failure);
-	if (plan && plan->n_refusals)
+	if (plan && task->digest)
+		code = check_values(project, plan, task);
+	if (code)
+		return code;
+	if (plan->n_refusals)
 		return deploy_task_refuse(task, plan);
-	if (plan && task->approved && task->plan_seq != plan->sequence)
+	if (task->approved && task->plan_seq != plan->sequence)
 		return session_refuse(
 			FAILURE_STALE, "run `ployzctl plan` again",
 			"cannot execute the plan: namespace %s has changed since sequence %lld",
 			plan->ns, (long long)task->plan_seq);
-	return code ?: builds_run(project, build) ?: values_store(project);
+	return builds_run(project, build) ?: values_store(project);
 }
 
 /* Returns the versions of secrets that the file leaves open. The caller frees the array. */
@@ -175,7 +199,7 @@ static int64_t **open_versions(const struct manifest *manifest, size_t *ret_coun
 
 /* Each attempt chooses the versions again, because the holder of the lease may have deployed newer
  * ones. */
-static int attempt_all(const struct project *project, struct deploy_task *task, bool build)
+static int attempt_all(struct project *project, struct deploy_task *task, bool build)
 {
 	size_t count;
 	_cleanup_free_ int64_t **versions = open_versions(project->manifest, &count);

@@ -3,6 +3,7 @@
 
 void project_clear(struct project *project)
 {
+	free(project->digest);
 	for (size_t i = 0; i < project->n_sets; i++)
 		codec_clear(&secret_set_schema, &project->sets[i]);
 	free(project->sets);

@@ -24,6 +24,7 @@ struct project {
 	char **supplied;	 /* the secrets that get a new version */
 	struct secret_set *sets; /* those versions */
 	size_t n_sets;
+	char *digest; /* of the approved plan, without the values in `sets` */
 };
 
 /* --- project.c */
@@ -39,6 +40,9 @@ void project_clear(struct project *project);
  * which values_store() writes. */
 int values_choose(struct project *project);
 int values_store(const struct project *project);
+/* Returns the digest that operators see: `digest`, extended to the values that the deploy will
+ * store. The caller frees it. */
+char *values_bind(const struct project *project, const char *digest);
 
 /* --- builder.c */
 

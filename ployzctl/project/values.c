@@ -1,6 +1,13 @@
 /* Stores the secrets of a project. A value that is stored already keeps its version, so that an
  * unchanged project replaces nothing. An operator may be unable to decrypt, so agentd compares. */
+#include "lib/model/approval.h"
 #include "ployzctl/project/project.h"
+
+#include <sodium.h>
+
+/* The cost of one guess at the values behind a digest. Changing it changes the digests. */
+#define BIND_PASSES 3
+#define BIND_BYTES (64u << 20)
 
 /* Returns 1 if the version has the value of `candidate`, 0 if not, or a negative errno. */
 static int has_value(struct ployzctl *ctl, const struct secret_version *version,
@@ -124,4 +131,36 @@ int values_store(const struct project *project)
 				      set->name, (long long)set->version);
 	}
 	return 0;
+}
+
+/* Others may read a digest, and a value may be a weak password, so the hash is slow. */
+char *values_bind(const struct project *project, const char *digest)
+{
+	const struct compose *c = &project->compose;
+	unsigned char values[crypto_generichash_BYTES], bound[APPROVAL_LENGTH / 2];
+	crypto_generichash_state state;
+
+	_Static_assert(crypto_pwhash_SALTBYTES <= APPROVAL_LENGTH, "the digest is the salt");
+	if (!project->n_sets)
+		return xstrdup(digest);
+	crypto_prepare();
+	crypto_generichash_init(&state, (const unsigned char *)digest, APPROVAL_LENGTH,
+				sizeof(values));
+	for (size_t i = 0; i < c->n_secrets; i++) {
+		const struct compose_secret *secret = &c->secrets[i];
+		_cleanup_free_ char *label = xasprintf("%s %zu ", secret->name, secret->size);
+
+		if (!strv_contains(project->supplied, secret->name))
+			continue;
+		crypto_generichash_update(&state, (const unsigned char *)label, strlen(label));
+		crypto_generichash_update(&state, (const unsigned char *)secret->value,
+					  secret->size);
+	}
+	crypto_generichash_final(&state, values, sizeof(values));
+	/* It fails only without memory. */
+	if (crypto_pwhash(bound, sizeof(bound), (const char *)values, sizeof(values),
+			  (const unsigned char *)digest, BIND_PASSES, BIND_BYTES,
+			  crypto_pwhash_ALG_ARGON2ID13) < 0)
+		abort();
+	return hex_text(bound, sizeof(bound));
 }

@@ -70,7 +70,7 @@ is "$(state)" "$before" 'nothing has changed'
 # --- images
 
 sed "s,$image:v1,registry.test/app:2," "$work/two.yaml" >"$work/pulled.yaml"
-like "$(ctl plan -f "$work/pulled.yaml")" 'pulls registry.test/app:2, so the digest covers only that name' \
+like "$(ctl plan -f "$work/pulled.yaml")" 'must still get registry.test/app:2, so the digest covers only that name' \
 	'the plan names an image whose content it cannot know'
 
 mkdir "$work/project"
@@ -85,6 +85,15 @@ like "$(ctl plan "$@" 2>&1)" '^no digest, because the deploy builds images' 'a p
 refused 'a refused project stores no secret' "$digest" "$@"
 ok 'with --no-build it has one, and the deploy builds nothing' ctl deploy "$@" --approved "$(digest_of "$@" --no-build)"
 is "$(ctl exec project/web -- cat /etc/version)" v2 'the service runs the image that was there'
+
+export PASSWORD=second
+digest=$(digest_of "$@" --no-build)
+export PASSWORD=third
+refused 'a value that the deploy would store cannot change after the plan' "$digest" "$@"
+like "$err" 'new values of these secrets: compose-' 'the refusal names its secret'
+export PASSWORD=second
+ok 'with the planned value, the deploy runs' ctl deploy "$@" --approved "$digest"
+is "$(ctl exec project/web -- sh -c 'echo "$PASSWORD"')" second 'and the service has that value'
 
 for options in '--approved abc' "--approved $digest --build" '--no-build --build'; do
 	# shellcheck disable=SC2086 # a list of options
