@@ -358,8 +358,29 @@ static void check_gateway(struct judging *j, const struct machine_answer *answer
 
 /* --- instances and their probes */
 
+/* Whether somebody has paused the container in its engine. Without a probe, it stays ready. */
+static bool is_paused(const struct judging *j, const struct slot *slot)
+{
+	for (size_t i = 0; i < j->in->agentds.count; i++) {
+		const json_t *problems =
+			json_object_get(j->in->agentds.items[i].status, "problems");
+		const json_t *problem = NULL;
+		size_t at = 0;
+
+		json_array_foreach (problems, at, problem)
+			if (streq(json_string_value(json_object_get(problem, "kind")),
+				  problem_kind_name(PROBLEM_CONTAINER_PAUSED)) &&
+			    streq(json_string_value(json_object_get(problem, "object")),
+				  slot->instance))
+				return true;
+	}
+	return false;
+}
+
 static struct slot_state state_of(const struct judging *j, const struct slot *slot)
 {
+	if (is_paused(j, slot))
+		return (struct slot_state){ .label = "is paused" };
 	return shortfall_state(&j->in->census, slot->machine, slot->instance);
 }
 
@@ -406,7 +427,11 @@ static void add_instances(struct judging *j, const struct problem_list *problems
 
 		if (awaits_probe(&state) != (j->step == STEP_PROBE))
 			continue;
-		if (problem)
+		if (is_paused(j, slot))
+			add(j, severity(j, &state), next_step_new("run `ployzctl doctor`"),
+			    "instance %s is paused in the engine of machine %s", slot->instance,
+			    slot->machine);
+		else if (problem)
 			add(j, severity(j, &state), problem_next(problem), "%s", problem->what);
 		else if (!takes_requests(&state))
 			add(j, severity(j, &state),

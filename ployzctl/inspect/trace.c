@@ -39,18 +39,22 @@ static int ask_daemons(struct ployzctl *ctl, const struct snapshot *snapshot,
 			    REQUEST_USEC);
 	answers_ask_each(ctl, &input->gateways, SUBJECT_ROUTED_ROUTES, machines, NULL,
 			 REQUEST_USEC);
+	for (char **machine = machines; machine && *machine; machine++)
+		answers_ask_status(ctl, &input->agentds, *machine, "agentd", REQUEST_USEC);
 	input->census = (struct census){ .snapshot = snapshot,
 					 .ns = choice->served.head->ns,
 					 .ctl = ctl,
 					 .wait_usec = REQUEST_USEC };
 	if (!choice->served.route->options.redirect && census_take(&input->census) < 0)
 		return -EINTR;
-	return await_answers(ctl, &input->certd) ?: await_answers(ctl, &input->gateways);
+	return await_answers(ctl, &input->certd) ?: await_answers(ctl, &input->gateways) ?:
+ await_answers(ctl, &input->agentds);
 }
 
 static void input_clear(struct trace_input *input)
 {
 	census_clear(&input->census);
+	answers_clear(&input->agentds);
 	answers_clear(&input->gateways);
 	answers_clear(&input->certd);
 	choice_clear(&input->choice);

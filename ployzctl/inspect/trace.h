@@ -79,6 +79,7 @@ struct trace_input {
 	/* The remaining fields are set only if the choice needs them. */
 	struct answers certd;	 /* one answer, whose value is a struct cert_list */
 	struct answers gateways; /* the value of each is a struct route_list */
+	struct answers agentds;	 /* the status of each, for its paused containers */
 	struct census census;
 };
 /* The caller owns the result. */

@@ -226,6 +226,18 @@ verdict shop.test 1 'fails at step route: the routes of namespace shop are pause
 follow
 recovers shop.test shop/web
 
+# --- a paused container
+paused=$(ctl --json ps shop | sed -n 's/.*"id":"\(shop\.web\.[^"]*\)".*/\1/p')
+for container in $paused; do
+	engine_api POST "/containers/$container/pause" >/dev/null
+done
+within 30 eval 'trace shop.test | grep "fails at.*is paused"'
+verdict shop.test 1 'fails at step instance: instance shop.web.* is paused in the engine' 'a paused container'
+for container in $paused; do
+	engine_api POST "/containers/$container/unpause" >/dev/null
+done
+recovers shop.test shop/web
+
 # --- no certificate: nothing listens at the CA's address
 verdict https://shop.test 1 'fails at step certificate: host shop.test has no route with `tls`' 'a host without TLS'
 must ctl acme set --email ann@example.test --directory "https://127.0.0.1:$(free_port)/directory"
