@@ -108,10 +108,14 @@ int node_from_json(struct node *root, const char *text, struct failure *failure)
 	_cleanup_json_ json_t *json =
 		json_bounded(text, strlen(text), JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
 
-	if (!json)
-		return failure_set(failure, FAILURE_INVALID, NULL, "%s:%d:%d: not valid JSON: %s",
+	if (!json) {
+		/* The text that jansson quotes may be a secret. */
+		const char *quote = strstr(error.text, " near '") ?: strchr(error.text, '\0');
+
+		return failure_set(failure, FAILURE_INVALID, NULL, "%s:%d:%d: not valid JSON: %.*s",
 				   root->file, MAX2(error.line, 1), MAX2(error.column, 1),
-				   error.text);
+				   (int)(quote - error.text), error.text);
+	}
 	scan_position(&scan, root);
 	return scan_value(&scan, json, root, failure);
 }
