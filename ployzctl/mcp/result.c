@@ -135,6 +135,7 @@ static bool state_ended(struct strbuf *text, const struct result_source *source)
 	const char *negative = source->invocation->form->negative;
 	const int code = WEXITSTATUS(source->status);
 	const bool answered = code == EXIT_NO && negative && source->out.size;
+	const char *meaning = answered ? negative : exit_meaning(code);
 
 	if (WIFSIGNALED(source->status)) {
 		strbuf_printf(text, "ended by a signal (%s); %s\n",
@@ -143,7 +144,9 @@ static bool state_ended(struct strbuf *text, const struct result_source *source)
 							 : "ask for less");
 		return true;
 	}
-	strbuf_printf(text, "exit code %d (%s)\n", code, answered ? negative : exit_meaning(code));
+	if (code == EXIT_STALE)
+		meaning = "refused: this plan or this loss has not been approved";
+	strbuf_printf(text, "exit code %d (%s)\n", code, meaning);
 	return code != EXIT_DONE && code != EXIT_CLEANUP_PENDING && !answered;
 }
 

@@ -168,6 +168,10 @@ static void put_service(struct page *page, const void *item)
 		put(page, ", a job");
 		return;
 	}
+	if (!service->replicas) {
+		put(page, ", scaled to 0, so it serves no request");
+		return;
+	}
 	if (service->n_machines) {
 		put(page, ", on ");
 		put_machines(page, service->machines, service->n_machines);
