@@ -115,6 +115,17 @@ static struct plan_slot *replace_here(struct placing *placing, struct host *host
 	return row;
 }
 
+/* Adds the changes of the service to another reason for a new instance, so that the reader of a
+ * plan sees them. The caller frees the result. */
+static char *with_changes(const struct placing *placing, const char *why)
+{
+	_cleanup_free_ char *differs =
+		placing->before ? diff_service(placing->before, placing->service, NULL, NULL)
+				: NULL;
+
+	return differs ? xasprintf("%s; changed: %s", why, differs) : xstrdup(why);
+}
+
 struct plan_slot *slots_stay_one(struct placing *placing, const struct slot *slot)
 {
 	struct host *host = host_find(placing->planning, slot->machine);
@@ -129,10 +140,12 @@ struct plan_slot *slots_stay_one(struct placing *placing, const struct slot *slo
 	if (!why &&
 	    relocation_restarts(placing->planning->input->relocation, placing->service->name))
 		why = xstrdup("restart");
-	if (!why) {
+	if (why)
+		change.why = with_changes(placing, why);
+	else
 		find_change(placing, host, slot, seen, &change);
-		why = change.why;
-	}
+	free(why);
+	why = change.why;
 	return why ? replace_here(placing, host, slot, seen, why)
 		   : keep(placing, host, slot, change.digest);
 }
@@ -240,11 +253,12 @@ static void place(struct placing *placing, int64_t number, const struct slot *sl
 {
 	const char *shared = volume_shared(placing);
 	_cleanup_free_ char *moved = slot ? why_moved(placing, slot) : NULL;
-	_cleanup_free_ char *why = xasprintf("%s; %s",
-					     moved	     ? moved
-					     : placing->head ? "new slot"
-							     : "new service",
-					     choice);
+	const char *fresh = placing->head ? "new slot" : "new service";
+	/* The rows of the other slots show the changes to a new one. */
+	const bool is_shown = !slot && placing->head && placing->head->n_slots;
+	_cleanup_free_ char *cause =
+		is_shown ? xstrdup(fresh) : with_changes(placing, moved ?: fresh);
+	_cleanup_free_ char *why = xasprintf("%s; %s", cause, choice);
 
 	if (slot && shared && !streq(slot->machine, host->view->member->id))
 		plan_warn(placing->planning, WARNING_SLOT_LEAVES_DATA,

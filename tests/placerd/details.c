@@ -337,8 +337,8 @@ static const struct row rows[] = {
 	      TWO(MEMORY("3G"), REPLICAS(0)), "web.0@m1=ready",
 	      TWO(MEMORY("5G") STOP_FIRST, MEMORY("2G") ON("m1")),
 	      "replace web.0 m2 from m1 stop-first: cannot stay on machine m1: the service "
-	      "requests 5.0 GiB of memory, but only 1.0 GiB is available; the only eligible "
-	      "machine\n"
+	      "requests 5.0 GiB of memory, but only 1.0 GiB is available; changed: resources; "
+	      "the only eligible machine\n"
 	      "refused services.api.resources.memory: cannot place slot 0 of service api: m1: the "
 	      "service requests 2.0 GiB of memory, but only 1.0 GiB is available; m2: its name is "
 	      "m2, but the service requires m1\n") },

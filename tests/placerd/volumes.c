@@ -65,7 +65,7 @@ static const struct row rows[] = {
 	      NS "{'web':{'image':'web:1','mounts':[{'volume':'data','target':'/data'},{'volume':"
 		 "'more','target':'/more'}]}},'volumes':{'data':{},'more':{}}}",
 	      "replace web.0 m2 from m1 stop-first: cannot stay on machine m1: volume data is on "
-	      "machine m2; the only eligible machine; new volume more\n"
+	      "machine m2; changed: mounts; the only eligible machine; new volume more\n"
 	      "volume data m2\nvolume more m2 new\n") },
 	{ ROW("a service that mounts it readonly is bound too", "m1; m2", DB, "db.0@m2=ready",
 	      NS "{'copy':{'image':'web:1','mounts':[{'volume':'data','target':'/data','readonly':"
