@@ -190,6 +190,10 @@ static int named_context(struct ployzctl *ctl, const char *name, struct failure 
 	_cleanup_free_ char *path = xstrdup(file);
 	int r = read_context(ctl, file, failure);
 
+	if (r == -ENOENT && !strchr(name, '/') && access(name, F_OK) == 0)
+		return failure_set(failure, FAILURE_INVALID,
+				   "to use the file in this directory, put ./ before its name",
+				   "cannot read context %s: no such file", path);
 	if (r == -ENOENT)
 		return failure_set(failure, FAILURE_INVALID,
 				   "specify another context with --context, or a bus with --bus",

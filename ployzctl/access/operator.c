@@ -117,8 +117,14 @@ static int make_key(struct operator_task *task)
 	if (entry)
 		codec_parse(&operator_record_schema, entry->data, entry->size, CODEC_LENIENT,
 			    (void **)&record, NULL);
-	if (operator_key(record))
+	if (operator_key(record)) {
+		terminal_line(
+			stderr,
+			"note: operator %s exists, so it keeps its key and gets no new context "
+			"file; these scopes replace its earlier ones",
+			task->name);
 		return 0;
+	}
 	task->private_key = signature_private_key();
 	return write_context(task);
 }

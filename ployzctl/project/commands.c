@@ -150,8 +150,9 @@ static int check_values(struct project *project, const struct plan *plan, struct
 	if (!streq(bound, task->digest))
 		return session_refuse(
 			FAILURE_STALE,
-			"run `ployzctl plan` again with a key that may deploy, and have the new "
-			"plan approved",
+			"run `ployzctl plan` again, not with a read-only key, and have the new "
+			"plan "
+			"approved",
 			"cannot execute the approved plan: it differs from the current one, which "
 			"stores new values of these secrets: %s",
 			names);

@@ -263,7 +263,11 @@ static int refuse_files(const struct project *project)
 
 	if (!c->errors.count)
 		return session_refuse(
-			FAILURE_INVALID, "specify one with -f FILE",
+			FAILURE_INVALID,
+			c->options->confine
+				? "name a file below the permitted directory, or pass the "
+				  "manifest's text"
+				: "specify one with -f FILE",
 			"cannot %s: no manifest was given, and there is no compose.yaml here",
 			project->action);
 	print_lines(&c->warnings);
