@@ -4,8 +4,8 @@
 
 #include "lib/model/plan.h"
 
-#define APPROVAL_LENGTH 48 /* hex digits; it fits a narrow terminal, and still resists collisions \
-			    */
+/* In hex digits. It fits a narrow terminal, and still resists collisions. */
+#define APPROVAL_LENGTH 48
 
 /* Returns a SHA-256 prefix of the manifest, the commit that the plan is based on, the images, and
  * what happens to each slot, volume and route. Reasons, warnings and the sources of images are not

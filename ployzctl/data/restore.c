@@ -2,16 +2,16 @@
  * say what will be lost, and deploy with their data. */
 #include "ployzctl/data/data.h"
 
-#define LOSS_VALID_USEC (15 * 60 * 1000000ull) /* how long a loss that was shown may be accepted \
-						*/
+/* How long a loss that was shown may be accepted. */
+#define LOSS_VALID_USEC (15 * 60 * 1000000ull)
 #define LOSS_DIGITS 8
 
 struct restore {
 	struct filling filling;
 	struct inventory inventory;
-	char *what;	    /* completes "cannot" */
-	char **losses;	    /* one line for each volume, and the warnings */
-	int64_t generation; /* of the snapshot that the operator has chosen; 0: none */
+	char *what;	      /* completes "cannot" */
+	char **losses;	      /* one line for each volume, and the warnings */
+	int64_t generation;   /* of the snapshot that the operator has chosen; 0: none */
 	const char *accepted; /* the value of --accept-loss, or NULL */
 	struct strbuf copies; /* identifies the snapshots that are used */
 	uint64_t age_usec;    /* of the oldest */

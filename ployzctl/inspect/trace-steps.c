@@ -358,7 +358,7 @@ static void check_gateway(struct judging *j, const struct machine_answer *answer
 
 /* --- instances and their probes */
 
-/* Whether somebody has paused the container in its engine. Without a probe, it stays ready. */
+/* Whether a user has paused the container in its engine. Without a probe, it stays ready. */
 static bool is_paused(const struct judging *j, const struct slot *slot)
 {
 	for (size_t i = 0; i < j->in->agentds.count; i++) {

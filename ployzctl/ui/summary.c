@@ -13,7 +13,7 @@ static json_t *list_of(const struct problem_list *problems)
 	return list;
 }
 
-/* `blind` says why the state of the machine's instances is not known. */
+/* `blind` states why the state of the machine's instances is not known. */
 static json_t *machines_of(const struct status *status)
 {
 	json_t *machines = json_object();

@@ -30,6 +30,7 @@ manifest() { # manifest FILE REPLICAS NAME
 	{ web_manifest shop "$2" "$3" && echo '    env: {PASSWORD: {secret: password}}'; } >"$work/$1.yaml"
 }
 
+# shellcheck disable=SC2119 # the default options
 cluster_with_images
 for ns in shop other; do
 	echo first | ctl secret set $ns/password >/dev/null 2>&1 || bail 'cannot store a secret'

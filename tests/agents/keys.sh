@@ -54,7 +54,9 @@ unchanged() { # unchanged NAME
 	is "$(world | diff "$work/world" -)" '' "$1"
 }
 
+# shellcheck disable=SC2119 # the default options
 cluster_with_images
+# shellcheck disable=SC2034 # the tests use it
 machine=$(cat "$cluster_dir/etc/credentials/machine")
 echo sesame >"$work/value"
 shop_manifest one >"$work/shop.yaml"

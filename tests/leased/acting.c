@@ -198,13 +198,13 @@ static void members(void)
 	intent->visible = intent->last;
 	member_put("m3", "active");
 	deploy("d1", "ok:1");
-	ok(!has(&requests, "agentd.list"), "a view that is behind is not used");
+	ok(!has(&requests, "agentd.fence"), "a view that is behind is not used");
 	intent->visible = 0;
 	ended("d1", "cleanup_pending", "but waited for");
 	like(record("d1"), "on machine m3 has not confirmed generation 1, intent 8, facts 1: ",
 	     "what has not confirmed the commit is named");
 	like(record("d1"), "of machine m3 did not answer within 2.0 s", "with the reason");
-	ok(has(&requests, "m3.agentd.list"), "a machine that has just joined is asked too");
+	ok(has(&requests, "m3.agentd.fence"), "a machine that has just joined is asked too");
 }
 
 /* A machine joins while a deploy is under way, and the machine view is on a replica that is behind.
@@ -229,10 +229,10 @@ static void late_check(void)
 	fault("STREAM.INFO.PLOYZ_INTENT", NULL, STORE_SILENT, 1);
 	deploy("d1", "ok:1");
 	pass(0.3);
-	ok(!has(&requests, "agentd.list"), "the machines are not known before the view is checked");
+	ok(!has(&requests, "agentd.fence"), "the machines are not known before the view is checked");
 	store_release("$JS");
 	store_run();
-	ok(has(&requests, "m2.agentd.list"), "and asked as soon as it is");
+	ok(has(&requests, "m2.agentd.fence"), "and asked as soon as it is");
 	ended("d1", "done", "the deploy ends well");
 }
 

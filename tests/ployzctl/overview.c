@@ -206,7 +206,7 @@ static void test_order(void)
 	overview_add(overview, PART_CHANGES,
 		     &(struct overview_change){ .what = xstrdup("a"), .why = steal(why) }, false);
 	overview_abridge(overview, OVERVIEW_TEXT);
-	has(overview, "SERVICES (intent)\n  shop/s599 ", "an urgent item comes first");
+	has(overview, "SERVICES (intent)\n  shop/s599, scaled to 0", "an urgent item comes first");
 	has(overview, " services in good condition: `ployzctl ps shop`", "the others are counted");
 	has(overview, "000…\n", "a long text is shortened");
 	has(overview, "\n  the rest of shortened changes: `ployzctl events shop`", "and named");

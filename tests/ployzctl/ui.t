@@ -4,6 +4,7 @@
 . tests/lib/fixture.sh
 . tests/lib/bus.sh
 
+# shellcheck disable=SC2119 # the default streams
 bus_start && streams_make || bail 'cannot start the bus'
 printf 'bus = %s\nmachine = m1\n' "$bus_url" >"$work/context"
 bus "$bus_url" append ployz.v1.intent.member.m1 '{"id":"m1","name":"box","life_cycle":"active"}' any >/dev/null

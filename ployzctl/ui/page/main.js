@@ -127,7 +127,7 @@ function drawSoon() {
 	timer ||= window.setTimeout(draw, Math.max(drawnMs + DRAW_MS - performance.now(), 0));
 }
 
-/** Tells a screen reader about a change. @param {string} text */
+/** Announces a change to a screen reader. @param {string} text */
 function announce(text) {
 	const region = document.getElementById('announcement');
 
