@@ -160,6 +160,7 @@ static void read_message(struct protocol_state *protocol, const json_t *message,
 			 struct protocol_step *step)
 {
 	const char *method = json_string_value(json_object_get(message, "method"));
+	const char *version = json_string_value(json_object_get(message, "jsonrpc"));
 	json_t *id = json_object_get(message, "id"), *params = json_object_get(message, "params");
 
 	/* An error about a response could be answered with another one, without end. */
@@ -167,7 +168,7 @@ static void read_message(struct protocol_state *protocol, const json_t *message,
 		return;
 	step->request.id = take_id(id);
 	if (!method || (id && !step->request.id) || (params && !json_is_object(params)) ||
-	    !streq(json_string_value(json_object_get(message, "jsonrpc")), "2.0")) {
+	    !streq(version, "2.0")) {
 		refuse(step, RPC_REQUEST,
 		       "cannot read the message: it is not a request of JSON-RPC 2.0; send one "
 		       "object with jsonrpc, id, method and params");

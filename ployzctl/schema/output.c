@@ -79,7 +79,7 @@ static json_t *line_of(struct generator *generator, const struct output *output)
 json_t *output_schema(const struct output *output)
 {
 	struct generator generator = { json_object(), describe };
-	_cleanup_free_ char *title = xasprintf("One line of `ployzctl --json %s`", output->verb);
+	_cleanup_free_ char *title = xasprintf("One line of ployzctl --json %s", output->verb);
 
 	return generator_finish(&generator, title, line_of(&generator, output));
 }
@@ -98,7 +98,7 @@ json_t *output_all(void)
 					    line_of(&generator, output));
 	}
 	return generator_finish(
-		&generator, "The lines of `ployzctl --json`",
+		&generator, "The lines of ployzctl --json",
 		generator_literal("{'description':'Refer to the definition of one verb, such as "
 				  "#/definitions/ployzctl-ns-show.'}"));
 }

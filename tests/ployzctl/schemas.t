@@ -14,7 +14,7 @@ done
 run ployzctl schema --json-schema
 is "$(echo "$out" | grep -x 'manifest\|ns show\|exec' | xargs)" 'manifest ns show' 'the list has the verbs that print JSON'
 run ployzctl schema --json-schema ns show
-like "$out" '"title": "One line of `ployzctl --json ns show`"' 'the name of a verb may have two words'
+like "$out" '"title": "One line of ployzctl --json ns show"' 'the name of a verb may have two words'
 is "$(ployzctl schema --json-schema 'ns show')" "$out" 'or one'
 is "$(ployzctl --json schema --json-schema ps | wc -l)" 1 'with --json, a schema is one line'
 run ployzctl schema --json-schema manifset

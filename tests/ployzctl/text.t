@@ -26,7 +26,7 @@ cat >"$work/replays" <<END
 deploy deploy features member.name progress.machine progress.instance
 cluster deploy features member.name
 drain $ties
-heal $ties service
+heal deploy features machine member.id
 standby deploy features machine member.id service
 data $ties
 volume $ties

@@ -11,7 +11,6 @@ ployz-volume/ployz-volume.c each job has its own process, also without systemd
 ployzctl/completion/names.c a lookup that hangs or fails must not disturb the shell's completion
 ployzctl/data/pump.c an archive is copied while the verb waits for answers
 ployzctl/dev/machine.c the hook with which program_start() creates a lab machine in its namespaces and cgroup
-ployzctl/monitor/exporter.c each scrape has its own process and session
 ployzctl/ssh.c the relay moves bytes while ployzctl blocks, and ends ssh
 END
 
