@@ -171,7 +171,7 @@ static int supply(struct project *project, struct deploy_task *task, bool build)
 	code = plan_project(project, false, &plan);
 	if (plan && task->digest)
 		code = check_values(project, plan, task);
-	if (code)
+	if (code || !plan)
 		return code;
 	if (plan->n_refusals)
 		return deploy_task_refuse(task, plan);
