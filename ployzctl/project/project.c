@@ -284,6 +284,7 @@ static int refuse_files(const struct project *project)
 
 int project_read(struct project *project, const struct compose_options *options)
 {
+	static char *no_variables[] = { NULL };
 	struct compose *c = &project->compose;
 	int code = options->ns ? namespace_argument(options->ns) : 0;
 
@@ -297,7 +298,7 @@ int project_read(struct project *project, const struct compose_options *options)
 	if (code)
 		return code;
 	if (!c->manifest && !c->errors.count)
-		load_project(c, options->confine ? (char *[]){ NULL } : environ);
+		load_project(c, options->confine ? no_variables : environ);
 	if (c->project)
 		translate_project(c);
 	project->manifest = translate_finish(c);

@@ -49,8 +49,8 @@ BEYOND_SCHEMA = {
         r'\.mode: must be a string, not a number',
 }
 
-# Only timerd runs these verbs.
-NOT_REPLAYED = {'alert check', 'offsite task'}
+# Only timerd runs the first two. The third runs until it is interrupted, and such commands are not recorded.
+NOT_REPLAYED = {'alert check', 'offsite task', 'ui'}
 
 
 def check(name, problems):
@@ -279,6 +279,7 @@ def test_outputs(schemas):
         verb = named.match('version ' if '--version' in arguments else ' '.join(arguments))
         for line in re.findall(r'^\{.*\}$', output, re.M):
             lines.setdefault(verb[1] if verb else ' '.join(arguments), set()).add(line)
+    del lines['mcp']  # these lines are those of its protocol
     check('every verb that prints JSON has a schema', sorted(lines.keys() - schemas.keys()))
     check('every other verb with a schema prints JSON', sorted((schemas.keys() - lines.keys()) ^ NOT_REPLAYED))
     at_least(f'lines of {len(lines)} verbs', sum(map(len, lines.values())), 500)
