@@ -284,7 +284,7 @@ static int refuse_files(const struct project *project)
 
 int project_read(struct project *project, const struct compose_options *options)
 {
-	static char *no_variables[] = { NULL };
+	char *no_variables[] = { NULL };
 	struct compose *c = &project->compose;
 	int code = options->ns ? namespace_argument(options->ns) : 0;
 
