@@ -64,7 +64,7 @@ static const struct codec_field quorum_fields[] = {
 	FIELD(struct quorum, unfinished, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "seats are being added or removed"),
 	FIELD(struct quorum, password, CODEC_NAME,
-	      .note = "password for the routes between the servers; never sent on the bus"),
+	      .note = "password for the store links; never sent on the bus"),
 	FIELD_KEY(struct quorum, operator_, "operator", CODEC_NAME,
 		  .note = "operator who signed the quorum"),
 	FIELD(struct quorum, signature, CODEC_STRING),

@@ -58,5 +58,5 @@ int ports_prepare(const struct mesh *mesh, struct failure *failure)
 	if (r < 0 || !mesh_has_store(mesh->peers) || note->current->n_seats < 2)
 		return r;
 	rules = note_rules(mesh->device.name, mesh->overlay, note->current);
-	return filter_apply(rules, "the routes between the stores", failure);
+	return filter_apply(rules, "the store links", failure);
 }

@@ -82,7 +82,7 @@ static void apply_filter(struct tracker *tracker, struct failure *failure)
 		return;
 	rules = note_rules(mesh->device.name, mesh->overlay, routes ? served : NULL);
 	if ((streq(rules, tracker->rules) && filter_has(mesh->device.name, "stores")) ||
-	    filter_apply(rules, "the routes between the stores", failure) < 0)
+	    filter_apply(rules, "the store links", failure) < 0)
 		return;
 	free(tracker->rules);
 	tracker->rules = routes ? steal(rules) : NULL;
