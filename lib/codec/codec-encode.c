@@ -26,7 +26,7 @@ static void set(json_t *object, const char *key, json_t *value)
 	json_object_set_new_nocheck(object, json_string_value(valid), value);
 }
 
-static json_t *encode_strv(char *const *v)
+json_t *json_strv(char *const *v)
 {
 	json_t *list = json_array();
 
@@ -100,7 +100,7 @@ static json_t *field_encode(const struct codec_field *field, const void *object)
 		return unless_default(field, *(const uint64_t *)at == (uint64_t)field->initial,
 				      json_integer((json_int_t) * (const uint64_t *)at));
 	case CODEC_STRV:
-		return *(char **const *)at ? encode_strv(*(char **const *)at) : NULL;
+		return *(char **const *)at ? json_strv(*(char **const *)at) : NULL;
 	case CODEC_PAIRS:
 		return ((const struct pairs *)at)->count ? encode_pairs(at) : NULL;
 	case CODEC_STRUCT: {

@@ -230,6 +230,8 @@ char *json_sorted(const json_t *json);
 /* Converts `s` to a JSON string, replacing invalid UTF-8 with U+FFFD; NULL becomes JSON null.
  * Returns a new reference, never NULL. */
 json_t *json_utf8(const char *s);
+/* Returns a new array of such strings. `v` may be NULL. */
+json_t *json_strv(char *const *v);
 
 /* --- codec-features.c */
 

@@ -4,21 +4,12 @@
 
 #include "lib/base/str.h"
 
-static json_t *texts(char *const *list)
-{
-	json_t *array = json_array();
-
-	for (; list && *list; list++)
-		json_array_append_new(array, json_utf8(*list));
-	return array;
-}
-
 static json_t *slot_row(const struct plan_slot *slot)
 {
 	return json_pack("[s, s, I, s, s?, s?, s?, s?, i, o]", "slot", slot->service,
 			 (json_int_t)slot->slot, slot_action_names[slot->action], slot->machine,
 			 slot->from, slot->action == SLOT_KEEP ? slot->instance : slot->old,
-			 slot->digest, slot->update, texts(slot->new_paths));
+			 slot->digest, slot->update, json_strv(slot->new_paths));
 }
 
 static json_t *volume_row(const struct plan_volume *volume)
@@ -42,9 +33,9 @@ static json_t *images(const struct plan *plan)
 
 char *approval_digest(const struct plan *plan)
 {
-	_cleanup_json_ json_t *rows =
-		json_pack("[s, I, s?, o, o, o]", plan->ns, (json_int_t)plan->sequence, plan->hash,
-			  images(plan), texts(plan->followers), texts(plan->unready_followers));
+	_cleanup_json_ json_t *rows = json_pack(
+		"[s, I, s?, o, o, o]", plan->ns, (json_int_t)plan->sequence, plan->hash,
+		images(plan), json_strv(plan->followers), json_strv(plan->unready_followers));
 	_cleanup_free_ char *text = NULL, *hash = NULL;
 
 	for (size_t i = 0; i < plan->n_slots; i++)

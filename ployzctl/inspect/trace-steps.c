@@ -308,10 +308,10 @@ static void check_served(struct judging *j, const struct route_view *route,
 			 const struct route_view *secure)
 {
 	const bool tls = needs_tls(j);
-	const char *lacks = j->route->options.auth && route->lacks ? route->lacks
-			    : tls				   ? secure->lacks
-								   : NULL;
+	const char *lacks = j->route->options.auth ? route->lacks : NULL;
 
+	if (!lacks && tls)
+		lacks = secure->lacks;
 	if (tls && j->certificate && secure->serial &&
 	    !streq(secure->serial, j->certificate->certificate.serial))
 		add(j, TRACE_WARNING, next_log("certd"),

@@ -67,12 +67,22 @@ static int plan_project(const struct project *project, bool explain, struct plan
 	return 0;
 }
 
+/* Returns the option that rules out a build, or NULL. */
+static const char *build_obstacle(const struct project_options *options)
+{
+	if (options->approved)
+		return "--approved";
+	if (options->no_build)
+		return "--no-build";
+	return options->files.confine ? "--confine" : NULL;
+}
+
 static int read_project(struct project *project, const struct project_options *options)
 {
 	const int code = project_read(project, &options->files);
 
 	/* Each service then runs the image that its build would be tagged with. */
-	if (options->no_build || options->approved || options->files.confine)
+	if (build_obstacle(options))
 		project->compose.builds = NULL;
 	return code ?: values_choose(project);
 }
@@ -226,12 +236,10 @@ static int check_options(const struct project_options *options)
 		return session_refuse(FAILURE_INVALID, "copy it from the output of `ployzctl plan`",
 				      "cannot use --approved '%.80s': a digest has %d hex digits",
 				      digest, APPROVAL_LENGTH);
-	if (options->build && (digest || options->no_build || options->files.confine))
+	if (options->build && build_obstacle(options))
 		return session_refuse(FAILURE_INVALID, "leave out --build",
 				      "cannot use --build: with %s, nothing is built",
-				      digest		  ? "--approved"
-				      : options->no_build ? "--no-build"
-							  : "--confine");
+				      build_obstacle(options));
 	return 0;
 }
 

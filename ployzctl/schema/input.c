@@ -112,13 +112,24 @@ static json_t *name_of(struct generator *generator)
 			       &(struct codec_field){ .type = CODEC_CUSTOM, .custom = &name });
 }
 
+static json_t *type_of(struct generator *generator, const struct codec_field *field)
+{
+	switch (field->type) {
+	case CODEC_NAME:
+		return name_of(generator);
+	case CODEC_DURATION:
+		return generator_literal(DURATION);
+	case CODEC_SIZE:
+		return generator_literal(INPUT_SIZE);
+	default:
+		return generator_value(generator, field);
+	}
+}
+
 static json_t *value_of(struct generator *generator, const struct codec_field *field,
 			const char *rule)
 {
-	json_t *value = field->type == CODEC_NAME	? name_of(generator)
-			: field->type == CODEC_DURATION ? generator_literal(DURATION)
-			: field->type == CODEC_SIZE	? generator_literal(INPUT_SIZE)
-							: generator_value(generator, field);
+	json_t *value = type_of(generator, field);
 	_cleanup_json_ json_t *keywords = generator_literal(rule ?: "{}");
 
 	allow_scalars(value);
