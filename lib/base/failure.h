@@ -13,7 +13,7 @@
 	X(EXIT_USAGE, 2, "usage error or invalid manifest")                     \
 	X(EXIT_UNREACHABLE, 3, "cannot reach the bus or the machine")           \
 	X(EXIT_LEASE_HELD, 4, "refused: lease held")                            \
-	X(EXIT_STALE, 5, "refused: the plan is out of date")                    \
+	X(EXIT_STALE, 5, "refused: the plan is out of date or not approved")    \
 	X(EXIT_FAILED, 6, "failed before the commit")                           \
 	X(EXIT_CLEANUP_PENDING, 7, "committed, clean-up pending")               \
 	X(EXIT_NO_QUORUM, 8, "no quorum")                                       \

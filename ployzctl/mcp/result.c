@@ -144,8 +144,6 @@ static bool state_ended(struct strbuf *text, const struct result_source *source)
 							 : "ask for less");
 		return true;
 	}
-	if (code == EXIT_STALE)
-		meaning = "refused: this plan or this loss has not been approved";
 	strbuf_printf(text, "exit code %d (%s)\n", code, meaning);
 	return code != EXIT_DONE && code != EXIT_CLEANUP_PENDING && !answered;
 }
