@@ -338,9 +338,8 @@ static void follow_again(struct log_stream *stream)
 
 		if (tail->request || tail->kept || !control || !control->container)
 			continue;
-		stream->tail = 0;
-		/* A whole run of a job may lie between two requests. */
-		read_output(tail, control->fact->job ? tail->ended_usec : 0);
+		/* A whole run of a job or of a crashing process may lie between two requests. */
+		read_output(tail, tail->ended_usec);
 	}
 }
 

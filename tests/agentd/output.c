@@ -108,8 +108,10 @@ static void renewal(void)
 	settle();
 	lacks_part(progress_take(), "\"end\"", "a followed stream outlives its container's output");
 	logs(",'service':'web','follow':true");
-	has_part(pending("/logs") ? pending("/logs")->url : NULL, "tail=0",
-		 "a renewal follows new output again");
+	has_part(pending("/logs") ? pending("/logs")->url : NULL,
+		 "tail=all&since=", "a renewal asks for all that was written meanwhile");
+	lacks_part(pending("/logs") ? pending("/logs")->url : NULL, "since=0",
+		   "and for nothing older");
 	pass(LOGS_TERM_USEC);
 	ok(!pending("/logs"), "a stream that is not renewed ends");
 	logs(",'follow':true");
