@@ -23,16 +23,24 @@ bool descent_is_newer(const struct volume_copy *a, const struct volume_copy *b)
 	return descent_epoch(a) > descent_epoch(b);
 }
 
-enum descent descent_of(const struct head_volume *record, const struct volume_copy *copy)
+enum descent descent_of_epoch(const struct head_volume *record, int64_t epoch)
 {
-	int64_t epoch = descent_epoch(copy);
-
-	if (!record)
-		return DESCENT_ANCESTOR;
 	for (size_t i = 0; i < record->n_gaps; i++)
 		if (epoch > record->gaps[i].after && epoch < record->gaps[i].before)
 			return record->gaps[i].after ? DESCENT_LOST : DESCENT_EARLIER;
-	return descent_is_ahead(record, copy->capture->source) ? DESCENT_LOST : DESCENT_ANCESTOR;
+	return DESCENT_ANCESTOR;
+}
+
+enum descent descent_of(const struct head_volume *record, const struct volume_copy *copy)
+{
+	enum descent descent = DESCENT_ANCESTOR;
+
+	if (!record)
+		return DESCENT_ANCESTOR;
+	descent = descent_of_epoch(record, descent_epoch(copy));
+	if (descent == DESCENT_ANCESTOR && descent_is_ahead(record, copy->capture->source))
+		return DESCENT_LOST;
+	return descent;
 }
 
 const char *descent_text(enum descent descent)

@@ -12,6 +12,9 @@ enum descent {
 	DESCENT_LOST,	  /* it has writes that a failover or a restored store has lost */
 };
 
+/* Judges the data that the volume's name had at this epoch. */
+enum descent descent_of_epoch(const struct head_volume *record, int64_t epoch);
+
 /* In these functions, `copy`, `a` and `b` have a capture. */
 /* Returns the epoch of the deploy that took the snapshot. */
 int64_t descent_epoch(const struct volume_copy *copy);

@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "lib/base/str.h"
+#include "lib/model/descent.h"
 #include "lib/model/mounts.h"
 
 #define TIME_FIELD(type, member, ...) \
@@ -13,6 +14,8 @@ static const struct codec_field offsite_saved_fields[] = {
 	FIELD_KEY(struct offsite_saved, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	TIME_FIELD(struct offsite_saved, at_s, .note = "seconds since the epoch"),
 	FIELD(struct offsite_saved, volumes, CODEC_STRV),
+	FIELD(struct offsite_saved, epoch, CODEC_INT, .max = EPOCH_MAX, .flags = CODEC_OMIT,
+	      .note = "of the namespace when it was saved"),
 	FIELD_END,
 };
 const struct codec_schema offsite_saved_schema = SCHEMA(offsite_saved);
@@ -76,6 +79,15 @@ bool offsite_has_volume(const struct offsite_state *state, const char *ns, const
 	const struct offsite_saved *saved = offsite_saved_of(state, ns);
 
 	return saved && strv_contains(saved->volumes, volume);
+}
+
+bool offsite_is_earlier(const struct offsite_state *state, const char *ns,
+			const struct head_volume *record)
+{
+	const struct offsite_saved *saved = offsite_saved_of(state, ns);
+
+	return saved && saved->epoch && strv_contains(saved->volumes, record->name) &&
+	       descent_of_epoch(record, saved->epoch) == DESCENT_EARLIER;
 }
 
 char *offsite_offer(const struct offsite_state *state, const char *ns, const char *volume)

@@ -15,6 +15,7 @@ struct offsite_saved {
 	char *ns;
 	int64_t at_s; /* since the epoch, like all times here */
 	char **volumes;
+	int64_t epoch; /* of the namespace when it was saved; 0: not recorded */
 };
 /* ployz.v1.status.offsite.state. Only the command that has written `run` may change the
  * repository. */
@@ -60,6 +61,10 @@ DEFINE_MODEL(offsite_progress);
 /* Returns the namespace's row (borrowed), or NULL. `state` may be NULL. */
 struct offsite_saved *offsite_saved_of(const struct offsite_state *state, const char *ns);
 bool offsite_has_volume(const struct offsite_state *state, const char *ns, const char *volume);
+/* Whether the volume was created or imported after the last backup of its name, which may therefore
+ * have other data. */
+bool offsite_is_earlier(const struct offsite_state *state, const char *ns,
+			const struct head_volume *record);
 /* Returns the step that brings a volume back, or NULL if no backup has it. The caller owns it. */
 char *offsite_offer(const struct offsite_state *state, const char *ns, const char *volume);
 /* Returns RFC 3339 without a fraction. The caller owns the text. */

@@ -110,14 +110,15 @@ static void add_notes(const struct status *status, const struct head *head,
 
 	for (size_t i = 0; i < head->n_volumes; i++) {
 		const struct head_volume *volume = &head->volumes[i];
+		const bool earlier = offsite_is_earlier(status->offsite, head->ns, volume);
 
-		if (!offsite_has_volume(status->offsite, head->ns, volume->name) &&
-		    !shortfall_standby(&status->census, head->ns, volume))
-			problem_add(notes, PROBLEM_VOLUME_UNPROTECTED,
-				    OBJECT_OF(head->ns, volume->name),
-				    protection_step(status, head, volume),
-				    "volume %s/%s has neither a standby nor an off-site backup",
-				    head->ns, volume->name);
+		if (shortfall_standby(&status->census, head->ns, volume) ||
+		    (!earlier && offsite_has_volume(status->offsite, head->ns, volume->name)))
+			continue;
+		problem_add(notes, PROBLEM_VOLUME_UNPROTECTED, OBJECT_OF(head->ns, volume->name),
+			    protection_step(status, head, volume),
+			    "volume %s/%s has neither a standby nor an off-site backup%s", head->ns,
+			    volume->name, earlier ? " since it was created or imported" : "");
 	}
 	if (paths)
 		problem_add(

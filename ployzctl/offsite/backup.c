@@ -300,7 +300,8 @@ static void update_state(struct run *run)
 			state->saved[i] = state->saved[--state->n_saved];
 		}
 	for (size_t i = 0; i < catalogue->n_namespaces; i++)
-		turn_note_saved(&run->saving.turn, &catalogue->namespaces[i], catalogue->began_s);
+		turn_note_saved(&run->saving.turn, &catalogue->namespaces[i], catalogue->began_s,
+				catalogue->namespaces[i].head->epoch);
 	if (shelved_is_complete(&run->shelf.backups[0]))
 		state->completed_s = catalogue->began_s;
 }

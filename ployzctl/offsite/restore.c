@@ -397,7 +397,7 @@ static int import_settings(const struct recovering *recovering)
 	turn_use_repository(&turn, settings.recovery->repository);
 	for (size_t i = 0; i < recovering->count; i++)
 		turn_note_saved(&turn, recovering->revivals[i].saved,
-				recovering->revivals[i].catalogue->began_s);
+				recovering->revivals[i].catalogue->began_s, 0);
 	if (turn_release(&turn, &failure) < 0)
 		return await_report(ctl, &failure);
 	return settings_store(ctl, &settings);

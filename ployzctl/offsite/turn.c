@@ -200,7 +200,8 @@ void turn_use_repository(struct turn *turn, const char *repository)
 		codec_clear(&offsite_saved_schema, &state->saved[--state->n_saved]);
 }
 
-void turn_note_saved(struct turn *turn, const struct saved_namespace *saved, int64_t at_s)
+void turn_note_saved(struct turn *turn, const struct saved_namespace *saved, int64_t at_s,
+		     int64_t epoch)
 {
 	struct offsite_state *state = turn->state;
 	struct offsite_saved *row = offsite_saved_of(state, saved->head->ns);
@@ -209,7 +210,9 @@ void turn_note_saved(struct turn *turn, const struct saved_namespace *saved, int
 		codec_clear(&offsite_saved_schema, row);
 	else
 		row = array_add(state->saved, state->n_saved);
-	*row = (struct offsite_saved){ .ns = xstrdup(saved->head->ns), .at_s = at_s };
+	*row = (struct offsite_saved){ .ns = xstrdup(saved->head->ns),
+				       .at_s = at_s,
+				       .epoch = epoch };
 	for (size_t i = 0; i < saved->n_volumes; i++)
 		strv_push(&row->volumes, xstrdup(saved->volumes[i].name));
 }

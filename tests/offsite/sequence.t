@@ -153,7 +153,16 @@ case_result 'a wrong file, a cluster in use and a time without a backup are refu
 
 certificate=$(serial)
 ctl cert ca >"$work/ca.pem"
+succeeds doctor
+! grep -q 'shop/data has neither' "$work/out" || wrong 'doctor does not count the backup'
 succeeds ns rm shop --volumes --yes
+echo new-token | ctl secret set shop/token >/dev/null
+succeeds deploy -f "$work/shop.yaml"
+succeeds doctor
+said 'volume shop/data has neither a standby nor an off-site backup since it was created or imported'
+succeeds ns rm shop --volumes --yes
+case_result 'a backup does not count for a new volume of the same name' "$work/out"
+
 kill -TERM "$dev_pid"
 wait "$dev_pid"
 for version in v1 v2; do
