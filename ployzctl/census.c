@@ -168,19 +168,36 @@ static int take_releases(struct census *census)
 	return 0;
 }
 
-/* --- copies of volumes; they are listed last, and only if a volume may be lost */
+/* --- copies of volumes; they are listed last, and only if a volume or a standby may be lost */
+
+static bool has_standby(const struct census *census, const char *machine)
+{
+	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
+		const struct head *head = census->snapshot->heads[i].head;
+
+		for (size_t j = 0; j < head->n_volumes; j++)
+			if (strv_contains(head->volumes[j].standbys, machine))
+				return true;
+	}
+	return false;
+}
 
 static int list_copies(struct census *census)
 {
 	const struct volume_list request = { .ns = (char *)census->ns };
 	_cleanup_(answers_clear) struct answers answers = { 0 };
+	const bool all = shortfall_needs_copies(census);
 
-	if (!shortfall_needs_copies(census))
+	for (size_t i = 0; i < census->n_responses; i++) {
+		const struct response *response = &census->responses[i];
+
+		if ((!response->error || response->contact == CONTACT_FACTS) &&
+		    (all || (census->verifies_standbys && has_standby(census, response->machine))))
+			answers_ask(census->ctl, &answers, SUBJECT_COPY_LIST, response->machine,
+				    &request, census->wait_usec);
+	}
+	if (!answers.count)
 		return 0;
-	for (size_t i = 0; i < census->n_responses; i++)
-		if (!census->responses[i].error || census->responses[i].contact == CONTACT_FACTS)
-			answers_ask(census->ctl, &answers, SUBJECT_COPY_LIST,
-				    census->responses[i].machine, &request, census->wait_usec);
 	if (await_answers(census->ctl, &answers) < 0)
 		return -EINTR;
 	for (size_t i = 0; i < answers.count; i++)
@@ -225,6 +242,23 @@ bool census_report(const struct census *census)
 	return problems.n_problems > 0;
 }
 
+/* agentd's status has only its records; its list of copies also asks the engine. */
+static bool is_absent(const struct census *census, const char *machine,
+		      const struct volume_copy *copy)
+{
+	for (size_t i = 0; i < census->n_responses; i++) {
+		const struct response *response = &census->responses[i];
+		const struct volume_copy *listed = NULL;
+
+		if (response->copies && streq(response->machine, machine))
+			listed = volume_listed_find(response->copies, copy->ns, copy->volume,
+						    copy->generation);
+		if (listed)
+			return listed->absent;
+	}
+	return false;
+}
+
 void census_add_standbys(struct census *census, const char *machine, const json_t *status)
 {
 	const json_t *json;
@@ -235,9 +269,10 @@ void census_add_standbys(struct census *census, const char *machine, const json_
 		_cleanup_(volume_copy_freep) struct volume_copy *copy = NULL;
 
 		if (codec_parse(&volume_copy_schema, text, strlen(text), CODEC_LENIENT,
-				(void **)&copy, NULL) >= 0 &&
-		    (copy->capture ? copy->capture->taken != NULL
-				   : copy->guarded || copy->received))
+				(void **)&copy, NULL) < 0)
+			continue;
+		copy->absent = copy->capture && is_absent(census, machine, copy);
+		if (copy->capture ? copy->capture->taken != NULL : copy->guarded || copy->received)
 			*array_add(census->standbys, census->n_standbys) =
 				(struct standby){ xstrdup(machine), steal(copy) };
 	}

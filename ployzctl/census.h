@@ -19,12 +19,13 @@ struct response {
 	enum contact contact;
 	struct agent_listed *listed;  /* set in CONTACT_LISTED */
 	char *error;		      /* set otherwise */
-	struct volume_listed *copies; /* asked for only if a volume may be lost; NULL: not known */
+	struct volume_listed *copies; /* asked for only if a copy may be lost; NULL: not known */
 };
 struct census {
 	const struct snapshot *snapshot;
-	const char *ns; /* NULL: all namespaces */
-	bool leftovers; /* instances that no head names are wanted too */
+	const char *ns;		/* NULL: all namespaces */
+	bool leftovers;		/* instances that no head names are wanted too */
+	bool verifies_standbys; /* for census_add_standbys() */
 	struct response *responses;
 	size_t n_responses;
 	struct map releases;	    /* namespace → its committed struct release, if it is kept */

@@ -107,8 +107,10 @@ static void ask_all(struct status *status, struct requests *requests)
 	 * the machine anyway, so that its meshd can report the mismatch. */
 	strv_push_unique(&machines, xstrdup(ctl->machine));
 	ask_daemons(status, machines, &requests->daemons);
-	status->census =
-		(struct census){ .ctl = ctl, .snapshot = status->snapshot, .wait_usec = usec };
+	status->census = (struct census){ .ctl = ctl,
+					  .snapshot = status->snapshot,
+					  .wait_usec = usec,
+					  .verifies_standbys = true };
 	census_begin(&status->census);
 	if (status->doctor && !status->skips_firewalls)
 		answers_ask_each(ctl, &requests->trials, SUBJECT_AGENT_FIREWALL, machines, NULL,
