@@ -75,6 +75,9 @@ struct problem_list *status_problems(const struct status *status);
 
 /* --- status-daemons.c (pure) */
 
+/* Returns how far the clock of meshd's machine is at least ahead of the local one; negative:
+ * behind. */
+int64_t status_skew_usec(const struct status *status, const struct observed *o);
 void status_firewall_problems(const struct status *status, struct problem_list *problems);
 /* Adds the problems of machines, their links and their daemons. */
 void status_daemon_problems(const struct status *status, struct problem_list *problems);

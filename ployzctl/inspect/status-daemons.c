@@ -175,8 +175,9 @@ static void add_removable(const struct status *status, const char *machine, cons
 		strbuf_printf(&steps, "`ployzctl machine drain %s` replaces its instances%s; ",
 			      machine, stakes.binding ? " that have no volume there" : "");
 	if (stakes.instances && shortfall_has_feature(&status->census, FEATURE_SCHEDULES))
-		strbuf_printf(&steps, "after a minute, `ployzctl heal` replaces those that may run "
-				      "twice, and leaves the machine active; ");
+		strbuf_printf(&steps,
+			      "after a minute, `ployzctl heal` replaces those that are safe to "
+			      "run twice, and leaves the machine active; ");
 	problem_add(problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF(machine),
 		    next_step_new("%sif it does not return, run `ployzctl machine rm --force %s`%s",
 				  steps.text, machine, volumes ? ", which gives up that data" : ""),
@@ -332,24 +333,30 @@ static void reported_problems(const struct status *status, const struct observed
 
 /* meshd read its clock between `asked_usec` and `now_usec`, so only a time outside that interval
  * indicates skew. */
+int64_t status_skew_usec(const struct status *status, const struct observed *o)
+{
+	const char *text = json_string_value(json_object_get(o->answer, "time"));
+	uint64_t usec = 0;
+
+	if (!text || time_parse(text, &usec) < 0)
+		return 0;
+	if (usec > status->now_usec)
+		return (int64_t)(usec - status->now_usec);
+	return usec < status->asked_usec ? -(int64_t)(status->asked_usec - usec) : 0;
+}
+
 static void clock_problem(const struct status *status, const struct observed *o,
 			  struct problem_list *problems)
 {
-	const char *text = json_string_value(json_object_get(o->answer, "time"));
+	const int64_t skew_usec = status_skew_usec(status, o);
 	_cleanup_free_ char *difference = NULL;
-	int64_t ahead, behind;
-	uint64_t usec;
 
-	if (!text || time_parse(text, &usec) < 0)
+	if (llabs(skew_usec) <= CHECK_CLOCK_USEC)
 		return;
-	ahead = (int64_t)(usec - status->now_usec);
-	behind = (int64_t)(status->asked_usec - usec);
-	if (MAX2(ahead, behind) <= CHECK_CLOCK_USEC)
-		return;
-	difference = duration_human((uint64_t)MAX2(ahead, behind));
+	difference = duration_human((uint64_t)llabs(skew_usec));
 	problem_add(problems, PROBLEM_CLOCK_SKEWED, OBJECT_OF(o->machine),
 		    next_step_new(NEXT_CLOCK), "the clock of machine %s is %s %s the local clock",
-		    o->machine, difference, ahead > 0 ? "ahead of" : "behind");
+		    o->machine, difference, skew_usec > 0 ? "ahead of" : "behind");
 }
 
 static void daemon_problems(const struct status *status, struct problem_list *problems)

@@ -77,8 +77,9 @@ static void on_scraped(int status, const char *errors, void *userdata)
 	scraping_free(scraping);
 }
 
-static void start_waiting(struct exporter *exporter)
+static int start_waiting(void *userdata, uint64_t *ret_usec)
 {
+	struct exporter *exporter = userdata;
 	struct scraping *scraping = TAILQ_FIRST(&exporter->scrapings);
 
 	for (int i = 0; scraping && i < PROCESSES_MAX; i++, scraping = TAILQ_NEXT(scraping, entry))
@@ -86,6 +87,8 @@ static void start_waiting(struct exporter *exporter)
 			scraping->process =
 				subprocess_ask(exporter->ctl->loop, exporter->argv, environ, "",
 					       SCRAPE_USEC, on_scraped, scraping);
+	*ret_usec = UINT64_MAX;
+	return 0;
 }
 
 static void on_request(struct web_request *request, void *userdata)
@@ -131,7 +134,5 @@ int exporter_run(struct ployzctl *ctl, const char *listen_at, char *const *argv)
 	    web_start(web, ctl->loop, on_request, &exporter, &failure) < 0)
 		return session_report(&failure);
 	terminal_line(stderr, "ployzctl: serving http://%s/metrics", listen_at);
-	while (web_await(ctl, UINT64_MAX) == 0)
-		start_waiting(&exporter);
-	return ctl->signalled ? EXIT_DONE : ctl->exit_code;
+	return web_serve(ctl, start_waiting, &exporter);
 }

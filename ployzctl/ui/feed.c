@@ -1,5 +1,6 @@
 /* Follows one stream, and sends the last entry of each subject to a page. */
 #include "ployzctl/ui/ui.h"
+#include "ployzctl/deploy/deploy.h"
 
 #define SUBJECTS_MAX 4
 
@@ -41,21 +42,33 @@ static void note_member(struct page *page, const struct member *member)
 		strv_push(&page->machines, xstrdup(member->id));
 }
 
+/* Adds the words of `deploy show` for what a failed deploy has left. */
+static void add_effects(json_t *value, const struct deploy *record)
+{
+	_cleanup_(strv_freep) char **lines = effect_lines(record);
+
+	if (lines)
+		json_object_set_new(value, "effect_lines", json_strv(lines));
+}
+
 /* The topic `status` reports an entry that cannot be decoded. */
 static void send_entry(const struct feed *feed, enum subject_id subject,
 		       const struct stream_entry *entry)
 {
 	const struct codec_schema *schema = subjects[subject].request;
 	void *object = NULL;
+	json_t *value = NULL;
 
 	if (codec_parse(schema, entry->data, entry->size, CODEC_LENIENT, &object, NULL) < 0)
 		return;
+	value = codec_encode(schema, object);
 	if (subject == SUBJECT_MEMBER)
 		note_member(feed->page, object);
-	page_send(feed->page,
-		  json_pack("{s:s, s:s, s:s, s:o, s:o}", "type", "entry", "feed",
-			    feed->source->name, "schema", schema->name, "subject",
-			    json_utf8(entry->subject), "value", codec_encode(schema, object)));
+	if (subject == SUBJECT_DEPLOY_STATUS)
+		add_effects(value, object);
+	page_send(feed->page, json_pack("{s:s, s:s, s:s, s:o, s:o}", "type", "entry", "feed",
+					feed->source->name, "schema", schema->name, "subject",
+					json_utf8(entry->subject), "value", value));
 	codec_destroy(schema, object);
 }
 

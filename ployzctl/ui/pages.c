@@ -149,7 +149,8 @@ static void page_free(void *userdata)
 	free(page);
 }
 
-void pages_open(struct pages *pages, struct ployzctl *ctl, struct web_request *request)
+void pages_open(struct pages *pages, struct ployzctl *ctl, const char *option,
+		struct web_request *request)
 {
 	_cleanup_free_ char *reach = subject_make(SUBJECT_REACH, ctl->local, NULL);
 	struct page *page = xmalloc(sizeof(*page));
@@ -157,8 +158,9 @@ void pages_open(struct pages *pages, struct ployzctl *ctl, struct web_request *r
 	*page = (struct page){ .ctl = ctl, .request = request, .id = id_new() };
 	LIST_INSERT_HEAD(pages, page, entry);
 	web_stream(request, "application/x-ndjson", page_free, page);
-	page_send(page, json_pack("{s:s, s:s, s:s, s:s?}", "type", "hello", "page", page->id,
-				  "machine", ctl->local, "operator", ctl->context.operator_));
+	page_send(page, json_pack("{s:s, s:s, s:s, s:s?, s:o}", "type", "hello", "page", page->id,
+				  "machine", ctl->local, "operator", ctl->context.operator_,
+				  "option", json_utf8(option)));
 	page->beat = timer_new(ctl->loop, on_beat, page);
 	timer_arm(page->beat, BEAT_USEC);
 	/* Without this subscription, the topic `status` reports the machine a few seconds later. */
@@ -187,9 +189,8 @@ static void deliver(struct page *page, struct watch *watch, json_t *value,
 		json_pack("{s:s, s:s, s:O*}", "type", "topic", "key", watch->key, "value", value);
 
 	if (!value) {
-		_cleanup_free_ char *error = next_append(failure->message, failure->hint);
-
-		json_object_set_new(event, "error", json_utf8(error));
+		json_object_set_new(event, "error", json_utf8(failure->message));
+		json_object_set_new(event, "next", json_utf8(failure->hint));
 	}
 	page_send(page, event);
 	if (interval_usec)
@@ -216,8 +217,9 @@ static int gather(struct pages *pages, struct page *page, struct watch *watch)
 	return 0;
 }
 
-int pages_serve(struct pages *pages, struct ployzctl *ctl)
+int pages_gather(void *userdata, uint64_t *ret_usec)
 {
+	struct pages *pages = userdata;
 	const uint64_t now_usec = boot_now_usec();
 	struct page *page = NULL, *owner = NULL;
 	struct watch *first = NULL;
@@ -228,7 +230,10 @@ int pages_serve(struct pages *pages, struct ployzctl *ctl)
 				first = &page->watches[i];
 				owner = page;
 			}
-	if (first && first->due_usec <= now_usec)
+	if (first && first->due_usec <= now_usec) {
+		*ret_usec = 0;
 		return gather(pages, owner, first);
-	return web_await(ctl, first ? first->due_usec - now_usec : UINT64_MAX);
+	}
+	*ret_usec = first ? first->due_usec - now_usec : NEVER;
+	return 0;
 }

@@ -92,6 +92,39 @@ static void set_text(json_t *json, const char *key, const char *text)
 		json_object_set_new(json, key, json_utf8(text));
 }
 
+/* Returns NAMESPACE/VOLUME for each volume whose off-site backup may have other data. */
+static json_t *earlier_backups(const struct status *status)
+{
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < status->snapshot->n_heads; i++) {
+		const struct head *head = status->snapshot->heads[i].head;
+
+		for (size_t j = 0; j < head->n_volumes; j++)
+			if (offsite_is_earlier(status->offsite, head->ns, &head->volumes[j]))
+				json_array_append_new(list, json_sprintf("%s/%s", head->ns,
+									 head->volumes[j].name));
+	}
+	return list;
+}
+
+/* Adds the name of the cluster, and its time, by which the page computes ages. */
+static void add_local(const struct status *status, json_t *json)
+{
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *observed = &status->observed[i];
+		_cleanup_free_ char *now = NULL;
+
+		if (!streq(observed->machine, status->ctl->local) ||
+		    !streq(observed->daemon, "meshd"))
+			continue;
+		now = time_format(time_now_usec() + (uint64_t)status_skew_usec(status, observed));
+		set_text(json, "time", now);
+		set_text(json, "cluster",
+			 json_string_value(json_object_get(observed->answer, "cluster")));
+	}
+}
+
 static void add_store(const struct status *status, json_t *json)
 {
 	const char *outage = status->snapshot->mirror ? "the store does not answer" : NULL;
@@ -101,6 +134,7 @@ static void add_store(const struct status *status, json_t *json)
 	set_text(json, "schedules_error", outage ?: status->records_error ?: status->timetable_error);
 	set_text(json, "certificates_error", outage ?: status->certificates_error);
 	set_text(json, "offsite_error", outage ?: status->keyring_error ?: status->offsite_error);
+	json_object_set_new(json, "earlier_backups", earlier_backups(status));
 	if (status->offsite)
 		json_object_set_new(json, "offsite",
 				    codec_encode(&offsite_state_schema, status->offsite));
@@ -129,5 +163,6 @@ int summary_gather(struct ployzctl *ctl, _unused_ char *const *arguments, json_t
 			 links, "schedules", schedules_of(&status), "certificates",
 			 certificates_of(&status));
 	add_store(&status, *ret);
+	add_local(&status, *ret);
 	return 0;
 }

@@ -6,6 +6,8 @@
 
 #include <sodium.h>
 
+#include "ployzctl/context.h"
+
 #define TOKEN_BYTES 16
 #define PAGES_MAX 16
 
@@ -22,6 +24,7 @@ const struct verb_options options_ui = { rows, sizeof(struct ui_options), NULL }
 struct ui {
 	struct ployzctl *ctl;
 	char *host, *origin, *token;
+	char *option; /* see cluster_option() */
 	struct pages pages;
 	struct web *web;
 };
@@ -31,7 +34,37 @@ static void ui_clear(struct ui *ui)
 	web_free(ui->web);
 	free(ui->host);
 	free(ui->origin);
+	free(ui->option);
 	free_wiped(ui->token);
+}
+
+/* Returns the option with which a command in another terminal reaches this cluster, or NULL if it
+ * needs none. The order is that in which a session chooses its context. */
+static char *cluster_option(const struct global_options *options)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct pair given[] = { { "context", options->context },
+				      { "dir", options->dir },
+				      { "context", getenv("PLOYZ_CONTEXT") },
+				      { "dir", getenv("PLOYZ_DIR") } };
+	_cleanup_free_ char *current = NULL;
+
+	for (size_t i = 0; i < ARRAY_SIZE(given); i++) {
+		const char *value = given[i].value;
+		_cleanup_free_ char *path = NULL;
+
+		if (!value || !*value)
+			continue;
+		if (streq(given[i].key, "dir") || strchr(value, '/'))
+			path = realpath(value, NULL);
+		return xasprintf("--%s=%s", given[i].key, path ?: value);
+	}
+	/* The address may have a password. */
+	if (options->bus)
+		return xasprintf("--bus=%s", strchr(options->bus, '@') ? "URL" : options->bus);
+	if (context_current(&current, &failure) < 0 || !current)
+		return NULL;
+	return xasprintf("--context=%s", current);
 }
 
 /* --- checks */
@@ -71,7 +104,7 @@ static void serve_stream(struct ui *ui, struct web_request *request)
 	LIST_FOREACH (page, &ui->pages, entry)
 		count++;
 	if (count < PAGES_MAX)
-		pages_open(&ui->pages, ui->ctl, request);
+		pages_open(&ui->pages, ui->ctl, ui->option, request);
 	else
 		refuse(request, MHD_HTTP_TOO_MANY_REQUESTS, "too many pages are open; close one");
 }
@@ -146,13 +179,12 @@ int verb_ui(struct ployzctl *ctl, const struct command *command)
 		return session_report(&failure);
 	ui.host = address_format(&address);
 	ui.origin = xasprintf("http://%s", ui.host);
+	ui.option = cluster_option(&ctl->options);
 	code = session_open(ctl);
 	if (code)
 		return code;
 	if (web_start(ui.web, ctl->loop, on_request, &ui, &failure) < 0)
 		return session_report(&failure);
 	print_address(&ui);
-	while (pages_serve(&ui.pages, ctl) == 0)
-		continue;
-	return ctl->signalled ? EXIT_DONE : ctl->exit_code;
+	return web_serve(ctl, pages_gather, &ui.pages);
 }

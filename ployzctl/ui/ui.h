@@ -83,8 +83,10 @@ struct page {
 };
 LIST_HEAD(pages, page);
 
-/* Answers the request with the stream of a new page, which ends with that request. */
-void pages_open(struct pages *pages, struct ployzctl *ctl, struct web_request *request);
+/* Answers the request with the stream of a new page, which ends with that request. The page adds
+ * `option`, unless that is NULL, to the commands that it shows. */
+void pages_open(struct pages *pages, struct ployzctl *ctl, const char *option,
+		struct web_request *request);
 struct page *pages_find(const struct pages *pages, const char *id);
 /* Replaces what the page watches. Returns false, and changes nothing, if a key is not valid. */
 bool page_watch(struct page *page, char *const *keys);
@@ -92,9 +94,8 @@ bool page_watch(struct page *page, char *const *keys);
 void page_send(struct page *page, json_t *event);
 /* Makes the topics that follow the log due. */
 void page_changed(struct page *page);
-/* Gathers the topic that has been due for the longest time, or waits for one event. Returns 0, or
- * -EINTR if the session has ended. */
-int pages_serve(struct pages *pages, struct ployzctl *ctl);
+/* A web_work_fn for a struct pages: gathers the topic that has been due for the longest time. */
+int pages_gather(void *userdata, uint64_t *ret_usec);
 
 /* --- ui.c */
 

@@ -89,10 +89,10 @@ char *history_figures(const struct volume_move *move)
 
 	if (move->kind != MOVE_COPY && move->kind != MOVE_RESTORE && move->kind != MOVE_BRANCH)
 		return NULL;
-	return xasprintf("%s in %lld file%s, %s sent in %lld passes, copy %s, final pass %s, "
+	return xasprintf("%s in %lld file%s, %s sent in %lld pass%s, copy %s, final pass %s, "
 			 "pause %s, digest %s",
 			 bytes, (long long)move->files, move->files == 1 ? "" : "s", sent,
-			 (long long)move->passes, copy, final, pause,
+			 (long long)move->passes, move->passes == 1 ? "" : "es", copy, final, pause,
 			 move->digest ? move->digest : "-");
 }
 

@@ -305,9 +305,14 @@ int web_start(struct web *web, sd_event *loop, web_fn fn, void *userdata, struct
 	return 0;
 }
 
-int web_await(struct ployzctl *ctl, uint64_t usec)
+int web_serve(struct ployzctl *ctl, web_work_fn work, void *userdata)
 {
-	return await_turn(ctl, usec);
+	uint64_t usec = 0;
+
+	while (work(userdata, &usec) == 0)
+		if (await_turn(ctl, usec) < 0)
+			break;
+	return ctl->signalled ? EXIT_DONE : ctl->exit_code;
 }
 
 void web_free(struct web *web)

@@ -51,8 +51,11 @@ typedef void (*web_fn)(struct web_request *request, void *userdata);
 int web_new(struct address *address, struct web **ret, struct failure *failure);
 /* Serves requests during every blocking call. Returns like web_new(). */
 int web_start(struct web *web, sd_event *loop, web_fn fn, void *userdata, struct failure *failure);
-/* Handles one event, or waits for at most `usec`. Returns 0, or -EINTR if the session has ended. */
-int web_await(struct ployzctl *ctl, uint64_t usec);
+/* Does work that is due, and may block. Sets *ret_usec to the time until more is due. Returns 0, or
+ * -EINTR if the session has ended. */
+typedef int (*web_work_fn)(void *userdata, uint64_t *ret_usec);
+/* Calls `work` before each event, until the session ends. Returns the exit code. */
+int web_serve(struct ployzctl *ctl, web_work_fn work, void *userdata);
 /* Ends all requests, which calls their `closed` functions. */
 void web_free(struct web *web);
 DEFINE_CLEANUP(struct web, web_free);

@@ -10,6 +10,7 @@ const MARKUP = '<img src=x onerror="window.injected=1"><b>&amp;';
 const VIEWS = ['#/', '#/namespaces', '#/deploys', '#/data', '#/logs', '#/schedules', '#/certificates'];
 const DETAILS = ['#/namespaces/shop', '#/deploys/shop', '#/data/shop/data', '#/logs/shop/talker'];
 const AXE = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
+const PLOYZCTL = `ployzctl --dir=${process.env.PLOYZ_DIR}`; // as the page shows it
 const ui = await serve();
 const browser = await launch();
 const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, permissions: ['clipboard-read', 'clipboard-write'] });
@@ -185,6 +186,9 @@ async function checkViews() {
 	const [head] = await json('ns', 'show', 'shop');
 	is(await page.locator('.diagram .name').allTextContents(), [...head.routes.map(route => route.key), ...head.services.map(service => service.name), 'data'], 'namespace: the diagram has what ns show has');
 	is(await page.locator('.diagram path').count(), 2, 'namespace: it links the route and the volume to their services');
+	await page.setViewportSize({ width: 360, height: 800 });
+	await agrees('namespace: on a phone, the whole diagram is visible', async () => [await page.locator('.scrolls').evaluate(box => box.scrollWidth - box.clientWidth), 0]);
+	await page.setViewportSize({ width: 1280, height: 800 });
 	await agrees('namespace: the replicas are those of ns show', async () => [(await rows(page, 'Replicas')).map(row => row.slice(0, 3)),
 		head.services.flatMap(({ name, slots }) => slots.map(({ slot, machine }) => [`${name}/${slot} logs`, 'ready', nameOf(machine)]))]);
 	await says('namespace: a replica has the reason for its machine', 'tr[data-key="web/0"]', /best of 3 eligible machines/);
@@ -211,8 +215,8 @@ async function checkViews() {
 	like(await text('tr[data-key^="shop/data"]'), /1, newest .*on m1, .*the last \d+ \w+ of writes/, 'data: a standby limits the loss');
 	like(await text('tr[data-key^="pr-1/data"]'), /all its data/, 'data: without one, everything is lost');
 	like(await text('.tree > [data-key="shop"] > ul > li'), /^pr-1 from revision 2 with a copy of the data/, 'data: the branch is below its source');
-	await page.getByRole('button', { name: 'ployzctl volume standby pr-1/data' }).press('Enter');
-	await agrees('a command is copied with the keyboard', async () => [await page.evaluate(() => navigator.clipboard.readText()), 'ployzctl volume standby pr-1/data']);
+	await page.getByRole('button', { name: 'volume standby pr-1/data' }).press('Enter');
+	await agrees('a command is copied with the keyboard, and names its cluster', async () => [await page.evaluate(() => navigator.clipboard.readText()), `${PLOYZCTL} volume standby pr-1/data`]);
 	await show(page, '#/data/shop/data');
 	const [{ moves, copies: own }] = await json('volume', 'show', 'shop/data');
 	is((await rows(page, 'Moves')).map(([move, outcome]) => [move.replace(/ \(generation \d+\)/g, ''), outcome]), moves.map(move => [`move from ${nameOf(move.from)} to ${nameOf(move.to)}`, move.outcome]), 'data: the moves are those of volume show');
@@ -226,6 +230,8 @@ async function checkViews() {
 	is(await page.locator('.message').allTextContents(), [MARKUP], 'logs: the filter selects lines, and markup stays text');
 	await page.reload();
 	await agrees('logs: the address has the view and the filter', async () => [await page.locator('.message').allTextContents(), [MARKUP]]);
+	await show(page, '#/logs/shop?filter=talker/0+');
+	await agrees('logs: the filter selects a replica', async () => [[...new Set(await page.locator('.source').allTextContents())], ['talker/0']]);
 
 	const times = selector => page.locator(`${selector} time`).evaluateAll(list => list.map(time => Date.parse(time.dateTime) / 1000));
 	await show(page, '#/schedules');
@@ -234,6 +240,44 @@ async function checkViews() {
 	await show(page, '#/certificates');
 	const [certificate] = await json('cert', 'ls');
 	is(await times('tr[data-key="shop.test"]:has-text("valid")'), [certificate.certificate.not_after_s, certificate.renew_s], 'certificates: the expiry is that of cert ls');
+}
+
+async function checkClock() {
+	const late = await context.newPage();
+	const age = async target => Number(/the last (\d+) s of writes/.exec(await target.locator('tr[data-key^="shop/data"]').textContent())?.[1]);
+
+	await must(['volume', 'standby', 'shop', '--on', 'm1']);
+	await late.addInitScript(() => {
+		const real = Date.now;
+
+		Date.now = () => real() - 3600 * 1000;
+	});
+	await late.goto(ui.url);
+	await Promise.all([show(late, '#/data'), show(page, '#/data')]);
+	await agrees('a browser whose clock is an hour behind shows the same age', async () => [Math.abs(await age(late) - await age(page)) <= 2, true]);
+	await late.close();
+}
+
+async function checkDeletedStandby() {
+	const standby = (await json('volume', 'ls', 'shop')).find(copy => copy.state === 'standby');
+	const { code, err } = await run('docker', ['volume', 'rm', standby.copy.engine_name]);
+
+	if (code) throw new Error(err);
+	await says('a standby whose data was deleted protects nothing', 'tr[data-key^="shop/data"]', /has been deleted from the disk.*all its data/);
+	await says('that is a problem', '.overall', /^1 problem$/);
+	like((await run('ployzctl', ['status'])).out, /volume shop\/data no longer has a standby/, 'also in status');
+	await must(['volume', 'standby', 'shop', '--on', 'm1']);
+	await says('a refresh repairs it', 'tr[data-key^="shop/data"]', /the last \d+ s of writes/);
+}
+
+async function checkCrashes() {
+	const command = ['/bin/sh', '-c', 'echo run >>/tmp/runs; echo "begins $(wc -l </tmp/runs)"; [ "$(wc -l </tmp/runs)" = 1 ] && sleep 6; exit 3'];
+
+	await must(['deploy', '-f', manifestFile({ namespace: 'crash', services: { app: { image: 'shop:1', command, ready: { running: '200ms' } } } })]);
+	await show(page, '#/logs/crash');
+	await agrees('logs: each short run of a crashing container is shown once', async () => [
+		(await page.locator('.message').allTextContents()).slice(0, 4), [1, 2, 3, 4].map(number => `begins ${number}`)]);
+	await must(['ns', 'rm', 'crash', '--yes']);
 }
 
 async function checkKeyboard() {
@@ -252,7 +296,10 @@ async function checkBroken(victim) {
 	await says('a broken link is shown', '[data-machine="m2"] .cut', /No link to m3/);
 	await must(['dev', 'heal']);
 	await until('h1:has-text("No problems")');
-	await run('ployzctl', ['deploy', '-f', shop(3, { command: ['/bin/sh', '-c', 'exit 3'] }), '--why', 'a bad build']);
+	await run('ployzctl', ['deploy', '-f', shop(3, { command: ['/bin/sh', '-c', 'exit 3'], pre_deploy: { command: ['/bin/sh', '-c', 'true'] } }), '--why', 'a bad build']);
+	const slow = manifestFile({ namespace: 'slow', services: { app: { image: 'shop:1', command: ['/bin/testsvc'], ready: { running: '10m' } } } });
+	run('ployzctl', ['--machine', victim, 'deploy', '-f', slow]);
+	await until('.notice:has-text("of namespace slow")');
 
 	const noticed = until(`[data-machine="${victim}"] .badge:has-text("no answer")`);
 	await must(['dev', 'kill', victim]);
@@ -264,8 +311,13 @@ async function checkBroken(victim) {
 		await page.locator('.problems .what').count(), (await json('status'))[0].problems.length]);
 	for (const hash of ['#/', ...DETAILS.slice(0, 2), '#/data']) await inspect(page, 'broken', hash);
 	like(await text('.alerts'), new RegExp(`Machine ${victim} does not answer`), 'every view says so');
+	await says('the data has the command that continues with the standby', 'main .problems .command', /migrate shop\/db --from-standby/);
 	await show(page, '#/deploys/shop');
-	await says('a failed deploy has its reason and the next step', '.padded .notice', /exit.*3.*ployzctl logs --deploy/);
+	await says('a failed deploy has its reason and the next step', '.padded .notice', /exit.*3.*ployzctl .*logs --deploy/);
+	await says('and its effects', '.effects', /pre_deploy of service web .* succeeded/);
+	ok(!(await text()).includes('rollback'), 'it shows no other difference, and offers no rollback');
+	await show(page, '#/deploys/slow');
+	await says('a deploy whose machine has died is not shown as running', '.padded .title .badge', /^(unknown|stopped)$/);
 }
 
 // Resolves to the bytes that `ployzctl ui` has sent to the bus.
@@ -325,6 +377,9 @@ await checkEmpty();
 const victim = await populate();
 await checkDeploy();
 await checkViews();
+await checkClock();
+await checkDeletedStandby();
+await checkCrashes();
 await checkKeyboard();
 for (const hash of [...VIEWS, ...DETAILS]) {
 	await inspect(page, 'healthy', hash);

@@ -1,5 +1,5 @@
 // Gives examples/feeds a history, a standby and two branches, and takes the pictures of the manual.
-import { readFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { json, launch, must, serve, show } from './browser.mjs';
 
 const manifest = readFileSync('examples/feeds/feeds.yaml', 'utf8');
@@ -16,7 +16,10 @@ if ((await json('status'))[0].problems.length) throw new Error('the cluster has 
 const browser = await launch();
 const page = await browser.newPage({ viewport: { width: 1200, height: 600 }, deviceScaleFactor: 1.5 });
 
-await page.goto((await serve()).url);
+// The commands on the page name their context, which must not be a temporary directory.
+mkdirSync(`${process.env.HOME}/.config/ployz`, { recursive: true });
+symlinkSync(`${process.env.PLOYZ_DIR}/m1/run/operator.conf`, `${process.env.HOME}/.config/ployz/dev.conf`);
+await page.goto((await serve('--context', 'dev')).url);
 for (const [name, hash] of Object.entries({ cluster: '#/', namespace: '#/namespaces/feeds', deploys: '#/deploys/feeds?values', data: '#/data' })) {
 	await show(page, hash);
 	// The plots are empty at first, so the picture of a namespace ends above them.

@@ -1,6 +1,6 @@
 // The view `certificates`: the state and the expiry of each host's certificate.
 import { h } from './dom.js';
-import { badge, empty, heading, link, loaded, muted, notice, step, table, time } from './parts.js';
+import { badge, empty, heading, link, loaded, muted, notice, table, time } from './parts.js';
 import { topic } from './store.js';
 /** @import { Certificate, Cluster, State, View } from './model.js' */
 
@@ -20,7 +20,7 @@ function row(cluster, view) {
 		cells: [
 			host,
 			link(['namespaces', namespace], namespace),
-			[badge(stateOf(view)), problem && h('div', {}, step(cluster.named(problem)))],
+			[badge(stateOf(view)), problem && h('div', {}, cluster.named(problem))],
 			[kind, certificate?.issuer && h('div', { class: 'muted' }, certificate.issuer)],
 			certificate?.not_after_s ? time(certificate.not_after_s * 1000) : muted('no certificate'),
 			renewal ? time(renewal * 1000) : muted('never'),

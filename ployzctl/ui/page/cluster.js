@@ -66,12 +66,12 @@ function map(cluster) {
 	const roles = new Map(entries('intent', 'region').filter(region => !region.removed).map(region => [region.name, region.role]));
 	const regions = [...Map.groupBy(cluster.machines.values(), machine => machine.region ?? '')].sort(([a], [b]) => compare(a, b));
 	/** @type {[Tone, string][]} */
-	const legend = [['good', 'ready'], ['busy', 'changing'], ['warn', 'not ready'], ['bad', 'failed'], ['unknown', 'unknown'], ['idle', 'finished']];
+	const legend = [['good', 'ready'], ['busy', 'changing'], ['warn', 'unready'], ['bad', 'failed'], ['unknown', 'unknown'], ['idle', 'finished']];
 
 	return [
 		regions.map(([name, machines]) => h('div', { class: 'region', 'data-key': name },
 			h('h3', {}, name ? `Region ${name}` : 'No region', ' ',
-				muted([counted(machines.length, 'machine'), roles.get(name)?.replace('_', ' ')].filter(Boolean).join(' · '))),
+				muted([counted(machines.length, 'machine'), roles.has(name) && `role ${roles.get(name)?.replace('_', ' ')}`].filter(Boolean).join(' · '))),
 			h('ul', { class: roomy ? 'machines' : 'machines dense' }, machines.map(machine => tile(cluster, machine, roomy))))),
 		h('p', { class: 'legend' }, 'Instances:', legend.map(([tone, label]) => h('span', {}, mark(tone), label))),
 	];

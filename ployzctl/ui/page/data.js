@@ -1,14 +1,21 @@
 // The view `data`: the copies of each volume and what a loss of its machine would cost, the branches, and the moves.
 import { h } from './dom.js';
-import { CLOCK_MS, counted, span } from './format.js';
-import { badge, command, empty, heading, link, loaded, muted, notice, section, table, time } from './parts.js';
+import { CLOCK_MS, counted, now, span } from './format.js';
+import { badge, command, empty, heading, link, loaded, muted, notice, problemList, section, table, time } from './parts.js';
 import { topic } from './store.js';
 /** @import { Child } from './dom.js' */
-/** @import { Address, Cluster, Copy, Head, State, Topics, View, Volume } from './model.js' */
+/** @import { Address, Cluster, Copy, State, Topics, View, Volume } from './model.js' */
+
+const OLD_COPY_MS = 26 * 3600 * 1000; // a nightly copy is younger
 
 /** @param {Copy} copy */
 function takenMs(copy) {
 	return Date.parse(copy.copy?.capture?.taken ?? '');
+}
+
+/** Completes "it …" for a copy with which the volume cannot continue. @param {Copy} copy */
+function flaw(copy) {
+	return copy.copy?.absent ? 'has been deleted from the disk' : copy.unrelated;
 }
 
 /** @param {Cluster} cluster @param {string} namespace @param {Volume} volume @param {Topics['copies']} listed */
@@ -18,19 +25,24 @@ function protection({ status }, namespace, volume, { copies, silent }) {
 
 	return {
 		record: own.find(copy => copy.machine === volume.machine && 'record' in copy),
-		snapshots: own.filter(copy => copy.state === 'snapshot'),
+		snapshots: own.filter(copy => copy.state === 'snapshot' && !copy.copy?.absent),
 		standbys: own.filter(copy => copy.state === 'standby' && copy.machine !== volume.machine),
 		unlisted: (volume.standbys ?? []).filter(machine => silent.includes(machine)),
 		backupMs: saved && saved.at_s * 1000,
+		backupIsEarlier: status?.earlier_backups.includes(`${namespace}/${volume.name}`),
 	};
 }
 
-/** A snapshot is lost with its machine, so only standbys and backups count. @param {Cluster} cluster @param {ReturnType<typeof protection>} has @returns {State} */
-function cost({ status }, { standbys, unlisted, backupMs }) {
-	const times = [...standbys.filter(copy => !copy.unrelated).map(takenMs), backupMs ?? NaN];
-	const newest = Math.max(...times.filter(ms => ms <= Date.now() + CLOCK_MS));
+/** A snapshot is lost with its machine, so only standbys and backups count.
+ * @param {Cluster} cluster @param {ReturnType<typeof protection>} has @param {boolean} away The machine does not answer. @returns {State} */
+function cost({ status }, { standbys, unlisted, backupMs, backupIsEarlier }, away) {
+	const times = [...standbys.filter(copy => !flaw(copy)).map(takenMs), backupIsEarlier ? NaN : backupMs ?? NaN];
+	const newest = Math.max(...times.filter(ms => ms <= now() + CLOCK_MS));
+	const age = Math.max(now() - newest, 0);
 
-	if (Number.isFinite(newest)) return { label: `the last ${span(Math.max(Date.now() - newest, 0))} of writes`, tone: 'good' };
+	if (Number.isFinite(newest) && away) return { label: `any writes of the last ${span(age)}`, tone: 'warn' };
+	if (Number.isFinite(newest)) return { label: `the last ${span(age)} of writes`, tone: age > OLD_COPY_MS ? 'warn' : 'good' };
+	if (backupIsEarlier) return { label: 'perhaps all its data', tone: 'bad' };
 	if (unlisted.length || !status || status.offsite_error || times.some(Number.isFinite)) return { label: 'unknown', tone: 'unknown' };
 	return { label: 'all its data', tone: 'bad' };
 }
@@ -39,8 +51,9 @@ function cost({ status }, { standbys, unlisted, backupMs }) {
 function volumeRow(cluster, namespace, volume, listed) {
 	const name = `${namespace}/${volume.name}`;
 	const has = protection(cluster, namespace, volume, listed), { record, snapshots, standbys, unlisted, backupMs } = has;
-	const loss = cost(cluster, has);
-	const unprotected = loss.tone === 'bad' && volume.mode !== 'shared' && cluster.machines.size > 1;
+	const away = listed.silent.includes(volume.machine) || !cluster.machines.has(volume.machine);
+	const loss = cost(cluster, has, away);
+	const unprotected = loss.tone === 'bad' && !away && volume.mode !== 'shared' && cluster.machines.size > 1;
 	const noBackup = volume.unsaved ? 'left out' : 'none';
 
 	return {
@@ -48,13 +61,13 @@ function volumeRow(cluster, namespace, volume, listed) {
 		cells: [
 			link(['data', namespace, volume.name], name),
 			[cluster.nameOf(volume.machine), record && record.state !== 'live' && [' ', badge({ label: record.state, tone: 'bad' })]],
-			snapshots.length ? [`${snapshots.length}, newest `, time(takenMs(snapshots[0]))] : muted(listed.silent.includes(volume.machine) ? 'unknown' : 'none'),
+			snapshots.length ? [`${snapshots.length}, newest `, time(takenMs(snapshots[0]))] : muted(away ? 'unknown' : 'none'),
 			[
-				standbys.map(copy => h('div', {}, `on ${cluster.nameOf(copy.machine)}, `, time(takenMs(copy)), copy.unrelated && muted(`; it ${copy.unrelated}`))),
+				standbys.map(copy => h('div', {}, `on ${cluster.nameOf(copy.machine)}, `, time(takenMs(copy)), flaw(copy) && muted(`; it ${flaw(copy)}`))),
 				unlisted.map(machine => h('div', {}, `on ${cluster.nameOf(machine)}, which does not answer`)),
 				!standbys.length && !unlisted.length && muted('none'),
 			],
-			backupMs ? time(backupMs) : muted(cluster.status?.offsite_error ? 'unknown' : noBackup),
+			backupMs ? [time(backupMs), has.backupIsEarlier && muted('; the volume was created or imported later')] : muted(cluster.status?.offsite_error ? 'unknown' : noBackup),
 			[badge(loss), unprotected && h('div', {}, command(`ployzctl volume standby ${name}`))],
 		],
 	};
@@ -62,15 +75,20 @@ function volumeRow(cluster, namespace, volume, listed) {
 
 /** @param {Cluster} cluster @param {{ namespace: string, volume: Volume }[]} volumes */
 function volumeTable(cluster, volumes) {
+	// The next step of such a problem names the copy with which each volume can continue.
+	const problems = cluster.status?.problems.filter(
+		({ kind, object }) => kind === 'machine-unreachable' && volumes.some(({ volume }) => volume.machine === object)) ?? [];
+
 	return loaded(cluster, topic('copies'), listed => [
 		listed.silent.length > 0 && notice('warn', `The copies on ${listed.silent.map(cluster.nameOf).join(', ')} cannot be listed.`),
 		table(['Volume', 'Machine', 'Snapshots', 'Standby', 'Off-site backup', 'Losing the machine costs'],
 			volumes.map(({ namespace, volume }) => volumeRow(cluster, namespace, volume, listed))),
+		problems.length > 0 && problemList(cluster, problems),
 	]);
 }
 
-/** A name can be used again, so the lineages may form a cycle. @param {Head[]} heads */
-function branches(heads) {
+/** A name can be used again, so the lineages may form a cycle. @param {Cluster} cluster */
+function branches({ heads, nameOf }) {
 	const children = Map.groupBy(heads.filter(head => head.lineage), head => head.lineage?.source ?? '');
 	const drawn = new Set();
 	/** @param {string} name @returns {Child} */
@@ -81,7 +99,7 @@ function branches(heads) {
 		drawn.add(name);
 		return h('li', { 'data-key': name },
 			head ? link(['namespaces', name], name) : [name, muted(' (removed)')],
-			lineage && muted(` from revision ${lineage.revision ?? 0} with ${lineage.volumes ? 'a copy of the data' : 'no data'}, by ${lineage.operator ?? 'unknown'}, `, time(lineage.at)),
+			lineage && muted(` from revision ${lineage.revision ?? 0} with ${lineage.volumes ? 'a copy of the data' : 'no data'}, by ${nameOf(lineage.operator)}, `, time(lineage.at)),
 			children.has(name) && h('ul', {}, children.get(name)?.map(child => node(child.namespace))));
 	}
 	const sources = [...children.keys()];
@@ -108,15 +126,16 @@ function volumeView(cluster, namespace, name) {
 			section('Copies', loaded(cluster, topic('copies'), ({ copies }) => table(['Copy', 'Machine', 'Taken', 'To return to it'],
 				copies.filter(copy => copy.namespace === namespace && copy.volume === name).map((copy, i) => {
 					const snapshot = copy.state === 'snapshot' && copy.copy?.capture?.name;
+					const state = copy.state === 'unreachable' ? 'live, but unreachable' : copy.state;
 
-					return { key: `${i}`, cells: [snapshot ? `snapshot ${snapshot}` : copy.state, cluster.nameOf(copy.machine), copy.copy?.capture && time(takenMs(copy)),
-						snapshot && (copy.unrelated ? muted(`it ${copy.unrelated}`) : command(`ployzctl volume restore ${namespace}/${name} ${snapshot}`))] };
+					return { key: `${i}`, cells: [snapshot ? `snapshot ${snapshot}` : state, cluster.nameOf(copy.machine), copy.copy?.capture && time(takenMs(copy)),
+						flaw(copy) ? muted(`it ${flaw(copy)}`) : snapshot && command(`ployzctl volume restore ${namespace}/${name} ${snapshot}`)] };
 				})))),
 			section('Moves', loaded(cluster, topic('moves', namespace, name), moves => !moves.length ? empty('The volume has never moved.')
 				: table(['What', 'Outcome', 'Evidence', 'Who', 'When'], moves.toReversed().map((move, i) => ({
 					key: `${i}`,
 					cells: [cluster.named(move.what), badge({ label: move.outcome, tone: tones[move.outcome] ?? 'bad' }),
-						[move.figures, h('div', { class: 'muted' }, move.proof)], move.operator, time(move.at)],
+						[move.figures, h('div', { class: 'muted' }, move.proof)], cluster.nameOf(move.operator), time(move.at)],
 				}))))),
 		],
 	};
@@ -131,9 +150,9 @@ export function dataView(cluster, { path: [namespace, name] }) {
 		title: 'Data',
 		topics: volumes.length ? ['copies'] : [],
 		content: [
-			heading('Data', `${counted(volumes.length, 'volume')}. Choose one for its copies and the evidence of its moves.`),
+			heading('Data', [`${counted(volumes.length, 'volume')}.`, volumes.length > 0 && ' Choose one for its copies and the evidence of its moves.']),
 			section('Volumes', volumes.length ? volumeTable(cluster, volumes) : empty('No namespace has a volume.')),
-			section('Branches', branches(cluster.heads)),
+			section('Branches', branches(cluster)),
 		],
 	};
 }

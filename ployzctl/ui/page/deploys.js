@@ -1,34 +1,35 @@
 // The view `deploys`: the last change of each namespace, or the history of one, with a timeline and a difference.
 import { h } from './dom.js';
 import { compare } from './format.js';
-import { address, badge, choice, command, empty, folded, heading, link, loaded, muted, notice, section, step, table, time, unknownNamespace } from './parts.js';
+import { address, badge, choice, command, empty, failure, folded, heading, link, loaded, muted, notice, section, step, table, time, unknownNamespace } from './parts.js';
 import { entries, store, topic } from './store.js';
-import { isRunning, timeline } from './timeline.js';
+import { halt, isRunning, stoppage, timeline } from './timeline.js';
 /** @import { Address, Cluster, Deploy, Difference, Revision, State, View } from './model.js' */
 
-/** @param {Cluster} cluster @returns {View} */
-function overview({ heads }) {
-	const rows = heads.toSorted((a, b) => Number(!!b.open) - Number(!!a.open) || compare(b.at ?? '', a.at ?? '')).map(head => ({
+/** Includes the namespaces whose first deploy has failed. @param {Cluster} cluster @returns {View} */
+function overview({ heads, nameOf }) {
+	const all = entries('intent', 'head').filter(head => !head.revision || heads.includes(head));
+	const rows = all.toSorted((a, b) => Number(!!b.open) - Number(!!a.open) || compare(b.at ?? '', a.at ?? '')).map(head => ({
 		key: head.namespace,
 		cells: [
 			link(['deploys', head.namespace], head.namespace),
 			[head.revision || muted('none'), head.open && [' ', badge({ label: `${head.open.verb ?? 'deploy'} open`, tone: 'busy' })]],
-			head.verb, head.operator, head.why && h('div', { class: 'why' }, head.why), head.revision ? time(head.at) : null,
+			head.verb, head.operator && nameOf(head.operator), head.why && h('div', { class: 'why' }, head.why), head.revision ? time(head.at) : null,
 		],
 	}));
 
 	return {
 		title: 'Deploys',
 		content: [
-			heading('Deploys', 'The last commit of each namespace. Choose a namespace for its history.'),
+			heading('Deploys', 'The last commit of each namespace. Choose a namespace for its history, which also has the failed deploys.'),
 			rows.length ? table(['Namespace', 'Revision', 'Command', 'Who', 'Why', 'When'], rows) : empty('Nothing is deployed yet. Run ', command('ployzctl deploy')),
 		],
 	};
 }
 
-/** @param {Deploy} deploy @returns {State} */
-function outcome(deploy) {
-	if (isRunning(deploy)) return { label: deploy.phase, tone: 'busy' };
+/** @param {Cluster} cluster @param {Deploy} deploy @returns {State} */
+function outcome(cluster, deploy) {
+	if (isRunning(deploy)) return halt(cluster, deploy) ?? { label: deploy.phase, tone: 'busy' };
 	if (deploy.phase === 'done') return deploy.changed ? { label: 'committed', tone: 'good' } : { label: 'done, no commit', tone: 'idle' };
 	if (deploy.phase === 'cleanup_pending') return { label: 'committed, clean-up pending', tone: 'warn' };
 	return deploy.phase === 'unknown' ? { label: 'outcome unknown', tone: 'unknown' } : { label: deploy.phase, tone: 'bad' };
@@ -48,13 +49,17 @@ function history(namespace, revisions) {
 
 /** @param {Cluster} cluster @param {Deploy} deploy */
 function details(cluster, deploy) {
-	const { failure, aborted } = deploy;
+	const { failure: error, aborted, effect_lines: effects } = deploy;
+	const stopped = stoppage(cluster, deploy);
 
 	return h('div', { class: 'card padded' },
-		h('p', { class: 'title' }, badge(outcome(deploy)),
-			h('span', {}, `${deploy.verb ?? 'deploy'} by ${deploy.operator ?? 'unknown'}, `, time(deploy.at), deploy.why && `: ${deploy.why}`)),
-		failure && notice(outcome(deploy).tone, cluster.named(failure.message), failure.hint && ['; ', step(cluster.named(failure.hint))],
-			aborted && [' To see the output of its containers, run ', command(`ployzctl logs --deploy ${deploy.deploy}`)]),
+		h('p', { class: 'title' }, badge(outcome(cluster, deploy)),
+			h('span', {}, `${deploy.verb ?? 'deploy'} by ${cluster.nameOf(deploy.operator)}, `, time(deploy.at), deploy.why && `: ${deploy.why}`)),
+		stopped && notice('bad', failure(cluster, stopped.what, stopped.next)),
+		error && notice(outcome(cluster, deploy).tone, failure(cluster, error.message, error.hint),
+			aborted && ['; to see the output of its containers, run ', command(`ployzctl logs --deploy ${deploy.deploy}`)]),
+		effects && [h('h3', {}, 'Effects that remain'), h('ul', { class: 'effects' }, effects.map(
+			(line, i) => h('li', {}, deploy.effects?.[i]?.kind === 'snapshot' ? step(cluster.named(line)) : cluster.named(line))))],
 		deploy.phases ? timeline(cluster, deploy) : muted('The record of this deploy is no longer kept.'));
 }
 
@@ -80,6 +85,9 @@ function difference(cluster, namespace, { path, query }, revisions, shown) {
 	const words = values ? [namespace, from, to, 'values'] : [namespace, from, to];
 
 	if (numbers.length < 2) return { content: empty('There is no second revision to compare.') };
+	if (shown && !shown.changed && !query.has('to')) {
+		return { content: empty(`Deploy ${shown.deploy} has committed no revision. `, h('a', { href: href({}) }, 'Compare earlier revisions')) };
+	}
 	return {
 		key: ['diff', ...words].join('/'),
 		content: [
@@ -116,8 +124,8 @@ export function deploysView(cluster, here) {
 				key: deploy.deploy,
 				current: deploy === shown,
 				cells: [
-					link(['deploys', namespace, deploy.deploy], h('code', {}, deploy.deploy)), badge(outcome(deploy)), deploy.changed && deploy.revision,
-					deploy.verb, deploy.operator, deploy.why && h('div', { class: 'why' }, deploy.why), time(deploy.at),
+					link(['deploys', namespace, deploy.deploy], h('code', {}, deploy.deploy)), badge(outcome(cluster, deploy)), deploy.changed && deploy.revision,
+					deploy.verb, cluster.nameOf(deploy.operator), deploy.why && h('div', { class: 'why' }, deploy.why), time(deploy.at),
 				],
 			}))))),
 		],

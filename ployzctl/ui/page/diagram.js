@@ -2,17 +2,18 @@
 import { h, svg } from './dom.js';
 
 const WIDTH = 264, HEIGHT = 56, GAP_X = 96, GAP_Y = 14, TOP = 30, CHARACTERS = 30;
+const NARROW = 720; // as in style.css
 
 /** @typedef {{ key: string, title: string, detail: string, tone: import('./model.js').Tone, to?: string[] }} Box */
+/** @typedef {{ title: string, boxes: Box[] }} Column */
 
 /** @param {string} text @param {number} room */
 function shortened(text, room) {
 	return text.length > room ? `${text.slice(0, room - 1)}…` : text;
 }
 
-/** @param {string} label @param {{ title: string, boxes: Box[] }[]} all */
-export function diagram(label, all) {
-	const columns = all.filter(column => column.boxes.length);
+/** @param {Column[]} columns */
+function drawing(columns) {
 	const rows = Math.max(...columns.map(column => column.boxes.length));
 	const width = columns.length * (WIDTH + GAP_X) - GAP_X + 2, height = TOP + rows * (HEIGHT + GAP_Y) - GAP_Y + 2;
 	const placed = new Map(columns.flatMap(({ boxes }, column) => boxes.map((box, row) => [box.key, {
@@ -26,14 +27,21 @@ export function diagram(label, all) {
 		return to ? [svg('path', { d: `M${from.x + WIDTH} ${from.y + HEIGHT / 2}c${GAP_X / 2} 0 ${GAP_X / 2} ${to.y - from.y} ${GAP_X} ${to.y - from.y}` })] : [];
 	}));
 
+	return svg('svg', { class: 'diagram', width, height, viewBox: `0 0 ${width} ${height}` },
+		columns.map(({ title }, column) => svg('text', { class: 'column', x: 1 + column * (WIDTH + GAP_X), y: 14 }, title)),
+		edges,
+		[...placed.values()].map(({ key, title, detail, tone, x, y }) => svg('g', { class: tone, 'data-key': key, transform: `translate(${x} ${y})` },
+			svg('title', {}, `${title}: ${detail}`),
+			svg('rect', { class: 'box', width: WIDTH, height: HEIGHT, rx: 8 }),
+			svg('rect', { class: 'edge', x: 8, y: 10, width: 4, height: HEIGHT - 20, rx: 2 }),
+			svg('text', { class: 'name', x: 22, y: 24 }, shortened(title, CHARACTERS)),
+			svg('text', { class: 'detail', x: 22, y: 42 }, shortened(detail, CHARACTERS + 8)))));
+}
+
+/** On a narrow screen, the columns are below each other, without lines. @param {string} label @param {Column[]} all */
+export function diagram(label, all) {
+	const columns = all.filter(column => column.boxes.length);
+
 	return h('div', { class: 'card scrolls', tabindex: 0, role: 'group', 'aria-label': label },
-		svg('svg', { class: 'diagram', width, height, viewBox: `0 0 ${width} ${height}` },
-			columns.map(({ title }, column) => svg('text', { class: 'column', x: 1 + column * (WIDTH + GAP_X), y: 14 }, title)),
-			edges,
-			[...placed.values()].map(({ key, title, detail, tone, x, y }) => svg('g', { class: tone, 'data-key': key, transform: `translate(${x} ${y})` },
-				svg('title', {}, `${title}: ${detail}`),
-				svg('rect', { class: 'box', width: WIDTH, height: HEIGHT, rx: 8 }),
-				svg('rect', { class: 'edge', x: 8, y: 10, width: 4, height: HEIGHT - 20, rx: 2 }),
-				svg('text', { class: 'name', x: 22, y: 24 }, shortened(title, CHARACTERS)),
-				svg('text', { class: 'detail', x: 22, y: 42 }, shortened(detail, CHARACTERS + 8))))));
+		innerWidth <= NARROW ? columns.map(column => drawing([column])) : drawing(columns));
 }

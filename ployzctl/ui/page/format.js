@@ -27,9 +27,24 @@ export function span(ms) {
 /** Two clocks may differ by this much without a remark. */
 export const CLOCK_MS = 5000;
 
-/** @param {number} ms since the epoch */
+const LATENCY_MS = 1000; // a smaller difference of the clocks may be the time that an event has taken
+let skewMs = 0;
+
+/** @param {string | undefined} time The present, by the clock of the cluster. */
+export function setClock(time) {
+	const skew = Date.parse(time ?? '') - Date.now();
+
+	skewMs = Math.abs(skew) > LATENCY_MS ? skew : 0;
+}
+
+/** The time of the cluster, in milliseconds since the epoch. */
+export function now() {
+	return Date.now() + skewMs;
+}
+
+/** @param {number} ms since the epoch, by the clock of the cluster */
 export function relative(ms) {
-	const ahead = ms - Date.now();
+	const ahead = ms - now();
 
 	return ahead > CLOCK_MS ? `in ${span(ahead)}` : `${span(Math.max(-ahead, 0))} ago`;
 }

@@ -5,21 +5,28 @@ import { address, choice, command, empty, heading, notice, unknownNamespace } fr
 import { store } from './store.js';
 /** @import { Address, Cluster, Line, View } from './model.js' */
 
-/** @param {Line & { number: number }} line */
-function draw({ number, at, service, slot, message, stream }) {
-	const date = new Date(at ?? NaN);
+/** @param {Line} line */
+function source({ service, slot }) {
+	return `${service}/${slot ?? 'pre_deploy'}`;
+}
 
-	return h('div', { 'data-key': number },
-		h('span', { class: 'muted' }, Number.isNaN(date.getTime()) ? '' : date.toLocaleTimeString('en-GB')),
-		h('span', { class: 'source', title: stream }, `${service}/${slot ?? 'pre_deploy'}`),
-		h('span', { class: 'message' }, message));
+/** A line has only the time at which it was sent, which may be long after it was written. @param {Line & { number: number }} line */
+function draw(line) {
+	return h('div', { 'data-key': line.number },
+		h('span', { class: 'source', title: line.stream }, source(line)),
+		h('span', { class: 'message' }, line.message));
 }
 
 /** @param {Cluster} cluster */
 function failures(cluster) {
 	const errors = [...new Set([...store.log.sources].filter(([machine]) => cluster.machines.has(machine)).map(([, error]) => error))].filter(Boolean);
+	const back = [...store.log.interrupted].filter(machine => !store.log.sources.get(machine)).map(cluster.nameOf);
 
-	return errors.length > 0 && notice('warn', 'Output may be missing: ', cluster.named(errors.slice(0, 3).join('; ')), errors.length > 3 && `, and ${errors.length - 3} more`);
+	return [
+		errors.length > 0 && notice('warn', 'Output may be missing: ', cluster.named(errors.slice(0, 3).join('; ')), errors.length > 3 && `, and ${errors.length - 3} more`),
+		back.length > 0 && notice('warn', `Lines may be missing or repeated, because the connection to ${back.length > 3 ? counted(back.length, 'machine') : back.join(', ')} was interrupted. `,
+			'To read the last lines again, reload the page.'),
+	];
 }
 
 /** @param {Cluster} cluster @param {Address} here @returns {View} */
@@ -32,9 +39,7 @@ export function logsView(cluster, { path, query }) {
 	const target = service ? `${namespace}/${service}` : namespace;
 	const filter = query.get('filter') ?? '';
 	const { lines, dropped, sources } = store.log;
-	// Each machine sends its own last lines first, so only their times give a common order.
-	const shown = lines.filter(line => (line.message ?? '').toLowerCase().includes(filter.toLowerCase()))
-		.sort((a, b) => Date.parse(a.at ?? '') - Date.parse(b.at ?? '') || a.number - b.number);
+	const shown = lines.filter(line => `${source(line)} ${line.message ?? ''}`.toLowerCase().includes(filter.toLowerCase()));
 	let nothing = sources.size ? 'No output yet.' : 'Loading…';
 
 	if (lines.length) nothing = 'No line matches the filter.';
@@ -42,7 +47,7 @@ export function logsView(cluster, { path, query }) {
 		title: `Logs of ${target}`,
 		topics: [`logs/${target}`],
 		content: [
-			heading('Logs', ['The last lines, and new ones as they arrive. For all lines, run ', command(`ployzctl logs ${target}`)]),
+			heading('Logs', ['The last lines of each replica, and then new ones as they arrive. For all lines, run ', command(`ployzctl logs ${target}`)]),
 			h('div', { class: 'controls' },
 				choice('Namespace', heads.map(other => ({ text: other.namespace, href: address(['logs', other.namespace]), current: other === head }))),
 				choice('Service', [

@@ -4,16 +4,17 @@ import { clusterView, verdict } from './cluster.js';
 import { dataView } from './data.js';
 import { deploysView } from './deploys.js';
 import { h, update } from './dom.js';
-import { counted } from './format.js';
+import { counted, now } from './format.js';
 import { logsView } from './logs.js';
 import { cluster } from './model.js';
 import { namespaceView } from './namespace.js';
-import { badge, command, empty, heading, link, notice, step, time } from './parts.js';
+import { badge, command, empty, failure, heading, link, notice, step, time } from './parts.js';
 import { schedulesView } from './schedules.js';
 import { start, store, topic, watch } from './store.js';
 /** @import { Address, Cluster, State, View } from './model.js' */
 
 const DRAW_MS = 200; // the least time between two drawings that events cause
+const NOTE_MS = 2000;
 const STALE_MS = 20000; // age at which an observation counts as out of date
 
 /** @type {Map<string, { label: string, view: (cluster: Cluster, address: Address) => View }>} */
@@ -27,7 +28,7 @@ const VIEWS = new Map([
 	['certificates', { label: 'Certificates', view: certificatesView }],
 ]);
 const root = /** @type {HTMLElement} */ (document.getElementById('page'));
-let timer = 0, drawnMs = 0;
+let timer = 0, noteTimer = 0, drawnMs = 0;
 
 // --- the address
 
@@ -53,7 +54,7 @@ function takeToken() {
 
 /** Returns why the page may show an old state. @param {Cluster} state @returns {import('./dom.js').Child} */
 function staleness(state) {
-	const { value, error, ms } = topic('status');
+	const { value, error, next, ms } = topic('status');
 	const lost = store.feeds.intent.error ?? store.feeds.facts.error;
 
 	if (store.connection === 'lost') {
@@ -61,9 +62,9 @@ function staleness(state) {
 			'If the command has ended, run it again, and open its new address: ', command('ployzctl ui')];
 	}
 	if (value?.mirror) return `The store does not answer. This is the last state that machine ${state.nameOf(store.machine)} knows.`;
-	if (error) return ['The cluster cannot be checked: ', step(state.named(error))];
+	if (error) return ['The cluster cannot be checked: ', failure(state, error, next)];
 	if (lost) return `Changes do not reach this page: ${state.named(lost)}.`;
-	return value && Date.now() - ms > STALE_MS && ['The machines were last checked ', time(ms), '.'];
+	return value && now() - ms > STALE_MS && ['The machines were last checked ', time(ms), '.'];
 }
 
 /** @param {Cluster} state @param {ReturnType<typeof here>} address @returns {View} */
@@ -76,11 +77,12 @@ function viewOf(state, address) {
 	return view(state, address);
 }
 
-/** @param {string} current @param {State} overall */
-function header(current, overall) {
+/** @param {string} current @param {State} overall @param {string | undefined} clusterName */
+function header(current, overall, clusterName) {
 	return h('header', {},
 		h('button', { type: 'button', class: 'skip' }, 'Skip to the content'),
-		h('a', { class: 'brand', href: '#/' }, h('img', { src: 'icon.svg', alt: '', width: 24, height: 24 }), 'Ployz'),
+		h('a', { class: 'brand', href: '#/' }, h('img', { src: 'icon.svg', alt: '', width: 24, height: 24 }), 'Ployz',
+			clusterName && h('span', { class: 'tag', title: 'The name of the cluster' }, clusterName)),
 		h('nav', { 'aria-label': 'Views' }, [...VIEWS].map(([name, { label }]) =>
 			h('a', { href: name === 'cluster' ? '#/' : `#/${name}`, 'aria-current': name === current && 'page' }, label))),
 		h('a', { class: 'overall', href: '#/' }, badge(overall)));
@@ -105,9 +107,9 @@ function draw() {
 	clearTimeout(timer);
 	timer = 0;
 	watch(['status', ...view.topics?.filter(Boolean) ?? []]);
-	document.title = `${view.title} · Ployz`;
+	document.title = [view.title, state.status?.cluster, 'Ployz'].filter(Boolean).join(' · ');
 	update(root, [
-		header(address.name, overall),
+		header(address.name, overall, state.status?.cluster),
 		h('main', { class: stale ? 'stale' : null },
 			h('div', { class: 'alerts', 'data-key': 'alerts' }, stale && notice('warn', h('b', {}, 'Out of date. '), stale), address.name !== 'cluster' && silentMachines(state)),
 			h('div', { 'data-key': [address.name, address.path[0]].join('/') }, view.content)),
@@ -138,9 +140,12 @@ function announce(text) {
 
 /** @param {Element} button */
 async function copy(button) {
+	const note = /** @type {HTMLElement} */ (document.getElementById('copied'));
+
 	getSelection()?.selectAllChildren(button);
-	await navigator.clipboard.writeText(button.textContent ?? '');
-	button.animate([{ outline: '2px solid var(--good)' }, { outline: '2px solid transparent' }], 900);
+	note.textContent = await navigator.clipboard.writeText(button.textContent ?? '').then(() => 'Copied', () => 'Selected; copy it with the keyboard');
+	clearTimeout(noteTimer);
+	noteTimer = window.setTimeout(() => note.replaceChildren(), NOTE_MS);
 }
 
 root.addEventListener('click', ({ target }) => {
@@ -167,6 +172,8 @@ window.addEventListener('hashchange', ({ oldURL, newURL }) => {
 	scrollTo(0, 0);
 	root.querySelector('h1')?.focus({ preventScroll: true });
 });
+
+window.addEventListener('resize', drawSoon);
 
 start(takeToken(), drawSoon);
 draw();

@@ -18,8 +18,8 @@ import { entries, store, topic } from './store.js';
  * @typedef {{ service: string, slot: number, machine: string, placed?: boolean, why?: string, started_ms?: number, ready_ms?: number }} Start
  * @typedef {{ deploy: string, namespace: string, verb?: string, operator?: string, why?: string, phase: string, revision?: number,
  *   changed?: boolean, at?: string, phases?: { phase: string, at: string, elapsed_ms: number, note?: string }[], starts?: Start[],
- *   aborted?: string[], failure?: { message: string, hint?: string } }} Deploy
- * @typedef {{ namespace: string, service?: string, slot?: number, at?: string, message?: string, stream?: string }} Line
+ *   machine?: string, aborted?: string[], effects?: { kind: string }[], effect_lines?: string[], failure?: { message: string, hint?: string } }} Deploy
+ * @typedef {{ namespace: string, service?: string, slot?: number, message?: string, stream?: string }} Line
  * @typedef {{ error?: string, instances?: { instance: string, namespace: string, service: string,
  *   usage: { at_ms: number, cpu_usec?: number, memory_bytes?: number } }[] }} Usage
  * @typedef {{ what: string, next?: string, since?: string, kind?: string, object?: string }} Problem
@@ -30,9 +30,10 @@ import { entries, store, topic } from './store.js';
  *   certificate?: { issuer?: string, not_after_s?: number } }} Certificate
  * @typedef {{ mirror: boolean, problems: Problem[], machines: Record<string, { answering: string[], silent: string[], blind?: string }>,
  *   links: [string, string][], schedules: Schedule[], certificates: Certificate[], store?: string, schedules_error?: string,
- *   certificates_error?: string, offsite_error?: string, offsite?: { saved?: { namespace: string, at_s: number, volumes?: string[] }[] } }} Status
+ *   certificates_error?: string, offsite_error?: string, cluster?: string, time?: string, earlier_backups: string[],
+ *   offsite?: { saved?: { namespace: string, at_s: number, volumes?: string[] }[] } }} Status
  * @typedef {{ namespace: string, volume: string, machine: string, state: string, unrelated?: string,
- *   copy?: { capture?: { name?: string, taken?: string } } }} Copy
+ *   copy?: { absent?: boolean, capture?: { name?: string, taken?: string } } }} Copy
  * @typedef {{ part: string, field: string | null, hidden: boolean, from?: string, to?: string }} Difference
  * @typedef {{ revision: number, verb?: string, deploy?: string, operator?: string, why?: string, at?: string }} Revision
  * @typedef {{ what: string, outcome: string, figures?: string, proof?: string, deploy?: string, operator?: string, at?: string }} Move
@@ -105,8 +106,8 @@ export function cluster() {
 		replicas,
 		/** Without those that were removed. */
 		heads: heads.filter(head => head.services || head.volumes || head.open),
-		/** @param {string} id */
-		nameOf: id => names.get(id) ?? id,
+		/** A machine is also an operator. @param {string} [id] */
+		nameOf: (id = 'unknown') => names.get(id) ?? id,
 		/** Replaces the ids of current machines in a message, as ployzctl does. @param {string} text */
 		named: text => text.replace(/(?<![\w./-])[a-z][a-z0-9]{11}(?![\w/-]|\.\w)/g, word => machines.get(word)?.name ?? word),
 	};

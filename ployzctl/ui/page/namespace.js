@@ -3,7 +3,7 @@ import { diagram } from './diagram.js';
 import { h } from './dom.js';
 import { bytes, counted } from './format.js';
 import { readiness } from './model.js';
-import { badge, command, empty, folded, heading, link, loaded, muted, notice, section, step, table, time, unknownNamespace } from './parts.js';
+import { address, badge, command, empty, folded, heading, link, loaded, muted, notice, section, table, time, unknownNamespace } from './parts.js';
 import { plot } from './plot.js';
 import { entries, store, topic } from './store.js';
 /** @import { Address, Cluster, Head, Replica, Start, View } from './model.js' */
@@ -20,7 +20,7 @@ function hosts({ routes = [] }) {
 }
 
 /** @param {Cluster} cluster */
-export function namespaceTable({ heads, replicas }) {
+export function namespaceTable({ heads, replicas, nameOf }) {
 	if (!heads.length) return empty('Nothing is deployed yet. In the directory of a Compose project, run ', command('ployzctl deploy'));
 	return table(['Namespace', 'Replicas', 'Routes', 'Revision', 'Last change'], heads.map(head => ({
 		key: head.namespace,
@@ -29,7 +29,7 @@ export function namespaceTable({ heads, replicas }) {
 			badge(readiness(replicas.get(head.namespace) ?? [])),
 			[hosts(head), isPaused(head.namespace) && [' ', badge({ label: 'paused', tone: 'warn' })]],
 			head.revision ? link(['deploys', head.namespace], head.revision) : muted('none'),
-			head.revision ? [time(head.at), ` by ${head.operator ?? 'unknown'}`, head.why && h('div', { class: 'muted why' }, head.why)] : muted('none'),
+			head.revision ? [time(head.at), ` by ${nameOf(head.operator)}`, head.why && h('div', { class: 'muted why' }, head.why)] : muted('none'),
 		],
 	})));
 }
@@ -80,7 +80,7 @@ function placements() {
 
 /** @param {Cluster} cluster @param {string} namespace @param {Start & { deploy: string } | undefined} start */
 function reason(cluster, namespace, start) {
-	if (start) return [cluster.named(start.why ?? 'no reason was given'), ' ', link(['deploys', namespace, start.deploy], 'deploy')];
+	if (start) return [cluster.named(start.why ?? 'no reason was given'), muted(' (', link(['deploys', namespace, start.deploy], 'deploy'), ')')];
 	return muted(store.feeds.deploys.loaded ? 'not recorded' : 'not read yet');
 }
 
@@ -92,7 +92,7 @@ function replicaTable(cluster, replicas) {
 		({ namespace, service, slot, machine, state, fact }) => ({
 			key: `${service}/${slot}`,
 			cells: [
-				[`${service}/${slot} `, link(['logs', namespace, service], 'logs')],
+				[`${service}/${slot} `, h('a', { href: address(['logs', namespace, service], { filter: `${service}/${slot} ` }) }, 'logs')],
 				[badge(state), state.reason && h('div', { class: 'muted' }, cluster.named(state.reason))],
 				cluster.nameOf(machine),
 				reason(cluster, namespace, placed.get(`${service}/${slot}/${machine}`)),
@@ -104,7 +104,7 @@ function replicaTable(cluster, replicas) {
 /** @param {Cluster} cluster @param {Head} head */
 function usage(cluster, { namespace, services = [] }) {
 	return loaded(cluster, topic('usage', namespace), machines => [
-		[...new Set(machines.map(machine => machine.error))].map(error => error && notice('warn', 'The plots are incomplete: ', step(cluster.named(error)))),
+		[...new Set(machines.map(machine => machine.error))].map(error => error && notice('warn', 'The plots are incomplete: ', cluster.named(error))),
 		h('div', { class: 'plots' }, services.map(({ name }) => {
 			const samples = store.samples.get(`${namespace}/${name}`) ?? [];
 
@@ -112,10 +112,12 @@ function usage(cluster, { namespace, services = [] }) {
 				plot('CPU', samples.flatMap(({ ms, cpu }) => cpu === null ? [] : [{ ms, value: cpu }]), cores => `${(cores * 100).toFixed(1)} %`, 0.05),
 				plot('Memory', samples.flatMap(({ ms, memory }) => memory === null ? [] : [{ ms, value: memory }]), bytes, 1));
 		})),
+		machines.some(machine => machine.instances?.some(({ usage: counters }) => counters.memory_bytes === undefined)) &&
+			h('p', { class: 'muted' }, 'The plots leave out replicas that do not run, and those for which the kernel of their machine keeps no counters.'),
 	]);
 }
 
-/** @param {Cluster} cluster @param {Address} address @returns {View} */
+/** @param {Cluster} cluster @param {Address} here @returns {View} */
 export function namespaceView(cluster, { path: [namespace] }) {
 	const head = cluster.heads.find(other => other.namespace === namespace);
 	const replicas = cluster.replicas.get(namespace) ?? [];
@@ -127,7 +129,7 @@ export function namespaceView(cluster, { path: [namespace] }) {
 		topics: [head.revision ? `layout/${namespace}` : '', `usage/${namespace}`, `deploys/${namespace}`],
 		content: [
 			heading(namespace, head.revision ? [
-				link(['deploys', namespace], `Revision ${head.revision}`), ` by ${head.operator ?? 'unknown'}, `, time(head.at), head.why && `: ${head.why}`,
+				link(['deploys', namespace], `Revision ${head.revision}`), ` by ${cluster.nameOf(head.operator)}, `, time(head.at), head.why && `: ${head.why}`,
 				head.lineage && [' · branch of ', link(['namespaces', head.lineage.source], head.lineage.source)],
 			] : 'Nothing is committed yet.', badge(readiness(replicas))),
 			head.open && notice('busy', `Deploy ${head.open.deploy} is open. `, link(['deploys', namespace, head.open.deploy], 'Follow it')),

@@ -1,6 +1,7 @@
 // The pieces that several views have.
 import { h } from './dom.js';
 import { relative } from './format.js';
+import { store } from './store.js';
 /** @import { Child } from './dom.js' */
 /** @import { Cluster, Problem, State, Tone } from './model.js' */
 
@@ -38,13 +39,29 @@ export function time(when) {
 }
 
 /** A button that copies its text. @param {string} text */
-export function command(text) {
+function copyable(text) {
 	return h('button', { type: 'button', class: 'command', 'data-copy': true, title: 'Copy the command' }, h('code', {}, text));
 }
 
-/** A next step, whose commands are between backquotes. @param {string} text */
+/** A command that acts on the cluster of this page, whatever the default context of the terminal is. @param {string} text */
+export function command(text) {
+	const { option } = store;
+	const quoted = /^[\w@+=:,./-]+$/.test(option) ? option : `'${option.replaceAll("'", "'\\''")}'`;
+
+	return copyable(option ? text.replace(/^ployzctl /, () => `ployzctl ${quoted} `) : text);
+}
+
+/** A next step, whose commands are between backquotes. A command that runs elsewhere uses the context there. @param {string} text */
 export function step(text) {
-	return text.split(/`([^`]+)`/).map((part, i) => i % 2 ? command(part) : part);
+	return text.split(/`([^`]+)`/).map((part, i, parts) => {
+		if (i % 2 === 0) return part;
+		return /^ (there|on)\b/.test(parts[i + 1]) ? copyable(part) : command(part);
+	});
+}
+
+/** A message may quote any text, so only the next step has commands. @param {Cluster} cluster @param {string} message @param {string | null} [next] */
+export function failure(cluster, message, next) {
+	return [cluster.named(message), next && ['; ', step(cluster.named(next))]];
 }
 
 /** @param {string} title @param {Child} summary @param {Child} [aside] */
@@ -69,13 +86,13 @@ export function notice(tone, ...content) {
 
 /**
  * Draws a topic's value, after the reason why it is missing or out of date.
- * @template T @param {Cluster} cluster @param {{ value?: T, error?: string, ms: number }} topic @param {(value: T) => Child} draw
+ * @template T @param {Cluster} cluster @param {{ value?: T, error?: string, next?: string | null, ms: number }} topic @param {(value: T) => Child} draw
  * @returns {Child}
  */
-export function loaded(cluster, { value, error, ms }, draw) {
+export function loaded(cluster, { value, error, next, ms }, draw) {
 	if (value === undefined && !error) return h('p', { class: 'card empty', 'data-loading': true }, 'Loading…');
 	return [
-		error && notice('warn', step(cluster.named(error)), value !== undefined && [' The data below was read ', time(ms), '.']),
+		error && notice('warn', failure(cluster, error, next), value !== undefined && ['. The data below was read ', time(ms), '.']),
 		value !== undefined && draw(value),
 	];
 }
@@ -95,13 +112,21 @@ export function folded(items, shown, draw) {
 	return [draw(items.slice(0, shown)), rest.length > 0 && h('details', {}, h('summary', {}, `${rest.length} more`), draw(rest))];
 }
 
+/** Gives each of many alternatives its own line. @param {string} text */
+function steps(text) {
+	const parts = text.match(/(?:`[^`]*`|(?!; ).)+/gsu)?.map(part => part.replace(/^ /, '')) ?? [];
+
+	if (parts.length < 3) return h('p', {}, muted('Next: '), step(text));
+	return [h('p', {}, muted('Next:')), h('ul', { class: 'steps' }, parts.map(part => h('li', {}, step(part))))];
+}
+
 /** @param {Cluster} cluster @param {Problem[]} problems */
 export function problemList(cluster, problems) {
 	return folded(problems, 5, some => h('ul', { class: 'card problems' }, some.map(({ what, next, since }) => h('li', {},
 		mark('bad'),
 		h('div', {},
 			h('p', { class: 'what' }, cluster.named(what)),
-			next && h('p', {}, muted('Next: '), step(cluster.named(next)))),
+			next && steps(cluster.named(next))),
 		since && muted(time(since))))));
 }
 

@@ -1,8 +1,10 @@
 // Reads the stream of events from ployzctl, and keeps what they say.
+import { now, setClock } from './format.js';
 /** @import { Head, Member, Region, Instances, Deploy, Line, Usage, Topics } from './model.js' */
 
 const RETRY_MS = 1000;
 const SILENCE_MS = 5000; // ployzctl sends an event every second
+const TOO_MANY_PAGES = 429;
 const LINES_MAX = 2000;
 const SAMPLES_MAX = 1800;
 
@@ -16,11 +18,11 @@ const SAMPLES_MAX = 1800;
  */
 /** @typedef {{ ms: number, cpu: number | null, memory: number | null }} Sample */
 /**
- * @typedef {{ type: 'hello', page: string, machine: string, operator: string | null }
+ * @typedef {{ type: 'hello', page: string, machine: string, operator: string | null, option: string | null }
  *   | { type: 'beat' }
  *   | { type: 'feed', feed: FeedName, state: 'loading' | 'live' | 'lost', error: string | null }
  *   | { type: 'entry', feed: FeedName, subject: string } & Entry
- *   | { type: 'topic', key: string, value?: unknown, error?: string }
+ *   | { type: 'topic', key: string, value?: unknown, error?: string, next?: string | null }
  *   | { type: 'reach', unreachable: string[] }
  *   | { type: 'line', value: Line, dropped: number }
  *   | { type: 'source', machine: string, error: string | null }} Event
@@ -40,8 +42,10 @@ export const store = {
 	lastEventMs: 0,
 	machine: '',
 	operator: '',
+	/** With this option, a command reaches the same cluster. */
+	option: '',
 	feeds: { intent: newFeed(), facts: newFeed(), deploys: newFeed() },
-	/** @type {Map<string, { value?: unknown, error?: string, ms: number }>} `ms` is the time of the last value. */
+	/** @type {Map<string, { value?: unknown, error?: string, next?: string | null, ms: number }>} `ms` is the time of the last value. */
 	topics: new Map(),
 	/** @type {Set<string>} The machines that the session's machine cannot reach. */
 	unreachable: new Set(),
@@ -52,6 +56,8 @@ export const store = {
 		dropped: 0,
 		/** @type {Map<string, string | null>} machine → why it sends no output */
 		sources: new Map(),
+		/** @type {Set<string>} The machines that have not answered at some time, so that lines may be lost. */
+		interrupted: new Set(),
 	},
 	/** @type {Map<string, Sample[]>} NAMESPACE/SERVICE → its use since the page was opened */
 	samples: new Map(),
@@ -81,7 +87,7 @@ export function entries(feed, schema) {
 export function topic(name, ...words) {
 	const found = store.topics.get([name, ...words].join('/'));
 
-	return { value: /** @type {Topics[T] | undefined} */ (found?.value), error: found?.error, ms: found?.ms ?? 0 };
+	return { value: /** @type {Topics[T] | undefined} */ (found?.value), error: found?.error, next: found?.next, ms: found?.ms ?? 0 };
 }
 
 /** Adds one sample to each service. CPU is in cores; null means that no engine has reported a value. @param {Usage[]} machines */
@@ -116,7 +122,7 @@ function takeState(feed, state, error) {
 }
 
 function clearLog() {
-	Object.assign(store.log, { lines: [], dropped: 0, sources: new Map() });
+	Object.assign(store.log, { lines: [], dropped: 0, sources: new Map(), interrupted: new Set() });
 }
 
 /** @param {Event} event */
@@ -124,7 +130,7 @@ function take(event) {
 	switch (event.type) {
 	case 'hello':
 		page = event.page;
-		Object.assign(store, { connection: 'open', machine: event.machine, operator: event.operator ?? '', unreachable: new Set() });
+		Object.assign(store, { connection: 'open', machine: event.machine, operator: event.operator ?? '', option: event.option ?? '', unreachable: new Set() });
 		clearLog();
 		sendWatched();
 		break;
@@ -135,12 +141,14 @@ function take(event) {
 		(store.feeds[event.feed].loading ?? store.feeds[event.feed].entries).set(event.subject, event);
 		break;
 	case 'topic':
-		store.topics.set(event.key, event.error === undefined ? { value: event.value, ms: Date.now() }
-			: { ms: 0, ...store.topics.get(event.key), error: event.error });
+		if (event.key === 'status' && event.value) setClock(/** @type {Topics['status']} */ (event.value).time);
+		store.topics.set(event.key, event.error === undefined ? { value: event.value, ms: now() }
+			: { ms: 0, ...store.topics.get(event.key), error: event.error, next: event.next });
 		if (event.key.startsWith('usage/') && event.value) takeUsage(/** @type {Usage[]} */ (event.value));
 		break;
 	case 'reach':
 		store.unreachable = new Set(event.unreachable);
+		for (const machine of event.unreachable) if (store.log.sources.has(machine)) store.log.interrupted.add(machine);
 		break;
 	case 'line':
 		if (!watched.some(key => [`logs/${event.value.namespace}`, `logs/${event.value.namespace}/${event.value.service}`].includes(key))) break;
@@ -150,6 +158,7 @@ function take(event) {
 		break;
 	case 'source':
 		store.log.sources.set(event.machine, event.error);
+		if (event.error) store.log.interrupted.add(event.machine);
 		break;
 	}
 }
@@ -183,12 +192,12 @@ export function watch(keys) {
 	sendWatched();
 }
 
-/** @param {AbortController} controller */
+/** Resolves to the status of a refusal. @param {AbortController} controller */
 async function read(controller) {
 	const response = await get('stream', controller.signal);
 	if (!response.ok || !response.body) {
 		Object.assign(store, { connection: 'refused', refusal: (await response.text()).trim() });
-		return;
+		return response.status;
 	}
 	const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
 	for (let rest = ''; ;) {
@@ -197,7 +206,7 @@ async function read(controller) {
 		if (value === undefined) throw new Error('the stream has ended');
 		const lines = (rest + value).split('\n');
 		rest = lines.pop() ?? '';
-		store.lastEventMs = Date.now();
+		store.lastEventMs = now();
 		for (const line of lines) take(JSON.parse(line));
 		changed();
 	}
@@ -207,13 +216,13 @@ async function read(controller) {
 async function connect() {
 	if (stream || document.hidden) return;
 	stream = new AbortController();
-	await read(stream).catch(() => {
+	const status = await read(stream).catch(() => {
 		store.connection = document.hidden ? 'connecting' : 'lost';
 	});
 	stream.abort();
 	stream = null;
 	changed();
-	if (store.connection !== 'refused') setTimeout(connect, RETRY_MS);
+	if (store.connection !== 'refused' || status === TOO_MANY_PAGES) setTimeout(connect, RETRY_MS);
 }
 
 /** Opens the stream, or opens it again with another token. @param {string} secret @param {() => void} onChange */

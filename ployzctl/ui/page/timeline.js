@@ -1,6 +1,6 @@
 // Draws the phases and the new instances of one deploy on a common time axis.
 import { h, svg } from './dom.js';
-import { duration } from './format.js';
+import { duration, now } from './format.js';
 import { instanceState } from './model.js';
 import { badge, folded, muted } from './parts.js';
 /** @import { Cluster, Deploy, Start, State } from './model.js' */
@@ -10,6 +10,18 @@ const RUNNING = ['planning', 'starting', 'committing', 'cleaning'];
 /** @param {Deploy} deploy */
 export function isRunning(deploy) {
 	return RUNNING.includes(deploy.phase);
+}
+
+/** Returns the problem of a deploy that nothing executes. @param {Cluster} cluster @param {Deploy} deploy */
+export function stoppage({ status }, { namespace, deploy }) {
+	return status?.problems.find(({ kind, object }) => (kind === 'deploy-stopped' || kind === 'deploy-lease-lost') && object === `${namespace}/${deploy}`);
+}
+
+/** The record of an interrupted deploy keeps its last phase. @param {Cluster} cluster @param {Deploy} deploy @returns {State | undefined} */
+export function halt(cluster, deploy) {
+	if (stoppage(cluster, deploy)) return { label: 'stopped', tone: 'bad' };
+	if ((cluster.machines.get(deploy.machine ?? '')?.state.tone ?? 'bad') === 'bad') return { label: 'unknown', tone: 'unknown' };
+	return undefined;
 }
 
 /** @typedef {{ key: string, label: import('./dom.js').Child, from?: number, to: number, state: State }} Bar */
@@ -47,12 +59,13 @@ export function timeline(cluster, deploy) {
 	const { phases = [], starts = [] } = deploy;
 	const last = phases.at(-1);
 	if (!last) return muted('The record has no phases.');
-	const end = Math.max(last.elapsed_ms + (isRunning(deploy) ? Math.max(Date.now() - Date.parse(last.at), 0) : 0), 1);
+	const halted = halt(cluster, deploy);
+	const end = Math.max(last.elapsed_ms + (isRunning(deploy) && !halted ? Math.max(now() - Date.parse(last.at), 0) : 0), 1);
 	/** @type {Bar[]} */
 	const bars = phases.flatMap(({ phase, elapsed_ms: from }, i) => {
 		const next = phases[i + 1];
 		/** @type {State} */
-		let state = { label: 'running', tone: 'busy' };
+		let state = halted ?? { label: 'running', tone: 'busy' };
 
 		if (next) state = RUNNING.includes(next.phase) || next.phase === 'done' ? { label: 'done', tone: 'good' } : { label: 'failed', tone: 'bad' };
 		return RUNNING.includes(phase) ? [{ key: `${i}`, label: phase, from, to: next?.elapsed_ms ?? end, state }] : [];
