@@ -1,5 +1,5 @@
 #!/bin/sh
-# Tests `image push` from the engine of a workstation, and the streams of `exec`, through ssh.
+# Tests `image push` from the engine of a workstation, the streams of `exec`, and the page, through ssh.
 . tests/daily/daily.sh
 . tests/lib/engine.sh
 . tests/lib/sshd.sh
@@ -43,4 +43,18 @@ kill -KILL "$(ssh_of "$started")"
 wait "$started"
 is $? 125 'the loss of ssh is a failure of Ployz'
 ok 'which leaves no container' within 60 has_no_one_off
+
+start "$work/ui.log" ployzctl ui
+ui_pid=$started
+within 60 grep -q '^http' "$work/ui.log" || bail "the page does not start: $(cat "$work/ui.log")"
+base=$(sed -n 's,/#token=.*,,p' "$work/ui.log")
+token="Authorization: Bearer $(sed -n 's/.*#token=//p' "$work/ui.log")"
+start "$work/stream" curl -sN --noproxy '*' -H "$token" "$base/stream"
+ok 'the page on the workstation has the log' within 30 grep -q '"namespace":"own"' "$work/stream"
+page=$(sed -n '1s/.*"page":"\([a-z0-9]*\)".*/\1/p' "$work/stream")
+curl -s --noproxy '*' --max-time 30 -H "$token" "$base/watch?page=$page&topic=status"
+ok 'and the answers of the machines' within 60 grep -q '"key":"status","value":.*"answering":\["' "$work/stream"
+kill -KILL "$(ssh_of "$ui_pid")"
+wait "$ui_pid"
+is $? 3 'it ends when ssh is lost'
 done_testing

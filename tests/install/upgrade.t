@@ -1,6 +1,7 @@
 #!/bin/sh
 # The client archive upgrades three machines from the package of 250c49b4, under requests. The machines keep their
-# nats-server, and open nothing on IPv6 until the operator follows `doctor`.
+# nats-server, and open nothing on IPv6 until the operator follows `doctor`. At the end they are downgraded
+# as docs/operations.md describes, and upgraded again.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/install/install.sh
@@ -9,6 +10,10 @@ MEMBERS='m1 m2 m3'
 
 status_from() { # status_from ADDRESS
 	on m4 curl -s --max-time 10 -o /dev/null -w '%{http_code}' -H 'Host: shop.example' "http://$1/"
+}
+
+instances() {
+	on m1 ployzctl --json ps shop | grep -o 'shop\.web\.[0-9]\.[a-z0-9]*' | sort -u
 }
 
 runs_own_nats() { # runs_own_nats MACHINE
@@ -94,6 +99,25 @@ ok "m2 chooses the package's nats-server" on m2 /usr/lib/ployz/choose-nats-serve
 run ctl upgrade run --yes m2=root@m2
 like "$code $out" 'm2: restart ployz-store.service, restart ployz-nats.service' 'upgrade run restarts its servers'
 ok '  which then run that file' runs_own_nats m2
+
+# --- a downgrade
+
+ok "m2 returns to the host's nats-server" on m2 /usr/lib/ployz/choose-nats-server host
+ok '  and restarts its servers' ctl upgrade run --yes m2=root@m2
+before=$(instances)
+for machine in $MEMBERS; do
+	cp "$lab/ployz.deb" "$(lab_root "$machine")/root/old.deb"
+	must "$machine takes the older package" lab_apt "$machine" install --allow-downgrades /root/old.deb
+	must '  and the quorum is whole' within 60 on "$machine" ployzctl quorum show
+	is "$(lab_failed "$machine")" '' '  no unit has failed'
+	is "$(status_from "10.9.0.${machine#m}")" 200 '  its gateway serves'
+done
+is "$(instances)" "${before:-none}" 'the instances have stayed'
+sed -i 's/replicas: 3/replicas: 4/' "$(lab_root m1)/root/shop.yaml"
+ok 'the older version deploys' on m1 ployzctl deploy -f /root/shop.yaml
+run ctl upgrade run --yes m1=root@m1 m2=root@m2 m3=root@m3
+is "$code $(echo "$out" | grep -c ' upgraded$')" '0 3' 'the machines are upgraded again' || diag "$out$err"
+ok '  and have no problems' within 60 ctl doctor
 
 for machine in $MEMBERS; do
 	ok "purge on $machine" lab_apt "$machine" purge ployz
