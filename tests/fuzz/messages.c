@@ -85,6 +85,15 @@ static void take(const struct codec_schema *schema, const json_t *json, enum cod
 	codec_destroy(schema, object);
 }
 
+/* An optional struct with a required field would be encoded, but not decoded again. */
+static void take_empty_objects(void)
+{
+	_cleanup_json_ json_t *empty = json_object();
+
+	for (size_t i = 0; i < n_schemas; i++)
+		take(schemas[i], empty, CODEC_LENIENT);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct cursor c = { data, data + size };
@@ -93,8 +102,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	void *object = NULL;
 	uint8_t way;
 
-	if (!n_schemas)
+	if (!n_schemas) {
 		find_schemas();
+		take_empty_objects();
+	}
 	schema = schemas[cursor_byte(&c) % n_schemas];
 	way = cursor_byte(&c) % 4;
 	if (way == 0) {
