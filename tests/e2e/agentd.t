@@ -531,7 +531,7 @@ kill -STOP "$relay_pid"
 ask list '{}'
 like "$out" '"instances"|"engine":false' 'a hanging engine does not hang agentd'
 kill -CONT "$relay_pid"
-within 15 status_says '"reachable":true'
+within 120 status_says '"reachable":true' || bail 'agentd does not reach the engine'
 
 # agentd is signalled while the engine creates a container. It waits for the result, because the container would
 # otherwise be untracked.
@@ -554,7 +554,7 @@ made=$(engine_api GET "/containers/$ns.late.0.$deploy/json" | grep -o '^{"Id":"[
 like "$made" '"created"' 'the engine has made it, and it was not started'
 : >"$work/agentd.log"
 agentd_start --engine "unix://$work/engine.sock"
-within 15 status_says '"reachable":true'
+within 120 status_says '"reachable":true' || bail 'agentd does not reach the engine'
 ask start "$(order late 0)"
 ok 'ordered of the next one, it starts that one' within 30 fact_is "$ns.late.0.$deploy" state ready
 like "$(engine_api GET "/containers/$ns.late.0.$deploy/json")" "$(printf '%s\n' "$made" | head -n 1)" 'not another'
@@ -566,14 +566,16 @@ kill "$agentd_pid"
 ok 'told twice it ends at once' within 5 gone "$agentd_pid"
 kill -CONT "$relay_pid"
 agentd_start --engine "unix://$work/engine.sock"
-within 15 status_says '"reachable":true'
+within 120 status_says '"reachable":true' || bail 'agentd does not reach the engine'
 
 # The store is down: facts are queued, which is logged once.
 commit
 ask drain "$(ref "$id")"
+like "$out" '^\{"ok"' 'an instance is drained'
 kill -9 "$store_pid"
 within 30 gone "$store_pid"
 ask remove "$(ref "$id")"
+like "$out" '^\{"ok"' 'and removed without the store'
 within 30 grep -q 'cannot append the facts' "$work/agentd.log"
 sleep 2 # two more attempts, which must not be logged
 store_start
