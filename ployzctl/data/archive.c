@@ -39,6 +39,8 @@ static void download_clear(const struct download *download)
 static int advance(struct ployzctl *ctl, struct download *download, const struct volume_step *step,
 		   struct failure *failure)
 {
+	/* A ticket that was asked for after the connection's end is that of a restarted agentd. */
+	const bool restarted = download->received && step->ticket;
 	int status = 0;
 
 	if (step->ticket && !download->connected) {
@@ -54,9 +56,7 @@ static int advance(struct ployzctl *ctl, struct download *download, const struct
 	if (step->state == VOLUME_STEP_FAILED && status != W_EXITCODE(PUMP_FILE_ERROR, 0))
 		return failure_set(failure, FAILURE_FAILED, step->hint, "%s",
 				   step->reason ? step->reason : "no reason given");
-	/* A ticket after the connection has ended is that of a restarted agentd. */
-	if (status != 0 || (download->received && step->ticket) ||
-	    (!download->connected && step->state == VOLUME_STEP_DONE))
+	if (status != 0 || restarted || (!download->connected && step->state == VOLUME_STEP_DONE))
 		return failure_set(failure, FAILURE_FAILED, NEXT_REPEAT,
 				   "cannot export the volume: the archive is incomplete");
 	return !(download->received && step->state == VOLUME_STEP_DONE);
