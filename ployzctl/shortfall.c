@@ -362,7 +362,7 @@ static char *next_step(const struct service_case *s, const struct slot *slot,
 		return unobserved_step(s, response);
 	if (!state->ended)
 		return xasprintf("run `ployzctl logs %s/%s`", ns, s->service->name);
-	if (state->last && state->last->state == INSTANCE_FAILED)
+	if (state->last && state->last->state == INSTANCE_FAILED && !state->last->lost)
 		return xasprintf("run `ployzctl logs %s/%s`, then %s to replace the instance", ns,
 				 s->service->name, command);
 	if (!response && !has_alternative(s, slot->machine))

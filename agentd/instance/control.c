@@ -185,6 +185,7 @@ static void add_loss(struct control *control, const char *reason)
 {
 	_cleanup_free_ char *both = xasprintf("%s: %s", reason, control->fact->reason);
 
+	control->fact->lost = true;
 	facts_state(control->agentd->facts, control->fact, INSTANCE_FAILED, both, NULL);
 }
 

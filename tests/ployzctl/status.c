@@ -284,6 +284,11 @@ static void instance_failed(void)
 	instance.state = INSTANCE_FAILED;
 	instance.reason = (char *)"it ended";
 }
+static void instance_failed_and_lost(void)
+{
+	instance_failed();
+	instance.lost = true;
+}
 static void instance_absent(void)
 {
 	listed.n_instances = 0;
@@ -511,6 +516,8 @@ static const struct {
 	{ "an instance that has ended", instance_failed, IDLE, FINE,
 	  I1 "failed: it ended" LOGS
 	     ", then `ployzctl rollback shop --to 3` to replace the instance" },
+	{ "one whose container was then removed", instance_failed_and_lost, IDLE, FINE,
+	  I1 "failed: it ended; run `ployzctl rollback shop --to 3` to replace the instance" },
 	{ "an instance whose container is gone", instance_gone, IDLE, FINE,
 	  I1 "gone: no container; run `ployzctl rollback shop --to 3` to replace the instance" },
 	{ "an instance that is ready only in the facts", instance_absent, IDLE, FINE,
