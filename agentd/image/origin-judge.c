@@ -167,8 +167,9 @@ static bool is_fallback(const struct origin *origin, const char *host)
 {
 	const char *domain = strchr(origin->host, '.');
 
-	return streq(host, ROUTE_DEFAULT_HOST) || streq(host, ROUTE_DEFAULT_TLS) ||
-	       (*host == '*' && domain && strcasecmp(host + 1, domain) == 0);
+	if (*host == '*' && domain && strcasecmp(host + 1, domain) == 0)
+		return true;
+	return streq(host, ROUTE_DEFAULT_HOST) || streq(host, ROUTE_DEFAULT_TLS);
 }
 
 static void add_http_route(const struct origin *origin, const char *ns,
