@@ -65,7 +65,7 @@ static const struct codec_field instance_fields[] = {
 	FIELD(struct instance, reason, CODEC_STRING,
 	      .note = "why the instance is in state unready, failed or gone"),
 	FIELD(struct instance, lost, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "the instance is gone because its container disappeared"),
+	      .note = "the instance's container has disappeared"),
 	FIELD(struct instance, finished, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the process has completed; the instance is ready but gets no traffic"),
 	FIELD(struct instance, job, CODEC_BOOL, .flags = CODEC_OMIT,

@@ -45,7 +45,7 @@ struct instance {
 	char *digest;	   /* id of the running image */
 	char *hash;	   /* service_hash() when the instance was created */
 	char *reason;	   /* reason for the state unready, failed or gone */
-	bool lost;	   /* the instance is gone because its container disappeared */
+	bool lost;	   /* the instance's container has disappeared */
 	bool finished;	   /* its process has completed; `ready` then implies no traffic */
 	bool job;	   /* it has a `schedule`, and counts as finished also during a run */
 	bool running;	   /* only in agentd's answers: a run of the job is in progress */
