@@ -171,8 +171,8 @@ struct tracker {
 	char *rival;	    /* a machine that uses another store of the same generation, or NULL */
 	const char *behind; /* a stream whose replica on this machine is not current, or NULL */
 	bool behind_confirmed;
-	/* When all local replicas were first found to be behind (boot-time clock); 0 if at least
-	 * one is up to date. */
+	/* When all local replicas were first found to be behind, or without a leader (boot-time
+	 * clock); 0 otherwise. */
 	uint64_t isolated_since;
 	unsigned isolated_restarts;
 	struct failure error; /* error from applying the note, if any */

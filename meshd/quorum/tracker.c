@@ -384,10 +384,28 @@ int tracker_require_writable(const struct meshd *meshd, struct failure *failure)
 	return 0;
 }
 
-/* A start-up race can leave nats-server 2.10.27 sending no Raft messages until it is restarted. The
- * symptom is that none of its replicas is current although every stream has a leader. */
-static void restart_isolated(struct tracker *tracker, bool isolated)
+/* Whether this machine's store runs and reports an error, while enough machines for a majority
+ * answer and no change of the quorum is in progress. */
+static bool awaits_election(const struct tracker *tracker)
 {
+	const struct quorum *current = tracker->note->current;
+	size_t reachable = 0;
+
+	if (!tracker->meshd->servers[0].error || tracker->note->next || current->unfinished)
+		return false;
+	for (size_t i = 0; i < current->n_seats; i++)
+		reachable += tracker_reaches(tracker, current->seats[i].machine);
+	return current->n_seats > 1 && reachable > current->n_seats / 2;
+}
+
+/* A start-up race can leave nats-server 2.10.27 sending no Raft messages until it is restarted. The
+ * symptom is that none of its replicas is current although every stream has a leader. If the other
+ * stores need its vote, no stream has a leader. Nothing then shows which store is silent, so each
+ * machine restarts its own. */
+static void restart_isolated(struct tracker *tracker, size_t led, size_t silent)
+{
+	const bool isolated = (led ? silent == STREAMS_COUNT : awaits_election(tracker)) &&
+			      !tracker->meshd->servers[0].full;
 	uint64_t now = boot_now_usec();
 
 	if (!isolated || !tracker->isolated_since)
@@ -397,8 +415,8 @@ static void restart_isolated(struct tracker *tracker, bool isolated)
 		return;
 	tracker->isolated_since = 0;
 	tracker->isolated_restarts++;
-	log_warning("the store on this machine does not answer the other stores; restarting it "
-		    "(attempt %u of %d)",
+	log_warning("the store on this machine %s; restarting it (attempt %u of %d)",
+		    led ? "does not answer the other stores" : "has no leader",
 		    tracker->isolated_restarts, SERVER_RESTARTS_MAX);
 	servers_restart(tracker->meshd->config, "store");
 }
@@ -410,7 +428,7 @@ void tracker_polled(struct tracker *tracker)
 	const struct meshd *meshd = tracker->meshd;
 	const struct quorum *current = tracker->note->current;
 	const char *behind = NULL;
-	size_t silent = 0, following = 0;
+	size_t led = 0, silent = 0, following = 0;
 
 	for (size_t i = 0; meshd->has_store && current->n_seats > 1 && i < STREAMS_COUNT; i++) {
 		_cleanup_(stream_view_freep) struct stream_view *view =
@@ -421,12 +439,13 @@ void tracker_polled(struct tracker *tracker)
 		own = stream_view_replica(view, meshd->machine);
 		if (view->leader && (!own || !own->current))
 			behind = streams_rows[i].name;
+		led += !!view->leader;
 		silent += view->leader && own && !own->current;
 		following += own && own->current;
 	}
 	if (following)
 		tracker->isolated_restarts = 0;
-	restart_isolated(tracker, silent == STREAMS_COUNT && !meshd->servers[0].full);
+	restart_isolated(tracker, led, silent);
 	/* Reattach now instead of waiting for a missed heartbeat: a machine may be removed right
 	 * after its store was moved, and that removal must take effect promptly. */
 	if (tracker->note->bus_outdated && !tracker->reattached && is_attached(meshd) &&

@@ -278,6 +278,25 @@ recovery() {
 	case_end "$2 store $3 at $1 of its recovery" may-lose
 }
 
+# One store is lost, and another one does not vote although its machine answers.
+unelected() {
+	prepare 4 3
+	# shellcheck disable=SC2046 # the machines
+	set -- $(seats)
+	silent=$(cat "$lab/$2/run/store.pid") waiting=$(cat "$lab/$3/run/store.pid")
+	inside "$2" kill -STOP "$silent" || wrong "cannot stop the store of $2"
+	fault kill "$1"
+	within 90 says "^$3 .*the store on this machine has no leader; restarting it" || wrong "$3 requests no restart"
+	within 30 has_other_store "$3" "$waiting" || wrong "the store of $3 is not restarted"
+	inside "$2" kill -CONT "$silent"
+	eventually "$host" machine label "$host" elected=yes
+	undo kill "$1"
+	case_end 'a store without a leader is restarted while a majority of the machines answers'
+}
+has_other_store() { # has_other_store MACHINE PID
+	grep -qsvx "$2" "$lab/$1/run/store.pid"
+}
+
 # --- the cases
 
 # matrix KIND STEPS STORES FAULT…
@@ -300,7 +319,7 @@ matrix() {
 
 cases() {
 	case ${FAULTS-}:$version in
-	:"$oldest") echo growth/decide/power/1 deploy/commit/kill/1 ;;
+	:"$oldest") echo growth/decide/power/1 deploy/commit/kill/1 unelected ;;
 	:*) echo newcomer/remove removal/remove/kill/3 ;;
 	*)
 		matrix growth "$GROWTH" 3 kill pause cut power
@@ -310,7 +329,7 @@ cases() {
 		matrix recovery "$RECOVERY" 3 kill pause cut
 		matrix removal "$REMOVAL" 4 kill pause cut
 		matrix join "$JOIN" 3 kill pause cut
-		[ "$version" != "$oldest" ] || echo unassigned/scale
+		[ "$version" != "$oldest" ] || printf '%s\n' unassigned/scale unelected
 		echo newcomer/remove
 		matrix large "$LARGE" 3 kill power
 		;;
