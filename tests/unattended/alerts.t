@@ -103,6 +103,8 @@ ok 'the end of the first problem is sent' within 120 has_ended machine-unreachab
 ok 'and the end of the one that was sent without a quorum' within 120 has_ended store-unreachable
 is "$(opened machine-unreachable "$(id_of "$runner")" | wc -l)" 1 'no change of the machine has repeated the first problem'
 
+# Two machines are a majority, so these messages can arrive while the third is still starting.
+ok 'all machines answer again' within 90 all_answer
 run on m1 events
 like "$out" 'removed alert slow' 'the log shows the alerts'
 is "$({ echo "$out" && on m1 --json alert ls && on m1 --json status; } | grep -c t0ken) $(grep -rlD skip t0ken "$lab" | xargs)" '0 ' \
