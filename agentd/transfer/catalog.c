@@ -163,6 +163,9 @@ static bool try_answer(struct catalog *catalog)
 	listed->measuring = !complete;
 	if (check)
 		take_check(listed, check, catalog->agentd->config->btrfs_pool);
+	for (size_t i = 0; complete && i < catalog->paths.count; i++)
+		sizes_forget_failure(catalog->agentd->transfers.sizes,
+				     catalog->paths.items[i].value);
 	bus_call_ok(catalog->call, listed);
 	catalog_free(catalog);
 	return complete;

@@ -1,5 +1,6 @@
 /* Sizes: measures volumes in the background. All results expire together, and only while no job
- * runs, so that a client that repeats its request eventually finds all of them. */
+ * runs, so that a client that repeats its request eventually finds all of them. A failure is
+ * kept only until a complete answer has reported it. */
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
@@ -118,6 +119,14 @@ void sizes_forget_check(struct sizes *sizes)
 
 	if (size && size->result)
 		size_free(map_remove(&sizes->map, CHECK));
+}
+
+void sizes_forget_failure(struct sizes *sizes, const char *path)
+{
+	const struct size *size = map_get(&sizes->map, path);
+
+	if (size && size->result && size->result->state == VOLUME_STEP_FAILED)
+		size_free(map_remove(&sizes->map, path));
 }
 
 struct sizes *sizes_new(struct agentd *agentd, loop_fn changed)

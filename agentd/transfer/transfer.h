@@ -214,6 +214,8 @@ const struct volume_step *sizes_measure(struct sizes *sizes, const char *path);
 const struct volume_step *sizes_check(struct sizes *sizes);
 /* Forgets a finished check, so that the next request sees a repair or a full disk at once. */
 void sizes_forget_check(struct sizes *sizes);
+/* Forgets the result for `path` if it is a failure, so that the next request sees a repair. */
+void sizes_forget_failure(struct sizes *sizes, const char *path);
 
 /* --- catalog.c: agentd.volume.list */
 void catalog_serve(struct bus_call *call, void *request, void *userdata);

@@ -67,6 +67,11 @@ static void measuring(void)
 	is_int((long long)count(answer.text, "\"bytes\":4096"), 2, "early sizes wait for it");
 	has_part(answer.text, "it is a tmpfs", "a failure belongs to its copy");
 	lacks_part(answer.text, "measuring", "the answer is complete");
+	list("{'measure':true}", DONE);
+	if (ok(is_readable(helper), "a volume whose failure was reported is measured again"))
+		job_end(job_take("shop.c"), MEASURED);
+	lacks_part(answer.text, "it is a tmpfs", "so a repair shows at once");
+	is_int((long long)count(answer.text, "\"bytes\":4096"), 3, "beside the kept sizes");
 	pass(SIZES_KEEP_USEC);
 	list("{'measure':true,'volumes':['b']}", DONE);
 	job_end(job_take("shop.b"), "{'state':'done','total_bytes':1}");
