@@ -10,13 +10,16 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 	if (policies_take(&agentd->policies, entry))
 		return;
 	if (codec_parse(&member_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&member,
-			&failure) < 0)
+			&failure) < 0) {
 		log_warning("cannot decode entry %llu on %s: %s%s%s; keeping the current subnet",
 			    (unsigned long long)entry->sequence, entry->subject,
 			    failure.path ? failure.path : "", failure.path ? ": " : "",
 			    failure.message);
-	else
-		network_set_member(&agentd->network, member);
+		return;
+	}
+	network_set_member(&agentd->network, member);
+	/* The tables depend on the subnet, which can be the last of their inputs to arrive. */
+	filter_touch(agentd->filter);
 }
 
 /* The network is started only now, so that no container starts before the policies are known. */

@@ -158,6 +158,24 @@ ok 'also if agentd is stopped right after a change' is_saved
 nft flush ruleset
 ok 'as at a boot, they are restored without a bus' agentd --restore-filter --state "$work/agentd" --config "$work/none"
 ok 'with the instances' has_instances
+
+# The subnet comes from the consumer that also reads the policies. A relay holds back the requests for that consumer.
+nft flush ruleset
+relay_port=$(free_port)
+mkfifo "$work/tell"
+start "$work/relay.log" sh -c 'exec perl tests/lib/relay-nats.pl "$1" "$2" <>"$3"' sh "$relay_port" "$bus_port" "$work/tell"
+within 30 grep -q ready "$work/relay.log"
+echo 'keep 0 CONSUMER.CREATE.*intent.policy' >"$work/tell"
+within 30 grep -qx 'done' "$work/relay.log"
+asked_again() {
+	[ "$(grep -c '^kept' "$work/relay.log")" -ge 2 ]
+}
+agentd_start --bus "nats://127.0.0.1:$relay_port"
+ok 'agentd waits for its subnet' within 30 asked_again
+echo go >"$work/tell"
+ok 'the tables come although the subnet is known last' within 30 has_instances
+end_pid "$agentd_pid"
+
 nft flush ruleset
 # The machine is already connected to the service when the tables are loaded. The service sends the next packet.
 mkfifo "$work/go"
