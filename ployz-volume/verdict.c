@@ -76,6 +76,9 @@ void verdict_read(struct verdict *verdict, const char *line)
 	_cleanup_free_ char *text = xstrndup(start, strcspn(start, "\n"));
 	int error = str_starts(text, "file has vanished") ? ENOENT : errno_of(text);
 
+	/* rsync has listed a file, but has not found the file's parent as a directory. */
+	if (str_starts(text, "ABORTING due to invalid path from sender: "))
+		verdict->abandoned = true;
 	if (verdict->error || is_race(text, error) || !text[0])
 		return;
 	/* The last line only names the exit code. */
@@ -97,6 +100,11 @@ int verdict_judge(const struct verdict *verdict, int status, struct failure *fai
 	if (code < 0)
 		return failure_set(failure, FAILURE_FAILED, "repeat the command",
 				   "rsync was killed by signal %d", WTERMSIG(status));
+	if (verdict->abandoned && (!error || error == EPIPE || error == ECONNRESET)) {
+		failure_set(failure, FAILURE_FAILED, "repeat the command",
+			    "a directory of the volume changed while rsync listed it");
+		return VERDICT_ABANDONED;
+	}
 	if (!error && (code == RSYNC_SOCKET || code == RSYNC_STREAM))
 		error = ECONNRESET;
 	return failure_set(failure, FAILURE_FAILED, verdict_hint(error),

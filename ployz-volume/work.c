@@ -100,6 +100,13 @@ static int send_removals(const struct work *work, const struct changes *changes,
 	return r < 0 ? fail_errno(failure, -r, "write to the stream") : 0;
 }
 
+static int excuse_abandoned(struct failure *failure)
+{
+	log_notice("a pass has ended early: %s", failure->message);
+	failure_clear(failure);
+	return 0;
+}
+
 /* The sync lies between the listing and the copy. It write-protects every mapped page, so each
  * write either precedes the copy or sets a ctime that differs from the listed one. */
 static int run_send(const struct work *work, struct failure *failure)
@@ -118,6 +125,9 @@ static int run_send(const struct work *work, struct failure *failure)
 		r = (job->blocks ? blocks_send : send_removals)(work, &changes, failure);
 	if (r == 0)
 		r = rsync_send(work, &changes, failure);
+	/* The listing stays pending, so the next pass repeats all of this one. */
+	if (r == VERDICT_ABANDONED && !job->final)
+		return excuse_abandoned(failure);
 	return r < 0 ? r : listing_commit(&changes, failure);
 }
 
@@ -142,6 +152,9 @@ static int run_receive(const struct work *work, struct failure *failure)
 						: receive_removals(work, failure);
 	if (r == 0)
 		r = rsync_receive(work, failure);
+	/* The sender decides, because it knows whether another pass follows. */
+	if (r == VERDICT_ABANDONED)
+		r = excuse_abandoned(failure);
 	work->report->stream_ended = true;
 	shutdown(work->stream, SHUT_WR);
 	if (r == 0)

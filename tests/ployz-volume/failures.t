@@ -128,4 +128,29 @@ wait $passing
 is $? 0 'a file becomes a FIFO: and succeeds'
 ok 'a file becomes a FIFO: the next pass succeeds' copy_pass "$disk/fifo" "$disk/fifo-copy"
 ok 'a file becomes a FIFO: and loses nothing' same_trees "$disk/fifo" "$disk/fifo-copy"
+
+# --- rsync gives up because a directory changes while it is listed
+
+# The race cannot be forced. While the volume has the file `race`, this program copies nothing and ends as rsync does then.
+cat >"$disk/racing-rsync" <<'END'
+#!/usr/bin/dash
+[ -e /main/volume/race ] || exec /usr/bin/rsync "$@"
+/usr/bin/rsync "$@" </dev/null
+echo 'ABORTING due to invalid path from sender: volume/dir/file' >&2
+exit 2
+END
+chmod +x "$disk/racing-rsync"
+RSYNC=$disk/racing-rsync helper_start racing
+sender=$work/racing.sock
+mkdir -p "$disk/racy/dir" "$disk/racy-copy"
+ln -s target "$disk/racy/dir/link"
+touch "$disk/racy/race"
+let_age
+run copy_pass "$disk/racy" "$disk/racy-copy"
+like "$out" '"failed".*a directory of the volume changed' 'rsync gives up: a final pass fails'
+ok 'rsync gives up: an early pass succeeds' early_pass "$disk/racy" "$disk/racy-copy"
+ok 'rsync gives up: although the copy is incomplete' test ! -L "$disk/racy-copy/dir/link"
+rm "$disk/racy/race"
+ok 'rsync gives up: the next pass succeeds' copy_pass "$disk/racy" "$disk/racy-copy"
+ok 'rsync gives up: and loses nothing' same_trees "$disk/racy" "$disk/racy-copy"
 done_testing

@@ -98,7 +98,7 @@ each archived
 
 for seed in $seeds; do
 	if [ -e "$work/failed$seed" ]; then
-		fail "tree $seed arrives identical" "$(head -n 30 "$work/failed$seed" | cut -c 1-400)"
+		fail "tree $seed arrives identical" "$(grep -v '"state":"running"' "$work/failed$seed" | head -n 30 | cut -c 1-400)"
 	else
 		pass "tree $seed arrives identical"
 	fi

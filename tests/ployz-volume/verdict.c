@@ -38,6 +38,9 @@ static const struct {
 	  ": rsync: [receiver] chown" },
 	{ "a quota", "rsync: [receiver] write failed on \"a\": Disk quota exceeded (122)", 11,
 	  "is full" },
+	{ "a file whose directory was replaced",
+	  "2026/01/01 00:00:00 [2] ABORTING due to invalid path from sender: volume/a/b", 2,
+	  "changed while rsync listed it" },
 	{ "a closed stream", "rsync: connection unexpectedly closed (9 bytes received so far)", 12,
 	  "unexpectedly closed" },
 };
