@@ -23,7 +23,6 @@ host_port=$(free_port)
 second_port=$(free_port)
 
 # ask VERB JSON: stores the answer in $out and the exit code in $code.
-# A command waits for the adoption, and on a busy machine Podman answers only the second attempt.
 ask() {
 	run "$bus" "$bus_url" request "ployz.v1.$bus_machine.agentd.$1" "$2" 60
 }
@@ -117,6 +116,15 @@ agentd_start() {
 
 agentd_answers() {
 	"$bus" "$bus_url" request "ployz.v1.$bus_machine.agentd.status" '{}'
+}
+
+# agentd drops a command that has waited 4 s for the adoption. On a busy machine, Podman may answer only the second attempt.
+await_adoption() {
+	within 120 has_adopted || bail 'agentd has not adopted its containers'
+}
+
+has_adopted() {
+	agentd_answers | grep -q '"adopted":true'
 }
 
 clean() {
@@ -433,7 +441,7 @@ kill -9 "$agentd_pid"
 within 30 gone "$agentd_pid"
 open_deploy d5 5 d3 "port=$old"
 agentd_start
-within 30 agentd_answers
+await_adoption
 ask fence "{$(fields)}"
 like "$out" '"epoch":5' 'the next holder fences'
 ok 'the committed instance runs again' within 20 fact_is "$old" state ready
@@ -478,7 +486,7 @@ end_pid "$renew_pid"
 kill -9 "$agentd_pid"
 within 30 gone "$agentd_pid"
 agentd_start
-within 30 agentd_answers
+await_adoption
 ok 'a new agentd lists it, too' within 30 run_is_there early
 ask unlock "{$(fields)}"
 ok 'it ends with the lock of its deploy' within 30 none_left
@@ -497,7 +505,7 @@ status_says() {
 end_pid "$agentd_pid"
 relay_start
 agentd_start --engine "unix://$work/engine.sock"
-within 30 agentd_answers
+await_adoption
 last=$(sequence)
 kill -9 "$relay_pid"
 ok 'an engine that is away is told in the status' within 30 status_says '"reachable":false'
@@ -554,7 +562,7 @@ made=$(engine_api GET "/containers/$ns.late.0.$deploy/json" | grep -o '^{"Id":"[
 like "$made" '"created"' 'the engine has made it, and it was not started'
 : >"$work/agentd.log"
 agentd_start --engine "unix://$work/engine.sock"
-within 120 status_says '"reachable":true' || bail 'agentd does not reach the engine'
+await_adoption
 ask start "$(order late 0)"
 ok 'ordered of the next one, it starts that one' within 30 fact_is "$ns.late.0.$deploy" state ready
 like "$(engine_api GET "/containers/$ns.late.0.$deploy/json")" "$(printf '%s\n' "$made" | head -n 1)" 'not another'
@@ -566,7 +574,7 @@ kill "$agentd_pid"
 ok 'told twice it ends at once' within 5 gone "$agentd_pid"
 kill -CONT "$relay_pid"
 agentd_start --engine "unix://$work/engine.sock"
-within 120 status_says '"reachable":true' || bail 'agentd does not reach the engine'
+await_adoption
 
 # The store is down: facts are queued, which is logged once.
 commit
