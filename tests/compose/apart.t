@@ -139,6 +139,14 @@ m2_is_missed() {
 	ctl volume ls 2>&1 | grep -q 'copies on machine m2'
 }
 
+# read_journal HOST: stores the instance's answer in $work/journal, and fails if no instance answers. After a boot, an instance
+# may answer once and then be out of service until agentd has checked it, so one request both waits and reads.
+read_journal() {
+	case $(curl -s -o "$work/journal" -w '%{http_code}' --max-time 15 -H "Host: $1" "http://$gateway/file/data/journal") in
+	000 | 502 | 503 | 504) return 1 ;;
+	esac
+}
+
 deploy_project new '{machines: [m2]}'
 said 'global service agent runs only on the machine of volume data'
 append new.test kept
@@ -155,8 +163,8 @@ for ns in new old; do
 done
 fault start m2 >"$work/out" 2>&1 || wrong 'm2 does not boot'
 for ns in new old; do
-	within 90 get "$ns.test" /health || wrong "$ns does not return"
-	has_lines "$ns.test" kept
+	within 90 read_journal "$ns.test" || wrong "$ns does not return"
+	[ "$(xargs <"$work/journal")" = kept ] || wrong "the journal of $ns has: $(cat "$work/journal")"
 done
 result 'the database waits for its machine'
 
