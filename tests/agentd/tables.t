@@ -4,6 +4,7 @@
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/bus.sh
+. tests/lib/relay-nats.sh
 . tests/lib/apart.sh
 apart "$0"
 
@@ -161,18 +162,14 @@ ok 'with the instances' has_instances
 
 # The subnet comes from the consumer that also reads the policies. A relay holds back the requests for that consumer.
 nft flush ruleset
-relay_port=$(free_port)
-mkfifo "$work/tell"
-start "$work/relay.log" sh -c 'exec perl tests/lib/relay-nats.pl "$1" "$2" <>"$3"' sh "$relay_port" "$bus_port" "$work/tell"
-within 30 grep -q ready "$work/relay.log"
-echo 'keep 0 CONSUMER.CREATE.*intent.policy' >"$work/tell"
-within 30 grep -qx 'done' "$work/relay.log"
+relay_start m1
+tell m1 keep 0 'CONSUMER.CREATE.*intent.policy'
 asked_again() {
-	[ "$(grep -c '^kept' "$work/relay.log")" -ge 2 ]
+	[ "$(grep -c '^kept' "$work/relay-m1.log")" -ge 2 ]
 }
-agentd_start --bus "nats://127.0.0.1:$relay_port"
+agentd_start --bus "$relay_url"
 ok 'agentd waits for its subnet' within 30 asked_again
-echo go >"$work/tell"
+tell m1 go
 ok 'the tables come although the subnet is known last' within 30 has_instances
 end_pid "$agentd_pid"
 

@@ -118,13 +118,13 @@ agentd_answers() {
 	"$bus" "$bus_url" request "ployz.v1.$bus_machine.agentd.status" '{}'
 }
 
-# agentd drops a command that has waited 4 s for the adoption. On a busy machine, Podman may answer only the second attempt.
-await_adoption() {
-	within 120 has_adopted || bail 'agentd has not adopted its containers'
+status_says() {
+	agentd_answers | grep -q "$1"
 }
 
-has_adopted() {
-	agentd_answers | grep -q '"adopted":true'
+# agentd drops a command that has waited 4 s for the adoption. On a busy machine, Podman may answer only the second attempt.
+await_adoption() {
+	within 120 status_says '"adopted":true' || bail 'agentd has not adopted its containers'
 }
 
 clean() {
@@ -498,9 +498,6 @@ relay_start() {
 	start "$work/relay.log" perl tests/lib/relay.pl "$work/engine.sock" "${DOCKER_HOST#unix://}"
 	relay_pid=$started
 	within 30 engine_answers "unix://$work/engine.sock"
-}
-status_says() {
-	"$bus" "$bus_url" request "ployz.v1.$bus_machine.agentd.status" '{}' | grep -q "$1"
 }
 end_pid "$agentd_pid"
 relay_start

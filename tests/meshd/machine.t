@@ -3,6 +3,7 @@
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/meshd.sh
+. tests/lib/relay-nats.sh
 
 cluster_begin
 ok 'a cluster' within 30 says ': ready'
@@ -13,13 +14,10 @@ as leased append ployz.v1.status.deploy.shop.d1 '{"deploy":"d1"}' 0 >/dev/null
 ok 'the mirrors have all' within 30 mirrored
 
 # The last step of the start is repeated like every other one.
-relay_port=$(free_port)
-mkfifo "$work/tell"
-start "$work/relay.log" sh -c 'exec perl tests/lib/relay-nats.pl "$1" "$2" <>"$3"' sh "$relay_port" "$bus_port" "$work/tell"
-within 30 grep -q ready "$work/relay.log"
-echo 'request 1 MSG.GET.*intent.operator' >"$work/tell"
-meshd_restart --bus "nats://127.0.0.1:$relay_port"
-ok "the request for the operator's record is lost" within 20 grep -q '^request' "$work/relay.log"
+relay_start m1
+tell m1 request 1 'MSG.GET.*intent.operator'
+meshd_restart --bus "$relay_url"
+ok "the request for the operator's record is lost" within 20 grep -q '^request' "$work/relay-m1.log"
 ok 'meshd becomes ready nevertheless' within 30 says ': ready'
 meshd_restart
 within 20 says ': ready'
@@ -28,9 +26,9 @@ within 20 says ': ready'
 end_pid "$meshd_pid"
 rm "$state/facts.json"
 run as meshd append "ployz.v1.facts.$machine" "{\"machine\":\"$machine\",\"version\":\"8\",\"nonce\":\"earlier\"}" any
-echo "request 100 ^_R_.ployz.v1.facts.$machine" >"$work/tell"
-meshd_start --bus "nats://127.0.0.1:$relay_port"
-ok 'the first write of the facts is lost' within 20 grep -q '^request.*v1.facts' "$work/relay.log"
+tell m1 request 100 "^_R_.ployz.v1.facts.$machine"
+meshd_start --bus "$relay_url"
+ok 'the first write of the facts is lost' within 20 grep -q '^request.*v1.facts' "$work/relay-m1.log"
 meshd_restart
 ok 'the entry before it is not taken for that of a clone' within 20 says "wrote this machine's facts as entry .*version 8 → "
 within 20 says ': ready'
