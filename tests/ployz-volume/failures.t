@@ -131,7 +131,7 @@ ok 'a file becomes a FIFO: and loses nothing' same_trees "$disk/fifo" "$disk/fif
 
 # --- rsync gives up because a directory changes while it is listed
 
-# The race cannot be forced. While the volume has the file `race`, this program copies nothing and ends as rsync does then.
+# A real race hits only some passes. While the volume has the file `race`, this program copies nothing and ends as rsync does then.
 cat >"$disk/racing-rsync" <<'END'
 #!/usr/bin/dash
 [ -e /main/volume/race ] || exec /usr/bin/rsync "$@"
