@@ -67,7 +67,7 @@
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.
 
-VERSION := 0.2.0
+VERSION := 0.3.0
 comma := ,
 BUILD ?= build$(if $(SAN),-$(subst $(comma),-,$(SAN)))
 PREFIX ?= /usr
