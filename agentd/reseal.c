@@ -5,6 +5,8 @@
  * useless to anyone but a member. Only the last two decrypt the value itself. */
 #include "agentd/reseal.h"
 
+#include "lib/model/tls.h"
+
 #include <sodium.h>
 #include <sys/queue.h>
 

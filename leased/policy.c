@@ -2,6 +2,9 @@
  * routes; both by compare-and-set. */
 #include "leased/leased.h"
 
+#include "lib/model/pause.h"
+#include "lib/model/policy.h"
+
 /* Time limit for the write: short because the operator is waiting, but long enough for a leader
  * election in the store (up to 8 s). */
 #define POLICY_WRITE_USEC (20 * 1000000ull)

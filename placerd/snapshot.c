@@ -2,6 +2,8 @@
  * leader. */
 #include "placerd/placerd.h"
 
+#include "lib/model/pause.h"
+
 struct snapshot_reading {
 	char *ns;      /* the planned namespace */
 	uint64_t head; /* minimum sequence of the namespace's last entry; 0: any */

@@ -2,6 +2,7 @@
 #ifndef PLOYZ_PLACERD_SNAPSHOT_H
 #define PLOYZ_PLACERD_SNAPSHOT_H
 
+#include "lib/model/policy.h"
 #include "lib/ployz.h"
 #include "lib/store/view.h"
 

@@ -3,6 +3,7 @@
  * Every daemon is asked, because a machine may have been downgraded, or may still run some daemons
  * of the previous package. A daemon that does not answer is judged by its machine's facts, so a
  * machine that is down does not block a feature that it supported. */
+#include "lib/model/support.h"
 #include "ployzctl/ployzctl.h"
 
 /* A machine that has just failed delays a command this long. */

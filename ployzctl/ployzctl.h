@@ -15,6 +15,9 @@
 #include "ployzctl/await.h"
 #include "ployzctl/verbs.h"
 
+struct offsite_state;
+struct timetable;
+
 #define REQUEST_USEC (5 * 1000000ull) /* timeout of an ordinary request */
 #define PLAN_USEC (15 * 1000000ull)   /* timeout of a plan, which probes every machine */
 #define POLL_USEC (2 * 1000000ull)    /* poll interval while a deploy reports no progress */

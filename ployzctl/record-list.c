@@ -1,4 +1,5 @@
 /* A list of log entries with their subjects (pure). */
+#include "lib/model/backup.h"
 #include "ployzctl/ployzctl.h"
 
 void record_list_add(struct record_list *list, const char *subject, json_t *value)

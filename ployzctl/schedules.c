@@ -1,4 +1,6 @@
 /* Reads the schedules, the jobs and their runs from the store. */
+#include "lib/model/offsite.h"
+#include "lib/store/timetable.h"
 #include "ployzctl/ployzctl.h"
 
 static void take_entry(const struct stream_entry *entry, void *target)

@@ -1,4 +1,5 @@
 /* Finds the copies on which the lost volumes of a census can continue (pure). */
+#include "lib/model/salvage.h"
 #include "ployzctl/census.h"
 
 /* `record` is NULL if it has been removed. */

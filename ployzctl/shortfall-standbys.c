@@ -1,5 +1,6 @@
 /* Finds the standbys on which a failover could not continue, and the copies that show a failover
  * which the store has lost (pure). */
+#include "lib/model/descent.h"
 #include "ployzctl/census.h"
 
 const struct head_volume *shortfall_record(const struct census *census,

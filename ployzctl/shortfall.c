@@ -1,5 +1,7 @@
 /* Compares what the manifests ask for with what the machines run, and describes each shortfall and
  * its next step (pure). */
+#include "lib/model/offsite.h"
+#include "lib/model/salvage.h"
 #include "ployzctl/census.h"
 
 #define REDEPLOY "`ployzctl rollback %s --to %lld`"

@@ -1,5 +1,6 @@
 /* Reads the last entry of each subject of PLOYZ_INTENT and PLOYZ_FACTS, from the store or else from
  * the local mirrors. */
+#include "lib/model/alert.h"
 #include "ployzctl/ployzctl.h"
 
 void *snapshot_decode(const struct codec_schema *schema, const struct stream_entry *entry,

@@ -2,6 +2,7 @@
 #include "routed/table.h"
 
 #include "lib/model/path.h"
+#include "lib/model/pause.h"
 
 #include <assert.h>
 

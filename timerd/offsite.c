@@ -4,6 +4,8 @@
 
 #include "timerd/timerd.h"
 
+#include "lib/model/offsite.h"
+
 #define TRANSFERS_MAX 16
 #define ANSWER_MAX_BYTES 65536
 

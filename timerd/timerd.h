@@ -7,7 +7,9 @@
 
 #include "lib/daemon/health.h"
 #include "lib/daemon/subprocess.h"
+#include "lib/model/alert.h"
 #include "lib/ployz.h"
+#include "lib/store/timetable.h"
 
 #define SECOND_USEC 1000000ULL
 /* A request may wait this long for a fresh view, and then for its write; ployzctl waits longer. */

@@ -4,6 +4,8 @@
 #include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
 
+#include "lib/model/mounts.h"
+
 struct aborts {
 	struct agentd *agentd;
 	struct timer *tick;

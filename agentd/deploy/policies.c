@@ -3,6 +3,8 @@
 #include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
 
+#include "lib/model/policy.h"
+
 struct policy_seen {
 	struct policy *policy; /* NULL: the policy cannot be decoded */
 	char *error;	       /* the decoding error */

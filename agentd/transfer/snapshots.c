@@ -3,6 +3,8 @@
 #include "agentd/transfer/transfer.h"
 #include "agentd/agentd.h"
 
+#include "lib/model/descent.h"
+
 static void answer_state(struct bus_call *call, enum step_state state)
 {
 	bus_call_ok(call, &(const struct volume_step){ .state = (int)state });

@@ -5,6 +5,8 @@
 #include "agentd/agentd.h"
 #include "agentd/volume/volume.h"
 
+#include "lib/model/move-check.h"
+
 #define FILE_NAME "frozen"
 #define STOPPED_MARK "+" /* precedes an id in the file */
 #define PAUSE_ATTEMPTS 5

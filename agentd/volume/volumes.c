@@ -3,6 +3,8 @@
 #include "agentd/volume/volume.h"
 #include "agentd/agentd.h"
 
+#include "lib/model/salvage.h"
+
 struct volume_check {
 	struct agentd *agentd;
 	char *ns;

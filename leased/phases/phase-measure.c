@@ -2,6 +2,8 @@
  * and chooses the method and the generation of each. */
 #include "leased/phases/phases.h"
 
+#include "lib/model/descent.h"
+
 static enum phase_result poll_side(struct rollout *r, struct move *move, enum side which)
 {
 	struct move_side *side = &move->sides[which];

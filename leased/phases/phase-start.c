@@ -2,6 +2,8 @@
  * machines at once. */
 #include "leased/phases/phases.h"
 
+#include "lib/model/mounts.h"
+
 /* The containers that one machine creates at once. A running candidate does not count, because its
  * readiness may depend on one that still waits. */
 #define CREATING_MAX 64

@@ -2,6 +2,8 @@
  * volume's machine. A failure is only reported: the rollout has done what it was asked to. */
 #include "leased/phases/phases.h"
 
+#include "lib/model/descent.h"
+
 /* Returns a volume whose standby on `machine` needs the service's image, or NULL. */
 static const struct head_volume *needed_for(const struct rollout *r, const char *machine,
 					    const struct head_service *service)

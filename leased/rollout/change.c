@@ -1,6 +1,9 @@
 /* Decides whether volumes may be removed or adopted, and builds the commit that does so (pure). */
 #include "leased/rollout/change.h"
 
+#include "lib/model/descent.h"
+#include "lib/model/salvage.h"
+
 /* --- the request */
 
 int change_check_removal(const struct deploy_request *request, struct failure *failure)

@@ -1,6 +1,8 @@
 /* Builds the next entries of a namespace's log (pure). */
 #include "leased/rollout/rollout.h"
 
+#include "lib/model/descent.h"
+
 #define HASH_ZERO "0000000000000000000000000000000000000000000000000000000000000000"
 
 /* `at` is the time of the last commit; entries that only open or close a deploy leave it

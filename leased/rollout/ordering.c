@@ -4,6 +4,8 @@
  * candidate. Whatever does not depend on that service is therefore done before its pause. */
 #include "leased/rollout/rollout.h"
 
+#include "lib/model/mounts.h"
+
 static bool is_new(const struct candidate *c)
 {
 	return c->service && c->action != SLOT_KEEP;

@@ -25,6 +25,5 @@
 #include "lib/store/projection.h"
 #include "lib/store/stream.h"
 #include "lib/store/streams.h"
-#include "lib/store/timetable.h"
 
 #endif

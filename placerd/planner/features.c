@@ -3,6 +3,8 @@
  * ployzctl makes a stricter check, but an older ployzctl can roll back to any revision. */
 #include "placerd/planner/planner.h"
 
+#include "lib/model/support.h"
+
 void features_check(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;

@@ -1,6 +1,8 @@
 /* Hazards (pure): finds the data that the start of an instance may delete or overwrite. */
 #include "placerd/planner/planner.h"
 
+#include "lib/model/mounts.h"
+
 /* Returns the new image, or the committed one if the new one has yet to be pulled, or NULL. */
 static const struct image_seen *image_of(const struct placing *placing, const struct plan_slot *row)
 {

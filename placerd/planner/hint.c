@@ -1,6 +1,8 @@
 /* Hint (pure): words the next step for a slot or a volume that a machine cannot take. */
 #include "placerd/planner/relocation.h"
 
+#include "lib/model/salvage.h"
+
 char *hint_redeploy(const struct planning *planning, const char *purpose)
 {
 	return xasprintf("run `ployzctl rollback %s --to %lld` %s", planning->plan->ns,

@@ -2,6 +2,8 @@
  * target, and adds them to the plan. */
 #include "placerd/planner/relocation.h"
 
+#include "lib/model/support.h"
+
 /* Free disk space is compared in coarse steps, so that the executed plan has the target of the
  * previewed one. */
 #define DISK_STEP_BYTES (1ull << 30)

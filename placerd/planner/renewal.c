@@ -2,6 +2,8 @@
  * another driver, and those of which it takes a snapshot. */
 #include "placerd/planner/planner.h"
 
+#include "lib/model/mounts.h"
+
 static int driver_of(const struct head_volume *record)
 {
 	return record->driver == VOLUME_AUTO ? VOLUME_DIR : record->driver;

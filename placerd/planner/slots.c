@@ -1,6 +1,8 @@
 /* Slots (pure): decides which slots of a service are kept, replaced, started or removed. */
 #include "placerd/planner/planner.h"
 
+#include "lib/model/mounts.h"
+
 static bool is_global(const struct service *service)
 {
 	return service->replicas == REPLICAS_GLOBAL;

@@ -1,4 +1,5 @@
 /* Deals with the schedules of an operator or a namespace that has been removed. */
+#include "lib/store/timetable.h"
 #include "ployzctl/access/access.h"
 
 static bool change(struct ployzctl *ctl, const char *name, enum schedule_action action)

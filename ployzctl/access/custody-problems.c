@@ -1,4 +1,5 @@
 /* Finds the operator keys and the secrets that depend on too few machines (pure). */
+#include "lib/model/support.h"
 #include "ployzctl/access/access.h"
 
 #define NAMED_MAX 3 /* secrets that one problem lists by name */

@@ -5,8 +5,11 @@
 #ifndef PLOYZ_PLOYZCTL_CLUSTER_H
 #define PLOYZ_PLOYZCTL_CLUSTER_H
 
+#include "lib/model/quorum.h"
 #include "ployzctl/access/access.h"
 #include "ployzctl/ployzctl.h"
+
+struct invite_request;
 
 /* --- quorum-text.c (pure): each text is owned by the caller */
 

@@ -1,5 +1,6 @@
 /* `ployzctl store dismiss`: lists the changes that the machines report as lost, and ends their
  * reports. */
+#include "lib/model/lost.h"
 #include "ployzctl/cluster/cluster.h"
 
 static void print(const struct ployzctl *ctl, const struct lost_report *all, bool complete)

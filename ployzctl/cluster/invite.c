@@ -1,4 +1,5 @@
 /* `ployzctl machine invite`: creates the token that a new machine needs to join. */
+#include "lib/model/invite.h"
 #include "ployzctl/cluster/cluster.h"
 
 struct invite_options {

@@ -1,6 +1,7 @@
 /* `ployzctl store usage`, `compact` and `accept`: inspect and maintain the store. */
 #include <inttypes.h>
 
+#include "lib/model/store.h"
 #include "ployzctl/cluster/cluster.h"
 
 #define COMPACT_KEEP "16"

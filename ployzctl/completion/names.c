@@ -6,6 +6,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "lib/model/alert.h"
+#include "lib/store/timetable.h"
 #include "ployzctl/completion/completion.h"
 
 #define LOOKUP_SECONDS 2     /* covers a login with ssh */

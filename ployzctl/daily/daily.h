@@ -5,6 +5,7 @@
 #ifndef PLOYZ_PLOYZCTL_DAILY_H
 #define PLOYZ_PLOYZCTL_DAILY_H
 
+#include "lib/model/attach.h"
 #include "ployzctl/data/data.h"
 
 /* Unless noted otherwise, the int functions return 0, or a negative errno and set `failure`. They

@@ -1,4 +1,5 @@
 /* `ployzctl branch`: a new namespace with the manifest, images, secrets and data of another. */
+#include "lib/model/mounts.h"
 #include "ployzctl/data/data.h"
 
 struct branch_options {

@@ -2,6 +2,7 @@
  * on another. */
 #include <time.h>
 
+#include "lib/model/salvage.h"
 #include "ployzctl/data/data.h"
 
 struct capture_options {

@@ -10,6 +10,7 @@
 #include "lib/base/program.h"
 #include "lib/base/splicer.h"
 #include "lib/codec/tar.h"
+#include "lib/model/volume-job.h"
 #include "ployzctl/data/data.h"
 #include "ployzctl/dial.h"
 

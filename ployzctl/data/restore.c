@@ -1,5 +1,6 @@
 /* `ployzctl volume restore`, `rollback --with-data` and `migrate --from-standby`: choose snapshots,
  * say what will be lost, and deploy with their data. */
+#include "lib/model/salvage.h"
 #include "ployzctl/data/data.h"
 
 /* How long a loss that was shown may be accepted. */

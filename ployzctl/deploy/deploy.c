@@ -2,6 +2,7 @@
 #include "ployzctl/deploy/deploy.h"
 
 #include "lib/model/approval.h"
+#include "lib/model/tls.h"
 #include "ployzctl/older.h"
 
 /* Prints the plan without its refusals, because the error message that follows lists them. */

@@ -10,6 +10,8 @@
 #include "ployzctl/gateway/gateway.h"
 #include "ployzctl/ployzctl.h"
 
+struct policy;
+
 /* --- manifest-file.c */
 
 /* Makes the manifest that of namespace `ns`, which is a branch if `lineage` is not NULL, and prints

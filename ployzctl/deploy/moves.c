@@ -1,4 +1,5 @@
 /* Measures the volumes that a plan copies, checks that they can be copied, and describes that. */
+#include "lib/model/move-check.h"
 #include "ployzctl/deploy/deploy.h"
 
 #define MEASURE_POLL_USEC 250000ull

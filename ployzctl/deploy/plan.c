@@ -1,4 +1,5 @@
 /* Requests a plan, and adds what certd finds wrong with its routes. */
+#include "lib/model/tls.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/older.h"
 

@@ -1,6 +1,7 @@
 /* `ployzctl ns policy`: shows and sets the resource limits and privileges of a namespace. */
 #include <inttypes.h>
 
+#include "lib/model/policy.h"
 #include "ployzctl/deploy/deploy.h"
 
 /* Long enough for an election in the store, during which leased retries its write. */

@@ -1,4 +1,5 @@
 /* `ployzctl acme set`: names the CA from which `tls: auto` gets its certificates. */
+#include "lib/model/tls.h"
 #include "ployzctl/gateway/gateway.h"
 
 #define LETS_ENCRYPT "https://acme-v02.api.letsencrypt.org/directory"

@@ -1,5 +1,6 @@
 /* `ployzctl cert`: lists and renews certificates, prints the cluster's CA, and replaces all keys.
  */
+#include "lib/model/tls.h"
 #include "ployzctl/gateway/gateway.h"
 
 /* --- ls */

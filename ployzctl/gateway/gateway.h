@@ -7,6 +7,9 @@
 
 #include "ployzctl/access/access.h"
 
+struct cert_request;
+struct certificate;
+
 #define CERTD_USEC \
 	(30 * 1000000ULL) /* timeout of a request to certd, which may wait for the store */
 

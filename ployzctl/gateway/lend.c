@@ -1,5 +1,6 @@
 /* Has agentd seal the secrets of a manifest's routes to certd, and sends them there. The operator
  * needs no key of its own for this, and certd can decrypt no other secret. */
+#include "lib/model/tls.h"
 #include "ployzctl/gateway/gateway.h"
 
 static bool is_lent(const struct tls_check *request, const struct setting *wanted)

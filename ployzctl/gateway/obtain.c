@@ -1,4 +1,5 @@
 /* Follows certd while it obtains certificates, and then waits for the gateways. */
+#include "lib/model/tls.h"
 #include "ployzctl/gateway/gateway.h"
 
 #define REPEAT_USEC 100000ULL

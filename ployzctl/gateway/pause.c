@@ -1,5 +1,6 @@
 /* `ployzctl route pause` and `route resume`: show a maintenance page instead of a namespace's http
  * routes, without a deploy. */
+#include "lib/model/pause.h"
 #include "ployzctl/gateway/gateway.h"
 
 static const struct config_row pause_rows[] = {

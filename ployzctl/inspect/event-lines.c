@@ -1,4 +1,8 @@
 /* Formats log entries as text for `ployzctl events` (pure). */
+#include "lib/model/alert.h"
+#include "lib/model/invite.h"
+#include "lib/model/pause.h"
+#include "lib/model/policy.h"
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/volume/volume.h"
 

@@ -6,6 +6,7 @@
 #define PLOYZ_PLOYZCTL_INSPECT_H
 
 #include "lib/daemon/check.h"
+#include "lib/store/timetable.h"
 #include "ployzctl/access/access.h"
 #include "ployzctl/census.h"
 #include "ployzctl/cluster/cluster.h"

@@ -1,4 +1,8 @@
 /* Gathers the log, the deploy records and every daemon's status, and prints nothing. */
+#include "lib/model/firewall.h"
+#include "lib/model/offsite.h"
+#include "lib/model/store.h"
+#include "lib/model/tls.h"
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/older.h"
 

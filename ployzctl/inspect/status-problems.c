@@ -1,4 +1,7 @@
 /* Derives the list of problems from the data that `ployzctl status` has gathered (pure). */
+#include "lib/model/descent.h"
+#include "lib/model/store.h"
+#include "lib/model/support.h"
 #include "ployzctl/inspect/inspect.h"
 
 /* --- the store */

@@ -1,6 +1,9 @@
 /* Prints the report of `ployzctl status` and `doctor`, as text or JSON. */
 #include <inttypes.h>
 
+#include "lib/model/descent.h"
+#include "lib/model/offsite.h"
+#include "lib/model/store.h"
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/older.h"
 

@@ -1,4 +1,5 @@
 /* Finds the problems of certificates and of route options for `status` and `doctor` (pure). */
+#include "lib/model/tls.h"
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/older.h"
 

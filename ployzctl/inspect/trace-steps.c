@@ -1,4 +1,6 @@
 /* Judges each step of a request, from its route to the probes of its instances (pure). */
+#include "lib/model/pause.h"
+#include "lib/model/tls.h"
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/inspect/trace.h"
 

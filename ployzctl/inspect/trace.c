@@ -1,4 +1,5 @@
 /* `ployzctl route trace`: follows a request from its route to its instances, without sending it. */
+#include "lib/model/tls.h"
 #include "ployzctl/inspect/trace.h"
 
 #define MACHINES_SHOWN 3

@@ -1,4 +1,8 @@
 /* Writes a scrape in Prometheus's text format (pure). A value that is not known has no sample. */
+#include "lib/model/descent.h"
+#include "lib/model/schedule.h"
+#include "lib/model/store.h"
+#include "lib/model/tls.h"
 #include "ployzctl/monitor/monitor.h"
 
 enum family {

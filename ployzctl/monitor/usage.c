@@ -1,5 +1,6 @@
 /* Finds the namespaces whose usage an operator may see, and reports the machines that fail to
  * give it. */
+#include "lib/model/backup.h"
 #include "lib/model/privileges.h"
 #include "ployzctl/monitor/monitor.h"
 

@@ -1,6 +1,9 @@
 /* Stores the secrets, policies, certificates and schedules of a catalogue, through the requests
  * that an operator's commands use. What the cluster already has stays, so each step can be
  * repeated. */
+#include "lib/model/alert.h"
+#include "lib/model/policy.h"
+#include "lib/model/tls.h"
 #include "ployzctl/offsite/restore.h"
 
 static int ask(struct ployzctl *ctl, enum subject_id subject, const void *request, uint64_t usec)

@@ -1,5 +1,6 @@
 /* Fits the namespaces of a backup to the machines of this cluster (pure). A manifest changes only
  * where it could not be deployed otherwise, and the plan names each change. */
+#include "lib/model/salvage.h"
 #include "ployzctl/offsite/restore.h"
 
 /* As for a move: a machine needs this much space beyond the data, and a twentieth of its size. */

@@ -8,6 +8,8 @@
 #ifndef PLOYZ_PLOYZCTL_OFFSITE_H
 #define PLOYZ_PLOYZCTL_OFFSITE_H
 
+#include "lib/model/backup.h"
+#include "lib/model/offsite.h"
 #include "ployzctl/daily/daily.h"
 #include "ployzctl/inspect/inspect.h"
 

@@ -1,4 +1,5 @@
 /* Prints the plan of a restore, and what the operator must do after it. */
+#include "lib/model/alert.h"
 #include "ployzctl/offsite/restore.h"
 
 static void print_volume(FILE *to, const struct revival *revival,

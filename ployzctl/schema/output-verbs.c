@@ -1,4 +1,10 @@
 /* The objects that each verb prints with --json (pure). */
+#include "lib/model/alert.h"
+#include "lib/model/lost.h"
+#include "lib/model/pause.h"
+#include "lib/model/policy.h"
+#include "lib/model/store.h"
+#include "lib/model/tls.h"
 #include "ployzctl/cluster/drain.h"
 #include "ployzctl/inspect/trace.h"
 #include "ployzctl/offsite/offsite.h"

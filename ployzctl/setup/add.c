@@ -1,4 +1,5 @@
 /* `ployzctl machine add`: installs Ployz on other machines and makes them members. */
+#include "lib/model/invite.h"
 #include "ployzctl/context.h"
 #include "ployzctl/setup/remote.h"
 #include "ployzctl/setup/setup.h"

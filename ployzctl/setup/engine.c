@@ -1,4 +1,5 @@
 /* Sends requests to the container engine for init, join and uninit. */
+#include "lib/model/engine-api.h"
 #include "ployzctl/setup/setup.h"
 
 #define SCHEME "unix://"

@@ -2,6 +2,7 @@
  * already made is neither changed nor removed. */
 #include <unistd.h>
 
+#include "lib/model/firewall.h"
 #include "ployzctl/setup/setup.h"
 
 #define UFW "ufw "

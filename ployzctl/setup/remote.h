@@ -2,6 +2,7 @@
 #ifndef PLOYZ_PLOYZCTL_SETUP_REMOTE_H
 #define PLOYZ_PLOYZCTL_SETUP_REMOTE_H
 
+#include "lib/model/quorum.h"
 #include "ployzctl/setup/process.h"
 
 #define REMOTE_PARALLEL 16		    /* a machine keeps at most 64 open invites */

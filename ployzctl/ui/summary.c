@@ -1,4 +1,6 @@
 /* Gathers the report of `ployzctl doctor`, and reduces it to what a page cannot read in the log. */
+#include "lib/model/offsite.h"
+#include "lib/model/tls.h"
 #include "ployzctl/ui/ui.h"
 
 #define LINKS_MACHINES_MAX 16 /* that are asked which of their links are broken */

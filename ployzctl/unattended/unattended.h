@@ -4,6 +4,7 @@
 #ifndef PLOYZ_PLOYZCTL_UNATTENDED_H
 #define PLOYZ_PLOYZCTL_UNATTENDED_H
 
+#include "lib/model/alert.h"
 #include "ployzctl/inspect/inspect.h"
 
 /* --- schedulable.c: which commands may be scheduled */

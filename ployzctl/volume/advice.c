@@ -1,5 +1,7 @@
 /* Words the problems of records and copies, and their next steps (pure). No step gives up a volume
  * or deletes a copy while that copy may be the last data. */
+#include "lib/model/offsite.h"
+#include "lib/model/salvage.h"
 #include "ployzctl/volume/volume.h"
 
 /* --- a volume without usable data */

@@ -1,4 +1,5 @@
 /* Joins the volume records in the heads with the copies that the machines list (pure). */
+#include "lib/model/offsite.h"
 #include "ployzctl/volume/volume.h"
 
 const char *const item_state_names[] = {

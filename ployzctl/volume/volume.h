@@ -4,6 +4,7 @@
 #ifndef PLOYZ_PLOYZCTL_VOLUME_H
 #define PLOYZ_PLOYZCTL_VOLUME_H
 
+#include "lib/model/descent.h"
 #include "ployzctl/deploy/deploy.h"
 
 /* --- inventory.c (pure): joins the records in the heads with the copies on the machines */

@@ -2,6 +2,7 @@
 #ifndef PLOYZ_TESTS_QUORUMS_H
 #define PLOYZ_TESTS_QUORUMS_H
 
+#include "lib/model/quorum.h"
 #include "lib/ployz.h"
 #include "lib/store/streams.h"
 

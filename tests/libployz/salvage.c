@@ -1,4 +1,5 @@
 /* Tests which copy is offered for a lost volume, and with which command. */
+#include "lib/model/salvage.h"
 #include "lib/ployz.h"
 #include "tests/tap.h"
 

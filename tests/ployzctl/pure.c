@@ -1,4 +1,5 @@
 /* Tests the pure decisions and texts of ployzctl. */
+#include "lib/model/policy.h"
 #include "ployzctl/cluster/cluster.h"
 #include "ployzctl/older.h"
 #include "ployzctl/deploy/deploy.h"

@@ -1,4 +1,5 @@
 /* Tests when `status` reports an off-site backup as overdue. */
+#include "lib/model/offsite.h"
 #include "ployzctl/inspect/inspect.h"
 #include "tests/lib/parsed.h"
 
