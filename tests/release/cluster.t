@@ -7,13 +7,14 @@
 #   10 to 29   every machine has the release; store here what must survive
 #   30 to 59   m1 has this tree, and m2 and m3 have the release
 #   60 to 89   every machine has this tree
-#   90         the machines are replaced by one new machine
+#   90 to 99   the machines are replaced by one new machine
 # shellcheck disable=SC2154,SC2317,SC2034 # the libraries set variables, and the steps use the definitions
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lab/lab.sh
 . tests/release/views.sh
 . tests/release/copies.sh
+. tests/release/unattended.sh
 
 MEMBERS='m1 m2 m3'
 # The release 6075a18a gave no key to a machine that joined. `status` reports that until the operator acts.

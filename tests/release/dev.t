@@ -66,6 +66,7 @@ services:
 volumes: {data: {}}
 END
 ! release_has volumes || ok 'the release deploys a service with a volume' ctl deploy -f "$work/vault.yaml"
+! release_has schedules || ok 'the release adds a schedule' ctl schedule add marker --cron '0 0 29 2 *' -- restart shop
 # A changed default changes this manifest.
 cat >"$work/plain.yaml" <<END
 namespace: plain

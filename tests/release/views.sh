@@ -6,7 +6,7 @@
 
 READING='[a-z]+ (ls|show|history|policy|inspect|usage|rtt|query|plan)|ps|status|doctor|events|logs|diff|plan|version'
 # These show only what is stored, so their values must survive.
-STORED='(ns|deploy|secret|registry|operator|region|backup) .*|diff'
+STORED='(ns|deploy|secret|registry|operator|region|backup|offsite) .*|diff'
 
 release_has() { # release_has FEATURE
 	grep -qs "^FEATURE(.*\"$1\"" "$RELEASE/lib/base/features.def"
@@ -22,7 +22,7 @@ view_commands() {
 			s/^Usage: ployzctl $verb/$verb:/; T
 			s/\[TARGET\]/TARGET/; s/^plan: \[-f FILE\]\.\.\./plan: -f FILE/; s/ \[[^]]*\](\.\.\.)?//g
 			s,-f FILE,-f $view_files/shop.yaml,; s,FILE --key FILE,$view_files/backup --key $view_files/backup.key,
-			s, NS/VOLUME$, vault/data,
+			s, NS/VOLUME$, vault/data,; s/^schedule show: .*/schedule show: marker/
 			s/ NS\b| TARGET\.\.\./ shop/; s/ ID\b/ $view_deploy/; s/ MACHINE\b/ $view_machine/; s/ A$/ 1 2/; s/ N$/ $view_stores/
 			s/ NAME$/ web.shop.ployz.internal/; s/^events:/& --since 0/; p"
 	done
@@ -63,6 +63,10 @@ views_compare() {
 	while read -r verb; do
 		view_losses "$1" "$work/views/$2/$verb" "$work/views/$3/$verb" >"$work/losses" 2>&1
 		no_loss "$4: \`$verb\`" "$work/losses"
+		[ -s "$work/losses" ] || continue
+		for view in "$work/views/$2/$verb" "$work/views/$3/$verb"; do
+			[ "$(cat "$view.code")" -eq 0 ] || diag "${view#"$work/views/"} has printed: $(cat "$view.out" "$view.err")"
+		done
 	done <"$work/view-verbs"
 }
 

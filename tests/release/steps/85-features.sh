@@ -86,16 +86,20 @@ switch_machine m2 "$RELEASE/build/bin"
 for narrow in reader previews; do
 	ok "the key of $narrow works with this tree's daemons" ctl m1 --context "/root/$narrow.conf" lease show keyed
 	for words in 'lease show keyed' 'deploy sweep keyed'; do
+		# tests/release/unattended.sh tries the keys with a release that knows them.
+		! release_has narrow-keys || break
 		# shellcheck disable=SC2086 # the words of a command
 		run ctl m1 --context "/root/$narrow.conf" --machine m2 $words
 		like "$code $err" "^6 .*operator $narrow does not exist" "the release's leased refuses its \`$words\`"
 	done
 	must 'that operator is removed' ctl m1 operator rm $narrow
 done
-run ctl m1 operator add reader --read-only --file /root/later.conf
-refused_for m2 'no narrow key is added while a machine lacks the feature'
-run ctl m1 deploy -f /root/plain.yaml --approved "$(printf '%048d' 0)"
-refused_for m2 'nor is an approved plan sent to a leased that might ignore the digest'
+if ! release_has narrow-keys; then
+	run ctl m1 operator add reader --read-only --file /root/later.conf
+	refused_for m2 'no narrow key is added while a machine lacks the feature'
+	run ctl m1 deploy -f /root/plain.yaml --approved "$(printf '%048d' 0)"
+	refused_for m2 'nor is an approved plan sent to a leased that might ignore the digest'
+fi
 like "$(ctl m1 doctor 2>&1)" 'namespace keyed needs feature test-feature, which machine m2 lacks' 'doctor reports a downgrade'
 if release_has secret-seal; then
 	run on m1 /root/release-ployzctl rollback keyed --to 1
