@@ -12,7 +12,7 @@
 #                        power; KEEP=1 leaves the cluster running, and make demo-end stops it
 #   make screenshots     take the pictures in docs/images again
 #   make lint            run the static checks of tests/lint; CHECKS= and FILES= select some
-#   make lint-new        run them on the files that tests/new-files lists
+#   make lint-new        run them on the files that tests/new-files lists, with a limit on the depth of the analyzer
 #   make format          rewrite the C sources, or FILES, with clang-format
 #
 #   make check           the gate: install the dependencies, build, and run the C tests, the tests without containers,
@@ -80,8 +80,19 @@ PACKAGES := libnats jansson libsystemd libcurl libknot yaml-0.1 libsodium libmnl
 	libxxhash libzstd zlib
 
 Q := $(if $(V),,@)
-# TERSE prints one line per program, for targets that build only as a preparation.
-say = $(if $(V),,@$(if $(and $(TERSE),$(filter CC CLANG,$(1))),,printf '  %-7s %s\n' $(1) $(2);))
+# TERSE prints one line for each folder and program, for targets that build only as a preparation.
+print = printf '  %-7s %s\n' $(1) $(2);
+print_folder = $(if $(filter $(2),$(printed)),,$(eval printed += $(2))$(call print,$(1),$(2)))
+printed :=
+say = $(if $(V),,@$(if $(and $(TERSE),$(filter CC CLANG,$(1))),$(call print_folder,$(1),$(dir $(2))),$(print)))
+
+# ccache is used if it can write its directory; CCACHE= turns it off. The objects do not name the clone's directory, so
+# all clones share them.
+ifeq ($(origin CCACHE),undefined)
+CCACHE := $(shell { dir=$$(ccache --get-config cache_dir) && mkdir -p "$$dir" && [ -w "$$dir" ]; } 2>/dev/null && echo ccache)
+endif
+export CCACHE_COMPILERCHECK ?= content
+RELATIVE := -fdebug-prefix-map="$$PWD"=.
 
 # pkg-config runs once. Its errors are ignored, so that `make demo` works before the packages are installed.
 ifeq ($(origin PKG_CFLAGS),undefined)
@@ -143,12 +154,13 @@ tools: $(TOOLS) $(TOOL_SCRIPTS) $(NEXT_BINARIES)
 
 $(BUILD)/%.o: %.c
 	@mkdir -p $(@D)
-	$(call say,CC,$<)$(CC) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
+	$(call say,CC,$<)$(CCACHE) $(CC) $(RELATIVE) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
 
 # The changelog changes with VERSION.
 $(patsubst %.c,$(BUILD)/%.o,$(shell grep -rlsF --include='*.c' PLOYZ_VERSION lib tests $(PROGRAMS))): debian/changelog
 
-# The assembler includes these files, so the compiler does not list them as dependencies.
+# The assembler includes these files, so neither the compiler nor ccache knows them.
+$(BUILD)/ployzctl/ui/assets.o $(BUILD)/ployzctl/setup/remote.o: export CCACHE_DISABLE := yes
 $(BUILD)/ployzctl/ui/assets.o: $(wildcard ployzctl/ui/page/*)
 $(BUILD)/ployzctl/setup/remote.o: ployzctl/setup/remote.sh
 
@@ -182,7 +194,7 @@ $(NEXT)/feature.c: lib/base/feature.c
 $(NEXT)/manifest.c: tests/next/manifest.sed lib/model/manifest.c
 	@mkdir -p $(@D) && sed -f $^ >$@
 $(NEXT_OBJECTS): %.o: %.c $(NEXT)/lib/base/features.def
-	$(call say,CC,$<)$(CC) -iquote $(NEXT) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
+	$(call say,CC,$<)$(CCACHE) $(CC) $(RELATIVE) -iquote $(NEXT) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
 $(NEXT_BINARIES): $(NEXT)/bin/%: $$(call objects,$$*) $(NEXT_OBJECTS) $(BUILD)/libployz.a
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
@@ -232,7 +244,7 @@ fuzzers: $(FUZZERS)
 
 $(FUZZ)/obj/%.o: %.c Makefile
 	@mkdir -p $(@D)
-	$(call say,CLANG,$<)clang $(CPPFLAGS) $(FUZZ_CFLAGS) $(FUZZ_MAIN) -c -o $@ $<
+	$(call say,CLANG,$<)$(CCACHE) clang $(CPPFLAGS) $(FUZZ_CFLAGS) $(FUZZ_MAIN) -c -o $@ $<
 
 $(foreach program,$(PROGRAMS),$(FUZZ)/obj/$(program)/$(program).o): FUZZ_MAIN := -Dmain=program_main -Wno-missing-prototypes
 
@@ -546,8 +558,9 @@ lint:
 	@tests/setup/packages -l $(LOG) build lint
 	@$(MAKE) --no-print-directory lint-files
 
+# At its full depth of 225,000 nodes, the analyzer takes most of the time of all checks.
 lint-new:
-	@$(MAKE) --no-print-directory lint CHECKS='new $(CHECKS)'
+	@$(MAKE) --no-print-directory lint ANALYZER_NODES=20000 CHECKS='new $(CHECKS)'
 
 # $(CPPFLAGS) contains nested quotes (-D…='"…"'), which are preserved only if it is passed in the environment.
 lint-files: export LINT_FLAGS = $(filter-out -MMD -MP,$(CPPFLAGS)) -std=gnu11
