@@ -16,11 +16,9 @@
 #   make format          rewrite the C sources, or FILES, with clang-format
 #
 #   make check           the gate: install the dependencies, build, and run the C tests, the tests without containers,
-#                        a deploy on one machine and a deploy over three
-#   make check-all       run check-suite, 100,000 random rollouts, check-system, check-sanitizers, check-real,
-#                        check-volumes-short, check-hosts, check-https-short, check-daily, check-unattended,
-#                        check-offsite, check-compose, check-blog, check-install, check-agents, check-ui and
-#                        check-release
+#                        a deploy on one machine, and a deploy, a migration, a branch, a backup and a restore on three
+#   make check-all       run the targets in tests/long-tests that have not passed on this commit; MINUTES= runs the
+#                        failed and then the stalest ones that fit; NAMES= selects some
 #   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
@@ -140,7 +138,8 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
 	check-hosts check-https check-https-short check-daily check-compose check-blog check-histories check-unattended \
-	check-offsite check-agents check-incidents check-ui screenshots setup-browser bench-all dist site check-install check-arm64
+	check-offsite check-agents check-incidents check-ui screenshots setup-browser bench-all dist site check-install check-arm64 \
+	nats-servers node feeds-image
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -286,15 +285,29 @@ check: setup-gate
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests
 	@BUILD=$(BUILD) tests/run gate
 
-# The parts run one after the other, also after one has failed.
 check-all:
-	@$(MAKE) --no-print-directory --keep-going -j1 PARALLEL=-j$(shell nproc) RUNS=100000 \
-		check-suite check-rollouts check-system check-sanitizers check-real check-volumes-short check-hosts \
-		check-https-short check-daily check-unattended check-offsite check-compose check-blog check-install \
-		check-agents check-ui check-release
+	@tests/setup/packages -l $(LOG) check
+	@BUILD=$(BUILD) tests/check-all
 
-check-suite: setup-check
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests fuzzers
+# prepare-NAME installs and builds what the row NAME of tests/long-tests needs, except what PREPARED lists. These needs
+# are targets, and are made in this order.
+PREPARATIONS := nats-servers node all tools tests fuzzers lab-deb feeds-image
+needs = $(filter-out $(PREPARED),$(wordlist 4,99,$(shell grep '^$* ' tests/long-tests)))
+LONG_TESTS := $(shell grep -so '^[a-z][^ ]*' tests/long-tests)
+.PHONY: $(LONG_TESTS:%=prepare-%)
+$(LONG_TESTS:%=prepare-%): prepare-%:
+	@tests/setup/packages -l $(LOG) build $(filter-out $(PREPARATIONS),$(needs))
+	@for need in $(filter $(needs),$(PREPARATIONS)); do \
+		$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes RELEASES='$(RELEASES)' $$need || exit; done
+
+nats-servers:
+	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats
+node:
+	@tests/setup/conda $(BUILD)/node nodejs=22
+feeds-image:
+	@examples/feeds/image --tar >/dev/null
+
+check-suite: prepare-suite
 	@BUILD=$(BUILD) tests/run
 
 # The tests that need no containers.
@@ -325,9 +338,7 @@ dist:
 	@BUILD=$(BUILD) KEY='$(KEY)' debian/dist $(ARCHITECTURES)
 
 # The last line has the totals.
-check-install:
-	@tests/setup/packages -l $(LOG) build check system https
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+check-install: prepare-install
 	@BUILD=$(BUILD) tests/install/run
 
 check-arm64:
@@ -344,21 +355,16 @@ lab-deb:
 
 # The short form runs a selection of the cases, on this machine's release.
 check-lab-short: export LAB_SHORT := yes
-check-lab check-lab-short: lab-deb
-	@tests/setup/packages -l $(LOG) https
-	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats
-	@. tests/lab/lab.sh; lab_obstacle >/dev/null || { $(call for_releases,debian/build-package previous $$release); \
-		examples/feeds/image --tar >/dev/null; }
+check-lab check-lab-short: prepare-lab-short
+	@. tests/lab/lab.sh; lab_obstacle >/dev/null || { $(call for_releases,debian/build-package previous $$release); }
 	@BUILD=$(BUILD) tests/lab/run $(RELEASES)
 
-check-units: lab-deb
+check-units: prepare-units
 	@BUILD=$(BUILD) tests/run quick tests/system/units.t tests/system/mesh.t tests/system/installed.t
 
 # Tests the mesh device in a virtual machine whose kernel has WireGuard.
-check-kernel:
-	@tests/setup/packages -l $(LOG) build check kernel
+check-kernel: prepare-kernel
 	@[ "$$(uname -m)" != x86_64 ] || tests/setup/kernel -l $(LOG) $(BUILD)/kernel
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes $(BUILD)/tests/meshd/device
 	@BUILD=$(BUILD) tests/run quick tests/system/kernel.t
 
 # Runs the attack tests. Prints one line per attempt, then the totals.
@@ -375,14 +381,10 @@ check-thread:
 	@BUILD=build-thread tests/run $(THREAD_TESTS)
 
 # Runs the example application on three machines with real engines. The last line has the totals.
-check-real: lab-deb
-	@tests/setup/packages -l $(LOG) build run check example compose
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+check-real: prepare-real
 	@BUILD=$(BUILD) tests/real/run
 
-check-blog:
-	@tests/setup/packages -l $(LOG) build run check example compose
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+check-blog: prepare-blog
 	@BUILD=$(BUILD) tests/blog/run
 
 # Copies volumes on real engines while faults are injected, then prints the totals. The tests of ployz-volume are not
@@ -393,41 +395,32 @@ HELPER_TESTS := tests/ployz-volume/trees.t tests/volumes/old-rsync.t
 CASES_TEST = tests/volumes/$(if $(strip $(foreach verb,branch restore standby,$(findstring $(verb)-,$(CASES)))),captures,faults).t
 check-volumes: export TREES ?= 200
 check-volumes-short: export FAULTS :=
-check-volumes check-volumes-short:
-	@tests/setup/packages -l $(LOG) build run check example
-	@examples/feeds/image --tar >/dev/null
+check-volumes check-volumes-short: prepare-volumes-short
 	@tests/setup/old-rsync $(BUILD)/old-rsync
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@$(if $(CASES),:,BUILD=$(BUILD) PATIENCE_S=3600 tests/run $(HELPER_TESTS))
 	@BUILD=$(BUILD) COUNT=volumes tests/crash $(if $(CASES),$(CASES_TEST),$(VOLUME_TESTS))
 
 # Runs random histories for MINUTES; SEED repeats a run. The last line has the totals.
-MINUTES ?= 10
+check-histories: MINUTES ?= 10
 check-histories:
 	@tests/setup/packages -l $(LOG) build run check example
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) MINUTES=$(MINUTES) SEED=$(SEED) tests/histories/run
 
 # Runs the same cases on each kind of host, then prints the totals.
-check-hosts: setup-check lab-deb
+check-hosts: prepare-hosts
 	@tests/setup/tree programs sid >/dev/null && tests/setup/tree machine 12 >/dev/null
 	@BUILD=$(BUILD) COUNT=hosts tests/crash $(wildcard tests/hosts/*.t)
 
 # Tests certificates and route options, then prints the totals.
 check-https-short: export FAULTS :=
-check-https check-https-short:
-	@tests/setup/packages -l $(LOG) build run check https
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+check-https check-https-short: prepare-https-short
 	@BUILD=$(BUILD) COUNT=https tests/crash $(wildcard tests/https/*.t)
 
-check-daily:
-	@tests/setup/packages -l $(LOG) build run check daily
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+check-daily: prepare-daily
 	@BUILD=$(BUILD) COUNT=daily tests/crash $(wildcard tests/daily/*.t)
 
-check-unattended:
-	@tests/setup/packages -l $(LOG) build run check daily times
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+check-unattended: prepare-unattended
 	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run $(wildcard tests/unattended/*.t)
 	@BUILD=$(BUILD) tests/unattended/run
 
@@ -437,55 +430,43 @@ check-incidents:
 	@BUILD=$(BUILD) tests/incidents/run
 
 # Tests off-site backups, then prints the totals.
-check-offsite: lab-deb
-	@tests/setup/packages -l $(LOG) build run check example offsite
+check-offsite: prepare-offsite
 	@tests/setup/conda $(BUILD)/conda
-	@examples/feeds/image --tar >/dev/null && examples/blog/image --tar >/dev/null
+	@examples/blog/image --tar >/dev/null
 	@BUILD=$(BUILD) COUNT=offsite tests/crash $(wildcard tests/offsite/*.t)
 
 # Runs the tests for operators that are programs, then prints the totals.
-check-agents:
-	@tests/setup/packages -l $(LOG) build run check agents daily example
-	@tests/setup/conda $(BUILD)/node nodejs=22
+check-agents: prepare-agents
 	@PATH=$(abspath $(BUILD))/node/bin:$$PATH tests/setup/npm tests/agents $(BUILD)/clients
-	@examples/feeds/image --tar >/dev/null
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools $(addprefix $(BUILD)/tests/libployz/,manifest manifest-hints)
 	@BUILD=$(BUILD) tests/agents/run
 
-setup-browser:
-	@tests/setup/packages -l $(LOG) build run check browser example
-	@tests/setup/conda $(BUILD)/node nodejs=22
+setup-browser: prepare-ui
 	@PATH=$(abspath $(BUILD))/node/bin:$$PATH tests/setup/npm tests/ui $(BUILD)/browser
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 
-check-ui: setup-browser
+check-ui: prepare-ui setup-browser
 	@BUILD=$(BUILD) tests/ui/run
 
 screenshots: setup-browser
 	@examples/feeds/image --tar >/dev/null
 	@BUILD=$(BUILD) tests/contain 900 tests/ui/screenshots
 
-check-compose:
-	@tests/setup/packages -l $(LOG) build run check daily compose
+check-compose: prepare-compose
 	@tests/setup/compose $(BUILD)/compose
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) $(if $(CORPUS),tests/compose/corpus '$(CORPUS)',COUNT=compose tests/crash $(wildcard tests/compose/*.t))
 
 # Checks this tree against each released commit. The last line has the totals.
-check-release: setup-gate lab-deb
+check-release: prepare-release
 	@BUILD=$(BUILD) tests/release/run $(PARALLEL)
 
 # Runs the same tests and the deploys of the gate with ASan and UBSan, in a separate build. Each report fails a test.
-check-sanitizers:
-	@tests/setup/packages -l $(LOG) build run check
+check-sanitizers: prepare-sanitizers
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes SAN=address,undefined BUILD=build-address-undefined all tools
 	@BUILD=build-address-undefined tests/run $(THREAD_TESTS) tests/e2e/deploy.t tests/system/three-machines.t \
 		tests/daily/commands.t
 
 # Runs RUNS random rollouts in a simulated cluster (make check runs 10,000).
 RUNS ?= 1000000
-check-rollouts: setup-check
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes $(BUILD)/tests/leased/rollouts
+check-rollouts: prepare-rollouts
 	@$(BUILD)/tests/leased/rollouts $(RUNS) $(SEED)
 
 # Runs every case of every fault test, then prints the totals.
@@ -496,30 +477,24 @@ check-crash: setup-check
 # Tests each daemon on several machines, and `ployzctl dev --machines`.
 MACHINES_TESTS := $(patsubst %,tests/system/%.t,join reach reach-deploy containers-apart containers-podman dev-machines \
 	dev-podman deploys-machines three-machines first-packet peers)
-check-machines:
-	@tests/setup/packages -l $(LOG) build run check
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+check-machines: prepare-machines
 	@BUILD=$(BUILD) tests/run quick $(MACHINES_TESTS)
 	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run tests/system/full-store.t
 
 # Tests joins, and deploys during which a machine fails, in `ployzctl dev --machines`; then prints the totals. The short
 # form runs a selection of the cases.
 MESH_TESTS := $(wildcard tests/system/mesh-*.t)
-check-mesh: setup-check
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+check-mesh: prepare-mesh-short
 	@BUILD=$(BUILD) COUNT=mesh tests/crash $(MESH_TESTS)
 
-check-mesh-short:
-	@tests/setup/packages -l $(LOG) build run check
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+check-mesh-short: prepare-mesh-short
 	@BUILD=$(BUILD) COUNT=mesh FAULTS= tests/crash $(MESH_TESTS)
 
 # Tests the replicated store with both versions of nats-server, then prints the totals. The short form runs a selection
 # of the cases.
 QUORUM_TESTS := $(wildcard tests/system/quorum-*.t)
 check-quorum-short: export FAULTS :=
-check-quorum check-quorum-short: setup-check
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
+check-quorum check-quorum-short: prepare-quorum-short
 	@BUILD=$(BUILD) COUNT=quorum tests/crash $(QUORUM_TESTS)
 
 # Explores each SPIN model of the deploy protocol completely within its bounds, then prints the totals.
