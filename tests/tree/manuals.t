@@ -11,8 +11,11 @@ tab=$(printf '\t')
 
 # items PAGE SECTION: prints the list items of a section, one per line: subsection, enclosing items, heading and text.
 items() {
-	perl tests/lib/mdoc.pl "man/$1" | grep "^$2$tab" | cut -f 2-
+	grep "^$2$tab" "$work/$1.items" | cut -f 2-
 }
+for page in man/*.[1-9]; do
+	perl tests/lib/mdoc.pl "$page" >"$work/${page#man/}.items" || bail "cannot read $page"
+done
 
 # same PAGE-HAS PROGRAM-HAS NAME: shows the lines that one of them lacks.
 same() {
@@ -176,10 +179,11 @@ strings_of() {
 explained() {
 	sed -n '/^\.Sh DIAGNOSTICS/,/^\.Sh SEE/p' "man/$1" | sed -n 's/^\.It //p'
 }
+strings_of lib/*/*.c >"$work/lib.strings"
 for page in ployz.8:lib meshd.8:meshd leased.8:leased placerd.8:placerd routed.8:routed dnsd.8:dnsd agentd.8:agentd \
 	certd.8:certd timerd.8:timerd ployz-volume.8:ployz-volume ployzctl.1:ployzctl ployzctl-dev.1:ployzctl/dev; do
 	# shellcheck disable=SC2046 # a list of files
-	strings_of $(find "${page#*:}" lib -name '*.c') >"$work/strings"
+	strings_of $(find "${page#*:}" -name '*.c') | cat - "$work/lib.strings" >"$work/strings"
 	explained "${page%:*}" | sed 's/\[[^]]*\]\|<[a-z ]*>/<>/g' | while read -r message; do
 		grep -qF -e "$message" "$work/strings" || echo "no source has: $message"
 	done >"$work/messages"
