@@ -155,7 +155,8 @@ int arguments_once(const struct config_row *rows, int argc, char **argv, struct 
 		const char *value = option.value ? option.value : "yes";
 		const char *first = pairs_get(&seen, row->key);
 
-		if (first && !(row->type == CONFIG_BOOL && streq(first, value)))
+		if (first &&
+		    !(row->type == CONFIG_BOOL && boolean_parse(first) == boolean_parse(value)))
 			return failure_set(
 				failure, FAILURE_INVALID, "specify it only once",
 				"cannot use option --%s: it is given twice, as '%s' and '%s'",

@@ -73,8 +73,9 @@ static int row_set(const struct config_row *row, void *config, const char *value
 					   row->key, value);
 		return 0;
 	case CONFIG_BOOL:
-		if (streq(value, "yes") || streq(value, "no")) {
-			*(bool *)at = streq(value, "yes");
+		r = boolean_parse(value);
+		if (r >= 0) {
+			*(bool *)at = r;
 			return 0;
 		}
 		return failure_set(failure, FAILURE_INVALID, NULL, "%s must be yes or no, not '%s'",

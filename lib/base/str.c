@@ -66,16 +66,32 @@ bool authority_valid(const char *s)
 		(s[length + 1] != '0' && int_parse(s + length + 1, 1, 65535, &port) == 0));
 }
 
+int boolean_parse(const char *s)
+{
+	static const char *const words[][2] = {
+		{ "no", "yes" }, { "n", "y" }, { "false", "true" }, { "off", "on" }, { "0", "1" },
+	};
+
+	for (size_t i = 0; s && i < ARRAY_SIZE(words); i++)
+		for (int value = 0; value <= 1; value++)
+			if (strcasecmp(s, words[i][value]) == 0)
+				return value;
+	return -EINVAL;
+}
+
 /* Units, largest first. The first unit that divides a value evenly gives the shortest exact
  * text. */
 static const struct {
 	const char *suffix;
 	uint64_t usec;
+	bool written; /* not days or weeks: older releases refuse them, and hashes would change */
 } duration_units[] = {
-	{ "h", 3600 * SECOND_USEC },
-	{ "m", 60 * SECOND_USEC },
-	{ "s", SECOND_USEC },
-	{ "ms", 1000 },
+	{ "w", SECOND_USEC * 86400 * 7, false },
+	{ "d", SECOND_USEC * 86400, false },
+	{ "h", SECOND_USEC * 3600, true },
+	{ "m", SECOND_USEC * 60, true },
+	{ "s", SECOND_USEC, true },
+	{ "ms", 1000, true },
 };
 
 /* Parses the decimal digits at *p and advances *p past them. Returns 0, -EINVAL if there are none,
@@ -153,7 +169,7 @@ int duration_parse(const char *s, uint64_t *ret_usec)
 char *duration_format(uint64_t usec)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(duration_units); i++)
-		if (usec && usec % duration_units[i].usec == 0)
+		if (duration_units[i].written && usec && usec % duration_units[i].usec == 0)
 			return xasprintf("%" PRIu64 "%s", usec / duration_units[i].usec,
 					 duration_units[i].suffix);
 	return xasprintf("%" PRIu64 "ms", usec / 1000);

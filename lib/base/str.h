@@ -24,11 +24,14 @@ bool hostname_valid(const char *s);
 /* Whether `s` is `HOST` or `HOST:PORT`, where HOST is a host name without a wildcard. */
 bool authority_valid(const char *s);
 
-/* Converts `500ms`, `1.5s` or `1h30m` to microseconds. Units are in descending order, and the
- * result is a whole number of milliseconds. Returns 0 or -EINVAL. */
+/* Returns 1 for `yes`, `y`, `true`, `on` or `1`, and 0 for their opposites, in upper or lower case.
+ * Returns -EINVAL for any other text, and for NULL. */
+int boolean_parse(const char *s);
+/* Converts `500ms`, `1.5s`, `1h30m` or `1w2d` to microseconds. Units are in descending order, and
+ * the result is a whole number of milliseconds. Returns 0 or -EINVAL. */
 int duration_parse(const char *s, uint64_t *ret_usec);
-/* duration_format() returns the shortest text that duration_parse() reads back to the same value;
- * duration_human() rounds for display (`1.2 s`, `3 min`). The caller owns the result. */
+/* duration_format() returns text that duration_parse() of every release reads back to the same
+ * value; duration_human() rounds for display (`1.2 s`, `3 min`). The caller owns the result. */
 char *duration_format(uint64_t usec);
 char *duration_human(uint64_t usec);
 /* Converts `512`, `64M`, `512Mi` or `1.5gb` to bytes, rounded down. K, M, G and T are powers of

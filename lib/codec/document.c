@@ -1,6 +1,7 @@
 /* Allocates, changes and searches the nodes of a document. */
 #include "lib/codec/document.h"
 
+#include <ctype.h>
 #include <assert.h>
 
 #include <strings.h>
@@ -182,14 +183,10 @@ const char *node_text(const struct node *node)
 	return node_is_null(node) || node->type != NODE_SCALAR ? NULL : node->text;
 }
 
+/* In YAML, 0 and 1 are numbers: `mem_swappiness: 0` does not turn that key off. */
 int node_boolean(const struct node *node)
 {
-	static const char *const words[] = { "false", "true", "no", "yes", "off", "on", "n", "y" };
-
-	for (size_t i = 0; node && i < ARRAY_SIZE(words); i++)
-		if (strcasecmp(node->text, words[i]) == 0)
-			return (int)(i % 2);
-	return -EINVAL;
+	return !node || isdigit((unsigned char)*node->text) ? -EINVAL : boolean_parse(node->text);
 }
 
 /* Keys may contain dots, so the longest one that matches is chosen. */

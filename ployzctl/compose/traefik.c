@@ -416,7 +416,7 @@ void traefik_translate(const struct compose_service *s, const struct node *all)
 	if (compose_at(all, "options/providers/docker/constraints") ||
 	    compose_at(all, "options/providers/swarm/constraints"))
 		refuse(s->compose, own->items[0], "option", "constraints");
-	if (enable && node_boolean(enable) <= 0 && !streq(enable->text, "1")) {
+	if (enable && boolean_parse(enable->text) <= 0) {
 		compose_note(s->compose, own->items[0],
 			     "the labels make no route without traefik.enable=true");
 		return;

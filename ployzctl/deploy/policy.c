@@ -59,12 +59,22 @@ static enum feature privileges_feature(char *const *changes)
 	return latest;
 }
 
+static bool is_boolean(const struct policy_key *key)
+{
+	for (const struct codec_field *field = policy_schema.fields; field->key; field++)
+		if (streq(field->key, key->name))
+			return field->type == CODEC_BOOL;
+	return false;
+}
+
 /* Converts an argument to JSON: a list, a number, a boolean, or a string such as "4G". */
 static json_t *value_of(const struct policy_key *key, const char *text)
 {
 	_cleanup_(strv_freep) char **items = NULL;
 	json_t *list;
 
+	if (is_boolean(key) && boolean_parse(text) >= 0)
+		return json_boolean(boolean_parse(text));
 	if (!key->list) {
 		_cleanup_json_ json_t *value = json_loads(text, JSON_DECODE_ANY, NULL);
 

@@ -5,25 +5,6 @@
 #include "ployzctl/inspect/inspect.h"
 
 #define SECOND 1000000ull
-#define DAY (86400 * SECOND)
-#define DAYS_MAX 36500
-
-/* Parses a duration that may begin with a number of days, as in "2d" or "1d12h". */
-static int age_parse(const char *text, uint64_t *ret_usec)
-{
-	size_t digits = strspn(text, "0123456789");
-	_cleanup_free_ char *number = xstrndup(text, digits);
-	uint64_t rest = 0;
-	int64_t days;
-
-	if (text[digits] != 'd')
-		return duration_parse(text, ret_usec);
-	text += digits + 1;
-	if (int_parse(number, 0, DAYS_MAX, &days) < 0 || (*text && duration_parse(text, &rest) < 0))
-		return -EINVAL;
-	*ret_usec = (uint64_t)days * DAY + rest;
-	return 0;
-}
 
 /* Parses HH:MM[:SS[.FRACTION]] and ignores the fraction. Returns the rest of `text`, or NULL. */
 static const char *clock_parse(const char *text, struct tm *tm)
@@ -76,7 +57,7 @@ int since_parse(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct 
 	uint64_t age;
 	time_t instant;
 
-	if (age_parse(text, &age) == 0) {
+	if (duration_parse(text, &age) == 0) {
 		*ret_usec = now_usec - MIN2(age, now_usec);
 		return 0;
 	}

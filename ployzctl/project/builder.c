@@ -72,7 +72,7 @@ int builder_open(struct builder *builder, const struct ployzctl *ctl)
 {
 	static const char *const engines[] = { "docker", "podman" };
 	const char *logs = ctl->context.logs;
-	const bool classic = streq(getenv(BUILDKIT), "0") || streq(getenv(BUILDKIT), "false");
+	const bool classic = boolean_parse(getenv(BUILDKIT)) == 0;
 	_cleanup_free_ char *socket = logs ? xasprintf("%s/../run/docker.sock", logs) : NULL;
 
 	unsetenv(BUILDKIT);

@@ -7,10 +7,11 @@
 #define TRUE_WORDS "[Tt][Rr][Uu][Ee]|[Yy]([Ee][Ss])?|[Oo][Nn]"
 #define FALSE_WORDS "[Ff][Aa][Ll][Ss][Ee]|[Nn][Oo]?|[Oo][Ff][Ff]"
 #define BOOLEAN "{'type':['boolean','string'],'pattern':'^(" TRUE_WORDS "|" FALSE_WORDS ")$'}"
-#define DURATION                                                                   \
-	"{'type':['string','integer'],'minimum':0,'maximum':0,'minLength':1,"      \
-	"'pattern':'^(0|(" INPUT_DECIMAL "h)?(" INPUT_DECIMAL "m)?(" INPUT_DECIMAL \
-	"s)?(" INPUT_DECIMAL "ms)?)$'}"
+#define UNIT(suffix) "(" INPUT_DECIMAL suffix ")?"
+#define UNITS UNIT("w") UNIT("d") UNIT("h") UNIT("m") UNIT("s") UNIT("ms")
+#define DURATION                                                              \
+	"{'type':['string','integer'],'minimum':0,'maximum':0,'minLength':1," \
+	"'pattern':'^(0|" UNITS ")$'}"
 
 /* --- values */
 

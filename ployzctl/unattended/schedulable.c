@@ -80,7 +80,7 @@ static int check_options(const struct ployzctl *trial, const struct command *com
 	if (arguments_has(trial->verb, "older-than") && !arguments_value(command, "older-than"))
 		return session_refuse(
 			FAILURE_INVALID,
-			"add an age to the scheduled command, such as --older-than 168h",
+			"add an age to the scheduled command, such as --older-than 7d",
 			"cannot schedule `%s`: it would also delete the newest copies", row->verb);
 	if (arguments_has(trial->verb, "yes") && !given->yes && !given->dry_run)
 		return session_refuse(FAILURE_INVALID, "add --yes to the scheduled command",
@@ -145,6 +145,46 @@ static int take_targets(const struct verb *verb, char *const *words,
 	return 0;
 }
 
+/* Returns a valid value of the option in a spelling that every release reads. One that has such a
+ * spelling keeps it, so that adding an existing schedule again changes nothing. */
+static char *portable_value(const struct config_row *row, const char *value)
+{
+	/* --at has always accepted whole days. */
+	const bool age = streq(row->key, "at") && value[strspn(value, "0123456789")] != 'd';
+	uint64_t usec = 0;
+
+	if (row->type == CONFIG_BOOL)
+		return xstrdup(boolean_parse(value) > 0 ? "yes" : "no");
+	if ((age || row->type == CONFIG_DURATION) && strpbrk(value, "dw") &&
+	    duration_parse(value, &usec) == 0)
+		return duration_format(usec);
+	return xstrdup(value);
+}
+
+/* Rewrites the options among the words after the verb, because the machine that runs the command
+ * may have an older ployzctl. A command for a container stays as it is. */
+static void make_portable(const struct verb *verb, char **words)
+{
+	size_t arguments = 0;
+
+	for (char **word = words; *word && !streq(*word, "--"); word++) {
+		_cleanup_free_ char *typed = NULL, *portable = NULL;
+		const char *value = NULL;
+		const struct config_row *row = arguments_option(verb->options, *word, &value);
+
+		arguments += **word != '-';
+		if (verb->flags & VERB_COMMAND && arguments > 1)
+			return;
+		if (row && row->type != CONFIG_BOOL && !value && word[1])
+			value = *++word;
+		if (!row || !value)
+			continue;
+		typed = *word;
+		portable = portable_value(row, value);
+		*word = xasprintf("%.*s%s", (int)(value - typed), typed, portable);
+	}
+}
+
 static void trial_clear(struct ployzctl *trial)
 {
 	config_clear(global_rows, &trial->options);
@@ -183,6 +223,7 @@ int schedulable_parse(struct schedule_record *schedule, struct schedulable_names
 		code = check_options(&trial, &command);
 	if (code)
 		return code;
+	make_portable(trial.verb, schedule->command + used);
 	on = arguments_value(&command, "on");
 	ret->machine = on ? xstrdup(*on) : NULL;
 	return take_targets(trial.verb, command.words, schedule, &ret->targets);

@@ -18,8 +18,8 @@ struct schedulable_names {
 	char *machine; /* of --on, or NULL */
 };
 void schedulable_names_clear(struct schedulable_names *names);
-/* Checks schedule->command by itself, and sets the scopes that it needs. Returns like
- * schedulable_admit(). */
+/* Checks schedule->command by itself, rewrites values that older releases refuse, and sets the
+ * scopes that it needs. Returns like schedulable_admit(). */
 int schedulable_parse(struct schedule_record *schedule, struct schedulable_names *ret);
 /* Checks that the cluster has what the command names, and completes the scopes. */
 int schedulable_resolve(struct ployzctl *ctl, struct schedule_record *schedule,

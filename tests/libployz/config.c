@@ -84,6 +84,8 @@ static const struct {
 } files[] = {
 	{ "# nothing\n\nname = x y \nlevel=1\n", false, NULL, "x y 1 1s no *:80" },
 	{ "listen = a\nlisten = b # two\n", false, NULL, "nobody 3 1s no a b" },
+	{ "on = true\nwait = 1w\n", false, NULL, "nobody 3 168h yes *:80" },
+	{ "on = 1\non = Off\n", false, NULL, "nobody 3 1s no *:80" },
 	{ "other = 1\n", true, NULL, "nobody 3 1s no *:80" },
 	{ "nam = 1\n", false, ":1: nam is not a known option (did you mean name?)", NULL },
 	{ "\nname\n", false, ":2: expected `key = value`, not 'name'", NULL },

@@ -63,7 +63,16 @@ static const struct {
 	{ "1.5ms", -1, NULL },
 	{ "1.0000001h", -1, NULL },
 	{ "2562047788h1m", -1, NULL },
-	{ "1d", -1, NULL },
+	{ "1d", 86400000000, "24h" },
+	{ "1w", 604800000000, "168h" },
+	{ "1.5d", 129600000000, "36h" },
+	{ "1w2d3h", 788400000000, "219h" },
+	{ "0.99999w", 604793952000, "604793952ms" },
+	{ "15250284w", 9223371763200000000, "2562047712h" },
+	{ "15250284w4d", -1, NULL },
+	{ "30500569w", -1, NULL },
+	{ "1d1w", -1, NULL },
+	{ "1day", -1, NULL },
 	{ "1 s", -1, NULL },
 	{ "99999999999999999999s", -1, NULL },
 	{ "9999999999999999h", -1, NULL },
@@ -213,6 +222,21 @@ static void test_lists(void)
 	strbuf_clear(&b);
 }
 
+static void test_booleans(void)
+{
+	static const char *const rows[][3] = {
+		{ "yes", "no", "" },  { "Y", "n", "ye" }, { "True", "FALSE", "truee" },
+		{ "on", "Off", "o" }, { "1", "0", "2" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		is_int(boolean_parse(rows[i][0]), 1, rows[i][0]);
+		is_int(boolean_parse(rows[i][1]), 0, rows[i][1]);
+		ok(boolean_parse(rows[i][2]) < 0, "'%s' is not a boolean", rows[i][2]);
+	}
+	ok(boolean_parse(NULL) < 0, "NULL is not a boolean");
+}
+
 int main(void)
 {
 	static const char *const keys[] = { "image", "replicas", "command", "env", NULL };
@@ -225,6 +249,7 @@ int main(void)
 		ok(hostname_valid(hosts[i].host) == hosts[i].valid, "host '%s' is %s",
 		   hosts[i].host, hosts[i].valid ? "valid" : "refused");
 	test_units();
+	test_booleans();
 	for (size_t i = 0; i < ARRAY_SIZE(nearest); i++)
 		is(str_nearest(nearest[i].text, keys), nearest[i].nearest, "nearest known key");
 	test_time();
