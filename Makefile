@@ -222,6 +222,10 @@ $(BUILD)/tool/compose-dump: $(BUILD)/tests/tool/compose-dump.o $(call objects,pl
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
+$(BUILD)/tool/parse-only: $(BUILD)/tests/tool/parse-only.o $(call program_objects,ployzctl) $(BUILD)/libployz.a
+	@mkdir -p $(@D)
+	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
+
 # Computes the WebSocket handshake with nettle, as testsvc does.
 $(BUILD)/tool/linger: LIBS += -lnettle
 
