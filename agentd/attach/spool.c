@@ -21,7 +21,7 @@ struct spool {
 	struct engine_request *request;
 	struct image_lookup *lookup;
 	struct prune *prune;
-	struct flush *flush;
+	struct stored_flush *flush;
 	bool asked;	    /* the archive's request has been sent */
 	struct strbuf head; /* of the archive that shows whether `name` is a directory */
 };
@@ -153,7 +153,7 @@ static void flush_image(struct spool *spool)
 
 	closep(&spool->file);
 	spool->file = -1;
-	r = stored_flush(spool->client->agentd, on_flushed, spool, &spool->flush);
+	r = stored_flush(spool->client->agentd, spool->name, on_flushed, spool, &spool->flush);
 	if (r < 0)
 		on_flushed(r, spool);
 }
@@ -292,7 +292,7 @@ static void on_release(void *work)
 	engine_cancel(spool->request);
 	image_lookup_cancel(spool->lookup);
 	prune_free(spool->prune);
-	flush_free(spool->flush);
+	stored_flush_free(spool->flush);
 	closep(&spool->file);
 	strbuf_clear(&spool->head);
 	free(spool->action);

@@ -58,7 +58,7 @@ struct copy {
 	size_t n_contents, at;
 	int archive; /* file descriptor; -1: not open yet */
 	off_t archive_size;
-	struct flush *flush;
+	struct stored_flush *flush;
 };
 
 static void disconnect(struct copy *copy)
@@ -88,7 +88,7 @@ static void release(struct copy *copy)
 	disconnect(copy);
 	bus_request_cancel(steal(copy->offer_request));
 	engine_cancel(steal(copy->request));
-	flush_free(steal(copy->flush));
+	stored_flush_free(steal(copy->flush));
 	timer_disarm(copy->retry);
 	timer_disarm(copy->stall);
 	timer_disarm(copy->limit);
@@ -214,8 +214,7 @@ static void on_loaded(const struct engine_answer *answer, void *userdata)
 		/* Otherwise the archive would be written too. */
 		close(copy->archive);
 		copy->archive = -1;
-		timer_arm(copy->stall, COPY_STALL_USEC);
-		r = stored_flush(copy->agentd, on_flushed, copy, &copy->flush);
+		r = stored_flush(copy->agentd, copy->id, on_flushed, copy, &copy->flush);
 		if (r < 0)
 			on_flushed(r, copy);
 	} else if (copy->have && !copy->all_layers) {
@@ -600,14 +599,7 @@ static void on_stall(void *userdata)
 {
 	struct copy *copy = userdata;
 
-	if (!copy->flush) {
-		finish(copy, copy->error ? copy->error : "no data has arrived for 60 s");
-		return;
-	}
-	/* The flush may be waiting for an unrelated file system that hangs. */
-	log_warning("cannot write image %s to the disk within 60 s; continuing without waiting",
-		    copy->id);
-	finish(copy, NULL);
+	finish(copy, copy->error ? copy->error : "no data has arrived for 60 s");
 }
 
 static void on_limit(void *userdata)

@@ -50,11 +50,16 @@ void images_forget(struct images *images, const char *ns);
 void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret);
 
 /* --- stored.c: lists and deletes the engine's images */
+#define STORED_FLUSH_USEC (60 * 1000000ull)
 /* Records that agentd has fetched, copied or started the image. `ns` may be NULL. An error is
  * logged. */
 void stored_mark(const struct agentd *agentd, const char *ns, const char *id);
-/* Writes the files of a loaded image to the disk, as flush_start() does. */
-int stored_flush(const struct agentd *agentd, flush_fn fn, void *userdata, struct flush **ret);
+/* Writes the files of a loaded image to the disk, as flush_start() does. After STORED_FLUSH_USEC,
+ * it logs a warning and calls `fn` with 0. `image` is borrowed. */
+struct stored_flush;
+int stored_flush(const struct agentd *agentd, const char *image, flush_fn fn, void *userdata,
+		 struct stored_flush **ret);
+void stored_flush_free(struct stored_flush *flush);
 /* Serves image.list and image.remove. */
 void stored_serve(struct bus_call *call, void *request, void *userdata);
 

@@ -16,23 +16,72 @@ struct survey {
 	size_t untagged;		   /* number of its tags that are deleted */
 };
 
+struct stored_flush {
+	const char *image;
+	struct flush *running;
+	struct timer *limit;
+	flush_fn fn;
+	void *userdata;
+};
+
 static char *mark_path(const struct agentd *agentd, const char *id)
 {
 	return xasprintf("%s/used-images/%s", agentd->config->daemon.state, id);
 }
 
+static void on_flushed(int error, void *userdata)
+{
+	struct stored_flush *flush = userdata;
+
+	flush_free(steal(flush->running));
+	timer_disarm(flush->limit);
+	flush->fn(error, flush->userdata);
+}
+
+/* The flush may be waiting for an unrelated file system that hangs. */
+static void on_flush_limit(void *userdata)
+{
+	struct stored_flush *flush = userdata;
+
+	log_warning("cannot write image %s to the disk within %llu s; continuing without waiting",
+		    flush->image, STORED_FLUSH_USEC / 1000000);
+	on_flushed(0, flush);
+}
+
 /* Docker syncs its list of images, but not their files. After a power cut, it would have an image
  * that cannot run and that nothing loads again. agentd cannot open the engine's directory, so it
  * flushes every file system unless its own directory is on the same one. */
-int stored_flush(const struct agentd *agentd, flush_fn fn, void *userdata, struct flush **ret)
+int stored_flush(const struct agentd *agentd, const char *image, flush_fn fn, void *userdata,
+		 struct stored_flush **ret)
 {
 	const struct engine *engine = agentd->engine;
 	const char *own = agentd->config->daemon.state;
 	struct stat ours, theirs;
 	const bool shared = engine->root && !engine->containerd && stat(own, &ours) == 0 &&
 			    stat(engine->root, &theirs) == 0 && ours.st_dev == theirs.st_dev;
+	sd_event *loop = agentd->daemon->loop;
+	struct stored_flush *flush = xmalloc(sizeof(*flush));
+	int r = 0;
 
-	return flush_start(agentd->daemon->loop, shared ? own : NULL, fn, userdata, ret);
+	*flush = (struct stored_flush){ .image = image, .fn = fn, .userdata = userdata };
+	r = flush_start(loop, shared ? own : NULL, on_flushed, flush, &flush->running);
+	if (r < 0) {
+		free(flush);
+		return r;
+	}
+	flush->limit = timer_new(loop, on_flush_limit, flush);
+	timer_arm(flush->limit, STORED_FLUSH_USEC);
+	*ret = flush;
+	return 0;
+}
+
+void stored_flush_free(struct stored_flush *flush)
+{
+	if (!flush)
+		return;
+	flush_free(flush->running);
+	timer_free(flush->limit);
+	free(flush);
 }
 
 void stored_mark(const struct agentd *agentd, const char *ns, const char *id)

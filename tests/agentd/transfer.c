@@ -281,6 +281,27 @@ static void loads(void)
 	}
 }
 
+static void on_stored(int error, void *ends)
+{
+	HOLDS(error == 0);
+	++*(int *)ends;
+}
+
+static void limited_flush(bool hangs)
+{
+	struct stored_flush *flush = NULL;
+	int ends = 0;
+
+	world_begin();
+	flushes.held = hangs;
+	HOLDS(stored_flush(agentd, "a:1", on_stored, &ends, &flush) == 0);
+	pass(STORED_FLUSH_USEC + SECOND);
+	ok(ends == 1, "the flush of any image ends once%s", hangs ? ", also if it hangs" : "");
+	flushes.held = false;
+	stored_flush_free(flush);
+	world_end();
+}
+
 static void flushed_loads(void)
 {
 	copy_begin(true);
@@ -295,7 +316,7 @@ static void flushed_loads(void)
 	serve_image();
 	flushes.held = true;
 	answer_held("/images/load", 200, "{}");
-	pass(COPY_STALL_USEC - SECOND);
+	pass(STORED_FLUSH_USEC - SECOND);
 	is(result, NULL, "a copy waits until the image is on the disk");
 	pass(2 * SECOND);
 	is(result, "loaded", "  but not for a file system that hangs");
@@ -769,6 +790,8 @@ int main(void)
 	id = digest_of(config);
 	listen_on_loopback();
 	loads();
+	limited_flush(false);
+	limited_flush(true);
 	flushed_loads();
 	refused_sizes();
 	offered_addresses();
