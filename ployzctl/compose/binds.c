@@ -164,8 +164,9 @@ static const char *classify(const struct mounting *m, const char *path, const st
 	const char *label = label_of(c, path), *shown = compose_relative(c, c->cwd, path);
 	const bool writable = !compose_is(mount, "read_only");
 	struct stat st = { .st_mode = S_IFDIR };
-	const bool absent = lstat(path, &st) < 0 && errno == ENOENT;
-	const bool directory = absent || (stat(path, &st) == 0 && S_ISDIR(st.st_mode));
+	const bool absent = compose_stat(c, path, O_NOFOLLOW, &st) == -ENOENT;
+	const bool directory =
+		absent || (compose_stat(c, path, 0, &st) == 0 && S_ISDIR(st.st_mode));
 	const struct files_survey survey = absent ? nothing : files_survey(c, path);
 	const bool is_data =
 		survey.problem ||
@@ -260,7 +261,7 @@ static void warn_of_writable(const struct mounting *m)
 	struct stat st;
 
 	NODE_EACH (path, m->writable)
-		if (!*import && stat(path->text, &st) == 0 && S_ISDIR(st.st_mode) &&
+		if (!*import && compose_stat(c, path->text, 0, &st) == 0 && S_ISDIR(st.st_mode) &&
 		    !is_source(c, path->text))
 			import = compose_print(c, "; to make one of a directory, run %s first",
 					       import_command(c, path->text));

@@ -3,7 +3,8 @@
 #include "ployzctl/compose/compose.h"
 
 #include <ctype.h>
-#include <sys/stat.h>
+#include <linux/openat2.h>
+#include <sys/syscall.h>
 
 #include "lib/crypto/secret.h"
 
@@ -171,21 +172,94 @@ static bool is_below(const char *path, const char *top)
 	return streq(top, "/") || (str_starts(path, top) && strchr("/", path[strlen(top)]));
 }
 
-/* A path that does not exist is judged by its directory, so the answer shows nothing about the
- * files outside. A link that leads nowhere is refused for the same reason. */
-bool compose_may_read(const struct compose *c, const char *path)
+/* Opens a relative path without following a link. */
+static int open_stepwise(int directory, const char *path, int flags)
 {
-	_cleanup_free_ char *top = NULL, *known = NULL, *end = NULL;
+	const char *slash = strchr(path, '/');
+	_cleanup_free_ char *name = xstrndup(path, strcspn(path, "/"));
+	_cleanup_close_ int next = -1;
+	int fd = -1;
+
+	if (streq(name, ".."))
+		return -EXDEV;
+	fd = openat(directory, name, O_NOFOLLOW | (slash ? O_PATH | O_CLOEXEC : flags));
+	if (fd < 0)
+		return -errno;
+	if (!slash)
+		return fd;
+	next = fd;
+	return open_stepwise(next, slash + 1, flags);
+}
+
+/* A path that does not exist is judged by its directory, so the answer shows nothing about the
+ * files outside. A link that leads nowhere gives NULL for the same reason. */
+static char *resolve_links(const char *path, bool follow_last)
+{
+	_cleanup_free_ char *known = xstrdup(path), *end = NULL;
+	char *slash = strrchr(known, '/');
 	struct stat st;
 
-	if (!c->options->confine)
-		return true;
-	known = xstrdup(path);
-	for (char *slash = NULL; lstat(known, &st) < 0 && (slash = strrchr(known, '/'));)
+	if (slash && !follow_last)
 		*slash = '\0';
-	top = realpath(c->cwd, NULL);
+	while (lstat(known, &st) < 0 && (slash = strrchr(known, '/')))
+		*slash = '\0';
 	end = realpath(known, NULL);
-	return top && end && is_below(end, top);
+	return end ? xasprintf("%s%s", end, path + strlen(known)) : NULL;
+}
+
+/* Returns a descriptor or a negative errno. The links are resolved first, because RESOLVE_BENEATH
+ * also refuses those that are absolute, or that leave the directory and return. */
+static int open_confined(const struct compose *c, const char *path, int flags)
+{
+	const struct open_how how = { .flags = (unsigned)flags | O_CLOEXEC,
+				      .resolve = RESOLVE_BENEATH | RESOLVE_NO_MAGICLINKS };
+	_cleanup_free_ char *top = realpath(c->cwd, NULL);
+	_cleanup_free_ char *end = resolve_links(path, !(flags & O_NOFOLLOW));
+	_cleanup_close_ int directory = open(c->cwd, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	const char *below = NULL;
+	int fd = -1;
+
+	if (directory < 0 || !top || !end || !is_below(end, top))
+		return -EXDEV;
+	below = end + strlen(top);
+	below += strspn(below, "/");
+	if (!*below)
+		below = ".";
+	fd = (int)syscall(SYS_openat2, directory, below, &how, sizeof(how));
+	/* Linux before 5.6 lacks the call, and RestrictSUIDSGID= in a unit disables it. */
+	if (fd < 0 && (errno == ENOSYS || errno == EPERM))
+		return open_stepwise(directory, below, (int)how.flags);
+	return fd < 0 ? -errno : fd;
+}
+
+int compose_stat(const struct compose *c, const char *path, int flags, struct stat *ret)
+{
+	_cleanup_close_ int fd = -1;
+
+	if (!c->options->confine)
+		return (flags & O_NOFOLLOW ? lstat : stat)(path, ret) < 0 ? -errno : 0;
+	fd = open_confined(c, path, O_PATH | flags);
+	if (fd < 0)
+		return fd;
+	return fstat(fd, ret) < 0 ? -errno : 0;
+}
+
+int compose_file_read(const struct compose *c, const char *path, size_t max, char **ret_text,
+		      size_t *ret_size)
+{
+	_cleanup_close_ int fd = -1;
+
+	if (!c->options->confine)
+		return file_read(path, max, ret_text, ret_size);
+	fd = open_confined(c, path, O_RDONLY);
+	return fd < 0 ? fd : fd_read(fd, max, ret_text, ret_size);
+}
+
+bool compose_may_read(const struct compose *c, const char *path)
+{
+	struct stat st;
+
+	return !c->options->confine || compose_stat(c, path, 0, &st) != -EXDEV;
 }
 
 char *compose_read(struct compose *c, const struct node *at, const char *path, size_t *ret_size)
@@ -196,17 +270,15 @@ char *compose_read(struct compose *c, const struct node *at, const char *path, s
 
 	if (compose_is_full(c, at))
 		return NULL;
-	if (!compose_may_read(c, path)) {
-		compose_error(c, at, "cannot read %s: it " COMPOSE_CONFINED "; move it there",
-			      compose_relative(c, c->cwd, path));
-		return NULL;
-	}
-	r = file_read(path, COMPOSE_FILE_MAX, &bytes, ret_size);
+	r = compose_file_read(c, path, COMPOSE_FILE_MAX, &bytes, ret_size);
 	c->read_bytes += READ_MIN + (r == 0 ? *ret_size : r == -EFBIG ? COMPOSE_FILE_MAX : 0);
 	if (r == 0)
 		return bytes;
 	name = compose_relative(c, c->cwd, path);
-	if (r == -EFBIG)
+	if (r == -EXDEV)
+		compose_error(c, at, "cannot read %s: it " COMPOSE_CONFINED "; move it there",
+			      name);
+	else if (r == -EFBIG)
 		compose_error(c, at,
 			      "cannot read %s: it is larger than the limit of 1 MiB; split it",
 			      name);
@@ -219,7 +291,7 @@ void compose_warn_outside(struct compose *c, const struct node *at, const char *
 {
 	_cleanup_free_ char *top = realpath(c->directory, NULL), *end = realpath(path, NULL);
 
-	if (!top || !end || is_below(end, top))
+	if (!top || !end || is_below(end, top) || !compose_may_read(c, end))
 		return;
 	compose_warn(
 		c, at,

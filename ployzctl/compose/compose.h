@@ -9,6 +9,9 @@
 #ifndef PLOYZ_PLOYZCTL_COMPOSE_H
 #define PLOYZ_PLOYZCTL_COMPOSE_H
 
+#include <fcntl.h>
+#include <sys/stat.h>
+
 #include "lib/base/file.h"
 #include "lib/base/map.h"
 #include "lib/base/str.h"
@@ -102,7 +105,12 @@ char **compose_lines(const struct map *messages);
 const struct service *compose_committed(const struct compose *c, const struct node *service);
 /* Returns true after reporting that the project is too large to continue. */
 bool compose_is_full(struct compose *c, const struct node *at);
-/* Whether the option `confine` permits an absolute path, after its links are resolved. */
+/* Like stat() and file_read(), which the reader must not call directly. Both return 0 or a negative
+ * errno, which is -EXDEV if the option `confine` forbids the path. `flags` is 0 or O_NOFOLLOW. */
+int compose_stat(const struct compose *c, const char *path, int flags, struct stat *ret);
+int compose_file_read(const struct compose *c, const char *path, size_t max, char **ret_text,
+		      size_t *ret_size);
+/* Whether that option permits an absolute path now. It selects a message, and protects no read. */
 bool compose_may_read(const struct compose *c, const char *path);
 #define COMPOSE_CONFINED "is outside the directory that may be read"
 /* Reads a file that the node names. Returns bytes that the caller frees, or NULL after an error. */

@@ -36,17 +36,40 @@ static bool stays_inside(const char *root, const char *link)
 	return top && end && str_starts(end, top) && end[strlen(top)] == '/';
 }
 
+/* fts opens directories by their paths, so a new link could make it list one outside. */
+static bool is_permitted(const struct compose *c, const FTSENT *entry)
+{
+	const struct stat *listed = entry->fts_statp;
+	struct stat st;
+
+	if (!c->options->confine)
+		return true;
+	if (entry->fts_info == FTS_NS)
+		return !entry->fts_level;
+	return compose_stat(c, entry->fts_path, S_ISLNK(listed->st_mode) ? O_NOFOLLOW : 0, &st) ==
+		       0 &&
+	       st.st_dev == listed->st_dev && st.st_ino == listed->st_ino;
+}
+
 /* Returns the next entry. A link inside the tree counts as what it leads to. The files of
  * git are left out: their URLs may have tokens. */
-static const FTSENT *next_entry(FTS *tree, const char *root)
+static const FTSENT *next_entry(struct compose *c, FTS *tree, const char *root)
 {
-	for (FTSENT *entry = NULL; (entry = fts_read(tree));)
+	for (FTSENT *entry = NULL; (entry = fts_read(tree));) {
+		if (!is_permitted(c, entry)) {
+			compose_error(c, c->origin,
+				      "cannot read %s: an entry has changed or cannot be examined; "
+				      "check its permissions, and repeat the command",
+				      compose_relative(c, c->cwd, root));
+			break;
+		}
 		if (entry->fts_info == FTS_SL && stays_inside(root, entry->fts_path))
 			fts_set(tree, entry, FTS_FOLLOW);
 		else if (entry->fts_level && streq(entry->fts_name, ".git"))
 			fts_set(tree, entry, FTS_SKIP);
 		else if (entry->fts_info != FTS_DP)
 			return entry;
+	}
 	return NULL;
 }
 
@@ -63,7 +86,8 @@ static void survey_entry(struct compose *c, const FTSENT *entry, struct files_su
 	if (entry->fts_info == FTS_F) {
 		survey->bytes += (uint64_t)entry->fts_statp->st_size;
 		if (survey->bytes <= FILES_MAX_BYTES)
-			error = -file_read(entry->fts_path, FILES_MAX_BYTES, &bytes, &size);
+			error = -compose_file_read(c, entry->fts_path, FILES_MAX_BYTES, &bytes,
+						   &size);
 		survey->binary |= counts && bytes && !text_is_valid(bytes, size);
 		c->read_bytes += size;
 	}
@@ -86,8 +110,8 @@ struct files_survey files_survey(struct compose *c, const char *path)
 		return (struct files_survey){ .size = "not read",
 					      .problem = "it " COMPOSE_CONFINED };
 	tree = open_tree(path);
-	for (const FTSENT *entry = NULL; entries < COUNTED_MAX && (entry = next_entry(tree, path));
-	     entries++)
+	for (const FTSENT *entry = NULL;
+	     entries < COUNTED_MAX && (entry = next_entry(c, tree, path)); entries++)
 		if (entry->fts_info != FTS_D)
 			survey_entry(c, entry, &survey);
 		else
@@ -159,7 +183,7 @@ bool files_add(struct compose *c, const struct node *at, const char *path, const
 	bool readable = false;
 
 	for (const FTSENT *entry = NULL;
-	     !compose_is_full(c, at) && (entry = next_entry(tree, path));) {
+	     !compose_is_full(c, at) && (entry = next_entry(c, tree, path));) {
 		const bool directory = entry->fts_info == FTS_D;
 		struct node *file =
 			directory ? node_new(at, NODE_MAP) : content_of(c, at, entry->fts_path);

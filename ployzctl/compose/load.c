@@ -27,8 +27,9 @@ struct chain {
 static bool is_file(const struct compose *c, const char *path)
 {
 	struct stat st;
+	const int r = compose_stat(c, path, 0, &st);
 
-	return !compose_may_read(c, path) || (stat(path, &st) == 0 && !S_ISDIR(st.st_mode));
+	return r == -EXDEV || (r == 0 && !S_ISDIR(st.st_mode));
 }
 
 static struct node *section(const struct node *root, const char *key)

@@ -156,6 +156,7 @@ static bool may_restrict(struct compose *c, const struct node *mount, struct nod
 		   *path = compose_text(mount, "source");
 	struct node *copy = node_new(mount, NODE_MAP);
 	const size_t n_secrets = c->n_secrets;
+	struct stat st;
 
 	if (strstr(target, "htpasswd"))
 		return true;
@@ -163,9 +164,9 @@ static bool may_restrict(struct compose *c, const struct node *mount, struct nod
 		return false;
 	if (!path || !streq(compose_text(mount, "type"), "bind"))
 		return false;
-	if (!compose_is(mount, "x-of-project") || !compose_may_read(c, path))
+	if (!compose_is(mount, "x-of-project"))
 		return true;
-	if (access(path, F_OK) < 0 && errno == ENOENT)
+	if (compose_stat(c, path, 0, &st) == -ENOENT)
 		return false;
 	if (files_survey(c, path).problem)
 		return true;

@@ -206,7 +206,7 @@ static int read_first(struct compose *c, const char *file)
 	struct node *root = NULL;
 	size_t size = 0;
 	const int r = standard ? fd_read(STDIN_FILENO, COMPOSE_FILE_MAX, &text, &size)
-			       : file_read(path, COMPOSE_FILE_MAX, &text, &size);
+			       : compose_file_read(c, path, COMPOSE_FILE_MAX, &text, &size);
 
 	if (r == -EFBIG)
 		return session_refuse(FAILURE_TOO_LARGE,

@@ -69,6 +69,13 @@ like "$out" 'image: .?a:none.?$' 'without the variables of the environment'
 like "$out" 'inside' 'and with a link that stays inside'
 run ployzctl convert --confine "$work/alias"
 exits 0 'the directory may be a link'
+ln -s "$project/conf" "$project/absolute"
+ln -s ../shop/conf "$project/returning"
+ln -s "$project/conf/app.conf" "$project/conf/same.conf"
+for path in "$project/conf" "$work/alias/conf" ./absolute ./returning/app.conf; do
+	converts "services: {web: {image: a, x-ployz: {files: {/a: {from: $path}}}}}"
+	like "$code $(echo "$out" | tr '\n' ' ')" '^0 .*inside' "the path $path stays inside"
+done
 
 converts '' -f password.txt
 like "$code $err" '^2 .*does not end in .yaml' 'a file of another kind is not parsed'
