@@ -365,6 +365,11 @@ int blocks_receive(const struct work *work, struct reception **ret, struct failu
 	return failure_is_set(failure) ? r : explain(rx, -r, failure);
 }
 
+bool reception_is_final(const struct reception *reception)
+{
+	return reception->final;
+}
+
 /* Nobody reads a standby, so its pages would only displace those of the machine's services. */
 static int settle(struct reception *rx)
 {

@@ -186,6 +186,7 @@ bool blocks_arrive(int stream);
 int blocks_receive(const struct work *work, struct reception **ret, struct failure *failure);
 /* Reads the files that rsync has changed since, so that the final pass need not. */
 int blocks_settle(struct reception *reception, struct failure *failure);
+bool reception_is_final(const struct reception *reception);
 void reception_free(struct reception *reception);
 DEFINE_CLEANUP(struct reception, reception_free);
 

@@ -127,6 +127,7 @@ static void answer(const struct job *job, enum step_state state, const struct fa
 		.suspect = suspect,
 		.read_ms = done ? report->read_ms : 0,
 		.reflink = done && report->reflink,
+		.ended_early = done && report->ended_early,
 	};
 	_cleanup_free_ char *text = codec_print(&volume_step_schema, &step);
 

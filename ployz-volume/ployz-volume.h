@@ -53,6 +53,7 @@ struct report {
 	/* The remaining fields are read after the work has ended. */
 	bool succeeded;
 	bool reflink;
+	bool ended_early;
 	int64_t read_ms;
 	char digest[DIGEST_TEXT_SIZE], contents[DIGEST_TEXT_SIZE];
 	char suspect[600];
@@ -323,9 +324,9 @@ struct verdict {
 	bool abandoned; /* rsync has given up because a directory changed while it was listed */
 };
 void verdict_read(struct verdict *verdict, const char *line);
+#define VERDICT_ABANDONED (-ERESTART)
 /* Judges a pass by its messages and a wait status. Sets `failure` and returns VERDICT_ABANDONED if
  * only a changing directory has ended rsync early. */
-#define VERDICT_ABANDONED (-ERESTART)
 int verdict_judge(const struct verdict *verdict, int status, struct failure *failure);
 /* Returns the next step after an errno, or NULL. */
 const char *verdict_hint(int error);

@@ -100,8 +100,9 @@ static int send_removals(const struct work *work, const struct changes *changes,
 	return r < 0 ? fail_errno(failure, -r, "write to the stream") : 0;
 }
 
-static int excuse_abandoned(struct failure *failure)
+static int excuse_abandoned(const struct work *work, struct failure *failure)
 {
+	work->report->ended_early = true;
 	log_notice("a pass has ended early: %s", failure->message);
 	failure_clear(failure);
 	return 0;
@@ -127,7 +128,7 @@ static int run_send(const struct work *work, struct failure *failure)
 		r = rsync_send(work, &changes, failure);
 	/* The listing stays pending, so the next pass repeats all of this one. */
 	if (r == VERDICT_ABANDONED && !job->final)
-		return excuse_abandoned(failure);
+		return excuse_abandoned(work, failure);
 	return r < 0 ? r : listing_commit(&changes, failure);
 }
 
@@ -152,9 +153,9 @@ static int run_receive(const struct work *work, struct failure *failure)
 						: receive_removals(work, failure);
 	if (r == 0)
 		r = rsync_receive(work, failure);
-	/* The sender decides, because it knows whether another pass follows. */
-	if (r == VERDICT_ABANDONED)
-		r = excuse_abandoned(failure);
+	/* Without blocks, only the sender knows whether another pass follows. */
+	if (r == VERDICT_ABANDONED && !(reception && reception_is_final(reception)))
+		r = excuse_abandoned(work, failure);
 	work->report->stream_ended = true;
 	shutdown(work->stream, SHUT_WR);
 	if (r == 0)

@@ -17,7 +17,7 @@ static void on_pass(const struct volume_step *step, void *userdata)
 
 	if (step->state == VOLUME_STEP_DONE) {
 		transfer->passes++;
-		transfer->complete = !transfer->send || transfer->send->final;
+		transfer->complete = transfer->send ? transfer->send->final : !step->ended_early;
 	}
 	transfer_step(transfer, step);
 }
@@ -58,8 +58,9 @@ static void answer_ticket(struct transfer *transfer, struct bus_call *call)
 	ticket.basis = transfer->source;
 	ticket.blocks = true;
 	ticket.standby = xstrdup(transfer_standby(transfer));
-	bus_call_ok(call,
-		    &(const struct volume_step){ .state = VOLUME_STEP_DONE, .ticket = &ticket });
+	bus_call_ok(call, &(const struct volume_step){ .state = VOLUME_STEP_DONE,
+						       .ticket = &ticket,
+						       .ended_early = transfer->step.ended_early });
 	codec_clear(&ticket_schema, &ticket);
 }
 

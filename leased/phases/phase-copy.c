@@ -34,6 +34,38 @@ static void announce_pause(struct rollout *r, uint64_t round_usec)
 	rollout_note(r, "the last pass took %s, and the final one will take about as long", took);
 }
 
+/* Returns a volume whose pass in this round has ended early, or NULL. */
+static const char *find_unfinished(const struct rollout *r)
+{
+	for (size_t i = 0; i < r->n_moves; i++)
+		if (r->moves[i]->pass.ended_early)
+			return r->moves[i]->volume->name;
+	return NULL;
+}
+
+/* Returns whether another round follows. The duration of an unfinished round predicts nothing. */
+static bool end_round(struct rollout *r)
+{
+	const uint64_t took = r->now_usec - r->round_usec, previous = r->previous_round_usec;
+	const char *unfinished = find_unfinished(r);
+
+	r->previous_round_usec = unfinished ? UINT64_MAX : took;
+	if (unfinished) {
+		const bool repeat = r->repeats < ROUND_REPEATS_MAX;
+
+		rollout_note(r,
+			     "the pass of volume %s ended early, because a directory changed; %s",
+			     unfinished, repeat ? "repeating it" : "the pause may be longer");
+		r->repeats += repeat;
+		return repeat;
+	}
+	if (r->rounds - r->repeats < ROUNDS_MAX && took > ROUND_SHORT_USEC && took < previous)
+		return true;
+	if (r->rounds > 1 && took > ROUND_LONG_USEC)
+		announce_pause(r, took);
+	return false;
+}
+
 enum phase_result phase_copy_start(struct rollout *r)
 {
 	if (!r->n_moves)
@@ -46,17 +78,13 @@ enum phase_result phase_copy_start(struct rollout *r)
 enum phase_result phase_copy_poll(struct rollout *r)
 {
 	enum phase_result result = moves_poll(r, poll_pass);
-	uint64_t took = r->now_usec - r->round_usec;
 
 	if (result != PHASE_DONE)
 		return result;
-	if (r->rounds < ROUNDS_MAX && took > ROUND_SHORT_USEC && took < r->previous_round_usec) {
-		r->previous_round_usec = took;
+	if (end_round(r)) {
 		begin_round(r);
 		return moves_poll(r, poll_pass);
 	}
-	if (r->rounds > 1 && took > ROUND_LONG_USEC)
-		announce_pause(r, took);
 	for (size_t i = 0; i < r->n_moves; i++)
 		r->moves[i]->evidence->copy_ms = (int64_t)((r->now_usec - r->phase_usec) / 1000);
 	return PHASE_DONE;

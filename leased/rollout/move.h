@@ -7,6 +7,8 @@
 
 #define ROUNDS_MAX 5	/* passes of each volume while its services run */
 #define PASS_ATTEMPTS 2 /* a pass is repeated once */
+/* Rounds that are repeated because a pass has ended early; ROUNDS_MAX does not count them. */
+#define ROUND_REPEATS_MAX 3
 /* After a round this short, another one would not shorten the pause. */
 #define ROUND_SHORT_USEC 500000ull
 /* Time limit for sealing a copy whose instances have stopped. */
@@ -37,7 +39,8 @@ enum pass_state {
 struct pass {
 	enum pass_state state;
 	bool final;
-	int64_t number; /* identifies the attempt to the source */
+	bool ended_early; /* as in struct volume_step */
+	int64_t number;	  /* identifies the attempt to the source */
 	int attempts;
 	struct ticket *ticket;
 	struct volume_step *failed; /* the source's answer in PASS_FAILING */

@@ -105,6 +105,7 @@ static enum phase_result poll_sending(struct rollout *r, struct move *move)
 		return PHASE_WAIT;
 	}
 	move->evidence->passes++;
+	move->pass.ended_early = step->ended_early;
 	/* After the final pass, the confirmation waits for the target. */
 	enter(move, move->pass.final ? PASS_DONE : PASS_RECEIVING);
 	return PHASE_WAIT;
@@ -114,10 +115,14 @@ static enum phase_result poll_sending(struct rollout *r, struct move *move)
 static enum phase_result poll_receiving(struct rollout *r, struct move *move)
 {
 	enum phase_result result = move_step(r, move, SIDE_TARGET, SUBJECT_COPY_RECEIVE);
+	const struct volume_step *step = move->sides[SIDE_TARGET].rpc.answer;
 
-	if (result == PHASE_DONE)
-		enter(move, PASS_DONE);
-	return result;
+	if (result != PHASE_DONE)
+		return result;
+	/* An older source does not report it. */
+	move->pass.ended_early |= step->ended_early;
+	enter(move, PASS_DONE);
+	return PHASE_DONE;
 }
 
 /* Either machine may know the cause, and the other one only that the stream has ended. */

@@ -386,7 +386,8 @@ struct rollout {
 	size_t n_runs;
 	struct move **moves;
 	size_t n_moves;
-	int rounds; /* rounds of PHASE_COPY that have begun */
+	int rounds;  /* rounds of PHASE_COPY that have begun */
+	int repeats; /* those that followed a pass that ended early */
 	/* When the current round began, and how long the previous one took. */
 	uint64_t round_usec, previous_round_usec;
 	bool freezes;	    /* the captures need a freeze */

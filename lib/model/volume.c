@@ -193,6 +193,7 @@ static const struct codec_field volume_step_fields[] = {
 	FIELD(struct volume_step, read_ms, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "time to read the files that have changed in the last minute"),
 	FLAG(struct volume_step, reflink, "the file system can share the blocks of files"),
+	FLAG(struct volume_step, ended_early, "the pass has left its work to the next one"),
 	FIELD_END,
 };
 const struct codec_schema volume_step_schema = SCHEMA(volume_step);

@@ -171,6 +171,7 @@ struct volume_step {
 	char *suspect;	/* on the target: the first file that differs from what was sent, or NULL */
 	int64_t read_ms; /* measure: this field and the next are those of struct volume_copy */
 	bool reflink;
+	bool ended_early; /* send, receive: the pass has left its work to the next one */
 };
 /* A copy as the operator saw it before confirming its removal. */
 struct volume_shown {

@@ -128,6 +128,21 @@ static void move(void)
 	machine_end();
 }
 
+static void early_end(void)
+{
+	const char *early = "{'state':'done','ended_early':true}";
+
+	machine_begin();
+	whole_pass(1, false, early, early);
+	send_pass(1, false);
+	is_step("done", "ended_early", "the source reports a pass that has ended early");
+	receive();
+	is_step("done", "ended_early", "so does the target");
+	order(SUBJECT_COPY_CONFIRM, 6, "");
+	is_step("failed", "no final pass", "which does not confirm it");
+	machine_end();
+}
+
 static void failed_passes(void)
 {
 	machine_begin();
@@ -279,6 +294,7 @@ static void endings(void)
 int main(void)
 {
 	move();
+	early_end();
 	failed_passes();
 	refusals();
 	creation(false);

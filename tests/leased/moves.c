@@ -34,6 +34,8 @@
 	"< m1 drained {}\n< m2 drained {}\n" \
 	"> m1 agentd.stop\n>\n" \
 	"< m1 stop " STATE("shop.web.0.d1", "stopped") "\n"
+#define EARLY "{\"state\":\"done\",\"ended_early\":true}"
+#define EARLY_PASS GET_TICKET SEND(EARLY) GET_TICKET
 #define UNTIL_SEALED "enter copy\n" PASS STOP_OLD "> m1 agentd.volume.seal\n>\n< m1 volume.seal " DONE "\n"
 #define UNTIL_DIGEST UNTIL_SEALED GET_TICKET SEND(DONE) \
 	"> m1 agentd.volume.confirm\n> m2 agentd.volume.confirm\n>\n"
@@ -93,6 +95,17 @@ static const struct script_row rows[] = {
 	  "enter copy\n" SLOW_PASS(4) SLOW_PASS(2) "= copy\n" SLOW_PASS(2) "= seal" },
 	{ "there are at most five", MIGRATION,
 	  "enter copy\n" SLOW_PASS(9) SLOW_PASS(8) SLOW_PASS(7) SLOW_PASS(6) "= copy\n" SLOW_PASS(5) "= seal" },
+	{ "a pass that ends early is repeated before anything stops", MIGRATION,
+	  "enter copy\n" EARLY_PASS "= copy\nnotes repeating it\n" PASS "= seal" },
+	{ "also if only the target reports it", MIGRATION,
+	  "enter copy\n" GET_TICKET SEND(DONE) "> m2 agentd.volume.receive\n< m2 volume.receive " EARLY "\n"
+	  "= copy\n" PASS "= seal" },
+	{ "it is not one of the five, and its duration is not compared", MIGRATION,
+	  "enter copy\n" SLOW_PASS(9) EARLY_PASS SLOW_PASS(8) SLOW_PASS(7) SLOW_PASS(6) EARLY_PASS
+	  "= copy\n" SLOW_PASS(5) "= seal" },
+	{ "there are at most three repetitions", MIGRATION,
+	  "enter copy\n" EARLY_PASS EARLY_PASS EARLY_PASS "= copy\n" EARLY_PASS
+	  "notes the pause may be longer\n= seal" },
 	{ "a failed pass is repeated once, and both reasons are reported", MIGRATION,
 	  "enter copy\n" GET_TICKET SEND(FAILED("broken")) GET_TICKET "notes repeating the pass\n"
 	  GET_TICKET SEND(FAILED("broken"))

@@ -148,9 +148,21 @@ touch "$disk/racy/race"
 let_age
 run copy_pass "$disk/racy" "$disk/racy-copy"
 like "$out" '"failed".*a directory of the volume changed' 'rsync gives up: a final pass fails'
-ok 'rsync gives up: an early pass succeeds' early_pass "$disk/racy" "$disk/racy-copy"
+run early_pass "$disk/racy" "$disk/racy-copy"
+exits 0 'rsync gives up: an early pass succeeds'
+like "$out" '^1 .*"ended_early":true' 'rsync gives up: and reports its early end'
 ok 'rsync gives up: although the copy is incomplete' test ! -L "$disk/racy-copy/dir/link"
 rm "$disk/racy/race"
 ok 'rsync gives up: the next pass succeeds' copy_pass "$disk/racy" "$disk/racy-copy"
 ok 'rsync gives up: and loses nothing' same_trees "$disk/racy" "$disk/racy-copy"
+
+sed 's, </dev/null,,' "$disk/racing-rsync" >"$disk/receiving-rsync"
+chmod +x "$disk/receiving-rsync"
+RSYNC=$disk/receiving-rsync helper_start receiving
+sender=$work/sender.sock receiver=$work/receiving.sock
+echo data | tee "$disk/racy/race" >"$disk/racy-copy/race"
+run early_pass "$disk/racy" "$disk/racy-copy"
+like "$out" '^2 .*"done".*"ended_early":true' 'the receiver gives up: it reports an early end'
+run copy_pass "$disk/racy" "$disk/racy-copy"
+like "$out" '^2 .*"failed".*a directory of the volume changed' 'the receiver gives up: it fails a final pass'
 done_testing
