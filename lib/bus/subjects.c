@@ -181,31 +181,35 @@ bool subject_user_in(const char *users, const char *user)
 	return false;
 }
 
+/* Returns NULL unless `reply` has the prefix and no empty token. strv_split() skips such a token,
+ * which would shift the later ones. */
+static char **reply_tokens(const char *reply, const char *prefix)
+{
+	if (!reply || !str_starts(reply, prefix) || strstr(reply, "..") ||
+	    reply[strlen(reply) - 1] == '.')
+		return NULL;
+	return strv_split(reply, ".");
+}
+
 bool subject_is_inbox_of(const char *reply, const char *users)
 {
-	_cleanup_(strv_freep) char **words = NULL;
+	_cleanup_(strv_freep) char **words = reply_tokens(reply, "_INBOX.");
 
-	if (!reply || !str_starts(reply, "_INBOX."))
-		return false;
-	if (!users)
-		return true;
-	words = strv_split(reply, ".");
-	return strv_count(words) >= 5 && subject_user_in(users, words[1]);
+	return words && (!users || (strv_count(words) >= 5 && subject_user_in(users, words[1])));
 }
 
 bool subject_is_guest_reply(const char *reply)
 {
-	_cleanup_(strv_freep) char **words = reply ? strv_split(reply, ".") : NULL;
+	_cleanup_(strv_freep) char **words = reply_tokens(reply, SUBJECT_STORED);
 
-	return reply && strv_count(words) == 3 && str_starts(reply, SUBJECT_STORED);
+	return strv_count(words) == 3;
 }
 
 char *subject_inbox_machine(const char *reply)
 {
-	_cleanup_(strv_freep) char **words = reply ? strv_split(reply, ".") : NULL;
+	_cleanup_(strv_freep) char **words = reply_tokens(reply, "_INBOX.");
 
-	return words && strv_count(words) >= 5 && streq(words[0], "_INBOX") ? xstrdup(words[2])
-									    : NULL;
+	return words && strv_count(words) >= 5 ? xstrdup(words[2]) : NULL;
 }
 
 char *subject_status(const char *machine, const char *daemon)

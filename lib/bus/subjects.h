@@ -123,7 +123,7 @@ const char *subject_verb_in(const char *subject);
 bool subject_user_in(const char *users, const char *user);
 /* Whether `reply` is an inbox of one of `users`: `_INBOX.<user>.<machine>.<connection>.<random
  * bits>`. If `users` is NULL, any inbox matches, as on a bus without authentication. A NULL `reply`
- * never matches. */
+ * never matches, nor does one with an empty token. */
 bool subject_is_inbox_of(const char *reply, const char *users);
 /* Returns the machine named in an inbox, owned by the caller, or NULL if there is none, as on a bus
  * without authentication. */

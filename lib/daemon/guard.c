@@ -382,9 +382,7 @@ static void check_signed(struct guard *guard, struct bus_call *call,
 static void on_request(struct bus_call *call, const struct bus_message *message, void *userdata)
 {
 	const struct subject *row = &subjects[bus_call_subject(call)];
-	/* The bus accepts a reply subject by the second test, which skips empty tokens. */
-	bool operator_ = (message->reply && str_starts(message->reply, OPERATOR_INBOX)) ||
-			 subject_is_inbox_of(message->reply, USER_OPERATOR);
+	bool operator_ = message->reply && str_starts(message->reply, OPERATOR_INBOX);
 
 	if (operator_ || (row->scope != SCOPE_NOBODY && row->effect == REQUEST_ACTS))
 		check_signed(userdata, call, message);

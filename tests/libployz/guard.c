@@ -206,7 +206,7 @@ static void test_unsigned(void)
 	deliver(LIST, INBOX, "{}", NULL);
 	ok(!served, "refused: an operator who reads without a signature (signature)");
 	deliver(LIST, "_INBOX..operator.x.c.1", "{}", NULL);
-	ok(!served, "refused: the same with an empty token in the inbox (signature)");
+	ok(!served, "refused: the same with an empty token in the inbox (reply subject)");
 	deliver(LIST, "_INBOX.placerd.x.1", "{}", NULL);
 	is(served, "lease.list", "a daemon reads without one");
 	deliver("ployz.v1.m1.leased.stop", "_INBOX.leased.x.1",

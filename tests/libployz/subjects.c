@@ -114,6 +114,11 @@ static const struct {
 	{ "_INBOX.leased.m1.c.r", "", false },
 	{ "_INBOX.leased.c.r", "leased", false },
 	{ "_INBOX.leased", "leased", false },
+	{ "_INBOX..leased.m1.c.r", "leased", false },
+	{ "_INBOX.leased..m1.c.r", "leased", false },
+	{ "_INBOX.leased.m1.c.r.", "leased", false },
+	{ "_INBOX..c.r", NULL, false },
+	{ "_INBOX.", NULL, false },
 	{ "$JS.ACK.PLOYZ_INTENT.c.1.7.1.1764000000000000000.0", "leased", false },
 	{ "$JS.ACK.PLOYZ_INTENT.c.1.7.1.1764000000000000000.0", NULL, false },
 	{ "ployz.v1.m1.agentd.start", NULL, false },
@@ -130,6 +135,9 @@ static void test_replies(void)
 		   "'%s' is %s inbox of %s", replies[i].reply ? replies[i].reply : "(none)",
 		   replies[i].is_inbox ? "an" : "no",
 		   replies[i].users ? replies[i].users : "anybody");
+	ok(!subject_inbox_machine("_INBOX.leased..m1.c.r") &&
+		   !subject_is_guest_reply(SUBJECT_STORED "a..b"),
+	   "a reply subject with an empty token names neither a machine nor a guest");
 	_cleanup_free_ char *machine = subject_inbox_machine("_INBOX.leased.m1.c.r");
 	is(machine, "m1", "an inbox has the machine of its user");
 	ok(!subject_inbox_machine("_INBOX.c.r") && !subject_inbox_machine(NULL),
