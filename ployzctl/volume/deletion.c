@@ -29,7 +29,7 @@ static bool selects(const struct deletion *deletion, const struct inventory *inv
 	const struct capture *capture = item->copy ? item->copy->capture : NULL;
 
 	if (deletion->prune)
-		return inventory_may_prune(inventory, item) &&
+		return item->copy && inventory_may_prune(inventory, item) &&
 		       (!deletion->before_usec || is_older(item->copy, deletion->before_usec));
 	return (!deletion->snapshot || (capture && streq(capture->name, deletion->snapshot))) &&
 	       (!deletion->machine || streq(item->machine, deletion->machine)) &&
