@@ -1,15 +1,21 @@
 #!/bin/sh
-# The command line of `schema --json-schema`, and whether the installed copies of its output are current. UPDATE=1
-# rewrites the copies. tests/agents/schemas.t checks what the schemas accept.
+# The command line of `schema --json-schema`, and whether the installed copies of its output and the objects in
+# ployz-wire(7) are current. UPDATE=1 rewrites them. tests/agents/schemas.t checks what the schemas accept.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
+is_current() { # is_current FILE: compares it with $work/generated.
+	[ -z "${UPDATE-}" ] || cp "$work/generated" "$1"
+	ok "$1 is current" cmp "$work/generated" "$1" || diag "run UPDATE=1 $0"
+}
+
 for name in manifest x-ployz verbs; do
-	copy=ployzctl/schema/$name.json
-	ployzctl schema --json-schema "$name" >"$work/$name.json" || bail "cannot print the schema $name"
-	[ -z "${UPDATE-}" ] || cp "$work/$name.json" "$copy"
-	ok "$copy is current" cmp "$work/$name.json" "$copy" || diag "run UPDATE=1 $0"
+	ployzctl schema --json-schema "$name" >"$work/generated" || bail "cannot print the schema $name"
+	is_current "ployzctl/schema/$name.json"
 done
+ployzctl --json schema --all >"$work/objects" &&
+	tests/ployzctl/wire-objects.pl man/ployz-wire.7 <"$work/objects" >"$work/generated" || bail 'cannot print the objects'
+is_current man/ployz-wire.7
 
 run ployzctl schema --json-schema
 is "$(echo "$out" | grep -x 'manifest\|ns show\|exec' | xargs)" 'manifest ns show' 'the list has the verbs that print JSON'
