@@ -82,6 +82,9 @@ static const struct codec_field replica_view_fields[] = {
 	FIELD(struct replica_view, current, CODEC_BOOL),
 	FIELD(struct replica_view, lag, CODEC_INT,
 	      .note = "number of operations by which the replica lags behind the leader"),
+	FIELD(struct replica_view, silent_usec, CODEC_INT, .flags = CODEC_OMIT, .min = -1,
+	      .max = INT64_MAX, .initial = -1,
+	      .note = "time since the replica last answered the leader; -1: unknown"),
 	FIELD_END,
 };
 static const struct codec_schema replica_view_schema = SCHEMA(replica_view);

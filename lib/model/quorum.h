@@ -52,7 +52,9 @@ char *quorum_text(const struct quorum *quorum);
 struct replica_view {
 	char *machine; /* the machine; for a server without a seat, the server name */
 	bool current;
-	int64_t lag; /* number of operations behind the leader */
+	int64_t lag;	     /* number of operations behind the leader */
+	int64_t silent_usec; /* time since it last answered the leader; -1: an older meshd reports
+			      */
 };
 struct stream_view {
 	char *stream;

@@ -68,6 +68,7 @@ void replicas_read(const json_t *cluster, const struct quorum *quorum, struct st
 	for (size_t i = 0; i < json_array_size(followers); i++) {
 		const json_t *follower = json_array_get(followers, i);
 		json_int_t lag = json_integer_value(json_object_get(follower, "lag"));
+		json_int_t silent_nsec = json_integer_value(json_object_get(follower, "active"));
 
 		*array_add(view->replicas, view->n_replicas) = (struct replica_view){
 			.machine = machine_of(quorum, text_of(follower, "name"),
@@ -75,6 +76,7 @@ void replicas_read(const json_t *cluster, const struct quorum *quorum, struct st
 			.current = json_is_true(json_object_get(follower, "current")) &&
 				   !json_is_true(json_object_get(follower, "offline")),
 			.lag = MAX2(lag, 0),
+			.silent_usec = MAX2(silent_nsec, 0) / 1000,
 		};
 	}
 }

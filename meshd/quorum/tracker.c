@@ -461,10 +461,6 @@ void tracker_polled(struct tracker *tracker)
 static void find_problem(const struct tracker *tracker, struct failure *failure)
 {
 	const struct quorum *current = tracker->note->current;
-	_cleanup_(next_step_clear) struct next_step log = next_log("store");
-	_cleanup_free_ char *replace =
-		xasprintf("move the store with `ployzctl quorum replace %s`, or %s",
-			  tracker->meshd->machine, log.text);
 
 	if (failure_is_set(&tracker->error)) {
 		failure_copy(failure, &tracker->error);
@@ -485,8 +481,11 @@ static void find_problem(const struct tracker *tracker, struct failure *failure)
 			    "upgrade the local nats-server to the same version",
 			    "cannot rebuild the local mirrors: the store runs a newer nats-server");
 	} else if (tracker->behind_confirmed) {
-		failure_set(failure, FAILURE_FAILED, replace,
+		_cleanup_(next_step_clear) struct next_step restart = next_restart("store");
+
+		failure_set(failure, FAILURE_FAILED, restart.text,
 			    "the replica of %s on this machine is not current", tracker->behind);
+		failure->local = restart.local;
 	}
 }
 

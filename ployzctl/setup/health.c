@@ -17,7 +17,8 @@ static const json_t *own_problem(const json_t *status)
 	return NULL;
 }
 
-int health_of_daemons(struct ployzctl *ctl, const char *machine, struct failure *failure)
+int health_of_daemons(struct ployzctl *ctl, const struct health_target *target,
+		      struct failure *failure)
 {
 	static const char *const daemons[] = { DAEMON_NAMES };
 
@@ -27,7 +28,7 @@ int health_of_daemons(struct ployzctl *ctl, const char *machine, struct failure 
 		const json_t *problem;
 		const char *what;
 
-		await_status(ctl, machine, daemons[i], REQUEST_USEC, &status);
+		await_status(ctl, target->machine, daemons[i], REQUEST_USEC, &status);
 		problem = own_problem(status);
 		what = json_string_value(json_object_get(problem, "what"));
 		if (!status)
@@ -44,12 +45,13 @@ int health_of_daemons(struct ployzctl *ctl, const char *machine, struct failure 
 int health_await(struct ployzctl *ctl, health_fn fn, const char *machine, uint64_t usec,
 		 struct failure *failure)
 {
-	uint64_t deadline = boot_now_usec() + usec;
+	const struct health_target target = { machine, boot_now_usec() };
+	uint64_t deadline = target.since_usec + usec;
 	int r;
 
 	do {
 		failure_clear(failure);
-		r = fn(ctl, machine, failure);
+		r = fn(ctl, &target, failure);
 	} while (r < 0 && boot_now_usec() < deadline && await_pause(ctl, HEALTH_POLL_USEC) == 0 &&
 		 !ctl->signalled);
 	return r;

@@ -52,10 +52,16 @@ void process_free(struct process *process);
 DEFINE_CLEANUP(struct process, process_free);
 
 /* --- health.c */
+struct health_target {
+	const char *machine;
+	uint64_t since_usec; /* when the wait began (boot-time clock); 0 for a single check */
+};
 /* A health check. Returns 0, or a negative errno and sets `failure`. */
-typedef int (*health_fn)(struct ployzctl *ctl, const char *machine, struct failure *failure);
+typedef int (*health_fn)(struct ployzctl *ctl, const struct health_target *target,
+			 struct failure *failure);
 /* Checks that every daemon of the machine answers and reports no problem of its own. */
-int health_of_daemons(struct ployzctl *ctl, const char *machine, struct failure *failure);
+int health_of_daemons(struct ployzctl *ctl, const struct health_target *target,
+		      struct failure *failure);
 /* Polls `fn` until it succeeds, `usec` have passed or a signal arrives; returns its last result. */
 int health_await(struct ployzctl *ctl, health_fn fn, const char *machine, uint64_t usec,
 		 struct failure *failure);

@@ -5,6 +5,8 @@
 
 #define LAG_ATTEMPTS 5
 #define LAG_PAUSE_USEC 500000ull
+/* A leader reports a replica as current for this long after its last answer. */
+#define CURRENT_FOR_USEC 10000000
 
 static const struct config_row rows[] = {
 	{ "package", CONFIG_STRV, offsetof(struct remote_options, packages), NULL, "FILE",
@@ -19,23 +21,48 @@ const struct verb_options options_upgrade_run = { rows, sizeof(struct remote_opt
 
 /* --- conditions for health_await */
 
-static int quorum_is_whole(struct ployzctl *ctl, _unused_ const char *machine,
-			   struct failure *failure)
+/* Describes a replica that has not answered its leader within `usec`, or returns NULL. The caller
+ * frees the result. */
+static char *find_silent(const struct quorum_plan *plan, int64_t usec, int64_t assumed_usec)
 {
+	for (size_t i = 0; i < plan->n_streams; i++)
+		for (size_t k = 0; k < plan->streams[i].n_replicas; k++) {
+			const struct replica_view *replica = &plan->streams[i].replicas[k];
+			int64_t silent_usec =
+				replica->silent_usec < 0 ? assumed_usec : replica->silent_usec;
+
+			if (silent_usec > usec && quorum_seat(plan->current, replica->machine))
+				return xasprintf("the replica of %s on machine %s does not answer",
+						 plan->streams[i].stream, replica->machine);
+		}
+	return NULL;
+}
+
+/* A restarted store may never answer, and yet be `current` from an answer before its restart.
+ * Around the upgrade of a store, each replica must therefore have answered during this wait.
+ * `assumed_usec` is the age of an answer that an older meshd reports without its age. */
+static int quorum_is_whole(struct ployzctl *ctl, const struct health_target *target,
+			   int64_t assumed_usec, struct failure *failure)
+{
+	const int64_t waited_usec = (int64_t)(boot_now_usec() - target->since_usec);
 	_cleanup_(quorum_plan_freep) struct quorum_plan *plan = NULL;
 	int r = remote_quorum(ctl, &plan, failure);
 	_cleanup_free_ char *problem = r < 0 ? NULL : quorum_problem(plan);
 
+	if (r >= 0 && !problem && plan->current->n_seats > 1 &&
+	    quorum_seat(plan->current, target->machine))
+		problem = find_silent(plan, waited_usec, assumed_usec);
 	if (!problem)
 		return r;
 	return failure_set(failure, FAILURE_NO_QUORUM, "run `ployzctl quorum show`",
 			   "cannot continue the upgrade: %s", problem);
 }
 
-static int may_restart(struct ployzctl *ctl, const char *machine, struct failure *failure)
+static int may_restart(struct ployzctl *ctl, const struct health_target *target,
+		       struct failure *failure)
 {
 	_cleanup_(lease_list_freep) struct lease_list *list = NULL;
-	int r = quorum_is_whole(ctl, machine, failure);
+	int r = quorum_is_whole(ctl, target, 0, failure);
 
 	if (r >= 0)
 		r = await_answer(ctl, SUBJECT_LEASE_LIST, NULL, REQUEST_USEC, &list, failure);
@@ -46,15 +73,16 @@ static int may_restart(struct ployzctl *ctl, const char *machine, struct failure
 	return r;
 }
 
-static int check_health(struct ployzctl *ctl, const char *machine, struct failure *failure)
+static int check_health(struct ployzctl *ctl, const struct health_target *target,
+			struct failure *failure)
 {
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 
-	if (health_of_daemons(ctl, machine, &why) < 0)
+	if (health_of_daemons(ctl, target, &why) < 0)
 		return failure_set(failure, FAILURE_FAILED, why.hint,
-				   "cannot continue the upgrade: on machine %s, %s", machine,
-				   why.message);
-	return quorum_is_whole(ctl, machine, failure);
+				   "cannot continue the upgrade: on machine %s, %s",
+				   target->machine, why.message);
+	return quorum_is_whole(ctl, target, CURRENT_FOR_USEC, failure);
 }
 
 /* --- the stages of one machine; each sets host->failure if it fails */
@@ -246,9 +274,10 @@ static bool check_hosts(struct remote *remote)
 	remote_wait(remote);
 	for (size_t i = 0; i < remote->n_hosts && !remote->ctl->signalled; i++) {
 		struct host *host = &remote->hosts[i];
+		const struct health_target target = { .machine = host->machine };
 
 		if (!failure_is_set(&host->failure) && !host->facts.changes &&
-		    check_health(remote->ctl, host->machine, &host->failure) >= 0)
+		    check_health(remote->ctl, &target, &host->failure) >= 0)
 			host->result = "up to date";
 		good &= !failure_is_set(&host->failure);
 	}

@@ -57,6 +57,18 @@ static void test_replicas(void)
 	}
 }
 
+static void test_silence(void)
+{
+	_cleanup_(quorum_freep) struct quorum *quorum = quorum_of("abc", 2, 4);
+	_cleanup_(stream_view_freep) struct stream_view *view = codec_new(&stream_view_schema);
+	_cleanup_json_ json_t *info =
+		parse(LED("{'name':'store-b_s','current':true,'active':9500000000}"));
+
+	replicas_stream("S", info, quorum, view);
+	is_int(view->replicas[0].silent_usec, 0, "the leader is never silent");
+	is_int(view->replicas[1].silent_usec, 9500000, "a follower has the age of its last answer");
+}
+
 #define KNOWN(id) "'" id "':{'known':true}"
 #define SEATS KNOWN("9YGcpRXe") "," KNOWN("5pc4YbXb")
 #define GROUP(name, fields, peers) "{'data':{'A':{'" name "':{" fields ",'peers':{" peers "}}}}}"
@@ -138,6 +150,7 @@ static void test_server_state(void)
 int main(void)
 {
 	test_replicas();
+	test_silence();
 	test_members();
 	test_sequence();
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
