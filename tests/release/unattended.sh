@@ -15,7 +15,8 @@ runs_once() {
 	journal_has timed "$timed_records" "$1, each has added one record"
 }
 
-unattended_check() { # unattended_check WHEN
+# unattended_check WHEN NAMESPACE: a sweep and a backup change the namespace's head, so it is one of copies.sh.
+unattended_check() {
 	runs_once "$1" m1
 	runs_once "$1" m3
 	ok "$1, the first run of the schedule is recorded" ctl m1 schedule show marker --run 1
@@ -29,11 +30,12 @@ unattended_check() { # unattended_check WHEN
 		ok "$1, $member lets the read-only key read" ctl m1 --context /root/auditor.conf --machine $member lease show timed
 		run ctl m1 --context /root/auditor.conf --machine $member deploy sweep timed
 		exits 6 "$1, $member lets it change nothing"
-		ok "$1, $member accepts the key with a pattern" ctl m1 --context /root/timers.conf --machine $member deploy sweep timed
-		run ctl m1 --context /root/timers.conf --machine $member deploy sweep vault
+		ok "$1, $member accepts the key with a pattern" ctl m1 --context /root/movers.conf --machine $member deploy sweep "$2"
+		run ctl m1 --context /root/movers.conf --machine $member deploy sweep vault
 		exits 6 "$1, $member refuses it outside the pattern"
 	done
 
-	ok "$1, a backup is added to the release's repository" ctl m1 offsite backup timed
-	ok "$1, the repository is intact" ctl m1 offsite verify --from /root/shop.recovery
+	ok "$1, a backup is added to the release's repository" ctl m1 offsite backup "$2"
+	ok "$1, that backup is intact" ctl m1 offsite verify "$2"
+	ok "$1, so is the release's" ctl m1 offsite verify timed --from /root/shop.recovery
 }

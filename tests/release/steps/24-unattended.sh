@@ -19,7 +19,7 @@ must 'm1 gets an image with a shell' on m1 docker import /root/timed.tar plt/tim
 	cat <<-END
 	  report:
 	    image: plt/timed:1
-	    command: [/bin/sh, -c, echo job >>/data/log]
+	    command: [/bin/sh, -c, 'echo " job" >>/data/log']
 	    mounts: [{volume: data, target: /data}]
 	    schedule: {cron: '$LEAP_DAY', zone: UTC, timeout: 48h}
 	volumes:
@@ -30,13 +30,13 @@ must 'the release deploys a job' ctl m1 deploy -f /root/timed.yaml
 must 'its volume gets a record' journal_add timed first
 timed_records=first
 must 'the release adds a schedule' \
-	ctl m1 schedule add marker --cron "$LEAP_DAY" -- exec timed/db -- /bin/sh -c 'echo scheduled >>/data/log'
+	ctl m1 schedule add marker --cron "$LEAP_DAY" -- exec timed/db -- /bin/sh -c 'echo " scheduled" >>/data/log'
 runs_once 'in the release' m1
 
 must 'the release adds an alert' ctl m1 alert add hook --webhook http://m6:8080/append/alert/root/alerts
 must 'the release sends it' ctl m1 alert test hook
 must 'the release adds a read-only operator' ctl m1 operator add auditor --read-only --file /root/auditor.conf
-must 'the release adds an operator with a pattern' ctl m1 operator add timers --namespaces 'ti*' --file /root/timers.conf
+must 'the release adds an operator with a pattern' ctl m1 operator add movers --namespaces 'moved-*' --file /root/movers.conf
 
 must 'the release creates a repository' ctl m1 offsite set sftp:root@m6:/srv/repository --ssh-key /root/.ssh/id_ed25519 \
 	--recovery-file /root/shop.recovery --cron "$LEAP_DAY" --keep last=9

@@ -23,7 +23,7 @@ is "$(journal_get composed /env/TOKEN)" from-dotenv 'it has the value of its var
 is "$(certificate_of m1)" "$release_serial" "the gateway presents the release's certificate"
 like "$(ctl m1 --json ns policy shop)" '"instances":20' 'the policy is there'
 
-latest_records=$timed_records timed_records='first scheduled job'
+timed_records='first scheduled job'
 runs_once 'after the restore' m1
-ok "this tree's backup in the same repository is restored" ctl m1 offsite restore timed --from /root/shop.recovery --yes
-journal_has timed "$latest_records" 'the volume has the later records'
+ok 'the backup from half-way is restored' ctl m1 offsite restore moved-half --from /root/shop.recovery --yes
+journal_has moved-half 'first second third' 'it has its data'
