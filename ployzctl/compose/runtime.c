@@ -301,7 +301,7 @@ static void take_security(struct compose *c, const struct node *option)
 		compose_note(c, option, "no-new-privileges is the default");
 	else if (str_starts(text, "no-new-privileges"))
 		compose_warn(c, option, "'%s' has no effect; " NEXT_PRIVILEGES, text);
-	else if (boolean_parse(value) == 0 || streq(value, "unconfined") || streq(value, "disable"))
+	else if (streq(value, "false") || streq(value, "unconfined") || streq(value, "disable"))
 		compose_warn(c, option, "'%s' has no effect: this protection stays on", text);
 	else
 		compose_error(
