@@ -360,7 +360,8 @@ lab-deb:
 # The short form runs a selection of the cases, on this machine's release.
 check-lab-short: export LAB_SHORT := yes
 check-lab check-lab-short: prepare-lab-short
-	@. tests/lab/lab.sh; lab_obstacle >/dev/null || { $(call for_releases,debian/build-package previous $$release); }
+	@. tests/lab/lab.sh; lab_obstacle >/dev/null || { $(call for_releases,debian/build-package previous $$release); \
+		examples/feeds/image --tar >/dev/null; }
 	@BUILD=$(BUILD) tests/lab/run $(RELEASES)
 
 check-units: prepare-units

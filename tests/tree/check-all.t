@@ -9,7 +9,7 @@ is "$(grep -o '^[a-z][^ ]*' tests/long-tests | while read -r name; do
 done)" '' 'each row of the real table is a target that gets its needs'
 
 unset BUILD MINUTES NAMES
-export XDG_CACHE_HOME="$work/cache" GIT_CONFIG_GLOBAL=/dev/null work
+export XDG_CACHE_HOME="$work/cache" GIT_CONFIG_GLOBAL="$work/gitconfig" work
 git init -q "$work/tree" 2>"$work/git.log" && cd "$work/tree" || bail "cannot make a repository: $(cat "$work/git.log")"
 mkdir tests
 echo build >.gitignore
@@ -21,8 +21,13 @@ check-%: prepare-%
 	@echo $*$(CASES) >>$(work)/ran && { [ ! -e $(work)/$*.sh ] || exec sh $(work)/$*.sh; }
 END
 
+git config --global user.name test && git config --global user.email test@example.test
+: >source
+git add .
+
 commit() {
-	git add . && git -c user.name=test -c user.email=test@example.test commit -q --allow-empty -m next
+	echo line >>source
+	git commit -q --all -m next
 }
 
 # runs 'CODE TEST…' NAME [VARIABLE=VALUE…]: checks the exit code, and which tests have run in which order.
@@ -61,24 +66,35 @@ commit
 echo 'echo $$ >$work/pid; exec sleep 100' >"$work/c.sh"
 start "$work/log" "$check_all"
 within 30 test -s "$work/pid"
+runs 2 'a second run beside the first is refused'
 kill -TERM "$started"
 wait "$started"
 is $? 130 'a run is interrupted'
 ok 'its test has ended' within 30 gone "$(cat "$work/pid")"
 rm "$work/c.sh"
-printf 'c passed %s sec' "$(git rev-parse HEAD)" >>"$work/cache/ployz/long-tests"
+printf 'c passed commit=%s tr' "$(git rev-parse HEAD)" >>"$work/cache/ployz/long-tests"
 runs '0 c a' 'the next run continues there, also after a line that was cut off'
 runs 0 'and is recorded'
 
+git commit -q --amend -m reworded
+: >run.log
+runs 0 'another message and a log at the top repeat nothing'
+
 commit
-: >added
-runs '0 a' 'a test runs with uncommitted changes' NAMES=a
-runs 0 'but only once' NAMES=a
-rm added
-echo ': >added' >"$work/a.sh"
-runs '1 a' 'that is no pass of the commit' NAMES=a
-rm added "$work/a.sh"
-runs '0 a' 'nor is a run during which the tree was edited' NAMES=a
+echo 'exit 1' >"$work/a.sh"
+runs '1 a' 'a test fails' NAMES=a
+rm "$work/a.sh"
+: >tests/added
+runs '0 a' 'and passes with uncommitted changes' NAMES=a
+runs 0 'which is remembered' NAMES=a
+rm tests/added
+commit
+runs 1 'without these changes, the failure stays' MINUTES=0
+echo 'echo edit >>source && git checkout -q source' >"$work/a.sh"
+runs '1 a' 'an edit during a test ends the run, also if it is undone'
+like "$out" 'source has changed' 'the file is named'
+echo 'echo Result: NOTESTS' >"$work/a.sh"
+runs '1 a' 'neither that run nor one that skips everything is a pass' NAMES=a
 
 : >"$work/b.unprepared"
 runs 1 'a test fails if its needs cannot be prepared' NAMES=b
