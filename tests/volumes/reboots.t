@@ -54,7 +54,10 @@ all_run() {
 }
 
 come_back() { # come_back WHEN
-	happens 180 all_run
+	if ! happens 180 all_run; then
+		diag "$(tail -n 20 "$lab/m2/log/agentd.log")"
+		diag "the engine's /info: $(curl -sS --max-time 20 --unix-socket "$lab/m2/run/docker.sock" http://engine/info 2>&1 | cut -c -200)"
+	fi
 	for ns in $namespaces; do
 		! grep -qx "$ns" "$work/down" || wrong "$(grep "^$ns " "$work/ps")"
 		case_result "$ns: both services run $1"
