@@ -13,7 +13,7 @@ export XDG_CACHE_HOME="$work/cache" GIT_CONFIG_GLOBAL="$work/gitconfig" work
 git init -q "$work/tree" 2>"$work/git.log" && cd "$work/tree" || bail "cannot make a repository: $(cat "$work/git.log")"
 mkdir tests
 echo build >.gitignore
-printf '%s yes need\n' 'a 5' 'b 5' 'c 5' 'long 900' >tests/long-tests
+printf '%s yes need\n' 'a 5' 'b 5' 'c 5' 'long ?' >tests/long-tests
 cat >Makefile <<'END'
 prepare-%:
 	@echo $*:$(PREPARED) >>$(work)/prepared && [ ! -e $(work)/$*.unprepared ]
@@ -45,9 +45,9 @@ summary() {
 
 commit
 first=$(git rev-parse --short=8 HEAD)
-echo 'echo the cause; exit 1' >"$work/b.sh"
+echo 'echo not ok - the cause; seq 30; exit 1' >"$work/b.sh"
 runs '1 a b c' 'a failure ends nothing, and a test that does not fit is left' MINUTES=5 CASES=some
-like "$out" '^ +the cause' 'the output of the failed test is shown'
+like "$out" '^ +not ok - the cause' 'the failed check is shown'
 is "$(xargs <"$work/prepared")" 'a: b:need c:need' 'a need is prepared once'
 commit
 echo 'echo left out: one check' >"$work/a.sh"
