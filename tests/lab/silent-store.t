@@ -53,7 +53,7 @@ on m2 sh -c "touch $STATE/silent && systemctl restart ployz-store"
 ok 'doctor reports a silent store' within 60 has_problem
 step=$(cut -d '`' -f 2 "$work/problem")
 is "$step" 'systemctl restart ployz-store' 'its step needs no further machine'
-like "$(on m1 ployzctl doctor | grep -B 1 -F "$step" | tr -d '\n')" 'machine m2: .* on that machine, run' 'and says where to run it'
+like "$(on m1 ployzctl doctor | grep -B 2 -F "$step" | tr -d '\n')" 'machine m2: .* on that machine, run' 'and says where to run it'
 # shellcheck disable=SC2086 # the words of the command
 ok 'the step is taken' on m2 $step
 ok 'a change is stored' within 60 on m1 ployzctl machine label m2 restarted=yes
