@@ -122,6 +122,7 @@ static bool try_answer(struct waiter *waiter, void *userdata)
 	const struct applied_request *request = bus_call_request(waiter->call);
 	const struct zone *zone = served_zone(dnsd);
 	int64_t generation = served_watermark(dnsd)->generation;
+	const char *held = projection_contradiction(dnsd->projection);
 	uint64_t since = served_stale_since(dnsd);
 	_cleanup_free_ char *text = NULL;
 
@@ -136,10 +137,11 @@ static bool try_answer(struct waiter *waiter, void *userdata)
 	    zone_waits(zone, request->ns))
 		return false;
 	text = since ? time_format(since) : NULL;
-	bus_call_ok(waiter->call,
-		    &(struct applied){ .applied = *durable(dnsd),
-				       .stale_since = text,
-				       .held = (char *)zone_held(zone, request->ns) });
+	bus_call_ok(
+		waiter->call,
+		&(struct applied){ .applied = *durable(dnsd),
+				   .stale_since = text,
+				   .held = (char *)(held ? held : zone_held(zone, request->ns)) });
 	return true;
 }
 

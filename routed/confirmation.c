@@ -62,19 +62,20 @@ static bool answer_applied(struct routed *routed, struct bus_call *call)
 	const struct table *table = routed->loaded ? routed->table : NULL;
 	enum confirmation_answer answer =
 		confirmation_decide(table, applied_watermark(routed), request);
+	const char *held = projection_contradiction(routed->projection);
 	uint64_t stale = projection_stale_since(routed->projection);
 	_cleanup_free_ char *since = stale ? time_format(stale) : NULL;
 	_cleanup_(strv_freep) char **list = NULL;
 
 	if (answer == CONFIRMATION_WAIT)
 		return false;
+	if (!held && answer == CONFIRMATION_HELD)
+		held = table_held_of(table, request->ns);
 	list = unserved(routed, request->ns);
 	bus_call_ok(call, &(struct applied){
 				  .applied = routed->applied.watermark,
 				  .stale_since = since,
-				  .held = answer == CONFIRMATION_HELD
-						  ? (char *)table_held_of(table, request->ns)
-						  : NULL,
+				  .held = (char *)held,
 				  .unserved = list,
 			  });
 	return true;

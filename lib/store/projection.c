@@ -707,6 +707,14 @@ const char *projection_stale_reason(const struct projection *p)
 	return p->reason;
 }
 
+const char *projection_contradiction(const struct projection *p)
+{
+	for (struct part *part = NULL; (part = next_part(p, part));)
+		if (part->store && stream_follow_is_contradicted(part->store))
+			return p->reason;
+	return NULL;
+}
+
 const char *projection_stale_step(const struct projection *p)
 {
 	return p->step;

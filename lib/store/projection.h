@@ -60,6 +60,9 @@ bool projection_is_live(const struct projection *projection);
 uint64_t projection_stale_since(const struct projection *projection);
 /* Returns why the view is stale (borrowed), or NULL. */
 const char *projection_stale_reason(const struct projection *projection);
+/* Returns that reason if the store has lost entries of the view, otherwise NULL. The sequences of
+ * such a view belong to another history, so it must not confirm a watermark. */
+const char *projection_contradiction(const struct projection *projection);
 /* Returns the next step with which that reason ends, or NULL. */
 const char *projection_stale_step(const struct projection *projection);
 /* Returns a new reference to {"subjects":N,"applied":{…}}, for the daemon's status. A stale view

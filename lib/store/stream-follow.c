@@ -58,6 +58,7 @@ struct stream_follow {
 	uint64_t consumer_sequence; /* consumer sequence of the last delivery */
 	bool attached;		    /* the server has confirmed the consumer's creation */
 	bool live;
+	bool contradicted;	 /* the stream was rejected, and has not been accepted since */
 	bool checking;		 /* a request to the leader is pending while live */
 	uint64_t requested_usec; /* when the reader last requested a check */
 	uint64_t asked_usec;	 /* when the leader was last asked for its state */
@@ -463,6 +464,7 @@ static void begin(struct stream_follow *f)
 {
 	if (f->from == STREAM_FROM_NEW && !f->start)
 		f->start = f->now.sequence + 1;
+	f->contradicted = false;
 	take_head(f);
 	ask_targets(f);
 	create(f);
@@ -493,6 +495,7 @@ static void on_evidence(const struct failure *failure, const struct stream_entry
 		lost(f, failure);
 	} else if (entry && entry->time_usec != f->seen.time_usec) {
 		stream_seen_reverted(&f->seen, f->stream, &reverted);
+		f->contradicted = true;
 		lost(f, &reverted);
 	} else if (!entry && f->last && f->from == STREAM_FROM_LAST_PER_SUBJECT) {
 		log_debug(
@@ -524,6 +527,7 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 		 * accepted the store. */
 		if (!f->seen.generation)
 			f->seen.generation = f->now.generation;
+		f->contradicted = true;
 		lost(f, &foreign);
 		return;
 	case STREAM_NEWER:
@@ -633,6 +637,11 @@ uint64_t stream_follow_checked(const struct stream_follow *f)
 bool stream_follow_is_live(const struct stream_follow *f)
 {
 	return f->live;
+}
+
+bool stream_follow_is_contradicted(const struct stream_follow *f)
+{
+	return f->contradicted;
 }
 
 const struct stream_seen *stream_follow_seen(const struct stream_follow *f)

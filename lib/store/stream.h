@@ -168,6 +168,8 @@ void stream_follow_check(struct stream_follow *follow);
 uint64_t stream_follow_checked(const struct stream_follow *follow);
 /* Whether the follower is attached and has missed no entry. */
 bool stream_follow_is_live(const struct stream_follow *follow);
+/* Whether the stream was rejected when the store last answered. */
+bool stream_follow_is_contradicted(const struct stream_follow *follow);
 /* Returns the last seen state of the stream; borrowed. */
 const struct stream_seen *stream_follow_seen(const struct stream_follow *follow);
 

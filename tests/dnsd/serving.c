@@ -35,6 +35,7 @@ struct projection {
 	const struct projection_ops *ops;
 	void *userdata;
 	uint64_t stale_since;
+	const char *contradiction;
 	void *block; /* valid until it is freed */
 };
 static struct projection store;
@@ -81,6 +82,11 @@ void projection_expect(_unused_ struct projection *projection, const struct wate
 char *projection_seen(_unused_ const struct projection *projection)
 {
 	return xstrdup("{\"a\":1}");
+}
+
+const char *projection_contradiction(const struct projection *projection)
+{
+	return projection->contradiction;
 }
 
 uint64_t projection_stale_since(const struct projection *projection)
@@ -387,6 +393,8 @@ static void command(const char *text, struct strbuf *said)
 	} else if (streq(verb, "fresh") || streq(verb, "stale")) {
 		store.stale_since = streq(verb, "stale") ? time_now_usec() : 0;
 		store.ops->stale(store.stale_since != 0, store.userdata);
+	} else if (streq(verb, "rewind") || streq(verb, "accept")) {
+		store.contradiction = streq(verb, "rewind") ? "entries are missing" : NULL;
 	} else if (streq(verb, "saved")) {
 		while (save_is_running(dnsd->save))
 			sd_event_run(dnsd->loop, UINT64_MAX);
@@ -578,6 +586,9 @@ static const struct {
 	  SHOP "bad facts.m1.shop; settle 1 2 2; confirm a shop 1 2 2; saved; confirm b blog 1 2 2",
 	  LOADED "a 1/2/2 held: entry 4 on ployz.v1.facts.m1.shop: not valid JSON at line 1, "
 		 "column 1: string or '}' expected near end of file; b 1/2/2" },
+	{ "a view that the store contradicts confirms nothing",
+	  SHOP "rewind; confirm a shop 1 1 1; saved; accept; confirm b shop 1 2 1",
+	  LOADED "a 1/2/1 held: entries are missing; b 1/2/1" },
 	{ "a view that cannot be stored is not confirmed, until it can",
 	  SHOP "away; confirm a shop 1 2 1; confirm b shop 1 3 1; saved; log; back; "
 	       "confirm c shop 1 2 1; saved; head shop 2 1; settle 1 3 1; saved; file",

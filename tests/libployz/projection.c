@@ -11,7 +11,7 @@ static void test_start(void)
 	   "before anything is read the view is stale, and nothing is applied");
 	store_run();
 	ok(projection_is_live(projection) && !projection_stale_since(projection) &&
-		   !projection_stale_reason(projection),
+		   !projection_stale_reason(projection) && !projection_contradiction(projection),
 	   "then it is live");
 	end();
 }
@@ -306,6 +306,8 @@ static void test_generations(void)
 	ok(strstr(fake_log_line, "differs from the one") &&
 		   strstr(fake_log_line, "ployzctl store accept"),
 	   "the log too");
+	is(projection_contradiction(projection), projection_stale_reason(projection),
+	   "the view is contradicted");
 	put(facts, G, "z");
 	store_pass(S(10));
 	ok(strstr(seen.text ? seen.text : "", "a=") == NULL, "what other streams have goes on");

@@ -42,6 +42,7 @@ struct projection {
 	const struct projection_ops *ops;
 	void *userdata;
 	uint64_t stale_since;
+	const char *contradiction;
 	void *block; /* valid until it is freed */
 };
 static struct projection store;
@@ -86,6 +87,11 @@ char *projection_seen(_unused_ const struct projection *projection)
 uint64_t projection_stale_since(const struct projection *projection)
 {
 	return projection->stale_since;
+}
+
+const char *projection_contradiction(const struct projection *projection)
+{
+	return projection->contradiction;
 }
 
 const char *projection_stale_step(_unused_ const struct projection *projection)
@@ -446,6 +452,8 @@ static void command(const char *text, struct strbuf *said)
 		observe("m1", *verb == 'r');
 	} else if (streq(verb, "stale") || streq(verb, "fresh")) {
 		store.stale_since = *verb == 's' ? time_now_usec() : 0;
+	} else if (streq(verb, "rewind") || streq(verb, "accept")) {
+		store.contradiction = streq(verb, "rewind") ? "entries are missing" : NULL;
 	} else if (streq(verb, "wait")) {
 		pass(strtoull(words[1], NULL, 10) * MS);
 	} else if (streq(verb, "restart")) {
@@ -541,6 +549,9 @@ static const struct {
 	       "intent.namespace.shop; busy 0; wait 2000; asked; settle; asked; log",
 	  "del map run/haproxy-routes.map h.test/, set server p1/shop1 state drain, set server "
 	  "p1/shop1 state maint; " },
+	{ "a view that the store contradicts confirms nothing",
+	  SHOP_QUIET "rewind; confirm a shop; accept; confirm b shop",
+	  "a 1/3/3 held: entries are missing; b 1/3/3" },
 	{ "an entry that cannot be decoded",
 	  SHOP_QUIET "bad intent.namespace.shop; settle; log; confirm a shop; confirm b blog; "
 		     "status problems held unserved",

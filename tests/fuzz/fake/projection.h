@@ -66,6 +66,11 @@ uint64_t projection_stale_since(_unused_ const struct projection *projection)
 	return 0;
 }
 
+const char *projection_contradiction(_unused_ const struct projection *projection)
+{
+	return NULL;
+}
+
 const char *projection_stale_step(_unused_ const struct projection *projection)
 {
 	return NULL;
