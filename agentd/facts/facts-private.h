@@ -35,6 +35,7 @@ struct fact_list {
 	bool failing;		  /* the last write failed */
 	struct failure refused;	  /* set if the entry exceeds the size limit */
 	bool cloned;		  /* another machine writes this subject, so writing has stopped */
+	unsigned raises;	  /* `raises` of struct facts when `sequence` was last confirmed */
 	struct report *reports;
 	size_t n_reports;
 };
@@ -49,6 +50,7 @@ struct facts {
 	struct stream_follow *follow; /* reads the previous process's facts */
 	bool loaded;
 	int64_t generation;	/* highest known generation of the store; 0: unknown */
+	unsigned raises;	/* how often it has increased */
 	bool failing;		/* the current store error has been logged */
 	struct failure refused; /* set if the store refuses all facts, e.g. its disk is full */
 	struct failure cloned;	/* set if another machine has the same id */

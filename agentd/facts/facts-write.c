@@ -98,6 +98,7 @@ static void on_read(const struct failure *failure, const struct stream_entry *en
 	_cleanup_(instances_freep) struct instances *instances = NULL;
 	const struct instances unknown = { 0 };
 	uint64_t sequence = entry ? entry->sequence : 0;
+	enum facts_verdict verdict;
 
 	list->read = NULL;
 	if (failure) {
@@ -108,11 +109,16 @@ static void on_read(const struct failure *failure, const struct stream_entry *en
 	if (entry)
 		codec_parse(&instances_schema, entry->data, entry->size, CODEC_LENIENT,
 			    (void **)&instances, NULL);
-	switch (facts_judge(!entry	? NULL
-			    : instances ? instances
-					: &unknown,
-			    sequence, list->sequence, list->nonce, records_incarnation(records),
-			    records_previous(records))) {
+	verdict = facts_judge(!entry	  ? NULL
+			      : instances ? instances
+					  : &unknown,
+			      sequence, list->sequence, list->nonce, records_incarnation(records),
+			      records_previous(records));
+	/* A recovery can bring back entries of this machine that its own disk has forgotten. */
+	if (verdict == FACTS_CLONED && list->raises != list->facts->raises)
+		verdict = FACTS_RETRY;
+	list->raises = list->facts->raises;
+	switch (verdict) {
 	case FACTS_STORED:
 		acknowledged(list, sequence);
 		break;
@@ -144,6 +150,7 @@ static void on_appended(enum cas_outcome outcome, uint64_t sequence, const struc
 	cas_free(steal(list->cas));
 	switch (outcome) {
 	case CAS_DONE:
+		list->raises = list->facts->raises;
 		acknowledged(list, sequence);
 		break;
 	case CAS_REFUSED:
@@ -275,6 +282,7 @@ void facts_flush(void *userdata)
 static void send_again(struct fact_list *list)
 {
 	free(steal(list->stored));
+	list->cloned = false;
 	list->version++;
 	for (size_t i = 0; i < list->n_instances; i++)
 		map_put(&list->touched, list->instances[i]->id, (void *)(uintptr_t)list->version);
@@ -289,6 +297,8 @@ void facts_generation(struct facts *facts, int64_t generation)
 		return;
 	log_notice("the store's generation is now %lld; sending this machine's facts again",
 		   (long long)generation);
+	facts->raises++;
+	failure_clear(&facts->cloned);
 	for (struct map_item *i = NULL; (i = map_next(&facts->lists, i));)
 		send_again(i->value);
 	deferred_schedule(facts->flush);

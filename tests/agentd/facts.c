@@ -451,6 +451,24 @@ static void recovered(void)
 	world_end();
 }
 
+/* The machine has gone back in time, and the recovered store has the entry of a later process. */
+static void recovered_newer(void)
+{
+	world_with_deploy(&d1);
+	ask_start(&d1, "web", 0, RUNNING);
+	pass(3 * SECOND);
+	foreign_entry("forgotten");
+	store_migrate();
+	pass(5 * SECOND);
+	is_state(WEB, "ready", "an unknown entry of an earlier generation is replaced");
+	ok(!facts_refused(agentd->facts, NULL), "and is not taken for a clone");
+	foreign_entry("other");
+	engine_die(WEB, 1);
+	pass(60 * SECOND);
+	ok(facts_refused(agentd->facts, NULL), "unlike one of the new generation");
+	world_end();
+}
+
 /* agentd restarts and loads the fact that `command` caused, although it has resumed the instance.
  */
 static void resume_lost(enum subject_id command)
@@ -889,6 +907,7 @@ int main(void)
 	lost();
 	reverted();
 	recovered();
+	recovered_newer();
 	resume_lost(SUBJECT_AGENT_STOP);
 	resume_lost(SUBJECT_AGENT_DRAIN);
 	policy_lost();
