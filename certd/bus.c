@@ -254,7 +254,11 @@ int certd_serve(struct certd *certd)
 		{ SUBJECT_CERT_CA, on_task },	{ SUBJECT_CERT_ROTATE, on_task },
 		{ SUBJECT_ACME_SET, on_task },	{ SUBJECT_CERT_IMPORT, on_task },
 	};
+	static const enum subject_id writers[] = { SUBJECT_CERT_RENEW, SUBJECT_CERT_ROTATE,
+						   SUBJECT_CERT_IMPORT, SUBJECT_ACME_SET,
+						   SUBJECT_COUNT };
 
+	certd->daemon->writers = writers;
 	certd->daemon->health_ops = &health;
 	return daemon_serve(certd->daemon, endpoints, ARRAY_SIZE(endpoints), status, certd);
 }

@@ -433,7 +433,12 @@ int leased_serve(struct leased *leased)
 		{ SUBJECT_SECRET_SEAL, sealing_share },
 		{ SUBJECT_SECRET_EXTEND, sealing_share },
 	};
+	/* A rollout checks the store itself. */
+	static const enum subject_id writers[] = { SUBJECT_POLICY_SET,	SUBJECT_ROUTE_PAUSE,
+						   SUBJECT_SECRET_SET,	SUBJECT_SECRET_RM,
+						   SUBJECT_SECRET_SEAL, SUBJECT_COUNT };
 
+	leased->daemon->writers = writers;
 	leased->daemon->health_ops = &leased_health;
 	return daemon_serve(leased->daemon, verbs, ARRAY_SIZE(verbs), status, leased);
 }

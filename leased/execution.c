@@ -119,15 +119,16 @@ static int checking(struct rollout *r, uint64_t since_usec, struct failure *fail
 	return 1;
 }
 
-/* Only an explicit refusal stops the deploy; other errors are ignored, because a deploy can run
+/* Only a loss or a migration stops the deploy; other errors are ignored, because a deploy can run
  * without meshd. */
 static void on_store_check(const struct failure *failure, _unused_ void *answer, void *userdata)
 {
 	struct execution *execution = userdata;
 
 	execution->store_check = NULL;
-	if (failure && failure->code == FAILURE_REFUSED)
-		failure_copy(&execution->store_error, failure);
+	if (failure && (failure->code == FAILURE_REFUSED || failure->code == FAILURE_NOT_READY))
+		failure_set(&execution->store_error, FAILURE_REFUSED, failure->hint, "%s",
+			    failure->message);
 	deferred_schedule(execution->poll);
 }
 

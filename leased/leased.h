@@ -12,8 +12,8 @@
 /* Maximum attempts to write the final record; after that the outcome is reported without a stored
  * record. */
 #define RECORD_TRIES 10
-/* How long a deploy waits for meshd's store check; meshd normally replies at once. */
-#define STORE_CHECK_USEC 1000000ull
+/* How long a deploy waits for meshd's store check; meshd replies within 3 s. */
+#define STORE_CHECK_USEC 4000000ull
 /* Time limit for looking up a deploy's id in the status stream. */
 #define RECOGNISE_USEC (15 * 1000000ull)
 

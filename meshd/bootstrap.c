@@ -145,12 +145,39 @@ static void create_streams(struct meshd *meshd)
 	operations_run(meshd->operations);
 }
 
+static void add_limit(struct meshd *meshd, enum streams_id id, bool mirror)
+{
+	json_t *config = json_copy((mirror ? meshd->poll->mirrors : meshd->poll->store)[id].config);
+
+	json_object_set_new(config, "max_msgs_per_subject",
+			    json_integer(streams_rows[id].per_subject));
+	operations_add(meshd->operations, STREAM_UPDATE, id, mirror, config);
+}
+
+static bool has_stalled(struct meshd *meshd, enum streams_id id)
+{
+	const struct polled_stream *stream = &meshd->poll->store[id];
+	struct stall *stall = &meshd->stalls[id];
+	const uint64_t now = boot_now_usec();
+
+	if (mirror_stalled(stall, &meshd->poll->mirrors[id], stream, now))
+		return true;
+	return stall->since && now - stall->since >= STORE_CONFIRM_USEC &&
+	       stream->bytes <= MIRROR_SMALL_BYTES && attach_was_missed(meshd, id);
+}
+
+/* A mirror of the store's generation may have the only copy of an entry. */
+static bool may_replace(struct meshd *meshd, const struct polled_stream *mirror)
+{
+	return !mirror->messages || mirror_outdated(mirror, meshd->marker) || audits_permit(meshd);
+}
+
 static void add_mirror(struct meshd *meshd, enum streams_id id)
 {
 	const struct polled_stream *mirror = &meshd->poll->mirrors[id];
 	const struct polled_stream *stream = &meshd->poll->store[id];
 	struct operations *operations = meshd->operations;
-	bool stalled = mirror_stalled(&meshd->stalls[id], mirror, stream, boot_now_usec());
+	bool stalled = has_stalled(meshd, id);
 
 	if (rebuild_is_of(meshd, id) || !lost_is_settled(meshd, id))
 		return;
@@ -163,12 +190,12 @@ static void add_mirror(struct meshd *meshd, enum streams_id id)
 			       operations_mirror_config(meshd, id));
 		break;
 	case MIRROR_DELETE:
-		operations_add(operations, STREAM_DELETE, id, true, NULL);
+		if (may_replace(meshd, mirror))
+			operations_add(operations, STREAM_DELETE, id, true, NULL);
 		break;
 	case MIRROR_UPDATE:
 		if (!meshd->compaction)
-			operations_add(operations, STREAM_UPDATE, id, true,
-				       operations_mirror_config(meshd, id));
+			add_limit(meshd, id, true);
 		break;
 	case MIRROR_REBUILD:
 		if (meshd->rebuilding || meshd->compaction)
@@ -176,6 +203,8 @@ static void add_mirror(struct meshd *meshd, enum streams_id id)
 		/* Replace the old mirror only if there is disk space for the new one. */
 		if (mirror->result == POLL_PRESENT &&
 		    !server_has_room(&meshd->servers[1], stream->bytes))
+			break;
+		if (!may_replace(meshd, mirror))
 			break;
 		if (stalled)
 			log_notice("the local mirror of %s has stalled at entry %lld of %lld; "
@@ -193,16 +222,6 @@ static bool is_lowered(const struct polled_stream *stream, enum streams_id id)
 	int64_t limit = streams_rows[id].per_subject;
 
 	return limit > 0 && stream->per_subject > 0 && stream->per_subject < limit;
-}
-
-static void add_raise(struct meshd *meshd, enum streams_id id)
-{
-	const struct polled_stream *stream = &meshd->poll->store[id];
-	json_t *config = json_copy(stream->config);
-
-	json_object_set_new(config, "max_msgs_per_subject",
-			    json_integer(streams_rows[id].per_subject));
-	operations_add(meshd->operations, STREAM_UPDATE, id, false, config);
 }
 
 /* An interrupted compaction leaves limits that are too low. Another machine's compaction may still
@@ -233,7 +252,7 @@ static bool update_streams(struct meshd *meshd)
 		if (streams_rows[i].mirrored)
 			add_mirror(meshd, (enum streams_id)i);
 		if (raise && is_lowered(&meshd->poll->store[i], (enum streams_id)i))
-			add_raise(meshd, (enum streams_id)i);
+			add_limit(meshd, (enum streams_id)i, false);
 	}
 	if (!operations_count(meshd->operations)) {
 		operations_free(steal(meshd->operations));
@@ -255,13 +274,22 @@ static uint64_t poll_usec(const struct meshd *meshd, uint64_t usec)
 	return MAX2(usec, usec * machines / POLLING_MACHINES);
 }
 
+static bool awaits_rebuild(const struct meshd *meshd)
+{
+	for (enum streams_id id = 0; id < STREAMS_COUNT; id++)
+		if (meshd->stalls[id].since && attach_was_missed(meshd, id))
+			return true;
+	return false;
+}
+
 static void watch_on(struct meshd *meshd)
 {
-	timer_arm(meshd->timer, servers_error(meshd) || poll_is_paused(meshd->poll) ||
-						meshd->tracker->behind ||
-						failure_is_set(&meshd->excluded)
-					? WATCH_ERROR_USEC
-					: poll_usec(meshd, WATCH_USEC));
+	timer_arm(meshd->timer,
+		  servers_error(meshd) || awaits_rebuild(meshd) || poll_is_paused(meshd->poll) ||
+				  meshd->tracker->behind || dispute_next(meshd, NULL) ||
+				  failure_is_set(&meshd->excluded)
+			  ? WATCH_ERROR_USEC
+			  : poll_usec(meshd, WATCH_USEC));
 }
 
 static void on_records_done(struct meshd *meshd)
@@ -343,6 +371,15 @@ static void act_uninitialised(struct meshd *meshd)
 	timer_arm(meshd->timer, STORE_RETRY_MAX_USEC);
 }
 
+static void note_damaged_leader(struct meshd *meshd)
+{
+	const char *leader = meshd->poll->store[meshd->verdict.stream].leader;
+
+	if (!meshd->damaged_leader)
+		meshd->damaged_leader = xstrdup(leader);
+	meshd->stores_agree |= !streq(leader, meshd->damaged_leader);
+}
+
 /* Reports the error only after another poll has confirmed it. Nothing is written to the store until
  * an operator intervenes. */
 static void act_error(struct meshd *meshd)
@@ -356,6 +393,8 @@ static void act_error(struct meshd *meshd)
 		timer_arm(meshd->timer, STORE_CONFIRM_USEC);
 		return;
 	}
+	if (meshd->verdict.state == STORE_DAMAGED)
+		note_damaged_leader(meshd);
 	store_failure(&meshd->verdict, meshd->known, meshd->init, meshd->poll, &failure);
 	if (!streq(failure.message, meshd->error.message))
 		log_error("%s; meshd will not write to the store; %s", failure.message,
@@ -374,6 +413,8 @@ static void act(struct meshd *meshd)
 		recovered(&meshd->unreachable, "the store is reachable again");
 	if (!store_is_error(state) && state != STORE_UNREACHABLE) {
 		meshd->suspected = STORE_UNKNOWN;
+		meshd->stores_agree = false;
+		free(steal(meshd->damaged_leader));
 		if (failure_is_set(&meshd->error))
 			log_notice("the store is usable again");
 		failure_clear(&meshd->error);
@@ -404,10 +445,10 @@ static void act(struct meshd *meshd)
 static void on_polled(struct poll *poll, void *userdata)
 {
 	struct meshd *meshd = userdata;
+	_cleanup_(poll_freep) struct poll *previous = meshd->poll;
 	enum store_state before = meshd->verdict.state;
 
 	meshd->polling = NULL;
-	poll_free(meshd->poll);
 	meshd->poll = poll;
 	lost_polled(meshd);
 	marker_free(meshd->known);
@@ -415,12 +456,19 @@ static void on_polled(struct poll *poll, void *userdata)
 	meshd->verdict = store_judge(meshd->marker, meshd->known, meshd->init, poll);
 	if (before != meshd->verdict.state)
 		meshd->since = time_now_usec();
+	audits_polled(meshd, previous);
 	watch_report(meshd);
 	tracker_polled(meshd->tracker);
 	mesh_judged(meshd->mesh);
 	store_users_judged(meshd->store_users);
 	revoked_polled(meshd->revoked);
 	act(meshd);
+	attach_polled(meshd);
+	repair_polled(meshd);
+	scrub_polled(meshd->tracker);
+	/* An audit has ended during this poll. */
+	if (meshd->audits.suspects.count && meshd->audits.ended > poll->began)
+		poll_within(meshd, 0);
 }
 
 /* Reads the `init` request. It may appear at any time, because `init` can run while meshd is
@@ -463,6 +511,9 @@ void bootstrap_free(struct meshd *meshd)
 	poll_cancel(meshd->polling);
 	operations_free(meshd->operations);
 	rebuild_free(meshd);
+	audits_free(meshd);
+	free(meshd->damaged_leader);
+	attach_free(meshd);
 	bus_request_cancelp(&meshd->lease_copy.request);
 	records_free(meshd);
 	servers_free(meshd);

@@ -5,27 +5,13 @@
 #include "meshd/meshd.h"
 #include "meshd/join/join.h"
 
-static void on_store_check(struct bus_call *call, _unused_ void *request, void *userdata)
-{
-	const struct meshd *meshd = userdata;
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-	if (store_is_error(meshd->verdict.state)) {
-		store_failure(&meshd->verdict, meshd->known, meshd->init, meshd->poll, &failure);
-		bus_call_fail(call, &failure);
-	} else if (tracker_require_writable(meshd, &failure) < 0) {
-		bus_call_fail(call, &failure);
-	} else {
-		bus_call_ok(call, NULL);
-	}
-}
-
 static const struct bus_endpoint verbs[] = {
-	{ SUBJECT_STORE_CHECK, on_store_check },
+	{ SUBJECT_STORE_CHECK, verify_serve },
 	{ SUBJECT_STORE_USAGE, usage_serve },
 	{ SUBJECT_STORE_COMPACT, compact_serve },
 	{ SUBJECT_STORE_RECLAIM, compact_serve_reclaim },
 	{ SUBJECT_STORE_ACCEPT, accept_serve },
+	{ SUBJECT_STORE_REPAIR, repair_serve },
 	{ SUBJECT_STORE_DISMISS, lost_serve },
 	{ SUBJECT_OPERATOR_ADD, operator_add_serve },
 	{ SUBJECT_OPERATOR_RM, operator_rm_serve },
@@ -93,8 +79,13 @@ static json_t *status(void *userdata)
 
 int meshd_serve(struct meshd *meshd)
 {
-	int r = daemon_serve(meshd->daemon, verbs, ARRAY_SIZE(verbs), status, meshd);
+	/* The other changes use require_undisputed_store(), or are a way out of a loss. */
+	static const enum subject_id writers[] = { SUBJECT_OPERATOR_ADD, SUBJECT_OPERATOR_RM,
+						   SUBJECT_COUNT };
+	int r;
 
+	meshd->daemon->writers = writers;
+	r = daemon_serve(meshd->daemon, verbs, ARRAY_SIZE(verbs), status, meshd);
 	meshd->daemon->health_ops = &meshd_health;
 	if (meshd->daemon->guard)
 		guard_set_local(meshd->daemon->guard, operators_local, meshd);

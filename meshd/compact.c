@@ -510,7 +510,8 @@ void compact_serve(struct bus_call *call, _unused_ void *request, void *userdata
 			       meshd->accepting ? "store accept" : "store compact");
 		return;
 	}
-	if (require_local_store(meshd, &failure) < 0 || require_good_store(meshd, &failure) < 0) {
+	if (require_local_store(meshd, &failure) < 0 ||
+	    require_undisputed_store(meshd, &failure) < 0) {
 		bus_call_fail(call, &failure);
 		return;
 	}
@@ -570,7 +571,7 @@ void compact_mirrors(struct meshd *meshd)
 
 		any |= now > 0 && now != meshd->mirror_excess[i];
 	}
-	if (!any || meshd->accepting || meshd->compaction)
+	if (!any || meshd->accepting || meshd->compaction || !audits_permit(meshd))
 		return;
 	compaction = compaction_new(meshd);
 	compaction->polling = poll_start(meshd, on_polled, compaction);

@@ -506,13 +506,23 @@ static void read_membership(struct machine_change *change)
 	change->follow = stream_follow_new(change->meshd->bus, &options, &ops, change);
 }
 
+/* The objection may come from a damaged mirror, so its machine can be drained and removed. */
+static bool retires_objector(const struct meshd *meshd, struct bus_call *call)
+{
+	const struct machine_state *state = bus_call_request(call);
+
+	return bus_call_subject(call) == SUBJECT_MACHINE_STATE &&
+	       dispute_is_from(meshd, state->machine);
+}
+
 void machine_serve(struct bus_call *call, _unused_ void *request, void *userdata)
 {
 	struct meshd *meshd = userdata;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct machine_change *change;
 
-	if (require_good_store(meshd, &failure) < 0) {
+	if (require_good_store(meshd, &failure) < 0 ||
+	    (!retires_objector(meshd, call) && dispute_refuse(meshd, &failure) < 0)) {
 		bus_call_fail(call, &failure);
 		return;
 	}

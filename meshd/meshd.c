@@ -135,6 +135,7 @@ void meshd_free(struct meshd *meshd)
 	if (meshd->tracker) {
 		change_free_all(meshd->tracker);
 		planning_free_all(meshd->tracker);
+		verify_free_all(meshd->tracker);
 	}
 	tracker_free(meshd);
 	store_users_free(meshd->store_users);
@@ -258,6 +259,8 @@ static int run(int argc, char **argv)
 	meshd = meshd_new(daemon, &config);
 	subnet_pool_parse(config.subnet, &meshd->pool);
 	r = read_state(meshd);
+	if (r >= 0)
+		r = attach_start(meshd);
 	if (r >= 0)
 		r = invites_start(meshd);
 	if (r >= 0)

@@ -147,6 +147,17 @@ struct mesh {
 	struct bus_scatter *asking;
 };
 
+/* State of repair.c. Times are CLOCK_BOOTTIME. */
+struct repair {
+	uint64_t accused; /* since when a machine contradicts this one's store; 0: none does */
+	uint64_t stepped_down;
+	unsigned step_downs;
+	struct bus *admin;
+	struct batch *batch;   /* the requests to step down, or NULL */
+	struct bus_call *call; /* store.repair, or NULL */
+	struct polling *polling;
+};
+
 struct tracker {
 	struct meshd *meshd;
 	struct quorum_note *note;
@@ -177,6 +188,11 @@ struct tracker {
 	unsigned isolated_restarts;
 	struct failure error; /* error from applying the note, if any */
 
+	struct map objections;	 /* dispute.c: machine → struct objection */
+	struct check *checks[2]; /* verify.c: by enum verify_depth; NULL: none yet */
+	struct repair repair;
+	struct scrub *scrub;		 /* NULL: none runs */
+	unsigned scrubbed;		 /* `count` of the audits when the last one began */
 	struct map saved;		 /* saved.c: `OWNER STREAM` → struct saved */
 	LIST_HEAD(, planning) plannings; /* planning requests in progress (planning.c) */
 	struct change *change;		 /* the current or last change; NULL: none */
@@ -224,6 +240,10 @@ struct meshd {
 
 	struct lease_copy lease_copy;
 	struct lost lost;
+	struct audits audits;
+	struct attach attach;
+	char *damaged_leader; /* the first store that was found damaged in this error, or NULL */
+	bool stores_agree;    /* more than one store has contradicted this machine */
 	struct rebuilding *rebuilding; /* the rebuild in progress; NULL: none */
 	bool bus_too_old;	       /* the local bus cannot read the snapshots of the store */
 	struct stall stalls[STREAMS_COUNT]; /* progress of each local mirror */

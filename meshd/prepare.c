@@ -116,6 +116,7 @@ static int render(const struct meshd_config *config, const struct identity *iden
 		return r;
 	}
 	store.quorum = note->current;
+	store.directory = note->directory;
 	leaves_of_peers(peers, &self, &leaves);
 	r = store_config_directory(config);
 	if (r >= 0 && note_serves(note->current, identity->machine))

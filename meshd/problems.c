@@ -16,6 +16,7 @@ static void check_store(const struct meshd *meshd, struct problem_list *list)
 	problem_add_failure(list, PROBLEM_STORE_UNREACHABLE, NULL, &meshd->unreachable.reported);
 	problem_add_failure(list, PROBLEM_STORE_FAILING, NULL, &meshd->failing.reported);
 	tracker_check(meshd->tracker, list);
+	repair_check(meshd, list);
 	lost_check(meshd, list);
 }
 

@@ -68,7 +68,10 @@ int timerd_serve(struct timerd *timerd)
 		{ SUBJECT_ALERT_TEST, alerts_test },	{ SUBJECT_OFFSITE_RECORD, on_task },
 		{ SUBJECT_OFFSITE_TASK, offsite_task },
 	};
+	static const enum subject_id writers[] = { SUBJECT_SCHEDULE_ADD, SUBJECT_SCHEDULE_CHANGE,
+						   SUBJECT_ALERT_SET, SUBJECT_COUNT };
 
+	timerd->daemon->writers = writers;
 	timerd->daemon->health_ops = &health;
 	return daemon_serve(timerd->daemon, endpoints, ARRAY_SIZE(endpoints), status, timerd);
 }

@@ -344,6 +344,7 @@ int daemon_serve(struct daemon *daemon, const struct bus_endpoint *verbs, size_t
 	bus_report_problems(daemon->bus, report_problems, daemon->health);
 	if (daemon->signed_in)
 		daemon->guard = guard_new(daemon->bus, daemon->config->machine);
+	guard_check_store(daemon->guard, daemon->writers);
 	r = bus_serve(daemon->bus, daemon->name, daemon->config->machine, verbs, count, status,
 		      userdata);
 

@@ -60,8 +60,9 @@ struct daemon {
 	const char *name;
 	const struct daemon_config *config;
 	sd_event *loop;
-	struct bus *bus;     /* set by daemon_open_bus() */
-	bool signed_in;	     /* the bus requires authentication */
+	struct bus *bus;		/* set by daemon_open_bus() */
+	bool signed_in;			/* the bus requires authentication */
+	const enum subject_id *writers; /* for guard_check_store(); may be NULL */
 	struct guard *guard; /* authorises requests after daemon_serve(); NULL: all are allowed */
 	int lock;	     /* file descriptor of <state>/lock */
 	/* Called on the first termination signal; may be NULL. If it returns false, the daemon

@@ -21,6 +21,8 @@
 	"use a context with an operator's key (--context), or run the " \
 	"command as root on a machine that got an operator from `ployzctl init NAME` or a join"
 #define GRANT_HINT "run `ployzctl operator grant %s` on a machine that has one"
+/* Time limit for meshd's check of the store, which takes at most 3 s. */
+#define STORE_CHECK_USEC 3500000ull
 /* Limits on the number and total size of the requests that are being checked. Reading an operator's
  * record from the store may take seconds. */
 #define CHECKS_MAX 1024
@@ -48,6 +50,7 @@ struct guard {
 	size_t bytes;
 	guard_local_fn local; /* may be NULL */
 	void *userdata;
+	const enum subject_id *writers; /* see guard_check_store(); may be NULL */
 };
 
 static void checking_free(struct checking *c)
@@ -145,6 +148,28 @@ static int check(struct checking *c, const struct operator_record *record, uint6
 	return scope_check(record, bus_call_subject(c->call), bus_call_request(c->call), failure);
 }
 
+static bool writes_store(const struct checking *c)
+{
+	for (const enum subject_id *id = c->guard->writers; id && *id != SUBJECT_COUNT; id++)
+		if (*id == bus_call_subject(c->call))
+			return true;
+	return false;
+}
+
+/* Only a refusal stops the request, because a daemon can work without meshd. */
+static void on_store_checked(const struct failure *failure, _unused_ void *answer, void *userdata)
+{
+	struct checking *c = userdata;
+	struct bus_call *call = c->call;
+
+	c->request = NULL;
+	checking_free(c);
+	if (failure && failure->code == FAILURE_REFUSED)
+		bus_call_fail(call, failure);
+	else
+		bus_call_serve(call);
+}
+
 /* Ends the check. `name` is what the log will show as the operator. */
 static void conclude(struct checking *c, const char *name, struct failure *failure)
 {
@@ -158,8 +183,11 @@ static void conclude(struct checking *c, const char *name, struct failure *failu
 		return;
 	}
 	scope_sign_request(bus_call_subject(call), bus_call_request(call), name);
-	checking_free(c);
-	bus_call_serve(call);
+	if (writes_store(c))
+		bus_ask(c->guard->bus, SUBJECT_STORE_CHECK, c->guard->machine, NULL,
+			STORE_CHECK_USEC, on_store_checked, c, &c->request);
+	else
+		on_store_checked(NULL, NULL, c);
 }
 
 /* --- the requests of a schedule need the scopes of the signer, of the schedule and of its creator
@@ -405,6 +433,12 @@ void guard_set_local(struct guard *guard, guard_local_fn fn, void *userdata)
 {
 	guard->local = fn;
 	guard->userdata = userdata;
+}
+
+void guard_check_store(struct guard *guard, const enum subject_id *writers)
+{
+	if (guard)
+		guard->writers = writers;
 }
 
 void guard_free(struct guard *guard)

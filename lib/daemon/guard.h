@@ -20,5 +20,8 @@ void guard_free(struct guard *guard);
  * or has been replaced. */
 typedef struct operator_record *(*guard_local_fn)(const char *name, void *userdata);
 void guard_set_local(struct guard *guard, guard_local_fn fn, void *userdata);
+/* Has meshd check the store before each of these requests, which are refused if it has lost
+ * entries. `writers` ends with SUBJECT_COUNT, and is borrowed. `guard` may be NULL. */
+void guard_check_store(struct guard *guard, const enum subject_id *writers);
 
 #endif

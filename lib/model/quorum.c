@@ -128,6 +128,10 @@ static const struct codec_field store_probe_fields[] = {
 	FIELD(struct store_probe, usable, CODEC_BOOL, .note = "the machine can use the store"),
 	FIELD(struct store_probe, damaged, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the store has lost entries"),
+	FIELD(struct store_probe, contradicts, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the machine has evidence of that loss"),
+	FIELD(struct store_probe, reverted, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the store has gone back in time, and the machine's mirrors have not"),
 	FIELD(struct store_probe, silent_usec, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "time since the store last answered"),
 	FIELD_LIST(struct store_probe, mirrors, n_mirrors, CODEC_LIST, &mirror_view_schema),
@@ -317,12 +321,22 @@ char *stream_view_problem(const struct stream_view *view, const struct quorum *q
 	return NULL;
 }
 
-static bool is_fresher(const struct mirror_view *a, const struct mirror_view *b)
+/* A mirror that agrees with a damaged store may have been copied from it. */
+static bool is_fresher(const struct probed_machine *one, const struct probed_machine *other,
+		       const char *stream)
 {
+	const struct mirror_view *a = probed_machine_mirror(one, stream);
+	const struct mirror_view *b = probed_machine_mirror(other, stream);
+
 	if (!a || !b)
 		return a;
-	return a->generation != b->generation ? a->generation > b->generation
-					      : a->sequence > b->sequence;
+	if (a->generation != b->generation)
+		return a->generation > b->generation;
+	if (one->probe->reverted != other->probe->reverted)
+		return one->probe->reverted;
+	if (a->sequence != b->sequence)
+		return a->sequence > b->sequence;
+	return one->probe->contradicts && !other->probe->contradicts;
 }
 
 const struct probed_machine *quorum_plan_freshest(const struct quorum_plan *plan,
@@ -332,8 +346,7 @@ const struct probed_machine *quorum_plan_freshest(const struct quorum_plan *plan
 	const struct probed_machine *best = preferred;
 
 	for (size_t i = 0; i < plan->n_machines; i++)
-		if (is_fresher(probed_machine_mirror(&plan->machines[i], stream),
-			       probed_machine_mirror(best, stream)))
+		if (is_fresher(&plan->machines[i], best, stream))
 			best = &plan->machines[i];
 	return best;
 }

@@ -88,6 +88,8 @@ struct store_probe {
 	int64_t generation;
 	bool usable;	     /* the machine can use the store */
 	bool damaged;	     /* the store is reachable but contradicts this machine's records */
+	bool contradicts;    /* like `damaged`, but not for an unfinished migration */
+	bool reverted;	     /* the store has gone back in time, and the mirrors have not */
 	int64_t silent_usec; /* time since the store last answered */
 	struct mirror_view *mirrors;
 	size_t n_mirrors;
@@ -177,8 +179,8 @@ struct quorum_plan {
 DEFINE_MODEL(quorum_plan);
 /* The machine with this id or name, borrowed, or NULL. */
 struct probed_machine *quorum_plan_machine(const struct quorum_plan *plan, const char *machine);
-/* Returns the machine with the most recent mirror of a stream. `preferred`, which may be NULL, wins
- * a tie. */
+/* Returns the machine with the most recent mirror of a stream. The mirrors that have followed a
+ * store back in time count as older. `preferred`, which may be NULL, wins a tie. */
 const struct probed_machine *quorum_plan_freshest(const struct quorum_plan *plan,
 						  const char *stream,
 						  const struct probed_machine *preferred);

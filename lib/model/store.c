@@ -29,6 +29,8 @@ static const struct codec_field store_usage_fields[] = {
 	FIELD_LIST(struct store_usage, streams, n_streams, CODEC_LIST, &stream_usage_schema),
 	FIELD_LIST(struct store_usage, namespaces, n_namespaces, CODEC_LIST,
 		   &namespace_usage_schema),
+	FIELD(struct store_usage, error, CODEC_STRING, .note = "the store is damaged"),
+	FIELD(struct store_usage, hint, CODEC_STRING, .note = "the next step for `error`"),
 	FIELD_END,
 };
 const struct codec_schema store_usage_schema = SCHEMA(store_usage);

@@ -26,6 +26,7 @@ struct store_usage { /* meshd.store.usage */
 	size_t n_streams;
 	struct namespace_usage *namespaces;
 	size_t n_namespaces;
+	char *error, *hint; /* the store has lost entries, and the figures lack them; or NULL */
 };
 DEFINE_MODEL(store_usage);
 

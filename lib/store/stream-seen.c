@@ -4,9 +4,9 @@
 #include "lib/base/str.h"
 #include "lib/store/streams.h"
 
-#define ACCEPT                                                                       \
-	"restore the store, or run `ployzctl store accept` to continue without the " \
-	"missing entries"
+#define ACCEPT                                                                    \
+	"run `ployzctl recover` to rebuild the store from the local mirrors, or " \
+	"`ployzctl store accept` to continue without the missing entries"
 
 void stream_seen_parse(const json_t *info, struct stream_seen *ret)
 {

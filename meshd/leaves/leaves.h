@@ -34,6 +34,7 @@ struct store_config {
 	const char *admin_password;
 	const char *overlay; /* this machine's address in the mesh; NULL: there is no mesh */
 	const struct quorum *quorum;
+	const char *directory; /* as in struct quorum_note */
 	const char *latecomer; /* as in struct render_store */
 	bool closed, unsynced; /* as in struct render_store */
 	const struct leaves *leaves;

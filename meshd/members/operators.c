@@ -106,7 +106,7 @@ static void on_by(const struct failure *failure, const struct stream_entry *entr
 	change->by = decode(failure, entry, &why);
 	if (!change->by && !failure_is_set(&why))
 		failure_set(&why, FAILURE_REFUSED,
-			    "restore the store, or run `ployzctl store accept`",
+			    "run `ployzctl recover`, or `ployzctl store accept`",
 			    "cannot change operators: the store has lost the record of operator %s",
 			    change->wanted->operator_);
 	if (failure_is_set(&why))

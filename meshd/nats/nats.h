@@ -101,6 +101,7 @@ struct render_store {
 	const char *listen;  /* loopback host:port for admin connections */
 	const char *admin_password;
 	const char *data;
+	const char *directory;	     /* as in struct quorum_note */
 	const char *leaf;	     /* host:port where it accepts leaf links */
 	const struct quorum *quorum; /* the quorum, which includes a seat for `machine` */
 	const char *latecomer;	     /* a machine that is left out of the routes, or NULL */
@@ -126,7 +127,7 @@ void replicas_read(const json_t *cluster, const struct quorum *quorum, struct st
 /* Fills the whole view from an answer to STREAM.INFO. */
 void replicas_stream(const char *stream, const json_t *info, const struct quorum *quorum,
 		     struct stream_view *ret);
-/* Returns a new JSZ request whose answer suits the next three functions. */
+/* Returns a new JSZ request whose answer suits the next four functions. */
 json_t *replicas_request(void);
 /* Whether the server that sent this JSZ answer syncs each entry to disk. */
 bool replicas_syncs(const json_t *jsz);
@@ -135,6 +136,8 @@ bool replicas_know_leaders(const json_t *jsz);
 /* Returns the last sequence of a stream from one server's answer to JSZ, or -1 if the server does
  * not have the stream. */
 int64_t replicas_sequence(const json_t *jsz, const char *stream);
+/* Like replicas_sequence(), for the number of entries. */
+int64_t replicas_messages(const json_t *jsz, const char *stream);
 /* Returns the Raft peer id (borrowed) of a follower that has no seat in `quorum`, or NULL. An
  * offline follower is preferred, because the online followers may be needed to commit the
  * removal. */

@@ -28,14 +28,14 @@ static const char letters[STREAMS_COUNT + 1] = {
 
 /* Manifests contain environment variables and files, so only leased, placerd and operators may read
  * them. Secrets are sealed, and are read by leased, certd, timerd and operators. meshd reads both
- * only to count their sizes, and to find the secrets that a recovery has lost. A consumer can
+ * only to count their sizes, and to find the entries that the store has lost. A consumer can
  * deliver to subjects on which its creator may not publish, so users may create consumers only
  * where reading single entries is not enough. */
 static const struct user users[] = {
 	{ .name = "meshd",
 	  .reads = "",
 	  .follows = "IFMXSL",
-	  .mirrors = "IFX",
+	  .mirrors = "IFMX",
 	  .manages = true,
 	  .leases = LEASE_CLUSTER,
 	  .health = true },
@@ -148,6 +148,9 @@ static void add_streams(char ***publish, const struct user *user)
 			add_api(publish, "$JS." STORE_DOMAIN ".API", reading, streams_rows[i].name);
 		if (has(user->follows, i))
 			add_following(publish, "$JS." STORE_DOMAIN ".API", streams_rows[i].name);
+		/* meshd passes on the requests of the local mirrors. */
+		if (user->manages && streams_rows[i].mirrored)
+			add_api(publish, "$JS." STORE_DOMAIN ".API", unnamed, streams_rows[i].name);
 		if (user->manages) {
 			add_api(publish, "$JS." STORE_DOMAIN ".API", snapshot,
 				streams_rows[i].name);
@@ -314,10 +317,6 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 	strv_push_unique(&ret->subscribe, xasprintf("_INBOX.*.%s.>", machine));
 	/* For a local mirror, nats-server receives the reply to its consumer request on $JSC.R and
 	 * the entries on $JS.M. */
-	for (size_t i = 0; i < STREAMS_COUNT; i++)
-		if (streams_rows[i].mirrored)
-			add_api(&ret->publish, "$JS." STORE_DOMAIN ".API", unnamed,
-				streams_rows[i].name);
 	strv_push_unique(&ret->subscribe, xstrdup("$JSC.R.>"));
 	strv_push_unique(&ret->subscribe, xstrdup("$JS.M.>"));
 	strv_push_unique(&ret->subscribe, xstrdup("$JS.S.>")); /* the entries for lease-copy.c */

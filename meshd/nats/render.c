@@ -334,8 +334,10 @@ char *render_store(const struct render_store *store)
 {
 	const struct seat *own = quorum_seat(store->quorum, store->machine);
 	_cleanup_free_ char *name = replicas_server(own);
+	const bool repaired = own->id && store->directory && str_starts(store->directory, own->id);
 	_cleanup_free_ char *data =
-		own->id ? xasprintf("%s/%s", store->data, own->id) : xstrdup(store->data);
+		own->id ? xasprintf("%s/%s", store->data, repaired ? store->directory : own->id)
+			: xstrdup(store->data);
 	struct strbuf out = STRBUF_INIT;
 
 	head(&out, "The store of the cluster", name, store->listen);

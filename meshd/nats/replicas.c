@@ -184,6 +184,13 @@ int64_t replicas_sequence(const json_t *jsz, const char *stream)
 	return state ? (int64_t)json_number_value(json_object_get(state, "last_seq")) : -1;
 }
 
+int64_t replicas_messages(const json_t *jsz, const char *stream)
+{
+	const json_t *state = json_object_get(stream_detail(jsz, stream), "state");
+
+	return state ? (int64_t)json_number_value(json_object_get(state, "messages")) : -1;
+}
+
 static bool has_leader(const json_t *cluster)
 {
 	return json_string_length(json_object_get(cluster, "leader")) > 0;

@@ -4,7 +4,7 @@
 
 #define CONFIGURATION_MAX (64u * 1024)
 
-void backup_serve_origin(struct bus_call *call, _unused_ void *request, void *userdata)
+static void answer_origin(struct bus_call *call, _unused_ void *request, void *userdata)
 {
 	const struct meshd *meshd = userdata;
 	const struct marker *marker = meshd->marker;
@@ -34,6 +34,12 @@ void backup_serve_origin(struct bus_call *call, _unused_ void *request, void *us
 				  });
 }
 
+/* Every backup and every retention begins with this request. */
+void backup_serve_origin(struct bus_call *call, _unused_ void *request, void *userdata)
+{
+	verify_then(userdata, VERIFY_LAST_ENTRIES, call, answer_origin);
+}
+
 static void on_saved(const struct failure *failure, json_t *state, void *userdata)
 {
 	struct saved *saved = userdata;
@@ -51,7 +57,7 @@ static void on_saved(const struct failure *failure, json_t *state, void *userdat
 	}
 }
 
-void backup_serve_save(struct bus_call *call, void *request, void *userdata)
+static void save_stream(struct bus_call *call, void *request, void *userdata)
 {
 	struct meshd *meshd = userdata;
 	const struct save_request *save = request;
@@ -70,6 +76,17 @@ void backup_serve_save(struct bus_call *call, void *request, void *userdata)
 	saved->bus_call = call;
 	saved->copy =
 		snapshot_save(meshd->bus, STORE_DOMAIN, save->stream, saved->fd, on_saved, saved);
+}
+
+/* A snapshot copies damaged entries too. PLOYZ_INTENT is the first stream of a backup. */
+void backup_serve_save(struct bus_call *call, void *request, void *userdata)
+{
+	const struct save_request *save = request;
+
+	if (streq(save->stream, STREAM_INTENT))
+		verify_then(userdata, VERIFY_ALL_ENTRIES, call, save_stream);
+	else
+		save_stream(call, request, userdata);
 }
 
 void backup_serve_read(struct bus_call *call, void *request, void *userdata)

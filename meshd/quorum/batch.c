@@ -59,6 +59,8 @@ static void on_answer(const struct failure *failure, void *answer, void *userdat
 		failure_copy(&item->failure, failure);
 	else if (item->verb == DIRECT_SYNC)
 		tracker_take(item->batch->meshd->tracker, item->key, answer);
+	if (failure && item->verb == DIRECT_SYNC)
+		dispute_take(item->batch->meshd, item->key, NULL);
 	item->batch->left--;
 	batch_run(item->batch);
 }

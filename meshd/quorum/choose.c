@@ -1,10 +1,6 @@
 /* Chooses the quorum change that fulfils a request, or explains why there is none (pure). */
 #include "meshd/quorum/quorum.h"
 
-/* A machine could report any generation, so a report that is more than this many generations ahead
- * is ignored. */
-#define GENERATIONS_AHEAD_MAX 65536
-
 struct choice {
 	struct quorum_plan *plan;
 	const struct quorum_request *request;
@@ -494,11 +490,13 @@ static int require_lost(struct choice *choice, const char *hint)
 	const struct store_probe *own = choice->self->probe;
 	size_t running = 0;
 
+	/* A store that has lost entries looks usable to machines that never saw those entries. */
+	for (size_t i = 0; i < plan->n_machines; i++)
+		if (plan->machines[i].probe && plan->machines[i].probe->contradicts)
+			return 0;
 	for (size_t i = 0; i < plan->n_machines; i++) {
 		const struct probed_machine *view = &plan->machines[i];
 
-		/* A store that has lost entries looks usable to machines that never saw those
-		 * entries. */
 		if (view->probe && view->probe->usable && !own->damaged)
 			return refuse(choice, FAILURE_REFUSED, hint,
 				      "it has a quorum, and machine %s can still use it",

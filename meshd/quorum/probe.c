@@ -105,8 +105,9 @@ static void on_polled(struct poll *result, void *userdata)
 	probe->generation = MAX2(store_accept_generation(known, poll) - 1, note->announced);
 	probe->usable =
 		state == STORE_GOOD && !paused && known->generation >= note->current->generation;
-	probe->damaged =
-		(store_is_error(state) && failure_is_set(&meshd->error)) || (paused && !note->next);
+	probe->contradicts = store_is_error(state) && failure_is_set(&meshd->error);
+	probe->reverted = state == STORE_BEHIND || state == STORE_DIVERGED;
+	probe->damaged = probe->contradicts || (paused && !note->next);
 	if (meshd->unreachable.since)
 		probe->silent_usec = (int64_t)(boot_now_usec() - meshd->unreachable.since);
 	add_mirrors(probe, poll, known->store);

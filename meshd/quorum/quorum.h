@@ -21,6 +21,10 @@
 #include "meshd/store/store.h"
 #include "meshd/wireguard/wireguard.h"
 
+/* A machine could report any generation, so a report that is more than this many generations ahead
+ * is ignored. */
+#define GENERATIONS_AHEAD_MAX 65536
+
 /* --- choose.c: chooses the change that fulfils a request (pure) */
 
 /* Maximum round-trip time to a store machine; higher latency would slow down every write. */
@@ -119,10 +123,61 @@ json_t *tracker_status(const struct tracker *tracker);
 /* Adds any problem with the quorum to the list. */
 void tracker_check(const struct tracker *tracker, struct problem_list *list);
 
+/* --- dispute.c: the objections of other machines to the store */
+
+/* Returns this machine's objection, or NULL; the caller owns it. */
+struct objection *dispute_own(const struct meshd *meshd);
+/* Whether the machine has not been removed. */
+bool dispute_is_member(const struct meshd *meshd, const char *machine);
+/* Adds what this machine has seen of the store, and its objection if it has one. */
+void dispute_offer(const struct meshd *meshd, struct quorum_sync *sync);
+/* Whether a machine's note is about this machine's store, and that machine is still a member. */
+bool dispute_concerns(const struct meshd *meshd, const char *from, const struct quorum_sync *sync);
+/* Replaces the machine's objection. `sync` is NULL if the machine has not answered. */
+void dispute_take(struct meshd *meshd, const char *from, const struct quorum_sync *sync);
+/* Iterates over the objections that count, like map_next(): machine → struct objection. */
+const struct map_item *dispute_next(const struct meshd *meshd, const struct map_item *after);
+/* Returns 0 if there is none, or a negative errno with `failure` set. */
+int dispute_refuse(const struct meshd *meshd, struct failure *failure);
+/* Whether the machine with this id or name objects. */
+bool dispute_is_from(const struct meshd *meshd, const char *machine);
+void dispute_free(struct tracker *tracker);
+
+/* --- verify.c: checks the store against the local mirrors and the other machines */
+
+enum verify_depth {
+	VERIFY_LAST_ENTRIES, /* the entries on which a change is based; takes at most 3 s */
+	VERIFY_ALL_ENTRIES,
+};
+/* Refuses the call if the store is contradicted; otherwise passes it to `then`, with meshd. */
+void verify_then(struct meshd *meshd, enum verify_depth depth, struct bus_call *call,
+		 bus_endpoint_fn then);
+/* Answers store.check. */
+void verify_serve(struct bus_call *call, void *request, void *userdata);
+void verify_free_all(struct tracker *tracker);
+
+/* --- repair.c: moves the leaders off a damaged store, and serves store.repair */
+
+/* Records that this machine's replica of a stream has lost entries that `witness` has. */
+void repair_mark(struct meshd *meshd, const char *stream, const char *witness);
+/* Call this after each poll of the store. */
+void repair_polled(struct meshd *meshd);
+void repair_check(const struct meshd *meshd, struct problem_list *list);
+void repair_serve(struct bus_call *call, void *request, void *userdata);
+void repair_free(struct tracker *tracker);
+
+/* --- scrub.c: checks this machine's replicas of the streams that have no mirrors */
+
+/* Call this after each poll of the store; a check accompanies each audit in the background. */
+void scrub_polled(struct tracker *tracker);
+void scrub_free(struct tracker *tracker);
+
 /* --- require.c: preconditions of requests */
 /* Refuses a request that needs the store unless the verdict is STORE_GOOD. Returns 0, or a negative
  * errno with `failure` set. */
 int require_good_store(const struct meshd *meshd, struct failure *failure);
+/* Like require_good_store(), and also refuses while another machine objects to the store. */
+int require_undisputed_store(const struct meshd *meshd, struct failure *failure);
 /* Refuses changes to the store's streams if this machine does not run a store. Returns 0, or a
  * negative errno with `failure` set. */
 int require_local_store(const struct meshd *meshd, struct failure *failure);

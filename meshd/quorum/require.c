@@ -23,6 +23,11 @@ int require_good_store(const struct meshd *meshd, struct failure *failure)
 	return failure_is_set(failure) ? -EAGAIN : 0;
 }
 
+int require_undisputed_store(const struct meshd *meshd, struct failure *failure)
+{
+	return require_good_store(meshd, failure) ?: dispute_refuse(meshd, failure);
+}
+
 int require_local_store(const struct meshd *meshd, struct failure *failure)
 {
 	const struct mesh_peers *peers = meshd->mesh ? meshd->mesh->peers : NULL;

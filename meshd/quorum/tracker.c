@@ -224,6 +224,7 @@ struct quorum_sync *tracker_offer(struct tracker *tracker, const char *to)
 	sync->joins_late = note->joins_late;
 	sync->change = note->order ? xstrdup(note->order->id) : NULL;
 	sync->server = tracker->server_runs ? xstrdup(tracker->server) : NULL;
+	dispute_offer(tracker->meshd, sync);
 	return sync;
 }
 
@@ -247,6 +248,7 @@ void tracker_take(struct tracker *tracker, const char *from, const struct quorum
 		tracker->rival =
 			note_is_rival(tracker->note->current, sync->current) ? xstrdup(from) : NULL;
 	}
+	dispute_take(tracker->meshd, from, sync);
 	if (streq(from, tracker->note->coordinator))
 		tracker->announced = boot_now_usec();
 }
@@ -286,7 +288,7 @@ static void on_synced(void *userdata)
 }
 
 /* Exchanges notes with the seats and with one other machine, because after a recovery the store may
- * be on any machine. */
+ * be on any machine. A machine that objects to the store is asked until it stops. */
 static void exchange(struct tracker *tracker)
 {
 	const struct mesh_peers *peers = tracker->meshd->mesh->peers;
@@ -295,7 +297,8 @@ static void exchange(struct tracker *tracker)
 	tracker->synced = boot_now_usec();
 	tracker->syncing = batch_new(tracker->meshd, on_synced, tracker);
 	for (size_t i = 0; peers && i < peers->n_peers; i++)
-		if ((peers->peers[i].seat || i == turn % peers->n_peers) &&
+		if ((peers->peers[i].seat || i == turn % peers->n_peers ||
+		     map_get(&tracker->objections, peers->peers[i].machine)) &&
 		    tracker_reaches(tracker, peers->peers[i].machine))
 			batch_sync(tracker->syncing, peers->peers[i].machine);
 	batch_run(tracker->syncing);
@@ -356,7 +359,8 @@ static void on_tick(void *userdata)
 		return;
 	if (machines_returned(tracker) || tracker->note->next ||
 	    tracker->note->current->unfinished || !is_attached(meshd) ||
-	    poll_is_paused(meshd->poll) || now - tracker->synced >= SYNC_USEC)
+	    dispute_next(meshd, NULL) || poll_is_paused(meshd->poll) ||
+	    now - tracker->synced >= SYNC_USEC)
 		exchange(tracker);
 }
 
@@ -553,6 +557,9 @@ void tracker_free(struct meshd *meshd)
 	batch_free(tracker->syncing);
 	direct_free(tracker->direct);
 	saved_free_all(tracker);
+	dispute_free(tracker);
+	repair_free(tracker);
+	scrub_free(tracker);
 	lease_watch_free(tracker->leases);
 	timer_free(tracker->tick);
 	quorum_note_free(tracker->note);

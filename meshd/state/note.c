@@ -2,6 +2,15 @@
  * machines to accept (pure). */
 #include "meshd/state/state.h"
 
+static const struct codec_field damage_mark_fields[] = {
+	FIELD(struct damage_mark, seat, CODEC_STRING),
+	FIELD(struct damage_mark, generation, CODEC_INT),
+	FIELD(struct damage_mark, streams, CODEC_STRV),
+	FIELD(struct damage_mark, witness, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD_END,
+};
+const struct codec_schema damage_mark_schema = SCHEMA(damage_mark);
+
 static const struct codec_field quorum_note_fields[] = {
 	FIELD(struct quorum_note, current, CODEC_POINTER, .schema = &quorum_schema),
 	FIELD(struct quorum_note, last_signed, CODEC_POINTER, .schema = &quorum_schema),
@@ -12,9 +21,22 @@ static const struct codec_field quorum_note_fields[] = {
 	FIELD(struct quorum_note, announced, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct quorum_note, order, CODEC_POINTER, .schema = &quorum_order_schema),
 	FIELD(struct quorum_note, bus_outdated, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct quorum_note, damage, CODEC_POINTER, .schema = &damage_mark_schema),
+	FIELD(struct quorum_note, directory, CODEC_STRING),
 	FIELD_END,
 };
 const struct codec_schema quorum_note_schema = SCHEMA(quorum_note);
+
+static const struct codec_field objection_fields[] = {
+	FIELD(struct objection, generation, CODEC_INT, .max = EPOCH_MAX),
+	FIELD(struct objection, reason, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct objection, stream, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct objection, leader, CODEC_STRING),
+	FIELD(struct objection, replica, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct objection, damaged, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD_END,
+};
+const struct codec_schema objection_schema = SCHEMA(objection);
 
 static const struct codec_field quorum_sync_fields[] = {
 	FIELD(struct quorum_sync, current, CODEC_POINTER, .flags = CODEC_REQUIRED,
@@ -25,6 +47,8 @@ static const struct codec_field quorum_sync_fields[] = {
 	FIELD(struct quorum_sync, joins_late, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct quorum_sync, change, CODEC_NAME),
 	FIELD(struct quorum_sync, server, CODEC_STRING),
+	FIELD(struct quorum_sync, known, CODEC_POINTER, .schema = &marker_schema),
+	FIELD(struct quorum_sync, objection, CODEC_POINTER, .schema = &objection_schema),
 	FIELD_END,
 };
 const struct codec_schema quorum_sync_schema = SCHEMA(quorum_sync);

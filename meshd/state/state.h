@@ -72,6 +72,14 @@ int mesh_peers_write(const char *state, const struct mesh_peers *peers);
 
 /* --- note.c: a machine's saved state of the quorum (pure) */
 
+/* The finding that this machine's store has lost entries. */
+struct damage_mark {
+	char *seat; /* id of the seat */
+	int64_t generation;
+	char **streams;
+	char *witness; /* the machine that has contradicted the store */
+};
+DEFINE_MODEL(damage_mark);
 /* The contents of <state>/quorum.json. */
 struct quorum_note {
 	struct quorum *current;
@@ -86,16 +94,31 @@ struct quorum_note {
 	struct quorum_order *order; /* the order that this machine is executing, or NULL */
 	/* The local bus may be running with an outdated list of stores. */
 	bool bus_outdated;
+	struct damage_mark *damage; /* may be NULL */
+	/* The directory of the store since its last repair: `SEAT-ID`, or NULL. */
+	char *directory;
 };
 DEFINE_MODEL(quorum_note);
-/* The part of struct quorum_note that machines exchange. */
+/* A machine's confirmed report that the store contradicts what it has seen. */
+struct objection {
+	int64_t generation; /* the generation that the machine knows */
+	char *reason;
+	char *stream;
+	char *leader; /* the machine whose store has answered for that stream, or NULL */
+	bool replica; /* the cause can be the files of that store alone */
+	bool damaged; /* the store cannot read an entry; otherwise it has another history */
+};
+DEFINE_MODEL(objection);
+/* The part of struct quorum_note that machines exchange, and what they know of the store. */
 struct quorum_sync {
 	struct quorum *current;
 	struct quorum *last_signed;
 	struct quorum *next; /* target of a migration; set only if the sender is the coordinator */
-	bool unsynced, joins_late; /* as in the sender's note */
-	char *change;		   /* id of the change that the sender is executing, or NULL */
-	char *server;		   /* name of the store server running on the sender, or NULL */
+	bool unsynced, joins_late;   /* as in the sender's note */
+	char *change;		     /* id of the change that the sender is executing, or NULL */
+	char *server;		     /* name of the store server running on the sender, or NULL */
+	struct marker *known;	     /* the last entries that the sender has seen, or NULL */
+	struct objection *objection; /* may be NULL */
 };
 DEFINE_MODEL(quorum_sync);
 

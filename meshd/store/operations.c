@@ -154,10 +154,28 @@ void operations_free(struct operations *operations)
 	free(operations);
 }
 
+/* A snapshot can bring back entries that a compaction has dropped in an earlier generation. A
+ * replacement within the generation keeps the value. */
+static int64_t complete_from(const struct meshd *meshd, enum streams_id id)
+{
+	const struct polled_stream *mirror = &meshd->poll->mirrors[id];
+
+	if (mirror->complete_from && !mirror_outdated(mirror, meshd->marker))
+		return mirror->complete_from;
+	return meshd->poll->store[id].last_sequence + 1;
+}
+
 json_t *operations_mirror_config(const struct meshd *meshd, enum streams_id id)
 {
+	_cleanup_free_ char *api = attach_api(meshd);
 	json_t *config = streams_mirror_config(id);
 
 	streams_mark(config, meshd->marker->generation, meshd->marker->store);
+	if (!streams_rows[id].mirrored)
+		return config;
+	json_object_set_new(json_object_get(json_object_get(config, "mirror"), "external"), "api",
+			    json_string(api));
+	json_object_set_new(json_object_get(config, "metadata"), MIRROR_COMPLETE_FROM,
+			    json_sprintf("%lld", (long long)complete_from(meshd, id)));
 	return config;
 }

@@ -12,6 +12,12 @@ struct query {
 	bool mirror;
 	struct bus_request *request;
 };
+/* The reads of one suspect. */
+struct inquiry {
+	struct polling *polling;
+	struct suspect *suspect;
+	struct bus_request *request;
+};
 struct polling {
 	struct meshd *meshd;
 	struct poll *poll;
@@ -21,6 +27,7 @@ struct polling {
 	void (*next)(struct polling *polling);
 	struct seen marked; /* the marker's PLOYZ_INTENT entry when the poll began */
 	struct bus_request *marked_request;
+	struct inquiry inquiries[SUSPECTS_MAX];
 	poll_fn fn;
 	void *userdata;
 };
@@ -28,6 +35,7 @@ struct polling {
 static void polled_clear(struct polled_stream *stream)
 {
 	free(stream->store);
+	free(stream->leader);
 	json_decref(stream->config);
 	json_decref(stream->cluster);
 }
@@ -40,6 +48,7 @@ void poll_free(struct poll *poll)
 		polled_clear(&poll->store[i]);
 		polled_clear(&poll->mirrors[i]);
 	}
+	suspects_clear(&poll->suspects);
 	failure_clear(&poll->unanswered);
 	free(poll);
 }
@@ -59,6 +68,8 @@ void poll_cancel(struct polling *polling)
 	for (size_t i = 0; i < polling->count; i++)
 		bus_request_cancelp(&polling->queries[i].request);
 	bus_request_cancelp(&polling->marked_request);
+	for (size_t i = 0; i < SUSPECTS_MAX; i++)
+		bus_request_cancelp(&polling->inquiries[i].request);
 	poll_free(polling->poll);
 	free(polling);
 }
@@ -102,6 +113,30 @@ static void read_info(struct polled_stream *stream, const json_t *info)
 	stream->cluster = json_incref(json_object_get(info, "cluster"));
 }
 
+static void read_mirror(struct polled_stream *mirror, const struct meshd *meshd, const json_t *info)
+{
+	const json_t *external =
+		json_object_get(json_object_get(mirror->config, "mirror"), "external");
+	const json_t *from =
+		json_object_get(json_object_get(mirror->config, "metadata"), MIRROR_COMPLETE_FROM);
+	_cleanup_free_ char *api = attach_api(meshd);
+
+	mirror->attached =
+		json_number_value(json_object_get(json_object_get(info, "mirror"), "active")) >= 0;
+	mirror->guarded = streq(json_string_value(json_object_get(external, "api")), api);
+	if (!json_is_string(from) ||
+	    int_parse(json_string_value(from), 1, INT64_MAX, &mirror->complete_from) < 0)
+		mirror->complete_from = 0;
+}
+
+static void read_leader(struct polled_stream *stream, const struct meshd *meshd)
+{
+	_cleanup_(stream_view_freep) struct stream_view *view = codec_new(&stream_view_schema);
+
+	replicas_read(stream->cluster, meshd->tracker->note->current, view);
+	stream->leader = steal(view->leader);
+}
+
 static void ask(struct query *query);
 
 /* Whether to retry an unanswered query once. A server drops requests while it reloads its
@@ -124,6 +159,10 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 	query->request = NULL;
 	if (!failure) {
 		read_info(stream, info);
+		if (query->mirror)
+			read_mirror(stream, polling->meshd, info);
+		else
+			read_leader(stream, polling->meshd);
 	} else if (failure->code == FAILURE_NOT_FOUND) {
 		stream->result = POLL_ABSENT;
 	} else if (may_repeat(query)) {
@@ -179,7 +218,8 @@ static void on_marked(_unused_ const struct failure *failure, const struct strea
 			.sequence = polling->marked.sequence,
 			.time_usec = (int64_t)entry->time_usec,
 		};
-	finish(polling);
+	if (--polling->left == 0)
+		finish(polling);
 }
 
 /* Reads the entry at the marker's sequence, to detect a store that was reverted and has since grown
@@ -189,18 +229,103 @@ static void ask_marked(struct polling *polling)
 	const struct polled_stream *intent = &polling->poll->store[STREAMS_INTENT];
 
 	if (intent->result != POLL_PRESENT || !polling->marked.sequence ||
-	    intent->last_sequence <= polling->marked.sequence) {
-		finish(polling);
+	    intent->last_sequence <= polling->marked.sequence)
 		return;
-	}
+	polling->left++;
 	stream_next(polling->meshd->bus, STORE_DOMAIN, STREAM_INTENT, INTENT_ALL,
 		    (uint64_t)polling->marked.sequence, STORE_ASK_USEC, on_marked, polling,
 		    &polling->marked_request);
 }
 
+/* A suspect keeps its state if the store does not answer. */
+static void end_inquiry(struct inquiry *inquiry)
+{
+	inquiry->request = NULL;
+	if (--inquiry->polling->left == 0)
+		finish(inquiry->polling);
+}
+
+static void on_last_of_subject(const struct failure *failure, const struct stream_entry *entry,
+			       void *userdata)
+{
+	struct inquiry *inquiry = userdata;
+	struct suspect *suspect = inquiry->suspect;
+
+	if (!failure)
+		suspect->state =
+			suspect_judge(suspect, &inquiry->polling->poll->store[suspect->stream],
+				      entry ? (int64_t)entry->sequence : 0);
+	end_inquiry(inquiry);
+}
+
+static void on_suspect(const struct failure *failure, const struct stream_entry *entry,
+		       void *userdata)
+{
+	struct inquiry *inquiry = userdata;
+	struct suspect *suspect = inquiry->suspect;
+
+	if (!failure && !entry && suspect->entry.subject) {
+		stream_last(inquiry->polling->meshd->bus, STORE_DOMAIN,
+			    streams_rows[suspect->stream].name, suspect->entry.subject,
+			    STORE_ASK_USEC, on_last_of_subject, inquiry, &inquiry->request);
+		return;
+	}
+	if (!failure)
+		suspect->state = entry && (int64_t)entry->time_usec != suspect->entry.time_usec
+					 ? SUSPECT_DIFFERENT
+					 : SUSPECT_CLEARED;
+	end_inquiry(inquiry);
+}
+
+/* A store that has gone back in time may have grown past the last entry of a mirror. */
+static void suspect_mirrors(struct polling *polling)
+{
+	struct poll *poll = polling->poll;
+
+	for (enum streams_id id = 0; id < STREAMS_COUNT; id++) {
+		const struct polled_stream *mirror = &poll->mirrors[id];
+
+		if (polling->meshd->attach.held[id] && mirror->last_time_usec &&
+		    mirror->last_sequence < poll->store[id].last_sequence)
+			suspects_add(
+				&poll->suspects,
+				&(struct suspect){ .stream = id,
+						   .generation = mirror->generation,
+						   .entry = { mirror->last_sequence,
+							      mirror->last_time_usec, NULL } });
+	}
+}
+
+static void ask_entries(struct polling *polling)
+{
+	struct poll *poll = polling->poll;
+
+	ask_marked(polling);
+	suspect_mirrors(polling);
+	for (size_t i = 0; i < poll->suspects.count; i++) {
+		struct suspect *suspect = &poll->suspects.list[i];
+		const struct polled_stream *stream = &poll->store[suspect->stream];
+		struct inquiry *inquiry = &polling->inquiries[i];
+
+		if (stream->result != POLL_PRESENT)
+			continue;
+		if (stream->generation != suspect->generation) {
+			suspect->state = SUSPECT_CLEARED;
+			continue;
+		}
+		*inquiry = (struct inquiry){ .polling = polling, .suspect = suspect };
+		polling->left++;
+		stream_at(polling->meshd->bus, STORE_DOMAIN, streams_rows[suspect->stream].name,
+			  (uint64_t)suspect->entry.sequence, STORE_ASK_USEC, on_suspect, inquiry,
+			  &inquiry->request);
+	}
+	if (!polling->left)
+		finish(polling);
+}
+
 static void ask_store(struct polling *polling)
 {
-	ask_all(polling, false, ask_marked);
+	ask_all(polling, false, ask_entries);
 }
 
 struct polling *poll_start(struct meshd *meshd, poll_fn fn, void *userdata)
@@ -211,6 +336,10 @@ struct polling *poll_start(struct meshd *meshd, poll_fn fn, void *userdata)
 	polling->poll = xcalloc(1, sizeof(*polling->poll));
 	polling->fn = fn;
 	polling->userdata = userdata;
+	polling->poll->began = boot_now_usec();
+	polling->poll->stores_agree = meshd->stores_agree;
+	for (size_t i = 0; i < meshd->audits.suspects.count; i++)
+		suspects_add(&polling->poll->suspects, &meshd->audits.suspects.list[i]);
 	if (meshd->marker)
 		polling->marked = meshd->marker->seen[STREAMS_INTENT];
 	ask_all(polling, true, ask_store);

@@ -18,12 +18,44 @@
 /* A local mirror that is behind the store and has not advanced for this long is rebuilt. After a
  * link outage a mirror normally reattaches within 17 s. */
 #define MIRROR_STALLED_USEC 30000000ull
+/* A stream up to this size is rebuilt at once if its mirror is behind and has not attached. */
+#define MIRROR_SMALL_BYTES (16ull << 20)
+/* The key of `complete_from` in a mirror's metadata. */
+#define MIRROR_COMPLETE_FROM "ployz.complete-from"
 /* Time limit for writing one of this machine's records. */
 #define RECORD_USEC 10000000ull
 /* Time limits for store.usage and for each step of store.compact. */
 #define USAGE_USEC 15000000ull
 #define COMPACT_USEC 30000000ull
 #define COMPACT_POLL_USEC 200000ull
+
+/* An entry without its data. */
+struct lost_entry {
+	int64_t sequence, time_usec;
+	char *subject;
+};
+
+/* An entry of a local mirror that the store may have lost. */
+enum suspect_state {
+	SUSPECT_OPEN,	   /* the store has not answered yet */
+	SUSPECT_CLEARED,   /* the store has the entry, or may have dropped it on purpose */
+	SUSPECT_MISSING,   /* the store must have the entry, and does not return it */
+	SUSPECT_DIFFERENT, /* the store has another entry at that sequence */
+};
+struct suspect {
+	enum streams_id stream;
+	int64_t generation;
+	struct lost_entry entry; /* without a subject, only its time is compared */
+	/* The limit of its subject cannot drop the entry before the stream has this sequence; 0:
+	 * not known. */
+	int64_t kept_until;
+	enum suspect_state state;
+};
+#define SUSPECTS_MAX 32
+struct suspects {
+	struct suspect *list;
+	size_t count;
+};
 
 /* --- poll.c: reads the state of the store's streams and the local mirrors */
 
@@ -39,14 +71,23 @@ struct polled_stream {
 	int64_t replicas;
 	json_t *config;	 /* its whole StreamConfig */
 	json_t *cluster; /* its ClusterInfo, or NULL */
+	char *leader;	 /* in the store: the machine whose store answers for it, or NULL */
+	bool attached;	 /* a mirror has had a consumer since the local bus started */
+	bool guarded;	 /* a mirror attaches through attach.c */
+	/* The first sequence that a mirror has received without a snapshot; 0: not known. */
+	int64_t complete_from;
 };
 struct poll {
+	uint64_t began; /* CLOCK_BOOTTIME */
 	struct polled_stream store[STREAMS_COUNT];
 	/* Only for streams that streams_rows marks as `mirrored`. */
 	struct polled_stream mirrors[STREAMS_COUNT];
 	/* The store's PLOYZ_INTENT entry at the marker's sequence; 0 if it was dropped or not
 	 * read. */
 	struct seen marked;
+	/* The suspects of the audits, and the last entries of the mirrors that wait to attach. */
+	struct suspects suspects;
+	bool stores_agree;	   /* more than one store has contradicted this machine */
 	struct failure unanswered; /* the error behind a POLL_UNANSWERED result */
 };
 void poll_free(struct poll *poll);
@@ -85,12 +126,13 @@ enum store_state {
 	STORE_OLDER,	/* a lower generation than this machine has seen */
 	STORE_BEHIND,	/* a stream ends before the last previously seen entry */
 	STORE_DIVERGED, /* an entry differs from the one that was seen */
+	STORE_DAMAGED,	/* the store does not return an entry that a local mirror has */
 };
 extern const char *const store_state_names[];
 struct store_verdict {
 	enum store_state state;
 	enum streams_id stream; /* the stream that shows the error */
-	int64_t seen, is;	/* generations (OLDER, MIXED) or sequences (BEHIND, DIVERGED) */
+	int64_t seen, is;	/* generations (OLDER, MIXED) or sequences (BEHIND and later) */
 };
 bool store_is_error(enum store_state state);
 /* Returns the latest store state that this machine has seen: the marker, updated from local mirrors
@@ -100,6 +142,13 @@ struct marker *store_known(const struct marker *marker, const struct poll *poll)
 /* `marker`, `known` and `request` may each be NULL. */
 struct store_verdict store_judge(const struct marker *marker, const struct marker *known,
 				 const struct init_request *request, const struct poll *poll);
+/* Describes how the store contradicts what a machine has seen. `witness` is that machine, or NULL
+ * for this one. Returns NULL for other verdicts. The caller frees the result. */
+char *store_reason(const struct store_verdict *verdict, const struct marker *known,
+		   const struct poll *poll, const char *witness);
+/* Returns the next steps after such a verdict; the caller frees them. `damaged` is the machine
+ * whose store is damaged, or NULL. `poll` may be NULL. */
+char *store_hint(const struct poll *poll, const char *damaged);
 /* Builds the error message and hint for a verdict. */
 void store_failure(const struct store_verdict *verdict, const struct marker *known,
 		   const struct init_request *request, const struct poll *poll,
@@ -116,17 +165,22 @@ const char *store_accept_id(const struct marker *known, const struct init_reques
 int64_t store_accept_generation(const struct marker *known, const struct poll *poll);
 /* Whether a stream will soon refuse changes: it is nearly full and does not drop old entries. */
 bool stream_refuses(enum streams_id id, const struct polled_stream *stream);
+/* Whether the stream may have dropped entries of subjects that are below their usual limit. */
+bool stream_was_compacted(enum streams_id id, const struct polled_stream *stream);
 /* The action to take on a local mirror once the store and marker have been verified. */
 enum mirror_step {
 	MIRROR_LEAVE,
 	MIRROR_CREATE,	/* the mirror is missing; the stream is empty */
 	MIRROR_DELETE,	/* the mirror is outdated; the stream is empty */
 	MIRROR_UPDATE,	/* the mirror's per-subject limit is wrong */
-	MIRROR_REBUILD, /* the mirror of a non-empty stream is missing, outdated or stalled */
+	MIRROR_REBUILD, /* the mirror of a non-empty stream is missing or must be replaced */
 };
 enum mirror_step mirror_decide(const struct polled_stream *mirror,
 			       const struct polled_stream *stream, const struct marker *marker,
 			       int64_t per_subject, bool stalled);
+/* Whether the store continues the entries of a local mirror. */
+bool mirror_may_attach(const struct store_verdict *verdict, const struct marker *known,
+		       const struct poll *poll, enum streams_id id);
 /* Tracks a mirror's progress across polls; returns true if it has stalled. */
 bool mirror_stalled(struct stall *stall, const struct polled_stream *mirror,
 		    const struct polled_stream *stream, uint64_t now);
@@ -205,7 +259,7 @@ void operations_free(struct operations *operations);
 int operations_connect(const struct meshd *meshd, const char *user, struct bus **ret,
 		       struct failure *failure);
 /* Returns the StreamConfig for a local mirror of the store named in the marker, as a new
- * reference. */
+ * reference. meshd->poll must be set. */
 json_t *operations_mirror_config(const struct meshd *meshd, enum streams_id id);
 
 /* --- snapshot.c: copies a stream to and from a file */
@@ -232,10 +286,6 @@ void snapshot_copy_free(struct snapshot_copy *copy);
 
 /* --- lost-compare.c: finds the entries of an outdated mirror that the store lacks (pure) */
 
-struct lost_entry {
-	int64_t sequence, time_usec;
-	char *subject;
-};
 struct lost_entries {
 	int64_t generation;
 	struct lost_entry *list; /* in the order of their sequences */
@@ -251,6 +301,72 @@ bool lost_entries_keep(struct lost_entries *entries, const struct stream_entry *
 /* Adds the records of the lost entries to `report`, and returns the number of those entries. */
 size_t lost_compare(const struct lost_entries *mirror, const struct lost_entries *store,
 		    struct lost_report *report);
+
+/* --- audit-compare.c: finds the entries of a mirror that the store should have returned (pure) */
+
+void suspects_clear(struct suspects *suspects);
+/* Adds a copy, unless the list is full or has that entry. */
+void suspects_add(struct suspects *suspects, const struct suspect *suspect);
+struct audit_reading {
+	enum streams_id stream;
+	struct lost_entries mirror, store;
+	/* Both lists have all entries from this sequence on, and none of them was compacted; 0:
+	 * only the last entry of each subject is required. */
+	int64_t complete_from;
+};
+void audit_compare(const struct audit_reading *reading, struct suspects *suspects);
+/* Judges a suspect that the store does not return. `last_of_subject` is the sequence that the store
+ * has returned afterwards as the last one of its subject, or 0. */
+enum suspect_state suspect_judge(const struct suspect *suspect, const struct polled_stream *stream,
+				 int64_t last_of_subject);
+
+/* --- audit.c: compares the entries of the local mirrors with those of the store */
+
+struct audit;
+/* `complete` is false if a reading has failed or has exceeded the time limit. The callback runs
+ * once, from the loop, and must free the audit. */
+typedef void (*audit_fn)(bool complete, void *userdata);
+#define AUDIT_SHORT_USEC 1000000ull /* time limit for an audit of the last entries */
+/* Adds the suspects to meshd->audits. Without `whole`, only the last entries of the subjects on
+ * which a change is based are compared. */
+struct audit *audit_start(struct meshd *meshd, bool whole, uint64_t limit_usec, audit_fn fn,
+			  void *userdata);
+void audit_free(struct audit *audit);
+/* The audits in the background. Times are CLOCK_BOOTTIME. */
+struct audits {
+	struct suspects suspects; /* those that no poll has cleared */
+	struct audit *running;
+	uint64_t due, ended;
+	uint64_t retry_usec;
+	unsigned count; /* how many have begun */
+	bool awaited;	/* audits_permit() has refused; the store is polled after the audit */
+};
+/* Call this after each poll and its verdict. `before` is the previous poll, or NULL. */
+void audits_polled(struct meshd *meshd, const struct poll *before);
+/* Has the next poll start an audit. */
+void audits_request(struct meshd *meshd);
+/* Whether a local mirror may give up entries, because an audit has just found them in the store. If
+ * not, an audit starts, and the store is polled afterwards. */
+bool audits_permit(struct meshd *meshd);
+void audits_free(struct meshd *meshd);
+
+/* --- attach.c: lets a local mirror attach only to a store that continues its entries */
+
+struct attach {
+	struct bus_subscription *subscription;
+	struct attach_request *held[STREAMS_COUNT]; /* NULL: the mirror does not wait */
+	uint64_t passed[STREAMS_COUNT]; /* CLOCK_BOOTTIME when a request was last passed on */
+};
+/* Returns the prefix to which a mirror sends its requests; the caller frees it. */
+char *attach_api(const struct meshd *meshd);
+/* Returns 0, or a negative errno after logging the reason. */
+int attach_start(struct meshd *meshd);
+/* Call this after each poll, when the next one has been scheduled. */
+void attach_polled(struct meshd *meshd);
+/* Whether a mirror has sent its first request before meshd was connected. nats-server repeats that
+ * request only after 40 s. */
+bool attach_was_missed(const struct meshd *meshd, enum streams_id id);
+void attach_free(struct meshd *meshd);
 
 /* --- tail.c: remembers the last entries of a local mirror */
 

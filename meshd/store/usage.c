@@ -177,6 +177,7 @@ struct usage {
 	struct meshd *meshd;
 	struct bus_call **calls; /* the requests that wait for the result */
 	size_t n_calls;
+	struct audit *audit;
 	struct polling *polling;
 	struct accounting *accounting;
 	struct store_usage *answer;
@@ -221,6 +222,23 @@ static void add_stream(struct store_usage *answer, enum streams_id id,
 	row->alarm = stream_refuses(id, stream);
 }
 
+/* `ployzctl doctor` sends this request, and must not miss damage that is newer than the last audit.
+ * The other errors of the store can be momentary, and are reported when they are confirmed. */
+static void add_damage(struct usage *usage, const struct poll *poll)
+{
+	struct meshd *meshd = usage->meshd;
+	_cleanup_(marker_freep) struct marker *known = store_known(meshd->marker, poll);
+	const struct store_verdict verdict = store_judge(meshd->marker, known, meshd->init, poll);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (verdict.state != STORE_DAMAGED)
+		return;
+	store_failure(&verdict, known, meshd->init, poll, &failure);
+	usage->answer->error = steal(failure.message);
+	usage->answer->hint = steal(failure.hint);
+	poll_within(meshd, 0);
+}
+
 static void on_polled(struct poll *result, void *userdata)
 {
 	_cleanup_(poll_freep) struct poll *poll = result;
@@ -228,6 +246,7 @@ static void on_polled(struct poll *result, void *userdata)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 	usage->polling = NULL;
+	add_damage(usage, poll);
 	usage->answer->generation = poll->store[STREAMS_INTENT].generation;
 	for (size_t i = 0; i < STREAMS_COUNT && !failure_is_set(&failure); i++) {
 		if (poll->store[i].result == POLL_PRESENT)
@@ -245,6 +264,14 @@ static void on_polled(struct poll *result, void *userdata)
 		usage->accounting = accounting_start(usage->meshd, on_account, usage);
 }
 
+static void on_audited(_unused_ bool complete, void *userdata)
+{
+	struct usage *usage = userdata;
+
+	audit_free(steal(usage->audit));
+	usage->polling = poll_start(usage->meshd, on_polled, usage);
+}
+
 void usage_serve(struct bus_call *call, _unused_ void *request, void *userdata)
 {
 	struct meshd *meshd = userdata;
@@ -254,7 +281,7 @@ void usage_serve(struct bus_call *call, _unused_ void *request, void *userdata)
 		usage = meshd->usage = xcalloc(1, sizeof(*usage));
 		usage->meshd = meshd;
 		usage->answer = codec_new(&store_usage_schema);
-		usage->polling = poll_start(meshd, on_polled, usage);
+		usage->audit = audit_start(meshd, false, AUDIT_SHORT_USEC, on_audited, usage);
 	}
 	*array_add(usage->calls, usage->n_calls) = call;
 }
@@ -265,6 +292,7 @@ void usage_free(struct meshd *meshd)
 
 	if (!usage)
 		return;
+	audit_free(usage->audit);
 	poll_cancel(usage->polling);
 	accounting_cancel(usage->accounting);
 	for (size_t i = 0; i < usage->n_calls; i++)

@@ -15,12 +15,9 @@ const char *const store_state_names[] = {
 	[STORE_OLDER] = "older",
 	[STORE_BEHIND] = "behind",
 	[STORE_DIVERGED] = "diverged",
+	[STORE_DAMAGED] = "damaged",
 	NULL,
 };
-
-#define ACCEPT_HINT                                                                       \
-	"restore the store's data, or run `ployzctl store accept` to continue with what " \
-	"the store holds"
 
 bool store_is_error(enum store_state state)
 {
@@ -52,6 +49,26 @@ bool stream_refuses(enum streams_id id, const struct polled_stream *stream)
 	return !streams_rows[id].discard_old && stream_alarm(stream->bytes, stream->max_bytes);
 }
 
+bool stream_was_compacted(enum streams_id id, const struct polled_stream *stream)
+{
+	return stream->per_subject != streams_rows[id].per_subject ||
+	       json_object_get(json_object_get(stream->config, "metadata"), STREAMS_UPDATED);
+}
+
+/* A damaged store has the same history as the mirror, so the mirror stays current for a recovery.
+ */
+bool mirror_may_attach(const struct store_verdict *verdict, const struct marker *known,
+		       const struct poll *poll, enum streams_id id)
+{
+	for (size_t i = 0; i < poll->suspects.count; i++)
+		if (poll->suspects.list[i].stream == id && !poll->suspects.list[i].entry.subject &&
+		    poll->suspects.list[i].state != SUSPECT_CLEARED)
+			return false;
+	return (verdict->state == STORE_GOOD || verdict->state == STORE_DAMAGED) &&
+	       poll->mirrors[id].result == POLL_PRESENT &&
+	       !mirror_outdated(&poll->mirrors[id], known);
+}
+
 /* nats-server 2.11 and later add an API level to each stream's metadata. */
 static bool has_api_level(const struct polled_stream *stream)
 {
@@ -70,9 +87,13 @@ enum mirror_step mirror_decide(const struct polled_stream *mirror,
 		return empty ? MIRROR_CREATE : MIRROR_REBUILD;
 	if (mirror_outdated(mirror, marker))
 		return empty ? MIRROR_DELETE : MIRROR_REBUILD;
-	/* During an upgrade, a stalled mirror is kept, because nats-server 2.10 could not read the
-	 * newer store's snapshot. */
-	if (stalled && !empty && (has_api_level(mirror) || !has_api_level(stream)))
+	/* The source of a mirror cannot be changed, so one of an earlier version is replaced. */
+	if (!mirror->guarded && empty)
+		return MIRROR_DELETE;
+	/* During an upgrade, the mirror is kept, because nats-server 2.10 could not read the newer
+	 * store's snapshot. */
+	if ((stalled || !mirror->guarded) && !empty &&
+	    (has_api_level(mirror) || !has_api_level(stream)))
 		return MIRROR_REBUILD;
 	return mirror->per_subject == per_subject ? MIRROR_LEAVE : MIRROR_UPDATE;
 }
@@ -199,6 +220,26 @@ static struct store_verdict judge_unknown(const struct poll *poll)
 	return verdict_of(STORE_TAKE, 0, 0, 0);
 }
 
+static const struct suspect *first_suspect(const struct poll *poll, enum suspect_state state)
+{
+	for (size_t i = 0; i < poll->suspects.count; i++)
+		if (poll->suspects.list[i].state == state)
+			return &poll->suspects.list[i];
+	return NULL;
+}
+
+static struct store_verdict judge_suspects(const struct poll *poll)
+{
+	const struct suspect *different = first_suspect(poll, SUSPECT_DIFFERENT);
+	const struct suspect *suspect =
+		different ? different : first_suspect(poll, SUSPECT_MISSING);
+
+	if (!suspect)
+		return verdict_of(STORE_GOOD, 0, 0, 0);
+	return verdict_of(different ? STORE_DIVERGED : STORE_DAMAGED, suspect->stream,
+			  suspect->entry.sequence, suspect->entry.sequence);
+}
+
 /* Compares the sequences and entries within one generation. */
 static struct store_verdict judge_content(const struct marker *marker, const struct marker *known,
 					  const struct poll *poll)
@@ -225,7 +266,7 @@ static struct store_verdict judge_content(const struct marker *marker, const str
 	    intent->time_usec && marked->time_usec != intent->time_usec)
 		return verdict_of(STORE_DIVERGED, STREAMS_INTENT, intent->sequence,
 				  intent->sequence);
-	return verdict_of(STORE_GOOD, 0, 0, 0);
+	return judge_suspects(poll);
 }
 
 struct store_verdict store_judge(const struct marker *marker, const struct marker *known,
@@ -263,66 +304,91 @@ struct store_verdict store_judge(const struct marker *marker, const struct marke
 
 /* --- error messages */
 
-void store_failure(const struct store_verdict *verdict, const struct marker *known,
-		   const struct init_request *request, const struct poll *poll, struct failure *ret)
+static char *damage_reason(const struct store_verdict *verdict, const struct poll *poll,
+			   const char *who)
+{
+	const struct suspect *suspect = first_suspect(poll, SUSPECT_MISSING);
+	const char *leader = poll->store[verdict->stream].leader;
+
+	return xasprintf("it is damaged%s%s: it cannot read entry %lld of %s (%s), which %s has in "
+			 "its local mirror",
+			 leader ? " on machine " : "", leader ? leader : "", (long long)verdict->is,
+			 streams_rows[verdict->stream].name, suspect->entry.subject, who);
+}
+
+char *store_reason(const struct store_verdict *verdict, const struct marker *known,
+		   const struct poll *poll, const char *witness)
 {
 	const char *stream = streams_rows[verdict->stream].name;
 	const char *id = poll->store[verdict->stream].store;
 	long long seen = (long long)verdict->seen, is = (long long)verdict->is;
+	_cleanup_free_ char *who =
+		witness ? xasprintf("machine %s", witness) : xstrdup("this machine");
 
 	switch (verdict->state) {
-	case STORE_FOREIGN:
+	case STORE_MISSING:
+		return xasprintf("%s does not exist, but %s has seen its entry %lld", stream, who,
+				 (long long)known->seen[verdict->stream].sequence);
+	case STORE_OTHER:
+		return xasprintf("%s belongs to store %s, but %s belongs to store %s", stream,
+				 id ? id : "(no id)", who, known ? known->store : "(none)");
+	case STORE_MIXED:
+		return xasprintf("%s has generation %lld, but %s has generation %lld", stream, is,
+				 streams_rows[0].name, seen);
+	case STORE_OLDER:
+		return xasprintf("its generation is %lld, but %s has seen generation %lld", is, who,
+				 seen);
+	case STORE_BEHIND:
+		return xasprintf(
+			"it has lost entries: %s ends at entry %lld, but %s has seen entry %lld",
+			stream, is, who, seen);
+	case STORE_DIVERGED:
+		return xasprintf("it has lost entries: entry %lld of %s differs from the one that "
+				 "%s has seen",
+				 is, stream, who);
+	case STORE_DAMAGED:
+		return damage_reason(verdict, poll, who);
+	default:
+		return NULL;
+	}
+}
+
+char *store_hint(const struct poll *poll, const char *damaged)
+{
+	_cleanup_free_ char *repair = NULL;
+
+	if (damaged && poll && poll->store[STREAMS_INTENT].replicas > 1 && !poll->stores_agree)
+		repair = xasprintf(
+			"`ployzctl store repair %s` to rebuild it from the other stores, ",
+			damaged);
+	return xasprintf("run %s`ployzctl recover` to rebuild it from the local mirrors, or "
+			 "`ployzctl store accept` to continue with what the store holds",
+			 repair ? repair : "");
+}
+
+void store_failure(const struct store_verdict *verdict, const struct marker *known,
+		   const struct init_request *request, const struct poll *poll, struct failure *ret)
+{
+	const char *stream = streams_rows[verdict->stream].name;
+	const struct polled_stream *polled = &poll->store[verdict->stream];
+	_cleanup_free_ char *reason = store_reason(verdict, known, poll, NULL);
+	_cleanup_free_ char *hint =
+		store_hint(poll, verdict->state == STORE_DAMAGED ? polled->leader : NULL);
+
+	if (reason)
+		failure_set(ret, FAILURE_REFUSED, hint, "cannot use the store: %s", reason);
+	else if (verdict->state == STORE_FOREIGN)
 		failure_set(ret, FAILURE_REFUSED,
 			    "run `ployzctl store accept` to use the existing store",
 			    "cannot initialise cluster %s: stream %s of store %s already exists",
-			    request->cluster, stream, id ? id : "(no id)");
-		return;
-	case STORE_MISSING:
-		failure_set(ret, FAILURE_REFUSED, ACCEPT_HINT,
-			    "cannot use the store: %s does not exist, but this machine has seen "
-			    "its entry %lld",
-			    stream, (long long)known->seen[verdict->stream].sequence);
-		return;
-	case STORE_OTHER:
-		failure_set(ret, FAILURE_REFUSED, ACCEPT_HINT,
-			    "cannot use the store: %s belongs to store %s, but this machine "
-			    "belongs to store %s",
-			    stream, id ? id : "(no id)", known ? known->store : "(none)");
-		return;
-	case STORE_MIXED:
-		failure_set(
-			ret, FAILURE_REFUSED, ACCEPT_HINT,
-			"cannot use the store: %s has generation %lld, but %s has generation %lld",
-			stream, is, streams_rows[0].name, seen);
-		return;
-	case STORE_OLDER:
-		failure_set(ret, FAILURE_REFUSED, ACCEPT_HINT,
-			    "cannot use the store: its generation is %lld, but this machine has "
-			    "seen generation %lld",
-			    is, seen);
-		return;
-	case STORE_BEHIND:
-		failure_set(ret, FAILURE_REFUSED, ACCEPT_HINT,
-			    "cannot use the store: it has lost entries: %s ends at entry %lld, but "
-			    "this machine has seen entry %lld",
-			    stream, is, seen);
-		return;
-	case STORE_DIVERGED:
-		failure_set(ret, FAILURE_REFUSED, ACCEPT_HINT,
-			    "cannot use the store: it has lost entries: entry %lld of %s differs "
-			    "from the one that this machine has seen",
-			    is, stream);
-		return;
-	case STORE_UNINITIALISED:
+			    request->cluster, stream, polled->store ? polled->store : "(no id)");
+	else if (verdict->state == STORE_UNINITIALISED)
 		failure_set(ret, FAILURE_NOT_FOUND, "run `ployzctl init NAME`",
 			    "cannot find a cluster: stream %s does not exist", stream);
-		return;
-	case STORE_UNREACHABLE:
+	else if (verdict->state == STORE_UNREACHABLE)
 		failure_copy(ret, &poll->unanswered);
-		return;
-	default:
+	else
 		failure_clear(ret);
-	}
 }
 
 /* --- updating the marker */

@@ -152,6 +152,10 @@ int verb_region_ls(struct ployzctl *ctl, const struct command *command);
 int verb_region_set(struct ployzctl *ctl, const struct command *command);
 int verb_region_rm(struct ployzctl *ctl, const struct command *command);
 
+/* --- repair.c */
+
+int verb_store_repair(struct ployzctl *ctl, const struct command *command);
+
 /* --- store.c */
 
 int verb_store_usage(struct ployzctl *ctl, const struct command *command);

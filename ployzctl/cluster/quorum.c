@@ -120,8 +120,16 @@ static int confirm_recovery(const struct ployzctl *ctl, const struct quorum_plan
 		"Make sure that the old stores are down, not just cut off from this machine.",
 		NULL,
 	};
+	static const char *const replacing[] = {
+		"The new store replaces the running one. Entries that only the running store has "
+		"will be lost permanently.",
+		NULL,
+	};
+	bool contradicted = false;
 	int code = EXIT_DONE;
 
+	for (size_t i = 0; i < plan->n_machines; i++)
+		contradicted |= plan->machines[i].probe && plan->machines[i].probe->contradicts;
 	if (ctl->options.json) {
 		session_json(&quorum_plan_schema, plan);
 	} else {
@@ -134,8 +142,8 @@ static int confirm_recovery(const struct ployzctl *ctl, const struct quorum_plan
 					plan->machines[i].name);
 	}
 	fflush(stdout);
-	session_confirm_warned(ctl->options.yes, warnings, "Create a new store on this machine?",
-			       "recover the store", &code);
+	session_confirm_warned(ctl->options.yes, contradicted ? replacing : warnings,
+			       "Create a new store on this machine?", "recover the store", &code);
 	return code;
 }
 

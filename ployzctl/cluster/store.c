@@ -64,7 +64,8 @@ static void print_namespaces(const struct store_usage *usage)
 
 static int report_alarms(const struct store_usage *usage)
 {
-	int code = EXIT_DONE;
+	int code = usage->error ? session_refuse(FAILURE_NOT_READY, usage->hint, "%s", usage->error)
+				: EXIT_DONE;
 
 	for (size_t i = 0; i < usage->n_streams; i++)
 		if (usage->streams[i].alarm)
@@ -171,6 +172,25 @@ static const struct config_row accept_rows[] = {
 const struct verb_options options_store_accept = { accept_rows, sizeof(struct store_options),
 						   NULL };
 
+/* Only a machine with a store can accept it. The daemons that print this step do not know one, but
+ * meshd's refusal names it. */
+static int ask_accept(struct ployzctl *ctl, const struct store_accept_request *request,
+		      struct store_accepted **ret, struct failure *failure)
+{
+	static const char elsewhere[] = "add --machine ";
+	const int r =
+		await_answer(ctl, SUBJECT_STORE_ACCEPT, request, STORE_CHANGE_USEC, ret, failure);
+	_cleanup_free_ char *name = NULL;
+
+	if (r >= 0 || ctl->options.machine || !failure->hint ||
+	    !str_starts(failure->hint, elsewhere))
+		return r;
+	name = xstrdup(failure->hint + strlen(elsewhere));
+	failure_clear(failure);
+	return await_machine(ctl, SUBJECT_STORE_ACCEPT, names_id(ctl, name) ?: name, request,
+			     STORE_CHANGE_USEC, ret, failure);
+}
+
 int verb_store_accept(struct ployzctl *ctl, const struct command *command)
 {
 	static const char *const warnings[] = {
@@ -194,8 +214,7 @@ int verb_store_accept(struct ployzctl *ctl, const struct command *command)
 	code = session_open(ctl);
 	if (code)
 		return code;
-	if (await_answer(ctl, SUBJECT_STORE_ACCEPT, &request, STORE_CHANGE_USEC, &accepted,
-			 &failure) < 0)
+	if (ask_accept(ctl, &request, &accepted, &failure) < 0)
 		return await_report(ctl, &failure);
 	if (ctl->options.json)
 		session_json(&store_accepted_schema, accepted);

@@ -29,6 +29,11 @@ static void store_problems(const struct status *status, struct problem_list *pro
 {
 	const struct snapshot *snapshot = status->snapshot;
 
+	if (status->usage && status->usage->error)
+		problem_add(problems, PROBLEM_STORE_DAMAGED, NULL,
+			    status->usage->hint ? next_step_new("%s", status->usage->hint)
+						: NEXT_NONE,
+			    "%s", status->usage->error);
 	if (snapshot->mirror)
 		problem_add(problems, PROBLEM_STORE_UNREACHABLE, NULL, status_outage_step(status),
 			    "store unreachable: using the local mirrors of machine %s",
@@ -322,6 +327,23 @@ static void deploy_problem(const struct status *status, const struct deploy *rec
 			record->deploy, record->ns, deploy_phase_names[record->phase]);
 }
 
+/* The other problems may follow from the loss, and their steps are refused or rest on it. */
+static void put_losses_first(struct problem_list *problems)
+{
+	size_t first = 0;
+
+	for (size_t i = 0; i < problems->n_problems; i++) {
+		const struct problem problem = problems->problems[i];
+
+		if (!streq(problem.kind, problem_kind_name(PROBLEM_STORE_DAMAGED)) &&
+		    !streq(problem.kind, problem_kind_name(PROBLEM_BOOTSTRAP_FAILED)))
+			continue;
+		memmove(&problems->problems[first + 1], &problems->problems[first],
+			(i - first) * sizeof(problem));
+		problems->problems[first++] = problem;
+	}
+}
+
 struct problem_list *status_problems(const struct status *status)
 {
 	struct problem_list *problems = codec_new(&problem_list_schema);
@@ -344,5 +366,6 @@ struct problem_list *status_problems(const struct status *status)
 		deploy_problem(status, status->records->items[i], problems);
 	for (size_t i = 0; i < status->snapshot->n_heads; i++)
 		open_problem(status, status->snapshot->heads[i].head, problems);
+	put_losses_first(problems);
 	return problems;
 }

@@ -419,6 +419,12 @@ static bool report_intruder(const struct run *run)
 	return true;
 }
 
+/* The store may have lost entries since the backup began. meshd then refuses this request. */
+static int check_store(struct ployzctl *ctl, struct failure *failure)
+{
+	return await_answer(ctl, SUBJECT_BACKUP_ORIGIN, NULL, REQUEST_USEC, NULL, failure);
+}
+
 /* Returns the exit code. */
 static int back_up(struct run *run)
 {
@@ -429,7 +435,7 @@ static int back_up(struct run *run)
 	int code = 0;
 
 	if (begin(run, &failure) < 0 || save_namespaces(run, &failure) < 0 ||
-	    save_log(run, &failure) < 0)
+	    save_log(run, &failure) < 0 || check_store(ctl, &failure) < 0)
 		return await_report(ctl, &failure);
 	if (catalogue->n_namespaces || !catalogue->failed) {
 		if (write_catalogue(run, &failure) < 0)

@@ -270,6 +270,7 @@ const struct output outputs[] = {
 	{ "store usage", { &store_usage_schema } },
 	{ "store compact", { &store_compacted_schema } },
 	{ "store accept", { &store_accepted_schema } },
+	{ "store repair", { &quorum_plan_schema } },
 	{ "store dismiss", { &lost_report_schema } },
 	{ "backup", { &backup_origin_schema } },
 	{ "backup key", { &backup_key_output } },

@@ -79,6 +79,7 @@ timerd.offsite.task - {"id":"a"}
 meshd.store.usage all {}
 meshd.store.compact - {"keep":1}
 meshd.store.accept - {}
+meshd.store.repair - {}
 meshd.store.dismiss - {}
 meshd.operator.add - {"name":"reader","namespaces":["*"],"cluster":true}
 meshd.operator.rm - {"name":"reader"}

@@ -105,6 +105,10 @@ static inline void set_condition(struct probed_machine *view, const char *condit
 		probe->silent_usec = 30000000;
 	else if (streq(condition, "damaged"))
 		probe->damaged = true;
+	else if (streq(condition, "contradicts"))
+		probe->contradicts = true;
+	else if (streq(condition, "reverted"))
+		probe->contradicts = probe->reverted = true;
 	else if (streq(condition, "behind"))
 		probe->mirrors[0].sequence -= 1001;
 	else if (streq(condition, "outdated"))

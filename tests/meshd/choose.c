@@ -44,6 +44,8 @@ static const struct row {
 	{ "abc", "abc", "a:cut bc:down", ON(RECOVER, NULL), "recovery by a: a in 3" },
 	{ "abc", "abc", "abc:cut abc:silent", ON(RECOVER, NULL), "recovery by a: a in 3" },
 	{ "ab", "b", "a:cut a:damaged", ON(RECOVER, NULL), "recovery by a: a in 3" },
+	{ "ab", "a", "b:cut b:contradicts", ON(RECOVER, NULL), "recovery by a: a in 3" },
+	{ "ab", "a", "b:cut b:contradicts", RESTORE("prod", "store", 1), "recovery by a: a in 3" },
 	{ "abc", "abc", "a:cut bc:down", RESTORE("prod", "store", 1), "recovery by a: a in 3" },
 	{ "abc", "abc", "a:cut bc:down", RESTORE("prod", "store", 6), "recovery by a: a in 7" },
 }, refusals[] = {
@@ -91,6 +93,8 @@ static const struct row {
 	{ "abc", "c", "ab:cut c:down a:behind", ON(RECOVER, NULL), "b a" },
 	{ "abc", "c", "ab:cut c:down a:outdated b:behind", ON(RECOVER, NULL), "b a" },
 	{ "abc", "c", "ab:cut c:down b:behind", ON(RECOVER, "b"), "b b" },
+	{ "ab", "a", "b:cut b:reverted b:behind", ON(RECOVER, NULL), "b b" },
+	{ "ab", "a", "b:cut b:contradicts b:behind", ON(RECOVER, NULL), "a b" },
 };
 /* clang-format on */
 

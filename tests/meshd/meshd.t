@@ -236,6 +236,8 @@ wait $trying
 may_only meshd "$(reads "$all" '')
 $(for stream in $both; do verbs_of "$stream" 'the mirror'; done)
 yes info PLOYZ_MANIFESTS of the mirror
+yes last PLOYZ_MANIFESTS of the mirror
+yes follow PLOYZ_MANIFESTS of the mirror
 $(verbs_of PLOYZ_SECRETS 'the mirror')
 $(appends 'a member' 'a subnet' 'a region' "its machine's facts")
 $(for verb in CREATE UPDATE DELETE; do printf 'yes ask $JS.SELF.API.STREAM.%s.PLOYZ_INTENT\n' $verb; done)"

@@ -12,7 +12,7 @@ static void set_stream(struct polled_stream *stream, const char *text)
 	_cleanup_(strv_freep) char **parts = strv_split(text, ":@");
 
 	free(stream->store);
-	*stream = (struct polled_stream){ .result = POLL_ABSENT };
+	*stream = (struct polled_stream){ .result = POLL_ABSENT, .guarded = true };
 	if (streq(text, "-"))
 		return;
 	stream->result = streq(text, "?") ? POLL_UNANSWERED : POLL_PRESENT;
@@ -542,6 +542,12 @@ static void test_newer_store(void)
 	mirror.config = newer;
 	is_int(mirror_decide(&mirror, &stream, marker, 256, true), MIRROR_REBUILD,
 	       "and rebuilt after its upgrade");
+	mirror.guarded = false;
+	is_int(mirror_decide(&mirror, &stream, marker, 256, false), MIRROR_REBUILD,
+	       "a mirror that attaches directly is rebuilt");
+	mirror.config = NULL;
+	is_int(mirror_decide(&mirror, &stream, marker, 256, false), MIRROR_LEAVE,
+	       "unless it cannot read the snapshot");
 	free(mirror.store);
 	free(stream.store);
 }

@@ -230,6 +230,9 @@ verb 'schedule ls' works
 verb 'schedule show' works pays
 verb 'secret seal' works pay/key
 verb 'store dismiss' 'the cluster'
+tried="$tried store-repair"
+fails 'it is the only one' eve store repair m1
+unharmed refused '`store repair`' 'a single store'
 verb top 'namespace pay' pay --once
 verb 'volume adopt' 'the cluster' evil/stolen --on m1 --from ployz.pay.data
 verb 'volume export' 'namespace pay' pay/data

@@ -183,14 +183,14 @@ static const struct {
 			     "meshd leased placerd routed dnsd agentd certd timerd operator" },
 	[STREAMS_FACTS] = { "leased", "meshd routed dnsd agentd certd timerd operator",
 			    "meshd routed dnsd agentd timerd operator" },
-	[STREAMS_MANIFESTS] = { "leased placerd", "meshd operator", "operator" },
+	[STREAMS_MANIFESTS] = { "leased placerd", "meshd operator", "meshd operator" },
 	[STREAMS_SECRETS] = { "leased", "meshd certd timerd operator", "meshd certd timerd" },
 	[STREAMS_STATUS] = { "leased", "meshd timerd operator", "" },
 	[STREAMS_LEASES] = { "", "meshd leased certd operator", "operator" },
 };
 
-/* UNNAMED: the consumer of a standard client, or that of a local mirror, which nats-server itself
- * creates through the leaf link. */
+/* UNNAMED: the consumer of a standard client, or that of a local mirror, whose request meshd
+ * passes on to the store. */
 enum who { NOBODY, READS, FOLLOWS, UNNAMED, LISTS, ADMINISTERS, MANAGES };
 static const struct {
 	const char *verb, *more;
@@ -232,7 +232,8 @@ static bool may(enum who who, size_t stream, bool mirror)
 	case FOLLOWS:
 		return is_user(follows);
 	case UNNAMED:
-		return is_user(USER_OPERATOR) && is_user(follows);
+		return (is_user(USER_OPERATOR) && is_user(follows)) ||
+		       (!mirror && streams_rows[stream].mirrored && is_user("meshd"));
 	case LISTS:
 		return is_user(USER_OPERATOR);
 	case ADMINISTERS:

@@ -1,0 +1,123 @@
+/* Keeps the objections of other machines to a store that this machine finds intact.
+ *
+ * A machine that has gone back in time together with its store has no evidence of the loss. The
+ * objections travel with the quorum notes, and count only while their machine answers. */
+#include "meshd/meshd.h"
+#include "meshd/quorum/quorum.h"
+
+static void free_objection(void *objection)
+{
+	objection_free(objection);
+}
+
+/* The last poll may be older than the mirror's last entry. */
+static void add_tail(struct marker *known, const struct tail *tail)
+{
+	const struct lost_entries *entries = tail ? tail->entries : NULL;
+	const struct lost_entry *last =
+		entries && entries->count ? &entries->list[entries->count - 1] : NULL;
+
+	if (last && entries->generation == known->generation &&
+	    last->sequence > known->seen[tail->id].sequence)
+		known->seen[tail->id] = (struct seen){ last->sequence, last->time_usec };
+}
+
+struct objection *dispute_own(const struct meshd *meshd)
+{
+	const struct store_verdict *verdict = &meshd->verdict;
+	struct objection *objection;
+
+	if (!meshd->known || !store_is_error(verdict->state) || !failure_is_set(&meshd->error))
+		return NULL;
+	objection = codec_new(&objection_schema);
+	*objection = (struct objection){
+		.generation = meshd->known->generation,
+		.reason = store_reason(verdict, meshd->known, meshd->poll, meshd->machine),
+		.stream = xstrdup(streams_rows[verdict->stream].name),
+		.leader = xstrdup(meshd->poll->store[verdict->stream].leader),
+		.replica = verdict->state >= STORE_BEHIND,
+		.damaged = verdict->state == STORE_DAMAGED,
+	};
+	return objection;
+}
+
+void dispute_offer(const struct meshd *meshd, struct quorum_sync *sync)
+{
+	if (!meshd->known || !meshd->marker || failure_is_set(&meshd->excluded))
+		return;
+	sync->known = codec_copy(&marker_schema, meshd->known);
+	for (size_t i = 0; i < STREAMS_COUNT; i++)
+		add_tail(sync->known, meshd->lost.tails[i]);
+	sync->objection = dispute_own(meshd);
+}
+
+bool dispute_is_member(const struct meshd *meshd, const char *machine)
+{
+	const struct member *member = meshd->mesh ? map_get(&meshd->mesh->members, machine) : NULL;
+
+	return !member || member->life_cycle != MACHINE_REMOVED;
+}
+
+bool dispute_concerns(const struct meshd *meshd, const char *from, const struct quorum_sync *sync)
+{
+	return meshd->marker && sync->known && streq(sync->known->store, meshd->marker->store) &&
+	       !note_is_rival(meshd->tracker->note->current, sync->current) &&
+	       dispute_is_member(meshd, from);
+}
+
+void dispute_take(struct meshd *meshd, const char *from, const struct quorum_sync *sync)
+{
+	struct map *objections = &meshd->tracker->objections;
+	const struct objection *objection =
+		sync && dispute_concerns(meshd, from, sync) ? sync->objection : NULL;
+	_cleanup_(objection_freep) struct objection *before = map_remove(objections, from);
+
+	if (!objection || objection->generation < meshd->marker->generation ||
+	    objection->generation - meshd->marker->generation > GENERATIONS_AHEAD_MAX)
+		return;
+	map_put(objections, from, codec_copy(&objection_schema, objection));
+	if (before)
+		return;
+	log_warning("cannot use the store: %s", objection->reason);
+	poll_within(meshd, 0);
+}
+
+const struct map_item *dispute_next(const struct meshd *meshd, const struct map_item *after)
+{
+	while ((after = map_next(&meshd->tracker->objections, after)))
+		if (((const struct objection *)after->value)->generation >=
+			    meshd->marker->generation &&
+		    dispute_is_member(meshd, after->key) &&
+		    tracker_reaches(meshd->tracker, after->key))
+			break;
+	return after;
+}
+
+int dispute_refuse(const struct meshd *meshd, struct failure *failure)
+{
+	const struct map_item *first = dispute_next(meshd, NULL);
+	const struct objection *objection = first ? first->value : NULL;
+	_cleanup_free_ char *hint = NULL;
+
+	if (!objection)
+		return 0;
+	hint = store_hint(meshd->poll, objection->damaged ? objection->leader : NULL);
+	return failure_set(failure, FAILURE_REFUSED, hint, "cannot use the store: %s",
+			   objection->reason);
+}
+
+bool dispute_is_from(const struct meshd *meshd, const char *machine)
+{
+	for (const struct map_item *i = NULL; (i = dispute_next(meshd, i));) {
+		const struct member *member = map_get(&meshd->mesh->members, i->key);
+
+		if (streq(i->key, machine) || (member && streq(member->name, machine)))
+			return true;
+	}
+	return false;
+}
+
+void dispute_free(struct tracker *tracker)
+{
+	map_clear(&tracker->objections, free_objection);
+}

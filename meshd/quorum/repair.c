@@ -1,0 +1,261 @@
+/* Keeps a damaged store from answering for the others, reports it, and serves store.repair.
+ *
+ * Only the leader of a stream answers reads, so its machine gives up the leadership when any
+ * machine contradicts it. A repair restarts the store with an empty directory, and nats-server
+ * fills that from the leaders. */
+#include "meshd/meshd.h"
+#include "meshd/quorum/quorum.h"
+
+/* A leader that has just started may be behind for a moment. */
+#define BEHIND_USEC 10000000ull
+#define STEP_DOWN_USEC 3000000ull /* between two requests to step down */
+/* If all stores are contradicted, elections must not go on for ever. */
+#define STEP_DOWNS_MAX 4
+
+static bool is_replicated(const struct meshd *meshd)
+{
+	const struct quorum_note *note = meshd->tracker->note;
+
+	return meshd->has_store && note->current->n_seats > 1 && !note->next &&
+	       !note->current->unfinished;
+}
+
+static const char *own_seat(const struct meshd *meshd)
+{
+	const struct seat *seat = quorum_seat(meshd->tracker->note->current, meshd->machine);
+
+	return seat ? seat->id : NULL;
+}
+
+/* The mark ends with its seat, its generation or its witness, whose mirror may have been wrong. */
+static const struct damage_mark *current_mark(const struct meshd *meshd)
+{
+	const struct damage_mark *mark = meshd->tracker->note->damage;
+
+	return mark && meshd->marker && streq(mark->seat, own_seat(meshd)) &&
+			       mark->generation == meshd->marker->generation &&
+			       dispute_is_member(meshd, mark->witness)
+		       ? mark
+		       : NULL;
+}
+
+void repair_mark(struct meshd *meshd, const char *stream, const char *witness)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct damage_mark *mark = current_mark(meshd);
+	struct quorum_note *note;
+
+	if (mark && strv_contains(mark->streams, stream))
+		return;
+	log_error("the store on this machine has lost entries of %s; moving its leader", stream);
+	note = codec_copy(&quorum_note_schema, meshd->tracker->note);
+	if (!mark) {
+		damage_mark_free(note->damage);
+		note->damage = codec_new(&damage_mark_schema);
+		note->damage->seat = xstrdup(own_seat(meshd));
+		note->damage->generation = meshd->marker->generation;
+		note->damage->witness = xstrdup(witness);
+	}
+	strv_push(&note->damage->streams, xstrdup(stream));
+	if (tracker_update(meshd->tracker, note, &failure) < 0)
+		log_failure(&failure);
+	poll_within(meshd, 0);
+}
+
+/* --- the leaders */
+
+static void on_stepped_down(void *userdata)
+{
+	struct meshd *meshd = userdata;
+	struct repair *repair = &meshd->tracker->repair;
+	const struct failure *failure = batch_failure(repair->batch);
+
+	if (failure)
+		log_warning("cannot move a leader off the damaged store: %s; retrying",
+			    failure->message);
+	batch_free(steal(repair->batch));
+	bus_free(steal(repair->admin));
+	poll_within(meshd, STORE_CONFIRM_USEC);
+}
+
+static bool leads(const struct meshd *meshd, const struct damage_mark *mark, enum streams_id id)
+{
+	return mark && strv_contains(mark->streams, streams_rows[id].name) &&
+	       streq(meshd->poll->store[id].leader, meshd->machine);
+}
+
+/* Blocks for at most 1 s. */
+static void step_down(struct meshd *meshd)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct damage_mark *mark = current_mark(meshd);
+	struct repair *repair = &meshd->tracker->repair;
+	bool any = false;
+
+	for (enum streams_id id = 0; id < STREAMS_COUNT; id++)
+		any |= leads(meshd, mark, id);
+	if (!any && meshd->verdict.state == STORE_GOOD && !dispute_next(meshd, NULL))
+		repair->step_downs = 0;
+	if (!any || repair->batch || repair->step_downs >= STEP_DOWNS_MAX ||
+	    boot_now_usec() - repair->stepped_down < STEP_DOWN_USEC)
+		return;
+	repair->step_downs++;
+	repair->stepped_down = boot_now_usec();
+	if (operations_connect(meshd, USER_ADMIN, &repair->admin, &failure) < 0)
+		log_failure(&failure);
+	repair->batch = batch_new(meshd, on_stepped_down, meshd);
+	for (enum streams_id id = 0; id < STREAMS_COUNT; id++)
+		if (leads(meshd, mark, id))
+			batch_stream(repair->batch, repair->admin, "LEADER.STEPDOWN", id, NULL);
+	batch_run(repair->batch);
+}
+
+/* Returns whether the objection is to this machine's store. */
+static bool take_objection(struct meshd *meshd, const char *witness,
+			   const struct objection *objection)
+{
+	const struct repair *repair = &meshd->tracker->repair;
+
+	if (!objection || !objection->replica || !streq(objection->leader, meshd->machine) ||
+	    !streams_find(objection->stream))
+		return false;
+	if (objection->damaged ||
+	    (repair->accused && boot_now_usec() - repair->accused >= BEHIND_USEC))
+		repair_mark(meshd, objection->stream, witness);
+	return true;
+}
+
+void repair_polled(struct meshd *meshd)
+{
+	_cleanup_(objection_freep) struct objection *own = dispute_own(meshd);
+	struct repair *repair = &meshd->tracker->repair;
+	bool accused;
+
+	if (!is_replicated(meshd) || !meshd->marker)
+		return;
+	accused = take_objection(meshd, meshd->machine, own);
+	for (const struct map_item *i = NULL; (i = dispute_next(meshd, i));)
+		accused |= take_objection(meshd, i->key, i->value);
+	if (!accused || !repair->accused)
+		repair->accused = accused ? boot_now_usec() : 0;
+	step_down(meshd);
+}
+
+/* While the store is contradicted, that error has the next step. */
+void repair_check(const struct meshd *meshd, struct problem_list *list)
+{
+	const struct damage_mark *mark = current_mark(meshd);
+	_cleanup_free_ char *streams = mark ? strv_join(mark->streams, ", ") : NULL;
+
+	if (mark && !failure_is_set(&meshd->error) && !dispute_next(meshd, NULL))
+		problem_add(list, PROBLEM_STORE_DAMAGED, NULL,
+			    next_step_new("run `ployzctl store repair %s`", meshd->machine),
+			    "the store on this machine is damaged: its replica of %s has lost "
+			    "entries that the other stores have",
+			    streams);
+}
+
+/* --- store.repair */
+
+/* The store forgets its votes and its log, so all others must have every entry. */
+static int check_others(const struct meshd *meshd, const struct poll *poll, struct failure *failure)
+{
+	const struct quorum *quorum = meshd->tracker->note->current;
+
+	for (enum streams_id id = 0; id < STREAMS_COUNT; id++) {
+		_cleanup_(stream_view_freep) struct stream_view *view =
+			codec_new(&stream_view_schema);
+
+		replicas_read(poll->store[id].cluster, quorum, view);
+		if (streq(view->leader, meshd->machine))
+			return failure_set(failure, FAILURE_NOT_READY, "repeat the command",
+					   "cannot repair the store on machine %s: it is the "
+					   "leader of %s",
+					   meshd->machine, streams_rows[id].name);
+		for (size_t i = 0; i < quorum->n_seats; i++) {
+			const char *machine = quorum->seats[i].machine;
+			const struct replica_view *replica = stream_view_replica(view, machine);
+
+			if (!streq(machine, meshd->machine) && (!replica || !replica->current))
+				return failure_set(
+					failure, FAILURE_NOT_READY,
+					"start that machine, or replace it if it is lost; then "
+					"repeat the command",
+					"cannot repair the store on machine %s: the replica of %s "
+					"on machine %s is not current",
+					meshd->machine, streams_rows[id].name, machine);
+		}
+	}
+	return 0;
+}
+
+static int restart_empty(struct meshd *meshd, struct failure *failure)
+{
+	struct quorum_note *note = codec_copy(&quorum_note_schema, meshd->tracker->note);
+	_cleanup_free_ char *id = id_new();
+	int r;
+
+	damage_mark_free(steal(note->damage));
+	free(note->directory);
+	note->directory = xasprintf("%s-%s", own_seat(meshd), id);
+	r = tracker_update(meshd->tracker, note, failure);
+	if (r < 0)
+		return r;
+	log_notice("restarting the store with the empty directory %s/%s", meshd->config->store_data,
+		   note->directory);
+	servers_restart(meshd->config, "store");
+	return 0;
+}
+
+static void on_polled(struct poll *result, void *userdata)
+{
+	_cleanup_(poll_freep) struct poll *poll = result;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct meshd *meshd = userdata;
+	struct repair *repair = &meshd->tracker->repair;
+
+	repair->polling = NULL;
+	if (failure_is_set(&poll->unanswered))
+		bus_call_fail(steal(repair->call), &poll->unanswered);
+	else if (!is_replicated(meshd))
+		bus_call_failf(
+			steal(repair->call), FAILURE_REFUSED,
+			"run `ployzctl quorum show`; `ployzctl recover` rebuilds a single store",
+			"cannot repair the store on machine %s: it is not one of several "
+			"stores, or the quorum is changing",
+			meshd->machine);
+	else if (check_others(meshd, poll, &failure) < 0 || restart_empty(meshd, &failure) < 0)
+		bus_call_fail(steal(repair->call), &failure);
+	else
+		bus_call_ok(steal(repair->call), NULL);
+}
+
+static void on_verified(struct bus_call *call, _unused_ void *request, void *userdata)
+{
+	struct meshd *meshd = userdata;
+	struct repair *repair = &meshd->tracker->repair;
+
+	if (repair->call) {
+		bus_call_failf(call, FAILURE_REFUSED, "run `ployzctl quorum show`",
+			       "cannot repair the store on machine %s: another repair is starting",
+			       meshd->machine);
+		return;
+	}
+	repair->call = call;
+	repair->polling = poll_start(meshd, on_polled, meshd);
+}
+
+/* The leaders are checked first, because the damaged store may have entries that they lack. */
+void repair_serve(struct bus_call *call, _unused_ void *request, void *userdata)
+{
+	verify_then(userdata, VERIFY_ALL_ENTRIES, call, on_verified);
+}
+
+void repair_free(struct tracker *tracker)
+{
+	batch_free(tracker->repair.batch);
+	bus_free(tracker->repair.admin);
+	poll_cancel(tracker->repair.polling);
+	if (tracker->repair.call)
+		bus_call_drop(tracker->repair.call);
+}
