@@ -33,6 +33,7 @@
 #                        faults, and check-volumes-short runs a selection
 #   make check-histories  run random sequences of data verbs, deploys and faults on three machines, and compare the data
 #                        with a model; MINUTES=10 SEED=
+#   make check-damage    damage the files of one of the stores, and repair it with the printed step; MINUTES=20 (or all) SEED=
 #   make check-hosts     deploy the example hello on the newest engines and HAProxy, behind firewalls and on narrow paths
 #   make check-https     obtain and renew certificates on three machines under faults, and test the route options;
 #                        check-https-short leaves out the 1,000 certificates
@@ -138,7 +139,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
 	check-hosts check-https check-https-short check-daily check-compose check-blog check-histories check-unattended \
-	check-offsite check-agents check-incidents check-ui screenshots setup-browser bench-all dist site check-install check-arm64 \
+	check-offsite check-agents check-damage check-incidents check-ui screenshots setup-browser bench-all dist site check-install check-arm64 \
 	nats-servers node feeds-image
 .SECONDEXPANSION:
 .SECONDARY:
@@ -411,6 +412,10 @@ check-histories:
 	@tests/setup/packages -l $(LOG) build run check example
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) MINUTES=$(MINUTES) SEED=$(SEED) tests/histories/run
+
+# Damages the files of a store, and puts a store back in time. The last line has the totals.
+check-damage: prepare-damage
+	@BUILD=$(BUILD) MINUTES=$(MINUTES) SEED=$(SEED) tests/damage/run
 
 # Runs the same cases on each kind of host, then prints the totals.
 check-hosts: prepare-hosts

@@ -10,6 +10,8 @@
  *           appends COUNT entries, each to its own subject: SUBJECT.nFIRST, …; several at once
  *   bus URL [USER:PASSWORD] last STREAM SUBJECT
  *           prints the last entry, from the store
+ *   bus URL [USER:PASSWORD] entries STREAM DOMAIN
+ *           prints `sequence subject hash` for each entry that the server delivers
  *   bus URL [USER:PASSWORD] stream CONFIG-JSON [DOMAIN]
  *           creates or updates it, in the store
  *   bus URL [USER:PASSWORD] streams [REPLICAS [STORE-ID [GENERATION]]]
@@ -51,6 +53,7 @@ struct tool {
 	char **argv;
 	int64_t count;
 	int code; /* the exit code */
+	struct stream_follow *follow;
 	struct timer *patience;
 	size_t streams;		     /* streams whose creation is unanswered */
 	int64_t sent, stored, first; /* of `fill` */
@@ -200,6 +203,46 @@ static void on_last(const struct failure *failure, const struct stream_entry *en
 	else if (entry)
 		printf("%.*s\n", (int)entry->size, entry->data);
 	end(userdata, entry ? 0 : 1);
+}
+
+/* map_hash() differs between processes. */
+static uint32_t sum_of(const char *data, size_t size)
+{
+	uint32_t sum = 0;
+
+	for (size_t i = 0; i < size; i++)
+		sum = sum * 31 + (unsigned char)data[i];
+	return sum;
+}
+
+static void on_listed(const struct stream_entry *entry, _unused_ void *userdata)
+{
+	printf("%" PRIu64 " %s %08" PRIx32 "\n", entry->sequence, entry->subject,
+	       sum_of(entry->data, entry->size));
+}
+
+static void on_all_listed(_unused_ uint64_t sequence, void *userdata)
+{
+	end(userdata, 0);
+}
+
+static void on_not_listed(const struct failure *why, void *userdata)
+{
+	complain(why);
+	end(userdata, 1);
+}
+
+static void verb_entries(struct tool *tool)
+{
+	static const struct stream_follow_ops ops = { .entry = on_listed,
+						      .live = on_all_listed,
+						      .lost = on_not_listed };
+	const struct stream_follow_options options = { .domain = tool->argv[1],
+						       .stream = tool->argv[0],
+						       .from = STREAM_FROM_ALL,
+						       .once = true };
+
+	tool->follow = stream_follow_new(tool->bus, &options, &ops, tool);
 }
 
 static void verb_last(struct tool *tool)
@@ -427,9 +470,10 @@ static const struct {
 } verbs[] = {
 	{ "request", 2, verb_request }, { "publish", 2, verb_publish },
 	{ "append", 3, verb_append },	{ "fill", 2, verb_fill },
-	{ "last", 2, verb_last },	{ "stream", 1, verb_stream },
-	{ "streams", 0, verb_streams }, { "mirrors", 1, verb_mirrors },
-	{ "listen", 2, verb_listen },	{ "answer", 2, verb_answer },
+	{ "entries", 2, verb_entries }, { "last", 2, verb_last },
+	{ "stream", 1, verb_stream },	{ "streams", 0, verb_streams },
+	{ "mirrors", 1, verb_mirrors }, { "listen", 2, verb_listen },
+	{ "answer", 2, verb_answer },
 };
 
 int main(int argc, char **argv)
@@ -466,13 +510,14 @@ int main(int argc, char **argv)
 			verbs[i].fn(&tool);
 			sd_event_loop(tool.loop);
 		}
+		stream_follow_free(tool.follow);
 		timer_free(tool.patience);
 		bus_free(tool.bus);
 		sd_event_unref(tool.loop);
 		return tool.code;
 	}
-	fprintf(stderr,
-		"usage: bus URL [USER:PASSWORD] "
-		"request|publish|append|fill|last|stream|streams|mirrors|listen|answer …\n");
+	fprintf(stderr, "usage: bus URL [USER:PASSWORD] "
+			"request|publish|append|fill|last|entries|stream|streams|mirrors|listen|"
+			"answer …\n");
 	return 2;
 }
