@@ -136,8 +136,8 @@ bool replicas_know_leaders(const json_t *jsz);
 /* Returns the last sequence of a stream from one server's answer to JSZ, or -1 if the server does
  * not have the stream. */
 int64_t replicas_sequence(const json_t *jsz, const char *stream);
-/* Like replicas_sequence(), for the number of entries. */
-int64_t replicas_messages(const json_t *jsz, const char *stream);
+/* Like replicas_sequence(), for any number of the stream's state, such as `messages`. */
+int64_t replicas_state(const json_t *jsz, const char *stream, const char *key);
 /* Returns the Raft peer id (borrowed) of a follower that has no seat in `quorum`, or NULL. An
  * offline follower is preferred, because the online followers may be needed to commit the
  * removal. */

@@ -177,18 +177,16 @@ static const json_t *stream_detail(const json_t *jsz, const char *stream)
 	return NULL;
 }
 
-int64_t replicas_sequence(const json_t *jsz, const char *stream)
+int64_t replicas_state(const json_t *jsz, const char *stream, const char *key)
 {
 	const json_t *state = json_object_get(stream_detail(jsz, stream), "state");
 
-	return state ? (int64_t)json_number_value(json_object_get(state, "last_seq")) : -1;
+	return state ? (int64_t)json_number_value(json_object_get(state, key)) : -1;
 }
 
-int64_t replicas_messages(const json_t *jsz, const char *stream)
+int64_t replicas_sequence(const json_t *jsz, const char *stream)
 {
-	const json_t *state = json_object_get(stream_detail(jsz, stream), "state");
-
-	return state ? (int64_t)json_number_value(json_object_get(state, "messages")) : -1;
+	return replicas_state(jsz, stream, "last_seq");
 }
 
 static bool has_leader(const json_t *cluster)

@@ -1,7 +1,7 @@
 /* Checks this machine's replicas of the streams that have no mirrors against the other stores.
  *
- * A replica has lost entries if another one has more of them up to the same sequence, or if it is
- * the leader and delivers fewer than it counts. */
+ * A replica has lost entries if another one has more of them up to the same sequence, if a majority
+ * has another size, or if it is the leader and delivers fewer than it counts. */
 #include "meshd/meshd.h"
 #include "meshd/quorum/quorum.h"
 
@@ -61,6 +61,33 @@ static void ask_stores(struct scrub *scrub, loop_fn then)
 	batch_run(scrub->batch);
 }
 
+/* Returns how many stores have the sequence of this machine's replica, and the size of store `of`.
+ */
+static size_t count_alike(const struct scrub *scrub, enum streams_id id, size_t of)
+{
+	struct batch_item *const *stores = scrub->batch->items;
+	const char *name = streams_rows[id].name;
+	size_t count = 0;
+
+	for (size_t i = 0; i < scrub->batch->count; i++)
+		count += replicas_sequence(stores[i]->json, name) == scrub->streams[id].sequence &&
+			 replicas_state(stores[i]->json, name, "bytes") ==
+				 replicas_state(stores[of]->json, name, "bytes");
+	return count;
+}
+
+/* If the last entry of a subject is cut off, the one before it comes back, and only the size
+ * differs. */
+static bool is_outvoted(const struct scrub *scrub, enum streams_id id)
+{
+	const size_t half = scrub->batch->count / 2;
+
+	for (size_t i = 1; i < scrub->batch->count; i++)
+		if (count_alike(scrub, id, i) > half)
+			return count_alike(scrub, id, 0) <= half;
+	return false;
+}
+
 static bool has_lost(const struct scrub *scrub, enum streams_id id)
 {
 	const struct scrubbed *own = &scrub->streams[id];
@@ -70,10 +97,10 @@ static bool has_lost(const struct scrub *scrub, enum streams_id id)
 		const json_t *other = scrub->batch->items[i]->json;
 
 		if (replicas_sequence(other, name) == own->sequence &&
-		    replicas_messages(other, name) > own->messages)
+		    replicas_state(other, name, "messages") > own->messages)
 			return true;
 	}
-	return own->delivered >= 0 && own->delivered < own->messages;
+	return is_outvoted(scrub, id) || (own->delivered >= 0 && own->delivered < own->messages);
 }
 
 /* Returns whether the stream needs another attempt. */
@@ -84,7 +111,7 @@ static bool judge(struct scrub *scrub, enum streams_id id)
 	const char *name = streams_rows[id].name;
 
 	if (own->sequence < 0 || own->sequence != replicas_sequence(jsz, name) ||
-	    own->messages != replicas_messages(jsz, name))
+	    own->messages != replicas_state(jsz, name, "messages"))
 		return true;
 	own->findings = has_lost(scrub, id) ? own->findings + 1 : 0;
 	if (own->findings >= CONFIRMATIONS)
@@ -153,7 +180,7 @@ static void on_counted(void *userdata)
 
 		own->scrub = scrub;
 		own->sequence = replicas_sequence(jsz, options.stream);
-		own->messages = replicas_messages(jsz, options.stream);
+		own->messages = replicas_state(jsz, options.stream, "messages");
 		own->delivered = -1;
 		if (streams_rows[id].mirrored ||
 		    !streq(meshd->poll->store[id].leader, meshd->machine))

@@ -137,6 +137,7 @@ damage_case() {
 	damage_store
 	[ "$STORES" = 1 ] || within 90 elect_victim || wrong "$victim does not become the leader"
 	if ! happens 60 has_settled; then
+		outcome='not noticed'
 		wrong "silent: these entries are missing, and doctor has no step: $(cat "$work/missing")"
 	elif is_noticed; then
 		repair
