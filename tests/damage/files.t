@@ -83,12 +83,12 @@ elect_victim() {
 	elect
 }
 
-# Whether the store returns every acknowledged entry. A stream without a mirror keeps only the last one of a subject.
+# Whether the store returns every acknowledged entry, except those that $limit later ones of their subject displace.
 is_served() {
 	entries m1 "$stream" >"$work/served" || return
-	awk -v replaces="$replaces" '
-		FILENAME == ARGV[1] { has[$0]; last[$2] = $1; next }
-		!($0 in has) && !(replaces && last[$2] > $1) { print; missing = 1 }
+	awk -v limit="$limit" '
+		FILENAME == ARGV[1] { has[$0]; if (!count[$2]++) first[$2] = $1; next }
+		!($0 in has) && !(count[$2] >= limit && first[$2] > $1) { print; missing = 1 }
 		END { exit missing }' "$work/served" "$work/acknowledged" >"$work/missing"
 }
 is_noticed() {
@@ -125,13 +125,12 @@ repair() {
 }
 
 damage_case() {
-	stream=${case%:*} way=${case#*:} ns=case$number-x outcome=served replaces=1
+	stream=${case%:*} way=${case#*:} ns=case$number-x outcome=served
 	victim=m1 place=$(choose place first last) signal=$(choose signal INT KILL)
 	[ "$STORES" = 1 ] || victim=$(choose victim m1 m2 m3)
-	case " $MIRRORED " in
-	*" $stream "*) replaces=0 ;;
-	*) place=last ;;
-	esac
+	within 30 stream_answers
+	limit=$(sed 's/.*"max_msgs_per_subject":\([0-9]*\).*/\1/' "$work/info")
+	[ "$limit" != 1 ] || place=last
 	write
 	logged=$(($(wc -l <"$lab/$victim/log/meshd.log") + 1))
 	damage_store
