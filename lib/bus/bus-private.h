@@ -2,6 +2,7 @@
 #ifndef PLOYZ_BUS_PRIVATE_H
 #define PLOYZ_BUS_PRIVATE_H
 
+#include <nats/nats.h>
 #include <sys/queue.h>
 #include <sys/types.h>
 
@@ -85,6 +86,11 @@ void bus_request_own(struct bus_request *request, void (*destroy)(void *userdata
  * `subject` and `text` must be those of the request, and are copied. */
 void bus_request_idempotent(struct bus_request *request, const char *subject, const char *text);
 void bus_services_free(struct bus *bus);
+
+/* --- bus-handshake.c */
+
+/* Like natsConnection_Connect(), but ends at the time-out even if the server stalls. */
+natsStatus bus_handshake(natsOptions *options, natsConnection **ret);
 
 /* --- bus-seal.c */
 

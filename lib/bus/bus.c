@@ -536,9 +536,16 @@ static char *start_hint(const struct bus_options *options)
 	return xasprintf("start nats-server (%s.service or `ployzctl dev`)", service_of(options));
 }
 
+static char *restart_hint(const struct bus_options *options)
+{
+	return xasprintf("restart nats-server (%s.service or `ployzctl dev`), or stop any other "
+			 "program that is using its port",
+			 service_of(options));
+}
+
 static int connect_failure(natsStatus s, const struct bus_options *options, struct failure *failure)
 {
-	_cleanup_free_ char *hint = start_hint(options);
+	_cleanup_free_ char *hint = s == NATS_TIMEOUT ? restart_hint(options) : start_hint(options);
 
 	if (s == NATS_CONNECTION_AUTH_FAILED)
 		failure_set(failure, FAILURE_UNREACHABLE,
@@ -564,9 +571,7 @@ static int check_server(const struct bus_options *options, uint64_t connect_usec
 	r = bus_server_version(options->url, connect_usec, &version, ret_server);
 	if (r == -ETIMEDOUT || r == -EPROTO) {
 		free(hint);
-		hint = xasprintf("restart nats-server (%s.service or `ployzctl dev`), or stop any "
-				 "other program that is using its port",
-				 service_of(options));
+		hint = restart_hint(options);
 	}
 	if (r < 0) {
 		failure_set(failure, FAILURE_UNREACHABLE, hint,
@@ -630,7 +635,7 @@ int bus_open(sd_event *loop, const struct bus_options *options, struct bus **ret
 	if (bus->listener.port)
 		IFOK(s, natsOptions_SetCustomReconnectDelay(native, bus_listener_await,
 							    &bus->listener));
-	IFOK(s, natsConnection_Connect(&bus->native, native));
+	IFOK(s, bus_handshake(native, &bus->native));
 	natsOptions_Destroy(native);
 	if (s != NATS_OK)
 		return connect_failure(s, options, failure);

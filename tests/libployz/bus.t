@@ -92,6 +92,16 @@ run "$bus" "nats://127.0.0.1:$old_port" request a b
 like "$err" 'nats-server at .*: version 2.9.10 is too old' 'nats-server 2.9 is refused, with its version'
 like "$err" 'install nats-server 2.10.26 or newer' 'with what to install'
 
+# A server that greets each client, and then stalls.
+stalled_port=$(free_port)
+start "$work/stalled.log" perl -MIO::Socket::INET -e '
+	my $l = IO::Socket::INET->new(LocalAddr => "127.0.0.1:$ARGV[0]", Listen => 5, ReuseAddr => 1) or die;
+	my @open;
+	while (my $c = $l->accept) { print $c qq(INFO {"version":"2.10.27","max_payload":1048576}\r\n); push @open, $c }' "$stalled_port"
+within 30 listens "127.0.0.1:$stalled_port"
+run timeout -s KILL 30 "$bus" "nats://127.0.0.1:$stalled_port" request a b
+like "$code $err" '^1 .*cannot connect to the bus at .*: Timeout; restart nats-server' 'a server that stalls after its greeting is given up'
+
 # A server that refuses the user later: nats.c closes the connection, and the program exits with the reason.
 user_port=$(free_port)
 user_start() {
@@ -111,6 +121,13 @@ called() {
 ok 'a program signs in and receives' within 30 called
 kill -9 "$user_pid"
 within 30 gone "$user_pid"
+start "$work/stalled.log" perl -MIO::Socket::INET -e '
+	my $l = IO::Socket::INET->new(LocalAddr => "127.0.0.1:$ARGV[0]", Listen => 5, ReuseAddr => 1) or die;
+	my $c = $l->accept;
+	close $l;
+	print $c qq(INFO {"version":"2.10.27","max_payload":1048576}\r\n);
+	1 while <$c>' "$user_port"
+ok 'it also gives up a reconnect that stalls after the greeting' within 30 gone "$started"
 user_start second
 ok 'a program whose user is refused while it runs ends' within 20 gone "$refused_pid"
 like "$(cat "$log")" 'cannot sign in to the bus again: .*; exiting' 'with the reason'
