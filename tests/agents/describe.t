@@ -85,10 +85,11 @@ like "$out" "standby on $spare, .* old; 1 snapshot, newest before, .* old\\]" 't
 like "$out" '^  nightly, 0 3 \* \* \*.*: volume snapshot feeds' 'the schedule is shown'
 
 fault kill "$holder" >/dev/null
-# A machine whose link went through the dead one is silent until it has reconnected.
+# A machine whose link went through the dead one is silent until it has reconnected, and the store elects a leader.
 names_failover() {
 	run on "$spare" describe
-	[ "$code" -eq 1 ] && echo "$out" | grep -q '^observed: 2/3 ' && echo "$out" | grep -q 'next: .*`ployzctl migrate feeds/db --from-standby'
+	[ "$code" -eq 1 ] && echo "$out" | grep -q '^observed: 2/3 ' && ! echo "$out" | grep -q 'the store is unreachable' &&
+		echo "$out" | grep -q 'next: .*`ployzctl migrate feeds/db --from-standby'
 }
 within 90 names_failover
 tap_result $? "a dead machine's next step is the failover" || diag "$out$err"
