@@ -1,8 +1,10 @@
 /* Checks that the machine from which a failover takes a volume is lost.
  *
- * The volume's own machine is asked first, and then every meshd. A gateway sends requests only to
+ * The volume's own machine is asked first, and then the witnesses. A gateway sends requests only to
  * a machine that its meshd reaches, so the last answers before a commit show that none does. */
 #include "leased/rollout/rollout.h"
+
+#include "lib/model/liveness.h"
 
 enum stage { STAGE_DAEMONS, STAGE_PEERS };
 struct failover {
@@ -11,7 +13,8 @@ struct failover {
 	struct rpc **rpcs;
 	size_t n_rpcs;
 	char **silent; /* the members that have a recorded copy, and do not answer */
-	bool reached;  /* a meshd reaches one of them, so the check is repeated */
+	struct witnesses witnesses;
+	bool repeats; /* one of them is not lost yet */
 };
 
 char **failover_volumes(const struct deploy_request *request, const struct head *head)
@@ -45,6 +48,7 @@ void failover_clear(struct rollout *r)
 	drop_requests(r->failover);
 	strv_free(r->failover->volumes);
 	strv_free(r->failover->silent);
+	witnesses_clear(&r->failover->witnesses);
 	free(steal(r->failover));
 }
 
@@ -79,7 +83,7 @@ static void ask_daemons(struct rollout *r)
 	drop_requests(failover);
 	strv_free(steal(failover->silent));
 	failover->stage = STAGE_DAEMONS;
-	failover->reached = false;
+	failover->repeats = false;
 	for (char **volume = failover->volumes; *volume; volume++) {
 		const char *machine = head_volume(r->head, *volume, NULL)->machine;
 
@@ -107,8 +111,9 @@ static enum phase_result refuse_present(struct rollout *r, const struct head_vol
 static enum phase_result refuse_running(struct rollout *r, const char *machine, const char *sign)
 {
 	_cleanup_free_ char *hint =
-		xasprintf("start agentd and the container engine on machine %s; to give up its "
-			  "data instead, turn the machine off and " NEXT_REPEAT,
+		xasprintf("start agentd and the container engine on machine %s, or repair its "
+			  "links as `ployzctl doctor` shows; to give up its data instead, turn the "
+			  "machine off and " NEXT_REPEAT,
 			  machine);
 
 	return rollout_failf(r, FAILURE_REFUSED, hint,
@@ -145,53 +150,68 @@ static enum phase_result judge_daemons(struct rollout *r, const struct head_volu
 
 /* --- the other machines */
 
-static void ask_peers(struct rollout *r)
+/* Returns false if no witness is left to ask. */
+static bool ask_witnesses(struct rollout *r)
 {
+	struct peers_request request;
+	_cleanup_(strv_freep) char **machines = witnesses_next(&r->failover->witnesses, &request);
+
+	if (!machines)
+		return false;
 	drop_requests(r->failover);
-	r->failover->stage = STAGE_PEERS;
-	for (size_t i = 0; i < r->n_participants; i++) {
-		const char *machine = r->participants[i]->machine;
-
-		if (streq(machine, r->self) || r->ops->reaches(r, machine))
-			ask(r, SUBJECT_PEERS, machine, &(struct peers_request){ .machine = NULL });
-	}
+	for (char **machine = machines; *machine; machine++)
+		ask(r, SUBJECT_PEERS, *machine, &request);
+	return true;
 }
 
-/* Returns a silent machine that this answer of a meshd shows to be running, or NULL. */
-static const char *reached_by(const struct failover *failover, const struct rpc *rpc)
+static void begin_witnesses(struct rollout *r)
 {
-	const struct peer_list *list = rpc->answer;
+	struct witnesses *witnesses = &r->failover->witnesses;
 
-	if (list && strv_contains(failover->silent, rpc->machine))
-		return rpc->machine;
-	for (size_t i = 0; list && i < list->n_peers; i++)
-		if (list->peers[i].reachable &&
-		    strv_contains(failover->silent, list->peers[i].machine))
-			return list->peers[i].machine;
-	return NULL;
+	r->failover->stage = STAGE_PEERS;
+	witnesses_clear(witnesses);
+	witnesses->self = r->self;
+	for (size_t i = 0; i < r->n_participants; i++)
+		strv_push(&witnesses->members, xstrdup(r->participants[i]->machine));
+	ask_witnesses(r);
 }
 
-/* A meshd notices only after some seconds that a machine has died, so the check is repeated. */
-static enum phase_result judge_peers(struct rollout *r)
+static enum phase_result refuse_unknown(struct rollout *r, const char *machine,
+					const struct liveness *liveness)
+{
+	_cleanup_free_ char *hint =
+		xasprintf("%s, and " NEXT_REPEAT "; if machine %s is off and will not return, run "
+			  "`ployzctl machine rm --force %s` instead, and then " NEXT_REPEAT,
+			  liveness->silent ? "follow `ployzctl doctor`" : "start those machines",
+			  machine, machine);
+
+	return rollout_failf(r, FAILURE_REFUSED, hint, "cannot check that machine %s is lost: %s",
+			     machine, liveness->reason);
+}
+
+/* A meshd notices only after some seconds that a machine has died, and a witness whose bus has used
+ * that machine's store needs as long to answer again. The check is therefore repeated. */
+static enum phase_result judge_witnesses(struct rollout *r)
 {
 	struct failover *failover = r->failover;
-	const struct rpc *own = asked(failover, SUBJECT_PEERS, r->self);
 
-	if (!own->answer)
-		return rollout_failf(r, FAILURE_REFUSED, NEXT_STATUS,
-				     "cannot check that machine %s is lost: %s",
-				     failover->silent[0], own->failure.message);
-	for (size_t i = 0; i < failover->n_rpcs; i++) {
-		const char *machine = reached_by(failover, failover->rpcs[i]);
-		_cleanup_free_ char *sign = NULL;
+	for (size_t i = 0; i < failover->n_rpcs; i++)
+		witnesses_take(&failover->witnesses, failover->rpcs[i]->machine,
+			       failover->rpcs[i]->answer);
+	if (ask_witnesses(r))
+		return PHASE_WAIT;
+	for (char **machine = failover->silent; *machine; machine++) {
+		_cleanup_(liveness_clear) struct liveness liveness =
+			liveness_judge(&failover->witnesses, *machine);
 
-		if (!machine)
+		if (liveness.state == LIVENESS_LOST)
 			continue;
-		failover->reached = true;
+		failover->repeats = true;
 		if (r->now_usec - r->phase_usec < RETRY_LIMIT_USEC)
 			return PHASE_WAIT;
-		sign = xasprintf("machine %s reaches it", failover->rpcs[i]->machine);
-		return refuse_running(r, machine, sign);
+		if (liveness.state == LIVENESS_ALIVE)
+			return refuse_running(r, *machine, liveness.reason);
+		return refuse_unknown(r, *machine, &liveness);
 	}
 	return PHASE_DONE;
 }
@@ -207,7 +227,7 @@ enum phase_result failover_poll(struct rollout *r)
 		r->failover = failover = xcalloc(1, sizeof(*failover));
 		failover->volumes = strv_copy(r->head->open->failover);
 		ask_daemons(r);
-	} else if (failover->reached) {
+	} else if (failover->repeats) {
 		if (!rpc_is_due(failover->rpcs[0], r->now_usec, false))
 			return PHASE_WAIT;
 		ask_daemons(r);
@@ -216,11 +236,11 @@ enum phase_result failover_poll(struct rollout *r)
 		if (rpc_await(failover->rpcs[i]))
 			return PHASE_WAIT;
 	if (failover->stage == STAGE_PEERS)
-		return judge_peers(r);
+		return judge_witnesses(r);
 	for (char **volume = failover->volumes; result == PHASE_DONE && *volume; volume++)
 		result = judge_daemons(r, head_volume(r->head, *volume, NULL));
 	if (result != PHASE_DONE || !failover->silent)
 		return result;
-	ask_peers(r);
+	begin_witnesses(r);
 	return PHASE_WAIT;
 }

@@ -239,3 +239,20 @@ int subnet_pool_parse(const char *text, struct subnet_pool *ret)
 				     prefix.bits == 24 ? prefix.bytes[2] : -1 };
 	return 0;
 }
+
+char *machines_phrase(char *const *machines)
+{
+	const size_t count = strv_count(machines);
+	const size_t named = count > MACHINES_NAMED_MAX ? MACHINES_NAMED_MAX - 1 : count;
+	struct strbuf text = STRBUF_INIT;
+
+	strbuf_puts(&text, count == 1 ? "machine " : "machines ");
+	for (size_t i = 0; i < named; i++) {
+		if (i)
+			strbuf_puts(&text, i + 1 == count ? " and " : ", ");
+		strbuf_puts(&text, machines[i]);
+	}
+	if (named < count)
+		strbuf_printf(&text, " and %zu others", count - named);
+	return strbuf_steal(&text);
+}

@@ -132,6 +132,11 @@ static inline const char *member_name(const struct member *member)
 	return member->name ? member->name : member->id;
 }
 
+#define MACHINES_NAMED_MAX 5
+/* Returns `machine a`, `machines a, b and c`, or for a long list the first ones and the number of
+ * the others. The caller owns the result. */
+char *machines_phrase(char *const *machines);
+
 /* The IPv4 network of a machine's containers. */
 struct subnet {
 	uint32_t network, mask; /* host byte order; a mask of 0 means unknown */

@@ -320,7 +320,8 @@ void peers_serve(struct bus_call *call, void *request, void *userdata)
 	_cleanup_(peer_list_freep) struct peer_list *list = codec_new(&peer_list_schema);
 
 	for (struct map_item *i = NULL; meshd->mesh && (i = map_next(&meshd->mesh->contacts, i));)
-		if (!wanted->machine || streq(wanted->machine, i->key))
+		if ((!wanted->machine || streq(wanted->machine, i->key)) &&
+		    (!wanted->machines || strv_contains(wanted->machines, i->key)))
 			add_view(list, i->value);
 	bus_call_ok(call, list);
 }

@@ -1,8 +1,6 @@
 /* Combines the machines' reports of paths that drop large packets into one problem (pure). */
 #include "ployzctl/inspect/inspect.h"
 
-#define NAMED_MAX 5
-
 struct narrow {
 	char **machines;
 	json_int_t passes; /* the smallest size that passes on any of the paths */
@@ -40,33 +38,24 @@ char **status_narrow(const struct status *status)
 void status_path_problems(const struct status *status, struct problem_list *problems)
 {
 	_cleanup_(narrow_clear) struct narrow narrow = narrow_of(status);
-	_cleanup_(strbuf_clear) struct strbuf names = STRBUF_INIT;
-	size_t count = strv_count(narrow.machines),
-	       named = count > NAMED_MAX ? NAMED_MAX - 1 : count;
+	_cleanup_free_ char *names = machines_phrase(narrow.machines);
+	const bool all_named = strv_count(narrow.machines) <= MACHINES_NAMED_MAX;
 
 	if (!narrow.machines)
 		return;
-	for (size_t i = 0; i < named; i++)
-		strbuf_printf(&names, "%s%s",
-			      !i	       ? ""
-			      : i + 1 == count ? " and "
-					       : ", ",
-			      narrow.machines[i]);
-	if (named < count)
-		strbuf_printf(&names, " and %zu others", count - named);
 	if (narrow.passes)
 		problem_add(problems, PROBLEM_PATH_NARROW, OBJECT_OF(NUMBER_TEXT(narrow.passes)),
 			    next_step_new("set `mtu = %lld` in /etc/ployz/ployz.conf on %s, and "
 					  "run `systemctl restart ployz-meshd ployz-agentd` there",
 					  (long long)narrow.passes,
-					  named < count ? "every machine" : "these machines"),
-			    "the network between machines %s drops large packets: the mesh carries "
+					  all_named ? "these machines" : "every machine"),
+			    "the network between %s drops large packets: the mesh carries "
 			    "at most %lld bytes",
-			    names.text, (long long)narrow.passes);
+			    names, (long long)narrow.passes);
 	else
 		problem_add(problems, PROBLEM_PATH_NARROW, OBJECT_OF(NUMBER_TEXT(narrow.passes)),
 			    next_step_new("make that network pass UDP packets of 1360 bytes"),
-			    "the network between machines %s drops large packets: the mesh cannot "
+			    "the network between %s drops large packets: the mesh cannot "
 			    "carry even its smallest MTU, 1280 bytes",
-			    names.text);
+			    names);
 }

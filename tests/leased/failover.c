@@ -17,12 +17,15 @@
 #define BEGIN(phase) FENCED("{}") "enter " phase "\n"
 #define NO_AGENT "! m2 volume.list UNREACHABLE\n"
 #define NO_OTHERS "! m2 applied UNREACHABLE\n! m2 applied UNREACHABLE\n! m2 peers TIMEOUT\n"
-#define PEER(reachable) "{\"peers\":[{\"machine\":\"m2\",\"reachable\":" reachable "}]}"
-#define REACHED(reachable) NO_AGENT NO_OTHERS "< m1 peers " PEER(reachable) "\n! m2 peers UNREACHABLE\n"
+#define UP(machine) "{\"machine\":\"" machine "\",\"reachable\":true}"
+#define DOWN(machine) "{\"machine\":\"" machine "\",\"silent_usec\":3000000}"
+#define REPORT(witness, peers) "< " witness " peers {\"peers\":[" peers "]}\n"
+#define SEEN(peers) NO_AGENT NO_OTHERS REPORT("m1", peers)
+#define THREE(phase) "fenced m3 -\n" BEGIN(phase) "tick 10\n"
 
 static const struct script_row rows[] = {
 	{ "a machine that nobody reaches is lost", OPTIONS,
-	  BEGIN("source") REACHED("false") "= measure" },
+	  BEGIN("source") SEEN(DOWN("m2")) "= measure" },
 	{ "a machine that has the copy is not lost", OPTIONS,
 	  BEGIN("source") "< m2 volume.list " COPY(1) "\n" NO_OTHERS
 	  "fails REFUSED machine m2 answers, and has it\n= close" },
@@ -34,14 +37,27 @@ static const struct script_row rows[] = {
 	  BEGIN("source") NO_AGENT "! m2 applied TIMEOUT\n! m2 applied TIMEOUT\n< m2 peers {}\n"
 	  "fails REFUSED its meshd answers" },
 	{ "a machine that has just died is awaited", OPTIONS,
-	  BEGIN("source") REACHED("true") "= source\ntick 1\n" REACHED("false") "= measure" },
+	  BEGIN("source") SEEN(UP("m2")) "= source\ntick 1\n" SEEN(DOWN("m2")) "= measure" },
 	{ "a machine without daemons that a meshd reaches is not lost", OPTIONS,
-	  BEGIN("source") "tick 10\n" REACHED("true") "fails REFUSED machine m1 reaches it" },
+	  BEGIN("source") "tick 10\n" SEEN(UP("m2")) "fails REFUSED machine m1 reaches it" },
 	{ "without the own meshd, nothing is known", OPTIONS,
-	  BEGIN("source") NO_AGENT NO_OTHERS "! m1 peers TIMEOUT\n! m2 peers UNREACHABLE\n"
+	  BEGIN("source") "tick 10\n" NO_AGENT NO_OTHERS "! m1 peers TIMEOUT\n"
 	  "fails REFUSED cannot check that machine m2 is lost" },
+	{ "a machine that both witnesses miss is lost", OPTIONS,
+	  THREE("source") SEEN(DOWN("m2") "," UP("m3")) REPORT("m3", DOWN("m2")) "= measure" },
+	{ "a machine that the other witness reaches is not lost", OPTIONS,
+	  THREE("source") SEEN(DOWN("m2") "," UP("m3")) REPORT("m3", UP("m2")) "! m2 peers UNREACHABLE\n"
+	  "fails REFUSED machine m3 reaches it" },
+	{ "a silent witness prevents the failover, and is named", OPTIONS,
+	  THREE("source") SEEN(DOWN("m2") "," UP("m3")) "! m3 peers UNREACHABLE\n"
+	  "fails REFUSED machine m3 may still reach it" },
+	{ "it also prevents the commit", OPTIONS,
+	  THREE("commit") SEEN(DOWN("m2") "," UP("m3")) "! m3 peers TIMEOUT\n"
+	  "fails REFUSED machine m3 may still reach it\nstate committed no" },
+	{ "one of two witnesses is no majority", OPTIONS,
+	  THREE("source") SEEN(DOWN("m2") "," DOWN("m3")) "fails REFUSED no majority without machine m3" },
 	{ "the commit waits for a second check", OPTIONS,
-	  BEGIN("commit") "= commit\n" REACHED("false") "write done 6\nstate committed yes" },
+	  BEGIN("commit") "= commit\n" SEEN(DOWN("m2")) "write done 6\nstate committed yes" },
 	{ "a machine that is back prevents the commit", OPTIONS,
 	  BEGIN("commit") "< m2 volume.list " COPY(1) "\n" NO_OTHERS
 	  "fails REFUSED machine m2 answers, and has it\nstate committed no" },

@@ -355,7 +355,8 @@ init
  *
  * The volume takes writes, and gets standbys on two other machines; one of them may have the
  * standby of an earlier volume with this name. A migration may seal the copy. The source may lose
- * power, its disk or its agentd, or be cut off while it runs, and it returns at any later step. The
+ * power, its disk or its agentd, or be cut off while it runs, and it returns at any later step. Only
+ * its link to the holder may be down, and a witness may answer echoes but not the bus. The
  * holder opens the failover whether or not the source is lost. It checks the source, starts the
  * candidate on the newest standby of the machines that answer, checks again and commits. It may die
  * at any step, and its commit may arrive later. Afterwards, the operator refreshes the standbys,
@@ -375,6 +376,7 @@ init
  * that head), NO_FENCE (an open failover lets the old copy start), FENCE_STAYS (nobody closes the
  * failover of a dead holder), UNNAMED_STARTS (the old copy starts if the head names none),
  * NO_FIRST_CHECK, NO_SECOND_CHECK, ONLY_AGENTD (a machine is lost if its agentd is silent),
+ * SILENT_WITNESS (a witness that does not answer counts as not reaching the source),
  * PRUNE_REPLACED (prune deletes every replaced copy), USE_ANY (a failover takes a standby from a
  * gap), REPLACE_ANY (a refresh replaces one), NO_GAP (a failover records no gap), CLOCK_ORDER (the
  * clocks order the standbys), NO_IMAGE and OLD_IMAGE (a refresh, or a later deploy, brings no
@@ -405,6 +407,10 @@ mtype answer = UNKNOWN; /* a head on its way to agentd */
 bool running = true, guarded;
 byte data, writes, faults;
 
+/* The witness, which reaches the source unless that is off or cut off. */
+bool apart;  /* the link between the holder and the source is down */
+bool silent; /* the holder gets the echoes of the witness, but no report */
+
 /* The standbys, and the candidate. */
 byte standby[2], taken[2]; /* the data, and the epoch; 0: there is none */
 bool has_image[2];
@@ -418,11 +424,13 @@ bool isolated; /* it was cut off at some time since the opening, and has had pow
 bool stayed;   /* it has answered with its copy ever since the candidate was ready */
 
 #define ANSWERS (up && !cut)
-#define MISSING (copy == ABSENT && agentd)
-#ifdef ONLY_AGENTD
+#define MISSING (copy == ABSENT && agentd && ANSWERS && !apart)
+#if defined(ONLY_AGENTD)
 #define IS_LOST (!ANSWERS || !agentd || MISSING)
+#elif defined(SILENT_WITNESS)
+#define IS_LOST (!ANSWERS || apart && silent || MISSING)
 #else
-#define IS_LOST (!ANSWERS || MISSING)
+#define IS_LOST (!ANSWERS && !silent || MISSING)
 #endif
 #ifdef NO_GAP
 #define IN_GAP(i) (taken[i] < CREATED)
@@ -637,6 +645,16 @@ end:	do
 		stayed = false
 	   }
 	:: atomic { cut -> cut = false }
+	:: atomic {
+		faults < FAULTS && !apart && !silent && !ended ->
+		faults++;
+		if
+		:: apart = true
+		:: silent = true
+		:: apart = true; silent = true
+		fi
+	   }
+	:: atomic { apart || silent -> apart = false; silent = false }
 	:: atomic {
 		faults < FAULTS && up ->
 		faults++;
