@@ -11,8 +11,12 @@ struct gathering {
 	struct manifests *manifests;
 	struct bus_scatter *scatter;
 	struct probing *own; /* probe of this machine, made without the bus */
-	size_t waiting;	     /* unfinished parts: manifests, own probe, other probes */
-	char **images;	     /* images whose ids the probes must report */
+	struct silence *silence;
+	uint64_t probed_usec; /* when the probes were sent */
+	/* Unfinished parts: the manifests, the own probe and the other probes; and then the copies
+	 * and the witnesses. */
+	size_t waiting;
+	char **images; /* images whose ids the probes must report */
 };
 
 void gather_drop(struct gathering *g)
@@ -24,6 +28,7 @@ void gather_drop(struct gathering *g)
 		bus_scatter_cancel(g->scatter);
 	if (g->own)
 		probe_drop(g->own);
+	silence_free(g->silence);
 	strv_free(g->images);
 	free(g);
 }
@@ -71,8 +76,8 @@ static void view_snapshot(struct views *views, const struct snapshot *s, const c
 	for (size_t i = 0; i < s->n_members; i++)
 		views->machines[i] =
 			(struct machine_view){ s->members[i].member, s->members[i].error,
-					       s->members[i].probe, s->members[i].probe_error,
-					       s->members[i].copies };
+					       s->members[i].probe,  s->members[i].probe_error,
+					       s->members[i].copies, &s->members[i].liveness };
 	view_namespaces(views, s, own);
 	views->routes.claims = s->claims;
 	views->routes.n_claims = s->n_claims;
@@ -154,6 +159,14 @@ static bool lacks_volume(struct gathering *g)
 	return false;
 }
 
+static void inquiry_done(void *userdata)
+{
+	struct gathering *g = userdata;
+
+	if (--g->waiting == 0)
+		answer(g);
+}
+
 static void on_copies(const char *machine, const struct failure *failure, void *listed,
 		      void *userdata)
 {
@@ -161,29 +174,36 @@ static void on_copies(const char *machine, const struct failure *failure, void *
 
 	if (!machine) {
 		g->scatter = NULL;
-		answer(g);
+		inquiry_done(g);
 	} else if (!failure) {
 		find_member(g, machine)->copies = codec_copy(&volume_listed_schema, listed);
 	}
 }
 
-/* The copies are listed last, and only if a next step may have to offer one. */
-static void part_done(struct gathering *g)
+static void list_copies(struct gathering *g)
 {
 	const struct volume_list list = { .ns = g->request->manifest->ns };
 	_cleanup_(strv_freep) char **machines = NULL;
 
-	if (--g->waiting > 0)
-		return;
-	if (!lacks_volume(g)) {
-		answer(g);
-		return;
-	}
 	for (size_t i = 0; i < g->snapshot->n_members; i++)
 		if (has_engine(&g->snapshot->members[i]))
 			strv_push(&machines, xstrdup(g->snapshot->members[i].member->id));
 	bus_scatter(g->placerd->daemon->bus, SUBJECT_COPY_LIST, machines, &list, AGENT_USEC,
 		    on_copies, g, &g->scatter);
+}
+
+/* The copies are listed only if a next step may have to offer one. */
+static void part_done(struct gathering *g)
+{
+	if (--g->waiting > 0)
+		return;
+	if (lacks_volume(g))
+		list_copies(g);
+	g->silence = silence_judge(g->placerd, g->snapshot, g->request->manifest->ns,
+				   g->probed_usec + SILENCE_USEC, inquiry_done, g);
+	g->waiting = (size_t)(g->scatter != NULL) + (size_t)(g->silence != NULL);
+	if (!g->waiting)
+		answer(g);
 }
 
 static void on_own_probe(struct probe *probe, void *userdata)
@@ -268,6 +288,7 @@ static void on_snapshot(const struct failure *failure, void *userdata)
 		if (!streq(g->snapshot->members[i].member->id, self))
 			strv_push(&others, xstrdup(g->snapshot->members[i].member->id));
 	g->waiting = 1 + (find_member(g, self) ? 1 : 0) + (others ? 1 : 0);
+	g->probed_usec = boot_now_usec();
 	g->manifests = manifests_read(g->placerd, g->snapshot, on_manifests, g);
 	if (find_member(g, self))
 		g->own = probe_make(g->placerd, &request, on_own_probe, g);

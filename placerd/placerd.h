@@ -11,6 +11,11 @@
 #define AGENT_USEC (2 * 1000000ull) /* agentd lists containers in tens of milliseconds */
 /* Timeout for probing another machine: AGENT_USEC plus the network round trip. */
 #define PROBE_USEC (3 * 1000000ull)
+/* For each round of requests to the witnesses, which answer from memory. */
+#define WITNESS_USEC 1500000ull
+#define WITNESS_REPEAT_USEC 500000ull
+/* A machine that dies during its probe is lost this long after the probe was sent. */
+#define SILENCE_USEC (4 * 1000000ull)
 /* Time allowed for a killed store to restart and for the NATS leaf node to reconnect. */
 #define LOST_USEC (2 * 1000000ull)
 /* Timeout for the snapshot of PLOYZ_INTENT. Together with PROBE_USEC it must stay below leased's
@@ -74,6 +79,17 @@ struct probing *probe_make(struct placerd *placerd, const struct probe_request *
 			   probe_fn fn, void *userdata);
 /* Cancels the probe without calling `fn`. */
 void probe_drop(struct probing *probing);
+
+/* --- silence.c */
+
+struct silence;
+/* Sets the `liveness` of each member that has not answered its probe, and on which namespace `ns`
+ * has a slot or a volume; then calls `done` from the loop. Until `until_usec`, it waits for such a
+ * machine to be lost. Returns NULL, and does not call `done`, if there is no such member. */
+struct silence *silence_judge(struct placerd *placerd, struct snapshot *snapshot, const char *ns,
+			      uint64_t until_usec, loop_fn done, void *userdata);
+/* Accepts NULL. */
+void silence_free(struct silence *silence);
 
 /* --- gather.c */
 

@@ -49,6 +49,7 @@ void snapshot_free(struct snapshot *s)
 		probe_free(s->members[i].probe);
 		free(s->members[i].probe_error);
 		volume_listed_free(s->members[i].copies);
+		liveness_clear(&s->members[i].liveness);
 	}
 	free(s->namespaces);
 	free(s->members);

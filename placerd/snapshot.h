@@ -2,6 +2,7 @@
 #ifndef PLOYZ_PLACERD_SNAPSHOT_H
 #define PLOYZ_PLACERD_SNAPSHOT_H
 
+#include "lib/model/liveness.h"
 #include "lib/model/policy.h"
 #include "lib/ployz.h"
 #include "lib/store/view.h"
@@ -27,6 +28,8 @@ struct member_entry {
 	struct probe *probe;	      /* set by gather.c; NULL: the machine did not answer */
 	char *probe_error;	      /* why `probe` is NULL */
 	struct volume_listed *copies; /* of the planned namespace, from gather.c; NULL: not known */
+	/* Set by gather.c if `probe` is NULL, and the namespace has a slot or a volume there. */
+	struct liveness liveness;
 };
 /* The fields after `view` are filled when the snapshot is complete. */
 struct snapshot {

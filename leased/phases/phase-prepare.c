@@ -205,6 +205,29 @@ static void settle(struct rollout *r, struct candidate *c, const struct agent_pr
 	rollout_slot(r, c, PROGRESS_READY, "the image has not changed, so the instance is kept");
 }
 
+/* The plan could not check this, because no machine had the image. */
+static enum phase_result check_data(struct rollout *r, const struct candidate *c)
+{
+	_cleanup_(strv_freep) char **paths = service_unmounted(c->service, c->seen);
+	const struct head_service *service =
+		r->base ? head_service(r->base, c->service->name) : NULL;
+
+	for (size_t i = 0; paths && c->slot->without_data && service && i < service->n_slots; i++) {
+		const char *machine = service->slots[i].machine;
+		_cleanup_free_ char *hint = xasprintf(
+			NEXT_IMAGE_DATA "; to leave only this slot as it is, " NEXT_REPEAT, machine,
+			machine);
+
+		if (service->slots[i].slot == c->slot->slot)
+			return rollout_failf(
+				r, FAILURE_FAILED, hint,
+				"cannot replace slot %lld of service %s: the data in its "
+				"image's VOLUME %s is on machine %s",
+				(long long)c->slot->slot, c->service->name, paths[0], machine);
+	}
+	return PHASE_DONE;
+}
+
 static enum phase_result take(struct rollout *r, struct candidate *c)
 {
 	const struct agent_prepared *prepared = c->rpc.answer;
@@ -225,9 +248,13 @@ static enum phase_result take(struct rollout *r, struct candidate *c)
 				     "%s, but that revision ran %s",
 				     c->service->name, c->slot->machine, c->service->image,
 				     prepared->digest ? prepared->digest : "(unknown)", pinned);
-	for (size_t i = 0; i < r->n_candidates; i++)
-		if (same_image(c, r->candidates[i]))
-			settle(r, r->candidates[i], prepared);
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		if (!same_image(c, r->candidates[i]))
+			continue;
+		settle(r, r->candidates[i], prepared);
+		if (check_data(r, r->candidates[i]) == PHASE_FAILED)
+			return PHASE_FAILED;
+	}
 	return PHASE_DONE;
 }
 

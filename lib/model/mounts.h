@@ -30,4 +30,8 @@ struct warning *service_unmounted_warning(const struct service *service,
 void service_warn_image_data(const struct service *service, const struct plan_slot *row,
 			     const struct instance *old, struct plan *plan);
 
+/* The next step for data in a VOLUME whose machine is unavailable; both arguments are its id. */
+#define NEXT_IMAGE_DATA \
+	"start machine %s; to continue without that data, run `ployzctl machine drain %s`"
+
 #endif

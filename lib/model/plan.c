@@ -143,6 +143,9 @@ static const struct codec_field plan_slot_fields[] = {
 	FIELD(struct plan_slot, stays_hint, CODEC_STRING, .note = "next step for that slot"),
 	FIELD(struct plan_slot, new_paths, CODEC_STRV,
 	      .note = "host paths to create if they are absent"),
+	FIELD(struct plan_slot, without_data, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the deploy fails if the image has a VOLUME, whose data the slot would "
+		      "leave"),
 	FIELD_END,
 };
 const struct codec_schema plan_slot_schema = {

@@ -100,6 +100,9 @@ struct plan_slot {
 	char *stays;
 	char *stays_hint; /* next step for `stays` */
 	char **new_paths; /* the host paths to create if they are absent */
+	/* start: the slot leaves an unavailable machine, and no other one has shown whether its
+	 * image has a VOLUME. If it has, the deploy fails. */
+	bool without_data;
 };
 /* The location of a new or existing volume that is mounted by a service in the manifest. */
 struct plan_volume {

@@ -177,6 +177,7 @@ static char *heal_keeps(const struct placing *placing, const struct slot *slot,
 {
 	const struct service *service = placing->service;
 	const struct host *from = host_find(placing->planning, slot->machine);
+	char *held = NULL;
 
 	if (!placing->planning->input->relocation->heal)
 		return NULL;
@@ -184,6 +185,9 @@ static char *heal_keeps(const struct placing *placing, const struct slot *slot,
 		*ret_hint = xstrdup("run `ployzctl machine rtt`");
 		return xstrdup("the machine answers");
 	}
+	held = held_why(placing, slot, ret_hint);
+	if (held)
+		return held;
 	if (service->replicas == REPLICAS_GLOBAL) {
 		*ret_hint =
 			xasprintf("if the machine does not return, run `ployzctl machine drain %s`",

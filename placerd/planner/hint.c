@@ -9,6 +9,11 @@ char *hint_redeploy(const struct planning *planning, const char *purpose)
 			 (long long)planning->plan->revision, purpose);
 }
 
+static bool is_reached(const struct host *host)
+{
+	return liveness_may_be_reached(host->view->liveness);
+}
+
 static char *hint_away(const struct host *host)
 {
 	const char *id = host->view->member->id;
@@ -19,6 +24,8 @@ static char *hint_away(const struct host *host)
 	if (host->view->probe)
 		return xasprintf(
 			"start the container engine and agentd on machine %s, or " NEXT_STATUS, id);
+	if (is_reached(host))
+		return xasprintf("run `ployzctl doctor` to see why machine %s does not answer", id);
 	return xasprintf("start machine %s, or " NEXT_STATUS, id);
 }
 
@@ -258,7 +265,7 @@ char *hint_lost_volume(const struct planning *planning, const struct head_volume
 	bool complete;
 	_cleanup_free_ char *offer = offer_copy(planning, record->name, record, &complete);
 
-	if (host && host->view->probe)
+	if (host && (host->view->probe || is_reached(host)))
 		return hint_away(host);
 	if (host && offer)
 		return xasprintf("start machine %s; if it is dead, %s", record->machine, offer);

@@ -268,6 +268,7 @@ static void plan_slots(struct planning *planning)
 		plan_relocation(planning);
 	else
 		plan_deploy(planning);
+	held_check(planning);
 	quota_check(planning);
 	for (size_t i = 0; i < planning->n_placings; i++) {
 		obstacle_warn(&planning->placings[i]);

@@ -3,6 +3,7 @@
 #ifndef PLOYZ_PLACERD_PLANNER_H
 #define PLOYZ_PLACERD_PLANNER_H
 
+#include "lib/model/liveness.h"
 #include "lib/ployz.h"
 #include "placerd/planner/image.h"
 
@@ -16,6 +17,7 @@ struct machine_view {
 	const struct probe *probe;	    /* NULL if the machine did not answer */
 	const char *probe_error;	    /* why the machine did not answer */
 	const struct volume_listed *copies; /* as in struct member_entry */
+	const struct liveness *liveness;    /* likewise; never NULL without `probe` */
 };
 /* The planner's input for another namespace; all fields are borrowed. */
 struct namespace_view {
@@ -353,6 +355,15 @@ void slots_replace_with(struct planning *planning);
 /* Plans the removal of services that are no longer in the manifest. */
 void slots_remove_services(struct planning *planning);
 
+/* --- held.c */
+
+/* Returns why the slot stays on its unavailable machine, or NULL if it may start elsewhere. Unless
+ * `ret_hint` is NULL, it receives the next step. The caller owns both. */
+char *held_why(const struct placing *placing, const struct slot *slot, char **ret_hint);
+/* Refuses a plan that replaces or gives up a slot that must stay. Call it after placing all slots.
+ */
+void held_check(struct planning *planning);
+
 /* --- stuck.c */
 
 /* Keeps a slot as it is, whatever its state. `stays` and `hint` may be NULL. */
@@ -364,6 +375,8 @@ void stuck_keep_one(struct placing *placing, const struct slot *slot);
 void stuck_keep_rest(struct planning *planning);
 /* Whether `placement` is unchanged or allows the slot's machine. */
 bool stuck_placement_holds(const struct placing *placing, const struct slot *slot);
+/* Whether a deploy keeps the slot because held_why() has a reason, and nothing of it changes. */
+bool stuck_is_held(const struct placing *placing, const struct slot *slot);
 /* For a deploy: keeps a slot that no machine is eligible for, or replaces it on its machine. If
  * neither is possible, adds a refusal and returns false. */
 bool stuck_plan(struct placing *placing, const struct slot *slot);

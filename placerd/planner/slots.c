@@ -324,6 +324,9 @@ static void place_global(struct placing *placing)
 	const struct head_service *head = placing->head;
 
 	if (!head || !head->n_slots || has_machine(placing)) {
+		for (size_t i = 0; i < placing->n_lost; i++)
+			if (stuck_is_held(placing, placing->lost[i]))
+				stuck_plan(placing, placing->lost[i]);
 		if (!slots_place_global(placing))
 			filter_refuse(placing, -1);
 		return;
@@ -338,8 +341,8 @@ static void place_global(struct placing *placing)
 static bool place_slot(struct placing *placing, int64_t number, const struct slot *slot)
 {
 	_cleanup_free_ char *choice = NULL;
-	struct host *host =
-		slot && paths_bind(placing, slot) ? NULL : choose_host(placing, &choice);
+	const bool stays = slot && (paths_bind(placing, slot) || stuck_is_held(placing, slot));
+	struct host *host = stays ? NULL : choose_host(placing, &choice);
 
 	if (!host && slot)
 		return stuck_plan(placing, slot);

@@ -15,24 +15,26 @@ void stuck_keep(struct placing *placing, const struct slot *slot, const char *st
 	row->stays_hint = xstrdup(hint);
 }
 
-static char *hint_down(struct placing *placing)
+static char *hint_down(struct placing *placing, const struct slot *slot)
 {
 	_cleanup_(move_clear) struct move move = move_of(placing);
 	const struct planning *planning = placing->planning;
 	const struct head_volume *record = volume_binding(placing);
 	_cleanup_free_ char *lost = record ? lost_machine(planning, record->machine) : NULL;
+	char *hint = NULL;
 
 	if (lost)
 		return hint_lost_volume(planning, record);
 	if (move.unrecorded)
 		return hint_removed_volume(planning, move.unrecorded);
-	return hint_redeploy(planning, "to replace the instance");
+	free(held_why(placing, slot, &hint));
+	return hint ?: hint_redeploy(planning, "to replace the instance");
 }
 
 void stuck_keep_one(struct placing *placing, const struct slot *slot)
 {
 	_cleanup_free_ char *down = slot_down(placing->planning, slot);
-	_cleanup_free_ char *hint = down ? hint_down(placing) : NULL;
+	_cleanup_free_ char *hint = down ? hint_down(placing, slot) : NULL;
 
 	if (!plan_has(placing, slot->slot))
 		stuck_keep(placing, slot, down, hint);
@@ -88,13 +90,15 @@ static char *hint_migrate(struct placing *placing)
 }
 
 /* Returns why the slot cannot move, and the next step. The caller owns both. */
-static char *why_stuck(struct placing *placing, char **ret_hint)
+static char *why_stuck(struct placing *placing, const struct slot *slot, char **ret_hint)
 {
 	const struct head_volume *record = volume_binding(placing);
 	_cleanup_free_ char *state = record ? state_of(placing, record->machine) : NULL;
 
 	if (!record && placing->path)
 		return paths_explain(placing, placing->path, ret_hint);
+	if (!record && stuck_is_held(placing, slot))
+		return held_why(placing, slot, ret_hint);
 	if (!record || renewal_fails_over(placing))
 		return filter_explain(placing, ret_hint);
 	*ret_hint = hint_migrate(placing);
@@ -139,6 +143,13 @@ bool stuck_placement_holds(const struct placing *placing, const struct slot *slo
 				     host ? host->view->member : &removed);
 }
 
+bool stuck_is_held(const struct placing *placing, const struct slot *slot)
+{
+	_cleanup_free_ char *why = held_why(placing, slot, NULL);
+
+	return why && is_unchanged(placing, slot) && stuck_placement_holds(placing, slot);
+}
+
 static bool has_engine(const struct planning *planning)
 {
 	for (size_t i = 0; i < planning->n_hosts; i++)
@@ -179,7 +190,7 @@ static bool keep_reachable(struct placing *placing, const struct slot *slot, con
 bool stuck_plan(struct placing *placing, const struct slot *slot)
 {
 	_cleanup_free_ char *lost = lost_machine(placing->planning, slot->machine);
-	_cleanup_free_ char *hint = NULL, *stays = why_stuck(placing, &hint);
+	_cleanup_free_ char *hint = NULL, *stays = why_stuck(placing, slot, &hint);
 
 	if (!(lost ? keep_lost : keep_reachable)(placing, slot, stays, hint))
 		return false;

@@ -300,6 +300,10 @@ static char *plan_text(const struct plan_input *input, const struct world *world
 
 static void try_plan(struct world *world, const char *deploy)
 {
+	static const struct liveness verdicts[] = {
+		{ .state = LIVENESS_LOST },
+		{ .state = LIVENESS_UNKNOWN, .reason = (char *)"no majority" },
+	};
 	struct machine_view machines[MACHINES_MAX];
 	struct namespace_view others[OTHERS_MAX];
 	struct route_claimed claims[CLAIMS_MAX];
@@ -315,6 +319,7 @@ static void try_plan(struct world *world, const char *deploy)
 			.member = world->members[i],
 			.probe = world->probes[i],
 			.probe_error = world->probes[i] ? NULL : "it did not answer",
+			.liveness = &verdicts[i % ARRAY_SIZE(verdicts)],
 		};
 	for (size_t i = 0; i < world->n_claims; i++)
 		claims[i] = (struct route_claimed){ world->claims[i], 5 + i };

@@ -10,6 +10,13 @@
 	"\"web\",\"digest\":\"sha256:2\",\"machine\":\"m3\"}],\"slots\":[" ROW(            \
 		"web", "0", "start", "m1", "") "," ROW("web", "1", "start", "m2", "") "]}"
 
+#define WITHOUT_DATA                                                                          \
+	"{\"namespace\":\"shop\",\"head\":5,\"sequence\":4,\"changes\":true,\"slots\":[" ROW( \
+		"web", "0", "start", "m2", ",\"without_data\":true") "]}"
+#define PULLED(volumes)                                                                          \
+	"< m2 prepare {\"state\":\"ready\",\"digest\":\"sha256:2\",\"seen\":{\"image\":\"w:2\"," \
+	"\"volumes\":[" volumes "]}}\n"
+
 /* Each line is one line of the script. */
 /* clang-format off */
 static const struct script_row rows[] = {
@@ -29,6 +36,12 @@ static const struct script_row rows[] = {
 	  "< m2 prepare {\"state\":\"failed\",\"reason\":\"no space\"}\n"
 	  "fails FAILED no space\n"
 	  "= close" },
+	{ "a slot does not leave the data in a VOLUME that only the pull has shown",
+	  { .manifest = WEB, .head = HEAD, .plan = WITHOUT_DATA },
+	  "enter prepare\n" PULLED("\"/data\"") "fails FAILED its image's VOLUME /data is on machine m1" },
+	{ "it moves if the image has none",
+	  { .manifest = WEB, .head = HEAD, .plan = WITHOUT_DATA },
+	  "enter prepare\n" PULLED("") "= start" },
 	{ "an image that the plan knows is fetched on all machines at once",
 	  { .manifest = WEB, .head = HEAD, .plan = PLAN_IMAGE },
 	  "enter prepare\n"

@@ -13,6 +13,12 @@
  * in the head of the planned namespace; `missing` removes that namespace's committed manifest from
  * the store. */
 static const struct volume_listed no_copies;
+/* An `unreachable` machine is lost, unless `reached` or `unwitnessed` follows. */
+static const struct liveness lost_verdict = { .state = LIVENESS_LOST };
+static const struct liveness alive_verdict = { .state = LIVENESS_ALIVE,
+					       .reason = (char *)"machine m2 reaches it" };
+static const struct liveness unknown_verdict = { .state = LIVENESS_UNKNOWN,
+						 .reason = (char *)"no majority" };
 
 struct world {
 	struct member *members[MEMBERS_MAX];
@@ -102,7 +108,12 @@ static void machine_word(struct world *world, size_t i, const char *word)
 		world->views[i] =
 			(struct machine_view){ .member = member,
 					       .record_error = world->views[i].record_error,
-					       .probe_error = "nobody listens" };
+					       .probe_error = "nobody listens",
+					       .liveness = &lost_verdict };
+	else if (streq(key, "reached"))
+		world->views[i].liveness = &alive_verdict;
+	else if (streq(key, "unwitnessed"))
+		world->views[i].liveness = &unknown_verdict;
 	else if (streq(key, "unreadable"))
 		world->views[i].record_error = "not JSON";
 	else if (streq(key, "engine"))

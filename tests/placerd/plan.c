@@ -197,8 +197,8 @@ static const struct row rows[] = {
 	  "warning: machine m1 did not answer: instance shop.web.0.old of slot 0 of service web is "
 	  "left on that machine and will get no traffic\n",
 	  NULL, NULL },
-	{ "so is one whose container engine cannot be reached", "m1 engine=refused; m2", WEB(""),
-	  "web.0@m1", WEB(""),
+	{ "so is one of a draining machine whose container engine cannot be reached",
+	  "m1 engine=refused life=draining; m2", WEB(""), "web.0@m1", WEB(""),
 	  "start web.0 m2: the container engine on machine m1 cannot be reached; the only eligible "
 	  "machine\n"
 	  "warning: the container engine on machine m1 cannot be reached: instance shop.web.0.old "

@@ -1,0 +1,150 @@
+/* Held (pure): keeps the slots of an unavailable machine where they are, unless that machine is
+ * lost and they leave no data there, or an operator has drained it. */
+#include "placerd/planner/planner.h"
+
+#include "lib/model/mounts.h"
+
+/* Returns the host (borrowed) if it is unavailable and no drain names it, or else NULL. */
+static const struct host *undrained_host(const struct planning *planning, const char *machine)
+{
+	const struct relocation *relocation = planning->input->relocation;
+	const struct host *host = host_find(planning, machine);
+
+	if (!host || (host->view->probe && host->view->probe->engine))
+		return NULL;
+	if (relocation && relocation->heal)
+		return host;
+	if (relocation && strv_contains(relocation->from, machine))
+		return NULL;
+	return host->view->member->life_cycle == MACHINE_ACTIVE ? host : NULL;
+}
+
+/* Returns the service's committed image or else its new one (borrowed), if some machine has it. */
+static const struct image_seen *known_image(const struct placing *placing,
+					    const struct head_service *committed)
+{
+	const struct planning *planning = placing->planning;
+
+	for (size_t i = 0; i < planning->n_hosts; i++) {
+		const struct probe *probe = planning->hosts[i].view->probe;
+
+		for (size_t j = 0; probe && j < probe->n_images; j++)
+			if (probe->images[j].digest &&
+			    streq(probe->images[j].image, committed->digest))
+				return &probe->images[j];
+	}
+	return build_on(placing, &placing->build, placing->source);
+}
+
+/* With an explicit `update: start-first`, no instance gets the data of the one before it. */
+static bool may_have_image_data(const struct placing *placing)
+{
+	return placing->service->update != UPDATE_START_FIRST;
+}
+
+/* Returns why a new instance would lack data, or NULL. The caller owns the result. */
+static char *data_left(const struct placing *placing, const struct slot *slot)
+{
+	_cleanup_(strv_freep) char **paths = service_unmounted(placing->before ?: placing->service,
+							       known_image(placing, placing->head));
+
+	if (!paths || !may_have_image_data(placing))
+		return NULL;
+	return xasprintf("the data in its image's VOLUME %s is on machine %s", paths[0],
+			 slot->machine);
+}
+
+/* Returns why a machine that has not answered is not lost, or NULL. The caller owns the result. */
+static char *not_lost(const struct host *host)
+{
+	const struct machine_view *view = host->view;
+
+	if (view->probe || view->liveness->state == LIVENESS_LOST)
+		return NULL;
+	return xasprintf("machine %s did not answer, but is not known to be lost: %s",
+			 view->member->id, view->liveness->reason);
+}
+
+static char *hint_drain(const char *machine, bool with_data)
+{
+	if (with_data)
+		return xasprintf(NEXT_IMAGE_DATA, machine, machine);
+	return xasprintf("run `ployzctl doctor`; to replace its instances anyway, run `ployzctl "
+			 "machine drain %s`",
+			 machine);
+}
+
+char *held_why(const struct placing *placing, const struct slot *slot, char **ret_hint)
+{
+	const struct host *host = undrained_host(placing->planning, slot->machine);
+	char *data = NULL, *why = NULL;
+
+	if (!host || renewal_fails_over(placing))
+		return NULL;
+	data = data_left(placing, slot);
+	why = data ?: not_lost(host);
+	if (!why && host->view->probe)
+		why = lost_machine(placing->planning, slot->machine);
+	if (why && ret_hint)
+		*ret_hint = hint_drain(slot->machine, data != NULL);
+	return why;
+}
+
+/* --- the check of a whole plan */
+
+static const struct placing *placing_named(const struct planning *planning, const char *service)
+{
+	for (size_t i = 0; i < planning->n_placings; i++)
+		if (streq(planning->placings[i].service->name, service))
+			return &planning->placings[i];
+	return NULL;
+}
+
+static struct plan_slot *row_of(const struct plan *plan, const char *service, int64_t number)
+{
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (plan->slots[i].slot == number && streq(plan->slots[i].service, service))
+			return &plan->slots[i];
+	return NULL;
+}
+
+/* A machine whose placerd answers can confirm the commit, so a change may go on without its engine.
+ * leased decides whether the machine of a failover is lost. Returns false after a refusal. */
+static bool check_slot(struct planning *planning, const char *service, const struct slot *slot)
+{
+	const struct host *host = undrained_host(planning, slot->machine);
+	const struct placing *placing = placing_named(planning, service);
+	struct plan_slot *row = row_of(planning->plan, service, slot->slot);
+	_cleanup_free_ char *data = NULL, *doubt = NULL, *hint = NULL;
+
+	if (!host || (row && row->action == SLOT_KEEP) || (placing && renewal_fails_over(placing)))
+		return true;
+	if (row && placing) {
+		data = data_left(placing, slot);
+		row->without_data =
+			may_have_image_data(placing) && !known_image(placing, placing->head);
+	}
+	doubt = not_lost(host);
+	if (!data && !doubt)
+		return true;
+	hint = hint_drain(slot->machine, data != NULL);
+	plan_refuse(planning, NULL, hint, "cannot %s slot %lld of service %s: %s",
+		    row ? "replace" : "give up", (long long)slot->slot, service, data ?: doubt);
+	return false;
+}
+
+void held_check(struct planning *planning)
+{
+	const struct head *head = planning->input->head;
+
+	/* A plan that is refused may lack slots. */
+	if (!head || planning->plan->n_refusals)
+		return;
+	for (size_t i = 0; i < head->n_services; i++) {
+		const struct head_service *service = &head->services[i];
+
+		for (size_t j = 0; j < service->n_slots; j++)
+			if (!check_slot(planning, service->name, &service->slots[j]))
+				break;
+	}
+}
