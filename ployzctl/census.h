@@ -13,6 +13,12 @@ enum contact {
 	CONTACT_FACTS,	   /* agentd refuses the request, but it and its engine run */
 	CONTACT_LISTED,
 };
+/* What else is known about a machine whose agentd or engine does not answer. */
+enum presence {
+	PRESENCE_NONE,	  /* nothing: the machine may be dead */
+	PRESENCE_SILENT,  /* no daemon answers, but a member reaches the machine, or may do so */
+	PRESENCE_ANSWERS, /* some daemon answers */
+};
 /* The answer of one machine. */
 struct response {
 	char *machine;
@@ -20,6 +26,7 @@ struct response {
 	struct agent_listed *listed;  /* set in CONTACT_LISTED */
 	char *error;		      /* set otherwise */
 	struct volume_listed *copies; /* asked for only if a copy may be lost; NULL: not known */
+	enum presence presence;	      /* set only by `status` */
 };
 struct census {
 	const struct snapshot *snapshot;

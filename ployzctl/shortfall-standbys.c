@@ -59,8 +59,11 @@ static void check_machines(const struct census *census, const struct head *head,
 			continue;
 		problem_add(problems, PROBLEM_STANDBY_UNREACHABLE,
 			    OBJECT_OF(head->ns, volume->name, machine),
-			    next_step_new("start it, or run `ployzctl volume standby %s/%s --on "
+			    next_step_new("%s, or run `ployzctl volume standby %s/%s --on "
 					  "MACHINE` for another machine",
+					  census->responses[i].presence == PRESENCE_SILENT
+						  ? "restore the requests to it"
+						  : "start it",
 					  head->ns, volume->name),
 			    "the standby of volume %s/%s cannot be used: machine %s or its engine "
 			    "does not answer",

@@ -298,6 +298,12 @@ static char *unobserved_step(const struct service_case *s, const struct response
 
 	if (strv_contains(s->census->narrow, machine))
 		return xasprintf("correct the MTU of the path to machine %s first", machine);
+	if (response->presence == PRESENCE_SILENT)
+		return xasprintf("restore the requests to machine %s first", machine);
+	if (standby && response->presence == PRESENCE_ANSWERS)
+		return xasprintf("%s; to use another copy of volume %s/%s instead, turn that "
+				 "machine off, and run `ployzctl doctor` again",
+				 start, s->head->ns, volume->name);
 	if (standby)
 		return xasprintf("%s; if it is dead, %s", start, standby);
 	if (volume)

@@ -374,6 +374,22 @@ static json_t *narrow_paths(const struct mesh *mesh)
 	return paths;
 }
 
+/* Returns the machines whose echoes have stopped, each with the microseconds since the last one. */
+static json_t *unreachable_peers(const struct mesh *mesh)
+{
+	const uint64_t now = boot_now_usec();
+	json_t *peers = json_object();
+
+	for (struct map_item *i = NULL; (i = map_next(&mesh->contacts, i));) {
+		const struct reach_state *reach = &((const struct contact *)i->value)->reach;
+
+		if (!reach->reachable)
+			json_object_set_new(peers, i->key,
+					    json_integer((json_int_t)reach_silent(reach, now)));
+	}
+	return peers;
+}
+
 json_t *mesh_status(const struct mesh *mesh)
 {
 	json_t *json = json_pack("{s:s, s:s, s:s, s:[]}", "device", mesh->device.name, "public_key",
@@ -388,6 +404,7 @@ json_t *mesh_status(const struct mesh *mesh)
 		reachable += ((const struct contact *)i->value)->reach.reachable;
 	json_object_set_new(json, "machines", json_integer((json_int_t)mesh->contacts.count));
 	json_object_set_new(json, "reachable", json_integer((json_int_t)reachable));
+	json_object_set_new(json, "unreachable", unreachable_peers(mesh));
 	json_object_set_new(json, "mtu", json_integer(mesh->device.mtu));
 	json_object_set_new(json, "narrow", narrow_paths(mesh));
 	return json;

@@ -1,6 +1,7 @@
 /* `ployzctl heal`: replaces the replicas of machines that have been unreachable for some time, and
  * finishes the clean-ups of machines that are back. */
 #include "ployzctl/cluster/drain.h"
+#include "ployzctl/cluster/witnesses.h"
 
 #define PEER_USEC (2 * 1000000ull) /* for a machine that was reachable a moment ago */
 
@@ -22,20 +23,22 @@ struct heal {
 	uint64_t limit_usec;
 	struct drain drain; /* `relocation.from` has the machines that have reached the limit */
 	struct map heads;
-	char **up, **down;  /* the members, as the session's machine finds them */
-	size_t unreachable; /* how many of `down` a majority cannot reach */
-	char **notes;	    /* one line for each of `down` */
-	bool postponed;	    /* a namespace waits for its lease */
+	char **up, **down; /* the members, as the session's machine finds them */
+	char **unreached;  /* those of `down` that no member is known to reach */
+	char **unknown;	   /* those of `unreached` that are not lost */
+	char **notes;	   /* one line for each of `down` */
+	bool postponed;	   /* a namespace waits for its lease */
 };
 
 static void forget_observation(struct heal *heal)
 {
 	strv_free(steal(heal->up));
 	strv_free(steal(heal->down));
+	strv_free(steal(heal->unreached));
+	strv_free(steal(heal->unknown));
 	strv_free(steal(heal->notes));
 	strv_free(steal(heal->drain.relocation.from));
 	drain_heads_clear(&heal->heads);
-	heal->unreachable = 0;
 	heal->postponed = false;
 }
 
@@ -47,59 +50,39 @@ static void heal_clear(struct heal *heal)
 
 /* --- the observation */
 
-struct votes {
-	size_t answers, unreachable, long_enough;
-};
-
-static void vote(struct votes *votes, const struct peer_list *list, const char *machine,
-		 uint64_t limit_usec)
-{
-	votes->answers += list != NULL;
-	for (size_t i = 0; list && i < list->n_peers; i++) {
-		const struct peer_view *peer = &list->peers[i];
-
-		if (!streq(peer->machine, machine) || peer->reachable)
-			continue;
-		votes->unreachable++;
-		votes->long_enough += (uint64_t)peer->silent_usec >= limit_usec;
-	}
-}
-
-static void judge(struct heal *heal, const char *machine, const struct peer_list *own,
-		  const struct answers *others)
+static void judge(struct heal *heal, const struct witnesses *witnesses, const char *machine)
 {
 	_cleanup_free_ char *limit = duration_human(heal->limit_usec);
-	struct votes votes = { 0 };
-	char *note;
+	_cleanup_(liveness_clear) struct liveness liveness = liveness_judge(witnesses, machine);
+	char *note = NULL;
 
-	vote(&votes, own, machine, heal->limit_usec);
-	for (size_t i = 0; i < others->count; i++)
-		vote(&votes, others->items[i].value, machine, heal->limit_usec);
-	heal->unreachable += 2 * votes.unreachable > votes.answers;
-	if (2 * votes.long_enough > votes.answers) {
+	if (liveness.state != LIVENESS_ALIVE)
+		strv_push(&heal->unreached, xstrdup(machine));
+	if (liveness.state == LIVENESS_UNKNOWN)
+		strv_push(&heal->unknown, xstrdup(machine));
+	if (liveness.state != LIVENESS_LOST) {
+		note = xasprintf("machine %s is unreachable from here, but may still run: %s; run "
+				 "`ployzctl doctor`",
+				 machine, liveness.reason);
+	} else if ((uint64_t)liveness.silent_usec >= heal->limit_usec) {
 		strv_push(&heal->drain.relocation.from, xstrdup(machine));
 		note = xasprintf("machine %s has been unreachable for at least %s", machine, limit);
-	} else if (2 * votes.unreachable > votes.answers) {
+	} else {
 		note = xasprintf("machine %s has been unreachable for less than %s; to replace its "
 				 "replicas now, run `ployzctl heal --unreachable-for 0s`",
 				 machine, limit);
-	} else {
-		note = xasprintf("machine %s is unreachable for only %zu of the %zu machines that "
-				 "answer; run `ployzctl machine rtt`",
-				 machine, votes.unreachable, votes.answers);
 	}
 	strv_push(&heal->notes, note);
 }
 
-/* The session's machine also makes the plans, and those keep the slots of a machine that it
- * reaches. So the others are asked only about what it cannot reach, and no request has to time
- * out. */
+/* A cluster in which the session's machine reaches all others costs one request. */
 static int observe(struct heal *heal, struct failure *failure)
 {
 	struct ployzctl *ctl = heal->ctl;
 	const struct peers_request request = { 0 };
 	_cleanup_(peer_list_freep) struct peer_list *own = NULL;
-	_cleanup_(answers_clear) struct answers others = { 0 };
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(witnesses_clear) struct witnesses witnesses = { .self = NULL };
 	int r = await_answer(ctl, SUBJECT_PEERS, &request, REQUEST_USEC, &own, failure);
 
 	if (r < 0)
@@ -107,26 +90,41 @@ static int observe(struct heal *heal, struct failure *failure)
 	for (size_t i = 0; i < own->n_peers; i++)
 		strv_push(own->peers[i].reachable ? &heal->up : &heal->down,
 			  xstrdup(own->peers[i].machine));
-	if (heal->down)
-		r = await_machines(ctl, SUBJECT_PEERS, heal->up, &request, PEER_USEC, &others);
-	for (char **machine = heal->down; r == 0 && machine && *machine; machine++)
-		judge(heal, *machine, own, &others);
 	strv_push(&heal->up, xstrdup(ctl->machine));
+	if (!heal->down)
+		return 0;
+	r = snapshot_read(ctl, &snapshot, failure);
+	if (r < 0)
+		return r;
+	witnesses_begin(&witnesses, ctl->machine, snapshot);
+	witnesses_take(&witnesses, ctl->machine, own);
+	r = witnesses_ask(ctl, &witnesses);
+	for (char **machine = heal->down; r == 0 && *machine; machine++)
+		judge(heal, &witnesses, *machine);
 	return r;
+}
+
+static bool has_slots(const struct heal *heal, char *const *machines)
+{
+	for (struct map_item *i = NULL; (i = map_next(&heal->heads, i));)
+		if (drain_has_slots(i->value, machines))
+			return true;
+	return false;
 }
 
 static int check_share(const struct heal *heal)
 {
 	const size_t all = strv_count(heal->up) + strv_count(heal->down);
+	const size_t unreached = strv_count(heal->unreached);
 
-	if (heal->unreachable <= 1 || 3 * heal->unreachable <= all)
+	if (unreached <= 1 || 3 * unreached <= all)
 		return 0;
 	return session_refuse(FAILURE_REFUSED,
 			      "check the network with `ployzctl machine rtt`; if a machine is off, "
 			      "run `ployzctl machine drain MACHINE`",
 			      "cannot heal the cluster: %zu of its %zu machines are unreachable, "
 			      "which is more than a third",
-			      heal->unreachable, all);
+			      unreached, all);
 }
 
 /* --- replicas */
@@ -145,7 +143,7 @@ static int replace(struct heal *heal)
 		    drain_has_slots(i->value, drain->relocation.from))
 			drain_job_add(drain, i->value);
 	if (!drain->jobs.count)
-		return 0;
+		return has_slots(heal, heal->unknown) ? check_share(heal) : 0;
 	/* An older placerd would plan a drain, which also moves what must not run twice. */
 	code = check_share(heal) ?: first ? features_require(ctl, FEATURE_SCHEDULES, "heal") : 0;
 	if (code)
@@ -293,6 +291,8 @@ static int conclude(struct heal *heal)
 		code = EXIT_NO;
 	for (struct map_item *i = NULL; !code && (i = map_next(&drain->jobs, i));)
 		code = exit_code(i->value);
+	if (!code && has_slots(heal, heal->unknown))
+		code = EXIT_NO;
 	for (struct map_item *i = NULL; !ctl->ended && (i = map_next(&heal->heads, i));) {
 		const int result = clean_up(heal, i->value, swept);
 

@@ -2,6 +2,7 @@
  */
 #include "ployzctl/cluster/cluster.h"
 #include "ployzctl/volume/volume.h"
+#include "ployzctl/cluster/witnesses.h"
 
 /* The heads and the members, and the copies on those. Unlike a whole snapshot, they do not depend
  * on the facts, which a hostile machine can write. */
@@ -178,6 +179,29 @@ static void warn_of_unlisted(const struct holdings *holdings, const char *machin
 			machine);
 }
 
+/* The removal takes the instances of a machine that still runs out of service, with all that they
+ * have written. Returns 0 or -EINTR. */
+static int warn_unless_lost(struct ployzctl *ctl, const struct holdings *holdings,
+			    const char *machine)
+{
+	_cleanup_(witnesses_clear) struct witnesses witnesses = { .self = NULL };
+	_cleanup_(liveness_clear) struct liveness liveness = { .reason = NULL };
+
+	witnesses_begin(&witnesses, ctl->machine, &holdings->snapshot);
+	if (witnesses_ask(ctl, &witnesses) < 0)
+		return -EINTR;
+	liveness = liveness_judge(&witnesses, holdings->id);
+	if (liveness.state == LIVENESS_ALIVE)
+		terminal_line(stderr, "machine %s still runs: %s; run `ployzctl doctor` first",
+			      machine, liveness.reason);
+	if (liveness.state == LIVENESS_UNKNOWN)
+		terminal_line(stderr,
+			      "machine %s may still run: %s; unless you know that it is off, run "
+			      "`ployzctl doctor` first",
+			      machine, liveness.reason);
+	return 0;
+}
+
 int machine_stakes_warn(struct ployzctl *ctl, const char *machine, bool force,
 			struct machine_stakes *ret)
 {
@@ -204,9 +228,10 @@ int machine_stakes_warn(struct ployzctl *ctl, const char *machine, bool force,
 	for (size_t i = 0; i < inventory->n_items; i++)
 		if (is_given_up(&holdings, &inventory->items[i]))
 			warn_of_copy(&holdings, &inventory->items[i]);
-	if (ret->silent)
-		warn_of_unlisted(&holdings, machine);
-	return 0;
+	if (!ret->silent)
+		return 0;
+	warn_of_unlisted(&holdings, machine);
+	return warn_unless_lost(ctl, &holdings, machine) < 0 ? await_report(ctl, NULL) : 0;
 }
 
 int machine_stakes_check(struct ployzctl *ctl, const char *machine,

@@ -10,6 +10,7 @@
 #include "ployzctl/access/access.h"
 #include "ployzctl/census.h"
 #include "ployzctl/cluster/cluster.h"
+#include "ployzctl/cluster/witnesses.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/ployzctl.h"
 
@@ -63,9 +64,10 @@ struct status {
 	struct observed_routes *routes;
 	size_t n_routes;
 	struct census census;
+	struct witnesses witnesses;
 	/* What each agentd's test of the firewall has found; `peer` is the machine. */
 	struct problem_list firewalls;
-	char **silent;	       /* machines that such a test could not connect to */
+	char **silent;	       /* machines that take no connection of such a test, but its echoes */
 	struct pairs untested; /* machine → why it has made no such test */
 };
 
@@ -80,7 +82,11 @@ struct problem_list *status_problems(const struct status *status);
  * behind. */
 int64_t status_skew_usec(const struct status *status, const struct observed *o);
 void status_firewall_problems(const struct status *status, struct problem_list *problems);
-/* Adds the problems of machines, their links and their daemons. */
+/* Returns the quorum according to the local meshd, or NULL. The caller owns it. */
+struct quorum *status_quorum(const struct status *status);
+/* Whether none of the machine's daemons answers. */
+bool status_is_unreachable(const struct status *status, const char *machine);
+/* Adds the problems of machines and their daemons. */
 void status_daemon_problems(const struct status *status, struct problem_list *problems);
 /* Returns the next step for a store that does not answer. */
 struct next_step status_outage_step(const struct status *status);
@@ -93,6 +99,16 @@ struct problem_list *status_reported(const struct observed *observed);
 /* Describes where the store runs and whether it is available, or returns NULL if the local meshd
  * does not answer. The caller owns the result. */
 char *status_store_summary(const struct status *status);
+
+/* --- status-links.c (pure) */
+
+/* Fills `witnesses`, and the `presence` in the census, from the statuses of the meshds. */
+void status_take_witnesses(struct status *status);
+/* Whether the meshd of machine `from` has reported that it gets the echoes of `to`. */
+bool status_reaches(const struct status *status, const char *from, const char *to);
+/* Whether a link between two machines with a store is down. */
+bool status_stores_are_apart(const struct status *status);
+void status_link_problems(const struct status *status, struct problem_list *problems);
 
 /* --- status-tls.c (pure) */
 

@@ -15,8 +15,7 @@ static int64_t mesh_count(const struct observed *observed, const char *key)
 	return json_integer_value(json_object_get(json_object_get(observed->answer, "mesh"), key));
 }
 
-/* Returns the quorum according to the local meshd, or NULL if that meshd does not answer. */
-static struct quorum *status_quorum(const struct status *status)
+struct quorum *status_quorum(const struct status *status)
 {
 	void *quorum = NULL;
 
@@ -85,8 +84,7 @@ static bool is_unknown_machine(const struct status *status, const char *machine)
 	return streq(status->ctl->options.machine, machine);
 }
 
-/* Whether the machine is down or disconnected, that is, none of its daemons answers. */
-static bool is_unreachable(const struct status *status, const char *machine)
+bool status_is_unreachable(const struct status *status, const char *machine)
 {
 	size_t asked = 0;
 
@@ -149,10 +147,10 @@ char *status_store_summary(const struct status *status)
 		return xasprintf("the store runs on %s; see its problems", seats);
 	for (size_t i = 0; i < quorum->n_seats; i++)
 		stores += !quorum->seats[i].leaving &&
-			  !is_unreachable(status, quorum->seats[i].machine);
+			  !status_is_unreachable(status, quorum->seats[i].machine);
 	/* Count only reachable machines, because `quorum set 3` needs three of them. */
 	for (char **machine = machines; count > 2 && *machine; machine++)
-		count -= is_unreachable(status, *machine);
+		count -= status_is_unreachable(status, *machine);
 	return quorum_observed_summary(quorum, count, stores);
 }
 
@@ -185,16 +183,36 @@ static void add_removable(const struct status *status, const char *machine, cons
 		    volumes ? ", and it holds " : "", volumes ? volumes : "");
 }
 
-/* Whether the machine takes no connection, although the local meshd gets echoes from all others. */
-static bool is_filtered(const struct status *status, const char *machine)
+/* Reports a machine that does not answer while the store works, and that may be reached. */
+static void add_silent(const struct status *status, const char *machine,
+		       const struct liveness *liveness, struct problem_list *problems)
 {
-	for (size_t i = 0; strv_contains(status->silent, machine) && i < status->n_observed; i++) {
-		const struct observed *o = &status->observed[i];
+	_cleanup_free_ char *witnesses = machines_phrase(liveness->silent);
+	struct next_step next = NEXT_NONE;
 
-		if (streq(o->machine, status->ctl->local) && mesh_count(o, "machines"))
-			return mesh_count(o, "reachable") == mesh_count(o, "machines");
-	}
-	return false;
+	if (status_stores_are_apart(status))
+		next = next_step_new("follow the step for the link between the stores, or run "
+				     "`ployzctl doctor` there");
+	else if (liveness->silent)
+		next = next_step_new("start the machine, or make meshd answer on %s and run "
+				     "`ployzctl doctor` again",
+				     witnesses);
+	else
+		next = next_step_new("run `ployzctl doctor` there");
+	problem_add(problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF(machine), next,
+		    "machine %s does not answer, but %s", machine, liveness->reason);
+}
+
+/* Without the store no witness can be asked, so a broken link looks like a dead machine. */
+static struct next_step store_machine_step(const struct status *status, const char *machine)
+{
+	static const char restart[] =
+		"restart the machine, or run `ployzctl recover` if it is lost";
+
+	if (status_reaches(status, status->ctl->local, machine))
+		return next_step_new("%s", restart);
+	return next_step_new("%s; if it runs, repair its link to machine %s", restart,
+			     status->ctl->local);
 }
 
 static void add_unreachable(const struct status *status, const char *machine,
@@ -203,6 +221,8 @@ static void add_unreachable(const struct status *status, const char *machine,
 	_cleanup_(quorum_freep) struct quorum *quorum = status_quorum(status);
 	const struct snapshot *snapshot = status->snapshot;
 	const struct member *self = snapshot_member(snapshot, status->ctl->local);
+	_cleanup_(liveness_clear) struct liveness liveness =
+		liveness_judge(&status->witnesses, machine);
 	bool seat = quorum_seat(quorum, machine);
 	_cleanup_free_ char *store =
 		seat ? xasprintf(" (it runs one of the %zu stores)", quorum->n_seats) : NULL;
@@ -216,7 +236,8 @@ static void add_unreachable(const struct status *status, const char *machine,
 			    "machine %s cannot reach any other machine: it was removed from the "
 			    "cluster",
 			    status->ctl->local);
-	else if (is_filtered(status, machine))
+	else if (strv_contains(status->silent, machine) &&
+		 status_reaches(status, status->ctl->local, machine))
 		problem_add(problems, PROBLEM_MACHINE_FILTERED, OBJECT_OF(machine),
 			    next_step_new("on that machine, accept all input on ployz-mesh, as "
 					  "`ufw allow in on ployz-mesh` does"),
@@ -233,14 +254,15 @@ static void add_unreachable(const struct status *status, const char *machine,
 			    "machine %s cannot reach any other machine: its links are down, or it "
 			    "was removed from the cluster",
 			    status->ctl->local);
+	else if (!snapshot->mirror && liveness_may_be_reached(&liveness))
+		add_silent(status, machine, &liveness, problems);
 	else if (snapshot->mirror && majority_is_up(status, quorum))
 		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF("machines"),
 			    status_outage_step(status),
 			    "cannot query other machines: the store is unreachable");
 	else if (seat && quorum->n_seats == 1)
 		problem_add(problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF(machine),
-			    next_step_new(
-				    "restart the machine, or run `ployzctl recover` if it is lost"),
+			    store_machine_step(status, machine),
 			    "machine %s does not answer (it runs the store)", machine);
 	else if (seat && snapshot->mirror)
 		problem_add(problems, PROBLEM_STORE_NO_QUORUM, NULL,
@@ -281,7 +303,8 @@ static void add_unanswered(const struct status *status, const struct observed *o
 		problem_add(problems, PROBLEM_DAEMON_UNREACHABLE, OBJECT_OF(o->machine, o->daemon),
 			    next_log(o->daemon), "%s of machine %s cannot start: %s", o->daemon,
 			    o->machine, o->logged);
-	else if (is_unreachable(status, o->machine) && !streq(o->machine, status->ctl->local))
+	else if (status_is_unreachable(status, o->machine) &&
+		 !streq(o->machine, status->ctl->local))
 		add_unreachable(status, o->machine, problems);
 	else
 		problem_add(problems, PROBLEM_DAEMON_UNREACHABLE, OBJECT_OF(o->machine, o->daemon),
@@ -327,7 +350,8 @@ static void reported_problems(const struct status *status, const struct observed
 			    "%s of machine %s cannot report its problems: it runs an older version",
 			    o->daemon, o->machine);
 	for (size_t i = 0; list && i < list->n_problems; i++)
-		if (!list->problems[i].peer || !is_unreachable(status, list->problems[i].peer))
+		if (!list->problems[i].peer ||
+		    !status_is_unreachable(status, list->problems[i].peer))
 			add_reported(status, o, &list->problems[i], problems);
 }
 
@@ -359,7 +383,7 @@ static void clock_problem(const struct status *status, const struct observed *o,
 		    o->machine, difference, skew_usec > 0 ? "ahead of" : "behind");
 }
 
-static void daemon_problems(const struct status *status, struct problem_list *problems)
+void status_daemon_problems(const struct status *status, struct problem_list *problems)
 {
 	for (size_t i = 0; i < status->n_observed; i++) {
 		const struct observed *o = &status->observed[i];
@@ -370,31 +394,4 @@ static void daemon_problems(const struct status *status, struct problem_list *pr
 			add_unanswered(status, o, problems);
 		clock_problem(status, o, problems);
 	}
-}
-
-/* Requests are routed through the store, so two machines can both answer while the link between
- * them is down. Unreachable machines are already listed and do not count here. */
-static void link_problems(const struct status *status, struct problem_list *problems)
-{
-	int64_t unreachable = 0;
-
-	for (size_t i = 0; i < status->n_observed; i++)
-		unreachable += streq(status->observed[i].daemon, "meshd") &&
-			       is_unreachable(status, status->observed[i].machine);
-	for (size_t i = 0; i < status->n_observed; i++) {
-		const struct observed *o = &status->observed[i];
-		int64_t all = mesh_count(o, "machines"), reachable = mesh_count(o, "reachable");
-
-		if (all > unreachable && reachable < all - unreachable)
-			problem_add(problems, PROBLEM_LINKS_DOWN, OBJECT_OF(o->machine),
-				    next_step_new("run `ployzctl machine rtt %s`", o->machine),
-				    "machine %s can reach only %lld of %lld other machines",
-				    o->machine, (long long)reachable, (long long)all);
-	}
-}
-
-void status_daemon_problems(const struct status *status, struct problem_list *problems)
-{
-	daemon_problems(status, problems);
-	link_problems(status, problems);
 }

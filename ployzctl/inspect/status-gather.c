@@ -216,7 +216,8 @@ static void take_trial(struct status *status, const struct machine_answer *answe
 		return;
 	}
 	for (char **silent = report->silent; silent && *silent; silent++)
-		strv_push_unique(&status->silent, xstrdup(*silent));
+		if (status_reaches(status, machine, *silent))
+			strv_push_unique(&status->silent, xstrdup(*silent));
 	add_trial(status, machine, report);
 }
 
@@ -261,6 +262,7 @@ static void take_all(struct status *status, const struct requests *requests)
 			census_add_standbys(&status->census, status->observed[i].machine,
 					    status->observed[i].answer);
 	status->census.narrow = status_narrow(status);
+	status_take_witnesses(status);
 }
 
 /* --- the store */
@@ -356,6 +358,7 @@ void status_clear(struct status *status)
 	}
 	free(status->routes);
 	census_clear(&status->census);
+	witnesses_clear(&status->witnesses);
 	problem_list_clear(&status->local);
 	free(status->records_error);
 	free(status->leases_error);
