@@ -9,7 +9,6 @@ struct silence {
 	struct witnesses witnesses;
 	struct bus_scatter *scatter;
 	struct timer *repeat;
-	uint64_t began_usec; /* of the current round of all witnesses */
 	uint64_t until_usec;
 	loop_fn done;
 	void *userdata;
@@ -64,7 +63,7 @@ static void ask_next(struct silence *silence)
 	if (machines)
 		bus_scatter(silence->placerd->daemon->bus, SUBJECT_PEERS, machines, &request,
 			    WITNESS_USEC, on_report, silence, &silence->scatter);
-	else if (judge(silence) || silence->began_usec >= silence->until_usec)
+	else if (judge(silence) || boot_now_usec() >= silence->until_usec)
 		silence->done(silence->userdata);
 	else
 		timer_arm(silence->repeat, WITNESS_REPEAT_USEC);
@@ -88,7 +87,6 @@ static void begin(void *userdata)
 		if (is_witness(&snapshot->members[i]))
 			strv_push(&silence->witnesses.members,
 				  xstrdup(snapshot->members[i].member->id));
-	silence->began_usec = boot_now_usec();
 	ask_next(silence);
 }
 

@@ -214,9 +214,10 @@ static enum phase_result check_data(struct rollout *r, const struct candidate *c
 
 	for (size_t i = 0; paths && c->slot->without_data && service && i < service->n_slots; i++) {
 		const char *machine = service->slots[i].machine;
-		_cleanup_free_ char *hint = xasprintf(
-			NEXT_IMAGE_DATA "; to leave only this slot as it is, " NEXT_REPEAT, machine,
-			machine);
+		_cleanup_free_ char *hint =
+			xasprintf(NEXT_IMAGE_DATA "; if the service is unchanged, " NEXT_REPEAT
+						  " to change only the other slots",
+				  machine, machine);
 
 		if (service->slots[i].slot == c->slot->slot)
 			return rollout_failf(

@@ -36,10 +36,21 @@ static const struct image_seen *known_image(const struct placing *placing,
 	return build_on(placing, &placing->build, placing->source);
 }
 
-/* With an explicit `update: start-first`, no instance gets the data of the one before it. */
+/* With an explicit `update: start-first`, an operator's deploy passes no data to a new instance. */
 static bool may_have_image_data(const struct placing *placing)
 {
-	return placing->service->update != UPDATE_START_FIRST;
+	const struct relocation *relocation = placing->planning->input->relocation;
+
+	return placing->service->update != UPDATE_START_FIRST || (relocation && relocation->heal);
+}
+
+/* Whether an operator has chosen another copy of the slot's volume, by a failover or an adoption.
+ * leased checks that the machine of a failover is lost. */
+static bool is_superseded(const struct placing *placing, const struct slot *slot)
+{
+	const struct head_volume *record = volume_binding(placing);
+
+	return renewal_fails_over(placing) || (record && !streq(record->machine, slot->machine));
 }
 
 /* Returns why a new instance would lack data, or NULL. The caller owns the result. */
@@ -79,7 +90,7 @@ char *held_why(const struct placing *placing, const struct slot *slot, char **re
 	const struct host *host = undrained_host(placing->planning, slot->machine);
 	char *data = NULL, *why = NULL;
 
-	if (!host || renewal_fails_over(placing))
+	if (!host || is_superseded(placing, slot))
 		return NULL;
 	data = data_left(placing, slot);
 	why = data ?: not_lost(host);
@@ -108,8 +119,19 @@ static struct plan_slot *row_of(const struct plan *plan, const char *service, in
 	return NULL;
 }
 
-/* A machine whose placerd answers can confirm the commit, so a change may go on without its engine.
- * leased decides whether the machine of a failover is lost. Returns false after a refusal. */
+/* A machine whose placerd answers can confirm the commit, so a change may go on without its engine,
+ * unless the service must not run twice. Returns why not, or NULL. The caller owns the result. */
+static char *may_run_twice(const struct placing *placing, const struct host *host)
+{
+	if (!host->view->probe || placing->service->update != UPDATE_STOP_FIRST)
+		return NULL;
+	return xasprintf(
+		"it has `update: stop-first`, and its instance cannot be stopped without the "
+		"container engine on machine %s",
+		host->view->member->id);
+}
+
+/* Returns false after a refusal. */
 static bool check_slot(struct planning *planning, const char *service, const struct slot *slot)
 {
 	const struct host *host = undrained_host(planning, slot->machine);
@@ -117,14 +139,17 @@ static bool check_slot(struct planning *planning, const char *service, const str
 	struct plan_slot *row = row_of(planning->plan, service, slot->slot);
 	_cleanup_free_ char *data = NULL, *doubt = NULL, *hint = NULL;
 
-	if (!host || (row && row->action == SLOT_KEEP) || (placing && renewal_fails_over(placing)))
+	if (!host || (row && row->action == SLOT_KEEP) || (placing && is_superseded(placing, slot)))
 		return true;
-	if (row && placing) {
+	/* The slot of a global service starts again when its machine is back. */
+	if (placing && (row || placing->service->replicas == REPLICAS_GLOBAL))
 		data = data_left(placing, slot);
+	doubt = not_lost(host);
+	if (placing && row) {
 		row->without_data =
 			may_have_image_data(placing) && !known_image(placing, placing->head);
+		doubt = doubt ?: may_run_twice(placing, host);
 	}
-	doubt = not_lost(host);
 	if (!data && !doubt)
 		return true;
 	hint = hint_drain(slot->machine, data != NULL);

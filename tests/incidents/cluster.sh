@@ -66,7 +66,7 @@ power_off() {
 }
 
 is_unreachable() {
-	ctl --json doctor | jq -se 'any(.kind == "machine-unreachable")'
+	ctl --json doctor | jq -se 'any(.kind == "machine-unreachable" and (.what | contains(", but ") | not))'
 }
 
 power_on() {

@@ -8,6 +8,8 @@
 #define V2 ",'env':{'V':'2'}"
 #define GLOBAL ",'replicas':'global'"
 #define START_FIRST ",'update':'start-first'"
+#define STOP_FIRST ",'update':'stop-first'"
+#define WITH_VOLUME SHOP(SERVICE("web", MOUNTS("data")), "'data':{}")
 #define HEAL "{'from':['m1'],'heal':true}"
 #define DRAIN "{'from':['m1']}"
 
@@ -70,6 +72,14 @@ static const struct row silent[] = {
 	      "web.0@m1", WEB(""), STAYS(NO_ENGINE, DOCTOR)) },
 	{ ROW("but does not prevent a change", "m1 engine=refused; m2", WEB(""), "web.0@m1",
 	      WEB(V2), "start web.0 m2\n" LEFT(NO_ENGINE) "needs m2") },
+	{ ROW("unless the service must not run twice", "m1 engine=refused; m2", WEB(STOP_FIRST),
+	      "web.0@m1", WEB(STOP_FIRST V2),
+	      REFUSED("replace", "it has `update: stop-first`, and its instance cannot be stopped "
+				 "without the container engine on machine m1") DOCTOR) },
+	{ ROW("a slot follows a volume that was adopted elsewhere", UNKNOWN "; m3", WITH_VOLUME,
+	      "web.0@m1", WITH_VOLUME,
+	      "start web.0 m3\nvolume data m3\n" LEFT("machine m1 did not answer") "needs m3"),
+	  .edit = adopt_volume },
 };
 
 static const struct row image_data[] = {
@@ -87,8 +97,14 @@ static const struct row image_data[] = {
 	{ ROW("a drain leaves the data", LOST, WEB(""), "web.0@m1", DRAIN,
 	      REPLACED UNMOUNTED "needs m2"),
 	  .edit = declare_volume },
-	{ ROW("a service that starts first keeps no data there", LOST, WEB(START_FIRST), "web.0@m1",
-	      HEAL, REPLACED UNMOUNTED "needs m2"),
+	{ ROW("a global service keeps its slot there", LOST, WEB(GLOBAL), "web.0@m1 web.1@m2=ready",
+	      WEB(GLOBAL V2), REFUSED("give up", DATA) START),
+	  .edit = declare_volume },
+	{ ROW("a deploy passes no data to a service that starts first", LOST, WEB(START_FIRST),
+	      "web.0@m1", WEB(START_FIRST), REPLACED UNMOUNTED "needs m2"),
+	  .edit = declare_volume },
+	{ ROW("but a heal keeps its slot", LOST, WEB(START_FIRST), "web.0@m1", HEAL,
+	      "keep web.0 m1: " DATA START "no changes\n"),
 	  .edit = declare_volume },
 };
 

@@ -111,14 +111,17 @@ case_of() {
 		other_died "$1" "$2" $?
 	fi
 	machine_back "$1"
+	machine_record "$1" active
 	next_manifest
 	deploy_at m1 "$work/after.out" || wrong "with all machines the next deploy ends with $deployed"
 	settled "$id"
 	case_result "machine $1 dies at $2: $said" "$work/mid.out" "$work/next.out" "$work/after.out"
 }
 
-# Another machine can take the lease only after it has expired.
+# Another machine can take the lease only after it has expired. These machines have no mesh, so none is ever lost, and
+# only a drain frees the slots of the dead one.
 holder_died() {
+	(bus_url=$(url_of m2) && machine_record m1 draining)
 	deploy_at m2 "$work/next.out"
 	[ $deployed -eq 4 ] || wrong "the lease of the dead holder does not count: $deployed"
 	grep -q "machine m1" "$work/next.out" || wrong 'the refusal does not name the holder'
@@ -130,11 +133,11 @@ holder_died() {
 	serves_at m2 "$id" || wrong "the gateway of m2 answers $(get_at m2 wide.test)"
 }
 
-# Before the plan, the machine is omitted. Before the commit, the deploy fails. After the commit, the clean-up stays
+# Before the plan, the machine's slots refuse the deploy. Before the commit, the deploy fails. After the commit, the clean-up stays
 # pending.
 other_died() {
 	case $2:$3 in
-	open:7 | list:7 | plan:7) said='the others take its instances' expected=$mid ;;
+	open:6 | list:6 | plan:6) said='the deploy is refused' expected=$before ;;
 	confirm:7 | clean:7 | unlock:0) said='its clean-up stays pending' expected=$mid ;;
 	lock:6 | prepare:6 | start:6 | query:6 | commit:6) said='the deploy fails' expected=$before ;;
 	commit:7) said='the commit stands' expected=$mid ;;

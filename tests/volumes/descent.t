@@ -120,8 +120,12 @@ case_result 'a refresh keeps the standby of a removed volume, and only its gener
 succeeds image prune --yes
 dies m2
 dies m3
-ctl migrate shop/db --from-standby --yes >"$work/out" 2>&1 </dev/null
-[ $? -eq 7 ] || wrong 'the failover fails'
+is_refused 6 'no majority without machine m3' migrate shop/db --from-standby --yes
+said '`ployzctl machine rm --force m2`'
+succeeds machine rm --force m2 --yes
+case_result 'one report of two permits no failover, and the refusal has a way on' "$work/out"
+
+succeeds migrate shop/db --from-standby --yes
 said 'warning: machine m3 does not answer, and may have a newer standby'
 has_lines shop.test one
 case_result 'a failover has the image of the last deploy, and names a silent machine' "$work/out"
