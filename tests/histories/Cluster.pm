@@ -1,4 +1,4 @@
-# The three machines: their faults, and what their disks and containers show without asking Ployz. m1 runs the store.
+# The three machines: their faults, and what their disks and containers show without asking Ployz. m1 runs a store.
 package Cluster;
 use strict;
 use warnings;
@@ -9,12 +9,14 @@ use List::Util qw(all any);
 use Model;
 
 our @EXPORT = qw(members machines_up state_of since gateway_of break_machine repair_machine boot_cut_off await_loss
-	await_answers was_cut_off signal_daemon copies records_in writers import_image restore_image);
+	await_answers use_stores break_pair break_direction was_cut_off signal_daemon copies records_in writers import_image restore_image);
 
 my @MACHINES = qw(m1 m2 m3);
+my $STREAMS = 6;
 my %state = map { $_ => 'up' } @MACHINES; # or the verb of `ployzctl dev` that has broken it, or `removed`
 my %since;                                # the time at which the last fault took effect
 my @cuts;                                 # { machine, from, to } for each cut and pause
+my $stores = 1;
 
 sub members { return grep { $state{$_} ne 'removed' } @MACHINES }
 sub machines_up { return grep { $state{$_} eq 'up' } @MACHINES }
@@ -51,6 +53,54 @@ sub break_machine {
 	dev $fault, $machine;
 	happens $LIMIT_S, sub { !boot_pid $machine } or die "$machine does not turn off\n" if $fault eq 'kill';
 	($state{$machine}, $since{$machine}) = ($fault, now);
+}
+
+# Moves the store to all machines, or to m1 alone.
+sub use_stores {
+	my ($count) = @_;
+	return if $count == $stores;
+	note "the store moves to $count machine(s)";
+	program 'ployzctl', '--dir', "$ENV{LAB}/m1", qw(quorum set), $count, '--force', $count == 1 ? qw(--with m1) : ();
+	$stores = $count;
+	await_answers();
+}
+
+sub leads_all_streams {
+	my ($machine) = @_;
+	my @leaders = Command->query(qw(quorum show))->output =~ /^(?:KV_|PLOYZ_)\S+ +\S+ +(\S+)/mg;
+	return @leaders == $STREAMS && all { $_ eq $machine } @leaders;
+}
+
+# Cuts only the link between m2 and m3. The bus of the machine uses its own store, and those of the others use the store
+# across that link, so both sides commit and cannot ask each other. Returns the function that repairs the link.
+sub break_pair {
+	my ($machine) = @_;
+	my $other = $machine eq 'm2' ? 'm3' : 'm2';
+	note "only $machine uses the store of $machine, and the others that of $other";
+	program 'tests/lib/use-store', boot_pid($_), boot_pid($_ eq $machine ? $machine : $other) for @MACHINES;
+	await_answers();
+	dev qw(cut m2 m3);
+	happens $LIMIT_S, sub { leads_all_streams 'm1' }, 1 or die "m1 does not become the leader\n";
+	return sub {
+		program 'tests/lib/use-store', boot_pid $_ for @MACHINES;
+		dev qw(heal m2 m3);
+		await_answers();
+	};
+}
+
+# Drops the packets from one machine to the other, but not those in the opposite direction. Returns the function that
+# repairs the link.
+sub break_direction {
+	my ($from, $to) = @_;
+	my @nft = ('nsenter', '-t', boot_pid($from), qw(-n nft));
+	note "$from sends nothing to $to";
+	program @nft, 'add table ip direction; add chain ip direction output { type filter hook output priority 0; }; ' .
+		'add rule ip direction output ip daddr ' . gateway_of($to) . ' drop';
+	return sub {
+		note "$from reaches $to again";
+		program @nft, 'delete table ip direction';
+		await_answers();
+	};
 }
 
 sub start_machine {
@@ -101,6 +151,8 @@ sub await_loss {
 	my ($machine) = @_;
 	happens $LIMIT_S, sub { Command->query(qw(volume ls))->output =~ /cannot list[^\n]* machine $machine\b/ }, 0.5
 		or violation 'loss-not-reported', "`volume ls` does not report $machine after $LIMIT_S s";
+	# The machine may have led the store, or carried the links of the others.
+	await_answers if $stores > 1 && state_of($machine) ne 'up';
 }
 
 sub was_cut_off {

@@ -115,6 +115,31 @@ sub failover_stall {
 	judge $space;
 }
 
+# Tries a failover and a heal through a machine that cannot reach the source, which still takes writes through m1.
+sub try_behind_link {
+	my ($space, $through, $repair) = @_;
+	my $misses_source = sub { Command->ployzctl({ through => $through }, qw(machine rtt), $through)->await->output =~ /no answer/ };
+	happens $LIMIT_S, $misses_source, 0.5 or die "$through still reaches $space->{machine}\n";
+	my $op = try_once $space, { through => $through }, failover_words $space;
+	violation 'failover-not-fenced', "the failover has committed, although m1 reached $space->{machine}" if $op->is_done;
+	try_once $space, { through => $through }, qw(heal --unreachable-for 0s) if chance 0.5;
+	$repair->();
+	recover $space, $op->{command};
+	judge $space;
+}
+
+sub broken_pair {
+	my $space = plain;
+	my $keeper = standby $space, elsewhere $space, 'm1';
+	try_behind_link $space, $keeper, break_pair $keeper;
+}
+
+sub one_direction {
+	my $space = plain;
+	my $keeper = standby $space, elsewhere $space, 'm1';
+	try_behind_link $space, $keeper, break_direction pick_list [ $keeper, $space->{machine} ], [ $space->{machine}, $keeper ];
+}
+
 # The source dies during a move.
 sub failover_after_move {
 	my $space = plain;
@@ -359,10 +384,35 @@ sub image_volume {
 	}
 }
 
+# A scheduled heal runs while the machine of a volume, or of an image's VOLUME, is away.
+sub scheduled_heal {
+	my $space = Namespace->new(chance(0.7) ? (volume => undef) : ());
+	my $machine = pick qw(m2 m3);
+	if (!defined $space->{volume}) {
+		$space->{image} = import_image $machine, $space->{name}, 'VOLUME /data';
+		must $space, { through => $machine }, qw(image push), $space->{image}, map { ('--to', $_) } grep { $_ ne $machine } members;
+	}
+	deployed $space, $machine;
+	must $space, qw(schedule add), $space->{name}, qw(--every 1m -- heal --unreachable-for 1s);
+	lose $machine, pick qw(kill kill cut pause);
+	my $has_run = sub { Command->query(qw(schedule show), $space->{name})->output =~ /$machine has been unreachable for at least/ };
+	happens $LIMIT_S, $has_run, 2 or violation 'heal-does-not-run', "no scheduled heal has found $machine lost";
+	must $space, qw(schedule rm), $space->{name};
+	repair_machine $machine;
+	recover $space;
+	judge $space;
+}
+
 # Consecutive seeds take the patterns in this order.
 my @DECK = qw(failover_return handover question failover_after_move move lost_machine restore failover_fault reboot
 	branch failover_return stale_standby redeploy capture failover_stall rollback question drain failover_removal backup
-	image_volume);
+	image_volume broken_pair scheduled_heal one_direction);
+
+# Half of the seeds have three stores. A change takes a while, so the number lasts for five seeds.
+sub stores {
+	my ($name, $seed) = @_;
+	return $name eq 'broken_pair' || int($seed / 5) % 2 ? 3 : 1;
+}
 
 sub deck {
 	my @names = @_;

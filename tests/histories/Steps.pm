@@ -61,7 +61,7 @@ sub deploy_words {
 	return ('deploy', '-f', $space->manifest, '--yes');
 }
 
-# Deploys a namespace on m2 or m3, whose loss leaves the store, and then allows every machine.
+# Deploys a namespace on m2 or m3, whose loss leaves the store working, and then allows every machine.
 sub deployed {
 	my ($space, $machine) = @_;
 	$space->{placement} = $machine // pick qw(m2 m3);

@@ -39,6 +39,7 @@ sub run_pattern {
 	History::begin($seed);
 	tally "pattern $seed";
 	my $violation = attempt sub {
+		use_stores Patterns::stores($name, $seed);
 		Patterns::run($name);
 		judge_past $_ for Namespace::all();
 		clean_up;
