@@ -183,24 +183,19 @@ static void add_removable(const struct status *status, const char *machine, cons
 		    volumes ? ", and it holds " : "", volumes ? volumes : "");
 }
 
-/* Reports a machine that does not answer while the store works, and that may be reached. */
-static void add_silent(const struct status *status, const char *machine,
-		       const struct liveness *liveness, struct problem_list *problems)
+/* For a machine that does not answer while the store works, and that may be reached. */
+static struct next_step silent_step(const struct status *status, const struct liveness *liveness)
 {
 	_cleanup_free_ char *witnesses = machines_phrase(liveness->silent);
-	struct next_step next = NEXT_NONE;
 
 	if (status_stores_are_apart(status))
-		next = next_step_new("follow the step for the link between the stores, or run "
+		return next_step_new("follow the step for the link between the stores, or run "
 				     "`ployzctl doctor` there");
-	else if (liveness->silent)
-		next = next_step_new("start the machine, or make meshd answer on %s and run "
+	if (liveness->silent)
+		return next_step_new("start the machine, or make meshd answer on %s and run "
 				     "`ployzctl doctor` again",
 				     witnesses);
-	else
-		next = next_step_new("run `ployzctl doctor` there");
-	problem_add(problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF(machine), next,
-		    "machine %s does not answer, but %s", machine, liveness->reason);
+	return next_step_new("run `ployzctl doctor` there");
 }
 
 /* Without the store no witness can be asked, so a broken link looks like a dead machine. */
@@ -255,7 +250,9 @@ static void add_unreachable(const struct status *status, const char *machine,
 			    "was removed from the cluster",
 			    status->ctl->local);
 	else if (!snapshot->mirror && liveness_may_be_reached(&liveness))
-		add_silent(status, machine, &liveness, problems);
+		problem_add(problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF(machine),
+			    silent_step(status, &liveness), "machine %s does not answer, but %s",
+			    machine, liveness.reason);
 	else if (snapshot->mirror && majority_is_up(status, quorum))
 		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF("machines"),
 			    status_outage_step(status),
