@@ -19,7 +19,7 @@ signal_daemon() { # signal_daemon MACHINE DAEMON SIGNAL
 }
 doctor_says() { # doctor_says MACHINE REGEX
 	run on "$1" doctor
-	printf '%s\n' "$out" | sed -z 's/\n    next  */; /g' | grep -Eq -e "$2"
+	printf '%s\n' "$out" | sed -z 's/\n  next  */; /g' | grep -Eq -e "$2"
 }
 # Without the right leader, the stores at the ends of the link take the leadership from each other.
 has_stable_store() {
