@@ -158,6 +158,8 @@ void verify_free_all(struct tracker *tracker);
 
 /* --- repair.c: moves the leaders off a damaged store, and serves store.repair */
 
+/* Whether this machine runs one of several stores, and the quorum is not being changed. */
+bool repair_is_replicated(const struct meshd *meshd);
 /* Records that this machine's replica of a stream has lost entries that `witness` has. */
 void repair_mark(struct meshd *meshd, const char *stream, const char *witness);
 /* Call this after each poll of the store. */

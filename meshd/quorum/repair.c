@@ -12,7 +12,7 @@
 /* If all stores are contradicted, elections must not go on for ever. */
 #define STEP_DOWNS_MAX 4
 
-static bool is_replicated(const struct meshd *meshd)
+bool repair_is_replicated(const struct meshd *meshd)
 {
 	const struct quorum_note *note = meshd->tracker->note;
 
@@ -131,7 +131,7 @@ void repair_polled(struct meshd *meshd)
 	struct repair *repair = &meshd->tracker->repair;
 	bool accused;
 
-	if (!is_replicated(meshd) || !meshd->marker)
+	if (!repair_is_replicated(meshd) || !meshd->marker)
 		return;
 	accused = take_objection(meshd, meshd->machine, own);
 	for (const struct map_item *i = NULL; (i = dispute_next(meshd, i));)
@@ -217,7 +217,7 @@ static void on_polled(struct poll *result, void *userdata)
 	repair->polling = NULL;
 	if (failure_is_set(&poll->unanswered))
 		bus_call_fail(steal(repair->call), &poll->unanswered);
-	else if (!is_replicated(meshd))
+	else if (!repair_is_replicated(meshd))
 		bus_call_failf(
 			steal(repair->call), FAILURE_REFUSED,
 			"run `ployzctl quorum show`; `ployzctl recover` rebuilds a single store",

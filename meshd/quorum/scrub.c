@@ -119,21 +119,13 @@ static bool judge(struct scrub *scrub, enum streams_id id)
 	return own->findings && own->findings < CONFIRMATIONS;
 }
 
-static bool is_possible(const struct meshd *meshd)
-{
-	const struct quorum_note *note = meshd->tracker->note;
-
-	return meshd->has_store && note->current->n_seats > 1 && !note->current->unfinished &&
-	       !note->next;
-}
-
 static void on_counted_again(void *userdata)
 {
 	struct scrub *scrub = userdata;
 	bool again = false;
 
 	for (enum streams_id id = 0; id < STREAMS_COUNT; id++)
-		if (!streams_rows[id].mirrored && is_possible(scrub->meshd))
+		if (!streams_rows[id].mirrored && repair_is_replicated(scrub->meshd))
 			again |= judge(scrub, id);
 	if (again && ++scrub->attempts < ATTEMPTS_MAX)
 		timer_arm(scrub->timer, REPEAT_USEC);
@@ -209,7 +201,8 @@ void scrub_polled(struct tracker *tracker)
 {
 	struct meshd *meshd = tracker->meshd;
 
-	if (!is_possible(meshd) || tracker->scrub || tracker->scrubbed == meshd->audits.count)
+	if (!repair_is_replicated(meshd) || tracker->scrub ||
+	    tracker->scrubbed == meshd->audits.count)
 		return;
 	tracker->scrubbed = meshd->audits.count;
 	tracker->scrub = xcalloc(1, sizeof(*tracker->scrub));

@@ -20,8 +20,7 @@ static const struct host *undrained_host(const struct planning *planning, const 
 }
 
 /* Returns the service's committed image or else its new one (borrowed), if some machine has it. */
-static const struct image_seen *known_image(const struct placing *placing,
-					    const struct head_service *committed)
+static const struct image_seen *known_image(const struct placing *placing)
 {
 	const struct planning *planning = placing->planning;
 
@@ -30,7 +29,7 @@ static const struct image_seen *known_image(const struct placing *placing,
 
 		for (size_t j = 0; probe && j < probe->n_images; j++)
 			if (probe->images[j].digest &&
-			    streq(probe->images[j].image, committed->digest))
+			    streq(probe->images[j].image, placing->head->digest))
 				return &probe->images[j];
 	}
 	return build_on(placing, &placing->build, placing->source);
@@ -56,8 +55,8 @@ static bool is_superseded(const struct placing *placing, const struct slot *slot
 /* Returns why a new instance would lack data, or NULL. The caller owns the result. */
 static char *data_left(const struct placing *placing, const struct slot *slot)
 {
-	_cleanup_(strv_freep) char **paths = service_unmounted(placing->before ?: placing->service,
-							       known_image(placing, placing->head));
+	_cleanup_(strv_freep) char **paths =
+		service_unmounted(placing->before ?: placing->service, known_image(placing));
 
 	if (!paths || !may_have_image_data(placing))
 		return NULL;
@@ -103,14 +102,6 @@ char *held_why(const struct placing *placing, const struct slot *slot, char **re
 
 /* --- the check of a whole plan */
 
-static const struct placing *placing_named(const struct planning *planning, const char *service)
-{
-	for (size_t i = 0; i < planning->n_placings; i++)
-		if (streq(planning->placings[i].service->name, service))
-			return &planning->placings[i];
-	return NULL;
-}
-
 static struct plan_slot *row_of(const struct plan *plan, const char *service, int64_t number)
 {
 	for (size_t i = 0; i < plan->n_slots; i++)
@@ -135,7 +126,7 @@ static char *may_run_twice(const struct placing *placing, const struct host *hos
 static bool check_slot(struct planning *planning, const char *service, const struct slot *slot)
 {
 	const struct host *host = undrained_host(planning, slot->machine);
-	const struct placing *placing = placing_named(planning, service);
+	const struct placing *placing = plan_placing(planning, service);
 	struct plan_slot *row = row_of(planning->plan, service, slot->slot);
 	_cleanup_free_ char *data = NULL, *doubt = NULL, *hint = NULL;
 
@@ -146,8 +137,7 @@ static bool check_slot(struct planning *planning, const char *service, const str
 		data = data_left(placing, slot);
 	doubt = not_lost(host);
 	if (placing && row) {
-		row->without_data =
-			may_have_image_data(placing) && !known_image(placing, placing->head);
+		row->without_data = may_have_image_data(placing) && !known_image(placing);
 		doubt = doubt ?: may_run_twice(placing, host);
 	}
 	if (!data && !doubt)

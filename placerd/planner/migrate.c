@@ -1,14 +1,6 @@
 /* Migrate (pure): plans the move of one service or slot to a machine that the operator names. */
 #include "placerd/planner/relocation.h"
 
-static struct placing *find_service(struct planning *planning, const char *name)
-{
-	for (size_t i = 0; i < planning->n_placings; i++)
-		if (streq(planning->placings[i].service->name, name))
-			return &planning->placings[i];
-	return NULL;
-}
-
 static bool has_slot(const struct placing *placing, int64_t number)
 {
 	for (size_t i = 0; i < placing->head->n_slots; i++)
@@ -64,7 +56,7 @@ void migrate_plan(struct planning *planning)
 {
 	const struct relocation *relocation = planning->input->relocation;
 	const char *ns = planning->plan->ns;
-	struct placing *placing = find_service(planning, relocation->service);
+	struct placing *placing = plan_placing(planning, relocation->service);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *show =
 		xasprintf("run `ployzctl ns show %s` to list its services and slots", ns);

@@ -127,6 +127,8 @@ struct plan *plan_make(const struct plan_input *input);
 
 struct plan_slot *plan_add(struct planning *planning, const char *service, int64_t slot,
 			   enum slot_action action, const char *machine);
+/* Returns the placing of the service with this name, or NULL. */
+struct placing *plan_placing(const struct planning *planning, const char *service);
 bool plan_has(const struct placing *placing, int64_t slot);
 void plan_warn(struct planning *planning, enum warning_kind kind, const char *const *object,
 	       struct next_step next, const char *format, ...) _printf_(5, 6);

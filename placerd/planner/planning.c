@@ -13,6 +13,14 @@ struct plan_slot *plan_add(struct planning *planning, const char *service, int64
 	return row;
 }
 
+struct placing *plan_placing(const struct planning *planning, const char *service)
+{
+	for (size_t i = 0; i < planning->n_placings; i++)
+		if (streq(planning->placings[i].service->name, service))
+			return &planning->placings[i];
+	return NULL;
+}
+
 bool plan_has(const struct placing *placing, int64_t slot)
 {
 	const struct plan *plan = placing->planning->plan;

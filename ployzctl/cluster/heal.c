@@ -3,8 +3,6 @@
 #include "ployzctl/cluster/drain.h"
 #include "ployzctl/cluster/witnesses.h"
 
-#define PEER_USEC (2 * 1000000ull) /* for a machine that was reachable a moment ago */
-
 struct heal_options {
 	uint64_t unreachable_for;
 };
@@ -227,8 +225,8 @@ static bool is_sweepable(const struct heal *heal, const struct deploy *record)
 		if (strv_contains(heal->up, record->left[i].machine))
 			strv_push_unique(&machines, xstrdup(record->left[i].machine));
 	}
-	if (await_machines(heal->ctl, SUBJECT_AGENT_LIST, machines, &request, PEER_USEC, &answers) <
-	    0)
+	if (await_machines(heal->ctl, SUBJECT_AGENT_LIST, machines, &request, WITNESS_USEC,
+			   &answers) < 0)
 		return false;
 	for (size_t i = 0; i < answers.count; i++) {
 		const struct agent_listed *listed = answers.items[i].value;

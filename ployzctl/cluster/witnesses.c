@@ -1,8 +1,6 @@
 /* Asks the members' meshds for the reports by which a machine is alive, lost or unknown. */
 #include "ployzctl/cluster/witnesses.h"
 
-#define WITNESS_USEC (2 * 1000000ull) /* for a machine that was reachable a moment ago */
-
 void witnesses_begin(struct witnesses *witnesses, const char *self, const struct snapshot *snapshot)
 {
 	*witnesses = (struct witnesses){ .self = self };

@@ -6,6 +6,8 @@
 #include "lib/model/liveness.h"
 #include "ployzctl/ployzctl.h"
 
+#define WITNESS_USEC (2 * 1000000ull) /* for a machine that was reachable a moment ago */
+
 /* Makes the snapshot's members the witnesses. `self` is borrowed. */
 void witnesses_begin(struct witnesses *witnesses, const char *self,
 		     const struct snapshot *snapshot);
