@@ -271,6 +271,7 @@ $(FUZZERS): $(FUZZ)/%: $(FUZZ)/obj/tests/fuzz/%.o $$(addprefix $(FUZZ)/obj/,$$(a
 # Installing packages changes the output of pkg-config, so the targets below build in a separate make.
 setup:
 	@tests/setup/packages -l $(LOG) build run
+	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats newer
 
 setup-gate:
 	@tests/setup/packages -l $(LOG) build run check
@@ -302,6 +303,7 @@ LONG_TESTS := $(shell grep -so '^[a-z][^ ]*' tests/long-tests)
 .PHONY: $(LONG_TESTS:%=prepare-%)
 $(LONG_TESTS:%=prepare-%): prepare-%:
 	@tests/setup/packages -l $(LOG) build $(filter-out $(PREPARATIONS),$(needs))
+	@tests/setup/nats-servers -l $(LOG) $(BUILD)/nats newer
 	@for need in $(filter $(needs),$(PREPARATIONS)); do \
 		$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes RELEASES='$(RELEASES)' $$need || exit; done
 

@@ -69,6 +69,7 @@ static json_t *status(void *userdata)
 	}
 	json_object_set_new(json, "time", json_string(now));
 	json_object_set_new(json, "arriving", invites_arriving(meshd));
+	json_object_set_new(json, "nats_versions", servers_versions(meshd));
 	json_object_set_new(json, "store", watch_status(meshd));
 	json_object_set_new(json, "quorum", tracker_status(meshd->tracker));
 	planning_status(meshd->tracker, json_object_get(json, "quorum"));

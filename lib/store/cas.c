@@ -115,14 +115,14 @@ static bool handle_store_error(struct cas *cas, const struct failure *why)
 
 /* After a failed write, nats-server 2.14 and later no longer answers appends; its health response
  * gives the reason. */
-static void on_health(_unused_ const struct failure *failure, const char *server, const char *error,
+static void on_health(_unused_ const struct failure *failure, const struct server_health *health,
 		      void *userdata)
 {
 	struct cas *cas = userdata;
 	_cleanup_(failure_clear) struct failure full = FAILURE_INIT;
 
 	cas->health = NULL;
-	if (error && stream_disk_full(error, server, &full))
+	if (health->error && stream_disk_full(health->error, health->name, &full))
 		handle_store_error(cas, &full);
 }
 

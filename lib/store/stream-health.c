@@ -47,14 +47,19 @@ static void on_health(int error, const struct bus_message *reply, void *userdata
 	_cleanup_free_ struct health_call *call = userdata;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_json_ json_t *json = NULL;
+	struct server_health health = { NULL, NULL, NULL };
+	const json_t *server = NULL;
 
 	stream_answer(error, reply, "its health", &json, &failure);
 	if (failure_is_set(&failure)) {
-		call->fn(&failure, NULL, NULL, call->userdata);
+		call->fn(&failure, &health, call->userdata);
 		return;
 	}
-	call->fn(NULL, json_string_value(json_object_get(json_object_get(json, "server"), "name")),
-		 health_error(json_object_get(json, "data")), call->userdata);
+	server = json_object_get(json, "server");
+	health.name = json_string_value(json_object_get(server, "name"));
+	health.version = json_string_value(json_object_get(server, "ver"));
+	health.error = health_error(json_object_get(json, "data"));
+	call->fn(NULL, &health, call->userdata);
 }
 
 void stream_health_of(struct bus *bus, const char *domain, const char *server,

@@ -87,12 +87,16 @@ void stream_info_subjects(struct bus *bus, const char *domain, const char *strea
 			  uint64_t timeout_usec, stream_info_fn fn, void *userdata,
 			  struct bus_request **ret);
 
-/* Requests the health of the server that holds a domain's streams. `server` is its name and `error`
- * its error text, or NULL if it is healthy; `failure` is set if it did not answer. After a failed
- * write, nats-server 2.14 and later neither stores nor answers appends, and reports the reason
- * here. */
-typedef void (*stream_health_fn)(const struct failure *failure, const char *server,
-				 const char *error, void *userdata);
+/* The strings are borrowed, and are all NULL if the server did not answer. */
+struct server_health {
+	const char *name, *version;
+	const char *error; /* NULL if the server is healthy */
+};
+/* Requests the health of the server that holds a domain's streams; `failure` is set if it did not
+ * answer. After a failed write, nats-server 2.14 and later neither stores nor answers appends, and
+ * reports the reason here. */
+typedef void (*stream_health_fn)(const struct failure *failure, const struct server_health *health,
+				 void *userdata);
 void stream_health(struct bus *bus, const char *domain, uint64_t timeout_usec, stream_health_fn fn,
 		   void *userdata, struct bus_request **ret);
 /* Like stream_health(), for the named server; if `server` is NULL, the first answer is used. */

@@ -41,6 +41,7 @@ struct join {
 	struct bus_request *asking;
 	bool asked; /* a request was sent, and may have been carried out */
 	struct admitted *admitted;
+	char *nats_version; /* of the inviting machine's store; NULL: unknown */
 };
 
 static void expire_in(struct join *join, uint64_t usec)
@@ -297,11 +298,18 @@ static unsigned free_port(void)
 	return found ? ntohs(address.sin_port) : 0;
 }
 
+/* Returns where the inviting machine's store accepts leaf links. The caller owns the result. */
+static char *store_address(const struct join *join)
+{
+	_cleanup_free_ char *overlay = overlay_of_key(join->token->public_key);
+
+	return xasprintf("[%s]:%d", overlay, STORE_PORT);
+}
+
 /* The server is named after the invite's id, because the guest's permissions refer to that name. */
 static int write_config(struct join *join, const char *path)
 {
-	_cleanup_free_ char *overlay = overlay_of_key(join->token->public_key);
-	_cleanup_free_ char *store = xasprintf("[%s]:%d", overlay, STORE_PORT);
+	_cleanup_free_ char *store = store_address(join);
 	_cleanup_free_ char *listen = xasprintf("127.0.0.1:%u", free_port());
 	struct render_user user = { .name = (char *)GUEST_USER, .password = join->password };
 	char *const stores[] = { store, NULL };
@@ -444,6 +452,18 @@ static enum join_result keep(struct join *join)
 		       : JOIN_FAILED;
 }
 
+/* The store's greeting has its version, whichever release the inviting machine runs. Blocks for at
+ * most JOIN_ANSWER_USEC. The machine is a member by now, so a failure does not fail the join. */
+static enum join_result read_nats_version(struct join *join)
+{
+	_cleanup_free_ char *store = store_address(join);
+	const int r = bus_server_version(store, JOIN_ANSWER_USEC, &join->nats_version, NULL);
+
+	if (r < 0)
+		log_errno(LOG_WARNING, r, "cannot read the version of the store's nats-server");
+	return JOIN_DONE;
+}
+
 /* --- the sequence of phases */
 
 /* Child processes are launched early, so that they start up while other phases run. */
@@ -459,6 +479,7 @@ static const struct {
 	{ await_nats, poll_nats },
 	{ start_admission, poll_admission },
 	{ keep, NULL },
+	{ read_nats_version, NULL },
 };
 
 static void proceed(void *userdata)
@@ -531,9 +552,10 @@ static void report(const struct join *join)
 {
 	const struct member *member = join->admitted->member;
 	_cleanup_json_ json_t *json = json_pack(
-		"{s:s, s:s, s:s*, s:s*, s:s, s:I}", "machine", member->id, "name", member->name,
-		"subnet", member->subnet, "cluster", join->admitted->cluster, "issuer",
-		join->token->machine, "machines", (json_int_t)join->admitted->n_members + 1);
+		"{s:s, s:s, s:s*, s:s*, s:s, s:I, s:s*}", "machine", member->id, "name",
+		member->name, "subnet", member->subnet, "cluster", join->admitted->cluster,
+		"issuer", join->token->machine, "machines",
+		(json_int_t)join->admitted->n_members + 1, "nats_version", join->nats_version);
 	_cleanup_free_ char *text = json_text(json);
 
 	puts(text);
@@ -560,6 +582,7 @@ static void clear(struct join *join)
 	free(join->request.signature);
 	free(join->public_key);
 	free(join->url);
+	free(join->nats_version);
 	secret_text_free(join->password);
 }
 

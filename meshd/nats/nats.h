@@ -159,6 +159,7 @@ struct watched_server {
 	uint64_t room, size;   /* free and total bytes of the disk; size 0: unknown */
 	bool full, low;	       /* the condition has been reported */
 	char *error;	       /* the error that the server reports, or NULL */
+	char *version;	       /* NULL while it does not answer */
 	unsigned restarts;     /* number of restarts since it was last healthy */
 	uint64_t restart_usec; /* CLOCK_BOOTTIME of the last restart; 0: none */
 	struct bus_request *request;
@@ -175,6 +176,7 @@ void servers_poll(struct meshd *meshd);
 /* Whether a server reports an error, or its disk is full. */
 bool servers_error(const struct meshd *meshd);
 json_t *servers_status(const struct meshd *meshd);
+json_t *servers_versions(const struct meshd *meshd);
 /* Adds any problems with the two servers and their disks to the list. */
 void servers_check(const struct meshd *meshd, struct problem_list *list);
 /* What to do about a server's error, as decided by server_decide() (pure). */

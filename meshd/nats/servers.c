@@ -113,12 +113,15 @@ static bool is_leaving(const struct watched_server *server)
 	return server == &meshd->servers[0] && seat && seat->leaving;
 }
 
-static void on_health(const struct failure *failure, _unused_ const char *name, const char *error,
+static void on_health(const struct failure *failure, const struct server_health *health,
 		      void *userdata)
 {
 	struct watched_server *server = userdata;
+	const char *error = health->error;
 
 	server->request = NULL;
+	free(server->version);
+	server->version = xstrdup(health->version);
 	if (failure)
 		return; /* the stream poll reports a server that does not answer */
 	/* nats-server 2.10 renames a stream's directory while deleting it, and then mistakes the
@@ -179,6 +182,19 @@ bool servers_error(const struct meshd *meshd)
 	return false;
 }
 
+/* A server may come back in another version. */
+static void on_bus_state(bool connected, void *userdata)
+{
+	struct watched_server *bus = userdata;
+	struct meshd *meshd = bus->meshd;
+
+	for (size_t i = 0; i < ARRAY_SIZE(meshd->servers); i++)
+		free(steal(meshd->servers[i].version));
+	meshd->servers_polled = 0;
+	if (connected)
+		servers_poll(meshd);
+}
+
 void servers_start(struct meshd *meshd)
 {
 	if (meshd->has_store)
@@ -196,13 +212,17 @@ void servers_start(struct meshd *meshd)
 		.name = "nats",
 		.meshd = meshd,
 	};
+	bus_watch_state(meshd->bus, on_bus_state, &meshd->servers[1]);
 }
 
 void servers_free(struct meshd *meshd)
 {
+	if (meshd->servers[1].meshd)
+		bus_unwatch_state(meshd->bus, &meshd->servers[1]);
 	for (size_t i = 0; i < ARRAY_SIZE(meshd->servers); i++) {
 		bus_request_cancelp(&meshd->servers[i].request);
 		free(meshd->servers[i].error);
+		free(meshd->servers[i].version);
 		meshd->servers[i] = (struct watched_server){ .label = NULL };
 	}
 }
@@ -238,4 +258,10 @@ json_t *servers_status(const struct meshd *meshd)
 		json_array_append_new(disks, disk);
 	}
 	return disks;
+}
+
+json_t *servers_versions(const struct meshd *meshd)
+{
+	return json_pack("{s:s*, s:s*}", "bus", meshd->servers[1].version, "store",
+			 meshd->servers[0].version);
 }

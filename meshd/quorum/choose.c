@@ -1,4 +1,5 @@
 /* Chooses the quorum change that fulfils a request, or explains why there is none (pure). */
+#include "lib/model/nats-version.h"
 #include "meshd/quorum/quorum.h"
 
 struct choice {
@@ -70,14 +71,6 @@ static const char *zone_neighbour(const struct quorum_plan *plan, const struct q
 	return NULL;
 }
 
-/* Returns the length of "MAJOR.MINOR" in a version. */
-static size_t series_length(const char *version)
-{
-	size_t major = strcspn(version, ".");
-
-	return version[major] ? major + 1 + strcspn(version + major + 1, ".") : major;
-}
-
 /* Returns a machine in `quorum` whose nats-server has a different major or minor version, or NULL.
  * Servers of different series replicate the streams that they already have, but cannot add a
  * replica: 2.10 and 2.15 reassign streams in different ways, and an empty 2.15 replica does not
@@ -86,15 +79,12 @@ static const struct probed_machine *other_series(const struct quorum_plan *plan,
 						 const struct quorum *quorum,
 						 const struct store_probe *probe)
 {
-	size_t length = series_length(probe->nats_version);
-
 	for (size_t i = 0; i < quorum->n_seats; i++) {
 		const struct probed_machine *other =
 			quorum_plan_machine(plan, quorum->seats[i].machine);
 		const char *version = other && other->probe ? other->probe->nats_version : NULL;
 
-		if (version && (series_length(version) != length ||
-				strncmp(version, probe->nats_version, length) != 0))
+		if (version && !nats_same_series(version, probe->nats_version))
 			return other;
 	}
 	return NULL;

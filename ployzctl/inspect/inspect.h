@@ -110,6 +110,11 @@ bool status_reaches(const struct status *status, const char *from, const char *t
 bool status_stores_are_apart(const struct status *status);
 void status_link_problems(const struct status *status, struct problem_list *problems);
 
+/* --- status-nats.c (pure) */
+
+void status_nats_problems(const struct status *status, struct problem_list *problems);
+void status_nats_notes(const struct status *status, struct problem_list *notes);
+
 /* --- status-tls.c (pure) */
 
 /* Adds the problems of certificates, and the namespaces that are paused. */

@@ -354,6 +354,7 @@ struct problem_list *status_problems(const struct status *status)
 	store_problems(status, problems);
 	status_daemon_problems(status, problems);
 	status_link_problems(status, problems);
+	status_nats_problems(status, problems);
 	feature_problems(status, problems);
 	custody_problems(&status->keyring, problems);
 	route_problems(status, problems);

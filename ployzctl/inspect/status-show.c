@@ -310,6 +310,7 @@ static void print_notes(const struct status *status)
 	shortfall_crowding(&status->census, &notes);
 	status_offsite_notes(status, &notes);
 	status_ipv6_notes(status, &notes);
+	status_nats_notes(status, &notes);
 	for (size_t i = 0; i < notes.n_problems; i++) {
 		const struct problem *note = &notes.problems[i];
 

@@ -107,7 +107,8 @@ OBJECT(host, HAS("host", STRING), MAY_HAVE("machine", NAME), MAY_HAVE("stage", S
        HAS("result", STRING), MAY_HAVE("error", STRING));
 OBJECT(init, HAS("cluster", NAME), HAS("enabled", STRV), HAS("engine", STRING));
 OBJECT(join, HAS_ALL(init_output), MAY_HAVE("cluster", NAME), MAY_HAVE("machine", NAME),
-       HAS("name", STRING), MAY_HAVE("subnet", STRING), HAS("issuer", NAME), HAS("machines", INT));
+       HAS("name", STRING), MAY_HAVE("subnet", STRING), HAS("issuer", NAME), HAS("machines", INT),
+       MAY_HAVE("nats_version", STRING));
 OBJECT(uninit, MAY_HAVE("cluster", NAME), HAS("changed", BOOL));
 OBJECT(context, HAS("name", STRING), HAS("current", BOOL), MAY_HAVE("operator", STRING),
        MAY_HAVE("hosts", STRV));

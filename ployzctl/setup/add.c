@@ -1,5 +1,6 @@
 /* `ployzctl machine add`: installs Ployz on other machines and makes them members. */
 #include "lib/model/invite.h"
+#include "lib/model/nats-version.h"
 #include "ployzctl/context.h"
 #include "ployzctl/setup/remote.h"
 #include "ployzctl/setup/setup.h"
@@ -143,7 +144,7 @@ void add_uninstall(struct remote *remote, struct host *host)
 static void conclude(struct remote *remote, struct host *host)
 {
 	if (host->facts.machine && host->facts.nats_server && remote->nats_server &&
-	    !streq(host->facts.nats_server, remote->nats_server))
+	    !nats_same_series(host->facts.nats_server, remote->nats_server))
 		terminal_line(stderr,
 			      "warning: %s runs nats-server %s, and the store %s, so it gets no "
 			      "store; see \"The choice of nats-server\" in ployz(8)",
@@ -231,8 +232,7 @@ static const char *store_version(const struct quorum_plan *plan)
 		const char *version = view->probe ? view->probe->nats_version : NULL;
 
 		/* The version becomes a line of the script's input. */
-		if (version && quorum_seat(plan->current, view->machine) &&
-		    !version[strspn(version, "0123456789.")])
+		if (nats_version_is_plain(version) && quorum_seat(plan->current, view->machine))
 			return version;
 	}
 	return NULL;

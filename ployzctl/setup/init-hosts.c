@@ -10,8 +10,9 @@
 
 #define HTTP_PORT 80
 #define MESH_PORT_HEX "CA6C"
-/* In place of a version: the nats-server that the package carries. */
+/* In place of a version: the package's newest nats-server, or the host's if that is newer. */
 #define NATS_OF_PACKAGE "package"
+#define NATS_NEWEST "newest"
 
 struct bootstrap {
 	struct remote remote;
@@ -193,7 +194,7 @@ static int report_dry_run(struct bootstrap *bootstrap)
 
 /* --- changes */
 
-/* All machines must run one version, so theirs is used only if they all have the same. */
+/* All machines must run one version, so theirs is considered only if they all have the same. */
 static const char *common_nats_server(const struct remote *remote)
 {
 	const char *version = remote->hosts[0].facts.nats_server;
@@ -201,7 +202,7 @@ static const char *common_nats_server(const struct remote *remote)
 	for (size_t i = 0; i < remote->n_hosts; i++)
 		if (!version || !streq(remote->hosts[i].facts.nats_server, version))
 			return NATS_OF_PACKAGE;
-	return version;
+	return NATS_NEWEST;
 }
 
 /* Runs `ployzctl init` on the host. */

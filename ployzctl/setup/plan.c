@@ -191,6 +191,8 @@ void plan_setup(const struct setup *setup, struct steps *steps)
 	}
 	if (setup->token)
 		add(steps, STEP_JOIN, NULL);
+	if (setup->token && survey->nats_chooser)
+		add(steps, STEP_MATCH_NATS, NULL);
 	if (!starts)
 		return;
 	if (!strv_contains(survey->enabled, SETUP_TARGET))
@@ -278,5 +280,7 @@ void plan_removal(const struct setup *setup, struct steps *steps)
 	for (char **rule = survey->rules_added; rule && *rule; rule++)
 		add(steps, STEP_UNPERMIT, *rule);
 	add(steps, STEP_REMOVE_TREE, SETUP_STATE);
+	if (survey->nats_chooser)
+		add(steps, STEP_RESET_NATS, NULL);
 	add(steps, STEP_REMOVE_TREE, SETUP_ETC);
 }

@@ -49,6 +49,7 @@ struct remote_options {
 	char **packages, **ssh;
 	char *dist, *engine, *gateway, *region;
 	bool keep_store, no_operator;
+	bool nats_server; /* upgrade run: also change to the package's newest nats-server */
 };
 #define REMOTE_SSH_ROW                                        \
 	{ "ssh-option",                                       \

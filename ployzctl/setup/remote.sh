@@ -6,6 +6,7 @@ set -eu
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C
 umask 022
 CHOOSE_NATS=/usr/lib/ployz/choose-nats-server
+CARRIED_NATS=/usr/lib/ployz/nats-server
 
 fail() {
 	echo "$*" >&2
@@ -29,6 +30,10 @@ apt_get() {
 
 apt_fail() {
 	fail "$(grep -E -A 1 '^(E:|dpkg: error)|Depends:' "$work/apt.log" | grep -vx -e -- || tail -n 3 "$work/apt.log")"
+}
+
+nats_version() { # nats_version PROGRAM
+	"$1" --version 2>/dev/null | sed -n 's/^nats-server: v//p'
 }
 
 is_member() {
@@ -106,7 +111,7 @@ action_probe() {
 	[ ! -d /run/systemd/system ] || echo "systemd=$(systemctl --version | sed -n '1s/^systemd \([0-9]*\).*/\1/p')"
 	getconf GNU_LIBC_VERSION 2>/dev/null | sed 's/^glibc /glibc=/'
 	! has dpkg || echo "architecture=$(dpkg --print-architecture)"
-	! has nats-server || nats-server --version 2>&1 | sed -n 's/^nats-server: v/nats-server=/p'
+	nats_version nats-server | sed 's/^/nats-server=/'
 	sed -n 's/^ *[0-9]*: [0-9A-F]*:\([0-9A-F]*\) [^ ]* 0A .*/port=\1/p' /proc/net/tcp* | sort -u
 	! has apt-get || echo apt=yes
 	[ "$(state_of ployzctl)" != installed ] || echo client=yes
@@ -170,7 +175,7 @@ set_up() {
 	shift
 	case ${1-} in --nats-server=*)
 		is_member || [ ! -x $CHOOSE_NATS ] || as_root $CHOOSE_NATS "${1#*=}" >/dev/null
-		"$(chosen_nats)" --version 2>&1 | sed -n 's/^nats-server: v/nats-server=/p'
+		nats_version "$(chosen_nats)" | sed 's/^/nats-server=/'
 		shift
 		;;
 	esac
@@ -191,10 +196,25 @@ action_init() {
 	set_up init "$@"
 }
 
-# --- upgrade run; the argument is `archive` or `sources`
+# --- upgrade run; the arguments are `archive` or `sources`, and optionally `nats-server`
 
 chosen_nats() {
 	PATH=/usr/lib/ployz/nats:$PATH command -v nats-server
+}
+
+# Whether the installed package carries a newer nats-server than the chosen one.
+carries_newer_nats() {
+	[ -e $CARRIED_NATS-2.10 ] || fail "its package carries no maintained nats-server; name a newer one with --dist or --package"
+	dpkg --compare-versions "$(nats_version $CARRIED_NATS)" gt "$(nats_version "$(chosen_nats)")"
+}
+
+preview_nats() {
+	chosen=$(nats_version "$(chosen_nats)")
+	if grep -q '^Conf ployz ' "$work/apt.log"; then
+		echo "change=change from nats-server $chosen to that package's if it is newer"
+	elif carries_newer_nats; then
+		echo "change=change from nats-server $chosen to $(nats_version $CARRIED_NATS)"
+	fi
 }
 
 # The package does not restart a server whose program was replaced, and policy-rc.d can prevent the other restarts.
@@ -231,11 +251,15 @@ action_preview() {
 	[ "$1" = archive ] || apt_get update || apt_fail
 	apt_upgrade "$1" --simulate
 	sed -n 's/^Conf \([^ ]*\) (\([^ ]*\) .*/change=install \1 \2/p' "$work/apt.log"
+	[ "${2-}" != nats-server ] || preview_nats
 	outdated_units | sed 's/^/change=restart /'
 }
 
 action_upgrade() {
 	apt_upgrade "$1"
+	if [ "${2-}" = nats-server ] && carries_newer_nats; then
+		as_root $CHOOSE_NATS package >/dev/null
+	fi
 	for unit in $(outdated_units); do
 		as_root systemctl restart "$unit"
 	done

@@ -66,11 +66,12 @@ struct site_config {
 
 /* The state of this machine before the first change. */
 struct survey {
-	bool system;	   /* the configuration file is the one that the units read */
-	bool systemd;	   /* `system` is set and systemd is running */
-	bool identity;	   /* the machine has an id, which may appear in container labels */
-	bool bridge;	   /* the containers' bridge exists */
-	char *config_text; /* content of the configuration file; NULL if it is missing */
+	bool system;	    /* the configuration file is the one that the units read */
+	bool systemd;	    /* `system` is set and systemd is running */
+	bool identity;	    /* the machine has an id, which may appear in container labels */
+	bool bridge;	    /* the containers' bridge exists */
+	char *nats_chooser; /* with `system`: the package's script choose-nats-server, or NULL */
+	char *config_text;  /* content of the configuration file; NULL if it is missing */
 	/* Settings from that file; plan_settings applies the options. */
 	struct site_config settings;
 	char *cluster;			    /* name of the machine's cluster, or NULL */
@@ -85,6 +86,8 @@ struct survey {
 enum step_kind {
 	STEP_CREATE,
 	STEP_JOIN,
+	STEP_MATCH_NATS,
+	STEP_RESET_NATS,
 	STEP_SET,
 	STEP_PERMIT,
 	STEP_UNPERMIT,

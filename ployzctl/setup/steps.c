@@ -1,4 +1,5 @@
 /* Describes and executes the steps of init, join and uninit. */
+#include "lib/model/nats-version.h"
 #include "ployzctl/setup/setup.h"
 
 /* Runs meshd with the given arguments; meshd prints its own errors. */
@@ -48,6 +49,38 @@ static int join(struct setup *setup, _unused_ const struct step *step, struct fa
 		setup,
 		ARGV("--join", "--log-level=4", "--choose=auto", name ? "--name" : NULL, name),
 		failure);
+}
+
+/* The script prints its own warnings and errors. */
+static int choose_nats(struct setup *setup, const char *choice, struct failure *failure)
+{
+	const char *script = setup->survey.nats_chooser;
+	const struct process_options options = { .argv = ARGV(script, choice),
+						 .timeout_usec = SETUP_STEP_USEC,
+						 .prints_errors = true };
+	_cleanup_(process_freep) struct process *process = process_run(setup->ctl, &options);
+
+	if (!process->status)
+		return 0;
+	return failure_set(failure, FAILURE_FAILED, NULL, "`%s %s` has failed", script, choice);
+}
+
+static int match_nats(struct setup *setup, _unused_ const struct step *step,
+		      struct failure *failure)
+{
+	const char *version = json_string_value(json_object_get(setup->admission, "nats_version"));
+
+	if (nats_version_is_plain(version))
+		return choose_nats(setup, version, failure);
+	terminal_line(stderr, "warning: the cluster's version of nats-server is unknown; "
+			      "`ployzctl doctor` reports whether this machine's differs");
+	return 0;
+}
+
+static int reset_nats(struct setup *setup, _unused_ const struct step *step,
+		      struct failure *failure)
+{
+	return choose_nats(setup, "newest", failure);
 }
 
 static int set(struct setup *setup, const struct step *step, struct failure *failure)
@@ -202,6 +235,8 @@ static const struct {
 } kinds[] = {
 	[STEP_CREATE] = { "write the keys and the configuration of cluster", create },
 	[STEP_JOIN] = { "join the cluster that issued the token", join },
+	[STEP_MATCH_NATS] = { "choose a nats-server of the cluster's series", match_nats },
+	[STEP_RESET_NATS] = { "choose the newest nats-server for a later cluster", reset_nats },
 	[STEP_SET] = { "configure", set },
 	[STEP_PERMIT] = { "add the firewall rule", permit },
 	[STEP_UNPERMIT] = { "remove the firewall rule", unpermit },

@@ -155,6 +155,14 @@ static int read_system(struct setup *setup, struct failure *failure)
 	return r < 0 ? r : firewall_read_added(&survey->rules_added, failure);
 }
 
+static char *find_nats_chooser(void)
+{
+	_cleanup_free_ char *directory = programs_directory();
+	_cleanup_free_ char *script = xasprintf("%s/choose-nats-server", directory);
+
+	return access(script, X_OK) == 0 ? steal(script) : NULL;
+}
+
 int survey_take(struct setup *setup, struct failure *failure)
 {
 	const struct global_options *global = &setup->ctl->options;
@@ -170,6 +178,8 @@ int survey_take(struct setup *setup, struct failure *failure)
 	if (r >= 0 && system)
 		r = take_lock(setup, failure);
 	setup->survey.system = system;
+	if (system)
+		setup->survey.nats_chooser = find_nats_chooser();
 	if (r >= 0)
 		r = read_config(setup, failure);
 	return r >= 0 && system ? read_system(setup, failure) : r;
@@ -193,6 +203,7 @@ void setup_clear(struct setup *setup)
 		close(setup->lock);
 	}
 	config_clear(rows, &survey->settings);
+	free(survey->nats_chooser);
 	free(survey->config_text);
 	free(survey->cluster);
 	strv_free(survey->engines);

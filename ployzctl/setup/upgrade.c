@@ -1,4 +1,5 @@
 /* `ployzctl upgrade run`: upgrades one machine at a time, and stops at the first failure. */
+#include "lib/model/nats-version.h"
 #include "ployzctl/context.h"
 #include "ployzctl/setup/remote.h"
 #include "ployzctl/setup/setup.h"
@@ -13,6 +14,8 @@ static const struct config_row rows[] = {
 	  "install this package instead of the newest version available from apt; may be repeated",
 	  0, 0 },
 	REMOTE_DIST_ROW(struct remote_options),
+	{ "nats-server", CONFIG_BOOL, offsetof(struct remote_options, nats_server), NULL, NULL,
+	  "also change to the newest nats-server that the package carries", 0, 0 },
 	REMOTE_SSH_ROW,
 	OPTION_YES(""),
 	CONFIG_END,
@@ -91,8 +94,9 @@ static void start_action(struct remote *remote, struct host *host, const char *s
 			 const char *action)
 {
 	const bool sends = remote->archive || remote->dist.directory;
-	struct remote_action started = { stage, "upgrade",
-					 .words = ARGV(action, sends ? "archive" : "sources") };
+	const char *source = sends ? "archive" : "sources";
+	const char *nats = remote->options.nats_server ? "nats-server" : NULL;
+	struct remote_action started = { stage, "upgrade", .words = ARGV(action, source, nats) };
 
 	if (!sends || remote_packages(remote, host, &started) == 0)
 		remote_start(remote, host, &started);
@@ -199,6 +203,59 @@ static void add_if_selected(struct remote *remote, const struct probed_machine *
 		.destination = xstrdup(destination),
 		.machine = xstrdup(view->machine),
 	};
+}
+
+static bool runs_oldest_nats(const struct probed_machine *view)
+{
+	return view->probe && nats_same_series(view->probe->nats_version, NATS_OLDEST_SERIES);
+}
+
+static bool is_selected(const struct remote *remote, const char *machine)
+{
+	for (size_t i = 0; i < remote->n_hosts; i++)
+		if (streq(remote->hosts[i].machine, machine))
+			return true;
+	return false;
+}
+
+/* A local bus with the oldest series cannot copy a stream from a newer store. */
+static int check_stores_are_last(const struct remote *remote, struct failure *failure)
+{
+	const struct quorum_plan *plan = remote->plan;
+	const struct probed_machine *store = NULL, *omitted = NULL;
+
+	for (size_t i = 0; i < plan->n_machines; i++) {
+		const struct probed_machine *view = &plan->machines[i];
+		const bool has_store = quorum_seat(plan->current, view->machine);
+
+		if (!runs_oldest_nats(view))
+			continue;
+		if (has_store && is_selected(remote, view->machine))
+			store = view;
+		if (!has_store && !is_selected(remote, view->machine))
+			omitted = view;
+	}
+	if (!store || !omitted)
+		return 0;
+	return failure_set(
+		failure, FAILURE_REFUSED,
+		"name the machines without a store too, or change them first",
+		"cannot change the nats-server of machine %s: it runs a store, and machine "
+		"%s still runs nats-server %s",
+		store->name, omitted->name, omitted->probe->nats_version);
+}
+
+static void warn_of_backups(const struct remote *remote)
+{
+	const struct quorum_plan *plan = remote->plan;
+	bool changes_series = false;
+
+	for (size_t i = 0; i < plan->n_machines; i++)
+		changes_series |= runs_oldest_nats(&plan->machines[i]);
+	if (changes_series)
+		terminal_line(stderr, "warning: nats-server " NATS_OLDEST_SERIES
+				      " cannot read later backups of the store, so there is no way "
+				      "back except a backup from before this change");
 }
 
 static bool has_only_name(const struct host *host)
@@ -348,9 +405,13 @@ static int upgrade(struct remote *remote, char *const *words)
 				      "cannot begin the upgrade: %s", problem);
 	for (size_t i = 0; order[i]; i++)
 		add_if_selected(remote, order[i], own, words);
+	if (remote->options.nats_server && check_stores_are_last(remote, &failure) < 0)
+		return session_report(&failure);
 	find_destinations(remote);
 	if (!check_hosts(remote) || !print_plan(remote))
 		return remote_report(remote);
+	if (remote->options.nats_server)
+		warn_of_backups(remote);
 	if (!process_confirm(remote->ctl->options.yes, "upgrade the machines", &code))
 		return code;
 	for (size_t i = 0; i < remote->n_hosts; i++)

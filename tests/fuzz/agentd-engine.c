@@ -169,8 +169,11 @@ static void store_answer(uint8_t how)
 	bus_request_cancel(requests);
 	failure_set(&failure, how % 8 == 3 ? FAILURE_REFUSED : FAILURE_NO_QUORUM, NULL, "no");
 	if (request.health)
-		request.health(how % 3 ? NULL : &failure, how % 3 ? "store-m1" : NULL,
-			       how % 3 == 2 ? "no space left on device" : NULL, request.userdata);
+		request.health(how % 3 ? NULL : &failure,
+			       &(struct server_health){
+				       .name = how % 3 ? "store-m1" : NULL,
+				       .error = how % 3 == 2 ? "no space left on device" : NULL },
+			       request.userdata);
 	else if (request.entry)
 		tell_entry(&request, &failure, how);
 	else if (how % 8 < 4)

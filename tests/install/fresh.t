@@ -153,7 +153,7 @@ systems=0
 for machine in $MEMBERS; do
 	is "$(status_from "10.9.0.${machine#m}" /) $(status_from "[fd09::${machine#m}]" /)" '200 200' \
 		"$machine serves it over both families" && systems=$((systems + 1))
-	is "$(nats_version "$machine")" "$(nats_version m1)" '  and runs the same nats-server'
+	is "$(nats_version "$machine")" "$(on m1 /usr/lib/ployz/nats-server --version)" "  and runs the package's newer nats-server"
 	is "$(lab_failed "$machine")" '' '  and has no failed unit'
 	diag "$(on "$machine" sh -c '. /etc/os-release; echo "$PRETTY_NAME"')"
 done

@@ -64,8 +64,8 @@ name() {
 	done
 }
 
-nats_version() { # nats_version MACHINE: prints that of the running local bus.
-	on "$1" sh -c '"/proc/$(systemctl show --property=MainPID --value ployz-nats)/exe" --version' 2>&1
+nats_version() { # nats_version MACHINE [store]: prints that of the running local bus, or of the store.
+	on "$1" sh -c '"/proc/$(systemctl show --property=MainPID --value "ployz-$1")/exe" --version' sh "${2-nats}" 2>&1
 }
 
 # remains MACHINE: prints the files, users, processes, links and rules of Ployz, other than in an engine's data.

@@ -1,7 +1,7 @@
 #!/bin/sh
-# The client archive upgrades three machines from the package of 250c49b4, under requests. The machines keep their
-# nats-server, and open nothing on IPv6 until the operator follows `doctor`. At the end they are downgraded
-# as docs/operations.md describes, and upgraded again.
+# The client archive upgrades three machines from the package of 1379838e, and then their nats-server, under requests. The
+# upgrade of the package keeps the nats-server, and opens nothing on IPv6. At the end the stores' machines are
+# downgraded as docs/operations.md describes, and upgraded again.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/install/install.sh
@@ -16,14 +16,40 @@ instances() {
 	on m1 ployzctl --json ps shop | grep -o 'shop\.web\.[0-9]\.[a-z0-9]*' | sort -u
 }
 
-runs_own_nats() { # runs_own_nats MACHINE
-	on "$1" sh -c 'test "/proc/$(systemctl show --property=MainPID --value ployz-store)/exe" -ef /usr/lib/ployz/nats-server'
+# Prints the versions that the machines' local buses and stores run.
+versions() {
+	for machine; do
+		nats_version "$machine"
+		! on "$machine" systemctl --quiet is-active ployz-store || nats_version "$machine" store
+	done | sed 's/.* v//' | sort -u | xargs
+}
+
+load_start() {
+	load_pids=
+	for machine in $MEMBERS; do
+		start "$work/load.$machine" nsenter --target "$(lab_pid m4/init)" --net load -k 1 -n 1 -r 10 -H shop.example \
+			"10.9.0.${machine#m}:80" /
+		load_pids="$load_pids $started"
+	done
+}
+
+load_end() {
+	# shellcheck disable=SC2086 # a list of pids
+	kill -TERM $load_pids && wait $load_pids
+	for machine in $MEMBERS; do
+		like "$(cat "$work/load.$machine")" '^requests ([1-9][0-9]*) good \1 ' "  no request to $machine fails"
+		diag "$(tail -n 1 "$work/load.$machine")"
+	done
+}
+
+carried() { # carried FILE: prints the version of that server.
+	awk -v file="$1" '$1 == file { print $2 }' "$BUILD/deb/nats-servers-$(dpkg --print-architecture)/carried/nats-servers"
 }
 
 LAB_BARE=yes lab_begin
 workstation_start
 lab_tree=$(tests/setup/tree machine "$LAB_RELEASE") || bail "cannot make the tree of Debian $LAB_RELEASE"
-cp "$BUILD/releases/250c49b4/build/deb/$LAB_RELEASE"/ployz_*.deb "$lab/ployz.deb" || bail 'the release has no package'
+cp "$BUILD/releases/1379838e/build/deb/$LAB_RELEASE"/ployz_*.deb "$lab/ployz.deb" || bail 'the release has no package'
 for machine in $MEMBERS; do
 	lab_machine "$machine"
 	give_ipv6 "$machine"
@@ -34,6 +60,8 @@ name shop.example fd09::1 m4
 lab_install m1
 lab_image m1
 must 'the release creates a cluster' on m1 sh -c 'ployzctl init shop && ployzctl machine add m2 m3'
+sed -i '/^gateway-ipv6/d' "$(lab_root m1)/etc/ployz/ployz.conf" && on m1 systemctl restart ployz-routed ployz-gateway
+older=$(versions m1 m2 m3)
 cat >"$(lab_root m1)/root/shop.yaml" <<'END'
 namespace: shop
 services:
@@ -50,23 +78,27 @@ must 'and deploys' on m1 ployzctl deploy -f /root/shop.yaml
 must 'the client adds a context' ctl context add shop ssh://root@m1 --ssh-option StrictHostKeyChecking=accept-new
 ctl context use shop >/dev/null
 
+# --- a machine with the new package joins the release
+
+ann sh -c 'echo StrictHostKeyChecking accept-new >.ssh/config'
+lab_machine m6
+account m6 root
+cp "$home"/client/ployz_*.deb "$(lab_root m6)/root/new.deb"
+must 'm6 installs the new package' lab_apt m6 install /root/new.deb
+like "$(on m6 /usr/lib/ployz/nats/nats-server --version)" "v$(carried nats-server)\$" '  and has the newer nats-server'
+on m6 ln -s /bin/false /usr/local/sbin/nats-server
+must '  it joins with a token' on m6 ployzctl join "$(on m1 ployzctl machine invite 2>/dev/null)"
+is "$(versions m6)" "$(carried nats-server-2.10)" "  and takes the cluster's series from the package"
+
 # --- the upgrade
 
-load_pids=
-for machine in $MEMBERS; do
-	start "$work/load.$machine" nsenter --target "$(lab_pid m4/init)" --net load -k 1 -n 1 -r 10 -H shop.example \
-		"10.9.0.${machine#m}:80" /
-	load_pids="$load_pids $started"
-done
-run ctl upgrade run --yes --ssh-option StrictHostKeyChecking=accept-new m1 m2=root@m2 m3=root@m3
+load_start
+run ctl upgrade run --yes m1 m2=root@m2 m3=root@m3
 is "$code $(echo "$out" | grep -c ' upgraded$')" '0 3' 'upgrade run takes the package beside the client' || diag "$out$err"
-# shellcheck disable=SC2086 # a list of pids
-kill -TERM $load_pids && wait $load_pids
+load_end
+is "$(versions m1 m2 m3)" "$older" "the machines keep the host's nats-server"
 for machine in $MEMBERS; do
-	like "$(cat "$work/load.$machine")" '^requests ([1-9][0-9]*) good \1 ' "no request to $machine fails"
-	diag "$(tail -n 1 "$work/load.$machine")"
-	ok "  it keeps the host's nats-server" eval "! runs_own_nats $machine"
-	unlike "$(lab_apt "$machine" --simulate autoremove)" nats-server '  which apt does not remove'
+	unlike "$(lab_apt "$machine" --simulate autoremove)" nats-server "  which apt does not remove from $machine"
 done
 
 # --- IPv6
@@ -88,34 +120,53 @@ unlike "$(ctl doctor 2>&1)" 'gateway of machine m1' '  and ends the note'
 
 lab_machine m5
 account m5 admin NOPASSWD:ALL
-ann sh -c 'echo StrictHostKeyChecking accept-new >.ssh/config'
 ok 'machine add' ctl machine add admin@10.9.0.5
 like "$(ctl context ls)" 'ssh://admin@10\.9\.0\.5' '  adds the host to the context'
 ok '  whose account then reaches the bus' ann ssh admin@10.9.0.5 ployzctl machine ls
+is "$(versions m5)" "$older" "  and runs the cluster's nats-server"
 
-# --- a change of nats-server is a command of its own
+# --- the change of nats-server
 
-ok "m2 chooses the package's nats-server" on m2 /usr/lib/ployz/choose-nats-server package
-run ctl upgrade run --yes m2=root@m2
-like "$code $out" 'm2: restart ployz-store.service, restart ployz-nats.service' 'upgrade run restarts its servers'
-ok '  which then run that file' runs_own_nats m2
+newer=$(carried nats-server)
+ALL='m1 m2=root@m2 m3=root@m3 m5 m6=root@m6'
+must 'a secret' on m1 sh -c 'echo kept | ployzctl secret set shop/old'
+before=$(instances)
+ok 'doctor has no problem' within 60 ctl doctor
+like "$(ctl doctor | grep -A 1 '^note: nats-server 2.10 ')" 'run `ployzctl upgrade run --nats-server`' '  and offers the change'
+run ctl upgrade run --nats-server --yes m1
+like "$code $err" '^6 .*cannot change the nats-server of machine m1: it runs a store' 'a store cannot come first'
+load_start
+ok 'one machine changes' ctl upgrade run --nats-server --yes m6=root@m6
+run ctl doctor
+like "$code $out" "^1 .*different series.*: $older on machines .*; $newer on machine m6" '  which doctor reports'
+# shellcheck disable=SC2086 # a list of machines
+run ctl upgrade run --nats-server --yes $ALL
+is "$code $(echo "$out" | grep -c ' upgraded$')" '0 4' 'the others change' || diag "$out$err"
+like "$out" "^  1\. m5: change from nats-server $older to $newer\$" '  the stores last'
+like "$err" '^warning: nats-server 2.10 cannot read later backups' '  after a warning'
+load_end
+is "$(versions m1 m2 m3 m5 m6)" "$newer" 'every server has the newer version'
+run ctl doctor
+is "$code $(echo "$out" | grep -c nats-server)" '0 0' '  and doctor has no problem and no note about it' || diag "$out"
+is "$(instances)" "${before:-none}" '  the instances have stayed'
+like "$(on m1 ployzctl secret ls)" 'old' '  and the secret'
+# shellcheck disable=SC2086 # a list of machines
+is "$(ctl upgrade run --nats-server $ALL 2>/dev/null | grep -c 'up to date$')" 5 'a second run has nothing to do'
 
 # --- a downgrade
 
-ok "m2 returns to the host's nats-server" on m2 /usr/lib/ployz/choose-nats-server host
-ok '  and restarts its servers' ctl upgrade run --yes m2=root@m2
-before=$(instances)
 for machine in $MEMBERS; do
 	cp "$lab/ployz.deb" "$(lab_root "$machine")/root/old.deb"
 	must "$machine takes the older package" lab_apt "$machine" install --allow-downgrades /root/old.deb
 	must '  and the quorum is whole' within 60 on "$machine" ployzctl quorum show
 	is "$(lab_failed "$machine")" '' '  no unit has failed'
 	is "$(status_from "10.9.0.${machine#m}")" 200 '  its gateway serves'
+	is "$(versions "$machine")" "$newer" '  and it keeps its nats-server'
 done
 is "$(instances)" "${before:-none}" 'the instances have stayed'
 sed -i 's/replicas: 3/replicas: 4/' "$(lab_root m1)/root/shop.yaml"
 ok 'the older version deploys' on m1 ployzctl deploy -f /root/shop.yaml
-run ctl upgrade run --yes m1=root@m1 m2=root@m2 m3=root@m3
+run ctl upgrade run --yes --nats-server m1=root@m1 m2=root@m2 m3=root@m3
 is "$code $(echo "$out" | grep -c ' upgraded$')" '0 3' 'the machines are upgraded again' || diag "$out$err"
 ok '  and have no problems' within 60 ctl doctor
 

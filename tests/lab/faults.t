@@ -147,8 +147,8 @@ slow fault 'bus frozen' - 'signal STOP ployz-nats' \
 	'cannot connect to the bus .*timed out; restart nats-server .ployz-nats' 'systemctl restart ployz-nats'
 fault 'store stopped' - 'systemctl stop ployz-store' 'store unreachable: .*; .*restart ployz-store'
 slow fault 'store frozen' - 'signal STOP ployz-store' 'store unreachable: .*; .*restart ployz-store'
-fault 'server too old' - 'hide /usr/sbin/nats-server; cp /root/nats-server.old /usr/sbin/nats-server' \
-	'version 2\.9.* is too old.*; install nats-server 2\.10' 'restore /usr/sbin/nats-server'
+fault 'server too old' - 'hide /usr/lib/ployz/nats/nats-server; cp /root/nats-server.old /usr/lib/ployz/nats/nats-server' \
+	'version 2\.9.* is too old.*; install nats-server 2\.10' 'restore /usr/lib/ployz/nats/nats-server'
 
 # --- the engine
 fault 'engine frozen' agentd 'signal STOP docker' \

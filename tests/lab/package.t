@@ -10,6 +10,10 @@ ok 'lintian has no error or warning' debian/build-package check "$LAB_RELEASE"
 depends=$(dpkg-deb --field "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb Depends)
 unlike "$depends" 'nats|knot|sodium' 'it carries nats-server, and the libraries whose names change'
 like "$depends" 'libssl3.*libsystemd0' "it depends on the host's OpenSSL and systemd"
+dpkg-deb --extract "$BUILD/deb/$LAB_RELEASE"/ployz_*.deb "$work/root"
+is "$(cat "$work/root/usr/share/doc/ployz/carried/nats-servers")" "$(cd "$work/root/usr/lib/ployz" && for server in nats-server*; do
+	echo "$server $("./$server" --version | sed 's/.* v//') $(sha256sum <"$server" | cut -d ' ' -f 1)"
+done)" 'it records the version and checksum of each nats-server'
 like "$depends" 'haproxy' 'on HAProxy'
 like "$depends" 'docker\.io \| podman' 'on either engine'
 unlike "$depends" 'wireguard' 'and on no tool of WireGuard'

@@ -297,12 +297,12 @@ if is_long; then
 		printf "Filename: ./offered.deb\nSize: %s\nSHA256: %.64s\n" "$(wc -c <offered.deb)" "$(sha256sum offered.deb)" >>Packages
 		rm -f /etc/apt/sources.list.d/*
 		echo "deb [trusted=yes] file:/srv ./" >/etc/apt/sources.list
-		cp /usr/sbin/nats-server /usr/sbin/new && mv /usr/sbin/new /usr/sbin/nats-server'
+		cd /usr/lib/ployz/nats && cp nats-server new && mv new nats-server'
 	run on m1 ployzctl upgrade run --yes m1
 	exits 0 'upgrade run from the sources of apt'
 	is "$(versions)" '91 91 92' '  changes only the named machine'
 	for server in nats store; do
-		is "$(on m1 readlink "/proc/$(on m1 pgrep --euid ployz-$server nats-server)/exe")" /usr/sbin/nats-server \
+		is "$(on m1 readlink "/proc/$(on m1 pgrep --euid ployz-$server nats-server)/exe")" /usr/lib/ployz/nats/nats-server \
 			"  and restarts ployz-$server, whose program was replaced"
 	done
 fi

@@ -39,6 +39,7 @@ lab_begin
 for member in m1 m2 m3; do
 	lab_machine $member
 	lab_install $member
+	on $member /usr/lib/ployz/choose-nats-server host >/dev/null
 done
 ok 'a cluster of three stores' on m1 sh -c 'ployzctl init shop && ployzctl machine add m2 m3' || bail 'there is no cluster'
 wrap_server m2 && wrap_server m3 || bail 'cannot replace nats-server'

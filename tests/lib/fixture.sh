@@ -3,6 +3,8 @@
 
 BUILD=$(realpath -m "${BUILD:-build}")
 PATH=$BUILD/bin:$BUILD/tool:$PATH:/usr/sbin:/sbin
+# Like `ployzctl dev`, the tests prefer the fetched nats-server to Debian's, unless HOST_NATS is set.
+case ${HOST_NATS-}$(command -v nats-server) in /usr/sbin/nats-server | /sbin/nats-server) PATH=$BUILD/nats:$PATH ;; esac
 export PATH BUILD LC_ALL=C
 unset COLUMNS # otherwise ployzctl would fit its output to this width
 work=

@@ -369,14 +369,14 @@ static void test_managing(void)
 
 static char *server, *error;
 
-static void on_health(const struct failure *failure, const char *name, const char *text,
+static void on_health(const struct failure *failure, const struct server_health *health,
 		      _unused_ void *userdata)
 {
 	keep_failure(failure);
 	free(server);
 	free(error);
-	server = xstrdup(name);
-	error = xstrdup(text);
+	server = xstrdup(health->name);
+	error = xstrdup(health->error);
 }
 
 static void test_health(void)

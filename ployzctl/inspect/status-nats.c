@@ -1,0 +1,128 @@
+/* Judges the versions of the nats-servers that the meshds report (pure). */
+#include "lib/model/nats-version.h"
+#include "ployzctl/inspect/inspect.h"
+
+struct running_version {
+	const char *version; /* borrowed from a status */
+	char **machines;
+};
+
+/* In ascending order. */
+struct running_versions {
+	struct running_version *list;
+	size_t count;
+};
+
+static void running_versions_clear(struct running_versions *versions)
+{
+	for (size_t i = 0; i < versions->count; i++)
+		strv_free(versions->list[i].machines);
+	free(versions->list);
+}
+
+static void add_server(struct running_versions *versions, const char *version, const char *machine)
+{
+	size_t i = 0;
+
+	if (!version)
+		return;
+	while (i < versions->count && !streq(versions->list[i].version, version))
+		i++;
+	if (i == versions->count)
+		*array_add(versions->list, versions->count) =
+			(struct running_version){ version, NULL };
+	strv_push_unique(&versions->list[i].machines, xstrdup(machine));
+}
+
+static int compare_versions(const void *a, const void *b)
+{
+	return strverscmp(((const struct running_version *)a)->version,
+			  ((const struct running_version *)b)->version);
+}
+
+/* An older meshd reports no versions. */
+static struct running_versions find_versions(const struct status *status)
+{
+	struct running_versions versions = { NULL, 0 };
+
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *observed = &status->observed[i];
+		const json_t *servers = json_object_get(observed->answer, "nats_versions");
+		const char *bus = json_string_value(json_object_get(servers, "bus"));
+		const char *store = json_string_value(json_object_get(servers, "store"));
+
+		add_server(&versions, bus, observed->machine);
+		add_server(&versions, store, observed->machine);
+	}
+	if (versions.count > 1)
+		qsort(versions.list, versions.count, sizeof(*versions.list), compare_versions);
+	return versions;
+}
+
+static bool is_mixed(const struct running_versions *versions)
+{
+	return versions->count > 1 &&
+	       !nats_same_series(versions->list[0].version,
+				 versions->list[versions->count - 1].version);
+}
+
+/* Returns text such as `2.10.27 on machine a; 2.15.1 on machines b, c`. The caller owns it. */
+static char *versions_text(const struct running_versions *versions)
+{
+	struct strbuf text = STRBUF_INIT;
+
+	for (size_t i = 0; i < versions->count; i++) {
+		_cleanup_free_ char *machines = machines_phrase(versions->list[i].machines);
+
+		strbuf_printf(&text, "%s%s on %s", i ? "; " : "", versions->list[i].version,
+			      machines);
+	}
+	return strbuf_steal(&text);
+}
+
+static struct next_step change_step(const struct status *status, const char *otherwise)
+{
+	if (status->ctl->context.logs)
+		return next_step_new(
+			"start `ployzctl dev` again with a maintained nats-server first "
+			"in $PATH");
+	return next_step_new("run `ployzctl upgrade run --nats-server`%s", otherwise);
+}
+
+void status_nats_problems(const struct status *status, struct problem_list *problems)
+{
+	_cleanup_(running_versions_clear) struct running_versions versions = find_versions(status);
+
+	for (size_t i = 0; i < versions.count; i++) {
+		const struct running_version *running = &versions.list[i];
+		const char *defect = nats_version_defect(running->version);
+		_cleanup_free_ char *machines = machines_phrase(running->machines);
+
+		if (defect)
+			problem_add(problems, PROBLEM_NATS_FORBIDDEN, OBJECT_OF(running->version),
+				    change_step(status, ""), "nats-server %s on %s %s",
+				    running->version, machines, defect);
+	}
+	if (is_mixed(&versions)) {
+		_cleanup_free_ char *text = versions_text(&versions);
+
+		problem_add(problems, PROBLEM_NATS_MIXED, NULL,
+			    change_step(status, "; if a host's own server is newer than the "
+						"package's, install that version on all machines"),
+			    "the machines run different series of nats-server, so a lost store or "
+			    "mirror may not be replaceable: %s",
+			    text);
+	}
+}
+
+void status_nats_notes(const struct status *status, struct problem_list *notes)
+{
+	_cleanup_(running_versions_clear) struct running_versions versions = find_versions(status);
+
+	if (!versions.count || is_mixed(&versions) ||
+	    !nats_same_series(versions.list[0].version, NATS_OLDEST_SERIES))
+		return;
+	problem_add(notes, PROBLEM_NATS_UNMAINTAINED, NULL, change_step(status, ""),
+		    "nats-server " NATS_OLDEST_SERIES " is no longer maintained, and can lose "
+		    "entries in a power cut on XFS");
+}
