@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include "lib/base/program.h"
+#include "lib/model/nats-version.h"
 #include "ployzctl/ployzctl.h"
 
 #define HAPROXY_OLDEST "2.6"
@@ -52,10 +53,10 @@ int servers_check_nats(struct failure *failure)
 
 	if (r >= 0)
 		r = bus_version_check(path, version, FAILURE_FAILED, failure);
-	if (r < 0 || bus_version_changes_seats(version))
+	if (r < 0 || nats_changes_seats(version))
 		return r;
 	return failure_set(failure, FAILURE_REFUSED,
-			   "install nats-server " BUS_VERSION_SEATS " or newer",
+			   "install nats-server " NATS_VERSION_SEATS " or newer",
 			   "cannot use %s: version %s cannot replace a machine that runs the store",
 			   path, version);
 }

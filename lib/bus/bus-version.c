@@ -12,13 +12,14 @@
 #include "lib/base/program.h"
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
+#include "lib/model/nats-version.h"
 
 #define NATS_PORT 4222
 #define OLDEST_MAJOR 2
 #define OLDEST_MINOR 10 /* 2.10 introduced `sync_interval: always` */
 #define INFO_MAX 4096
 #define INSTALL_HINT                                                   \
-	"install nats-server " BUS_VERSION_SEATS                       \
+	"install nats-server " NATS_VERSION_SEATS                      \
 	" or newer (Debian 13's package runs on Debian 12 too; `make " \
 	"demo` installs it)"
 

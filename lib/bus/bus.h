@@ -63,12 +63,6 @@ int bus_program_check(const char *program, struct failure *failure);
 #define BUS_VERSION_MAX 64
 int bus_program_version(const char *program, char version[static BUS_VERSION_MAX],
 			struct failure *failure);
-/* Whether the version has the request RAFTZ, which a change of the quorum's seats needs. */
-#define BUS_VERSION_SEATS "2.10.26"
-static inline bool bus_version_changes_seats(const char *version)
-{
-	return strverscmp(version, BUS_VERSION_SEATS) >= 0;
-}
 void bus_free(struct bus *bus);
 DEFINE_CLEANUP(struct bus, bus_free);
 sd_event *bus_loop(const struct bus *bus);

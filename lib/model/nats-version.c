@@ -4,17 +4,21 @@
 #include <string.h>
 
 #include "lib/base/str.h"
-#include "lib/bus/bus.h"
 
 #define TRACES "lets any sender write to a stream (CVE-2026-33249)"
 
 static const struct {
 	const char *first, *fixed, *defect;
 } defects[] = {
-	{ "0", BUS_VERSION_SEATS, "cannot replace a machine that runs the store" },
+	{ "0", NATS_VERSION_SEATS, "cannot replace a machine that runs the store" },
 	{ "2.11.0", "2.11.15", TRACES },
 	{ "2.12.0", "2.12.6", TRACES },
 };
+
+bool nats_changes_seats(const char *version)
+{
+	return strverscmp(version, NATS_VERSION_SEATS) >= 0;
+}
 
 bool nats_version_is_plain(const char *version)
 {

@@ -6,7 +6,10 @@
 
 /* The oldest series. It is supported, but its makers no longer maintain it. */
 #define NATS_OLDEST_SERIES "2.10"
+/* The first version with the request RAFTZ, which a change of the quorum's seats needs. */
+#define NATS_VERSION_SEATS "2.10.26"
 
+bool nats_changes_seats(const char *version);
 /* Whether the text is a version of digits and dots, and is thus safe as an argument. */
 bool nats_version_is_plain(const char *version);
 bool nats_same_series(const char *version, const char *other);

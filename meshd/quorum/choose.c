@@ -358,9 +358,9 @@ static int require_raftz(struct choice *choice)
 			quorum_plan_machine(choice->plan, choice->next->seats[i].machine);
 		const char *version = view && view->probe ? view->probe->nats_version : NULL;
 
-		if (version && !bus_version_changes_seats(version))
+		if (version && !nats_changes_seats(version))
 			return refuse(choice, FAILURE_REFUSED,
-				      "install nats-server " BUS_VERSION_SEATS " or newer there",
+				      "install nats-server " NATS_VERSION_SEATS " or newer there",
 				      "machine %s runs nats-server %s, which cannot change the "
 				      "machines of the store",
 				      view->name, version);
