@@ -106,7 +106,8 @@ static void read_info(struct polled_stream *stream, const json_t *info)
 	stream->max_bytes = number(config, "max_bytes");
 	stream->last_sequence = (int64_t)number(state, "last_seq");
 	if (stream->messages && last && time_parse(last, &time_usec) == 0)
-		stream->last_time_usec = (int64_t)time_usec;
+		stream->stated_usec = (int64_t)time_usec;
+	stream->last_time_usec = stream->stated_usec;
 	stream->per_subject = (int64_t)number(config, "max_msgs_per_subject");
 	stream->replicas = (int64_t)number(config, "num_replicas");
 	stream->config = json_incref(config);
@@ -149,6 +150,45 @@ static bool may_repeat(const struct query *query)
 	return false;
 }
 
+static void end_query(struct query *query)
+{
+	query->request = NULL;
+	if (--query->polling->left == 0)
+		query->polling->next(query->polling);
+}
+
+static void on_mirror_entry(const struct failure *failure, const struct stream_entry *entry,
+			    void *userdata)
+{
+	struct query *query = userdata;
+	struct polled_stream *mirror = &query->polling->poll->mirrors[query->id];
+
+	mirror->last_time_usec = entry ? (int64_t)entry->time_usec : 0;
+	if (failure)
+		mirror->result = POLL_UNANSWERED;
+	end_query(query);
+}
+
+/* A mirror that has skipped entries, or has set its last sequence back, states the time at which it
+ * did so. That would look like an entry that the store has lost, so the entry itself is read. */
+static void date_mirror(struct query *query)
+{
+	const struct meshd *meshd = query->polling->meshd;
+	struct polled_stream *mirror = &query->polling->poll->mirrors[query->id];
+	const struct polled_stream *before = meshd->poll ? &meshd->poll->mirrors[query->id] : NULL;
+
+	if (before && before->result == POLL_PRESENT &&
+	    before->last_sequence == mirror->last_sequence &&
+	    before->stated_usec == mirror->stated_usec) {
+		mirror->last_time_usec = before->last_time_usec;
+		end_query(query);
+		return;
+	}
+	stream_at(meshd->bus, meshd->machine, streams_rows[query->id].name,
+		  (uint64_t)mirror->last_sequence, STORE_ASK_USEC, on_mirror_entry, query,
+		  &query->request);
+}
+
 static void on_info(const struct failure *failure, const json_t *info, void *userdata)
 {
 	struct query *query = userdata;
@@ -174,8 +214,10 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 		if (!query->mirror)
 			failure_copy(&polling->poll->unanswered, failure);
 	}
-	if (--polling->left == 0)
-		polling->next(polling);
+	if (query->mirror && stream->stated_usec)
+		date_mirror(query);
+	else
+		end_query(query);
 }
 
 static void ask(struct query *query)

@@ -66,7 +66,8 @@ struct polled_stream {
 	char *store;	    /* store id in its metadata; NULL: none */
 	uint64_t messages, bytes, max_bytes;
 	int64_t last_sequence;
-	int64_t last_time_usec; /* 0: no entry */
+	int64_t last_time_usec; /* of the entry at `last_sequence`; 0: there is none */
+	int64_t stated_usec;	/* that time according to STREAM.INFO */
 	int64_t per_subject;	/* entries kept per subject; 0: no limit */
 	int64_t replicas;
 	json_t *config;	 /* its whole StreamConfig */
