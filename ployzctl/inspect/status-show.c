@@ -315,9 +315,10 @@ static void print_notes(const struct status *status)
 		const struct problem *note = &notes.problems[i];
 
 		if (status->ctl->options.json) {
-			session_json_value(json_pack("{s:s, s:s, s:b, s:s, s:s}", "what",
-						     note->what, "next", note->next, "note", true,
-						     "kind", note->kind, "object", note->object));
+			json_t *json = codec_encode(&problem_schema, note);
+
+			json_object_set_new(json, "note", json_true());
+			session_json_value(json);
 		} else {
 			terminal_line(stdout, "note: %s", note->what);
 			terminal_line(stdout, "  next   %s", note->next);
