@@ -77,6 +77,7 @@ on m1 ufw delete deny 51820/udp >/dev/null
 on m1 sysctl -qw net.ipv6.conf.default.disable_ipv6=1
 refused 'a host without IPv6' 'create the mesh: .*disable_ipv6=0'
 on m1 sysctl -qw net.ipv6.conf.default.disable_ipv6=0
+on m1 /usr/lib/ployz/choose-nats-server host >/dev/null
 for row in 'nats-server|nats-server: v2.10.25|2.10.26' 'haproxy|HA-Proxy version 2.2.9-2|2.6'; do
 	program=/usr/local/bin/${row%%|*}
 	printf '#!/bin/sh\necho %s\n' "$(echo "$row" | cut -d '|' -f 2)" >"$(lab_root m1)$program"
