@@ -141,13 +141,19 @@ void repair_polled(struct meshd *meshd)
 	step_down(meshd);
 }
 
-/* While the store is contradicted, that error has the next step. */
+/* While the store is contradicted, that error has the next step. An objection may be known here
+ * for longer than its machine reports it. */
 void repair_check(const struct meshd *meshd, struct problem_list *list)
 {
+	_cleanup_(failure_clear) struct failure objection = FAILURE_INIT;
 	const struct damage_mark *mark = current_mark(meshd);
 	_cleanup_free_ char *streams = mark ? strv_join(mark->streams, ", ") : NULL;
 
-	if (mark && !failure_is_set(&meshd->error) && !dispute_next(meshd, NULL))
+	if (!mark || failure_is_set(&meshd->error))
+		return;
+	if (dispute_refuse(meshd, &objection) < 0)
+		problem_add_failure(list, PROBLEM_STORE_DAMAGED, NULL, &objection);
+	else
 		problem_add(list, PROBLEM_STORE_DAMAGED, NULL,
 			    next_step_new("run `ployzctl store repair %s`", meshd->machine),
 			    "the store on this machine is damaged: its replica of %s has lost "
