@@ -254,8 +254,8 @@ static void warn_of_backups(const struct remote *remote)
 		changes_series |= runs_oldest_nats(&plan->machines[i]);
 	if (changes_series)
 		terminal_line(stderr, "warning: nats-server " NATS_OLDEST_SERIES
-				      " cannot read later backups of the store, so there is no way "
-				      "back except a backup from before this change");
+				      " cannot read later backups of the store, and the cluster "
+				      "cannot return to that version");
 }
 
 static bool has_only_name(const struct host *host)
