@@ -11,6 +11,7 @@
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
 #include "lib/store/stream-private.h"
+#include "lib/store/streams.h"
 
 #define HEARTBEAT_USEC 5000000ull
 #define ATTACH_USEC 5000000ull	   /* time limit for each request while attaching */
@@ -52,6 +53,7 @@ struct stream_follow {
 	int busy;		    /* number of callbacks that are running */
 	struct stream_seen seen;    /* the stream as known from earlier attachments */
 	struct stream_seen now;	    /* the stream as the leader last described it */
+	char *reread;		    /* STREAMS_REREAD at the last attachment, or NULL */
 	uint64_t last;		    /* last stream sequence that was delivered */
 	uint64_t reached;	    /* nothing up to this sequence is missing; 0: unknown */
 	json_int_t bytes;	    /* size of the stream when the follower attached */
@@ -135,6 +137,7 @@ static void destroy(struct stream_follow *f)
 	free(f->domain);
 	free(f->stream);
 	free(f->inbox);
+	free(f->reread);
 	free(f);
 }
 
@@ -291,6 +294,12 @@ static void ask_targets(struct stream_follow *f)
 			    on_target, &f->targets[i], &f->targets[i].request);
 }
 
+static bool must_reread(const struct stream_follow *f, const json_t *info)
+{
+	return f->from == STREAM_FROM_LAST_PER_SUBJECT && f->ops->restart && f->reread &&
+	       !streq(f->reread, streams_reread(info));
+}
+
 static void on_check_info(const struct failure *failure, const json_t *info, void *userdata)
 {
 	struct stream_follow *f = userdata;
@@ -303,7 +312,8 @@ static void on_check_info(const struct failure *failure, const json_t *info, voi
 	stream_seen_clear(&f->now);
 	stream_seen_parse(info, &f->now);
 	/* If the stream has changed, reattach; attaching handles every kind of change. */
-	if (stream_seen_compare(&f->seen, &f->now, f->stream, NULL) != STREAM_SAME) {
+	if (stream_seen_compare(&f->seen, &f->now, f->stream, NULL) != STREAM_SAME ||
+	    must_reread(f, info)) {
 		stream_follow_kick(f);
 		return;
 	}
@@ -512,6 +522,8 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 {
 	struct stream_follow *f = userdata;
 	_cleanup_(failure_clear) struct failure foreign = FAILURE_INIT;
+	enum stream_verdict verdict = STREAM_FIRST;
+	bool rereads = false;
 
 	f->request = NULL;
 	if (failure) {
@@ -521,7 +533,13 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 	stream_seen_clear(&f->now);
 	stream_seen_parse(info, &f->now);
 	f->bytes = json_integer_value(json_object_get(json_object_get(info, "state"), "bytes"));
-	switch (stream_seen_compare(&f->seen, &f->now, f->stream, &foreign)) {
+	verdict = stream_seen_compare(&f->seen, &f->now, f->stream, &foreign);
+	rereads = must_reread(f, info);
+	if (verdict != STREAM_FOREIGN) {
+		free(f->reread);
+		f->reread = xstrdup(streams_reread(info));
+	}
+	switch (verdict) {
 	case STREAM_FOREIGN:
 		/* Remember the generation, because a later increase means that an operator has
 		 * accepted the store. */
@@ -537,6 +555,13 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 		begin_again(f);
 		return;
 	case STREAM_SAME:
+		if (rereads) {
+			log_notice("a replica of %s was damaged; reading the stream from the "
+				   "beginning",
+				   f->stream);
+			begin_again(f);
+			return;
+		}
 		if (f->seen.time_usec && f->now.sequence > f->seen.sequence) {
 			stream_at(f->bus, f->domain, f->stream, f->seen.sequence, ATTACH_USEC,
 				  on_evidence, f, &f->request);

@@ -117,6 +117,13 @@ const char *streams_store(const json_t *info)
 	return metadata_get(info, STREAMS_STORE);
 }
 
+const char *streams_reread(const json_t *info)
+{
+	const char *value = metadata_get(info, STREAMS_REREAD);
+
+	return value ? value : "";
+}
+
 bool streams_is_updated(const json_t *info)
 {
 	return metadata_get(info, STREAMS_UPDATED) != NULL;

@@ -43,6 +43,9 @@ bool stream_alarm(uint64_t bytes, uint64_t max_bytes);
 /* Set in a stream whose limits were changed. nats-server 2.10 then saves the time
  * of its own start as the stream's creation time, and reports that after its next start. */
 #define STREAMS_UPDATED "ployz.updated"
+/* Changes when a damaged replica has given up the leadership. A reader may have got an incomplete
+ * view from it, and reads the stream again. */
+#define STREAMS_REREAD "ployz.reread"
 
 /* The server deletes any consumer that has had no subscriber for this long. Every reader of a
  * stream can create consumers, and each one uses server memory. */
@@ -65,7 +68,8 @@ char *streams_paused_subject(enum streams_id id);
  * none; borrowed from `info`). */
 int64_t streams_generation(const json_t *info);
 const char *streams_store(const json_t *info);
-bool streams_is_updated(const json_t *info); /* has STREAMS_UPDATED */
+const char *streams_reread(const json_t *info); /* the value of STREAMS_REREAD, or "" */
+bool streams_is_updated(const json_t *info);	/* has STREAMS_UPDATED */
 /* Returns the subject of the health request, which the servers' configuration imports. The caller
  * owns the result. */
 char *stream_health_subject(const char *domain);
