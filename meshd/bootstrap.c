@@ -182,7 +182,7 @@ static void add_mirror(struct meshd *meshd, enum streams_id id)
 	if (rebuild_is_of(meshd, id) || !lost_is_settled(meshd, id))
 		return;
 	switch (mirror_decide(mirror, stream, meshd->marker, streams_rows[id].per_subject,
-			      stalled)) {
+			      stalled || meshd->audits.holes[id])) {
 	case MIRROR_LEAVE:
 		break;
 	case MIRROR_CREATE:

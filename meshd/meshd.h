@@ -152,6 +152,7 @@ struct repair {
 	uint64_t accused; /* since when a machine contradicts this one's store; 0: none does */
 	uint64_t stepped_down;
 	unsigned step_downs;
+	bool announced[STREAMS_COUNT]; /* STREAMS_REREAD was changed since this store last led */
 	struct bus *admin;
 	struct batch *batch;   /* the requests to step down, or NULL */
 	struct bus_call *call; /* store.repair, or NULL */
@@ -191,6 +192,8 @@ struct tracker {
 	struct map objections;	 /* dispute.c: machine → struct objection */
 	struct check *checks[2]; /* verify.c: by enum verify_depth; NULL: none yet */
 	struct repair repair;
+	/* The generation in which a stream of a single store has unreadable entries, or 0. */
+	int64_t unreadable[STREAMS_COUNT];
 	struct scrub *scrub;		 /* NULL: none runs */
 	unsigned scrubbed;		 /* `count` of the audits when the last one began */
 	struct map saved;		 /* saved.c: `OWNER STREAM` → struct saved */

@@ -104,6 +104,12 @@ static const struct codec_field mirror_view_fields[] = {
 	FIELD(struct mirror_view, generation, CODEC_INT, .max = EPOCH_MAX),
 	FIELD(struct mirror_view, sequence, CODEC_INT),
 	FIELD(struct mirror_view, time_usec, CODEC_INT, .note = "time of the last entry"),
+	FIELD(struct mirror_view, seen, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "last entry that the machine has seen, if the mirror lacks it"),
+	FIELD(struct mirror_view, damaged, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the mirror has lost entries"),
+	FIELD(struct mirror_view, continued, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "a store that has gone back in time still has its last entry"),
 	FIELD_END,
 };
 static const struct codec_schema mirror_view_schema = SCHEMA(mirror_view);
@@ -134,6 +140,8 @@ static const struct codec_field store_probe_fields[] = {
 	      .note = "the store has gone back in time, and the machine's mirrors have not"),
 	FIELD(struct store_probe, silent_usec, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "time since the store last answered"),
+	FIELD(struct store_probe, unreached, CODEC_STRV, .flags = CODEC_OMIT,
+	      .note = "machines whose echoes have stopped"),
 	FIELD_LIST(struct store_probe, mirrors, n_mirrors, CODEC_LIST, &mirror_view_schema),
 	FIELD_LIST(struct store_probe, recent, n_recent, CODEC_LIST, &entry_name_schema),
 	FIELD_END,
@@ -321,6 +329,13 @@ char *stream_view_problem(const struct stream_view *view, const struct quorum *q
 	return NULL;
 }
 
+bool probed_machine_has_lost_history(const struct probed_machine *view, const char *stream)
+{
+	const struct mirror_view *mirror = probed_machine_mirror(view, stream);
+
+	return mirror && view->probe->reverted && !mirror->continued;
+}
+
 /* A mirror that agrees with a damaged store may have been copied from it. */
 static bool is_fresher(const struct probed_machine *one, const struct probed_machine *other,
 		       const char *stream)
@@ -332,10 +347,13 @@ static bool is_fresher(const struct probed_machine *one, const struct probed_mac
 		return a;
 	if (a->generation != b->generation)
 		return a->generation > b->generation;
-	if (one->probe->reverted != other->probe->reverted)
-		return one->probe->reverted;
+	if (probed_machine_has_lost_history(one, stream) !=
+	    probed_machine_has_lost_history(other, stream))
+		return probed_machine_has_lost_history(one, stream);
 	if (a->sequence != b->sequence)
 		return a->sequence > b->sequence;
+	if (a->damaged != b->damaged)
+		return b->damaged;
 	return one->probe->contradicts && !other->probe->contradicts;
 }
 

@@ -74,6 +74,9 @@ struct mirror_view {
 	char *stream;
 	int64_t generation, sequence;
 	int64_t time_usec; /* when the store received the last entry; 0 if there is none */
+	int64_t seen;	   /* the last entry that the machine has seen, if the mirror lacks it */
+	bool damaged;	   /* it lacks the last entry of a subject */
+	bool continued;	   /* a store that has gone back in time still has its last entry */
 };
 struct entry_name {
 	int64_t sequence;
@@ -91,6 +94,7 @@ struct store_probe {
 	bool contradicts;    /* like `damaged`, but not for an unfinished migration */
 	bool reverted;	     /* the store has gone back in time, and the mirrors have not */
 	int64_t silent_usec; /* time since the store last answered */
+	char **unreached;    /* the machines whose echoes have stopped */
 	struct mirror_view *mirrors;
 	size_t n_mirrors;
 	struct entry_name *recent; /* the last entries in the machine's mirror of PLOYZ_INTENT */
@@ -105,6 +109,9 @@ struct probed_machine {
 	/* Why the machine cannot get a seat; NULL if it is eligible or already has one. */
 	char *unfit;
 };
+/* Whether the machine's mirror may have entries from before the store went back in time, which the
+ * store lacks. */
+bool probed_machine_has_lost_history(const struct probed_machine *view, const char *stream);
 
 /* --- changes */
 

@@ -374,6 +374,20 @@ static json_t *narrow_paths(const struct mesh *mesh)
 	return paths;
 }
 
+char **mesh_unreached(const struct mesh *mesh, uint64_t usec)
+{
+	const uint64_t now = boot_now_usec();
+	char **machines = NULL;
+
+	for (struct map_item *i = NULL; (i = map_next(&mesh->contacts, i));) {
+		const struct reach_state *reach = &((const struct contact *)i->value)->reach;
+
+		if (!reach->reachable && reach_silent(reach, now) >= usec)
+			strv_push(&machines, xstrdup(i->key));
+	}
+	return machines;
+}
+
 /* Returns the machines whose echoes have stopped, each with the microseconds since the last one. */
 static json_t *unreachable_peers(const struct mesh *mesh)
 {

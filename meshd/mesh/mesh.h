@@ -229,6 +229,8 @@ void mesh_judged(struct mesh *mesh);
 void mesh_seats(struct mesh *mesh, const struct quorum *quorum);
 /* Schedules a check of the device within `usec`. Accepts NULL. */
 void mesh_check_within(struct mesh *mesh, uint64_t usec);
+/* Returns the machines that have sent no echo for `usec`. The caller owns the list. */
+char **mesh_unreached(const struct mesh *mesh, uint64_t usec);
 json_t *mesh_status(const struct mesh *mesh);
 
 /* --- follow.c: reads the records from which the mesh is built */

@@ -168,8 +168,8 @@ struct watched_server {
 
 /* Creating the file <run>/restart/<nats or store> asks the supervisor to restart that server. */
 #define SERVERS_RESTART "restart"
-/* Requests the restart of `nats` or `store`; a failure is logged. */
-void servers_restart(const struct meshd_config *config, const char *name);
+/* Requests the restart of `nats` or `store`; returns a negative errno after logging it. */
+int servers_restart(const struct meshd_config *config, const char *name);
 void servers_start(struct meshd *meshd);
 void servers_free(struct meshd *meshd);
 void servers_poll(struct meshd *meshd);

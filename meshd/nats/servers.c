@@ -41,12 +41,11 @@ static int request_restart(const struct meshd_config *config, const char *name)
 	return r < 0 ? r : file_write_atomic(path, "", 0, 0644);
 }
 
-void servers_restart(const struct meshd_config *config, const char *name)
+int servers_restart(const struct meshd_config *config, const char *name)
 {
 	int r = request_restart(config, name);
 
-	if (r < 0)
-		log_errno(LOG_ERR, r, "cannot request the restart of ployz-%s", name);
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot request the restart of ployz-%s", name) : 0;
 }
 
 static void restart(struct watched_server *server)

@@ -57,14 +57,40 @@ static void on_saved(const struct failure *failure, json_t *state, void *userdat
 	}
 }
 
+static void on_recounted(bool damaged, const char *leader, void *userdata)
+{
+	struct saved *saved = userdata;
+	struct meshd *meshd = saved->tracker->meshd;
+	const char *name = streams_rows[saved->stream].name;
+	const bool replicated = meshd->tracker->note->current->n_seats > 1;
+	_cleanup_free_ char *hint = replicated && leader
+					    ? xasprintf("run `ployzctl store repair %s`", leader)
+					    : xstrdup(NEXT_RECOVER);
+
+	recount_free(steal(saved->recount));
+	if (!damaged) {
+		saved->copy =
+			snapshot_save(meshd->bus, STORE_DOMAIN, name, saved->fd, on_saved, saved);
+		return;
+	}
+	if (!replicated && meshd->marker)
+		repair_note_recount(meshd, saved->stream, true);
+	bus_call_failf(
+		steal(saved->bus_call), FAILURE_REFUSED, hint,
+		"cannot back up the store: it is damaged, and cannot read some entries of %s",
+		name);
+	saved_free(saved);
+}
+
 static void save_stream(struct bus_call *call, void *request, void *userdata)
 {
 	struct meshd *meshd = userdata;
 	const struct save_request *save = request;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct streams_row *row = streams_find(save->stream);
 	struct saved *saved = NULL;
 
-	if (streams_find(save->stream) && !save->mirror)
+	if (row && !save->mirror)
 		saved = saved_new(meshd->tracker, "/backup", save->stream, &failure);
 	else
 		failure_set(&failure, FAILURE_INVALID, NULL,
@@ -74,8 +100,8 @@ static void save_stream(struct bus_call *call, void *request, void *userdata)
 		return;
 	}
 	saved->bus_call = call;
-	saved->copy =
-		snapshot_save(meshd->bus, STORE_DOMAIN, save->stream, saved->fd, on_saved, saved);
+	saved->stream = (enum streams_id)(row - streams_rows);
+	saved->recount = recount_start(meshd, saved->stream, on_recounted, saved);
 }
 
 /* A snapshot copies damaged entries too. PLOYZ_INTENT is the first stream of a backup. */

@@ -53,7 +53,9 @@ static const struct {
 			   "run `ployzctl quorum show` to see what was done, then repeat the "
 			   "command to finish the change" },
 	[METHOD_STEP_DOWN] = { leaders, closing, "run `ployzctl quorum show`" },
-	[METHOD_RECOVERY] = { recovery, undo_recovery, "nothing has changed; repeat the command" },
+	[METHOD_RECOVERY] = { recovery, undo_recovery,
+			      "nothing has changed; repeat the command, or for a damaged mirror, "
+			      "name another machine with --from" },
 };
 
 static bool is_skipped(const struct change *change, const struct step *step)
@@ -295,8 +297,8 @@ static int check_order(const struct meshd *meshd, const struct quorum_order *ord
 			failure, FAILURE_REFUSED, "repeat the command",
 			"cannot change the quorum: the plan was made for a different store");
 	if (order->method == METHOD_RECOVERY && meshd->verdict.state == STORE_GOOD &&
-	    !dispute_next(meshd, NULL) && !poll_is_paused(meshd->poll) &&
-	    !replaces_empty_store(meshd, order))
+	    !dispute_next(meshd, NULL) && !repair_unreadable(meshd) &&
+	    !poll_is_paused(meshd->poll) && !replaces_empty_store(meshd, order))
 		return failure_set(failure, FAILURE_REFUSED, "run `ployzctl status`",
 				   "cannot recover the store: it has a quorum again");
 	return choose_check(tracker->note->current, order, meshd->machine, failure);

@@ -90,6 +90,23 @@ static const struct probed_machine *other_series(const struct quorum_plan *plan,
 	return NULL;
 }
 
+/* Returns a running machine in `quorum` whose link to `view` is down, or NULL. */
+static const struct probed_machine *cut_off_from(const struct quorum_plan *plan,
+						 const struct quorum *quorum,
+						 const struct probed_machine *view)
+{
+	for (size_t i = 0; view->probe && i < quorum->n_seats; i++) {
+		const struct probed_machine *other =
+			quorum_plan_machine(plan, quorum->seats[i].machine);
+
+		if (other && other->probe &&
+		    (strv_contains(view->probe->unreached, other->machine) ||
+		     strv_contains(other->probe->unreached, view->machine)))
+			return other;
+	}
+	return NULL;
+}
+
 /* Returns why the machine cannot run a store until an operator acts, or NULL. */
 static char *lasting_obstacle(const struct probed_machine *view)
 {
@@ -121,8 +138,11 @@ static char *obstacle(const struct quorum_plan *plan, const struct quorum *quoru
 {
 	const struct probed_machine *other =
 		view->probe ? other_series(plan, quorum, view->probe) : NULL;
+	const struct probed_machine *cut_off = cut_off_from(plan, quorum, view);
 	char *lasting = lasting_obstacle(view);
 
+	if (!lasting && cut_off)
+		return xasprintf("has no link to machine %s", cut_off->name);
 	if (!lasting && other)
 		return xasprintf("runs nats-server %s instead of %s", view->probe->nats_version,
 				 other->probe->nats_version);

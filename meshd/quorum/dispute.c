@@ -5,6 +5,9 @@
 #include "meshd/meshd.h"
 #include "meshd/quorum/quorum.h"
 
+/* An objection stands for this long while its machine answers echoes, but no requests. */
+#define UNANSWERED_USEC 30000000ull
+
 static void free_objection(void *objection)
 {
 	objection_free(objection);
@@ -69,17 +72,29 @@ void dispute_take(struct meshd *meshd, const char *from, const struct quorum_syn
 {
 	struct map *objections = &meshd->tracker->objections;
 	const struct objection *objection =
-		sync && dispute_concerns(meshd, from, sync) ? sync->objection : NULL;
+		dispute_concerns(meshd, from, sync) ? sync->objection : NULL;
+	struct objection *copy = NULL;
 	_cleanup_(objection_freep) struct objection *before = map_remove(objections, from);
 
 	if (!objection || objection->generation < meshd->marker->generation ||
 	    objection->generation - meshd->marker->generation > GENERATIONS_AHEAD_MAX)
 		return;
-	map_put(objections, from, codec_copy(&objection_schema, objection));
+	copy = codec_copy(&objection_schema, objection);
+	copy->heard = boot_now_usec();
+	map_put(objections, from, copy);
 	if (before)
 		return;
 	log_warning("cannot use the store: %s", objection->reason);
 	poll_within(meshd, 0);
+}
+
+void dispute_unanswered(struct meshd *meshd, const char *machine)
+{
+	struct map *objections = &meshd->tracker->objections;
+	const struct objection *objection = map_get(objections, machine);
+
+	if (objection && boot_now_usec() - objection->heard >= UNANSWERED_USEC)
+		objection_free(map_remove(objections, machine));
 }
 
 const struct map_item *dispute_next(const struct meshd *meshd, const struct map_item *after)

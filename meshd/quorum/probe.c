@@ -5,6 +5,8 @@
 #include <sys/statvfs.h>
 
 #define RECENT_MAX 32 /* maximum number of recent entries listed in a probe */
+/* Two machines that have just joined need less than this time to find each other. */
+#define LINK_DOWN_USEC 15000000ull
 
 struct probing {
 	struct meshd *meshd;
@@ -69,17 +71,32 @@ static void read_recent(struct probing *probing)
 	probing->follow = stream_follow_new(probing->meshd->bus, &options, &ops, probing);
 }
 
-static void add_mirrors(struct store_probe *probe, const struct poll *poll, const char *store)
+/* The heads refer to the manifests, so a recovery must take both streams from one history. */
+static bool is_continued(const struct poll *poll, size_t id)
+{
+	if (id == STREAMS_INTENT || id == STREAMS_MANIFESTS)
+		return poll->mirrors[STREAMS_INTENT].continued &&
+		       poll->mirrors[STREAMS_MANIFESTS].continued;
+	return poll->mirrors[id].continued;
+}
+
+static void add_mirrors(struct store_probe *probe, const struct audits *audits,
+			const struct poll *poll, const struct marker *known)
 {
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
 		const struct polled_stream *mirror = &poll->mirrors[i];
+		const bool lags = mirror->generation == known->generation &&
+				  mirror->last_sequence < known->seen[i].sequence;
 
-		if (mirror->result == POLL_PRESENT && streq(mirror->store, store))
+		if (mirror->result == POLL_PRESENT && streq(mirror->store, known->store))
 			*array_add(probe->mirrors, probe->n_mirrors) = (struct mirror_view){
 				.stream = xstrdup(streams_rows[i].name),
 				.generation = mirror->generation,
 				.sequence = mirror->last_sequence,
 				.time_usec = mirror->last_time_usec,
+				.seen = lags ? known->seen[i].sequence : 0,
+				.damaged = audits->holes[i],
+				.continued = probe->reverted && is_continued(poll, i),
 			};
 	}
 }
@@ -105,12 +122,14 @@ static void on_polled(struct poll *result, void *userdata)
 	probe->generation = MAX2(store_accept_generation(known, poll) - 1, note->announced);
 	probe->usable =
 		state == STORE_GOOD && !paused && known->generation >= note->current->generation;
-	probe->contradicts = store_is_error(state) && failure_is_set(&meshd->error);
+	/* Damage needs no second poll, and `doctor` may have reported it already. */
+	probe->contradicts = (store_is_error(state) && failure_is_set(&meshd->error)) ||
+			     state == STORE_DAMAGED || repair_unreadable(meshd);
 	probe->reverted = state == STORE_BEHIND || state == STORE_DIVERGED;
 	probe->damaged = probe->contradicts || (paused && !note->next);
 	if (meshd->unreachable.since)
 		probe->silent_usec = (int64_t)(boot_now_usec() - meshd->unreachable.since);
-	add_mirrors(probe, poll, known->store);
+	add_mirrors(probe, &meshd->audits, poll, known);
 	if (!probe->usable && last && !attaches)
 		read_recent(probing);
 	else
@@ -147,6 +166,8 @@ void probe_serve(struct meshd *meshd, struct direct_call *call, _unused_ const v
 	probing->probe->version = xstrdup(PLOYZ_VERSION);
 	probing->probe->nats_version = version;
 	probing->probe->features = strv_copy(features_supported);
+	if (meshd->mesh)
+		probing->probe->unreached = mesh_unreached(meshd->mesh, LINK_DOWN_USEC);
 	probing->probe->room = free_bytes(meshd->config);
 	probing->polling = poll_start(meshd, on_polled, probing);
 	direct_call_own(call, probing_free, probing);

@@ -135,6 +135,8 @@ void dispute_offer(const struct meshd *meshd, struct quorum_sync *sync);
 bool dispute_concerns(const struct meshd *meshd, const char *from, const struct quorum_sync *sync);
 /* Replaces the machine's objection. `sync` is NULL if the machine has not answered. */
 void dispute_take(struct meshd *meshd, const char *from, const struct quorum_sync *sync);
+/* Call this when an exchange of notes with the machine has failed. */
+void dispute_unanswered(struct meshd *meshd, const char *machine);
 /* Iterates over the objections that count, like map_next(): machine → struct objection. */
 const struct map_item *dispute_next(const struct meshd *meshd, const struct map_item *after);
 /* Returns 0 if there is none, or a negative errno with `failure` set. */
@@ -158,17 +160,33 @@ void verify_free_all(struct tracker *tracker);
 
 /* --- repair.c: moves the leaders off a damaged store, and serves store.repair */
 
+#define NEXT_RECOVER "run `ployzctl recover` to rebuild it from the local mirrors"
 /* Whether this machine runs one of several stores, and the quorum is not being changed. */
 bool repair_is_replicated(const struct meshd *meshd);
 /* Records that this machine's replica of a stream has lost entries that `witness` has. */
 void repair_mark(struct meshd *meshd, const char *stream, const char *witness);
+/* Records what a recount of a single store has found. Changes continue, because their basis is
+ * compared with the mirrors; but a recovery is offered and permitted. */
+void repair_note_recount(struct meshd *meshd, enum streams_id id, bool damaged);
+/* Returns a stream of the single store that has unreadable entries, or NULL. */
+const char *repair_unreadable(const struct meshd *meshd);
 /* Call this after each poll of the store. */
 void repair_polled(struct meshd *meshd);
 void repair_check(const struct meshd *meshd, struct problem_list *list);
 void repair_serve(struct bus_call *call, void *request, void *userdata);
 void repair_free(struct tracker *tracker);
 
-/* --- scrub.c: checks this machine's replicas of the streams that have no mirrors */
+/* --- recount.c: finds out whether a leader counts entries that it cannot read */
+
+struct recount;
+/* `leader` is borrowed, and NULL for a single store. A store that does not answer is not damaged.
+ * Called once, from the loop, within 25 s; it may free the recount. */
+typedef void (*recount_fn)(bool damaged, const char *leader, void *userdata);
+struct recount *recount_start(struct meshd *meshd, enum streams_id id, recount_fn fn,
+			      void *userdata);
+void recount_free(struct recount *recount);
+
+/* --- scrub.c: checks this machine's replicas for damage that no mirror shows */
 
 /* Call this after each poll of the store; a check accompanies each audit in the background. */
 void scrub_polled(struct tracker *tracker);
@@ -195,6 +213,8 @@ struct saved {
 	char *key, *id;
 	int fd;
 	struct timer *expiry;
+	enum streams_id stream;	    /* of `recount` */
+	struct recount *recount;    /* precedes the snapshot for a backup; or NULL */
 	struct snapshot_copy *copy; /* the transfer that is writing the snapshot, or NULL */
 	/* Call from a machine that is waiting for the snapshot, or NULL. */
 	struct direct_call *call;

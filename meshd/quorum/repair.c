@@ -62,6 +62,23 @@ void repair_mark(struct meshd *meshd, const char *stream, const char *witness)
 	poll_within(meshd, 0);
 }
 
+void repair_note_recount(struct meshd *meshd, enum streams_id id, bool damaged)
+{
+	const int64_t generation = damaged ? meshd->marker->generation : 0;
+
+	if (damaged && meshd->tracker->unreadable[id] != generation)
+		log_error("the store cannot read some entries of %s", streams_rows[id].name);
+	meshd->tracker->unreadable[id] = generation;
+}
+
+const char *repair_unreadable(const struct meshd *meshd)
+{
+	for (enum streams_id id = 0; meshd->marker && id < STREAMS_COUNT; id++)
+		if (meshd->tracker->unreadable[id] == meshd->marker->generation)
+			return streams_rows[id].name;
+	return NULL;
+}
+
 /* --- the leaders */
 
 static void on_stepped_down(void *userdata)
@@ -110,6 +127,61 @@ static void step_down(struct meshd *meshd)
 	batch_run(repair->batch);
 }
 
+static void on_announced(void *userdata)
+{
+	struct repair *repair = userdata;
+	const struct failure *failure = batch_failure(repair->batch);
+
+	if (failure) {
+		log_warning("cannot have the daemons read the store again: %s; retrying",
+			    failure->message);
+		memset(repair->announced, 0, sizeof(repair->announced));
+	}
+	batch_free(steal(repair->batch));
+	bus_free(steal(repair->admin));
+}
+
+static bool needs_announcement(const struct meshd *meshd, const struct damage_mark *mark,
+			       enum streams_id id)
+{
+	return mark && strv_contains(mark->streams, streams_rows[id].name) &&
+	       !leads(meshd, mark, id) && !meshd->tracker->repair.announced[id];
+}
+
+/* Has the daemons read a stream again once an intact store leads it. Blocks for at most 1 s. */
+static void announce(struct meshd *meshd)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct damage_mark *mark = current_mark(meshd);
+	struct repair *repair = &meshd->tracker->repair;
+	_cleanup_free_ char *value = NULL;
+	bool any = false;
+
+	for (enum streams_id id = 0; id < STREAMS_COUNT; id++) {
+		repair->announced[id] &= mark && !leads(meshd, mark, id);
+		any |= needs_announcement(meshd, mark, id);
+	}
+	if (!any || repair->batch || meshd->verdict.state != STORE_GOOD)
+		return;
+	if (operations_connect(meshd, USER_ADMIN, &repair->admin, &failure) < 0)
+		log_failure(&failure);
+	value = id_new();
+	repair->batch = batch_new(meshd, on_announced, repair);
+	for (enum streams_id id = 0; id < STREAMS_COUNT; id++) {
+		json_t *config = NULL, *metadata = NULL;
+
+		if (!needs_announcement(meshd, mark, id))
+			continue;
+		config = json_deep_copy(meshd->poll->store[id].config);
+		metadata = json_object_get(config, "metadata");
+		json_object_set_new(metadata, STREAMS_UPDATED, json_string("yes"));
+		json_object_set_new(metadata, STREAMS_REREAD, json_string(value));
+		batch_stream(repair->batch, repair->admin, "UPDATE", id, config);
+		repair->announced[id] = true;
+	}
+	batch_run(repair->batch);
+}
+
 /* Returns whether the objection is to this machine's store. */
 static bool take_objection(struct meshd *meshd, const char *witness,
 			   const struct objection *objection)
@@ -125,12 +197,32 @@ static bool take_objection(struct meshd *meshd, const char *witness,
 	return true;
 }
 
+/* The note says that a restart is due until it has been requested, so a meshd that is killed in
+ * between repeats the request. Returns 0, or a negative errno with `failure` set. */
+static int restart_store(struct meshd *meshd, struct failure *failure)
+{
+	struct quorum_note *note = NULL;
+
+	log_notice("restarting the store with the empty directory %s/%s", meshd->config->store_data,
+		   meshd->tracker->note->directory);
+	if (servers_restart(meshd->config, "store") < 0)
+		return failure_set(failure, FAILURE_FAILED,
+				   "run `systemctl restart ployz-store` there",
+				   "cannot restart the store on machine %s", meshd->machine);
+	note = codec_copy(&quorum_note_schema, meshd->tracker->note);
+	note->store_outdated = false;
+	return tracker_update(meshd->tracker, note, failure);
+}
+
 void repair_polled(struct meshd *meshd)
 {
 	_cleanup_(objection_freep) struct objection *own = dispute_own(meshd);
 	struct repair *repair = &meshd->tracker->repair;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	bool accused;
 
+	if (meshd->tracker->note->store_outdated && restart_store(meshd, &failure) < 0)
+		log_failure(&failure);
 	if (!repair_is_replicated(meshd) || !meshd->marker)
 		return;
 	accused = take_objection(meshd, meshd->machine, own);
@@ -139,6 +231,7 @@ void repair_polled(struct meshd *meshd)
 	if (!accused || !repair->accused)
 		repair->accused = accused ? boot_now_usec() : 0;
 	step_down(meshd);
+	announce(meshd);
 }
 
 /* While the store is contradicted, that error has the next step. An objection may be known here
@@ -146,10 +239,18 @@ void repair_polled(struct meshd *meshd)
 void repair_check(const struct meshd *meshd, struct problem_list *list)
 {
 	_cleanup_(failure_clear) struct failure objection = FAILURE_INIT;
+	const char *unreadable = repair_unreadable(meshd);
 	const struct damage_mark *mark = current_mark(meshd);
 	_cleanup_free_ char *streams = mark ? strv_join(mark->streams, ", ") : NULL;
 
-	if (!mark || failure_is_set(&meshd->error))
+	if (failure_is_set(&meshd->error))
+		return;
+	if (unreadable)
+		problem_add(list, PROBLEM_STORE_DAMAGED, NULL, next_local(NEXT_RECOVER),
+			    "the store is damaged: it cannot read some entries of %s, so it cannot "
+			    "be backed up or moved",
+			    unreadable);
+	if (!mark)
 		return;
 	if (dispute_refuse(meshd, &objection) < 0)
 		problem_add_failure(list, PROBLEM_STORE_DAMAGED, NULL, &objection);
@@ -204,13 +305,9 @@ static int restart_empty(struct meshd *meshd, struct failure *failure)
 	damage_mark_free(steal(note->damage));
 	free(note->directory);
 	note->directory = xasprintf("%s-%s", own_seat(meshd), id);
+	note->store_outdated = true;
 	r = tracker_update(meshd->tracker, note, failure);
-	if (r < 0)
-		return r;
-	log_notice("restarting the store with the empty directory %s/%s", meshd->config->store_data,
-		   note->directory);
-	servers_restart(meshd->config, "store");
-	return 0;
+	return r < 0 ? r : restart_store(meshd, failure);
 }
 
 static void on_polled(struct poll *result, void *userdata)

@@ -18,6 +18,7 @@ void saved_free(void *userdata)
 		bus_call_failf(saved->bus_call, FAILURE_FAILED, "repeat the command",
 			       "cannot back up the store: the snapshot was cancelled");
 	map_remove(&saved->tracker->saved, saved->key);
+	recount_free(saved->recount);
 	snapshot_copy_free(saved->copy);
 	timer_free(saved->expiry);
 	close(saved->fd);

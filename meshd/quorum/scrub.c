@@ -1,7 +1,8 @@
-/* Checks this machine's replicas of the streams that have no mirrors against the other stores.
+/* Checks this machine's replicas for damage that no mirror shows.
  *
- * A replica has lost entries if another one has more of them up to the same sequence, if a majority
- * has another size, or if it is the leader and delivers fewer than it counts. */
+ * A replica has lost entries if it is the leader, and delivers fewer than it counts. A replica of a
+ * stream without mirrors has also lost entries if another one has more of them up to the same
+ * sequence, or if a majority has another size. */
 #include "meshd/meshd.h"
 #include "meshd/quorum/quorum.h"
 
@@ -12,10 +13,11 @@
 
 struct scrubbed {
 	struct scrub *scrub;
-	struct stream_follow *follow;
+	struct recount *recount;
 	int64_t sequence, messages; /* of this machine's replica, before the reading */
-	int64_t delivered;	    /* -1: the stream was not read */
-	unsigned findings;	    /* consecutive attempts that have found a loss */
+	bool unreadable;	    /* according to the reading of this attempt */
+	bool judged;
+	unsigned findings; /* consecutive attempts that have found a loss */
 };
 struct scrub {
 	struct meshd *meshd;
@@ -34,14 +36,14 @@ void scrub_free(struct tracker *tracker)
 	if (!scrub)
 		return;
 	for (size_t i = 0; i < STREAMS_COUNT; i++)
-		stream_follow_free(scrub->streams[i].follow);
+		recount_free(scrub->streams[i].recount);
 	batch_free(scrub->batch);
 	bus_free(scrub->system);
 	timer_free(scrub->timer);
 	free(scrub);
 }
 
-/* The first answer is that of this machine's store. */
+/* The first answer is that of this machine's store. A single store is not asked. */
 static void ask_stores(struct scrub *scrub, loop_fn then)
 {
 	const struct quorum *quorum = scrub->meshd->tracker->note->current;
@@ -50,7 +52,7 @@ static void ask_stores(struct scrub *scrub, loop_fn then)
 
 	batch_free(scrub->batch);
 	scrub->batch = batch_new(scrub->meshd, then, scrub);
-	for (size_t i = 0; i < quorum->n_seats; i++) {
+	for (size_t i = 0; quorum->n_seats > 1 && i < quorum->n_seats; i++) {
 		const struct seat *seat = &quorum->seats[(first + i) % quorum->n_seats];
 		_cleanup_free_ char *server = replicas_server(seat);
 		json_t *request = replicas_request();
@@ -100,23 +102,51 @@ static bool has_lost(const struct scrub *scrub, enum streams_id id)
 		    replicas_state(other, name, "messages") > own->messages)
 			return true;
 	}
-	return is_outvoted(scrub, id) || (own->delivered >= 0 && own->delivered < own->messages);
+	return is_outvoted(scrub, id);
+}
+
+static const json_t *own_answer(const struct scrub *scrub)
+{
+	return scrub->batch->count ? scrub->batch->items[0]->json : NULL;
+}
+
+static bool has_changed(const struct scrub *scrub, enum streams_id id)
+{
+	const struct scrubbed *own = &scrub->streams[id];
+	const char *name = streams_rows[id].name;
+
+	return own->sequence < 0 || own->sequence != replicas_sequence(own_answer(scrub), name) ||
+	       own->messages != replicas_state(own_answer(scrub), name, "messages");
 }
 
 /* Returns whether the stream needs another attempt. */
 static bool judge(struct scrub *scrub, enum streams_id id)
 {
+	struct meshd *meshd = scrub->meshd;
 	struct scrubbed *own = &scrub->streams[id];
-	const json_t *jsz = scrub->batch->items[0]->json;
-	const char *name = streams_rows[id].name;
+	const bool replicated = repair_is_replicated(meshd);
+	const bool compares = replicated && !streams_rows[id].mirrored && !own->unreadable;
 
-	if (own->sequence < 0 || own->sequence != replicas_sequence(jsz, name) ||
-	    own->messages != replicas_state(jsz, name, "messages"))
+	if (compares && has_changed(scrub, id))
 		return true;
-	own->findings = has_lost(scrub, id) ? own->findings + 1 : 0;
-	if (own->findings >= CONFIRMATIONS)
-		repair_mark(scrub->meshd, name, scrub->meshd->machine);
-	return own->findings && own->findings < CONFIRMATIONS;
+	if (own->unreadable || (compares && has_lost(scrub, id)))
+		own->findings++;
+	else
+		own->findings = 0;
+	if (own->findings && own->findings < CONFIRMATIONS)
+		return true;
+	if (!replicated)
+		repair_note_recount(meshd, id, own->findings > 0);
+	else if (own->findings)
+		repair_mark(meshd, streams_rows[id].name, meshd->machine);
+	return false;
+}
+
+static bool may_run(const struct meshd *meshd)
+{
+	const struct quorum_note *note = meshd->tracker->note;
+
+	return meshd->has_store && meshd->marker && !note->next && !note->current->unfinished;
 }
 
 static void on_counted_again(void *userdata)
@@ -124,61 +154,45 @@ static void on_counted_again(void *userdata)
 	struct scrub *scrub = userdata;
 	bool again = false;
 
-	for (enum streams_id id = 0; id < STREAMS_COUNT; id++)
-		if (!streams_rows[id].mirrored && repair_is_replicated(scrub->meshd))
-			again |= judge(scrub, id);
+	for (enum streams_id id = 0; may_run(scrub->meshd) && id < STREAMS_COUNT; id++) {
+		struct scrubbed *own = &scrub->streams[id];
+
+		own->judged = own->judged || !judge(scrub, id);
+		again |= !own->judged;
+	}
 	if (again && ++scrub->attempts < ATTEMPTS_MAX)
 		timer_arm(scrub->timer, REPEAT_USEC);
 	else
 		scrub_free(scrub->meshd->tracker);
 }
 
-static void on_entry(_unused_ const struct stream_entry *entry, void *userdata)
-{
-	((struct scrubbed *)userdata)->delivered++;
-}
-
-static void on_live(_unused_ uint64_t sequence, void *userdata)
+static void on_recounted(bool damaged, const char *leader, void *userdata)
 {
 	struct scrubbed *own = userdata;
+	struct scrub *scrub = own->scrub;
 
-	stream_follow_free(steal(own->follow));
-	if (--own->scrub->left == 0)
-		ask_stores(own->scrub, on_counted_again);
-}
-
-static void on_lost(_unused_ const struct failure *why, void *userdata)
-{
-	((struct scrubbed *)userdata)->delivered = -1;
-	on_live(0, userdata);
+	own->unreadable = damaged && (!leader || streq(leader, scrub->meshd->machine));
+	recount_free(steal(own->recount));
+	if (--scrub->left == 0)
+		ask_stores(scrub, on_counted_again);
 }
 
 static void on_counted(void *userdata)
 {
-	static const struct stream_follow_ops ops = { .entry = on_entry,
-						      .live = on_live,
-						      .lost = on_lost };
 	struct scrub *scrub = userdata;
-	const struct meshd *meshd = scrub->meshd;
-	const json_t *jsz = scrub->batch->items[0]->json;
+	struct meshd *meshd = scrub->meshd;
 
 	for (enum streams_id id = 0; id < STREAMS_COUNT; id++) {
 		struct scrubbed *own = &scrub->streams[id];
-		const struct stream_follow_options options = { .domain = STORE_DOMAIN,
-							       .stream = streams_rows[id].name,
-							       .from = STREAM_FROM_ALL,
-							       .once = true,
-							       .headers_only = true };
+		const char *name = streams_rows[id].name, *leader = meshd->poll->store[id].leader;
 
 		own->scrub = scrub;
-		own->sequence = replicas_sequence(jsz, options.stream);
-		own->messages = replicas_state(jsz, options.stream, "messages");
-		own->delivered = -1;
-		if (streams_rows[id].mirrored ||
-		    !streq(meshd->poll->store[id].leader, meshd->machine))
+		own->sequence = replicas_sequence(own_answer(scrub), name);
+		own->messages = replicas_state(own_answer(scrub), name, "messages");
+		own->unreadable = false;
+		if (own->judged || (repair_is_replicated(meshd) && !streq(leader, meshd->machine)))
 			continue;
-		own->delivered = 0;
-		own->follow = stream_follow_new(meshd->bus, &options, &ops, own);
+		own->recount = recount_start(meshd, id, on_recounted, own);
 		scrub->left++;
 	}
 	if (!scrub->left)
@@ -191,7 +205,7 @@ static void attempt(void *userdata)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct scrub *scrub = userdata;
 
-	if (!scrub->system &&
+	if (!scrub->system && repair_is_replicated(scrub->meshd) &&
 	    operations_connect(scrub->meshd, USER_SYSTEM, &scrub->system, &failure) < 0)
 		log_debug("cannot check the replicas: %s; retrying", failure.message);
 	ask_stores(scrub, on_counted);
@@ -201,8 +215,7 @@ void scrub_polled(struct tracker *tracker)
 {
 	struct meshd *meshd = tracker->meshd;
 
-	if (!repair_is_replicated(meshd) || tracker->scrub ||
-	    tracker->scrubbed == meshd->audits.count)
+	if (!may_run(meshd) || tracker->scrub || tracker->scrubbed == meshd->audits.count)
 		return;
 	tracker->scrubbed = meshd->audits.count;
 	tracker->scrub = xcalloc(1, sizeof(*tracker->scrub));

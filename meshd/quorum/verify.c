@@ -167,9 +167,18 @@ static void begin(struct check *check)
 				   check->whole ? WHOLE_USEC : AUDIT_SHORT_USEC, on_audited, check);
 }
 
+static bool is_contradicted(const struct meshd *meshd, struct failure *failure)
+{
+	if (!store_is_error(meshd->verdict.state))
+		return dispute_refuse(meshd, failure) < 0;
+	store_failure(&meshd->verdict, meshd->known, meshd->init, meshd->poll, failure);
+	return true;
+}
+
 void verify_then(struct meshd *meshd, enum verify_depth depth, struct bus_call *call,
 		 bus_endpoint_fn then)
 {
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct check *check = meshd->tracker->checks[depth];
 
 	if (!check) {
@@ -178,6 +187,11 @@ void verify_then(struct meshd *meshd, enum verify_depth depth, struct bus_call *
 		check->whole = depth == VERIFY_ALL_ENTRIES;
 		check->repeat = timer_new(meshd->loop, poll_store, check);
 		check->limit = timer_new(meshd->loop, finish, check);
+	}
+	/* The caller would not wait for two checks, and would go on. */
+	if (check->serves && !check->whole && is_contradicted(meshd, &failure)) {
+		bus_call_fail(call, &failure);
+		return;
 	}
 	*array_add(check->calls, check->count) = (struct check_call){ call, then };
 	if (!check->serves)

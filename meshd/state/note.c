@@ -23,6 +23,7 @@ static const struct codec_field quorum_note_fields[] = {
 	FIELD(struct quorum_note, bus_outdated, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct quorum_note, damage, CODEC_POINTER, .schema = &damage_mark_schema),
 	FIELD(struct quorum_note, directory, CODEC_STRING),
+	FIELD(struct quorum_note, store_outdated, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 const struct codec_schema quorum_note_schema = SCHEMA(quorum_note);

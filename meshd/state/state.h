@@ -97,10 +97,12 @@ struct quorum_note {
 	struct damage_mark *damage; /* may be NULL */
 	/* The directory of the store since its last repair: `SEAT-ID`, or NULL. */
 	char *directory;
+	bool store_outdated; /* the store may still be running in the directory before that */
 };
 DEFINE_MODEL(quorum_note);
 /* A machine's confirmed report that the store contradicts what it has seen. */
 struct objection {
+	uint64_t heard;	    /* CLOCK_BOOTTIME when it was last received; is not encoded */
 	int64_t generation; /* the generation that the machine knows */
 	char *reason;
 	char *stream;

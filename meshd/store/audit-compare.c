@@ -96,6 +96,26 @@ void audit_compare(const struct audit_reading *reading, struct suspects *suspect
 	map_clear(&histories, free);
 }
 
+/* A store that has gone back in time has other entries, but these are newer than the mirror's. */
+bool audit_finds_hole(const struct audit_reading *reading)
+{
+	const struct lost_entries *mirror = &reading->mirror, *store = &reading->store;
+	const struct lost_entry *last = mirror->count ? &mirror->list[mirror->count - 1] : NULL;
+	struct map histories = MAP_INIT;
+	bool found = false;
+
+	read_histories(mirror, &histories);
+	for (size_t i = 0; last && !found && i < store->count; i++) {
+		const struct lost_entry *entry = &store->list[i];
+		const struct history *history = map_get(&histories, entry->subject);
+
+		found = entry->sequence < last->sequence && entry->time_usec <= last->time_usec &&
+			(!history || history->last < entry->sequence);
+	}
+	map_clear(&histories, free);
+	return found;
+}
+
 enum suspect_state suspect_judge(const struct suspect *suspect, const struct polled_stream *stream,
 				 int64_t last_of_subject)
 {

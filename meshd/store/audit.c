@@ -15,6 +15,8 @@
  * because an election or a restart of the store is a cause for all of them at once. */
 #define SPREAD_USEC 1000000ull
 #define SPREAD_FROM 16
+/* After this many inconclusive audits a mirror is replaced anyway, or it would stay behind. */
+#define INCONCLUSIVE_MAX 3
 
 struct part {
 	struct audit *audit;
@@ -52,13 +54,20 @@ void audit_free(struct audit *audit)
 static void on_end(void *userdata)
 {
 	struct audit *audit = userdata;
+	struct audits *audits = &audit->meshd->audits;
 
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
 		const struct part *part = &audit->parts[i];
 
-		if (part->reads_store &&
-		    stream_follow_seen(part->follow)->generation == part->reading.mirror.generation)
-			audit_compare(&part->reading, &audit->meshd->audits.suspects);
+		if (!part->reads_store ||
+		    stream_follow_seen(part->follow)->generation != part->reading.mirror.generation)
+			continue;
+		audit_compare(&part->reading, &audits->suspects);
+		if (audit->whole && !audits->holes[i] && audit_finds_hole(&part->reading)) {
+			log_warning("the local mirror of %s has lost entries; rebuilding it",
+				    streams_rows[i].name);
+			audits->holes[i] = true;
+		}
 	}
 	audit->fn(audit->complete && !audit->left, audit->userdata);
 }
@@ -101,7 +110,8 @@ static void on_lost(const struct failure *why, void *userdata)
 
 	log_debug("cannot compare %s with its local mirror: %s",
 		  streams_rows[part->reading.stream].name, why->message);
-	part->audit->complete = false;
+	if (part->reads_store || why->code != FAILURE_NOT_FOUND)
+		part->audit->complete = false;
 	on_live(0, part);
 }
 
@@ -182,6 +192,7 @@ static void on_audited(bool complete, void *userdata)
 		retry(audits);
 	else if (!audits->suspects.count)
 		audits->retry_usec = 0;
+	audits->inconclusive = complete && !audits->suspects.count ? 0 : audits->inconclusive + 1;
 	audits->ended = boot_now_usec();
 	if (audits->suspects.count || audits->awaited)
 		poll_within(meshd, 0);
@@ -217,12 +228,13 @@ static void take_suspects(struct audits *audits, const struct suspects *polled)
 		retry(audits);
 }
 
-/* Whether a stream may be read from other files than at the previous poll. */
+/* Whether a stream or its mirror may be read from other files than at the previous poll. */
 static bool has_changed(const struct poll *before, const struct poll *poll, enum streams_id id)
 {
 	const struct polled_stream *was = &before->store[id], *is = &poll->store[id];
 
-	return was->result != POLL_PRESENT || !streq(was->leader, is->leader);
+	return was->result != POLL_PRESENT || !streq(was->leader, is->leader) ||
+	       (before->mirrors[id].attached && !poll->mirrors[id].attached);
 }
 
 void audits_polled(struct meshd *meshd, const struct poll *before)
@@ -243,6 +255,7 @@ bool audits_permit(struct meshd *meshd)
 	struct audits *audits = &meshd->audits;
 
 	if (!audits->running && !audits->suspects.count && audits->ended &&
+	    (!audits->inconclusive || audits->inconclusive >= INCONCLUSIVE_MAX) &&
 	    boot_now_usec() - audits->ended < WATCH_USEC / 2)
 		return true;
 	audits->awaited = true;

@@ -305,6 +305,7 @@ static void on_suspect(const struct failure *failure, const struct stream_entry 
 {
 	struct inquiry *inquiry = userdata;
 	struct suspect *suspect = inquiry->suspect;
+	struct polled_stream *mirror = &inquiry->polling->poll->mirrors[suspect->stream];
 
 	if (!failure && !entry && suspect->entry.subject) {
 		stream_last(inquiry->polling->meshd->bus, STORE_DOMAIN,
@@ -312,6 +313,8 @@ static void on_suspect(const struct failure *failure, const struct stream_entry 
 			    STORE_ASK_USEC, on_last_of_subject, inquiry, &inquiry->request);
 		return;
 	}
+	if (entry && (int64_t)entry->sequence == mirror->last_sequence)
+		mirror->continued = (int64_t)entry->time_usec == mirror->last_time_usec;
 	if (!failure)
 		suspect->state = entry && (int64_t)entry->time_usec != suspect->entry.time_usec
 					 ? SUSPECT_DIFFERENT
@@ -322,13 +325,19 @@ static void on_suspect(const struct failure *failure, const struct stream_entry 
 /* A store that has gone back in time may have grown past the last entry of a mirror. */
 static void suspect_mirrors(struct polling *polling)
 {
+	const struct meshd *meshd = polling->meshd;
 	struct poll *poll = polling->poll;
 
 	for (enum streams_id id = 0; id < STREAMS_COUNT; id++) {
-		const struct polled_stream *mirror = &poll->mirrors[id];
+		struct polled_stream *mirror = &poll->mirrors[id];
 
-		if (polling->meshd->attach.held[id] && mirror->last_time_usec &&
-		    mirror->last_sequence < poll->store[id].last_sequence)
+		mirror->continued = poll->store[id].result == POLL_PRESENT &&
+				    poll->store[id].generation == mirror->generation &&
+				    (!mirror->last_sequence ||
+				     (mirror->last_sequence == poll->store[id].last_sequence &&
+				      mirror->last_time_usec == poll->store[id].last_time_usec));
+		if ((meshd->attach.held[id] || store_is_error(meshd->verdict.state)) &&
+		    mirror->last_time_usec && mirror->last_sequence < poll->store[id].last_sequence)
 			suspects_add(
 				&poll->suspects,
 				&(struct suspect){ .stream = id,

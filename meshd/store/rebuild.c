@@ -55,6 +55,8 @@ static void finish(const struct failure *failure, _unused_ json_t *state, void *
 			    failure->message);
 	else
 		log_info("rebuilt the local mirror of %s from the store", name);
+	if (!failure)
+		meshd->audits.holes[rebuilding->id] = false;
 	rebuild_free(meshd);
 	/* Cancel a poll that may have seen the mirror as absent; its result would trigger another
 	 * rebuild. */

@@ -75,6 +75,7 @@ struct polled_stream {
 	char *leader;	 /* in the store: the machine whose store answers for it, or NULL */
 	bool attached;	 /* a mirror has had a consumer since the local bus started */
 	bool guarded;	 /* a mirror attaches through attach.c */
+	bool continued;	 /* the store is known to have a mirror's last entry */
 	/* The first sequence that a mirror has received without a snapshot; 0: not known. */
 	int64_t complete_from;
 };
@@ -316,6 +317,8 @@ struct audit_reading {
 	int64_t complete_from;
 };
 void audit_compare(const struct audit_reading *reading, struct suspects *suspects);
+/* Whether the mirror lacks the last entry of a subject, although it has later entries. */
+bool audit_finds_hole(const struct audit_reading *reading);
 /* Judges a suspect that the store does not return. `last_of_subject` is the sequence that the store
  * has returned afterwards as the last one of its subject, or 0. */
 enum suspect_state suspect_judge(const struct suspect *suspect, const struct polled_stream *stream,
@@ -339,8 +342,10 @@ struct audits {
 	struct audit *running;
 	uint64_t due, ended;
 	uint64_t retry_usec;
-	unsigned count; /* how many have begun */
-	bool awaited;	/* audits_permit() has refused; the store is polled after the audit */
+	unsigned count;		   /* how many have begun */
+	unsigned inconclusive;	   /* consecutive ones that have failed, or have named suspects */
+	bool holes[STREAMS_COUNT]; /* the local mirror is damaged */
+	bool awaited; /* audits_permit() has refused; the store is polled after the audit */
 };
 /* Call this after each poll and its verdict. `before` is the previous poll, or NULL. */
 void audits_polled(struct meshd *meshd, const struct poll *before);

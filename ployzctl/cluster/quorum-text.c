@@ -221,17 +221,63 @@ static void add_names(struct strbuf *text, const struct store_probe *fresher, in
 		strbuf_puts(text, ", ...");
 }
 
-static char *missing_text(const struct quorum_plan *plan, const struct mirror_view *mirror,
-			  const char *age)
+/* Returns the last entry that a machine has seen in the mirror's generation and lacks, or 0. */
+static int64_t last_seen(const struct quorum_plan *plan, const struct mirror_view *mirror)
+{
+	int64_t seen = 0;
+
+	for (size_t i = 0; i < plan->n_machines; i++) {
+		const struct mirror_view *other =
+			probed_machine_mirror(&plan->machines[i], mirror->stream);
+
+		if (other && other->generation == mirror->generation)
+			seen = MAX2(seen, other->seen);
+	}
+	return seen;
+}
+
+/* Returns a machine whose mirror has taken entries after the store went back in time, or NULL. */
+static const struct probed_machine *find_later_history(const struct quorum_plan *plan,
+						       const struct mirror_view *mirror)
+{
+	for (size_t i = 0; i < plan->n_machines; i++) {
+		const struct probed_machine *view = &plan->machines[i];
+		const struct mirror_view *other = probed_machine_mirror(view, mirror->stream);
+
+		if (other && other->generation == mirror->generation &&
+		    !probed_machine_has_lost_history(view, mirror->stream) &&
+		    other->time_usec > mirror->time_usec)
+			return view;
+	}
+	return NULL;
+}
+
+static char *missing_text(const struct quorum_plan *plan, const struct probed_machine *view,
+			  const struct mirror_view *mirror, const char *age)
 {
 	const struct probed_machine *best = quorum_plan_freshest(plan, mirror->stream, NULL);
 	const struct mirror_view *freshest = probed_machine_mirror(best, mirror->stream);
 	int64_t count = freshest->sequence - mirror->sequence;
+	const int64_t lost = last_seen(plan, mirror) - mirror->sequence;
+	const bool has_lost_history = probed_machine_has_lost_history(view, mirror->stream);
+	const struct probed_machine *later = find_later_history(plan, mirror);
 	struct strbuf text = STRBUF_INIT;
 
 	if (freshest->generation > mirror->generation)
 		return xasprintf("generation %lld (available on %s)",
 				 (long long)freshest->generation, best->name);
+	if (mirror->damaged)
+		return xstrdup("some entries, because it is damaged");
+	if (has_lost_history && later)
+		return xasprintf("the entries since the store went back in time (available on %s)",
+				 later->name);
+	if (count <= 0 && !has_lost_history &&
+	    probed_machine_has_lost_history(best, mirror->stream))
+		return xasprintf("the entries that the store has lost (available on %s)",
+				 best->name);
+	if (count <= 0 && lost > 0)
+		return xasprintf("%lld known entr%s that no mirror has, and any later ones",
+				 (long long)lost, lost == 1 ? "y" : "ies");
 	if (count <= 0)
 		return age ? xasprintf("any entries from the last %s", age)
 			   : xstrdup("any entries");
@@ -251,7 +297,7 @@ static void add_mirror(struct table *table, const struct quorum_plan *plan,
 	_cleanup_free_ char *written =
 		mirror->time_usec ? time_format((uint64_t)mirror->time_usec) : NULL;
 	_cleanup_free_ char *age = age_of(written, now_usec);
-	_cleanup_free_ char *missing = missing_text(plan, mirror, age);
+	_cleanup_free_ char *missing = missing_text(plan, view, mirror, age);
 	bool used = streq(pairs_get(&plan->order->sources, mirror->stream), view->machine);
 
 	table_row(table, mirror->stream, view->name, generation, sequence, age, used ? "yes" : "no",

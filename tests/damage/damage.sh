@@ -32,6 +32,10 @@ mirrors_are_current() {
 	done
 }
 
+daemon_pid() { # daemon_pid MACHINE DAEMON
+	pgrep -f "^[^ ]*/$2 .*$lab/$1/"
+}
+
 # release MACHINE NAMESPACE VALUE: deploys through that machine; the output is in $work/output.
 release() {
 	echo "{namespace: $2, services: {web: {image: 'app:1', stop_grace: 0s, env: {V: '$3'}}}}" >"$work/app.yaml"
@@ -42,6 +46,9 @@ secret() { # secret MACHINE NAMESPACE/NAME
 }
 has_revision() { # has_revision NAMESPACE NUMBER
 	ctl ns ls | grep -q "^$1  *$2 "
+}
+must() {
+	within 90 "$@" >"$work/must" 2>&1 || wrong "$* fails: $(cat "$work/must")"
 }
 is_healthy() {
 	ctl doctor >"$work/doctor" 2>&1
@@ -68,4 +75,65 @@ verdict() {
 		wrong "--- meshd of $member: $(tail -n 15 "$lab/$member/log/meshd.log")"
 	done
 	case_result "$1" "$work/doctor"
+}
+
+# --- the stream $stream on the store of $victim, which is one of $STORES and is stopped with $signal
+
+# The configuration of the server to damage; the other one is run/nats.conf.
+server=run/store/store.conf
+
+stream_directory() {
+	echo "$(sed -n 's/^[[:space:]]*store_dir: "\(.*\)"/\1/p' "$lab/$victim/$server")"/jetstream/*/streams/"$stream"
+}
+store_pid() {
+	pgrep -f "nats-server -c $lab/$victim/$server"
+}
+
+# damage_text bit|truncation first|last TEXT: damages the newest block that has the text.
+damage_text() {
+	perl -e '
+		my ($file, $way, $place, $text) = @ARGV;
+		open my $f, "+<", $file or die "$file: $!\n";
+		local $/;
+		my $data = <$f>;
+		my $at = $place eq "first" ? index $data, $text : rindex $data, $text;
+		exit !truncate $f, $at if $way eq "truncation";
+		seek $f, $at, 0;
+		print $f substr($data, $at, 1) ^ "\1"' "$(block_with "$3")" "$@"
+}
+block_with() { # block_with TEXT
+	grep -rlF --include='*.blk' "$1" "$(stream_directory)/msgs" | sort -V | tail -n 1
+}
+
+# restart_store COMMAND…: the supervisor is suspended, so that it restarts the store only after the command.
+restart_store() {
+	supervisor=$(ps -o ppid= -p "$(store_pid)" | xargs) stopped=$(store_pid)
+	kill -STOP "$supervisor"
+	kill "-$signal" "$stopped"
+	within 30 gone "$stopped" && "$@" || wrong 'the files were not damaged'
+	kill -CONT "$supervisor"
+	within 60 stream_answers
+}
+stream_answers() {
+	as_on m1 meshd request "\$JS.ployz.API.STREAM.INFO.$stream" '' 1 >"$work/info" && grep -q '"state"' "$work/info" &&
+		{ [ "$STORES" = 1 ] || grep -q '"leader":"' "$work/info"; }
+}
+victim_leads() {
+	stream_answers && grep -q "\"leader\":\"store-$(id_of "$victim")" "$work/info"
+}
+is_named() {
+	reports m1 "damaged on machine $victim|of machine $victim: the store on this machine is damaged"
+}
+# Only a leader is read. A store that meshd has found damaged does not stay the leader.
+elect() {
+	victim_leads || grep -q 'store on this machine has lost' "$work/recent" && return
+	as_on "$victim" admin request "\$JS.API.STREAM.LEADER.STEPDOWN.$stream" '' 2
+	happens 2 victim_leads
+}
+elect_victim() {
+	tail -n "+$logged" "$lab/$victim/log/meshd.log" >"$work/recent"
+	elect
+}
+others_took_over() {
+	is_named && ! grep -q 'cannot use the store' "$work/doctor"
 }

@@ -25,62 +25,13 @@ choose() {
 	echo "$1"
 }
 
-stream_directory() {
-	echo "$(sed -n 's/^[[:space:]]*store_dir: "\(.*\)"/\1/p' "$lab/$victim/run/store/store.conf")/jetstream/PLOYZ/streams/$stream"
-}
-store_pid() {
-	pgrep -f "nats-server -c $lab/$victim/run/store/store.conf"
-}
-
-# damage WAY DIRECTORY: the bit and the cut are in the first or the last entry of the case's namespace.
+# damage WAY: the bit and the cut are in the first or the last entry of the case's namespace.
 damage() {
-	block=$(grep -rlF --include='*.blk' "$ns" "$2/msgs" | sort -V | tail -n 1)
-	[ -n "$block" ] || return
 	case $1 in
-	bit | truncation)
-		perl -e '
-			my ($file, $way, $text, $place) = @ARGV;
-			open my $f, "+<", $file or die "$file: $!\n";
-			local $/;
-			my $data = <$f>;
-			my $at = $place eq "first" ? index $data, $text : rindex $data, $text;
-			exit !truncate $f, $at if $way eq "truncation";
-			seek $f, $at, 0;
-			print $f substr($data, $at, 1) ^ "\1"' "$block" "$1" "$ns" "$place"
-		;;
-	block) rm "$block" ;;
-	yesterday) rm -r "$2" && cp -a "$work/yesterday" "$2" ;;
+	bit | truncation) damage_text "$1" "$place" "$ns" ;;
+	block) rm "$(block_with "$ns")" ;;
+	yesterday) directory=$(stream_directory) && rm -r "$directory" && cp -a "$work/yesterday" "$directory" ;;
 	esac
-}
-
-# The supervisor is suspended, so that it restarts the store only after the damage.
-damage_store() {
-	supervisor=$(ps -o ppid= -p "$(store_pid)" | xargs) stopped=$(store_pid)
-	kill -STOP "$supervisor"
-	kill "-$signal" "$stopped"
-	within 30 gone "$stopped" && damage "$way" "$(stream_directory)" || wrong 'the files were not damaged'
-	kill -CONT "$supervisor"
-	within 60 stream_answers
-}
-stream_answers() {
-	as_on m1 meshd request "\$JS.ployz.API.STREAM.INFO.$stream" '' 1 >"$work/info" && grep -q '"state"' "$work/info" &&
-		{ [ "$STORES" = 1 ] || grep -q '"leader":"' "$work/info"; }
-}
-victim_leads() {
-	stream_answers && grep -q "\"leader\":\"store-$(id_of "$victim")" "$work/info"
-}
-is_named() {
-	reports m1 "damaged on machine $victim|of machine $victim: the store on this machine is damaged"
-}
-# Only a leader is read. A store that meshd has found damaged does not stay the leader.
-elect() {
-	victim_leads || grep -q 'store on this machine has lost' "$work/recent" && return
-	as_on "$victim" admin request "\$JS.API.STREAM.LEADER.STEPDOWN.$stream" '' 2
-	happens 2 victim_leads
-}
-elect_victim() {
-	tail -n "+$logged" "$lab/$victim/log/meshd.log" >"$work/recent"
-	elect
 }
 
 # Whether the store returns every acknowledged entry, except those that $limit later ones of their subject displace.
@@ -97,8 +48,8 @@ is_noticed() {
 has_settled() {
 	is_noticed || { is_served && is_healthy; }
 }
-others_took_over() {
-	is_named && is_served && ! grep -q 'cannot use the store' "$work/doctor"
+others_serve() {
+	others_took_over && is_served
 }
 
 write() {
@@ -111,7 +62,7 @@ write() {
 }
 
 repair() {
-	[ "$STORES" = 1 ] || happens 40 others_took_over
+	[ "$STORES" = 1 ] || happens 40 others_serve
 	is_served || ! release m1 "probe-$ns" one || is_served || wrong 'silent: a deploy succeeded although entries are missing'
 	is_noticed
 	first_step=$(step 1) outcome="\`$(step 1)\`"
@@ -133,7 +84,7 @@ damage_case() {
 	[ "$limit" != 1 ] || place=last
 	write
 	logged=$(($(wc -l <"$lab/$victim/log/meshd.log") + 1))
-	damage_store
+	restart_store damage "$way"
 	[ "$STORES" = 1 ] || within 90 elect_victim || wrong "$victim does not become the leader"
 	if ! happens 60 has_settled; then
 		outcome='not noticed'

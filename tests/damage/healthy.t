@@ -18,9 +18,6 @@ deploy_on() {
 		cat "$work/output" >>"$work/deploys"
 	done
 }
-must() {
-	within 90 "$@" || wrong "$* fails"
-}
 has_committed() { # has_committed REVISION
 	[ "$(ctl ns ls | awk '$1 == "busy" { print $2 }')" -ge "$1" ]
 }

@@ -19,16 +19,18 @@ boot() { # boot MACHINE
 	fault start "$1" >/dev/null && within 90 on "$1" lease ls
 }
 
-# rewind [MACHINE]: m1 loses revision 2 of $ns and a secret. MACHINE is off meanwhile.
+# rewind [MACHINE [COMMAND…]]: m1 loses revision 2 of $ns and a secret. MACHINE is off until the command has run.
 rewind() {
 	release m1 "$ns" one || wrong "cannot deploy: $(cat "$work/output")"
 	off m1 && cp -a "$lab/m1" "$lab.copy" && boot m1 && within 90 all_answer || wrong 'cannot copy m1'
-	within 30 release m1 "$ns" two && secret m1 "$ns/key" || wrong "cannot write: $(cat "$work/output")"
+	within 30 release m1 "$ns" two && { [ "$way" = late ] || secret m1 "$ns/key"; } || wrong "cannot write: $(cat "$work/output")"
 	within 90 mirrors_are_current || wrong 'the mirrors are not current'
 	entries m1 PLOYZ_INTENT >"$work/acknowledged"
 	[ $# = 0 ] || off "$1"
 	off m1 && rm -r "$lab/m1" && mv "$lab.copy" "$lab/m1" && boot m1 || wrong 'cannot rewind m1'
-	[ $# = 0 ] || boot "$1"
+	absent=${1-}
+	[ $# -lt 2 ] || { shift && "$@"; } || wrong "$* fails: $(cat "$work/output")"
+	[ -z "$absent" ] || boot "$absent"
 	within 90 all_answer || wrong 'm2 does not answer'
 }
 
@@ -76,6 +78,20 @@ way_recover() {
 way_boot() {
 	way_recover m2
 }
+# The older store takes a secret while m2 is off. m2 then answers too late for the check of a change.
+way_late() {
+	rewind m2 within 30 secret m1 "$ns/later"
+	within 60 reports m1 'has lost entries'
+	is_refused 'a secret' secret m1 "$ns/other"
+	kill -STOP "$(daemon_pid m2 meshd)"
+	is_refused 'a secret while m2 is slow' secret m1 "$ns/other"
+	kill -CONT "$(daemon_pid m2 meshd)"
+	follow m1 recover
+	grep -q '^PLOYZ_SECRETS  *m1 .* yes ' "$work/output" || wrong "unrepaired: the secrets are not m1's: $(cat "$work/output")"
+	continues_with 2
+	ctl secret ls | grep -q "$ns.*later" || wrong 'unrepaired: the later secret is lost'
+	within 60 dismissed || wrong 'unrepaired: doctor reports a problem'
+}
 way_accept() {
 	rewind
 	changes_are_refused
@@ -92,7 +108,7 @@ way_remove() {
 
 lab_start 2 --engine fake --forward none
 within 90 is_healthy || bail "the cluster is not healthy: $(cat "$work/doctor")"
-for way in ${WAYS-recover boot accept remove}; do
+for way in ${WAYS-recover boot late accept remove}; do
 	ns=shop-$way
 	"way_$way"
 	verdict "$version: a store that has gone back in time: $way"

@@ -101,6 +101,8 @@ static inline void set_condition(struct probed_machine *view, const char *condit
 		probe->nats_version[6] = '5';
 	else if (streq(condition, "cut"))
 		probe->usable = false;
+	else if (streq(condition, "misses-b"))
+		strv_push(&probe->unreached, xstrdup("b"));
 	else if (streq(condition, "silent"))
 		probe->silent_usec = 30000000;
 	else if (streq(condition, "damaged"))
@@ -109,6 +111,12 @@ static inline void set_condition(struct probed_machine *view, const char *condit
 		probe->contradicts = true;
 	else if (streq(condition, "reverted"))
 		probe->contradicts = probe->reverted = true;
+	else if (streq(condition, "hole"))
+		probe->mirrors[0].damaged = true;
+	else if (streq(condition, "continued"))
+		for (size_t i = 0; i < probe->n_mirrors; i++)
+			probe->mirrors[i].continued =
+				!streq(probe->mirrors[i].stream, STREAM_FACTS);
 	else if (streq(condition, "behind"))
 		probe->mirrors[0].sequence -= 1001;
 	else if (streq(condition, "outdated"))

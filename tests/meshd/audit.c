@@ -60,6 +60,30 @@ static void test_readings(void)
 	}
 }
 
+static const struct {
+	const char *name, *mirror, *store;
+	bool hole;
+} holes[] = {
+	{ "a mirror without a subject has a hole", "a1 a3", "a1 b2 a3", true },
+	{ "and so has one without a subject's last entry", "b1 a3", "b1 b2 a3", true },
+	{ "not one that lags", "a1", "a1 b2 a3", false },
+	{ "nor one that has dropped an earlier entry", "b2 a3", "a1 b2 a3", false },
+	{ "nor one whose store has gone back in time", "a1 a2 a3", "a1 b2!", false },
+};
+
+static void test_holes(void)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(holes); i++) {
+		struct audit_reading reading = { .stream = STREAMS_SECRETS };
+
+		parse(holes[i].mirror, &reading.mirror);
+		parse(holes[i].store, &reading.store);
+		ok(audit_finds_hole(&reading) == holes[i].hole, "%s", holes[i].name);
+		lost_entries_clear(&reading.mirror);
+		lost_entries_clear(&reading.store);
+	}
+}
+
 /* The store does not return entry 5, and its stream ends at entry 20. */
 static const struct {
 	const char *name;
@@ -148,6 +172,7 @@ static void test_verdicts(void)
 int main(void)
 {
 	test_readings();
+	test_holes();
 	test_answers();
 	test_verdicts();
 	return tap_done();

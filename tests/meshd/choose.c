@@ -22,6 +22,8 @@ static const struct row {
 	{ "abc", "a", "c:announced", SET(3), "migration by a: a, b, c in 8" },
 	{ "abc", "a", "c:absurd", SET(3), "migration by a: a, b, c in 3" },
 	{ "abcd", "a", "b:down", SET(3), "migration by a: a, c, d in 3" },
+	{ "abcd", "a", "c:misses-b", SET(3), "migration by a: a, b, d in 3" },
+	{ "abcd", "abc", "b:down d:misses-b", ON(REPLACE, "c"), "seats by a: a, b, d in 2" },
 	{ "abcd", "a", "bc:zone", SET(3), "migration by a: a, b, d in 3" },
 	{ "abcd", "a", "", SET(3, WITH("c", "d")), "migration by a: a, c, d in 3" },
 	{ "abcd", "a", "b:slow", SET(3, .force = true), "migration by a: a, c, d in 3" },
@@ -54,6 +56,7 @@ static const struct row {
 	{ "abcdefg", "a", "", SET(7), "not supported" },
 	{ "ab", "a", "", SET(3), "no other machine is available" },
 	{ "abc", "a", "c:down", SET(3, .force = true), "machine c does not answer" },
+	{ "abc", "a", "c:misses-b", SET(3, .force = true), "machine c has no link to machine b" },
 	{ "abc", "a", "c:draining", SET(3, .force = true), "machine c is draining" },
 	{ "abc", "a", "c:cut", SET(3, .force = true), "machine c cannot use the store" },
 	{ "abc", "a", "c:behind", SET(3, .force = true), "mirror that is behind" },
@@ -94,7 +97,9 @@ static const struct row {
 	{ "abc", "c", "ab:cut c:down a:outdated b:behind", ON(RECOVER, NULL), "b a" },
 	{ "abc", "c", "ab:cut c:down b:behind", ON(RECOVER, "b"), "b b" },
 	{ "ab", "a", "b:cut b:reverted b:behind", ON(RECOVER, NULL), "b b" },
+	{ "ab", "a", "b:cut b:reverted b:behind b:continued", ON(RECOVER, NULL), "a b" },
 	{ "ab", "a", "b:cut b:contradicts b:behind", ON(RECOVER, NULL), "a b" },
+	{ "abc", "c", "ab:cut c:down a:hole", ON(RECOVER, NULL), "b a" },
 };
 /* clang-format on */
 

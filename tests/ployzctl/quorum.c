@@ -121,6 +121,14 @@ static void test_recovery(void)
 	has(PRINTED(recover_table, plan, 0), " d 1 5000 - no generation 2 (available on a)|");
 	freshest->mirrors[0].time_usec = 1000000;
 	has(PRINTED(recover_table, plan, 181000000), " yes any entries from the last 3 min");
+	plan->machines[1].probe->mirrors[0].seen = 5002;
+	has(PRINTED(recover_table, plan, 0),
+	    " yes 2 known entries that no mirror has, and any later");
+	plan->machines[1].probe->reverted = true;
+	has(PRINTED(recover_table, plan, 0),
+	    " the entries since the store went back in time (available on a)|");
+	has(PRINTED(recover_table, plan, 0),
+	    " the entries that the store has lost (available on b)|");
 }
 
 int main(void)
