@@ -2,8 +2,9 @@
 # shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
 # Runs the commands that `doctor` recommends for the upgraded cluster. No problem may remain.
 
-# The step for a volume without a backup needs a repository.
-ctl m1 --json doctor | grep -v '"kind":"volume-unprotected"' |
+# The step for a volume without a backup needs a repository. The later steps need the release's nats-server, so
+# tests/install/upgrade.t takes the step that changes it.
+ctl m1 --json doctor | grep -Ev '"kind":"(volume-unprotected|nats-unmaintained)"' |
 	grep -o '`ployzctl [^`]*`' | tr -d '`' | awk '!seen[$0]++' >"$work/advice"
 while read -r advice <&4; do
 	# shellcheck disable=SC2086 # the words of the command
