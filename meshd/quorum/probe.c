@@ -85,6 +85,7 @@ static void add_mirrors(struct store_probe *probe, const struct audits *audits,
 {
 	for (size_t i = 0; i < STREAMS_COUNT; i++) {
 		const struct polled_stream *mirror = &poll->mirrors[i];
+		const bool lacks_last = mirror->stated_usec && !mirror->last_time_usec;
 		const bool lags = mirror->generation == known->generation &&
 				  mirror->last_sequence < known->seen[i].sequence;
 
@@ -95,7 +96,7 @@ static void add_mirrors(struct store_probe *probe, const struct audits *audits,
 				.sequence = mirror->last_sequence,
 				.time_usec = mirror->last_time_usec,
 				.seen = lags ? known->seen[i].sequence : 0,
-				.damaged = audits->holes[i],
+				.damaged = audits->holes[i] || lacks_last,
 				.continued = probe->reverted && is_continued(poll, i),
 			};
 	}
