@@ -80,7 +80,7 @@ void dispute_take(struct meshd *meshd, const char *from, const struct quorum_syn
 	    objection->generation - meshd->marker->generation > GENERATIONS_AHEAD_MAX)
 		return;
 	copy = codec_copy(&objection_schema, objection);
-	copy->heard = boot_now_usec();
+	copy->received = boot_now_usec();
 	map_put(objections, from, copy);
 	if (before)
 		return;
@@ -93,7 +93,7 @@ void dispute_unanswered(struct meshd *meshd, const char *machine)
 	struct map *objections = &meshd->tracker->objections;
 	const struct objection *objection = map_get(objections, machine);
 
-	if (objection && boot_now_usec() - objection->heard >= UNANSWERED_USEC)
+	if (objection && boot_now_usec() - objection->received >= UNANSWERED_USEC)
 		objection_free(map_remove(objections, machine));
 }
 

@@ -197,7 +197,7 @@ static bool take_objection(struct meshd *meshd, const char *witness,
 	return true;
 }
 
-/* The note says that a restart is due until it has been requested, so a meshd that is killed in
+/* The note records that a restart is due until it has been requested, so a meshd that is killed in
  * between repeats the request. Returns 0, or a negative errno with `failure` set. */
 static int restart_store(struct meshd *meshd, struct failure *failure)
 {

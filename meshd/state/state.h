@@ -102,7 +102,7 @@ struct quorum_note {
 DEFINE_MODEL(quorum_note);
 /* A machine's confirmed report that the store contradicts what it has seen. */
 struct objection {
-	uint64_t heard;	    /* CLOCK_BOOTTIME when it was last received; is not encoded */
+	uint64_t received;  /* CLOCK_BOOTTIME of its last arrival; is not encoded */
 	int64_t generation; /* the generation that the machine knows */
 	char *reason;
 	char *stream;

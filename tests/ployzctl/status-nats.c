@@ -1,4 +1,4 @@
-/* Tests what `ployzctl doctor` says about the versions of nats-server. */
+/* Tests what `ployzctl doctor` reports about the versions of nats-server. */
 #include "ployzctl/inspect/inspect.h"
 #include "tests/tap.h"
 
