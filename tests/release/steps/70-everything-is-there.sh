@@ -2,6 +2,16 @@
 # shellcheck disable=SC2154,SC2034 # the variables are shared with tests/release/cluster.t and its other steps
 # Compares the upgraded cluster with the record from before the upgrade.
 
+# nats-server 2.10 deletes all consumers 30 s after the start of a store. The daemons notice that within 13 s, and then
+# report a stale view for a moment.
+stores_are_settled() {
+	for member in $MEMBERS; do
+		on "$member" ps -u ployz-store -o etimes= | awk '$1 < 45 { exit 1 }' || return
+	done
+}
+must 'the stores have replaced their consumers' within 120 stores_are_settled
+must 'the views are current' within 60 is_healthy "$ONE_KEY"
+
 is "$(containers shop) $(containers vault)" "$shop_before $vault_before" 'the upgrade has restarted no container'
 views_record after ctl m1
 views_record after-release on m1 /root/release-ployzctl
