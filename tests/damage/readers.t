@@ -33,6 +33,8 @@ suspended=$(daemon_pid m2 meshd)
 kill -STOP "$suspended"
 logged=$(($(wc -l <"$lab/$victim/log/meshd.log") + 1))
 restart_store damage_text bit last intent.namespace.shop-x
+# nats-server 2.10 sometimes starts without answering the other stores. The suspended meshd would restart it.
+happens 30 elect_victim || restart_store true
 must elect_victim
 kill -TERM "$(daemon_pid m1 routed)"
 must routed_answers_without_route
