@@ -167,7 +167,9 @@ sub read_bus {
 			die "$file: cannot append: $data\n" if $size && $data !~ /"seq":\s*[1-9]/;
 			$replies++;
 		} elsif ($size) {
-			on_request({ reverse %subscriptions }->{ $fields[1] }, @fields[0, 2], $data);
+			# A request may have been on its way when its answer was forgotten.
+			my $pattern = { reverse %subscriptions }->{ $fields[1] } // next;
+			on_request($pattern, @fields[0, 2], $data);
 		}
 	}
 }
