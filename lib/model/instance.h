@@ -46,6 +46,7 @@ struct instance {
 	char *hash;	   /* service_hash() when the instance was created */
 	char *reason;	   /* reason for the state unready, failed or gone */
 	bool lost;	   /* the instance's container has disappeared */
+	bool unhealthy;	   /* its process has been ready, still runs, and now fails its probes */
 	bool finished;	   /* its process has completed; `ready` then implies no traffic */
 	bool job;	   /* it has a `schedule`, and counts as finished also during a run */
 	bool running;	   /* only in agentd's answers: a run of the job is in progress */

@@ -13,6 +13,7 @@
 #define DAY (24 * HOUR)
 #define FOR_COMPOSE .flags = CODEC_OMIT, .feature = FEATURE_COMPOSE
 #define FOR_PROJECTS .flags = CODEC_OMIT, .feature = FEATURE_PROJECTS
+#define FOR_HEALTH .flags = CODEC_OMIT, .feature = FEATURE_HEALTH
 
 const char *const protocol_names[] = { "tcp", "udp", NULL };
 const char *const update_order_names[] = { "default", "start-first", "stop-first", NULL };
@@ -270,6 +271,13 @@ static const struct codec_field ready_fields[] = {
 	FIELD(struct ready, start_period, CODEC_DURATION, .min = 0, .max = READY_PERIOD_MAX_USEC),
 	FIELD(struct ready, image, CODEC_BOOL, FOR_COMPOSE),
 	FIELD(struct ready, restart, CODEC_BOOL, FOR_COMPOSE),
+	FIELD(struct ready, fail_fast, CODEC_BOOL, FOR_HEALTH),
+	FIELD(struct ready, check_interval, CODEC_DURATION, FOR_HEALTH, .min = 100 * MSEC,
+	      .max = HOUR),
+	FIELD(struct ready, check_retries, CODEC_INT, FOR_HEALTH, .min = 1, .max = 10000),
+	FIELD(struct ready, check_from_image, CODEC_BOOL, FOR_HEALTH),
+	FIELD(struct ready, restart_after, CODEC_DURATION, FOR_HEALTH, .min = 0,
+	      .max = READY_PERIOD_MAX_USEC),
 	FIELD_END,
 };
 static const struct codec_schema ready_schema = SCHEMA(ready);
@@ -675,8 +683,10 @@ bool service_key_is_outside(const char *key)
 
 char *service_hash(const struct service *service, const char *digest)
 {
-	static const char *const schedule[] = { "interval", "timeout", "retries", "start_period",
-						"restart" };
+	static const char *const schedule[] = {
+		"interval",  "timeout",	       "retries",	"start_period",	    "restart",
+		"fail_fast", "check_interval", "check_retries", "check_from_image", "restart_after"
+	};
 	_cleanup_json_ json_t *json = codec_encode(&service_schema, service);
 	struct ready ready;
 	json_t *probe;

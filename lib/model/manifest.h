@@ -84,6 +84,13 @@ struct ready { /* at most one of http, tcp, exec, running, image is set */
 	uint64_t start_period; /* µs; failed probes in this period do not count */
 	bool image;	       /* take the probe from the image */
 	bool restart;	       /* restart a process that fails before it was ever ready */
+	bool fail_fast; /* a deploy may give up such a process early while old instances are stopped
+			 */
+	/* These apply once the instance has been ready. */
+	uint64_t check_interval; /* µs between probes; 0: five times `interval` */
+	int64_t check_retries;	 /* consecutive failed probes that make it unready; 0: two */
+	bool check_from_image;	 /* the image's HEALTHCHECK provides the defaults of these two */
+	uint64_t restart_after;	 /* µs of failed probes after which it is restarted; 0: never */
 };
 
 enum update_order { UPDATE_DEFAULT, UPDATE_START_FIRST, UPDATE_STOP_FIRST };

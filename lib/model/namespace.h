@@ -21,6 +21,12 @@ struct slot {
 	char *deploy;  /* deploy that started the instance */
 	char *hash;    /* service_hash() of the instance's service */
 };
+/* The keys of `ready` that apply to running instances, and change without replacing them. */
+struct head_checks {
+	uint64_t interval, timeout, check_interval, restart_after; /* µs */
+	int64_t check_retries;
+	bool check_from_image;
+};
 struct head_service {
 	char *name;
 	char *digest;	  /* image id */
@@ -35,6 +41,7 @@ struct head_service {
 	char **aliases;
 	bool followed;		       /* only in an open deploy: a `replace_with` names it */
 	struct job_schedule *schedule; /* NULL: not a job */
+	struct head_checks *checks;    /* NULL: a job, or an older version wrote the head */
 };
 /* One route. An http route with several hosts has one entry per host. */
 struct head_route {

@@ -64,12 +64,17 @@ static void take_test(const struct compose_service *s, const struct node *test)
 	node_set(node_make(s->to, "ready", NODE_MAP), "exec", words);
 }
 
+static uint64_t limit_interval(uint64_t usec)
+{
+	return MIN2(MAX2(usec, SECOND_USEC / 10), HOUR_USEC);
+}
+
 /* The deadline is no earlier than the moment at which the engine would call it unhealthy. */
 static void take_schedule(const struct compose_service *s, const struct node *check)
 {
 	struct compose *c = s->compose;
 	const uint64_t given = duration_of(c, compose_at(check, "interval"), 0);
-	const uint64_t interval = MIN2(MAX2(given ?: INTERVAL_USEC, SECOND_USEC / 10), HOUR_USEC);
+	const uint64_t interval = limit_interval(given ?: INTERVAL_USEC);
 	const int64_t asked = number_of(c, compose_at(check, "retries"), ENGINE_RETRIES);
 	const uint64_t retries = (uint64_t)MIN2(asked, RETRIES_MAX);
 	const uint64_t deadline = duration_of(c, compose_at(check, "start_period"), 0) +
@@ -83,12 +88,17 @@ static void take_schedule(const struct compose_service *s, const struct node *ch
 	compose_put(s->to, "ready/retries", check, compose_print(c, "%d", (int)retries));
 }
 
+static bool is_disabled(const struct node *check)
+{
+	return compose_is(check, "disable") ||
+	       streq(node_text(node_item(compose_at(check, "test"), 0)), "NONE");
+}
+
 static void take_health(const struct compose_service *s)
 {
 	const struct node *check = compose_at(s->from, "healthcheck"),
 			  *test = compose_at(check, "test");
-	const bool off =
-		compose_is(check, "disable") || streq(node_text(node_item(test, 0)), "NONE");
+	const bool off = is_disabled(check);
 
 	if (!off && node_item(test, 0))
 		take_test(s, test);
@@ -152,14 +162,10 @@ static void finish_scheduled(const struct compose_service *s)
 			item->tag = NODE_RESET;
 }
 
-void runtime_finish(const struct compose_service *s)
+static void finish_restart(const struct compose_service *s)
 {
 	const char *restart = compose_text(s->to, "restart");
 
-	if (compose_at(s->to, "schedule")) {
-		finish_scheduled(s);
-		return;
-	}
 	if ((!restart || streq(restart, "no") || streq(restart, "on-failure")) &&
 	    !node_get(s->to, "once") && !node_get(s->to, "may_finish") &&
 	    !compose_at(s->to, "ports") && !runtime_is_database(s)) {
@@ -183,6 +189,76 @@ void runtime_finish(const struct compose_service *s)
 			s->compose, s->compose->origin,
 			"a service without `restart` is started again after a crash or a reboot; "
 			"for a job that must run only once, write `" COMPOSE_OWN ": {once: true}`");
+}
+
+static bool has_own(const struct compose_service *s, const char *key)
+{
+	return node_get(compose_at(s->from, COMPOSE_OWN "/ready"), key);
+}
+
+static void put_default(const struct compose_service *s, const char *key, const char *text)
+{
+	if (!has_own(s, key))
+		compose_put(node_get(s->to, "ready"), key, s->from, text);
+}
+
+/* The engine's defaults apply to a `test` of the file. The image has those of its own test. */
+static void finish_checks(const struct compose_service *s)
+{
+	struct compose *c = s->compose;
+	const struct node *check = compose_at(s->from, "healthcheck");
+	const bool has_test = compose_at(s->to, "ready/exec") && !has_own(s, "exec");
+	const uint64_t interval =
+		duration_of(c, compose_at(check, "interval"), has_test ? ENGINE_USEC : 0);
+	const int64_t retries =
+		number_of(c, compose_at(check, "retries"), has_test ? ENGINE_RETRIES : 0);
+
+	if (interval && !has_own(s, "interval"))
+		put_default(s, "check_interval",
+			    document_keep(c->document, duration_format(limit_interval(interval))));
+	if (retries)
+		put_default(s, "check_retries",
+			    compose_print(c, "%d", (int)MIN2(retries, RETRIES_MAX)));
+	if (compose_is(s->to, "ready/image") && !has_own(s, "interval"))
+		put_default(s, "check_from_image", "true");
+}
+
+void runtime_finish(const struct compose_service *s)
+{
+	const struct node *ready = compose_at(s->to, "ready");
+
+	if (compose_at(s->to, "schedule")) {
+		finish_scheduled(s);
+		return;
+	}
+	finish_restart(s);
+	node_prune(s->to);
+	if (!ready || ready->type != NODE_MAP)
+		return;
+	if (compose_is(ready, "restart") && !has_own(s, "start_period") &&
+	    !compose_at(s->from, "healthcheck/start_period"))
+		put_default(s, "fail_fast", "true");
+	if (!is_disabled(compose_at(s->from, "healthcheck")) && !compose_is(s->to, "once"))
+		finish_checks(s);
+}
+
+void runtime_drop_health(struct compose *c, struct manifest *manifest)
+{
+	NODE_EACH (from, node_get(c->project, "services")) {
+		const struct compose_service s = compose_service(c, from);
+		const struct service *service = s.to ? manifest_service(manifest, s.to->key) : NULL;
+
+		if (!service || !service->ready)
+			continue;
+		if (!has_own(&s, "fail_fast"))
+			service->ready->fail_fast = false;
+		if (!has_own(&s, "check_interval"))
+			service->ready->check_interval = 0;
+		if (!has_own(&s, "check_retries"))
+			service->ready->check_retries = 0;
+		if (!has_own(&s, "check_from_image"))
+			service->ready->check_from_image = false;
+	}
 }
 
 /* --- limits */

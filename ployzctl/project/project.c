@@ -94,7 +94,6 @@ static void drop_following(const struct project *project, struct service *servic
 		strv_free(steal(service->replace_with));
 }
 
-/* A project that an older version has deployed must stay deployable during an upgrade. */
 static void drop_refinements(const struct project *project)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -118,6 +117,31 @@ static void drop_refinements(const struct project *project)
 	}
 }
 
+/* A project that an older version has deployed must stay deployable during an upgrade. A member
+ * that has FEATURE_HEALTH also has the earlier features. */
+static void adapt_to_members(struct project *project)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
+
+	manifest_features(project->manifest, &needs);
+	if (pairs_get(&needs, feature_name(FEATURE_HEALTH))) {
+		/* The plan repeats the check, and reports any other failure. */
+		if (features_check(project->ctl, FEATURE_HEALTH, "apply all health settings",
+				   &failure) == 0 ||
+		    failure.code != FAILURE_REFUSED)
+			return;
+		terminal_line(
+			stderr,
+			"warning: %s; until you deploy again after the upgrade, a ready replica is "
+			"probed every five intervals and is unready after two failures, and a "
+			"new one that keeps exiting gets its full time to start",
+			failure.message);
+		runtime_drop_health(&project->compose, project->manifest);
+	}
+	drop_refinements(project);
+}
+
 static int open_namespace(struct project *project)
 {
 	const struct compose *c = &project->compose;
@@ -128,7 +152,7 @@ static int open_namespace(struct project *project)
 	if (code || !c->ns)
 		return code;
 	if (c->project)
-		drop_refinements(project);
+		adapt_to_members(project);
 	return manifest_file_adapt(
 		project->manifest, c->ns,
 		project->head && !head_is_empty(project->head) ? project->head->lineage : NULL);
