@@ -4,11 +4,7 @@
 
 static void answer_instance(struct bus_call *call, const struct agentd *agentd, const char *id)
 {
-	struct instance *fact = facts_get(agentd->facts, id);
-	const struct agent_instance answer = {
-		fact,
-		fact ? (int64_t)facts_sequence(agentd->facts, fact) : 0,
-	};
+	const struct agent_instance answer = queries_describe(agentd, facts_get(agentd->facts, id));
 
 	bus_call_ok(call, &answer);
 }

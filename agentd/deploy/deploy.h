@@ -207,6 +207,8 @@ void run_output_free(struct run_output *output);
 struct queries;
 struct queries *queries_new(struct agentd *agentd);
 void queries_free(struct queries *queries);
+/* Returns the answer about an instance, which borrows its members. `fact` may be NULL. */
+struct agent_instance queries_describe(const struct agentd *agentd, struct instance *fact);
 void queries_serve(struct queries *queries, struct bus_call *call,
 		   const struct agent_probe *request);
 /* Answers the queries that are complete; called after an instance or its fact has changed. */

@@ -98,21 +98,26 @@ static bool all_stored(const struct query *query)
 }
 
 /* The sequence is 0 for a state that has not been stored yet. */
+struct agent_instance queries_describe(const struct agentd *agentd, struct instance *fact)
+{
+	const struct control *control = fact ? control_get(agentd, fact->id) : NULL;
+
+	return (struct agent_instance){
+		.instance = fact,
+		.sequence = fact ? (int64_t)facts_sequence(agentd->facts, fact) : 0,
+		.crash = control ? control->crash : NULL,
+	};
+}
+
 static void answer(struct query *query)
 {
-	const struct facts *facts = query->queries->agentd->facts;
 	_cleanup_free_ struct agent_instance *instances =
 		xcalloc(query->n_items + 1, sizeof(*instances));
 	const struct agent_probed probed = { instances, query->n_items };
 
-	for (size_t i = 0; i < query->n_items; i++) {
-		struct instance *fact = fact_of(query, &query->items[i]);
-
-		if (!fact)
-			continue;
-		instances[i].instance = fact; /* borrowed for the encoding */
-		instances[i].sequence = (int64_t)facts_sequence(facts, fact);
-	}
+	for (size_t i = 0; i < query->n_items; i++)
+		instances[i] =
+			queries_describe(query->queries->agentd, fact_of(query, &query->items[i]));
 	bus_call_ok(query->call, &probed);
 	query_free(query);
 }

@@ -15,7 +15,8 @@ struct run_output {
 	char *container;		/* container id */
 	struct engine_request *request; /* NULL: the output is complete */
 	struct lines lines;
-	char *last; /* the last line, which often explains a failure */
+	char *last;  /* the last line, which often explains a failure */
+	char *error; /* the last line that states an error, or NULL */
 	uint64_t received;
 	uint64_t skip;	     /* bytes already received, skipped when reading again */
 	struct timer *limit; /* limits the wait for output after the command exits */
@@ -56,6 +57,21 @@ static void begin_window(struct run_output *output)
 	output->window_since = boot_now_usec();
 }
 
+/* A database follows its error with the statement and a marker. */
+static void keep_last(struct run_output *output, const char *message)
+{
+	_cleanup_free_ char *both = NULL;
+
+	if (excerpt_is_error(message)) {
+		free(output->error);
+		output->error = str_cut(message, REASON_MAX / 2);
+	} else if (output->error) {
+		both = xasprintf("%s | … | %s", output->error, message);
+	}
+	free(output->last);
+	output->last = str_cut(both ?: message, REASON_MAX);
+}
+
 static void on_line(const char *stream, const char *line, size_t size, bool cut, void *userdata)
 {
 	struct run_output *output = userdata;
@@ -63,8 +79,8 @@ static void on_line(const char *stream, const char *line, size_t size, bool cut,
 	_cleanup_free_ char *message = xasprintf("%s%s", text, cut ? " … (line truncated)" : "");
 
 	timer_disarm(output->hold);
-	free(output->last);
-	output->last = str_cut(message, REASON_MAX);
+	if (size)
+		keep_last(output, message);
 	if (output->window_lines < WINDOW_LINES) {
 		output->window_lines++;
 		forward(output, stream, steal(message));
@@ -215,5 +231,6 @@ void run_output_free(struct run_output *output)
 	lines_clear(&output->lines);
 	free(output->container);
 	free(output->last);
+	free(output->error);
 	free(output);
 }

@@ -171,7 +171,7 @@ static void announce(struct control *control)
 						     control->fact->id, on_announced, control);
 }
 
-static bool is_deploy_running(const struct control *control)
+bool control_is_deploying(const struct control *control)
 {
 	return locks_held(locks_get(&control->agentd->locks, control->fact->ns),
 			  control->fact->deploy, boot_now_usec());
@@ -182,10 +182,10 @@ bool control_bar_start(struct control *control)
 {
 	const struct volume_copy *copy =
 		mounts_barring(control->agentd, control->mounts,
-			       is_deploy_running(control) ? control->fact->deploy : NULL);
+			       control_is_deploying(control) ? control->fact->deploy : NULL);
 	_cleanup_free_ char *reason = NULL;
 
-	control->verified |= control->order && is_deploy_running(control);
+	control->verified |= control->order && control_is_deploying(control);
 	if (!copy || !settling_is_final(copy))
 		return copy || control->outdated ||
 		       freezer_holds(control->agentd->freezer, control->mounts) ||
@@ -311,7 +311,8 @@ void control_allow_restarts(struct control *control)
 	if (control->engine_restarts || control->policy)
 		return;
 	if (secrets_in_files(control->service) || control->agentd->engine->podman ||
-	    is_deploy_running(control) || mounts_barring(control->agentd, control->mounts, NULL) ||
+	    control_is_deploying(control) ||
+	    mounts_barring(control->agentd, control->mounts, NULL) ||
 	    marks_any(control->agentd, MARK_GUARDED, control->mounts) ||
 	    marks_any(control->agentd, MARK_POOL, control->mounts)) {
 		records_set_restart(control->agentd->records, fact->id, true);
@@ -664,38 +665,10 @@ bool control_end(struct control *control)
 	return true;
 }
 
-static void add_line(_unused_ const char *stream, const char *line, size_t size, _unused_ bool cut,
-		     void *userdata)
-{
-	struct strbuf *all = userdata;
-
-	if (all->size && size)
-		strbuf_puts(all, " | ");
-	for (size_t i = 0; i < size && all->size < REASON_MAX; i++)
-		strbuf_add(all, (unsigned char)line[i] < ' ' ? " " : &line[i], 1);
-}
-
-char *control_output(const struct engine_answer *answer)
-{
-	_cleanup_(strbuf_clear) struct strbuf all = STRBUF_INIT;
-	_cleanup_(lines_clear) struct lines lines = { .fn = add_line, .userdata = &all };
-	_cleanup_free_ char *valid = NULL;
-
-	if (!engine_ok(answer))
-		return NULL;
-	lines_feed(&lines, answer->body, answer->size);
-	lines_flush(&lines);
-	if (!all.size)
-		return NULL;
-	valid = str_valid(all.text, all.size);
-	return str_cut(valid, REASON_MAX);
-}
-
-void control_last_output(struct control *control, engine_fn fn)
+void control_last_output(struct control *control, engine_fn fn, struct engine_request **ret)
 {
 	_cleanup_free_ char *path = xasprintf("/containers/%s/logs?stdout=1&stderr=1&tail=%d",
-					      control->container, REASON_LINES);
+					      control->container, KEPT_LINES);
 
-	engine_ask(control->agentd->engine, "GET", path, NULL, LAST_OUTPUT_USEC, fn, control,
-		   &control->request);
+	engine_ask(control->agentd->engine, "GET", path, NULL, LAST_OUTPUT_USEC, fn, control, ret);
 }

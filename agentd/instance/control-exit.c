@@ -63,6 +63,26 @@ void control_set_finished(struct control *control, bool finished)
 		    control->subscriber);
 }
 
+static void on_crash_output(const struct engine_answer *answer, void *userdata)
+{
+	struct control *control = userdata;
+	struct excerpt *output = excerpt_read(answer);
+
+	control->crash_request = NULL;
+	if (!output)
+		return;
+	excerpt_free(control->crash);
+	control->crash = output;
+}
+
+/* The deploy shows the output while the process is started again. */
+static void read_crash_output(struct control *control)
+{
+	if (!control->crash_request && control->container && control->agentd->engine->up &&
+	    control_is_deploying(control))
+		control_last_output(control, on_crash_output, &control->crash_request);
+}
+
 /* Schedules another start after an exit before the instance was ready. Returns false if the service
  * or its deadline does not allow one. */
 static bool control_retry(struct control *control)
@@ -82,6 +102,7 @@ static bool control_retry(struct control *control)
 		control->first_start_usec = now;
 	if (now - control->first_start_usec >= ready_deadline_usec(&ready))
 		return false;
+	read_crash_output(control);
 	fact->restarts++;
 	free(steal(fact->started));
 	reason = xasprintf("%s; starting it again (start %lld)", fact->ended,
@@ -243,6 +264,8 @@ bool control_died(struct control *control, int64_t exit_code)
 		return true;
 	if (never_ready || !will_restart)
 		return control_verdict(control, will_restart ? EVENT_DIED : EVENT_ENDED, reason);
+	if (exit_code != 0)
+		read_crash_output(control);
 	arm_restart(control);
 	/* The state stays the same, but the earlier reason no longer explains it. */
 	if (fact->state == INSTANCE_UNREADY && !streq(fact->reason, reason))

@@ -37,6 +37,8 @@ void control_free(struct control *control)
 		return;
 	engine_cancel(control->request);
 	engine_cancel(control->policy);
+	engine_cancel(control->crash_request);
+	excerpt_free(control->crash);
 	volume_check_free(control->volumes);
 	ownership_free(control->ownership);
 	image_scans_cancel(control->scan);
@@ -236,12 +238,12 @@ static void on_last_output(const struct engine_answer *answer, void *userdata)
 	struct control *control = userdata;
 	enum event event = control->verdict;
 	_cleanup_free_ char *reason = steal(control->verdict_reason);
-	_cleanup_free_ char *output = control_output(answer);
+	_cleanup_(excerpt_freep) struct excerpt *output = excerpt_read(answer);
 
 	control->request = NULL;
 	control->verdict = EVENT_COUNT;
-	if (output && *output) {
-		char *more = xasprintf("%s; its last output: %s", reason, output);
+	if (output) {
+		char *more = xasprintf("%s; its last output: %s", reason, output->summary);
 
 		free(reason);
 		reason = more;
@@ -263,7 +265,7 @@ bool control_verdict(struct control *control, enum event event, const char *reas
 	prober_free(steal(control->prober));
 	control->verdict = event;
 	control->verdict_reason = xstrdup(reason);
-	control_last_output(control, on_last_output);
+	control_last_output(control, on_last_output, &control->request);
 	return true;
 }
 

@@ -12,8 +12,6 @@
 #include "agentd/volume/volume.h"
 #include "lib/ployz.h"
 
-#define REASON_LINES 5 /* lines of output quoted in a failure reason */
-#define REASON_MAX 600
 #define REASON_FINISHED "its process has finished"
 #define REASON_MISSING "its container no longer exists"
 #define REASON_REMOVED "its container was removed outside Ployz"
@@ -144,6 +142,8 @@ struct control {
 	bool signalled;	 /* the engine has stopped the process, or sent it a signal */
 	bool confirming; /* the instance finishes when `restart` expires, unless it was stopped */
 	struct job_state job;
+	struct excerpt *crash; /* as in struct agent_instance */
+	struct engine_request *crash_request;
 };
 
 /* Whether an answer of the engine or of ployz-volume is pending. */
@@ -193,10 +193,10 @@ void control_halt(struct control *control);
 bool control_end(struct control *control);
 /* Enables automatic restarts of an instance that has become ready. */
 void control_allow_restarts(struct control *control);
-void control_last_output(struct control *control, engine_fn fn);
-/* Returns the output fetched by control_last_output as a single line, owned by the caller, or NULL
- * if there is no output. */
-char *control_output(const struct engine_answer *answer);
+/* Requests the input of excerpt_read(); `ret` works as in engine_ask(). */
+void control_last_output(struct control *control, engine_fn fn, struct engine_request **ret);
+/* Whether the deploy that has created the instance still holds its lock. */
+bool control_is_deploying(const struct control *control);
 
 /* --- control-exit.c: the exits of an instance's process */
 #define STARTED_OUTSIDE "it was started outside Ployz"

@@ -32,6 +32,13 @@ void progress_send(struct agentd *agentd, const char *deploy, struct progress *p
 void progress_send_to(struct agentd *agentd, const char *reader, const char *id,
 		      struct progress *progress);
 
+/* --- excerpt.c (pure) */
+#define REASON_MAX 600 /* bytes of output that a reason quotes */
+/* Whether the line looks like the message of an error or an exception. */
+bool excerpt_is_error(const char *line);
+/* Reads the engine's answer with a container's log. Returns NULL if it has no output. */
+struct excerpt *excerpt_read(const struct engine_answer *answer);
+
 /* --- kept.c: the last output of containers removed by a deploy */
 struct last_lines {
 	struct strbuf frames; /* one frame per line, in the engine's format */

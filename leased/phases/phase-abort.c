@@ -3,6 +3,8 @@
  */
 #include "leased/phases/phases.h"
 
+#define PAUSED_GRACE_USEC (2 * 1000000ull)
+
 static void remove_run(struct rollout *r, const struct run *run)
 {
 	const struct candidate *c = run->where;
@@ -18,6 +20,16 @@ static void note_aborted(struct rollout *r, const struct service *service)
 	strv_push_unique(&r->record->aborted, xstrdup(service->name));
 }
 
+/* A candidate gets no requests, but a worker takes tasks from its queue, and needs time to finish
+ * or return them. The old instances resume only afterwards. */
+static uint64_t grace_of(const struct rollout *r, const struct candidate *c)
+{
+	if (!c->ran || c->service->n_routes)
+		return 0;
+	return MIN2(c->service->stop_grace,
+		    ordering_is_paused(r) ? PAUSED_GRACE_USEC : DEFAULT_GRACE_USEC);
+}
+
 enum phase_result phase_abort_start(struct rollout *r)
 {
 	r->removal = removal_new(r);
@@ -26,7 +38,7 @@ enum phase_result phase_abort_start(struct rollout *r)
 
 		if (!c->started || c->action == SLOT_KEEP)
 			continue;
-		removal_add(r->removal, c->slot->machine, c->instance, 0, 0);
+		removal_add(r->removal, c->slot->machine, c->instance, grace_of(r, c), 0);
 		note_aborted(r, c->service);
 	}
 	/* A pre_deploy command may be running even if the request to start it was not answered. */

@@ -76,6 +76,17 @@ static enum phase_result not_stored(struct rollout *r, const struct candidate *c
 			     c->slot->machine);
 }
 
+static enum phase_result observe(struct rollout *r, const struct candidate *c)
+{
+	if (!r->repeating)
+		rollout_note(r,
+			     "service %s has exited after it was ready; waiting to see whether it "
+			     "keeps running",
+			     c->service->name);
+	r->repeating = true;
+	return PHASE_WAIT;
+}
+
 /* Returns PHASE_WAIT if the candidate may still become ready. */
 static enum phase_result judge(struct rollout *r, struct candidate *c,
 			       const struct agent_instance *answer)
@@ -84,6 +95,8 @@ static enum phase_result judge(struct rollout *r, struct candidate *c,
 
 	if (!instance)
 		return not_ready(r, c, NULL);
+	if (crashes_take(r, c, answer) == PHASE_FAILED)
+		return PHASE_FAILED;
 	switch ((enum instance_state)instance->state) {
 	case INSTANCE_READY:
 		/* Gateways cannot route to an instance until its fact is stored. */
@@ -93,13 +106,13 @@ static enum phase_result judge(struct rollout *r, struct candidate *c,
 		c->facts = answer->sequence;
 		free(c->address);
 		c->address = xstrdup(instance->address);
-		return PHASE_DONE;
+		return crashes_observe(r, c) ? observe(r, c) : PHASE_DONE;
 	case INSTANCE_PULLING:
 	case INSTANCE_CREATED:
 	case INSTANCE_STARTING:
 	case INSTANCE_UNREADY:
 		/* The candidate may still become ready before its readiness timeout expires. */
-		if (r->now_usec - c->start_usec <= candidate_ready_usec(c))
+		if (r->now_usec - c->start_usec <= candidate_ready_usec(c) || crashes_observe(r, c))
 			return PHASE_WAIT;
 		return not_ready(r, c, instance);
 	case INSTANCE_DRAINING:
@@ -114,7 +127,7 @@ static enum phase_result judge(struct rollout *r, struct candidate *c,
 /* The answers are in the order of instances_on(). */
 static enum phase_result take(struct rollout *r, const struct participant *p)
 {
-	static const struct agent_instance none = { NULL, 0 };
+	static const struct agent_instance none = { .instance = NULL };
 	const struct agent_probed *probed = p->rpc.answer;
 	bool all = true;
 

@@ -92,9 +92,7 @@ static bool has_room(const struct map *creating, const struct candidate *c)
 /* Whether the whole service waits, and not only this candidate for an instance on its machine. */
 static bool is_blocked(struct rollout *r, const struct candidate *c)
 {
-	const struct run *run = run_of(r, c->service->name);
-
-	return (run && run->state != RUN_DONE) || !ordering_may_start(r, c) || ordering_holds(r, c);
+	return ordering_awaits_run(r, c) || !ordering_may_start(r, c) || ordering_holds(r, c);
 }
 
 static enum phase_result poll_candidates(struct rollout *r, bool *moved)

@@ -145,6 +145,19 @@ static bool has_missed_deadline(const struct rollout *r, const struct candidate 
 	       r->now_usec - c->start_usec + ready.interval >= ready_deadline_usec(&ready);
 }
 
+static const char *hint_for(const struct rollout *r, const struct candidate *c,
+			    const struct instance *instance)
+{
+	if (!instance || instance->lost)
+		return NEXT_SERVICE;
+	if (instance->ended && instance->reason && str_starts(instance->reason, instance->ended))
+		return NEXT_CRASH;
+	if (instance->state == INSTANCE_FAILED && c->state != CANDIDATE_READY &&
+	    has_missed_deadline(r, c))
+		return NEXT_DEADLINE;
+	return NEXT_SERVICE;
+}
+
 static enum phase_result ended(struct rollout *r, const struct candidate *c,
 			       const struct instance *instance)
 {
@@ -153,13 +166,10 @@ static enum phase_result ended(struct rollout *r, const struct candidate *c,
 			   : instance->state == INSTANCE_FAILED
 				   ? "no reason given"
 				   : "it was stopped or removed outside this deploy";
-	const bool late = instance && instance->state == INSTANCE_FAILED &&
-			  c->state != CANDIDATE_READY && has_missed_deadline(r, c);
 
-	return rollout_fail_reason(r, late ? NEXT_DEADLINE : NEXT_SERVICE,
-				   "cannot start service %s, slot %lld on machine %s: %s",
-				   c->service->name, (long long)c->slot->slot, c->slot->machine,
-				   what);
+	return rollout_fail_reason(
+		r, hint_for(r, c, instance), "cannot start service %s, slot %lld on machine %s: %s",
+		c->service->name, (long long)c->slot->slot, c->slot->machine, what);
 }
 
 /* The candidate's time begins when the jobs that it depends on have finished. */
@@ -194,6 +204,7 @@ static enum phase_result take_start(struct rollout *r, struct candidate *c)
 {
 	const struct agent_instance *answer = c->rpc.answer;
 	const struct instance *instance = answer->instance;
+	bool overdue;
 
 	if (!instance)
 		return ended(r, c, NULL);
@@ -202,6 +213,8 @@ static enum phase_result take_start(struct rollout *r, struct candidate *c)
 	c->finished = instance->finished;
 	c->ran |= instance->state == INSTANCE_STARTING || instance->state == INSTANCE_READY ||
 		  instance->state == INSTANCE_UNREADY || instance->ended;
+	if (crashes_take(r, c, answer) == PHASE_FAILED)
+		return PHASE_FAILED;
 	switch ((enum instance_state)instance->state) {
 	case INSTANCE_FAILED:
 	case INSTANCE_GONE:
@@ -226,7 +239,10 @@ static enum phase_result take_start(struct rollout *r, struct candidate *c)
 		break;
 	}
 	c->state = CANDIDATE_STARTING;
-	if (r->now_usec - c->start_usec > start_limit_usec(c, instance))
+	overdue = r->now_usec - c->start_usec > start_limit_usec(c, instance);
+	if (overdue && instance->state == INSTANCE_UNREADY && instance->reason)
+		return ended(r, c, instance);
+	if (overdue)
 		return rollout_failf(
 			r, FAILURE_FAILED,
 			"check whether the machine's engine is overloaded, then " NEXT_DEPLOY,
@@ -364,7 +380,7 @@ static void begin(struct rollout *r, struct candidate *c)
 	if (candidate_stops_first(c)) {
 		c->state = CANDIDATE_DRAINING;
 		c->old_stopped = true;
-		c->old_usec = r->now_usec;
+		c->drained_usec = c->old_usec = r->now_usec;
 		rollout_slot(r, c, PROGRESS_STOPPING, "the old instance is stopped first");
 		candidate_ask_old(r, c, SUBJECT_AGENT_DRAIN);
 	} else {
@@ -434,7 +450,6 @@ static enum phase_result stop_others(struct rollout *r, const struct candidate *
 
 enum phase_result candidate_poll(struct rollout *r, struct candidate *c)
 {
-	const struct run *run;
 	enum phase_result result;
 
 	if (!c->service || c->action == SLOT_KEEP)
@@ -442,9 +457,7 @@ enum phase_result candidate_poll(struct rollout *r, struct candidate *c)
 	switch (c->state) {
 	case CANDIDATE_WAITING:
 	case CANDIDATE_STOPPED:
-		run = run_of(r, c->service->name);
-		if ((run && run->state != RUN_DONE) || !ordering_may_start(r, c) ||
-		    ordering_holds(r, c))
+		if (ordering_awaits_run(r, c) || !ordering_may_start(r, c) || ordering_holds(r, c))
 			return PHASE_WAIT;
 		result = ordering_pauses(c) ? candidates_stop_quiet(r, false) : PHASE_DONE;
 		if (result == PHASE_DONE)

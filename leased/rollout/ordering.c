@@ -48,6 +48,72 @@ static bool depends_on_any(const struct service *service, const struct map *name
 	return false;
 }
 
+/* --- pre_deploy: a service that waits for a command also waits for the command's dependencies */
+
+static void add_dependencies(const struct rollout *r, const struct service *service,
+			     struct map *needed)
+{
+	for (char **name = service->depends_on; name && *name; name++) {
+		const struct service *other = NULL;
+
+		if (!map_put(needed, *name, *name))
+			other = manifest_service(r->manifest, *name);
+		if (other)
+			ordering_find_needed(r, other, needed);
+	}
+}
+
+void ordering_find_needed(const struct rollout *r, const struct service *service,
+			  struct map *needed)
+{
+	add_dependencies(r, service, needed);
+	for (size_t i = 0; i < r->n_runs; i++)
+		if (map_get(&r->runs[i]->waiters, service->name))
+			add_dependencies(r, r->runs[i]->where->service, needed);
+}
+
+static bool waits_for_any(const struct rollout *r, const struct service *service,
+			  const struct map *names)
+{
+	for (size_t i = 0; i < r->n_runs; i++)
+		if (map_get(&r->runs[i]->waiters, service->name) &&
+		    depends_on_any(r->runs[i]->where->service, names))
+			return true;
+	return depends_on_any(service, names);
+}
+
+static bool has_same_image(const struct candidate *a, const struct candidate *b)
+{
+	return streq(a->service->image, b->service->image) ||
+	       (a->digest && streq(a->digest, b->digest));
+}
+
+/* The same image has the same code, which expects the schema that the command creates. */
+static void find_waiters(const struct rollout *r, struct run *run)
+{
+	_cleanup_(map_clear_borrowed) struct map needed = MAP_INIT;
+
+	add_dependencies(r, run->where->service, &needed);
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		const struct candidate *c = r->candidates[i];
+
+		if (is_new(c) && has_same_image(c, run->where) &&
+		    !map_get(&needed, c->service->name))
+			map_put(&run->waiters, c->service->name, run);
+	}
+}
+
+bool ordering_awaits_run(const struct rollout *r, const struct candidate *c)
+{
+	for (size_t i = 0; i < r->n_runs; i++)
+		if (r->runs[i]->state != RUN_DONE &&
+		    map_get(&r->runs[i]->waiters, c->service->name))
+			return true;
+	return false;
+}
+
+/* --- pauses and dependencies */
+
 /* The candidates of a service wait together, so all of them are late if one is. */
 static void find_late(struct rollout *r)
 {
@@ -68,7 +134,7 @@ static void find_late(struct rollout *r)
 
 			if (!is_new(c) || c->late ||
 			    !(map_get(&late, c->service->name) ||
-			      depends_on_any(c->service, &late)))
+			      waits_for_any(r, c->service, &late)))
 				continue;
 			c->late = true;
 			map_put(&late, c->service->name, c);
@@ -89,6 +155,8 @@ void ordering_prepare(struct rollout *r)
 		r->candidates[i]->quiet = service && !service->n_ports && !service->host_network &&
 					  !map_get(&needed, service->name);
 	}
+	for (size_t i = 0; i < r->n_runs; i++)
+		find_waiters(r, r->runs[i]);
 	find_late(r);
 }
 
@@ -147,7 +215,7 @@ const struct candidate *ordering_find_job(const struct rollout *r, const struct 
  * half of its time is over. */
 static bool is_awaited(const struct rollout *r, const struct candidate *c)
 {
-	return is_new(c) && !c->late && c->state != CANDIDATE_READY &&
+	return is_new(c) && !c->late && (c->state != CANDIDATE_READY || crashes_observe(r, c)) &&
 	       !has_run(r, c,
 			(candidate_ready_usec(c) + (c->service->once ? READY_ONCE_USEC : 0)) / 2);
 }

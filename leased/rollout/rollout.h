@@ -24,6 +24,7 @@ enum phase_result rollout_failf(struct rollout *rollout, enum failure_code code,
 				const char *format, ...) _printf_(4, 5);
 #define NEXT_SERVICE \
 	"correct the service, or the machine if `ployzctl doctor` names it, then " NEXT_DEPLOY
+#define NEXT_CRASH "correct what makes the process exit, then " NEXT_DEPLOY
 /* For a message that ends in a reason from agentd. `hint` applies unless that reason has its own
  * next step, or is a full disk. */
 enum phase_result rollout_fail_reason(struct rollout *rollout, const char *hint, const char *format,
@@ -69,7 +70,8 @@ struct watermark rollout_watermark(const struct rollout *rollout);
 bool rollout_is_stopped(struct rollout *rollout, const char *point);
 
 /* --- ordering.c */
-/* Sets `quiet` and `late` of the candidates. Call it once their actions are final. */
+/* Sets `quiet` and `late` of the candidates, and the `waiters` of the runs. Call it once the
+ * actions are final. */
 void ordering_prepare(struct rollout *rollout);
 /* Whether the replacement takes a service away from its clients until the commit. */
 bool ordering_pauses(const struct candidate *candidate);
@@ -77,6 +79,11 @@ bool ordering_pauses(const struct candidate *candidate);
 bool ordering_is_paused(const struct rollout *rollout);
 /* Whether the dependencies of the candidate's service let it start. */
 bool ordering_may_start(const struct rollout *rollout, const struct candidate *candidate);
+/* Whether a pre_deploy command has yet to succeed before the candidate starts. */
+bool ordering_awaits_run(const struct rollout *rollout, const struct candidate *candidate);
+/* Adds the names of all services that start before this one, also through others, to a set. */
+void ordering_find_needed(const struct rollout *rollout, const struct service *service,
+			  struct map *needed);
 /* Returns a dependency that is not ready, or NULL. */
 const struct candidate *ordering_find_unready(const struct rollout *rollout,
 					      const struct candidate *candidate);
@@ -85,6 +92,14 @@ const struct candidate *ordering_find_job(const struct rollout *rollout,
 					  const struct candidate *candidate);
 /* Whether the candidate holds back, so that no pause includes what can be done before it. */
 bool ordering_holds(const struct rollout *rollout, const struct candidate *candidate);
+
+/* --- crashes.c (pure) */
+/* Counts the exits in an answer that has an instance, and reports the output of the first. Returns
+ * PHASE_FAILED if the candidate is given up, and otherwise PHASE_DONE. */
+enum phase_result crashes_take(struct rollout *rollout, struct candidate *candidate,
+			       const struct agent_instance *answer);
+/* Whether the candidate has exited after it was ready, and may be about to do so again. */
+bool crashes_observe(const struct rollout *rollout, const struct candidate *candidate);
 
 /* --- rpc.c */
 void rpc_ask(struct rollout *rollout, struct rpc *rpc, enum subject_id subject, const char *machine,

@@ -5,6 +5,7 @@
 void run_free(struct run *run)
 {
 	rpc_clear(&run->rpc);
+	map_clear_borrowed(&run->waiters);
 	free(run);
 }
 

@@ -252,6 +252,16 @@ enum candidate_state {
 	CANDIDATE_STARTING,
 	CANDIDATE_READY,
 };
+/* The exits of a candidate's process. */
+struct crashes {
+	int64_t restarts, recent_exits; /* as agentd has last reported them */
+	int64_t total;
+	int64_t unexplained;  /* those since it could last have waited for another service */
+	uint64_t last_usec;   /* when the last one was seen; 0: never */
+	uint64_t period_usec; /* the time from the previous one, or from the start */
+	bool after_ready;     /* its readiness does not show that it works */
+	bool printed;	      /* the output of a replica of its service has been sent */
+};
 struct candidate {
 	struct rollout *rollout;
 	const struct plan_slot *slot;  /* points into rollout->plan */
@@ -284,6 +294,8 @@ struct candidate {
 	bool finished, old_finished; /* the process of the new, or of the old, instance */
 	bool quiet;		     /* its service has no ports, and none depends on it */
 	bool late;		     /* it cannot be ready before a pause has begun */
+	uint64_t drained_usec;	     /* when `old_stopped` was set */
+	struct crashes crashes;
 };
 /* State of a service's pre_deploy command. */
 enum run_state { RUN_WAITING, RUN_STARTED, RUN_DONE };
@@ -294,6 +306,7 @@ struct run {
 	bool exited; /* agentd has reported the command's exit */
 	enum effect_result result;
 	struct rpc rpc;
+	struct map waiters; /* set of the names of the services that start after the command */
 };
 /* A machine that takes part in the rollout, with its instance list and its lock. */
 struct participant {

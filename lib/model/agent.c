@@ -130,11 +130,20 @@ static const struct codec_field agent_start_fields[] = {
 };
 const struct codec_schema agent_start_schema = SCHEMA(agent_start);
 
+static const struct codec_field excerpt_fields[] = {
+	FIELD(struct excerpt, lines, CODEC_STRV, .note = "the end of a container's output"),
+	FIELD(struct excerpt, summary, CODEC_STRING, .note = "the likely cause, as one line"),
+	FIELD_END,
+};
+const struct codec_schema excerpt_schema = SCHEMA(excerpt);
+
 static const struct codec_field agent_instance_fields[] = {
 	FIELD(struct agent_instance, instance, CODEC_POINTER, .schema = &instance_schema,
 	      .note = "absent: there is no such container"),
 	FIELD(struct agent_instance, sequence, CODEC_INT,
 	      .note = "sequence of the entry in PLOYZ_FACTS that records this state"),
+	FIELD(struct agent_instance, crash, CODEC_POINTER, .schema = &excerpt_schema,
+	      .note = "the output at the last exit during the instance's own deploy"),
 	FIELD_END,
 };
 const struct codec_schema agent_instance_schema = SCHEMA(agent_instance);

@@ -115,11 +115,18 @@ struct agent_start {
 	char **new_paths; /* as in struct plan_slot */
 	uint64_t uptime;  /* µs that replace READY_RUNNING_USEC for the first start; 0: none */
 };
+/* The end of a container's output. It is never stored. */
+struct excerpt {
+	char **lines;
+	char *summary; /* one line for a message */
+};
+DEFINE_MODEL(excerpt);
 struct agent_instance {		   /* answer to start, drain, stop, resume and remove */
 	struct instance *instance; /* NULL if the container does not exist */
 	/* Sequence of the entry in PLOYZ_FACTS that records this state; 0 if the state has not been
 	 * published yet. */
 	int64_t sequence;
+	struct excerpt *crash; /* from the last exit during its own deploy, or NULL */
 };
 struct agent_ref { /* request for drain, stop, resume and remove */
 	struct agent_command command;

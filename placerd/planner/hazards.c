@@ -170,6 +170,45 @@ static void warn_old_agentd(const struct placing *placing, const struct plan_slo
 						  row->service, host->view->member->id));
 }
 
+/* Whether only the data in its mounts makes the single replica of a routed service pause. */
+static bool could_overlap(const struct placing *placing, const struct plan_slot *row)
+{
+	const struct service *service = placing->service;
+	const struct instance *old = old_of(placing->planning, row);
+	_cleanup_(strv_freep) char **unmounted = service_unmounted(service, image_of(placing, row));
+
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (gets_new_copy(placing->planning->plan, service->mounts[i].volume))
+			return false;
+	return placing->update == UPDATE_STOP_FIRST && service->replicas == 1 &&
+	       service->n_routes && !service->n_publish && !service->host_network &&
+	       services_write_together(service, service) && !row->from && old &&
+	       !old->image_data.count && !unmounted;
+}
+
+static void advise_overlap(const struct placing *placing, struct plan_slot *row)
+{
+	const struct service *service = placing->service;
+	_cleanup_(strv_freep) char **exclusive = NULL;
+	struct strbuf text = STRBUF_INIT;
+
+	for (size_t i = 0; i < service->n_mounts; i++) {
+		const struct volume *volume = manifest_volume(placing->planning->input->manifest,
+							      service->mounts[i].volume);
+
+		if (volume && volume->mode == VOLUME_EXCLUSIVE)
+			strv_push_unique(&exclusive, xstrdup(volume->name));
+	}
+	strbuf_printf(&text, "%s; to end this pause, give the service `update: start-first`",
+		      row->why_update);
+	for (char **name = exclusive; name && *name; name++)
+		strbuf_printf(&text, " and volume %s `mode: colocated`", *name);
+	strbuf_puts(&text, " (in a Compose file, under `x-ployz`); that is safe if two processes "
+			   "may write the data at once, as with uploads, and never for a database");
+	free(row->why_update);
+	row->why_update = strbuf_steal(&text);
+}
+
 void hazards_plan(const struct placing *placing)
 {
 	struct plan *plan = placing->planning->plan;
@@ -191,6 +230,8 @@ void hazards_plan(const struct placing *placing)
 		if (placing->update == UPDATE_STOP_FIRST)
 			stop_removed_writers(placing, row->machine);
 		order_writers(placing, row);
+		if (could_overlap(placing, row))
+			advise_overlap(placing, row);
 	}
 	for (size_t i = 0; i < plan->n_slots; i++)
 		if (plan->slots[i].old && streq(plan->slots[i].service, placing->service->name))

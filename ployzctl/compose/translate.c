@@ -176,33 +176,45 @@ static void apply_own(const struct compose_service *s)
 
 /* --- data */
 
-/* Compose never runs two versions of a service on the same data. `writers` maps a volume to the
- * last service that writes it. */
+/* Compose never runs two versions of a service on the same data, but replicas that share a volume
+ * already accept other writers. They get the default order, because `start-first` would give up the
+ * data in a VOLUME of the image. `volume` is NULL for a host path. */
+static void settle_update(const struct compose_service *s, const struct node *mount,
+			  const struct node *volume, bool replicated)
+{
+	if (compose_at(s->from, COMPOSE_OWN "/update"))
+		return;
+	if (!replicated || !streq(compose_text(volume, "mode"), "colocated"))
+		compose_put(s->to, "update", mount, "stop-first");
+	else if (streq(compose_text(s->to, "update"), "start-first"))
+		compose_put(s->to, "update", mount, "default");
+}
+
+/* `writers` maps a volume to the last service that writes it. */
 static void settle_mounts(const struct compose_service *s, struct map *writers)
 {
 	struct compose *c = s->compose;
-	const char *replicas = compose_text(s->to, "replicas") ?: "1";
+	const bool replicated = strtol(compose_text(s->to, "replicas") ?: "1", NULL, 10) > 1;
 
 	NODE_EACH (mount, node_get(s->to, "mounts")) {
 		struct node *volume =
 			node_get(node_get(c->manifest, "volumes"), compose_text(mount, "volume"));
-		const char *path = compose_text(mount, "bind");
-		const bool writes = !compose_is(mount, "readonly");
-		const struct node *other =
-			volume && writes ? map_put(writers, volume->key, s->to) : NULL;
+		const struct node *other = NULL;
 
-		if (writes && (volume || host_path_holds_data(path)) &&
-		    !compose_at(s->from, COMPOSE_OWN "/update"))
-			compose_put(s->to, "update", mount, "stop-first");
-		if (!volume || volume->type != NODE_MAP || node_get(volume, "mode"))
+		if (compose_is(mount, "readonly") ||
+		    !(volume || host_path_holds_data(compose_text(mount, "bind"))))
 			continue;
-		if ((other && other != s->to) || (writes && strtol(replicas, NULL, 10) > 1)) {
+		other = volume ? map_put(writers, volume->key, s->to) : NULL;
+		if (volume && volume->type == NODE_MAP && !node_get(volume, "mode") &&
+		    (replicated || (other && other != s->to))) {
 			compose_put(volume, "mode", volume, "colocated");
-			compose_note(c, mount,
-				     "volume %s has several writers; they run on one machine, and "
-				     "stop before they are replaced",
-				     volume->key);
+			compose_note(
+				c, mount,
+				"volume %s has several writers; they run on one machine, and a "
+				"service with one replica stops before it is replaced",
+				volume->key);
 		}
+		settle_update(s, mount, volume, replicated);
 	}
 }
 

@@ -293,6 +293,13 @@ static void taken_names(void)
 	world_end();
 }
 
+static char *summary_of(const struct engine_answer *logs)
+{
+	_cleanup_(excerpt_freep) struct excerpt *excerpt = excerpt_read(logs);
+
+	return excerpt ? steal(excerpt->summary) : NULL;
+}
+
 static void failure_output(void)
 {
 	static char line[2 * REASON_MAX];
@@ -308,20 +315,20 @@ static void failure_output(void)
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_free_ char *output =
-			control_output(&(struct engine_answer){ .status = rows[i].status,
-								.body = rows[i].body,
-								.size = strlen(rows[i].body) });
+			summary_of(&(struct engine_answer){ .status = rows[i].status,
+							    .body = rows[i].body,
+							    .size = strlen(rows[i].body) });
 
 		is(output, rows[i].expected, "the output in a failure's reason");
 	}
 	memset(line, 'x', sizeof(line));
-	cut = control_output(
+	cut = summary_of(
 		&(struct engine_answer){ .status = 200, .body = line, .size = sizeof(line) });
 	is_int((long long)strspn(cut, "x"), 600, "its length is limited");
 	world_with_web(RUNNING ",'restart':'no'");
 	engine.hold = "/logs";
 	send_event("die", "1", 0);
-	has_part(awaited("/logs")->url, "tail=5", "five lines are read");
+	has_part(awaited("/logs")->url, "tail=200", "the last lines are read");
 	send_event("die", "1", 0);
 	answer_held("/logs", 200, "['its output']");
 	has_reason("its output", "a repeated exit event does not discard them");

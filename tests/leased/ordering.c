@@ -7,6 +7,7 @@
 #define AFTER_START(name) AFTER(name) ",\"depends_on_start\":[\"" name "\"]"
 #define SOON ",\"ready\":{\"exec\":[\"x\"],\"interval\":\"1s\",\"retries\":5}"
 #define PORT ",\"ports\":{\"http\":{\"port\":80}}"
+#define MIGRATES ",\"pre_deploy\":{\"command\":[\"m\"]}"
 #define START_BOTH PLAN(ROW("db", "0", "start", "m1", "") "," ROW("web", "0", "start", "m2", ""))
 #define PAUSE_WEB \
 	ROW("web", "0", "replace", "m1", ",\"old\":\"shop.web.0.d1\",\"update\":\"stop-first\"")
@@ -47,6 +48,33 @@ static const struct script_row rows[] = {
 	  "lease held\ntick 10\n" WEB_IS("starting")
 	  "fails FAILED after the jobs that it depends on have finished\n"
 	  "state hint if it needs more time, raise `ready.start_period` (in a Compose file, `start_period` under `healthcheck`); otherwise " NEXT_SERVICE },
+	{ "a service waits for the pre_deploy of another one with its image",
+	  { .manifest = SHOP(SERVICE("db", "") "," SERVICE("web", MIGRATES)), .plan = START_BOTH },
+	  "enter start\n"
+	  "> m2 agentd.run\n"
+	  ">\n"
+	  "< m2 run {\"state\":\"done\"}\n"
+	  "> m1 agentd.start" },
+	{ "unless that command waits for the service",
+	  { .manifest = SHOP(SERVICE("db", "") "," SERVICE("web", MIGRATES AFTER("db"))), .plan = START_BOTH },
+	  "enter start\n"
+	  "> m1 agentd.start\n"
+	  ">" },
+	{ "two commands form no cycle",
+	  { .manifest = SHOP(SERVICE("db", "") "," SERVICE("web", MIGRATES AFTER("db")) "," SERVICE("a", "") "," SERVICE("b", MIGRATES AFTER("a"))),
+	    .plan = PLAN(ROW("db", "0", "start", "m1", "") "," ROW("web", "0", "start", "m2", "") "," ROW("a", "0", "start", "m2", "") "," ROW("b", "0", "start", "m2", "")) },
+	  "enter start\n"
+	  "> m1 agentd.start\n"
+	  ">" },
+	{ "a pause does not wait for a service that waits for a later command",
+	  { .manifest = SHOP(SERVICE("web", PORT) "," SERVICE("a", MIGRATES AFTER("web")) "," SERVICE("b", "")), .head = HEAD,
+	    .plan = PLAN(PAUSE_WEB "," ROW("a", "0", "start", "m1", "") "," ROW("b", "0", "start", "m1", "")) },
+	  "enter lock\n"
+	  "> m1 agentd.lock\n"
+	  "< m1 lock {\"instances\":[" INSTANCE("shop.web.0.d1", "ready") "]}\n"
+	  "> m1 agentd.prepare\n"
+	  "< m1 prepare {\"state\":\"ready\",\"digest\":\"sha256:2\"}\n"
+	  "> m1 agentd.drain" },
 	{ "a pause begins when the other services are ready",
 	  { .manifest = SHOP(SERVICE("db", PORT) "," SERVICE("web", PORT)), .head = HEAD,
 	    .plan = PLAN(ROW("db", "0", "start", "m1", "") "," PAUSE_WEB) },

@@ -1,0 +1,167 @@
+/* Judges the exits of a candidate's process before the commit (pure).
+ *
+ * A process may exit because another service has not started yet, so only the exits without such an
+ * explanation count. One exit never fails a deploy: the next process gets the time to repeat it. */
+#include "leased/rollout/rollout.h"
+
+/* A gateway holds a request for 30 s. The rest of that time is for resuming the old instance. */
+#define PAUSE_BUDGET_USEC (12 * 1000000ull)
+#define PAUSED_EXITS 2
+#define OBSERVATION_MAX_USEC (60 * 1000000ull)
+
+/* Every Compose service gets a `start_period`; `fail_fast` shows that its file has none. */
+static bool has_start_period(const struct candidate *c)
+{
+	const struct ready *ready = c->service->ready;
+
+	return ready && ready->start_period && !ready->fail_fast;
+}
+
+/* Returns for how long a running old instance has been out of service, or 0. During a pause, only
+ * those with clients count. */
+static uint64_t outage_usec(const struct rollout *r)
+{
+	const bool paused = ordering_is_paused(r);
+	uint64_t longest = 0;
+
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		const struct candidate *c = r->candidates[i];
+
+		if (c->old_stopped && c->old_runs && !c->old_finished && !(paused && c->quiet))
+			longest = MAX2(longest, r->now_usec - c->drained_usec);
+	}
+	return longest;
+}
+
+/* Unless requests are held, the candidate may also wait for a service that it does not name. */
+static bool is_explained(const struct rollout *r, const struct candidate *c)
+{
+	_cleanup_(map_clear_borrowed) struct map needed = MAP_INIT;
+	const bool paused = ordering_is_paused(r);
+
+	ordering_find_needed(r, c->service, &needed);
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		const struct candidate *other = r->candidates[i];
+
+		if (!other->service || other->service == c->service ||
+		    other->state == CANDIDATE_READY)
+			continue;
+		if (map_get(&needed, other->service->name) ||
+		    (!paused && other->started && !other->crashes.last_usec))
+			return true;
+	}
+	for (size_t i = 0; !paused && i < r->n_runs; i++)
+		if (r->runs[i]->state == RUN_STARTED)
+			return true;
+	return ordering_find_job(r, c) != NULL;
+}
+
+static void print_output(struct rollout *r, struct candidate *c, char *const *lines)
+{
+	for (size_t i = 0; i < r->n_candidates; i++)
+		if (r->candidates[i]->service == c->service)
+			r->candidates[i]->crashes.printed = true;
+	rollout_note(r, "service %s, slot %lld has exited; its last output:", c->service->name,
+		     (long long)c->slot->slot);
+	for (; *lines; lines++) {
+		struct progress progress = { .kind = PROGRESS_LINE,
+					     .machine = c->slot->machine,
+					     .service = c->slot->service,
+					     .slot = c->slot->slot,
+					     .instance = c->instance,
+					     .message = *lines };
+
+		r->ops->progress(r, &progress);
+	}
+}
+
+/* Returns the number of exits since the last answer. After an instance has been ready, an exit with
+ * 0 is no crash: some workers end after a number of tasks. */
+static int64_t take_exits(struct crashes *crashes, const struct instance *instance)
+{
+	int64_t exits = 0;
+
+	if (instance->state == INSTANCE_STARTING) {
+		exits = instance->restarts - crashes->restarts;
+		crashes->restarts = instance->restarts;
+		return exits;
+	}
+	if (instance->exit_code != 0)
+		exits = instance->recent_exits - crashes->recent_exits;
+	crashes->recent_exits = instance->recent_exits;
+	crashes->after_ready |= exits > 0;
+	return exits;
+}
+
+static bool is_given_up(const struct rollout *r, const struct candidate *c)
+{
+	const struct crashes *crashes = &c->crashes;
+	const uint64_t outage = outage_usec(r);
+
+	/* One more attempt and the start of the old instance would each take about as long. */
+	if (outage && !has_start_period(c) && crashes->unexplained >= PAUSED_EXITS &&
+	    outage + 2 * crashes->period_usec >= PAUSE_BUDGET_USEC)
+		return true;
+	/* agentd enforces the deadline of an instance that has never been ready. */
+	if (!crashes->after_ready || crashes->unexplained < INSTANCE_LOOP_EXITS)
+		return false;
+	return (c->old_runs && !has_start_period(c)) ||
+	       r->now_usec - c->start_usec >= candidate_ready_usec(c);
+}
+
+static enum phase_result fail(struct rollout *r, const struct candidate *c,
+			      const struct agent_instance *answer)
+{
+	const char *summary = answer->crash ? answer->crash->summary : NULL;
+
+	return rollout_fail_reason(r, NEXT_CRASH,
+				   "cannot start service %s, slot %lld on machine %s: %s, and has "
+				   "exited %lld times%s%s",
+				   c->service->name, (long long)c->slot->slot, c->slot->machine,
+				   answer->instance->ended ?: "its process ended",
+				   (long long)c->crashes.total,
+				   summary ? "; its last output: " : "", summary ?: "");
+}
+
+enum phase_result crashes_take(struct rollout *r, struct candidate *c,
+			       const struct agent_instance *answer)
+{
+	struct crashes *crashes = &c->crashes;
+	const struct instance *instance = answer->instance;
+	int64_t exits = 0;
+
+	if (answer->crash && answer->crash->lines && !crashes->printed)
+		print_output(r, c, answer->crash->lines);
+	if (instance->finished || instance->state > INSTANCE_UNREADY) {
+		crashes->after_ready = false;
+		return PHASE_DONE;
+	}
+	exits = take_exits(crashes, instance);
+	if (exits > 0) {
+		crashes->period_usec =
+			(r->now_usec - MAX2(crashes->last_usec, c->start_usec)) / (uint64_t)exits;
+		crashes->last_usec = r->now_usec;
+		crashes->total += exits;
+		crashes->unexplained = is_explained(r, c) ? 0 : crashes->unexplained + exits;
+		if (is_given_up(r, c))
+			return fail(r, c, answer);
+	}
+	/* The held requests cannot wait for the end of an observation. */
+	if (!crashes_observe(r, c) || !ordering_is_paused(r) || outage_usec(r) < PAUSE_BUDGET_USEC)
+		return PHASE_DONE;
+	if (crashes->unexplained < PAUSED_EXITS)
+		crashes->after_ready = false;
+	else if (!has_start_period(c))
+		return fail(r, c, answer);
+	return PHASE_DONE;
+}
+
+bool crashes_observe(const struct rollout *r, const struct candidate *c)
+{
+	const struct crashes *crashes = &c->crashes;
+
+	/* The delay before a restart doubles, so the period can double too. */
+	return crashes->after_ready &&
+	       r->now_usec - crashes->last_usec <
+		       MIN2(2 * crashes->period_usec + REPEAT_USEC, OBSERVATION_MAX_USEC);
+}
