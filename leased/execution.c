@@ -84,6 +84,7 @@ static void lease_take(struct rollout *r)
 		.since = now,
 	};
 
+	held_lease_free(execution->lease);
 	execution->lease = held_lease_new(execution->leased->daemon->bus, execution->leased->watch,
 					  &wanted, &ops, execution);
 }
@@ -159,8 +160,40 @@ static void progress(struct rollout *r, struct progress *p)
 	progress_send(of(r), p);
 }
 
+/* Those that were not ready come last and apart, because their failure must not undo the others.
+ * The restart exists before any client learns its id. */
+static void restart_followers(struct execution *ended)
+{
+	struct deploy *record = ended->rollout->record;
+	_cleanup_free_ char *why = xasprintf("follows deploy %s", record->deploy);
+	struct relocation relocation = { .slot = -1 };
+	struct deploy_request request = { .ns = record->ns,
+					  .verb = (char *)"restart",
+					  .operator_ = record->operator_,
+					  .from = record->from,
+					  .why = why,
+					  .plan_seq = -1,
+					  .relocation = &relocation,
+					  .restart_followers = true };
+	struct execution *next = NULL;
+
+	for (char **name = record->unready_followers; name && *name; name++)
+		strv_push_unique(&ended->unready_followers, xstrdup(*name));
+	record->next_services =
+		record->followers ? strv_copy(record->followers) : steal(ended->unready_followers);
+	if (!record->next_services)
+		return;
+	relocation.restart = record->next_services;
+	request.deploy = record->next_deploy = id_new();
+	next = execution_new(ended->leased, &request);
+	next->unready_followers = steal(ended->unready_followers);
+	next->rollout->awaits_lease = true;
+}
+
 static void record(struct rollout *r, bool final)
 {
+	if (final && r->request->restart_followers)
+		restart_followers(of(r));
 	record_write(of(r), final);
 }
 
@@ -314,6 +347,7 @@ void execution_free(struct execution *execution)
 	failure_clear(&execution->store_error);
 	timer_free(execution->tick);
 	deferred_free(execution->poll);
+	strv_free(execution->unready_followers);
 	free(execution);
 }
 

@@ -127,6 +127,7 @@ struct execution {
 	bool reported; /* the deploy's outcome has been reported */
 	/* Pending writes that close the records of other deploys. */
 	LIST_HEAD(, record_closing) closings;
+	char **unready_followers; /* of earlier deploys; they are restarted after this one */
 	/* May be NULL; called before the execution is freed. */
 	void (*done)(struct execution *execution);
 };

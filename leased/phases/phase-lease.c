@@ -1,11 +1,28 @@
 /* The `lease` and `release` phases: take and release the namespace's lease. */
 #include "leased/phases/phases.h"
 
+#define LEASE_WAIT_USEC (10 * 60 * 1000000ull)
+
 enum phase_result phase_lease_start(struct rollout *r)
 {
 	r->began_usec = r->began_usec ? r->began_usec : r->now_usec;
 	r->ops->lease_take(r);
 	return PHASE_WAIT;
+}
+
+static enum phase_result refused(struct rollout *r)
+{
+	if (!r->awaits_lease || r->cancelled || r->lease.failure.code != FAILURE_LEASE_HELD ||
+	    r->now_usec - r->began_usec > LEASE_WAIT_USEC)
+		return rollout_fail(r, &r->lease.failure);
+	if (!r->repeating)
+		rollout_note(r, "%s; waiting", r->lease.failure.message);
+	r->repeating = true;
+	if (r->now_usec - r->phase_usec < REPEAT_USEC)
+		return PHASE_WAIT;
+	r->phase_usec = r->now_usec;
+	r->lease.state = HELD_TAKING;
+	return phase_lease_start(r);
 }
 
 enum phase_result phase_lease_poll(struct rollout *r)
@@ -15,6 +32,7 @@ enum phase_result phase_lease_poll(struct rollout *r)
 		r->record->epoch = r->lease.epoch;
 		return PHASE_DONE;
 	case HELD_REFUSED:
+		return refused(r);
 	case HELD_LOST:
 		return rollout_fail(r, &r->lease.failure);
 	case HELD_TAKING:

@@ -194,7 +194,7 @@ static void settle(struct rollout *r, struct candidate *c, const struct agent_pr
 	free(c->hash);
 	c->hash = service_hash(c->service, digest);
 	if (c->action != SLOT_REPLACE || c->slot->digest || !old || !c->old_runs ||
-	    relocation_restarts(r->request->relocation, c->service->name) ||
+	    old->restart_pending || relocation_restarts(r->request->relocation, c->service->name) ||
 	    plan_replaces_with(r->plan, r->base, c->service) || moves_concern(r, c->service) ||
 	    !streq(old->hash, c->hash) || !streq(old->machine, c->slot->machine))
 		return;

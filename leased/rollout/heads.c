@@ -74,6 +74,18 @@ struct head *head_closed(const struct head *opened, const char *outcome, const c
 	return head;
 }
 
+/* The plan has a warning of its own for a slot whose machine does not answer. */
+static bool is_follower(const struct rollout *rollout, const struct plan_slot *slot)
+{
+	const struct participant *p = NULL;
+
+	if (!strv_contains(rollout->plan->followers, slot->service) &&
+	    !strv_contains(rollout->plan->unready_followers, slot->service))
+		return false;
+	p = rollout_participant(rollout, slot->machine);
+	return p && !p->unreachable;
+}
+
 static void add_slot(const struct rollout *rollout, struct head_service *service,
 		     const struct candidate *candidate)
 {
@@ -89,6 +101,8 @@ static void add_slot(const struct rollout *rollout, struct head_service *service
 						   : NULL);
 	slot->deploy = xstrdup(kept && kept->deploy ? kept->deploy : rollout->request->deploy);
 	slot->hash = xstrdup(candidate->hash ? candidate->hash : kept ? kept->hash : NULL);
+	slot->restart_pending =
+		kept && (kept->restart_pending || is_follower(rollout, candidate->slot));
 	if (!service->digest)
 		service->digest = xstrdup(candidate->digest);
 }

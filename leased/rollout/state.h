@@ -368,6 +368,7 @@ struct rollout {
 	bool renewed;	 /* the lease was renewed: renew the locks */
 	char *cancelled; /* name of the operator who cancelled, or NULL */
 	struct rollout_lease lease;
+	bool awaits_lease; /* no client could repeat it, so it waits for another holder */
 
 	int64_t generation; /* generation of the store */
 	struct store_read read;

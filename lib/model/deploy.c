@@ -177,6 +177,9 @@ static const struct codec_field deploy_fields[] = {
 	      .note = "routes that a gateway cannot serve, with the reason"),
 	FIELD(struct deploy, aborted, CODEC_STRV,
 	      .note = "services that the deploy started before it failed; their output is kept"),
+	FIELD(struct deploy, next_deploy, CODEC_NAME,
+	      .note = "id of the restart that leased has begun after this deploy"),
+	FIELD(struct deploy, next_services, CODEC_STRV, .note = "services that it restarts"),
 	FIELD(struct deploy, followers, CODEC_STRV, .note = "services to restart after the commit"),
 	FIELD(struct deploy, unready_followers, CODEC_STRV,
 	      .note = "those that are not ready; they are restarted separately"),
@@ -257,6 +260,8 @@ static const struct codec_field deploy_request_fields[] = {
 	      .note = "only for recover requests: NAME@DIGEST of each such image in a registry"),
 	FIELD(struct deploy_request, backup, CODEC_NAME,
 	      .note = "only for recover requests: the id of the off-site backup"),
+	FIELD(struct deploy_request, restart_followers, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "leased restarts the plan's followers; absent: the client does"),
 	FIELD_END,
 };
 const struct codec_schema deploy_request_schema = {

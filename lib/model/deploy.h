@@ -109,6 +109,8 @@ struct deploy {
 	/* Services that the deploy started before it failed; their output is kept. */
 	char **aborted;
 	char **followers, **unready_followers; /* after a commit: as in struct plan */
+	char *next_deploy;    /* the restart that leased has begun after this deploy, or NULL */
+	char **next_services; /* the services that it restarts */
 	struct effect *effects;
 	size_t n_effects;
 	bool effects_known; /* the deploy had no effect that `effects` does not list */
@@ -176,6 +178,7 @@ struct deploy_request {
 	struct pairs digests;	 /* with `manifest`: image id that each service must run */
 	struct pairs references; /* recover: NAME@DIGEST of those that a registry has */
 	char *backup;		 /* recover: the id of the off-site backup */
+	bool restart_followers;	 /* an older client restarts them itself */
 };
 DEFINE_MODEL(deploy_request);
 struct deploy_accepted {

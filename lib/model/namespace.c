@@ -15,6 +15,8 @@ static const struct codec_field slot_fields[] = {
 	FIELD(struct slot, deploy, CODEC_STRING, .note = "deploy that started the instance"),
 	FIELD(struct slot, hash, CODEC_STRING,
 	      .note = "hash of the service definition that the instance was created from"),
+	FIELD(struct slot, restart_pending, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it may still use an instance that a commit has replaced"),
 	FIELD_END,
 };
 const struct codec_schema slot_schema = { .name = "slot",

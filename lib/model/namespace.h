@@ -17,9 +17,10 @@ struct slot {
 	int64_t slot; /* 0, 1, … */
 	char *instance;
 	char *machine;
-	char *address; /* IPv4 address of the instance at the time of the commit */
-	char *deploy;  /* deploy that started the instance */
-	char *hash;    /* service_hash() of the instance's service */
+	char *address;	      /* IPv4 address of the instance at the time of the commit */
+	char *deploy;	      /* deploy that started the instance */
+	char *hash;	      /* service_hash() of the instance's service */
+	bool restart_pending; /* it may still use an instance that a commit has replaced */
 };
 /* The keys of `ready` that apply to running instances, and change without replacing them. */
 struct head_checks {

@@ -270,6 +270,7 @@ static void plan_slots(struct planning *planning)
 		plan_deploy(planning);
 	held_check(planning);
 	quota_check(planning);
+	followers_reconnect(planning);
 	for (size_t i = 0; i < planning->n_placings; i++) {
 		obstacle_warn(&planning->placings[i]);
 		hazards_plan(&planning->placings[i]);

@@ -130,6 +130,7 @@ struct plan_slot *plan_add(struct planning *planning, const char *service, int64
 /* Returns the placing of the service with this name, or NULL. */
 struct placing *plan_placing(const struct planning *planning, const char *service);
 bool plan_has(const struct placing *placing, int64_t slot);
+bool plan_keeps(const struct plan *plan, const char *instance);
 void plan_warn(struct planning *planning, enum warning_kind kind, const char *const *object,
 	       struct next_step next, const char *format, ...) _printf_(5, 6);
 /* Adds a refusal, which takes ownership of `path`. */
@@ -356,6 +357,15 @@ void slots_place(struct placing *placing);
 void slots_replace_with(struct planning *planning);
 /* Plans the removal of services that are no longer in the manifest. */
 void slots_remove_services(struct planning *planning);
+
+/* --- followers.c */
+
+/* Makes the service a follower if its instance must not be replaced before the commit. */
+bool followers_defer(const struct placing *placing, const struct instance *seen);
+/* Whether the restart of a slot on an available machine is pending. */
+bool followers_are_pending(const struct placing *placing);
+/* Adds the dependents of abandoned instances. Call it after placing all slots. */
+void followers_reconnect(struct planning *planning);
 
 /* --- held.c */
 

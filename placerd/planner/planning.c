@@ -32,6 +32,14 @@ bool plan_has(const struct placing *placing, int64_t slot)
 	return false;
 }
 
+bool plan_keeps(const struct plan *plan, const char *instance)
+{
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if (streq(plan->slots[i].instance, instance))
+			return true;
+	return false;
+}
+
 void plan_warn(struct planning *planning, enum warning_kind kind, const char *const *object,
 	       struct next_step next, const char *format, ...)
 {

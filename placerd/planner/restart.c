@@ -10,6 +10,9 @@ static void restart_slot(struct placing *placing, const struct slot *slot)
 	const struct head_volume *record = lost ? volume_binding(placing) : NULL;
 	_cleanup_free_ char *hint = NULL;
 
+	/* The replicas that remain after a failover must not wait for the dead machine. */
+	if (lost && followers_are_pending(placing))
+		return;
 	if (record && streq(record->machine, slot->machine))
 		hint = hint_lost_volume(planning, record);
 	else if (lost)

@@ -142,6 +142,9 @@ struct plan_slot *slots_stay_one(struct placing *placing, const struct slot *slo
 	if (!why &&
 	    relocation_restarts(placing->planning->input->relocation, placing->service->name))
 		why = xstrdup("restart");
+	if (!why && slot->restart_pending && !placing->planning->input->relocation &&
+	    !placing->planning->input->n_fills)
+		why = xstrdup("its restart is pending");
 	if (why)
 		change.why = with_changes(placing, why);
 	else
@@ -383,14 +386,6 @@ static void place_replicas(struct placing *placing)
 	}
 }
 
-static bool keeps_instance(const struct plan *plan, const char *instance)
-{
-	for (size_t i = 0; i < plan->n_slots; i++)
-		if (streq(plan->slots[i].instance, instance))
-			return true;
-	return false;
-}
-
 void slots_place(struct placing *placing)
 {
 	if (is_global(placing->service))
@@ -398,36 +393,8 @@ void slots_place(struct placing *placing)
 	else
 		place_replicas(placing);
 	for (size_t i = 0; i < placing->n_lost; i++)
-		if (!keeps_instance(placing->planning->plan, placing->lost[i]->instance))
+		if (!plan_keeps(placing->planning->plan, placing->lost[i]->instance))
 			give_up(placing->planning, placing->service->name, placing->lost[i]);
-}
-
-/* A new instance would find a new copy of a volume by its name, and what it wrote there would be
- * lost if the deploy failed. A relocation must not fail for a bystander that is not ready, either.
- */
-static bool is_replaced_later(const struct placing *placing, const struct instance *seen)
-{
-	struct plan *plan = placing->planning->plan;
-	const char *name = placing->service->name;
-	const bool ready = seen && seen->state == INSTANCE_READY;
-	bool later = placing->planning->input->relocation && !ready;
-
-	for (size_t i = 0; i < plan->n_volumes; i++)
-		later |= plan->volumes[i].from || plan->volumes[i].fill;
-	if (!later)
-		return false;
-	if (!strv_contains(plan->followers, name) &&
-	    !strv_contains(plan->unready_followers, name)) {
-		strv_push(ready ? &plan->followers : &plan->unready_followers, xstrdup(name));
-		plan_warn(placing->planning, WARNING_FOLLOWER_STALE, OBJECT_OF(name),
-			  next_step_new(
-				  "if the command does not do that, run `ployzctl restart %s/%s`",
-				  plan->ns, name),
-			  "service %s keeps the old addresses of its `replace_with` until it is "
-			  "restarted after the commit",
-			  name);
-	}
-	return true;
 }
 
 /* Turns the plan's row `at`, which keeps a slot, into a replacement on the same machine. */
@@ -455,7 +422,7 @@ static void replace_kept(struct placing *placing, size_t at, const char *other)
 	/* A job that has finished uses no address any more. */
 	if (!down && !placing->service->once && host_instance(host, slot->instance)->finished)
 		return;
-	if (is_replaced_later(placing, host_instance(host, slot->instance)))
+	if (followers_defer(placing, host_instance(host, slot->instance)))
 		return;
 	placing->tolerated = host;
 	host_unclaim(host, plan->ns, placing->service);

@@ -412,6 +412,7 @@ static void submit(struct drain_job *job)
 		.why = (char *)drain->why,
 		.plan_seq = job->plan->sequence,
 		.relocation = &relocation,
+		.restart_followers = true,
 	};
 
 	if (!job->plan->changes || !is_approved(job, &volumes)) {

@@ -130,6 +130,8 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.n_fills = task->n_fills,
 		.digests = task->digests && !stored ? *task->digests : (struct pairs){ NULL, 0 },
 		.backup = task->backup,
+		.restart_followers =
+			task->relocation || task->plan->followers || task->plan->unready_followers,
 		.references = task->references ? *task->references : (struct pairs){ NULL, 0 },
 	};
 	const struct follow_options options = {

@@ -164,6 +164,7 @@ struct follow_options {
 	const char *machine; /* machine whose leased receives the requests */
 	bool verbose;
 	bool report; /* print the outcome */
+	bool begun;  /* leased has just begun the deploy, so the store may lack its record */
 	/* Other deploys are followed at the same time: each line of progress begins with `ns`, no
 	 * JSON is printed, and the caller handles signals. */
 	bool shared;

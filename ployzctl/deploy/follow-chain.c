@@ -1,4 +1,5 @@
-/* Follows a deploy, and then restarts the services that its record names as its followers. */
+/* Follows a deploy, and then the restarts of the services that its record names as its followers.
+ * leased begins them. If it is older or has exited, the client that submitted the deploy does. */
 #include "ployzctl/deploy/deploy.h"
 
 struct follow_chain {
@@ -8,13 +9,17 @@ struct follow_chain {
 	char *machine;
 	bool submitted;
 	bool shared;
+	bool report;
 	struct follow *first;
 	const struct deploy *record; /* of `first`, which owns it */
-	struct follow *restarts[2];  /* of the record's `followers` and `unready_followers` */
-	int code;		     /* the result so far */
+	struct follow **restarts;
+	size_t n_restarts;
+	char **current;	  /* the services of the last restart; borrowed from a record */
+	char **unsent[2]; /* the groups that this client has yet to submit; likewise */
+	int code;	  /* the result so far */
 };
 
-static void restart_followers(struct follow_chain *chain);
+static void follow_next(struct follow_chain *chain, const struct deploy *last);
 
 static void name_unrestarted(const char *ns, char *const *services)
 {
@@ -25,67 +30,83 @@ static void name_unrestarted(const char *ns, char *const *services)
 			      *services, ns, *services);
 }
 
-static void on_restarted(int exit_code, _unused_ const struct deploy *own, void *userdata)
+static void on_restarted(int exit_code, const struct deploy *own, void *userdata)
 {
 	struct follow_chain *chain = userdata;
 	const struct deploy *record = chain->record;
 
 	if (chain->ctl->signalled) {
-		char **const groups[] = { record->followers, record->unready_followers };
-
-		for (size_t i = 0; i < ARRAY_SIZE(groups); i++)
-			if (!chain->restarts[i] || follow_is_waiting(chain->restarts[i]))
-				name_unrestarted(record->ns, groups[i]);
+		if (follow_is_waiting(chain->restarts[chain->n_restarts - 1]))
+			name_unrestarted(record->ns, chain->current);
+		for (size_t i = 0; i < ARRAY_SIZE(chain->unsent); i++)
+			name_unrestarted(record->ns, chain->unsent[i]);
 		chain->fn(chain->code ?: exit_code, record, chain->userdata);
 		return;
 	}
-	if (exit_code) {
-		terminal_line(stderr,
-			      "ployzctl: deploy %s is committed, but the restart after it has "
-			      "failed; correct that, then run `ployzctl restart %s/SERVICE`",
-			      record->deploy, record->ns);
-		chain->code = chain->code ?: EXIT_NO;
-	}
-	restart_followers(chain);
+	/* A restart after a failover commits, and inherits the pending clean-up. */
+	if (exit_code && !(own && own->changed))
+		for (char **service = chain->current; service && *service; service++)
+			terminal_line(
+				stderr,
+				"ployzctl: deploy %s is committed, but the restart after it has "
+				"failed; correct that, then run `ployzctl restart %s/%s`",
+				record->deploy, record->ns, *service);
+	if (exit_code && !chain->code)
+		chain->code = EXIT_NO;
+	follow_next(chain, own);
 }
 
-static struct follow *restart(struct follow_chain *chain, char **services)
+/* `request` is NULL if the deploy is running already. */
+static void follow_restart(struct follow_chain *chain, const char *id,
+			   const struct deploy_request *request)
 {
 	struct ployzctl *ctl = chain->ctl;
-	_cleanup_free_ char *id = id_new(), *names = strv_join(services, ", ");
-	_cleanup_free_ char *why = xasprintf("follows deploy %s", chain->record->deploy);
-	struct relocation relocation = { .slot = -1, .restart = services };
-	const struct deploy_request request = { .deploy = id,
-						.ns = chain->record->ns,
-						.verb = (char *)"restart",
-						.from = (char *)ctl->machine,
-						.why = why,
-						.plan_seq = -1,
-						.relocation = &relocation };
-	const struct follow_options options = { .request = &request,
+	_cleanup_free_ char *names = strv_join(chain->current, ", ");
+	const struct follow_options options = { .request = request,
 						.subject = SUBJECT_MIGRATE,
 						.deploy = id,
-						.ns = request.ns,
+						.ns = chain->record->ns,
 						.machine = chain->machine,
 						.report = true,
+						.begun = !request,
 						.shared = chain->shared || ctl->options.json };
 	struct follow *follow = NULL;
 
-	terminal_line(stderr, "deploy %s restarts %s of namespace %s", id, names, request.ns);
+	terminal_line(stderr, "deploy %s restarts %s of namespace %s", id, names, options.ns);
 	follow = follow_new(ctl, &options, on_restarted, chain);
+	*array_add(chain->restarts, chain->n_restarts) = follow;
 	if (!chain->shared)
 		follow_take_signals(follow);
-	return follow;
 }
 
-/* Those that were not ready come last and apart, because their failure must not undo the others. */
-static void restart_followers(struct follow_chain *chain)
+static void submit_restart(struct follow_chain *chain)
 {
-	char **const groups[] = { chain->record->followers, chain->record->unready_followers };
+	_cleanup_free_ char *id = id_new();
+	_cleanup_free_ char *why = xasprintf("follows deploy %s", chain->record->deploy);
+	struct relocation relocation = { .slot = -1, .restart = chain->current };
+	const struct deploy_request request = { .deploy = id,
+						.ns = chain->record->ns,
+						.verb = (char *)"restart",
+						.from = (char *)chain->ctl->machine,
+						.why = why,
+						.plan_seq = -1,
+						.relocation = &relocation };
 
-	for (size_t i = 0; i < ARRAY_SIZE(groups); i++)
-		if (groups[i] && !chain->restarts[i]) {
-			chain->restarts[i] = restart(chain, groups[i]);
+	follow_restart(chain, id, &request);
+}
+
+/* `last` is the record of the deploy that has just ended, or NULL. */
+static void follow_next(struct follow_chain *chain, const struct deploy *last)
+{
+	if (last && last->next_deploy) {
+		chain->current = last->next_services;
+		follow_restart(chain, last->next_deploy, NULL);
+		return;
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(chain->unsent); i++)
+		if (chain->unsent[i]) {
+			chain->current = steal(chain->unsent[i]);
+			submit_restart(chain);
 			return;
 		}
 	chain->fn(chain->code, chain->record, chain->userdata);
@@ -97,10 +118,15 @@ static void on_ended(int exit_code, const struct deploy *record, void *userdata)
 
 	chain->record = record;
 	chain->code = exit_code;
-	if (chain->submitted && record && !follow_failure(chain->first))
-		restart_followers(chain);
-	else
+	if (!record || !chain->report || follow_failure(chain->first) || chain->ctl->signalled) {
 		chain->fn(exit_code, record, chain->userdata);
+		return;
+	}
+	if (chain->submitted && !record->next_deploy) {
+		chain->unsent[0] = record->followers;
+		chain->unsent[1] = record->unready_followers;
+	}
+	follow_next(chain, record);
 }
 
 struct follow_chain *follow_chain_new(struct ployzctl *ctl, const struct follow_options *options,
@@ -113,7 +139,8 @@ struct follow_chain *follow_chain_new(struct ployzctl *ctl, const struct follow_
 					.userdata = userdata,
 					.machine = xstrdup(options->machine),
 					.submitted = options->request != NULL,
-					.shared = options->shared };
+					.shared = options->shared,
+					.report = options->report };
 	chain->first = follow_new(ctl, options, on_ended, chain);
 	return chain;
 }
@@ -127,8 +154,9 @@ void follow_chain_free(struct follow_chain *chain)
 {
 	if (!chain)
 		return;
-	for (size_t i = 0; i < ARRAY_SIZE(chain->restarts); i++)
+	for (size_t i = 0; i < chain->n_restarts; i++)
 		follow_free(chain->restarts[i]);
+	free(chain->restarts);
 	follow_free(chain->first);
 	free(chain->machine);
 	free(chain);

@@ -490,7 +490,7 @@ void follow_take_signals(struct follow *f)
 
 /* --- construction */
 
-static void open_display(struct follow *f)
+static void open_display(struct follow *f, bool plan)
 {
 	const char *term = getenv("TERM");
 	bool animated = !f->shared && isatty(STDERR_FILENO) && !getenv("NO_COLOR") && term &&
@@ -498,7 +498,7 @@ static void open_display(struct follow *f)
 
 	if (f->ctl->options.json)
 		return;
-	f->live = live_new(stderr, animated, !f->submitted);
+	f->live = live_new(stderr, animated, plan);
 	if (f->shared)
 		live_label(f->live, f->ns);
 	if (animated)
@@ -518,7 +518,7 @@ struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *opt
 	f->ns = xstrdup(options->ns);
 	f->machine = xstrdup(options->machine);
 	f->submitted = options->request != NULL;
-	f->in_doubt = f->submitted || !options->report;
+	f->in_doubt = f->submitted || options->begun || !options->report;
 	ctl->in_doubt |= f->in_doubt;
 	f->report = options->report;
 	f->verbose = options->verbose;
@@ -531,7 +531,7 @@ struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *opt
 	f->quiet = timer_new(ctl->loop, poll_record, f);
 	f->tick = timer_new(ctl->loop, on_tick, f);
 	f->log_end = deferred_new(ctl->loop, on_log_end, f);
-	open_display(f);
+	open_display(f, !f->submitted && !options->begun);
 	if (!f->shared)
 		follow_take_signals(f);
 	submit(f, options->request);

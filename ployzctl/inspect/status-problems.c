@@ -267,6 +267,25 @@ static void open_problem(const struct status *status, const struct head *head,
 		    head->open->deploy, head->ns);
 }
 
+static void restart_problems(const struct head *head, struct problem_list *problems)
+{
+	for (size_t i = 0; i < head->n_services; i++) {
+		const struct head_service *service = &head->services[i];
+		bool pending = false;
+
+		for (size_t j = 0; j < service->n_slots; j++)
+			pending |= service->slots[j].restart_pending;
+		if (pending)
+			problem_add(problems, PROBLEM_RESTART_PENDING,
+				    OBJECT_OF(head->ns, service->name),
+				    next_step_new("run `ployzctl restart %s/%s --wait 10m`",
+						  head->ns, service->name),
+				    "service %s/%s has a pending restart: it may still use the old "
+				    "address of a service that has moved",
+				    head->ns, service->name);
+	}
+}
+
 /* Whether all gateways now serve the namespace's routes. The gateways' answers supersede the list
  * of unserved routes in the deploy's record. */
 static bool gateways_serve(const struct status *status, const struct snapshot_head *at)
@@ -366,8 +385,10 @@ struct problem_list *status_problems(const struct status *status)
 	standby_date_problems(status, problems);
 	for (size_t i = 0; status->records && i < status->records->count; i++)
 		deploy_problem(status, status->records->items[i], problems);
-	for (size_t i = 0; i < status->snapshot->n_heads; i++)
+	for (size_t i = 0; i < status->snapshot->n_heads; i++) {
 		open_problem(status, status->snapshot->heads[i].head, problems);
+		restart_problems(status->snapshot->heads[i].head, problems);
+	}
 	put_losses_first(problems);
 	return problems;
 }

@@ -8,10 +8,9 @@
 #define PUBLISH ",'ports':{'http':{'port':80}},'publish':[{'port':'http','host_port':8080}]"
 
 #define STORES SHOP(SERVICE("web", WITH("app")) "," SERVICE("app", MOUNTS("data")), "'data':{}")
-#define LATER                                                                                 \
-	"warning: service web keeps the old addresses of its `replace_with` until it is "     \
-	"restarted after the commit; if the command does not do that, run `ployzctl restart " \
-	"shop/web`\n"
+#define LATER                                                                             \
+	"warning: service web keeps the old addresses of its `replace_with` until it is " \
+	"restarted after the commit\n"
 
 static void finish(struct world *world)
 {

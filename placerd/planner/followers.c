@@ -1,0 +1,104 @@
+/* Followers (pure): finds the services that are restarted after the commit, in a second deploy. */
+#include "placerd/planner/planner.h"
+
+/* Returns false if the plan already has the service as a follower. */
+static bool add(struct plan *plan, const char *service, bool ready)
+{
+	if (strv_contains(plan->followers, service) ||
+	    strv_contains(plan->unready_followers, service))
+		return false;
+	strv_push(ready ? &plan->followers : &plan->unready_followers, xstrdup(service));
+	return true;
+}
+
+/* A new instance would find a new copy of a volume by its name, and what it wrote there would be
+ * lost if the deploy failed. A relocation must not fail for a bystander that is not ready, either.
+ */
+bool followers_defer(const struct placing *placing, const struct instance *seen)
+{
+	struct plan *plan = placing->planning->plan;
+	const char *name = placing->service->name;
+	const bool ready = seen && seen->state == INSTANCE_READY;
+	bool later = placing->planning->input->relocation && !ready;
+
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		later |= plan->volumes[i].from || plan->volumes[i].fill;
+	if (later && add(plan, name, ready))
+		plan_warn(placing->planning, WARNING_FOLLOWER_STALE, OBJECT_OF(name), NEXT_NONE,
+			  "service %s keeps the old addresses of its `replace_with` until it is "
+			  "restarted after the commit",
+			  name);
+	return later;
+}
+
+bool followers_are_pending(const struct placing *placing)
+{
+	for (size_t i = 0; placing->head && i < placing->head->n_slots; i++) {
+		const struct slot *slot = &placing->head->slots[i];
+		_cleanup_free_ char *lost = slot->restart_pending
+						    ? lost_machine(placing->planning, slot->machine)
+						    : NULL;
+
+		if (slot->restart_pending && !lost)
+			return true;
+	}
+	return false;
+}
+
+/* Returns a machine that does not answer, and on which the plan gives up an instance; or NULL. */
+static const char *abandoned_machine(const struct planning *planning, const char *name)
+{
+	const struct head_service *service = head_service(planning->input->head, name);
+
+	if (!service || plan_placing(planning, name)->service->once || service->schedule)
+		return NULL;
+	for (size_t i = 0; i < service->n_slots; i++) {
+		const struct slot *slot = &service->slots[i];
+		const struct host *host = host_find(planning, slot->machine);
+
+		if ((!host || !host->view->probe) && !plan_keeps(planning->plan, slot->instance))
+			return slot->machine;
+	}
+	return NULL;
+}
+
+static void reconnect(const struct placing *placing, const char *dependency, const char *machine)
+{
+	struct planning *planning = placing->planning;
+	const char *name = placing->service->name;
+
+	for (size_t i = 0; i < placing->head->n_slots; i++) {
+		const struct slot *slot = &placing->head->slots[i];
+		_cleanup_free_ char *down = slot_down(planning, slot);
+		const struct instance *seen = NULL;
+
+		if (down || !plan_keeps(planning->plan, slot->instance))
+			continue;
+		seen = host_instance(host_find(planning, slot->machine), slot->instance);
+		if (!seen->finished && add(planning->plan, name, seen->state == INSTANCE_READY))
+			plan_warn(
+				planning, WARNING_FOLLOWER_STALE, OBJECT_OF(name), NEXT_NONE,
+				"service %s is restarted after the commit, because nothing closes "
+				"its connections to service %s on machine %s",
+				name, dependency, machine);
+	}
+}
+
+/* A stopped container closes its connections, but a dead machine does not. A client that waits for
+ * an answer, as a worker does on its queue, then waits without end. */
+void followers_reconnect(struct planning *planning)
+{
+	for (size_t i = 0; !planning->plan->n_refusals && i < planning->n_placings; i++) {
+		const struct placing *placing = &planning->placings[i];
+
+		for (char **name = placing->service->depends_on; placing->head && name && *name;
+		     name++) {
+			const char *machine = plan_placing(planning, *name)
+						      ? abandoned_machine(planning, *name)
+						      : NULL;
+
+			if (machine)
+				reconnect(placing, *name, machine);
+		}
+	}
+}
