@@ -105,7 +105,7 @@ static void reconcile(struct control *control)
 	if (control->container || control_is_busy(control) || control->order ||
 	    control->want != WANT_RUN)
 		control_continue(control);
-	else
+	else if (!control_job_recreate(control))
 		control_event(control, EVENT_LOST, REASON_MISSING);
 }
 
@@ -265,8 +265,10 @@ void adopt_engine_event(struct agentd *agentd, const json_t *event)
 	} else if (is_end(action)) {
 		on_end(control, event, json_string_value(json_object_get(attributes, "exitCode")));
 	} else if (is_removal(action) && !control_is_busy(control)) {
-		control_event(control, control->want == WANT_REMOVE ? EVENT_REMOVED : EVENT_LOST,
-			      control->want == WANT_REMOVE ? NULL : REASON_REMOVED);
+		if (!control_job_recreate(control))
+			control_event(control,
+				      control->want == WANT_REMOVE ? EVENT_REMOVED : EVENT_LOST,
+				      control->want == WANT_REMOVE ? NULL : REASON_REMOVED);
 	} else if (is_removal(action) && control->want == WANT_RUN) {
 		control_inspect(control);
 	}

@@ -437,7 +437,9 @@ static void command(struct bus_call *call, struct agentd *agentd, const struct a
 		fail_unsaved(call, agentd);
 		return;
 	}
-	if (control)
+	if (control && event == EVENT_REMOVE && ref->after_run && control->job.step >= JOB_STARTING)
+		records_set_flag(agentd->records, ref->instance, RECORD_REPLACED, true);
+	else if (control)
 		control_command(control, event, ref->grace_ms, ref->command.deploy);
 	else if (event == EVENT_REMOVE)
 		runs_remove(agentd->runs, ref->instance);

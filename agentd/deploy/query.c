@@ -105,6 +105,7 @@ struct agent_instance queries_describe(const struct agentd *agentd, struct insta
 	return (struct agent_instance){
 		.instance = fact,
 		.sequence = fact ? (int64_t)facts_sequence(agentd->facts, fact) : 0,
+		.finishing = control && control_job_is_replaced(control),
 		.crash = control ? control->crash : NULL,
 	};
 }

@@ -51,6 +51,7 @@ enum record_flag {
 	RECORD_RESUMED,	 /* the last command for the instance was a resume */
 	RECORD_FINISHED, /* the container must not be started again */
 	RECORD_UNPROBED, /* the probe that was guessed from its image never succeeded */
+	RECORD_REPLACED, /* the instance of a job is removed when its run has ended */
 	RECORD_FLAGS,
 };
 /* Setter and getter for a flag. A change is saved at once. */

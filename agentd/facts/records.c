@@ -8,7 +8,8 @@
  * by its name and label. */
 #define RECORDS_GATHER_USEC 100000ull
 
-static const char *const flag_keys[RECORD_FLAGS] = { "resumed", "finished", "unprobed" };
+static const char *const flag_keys[RECORD_FLAGS] = { "resumed", "finished", "unprobed",
+						     "replaced" };
 
 struct record {
 	char *id;	/* container id; NULL: unknown */

@@ -166,7 +166,8 @@ static void on_announced(void *userdata)
 /* A container keeps its address, so only its first start needs an announcement. */
 static void announce(struct control *control)
 {
-	if (control->order && control->fact->address && !control->announcement)
+	if (control->order && control->fact->address && !control->announcement &&
+	    !control->fact->finished)
 		control->announcement = announce_new(control->agentd, &control->order->command,
 						     control->fact->id, on_announced, control);
 }
@@ -233,8 +234,9 @@ void control_start(struct control *control)
 	announce(control);
 	if (control_is_busy(control) || !control->container || !control->agentd->engine->up ||
 	    control->agentd->daemon->stopping || boot_now_usec() < control->start_after ||
-	    control_bar_start(control) || !writers_admit(control) || is_blocked(control) ||
-	    !announce_is_done(control->announcement) || !filter_ensure(control->agentd->filter))
+	    control_bar_start(control) || (!control->fact->job && !writers_admit(control)) ||
+	    is_blocked(control) || !announce_is_done(control->announcement) ||
+	    !filter_ensure(control->agentd->filter))
 		return;
 	if (secrets_open_again(control->agentd, control->fact->id, control->service, &failure) <
 	    0) {

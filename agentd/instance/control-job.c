@@ -14,10 +14,45 @@ void control_job_prepared(struct control *control)
 	control_inspect(control);
 }
 
+bool control_job_is_replaced(const struct control *control)
+{
+	return control->want == WANT_RUN &&
+	       records_flag(control->agentd->records, control->fact->id, RECORD_REPLACED);
+}
+
+/* A job's container is stopped between its runs, so every `docker system prune` removes it. */
+bool control_job_recreate(struct control *control)
+{
+	struct agentd *agentd = control->agentd;
+	struct instance *fact = control->fact;
+	struct agent_start *order = NULL;
+
+	if (fact->job && fact->state == INSTANCE_READY && control->want == WANT_RUN &&
+	    !control_job_is_replaced(control))
+		order = order_load(agentd, fact->id);
+	if (!order)
+		return false;
+	log_notice("%s: " REASON_MISSING "; creating it again", fact->id);
+	/* Data that has been removed too must not come back empty. */
+	strv_free(steal(order->new_volumes));
+	strv_free(steal(order->new_paths));
+	control->signalled = control->ended = true;
+	control->halt_wanted = false;
+	control->process = PROCESS_UNKNOWN;
+	control_forget_container(control);
+	control_take_order(control, order);
+	control_create(control);
+	return true;
+}
+
 void control_job_inspected(struct control *control, const struct container_seen *seen)
 {
 	struct job_state *job = &control->job;
 
+	if (control->order) {
+		agent_start_free(steal(control->order));
+		control_set_finished(control, true);
+	}
 	control->engine_restarts = seen->engine_restarts;
 	if (seen->engine_restarts)
 		control_clear_policy(control);
@@ -25,6 +60,8 @@ void control_job_inspected(struct control *control, const struct container_seen 
 	control->started_at = seen->created ? NULL : xstrdup(seen->started_at);
 	job->exit_code = seen->exit_code;
 	control->oom = seen->oom && seen->exit_code == EXIT_KILLED;
+	if (control->ended && job->step == JOB_IDLE && control_job_is_replaced(control))
+		control->want = WANT_REMOVE;
 	if (control->ended || (job->step >= JOB_STARTING && !control_is_barred(control)))
 		return;
 	log_notice("stopping %s: %s", control->fact->id,
@@ -91,6 +128,8 @@ const char *control_job_obstacle(struct control *control)
 		return "agentd has no connection to the container engine";
 	if (control->process == PROCESS_UNKNOWN)
 		control_inspect(control);
+	if (control->order)
+		return "its container is being created again";
 	if (is_any_running(control))
 		return "its previous run has not ended";
 	if (control_is_busy(control) || control->halt_wanted || control->process != PROCESS_ENDED)

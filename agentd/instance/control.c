@@ -208,6 +208,10 @@ bool control_event(struct control *control, enum event event, const char *reason
 		move = (struct move){ INSTANCE_READY, ACTION_NOP };
 		reason = fact->job ? NULL : REASON_FINISHED;
 	}
+	/* A job stays ready while its container is created again. */
+	if (fact->finished && control->order && state == INSTANCE_READY &&
+	    (event == EVENT_ORDERED || event == EVENT_CREATED))
+		move.action = ACTION_CREATE;
 	/* A start that a deploy requests does not count as a restart. */
 	if (move.next == INSTANCE_STOPPED || move.action == ACTION_START)
 		free(steal(fact->started));
@@ -473,12 +477,19 @@ static bool apply_inspection(struct control *control, struct container_seen *see
 		NULL);
 }
 
-/* A container that was never started can be created again. */
-static void lost(struct control *control)
+void control_forget_container(struct control *control)
 {
 	free(steal(control->container));
 	free(steal(control->fact->container));
 	records_remove(control->agentd->records, control->fact->id);
+}
+
+/* A container that was never started can be created again. */
+static void lost(struct control *control)
+{
+	if (control_job_recreate(control))
+		return;
+	control_forget_container(control);
 	if (control_event(control, EVENT_LOST, REASON_MISSING) && control->order)
 		control_event(control, EVENT_ORDERED, NULL);
 }
@@ -532,18 +543,23 @@ static void set_subscriber(struct control *control, const char *deploy)
 	control->subscriber = xstrdup(deploy);
 }
 
+void control_take_order(struct control *control, struct agent_start *order)
+{
+	agent_start_free(control->order);
+	control->order = order;
+	control->uptime_usec = order->uptime;
+	control_describe(control, order->service, VOLUME_SET(order));
+	if (!control->mounts)
+		control->mounts = mounts_names(control->agentd, order->command.ns, order->service,
+					       VOLUME_SET(order));
+}
+
 void control_order(struct control *control, const struct agent_start *order)
 {
 	set_subscriber(control, order->command.deploy);
-	if (!control->order && (control->fact->state == INSTANCE_PULLING ||
-				control->fact->state == INSTANCE_CREATED)) {
-		control->order = codec_copy(&agent_start_schema, order);
-		control->uptime_usec = order->uptime;
-		control_describe(control, order->service, VOLUME_SET(order));
-		if (!control->mounts)
-			control->mounts = mounts_names(control->agentd, order->command.ns,
-						       order->service, VOLUME_SET(order));
-	}
+	if (!control->order &&
+	    (control->fact->state == INSTANCE_PULLING || control->fact->state == INSTANCE_CREATED))
+		control_take_order(control, codec_copy(&agent_start_schema, order));
 	if (!control_is_busy(control))
 		control_event(control, EVENT_ORDERED, NULL);
 }

@@ -62,6 +62,9 @@ static enum bequest bequest_of(const struct control *control, const struct contr
 	if (!streq(dir->ns, fact->ns) || !streq(dir->service, fact->service) ||
 	    dir->slot != fact->slot || dir->discarded || service_mounts_path(service, dir->target))
 		return BEQUEST_NONE;
+	/* The container of a job is created again. */
+	if (fact->finished && strv_contains(dir->users, fact->id))
+		return BEQUEST_TAKE;
 	if (!old)
 		return dir->orphaned && image_dir_has_data(dir) ? BEQUEST_TAKE : BEQUEST_NONE;
 	if (!strv_contains(dir->users, old->fact->id))

@@ -166,6 +166,8 @@ uint64_t control_inspect(struct control *control);
  * conflicts_describe(), and `service` may be NULL. */
 void control_describe(struct control *control, const struct service *service,
 		      const struct volume_set *volumes);
+/* Takes ownership of the start request, without acting on it. */
+void control_take_order(struct control *control, struct agent_start *order);
 void control_order(struct control *control, const struct agent_start *order);
 /* Applies a drain, stop, resume or remove command. If `subscriber` is NULL, the current subscriber
  * is kept. */
@@ -179,6 +181,7 @@ void control_resume(struct control *control);
 void control_next(struct control *control);
 /* Resumes pending work after an outage of the engine, the network or agentd. */
 void control_continue(struct control *control);
+void control_forget_container(struct control *control);
 void control_set_container(struct control *control, const char *id);
 
 /* --- control-engine.c: engine requests for instance control */
@@ -242,6 +245,10 @@ bool control_hold(struct control *control, const struct container_seen *seen);
 void control_job_prepared(struct control *control);
 /* Applies an inspection. A process is stopped if no client follows it, or if it is barred. */
 void control_job_inspected(struct control *control, const struct container_seen *seen);
+/* Whether a deploy has replaced the instance, and lets its run finish. */
+bool control_job_is_replaced(const struct control *control);
+/* Creates the lost container of a job again. Returns false if the instance is lost with it. */
+bool control_job_recreate(struct control *control);
 /* Adds the current or last run to a copy of the fact. Does nothing for other instances. */
 void control_job_describe(const struct control *control, struct instance *instance);
 /* Returns false if a client already follows a run of this job on this machine. */

@@ -62,10 +62,15 @@ static void note_running(struct rollout *r, const struct participant *p)
 				? find(p->rpc.answer, c->slot->old)
 				: NULL;
 
-		if (instance) {
-			c->old_runs = runs(instance);
-			c->old_finished = instance->finished;
-		}
+		if (!instance)
+			continue;
+		/* The run may have begun after the plan that the operator has seen. */
+		if (instance->running && !c->old_runs &&
+		    !strv_contains(r->plan->finishing, instance->id))
+			rollout_note(r, "warning: this deploy stops the current run of job %s",
+				     instance->service);
+		c->old_runs = runs(instance);
+		c->old_finished = instance->finished;
 	}
 }
 

@@ -65,7 +65,8 @@ enum phase_result phase_start_start(struct rollout *r)
 		return PHASE_DONE;
 	ordering_prepare(r);
 	for (size_t i = 0; i < r->n_leftovers; i++)
-		remove_writer(r, &r->leftovers[i]);
+		if (!strv_contains(r->plan->finishing, r->leftovers[i].instance))
+			remove_writer(r, &r->leftovers[i]);
 	return phase_start_poll(r);
 }
 

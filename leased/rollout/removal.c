@@ -109,6 +109,7 @@ static void ask(struct removal *removal, struct removed *item)
 		.instance = item->instance,
 		.grace_ms =
 			item->grace_usec == UINT64_MAX ? -1 : (int64_t)(item->grace_usec / 1000),
+		.after_run = !r->plan || strv_contains(r->plan->finishing, item->instance),
 	};
 
 	rollout_command(r, &ref.command);
@@ -132,9 +133,16 @@ static enum phase_result poll_item(struct removal *removal, struct removed *item
 				   const struct map *used)
 {
 	struct rollout *r = removal->rollout;
+	const struct agent_instance *answer = item->rpc.answer;
 
 	if (item->gone)
 		return PHASE_DONE;
+	if (answer && answer->finishing) {
+		rollout_note(r, "%s finishes its run on machine %s, and is then removed",
+			     item->instance, item->machine);
+		item->gone = true;
+		return PHASE_DONE;
+	}
 	if (item->rpc.state == RPC_ANSWERED)
 		take(item);
 	else if (item->rpc.state == RPC_FAILED)

@@ -142,6 +142,8 @@ static const struct codec_field agent_instance_fields[] = {
 	      .note = "absent: there is no such container"),
 	FIELD(struct agent_instance, sequence, CODEC_INT,
 	      .note = "sequence of the entry in PLOYZ_FACTS that records this state"),
+	FIELD(struct agent_instance, finishing, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "agentd removes the instance when its run has ended"),
 	FIELD(struct agent_instance, crash, CODEC_POINTER, .schema = &excerpt_schema,
 	      .note = "the output at the last exit during the instance's own deploy"),
 	FIELD_END,
@@ -153,6 +155,8 @@ static const struct codec_field agent_ref_fields[] = {
 	FIELD(struct agent_ref, instance, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct agent_ref, grace_ms, CODEC_INT, .min = -1, .max = INT32_MAX, .initial = -1,
 	      .note = "time between SIGTERM and SIGKILL; -1: the service's stop_grace"),
+	FIELD(struct agent_ref, after_run, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "for remove: a job finishes its run first"),
 	FIELD_END,
 };
 const struct codec_schema agent_ref_schema = SCHEMA(agent_ref);

@@ -126,6 +126,7 @@ struct agent_instance {		   /* answer to start, drain, stop, resume and remove *
 	/* Sequence of the entry in PLOYZ_FACTS that records this state; 0 if the state has not been
 	 * published yet. */
 	int64_t sequence;
+	bool finishing;	       /* agentd removes the instance when its run has ended */
 	struct excerpt *crash; /* from the last exit during its own deploy, or NULL */
 };
 struct agent_ref { /* request for drain, stop, resume and remove */
@@ -133,6 +134,7 @@ struct agent_ref { /* request for drain, stop, resume and remove */
 	char *instance;
 	/* For stop: time between SIGTERM and SIGKILL; -1: the service's stop_grace. */
 	int64_t grace_ms;
+	bool after_run; /* for remove: a job finishes its run first */
 };
 /* agentd.run: runs a pre_deploy command in its own container; a repeated request returns the
  * command's state. */

@@ -275,6 +275,8 @@ static const struct codec_field plan_fields[] = {
 	FIELD(struct plan, hash, CODEC_STRING, .note = "hash of the manifest"),
 	FIELD(struct plan, unready, CODEC_STRV,
 	      .note = "kept instances that run but are not ready"),
+	FIELD(struct plan, finishing, CODEC_STRV,
+	      .note = "replaced instances of jobs whose runs may finish"),
 	FIELD(struct plan, followers, CODEC_STRV, .note = "services to restart after the commit"),
 	FIELD(struct plan, unready_followers, CODEC_STRV,
 	      .note = "those that are not ready; they are restarted separately"),

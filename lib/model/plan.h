@@ -170,6 +170,7 @@ struct plan {
 	char **unreachable; /* machines that did not answer the probe */
 	char *hash;	    /* manifest_hash */
 	char **unready;	    /* kept instances that run but are not ready */
+	char **finishing;   /* replaced instances of jobs whose runs may finish */
 	/* Services that are restarted after the commit, in further deploys. */
 	char **followers, **unready_followers;
 	char *digest; /* set only by `ployzctl plan`; see approval_digest() */

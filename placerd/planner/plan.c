@@ -279,6 +279,7 @@ static void plan_slots(struct planning *planning)
 	if (plan->n_slots)
 		qsort_r(plan->slots, plan->n_slots, sizeof(*plan->slots), compare_rows,
 			(void *)manifest);
+	jobs_plan(planning);
 	stuck_warn(planning);
 	local_warn_apart(planning);
 	firewall_warn(planning);

@@ -367,6 +367,11 @@ bool followers_are_pending(const struct placing *placing);
 /* Adds the dependents of abandoned instances. Call it after placing all slots. */
 void followers_reconnect(struct planning *planning);
 
+/* --- jobs.c */
+
+/* Fills the plan's `finishing`, and warns of the other runs. Call it after hazards_plan(). */
+void jobs_plan(struct planning *planning);
+
 /* --- held.c */
 
 /* Returns why the slot stays on its unavailable machine, or NULL if it may start elsewhere. Unless

@@ -4,13 +4,14 @@
 . tests/daily/daily.sh
 
 NEVER='0 0 29 2 *'
+version=1
 
 # job_on MACHINE SCHEDULE: a job that executes /plan, and writes to an exclusive volume.
 job_on() {
 	cat <<-END
 	{image: "ployz-hello:1", schedule: $2, placement: {machines: [$1]}, stop_grace: 1s, entrypoint: [sh, -c],
 	     command: ['echo run >>/data/runs; if [ -e /plan ]; then . /plan; fi; wc -l </data/runs'],
-	     env: {PASSWORD: {secret: password}}, files: {/run/password: {secret: password}},
+	     env: {PASSWORD: {secret: password}, VERSION: v$version}, files: {/run/password: {secret: password}},
 	     mounts: [{volume: data-$1, target: /data}]}
 	END
 }
@@ -48,6 +49,16 @@ ends() { # ends CODE REGEX NAME: checks the end of the run that `begin` has star
 	wait "$client"
 	like "$? $(tr '\n' ' ' <"$work/run.log")" "^$1 $2" "$3"
 	ok 'its process is gone' within 35 has_ended 7050
+}
+has_instances() { # has_instances COUNT: counts those of the job, also the replaced ones.
+	[ "$(on m1 --json ps night | jq -s "map(select(.service == \"${job#*/}\" and .state != \"gone\")) | length")" = "$1" ]
+}
+prune() { # prune KIND: does a part of `docker system prune` on the job's machine.
+	curl -sSf --max-time 60 --unix-socket "$lab/$machine/run/docker.sock" -X POST "http://engine/$1/prune" >"$work/out" ||
+		bail "cannot prune the $1"
+}
+has_new_container() {
+	! is_shown container "$container" && ! is_shown container null
 }
 is_locked() {
 	on m1 ps night | grep -q pre_deploy
@@ -101,6 +112,32 @@ for name in docker podman; do
 	ok 'a restore begins during a run' ployzctl volume restore "night/data-$machine" during --yes
 	ends 125 'stopping .*stopped by a deploy' 'the run fails, although its process exits with 0'
 	is "$(ployzctl schedule job "$job" 2>&1)" 5 'the next run has the restored data'
+
+	begin
+	for _ in 1 2; do
+		version=$((version + 1))
+		run deploy_night "'$NEVER'"
+		like "$code $(sleepers 7050) $(echo "$err" | tr '\n' ' ')" '^0 1 .*finishes its run' 'a deploy lets a run go on'
+	done
+	ok 'which is no problem' within 30 on m1 status
+	run ployzctl schedule job "$job"
+	like "$code $err" '^125 .*it is already running' 'the new version does not run beside it'
+	kill "$(pgrep -fx '/bin/sleep 7050')"
+	ends 0 6 'the run finishes'
+	ok 'and its instance is removed' within 60 has_instances 1
+
+	container=$(shown container)
+	prune containers
+	prune networks
+	within 60 has_new_container
+	is "$(ployzctl schedule job "$job" 2>&1)" 7 'a job runs after a prune, with its data'
+	container=$(shown container) agentd=$(cat "$lab/$machine/run/agentd.pid")
+	inside "$machine" kill -STOP "$agentd"
+	prune containers
+	inside "$machine" kill -KILL "$agentd"
+	within 60 has_new_container
+	ok 'a prune without agentd leaves no problem' within 60 on m1 status
+	is "$(ployzctl schedule job "$job" 2>&1)" 8 'and the job runs'
 done
 
 echo '# a terminal, and a program that is missing'
@@ -158,6 +195,7 @@ begin
 run on m1 migrate free/heavy --to m2 --yes
 exits 0 'a migration begins during a run'
 is "$(echo "$out$err" | grep -c 'runs again')" 0 'and does not announce one'
+like "$err" 'job heavy is running, and this deploy stops the run, because the job moves' 'its plan names the run'
 ends 125 'stopping .*stopped by a deploy' 'it stops the run'
 is "$(ployzctl schedule job "$job" 2>&1) $(shown machine)" "2 $(id_of m2)" 'the next one continues on the new machine'
 ok 'a job without a volume moves' on m1 migrate free/light --to m2 --yes
