@@ -151,6 +151,7 @@ void session_json_from(const char *machine, const struct codec_schema *schema, c
 /* Returns the name of the invoking user, who becomes the first operator of a new cluster. The
  * caller owns the result. */
 char *session_operator(void);
+bool session_can_ask(void); /* whether there is a terminal for a question */
 /* Asks for confirmation at the terminal unless `yes` is set. Returns false and sets *ret_code if
  * the user declines or there is no terminal. `what` names the action in the error message "cannot
  * WHAT". */

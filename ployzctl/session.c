@@ -108,12 +108,17 @@ char *session_operator(void)
 	return xstrdup(user ? user->pw_name : name && *name ? name : "unknown");
 }
 
+bool session_can_ask(void)
+{
+	return isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
+}
+
 static bool ask(const char *const *warnings, const char *question, const char *what,
 		const char *declined, int *ret_code)
 {
 	char answer[16];
 
-	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO)) {
+	if (!session_can_ask()) {
 		*ret_code = session_refuse(
 			FAILURE_INVALID, "repeat the command with --yes",
 			"cannot %s: confirmation is required, but standard input is not a terminal",

@@ -126,7 +126,7 @@ static enum phase_result check_size(struct rollout *r)
 static enum phase_result check_plan(struct rollout *r)
 {
 	struct progress progress = { .kind = PROGRESS_PLAN, .slot = -1, .plan = r->plan };
-	bool clean = is_clean(r), unconfirmed = r->plan->removes_all && !r->request->yes;
+	bool clean = is_clean(r), unconfirmed = planning_is_unconfirmed(r);
 
 	if (planning_check_approval(r) == PHASE_FAILED)
 		return PHASE_FAILED;

@@ -194,6 +194,29 @@ enum phase_result planning_check_approval(struct rollout *r)
 	return PHASE_DONE;
 }
 
+bool planning_is_unconfirmed(const struct rollout *r)
+{
+	if (r->request->yes)
+		return false;
+	return r->plan->removes_all ||
+	       (streq(r->request->verb, "rollback") && plan_fresh_volume(r->plan));
+}
+
+static enum phase_result refuse_unconfirmed(struct rollout *r)
+{
+	if (r->plan->removes_all)
+		return rollout_failf(r, FAILURE_REFUSED, "repeat the command with --yes",
+				     "cannot deploy the manifest without confirmation: it removes "
+				     "everything in namespace %s",
+				     r->ns);
+	return rollout_failf(
+		r, FAILURE_REFUSED,
+		"look for a backup with `ployzctl offsite ls`; to start without the data, repeat "
+		"the command with --yes",
+		"cannot roll back namespace %s without confirmation: volume %s has been deleted",
+		r->ns, plan_fresh_volume(r->plan)->name);
+}
+
 enum phase_result planning_check(struct rollout *r)
 {
 	struct progress progress = { .kind = PROGRESS_PLAN, .slot = -1, .plan = r->plan };
@@ -203,11 +226,8 @@ enum phase_result planning_check(struct rollout *r)
 		return PHASE_FAILED;
 	if (r->plan->n_refusals)
 		return refuse(r);
-	if (r->plan->removes_all && !r->request->yes)
-		return rollout_failf(r, FAILURE_REFUSED, "repeat the command with --yes",
-				     "cannot deploy the manifest without confirmation: it removes "
-				     "everything in namespace %s",
-				     r->ns);
+	if (planning_is_unconfirmed(r))
+		return refuse_unconfirmed(r);
 	if (secrets_check(r) == PHASE_FAILED)
 		return PHASE_FAILED;
 	if (!r->plan->changes)

@@ -203,6 +203,8 @@ void planning_restart(struct rollout *rollout);
 enum phase_result planning_check_approval(struct rollout *rollout);
 /* Checks whether rollout->plan may be executed and, if so, calls planning_take(). */
 enum phase_result planning_check(struct rollout *rollout);
+/* Whether the plan needs `yes`, and the request lacks it. */
+bool planning_is_unconfirmed(const struct rollout *rollout);
 /* Creates the candidates, runs and participants for rollout->plan. */
 void planning_take(struct rollout *rollout);
 /* Sets the outcome of a rollout whose plan changes nothing. */

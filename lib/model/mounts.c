@@ -4,7 +4,7 @@
 #include "lib/base/str.h"
 #include "lib/model/path.h"
 
-static bool is_within(const char *path, const char *top)
+bool mount_path_is_within(const char *path, const char *top)
 {
 	_cleanup_free_ char *a = path_normalize(path), *b = path_normalize(top);
 
@@ -27,7 +27,7 @@ bool host_path_holds_data(const char *path)
 static bool paths_overlap(const char *a, const char *b)
 {
 	return host_path_holds_data(a) && host_path_holds_data(b) &&
-	       (is_within(a, b) || is_within(b, a));
+	       (mount_path_is_within(a, b) || mount_path_is_within(b, a));
 }
 
 const char *services_shared_path(const struct service *a, const struct service *b)
@@ -38,6 +38,14 @@ const char *services_shared_path(const struct service *a, const struct service *
 			    paths_overlap(a->mounts[i].bind, b->mounts[j].bind))
 				return a->mounts[i].bind;
 	return NULL;
+}
+
+bool services_mount(const struct manifest *manifest, const char *volume)
+{
+	for (size_t i = 0; i < manifest->n_services; i++)
+		if (service_mounts(&manifest->services[i], volume))
+			return true;
+	return false;
 }
 
 bool service_writes(const struct service *service, const char *volume)

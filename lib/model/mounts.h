@@ -6,10 +6,13 @@
 #include "lib/model/manifest.h"
 #include "lib/model/plan.h"
 
+/* Whether `path` is `top` or below it. */
+bool mount_path_is_within(const char *path, const char *top);
 /* Returns a host path of `a` (borrowed) that overlaps one of `b`, if either may write to it;
  * otherwise NULL. The services may be the same. Sockets are ignored. */
 const char *services_shared_path(const struct service *a, const struct service *b);
 bool host_path_holds_data(const char *path); /* false for NULL */
+bool services_mount(const struct manifest *manifest, const char *volume);
 bool service_writes(const struct service *service, const char *volume);
 /* Whether the service can write to this volume, and the manifest makes it exclusive. */
 bool service_writes_exclusive(const struct manifest *manifest, const struct service *service,

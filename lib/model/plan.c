@@ -256,6 +256,12 @@ static const struct codec_field plan_fields[] = {
 	FIELD(struct plan, changes, CODEC_BOOL, .note = "false if the plan changes nothing"),
 	FIELD(struct plan, removes_all, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the plan removes everything, so the request must set `yes`"),
+	FIELD_KEY(struct plan, differences.items, "differences", CODEC_LIST,
+		  .count_offset = offsetof(struct plan, differences.count),
+		  .schema = &difference_schema,
+		  .note = "the settings that change; none for a new namespace"),
+	FIELD(struct plan, compared, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "absent: the differences are unknown"),
 	FIELD_LIST(struct plan, slots, n_slots, CODEC_LIST, &plan_slot_schema),
 	FIELD_LIST(struct plan, images, n_images, CODEC_LIST, &plan_image_schema,
 		   .note = "image of each service, if the image is already on some machine"),
@@ -411,6 +417,26 @@ const char *plan_replaces_with(const struct plan *plan, const struct head *head,
 		if (before && kept != before->n_slots)
 			return *name;
 	}
+	return NULL;
+}
+
+bool plan_volume_is_fresh(const struct plan *plan, const struct plan_volume *volume)
+{
+	for (size_t i = 0; i < plan->n_volumes; i++) {
+		const struct plan_volume *row = &plan->volumes[i];
+
+		if (streq(row->name, volume->name) &&
+		    (row->fill || !(row->new_ || row->uncommitted)))
+			return false;
+	}
+	return true;
+}
+
+const struct plan_volume *plan_fresh_volume(const struct plan *plan)
+{
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		if (plan_volume_is_fresh(plan, &plan->volumes[i]))
+			return &plan->volumes[i];
 	return NULL;
 }
 

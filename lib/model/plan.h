@@ -2,6 +2,7 @@
 #ifndef PLOYZ_MODEL_PLAN_H
 #define PLOYZ_MODEL_PLAN_H
 
+#include "lib/model/difference.h"
 #include "lib/model/image.h"
 #include "lib/model/instance.h"
 #include "lib/model/lineage.h"
@@ -82,6 +83,10 @@ DEFINE_MODEL(probe_request);
 enum slot_action { SLOT_KEEP, SLOT_START, SLOT_REPLACE, SLOT_REMOVE };
 extern const char *const slot_action_names[];
 
+/* The reasons of a slot that is simply kept. */
+#define WHY_UNCHANGED "unchanged"
+#define WHY_SAME_CONTAINER "needs no new container"
+
 struct plan_slot {
 	char *service;
 	int64_t slot;
@@ -150,6 +155,8 @@ struct plan {
 	int64_t revision; /* revision on which the plan is based */
 	bool changes;
 	bool removes_all; /* the plan removes everything, so the request must set `yes` */
+	struct differences differences; /* from the committed revision; none for a new namespace */
+	bool compared; /* false: the committed manifest is missing, or placerd is older */
 	struct plan_slot
 		*slots; /* services in the manifest's order, slots by number, removals last */
 	size_t n_slots;
@@ -234,6 +241,11 @@ char *plan_slot_registry(const struct plan_slot *slot, const struct service *ser
  * `head` is the committed state. */
 const char *plan_replaces_with(const struct plan *plan, const struct head *head,
 			       const struct service *service);
+
+/* Whether the row's volume has no data of any revision, on any machine. */
+bool plan_volume_is_fresh(const struct plan *plan, const struct plan_volume *volume);
+/* Returns the first such row (borrowed), or NULL. In a rollback, that volume has been deleted. */
+const struct plan_volume *plan_fresh_volume(const struct plan *plan);
 
 /* Adds a warning, as text and as fields, and frees it. */
 void plan_add_warning(struct plan *plan, struct warning *warning);

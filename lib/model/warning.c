@@ -51,6 +51,11 @@ char *warning_text(const struct warning *warning)
 	return next_append(warning->what, warning->next);
 }
 
+bool warning_is(const struct warning *warning, enum warning_kind kind)
+{
+	return streq(warning->kind, kinds[kind].name);
+}
+
 bool warning_is_about(const struct warning *warning, const char *topic, const char *name)
 {
 	_cleanup_(strv_freep) char **names = NULL;

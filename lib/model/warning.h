@@ -31,6 +31,7 @@ struct warning *warning_vnew(enum warning_kind kind, const char *const *object,
 	_printf_(4, 0);
 /* `WHAT; NEXT STEP`; owned by the caller. */
 char *warning_text(const struct warning *warning);
+bool warning_is(const struct warning *warning, enum warning_kind kind);
 /* Whether the warning has this topic, and its object begins with `name` or a list that has it. */
 bool warning_is_about(const struct warning *warning, const char *topic, const char *name);
 

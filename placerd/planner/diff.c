@@ -1,122 +1,74 @@
-/* Diff (pure): describes the changes between two versions of a service, without showing values,
- * which may be secret. */
+/* Diff (pure): lists the settings that a plan changes, and words the slots' reasons from them. */
 #include "placerd/planner/planner.h"
 
-static void add(struct strbuf *text, const char *what)
+/* One image can have several ids, so only those of different images are compared. */
+static void add_digests(const struct placing *placing, struct release *from, struct release *to)
 {
-	strbuf_printf(text, "%s%s", text->size ? ", " : "", what);
-}
+	const char *committed = placing->head ? placing->head->digest : NULL;
 
-/* Shortens an image id to 12 digits, as the container engine does. */
-static char *short_digest(const char *digest)
-{
-	return xstrndup(str_starts(digest, "sha256:") ? digest + strlen("sha256:") : digest, 12);
-}
-
-static void image_changes(struct strbuf *text, const struct service *before,
-			  const struct service *after, const char *digest_before,
-			  const char *digest_after)
-{
-	_cleanup_free_ char *from = NULL, *to = NULL, *change = NULL;
-
-	if (digest_before && digest_after && streq(digest_before, digest_after))
+	if (!committed || !placing->digest || !placing->service->replicas ||
+	    build_has(&placing->build, committed))
 		return;
-	if (!streq(before->image, after->image)) {
-		change = xasprintf("image %s → %s", before->image, after->image);
-	} else if (digest_before && digest_after) {
-		from = short_digest(digest_before);
-		to = short_digest(digest_after);
-		change = xasprintf("image %s has a different id (%s → %s)", after->image, from, to);
-	} else {
+	pairs_add(&from->digests, placing->service->name, committed);
+	pairs_add(&to->digests, placing->service->name, placing->digest);
+}
+
+void diff_plan(struct planning *planning)
+{
+	const struct plan_input *input = planning->input;
+	struct release from = { .manifest = (struct manifest *)input->before };
+	struct release to = { .manifest = (struct manifest *)input->manifest };
+	struct plan *plan = planning->plan;
+
+	plan->compared = true;
+	if (input->relocation || !plan->revision ||
+	    (head_is_empty(input->head) && !input->head->n_grants))
+		return;
+	if (!input->before && input->head->hash) {
+		plan->compared = streq(plan->hash, input->head->hash);
 		return;
 	}
-	add(text, change);
+	for (size_t i = 0; i < planning->n_placings; i++)
+		add_digests(&planning->placings[i], &from, &to);
+	release_diff(input->before ? &from : NULL, &to, DIFF_PLAN, &plan->differences);
+	pairs_free(&from.digests);
+	pairs_free(&to.digests);
 }
 
-static void pair_changes(struct strbuf *text, const char *what, const struct pairs *before,
-			 const struct pairs *after)
+char *diff_container(const struct placing *placing, bool other_image)
 {
-	_cleanup_(strbuf_clear) struct strbuf names = STRBUF_INIT;
-	_cleanup_free_ char *change = NULL;
+	const struct differences *differences = &placing->planning->plan->differences;
+	_cleanup_(strv_freep) char **keys = NULL;
 
-	for (size_t i = 0; i < after->count; i++) {
-		const char *was = pairs_get(before, after->items[i].key);
+	if (other_image)
+		strv_push(&keys, xstrdup("image"));
+	for (size_t i = 0; placing->before && i < differences->count; i++) {
+		const struct difference *d = &differences->items[i];
+		_cleanup_free_ char *key = NULL;
 
-		if (!streq(was, after->items[i].value))
-			strbuf_printf(&names, "%s%s%s", names.size ? " " : "", was ? "" : "+",
-				      after->items[i].key);
-	}
-	for (size_t i = 0; i < before->count; i++)
-		if (!pairs_get(after, before->items[i].key))
-			strbuf_printf(&names, "%s-%s", names.size ? " " : "", before->items[i].key);
-	if (names.size) {
-		change = xasprintf("%s (%s)", what, names.text);
-		add(text, change);
-	}
-}
-
-static void add_name(struct strbuf *names, const char *sign, const char *name)
-{
-	strbuf_printf(names, "%s%s%s", names->size ? " " : "", sign, name);
-}
-
-static void setting_changes(struct strbuf *text, const char *what, const struct settings *before,
-			    const struct settings *after)
-{
-	_cleanup_(strbuf_clear) struct strbuf names = STRBUF_INIT;
-	_cleanup_free_ char *change = NULL;
-
-	for (size_t i = 0; i < after->count; i++) {
-		const struct setting *is = &after->items[i], *was = settings_get(before, is->key);
-
-		if (was && setting_equal(was, is))
+		if (!d->field || !difference_is_of_service(d, placing->service->name))
 			continue;
-		add_name(&names, was ? "" : "+", is->key);
-		if (is->secret)
-			strbuf_printf(&names, ": version %lld of secret %s", (long long)is->version,
-				      is->secret);
-		if (is->field && !streq(is->field, is->key))
-			strbuf_printf(&names, " (field %s)", is->field);
+		key = xstrndup(d->field, strcspn(d->field, ".["));
+		if (!service_key_is_outside(key))
+			strv_push_unique(&keys, xstrdup(streq(key, "digest") ? "image" : key));
 	}
-	for (size_t i = 0; i < before->count; i++)
-		if (!settings_get(after, before->items[i].key))
-			add_name(&names, "-", before->items[i].key);
-	if (names.size) {
-		change = xasprintf("%s (%s)", what, names.text);
-		add(text, change);
-	}
+	return keys ? strv_join(keys, ", ") : NULL;
 }
 
-static bool is_pairs(const char *key)
+/* A service without its own `reachable_from` has that of the namespace. */
+static bool concerns(const struct difference *d, const struct service *service)
 {
-	return streq(key, "env") || streq(key, "files") || streq(key, "labels") ||
-	       streq(key, "sysctls");
+	if (streq(d->part, "namespace"))
+		return streq(d->field, "reachable_from") && !service->reachable_from.set;
+	return difference_is_of_service(d, service->name);
 }
 
-static bool shown_otherwise(const char *key)
+const char *diff_why_kept(const struct placing *placing)
 {
-	return streq(key, "image") || service_key_is_outside(key) || is_pairs(key);
-}
+	const struct plan *plan = placing->planning->plan;
 
-char *diff_service(const struct service *before, const struct service *after,
-		   const char *digest_before, const char *digest_after)
-{
-	_cleanup_json_ json_t *old = codec_encode(&service_schema, before);
-	_cleanup_json_ json_t *new = codec_encode(&service_schema, after);
-	struct strbuf text = STRBUF_INIT;
-	const char *key;
-	json_t *value;
-
-	image_changes(&text, before, after, digest_before, digest_after);
-	setting_changes(&text, "env", &before->env, &after->env);
-	setting_changes(&text, "files", &before->files, &after->files);
-	pair_changes(&text, "labels", &before->labels, &after->labels);
-	pair_changes(&text, "sysctls", &before->sysctls, &after->sysctls);
-	json_object_foreach (new, key, value)
-		if (!shown_otherwise(key) && !json_equal(value, json_object_get(old, key)))
-			add(&text, key);
-	json_object_foreach (old, key, value)
-		if (!shown_otherwise(key) && !json_object_get(new, key))
-			add(&text, key);
-	return text.size ? strbuf_steal(&text) : NULL;
+	for (size_t i = 0; i < plan->differences.count; i++)
+		if (concerns(&plan->differences.items[i], placing->service))
+			return WHY_SAME_CONTAINER;
+	return plan->compared ? WHY_UNCHANGED : WHY_SAME_CONTAINER;
 }

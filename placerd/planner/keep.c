@@ -134,7 +134,7 @@ void find_change(const struct placing *placing, const struct host *host, const s
 		ret->digest = running;
 		return;
 	}
-	differs = before ? diff_service(before, service, running, digest ? wanted : NULL)
+	differs = before ? diff_container(placing, running && !streq(running, wanted))
 			 : xstrdup("details unknown, because the committed manifest is not in the "
 				   "store");
 	ret->why =

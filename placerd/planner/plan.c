@@ -261,6 +261,7 @@ static void plan_slots(struct planning *planning)
 	for (size_t i = 0; i < manifest->n_services; i++)
 		*array_add(planning->placings, planning->n_placings) =
 			placing_of(planning, &manifest->services[i]);
+	diff_plan(planning);
 	paths_find(planning);
 	if (!quota_check_limits(planning))
 		return;
@@ -330,6 +331,7 @@ struct plan *plan_make(const struct plan_input *input)
 	plan_slots(&planning);
 	participants_plan(&planning);
 	volumes_plan(&planning);
+	emptied_warn(&planning);
 	routes_plan(&planning);
 	find_changes(&planning);
 	renewal_snapshots(&planning);

@@ -402,10 +402,16 @@ void stuck_warn(struct planning *planning);
 
 /* --- diff.c */
 
-/* Describes the differences between the containers of `before` and `after`, omitting values because
- * they may be secret. The caller frees the result. */
-char *diff_service(const struct service *before, const struct service *after,
-		   const char *digest_before, const char *digest_after);
+/* Fills the plan's `differences`. Call it before placing any slot. */
+void diff_plan(struct planning *planning);
+/* Returns the changed keys that concern the service's containers, or NULL. The caller frees it. */
+char *diff_container(const struct placing *placing, bool other_image);
+const char *diff_why_kept(const struct placing *placing);
+
+/* --- emptied.c */
+
+/* Warns about new volumes at paths that have data. Call it after volumes_plan(). */
+void emptied_warn(struct planning *planning);
 
 /* --- protection.c */
 

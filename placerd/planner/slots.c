@@ -79,7 +79,7 @@ static struct plan_slot *keep(struct placing *placing, struct host *host, const 
 
 	row->instance = xstrdup(slot->instance);
 	row->digest = xstrdup(digest);
-	row->why = xstrdup("unchanged");
+	row->why = xstrdup(diff_why_kept(placing));
 	host_claim(host, ns_of(placing), placing->service);
 	settle(placing, row);
 	return row;
@@ -121,9 +121,7 @@ static struct plan_slot *replace_here(struct placing *placing, struct host *host
  * plan sees them. The caller frees the result. */
 static char *with_changes(const struct placing *placing, const char *why)
 {
-	_cleanup_free_ char *differs =
-		placing->before ? diff_service(placing->before, placing->service, NULL, NULL)
-				: NULL;
+	_cleanup_free_ char *differs = diff_container(placing, false);
 
 	return differs ? xasprintf("%s; changed: %s", why, differs) : xstrdup(why);
 }

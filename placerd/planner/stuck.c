@@ -10,7 +10,7 @@ void stuck_keep(struct placing *placing, const struct slot *slot, const char *st
 
 	row->instance = xstrdup(slot->instance);
 	row->digest = xstrdup(placing->head->digest);
-	row->why = xstrdup("unchanged");
+	row->why = xstrdup(diff_why_kept(placing));
 	row->stays = xstrdup(stays);
 	row->stays_hint = xstrdup(hint);
 }

@@ -1,5 +1,6 @@
 /* `ployzctl volume restore`, `rollback --with-data` and `migrate --from-standby`: choose snapshots,
  * say what will be lost, and deploy with their data. */
+#include "lib/model/mounts.h"
 #include "lib/model/salvage.h"
 #include "ployzctl/data/data.h"
 
@@ -218,6 +219,8 @@ static int finish(struct restore *restore, const char *question)
 	const struct global_options *options = &restore->filling.task.ctl->options;
 	int code = filling_plan(&restore->filling);
 
+	if (!code && restore->filling.task.to)
+		code = mistakes_confirm_rollback(&restore->filling.task);
 	if (code)
 		return code;
 	if (streq(restore->filling.task.fills[0].snapshot, STANDBY_NAME)) {
@@ -389,14 +392,6 @@ static void name_earlier(struct restore *restore, int64_t revision, const char *
 	}
 }
 
-static bool is_mounted(const struct manifest *manifest, const char *volume)
-{
-	for (size_t i = 0; i < manifest->n_services; i++)
-		if (service_mounts(&manifest->services[i], volume))
-			return true;
-	return false;
-}
-
 static int add_of_revision(struct restore *restore, const struct release *release,
 			   const struct release *current, const char *name,
 			   const struct volume *volume)
@@ -408,8 +403,8 @@ static int add_of_revision(struct restore *restore, const struct release *releas
 	if (item)
 		return add_in_place(restore, item);
 	if (volume->snapshot == SNAPSHOT_BEFORE_DEPLOY &&
-	    is_mounted(release->manifest, volume->name) &&
-	    (!current || is_mounted(current->manifest, volume->name)))
+	    services_mount(release->manifest, volume->name) &&
+	    (!current || services_mount(current->manifest, volume->name)))
 		return not_found(restore, release->ns, NULL, reason);
 	strv_push(&restore->losses, xasprintf("volume %s/%s has no such snapshot, and keeps its "
 					      "current data",

@@ -10,7 +10,7 @@ static const struct config_row rows[] = {
 	  "revision to deploy; by default, the previous revision", 1, INT64_MAX },
 	{ "with-data", CONFIG_BOOL, offsetof(struct rollback_options, with_data), NULL, NULL,
 	  "also return the volumes to their snapshots from the end of that revision", 0, 0 },
-	OPTION_YES(" before removing all services or replacing data"),
+	OPTION_YES(" before removing all services, replacing data or starting without it"),
 	OPTION_DEPLOY_WHY,
 	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,

@@ -60,6 +60,8 @@ int deploy_task_plan(struct deploy_task *task)
 		return await_report(ctl, &failure);
 	if (!task->plan->head && streq(task->verb, "remove"))
 		return namespace_report(task->plan->ns);
+	if (task->unnamed)
+		mistakes_check_unnamed(task->plan, task->manifest);
 	show_plan(task, task->plan);
 	if (approval_check(task->plan, task->digest, &failure) < 0)
 		return session_report(&failure);
@@ -120,7 +122,8 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.verb = (char *)task->verb,
 		.from = (char *)ctl->machine,
 		.why = ctl->options.why,
-		.yes = ctl->options.yes || task->plan->removes_all, /* the user has confirmed */
+		/* The user has confirmed a plan that removes everything. */
+		.yes = ctl->options.yes || task->plan->removes_all || task->confirmed,
 		.plan_seq = task->approved ? task->plan_seq : task->plan->sequence,
 		.approved = task->digest,
 		.to = task->to,
@@ -189,7 +192,11 @@ int deploy_task_run(struct deploy_task *task)
 	if (!session_confirm(task->ctl->options.yes || !task->plan->removes_all, question, what,
 			     &code))
 		return code;
-	return deploy_task_submit(task);
+	if (task->to)
+		code = mistakes_confirm_rollback(task);
+	else
+		code = mistakes_confirm(task, task->plan, true);
+	return code ? code : deploy_task_submit(task);
 }
 
 void deploy_task_clear(struct deploy_task *task)
@@ -197,5 +204,6 @@ void deploy_task_clear(struct deploy_task *task)
 	for (size_t i = 0; i < task->n_fills; i++)
 		codec_clear(&fill_schema, &task->fills[i]);
 	free(task->fills);
+	strv_free(task->warned);
 	plan_free(task->plan);
 }

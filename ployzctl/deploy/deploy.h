@@ -261,21 +261,10 @@ int revisions_read(struct ployzctl *ctl, const char *ns, const int64_t *wanted, 
 		   struct revisions *ret, struct failure *failure);
 void revisions_clear(struct revisions *revisions);
 
-/* --- release-diff.c: differences between two releases */
+/* --- difference-lines.c */
 
-struct difference {
-	char *part;  /* such as services.web, volumes.data, grants or namespace */
-	char *field; /* such as env.COLOUR; NULL: the whole part was added or removed */
-	char *from;  /* old value, as JSON or text; NULL: added */
-	char *to;    /* new value; NULL: removed */
-};
-struct differences {
-	struct difference *items;
-	size_t count;
-};
-void release_diff(const struct release *from, const struct release *to, struct differences *ret);
-void differences_clear(struct differences *differences);
-/* Prints the differences as lines marked `+`, `-` or `~`, grouped by part. */
+/* Returns lines marked `+`, `-` or `~`, grouped by part. The caller owns the list. */
+char **difference_lines(const struct differences *differences, enum diff_form form);
 void differences_print(FILE *to, const struct differences *differences);
 
 /* --- deploy.c: the int functions return 0, or an exit code after printing an error */
@@ -302,9 +291,12 @@ struct deploy_task {
 	int64_t plan_seq;
 	char *digest;		/* of the only plan that may be executed; NULL: any */
 	struct waiting *replan; /* see struct follow_options */
+	bool unnamed;		/* the manifest is that of a Compose project without `name` */
 
 	struct plan *plan; /* from deploy_task_plan() */
 	size_t n_copies;   /* from deploy_task_measure(): the number of volumes that are copied */
+	char **warned;	   /* from mistakes_confirm(): the warnings that need no second question */
+	bool confirmed;	   /* from mistakes_confirm_rollback() */
 	char deploy[16];   /* its id, once it is submitted */
 	bool committed;	   /* from deploy_task_submit(); also if it had nothing to change */
 };
@@ -315,11 +307,20 @@ int deploy_task_plan(struct deploy_task *task);
 int deploy_task_measure(struct deploy_task *task);
 /* Follows the deploy to its end, and obtains its certificates. */
 int deploy_task_submit(struct deploy_task *task);
-/* Plans and submits, and asks in between if the plan removes everything. */
+/* Plans and submits, and asks in between if the plan removes everything or is a likely mistake. */
 int deploy_task_run(struct deploy_task *task);
 void deploy_task_clear(struct deploy_task *task);
 /* Prints the refusals of the plan, and returns the exit code. */
 int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan);
+
+/* --- mistakes.c: the int functions return 0 if the deploy may continue, or else an exit code */
+
+/* For a Compose project without `name`: adds a warning if it replaces every committed service. */
+void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest);
+/* Asks only on a terminal. `shown`: this plan is the one that deploy_task_plan() has printed. */
+int mistakes_confirm(struct deploy_task *task, const struct plan *plan, bool shown);
+/* If a volume has been deleted, names its backup and requires a confirmation. */
+int mistakes_confirm_rollback(struct deploy_task *task);
 
 /* --- deploy-control.c */
 

@@ -41,7 +41,7 @@ int revisions_diff(struct ployzctl *ctl, const char *ns, const int64_t wanted[2]
 				"cannot compare revision %lld of namespace %s: its manifest is "
 				"no longer kept",
 				(long long)both[i].number, ns);
-	release_diff(both[0].content, both[1].content, ret);
+	release_diff(both[0].content, both[1].content, DIFF_VALUES, ret);
 	return 0;
 }
 

@@ -8,6 +8,16 @@ static const char *const signs[] = {
 	[SLOT_REMOVE] = "-",
 };
 
+static void settings(const struct plan *plan, char ***lines)
+{
+	_cleanup_(strv_freep) char **changes = difference_lines(&plan->differences, DIFF_PLAN);
+
+	if (changes)
+		strv_push(lines, xstrdup("  changed settings"));
+	for (char **line = changes; line && *line; line++)
+		strv_push(lines, xasprintf("    %s", *line));
+}
+
 static void slot_lines(const struct plan_slot *slot, char ***lines)
 {
 	struct strbuf line = STRBUF_INIT;
@@ -175,6 +185,7 @@ char **tree_plan(const struct plan *plan, const struct node *source)
 				    (long long)plan->revision, (long long)plan->sequence));
 	else
 		strv_push(&lines, xasprintf("namespace %s, nothing committed yet", plan->ns));
+	settings(plan, &lines);
 	slots(plan, &lines);
 	routes(plan, &lines);
 	volumes(plan, &lines);

@@ -97,7 +97,7 @@ const struct tool_row tools[] = {
 
 	{ "rollback",
 	  "Deploys an earlier revision again, with its images and its versions of secrets. Volumes keep "
-	  "their current data.",
+	  "their current data. It refuses if one of them has been deleted.",
 	  TOOL_CHANGES | TOOL_RELAYS,
 	  { { "namespace", TOOL_WORD, true, "The namespace.", NULL },
 	    { "to", TOOL_NUMBER, false, "The revision; by default, the previous one.", NULL }, WHY },

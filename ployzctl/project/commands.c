@@ -39,7 +39,7 @@ static const struct config_row deploy_rows[] = {
 	NO_BUILD_OPTION,
 	OPTION("approved", CONFIG_STRING, approved, "DIGEST",
 	       "run only the plan with this digest, and build nothing; otherwise exit with 5"),
-	OPTION_YES(" before removing all services"),
+	OPTION_YES(" before removing all services or hiding data"),
 	{ "plan-seq", CONFIG_INT, offsetof(struct project_options, plan_seq), "-1", "N",
 	  "sequence number of the approved plan; exit with 5 if the namespace has since changed",
 	  -1, INT64_MAX },
@@ -53,6 +53,11 @@ const struct verb_options options_deploy = { deploy_rows, sizeof(struct project_
 
 /* --- plan */
 
+static bool is_unnamed(const struct compose *c)
+{
+	return c->project && !c->options->ns && !node_get(c->project, "name");
+}
+
 /* Plans without building or storing anything. The caller frees *ret. */
 static int plan_project(const struct project *project, bool explain, struct plan **ret)
 {
@@ -64,6 +69,8 @@ static int plan_project(const struct project *project, bool explain, struct plan
 	if (secrets_prepare(ctl, project->manifest, project->supplied, false, &failure) < 0 ||
 	    plan_request(ctl, &request, ret, &failure) < 0)
 		return await_report(ctl, &failure);
+	if (is_unnamed(&project->compose))
+		mistakes_check_unnamed(*ret, project->manifest);
 	return 0;
 }
 
@@ -170,7 +177,7 @@ static int check_values(struct project *project, const struct plan *plan, struct
 	return 0;
 }
 
-/* Nothing is built or stored for a deploy that would be refused. */
+/* Nothing is built or stored for a deploy that would be refused or declined. */
 static int supply(struct project *project, struct deploy_task *task, bool build)
 {
 	_cleanup_(plan_freep) struct plan *plan = NULL;
@@ -190,6 +197,9 @@ static int supply(struct project *project, struct deploy_task *task, bool build)
 			FAILURE_STALE, "run `ployzctl plan` again",
 			"cannot execute the plan: namespace %s has changed since sequence %lld",
 			plan->ns, (long long)task->plan_seq);
+	code = mistakes_confirm(task, plan, false);
+	if (code)
+		return code;
 	return builds_run(project, build) ?: values_store(project);
 }
 
@@ -266,6 +276,7 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 	task.manifest = project.manifest;
 	task.source = project.compose.manifest;
 	task.supplied = project.supplied;
+	task.unnamed = is_unnamed(&project.compose);
 	return attempt_all(&project, &task, options->build);
 }
 

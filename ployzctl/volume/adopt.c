@@ -30,23 +30,42 @@ static int check_options(const struct adopt_options *options, const char *word)
 	return machine_argument(options->on);
 }
 
+/* Plans and `volume ls` call the data of an image's VOLUME `image-ID`. Returns the engine's name
+ * for that (borrowed), or else `name`. */
+static char *engine_name(const struct inventory *inventory, const char *machine, char *name)
+{
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+
+		if (item->copy && item->copy->target && item->copy->engine_name &&
+		    streq(item->machine, machine) && streq(item->volume, name))
+			return item->copy->engine_name;
+	}
+	return name;
+}
+
 static int adopt(struct ployzctl *ctl, const struct adopt_options *options, char *ns, char *volume)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	char *volumes[] = { volume, NULL };
-	struct volume_change change = { .volumes = volumes, .source = options->from };
+	struct volume_change change = { .volumes = volumes };
 	struct deploy_request request = {
 		.ns = ns, .why = ctl->options.why, .plan_seq = -1, .change = &change
 	};
 	const struct member *member;
-	int code = lookup_snapshot(ctl, &inventory);
+	int code;
 
+	if (options->from && str_starts(options->from, "image-"))
+		code = lookup_copies(ctl, ns, NULL, INVENTORY_STATES, &inventory);
+	else
+		code = lookup_snapshot(ctl, &inventory);
 	if (code)
 		return code;
 	member = snapshot_member(inventory.snapshot, options->on);
 	if (!member || member->life_cycle == MACHINE_REMOVED)
 		return machine_unknown(options->on);
 	change.machine = member->id;
+	change.source = engine_name(&inventory, member->id, options->from);
 	return submit_request(ctl, SUBJECT_VOLUME_ADOPT, &request, NULL).code;
 }
 

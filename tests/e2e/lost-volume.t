@@ -25,10 +25,10 @@ deploy() { # deploy [MORE OF DB]
 doctor_says() { # doctor_says REGEX
 	on m1 doctor 2>&1 | grep -Eq "$1"
 }
-follow() { # follow PROBLEM VERB: runs the command with this verb that `status` prints for the problem.
+follow() { # follow PROBLEM VERB [OPTION]: runs the command with this verb that `status` prints for the problem.
 	words=$(on m1 status 2>&1 | grep -e "$1" | grep -o "\`ployzctl $2 [^\`]*" | head -n 1 | cut -d ' ' -f 2-)
 	# shellcheck disable=SC2086 # the words of a command
-	run on m1 ${words:-no-step-was-printed} </dev/null
+	run on m1 ${words:-no-step-was-printed} ${3-} </dev/null
 	exits 0 "the step \`$2\` for '$1' works" || diag "$err"
 }
 
@@ -56,7 +56,8 @@ exits 0 'the machine is removed'
 like "$err" 'loses volumes .*shop/data' 'and its volumes are named'
 ok 'doctor reports the lost volume' doctor_says '^volume shop/data of shop/db lost'
 follow 'volume shop/data' 'volume rm'
-follow 'shop/db' rollback
+# The volume starts empty, which needs a confirmation.
+follow 'shop/db' rollback --yes
 ok 'no problem remains' within 60 on m1 doctor || diag "$(on m1 doctor 2>&1)"
 run on m1 ns rm shop --yes
 deploy

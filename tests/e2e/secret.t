@@ -143,7 +143,7 @@ is "$(stat -c %a "$cluster_dir/etc/credentials/agentd.conf")" 600 'and so is its
 set_secret db "$second"
 ctl_said plan -f "$work/shop.yaml"
 exits 1 'another version is a change'
-like "$out" 'env \(PASSWORD: version 2 of secret db\)' 'which the plan names'
+like "$out" 'env.PASSWORD: version 1 of secret db to version 2 of secret db' 'which the plan names'
 ctl_said deploy -f "$work/shop.yaml"
 is "$(get shop.test /env/PASSWORD)" "$second" 'the next deploy uses it'
 ctl_said diff shop 1

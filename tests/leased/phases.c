@@ -189,6 +189,14 @@ static const struct script_row rows[] = {
 	  "> read at PLOYZ_MANIFESTS 7\n"
 	  "read 7 " RELEASE "\n"
 	  "= preview" },
+	{ "a rollback onto a deleted volume is refused without --yes",
+	  { .verb = "rollback", .manifest = WEB, .head = HEAD },
+	  "enter preview\n"
+	  "read\n"
+	  "< m1 plan {\"namespace\":\"shop\",\"head\":4,\"changes\":true,"
+	  "\"volumes\":[{\"name\":\"data\",\"machine\":\"m1\",\"new\":true}]}\n"
+	  "fails REFUSED volume data has been deleted\n"
+	  "= release" },
 	{ "a rollback refuses another manifest at its sequence",
 	  { .verb = "rollback", .head = HEAD },
 	  "enter load\n"

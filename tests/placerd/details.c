@@ -214,9 +214,22 @@ static const struct row parts[] = {
 	{ ROW("a removed slot keeps its port without the committed manifest", "m1; m2; missing",
 	      TWO(PORTS PUBLISH REPLICAS(2), REPLICAS(0)), "web.0@m1=ready web.1@m2=ready",
 	      TWO(PORTS PUBLISH, PORTS PUBLISH), "refused services.api.publish") },
-	{ ROW("an id is shortened to 12 digits", "m1 image=web:1@sha256:0123456789abcdef", WEB(""),
-	      "web.0@m1=ready", WEB(""), "→ 0123456789ab)") },
 };
+
+static void try_new_build(void)
+{
+	const struct row row = { ROW("a new build is one difference", "m1 image=web:1@built",
+				     WEB(REPLICAS(2)), "web.0@m1=ready web.1@m1=ready",
+				     WEB(REPLICAS(2)),
+				     "\"differences\":[{\"part\":\"services.web\",\"field\":"
+				     "\"digest\",\"from\":\"id-web:1\",\"to\":\"built\"}]") };
+	struct world world = { .n_machines = 0 };
+	_cleanup_(plan_freep) struct plan *plan = plan_of(&world, &row);
+	_cleanup_free_ char *text = codec_print(&plan_schema, plan);
+
+	ok(strstr(text, row.expected), "%s", row.name);
+	end_world(&world);
+}
 
 static void try_part(const struct row *row)
 {
@@ -287,7 +300,7 @@ static const struct row rows[] = {
 	      "replace web.0 m1 stop-first: changed: command\n") },
 	{ ROW("a kept instance keeps its port", "m1 port=8080:shop/web", WEB(PORTS PUBLISH),
 	      "web.0@m1=ready", WEB(PORTS PUBLISH REPLICAS(2)),
-	      "keep web.0 m1: unchanged\n"
+	      "keep web.0 m1: needs no new container\n"
 	      "refused services.web.publish: cannot place slot 1 of service web: m1: host port "
 	      "8080/tcp is taken by shop/web\n") },
 	{ ROW("a global service skips machines that lack something",
@@ -376,8 +389,8 @@ static const struct row rows[] = {
 	{ ROW("a machine that only keeps or loses an instance is no reason to warn",
 	      "m1; m2 image=web:1@b; m3 image=web:1@c", WEB(REPLICAS(3)),
 	      "web.0@m1=ready web.1@m2=ready web.2@m3=ready", WEB(REPLICAS(2)),
-	      "keep web.0 m1: unchanged\n"
-	      "keep web.1 m2: unchanged\n"
+	      "keep web.0 m1: needs no new container\n"
+	      "keep web.1 m2: needs no new container\n"
 	      "remove web.2 m3: the service now has 2 replicas\n") },
 	{ ROW("nor is a slot of another service", "m1; m2 image=web:1@b", NULL, NULL,
 	      TWO(ON("m1"), ON("m2")),
@@ -393,16 +406,15 @@ static const struct row rows[] = {
 	{ ROW("labels and sysctls", "m1",
 	      WEB(",'labels':{'a':'1','b':'2','c':'3','d':'4'},'sysctls':{'net.x':'1'}"),
 	      "web.0@m1=ready", WEB(",'labels':{'a':'1','b':'7','e':'5'}"),
-	      "replace web.0 m1: changed: labels (b +e -c -d), sysctls (-net.x)\n") },
+	      "replace web.0 m1: changed: labels, sysctls\n") },
 	{ ROW("a removed key and an unchanged variable", "m1", WEB(CHANGED ",'env':{'A':'1'}"),
 	      "web.0@m1=ready", WEB(",'env':{'A':'1'}" REPLICAS(2)),
 	      "replace web.0 m1: changed: command\n"
 	      "start web.1 m1: new slot; the only machine\n") },
 	{ ROW("files", "m1", WEB(",'files':{'/a':'1'}"), "web.0@m1=ready",
-	      WEB(",'files':{'/b':'1'}"), "replace web.0 m1: changed: files (+/b -/a)\n") },
+	      WEB(",'files':{'/b':'1'}"), "replace web.0 m1: changed: files\n") },
 	{ ROW("a secret", "m1", WEB(""), "web.0@m1=ready",
-	      WEB(",'env':{'A':{'secret':'s','version':2}}"),
-	      "replace web.0 m1: changed: env (+A: version 2 of secret s)\n") },
+	      WEB(",'env':{'A':{'secret':'s','version':2}}"), "replace web.0 m1: changed: env\n") },
 };
 
 static void try_details(const struct row *row)
@@ -437,7 +449,7 @@ static void own_image(void)
 	make_world(&world, "m1 image=web:1@id-web:1; m2 image=web:1@built");
 	commit(&world, WEB(""), "web.0@m1=ready");
 	is_planned(&world, "m2", WEB(""),
-		   "replace web.0 m1: changed: image web:1 has a different id (id-web:1 → built); "
+		   "replace web.0 m1: changed: image; "
 		   "the image is fetched first\n"
 		   "warning: service web: image web:1 differs between machines m2 and m1; all "
 		   "instances run the image from machine m2\n",
@@ -519,5 +531,6 @@ int main(void)
 	reserved_ports();
 	never_committed();
 	open_deploys();
+	try_new_build();
 	return tap_done();
 }

@@ -9,27 +9,27 @@
 static const struct row scale[] = {
 	{ ROW("fewer replicas: of equals the lower numbers stay", "m1", THREE,
 	      "web.0@m1=ready web.1@m1=ready web.2@m1=ready", WEB(""),
-	      "keep web.0 m1: unchanged\nremove web.1 m1: " NOW_1 "\nremove web.2 m1: " NOW_1
-	      "\n") },
+	      "keep web.0 m1: needs no new container\nremove web.1 m1: " NOW_1
+	      "\nremove web.2 m1: " NOW_1 "\n") },
 	{ ROW("what is ready stays, whatever its number", "m1", THREE,
 	      "web.0@m1=unready web.1@m1=ready web.2@m1=ready", WEB(""),
-	      "keep web.1 m1: unchanged\nremove web.0 m1: " NOW_1
+	      "keep web.1 m1: needs no new container\nremove web.0 m1: " NOW_1
 	      "; this instance is not ready\nremove web.2 m1: " NOW_1 "\n") },
 	{ ROW("what runs stays before what does not", "m1", THREE,
 	      "web.0@m1=failed web.1@m1 web.2@m1=starting", WEB(""),
-	      "keep web.2 m1: unchanged\nremove web.0 m1: " NOW_1 "\nremove web.1 m1: " NOW_1
-	      "\nwarning: service web: none of its instances is ready\n"
+	      "keep web.2 m1: needs no new container\nremove web.0 m1: " NOW_1
+	      "\nremove web.1 m1: " NOW_1 "\nwarning: service web: none of its instances is ready\n"
 	      "warning: slot 2 of service web is kept, but is not ready; see `ployzctl logs "
 	      "shop/web`, or replace it with `ployzctl restart shop/web`\n") },
 	{ ROW("two stay of four", "m1", WEB(",'replicas':4"),
 	      "web.0@m1=starting web.1@m1=ready web.2@m1=stopped web.3@m1=ready",
 	      WEB(",'replicas':2"),
-	      "keep web.1 m1: unchanged\nkeep web.3 m1: unchanged\n"
+	      "keep web.1 m1: needs no new container\nkeep web.3 m1: needs no new container\n"
 	      "remove web.0 m1: the service now has 2 replicas; this instance is not ready\n"
 	      "remove web.2 m1: the service now has 2 replicas; this instance is not running\n") },
 	{ ROW("what is unchanged stays before what would be replaced", "m1 life=draining; m2",
 	      WEB(",'replicas':2"), "web.0@m1=ready web.1@m2=ready", WEB(""),
-	      "keep web.1 m2: unchanged\nremove web.0 m1: " NOW_1 "\n") },
+	      "keep web.1 m2: needs no new container\nremove web.0 m1: " NOW_1 "\n") },
 	{ ROW("but what is ready before what is unchanged", "m1 life=draining; m2",
 	      WEB(",'replicas':2"), "web.0@m1=ready web.1@m2=unready", WEB(""),
 	      "replace web.0 m2 from m1: cannot stay on machine m1: it is draining; the only "
@@ -43,11 +43,12 @@ static const struct row scale[] = {
 	      "keep web.1 m1: unchanged\nkeep web.7 m1: unchanged\nno changes\n") },
 	{ ROW("up again: the lowest free numbers", "m1", WEB(",'replicas':2"),
 	      "web.1@m1=ready web.3@m1=ready", WEB(",'replicas':4"),
-	      "start web.0 m1: new slot; the only machine\nkeep web.1 m1: unchanged\n"
-	      "start web.2 m1: new slot; the only machine\nkeep web.3 m1: unchanged\n") },
+	      "start web.0 m1: new slot; the only machine\nkeep web.1 m1: needs no new container\n"
+	      "start web.2 m1: new slot; the only machine\nkeep web.3 m1: needs no new "
+	      "container\n") },
 	{ ROW("a slot of a lost machine is not started again when enough others stay",
 	      "m1 unreachable; m2", WEB(",'replicas':2"), "web.0@m1=ready web.1@m2=ready", WEB(""),
-	      "keep web.1 m2: unchanged\n"
+	      "keep web.1 m2: needs no new container\n"
 	      "warning: machine m1 did not answer: nobody listens\n"
 	      "warning: machine m1 did not answer: instance shop.web.0.old of slot 0 of service "
 	      "web is left on that machine and will get no traffic\n") },
@@ -55,7 +56,7 @@ static const struct row scale[] = {
 	      WEB(",'replicas':2"), "web.4@m1=ready web.5@m2=ready", WEB(",'replicas':3"),
 	      "start web.0 m2: new slot; the only eligible machine\n"
 	      "start web.4 m2: machine m1 did not answer; the only eligible machine\n"
-	      "keep web.5 m2: unchanged\n"
+	      "keep web.5 m2: needs no new container\n"
 	      "warning: machine m1 did not answer: nobody listens\n"
 	      "warning: machine m1 did not answer: instance shop.web.4.old of slot 4 of service "
 	      "web is left on that machine and will get no traffic\n") },
@@ -70,8 +71,8 @@ static const struct row scale[] = {
 	      WEB(",'replicas':0"), "") },
 	{ ROW("global: replaced where it is", "m1; m2", WEB(",'replicas':'global'"),
 	      "web.0@m1=ready web.1@m2=ready", NS "{'web':{'image':'web:2','replicas':'global'}}}",
-	      "replace web.0 m1: changed: image web:1 → web:2\n"
-	      "replace web.1 m2: changed: image web:1 → web:2\n") },
+	      "replace web.0 m1: changed: image\n"
+	      "replace web.1 m2: changed: image\n") },
 	{ ROW("global: the new one does not fit beside the old one", "m1 mem=1G",
 	      WEB(",'replicas':'global','resources':{'memory':'600M'}"), "web.0@m1=ready",
 	      WEB(",'replicas':'global','command':['x'],'resources':{'memory':'600M'}"),
@@ -79,14 +80,14 @@ static const struct row scale[] = {
 	      "service requests 600 MiB of memory, but only 424 MiB is available\n") },
 	{ ROW("from global to a number", "m1; m2; m3", WEB(",'replicas':'global'"),
 	      "web.0@m1=unready web.1@m2=ready web.2@m3=ready", WEB(",'replicas':2"),
-	      "keep web.1 m2: unchanged\nkeep web.2 m3: unchanged\n"
+	      "keep web.1 m2: needs no new container\nkeep web.2 m3: needs no new container\n"
 	      "remove web.0 m1: the service now has 2 replicas; this instance is not ready\n") },
 	{ ROW("the port of a slot that is removed is not free before the commit",
 	      "m1 port=8080:shop/web; m2 port=8080:shop/web; m3",
 	      WEB(PORTS PUBLISH ",'replicas':2"), "web.0@m1=ready web.1@m2=unready",
 	      NS "{'web':{'image':'web:1'" PORTS PUBLISH "},'api':{'image':'web:1'" PORTS PUBLISH
 		 "}}}",
-	      "keep web.0 m1: unchanged\n"
+	      "keep web.0 m1: needs no new container\n"
 	      "start api.0 m3: new service; the only eligible machine\n"
 	      "remove web.1 m2: " NOW_1 "; this instance is not ready\n") },
 };
@@ -127,7 +128,8 @@ static const struct row changes[] = {
 	{ ROW("grants alone are something to commit", "m1", NULL, NULL,
 	      NS "{},'grants':{'shop.example':['blog']}}", "") },
 	{ ROW("what only the next instance would notice", "m1", WEB(""), "web.0@m1=ready",
-	      WEB(",'depends_on':[],'update':'stop-first'"), "keep web.0 m1: unchanged\n") },
+	      WEB(",'depends_on':[],'update':'stop-first'"),
+	      "keep web.0 m1: needs no new container\n") },
 };
 
 #define GONE                                                                                  \
@@ -148,7 +150,7 @@ static const struct row missing[] = {
 	{ ROW("what runs is reserved by what is wanted", "m1 mem=1G; missing",
 	      WEB(",'resources':{'memory':'600M'}"), "web.0@m1=ready",
 	      WEB(",'replicas':2,'resources':{'memory':'600M'}"),
-	      "keep web.0 m1: unchanged\n"
+	      "keep web.0 m1: needs no new container\n"
 	      "refused services.web.resources.memory: cannot place slot 1 of service web: m1: the "
 	      "service requests 600 MiB of memory, but only 424 MiB is available\n" GONE) },
 	{ ROW("routes and volumes are the head's", "m1; missing; claim 5 shop shop.example",
@@ -167,8 +169,7 @@ static const struct row rollback[] = {
 	      "web.0@m1=ready", WEB(""), "keep web.0 m1: unchanged\nno changes\n") },
 	{ ROW("another image runs: the pinned one replaces it",
 	      "m1 image=web:1@id-web:1 image=id-old@id-old; pin web=id-old", WEB(""),
-	      "web.0@m1=ready", WEB(""),
-	      "replace web.0 m1: changed: image web:1 has a different id (id-web:1 → id-old)\n") },
+	      "web.0@m1=ready", WEB(""), "replace web.0 m1: changed: image\n") },
 	{ ROW("pull: always does not pull a pinned one", SAME "; pin web=id-web:1",
 	      WEB(",'pull':'always'"), "web.0@m1=ready", WEB(",'pull':'always'"),
 	      "keep web.0 m1: unchanged\nno changes\n") },

@@ -169,7 +169,7 @@ sed 's/"images"/"instances":[{"id":"shop.web.0.d1","namespace":"shop","service":
 	"$work/m1.json" >"$work/m1.new" && mv "$work/m1.new" "$work/m1.json"
 env='"manifest":{"namespace":"shop","services":{"web":{"image":"web:1","env":{"B":"2"}}}}'
 plan "$env"
-has '"why":"changed: env (+B -A)"' 'what changed is told from the committed manifest'
+has '{"part":"services.web","field":"env.B","to":"(hidden)"},{"part":"services.web","field":"env.A","from":"(hidden)"}' 'what changed is told from the committed manifest'
 has '"action":"replace"' 'and the instance is replaced'
 committed 4711
 plan "$env"

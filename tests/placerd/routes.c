@@ -21,7 +21,8 @@ static const struct row rows[] = {
 	      NS "{'web':{'image':'web:1'" PORTS
 		 ",'routes':[{'http':{'port':'http','hosts':['a.example','d.example']}},"
 		 "{'http':{'port':'http','hosts':['b.example'],'strip':true}}]}}}",
-	      "keep web.0 m1: unchanged\nroute keep a.example/ web\nroute add d.example/ "
+	      "keep web.0 m1: needs no new container\nroute keep a.example/ web\nroute add "
+	      "d.example/ "
 	      "web\nroute "
 	      "change b.example/ web\n"
 	      "route remove c.example/\n") },
@@ -34,10 +35,10 @@ static const struct row rows[] = {
 		 "{'tcp':{'port':'b','listen':2000}}]},"
 		 "'api':{'image':'web:1','ports':{'a':{'port':80}},'routes':[{'tcp':{'port':'a',"
 		 "'listen':2001}}]}}}",
-	      "keep web.0 m1: unchanged\nkeep api.0 m1: unchanged\n"
+	      "keep web.0 m1: needs no new container\nkeep api.0 m1: needs no new container\n"
 	      "route change tcp/2000 web\nroute change tcp/2001 api\n") },
 	{ ROW("routes alone change", "m1", WEB(PORTS), "web.0@m1=ready", WEB(PORTS ROUTE),
-	      "keep web.0 m1: unchanged\nroute add shop.example/ web\n") },
+	      "keep web.0 m1: needs no new container\nroute add shop.example/ web\n") },
 	{ ROW("a host of another namespace", "m1; claim 9 blog shop.example", NULL, NULL,
 	      WEB(PORTS ROUTE),
 	      ADDED "refused services.web.routes[0].http.hosts[0]: cannot claim route "
@@ -163,14 +164,14 @@ static const struct row rows[] = {
 	{ ROW("a port that a gateway has served may be the gateway's still",
 	      "m1 port=5432:; claim 9 shop tcp/5432", WEB(PORTS), "web.0@m1=ready",
 	      WEB(PORTS TCP(5432)),
-	      "keep web.0 m1: unchanged\nroute add tcp/5432 web\n"
+	      "keep web.0 m1: needs no new container\nroute add tcp/5432 web\n"
 	      "warning: route tcp/5432: on machine m1, a program outside the cluster listens on "
 	      "that port; unless that program is the gateway, the route cannot be served "
 	      "there\n") },
 	{ ROW("one that a service publishes is not",
 	      "m1 port=5432:blog/blog; claim 9 shop tcp/5432", WEB(PORTS), "web.0@m1=ready",
 	      WEB(PORTS TCP(5432)),
-	      "keep web.0 m1: unchanged\nroute add tcp/5432 web\n"
+	      "keep web.0 m1: needs no new container\nroute add tcp/5432 web\n"
 	      "refused services.web.routes[0].tcp.listen: cannot serve route tcp/5432: service "
 	      "blog/blog listens on port 5432 of machine m1\n") },
 	{ ROW("a udp port is another port", "m1", NULL, NULL,

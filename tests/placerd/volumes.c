@@ -16,7 +16,7 @@
 
 static const struct row rows[] = {
 	{ ROW("a slot stays where its volume is", "m1; m2", DB, "db.0@m2=ready", DB2,
-	      "replace db.0 m2 stop-first: changed: image web:1 → web:2\nvolume data m2\n") },
+	      "replace db.0 m2 stop-first: changed: image\nvolume data m2\n") },
 	{ ROW("a service that comes back finds its volume", "m1; m2; volume data=m2", WEB(""),
 	      "web.0@m1=ready", NS "{'web':{'image':'web:1'},'db':{'image':'web:1'" DATA,
 	      "keep web.0 m1: unchanged\n"
@@ -106,7 +106,7 @@ static const struct row rows[] = {
 	      "volume data m3 shared\n") },
 	{ ROW("shared: spread comes first", "m1; m2; volume data=m1:shared",
 	      SHARED(",'replicas':1"), "db.0@m1=ready", SHARED(",'replicas':2"),
-	      "keep db.0 m1: unchanged\n"
+	      "keep db.0 m1: needs no new container\n"
 	      "start db.1 m2: new slot; best of 2 eligible machines: spread over machines; new "
 	      "volume data\n"
 	      "volume data m1 shared\n"

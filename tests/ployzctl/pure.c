@@ -575,7 +575,7 @@ static void try_diffs(void)
 		_cleanup_(differences_clear) struct differences differences = { NULL, 0 };
 		_cleanup_free_ char *text = NULL;
 
-		release_diff(from, to, &differences);
+		release_diff(from, to, DIFF_VALUES, &differences);
 		text = PRINTED(differences_print, &differences);
 		is(text, diffs[i].expected, diffs[i].name);
 	}

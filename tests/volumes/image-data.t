@@ -134,6 +134,22 @@ below_volume() { # below_volume MACHINE OTHER
 	case_result "$1: doctor's steps bring data below a volume into a volume" "$work/out"
 }
 
+new_volume() {
+	deploys fresh m1
+	writes fresh one
+	deploys fresh m1 'mounts: [{volume: data, target: /srv/db/rows}]' 'data: {}'
+	grep -m 1 "without the data in its image's VOLUME" "$work/out" >"$work/advice"
+	grep -o 'ployzctl [^`]*' "$work/advice" | cut -d ' ' -f 2- >"$work/steps"
+	while read -r step; do
+		# shellcheck disable=SC2086 # the words of the printed command
+		succeeds $step
+	done <"$work/steps"
+	name=$(sed -n 's|.*then mount volume \([^ ]*\) at /srv/db/rows.*|\1|p' "$work/advice")
+	deploys fresh m1 "mounts: [{volume: $name, target: /srv/db/rows}]" "$name: {}"
+	has_rows fresh one
+	case_result "the plan's steps bring back the data that a new volume hides" "$work/out"
+}
+
 # The first deploy ends before its clean-up, and leaves an instance that has written.
 pending_clean_up() {
 	deploys late m1
@@ -154,5 +170,6 @@ replacements m1 m2
 replacements m2 m1
 below_volume m1 m2
 below_volume m2 m1
+new_volume
 pending_clean_up
 done_testing

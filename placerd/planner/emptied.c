@@ -1,0 +1,171 @@
+/* Emptied (pure): finds the paths at which a new volume takes the place of data. */
+#include "placerd/planner/planner.h"
+
+#include "lib/model/mounts.h"
+
+/* `data` completes "without the data". */
+static void warn(const struct placing *placing, const struct mount *mount, const char *data,
+		 struct next_step next)
+{
+	const char *name = placing->service->name;
+
+	plan_add_warning_once(
+		placing->planning->plan,
+		warning_new(WARNING_PATH_EMPTIED, OBJECT_OF(name, mount->volume, mount->target),
+			    next, "service %s gets the new volume %s at %s, without the data %s",
+			    name, mount->volume, mount->target, data));
+}
+
+/* Whether the mount covers data that was at `path`. A deeper mount that remains is not covered. */
+static bool covers(const struct service *service, const struct mount *mount, const char *path)
+{
+	return mount_path_is_within(mount->target, path) ||
+	       (mount_path_is_within(path, mount->target) && !service_mounts_path(service, path));
+}
+
+/* Whether the committed service is this one, or may have been renamed to it. */
+static bool is_predecessor(const struct placing *placing, const char *name)
+{
+	if (placing->head)
+		return streq(name, placing->service->name);
+	return !manifest_service(placing->planning->input->manifest, name);
+}
+
+static bool passes_to_new_service(const struct planning *planning, const struct mount *old)
+{
+	for (size_t i = 0; i < planning->n_placings; i++) {
+		const struct placing *placing = &planning->placings[i];
+
+		if (!placing->head && (old->volume ? service_mounts(placing->service, old->volume)
+						   : service_binds(placing->service, old->bind)))
+			return true;
+	}
+	return false;
+}
+
+static void check_old_mount(const struct placing *placing, const struct mount *mount,
+			    const struct mount *old)
+{
+	const struct planning *planning = placing->planning;
+	const struct head_volume *record = old->volume ? volume_home(planning, old->volume) : NULL;
+	_cleanup_free_ char *data = NULL, *back = NULL;
+
+	if (record && !record->uncommitted)
+		data = xasprintf("of volume %s", old->volume);
+	else if (host_path_holds_data(old->bind))
+		data = xasprintf("of the host path %s", old->bind);
+	if (!data || !covers(placing->service, mount, old->target) ||
+	    (!placing->head && passes_to_new_service(planning, old)))
+		return;
+	back = hint_redeploy(planning, "to return to it");
+	warn(placing, mount, data,
+	     next_step_new(
+		     "to keep using that data, leave the mounts as they were; after the deploy, %s",
+		     back));
+}
+
+/* A rollback does not bring such data back. The step works before and after the deploy, except that
+ * a removed service cannot be scaled. */
+static struct next_step adoption(const struct placing *placing, const struct mount *mount,
+				 const char *machine, const struct pair *data)
+{
+	const char *ns = placing->planning->plan->ns;
+	_cleanup_free_ char *name = xasprintf("%.30s-%s", mount->volume, data->value);
+	_cleanup_free_ char *stop = placing->head ? xasprintf("run `ployzctl scale %s/%s=0` and",
+							      ns, placing->service->name)
+						  : xstrdup("complete the deploy, run");
+
+	return next_step_new("to keep using that data, %s `ployzctl volume adopt %s/%s --on %s "
+			     "--from %s`, then mount volume %s at %s and deploy",
+			     stop, ns, name, machine, data->value, name, data->key);
+}
+
+static void check_image_data(const struct placing *placing, const struct mount *mount,
+			     const struct slot *slot)
+{
+	const struct host *host = host_find(placing->planning, slot->machine);
+	const struct instance *old = host ? host_instance(host, slot->instance) : NULL;
+
+	for (size_t i = 0; old && i < old->image_data.count; i++) {
+		const struct pair *data = &old->image_data.items[i];
+
+		if (mount_path_is_within(mount->target, data->key))
+			warn(placing, mount, "in its image's VOLUME",
+			     adoption(placing, mount, slot->machine, data));
+	}
+}
+
+/* The earlier mounts are unknown, so any volume that is left over may have been at this path. */
+static void check_unused_volumes(const struct placing *placing, const struct mount *mount)
+{
+	const struct plan_input *input = placing->planning->input;
+
+	for (size_t i = 0; i < input->head->n_volumes; i++) {
+		const char *name = input->head->volumes[i].name;
+		_cleanup_free_ char *data =
+			xasprintf("of volume %s, which no service mounts", name);
+
+		if (!services_mount(input->manifest, name))
+			warn(placing, mount, data,
+			     next_step_new("if that data belongs there, mount volume %s instead "
+					   "and deploy",
+					   name));
+	}
+}
+
+static void check_mount(const struct placing *placing, const struct mount *mount)
+{
+	const struct plan_input *input = placing->planning->input;
+
+	if (!input->before || !input->head->n_services)
+		check_unused_volumes(placing, mount);
+	for (size_t i = 0; i < input->head->n_services; i++) {
+		const struct head_service *committed = &input->head->services[i];
+		const struct service *old =
+			input->before ? manifest_service(input->before, committed->name) : NULL;
+
+		if (!is_predecessor(placing, committed->name))
+			continue;
+		for (size_t j = 0; old && j < old->n_mounts; j++)
+			check_old_mount(placing, mount, &old->mounts[j]);
+		for (size_t j = 0; j < committed->n_slots; j++)
+			check_image_data(placing, mount, &committed->slots[j]);
+	}
+}
+
+/* A service without replicas has no row for its new volume, but gets it with the next `scale`. */
+static bool is_new(const struct planning *planning, const char *volume)
+{
+	const struct plan *plan = planning->plan;
+
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		if (streq(plan->volumes[i].name, volume))
+			return plan_volume_is_fresh(plan, &plan->volumes[i]);
+	return true;
+}
+
+static bool is_committed(const struct placing *placing, const struct mount *mount)
+{
+	for (size_t i = 0; placing->before && i < placing->before->n_mounts; i++)
+		if (streq(placing->before->mounts[i].volume, mount->volume) &&
+		    streq(placing->before->mounts[i].target, mount->target))
+			return true;
+	return false;
+}
+
+void emptied_warn(struct planning *planning)
+{
+	if (!planning->plan->revision || planning->input->relocation)
+		return;
+	for (size_t i = 0; i < planning->n_placings; i++) {
+		const struct placing *placing = &planning->placings[i];
+
+		for (size_t j = 0; j < placing->service->n_mounts; j++) {
+			const struct mount *mount = &placing->service->mounts[j];
+
+			if (mount->volume && is_new(planning, mount->volume) &&
+			    !is_committed(placing, mount))
+				check_mount(placing, mount);
+		}
+	}
+}

@@ -1,0 +1,113 @@
+#!/bin/sh
+# Tests with the fake engine that plans name changed settings without secret values, and that a deploy asks before it
+# replaces another project.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/apart.sh
+. tests/lib/crash.sh
+. tests/lib/lab.sh
+
+need_wireguard
+apart "$0"
+lab_start 1 --engine fake
+
+replies() { # replies ANSWER ARGUMENTS: runs ployzctl on a terminal.
+	echo "$1" | script -qec "ployzctl --dir $cluster_dir $2" /dev/null
+}
+
+cat >"$work/app.yaml" <<'END'
+namespace: app
+volumes: {data: {}}
+services:
+  web:
+    image: app:1
+    replicas: 2
+    stop_grace: 0s
+    ports: {h: {port: 8080}}
+    routes: [{http: {port: h, hosts: [app.test], allow: [192.0.2.0/24]}}]
+  worker:
+    image: app:1
+    stop_grace: 0s
+    command: [run, hunter1]
+    env: {secret: hunter1}
+    files: {/a: hunter1, /b: {text: hunter1, mode: "0400"}}
+    labels: {users: hunter1}
+END
+ok 'the first deploy' on m1 deploy -f "$work/app.yaml"
+sed 's/hunter1/hunter2/g; s/, allow: [^]]*.//; s/data: {}/data: {backup: false}/; s/^services:/reachable_from: all\n&/
+	s/^    replicas: 2/&\n    pre_deploy: {command: [migrate, hunter2]}/' "$work/app.yaml" >"$work/next.yaml"
+echo '  new: {image: "app:1", env: {A: hunter2}, reachable_from: [blog]}' >>"$work/next.yaml"
+run on m1 plan -f "$work/next.yaml"
+is "$(echo "$out" | sed -n '2,/^  web/p')" '  changed settings
+    ~ services.web
+        - routes[0].http.allow: ["192.0.2.0/24"]
+        + pre_deploy.command: (hidden)
+        + pre_deploy.timeout: 5m
+    ~ services.worker
+        ~ command
+        ~ env.secret
+        ~ files./a
+        ~ files./b
+        ~ labels.users
+    + services.new (app:1)
+        + env.A: (hidden)
+        + reachable_from: ["blog"]
+    ~ volumes.data
+        + backup: false
+    ~ namespace
+        + reachable_from: all
+  web' 'the plan names each change once'
+unlike "$out" 'unchanged|hunter' 'it calls no service unchanged, and shows no password'
+run on m1 --json plan -f "$work/next.yaml"
+is "$(echo "$out" | jq -c '[.compared, .differences[-1]]')" '[true,{"part":"namespace","field":"reachable_from","to":"all"}]' \
+	'JSON has the changes'
+unlike "$out" hunter 'and no password'
+run on m1 scale app/web=3
+like "$err" '~ replicas: 2 to 3' 'scale names its change'
+like "$err" '= 0 keep on m1: unchanged' 'and the other service is unchanged'
+run on m1 rollback app
+like "$err" '~ replicas: 3 to 2' 'so does a rollback'
+
+# --- two projects in directories of the same name
+for project in shop wiki; do
+	mkdir -p "$work/$project/docker"
+	echo "hunter-$project" >"$work/$project/docker/key"
+	echo 'WORD=hunter1' >"$work/$project/docker/.env"
+	cat >"$work/$project/docker/compose.yaml" <<-END
+	services:
+	  $project: {image: 'localhost/$project:1', stop_grace_period: 0s, secrets: [key], environment: {A: \$WORD, B: \$WORD}}
+	secrets: {key: {file: key}}
+	END
+done
+shop=$work/shop/docker/compose.yaml wiki=$work/wiki/docker/compose.yaml
+state() {
+	on m1 --json secret ls docker && on m1 ns history docker
+}
+ok 'the first project needs no answer' replies n "deploy -f $shop"
+echo 'WORD=hunter2' >"$work/shop/docker/.env"
+run on m1 plan -f "$shop"
+like "$out" '~ env.A, env.B: version 1 of secret compose-env-shop to version 2 of' 'a changed secret is named'
+unlike "$out" 'hunter|no `name`' 'without its value, or a warning'
+
+before=$(state)
+run replies n "deploy -f $wiki"
+exits 1 'the second project is declined'
+like "$out" 'removes every service of namespace docker' 'after a warning'
+is "$(state)" "$before" 'no secret and no revision is stored'
+unlike "$(on m1 plan -f "$wiki" --namespace docker)" 'no `name`' '--namespace is a choice'
+sed '1i name: docker' "$wiki" >"$wiki.named"
+run on m1 plan -f "$wiki.named"
+exits 1 'a project with a name has a plan'
+unlike "$out" 'no `name`' 'without the warning'
+
+run on m1 --json deploy -f "$wiki" </dev/null
+exits 0 'a script deploys it'
+like "$err" 'run `ployzctl rollback docker --to 1`' 'and gets the way back'
+ok 'which works without a question' replies n 'rollback docker --to 1'
+like "$(on m1 ps docker)" ' shop .* ready' 'the first project runs again'
+run replies y "deploy -f $wiki"
+exits 0 'the answer yes deploys'
+run replies y "deploy -f $shop"
+is "$code $(echo "$out" | grep -c 'y/N')" '0 1' 'a deploy that stores secrets asks once'
+ok '--yes skips the question' replies n "deploy -f $wiki --yes"
+done_testing

@@ -1,0 +1,76 @@
+/* Tests which new volumes count as taking the place of data. */
+#include "tests/lib/move-rows.h"
+
+#define AT(volume, path) "{'volume':'" volume "','target':'" path "'}"
+#define USER(name, mounts) SERVICE(name, ",'mounts':[" mounts "]")
+#define WITH(services) SHOP(services, "'old':{},'data':{}")
+#define OLD WITH(USER("db", AT("old", "/v")))
+#define NEW WITH(USER("db", AT("data", "/v")))
+#define BIND(path) WITH(USER("db", "{'bind':'" path "','target':'/v'}"))
+
+static void write_data(struct world *world)
+{
+	pairs_add(&world->probes[0]->instances[0].image_data, "/v", "image-1");
+}
+
+static void lose_manifest(struct world *world)
+{
+	world->missing = true;
+}
+
+static void record_data(struct world *world)
+{
+	record_volume(world->head, "data", "m1", VOLUME_EXCLUSIVE);
+}
+
+static const struct {
+	const char *name, *before, *after;
+	void (*edit)(struct world *world);
+	const char *objects; /* of the warnings */
+} cases[] = {
+	{ "a renamed volume", OLD, NEW, NULL, "db/data//v" },
+	{ "again after a failed deploy", OLD, NEW, leave_volume, "db/data//v" },
+	{ "without the committed manifest", OLD, NEW, lose_manifest, "db/data//v" },
+	{ "without replicas", OLD, WITH(SERVICE("db", MOUNTS("data") ",'replicas':0")), NULL,
+	  "db/data//v" },
+	{ "with a renamed service", OLD, WITH(USER("pg", AT("data", "/v"))), NULL, "pg/data//v" },
+	{ "inside the old volume", OLD, WITH(USER("db", AT("old", "/v") "," AT("data", "/v/a"))),
+	  NULL, "db/data//v/a" },
+	{ "above the old path", WITH(USER("db", AT("old", "/v/a"))), NEW, NULL, "db/data//v" },
+	{ "in place of a host path", BIND("/srv/db"), NEW, NULL, "db/data//v" },
+	{ "in place of a written VOLUME", WITH(SERVICE("db", "")), NEW, write_data, "db/data//v" },
+	{ "not at a path without data", WITH(SERVICE("db", "")), NEW, NULL, NULL },
+	{ "not in place of a socket", BIND("/run/a.sock"), NEW, NULL, NULL },
+	{ "not in place of a deleted volume", OLD, NEW, remove_volume, NULL },
+	{ "not an existing volume", OLD, NEW, record_data, NULL },
+	{ "not at another path", OLD, WITH(USER("db", AT("old", "/v") "," AT("data", "/v2"))), NULL,
+	  NULL },
+	{ "not above a volume that stays", WITH(USER("db", AT("old", "/v/a"))),
+	  WITH(USER("db", AT("old", "/v/a") "," AT("data", "/v"))), NULL, NULL },
+	{ "not for an added service", OLD,
+	  WITH(USER("db", AT("old", "/v")) "," USER("web", AT("data", "/v"))), NULL, NULL },
+	{ "not if a renamed service keeps the data", OLD,
+	  WITH(USER("pg", AT("old", "/v")) "," USER("web", AT("data", "/v"))), NULL, NULL },
+};
+
+int main(void)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		struct world world = { .n_machines = 0 };
+		_cleanup_(plan_freep) struct plan *plan = NULL;
+		_cleanup_(strbuf_clear) struct strbuf objects = STRBUF_INIT;
+
+		make_world(&world, "m1");
+		commit(&world, cases[i].before, "db.0@m1=ready");
+		if (cases[i].edit)
+			cases[i].edit(&world);
+		plan = plan_request(&world, cases[i].after);
+		warnings_check(plan);
+		for (size_t j = 0; j < plan->n_warning_details; j++)
+			if (warning_is(&plan->warning_details[j], WARNING_PATH_EMPTIED))
+				strbuf_puts(&objects, plan->warning_details[j].object);
+		is(objects.text, cases[i].objects, cases[i].name);
+		end_world(&world);
+	}
+	return tap_done();
+}
