@@ -3,45 +3,18 @@
 # Deploys examples/blog, writes posts and uploads to it, and measures how long it holds requests. Sourced by
 # tests/blog/run.
 
+EXAMPLE=blog
 HOST=localhost
+READ_PATH=/edition.txt # a static file, so that the time of a request is the time for which it is held
+WRITES='post upload'
 HOLD_EXTRA_MS=2000 # what a redeploy may add to the web container's own stop and start
-builder=m2         # the machine whose engine builds the image
-observer=m1        # a member, through which the state is read
-period=0           # the number of times that the clients have been started
-lost=0
-: >"$work/written"
-: >"$work/lost"
+. tests/lib/project.sh
 
 db_password=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
 admin_password=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
-project=$work/blog
-cp -r examples/blog "$project"
 printf 'DB_PASSWORD=%s\nCRON_SECONDS=10\n' "$db_password" >"$project/.env"
 
 # --- deploys
-
-# with_engine MACHINE COMMAND…: runs the command with that machine's engine.
-with_engine() (
-	export DOCKER_HOST="unix://$lab/$1/run/docker.sock"
-	shift
-	"$@"
-)
-
-# operate VERB…: runs ployzctl in the project's directory, as an operator on $builder.
-operate() {
-	with_engine "$builder" in_project on "$builder" "$@"
-}
-
-# replaces SERVICES NAME VERB…: the command succeeds, and exactly these services get new containers.
-replaces() {
-	replaces_expected=$1 replaces_name=$2
-	shift 2
-	containers blog >"$work/before" 2>"$work/out"
-	run operate "$@"
-	is "$code: $(replaced_since "$work/before" blog)" "0: $replaces_expected" "$replaces_name" && return
-	diag "$out$err"
-	return 1
-}
 
 # set_edition NUMBER: changes the project, so that its image serves this number at /edition.txt.
 set_edition() {
@@ -53,21 +26,6 @@ serves_edition() { # serves_edition NUMBER
 	for member in $members; do
 		[ "$(http "$member" /edition.txt)" = "$1" ] || return
 	done
-}
-
-# instance NAMESPACE SERVICE FIELD: prints a field of the service's ready instance.
-instance() {
-	on "$observer" --json ps "$1" | jq -r "select(.service == \"$2\" and .state == \"ready\") | .$3"
-}
-
-machine_of() { # machine_of SERVICE
-	on "$observer" ps blog | awk -v service="$1" '$2 == service { print $4 }'
-}
-
-# is_missed MACHINE: whether another machine has noticed that it is off, and can use the store.
-is_missed() {
-	missed_by=$(others "$1" | cut -d ' ' -f 1)
-	on "$missed_by" status | grep -q "^  machine $1 does not answer[^,]" && on "$missed_by" ns history blog
 }
 
 # --- WordPress
@@ -127,7 +85,8 @@ cron_publishes() {
 		\$wpdb->update(\$wpdb->posts, ['post_date_gmt' => '2020-01-01'], ['ID' => $cron_post]);
 		wp_schedule_single_event(time(), 'publish_future_post', [$cron_post]);"
 	# A run of wp-cron.php that was killed keeps its lock for a minute.
-	ok "cron publishes a scheduled post $1" within 180 is_published "$cron_post"
+	ok "cron publishes a scheduled post $1" within 180 is_published "$cron_post" ||
+		diag "$(on "$observer" logs blog/cron 2>&1 | tail -n 20)"
 }
 
 cron_check() {
@@ -150,60 +109,6 @@ serves() {
 
 has_recovered() {
 	serves && has_no_problems
-}
-
-# --- clients
-
-# writer post|upload: writes until clients_stop. Only an acknowledged write is listed in $work/written.
-writer() {
-	count=0
-	while :; do
-		for gateway in $members; do
-			[ ! -e "$work/stop" ] || return 0
-			count=$((count + 1))
-			if "write_$1" "$1-$period-$count" "$gateway" >"$work/answer.$1" 2>&1; then
-				echo "$1-$period-$count" >>"$work/written"
-				echo good
-			else
-				echo "failed at $(date +%T): $1-$period-$count: $(cat "$work/answer.$1")" | paste -s -d ' '
-			fi
-			sleep 1
-		done
-	done
-}
-
-# Starts two writers, and 8 requests a second to each gateway. These read a static file, so that their time is the time
-# for which they are held.
-clients_start() {
-	period=$((period + 1))
-	rm -f "$work/stop" "$work"/load.*
-	load_pids='' writer_pids=''
-	for member in $members; do
-		start "$work/load.$member" load -k 1 -n 1 -r 4 -H $HOST "$(address "$member"):80" /edition.txt
-		load_pids="$load_pids $started"
-	done
-	for kind in post upload; do
-		start "$work/writer.$kind" writer $kind
-		writer_pids="$writer_pids $started"
-	done
-	writes_continue || bail "the writers do not start: $(cat "$work"/writer.*)"
-}
-
-# Waits for a further post and a further upload.
-writes_continue() {
-	within 60 has_written_since "$(wc -l <"$work/written")"
-}
-
-has_written_since() { # has_written_since COUNT
-	[ "$(tail -n "+$(($1 + 1))" "$work/written" | cut -d - -f 1 | sort -u | xargs)" = 'post upload' ]
-}
-
-# clients_check NAME: stops the clients, and checks that none of their requests has failed.
-clients_check() {
-	writes_continue
-	clients_stop
-	is "$unanswered" 0 "none of $sent requests fails $1" ||
-		diag "$(grep -vx good "$work"/load.* "$work"/writer.* | head -n 60)"
 }
 
 # --- the pause of a redeploy
@@ -236,7 +141,7 @@ redeploy_check() {
 
 	own=$(own_ms "$redeploy_on" "$redeploy_old" "$(instance blog web container)") ||
 		fail "the engine's events show the stop and the start of web" || return
-	held=$(sed -n 's/.* max_ms \([0-9]*\).*/\1/p' "$work"/load.* | sort -n | tail -n 1)
+	held=$(held_ms)
 	limit=$((${own% *} + ${own#* } + HOLD_EXTRA_MS))
 	echo "$redeploy_name: held_ms=$held stop_ms=${own% *} start_ms=${own#* } limit_ms=$limit" \
 		"load=$(cut -d ' ' -f 1 /proc/loadavg)"

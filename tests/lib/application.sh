@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2154 # the test and tests/lib/lab.sh set the variables
-# The functions that tests/real/run and tests/blog/run share, to run an example on three machines with real engines.
+# The functions with which tests/real, tests/blog and tests/desk run an example on three machines with real engines.
 # Sourced after tests/lib/apart.sh.
 
 # A machine that cannot run such a test fails it.
@@ -28,6 +28,29 @@ machines_end() {
 	sanitizers_said && fail 'no sanitizer has reported an error'
 	rm -f "$work"/sanitizer.*
 	echo "1..$tap_count"
+}
+
+# steps_run DIRECTORY: sources its files in the order of their names, and counts them in $steps and $failed_steps. If
+# $STEPS has names, such as `rebuild` for 20-rebuild.sh, only the first step and these run.
+steps_run() {
+	for step_name in ${STEPS-}; do
+		ls "$1"/??-"$step_name.sh" >/dev/null || bail "cannot run the step $step_name: it is not in $1"
+	done
+	steps=0 failed_steps=0
+	for step in "$1"/*.sh; do
+		step_name=$(basename "$step" .sh)
+		[ "$steps" -eq 0 ] || is_selected "${step_name#*-}" || continue
+		echo "# $step_name.sh"
+		failed_before=$tap_failed
+		# shellcheck source=/dev/null
+		. "$step"
+		steps=$((steps + 1))
+		[ "$tap_failed" -eq "$failed_before" ] || failed_steps=$((failed_steps + 1))
+	done
+}
+
+is_selected() { # is_selected STEP
+	[ -z "${STEPS-}" ] || echo "$STEPS" | tr ' ' '\n' | grep -qxF "$1"
 }
 
 has_no_problems() {
