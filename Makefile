@@ -29,6 +29,7 @@
 #   make check-hostile   run the attack tests, and print the protection that stops each attempt
 #   make check-real      run examples/feeds on three machines through redeploys, rollbacks and a reboot
 #   make check-blog      run examples/blog on three machines through a rebuild, a rollback, a branch, reboots and a failover
+#   make check-desk      ship good and broken releases of examples/desk under requests and tasks; STEPS= selects some steps
 #   make check-volumes   copy random trees, and inject faults into every step that copies a volume; CASES= selects some
 #                        faults, and check-volumes-short runs a selection
 #   make check-histories  run random sequences of data verbs, deploys and faults on three machines, and compare the data
@@ -138,7 +139,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	check-mutants check-system check-units check-kernel check-machines check-mesh check-mesh-short check-hostile fuzz fuzz-corpus \
 	check-quorum check-quorum-short check-lab check-lab-short deb lab-deb lint lint-files format install setup setup-check setup-fuzz \
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
-	check-hosts check-https check-https-short check-daily check-compose check-blog check-histories check-unattended \
+	check-hosts check-https check-https-short check-daily check-compose check-blog check-desk check-histories check-unattended \
 	check-offsite check-agents check-damage check-incidents check-ui screenshots setup-browser bench-all dist site check-install check-arm64 \
 	nats-servers node feeds-image
 .SECONDEXPANSION:
@@ -395,6 +396,9 @@ check-real: prepare-real
 check-blog: prepare-blog
 	@BUILD=$(BUILD) tests/blog/run
 
+check-desk: prepare-desk
+	@BUILD=$(BUILD) tests/desk/run
+
 # Copies volumes on real engines while faults are injected, then prints the totals. The tests of ployz-volume are not
 # part of these totals. The short form runs a selection of the faults. CASES with
 # a step such as branch-thaw are for captures.t.
@@ -581,6 +585,10 @@ install: all install-client
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/blog $(wildcard examples/blog/*.*) \
 		examples/blog/Dockerfile examples/blog/.dockerignore
 	install -m 755 examples/blog/image examples/blog/start-mariadb $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/blog/
+	for file in $$(find examples/desk -type f ! -name .env ! -name '*.pyc'); do \
+		install -D -m 644 $$file $(DESTDIR)$(PREFIX)/share/doc/ployz/$$file || exit; \
+	done
+	chmod 755 $(DESTDIR)$(PREFIX)/share/doc/ployz/examples/desk/image
 	install -d $(DESTDIR)$(PREFIX)/lib/systemd/system
 	install -m 644 $(UNITS) $(DESTDIR)$(PREFIX)/lib/systemd/system/
 	cd $(DESTDIR)$(PREFIX)/lib/systemd/system && sed -i 's,=/usr/lib/ployz/,=$(PREFIX)/lib/ployz/,' $(notdir $(UNITS))

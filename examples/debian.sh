@@ -71,6 +71,13 @@ copy_programs() (
 	install -d -m 1777 "$to/tmp"
 )
 
+# add_user NAME ID: writes the users and groups of the image in the current directory.
+add_user() {
+	mkdir -p etc
+	printf '%s\n' root:x:0:0::/:/bin/sh "$1:x:$2:$2::/:/bin/false" >etc/passwd
+	printf '%s\n' root:x:0: "$1:x:$2:" >etc/group
+}
+
 # pack DIRECTORY TAR: the file appears only when it is complete.
 pack() {
 	tar -C "$1" --sort=name --mtime=@0 --numeric-owner -cf "$new/image.tar" .

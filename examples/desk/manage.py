@@ -1,0 +1,4 @@
+"""Runs Django's commands, such as `migrate`."""
+from django.core.management import execute_from_command_line
+
+execute_from_command_line()

@@ -1,0 +1,1 @@
+"""Tickets with an attachment, of which the worker makes a preview."""

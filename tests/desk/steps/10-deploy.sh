@@ -1,0 +1,19 @@
+# shellcheck shell=sh
+# shellcheck disable=SC2034,SC2154 # tests/desk/run and its libraries set and use the variables
+# Deploys the example as its README does.
+
+# Every machine has the base images, as it could from a registry.
+for member in $members; do
+	ok "the base images are loaded on $member" with_engine "$member" examples/desk/image
+done
+set_edition "$edition"
+keep_edits
+replaces 'db redis web worker' 'the project is deployed' deploy || bail 'the project is not running'
+ok 'every gateway serves it' within 60 serves || bail 'the help desk is not usable'
+clients_start
+requests_check 'after the first deploy'
+is "$(http m3 /tickets/1/attachment)" "$(head -n 1 "$work/written")" 'the first ticket has its attachment'
+replaces '' 'an unchanged project changes nothing' deploy
+
+# A release that is built where it runs saves the time for the copy of its image.
+builder=$(machine_of web)
