@@ -148,6 +148,7 @@ static void on_listed(const struct engine_answer *answer, void *userdata)
 	if (first)
 		forget_orders(agentd);
 	agentd->adopted = true;
+	follow_apply_checks(agentd);
 	image_data_release(agentd, true);
 	filter_touch(agentd->filter);
 	/* Saved presumed-abort decisions take precedence over the containers' states. */
@@ -253,6 +254,8 @@ void adopt_engine_event(struct agentd *agentd, const json_t *event)
 		control_oom(control);
 	} else if (streq(action, "pause") || streq(action, "unpause")) {
 		control->paused = streq(action, "pause");
+		if (control->prober && !freezer_knows(agentd->freezer, container))
+			prober_reset_failing(control->prober);
 	} else if (streq(action, "kill") || streq(action, "stop")) {
 		control->signalled = true;
 	} else if (streq(action, "start")) {

@@ -105,6 +105,8 @@ void obstacles_list(const struct agentd *agentd, struct agent_listed *listed);
 /* --- follow.c */
 /* Starts to follow the member record, the policies and the entries that the packet filter needs. */
 void follow_start(struct agentd *agentd);
+/* Applies the probe settings of the heads that arrived before the containers were adopted. */
+void follow_apply_checks(struct agentd *agentd);
 void follow_stop(struct agentd *agentd);
 
 /* --- problems.c */
@@ -122,7 +124,8 @@ struct agentd {
 	struct engine *engine;
 	struct network network;
 	struct stream_follow *follow;  /* follows the member record and all policies */
-	struct projection *projection; /* follows the entries that the packet filter needs */
+	struct projection *projection; /* follows the heads, and what the packet filter needs */
+	struct map early_heads;	       /* namespace → head that arrived before `adopted` */
 	struct map policies;	       /* namespace → policy; see policies.c */
 	struct map readers;	       /* deploy id → inbox that receives its progress */
 	struct filter *filter;	       /* NULL: the packet filter is off */

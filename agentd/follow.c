@@ -1,4 +1,4 @@
-/* Follow: reads the store, and passes its entries to the network, policy and packet filter code. */
+/* Follow: reads the store, and passes its entries to the network, policy, filter and probe code. */
 #include "agentd/agentd.h"
 
 static void on_entry(const struct stream_entry *entry, void *userdata)
@@ -61,38 +61,87 @@ static void follow_machine(struct agentd *agentd)
 	agentd->follow = stream_follow_new(agentd->daemon->bus, &options, &ops, agentd);
 }
 
-static void on_filter_entry(const char *subject, uint64_t sequence, const char *data, size_t size,
-			    void *userdata)
+static void apply_checks(const struct agentd *agentd, const struct head *head)
 {
-	const struct agentd *agentd = userdata;
+	for (size_t i = 0; i < head->n_services; i++) {
+		const struct head_service *service = &head->services[i];
+
+		for (size_t j = 0; service->checks && j < service->n_slots; j++) {
+			struct control *control = control_get(agentd, service->slots[j].instance);
+
+			if (control && streq(control->fact->ns, head->ns))
+				control_take_checks(control, service->checks);
+		}
+	}
+}
+
+static void drop_head(void *head)
+{
+	head_free(head);
+}
+
+void follow_apply_checks(struct agentd *agentd)
+{
+	for (struct map_item *i = NULL; (i = map_next(&agentd->early_heads, i));)
+		apply_checks(agentd, i->value);
+	map_clear(&agentd->early_heads, drop_head);
+}
+
+static void take_checks(struct agentd *agentd, const char *ns, const char *data, size_t size)
+{
+	const char *machine = agentd->config->daemon.machine;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(head_freep) struct head *head = NULL;
+
+	/* In a large cluster, most heads have no slot on this machine. */
+	if (!data || !memmem(data, size, machine, strlen(machine)))
+		return;
+	if (codec_parse(&head_schema, data, size, CODEC_LENIENT, (void **)&head, &failure) < 0)
+		log_warning(
+			"cannot decode the head of namespace %s: %s; keeping the probe settings",
+			ns, failure.message);
+	else if (agentd->adopted)
+		apply_checks(agentd, head);
+	else
+		head_free(map_put(&agentd->early_heads, ns, steal(head)));
+}
+
+static void on_cluster_entry(const char *subject, uint64_t sequence, const char *data, size_t size,
+			     void *userdata)
+{
+	struct agentd *agentd = userdata;
 	const char *ns = strrchr(subject, '.') + 1;
 	_cleanup_free_ char *head = subject_make(SUBJECT_NAMESPACE, ns, NULL);
 
-	filter_take(agentd->filter, subject, sequence, data, size);
+	if (agentd->filter)
+		filter_take(agentd->filter, subject, sequence, data, size);
+	if (!streq(subject, head))
+		return;
 	/* A machine that was cut off learns here that its copy of a volume is outdated. */
-	if (streq(subject, head))
-		settle_refresh(agentd->settle, ns);
+	settle_refresh(agentd->settle, ns);
+	take_checks(agentd, ns, data, size);
 }
 
-static void on_filter_settled(const struct watermark *applied, void *userdata)
+static void on_cluster_settled(const struct watermark *applied, void *userdata)
 {
 	struct agentd *agentd = userdata;
 
-	filter_settled(agentd->filter);
+	if (agentd->filter)
+		filter_settled(agentd->filter);
 	applied_poll(agentd, applied);
 }
 
 static void follow_cluster(struct agentd *agentd)
 {
-	static const struct projection_ops ops = { .entry = on_filter_entry,
-						   .settled = on_filter_settled };
+	static const struct projection_ops ops = { .entry = on_cluster_entry,
+						   .settled = on_cluster_settled };
 	_cleanup_free_ char *heads = subject_filter(SUBJECT_NAMESPACE);
 	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
 	_cleanup_free_ char *instances = subject_filter(SUBJECT_INSTANCES);
 	const char *const intent[] = { heads, members, NULL }, *const facts[] = { instances, NULL };
 	const struct projection_options options = { .machine = agentd->config->daemon.machine,
 						    .intent = intent,
-						    .facts = facts };
+						    .facts = agentd->filter ? facts : NULL };
 
 	agentd->projection = projection_new(agentd->daemon->bus, &options, &ops, agentd);
 }
@@ -100,12 +149,12 @@ static void follow_cluster(struct agentd *agentd)
 void follow_start(struct agentd *agentd)
 {
 	follow_machine(agentd);
-	if (agentd->filter)
-		follow_cluster(agentd);
+	follow_cluster(agentd);
 }
 
 void follow_stop(struct agentd *agentd)
 {
 	stream_follow_free(steal(agentd->follow));
 	projection_free(steal(agentd->projection));
+	map_clear(&agentd->early_heads, drop_head);
 }

@@ -350,6 +350,29 @@ static char *replacement(const struct service_case *s)
 	return xasprintf(REDEPLOY, s->head->ns, (long long)s->head->revision);
 }
 
+static char *unhealthy_step(const struct service_case *s)
+{
+	const struct head_checks *checks = s->service->checks;
+	struct strbuf step = STRBUF_INIT;
+
+	strbuf_printf(&step, "run `ployzctl logs %s/%s`", s->head->ns, s->service->name);
+	if (may_restart(s))
+		strbuf_printf(&step, ", and `ployzctl restart %s/%s` if the process hangs",
+			      s->head->ns, s->service->name);
+	if (checks && checks->restart_after) {
+		_cleanup_free_ char *limit = duration_human(checks->restart_after);
+
+		strbuf_printf(&step,
+			      "; `ready.restart_after` restarts it after %s of failed probes",
+			      limit);
+	} else if (shortfall_has_feature(s->census, FEATURE_HEALTH) &&
+		   !(s->spec && s->spec->restart == RESTART_NO)) {
+		strbuf_puts(&step, "; to restart it automatically, set `ready.restart_after` (in a "
+				   "Compose file, `x-ployz: {ready: {restart_after: 1m}}`)");
+	}
+	return step.text;
+}
+
 /* A removed container has no logs. */
 static char *next_step(const struct service_case *s, const struct slot *slot,
 		       const struct slot_state *state)
@@ -368,6 +391,8 @@ static char *next_step(const struct service_case *s, const struct slot *slot,
 		return xasprintf("adopt or remove the lost volume %s/%s first", ns, lost->name);
 	if (state->unknown)
 		return unobserved_step(s, response);
+	if (!state->ended && state->last && state->last->unhealthy)
+		return unhealthy_step(s);
 	if (!state->ended)
 		return xasprintf("run `ployzctl logs %s/%s`", ns, s->service->name);
 	if (state->last && state->last->state == INSTANCE_FAILED && !state->last->lost)

@@ -223,6 +223,7 @@ void facts_state(struct facts *facts, struct instance *instance, enum instance_s
 	char *why = xstrdup(reason);
 
 	instance->state = (int)state;
+	instance->unhealthy = false;
 	free(instance->reason);
 	instance->reason = why;
 	free(instance->since);

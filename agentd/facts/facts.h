@@ -48,10 +48,11 @@ void records_forget(struct records *records, const char *ns);
 void records_set_restart(struct records *records, const char *name, bool restart);
 bool records_restart(const struct records *records, const char *name);
 enum record_flag {
-	RECORD_RESUMED,	 /* the last command for the instance was a resume */
-	RECORD_FINISHED, /* the container must not be started again */
-	RECORD_UNPROBED, /* the probe that was guessed from its image never succeeded */
-	RECORD_REPLACED, /* the instance of a job is removed when its run has ended */
+	RECORD_RESUMED,	   /* the last command for the instance was a resume */
+	RECORD_FINISHED,   /* the container must not be started again */
+	RECORD_UNPROBED,   /* the probe that was guessed from its image never succeeded */
+	RECORD_REPLACED,   /* the instance of a job is removed when its run has ended */
+	RECORD_RESTARTING, /* agentd stops the container in order to start it again */
 	RECORD_FLAGS,
 };
 /* Setter and getter for a flag. A change is saved at once. */

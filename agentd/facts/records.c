@@ -8,8 +8,8 @@
  * by its name and label. */
 #define RECORDS_GATHER_USEC 100000ull
 
-static const char *const flag_keys[RECORD_FLAGS] = { "resumed", "finished", "unprobed",
-						     "replaced" };
+static const char *const flag_keys[RECORD_FLAGS] = { "resumed", "finished", "unprobed", "replaced",
+						     "restarting" };
 
 struct record {
 	char *id;	/* container id; NULL: unknown */

@@ -71,6 +71,9 @@ static void on_started(const struct engine_answer *answer, void *userdata)
 	if (is_unanswered(answer))
 		return;
 	control->start_wanted = false;
+	if (engine_ok(answer) && !control->halt_wanted)
+		records_set_flag(control->agentd->records, control->fact->id, RECORD_RESTARTING,
+				 false);
 	if (!engine_ok(answer)) {
 		const char *why = expand_hide(control->service, answer->message);
 

@@ -44,12 +44,16 @@ void control_take_restarts(struct control *control)
 
 void control_set_frozen(struct control *control, bool frozen)
 {
-	bool before = control->frozen;
-
+	if (control->frozen == frozen)
+		return;
 	control->frozen = frozen;
-	if (frozen)
+	/* A candidate gets its full time again. The failures of another instance stay counted, so
+	 * that frequent snapshots do not hide them. */
+	if (control->fact->state == INSTANCE_STARTING)
 		prober_free(steal(control->prober));
-	else if (before && control->container)
+	if (control->prober)
+		prober_set_frozen(control->prober, frozen);
+	if (!frozen && control->container)
 		control_inspect(control);
 }
 

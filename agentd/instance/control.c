@@ -104,34 +104,6 @@ void control_set_container(struct control *control, const char *id)
 	facts_touch(control->agentd->facts, fact);
 }
 
-static void on_probe(enum event event, const char *reason, void *userdata)
-{
-	struct control *control = userdata;
-
-	if (event == EVENT_EXHAUSTED && control->fact->state == INSTANCE_STARTING) {
-		prober_free(steal(control->prober));
-		control_verdict(control, EVENT_EXHAUSTED, reason);
-		return;
-	}
-	control_event(control, event, reason);
-}
-
-static void begin_probe(struct control *control)
-{
-	const char *address = control->fact->address;
-
-	prober_free(steal(control->prober));
-	if (control->frozen)
-		return;
-	if (control->service && control->service->host_network)
-		address = control->agentd->network.address;
-	control->prober = prober_new(control->agentd, control->service, control->container, address,
-				     control->fact->state == INSTANCE_READY, on_probe, control);
-	if (control->uptime_usec && control->fact->state == INSTANCE_STARTING)
-		prober_use_uptime(control->prober, control->uptime_usec);
-	prober_use_image(control->prober, control->fact);
-}
-
 /* Removes the instance's files and records, and frees the control. */
 static void destroy(struct control *control)
 {
@@ -162,7 +134,7 @@ static bool act(struct control *control, enum action action)
 		control_start(control);
 		break;
 	case ACTION_PROBE:
-		begin_probe(control);
+		control_probe(control);
 		break;
 	case ACTION_UNPROBE:
 		prober_free(steal(control->prober));
@@ -303,6 +275,7 @@ static bool count_restarts(struct control *control, const struct container_seen 
 		return false;
 	more = MAX2(more, (int64_t)restarted);
 	fact->restarts += more;
+	fact->unhealthy = false;
 	control_restarted(control, more);
 	free(fact->started);
 	fact->started = xstrdup(seen->started_at);
@@ -366,7 +339,7 @@ static bool apply_running(struct control *control, const struct container_seen *
 		return control_event(control, EVENT_RESTARTED, "its process was restarted");
 	if (!control->prober &&
 	    (state == INSTANCE_STARTING || state == INSTANCE_READY || state == INSTANCE_UNREADY))
-		begin_probe(control);
+		control_probe(control);
 	if (state == INSTANCE_READY)
 		control_allow_restarts(control);
 	return true;
@@ -451,6 +424,7 @@ static bool apply_inspection(struct control *control, struct container_seen *see
 	}
 	mark_restarted(control, seen);
 	restarted = take_seen(control, seen);
+	control_continue_restart(control, restarted);
 	/* The previous agentd process exited before it stored the state `ready`. Mark the instance
 	 * unready, so that a slow probe or a restart does not make it fail. */
 	if (!control->started_at && was_ready(control, seen) &&

@@ -3,7 +3,11 @@
 
 #define GUESS_PORT_USEC (60 * 1000000ull)
 #define GUESS_COMMAND_USEC (20 * 1000000ull)
-#define HEALTHCHECK_TIMEOUT_USEC (30 * 1000000ull) /* the engines' default */
+#define INTERVAL_MIN_USEC 100000ull
+/* The engines' defaults. */
+#define HEALTHCHECK_TIMEOUT_USEC (30 * 1000000ull)
+#define HEALTHCHECK_INTERVAL_USEC (30 * 1000000ull)
+#define HEALTHCHECK_RETRIES 3
 
 static void add_words(char ***words, const json_t *list, size_t first)
 {
@@ -33,6 +37,17 @@ static uint64_t usec_of(const json_t *check, const char *key)
 	json_int_t nanoseconds = json_integer_value(json_object_get(check, key));
 
 	return nanoseconds > 0 ? MIN2((uint64_t)nanoseconds / 1000, READY_IMAGE_MAX_USEC) : 0;
+}
+
+static void take_checks(const json_t *check, struct ready *ready)
+{
+	const uint64_t interval = usec_of(check, "Interval") ?: HEALTHCHECK_INTERVAL_USEC;
+	const json_int_t retries = json_integer_value(json_object_get(check, "Retries"));
+
+	if (!ready->check_interval)
+		ready->check_interval = MAX2(interval, INTERVAL_MIN_USEC);
+	if (!ready->check_retries)
+		ready->check_retries = retries > 0 ? retries : HEALTHCHECK_RETRIES;
 }
 
 static void add_ports(struct image_probe *probe, json_t *exposed)
@@ -68,6 +83,8 @@ void image_probe_read(const json_t *image, const struct service *service, struct
 		ready->tcp = NULL;
 		ready->timeout = usec_of(check, "Timeout") ?: HEALTHCHECK_TIMEOUT_USEC;
 		ready->start_period += usec_of(check, "StartPeriod");
+		if (ready->check_from_image)
+			take_checks(check, ready);
 	} else if (ready->tcp) {
 		ret->source = "the service's first TCP port";
 	} else if (!overridden && service->network != NETWORK_NONE) {

@@ -26,6 +26,8 @@ struct schedule {
 	unsigned tries;
 	int64_t failures; /* consecutive counted failures */
 	bool ready;
+	uint64_t missed;       /* when the last probe failed; 0: it passed, or gave no verdict */
+	uint64_t failing_usec; /* the time between failed probes since the last success */
 };
 void schedule_begin(struct schedule *schedule, uint64_t now, bool ready);
 /* Records a successful probe; returns the delay until the next probe, in microseconds. */
@@ -34,6 +36,8 @@ enum schedule_verdict { SCHEDULE_WAIT, SCHEDULE_MISSED, SCHEDULE_EXHAUSTED };
 /* Records a failed probe; *ret_usec is the delay until the next probe. */
 enum schedule_verdict schedule_missed(struct schedule *schedule, const struct ready *ready,
 				      uint64_t now, uint64_t *ret_usec);
+/* Returns the delay before another command may start beside this many that are stuck. */
+uint64_t schedule_stuck(size_t count);
 /* Counts a restart and returns its delay; `ran_usec` is how long the process ran. */
 uint64_t schedule_restart(unsigned *restarts, uint64_t ran_usec);
 
@@ -49,6 +53,25 @@ struct image_probe {
 void image_probe_read(const json_t *image, const struct service *service, struct ready *ready,
 		      struct image_probe *ret);
 
+/* --- exec-probe.c */
+struct exec_probe;
+/* EXEC_UNKNOWN: the engine has given no verdict. */
+enum exec_verdict { EXEC_PASSED, EXEC_FAILED, EXEC_TIMED_OUT, EXEC_UNKNOWN };
+struct exec_probe_options { /* all members are borrowed */
+	const char *container;
+	const struct service *service;
+	const struct ready *ready;
+	/* `why` explains EXEC_FAILED. `waited_usec` is the time that the engine's answers took. */
+	void (*fn)(enum exec_verdict verdict, const char *why, uint64_t waited_usec,
+		   void *userdata);
+	void *userdata;
+};
+struct exec_probe *exec_probe_new(struct agentd *agentd, const struct exec_probe_options *options);
+/* Makes one probe. Unless it is cancelled, `fn` is called once, possibly before this returns. */
+void exec_probe_start(struct exec_probe *probe);
+void exec_probe_cancel(struct exec_probe *probe);
+void exec_probe_free(struct exec_probe *probe);
+
 /* --- prober.c */
 struct prober;
 typedef void (*prober_fn)(enum event event, const char *reason, void *userdata);
@@ -61,6 +84,13 @@ struct prober *prober_new(struct agentd *agentd, const struct service *service,
 void prober_use_uptime(struct prober *prober, uint64_t usec);
 /* Applies `ready.image` to a new prober. `fact` must outlive the prober. */
 void prober_use_image(struct prober *prober, const struct instance *fact);
+/* Tells a new prober that the process has been ready, and has then failed its probes. */
+void prober_use_unhealthy(struct prober *prober);
+/* Suspends or resumes the probes. */
+void prober_set_frozen(struct prober *prober, bool frozen);
+/* How long the probes have been failing, without freezes and waits for the engine. */
+uint64_t prober_failing_usec(const struct prober *prober);
+void prober_reset_failing(struct prober *prober);
 void prober_free(struct prober *prober);
 
 /* --- control.c: instance control */
@@ -200,6 +230,14 @@ void control_allow_restarts(struct control *control);
 void control_last_output(struct control *control, engine_fn fn, struct engine_request **ret);
 /* Whether the deploy that has created the instance still holds its lock. */
 bool control_is_deploying(const struct control *control);
+
+/* --- control-probe.c: the probes of an instance */
+/* Replaces the instance's prober. */
+void control_probe(struct control *control);
+/* Applies the settings of a head that names the instance. */
+void control_take_checks(struct control *control, const struct head_checks *checks);
+/* Resumes an interrupted restart for `ready.restart_after`, unless a new process runs. */
+void control_continue_restart(struct control *control, bool restarted);
 
 /* --- control-exit.c: the exits of an instance's process */
 #define STARTED_OUTSIDE "it was started outside Ployz"

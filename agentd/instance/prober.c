@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #define PROBE_ANSWER_MAX (64 * 1024) /* only the HTTP status is evaluated */
-#define EXEC_OUTPUT_MAX 200
+#define THAW_USEC (10 * 1000000ull)  /* for the engine to resume a container after a freeze */
 
 struct prober {
 	struct agentd *agentd;
@@ -23,12 +23,11 @@ struct prober {
 	sd_event_source *connecting;
 	int fd;
 	struct http_request *http;
-	struct engine_request *exec;
-	struct engine_request *output;
-	char *exec_id; /* exec id of the last command; kept until the engine reports its exit */
-	struct strbuf exec_output;   /* beginning of the command's output */
-	const struct instance *fact; /* set if the probe comes from the image */
-	bool needs_image;	     /* the image has not been inspected yet */
+	struct exec_probe *exec;
+	struct engine_request *inspection; /* of the image */
+	uint64_t thaw_until;		   /* boot-time clock */
+	const struct instance *fact;	   /* set if the probe comes from the image */
+	bool needs_image;		   /* the image has not been inspected yet */
 	struct image_probe image;
 	size_t port;	    /* index of the exposed port to try */
 	size_t ports_tried; /* exposed ports that the running probe has found closed */
@@ -44,8 +43,16 @@ static void cancel_probe(struct prober *prober)
 		close(prober->fd);
 	prober->fd = -1;
 	http_cancel(steal(prober->http));
-	engine_cancel(steal(prober->output));
-	engine_cancel(steal(prober->exec));
+	exec_probe_cancel(prober->exec);
+	engine_cancel(steal(prober->inspection));
+}
+
+/* Ends a probe that says nothing about the service. */
+static void skipped(struct prober *prober)
+{
+	cancel_probe(prober);
+	prober->schedule.missed = 0;
+	timer_arm(prober->due, prober->ready.interval);
 }
 
 static void passed(struct prober *prober)
@@ -220,168 +227,27 @@ static void try_http(struct prober *prober)
 		missed(prober, "the container has no address");
 }
 
-static void inspect_exec(struct prober *prober, engine_fn fn)
-{
-	_cleanup_free_ char *path = xasprintf("/exec/%s/json", prober->exec_id);
-
-	engine_ask(prober->agentd->engine, "GET", path, NULL, prober->ready.timeout, fn, prober,
-		   &prober->exec);
-}
-
-static bool is_running(const struct engine_answer *answer)
-{
-	return json_is_true(json_object_get(answer->json, "Running"));
-}
-
-static void on_exec_result(const struct engine_answer *answer, void *userdata)
+static void on_exec(enum exec_verdict verdict, const char *why, uint64_t waited_usec,
+		    void *userdata)
 {
 	struct prober *prober = userdata;
-	const json_t *code = json_object_get(answer->json, "ExitCode");
-	_cleanup_free_ char *why = NULL;
 
-	prober->exec = NULL;
-	if (!engine_ok(answer)) {
-		missed(prober, answer->message);
-		return;
-	}
-	if (!is_running(answer))
-		free(steal(prober->exec_id));
-	if (json_is_integer(code) && json_integer_value(code) == 0) {
+	if (prober->schedule.missed)
+		prober->schedule.missed += waited_usec;
+	switch (verdict) {
+	case EXEC_PASSED:
 		passed(prober);
-		return;
-	}
-	why = xasprintf("%s: exit code %lld%s%s", prober->ready.exec[0],
-			(long long)json_integer_value(code), prober->exec_output.size ? ": " : "",
-			prober->exec_output.size ? prober->exec_output.text : "");
-	missed(prober, why);
-}
-
-static void add_output(_unused_ const char *stream, const char *line, size_t size,
-		       _unused_ bool cut, void *userdata)
-{
-	struct strbuf *exec_output = userdata;
-
-	for (size_t i = 0; i < size && exec_output->size < EXEC_OUTPUT_MAX; i++)
-		if (line[i] >= ' ' && line[i] < 127)
-			strbuf_add(exec_output, &line[i], 1);
-}
-
-static bool expands(const struct prober *prober)
-{
-	return expand_needed(prober->service->ready->exec, prober->service);
-}
-
-static enum http_flow on_exec_output(_unused_ int status, const char *data, size_t size,
-				     void *userdata)
-{
-	struct prober *prober = userdata;
-	_cleanup_(lines_clear) struct lines lines = { .fn = add_output,
-						      .userdata = &prober->exec_output };
-
-	/* The first chunk is enough for a failure reason; the rest is discarded. A command may
-	 * print its arguments, so the output of an expanded one is discarded whole. */
-	if (prober->exec_output.size == 0 && !expands(prober)) {
-		lines_feed(&lines, data, size);
-		lines_flush(&lines);
-	}
-	return HTTP_GO_ON;
-}
-
-static void on_exec_end(const struct http_answer *answer, void *userdata)
-{
-	struct prober *prober = userdata;
-
-	prober->output = NULL;
-	if (answer->error < 0 || answer->status >= 300) {
-		missed(prober,
-		       answer->error < 0 ? answer->text : "the engine could not run the command");
-		return;
-	}
-	inspect_exec(prober, on_exec_result);
-}
-
-static void on_exec_created(const struct engine_answer *answer, void *userdata)
-{
-	struct prober *prober = userdata;
-	const char *id = json_string_value(json_object_get(answer->json, "Id"));
-	_cleanup_json_ json_t *body = json_pack("{s:b, s:b}", "Detach", 0, "Tty", 0);
-	_cleanup_free_ char *path = NULL;
-
-	prober->exec = NULL;
-	if (!engine_ok(answer) || !id) {
-		missed(prober, answer->message);
-		return;
-	}
-	prober->exec_id = xstrdup(id);
-	path = xasprintf("/exec/%s/start", id);
-	engine_stream(prober->agentd->engine, "POST", path, body, on_exec_output, on_exec_end,
-		      prober, &prober->output);
-}
-
-static void send_exec(struct prober *prober, const json_t *config)
-{
-	_cleanup_json_ json_t *body = json_pack("{s:b, s:b}", "AttachStdout", 1, "AttachStderr", 1);
-	_cleanup_free_ char *path = xasprintf("/containers/%s/exec", prober->container);
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-
-	if (expand_into(body, "Cmd", prober->ready.exec, prober->service, config, &failure) < 0) {
-		missed(prober, failure.message);
-		return;
-	}
-	strbuf_clear(&prober->exec_output);
-	engine_ask(prober->agentd->engine, "POST", path, body, prober->ready.timeout,
-		   on_exec_created, prober, &prober->exec);
-}
-
-static void on_variables(const struct engine_answer *answer, void *userdata)
-{
-	struct prober *prober = userdata;
-
-	prober->exec = NULL;
-	if (engine_ok(answer))
-		send_exec(prober, json_object_get(answer->json, "Config"));
-	else
-		missed(prober, answer->message);
-}
-
-/* Each probe reads the variables from the container, so that agentd keeps no secret in memory. */
-static void create_exec(struct prober *prober)
-{
-	_cleanup_free_ char *path = xasprintf("/containers/%s/json", prober->container);
-
-	if (expands(prober))
-		engine_ask(prober->agentd->engine, "GET", path, NULL, prober->ready.timeout,
-			   on_variables, prober, &prober->exec);
-	else
-		send_exec(prober, NULL);
-}
-
-static void on_previous_exec(const struct engine_answer *answer, void *userdata)
-{
-	struct prober *prober = userdata;
-	_cleanup_free_ char *why = NULL;
-
-	prober->exec = NULL;
-	if (is_running(answer)) {
-		why = xasprintf("%s: the command of an earlier probe is still running",
-				prober->ready.exec[0]);
+		break;
+	case EXEC_FAILED:
 		missed(prober, why);
-	} else if (engine_ok(answer) || answer->status == 404) {
-		free(steal(prober->exec_id));
-		create_exec(prober);
-	} else {
-		missed(prober, answer->message);
+		break;
+	case EXEC_TIMED_OUT:
+		on_timeout(prober);
+		break;
+	case EXEC_UNKNOWN:
+		skipped(prober);
+		break;
 	}
-}
-
-/* The engine cannot kill a command that has timed out, so no new probe starts until that command
- * has exited. */
-static void try_exec(struct prober *prober)
-{
-	if (prober->exec_id)
-		inspect_exec(prober, on_previous_exec);
-	else
-		create_exec(prober);
 }
 
 /* Returns the delay before the first probe. If the service is unknown or has no probe, the instance
@@ -403,7 +269,7 @@ static void on_image(const struct engine_answer *answer, void *userdata)
 	struct prober *prober = userdata;
 	_cleanup_free_ char *why = NULL;
 
-	prober->exec = NULL;
+	prober->inspection = NULL;
 	if (engine_ok(answer)) {
 		image_probe_read(answer->json, prober->service, &prober->ready, &prober->image);
 	} else if (answer->error < 0) {
@@ -430,7 +296,7 @@ static void ask_image(struct prober *prober)
 	_cleanup_free_ char *path =
 		xasprintf("%s/images/%s/json", engine->podman ? "/libpod" : "", image);
 
-	engine_ask(engine, "GET", path, NULL, ENGINE_USEC, on_image, prober, &prober->exec);
+	engine_ask(engine, "GET", path, NULL, ENGINE_USEC, on_image, prober, &prober->inspection);
 }
 
 static void not_finished(struct prober *prober)
@@ -455,16 +321,18 @@ static void on_due(void *userdata)
 		ask_image(prober);
 		return;
 	}
-	if (prober->ready.exec && !prober->agentd->engine->up) {
-		/* Skip the probe: a failure would be caused by the engine, not the service. */
-		timer_arm(prober->due, prober->ready.interval);
+	if (boot_now_usec() < prober->thaw_until &&
+	    freezer_knows(prober->agentd->freezer, prober->container)) {
+		skipped(prober);
+		return;
+	}
+	if (prober->ready.exec) {
+		exec_probe_start(prober->exec);
 		return;
 	}
 	timer_arm(prober->timeout, prober->ready.timeout);
 	if (prober->ready.http)
 		try_http(prober);
-	else if (prober->ready.exec)
-		try_exec(prober);
 	else if (prober->ready.tcp || prober->image.n_ports)
 		try_tcp(prober);
 	else {
@@ -492,6 +360,13 @@ struct prober *prober_new(struct agentd *agentd, const struct service *service,
 	prober->userdata = userdata;
 	prober->due = timer_new(agentd->daemon->loop, on_due, prober);
 	prober->timeout = timer_new(agentd->daemon->loop, on_timeout, prober);
+	prober->exec = exec_probe_new(agentd, &(struct exec_probe_options){
+						      .container = prober->container,
+						      .service = prober->service,
+						      .ready = &prober->ready,
+						      .fn = on_exec,
+						      .userdata = prober,
+					      });
 	schedule_begin(&prober->schedule, boot_now_usec(), ready);
 	timer_arm(prober->due, first_probe(prober));
 	return prober;
@@ -515,6 +390,34 @@ void prober_use_image(struct prober *prober, const struct instance *fact)
 	timer_arm(prober->due, 0);
 }
 
+void prober_use_unhealthy(struct prober *prober)
+{
+	prober->schedule.ready = true;
+	prober->schedule.failures = INT32_MAX; /* more than any `check_retries` */
+}
+
+void prober_set_frozen(struct prober *prober, bool frozen)
+{
+	cancel_probe(prober);
+	prober->schedule.missed = 0;
+	if (frozen) {
+		timer_disarm(prober->due);
+		return;
+	}
+	prober->thaw_until = boot_now_usec() + THAW_USEC;
+	timer_arm(prober->due, first_probe(prober));
+}
+
+uint64_t prober_failing_usec(const struct prober *prober)
+{
+	return prober->schedule.failing_usec;
+}
+
+void prober_reset_failing(struct prober *prober)
+{
+	prober->schedule.missed = prober->schedule.failing_usec = 0;
+}
+
 void prober_free(struct prober *prober)
 {
 	if (!prober)
@@ -522,10 +425,9 @@ void prober_free(struct prober *prober)
 	cancel_probe(prober);
 	timer_free(prober->due);
 	timer_free(prober->timeout);
-	strbuf_clear(&prober->exec_output);
+	exec_probe_free(prober->exec);
 	service_free(prober->service);
 	strv_free(prober->image.exec);
-	free(prober->exec_id);
 	free(prober->container);
 	free(prober->address);
 	free(prober);

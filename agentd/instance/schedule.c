@@ -13,6 +13,11 @@ static const uint64_t early_usec[] = { 5000,  10000,  20000,  30000,  50000,
  * not make the instance unready. */
 #define RECHECK_USEC 1000000ull
 #define UNREADY_FAILURES 2
+/* From this many stuck commands on, the delay before the next one doubles. A fixed limit would keep
+ * an instance unready for ever. */
+#define STUCK_COMMANDS 3
+#define STUCK_FIRST_USEC (30 * 1000000ull)
+#define STUCK_DOUBLINGS 20u
 /* As in Docker, the restart delay doubles each time, and is reset once the process has run long
  * enough. */
 #define RESTART_FIRST_USEC 100000ull
@@ -28,19 +33,30 @@ uint64_t schedule_passed(struct schedule *schedule, const struct ready *ready)
 {
 	schedule->ready = true;
 	schedule->failures = 0;
-	return ready->interval * 5;
+	schedule->missed = schedule->failing_usec = 0;
+	return ready->check_interval ?: ready->interval * 5;
+}
+
+static enum schedule_verdict missed_after_ready(struct schedule *schedule,
+						const struct ready *ready, uint64_t now,
+						uint64_t *ret_usec)
+{
+	if (schedule->missed && now > schedule->missed)
+		schedule->failing_usec += now - schedule->missed;
+	schedule->missed = now;
+	if (++schedule->failures < (ready->check_retries ?: UNREADY_FAILURES)) {
+		*ret_usec = ready->check_interval ?: MIN2(RECHECK_USEC, ready->interval);
+		return SCHEDULE_WAIT;
+	}
+	*ret_usec = MIN2(ready->check_interval ?: ready->interval, ready->interval);
+	return SCHEDULE_MISSED;
 }
 
 enum schedule_verdict schedule_missed(struct schedule *schedule, const struct ready *ready,
 				      uint64_t now, uint64_t *ret_usec)
 {
-	if (schedule->ready) {
-		*ret_usec = MIN2(RECHECK_USEC, ready->interval);
-		if (++schedule->failures < UNREADY_FAILURES)
-			return SCHEDULE_WAIT;
-		*ret_usec = ready->interval;
-		return SCHEDULE_MISSED;
-	}
+	if (schedule->ready)
+		return missed_after_ready(schedule, ready, now, ret_usec);
 	*ret_usec = ready->interval;
 	if (schedule->tries < ARRAY_SIZE(early_usec))
 		*ret_usec = MIN2(early_usec[schedule->tries], ready->interval);
@@ -54,6 +70,13 @@ enum schedule_verdict schedule_missed(struct schedule *schedule, const struct re
 		return SCHEDULE_WAIT;
 	schedule->counted = now;
 	return ++schedule->failures >= ready->retries ? SCHEDULE_EXHAUSTED : SCHEDULE_WAIT;
+}
+
+uint64_t schedule_stuck(size_t count)
+{
+	if (count < STUCK_COMMANDS)
+		return 0;
+	return STUCK_FIRST_USEC << MIN2(count - STUCK_COMMANDS, STUCK_DOUBLINGS);
 }
 
 uint64_t schedule_restart(unsigned *restarts, uint64_t ran_usec)

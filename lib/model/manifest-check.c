@@ -203,6 +203,20 @@ static void check_publish(struct check *c, const struct service *s)
 	}
 }
 
+static void check_restart_after(struct check *c, const struct service *s)
+{
+	struct ready ready;
+
+	service_ready(s, &ready);
+	if (s->once || s->restart == RESTART_NO)
+		refuse(c, AT_KEY(s, "ready.restart_after"),
+		       "cannot be combined with `%s`; omit one of them",
+		       s->once ? "once" : "restart: no");
+	else if (ready.running && !ready.image)
+		refuse(c, AT_KEY(s, "ready.restart_after"),
+		       "needs a probe that can fail; use `http`, `tcp` or `exec`");
+}
+
 static void check_ready(struct check *c, const struct service *s)
 {
 	const struct ready *ready = s->ready;
@@ -212,6 +226,8 @@ static void check_ready(struct check *c, const struct service *s)
 	if (!!ready->http + !!ready->tcp + !!ready->exec + !!ready->running + ready->image > 1)
 		refuse(c, AT_KEY(s, "ready"),
 		       "must have at most one of http, tcp, exec, running or image");
+	if (ready->restart_after)
+		check_restart_after(c, s);
 	if (ready->http) {
 		resolve_port(c, s, ready->http->port, PROTOCOL_TCP, AT_KEY(s, "ready.http.port"));
 		if (!path_valid(ready->http->path, PATH_PROBE))

@@ -23,6 +23,18 @@ const struct codec_schema slot_schema = { .name = "slot",
 					  .size = sizeof(struct slot),
 					  .fields = slot_fields };
 
+static const struct codec_field head_checks_fields[] = {
+	FIELD(struct head_checks, interval, CODEC_DURATION, .flags = CODEC_OMIT,
+	      .initial = 1000000),
+	FIELD(struct head_checks, timeout, CODEC_DURATION, .flags = CODEC_OMIT, .initial = 5000000),
+	FIELD(struct head_checks, check_interval, CODEC_DURATION, .flags = CODEC_OMIT),
+	FIELD(struct head_checks, check_retries, CODEC_INT, .flags = CODEC_OMIT),
+	FIELD(struct head_checks, check_from_image, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct head_checks, restart_after, CODEC_DURATION, .flags = CODEC_OMIT),
+	FIELD_END,
+};
+static const struct codec_schema head_checks_schema = SCHEMA(head_checks);
+
 static const struct codec_field head_service_fields[] = {
 	FIELD(struct head_service, name, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct head_service, digest, CODEC_STRING, .note = "image id"),
@@ -39,6 +51,8 @@ static const struct codec_field head_service_fields[] = {
 	      .note = "in an open deploy: a replace_with names it"),
 	FIELD(struct head_service, schedule, CODEC_POINTER, .schema = &job_schedule_schema,
 	      .note = "absent: the service is not a job"),
+	FIELD(struct head_service, checks, CODEC_POINTER, .schema = &head_checks_schema,
+	      .note = "the keys of ready that apply to running instances"),
 	FIELD_END,
 };
 const struct codec_schema head_service_schema = {
@@ -363,6 +377,21 @@ bool head_may_serve(const struct head *head, const struct watermark *applied)
 	return head->generation != applied->generation || applied->facts >= head->facts;
 }
 
+static struct head_checks *checks_of(const struct service *service)
+{
+	struct head_checks *checks = codec_new(&head_checks_schema);
+	struct ready ready;
+
+	service_ready(service, &ready);
+	checks->interval = ready.interval;
+	checks->timeout = ready.timeout;
+	checks->check_interval = ready.check_interval;
+	checks->check_retries = ready.check_retries;
+	checks->check_from_image = ready.check_from_image;
+	checks->restart_after = ready.restart_after;
+	return checks;
+}
+
 struct head_service *head_add_service(struct head *head, const struct manifest *manifest,
 				      const struct service *wanted)
 {
@@ -372,6 +401,7 @@ struct head_service *head_add_service(struct head *head, const struct manifest *
 	service->aliases = strv_copy(wanted->aliases);
 	service->stop_grace = wanted->stop_grace;
 	service->schedule = codec_copy(&job_schedule_schema, wanted->schedule);
+	service->checks = wanted->schedule ? NULL : checks_of(wanted);
 	reach_copy(&service->reachable_from, manifest_reach(manifest, wanted));
 	for (size_t i = 0; i < wanted->n_ports; i++)
 		codec_copy_into(&port_schema, array_add(service->ports, service->n_ports),

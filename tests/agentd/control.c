@@ -408,7 +408,8 @@ static void exec_probes(void)
 		  "'ready':{'exec':['a','b'],'interval':'1s','timeout':'9s','retries':1}");
 	pass(SECOND);
 	is(awaited("/exec")->body,
-	   "{\"AttachStdout\":true,\"AttachStderr\":true,\"Cmd\":[\"a\",\"b\"]}",
+	   "{\"AttachStdout\":true,\"AttachStderr\":true,\"Env\":[\"PLOYZ_PROBE=1\"],"
+	   "\"Cmd\":[\"a\",\"b\"]}",
 	   "a command is created with its output attached");
 	answer_held("/exec", 201, "{'Id':'e1'}");
 	is(awaited("/exec/e1/start")->body, "{\"Detach\":false,\"Tty\":false}",

@@ -188,10 +188,10 @@ static void commands(void)
 	engine.exec_code = 0;
 	pass(10 * SECOND);
 	is_state(WEB, "ready", "and ready again");
-	engine.hold = "/exec";
+	engine.exec_hangs = true;
 	pass(30 * SECOND);
 	is_state(WEB, "unready", "one that never ends counts as failed");
-	engine.hold = NULL;
+	engine.exec_hangs = false;
 	pass(10 * SECOND);
 	is_state(WEB, "ready", "until one does");
 	engine.refuse = "/exec";

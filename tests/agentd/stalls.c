@@ -24,35 +24,33 @@ static void ask_run(const char *more)
 	    command(&d1), more);
 }
 
+/* The kill hangs too, so every probe leaves two commands. */
 static void hanging_probe(void)
 {
+	size_t before;
+
 	world_with_deploy(&d1);
+	ask_start(&d1, "web", 0, "'ready':{'exec':['check'],'interval':'1s','timeout':'1s'}");
+	pass(SECOND);
 	engine.exec_hangs = true;
-	ask_start(&d1, "web", 0,
-		  "'ready':{'exec':['check'],'interval':'1s','timeout':'1s','retries':30}");
-	pass(20 * SECOND);
-	is_asked(WEB "/exec", 1, "a command that hangs is not started a second time");
-	engine.exec_hangs = false;
-	pass(3 * SECOND);
-	is_asked(WEB "/exec", 2, "the next one starts when it has ended");
-	is_state(WEB, "ready", "and makes the instance ready");
-	engine.exec_hangs = true;
-	pass(60 * SECOND);
-	is_asked(WEB "/exec", 3, "the same holds for a ready instance");
-	is_state(WEB, "unready", "which becomes unready");
-	is_field("reason", "check: the command of an earlier probe is still running",
-		 "with the reason");
+	pass(30 * SECOND);
+	is_asked(WEB "/exec", 5, "two commands that hang are each followed by a kill");
+	is_state(WEB, "unready", "the instance becomes unready");
+	has_reason("no answer within 1", "with the reason");
+	pass(1800 * SECOND);
+	before = count(engine.asked.text, WEB "/exec");
+	ok(before > 5 && before <= 11, "commands that cannot be killed become rare: %zu", before);
 	engine.refuse = "/exec/e1/json";
+	engine.exec_hangs = false;
 	pass(10 * SECOND);
-	is_asked(WEB "/exec", 3, "no command starts while the state of the last one is unknown");
+	is_asked(WEB "/exec", before, "no command starts while the state of the others is unknown");
 	engine.refuse = NULL;
 	engine.hold = "/exec/e1/json";
 	pass(SECOND);
 	respond_message(pending("/exec/e1/json"), 404, "no such exec");
 	engine.hold = NULL;
-	engine.exec_hangs = false;
-	settle();
-	is_asked(WEB "/exec", 4, "a command that the engine has forgotten has ended");
+	pass(SECOND);
+	is_state(WEB, "ready", "a command that the engine has forgotten has ended");
 	world_end();
 }
 

@@ -108,6 +108,14 @@ running() { # running SERVICE
 	fi
 }
 
+health() { # health SERVICE
+	if [ "$side" = compose ]; then
+		docker inspect --format '{{.State.Health.Status}}' "$(running "$1")"
+	else
+		ployzctl ps "$project" | grep -w "$1" | grep -Eow '(un)?ready' | sed s/ready/healthy/
+	fi
+}
+
 # --- the comparison
 
 # shows FILE REGEX-FILE: whether the observation has succeeded, is not empty, and matches.

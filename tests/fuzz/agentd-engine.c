@@ -24,6 +24,7 @@
 #include "tests/fuzz/fake/http.h"
 #include "tests/fuzz/fake/log.h"
 #include "tests/fuzz/fake/loop.h"
+#include "tests/fuzz/fake/projection.h"
 #include "tests/fuzz/generate.h"
 
 #define STEPS_MAX 16

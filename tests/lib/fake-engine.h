@@ -437,7 +437,8 @@ static bool exec_request(struct http_request *request, const char *rest)
 		fake_piece(request, 200, "it says why", strlen("it says why"));
 		fake_end(request, 0, 200);
 	} else if (engine.exec_hangs) {
-		respond(request, 200, json_pack("{s:b, s:n}", "Running", 1, "ExitCode"));
+		respond(request, 200,
+			json_pack("{s:b, s:i, s:n}", "Running", 1, "Pid", 7, "ExitCode"));
 	} else {
 		respond(request, 200,
 			json_pack("{s:b, s:i}", "Running", 0, "ExitCode", engine.exec_code));

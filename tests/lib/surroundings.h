@@ -19,6 +19,7 @@
 #include "agentd/agentd.h"
 #include "agentd/image/resolve.h"
 #include "tests/fuzz/fake/loop.h"
+#include "tests/fuzz/fake/projection.h"
 #include "tests/lib/fake-daemon.h"
 #include "tests/lib/fake-engine.h"
 #include "tests/lib/fake-flush.h"

@@ -1,0 +1,150 @@
+/* Control probe: probes an instance with its committed settings, and restarts one that hangs. */
+#include "agentd/agentd.h"
+#include "agentd/instance/instance.h"
+
+/* --- ready.restart_after */
+
+static void want_restart(struct control *control)
+{
+	prober_free(steal(control->prober));
+	control->signalled = control->exit_seen = true;
+	control->halt_wanted = control->start_wanted = true;
+}
+
+/* The engine does not start a container that was stopped, so the next agentd must know of it. */
+static void restart_hung(struct control *control, const char *why)
+{
+	struct instance *fact = control->fact;
+	_cleanup_free_ char *limit = duration_human(control->service->ready->restart_after);
+	_cleanup_free_ char *reason = NULL;
+
+	free(fact->ended);
+	fact->ended = xasprintf("its process failed its probes for %s (`ready.restart_after`): %s",
+				limit, why);
+	fact->exit_code = -1;
+	reason = xasprintf("restarted after %s", fact->ended);
+	log_warning("%s: %s", fact->id, reason);
+	control_count_exit(control);
+	facts_state(control->agentd->facts, fact, INSTANCE_UNREADY, reason, NULL);
+	records_set_flag(control->agentd->records, fact->id, RECORD_RESTARTING, true);
+	want_restart(control);
+	control_next(control);
+}
+
+void control_continue_restart(struct control *control, bool restarted)
+{
+	struct records *records = control->agentd->records;
+
+	if (!records_flag(records, control->fact->id, RECORD_RESTARTING))
+		return;
+	if (restarted)
+		records_set_flag(records, control->fact->id, RECORD_RESTARTING, false);
+	else if (control->want == WANT_RUN && !control->start_wanted &&
+		 (control->fact->state == INSTANCE_READY ||
+		  control->fact->state == INSTANCE_UNREADY))
+		want_restart(control);
+}
+
+/* A prober reports EVENT_MISSED only for a process that has been ready. A restart that does not
+ * help is therefore not repeated. */
+static void take_miss(struct control *control, const char *why)
+{
+	const struct engine *engine = control->agentd->engine;
+	const struct ready *ready = control->service->ready;
+
+	if (control->fact->state != INSTANCE_UNREADY || control->want != WANT_RUN)
+		return;
+	if (!control->fact->unhealthy) {
+		control->fact->unhealthy = true;
+		facts_touch(control->agentd->facts, control->fact);
+	}
+	if (control->paused || !engine->up || engine->unanswered_polls)
+		prober_reset_failing(control->prober);
+	else if (ready && ready->restart_after && !control_is_busy(control) &&
+		 prober_failing_usec(control->prober) >= ready->restart_after)
+		restart_hung(control, why);
+}
+
+/* --- the prober */
+
+static void on_probe(enum event event, const char *reason, void *userdata)
+{
+	struct control *control = userdata;
+
+	if (event == EVENT_EXHAUSTED && control->fact->state == INSTANCE_STARTING) {
+		prober_free(steal(control->prober));
+		control_verdict(control, EVENT_EXHAUSTED, reason);
+		return;
+	}
+	if (control_event(control, event, reason) && event == EVENT_MISSED)
+		take_miss(control, reason);
+}
+
+void control_probe(struct control *control)
+{
+	const char *address = control->fact->address;
+
+	prober_free(steal(control->prober));
+	if (control->frozen)
+		return;
+	if (control->service && control->service->host_network)
+		address = control->agentd->network.address;
+	control->prober = prober_new(control->agentd, control->service, control->container, address,
+				     control->fact->state == INSTANCE_READY, on_probe, control);
+	if (control->uptime_usec && control->fact->state == INSTANCE_STARTING)
+		prober_use_uptime(control->prober, control->uptime_usec);
+	if (control->fact->unhealthy)
+		prober_use_unhealthy(control->prober);
+	prober_use_image(control->prober, control->fact);
+}
+
+/* --- the committed settings */
+
+/* Returns whether the service has changed. */
+static bool apply_checks(const struct head_checks *checks, struct service *service)
+{
+	struct ready before;
+
+	service_ready(service, &before);
+	if (before.interval == checks->interval && before.timeout == checks->timeout &&
+	    before.check_interval == checks->check_interval &&
+	    before.check_retries == checks->check_retries &&
+	    before.check_from_image == checks->check_from_image &&
+	    before.restart_after == checks->restart_after)
+		return false;
+	if (!service->ready) {
+		service->ready = xcalloc(1, sizeof(*service->ready));
+		service->ready->retries = before.retries;
+	}
+	service->ready->interval = checks->interval;
+	service->ready->timeout = checks->timeout;
+	service->ready->check_interval = checks->check_interval;
+	service->ready->check_retries = checks->check_retries;
+	service->ready->check_from_image = checks->check_from_image;
+	service->ready->restart_after = checks->restart_after;
+	return true;
+}
+
+/* The saved start request provides them until a restarted agentd has read the head. */
+static void save_checks(const struct control *control, const struct head_checks *checks)
+{
+	_cleanup_(agent_start_freep) struct agent_start *order =
+		order_load(control->agentd, control->fact->id);
+	int r = 0;
+
+	if (order && apply_checks(checks, order->service))
+		r = order_save(control->agentd, order);
+	if (r < 0)
+		log_errno(LOG_WARNING, r, "cannot save the probe settings of %s",
+			  control->fact->id);
+}
+
+void control_take_checks(struct control *control, const struct head_checks *checks)
+{
+	if (!control->service || !apply_checks(checks, control->service))
+		return;
+	log_info("%s: using the probe settings of the committed revision", control->fact->id);
+	save_checks(control, checks);
+	if (control->prober)
+		control_probe(control);
+}
