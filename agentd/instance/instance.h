@@ -84,7 +84,7 @@ struct prober *prober_new(struct agentd *agentd, const struct service *service,
 void prober_use_uptime(struct prober *prober, uint64_t usec);
 /* Applies `ready.image` to a new prober. `fact` must outlive the prober. */
 void prober_use_image(struct prober *prober, const struct instance *fact);
-/* Tells a new prober that the process has been ready, and has then failed its probes. */
+/* Notifies a new prober that the process has been ready, and has then failed its probes. */
 void prober_use_unhealthy(struct prober *prober);
 /* Suspends or resumes the probes. */
 void prober_set_frozen(struct prober *prober, bool frozen);

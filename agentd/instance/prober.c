@@ -47,7 +47,7 @@ static void cancel_probe(struct prober *prober)
 	engine_cancel(steal(prober->inspection));
 }
 
-/* Ends a probe that says nothing about the service. */
+/* Ends a probe without a verdict on the service. */
 static void skipped(struct prober *prober)
 {
 	cancel_probe(prober);
