@@ -48,7 +48,7 @@ instance() {
 }
 
 machine_of() { # machine_of SERVICE
-	on "$observer" ps "$EXAMPLE" | awk -v service="$1" '$2 == service { print $4 }'
+	on "$observer" ps "$EXAMPLE" | awk -v service="$1" '$2 == service { print $4 }' | sort -u
 }
 
 # is_missed MACHINE: whether another machine has noticed that it is off, and can use the store.
