@@ -82,10 +82,9 @@ written_check() {
 cron_publishes() {
 	cron_post=$(api "$observer" posts --data 'status=future&title=scheduled&date=2099-01-01T00:00:00' | jq .id)
 	on "$observer" exec blog/web -- php -r "require 'wp-load.php';
-		\$wpdb->update(\$wpdb->posts, ['post_date_gmt' => '2020-01-01'], ['ID' => $cron_post]);
-		wp_schedule_single_event(time(), 'publish_future_post', [$cron_post]);"
+		\$wpdb->update(\$wpdb->posts, ['post_date_gmt' => '2020-01-01'], ['ID' => $cron_post]);"
 	# A run of wp-cron.php that was killed keeps its lock for a minute.
-	ok "cron publishes a scheduled post $1" within 180 is_published "$cron_post" ||
+	ok "cron publishes a scheduled post $1" within 150 is_published_when_due "$cron_post" ||
 		diag "$(on "$observer" logs blog/cron 2>&1 | tail -n 20)"
 }
 
@@ -94,6 +93,13 @@ cron_check() {
 	cron_upload=$(grep ^upload "$work/written" | tail -n 1)
 	is "$(on "$observer" exec blog/cron -- sh -c "cat wp-content/uploads/*/*/$cron_upload.txt")" "$cron_upload" \
 		'and has the latest upload'
+}
+
+# is_published_when_due ID: adds the post's event unless it exists, and waits for a run of cron. WordPress keeps all events
+# in one row without a lock, so a run that began earlier can overwrite the new event.
+is_published_when_due() {
+	on "$observer" exec blog/web -- php -r "require 'wp-load.php';
+		wp_schedule_single_event(time(), 'publish_future_post', [$1]);" && happens 15 is_published "$1"
 }
 
 is_published() { # is_published ID
