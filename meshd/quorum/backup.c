@@ -57,7 +57,7 @@ static void on_saved(const struct failure *failure, json_t *state, void *userdat
 	}
 }
 
-static void on_recounted(bool damaged, const char *leader, void *userdata)
+static void on_recounted(enum recount_result result, const char *leader, void *userdata)
 {
 	struct saved *saved = userdata;
 	struct meshd *meshd = saved->tracker->meshd;
@@ -68,7 +68,7 @@ static void on_recounted(bool damaged, const char *leader, void *userdata)
 					    : xstrdup(NEXT_RECOVER);
 
 	recount_free(steal(saved->recount));
-	if (!damaged) {
+	if (result != RECOUNT_DAMAGED) {
 		saved->copy =
 			snapshot_save(meshd->bus, STORE_DOMAIN, name, saved->fd, on_saved, saved);
 		return;

@@ -179,9 +179,10 @@ void repair_free(struct tracker *tracker);
 /* --- recount.c: finds out whether a leader counts entries that it cannot read */
 
 struct recount;
-/* `leader` is borrowed, and NULL for a single store. A store that does not answer is not damaged.
- * Called once, from the loop, within 25 s; it may free the recount. */
-typedef void (*recount_fn)(bool damaged, const char *leader, void *userdata);
+enum recount_result { RECOUNT_INTACT, RECOUNT_DAMAGED, RECOUNT_UNKNOWN };
+/* `leader` is borrowed, and NULL for a single store. Only a complete reading shows that it is
+ * intact. Called once, from the loop, within 25 s; it may free the recount. */
+typedef void (*recount_fn)(enum recount_result result, const char *leader, void *userdata);
 struct recount *recount_start(struct meshd *meshd, enum streams_id id, recount_fn fn,
 			      void *userdata);
 void recount_free(struct recount *recount);

@@ -11,6 +11,7 @@ struct recount {
 	struct meshd *meshd;
 	enum streams_id id;
 	int64_t delivered, last_delivered;
+	bool complete;
 	struct stream_follow *follow;
 	struct timer *limit;
 	struct bus_request *request;
@@ -30,7 +31,7 @@ void recount_free(struct recount *recount)
 
 /* An entry that exists now, and is not after the last delivered one, has existed during the whole
  * reading. The result thus holds while the stream changes, and for a part of a reading. */
-static void on_info(_unused_ const struct failure *failure, const json_t *info, void *userdata)
+static void on_info(const struct failure *failure, const json_t *info, void *userdata)
 {
 	struct recount *recount = userdata;
 	const json_t *state = json_object_get(info, "state");
@@ -38,12 +39,15 @@ static void on_info(_unused_ const struct failure *failure, const json_t *info, 
 	const int64_t later =
 		json_integer_value(json_object_get(state, "last_seq")) - recount->last_delivered;
 	_cleanup_(stream_view_freep) struct stream_view *view = codec_new(&stream_view_schema);
+	enum recount_result result =
+		recount->complete && !failure ? RECOUNT_INTACT : RECOUNT_UNKNOWN;
 
 	recount->request = NULL;
 	replicas_read(json_object_get(info, "cluster"), recount->meshd->tracker->note->current,
 		      view);
-	recount->fn(later >= 0 && counted - later > recount->delivered, view->leader,
-		    recount->userdata);
+	if (later >= 0 && counted - later > recount->delivered)
+		result = RECOUNT_DAMAGED;
+	recount->fn(result, view->leader, recount->userdata);
 }
 
 static void end_reading(void *userdata)
@@ -70,6 +74,7 @@ static void on_live(uint64_t sequence, void *userdata)
 	struct recount *recount = userdata;
 
 	recount->last_delivered = MAX2(recount->last_delivered, (int64_t)sequence);
+	recount->complete = true;
 	end_reading(recount);
 }
 

@@ -16,6 +16,7 @@ struct scrubbed {
 	struct recount *recount;
 	int64_t sequence, messages; /* of this machine's replica, before the reading */
 	bool unreadable;	    /* according to the reading of this attempt */
+	bool unanswered;	    /* that reading has no result */
 	bool judged;
 	unsigned findings; /* consecutive attempts that have found a loss */
 };
@@ -127,7 +128,7 @@ static bool judge(struct scrub *scrub, enum streams_id id)
 	const bool replicated = repair_is_replicated(meshd);
 	const bool compares = replicated && !streams_rows[id].mirrored && !own->unreadable;
 
-	if (compares && has_changed(scrub, id))
+	if ((!replicated && own->unanswered) || (compares && has_changed(scrub, id)))
 		return true;
 	if (own->unreadable || (compares && has_lost(scrub, id)))
 		own->findings++;
@@ -166,12 +167,14 @@ static void on_counted_again(void *userdata)
 		scrub_free(scrub->meshd->tracker);
 }
 
-static void on_recounted(bool damaged, const char *leader, void *userdata)
+static void on_recounted(enum recount_result result, const char *leader, void *userdata)
 {
 	struct scrubbed *own = userdata;
 	struct scrub *scrub = own->scrub;
 
-	own->unreadable = damaged && (!leader || streq(leader, scrub->meshd->machine));
+	own->unanswered = result == RECOUNT_UNKNOWN;
+	own->unreadable =
+		result == RECOUNT_DAMAGED && (!leader || streq(leader, scrub->meshd->machine));
 	recount_free(steal(own->recount));
 	if (--scrub->left == 0)
 		ask_stores(scrub, on_counted_again);
