@@ -7,6 +7,7 @@
 #   fails PHASE                         `up` must fail in this phase
 #   crash SERVICE…                      the processes of these services are killed
 #   see NAME REGEX COMMAND…             an observation; under Compose, the command must succeed and print REGEX
+#   stalled NAME REGEX COMMAND…         the same while the engine is suspended, before its restart
 #   differs NAME PHASES REGEX PRINTED   in these phases, or `always`, Ployz shows REGEX instead, and a note or a warning
 #                                       of `ployzctl convert` contains the text PRINTED
 #
@@ -57,7 +58,14 @@ crash() {
 }
 
 see() {
-	[ "$action" = observe ] || return 0
+	[ "$action" != observe ] || keep_observation "$@"
+}
+
+stalled() {
+	[ "$action" != stall ] || keep_observation "$@"
+}
+
+keep_observation() {
 	file=$seen/$1
 	printf '%s\n' "$2" >"$file.expected"
 	shift 2

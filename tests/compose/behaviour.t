@@ -1,6 +1,6 @@
 #!/bin/sh
 # Runs the projects in tests/compose/behaviour under Compose, and then under Ployz on the same engine, through a deploy,
-# a change, a crash and a restart of the engine. Compares what clients and `exec` observe after each of these phases.
+# a change, a crash, and a stall and a restart of the engine. Compares what clients and `exec` observe after each of these phases.
 # PROJECTS selects some projects. behaviour-steps.sh describes the file `steps` of a project.
 # shellcheck disable=SC2030,SC2031 # `each` sets $project and $seen for the functions that it calls
 . tests/lib/tap.sh
@@ -13,6 +13,7 @@ apart "$0"
 
 PHASES='deploy change crash restart'
 WORKERS=6
+STALL_S=12 # longer than the failed checks that would make a service of health-checks unhealthy
 SETTLE_S=${SETTLE_S:-120}
 
 sources=$PWD/tests/compose/behaviour
@@ -91,6 +92,18 @@ observe() {
 	fi
 }
 
+observe_stalled() {
+	steps stall
+}
+
+# shellcheck disable=SC2086 # a list of names
+engine_stall() {
+	kill -STOP "$(cat "$engine_own/pid")" || return
+	sleep $STALL_S
+	each observe_stalled $projects
+	kill -CONT "$(cat "$engine_own/pid")"
+}
+
 unsettled() {
 	for project in $projects; do
 		[ -e "$results/$project/$phase/$side.settled" ] || echo "$project"
@@ -113,6 +126,7 @@ run_side() {
 		began=$(uptime_s)
 		[ "$phase" != change ] || version=v2
 		if [ "$phase" = restart ]; then
+			engine_stall || bail 'cannot suspend the engine'
 			engine_restart || bail "the engine does not restart: $(tail "$engine_own/log")"
 		else
 			each act $projects

@@ -66,7 +66,7 @@ for each in docker podman; do
 	ok 'a restarted agentd expands the probe' within 60 ployzctl exec "$service" -- cat /tmp/probed
 
 	deploy AP8B "$serve"
-	like "$out$err" 'files \(/www/sub/binary\)' 'the plan names a changed binary file'
+	like "$out$err" '~ files\./www/sub/binary' 'the plan names a changed binary file'
 	like "$(ployzctl diff system $revision)" 'base64: \(3 bytes, sha256:.* to \(3 bytes' 'diff summarises it'
 	revision=$((revision + 2))
 	like "$(ployzctl logs --previous "$service")" 'hi$' 'logs --previous'

@@ -11,3 +11,7 @@ services:
     <<: *usual
     healthcheck: {test: [CMD, sh, /check, "2", "2", sleep, "86400"], interval: 3s, timeout: 3s, retries: 3}
   inherited: *usual
+  served:
+    <<: *usual
+    ports: ["8035:8080"]
+    healthcheck: {test: "true", interval: 2s, timeout: 2s, retries: 2}
