@@ -78,11 +78,12 @@ static enum phase_result not_stored(struct rollout *r, const struct candidate *c
 
 static enum phase_result observe(struct rollout *r, const struct candidate *c)
 {
-	if (!r->repeating)
-		rollout_note(r,
-			     "service %s has exited after it was ready; waiting to see whether it "
-			     "keeps running",
-			     c->service->name);
+	if (!c->crashes.after_ready || r->repeating)
+		return PHASE_WAIT;
+	rollout_note(r,
+		     "service %s has exited after it was ready; waiting to see whether it "
+		     "keeps running",
+		     c->service->name);
 	r->repeating = true;
 	return PHASE_WAIT;
 }

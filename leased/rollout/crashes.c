@@ -1,12 +1,15 @@
 /* Judges the exits of a candidate's process before the commit (pure).
  *
  * A process may exit because another service has not started yet, so only the exits without such an
- * explanation count. One exit never fails a deploy: the next process gets the time to repeat it. */
+ * explanation count. After one exit, the next process gets the time to repeat it, unless held
+ * requests would fail meanwhile. */
 #include "leased/rollout/rollout.h"
 
 /* A gateway holds a request for 30 s. The rest of that time is for resuming the old instance. */
 #define PAUSE_BUDGET_USEC (12 * 1000000ull)
+#define SECOND_ATTEMPT_USEC (22 * 1000000ull)
 #define PAUSED_EXITS 2
+#define UNPROBED_USEC (5 * 1000000ull)
 #define OBSERVATION_MAX_USEC (60 * 1000000ull)
 
 /* Every Compose service gets a `start_period`; `fail_fast` shows that its file has none. */
@@ -73,6 +76,9 @@ static void print_output(struct rollout *r, struct candidate *c, char *const *li
 
 		r->ops->progress(r, &progress);
 	}
+	rollout_note(r,
+		     "service %s is started again; to give up now, run `ployzctl deploy cancel %s`",
+		     c->service->name, r->request->deploy);
 }
 
 /* Returns the number of exits since the last answer. After an instance has been ready, an exit with
@@ -97,11 +103,16 @@ static bool is_given_up(const struct rollout *r, const struct candidate *c)
 {
 	const struct crashes *crashes = &c->crashes;
 	const uint64_t outage = outage_usec(r);
-
 	/* One more attempt and the start of the old instance would each take about as long. */
-	if (outage && !has_start_period(c) && crashes->unexplained >= PAUSED_EXITS &&
-	    outage + 2 * crashes->period_usec >= PAUSE_BUDGET_USEC)
-		return true;
+	const uint64_t expected = outage + 2 * crashes->period_usec;
+
+	if (outage && !has_start_period(c)) {
+		if (crashes->unexplained >= PAUSED_EXITS && expected >= PAUSE_BUDGET_USEC)
+			return true;
+		if (crashes->unexplained && crashes->total == 1 && !crashes->after_ready &&
+		    c->late && ordering_is_paused(r) && expected >= SECOND_ATTEMPT_USEC)
+			return true;
+	}
 	/* agentd enforces the deadline of an instance that has never been ready. */
 	if (!crashes->after_ready || crashes->unexplained < INSTANCE_LOOP_EXITS)
 		return false;
@@ -113,14 +124,16 @@ static enum phase_result fail(struct rollout *r, const struct candidate *c,
 			      const struct agent_instance *answer)
 {
 	const char *summary = answer->crash ? answer->crash->summary : NULL;
+	_cleanup_free_ char *count =
+		c->crashes.total > 1
+			? xasprintf("has exited %lld times", (long long)c->crashes.total)
+			: xstrdup("the held requests cannot wait for another start");
 
-	return rollout_fail_reason(r, NEXT_CRASH,
-				   "cannot start service %s, slot %lld on machine %s: %s, and has "
-				   "exited %lld times%s%s",
-				   c->service->name, (long long)c->slot->slot, c->slot->machine,
-				   answer->instance->ended ?: "its process ended",
-				   (long long)c->crashes.total,
-				   summary ? "; its last output: " : "", summary ?: "");
+	return rollout_fail_reason(
+		r, NEXT_CRASH, "cannot start service %s, slot %lld on machine %s: %s, and %s%s%s",
+		c->service->name, (long long)c->slot->slot, c->slot->machine,
+		answer->instance->ended ?: "its process ended", count,
+		summary ? "; its last output: " : "", summary ?: "");
 }
 
 enum phase_result crashes_take(struct rollout *r, struct candidate *c,
@@ -156,10 +169,23 @@ enum phase_result crashes_take(struct rollout *r, struct candidate *c,
 	return PHASE_DONE;
 }
 
+/* The readiness of such a worker shows only that its program is still being loaded. */
+static bool is_unprobed_release(const struct rollout *r, const struct candidate *c)
+{
+	struct ready ready;
+
+	service_ready(c->service, &ready);
+	return ready.fail_fast && ready.running && !c->service->ready->running && c->old_runs &&
+	       !c->old_finished && !c->finished && !rollout_redeploys(r);
+}
+
 bool crashes_observe(const struct rollout *r, const struct candidate *c)
 {
 	const struct crashes *crashes = &c->crashes;
 
+	if (r->now_usec - c->ran_usec < UNPROBED_USEC && is_unprobed_release(r, c) &&
+	    !ordering_is_paused(r))
+		return true;
 	/* The delay before a restart doubles, so the period can double too. */
 	return crashes->after_ready &&
 	       r->now_usec - crashes->last_usec <

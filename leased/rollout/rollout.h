@@ -98,7 +98,7 @@ bool ordering_holds(const struct rollout *rollout, const struct candidate *candi
  * PHASE_FAILED if the candidate is given up, and otherwise PHASE_DONE. */
 enum phase_result crashes_take(struct rollout *rollout, struct candidate *candidate,
 			       const struct agent_instance *answer);
-/* Whether the candidate has exited after it was ready, and may be about to do so again. */
+/* Whether the candidate has to run for longer, although it may be ready. */
 bool crashes_observe(const struct rollout *rollout, const struct candidate *candidate);
 
 /* --- rpc.c */

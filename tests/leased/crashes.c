@@ -45,10 +45,14 @@ static const struct script_row rows[] = {
 	  "state hint " NEXT_CRASH },
 	{ "one exit is not enough, and neither is a slow start after it",
 	  { .manifest = SHOP(SERVICE("web", READY(""))), .head = HEAD, .plan = STOP_FIRST },
-	  PAUSED LATER(10) RETRIES(1) LATER(5) RETRIES(1)
+	  PAUSED LATER(4) RETRIES(1) LATER(11) RETRIES(1)
 	  "= start\n"
 	  LATER(1) RETRIES(2)
 	  "fails FAILED has exited 2 times" },
+	{ "unless a second attempt would take too long",
+	  { .manifest = SHOP(SERVICE("web", READY(""))), .head = HEAD, .plan = STOP_FIRST },
+	  PAUSED LATER(7) RETRIES(1)
+	  "fails FAILED the held requests cannot wait" },
 	{ "an explicit start_period keeps its time",
 	  { .manifest = SHOP(SERVICE("web", READY(PERIOD))), .head = HEAD, .plan = STOP_FIRST },
 	  PAUSED LATER(9) RETRIES(3) LATER(9) RETRIES(6)
@@ -70,6 +74,12 @@ static const struct script_row rows[] = {
 	  LOCKED LATER(3) READY_AFTER(1, 1) LATER(5) QUERIED(1, 1)
 	  "= query\n"
 	  LATER(3) QUERIED(1, 1)
+	  "= commit" },
+	{ "a worker without a probe is watched for 5 s",
+	  { .manifest = SHOP("\"web\":{\"image\":\"w:2\"" READY(",\"fail_fast\":true") "}"), .head = HEAD, .plan = PLAN(OVERLAP) },
+	  LOCKED READY_AFTER(0, -1) LATER(4) QUERIED(0, -1)
+	  "= query\n"
+	  LATER(1) QUERIED(0, -1)
 	  "= commit" },
 	{ "an exit with 0 is no crash",
 	  { .manifest = SHOP(SERVICE("web", "")), .head = HEAD, .plan = PLAN(OVERLAP) },

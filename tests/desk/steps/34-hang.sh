@@ -3,4 +3,4 @@
 # Ships a start that hangs: gunicorn listens, but never answers.
 
 append desk/wsgi.py 'import threading' 'threading.Event().wait()'
-ship_broken 'a start that hangs' 'WORKER TIMEOUT|timed out'
+ship_broken 'a start that hangs' 'not ready after .*no answer within 5'
