@@ -81,6 +81,9 @@ void control_job_describe(const struct control *control, struct instance *instan
 		return;
 	free(instance->started);
 	instance->started = xstrdup(control->started_at);
+	if (instance->running && !instance->reason && control_job_is_replaced(control))
+		instance->reason =
+			xstrdup("it is replaced, and is removed when this run has ended");
 	if (instance->running)
 		return;
 	instance->exit_code = control->job.exit_code;

@@ -46,6 +46,9 @@ static char *summarize(char *const *lines, size_t count, size_t error)
 	size_t first = count - MIN2(count, (size_t)SUMMARY_LINES);
 	_cleanup_free_ char *text = NULL;
 
+	/* The log has the output of every start. */
+	while (first < error && strv_contains(lines + first + 1, lines[first]))
+		first++;
 	if (error < first)
 		text = xasprintf("%s | … | %s", lines[error], lines[count - 1]);
 	for (; first <= error && (!text || strlen(text) > REASON_MAX); first++) {

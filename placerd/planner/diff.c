@@ -67,6 +67,12 @@ const char *diff_why_kept(const struct placing *placing)
 {
 	const struct plan *plan = placing->planning->plan;
 
+	for (size_t i = 0; placing->service->pre_deploy && i < plan->differences.count; i++) {
+		const struct difference *d = &plan->differences.items[i];
+
+		if (d->field && str_starts(d->field, "pre_deploy") && concerns(d, placing->service))
+			return WHY_SAME_CONTAINER "; pre_deploy runs only before new containers";
+	}
 	for (size_t i = 0; i < plan->differences.count; i++)
 		if (concerns(&plan->differences.items[i], placing->service))
 			return WHY_SAME_CONTAINER;

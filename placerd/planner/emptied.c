@@ -3,6 +3,17 @@
 
 #include "lib/model/mounts.h"
 
+/* A service without replicas has no row for its new volume, but gets it with the next `scale`. */
+static bool is_new(const struct planning *planning, const char *volume)
+{
+	const struct plan *plan = planning->plan;
+
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		if (streq(plan->volumes[i].name, volume))
+			return plan_volume_is_fresh(plan, &plan->volumes[i]);
+	return true;
+}
+
 /* `data` completes "without the data". */
 static void warn(const struct placing *placing, const struct mount *mount, const char *data,
 		 struct next_step next)
@@ -12,8 +23,9 @@ static void warn(const struct placing *placing, const struct mount *mount, const
 	plan_add_warning_once(
 		placing->planning->plan,
 		warning_new(WARNING_PATH_EMPTIED, OBJECT_OF(name, mount->volume, mount->target),
-			    next, "service %s gets the new volume %s at %s, without the data %s",
-			    name, mount->volume, mount->target, data));
+			    next, "service %s gets the %s volume %s at %s, without the data %s",
+			    name, is_new(placing->planning, mount->volume) ? "new" : "unused",
+			    mount->volume, mount->target, data));
 }
 
 /* Whether the mount covers data that was at `path`. A deeper mount that remains is not covered. */
@@ -54,7 +66,8 @@ static void check_old_mount(const struct placing *placing, const struct mount *m
 		data = xasprintf("of volume %s", old->volume);
 	else if (host_path_holds_data(old->bind))
 		data = xasprintf("of the host path %s", old->bind);
-	if (!data || !covers(placing->service, mount, old->target) ||
+	if (!data || (!old->volume && !is_new(planning, mount->volume)) ||
+	    !covers(placing->service, mount, old->target) ||
 	    (!placing->head && passes_to_new_service(planning, old)))
 		return;
 	back = hint_redeploy(planning, "to return to it");
@@ -116,8 +129,14 @@ static void check_unused_volumes(const struct placing *placing, const struct mou
 static void check_mount(const struct placing *placing, const struct mount *mount)
 {
 	const struct plan_input *input = placing->planning->input;
+	const bool fresh = is_new(placing->planning, mount->volume);
 
-	if (!input->before || !input->head->n_services)
+	/* The way back from such a deploy leaves its volume, and the file still has the mistake. A
+	 * rollback, which pins its images, is that way back. */
+	if (!fresh &&
+	    (placing->pinned || !input->before || services_mount(input->before, mount->volume)))
+		return;
+	if (fresh && (!input->before || !input->head->n_services))
 		check_unused_volumes(placing, mount);
 	for (size_t i = 0; i < input->head->n_services; i++) {
 		const struct head_service *committed = &input->head->services[i];
@@ -128,20 +147,9 @@ static void check_mount(const struct placing *placing, const struct mount *mount
 			continue;
 		for (size_t j = 0; old && j < old->n_mounts; j++)
 			check_old_mount(placing, mount, &old->mounts[j]);
-		for (size_t j = 0; j < committed->n_slots; j++)
+		for (size_t j = 0; fresh && j < committed->n_slots; j++)
 			check_image_data(placing, mount, &committed->slots[j]);
 	}
-}
-
-/* A service without replicas has no row for its new volume, but gets it with the next `scale`. */
-static bool is_new(const struct planning *planning, const char *volume)
-{
-	const struct plan *plan = planning->plan;
-
-	for (size_t i = 0; i < plan->n_volumes; i++)
-		if (streq(plan->volumes[i].name, volume))
-			return plan_volume_is_fresh(plan, &plan->volumes[i]);
-	return true;
 }
 
 static bool is_committed(const struct placing *placing, const struct mount *mount)
@@ -163,8 +171,7 @@ void emptied_warn(struct planning *planning)
 		for (size_t j = 0; j < placing->service->n_mounts; j++) {
 			const struct mount *mount = &placing->service->mounts[j];
 
-			if (mount->volume && is_new(planning, mount->volume) &&
-			    !is_committed(placing, mount))
+			if (mount->volume && !is_committed(placing, mount))
 				check_mount(placing, mount);
 		}
 	}

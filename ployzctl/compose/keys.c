@@ -399,6 +399,10 @@ static void check_unknown(struct compose *c, struct node *member, const struct k
 	else if (nearest)
 		compose_error(c, member, "unknown key `%s` (did you mean `%s`?)", member->key,
 			      nearest);
+	else if (streq(member->key, "restart_after"))
+		compose_error(c, member,
+			      "unknown key `restart_after`; write `" COMPOSE_OWN
+			      ": {ready: {restart_after: DURATION}}` in the service");
 	else
 		compose_error(
 			c, member,

@@ -213,6 +213,9 @@ static void finish_checks(const struct compose_service *s)
 	const int64_t retries =
 		number_of(c, compose_at(check, "retries"), has_test ? ENGINE_RETRIES : 0);
 
+	if (interval && interval != limit_interval(interval))
+		compose_warn(c, compose_at(check, "interval"),
+			     "`interval` is limited to the range from 100ms to 1h");
 	if (interval && !has_own(s, "interval"))
 		put_default(s, "check_interval",
 			    document_keep(c->document, duration_format(limit_interval(interval))));

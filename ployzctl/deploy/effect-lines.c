@@ -78,9 +78,9 @@ char **effect_lines(const struct deploy *record)
 	if (!deploy_has_effects(record))
 		return NULL;
 	for (size_t i = 0; i < record->n_effects; i++)
-		strv_push(&lines, record->effects[i].kind == EFFECT_SNAPSHOT
-					  ? snapshot_line(&record->effects[i], record->ns)
-					  : effect_line(&record->effects[i]));
+		strv_push_unique(&lines, record->effects[i].kind == EFFECT_SNAPSHOT
+						 ? snapshot_line(&record->effects[i], record->ns)
+						 : effect_line(&record->effects[i]));
 	if (!record->effects_known)
 		strv_push(&lines, xstrdup("not recorded: instances may have been restarted, "
 					  "pre_deploy may have run, and volumes may have been "

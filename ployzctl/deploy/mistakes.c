@@ -1,4 +1,5 @@
 /* Warns and asks before a deploy or a rollback that is probably a mistake. */
+#include "lib/model/mounts.h"
 #include "lib/model/offsite.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/older.h"
@@ -29,6 +30,14 @@ static bool removes_service(const struct plan *plan)
 	return false;
 }
 
+static bool mounts_existing(const struct plan *plan, const struct manifest *manifest)
+{
+	for (size_t i = 0; i < plan->n_volumes; i++)
+		if (!plan->volumes[i].new_ && services_mount(manifest, plan->volumes[i].name))
+			return true;
+	return false;
+}
+
 void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest)
 {
 	if (plan->removes_all || !removes_service(plan))
@@ -38,14 +47,19 @@ void mistakes_check_unnamed(struct plan *plan, const struct manifest *manifest)
 			return;
 	older_text_warnings(plan);
 	plan_add_warning(
-		plan, warning_new(WARNING_PROJECT_REPLACED, OBJECT_OF(plan->ns),
-				  next_step_new("to run both, give this project its own `name`, or "
-						"use --namespace; after the deploy, run `ployzctl "
-						"rollback %s --to %lld` to bring them back",
-						plan->ns, (long long)plan->revision),
-				  "this project has no `name`, and removes every service of "
-				  "namespace %s, which may be another project's",
-				  plan->ns));
+		plan,
+		warning_new(
+			WARNING_PROJECT_REPLACED, OBJECT_OF(plan->ns),
+			next_step_new("to run both, give this project its own `name`, or "
+				      "use --namespace; after the deploy, run `ployzctl "
+				      "rollback %s --to %lld` to bring them back",
+				      plan->ns, (long long)plan->revision),
+			"this project has no `name`, and removes every service of "
+			"namespace %s, which may be another project's%s",
+			plan->ns,
+			mounts_existing(plan, manifest)
+				? "; it can also write to their volumes, which no rollback undoes"
+				: ""));
 }
 
 int mistakes_confirm(struct deploy_task *task, const struct plan *plan, bool shown)
@@ -83,8 +97,9 @@ static char *backup_step(const struct offsite_state *state, const char *ns, cons
 	if (offer)
 		return offer;
 	return xasprintf("if `ployzctl offsite ls` lists a backup from before the deletion, run "
-			 "`ployzctl offsite restore %s --at TIME`",
-			 ns);
+			 "`ployzctl offsite restore %s --at TIME`; `ployzctl ns history %s` shows "
+			 "when the volume was deleted",
+			 ns, ns);
 }
 
 static int warn_deleted(struct ployzctl *ctl, const struct plan *plan)

@@ -23,6 +23,7 @@ int main(void)
 	} rows[] = {
 		{ "no output", "", NULL, 0 },
 		{ "the last five lines", "1\n2\n3\n4\n5\n6", "2 | 3 | 4 | 5 | 6", 6 },
+		{ "a repeated start", "a\nb\na\nb", "a | b", 4 },
 		{ "an error among them", "1\npanic: nil\n2", "1 | panic: nil | 2", 3 },
 		{ "an earlier error", "ImportError: no x\n" TEN "end",
 		  "ImportError: no x | … | end", 12 },

@@ -39,6 +39,7 @@ said 'gets the new volume renamed at /data, without the data of volume data'
 has_lines shop.test a
 succeeds deploy -f "$work/renamed.yaml"
 replies n 0 "$(step rollback)"
+replies n 1 "deploy -f $work/renamed.yaml"
 has_lines shop.test a
 case_result 'a renamed volume: a terminal asks, and a script gets the way back' "$work/out"
 

@@ -107,7 +107,11 @@ static void expect_named(struct trial *trial, const char *path)
 						    : xasprintf("%s.%s.", d->part, d->field);
 	}
 	ok(named && str_starts(named, wanted), "the plan names %s", path);
-	if (str_starts(path, "services."))
+	if (strstr(path, ".pre_deploy") && placing.service->pre_deploy)
+		is(diff_why_kept(&placing),
+		   WHY_SAME_CONTAINER "; pre_deploy runs only before new containers",
+		   "and that the command does not run");
+	else if (str_starts(path, "services."))
 		is(diff_why_kept(&placing), WHY_SAME_CONTAINER, "and the service is not unchanged");
 	trial->keys++;
 }
