@@ -154,6 +154,14 @@ static bool has_new_progress(const struct rollout *r)
 	return false;
 }
 
+static bool observes_any(const struct rollout *r)
+{
+	for (size_t i = 0; i < r->n_candidates; i++)
+		if (is_new(r->candidates[i]) && crashes_observe(r, r->candidates[i]))
+			return true;
+	return false;
+}
+
 enum phase_result phase_query_poll(struct rollout *r)
 {
 	bool all = true, due = true;
@@ -166,7 +174,11 @@ enum phase_result phase_query_poll(struct rollout *r)
 			continue;
 		switch (rpc_verdict(&p->rpc, r->now_usec, NO_ANSWER_USEC)) {
 		case VERDICT_ERROR:
-			return rollout_rpc_error(r, &p->rpc);
+			/* An inspection waits for the restart of a candidate that has exited. */
+			if (p->rpc.failure.code != FAILURE_ENGINE || !observes_any(r))
+				return rollout_rpc_error(r, &p->rpc);
+			all = false;
+			break;
 		case VERDICT_ANSWER:
 			result = take(r, p);
 			if (result == PHASE_FAILED)

@@ -36,27 +36,44 @@ static uint64_t outage_usec(const struct rollout *r)
 	return longest;
 }
 
-/* Unless requests are held, the candidate may also wait for a service that it does not name. */
-static bool is_explained(const struct rollout *r, const struct candidate *c)
+static bool is_other_unready(const struct candidate *c, const struct candidate *other)
+{
+	return other->service && other->service != c->service && other->state != CANDIDATE_READY;
+}
+
+/* That includes a service which this deploy has stopped while the candidate was running. */
+static bool lacks_dependency(const struct rollout *r, const struct candidate *c)
 {
 	_cleanup_(map_clear_borrowed) struct map needed = MAP_INIT;
-	const bool paused = ordering_is_paused(r);
 
 	ordering_find_needed(r, c->service, &needed);
 	for (size_t i = 0; i < r->n_candidates; i++) {
 		const struct candidate *other = r->candidates[i];
 
-		if (!other->service || other->service == c->service ||
-		    other->state == CANDIDATE_READY)
-			continue;
-		if (map_get(&needed, other->service->name) ||
-		    (!paused && other->started && !other->crashes.last_usec))
+		if (is_other_unready(c, other) &&
+		    (map_get(&needed, other->service->name) ||
+		     (c->ready_usec && other->drained_usec >= c->ready_usec)))
 			return true;
 	}
-	for (size_t i = 0; !paused && i < r->n_runs; i++)
+	return false;
+}
+
+/* Unless requests are held, the candidate may also wait for a service that it does not name, and
+ * for one that is ready but may be a job. */
+static bool may_be_waiting(const struct rollout *r, const struct candidate *c)
+{
+	if (ordering_is_paused(r))
+		return false;
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		const struct candidate *other = r->candidates[i];
+
+		if (is_other_unready(c, other) && other->started && !other->crashes.last_usec)
+			return true;
+	}
+	for (size_t i = 0; i < r->n_runs; i++)
 		if (r->runs[i]->state == RUN_STARTED)
 			return true;
-	return ordering_find_job(r, c) != NULL;
+	return r->now_usec - c->start_usec < READY_ONCE_USEC && ordering_find_job(r, c);
 }
 
 static void print_output(struct rollout *r, struct candidate *c, char *const *lines)
@@ -155,14 +172,16 @@ enum phase_result crashes_take(struct rollout *r, struct candidate *c,
 			(r->now_usec - MAX2(crashes->last_usec, c->start_usec)) / (uint64_t)exits;
 		crashes->last_usec = r->now_usec;
 		crashes->total += exits;
-		crashes->unexplained = is_explained(r, c) ? 0 : crashes->unexplained + exits;
+		crashes->own = lacks_dependency(r, c) ? 0 : crashes->own + exits;
+		crashes->unexplained =
+			!crashes->own || may_be_waiting(r, c) ? 0 : crashes->unexplained + exits;
 		if (is_given_up(r, c))
 			return fail(r, c, answer);
 	}
 	/* The held requests cannot wait for the end of an observation. */
 	if (!crashes_observe(r, c) || !ordering_is_paused(r) || outage_usec(r) < PAUSE_BUDGET_USEC)
 		return PHASE_DONE;
-	if (crashes->unexplained < PAUSED_EXITS)
+	if (crashes->own < PAUSED_EXITS)
 		crashes->after_ready = false;
 	else if (!has_start_period(c))
 		return fail(r, c, answer);

@@ -215,6 +215,9 @@ const struct candidate *ordering_find_job(const struct rollout *r, const struct 
  * half of its time is over. */
 static bool is_awaited(const struct rollout *r, const struct candidate *c)
 {
+	/* The verdict on a release that has crashed needs no pause. */
+	if (is_new(c) && !c->late && c->old_runs && crashes_observe(r, c))
+		return true;
 	return is_new(c) && !c->late && (c->state != CANDIDATE_READY || crashes_observe(r, c)) &&
 	       !has_run(r, c,
 			(candidate_ready_usec(c) + (c->service->once ? READY_ONCE_USEC : 0)) / 2);

@@ -256,6 +256,7 @@ enum candidate_state {
 struct crashes {
 	int64_t restarts, recent_exits; /* as agentd has last reported them */
 	int64_t total;
+	int64_t own;	      /* those since one of its dependencies was last missing */
 	int64_t unexplained;  /* those since it could last have waited for another service */
 	uint64_t last_usec;   /* when the last one was seen; 0: never */
 	uint64_t period_usec; /* the time from the previous one, or from the start */

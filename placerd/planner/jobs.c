@@ -52,8 +52,13 @@ static const char *why_stopped(const struct planning *planning, const struct hos
 		return "its volume gets a new copy or another writer";
 	if (old->image_data.count)
 		return "it writes to a VOLUME of its image";
-	if (!strv_contains(host->view->probe->features, feature_name(FEATURE_HEALTH)))
-		return "its machine has an older version";
+	/* An older leased would stop the run in the next deploy, without a warning. */
+	for (size_t i = 0; i < planning->n_hosts; i++) {
+		const struct probe *probe = planning->hosts[i].view->probe;
+
+		if (probe && !strv_contains(probe->features, feature_name(FEATURE_HEALTH)))
+			return "a machine has an older version";
+	}
 	return NULL;
 }
 
@@ -65,8 +70,8 @@ static void plan_run(struct planning *planning, const struct host *host, const s
 
 	if (why && old->running)
 		plan_warn(planning, WARNING_RUN_STOPPED, OBJECT_OF(old->service),
-			  next_step_new("to let it finish, wait until `ployzctl ps %s` shows the "
-					"job as idle",
+			  next_step_new("to let it finish, wait until `ployzctl ps %s` shows no "
+					"running instance of the job",
 					plan->ns),
 			  "job %s is running, and this deploy stops the run, because %s",
 			  old->service, why);

@@ -31,6 +31,20 @@
 #define READY_AFTER(count, code) \
 	"< m1 start " AFTER_READY("ready", count, code) "\nread\nwrite done 10\n= query\n"
 
+/* web overlaps, and db stops first. */
+#define WITH_DB                                                       \
+	{ .manifest = SHOP(SERVICE("web", "") "," SERVICE("db", "")), \
+	  .head = HEAD,                                               \
+	  .plan = PLAN(OVERLAP "," ROW("db", "0", "replace", "m1",    \
+				       ",\"old\":\"shop.db.0.d1\",\"update\":\"stop-first\"")) }
+#define BOTH_LOCKED                                                                                \
+	"enter lock\n> m1 agentd.lock\n< m1 lock {\"instances\":[" INSTANCE(                       \
+		"shop.web.0.d1",                                                                   \
+		"ready") "," INSTANCE("shop.db.0.d1",                                              \
+				      "ready") "]}\n> m1 agentd.prepare\n< m1 prepare "            \
+					       "{\"state\":\"ready\",\"digest\":\"sha256:2\"}\n> " \
+					       "m1 agentd.start\n"
+
 /* Each line is one line of the script. */
 /* clang-format off */
 static const struct script_row rows[] = {
@@ -84,6 +98,23 @@ static const struct script_row rows[] = {
 	{ "an exit with 0 is no crash",
 	  { .manifest = SHOP(SERVICE("web", "")), .head = HEAD, .plan = PLAN(OVERLAP) },
 	  LOCKED LATER(3) READY_AFTER(5, 0) QUERIED(5, 0)
+	  "= commit" },
+	{ "a pause waits for the verdict on a crash", WITH_DB,
+	  BOTH_LOCKED LATER(14) "< m1 start " AFTER_READY("ready", 1, 1) "\n" LATER(20)
+	  ">\n"
+	  LATER(10)
+	  "> m1 agentd.drain" },
+	{ "crashes do not count while the deploy has stopped another service", WITH_DB,
+	  BOTH_LOCKED "< m1 start " AFTER_READY("ready", 0, -1) "\n"
+	  "> m1 agentd.drain\n"
+	  "progress shop.web.0.d2 unready\n"
+	  LATER(7) CRASHES(2) LATER(7) CRASHES(4)
+	  "= start" },
+	{ "a busy engine does not end an observation",
+	  { .manifest = SHOP(SERVICE("web", "")), .head = HEAD, .plan = PLAN(OVERLAP) },
+	  LOCKED LATER(3) READY_AFTER(1, 1)
+	  "! m1 probe ENGINE\n"
+	  LATER(8) QUERIED(1, 1)
 	  "= commit" },
 	{ "a first deploy may crash until its deadline",
 	  { .manifest = SHOP(SERVICE("web", "")), .plan = PLAN(ROW("web", "0", "start", "m1", "")) },

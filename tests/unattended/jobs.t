@@ -119,6 +119,8 @@ for name in docker podman; do
 		run deploy_night "'$NEVER'"
 		like "$code $(sleepers 7050) $(echo "$err" | tr '\n' ' ')" '^0 1 .*finishes its run' 'a deploy lets a run go on'
 	done
+	ployzctl volume snapshot "night/data-$machine" >"$work/out" 2>&1
+	is "$? $(sleepers 7050)" '0 1' 'so does a snapshot'
 	ok 'which is no problem' within 30 on m1 status
 	run ployzctl schedule job "$job"
 	like "$code $err" '^125 .*it is already running' 'the new version does not run beside it'
