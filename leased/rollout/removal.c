@@ -109,7 +109,8 @@ static void ask(struct removal *removal, struct removed *item)
 		.instance = item->instance,
 		.grace_ms =
 			item->grace_usec == UINT64_MAX ? -1 : (int64_t)(item->grace_usec / 1000),
-		.after_run = !r->manifest || strv_contains(r->plan->finishing, item->instance),
+		.after_run = !r->manifest || !r->plan ||
+			     strv_contains(r->plan->finishing, item->instance),
 	};
 
 	rollout_command(r, &ref.command);

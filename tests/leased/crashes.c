@@ -100,7 +100,9 @@ static const struct script_row rows[] = {
 	  LOCKED LATER(3) READY_AFTER(5, 0) QUERIED(5, 0)
 	  "= commit" },
 	{ "a pause waits for the verdict on a crash", WITH_DB,
-	  BOTH_LOCKED LATER(14) "< m1 start " AFTER_READY("ready", 1, 1) "\n" LATER(20)
+	  BOTH_LOCKED LATER(14) "< m1 start " AFTER_READY("ready", 1, 1) "\n" LATER(4)
+	  "> m1 agentd.lock\n"
+	  "tick 16\n"
 	  ">\n"
 	  LATER(10)
 	  "> m1 agentd.drain" },
