@@ -116,6 +116,14 @@ static int64_t take_exits(struct crashes *crashes, const struct instance *instan
 	return exits;
 }
 
+/* A failover, a heal or the restore of a backup has no old instance to return to. One that crashes
+ * from time to time must not keep the other services down. */
+static bool is_recovery(const struct rollout *r, const struct candidate *c)
+{
+	return (rollout_redeploys(r) || rollout_recovers(r)) && !c->old_runs &&
+	       !ordering_is_paused(r);
+}
+
 static bool is_given_up(const struct rollout *r, const struct candidate *c)
 {
 	const struct crashes *crashes = &c->crashes;
@@ -162,7 +170,7 @@ enum phase_result crashes_take(struct rollout *r, struct candidate *c,
 
 	if (answer->crash && answer->crash->lines && !crashes->printed)
 		print_output(r, c, answer->crash->lines);
-	if (instance->finished || instance->state > INSTANCE_UNREADY) {
+	if (instance->finished || instance->state > INSTANCE_UNREADY || is_recovery(r, c)) {
 		crashes->after_ready = false;
 		return PHASE_DONE;
 	}

@@ -124,6 +124,11 @@ static const struct script_row rows[] = {
 	  "= start\n"
 	  LATER(11) CRASHES(6)
 	  "fails FAILED has exited 6 times" },
+	{ "crashes do not prevent a heal",
+	  { .manifest = SHOP(SERVICE("web", "")), .head = HEAD, .relocation = "{\"from\":[\"m2\"],\"heal\":true}",
+	    .plan = PLAN(ROW("web", "0", "start", "m1", "")) },
+	  "enter start\n" LATER(20) CRASHES(5) LATER(11) CRASHES(6)
+	  "= start" },
 	{ "crashes do not count while another service starts",
 	  { .manifest = SHOP(SERVICE("web", "") "," SERVICE("db", "")),
 	    .plan = PLAN(ROW("web", "0", "start", "m1", "") "," ROW("db", "0", "start", "m2", "")) },
