@@ -318,6 +318,7 @@ static void on_due(void *userdata)
 		return;
 	}
 	if (prober->needs_image) {
+		assert(prober->service);
 		ask_image(prober);
 		return;
 	}

@@ -31,6 +31,7 @@ int main(void)
 
 		make_world(&world, "m1");
 		commit(&world, rows[i].manifest, "web.0@m1=ready");
+		assert(world.probes[0]);
 		if (rows[i].image_data)
 			pairs_add(&world.probes[0]->instances[0].image_data, "/x", "image-1");
 		plan = plan_request(&world, "{'restart':['web']}");
