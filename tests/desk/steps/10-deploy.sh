@@ -6,6 +6,14 @@
 for member in $members; do
 	ok "the base images are loaded on $member" with_engine "$member" examples/desk/image
 done
+# Each import gets an id of its own, but `heal` needs the very image that has run on the dead machine.
+with_engine m1 docker save ployz-redis:1 >"$work/redis.tar" || bail 'cannot save the image of Redis'
+for member in $(others m1); do
+	with_engine "$member" docker load --input "$work/redis.tar" >"$work/loaded" || bail "cannot load Redis on $member"
+done
+is "$(for member in $members; do
+	with_engine "$member" docker image inspect --format '{{.Id}}' ployz-redis:1
+done | sort -u | wc -l)" 1 'all machines have the same image of Redis'
 set_edition "$edition"
 keep_edits
 replaces 'db redis web worker' 'the project is deployed' deploy || bail 'the project is not running'
