@@ -2,6 +2,8 @@
 #include "lib/model/agent.h"
 
 #include "lib/base/str.h"
+#include "lib/model/deploy.h"
+#include "lib/model/namespace.h"
 #include "lib/model/volume.h"
 
 const char *const prepared_state_names[] = { "pulling", "ready", "failed", NULL };
@@ -236,6 +238,8 @@ static const struct codec_field agent_listed_fields[] = {
 	FIELD(struct agent_listed, engine, CODEC_BOOL, .note = "whether the engine is reachable"),
 	FIELD(struct agent_listed, engine_version, CODEC_STRING),
 	FIELD(struct agent_listed, engine_error, CODEC_STRING),
+	FIELD(struct agent_listed, unadopted, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "agentd waits for the store; the instances are as the engine lists them"),
 	FIELD(struct agent_listed, arch, CODEC_STRING),
 	FIELD(struct agent_listed, disk, CODEC_SIZE, .flags = CODEC_OMIT),
 	FIELD(struct agent_listed, disk_free, CODEC_SIZE, .flags = CODEC_OMIT),
@@ -280,6 +284,7 @@ void agent_listed_focus(struct agent_listed *listed, const char *focus)
 	listed->n_instances = kept;
 }
 
+static const char *const history_names[] = { "none", "replaced", "all", NULL };
 static const struct codec_field agent_logs_fields[] = {
 	FIELD(struct agent_logs, stream, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD_KEY(struct agent_logs, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
@@ -295,12 +300,64 @@ static const struct codec_field agent_logs_fields[] = {
 	FIELD(struct agent_logs, since_ms, CODEC_INT, .min = -1, .max = INT64_MAX / 2,
 	      .initial = -1, .note = "maximum age of the lines; -1: no limit"),
 	FIELD(struct agent_logs, stop, CODEC_BOOL),
+	FIELD(struct agent_logs, page, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "number of the requested page, from 1; 0: publish the lines as progress"),
+	FIELD(struct agent_logs, history, CODEC_ENUM, .flags = CODEC_OMIT, .names = history_names,
+	      .note = "which removed containers are included"),
+	FIELD(struct agent_logs, since, CODEC_STRING, .note = "RFC 3339; replaces since_ms"),
+	FIELD(struct agent_logs, until, CODEC_STRING, .note = "RFC 3339"),
+	FIELD(struct agent_logs, grep, CODEC_STRV,
+	      .note = "a line must contain one of these texts"),
+	FIELD(struct agent_logs, removal, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "last revision that has removed the namespace"),
 	FIELD_END,
 };
 const struct codec_schema agent_logs_schema = SCHEMA(agent_logs);
 
+int64_t agent_logs_removal(const struct head *head)
+{
+	if (!head->n_services)
+		return head->revision;
+	return head->first_revision ? head->first_revision - 1 : 0;
+}
+
+bool agent_logs_match(char *const *grep, const char *line, size_t size)
+{
+	for (char *const *text = grep; text && *text; text++)
+		if (memmem(line, size, *text, strlen(*text)))
+			return true;
+	return !grep;
+}
+
+char *agent_logs_time(uint64_t realtime_usec)
+{
+	_cleanup_free_ char *text = time_format(realtime_usec);
+
+	return xasprintf("%.*s%03uZ", (int)strlen(text) - 1, text,
+			 (unsigned)(realtime_usec % 1000));
+}
+
+static const struct codec_field log_count_fields[] = {
+	FIELD(struct log_count, service, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct log_count, slot, CODEC_INT, .min = -1, .max = INT64_MAX),
+	FIELD(struct log_count, lines, CODEC_INT, .max = INT32_MAX),
+	FIELD_END,
+};
+static const struct codec_schema log_count_schema = SCHEMA(log_count);
+
 static const struct codec_field agent_streaming_fields[] = {
 	FIELD(struct agent_streaming, instances, CODEC_INT),
+	FIELD(struct agent_streaming, page, CODEC_INT, .flags = CODEC_OMIT,
+	      .note = "0: the lines are published as progress"),
+	FIELD_LIST(struct agent_streaming, lines, n_lines, CODEC_LIST, &progress_schema),
+	FIELD(struct agent_streaming, caught_up, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "all lines from before the first request have been sent"),
+	FIELD(struct agent_streaming, opened, CODEC_STRING,
+	      .note = "the machine's time at the first request"),
+	FIELD_LIST(struct agent_streaming, counts, n_counts, CODEC_LIST, &log_count_schema),
+	FIELD(struct agent_streaming, gaps, CODEC_STRV,
+	      .note = "requested output that the machine no longer has"),
+	FIELD(struct agent_streaming, errors, CODEC_STRV, .note = "output that cannot be read now"),
 	FIELD_END,
 };
 const struct codec_schema agent_streaming_schema = SCHEMA(agent_streaming);

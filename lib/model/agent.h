@@ -182,6 +182,9 @@ struct agent_listed {
 	bool engine;
 	char *engine_version;
 	char *engine_error;
+	/* agentd has not reached the store since its start. `engine` is false, and `instances` has
+	 * only the engine's view: `starting` for a container that runs. */
+	bool unadopted;
 	char *arch;
 	uint64_t disk;
 	uint64_t disk_free;
@@ -205,6 +208,13 @@ struct agent_listed {
 };
 /* Moves the instances of other namespaces than `focus` into `others` and `other_addresses`. */
 void agent_listed_focus(struct agent_listed *listed, const char *focus);
+/* Which removed containers a stream includes. */
+enum log_history {
+	LOG_HISTORY_NONE,
+	LOG_HISTORY_REPLACED,
+	LOG_HISTORY_ALL, /* also the candidates of failed deploys, and pre_deploy commands */
+};
+struct head;
 struct agent_logs { /* agentd.logs: lines are published as PROGRESS_LINE on progress.<stream> */
 	/* Id of the stream. The client chooses the id and subscribes to the stream; a repeated
 	 * request keeps the stream open for another 30 s. */
@@ -220,9 +230,37 @@ struct agent_logs { /* agentd.logs: lines are published as PROGRESS_LINE on prog
 	int64_t tail;	  /* number of lines per instance; -1: all */
 	int64_t since_ms; /* maximum age of the lines; -1: no limit */
 	bool stop;	  /* ends the stream */
+	/* 1, 2, …: the lines come in the answers instead, one page for each request. The last page
+	 * may be requested again. An older agentd ignores this field and those below. */
+	int64_t page;
+	int history;	     /* enum log_history */
+	char *since, *until; /* RFC 3339, or NULL; `since` replaces `since_ms` */
+	char **grep;	     /* a line must contain one of these texts; NULL: any line */
+	int64_t removal;     /* agent_logs_removal() of the head that the client has read */
+};
+/* Returns the last revision that has removed the namespace, as far as the head shows it, or 0. */
+int64_t agent_logs_removal(const struct head *head);
+/* Whether the line passes a request's `grep`. */
+bool agent_logs_match(char *const *grep, const char *line, size_t size);
+/* Like time_format(), with microseconds. Such texts sort by time. */
+char *agent_logs_time(uint64_t realtime_usec);
+struct log_count {
+	char *service;
+	int64_t slot;
+	int64_t lines;
 };
 struct agent_streaming {
 	int64_t instances; /* number of instances included in the stream */
+	int64_t page;	   /* as in the request; 0: the lines are published */
+	struct progress *lines;
+	size_t n_lines;
+	bool caught_up; /* all lines from before the first request have been sent */
+	char *opened;	/* the machine's time at the first request */
+	/* With `tail`, once and no later than the first line: how many lines will be sent. */
+	struct log_count *counts;
+	size_t n_counts;
+	char **gaps;   /* each describes requested output that the machine no longer has */
+	char **errors; /* each describes output that cannot be read now */
 };
 struct empty {
 	char nothing;

@@ -311,6 +311,8 @@ static const struct codec_field progress_fields[] = {
 	      .note = "source of a line of output: stdout or stderr"),
 	FIELD(struct progress, bytes, CODEC_STRING,
 	      .note = "the line in base64, if it is not valid UTF-8"),
+	FIELD(struct progress, written, CODEC_STRING,
+	      .note = "when the container wrote the line, in RFC 3339"),
 	FIELD(struct progress, done_bytes, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct progress, total_bytes, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct progress, volume, CODEC_STRING, .note = "volume that is being copied"),

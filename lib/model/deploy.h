@@ -238,6 +238,7 @@ struct progress {
 	char *message;
 	char *stream;	    /* source of a line of output: stdout or stderr */
 	char *bytes;	    /* the line in base64 if it is not valid UTF-8, or NULL */
+	char *written;	    /* when the container wrote the line; NULL: unknown */
 	int64_t done_bytes; /* bytes pulled */
 	int64_t total_bytes;
 	char *volume;
