@@ -24,6 +24,13 @@ static const struct codec_field namespace_usage_fields[] = {
 };
 static const struct codec_schema namespace_usage_schema = SCHEMA(namespace_usage);
 
+static const struct codec_field store_usage_request_fields[] = {
+	FIELD(struct store_usage_request, brief, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "leave out the namespaces, whose sizes need a header of every entry"),
+	FIELD_END,
+};
+const struct codec_schema store_usage_request_schema = SCHEMA(store_usage_request);
+
 static const struct codec_field store_usage_fields[] = {
 	FIELD(struct store_usage, generation, CODEC_INT),
 	FIELD_LIST(struct store_usage, streams, n_streams, CODEC_LIST, &stream_usage_schema),

@@ -20,7 +20,10 @@ struct namespace_usage {
 	int64_t messages; /* total over all streams */
 	int64_t routes, slots;
 };
-struct store_usage { /* meshd.store.usage */
+struct store_usage_request { /* meshd.store.usage */
+	bool brief;	     /* leave out the namespaces */
+};
+struct store_usage {
 	int64_t generation;
 	struct stream_usage *streams;
 	size_t n_streams;
@@ -28,6 +31,7 @@ struct store_usage { /* meshd.store.usage */
 	size_t n_namespaces;
 	char *error, *hint; /* the store has lost entries, and the figures lack them; or NULL */
 };
+DEFINE_MODEL(store_usage_request);
 DEFINE_MODEL(store_usage);
 
 struct store_compact_request { /* meshd.store.compact */

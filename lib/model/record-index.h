@@ -1,0 +1,25 @@
+/* The request for the deploy records that a check must read, and leased's answer. */
+#ifndef PLOYZ_MODEL_RECORD_INDEX_H
+#define PLOYZ_MODEL_RECORD_INDEX_H
+
+#include "lib/codec/codec.h"
+
+struct record_index_request { /* leased.records */
+	bool history;	      /* also the recent deploys that have ended */
+	char *ns;	      /* limits the history; NULL: all namespaces */
+};
+
+struct record_position {
+	int64_t sequence; /* in PLOYZ_STATUS */
+};
+
+struct record_index {
+	int64_t generation; /* of the store */
+	int64_t through;    /* the index does not cover later entries */
+	struct record_position *records;
+	size_t n_records;
+};
+DEFINE_MODEL(record_index_request);
+DEFINE_MODEL(record_index);
+
+#endif
