@@ -8,22 +8,13 @@
 #include "lib/model/problem.h"
 #include "ployzctl/ployzctl.h"
 
-/* --- custody-problems.c (pure) */
+/* --- custody.c: the int functions run the session's loop, and return like await_answer() */
 
-/* Adds a problem for the operator keys, and one for the secrets, that would be lost with `losses`
- * machines. Adds nothing in a cluster that has no further machine. */
-void custody_dependence(const struct keyring *keyring, size_t losses, struct problem_list *list);
-/* Adds the problems that `doctor` reports: the dependence on one machine, secrets that no member
- * can decrypt, and operators of removed machines. */
-void custody_problems(const struct keyring *keyring, struct problem_list *list);
 /* Whether `machine` is the only member that can decrypt a version of the secret. */
 bool custody_is_sole_holder(const struct keyring *keyring, const struct secret *secret,
 			    const char *machine);
 /* Returns the id (borrowed) of the member with this id or name, or NULL. */
 const char *custody_member(const struct keyring *keyring, const char *machine);
-
-/* --- custody.c: these functions run the session's loop, and return like await_answer() */
-
 /* Seals every version of the secret that a member can decrypt to all members. */
 int custody_seal(struct ployzctl *ctl, const struct keyring *keyring, const struct secret *secret,
 		 struct failure *failure);

@@ -72,3 +72,31 @@ int custody_seal_all(struct ployzctl *ctl, const struct keyring *keyring, const 
 	}
 	return code;
 }
+
+const char *custody_member(const struct keyring *keyring, const char *machine)
+{
+	const struct map_item *found = NULL;
+
+	for (struct map_item *i = NULL; (i = map_next(&keyring->members, i));) {
+		const struct member *member = i->value;
+
+		if (streq(i->key, machine))
+			return i->key;
+		if (streq(member->name, machine))
+			found = i;
+	}
+	return found ? found->key : NULL;
+}
+
+bool custody_is_sole_holder(const struct keyring *keyring, const struct secret *secret,
+			    const char *machine)
+{
+	for (size_t i = 0; i < secret->n_versions; i++) {
+		_cleanup_(strv_freep) char **holders =
+			keyring_holders(keyring, &secret->versions[i]);
+
+		if (strv_count(holders) == 1 && streq(holders[0], machine))
+			return true;
+	}
+	return false;
+}

@@ -1,23 +1,19 @@
 /* The verbs `machine`, `region`, `rebalance`, `heal`, `quorum`, `recover`, `store`, `lease`,
  * `backup` and `restore`: they manage the machines and the store.
  *
- * It may use ployzctl/, access/, deploy/, volume/ and lib/. */
+ * It may use ployzctl/, access/, diagnosis/, deploy/, volume/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_CLUSTER_H
 #define PLOYZ_PLOYZCTL_CLUSTER_H
 
 #include "lib/model/quorum.h"
 #include "ployzctl/access/access.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 #include "ployzctl/ployzctl.h"
 
 struct invite_request;
 
 /* --- quorum-text.c (pure): each text is owned by the caller */
 
-/* Describes in one line where the store runs and how many failures it tolerates. `machines` is the
- * size of the cluster. */
-char *quorum_summary(const struct quorum *quorum, size_t machines);
-/* Like quorum_summary, but `stores` is the number of stores that answer. */
-char *quorum_observed_summary(const struct quorum *quorum, size_t machines, size_t stores);
 /* Like quorum_observed_summary, but takes the number of answering stores from the plan, excluding
  * `except` (may be NULL). */
 char *quorum_plan_summary(const struct quorum_plan *plan, const char *except);

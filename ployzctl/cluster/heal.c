@@ -1,7 +1,7 @@
 /* `ployzctl heal`: replaces the replicas of machines that have been unreachable for some time, and
  * finishes the clean-ups of machines that are back. */
 #include "ployzctl/cluster/drain.h"
-#include "ployzctl/cluster/witnesses.h"
+#include "ployzctl/diagnosis/witnesses.h"
 
 struct heal_options {
 	uint64_t unreachable_for;

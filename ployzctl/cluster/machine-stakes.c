@@ -2,7 +2,7 @@
  */
 #include "ployzctl/cluster/cluster.h"
 #include "ployzctl/volume/volume.h"
-#include "ployzctl/cluster/witnesses.h"
+#include "ployzctl/diagnosis/witnesses.h"
 
 /* The heads and the members, and the copies on those. Unlike a whole snapshot, they do not depend
  * on the facts, which a hostile machine can write. */

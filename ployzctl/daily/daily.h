@@ -1,7 +1,7 @@
 /* The verbs that work on what already runs: `exec`, `run`, `cp`, `port-forward`, `restart`,
  * `scale`, `ns manifest`, `image push` and `schedule job`.
  *
- * It may use ployzctl/, deploy/, volume/, data/ and lib/. */
+ * It may use ployzctl/, diagnosis/, deploy/, volume/, data/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DAILY_H
 #define PLOYZ_PLOYZCTL_DAILY_H
 

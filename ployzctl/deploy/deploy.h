@@ -1,12 +1,13 @@
 /* Plans, submits and follows deploys, and has the verbs that show a namespace, its deploys and its
  * revisions.
  *
- * It may use ployzctl/, access/, gateway/ and lib/. */
+ * It may use ployzctl/, access/, gateway/, diagnosis/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DEPLOY_H
 #define PLOYZ_PLOYZCTL_DEPLOY_H
 
 #include "ployzctl/access/access.h"
-#include "ployzctl/census.h"
+#include "ployzctl/diagnosis/census.h"
+#include "ployzctl/diagnosis/records.h"
 #include "ployzctl/gateway/gateway.h"
 #include "ployzctl/ployzctl.h"
 
@@ -200,25 +201,6 @@ void follow_chain_free(struct follow_chain *chain);
  * caller owns, is the last record received, or NULL; `ret_record` may be NULL. */
 int follow_run(struct ployzctl *ctl, const struct follow_options *options,
 	       struct deploy **ret_record);
-
-/* --- records.c: deploy records of PLOYZ_STATUS */
-
-struct records {
-	struct deploy **items; /* sorted from oldest to newest */
-	size_t count;
-	char **errors; /* records that cannot be decoded */
-};
-/* Reads the records that match `ns` and `deploy`; NULL matches all. The caller clears `ret` in
- * every case. Returns like await_answer(). */
-int records_read(struct ployzctl *ctl, const char *ns, const char *deploy, struct records *ret,
-		 struct failure *failure);
-void records_clear(struct records *records);
-/* Whether leased's status reply lists the deploy as running. */
-bool rollout_listed(const json_t *status, const char *deploy);
-/* Whether the clean-up of this deploy is pending, and no later deploy has taken it over. */
-bool record_pending(const struct records *records, const struct deploy *record);
-/* Whether the deploy lost its lease before committing and is still open in the log. */
-bool record_left_open(const struct records *records, const struct deploy *record);
 
 /* --- revisions.c: revisions of a namespace and their releases */
 

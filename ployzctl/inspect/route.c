@@ -5,36 +5,6 @@
 
 #define SERVERS_SHOWN 4
 
-size_t route_ready(const struct route_view *route)
-{
-	size_t n = 0;
-
-	for (size_t i = 0; i < route->n_servers; i++)
-		n += route->servers[i].state == ROUTE_SERVER_READY;
-	return n;
-}
-
-static bool has_state(const struct route_view *route, int state)
-{
-	for (size_t i = 0; i < route->n_servers; i++)
-		if (route->servers[i].state == state)
-			return true;
-	return false;
-}
-
-const char *route_state(const struct route_view *route)
-{
-	if (route->error)
-		return "error";
-	if (route->paused)
-		return "paused";
-	if (route_ready(route))
-		return "served";
-	if (has_state(route, ROUTE_SERVER_HELD))
-		return "held";
-	return has_state(route, ROUTE_SERVER_UNREACHABLE) ? "unreachable" : "no server";
-}
-
 struct routes {
 	struct table table;
 	char **errors; /* printed after the table */

@@ -4,7 +4,7 @@
 #define PLOYZ_PLOYZCTL_TRACE_H
 
 #include "lib/store/claims.h"
-#include "ployzctl/census.h"
+#include "ployzctl/diagnosis/census.h"
 
 /* --- trace-url.c (pure) */
 

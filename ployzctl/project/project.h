@@ -1,7 +1,7 @@
 /* The verbs that read the operator's files, `plan`, `deploy` and `convert`, and what a Compose
  * project needs before it is deployed: its secrets and its images.
  *
- * It may use ployzctl/, access/, deploy/, daily/, compose/ and lib/. */
+ * It may use ployzctl/, access/, diagnosis/, deploy/, daily/, compose/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_PROJECT_H
 #define PLOYZ_PLOYZCTL_PROJECT_H
 

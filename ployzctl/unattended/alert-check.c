@@ -14,7 +14,7 @@ static void decide(struct alert_order *order, const struct status *status,
 {
 	const struct alert_findings findings = {
 		.problems = problems,
-		.is_hidden = alert_is_hidden,
+		.is_hidden = status_hides,
 		.userdata = status,
 		.partial = !status->snapshot || status->snapshot->mirror,
 		.now = now,

@@ -1,6 +1,6 @@
 /* The verbs `schedule` and `alert`: what the cluster does while no operator watches.
  *
- * It may use ployzctl/, access/, data/, daily/, inspect/ and lib/. */
+ * It may use ployzctl/, access/, diagnosis/, data/, daily/, inspect/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_UNATTENDED_H
 #define PLOYZ_PLOYZCTL_UNATTENDED_H
 
@@ -72,11 +72,6 @@ void alert_decide(struct alert_order *order, const struct alert_findings *findin
 bool alert_is_owed(const struct alert_problem *entry, const char *alert);
 /* Records that the alert has received its message. */
 void alert_delivered(struct alert_memory *memory, const char *alert);
-
-/* --- alert-hidden.c (pure) */
-
-/* For alert_findings; `userdata` is the struct status. */
-bool alert_is_hidden(const struct problem *problem, const void *userdata);
 
 /* --- alert-format.c (pure) */
 

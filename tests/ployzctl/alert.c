@@ -236,12 +236,12 @@ static void test_hidden(void)
 						 .object = (char *)rows[i].object,
 						 .machine = (char *)rows[i].machine,
 						 .daemon = (char *)"agentd" };
-		bool right = alert_is_hidden(&problem, &(struct status){ .snapshot = NULL });
+		bool right = status_hides(&problem, &(struct status){ .snapshot = NULL });
 
 		snapshot.mirror = false;
-		right &= alert_is_hidden(&problem, &status) == rows[i].with_store;
+		right &= status_hides(&problem, &status) == rows[i].with_store;
 		snapshot.mirror = true;
-		right &= alert_is_hidden(&problem, &status) == rows[i].without;
+		right &= status_hides(&problem, &status) == rows[i].without;
 		ok(right, "%s %s while m2 is silent", rows[i].kind, rows[i].object ?: "");
 	}
 }

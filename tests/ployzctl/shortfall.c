@@ -1,5 +1,5 @@
 /* Tests the comparison of what a manifest asks for with what the machines run. */
-#include "ployzctl/census.h"
+#include "ployzctl/diagnosis/census.h"
 #include "tests/tap.h"
 
 #define MACHINES 3

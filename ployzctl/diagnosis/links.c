@@ -1,5 +1,5 @@
 /* Finds the links between machines that are down, from the statuses of their meshds (pure). */
-#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 
 #include "lib/model/quorum.h"
 

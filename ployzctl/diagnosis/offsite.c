@@ -1,6 +1,6 @@
 /* Describes the off-site backups for `status`, and finds the data that no copy protects (pure). */
 #include "lib/model/offsite.h"
-#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 
 #define DAY_S 86400
 

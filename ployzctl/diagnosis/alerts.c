@@ -1,6 +1,6 @@
 /* Finds the alerts that are not delivered, and notices that their checks do not run (pure). */
 #include "lib/model/alert.h"
-#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 
 #define IDLE_MS 90000 /* by then, another machine has taken over the checks */
 

@@ -1,6 +1,7 @@
 /* Derives the problems of machines and their daemons from their answers to `ployzctl status`
  * (pure). */
-#include "ployzctl/inspect/inspect.h"
+#include "lib/daemon/check.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 #include "ployzctl/older.h"
 
 /* --- the store's machines */

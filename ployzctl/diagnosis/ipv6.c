@@ -1,7 +1,7 @@
 /* Offers IPv6 for the gateways that lack it, if a route's host has an IPv6 address. */
 #include <netdb.h>
 
-#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 
 #define HOSTS_MAX 64
 #define LOOKUP_USEC 1000000ull /* for all hosts together */

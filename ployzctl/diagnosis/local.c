@@ -4,8 +4,9 @@
 #include <systemd/sd-journal.h>
 #include <unistd.h>
 
+#include "lib/daemon/check.h"
 #include "ployzctl/context.h"
-#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 
 #define CREDENTIALS "/etc/ployz/credentials"
 #define TARGET_LINK "/etc/systemd/system/multi-user.target.wants/ployz.target"

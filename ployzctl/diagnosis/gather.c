@@ -3,7 +3,7 @@
 #include "lib/model/offsite.h"
 #include "lib/model/store.h"
 #include "lib/model/tls.h"
-#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 #include "ployzctl/older.h"
 
 /* `doctor` must report a hung daemon or store within 5 s. */

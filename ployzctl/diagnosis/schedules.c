@@ -1,7 +1,7 @@
 /* Describes the runs of schedules, and finds their problems for `status` and `doctor` (pure). */
 #include <time.h>
 
-#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 
 #define START_S 60 /* covers an election in the store, and the turns of all machines */
 #define TURNS_S 10

@@ -1,5 +1,5 @@
 /* Asks the members' meshds for the reports by which a machine is alive, lost or unknown. */
-#include "ployzctl/cluster/witnesses.h"
+#include "ployzctl/diagnosis/witnesses.h"
 
 void witnesses_begin(struct witnesses *witnesses, const char *self, const struct snapshot *snapshot)
 {

@@ -1,23 +1,8 @@
 /* Finds the operator keys and the secrets that depend on too few machines (pure). */
 #include "lib/model/support.h"
-#include "ployzctl/access/access.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 
 #define NAMED_MAX 3 /* secrets that one problem lists by name */
-
-const char *custody_member(const struct keyring *keyring, const char *machine)
-{
-	const struct map_item *found = NULL;
-
-	for (struct map_item *i = NULL; (i = map_next(&keyring->members, i));) {
-		const struct member *member = i->value;
-
-		if (streq(i->key, machine))
-			return i->key;
-		if (streq(member->name, machine))
-			found = i;
-	}
-	return found ? found->key : NULL;
-}
 
 /* Returns `machine a` or `machines a, b`; the caller owns it. */
 static char *machines_text(char *const *machines)
@@ -133,19 +118,6 @@ static void check_operators(const struct keyring *keyring, size_t losses, struct
 }
 
 /* --- secrets */
-
-bool custody_is_sole_holder(const struct keyring *keyring, const struct secret *secret,
-			    const char *machine)
-{
-	for (size_t i = 0; i < secret->n_versions; i++) {
-		_cleanup_(strv_freep) char **holders =
-			keyring_holders(keyring, &secret->versions[i]);
-
-		if (strv_count(holders) == 1 && streq(holders[0], machine))
-			return true;
-	}
-	return false;
-}
 
 /* Adds the holders of each version that has at most `losses` to `all`. Returns true if there is
  * such a version. */

@@ -1,7 +1,7 @@
 /* The reports by which a machine is alive, lost or unknown, for `heal`, `machine rm` and `status`.
  */
-#ifndef PLOYZ_PLOYZCTL_CLUSTER_WITNESSES_H
-#define PLOYZ_PLOYZCTL_CLUSTER_WITNESSES_H
+#ifndef PLOYZ_PLOYZCTL_WITNESSES_H
+#define PLOYZ_PLOYZCTL_WITNESSES_H
 
 #include "lib/model/liveness.h"
 #include "ployzctl/ployzctl.h"

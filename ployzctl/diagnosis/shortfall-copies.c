@@ -1,6 +1,6 @@
 /* Finds the copies on which the lost volumes of a census can continue (pure). */
 #include "lib/model/salvage.h"
-#include "ployzctl/census.h"
+#include "ployzctl/diagnosis/census.h"
 
 /* `record` is NULL if it has been removed. */
 static char *offer_of(const struct census *census, const struct head *head, const char *volume,

@@ -1,7 +1,7 @@
 /* Finds the standbys on which a failover could not continue, and the copies that show a failover
  * which the store has lost (pure). */
 #include "lib/model/descent.h"
-#include "ployzctl/census.h"
+#include "ployzctl/diagnosis/census.h"
 
 const struct head_volume *shortfall_record(const struct census *census,
 					   const struct volume_copy *copy)

@@ -1,5 +1,5 @@
 /* Decides whether a check could have found a problem; only then has the problem ended (pure). */
-#include "ployzctl/unattended/unattended.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 
 static bool is_kind(const struct problem *problem, enum problem_kind kind)
 {
@@ -82,7 +82,7 @@ static bool lacks_source(const struct status *status, const char *kind)
 	return status->snapshot->mirror;
 }
 
-bool alert_is_hidden(const struct problem *problem, const void *userdata)
+bool status_hides(const struct problem *problem, const void *userdata)
 {
 	const struct status *status = userdata;
 	_cleanup_(strv_freep) char **parts = strv_split(problem->object ?: "", "/");

@@ -1,5 +1,5 @@
 /* Combines the machines' reports of paths that drop large packets into one problem (pure). */
-#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 
 struct narrow {
 	char **machines;

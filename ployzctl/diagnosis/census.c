@@ -1,5 +1,5 @@
 /* Takes the census: asks each agentd for its instances, and reads the committed manifests. */
-#include "ployzctl/census.h"
+#include "ployzctl/diagnosis/census.h"
 
 /* --- instances */
 

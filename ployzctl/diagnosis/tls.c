@@ -1,6 +1,6 @@
 /* Finds the problems of certificates and of route options for `status` and `doctor` (pure). */
 #include "lib/model/tls.h"
-#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 #include "ployzctl/older.h"
 
 static const struct cert_view *certificate_of(const struct status *status, const char *key)

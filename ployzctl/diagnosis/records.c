@@ -1,5 +1,5 @@
 /* Reads the last record of each deploy from PLOYZ_STATUS. */
-#include "ployzctl/deploy/deploy.h"
+#include "ployzctl/diagnosis/records.h"
 
 bool rollout_listed(const json_t *status, const char *deploy)
 {

@@ -1,6 +1,6 @@
 /* Judges the versions of the nats-servers that the meshds report (pure). */
 #include "lib/model/nats-version.h"
-#include "ployzctl/inspect/inspect.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 
 struct running_version {
 	const char *version; /* borrowed from a status */

@@ -2,7 +2,7 @@
  * its next step (pure). */
 #include "lib/model/offsite.h"
 #include "lib/model/salvage.h"
-#include "ployzctl/census.h"
+#include "ployzctl/diagnosis/census.h"
 
 #define REDEPLOY "`ployzctl rollback %s --to %lld`"
 

@@ -1,0 +1,208 @@
+/* The diagnosis: gather.c asks the cluster once, and pure files derive the problems from the
+ * answers. `status`, `doctor`, `describe`, alerts, metrics and the page show the result.
+ *
+ * It may use ployzctl/ and lib/. */
+#ifndef PLOYZ_PLOYZCTL_DIAGNOSIS_H
+#define PLOYZ_PLOYZCTL_DIAGNOSIS_H
+
+#include "lib/model/quorum.h"
+#include "lib/store/timetable.h"
+#include "ployzctl/diagnosis/census.h"
+#include "ployzctl/diagnosis/records.h"
+#include "ployzctl/diagnosis/witnesses.h"
+#include "ployzctl/ployzctl.h"
+
+/* The result of querying one daemon of one machine. */
+struct observed {
+	char *machine;
+	char *daemon;
+	char *version;	/* from the answer to $SRV.PING, or NULL */
+	json_t *answer; /* the daemon's status; NULL: see `error` */
+	char *error;	/* why there is no answer */
+	char *logged;	/* last journal error of a daemon that is not running, or NULL */
+	int64_t took_ms;
+};
+
+/* The result of querying the routing table of one machine's gateway. */
+struct observed_routes {
+	char *machine;
+	struct route_list *list; /* NULL: routed did not answer */
+};
+
+struct status {
+	struct ployzctl *ctl;
+	const struct snapshot *snapshot;
+	struct snapshot *owned; /* `snapshot`, if status_gather() has read it */
+	bool doctor;		/* test the firewalls, and skip what only the full report shows */
+	bool skips_firewalls;	/* with `doctor`: do not test them */
+	uint64_t wait_usec;	/* timeout of each request */
+	uint64_t asked_usec, now_usec; /* CLOCK_REALTIME before and after the requests */
+	struct problem_list local;     /* problems found by status_check_local */
+	struct records *records;       /* deploy records; NULL: see `records_error` */
+	char *records_error;
+	struct lease_list *leases; /* NULL if the request failed */
+	char *leases_error;
+	struct store_usage *usage; /* NULL if the request failed */
+	char *usage_error;
+	/* The lease, usage and route requests were refused because this machine has no operator. */
+	bool lacks_key;
+	bool leaderless;	/* one of these requests failed because the store has no quorum */
+	struct keyring keyring; /* empty if it could not be read */
+	char *keyring_error;
+	struct cert_list *certificates; /* NULL if no route has TLS, or the request failed */
+	char *certificates_error;
+	struct timetable timetable;
+	char *timetable_error;
+	struct offsite_state *offsite; /* NULL without off-site settings or without a record */
+	char *offsite_error;
+	struct observed *observed;
+	size_t n_observed;
+	struct observed_routes *routes;
+	size_t n_routes;
+	struct census census;
+	struct witnesses witnesses;
+	/* What each agentd's test of the firewall has found; `peer` is the machine. */
+	struct problem_list firewalls;
+	char **silent;	       /* machines that take no connection of such a test, but its echoes */
+	struct pairs untested; /* machine → why it has made no such test */
+};
+
+/* --- problems.c (pure) */
+
+/* Returns all problems. The caller owns the list. */
+struct problem_list *status_problems(const struct status *status);
+
+/* --- daemons.c (pure) */
+
+/* Returns how far the clock of meshd's machine is at least ahead of the local one; negative:
+ * behind. */
+int64_t status_skew_usec(const struct status *status, const struct observed *o);
+void status_firewall_problems(const struct status *status, struct problem_list *problems);
+/* Returns the quorum according to the local meshd, or NULL. The caller owns it. */
+struct quorum *status_quorum(const struct status *status);
+/* Whether none of the machine's daemons answers. */
+bool status_is_unreachable(const struct status *status, const char *machine);
+/* Adds the problems of machines and their daemons. */
+void status_daemon_problems(const struct status *status, struct problem_list *problems);
+/* Returns the next step for a store that does not answer. */
+struct next_step status_outage_step(const struct status *status);
+/* Makes a step say so if it must be taken on another machine. */
+struct next_step status_on_machine(const struct status *status, const char *machine,
+				   struct next_step next);
+/* Returns the problems that a daemon reports, or NULL if its answer has no valid list. The caller
+ * owns the list. */
+struct problem_list *status_reported(const struct observed *observed);
+/* Describes where the store runs and whether it is available, or returns NULL if the local meshd
+ * does not answer. The caller owns the result. */
+char *status_store_summary(const struct status *status);
+
+/* --- quorum.c (pure); the caller owns the texts */
+
+/* Describes in one line where the store runs and how many failures it tolerates. `machines` is the
+ * size of the cluster. */
+char *quorum_summary(const struct quorum *quorum, size_t machines);
+/* Like quorum_summary, but `stores` is the number of stores that answer. */
+char *quorum_observed_summary(const struct quorum *quorum, size_t machines, size_t stores);
+
+/* --- routes.c (pure) */
+
+/* route_ready counts the ready servers. route_state returns "served", "held", "unreachable", "no
+ * server" or "error". */
+size_t route_ready(const struct route_view *route);
+const char *route_state(const struct route_view *route);
+void status_route_problems(const struct status *status, struct problem_list *problems);
+
+/* --- deploys.c (pure) */
+
+void status_deploy_problems(const struct status *status, struct problem_list *problems);
+
+/* --- custody.c (pure) */
+
+/* Adds a problem for the operator keys, and one for the secrets, that would be lost with `losses`
+ * machines. Adds nothing in a cluster that has no further machine. */
+void custody_dependence(const struct keyring *keyring, size_t losses, struct problem_list *list);
+/* Adds the problems that `doctor` reports: the dependence on one machine, secrets that no member
+ * can decrypt, and operators of removed machines. */
+void custody_problems(const struct keyring *keyring, struct problem_list *list);
+
+/* --- hidden.c (pure) */
+
+/* Whether the check could not have found the problem. `userdata` is the struct status. */
+bool status_hides(const struct problem *problem, const void *userdata);
+
+/* --- links.c (pure) */
+
+/* Fills `witnesses`, and the `presence` in the census, from the statuses of the meshds. */
+void status_take_witnesses(struct status *status);
+/* Whether the meshd of machine `from` has reported that it gets the echoes of `to`. */
+bool status_reaches(const struct status *status, const char *from, const char *to);
+/* Whether a link between two machines with a store is down. */
+bool status_stores_are_apart(const struct status *status);
+void status_link_problems(const struct status *status, struct problem_list *problems);
+
+/* --- nats.c (pure) */
+
+void status_nats_problems(const struct status *status, struct problem_list *problems);
+void status_nats_notes(const struct status *status, struct problem_list *notes);
+
+/* --- tls.c (pure) */
+
+/* Adds the problems of certificates, and the namespaces that are paused. */
+void status_tls_problems(const struct status *status, struct problem_list *problems);
+
+/* --- schedules.c (pure); the caller owns the texts */
+
+char *status_due_text(int64_t time_s);
+/* Returns the outcome with its reason, such as `failed with exit code 3`. */
+char *status_run_text(const struct schedule_run *run);
+/* Returns the last run that is not running (borrowed), or NULL. `state` may be NULL. */
+const struct schedule_run *status_ended_run(const struct schedule_state *state);
+/* Returns the first due time that has no record yet, or TIMES_NEVER. */
+int64_t status_next_due(const struct timetable_row *row);
+/* Returns the schedule with its runs, as a new reference. */
+json_t *status_schedule_json(const struct timetable_row *row);
+void status_schedule_problems(const struct status *status, struct problem_list *problems);
+
+/* --- offsite.c (pure) */
+
+/* Returns the secret with the settings (borrowed), or NULL if the cluster has none. */
+const struct secret_version *status_offsite_settings(const struct status *status);
+/* Returns a line with the age of the last complete backup, or NULL. The caller owns it. */
+char *status_offsite_summary(const struct status *status);
+void status_offsite_problems(const struct status *status, struct problem_list *problems);
+void status_offsite_notes(const struct status *status, struct problem_list *notes);
+
+/* --- ipv6.c */
+
+/* May look up the hosts of the routes, for at most a second. */
+void status_ipv6_notes(const struct status *status, struct problem_list *notes);
+
+/* --- alerts.c (pure) */
+
+/* The next step for a URL that fails; the argument is the alert's name. */
+#define NEXT_ALERT_URL "if the URL is wrong, add alert %s again with the right one"
+void status_alert_problems(const struct status *status, struct problem_list *problems);
+
+/* --- paths.c (pure): paths between machines that drop large packets */
+
+void status_path_problems(const struct status *status, struct problem_list *problems);
+/* Returns the machines at the ends of such paths. The caller owns the list. */
+char **status_narrow(const struct status *status);
+
+/* --- local.c: both functions act only if the context is that of the installed system */
+
+/* Checks this machine's keys, directories, programs and limits, and adds any problems to `list`. */
+void status_check_local(const struct ployzctl *ctl, struct problem_list *list);
+/* Returns the error that a local daemon logged since a few seconds before `asked_usec`
+ * (CLOCK_REALTIME), or NULL. The caller owns the result. */
+char *status_last_error(const struct ployzctl *ctl, const char *daemon, uint64_t asked_usec);
+
+/* --- gather.c */
+
+/* Fills `status`, in which the caller has set `ctl` and `doctor`. What does not answer is part of
+ * the result, so only the loss of both the store and the mirrors is a failure. Returns like
+ * await_answer(). */
+int status_gather(struct status *status, struct failure *failure);
+void status_clear(struct status *status);
+
+#endif
