@@ -18,6 +18,7 @@
 	X(EXIT_CLEANUP_PENDING, 7, "committed, clean-up pending")               \
 	X(EXIT_NO_QUORUM, 8, "no quorum")                                       \
 	X(EXIT_UNKNOWN, 9, "outcome unknown: the change may still take effect") \
+	X(EXIT_REGRESSED, 10, "committed, but worse than before")               \
 	X(EXIT_BUG, 70, "a bug")                                                \
 	X(EXIT_MEMORY, MEM_EXIT_CODE, "out of memory")                          \
 	X(EXIT_INTERRUPTED, 130, "interrupted")
