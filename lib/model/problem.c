@@ -7,11 +7,21 @@
 
 #define STATUS_MAX_BYTES 2000 /* systemd drops notifications larger than 4 KiB */
 
-static const char *const kind_names[] = {
-#define PROBLEM_KIND(id, name, object) name,
+static const struct {
+	enum problem_source source;
+	const char *name, *form;
+} kinds[] = {
+#define PROBLEM_KIND(id, source, name, object) { FOUND_IN_##source, name, object },
 #include "lib/model/problems.def"
 #undef PROBLEM_KIND
 };
+
+static const struct codec_field problem_cause_fields[] = {
+	FIELD(struct problem_cause, kind, CODEC_STRING),
+	FIELD(struct problem_cause, object, CODEC_STRING),
+	FIELD_END,
+};
+const struct codec_schema problem_cause_schema = SCHEMA(problem_cause);
 
 static const struct codec_field problem_fields[] = {
 	FIELD(struct problem, since, CODEC_STRING, .note = "RFC 3339"),
@@ -30,6 +40,9 @@ static const struct codec_field problem_fields[] = {
 	      .note = "the next step is a command or a log on the machine concerned"),
 	FIELD(struct problem, generic, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the next step only refers to ployzctl status"),
+	FIELD(struct problem, device, CODEC_STRING, .note = "the file system of a disk"),
+	FIELD(struct problem, cause, CODEC_POINTER, .schema = &problem_cause_schema,
+	      .note = "the problem from which it follows"),
 	FIELD_END,
 };
 const struct codec_schema problem_schema = SCHEMA(problem);
@@ -42,7 +55,42 @@ const struct codec_schema problem_list_schema = SCHEMA(problem_list);
 
 const char *problem_kind_name(enum problem_kind kind)
 {
-	return kind_names[kind];
+	return kinds[kind].name;
+}
+
+enum problem_source problem_kind_source(enum problem_kind kind)
+{
+	return kinds[kind].source;
+}
+
+enum problem_kind problem_kind_of(const struct problem *problem)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
+		if (streq(kinds[i].name, problem->kind))
+			return (enum problem_kind)i;
+	return PROBLEM_UNKNOWN;
+}
+
+static const char *after_part(const char *object)
+{
+	const char *slash = object ? strchr(object, '/') : NULL;
+
+	return slash ? slash + 1 : NULL;
+}
+
+char *problem_part(const struct problem *problem, const char *name)
+{
+	_cleanup_(strv_freep) char **form = strv_split(kinds[problem_kind_of(problem)].form, "/[]");
+	const char *part = problem->object;
+
+	if (problem->machine)
+		part = after_part(part);
+	if (problem->daemon)
+		part = after_part(part);
+	for (size_t i = 0; part && form && form[i]; i++, part = after_part(part))
+		if (streq(form[i], name))
+			return xstrndup(part, form[i + 1] ? strcspn(part, "/") : strlen(part));
+	return NULL;
 }
 
 /* In sd_notify(3), a newline would start another variable assignment. */
@@ -119,7 +167,7 @@ struct problem *problem_add(struct problem_list *list, enum problem_kind kind,
 	va_start(args, format);
 	text = xvasprintf(format, args);
 	va_end(args);
-	return add(list, kind_names[kind], object, next, text);
+	return add(list, kinds[kind].name, object, next, text);
 }
 
 struct problem *problem_add_failure(struct problem_list *list, enum problem_kind kind,
@@ -127,7 +175,7 @@ struct problem *problem_add_failure(struct problem_list *list, enum problem_kind
 {
 	if (!failure || !failure_is_set(failure))
 		return NULL;
-	return add(list, kind_names[kind], object, next_of_failure(failure), failure->message);
+	return add(list, kinds[kind].name, object, next_of_failure(failure), failure->message);
 }
 
 struct problem *problem_pass_on(struct problem_list *list, const struct problem *found,
@@ -145,6 +193,8 @@ struct problem *problem_pass_on(struct problem_list *list, const struct problem 
 	if (!problem->machine) {
 		problem->machine = valid_line(machine);
 		problem->daemon = valid_line(daemon);
+		problem->device = valid_line(found->device);
+		problem->advisory = found->advisory && found->device;
 	}
 	problem_date(problem, found->since);
 	return problem;

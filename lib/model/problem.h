@@ -9,11 +9,33 @@
 #define PROBLEM_STATUS "problem: "
 
 enum problem_kind {
-#define PROBLEM_KIND(id, name, object) PROBLEM_##id,
+#define PROBLEM_KIND(id, source, name, object) PROBLEM_##id,
 #include "lib/model/problems.def"
 #undef PROBLEM_KIND
 };
 const char *problem_kind_name(enum problem_kind kind);
+
+/* The part of a check from which a kind is derived. A check that lacks this part cannot tell
+ * whether the problem has ended. */
+enum problem_source {
+	FOUND_IN_LOG,
+	FOUND_IN_HOST,	  /* the files and programs of the machine that runs the check */
+	FOUND_IN_DAEMON,  /* the status of the daemon that the problem names */
+	FOUND_IN_MESHD,	  /* the status of meshd on the machine that it names */
+	FOUND_IN_MACHINE, /* any answer of that machine */
+	FOUND_IN_TIMERD,  /* the status of the local timerd */
+	FOUND_IN_INSTANCES,
+	FOUND_IN_MANIFESTS,
+	FOUND_IN_GATEWAYS,
+	FOUND_IN_TRAFFIC,
+	FOUND_IN_CERTIFICATES,
+	FOUND_IN_KEYS,
+	FOUND_IN_USAGE,
+	FOUND_IN_RECORDS,
+	FOUND_IN_SCHEDULES,
+	FOUND_IN_OFFSITE,
+};
+enum problem_source problem_kind_source(enum problem_kind kind);
 
 /* The parts of an object, in the form that the row of its kind states. A NULL ends them. */
 #define OBJECT_OF(...) ((const char *const[]){ __VA_ARGS__, NULL })
@@ -23,6 +45,11 @@ const char *problem_kind_name(enum problem_kind kind);
 const char *problem_number(char buffer[PROBLEM_NUMBER_BYTES], long long number);
 /* Joins the parts with slashes, as one line that the caller frees. Returns NULL for no parts. */
 char *problem_object(const char *const *parts);
+
+/* Names another problem of the same list. */
+struct problem_cause {
+	char *kind, *object;
+};
 
 /* `kind` and `object` identify a problem across checks; `what` may vary. */
 struct problem {
@@ -36,9 +63,11 @@ struct problem {
 	char *object;  /* NULL if the kind has none */
 	char *machine; /* with `daemon`, the origin of a problem that ployzctl passes on */
 	char *daemon;
-	bool local;   /* as in struct next_step */
-	bool generic; /* likewise */
-	bool log;     /* log when the problem appears and clears; not encoded */
+	char *device;		     /* of a disk: identifies its file system on that machine */
+	struct problem_cause *cause; /* the problem from which this one follows, or NULL */
+	bool local;		     /* as in struct next_step */
+	bool generic;		     /* likewise */
+	bool log;		     /* log when the problem appears and clears; not encoded */
 };
 
 struct problem_list {
@@ -47,6 +76,13 @@ struct problem_list {
 };
 DEFINE_MODEL(problem);
 DEFINE_MODEL(problem_list);
+DEFINE_MODEL(problem_cause);
+
+/* Returns PROBLEM_UNKNOWN for a kind of another version. */
+enum problem_kind problem_kind_of(const struct problem *problem);
+/* Returns the part of the object that the kind's form calls `name`, such as "NAMESPACE", or NULL.
+ * The last part of a form keeps its slashes. The caller owns the result. */
+char *problem_part(const struct problem *problem, const char *name);
 
 /* Adds a problem, unless the list already has one with this text. `object` is OBJECT_OF(…) or NULL.
  * Returns the entry, which is valid until the next one is added. */

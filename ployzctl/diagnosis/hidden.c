@@ -1,11 +1,6 @@
 /* Decides whether a check could have found a problem; only then has the problem ended (pure). */
 #include "ployzctl/diagnosis/diagnosis.h"
 
-static bool is_kind(const struct problem *problem, enum problem_kind kind)
-{
-	return streq(problem->kind, problem_kind_name(kind));
-}
-
 /* Whether the daemon was asked and has not answered. NULL stands for all daemons of the machine. */
 static bool is_silent(const struct status *status, const char *machine, const char *daemon)
 {
@@ -56,58 +51,62 @@ static bool lacks_instance(const struct status *status, const char *instance)
 	return status->snapshot->mirror;
 }
 
-/* Whether the gathering lacks the part from which problems of this kind are derived. */
-static bool lacks_source(const struct status *status, const char *kind)
+/* Whether the check lacks a source of which the cluster has only one. */
+static bool lacks_source(const struct status *status, enum problem_source source)
 {
-	const struct {
-		const char *prefix;
-		bool lacking;
-	} sources[] = {
-		{ "deploy-", !status->records },
-		{ "schedule-", !status->records || status->timetable_error },
-		{ "offsite-", !status->records || status->timetable_error ||
-				      status->keyring_error || status->offsite_error },
-		{ "entry-", !status->records },
-		{ "operator-", status->keyring_error },
-		{ "secret", status->keyring_error },
-		{ "certificate-", status->keyring_error || status->certificates_error },
-		{ "stream-", !status->usage },
-		{ "replicas-", status->census.unread.n_problems > 0 },
-		{ "routes-", lacks_routes(status, NULL) },
-	};
-
-	for (size_t i = 0; i < ARRAY_SIZE(sources); i++)
-		if (sources[i].lacking && str_starts(kind, sources[i].prefix))
-			return true;
-	return status->snapshot->mirror;
+	if (status->snapshot->mirror)
+		return true;
+	switch (source) {
+	case FOUND_IN_RECORDS:
+		return !status->records;
+	case FOUND_IN_SCHEDULES:
+		return !status->records || status->timetable_error;
+	case FOUND_IN_OFFSITE:
+		return !status->records || status->timetable_error || status->keyring_error ||
+		       status->offsite_error;
+	case FOUND_IN_KEYS:
+		return status->keyring_error;
+	case FOUND_IN_CERTIFICATES:
+		return status->keyring_error || status->certificates_error;
+	case FOUND_IN_USAGE:
+		return !status->usage;
+	case FOUND_IN_MANIFESTS:
+		return status->census.unread.n_problems > 0;
+	default:
+		return false;
+	}
 }
 
 bool status_hides(const struct problem *problem, const void *userdata)
 {
 	const struct status *status = userdata;
-	_cleanup_(strv_freep) char **parts = strv_split(problem->object ?: "", "/");
-	const char *first = parts ? parts[0] : NULL;
+	const enum problem_kind kind = problem_kind_of(problem);
+	const enum problem_source source = problem_kind_source(kind);
+	_cleanup_free_ char *machine = problem_part(problem, "MACHINE");
+	_cleanup_free_ char *daemon = problem_part(problem, "DAEMON");
 
 	if (!status->snapshot || !problem->kind)
 		return !status->snapshot;
-	if (is_kind(problem, PROBLEM_PEER_UNREACHABLE) && first &&
-	    is_silent(status, parts[strv_count(parts) - 1], NULL))
+	if (kind == PROBLEM_PEER_UNREACHABLE && is_silent(status, machine, NULL))
 		return true;
 	if (problem->machine)
 		return is_silent(status, problem->machine, problem->daemon);
-	if (!first || streq(first, "*"))
-		return lacks_source(status, problem->kind);
-	if (str_starts(problem->kind, "daemon-"))
-		return is_silent(status, first, parts[1]);
-	if (str_starts(problem->kind, "route-"))
-		return lacks_routes(status, first);
-	if (str_starts(problem->kind, "instance-"))
-		return lacks_instance(status, first);
-	if (is_kind(problem, PROBLEM_LINKS_DOWN) || is_kind(problem, PROBLEM_CLOCK_SKEWED))
-		return is_silent(status, first, "meshd");
-	if (is_kind(problem, PROBLEM_MACHINE_UNREACHABLE))
-		return status->snapshot->mirror && is_silent(status, first, NULL);
-	if (is_kind(problem, PROBLEM_ALERT_UNDELIVERED))
+	if (!problem->object || streq(problem->object, "*"))
+		return lacks_source(status, source);
+	switch (source) {
+	case FOUND_IN_DAEMON:
+		return machine ? is_silent(status, machine, daemon) : lacks_source(status, source);
+	case FOUND_IN_GATEWAYS:
+		return lacks_routes(status, machine);
+	case FOUND_IN_INSTANCES:
+		return lacks_instance(status, problem->object);
+	case FOUND_IN_MESHD:
+		return is_silent(status, machine, "meshd");
+	case FOUND_IN_MACHINE:
+		return status->snapshot->mirror && is_silent(status, machine, NULL);
+	case FOUND_IN_TIMERD:
 		return is_silent(status, status->ctl->local, "timerd");
-	return lacks_source(status, problem->kind);
+	default:
+		return lacks_source(status, source);
+	}
 }

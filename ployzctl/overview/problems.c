@@ -3,22 +3,6 @@
 
 /* --- the namespace of a problem */
 
-static const char *object_form(const char *kind)
-{
-	static const struct {
-		const char *kind, *form;
-	} rows[] = {
-#define PROBLEM_KIND(id, name, object) { name, object },
-#include "lib/model/problems.def"
-#undef PROBLEM_KIND
-	};
-
-	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-		if (streq(rows[i].kind, kind))
-			return rows[i].form;
-	return "";
-}
-
 static const char *instance_namespace(const struct snapshot *snapshot, const char *instance)
 {
 	for (size_t i = 0; i < snapshot->n_heads; i++)
@@ -31,20 +15,16 @@ static const char *instance_namespace(const struct snapshot *snapshot, const cha
  * and of unknown kinds may affect every namespace. */
 static bool is_elsewhere(const struct status *status, const struct problem *problem, const char *ns)
 {
-	_cleanup_(strv_freep) char **form = strv_split(object_form(problem->kind), "/[]");
-	_cleanup_(strv_freep) char **parts = strv_split(problem->object ?: "", "/");
-	const size_t origin = (size_t)(problem->machine != NULL) + (problem->daemon != NULL);
+	_cleanup_free_ char *named = problem_part(problem, "NAMESPACE");
+	_cleanup_free_ char *schedule = problem_part(problem, "SCHEDULE");
+	_cleanup_free_ char *instance = problem_part(problem, "INSTANCE");
 
-	for (size_t i = 0; i < strv_count(form) && origin + i < strv_count(parts); i++) {
-		char *const *part = &parts[origin + i];
-
-		/* The name of a job is NAMESPACE/SERVICE. */
-		if (streq(form[i], "NAMESPACE") || (streq(form[i], "SCHEDULE") && part[1]))
-			return !streq(*part, ns);
-		if (streq(form[i], "INSTANCE"))
-			return !streq(instance_namespace(status->snapshot, *part) ?: ns, ns);
-	}
-	return false;
+	/* The name of a job is NAMESPACE/SERVICE. */
+	if (!named && schedule && strchr(schedule, '/'))
+		named = xstrndup(schedule, strcspn(schedule, "/"));
+	if (!named && instance)
+		named = xstrdup(instance_namespace(status->snapshot, instance));
+	return named && !streq(named, ns);
 }
 
 /* --- the order */

@@ -1,4 +1,5 @@
 /* Tests each problem that `ployzctl status` can list, one at a time. */
+#include "lib/daemon/check.h"
 #include "lib/model/store.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/inspect/inspect.h"
