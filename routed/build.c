@@ -100,13 +100,8 @@ static const char *backend_for(struct build *build, const struct head *head,
 {
 	const struct route_options *options = &route->options;
 	const bool passes = options->tls.mode == TLS_PASSTHROUGH;
-	_cleanup_free_ char *owner =
-		route->kind == KIND_TCP
-			? xasprintf("%s/%s/%s/%lld", head->ns, service->name, port->name,
-				    (long long)route->listen)
-			: xasprintf("%s/%s/%s%s%s%s", head->ns, service->name, port->name,
-				    passes ? "/sni" : "", options->protocol ? "/h2c" : "",
-				    options->proxy_protocol ? "/proxy" : "");
+	_cleanup_free_ char *name = route_backend_port(port->name, route->listen, options);
+	_cleanup_free_ char *owner = xasprintf("%s/%s/%s", head->ns, service->name, name);
 	uintptr_t at = (uintptr_t)map_get(&build->backends, owner);
 	struct table_backend *backend;
 

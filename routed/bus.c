@@ -41,11 +41,12 @@ static void view_server(const struct routed *routed, const char *backend,
 	view->connections = actual ? actual->connections : 0;
 }
 
-static void view_route(const struct routed *routed, const struct table_route *route,
+static void view_route(const struct routed *routed, const struct table_route *route, bool brief,
 		       struct route_view *view)
 {
 	const struct table_backend *backend = table_backend(routed->table, route->owner);
 	_cleanup_free_ char *name = backend ? table_backend_name(backend) : NULL;
+	unsigned listed = 0; /* a bit for each state */
 
 	view->key = xstrdup(route->key);
 	view->kind = xstrdup(kind_names[route->kind]);
@@ -63,13 +64,20 @@ static void view_route(const struct routed *routed, const struct table_route *ro
 		view->serial = xstrdup(((const struct supply_item *)map_get(
 						&routed->keys.offers.items, route->host))
 					       ->serial);
-	for (size_t i = 0; name && i < backend->n_servers; i++)
+	for (size_t i = 0; name && i < backend->n_servers; i++) {
+		const unsigned state = 1U << view_state(&backend->servers[i]);
+
+		if (brief && (listed & state))
+			continue;
+		listed |= state;
 		view_server(routed, name, &backend->servers[i],
 			    array_add(view->servers, view->n_servers));
+	}
 }
 
-static void on_routes(struct bus_call *call, _unused_ void *request, void *userdata)
+static void on_routes(struct bus_call *call, void *request, void *userdata)
 {
+	const struct routes_request *wanted = request;
 	struct routed *routed = userdata;
 	_cleanup_(route_list_freep) struct route_list *list = codec_new(&route_list_schema);
 	uint64_t stale = projection_stale_since(routed->projection);
@@ -78,7 +86,7 @@ static void on_routes(struct bus_call *call, _unused_ void *request, void *userd
 	list->stale_since = stale ? time_format(stale) : NULL;
 	list->proxy_error = routed_proxy_error(routed);
 	for (size_t i = 0; i < routed->table->n_routes; i++)
-		view_route(routed, &routed->table->routes[i],
+		view_route(routed, &routed->table->routes[i], wanted->brief,
 			   array_add(list->routes, list->n_routes));
 	bus_call_ok(call, list);
 	/* The sender may be waiting for a certificate. */

@@ -5,6 +5,7 @@
 #define PLOYZ_ROUTED_H
 
 #include "lib/daemon/health.h"
+#include "lib/model/traffic.h"
 #include "lib/ployz.h"
 #include "lib/store/waiters.h"
 #include "routed/haproxy.h"

@@ -21,7 +21,7 @@ static int64_t column(const char *line, int index)
 }
 
 static void add_port(struct traffic *traffic, const struct table_backend *backend,
-		     const struct usage_request *request, const char *reply)
+		     const struct traffic_request *request, const char *reply)
 {
 	_cleanup_(strv_freep) char **owner = strv_split(backend->owner, "/");
 	_cleanup_free_ char *name = table_backend_name(backend);
@@ -29,7 +29,7 @@ static void add_port(struct traffic *traffic, const struct table_backend *backen
 	const char *line = start ? strstr(reply, start) : NULL;
 	struct port_traffic *port;
 
-	if (!line || strv_count(owner) < 3 || !usage_covers(request, owner[0]))
+	if (!line || strv_count(owner) < 3 || !operator_list_matches(request->namespaces, owner[0]))
 		return;
 	line++;
 	port = array_add(traffic->ports, traffic->n_ports);

@@ -7,6 +7,7 @@
 #include "lib/model/deploy.h"
 #include "lib/model/policy.h"
 #include "lib/model/secret.h"
+#include "lib/model/traffic.h"
 #include "lib/model/usage.h"
 
 bool scope_has_namespace(const struct operator_record *record, const char *ns)
@@ -183,6 +184,10 @@ int scope_check(const struct operator_record *record, enum subject_id subject, c
 		if (subjects[subject].request == &usage_request_schema)
 			return check_listed(record, subject,
 					    ((const struct usage_request *)request)->namespaces,
+					    failure);
+		if (subjects[subject].request == &traffic_request_schema)
+			return check_listed(record, subject,
+					    ((const struct traffic_request *)request)->namespaces,
 					    failure);
 		return check_namespaces(record, subject, request, failure);
 	case SCOPE_CLUSTER:

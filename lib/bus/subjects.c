@@ -28,6 +28,7 @@
 #include "lib/model/secret.h"
 #include "lib/model/store.h"
 #include "lib/model/tls.h"
+#include "lib/model/traffic.h"
 #include "lib/model/volume.h"
 
 /* The pasted empty string refuses NULL. */

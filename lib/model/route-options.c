@@ -67,6 +67,51 @@ const struct codec_custom route_tls_custom = {
 	.free = tls_free,
 };
 
+static int max_errors_decode(const struct codec_value *value, void *at)
+{
+	const char *text = json_is_string(value->json) ? json_string_value(value->json) : "";
+	const size_t digits = strspn(text, "0123456789");
+	_cleanup_free_ char *number = xstrndup(text, digits);
+	int64_t percent = ROUTE_ERRORS_OFF;
+
+	if (!streq(text, "off") && (*text == '0' || !streq(text + digits, "%") ||
+				    int_parse(number, 1, ROUTE_ERRORS_OFF - 1, &percent) < 0))
+		return codec_refuse(value, NULL,
+				    "must be a whole percentage from 1%% to 99%%, or off");
+	*(int *)at = (int)percent;
+	return 0;
+}
+
+static json_t *max_errors_encode(const void *at)
+{
+	const int percent = *(const int *)at;
+
+	if (percent == ROUTE_ERRORS_OFF)
+		return json_string("off");
+	return percent ? json_sprintf("%d%%", percent) : NULL;
+}
+
+const struct codec_custom route_max_errors_custom = {
+	.type = "percentage or \"off\"",
+	.json_schema = "{\"type\":\"string\",\"pattern\":\"^([1-9][0-9]?%|off)$\"}",
+	.size = sizeof(int),
+	.decode = max_errors_decode,
+	.encode = max_errors_encode,
+};
+
+int route_max_errors(const struct route_options *options)
+{
+	return options->max_errors ? options->max_errors : ROUTE_ERRORS_DEFAULT;
+}
+
+char *route_backend_port(const char *port, int64_t listen, const struct route_options *options)
+{
+	if (listen)
+		return xasprintf("%s/%lld", port, (long long)listen);
+	return xasprintf("%s%s%s%s", port, options->tls.mode == TLS_PASSTHROUGH ? "/sni" : "",
+			 options->protocol ? "/h2c" : "", options->proxy_protocol ? "/proxy" : "");
+}
+
 static const struct codec_field route_options_fields[] = {
 	ROUTE_OPTION_FIELDS(struct route_options, ),
 	FIELD_END,
@@ -136,6 +181,8 @@ static char *allow_error(char *const *networks)
 /* Returns the first option that needs the gateway to read the request, or NULL. */
 static const char *needs_request(const struct route_options *options)
 {
+	if (options->max_errors)
+		return "max_errors";
 	return options->plain	   ? "plain"
 	       : options->hsts	   ? "hsts"
 	       : options->redirect ? "redirect"

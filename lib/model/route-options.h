@@ -34,6 +34,7 @@ struct route_options {
 	uint64_t timeout;     /* µs; 0: the gateway's default */
 	int protocol;	      /* enum backend_protocol */
 	bool proxy_protocol;
+	int max_errors; /* 0: the default; read it with route_max_errors() */
 };
 extern const struct codec_schema route_options_schema;
 
@@ -57,12 +58,16 @@ extern const struct codec_schema route_options_schema;
 			     .max = ROUTE_TIMEOUT_MAX_USEC),                                  \
 		ROUTE_OPTION(type, at, protocol, CODEC_ENUM, .flags = CODEC_OMIT,             \
 			     .names = backend_protocol_names),                                \
-		ROUTE_OPTION(type, at, proxy_protocol, CODEC_BOOL, .flags = CODEC_OMIT)
+		ROUTE_OPTION(type, at, proxy_protocol, CODEC_BOOL, .flags = CODEC_OMIT),      \
+		FIELD_KEY(type, at max_errors, "max_errors", CODEC_CUSTOM,                    \
+			  .feature = FEATURE_TRAFFIC, .custom = &route_max_errors_custom)
 #define ROUTE_HSTS_MAX_USEC (3650LL * 24 * 3600 * 1000000)
 #define ROUTE_TIMEOUT_MAX_USEC (24LL * 3600 * 1000000)
 #define ROUTE_REDIRECT_MAX 1024
 #define ROUTE_ALLOW_MAX 64
-extern const struct codec_custom route_tls_custom;
+#define ROUTE_ERRORS_DEFAULT 10 /* percent */
+#define ROUTE_ERRORS_OFF 100	/* no share is higher */
+extern const struct codec_custom route_tls_custom, route_max_errors_custom;
 extern const char *const plain_mode_names[];
 extern const char *const backend_protocol_names[];
 
@@ -71,6 +76,11 @@ static inline bool tls_has_certificate(enum tls_mode mode)
 {
 	return mode != TLS_OFF && mode != TLS_PASSTHROUGH;
 }
+/* Returns the percentage of failed requests above which the route has a problem. */
+int route_max_errors(const struct route_options *options);
+/* Returns the name of a service's port, followed by what else selects a route's backend, such as
+ * `http/h2c`. `listen` is 0 for an http route. The caller frees the result. */
+char *route_backend_port(const char *port, int64_t listen, const struct route_options *options);
 bool route_options_equal(const struct route_options *a, const struct route_options *b);
 /* Whether both say the same about their host: `tls`, `plain` and `hsts`. */
 bool route_options_agree(const struct route_options *a, const struct route_options *b);

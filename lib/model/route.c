@@ -200,9 +200,18 @@ static const struct codec_field route_view_fields[] = {
 	FIELD(struct route_view, lacks, CODEC_STRING,
 	      .note = "what the gateway still needs for HTTPS or `auth`"),
 	FIELD(struct route_view, paused, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct route_view, recent_errors, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "its traffic has had an error in the last 5 minutes"),
 	FIELD_END,
 };
 static const struct codec_schema route_view_schema = SCHEMA(route_view);
+
+static const struct codec_field routes_request_fields[] = {
+	FIELD(struct routes_request, brief, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "each route lists only its first server of each state"),
+	FIELD_END,
+};
+const struct codec_schema routes_request_schema = SCHEMA(routes_request);
 
 static const struct codec_field route_list_fields[] = {
 	FIELD(struct route_list, applied, CODEC_STRUCT, .schema = &watermark_schema),

@@ -131,6 +131,10 @@ struct route_view {
 	char *serial; /* of the certificate that HAProxy has for the host, or NULL */
 	char *lacks;  /* what the gateway still needs for HTTPS or `auth`, or NULL */
 	bool paused;
+	bool recent_errors; /* its traffic has had an error within TRAFFIC_RECENT_MS */
+};
+struct routes_request { /* routed.routes */
+	bool brief;	/* each route lists only its first server of each state */
 };
 struct route_list {
 	struct watermark applied;
@@ -163,6 +167,7 @@ DEFINE_MODEL(applied_request);
 DEFINE_MODEL(applied);
 DEFINE_MODEL(drained_request);
 DEFINE_MODEL(drained);
+DEFINE_MODEL(routes_request);
 DEFINE_MODEL(route_list);
 DEFINE_MODEL(resolve_request);
 DEFINE_MODEL(resolved);

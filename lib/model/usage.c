@@ -1,4 +1,4 @@
-/* The schemas of resource usage, of the gateways' traffic and of stored images. */
+/* The schemas of resource usage and of stored images. */
 #include "lib/model/usage.h"
 
 #include "lib/base/str.h"
@@ -56,29 +56,6 @@ static const struct codec_field machine_usage_fields[] = {
 	FIELD_END,
 };
 const struct codec_schema machine_usage_schema = SCHEMA(machine_usage);
-
-static const struct codec_field port_traffic_fields[] = {
-	FIELD_KEY(struct port_traffic, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
-	FIELD(struct port_traffic, service, CODEC_NAME, .flags = CODEC_REQUIRED),
-	FIELD(struct port_traffic, port, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "its name, then any listening port or protocol"),
-	FIELD(struct port_traffic, http, CODEC_BOOL),
-	FIELD(struct port_traffic, requests, CODEC_INT, .note = "without http: connections"),
-	FIELD(struct port_traffic, connect_errors, CODEC_INT),
-	FIELD_KEY(struct port_traffic, responses[0], "status_1xx", CODEC_INT),
-	FIELD_KEY(struct port_traffic, responses[1], "status_2xx", CODEC_INT),
-	FIELD_KEY(struct port_traffic, responses[2], "status_3xx", CODEC_INT),
-	FIELD_KEY(struct port_traffic, responses[3], "status_4xx", CODEC_INT),
-	FIELD_KEY(struct port_traffic, responses[4], "status_5xx", CODEC_INT),
-	FIELD_END,
-};
-static const struct codec_schema port_traffic_schema = SCHEMA(port_traffic);
-
-static const struct codec_field traffic_fields[] = {
-	FIELD_LIST(struct traffic, ports, n_ports, CODEC_LIST, &port_traffic_schema),
-	FIELD_END,
-};
-const struct codec_schema traffic_schema = SCHEMA(traffic);
 
 static const struct codec_field stored_image_fields[] = {
 	FIELD(struct stored_image, id, CODEC_STRING, .flags = CODEC_REQUIRED),

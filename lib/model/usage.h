@@ -1,5 +1,5 @@
-/* What machines and instances use, what the gateways have served, and the images that the engines
- * hold. All of it is observed on request, and never stored. */
+/* What machines and instances use, and the images that the engines hold. All of it is observed on
+ * request, and never stored. */
 #ifndef PLOYZ_MODEL_USAGE_H
 #define PLOYZ_MODEL_USAGE_H
 
@@ -7,7 +7,7 @@
 
 #define USAGE_UNKNOWN (-1)
 
-struct usage_request {	   /* agentd.usage, routed.traffic */
+struct usage_request {	   /* agentd.usage */
 	char **namespaces; /* as for operator_list_matches() */
 };
 /* Whether the request includes the namespace. */
@@ -34,19 +34,6 @@ struct machine_usage {
 	char *error; /* why an instance was not measured, or NULL */
 };
 
-#define STATUS_CLASSES 5
-struct port_traffic {
-	char *ns, *service, *port;
-	bool http;
-	int64_t requests; /* without `http`: connections */
-	int64_t connect_errors;
-	int64_t responses[STATUS_CLASSES]; /* 1xx to 5xx */
-};
-struct traffic {
-	struct port_traffic *ports;
-	size_t n_ports;
-};
-
 struct stored_image {
 	char *id;
 	char **aliases; /* the other ids by which the cluster knows it */
@@ -68,7 +55,6 @@ struct image_ref { /* agentd.image.remove */
 DEFINE_MODEL(usage_request);
 DEFINE_MODEL(resource_use);
 DEFINE_MODEL(machine_usage);
-DEFINE_MODEL(traffic);
 DEFINE_MODEL(stored_image);
 DEFINE_MODEL(stored_images);
 DEFINE_MODEL(image_ref);

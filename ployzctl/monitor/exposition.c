@@ -3,6 +3,7 @@
 #include "lib/model/schedule.h"
 #include "lib/model/store.h"
 #include "lib/model/tls.h"
+#include "lib/model/traffic.h"
 #include "ployzctl/monitor/monitor.h"
 
 enum family {

@@ -1,5 +1,6 @@
 /* `ployzctl metrics`: gathers the report of `status`, the machines' usage and the gateways'
  * counters for Prometheus. */
+#include "lib/model/traffic.h"
 #include "ployzctl/context.h"
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/monitor/monitor.h"
@@ -31,7 +32,7 @@ static int read_status(struct ployzctl *ctl, json_t **ret)
 
 /* A daemon that has not answered `status` is not asked, so that its timeout passes only once. */
 static int ask(struct ployzctl *ctl, const struct scrape *scrape, enum subject_id subject,
-	       struct answers *ret)
+	       const void *request, struct answers *ret)
 {
 	const bool certificates = subject == SUBJECT_CERT_LIST; /* every certd knows all of them */
 	_cleanup_(strv_freep) char **machines = NULL;
@@ -46,8 +47,7 @@ static int ask(struct ployzctl *ctl, const struct scrape *scrape, enum subject_i
 		    streq(daemon, subjects[subject].owner) && !(certificates && machines))
 			strv_push(&machines, xstrdup(machine));
 	}
-	if (await_machines(ctl, subject, machines, certificates ? NULL : &scrape->scope,
-			   REQUEST_USEC, ret) < 0)
+	if (await_machines(ctl, subject, machines, request, REQUEST_USEC, ret) < 0)
 		return await_report(ctl, NULL);
 	/* The metrics count these failures. */
 	usage_report(ret);
@@ -72,11 +72,13 @@ static int collect(struct ployzctl *ctl, char **ret)
 	if (!code)
 		code = usage_scope(ctl, json_is_true(mirror), &scrape.scope);
 	if (!code)
-		code = ask(ctl, &scrape, SUBJECT_AGENT_USAGE, &scrape.usage);
+		code = ask(ctl, &scrape, SUBJECT_AGENT_USAGE, &scrape.scope, &scrape.usage);
 	if (!code)
-		code = ask(ctl, &scrape, SUBJECT_ROUTED_TRAFFIC, &scrape.traffic);
+		code = ask(ctl, &scrape, SUBJECT_ROUTED_TRAFFIC,
+			   &(struct traffic_request){ .namespaces = scrape.scope.namespaces },
+			   &scrape.traffic);
 	if (!code)
-		code = ask(ctl, &scrape, SUBJECT_CERT_LIST, &scrape.certificates);
+		code = ask(ctl, &scrape, SUBJECT_CERT_LIST, NULL, &scrape.certificates);
 	if (!code)
 		*ret = exposition_text(&scrape);
 	return code;

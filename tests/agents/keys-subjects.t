@@ -58,6 +58,7 @@ agentd.download - {$INSTANCE,"path":"/data/file"}
 agentd.upload - {$INSTANCE,"path":"/data/file"}
 agentd.forward - {$INSTANCE,"port":8080}
 routed.routes all {}
+routed.failures reader {"namespace":"shop"}
 routed.traffic reader {"namespaces":["shop"]}
 dnsd.resolve all {"name":"web.shop.ployz.internal"}
 certd.check reader {"manifest":$MANIFEST}

@@ -1,0 +1,102 @@
+/* Sums the histories of the gateways for a route (pure). */
+#include "ployzctl/diagnosis/traffic.h"
+
+enum traffic_source traffic_source_of(const struct machine_answer *answer)
+{
+	const struct traffic *traffic = answer->value;
+
+	if (!traffic)
+		return TRAFFIC_SILENT;
+	if (traffic->recorded_ms == TRAFFIC_UNRECORDED || !traffic->step_ms)
+		return TRAFFIC_TOO_OLD;
+	return TRAFFIC_ANSWERED;
+}
+
+char **traffic_machines(const struct answers *answers, enum traffic_source source)
+{
+	char **machines = NULL;
+
+	for (size_t i = 0; i < answers->count; i++)
+		if (traffic_source_of(&answers->items[i]) == source)
+			strv_push(&machines, xstrdup(answers->items[i].machine));
+	return machines;
+}
+
+static char *port_of(const struct head_route *route)
+{
+	return route_backend_port(route->port, route->host ? 0 : route->listen, &route->options);
+}
+
+bool traffic_is_shared(const struct head_route *a, const struct head_route *b)
+{
+	_cleanup_free_ char *first = port_of(a), *second = port_of(b);
+
+	return streq(a->service, b->service) && streq(first, second);
+}
+
+/* The parts of one step add up to its value. */
+static int64_t part(int64_t value, int64_t from_ms, int64_t to_ms, int64_t step_ms)
+{
+	return value * to_ms / step_ms - value * from_ms / step_ms;
+}
+
+static void add_steps(struct traffic_sum *sum, const struct port_traffic *port, int64_t step_ms,
+		      int64_t newest_ms, int64_t oldest_ms)
+{
+	for (size_t i = 0; i < port->n_steps; i++) {
+		const struct traffic_step *step = &port->steps[i];
+		const int64_t from_ms = MAX2(newest_ms - step->age_ms, 0);
+		const int64_t to_ms = MIN2(oldest_ms - step->age_ms, step_ms);
+		int64_t errors;
+
+		if (from_ms >= to_ms)
+			continue;
+		errors = part(step->errors, from_ms, to_ms, step_ms);
+		sum->errors += errors;
+		sum->requests +=
+			errors + part(step->requests - step->errors, from_ms, to_ms, step_ms);
+		sum->abandoned += part(step->abandoned, from_ms, to_ms, step_ms);
+		sum->total_ms += part(step->total_ms, from_ms, to_ms, step_ms);
+	}
+}
+
+struct traffic_sum traffic_sum(const struct answers *answers, const char *ns,
+			       const struct head_route *route, int64_t newest_ms, int64_t oldest_ms)
+{
+	_cleanup_free_ char *name = port_of(route);
+	struct traffic_sum sum = { .complete = answers->count > 0 };
+
+	for (size_t i = 0; i < answers->count; i++) {
+		const struct traffic *traffic = answers->items[i].value;
+		int64_t reached_ms;
+
+		if (traffic_source_of(&answers->items[i]) != TRAFFIC_ANSWERED) {
+			sum.complete = false;
+			continue;
+		}
+		reached_ms = MIN2(traffic->recorded_ms, oldest_ms);
+		sum.complete &= reached_ms == oldest_ms;
+		sum.covered_ms = MAX2(sum.covered_ms, reached_ms - newest_ms);
+		for (size_t j = 0; j < traffic->n_ports; j++) {
+			const struct port_traffic *port = &traffic->ports[j];
+
+			if (streq(port->ns, ns) && streq(port->service, route->service) &&
+			    streq(port->port, name))
+				add_steps(&sum, port, traffic->step_ms, newest_ms, oldest_ms);
+		}
+	}
+	return sum;
+}
+
+struct traffic_sum *traffic_series(const struct answers *answers, const char *ns,
+				   const struct head_route *route, int64_t step_ms, size_t count)
+{
+	struct traffic_sum *series = xcalloc(count, sizeof(*series));
+
+	for (size_t i = 0; i < count; i++) {
+		const int64_t oldest_ms = (int64_t)(count - i) * step_ms;
+
+		series[i] = traffic_sum(answers, ns, route, oldest_ms - step_ms, oldest_ms);
+	}
+	return series;
+}
