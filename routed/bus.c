@@ -1,4 +1,4 @@
-/* Bus: serves the `applied`, `drained`, `routes`, `traffic` and `status` endpoints. */
+/* Bus: serves the `applied`, `drained`, `routes`, `traffic`, `failures` and `status` endpoints. */
 #include "routed/routed.h"
 
 static void on_applied(struct bus_call *call, _unused_ void *request, void *userdata)
@@ -46,6 +46,7 @@ static void view_route(const struct routed *routed, const struct table_route *ro
 {
 	const struct table_backend *backend = table_backend(routed->table, route->owner);
 	_cleanup_free_ char *name = backend ? table_backend_name(backend) : NULL;
+	const struct history *history = records_history(&routed->records, route->owner);
 	unsigned listed = 0; /* a bit for each state */
 
 	view->key = xstrdup(route->key);
@@ -57,6 +58,7 @@ static void view_route(const struct routed *routed, const struct table_route *ro
 	view->error = routed_route_error(routed, route);
 	view->tls = route->options.tls.mode != TLS_OFF;
 	view->lacks = xstrdup(routed_route_lack(routed, route));
+	view->recent_errors = history && history_has_recent_errors(history, boot_now_usec());
 	view->paused =
 		route->paused && (!name || diff_can_serve(routed->table, &routed->actual, route));
 	if (route->owner && tls_has_certificate(route->options.tls.mode) &&
@@ -180,10 +182,9 @@ static json_t *status(void *userdata)
 }
 
 static const struct bus_endpoint verbs[] = {
-	{ SUBJECT_ROUTED_APPLIED, on_applied },
-	{ SUBJECT_ROUTED_DRAINED, on_drained },
-	{ SUBJECT_ROUTED_ROUTES, on_routes },
-	{ SUBJECT_ROUTED_TRAFFIC, traffic_serve },
+	{ SUBJECT_ROUTED_APPLIED, on_applied },	     { SUBJECT_ROUTED_DRAINED, on_drained },
+	{ SUBJECT_ROUTED_ROUTES, on_routes },	     { SUBJECT_ROUTED_TRAFFIC, traffic_serve },
+	{ SUBJECT_ROUTED_FAILURES, receiver_serve },
 };
 
 int routed_serve(struct routed *routed)

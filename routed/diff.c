@@ -372,17 +372,6 @@ static bool is_wanted(const struct table_backend *backend, const struct actual_s
 	return false;
 }
 
-/* Indexes the table's backends by their names in HAProxy. */
-static void name_backends(const struct table *table, struct map *ret)
-{
-	for (size_t i = 0; i < table->n_backends; i++) {
-		_cleanup_free_ char *name = table_backend_name(&table->backends[i]);
-
-		if (name)
-			map_put(ret, name, &table->backends[i]);
-	}
-}
-
 /* TCP retransmits for about 15 minutes, and HAProxy waits minutes for a response. Closing the
  * connections to a lost machine lets clients fail sooner. */
 static bool is_lost(const struct table_backend *backend, const char *instance)
@@ -454,6 +443,8 @@ static void change_frontends(const struct table *table, const struct actual *act
 	for (size_t i = 0; !actual_has_backend(actual, HAS_OPTIONS) && i < table->n_routes; i++)
 		if (table->routes[i].owner && needs_options(&table->routes[i]))
 			reload(diff, xstrdup("its configuration has no rules for route options"));
+	if (!actual_has_backend(actual, HAS_FAILURE_LOG))
+		reload(diff, xstrdup("its configuration does not log failed requests"));
 }
 
 /* Requests a reload to release each port that no longer has a route. */
@@ -471,7 +462,7 @@ void diff_make(const struct table *table, const struct actual *actual, const cha
 {
 	_cleanup_(map_clear_borrowed) struct map names = MAP_INIT;
 
-	name_backends(table, &names);
+	table_name_backends(table, &names);
 	open_servers(table, actual, ret);
 	ret->n_opening = ret->n_commands;
 	change_map(table, actual, map, ret);

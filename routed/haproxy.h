@@ -19,6 +19,10 @@
 #define HAS_DEFAULT_TLS "default-tls"
 #define HAS_ACCESS_LOG "access-log"
 #define HAS_IPV6 "ipv6"
+#define HAS_FAILURE_LOG "failure-log"
+/* The frontend for HTTP. The log has it as the backend of a request that it answers itself. */
+#define FRONTEND "gateway"
+#define LOG_LINE_BYTES 4096
 /* Maximum number of headers in a request or response. */
 #define HEADERS_MAX 500
 /* Maximum concurrent requests on one connection; HAProxy's default for HTTP/2. */
@@ -99,6 +103,7 @@ struct render {
 	const char *ipv6;    /* see render_ipv6_bind() */
 	const char *socket;  /* runtime socket */
 	const char *relay;   /* socket through which an old process forwards requests */
+	const char *log;     /* socket at which routed receives the failed requests */
 	const char *map;     /* path of the map file */
 	char **trust;	     /* addresses and networks of trusted load balancers, or NULL */
 	int64_t head;	     /* maximum size of request headers, in bytes */

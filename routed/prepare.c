@@ -35,6 +35,7 @@ void prepare_paths(struct routed *routed)
 	routed->socket = xasprintf("%s/haproxy.sock", config->run);
 	routed->master = xasprintf("%s/haproxy-master.sock", config->run);
 	routed->relay = xasprintf("%s/haproxy-relay.sock", config->run);
+	routed->log_socket = xasprintf("%s/haproxy-log.sock", config->run);
 	routed->config_path = xasprintf("%s/haproxy.cfg", config->run);
 	routed->map_path = xasprintf("%s/haproxy-routes.map", config->run);
 	routed->saved_path = xasprintf("%s/table.json", config->state);
@@ -117,6 +118,7 @@ int prepare_write(struct routed *routed)
 		.ipv6 = routed->table->ipv6 ? routed->ipv6 : NULL,
 		.socket = routed->socket,
 		.relay = routed->relay,
+		.log = routed->log_socket,
 		.map = routed->map_path,
 		.trust = routed->config->trust,
 		.head = routed->config->head,

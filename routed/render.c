@@ -151,29 +151,46 @@ static void render_client_limit(struct strbuf *out, const struct render *render,
 		      (long long)(NETWORK_CLIENTS * render->connections - uncounted));
 }
 
-/* Standard output is the journal; HAProxy drops a line rather than wait for it. `owner` is an
- * expression for NAMESPACE/SERVICE. The client's texts in `more` come last, and are escaped. */
-static void render_log(struct strbuf *out, const char *owner, const char *more)
+/* Standard output is the journal; HAProxy drops a line rather than wait for it. */
+#define ACCESS_LOG "\tlog stdout len 4096 format raw daemon info\n"
+#define LOG_OWNER "var(txn.to),field(3,|)"
+
+/* `owner` is an expression for NAMESPACE/SERVICE. The client's texts in `more` come last, and are
+ * escaped. */
+static void render_log_format(struct strbuf *out, const char *owner, const char *more)
 {
 	strbuf_printf(out,
-		      "\tlog stdout len 4096 format raw daemon info\n"
 		      "\tlog-format 'access namespace=%%[%s,field(1,/)] service=%%[%s,field(2,/)] "
 		      "instance=%%s client=%%ci port=%%fp bytes=%%B end=%%ts %s'\n",
 		      owner, owner, more);
 }
 
-#define LOG_OWNER "var(txn.to),field(3,|)"
-
-/* The query is left out, because it often has secrets. After a reload, the new process logs the
- * requests that the old one forwards. */
-static void render_http_log(struct strbuf *out)
+static void render_tcp_log(struct strbuf *out, const char *owner)
 {
-	render_log(out, LOG_OWNER,
-		   "ms=%Ta status=%ST method=%HM host=\"%[capture.req.hdr(0),json(utf8s)]\" "
-		   "path=%{+Q,+E}HPO");
+	strbuf_puts(out, ACCESS_LOG);
+	render_log_format(out, owner, "ms=%Tt");
+}
+
+/* routed gets the lines of level `err`: those with 5xx, a retry or an early end. Without the access
+ * log, HAProxy formats no other line. No rule selects them, because every request would pay for it.
+ *
+ * The query is left out, because it often has secrets. After a reload, the new process logs the
+ * requests that the old one forwards. */
+static void render_http_log(struct strbuf *out, const struct render *render, bool access_log)
+{
+	strbuf_printf(out, "\tlog unix@%s len %d format raw daemon err\n", render->log,
+		      LOG_LINE_BYTES);
+	render_log_format(out, LOG_OWNER,
+			  "backend=%b ms=%Ta status=%ST method=%HM "
+			  "host=\"%[capture.req.hdr(0),json(utf8s)]\" path=%{+Q,+E}HPO");
 	strbuf_puts(out, "\toption dontlognull\n"
-			 "\thttp-request capture req.fhdr(host) len 260\n"
-			 "\thttp-request set-log-level silent if { stopping }\n");
+			 "\toption log-separate-errors\n"
+			 "\tdeclare capture request len 260\n");
+	if (access_log)
+		strbuf_puts(out,
+			    ACCESS_LOG "\thttp-request set-log-level silent if { stopping }\n");
+	else
+		strbuf_puts(out, "\toption dontlog-normal\n");
 }
 
 #define TLS_BIND " ssl crt-list %s strict-sni alpn h2,http/1.1"
@@ -221,7 +238,7 @@ static void render_passthrough(struct strbuf *out, const struct render *render, 
 		render_bind(out, render, *bind, "");
 	render_client_limit(out, render, 0);
 	if (log)
-		render_log(out, LOG_OWNER, "ms=%Tt");
+		render_tcp_log(out, LOG_OWNER);
 	strbuf_printf(
 		out,
 		"\ttcp-request inspect-delay 10s\n"
@@ -259,7 +276,7 @@ static void render_passthrough(struct strbuf *out, const struct render *render, 
 static void render_gateway(struct strbuf *out, const struct table *table,
 			   const struct render *render)
 {
-	strbuf_puts(out, "frontend gateway from common\n"
+	strbuf_puts(out, "frontend " FRONTEND " from common\n"
 			 "\toption http-no-delay\n"
 			 "\toption idle-close-on-response\n");
 	for (char **bind = render->http; bind && *bind; bind++)
@@ -269,8 +286,7 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 	render_client_limit(out, render, render->connections / STREAMS_MAX);
 	if (render->https)
 		render_https(out, table, render);
-	if (table->access_log)
-		render_http_log(out);
+	render_http_log(out, render, table->access_log);
 	rules_render(out, render);
 	strbuf_printf(out,
 		      "\nbackend " SUCCESSOR " from common\n"
@@ -278,6 +294,7 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 		      render->relay);
 	strbuf_printf(out, "backend " HAS_OPTIONS " from common\n%s\n",
 		      render->https ? "backend " HAS_HTTPS " from common\n" : "");
+	strbuf_puts(out, "backend " HAS_FAILURE_LOG " from common\n");
 	if (table->access_log)
 		strbuf_puts(out, "backend " HAS_ACCESS_LOG " from common\n");
 	if (table->ipv6)
@@ -329,7 +346,7 @@ static void render_tcp(struct strbuf *out, const struct table_backend *backend,
 	strbuf_puts(out, "\ttimeout client 1h\n");
 	render_client_limit(out, render, 0);
 	if (log)
-		render_log(out, owner, "ms=%Tt");
+		render_tcp_log(out, owner);
 	strbuf_printf(
 		out,
 		"\ttcp-request connection track-sc0 str(%.*s) table namespaces\n"

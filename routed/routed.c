@@ -135,6 +135,9 @@ void routed_free(struct routed *routed)
 		return;
 	waiters_clear(&routed->applied_waiters);
 	waiters_clear(&routed->drained_waiters);
+	traffic_sampler_free(routed->sampler);
+	receiver_free(routed->receiver);
+	records_clear(&routed->records);
 	observer_free(routed->observer);
 	projection_free(routed->projection);
 	sync_free(routed);
@@ -145,6 +148,7 @@ void routed_free(struct routed *routed)
 	free(routed->socket);
 	free(routed->master);
 	free(routed->relay);
+	free(routed->log_socket);
 	free(routed->map_path);
 	free(routed->config_path);
 	free(routed->saved_path);
@@ -181,6 +185,8 @@ static int run(int argc, char **argv)
 	r = routed_start(routed);
 	if (r < 0)
 		return r;
+	routed->sampler = traffic_sampler_new(routed);
+	routed->receiver = receiver_new(routed);
 	return daemon_loop(daemon);
 }
 

@@ -5,12 +5,12 @@
 #define PLOYZ_ROUTED_H
 
 #include "lib/daemon/health.h"
-#include "lib/model/traffic.h"
 #include "lib/ployz.h"
 #include "lib/store/waiters.h"
 #include "routed/haproxy.h"
 #include "routed/keys.h"
 #include "routed/table.h"
+#include "routed/traffic.h"
 
 /* Interval for polling HAProxy's connections and process id. */
 #define POLL_USEC 1000000ull
@@ -101,14 +101,16 @@ struct routed {
 	char *ipv6_error; /* why it is not used, or NULL */
 	struct keys keys;
 	struct loader *loader;
-	char *socket, *master, *relay, *map_path, *config_path, *saved_path;
+	struct map records;	   /* namespace → struct traffic_record */
+	struct sampler *sampler;   /* adds the counters to the records */
+	struct receiver *receiver; /* adds the failed requests */
+	char *socket, *master, *relay, *log_socket, *map_path, *config_path, *saved_path;
 	char *rendered;		 /* last written content of haproxy.cfg */
 	char *rendered_map;	 /* last written content of the map file */
 	uint64_t saved;		 /* version in table.json; 0 if not saved by this process */
 	uint64_t saved_usec;	 /* CLOCK_BOOTTIME of the last save */
 	bool rewritten;		 /* haproxy.cfg or the map changed since the last save */
 	struct session *session; /* the current session, or NULL */
-	unsigned traffic_reads;	 /* `traffic` requests in progress */
 	int session_error;	 /* result of the session that has just ended */
 	char *const *replies;	 /* that session's replies; valid only during EVENT_SESSION */
 	enum sync_state state;
@@ -203,7 +205,17 @@ void confirmation_answer_drained(struct routed *routed);
 
 /* --- traffic.c */
 
+struct sampler *traffic_sampler_new(struct routed *routed);
+void traffic_sampler_free(struct sampler *sampler);
+/* Starts to read the counters now. Accepts NULL. */
+void traffic_sample(struct sampler *sampler);
 void traffic_serve(struct bus_call *call, void *request, void *userdata);
+
+/* --- receiver.c */
+
+struct receiver *receiver_new(struct routed *routed);
+void receiver_free(struct receiver *receiver);
+void receiver_serve(struct bus_call *call, void *request, void *userdata);
 
 /* --- bus.c */
 

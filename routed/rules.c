@@ -65,13 +65,15 @@ static void accept_mode(struct strbuf *out, const struct render *render, const c
 
 /* A host that matches a map key exactly needs no further validation. HAProxy's lookup stops at a
  * zero byte, so url_enc escapes such bytes; otherwise `one.test/\0.evil.test` would match
- * `one.test/`. A path that normalize() would not change selects its route at once. */
+ * `one.test/`. A path that normalize() would not change selects its route at once.
+ *
+ * The first rule also captures the host for the log, which costs less than a second lookup. */
 static void accept_usual(struct strbuf *out, const struct render *render)
 {
-	strbuf_printf(
-		out,
-		"\thttp-request set-var(txn.to) req.fhdr(host),url_enc,concat(/),map_str(%s)\n",
-		render->map);
+	strbuf_printf(out,
+		      "\thttp-request set-var(txn.to) req.fhdr(host),capture-req(0),url_enc,"
+		      "concat(/),map_str(%s)\n",
+		      render->map);
 	accept_mode(out, render, "raw", "");
 	strbuf_printf(out,
 		      "\thttp-request set-var(txn.path) path\n"
@@ -246,13 +248,13 @@ void rules_render_service(struct strbuf *out, const struct render *render)
 {
 	strbuf_puts(out, "\toption forwardfor\n");
 	add_scheme(out, render);
-	strbuf_printf(out,
-		      "\thttp-request add-header X-Forwarded-Host %%[req.fhdr(host)]%s\n"
-		      "\thttp-request allow if { fe_conn(gateway) le %lld } !{ var(txn.timeout) -m "
-		      "found }\n",
-		      render_trusts(render) ? " unless { req.fhdr(x-forwarded-host) -m found }"
-					    : "",
-		      (long long)render->connections / STREAMS_MAX);
+	strbuf_printf(
+		out,
+		"\thttp-request add-header X-Forwarded-Host %%[req.fhdr(host)]%s\n"
+		"\thttp-request allow if { fe_conn(" FRONTEND ") le %lld } !{ var(txn.timeout) -m "
+		"found }\n",
+		render_trusts(render) ? " unless { req.fhdr(x-forwarded-host) -m found }" : "",
+		(long long)render->connections / STREAMS_MAX);
 	rule(out, "set-timeout server var(txn.timeout) if { var(txn.timeout) -m found }");
 	rule(out, "track-sc0 var(txn.to),field(3,|),field(1,/) table namespaces");
 	strbuf_printf(out,

@@ -224,6 +224,8 @@ static enum sync_state request_reload(struct routed *routed)
 	if (prepare_write(routed) < 0)
 		return reload_failed(routed, NULL,
 				     xasprintf("cannot reload HAProxy: %s", routed->files_error));
+	/* The process may exit before the next sample. */
+	traffic_sample(routed->sampler);
 	routed->reloads++;
 	routed->reload_pid = routed->actual.pid;
 	routed->reload_until = boot_now_usec() + RELOAD_USEC;
@@ -468,6 +470,7 @@ static void rebuild_table(struct routed *routed, const struct watermark *waterma
 
 	routed->table = table_build(&routed->view, watermark, routed->taken, routed->n_taken);
 	routed->version++;
+	records_settle(&routed->records, routed->table, &routed->view, boot_now_usec());
 	routed->loaded = routed->changed = true;
 	table_observe(routed->table, observer_observation(routed->observer));
 	diff_assign(routed->table, &routed->actual, keep_slots ? before : NULL);
@@ -559,6 +562,7 @@ void sync_poll(struct routed *routed)
 void sync_start(struct routed *routed)
 {
 	routed->table = prepare_saved(routed->config, &routed->last_good);
+	records_settle(&routed->records, routed->table, NULL, boot_now_usec());
 	routed->loader = loader_new(routed->loop, routed->socket, &routed->keys);
 	keys_read(&routed->keys);
 	prepare_options(routed);

@@ -220,6 +220,16 @@ char *table_backend_name(const struct table_backend *backend)
 			     : NULL;
 }
 
+void table_name_backends(const struct table *table, struct map *ret)
+{
+	for (size_t i = 0; i < table->n_backends; i++) {
+		_cleanup_free_ char *name = table_backend_name(&table->backends[i]);
+
+		if (name)
+			map_put(ret, name, &table->backends[i]);
+	}
+}
+
 const char *table_server_options(const struct table_backend *backend)
 {
 	return backend->h2c ? " proto h2" : backend->proxy_protocol ? " send-proxy-v2" : "";

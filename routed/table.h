@@ -163,6 +163,8 @@ bool table_backend_holds(const struct table_backend *backend);
  * configuration counts connections per namespace; moving a port to another namespace therefore
  * needs a reload. */
 char *table_backend_name(const struct table_backend *backend);
+/* Indexes the table's backends by their names in HAProxy. */
+void table_name_backends(const struct table *table, struct map *ret);
 /* Returns the static options that each server of the backend needs, such as ` proto h2`. */
 const char *table_server_options(const struct table_backend *backend);
 /* Returns the map value of an HTTP route, <backend>|<path>|<owner>, or NULL if the backend has no

@@ -14,15 +14,26 @@
 
 /* Files to remove from <dir>/run. They are listed by name, because other programs may also use the
  * directory. The servers' configuration files contain passwords. */
-static const char *const rendered[] = {
-	"operator.conf",	"notify",	 "nats.conf",
-	"store/store.conf",	"store",	 "haproxy.cfg",
-	"haproxy-routes.map",	"haproxy.sock",	 "haproxy-master.sock",
-	"docker.sock",		"dockerd.pid",	 "haproxy-relay.sock",
-	"restart/nats",		"restart/store", "restart",
-	"remotes/remotes.conf", "remotes",	 "migration.pid",
-	"volume.sock"
-};
+static const char *const rendered[] = { "operator.conf",
+					"notify",
+					"nats.conf",
+					"store/store.conf",
+					"store",
+					"haproxy.cfg",
+					"haproxy-routes.map",
+					"haproxy.sock",
+					"haproxy-master.sock",
+					"docker.sock",
+					"dockerd.pid",
+					"haproxy-relay.sock",
+					"haproxy-log.sock",
+					"restart/nats",
+					"restart/store",
+					"restart",
+					"remotes/remotes.conf",
+					"remotes",
+					"migration.pid",
+					"volume.sock" };
 
 /* dockerd and containerd create these paths regardless of their configured directories. */
 static const char *const engine_paths[] = { "/run/containerd/s", "/run/containerd",

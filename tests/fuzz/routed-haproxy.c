@@ -119,8 +119,8 @@ static const struct {
 	{ "show info", "Name: HAProxy\nVersion: 2.6.12\nPid: 100\nUptime_sec: 5\nStopping: 0\n" },
 	{ "show info", "Name: HAProxy\nVersion: 2.6.12\nPid: 101\nUptime_sec: 0\n" },
 	{ "show info", "Pid: 100\nStopping: 1\n" },
-	{ "show backend", "# name\np1\np2\ntcp-5432-shop\n" },
-	{ "show backend", "# name\np1\np2\n" },
+	{ "show backend", "# name\nfailure-log\np1\np2\ntcp-5432-shop\n" },
+	{ "show backend", "# name\nfailure-log\np1\np2\n" },
 	{ "show servers", "1\n# be_id be_name srv_id srv_name srv_addr\n" },
 	{ "show servers", "1\n" SERVER("p1", "i1", "10.101.1.2", "0", "80")
 				  SERVER("tcp-5432-shop", "i2", "10.101.2.2", "8", "80") },
@@ -330,6 +330,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 							     .address = "*",
 							     .socket = SOCKET,
 							     .relay = "/run/n",
+							     .log = "/run/l",
 							     .map = ROUTES_MAP,
 							     .head = 65536,
 							     .pool = config.pool,

@@ -248,6 +248,7 @@ static void build_table(struct view *view, struct table **table, struct actual *
 		.address = "*",
 		.socket = "/run/s",
 		.relay = "/run/n",
+		.log = "/run/l",
 		.map = ROUTES_MAP,
 		.head = 65536,
 		.pool = 4,

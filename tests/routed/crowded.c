@@ -46,7 +46,7 @@ static void read_back(const struct table *table, struct actual *actual)
 	_cleanup_(strbuf_clear) struct strbuf backends = STRBUF_INIT, servers = STRBUF_INIT,
 					      stat = STRBUF_INIT, map = STRBUF_INIT;
 
-	strbuf_puts(&backends, "# name\n");
+	strbuf_puts(&backends, "# name\nfailure-log\n");
 	strbuf_puts(&servers, "1\n");
 	strbuf_puts(&stat, "# pxname,svname,qcur,qmax,scur,\n");
 	for (size_t i = 0; i < table->n_backends; i++) {

@@ -194,7 +194,7 @@ static void test_diffs(void)
 		struct diff diff = { 0 };
 		struct strbuf text = STRBUF_INIT;
 
-		actual_read_backends(&actual, "# name\np1\np2\n");
+		actual_read_backends(&actual, "# name\nfailure-log\np1\np2\n");
 		if (actual_read_servers(&actual, servers) ||
 		    actual_read_connections(&actual, used) || actual_read_map(&actual, rows[i].map))
 			printf("# unreadable\n");

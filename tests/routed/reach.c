@@ -62,6 +62,7 @@ static char *config(const struct table *table)
 	const struct render render = { .address = "*",
 				       .socket = "s",
 				       .relay = "r",
+				       .log = "/run/l",
 				       .map = "m",
 				       .head = 65536,
 				       .pool = 8,

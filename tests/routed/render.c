@@ -87,6 +87,7 @@ static void test_config(void)
 		.address = "127.0.0.1",
 		.socket = "/run/h.sock",
 		.relay = "/run/n.sock",
+		.log = "/run/l",
 		.map = "/run/r.map",
 		.head = 20000,
 		.pool = 3,
@@ -126,6 +127,7 @@ static void test_trust(void)
 	_cleanup_free_ char *text =
 		render_config(&(struct table){ 0 }, &(struct render){ .socket = "s",
 								      .relay = "n",
+								      .log = "/run/l",
 								      .map = "m",
 								      .trust = trust,
 								      .pool = 1,

@@ -1106,14 +1106,14 @@ static void test_program(void)
 		int busy, error, created, bus, loop, exit;
 		const char *expected; /* the trace, the log lines and the files in `run` */
 	} runs[] = {
-		{ "a signal ends it", "", 0, 0, 1, 1, 0, 0, "bus follows 4 verbs : " },
-		{ "an error ends it", "", 0, 0, 1, 1, -EIO, 1, "bus follows 4 verbs : " },
+		{ "a signal ends it", "", 0, 0, 1, 1, 0, 0, "bus follows 5 verbs : " },
+		{ "an error ends it", "", 0, 0, 1, 1, -EIO, 1, "bus follows 5 verbs : " },
 		{ "only its version was asked for", "", 0, 0, 0, 1, 0, 0, "nothing: " },
 		{ "wrong options", "", 0, 0, -EINVAL, 1, 0, 1, "nothing: " },
 		{ "a signal while it waits for a bus", "", 0, 0, 1, 0, 0, 0, "bus : " },
 		{ "the bus refuses it", "", 0, 0, 1, -EACCES, 0, 1, "bus : " },
 		{ "balancers", "--gateway-trust 10.0.0.1 --gateway-trust 10.0.0.0/8", 0, 0, 1, 1, 0,
-		  0, "bus follows 4 verbs : " },
+		  0, "bus follows 5 verbs : " },
 		{ "a balancer that is a name", "--gateway-trust 10.0.0.1 --gateway-trust localhost",
 		  0, 0, 1, 1, 0, 1,
 		  "nothing: cannot use gateway-trust 'localhost': it is neither an address nor a "

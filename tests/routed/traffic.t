@@ -31,7 +31,7 @@ prepare
 haproxy_start
 routed_start
 ok 'the routes are served' within 30 is_applied
-unlike "$(cat "$run_dir/haproxy.cfg")" '[[:space:]-](log|capture)\b' 'by default, the configuration has nothing for the log'
+unlike "$(cat "$run_dir/haproxy.cfg")" 'log stdout' 'by default, the configuration has no access log'
 
 end_pid "$routed_pid" 30
 routed_more="$routed_more --gateway-access-log"

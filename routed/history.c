@@ -1,0 +1,64 @@
+/* History (pure): keeps the samples of one backend, and sums them in steps. */
+#include "routed/traffic.h"
+
+void history_add(struct history *history, uint64_t at_usec, const struct sample *counts)
+{
+	const uint64_t number = at_usec / SAMPLE_USEC;
+	struct sample *sample = &history->samples[number % SAMPLES];
+
+	if (sample->number > number)
+		return;
+	if (sample->number < number)
+		*sample = (struct sample){ .number = number };
+	sample->requests += counts->requests;
+	sample->errors += counts->errors;
+	sample->abandoned += counts->abandoned;
+	sample->total_ms += counts->total_ms;
+}
+
+/* Returns the sample that is `back` places before the current one, or NULL if it is empty. */
+static const struct sample *sample_at(const struct history *history, uint64_t now_usec,
+				      unsigned back)
+{
+	const uint64_t number = now_usec / SAMPLE_USEC - back;
+	const struct sample *sample = &history->samples[number % SAMPLES];
+
+	return sample->number == number && (sample->requests || sample->errors) ? sample : NULL;
+}
+
+void history_steps(const struct history *history, uint64_t now_usec, int64_t history_ms,
+		   int64_t step_ms, struct port_traffic *port)
+{
+	int64_t age_ms = (int64_t)(now_usec % SAMPLE_USEC / 1000);
+	struct traffic_step *step = NULL;
+
+	for (unsigned back = 0; back < SAMPLES && age_ms < history_ms;
+	     back++, age_ms += TRAFFIC_SAMPLE_MS) {
+		const struct sample *sample = sample_at(history, now_usec, back);
+
+		if (!sample)
+			continue;
+		if (!step || age_ms >= step->age_ms + step_ms) {
+			step = array_add(port->steps, port->n_steps);
+			step->age_ms = age_ms - age_ms % step_ms;
+		}
+		step->requests += sample->requests;
+		step->errors += sample->errors;
+		step->abandoned += sample->abandoned;
+		step->total_ms += sample->total_ms;
+	}
+	/* The log and the counters may have put an abandoned request into different samples. */
+	for (size_t i = 0; i < port->n_steps; i++)
+		port->steps[i].requests = MAX2(port->steps[i].requests, port->steps[i].errors);
+}
+
+bool history_has_recent_errors(const struct history *history, uint64_t now_usec)
+{
+	for (unsigned back = 0; back <= TRAFFIC_RECENT_MS / TRAFFIC_SAMPLE_MS; back++) {
+		const struct sample *sample = sample_at(history, now_usec, back);
+
+		if (sample && sample->errors)
+			return true;
+	}
+	return false;
+}

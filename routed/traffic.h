@@ -1,0 +1,94 @@
+/* Declarations for the record of recent traffic: HAProxy's counters, their history, and the failed
+ * requests (part of routed.h). Times are CLOCK_BOOTTIME, unless they are since the epoch. */
+#ifndef PLOYZ_ROUTED_TRAFFIC_H
+#define PLOYZ_ROUTED_TRAFFIC_H
+
+#include "lib/model/traffic.h"
+#include "routed/haproxy.h"
+
+#define SAMPLE_USEC (TRAFFIC_SAMPLE_MS * 1000ULL)
+#define SAMPLES (TRAFFIC_HISTORY_MS / TRAFFIC_SAMPLE_MS)
+#define FAILURES_MAX 500 /* for each namespace */
+/* A client that leaves sooner than this has not waited for the service. */
+#define ABANDONED_MS 2500
+
+/* --- history.c */
+
+struct sample {
+	uint64_t number; /* its beginning, divided by SAMPLE_USEC */
+	int64_t requests, errors, abandoned, total_ms;
+};
+/* The traffic of one backend of the table. */
+struct history {
+	struct sample samples[SAMPLES]; /* indexed by number, modulo SAMPLES */
+	uint64_t changed_usec;
+	uint64_t answered_usec; /* no successful response is newer */
+	int64_t unanswered;	/* abandoned, unless the next reading finds a successful response */
+};
+/* Adds the counts to the sample that contains `at_usec`. */
+void history_add(struct history *history, uint64_t at_usec, const struct sample *counts);
+/* Sets the steps of `port`; `step_ms` must be positive. */
+void history_steps(const struct history *history, uint64_t now_usec, int64_t history_ms,
+		   int64_t step_ms, struct port_traffic *port);
+bool history_has_recent_errors(const struct history *history, uint64_t now_usec);
+
+/* --- records.c: `records` maps each namespace that has had a route to its record */
+
+struct traffic_record {
+	int64_t first_revision;		 /* of the head; negative until that is known */
+	struct map histories;		 /* owner → struct history */
+	struct failed_request *failures; /* a ring of FAILURES_MAX, or NULL */
+	int64_t n_failures;		 /* including those that were overwritten */
+	int64_t unlogged; /* responses with 5xx in the counters, minus those in the log */
+};
+/* Adds a record for each namespace of the table, and drops those of removed namespaces and the
+ * expired histories. `view` is NULL while the table is the saved one. */
+void records_settle(struct map *records, const struct table *table, const struct view *view,
+		    uint64_t now_usec);
+void records_clear(struct map *records);
+/* These lookups by a backend's owner return a borrowed pointer, or NULL. */
+struct traffic_record *records_find(const struct map *records, const char *owner);
+struct history *records_history(const struct map *records, const char *owner);
+/* Returns the owner's history (borrowed), which is created if necessary. */
+struct history *records_open_history(struct traffic_record *record, const char *owner,
+				     uint64_t now_usec);
+
+/* --- counters.c */
+
+#define COUNTERS_COMMAND "show stat -1 2 -1"
+
+/* One backend of a process. Unlike the counters of its servers, these outlast a deploy, and
+ * include the requests that found no instance. */
+struct backend_counters {
+	char *owner; /* NULL: the table does not use the backend */
+	bool http;
+	int64_t sessions, connect_errors;
+	int64_t responses[STATUS_CLASSES];
+	int64_t ended;	    /* requests, including those without a response */
+	int64_t average_ms; /* HAProxy's moving average of the response time */
+	int64_t slowest_ms; /* since the last `clear counters` */
+};
+/* The last reading of one process of HAProxy. */
+struct counters {
+	int64_t pid;
+	uint64_t read_usec;
+	struct map backends; /* name → struct backend_counters */
+};
+void counters_clear(struct counters *counters);
+/* Takes a reply to COUNTERS_COMMAND, and adds what has happened since the last reading to
+ * `records`, unless that is NULL. `table` is NULL for an old process, whose backends keep their
+ * owners. Returns 0 or -EBADMSG. */
+int counters_take(struct counters *counters, const char *reply, const struct table *table,
+		  const struct map *records, uint64_t now_usec);
+
+/* --- failures.c */
+
+/* Records a line of HAProxy's log if it is about a failed request. `at_usec` is since the epoch.
+ * The line is modified. */
+void failures_take(const struct map *records, const struct table *table, char *line,
+		   uint64_t at_usec, uint64_t now_usec);
+/* Adds the wanted requests to `list`, and advances its `since_usec` if some were overwritten. */
+void failures_list(const struct traffic_record *record, const struct failures_request *request,
+		   struct failed_requests *list);
+
+#endif
