@@ -127,6 +127,9 @@ extern const struct verb_options options_promote;
 int verb_promote(struct ployzctl *ctl, const struct command *command);
 extern const struct verb_options options_migrate;
 int verb_migrate(struct ployzctl *ctl, const struct command *command);
+/* Runs `task` as a rollback without data and without questions, and returns the exit code. The
+ * caller sets its `ctl`, `approved` and `plan_seq`. */
+int rollback_unattended(struct deploy_task *task, const char *ns, int64_t to);
 extern const struct verb_options options_rollback;
 int verb_rollback(struct ployzctl *ctl, const struct command *command);
 

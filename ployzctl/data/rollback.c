@@ -31,18 +31,39 @@ static int refuse_missing(const char *ns, const struct revision *revision)
 						: "that revision has no services");
 }
 
-static int redeploy(struct ployzctl *ctl, const struct revision *revision)
+/* Makes `task` the rollback to the revision. */
+static int prepare(struct deploy_task *task, const char *ns, const struct revision *revision)
 {
-	_cleanup_(deploy_task_clear) struct deploy_task task = {
-		.ctl = ctl,
-		.verb = "rollback",
-		.subject = SUBJECT_ROLLBACK,
-		.manifest = revision->content->manifest,
-		.digests = &revision->content->digests,
-		.to = revision->number,
-	};
+	if (!revision->content)
+		return refuse_missing(ns, revision);
+	if (!task->ctl->options.json)
+		terminal_line(stderr, "namespace %s: rolling back to revision %lld, deployed by %s",
+			      ns, (long long)revision->number,
+			      revision->deploy ? revision->deploy : "-");
+	task->verb = "rollback";
+	task->subject = SUBJECT_ROLLBACK;
+	task->manifest = revision->content->manifest;
+	task->digests = &revision->content->digests;
+	task->to = revision->number;
+	return 0;
+}
 
-	return deploy_task_run(&task);
+int rollback_unattended(struct deploy_task *task, const char *ns, int64_t to)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(revisions_clear) struct revisions revisions = { 0 };
+	int code;
+
+	if (revisions_read(task->ctl, ns, &to, 1, &revisions, &failure) < 0)
+		return await_report(task->ctl, &failure);
+	code = prepare(task, ns, &revisions.items[0]);
+	if (!code)
+		code = deploy_task_plan(task);
+	if (!code)
+		code = deploy_task_submit(task);
+	task->manifest = NULL;
+	task->digests = NULL;
+	return code;
 }
 
 int verb_rollback(struct ployzctl *ctl, const struct command *command)
@@ -52,6 +73,7 @@ int verb_rollback(struct ployzctl *ctl, const struct command *command)
 	const int64_t wanted[] = { options->to ? options->to : REVISION_BEFORE, REVISION_CURRENT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(revisions_clear) struct revisions revisions = { 0 };
+	_cleanup_(deploy_task_clear) struct deploy_task task = { .ctl = ctl };
 	const struct revision *revision = &revisions.items[0];
 	int code = session_open(ctl);
 
@@ -61,13 +83,10 @@ int verb_rollback(struct ployzctl *ctl, const struct command *command)
 		return code;
 	if (revisions_read(ctl, ns, wanted, options->with_data ? 2 : 1, &revisions, &failure) < 0)
 		return await_report(ctl, &failure);
-	if (!revision->content)
-		return refuse_missing(ns, revision);
-	if (!ctl->options.json)
-		terminal_line(stderr, "namespace %s: rolling back to revision %lld, deployed by %s",
-			      ns, (long long)revision->number,
-			      revision->deploy ? revision->deploy : "-");
+	code = prepare(&task, ns, revision);
+	if (code)
+		return code;
 	if (!options->with_data)
-		return redeploy(ctl, revision);
+		return deploy_task_run(&task);
 	return restore_revision(ctl, revision, revisions.items[1].content);
 }

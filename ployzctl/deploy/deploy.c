@@ -146,6 +146,7 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.verbose = ctl->options.verbose,
 		.report = true,
 		.replan = task->replan,
+		.last = &task->last,
 	};
 
 	if (!ctl->options.json)
@@ -166,6 +167,7 @@ int deploy_task_submit(struct deploy_task *task)
 	code = keep_secrets(task) ?: execute(task, &record);
 	task->committed =
 		record && (record->phase == DEPLOY_DONE || record->phase == DEPLOY_CLEANUP_PENDING);
+	task->revision = task->committed && record->changed ? record->revision : 0;
 	if (!task->committed || ctl->signalled || task->relocation ||
 	    !tls_is_needed(task->manifest))
 		return code;

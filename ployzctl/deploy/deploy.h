@@ -156,6 +156,9 @@ void lease_poll_free(struct lease_poll *poll);
 
 /* --- follow.c */
 
+struct follow_commit {
+	int64_t revision, sequence;
+};
 struct follow_options {
 	/* Request to submit; NULL: the deploy is already running. */
 	const struct deploy_request *request;
@@ -173,6 +176,9 @@ struct follow_options {
 	 * and its `plan_seq` refuses it if the holder has committed. Otherwise the caller makes a
 	 * new request from the new head, for as long as waiting_repeats(). */
 	struct waiting *replan;
+	/* A chain sets this to its last commit that no other command's commit precedes. May be
+	 * NULL. */
+	struct follow_commit *last;
 };
 struct follow;
 /* Called when the deploy has ended or is no longer followed. `record` is the last record received,
@@ -281,6 +287,8 @@ struct deploy_task {
 	bool confirmed;	   /* from mistakes_confirm_rollback() */
 	char deploy[16];   /* its id, once it is submitted */
 	bool committed;	   /* from deploy_task_submit(); also if it had nothing to change */
+	int64_t revision;  /* likewise; 0: it has made none */
+	struct follow_commit last; /* likewise: that revision, or the restart of its followers */
 };
 /* The steps of a deploy, in their order. A verb asks its own questions between them. The first
  * prepares the secrets, and prints the plan or its refusals. */

@@ -10,6 +10,7 @@ struct follow_chain {
 	bool submitted;
 	bool shared;
 	bool report;
+	struct follow_commit *last;
 	struct follow *first;
 	const struct deploy *record; /* of `first`, which owns it */
 	struct follow **restarts;
@@ -30,11 +31,19 @@ static void name_unrestarted(const char *ns, char *const *services)
 			      *services, ns, *services);
 }
 
+static void note_commit(const struct follow_chain *chain, const struct deploy *record)
+{
+	if (chain->last && record && record->changed &&
+	    (record == chain->record || record->revision == chain->last->revision + 1))
+		*chain->last = (struct follow_commit){ record->revision, record->sequence };
+}
+
 static void on_restarted(int exit_code, const struct deploy *own, void *userdata)
 {
 	struct follow_chain *chain = userdata;
 	const struct deploy *record = chain->record;
 
+	note_commit(chain, own);
 	if (chain->ctl->signalled) {
 		if (follow_is_waiting(chain->restarts[chain->n_restarts - 1]))
 			name_unrestarted(record->ns, chain->current);
@@ -118,6 +127,7 @@ static void on_ended(int exit_code, const struct deploy *record, void *userdata)
 
 	chain->record = record;
 	chain->code = exit_code;
+	note_commit(chain, record);
 	if (!record || !chain->report || follow_failure(chain->first) || chain->ctl->signalled) {
 		chain->fn(exit_code, record, chain->userdata);
 		return;
@@ -140,7 +150,8 @@ struct follow_chain *follow_chain_new(struct ployzctl *ctl, const struct follow_
 					.machine = xstrdup(options->machine),
 					.submitted = options->request != NULL,
 					.shared = options->shared,
-					.report = options->report };
+					.report = options->report,
+					.last = options->last };
 	chain->first = follow_new(ctl, options, on_ended, chain);
 	return chain;
 }

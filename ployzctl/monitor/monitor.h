@@ -14,6 +14,28 @@ int usage_report(const struct answers *answers);
 /* Reads the namespaces of the session's operator, from the local mirror if `mirror` is set. */
 int usage_scope(struct ployzctl *ctl, bool mirror, struct usage_request *ret);
 
+/* --- top-routes.c */
+
+/* All zero at the start. It borrows the snapshot and the list of namespaces. */
+struct top_routes {
+	struct top_route {
+		const char *ns;
+		const struct head_route *route;
+		struct route_figures *figures; /* NULL: unknown */
+	} *items;
+	size_t count;
+	char **namespaces;
+	struct answers answers;
+};
+void top_routes_find(struct top_routes *routes, const struct snapshot *snapshot, char **namespaces);
+/* The first only sends. The second updates the figures, and returns 0 or -EINTR. */
+void top_routes_ask(struct ployzctl *ctl, struct top_routes *routes, char *const *machines);
+int top_routes_await(struct ployzctl *ctl, struct top_routes *routes);
+void top_routes_json(const struct top_routes *routes);
+/* Prints at most `limit` routes, and returns their number. */
+size_t top_routes_print(const struct top_routes *routes, size_t limit);
+void top_routes_clear(struct top_routes *routes);
+
 /* --- top.c */
 
 extern const struct verb_options options_top;

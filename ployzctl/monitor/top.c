@@ -159,9 +159,9 @@ static size_t print_table(const struct rows *rows, bool instances, size_t limit)
 	return MIN2(count, limit);
 }
 
-static void print_tables(const struct rows *rows, bool live)
+static void print_tables(const struct rows *rows, const struct top_routes *routes, bool live)
 {
-	const size_t other_lines = 6; /* headings, notes, the gap and the cursor */
+	const size_t other_lines = routes->count ? 9 : 6; /* headings, notes, gaps and the cursor */
 	size_t room = SIZE_MAX;
 	struct winsize size;
 
@@ -171,12 +171,13 @@ static void print_tables(const struct rows *rows, bool live)
 		room = size.ws_row - other_lines;
 	room -= print_table(rows, false, room / 3);
 	terminal_newline(stdout);
+	room -= top_routes_print(routes, room / 3);
 	print_table(rows, true, room);
 }
 
 /* Returns whether any machine has answered. */
 static bool show(const struct ployzctl *ctl, const struct answers *before,
-		 const struct answers *now, bool live)
+		 const struct answers *now, const struct top_routes *routes, bool live)
 {
 	struct rows rows = { 0 };
 
@@ -189,14 +190,16 @@ static bool show(const struct ployzctl *ctl, const struct answers *before,
 	qsort(rows.items, rows.count, sizeof(*rows.items), busiest_first);
 	for (size_t i = 0; ctl->options.json && i < rows.count; i++)
 		print_json(&rows.items[i]);
-	if (!ctl->options.json)
-		print_tables(&rows, live);
+	if (ctl->options.json)
+		top_routes_json(routes);
+	else
+		print_tables(&rows, routes, live);
 	free(rows.items);
 	return true;
 }
 
 static int watch(struct ployzctl *ctl, char *const *machines, const struct usage_request *request,
-		 bool live)
+		 struct top_routes *routes, bool live)
 {
 	_cleanup_(answers_clear) struct answers now = { 0 };
 	int r = await_machines(ctl, SUBJECT_AGENT_USAGE, machines, request, REQUEST_USEC, &now);
@@ -207,12 +210,13 @@ static int watch(struct ployzctl *ctl, char *const *machines, const struct usage
 
 		now = (struct answers){ 0 };
 		r = await_pause(ctl, shown ? REFRESH_USEC : FIRST_USEC);
-		if (r == 0)
-			r = await_machines(ctl, SUBJECT_AGENT_USAGE, machines, request,
-					   REQUEST_USEC, &now);
 		if (r < 0)
 			break;
-		shown |= show(ctl, &before, &now, live);
+		top_routes_ask(ctl, routes, machines);
+		r = await_machines(ctl, SUBJECT_AGENT_USAGE, machines, request, REQUEST_USEC, &now);
+		if (r < 0 || top_routes_await(ctl, routes) < 0)
+			break;
+		shown |= show(ctl, &before, &now, routes, live);
 		failed = usage_report(&now);
 		if (!shown || !live)
 			return shown && failed ? EXIT_NO : failed;
@@ -229,6 +233,7 @@ int verb_top(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(strv_freep) char **machines = NULL;
 	_cleanup_(usage_request_freep) struct usage_request *request =
 		codec_new(&usage_request_schema);
+	_cleanup_(top_routes_clear) struct top_routes routes = { 0 };
 	int code = session_open(ctl) ?: features_require(ctl, FEATURE_DAILY, "top");
 
 	if (code)
@@ -244,6 +249,7 @@ int verb_top(struct ployzctl *ctl, const struct command *command)
 	if (code)
 		return code;
 	machines = snapshot_machines(snapshot);
-	return watch(ctl, machines, request,
+	top_routes_find(&routes, snapshot, request->namespaces);
+	return watch(ctl, machines, request, &routes,
 		     !options->once && !ctl->options.json && isatty(STDOUT_FILENO));
 }

@@ -156,6 +156,8 @@ static const struct codec_field overview_route_fields[] = {
 	NUMBER(observed_gateways, .note = "gateways that answer"),
 	NUMBER(observed_serving, .note = "those of them that serve the route"),
 	WORD(observed_fault, .note = "the state of the route on one of the others"),
+	FIELD(struct ITEM, observed_traffic, CODEC_POINTER, .schema = &route_figures_schema,
+	      .note = "absent if it is unknown, or outside the operator's scope"),
 	FIELD_END,
 };
 static const struct codec_schema overview_route_schema = SCHEMA(overview_route);

@@ -48,6 +48,37 @@ static int list_copies(const struct status *status, const char *ns, struct inven
 	return 0;
 }
 
+/* Any key may run `describe`, so one without a scope only gets no figures. A gateway that has just
+ * been silent is not asked again. */
+static int read_traffic(const struct status *status, const char *ns, struct overview_traffic *ret)
+{
+	_cleanup_(strv_freep) char **gateways = NULL;
+	struct traffic_request request = { .history_ms = FIGURES_PERIOD_MS };
+
+	for (size_t i = 0; i < status->n_routes; i++)
+		if (status->routes[i].list)
+			strv_push(&gateways, xstrdup(status->routes[i].machine));
+	if (!gateways || !shortfall_has_feature(&status->census, FEATURE_TRAFFIC))
+		return 0;
+	if (ns)
+		strv_push(&ret->namespaces, xstrdup(ns));
+	else if (traffic_scope(status->ctl, status->snapshot->mirror, &ret->namespaces, NULL) ==
+		 -EINTR)
+		return -EINTR;
+	if (!ret->namespaces)
+		return 0;
+	request.namespaces = ret->namespaces;
+	ret->partial = strv_count(gateways) < status->census.n_responses;
+	traffic_ask(status->ctl, &ret->answers, gateways, &request, status->wait_usec);
+	return await_answers(status->ctl, &ret->answers);
+}
+
+static void clear_traffic(struct overview_traffic *traffic)
+{
+	answers_clear(&traffic->answers);
+	strv_free(traffic->namespaces);
+}
+
 static void take_time(const struct stream_entry *entry, void *target)
 {
 	_cleanup_free_ char *id = NULL, *time = time_format(entry->time_usec);
@@ -82,6 +113,7 @@ int overview_gather(struct ployzctl *ctl, const char *ns, struct overview **ret,
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
 	_cleanup_(pairs_free) struct pairs written = { 0 };
+	_cleanup_(clear_traffic) struct overview_traffic traffic = { 0 };
 	struct overview *overview = NULL;
 	int r = 0;
 
@@ -95,6 +127,8 @@ int overview_gather(struct ployzctl *ctl, const char *ns, struct overview **ret,
 	}
 	inventory.snapshot = status.snapshot;
 	r = list_copies(&status, ns, &inventory) ?: read_member_times(&status, &written);
+	if (r == 0)
+		r = read_traffic(&status, ns, &traffic);
 	if (r < 0)
 		return r;
 	problems = status_problems(&status);
@@ -103,7 +137,7 @@ int overview_gather(struct ployzctl *ctl, const char *ns, struct overview **ret,
 	overview->ns = xstrdup(ns);
 	overview_add_problems(overview, &status, problems);
 	overview_add_activity(overview, &status, &written);
-	overview_add_state(overview, &status, &inventory);
+	overview_add_state(overview, &status, &inventory, &traffic);
 	*ret = overview;
 	return 0;
 }

@@ -4,6 +4,7 @@
 #ifndef PLOYZ_PLOYZCTL_OVERVIEW_H
 #define PLOYZ_PLOYZCTL_OVERVIEW_H
 
+#include "ployzctl/diagnosis/figures.h"
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/volume/volume.h"
 
@@ -68,6 +69,7 @@ struct overview_route {
 	char *ns, *key, *service;
 	int64_t observed_gateways, observed_serving;
 	char *observed_fault;
+	struct route_figures *observed_traffic;
 };
 struct overview_volume {
 	char *ns, *name, *machine;
@@ -155,9 +157,14 @@ void overview_add_problems(struct overview *overview, const struct status *statu
  * time of its record. */
 void overview_add_activity(struct overview *overview, const struct status *status,
 			   const struct pairs *written);
+struct overview_traffic {
+	char **namespaces; /* the names and patterns that were asked for */
+	struct answers answers;
+	bool partial; /* a gateway was not asked */
+};
 /* Adds the machines, and the namespaces with their services, routes and volumes. */
 void overview_add_state(struct overview *overview, const struct status *status,
-			const struct inventory *inventory);
+			const struct inventory *inventory, const struct overview_traffic *traffic);
 /* Whether the overview includes a namespace. */
 static inline bool overview_covers(const struct overview *overview, const char *ns)
 {

@@ -105,12 +105,15 @@ static const char *state_on(const struct route_list *list, const char *ns, const
 	return "missing";
 }
 
-static void add_route(struct overview *overview, const struct status *status, const char *ns,
+static void add_route(struct overview *overview, const struct status *status,
+		      const struct overview_traffic *traffic, const char *ns,
 		      const struct head_route *route)
 {
 	struct overview_route item = { .ns = xstrdup(ns),
 				       .key = xstrdup(route->key),
 				       .service = xstrdup(route->service) };
+	struct route_figures *figures = NULL;
+	bool fails = false;
 
 	for (size_t i = 0; i < status->n_routes; i++) {
 		const struct route_list *list = status->routes[i].list;
@@ -122,7 +125,16 @@ static void add_route(struct overview *overview, const struct status *status, co
 		else if (!item.observed_fault)
 			item.observed_fault = xstrdup(state);
 	}
-	overview_add(overview, PART_ROUTES, &item, item.observed_fault || !item.observed_gateways);
+	if (operator_list_matches(traffic->namespaces, ns))
+		figures = figures_of(&traffic->answers, ns, route);
+	if (figures) {
+		figures->partial |= traffic->partial;
+		fails = figures->errors * 100 >
+			figures->requests * route_max_errors(&route->options);
+	}
+	item.observed_traffic = figures;
+	overview_add(overview, PART_ROUTES, &item,
+		     fails || item.observed_fault || !item.observed_gateways);
 }
 
 /* --- volumes */
@@ -197,7 +209,7 @@ static void add_volume(struct overview *overview, const struct status *status,
 /* --- namespaces */
 
 static void add_namespace(struct overview *overview, const struct status *status,
-			  const struct head *head)
+			  const struct overview_traffic *traffic, const struct head *head)
 {
 	const struct lineage *lineage = head->lineage;
 	struct overview_namespace item = {
@@ -215,7 +227,7 @@ static void add_namespace(struct overview *overview, const struct status *status
 	for (size_t i = 0; i < head->n_services; i++)
 		add_service(overview, &status->census, head, &head->services[i], &item);
 	for (size_t i = 0; i < head->n_routes; i++)
-		add_route(overview, status, head->ns, &head->routes[i]);
+		add_route(overview, status, traffic, head->ns, &head->routes[i]);
 	overview->totals.namespaces++;
 	overview->totals.replicas += item.replicas;
 	overview->totals.observed_ready += item.observed_ready;
@@ -225,7 +237,7 @@ static void add_namespace(struct overview *overview, const struct status *status
 }
 
 void overview_add_state(struct overview *overview, const struct status *status,
-			const struct inventory *inventory)
+			const struct inventory *inventory, const struct overview_traffic *traffic)
 {
 	const struct snapshot *snapshot = status->snapshot;
 
@@ -240,7 +252,7 @@ void overview_add_state(struct overview *overview, const struct status *status,
 		/* A removed namespace remains in the log as an empty head. */
 		if (overview->ns ? streq(head->ns, overview->ns)
 				 : !head_is_empty(head) || head->open)
-			add_namespace(overview, status, head);
+			add_namespace(overview, status, traffic, head);
 	}
 	for (size_t i = 0; i < inventory->n_items; i++)
 		if (inventory->items[i].record)

@@ -179,6 +179,15 @@ static void put_service(struct page *page, const void *item)
 	put_ready(page, service->replicas, service->observed_ready, service->observed_unknown);
 }
 
+static void put_figures(struct page *page, const struct route_figures *figures)
+{
+	put_count(page, figures->partial ? "; at least " : "; ", figures->requests, "request");
+	put(page, " in %" PRId64 " s", figures->period_ms / 1000);
+	if (figures->requests)
+		put(page, ", %" PRId64 " failed, mean response time %" PRId64 " ms",
+		    figures->errors, figures->response_ms);
+}
+
 static void put_route(struct page *page, const void *item)
 {
 	const struct overview_route *route = item;
@@ -190,6 +199,8 @@ static void put_route(struct page *page, const void *item)
 	else
 		put(page, STATE_UNKNOWN);
 	put_after(page, "; ", route->observed_fault);
+	if (route->observed_traffic)
+		put_figures(page, route->observed_traffic);
 	put(page, "]");
 }
 

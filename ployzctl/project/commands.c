@@ -1,12 +1,15 @@
 /* `ployzctl plan`, `deploy` and `convert`. */
 #include "lib/model/approval.h"
 #include "ployzctl/project/project.h"
+#include "ployzctl/project/watch.h"
 
 struct project_options {
 	struct compose_options files;
 	int64_t plan_seq;
 	char *approved;
 	bool build, no_build;
+	char *watch;
+	bool rollback;
 };
 
 #define OPTION(key, type, member, argument, help) \
@@ -43,6 +46,10 @@ static const struct config_row deploy_rows[] = {
 	{ "plan-seq", CONFIG_INT, offsetof(struct project_options, plan_seq), "-1", "N",
 	  "sequence number of the approved plan; exit with 5 if the namespace has since changed",
 	  -1, INT64_MAX },
+	OPTION("watch", CONFIG_STRING, watch, "DURATION",
+	       "then watch for this long, and exit with 10 if errors or restarts have increased"),
+	OPTION("rollback", CONFIG_BOOL, rollback, NULL,
+	       "with --watch, roll such a revision back, without its data"),
 	OPTION_DEPLOY_WHY,
 	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
@@ -218,9 +225,17 @@ static int64_t **open_versions(const struct manifest *manifest, size_t *ret_coun
 	return versions;
 }
 
+static int attempt(struct deploy_task *task, struct watch *watch)
+{
+	const int code = watch_prepare(watch, task);
+
+	return code ? code : deploy_task_run(task);
+}
+
 /* Each attempt chooses the versions again, because the holder of the lease may have deployed newer
  * ones. */
-static int attempt_all(struct project *project, struct deploy_task *task, bool build)
+static int attempt_all(struct project *project, struct deploy_task *task, struct watch *watch,
+		       bool build)
 {
 	size_t count;
 	_cleanup_free_ int64_t **versions = open_versions(project->manifest, &count);
@@ -228,11 +243,11 @@ static int attempt_all(struct project *project, struct deploy_task *task, bool b
 
 	if (code)
 		return code;
-	code = deploy_task_run(task);
+	code = attempt(task, watch);
 	while (task->replan && waiting_repeats(task->ctl, task->replan)) {
 		for (size_t i = 0; i < count; i++)
 			*versions[i] = 0;
-		code = deploy_task_run(task);
+		code = attempt(task, watch);
 	}
 	return code;
 }
@@ -267,8 +282,15 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 		.digest = options->approved,
 		.replan = options->plan_seq >= 0 || options->approved ? NULL : &waiting,
 	};
-	int code = check_options(options) ?: read_project(&project, options);
+	_cleanup_(watch_clear) struct watch watch = { 0 };
+	int code = check_options(options);
 
+	if (!code)
+		code = watch_init(&watch, options->watch, options->rollback);
+	if (!code)
+		code = read_project(&project, options);
+	if (!code && options->watch)
+		code = features_require(ctl, FEATURE_TRAFFIC, "deploy --watch");
 	if (!code && options->approved)
 		code = features_require(ctl, FEATURE_APPROVAL, "deploy --approved");
 	if (code)
@@ -277,7 +299,8 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 	task.source = project.compose.manifest;
 	task.supplied = project.supplied;
 	task.unnamed = is_unnamed(&project.compose);
-	return attempt_all(&project, &task, options->build);
+	code = attempt_all(&project, &task, &watch, options->build);
+	return watch_run(&watch, &task, code);
 }
 
 /* --- convert */

@@ -9,6 +9,7 @@
 #include "ployzctl/inspect/trace.h"
 #include "ployzctl/offsite/offsite.h"
 #include "ployzctl/overview/overview.h"
+#include "ployzctl/project/watch.h"
 #include "ployzctl/schema/schema.h"
 
 /* Defines NAME_output from its rows. */
@@ -55,6 +56,8 @@ OBJECT(usage, HAS("kind", STRING, .note = "instance or machine"), HAS("machine",
        MAY_HAVE("cpu_percent", REAL), MAY_HAVE("memory_bytes", INT),
        MAY_HAVE("memory_limit_bytes", INT), MAY_HAVE("received_bytes_per_s", INT),
        MAY_HAVE("sent_bytes_per_s", INT));
+OBJECT(route_usage, HAS("kind", STRING, .note = "route"), HAS("route", STRING),
+       HAS("namespace", NAME), HAS("service", NAME), MAY_HAVE_ALL(route_figures_schema));
 OBJECT(event, HAS("stream", STRING), HAS("sequence", INT), HAS("time", STRING),
        HAS("subject", STRING),
        HAS("entry", CUSTOM, .custom = &verbatim_custom, .note = "the object of the subject"));
@@ -157,10 +160,10 @@ const struct output outputs[] = {
 	{ "status", { &status_output } },
 	{ "describe", { &overview_schema } },
 	{ "ps", { &instance_output } },
-	{ "top", { &usage_output } },
+	{ "top", { &usage_output, &route_usage_output } },
 	{ "logs", { &progress_schema } },
 	{ "plan", { &plan_schema } },
-	{ "deploy", { ROLLOUT } },
+	{ "deploy", { ROLLOUT, &watch_result_schema } },
 	{ "rollback", { ROLLOUT } },
 	{ "restart", { PLANNED } },
 	{ "scale", { PLANNED } },

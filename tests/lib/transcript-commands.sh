@@ -21,6 +21,14 @@ exit_codes() {
 	done | awk '$1 != code {code = $1; print "exit code " code " from `" substr($0, length(code) + 2) "` on"}'
 }
 
+# changes_of VERB…: runs the verb, and keeps only its deploys and rollbacks among the requests.
+changes_of() {
+	ployzctl "$@"
+	changes_code=$?
+	sed -i -E '/leased\.(deploy|rollback) /!d' "$CALLS"
+	return $changes_code
+}
+
 # eventually COMMAND…: waits up to 30 s for the command to succeed.
 eventually() {
 	tries=1500

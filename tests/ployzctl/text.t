@@ -33,6 +33,7 @@ volume $ties
 gateway deploy features member.name
 trace deploy features member.name member.id machine instance instance.id namespace key host path service name
 monitor deploy features
+traffic $ties namespace key service port name
 describe deploy features machine member.id
 streams deploy features member.name
 daily deploy features

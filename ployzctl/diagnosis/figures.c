@@ -1,0 +1,39 @@
+/* Reduces the gateways' histories to the current figures of a route (pure). */
+#include "ployzctl/diagnosis/figures.h"
+
+static const struct codec_field route_figures_fields[] = {
+	FIELD(struct route_figures, period_ms, CODEC_INT, .note = "the time that is counted"),
+	FIELD(struct route_figures, requests, CODEC_INT,
+	      .note = "of all routes to the same port of the service"),
+	FIELD(struct route_figures, errors, CODEC_INT, .note = "those of them that failed"),
+	FIELD(struct route_figures, response_ms, CODEC_INT,
+	      .note = "mean time until the response began; 0 without requests"),
+	FIELD(struct route_figures, partial, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "a gateway has not reported its requests"),
+	FIELD_END,
+};
+const struct codec_schema route_figures_schema = SCHEMA(route_figures);
+
+bool figures_exist(const struct head_route *route)
+{
+	return route->host && route->options.tls.mode != TLS_PASSTHROUGH &&
+	       !route->options.redirect;
+}
+
+struct route_figures *figures_of(const struct answers *answers, const char *ns,
+				 const struct head_route *route)
+{
+	const struct traffic_sum sum = traffic_sum(answers, ns, route, 0, FIGURES_PERIOD_MS);
+	struct route_figures figures = {
+		.period_ms = sum.covered_ms,
+		.requests = sum.requests,
+		.errors = sum.errors,
+		.response_ms = sum.requests ? sum.total_ms / sum.requests : 0,
+	};
+
+	if (!figures_exist(route) || !sum.covered_ms)
+		return NULL;
+	for (size_t i = 0; i < answers->count; i++)
+		figures.partial |= traffic_source_of(&answers->items[i]) != TRAFFIC_ANSWERED;
+	return codec_copy(&route_figures_schema, &figures);
+}
