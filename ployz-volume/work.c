@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 #include <sys/vfs.h>
 
+#include "lib/base/disk.h"
 #include "ployz-volume/blocks.h"
 
 /* The first version of XFS's geometry, whose header is not among those of the kernel. */
@@ -81,6 +82,22 @@ static int run_measure(const struct work *work, struct failure *failure)
 	work->report->files = survey.files;
 	work->report->reflink = has_reflinks();
 	return refuse_memory(failure) ?: survey_refuse(&survey, failure);
+}
+
+static int run_disk(const struct work *work, struct failure *failure)
+{
+	struct report *report = work->report;
+	struct disk disk;
+	const int r = disk_read(SANDBOX_VOLUME, &disk);
+
+	if (r < 0)
+		return fail_errno(failure, -r, "examine the volume's file system");
+	report->done_bytes = (int64_t)disk.used_bytes;
+	report->total_bytes = (int64_t)disk.free_bytes;
+	report->files = (int64_t)disk.used_inodes;
+	snprintf(report->digest, sizeof(report->digest), "%llu",
+		 (unsigned long long)disk.free_inodes);
+	return 0;
 }
 
 static int add_path(const struct change *change, void *paths)
@@ -271,6 +288,7 @@ static const struct {
 	[JOB_EXPORT] = { tar_export, PATH | STREAM },
 	[JOB_IMPORT] = { run_import, PATH | WRITES | STREAM },
 	[JOB_FILES] = { files_count, PATH },
+	[JOB_DISK] = { run_disk, PATH },
 	[JOB_SUBVOLUME] = { pool_subvolume, PATH | WRITES | NAME },
 	[JOB_SNAPSHOT] = { pool_snapshot, PATH | WRITES | NAME },
 	[JOB_DESTROY] = { pool_destroy, PATH | WRITES | NAME },

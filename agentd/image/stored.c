@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #define LIST_USEC (12 * 1000000ull) /* for each of two requests; the client waits for 30 s */
+#define FULL_RETRIES 16		    /* for each tag, and for the digests of an image */
 
 struct survey {
 	struct agentd *agentd;
@@ -14,6 +15,7 @@ struct survey {
 	struct stored_images list;
 	const struct stored_image *target; /* the image that is being deleted */
 	size_t untagged;		   /* number of its tags that are deleted */
+	unsigned retries;		   /* of the current request, on a full disk */
 };
 
 struct stored_flush {
@@ -150,6 +152,18 @@ static void end_deletion(struct survey *survey)
 	survey_free(survey);
 }
 
+/* Docker forgets a name even if it cannot save its list of names, so each attempt gets further. The
+ * deletion of the layers needs no room. */
+static void on_disk_full(struct survey *survey)
+{
+	if (survey->retries++ < FULL_RETRIES)
+		delete_next(survey);
+	else
+		fail(survey, FAILURE_ENGINE,
+		     "delete any file of 1 MiB on that disk, and repeat the command",
+		     "the disk of the container engine has no room to record the deletion");
+}
+
 static void on_deleted(const struct engine_answer *answer, void *userdata)
 {
 	struct survey *survey = userdata;
@@ -157,9 +171,15 @@ static void on_deleted(const struct engine_answer *answer, void *userdata)
 	const char *error =
 		json_string_value(json_array_get(json_object_get(answer->json, "Errors"), 0));
 
-	if (error || (!engine_ok(answer) && answer->status != 404))
-		fail(survey, FAILURE_ENGINE, "run `ployzctl image ls`",
-		     error ? error : answer->message);
+	if (!error && !engine_ok(answer) && answer->status != 404)
+		error = answer->message;
+	if (error && strstr(error, "no space left on device")) {
+		on_disk_full(survey);
+		return;
+	}
+	survey->retries = 0;
+	if (error)
+		fail(survey, FAILURE_ENGINE, "run `ployzctl image ls`", error);
 	else if (survey->untagged++ < strv_count(survey->target->tags))
 		delete_next(survey);
 	else

@@ -8,19 +8,13 @@
 #include <stdio.h>
 #include <sys/inotify.h>
 #include <sys/resource.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "lib/base/disk.h"
 #include "lib/base/file.h"
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
 
-/* A disk is full, or nearly full, if its free space is below both the byte limit and the percentage
- * limit. */
-#define FULL_BYTES (4ull << 20)
-#define FULL_PERCENT 1
-#define LOW_BYTES (512ull << 20)
-#define LOW_PERCENT 5
 #define DESCRIPTORS_PERCENT 90
 #define JUMP_USEC (10 * 60 * 1000000ull)
 
@@ -111,35 +105,61 @@ void check_directory(struct problem_list *list, const char *path)
 	}
 }
 
-/* Describes the disk's problem, or returns NULL if it has enough free space. */
-static const char *disk_state(const struct statvfs *disk, bool also_low)
-{
-	uint64_t room = (uint64_t)disk->f_bavail * disk->f_frsize;
-	uint64_t percent = (uint64_t)disk->f_blocks * disk->f_frsize / 100;
+/* --- disks */
 
-	if (room < MIN2(FULL_BYTES, FULL_PERCENT * percent))
-		return "is full";
-	if (disk->f_files && !disk->f_favail)
-		return "has no free inodes";
-	return also_low && room < MIN2(LOW_BYTES, LOW_PERCENT * percent) ? "is nearly full" : NULL;
-}
+static const char *const disk_texts[] = {
+	[DISK_FEW_INODES] = "is nearly full",
+	[DISK_FEW_BYTES] = "is nearly full",
+	[DISK_NO_INODES] = "has no free inodes",
+	[DISK_NO_BYTES] = "is full",
+};
 
 const char *check_disk_full(const char *path)
 {
-	struct statvfs disk;
+	struct disk disk;
+	const enum disk_state state = disk_read(path, &disk) < 0 ? DISK_GOOD : disk_judge(&disk);
 
-	return statvfs(path, &disk) == 0 ? disk_state(&disk, false) : NULL;
+	return disk_is_full(state) ? disk_texts[state] : NULL;
+}
+
+static char *disk_figures(const struct disk *disk, enum disk_state state)
+{
+	_cleanup_free_ char *room = size_human(disk->free_bytes);
+
+	if (state == DISK_FEW_BYTES)
+		return xasprintf(": %u %% used, %s free",
+				 disk_percent(disk->used_bytes, disk->free_bytes), room);
+	if (state == DISK_FEW_INODES)
+		return xasprintf(": %u %% of its inodes used",
+				 disk_percent(disk->used_inodes, disk->free_inodes));
+	return xstrdup("");
+}
+
+void check_disk_room(struct problem_list *list, const char *label, const char *path,
+		     const struct disk *disk)
+{
+	const enum disk_state state = disk_judge(disk);
+	_cleanup_free_ char *figures = NULL;
+	struct problem *problem;
+
+	if (state == DISK_GOOD)
+		return;
+	figures = disk_figures(disk, state);
+	problem = problem_add(list, PROBLEM_DISK_FULL, OBJECT_OF(label),
+			      next_step_new("free up space on that disk"),
+			      "the disk used by %s %s (%s)%s", label, disk_texts[state], path,
+			      figures);
+	problem->advisory = !disk_is_full(state);
+	if (!problem->device)
+		problem->device = disk_device(path);
 }
 
 void check_disk(struct problem_list *list, const char *label, const char *path)
 {
-	struct statvfs disk;
-	const char *state = statvfs(path, &disk) == 0 ? disk_state(&disk, true) : NULL;
+	struct disk disk;
 
-	if (state)
-		problem_add(list, PROBLEM_DISK_FULL, OBJECT_OF(label),
-			    next_step_new("free up space on that disk"),
-			    "the disk used by %s %s (%s)", label, state, path);
+	if (disk_read(path, &disk) == 0)
+		check_disk_room(list, label, path, &disk);
 }
 
 /* --- limits */

@@ -18,6 +18,10 @@ void check_directory(struct problem_list *list, const char *path);
 /* Checks that the file system of `path` has free blocks and inodes. `label` names the component
  * that uses it, such as `the store`. An inaccessible path is left to other checks. */
 void check_disk(struct problem_list *list, const char *label, const char *path);
+/* Like check_disk(), for figures that were read earlier. */
+struct disk;
+void check_disk_room(struct problem_list *list, const char *label, const char *path,
+		     const struct disk *disk);
 /* Returns a static text such as `is full` if nothing more fits on that file system, or NULL. */
 const char *check_disk_full(const char *path);
 /* Checks that this process, the daemon `name`, can open more files. */

@@ -4,6 +4,7 @@
 #include <systemd/sd-daemon.h>
 
 #include "lib/base/clock.h"
+#include "lib/base/disk.h"
 #include "lib/base/log.h"
 #include "lib/base/str.h"
 
@@ -25,10 +26,21 @@ struct health {
 	int64_t offset_usec; /* CLOCK_REALTIME minus CLOCK_BOOTTIME at the last check */
 };
 
+/* Returns NULL if there is no problem. */
+static char *status_of(const struct problem_list *list)
+{
+	_cleanup_free_ char *text = problem_list_status(list);
+
+	for (size_t i = 0; i < list->n_problems; i++)
+		if (!list->problems[i].advisory || !list->problems[i].device)
+			return steal(text);
+	return text ? xasprintf("%s" DISK_STATUS_WORKING, text) : NULL;
+}
+
 /* A failed notification is sent again after the next check. */
 static void notify(struct health *health)
 {
-	_cleanup_free_ char *problems = problem_list_status(&health->list);
+	_cleanup_free_ char *problems = status_of(&health->list);
 	const char *status = problems ? problems : health->activity;
 
 	if (streq(status, health->notified) || sd_notifyf(false, "STATUS=%s", status) < 0)

@@ -23,8 +23,6 @@ struct meshd_config;
 #define WATCH_ERROR_USEC 2000000ull
 /* A server fails to start on a disk with less free space than this. */
 #define DISK_ROOM_BYTES (4ull << 20)
-/* A disk is reported if its free space is below both this value and 5 % of its size. */
-#define DISK_ALARM_BYTES (512ull << 20)
 /* Minimum interval between restarts of a server that can no longer write. */
 #define SERVER_RESTART_USEC 15000000ull
 /* Maximum number of consecutive restarts of a server that does not become healthy. */

@@ -8,6 +8,8 @@
 
 #include <sys/statvfs.h>
 
+#include "lib/base/disk.h"
+
 /* nats-server 2.14 and later keep reporting the write error. Earlier versions report only that
  * JetStream is not enabled, although the rendered configurations always enable it. */
 static bool stores_nothing(const char *error)
@@ -68,7 +70,8 @@ static void restart(struct watched_server *server)
 static void report_disk(struct watched_server *server)
 {
 	bool full = server->size && server->room < DISK_ROOM_BYTES;
-	bool low = server->size && server->room < MIN2(DISK_ALARM_BYTES, server->size / 20);
+	struct disk disk;
+	bool low = disk_read(server->data, &disk) == 0 && disk_judge(&disk) != DISK_GOOD;
 	_cleanup_free_ char *room = size_human(server->room), *size = size_human(server->size);
 
 	if (full && !server->full)

@@ -12,6 +12,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "lib/base/disk.h"
+
 #define PROBE_USEC 20000ull  /* interval between probes of a starting child */
 #define STOP_USEC 5000000ull /* default time between SIGTERM and SIGKILL */
 /* Restart delay after the second consecutive exit; it doubles with each further exit. */
@@ -571,7 +573,8 @@ void supervise_problems(const struct supervise *supervise, struct problem_list *
 	for (size_t i = 0; i < supervise->n_children; i++) {
 		const struct child *child = supervise->children[i];
 
-		if (child->status && str_starts(child->status, PROBLEM_STATUS))
+		if (child->status && str_starts(child->status, PROBLEM_STATUS) &&
+		    !strstr(child->status, DISK_STATUS_WORKING))
 			problem_add(list, PROBLEM_UNKNOWN, OBJECT_OF(child->spec.name), NEXT_NONE,
 				    "%s: %s", child->spec.name,
 				    child->status + strlen(PROBLEM_STATUS));

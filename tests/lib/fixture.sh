@@ -6,6 +6,8 @@ PATH=$BUILD/bin:$BUILD/tool:$PATH:/usr/sbin:/sbin
 # Like `ployzctl dev`, the tests prefer the fetched nats-server to Debian's, unless HOST_NATS is set.
 case ${HOST_NATS-}$(command -v nats-server) in /usr/sbin/nats-server | /sbin/nats-server) PATH=$BUILD/nats:$PATH ;; esac
 export PATH BUILD LC_ALL=C
+# The disk of the developer's machine is a problem only if the tests could fill it.
+export PLOYZ_DISK_AMPLE=512M
 unset COLUMNS # otherwise ployzctl would fit its output to this width
 work=
 endings=

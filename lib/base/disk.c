@@ -1,0 +1,106 @@
+/* Reads the room on a file system, judges it, and identifies the file system. */
+#include "lib/base/disk.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/sysmacros.h>
+
+#include "lib/base/file.h"
+#include "lib/base/str.h"
+
+#define PERCENT 100
+#define FULL_BYTES (4ull << 20) /* a full disk has less than this, and at most 1 %, free */
+#define FULL_PERCENT 99
+#define FILLING_PERCENT 90
+#define AMPLE_BYTES (20ull << 30)     /* a disk with this much free space is no problem */
+#define BYTES_PER_INODE (16ull << 10) /* the default of ext4 */
+
+/* Columns of /proc/self/mountinfo. */
+enum { MOUNT_DEVICE = 2, MOUNT_POINT = 4 };
+
+int disk_read(const char *path, struct disk *ret)
+{
+	struct statvfs fs;
+
+	if (statvfs(path, &fs) < 0)
+		return -errno;
+	*ret = (struct disk){ .used_bytes = (uint64_t)(fs.f_blocks - fs.f_bfree) * fs.f_frsize,
+			      .free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize };
+	if (fs.f_files > fs.f_ffree) {
+		ret->used_inodes = fs.f_files - fs.f_ffree;
+		ret->free_inodes = fs.f_favail;
+	}
+	return 0;
+}
+
+unsigned disk_percent(uint64_t used, uint64_t available)
+{
+	return used ? (unsigned)((double)used * PERCENT / ((double)used + (double)available)) : 0;
+}
+
+static uint64_t ample_bytes(void)
+{
+	const char *text = getenv("PLOYZ_DISK_AMPLE");
+	uint64_t bytes = 0;
+
+	return text && size_parse(text, &bytes) == 0 ? bytes : AMPLE_BYTES;
+}
+
+enum disk_state disk_judge(const struct disk *disk)
+{
+	const unsigned percent = disk_percent(disk->used_bytes, disk->free_bytes);
+
+	if (percent >= FULL_PERCENT && disk->free_bytes < FULL_BYTES)
+		return DISK_NO_BYTES;
+	if (disk->used_inodes && !disk->free_inodes)
+		return DISK_NO_INODES;
+	if (percent >= FILLING_PERCENT && disk->free_bytes < ample_bytes())
+		return DISK_FEW_BYTES;
+	if (disk_percent(disk->used_inodes, disk->free_inodes) >= FILLING_PERCENT &&
+	    disk->free_inodes < ample_bytes() / BYTES_PER_INODE)
+		return DISK_FEW_INODES;
+	return DISK_GOOD;
+}
+
+static bool is_below(const char *path, const char *directory)
+{
+	const size_t length = strlen(directory);
+
+	return str_starts(path, directory) && (length == 1 || !path[length] || path[length] == '/');
+}
+
+/* Returns the device of the innermost mount that contains the path, or NULL. */
+static char *mounted_device(const char *path)
+{
+	_cleanup_(fclosep) FILE *mounts = fopen("/proc/self/mountinfo", "re");
+	_cleanup_free_ char *line = NULL, *real = realpath(path, NULL);
+	size_t room = 0, longest = 0;
+	char *device = NULL;
+
+	while (mounts && getline(&line, &room, mounts) > 0) {
+		_cleanup_(strv_freep) char **columns = strv_split(line, " ");
+
+		if (strv_count(columns) <= MOUNT_POINT || strlen(columns[MOUNT_POINT]) < longest ||
+		    !is_below(real ? real : path, columns[MOUNT_POINT]))
+			continue;
+		longest = strlen(columns[MOUNT_POINT]);
+		free(device);
+		device = xstrdup(columns[MOUNT_DEVICE]);
+	}
+	return device;
+}
+
+/* Each subvolume of a btrfs has its own st_dev, whose major number is 0. */
+char *disk_device(const char *path)
+{
+	struct stat st;
+	char *device = NULL;
+
+	if (stat(path, &st) < 0)
+		return errno == EACCES ? mounted_device(path) : NULL;
+	if (!major(st.st_dev))
+		device = mounted_device(path);
+	return device ? device : xasprintf("%u:%u", major(st.st_dev), minor(st.st_dev));
+}

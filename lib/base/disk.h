@@ -1,0 +1,34 @@
+/* The room on a file system, and whether it is a problem. */
+#ifndef PLOYZ_DISK_H
+#define PLOYZ_DISK_H
+
+#include "lib/base/mem.h"
+
+/* Ends a daemon's STATUS= if disks that are nearly full are its only problems. */
+#define DISK_STATUS_WORKING " (the daemon still works)"
+
+/* The blocks that are reserved for root count as neither used nor free, as in df(1). */
+struct disk {
+	uint64_t used_bytes, free_bytes;
+	uint64_t used_inodes, free_inodes; /* both are 0 if the file system has no limit */
+};
+enum disk_state { DISK_GOOD, DISK_FEW_INODES, DISK_FEW_BYTES, DISK_NO_INODES, DISK_NO_BYTES };
+
+/* Returns 0 or a negative errno. */
+int disk_read(const char *path, struct disk *ret);
+enum disk_state disk_judge(const struct disk *disk);
+static inline bool disk_is_full(enum disk_state state)
+{
+	return state == DISK_NO_INODES || state == DISK_NO_BYTES;
+}
+static inline bool disk_lacks_inodes(enum disk_state state)
+{
+	return state == DISK_NO_INODES || state == DISK_FEW_INODES;
+}
+/* Returns the share of `used`, rounded down; 0 if both are 0. */
+unsigned disk_percent(uint64_t used, uint64_t available);
+/* Returns MAJOR:MINOR of the file system, also for a path that this user cannot reach, or NULL. The
+ * caller frees it. */
+char *disk_device(const char *path);
+
+#endif
