@@ -1,5 +1,6 @@
 /* agentd: options, startup, shutdown, and the dispatch of events from the lower layers. */
 #include "agentd/agentd.h"
+#include "agentd/watch/disks.h"
 
 #include <net/if.h>
 
@@ -357,6 +358,7 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 	agentd->tickets = tickets_new(agentd);
 	agentd->exports = exports_new(agentd);
 	transfer_setup(agentd);
+	agentd->disk_watch = disk_watch_new(agentd);
 	agentd->logs = logs_new(agentd);
 	agentd->runs = runs_new(agentd, adopt_begin);
 	r = filter_new(agentd, &filter_ops, &agentd->filter);
@@ -398,6 +400,7 @@ void agentd_free(struct agentd *agentd)
 	logs_free(agentd->logs);
 	images_free(agentd->images);
 	image_ids_clear(&agentd->image_ids);
+	disk_watch_free(agentd->disk_watch);
 	transfer_teardown(agentd);
 	freezer_free(agentd->freezer);
 	exports_free(agentd->exports);

@@ -1,6 +1,7 @@
 /* Problems: the health checks for the engine, the network, the packet filter, facts, containers and
  * images. */
 #include "agentd/agentd.h"
+#include "agentd/watch/disks.h"
 
 #include <unistd.h>
 
@@ -25,17 +26,6 @@ static const char *engine_error(const struct engine *engine)
 	return engine->tried ? "it is not running, or does not answer" : "it has not answered yet";
 }
 
-static void check_engine_disk(const struct engine *engine, struct problem_list *list)
-{
-	size_t at = list->n_problems;
-
-	check_disk(list, "the container engine", engine->root);
-	if (at < list->n_problems)
-		problem_set_next(&list->problems[at],
-				 next_step_new("free up space on that disk, for example with "
-					       "`ployzctl image prune`"));
-}
-
 static void check_engine(const struct engine *engine, struct problem_list *list)
 {
 	const char *error = engine_error(engine);
@@ -57,8 +47,6 @@ static void check_engine(const struct engine *engine, struct problem_list *list)
 					next_local("resume its process with SIGCONT")),
 			"container engine at %s does not answer: it is suspended or overloaded",
 			engine->socket);
-	if (engine->root)
-		check_engine_disk(engine, list);
 }
 
 /* The network is checked only when the engine answers. */
@@ -101,6 +89,7 @@ static void check(struct problem_list *list, void *userdata)
 	struct agentd *agentd = userdata;
 
 	check_engine(agentd->engine, list);
+	disk_watch_check(agentd->disk_watch, list);
 	facts_check(agentd->facts, list);
 	check_network(agentd, list);
 	check_containers(agentd, list);
@@ -118,6 +107,7 @@ static void poll_all(void *userdata)
 	engine_ping(agentd->engine);
 	bridge_watch_poll(agentd);
 	image_watch_poll(agentd);
+	disk_watch_poll(agentd->disk_watch);
 	image_scans_poll(agentd);
 }
 

@@ -1,5 +1,5 @@
 /* The health checks that detect external changes to the engine and the kernel. It may use engine/,
- * facts/, network/, instance/ and lib/. */
+ * facts/, network/, volume/, instance/, transfer/ and lib/. */
 #ifndef PLOYZ_AGENTD_WATCH_H
 #define PLOYZ_AGENTD_WATCH_H
 
