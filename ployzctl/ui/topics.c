@@ -1,9 +1,11 @@
 /* The topics that a page can watch. Each gathers the data of a verb that only reads. */
+#include "ployzctl/diagnosis/figures.h"
 #include "ployzctl/ui/ui.h"
 #include "ployzctl/volume/volume.h"
 
 #define SECOND_USEC 1000000ULL
 #define USAGE_USEC 1500000ULL /* a dead machine must not delay the plots for long */
+#define POINT_MS 10000	      /* the period of one point in a route's plots */
 
 /* --- namespaces */
 
@@ -36,6 +38,96 @@ static int gather_usage(struct ployzctl *ctl, char *const *arguments, json_t **r
 							json_utf8(answer->failure.message)));
 	}
 	return 0;
+}
+
+/* Returns [age_ms, requests, errors, total_ms] for each recorded period, oldest first. The newest
+ * sample is still growing, and is left out. */
+static json_t *points_of(const struct answers *answers, const char *ns,
+			 const struct head_route *route)
+{
+	json_t *points = json_array();
+
+	for (int64_t age_ms = TRAFFIC_SAMPLE_MS; age_ms < TRAFFIC_HISTORY_MS; age_ms += POINT_MS) {
+		const struct traffic_sum sum =
+			traffic_sum(answers, ns, route, age_ms, age_ms + POINT_MS);
+
+		if (sum.covered_ms == POINT_MS)
+			json_array_insert_new(points, 0,
+					      json_pack("[I, I, I, I]", (json_int_t)age_ms,
+							(json_int_t)sum.requests,
+							(json_int_t)sum.errors,
+							(json_int_t)sum.total_ms));
+	}
+	return points;
+}
+
+/* Returns the keys of the routes that share their figures with this one, or NULL unless it is the
+ * first of them. */
+static json_t *sharing_keys(const struct head *head, size_t index)
+{
+	_cleanup_json_ json_t *keys = json_array();
+
+	for (size_t i = 0; i < head->n_routes; i++) {
+		const struct head_route *route = &head->routes[i];
+
+		if (!figures_exist(route) || !traffic_is_shared(route, &head->routes[index]))
+			continue;
+		if (i < index)
+			return NULL;
+		json_array_append_new(keys, json_string(route->key));
+	}
+	return steal(keys);
+}
+
+static json_t *traffic_json(const struct head *head, const struct answers *answers)
+{
+	json_t *routes = json_array(), *errors = json_array();
+
+	for (size_t i = 0; i < head->n_routes; i++) {
+		const struct head_route *route = &head->routes[i];
+		json_t *keys = figures_exist(route) ? sharing_keys(head, i) : NULL;
+
+		if (keys)
+			json_array_append_new(routes,
+					      json_pack("{s:o, s:o}", "keys", keys, "points",
+							points_of(answers, head->ns, route)));
+	}
+	for (size_t i = 0; i < answers->count; i++) {
+		const struct machine_answer *answer = &answers->items[i];
+
+		if (traffic_source_of(answer) == TRAFFIC_SILENT)
+			json_array_append_new(errors, json_utf8(answer->failure.message));
+		else if (traffic_source_of(answer) == TRAFFIC_TOO_OLD)
+			json_array_append_new(errors, json_string("a gateway of an earlier version "
+								  "keeps no history"));
+	}
+	return json_pack("{s:i, s:o, s:o}", "point_ms", POINT_MS, "routes", routes, "errors",
+			 errors);
+}
+
+/* traffic/NS: the history of the routes on all gateways. */
+static int gather_traffic(struct ployzctl *ctl, char *const *arguments, json_t **ret,
+			  struct failure *failure)
+{
+	const struct traffic_request request = { .namespaces = (char *[]){ arguments[0], NULL },
+						 .history_ms = TRAFFIC_HISTORY_MS,
+						 .step_ms = TRAFFIC_SAMPLE_MS };
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+	const struct snapshot_head *at = NULL;
+	int r = snapshot_read(ctl, &snapshot, failure);
+
+	if (r < 0)
+		return r;
+	at = snapshot_head(snapshot, arguments[0]);
+	if (!at) {
+		namespace_unknown(arguments[0], failure);
+		return -ENOENT;
+	}
+	r = traffic_read(ctl, snapshot, &request, USAGE_USEC, &answers, failure);
+	if (r == 0)
+		*ret = traffic_json(at->head, &answers);
+	return r;
 }
 
 static json_t *service_layout(const struct service *service)
@@ -199,6 +291,7 @@ static int gather_moves(struct ployzctl *ctl, char *const *arguments, json_t **r
 static const struct topic topics[] = {
 	{ "status", 0, 0, summary_gather, 4 * SECOND_USEC, true },
 	{ "usage", 1, 1, gather_usage, 2 * SECOND_USEC, false },
+	{ "traffic", 1, 1, gather_traffic, 5 * SECOND_USEC, false },
 	{ "layout", 1, 1, gather_layout, 0, true },
 	{ "history", 1, 1, gather_history, 0, true },
 	{ "diff", 3, 4, gather_diff, 0, false },

@@ -280,6 +280,42 @@ async function checkCrashes() {
 	await must(['ns', 'rm', 'crash', '--yes']);
 }
 
+async function checkTraffic() {
+	const routes = [{ http: { port: 'http', hosts: ['a.test', 'b.test'], max_errors: 'off' } }];
+	const visit = path => new Promise((resolve, reject) => request({ host: process.env.GATEWAY, path, headers: { Host: 'a.test' } },
+		response => response.resume().on('end', resolve)).on('error', reject).end());
+	const figures = ({ requests, errors: failed } = {}) => [requests, failed];
+	const card = '.plots.routes .card';
+
+	await must(['deploy', '-f', manifestFile({ namespace: 'visited', services: {
+		web: { image: 'shop:1', command: ['/bin/testsvc'], stop_grace: '200ms', ports: { http: { port: 8080 } }, routes } } })]);
+	await show(page, '#/namespaces/visited');
+	await says('routes to one port share their plots', `${card} h3`, /^\S*a\.test\S*, \S*b\.test\S*$/);
+	await says('without requests, they have no share of errors', card, /Requests0\.0\/s.*Errorsno value.*Response timeno value/);
+	for (let i = 0; i < 60; i++) await Promise.all([visit('/slow/300'), visit('/append/line/nosuch/file')]);
+	await says('they show the requests, of which half fail, and the response time', card, /Requests[1-7]\.\d\/s.*Errors[45]\d\.\d %.*Response time[12]\d\d ms/);
+	await inspect(page, 'visited', '#/namespaces/visited');
+	await agrees('top counts these requests', async () => [figures((await json('top', 'visited')).find(row => row.kind === 'route')), [120, 60]]);
+	is(figures((await json('describe'))[0].routes.find(route => route.namespace === 'visited').observed_traffic), [120, 60], 'so does describe');
+	await must(['ns', 'rm', 'visited', '--yes']);
+}
+
+// The process exits three times, and is then ready.
+async function checkCrashLoop() {
+	const command = ['/bin/sh', '-c', 'echo run >>/tmp/runs; [ "$(wc -l </tmp/runs)" -gt 3 ] && exec /bin/testsvc; sleep 4; exit 3'];
+
+	await must(['deploy', '-f', manifestFile({ namespace: 'loop', services: { app: { image: 'shop:1', command, stop_grace: '200ms', ready: { running: '200ms' } } } })]);
+	await agrees('an instance is ready after three exits', async () => [(await json('ps', 'loop')).map(row => [row.state, row.recent_exits]), [['ready', 3]]]);
+	await show(page, '#/');
+	await agrees('cluster: its mark is not green', async () => [await page.locator('.mark[title^="loop/app/0"]').getAttribute('class'), 'mark bad']);
+	await show(page, '#/namespaces/loop');
+	await says('namespace: it is shown as restarting', 'tr[data-key="app/0"]', /restarting3 exits in a row; the last time, .*3/);
+	is(await page.locator('main .good').count(), 0, 'namespace: nothing is green');
+	await show(page, '#/deploys/loop');
+	await says('deploys: so it is in the timeline', '.timeline li', /^app\/0 on m\d.*restarting$/m);
+	await must(['ns', 'rm', 'loop', '--yes']);
+}
+
 async function checkKeyboard() {
 	await show(page, '#/');
 	await page.locator('.brand').focus();
@@ -380,6 +416,8 @@ await checkViews();
 await checkClock();
 await checkDeletedStandby();
 await checkCrashes();
+await checkTraffic();
+await checkCrashLoop();
 await checkKeyboard();
 for (const hash of [...VIEWS, ...DETAILS]) {
 	await inspect(page, 'healthy', hash);

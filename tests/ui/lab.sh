@@ -15,7 +15,8 @@ lab=$ENGINE_TMPDIR/lab
 export LAB_ENGINE=docker DOCKER_HOST="unix://$lab/m1/run/docker.sock"
 
 drive() {
-	PATH=$BUILD/node/bin:$PATH HOME=$work WORK=$work PLOYZ_DIR=$lab NODE_PATH=$BUILD/browser/node_modules node "tests/ui/$1"
+	PATH=$BUILD/node/bin:$PATH HOME=$work WORK=$work PLOYZ_DIR=$lab GATEWAY=$(address m2) \
+		NODE_PATH=$BUILD/browser/node_modules node "tests/ui/$1"
 }
 
 lab_start 3 --engine "$PWD/tests/volumes/engine" --forward none

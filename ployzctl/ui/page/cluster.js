@@ -66,7 +66,7 @@ function map(cluster) {
 	const roles = new Map(entries('intent', 'region').filter(region => !region.removed).map(region => [region.name, region.role]));
 	const regions = [...Map.groupBy(cluster.machines.values(), machine => machine.region ?? '')].sort(([a], [b]) => compare(a, b));
 	/** @type {[Tone, string][]} */
-	const legend = [['good', 'ready'], ['busy', 'changing'], ['warn', 'unready'], ['bad', 'failed'], ['unknown', 'unknown'], ['idle', 'finished']];
+	const legend = [['good', 'ready'], ['busy', 'changing'], ['warn', 'unready'], ['bad', 'failed or restarting'], ['unknown', 'unknown'], ['idle', 'finished']];
 
 	return [
 		regions.map(([name, machines]) => h('div', { class: 'region', 'data-key': name },

@@ -13,7 +13,7 @@ import { entries, store, topic } from './store.js';
  * @typedef {{ id: string, name?: string, region?: string, zone?: string, life_cycle: string, seat?: boolean }} Member
  * @typedef {{ name: string, role: string, removed?: boolean }} Region
  * @typedef {{ id: string, service: string, slot: number, deploy: string, state: string, reason?: string, finished?: boolean, job?: boolean,
- *   restarts?: number, since?: string }} Instance
+ *   restarts?: number, recent_exits?: number, ended?: string, since?: string }} Instance
  * @typedef {{ machine: string, namespace: string, instances?: Instance[] }} Instances
  * @typedef {{ service: string, slot: number, machine: string, placed?: boolean, why?: string, started_ms?: number, ready_ms?: number }} Start
  * @typedef {{ deploy: string, namespace: string, verb?: string, operator?: string, why?: string, phase: string, revision?: number,
@@ -37,7 +37,9 @@ import { entries, store, topic } from './store.js';
  * @typedef {{ part: string, field: string | null, hidden: boolean, from?: string, to?: string }} Difference
  * @typedef {{ revision: number, verb?: string, deploy?: string, operator?: string, why?: string, at?: string }} Revision
  * @typedef {{ what: string, outcome: string, figures?: string, proof?: string, deploy?: string, operator?: string, at?: string }} Move
- * @typedef {{ status: Status, usage: Usage[], layout: Record<string, { image: string, volumes: string[] }>, history: Revision[],
+ * @typedef {[ageMs: number, requests: number, errors: number, totalMs: number]} Point
+ * @typedef {{ point_ms: number, routes: { keys: string[], points: Point[] }[], errors: string[] }} Traffic
+ * @typedef {{ status: Status, usage: Usage[], traffic: Traffic, layout: Record<string, { image: string, volumes: string[] }>, history: Revision[],
  *   diff: Difference[], copies: { copies: Copy[], silent: string[] }, moves: Move[] }} Topics
  */
 /**
@@ -51,11 +53,20 @@ import { entries, store, topic } from './store.js';
 
 /** @type {Record<string, Tone>} */
 const TONES = { ready: 'good', pulling: 'busy', created: 'busy', starting: 'busy', draining: 'busy', unready: 'warn' };
+const LOOP_EXITS = 3; // INSTANCE_LOOP_EXITS
+
+/** Such an instance is often ready for a moment. @param {Instance} fact */
+export function isRestarting({ state, finished, recent_exits: exits = 0 }) {
+	return exits >= LOOP_EXITS && !finished && state !== 'gone' && state !== 'failed';
+}
 
 /** @param {Instance | undefined} fact @returns {State} */
 export function instanceState(fact) {
 	if (!fact) return { label: 'missing', tone: 'bad', reason: 'its machine reports no such instance' };
 	if (fact.state === 'ready' && fact.finished) return { label: fact.job ? 'job' : 'finished', tone: 'idle' };
+	if (isRestarting(fact)) {
+		return { label: 'restarting', tone: 'bad', reason: [`${fact.recent_exits} exits in a row`, fact.ended].filter(Boolean).join('; the last time, ') };
+	}
 	return { label: fact.state === 'pulling' ? 'creating' : fact.state, tone: TONES[fact.state] ?? 'bad', reason: fact.reason };
 }
 

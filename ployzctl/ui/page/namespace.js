@@ -1,12 +1,12 @@
-// The view `namespaces`: their list, or the routes, services, volumes, replicas and usage of one.
+// The view `namespaces`: their list, or the routes, services, volumes, requests, replicas and usage of one.
 import { diagram } from './diagram.js';
 import { h } from './dom.js';
-import { bytes, counted } from './format.js';
+import { bytes, counted, duration, now } from './format.js';
 import { readiness } from './model.js';
 import { address, badge, command, empty, folded, heading, link, loaded, muted, notice, section, table, time, unknownNamespace } from './parts.js';
 import { plot } from './plot.js';
 import { entries, store, topic } from './store.js';
-/** @import { Address, Cluster, Head, Replica, Start, View } from './model.js' */
+/** @import { Address, Cluster, Head, Point, Replica, Start, View } from './model.js' */
 
 /** @param {string} namespace */
 function isPaused(namespace) {
@@ -101,10 +101,41 @@ function replicaTable(cluster, replicas) {
 		}))));
 }
 
+/** @param {Cluster} cluster @param {(string | undefined)[]} errors */
+function gaps(cluster, errors) {
+	return [...new Set(errors)].map(error => error && notice('warn', 'The plots are incomplete: ', cluster.named(error)));
+}
+
+/** @param {Point[]} points @param {number} pointMs @param {number} readMs When they were read, by the browser's clock. */
+function routePlots(points, pointMs, readMs) {
+	const samples = points.map(([ageMs, requests, errors, totalMs]) => ({ ms: readMs - ageMs, requests, errors, totalMs }));
+	const busy = samples.filter(({ requests }) => requests), fromMs = samples[0]?.ms;
+
+	return [
+		plot('Requests', samples.map(({ ms, requests }) => ({ ms, value: requests * 1000 / pointMs })), rate => `${rate.toFixed(1)}/s`, 1),
+		plot('Errors', busy.map(({ ms, requests, errors }) => ({ ms, value: errors / requests })), share => `${(share * 100).toFixed(1)} %`, 0.1, fromMs),
+		plot('Response time', busy.map(({ ms, requests, totalMs }) => ({ ms, value: totalMs / requests })), duration, 10, fromMs),
+	];
+}
+
+/** @param {Cluster} cluster @param {string} namespace */
+function traffic(cluster, namespace) {
+	const found = topic('traffic', namespace);
+
+	return loaded(cluster, found, ({ point_ms: pointMs, routes, errors }) => {
+		if (!routes.length) return empty('The gateways see no HTTP responses of these routes.');
+		return [
+			gaps(cluster, errors),
+			folded(routes, 6, some => h('div', { class: 'plots routes' }, some.map(({ keys, points }) =>
+				h('div', { class: 'card', 'data-key': keys[0] }, h('h3', {}, keys.join(', ')), routePlots(points, pointMs, found.ms + Date.now() - now()))))),
+		];
+	});
+}
+
 /** @param {Cluster} cluster @param {Head} head */
 function usage(cluster, { namespace, services = [] }) {
 	return loaded(cluster, topic('usage', namespace), machines => [
-		[...new Set(machines.map(machine => machine.error))].map(error => error && notice('warn', 'The plots are incomplete: ', cluster.named(error))),
+		gaps(cluster, machines.map(machine => machine.error)),
 		h('div', { class: 'plots' }, services.map(({ name }) => {
 			const samples = store.samples.get(`${namespace}/${name}`) ?? [];
 
@@ -126,7 +157,7 @@ export function namespaceView(cluster, { path: [namespace] }) {
 	if (!head) return unknownNamespace(namespace);
 	return {
 		title: namespace,
-		topics: [head.revision ? `layout/${namespace}` : '', `usage/${namespace}`, `deploys/${namespace}`],
+		topics: [head.revision ? `layout/${namespace}` : '', head.routes ? `traffic/${namespace}` : '', `usage/${namespace}`, `deploys/${namespace}`],
 		content: [
 			heading(namespace, head.revision ? [
 				link(['deploys', namespace], `Revision ${head.revision}`), ` by ${cluster.nameOf(head.operator)}, `, time(head.at), head.why && `: ${head.why}`,
@@ -135,6 +166,7 @@ export function namespaceView(cluster, { path: [namespace] }) {
 			head.open && notice('busy', `Deploy ${head.open.deploy} is open. `, link(['deploys', namespace, head.open.deploy], 'Follow it')),
 			isPaused(namespace) && notice('warn', 'The routes show a maintenance page. To end that, run ', command(`ployzctl route resume ${namespace}`)),
 			section('Structure', structure(cluster, head, replicas)),
+			head.routes && section('Requests', traffic(cluster, namespace)),
 			replicas.length > 0 && [section('Replicas', replicaTable(cluster, replicas)), section('Usage', usage(cluster, head))],
 		],
 	};

@@ -9,10 +9,11 @@ const GAP_MS = 15000; // nothing was measured in between, so the line ends
 /**
  * @param {string} label @param {{ ms: number, value: number }[]} points @param {(value: number) => string} format
  * @param {number} floor The least value at the top, so that noise stays small.
+ * @param {number} [fromMs] The start of the time axis, if plots share it.
  */
-export function plot(label, points, format, floor) {
+export function plot(label, points, format, floor, fromMs = points[0]?.ms) {
 	const now = Date.now(), last = points.at(-1);
-	const window = Math.max(now - (points[0]?.ms ?? now), WINDOW_MIN_MS);
+	const window = Math.max(now - (fromMs ?? now), WINDOW_MIN_MS);
 	const peak = Math.max(0, ...points.map(point => point.value)), top = Math.max(peak * 1.2, floor);
 	/** @type {[number, number][][]} */
 	const runs = [];

@@ -1,7 +1,7 @@
 // Draws the phases and the new instances of one deploy on a common time axis.
 import { h, svg } from './dom.js';
 import { duration, now } from './format.js';
-import { instanceState } from './model.js';
+import { instanceState, isRestarting } from './model.js';
 import { badge, folded, muted } from './parts.js';
 /** @import { Cluster, Deploy, Start, State } from './model.js' */
 
@@ -34,7 +34,9 @@ function slotBar(cluster, deploy, start, end) {
 	const fact = cluster.facts.get(`${deploy.namespace}.${start.service}.${start.slot}.${deploy.deploy}`);
 	const last = deploy.phases?.at(-1);
 
-	if (start.ready_ms !== undefined) return { key, label, from: start.started_ms, to: start.ready_ms, state: { label: 'ready', tone: 'good' } };
+	if (start.ready_ms !== undefined) {
+		return { key, label, from: start.started_ms, to: start.ready_ms, state: fact && isRestarting(fact) ? instanceState(fact) : { label: 'ready', tone: 'good' } };
+	}
 	if (!isRunning(deploy) && start.started_ms !== undefined) return { key, label, from: start.started_ms, to: end, state: { label: 'never ready', tone: 'bad' } };
 	if (!isRunning(deploy) || !fact || !last) return { key, label, to: end, state: { label: isRunning(deploy) ? 'waiting' : 'not started', tone: 'idle' } };
 	const reached = last.elapsed_ms + Date.parse(fact.since ?? '') - Date.parse(last.at);
