@@ -85,7 +85,7 @@ char *problem_part(const struct problem *problem, const char *name)
 
 	if (problem->machine)
 		part = after_part(part);
-	if (problem->daemon)
+	if (problem->machine && problem->daemon)
 		part = after_part(part);
 	for (size_t i = 0; part && form && form[i]; i++, part = after_part(part))
 		if (streq(form[i], name))
