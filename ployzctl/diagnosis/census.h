@@ -77,7 +77,7 @@ const struct standby *shortfall_standby(const struct census *census, const char 
 char **shortfall_standby_images(const struct census *census, const char *machine);
 void shortfall_standbys(const struct census *census, struct problem_list *problems);
 
-/* --- shortfall.c (pure): compares the manifests with the answers */
+/* --- shortfall-state.c (pure) */
 
 #define STATE_UNKNOWN "unknown"
 
@@ -89,17 +89,22 @@ struct slot_state {
 	bool ready, ended;	     /* an instance that has ended never runs again */
 	bool unknown;		     /* its machine cannot be observed */
 };
-struct tally {
-	size_t ready, wanted;
-};
 /* Whether the census includes this namespace. */
 bool shortfall_covers(const struct census *census, const char *ns);
 /* Whether the facts of every member list the feature. */
 bool shortfall_has_feature(const struct census *census, enum feature feature);
-/* Whether the role of the region keeps new instances off its machines. */
-bool shortfall_region_is_closed(const struct snapshot *snapshot, const char *name);
 struct slot_state shortfall_state(const struct census *census, const char *machine,
 				  const char *instance);
+/* Returns NULL for a machine that is not a member. */
+const struct response *shortfall_response(const struct census *census, const char *machine);
+
+/* --- shortfall.c (pure): compares the manifests with the answers */
+
+struct tally {
+	size_t ready, wanted;
+};
+/* Whether the role of the region keeps new instances off its machines. */
+bool shortfall_region_is_closed(const struct snapshot *snapshot, const char *name);
 /* Counts the instances of a service, and adds each shortfall to `problems` (may be NULL). */
 struct tally shortfall_service(const struct census *census, const struct head *head,
 			       const struct head_service *service, struct problem_list *problems);

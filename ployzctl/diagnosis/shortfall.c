@@ -24,76 +24,6 @@ static struct service_case service_of(const struct census *census, const struct 
 				      manifest ? manifest_service(manifest, service->name) : NULL };
 }
 
-bool shortfall_covers(const struct census *census, const char *ns)
-{
-	return !census->ns || streq(census->ns, ns);
-}
-
-/* --- instances */
-
-/* Returns NULL for a machine that is not a member. */
-static const struct response *response_of(const struct census *census, const char *machine)
-{
-	for (size_t i = 0; i < census->n_responses; i++)
-		if (streq(census->responses[i].machine, machine))
-			return &census->responses[i];
-	return NULL;
-}
-
-static const struct instance *listed_instance(const struct agent_listed *listed, const char *id)
-{
-	const struct instances all = { .instances = listed->instances,
-				       .n_instances = listed->n_instances };
-
-	return instances_find(&all, id);
-}
-
-static struct slot_state reported(const struct instance *instance)
-{
-	return (struct slot_state){
-		.label = instance_label(instance),
-		.reason = instance->reason,
-		.last = instance,
-		.ready = instance->state == INSTANCE_READY,
-		.ended = instance->state == INSTANCE_GONE || instance->state == INSTANCE_FAILED,
-	};
-}
-
-static struct slot_state gone(const char *reason)
-{
-	return (struct slot_state){ .label = instance_state_label(INSTANCE_GONE),
-				    .reason = reason,
-				    .ended = true };
-}
-
-struct slot_state shortfall_state(const struct census *census, const char *machine,
-				  const char *instance)
-{
-	static const char *const reasons[] = {
-		[CONTACT_SILENT] = "its machine's agentd does not answer",
-		[CONTACT_CUT_OFF] = "its machine cannot be asked without the store",
-		[CONTACT_NO_ENGINE] = "its machine's container engine does not answer",
-	};
-	const struct response *response = response_of(census, machine);
-	const struct instance *fact = snapshot_instance(census->snapshot, machine, instance);
-	const struct instance *seen =
-		response && response->listed ? listed_instance(response->listed, instance) : NULL;
-
-	if (!response)
-		return gone("its machine was removed");
-	if (seen)
-		return reported(seen);
-	if (response->contact < CONTACT_FACTS)
-		return (struct slot_state){ .label = STATE_UNKNOWN,
-					    .reason = reasons[response->contact],
-					    .last = fact,
-					    .unknown = true };
-	/* The engine does not list a removed container, but the last fact records how it ended. */
-	if (fact && (response->contact == CONTACT_FACTS || reported(fact).ended))
-		return reported(fact);
-	return gone("its container no longer exists");
-}
-
 /* --- machines */
 
 static bool is_among(const char *value, char *const *wanted)
@@ -105,7 +35,7 @@ static bool has_labels(const struct census *census, const struct member *member,
 		       const struct pairs *wanted)
 {
 	const struct machine_facts *facts = snapshot_machine_facts(census->snapshot, member->id);
-	const struct agent_listed *listed = response_of(census, member->id)->listed;
+	const struct agent_listed *listed = shortfall_response(census, member->id)->listed;
 	const char *arch = listed ? listed->arch : facts ? facts->arch : NULL;
 
 	for (size_t i = 0; i < wanted->count; i++) {
@@ -187,7 +117,7 @@ static bool is_lost(const struct census *census, const struct head *head, const 
 	const struct head_volume *first = head_volume(head, name, NULL), *volume;
 
 	for (size_t i = 0; first && (volume = head_volume_at(head, i)); i++)
-		if (streq(volume->name, name) && response_of(census, volume->machine) &&
+		if (streq(volume->name, name) && shortfall_response(census, volume->machine) &&
 		    (first->uncommitted || !volume->uncommitted))
 			return false;
 	return first && first->mode != VOLUME_SHARED;
@@ -268,7 +198,7 @@ static const struct head_volume *missing_mount(const struct service_case *s)
 {
 	for (size_t i = 0; i < s->head->n_volumes; i++) {
 		const struct head_volume *volume = &s->head->volumes[i];
-		const struct response *response = response_of(s->census, volume->machine);
+		const struct response *response = shortfall_response(s->census, volume->machine);
 
 		if (mounts(s->spec, volume->name) && volume->mode != VOLUME_SHARED && response &&
 		    response->copies && !s->head->open &&
@@ -316,24 +246,12 @@ static char *unobserved_step(const struct service_case *s, const struct response
 			 machine, is_global(s) ? "give up" : "replace");
 }
 
-bool shortfall_has_feature(const struct census *census, enum feature feature)
-{
-	for (size_t i = 0; i < census->n_responses; i++) {
-		const struct machine_facts *facts =
-			snapshot_machine_facts(census->snapshot, census->responses[i].machine);
-
-		if (!facts || !strv_contains(facts->features, feature_name(feature)))
-			return false;
-	}
-	return true;
-}
-
 /* `restart` needs every slot's machine to answer, and its feature on all members. */
 static bool may_restart(const struct service_case *s)
 {
 	for (size_t i = 0; i < s->service->n_slots; i++) {
 		const struct response *response =
-			response_of(s->census, s->service->slots[i].machine);
+			shortfall_response(s->census, s->service->slots[i].machine);
 
 		if (!response || response->contact < CONTACT_FACTS)
 			return false;
@@ -377,7 +295,7 @@ static char *unhealthy_step(const struct service_case *s)
 static char *next_step(const struct service_case *s, const struct slot *slot,
 		       const struct slot_state *state)
 {
-	const struct response *response = response_of(s->census, slot->machine);
+	const struct response *response = shortfall_response(s->census, slot->machine);
 	const struct head_volume *lost = lost_mount(s);
 	const char *ns = s->head->ns;
 	_cleanup_free_ char *command = replacement(s);
@@ -443,7 +361,7 @@ static bool check_slot(const struct service_case *s, const struct slot *slot,
 		       struct problem_list *problems)
 {
 	const struct slot_state state = shortfall_state(s->census, slot->machine, slot->instance);
-	const struct response *response = response_of(s->census, slot->machine);
+	const struct response *response = shortfall_response(s->census, slot->machine);
 	const struct instance *fact =
 		snapshot_instance(s->census->snapshot, slot->machine, slot->instance);
 	_cleanup_free_ char *next = NULL;
@@ -557,7 +475,7 @@ static void check_crowding(const struct service_case *s, struct problem_list *no
 {
 	const struct head_service *service = s->service;
 	const char *machine = service->n_slots > 1 ? service->slots[0].machine : NULL;
-	const struct response *response = machine ? response_of(s->census, machine) : NULL;
+	const struct response *response = machine ? shortfall_response(s->census, machine) : NULL;
 
 	if (response && response->contact >= CONTACT_FACTS && s->spec &&
 	    !mounted_volume(s, false) && slots_on(service, machine) == service->n_slots &&
