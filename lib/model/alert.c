@@ -65,6 +65,7 @@ static const struct codec_field alert_problem_fields[] = {
 	FLAG(struct alert_problem, present, "the last check that could see it has found it"),
 	FLAG(struct alert_problem, open, "it was announced, and its end was not"),
 	FLAG(struct alert_problem, repeated, "the last announcement was a reminder"),
+	FLAG(struct alert_problem, cause_ended, "it is announced again if it outlasts its wait"),
 	FLAG(struct alert_problem, unshared, "only in a machine's copy: the store lacks a change"),
 	FIELD(struct alert_problem, owed, CODEC_STRV,
 	      .note = "the alerts that lack the last announcement"),

@@ -55,6 +55,7 @@ struct alert_problem {
 	bool present;	   /* the last check that could see the problem has found it */
 	bool open;	   /* it was announced, and its end was not */
 	bool repeated;	   /* the last announcement was a reminder */
+	bool cause_ended;  /* the open problem keeps its former cause until `wait_ms` is over */
 	bool unshared;	   /* `open` or `owed` has changed since the store was written */
 	char **owed;	   /* the alerts that have not received the value of `open` */
 	int64_t wait_ms;   /* until it has lasted long enough */

@@ -307,7 +307,7 @@ static const struct codec_field relocation_fields[] = {
 	FIELD(struct relocation, heal, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the machines are unreachable, and their instances may still run"),
 	FIELD(struct relocation, spread, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "spread the slots that have no volume"),
+	      .note = "spread the slots that have no volume; with `heal`, only global services"),
 	FIELD(struct relocation, rate, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "bytes per second while the services run; absent: unlimited"),
 	FIELD(struct relocation, restart, CODEC_STRV, .note = "the services to restart"),
@@ -324,9 +324,10 @@ static int relocation_check(const void *object, struct failure *failure)
 		return failure_set(failure, FAILURE_INVALID, NULL,
 				   "must have either `service` and `to`, or `from`, or `spread`, "
 				   "or `restart`");
-	if (relocation->heal && (!relocation->from || relocation->volumes))
-		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "may have `heal` only with `from`, and without `volumes`");
+	if (relocation->heal && (!(relocation->from || relocation->spread) || relocation->volumes))
+		return failure_set(
+			failure, FAILURE_INVALID, NULL,
+			"may have `heal` only with `from` or `spread`, and without `volumes`");
 	return 0;
 }
 const struct codec_schema relocation_schema = SCHEMA(relocation, .check = relocation_check);

@@ -41,6 +41,8 @@ static const struct codec_field port_traffic_fields[] = {
 	FIELD_KEY(struct port_traffic, responses[2], "status_3xx", CODEC_INT),
 	FIELD_KEY(struct port_traffic, responses[3], "status_4xx", CODEC_INT),
 	FIELD_KEY(struct port_traffic, responses[4], "status_5xx", CODEC_INT),
+	FIELD(struct port_traffic, error_age_ms, CODEC_INT, .flags = CODEC_OMIT,
+	      .max = TRAFFIC_HISTORY_MS, .note = "no error in the steps is newer"),
 	FIELD_LIST(struct port_traffic, steps, n_steps, CODEC_LIST, &traffic_step_schema,
 		   .note = "newest first; none for a step without requests"),
 	FIELD_END,

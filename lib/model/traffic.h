@@ -33,6 +33,7 @@ struct port_traffic {
 	int64_t responses[STATUS_CLASSES]; /* 1xx to 5xx */
 	struct traffic_step *steps;	   /* newest first; none for a step without requests */
 	size_t n_steps;
+	int64_t error_age_ms; /* no error in `steps` is newer */
 };
 struct traffic {
 	struct port_traffic *ports;

@@ -201,7 +201,7 @@ void rebalance_plan(struct planning *planning)
 
 		if (placing->service->replicas == REPLICAS_GLOBAL)
 			complete_global(placing);
-		else if (!has_data(placing->service))
+		else if (!has_data(placing->service) && !planning->input->relocation->heal)
 			*array_add(balances, count) =
 				(struct balance){ placing, shares_make(placing) };
 	}

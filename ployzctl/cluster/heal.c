@@ -1,5 +1,5 @@
-/* `ployzctl heal`: replaces the replicas of machines that have been unreachable for some time, and
- * finishes the clean-ups of machines that are back. */
+/* `ployzctl heal`: replaces the replicas of machines that have been unreachable for some time.
+ * For machines that are back, it finishes the clean-ups and starts the global services. */
 #include "ployzctl/cluster/drain.h"
 #include "ployzctl/diagnosis/witnesses.h"
 
@@ -19,7 +19,8 @@ const struct verb_options options_heal = { rows, sizeof(struct heal_options), NU
 struct heal {
 	struct ployzctl *ctl;
 	uint64_t limit_usec;
-	struct drain drain; /* `relocation.from` has the machines that have reached the limit */
+	struct drain drain;   /* `relocation.from` has the machines that have reached the limit */
+	struct drain globals; /* starts the missing instances of global services */
 	struct map heads;
 	char **up, **down; /* the members, as the session's machine finds them */
 	char **unreached;  /* those of `down` that no member is known to reach */
@@ -44,6 +45,7 @@ static void heal_clear(struct heal *heal)
 {
 	forget_observation(heal);
 	drain_clear(&heal->drain);
+	drain_clear(&heal->globals);
 }
 
 /* --- the observation */
@@ -184,13 +186,9 @@ static bool is_unhealed(const struct drain_job *job, const struct plan_slot *slo
 {
 	const struct service *service = manifest_service(job->release->manifest, slot->service);
 
-	if (!slot->stays || !service || !strv_contains(job->drain->relocation.from, slot->machine))
-		return false;
-	for (size_t i = 0; i < service->n_mounts; i++)
-		if (!service->mounts[i].tmpfs &&
-		    (service->mounts[i].volume || !service->mounts[i].readonly))
-			return false;
-	return service->replicas != REPLICAS_GLOBAL && service->update != UPDATE_STOP_FIRST;
+	return slot->stays && service &&
+	       strv_contains(job->drain->relocation.from, slot->machine) &&
+	       shortfall_is_healable(service);
 }
 
 /* The old instances cannot be removed until their machine is back, so that is no failure. */
@@ -265,6 +263,78 @@ static int clean_up(struct heal *heal, const struct head *head, json_t *swept)
 	return code;
 }
 
+/* --- global services */
+
+/* Queues the namespaces with a global service that a reachable machine lacks. Returns 0, or an exit
+ * code after printing an error. */
+static int find_incomplete(const struct heal *heal, struct drain *drain)
+{
+	struct ployzctl *ctl = heal->ctl;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(census_clear) struct census census = { .ctl = ctl, .wait_usec = REQUEST_USEC };
+
+	if (snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	census.snapshot = snapshot;
+	if (census_assume(&census, heal->up) < 0)
+		return await_report(ctl, NULL);
+	if (!shortfall_has_feature(&census, FEATURE_HEALTH))
+		return 0;
+	for (size_t i = 0; i < census.unread.n_problems; i++)
+		session_refuse(FAILURE_NOT_READY, census.unread.problems[i].next, "%s",
+			       census.unread.problems[i].what);
+	for (size_t i = 0; i < snapshot->n_heads; i++)
+		if (shortfall_lacks_global(&census, snapshot->heads[i].head))
+			drain_job_add(drain, snapshot->heads[i].head)->state = DRAIN_QUEUED;
+	if (drain->jobs.count && await_keyring(ctl, KEYRING_ALL, &drain->keyring, &failure) < 0)
+		return await_report(ctl, &failure);
+	return 0;
+}
+
+/* Adds the namespace to `completed` if it has got instances. Returns the exit code. */
+static int report_completion(const struct drain_job *job, json_t *completed)
+{
+	const struct ployzctl *ctl = job->drain->ctl;
+
+	if (drain_job_is_foreign(job))
+		return EXIT_DONE;
+	if (failure_is_set(&job->failure))
+		return session_report(&job->failure);
+	if (!job->plan)
+		return EXIT_DONE;
+	if (!job->plan->changes) {
+		drain_job_warn(job);
+		terminal_line(stderr, "%s: no missing instance of a global service can start",
+			      job->first->ns);
+		return EXIT_DONE;
+	}
+	if (ctl->options.dry_run && !ctl->options.json)
+		drain_job_print(job, stdout);
+	json_array_append_new(completed, json_string(job->first->ns));
+	return exit_code(job);
+}
+
+/* These deploys are separate, so that their failure keeps no replica from being replaced. Returns
+ * the exit code. */
+static int complete_globals(struct heal *heal, json_t *completed)
+{
+	struct ployzctl *ctl = heal->ctl;
+	struct drain *drain = &heal->globals;
+	int code = find_incomplete(heal, drain);
+
+	if (code)
+		return code;
+	if ((ctl->options.dry_run ? drain_jobs_plan(drain) : drain_jobs_move(drain, 1)) < 0)
+		return ctl->signalled ? ctl->exit_code : EXIT_UNKNOWN;
+	for (struct map_item *i = NULL; (i = map_next(&drain->jobs, i));) {
+		const int result = report_completion(i->value, completed);
+
+		code = code ?: result;
+	}
+	return code;
+}
+
 /* --- the verb */
 
 /* Returns the first exit code that is not 0. */
@@ -272,8 +342,9 @@ static int conclude(struct heal *heal)
 {
 	struct ployzctl *ctl = heal->ctl;
 	struct drain *drain = &heal->drain;
-	_cleanup_json_ json_t *document = json_pack("{s:[], s:[], s:[], s:[], s:[]}", "unreachable",
-						    "moved", "stays", "cleanup_pending", "swept");
+	_cleanup_json_ json_t *document =
+		json_pack("{s:[], s:[], s:[], s:[], s:[], s:[]}", "unreachable", "moved", "stays",
+			  "cleanup_pending", "swept", "completed");
 	json_t *swept = json_object_get(document, "swept");
 	int code = EXIT_DONE;
 
@@ -296,11 +367,17 @@ static int conclude(struct heal *heal)
 
 		code = code ?: result;
 	}
+	if (!ctl->ended) {
+		const int result = complete_globals(heal, json_object_get(document, "completed"));
+
+		code = code ?: result;
+	}
 	if (ctl->ended)
 		return ctl->exit_code;
 	if (ctl->options.json)
 		session_json_value(steal(document));
-	else if (!code && !drain->jobs.count && !json_array_size(swept))
+	else if (!code && !drain->jobs.count && !heal->globals.jobs.count &&
+		 !json_array_size(swept))
 		terminal_line(stdout, "nothing to heal");
 	return code;
 }
@@ -318,6 +395,11 @@ int verb_heal(struct ployzctl *ctl, const struct command *command)
 			   .why = ctl->options.why,
 			   .command = xasprintf("ployzctl heal --unreachable-for %s", limit),
 			   .relocation = { .slot = -1, .heal = true } },
+		.globals = { .ctl = ctl,
+			     .verb = "heal",
+			     .why = ctl->options.why,
+			     .command = xstrdup("ployzctl heal"),
+			     .relocation = { .slot = -1, .heal = true, .spread = true } },
 	};
 	int code = session_open(ctl) ?: run_round(&heal, &undecodable);
 

@@ -224,6 +224,19 @@ int census_take(struct census *census)
 	return census_finish(census);
 }
 
+int census_assume(struct census *census, char *const *up)
+{
+	_cleanup_(strv_freep) char **machines = snapshot_machines(census->snapshot);
+
+	for (char **machine = machines; machine && *machine; machine++)
+		*array_add(census->responses, census->n_responses) = (struct response){
+			.machine = xstrdup(*machine),
+			.contact = strv_contains(up, *machine) ? CONTACT_FACTS : CONTACT_SILENT,
+		};
+	ask_releases(census);
+	return take_releases(census);
+}
+
 bool census_report(const struct census *census)
 {
 	_cleanup_(problem_list_clear) struct problem_list problems = { NULL, 0 };

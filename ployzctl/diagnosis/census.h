@@ -55,6 +55,8 @@ struct census {
 /* Asks every member for its instances, and reads the committed manifests. The caller sets
  * `snapshot`, `ns`, `leftovers`, `ctl` and `wait_usec`. Returns 0 or -EINTR. */
 int census_take(struct census *census);
+/* Like census_take(), but only reads the manifests, and trusts the facts of the machines `up`. */
+int census_assume(struct census *census, char *const *up);
 /* The two steps of census_take(); the first only sends requests. */
 void census_begin(struct census *census);
 int census_finish(struct census *census);
@@ -95,6 +97,9 @@ bool shortfall_covers(const struct census *census, const char *ns);
 bool shortfall_has_feature(const struct census *census, enum feature feature);
 struct slot_state shortfall_state(const struct census *census, const char *machine,
 				  const char *instance);
+/* Returns the service in the committed manifest, or NULL if that is not available. */
+const struct service *shortfall_spec(const struct census *census, const struct head *head,
+				     const struct head_service *service);
 /* Returns NULL for a machine that is not a member. */
 const struct response *shortfall_response(const struct census *census, const char *machine);
 
@@ -113,6 +118,16 @@ struct tally shortfall_namespace(const struct census *census, const struct head 
 				 struct problem_list *problems);
 /* Adds the shortfalls of all namespaces of the census. */
 void shortfall_problems(const struct census *census, struct problem_list *problems);
+/* Whether an eligible machine has no slot of one of the namespace's global services. */
+bool shortfall_lacks_global(const struct census *census, const struct head *head);
+/* Whether `heal` replaces the replicas of such a service. */
+bool shortfall_is_healable(const struct service *service);
+/* What would bring back the services of a dead machine. */
+struct remedies {
+	char *data; /* the steps that continue on other copies, or NULL; the caller owns them */
+	bool heal, drain;
+};
+struct remedies shortfall_remedies(const struct census *census, const char *machine);
 /* Adds a note for each service whose replicas share one machine although another is eligible. */
 void shortfall_crowding(const struct census *census, struct problem_list *notes);
 /* Appends one object to the array `list` for each service of the namespace. */

@@ -155,33 +155,34 @@ char *status_store_summary(const struct status *status)
 	return quorum_observed_summary(quorum, count, stores);
 }
 
-/* Reports a machine that does not answer while the store works. Its volumes are named before the
- * advice to remove it. */
+/* Reports a machine that does not answer while the store works. Its removal is advised only when
+ * nothing else is left to do, and after its volumes are named. */
 static void add_removable(const struct status *status, const char *machine, const char *detail,
 			  struct problem_list *problems)
 {
 	_cleanup_(stakes_clear) struct stakes stakes = { NULL, 0, 0 };
 	_cleanup_(strbuf_clear) struct strbuf steps = STRBUF_INIT;
-	_cleanup_free_ char *volumes = NULL, *offers = shortfall_offers(&status->census, machine);
+	const struct remedies remedies = shortfall_remedies(&status->census, machine);
+	_cleanup_free_ char *volumes = NULL, *offers = remedies.data;
+	const char *lead = offers ? "; for its other instances," : "if it is dead,";
 
 	for (size_t i = 0; i < status->snapshot->n_heads; i++)
 		stakes_add(&stakes, status->snapshot->heads[i].head, machine);
 	volumes = stakes_text(&stakes);
 	strbuf_printf(&steps, "start the machine, or run `ployzctl doctor` there; ");
 	if (offers)
-		strbuf_printf(&steps, "if it is dead, %s; ", offers);
-	if (stakes.instances)
-		strbuf_printf(&steps, "`ployzctl machine drain %s` replaces its instances%s; ",
-			      machine, stakes.binding ? " that have no volume there" : "");
-	if (stakes.instances && shortfall_has_feature(&status->census, FEATURE_SCHEDULES))
+		strbuf_printf(&steps, "if it is dead, %s", offers);
+	if (remedies.heal)
+		strbuf_printf(&steps, "%s run `ployzctl heal --unreachable-for 0s`", lead);
+	else if (remedies.drain)
+		strbuf_printf(&steps, "%s run `ployzctl machine drain %s`", lead, machine);
+	else if (!offers)
 		strbuf_printf(&steps,
-			      "after a minute, `ployzctl heal` replaces those that are safe to "
-			      "run twice, and leaves the machine active; ");
+			      "if it does not return, run `ployzctl machine rm --force %s`%s",
+			      machine, volumes ? ", which gives up that data" : "");
 	problem_add(problems, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF(machine),
-		    next_step_new("%sif it does not return, run `ployzctl machine rm --force %s`%s",
-				  steps.text, machine, volumes ? ", which gives up that data" : ""),
-		    "machine %s does not answer%s%s%s", machine, detail,
-		    volumes ? ", and it holds " : "", volumes ? volumes : "");
+		    next_step_new("%s", steps.text), "machine %s does not answer%s%s%s", machine,
+		    detail, volumes ? ", and it holds " : "", volumes ? volumes : "");
 }
 
 /* For a machine that does not answer while the store works, and that may be reached. */

@@ -1,6 +1,9 @@
 /* Finds the deploys that have stopped, or have left work undone (pure). */
 #include "ployzctl/diagnosis/diagnosis.h"
 
+/* How long a deploy may keep an instance stopped before that is worth an alert. */
+#define STOPPED_USEC (300 * 1000000ull)
+
 static const struct observed *leased_of(const struct status *status, const char *machine)
 {
 	for (size_t i = 0; i < status->n_observed; i++)
@@ -79,13 +82,10 @@ static void restart_problems(const struct head *head, struct problem_list *probl
  * of unserved routes in the deploy's record. */
 static bool gateways_serve(const struct status *status, const struct snapshot_head *at)
 {
-	const struct watermark wanted = { .generation = status->snapshot->applied.generation,
-					  .intent = (int64_t)at->sequence };
-
 	for (size_t i = 0; i < status->n_routes; i++) {
 		const struct route_list *list = status->routes[i].list;
 
-		if (!list || !watermark_reached(&list->applied, &wanted))
+		if (!list || !route_list_has_head(status, list, at))
 			return false;
 		for (size_t j = 0; j < list->n_routes; j++)
 			if (streq(list->routes[j].ns, at->head->ns) && list->routes[j].error)
@@ -143,4 +143,43 @@ void status_deploy_problems(const struct status *status, struct problem_list *pr
 		open_problem(status, status->snapshot->heads[i].head, problems);
 		restart_problems(status->snapshot->heads[i].head, problems);
 	}
+}
+
+static bool is_stopped_by_deploy(const struct status *status, const struct head *head,
+				 const char *instance)
+{
+	const struct slot *slot = head->open ? head_instance(head, instance, NULL) : NULL;
+	struct slot_state state = { 0 };
+
+	if (slot)
+		state = shortfall_state(&status->census, slot->machine, instance);
+	return state.last && !state.unknown &&
+	       (state.last->state == INSTANCE_DRAINING || state.last->state == INSTANCE_STOPPED) &&
+	       status_age_usec(status, state.last->since) < STOPPED_USEC;
+}
+
+/* leased begins the restart when the deploy that has made it necessary ends. */
+static bool is_restarting(const struct status *status, const struct head *head)
+{
+	const struct deploy *record = record_of(status, head->deploy);
+
+	return (head->open && streq(head->open->verb, "restart")) ||
+	       (record && !deploy_phase_is_end((enum deploy_phase)record->phase));
+}
+
+bool status_expects(const struct status *status, const struct problem *problem)
+{
+	const enum problem_kind kind = problem_kind_of(problem);
+	_cleanup_free_ char *ns = problem_part(problem, "NAMESPACE");
+
+	for (size_t i = 0; i < status->snapshot->n_heads; i++) {
+		const struct head *head = status->snapshot->heads[i].head;
+
+		if (kind == PROBLEM_RESTART_PENDING && streq(head->ns, ns))
+			return is_restarting(status, head);
+		if (kind == PROBLEM_INSTANCE_NOT_READY &&
+		    is_stopped_by_deploy(status, head, problem->object))
+			return true;
+	}
+	return false;
 }

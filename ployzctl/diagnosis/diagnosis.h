@@ -59,6 +59,8 @@ struct status {
 	size_t n_observed;
 	struct observed_routes *routes;
 	size_t n_routes;
+	struct answers traffic; /* asked for only if a route has had errors */
+	char *traffic_error;
 	struct census census;
 	struct witnesses witnesses;
 	/* What each agentd's test of the firewall has found; `peer` is the machine. */
@@ -69,8 +71,44 @@ struct status {
 
 /* --- problems.c (pure) */
 
-/* Returns all problems. The caller owns the list. */
+/* Returns all problems, in the order of causes_find(). The caller owns the list. */
 struct problem_list *status_problems(const struct status *status);
+/* Adds the advice that is no problem. */
+void status_notes(const struct status *status, struct problem_list *notes);
+
+/* --- causes.c (pure) */
+
+/* Sets each problem's `cause` to a problem without one, and sorts the list into groups. */
+void causes_find(const struct status *status, struct problem_list *problems);
+
+/* --- groups.c (pure) */
+
+/* Adjacent problems: what visitors get, then the cause, then its other effects. */
+struct problem_group {
+	const struct problem *first, *cause, *end;
+};
+/* Whether the problem states what the visitors of a route get. */
+bool problem_is_site(const struct problem *problem);
+bool problem_follows(const struct problem *problem, const struct problem *cause);
+/* Advances `group`, which is all zero at the start. Returns false after the last group. */
+bool groups_next(const struct problem_list *list, struct problem_group *group);
+size_t groups_count(const struct problem_list *list);
+/* Returns "cause", or "likely cause" if only the service knows the cause of such an effect. */
+const char *groups_cause_label(const char *effect_kind);
+
+/* --- sites.c (pure) */
+
+#define SITE_STEP_MS 10000LL
+struct traffic_sum;
+struct site_errors {
+	int64_t requests, errors, period_ms;
+};
+/* Looks back through steps of SITE_STEP_MS, of which the last is the newest, until the errors are
+ * clearly above or below `percent`. Returns that period if they are above, or else zeros. */
+struct site_errors site_judge_errors(const struct traffic_sum *steps, size_t count, int percent);
+/* Returns how far a time in RFC 3339 is from that of the check; UINT64_MAX if there is none. */
+uint64_t status_age_usec(const struct status *status, const char *time);
+void status_site_problems(const struct status *status, struct problem_list *problems);
 
 /* --- daemons.c (pure) */
 
@@ -110,10 +148,23 @@ char *quorum_observed_summary(const struct quorum *quorum, size_t machines, size
  * server" or "error". */
 size_t route_ready(const struct route_view *route);
 const char *route_state(const struct route_view *route);
+bool route_is_held(const struct route_view *route);
+/* Returns the route (borrowed), or NULL. */
+const struct route_view *route_view_of(const struct route_list *list, const char *ns,
+				       const char *key);
+/* Whether the gateway has applied the head. */
+bool route_list_has_head(const struct status *status, const struct route_list *list,
+			 const struct snapshot_head *at);
+/* Whether the service has an instance that is ready now, and also according to the facts that the
+ * gateway has applied, which end at sequence `facts`. */
+bool route_has_ready_instance(const struct census *census, const struct head_service *service,
+			      int64_t facts);
 void status_route_problems(const struct status *status, struct problem_list *problems);
 
 /* --- deploys.c (pure) */
 
+/* Whether the problem is an ordinary stage of a deploy that is running. */
+bool status_expects(const struct status *status, const struct problem *problem);
 void status_deploy_problems(const struct status *status, struct problem_list *problems);
 
 /* --- custody.c (pure) */
@@ -196,6 +247,11 @@ void status_check_local(const struct ployzctl *ctl, struct problem_list *list);
 /* Returns the error that a local daemon logged since a few seconds before `asked_usec`
  * (CLOCK_REALTIME), or NULL. The caller owns the result. */
 char *status_last_error(const struct ployzctl *ctl, const char *daemon, uint64_t asked_usec);
+
+/* --- gather-traffic.c */
+
+/* Sets `traffic` or `traffic_error`, after the gateways have listed their routes. */
+void status_gather_traffic(struct status *status);
 
 /* --- gather.c */
 

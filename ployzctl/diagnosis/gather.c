@@ -119,8 +119,11 @@ static void ask_all(struct status *status, struct requests *requests)
 	if (status->doctor && !status->skips_firewalls)
 		answers_ask_each(ctl, &requests->trials, SUBJECT_AGENT_FIREWALL, machines, NULL,
 				 usec);
-	if (asks_only_daemons(status))
+	if (asks_only_daemons(status)) {
+		answers_ask_each(ctl, &requests->routes, SUBJECT_ROUTED_ROUTES, machines, NULL,
+				 usec);
 		return;
+	}
 	if (!status->doctor)
 		ask_versions(status, requests);
 	if (has_tls(status->snapshot))
@@ -337,6 +340,7 @@ int status_gather(struct status *status, struct failure *failure)
 		read_schedules(status);
 	if (status_offsite_settings(status))
 		read_offsite(status);
+	status_gather_traffic(status);
 	status->now_usec = time_now_usec();
 	return ctl->ended ? -EINTR : 0;
 }
@@ -357,6 +361,8 @@ void status_clear(struct status *status)
 		route_list_free(status->routes[i].list);
 	}
 	free(status->routes);
+	answers_clear(&status->traffic);
+	free(status->traffic_error);
 	census_clear(&status->census);
 	witnesses_clear(&status->witnesses);
 	problem_list_clear(&status->local);

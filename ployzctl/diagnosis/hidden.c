@@ -97,7 +97,10 @@ bool status_hides(const struct problem *problem, const void *userdata)
 	case FOUND_IN_DAEMON:
 		return machine ? is_silent(status, machine, daemon) : lacks_source(status, source);
 	case FOUND_IN_GATEWAYS:
-		return lacks_routes(status, machine);
+		return lacks_routes(status, machine) || (!machine && lacks_source(status, source));
+	case FOUND_IN_TRAFFIC:
+		return status->traffic_error || lacks_source(status, source) ||
+		       lacks_routes(status, NULL);
 	case FOUND_IN_INSTANCES:
 		return lacks_instance(status, problem->object);
 	case FOUND_IN_MESHD:

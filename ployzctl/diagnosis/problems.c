@@ -126,23 +126,6 @@ static void feature_problems(const struct status *status, struct problem_list *p
 		problem_add_failure(problems, PROBLEM_FEATURE_MISSING, NULL, &failure);
 }
 
-/* The other problems may follow from the loss, and their steps are refused or rest on it. */
-static void put_losses_first(struct problem_list *problems)
-{
-	size_t first = 0;
-
-	for (size_t i = 0; i < problems->n_problems; i++) {
-		const struct problem problem = problems->problems[i];
-
-		if (!streq(problem.kind, problem_kind_name(PROBLEM_STORE_DAMAGED)) &&
-		    !streq(problem.kind, problem_kind_name(PROBLEM_BOOTSTRAP_FAILED)))
-			continue;
-		memmove(&problems->problems[first + 1], &problems->problems[first],
-			(i - first) * sizeof(problem));
-		problems->problems[first++] = problem;
-	}
-}
-
 struct problem_list *status_problems(const struct status *status)
 {
 	struct problem_list *problems = codec_new(&problem_list_schema);
@@ -164,6 +147,14 @@ struct problem_list *status_problems(const struct status *status)
 	shortfall_problems(&status->census, problems);
 	standby_date_problems(status, problems);
 	status_deploy_problems(status, problems);
-	put_losses_first(problems);
+	status_site_problems(status, problems);
+	causes_find(status, problems);
 	return problems;
+}
+
+void status_notes(const struct status *status, struct problem_list *notes)
+{
+	shortfall_crowding(&status->census, notes);
+	status_offsite_notes(status, notes);
+	status_nats_notes(status, notes);
 }

@@ -18,6 +18,11 @@ static bool has_state(const struct route_view *route, int state)
 	return false;
 }
 
+bool route_is_held(const struct route_view *route)
+{
+	return has_state(route, ROUTE_SERVER_HELD);
+}
+
 const char *route_state(const struct route_view *route)
 {
 	if (route->error)
@@ -26,13 +31,13 @@ const char *route_state(const struct route_view *route)
 		return "paused";
 	if (route_ready(route))
 		return "served";
-	if (has_state(route, ROUTE_SERVER_HELD))
+	if (route_is_held(route))
 		return "held";
 	return has_state(route, ROUTE_SERVER_UNREACHABLE) ? "unreachable" : "no server";
 }
 
-static const struct route_view *view_of(const struct route_list *list, const char *ns,
-					const char *key)
+const struct route_view *route_view_of(const struct route_list *list, const char *ns,
+				       const char *key)
 {
 	for (size_t i = 0; i < list->n_routes; i++)
 		if (streq(list->routes[i].ns, ns) && streq(list->routes[i].key, key))
@@ -49,10 +54,8 @@ static bool slot_ready(const struct census *census, const struct slot *slot)
 	       shortfall_state(census, slot->machine, slot->instance).ready;
 }
 
-/* Whether the service has an instance that is ready now, and also according to the facts that the
- * gateway has applied, which end at sequence `facts`. */
-static bool has_ready_instance(const struct census *census, const struct head_service *service,
-			       int64_t facts)
+bool route_has_ready_instance(const struct census *census, const struct head_service *service,
+			      int64_t facts)
 {
 	const struct snapshot *snapshot = census->snapshot;
 
@@ -69,6 +72,15 @@ static bool has_ready_instance(const struct census *census, const struct head_se
 	return false;
 }
 
+bool route_list_has_head(const struct status *status, const struct route_list *list,
+			 const struct snapshot_head *at)
+{
+	const struct watermark wanted = { .generation = status->snapshot->applied.generation,
+					  .intent = (int64_t)at->sequence };
+
+	return watermark_reached(&list->applied, &wanted);
+}
+
 /* Checks one route on one gateway. Skips a gateway that has not applied the head yet, and a route
  * with an error, which routed reports itself. */
 static void route_problem(const struct status *status, const struct observed_routes *routes,
@@ -76,12 +88,10 @@ static void route_problem(const struct status *status, const struct observed_rou
 			  struct problem_list *problems)
 {
 	const struct head *head = at->head;
-	const struct route_view *view = view_of(routes->list, head->ns, route->key);
+	const struct route_view *view = route_view_of(routes->list, head->ns, route->key);
 	const struct head_service *service = head_service(head, route->service);
-	const struct watermark wanted = { .generation = status->snapshot->applied.generation,
-					  .intent = (int64_t)at->sequence };
 
-	if (!watermark_reached(&routes->list->applied, &wanted) || (view && view->error))
+	if (!route_list_has_head(status, routes->list, at) || (view && view->error))
 		return;
 	if (!view)
 		problem_add(problems, PROBLEM_ROUTE_MISSING,
@@ -90,7 +100,7 @@ static void route_problem(const struct status *status, const struct observed_rou
 			    "route %s of namespace %s missing from the gateway on machine %s",
 			    route->key, head->ns, routes->machine);
 	else if (!route_ready(view) &&
-		 has_ready_instance(&status->census, service, routes->list->applied.facts))
+		 route_has_ready_instance(&status->census, service, routes->list->applied.facts))
 		problem_add(problems, PROBLEM_ROUTE_UNSERVED,
 			    OBJECT_OF(routes->machine, head->ns, route->key),
 			    next_step_new("run `ployzctl route ls`"),

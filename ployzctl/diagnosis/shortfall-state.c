@@ -79,3 +79,12 @@ bool shortfall_has_feature(const struct census *census, enum feature feature)
 	}
 	return true;
 }
+
+const struct service *shortfall_spec(const struct census *census, const struct head *head,
+				     const struct head_service *service)
+{
+	const struct release *release = map_get(&census->releases, head->ns);
+
+	return release && release->manifest ? manifest_service(release->manifest, service->name)
+					    : NULL;
+}

@@ -4,7 +4,7 @@
 #include "lib/model/salvage.h"
 #include "ployzctl/diagnosis/census.h"
 
-#define REDEPLOY "`ployzctl rollback %s --to %lld`"
+#define REDEPLOY "`ployzctl rollback %s --to %lld` (the current revision)"
 
 /* One service of one namespace. */
 struct service_case {
@@ -17,11 +17,8 @@ struct service_case {
 static struct service_case service_of(const struct census *census, const struct head *head,
 				      const struct head_service *service)
 {
-	const struct release *release = map_get(&census->releases, head->ns);
-	const struct manifest *manifest = release ? release->manifest : NULL;
-
 	return (struct service_case){ census, head, service,
-				      manifest ? manifest_service(manifest, service->name) : NULL };
+				      shortfall_spec(census, head, service) };
 }
 
 /* --- machines */
@@ -246,6 +243,47 @@ static char *unobserved_step(const struct service_case *s, const struct response
 			 machine, is_global(s) ? "give up" : "replace");
 }
 
+bool shortfall_is_healable(const struct service *service)
+{
+	for (size_t i = 0; i < service->n_mounts; i++)
+		if (!service->mounts[i].tmpfs &&
+		    (service->mounts[i].volume || !service->mounts[i].readonly))
+			return false;
+	return service->replicas != REPLICAS_GLOBAL && service->update != UPDATE_STOP_FIRST;
+}
+
+static void add_remedy(const struct service_case *s, const char *machine, struct remedies *ret)
+{
+	const struct head_volume *volume = mounted_volume(s, true);
+
+	if (volume && !ret->data)
+		ret->data = continuation(s, volume);
+	if (mounted_volume(s, false) || !has_alternative(s, machine))
+		return;
+	if (s->spec && shortfall_is_healable(s->spec) &&
+	    shortfall_has_feature(s->census, FEATURE_SCHEDULES))
+		ret->heal = true;
+	else
+		ret->drain = true;
+}
+
+struct remedies shortfall_remedies(const struct census *census, const char *machine)
+{
+	struct remedies remedies = { .data = shortfall_offers(census, machine) };
+
+	for (size_t i = 0; i < census->snapshot->n_heads; i++) {
+		const struct head *head = census->snapshot->heads[i].head;
+
+		for (size_t j = 0; j < head->n_services; j++) {
+			const struct service_case s = service_of(census, head, &head->services[j]);
+
+			if (slots_on(s.service, machine))
+				add_remedy(&s, machine, &remedies);
+		}
+	}
+	return remedies;
+}
+
 /* `restart` needs every slot's machine to answer, and its feature on all members. */
 static bool may_restart(const struct service_case *s)
 {
@@ -399,6 +437,10 @@ static bool check_slot(const struct service_case *s, const struct slot *slot,
 /* Returns the number of eligible machines on which a global service has no slot. */
 static size_t check_global(const struct service_case *s, struct problem_list *problems)
 {
+	_cleanup_free_ char *command =
+		shortfall_has_feature(s->census, FEATURE_HEALTH)
+			? xstrdup("`ployzctl heal`")
+			: xasprintf(REDEPLOY, s->head->ns, (long long)s->head->revision);
 	size_t missing = 0;
 
 	for (size_t i = 0; !mounted_volume(s, true) && i < s->census->n_responses; i++) {
@@ -409,13 +451,26 @@ static size_t check_global(const struct service_case *s, struct problem_list *pr
 		missing++;
 		problem_add(problems, PROBLEM_REPLICAS_MISSING,
 			    OBJECT_OF(s->head->ns, s->service->name, response->machine),
-			    next_step_new("run " REDEPLOY
-					  " to start one, or to see why the machine cannot take it",
-					  s->head->ns, (long long)s->head->revision),
+			    next_step_new(
+				    "run %s to start one, or to see why the machine cannot take it",
+				    command),
 			    "global service %s/%s has no instance on machine %s", s->head->ns,
 			    s->service->name, response->machine);
 	}
 	return missing;
+}
+
+bool shortfall_lacks_global(const struct census *census, const struct head *head)
+{
+	_cleanup_(problem_list_clear) struct problem_list discarded = { NULL, 0 };
+
+	for (size_t i = 0; i < head->n_services; i++) {
+		const struct service_case s = service_of(census, head, &head->services[i]);
+
+		if (is_global(&s) && check_global(&s, &discarded))
+			return true;
+	}
+	return false;
 }
 
 struct tally shortfall_service(const struct census *census, const struct head *head,

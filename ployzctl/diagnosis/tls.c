@@ -3,6 +3,8 @@
 #include "ployzctl/diagnosis/diagnosis.h"
 #include "ployzctl/older.h"
 
+#define HOSTS_NAMED 3
+
 static const struct cert_view *certificate_of(const struct status *status, const char *key)
 {
 	const size_t length = strcspn(key, "/");
@@ -14,6 +16,24 @@ static const struct cert_view *certificate_of(const struct status *status, const
 			return view;
 	}
 	return NULL;
+}
+
+static void add_paused(const struct status *status, const char *ns, struct problem_list *problems)
+{
+	const struct snapshot_head *at = snapshot_head(status->snapshot, ns);
+	_cleanup_(strv_freep) char **hosts = NULL;
+	_cleanup_free_ char *names = NULL;
+
+	for (size_t i = 0; at && i < at->head->n_routes && strv_count(hosts) <= HOSTS_NAMED; i++)
+		if (at->head->routes[i].host)
+			strv_push_unique(&hosts, xstrdup(strv_count(hosts) < HOSTS_NAMED
+								 ? at->head->routes[i].host
+								 : "..."));
+	names = hosts ? strv_join(hosts, ", ") : xstrdup("its hosts");
+	problem_add(problems, PROBLEM_ROUTES_PAUSED, OBJECT_OF(ns),
+		    next_step_new("run `ployzctl route resume %s`", ns),
+		    "routes of namespace %s paused: visitors of %s get the maintenance page", ns,
+		    names);
 }
 
 /* A host without a certificate is reported once, and not for each gateway. */
@@ -28,9 +48,7 @@ static void gateway_problems(const struct status *status, const struct observed_
 			route->lacks ? certificate_of(status, route->key) : NULL;
 
 		if (route->paused)
-			problem_add(problems, PROBLEM_ROUTES_PAUSED, OBJECT_OF(route->ns),
-				    next_step_new("run `ployzctl route resume %s`", route->ns),
-				    "routes of namespace %s paused", route->ns);
+			add_paused(status, route->ns, problems);
 		if (route->lacks && !route->error && (!view || view->certificate.serial))
 			problem_add(
 				problems, PROBLEM_ROUTE_INCOMPLETE,

@@ -34,6 +34,13 @@ bool traffic_is_shared(const struct head_route *a, const struct head_route *b)
 	return streq(a->service, b->service) && streq(first, second);
 }
 
+static bool is_port(const struct port_traffic *port, const char *ns, const struct head_route *route,
+		    const char *name)
+{
+	return streq(port->ns, ns) && streq(port->service, route->service) &&
+	       streq(port->port, name);
+}
+
 /* The parts of one step add up to its value. */
 static int64_t part(int64_t value, int64_t from_ms, int64_t to_ms, int64_t step_ms)
 {
@@ -80,8 +87,7 @@ struct traffic_sum traffic_sum(const struct answers *answers, const char *ns,
 		for (size_t j = 0; j < traffic->n_ports; j++) {
 			const struct port_traffic *port = &traffic->ports[j];
 
-			if (streq(port->ns, ns) && streq(port->service, route->service) &&
-			    streq(port->port, name))
+			if (is_port(port, ns, route, name))
 				add_steps(&sum, port, traffic->step_ms, newest_ms, oldest_ms);
 		}
 	}
@@ -99,4 +105,25 @@ struct traffic_sum *traffic_series(const struct answers *answers, const char *ns
 		series[i] = traffic_sum(answers, ns, route, oldest_ms - step_ms, oldest_ms);
 	}
 	return series;
+}
+
+uint64_t traffic_error_age_usec(const struct answers *answers, const char *ns,
+				const struct head_route *route)
+{
+	_cleanup_free_ char *name = port_of(route);
+	uint64_t age_usec = UINT64_MAX;
+
+	for (size_t i = 0; i < answers->count; i++) {
+		const struct traffic *traffic = answers->items[i].value;
+
+		for (size_t j = 0; traffic && j < traffic->n_ports; j++) {
+			const struct port_traffic *port = &traffic->ports[j];
+
+			for (size_t k = 0; k < port->n_steps && is_port(port, ns, route, name); k++)
+				if (port->steps[k].errors)
+					age_usec =
+						MIN2(age_usec, (uint64_t)port->error_age_ms * 1000);
+		}
+	}
+	return age_usec;
 }

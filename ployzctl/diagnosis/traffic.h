@@ -49,6 +49,9 @@ struct traffic_sum traffic_sum(const struct answers *answers, const char *ns,
  * lacks up to TRAFFIC_SAMPLE_MS. The caller frees the array. */
 struct traffic_sum *traffic_series(const struct answers *answers, const char *ns,
 				   const struct head_route *route, int64_t step_ms, size_t count);
+/* Returns the time since the last error of the route, or UINT64_MAX. */
+uint64_t traffic_error_age_usec(const struct answers *answers, const char *ns,
+				const struct head_route *route);
 /* Whether two routes of a namespace share their figures, so that a total must count only one. */
 bool traffic_is_shared(const struct head_route *a, const struct head_route *b);
 

@@ -23,14 +23,16 @@ void status_print_brief(const struct status *status, const struct problem_list *
 
 /* --- status-show.c */
 
-/* Prints the section PROBLEMS. */
-void status_list_problems(const struct problem_list *problems);
 /* Prints the full report. */
 void status_print(const struct status *status, const struct problem_list *problems);
 /* Returns the report as a new reference. Its heads lack the manifests; see older_add_manifests().
  */
 json_t *status_json(const struct status *status, const struct problem_list *problems);
 
+/* --- status-problems.c */
+
+/* Prints the section PROBLEMS; with `all`, every folded problem and its own step. */
+void status_list_problems(const struct problem_list *problems, bool all);
 /* Prints only the problems and the notes, for `doctor`. */
 void status_print_problems(const struct status *status, const struct problem_list *problems);
 

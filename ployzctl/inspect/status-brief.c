@@ -233,9 +233,9 @@ void status_print_brief(const struct status *status, const struct problem_list *
 	for (size_t i = 0; i < count; i++)
 		add_machine(&brief, ids[i],
 			    count > ROWS_MAX / 2 && count + brief.n_namespaces > ROWS_MAX);
-	print_verdict(&brief, problems->n_problems, count);
+	print_verdict(&brief, groups_count(problems), count);
 	if (problems->n_problems)
-		status_list_problems(problems);
+		status_list_problems(problems, false);
 	print_machines(&brief);
 	if (brief.n_namespaces)
 		print_namespaces(&brief);

@@ -1,4 +1,4 @@
-/* Prints the report of `ployzctl status` and `doctor`, as text or JSON. */
+/* Prints the full report of `ployzctl status`, as text or JSON. */
 #include <inttypes.h>
 
 #include "lib/model/descent.h"
@@ -269,76 +269,13 @@ static void print_observation(const struct status *status)
 	print_standbys(status);
 }
 
-void status_list_problems(const struct problem_list *problems)
-{
-	terminal_newline(stdout);
-	terminal_line(stdout, "PROBLEMS");
-	if (!problems->n_problems)
-		terminal_line(stdout, "  none");
-	for (size_t i = 0; i < problems->n_problems; i++) {
-		_cleanup_free_ char *text = problem_text(&problems->problems[i]);
-
-		terminal_line(stdout, "  %s", text);
-	}
-}
-
 void status_print(const struct status *status, const struct problem_list *problems)
 {
 	print_intent(status);
 	print_store(status);
 	print_deploys(status);
 	print_observation(status);
-	status_list_problems(problems);
-}
-
-static void print_problem(const struct problem *problem, uint64_t now_usec)
-{
-	_cleanup_free_ char *age = age_of(problem->since, now_usec);
-
-	terminal_line(stdout, "%s", problem->what);
-	if (age)
-		terminal_line(stdout, "  since  %s (%s)", problem->since, age);
-	if (problem->next)
-		terminal_line(stdout, "  next   %s", problem->next);
-}
-
-/* A note is advice, and does not change the exit code. */
-static void print_notes(const struct status *status)
-{
-	_cleanup_(problem_list_clear) struct problem_list notes = { NULL, 0 };
-
-	shortfall_crowding(&status->census, &notes);
-	status_offsite_notes(status, &notes);
-	status_ipv6_notes(status, &notes);
-	status_nats_notes(status, &notes);
-	for (size_t i = 0; i < notes.n_problems; i++) {
-		const struct problem *note = &notes.problems[i];
-
-		if (status->ctl->options.json) {
-			json_t *json = codec_encode(&problem_schema, note);
-
-			json_object_set_new(json, "note", json_true());
-			session_json_value(json);
-		} else {
-			terminal_line(stdout, "note: %s", note->what);
-			terminal_line(stdout, "  next   %s", note->next);
-		}
-	}
-}
-
-void status_print_problems(const struct status *status, const struct problem_list *problems)
-{
-	bool json = status->ctl->options.json;
-
-	if (!problems->n_problems && status->n_observed && !json)
-		terminal_line(stdout, "no problems: %zu daemons answer", status->n_observed);
-	for (size_t i = 0; i < problems->n_problems; i++)
-		if (json)
-			session_json(&problem_schema, &problems->problems[i]);
-		else
-			print_problem(&problems->problems[i], status->now_usec);
-	if (status->snapshot)
-		print_notes(status);
+	status_list_problems(problems, true);
 }
 
 /* --- JSON */

@@ -34,6 +34,7 @@ const char *const overview_lease_names[] = { "unknown", "free", "held", "expired
 #define ITEM overview_totals
 static const struct codec_field overview_totals_fields[] = {
 	NUMBER(problems),
+	NUMBER(effects, .flags = CODEC_OMIT, .note = "the problems that have a `cause`"),
 	NUMBER(machines),
 	NUMBER(observed_machines, .note = "machines of which a daemon answers"),
 	NUMBER(namespaces),
@@ -63,6 +64,8 @@ static const struct codec_field overview_problem_fields[] = {
 	NEXT,
 	NUMBER(alike, .flags = CODEC_OMIT,
 	       .note = "in the first problem of a kind: the number of the others"),
+	FIELD(struct ITEM, cause, CODEC_POINTER, .schema = &problem_cause_schema,
+	      .note = "the problem from which it follows"),
 	FIELD_END,
 };
 static const struct codec_schema overview_problem_schema = SCHEMA(overview_problem);

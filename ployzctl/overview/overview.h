@@ -17,7 +17,7 @@
  * `observed_` is observation, and one that begins with `status_` is status. */
 
 struct overview_totals {
-	int64_t problems;
+	int64_t problems, effects;
 	int64_t machines, observed_machines;
 	int64_t namespaces, status_failed;
 	int64_t replicas, observed_ready, observed_unknown;
@@ -29,6 +29,11 @@ struct overview_gap {
 struct overview_problem {
 	char *kind, *object, *what, *since, *next;
 	int64_t alike;
+	struct problem_cause *cause;
+	/* For the text; not encoded. */
+	const char *label; /* of the cause of the preceding problem, or NULL */
+	int64_t folded;	   /* the number of its effects with `is_folded` */
+	bool is_folded;
 };
 enum overview_lease { LEASE_SEEN_UNKNOWN, LEASE_SEEN_FREE, LEASE_SEEN_HELD, LEASE_SEEN_EXPIRED };
 extern const char *const overview_lease_names[];

@@ -29,8 +29,9 @@ static bool is_elsewhere(const struct status *status, const struct problem *prob
 
 /* --- the order */
 
+/* The groups that begin with one kind of problem. */
 struct kind {
-	const struct problem **problems;
+	struct problem_group *groups;
 	size_t count;
 };
 
@@ -38,33 +39,51 @@ static void kind_free(void *value)
 {
 	struct kind *kind = value;
 
-	free(kind->problems);
+	free(kind->groups);
 	free(kind);
 }
 
-static void add_to_kind(struct map *kinds, const struct problem *problem)
+static void add_to_kind(struct map *kinds, const struct problem_group *group)
 {
-	struct kind *kind = map_get(kinds, problem->kind ?: "");
+	struct kind *kind = map_get(kinds, group->first->kind ?: "");
 
 	if (!kind) {
 		kind = xcalloc(1, sizeof(*kind));
-		map_put(kinds, problem->kind ?: "", kind);
+		map_put(kinds, group->first->kind ?: "", kind);
 	}
-	*array_add(kind->problems, kind->count) = problem;
+	*array_add(kind->groups, kind->count) = *group;
 }
 
-static void add_problem(struct overview *overview, const struct problem *problem, size_t alike)
+/* `item` has the fields that depend on the group. */
+static void add_problem(struct overview *overview, const struct problem *problem,
+			struct overview_problem item)
 {
-	const struct overview_problem item = {
-		.kind = xstrdup(problem->kind),
-		.object = xstrdup(problem->object),
-		.what = xstrdup(problem->what),
-		.since = xstrdup(problem->since),
-		.next = xstrdup(problem->next),
-		.alike = (int64_t)alike,
-	};
+	item.kind = xstrdup(problem->kind);
+	item.object = xstrdup(problem->object);
+	item.what = xstrdup(problem->what);
+	item.since = xstrdup(problem->since);
+	item.next = xstrdup(problem->next);
+	item.cause = problem->cause ? codec_copy(&problem_cause_schema, problem->cause) : NULL;
+	overview_add(overview, PART_PROBLEMS, &item, !item.is_folded);
+}
 
-	overview_add(overview, PART_PROBLEMS, &item, true);
+static void add_group(struct overview *overview, const struct problem_group *group, size_t alike)
+{
+	struct overview_problem cause = { .folded = group->end - group->first - 1,
+					  .alike = (int64_t)alike };
+
+	if (group->first != group->cause) {
+		add_problem(overview, group->first,
+			    (struct overview_problem){ .alike = cause.alike });
+		cause = (struct overview_problem){ .folded = cause.folded - 1,
+						   .label =
+							   groups_cause_label(group->first->kind) };
+	}
+	add_problem(overview, group->cause, cause);
+	for (const struct problem *problem = group->first + 1; problem < group->end; problem++)
+		if (problem != group->cause)
+			add_problem(overview, problem,
+				    (struct overview_problem){ .is_folded = true });
 }
 
 /* The kinds take turns, so that many problems of one kind cannot displace another kind. */
@@ -76,8 +95,8 @@ static void add_in_turns(struct overview *overview, const struct map *kinds)
 			const struct kind *kind = i->value;
 
 			if (turn < kind->count)
-				add_problem(overview, kind->problems[turn],
-					    turn ? 0 : kind->count - 1);
+				add_group(overview, &kind->groups[turn],
+					  turn ? 0 : kind->count - 1);
 		}
 }
 
@@ -120,15 +139,19 @@ static void add_gaps(struct overview *overview, const struct status *status)
 void overview_add_problems(struct overview *overview, const struct status *status,
 			   const struct problem_list *problems)
 {
+	_cleanup_(problem_list_clear) struct problem_list here = { NULL, 0 };
 	struct map kinds = MAP_INIT;
 
-	for (size_t i = 0; i < problems->n_problems; i++) {
-		if (overview->ns && is_elsewhere(status, &problems->problems[i], overview->ns)) {
+	for (size_t i = 0; i < problems->n_problems; i++)
+		if (overview->ns && is_elsewhere(status, &problems->problems[i], overview->ns))
 			overview->other_problems++;
-			continue;
-		}
-		overview->totals.problems++;
-		add_to_kind(&kinds, &problems->problems[i]);
+		else
+			problem_list_extend(&here,
+					    &(struct problem_list){ &problems->problems[i], 1 });
+	overview->totals.problems = (int64_t)here.n_problems;
+	for (struct problem_group group = { 0 }; groups_next(&here, &group);) {
+		overview->totals.effects += group.end - group.first - 1;
+		add_to_kind(&kinds, &group);
 	}
 	add_in_turns(overview, &kinds);
 	map_clear(&kinds, kind_free);

@@ -82,11 +82,16 @@ static void put_problem(struct page *page, const void *item)
 	const struct overview_problem *problem = item;
 	const struct overview *overview = page->overview;
 
+	if (problem->label)
+		put(page, "  %s: ", problem->label);
 	put(page, "%s", problem->what);
 	put_age(page, " (for ", problem->since, ")");
 	if (problem->alike && (int64_t)overview->counts[PART_PROBLEMS] < overview->totals.problems)
 		put(page, " (1 of %" PRId64 " of this kind)", problem->alike + 1);
-	put_detail(page, "next", problem->next);
+	if (problem->folded)
+		put(page, " (and %" PRId64 " more with this cause)", problem->folded);
+	if (!problem->cause)
+		put_detail(page, "next", problem->next);
 }
 
 static void put_operation(struct page *page, const void *item)
@@ -282,7 +287,7 @@ static void put_totals(struct page *page)
 	put(page, "%s%s at %s: ", overview->ns ? "namespace " : "cluster", overview->ns ?: "",
 	    overview->at);
 	if (totals->problems)
-		put_count(page, "", totals->problems, "problem");
+		put_count(page, "", totals->problems - totals->effects, "problem");
 	else
 		put(page, "no problems");
 	if (overview->other_problems)
@@ -340,6 +345,8 @@ char **overview_lines(const struct overview *overview)
 	put_totals(&page);
 	for (enum overview_part part = 0; part < PART_COUNT; part++)
 		for (size_t i = 0; i < overview->counts[part]; i++) {
+			if (part == PART_PROBLEMS && overview->problems[i].is_folded)
+				continue;
 			if (!i)
 				put_heading(&page, parts[part].heading);
 			put(&page, "  ");

@@ -23,6 +23,26 @@ static void decide(struct alert_order *order, const struct status *status,
 	alert_decide(order, &findings);
 }
 
+/* A good deploy sends no alert, and a deploy that has only begun ends no problem. */
+static struct problem_list *unexpected_problems(const struct status *status,
+						const struct alert_memory *memory)
+{
+	struct problem_list *list = status_problems(status);
+	size_t kept = 0;
+
+	for (size_t i = 0; i < list->n_problems; i++) {
+		struct problem *problem = &list->problems[i];
+		const struct alert_problem *known = alert_memory_problem(memory, problem);
+
+		if ((known && known->open) || !status_expects(status, problem))
+			list->problems[kept++] = *problem;
+		else
+			codec_clear(&problem_schema, problem);
+	}
+	list->n_problems = kept;
+	return list;
+}
+
 /* The checks of this host's files and programs are left out, because timerd's sandbox hides them.
  * Returns whether the cluster was queried; `error` is why that is impossible, or NULL. */
 static bool check(struct ployzctl *ctl, struct alert_order *order, const char *error,
@@ -37,7 +57,7 @@ static bool check(struct ployzctl *ctl, struct alert_order *order, const char *e
 	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
 
 	if (!error && status_gather(&status, &failure) == 0) {
-		problems = status_problems(&status);
+		problems = unexpected_problems(&status, &order->memory);
 		decide(order, &status, problems, now);
 		order->memory.checks++;
 		if (!status.skips_firewalls)
@@ -133,9 +153,12 @@ static void record(struct alert_order *order, const struct parcel *parcel, const
 	free(steal(delivery->webhook_error));
 	if (parcel->message.body || (parcel->alert->webhook && !parcel->urls))
 		delivery->webhook_error = error_of(parcel->webhook, order->machine);
-	if (!parcel->message.body || delivery->webhook_error)
+	if (delivery->webhook_error)
 		return;
+	/* Folded problems are delivered also without a message. */
 	alert_delivered(&order->memory, delivery->name);
+	if (!parcel->message.body)
+		return;
 	free(delivery->sent);
 	delivery->sent = xstrdup(now);
 }

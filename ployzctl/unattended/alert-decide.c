@@ -132,6 +132,26 @@ static bool has_room(const struct alert_memory *memory, const struct problem *pr
 	return count < KIND_MAX && memory->n_problems < SINGLE_MAX;
 }
 
+/* An open problem may need a moment to end after its cause, and stays folded meanwhile. */
+static struct problem_cause *take_cause(struct alert_problem *entry, const struct problem *found)
+{
+	struct problem_cause *cause = NULL;
+
+	if (!found->cause && entry->open && entry->problem.cause) {
+		if (!entry->cause_ended)
+			entry->wait_ms = ALERT_WAIT_MS;
+		entry->cause_ended = true;
+		return steal(entry->problem.cause);
+	}
+	entry->cause_ended = false;
+	if (found->cause) {
+		cause = codec_new(&problem_cause_schema);
+		cause->kind = bounded(found->cause->kind);
+		cause->object = bounded(found->cause->object);
+	}
+	return cause;
+}
+
 /* Returns false if the memory has no room for the problem. */
 static bool take(struct alert_memory *memory, const struct problem *found, const char *now)
 {
@@ -153,6 +173,7 @@ static bool take(struct alert_memory *memory, const struct problem *found, const
 	copy->since = bounded(entry->present ? entry->problem.since : found->since ?: now);
 	if (!entry->present)
 		entry->wait_ms = ALERT_WAIT_MS;
+	copy->cause = take_cause(entry, found);
 	entry->present = entry->found = true;
 	codec_clear(&problem_schema, &entry->problem);
 	codec_copy_into(&problem_schema, &entry->problem, copy);
@@ -171,6 +192,8 @@ static void take_others(struct alert_memory *memory, const struct problem_list *
 			continue;
 		if (i < first)
 			return;
+		if (!others->problems[i].cause)
+			problem.cause = NULL;
 		count++;
 	}
 	what = xasprintf("%zu more of this kind, such as: %s", count, problem.what);
@@ -178,6 +201,7 @@ static void take_others(struct alert_memory *memory, const struct problem_list *
 	     &(struct problem){ .what = what,
 				.next = (char *)"run `ployzctl doctor`",
 				.kind = problem.kind,
+				.cause = problem.cause,
 				.object = (char *)OTHERS },
 	     now);
 }
@@ -216,7 +240,11 @@ static void judge(struct alert_problem *entry, const struct alert_findings *find
 		  char *const *alerts)
 {
 	keep_owed(entry, alerts, NULL);
-	if (entry->found) {
+	if (entry->found && entry->cause_ended && !entry->wait_ms) {
+		problem_cause_free(steal(entry->problem.cause));
+		entry->cause_ended = false;
+		announce(entry, true, alerts);
+	} else if (entry->found) {
 		if (entry->open ? !entry->repeat_ms : !entry->wait_ms && !entry->hold_ms)
 			announce(entry, true, alerts);
 	} else if (entry->present && !findings->is_hidden(&entry->problem, findings->userdata)) {
@@ -249,6 +277,22 @@ static int64_t next_check_ms(const struct alert_memory *memory, bool partial)
 	return MAX2(ms, CHECK_MIN_MS);
 }
 
+/* Moves the problems of a kind to the start, and keeps their order. */
+static void put_first(struct alert_memory *memory, enum problem_kind kind)
+{
+	size_t first = 0;
+
+	for (size_t i = 0; i < memory->n_problems; i++) {
+		const struct alert_problem entry = memory->problems[i];
+
+		if (!is_kind(&entry.problem, kind))
+			continue;
+		memmove(&memory->problems[first + 1], &memory->problems[first],
+			(i - first) * sizeof(entry));
+		memory->problems[first++] = entry;
+	}
+}
+
 void alert_decide(struct alert_order *order, const struct alert_findings *findings)
 {
 	struct alert_memory *memory = &order->memory;
@@ -264,6 +308,8 @@ void alert_decide(struct alert_order *order, const struct alert_findings *findin
 			codec_clear(&alert_problem_schema, &memory->problems[i]);
 	}
 	memory->n_problems = kept;
+	put_first(memory, PROBLEM_SITE_ERRORS);
+	put_first(memory, PROBLEM_SITE_DOWN);
 	for (size_t i = 0; i < order->n_targets; i++)
 		if (!alert_memory_delivery(memory, &order->targets[i].alert))
 			add_delivery(memory, &order->targets[i].alert);

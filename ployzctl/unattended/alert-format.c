@@ -7,6 +7,7 @@
 #define SLACK_BYTES 1900 /* Discord refuses more than 2,000 characters */
 #define NTFY_BYTES 3900	 /* ntfy turns more than 4,096 bytes into an attachment */
 #define FRAME_BYTES 400	 /* room for the title and the last lines */
+#define SITES_NAMED 3	 /* further sites in the text of one cause */
 #define ZERO_WIDTH_SPACE "\xe2\x80\x8b"
 
 /* --- URLs */
@@ -78,14 +79,72 @@ static char *chat_line(const char *line)
 	return strbuf_steal(&out);
 }
 
-static char *entry_text(const struct alert_problem *entry)
+/* Returns the entry of the problem's cause, or else `entry`. */
+static const struct alert_problem *cause_of(const struct alert_memory *memory,
+					    const struct alert_problem *entry)
 {
-	const struct problem *problem = &entry->problem;
+	for (size_t i = 0; i < memory->n_problems; i++)
+		if (problem_follows(&entry->problem, &memory->problems[i].problem))
+			return &memory->problems[i];
+	return entry;
+}
 
-	if (!entry->open)
-		return xasprintf("ended: %s", problem->what);
-	return xasprintf("%s: %s%s%s", entry->repeated ? "still open" : "problem", problem->what,
-			 problem->next ? "\n  next: " : "", problem->next ?: "");
+/* Whether the message has the entry in one group with `other`. */
+static bool is_sent_with(const struct alert_memory *memory, const char *alert,
+			 const struct alert_problem *entry, const struct alert_problem *other)
+{
+	return entry->open == other->open && alert_is_owed(entry, alert) &&
+	       cause_of(memory, entry) == cause_of(memory, other);
+}
+
+/* Only sites and causes are news. Any other problem is folded under its cause. */
+static bool is_news(const struct alert_memory *memory, const struct alert_problem *entry)
+{
+	return problem_is_site(&entry->problem) || cause_of(memory, entry) == entry;
+}
+
+/* Whether the entry begins a group of the message. The memory has the sites first. */
+static bool begins_group(const struct alert_memory *memory, const char *alert,
+			 const struct alert_problem *entry)
+{
+	if (!alert_is_owed(entry, alert) || !is_news(memory, entry))
+		return false;
+	for (const struct alert_problem *other = memory->problems; other < entry; other++)
+		if (is_sent_with(memory, alert, other, entry) && is_news(memory, other))
+			return false;
+	return true;
+}
+
+static char *group_text(const struct alert_memory *memory, const char *alert,
+			const struct alert_problem *first)
+{
+	const struct alert_problem *cause = cause_of(memory, first);
+	const bool explains = first->open && cause != first && cause->present;
+	const char *state = first->repeated ? "still open" : "problem";
+	struct strbuf text = STRBUF_INIT;
+	size_t named = 0, folded = 0;
+
+	strbuf_printf(&text, "%s: %s", first->open ? state : "ended", first->problem.what);
+	if (explains)
+		strbuf_printf(&text, "\n  %s: %s", groups_cause_label(first->problem.kind),
+			      cause->problem.what);
+	if (first->open && first->problem.next)
+		strbuf_printf(&text, "\n  next: %s", first->problem.next);
+	for (size_t i = 0; i < memory->n_problems; i++) {
+		const struct alert_problem *entry = &memory->problems[i];
+
+		if (entry == first || (explains && entry == cause) ||
+		    !is_sent_with(memory, alert, entry, first))
+			continue;
+		if (entry == cause || (is_news(memory, entry) && named++ < SITES_NAMED))
+			strbuf_printf(&text, "\n  %s: %s", first->open ? "also" : "ended",
+				      entry->problem.what);
+		else
+			folded++;
+	}
+	if (folded)
+		strbuf_printf(&text, "\n  and %zu more with the same cause", folded);
+	return strbuf_steal(&text);
 }
 
 /* Returns at most `max` bytes. Open problems come first, and those that do not fit are counted. */
@@ -99,9 +158,9 @@ static char *lines_of(const struct alert_memory *memory, const struct alert *ale
 			const struct alert_problem *entry = &memory->problems[i];
 			_cleanup_free_ char *text = NULL, *safe = NULL, *line = NULL;
 
-			if (entry->open != open || !alert_is_owed(entry, alert->name))
+			if (entry->open != open || !begins_group(memory, alert->name, entry))
 				continue;
-			text = entry_text(entry);
+			text = group_text(memory, alert->name, entry);
 			safe = alert->format == ALERT_SLACK ? chat_line(text) : steal(text);
 			line = str_cut(safe, max - FRAME_BYTES);
 			if (out.size + strlen(line) > max - FRAME_BYTES)
@@ -120,6 +179,21 @@ static char *lines_of(const struct alert_memory *memory, const struct alert *ale
 struct counts {
 	size_t open, ended;
 };
+
+static struct counts count_owed(const struct alert_memory *memory, const char *alert, bool groups)
+{
+	struct counts n = { 0, 0 };
+
+	for (size_t i = 0; i < memory->n_problems; i++) {
+		const struct alert_problem *entry = &memory->problems[i];
+		const bool counts =
+			groups ? begins_group(memory, alert, entry) : alert_is_owed(entry, alert);
+
+		n.open += counts && entry->open;
+		n.ended += counts && !entry->open;
+	}
+	return n;
+}
 
 /* It has only names and numbers, so it may be the value of a header. */
 static char *title_of(const struct alert_order *order, const struct alert *alert, struct counts n)
@@ -184,15 +258,11 @@ bool alert_message(const struct alert_order *order, const struct alert *alert, c
 		   struct alert_message *ret)
 {
 	_cleanup_free_ char *title = NULL;
-	struct counts n = { 0, 0 };
+	struct counts n = count_owed(&order->memory, alert->name, true);
 
-	for (size_t i = 0; i < order->memory.n_problems; i++) {
-		const struct alert_problem *entry = &order->memory.problems[i];
-		const bool owed = alert_is_owed(entry, alert->name);
-
-		n.open += owed && entry->open;
-		n.ended += owed && !entry->open;
-	}
+	/* A program gets every row, also a folded one by itself. */
+	if (alert->format == ALERT_JSON && !n.open && !n.ended)
+		n = count_owed(&order->memory, alert->name, false);
 	if (!alert->webhook || (!n.open && !n.ended && !order->test))
 		return false;
 	title = title_of(order, alert, n);

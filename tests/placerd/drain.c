@@ -196,6 +196,10 @@ static const struct row rebalances[] = {
 	  .edit = leave_only_standby },
 	{ ROW("a global service gets its missing slots", "m1; m2; m3 life=draining", WEB(GLOBAL),
 	      "web.1@m2=ready", SPREAD, "start web.0 m1\nneeds m1 m2") },
+	{ ROW("so it does in a heal", "m1; m2", WEB(GLOBAL), "web.1@m2=ready",
+	      "{'spread':true,'heal':true}", "start web.0 m1\nneeds m1 m2") },
+	{ ROW("which spreads no replicas", "m1; m2", WEB(",'replicas':2"),
+	      "web.0@m1=ready web.1@m1=ready", "{'spread':true,'heal':true}", "no changes\n") },
 	{ ROW("within the quota", "m1; m2", WEB(GLOBAL), "web.0@m1=ready", SPREAD,
 	      "warning: service web gets no instance on machine m2: cannot deploy namespace shop: "
 	      "it would have 2 instances, but its quota is 1; request fewer resources, or raise "

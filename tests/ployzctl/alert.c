@@ -188,6 +188,68 @@ static void test_limits(void)
 	}
 }
 
+/* --- causes */
+
+/* The letters are a machine, an instance and a site. With the machine, it is the cause. */
+static void check_causes(struct alert_order *order, int second, const char *letters)
+{
+	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
+	const struct problem_cause cause = { (char *)"machine-unreachable", (char *)"m" };
+
+	if (strchr(letters, 'i'))
+		problem_add(&list, PROBLEM_INSTANCE_NOT_READY, OBJECT_OF("i"),
+			    next_step_new("read"), "instance");
+	if (strchr(letters, 's'))
+		problem_add(&list, PROBLEM_SITE_DOWN, OBJECT_OF("s"), next_step_new("start"),
+			    "site");
+	for (size_t i = 0; strchr(letters, 'm') && i < list.n_problems; i++)
+		list.problems[i].cause = codec_copy(&problem_cause_schema, &cause);
+	if (strchr(letters, 'm'))
+		problem_add(&list, PROBLEM_MACHINE_UNREACHABLE, OBJECT_OF("m"),
+			    next_step_new("start"), "machine");
+	decide(order, &list, second, false);
+}
+
+#define MACHINE "problem: machine\n  next: start\n"
+#define SITE "problem: site\n  cause: machine\n  next: start\n"
+#define ONE_MORE "  and 1 more with the same cause\n"
+
+static void test_causes(void)
+{
+	static const struct {
+		const char *name, *checks, *sent;
+	} rows[] = {
+		{ "the effect, the cause and one step",
+		  "0:ism 20:ism 35:", SITE ONE_MORE "ended: site\n  ended: machine\n" ONE_MORE },
+		{ "a later effect sends nothing", "0:m 20:m 30:im 50:im", MACHINE },
+		{ "unless it is a site", "0:m 20:m 30:sm 50:sm", MACHINE SITE },
+		{ "an effect may end a little after its cause",
+		  "0:im 20:im 35:i 50:", MACHINE ONE_MORE "ended: machine\n" },
+		{ "one that stays gets its own step", "0:im 20:im 35:i 50:i 55:i 70:i 85:",
+		  MACHINE ONE_MORE
+		  "ended: machine\nstill open: instance\n  next: read\nended: instance\n" },
+	};
+	const struct alert alert = { .name = (char *)"ops",
+				     .format = ALERT_NTFY,
+				     .webhook = (char *)"a.test" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(alert_order_freep) struct alert_order *order = order_new(TARGET("ops"));
+		_cleanup_(strv_freep) char **checks = strv_split(rows[i].checks, " ");
+		_cleanup_(strbuf_clear) struct strbuf sent = STRBUF_INIT;
+
+		for (char **step = checks; *step; step++) {
+			_cleanup_(alert_message_clear) struct alert_message message = { 0 };
+
+			check_causes(order, (int)strtol(*step, NULL, 10), *step);
+			if (alert_message(order, &alert, NOW, &message))
+				strbuf_puts(&sent, message.body);
+			alert_delivered(&order->memory, "ops");
+		}
+		is(sent.text ?: "", rows[i].sent, rows[i].name);
+	}
+}
+
 /* --- what a check cannot see */
 
 static void test_hidden(void)
@@ -320,6 +382,7 @@ int main(void)
 	test_alerts();
 	test_merge();
 	test_limits();
+	test_causes();
 	test_hidden();
 	test_formats();
 	test_urls();

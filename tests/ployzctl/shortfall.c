@@ -13,7 +13,7 @@
 	"capture':{'kind':'standby','name':'standby','taken':'T'}}"
 #define ADOPT "to use the standby of T, run `ployzctl volume adopt shop/data --on m2 --from e3`"
 #define GLOBAL ",'replicas':'global'"
-#define ROLLBACK "run `ployzctl rollback shop --to 7` to "
+#define ROLLBACK "run `ployzctl rollback shop --to 7` (the current revision) to "
 #define SILENT \
 	"instance i0 of shop/db on machine m1 unknown: its machine's agentd does not answer; "
 #define REMOVED "instance i0 of shop/db on machine m1 gone: its machine was removed; "

@@ -446,16 +446,15 @@ static const struct {
 	  "`ployzctl doctor` there; if it does not return, run `ployzctl machine rm --force m2`, "
 	  "which gives up that data" },
 	{ "a machine that reaches no other one", machine_alone, IDLE, FINE,
-	  "store unreachable: using the local mirrors of machine m1; on the machine that runs "
-	  "the store, " NEXT_RESTART(
-		  "store") " / machine m1 cannot reach any other machine: its links are down, or "
-			   "it was removed from the cluster; "
-			   "check that no firewall blocks the mesh's UDP port (51820 by default), "
-			   "then run `ployzctl machine ls` on another machine; if the others have "
-			   "new addresses, run `ployzctl machine endpoint MACHINE ADDRESS`; if all "
-			   "other machines are lost, run `ployzctl recover` here / "
-			   "dnsd of machine m1: cannot "
-			   "reach machine m3; wait" },
+	  "machine m1 cannot reach any other machine: its links are down, or "
+	  "it was removed from the cluster; "
+	  "check that no firewall blocks the mesh's UDP port (51820 by default), "
+	  "then run `ployzctl machine ls` on another machine; if the others have "
+	  "new addresses, run `ployzctl machine endpoint MACHINE ADDRESS`; if all "
+	  "other machines are lost, run `ployzctl recover` here / " MIRRORS
+	  "on the machine that runs the store, " NEXT_RESTART("store") " / "
+								       "dnsd of machine m1: cannot "
+								       "reach machine m3; wait" },
 	{ "a machine that reaches others, but not the store", store_away, IDLE, FINE,
 	  "store unreachable: using the local mirrors of machine m1; on the machine that runs "
 	  "the store, " NEXT_RESTART("store") " / cannot query other machines: the store is "
@@ -464,10 +463,12 @@ static const struct {
 	{ "an election needs no recovery", election, IDLE, FINE,
 	  MIRRORS ELECTION " / cannot query other machines: the store is unreachable; " ELECTION },
 	{ "a lost majority may need one", quorum_lost, IDLE, FINE,
-	  MIRRORS "run `ployzctl quorum show` to see which of its machines answer / the store has "
-		  "no quorum; start the machines that `ployzctl quorum show` cannot reach, or run "
-		  "`ployzctl recover` if they are lost / machine m1 can reach only 2 of 4 other "
-		  "machines; run `ployzctl machine rtt m1`" },
+	  "the store has "
+	  "no quorum; start the machines that `ployzctl quorum show` cannot reach, or run "
+	  "`ployzctl recover` if they are lost / " MIRRORS
+	  "run `ployzctl quorum show` to see which of its machines answer / machine m1 can reach "
+	  "only 2 of 4 other "
+	  "machines; run `ployzctl machine rtt m1`" },
 	{ "leases that the store does not serve", leases_leaderless, IDLE, FINE,
 	  "cannot read the leases: the store does not answer; run `ployzctl quorum show` to check "
 	  "the store" },
@@ -516,14 +517,18 @@ static const struct {
 	{ "an instance that is not ready", instance_unready, IDLE, FINE,
 	  I1 "unready: probe failed" LOGS },
 	{ "an instance that has ended", instance_failed, IDLE, FINE,
-	  I1 "failed: it ended" LOGS
-	     ", then `ployzctl rollback shop --to 3` to replace the instance" },
+	  I1
+	  "failed: it ended" LOGS
+	  ", then `ployzctl rollback shop --to 3` (the current revision) to replace the instance" },
 	{ "one whose container was then removed", instance_failed_and_lost, IDLE, FINE,
-	  I1 "failed: it ended; run `ployzctl rollback shop --to 3` to replace the instance" },
+	  I1 "failed: it ended; run `ployzctl rollback shop --to 3` (the current revision) to "
+	     "replace the instance" },
 	{ "an instance whose container is gone", instance_gone, IDLE, FINE,
-	  I1 "gone: no container; run `ployzctl rollback shop --to 3` to replace the instance" },
+	  I1 "gone: no container; run `ployzctl rollback shop --to 3` (the current revision) to "
+	     "replace the instance" },
 	{ "an instance that is ready only in the facts", instance_absent, IDLE, FINE,
-	  I1 "gone: its container no longer exists; run `ployzctl rollback shop --to 3` to replace "
+	  I1 "gone: its container no longer exists; run `ployzctl rollback shop --to 3` (the "
+	     "current revision) to replace "
 	     "the instance" },
 	{ "an instance whose engine is down, which explains its route", instance_unobserved, IDLE,
 	  FINE,
@@ -625,8 +630,10 @@ int main(void)
 		build(rows[i].leased, rows[i].routed);
 		rows[i].change();
 		problems = status_problems(&status);
+		/* tests/ployzctl/causes.c has the problems of sites. */
 		for (size_t j = 0; j < problems->n_problems; j++)
-			strv_push(&texts, problem_text(&problems->problems[j]));
+			if (!problem_is_site(&problems->problems[j]))
+				strv_push(&texts, problem_text(&problems->problems[j]));
 		joined = strv_join(texts, " / ");
 		is(joined ? joined : "", rows[i].expected, rows[i].name);
 		json_decref(observed[0].answer);

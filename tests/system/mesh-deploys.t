@@ -104,7 +104,7 @@ store_away() {
 # Each other machine reports an offline machine as one problem, which disappears when it returns.
 named_alone() {
 	for member in $(others "$1"); do
-		problems_of "$member" | grep -v "^instance .* on machine $1 unknown: " >"$work/problems"
+		problems_of "$member" | grep -v "^  also: instance .* on machine $1 unknown: " >"$work/problems"
 		[ "$(grep -c '' "$work/problems")" -eq 1 ] && grep -q "^machine $1 does not answer\(: \| (it runs \)" "$work/problems" || return
 	done
 }

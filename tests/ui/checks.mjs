@@ -344,7 +344,7 @@ async function checkBroken(victim) {
 	ok(delay <= 10000, 'a dead machine appears within 10 s', delay);
 	is(await page.locator(`[data-machine="${victim}"] .marks .mark:not(.unknown)`).count(), 0, 'the state of its instances is unknown');
 	await agrees('the problems are those of status', async () => [
-		await page.locator('.problems .what').count(), (await json('status'))[0].problems.length]);
+		await page.locator('.problems .what').count(), (await json('status'))[0].problems.filter(({ cause }) => !cause).length]);
 	for (const hash of ['#/', ...DETAILS.slice(0, 2), '#/data']) await inspect(page, 'broken', hash);
 	like(await text('.alerts'), new RegExp(`Machine ${victim} does not answer`), 'every view says so');
 	await says('the data has the command that continues with the standby', 'main .problems .command', /migrate shop\/db --from-standby/);

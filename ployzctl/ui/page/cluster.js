@@ -14,7 +14,7 @@ const NAMED_SERVICES = 8; // a roomy tile with more services has only their inst
 export function verdict({ status, machines, stale }) {
 	const silent = [...machines.values()].filter(machine => machine.state.tone === 'bad');
 
-	if (status?.problems.length) return { label: counted(status.problems.length, 'problem'), tone: 'bad' };
+	if (status?.problems.length) return { label: counted(status.problems.filter(({ cause }) => !cause).length, 'problem'), tone: 'bad' };
 	if (silent.length) return { label: `No answer from ${counted(silent.length, 'machine')}`, tone: 'bad' };
 	if (stale) return { label: 'Out of date', tone: 'unknown' };
 	return status ? { label: 'No problems', tone: 'good' } : { label: 'Checking', tone: 'unknown' };

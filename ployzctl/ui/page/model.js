@@ -22,7 +22,7 @@ import { entries, store, topic } from './store.js';
  * @typedef {{ namespace: string, service?: string, slot?: number, message?: string, stream?: string }} Line
  * @typedef {{ error?: string, instances?: { instance: string, namespace: string, service: string,
  *   usage: { at_ms: number, cpu_usec?: number, memory_bytes?: number } }[] }} Usage
- * @typedef {{ what: string, next?: string, since?: string, kind?: string, object?: string }} Problem
+ * @typedef {{ what: string, next?: string, since?: string, kind?: string, object?: string, cause?: { kind: string, object?: string } }} Problem
  * @typedef {{ outcome: string, due_s: number, took?: string, reason?: string, exit_code?: number }} Run
  * @typedef {{ name: string, times?: { cron?: string, every?: string, zone?: string }, command?: string[], paused: boolean, next_s?: number,
  *   runs: Run[] }} Schedule

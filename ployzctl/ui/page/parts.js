@@ -120,14 +120,44 @@ function steps(text) {
 	return [h('p', {}, muted('Next:')), h('ul', { class: 'steps' }, parts.map(part => h('li', {}, step(part))))];
 }
 
-/** @param {Cluster} cluster @param {Problem[]} problems */
-export function problemList(cluster, problems) {
-	return folded(problems, 5, some => h('ul', { class: 'card problems' }, some.map(({ what, next, since }) => h('li', {},
+/** Returns the problems of each cause; what visitors get comes first. @param {Problem[]} problems */
+function problemGroups(problems) {
+	/** @type {Map<string, Problem[]>} */
+	const groups = new Map();
+
+	for (const problem of problems) {
+		const { kind, object } = problem.cause ?? problem;
+		const key = `${kind} ${object}`;
+		const group = groups.get(key) ?? [];
+
+		// Two causes may have the same kind and object.
+		if (!problem.cause && group.some(other => !other.cause)) groups.set(problem.what, [problem]);
+		else groups.set(key, [...group, problem]);
+	}
+	return [...groups.values()];
+}
+
+/** @param {Cluster} cluster @param {Problem[]} group */
+function problemItem(cluster, group) {
+	const first = /** @type {Problem} */ (group[0]);
+	const cause = group.find(problem => !problem.cause) ?? first;
+	const rest = group.filter(problem => problem !== first && problem !== cause);
+
+	return h('li', {},
 		mark('bad'),
 		h('div', {},
-			h('p', { class: 'what' }, cluster.named(what)),
-			next && steps(cluster.named(next))),
-		since && muted(time(since))))));
+			h('p', { class: 'what' }, cluster.named(first.what)),
+			cause !== first && h('p', { class: 'cause' }, muted(first.kind === 'site-errors' ? 'Likely cause: ' : 'Cause: '), cluster.named(cause.what)),
+			cause.next && steps(cluster.named(cause.next)),
+			rest.length > 0 && h('details', {},
+				h('summary', {}, `${rest.length} more with this cause`),
+				h('ul', { class: 'steps' }, rest.map(({ what }) => h('li', {}, cluster.named(what)))))),
+		cause.since && muted(time(cause.since)));
+}
+
+/** @param {Cluster} cluster @param {Problem[]} problems */
+export function problemList(cluster, problems) {
+	return folded(problemGroups(problems), 5, some => h('ul', { class: 'card problems' }, some.map(group => problemItem(cluster, group))));
 }
 
 /** A choice between addresses. @param {string} label @param {{ text: string, href: string, current: boolean }[]} options */

@@ -1,0 +1,274 @@
+/* Finds the routes whose visitors reach no instance, or get too many errors (pure). */
+#include "ployzctl/diagnosis/diagnosis.h"
+#include "ployzctl/diagnosis/traffic.h"
+
+/* A gateway holds requests this long while a deploy replaces the instances. */
+#define HOLD_USEC (30 * 1000000ull)
+/* By how many errors a period must exceed the route's share, or stay below it, to be decisive. */
+#define MARGIN_ERRORS 4
+#define LEAST_STEPS 2  /* the shortest period that is judged */
+#define QUIET_MS 60000 /* without an error, after which one good answer is enough */
+
+/* One committed route. */
+struct site {
+	const struct status *status;
+	const struct snapshot_head *at;
+	const struct head_route *route;
+	const struct head_service *service;
+	char *name;
+};
+
+static char *site_name(const struct head_route *route)
+{
+	const size_t length = strlen(route->key);
+
+	if (route->listen)
+		return xasprintf("TCP port %lld", (long long)route->listen);
+	if (streq(route->host, ROUTE_DEFAULT_HOST) || streq(route->host, ROUTE_DEFAULT_TLS))
+		return xasprintf("default route %s", route->key);
+	return xasprintf("site %.*s", (int)length - (length && route->key[length - 1] == '/'),
+			 route->key);
+}
+
+uint64_t status_age_usec(const struct status *status, const char *time)
+{
+	uint64_t usec = 0;
+
+	if (!time || time_parse(time, &usec) < 0)
+		return UINT64_MAX;
+	return usec < status->now_usec ? status->now_usec - usec : usec - status->now_usec;
+}
+
+/* --- routes that are down */
+
+/* What the machines say about the instances of the route's service. */
+struct replicas {
+	size_t ready, unknown;
+	uint64_t unchanged_usec; /* since the last change of a state */
+};
+
+static struct replicas replicas_of(const struct site *site)
+{
+	struct replicas replicas = { .unchanged_usec = UINT64_MAX };
+
+	for (size_t i = 0; i < site->service->n_slots; i++) {
+		const struct slot *slot = &site->service->slots[i];
+		const struct slot_state state =
+			shortfall_state(&site->status->census, slot->machine, slot->instance);
+		const uint64_t age_usec =
+			state.last ? status_age_usec(site->status, state.last->since) : 0;
+
+		replicas.ready += state.ready && !state.last->finished;
+		replicas.unknown += state.unknown;
+		replicas.unchanged_usec = MIN2(replicas.unchanged_usec, age_usec);
+	}
+	return replicas;
+}
+
+/* Ordered by which one a problem names, if the gateways differ. */
+enum outage { OUTAGE_NONE, OUTAGE_PROXY, OUTAGE_ROUTE, OUTAGE_INSTANCES };
+
+/* A gateway that is about to apply the readiness of an instance does not count. A service that was
+ * scaled to zero counts only while somebody asks for it. */
+static bool lacks_instances(const struct site *site, const struct replicas *replicas,
+			    const struct route_list *list, const struct route_view *view)
+{
+	if (route_ready(view) || site->route->options.redirect)
+		return false;
+	if (!site->service->n_slots)
+		return view->recent_errors &&
+		       route_max_errors(&site->route->options) != ROUTE_ERRORS_OFF;
+	if (route_is_held(view) && site->at->head->open)
+		return replicas->unchanged_usec >= HOLD_USEC;
+	return !replicas->ready || list->stale_since ||
+	       route_has_ready_instance(&site->status->census, site->service, list->applied.facts);
+}
+
+static enum outage outage_on(const struct site *site, const struct replicas *replicas,
+			     const struct route_list *list)
+{
+	const struct route_view *view = route_view_of(list, site->at->head->ns, site->route->key);
+
+	if (list->proxy_error)
+		return OUTAGE_PROXY;
+	if (!view && !list->stale_since && !route_list_has_head(site->status, list, site->at))
+		return OUTAGE_NONE;
+	if (!view || view->error)
+		return OUTAGE_ROUTE;
+	return lacks_instances(site, replicas, list, view) ? OUTAGE_INSTANCES : OUTAGE_NONE;
+}
+
+/* `gateways` is NULL if the route is down everywhere. */
+static void add_down(const struct site *site, enum outage outage, char *const *gateways,
+		     struct problem_list *problems)
+{
+	const char *ns = site->at->head->ns, *service = site->service->name;
+	_cleanup_free_ char *where = gateways ? machines_phrase(gateways) : xstrdup("");
+	_cleanup_free_ char *why = NULL, *step = NULL;
+
+	if (outage == OUTAGE_PROXY) {
+		why = xstrdup("the gateway does not answer");
+	} else if (outage == OUTAGE_ROUTE) {
+		why = xasprintf("the gateway does not serve this route of %s/%s", ns, service);
+	} else if (site->service->n_slots) {
+		why = xasprintf("requests reach no instance of %s/%s", ns, service);
+	} else {
+		why = xasprintf("it gets requests, but %s/%s has no replicas", ns, service);
+		step = xasprintf("run `ployzctl scale %s/%s=1`", ns, service);
+	}
+	problem_add(problems, PROBLEM_SITE_DOWN, OBJECT_OF(ns, site->route->key),
+		    next_step_new("%s", step ?: "run `ployzctl route ls`"), "%s %s down%s%s: %s",
+		    site->name, outage == OUTAGE_PROXY ? "may be" : "is", gateways ? " on " : "",
+		    where, why);
+}
+
+/* The machines' answers are enough if no instance is ready: a gateway may be silent or stale. */
+static void check_down(const struct site *site, struct problem_list *problems)
+{
+	const struct status *status = site->status;
+	const struct replicas replicas = replicas_of(site);
+	_cleanup_(strv_freep) char **failing = NULL;
+	enum outage worst = OUTAGE_NONE;
+	bool others_serve = status->snapshot->mirror;
+
+	if (site->service->n_slots && !replicas.ready && !replicas.unknown &&
+	    !site->at->head->open && !site->route->options.redirect) {
+		add_down(site, OUTAGE_INSTANCES, NULL, problems);
+		return;
+	}
+	for (size_t i = 0; i < status->n_routes; i++) {
+		const struct observed_routes *routes = &status->routes[i];
+		enum outage outage = OUTAGE_NONE;
+
+		if (!routes->list)
+			continue;
+		outage = outage_on(site, &replicas, routes->list);
+		if (outage == OUTAGE_NONE)
+			others_serve = true;
+		else
+			strv_push(&failing, xstrdup(routes->machine));
+		worst = MAX2(worst, outage);
+	}
+	if (worst == OUTAGE_INSTANCES && !site->service->n_slots)
+		others_serve = false;
+	if (failing)
+		add_down(site, worst, others_serve ? failing : NULL, problems);
+}
+
+/* --- errors */
+
+/* Whether the good answers since the last error show that the errors of `period` are over. */
+static bool has_recovered(const struct site_errors *good, const struct site_errors *period)
+{
+	if (good->period_ms >= QUIET_MS)
+		return good->requests > 0;
+	return good->period_ms >= LEAST_STEPS * SITE_STEP_MS &&
+	       good->requests * period->errors >
+		       MARGIN_ERRORS * (period->requests - good->requests);
+}
+
+struct site_errors site_judge_errors(const struct traffic_sum *steps, size_t count, int percent)
+{
+	struct site_errors period = { 0 }, good = { 0 };
+
+	for (size_t taken = 1; taken <= count; taken++) {
+		int64_t excess = 0; /* in hundredths of an error */
+
+		period.requests += steps[count - taken].requests;
+		period.errors += steps[count - taken].errors;
+		period.period_ms += SITE_STEP_MS;
+		if (!period.errors)
+			good = period;
+		excess = 100 * period.errors - percent * period.requests;
+		if (taken < LEAST_STEPS || llabs(excess) / 100 < MARGIN_ERRORS)
+			continue;
+		if (excess > 0 && !has_recovered(&good, &period))
+			return period;
+		break;
+	}
+	return (struct site_errors){ 0 };
+}
+
+/* Returns the time since the last event that may have repaired the namespace: a commit, or the
+ * readiness of an instance that is not in a crash loop. */
+static uint64_t repair_age_usec(const struct status *status, const struct head *head)
+{
+	uint64_t age_usec = status_age_usec(status, head->at);
+
+	for (size_t i = 0; i < head->n_services; i++)
+		for (size_t j = 0; j < head->services[i].n_slots; j++) {
+			const struct slot *slot = &head->services[i].slots[j];
+			const struct slot_state state =
+				shortfall_state(&status->census, slot->machine, slot->instance);
+
+			if (state.ready && !state.last->job &&
+			    state.last->recent_exits < INSTANCE_LOOP_EXITS)
+				age_usec =
+					MIN2(age_usec, status_age_usec(status, state.last->since));
+		}
+	return age_usec;
+}
+
+static void check_errors(const struct site *site, struct problem_list *problems)
+{
+	const struct status *status = site->status;
+	const struct head *head = site->at->head;
+	const size_t count = TRAFFIC_RECENT_MS / SITE_STEP_MS;
+	_cleanup_free_ struct traffic_sum *steps =
+		traffic_series(&status->traffic, head->ns, site->route, SITE_STEP_MS, count);
+	const struct site_errors found =
+		site_judge_errors(steps, count, route_max_errors(&site->route->options));
+	_cleanup_free_ char *period = NULL;
+
+	if (!found.errors || traffic_error_age_usec(&status->traffic, head->ns, site->route) >
+				     repair_age_usec(status, head))
+		return;
+	period = duration_human((uint64_t)found.period_ms * 1000);
+	problem_add(
+		problems, PROBLEM_SITE_ERRORS, OBJECT_OF(head->ns, site->route->key),
+		next_step_new("run `ployzctl logs --gateway %s/%s`", head->ns, site->service->name),
+		"%s answers with errors: %lld of %lld requests to %s/%s failed in the last %s",
+		site->name, (long long)found.errors, (long long)found.requests, head->ns,
+		site->service->name, period);
+}
+
+/* --- all routes */
+
+/* A maintenance page is the problem `routes-paused`. */
+static bool is_paused(const struct site *site)
+{
+	for (size_t i = 0; i < site->status->n_routes; i++) {
+		const struct route_list *list = site->status->routes[i].list;
+		const struct route_view *view =
+			list ? route_view_of(list, site->at->head->ns, site->route->key) : NULL;
+
+		if (view && !list->stale_since)
+			return view->paused;
+	}
+	return false;
+}
+
+void status_site_problems(const struct status *status, struct problem_list *problems)
+{
+	for (size_t i = 0; i < status->snapshot->n_heads; i++) {
+		const struct snapshot_head *at = &status->snapshot->heads[i];
+
+		for (size_t j = 0; j < at->head->n_routes; j++) {
+			const struct head_route *route = &at->head->routes[j];
+			_cleanup_free_ char *name = site_name(route);
+			const struct site site = { status, at, route,
+						   head_service(at->head, route->service), name };
+
+			if (!site.service || is_paused(&site))
+				continue;
+			check_down(&site, problems);
+			if (status->traffic.count && !route->options.redirect)
+				check_errors(&site, problems);
+		}
+	}
+	if (status->traffic_error)
+		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF("errors"),
+			    next_step_new("run `ployzctl doctor` again"),
+			    "cannot judge the recent errors of the routes: %s",
+			    status->traffic_error);
+}

@@ -1,0 +1,243 @@
+/* Tests when a site is down or has too many errors, and which problems are folded under which. */
+#include "ployzctl/diagnosis/diagnosis.h"
+#include "ployzctl/diagnosis/traffic.h"
+
+#include "tests/tap.h"
+
+#define NOW "2026-01-01T00:10:00.000Z"
+
+static char *with_double_quotes(const char *text)
+{
+	char *copy = xstrdup(text);
+
+	for (char *c = copy; (c = strchr(c, '\''));)
+		*c = '"';
+	return copy;
+}
+
+static void *decode(const struct codec_schema *schema, const char *text)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *json = with_double_quotes(text);
+	void *object = NULL;
+
+	if (codec_parse(schema, json, strlen(json), CODEC_LENIENT, &object, &failure) < 0) {
+		printf("Bail out! %s: %s %s\n", text, failure.path, failure.message);
+		exit(1);
+	}
+	return object;
+}
+
+/* --- errors */
+
+/* A step is ERRORS/REQUESTS, and the newest one is the last. */
+static const struct {
+	const char *name, *steps;
+	int percent;
+	int64_t errors;
+} periods[] = {
+	{ "all requests fail", "0/0 45/45", 10, 45 },
+	{ "a stray error", "0/40 1/1", 10, 0 },
+	{ "too few requests", "2/2 0/0 2/2", 10, 0 },
+	{ "a quiet site", "1/1 0/0 1/1 1/1 0/0 1/1 0/0 1/1", 10, 5 },
+	{ "few slow failures after many fast answers", "0/9000 2/2 2/2 2/2", 10, 6 },
+	{ "a share below the limit", "80/1000 90/1000", 10, 0 },
+	{ "a share above it", "120/1000 110/1000", 10, 230 },
+	{ "a higher limit", "120/1000 110/1000", 25, 0 },
+	{ "no limit", "100/100 100/100", ROUTE_ERRORS_OFF, 0 },
+	{ "no requests show no recovery", "45/45 0/0 0/0 0/0 0/0 0/0 0/0 0/0", 10, 45 },
+	{ "a good answer after a quiet minute does", "45/45 0/0 0/0 0/0 0/0 0/0 0/1", 10, 0 },
+	{ "so do some good answers after an outage", "45/45 0/3 0/3", 10, 0 },
+	{ "but not after errors that came now and then", "20/100 0/3 0/3", 10, 20 },
+	{ "a busy site recovers in spite of a stray error", "900/900 0/900 1/900", 10, 0 },
+};
+
+static void test_periods(void)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(periods); i++) {
+		_cleanup_(strv_freep) char **numbers = strv_split(periods[i].steps, " /");
+		const size_t count = strv_count(numbers) / 2;
+		_cleanup_free_ struct traffic_sum *steps = xcalloc(count, sizeof(*steps));
+
+		for (size_t j = 0; j < count; j++) {
+			steps[j].errors = strtoll(numbers[2 * j], NULL, 10);
+			steps[j].requests = strtoll(numbers[2 * j + 1], NULL, 10);
+		}
+		is_int(site_judge_errors(steps, count, periods[i].percent).errors,
+		       periods[i].errors, periods[i].name);
+	}
+}
+
+/* --- sites and causes */
+
+#define FULL(user, device) \
+	"{'kind':'disk-full','object':'" user "','what':'" user "','device':'" device "'}"
+#define FILLING "{'kind':'disk-full','object':'a','what':'a','device':'1','advisory':true}"
+
+/* m1 is the gateway. On m2, `web` has the route a.test, and `db` has a port and a volume. */
+static const struct row {
+	const char *name;
+	const char *expected; /* the kinds; `*` marks the cause of a group, and `|` its end */
+	const char *reported; /* the problems of agentd on m2 */
+	const char *since;    /* of web's state; NULL: long ago */
+	int64_t error_age_ms; /* 45 of 45 requests have failed; 0: none */
+	bool web_down, db_down, dead, held, paused, no_replicas, redirect, proxy_down, loops;
+	bool is_expected; /* the last problem sends no alert */
+} rows[] = {
+	{ .name = "a healthy site", .expected = "" },
+	{ "an instance that is not ready", "site-down *instance-not-ready |", .web_down = true },
+	{ "a dead machine",
+	  "site-down site-errors *machine-unreachable instance-not-ready instance-not-ready |",
+	  .dead = true, .error_age_ms = 1 },
+	{ "a redirect needs no instance", "*instance-not-ready |", .web_down = true,
+	  .redirect = true },
+	{ "a maintenance page", "*routes-paused | *instance-not-ready |", .web_down = true,
+	  .paused = true, .error_age_ms = 1 },
+	{ "a deploy holds requests", "*instance-not-ready |", .held = true,
+	  .since = "2026-01-01T00:09:50.000Z", .is_expected = true },
+	{ "but not for ever", "site-down *instance-not-ready |", .held = true },
+	{ "no replicas, and no visitors", "", .no_replicas = true },
+	{ "no replicas for visitors", "*site-down site-errors |", .no_replicas = true,
+	  .error_age_ms = 1 },
+	{ "a silent HAProxy", "*site-down |", .proxy_down = true },
+	{ "errors of ready instances", "*site-errors |", .error_age_ms = 9000 },
+	{ "errors before a restart", "", .error_age_ms = 9000,
+	  .since = "2026-01-01T00:09:55.000Z" },
+	{ "errors after it", "*site-errors |", .error_age_ms = 1000,
+	  .since = "2026-01-01T00:09:55.000Z" },
+	{ "a crash loop repairs nothing", "site-errors *instance-restarting |",
+	  .error_age_ms = 9000, .since = "2026-01-01T00:09:55.000Z", .loops = true },
+	{ "errors without the database", "site-errors *instance-not-ready |", .error_age_ms = 1,
+	  .db_down = true },
+	{ "one disk with two users", "*disk-full disk-full |",
+	  .reported = FULL("a", "1") "," FULL("b", "1") },
+	{ "two disks", "*disk-full | *disk-full |", .reported = FULL("a", "1") "," FULL("b", "2") },
+	{ "a full disk stops the database", "site-errors *disk-full instance-not-ready |",
+	  FULL("a", "1"), .db_down = true, .error_age_ms = 1 },
+	{ "one with room is no cause", "site-down *instance-not-ready | *disk-full |", FILLING,
+	  .web_down = true },
+	{ "nor is one that has filled later", "site-down *instance-not-ready | *disk-full |",
+	  "{'kind':'disk-full','what':'a','since':'" NOW "'}", .web_down = true },
+	{ "a damaged store has the first command",
+	  "*site-down | *store-damaged | *instance-not-ready |",
+	  "{'kind':'store-damaged','what':'a'}", .web_down = true },
+};
+
+static struct head *head_of(const struct row *row)
+{
+	_cleanup_free_ char *text = xasprintf(
+		"{'namespace':'shop','revision':1,%s'volumes':[{'name':'data','machine':'m2'}],"
+		"'routes':[{'key':'a.test/','host':'a.test','service':'web','port':'http'%s}],"
+		"'services':[{'name':'web','slots':[%s]},"
+		"{'name':'db','ports':{'sql':{'port':1}},'slots':[{'slot':0,'instance':'d','"
+		"machine':'m2'}]}]}",
+		row->held ? "'open':{'deploy':'d2','epoch':1,'machine':'m1'}," : "",
+		row->redirect ? ",'options':{'redirect':'https://b.test'}" : "",
+		row->no_replicas ? "" : "{'slot':0,'instance':'w','machine':'m2'}");
+
+	return decode(&head_schema, text);
+}
+
+static struct route_list *routes_of(const struct row *row)
+{
+	struct route_list *list = codec_new(&route_list_schema);
+	struct route_view *view = array_add(list->routes, list->n_routes);
+
+	list->proxy_error = row->proxy_down ? xstrdup("silent") : NULL;
+	*view = (struct route_view){ .key = xstrdup("a.test/"),
+				     .ns = xstrdup("shop"),
+				     .paused = row->paused,
+				     .recent_errors = row->error_age_ms > 0 };
+	if (!row->web_down && !row->dead && !row->no_replicas)
+		array_add(view->servers, view->n_servers)->state =
+			row->held ? ROUTE_SERVER_HELD : ROUTE_SERVER_READY;
+	return list;
+}
+
+static json_t *answer_of(const struct row *row)
+{
+	_cleanup_free_ char *text = xasprintf("{'problems':[%s]}", row->reported ?: "");
+	_cleanup_free_ char *json = with_double_quotes(text);
+
+	return row->dead ? NULL : json_loads(json, 0, NULL);
+}
+
+static void check(const struct row *row, struct status *status)
+{
+	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+
+	time_parse(NOW, &status->now_usec);
+	problems = status_problems(status);
+	for (struct problem_group group = { 0 }; groups_next(problems, &group);) {
+		for (const struct problem *at = group.first; at < group.end; at++)
+			strbuf_printf(&text, "%s%s%s", text.size ? " " : "",
+				      problem_follows(at, group.cause) ? "" : "*", at->kind);
+		strbuf_puts(&text, " |");
+	}
+	is(text.text ?: "", row->expected, row->name);
+	if (problems->n_problems)
+		ok(status_expects(status, &problems->problems[problems->n_problems - 1]) ==
+			   row->is_expected,
+		   "%s: alert", row->name);
+}
+
+static void test_row(const struct row *row)
+{
+	char m1[] = "m1", m2[] = "m2", long_ago[] = "2026-01-01T00:00:00.000Z";
+	_cleanup_(head_freep) struct head *head = head_of(row);
+	_cleanup_(route_list_freep) struct route_list *routes = routes_of(row);
+	_cleanup_(traffic_freep) struct traffic *traffic = decode(
+		&traffic_schema,
+		"{'recorded_ms':300000,'step_ms':10000,'ports':[{'namespace':'shop','service':'web'"
+		",'port':'http','steps':[{'age_ms':0,'requests':45,'errors':45}]}]}");
+	_cleanup_json_ json_t *agentd = answer_of(row);
+	_cleanup_json_ json_t *dnsd = answer_of(&(struct row){ .dead = row->dead });
+	struct instance both[] = {
+		{ .id = (char *)"w",
+		  .state = row->web_down ? INSTANCE_UNREADY : INSTANCE_READY,
+		  .since = (char *)row->since ?: long_ago,
+		  .recent_exits = row->loops ? INSTANCE_LOOP_EXITS : 0 },
+		{ .id = (char *)"d",
+		  .state = row->db_down ? INSTANCE_UNREADY : INSTANCE_READY,
+		  .since = long_ago },
+	};
+	struct instances facts = { .machine = m2, .instances = both, .n_instances = 2 };
+	struct member *member = &(struct member){ .id = m2, .life_cycle = MACHINE_ACTIVE };
+	const struct snapshot snapshot = { .heads = &(struct snapshot_head){ .head = head },
+					   .n_heads = 1,
+					   .members = &member,
+					   .n_members = 1,
+					   .instances = &(struct snapshot_facts){ .list = &facts },
+					   .n_instances = 1 };
+	struct response response = { .machine = m2,
+				     .contact = row->dead ? CONTACT_SILENT : CONTACT_FACTS };
+	struct observed observed[] = {
+		{ .machine = m2, .daemon = (char *)"agentd", .answer = agentd },
+		{ .machine = m2, .daemon = (char *)"dnsd", .answer = dnsd },
+	};
+	struct status status = {
+		.ctl = &(struct ployzctl){ .machine = m1, .local = m1 },
+		.snapshot = &snapshot,
+		.observed = observed,
+		.n_observed = ARRAY_SIZE(observed),
+		.routes = &(struct observed_routes){ m1, routes },
+		.n_routes = 1,
+		.traffic = { .items = &(struct machine_answer){ .value = traffic },
+			     .count = row->error_age_ms > 0 },
+		.census = { .snapshot = &snapshot, .responses = &response, .n_responses = 1 },
+	};
+
+	traffic->ports[0].error_age_ms = row->error_age_ms;
+	if (row->held)
+		both[0].state = INSTANCE_STOPPED;
+	check(row, &status);
+}
+
+int main(void)
+{
+	test_periods();
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+		test_row(&rows[i]);
+	return tap_done();
+}
