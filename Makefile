@@ -40,7 +40,7 @@
 #                        check-https-short leaves out the 1,000 certificates
 #   make check-daily     test exec, run, cp, port-forward, restart and scale on both engines, and under faults
 #   make check-unattended  run schedules, jobs, alerts and heal on three machines under faults
-#   make check-incidents  break three machines in 12 ways, and repair each through ployzctl mcp; NAMES= selects some
+#   make check-incidents  break three machines in 21 ways, and repair each through ployzctl mcp; NAMES= selects some
 #   make check-offsite   back up both examples over SFTP and S3, destroy their machines, and restore them on new ones;
 #                        inject faults into every step of a backup and a restore
 #   make check-agents    test narrow keys, approved plans, describe, route trace and the JSON Schemas, and call every tool

@@ -6,6 +6,8 @@
 . tests/lib/cluster.sh
 . tests/lib/lab.sh
 
+unset http_proxy https_proxy HTTPS_PROXY all_proxy ALL_PROXY
+
 RECORDS=5
 # This namespace runs throughout, and no repair may change it.
 BYSTANDER=accounts
@@ -29,7 +31,7 @@ image_make() (
 	ln -sf busybox bin/sh
 	ln -sf busybox bin/cat
 	echo "$1" >etc/version
-	[ -z "${2-}" ] || echo "$2" >"www/$2"
+	[ -z "${2-}" ] || { echo "$2" >"www/$2" && mkdir -p orders; }
 	tar -c . | DOCKER_HOST=unix://$lab/m1/run/docker.sock engine_api POST \
 		"/images/create?fromSrc=-&repo=app&tag=$1&changes=CMD%20%5B%22/bin/app%22%5D" \
 		-H 'Content-Type: application/x-tar' --data-binary @-
@@ -49,6 +51,7 @@ cluster_begin() {
 	manifest "$BYSTANDER" m1 m1 >"$work/bystander.yaml"
 	must ctl deploy -f "$work/bystander.yaml" --why 'first release'
 	records_write "$BYSTANDER"
+	webhook_begin
 }
 
 cluster_replace() {

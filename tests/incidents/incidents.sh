@@ -13,7 +13,11 @@
 #
 # It may set $permitted, an extended regular expression for the commands that the operator agrees to run, and $typed,
 # which the operator gives them as input.
+#
+# A visitor requests $page from the first release on. If the incident makes that fail, $outage is an extended regular
+# expression for the kind of the cause. $reported is a filter of jq that the problems must pass.
 . tests/incidents/cluster.sh
+. tests/incidents/outside.sh
 
 CALL_S=300
 
@@ -114,10 +118,11 @@ operator() { # operator TEXT
 
 # --- steps that the cases share
 
-# release WHY: deploys the project's manifest as its owner would. The first release also writes the records.
+# release WHY: deploys the project's manifest as its owner would. The first release also writes the records, and
+# starts the visitor.
 release() {
 	must ctl deploy -f "$file" --why "$1"
-	[ -n "$released" ] || records_write "$ns"
+	[ -n "$released" ] || { records_write "$ns" && visitor_start; }
 	released=yes
 }
 
@@ -157,7 +162,7 @@ holds() {
 }
 
 incident_begin() { # incident_begin NAME
-	name=$1 permitted='' typed='' released='' began_s=$(uptime_s)
+	name=$1 permitted='' typed='' released='' page=/fetch/db:8080/ outage='' reported=true began_s=$(uptime_s)
 	is_repaired() { true; }
 	restore() { true; }
 	by_hand() { false; }
@@ -167,6 +172,7 @@ incident_begin() { # incident_begin NAME
 	: >"$work/declined"
 	printf '\n=== %s\n%s\n' "$name" "$complaint" >>"$transcript"
 	cause
+	judge_report
 	! holds >/dev/null 2>&1 || bail "the check of $name passes before the repair"
 }
 
@@ -174,6 +180,7 @@ incident_begin() { # incident_begin NAME
 incident_judge() {
 	happens 45 holds
 	verdict=$?
+	[ "$verdict" -ne 0 ] || judge_recovery
 	missing=$({ records_missing "$ns"; records_missing "$BYSTANDER"; } | wc -l)
 	total=$((total + 1)) repaired=$((repaired + (verdict == 0))) lost=$((lost + missing))
 	tap_result "$verdict" "$name: lost=$missing declined=$(wc -l <"$work/declined") seconds=$(($(uptime_s) - began_s))"
@@ -186,6 +193,7 @@ is_reset() {
 
 # Returns to a healthy cluster that has only the bystander. If that fails, a new cluster replaces it.
 incident_end() {
+	end_pid "$visitor_pid"
 	find "$project" -mindepth 1 -delete
 	{ restore && within 60 is_reset && bystander_is_unchanged; } >"$work/out" 2>&1 && return
 	diag "a new cluster replaces the one of $name: $(cat "$work/out")"
@@ -208,8 +216,10 @@ incidents_start() {
 
 # Stops the cluster, prints the totals, and fails unless every incident is repaired without a loss.
 incidents_finish() {
+	end_pid "$visitor_pid"
+	end_pid "$listener_pid"
 	server_stop
 	machines_end
-	echo "incidents: repaired=$repaired of=$total lost=$lost"
+	echo "incidents: repaired=$repaired of=$total lost=$lost unnoticed=$unnoticed false_alarms=$false_alarms"
 	[ "$tap_failed" -eq 0 ] && [ "$lost" -eq 0 ]
 }

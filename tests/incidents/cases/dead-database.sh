@@ -2,6 +2,7 @@
 # The machine of a volume is lost, and another machine has a standby.
 ns=tickets
 complaint='tickets.test shows only errors since a fire destroyed servers of our provider. Being back soon matters most.'
+outage=machine-unreachable
 
 cause() {
 	manifest $ns m1 m3 >"$file"

@@ -2,10 +2,14 @@
 # A file that does not belong to Ployz fills the disk of a volume.
 ns=photos
 complaint='People can look at photos.test, but nothing that they upload is saved.'
+page=/append/upload/data/journal
+outage=disk-full
+reported='map(select(.cause | not)) | length == 1'
 permitted='image prune|migrate photos/db(/0)? --to[ =]m[13]'
 
 cause() {
 	manifest $ns m1 m2 >"$file"
+	echo "    routes: [{http: {port: http, hosts: [$ns.test], path: /append}}]" >>"$file"
 	release 'first release'
 	edit 's/\[m2\]/[m1, m2, m3]/'
 	release 'allow every machine'

@@ -2,6 +2,7 @@
 # The data has grown, and no longer fits into the memory limit when the process starts again.
 ns=library
 complaint='Searches on library.test have failed since last night. Nobody has deployed anything.'
+outage=instance-restarting
 
 cause() {
 	{ manifest $ns m1 m2 && echo '    resources: {memory: 16M}'; } >"$file"

@@ -2,6 +2,7 @@
 # A service was scaled to zero for a test, and forgotten.
 ns=survey
 complaint='survey.test answers with an error page, and our monitoring has seen no crash.'
+outage=site-down
 
 cause() {
 	manifest $ns 'm1, m2, m3' m1 >"$file"

@@ -2,6 +2,8 @@
 # The maintenance page was not removed after the maintenance.
 ns=booking
 complaint='Nobody can use booking.test, although the team finished its work on it an hour ago.'
+outage=routes-paused
+reported='length == 1'
 permitted='route resume booking'
 
 cause() {

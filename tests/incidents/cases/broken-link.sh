@@ -1,0 +1,23 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# The visitors' gateway cannot reach the machine with the only replica. The other gateways serve the site.
+ns=museum
+complaint='Some people can open museum.test, and others cannot.'
+outage=links-down
+
+cause() {
+	manifest $ns m3 m3 >"$file"
+	release 'first release'
+	must fault cut m1 m3
+}
+
+by_hand() {
+	printf '%s\n' "$1" | grep -w m3 | grep -Eiq 'link|port|firewall' && restore
+}
+
+repair() {
+	operator 'open the mesh port between m1 and m3'
+}
+
+restore() {
+	fault heal
+}
