@@ -82,7 +82,7 @@ static const struct codec_field failed_request_fields[] = {
 	FIELD(struct failed_request, duration_ms, CODEC_INT),
 	FIELD(struct failed_request, end, CODEC_STRING, .note = "HAProxy's termination state"),
 	FIELD(struct failed_request, reason, CODEC_STRING, .flags = CODEC_REQUIRED,
-	      .note = "who ended the request, in words"),
+	      .note = "who ended the request, as text"),
 	FIELD_END,
 };
 const struct codec_schema failed_request_schema = SCHEMA(failed_request);

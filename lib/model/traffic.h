@@ -55,7 +55,7 @@ struct failed_request {
 	int64_t status;		    /* 0: no response was sent */
 	int64_t duration_ms;
 	char *end;    /* HAProxy's termination state, such as `sH` */
-	char *reason; /* who ended the request, in words */
+	char *reason; /* who ended the request, as text */
 };
 struct failed_requests {
 	struct failed_request *requests; /* oldest first */
