@@ -131,6 +131,9 @@ static void add_difference(const struct reading *reading, const struct backend_c
 		counts.abandoned = history->unanswered;
 	history->unanswered = 0;
 	counts.errors += counts.abandoned;
+	/* The log has the exact time, unless its lines were dropped. */
+	if (counts.errors && history->failed_usec <= reading->from_usec)
+		history->failed_usec = reading->now_usec;
 	if (now->http)
 		counts.total_ms = estimate_total_ms(was, now);
 	history_add(history, reading->from_usec, &counts);

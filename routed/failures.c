@@ -217,12 +217,11 @@ void failures_take(const struct map *records, const struct table *table, char *l
 		return;
 	}
 	keep(record, &logged, reason_of(&logged), at_usec);
-	if (logged.status >= 500) {
-		record->unlogged -= logged.status < 600;
-		return;
-	}
-	owner = client_has_left(&logged) ? owner_of(table, &logged) : NULL;
-	if (owner)
+	record->unlogged -= logged.status >= 500 && logged.status < 600;
+	owner = owner_of(table, &logged);
+	if (owner && logged.status >= 500)
+		records_open_history(record, owner, now_usec)->failed_usec = now_usec;
+	else if (owner && client_has_left(&logged))
 		count_abandoned(record, owner, &logged, now_usec);
 }
 

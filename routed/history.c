@@ -6,6 +6,8 @@ void history_add(struct history *history, uint64_t at_usec, const struct sample 
 	const uint64_t number = at_usec / SAMPLE_USEC;
 	struct sample *sample = &history->samples[number % SAMPLES];
 
+	if (counts->errors)
+		history->failed_usec = MAX2(history->failed_usec, at_usec);
 	if (sample->number > number)
 		return;
 	if (sample->number < number)
@@ -47,6 +49,9 @@ void history_steps(const struct history *history, uint64_t now_usec, int64_t his
 		step->abandoned += sample->abandoned;
 		step->total_ms += sample->total_ms;
 	}
+	if (history->failed_usec && history->failed_usec <= now_usec)
+		port->error_age_ms =
+			MIN2((int64_t)(now_usec - history->failed_usec) / 1000, TRAFFIC_HISTORY_MS);
 	/* The log and the counters may have put an abandoned request into different samples. */
 	for (size_t i = 0; i < port->n_steps; i++)
 		port->steps[i].requests = MAX2(port->steps[i].requests, port->steps[i].errors);
@@ -54,11 +59,6 @@ void history_steps(const struct history *history, uint64_t now_usec, int64_t his
 
 bool history_has_recent_errors(const struct history *history, uint64_t now_usec)
 {
-	for (unsigned back = 0; back <= TRAFFIC_RECENT_MS / TRAFFIC_SAMPLE_MS; back++) {
-		const struct sample *sample = sample_at(history, now_usec, back);
-
-		if (sample && sample->errors)
-			return true;
-	}
-	return false;
+	return history->failed_usec &&
+	       now_usec <= history->failed_usec + TRAFFIC_RECENT_MS * 1000ULL;
 }

@@ -23,6 +23,7 @@ struct history {
 	struct sample samples[SAMPLES]; /* indexed by number, modulo SAMPLES */
 	uint64_t changed_usec;
 	uint64_t answered_usec; /* no successful response is newer */
+	uint64_t failed_usec;	/* no error is newer; 0: there was none */
 	int64_t unanswered;	/* abandoned, unless the next reading finds a successful response */
 };
 /* Adds the counts to the sample that contains `at_usec`. */
