@@ -1,6 +1,7 @@
 /* agentd: options, startup, shutdown, and the dispatch of events from the lower layers. */
 #include "agentd/agentd.h"
 #include "agentd/watch/disks.h"
+#include "agentd/output/kept.h"
 
 #include <net/if.h>
 
@@ -190,6 +191,8 @@ static void on_head(const struct head_seen *seen, const struct failure *failure,
 			      seen->head && seen->head->open ? seen->head->open->deploy : NULL))
 		agentd->locks.unsaved = true;
 	facts_generation(agentd->facts, admission_generation(seen->head));
+	if (seen->head)
+		kept_take_head(agentd->kept, seen->head, agentd->config->daemon.machine);
 	settle_head(agentd->settle, seen);
 	locks_ended(agentd);
 	abort_head(agentd->aborts, seen);
@@ -210,6 +213,7 @@ static void on_changed(void *userdata)
 	}
 	abort_settle(agentd->aborts);
 	queries_poll(agentd->queries);
+	live_logs_changed(agentd->live_logs);
 	update_status(agentd);
 }
 
@@ -359,6 +363,9 @@ int agentd_new(struct daemon *daemon, const struct agentd_config *config, struct
 	agentd->exports = exports_new(agentd);
 	transfer_setup(agentd);
 	agentd->disk_watch = disk_watch_new(agentd);
+	agentd->kept = kept_new(config->daemon.state);
+	kept_import(agentd->kept, config->daemon.state);
+	agentd->live_logs = live_logs_new(agentd);
 	agentd->logs = logs_new(agentd);
 	agentd->runs = runs_new(agentd, adopt_begin);
 	r = filter_new(agentd, &filter_ops, &agentd->filter);
@@ -398,6 +405,8 @@ void agentd_free(struct agentd *agentd)
 	image_data_clear(&agentd->image_dirs);
 	runs_free(agentd->runs);
 	logs_free(agentd->logs);
+	live_logs_free(agentd->live_logs);
+	kept_free(agentd->kept);
 	images_free(agentd->images);
 	image_ids_clear(&agentd->image_ids);
 	disk_watch_free(agentd->disk_watch);

@@ -32,10 +32,10 @@
 #define LIST_IMAGES_MAX 2000 /* maximum image names and ids per list request */
 /* An output stream ends unless renewed within this time. */
 #define LOGS_TERM_USEC (30 * 1000000ull)
+/* A client that has not read its backlog may be waiting for a pager. */
+#define LOGS_BACKLOG_TERM_USEC (3600 * 1000000ULL)
 /* Streaming container output may use at most 1/LOGS_TIME_DIVISOR of agentd's time. */
 #define LOGS_TIME_DIVISOR 5
-/* Pause after sending each container's saved output, so that other work can run. */
-#define KEPT_SEND_USEC 10000ull
 
 struct agentd_config {
 	struct daemon_config daemon;
@@ -69,9 +69,18 @@ static inline const char *agentd_mesh(const struct agentd_config *config)
 struct logs;
 struct logs *logs_new(struct agentd *agentd);
 void logs_free(struct logs *logs);
-/* Starts, renews or stops a stream of output to the inbox `reader`. Returns the number of instances
- * in the stream, or -EBUSY if the namespace already has LOGS_STREAMS_MAX streams. */
-int64_t logs_serve(struct logs *logs, const struct agent_logs *request, const char *reader);
+/* Starts, continues or stops a stream of output, and answers the call. */
+void logs_serve(struct logs *logs, struct bus_call *call, const struct agent_logs *request);
+
+/* --- live-logs.c */
+struct kept_log;
+struct live_logs *live_logs_new(struct agentd *agentd);
+void live_logs_free(struct live_logs *live);
+/* Call it when a container may have been started or removed. */
+void live_logs_changed(struct live_logs *live);
+/* Calls `fn` for the container of each instance of `ns`, or of all namespaces if that is NULL. */
+void live_logs_each(const struct agentd *agentd, const char *ns,
+		    void (*fn)(const struct kept_log *log, void *userdata), void *userdata);
 
 /* --- adopt.c: reconciles the engine's containers with the facts */
 void adopt_begin(struct agentd *agentd);
@@ -145,6 +154,8 @@ struct agentd {
 	struct exports *exports;
 	struct transfers transfers;
 	struct logs *logs;
+	struct kept *kept;
+	struct live_logs *live_logs;
 	unsigned measurements; /* usage requests in progress */
 	struct runs *runs;
 	struct attachments attachments;

@@ -516,22 +516,16 @@ static void execute_copy_remove(struct bus_call *call, void *object, void *userd
 		remover_serve(call, object, userdata);
 }
 
-static void execute_logs(struct bus_call *call, void *object, void *userdata)
+/* It needs neither the store nor the adoption. A page reports the containers that cannot be read.
+ */
+static void on_logs(struct bus_call *call, void *object, void *userdata)
 {
 	const struct agent_logs *request = object;
 	struct agentd *agentd = userdata;
-	struct agent_streaming answer;
 
-	if (!request->deploy && !request->replaced && !engine_available(call, agentd))
-		return;
-	answer.instances = logs_serve(agentd->logs, request, bus_call_inbox(call));
-	if (answer.instances < 0)
-		bus_call_failf(call, FAILURE_REFUSED, "stop another `ployzctl logs` command",
-			       "cannot show the output of namespace %s on machine %s: %d output "
-			       "streams are already open",
-			       request->ns, agentd->config->daemon.machine, LOGS_STREAMS_MAX);
-	else
-		bus_call_ok(call, &answer);
+	if (agentd->engine->up || request->page || request->stop || request->deploy ||
+	    request->replaced || engine_available(call, agentd))
+		logs_serve(agentd->logs, call, request);
 }
 
 static void execute_image_copy(struct bus_call *call, void *object, void *userdata)
@@ -595,7 +589,6 @@ static const struct command_rule rules[SUBJECT_COUNT] = {
 	[SUBJECT_COPY_SEAL] = { execute_seal, NEEDS_LOCK | NEEDS_OPEN, NULL },
 	[SUBJECT_AGENT_FENCE] = { execute_fence, NEEDS_NO_EPOCH, NULL },
 	[SUBJECT_AGENT_LIST] = { execute_list, NEEDS_NOTHING, NULL },
-	[SUBJECT_AGENT_LOGS] = { execute_logs, NEEDS_NOTHING, NULL },
 	[SUBJECT_IMAGE_COPY] = { execute_image_copy, NEEDS_NOTHING, NULL },
 	[SUBJECT_IMAGE_OFFER] = { execute_image_offer, NEEDS_NOTHING, NULL },
 	[SUBJECT_IMAGE_SAVE] = { execute_image_offer, NEEDS_NOTHING, NULL },
@@ -646,8 +639,6 @@ ENDPOINT(on_resume, SUBJECT_AGENT_RESUME)
 ENDPOINT(on_remove, SUBJECT_AGENT_REMOVE)
 ENDPOINT(on_copy_seal, SUBJECT_COPY_SEAL)
 ENDPOINT(on_fence, SUBJECT_AGENT_FENCE)
-ENDPOINT(on_list, SUBJECT_AGENT_LIST)
-ENDPOINT(on_logs, SUBJECT_AGENT_LOGS)
 ENDPOINT(on_image_copy, SUBJECT_IMAGE_COPY)
 ENDPOINT(on_image_offer, SUBJECT_IMAGE_OFFER)
 ENDPOINT(on_image_save, SUBJECT_IMAGE_SAVE)
@@ -667,6 +658,19 @@ ENDPOINT(on_copy_provide, SUBJECT_COPY_PROVIDE)
 ENDPOINT(on_copy_export, SUBJECT_COPY_EXPORT)
 ENDPOINT(on_copy_import, SUBJECT_COPY_IMPORT)
 ENDPOINT(on_copy_remove, SUBJECT_COPY_REMOVE)
+
+/* Without the store, the adoption may be far off. A plan still waits for it. */
+static void on_list(struct bus_call *call, void *object, void *userdata)
+{
+	const struct agent_list *request = object;
+	struct agentd *agentd = userdata;
+
+	if (facts_are_unreadable(agentd->facts) && !request->focus &&
+	    strv_count(request->images) <= LIST_IMAGES_MAX)
+		list_answer(agentd, call, request);
+	else
+		take(call, agentd, SUBJECT_AGENT_LIST);
+}
 
 static void on_applied(struct bus_call *call, _unused_ void *object, void *userdata)
 {

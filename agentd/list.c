@@ -151,6 +151,16 @@ static void add_host_ports(struct listing *listing, struct container_seen *seen)
 	}
 }
 
+static void add_unadopted(struct listing *listing, const struct container_seen *seen)
+{
+	_cleanup_free_ char *owner = owner_of(listing->agentd, seen);
+	struct agent_listed *listed = &listing->listed;
+
+	if (owner && (!listing->ns || streq(listing->ns, seen->instance->ns)))
+		codec_copy_into(&instance_schema, array_add(listed->instances, listed->n_instances),
+				seen->instance);
+}
+
 static void on_containers(const struct engine_answer *answer, void *userdata)
 {
 	struct listing *listing = userdata;
@@ -170,6 +180,17 @@ static void on_containers(const struct engine_answer *answer, void *userdata)
 
 		container_read(item, listing->agentd->config->network, &seen);
 		add_host_ports(listing, &seen);
+		if (!listing->agentd->adopted)
+			add_unadopted(listing, &seen);
+	}
+	/* A client that does not know `unadopted` must not act on these instances. */
+	if (!listing->agentd->adopted) {
+		listed->unadopted = true;
+		listed->engine = false;
+		free(listed->engine_error);
+		listed->engine_error = xstrdup("agentd has not reached the store since its start");
+		finish(listing);
+		return;
 	}
 	/* List the instances only now, to include containers that were created during the
 	 * request. */

@@ -4,6 +4,7 @@
  * that a command without a fact no longer exists. */
 #include "agentd/deploy/deploy.h"
 #include "agentd/agentd.h"
+#include "agentd/output/kept.h"
 
 #define STOP_USEC (10 * 1000000ull)
 #define CANCELLED "its deploy has ended"
@@ -31,10 +32,27 @@ struct run {
 	bool cancelled; /* its deploy has ended or has requested its removal */
 };
 
+struct removal {
+	struct runs *runs;
+	char *name, *container;
+	struct saving *saving;
+};
+
+static void removal_free(void *p)
+{
+	struct removal *removal = p;
+
+	saving_free(removal->saving);
+	free(removal->name);
+	free(removal->container);
+	free(removal);
+}
+
 struct runs {
 	struct agentd *agentd;
 	void (*relist)(struct agentd *agentd);
-	struct map map; /* container name → struct run */
+	struct map map;	   /* container name → struct run */
+	struct map saving; /* container name → struct removal, while its output is saved */
 };
 
 struct runs *runs_new(struct agentd *agentd, void (*relist)(struct agentd *agentd))
@@ -76,6 +94,7 @@ void runs_free(struct runs *runs)
 	if (!runs)
 		return;
 	map_clear(&runs->map, run_free);
+	map_clear(&runs->saving, removal_free);
 	free(runs);
 }
 
@@ -160,11 +179,6 @@ static void record_end(const struct run *run)
 	locks_save(agentd);
 }
 
-struct removal {
-	const struct runs *runs;
-	char *name, *container;
-};
-
 static void on_removed(const struct engine_answer *answer, void *userdata)
 {
 	struct removal *removal = userdata;
@@ -175,9 +189,7 @@ static void on_removed(const struct engine_answer *answer, void *userdata)
 		log_warning("cannot remove the pre_deploy container %s: %s; retrying when its "
 			    "deploy ends",
 			    removal->name, answer->message);
-	free(removal->name);
-	free(removal->container);
-	free(removal);
+	removal_free(removal);
 }
 
 static void ask_delete(struct removal *removal)
@@ -188,28 +200,36 @@ static void ask_delete(struct removal *removal)
 		   removal, NULL);
 }
 
-static void on_output_read(const struct engine_answer *answer, void *userdata)
+static void on_saved(void *userdata)
 {
 	struct removal *removal = userdata;
-	const struct instance *fact = fact_of(removal->runs, removal->name);
 
-	if (fact)
-		kept_take(removal->runs->agentd->config->daemon.state, fact, answer);
+	map_remove(&removal->runs->saving, removal->name);
+	saving_free(steal(removal->saving));
 	ask_delete(removal);
 }
 
-static void remove_container(const struct runs *runs, const char *name, const char *container)
+static void remove_container(struct runs *runs, const char *name, const char *container)
 {
 	const struct run *run = map_get(&runs->map, name);
-	struct removal *removal = xcalloc(1, sizeof(*removal));
+	const struct instance *fact = fact_of(runs, name);
+	struct removal *removal = NULL;
+	struct kept_log *log = NULL;
 
+	if (map_get(&runs->saving, name))
+		return;
+	removal = xcalloc(1, sizeof(*removal));
 	removal->runs = runs;
 	removal->name = xstrdup(name);
 	removal->container = xstrdup(container);
-	if (run && run->started && run->state == RAN_FAILED)
-		kept_ask(runs->agentd->engine, container, on_output_read, removal, NULL);
-	else
+	if (!run || !run->started || !fact) {
 		ask_delete(removal);
+		return;
+	}
+	log = kept_log_new(fact, container, run->order->service);
+	log->kind = run->state == RAN_DONE ? KEPT_COMMAND : KEPT_ABORTED;
+	removal->saving = saving_new(runs->agentd, log, true, on_saved, removal);
+	map_put(&runs->saving, name, removal);
 }
 
 static void end(struct run *run, enum ran_state state, int64_t exit_code, char *reason)

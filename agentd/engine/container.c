@@ -5,7 +5,6 @@
 
 #include "lib/model/privileges.h"
 
-#define LOG_FILES 2 /* number of log files per container */
 /* Makes the OOM killer kill containers before the machine's own processes. */
 #define OOM_SCORE 500
 #define LABEL "ployz."
@@ -276,11 +275,17 @@ static void set_no_restart(json_t *host)
 static void set_log(const struct service *service, const struct container_context *context,
 		    json_t *host)
 {
-	_cleanup_free_ char *size = xasprintf("%" PRIu64, service->resources.log / LOG_FILES);
+	_cleanup_free_ char *size =
+		xasprintf("%" PRIu64, service->resources.log / (context->podman ? 1 : LOG_FILES));
 	_cleanup_free_ char *files = xasprintf("%d", LOG_FILES);
 
-	/* Podman uses different options and applies its own limit. */
-	if (!context->podman)
+	/* Podman's default may be the journal, whose rate limit all containers share. It keeps one
+	 * file, and empties it at the limit. */
+	if (context->podman)
+		json_object_set_new(host, "LogConfig",
+				    json_pack("{s:s, s:{s:s}}", "Type", "k8s-file", "Config",
+					      "max-size", size));
+	else
 		json_object_set_new(host, "LogConfig",
 				    json_pack("{s:s, s:{s:s, s:s}}", "Type", "json-file", "Config",
 					      "max-size", size, "max-file", files));

@@ -21,6 +21,7 @@
 /* Maximum size of an engine answer, in bytes; enough to list several hundred containers. */
 #define ENGINE_ANSWER_MAX (16 * 1024 * 1024)
 #define LINE_MAX_BYTES (16 * 1024) /* longer output lines are truncated and marked */
+#define LOG_FILES 2		   /* number of log files that Docker keeps for a container */
 
 struct agentd;
 
@@ -386,10 +387,18 @@ struct lines {
 	struct {
 		char *text;
 		size_t size;
-		bool cut;     /* the rest of this line is dropped */
-		bool flushed; /* the start of this line was already passed to `fn` */
+		bool cut;      /* the rest of this line is dropped */
+		bool flushed;  /* the start of this line was already passed to `fn` */
+		uint64_t usec; /* the time of its first part */
 	} streams[2];
-	bool broken; /* the input has no frames and is treated as plain text */
+	bool broken;  /* the input has no frames and is treated as plain text */
+	bool timed;   /* each frame, or else each line, begins with its time and a space */
+	bool stamped; /* that time has been read */
+	char stamp[40];
+	size_t stamp_size;
+	uint64_t stamps; /* number of times read */
+	uint64_t
+		written_usec; /* inside `fn`: the line's time; a line without one keeps the value */
 	line_fn fn;
 	void *userdata;
 };
@@ -398,6 +407,9 @@ void lines_feed(struct lines *lines, const char *data, size_t size);
  * line. */
 void lines_flush(struct lines *lines);
 void lines_clear(struct lines *lines);
+/* Appends a frame from which a `timed` reader gets these values back. */
+void lines_frame(struct strbuf *to, const char *stream, uint64_t usec, const char *line,
+		 size_t size, bool cut);
 
 /* --- address.c (pure): container addresses in the /24 that contains `bridge` */
 struct address_use {

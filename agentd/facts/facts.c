@@ -158,6 +158,11 @@ void facts_load(struct facts *facts)
 	facts->follow = stream_follow_new(facts->agentd->daemon->bus, &options, &ops, facts);
 }
 
+bool facts_are_unreadable(const struct facts *facts)
+{
+	return !facts_loaded(facts) && facts->failing;
+}
+
 struct instance *facts_get(struct facts *facts, const char *id)
 {
 	for (struct map_item *i = NULL; (i = map_next(&facts->lists, i));) {

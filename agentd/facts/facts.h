@@ -132,6 +132,8 @@ void facts_free(struct facts *facts);
 /* Starts to read the facts that the previous process wrote. */
 void facts_load(struct facts *facts);
 bool facts_loaded(const struct facts *facts);
+/* Whether they are not loaded, and an attempt has failed. */
+bool facts_are_unreadable(const struct facts *facts);
 struct instance *facts_get(struct facts *facts, const char *id);
 /* Takes ownership of the instance, and returns it. */
 struct instance *facts_add(struct facts *facts, struct instance *instance);

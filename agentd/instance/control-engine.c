@@ -3,6 +3,7 @@
  * when the engine is reachable again. */
 #include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
+#include "agentd/output/kept.h"
 
 #define DEFAULT_GRACE_MS 10000
 #define LAST_OUTPUT_USEC (2 * 1000000ull)
@@ -94,6 +95,8 @@ static void on_started(const struct engine_answer *answer, void *userdata)
  * is delayed by the engine or, after a restart of agentd, by the wait for the deploy. */
 static bool is_holding(const struct control *control)
 {
+	if (control->saving && control->ended)
+		return false;
 	if (control->halt_wanted ||
 	    (control->want != WANT_RUN && (control->ending || control_is_busy(control))))
 		return true;
@@ -596,22 +599,28 @@ static void ask_delete(struct control *control)
 }
 
 /* The container is removed even if its output cannot be read. */
-static void on_output_read(const struct engine_answer *answer, void *userdata)
+static void on_saved(void *userdata)
 {
 	struct control *control = userdata;
 
-	control->request = NULL;
-	if (control->keep_output)
-		kept_take(control->agentd->config->daemon.state, control->fact, answer);
-	else
-		kept_take_replaced(control->agentd->config->daemon.state, control->fact, answer);
+	saving_free(steal(control->saving));
 	ask_delete(control);
 }
 
+/* A replaced instance is removed after the commit, but a candidate before the old instance resumes.
+ */
 static void ask_remove(struct control *control)
 {
-	kept_ask(control->agentd->engine, control->container, on_output_read, control,
-		 &control->request);
+	struct kept_log *log = kept_log_new(control->fact, control->container, control->service);
+
+	if (control->aborted)
+		log->kind = KEPT_ABORTED;
+	else if (control->fact->state == INSTANCE_FAILED)
+		log->kind = KEPT_FAILED;
+	else
+		log->kind = KEPT_REPLACED;
+	control->saving =
+		saving_new(control->agentd, log, log->kind == KEPT_ABORTED, on_saved, control);
 }
 
 static void on_stopped(const struct engine_answer *answer, void *userdata)
@@ -673,7 +682,7 @@ bool control_end(struct control *control)
 void control_last_output(struct control *control, engine_fn fn, struct engine_request **ret)
 {
 	_cleanup_free_ char *path = xasprintf("/containers/%s/logs?stdout=1&stderr=1&tail=%d",
-					      control->container, KEPT_LINES);
+					      control->container, EXCERPT_READ_LINES);
 
 	engine_ask(control->agentd->engine, "GET", path, NULL, LAST_OUTPUT_USEC, fn, control, ret);
 }

@@ -2,6 +2,7 @@
  * engine requests. */
 #include "agentd/instance/instance.h"
 #include "agentd/agentd.h"
+#include "agentd/output/kept.h"
 
 #define MESSAGE_TRANSITION "5d1c9d0c6f0b4f2f8f1c6f7d3b1e9a42"
 
@@ -38,6 +39,7 @@ void control_free(struct control *control)
 	engine_cancel(control->request);
 	engine_cancel(control->policy);
 	engine_cancel(control->crash_request);
+	saving_free(control->saving);
 	excerpt_free(control->crash);
 	volume_check_free(control->volumes);
 	ownership_free(control->ownership);
@@ -555,11 +557,7 @@ bool control_command(struct control *control, enum event event, int64_t grace_ms
 	/* An instance that is being removed is not resumed. */
 	if (event == EVENT_RESUME && control->want == WANT_REMOVE)
 		return true;
-	/* Keep the output after a failure. A deploy removes its own instances only if it has
-	 * failed. */
-	if (event == EVENT_REMOVE &&
-	    (streq(subscriber, control->fact->deploy) || control->fact->state == INSTANCE_FAILED))
-		control->keep_output = true;
+	/* A deploy removes its own instances only if it has failed. */
 	control->aborted |= event == EVENT_REMOVE && streq(subscriber, control->fact->deploy);
 	records_set_flag(control->agentd->records, control->fact->id, RECORD_RESUMED,
 			 event == EVENT_RESUME);

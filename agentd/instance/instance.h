@@ -117,12 +117,12 @@ struct control {
 	char *subscriber; /* the deploy to which state changes are reported */
 	enum want want;
 	int64_t grace_ms;
-	bool ending;	    /* a stop or removal request is pending */
-	bool ended;	    /* the engine last reported the process as not running */
-	bool start_wanted;  /* a start is due but has not completed */
-	bool halt_wanted;   /* the instance failed, but its process may still be running */
-	bool keep_output;   /* its last output is saved as that of a failed deploy */
-	bool record_wanted; /* creation waits until the name is recorded on disk */
+	bool ending;	       /* a stop or removal request is pending */
+	bool ended;	       /* the engine last reported the process as not running */
+	bool start_wanted;     /* a start is due but has not completed */
+	bool halt_wanted;      /* the instance failed, but its process may still be running */
+	struct saving *saving; /* of its output, before the container is removed */
+	bool record_wanted;    /* creation waits until the name is recorded on disk */
 	/* The event to raise after the last output is fetched; EVENT_COUNT: none. */
 	enum event verdict;
 	char *verdict_reason;		/* reason for `verdict` */
@@ -179,7 +179,7 @@ struct control {
 /* Whether an answer of the engine or of ployz-volume is pending. */
 static inline bool control_is_busy(const struct control *control)
 {
-	return control->request || control->ownership || control->scan;
+	return control->request || control->ownership || control->scan || control->saving;
 }
 struct control *control_new(struct agentd *agentd, struct instance *fact);
 void control_free(struct control *control);

@@ -34,7 +34,8 @@ static bool is_in_service(const struct control *control)
  * engine. */
 static bool is_quiet(struct control *control)
 {
-	if (control_is_busy(control) || control->policy || control->agentd->writers.booting)
+	if ((control_is_busy(control) && !control->saving) || control->policy ||
+	    control->agentd->writers.booting)
 		return false;
 	if (control->process == PROCESS_UNKNOWN)
 		control_inspect(control);

@@ -1,248 +1,279 @@
-/* Kept output: saves the last output of a failed deploy's containers in
- * output/<namespace>.<deploy>/<service>.<slot>, and that of replaced instances in the same way
- * below replaced/. The output is not put into the store, which every operator can read; agentd.logs
- * serves it only to operators of the namespace. */
-#include "agentd/output/output.h"
+/* Kept output: stores the output of removed containers below logs/, with a directory for each. The
+ * description is written last, so a directory without one is left from an interrupted saving. The
+ * output is not put into the store, which every operator can read. */
+#include "agentd/output/kept.h"
 
-#include <endian.h>
-#include <sys/stat.h>
+#define DESCRIPTION "log.json"
+#define REMOVALS "removals"
+#define JSON_MAX_BYTES (64U << 10)
 
-#define CUT " … (line truncated)"
-
-/* The header that precedes each chunk of the engine's output. */
-struct frame {
-	uint8_t stream; /* 1: stdout, 2: stderr */
-	uint8_t zero[3];
-	uint32_t size; /* big endian */
+/* The last removal of a namespace that this machine has seen. */
+struct kept_removal {
+	int64_t generation, revision;
+	int64_t first_epoch; /* containers of lower epochs belong to the removed namespace */
 };
-
-/* --- lines */
-
-void last_lines_limit(struct last_lines *last, size_t count)
-{
-	for (; last->count > count; last->count--) {
-		struct frame frame;
-
-		memcpy(&frame, last->frames.text, sizeof(frame));
-		strbuf_consume(&last->frames, sizeof(frame) + be32toh(frame.size));
-	}
-}
-
-void last_lines_add(const char *stream, const char *line, size_t size, _unused_ bool cut,
-		    void *userdata)
-{
-	struct last_lines *last = userdata;
-	size_t taken = size > KEPT_LINE_BYTES ? KEPT_LINE_BYTES - strlen(CUT) : size;
-	const char *end = taken < size ? CUT "\n" : "\n";
-	const struct frame frame = { .stream = streq(stream, "stderr") ? 2 : 1,
-				     .size = htobe32((uint32_t)(taken + strlen(end))) };
-
-	last_lines_limit(last, KEPT_LINES - 1);
-	strbuf_add(&last->frames, &frame, sizeof(frame));
-	strbuf_add(&last->frames, line, taken);
-	strbuf_puts(&last->frames, end);
-	last->count++;
-}
-
-static void last_lines_feed(struct last_lines *last, const char *data, size_t size)
-{
-	_cleanup_(lines_clear) struct lines lines = { .fn = last_lines_add, .userdata = last };
-
-	lines_feed(&lines, data, size);
-	lines_flush(&lines);
-}
-
-void last_lines_clear(struct last_lines *last)
-{
-	strbuf_clear(&last->frames);
-	last->count = 0;
-}
+static const struct codec_field kept_removal_fields[] = {
+	FIELD(struct kept_removal, generation, CODEC_INT),
+	FIELD(struct kept_removal, revision, CODEC_INT),
+	FIELD(struct kept_removal, first_epoch, CODEC_INT),
+	FIELD_END,
+};
+static const struct codec_schema kept_removal_schema = SCHEMA(kept_removal);
 
 /* --- files */
 
-static char *deploy_path(const char *state, const char *ns, const char *deploy)
+char *kept_directory(const struct kept *kept, const struct kept_log *log)
 {
-	return xasprintf("%s/output/%s.%s", state, ns, deploy);
+	return xasprintf("%s/%s", kept->root, log->directory);
 }
 
-static char *instance_path(const char *state, const struct instance *of)
+char *kept_segment_path(const struct kept *kept, const struct kept_log *log, int64_t number)
 {
-	_cleanup_free_ char *directory = deploy_path(state, of->ns, of->deploy);
-
-	return xasprintf("%s/%s.%lld", directory, of->service, (long long)of->slot);
+	return xasprintf("%s/%s/%lld", kept->root, log->directory, (long long)number);
 }
 
-/* The paths of the directory's entries; owned by the caller. */
-static char **paths_in(const char *directory)
+char **kept_names(const char *directory)
 {
 	_cleanup_(closedirp) DIR *stream = opendir(directory);
-	const struct dirent *entry;
-	char **paths = NULL;
+	const struct dirent *entry = NULL;
+	char **names = NULL;
+	size_t count = 0;
 
-	if (!stream) {
-		if (errno != ENOENT)
-			log_errno(LOG_WARNING, -errno, "cannot read %s", directory);
-		return NULL;
-	}
-	while ((entry = readdir(stream)))
+	if (!stream && errno != ENOENT)
+		log_errno(LOG_WARNING, -errno, "cannot read %s", directory);
+	while (stream && (entry = readdir(stream)))
 		if (entry->d_name[0] != '.')
-			strv_push(&paths, xasprintf("%s/%s", directory, entry->d_name));
-	return paths;
+			strv_add(&names, &count, xstrdup(entry->d_name));
+	return names;
 }
 
-struct kept_deploy {
-	const char *path;
-	uint64_t bytes;
-	uint64_t written_usec; /* CLOCK_REALTIME */
-};
-
-static struct kept_deploy measure(const char *directory)
+static int read_json(const char *directory, const char *name, const struct codec_schema *schema,
+		     void **ret)
 {
-	_cleanup_(strv_freep) char **paths = paths_in(directory);
-	struct kept_deploy deploy = { .path = directory };
-	struct stat st;
-
-	if (stat(directory, &st) == 0)
-		deploy.written_usec =
-			(uint64_t)st.st_mtim.tv_sec * 1000000 + (uint64_t)st.st_mtim.tv_nsec / 1000;
-	for (char **path = paths; path && *path; path++)
-		if (stat(*path, &st) == 0)
-			deploy.bytes += (uint64_t)st.st_size;
-	return deploy;
-}
-
-static int newest_first(const void *a, const void *b)
-{
-	const struct kept_deploy *x = a, *y = b;
-
-	return (x->written_usec < y->written_usec) - (x->written_usec > y->written_usec);
-}
-
-/* The directory `current` is never removed, even if the clock was set back. */
-static void prune(const char *state, const char *ns, const char *current, size_t per_namespace)
-{
-	_cleanup_free_ char *root = xasprintf("%s/output", state);
-	_cleanup_free_ char *prefix = deploy_path(state, ns, "");
-	_cleanup_(strv_freep) char **paths = paths_in(root);
-	_cleanup_free_ struct kept_deploy *others = NULL;
-	size_t n_others = 0, of_machine = 1, of_namespace = 1;
-	uint64_t bytes = measure(current).bytes;
-
-	for (char **path = paths; path && *path; path++)
-		if (!streq(*path, current))
-			*array_add(others, n_others) = measure(*path);
-	if (!others)
-		return;
-	qsort(others, n_others, sizeof(*others), newest_first);
-	for (size_t i = 0; i < n_others; i++) {
-		bool same = str_starts(others[i].path, prefix);
-
-		if ((same && of_namespace == per_namespace) || of_machine == KEPT_PER_MACHINE ||
-		    bytes + others[i].bytes > KEPT_BYTES) {
-			directory_remove(others[i].path);
-			continue;
-		}
-		of_namespace += same;
-		of_machine++;
-		bytes += others[i].bytes;
-	}
-}
-
-static void save(const char *state, const struct instance *of, const struct last_lines *last,
-		 size_t per_namespace)
-{
-	_cleanup_free_ char *directory = NULL, *path = NULL;
-	int r;
-
-	/* Validate the deploy id, which may come from a container label. */
-	if (!last->count || !name_valid(of->deploy))
-		return;
-	directory = deploy_path(state, of->ns, of->deploy);
-	path = instance_path(state, of);
-	r = directory_make(directory, 0700);
-	if (r >= 0)
-		r = file_write_atomic(path, last->frames.text, last->frames.size, 0600);
-	if (r < 0)
-		log_errno(LOG_WARNING, r, "cannot save the output of %s in %s", of->id, path);
-	prune(state, of->ns, directory, per_namespace);
-}
-
-void kept_save(const char *state, const struct instance *of, const struct last_lines *last)
-{
-	save(state, of, last, KEPT_PER_NAMESPACE);
-}
-
-void kept_ask(struct engine *engine, const char *container, engine_fn fn, void *userdata,
-	      struct engine_request **ret)
-{
-	_cleanup_free_ char *path =
-		xasprintf("/containers/%s/logs?stdout=1&stderr=1&tail=%d", container, KEPT_LINES);
-
-	engine_ask(engine, "GET", path, NULL, KEPT_READ_USEC, fn, userdata, ret);
-}
-
-static void take(const char *state, const struct instance *of, const struct engine_answer *answer,
-		 size_t per_namespace)
-{
-	_cleanup_(last_lines_clear) struct last_lines last = { .count = 0 };
-
-	if (engine_ok(answer)) {
-		last_lines_feed(&last, answer->body, answer->size);
-		save(state, of, &last, per_namespace);
-	} else if (answer->status != 404 && answer->status != 409) { /* 404, 409: already removed */
-		log_warning("cannot save the output of %s: %s", of->id, answer->message);
-	}
-}
-
-void kept_take(const char *state, const struct instance *of, const struct engine_answer *answer)
-{
-	take(state, of, answer, KEPT_PER_NAMESPACE);
-}
-
-char *kept_replaced(const char *state)
-{
-	return xasprintf("%s/replaced", state);
-}
-
-void kept_take_replaced(const char *state, const struct instance *of,
-			const struct engine_answer *answer)
-{
-	_cleanup_free_ char *directory = kept_replaced(state);
-
-	take(directory, of, answer, KEPT_REPLACED_PER_NAMESPACE);
-}
-
-bool kept_exists(const char *state, const struct instance *of)
-{
-	_cleanup_free_ char *path = instance_path(state, of);
-
-	return access(path, F_OK) == 0;
-}
-
-int kept_load(const char *state, const struct instance *of, struct last_lines *last)
-{
-	const size_t max = KEPT_LINES * (sizeof(struct frame) + KEPT_LINE_BYTES + 1);
-	_cleanup_free_ char *path = instance_path(state, of), *data = NULL;
+	_cleanup_free_ char *path = xasprintf("%s/%s", directory, name), *text = NULL;
 	size_t size = 0;
-	int r = file_read(path, max, &data, &size);
+	int r = file_read(path, JSON_MAX_BYTES, &text, &size);
 
-	if (r >= 0)
-		last_lines_feed(last, data, size);
+	if (r >= 0 && codec_parse(schema, text, size, CODEC_LENIENT, ret, NULL) < 0)
+		r = -EBADMSG;
+	if (r < 0 && r != -ENOENT)
+		log_errno(LOG_WARNING, r, "cannot read %s", path);
 	return r;
 }
 
-void kept_each(const char *state, const char *ns, const char *deploy,
-	       void (*fn)(const char *service, int64_t slot, void *userdata), void *userdata)
+static int write_json(const char *directory, const char *name, const struct codec_schema *schema,
+		      const void *object)
 {
-	_cleanup_free_ char *directory = deploy_path(state, ns, deploy);
-	_cleanup_(strv_freep) char **paths = paths_in(directory);
+	_cleanup_free_ char *path = xasprintf("%s/%s", directory, name);
+	_cleanup_free_ char *text = codec_print(schema, object);
+	int r = directory_make(directory, 0700);
 
-	for (char **path = paths; path && *path; path++) {
-		_cleanup_(strv_freep) char **parts = strv_split(strrchr(*path, '/') + 1, ".");
-		int64_t slot;
+	if (r >= 0)
+		r = file_write_atomic(path, text, strlen(text), 0600);
+	if (r < 0)
+		log_errno(LOG_WARNING, r, "cannot write %s", path);
+	return r;
+}
 
-		if (strv_count(parts) == 2 && name_valid(parts[0]) &&
-		    int_parse(parts[1], INSTANCE_RUN_SLOT, INT64_MAX, &slot) == 0)
-			fn(parts[0], slot, userdata);
+/* Deletes the log's files, and frees it. */
+static void discard(struct kept *kept, struct kept_log *log)
+{
+	_cleanup_free_ char *directory = kept_directory(kept, log);
+
+	directory_remove(directory);
+	if (map_get(&kept->logs, log->container) == log)
+		map_remove(&kept->logs, log->container);
+	kept_log_free(log);
+}
+
+static void load_log(struct kept *kept, const char *name)
+{
+	_cleanup_free_ char *directory = xasprintf("%s/%s", kept->root, name);
+	struct kept_log *log = NULL, *other = NULL;
+	const int r = read_json(directory, DESCRIPTION, &kept_log_schema, (void **)&log);
+
+	if (r == -ENOENT || r == -EBADMSG)
+		directory_remove(directory);
+	if (r < 0)
+		return;
+	free(log->directory);
+	log->directory = xstrdup(name);
+	other = map_get(&kept->logs, log->container);
+	if (kept_is_obsolete(kept, log) || (other && other->saved_usec > log->saved_usec)) {
+		discard(kept, log);
+		return;
 	}
+	if (other)
+		discard(kept, other);
+	map_put(&kept->logs, log->container, log);
+}
+
+struct kept *kept_new(const char *state)
+{
+	_cleanup_free_ char *removals = xasprintf("%s/logs/" REMOVALS, state);
+	_cleanup_(strv_freep) char **namespaces = kept_names(removals), **names = NULL;
+	struct kept *kept = xcalloc(1, sizeof(*kept));
+
+	kept->root = xasprintf("%s/logs", state);
+	kept->budget = (struct kept_budget){ KEPT_NAMESPACE_BYTES, KEPT_MACHINE_BYTES };
+	for (char **ns = namespaces; ns && *ns; ns++) {
+		void *removal = NULL;
+
+		if (name_valid(*ns) &&
+		    read_json(removals, *ns, &kept_removal_schema, &removal) >= 0)
+			map_put(&kept->removals, *ns, removal);
+	}
+	names = kept_names(kept->root);
+	for (char **name = names; name && *name; name++)
+		if (!streq(*name, REMOVALS))
+			load_log(kept, *name);
+	return kept;
+}
+
+void kept_free(struct kept *kept)
+{
+	if (!kept)
+		return;
+	for (struct map_item *i = NULL; (i = map_next(&kept->logs, i));)
+		kept_log_free(i->value);
+	map_clear(&kept->logs, NULL);
+	map_clear(&kept->removals, free);
+	free(kept->root);
+	free(kept);
+}
+
+/* --- budgets */
+
+void kept_shorten(const struct kept *kept, struct kept_log *log)
+{
+	_cleanup_free_ char *path = NULL;
+
+	kept_log_lose(log, LOSS_EVICTED, log->n_segments ? log->segments[0].last_usec : 0);
+	if (!log->n_segments)
+		return;
+	path = kept_segment_path(kept, log, log->segments[0].number);
+	if (unlink(path) < 0 && errno != ENOENT)
+		log_errno(LOG_WARNING, -errno, "cannot delete %s", path);
+	log->n_segments--;
+	memmove(log->segments, log->segments + 1, log->n_segments * sizeof(*log->segments));
+}
+
+/* One marker stands for all evicted containers of a service. */
+static void absorb_markers(struct kept *kept, struct kept_log *log)
+{
+	for (struct map_item *i = NULL; (i = map_next(&kept->logs, i));) {
+		struct kept_log *other = i->value;
+
+		if (other == log || !kept_log_is_marker(other) || !streq(other->ns, log->ns) ||
+		    !streq(other->service, log->service))
+			continue;
+		log->lost_from_usec = MIN2(log->lost_from_usec, other->lost_from_usec);
+		log->lost_until_usec = MAX2(log->lost_until_usec, other->lost_until_usec);
+		if (other->kind == KEPT_REPLACED || other->kind == KEPT_FAILED)
+			log->kind = KEPT_REPLACED;
+		discard(kept, other);
+	}
+}
+
+void kept_settle(struct kept *kept)
+{
+	struct kept_log *log = NULL;
+
+	while ((log = kept_log_victim(&kept->logs, &kept->budget))) {
+		if (kept_log_is_marker(log)) {
+			discard(kept, log);
+			continue;
+		}
+		kept_shorten(kept, log);
+		log->unsaved = true;
+		if (!log->n_segments)
+			absorb_markers(kept, log);
+	}
+	for (struct map_item *i = NULL; (i = map_next(&kept->logs, i));) {
+		_cleanup_free_ char *directory = NULL;
+
+		log = i->value;
+		if (!log->unsaved)
+			continue;
+		directory = kept_directory(kept, log);
+		if (write_json(directory, DESCRIPTION, &kept_log_schema, log) < 0)
+			return;
+		log->unsaved = false;
+	}
+}
+
+/* If the new description cannot be written, the old one shows the loss after a restart. */
+void kept_add(struct kept *kept, struct kept_log *log)
+{
+	_cleanup_free_ char *directory = kept_directory(kept, log);
+	struct kept_log *old = NULL;
+
+	if (kept_is_obsolete(kept, log)) {
+		discard(kept, log);
+		return;
+	}
+	log->unsaved = write_json(directory, DESCRIPTION, &kept_log_schema, log) < 0;
+	old = map_put(&kept->logs, log->container, log);
+	if (old && old->kind == KEPT_LIVE && log->unsaved)
+		kept_log_free(old);
+	else if (old)
+		discard(kept, old);
+	kept_settle(kept);
+}
+
+/* --- removed namespaces */
+
+bool kept_knows(const struct kept *kept, const char *ns)
+{
+	if (map_get(&kept->removals, ns))
+		return true;
+	for (struct map_item *i = NULL; (i = map_next(&kept->logs, i));)
+		if (streq(((const struct kept_log *)i->value)->ns, ns))
+			return true;
+	return false;
+}
+
+bool kept_is_obsolete(const struct kept *kept, const struct kept_log *log)
+{
+	const struct kept_removal *removal = map_get(&kept->removals, log->ns);
+
+	return removal && log->epoch < removal->first_epoch;
+}
+
+bool kept_is_behind(const struct kept *kept, const struct agent_logs *request)
+{
+	const struct kept_removal *removal = map_get(&kept->removals, request->ns);
+
+	return removal && request->removal > removal->revision;
+}
+
+/* A machine that learns of a removal late has started nothing since, so all its containers of
+ * earlier deploys are obsolete. A recovered store may reuse revisions and epochs. */
+void kept_take_head(struct kept *kept, const struct head *head, const char *machine)
+{
+	_cleanup_free_ char *directory = xasprintf("%s/" REMOVALS, kept->root);
+	struct kept_removal *removal = map_get(&kept->removals, head->ns);
+	const int64_t revision = agent_logs_removal(head);
+
+	if (!removal) {
+		removal = xcalloc(1, sizeof(*removal));
+		removal->revision = head->n_services ? revision : 0;
+		map_put(&kept->removals, head->ns, removal);
+	} else if (head->generation < removal->generation ||
+		   (head->generation == removal->generation && revision <= removal->revision)) {
+		return;
+	}
+	if (revision > removal->revision)
+		removal->first_epoch = head->open ? head->open->epoch : head->epoch + 1;
+	else
+		removal->first_epoch = 0;
+	removal->generation = head->generation;
+	removal->revision = revision;
+	for (struct map_item *i = NULL; (i = map_next(&kept->logs, i));)
+		if (kept_is_obsolete(kept, i->value))
+			discard(kept, i->value);
+	/* An earlier version of agentd has already started the new namespace. */
+	if (head_instances_on(head, machine))
+		removal->first_epoch = 0;
+	write_json(directory, head->ns, &kept_removal_schema, removal);
 }

@@ -228,7 +228,6 @@ static void output(void)
 	progress_clear();
 	ask(SUBJECT_AGENT_LOGS, "{'stream':'s1','namespace':'shop'}");
 	ok(strstr(answer.text, "\"instances\":2"), "output of two instances: %s", answer.text);
-	engine_die("shop.web.1.d1", 0);
 	pass(SECOND);
 	ok(n_progress > 2 && streq(progress[0].id, "s1") && strstr(progress[0].text, "plain text"),
 	   "comes as progress");
@@ -237,6 +236,7 @@ static void output(void)
 	   "and ends");
 	ask(SUBJECT_AGENT_LOGS, "{'stream':'s2','namespace':'shop','instance':'shop.none.0.d1'}");
 	ok(strstr(answer.text, "\"instances\":0"), "of an instance that is not there: none");
+	pass(0);
 	ask(SUBJECT_AGENT_LOGS, "{'stream':'s3','namespace':'shop','follow':true}");
 	ok(strstr(answer.text, "\"instances\":2"), "a stream is followed: %s", answer.text);
 	ask(SUBJECT_AGENT_LOGS, "{'stream':'s3','namespace':'blog','follow':true}");

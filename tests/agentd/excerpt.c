@@ -6,13 +6,8 @@
 
 static struct excerpt *excerpt_of(const char *text)
 {
-	_cleanup_(last_lines_clear) struct last_lines last = { .count = 0 };
-	_cleanup_(strv_freep) char **lines = strv_split(text, "\n");
-
-	for (char **line = lines; line && *line; line++)
-		last_lines_add("stderr", *line, strlen(*line), false, &last);
-	return excerpt_read(&(struct engine_answer){
-		.status = 200, .body = last.frames.text, .size = last.frames.size });
+	return excerpt_read(
+		&(struct engine_answer){ .status = 200, .body = text, .size = strlen(text) });
 }
 
 int main(void)

@@ -1,112 +1,80 @@
-/* Tests the limits on the output that agentd keeps from failed deploys. */
-#include <ftw.h>
-#include <sys/time.h>
-
-#include "agentd/agentd.h"
+/* Tests which output the budgets evict, and when a log counts as rotated. */
+#include "agentd/output/kept.h"
 #include "tests/tap.h"
 
-static char state[] = "/tmp/plt-kept.XXXXXX";
-static struct last_lines small, large;
+#define MIB (1LL << 20)
 
-/* The deploy's number is also its time. */
-static void save(const char *ns, int number, int slots, const struct last_lines *last)
+/* Each word is NAMESPACE/SERVICE/MEBIBYTES, the oldest first; 0 is the marker of an eviction. */
+static void victims(void)
 {
-	_cleanup_free_ char *deploy = xasprintf("d%d", number);
-	_cleanup_free_ char *path = xasprintf("%s/output/%s.%s", state, ns, deploy);
-	struct instance of = {
-		.id = deploy, .ns = (char *)ns, .deploy = deploy, .service = (char *)"web"
+	static const struct kept_budget budget = { 10 * MIB, 16 * MIB };
+	static const struct {
+		const char *name, *logs, *victim;
+	} rows[] = {
+		{ "no logs", "", NULL },
+		{ "within both budgets", "a/web/9 b/web/6", NULL },
+		{ "the oldest of a service", "a/web/3 a/web/8", "a/web/3" },
+		{ "a quiet service keeps an older log", "a/db/4 a/web/3 a/web/5", "a/web/3" },
+		{ "so does a quiet namespace", "a/web/7 b/db/4 b/web/5", "b/web/5" },
+		{ "the marker goes last", "a/web/0 a/web/11", "a/web/11" },
 	};
-	const struct timeval times[2] = { { number, 0 }, { number, 0 } };
 
-	for (; of.slot < slots; of.slot++)
-		kept_save(state, &of, last);
-	utimes(path, times);
-}
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		_cleanup_(strv_freep) char **words = strv_split(rows[i].logs, " ");
+		_cleanup_(map_clear_borrowed) struct map logs = MAP_INIT;
+		const struct kept_log *victim = NULL;
 
-static void count(_unused_ const char *service, _unused_ int64_t slot, void *userdata)
-{
-	++*(int *)userdata;
-}
+		for (char **word = words; word && *word; word++) {
+			_cleanup_(strv_freep) char **parts = strv_split(*word, "/");
+			struct kept_log *log = kept_log_new(
+				&(struct instance){ .ns = parts[0], .service = parts[1] }, *word,
+				NULL);
+			int64_t size = 0;
 
-static int kept(const char *ns, const char *deploy)
-{
-	int n = 0;
-
-	kept_each(state, ns, deploy, count, &n);
-	return n;
-}
-
-static void lines(void)
-{
-	static const char line[LINE_MAX_BYTES];
-	const struct instance of = { .ns = (char *)"shop-2",
-				     .deploy = (char *)"d1",
-				     .service = (char *)"web" };
-	_cleanup_(last_lines_clear) struct last_lines loaded = { .count = 0 };
-
-	last_lines_add("stdout", "x", 1, false, &small);
-	for (int i = 0; i < 2 * KEPT_LINES; i++)
-		last_lines_add("stderr", line, sizeof(line), false, &large);
-	save(of.ns, 1, 1, &large);
-	is_int(kept_load(state, &of, &loaded), 0, "too many long lines fit the limit of a file");
-	ok(loaded.count == KEPT_LINES && loaded.frames.size == large.frames.size &&
-		   memcmp(loaded.frames.text, large.frames.text, large.frames.size) == 0,
-	   "they are read as they were written");
-}
-
-static void limits(void)
-{
-	const int most = (int)(KEPT_BYTES / large.frames.size);
-
-	for (int i = 0; i <= KEPT_PER_NAMESPACE; i++)
-		save("shop", 10 + i, 1, &small);
-	ok(!kept("shop", "d10") && kept("shop", "d11"), "a namespace loses its oldest deploy");
-	is_int(kept("shop-2", "d1"), 1, "and none of another namespace");
-	for (int i = KEPT_PER_NAMESPACE; i < KEPT_PER_MACHINE; i++) {
-		_cleanup_free_ char *ns = xasprintf("n%d", i);
-
-		save(ns, 100 + i, 1, &small);
+			log->kind = KEPT_REPLACED;
+			log->saved_usec = word - words;
+			if (int_parse(parts[2], 1, 99, &size) == 0)
+				array_add(log->segments, log->n_segments)->bytes = size * MIB;
+			else
+				log->loss = LOSS_EVICTED;
+			map_put(&logs, *word, log);
+		}
+		victim = kept_log_victim(&logs, &budget);
+		is(victim ? victim->container : NULL, rows[i].victim, rows[i].name);
+		for (struct map_item *j = NULL; (j = map_next(&logs, j));)
+			kept_log_free(j->value);
 	}
-	ok(!kept("shop-2", "d1") && kept("shop", "d11"), "the machine loses its oldest deploy");
-	save("big", 1000, 1, &large);
-	save("big", 1001, most, &large);
-	ok(!kept("big", "d1000") && kept("big", "d1001") == most, "the bytes are limited");
 }
 
-static int remove_one(const char *path, _unused_ const struct stat *st, _unused_ int kind,
-		      _unused_ struct FTW *where)
+static void rotations(void)
 {
-	return remove(path);
-}
+	static const struct {
+		const char *name;
+		int64_t known_usec;
+		struct log_start start;
+		bool podman;
+		enum loss loss;
+	} rows[] = {
+		{ "an empty log", 0, { 0, 0 }, false, LOSS_NONE },
+		{ "a small log", 0, { 5, 499 }, false, LOSS_NONE },
+		{ "a full file at the first check", 0, { 5, 500 }, false, LOSS_MAYBE_ROTATED },
+		{ "which means nothing with Podman", 0, { 5, 500 }, true, LOSS_NONE },
+		{ "a large log with its first line", 5, { 5, 900 }, false, LOSS_NONE },
+		{ "another first line", 5, { 6, 10 }, true, LOSS_ROTATED },
+		{ "a log that could not be read", 5, { 0, 0 }, false, LOSS_NONE },
+	};
 
-static void line_limits(void)
-{
-	static char line[2049];
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		struct kept_log log = { .limit = 1000, .first_usec = rows[i].known_usec };
 
-	memset(line, 'x', sizeof(line));
-	for (size_t size = 2048; size <= 2049; size++) {
-		_cleanup_(last_lines_clear) struct last_lines last = { .count = 0 };
-
-		last_lines_add(size == 2048 ? "stdout" : "stderr", line, size, false, &last);
-		is_int((long long)last.frames.size, 8 + 2048 + 1, "a line is kept with 2048 bytes");
-		is_int(last.frames.text[8 + 2047] == 'x', size == 2048,
-		       "  a longer one ends with a mark");
-		is_int(last.frames.text[0], size == 2048 ? 1 : 2, "  its frame has its stream");
-		for (int i = 0; i < 200; i++)
-			last_lines_add("stdout", "", 0, false, &last);
-		is_int((long long)last.frames.size, 200 * (8 + 1), "  200 lines are kept");
+		rotation_judge(&log, &rows[i].start, rows[i].podman);
+		is_int(log.loss, rows[i].loss, rows[i].name);
 	}
 }
 
 int main(void)
 {
-	if (!mkdtemp(state))
-		return 1;
-	lines();
-	limits();
-	last_lines_clear(&small);
-	last_lines_clear(&large);
-	nftw(state, remove_one, 4, FTW_DEPTH | FTW_PHYS);
-	line_limits();
+	victims();
+	rotations();
 	return tap_done();
 }

@@ -176,9 +176,54 @@ static void frame_headers(void)
 	}
 }
 
+static struct lines timed;
+
+static void on_timed(const char *stream, const char *line, size_t size, bool cut, void *userdata)
+{
+	strbuf_printf(userdata, "%llu ", (unsigned long long)timed.written_usec);
+	on_line(stream, line, size, cut, userdata);
+}
+
+static void feed_timed(const char *bytes, size_t size, const char *expected, const char *name)
+{
+	for (size_t step = 1; step <= 100; step *= 10) {
+		_cleanup_(strbuf_clear) struct strbuf seen = STRBUF_INIT;
+
+		timed = (struct lines){ .timed = true, .fn = on_timed, .userdata = &seen };
+		for (size_t at = 0; at < size; at += step)
+			lines_feed(&timed, bytes + at, MIN2(step, size - at));
+		lines_clear(&timed);
+		is(seen.text, expected, name);
+	}
+}
+
+static void times_of_lines(void)
+{
+	static const char *const parts[] = { "1970-01-01T00:00:01.000002999Z a",
+					     "1970-01-01T00:00:02Z b\n",
+					     "1970-01-01T01:00:03+01:00 \n", "no time\n" };
+	static const char terminal[] = "1970-01-01T00:00:01Z a\r\n1970-01-01T00:00:02Z b\r\n";
+	static const char longest[LINE_MAX_BYTES];
+	_cleanup_(strbuf_clear) struct strbuf bytes = STRBUF_INIT, saved = STRBUF_INIT;
+
+	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
+		frame(&bytes, 1, parts[i], strlen(parts[i]));
+	feed_timed(bytes.text, bytes.size,
+		   "1000002 stdout:ab;3000000 stdout:;3000000 stdout:no time;",
+		   "a line has the time of its first frame");
+	feed_timed(terminal, strlen(terminal), "1000000 stdout:a;2000000 stdout:b;",
+		   "times without frames");
+	lines_frame(&saved, "stderr", 7, "a\r", 2, false);
+	lines_frame(&saved, "stdout", 8, longest, sizeof(longest), true);
+	lines_frame(&saved, "stdout", 9, longest, sizeof(longest), false);
+	feed_timed(saved.text, saved.size, "7 stderr:a\r;8 stdout[16384]cut;9 stdout[16384];",
+		   "saved lines are read back unchanged");
+}
+
 int main(void)
 {
 	frames();
+	times_of_lines();
 	references();
 	pulls();
 	bridges();

@@ -9,6 +9,7 @@ static struct deploy_of d1;
 static void logs(const char *more)
 {
 	ask(SUBJECT_AGENT_LOGS, "{'stream':'s','namespace':'shop'%s}", more);
+	pass(0);
 }
 
 static void send_frame(struct http_request *request, char stream, const char *text, size_t size)
@@ -20,6 +21,7 @@ static void send_frame(struct http_request *request, char stream, const char *te
 	strbuf_add(&frame, header, sizeof(header));
 	strbuf_add(&frame, text, size);
 	fake_piece(request, 200, frame.text, frame.size);
+	pass(0);
 }
 
 static void two_services(void)
@@ -37,20 +39,21 @@ static void selection(void)
 		const char *request, *answer, *url;
 	} rows[] = {
 		{ "", "\"instances\":2",
-		  "shop.db.3.d1/logs?stdout=1&stderr=1&follow=0&tail=all&since=0" },
-		{ ",'service':'web','tail':0", "\"instances\":1",
-		  WEB "/logs?stdout=1&stderr=1&follow=0&tail=0&" },
+		  "shop.db.3.d1/logs?stdout=1&stderr=1&timestamps=1&follow=0" },
+		{ ",'service':'web','tail':1", "\"instances\":1",
+		  WEB "/logs?stdout=1&stderr=1&timestamps=1&follow=0&tail=1" },
 		{ ",'instance':'shop.db.3.d1','follow':true,'tail':7", "\"instances\":1",
-		  "shop.db.3.d1/logs?stdout=1&stderr=1&follow=1&tail=7&" },
+		  "shop.db.3.d1/logs?stdout=1&stderr=1&timestamps=1&follow=0&tail=7" },
 		{ ",'since_ms':2000", "\"instances\":2", "&since=1764000001" },
 		{ ",'since_ms':0", "\"instances\":2", "&since=1764000003" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		two_services();
+		engine.hold = "/logs";
 		logs(rows[i].request);
 		has_part(answer.text, rows[i].answer, rows[i].request);
-		has_part(pending("/logs")->url, rows[i].url, "  the request to the engine");
+		ok(pending(rows[i].url), "  the request to the engine");
 		world_end();
 	}
 }
@@ -102,16 +105,16 @@ static void renewal(void)
 	pass(LOGS_TERM_USEC - 1);
 	logs(",'service':'web','follow':true");
 	pass(LOGS_TERM_USEC - 1);
-	has_part(pending("/logs") ? pending("/logs")->url : NULL, "tail=all",
+	has_part(pending("/logs") ? pending("/logs")->url : NULL, "follow=1",
 		 "a renewed stream keeps its request");
+	send_frame(pending("/logs"), 1, "2025-11-24T16:00:04.5Z a\n", 25);
 	fake_end(pending("/logs"), 0, 200);
-	settle();
+	pass(0);
 	lacks_part(progress_take(), "\"end\"", "a followed stream outlives its container's output");
 	logs(",'service':'web','follow':true");
-	has_part(pending("/logs") ? pending("/logs")->url : NULL,
-		 "tail=all&since=", "a renewal asks for all that was written meanwhile");
-	lacks_part(pending("/logs") ? pending("/logs")->url : NULL, "since=0",
-		   "and for nothing older");
+	pass(6 * SECOND);
+	ok(pending("follow=1&since=1764000004.500001000"),
+	   "it later asks for all after its last line");
 	pass(LOGS_TERM_USEC);
 	ok(!pending("/logs"), "a stream that is not renewed ends");
 	logs(",'follow':true");
@@ -120,12 +123,13 @@ static void renewal(void)
 	lacks_part(progress_take(), "\"end\"", "without an end event");
 	logs(",'stop':true");
 	is_answer("ok", "an unknown stream can be stopped");
+	engine.hold = "/logs";
 	logs("");
 	fake_end(pending("/logs"), 0, 200);
-	settle();
+	pass(0);
 	lacks_part(progress_take(), "\"end\"", "a stream waits for all of its containers");
 	fake_end(pending("/logs"), 0, 200);
-	settle();
+	pass(0);
 	has_part(progress_take(), "\"end\"", "and then reports its end");
 	logs(",'service':'none'");
 	has_part(progress_take(), "\"end\"", "a stream without instances ends at once");
@@ -135,14 +139,17 @@ static void renewal(void)
 static void throttling(void)
 {
 	const uint64_t pause_usec = 1000 * (LOGS_TIME_DIVISOR - 1);
-	struct http_request *web, *db;
+	static char flood[64 * 1024];
+	struct http_request *web;
 
 	two_services();
 	logs(",'follow':true");
 	web = pending(WEB "/logs");
-	db = pending("shop.db.3.d1/logs");
 	event_usec = 1000;
 	send_frame(web, 1, "a\n", 2);
+	fake_now += 1000; /* pass() has set the clock back */
+	memset(flood, 'x', sizeof(flood));
+	send_frame(web, 1, flood, sizeof(flood));
 	send_frame(web, 1, "b\n", 2);
 	ok(web->paused, "a container's output pauses after it has used agentd's time");
 	pass(pause_usec - 1);
@@ -150,16 +157,17 @@ static void throttling(void)
 	event_usec = 0;
 	pass(1);
 	is_int((long long)n_progress, 2, "then it continues");
+	ask(SUBJECT_AGENT_LOGS, "{'stream':'t','namespace':'shop','service':'db','follow':true}");
+	pass(0);
 	event_usec = 1000;
 	send_frame(web, 1, "c\n", 2);
-	send_frame(web, 1, "d\n", 2);
-	send_frame(db, 1, "e\n", 2);
-	send_frame(db, 1, "f\n", 2);
+	send_frame(pending("/logs"), 1, "e\n", 2);
+	send_frame(pending("/logs"), 1, "f\n", 2);
 	event_usec = 0;
-	pass(1000 * (2 * LOGS_TIME_DIVISOR - 1) - 1);
-	ok(db->paused && !web->paused, "the pause grows with the number of paused containers");
+	pass(1000 * 2 * LOGS_TIME_DIVISOR - 1);
+	is_int((long long)n_progress, 4, "the pause grows with the number of busy streams");
 	pass(1);
-	ok(!db->paused, "and ends too");
+	is_int((long long)n_progress, 5, "and ends too");
 	world_end();
 }
 
@@ -192,11 +200,8 @@ static void saved(void)
 	logs(",'deploy':'d1','follow':true");
 	has_part(answer.text, "\"instances\":2",
 		 "saved output does not; only the deploy's own removals are saved");
-	pass(0);
-	is_int((long long)n_progress, 2, "one container is sent at a time");
-	pass(KEPT_SEND_USEC);
 	text = progress_take();
-	is_int((long long)count(text, "first line"), 2, "then the next one");
+	is_int((long long)count(text, "first line"), 2, "both containers are sent");
 	has_part(text, RUN, "a failed pre_deploy command is included");
 	has_part(text, "\"end\"", "and the stream ends");
 	logs(",'deploy':'d1','tail':1");

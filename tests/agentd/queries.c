@@ -484,36 +484,6 @@ static void renewals(void)
 	}
 }
 
-static void saved_output(void)
-{
-	static const char *const strays[] = { "output/shop.d1/web", "output/shop.d1/Web.0",
-					      "output/shop.d1/web.x", "output/shop.d1/web.0" };
-	const struct instance of = { .id = (char *)WEB,
-				     .ns = (char *)"shop",
-				     .deploy = (char *)"d1",
-				     .service = (char *)"web" };
-	_cleanup_(last_lines_clear) struct last_lines last = { .count = 0 };
-
-	world_begin();
-	ask(SUBJECT_AGENT_LOGS, "{'namespace':'shop','stream':'a','deploy':'d1'}");
-	kept_save(state_directory, &of, &last);
-	ok(!state_exists("output") && !strstr(log_lines, "output"), "empty output is not saved");
-	for (size_t i = 0; i < ARRAY_SIZE(strays); i++)
-		state_replace(strays[i], NULL);
-	ask(SUBJECT_AGENT_LOGS, "{'namespace':'shop','stream':'b','deploy':'d1'}");
-	is(answer.text, "{\"instances\":1}", "files with other names are ignored");
-	pass(SECOND);
-	is_logged(WEB, 1, "unreadable output is logged");
-	last_lines_add("stdout", "x", 1, false, &last);
-	kept_save(state_directory, &of, &last);
-	is_logged("shop.d1/web.0", 1, "so is a failed write");
-	state_replace("output", "");
-	free(steal(log_lines));
-	ask(SUBJECT_AGENT_LOGS, "{'namespace':'shop','stream':'c','deploy':'d1'}");
-	is_logged("output/shop.d1", 1, "and an unreadable directory");
-	world_end();
-}
-
 static void fact_delays(void)
 {
 	static const struct {
@@ -613,15 +583,22 @@ static void stream_ends(void)
 	ask_start(&d1, "web", 0, RUNNING);
 	ask(SUBJECT_AGENT_LOGS, "{'namespace':'shop','stream':'a'}");
 	is(answer.text, "{\"instances\":0}", "an instance without a container has no output");
+	pass(0);
 	has_part(progress_take(), "\"slot\":-1,", "the end of a stream has no slot");
 	engine.hold = NULL;
 	settle();
 	ask(SUBJECT_AGENT_LOGS, "{'namespace':'shop','stream':'b'}");
+	engine.hold = "/logs";
+	pass(0);
 	fake_piece(awaited("/logs"), 200, "plain text\nwithout an end", 25);
 	fake_end(awaited("/logs"), 0, 200);
+	engine.hold = NULL;
+	pass(0);
 	has_part(progress_take(), "without an end", "an incomplete last line is sent");
 	ask(SUBJECT_AGENT_LOGS, "{'namespace':'shop','stream':'c','follow':true}");
+	pass(0);
 	ask_ref(SUBJECT_AGENT_REMOVE, &d1, WEB);
+	pass(10 * SECOND);
 	ask(SUBJECT_AGENT_LOGS, "{'namespace':'shop','stream':'c','follow':true}");
 	ok(!pending("/logs"), "a removed instance is not followed again");
 	ask(SUBJECT_AGENT_LOGS, "{'namespace':'shop','stream':'c','stop':true}");
@@ -664,7 +641,6 @@ int main(void)
 	lock_terms();
 	full_store();
 	renewals();
-	saved_output();
 	fact_delays();
 	generations();
 	repeated_entries();

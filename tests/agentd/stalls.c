@@ -134,6 +134,7 @@ static void print(const char *text)
 
 	strcpy(frame + 8, text);
 	fake_piece(pending("follow=1"), 200, frame, 8 + strlen(text));
+	pass(0);
 }
 
 static void incomplete_lines(const char *name)

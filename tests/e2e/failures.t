@@ -34,7 +34,7 @@ is "$(containers shop)" '' 'its container is removed'
 for arguments in crash shop/crash shop "--deploy $crashed" "--deploy $crashed crash" '-f crash'; do
 	# shellcheck disable=SC2086 # several arguments
 	run ctl logs $arguments
-	is "$code $out" "0 $(numbered crash/0 101 300)" "logs $arguments: the last 200 lines"
+	is "$code $out" "0 $(numbered crash/0 1 300)" "logs $arguments: all lines"
 done
 is "$(ctl logs --tail 2 --deploy "$crashed")" "$(numbered crash/0 299 300)" 'or fewer'
 
@@ -56,12 +56,12 @@ is "$(ctl logs web)" 'web/0 | old' 'the service shows that of its running instan
 
 deploy early job 'sleep 600' 'pre_deploy: {command: [/bin/sh, -c, "busybox seq 30000; exit 1"]}'
 exits 6 'a pre_deploy command that fails'
-is "$(ctl logs --deploy "$id")" "$(numbered job/pre_deploy 29801 30000)" 'has its last lines'
+is "$(ctl logs --tail 1000 --deploy "$id")" "$(numbered job/pre_deploy 29001 30000)" 'has its last lines'
 
 agentd=$(pid_of agentd)
 kill -KILL "$agentd"
 within 30 restarted agentd "$agentd" && within 30 ctl ps
-is "$(ctl logs crash 2>"$work/out")" "$(numbered crash/0 101 300)" 'the lines outlast later deploys and a restart of agentd'
+is "$(ctl logs crash 2>"$work/out")" "$(numbered crash/0 1 300)" 'the lines outlast later deploys and a restart of agentd'
 
 # --- ps
 shows() {

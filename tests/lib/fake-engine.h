@@ -39,6 +39,8 @@ static struct {
 	json_t *image_config;	  /* borrowed; may be NULL */
 	unsigned number;	  /* of the last container or start */
 	char *output;		  /* of containers, in frames; NULL: none */
+	/* Replaces `output` for the requests that do not follow. */
+	void (*log_of)(const char *name, const char *url, struct strbuf *out);
 } engine;
 
 static struct container *engine_find(const char *word)
@@ -410,9 +412,15 @@ static bool container_request(struct http_request *request, const char *rest)
 		respond(request, 201, json_pack("{s:s}", "Id", "e1"));
 	} else if (streq(verb, "update")) {
 		update(request, c);
+	} else if (streq(verb, "logs") && engine.log_of && !strstr(request->url, "follow=1")) {
+		_cleanup_(strbuf_clear) struct strbuf log = STRBUF_INIT;
+
+		engine.log_of(c->name, request->url, &log);
+		if (fake_piece(request, 200, log.text, log.size))
+			fake_end(request, 0, 200);
 	} else if (streq(verb, "wait") || (streq(verb, "logs") && request->on_body)) {
 		/* Both requests end when the process exits, but not always in Podman. */
-		if (streq(c->state, "running") ||
+		if ((streq(c->state, "running") && !strstr(request->url, "follow=0")) ||
 		    (engine.endless_follow && strstr(request->url, "follow=1")))
 			return false;
 		if (streq(verb, "logs") && engine.output)
@@ -551,6 +559,8 @@ static bool engine_respond(struct http_request *request, const char *path)
 		create(request, path);
 	else if (str_starts(path, "/containers/"))
 		return container_request(request, path + strlen("/containers/"));
+	else if (str_starts(path, "/libpod/containers/") && strstr(path, "/logs?"))
+		return container_request(request, path + strlen("/libpod/containers/"));
 	else if (streq(path, "/volumes"))
 		list_volumes(request);
 	else if (str_starts(path, "/volumes/"))

@@ -616,6 +616,8 @@ static void containers(struct connection *c, const struct request *request, cons
 		update(c, container, request->body);
 	else if (get && streq(verb, "logs") && output_of(container))
 		send_output(c, output_of(container));
+	else if (get && streq(verb, "logs"))
+		strbuf_puts(&c->out, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
 	else if (streq(request->method, "DELETE") && !*verb)
 		stop(c, container, true);
 	else
