@@ -1,7 +1,7 @@
 /* The verbs `status`, `doctor`, `ps`, `logs`, `events`, `route` and `dns`: they show the cluster
  * and change nothing.
  *
- * It may use ployzctl/, access/, diagnosis/, deploy/, volume/, cluster/ and lib/. */
+ * It may use ployzctl/, access/, gateway/, diagnosis/, deploy/, volume/, cluster/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_INSPECT_H
 #define PLOYZ_PLOYZCTL_INSPECT_H
 
@@ -91,6 +91,9 @@ int targets_find(const struct targets *known, const char *name, struct targets *
 /* Converts a date, a time, or a duration (counted back from `now_usec`) to CLOCK_REALTIME. A time
  * without a zone is local time. Returns 0, or a negative errno and sets `failure`. */
 int since_parse(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct failure *failure);
+/* The same for --until. A time includes its whole second, and may be in the future. */
+int since_parse_until(const char *text, uint64_t now_usec, uint64_t *ret_usec,
+		      struct failure *failure);
 
 /* --- logs.c */
 

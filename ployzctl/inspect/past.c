@@ -43,6 +43,16 @@ int past_read(struct ployzctl *ctl, uint64_t *sequence, past_fn fn, void *userda
 	return r < 0 ? await_report(ctl, &failure) : reading.code;
 }
 
+/* The removal of a namespace deletes its output. */
+static void forget_namespace(struct replaced *replaced, const char *ns)
+{
+	_cleanup_free_ char *prefix = xasprintf("%s/", ns);
+
+	for (struct map_item *i = NULL; (i = map_next(&replaced->services, i));)
+		if (str_starts(i->key, prefix))
+			strv_free(map_remove(&replaced->services, i->key));
+}
+
 void past_note_replaced(const struct head *head, void *userdata)
 {
 	struct replaced *replaced = userdata;
@@ -60,6 +70,8 @@ void past_note_replaced(const struct head *head, void *userdata)
 		if (ids)
 			strv_free(map_put(&replaced->services, key, ids));
 	}
+	if (before && !head->n_services)
+		forget_namespace(replaced, head->ns);
 }
 
 char **past_replaced(const struct replaced *replaced, const char *ns, const char *service)

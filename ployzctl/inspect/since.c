@@ -1,4 +1,4 @@
-/* Parses the argument of `logs --since`, which is a duration or a point in time (pure). */
+/* Parses the arguments of --since and --until, which are durations or points in time (pure). */
 #include <ctype.h>
 #include <time.h>
 
@@ -52,7 +52,9 @@ static time_t instant_parse(const char *text, time_t now)
 	return text && !*text ? timegm(&tm) - zone.tm_gmtoff : -1;
 }
 
-int since_parse(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct failure *failure)
+/* Returns 0 for a duration, 1 for a point in time, or a negative errno. */
+static int when_parse(const char *option, const char *text, uint64_t now_usec, uint64_t *ret_usec,
+		      struct failure *failure)
 {
 	uint64_t age;
 	time_t instant;
@@ -65,10 +67,31 @@ int since_parse(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct 
 	if (instant < 0)
 		return failure_set(failure, FAILURE_INVALID,
 				   "use a value such as 10m, 2d, 14:30 or 2026-01-31T14:30:00Z",
-				   "cannot use --since '%s': not a duration or a time", text);
-	if ((uint64_t)instant * SECOND > now_usec)
+				   "cannot use %s '%s': not a duration or a time", option, text);
+	*ret_usec = (uint64_t)instant * SECOND;
+	return 1;
+}
+
+int since_parse(const char *text, uint64_t now_usec, uint64_t *ret_usec, struct failure *failure)
+{
+	uint64_t usec = 0;
+	const int r = when_parse("--since", text, now_usec, &usec, failure);
+
+	if (r < 0)
+		return r;
+	if (usec > now_usec)
 		return failure_set(failure, FAILURE_INVALID, "specify an earlier time",
 				   "cannot use --since '%s': the time is in the future", text);
-	*ret_usec = (uint64_t)instant * SECOND;
+	*ret_usec = usec;
 	return 0;
+}
+
+int since_parse_until(const char *text, uint64_t now_usec, uint64_t *ret_usec,
+		      struct failure *failure)
+{
+	const int r = when_parse("--until", text, now_usec, ret_usec, failure);
+
+	if (r > 0)
+		*ret_usec += SECOND - 1;
+	return MIN2(r, 0);
 }

@@ -47,7 +47,7 @@ enum tool_flag {
 	TOOL_READS_FILES = 1 << 1, /* its verb gets --confine */
 	TOOL_RELAYS = 1 << 2,	   /* its result may quote the output of containers */
 };
-#define TOOL_PARAMETERS_MAX 5
+#define TOOL_PARAMETERS_MAX 9
 #define TOOL_FORMS_MAX 5
 struct tool_row {
 	const char *name;

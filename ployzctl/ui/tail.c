@@ -1,7 +1,7 @@
 /* Asks every machine for the output of a service or namespace, and sends the lines to a page. */
 #include "ployzctl/ui/ui.h"
 
-#define LINES 200		    /* of each instance, at the start */
+#define LINES 200		    /* of each replica, at the start */
 #define RENEW_USEC (6 * 1000000ULL) /* a stream expires 30 s after the last renewal */
 #define MEMBERS_USEC 100000ULL	    /* until the page has got the members */
 #define BACKLOG_MAX (1U << 20)	    /* further lines are counted and dropped */
@@ -62,6 +62,7 @@ static void ask(struct tail *tail, const char *machine)
 				      .ns = tail->ns,
 				      .service = tail->service,
 				      .follow = true,
+				      .history = LOG_HISTORY_REPLACED,
 				      .tail = LINES,
 				      .since_ms = -1 };
 

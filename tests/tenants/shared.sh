@@ -204,6 +204,8 @@ tried="$tried offsite-restore"
 fails 'has no key that decrypts them' eve offsite restore pay --as evil --yes
 unharmed refused '`offsite restore`' 'sealed secrets'
 must ctl secret rm system/ployz-offsite --yes
+verb logs 'namespace pay' pay --since 1h
+verb logs 'namespace pay' --gateway pay
 verb 'operator add' 'the cluster' eve --namespaces pay --file "$work/more.conf"
 verb 'operator grant' 'the cluster' m2
 verb 'operator prune' works
@@ -249,7 +251,7 @@ verb 'volume standby' 'namespace pay' pay/data --on m2
 others='context-add context-ls context-rm context-use
 	backup-key backup-show backup deploy-attach deploy-cancel deploy-ls deploy-show deploy-sweep deploy dev-boot dev-cut
 	dev-delay dev-heal dev-kill dev-loss dev-mesh dev-pause dev-resume dev-start dev diff dns-query doctor events help
-	image-push init join lease-break lease-ls lease-show logs machine-activate machine-add machine-drain machine-inspect
+	image-push init join lease-break lease-ls lease-show machine-activate machine-add machine-drain machine-inspect
 	machine-invite machine-label machine-ls machine-rename machine-rm machine-rtt machine-standby ns-history ns-ls
 	ns-policy ns-rm ns-show operator-ls operator-rm plan ps quorum-plan quorum-replace quorum-set quorum-show
 	quorum-step-down recover region-ls region-rm region-set registry-login registry-logout registry-ls restore rollback

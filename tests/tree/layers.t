@@ -68,7 +68,7 @@ daily/forward.c passes on several connections at once
 deploy/follow-chain.c follows the progress of a deploy
 dev/dev.c supervises the development cluster
 inspect/events.c follows the log
-inspect/logs.c follows the output of containers
+inspect/logs-feed.c follows the output of containers
 setup/process.c waits for a child process
 setup/remote.c works on several hosts at once
 web/server.c serves several HTTP clients at once
@@ -109,7 +109,7 @@ ssh.c passes an error to its parent through a file
 END
 only_listed 'terminal_(raw|control)' 'few files print control characters' <<'END'
 deploy/live.c redraws the block of a deploy
-inspect/logs.c has the option --raw
+inspect/logs-print.c has the option --raw
 monitor/top.c clears the screen
 END
 only_listed terminal_document 'few files print line ends that are part of a text' <<'END'

@@ -10,9 +10,14 @@ function source({ service, slot }) {
 	return `${service}/${slot ?? 'pre_deploy'}`;
 }
 
-/** A line has only the time at which it was sent, which may be long after it was written. @param {Line & { number: number }} line */
+const CLOCK = new Intl.DateTimeFormat('en', { month: 'short', day: '2-digit', hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' });
+
+/** An older agentd sends no time. @param {Line & { number: number }} line */
 function draw(line) {
+	const ms = Date.parse(line.written ?? '');
+
 	return h('div', { 'data-key': line.number },
+		!Number.isNaN(ms) && h('span', { class: 'written muted', title: line.written }, CLOCK.format(ms)),
 		h('span', { class: 'source', title: line.stream }, source(line)),
 		h('span', { class: 'message' }, line.message));
 }

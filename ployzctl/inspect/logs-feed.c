@@ -1,0 +1,451 @@
+/* Reads the output of services from all machines, and merges it by time. Each machine sends its
+ * lines in order, one page for each request, so at most one page of each is in memory. An older
+ * agentd publishes its lines instead, without times, and they are printed as they arrive. */
+#include "ployzctl/inspect/logs.h"
+
+#define RENEW_USEC (10 * 1000000ULL) /* a stream expires 30 s after the last request */
+#define PAGE_USEC (10 * 1000000ULL)  /* agentd waits up to 4 s for new lines */
+#define FLUSH_USEC 1000000ULL
+/* After this many renewals without output, assume that the end event was lost. */
+#define IDLE_RENEWALS_MAX 3
+
+enum source_state {
+	SOURCE_BACKLOG, /* its next line may be older than those of the others */
+	SOURCE_FOLLOWING,
+	SOURCE_PUBLISHING, /* an older agentd */
+	SOURCE_FAILING,	   /* the error was printed, and the request is repeated */
+	SOURCE_ENDED,
+};
+
+/* One output on one machine. */
+struct source {
+	struct feed *feed;
+	struct feed_output *output;
+	const char *machine;
+	enum source_state state;
+	struct bus_request *request;
+	bool repeated; /* the request was sent again after a timeout */
+	int64_t pages; /* received in this stream */
+	struct agent_streaming *page;
+	size_t next;	      /* index of the first line that has not been printed */
+	uint64_t resume_usec; /* where a new stream continues, on the machine's clock; 0: unknown */
+	bool published_all;   /* the end event may overtake the answer */
+	unsigned quiet;	      /* if publishing: number of renewals since the last line */
+	uint64_t renewed_usec; /* if publishing: CLOCK_BOOTTIME of the last answer */
+};
+struct feed_output {
+	struct feed *feed;
+	struct logs_output *wanted;
+	char *id;
+	struct bus_subscription *events;
+	struct map
+		counts; /* SERVICE/SLOT → int64_t: lines of all machines that are still to come */
+};
+struct feed {
+	struct logs_query *query;
+	char **machines;
+	char **older; /* those that cannot send the requested history */
+	struct feed_output *outputs;
+	struct source *sources;
+	size_t n_sources;
+	struct timer *renew;
+	int code;
+};
+
+static void on_answer(const struct failure *failure, void *answer, void *userdata);
+
+/* --- requests */
+
+static enum log_history history_of(const struct source *source)
+{
+	if (source->output->wanted->deploy || source->output->wanted->replaced)
+		return LOG_HISTORY_NONE;
+	return logs_is_search(&source->feed->query->options) ? LOG_HISTORY_ALL
+							     : LOG_HISTORY_REPLACED;
+}
+
+static void ask(struct source *source)
+{
+	const struct logs_query *query = source->feed->query;
+	const struct logs_output *wanted = source->output->wanted;
+	const struct snapshot_head *at = snapshot_head(query->snapshot, wanted->target.ns);
+	const uint64_t now = time_now_usec(),
+		       since_usec = MAX2(query->since_usec, source->resume_usec);
+	_cleanup_free_ char *since = since_usec ? agent_logs_time(since_usec) : NULL;
+	_cleanup_free_ char *until =
+		query->options.until ? agent_logs_time(query->until_usec) : NULL;
+	struct agent_logs request = {
+		.stream = source->output->id,
+		.ns = wanted->target.ns,
+		.service = wanted->target.service,
+		.deploy = (char *)wanted->deploy,
+		.replaced = wanted->replaced,
+		.follow = query->options.follow,
+		.tail = source->resume_usec ? -1 : query->options.tail,
+		.since_ms = since ? (int64_t)((now - MIN2(now, since_usec)) / 1000) : -1,
+		.page = source->pages + 1,
+		.history = (int)history_of(source),
+		.since = since,
+		.until = until,
+		.grep = query->options.grep,
+		.removal = at ? agent_logs_removal(at->head) : 0,
+	};
+
+	/* If an older agentd has restarted, the renewal creates a new stream. */
+	if (source->renewed_usec) {
+		request.tail = -1;
+		request.since = NULL;
+		request.since_ms = (int64_t)((boot_now_usec() - source->renewed_usec) / 1000);
+	}
+	bus_ask(query->ctl->bus, SUBJECT_AGENT_LOGS, source->machine, &request,
+		source->pages ? PAGE_USEC : REQUEST_USEC, on_answer, source, &source->request);
+}
+
+/* A stream that is not stopped expires. */
+static void on_stopped(_unused_ const struct failure *failure, _unused_ void *answer,
+		       _unused_ void *userdata)
+{
+}
+
+static void stop(const struct source *source)
+{
+	struct bus *bus = source->feed->query->ctl->bus;
+	const struct agent_logs request = { .stream = source->output->id,
+					    .ns = source->output->wanted->target.ns,
+					    .stop = true };
+
+	bus_ask(bus, SUBJECT_AGENT_LOGS, source->machine, &request, REQUEST_USEC, on_stopped, NULL,
+		NULL);
+}
+
+/* Stops the streams instead of letting them expire. Does not wait for answers. */
+static void end_early(const struct feed *feed, int code)
+{
+	for (size_t i = 0; i < feed->n_sources; i++)
+		if (feed->sources[i].state != SOURCE_ENDED)
+			stop(&feed->sources[i]);
+	bus_flush(feed->query->ctl->bus, FLUSH_USEC);
+	session_end(feed->query->ctl, code);
+}
+
+static void on_interrupt(void *userdata)
+{
+	const struct feed *feed = userdata;
+
+	end_early(feed, feed->query->options.follow ? EXIT_DONE : EXIT_NO);
+}
+
+/* --- the merge */
+
+static const struct progress *next_line(const struct source *source)
+{
+	return source->page && source->next < source->page->n_lines
+		       ? &source->page->lines[source->next]
+		       : NULL;
+}
+
+static const char *next_time(const struct source *source)
+{
+	const char *written = source->page->lines[source->next].written;
+
+	return written ? written : "";
+}
+
+/* Returns the source with the oldest line, or NULL if there is none or an older one may come. */
+static struct source *oldest(const struct feed *feed)
+{
+	struct source *first = NULL;
+
+	for (size_t i = 0; i < feed->n_sources; i++) {
+		struct source *source = &feed->sources[i];
+
+		if (!next_line(source) && source->state == SOURCE_BACKLOG)
+			return NULL;
+		if (next_line(source) &&
+		    (!first || strcmp(next_time(source), next_time(first)) < 0))
+			first = source;
+	}
+	return first;
+}
+
+static int64_t *count_of(struct feed_output *output, const char *service, int64_t slot)
+{
+	_cleanup_free_ char *key = xasprintf("%s/%lld", service ? service : "", (long long)slot);
+
+	if (!map_get(&output->counts, key))
+		map_put(&output->counts, key, xcalloc(1, sizeof(int64_t)));
+	return map_get(&output->counts, key);
+}
+
+/* A replica that has moved has last lines on several machines. */
+static bool is_before_tail(const struct source *source, const struct progress *line)
+{
+	const int64_t tail = source->feed->query->options.tail;
+
+	return tail >= 0 && (*count_of(source->output, line->service, line->slot))-- > tail;
+}
+
+static void advance(struct feed *feed)
+{
+	struct source *source = NULL;
+	bool ended = true;
+
+	while ((source = oldest(feed))) {
+		const struct progress *line = &source->page->lines[source->next++];
+
+		if (!is_before_tail(source, line))
+			logs_print(feed->query, line);
+	}
+	/* main() reports a write error, unless the reader of the output has exited. */
+	if (fflush(stdout) != 0 || terminal_error(stdout) < 0) {
+		end_early(feed, EXIT_DONE);
+		return;
+	}
+	for (size_t i = 0; i < feed->n_sources; i++) {
+		source = &feed->sources[i];
+		ended &= source->state == SOURCE_ENDED;
+		if (source->state <= SOURCE_FOLLOWING && !source->request && !next_line(source))
+			ask(source);
+	}
+	if (ended)
+		session_end(feed->query->ctl, feed->code);
+}
+
+/* --- answers */
+
+static bool follows(const struct source *source)
+{
+	return source->feed->query->options.follow && !source->output->wanted->deploy;
+}
+
+static void resume_after(struct source *source, const char *time)
+{
+	uint64_t usec = 0;
+
+	if (follows(source) && time_parse(time, &usec) == 0)
+		source->resume_usec = MAX2(source->resume_usec, usec + 1);
+}
+
+static void take_page(struct source *source, const struct agent_streaming *page)
+{
+	agent_streaming_free(source->page);
+	source->page = codec_copy(&agent_streaming_schema, page);
+	source->next = 0;
+	source->pages++;
+	source->renewed_usec = 0;
+	for (size_t i = 0; !source->feed->query->printed && i < page->n_counts; i++)
+		*count_of(source->output, page->counts[i].service, page->counts[i].slot) +=
+			page->counts[i].lines;
+	for (char **gap = page->gaps; gap && *gap; gap++)
+		terminal_line(stderr, "ployzctl: %s", *gap);
+	for (char **error = page->errors; error && *error; error++) {
+		session_refuse(FAILURE_ENGINE, "repeat the command, or run `ployzctl doctor`", "%s",
+			       *error);
+		source->feed->code = EXIT_NO;
+	}
+	if (page->n_lines)
+		resume_after(source, page->lines[page->n_lines - 1].written);
+	source->state = SOURCE_BACKLOG;
+	if (page->caught_up) {
+		resume_after(source, page->opened);
+		source->state = follows(source) ? SOURCE_FOLLOWING : SOURCE_ENDED;
+	}
+}
+
+static bool needs_pages(const struct feed *feed)
+{
+	return feed->query->options.grep || feed->query->options.until;
+}
+
+static void note_older(const char *machines)
+{
+	terminal_line(stderr,
+		      "ployzctl: the older agentd on %s sends only the lines of current instances, "
+		      "without their times",
+		      machines);
+}
+
+static void take_older(struct source *source)
+{
+	if (needs_pages(source->feed)) {
+		session_refuse(FAILURE_NOT_READY,
+			       "upgrade Ployz on that machine, or omit these options",
+			       "cannot show the output of machine %s: its agentd does not support "
+			       "--grep and --until",
+			       source->machine);
+		stop(source);
+		bus_flush(source->feed->query->ctl->bus, FLUSH_USEC);
+		source->feed->code = EXIT_NO;
+		source->state = SOURCE_ENDED;
+		return;
+	}
+	if (history_of(source) != LOG_HISTORY_NONE &&
+	    !strv_contains(source->feed->older, source->machine)) {
+		strv_push(&source->feed->older, xstrdup(source->machine));
+		if (follows(source))
+			note_older(source->machine);
+	}
+	source->pages = 0;
+	source->renewed_usec = boot_now_usec();
+	source->state = source->published_all ? SOURCE_ENDED : SOURCE_PUBLISHING;
+}
+
+static void take_failure(struct source *source, const struct failure *failure)
+{
+	/* A request also times out while this process waits for the reader of its output. */
+	if (source->pages && failure->code == FAILURE_TIMEOUT && !source->repeated) {
+		source->repeated = true;
+		return;
+	}
+	if (source->pages && failure->code == FAILURE_NOT_FOUND && follows(source)) {
+		terminal_line(stderr,
+			      "ployzctl: the stream from machine %s was interrupted; continuing "
+			      "after the time of its last line",
+			      source->machine);
+		source->pages = 0;
+		ask(source);
+		return;
+	}
+	if (source->state != SOURCE_FAILING)
+		session_report(failure);
+	source->feed->code = EXIT_NO;
+	source->state = source->feed->query->options.follow ? SOURCE_FAILING : SOURCE_ENDED;
+}
+
+static void on_answer(const struct failure *failure, void *answer, void *userdata)
+{
+	struct source *source = userdata;
+	const struct agent_streaming *page = answer;
+
+	source->request = NULL;
+	if (failure) {
+		take_failure(source, failure);
+		advance(source->feed);
+		return;
+	}
+	if (source->state == SOURCE_FAILING)
+		terminal_line(stderr, "ployzctl: machine %s is reachable again", source->machine);
+	source->repeated = false;
+	source->output->wanted->instances += page->instances;
+	if (page->page)
+		take_page(source, page);
+	else if (source->state != SOURCE_ENDED)
+		take_older(source);
+	advance(source->feed);
+}
+
+static void on_event(const struct bus_message *message, void *userdata)
+{
+	const struct feed_output *output = userdata;
+	struct feed *feed = output->feed;
+	_cleanup_(progress_freep) struct progress *event = NULL;
+
+	/* Any client can request the output of another namespace under this stream's id. */
+	if (needs_pages(feed) || !bus_is_event(message) ||
+	    codec_parse(&progress_schema, message->data, message->size, CODEC_LENIENT,
+			(void **)&event, NULL) < 0 ||
+	    (event->ns && !streq(event->ns, output->wanted->target.ns)))
+		return;
+	if (event->kind == PROGRESS_LINE)
+		logs_print(feed->query, event);
+	for (size_t i = 0; i < feed->n_sources; i++) {
+		struct source *source = &feed->sources[i];
+
+		if (source->output != output || !streq(source->machine, event->machine))
+			continue;
+		source->quiet = 0;
+		source->published_all |= event->kind == PROGRESS_END;
+		if (source->published_all && source->state == SOURCE_PUBLISHING)
+			source->state = SOURCE_ENDED;
+	}
+	advance(feed);
+}
+
+static void renew(void *userdata)
+{
+	struct feed *feed = userdata;
+
+	for (size_t i = 0; i < feed->n_sources; i++) {
+		struct source *source = &feed->sources[i];
+
+		if (source->request ||
+		    (source->state != SOURCE_PUBLISHING && source->state != SOURCE_FAILING))
+			continue;
+		if (feed->query->options.follow || ++source->quiet < IDLE_RENEWALS_MAX) {
+			ask(source);
+			continue;
+		}
+		session_refuse(FAILURE_TIMEOUT, "repeat the command",
+			       "cannot show all output from machine %s: the stream was interrupted",
+			       source->machine);
+		feed->code = EXIT_NO;
+		source->state = SOURCE_ENDED;
+	}
+	timer_arm(feed->renew, RENEW_USEC);
+	advance(feed);
+}
+
+/* --- start and end */
+
+static int open_output(struct feed *feed, size_t index)
+{
+	struct feed_output *output = &feed->outputs[index];
+	struct ployzctl *ctl = feed->query->ctl;
+	_cleanup_free_ char *subject = NULL;
+
+	*output = (struct feed_output){ .feed = feed,
+					.wanted = &feed->query->outputs[index],
+					.id = id_new() };
+	for (char **machine = feed->machines; machine && *machine; machine++)
+		*array_add(feed->sources, feed->n_sources) =
+			(struct source){ .feed = feed, .output = output, .machine = *machine };
+	subject = subject_make(SUBJECT_PROGRESS, ctl->local, output->id);
+	return bus_subscribe(ctl->bus, subject, on_event, output, &output->events);
+}
+
+static void feed_clear(struct feed *feed)
+{
+	for (size_t i = 0; i < feed->n_sources; i++) {
+		bus_request_cancel(feed->sources[i].request);
+		agent_streaming_free(feed->sources[i].page);
+	}
+	for (size_t i = 0; i < feed->query->n_outputs; i++) {
+		bus_subscription_free(feed->outputs[i].events);
+		map_clear(&feed->outputs[i].counts, free);
+		free(feed->outputs[i].id);
+	}
+	free(feed->sources);
+	free(feed->outputs);
+	strv_free(feed->machines);
+	strv_free(feed->older);
+	timer_free(feed->renew);
+	feed->query->ctl->interrupted = NULL;
+	feed->query->ctl->interrupted_data = NULL;
+}
+
+int logs_feed(struct logs_query *query)
+{
+	_cleanup_(feed_clear) struct feed feed = {
+		.query = query,
+		.machines = snapshot_machines(query->snapshot),
+		.outputs = xcalloc(query->n_outputs, sizeof(struct feed_output)),
+	};
+	int code = 0;
+
+	for (size_t i = 0; i < query->n_outputs; i++)
+		if (open_output(&feed, i) < 0)
+			return session_refuse(FAILURE_UNREACHABLE, NEXT_STATUS,
+					      "cannot subscribe to container output: the local bus "
+					      "is not connected");
+	query->ctl->interrupted = on_interrupt;
+	query->ctl->interrupted_data = &feed;
+	feed.renew = timer_new(query->ctl->loop, renew, &feed);
+	renew(&feed);
+	code = await_end(query->ctl);
+	if (feed.older && !query->options.follow) {
+		_cleanup_free_ char *machines = strv_join(feed.older, ", ");
+
+		note_older(machines);
+	}
+	return code;
+}
