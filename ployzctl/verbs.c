@@ -35,7 +35,9 @@ const struct verb verbs[] = {
 	  NULL, VERB_READS, 0, VERBS_DAILY, "shop" },
 	{ "top", "[NS] [--once]", "Show the CPU, memory and network use of instances and machines",
 	  verb_top, 0, 1, namespace_argument, &options_top, VERB_READS, 0, VERBS_DAILY, "shop" },
-	{ "logs", "[-f] [--since WHEN] [--tail N] [--raw] [--previous] [--deploy ID] [TARGET]...",
+	{ "logs",
+	  "[-f] [-t] [--since WHEN] [--until WHEN] [--grep TEXT]... [--tail N] [--raw] "
+	  "[--previous] [--deploy ID] [--gateway] [TARGET]...",
 	  "Show the output of services or namespaces, such as web, shop/web or shop", verb_logs, 0,
 	  SIZE_MAX, NULL, &options_logs, VERB_READS, VERB_LOG, VERBS_DAILY,
 	  "-f --since 10m shop/web" },

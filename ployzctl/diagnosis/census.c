@@ -10,6 +10,34 @@ static uint64_t list_usec(const struct census *census)
 	return census->leftovers ? census->wait_usec : census->wait_usec / 3;
 }
 
+/* An agentd that has not reached the store knows only which containers run. The stored facts have
+ * the rest, but they are from before its start. */
+static void take_unadopted(const struct census *census, const char *machine,
+			   struct agent_listed *listed)
+{
+	listed->engine = true;
+	for (size_t i = 0; i < listed->n_instances; i++) {
+		struct instance *instance = &listed->instances[i];
+		const struct instance *fact =
+			snapshot_instance(census->snapshot, machine, instance->id);
+		const bool runs = instance->state == INSTANCE_STARTING;
+
+		if (!fact)
+			continue;
+		codec_clear(&instance_schema, instance);
+		codec_copy_into(&instance_schema, instance, fact);
+		if (!runs && (fact->finished || fact->state > INSTANCE_UNREADY))
+			continue;
+		free(steal(instance->started));
+		free(instance->reason);
+		instance->reason =
+			xstrdup(runs ? "it runs, but is not probed until agentd reaches the store"
+				     : "it does not run, and agentd waits for the store");
+		if (!runs)
+			instance->state = INSTANCE_UNREADY;
+	}
+}
+
 /* Returns whether agentd's status may show more. */
 static bool take_list(const struct census *census, struct response *response,
 		      struct machine_answer *answer)
@@ -17,6 +45,8 @@ static bool take_list(const struct census *census, struct response *response,
 	const struct agent_listed *listed = answer->value;
 	const struct failure *failure = &answer->failure;
 
+	if (listed && listed->unadopted)
+		take_unadopted(census, response->machine, answer->value);
 	if (listed && listed->engine) {
 		response->contact = CONTACT_LISTED;
 		response->listed = steal(answer->value);
@@ -62,6 +92,10 @@ static int take_lists(struct census *census)
 	for (size_t i = 0; i < statuses.count; i++) {
 		const json_t *engine = json_object_get(statuses.items[i].status, "engine");
 
+		/* Before the adoption, the facts may be from before a reboot. */
+		if (json_is_true(json_object_get(engine, "reachable")) &&
+		    json_is_false(json_object_get(statuses.items[i].status, "adopted")))
+			continue;
 		if (engine)
 			response_to(census, &statuses.items[i])->contact =
 				json_is_true(json_object_get(engine, "reachable"))

@@ -5,6 +5,7 @@
 #include "lib/model/policy.h"
 #include "lib/model/store.h"
 #include "lib/model/tls.h"
+#include "lib/model/traffic.h"
 #include "ployzctl/cluster/drain.h"
 #include "ployzctl/inspect/trace.h"
 #include "ployzctl/offsite/offsite.h"
@@ -58,6 +59,7 @@ OBJECT(usage, HAS("kind", STRING, .note = "instance or machine"), HAS("machine",
        MAY_HAVE("sent_bytes_per_s", INT));
 OBJECT(route_usage, HAS("kind", STRING, .note = "route"), HAS("route", STRING),
        HAS("namespace", NAME), HAS("service", NAME), MAY_HAVE_ALL(route_figures_schema));
+OBJECT(failed_request, HAS("time", STRING), HAS("machine", NAME), HAS_ALL(failed_request_schema));
 OBJECT(event, HAS("stream", STRING), HAS("sequence", INT), HAS("time", STRING),
        HAS("subject", STRING),
        HAS("entry", CUSTOM, .custom = &verbatim_custom, .note = "the object of the subject"));
@@ -161,7 +163,7 @@ const struct output outputs[] = {
 	{ "describe", { &overview_schema } },
 	{ "ps", { &instance_output } },
 	{ "top", { &usage_output, &route_usage_output } },
-	{ "logs", { &progress_schema } },
+	{ "logs", { &progress_schema, &failed_request_output } },
 	{ "plan", { &plan_schema } },
 	{ "deploy", { ROLLOUT, &watch_result_schema } },
 	{ "rollback", { ROLLOUT } },

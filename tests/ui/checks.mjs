@@ -225,6 +225,7 @@ async function checkViews() {
 	await show(page, '#/logs/shop/talker');
 	const printed = (await json('logs', 'shop/talker')).map(line => line.message);
 	await agrees('logs: the lines are those of logs', async () => [(await page.locator('.message').allTextContents()).slice(0, printed.length), printed]);
+	is(await page.locator('.written').first().getAttribute('title'), (await json('logs', 'shop/talker'))[0].written, 'logs: a line has its time');
 	await says('logs: new lines arrive', '.message', new RegExp(`^line ${printed.length + 2}$`, 'm'));
 	await page.getByLabel('Filter').pressSequentially('ONERROR');
 	is(await page.locator('.message').allTextContents(), [MARKUP], 'logs: the filter selects lines, and markup stays text');

@@ -19,7 +19,7 @@ import { entries, store, topic } from './store.js';
  * @typedef {{ deploy: string, namespace: string, verb?: string, operator?: string, why?: string, phase: string, revision?: number,
  *   changed?: boolean, at?: string, phases?: { phase: string, at: string, elapsed_ms: number, note?: string }[], starts?: Start[],
  *   machine?: string, aborted?: string[], effects?: { kind: string }[], effect_lines?: string[], failure?: { message: string, hint?: string } }} Deploy
- * @typedef {{ namespace: string, service?: string, slot?: number, message?: string, stream?: string }} Line
+ * @typedef {{ namespace: string, service?: string, slot?: number, message?: string, stream?: string, written?: string }} Line
  * @typedef {{ error?: string, instances?: { instance: string, namespace: string, service: string,
  *   usage: { at_ms: number, cpu_usec?: number, memory_bytes?: number } }[] }} Usage
  * @typedef {{ what: string, next?: string, since?: string, kind?: string, object?: string, cause?: { kind: string, object?: string } }} Problem

@@ -152,7 +152,7 @@ function take(event) {
 		break;
 	case 'line':
 		if (!watched.some(key => [`logs/${event.value.namespace}`, `logs/${event.value.namespace}/${event.value.service}`].includes(key))) break;
-		store.log.lines.push({ ...event.value, number: store.log.count++ });
+		store.log.lines.splice(placeOf(event.value.written), 0, { ...event.value, number: store.log.count++ });
 		if (store.log.lines.length > LINES_MAX) store.log.lines.shift();
 		store.log.dropped = event.dropped;
 		break;
@@ -161,6 +161,14 @@ function take(event) {
 		if (event.error) store.log.interrupted.add(event.machine);
 		break;
 	}
+}
+
+/** Each machine sends its lines by itself. @param {string | undefined} written @returns {number} the index for a line of that time */
+function placeOf(written) {
+	let place = store.log.lines.length;
+
+	while (written && place > 0 && (store.log.lines[place - 1].written ?? '') > written) place--;
+	return place;
 }
 
 /** @param {string} path @param {AbortSignal} [signal] */
