@@ -165,6 +165,7 @@ static void claim(struct view *view, const char *ns, bool everything, uint64_t s
 static void apply(const struct table *table, struct actual *actual)
 {
 	actual_clear(actual);
+	map_put(&actual->backends, HAS_FAILURE_LOG, xstrdup(HAS_FAILURE_LOG));
 	for (size_t i = 0; i < table->n_backends; i++) {
 		const struct table_backend *backend = &table->backends[i];
 		char *name = table_backend_name(backend);
