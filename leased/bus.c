@@ -5,6 +5,7 @@
  * routed.applied, routed.drained and dnsd.applied. It writes intent.namespace.*, intent.route.*,
  * intent.policy.*, manifest.*, secret.sealed.*.*, status.deploy.*.* and the leases. */
 #include "leased/leased.h"
+#include "leased/record-table.h"
 #include "leased/sharing.h"
 
 #include "lib/daemon/health.h"
@@ -390,11 +391,11 @@ static json_t *status(void *userdata)
 						    "namespace", r->ns, "phase",
 						    deploy_phase_names[r->record->phase]));
 	}
-	return json_pack("{s:s, s:b, s:I, s:I, s:o, s:o}", "incarnation", leased->incarnation,
+	return json_pack("{s:s, s:b, s:I, s:I, s:o, s:o, s:b}", "incarnation", leased->incarnation,
 			 "leases_watched", lease_watch_is_live(leased->watch), "leases",
 			 (json_int_t)lease_watch_all(leased->watch)->count, "executed",
 			 (json_int_t)leased->executed, "rollouts", rollouts, "log",
-			 projection_status(leased->projection));
+			 projection_status(leased->projection), "indexes_records", true);
 }
 
 static void check(struct problem_list *list, void *userdata)
@@ -423,6 +424,7 @@ int leased_serve(struct leased *leased)
 		{ SUBJECT_BRANCH, on_branch },
 		{ SUBJECT_RECOVER, on_recover },
 		{ SUBJECT_CANCEL, on_cancel },
+		{ SUBJECT_RECORD_INDEX, indexer_serve },
 		{ SUBJECT_LEASE_LIST, on_lease_list },
 		{ SUBJECT_LEASE_SHOW, on_lease_show },
 		{ SUBJECT_LEASE_BREAK, on_lease_break },

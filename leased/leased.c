@@ -1,5 +1,6 @@
 /* Options, start-up and shutdown of leased. */
 #include "leased/leased.h"
+#include "leased/record-table.h"
 
 #include <stdlib.h>
 
@@ -48,6 +49,7 @@ void leased_free(struct leased *leased)
 		deploy_free(leased->ended[i]);
 	lease_watch_free(leased->watch);
 	sd_event_source_disable_unref(leased->failpoint_watch);
+	indexer_free(leased->indexer);
 	observer_free(leased->observer);
 	projection_free(leased->projection);
 	map_clear(&leased->members, NULL);

@@ -34,6 +34,7 @@ struct leased {
 	char *incarnation;	       /* unique id of this leased process, new at each start */
 	struct lease_watch *watch;     /* watches the lease bucket */
 	struct projection *projection; /* the machine view: the member records in the log */
+	struct indexer *indexer;       /* of the deploy records; NULL until a check needs it */
 	struct observer *observer;     /* tracks which machines are unreachable from this one */
 	struct map members; /* set of the ids of the machines that take part in deploys */
 	/* Clients on other machines that are following deploys, oldest first. */

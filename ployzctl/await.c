@@ -208,7 +208,7 @@ struct read {
 	bool done;
 	struct failure failure;
 	struct stream_scan *scan;
-	int64_t generation;
+	struct stream_seen *seen;
 };
 
 static void on_read(const struct failure *failure, void *userdata)
@@ -238,21 +238,30 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 
 	on_read(failure, read);
 	if (!failure)
-		read->generation = streams_generation(info);
+		stream_seen_parse(info, read->seen);
+}
+
+int await_stream(struct ployzctl *ctl, const char *stream, uint64_t timeout_usec,
+		 struct stream_seen *ret, struct failure *failure)
+{
+	struct read read = { .seen = ret };
+	struct bus_request *request;
+	int r;
+
+	stream_info(ctl->bus, STORE_DOMAIN, stream, timeout_usec, on_info, &read, &request);
+	r = await_read(ctl, &read, failure);
+	if (!read.done)
+		bus_request_cancel(request);
+	return r;
 }
 
 int await_generation(struct ployzctl *ctl, uint64_t timeout_usec, int64_t *ret,
 		     struct failure *failure)
 {
-	struct read read = { .done = false };
-	struct bus_request *request;
-	int r;
+	_cleanup_(stream_seen_clear) struct stream_seen seen = { 0 };
+	const int r = await_stream(ctl, STREAM_INTENT, timeout_usec, &seen, failure);
 
-	stream_info(ctl->bus, STORE_DOMAIN, STREAM_INTENT, timeout_usec, on_info, &read, &request);
-	r = await_read(ctl, &read, failure);
-	if (!read.done)
-		bus_request_cancel(request);
-	*ret = read.generation;
+	*ret = seen.generation;
 	return r;
 }
 

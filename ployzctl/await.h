@@ -99,6 +99,9 @@ int await_entry(struct ployzctl *ctl, const char *stream, const char *subject, u
 /* Sets *ret to the store's generation. */
 int await_generation(struct ployzctl *ctl, uint64_t timeout_usec, int64_t *ret,
 		     struct failure *failure);
+/* Reads the state of one of the store's streams. The caller clears `ret`. */
+int await_stream(struct ployzctl *ctl, const char *stream, uint64_t timeout_usec,
+		 struct stream_seen *ret, struct failure *failure);
 
 struct stream_scan {
 	const char *domain; /* NULL: the store */

@@ -315,6 +315,13 @@ struct snapshot {
 /* Reads the store, or the local mirrors if the store does not answer. It notes that, and each entry
  * that it skips, on stderr. The caller owns *ret. Returns like await_answer(). */
 int snapshot_read(struct ployzctl *ctl, struct snapshot **ret, struct failure *failure);
+struct snapshot_tap {
+	void (*take)(const struct stream_entry *entry, void *target);
+	void *target;
+};
+/* Like snapshot_read_within(). `tap` gets each entry of the store, but none of the mirrors. */
+int snapshot_read_tapped(struct ployzctl *ctl, uint64_t usec, const struct snapshot_tap *tap,
+			 struct snapshot **ret, struct failure *failure);
 /* Like snapshot_read(), but waits only `usec` for the store. */
 int snapshot_read_within(struct ployzctl *ctl, uint64_t usec, struct snapshot **ret,
 			 struct failure *failure);
@@ -346,6 +353,9 @@ char **snapshot_machines(const struct snapshot *snapshot);
  * Returns like await_answer(). */
 int schedules_read(struct ployzctl *ctl, const struct snapshot *snapshot, struct timetable *ret,
 		   struct failure *failure);
+/* Like schedules_read(), for a timetable that has the schedules already. */
+int schedules_read_runs(struct ployzctl *ctl, const struct snapshot *snapshot,
+			struct timetable *ret, struct failure *failure);
 /* The same without jobs and runs. */
 int schedules_read_commands(struct ployzctl *ctl, struct timetable *ret, struct failure *failure);
 /* Returns the names of the schedules and jobs, sorted. The caller owns the list. */

@@ -25,14 +25,21 @@ int schedules_read(struct ployzctl *ctl, const struct snapshot *snapshot, struct
 		   struct failure *failure)
 {
 	_cleanup_free_ char *schedules = subject_filter(SUBJECT_SCHEDULE);
-	_cleanup_free_ char *states = subject_filter(SUBJECT_SCHEDULE_STATE);
 	const char *const intent[] = { schedules, snapshot ? NULL : INTENT_NAMESPACES, NULL };
 	const int r = scan(ctl, STREAM_INTENT, intent, ret, failure);
 
+	return r < 0 ? r : schedules_read_runs(ctl, snapshot, ret, failure);
+}
+
+int schedules_read_runs(struct ployzctl *ctl, const struct snapshot *snapshot,
+			struct timetable *ret, struct failure *failure)
+{
+	_cleanup_free_ char *states = subject_filter(SUBJECT_SCHEDULE_STATE);
+
 	for (size_t i = 0; snapshot && i < snapshot->n_heads; i++)
 		timetable_take_head(ret, snapshot->heads[i].head->ns, snapshot->heads[i].head);
-	if (r < 0 || !ret->rows.count)
-		return r;
+	if (!ret->rows.count)
+		return 0;
 	return scan(ctl, STREAM_STATUS, (const char *const[]){ states, NULL }, ret, failure);
 }
 

@@ -43,11 +43,19 @@ static void take_alert(struct snapshot *snapshot, const struct stream_entry *ent
 	snapshot->alerts[at] = steal(alert);
 }
 
+struct snapshot_reading {
+	struct snapshot *snapshot;
+	const struct snapshot_tap *tap; /* may be NULL */
+};
+
 static void take_entry(const struct stream_entry *entry, void *target)
 {
-	struct snapshot *snapshot = target;
+	const struct snapshot_reading *reading = target;
+	struct snapshot *snapshot = reading->snapshot;
 	void *object;
 
+	if (reading->tap)
+		reading->tap->take(entry, reading->tap->target);
 	if (subject_match(SUBJECT_NAMESPACE, entry->subject, NULL, NULL)) {
 		object = snapshot_decode(&head_schema, entry, &snapshot->errors);
 		if (object)
@@ -151,13 +159,15 @@ const char *snapshot_domain(const struct ployzctl *ctl, const struct snapshot *s
 	return snapshot->mirror ? ctl->local : STORE_DOMAIN;
 }
 
-static int read_streams(struct ployzctl *ctl, struct snapshot *snapshot, struct failure *failure)
+static int read_streams(struct ployzctl *ctl, struct snapshot *snapshot,
+			const struct snapshot_tap *tap, struct failure *failure)
 {
+	struct snapshot_reading reading = { snapshot, tap };
 	struct stream_scan scan = { .domain = snapshot_domain(ctl, snapshot),
 				    .stream = STREAM_INTENT,
 				    .from = STREAM_FROM_LAST_PER_SUBJECT,
 				    .take = take_entry,
-				    .target = snapshot };
+				    .target = &reading };
 	int r = await_scan(ctl, &scan, failure);
 
 	if (r < 0)
@@ -171,21 +181,21 @@ static int read_streams(struct ployzctl *ctl, struct snapshot *snapshot, struct 
 	return r;
 }
 
-int snapshot_read_within(struct ployzctl *ctl, uint64_t usec, struct snapshot **ret,
-			 struct failure *failure)
+int snapshot_read_tapped(struct ployzctl *ctl, uint64_t usec, const struct snapshot_tap *tap,
+			 struct snapshot **ret, struct failure *failure)
 {
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = xcalloc(1, sizeof(*snapshot));
 	int r = await_generation(ctl, usec, &snapshot->applied.generation, &why);
 
 	if (r == 0)
-		r = read_streams(ctl, snapshot, &why);
+		r = read_streams(ctl, snapshot, tap, &why);
 	if (r < 0 && r != -EINTR) {
 		terminal_line(stderr, "ployzctl: %s; reading this machine's local mirrors",
 			      why.message);
 		snapshot_clear(snapshot);
 		snapshot->mirror = true;
-		r = read_streams(ctl, snapshot, failure);
+		r = read_streams(ctl, snapshot, NULL, failure);
 	}
 	if (r < 0)
 		return r;
@@ -199,6 +209,12 @@ int snapshot_read_within(struct ployzctl *ctl, uint64_t usec, struct snapshot **
 		session_refuse(FAILURE_INVALID, "skipping it", "%s", *error);
 	*ret = steal(snapshot);
 	return 0;
+}
+
+int snapshot_read_within(struct ployzctl *ctl, uint64_t usec, struct snapshot **ret,
+			 struct failure *failure)
+{
+	return snapshot_read_tapped(ctl, usec, NULL, ret, failure);
 }
 
 int snapshot_read(struct ployzctl *ctl, struct snapshot **ret, struct failure *failure)

@@ -9,6 +9,8 @@
 #include "lib/base/loop.h"
 #include "lib/bus/bus.h"
 
+#define STATUS_VERB "status" /* every daemon answers it, without a signature */
+
 struct bus_watcher {
 	bus_state_fn fn;
 	void *userdata;

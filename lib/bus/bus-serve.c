@@ -7,7 +7,6 @@
 #include "lib/bus/bus-private.h"
 
 #define SERVICES_ALL "$SRV.>"
-#define STATUS_VERB "status"
 /* Size limit for requests that operators may send. The largest valid request contains a 256 KiB
  * manifest; decoding can expand a request to forty times its size. */
 #define OPERATOR_REQUEST_MAX (512u * 1024)

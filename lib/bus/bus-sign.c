@@ -65,7 +65,7 @@ struct signed_message *signed_message_new(const struct bus *bus, const char *sub
 	_cleanup_free_ char *daemon = bus->signer ? daemon_of(subject) : NULL;
 	struct signed_message *message;
 
-	if (!daemon)
+	if (!daemon || streq(subject_verb_in(subject), STATUS_VERB))
 		return NULL;
 	message = xcalloc(1, sizeof(*message));
 	message->subject = xstrdup(subject);

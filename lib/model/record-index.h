@@ -2,15 +2,23 @@
 #ifndef PLOYZ_MODEL_RECORD_INDEX_H
 #define PLOYZ_MODEL_RECORD_INDEX_H
 
-#include "lib/codec/codec.h"
+#include "lib/model/deploy.h"
 
 struct record_index_request { /* leased.records */
 	bool history;	      /* also the recent deploys that have ended */
 	char *ns;	      /* limits the history; NULL: all namespaces */
+	bool counts;	      /* fill `settled` */
 };
 
 struct record_position {
 	int64_t sequence; /* in PLOYZ_STATUS */
+};
+
+struct record_count {
+	char *ns;
+	int phase; /* enum deploy_phase */
+	int64_t count;
+	char *at; /* of the last one */
 };
 
 struct record_index {
@@ -18,8 +26,13 @@ struct record_index {
 	int64_t through;    /* the index does not cover later entries */
 	struct record_position *records;
 	size_t n_records;
+	struct record_count *settled;
+	size_t n_settled;
 };
 DEFINE_MODEL(record_index_request);
 DEFINE_MODEL(record_index);
+
+/* Whether the deploy has ended in a way that is a problem only while a head names it. */
+bool record_is_settled(const struct deploy *record);
 
 #endif

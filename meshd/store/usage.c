@@ -2,7 +2,7 @@
  *
  * The sizes come from consumers that deliver only headers, so no payload crosses the bus; only the
  * last heads and route claims are read in full. Results are not cached, but concurrent requests
- * share one measurement. */
+ * share one measurement. A brief answer has only the streams, and needs no such consumer. */
 #include "meshd/store/store.h"
 #include "meshd/meshd.h"
 
@@ -239,6 +239,21 @@ static void add_damage(struct usage *usage, const struct poll *poll)
 	poll_within(meshd, 0);
 }
 
+static void answer_brief_calls(struct usage *usage)
+{
+	size_t left = 0;
+
+	for (size_t i = 0; i < usage->n_calls; i++) {
+		const struct store_usage_request *request = bus_call_request(usage->calls[i]);
+
+		if (request->brief)
+			bus_call_ok(usage->calls[i], usage->answer);
+		else
+			usage->calls[left++] = usage->calls[i];
+	}
+	usage->n_calls = left;
+}
+
 static void on_polled(struct poll *result, void *userdata)
 {
 	_cleanup_(poll_freep) struct poll *poll = result;
@@ -258,10 +273,15 @@ static void on_polled(struct poll *result, void *userdata)
 				    "cannot measure the usage of the store: %s does not exist",
 				    streams_rows[i].name);
 	}
-	if (failure_is_set(&failure))
+	if (failure_is_set(&failure)) {
 		finish(usage, &failure);
-	else
+		return;
+	}
+	answer_brief_calls(usage);
+	if (usage->n_calls)
 		usage->accounting = accounting_start(usage->meshd, on_account, usage);
+	else
+		usage_free(usage->meshd);
 }
 
 static void on_audited(_unused_ bool complete, void *userdata)
@@ -284,6 +304,8 @@ void usage_serve(struct bus_call *call, _unused_ void *request, void *userdata)
 		usage->audit = audit_start(meshd, false, AUDIT_SHORT_USEC, on_audited, usage);
 	}
 	*array_add(usage->calls, usage->n_calls) = call;
+	if (usage->accounting)
+		answer_brief_calls(usage);
 }
 
 void usage_free(struct meshd *meshd)

@@ -29,13 +29,25 @@ struct observed_routes {
 	struct route_list *list; /* NULL: routed did not answer */
 };
 
+/* How much status_gather() reads. Each extent finds the same problems. Only the cost of the first
+ * grows with the cluster's age, and with its replicas times its gateways. */
+enum status_extent {
+	/* Every record and server, the daemons' versions and the namespaces' sizes. */
+	EXTENT_WHOLE,
+	EXTENT_PROBLEMS, /* `doctor` implies this */
+	EXTENT_HISTORY,	 /* also the records of the last commits and failures */
+	EXTENT_COUNTS,	 /* also the numbers of the records that were not read */
+};
+
 struct status {
 	struct ployzctl *ctl;
 	const struct snapshot *snapshot;
 	struct snapshot *owned; /* `snapshot`, if status_gather() has read it */
 	bool doctor;		/* test the firewalls, and skip what only the full report shows */
 	bool skips_firewalls;	/* with `doctor`: do not test them */
-	uint64_t wait_usec;	/* timeout of each request */
+	enum status_extent extent;
+	const char *history_ns;	       /* limits EXTENT_HISTORY; NULL: all namespaces */
+	uint64_t wait_usec;	       /* timeout of each request */
 	uint64_t asked_usec, now_usec; /* CLOCK_REALTIME before and after the requests */
 	struct problem_list local;     /* problems found by status_check_local */
 	struct records *records;       /* deploy records; NULL: see `records_error` */
@@ -255,9 +267,9 @@ void status_gather_traffic(struct status *status);
 
 /* --- gather.c */
 
-/* Fills `status`, in which the caller has set `ctl` and `doctor`. What does not answer is part of
- * the result, so only the loss of both the store and the mirrors is a failure. Returns like
- * await_answer(). */
+/* Fills `status`, in which the caller has set `ctl`, and `doctor` or `extent`. What does not answer
+ * is part of the result, so only the loss of both the store and the mirrors is a failure. Returns
+ * like await_answer(). */
 int status_gather(struct status *status, struct failure *failure);
 void status_clear(struct status *status);
 

@@ -1,6 +1,7 @@
 /* Gathers the log, the deploy records and every daemon's status, and prints nothing. */
 #include "lib/model/firewall.h"
 #include "lib/model/offsite.h"
+#include "lib/model/record-index.h"
 #include "lib/model/store.h"
 #include "lib/model/tls.h"
 #include "ployzctl/diagnosis/diagnosis.h"
@@ -9,11 +10,12 @@
 /* `doctor` must report a hung daemon or store within 5 s. */
 #define DOCTOR_USEC 3500000ull
 #define DOCTOR_MIRROR_USEC 1000000ull /* timeout for the daemons if the store is down */
+#define INDEX_USEC 1000000ull	      /* without the index, all records are read */
 
 /* All of these are pending at the same time, so that their timeouts do not add up. */
 struct requests {
 	struct answers daemons, trials, routes;
-	struct answers certificates, leases, usage; /* at most one each */
+	struct answers certificates, leases, usage, index; /* at most one each */
 	struct bus_subscription *pings;
 	uint64_t pings_end_usec; /* CLOCK_BOOTTIME; 0: no ping was sent */
 };
@@ -26,6 +28,7 @@ static void requests_clear(struct requests *requests)
 	answers_clear(&requests->certificates);
 	answers_clear(&requests->leases);
 	answers_clear(&requests->usage);
+	answers_clear(&requests->index);
 	bus_subscription_free(requests->pings);
 }
 
@@ -35,6 +38,11 @@ static void requests_clear(struct requests *requests)
 static bool asks_only_daemons(const struct status *status)
 {
 	return status->doctor && status->snapshot->mirror;
+}
+
+static bool is_brief(const struct status *status)
+{
+	return status->doctor || status->extent != EXTENT_WHOLE;
 }
 
 static bool all_have(const struct snapshot *snapshot, enum feature feature)
@@ -105,6 +113,7 @@ static void ask_all(struct status *status, struct requests *requests)
 {
 	struct ployzctl *ctl = status->ctl;
 	const uint64_t usec = status->wait_usec;
+	const struct routes_request routes = { .brief = is_brief(status) };
 	_cleanup_(strv_freep) char **machines = snapshot_machines(status->snapshot);
 
 	/* If the store belongs to another cluster, it has no member record of this machine. Query
@@ -120,33 +129,69 @@ static void ask_all(struct status *status, struct requests *requests)
 		answers_ask_each(ctl, &requests->trials, SUBJECT_AGENT_FIREWALL, machines, NULL,
 				 usec);
 	if (asks_only_daemons(status)) {
-		answers_ask_each(ctl, &requests->routes, SUBJECT_ROUTED_ROUTES, machines, NULL,
+		answers_ask_each(ctl, &requests->routes, SUBJECT_ROUTED_ROUTES, machines, &routes,
 				 usec);
 		return;
 	}
-	if (!status->doctor)
+	if (!is_brief(status))
 		ask_versions(status, requests);
 	if (has_tls(status->snapshot))
 		answers_ask(ctl, &requests->certificates, SUBJECT_CERT_LIST, ctl->machine, NULL,
 			    usec);
 	answers_ask(ctl, &requests->leases, SUBJECT_LEASE_LIST, ctl->machine, NULL, usec);
-	answers_ask(ctl, &requests->usage, SUBJECT_STORE_USAGE, ctl->machine, NULL, usec);
-	answers_ask_each(ctl, &requests->routes, SUBJECT_ROUTED_ROUTES, machines, NULL, usec);
+	answers_ask(ctl, &requests->usage, SUBJECT_STORE_USAGE, ctl->machine,
+		    &(struct store_usage_request){ .brief = is_brief(status) }, usec);
+	answers_ask_each(ctl, &requests->routes, SUBJECT_ROUTED_ROUTES, machines, &routes, usec);
 }
 
-static int await_all(struct ployzctl *ctl, const struct requests *requests)
+/* The bus of an older machine refuses the subject, so this asks only after leased has offered it.
+ */
+static void ask_index(const struct status *status, struct requests *requests)
 {
-	const struct answers *const all[] = { &requests->daemons, &requests->trials,
-					      &requests->routes,  &requests->certificates,
-					      &requests->leases,  &requests->usage };
-	uint64_t now = 0;
+	const struct record_index_request request = { .history = status->extent == EXTENT_HISTORY,
+						      .ns = (char *)status->history_ns,
+						      .counts = status->extent == EXTENT_COUNTS };
 
+	if (!is_brief(status) || status->snapshot->mirror)
+		return;
+	for (size_t i = 0; i < requests->daemons.count; i++) {
+		const struct machine_answer *answer = &requests->daemons.items[i];
+
+		if (streq(answer->machine, status->ctl->local) &&
+		    json_is_true(json_object_get(answer->status, "indexes_records")))
+			answers_ask(status->ctl, &requests->index, SUBJECT_RECORD_INDEX,
+				    answer->machine, &request, INDEX_USEC);
+	}
+}
+
+/* Waits only for the daemons that have sent their status. */
+static int await_versions(const struct status *status, const struct requests *requests)
+{
+	for (size_t i = 0; i < status->n_observed; i++)
+		while (requests->daemons.items[i].status && !status->observed[i].version) {
+			const uint64_t now = boot_now_usec();
+
+			if (now >= requests->pings_end_usec)
+				return 0;
+			if (await_turn(status->ctl, requests->pings_end_usec - now) < 0)
+				return -EINTR;
+		}
+	return 0;
+}
+
+static int await_all(const struct status *status, struct requests *requests)
+{
+	const struct answers *const all[] = { &requests->index,	 &requests->trials,
+					      &requests->routes, &requests->certificates,
+					      &requests->leases, &requests->usage };
+
+	if (await_answers(status->ctl, &requests->daemons) < 0)
+		return -EINTR;
+	ask_index(status, requests);
 	for (size_t i = 0; i < ARRAY_SIZE(all); i++)
-		if (await_answers(ctl, all[i]) < 0)
+		if (await_answers(status->ctl, all[i]) < 0)
 			return -EINTR;
-	now = boot_now_usec();
-	return now < requests->pings_end_usec ? await_pause(ctl, requests->pings_end_usec - now)
-					      : 0;
+	return await_versions(status, requests);
 }
 
 /* --- the answers */
@@ -270,22 +315,37 @@ static void take_all(struct status *status, const struct requests *requests)
 
 /* --- the store */
 
-static void read_keyring(struct status *status)
+/* The snapshot passes on its entries, so that their streams are read only once. */
+static void take_entry(const struct stream_entry *entry, void *target)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct status *status = target;
 
-	if (await_keyring(status->ctl, KEYRING_ALL, &status->keyring, &failure) == 0)
-		return;
-	status->keyring_error = steal(failure.message);
-	keyring_clear(&status->keyring);
+	if (subject_match(SUBJECT_SCHEDULE, entry->subject, NULL, NULL))
+		timetable_take(&status->timetable, entry);
+	else
+		keyring_take(&status->keyring, entry);
 }
 
-static void read_records(struct status *status)
+static void read_secrets(struct status *status)
+{
+	_cleanup_free_ char *filter = subject_filter(SUBJECT_SECRET);
+	struct stream_scan scan = { .stream = STREAM_SECRETS,
+				    .filters = (const char *const[]){ filter, NULL },
+				    .from = STREAM_FROM_LAST_PER_SUBJECT,
+				    .take = take_entry,
+				    .target = status };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (await_scan(status->ctl, &scan, &failure) < 0)
+		status->keyring_error = steal(failure.message);
+}
+
+static void read_records(struct status *status, const struct record_index *index)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct records records = { 0 };
 
-	if (records_read(status->ctl, NULL, NULL, &records, &failure) == 0) {
+	if (records_read_indexed(status->ctl, status->snapshot, index, &records, &failure) == 0) {
 		status->records = xmemdup(&records, sizeof(records));
 		return;
 	}
@@ -293,11 +353,17 @@ static void read_records(struct status *status)
 	records_clear(&records);
 }
 
-static void read_schedules(struct status *status)
+static void read_schedules(struct status *status, bool tapped)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int r = 0;
 
-	if (schedules_read(status->ctl, status->snapshot, &status->timetable, &failure) == 0)
+	if (tapped)
+		r = schedules_read_runs(status->ctl, status->snapshot, &status->timetable,
+					&failure);
+	else
+		r = schedules_read(status->ctl, status->snapshot, &status->timetable, &failure);
+	if (r == 0)
 		return;
 	status->timetable_error = steal(failure.message);
 	timetable_clear(&status->timetable);
@@ -312,14 +378,34 @@ static void read_offsite(struct status *status)
 	status->census.offsite = status->offsite;
 }
 
+/* Reads what does not depend on the daemons' answers, while these arrive. Returns false if the
+ * store has not answered. */
+static bool read_meanwhile(struct status *status)
+{
+	if (!status->snapshot->mirror)
+		read_secrets(status);
+	if (status->snapshot->mirror || status->keyring_error) {
+		keyring_clear(&status->keyring);
+		timetable_clear(&status->timetable);
+		return false;
+	}
+	read_schedules(status, true);
+	if (status_offsite_settings(status))
+		read_offsite(status);
+	return true;
+}
+
 int status_gather(struct status *status, struct failure *failure)
 {
 	struct ployzctl *ctl = status->ctl;
 	_cleanup_(requests_clear) struct requests requests = { 0 };
+	bool store_answers = false;
 	int r = 0;
 
 	status->wait_usec = status->doctor ? DOCTOR_USEC : REQUEST_USEC;
-	r = snapshot_read_within(ctl, status->wait_usec, &status->owned, failure);
+	r = snapshot_read_tapped(ctl, status->wait_usec,
+				 &(struct snapshot_tap){ take_entry, status }, &status->owned,
+				 failure);
 	if (r < 0)
 		return r;
 	status->snapshot = status->owned;
@@ -327,19 +413,16 @@ int status_gather(struct status *status, struct failure *failure)
 		status->wait_usec = DOCTOR_MIRROR_USEC;
 	status->asked_usec = time_now_usec();
 	ask_all(status, &requests);
-	if (!status->snapshot->mirror)
-		read_keyring(status);
-	if (census_finish(&status->census) < 0 || await_all(ctl, &requests) < 0)
+	store_answers = read_meanwhile(status);
+	if (census_finish(&status->census) < 0 || await_all(status, &requests) < 0)
 		return -EINTR;
 	take_all(status, &requests);
 	/* The records are read last, so that a deploy that leased no longer executes already has
 	 * its final record. */
 	if (!asks_only_daemons(status))
-		read_records(status);
-	if (status->records)
-		read_schedules(status);
-	if (status_offsite_settings(status))
-		read_offsite(status);
+		read_records(status, requests.index.count ? requests.index.items->value : NULL);
+	if (status->records && !store_answers)
+		read_schedules(status, false);
 	status_gather_traffic(status);
 	status->now_usec = time_now_usec();
 	return ctl->ended ? -EINTR : 0;

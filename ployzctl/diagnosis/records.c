@@ -1,4 +1,5 @@
 /* Reads the last record of each deploy from PLOYZ_STATUS. */
+#include "lib/model/record-index.h"
 #include "ployzctl/diagnosis/records.h"
 
 bool rollout_listed(const json_t *status, const char *deploy)
@@ -72,5 +73,6 @@ void records_clear(struct records *records)
 		deploy_free(records->items[i]);
 	free(records->items);
 	strv_free(records->errors);
+	record_index_free(records->unread);
 	*records = (struct records){ 0 };
 }

@@ -13,7 +13,7 @@ mkdir "$disk"
 mkfs.ext4 -q -m 0 -b 4096 -J size=4 "$work/ext4" 4G >/dev/null || bail 'cannot make the disk'
 mount -o loop,noinit_itable "$work/ext4" "$disk" || bail 'cannot mount the disk'
 at_end "umount -l '$disk'"
-for part in engine state; do
+for part in engine podman state; do
 	mkdir -p "$disk/$part" "$lab/m1/$part"
 	mount --bind "$disk/$part" "$lab/m1/$part" || bail "cannot mount $part"
 	at_end "umount -l '$lab/m1/$part'"
@@ -64,7 +64,7 @@ ok 'agentd says what takes the room' within 120 engine_says \
 is "$(reported | jq .advisory | sort -u)" null 'a full disk is not advisory'
 said=$(engine_says .)
 like "$said" 'volume prune.*image prune --keep 1' 'the step names both commands'
-like "$(sh -c "$(echo "$said" | cut -d '`' -f 2)")" '/engine$' 'its search for files runs'
+like "$(sh -c "$(echo "$said" | cut -d '`' -f 2)")" '12M.*/_data/file$' 'its search for files runs'
 ok 'image prune works' on m1 image prune --keep 1 --yes
 ok 'and frees room' within 30 has_room
 fill 2

@@ -6,8 +6,9 @@
  *           REPLY-SUBJECT may be empty
  *   bus URL [USER:PASSWORD] append SUBJECT JSON EXPECTED
  *           into the store; EXPECTED: the subject's last sequence, or `any`; prints the new one
- *   bus URL [USER:PASSWORD] fill SUBJECT COUNT [FIRST]
- *           appends COUNT entries, each to its own subject: SUBJECT.nFIRST, …; several at once
+ *   bus URL [USER:PASSWORD] fill SUBJECT COUNT [FIRST [JSON KEY]]
+ *           appends COUNT entries, each to its own subject: SUBJECT.nFIRST, …; several at once;
+ *           each is empty, or JSON with the last token of its subject at KEY
  *   bus URL [USER:PASSWORD] last STREAM SUBJECT
  *           prints the last entry, from the store
  *   bus URL [USER:PASSWORD] entries STREAM DOMAIN
@@ -168,14 +169,25 @@ static void on_filled(enum stream_outcome outcome, _unused_ uint64_t sequence,
 	}
 }
 
+static char *filling(const struct tool *tool, const char *subject)
+{
+	_cleanup_json_ json_t *json = tool->argc > 4 ? json_loads(tool->argv[3], 0, NULL) : NULL;
+
+	if (!json)
+		return xstrdup("{}");
+	json_object_set_new(json, tool->argv[4], json_string(strrchr(subject, '.') + 1));
+	return json_text(json);
+}
+
 static void fill_one(struct tool *tool)
 {
 	_cleanup_free_ char *subject =
 		xasprintf("%s.n%" PRId64, tool->argv[0], tool->first + tool->sent);
+	_cleanup_free_ char *data = filling(tool, subject);
 	const struct stream_append append = {
 		.subject = subject,
-		.data = "{}",
-		.size = 2,
+		.data = data,
+		.size = strlen(data),
 		.expected = STREAM_ANY,
 		.timeout_usec = 20 * SECONDS,
 	};

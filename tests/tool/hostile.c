@@ -185,7 +185,7 @@ static const struct {
 			    "meshd routed dnsd agentd timerd operator" },
 	[STREAMS_MANIFESTS] = { "leased placerd", "meshd operator", "meshd operator" },
 	[STREAMS_SECRETS] = { "leased", "meshd certd timerd operator", "meshd certd timerd" },
-	[STREAMS_STATUS] = { "leased", "meshd timerd operator", "" },
+	[STREAMS_STATUS] = { "", "meshd leased timerd operator", "" },
 	[STREAMS_LEASES] = { "", "meshd leased certd operator", "operator" },
 };
 
