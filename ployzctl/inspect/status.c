@@ -39,6 +39,8 @@ static int report(struct ployzctl *ctl, bool doctor)
 	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
 	const int code = session_open(ctl);
 
+	if (!ctl->options.json && !ctl->options.verbose)
+		status.extent = EXTENT_PROBLEMS;
 	status_check_local(ctl, &status.local);
 	if (code) {
 		status_print_problems(&status, &status.local);

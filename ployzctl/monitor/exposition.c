@@ -180,6 +180,7 @@ static void add_service(struct page *page, const json_t *tally)
 	put(page, METRIC_READY, labels, number_of(tally, "ready"));
 }
 
+/* Takes one record, or a record_count. */
 static void add_deploy(struct page *page, const json_t *record)
 {
 	const char *const *labels = LABELS("namespace", text_of(record, "namespace"), "phase",
@@ -187,7 +188,7 @@ static void add_deploy(struct page *page, const json_t *record)
 	double *count = sample(page, METRIC_DEPLOYS, labels);
 
 	if (count)
-		*count += 1;
+		*count += json_object_get(record, "count") ? (double)number_of(record, "count") : 1;
 	put(page, METRIC_DEPLOY_LAST, labels, time_of(record, "at"));
 }
 
@@ -242,6 +243,7 @@ static void add_status(struct page *page, const json_t *status)
 	each(page, status, "observation", add_daemon);
 	each(page, status, "readiness", add_service);
 	each(page, status, "deploys", add_deploy);
+	each(page, json_object_get(status, "unread"), "settled", add_deploy);
 	each(page, status, "schedules", add_schedule);
 	add_store(page, json_object_get(status, "store"));
 	put(page, METRIC_STORE_UP, NULL, json_is_false(json_object_get(intent, "mirror")));

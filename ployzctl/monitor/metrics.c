@@ -1,5 +1,6 @@
 /* `ployzctl metrics`: gathers the report of `status`, the machines' usage and the gateways'
  * counters for Prometheus. */
+#include "lib/model/record-index.h"
 #include "lib/model/traffic.h"
 #include "ployzctl/context.h"
 #include "ployzctl/inspect/inspect.h"
@@ -18,7 +19,7 @@ const struct verb_options options_metrics = { metrics_rows, sizeof(struct metric
 /* The metrics are made from the report of `status`, so that the two never disagree. */
 static int read_status(struct ployzctl *ctl, json_t **ret)
 {
-	_cleanup_(status_clear) struct status status = { .ctl = ctl };
+	_cleanup_(status_clear) struct status status = { .ctl = ctl, .extent = EXTENT_COUNTS };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
 
@@ -27,6 +28,9 @@ static int read_status(struct ployzctl *ctl, json_t **ret)
 		return await_report(ctl, &failure);
 	problems = status_problems(&status);
 	*ret = status_json(&status, problems);
+	if (status.records && status.records->unread)
+		json_object_set_new(*ret, "unread",
+				    codec_encode(&record_index_schema, status.records->unread));
 	return 0;
 }
 

@@ -109,7 +109,9 @@ static int read_member_times(const struct status *status, struct pairs *written)
 int overview_gather(struct ployzctl *ctl, const char *ns, struct overview **ret,
 		    struct failure *failure)
 {
-	_cleanup_(status_clear) struct status status = { .ctl = ctl };
+	_cleanup_(status_clear) struct status status = { .ctl = ctl,
+							 .extent = EXTENT_HISTORY,
+							 .history_ns = ns };
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
 	_cleanup_(pairs_free) struct pairs written = { 0 };
