@@ -247,6 +247,14 @@ bool kept_is_behind(const struct kept *kept, const struct agent_logs *request)
 	return removal && request->removal > removal->revision;
 }
 
+/* The removal of a namespace that has only failed deploys commits nothing. */
+static bool is_new_removal(const struct kept_removal *last, const struct head *head)
+{
+	return agent_logs_removal(head) > last->revision ||
+	       (!head->n_services && head->open && streq(head->open->verb, "remove") &&
+		head->open->epoch > last->first_epoch);
+}
+
 /* A machine that learns of a removal late has started nothing since, so all its containers of
  * earlier deploys are obsolete. A recovered store may reuse revisions and epochs. */
 void kept_take_head(struct kept *kept, const struct head *head, const char *machine)
@@ -260,10 +268,10 @@ void kept_take_head(struct kept *kept, const struct head *head, const char *mach
 		removal->revision = head->n_services ? revision : 0;
 		map_put(&kept->removals, head->ns, removal);
 	} else if (head->generation < removal->generation ||
-		   (head->generation == removal->generation && revision <= removal->revision)) {
+		   (head->generation == removal->generation && !is_new_removal(removal, head))) {
 		return;
 	}
-	if (revision > removal->revision)
+	if (is_new_removal(removal, head))
 		removal->first_epoch = head->open ? head->open->epoch : head->epoch + 1;
 	else
 		removal->first_epoch = 0;

@@ -123,6 +123,12 @@ static enum phase_result check_size(struct rollout *r)
 		r->ns, size, limit);
 }
 
+/* The machines delete the output of failed deploys when they see the opening entry of a removal. */
+static bool removes_output(const struct rollout *r)
+{
+	return streq(r->request->verb, "remove") && r->head && r->head->outcome;
+}
+
 static enum phase_result check_plan(struct rollout *r)
 {
 	struct progress progress = { .kind = PROGRESS_PLAN, .slot = -1, .plan = r->plan };
@@ -136,7 +142,7 @@ static enum phase_result check_plan(struct rollout *r)
 		return planning_check(r);
 	if (r->plan->changes && !r->plan->n_refusals)
 		return secrets_check(r) == PHASE_DONE ? check_size(r) : PHASE_FAILED;
-	if (r->plan->n_refusals || !clean)
+	if (r->plan->n_refusals || !clean || removes_output(r))
 		return PHASE_DONE;
 	r->nothing = true;
 	planning_unchanged(r);

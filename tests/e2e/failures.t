@@ -63,6 +63,10 @@ kill -KILL "$agentd"
 within 30 restarted agentd "$agentd" && within 30 ctl ps
 is "$(ctl logs crash 2>"$work/out")" "$(numbered crash/0 1 300)" 'the lines outlast later deploys and a restart of agentd'
 
+ctl ns rm early --yes >"$work/out" 2>&1
+run ctl logs early
+is "$code $out" '1 ' '`ns rm` deletes them, also if no deploy has committed'
+
 # --- ps
 shows() {
 	ctl ps shop | grep -E "$1"
