@@ -280,7 +280,8 @@ static enum log_step prepare(struct log_merge *merge)
 		return LOG_STEP_MORE;
 	}
 	part = merge->parts[merge->next];
-	if (!part->checked && part->log->kind == KEPT_LIVE && merge->request->page)
+	if (!part->checked && part->log->kind == KEPT_LIVE && merge->request->page &&
+	    merge->agentd->engine->up)
 		merge->rotation = rotation_check(merge->agentd, part->log, on_checked, merge);
 	part->checked = true;
 	if (merge->rotation)

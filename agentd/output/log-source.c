@@ -244,7 +244,9 @@ struct log_source *log_source_new(struct agentd *agentd, struct kept_log *log,
 	STAILQ_INIT(&source->queue);
 	source->idle = timer_new(agentd->daemon->loop, on_idle, source);
 	reset_lines(source, time_now_usec());
-	if (log->kind == KEPT_LIVE)
+	if (log->kind == KEPT_LIVE && agentd->engine->tried && !agentd->engine->up)
+		source->error = xstrdup("the container engine does not answer");
+	else if (log->kind == KEPT_LIVE)
 		log_source_ask(agentd->engine, log->container, range, on_data, on_end, source,
 			       &source->request);
 	else
