@@ -136,6 +136,9 @@ static void add_difference(const struct reading *reading, const struct backend_c
 		history->failed_usec = reading->now_usec;
 	if (now->http)
 		counts.total_ms = estimate_total_ms(was, now);
+	if (counts.abandoned)
+		counts.total_ms += history->unanswered_ms;
+	history->unanswered_ms = 0;
 	history_add(history, reading->from_usec, &counts);
 }
 

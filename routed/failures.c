@@ -177,10 +177,14 @@ static void count_abandoned(struct traffic_record *record, const char *owner,
 {
 	struct history *history = records_open_history(record, owner, now_usec);
 
-	if (!ends(logged, "CH"))
-		history_add(history, now_usec, &(struct sample){ .errors = 1, .abandoned = 1 });
-	else if (history->answered_usec + (uint64_t)logged->ms * 1000 <= now_usec)
+	if (!ends(logged, "CH")) {
+		history_add(
+			history, now_usec,
+			&(struct sample){ .errors = 1, .abandoned = 1, .total_ms = logged->ms });
+	} else if (history->answered_usec + (uint64_t)logged->ms * 1000 <= now_usec) {
 		history->unanswered++;
+		history->unanswered_ms += logged->ms;
+	}
 }
 
 /* The frontend's own 503 is the maintenance page, or is for a route whose password cannot be

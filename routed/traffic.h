@@ -25,6 +25,7 @@ struct history {
 	uint64_t answered_usec; /* no successful response is newer */
 	uint64_t failed_usec;	/* no error is newer; 0: there was none */
 	int64_t unanswered;	/* abandoned, unless the next reading finds a successful response */
+	int64_t unanswered_ms;	/* how long their clients have waited */
 };
 /* Adds the counts to the sample that contains `at_usec`. */
 void history_add(struct history *history, uint64_t at_usec, const struct sample *counts);

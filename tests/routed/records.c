@@ -81,10 +81,10 @@ static void test_history(void)
 	sample((struct counts){ .good = 6, .bad = 1 });
 	has_steps(60000, 10000, "0:4/0/0 10000:3/1/0", "samples are summed in steps");
 	has_steps(14000, 14000, "0:6/0/0", "a sample that began earlier is left out");
-	now_usec += 280 * SECOND_USEC;
+	now_usec += 295 * SECOND_USEC;
 	ok(history_has_recent_errors(records_history(&records, OWNER), now_usec),
 	   "an error is recent for 5 minutes");
-	now_usec += 10 * SECOND_USEC;
+	now_usec += SECOND_USEC;
 	ok(!history_has_recent_errors(records_history(&records, OWNER), now_usec), "and no longer");
 	now_usec += 700 * SECOND_USEC;
 	has_steps(TRAFFIC_HISTORY_MS, 5000, "", "expired samples do not return");
@@ -135,7 +135,7 @@ static void test_logged_errors(void)
 	has_steps(60000, 60000, "0:3/0/0", "a long poll is no error while others are answered");
 	log_request(LEFT, TEXTS);
 	sample((struct counts){ .good = 1, .left = 3 });
-	has_steps(60000, 60000, "0:4/1/0", "it is one if nobody is answered");
+	has_steps(60000, 60000, "0:4/1/4000", "it is one if nobody is answered");
 
 	reset();
 	route.options.auth = &secret;
