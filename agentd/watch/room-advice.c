@@ -124,10 +124,10 @@ static char *step_of(const struct room *room, enum room_use use, bool inodes, co
 	case ROOM_LOGS:
 		return xstrdup("a lower `log` limit in the manifests shortens the logs");
 	case ROOM_OTHER:
-		return xasprintf(
-			"on that machine, delete files that `du -xah%s $(stat -c %%m %s) | "
-			"sort -h | tail -30` shows",
-			inodes ? " --inodes" : "", path);
+		return xasprintf("on that machine, `du -xah%s $(stat -c %%m %s) | "
+				 "sort -h | tail -30` shows the largest files (delete none of the "
+				 "engine's or of Ployz's)",
+				 inodes ? " --inodes" : "", path);
 	default:
 		return NULL;
 	}
