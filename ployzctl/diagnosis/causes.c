@@ -149,6 +149,12 @@ static bool hides_instance(struct relation r)
 	       (!r.cause->daemon || streq(r.cause->daemon, "agentd"));
 }
 
+static bool is_other_end(struct relation r)
+{
+	return r.cause < r.effect &&
+	       !status_reaches(r.all->status, r.effect->machine, r.cause->machine);
+}
+
 /* A machine that others reach is silent because the stores cannot pass requests on. */
 static bool is_behind_link(struct relation r)
 {
@@ -299,7 +305,7 @@ static const struct rule {
 	{ KINDS(PROBLEM_STORE_FAILING, PROBLEM_STORE_UNREACHABLE, PROBLEM_FACTS_REFUSED,
 		PROBLEM_QUORUM_UNHEALTHY),
 	  KINDS(PROBLEM_DISK_FULL), store_has_no_room },
-	{ KINDS(WITHOUT_STORE, PROBLEM_QUORUM_UNHEALTHY),
+	{ KINDS(WITHOUT_STORE, PROBLEM_QUORUM_UNHEALTHY, PROBLEM_SERVER_ERROR),
 	  KINDS(PROBLEM_MACHINE_REMOVED, PROBLEM_MACHINE_ISOLATED, PROBLEM_STORE_NO_QUORUM,
 		PROBLEM_MACHINE_UNREACHABLE),
 	  stops_store },
@@ -310,6 +316,7 @@ static const struct rule {
 	{ KINDS(PROBLEM_DEPLOY_LEFTOVERS), KINDS(MACHINE_KINDS), has_leftovers },
 	{ KINDS(PROBLEM_PEER_UNREACHABLE, PROBLEM_ROUTE_UNSERVED), KINDS(PROBLEM_LINKS_DOWN),
 	  same_machine },
+	{ KINDS(PROBLEM_LINKS_DOWN), KINDS(PROBLEM_LINKS_DOWN), is_other_end },
 	{ KINDS(PROBLEM_MACHINE_UNREACHABLE), KINDS(PROBLEM_LINKS_DOWN), is_behind_link },
 	{ KINDS(PROBLEM_PROXY_UNREACHABLE), KINDS(PROBLEM_PORT_TAKEN), same_machine },
 

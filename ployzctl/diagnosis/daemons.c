@@ -243,7 +243,8 @@ static void add_unreachable(const struct status *status, const char *machine,
 			    machine);
 	else if (is_isolated(status))
 		problem_add(problems, PROBLEM_MACHINE_ISOLATED, OBJECT_OF(status->ctl->local),
-			    next_step_new("check that no firewall blocks the mesh's UDP port "
+			    next_step_new("start the others, or check that no firewall blocks the "
+					  "mesh's UDP port "
 					  "(51820 by default), then run `ployzctl machine ls` on "
 					  "another machine; if the others have new addresses, run "
 					  "`ployzctl machine endpoint MACHINE ADDRESS`; if all "

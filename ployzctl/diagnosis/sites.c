@@ -209,7 +209,8 @@ static uint64_t repair_age_usec(const struct status *status, const struct head *
 	return age_usec;
 }
 
-static void check_errors(const struct site *site, struct problem_list *problems)
+/* Returns whether it has added a problem. */
+static bool check_errors(const struct site *site, struct problem_list *problems)
 {
 	const struct status *status = site->status;
 	const struct head *head = site->at->head;
@@ -220,9 +221,10 @@ static void check_errors(const struct site *site, struct problem_list *problems)
 		site_judge_errors(steps, count, route_max_errors(&site->route->options));
 	_cleanup_free_ char *period = NULL;
 
-	if (!found.errors || traffic_error_age_usec(&status->traffic, head->ns, site->route) >
-				     repair_age_usec(status, head))
-		return;
+	if (!found.errors || site->route->options.redirect ||
+	    traffic_error_age_usec(&status->traffic, head->ns, site->route) >
+		    repair_age_usec(status, head))
+		return false;
 	period = duration_human((uint64_t)found.period_ms * 1000);
 	problem_add(
 		problems, PROBLEM_SITE_ERRORS, OBJECT_OF(head->ns, site->route->key),
@@ -230,6 +232,7 @@ static void check_errors(const struct site *site, struct problem_list *problems)
 		"%s answers with errors: %lld of %lld requests to %s/%s failed in the last %s",
 		site->name, (long long)found.errors, (long long)found.requests, head->ns,
 		site->service->name, period);
+	return true;
 }
 
 /* --- all routes */
@@ -248,8 +251,11 @@ static bool is_paused(const struct site *site)
 	return false;
 }
 
+/* The sites whose visitors are known to fail come first. */
 void status_site_problems(const struct status *status, struct problem_list *problems)
 {
+	_cleanup_(problem_list_clear) struct problem_list unvisited = { NULL, 0 };
+
 	for (size_t i = 0; i < status->snapshot->n_heads; i++) {
 		const struct snapshot_head *at = &status->snapshot->heads[i];
 
@@ -261,11 +267,10 @@ void status_site_problems(const struct status *status, struct problem_list *prob
 
 			if (!site.service || is_paused(&site))
 				continue;
-			check_down(&site, problems);
-			if (status->traffic.count && !route->options.redirect)
-				check_errors(&site, problems);
+			check_down(&site, check_errors(&site, problems) ? problems : &unvisited);
 		}
 	}
+	problem_list_extend(problems, &unvisited);
 	if (status->traffic_error)
 		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF("errors"),
 			    next_step_new("run `ployzctl doctor` again"),

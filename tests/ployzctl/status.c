@@ -448,7 +448,8 @@ static const struct {
 	{ "a machine that reaches no other one", machine_alone, IDLE, FINE,
 	  "machine m1 cannot reach any other machine: its links are down, or "
 	  "it was removed from the cluster; "
-	  "check that no firewall blocks the mesh's UDP port (51820 by default), "
+	  "start the others, or check that no firewall blocks the mesh's UDP port (51820 by "
+	  "default), "
 	  "then run `ployzctl machine ls` on another machine; if the others have "
 	  "new addresses, run `ployzctl machine endpoint MACHINE ADDRESS`; if all "
 	  "other machines are lost, run `ployzctl recover` here / " MIRRORS
