@@ -8,11 +8,13 @@
 #define REFRESH_USEC (2 * 1000000ull)
 
 struct top_options {
-	bool once;
+	bool once, routes;
 };
 static const struct config_row top_rows[] = {
 	{ "once", CONFIG_BOOL, offsetof(struct top_options, once), NULL, NULL,
 	  "print one table and exit, also on a terminal", 0, 0 },
+	{ "routes", CONFIG_BOOL, offsetof(struct top_options, routes), NULL, NULL,
+	  "with --json, also print a line for each route", 0, 0 },
 	CONFIG_END,
 };
 const struct verb_options options_top = { top_rows, sizeof(struct top_options), NULL };
@@ -249,7 +251,9 @@ int verb_top(struct ployzctl *ctl, const struct command *command)
 	if (code)
 		return code;
 	machines = snapshot_machines(snapshot);
-	top_routes_find(&routes, snapshot, request->namespaces);
+	/* Scripts take each line with a namespace for an instance. */
+	if (!ctl->options.json || options->routes)
+		top_routes_find(&routes, snapshot, request->namespaces);
 	return watch(ctl, machines, request, &routes,
 		     !options->once && !ctl->options.json && isatty(STDOUT_FILENO));
 }

@@ -282,7 +282,7 @@ async function checkCrashes() {
 }
 
 async function checkTraffic() {
-	const routes = [{ http: { port: 'http', hosts: ['a.test', 'b.test'], max_errors: 'off' } }];
+	const routes = [{ http: { port: 'http', hosts: ['a.test', 'b.test'] } }];
 	const visit = path => new Promise((resolve, reject) => request({ host: process.env.GATEWAY, path, headers: { Host: 'a.test' } },
 		response => response.resume().on('end', resolve)).on('error', reject).end());
 	const figures = ({ requests, errors: failed } = {}) => [requests, failed];
@@ -293,11 +293,12 @@ async function checkTraffic() {
 	await show(page, '#/namespaces/visited');
 	await says('routes to one port share their plots', `${card} h3`, /^\S*a\.test\S*, \S*b\.test\S*$/);
 	await says('without requests, they have no share of errors', card, /Requests0\.0\/s.*Errorsno value.*Response timeno value/);
-	for (let i = 0; i < 60; i++) await Promise.all([visit('/slow/300'), visit('/append/line/nosuch/file')]);
+	for (let i = 0; i < 100; i++) await Promise.all([visit('/slow/300'), visit('/append/line/nosuch/file')]);
 	await says('they show the requests, of which half fail, and the response time', card, /Requests[1-7]\.\d\/s.*Errors[45]\d\.\d %.*Response time[12]\d\d ms/);
+	await says('the diagram marks the route', '.diagram .bad .detail', /to web: failing/);
+	await agrees('top counts these requests', async () => [figures((await json('top', 'visited', '--routes')).find(row => row.kind === 'route')), [200, 100]]);
+	is(figures((await json('describe'))[0].routes.find(route => route.namespace === 'visited').observed_traffic), [200, 100], 'so does describe');
 	await inspect(page, 'visited', '#/namespaces/visited');
-	await agrees('top counts these requests', async () => [figures((await json('top', 'visited')).find(row => row.kind === 'route')), [120, 60]]);
-	is(figures((await json('describe'))[0].routes.find(route => route.namespace === 'visited').observed_traffic), [120, 60], 'so does describe');
 	await must(['ns', 'rm', 'visited', '--yes']);
 }
 

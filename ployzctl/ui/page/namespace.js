@@ -8,6 +8,8 @@ import { plot } from './plot.js';
 import { entries, store, topic } from './store.js';
 /** @import { Address, Cluster, Head, Point, Replica, Start, View } from './model.js' */
 
+const SITE_KINDS = ['site-down', 'site-errors'];
+
 /** @param {string} namespace */
 function isPaused(namespace) {
 	return entries('intent', 'route_pause').some(pause => pause.namespace === namespace && pause.paused);
@@ -48,9 +50,11 @@ function structure(cluster, head, replicas) {
 			boxes: routes.map(({ key, service, options }) => {
 				const tcp = key.startsWith('tcp/'), protocol = options?.tls ? 'https' : 'http';
 				const held = paused && !tcp;
+				const fails = cluster.status?.problems.some(({ kind, object }) => SITE_KINDS.includes(kind ?? '') && object === `${namespace}/${key}`);
+				const tone = fails ? 'bad' : stateOf(service).tone;
 
-				return { key: `route ${key}`, title: key, detail: `${tcp ? 'tcp' : protocol}${held ? ', paused' : ''} to ${service}`,
-					tone: held ? 'warn' : stateOf(service).tone, to: [`service ${service}`] };
+				return { key: `route ${key}`, title: key, detail: `${tcp ? 'tcp' : protocol}${held ? ', paused' : ''} to ${service}${fails ? ': failing' : ''}`,
+					tone: held ? 'warn' : tone, to: [`service ${service}`] };
 			}),
 		}, {
 			title: 'Services',
