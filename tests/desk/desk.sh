@@ -10,6 +10,8 @@ HELD_MAX_MS=1000
 . tests/lib/project.sh
 
 releases=0 broken=0 committed_broken=0 failed_requests=0
+# Releases that fail only after their commit, and the requests to their broken page, have their own totals.
+regressed=0 rolled_back=0 regressed_requests=0
 edition=0 # the number of the last good release, which its front page shows
 
 random_hex() {
@@ -106,24 +108,29 @@ serves() {
 	done
 }
 
-# ship NAME CODE: deploys the edited project under requests, and checks the exit code. The output is in $work/shipped.
+# ship NAME CODE [OPTION…]: deploys the edited project under requests, and checks the exit code. The output is in
+# $work/shipped.
 ship() {
+	ship_name=$1 ship_expected=$2
+	shift 2
 	releases=$((releases + 1))
 	set_edition $releases
 	clients_start
 	ship_began=$(uptime_s)
-	operate deploy >"$work/shipped" 2>&1 </dev/null
+	operate deploy "$@" >"$work/shipped" 2>&1 </dev/null
 	ship_code=$? ship_s=$(($(uptime_s) - ship_began))
-	if ! is "$ship_code" "$2" "$1: the deploy exits with $2" || [ -n "${SHOW-}" ]; then
+	if ! is "$ship_code" "$ship_expected" "$ship_name: the deploy exits with $ship_expected" || [ -n "${SHOW-}" ]; then
 		diag "$(cat "$work/shipped")"
 	fi
 	requests_check 'during it'
-	echo "$1: deploy_s=$ship_s held_ms=$(held_ms) load=$(cut -d ' ' -f 1 /proc/loadavg)"
+	echo "$ship_name: deploy_s=$ship_s held_ms=$(held_ms) load=$(cut -d ' ' -f 1 /proc/loadavg)"
 }
 
-# ship_working NAME: ships edits that must be committed. The release may hold requests.
+# ship_working NAME [OPTION…]: ships edits that must be committed. The release may hold requests.
 ship_working() {
-	ship "$1" 0
+	ship_name=$1
+	shift
+	ship "$ship_name" 0 "$@"
 	edition=$releases
 	keep_edits
 	ok 'every gateway serves the new release' within 30 serves
