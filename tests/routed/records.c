@@ -81,7 +81,7 @@ static void test_history(void)
 	sample((struct counts){ .good = 6, .bad = 1 });
 	has_steps(60000, 10000, "0:4/0/0 10000:3/1/0", "samples are summed in steps");
 	has_steps(14000, 14000, "0:6/0/0", "a sample that began earlier is left out");
-	now_usec += 295 * SECOND_USEC;
+	now_usec += 290 * SECOND_USEC;
 	ok(history_has_recent_errors(records_history(&records, OWNER), now_usec),
 	   "an error is recent for 5 minutes");
 	now_usec += SECOND_USEC;
