@@ -67,17 +67,14 @@ static void add_problem(struct overview *overview, const struct problem *problem
 	overview_add(overview, PART_PROBLEMS, &item, !item.is_folded);
 }
 
-static void add_group(struct overview *overview, const struct problem_group *group, size_t alike)
+static void add_group(struct overview *overview, const struct problem_group *group)
 {
-	struct overview_problem cause = { .folded = group->end - group->first - 1,
-					  .alike = (int64_t)alike };
+	struct overview_problem cause = { .folded = group->end - group->first - 1 };
 
 	if (group->first != group->cause) {
-		add_problem(overview, group->first,
-			    (struct overview_problem){ .alike = cause.alike });
-		cause = (struct overview_problem){ .folded = cause.folded - 1,
-						   .label =
-							   groups_cause_label(group->first->kind) };
+		add_problem(overview, group->first, (struct overview_problem){ 0 });
+		cause.folded--;
+		cause.label = groups_cause_label(group->first->kind);
 	}
 	add_problem(overview, group->cause, cause);
 	for (const struct problem *problem = group->first + 1; problem < group->end; problem++)
@@ -95,9 +92,23 @@ static void add_in_turns(struct overview *overview, const struct map *kinds)
 			const struct kind *kind = i->value;
 
 			if (turn < kind->count)
-				add_group(overview, &kind->groups[turn],
-					  turn ? 0 : kind->count - 1);
+				add_group(overview, &kind->groups[turn]);
 		}
+}
+
+static void count_alike(struct overview *overview)
+{
+	_cleanup_(map_clear_borrowed) struct map firsts = MAP_INIT;
+
+	for (size_t i = 0; i < overview->counts[PART_PROBLEMS]; i++) {
+		struct overview_problem *problem = &overview->problems[i];
+		struct overview_problem *first = map_get(&firsts, problem->kind ?: "");
+
+		if (first)
+			first->alike++;
+		else
+			map_put(&firsts, problem->kind ?: "", problem);
+	}
 }
 
 /* --- what is not known; the problems have the reasons */
@@ -154,6 +165,7 @@ void overview_add_problems(struct overview *overview, const struct status *statu
 		add_to_kind(&kinds, &group);
 	}
 	add_in_turns(overview, &kinds);
+	count_alike(overview);
 	map_clear(&kinds, kind_free);
 	add_gaps(overview, status);
 }
