@@ -224,7 +224,7 @@ on m1 migrate free/heavy --from-standby --yes >"$work/out" 2>&1
 is "$(on m1 schedule job "$job" 2>&1)" 5 'after a failover, the job runs on the standby' || diag "$(cat "$work/out")"
 run on m2 schedule job "$job"
 is "$code $out" '125 ' 'the machine that is cut off does not run it on the old copy'
-like "$(on m1 status 2>&1 | tr -s '\n ' ' ')" 'ployzctl machine drain m2. replaces' 'status has the next step'
-on m1 machine drain m2 --yes >"$work/out" 2>&1
+like "$(on m1 status 2>&1 | tr -s '\n ' ' ')" 'run .ployzctl heal --unreachable-for 0s' 'status has the next step'
+on m1 heal --unreachable-for 0s >"$work/out" 2>&1
 is "$(on m1 schedule job free/light 2>&1)" light 'which moves the job' || diag "$(cat "$work/out")"
 done_testing
