@@ -6,7 +6,7 @@
 #include <sys/socket.h>
 #include <sys/vfs.h>
 
-#include "lib/base/disk.h"
+#include "lib/daemon/disk.h"
 #include "ployz-volume/blocks.h"
 
 /* The first version of XFS's geometry, whose header is not among those of the kernel. */

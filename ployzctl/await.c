@@ -59,6 +59,16 @@ int await_pause(struct ployzctl *ctl, uint64_t usec)
 	return await_flag(ctl, &done);
 }
 
+int await_condition(struct ployzctl *ctl, bool (*holds)(const void *userdata), const void *userdata,
+		    uint64_t end_usec)
+{
+	for (uint64_t now = boot_now_usec(); now < end_usec && !holds(userdata);
+	     now = boot_now_usec())
+		if (await_turn(ctl, end_usec - now) < 0)
+			return -EINTR;
+	return 0;
+}
+
 int await_report(const struct ployzctl *ctl, const struct failure *failure)
 {
 	if (failure && failure_is_set(failure))

@@ -88,6 +88,9 @@ int await_answer(struct ployzctl *ctl, enum subject_id subject, const void *requ
 int await_status(struct ployzctl *ctl, const char *machine, const char *daemon,
 		 uint64_t timeout_usec, json_t **ret);
 int await_pause(struct ployzctl *ctl, uint64_t usec);
+/* Waits until `holds` returns true, or at most until `end_usec` (CLOCK_BOOTTIME). */
+int await_condition(struct ployzctl *ctl, bool (*holds)(const void *userdata), const void *userdata,
+		    uint64_t end_usec);
 
 /* Sets *ret to the entry, which the caller frees with free(), or to NULL if there is none. */
 int await_raw_entry(struct ployzctl *ctl, const struct entry_query *query,

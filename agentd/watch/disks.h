@@ -2,7 +2,7 @@
 #ifndef PLOYZ_AGENTD_DISKS_H
 #define PLOYZ_AGENTD_DISKS_H
 
-#include "lib/base/disk.h"
+#include "lib/daemon/disk.h"
 #include "lib/ployz.h"
 
 struct agentd;

@@ -49,6 +49,19 @@ static char *path_of(const struct agentd *agentd, enum place place)
 	}
 }
 
+static int disk_of_step(const struct volume_step *step, struct disk *ret)
+{
+	int64_t free_inodes = 0;
+
+	if (!step->digest || int_parse(step->digest, 0, INT64_MAX, &free_inodes) < 0)
+		return -EBADMSG;
+	*ret = (struct disk){ .used_bytes = (uint64_t)step->done_bytes,
+			      .free_bytes = (uint64_t)step->total_bytes,
+			      .used_inodes = (uint64_t)step->files,
+			      .free_inodes = (uint64_t)free_inodes };
+	return 0;
+}
+
 static void on_disk(const struct volume_step *step, void *userdata)
 {
 	struct watched_disk *place = userdata;
@@ -56,7 +69,7 @@ static void on_disk(const struct volume_step *step, void *userdata)
 	if (step->state == VOLUME_STEP_RUNNING)
 		return;
 	place->job = NULL;
-	if (volume_job_disk(step, &place->disk) < 0)
+	if (disk_of_step(step, &place->disk) < 0)
 		log_debug("cannot read the free space at %s: %s", place->path,
 			  step->reason ? step->reason : "the answer of ployz-volume is invalid");
 }

@@ -8,7 +8,6 @@
  *   map         strings to pointers
  *   feature     the features that this version supports
  *   file        small files read and written whole
- *   disk        the room on a file system
  *   program     the start of another program, and its output
  *   address     IPv4 or IPv6 address and port
  *   netlink     requests to the kernel

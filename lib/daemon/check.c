@@ -10,7 +10,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "lib/base/disk.h"
+#include "lib/daemon/disk.h"
 #include "lib/base/file.h"
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"

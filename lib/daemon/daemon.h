@@ -2,6 +2,7 @@
  * codec/, model/, bus/ and store/.
  *
  *   guard       who may send requests to a daemon
+ *   disk        the room on a file system
  *   check       problems of files, disks, limits, ports, projections and the clock
  *   health      a daemon's list of problems; a part of daemon
  *   subprocess  a program that a daemon runs and waits for

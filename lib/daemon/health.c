@@ -4,7 +4,7 @@
 #include <systemd/sd-daemon.h>
 
 #include "lib/base/clock.h"
-#include "lib/base/disk.h"
+#include "lib/daemon/disk.h"
 #include "lib/base/log.h"
 #include "lib/base/str.h"
 

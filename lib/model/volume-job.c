@@ -1,12 +1,8 @@
 /* The schema of a job of ployz-volume. */
 #include "lib/model/volume-job.h"
 
-#include <errno.h>
 #include <limits.h>
 #include <signal.h>
-
-#include "lib/base/disk.h"
-#include "lib/base/str.h"
 
 const char *const job_kind_names[] = {
 	[JOB_CHECK] = "check",
@@ -55,16 +51,3 @@ static const struct codec_field volume_job_fields[] = {
 	FIELD_END,
 };
 const struct codec_schema volume_job_schema = SCHEMA(volume_job);
-
-int volume_job_disk(const struct volume_step *step, struct disk *ret)
-{
-	int64_t free_inodes = 0;
-
-	if (!step->digest || int_parse(step->digest, 0, INT64_MAX, &free_inodes) < 0)
-		return -EBADMSG;
-	*ret = (struct disk){ .used_bytes = (uint64_t)step->done_bytes,
-			      .free_bytes = (uint64_t)step->total_bytes,
-			      .used_inodes = (uint64_t)step->files,
-			      .free_inodes = (uint64_t)free_inodes };
-	return 0;
-}

@@ -30,7 +30,9 @@ enum job_kind {
 	JOB_EXPORT,  /* sends a tar archive */
 	JOB_IMPORT,  /* extracts an archive, and syncs the file system */
 	JOB_FILES,   /* reports the number and a digest of the files and links, without a sync */
-	JOB_DISK,    /* reports the room on the file system of `path`; see volume_job_disk() */
+	/* Reports the file system of `path`: `done_bytes` are used, `total_bytes` are free, `files`
+	 * are the used inodes, and `digest` is the number of free ones. */
+	JOB_DISK,
 	/* Signals the session of process `pid` in container `name`. SIGKILL follows a SIGHUP. */
 	JOB_SIGNAL,
 	/* The `path` of the remaining jobs is a btrfs pool, and `name` a subvolume in it. */
@@ -72,10 +74,5 @@ struct volume_job {
  */
 #define STREAM_PASSES_PREFIX ".passes."
 DEFINE_MODEL(volume_job);
-
-/* Reads the last step of JOB_DISK: `done_bytes` are used, `total_bytes` are free, `files` are the
- * used inodes, and `digest` is the number of free ones. Returns 0 or -EBADMSG. */
-struct disk;
-int volume_job_disk(const struct volume_step *step, struct disk *ret);
 
 #endif

@@ -8,7 +8,7 @@
 
 #include <sys/statvfs.h>
 
-#include "lib/base/disk.h"
+#include "lib/daemon/disk.h"
 
 /* nats-server 2.14 and later keep reporting the write error. Earlier versions report only that
  * JetStream is not enabled, although the rendered configurations always enable it. */

@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "lib/base/disk.h"
+#include "lib/daemon/disk.h"
 
 #define PROBE_USEC 20000ull  /* interval between probes of a starting child */
 #define STOP_USEC 5000000ull /* default time between SIGTERM and SIGKILL */

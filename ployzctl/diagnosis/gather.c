@@ -164,34 +164,27 @@ static void ask_index(const struct status *status, struct requests *requests)
 	}
 }
 
-/* Waits only for the daemons that have sent their status. */
-static int await_versions(const struct status *status, const struct requests *requests)
+/* Whether each daemon that has sent its status has also answered the ping. */
+static bool has_versions(const void *userdata)
 {
-	for (size_t i = 0; i < status->n_observed; i++)
-		while (requests->daemons.items[i].status && !status->observed[i].version) {
-			const uint64_t now = boot_now_usec();
+	const struct status *status = userdata;
 
-			if (now >= requests->pings_end_usec)
-				return 0;
-			if (await_turn(status->ctl, requests->pings_end_usec - now) < 0)
-				return -EINTR;
-		}
-	return 0;
+	for (size_t i = 0; i < status->n_observed; i++)
+		if (status->observed[i].answer && !status->observed[i].version)
+			return false;
+	return true;
 }
 
-static int await_all(const struct status *status, struct requests *requests)
+static int await_all(const struct status *status, const struct requests *requests)
 {
-	const struct answers *const all[] = { &requests->index,	 &requests->trials,
-					      &requests->routes, &requests->certificates,
-					      &requests->leases, &requests->usage };
+	const struct answers *const all[] = { &requests->trials, &requests->routes,
+					      &requests->certificates, &requests->leases,
+					      &requests->usage };
 
-	if (await_answers(status->ctl, &requests->daemons) < 0)
-		return -EINTR;
-	ask_index(status, requests);
 	for (size_t i = 0; i < ARRAY_SIZE(all); i++)
 		if (await_answers(status->ctl, all[i]) < 0)
 			return -EINTR;
-	return await_versions(status, requests);
+	return 0;
 }
 
 /* --- the answers */
@@ -414,15 +407,22 @@ int status_gather(struct status *status, struct failure *failure)
 	status->asked_usec = time_now_usec();
 	ask_all(status, &requests);
 	store_answers = read_meanwhile(status);
-	if (census_finish(&status->census) < 0 || await_all(status, &requests) < 0)
+	if (census_finish(&status->census) < 0 || await_answers(ctl, &requests.daemons) < 0)
 		return -EINTR;
-	take_all(status, &requests);
-	/* The records are read last, so that a deploy that leased no longer executes already has
-	 * its final record. */
+	ask_index(status, &requests);
+	if (await_answers(ctl, &requests.index) < 0)
+		return -EINTR;
+	/* The records are read after the statuses, so that a deploy that leased no longer executes
+	 * already has its final record. */
 	if (!asks_only_daemons(status))
 		read_records(status, requests.index.count ? requests.index.items->value : NULL);
 	if (status->records && !store_answers)
 		read_schedules(status, false);
+	if (await_all(status, &requests) < 0)
+		return -EINTR;
+	take_all(status, &requests);
+	if (await_condition(ctl, has_versions, status, requests.pings_end_usec) < 0)
+		return -EINTR;
 	status_gather_traffic(status);
 	status->now_usec = time_now_usec();
 	return ctl->ended ? -EINTR : 0;

@@ -1,4 +1,4 @@
-/* Tests when a disk is a problem, and what agentd says about its room. */
+/* Tests when a disk is a problem, and what agentd reports about its room. */
 #include "agentd/watch/disks.h"
 #include "lib/daemon/check.h"
 #include "tests/tap.h"

@@ -59,7 +59,7 @@ ok 'the volume gets data' on m1 exec shop/web -- busybox dd if=/dev/urandom of=/
 ok 'and a snapshot' on m1 volume snapshot shop
 
 fill 1
-ok 'agentd says what takes the room' within 120 engine_says \
+ok 'agentd reports what takes the room' within 120 engine_says \
 	'is full .* holds other files 3.. GiB, volumes 12 MiB, snapshots and old copies 12 MiB, images .* the store '
 is "$(reported | jq .advisory | sort -u)" null 'a full disk is not advisory'
 said=$(engine_says .)

@@ -1,7 +1,7 @@
 # Writes deploy records into the store of a lab, as the leased of m1. Sourced after lab.sh.
 
 bus_as() { # bus_as USER VERB…: runs tests/tool/bus on m1.
-	bus_user=$1 bus_file=$lab/m1/etc/credentials/$1.conf
+	bus_user=$1 bus_file=${lab:?}/m1/etc/credentials/$1.conf
 	shift
 	inside m1 env BUS_SIGN="$bus_file" "$BUILD/tool/bus" nats://127.0.0.1:4222 \
 		"$bus_user:$(sed -n 's/^password = //p' "$bus_file")" "$@"

@@ -40,6 +40,9 @@ truncate -s 64M "$from/sparse"
 echo 0 | tee "$from/mapped" "$from/quiet" "$from/moved/file" >"$from/dir/other"
 run job measure "$from"
 is "$(final 1 files) $(final 1 total_bytes)" "9 $(du -sB1 "$from" | cut -f 1)" 'the measurement agrees with du'
+run job disk "$from"
+free_inodes=$(echo "$out" | sed -n 's/.*"digest":"\([0-9]*\)".*/\1/p')
+is "$(($(final 1 files) + free_inodes))" "$(stat -f -c %c "$from")" 'the used and free inodes are those of the file system'
 
 # --- passes
 

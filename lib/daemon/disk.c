@@ -1,5 +1,5 @@
 /* Reads the room on a file system, judges it, and identifies the file system. */
-#include "lib/base/disk.h"
+#include "lib/daemon/disk.h"
 
 #include <errno.h>
 #include <stdio.h>
