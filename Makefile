@@ -62,7 +62,8 @@
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, switch, propagate, start, footprint, filter, dns,
 #                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, describe, exec, compose, migrate,
-#                        branch, freeze, volume-memory, plan or scale; MACHINES=3 runs deploy and switch on three machines
+#                        branch, freeze, volume-memory, plan, scale, status or instructions;
+#                        MACHINES=3 runs deploy and switch on three machines
 #   make bench-all       run every benchmark, or those in BENCHES, and print the table of docs/performance.md
 #
 # V=1 shows commands; SAN=address,undefined or SAN=thread builds with sanitizers.

@@ -91,6 +91,9 @@ plan | the slowest plan in a cluster of {machines} machines and {slots} replicas
 scale | the first deploy of {slots} replicas, on fake engines | {deploy_s} s
 compose | the conversion of a Compose file with {services} services | {ms} ms | a file with 100 services | ratio | at most 15
 compose | the refusal of a hostile Compose file | {refusal_ms} ms | at most 1,000 ms | refusal_ms / 1000 | at most 1
+status | `status` on three machines | | `ps` | of_ps | at most 2
+status | its CPU time with 43,200 deploy records | | without them | aged | at most 1.3
+status | a gateway's answer to a check, with 2,000 replicas | | with 20 | answer_growth | at most 1.1
 describe | `describe`, with {machines} machines and {namespaces} namespaces | {describe_ms} ms | `status`: {status_ms} ms | ratio | at most 1.5
 start | the start of an empty `ployzctl dev` | {ms} ms | at most 3,000 ms | ms / 3000 | at most 1
 start | its start with 1,000 revisions and 200 instances | {loaded_ms} ms | at most 4,000 ms | loaded_ms / 4000 | at most 1
@@ -113,6 +116,7 @@ gateway | the gateway's latency, 99th percentile | {ours_p99_us} µs | plain HAP
 gateway | requests for each CPU second, on the route of a host | | plain HAProxy | per_cpu_of_plain | at least 0.87
 gateway | requests for each CPU second, on the route of a path | | plain HAProxy | path_per_cpu_of_plain | at least 0.85
 gateway | requests for each CPU second, over TLS | | Caddy | tls_of_caddy | at least 2
+instructions | the gateway's instructions for a successful request | | without the record of failed requests | host | at most 1.02
 dns | DNS queries a second | {ours_qps} | knot: {knot_qps}; nsd: {nsd_qps}; unbound: {unbound_qps}; dnsmasq: {dnsmasq_qps} | ours_qps / knot_qps
 dns | DNS queries for each CPU second | | the best of these four | per_cpu | at least 1.3
 dns | forwarded DNS queries a second | {forward_qps} | the better of unbound and dnsmasq: {forward_best_qps} | forward_qps / forward_best_qps
