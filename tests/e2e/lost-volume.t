@@ -47,7 +47,7 @@ ok 'doctor names the volumes before it advises a removal' \
 like "$(on m1 status -v 2>&1)" '^  shop .* db  *0/1 ' 'status does not count the database as ready'
 like "$(on m1 ps shop 2>&1)" '^shop  *db  *0  *m2  *unknown ' 'nor does ps'
 like "$(on m1 ns show shop 2>&1)" '^db  *0  *m2  *unknown ' 'nor does ns show'
-follow 'shop/web on machine m2' 'machine drain'
+follow 'machine m2 does not answer' heal
 like "$(on m1 ns ls 2>&1)" '^shop .* 2/3 ' 'the lost replica of web is replaced'
 
 # --- it does not return

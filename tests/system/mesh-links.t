@@ -100,7 +100,7 @@ tap_result $? 'doctor names the silent witness' || diag "$out"
 run on m1 heal --unreachable-for 0s
 exits 1 'heal waits for it'
 signal_daemon m4 meshd CONT
-within 60 doctor_says m1 'machine m3 does not answer: .*`ployzctl machine rm --force m3`'
+within 60 doctor_says m1 'machine m3 does not answer: .*`ployzctl heal --unreachable-for 0s`'
 tap_result $? 'with its report, the machine is lost' || diag "$out"
 run on m1 heal --unreachable-for 0s
 like "$code $out" 'heal: 1 slot moved' 'and heal replaces the replica'
