@@ -93,7 +93,7 @@ const struct verb verbs[] = {
 	  verb_ns_policy, 1, 1 + POLICY_KEYS, namespace_argument, &options_ns_policy, VERB_CHANGES,
 	  0, VERBS_DEPLOYS, "shop instances=20 memory=4G" },
 	{ "ns rm", "NS [--volumes] [--yes] [--why TEXT] [-v]",
-	  "Remove all services and routes of a namespace", verb_ns_rm, 1, 1, namespace_argument,
+	  "Remove a namespace's services, routes and logs", verb_ns_rm, 1, 1, namespace_argument,
 	  &options_ns_rm, VERB_WRITES, 0, VERBS_DEPLOYS, "shop-test --volumes" },
 	{ "convert", "[-f FILE]... [--namespace NS] [--env-file FILE]... [--profile NAME]...",
 	  "Print the manifest that a Compose file becomes", verb_convert, 0, 0, NULL, &options_file,

@@ -10,7 +10,7 @@
 #define SAMPLES (TRAFFIC_HISTORY_MS / TRAFFIC_SAMPLE_MS)
 #define FAILURES_MAX 500 /* for each namespace */
 /* A client that leaves sooner than this has not waited for the service. */
-#define ABANDONED_MS 2500
+#define ABANDONED_MS 900
 
 /* --- history.c */
 

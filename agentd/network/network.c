@@ -27,7 +27,8 @@ void network_new(struct agentd *agentd, void (*on_ready)(struct agentd *agentd))
 	agentd->network.on_ready = on_ready;
 	agentd->network.mtu = MESH_MTU_DEFAULT;
 	agentd->network.agentd = agentd;
-	agentd->network.error = xstrdup("the store has no member record for this machine yet");
+	agentd->network.error =
+		xstrdup("no member record of this machine has been read from the store yet");
 	agentd->network.retry = timer_new(agentd->daemon->loop, on_retry, &agentd->network);
 }
 

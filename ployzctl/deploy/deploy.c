@@ -184,7 +184,7 @@ int deploy_task_run(struct deploy_task *task)
 {
 	const char *ns = task->manifest->ns;
 	_cleanup_free_ char *question =
-		xasprintf("Remove all services and routes of namespace %s?", ns);
+		xasprintf("Remove all services, routes and logs of namespace %s?", ns);
 	_cleanup_free_ char *what = xasprintf("remove all services and routes of namespace %s", ns);
 	int code = deploy_task_plan(task);
 

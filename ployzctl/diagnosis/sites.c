@@ -4,6 +4,7 @@
 
 /* A gateway holds requests this long while a deploy replaces the instances. */
 #define HOLD_USEC (30 * 1000000ull)
+#define NEW_RELEASE_USEC (3600 * 1000000ull)
 /* By how many errors a period must exceed the route's share, or stay below it, to be decisive. */
 #define MARGIN_ERRORS 4
 #define LEAST_STEPS 2  /* the shortest period that is judged */
@@ -190,7 +191,7 @@ struct site_errors site_judge_errors(const struct traffic_sum *steps, size_t cou
 }
 
 /* Returns the time since the last event that may have repaired the namespace: a commit, or the
- * readiness of an instance that is not in a crash loop. */
+ * readiness of an instance that has not crashed repeatedly. */
 static uint64_t repair_age_usec(const struct status *status, const struct head *head)
 {
 	uint64_t age_usec = status_age_usec(status, head->at);
@@ -201,12 +202,27 @@ static uint64_t repair_age_usec(const struct status *status, const struct head *
 			const struct slot_state state =
 				shortfall_state(&status->census, slot->machine, slot->instance);
 
-			if (state.ready && !state.last->job &&
-			    state.last->recent_exits < INSTANCE_LOOP_EXITS)
+			if (state.ready && !state.last->job && state.last->recent_exits <= 1)
 				age_usec =
 					MIN2(age_usec, status_age_usec(status, state.last->since));
 		}
 	return age_usec;
+}
+
+static struct next_step errors_step(const struct site *site)
+{
+	const struct head *head = site->at->head;
+	_cleanup_(strbuf_clear) struct strbuf step = STRBUF_INIT;
+
+	strbuf_printf(&step,
+		      "run `ployzctl logs --gateway %s/%s` and `ployzctl logs %s/%s --since 5m`",
+		      head->ns, site->service->name, head->ns, site->service->name);
+	if (streq(head->verb, "deploy") && head->revision > MAX2(head->first_revision, 1) &&
+	    status_age_usec(site->status, head->at) < NEW_RELEASE_USEC)
+		strbuf_printf(&step,
+			      "; if the new revision %lld is at fault, run `ployzctl rollback %s`",
+			      (long long)head->revision, head->ns);
+	return next_step_new("%s", step.text);
 }
 
 /* Returns whether it has added a problem. */
@@ -226,12 +242,11 @@ static bool check_errors(const struct site *site, struct problem_list *problems)
 		    repair_age_usec(status, head))
 		return false;
 	period = duration_human((uint64_t)found.period_ms * 1000);
-	problem_add(
-		problems, PROBLEM_SITE_ERRORS, OBJECT_OF(head->ns, site->route->key),
-		next_step_new("run `ployzctl logs --gateway %s/%s`", head->ns, site->service->name),
-		"%s answers with errors: %lld of %lld requests to %s/%s failed in the last %s",
-		site->name, (long long)found.errors, (long long)found.requests, head->ns,
-		site->service->name, period);
+	problem_add(problems, PROBLEM_SITE_ERRORS, OBJECT_OF(head->ns, site->route->key),
+		    errors_step(site),
+		    "%s answers with errors: %lld of %lld requests to %s/%s failed in the last %s",
+		    site->name, (long long)found.errors, (long long)found.requests, head->ns,
+		    site->service->name, period);
 	return true;
 }
 

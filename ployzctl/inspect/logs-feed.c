@@ -243,8 +243,9 @@ static void take_page(struct source *source, const struct agent_streaming *page)
 			       *error);
 		source->feed->code = EXIT_NO;
 	}
-	if (page->n_lines)
-		resume_after(source, page->lines[page->n_lines - 1].written);
+	/* New lines of several instances are in the order of their arrival. */
+	for (size_t i = 0; i < page->n_lines; i++)
+		resume_after(source, page->lines[i].written);
 	source->state = SOURCE_BACKLOG;
 	if (page->caught_up) {
 		resume_after(source, page->opened);

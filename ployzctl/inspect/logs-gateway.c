@@ -78,6 +78,21 @@ static void report_gateway(struct reading *reading, struct failures_gateway *gat
 			      gateway->machine, (long long)gateway->dropped);
 }
 
+/* The record ends with routed, so an empty one must not pass for a time without failures. */
+static void report_empty(const struct reading *reading)
+{
+	_cleanup_free_ char *since = NULL;
+	int64_t since_usec = 0;
+
+	if (reading->failures.count || reading->failing.count || reading->dropping.count)
+		return;
+	for (size_t i = 0; i < reading->failures.n_gateways; i++)
+		since_usec = MAX2(since_usec, reading->failures.gateways[i].since_usec);
+	since = time_format((uint64_t)since_usec);
+	terminal_line(stderr, "ployzctl: the gateways have recorded no failed request since %s",
+		      since);
+}
+
 static void on_interrupt(void *userdata)
 {
 	const struct logs_query *query = userdata;
@@ -101,6 +116,8 @@ int logs_gateway(struct logs_query *query)
 			return EXIT_DONE;
 		for (size_t i = 0; i < reading.failures.n_gateways; i++)
 			report_gateway(&reading, &reading.failures.gateways[i]);
+		if (!reading.following)
+			report_empty(&reading);
 		if (!query->options.follow)
 			return reading.failing.count ? EXIT_NO : EXIT_DONE;
 		reading.following = true;

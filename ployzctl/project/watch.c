@@ -124,9 +124,10 @@ static void observe(const struct watch *watch, const struct deploy_task *task,
 
 	fflush(stdout);
 	terminal_line(stderr,
-		      "watching revision %lld of namespace %s for %s; if this command ends, so "
+		      "watching revision %lld of namespace %s for %s%s; if this command ends, so "
 		      "does the watch%s",
 		      (long long)result->revision, result->ns, duration,
+		      watch->rollback ? ", to roll it back if it regresses" : "",
 		      watch->rollback ? ", and nothing is rolled back" : "");
 	while (!take_sample(task->ctl, &judge, began_usec)) {
 		const uint64_t used_usec = MIN2(boot_now_usec() - began_usec, watch->duration_usec);
@@ -179,6 +180,7 @@ static enum watch_rollback roll_back(const struct deploy_task *task)
 	/* The operator has given these for the deploy. */
 	ctl->options.why = why;
 	ctl->options.yes = false;
+	terminal_line(stderr, "%s", why);
 	code = rollback_unattended(&rollback, task->manifest->ns, task->revision - 1);
 	ctl->options = options;
 	if (rollback.committed)

@@ -195,9 +195,11 @@ fault 'key of another user' - 'chown nobody $KEYS/leased.conf' 'leased.conf not 
 fault 'key missing' - 'hide $KEYS/wireguard.key' 'cannot read .*wireguard.key: .*; restore it' 'restore $KEYS/wireguard.key'
 
 # --- disks, limits and the clock
-fault 'disk nearly full' meshd 'fill 8' 'the disk used by the store is nearly full .*; free up space' 'rm $FILLING'
-fault 'disk full' meshd 'fill 0' 'the disk used by the store is full .*; free up space' 'rm $FILLING'
-fault 'no free inode' agentd 'use_inodes' 'the disk used by agentd has no free inodes .*; free up space' 'rm -r $FILLING'
+# One user of a disk stands for all.
+USERS='(the store|agentd|the container engine)'
+fault 'disk nearly full' meshd 'fill 8' 'the disk used by '"$USERS"' is nearly full .*; free up space' 'rm $FILLING'
+fault 'disk full' meshd 'fill 0' 'the disk used by '"$USERS"' is full .*; free up space' 'rm $FILLING'
+fault 'no free inode' agentd 'use_inodes' 'the disk used by '"$USERS"' has no free inodes .*; free up space' 'rm -r $FILLING'
 # Without a descriptor a daemon cannot notify systemd.
 fault 'limit of open files reached' - 'limit_files placerd 8' \
 	'placerd is at or near its limit of 8 open files; raise LimitNOFILE=' 'limit_files placerd 1024'
