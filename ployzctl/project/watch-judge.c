@@ -132,12 +132,14 @@ static void judge_route(const struct watch_judge *judge, const struct watch_samp
 {
 	const struct head_route *of = head_route(sample->head, route->key);
 	const int64_t period_ms = sample->elapsed_ms - judge->settled_ms;
-	const bool is_last = sample->elapsed_ms >= judge->duration_ms;
+	/* A burst of errors may be due to a machine that was away. */
+	const bool burst_counts =
+		sample->elapsed_ms >= judge->duration_ms && !judge->was_ever_silent;
 
 	route->after = total(route->settled, requests_of(sample, of, 0, period_ms));
 	if (is_worse(route, route->after)) {
 		route->verdict =
-			route_verdict(route, is_last || stays_worse(route, sample, period_ms));
+			route_verdict(route, burst_counts || stays_worse(route, sample, period_ms));
 	} else if (stays_worse(route, sample, MIN2(period_ms, RECENT_MS))) {
 		/* The good minutes of a long watch must not hide a late failure. */
 		route->after = requests_of(sample, of, 0, MIN2(period_ms, RECENT_MS));
@@ -382,12 +384,33 @@ bool watch_judge(struct watch_judge *judge, const struct watch_sample *sample)
 	judge_rows(judge, sample);
 	silent = newly_silent(judge, sample);
 	judge->was_silent = silent != NULL;
+	judge->was_ever_silent |= judge->was_silent;
 	if (!silent)
 		return is_last || result->verdict == WATCH_REGRESSED;
 	/* The loss of a machine causes errors and restarts, also after it has returned. */
 	conclude(result, WATCH_UNKNOWN,
 		 xasprintf("machine %s no longer reports its replicas", silent));
 	return is_last || was_silent;
+}
+
+bool watch_has_repaired(const struct watch_result *result)
+{
+	for (size_t i = 0; i < result->n_routes; i++) {
+		const struct watch_route *route = &result->routes[i];
+
+		if (route->before.errors > STRAY_ERRORS && exceeds_limit(route, route->before) &&
+		    route->after.requests && 2 * share(route->after) < share(route->before))
+			return true;
+	}
+	for (size_t i = 0; i < result->n_services; i++) {
+		const struct watch_service *service = &result->services[i];
+
+		if (service->before.failing &&
+		    service->before.failing == service->before.replicas &&
+		    service->after.failing < service->after.replicas)
+			return true;
+	}
+	return false;
 }
 
 void watch_judge_clear(struct watch_judge *judge)

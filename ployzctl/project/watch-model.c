@@ -22,6 +22,7 @@ static const char *const rollback_names[] = {
 	[ROLLBACK_SUPERSEDED] = "superseded",
 	[ROLLBACK_FAILED] = "failed",
 	[ROLLBACK_UNKNOWN] = "unknown",
+	[ROLLBACK_WITHHELD] = "withheld",
 	NULL,
 };
 

@@ -215,6 +215,10 @@ static char *regression_step(const struct watch_result *result)
 		return xasprintf("it stays in effect, because its rollback has failed; correct "
 				 "that, then run `ployzctl rollback %s --to %lld`",
 				 result->ns, to);
+	case ROLLBACK_WITHHELD:
+		return xasprintf("it stays in effect, because it has also ended a failure; to undo "
+				 "it anyway, run `ployzctl rollback %s --to %lld`",
+				 result->ns, to);
 	case ROLLBACK_NONE:
 		break;
 	}
@@ -231,6 +235,8 @@ static void handle_regression(const struct watch *watch, const struct deploy_tas
 
 	if (!before || !before->n_services)
 		result->rollback = ROLLBACK_IMPOSSIBLE;
+	else if (watch_has_repaired(result))
+		result->rollback = ROLLBACK_WITHHELD;
 	else if (watch->rollback)
 		result->rollback = roll_back(task);
 	step = regression_step(result);

@@ -29,6 +29,7 @@ enum watch_rollback {
 	ROLLBACK_SUPERSEDED,
 	ROLLBACK_FAILED,
 	ROLLBACK_UNKNOWN,
+	ROLLBACK_WITHHELD,
 };
 struct watch_requests {
 	int64_t requests, errors;
@@ -92,11 +93,14 @@ struct watch_judge {
 	int64_t settled_ms;   /* earlier requests are in `settled`, or are left out */
 	struct map instances; /* id → what has been seen of it */
 	bool was_silent;      /* the previous sample lacked a machine */
+	bool was_ever_silent;
 };
 /* Returns the history that the gateways must report for a sample at this time. */
 int64_t watch_history_ms(const struct watch_judge *judge, int64_t elapsed_ms);
 /* Updates the result, and returns whether its verdict is final. */
 bool watch_judge(struct watch_judge *judge, const struct watch_sample *sample);
+/* Whether the revision has ended a failure, which a rollback would bring back. */
+bool watch_has_repaired(const struct watch_result *result);
 void watch_judge_clear(struct watch_judge *judge);
 
 /* --- watch.c: the int functions return 0, or an exit code after printing an error */

@@ -26,6 +26,7 @@ static const struct row {
 	int64_t counted;	       /* the expected requests; 0: not checked */
 	int max_errors;
 	bool first, worker;
+	bool repairs; /* a rollback would bring back a failure */
 } rows[] = {
 	/* clang-format off */
 	{ "no errors", WATCH_GOOD, 60, .counted = 1200 },
@@ -67,6 +68,9 @@ static const struct row {
 	{ "both were silent before", WATCH_UNKNOWN, 60, .after = { .errors = "X" }, .before = { .events = "S" } },
 	{ "a machine dies", WATCH_UNKNOWN, 25, .after = { .errors = "X", .events = "....?" } },
 	{ "it misses one sample", WATCH_GOOD, 60, .after = { .events = "..?." } },
+	{ "with a burst of errors", WATCH_UNKNOWN, 60, .after = { .errors = "..XX.", .events = "..?." } },
+	{ "a dead site is back, with errors", WATCH_REGRESSED, 25, .after = { .errors = "X" }, .before = { .events = "g" }, .repairs = true },
+	{ "the errors end, and a replica fails", WATCH_REGRESSED, 10, .after = { .events = "..g" }, .before = { .errors = "X" }, .repairs = true },
 	{ "it was silent before", WATCH_UNKNOWN, 60, .after = { .events = "?" }, .before = { .events = "?" } },
 	{ "no store", WATCH_UNKNOWN, 60, .after = { .errors = "X", .events = ".n" } },
 
@@ -229,6 +233,9 @@ static void check(const struct row *row)
 	}
 	is_int(result->verdict, row->verdict, row->name);
 	is_int(result->watched_ms / 1000, row->end_s, "the time of that verdict");
+	if (row->verdict == WATCH_REGRESSED)
+		is_int(watch_has_repaired(result), row->repairs,
+		       "whether its rollback is withheld");
 	if (row->counted)
 		is_int(result->routes[0].after.requests, row->counted, "its requests");
 }
