@@ -58,7 +58,9 @@ static void view_route(const struct routed *routed, const struct table_route *ro
 	view->error = routed_route_error(routed, route);
 	view->tls = route->options.tls.mode != TLS_OFF;
 	view->lacks = xstrdup(routed_route_lack(routed, route));
-	view->recent_errors = history && history_has_recent_errors(history, boot_now_usec());
+	view->recent_errors =
+		history && history_has_recent_errors(history, boot_now_usec(),
+						     route_max_errors(&route->options));
 	view->paused =
 		route->paused && (!name || diff_can_serve(routed->table, &routed->actual, route));
 	if (route->owner && tls_has_certificate(route->options.tls.mode) &&

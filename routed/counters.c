@@ -129,7 +129,7 @@ static void add_difference(const struct reading *reading, const struct backend_c
 		history->answered_usec = reading->now_usec;
 	else
 		counts.abandoned = history->unanswered;
-	history->unanswered = 0;
+	history->unanswered = history->uncounted = 0;
 	counts.errors += counts.abandoned;
 	/* The log has the exact time, unless its lines were dropped. */
 	if (counts.errors && history->failed_usec <= reading->from_usec)

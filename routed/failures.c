@@ -223,10 +223,14 @@ void failures_take(const struct map *records, const struct table *table, char *l
 	keep(record, &logged, reason_of(&logged), at_usec);
 	record->unlogged -= logged.status >= 500 && logged.status < 600;
 	owner = owner_of(table, &logged);
-	if (owner && logged.status >= 500)
-		records_open_history(record, owner, now_usec)->failed_usec = now_usec;
-	else if (owner && client_has_left(&logged))
+	if (owner && logged.status >= 500) {
+		struct history *history = records_open_history(record, owner, now_usec);
+
+		history->failed_usec = now_usec;
+		history->uncounted++;
+	} else if (owner && client_has_left(&logged)) {
 		count_abandoned(record, owner, &logged, now_usec);
+	}
 }
 
 void failures_list(const struct traffic_record *record, const struct failures_request *request,

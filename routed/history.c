@@ -1,6 +1,8 @@
 /* History (pure): keeps the samples of one backend, and sums them in steps. */
 #include "routed/traffic.h"
 
+#define LEAST_SAMPLES 3 /* complete ones, in the shortest period that a check judges */
+
 void history_add(struct history *history, uint64_t at_usec, const struct sample *counts)
 {
 	const uint64_t number = at_usec / SAMPLE_USEC;
@@ -57,8 +59,18 @@ void history_steps(const struct history *history, uint64_t now_usec, int64_t his
 		port->steps[i].requests = MAX2(port->steps[i].requests, port->steps[i].errors);
 }
 
-bool history_has_recent_errors(const struct history *history, uint64_t now_usec)
+bool history_has_recent_errors(const struct history *history, uint64_t now_usec, int percent)
 {
-	return history->failed_usec &&
-	       now_usec <= history->failed_usec + TRAFFIC_RECENT_MS * 1000ULL;
+	const bool is_fresh = now_usec < history->failed_usec + 2 * SAMPLE_USEC;
+	int64_t errors = is_fresh ? history->uncounted : 0, requests = errors;
+
+	for (unsigned back = 0; back <= TRAFFIC_RECENT_MS / TRAFFIC_SAMPLE_MS; back++) {
+		const struct sample *sample = sample_at(history, now_usec, back);
+
+		errors += sample ? sample->errors : 0;
+		requests += sample ? sample->requests : 0;
+		if (back >= LEAST_SAMPLES && 100 * errors > percent * MAX2(requests, errors))
+			return true;
+	}
+	return false;
 }

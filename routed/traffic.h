@@ -24,6 +24,7 @@ struct history {
 	uint64_t changed_usec;
 	uint64_t answered_usec; /* no successful response is newer */
 	uint64_t failed_usec;	/* no error is newer; 0: there was none */
+	int64_t uncounted;	/* responses with 5xx that were logged since the last reading */
 	int64_t unanswered;	/* abandoned, unless the next reading finds a successful response */
 	int64_t unanswered_ms;	/* how long their clients have waited */
 };
@@ -32,7 +33,9 @@ void history_add(struct history *history, uint64_t at_usec, const struct sample 
 /* Sets the steps of `port`; `step_ms` must be positive. */
 void history_steps(const struct history *history, uint64_t now_usec, int64_t history_ms,
 		   int64_t step_ms, struct port_traffic *port);
-bool history_has_recent_errors(const struct history *history, uint64_t now_usec);
+/* Whether the errors exceed `percent` in some period of up to TRAFFIC_RECENT_MS that ends now. If
+ * that holds on no gateway, it does not hold for their sum, and a check needs no history. */
+bool history_has_recent_errors(const struct history *history, uint64_t now_usec, int percent);
 
 /* --- records.c: `records` maps each namespace that has had a route to its record */
 

@@ -201,7 +201,7 @@ static const struct codec_field route_view_fields[] = {
 	      .note = "what the gateway still needs for HTTPS or `auth`"),
 	FIELD(struct route_view, paused, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct route_view, recent_errors, CODEC_BOOL, .flags = CODEC_OMIT,
-	      .note = "its traffic has had an error in the last 5 minutes"),
+	      .note = "its recent errors on this gateway exceed its limit"),
 	FIELD_END,
 };
 static const struct codec_schema route_view_schema = SCHEMA(route_view);

@@ -249,7 +249,7 @@ static bool stops_gateway(struct relation r)
 }
 
 /* Whether the route's service may call the other one. Many manifests have no `depends_on`, so a
- * service that has a port and no route counts too. */
+ * service that has a port, a volume and no route counts too. */
 static bool may_call(struct relation r)
 {
 	const struct head *head = r.effect->head;
@@ -263,7 +263,11 @@ static bool may_call(struct relation r)
 	for (size_t i = 0; i < head->n_routes; i++)
 		if (streq(head->routes[i].service, r.cause->service->name))
 			return false;
-	return r.cause->service->n_ports > 0;
+	spec = shortfall_spec(&r.all->status->census, head, r.cause->service);
+	for (size_t i = 0; spec && i < spec->n_mounts; i++)
+		if (spec->mounts[i].volume)
+			return r.cause->service->n_ports > 0;
+	return false;
 }
 
 /* An instance that is not ready gets no requests while another one is. */

@@ -118,6 +118,10 @@ struct site_errors {
 /* Looks back through steps of SITE_STEP_MS, of which the last is the newest, until the errors are
  * clearly above or below `percent`. Returns that period if they are above, or else zeros. */
 struct site_errors site_judge_errors(const struct traffic_sum *steps, size_t count, int percent);
+/* Whether enough good answers prove that the errors have ended. */
+bool site_errors_are_over(const struct traffic_sum *steps, size_t count, int percent);
+/* Whether the route of an earlier `site-errors` has recent errors, and lacks that proof. */
+bool site_may_have_errors(const struct status *status, const struct problem *problem);
 /* Returns how far a time in RFC 3339 is from that of the check; UINT64_MAX if there is none. */
 uint64_t status_age_usec(const struct status *status, const char *time);
 void status_site_problems(const struct status *status, struct problem_list *problems);

@@ -33,6 +33,19 @@ static bool lacks_routes(const struct status *status, const char *machine)
 	return lacks;
 }
 
+/* Whether a machine that runs cannot tell what its gateway's visitors get. */
+static bool lacks_gateway(const struct status *status)
+{
+	for (size_t i = 0; i < status->n_routes; i++) {
+		const struct observed_routes *routes = &status->routes[i];
+
+		if (routes->list ? routes->list->proxy_error != NULL
+				 : !is_silent(status, routes->machine, NULL))
+			return true;
+	}
+	return false;
+}
+
 static bool lacks_instance(const struct status *status, const char *instance)
 {
 	for (size_t i = 0; i < status->snapshot->n_heads; i++) {
@@ -89,6 +102,8 @@ bool status_hides(const struct problem *problem, const void *userdata)
 		return !status->snapshot;
 	if (kind == PROBLEM_PEER_UNREACHABLE && is_silent(status, machine, NULL))
 		return true;
+	if (problem_is_site(problem) && lacks_gateway(status))
+		return true;
 	if (problem->machine)
 		return is_silent(status, problem->machine, problem->daemon);
 	if (!problem->object || streq(problem->object, "*"))
@@ -100,7 +115,7 @@ bool status_hides(const struct problem *problem, const void *userdata)
 		return lacks_routes(status, machine) || (!machine && lacks_source(status, source));
 	case FOUND_IN_TRAFFIC:
 		return status->traffic_error || lacks_source(status, source) ||
-		       lacks_routes(status, NULL);
+		       site_may_have_errors(status, problem);
 	case FOUND_IN_INSTANCES:
 		return lacks_instance(status, problem->object);
 	case FOUND_IN_MESHD:

@@ -7,6 +7,8 @@
 #define NEW_RELEASE_USEC (3600 * 1000000ull)
 /* By how many errors a period must exceed the route's share, or stay below it, to be decisive. */
 #define MARGIN_ERRORS 4
+#define END_MARGIN_ERRORS 10 /* for the end of an alert, which a lucky period must not cause */
+#define SITE_STEPS ((size_t)(TRAFFIC_RECENT_MS / SITE_STEP_MS))
 #define LEAST_STEPS 2  /* the shortest period that is judged */
 #define QUIET_MS 60000 /* without an error, after which one good answer is enough */
 
@@ -77,8 +79,7 @@ static bool lacks_instances(const struct site *site, const struct replicas *repl
 	if (route_ready(view) || site->route->options.redirect)
 		return false;
 	if (!site->service->n_slots)
-		return view->recent_errors &&
-		       route_max_errors(&site->route->options) != ROUTE_ERRORS_OFF;
+		return view->recent_errors;
 	if (route_is_held(view) && site->at->head->open)
 		return replicas->unchanged_usec >= HOLD_USEC;
 	return !replicas->ready || list->stale_since ||
@@ -158,55 +159,104 @@ static void check_down(const struct site *site, struct problem_list *problems)
 
 /* --- errors */
 
-/* Whether the good answers since the last error show that the errors of `period` are over. */
-static bool has_recovered(const struct site_errors *good, const struct site_errors *period)
+/* The newest requests, back to where their errors are clearly above or below the limit. */
+struct evidence {
+	struct site_errors period;
+	struct site_errors good; /* its part after the last error */
+	int64_t excess;		 /* errors beyond the limit; 0: no period is decisive */
+};
+
+static struct evidence look_back(const struct traffic_sum *steps, size_t count, int percent,
+				 int64_t good_margin)
 {
-	if (good->period_ms >= QUIET_MS)
-		return good->requests > 0;
-	return good->period_ms >= LEAST_STEPS * SITE_STEP_MS &&
-	       good->requests * period->errors >
-		       MARGIN_ERRORS * (period->requests - good->requests);
+	struct evidence found = { 0 };
+
+	for (size_t taken = 1; taken <= count && !found.excess; taken++) {
+		int64_t excess = 0;
+
+		found.period.requests += steps[count - taken].requests;
+		found.period.errors += steps[count - taken].errors;
+		found.period.period_ms += SITE_STEP_MS;
+		if (!found.period.errors)
+			found.good = found.period;
+		excess = (100 * found.period.errors - percent * found.period.requests) / 100;
+		if (taken >= LEAST_STEPS && (excess >= MARGIN_ERRORS || excess <= -good_margin))
+			found.excess = excess;
+	}
+	return found;
+}
+
+/* Whether the earlier share would have caused more than `margin` errors since the last one. */
+static bool has_recovered(const struct evidence *found, int64_t margin)
+{
+	return found->good.period_ms >= LEAST_STEPS * SITE_STEP_MS &&
+	       found->good.requests * found->period.errors >
+		       margin * (found->period.requests - found->good.requests);
 }
 
 struct site_errors site_judge_errors(const struct traffic_sum *steps, size_t count, int percent)
 {
-	struct site_errors period = { 0 }, good = { 0 };
+	const struct evidence found = look_back(steps, count, percent, MARGIN_ERRORS);
 
-	for (size_t taken = 1; taken <= count; taken++) {
-		int64_t excess = 0; /* in hundredths of an error */
-
-		period.requests += steps[count - taken].requests;
-		period.errors += steps[count - taken].errors;
-		period.period_ms += SITE_STEP_MS;
-		if (!period.errors)
-			good = period;
-		excess = 100 * period.errors - percent * period.requests;
-		if (taken < LEAST_STEPS || llabs(excess) / 100 < MARGIN_ERRORS)
-			continue;
-		if (excess > 0 && !has_recovered(&good, &period))
-			return period;
-		break;
-	}
-	return (struct site_errors){ 0 };
+	if (found.excess <= 0 || has_recovered(&found, MARGIN_ERRORS) ||
+	    (found.good.period_ms >= QUIET_MS && found.good.requests))
+		return (struct site_errors){ 0 };
+	return found.period;
 }
 
-/* Returns the time since the last event that may have repaired the namespace: a commit, or the
- * readiness of an instance that has not crashed repeatedly. */
+bool site_errors_are_over(const struct traffic_sum *steps, size_t count, int percent)
+{
+	const struct evidence found = look_back(steps, count, percent, END_MARGIN_ERRORS);
+
+	return found.excess < 0 || !found.period.errors || has_recovered(&found, END_MARGIN_ERRORS);
+}
+
+/* Returns the time since the last event that may have repaired a site of the namespace: an instance
+ * with a port was committed, or became ready and has not crashed repeatedly. */
 static uint64_t repair_age_usec(const struct status *status, const struct head *head)
 {
-	uint64_t age_usec = status_age_usec(status, head->at);
+	uint64_t age_usec = UINT64_MAX;
 
 	for (size_t i = 0; i < head->n_services; i++)
-		for (size_t j = 0; j < head->services[i].n_slots; j++) {
+		for (size_t j = 0; head->services[i].n_ports && j < head->services[i].n_slots;
+		     j++) {
 			const struct slot *slot = &head->services[i].slots[j];
 			const struct slot_state state =
 				shortfall_state(&status->census, slot->machine, slot->instance);
 
+			if (streq(slot->deploy, head->deploy))
+				age_usec = MIN2(age_usec, status_age_usec(status, head->at));
 			if (state.ready && !state.last->job && state.last->recent_exits <= 1)
 				age_usec =
 					MIN2(age_usec, status_age_usec(status, state.last->since));
 		}
 	return age_usec;
+}
+
+/* Returns SITE_STEPS sums, which the caller frees, or NULL if no gateway has marked the route. */
+static struct traffic_sum *recent_steps(const struct status *status, const char *ns,
+					const struct head_route *route)
+{
+	for (size_t i = 0; status->traffic.count && i < status->n_routes; i++) {
+		const struct route_list *list = status->routes[i].list;
+
+		for (size_t j = 0; list && j < list->n_routes; j++)
+			if (list->routes[j].recent_errors && streq(list->routes[j].key, route->key))
+				return traffic_series(&status->traffic, ns, route, SITE_STEP_MS,
+						      SITE_STEPS);
+	}
+	return NULL;
+}
+
+bool site_may_have_errors(const struct status *status, const struct problem *problem)
+{
+	_cleanup_free_ char *ns = problem_part(problem, "NAMESPACE"),
+			    *key = problem_part(problem, "ROUTE");
+	const struct snapshot_head *at = snapshot_head(status->snapshot, ns);
+	const struct head_route *route = at && key ? head_route(at->head, key) : NULL;
+	_cleanup_free_ struct traffic_sum *steps = route ? recent_steps(status, ns, route) : NULL;
+
+	return steps && !site_errors_are_over(steps, SITE_STEPS, route_max_errors(&route->options));
 }
 
 static struct next_step errors_step(const struct site *site)
@@ -230,11 +280,9 @@ static bool check_errors(const struct site *site, struct problem_list *problems)
 {
 	const struct status *status = site->status;
 	const struct head *head = site->at->head;
-	const size_t count = TRAFFIC_RECENT_MS / SITE_STEP_MS;
-	_cleanup_free_ struct traffic_sum *steps =
-		traffic_series(&status->traffic, head->ns, site->route, SITE_STEP_MS, count);
-	const struct site_errors found =
-		site_judge_errors(steps, count, route_max_errors(&site->route->options));
+	_cleanup_free_ struct traffic_sum *steps = recent_steps(status, head->ns, site->route);
+	const struct site_errors found = site_judge_errors(steps, steps ? SITE_STEPS : 0,
+							   route_max_errors(&site->route->options));
 	_cleanup_free_ char *period = NULL;
 
 	if (!found.errors || site->route->options.redirect ||

@@ -34,13 +34,6 @@ bool traffic_is_shared(const struct head_route *a, const struct head_route *b)
 	return streq(a->service, b->service) && streq(first, second);
 }
 
-static bool is_port(const struct port_traffic *port, const char *ns, const struct head_route *route,
-		    const char *name)
-{
-	return streq(port->ns, ns) && streq(port->service, route->service) &&
-	       streq(port->port, name);
-}
-
 /* The parts of one step add up to its value. */
 static int64_t part(int64_t value, int64_t from_ms, int64_t to_ms, int64_t step_ms)
 {
@@ -67,30 +60,49 @@ static void add_steps(struct traffic_sum *sum, const struct port_traffic *port, 
 	}
 }
 
+/* Returns the route's port (borrowed) in the answer of a gateway, or NULL. */
+static const struct port_traffic *find_port(const struct machine_answer *answer, const char *ns,
+					    const struct head_route *route)
+{
+	const struct traffic *traffic = answer->value;
+	_cleanup_free_ char *name = port_of(route);
+
+	for (size_t i = 0; traffic && i < traffic->n_ports; i++) {
+		const struct port_traffic *port = &traffic->ports[i];
+
+		if (streq(port->ns, ns) && streq(port->service, route->service) &&
+		    streq(port->port, name))
+			return port;
+	}
+	return NULL;
+}
+
+/* `port` may be NULL. */
+static void add_gateway(struct traffic_sum *sum, const struct machine_answer *answer,
+			const struct port_traffic *port, int64_t newest_ms, int64_t oldest_ms)
+{
+	const struct traffic *traffic = answer->value;
+	int64_t reached_ms;
+
+	if (traffic_source_of(answer) != TRAFFIC_ANSWERED) {
+		sum->complete = false;
+		return;
+	}
+	reached_ms = MIN2(traffic->recorded_ms, oldest_ms);
+	sum->complete &= reached_ms == oldest_ms;
+	sum->covered_ms = MAX2(sum->covered_ms, reached_ms - newest_ms);
+	if (port)
+		add_steps(sum, port, traffic->step_ms, newest_ms, oldest_ms);
+}
+
 struct traffic_sum traffic_sum(const struct answers *answers, const char *ns,
 			       const struct head_route *route, int64_t newest_ms, int64_t oldest_ms)
 {
-	_cleanup_free_ char *name = port_of(route);
 	struct traffic_sum sum = { .complete = answers->count > 0 };
 
-	for (size_t i = 0; i < answers->count; i++) {
-		const struct traffic *traffic = answers->items[i].value;
-		int64_t reached_ms;
-
-		if (traffic_source_of(&answers->items[i]) != TRAFFIC_ANSWERED) {
-			sum.complete = false;
-			continue;
-		}
-		reached_ms = MIN2(traffic->recorded_ms, oldest_ms);
-		sum.complete &= reached_ms == oldest_ms;
-		sum.covered_ms = MAX2(sum.covered_ms, reached_ms - newest_ms);
-		for (size_t j = 0; j < traffic->n_ports; j++) {
-			const struct port_traffic *port = &traffic->ports[j];
-
-			if (is_port(port, ns, route, name))
-				add_steps(&sum, port, traffic->step_ms, newest_ms, oldest_ms);
-		}
-	}
+	for (size_t i = 0; i < answers->count; i++)
+		add_gateway(&sum, &answers->items[i], find_port(&answers->items[i], ns, route),
+			    newest_ms, oldest_ms);
 	return sum;
 }
 
@@ -99,10 +111,17 @@ struct traffic_sum *traffic_series(const struct answers *answers, const char *ns
 {
 	struct traffic_sum *series = xcalloc(count, sizeof(*series));
 
-	for (size_t i = 0; i < count; i++) {
-		const int64_t oldest_ms = (int64_t)(count - i) * step_ms;
+	for (size_t j = 0; j < count; j++)
+		series[j].complete = answers->count > 0;
+	for (size_t i = 0; i < answers->count; i++) {
+		const struct port_traffic *port = find_port(&answers->items[i], ns, route);
 
-		series[i] = traffic_sum(answers, ns, route, oldest_ms - step_ms, oldest_ms);
+		for (size_t j = 0; j < count; j++) {
+			const int64_t oldest_ms = (int64_t)(count - j) * step_ms;
+
+			add_gateway(&series[j], &answers->items[i], port, oldest_ms - step_ms,
+				    oldest_ms);
+		}
 	}
 	return series;
 }
@@ -110,20 +129,14 @@ struct traffic_sum *traffic_series(const struct answers *answers, const char *ns
 uint64_t traffic_error_age_usec(const struct answers *answers, const char *ns,
 				const struct head_route *route)
 {
-	_cleanup_free_ char *name = port_of(route);
 	uint64_t age_usec = UINT64_MAX;
 
 	for (size_t i = 0; i < answers->count; i++) {
-		const struct traffic *traffic = answers->items[i].value;
+		const struct port_traffic *port = find_port(&answers->items[i], ns, route);
 
-		for (size_t j = 0; traffic && j < traffic->n_ports; j++) {
-			const struct port_traffic *port = &traffic->ports[j];
-
-			for (size_t k = 0; k < port->n_steps && is_port(port, ns, route, name); k++)
-				if (port->steps[k].errors)
-					age_usec =
-						MIN2(age_usec, (uint64_t)port->error_age_ms * 1000);
-		}
+		for (size_t j = 0; port && j < port->n_steps; j++)
+			if (port->steps[j].errors)
+				age_usec = MIN2(age_usec, (uint64_t)port->error_age_ms * 1000);
 	}
 	return age_usec;
 }

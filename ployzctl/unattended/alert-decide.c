@@ -11,6 +11,8 @@
 #define NEXT_BYTES 600
 #define OTHERS "*" /* the object of such an entry */
 
+/* The last message about a site must not be its recovery for long, if it fails again. */
+#define SITE_HOLD_MS (2 * 60 * 1000)
 #define CHECK_MIN_MS 2000 /* least interval of the checks */
 
 static bool is_kind(const struct problem *problem, enum problem_kind kind)
@@ -231,7 +233,7 @@ static void announce(struct alert_problem *entry, bool open, char *const *alerts
 	entry->unshared = true;
 	entry->repeat_ms = ALERT_REPEAT_MS;
 	if (open)
-		entry->hold_ms = ALERT_HOLD_MS;
+		entry->hold_ms = problem_is_site(&entry->problem) ? SITE_HOLD_MS : ALERT_HOLD_MS;
 	strv_free(entry->owed);
 	entry->owed = strv_copy(alerts);
 }

@@ -35,21 +35,24 @@ static const struct {
 	const char *name, *steps;
 	int percent;
 	int64_t errors;
+	bool over; /* an alert may report the end */
 } periods[] = {
-	{ "all requests fail", "0/0 45/45", 10, 45 },
-	{ "a stray error", "0/40 1/1", 10, 0 },
-	{ "too few requests", "2/2 0/0 2/2", 10, 0 },
-	{ "a quiet site", "1/1 0/0 1/1 1/1 0/0 1/1 0/0 1/1", 10, 5 },
-	{ "few slow failures after many fast answers", "0/9000 2/2 2/2 2/2", 10, 6 },
-	{ "a share below the limit", "80/1000 90/1000", 10, 0 },
-	{ "a share above it", "120/1000 110/1000", 10, 230 },
-	{ "a higher limit", "120/1000 110/1000", 25, 0 },
-	{ "no limit", "100/100 100/100", ROUTE_ERRORS_OFF, 0 },
-	{ "no requests show no recovery", "45/45 0/0 0/0 0/0 0/0 0/0 0/0 0/0", 10, 45 },
-	{ "a good answer after a quiet minute does", "45/45 0/0 0/0 0/0 0/0 0/0 0/1", 10, 0 },
-	{ "so do some good answers after an outage", "45/45 0/3 0/3", 10, 0 },
-	{ "but not after errors that came now and then", "20/100 0/3 0/3", 10, 20 },
-	{ "a busy site recovers in spite of a stray error", "900/900 0/900 1/900", 10, 0 },
+	{ "all requests fail", "0/0 45/45", 10, 45, false },
+	{ "a stray error", "0/40 1/1", 10, 0, false },
+	{ "too few requests", "2/2 0/0 2/2", 10, 0, false },
+	{ "a quiet site", "1/1 0/0 1/1 1/1 0/0 1/1 0/0 1/1", 10, 5, false },
+	{ "few slow failures after many fast answers", "0/9000 2/2 2/2 2/2", 10, 6, false },
+	{ "a share below the limit", "80/1000 90/1000", 10, 0, true },
+	{ "a share above it", "120/1000 110/1000", 10, 230, false },
+	{ "a higher limit", "120/1000 110/1000", 25, 0, true },
+	{ "no limit", "100/100 100/100", ROUTE_ERRORS_OFF, 0, false },
+	{ "no requests show no recovery", "45/45 0/0 0/0 0/0 0/0 0/0 0/0 0/0", 10, 45, false },
+	{ "a good answer after a quiet minute does", "45/45 0/0 0/0 0/0 0/0 0/0 0/1", 10, 0,
+	  false },
+	{ "so do some good answers after an outage", "45/45 0/3 0/3", 10, 0, false },
+	{ "but not after errors that came now and then", "20/100 0/3 0/3", 10, 20, false },
+	{ "a busy site recovers in spite of a stray error", "900/900 0/900 1/900", 10, 0, true },
+	{ "many good answers end an alert", "45/45 0/6 0/6", 10, 0, true },
 };
 
 static void test_periods(void)
@@ -63,6 +66,8 @@ static void test_periods(void)
 			steps[j].errors = strtoll(numbers[2 * j], NULL, 10);
 			steps[j].requests = strtoll(numbers[2 * j + 1], NULL, 10);
 		}
+		ok(site_errors_are_over(steps, count, periods[i].percent) == periods[i].over,
+		   "%s: alert", periods[i].name);
 		is_int(site_judge_errors(steps, count, periods[i].percent).errors,
 		       periods[i].errors, periods[i].name);
 	}
@@ -128,7 +133,7 @@ static struct head *head_of(const struct row *row)
 	_cleanup_free_ char *text = xasprintf(
 		"{'namespace':'shop','revision':1,%s'volumes':[{'name':'data','machine':'m2'}],"
 		"'routes':[{'key':'a.test/','host':'a.test','service':'web','port':'http'%s}],"
-		"'services':[{'name':'web','slots':[%s]},"
+		"'services':[{'name':'web','ports':{'http':{'port':1}},'slots':[%s]},"
 		"{'name':'db','ports':{'sql':{'port':1}},'slots':[{'slot':0,'instance':'d','"
 		"machine':'m2'}]}]}",
 		row->held ? "'open':{'deploy':'d2','epoch':1,'machine':'m1'}," : "",
@@ -166,6 +171,8 @@ static void check(const struct row *row, struct status *status)
 {
 	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	const struct problem errors = { .kind = (char *)"site-errors",
+					.object = (char *)"shop/a.test/" };
 
 	time_parse(NOW, &status->now_usec);
 	problems = status_problems(status);
@@ -176,6 +183,8 @@ static void check(const struct row *row, struct status *status)
 		strbuf_puts(&text, " |");
 	}
 	is(text.text ?: "", row->expected, row->name);
+	ok(status_hides(&errors, status) == (row->error_age_ms || row->proxy_down),
+	   "%s: errors end only with good answers", row->name);
 	if (problems->n_problems)
 		ok(status_expects(status, &problems->problems[problems->n_problems - 1]) ==
 			   row->is_expected,
@@ -191,6 +200,10 @@ static void test_row(const struct row *row)
 		&traffic_schema,
 		"{'recorded_ms':300000,'step_ms':10000,'ports':[{'namespace':'shop','service':'web'"
 		",'port':'http','steps':[{'age_ms':0,'requests':45,'errors':45}]}]}");
+	_cleanup_(manifest_freep) struct manifest *manifest = decode(
+		&manifest_schema, "{'namespace':'shop','volumes':{'data':{}},'services':{'db':{'"
+				  "image':'db','mounts':[{'volume':'data','target':'/data'}]}}}");
+	struct release release = { .manifest = manifest };
 	_cleanup_json_ json_t *agentd = answer_of(row);
 	_cleanup_json_ json_t *dnsd = answer_of(&(struct row){ .dead = row->dead });
 	struct instance both[] = {
@@ -231,7 +244,9 @@ static void test_row(const struct row *row)
 	traffic->ports[0].error_age_ms = row->error_age_ms;
 	if (row->held)
 		both[0].state = INSTANCE_STOPPED;
+	map_put(&status.census.releases, "shop", &release);
 	check(row, &status);
+	map_clear(&status.census.releases, NULL);
 }
 
 int main(void)

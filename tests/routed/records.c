@@ -81,11 +81,14 @@ static void test_history(void)
 	sample((struct counts){ .good = 6, .bad = 1 });
 	has_steps(60000, 10000, "0:4/0/0 10000:3/1/0", "samples are summed in steps");
 	has_steps(14000, 14000, "0:6/0/0", "a sample that began earlier is left out");
-	now_usec += 290 * SECOND_USEC;
-	ok(history_has_recent_errors(records_history(&records, OWNER), now_usec),
+	now_usec += 280 * SECOND_USEC;
+	ok(history_has_recent_errors(records_history(&records, OWNER), now_usec, 10),
 	   "an error is recent for 5 minutes");
-	now_usec += SECOND_USEC;
-	ok(!history_has_recent_errors(records_history(&records, OWNER), now_usec), "and no longer");
+	ok(!history_has_recent_errors(records_history(&records, OWNER), now_usec, 20),
+	   "but not below the limit");
+	now_usec += 10 * SECOND_USEC;
+	ok(!history_has_recent_errors(records_history(&records, OWNER), now_usec, 10),
+	   "and no longer");
 	now_usec += 700 * SECOND_USEC;
 	has_steps(TRAFFIC_HISTORY_MS, 5000, "", "expired samples do not return");
 
