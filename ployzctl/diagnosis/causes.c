@@ -2,7 +2,7 @@
 #include "ployzctl/diagnosis/diagnosis.h"
 
 /* A daemon may notice a full disk this much later than its first effect. */
-#define NOTICE_USEC (60 * 1000000ull)
+#define NOTICE_USEC (60 * 1000000ULL)
 
 /* A problem, and what it concerns. */
 struct finding {
@@ -404,7 +404,8 @@ static void defer_to_loss(const struct findings *all)
 			all->items[i].cause = NULL;
 			problem_set_next(
 				all->items[i].problem,
-				next_step_new("first repair the store, as its problem below says"));
+				next_step_new(
+					"first repair the store, as its problem below states"));
 		}
 }
 

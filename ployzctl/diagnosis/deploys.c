@@ -2,7 +2,7 @@
 #include "ployzctl/diagnosis/diagnosis.h"
 
 /* How long a deploy may keep an instance stopped before that is worth an alert. */
-#define STOPPED_USEC (300 * 1000000ull)
+#define STOPPED_USEC (300 * 1000000ULL)
 
 static const struct observed *leased_of(const struct status *status, const char *machine)
 {

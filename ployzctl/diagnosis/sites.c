@@ -3,8 +3,8 @@
 #include "ployzctl/diagnosis/traffic.h"
 
 /* A gateway holds requests this long while a deploy replaces the instances. */
-#define HOLD_USEC (30 * 1000000ull)
-#define NEW_RELEASE_USEC (3600 * 1000000ull)
+#define HOLD_USEC (30 * 1000000ULL)
+#define NEW_RELEASE_USEC (3600 * 1000000ULL)
 /* By how many errors a period must exceed the route's share, or stay below it, to be decisive. */
 #define MARGIN_ERRORS 4
 #define END_MARGIN_ERRORS 10 /* for the end of an alert, which a lucky period must not cause */
@@ -72,7 +72,7 @@ static struct replicas replicas_of(const struct site *site)
 enum outage { OUTAGE_NONE, OUTAGE_PROXY, OUTAGE_ROUTE, OUTAGE_INSTANCES };
 
 /* A gateway that is about to apply the readiness of an instance does not count. A service that was
- * scaled to zero counts only while somebody asks for it. */
+ * scaled to zero counts only while it gets requests. */
 static bool lacks_instances(const struct site *site, const struct replicas *replicas,
 			    const struct route_list *list, const struct route_view *view)
 {

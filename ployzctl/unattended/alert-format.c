@@ -97,8 +97,8 @@ static bool is_sent_with(const struct alert_memory *memory, const char *alert,
 	       cause_of(memory, entry) == cause_of(memory, other);
 }
 
-/* Only sites and causes are news. Any other problem is folded under its cause. */
-static bool is_news(const struct alert_memory *memory, const struct alert_problem *entry)
+/* A message names sites and causes. Any other problem is folded under its cause. */
+static bool is_named(const struct alert_memory *memory, const struct alert_problem *entry)
 {
 	return problem_is_site(&entry->problem) || cause_of(memory, entry) == entry;
 }
@@ -107,10 +107,10 @@ static bool is_news(const struct alert_memory *memory, const struct alert_proble
 static bool begins_group(const struct alert_memory *memory, const char *alert,
 			 const struct alert_problem *entry)
 {
-	if (!alert_is_owed(entry, alert) || !is_news(memory, entry))
+	if (!alert_is_owed(entry, alert) || !is_named(memory, entry))
 		return false;
 	for (const struct alert_problem *other = memory->problems; other < entry; other++)
-		if (is_sent_with(memory, alert, other, entry) && is_news(memory, other))
+		if (is_sent_with(memory, alert, other, entry) && is_named(memory, other))
 			return false;
 	return true;
 }
@@ -136,7 +136,7 @@ static char *group_text(const struct alert_memory *memory, const char *alert,
 		if (entry == first || (explains && entry == cause) ||
 		    !is_sent_with(memory, alert, entry, first))
 			continue;
-		if (entry == cause || (is_news(memory, entry) && named++ < SITES_NAMED))
+		if (entry == cause || (is_named(memory, entry) && named++ < SITES_NAMED))
 			strbuf_printf(&text, "\n  %s: %s", first->open ? "also" : "ended",
 				      entry->problem.what);
 		else
