@@ -1,5 +1,6 @@
 /* Tests which dependences on one machine's keys are reported, and with which next step. */
 #include "ployzctl/access/access.h"
+#include "ployzctl/diagnosis/diagnosis.h"
 
 #include "tests/lib/keyring.h"
 #include "tests/tap.h"
