@@ -20,6 +20,7 @@ static const struct {
 	{ "files", "{\"A\":{\"secret\":\"s\",\"mode\":\"0400\"}}" },
 	{ "tls", "\"auto\"" },
 	{ "status", "204" },
+	{ "max_errors", "\"25%\"" },
 	{ "ulimits", "{\"core\":1}" },
 	{ "reachable_from", "\"all\"" },
 	{ "grants", "{\"a.test\":[\"blog\"]}" },
