@@ -241,7 +241,7 @@ yes follow PLOYZ_MANIFESTS of the mirror
 $(verbs_of PLOYZ_SECRETS 'the mirror')
 $(appends 'a member' 'a subnet' 'a region' "its machine's facts")
 $(for verb in CREATE UPDATE DELETE; do printf 'yes ask $JS.SELF.API.STREAM.%s.PLOYZ_INTENT\n' $verb; done)"
-may_only leased "$(reads 'PLOYZ_INTENT PLOYZ_FACTS: PLOYZ_MANIFESTS: PLOYZ_SECRETS: PLOYZ_STATUS: KV_PLOYZ_LEASES' PLOYZ_INTENT)
+may_only leased "$(reads 'PLOYZ_INTENT PLOYZ_FACTS: PLOYZ_MANIFESTS: PLOYZ_SECRETS: PLOYZ_STATUS KV_PLOYZ_LEASES' PLOYZ_INTENT)
 $(appends 'a namespace' 'a route claim' 'a manifest' 'a secret' "a deploy's status" 'a lease')"
 may_only placerd "$(reads 'PLOYZ_INTENT PLOYZ_MANIFESTS:' PLOYZ_INTENT)"
 may_only agentd "$(reads "$both" "$both")
