@@ -61,7 +61,7 @@ static struct replicas replicas_of(const struct site *site)
 		const uint64_t age_usec =
 			state.last ? status_age_usec(site->status, state.last->since) : 0;
 
-		replicas.ready += state.ready && !state.last->finished;
+		replicas.ready += state.ready && state.last && !state.last->finished;
 		replicas.unknown += state.unknown;
 		replicas.unchanged_usec = MIN2(replicas.unchanged_usec, age_usec);
 	}

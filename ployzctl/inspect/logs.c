@@ -167,8 +167,8 @@ static int choose_of_deploy(struct logs *logs, const struct records *records,
 /* Adds the services that had instances. Returns 0, or an exit code after printing an error. */
 static int gather_replaced(struct logs *logs)
 {
-	const int code =
-		past_read(logs->query.ctl, &(uint64_t){ 0 }, past_note_replaced, &logs->replaced);
+	uint64_t sequence = 0;
+	const int code = past_read(logs->query.ctl, &sequence, past_note_replaced, &logs->replaced);
 
 	for (struct map_item *i = NULL; (i = map_next(&logs->replaced.services, i));) {
 		_cleanup_(strv_freep) char **names = strv_split(i->key, "/");

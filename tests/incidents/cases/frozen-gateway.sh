@@ -2,7 +2,7 @@
 # HAProxy is suspended on the machine that the visitors use.
 ns=school
 complaint='school.test does not answer at all.'
-outage=proxy-unreachable
+outage='proxy-unreachable'
 
 cause() {
 	manifest $ns 'm1, m2, m3' m1 >"$file"
