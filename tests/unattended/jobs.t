@@ -224,7 +224,6 @@ on m1 migrate free/heavy --from-standby --yes >"$work/out" 2>&1
 is "$(on m1 schedule job "$job" 2>&1)" 5 'after a failover, the job runs on the standby' || diag "$(cat "$work/out")"
 run on m2 schedule job "$job"
 is "$code $out" '125 ' 'the machine that is cut off does not run it on the old copy'
-like "$(on m1 status 2>&1 | tr -s '\n ' ' ')" 'run .ployzctl heal --unreachable-for 0s' 'status has the next step'
-on m1 heal --unreachable-for 0s >"$work/out" 2>&1
-is "$(on m1 schedule job free/light 2>&1)" light 'which moves the job' || diag "$(cat "$work/out")"
+is "$(on m1 schedule job free/light 2>&1)" light 'the failover has also moved the job without a volume' || diag "$(cat "$work/out")"
+like "$(on m1 status 2>&1 | tr -s '\n ' ' ')" 'machine rm --force m2., which gives up that data' 'status has the step for what is left'
 done_testing
