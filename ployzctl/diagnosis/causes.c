@@ -137,10 +137,11 @@ static bool has_no_room(struct relation r)
 	return same_machine(r) && !r.cause->problem->advisory && !is_older;
 }
 
+/* An instance that has ended needs its own step also when there is room again. */
 static bool engine_has_no_room(struct relation r)
 {
 	return streq(r.cause->problem->daemon, "agentd") && !r.effect->state.unknown &&
-	       has_no_room(r);
+	       !r.effect->state.ended && has_no_room(r);
 }
 
 static bool hides_instance(struct relation r)
