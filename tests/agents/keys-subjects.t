@@ -26,6 +26,7 @@ leased.branch - {$DEPLOY,"manifest":$MANIFEST,"lineage":{"source":"shop"}}
 leased.recover - {$DEPLOY,"manifest":$MANIFEST}
 leased.cancel - {$DEPLOY}
 leased.attach - {$DEPLOY}
+leased.records all {}
 leased.lease.list all {}
 leased.lease.show all {"namespace":"shop"}
 leased.lease.break - {"namespace":"shop"}
