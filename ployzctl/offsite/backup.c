@@ -16,7 +16,7 @@ struct run {
 	struct saving saving;
 	const char *only; /* NULL: every namespace */
 	struct offsite_settings *settings;
-	struct shelf shelf;
+	struct backup_list list;
 	bool forced; /* a lock was removed whose process may still be ending */
 	int code;    /* of the first failure */
 };
@@ -30,7 +30,7 @@ static void run_clear(struct run *run)
 	strv_free(run->saving.tags);
 	strv_free(run->saving.uploaded);
 	offsite_settings_free(run->settings);
-	shelf_clear(&run->shelf);
+	backup_list_clear(&run->list);
 }
 
 /* --- before the first write */
@@ -62,12 +62,12 @@ static int prepare(struct run *run, struct failure *failure)
 /* A restored cluster may be a drill, beside the cluster that still uses the repository. */
 static int check_owner(const struct run *run, struct failure *failure)
 {
-	const struct shelf *shelf = &run->shelf;
+	const struct backup_list *list = &run->list;
 	_cleanup_free_ char *subject = subject_make(SUBJECT_SCHEDULE, OFFSITE_SCHEDULE, NULL);
 	_cleanup_(schedule_record_freep) struct schedule_record *schedule = NULL;
 	int r = 0;
 
-	if (!shelf->count || shelf_has_store(shelf, run->saving.catalogue->store))
+	if (!list->count || backup_list_has_store(list, run->saving.catalogue->store))
 		return 0;
 	r = await_entry(run->saving.ctl, STREAM_INTENT, subject, 0, &schedule_record_schema,
 			(void *)&schedule, failure);
@@ -79,7 +79,7 @@ static int check_owner(const struct run *run, struct failure *failure)
 				     "`ployzctl schedule resume " OFFSITE_SCHEDULE "`"
 				   : "run `ployzctl offsite set REPOSITORY`",
 			   "cannot back up to %s: it has the backups of another cluster, %s",
-			   run->settings->recovery->repository, shelf->backups[0].cluster);
+			   run->settings->recovery->repository, list->backups[0].cluster);
 }
 
 static int remove_locks(struct run *run, struct failure *failure)
@@ -100,10 +100,10 @@ static int begin(struct run *run, struct failure *failure)
 	saving->catalogue->began_s = offsite_now_s();
 	saving->tags = catalogue_part_tags(saving->catalogue);
 	turn_use_repository(&saving->turn, run->settings->recovery->repository);
-	r = catalogue_list(&saving->repository, &run->shelf, failure) ?: check_owner(run, failure);
+	r = catalogue_list(&saving->repository, &run->list, failure) ?: check_owner(run, failure);
 	if (r < 0)
 		return r;
-	saving->catalogue->number = run->shelf.count ? run->shelf.backups[0].number + 1 : 1;
+	saving->catalogue->number = run->list.count ? run->list.backups[0].number + 1 : 1;
 	return remove_locks(run, failure) ?: snapshot_read(saving->ctl, &saving->snapshot, failure);
 }
 
@@ -292,7 +292,7 @@ static void update_state(struct run *run)
 {
 	const struct catalogue *catalogue = run->saving.catalogue;
 	struct offsite_state *state = run->saving.turn.state;
-	_cleanup_(strv_freep) char **existing = shelved_namespaces(&run->shelf.backups[0]);
+	_cleanup_(strv_freep) char **existing = listed_backup_namespaces(&run->list.backups[0]);
 
 	for (size_t i = state->n_saved; i-- > 0;)
 		if (!strv_contains(existing, state->saved[i].ns)) {
@@ -302,7 +302,7 @@ static void update_state(struct run *run)
 	for (size_t i = 0; i < catalogue->n_namespaces; i++)
 		turn_note_saved(&run->saving.turn, &catalogue->namespaces[i], catalogue->began_s,
 				catalogue->namespaces[i].head->epoch);
-	if (shelved_is_complete(&run->shelf.backups[0]))
+	if (listed_backup_is_complete(&run->list.backups[0]))
 		state->completed_s = catalogue->began_s;
 }
 
@@ -321,13 +321,13 @@ static int write_catalogue(struct run *run, struct failure *failure)
 	r = transfer_put_text(&saving->repository, tags, text, part, failure);
 	if (r < 0)
 		return offsite_cannot(r, failure, "write the catalogue of the backup");
-	shelf_add(&run->shelf, part->snapshot, tags);
-	shelf_disown(&run->shelf, catalogue->store);
+	backup_list_add(&run->list, part->snapshot, tags);
+	backup_list_disown(&run->list, catalogue->store);
 	for (char **id = saving->uploaded; id && *id; id++) {
 		_cleanup_free_ char *short_id = xstrndup(*id, SHORT_ID_LENGTH);
 
-		if (!strv_contains(run->shelf.backups[0].parts, short_id))
-			*array_add(run->shelf.debris, run->shelf.n_debris) =
+		if (!strv_contains(run->list.backups[0].parts, short_id))
+			*array_add(run->list.debris, run->list.n_debris) =
 				(struct debris){ xstrdup(*id), xstrdup(catalogue->store),
 						 catalogue->began_s };
 	}
@@ -346,7 +346,7 @@ static void print_saved(const struct run *run)
 		for (char **line = unsaved; line && *line; line++)
 			terminal_line(stderr, "namespace %s: %s", saved->head->ns, *line);
 	}
-	listing_print_new(run->saving.ctl, &run->shelf.backups[0]);
+	listing_print_new(run->saving.ctl, &run->list.backups[0]);
 }
 
 /* --- the retention */
@@ -362,7 +362,7 @@ static int forget(struct run *run, struct failure *failure)
 		r = remove_locks(run, failure);
 	if (r < 0)
 		return r;
-	doomed = retention_decide(&run->shelf, &keep, &backups);
+	doomed = retention_decide(&run->list, &keep, &backups);
 	if (!doomed)
 		return 0;
 	strv_push(&arguments, xstrdup("forget"));
@@ -406,16 +406,16 @@ static bool report_flaws(const struct run *run)
 /* A new cluster could not tell whose backups to restore. Each is reported once. */
 static bool report_intruder(const struct run *run)
 {
-	const struct shelf *shelf = &run->shelf;
+	const struct backup_list *list = &run->list;
 
-	if (shelf->count < 2 || !shelf->backups[1].foreign)
+	if (list->count < 2 || !list->backups[1].foreign)
 		return false;
 	session_refuse(
 		FAILURE_REFUSED,
 		"on the cluster that is a copy, run `ployzctl schedule pause " OFFSITE_SCHEDULE "`",
 		"cannot keep the repository for this cluster: another one, %s, has written "
 		"backup %lld",
-		shelf->backups[1].cluster, (long long)shelf->backups[1].number);
+		list->backups[1].cluster, (long long)list->backups[1].number);
 	return true;
 }
 

@@ -47,7 +47,7 @@ static const struct codec_field catalogue_fields[] = {
 };
 const struct codec_schema catalogue_schema = SCHEMA(catalogue);
 
-/* --- tags; shelf.c reads them */
+/* --- tags; backup-list.c reads them */
 
 char **catalogue_part_tags(const struct catalogue *catalogue)
 {
@@ -167,7 +167,8 @@ char **catalogue_unsaved(const struct saved_namespace *saved)
 /* --- reading. restic has authenticated these texts, so they need no bounds. A reader takes no
  * lock, and so works on a repository that is full, read-only or locked. */
 
-int catalogue_list(const struct repository *repository, struct shelf *ret, struct failure *failure)
+int catalogue_list(const struct repository *repository, struct backup_list *ret,
+		   struct failure *failure)
 {
 	static const char *const arguments[] = { "snapshots", "--no-lock", "--json", "--tag=ployz",
 						 NULL };
@@ -176,7 +177,7 @@ int catalogue_list(const struct repository *repository, struct shelf *ret, struc
 	int r = restic_run(repository, arguments, RESTIC_QUICK_USEC, &text, failure);
 
 	json = r == 0 ? json_loads(text, JSON_DECODE_ANY, NULL) : NULL;
-	if (r == 0 && shelf_parse(json, ret) < 0)
+	if (r == 0 && backup_list_parse(json, ret) < 0)
 		r = failure_set(failure, FAILURE_FAILED, "install restic 0.14 or later",
 				"restic's list of snapshots is not valid");
 	return offsite_cannot(r, failure, "read repository %s", repository->recovery->repository);
@@ -189,7 +190,7 @@ static int refuse_newer(struct failure *failure)
 			   "it is from a newer version");
 }
 
-static int load(const struct repository *repository, const struct shelved *backup,
+static int load(const struct repository *repository, const struct listed_backup *backup,
 		struct catalogue **ret, struct failure *failure)
 {
 	const char *const arguments[] = { "dump", "--no-lock", backup->snapshot, "/catalogue.json",
@@ -218,7 +219,7 @@ static int load(const struct repository *repository, const struct shelved *backu
 			   "its catalogue is not valid: %s %s", why.path ?: "it", why.message);
 }
 
-int catalogue_read(const struct repository *repository, const struct shelved *backup,
+int catalogue_read(const struct repository *repository, const struct listed_backup *backup,
 		   struct catalogue **ret, struct failure *failure)
 {
 	return offsite_cannot(load(repository, backup, ret, failure), failure, "read backup %lld",

@@ -147,7 +147,7 @@ static size_t count_admitted(const struct layout *layout, const struct placement
 }
 
 /* A member that is only away keeps its place while another one of the list can serve. */
-static void map_machines(const struct layout *layout, struct revival *revival,
+static void map_machines(const struct layout *layout, struct restoration *restoration,
 			 struct service *service)
 {
 	struct placement *placement = &service->placement;
@@ -164,25 +164,27 @@ static void map_machines(const struct layout *layout, struct revival *revival,
 		if (successor)
 			strv_push_unique(&placement->machines, xstrdup(successor));
 		if (!successor)
-			strv_push(&revival->notes,
+			strv_push(&restoration->notes,
 				  xasprintf("service %s no longer names machine %s", service->name,
 					    name));
 		else if (!streq(successor, *machine) && !streq(successor, name))
-			strv_push(&revival->notes,
+			strv_push(&restoration->notes,
 				  xasprintf("service %s is placed on machine %s instead of %s",
 					    service->name, successor, name));
 	}
 }
 
-static void note_dropped(struct revival *revival, const struct service *service, const char *key)
+static void note_dropped(struct restoration *restoration, const struct service *service,
+			 const char *key)
 {
-	strv_push(&revival->notes, xasprintf("service %s loses the %s of its placement: no active "
-					     "machine that answers has them",
-					     service->name, key));
+	strv_push(&restoration->notes,
+		  xasprintf("service %s loses the %s of its placement: no active "
+			    "machine that answers has them",
+			    service->name, key));
 }
 
 /* Each key stays if a machine satisfies it together with those that have stayed before it. */
-static void drop_unmet(const struct layout *layout, struct revival *revival,
+static void drop_unmet(const struct layout *layout, struct restoration *restoration,
 		       struct service *service)
 {
 	struct placement *placement = &service->placement;
@@ -190,31 +192,31 @@ static void drop_unmet(const struct layout *layout, struct revival *revival,
 
 	if (kept.labels.count && !count_admitted(layout, &kept)) {
 		pairs_free(&placement->labels);
-		note_dropped(revival, service, "labels");
+		note_dropped(restoration, service, "labels");
 	}
 	kept.labels = placement->labels;
 	kept.regions = placement->regions;
 	if (kept.regions && !count_admitted(layout, &kept)) {
 		strv_free(steal(placement->regions));
-		note_dropped(revival, service, "regions");
+		note_dropped(restoration, service, "regions");
 	}
 	if (placement->zones && !count_admitted(layout, placement)) {
 		strv_free(steal(placement->zones));
-		note_dropped(revival, service, "zones");
+		note_dropped(restoration, service, "zones");
 	}
 }
 
-static void fit_service(const struct layout *layout, struct revival *revival,
+static void fit_service(const struct layout *layout, struct restoration *restoration,
 			struct service *service)
 {
 	int64_t machines = 0;
 
-	map_machines(layout, revival, service);
-	drop_unmet(layout, revival, service);
+	map_machines(layout, restoration, service);
+	drop_unmet(layout, restoration, service);
 	machines = (int64_t)count_admitted(layout, &service->placement);
 	if ((service->n_publish || service->host_network) && service->replicas > machines) {
 		strv_push(
-			&revival->notes,
+			&restoration->notes,
 			xasprintf("service %s gets %lld of its %lld replicas: each needs the ports "
 				  "of a machine",
 				  service->name, (long long)machines,
@@ -245,12 +247,12 @@ static bool mounts_group(const struct service *service, char *const *group)
 }
 
 /* A snapshot is copied once more by the deploy. */
-static int64_t need_of(const struct revival *revival, char *const *group)
+static int64_t need_of(const struct restoration *restoration, char *const *group)
 {
 	int64_t bytes = 0;
 
-	for (size_t i = 0; i < revival->saved->n_volumes; i++) {
-		const struct revived_volume *volume = &revival->volumes[i];
+	for (size_t i = 0; i < restoration->saved->n_volumes; i++) {
+		const struct restored_volume *volume = &restoration->volumes[i];
 
 		if (strv_contains(group, volume->part->name))
 			bytes += volume->part->bytes *
@@ -261,29 +263,30 @@ static int64_t need_of(const struct revival *revival, char *const *group)
 
 /* Returns the index of a machine that answers and has a volume of the group, or its snapshot from
  * an earlier attempt; otherwise the number of machines. */
-static size_t present_home(const struct layout *layout, const struct revival *revival,
+static size_t present_home(const struct layout *layout, const struct restoration *restoration,
 			   char *const *group)
 {
 	const struct inventory *inventory = layout->inventory;
 
-	for (char *const *name = group; revival->head && *name; name++) {
-		const struct head_volume *record = head_volume(revival->head, *name, NULL);
+	for (char *const *name = group; restoration->head && *name; name++) {
+		const struct head_volume *record = head_volume(restoration->head, *name, NULL);
 		const size_t index = record ? index_of(layout, record->machine) : SIZE_MAX;
 
 		if (index < inventory->n_machines && inventory->machines[index].listed)
 			return index;
 	}
-	for (size_t i = 0; i < revival->saved->n_volumes; i++)
-		if (revival->volumes[i].present &&
-		    strv_contains(group, revival->volumes[i].part->name))
-			return index_of(layout, revival->volumes[i].machine);
+	for (size_t i = 0; i < restoration->saved->n_volumes; i++)
+		if (restoration->volumes[i].present &&
+		    strv_contains(group, restoration->volumes[i].part->name))
+			return index_of(layout, restoration->volumes[i].machine);
 	return inventory->n_machines;
 }
 
-static bool suits(const struct revival *revival, char *const *group, const struct member *member)
+static bool suits(const struct restoration *restoration, char *const *group,
+		  const struct member *member)
 {
-	for (size_t i = 0; i < revival->manifest->n_services; i++) {
-		const struct service *service = &revival->manifest->services[i];
+	for (size_t i = 0; i < restoration->manifest->n_services; i++) {
+		const struct service *service = &restoration->manifest->services[i];
 
 		if (mounts_group(service, group) && !salvage_admits(&service->placement, member))
 			return false;
@@ -293,11 +296,11 @@ static bool suits(const struct revival *revival, char *const *group, const struc
 
 /* Prefers the placements, then a machine that can take the data, then the successor of the
  * former machine. */
-static size_t best_home(const struct layout *layout, const struct revival *revival,
+static size_t best_home(const struct layout *layout, const struct restoration *restoration,
 			char *const *group, const char *former)
 {
 	const char *successor = layout_successor(layout, former);
-	const int64_t need = need_of(revival, group);
+	const int64_t need = need_of(restoration, group);
 	size_t best = layout->inventory->n_machines;
 	int best_rank = -1;
 
@@ -307,7 +310,7 @@ static size_t best_home(const struct layout *layout, const struct revival *reviv
 
 		if (!member)
 			continue;
-		rank = 4 * suits(revival, group, member) +
+		rank = 4 * suits(restoration, group, member) +
 		       2 * (layout->room[i] - SPARE_BYTES >= need &&
 			    !layout->inventory->machines[i].listed->problem) +
 		       streq(member_name(member), successor);
@@ -320,12 +323,12 @@ static size_t best_home(const struct layout *layout, const struct revival *reviv
 	return best;
 }
 
-static void follow_volumes(const struct layout *layout, struct revival *revival, char *const *group,
-			   size_t home)
+static void follow_volumes(const struct layout *layout, struct restoration *restoration,
+			   char *const *group, size_t home)
 {
 	const struct inventory_machine *machine = &layout->inventory->machines[home];
 	const struct member *member = snapshot_member(layout->inventory->snapshot, machine->id);
-	struct manifest *manifest = revival->manifest;
+	struct manifest *manifest = restoration->manifest;
 
 	for (size_t i = 0; i < manifest->n_services; i++) {
 		struct service *service = &manifest->services[i];
@@ -335,7 +338,7 @@ static void follow_volumes(const struct layout *layout, struct revival *revival,
 		codec_clear(&placement_schema, &service->placement);
 		codec_init(&placement_schema, &service->placement);
 		strv_push(&service->placement.machines, xstrdup(member_name(member)));
-		strv_push(&revival->notes,
+		strv_push(&restoration->notes,
 			  xasprintf("service %s is placed on machine %s, with its volume",
 				    service->name, member_name(member)));
 	}
@@ -348,29 +351,30 @@ static void follow_volumes(const struct layout *layout, struct revival *revival,
 		volume->driver = VOLUME_AUTO;
 		volume->quota = 0;
 		strv_push(
-			&revival->notes,
+			&restoration->notes,
 			xasprintf("volume %s becomes a plain directory without a quota: machine %s "
 				  "has no btrfs pool",
 				  volume->name, member_name(member)));
 	}
 }
 
-static int place_group(struct layout *layout, struct revival *revival, char *const *group,
+static int place_group(struct layout *layout, struct restoration *restoration, char *const *group,
 		       const char *first, struct failure *failure)
 {
 	const struct inventory *inventory = layout->inventory;
-	const struct head_volume *former = head_volume(revival->saved->head, first, NULL);
-	const int64_t need = need_of(revival, group);
+	const struct head_volume *former = head_volume(restoration->saved->head, first, NULL);
+	const int64_t need = need_of(restoration, group);
 	const struct volume_listed *listed = NULL;
-	size_t home = present_home(layout, revival, group);
+	size_t home = present_home(layout, restoration, group);
 
 	if (home == inventory->n_machines)
-		home = best_home(layout, revival, group, former ? former->machine : "");
+		home = best_home(layout, restoration, group, former ? former->machine : "");
 	listed = inventory->machines[home].listed;
 	if (need && listed->problem)
 		return failure_set(failure, FAILURE_REFUSED, listed->hint,
-				   "cannot restore volume %s/%s: on machine %s, %s", revival->ns,
-				   first, inventory->machines[home].id, listed->problem);
+				   "cannot restore volume %s/%s: on machine %s, %s",
+				   restoration->ns, first, inventory->machines[home].id,
+				   listed->problem);
 	if (need && layout->room[home] - SPARE_BYTES < need) {
 		_cleanup_free_ char *needed = size_human((uint64_t)(need + SPARE_BYTES));
 		_cleanup_free_ char *left = size_human((uint64_t)layout->room[home]);
@@ -380,53 +384,53 @@ static int place_group(struct layout *layout, struct revival *revival, char *con
 			"free up space there, or add a machine with a larger disk",
 			"cannot restore volume %s/%s: machine %s needs %s of disk space for "
 			"it, but has %s",
-			revival->ns, first, inventory->machines[home].id, needed, left);
+			restoration->ns, first, inventory->machines[home].id, needed, left);
 	}
 	layout->room[home] -= need;
-	for (size_t i = 0; i < revival->saved->n_volumes; i++) {
-		struct revived_volume *volume = &revival->volumes[i];
+	for (size_t i = 0; i < restoration->saved->n_volumes; i++) {
+		struct restored_volume *volume = &restoration->volumes[i];
 
 		if (!volume->machine && strv_contains(group, volume->part->name))
 			volume->machine = inventory->machines[home].id;
 	}
-	follow_volumes(layout, revival, group, home);
+	follow_volumes(layout, restoration, group, home);
 	return 0;
 }
 
-int layout_place(struct layout *layout, struct revival *revival, struct failure *failure)
+int layout_place(struct layout *layout, struct restoration *restoration, struct failure *failure)
 {
 	_cleanup_(strv_freep) char **placed = NULL;
-	struct lineage *lineage = revival->lineage;
+	struct lineage *lineage = restoration->lineage;
 	int r = 0;
 
-	for (size_t i = 0; i < revival->manifest->n_services; i++)
-		fit_service(layout, revival, &revival->manifest->services[i]);
+	for (size_t i = 0; i < restoration->manifest->n_services; i++)
+		fit_service(layout, restoration, &restoration->manifest->services[i]);
 	if (lineage && lineage->machine) {
 		_cleanup_free_ char *former = steal(lineage->machine);
 
 		lineage->machine = xstrdup(pairs_get(&layout->map, former_name(layout, former)));
 	}
-	for (size_t i = 0; r == 0 && i < revival->saved->n_volumes; i++) {
-		const char *name = revival->volumes[i].part->name;
-		_cleanup_(strv_freep) char **group = group_of(revival->manifest, name);
+	for (size_t i = 0; r == 0 && i < restoration->saved->n_volumes; i++) {
+		const char *name = restoration->volumes[i].part->name;
+		_cleanup_(strv_freep) char **group = group_of(restoration->manifest, name);
 
 		if (strv_contains(placed, name))
 			continue;
-		r = place_group(layout, revival, group, name, failure);
+		r = place_group(layout, restoration, group, name, failure);
 		for (char **member = group; *member; member++)
 			strv_push(&placed, xstrdup(*member));
 	}
 	return r;
 }
 
-char **layout_hosts(const struct layout *layout, const struct revival *revival,
+char **layout_hosts(const struct layout *layout, const struct restoration *restoration,
 		    const struct service *service)
 {
 	char **hosts = NULL;
 
-	for (size_t i = 0; !hosts && i < revival->saved->n_volumes; i++)
-		if (service_mounts(service, revival->volumes[i].part->name))
-			strv_push(&hosts, xstrdup(revival->volumes[i].machine));
+	for (size_t i = 0; !hosts && i < restoration->saved->n_volumes; i++)
+		if (service_mounts(service, restoration->volumes[i].part->name))
+			strv_push(&hosts, xstrdup(restoration->volumes[i].machine));
 	if (hosts)
 		return hosts;
 	for (size_t i = 0; i < layout->inventory->n_machines; i++)

@@ -19,7 +19,7 @@ static size_t count_of(char *const *parts, const char *ns)
 	return count;
 }
 
-static char *contents_of(const struct shelved *backup)
+static char *contents_of(const struct listed_backup *backup)
 {
 	struct strbuf text = STRBUF_INIT;
 
@@ -40,7 +40,7 @@ static char *contents_of(const struct shelved *backup)
 	return strbuf_steal(&text);
 }
 
-static const char *state_of(const struct shelved *backup)
+static const char *state_of(const struct listed_backup *backup)
 {
 	if (backup->format > OFFSITE_FORMAT)
 		return "newer format";
@@ -58,7 +58,7 @@ static json_t *names_json(char *const *names)
 	return list;
 }
 
-static void print_json(const struct shelved *backup)
+static void print_json(const struct listed_backup *backup)
 {
 	_cleanup_free_ char *time = offsite_time(backup->began_s);
 
@@ -72,7 +72,7 @@ static void print_json(const struct shelved *backup)
 		json_utf8(backup->snapshot)));
 }
 
-void listing_print_new(const struct ployzctl *ctl, const struct shelved *backup)
+void listing_print_new(const struct ployzctl *ctl, const struct listed_backup *backup)
 {
 	_cleanup_free_ char *time = offsite_time(backup->began_s), *contents = contents_of(backup);
 	_cleanup_free_ char *size = size_human((uint64_t)backup->bytes);
@@ -84,7 +84,7 @@ void listing_print_new(const struct ployzctl *ctl, const struct shelved *backup)
 			      time, contents, size);
 }
 
-static void add_row(struct table *table, const struct shelved *backup)
+static void add_row(struct table *table, const struct listed_backup *backup)
 {
 	_cleanup_free_ char *number = xasprintf("%lld", (long long)backup->number);
 	_cleanup_free_ char *time = offsite_time(backup->began_s), *contents = contents_of(backup);
@@ -114,11 +114,11 @@ int verb_offsite_ls(struct ployzctl *ctl, const struct command *command)
 		return code;
 	table_init(&table, heading);
 	table.optional = "CLUSTER,SIZE";
-	for (size_t i = source.shelf.count; i-- > 0;)
+	for (size_t i = source.list.count; i-- > 0;)
 		if (ctl->options.json)
-			print_json(&source.shelf.backups[i]);
+			print_json(&source.list.backups[i]);
 		else
-			add_row(&table, &source.shelf.backups[i]);
+			add_row(&table, &source.list.backups[i]);
 	if (!ctl->options.json)
 		table_print(&table);
 	return EXIT_DONE;

@@ -118,9 +118,9 @@ int restic_run(const struct repository *repository, const char *const *arguments
 /* Puts `cannot ACTION: ` before the message, if the failure is set, and returns `r`. */
 int offsite_cannot(int r, struct failure *failure, const char *format, ...) _printf_(3, 4);
 
-/* --- shelf.c (pure): the backups that the tags of a repository's snapshots describe */
+/* --- backup-list.c (pure): the backups that the tags of a repository's snapshots describe */
 
-struct shelved {
+struct listed_backup {
 	int64_t format, number, began_s, bytes;
 	char *id, *store, *cluster;
 	char *snapshot; /* of the catalogue */
@@ -130,12 +130,12 @@ struct shelved {
 	char **damaged;		  /* those of `failed` that have lost a part */
 	char **flawed;		  /* those of `saved` that lack a secret or an image */
 	char **bare, **branches;  /* those of `saved` without services, and with a lineage */
-	bool foreign;		  /* see shelf_disown() */
+	bool foreign;		  /* see backup_list_disown() */
 	char **volumes, **images; /* NAMESPACE/NAME of each part */
 	char **parts;		  /* their snapshots */
 };
-struct shelf {
-	struct shelved *backups; /* newest first */
+struct backup_list {
+	struct listed_backup *backups; /* newest first */
 	size_t count;
 	struct debris {
 		char *snapshot, *store;
@@ -144,25 +144,29 @@ struct shelf {
 	size_t n_debris;
 };
 /* Takes the answer of `restic snapshots --json`. Returns 0 or -EINVAL. */
-int shelf_parse(const json_t *snapshots, struct shelf *ret);
+int backup_list_parse(const json_t *snapshots, struct backup_list *ret);
 /* Adds a backup as the newest, from the tags of its catalogue. All its parts exist. */
-void shelf_add(struct shelf *shelf, const char *snapshot, char *const *tags);
-void shelf_clear(struct shelf *shelf);
+void backup_list_add(struct backup_list *list, const char *snapshot, char *const *tags);
+void backup_list_clear(struct backup_list *list);
 /* Marks the backups that other clusters have written since the first one of this store. Those from
  * before it are the predecessor's, and count as its own. */
-void shelf_disown(struct shelf *shelf, const char *store);
-bool shelved_is_complete(const struct shelved *backup);
+void backup_list_disown(struct backup_list *list, const char *store);
+bool listed_backup_is_complete(const struct listed_backup *backup);
 /* Returns the newest backup that is not foreign, began at `at_s` or before, and has saved `ns`
  * unless that is NULL. One in a newer format may have any namespace. Returns NULL if there is none.
  */
-const struct shelved *shelf_find(const struct shelf *shelf, const char *ns, int64_t at_s);
-/* Returns the newest backup that shelf_find() passes over because it has lost a part of `ns`. */
-const struct shelved *shelf_find_damaged(const struct shelf *shelf, const char *ns, int64_t at_s);
-/* Like shelf_find(), for a backup in which `ns` has services. */
-const struct shelved *shelf_find_serving(const struct shelf *shelf, const char *ns, int64_t at_s);
+const struct listed_backup *backup_list_find(const struct backup_list *list, const char *ns,
+					     int64_t at_s);
+/* Returns the newest backup that backup_list_find() passes over because it has lost a part of `ns`.
+ */
+const struct listed_backup *backup_list_find_damaged(const struct backup_list *list, const char *ns,
+						     int64_t at_s);
+/* Like backup_list_find(), for a backup in which `ns` has services. */
+const struct listed_backup *backup_list_find_serving(const struct backup_list *list, const char *ns,
+						     int64_t at_s);
 /* Returns the namespaces that existed at the time of the backup, sorted. The caller owns them. */
-char **shelved_namespaces(const struct shelved *backup);
-bool shelf_has_store(const struct shelf *shelf, const char *store);
+char **listed_backup_namespaces(const struct listed_backup *backup);
+bool backup_list_has_store(const struct backup_list *list, const char *store);
 
 /* --- retention.c (pure) */
 
@@ -173,9 +177,9 @@ struct keep {
 	int64_t counts[KEEP_YEARLY + 1];
 };
 int retention_parse(const char *text, struct keep *ret, struct failure *failure);
-/* Returns the snapshots to forget, which the caller owns, for a shelf whose newest backup is that
+/* Returns the snapshots to forget, which the caller owns, for a list whose newest backup is that
  * of the running command. *ret_backups is the number of backups among them. */
-char **retention_decide(struct shelf *shelf, const struct keep *keep, size_t *ret_backups);
+char **retention_decide(struct backup_list *list, const struct keep *keep, size_t *ret_backups);
 
 /* --- catalogue.c */
 
@@ -219,8 +223,9 @@ const struct part *catalogue_image(const struct saved_namespace *saved, const ch
 void *catalogue_record(const struct backup_record *record, enum subject_id subject);
 /* Returns a line for each kind of data of the namespace that no backup has. The caller owns it. */
 char **catalogue_unsaved(const struct saved_namespace *saved);
-int catalogue_list(const struct repository *repository, struct shelf *ret, struct failure *failure);
-int catalogue_read(const struct repository *repository, const struct shelved *backup,
+int catalogue_list(const struct repository *repository, struct backup_list *ret,
+		   struct failure *failure);
+int catalogue_read(const struct repository *repository, const struct listed_backup *backup,
 		   struct catalogue **ret, struct failure *failure);
 
 /* --- transfer.c: the bytes of parts. The caller sets `file` in the part, and a message is only the
@@ -336,7 +341,7 @@ int save_namespace(struct saving *saving, const char *ns);
 
 /* --- listing.c */
 
-void listing_print_new(const struct ployzctl *ctl, const struct shelved *backup);
+void listing_print_new(const struct ployzctl *ctl, const struct listed_backup *backup);
 extern const struct verb_options options_offsite_ls;
 int verb_offsite_ls(struct ployzctl *ctl, const struct command *command);
 
@@ -373,7 +378,7 @@ struct backup_source {
 	struct recovery *recovery;
 	struct backup_origin *origin; /* NULL: there is no session */
 	struct repository repository;
-	struct shelf shelf;
+	struct backup_list list;
 	int64_t at_s;
 	struct map catalogues; /* id → struct catalogue */
 };
@@ -382,7 +387,7 @@ int source_connect(struct ployzctl *ctl, const char *from);
 /* Opens the repository of a recovery file, or without one that of the open session's cluster.
  * Returns 0, or an exit code after printing an error. The caller clears `ret` in every case. */
 int source_open(struct ployzctl *ctl, const char *from, const char *at, struct backup_source *ret);
-/* Sets *ret to the catalogue (borrowed) of the backup that shelf_find() returns. Fails with
+/* Sets *ret to the catalogue (borrowed) of the backup that backup_list_find() returns. Fails with
  * FAILURE_NOT_FOUND if there is none. */
 int source_catalogue(struct backup_source *source, const char *ns, const struct catalogue **ret,
 		     struct failure *failure);

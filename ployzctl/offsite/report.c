@@ -2,12 +2,12 @@
 #include "lib/model/alert.h"
 #include "ployzctl/offsite/restore.h"
 
-static void print_volume(FILE *to, const struct revival *revival,
-			 const struct revived_volume *volume)
+static void print_volume(FILE *to, const struct restoration *restoration,
+			 const struct restored_volume *volume)
 {
 	const char *name = volume->part->name;
 	const struct head_volume *record =
-		revival->head ? head_volume(revival->head, name, NULL) : NULL;
+		restoration->head ? head_volume(restoration->head, name, NULL) : NULL;
 	_cleanup_free_ char *size = size_human((uint64_t)volume->part->bytes);
 
 	terminal_line(to, "  volume %s: %s, on machine %s%s", name, size, volume->machine,
@@ -19,12 +19,12 @@ static void print_volume(FILE *to, const struct revival *revival,
 			      record->machine);
 }
 
-static json_t *plan_json(const struct revival *revival, char *const *notes)
+static json_t *plan_json(const struct restoration *restoration, char *const *notes)
 {
 	json_t *volumes = json_array(), *lines = json_array();
 
-	for (size_t i = 0; revival->volumes && i < revival->saved->n_volumes; i++) {
-		const struct revived_volume *volume = &revival->volumes[i];
+	for (size_t i = 0; restoration->volumes && i < restoration->saved->n_volumes; i++) {
+		const struct restored_volume *volume = &restoration->volumes[i];
 
 		json_array_append_new(volumes,
 				      json_pack("{s:s, s:s?, s:I, s:b}", "volume",
@@ -34,51 +34,53 @@ static json_t *plan_json(const struct revival *revival, char *const *notes)
 	}
 	for (; notes && *notes; notes++)
 		json_array_append_new(lines, json_utf8(*notes));
-	return json_pack("{s:s, s:I, s:s?, s:b, s:o, s:o}", "namespace", revival->ns, "backup",
-			 (json_int_t)revival->catalogue->number, "time", revival->saved->taken,
-			 "restored", revival->done, "volumes", volumes, "notes", lines);
+	return json_pack("{s:s, s:I, s:s?, s:b, s:o, s:o}", "namespace", restoration->ns, "backup",
+			 (json_int_t)restoration->catalogue->number, "time",
+			 restoration->saved->taken, "restored", restoration->done, "volumes",
+			 volumes, "notes", lines);
 }
 
-static char **notes_of(const struct revival *revival)
+static char **notes_of(const struct restoration *restoration)
 {
-	char **notes = catalogue_unsaved(revival->saved);
-	const struct head *head = revival->head;
+	char **notes = catalogue_unsaved(restoration->saved);
+	const struct head *head = restoration->head;
 
-	for (char **note = revival->notes; note && *note; note++)
+	for (char **note = restoration->notes; note && *note; note++)
 		strv_push(&notes, xstrdup(*note));
 	for (size_t i = 0; head && i < head->n_volumes; i++)
-		if (!head_volume(revival->saved->head, head->volumes[i].name, NULL))
+		if (!head_volume(restoration->saved->head, head->volumes[i].name, NULL))
 			strv_push_unique(&notes,
 					 xasprintf("volume %s is newer than the backup, and "
 						   "keeps its data",
 						   head->volumes[i].name));
 	for (size_t i = 0; head && i < head->n_services; i++)
-		if (!manifest_service(revival->manifest, head->services[i].name))
+		if (!manifest_service(restoration->manifest, head->services[i].name))
 			strv_push(&notes,
 				  xasprintf("service %s is not in the backup, and is removed",
 					    head->services[i].name));
 	return notes;
 }
 
-void report_plan(const struct ployzctl *ctl, const struct revival *revival)
+void report_plan(const struct ployzctl *ctl, const struct restoration *restoration)
 {
-	const struct saved_namespace *saved = revival->saved;
+	const struct saved_namespace *saved = restoration->saved;
 	FILE *to = ctl->options.dry_run && !ctl->options.json ? stdout : stderr;
-	_cleanup_(strv_freep) char **notes = revival->done ? NULL : notes_of(revival);
+	_cleanup_(strv_freep) char **notes = restoration->done ? NULL : notes_of(restoration);
 	_cleanup_free_ char *age = age_of(saved->taken, time_now_usec());
-	_cleanup_free_ char *time = offsite_time(revival->catalogue->began_s);
+	_cleanup_free_ char *time = offsite_time(restoration->catalogue->began_s);
 
 	if (ctl->options.dry_run && ctl->options.json)
-		session_json_value(plan_json(revival, notes));
-	if (revival->done) {
-		terminal_line(to, "namespace %s: already restored", revival->ns);
+		session_json_value(plan_json(restoration, notes));
+	if (restoration->done) {
+		terminal_line(to, "namespace %s: already restored", restoration->ns);
 		return;
 	}
 	terminal_line(to, "namespace %s: revision %lld of %s/%s, from backup %lld of %s (%s old)",
-		      revival->ns, (long long)saved->head->revision, revival->catalogue->cluster,
-		      saved->head->ns, (long long)revival->catalogue->number, time, age ?: "-");
-	for (size_t i = 0; i < revival->manifest->n_services; i++) {
-		const struct service *service = &revival->manifest->services[i];
+		      restoration->ns, (long long)saved->head->revision,
+		      restoration->catalogue->cluster, saved->head->ns,
+		      (long long)restoration->catalogue->number, time, age ?: "-");
+	for (size_t i = 0; i < restoration->manifest->n_services; i++) {
+		const struct service *service = &restoration->manifest->services[i];
 		const struct head_service *former = head_service(saved->head, service->name);
 
 		terminal_line(to, "  service %s: image %s%s", service->name, service->image,
@@ -86,21 +88,21 @@ void report_plan(const struct ployzctl *ctl, const struct revival *revival)
 									       : "");
 	}
 	for (size_t i = 0; i < saved->n_volumes; i++)
-		print_volume(to, revival, &revival->volumes[i]);
+		print_volume(to, restoration, &restoration->volumes[i]);
 	for (char **note = notes; note && *note; note++)
 		terminal_line(to, "  %s", *note);
 }
 
-void report_restored(const struct ployzctl *ctl, const struct revival *revival)
+void report_restored(const struct ployzctl *ctl, const struct restoration *restoration)
 {
-	_cleanup_(strv_freep) char **notes = notes_of(revival);
-	_cleanup_free_ char *time = offsite_time(revival->catalogue->began_s);
+	_cleanup_(strv_freep) char **notes = notes_of(restoration);
+	_cleanup_free_ char *time = offsite_time(restoration->catalogue->began_s);
 
 	if (ctl->options.json)
-		session_json_value(plan_json(revival, notes));
+		session_json_value(plan_json(restoration, notes));
 	else
-		terminal_line(stdout, "namespace %s: restored from backup %lld of %s", revival->ns,
-			      (long long)revival->catalogue->number, time);
+		terminal_line(stdout, "namespace %s: restored from backup %lld of %s",
+			      restoration->ns, (long long)restoration->catalogue->number, time);
 }
 
 /* Adds the schedules and jobs that were not paused at the time of the backup. A NULL `ns` selects
@@ -133,7 +135,7 @@ static void add_active(const struct catalogue *catalogue, const char *ns, char *
 }
 
 void report_paused(struct ployzctl *ctl, const struct catalogue *whole,
-		   const struct revival *revivals, size_t count)
+		   const struct restoration *restorations, size_t count)
 {
 	_cleanup_(timetable_clear) struct timetable current = { 0 };
 	_cleanup_(strv_freep) char **active = NULL, **paused = NULL;
@@ -141,12 +143,13 @@ void report_paused(struct ployzctl *ctl, const struct catalogue *whole,
 	bool unfinished = false;
 
 	for (size_t i = 0; i < count; i++)
-		unfinished |= !revivals[i].done;
+		unfinished |= !restorations[i].done;
 	if (whole)
 		add_active(whole, NULL, &active);
 	for (size_t i = 0; i < count; i++)
-		if (revivals[i].done && streq(revivals[i].ns, revivals[i].saved->head->ns))
-			add_active(revivals[i].catalogue, revivals[i].ns, &active);
+		if (restorations[i].done &&
+		    streq(restorations[i].ns, restorations[i].saved->head->ns))
+			add_active(restorations[i].catalogue, restorations[i].ns, &active);
 	if (!active)
 		return;
 	if (schedules_read(ctl, NULL, &current, NULL) < 0)

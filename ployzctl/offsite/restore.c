@@ -36,7 +36,7 @@ struct recovering {
 	const struct catalogue *newest; /* of those that are used */
 	struct inventory inventory;
 	struct layout layout;
-	struct revival *revivals;
+	struct restoration *restorations;
 	size_t count;
 	char **lacking;		      /* namespaces that are in no backup */
 	struct secret_copies *copies; /* for --as */
@@ -47,17 +47,17 @@ struct recovering {
 static void recovering_clear(struct recovering *recovering)
 {
 	for (size_t i = 0; i < recovering->count; i++) {
-		struct revival *revival = &recovering->revivals[i];
+		struct restoration *restoration = &recovering->restorations[i];
 
-		free(revival->label);
-		free(revival->volumes);
-		manifest_free(revival->manifest);
-		lineage_free(revival->lineage);
-		strv_free(revival->notes);
-		pairs_free(&revival->digests);
-		pairs_free(&revival->references);
+		free(restoration->label);
+		free(restoration->volumes);
+		manifest_free(restoration->manifest);
+		lineage_free(restoration->lineage);
+		strv_free(restoration->notes);
+		pairs_free(&restoration->digests);
+		pairs_free(&restoration->references);
 	}
-	free(recovering->revivals);
+	free(recovering->restorations);
 	secret_copies_free(recovering->copies);
 	strv_free(recovering->lacking);
 	layout_clear(&recovering->layout);
@@ -109,64 +109,65 @@ static int take_options(struct recovering *recovering)
 /* --- which backups are used */
 
 /* Adds to the plan why the backup may not be the one that the operator expects. */
-static void note_choice(const struct backup_source *source, struct revival *revival)
+static void note_choice(const struct backup_source *source, struct restoration *restoration)
 {
-	const char *ns = revival->saved->head->ns;
-	const struct shelved *newest = shelf_find(&source->shelf, NULL, source->at_s);
-	const struct shelved *serving = shelf_find_serving(&source->shelf, ns, source->at_s);
+	const char *ns = restoration->saved->head->ns;
+	const struct listed_backup *newest = backup_list_find(&source->list, NULL, source->at_s);
+	const struct listed_backup *serving =
+		backup_list_find_serving(&source->list, ns, source->at_s);
 	_cleanup_free_ char *time = serving ? offsite_time(serving->began_s) : NULL;
 
 	if (strv_contains(newest->failed, ns))
-		strv_push(&revival->notes,
+		strv_push(&restoration->notes,
 			  xasprintf("backup %lld is newer, but lacks this namespace",
 				    (long long)newest->number));
-	if (serving && !revival->saved->release)
-		strv_push(&revival->notes,
+	if (serving && !restoration->saved->release)
+		strv_push(&restoration->notes,
 			  xasprintf("this backup has no services; for the last one that has, add "
 				    "--at %s",
 				    time));
 }
 
-static void add_revival(struct recovering *recovering, const struct catalogue *catalogue,
-			const char *ns)
+static void add_restoration(struct recovering *recovering, const struct catalogue *catalogue,
+			    const char *ns)
 {
 	const struct saved_namespace *saved = catalogue_namespace(catalogue, ns);
-	struct revival *revival = array_add(recovering->revivals, recovering->count);
+	struct restoration *restoration = array_add(recovering->restorations, recovering->count);
 	const struct snapshot_head *at = NULL;
 
-	*revival = (struct revival){
+	*restoration = (struct restoration){
 		.catalogue = catalogue,
 		.saved = saved,
 		.ns = recovering->options->as ?: saved->head->ns,
-		.label = xasprintf(REVIVAL_LABEL "%s", catalogue->id),
+		.label = xasprintf(RESTORATION_LABEL "%s", catalogue->id),
 		.manifest = saved->release ? codec_copy(&manifest_schema, saved->release->manifest)
 					   : codec_new(&manifest_schema),
 		.lineage = codec_copy(&lineage_schema, saved->head->lineage),
 	};
 	if (!saved->release)
-		revival->manifest->ns = xstrdup(ns);
-	while (revival->lineage && revival->lineage->n_volumes)
+		restoration->manifest->ns = xstrdup(ns);
+	while (restoration->lineage && restoration->lineage->n_volumes)
 		codec_clear(&fill_schema,
-			    &revival->lineage->volumes[--revival->lineage->n_volumes]);
-	at = snapshot_head(recovering->inventory.snapshot, revival->ns);
-	revival->head = at ? at->head : NULL;
-	revival->sequence = lookup_sequence(&recovering->inventory, revival->ns);
-	note_choice(&recovering->source, revival);
+			    &restoration->lineage->volumes[--restoration->lineage->n_volumes]);
+	at = snapshot_head(recovering->inventory.snapshot, restoration->ns);
+	restoration->head = at ? at->head : NULL;
+	restoration->sequence = lookup_sequence(&recovering->inventory, restoration->ns);
+	note_choice(&recovering->source, restoration);
 }
 
 /* A namespace can claim a path on a host only after the owner of that host has granted it. */
-static int rank_of(const struct revival *revival)
+static int rank_of(const struct restoration *restoration)
 {
-	if (streq(revival->ns, SYSTEM_NAMESPACE))
+	if (streq(restoration->ns, SYSTEM_NAMESPACE))
 		return 0;
-	if (revival->manifest->grants.count)
+	if (restoration->manifest->grants.count)
 		return 1;
-	return revival->lineage ? 3 : 2;
+	return restoration->lineage ? 3 : 2;
 }
 
 static int in_order(const void *a, const void *b)
 {
-	const struct revival *x = a, *y = b;
+	const struct restoration *x = a, *y = b;
 
 	return rank_of(x) - rank_of(y) ?: strcmp(x->ns, y->ns);
 }
@@ -181,40 +182,41 @@ static int select_backups(struct recovering *recovering, struct failure *failure
 	if (r < 0)
 		return r;
 	if (recovering->only) {
-		add_revival(recovering, recovering->newest, recovering->only);
+		add_restoration(recovering, recovering->newest, recovering->only);
 		return 0;
 	}
-	namespaces = shelved_namespaces(shelf_find(&source->shelf, NULL, source->at_s));
+	namespaces = listed_backup_namespaces(backup_list_find(&source->list, NULL, source->at_s));
 	for (char **ns = namespaces; r == 0 && ns && *ns; ns++) {
 		const struct catalogue *catalogue = NULL;
 
-		if (!shelf_find(&source->shelf, *ns, source->at_s))
+		if (!backup_list_find(&source->list, *ns, source->at_s))
 			strv_push(&recovering->lacking, xstrdup(*ns));
 		else
 			r = source_catalogue(source, *ns, &catalogue, failure);
 		if (r == 0 && catalogue)
-			add_revival(recovering, catalogue, *ns);
+			add_restoration(recovering, catalogue, *ns);
 	}
 	if (recovering->count)
-		qsort(recovering->revivals, recovering->count, sizeof(*recovering->revivals),
-		      in_order);
+		qsort(recovering->restorations, recovering->count,
+		      sizeof(*recovering->restorations), in_order);
 	return r;
 }
 
 /* --- what may be replaced */
 
 /* Returns the backup from which the namespace was last restored, or NULL. */
-static const struct shelved *origin_of(const struct shelf *shelf, const struct head *head)
+static const struct listed_backup *origin_of(const struct backup_list *list,
+					     const struct head *head)
 {
-	for (size_t i = 0; i < shelf->count; i++)
-		if (streq(shelf->backups[i].id, head->restored))
-			return &shelf->backups[i];
+	for (size_t i = 0; i < list->count; i++)
+		if (streq(list->backups[i].id, head->restored))
+			return &list->backups[i];
 	return NULL;
 }
 
 static int refuse_other_backup(const struct recovering *recovering, const struct head *head)
 {
-	const struct shelved *origin = origin_of(&recovering->source.shelf, head);
+	const struct listed_backup *origin = origin_of(&recovering->source.list, head);
 	_cleanup_free_ char *time = origin ? offsite_time(origin->began_s) : NULL, *hint = NULL;
 
 	hint = xasprintf("to replace its data, name the namespace in the command%s%s",
@@ -230,29 +232,30 @@ static int check_whole(struct recovering *recovering)
 {
 	const struct snapshot *snapshot = recovering->inventory.snapshot;
 	const bool in_use =
-		shelf_has_store(&recovering->source.shelf, recovering->source.origin->store);
+		backup_list_has_store(&recovering->source.list, recovering->source.origin->store);
 
 	for (size_t i = 0; i < snapshot->n_heads; i++) {
 		const struct head *head = snapshot->heads[i].head;
-		struct revival *revival = NULL;
+		struct restoration *restoration = NULL;
 		bool unused = false;
 		int code = 0;
 
 		if (head_is_empty(head))
 			continue;
 		for (size_t j = 0; j < recovering->count; j++)
-			if (streq(recovering->revivals[j].ns, head->ns))
-				revival = &recovering->revivals[j];
-		if (revival)
-			revival->done = head->restored && head->n_services && !in_use;
-		if (revival && revival->done && !streq(head->restored, revival->catalogue->id))
+			if (streq(recovering->restorations[j].ns, head->ns))
+				restoration = &recovering->restorations[j];
+		if (restoration)
+			restoration->done = head->restored && head->n_services && !in_use;
+		if (restoration && restoration->done &&
+		    !streq(head->restored, restoration->catalogue->id))
 			return refuse_other_backup(recovering, head);
-		if (revival && !revival->done)
-			code = revive_is_unused(recovering->ctl, &recovering->inventory, head, NULL,
-						&unused);
+		if (restoration && !restoration->done)
+			code = restoration_is_unused(recovering->ctl, &recovering->inventory, head,
+						     NULL, &unused);
 		if (code)
 			return code;
-		if (!unused && !(revival && revival->done))
+		if (!unused && !(restoration && restoration->done))
 			return session_refuse(
 				FAILURE_REFUSED,
 				"restore single namespaces with `ployzctl offsite restore "
@@ -265,19 +268,20 @@ static int check_whole(struct recovering *recovering)
 }
 
 /* The namespace of another cluster does not replace its namesake. */
-static int check_namesake(const struct recovering *recovering, const struct revival *revival)
+static int check_namesake(const struct recovering *recovering,
+			  const struct restoration *restoration)
 {
-	const struct shelf *shelf = &recovering->source.shelf;
+	const struct backup_list *list = &recovering->source.list;
 	_cleanup_(offsite_settings_freep) struct offsite_settings *own = NULL;
 	bool unused = false;
 	int code = 0;
 
-	if (!revival->head || head_is_empty(revival->head) ||
-	    shelf_has_store(shelf, recovering->source.origin->store) ||
-	    origin_of(shelf, revival->head))
+	if (!restoration->head || head_is_empty(restoration->head) ||
+	    backup_list_has_store(list, recovering->source.origin->store) ||
+	    origin_of(list, restoration->head))
 		return 0;
-	code = revive_is_unused(recovering->ctl, &recovering->inventory, revival->head, NULL,
-				&unused);
+	code = restoration_is_unused(recovering->ctl, &recovering->inventory, restoration->head,
+				     NULL, &unused);
 	if (code || unused)
 		return code;
 	if (settings_read(recovering->ctl, &own, NULL) == 0 && own &&
@@ -286,39 +290,39 @@ static int check_namesake(const struct recovering *recovering, const struct revi
 	return session_refuse(
 		FAILURE_REFUSED,
 		"use this cluster's recovery file, or restore it beside that with --as NEW",
-		"cannot replace namespace %s: the backup is of another cluster, %s", revival->ns,
-		revival->catalogue->cluster);
+		"cannot replace namespace %s: the backup is of another cluster, %s",
+		restoration->ns, restoration->catalogue->cluster);
 }
 
-static int make_branch(struct recovering *recovering, struct revival *revival)
+static int make_branch(struct recovering *recovering, struct restoration *restoration)
 {
-	const struct head *source = revival->saved->head;
-	const struct importing importing = importing_of(recovering, revival->catalogue);
+	const struct head *source = restoration->saved->head;
+	const struct importing importing = importing_of(recovering, restoration->catalogue);
 	_cleanup_free_ char *what =
-		xasprintf("restore namespace %s as %s", source->ns, revival->ns);
+		xasprintf("restore namespace %s as %s", source->ns, restoration->ns);
 	_cleanup_free_ char *hint = xasprintf(
-		"choose another name, or first run `ployzctl ns rm %s --volumes`", revival->ns);
+		"choose another name, or first run `ployzctl ns rm %s --volumes`", restoration->ns);
 	_cleanup_(secrets_clear) struct secrets secrets = { 0 };
 	bool unused = true;
 	int code = 0;
 
-	if (revival->head && !head_is_empty(revival->head))
-		code = revive_is_unused(recovering->ctl, &recovering->inventory, revival->head,
-					revival->label, &unused);
+	if (restoration->head && !head_is_empty(restoration->head))
+		code = restoration_is_unused(recovering->ctl, &recovering->inventory,
+					     restoration->head, restoration->label, &unused);
 	if (!code && !unused)
 		code = session_refuse(FAILURE_REFUSED, hint, "cannot %s: that namespace exists",
 				      what);
 	if (code)
 		return code;
-	lineage_free(revival->lineage);
-	revival->lineage = codec_new(&lineage_schema);
-	revival->lineage->source = xstrdup(source->ns);
-	revival->lineage->revision = source->revision;
+	lineage_free(restoration->lineage);
+	restoration->lineage = codec_new(&lineage_schema);
+	restoration->lineage->source = xstrdup(source->ns);
+	restoration->lineage->revision = source->revision;
 	import_reseal(&importing, source->ns, &secrets);
-	return branch_take_hosts(recovering->options->hosts, revival->lineage)
-		       ?: branch_adapt(revival->manifest, revival->ns, revival->lineage,
+	return branch_take_hosts(recovering->options->hosts, restoration->lineage)
+		       ?: branch_adapt(restoration->manifest, restoration->ns, restoration->lineage,
 				       source->lineage, what)
-		       ?: secret_copies_from(recovering->ctl, &secrets, source->ns, revival->manifest,
+		       ?: secret_copies_from(recovering->ctl, &secrets, source->ns, restoration->manifest,
 					     recovering->options->copy_secrets, &recovering->copies);
 }
 
@@ -333,12 +337,12 @@ static int place(struct recovering *recovering)
 	if (layout_begin(&recovering->layout, recovering->newest, &failure) < 0)
 		return session_report(&failure);
 	for (size_t i = 0; !code && i < recovering->count; i++) {
-		struct revival *revival = &recovering->revivals[i];
+		struct restoration *restoration = &recovering->restorations[i];
 
-		if (revival->done)
+		if (restoration->done)
 			continue;
-		code = revive_survey(recovering->ctl, &recovering->inventory, revival);
-		if (!code && layout_place(&recovering->layout, revival, &failure) < 0)
+		code = restoration_survey(recovering->ctl, &recovering->inventory, restoration);
+		if (!code && layout_place(&recovering->layout, restoration, &failure) < 0)
 			code = session_report(&failure);
 	}
 	return code;
@@ -361,12 +365,12 @@ static int plan(struct recovering *recovering)
 	if (!recovering->only)
 		code = check_whole(recovering);
 	else if (options->as)
-		code = make_branch(recovering, recovering->revivals);
+		code = make_branch(recovering, recovering->restorations);
 	else
-		code = check_namesake(recovering, recovering->revivals);
+		code = check_namesake(recovering, recovering->restorations);
 	code = code ?: place(recovering);
 	for (size_t i = 0; !code && i < recovering->count; i++)
-		report_plan(ctl, &recovering->revivals[i]);
+		report_plan(ctl, &recovering->restorations[i]);
 	for (char **ns = recovering->lacking; !code && ns && *ns; ns++)
 		terminal_line(stderr, "warning: namespace %s is in no backup", *ns);
 	return code;
@@ -396,8 +400,8 @@ static int import_settings(const struct recovering *recovering)
 		return 0;
 	turn_use_repository(&turn, settings.recovery->repository);
 	for (size_t i = 0; i < recovering->count; i++)
-		turn_note_saved(&turn, recovering->revivals[i].saved,
-				recovering->revivals[i].catalogue->began_s, 0);
+		turn_note_saved(&turn, recovering->restorations[i].saved,
+				recovering->restorations[i].catalogue->began_s, 0);
 	if (turn_release(&turn, &failure) < 0)
 		return await_report(ctl, &failure);
 	return settings_store(ctl, &settings);
@@ -415,11 +419,11 @@ static void import_cluster(struct recovering *recovering)
 	recovering->imported = true;
 	note_failure(recovering, import_certificates(&importing, NULL));
 	for (char **ns = namespaces; ns && *ns; ns++) {
-		bool revived = false;
+		bool restored = false;
 
 		for (size_t i = 0; i < recovering->count; i++)
-			revived |= streq(recovering->revivals[i].ns, *ns);
-		if (!revived)
+			restored |= streq(recovering->restorations[i].ns, *ns);
+		if (!restored)
 			note_failure(recovering, import_policy(&importing, *ns)
 							 ?: import_secrets(&importing, *ns, NULL));
 	}
@@ -429,30 +433,30 @@ static void import_cluster(struct recovering *recovering)
 
 /* --- the verb */
 
-static int import_records(struct recovering *recovering, struct revival *revival)
+static int import_records(struct recovering *recovering, struct restoration *restoration)
 {
-	const struct importing importing = importing_of(recovering, revival->catalogue);
+	const struct importing importing = importing_of(recovering, restoration->catalogue);
 
 	if (recovering->copies)
 		return secret_copies_store(recovering->copies);
 	import_cluster(recovering);
-	note_failure(recovering, import_certificates(&importing, revival->manifest));
-	return import_policy(&importing, revival->ns)
-		       ?: import_secrets(&importing, revival->ns, revival->manifest);
+	note_failure(recovering, import_certificates(&importing, restoration->manifest));
+	return import_policy(&importing, restoration->ns)
+		       ?: import_secrets(&importing, restoration->ns, restoration->manifest);
 }
 
 /* The data comes first, so that a damaged backup changes no record. */
-static void revive(struct recovering *recovering, struct revival *revival)
+static void restore_namespace(struct recovering *recovering, struct restoration *restoration)
 {
 	const struct repository *repository = &recovering->source.repository;
-	const int code = revive_volumes(repository, revival)
-				 ?: revive_images(repository, &recovering->layout, revival)
-				 ?: import_records(recovering, revival)
-				 ?: revive_services(recovering->ctl, revival);
+	const int code = restoration_volumes(repository, restoration)
+				 ?: restoration_images(repository, &recovering->layout, restoration)
+				 ?: import_records(recovering, restoration)
+				 ?: restoration_services(recovering->ctl, restoration);
 
 	note_failure(recovering, code);
-	if (revival->done)
-		report_restored(recovering->ctl, revival);
+	if (restoration->done)
+		report_restored(recovering->ctl, restoration);
 }
 
 static int conclude(struct recovering *recovering)
@@ -462,12 +466,12 @@ static int conclude(struct recovering *recovering)
 
 	if (!recovering->ctl->ended)
 		report_paused(recovering->ctl, recovering->imported ? recovering->newest : NULL,
-			      recovering->revivals, recovering->count);
+			      recovering->restorations, recovering->count);
 	if (recovering->imported)
 		report_omitted(recovering->newest, &recovering->layout);
 	for (size_t i = 0; i < recovering->count; i++)
-		if (!recovering->revivals[i].done)
-			strv_push(&left, xstrdup(recovering->revivals[i].ns));
+		if (!recovering->restorations[i].done)
+			strv_push(&left, xstrdup(recovering->restorations[i].ns));
 	names = strv_join(left ?: recovering->lacking, ", ");
 	if (left)
 		session_refuse(FAILURE_FAILED,
@@ -493,9 +497,9 @@ int verb_offsite_restore(struct ployzctl *ctl, const struct command *command)
 	    !session_confirm(ctl->options.yes, "Restore this?", "restore the backup", &code))
 		return code;
 	for (size_t i = 0; i < recovering.count && !ctl->ended && !ctl->signalled; i++) {
-		if (!recovering.revivals[i].done)
-			revive(&recovering, &recovering.revivals[i]);
-		pending |= !recovering.revivals[i].done;
+		if (!recovering.restorations[i].done)
+			restore_namespace(&recovering, &recovering.restorations[i]);
+		pending |= !recovering.restorations[i].done;
 	}
 	if (!pending && !ctl->ended && !ctl->signalled)
 		import_cluster(&recovering);

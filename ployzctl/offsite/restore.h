@@ -6,13 +6,13 @@
 #include "ployzctl/offsite/offsite.h"
 
 /* Followed by a backup's id, it names the snapshots and the imports that are made from it. */
-#define REVIVAL_LABEL "offsite-"
+#define RESTORATION_LABEL "offsite-"
 
 enum arrival {
 	ARRIVAL_IMPORT,	  /* the archive becomes the volume */
 	ARRIVAL_SNAPSHOT, /* it becomes a snapshot, and the deploy replaces the volume's data */
 };
-struct revived_volume {
+struct restored_volume {
 	const struct part *part;
 	enum arrival arrival;
 	bool present;	     /* an earlier command has brought the archive */
@@ -20,17 +20,17 @@ struct revived_volume {
 	bool imported;	     /* this command has made it a volume */
 };
 /* The restore of one namespace. */
-struct revival {
+struct restoration {
 	const struct catalogue *catalogue;
 	const struct saved_namespace *saved;
 	const char *ns; /* under which it is restored */
 	char *label;
-	const struct head *head;	/* the cluster's, when the command began; may be NULL */
-	int64_t sequence;		/* of the last commit that the operator has seen or made */
-	struct manifest *manifest;	/* adapted to this cluster */
-	struct lineage *lineage;	/* NULL: it does not become a branch */
-	struct revived_volume *volumes; /* one for each of the saved ones */
-	char **notes;			/* further lines of the plan */
+	const struct head *head;	 /* the cluster's, when the command began; may be NULL */
+	int64_t sequence;		 /* of the last commit that the operator has seen or made */
+	struct manifest *manifest;	 /* adapted to this cluster */
+	struct lineage *lineage;	 /* NULL: it does not become a branch */
+	struct restored_volume *volumes; /* one for each of the saved ones */
+	char **notes;			 /* further lines of the plan */
 	struct pairs digests, references; /* as in struct deploy_request */
 	bool done;			  /* this or an earlier command has restored it */
 };
@@ -49,25 +49,26 @@ int layout_begin(struct layout *layout, const struct catalogue *catalogue, struc
 /* Returns the name (borrowed) of the member that takes the place of a machine, or NULL. */
 const char *layout_successor(const struct layout *layout, const char *machine);
 /* Adapts the manifest, and chooses a machine for each volume. Returns like await_answer(). */
-int layout_place(struct layout *layout, struct revival *revival, struct failure *failure);
+int layout_place(struct layout *layout, struct restoration *restoration, struct failure *failure);
 /* Returns the machines on which a service of a placed namespace may run. The caller owns them. */
-char **layout_hosts(const struct layout *layout, const struct revival *revival,
+char **layout_hosts(const struct layout *layout, const struct restoration *restoration,
 		    const struct service *service);
 void layout_clear(struct layout *layout);
 
-/* --- revive.c */
+/* --- restoration.c */
 
 /* Finds out what the cluster already has of each volume. */
-int revive_survey(struct ployzctl *ctl, const struct inventory *inventory, struct revival *revival);
+int restoration_survey(struct ployzctl *ctl, const struct inventory *inventory,
+		       struct restoration *restoration);
 /* Sets *ret to whether the namespace has nothing but volumes that a restore has made, with this
  * label unless it is NULL, and that no revision has used. */
-int revive_is_unused(struct ployzctl *ctl, const struct inventory *inventory,
-		     const struct head *head, const char *label, bool *ret);
+int restoration_is_unused(struct ployzctl *ctl, const struct inventory *inventory,
+			  const struct head *head, const char *label, bool *ret);
 /* The steps, in their order. The last one needs the namespace's secrets in the store. */
-int revive_volumes(const struct repository *repository, struct revival *revival);
-int revive_images(const struct repository *repository, const struct layout *layout,
-		  struct revival *revival);
-int revive_services(struct ployzctl *ctl, struct revival *revival);
+int restoration_volumes(const struct repository *repository, struct restoration *restoration);
+int restoration_images(const struct repository *repository, const struct layout *layout,
+		       struct restoration *restoration);
+int restoration_services(struct ployzctl *ctl, struct restoration *restoration);
 
 /* --- import.c: the records of a catalogue */
 
@@ -98,12 +99,12 @@ int verb_offsite_restore(struct ployzctl *ctl, const struct command *command);
 
 /* --- report.c */
 
-void report_plan(const struct ployzctl *ctl, const struct revival *revival);
-void report_restored(const struct ployzctl *ctl, const struct revival *revival);
+void report_plan(const struct ployzctl *ctl, const struct restoration *restoration);
+void report_restored(const struct ployzctl *ctl, const struct restoration *restoration);
 /* Prints the command that resumes what was running at the time of the backup. `whole` is the
  * catalogue from which the schedules were imported, or NULL. */
 void report_paused(struct ployzctl *ctl, const struct catalogue *whole,
-		   const struct revival *revivals, size_t count);
+		   const struct restoration *restorations, size_t count);
 /* Names the operators and alerts, which no restore brings back. */
 void report_omitted(const struct catalogue *catalogue, const struct layout *layout);
 

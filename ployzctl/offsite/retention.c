@@ -43,16 +43,16 @@ int retention_parse(const char *text, struct keep *ret, struct failure *failure)
 }
 
 struct decision {
-	const struct shelf *shelf;
+	const struct backup_list *list;
 	const struct keep *keep;
 	bool *kept;
 };
 
 /* Returns the number of the period in which a backup began. Periods are in UTC, and a week begins
  * on Monday. */
-static int64_t bucket_of(const struct shelf *shelf, size_t index, enum keep_period period)
+static int64_t bucket_of(const struct backup_list *list, size_t index, enum keep_period period)
 {
-	const time_t time = (time_t)shelf->backups[index].began_s;
+	const time_t time = (time_t)list->backups[index].began_s;
 	struct tm parts = { 0 };
 
 	gmtime_r(&time, &parts);
@@ -79,12 +79,12 @@ struct series {
 	bool flawless;	/* only those that have every secret and image of the namespace */
 };
 
-static bool is_in_series(const struct shelved *backup, struct series series)
+static bool is_in_series(const struct listed_backup *backup, struct series series)
 {
 	if (backup->foreign)
 		return false;
 	if (!series.ns)
-		return shelved_is_complete(backup);
+		return listed_backup_is_complete(backup);
 	return strv_contains(backup->saved, series.ns) &&
 	       !(series.flawless && strv_contains(backup->flawed, series.ns));
 }
@@ -95,10 +95,10 @@ static void keep_series(const struct decision *decision, struct series series)
 	for (enum keep_period period = KEEP_LAST; period <= KEEP_YEARLY; period++) {
 		int64_t count = decision->keep->counts[period], last = -1;
 
-		for (size_t i = 0; count > 0 && i < decision->shelf->count; i++) {
-			const int64_t bucket = bucket_of(decision->shelf, i, period);
+		for (size_t i = 0; count > 0 && i < decision->list->count; i++) {
+			const int64_t bucket = bucket_of(decision->list, i, period);
 
-			if (bucket == last || !is_in_series(&decision->shelf->backups[i], series))
+			if (bucket == last || !is_in_series(&decision->list->backups[i], series))
 				continue;
 			last = bucket;
 			decision->kept[i] = true;
@@ -111,8 +111,8 @@ static void keep_series(const struct decision *decision, struct series series)
 static bool is_in_reach(const struct decision *decision, size_t index)
 {
 	for (enum keep_period period = KEEP_LAST; period <= KEEP_YEARLY; period++) {
-		const int64_t periods = llabs(bucket_of(decision->shelf, 0, period) -
-					      bucket_of(decision->shelf, index, period));
+		const int64_t periods = llabs(bucket_of(decision->list, 0, period) -
+					      bucket_of(decision->list, index, period));
 
 		if (periods < decision->keep->counts[period])
 			return true;
@@ -124,10 +124,10 @@ static bool is_in_reach(const struct decision *decision, size_t index)
  * keep every night's, so a branch keeps only one that was made for it alone. */
 static void keep_removed(const struct decision *decision)
 {
-	_cleanup_(strv_freep) char **seen = shelved_namespaces(&decision->shelf->backups[0]);
+	_cleanup_(strv_freep) char **seen = listed_backup_namespaces(&decision->list->backups[0]);
 
-	for (size_t i = 1; i < decision->shelf->count; i++) {
-		const struct shelved *backup = &decision->shelf->backups[i];
+	for (size_t i = 1; i < decision->list->count; i++) {
+		const struct listed_backup *backup = &decision->list->backups[i];
 
 		for (char **ns = backup->saved; !backup->foreign && ns && *ns; ns++) {
 			if (strv_contains(seen, *ns) ||
@@ -140,45 +140,45 @@ static void keep_removed(const struct decision *decision)
 }
 
 /* A backup that is typed after an accident must not replace the one of that night. */
-static bool is_recent(const struct shelf *shelf, size_t index, const struct keep *keep)
+static bool is_recent(const struct backup_list *list, size_t index, const struct keep *keep)
 {
 	return !keep->counts[KEEP_LAST] &&
-	       llabs(shelf->backups[0].began_s - shelf->backups[index].began_s) < DAY_S;
+	       llabs(list->backups[0].began_s - list->backups[index].began_s) < DAY_S;
 }
 
-char **retention_decide(struct shelf *shelf, const struct keep *keep, size_t *ret_backups)
+char **retention_decide(struct backup_list *list, const struct keep *keep, size_t *ret_backups)
 {
-	_cleanup_free_ bool *kept = xcalloc(shelf->count, sizeof(*kept));
-	const struct decision decision = { shelf, keep, kept };
-	const struct shelved *newest = &shelf->backups[0];
-	_cleanup_(strv_freep) char **namespaces = shelved_namespaces(newest);
+	_cleanup_free_ bool *kept = xcalloc(list->count, sizeof(*kept));
+	const struct decision decision = { list, keep, kept };
+	const struct listed_backup *newest = &list->backups[0];
+	_cleanup_(strv_freep) char **namespaces = listed_backup_namespaces(newest);
 	char **doomed = NULL;
 	size_t count = 0;
 
 	*ret_backups = 0;
 	if (keep->all)
 		return NULL;
-	shelf_disown(shelf, newest->store);
+	backup_list_disown(list, newest->store);
 	keep_series(&decision, (struct series){ .ns = NULL });
 	for (char **ns = namespaces; ns && *ns; ns++) {
 		keep_series(&decision, (struct series){ .ns = *ns });
 		keep_series(&decision, (struct series){ .ns = *ns, .flawless = true });
 	}
 	keep_removed(&decision);
-	for (size_t i = 1; i < shelf->count; i++) {
-		const struct shelved *backup = &shelf->backups[i];
+	for (size_t i = 1; i < list->count; i++) {
+		const struct listed_backup *backup = &list->backups[i];
 
 		if (kept[i] || backup->foreign || backup->format > OFFSITE_FORMAT ||
-		    is_recent(shelf, i, keep))
+		    is_recent(list, i, keep))
 			continue;
 		++*ret_backups;
 		strv_add(&doomed, &count, xstrdup(backup->snapshot));
 		for (char **part = backup->parts; part && *part; part++)
 			strv_add(&doomed, &count, xstrdup(*part));
 	}
-	for (size_t i = 0; i < shelf->n_debris; i++)
-		if (streq(shelf->debris[i].store, newest->store) ||
-		    shelf->debris[i].began_s < newest->began_s - FOREIGN_DEBRIS_S)
-			strv_add(&doomed, &count, xstrdup(shelf->debris[i].snapshot));
+	for (size_t i = 0; i < list->n_debris; i++)
+		if (streq(list->debris[i].store, newest->store) ||
+		    list->debris[i].began_s < newest->began_s - FOREIGN_DEBRIS_S)
+			strv_add(&doomed, &count, xstrdup(list->debris[i].snapshot));
 	return doomed;
 }

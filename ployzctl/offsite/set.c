@@ -251,24 +251,24 @@ static int create(struct setup *setup)
 	return await_report(setup->ctl, &failure);
 }
 
-static int check_owner(const struct setup *setup, const struct shelf *shelf)
+static int check_owner(const struct setup *setup, const struct backup_list *list)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(catalogue_freep) struct catalogue *newest = NULL;
 	_cleanup_free_ char *public_key = secret_public_key(setup->wanted->recovery->log_key);
 	const char *name = setup->wanted->recovery->repository;
 
-	if (!shelf->count || is_same_repository(setup))
+	if (!list->count || is_same_repository(setup))
 		return 0;
-	if (!shelf_has_store(shelf, setup->origin->store))
+	if (!backup_list_has_store(list, setup->origin->store))
 		return session_refuse(
 			FAILURE_REFUSED,
 			"choose another location, or bring that cluster back with "
 			"`ployzctl offsite restore`",
 			"cannot use repository %s: it has the backups of another cluster, "
 			"%s",
-			name, shelf->backups[0].cluster);
-	if (catalogue_read(&setup->repository, &shelf->backups[0], &newest, &failure) < 0)
+			name, list->backups[0].cluster);
+	if (catalogue_read(&setup->repository, &list->backups[0], &newest, &failure) < 0)
 		return await_report(setup->ctl, &failure);
 	assert(newest);
 	if (!streq(newest->public_key, public_key))
@@ -289,16 +289,16 @@ static int open_or_create(struct setup *setup)
 {
 	struct recovery *recovery = setup->wanted->recovery;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(shelf_clear) struct shelf shelf = { 0 };
+	_cleanup_(backup_list_clear) struct backup_list list = { 0 };
 	int r = 0;
 
 	setup->repository.may_be_absent = true;
-	r = catalogue_list(&setup->repository, &shelf, &failure);
+	r = catalogue_list(&setup->repository, &list, &failure);
 	setup->repository.may_be_absent = false;
 	if (!recovery->known_hosts)
 		recovery->known_hosts = repository_known_hosts(&setup->repository);
 	if (r == 0)
-		return check_owner(setup, &shelf) ?: ensure_file(setup);
+		return check_owner(setup, &list) ?: ensure_file(setup);
 	if (failure.code == FAILURE_REFUSED)
 		return session_refuse(FAILURE_REFUSED,
 				      "choose an empty location; if the repository is yours, name "

@@ -33,7 +33,7 @@ int source_open(struct ployzctl *ctl, const char *from, const char *at, struct b
 	if (code)
 		return code;
 	if (repository_open(ctl, ret->recovery, &ret->repository, &failure) < 0 ||
-	    catalogue_list(&ret->repository, &ret->shelf, &failure) < 0)
+	    catalogue_list(&ret->repository, &ret->list, &failure) < 0)
 		return await_report(ctl, &failure);
 	if (!ctl->bus)
 		return 0;
@@ -41,7 +41,7 @@ int source_open(struct ployzctl *ctl, const char *from, const char *at, struct b
 	    0)
 		return await_report(ctl, &failure);
 	assert(ret->origin);
-	shelf_disown(&ret->shelf, ret->origin->store);
+	backup_list_disown(&ret->list, ret->origin->store);
 	return 0;
 }
 
@@ -52,9 +52,9 @@ static int refuse_missing(const struct backup_source *source, const char *ns,
 	const bool bounded = source->at_s != INT64_MAX;
 
 	return failure_set(failure, FAILURE_NOT_FOUND,
-			   source->shelf.count ? "list its backups with `ployzctl offsite ls`, and "
-						 "any --from of this command"
-					       : "make one with `ployzctl offsite backup`",
+			   source->list.count ? "list its backups with `ployzctl offsite ls`, and "
+						"any --from of this command"
+					      : "make one with `ployzctl offsite backup`",
 			   "cannot find a backup%s%s: repository %s has none%s%s",
 			   ns ? " of namespace " : "", ns ?: "", source->recovery->repository,
 			   bounded ? " until " : "", bounded ? time : "");
@@ -77,7 +77,7 @@ static int check_key(const struct backup_source *source, const struct catalogue 
 int source_catalogue(struct backup_source *source, const char *ns, const struct catalogue **ret,
 		     struct failure *failure)
 {
-	const struct shelved *backup = shelf_find(&source->shelf, ns, source->at_s);
+	const struct listed_backup *backup = backup_list_find(&source->list, ns, source->at_s);
 	struct catalogue *catalogue =
 		backup ? map_get(&source->catalogues, backup->snapshot) : NULL;
 	int r = 0;
@@ -104,7 +104,7 @@ static void free_catalogue(void *catalogue)
 void source_clear(struct backup_source *source)
 {
 	map_clear(&source->catalogues, free_catalogue);
-	shelf_clear(&source->shelf);
+	backup_list_clear(&source->list);
 	repository_close(&source->repository);
 	recovery_free(source->recovery);
 	backup_origin_free(source->origin);

@@ -37,7 +37,8 @@ static bool verify_part(const struct repository *repository, const char *ns, con
 static bool verify_whole(const struct backup_source *source, const struct saved_namespace *saved)
 {
 	const char *ns = saved->head->ns;
-	const struct shelved *damaged = shelf_find_damaged(&source->shelf, ns, source->at_s);
+	const struct listed_backup *damaged =
+		backup_list_find_damaged(&source->list, ns, source->at_s);
 	_cleanup_free_ char *lacks = strv_join(saved->lacks, ", ");
 
 	if (damaged)
@@ -105,7 +106,7 @@ int verb_offsite_verify(struct ployzctl *ctl, const struct command *command)
 		return verify_namespace(&source, command->words[0]);
 	if (source_catalogue(&source, NULL, &newest, &failure) < 0)
 		return await_report(ctl, &failure);
-	namespaces = shelved_namespaces(shelf_find(&source.shelf, NULL, source.at_s));
+	namespaces = listed_backup_namespaces(backup_list_find(&source.list, NULL, source.at_s));
 	if (!namespaces && !ctl->options.json)
 		terminal_line(stdout, "backup %lld is intact, and has no namespace",
 			      (long long)newest->number);

@@ -118,26 +118,26 @@ static const struct row {
 	"," RECORD("o2", ACTIVE("west", "")) "," RECORD("o3", \
 							"'life_cycle':'removed','name':'gone'")
 
-static char *describe(const struct layout *layout, const struct revival *revival)
+static char *describe(const struct layout *layout, const struct restoration *restoration)
 {
 	_cleanup_(strv_freep) char **parts = NULL;
 	char *text = NULL;
 
-	for (size_t i = 0; i < revival->manifest->n_services; i++) {
-		const struct service *service = &revival->manifest->services[i];
+	for (size_t i = 0; i < restoration->manifest->n_services; i++) {
+		const struct service *service = &restoration->manifest->services[i];
 		_cleanup_free_ char *placement =
 			codec_print(&placement_schema, &service->placement);
-		_cleanup_(strv_freep) char **hosts = layout_hosts(layout, revival, service);
+		_cleanup_(strv_freep) char **hosts = layout_hosts(layout, restoration, service);
 		_cleanup_free_ char *list = strv_join(hosts, " ");
 
 		strv_push(&parts, xasprintf("%s %s", service->name, placement));
 		if (service->pull == PULL_NEVER)
 			strv_push(&parts, xasprintf("its image on %s", list));
 	}
-	for (size_t i = 0; i < revival->saved->n_volumes; i++)
-		strv_push(&parts, xasprintf("%s %s", revival->volumes[i].part->name,
-					    revival->volumes[i].machine));
-	for (char **note = revival->notes; note && *note; note++)
+	for (size_t i = 0; i < restoration->saved->n_volumes; i++)
+		strv_push(&parts, xasprintf("%s %s", restoration->volumes[i].part->name,
+					    restoration->volumes[i].machine));
+	for (char **note = restoration->notes; note && *note; note++)
 		strv_push(&parts, xstrdup(*note));
 	text = strv_join(parts, "; ");
 	for (char *at = text; (at = strchr(at, '"'));)
@@ -160,24 +160,24 @@ static char *outcome(const struct row *row, const struct inventory *inventory)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const struct part parts[] = { { .name = "data", .bytes = VOLUME_BYTES },
 				      { .name = "files", .bytes = VOLUME_BYTES } };
-	struct revived_volume volumes[] = { { .part = &parts[0], .arrival = row->arrival },
-					    { .part = &parts[1], .arrival = row->arrival } };
+	struct restored_volume volumes[] = { { .part = &parts[0], .arrival = row->arrival },
+					     { .part = &parts[1], .arrival = row->arrival } };
 	const struct saved_namespace saved = { .head = then, .n_volumes = manifest->n_volumes };
-	struct revival revival = { .saved = &saved,
-				   .ns = "shop",
-				   .head = row->arrival == ARRIVAL_SNAPSHOT ? now : NULL,
-				   .manifest = manifest,
-				   .volumes = volumes };
+	struct restoration restoration = { .saved = &saved,
+					   .ns = "shop",
+					   .head = row->arrival == ARRIVAL_SNAPSHOT ? now : NULL,
+					   .manifest = manifest,
+					   .volumes = volumes };
 	char *text = NULL;
 
 	if (row->old)
 		pairs_add(&layout.chosen, row->old, row->new_);
 	if (layout_begin(&layout, catalogue, &failure) < 0 ||
-	    layout_place(&layout, &revival, &failure) < 0)
+	    layout_place(&layout, &restoration, &failure) < 0)
 		text = steal(failure.message);
 	else
-		text = describe(&layout, &revival);
-	strv_free(revival.notes);
+		text = describe(&layout, &restoration);
+	strv_free(restoration.notes);
 	return text;
 }
 

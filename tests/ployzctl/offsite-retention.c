@@ -110,47 +110,47 @@ static void fill(const char *history)
 		add_run(strtoll(*run, NULL, 10), strchr(*run, ':') + 1);
 }
 
-static void list(struct shelf *shelf)
+static void list(struct backup_list *list)
 {
-	shelf_clear(shelf);
-	if (shelf_parse(snapshots, shelf) < 0)
+	backup_list_clear(list);
+	if (backup_list_parse(snapshots, list) < 0)
 		abort();
 }
 
 /* Returns the hours of the backups, oldest first, and the number of snapshots that are debris. */
 static char *contents(void)
 {
-	_cleanup_(shelf_clear) struct shelf shelf = { 0 };
+	_cleanup_(backup_list_clear) struct backup_list list = { 0 };
 	struct strbuf text = STRBUF_INIT;
 
-	list(&shelf);
-	for (size_t i = shelf.count; i-- > 0;)
+	list(&list);
+	for (size_t i = list.count; i-- > 0;)
 		strbuf_printf(&text, "%lld%s%s",
-			      (long long)((shelf.backups[i].began_s - MONDAY_S) / HOUR_S),
-			      shelved_is_complete(&shelf.backups[i]) ? "" : "*", i ? " " : "");
-	if (shelf.n_debris)
-		strbuf_printf(&text, ", debris %zu", shelf.n_debris);
+			      (long long)((list.backups[i].began_s - MONDAY_S) / HOUR_S),
+			      listed_backup_is_complete(&list.backups[i]) ? "" : "*", i ? " " : "");
+	if (list.n_debris)
+		strbuf_printf(&text, ", debris %zu", list.n_debris);
 	return strbuf_steal(&text);
 }
 
 /* Returns whether each snapshot that the retention names exists, and its count is right. */
 static bool apply(const struct keep *keep)
 {
-	_cleanup_(shelf_clear) struct shelf shelf = { 0 };
+	_cleanup_(backup_list_clear) struct backup_list list = { 0 };
 	_cleanup_(strv_freep) char **doomed = NULL;
 	size_t removed = 0, before = 0;
 	bool valid = true;
 
-	list(&shelf);
-	before = shelf.count;
-	doomed = retention_decide(&shelf, keep, &removed);
+	list(&list);
+	before = list.count;
+	doomed = retention_decide(&list, keep, &removed);
 	for (char **id = doomed; id && *id; id++)
 		valid &= forget(*id);
-	list(&shelf);
-	return valid && shelf.count + removed == before;
+	list(&list);
+	return valid && list.count + removed == before;
 }
 
-/* --- the shelf */
+/* --- the list */
 
 static void test_listing(void)
 {
@@ -188,35 +188,38 @@ static void test_find(void)
 		{ "none before the first", NULL, -1, 0 },
 		{ "none for an unknown namespace", "c", 1000, 0 },
 	};
-	_cleanup_(shelf_clear) struct shelf shelf = { 0 };
+	_cleanup_(backup_list_clear) struct backup_list list = { 0 };
 
 	fill("0:++ 24:+! 48:+- 72:+? 96:++#");
-	list(&shelf);
+	list(&list);
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		const struct shelved *found =
-			shelf_find(&shelf, rows[i].ns, MONDAY_S + rows[i].hour * HOUR_S);
+		const struct listed_backup *found =
+			backup_list_find(&list, rows[i].ns, MONDAY_S + rows[i].hour * HOUR_S);
 
 		is_int(found ? found->number : 0, rows[i].number, rows[i].name);
 	}
-	is_int(shelf.backups[3].bytes, 220, "a backup has the size of its parts");
-	ok(shelf_has_store(&shelf, "own") && !shelf_has_store(&shelf, "other"),
+	is_int(list.backups[3].bytes, 220, "a backup has the size of its parts");
+	ok(backup_list_has_store(&list, "own") && !backup_list_has_store(&list, "other"),
 	   "and the store that wrote it");
 }
 
 static void test_passed_over(void)
 {
-	_cleanup_(shelf_clear) struct shelf shelf = { 0 };
+	_cleanup_(backup_list_clear) struct backup_list list = { 0 };
 
 	fill("0:++@ 1:++ 2:o+ 3:o? 4:++@");
-	list(&shelf);
-	is_int(shelf_find(&shelf, "a", INT64_MAX)->number, 5, "a new cluster takes any backup");
-	shelf_disown(&shelf, "own");
-	is_int(shelf_find(&shelf, "a", INT64_MAX)->number, 4, "a cluster takes none of its copy");
-	is_int(shelf_find(&shelf, "a", MONDAY_S)->number, 1, "but those of its predecessor");
-	is_int(shelf_find_serving(&shelf, "a", INT64_MAX)->number, 2, "the last one with services");
-	is_int(shelf_find_damaged(&shelf, "b", INT64_MAX)->number, 4,
+	list(&list);
+	is_int(backup_list_find(&list, "a", INT64_MAX)->number, 5,
+	       "a new cluster takes any backup");
+	backup_list_disown(&list, "own");
+	is_int(backup_list_find(&list, "a", INT64_MAX)->number, 4,
+	       "a cluster takes none of its copy");
+	is_int(backup_list_find(&list, "a", MONDAY_S)->number, 1, "but those of its predecessor");
+	is_int(backup_list_find_serving(&list, "a", INT64_MAX)->number, 2,
+	       "the last one with services");
+	is_int(backup_list_find_damaged(&list, "b", INT64_MAX)->number, 4,
 	       "a newer one has lost a part");
-	ok(!shelf_find_damaged(&shelf, "a", INT64_MAX), "which is of another namespace");
+	ok(!backup_list_find_damaged(&list, "a", INT64_MAX), "which is of another namespace");
 }
 
 static void test_answers(void)
@@ -241,10 +244,10 @@ static void test_answers(void)
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_json_ json_t *json = json_loads(rows[i].text, JSON_DECODE_ANY, NULL);
-		_cleanup_(shelf_clear) struct shelf shelf = { 0 };
-		const int r = shelf_parse(json, &shelf);
+		_cleanup_(backup_list_clear) struct backup_list list = { 0 };
+		const int r = backup_list_parse(json, &list);
 
-		ok(r == rows[i].result && shelf.count == rows[i].backups && !shelf.n_debris,
+		ok(r == rows[i].result && list.count == rows[i].backups && !list.n_debris,
 		   "the answer %s", rows[i].text);
 	}
 }
@@ -339,22 +342,22 @@ static size_t below(size_t limit)
 	return (size_t)nrand48(random_state) % limit;
 }
 
-static const struct shelved *numbered(const struct shelf *shelf, int64_t number)
+static const struct listed_backup *numbered(const struct backup_list *list, int64_t number)
 {
-	for (size_t i = 0; i < shelf->count; i++)
-		if (shelf->backups[i].number == number)
-			return &shelf->backups[i];
+	for (size_t i = 0; i < list->count; i++)
+		if (list->backups[i].number == number)
+			return &list->backups[i];
 	return NULL;
 }
 
 /* Returns whether the newest good backup of each of the last periods has stayed. */
-static bool keeps_series(const struct shelf *before, const struct shelf *after, const char *ns,
-			 enum keep_period period, int64_t count)
+static bool keeps_series(const struct backup_list *before, const struct backup_list *after,
+			 const char *ns, enum keep_period period, int64_t count)
 {
 	char last[64] = "";
 
 	for (size_t i = 0; count > 0 && i < before->count; i++) {
-		const struct shelved *backup = &before->backups[i];
+		const struct listed_backup *backup = &before->backups[i];
 		const time_t time = (time_t)backup->began_s;
 		_cleanup_(strv_freep) char **periods = NULL;
 		char text[128];
@@ -378,7 +381,7 @@ static bool keeps_series(const struct shelf *before, const struct shelf *after, 
 /* Applies the retention, and returns the rule that it has broken, or NULL. */
 static const char *violation(const struct keep *keep, const char *outcomes)
 {
-	_cleanup_(shelf_clear) struct shelf before = { 0 }, after = { 0 };
+	_cleanup_(backup_list_clear) struct backup_list before = { 0 }, after = { 0 };
 
 	list(&before);
 	if (!apply(keep))
@@ -386,7 +389,7 @@ static const char *violation(const struct keep *keep, const char *outcomes)
 	list(&after);
 	for (size_t i = 0; outcomes[i]; i++) {
 		const char ns[] = { (char)('a' + i), '\0' };
-		const struct shelved *good = shelf_find(&before, ns, INT64_MAX);
+		const struct listed_backup *good = backup_list_find(&before, ns, INT64_MAX);
 
 		if (outcomes[i] == '.')
 			continue;

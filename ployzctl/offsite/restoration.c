@@ -25,7 +25,7 @@ static int unused_label(struct ployzctl *ctl, const struct inventory *inventory,
 		if (history.moves[i]->generation == record->generation &&
 		    streq(history.moves[i]->to, record->machine))
 			made = history.moves[i];
-	if (!made || !made->source || !str_starts(made->source, REVIVAL_LABEL))
+	if (!made || !made->source || !str_starts(made->source, RESTORATION_LABEL))
 		return 0;
 	for (size_t i = history.n_heads; i-- > 0 && !history.heads[i].head->n_services;)
 		if (!*ret && streq(history.heads[i].head->deploy, made->deploy))
@@ -33,8 +33,8 @@ static int unused_label(struct ployzctl *ctl, const struct inventory *inventory,
 	return 0;
 }
 
-int revive_is_unused(struct ployzctl *ctl, const struct inventory *inventory,
-		     const struct head *head, const char *label, bool *ret)
+int restoration_is_unused(struct ployzctl *ctl, const struct inventory *inventory,
+			  const struct head *head, const char *label, bool *ret)
 {
 	int code = 0;
 
@@ -66,25 +66,26 @@ static const struct inventory_item *item_of(const struct inventory *inventory, c
 }
 
 static int survey_volume(struct ployzctl *ctl, const struct inventory *inventory,
-			 const struct revival *revival, struct revived_volume *volume)
+			 const struct restoration *restoration, struct restored_volume *volume)
 {
 	const char *name = volume->part->name;
-	const struct inventory_item *record = item_of(inventory, revival->ns, name, NULL);
-	const struct inventory_item *staged = item_of(inventory, revival->ns, name, revival->label);
+	const struct inventory_item *record = item_of(inventory, restoration->ns, name, NULL);
+	const struct inventory_item *staged =
+		item_of(inventory, restoration->ns, name, restoration->label);
 	_cleanup_free_ char *label = NULL;
 	int code = 0;
 
-	if (record && record->state == ITEM_LIVE && !revival->head->n_services)
-		code = unused_label(ctl, inventory, revival->head, record->record, &label);
-	if (record && streq(label, revival->label)) {
-		*volume = (struct revived_volume){ .part = volume->part,
-						   .present = true,
-						   .machine = record->machine };
+	if (record && record->state == ITEM_LIVE && !restoration->head->n_services)
+		code = unused_label(ctl, inventory, restoration->head, record->record, &label);
+	if (record && streq(label, restoration->label)) {
+		*volume = (struct restored_volume){ .part = volume->part,
+						    .present = true,
+						    .machine = record->machine };
 		return code;
 	}
 	/* An import would give the running revision the data of another. */
-	if (record || (revival->head && revival->head->n_services &&
-		       manifest_volume(revival->manifest, name)))
+	if (record || (restoration->head && restoration->head->n_services &&
+		       manifest_volume(restoration->manifest, name)))
 		volume->arrival = ARRIVAL_SNAPSHOT;
 	/* A volume stays on its machine while that answers. */
 	if (volume->arrival == ARRIVAL_SNAPSHOT && staged &&
@@ -95,21 +96,23 @@ static int survey_volume(struct ployzctl *ctl, const struct inventory *inventory
 	return code;
 }
 
-int revive_survey(struct ployzctl *ctl, const struct inventory *inventory, struct revival *revival)
+int restoration_survey(struct ployzctl *ctl, const struct inventory *inventory,
+		       struct restoration *restoration)
 {
 	int code = 0;
 
-	revival->volumes = xcalloc(revival->saved->n_volumes + 1, sizeof(*revival->volumes));
-	for (size_t i = 0; i < revival->saved->n_volumes; i++)
-		revival->volumes[i].part = &revival->saved->volumes[i];
-	for (size_t i = 0; !code && i < revival->saved->n_volumes; i++)
-		code = survey_volume(ctl, inventory, revival, &revival->volumes[i]);
+	restoration->volumes =
+		xcalloc(restoration->saved->n_volumes + 1, sizeof(*restoration->volumes));
+	for (size_t i = 0; i < restoration->saved->n_volumes; i++)
+		restoration->volumes[i].part = &restoration->saved->volumes[i];
+	for (size_t i = 0; !code && i < restoration->saved->n_volumes; i++)
+		code = survey_volume(ctl, inventory, restoration, &restoration->volumes[i]);
 	return code;
 }
 
 /* --- volumes */
 
-static void remove_snapshots(struct ployzctl *ctl, const struct revival *revival,
+static void remove_snapshots(struct ployzctl *ctl, const struct restoration *restoration,
 			     const struct inventory *inventory)
 {
 	for (size_t i = 0; i < inventory->n_items; i++) {
@@ -118,30 +121,30 @@ static void remove_snapshots(struct ployzctl *ctl, const struct revival *revival
 		_cleanup_free_ char *command = NULL;
 
 		if (item->state != ITEM_SNAPSHOT ||
-		    !streq(item->copy->capture->name, revival->label) ||
+		    !streq(item->copy->capture->name, restoration->label) ||
 		    deletion_remove_copy(ctl, item, &failure) == 0)
 			continue;
 		command = inventory_rm_command(item);
 		terminal_line(stderr,
 			      "warning: snapshot %s of volume %s/%s stays: %s; run `ployzctl %s`",
-			      revival->label, item->ns, item->volume,
+			      restoration->label, item->ns, item->volume,
 			      failure.message ?: "interrupted", command);
 	}
 }
 
 /* Removes what has arrived of a backup that cannot be read to its end. */
-static void discard(struct ployzctl *ctl, const struct revival *revival)
+static void discard(struct ployzctl *ctl, const struct restoration *restoration)
 {
-	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl, .ns = revival->ns };
+	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl, .ns = restoration->ns };
 
-	if (lookup_copies(ctl, revival->ns, NULL, INVENTORY_STATES, &deletion.inventory))
+	if (lookup_copies(ctl, restoration->ns, NULL, INVENTORY_STATES, &deletion.inventory))
 		return;
-	remove_snapshots(ctl, revival, &deletion.inventory);
-	deletion.sequence = revival->sequence;
-	for (size_t i = 0; i < revival->saved->n_volumes; i++) {
-		const struct revived_volume *volume = &revival->volumes[i];
+	remove_snapshots(ctl, restoration, &deletion.inventory);
+	deletion.sequence = restoration->sequence;
+	for (size_t i = 0; i < restoration->saved->n_volumes; i++) {
+		const struct restored_volume *volume = &restoration->volumes[i];
 		const struct inventory_item *record =
-			item_of(&deletion.inventory, revival->ns, volume->part->name, NULL);
+			item_of(&deletion.inventory, restoration->ns, volume->part->name, NULL);
 
 		if (record && volume->imported)
 			*array_add(deletion.targets, deletion.n_targets) = record;
@@ -151,12 +154,13 @@ static void discard(struct ployzctl *ctl, const struct revival *revival)
 }
 
 /* The part itself is the cause if the repository answers, and a second reading fails too. */
-static int report_unreadable(const struct repository *repository, const struct revival *revival,
-			     const char *kind, struct retrieval *retrieval)
+static int report_unreadable(const struct repository *repository,
+			     const struct restoration *restoration, const char *kind,
+			     struct retrieval *retrieval)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT, again = FAILURE_INIT;
-	_cleanup_(shelf_clear) struct shelf shelf = { 0 };
-	_cleanup_free_ char *before = offsite_time(revival->catalogue->began_s - 1);
+	_cleanup_(backup_list_clear) struct backup_list list = { 0 };
+	_cleanup_free_ char *before = offsite_time(restoration->catalogue->began_s - 1);
 	_cleanup_free_ char *hint = xasprintf(
 		NEXT_REPEAT "; if that fails too, use an earlier backup with --at %s", before);
 	bool damaged = false;
@@ -164,31 +168,31 @@ static int report_unreadable(const struct repository *repository, const struct r
 	if (transfer_check(retrieval, &failure) == 0 || !failure_is_set(&failure))
 		return 0;
 	damaged = !WIFSIGNALED(retrieval->restic.status) &&
-		  catalogue_list(repository, &shelf, NULL) == 0 &&
+		  catalogue_list(repository, &list, NULL) == 0 &&
 		  transfer_verify(repository, retrieval->part, &again) < 0 &&
 		  !repository->ctl->ended;
 	if (damaged)
-		discard(repository->ctl, revival);
+		discard(repository->ctl, restoration);
 	return session_refuse(FAILURE_FAILED, damaged ? hint : failure.hint,
 			      "cannot read %s %s of backup %lld: %s", kind, retrieval->part->name,
-			      (long long)revival->catalogue->number, failure.message);
+			      (long long)restoration->catalogue->number, failure.message);
 }
 
-static int import_volume(const struct repository *repository, struct revival *revival,
-			 struct revived_volume *volume)
+static int import_volume(const struct repository *repository, struct restoration *restoration,
+			 struct restored_volume *volume)
 {
 	struct ployzctl *ctl = repository->ctl;
 	_cleanup_(transfer_clear) struct retrieval retrieval = { 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct capture snapshot = { .kind = CAPTURE_MANUAL,
-				    .name = revival->label,
-				    .taken = revival->saved->taken };
+				    .name = restoration->label,
+				    .taken = restoration->saved->taken };
 	struct volume_change change = { .volumes = (char *[]){ volume->part->name, NULL },
 					.machine = (char *)volume->machine,
-					.source = revival->label };
-	struct deploy_request request = { .ns = (char *)revival->ns,
+					.source = restoration->label };
+	struct deploy_request request = { .ns = (char *)restoration->ns,
 					  .why = ctl->options.why,
-					  .plan_seq = revival->sequence,
+					  .plan_seq = restoration->sequence,
 					  .change = &change };
 	struct submitted submitted;
 
@@ -199,23 +203,23 @@ static int import_volume(const struct repository *repository, struct revival *re
 	submitted = archive_send(ctl, &request, &retrieval.pump);
 	if (submitted.succeeded) {
 		volume->imported = volume->arrival == ARRIVAL_IMPORT;
-		revival->sequence = submitted.sequence ?: revival->sequence;
+		restoration->sequence = submitted.sequence ?: restoration->sequence;
 		return 0;
 	}
 	if (!*retrieval.pump.sum->digest || ctl->ended)
 		return submitted.code;
-	return report_unreadable(repository, revival, "volume", &retrieval) ?: submitted.code;
+	return report_unreadable(repository, restoration, "volume", &retrieval) ?: submitted.code;
 }
 
-int revive_volumes(const struct repository *repository, struct revival *revival)
+int restoration_volumes(const struct repository *repository, struct restoration *restoration)
 {
 	int code = 0;
 
-	for (size_t i = 0; !code && i < revival->saved->n_volumes; i++) {
+	for (size_t i = 0; !code && i < restoration->saved->n_volumes; i++) {
 		if (repository->ctl->signalled)
 			return EXIT_INTERRUPTED;
-		if (!revival->volumes[i].present)
-			code = import_volume(repository, revival, &revival->volumes[i]);
+		if (!restoration->volumes[i].present)
+			code = import_volume(repository, restoration, &restoration->volumes[i]);
 	}
 	return code;
 }
@@ -242,7 +246,7 @@ static int find_image(struct ployzctl *ctl, char *const *machines, const char *n
 }
 
 /* agentd gives the engine nothing before restic has succeeded. */
-static int send_image(const struct repository *repository, const struct revival *revival,
+static int send_image(const struct repository *repository, const struct restoration *restoration,
 		      const struct part *part, char *name, const char *machine)
 {
 	struct ployzctl *ctl = repository->ctl;
@@ -271,7 +275,7 @@ static int send_image(const struct repository *repository, const struct revival 
 	if (r < 0)
 		offsite_cannot(r, &failure, "load image %s on machine %s", name, machine);
 	if (r < 0 && producer.status != 0)
-		return report_unreadable(repository, revival, "image", &retrieval)
+		return report_unreadable(repository, restoration, "image", &retrieval)
 			       ?: await_report(ctl, &failure);
 	return r < 0 ? await_report(ctl, &failure) : r;
 }
@@ -279,7 +283,7 @@ static int send_image(const struct repository *repository, const struct revival 
 /* One image of the backup. */
 struct providing {
 	const struct repository *repository;
-	const struct revival *revival;
+	const struct restoration *restoration;
 	char *const *machines; /* all of them */
 	const struct part *part;
 	const char *wanted; /* its name in the manifest */
@@ -291,7 +295,7 @@ struct providing {
 static int provide_image(struct providing *image, char *const *holders, const char *machine)
 {
 	struct ployzctl *ctl = image->repository->ctl;
-	const char *ns = image->revival->ns, *known = image->id ?: image->part->name;
+	const char *ns = image->restoration->ns, *known = image->id ?: image->part->name;
 	_cleanup_free_ char *found = NULL, *taken = NULL, *name = NULL;
 	int code = find_image(ctl, holders, ns, known, &found);
 
@@ -305,7 +309,9 @@ static int provide_image(struct providing *image, char *const *holders, const ch
 		name = transfer_image_name(image->part->name);
 	else
 		name = xstrdup(image->wanted);
-	code = code ?: send_image(image->repository, image->revival, image->part, name, machine);
+	code = code
+		       ?: send_image(image->repository, image->restoration, image->part, name,
+				     machine);
 	return code
 		       ?: find_image(ctl, (char *const[]){ (char *)machine, NULL }, ns, name,
 				     &image->id);
@@ -319,7 +325,7 @@ static int provide_service(struct providing *image, const struct layout *layout,
 	int code = 0;
 
 	if (spec->pull == PULL_NEVER)
-		hosts = layout_hosts(layout, image->revival, spec);
+		hosts = layout_hosts(layout, image->restoration, spec);
 	if (!hosts)
 		return provide_image(image, image->machines, image->repository->ctl->machine);
 	for (char **host = hosts; !code && *host; host++)
@@ -327,19 +333,19 @@ static int provide_service(struct providing *image, const struct layout *layout,
 	return code;
 }
 
-int revive_images(const struct repository *repository, const struct layout *layout,
-		  struct revival *revival)
+int restoration_images(const struct repository *repository, const struct layout *layout,
+		       struct restoration *restoration)
 {
-	const struct saved_namespace *saved = revival->saved;
+	const struct saved_namespace *saved = restoration->saved;
 	_cleanup_(strv_freep) char **machines = snapshot_machines(layout->inventory->snapshot);
 	_cleanup_(pairs_free) struct pairs provided = { NULL, 0 };
 
-	for (size_t i = 0; i < revival->manifest->n_services; i++) {
-		const struct service *spec = &revival->manifest->services[i];
+	for (size_t i = 0; i < restoration->manifest->n_services; i++) {
+		const struct service *spec = &restoration->manifest->services[i];
 		const struct head_service *service = head_service(saved->head, spec->name);
 		const struct part *part = service ? catalogue_image(saved, service->digest) : NULL;
 		const char *earlier = part ? pairs_get(&provided, part->name) : NULL;
-		struct providing image = { repository, revival,	    machines,
+		struct providing image = { repository, restoration, machines,
 					   part,       spec->image, xstrdup(earlier) };
 		const int code = part ? provide_service(&image, layout, spec) : 0;
 		_cleanup_free_ char *id = image.id;
@@ -349,64 +355,64 @@ int revive_images(const struct repository *repository, const struct layout *layo
 		if (part && id && !earlier)
 			pairs_add(&provided, part->name, id);
 		if (service && service->digest)
-			pairs_add(&revival->digests, spec->name, id ?: service->digest);
+			pairs_add(&restoration->digests, spec->name, id ?: service->digest);
 		if (service && service->reference && !part)
-			pairs_add(&revival->references, spec->name, service->reference);
+			pairs_add(&restoration->references, spec->name, service->reference);
 	}
 	return 0;
 }
 
 /* --- the deploy */
 
-static int add_fills(const struct revival *revival, const struct inventory *inventory,
+static int add_fills(const struct restoration *restoration, const struct inventory *inventory,
 		     struct filling *filling)
 {
-	for (size_t i = 0; i < revival->saved->n_volumes; i++) {
-		const struct revived_volume *volume = &revival->volumes[i];
+	for (size_t i = 0; i < restoration->saved->n_volumes; i++) {
+		const struct restored_volume *volume = &restoration->volumes[i];
 		const struct inventory_item *item = inventory_snapshot(
-			inventory, volume->part->name, revival->label, volume->machine);
+			inventory, volume->part->name, restoration->label, volume->machine);
 
 		if (volume->arrival != ARRIVAL_SNAPSHOT)
 			continue;
 		if (!item)
-			return lookup_no_snapshot(inventory, revival->ns, volume->part->name,
-						  revival->label);
+			return lookup_no_snapshot(inventory, restoration->ns, volume->part->name,
+						  restoration->label);
 		filling_add(filling, item, volume->machine, true);
 	}
 	return 0;
 }
 
-int revive_services(struct ployzctl *ctl, struct revival *revival)
+int restoration_services(struct ployzctl *ctl, struct restoration *restoration)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
 	_cleanup_(filling_clear) struct filling filling = {
 		.task = { .ctl = ctl,
 			  .verb = VERB_RECOVER,
 			  .subject = SUBJECT_RECOVER,
-			  .manifest = revival->manifest,
-			  .digests = &revival->digests,
-			  .references = &revival->references,
-			  .backup = revival->catalogue->id,
+			  .manifest = restoration->manifest,
+			  .digests = &restoration->digests,
+			  .references = &restoration->references,
+			  .backup = restoration->catalogue->id,
 			  .approved = true,
-			  .plan_seq = revival->sequence },
+			  .plan_seq = restoration->sequence },
 	};
 	struct deploy_task *task = &filling.task;
-	int code = lookup_copies(ctl, revival->ns, NULL, INVENTORY_STATES, &inventory)
-			   ?: add_fills(revival, &inventory, &filling);
+	int code = lookup_copies(ctl, restoration->ns, NULL, INVENTORY_STATES, &inventory)
+			   ?: add_fills(restoration, &inventory, &filling);
 
 	if (code)
 		return code;
-	if (!task->n_fills && !revival->manifest->n_services &&
-	    !(revival->head && revival->head->n_services)) {
-		revival->done = true;
+	if (!task->n_fills && !restoration->manifest->n_services &&
+	    !(restoration->head && restoration->head->n_services)) {
+		restoration->done = true;
 		return 0;
 	}
 	/* A namespace that exists stays what it is. */
-	if (!task->n_fills && !(revival->head && revival->head->n_services))
-		task->lineage = revival->lineage;
+	if (!task->n_fills && !(restoration->head && restoration->head->n_services))
+		task->lineage = restoration->lineage;
 	code = filling_plan(&filling) ?: deploy_task_submit(task);
-	revival->done = task->committed;
-	if (revival->done && !ctl->ended)
-		remove_snapshots(ctl, revival, &inventory);
+	restoration->done = task->committed;
+	if (restoration->done && !ctl->ended)
+		remove_snapshots(ctl, restoration, &inventory);
 	return code;
 }

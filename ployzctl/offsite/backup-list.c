@@ -46,7 +46,7 @@ static char **tags_of(const json_t *snapshot)
 }
 
 /* Takes `NAMESPACE/NAME:SNAPSHOT`. `existing` has the short ids of all snapshots; NULL: any. */
-static void take_part(struct shelved *backup, char ***names, const char *value,
+static void take_part(struct listed_backup *backup, char ***names, const char *value,
 		      const struct map *existing)
 {
 	const char *colon = strrchr(value, ':');
@@ -60,22 +60,22 @@ static void take_part(struct shelved *backup, char ***names, const char *value,
 	strv_push_unique(&backup->parts, xstrdup(colon + 1));
 }
 
-static struct shelved shelved_of(const char *snapshot, char *const *tags,
-				 const struct map *existing)
+static struct listed_backup listed_backup_of(const char *snapshot, char *const *tags,
+					     const struct map *existing)
 {
-	struct shelved backup = { .format = number_in(tags, "format"),
-				  .number = number_in(tags, "number"),
-				  .began_s = number_in(tags, "began"),
-				  .bytes = number_in(tags, "bytes"),
-				  .id = xstrdup(text_in(tags, "backup")),
-				  .store = xstrdup(text_in(tags, "store")),
-				  .cluster = xstrdup(text_in(tags, "cluster")),
-				  .snapshot = xstrdup(snapshot),
-				  .failed = values_in(tags, "failed"),
-				  .skipped = values_in(tags, "skipped"),
-				  .flawed = values_in(tags, "flawed"),
-				  .bare = values_in(tags, "bare"),
-				  .branches = values_in(tags, "branch") };
+	struct listed_backup backup = { .format = number_in(tags, "format"),
+					.number = number_in(tags, "number"),
+					.began_s = number_in(tags, "began"),
+					.bytes = number_in(tags, "bytes"),
+					.id = xstrdup(text_in(tags, "backup")),
+					.store = xstrdup(text_in(tags, "store")),
+					.cluster = xstrdup(text_in(tags, "cluster")),
+					.snapshot = xstrdup(snapshot),
+					.failed = values_in(tags, "failed"),
+					.skipped = values_in(tags, "skipped"),
+					.flawed = values_in(tags, "flawed"),
+					.bare = values_in(tags, "bare"),
+					.branches = values_in(tags, "branch") };
 
 	for (char *const *tag = tags; *tag; tag++)
 		if (value_of(*tag, "volume"))
@@ -92,23 +92,23 @@ static struct shelved shelved_of(const char *snapshot, char *const *tags,
 /* The number decides, because the clock of one machine may be wrong. */
 static int newest_first(const void *a, const void *b)
 {
-	const struct shelved *x = a, *y = b;
+	const struct listed_backup *x = a, *y = b;
 
 	if (x->number != y->number)
 		return x->number < y->number ? 1 : -1;
 	return (x->began_s < y->began_s) - (x->began_s > y->began_s);
 }
 
-static void sort(struct shelf *shelf)
+static void sort(struct backup_list *list)
 {
-	if (shelf->count)
-		qsort(shelf->backups, shelf->count, sizeof(*shelf->backups), newest_first);
+	if (list->count)
+		qsort(list->backups, list->count, sizeof(*list->backups), newest_first);
 }
 
-static bool is_named(const struct shelf *shelf, const char *short_id)
+static bool is_named(const struct backup_list *list, const char *short_id)
 {
-	for (size_t i = 0; i < shelf->count; i++)
-		if (strv_contains(shelf->backups[i].parts, short_id))
+	for (size_t i = 0; i < list->count; i++)
+		if (strv_contains(list->backups[i].parts, short_id))
 			return true;
 	return false;
 }
@@ -118,7 +118,7 @@ static const char *id_of(const json_t *snapshot)
 	return json_string_value(json_object_get(snapshot, "id")) ?: "";
 }
 
-int shelf_parse(const json_t *snapshots, struct shelf *ret)
+int backup_list_parse(const json_t *snapshots, struct backup_list *ret)
 {
 	_cleanup_(map_clear_borrowed) struct map existing = MAP_INIT;
 	json_t *snapshot = NULL;
@@ -138,7 +138,7 @@ int shelf_parse(const json_t *snapshots, struct shelf *ret)
 
 		if (strv_contains(tags, "ployz") && strv_contains(tags, "catalogue"))
 			*array_add(ret->backups, ret->count) =
-				shelved_of(id_of(snapshot), tags, &existing);
+				listed_backup_of(id_of(snapshot), tags, &existing);
 	}
 	sort(ret);
 	json_array_foreach (snapshots, index, snapshot) {
@@ -155,16 +155,16 @@ int shelf_parse(const json_t *snapshots, struct shelf *ret)
 	return 0;
 }
 
-void shelf_add(struct shelf *shelf, const char *snapshot, char *const *tags)
+void backup_list_add(struct backup_list *list, const char *snapshot, char *const *tags)
 {
-	*array_add(shelf->backups, shelf->count) = shelved_of(snapshot, tags, NULL);
-	sort(shelf);
+	*array_add(list->backups, list->count) = listed_backup_of(snapshot, tags, NULL);
+	sort(list);
 }
 
-void shelf_clear(struct shelf *shelf)
+void backup_list_clear(struct backup_list *list)
 {
-	for (size_t i = 0; i < shelf->count; i++) {
-		struct shelved *backup = &shelf->backups[i];
+	for (size_t i = 0; i < list->count; i++) {
+		struct listed_backup *backup = &list->backups[i];
 
 		free(backup->id);
 		free(backup->store);
@@ -181,41 +181,42 @@ void shelf_clear(struct shelf *shelf)
 		strv_free(backup->images);
 		strv_free(backup->parts);
 	}
-	for (size_t i = 0; i < shelf->n_debris; i++) {
-		free(shelf->debris[i].snapshot);
-		free(shelf->debris[i].store);
+	for (size_t i = 0; i < list->n_debris; i++) {
+		free(list->debris[i].snapshot);
+		free(list->debris[i].store);
 	}
-	free(shelf->backups);
-	free(shelf->debris);
-	*shelf = (struct shelf){ 0 };
+	free(list->backups);
+	free(list->debris);
+	*list = (struct backup_list){ 0 };
 }
 
-void shelf_disown(struct shelf *shelf, const char *store)
+void backup_list_disown(struct backup_list *list, const char *store)
 {
 	bool begun = false;
 
-	for (size_t i = shelf->count; i-- > 0;) {
-		const bool own = streq(shelf->backups[i].store, store);
+	for (size_t i = list->count; i-- > 0;) {
+		const bool own = streq(list->backups[i].store, store);
 
 		begun |= own;
-		shelf->backups[i].foreign = begun && !own;
+		list->backups[i].foreign = begun && !own;
 	}
 }
 
-bool shelved_is_complete(const struct shelved *backup)
+bool listed_backup_is_complete(const struct listed_backup *backup)
 {
 	return !backup->failed && !backup->skipped && !backup->flawed;
 }
 
-static bool is_eligible(const struct shelved *backup, int64_t at_s)
+static bool is_eligible(const struct listed_backup *backup, int64_t at_s)
 {
 	return !backup->foreign && backup->began_s <= at_s;
 }
 
-const struct shelved *shelf_find(const struct shelf *shelf, const char *ns, int64_t at_s)
+const struct listed_backup *backup_list_find(const struct backup_list *list, const char *ns,
+					     int64_t at_s)
 {
-	for (size_t i = 0; i < shelf->count; i++) {
-		const struct shelved *backup = &shelf->backups[i];
+	for (size_t i = 0; i < list->count; i++) {
+		const struct listed_backup *backup = &list->backups[i];
 
 		if (is_eligible(backup, at_s) &&
 		    (!ns || backup->format > OFFSITE_FORMAT || strv_contains(backup->saved, ns)))
@@ -224,21 +225,23 @@ const struct shelved *shelf_find(const struct shelf *shelf, const char *ns, int6
 	return NULL;
 }
 
-const struct shelved *shelf_find_damaged(const struct shelf *shelf, const char *ns, int64_t at_s)
+const struct listed_backup *backup_list_find_damaged(const struct backup_list *list, const char *ns,
+						     int64_t at_s)
 {
-	const struct shelved *found = shelf_find(shelf, ns, at_s);
+	const struct listed_backup *found = backup_list_find(list, ns, at_s);
 
-	for (size_t i = 0; i < shelf->count && &shelf->backups[i] != found; i++)
-		if (is_eligible(&shelf->backups[i], at_s) &&
-		    strv_contains(shelf->backups[i].damaged, ns))
-			return &shelf->backups[i];
+	for (size_t i = 0; i < list->count && &list->backups[i] != found; i++)
+		if (is_eligible(&list->backups[i], at_s) &&
+		    strv_contains(list->backups[i].damaged, ns))
+			return &list->backups[i];
 	return NULL;
 }
 
-const struct shelved *shelf_find_serving(const struct shelf *shelf, const char *ns, int64_t at_s)
+const struct listed_backup *backup_list_find_serving(const struct backup_list *list, const char *ns,
+						     int64_t at_s)
 {
-	for (size_t i = 0; i < shelf->count; i++) {
-		const struct shelved *backup = &shelf->backups[i];
+	for (size_t i = 0; i < list->count; i++) {
+		const struct listed_backup *backup = &list->backups[i];
 
 		if (is_eligible(backup, at_s) && strv_contains(backup->saved, ns) &&
 		    !strv_contains(backup->bare, ns))
@@ -247,7 +250,7 @@ const struct shelved *shelf_find_serving(const struct shelf *shelf, const char *
 	return NULL;
 }
 
-char **shelved_namespaces(const struct shelved *backup)
+char **listed_backup_namespaces(const struct listed_backup *backup)
 {
 	char *const *const lists[] = { backup->saved, backup->failed, backup->skipped };
 	char **names = NULL;
@@ -259,10 +262,10 @@ char **shelved_namespaces(const struct shelved *backup)
 	return names;
 }
 
-bool shelf_has_store(const struct shelf *shelf, const char *store)
+bool backup_list_has_store(const struct backup_list *list, const char *store)
 {
-	for (size_t i = 0; i < shelf->count; i++)
-		if (streq(shelf->backups[i].store, store))
+	for (size_t i = 0; i < list->count; i++)
+		if (streq(list->backups[i].store, store))
 			return true;
 	return false;
 }
