@@ -24,6 +24,7 @@
 #include "lib/model/quorum.h"
 #include "lib/model/record-index.h"
 #include "lib/model/release.h"
+#include "lib/model/risk.h"
 #include "lib/model/route.h"
 #include "lib/model/schedule.h"
 #include "lib/model/secret.h"

@@ -34,6 +34,7 @@ enum problem_source {
 	FOUND_IN_RECORDS,
 	FOUND_IN_SCHEDULES,
 	FOUND_IN_OFFSITE,
+	FOUND_IN_RISK, /* the planned recoveries of the protected volumes */
 };
 enum problem_source problem_kind_source(enum problem_kind kind);
 

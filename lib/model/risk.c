@@ -1,0 +1,68 @@
+/* Schemas of the request for planned recoveries, and of its answer. */
+#include "lib/model/risk.h"
+
+const char *const risk_copy_names[] = { "none", "standby", "backup", "snapshot", "old-copy", NULL };
+
+static const struct codec_field risk_request_fields[] = {
+	FIELD(struct risk_request, machines, CODEC_STRV,
+	      .note = "those that are lost together; none: each member by itself"),
+	FIELD(struct risk_request, protection, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "only the problems of protected volumes are wanted"),
+	FIELD_END,
+};
+const struct codec_schema risk_request_schema = SCHEMA(risk_request);
+
+#define COUNT_FIELD(member, ...) \
+	FIELD(struct risk_service, member, CODEC_INT, .max = INT32_MAX, __VA_ARGS__)
+
+static const struct codec_field risk_service_fields[] = {
+	FIELD_KEY(struct risk_service, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct risk_service, service, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct risk_service, routes, CODEC_STRV, .note = "they stop if no replica is left"),
+	COUNT_FIELD(replicas, .note = "as committed"),
+	COUNT_FIELD(left, .note = "replicas that serve after the loss"),
+	COUNT_FIELD(recovered, .note = "replicas after the commands"),
+	FIELD(struct risk_service, needs, CODEC_STRING,
+	      .note = "a service that it depends on, and that stops"),
+	FIELD(struct risk_service, reason, CODEC_STRING,
+	      .note = "why replicas are missing after the commands"),
+	FIELD_END,
+};
+const struct codec_schema risk_service_schema = SCHEMA(risk_service);
+
+static const struct codec_field risk_volume_fields[] = {
+	FIELD_KEY(struct risk_volume, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct risk_volume, volume, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct risk_volume, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct risk_volume, copy, CODEC_ENUM, .names = risk_copy_names,
+	      .note = "the newest copy that can be used"),
+	FIELD(struct risk_volume, to, CODEC_NAME, .note = "has the volume after the commands"),
+	FIELD(struct risk_volume, taken, CODEC_STRING, .note = "the time of that copy's data"),
+	FIELD(struct risk_volume, refused, CODEC_STRV,
+	      .note = "why each newer copy cannot be used"),
+	FIELD_END,
+};
+const struct codec_schema risk_volume_schema = SCHEMA(risk_volume);
+
+static const struct codec_field risk_loss_fields[] = {
+	FIELD(struct risk_loss, machines, CODEC_STRV, .flags = CODEC_REQUIRED),
+	FIELD(struct risk_loss, changes, CODEC_BOOL, .note = "the store keeps its quorum"),
+	FIELD_LIST(struct risk_loss, services, n_services, CODEC_LIST, &risk_service_schema),
+	FIELD_LIST(struct risk_loss, volumes, n_volumes, CODEC_LIST, &risk_volume_schema),
+	FIELD(struct risk_loss, uncopied, CODEC_STRV,
+	      .note = "what else exists only on these machines"),
+	FIELD(struct risk_loss, commands, CODEC_STRV, .note = "of the recovery, in their order"),
+	FIELD(struct risk_loss, complete, CODEC_BOOL,
+	      .note = "the commands bring every service and volume back"),
+	FIELD_END,
+};
+const struct codec_schema risk_loss_schema = SCHEMA(risk_loss);
+
+static const struct codec_field risk_fields[] = {
+	FIELD_LIST(struct risk, losses, n_losses, CODEC_LIST, &risk_loss_schema),
+	FIELD(struct risk, silent, CODEC_STRV, .note = "members that do not answer now"),
+	FIELD_LIST(struct risk, problems, n_problems, CODEC_LIST, &problem_schema,
+		   .note = "protection that would not work"),
+	FIELD_END,
+};
+const struct codec_schema risk_schema = SCHEMA(risk);

@@ -1,0 +1,56 @@
+/* What the loss of machines would cost, and the commands that would recover from it. */
+#ifndef PLOYZ_MODEL_RISK_H
+#define PLOYZ_MODEL_RISK_H
+
+#include "lib/model/problem.h"
+
+struct risk_request {
+	char **machines; /* ids of those that are lost together; NULL: each member by itself */
+	bool protection; /* only the `problems` are wanted */
+};
+DEFINE_MODEL(risk_request);
+
+/* A service that has an instance on a lost machine. */
+struct risk_service {
+	char *ns, *service;
+	char **routes; /* their keys */
+	int64_t replicas;
+	int64_t left;	   /* of the replicas, after the loss */
+	int64_t recovered; /* after the commands */
+	char *needs;	   /* a service that it depends on, and that stops; or NULL */
+	char *reason;	   /* why replicas are missing after the commands, or NULL */
+};
+enum risk_copy { RISK_NO_COPY, RISK_STANDBY, RISK_BACKUP, RISK_SNAPSHOT, RISK_OLD_COPY };
+extern const char *const risk_copy_names[];
+/* A volume on a lost machine. */
+struct risk_volume {
+	char *ns, *volume, *machine;
+	int copy;	/* enum risk_copy: the one that the commands use */
+	char *to;	/* the machine that has the volume afterwards, or NULL */
+	char *taken;	/* the time of the copy's data, RFC 3339; NULL: not known */
+	char **refused; /* why each newer copy cannot be used */
+};
+struct risk_loss {
+	char **machines;
+	bool changes; /* the store keeps its quorum */
+	struct risk_service *services;
+	size_t n_services;
+	struct risk_volume *volumes;
+	size_t n_volumes;
+	char **uncopied; /* what else exists only on these machines */
+	char **commands; /* in their order; each begins with `ployzctl` */
+	bool complete;	 /* the commands bring every service and volume back */
+};
+struct risk {
+	struct risk_loss *losses;
+	size_t n_losses;
+	char **silent; /* members that do not answer now; no plan uses them */
+	struct problem *problems;
+	size_t n_problems;
+};
+DEFINE_MODEL(risk_service);
+DEFINE_MODEL(risk_volume);
+DEFINE_MODEL(risk_loss);
+DEFINE_MODEL(risk);
+
+#endif
