@@ -75,12 +75,17 @@ static void on_image(_unused_ const struct engine_answer *answer, const struct i
 	finish(listing);
 }
 
-static void ask_images(struct listing *listing, const char *ns, char *const *images)
+static void ask_images(struct listing *listing, const struct agent_list *request)
 {
-	for (; images && *images; images++) {
+	char *const *namespaces = request->image_namespaces;
+	const char *ns = request->images_of ?: request->focus;
+
+	for (char *const *images = request->images; images && *images; images++) {
 		struct image_query *query;
 		struct image_seen *seen;
 
+		if (namespaces && *namespaces)
+			ns = *namespaces++;
 		if (!**images)
 			continue;
 		query = xcalloc(1, sizeof(*query));
@@ -233,8 +238,7 @@ void list_answer(struct agentd *agentd, struct bus_call *call, const struct agen
 	}
 	engine_ask(agentd->engine, "GET", "/containers/json?all=1", NULL, ENGINE_INFO_USEC,
 		   on_containers, listing, NULL);
-	ask_images(listing, request->images_of ? request->images_of : request->focus,
-		   request->images);
+	ask_images(listing, request);
 }
 
 void list_fenced(struct agentd *agentd, struct bus_call *call, const char *ns)

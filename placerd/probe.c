@@ -162,7 +162,8 @@ struct probing *probe_make(struct placerd *placerd, const struct probe_request *
 	struct probing *probing = xcalloc(1, sizeof(*probing));
 	const struct agent_list list = { .images = request->images,
 					 .focus = request->focus,
-					 .images_of = request->images_of };
+					 .images_of = request->images_of,
+					 .image_namespaces = request->image_namespaces };
 
 	probing->placerd = placerd;
 	probing->fn = fn;

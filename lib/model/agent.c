@@ -197,6 +197,8 @@ static const struct codec_field agent_list_fields[] = {
 	      .note = "the only namespace whose instances are listed in full; absent: all"),
 	FIELD(struct agent_list, images_of, CODEC_NAME,
 	      .note = "the namespace whose image ids are meant; absent: the focus"),
+	FIELD(struct agent_list, image_namespaces, CODEC_STRV,
+	      .note = "in place of images_of: one namespace for each image"),
 	FIELD_END,
 };
 const struct codec_schema agent_list_schema = SCHEMA(agent_list);

@@ -164,6 +164,7 @@ struct agent_list {
 	char **images;		      /* images whose digests the answer should contain */
 	char *focus;	 /* the only namespace whose instances are listed in full; NULL: all */
 	char *images_of; /* the namespace whose ids `images` has; NULL: `focus` */
+	char **image_namespaces; /* in place of `images_of`: one for each of `images` */
 };
 /* agentd.probe: the final check before the commit. agentd inspects each instance again. */
 struct agent_probe {

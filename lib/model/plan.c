@@ -110,6 +110,8 @@ static const struct codec_field probe_request_fields[] = {
 	      .note = "the only namespace whose instances are listed in full; absent: all"),
 	FIELD(struct probe_request, images_of, CODEC_NAME,
 	      .note = "the namespace whose image ids are meant; absent: the focus"),
+	FIELD(struct probe_request, image_namespaces, CODEC_STRV,
+	      .note = "in place of images_of: one namespace for each image"),
 	FIELD_END,
 };
 const struct codec_schema probe_request_schema = {

@@ -77,6 +77,7 @@ struct probe_request {
 	char **images;	 /* images whose digests the answer should contain */
 	char *focus;	 /* the only namespace whose instances are listed in full; NULL: all */
 	char *images_of; /* as in struct agent_list */
+	char **image_namespaces; /* likewise */
 };
 DEFINE_MODEL(probe_request);
 
