@@ -388,8 +388,8 @@ static void note_failure(struct recovering *recovering, int code)
 static int import_settings(const struct recovering *recovering)
 {
 	struct ployzctl *ctl = recovering->ctl;
-	const struct offsite_settings settings = { recovering->source.recovery,
-						   recovering->newest->keep };
+	const struct offsite_settings settings = { .recovery = recovering->source.recovery,
+						   .keep = recovering->newest->keep };
 	_cleanup_(offsite_settings_freep) struct offsite_settings *own = NULL;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(turn_clear) struct turn turn = { 0 };
