@@ -10,12 +10,25 @@
 #define TIME_FIELD(type, member, ...) \
 	FIELD(type, member, CODEC_INT, .max = 1ll << 40, .flags = CODEC_OMIT, __VA_ARGS__)
 
+static const struct codec_field offsite_volume_fields[] = {
+	FIELD(struct offsite_volume, name, CODEC_STRING, .flags = CODEC_REQUIRED),
+	TIME_FIELD(struct offsite_volume, at_s, .note = "the instant of its data"),
+	FIELD(struct offsite_volume, epoch, CODEC_INT, .max = EPOCH_MAX, .flags = CODEC_OMIT,
+	      .note = "of the deploy that took its snapshot"),
+	FIELD(struct offsite_volume, bytes, CODEC_INT, .max = EPOCH_MAX, .flags = CODEC_OMIT,
+	      .note = "of its archive"),
+	FIELD_END,
+};
+const struct codec_schema offsite_volume_schema = SCHEMA(offsite_volume);
+
 static const struct codec_field offsite_saved_fields[] = {
 	FIELD_KEY(struct offsite_saved, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
 	TIME_FIELD(struct offsite_saved, at_s, .note = "seconds since the epoch"),
 	FIELD(struct offsite_saved, volumes, CODEC_STRV),
 	FIELD(struct offsite_saved, epoch, CODEC_INT, .max = EPOCH_MAX, .flags = CODEC_OMIT,
 	      .note = "of the namespace when it was saved"),
+	FIELD_LIST(struct offsite_saved, copies, n_copies, CODEC_LIST, &offsite_volume_schema,
+		   .flags = CODEC_OMIT, .note = "the last good backup of each volume"),
 	FIELD_END,
 };
 const struct codec_schema offsite_saved_schema = SCHEMA(offsite_saved);
@@ -74,29 +87,53 @@ struct offsite_saved *offsite_saved_of(const struct offsite_state *state, const 
 	return NULL;
 }
 
-bool offsite_has_volume(const struct offsite_state *state, const char *ns, const char *volume)
+bool offsite_copy_of(const struct offsite_state *state, const char *ns, const char *volume,
+		     struct offsite_copy *ret)
 {
 	const struct offsite_saved *saved = offsite_saved_of(state, ns);
 
-	return saved && strv_contains(saved->volumes, volume);
+	if (!saved)
+		return false;
+	for (size_t i = 0; i < saved->n_copies; i++) {
+		const struct offsite_volume *copy = &saved->copies[i];
+
+		if (streq(copy->name, volume)) {
+			*ret = (struct offsite_copy){ copy->at_s, copy->epoch, copy->bytes };
+			return true;
+		}
+	}
+	if (!strv_contains(saved->volumes, volume))
+		return false;
+	/* The snapshot was the next deploy of the namespace. */
+	*ret = (struct offsite_copy){ .at_s = saved->at_s,
+				      .epoch = saved->epoch ? saved->epoch + 1 : 0 };
+	return true;
+}
+
+bool offsite_has_volume(const struct offsite_state *state, const char *ns, const char *volume)
+{
+	struct offsite_copy copy;
+
+	return offsite_copy_of(state, ns, volume, &copy);
 }
 
 bool offsite_is_earlier(const struct offsite_state *state, const char *ns,
 			const struct head_volume *record)
 {
-	const struct offsite_saved *saved = offsite_saved_of(state, ns);
+	struct offsite_copy copy;
 
-	return saved && saved->epoch && strv_contains(saved->volumes, record->name) &&
-	       descent_of_epoch(record, saved->epoch) == DESCENT_EARLIER;
+	return offsite_copy_of(state, ns, record->name, &copy) && copy.epoch &&
+	       descent_of_epoch(record, copy.epoch) == DESCENT_EARLIER;
 }
 
 char *offsite_offer(const struct offsite_state *state, const char *ns, const char *volume)
 {
 	_cleanup_free_ char *time = NULL;
+	struct offsite_copy copy;
 
-	if (!offsite_has_volume(state, ns, volume))
+	if (!offsite_copy_of(state, ns, volume, &copy))
 		return NULL;
-	time = offsite_time(offsite_saved_of(state, ns)->at_s);
+	time = offsite_time(copy.at_s);
 	return xasprintf("to return namespace %s to its off-site backup of %s, run `ployzctl "
 			 "offsite restore %s`",
 			 ns, time, ns);

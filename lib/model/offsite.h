@@ -10,12 +10,25 @@
 /* The time limit of that schedule; a first backup may have to upload everything. */
 #define OFFSITE_RUN_USEC (20 * 3600 * 1000000ull)
 
-/* The last good backup of one namespace. */
+/* The last good backup of one volume. */
+struct offsite_copy {
+	int64_t at_s;  /* the instant of its data */
+	int64_t epoch; /* of its snapshot, as from descent_epoch(); 0: not known */
+	int64_t bytes; /* of its archive; 0: not known */
+};
+struct offsite_volume {
+	char *name;
+	int64_t at_s, epoch, bytes; /* as in struct offsite_copy */
+};
+/* The backups of one namespace. `at_s`, `volumes` and `epoch` are of the last one that lacks no
+ * volume, and are empty if there is none. */
 struct offsite_saved {
 	char *ns;
 	int64_t at_s; /* since the epoch, like all times here */
 	char **volumes;
-	int64_t epoch; /* of the namespace when it was saved; 0: not recorded */
+	int64_t epoch;		       /* of the namespace when it was saved; 0: not recorded */
+	struct offsite_volume *copies; /* an older timerd or ployzctl drops them */
+	size_t n_copies;
 };
 /* ployz.v1.status.offsite.state. Only the command that has written `run` may change the
  * repository. */
@@ -35,6 +48,7 @@ struct offsite_state {
 	int64_t hosts_from_s, hosts_until_s;
 	char *nonce; /* identifies this write */
 };
+DEFINE_MODEL(offsite_volume);
 DEFINE_MODEL(offsite_saved);
 DEFINE_MODEL(offsite_state);
 
@@ -60,6 +74,9 @@ DEFINE_MODEL(offsite_progress);
 
 /* Returns the namespace's row (borrowed), or NULL. `state` may be NULL. */
 struct offsite_saved *offsite_saved_of(const struct offsite_state *state, const char *ns);
+/* Returns whether a backup has a volume of this name, and then sets *ret. `state` may be NULL. */
+bool offsite_copy_of(const struct offsite_state *state, const char *ns, const char *volume,
+		     struct offsite_copy *ret);
 bool offsite_has_volume(const struct offsite_state *state, const char *ns, const char *volume);
 /* Whether the volume was created or imported after the last backup of its name, which may therefore
  * have other data. */

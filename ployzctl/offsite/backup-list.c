@@ -225,6 +225,21 @@ const struct listed_backup *backup_list_find(const struct backup_list *list, con
 	return NULL;
 }
 
+const struct listed_backup *backup_list_find_volume(const struct backup_list *list, const char *ns,
+						    const char *volume, int64_t at_s)
+{
+	_cleanup_free_ char *name = xasprintf("%s/%s", ns, volume);
+
+	for (size_t i = 0; i < list->count; i++) {
+		const struct listed_backup *backup = &list->backups[i];
+
+		if (is_eligible(backup, at_s) &&
+		    (backup->format > OFFSITE_FORMAT || strv_contains(backup->volumes, name)))
+			return backup;
+	}
+	return NULL;
+}
+
 const struct listed_backup *backup_list_find_damaged(const struct backup_list *list, const char *ns,
 						     int64_t at_s)
 {

@@ -2,7 +2,7 @@
  * the backups that are no longer kept. */
 #include <sys/utsname.h>
 
-#include "ployzctl/offsite/offsite.h"
+#include "ployzctl/offsite/save.h"
 
 #define RECIPIENT_LOG "backup" /* as record_list_seal() names it */
 

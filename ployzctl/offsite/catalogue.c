@@ -9,6 +9,7 @@ static const struct codec_field part_fields[] = {
 	FIELD(struct part, file, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct part, bytes, CODEC_INT),
 	FIELD_KEY(struct part, digest, "xxh128", CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct part, epoch, CODEC_INT, .max = EPOCH_MAX, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 const struct codec_schema part_schema = SCHEMA(part);
@@ -21,6 +22,7 @@ static const struct codec_field saved_namespace_fields[] = {
 	FIELD_LIST(struct saved_namespace, volumes, n_volumes, CODEC_LIST, &part_schema),
 	FIELD_LIST(struct saved_namespace, images, n_images, CODEC_LIST, &part_schema),
 	FIELD(struct saved_namespace, lacks, CODEC_STRV),
+	FIELD(struct saved_namespace, lost, CODEC_STRV, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 const struct codec_schema saved_namespace_schema = SCHEMA(saved_namespace);
@@ -34,6 +36,7 @@ static const struct codec_field catalogue_fields[] = {
 	FIELD(struct catalogue, cluster, CODEC_STRING, .text = "-"),
 	FIELD(struct catalogue, version, CODEC_STRING),
 	FIELD(struct catalogue, keep, CODEC_STRING, .text = KEEP_DEFAULT),
+	FIELD(struct catalogue, own_images, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct catalogue, public_key, CODEC_STRING),
 	FIELD_LIST(struct catalogue, namespaces, n_namespaces, CODEC_LIST, &saved_namespace_schema),
 	FIELD(struct catalogue, failed, CODEC_STRV),
@@ -116,6 +119,14 @@ const struct saved_namespace *catalogue_namespace(const struct catalogue *catalo
 	for (size_t i = 0; i < catalogue->n_namespaces; i++)
 		if (streq(catalogue->namespaces[i].head->ns, ns))
 			return &catalogue->namespaces[i];
+	return NULL;
+}
+
+const struct part *catalogue_volume(const struct saved_namespace *saved, const char *name)
+{
+	for (size_t i = 0; i < saved->n_volumes; i++)
+		if (streq(saved->volumes[i].name, name))
+			return &saved->volumes[i];
 	return NULL;
 }
 
@@ -224,4 +235,19 @@ int catalogue_read(const struct repository *repository, const struct listed_back
 {
 	return offsite_cannot(load(repository, backup, ret, failure), failure, "read backup %lld",
 			      (long long)backup->number);
+}
+
+int catalogue_read_rules(const struct repository *repository, const struct backup_list *list,
+			 struct offsite_settings *settings, struct failure *failure)
+{
+	_cleanup_(catalogue_freep) struct catalogue *newest = NULL;
+	const int r =
+		list->keep ? 0 : catalogue_read(repository, &list->backups[0], &newest, failure);
+
+	if (r < 0)
+		return r;
+	free(settings->keep);
+	settings->keep = xstrdup(newest ? newest->keep : list->keep);
+	settings->own_images = newest ? newest->own_images : list->own_images;
+	return 0;
 }

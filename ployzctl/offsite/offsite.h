@@ -54,6 +54,7 @@ struct recovery {
 struct offsite_settings {
 	struct recovery *recovery;
 	char *keep;
+	bool own_images; /* the images of registries outside the cluster are not saved */
 };
 DEFINE_MODEL(recovery);
 DEFINE_MODEL(offsite_settings);
@@ -133,6 +134,9 @@ struct listed_backup {
 	bool foreign;		  /* see backup_list_disown() */
 	char **volumes, **images; /* NAMESPACE/NAME of each part */
 	char **parts;		  /* their snapshots */
+	char **shared;		  /* those of `parts` that later backups may name too */
+	char **lost;		  /* NAMESPACE/NAME of each volume that a saved namespace lacks */
+	char **origins;		  /* NAMESPACE/NAME:EPOCH, the deploy that gave a volume its data */
 };
 struct backup_list {
 	struct listed_backup *backups; /* newest first */
@@ -142,6 +146,9 @@ struct backup_list {
 		int64_t began_s;
 	} *debris;
 	size_t n_debris;
+	/* What `offsite set` has chosen since the newest backup, unless `keep` is NULL. */
+	char *keep;
+	bool own_images;
 };
 /* Takes the answer of `restic snapshots --json`. Returns 0 or -EINVAL. */
 int backup_list_parse(const json_t *snapshots, struct backup_list *ret);
@@ -157,6 +164,10 @@ bool listed_backup_is_complete(const struct listed_backup *backup);
  */
 const struct listed_backup *backup_list_find(const struct backup_list *list, const char *ns,
 					     int64_t at_s);
+/* Like backup_list_find(), for a backup that still has the part of this volume. It may have lost
+ * other parts of the namespace. */
+const struct listed_backup *backup_list_find_volume(const struct backup_list *list, const char *ns,
+						    const char *volume, int64_t at_s);
 /* Returns the newest backup that backup_list_find() passes over because it has lost a part of `ns`.
  */
 const struct listed_backup *backup_list_find_damaged(const struct backup_list *list, const char *ns,
@@ -189,7 +200,8 @@ struct part {
 	char *snapshot;
 	char *file;
 	int64_t bytes;
-	char *digest; /* see struct pump_sum */
+	char *digest;  /* see struct pump_sum */
+	int64_t epoch; /* of a volume's snapshot; 0: not recorded */
 };
 struct saved_namespace {
 	struct head *head;
@@ -197,12 +209,14 @@ struct saved_namespace {
 	char *taken;		 /* the instant of its volumes; RFC 3339 */
 	struct part *volumes, *images;
 	size_t n_volumes, n_images;
+	char **lost;  /* the volumes that could not be saved; an earlier backup may have them */
 	char **lacks; /* what its services need, and the cluster no longer had; as in `secret KEY`
 		       */
 };
 struct catalogue {
 	int64_t format, number, began_s;
 	char *id, *store, *cluster, *version, *keep;
+	bool own_images;  /* as in struct offsite_settings */
 	char *public_key; /* to which its secrets are sealed */
 	struct saved_namespace *namespaces;
 	size_t n_namespaces;
@@ -218,6 +232,7 @@ char **catalogue_tags(const struct catalogue *catalogue);
 int64_t catalogue_bytes(const struct saved_namespace *saved);
 const struct saved_namespace *catalogue_namespace(const struct catalogue *catalogue,
 						  const char *ns);
+const struct part *catalogue_volume(const struct saved_namespace *saved, const char *name);
 const struct part *catalogue_image(const struct saved_namespace *saved, const char *id);
 /* Returns the decoded record, which the caller owns, or NULL if it has another subject. */
 void *catalogue_record(const struct backup_record *record, enum subject_id subject);
@@ -227,6 +242,10 @@ int catalogue_list(const struct repository *repository, struct backup_list *ret,
 		   struct failure *failure);
 int catalogue_read(const struct repository *repository, const struct listed_backup *backup,
 		   struct catalogue **ret, struct failure *failure);
+/* Replaces `keep` and `own_images` with the newest that the repository has. The list has a backup.
+ */
+int catalogue_read_rules(const struct repository *repository, const struct backup_list *list,
+			 struct offsite_settings *settings, struct failure *failure);
 
 /* --- transfer.c: the bytes of parts. The caller sets `file` in the part, and a message is only the
  * reason. */
@@ -322,22 +341,6 @@ int task_await(struct ployzctl *ctl, const struct remote_task *task, struct part
 void task_clear(struct remote_task *task);
 extern const struct codec_schema task_answer_schema;
 int verb_offsite_task(struct ployzctl *ctl, const struct command *command);
-
-/* --- save.c: the parts of one namespace */
-
-struct saving {
-	struct ployzctl *ctl;
-	struct repository repository;
-	struct turn turn;
-	struct snapshot *snapshot;
-	struct catalogue *catalogue;
-	char **tags;	 /* of each part */
-	char **uploaded; /* the snapshots of all parts so far, also of a namespace that has failed
-			  */
-};
-/* Adds the namespace to the catalogue, unless it is empty. Returns 0, or an exit code after
- * printing an error. */
-int save_namespace(struct saving *saving, const char *ns);
 
 /* --- listing.c */
 

@@ -1,6 +1,6 @@
 /* Saves one namespace: its committed revision, its volumes at one instant, and the images that no
  * registry has. */
-#include "ployzctl/offsite/offsite.h"
+#include "ployzctl/offsite/save.h"
 
 #define ATTEMPTS_MAX 3 /* a deploy may commit between the read of the head and the snapshot */
 

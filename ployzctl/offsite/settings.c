@@ -19,6 +19,7 @@ static const struct codec_field offsite_settings_fields[] = {
 	FIELD(struct offsite_settings, recovery, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &recovery_schema),
 	FIELD(struct offsite_settings, keep, CODEC_STRING, .text = KEEP_DEFAULT),
+	FIELD(struct offsite_settings, own_images, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 const struct codec_schema offsite_settings_schema = SCHEMA(offsite_settings);
