@@ -138,6 +138,7 @@ struct image_seen *image_read(const json_t *image, const char *name, enum image_
 	seen->arch = xstrdup(arch_name(text_at(image, "Architecture")));
 	seen->built_ms = time_ms(text_at(image, "Created"));
 	seen->tagged_ms = time_ms(text_at(json_object_get(image, "Metadata"), "LastTagTime"));
+	seen->bytes = MAX2(json_integer_value(json_object_get(image, "Size")), 0);
 	seen->content = content_of(image, seen);
 	seen->inherits_env = inherits_env(image);
 	for (void *at = json_object_iter(volumes); at && strv_count(seen->volumes) < VOLUMES_MAX;

@@ -75,6 +75,7 @@ struct lock {
 	char *ns;
 	int64_t epoch; /* highest epoch seen in a head; never discarded */
 	bool held;
+	bool admits_jobs; /* not saved: the next renewal sets it again */
 	char *deploy, *holder;
 	struct reservation reserve;
 	uint64_t until;	   /* expiry, boot-time clock */

@@ -224,7 +224,7 @@ enum phase {
 	PHASE_CONFIRM,	/* wait until gateways and resolvers have applied the commit */
 	PHASE_CLEAN,	/* drain and remove the instances that the commit replaced */
 	PHASE_TRIM,	/* remove the snapshots that the new ones supersede */
-	PHASE_SUPPLY,	/* copy the images that a failover needs to the standbys' machines */
+	PHASE_SUPPLY,	/* copy the images that a failover or a heal would need */
 	PHASE_ABORT,	/* without a commit: remove the candidates */
 	PHASE_UNSEAL,	/* release the volumes that were to be moved */
 	PHASE_RESUME,	/* resume the instances that were stopped for the candidates */
@@ -416,6 +416,7 @@ struct rollout {
 	struct pairs swept;	/* removed instances of earlier deploys: instance → machine */
 	char *adopted_contents; /* digest of the bytes that an adoption has copied, or NULL */
 	size_t next_volume;	/* index of the volume that the current phase is at */
+	size_t next_spare, next_target; /* indexes of the copy that PHASE_SUPPLY is at */
 	struct claiming *claiming;
 	struct failover *failover;
 	int releases; /* number of release appends that conflicted with another writer */

@@ -15,6 +15,8 @@ static const struct codec_field agent_lock_fields[] = {
 	FIELD(struct agent_lock, holder, CODEC_STRING,
 	      .note = "machine whose leased daemon holds the lease"),
 	FIELD(struct agent_lock, reserve, CODEC_STRUCT, .schema = &reservation_schema),
+	FIELD(struct agent_lock, admits_jobs, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the deploy replaces no instance from now on"),
 	FIELD_END,
 };
 const struct codec_schema agent_lock_schema = SCHEMA(agent_lock);
@@ -70,6 +72,10 @@ static const struct codec_field image_copy_fields[] = {
 	      .note = "machine that has the image"),
 	FIELD(struct image_copy, source, CODEC_POINTER, .schema = &image_seen_schema,
 	      .note = "the image as that machine has it"),
+	FIELD_KEY(struct image_copy, ns, "namespace", CODEC_NAME,
+		  .note = "the namespace that knows the image by that id; absent: all"),
+	FIELD(struct image_copy, name, CODEC_STRING,
+	      .note = "if `image` is the id: a name that it takes unless a newer build has it"),
 	FIELD_END,
 };
 const struct codec_schema image_copy_schema = SCHEMA(image_copy);

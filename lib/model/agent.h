@@ -34,6 +34,7 @@ struct agent_lock { /* agentd.lock: takes or renews the lock; a higher epoch win
 	struct agent_command command;
 	char *holder; /* machine whose leased daemon holds the lease */
 	struct reservation reserve;
+	bool admits_jobs; /* the deploy replaces no instance from now on */
 };
 struct agent_locked {		    /* answer to agentd.lock */
 	struct instance *instances; /* current instances of the namespace on this machine */
@@ -74,6 +75,8 @@ struct image_copy {
 	char *digest;		   /* image id */
 	char *from;		   /* machine that has the image */
 	struct image_seen *source; /* the image as that machine has it, or NULL */
+	char *ns;		   /* the namespace that knows the image by `digest`; NULL: all */
+	char *name;		   /* as in struct agent_prepare */
 };
 /* agentd.image.offer: exports an image for another machine. That machine repeats the request until
  * the export is ready, and after each broken connection. */

@@ -22,6 +22,7 @@ static const struct codec_field image_seen_fields[] = {
 	      .note = "when it was built, since the epoch"),
 	FIELD(struct image_seen, tagged_ms, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "when it last got a tag on this machine"),
+	FIELD(struct image_seen, bytes, CODEC_INT, .flags = CODEC_OMIT, .note = "its size"),
 	FIELD(struct image_seen, volumes, CODEC_STRV, .note = "paths that it declares as volumes"),
 	FIELD(struct image_seen, passed_over, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the namespace has started a newer build here, which did not get the name"),

@@ -18,6 +18,7 @@ struct image_seen {
 	char **platforms;  /* the architectures that `reference` provides; NULL: unknown */
 	int64_t built_ms;  /* when it was built, since the epoch; 0: unknown */
 	int64_t tagged_ms; /* when it last got a tag on this machine; 0: unknown */
+	int64_t bytes;	   /* its size in the engine; 0: unknown */
 	char **volumes;	   /* the paths of its VOLUME instructions */
 	bool passed_over;  /* the asking namespace has started a newer build here, without the name
 			    */

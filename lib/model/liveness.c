@@ -166,3 +166,8 @@ void liveness_clear(struct liveness *liveness)
 	free(steal(liveness->reason));
 	strv_free(steal(liveness->silent));
 }
+
+bool liveness_may_heal(size_t unreached, size_t all)
+{
+	return unreached <= 1 || 3 * unreached <= all;
+}

@@ -267,6 +267,9 @@ static const struct codec_field plan_fields[] = {
 	FIELD_LIST(struct plan, slots, n_slots, CODEC_LIST, &plan_slot_schema),
 	FIELD_LIST(struct plan, images, n_images, CODEC_LIST, &plan_image_schema,
 		   .note = "image of each service, if the image is already on some machine"),
+	FIELD_LIST(struct plan, spares, n_spares, CODEC_LIST, &plan_image_schema,
+		   .note = "images to copy after the commit, each to the first of its targets that "
+			   "takes it"),
 	FIELD(struct plan, unresolved, CODEC_STRV,
 	      .note = "services without slots whose committed image id is of another name"),
 	FIELD_LIST(struct plan, participants, n_participants, CODEC_LIST, &plan_participant_schema,

@@ -165,6 +165,10 @@ struct plan {
 	size_t n_volumes;
 	struct plan_image *images; /* only images that are already on some machine */
 	size_t n_images;
+	/* One row for each copy that an image without a registry still needs after the commit. Its
+	 * `targets` are the machines to try, the best first. */
+	struct plan_image *spares;
+	size_t n_spares;
 	char **unresolved; /* services without slots whose committed image id is of another name */
 	struct plan_participant *participants; /* sorted by machine */
 	size_t n_participants;

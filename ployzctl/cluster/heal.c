@@ -117,7 +117,7 @@ static int check_share(const struct heal *heal)
 	const size_t all = strv_count(heal->up) + strv_count(heal->down);
 	const size_t unreached = strv_count(heal->unreached);
 
-	if (unreached <= 1 || 3 * unreached <= all)
+	if (liveness_may_heal(unreached, all))
 		return 0;
 	return session_refuse(FAILURE_REFUSED,
 			      "check the network with `ployzctl machine rtt`; if a machine is off, "
