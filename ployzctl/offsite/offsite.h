@@ -69,6 +69,56 @@ int settings_require(struct ployzctl *ctl, struct offsite_settings **ret, struct
 /* Returns 0, or an exit code after printing an error. */
 int settings_store(struct ployzctl *ctl, const struct offsite_settings *settings);
 
+/* --- restic.c: runs restic */
+
+#define RESTIC_QUICK_USEC (90 * 1000000ull) /* for a command that reads no index */
+#define RESTIC_STALL_USEC (PUMP_STALL_S * 1000000ull)
+
+struct repository {
+	struct ployzctl *ctl; /* NULL: it is not open */
+	const struct recovery *recovery;
+	struct location location;
+	char *program;
+	char **environment;
+	int key, known_hosts; /* files in memory, for ssh */
+	bool uncached;
+	bool may_be_absent; /* restic gets one attempt to find it */
+};
+/* Runs nothing yet. `recovery` is borrowed. Without `known_hosts`, ssh accepts the first key that
+ * it sees. The caller closes `ret` in every case. */
+int repository_open(struct ployzctl *ctl, const struct recovery *recovery, struct repository *ret,
+		    struct failure *failure);
+/* Returns the host's key as ssh has recorded it, or NULL. The caller frees it. */
+char *repository_known_hosts(const struct repository *repository);
+void repository_close(struct repository *repository);
+
+struct restic {
+	const struct repository *repository; /* NULL: it was not started */
+	pid_t pid;			     /* 0: it has ended with `status` */
+	int status;
+	int output, errors, ssh_log; /* files in memory */
+};
+#define SHORT_ID_LENGTH 8 /* of a snapshot, as `restic backup` prints it */
+
+/* Returns the descriptor of a file in memory that has this text (NULL: none), or -errno. */
+int restic_file(const char *text);
+/* `input` and `output` are descriptors; -1 means no input, and output into memory. */
+int restic_start(const struct repository *repository, const char *const *arguments, int input,
+		 int output, struct restic *ret, struct failure *failure);
+/* Returns whether restic has ended within that time. */
+bool restic_await(struct restic *restic, uint64_t usec);
+/* Waits for a successful exit. *ret_output, unless that is NULL, is what restic has printed. The
+ * failure's message is only the reason. Its code is FAILURE_REFUSED for a wrong password, and
+ * FAILURE_TIMEOUT if restic was stopped. */
+int restic_finish(struct restic *restic, uint64_t usec, char **ret_output, struct failure *failure);
+/* Stops restic if it is running. */
+void restic_clear(struct restic *restic);
+/* Starts restic without input, and finishes it. */
+int restic_run(const struct repository *repository, const char *const *arguments, uint64_t usec,
+	       char **ret_output, struct failure *failure);
+/* Puts `cannot ACTION: ` before the message, if the failure is set, and returns `r`. */
+int offsite_cannot(int r, struct failure *failure, const char *format, ...) _printf_(3, 4);
+
 /* --- backup-list.c (pure): the backups that the tags of a repository's snapshots describe */
 
 struct listed_backup {
@@ -196,6 +246,35 @@ int catalogue_read(const struct repository *repository, const struct listed_back
  */
 int catalogue_read_rules(const struct repository *repository, const struct backup_list *list,
 			 struct offsite_settings *settings, struct failure *failure);
+
+/* --- transfer.c: the bytes of parts. The caller sets `file` in the part, and a message is only the
+ * reason. */
+
+int transfer_put_text(const struct repository *repository, char *const *tags, const char *text,
+		      struct part *part, struct failure *failure);
+int transfer_put_volume(const struct repository *repository, char *const *tags, const char *machine,
+			const struct volume_archive *export, struct part *part,
+			struct failure *failure);
+/* `id` is the image's id on that machine. */
+int transfer_put_image(const struct repository *repository, char *const *tags, const char *machine,
+		       const char *id, struct part *part, struct failure *failure);
+/* Returns the name that the archive of an image gives it. The caller owns the name. */
+char *transfer_image_name(const char *id);
+
+/* A part that restic writes into a pipe. */
+struct retrieval {
+	const struct part *part; /* NULL: it was not started */
+	struct restic restic;
+	struct pump pump; /* has the end of the pipe */
+};
+int transfer_get(const struct repository *repository, const struct part *part,
+		 enum pump_direction direction, struct retrieval *ret, struct failure *failure);
+/* After the pump has read to the end: checks that it has got the part. */
+int transfer_check(struct retrieval *retrieval, struct failure *failure);
+/* Reads the part to its end, and checks it. */
+int transfer_verify(const struct repository *repository, const struct part *part,
+		    struct failure *failure);
+void transfer_clear(struct retrieval *retrieval);
 
 /* --- turn.c: the right to change the repository, which one command has at a time */
 
