@@ -2,6 +2,8 @@
  * planner. */
 #include "placerd/placerd.h"
 
+#include "lib/model/assumption.h"
+
 struct gathering {
 	LIST_ENTRY(gathering) entry;
 	struct placerd *placerd;
@@ -90,6 +92,7 @@ static void answer(struct gathering *g)
 	const struct snapshot *s = g->snapshot;
 	const char *ns = g->request->manifest->ns;
 	const struct namespace_entry *own = snapshot_namespace(s, ns);
+	const struct assumptions *assumed = g->request->assumed;
 	_cleanup_(views_clear) struct views views = { .n_others = 0 };
 	_cleanup_(plan_freep) struct plan *plan = NULL;
 
@@ -104,7 +107,8 @@ static void answer(struct gathering *g)
 				    ? head_committed(own->head, own->stamp->sequence)
 				    : 0,
 		.before = own ? own->stamp->manifest : NULL,
-		.policy = s->policy,
+		.policy = !s->policy && assumed ? assumed->policy : s->policy,
+		.assumed = assumed,
 		.others = views.others,
 		.n_others = views.n_others,
 		.machines = views.machines,

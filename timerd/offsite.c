@@ -4,12 +4,31 @@
 
 #include "timerd/timerd.h"
 
-#include "lib/model/offsite.h"
+#include "lib/model/unfinished.h"
 
 #define TRANSFERS_MAX 16
 #define ANSWER_MAX_BYTES 65536
 
 /* --- the record */
+
+static void store_state(struct task *task, struct offsite_state *state, uint64_t sequence)
+{
+	free(state->nonce);
+	state->nonce = id_new();
+	write_entry(&task->writer, STREAM_STATUS, subject_make(SUBJECT_OFFSITE_STATE, NULL, NULL),
+		    codec_print(&offsite_state_schema, state), state->nonce, sequence);
+}
+
+/* A restore does not wait for the repository, so its record may be newer than a run's copy. */
+static void keep_restores(struct offsite_state *state, struct offsite_state *last)
+{
+	while (state->n_restores)
+		codec_clear(&unfinished_restore_schema, &state->restores[--state->n_restores]);
+	free(state->restores);
+	state->restores = steal(last->restores);
+	state->n_restores = last->n_restores;
+	last->n_restores = 0;
+}
 
 static void on_last(const struct failure *failure, const struct stream_entry *entry, void *userdata)
 {
@@ -25,6 +44,12 @@ static void on_last(const struct failure *failure, const struct stream_entry *en
 	if (entry)
 		codec_parse(&offsite_state_schema, entry->data, entry->size, CODEC_LENIENT,
 			    (void **)&last, NULL);
+	if (!failure && record->n_restores) {
+		for (size_t i = 0; i < record->n_restores; i++)
+			unfinished_apply(last ?: state, &record->restores[i]);
+		store_state(task, last ?: state, sequence);
+		return;
+	}
 	own = last && streq(last->run, state->run);
 	if (!failure && !own && sequence != (uint64_t)record->sequence)
 		failure_set(&taken, FAILURE_STALE, NEXT_REPEAT,
@@ -38,10 +63,9 @@ static void on_last(const struct failure *failure, const struct stream_entry *en
 		task_ok(task, NULL);
 		return;
 	}
-	free(state->nonce);
-	state->nonce = id_new();
-	write_entry(&task->writer, STREAM_STATUS, subject_make(SUBJECT_OFFSITE_STATE, NULL, NULL),
-		    codec_print(&offsite_state_schema, state), state->nonce, sequence);
+	if (last)
+		keep_restores(state, last);
+	store_state(task, state, sequence);
 }
 
 void offsite_record(struct task *task)

@@ -6,6 +6,7 @@
 #include "lib/base/str.h"
 #include "lib/model/descent.h"
 #include "lib/model/mounts.h"
+#include "lib/model/unfinished.h"
 
 #define TIME_FIELD(type, member, ...) \
 	FIELD(type, member, CODEC_INT, .max = 1ll << 40, .flags = CODEC_OMIT, __VA_ARGS__)
@@ -51,6 +52,9 @@ static const struct codec_field offsite_state_fields[] = {
 	TIME_FIELD(struct offsite_state, hosts_from_s, .note = "when it was first started there"),
 	TIME_FIELD(struct offsite_state, hosts_until_s, .note = "when it was last known to run"),
 	FIELD(struct offsite_state, nonce, CODEC_STRING, .note = "identifies this write"),
+	FIELD_LIST(struct offsite_state, restores, n_restores, CODEC_LIST,
+		   &unfinished_restore_schema,
+		   .note = "those that have begun, and have not reported their end"),
 	FIELD_END,
 };
 const struct codec_schema offsite_state_schema = SCHEMA(offsite_state);
@@ -60,6 +64,9 @@ static const struct codec_field offsite_record_fields[] = {
 	      .schema = &offsite_state_schema),
 	FIELD(struct offsite_record, sequence, CODEC_INT,
 	      .note = "of the last entry that the command has seen; 0: none"),
+	FIELD_LIST(struct offsite_record, restores, n_restores, CODEC_LIST,
+		   &unfinished_restore_schema,
+		   .note = "only these change, whichever command has the repository"),
 	FIELD_END,
 };
 const struct codec_schema offsite_record_schema = SCHEMA(offsite_record);

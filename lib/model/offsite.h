@@ -47,6 +47,9 @@ struct offsite_state {
 	char **hosts;
 	int64_t hosts_from_s, hosts_until_s;
 	char *nonce; /* identifies this write */
+
+	struct unfinished_restore *restores; /* timerd keeps them across the writes of a run */
+	size_t n_restores;
 };
 DEFINE_MODEL(offsite_volume);
 DEFINE_MODEL(offsite_saved);
@@ -56,6 +59,9 @@ DEFINE_MODEL(offsite_state);
 struct offsite_record {
 	struct offsite_state *state;
 	int64_t sequence; /* of the last entry that the command has seen; 0: none */
+	/* If there are any, only these change, and `state` is used only if the store has none. */
+	struct unfinished_restore *restores;
+	size_t n_restores;
 };
 DEFINE_MODEL(offsite_record);
 

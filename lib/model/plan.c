@@ -3,6 +3,7 @@
 
 #include "lib/base/address.h"
 #include "lib/base/str.h"
+#include "lib/model/assumption.h"
 #include "lib/model/registry.h"
 
 const char *const slot_action_names[] = {
@@ -374,6 +375,8 @@ static const struct codec_field plan_request_fields[] = {
 	      .note = "for a migration, drain or rebalance: what moves"),
 	FIELD_LIST(struct plan_request, fills, n_fills, CODEC_LIST, &fill_schema,
 		   .note = "for a branch or a restore: the volumes that get other data"),
+	FIELD(struct plan_request, assumed, CODEC_POINTER, .schema = &assumptions_schema,
+	      .note = "for the preview of a restore: what it does before the deploy"),
 	FIELD_END,
 };
 const struct codec_schema plan_request_schema = {

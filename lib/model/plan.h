@@ -231,6 +231,7 @@ struct plan_request {
 	struct relocation *relocation; /* NULL for a deploy or rollback */
 	struct fill *fills;
 	size_t n_fills;
+	struct assumptions *assumed; /* for the preview of a restore; otherwise NULL */
 };
 DEFINE_MODEL(plan_request);
 

@@ -2,6 +2,7 @@
 #include "placerd/planner/planner.h"
 
 #include "lib/base/address.h"
+#include "lib/model/assumption.h"
 
 typedef char *(*filter_fn)(const struct placing *placing, const struct host *host);
 
@@ -179,7 +180,14 @@ static char *by_image_arch(const struct placing *placing, const struct host *hos
 static char *by_image(const struct placing *placing, const struct host *host)
 {
 	const struct service *service = placing->service;
+	const struct assumptions *assumed = placing->planning->input->assumed;
+	const char *saved = assumed ? pairs_get(&assumed->images, service->name) : NULL;
 
+	if (saved && (!*saved || arch_runs(host->view->probe->arch, saved)))
+		return NULL;
+	if (saved && !placing->reference)
+		return xasprintf("its architecture is %s, and the backup has image %s for %s",
+				 arch_name(host->view->probe->arch), service->image, saved);
 	if (placing->pinned && !placing->source && str_starts(service->image, IMAGE_BUILT))
 		return xasprintf(
 			"image %s, which `ployzctl deploy` has built, is on no machine that "

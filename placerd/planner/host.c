@@ -1,6 +1,8 @@
 /* Host (pure): tracks the reserved and free capacity of each machine while a plan is made. */
 #include "placerd/planner/planner.h"
 
+#include "lib/model/assumption.h"
+
 static int compare_hosts(const void *a, const void *b)
 {
 	const struct host *x = a, *y = b;
@@ -159,6 +161,18 @@ static void take_reservations(struct planning *planning, struct host *host)
 	}
 }
 
+static void take_assumed(struct host *host, const struct assumed_use *use)
+{
+	if (!host)
+		return;
+	reserve(host, MIN2(use->memory, (uint64_t)MAX2(host->memory_left, (int64_t)0)), use->cpus);
+	host->instances += (size_t)use->instances;
+	host->addresses_left -= use->addresses;
+	for (size_t i = 0; i < use->n_host_ports; i++)
+		add_claim(host, use->host_ports[i],
+			  xstrdup(use->host_ports[i].owner ?: "another namespace"));
+}
+
 static const struct region *find_region(const struct plan_input *input, const char *name)
 {
 	for (size_t i = 0; i < input->n_regions; i++)
@@ -228,6 +242,9 @@ void hosts_make(struct planning *planning)
 		find_zone(planning, i);
 	for (size_t i = 0; i < input->n_others; i++)
 		reserve_head(planning, input->others[i].head, input->others[i].manifest);
+	for (size_t i = 0; input->assumed && i < input->assumed->n_uses; i++)
+		take_assumed(host_find(planning, input->assumed->uses[i].machine),
+			     &input->assumed->uses[i]);
 	/* If the committed manifest is missing, the new manifest is the best estimate. */
 	if (input->head)
 		reserve_head(planning, input->head,

@@ -46,6 +46,7 @@ struct plan_input {
 	const struct relocation *relocation; /* NULL for a deploy or rollback */
 	const struct fill *fills;
 	size_t n_fills;
+	const struct assumptions *assumed; /* may be NULL; the caller applies its policy */
 };
 
 /* A machine and its remaining capacity while the plan is being made. */

@@ -16,7 +16,7 @@ static struct offsite_record next_record(struct turn *turn)
 	turn->state->serial++;
 	if (turn->starts_restic)
 		turn->state->hosts_until_s = offsite_now_s();
-	return (struct offsite_record){ turn->state, turn->sequence };
+	return (struct offsite_record){ .state = turn->state, .sequence = turn->sequence };
 }
 
 /* --- in the background */

@@ -1,0 +1,64 @@
+/* Schema of the record of an unfinished restore, and the rules for its end (pure). */
+#include "lib/model/unfinished.h"
+
+#include "lib/base/mem.h"
+#include "lib/base/str.h"
+
+static const struct codec_field unfinished_restore_fields[] = {
+	FIELD_KEY(struct unfinished_restore, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct unfinished_restore, volume, CODEC_NAME, .note = "absent: the whole namespace"),
+	FIELD(struct unfinished_restore, arguments, CODEC_STRING,
+	      .note = "of the command that continues it; absent: the record is removed"),
+	FIELD(struct unfinished_restore, backup, CODEC_STRING, .note = "its id"),
+	FIELD(struct unfinished_restore, began_s, CODEC_INT, .max = 1ll << 40, .flags = CODEC_OMIT,
+	      .note = "seconds since the epoch"),
+	FIELD(struct unfinished_restore, revision, CODEC_INT, .max = EPOCH_MAX, .flags = CODEC_OMIT,
+	      .note = "of the namespace at that time"),
+	FIELD(struct unfinished_restore, generation, CODEC_INT, .max = EPOCH_MAX,
+	      .flags = CODEC_OMIT, .note = "of the volume at that time"),
+	FIELD_END,
+};
+const struct codec_schema unfinished_restore_schema = SCHEMA(unfinished_restore);
+
+void unfinished_apply(struct offsite_state *state, const struct unfinished_restore *change)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < state->n_restores; i++) {
+		struct unfinished_restore *restore = &state->restores[i];
+
+		if (streq(restore->ns, change->ns) &&
+		    (!change->volume || streq(restore->volume, change->volume)))
+			codec_clear(&unfinished_restore_schema, restore);
+		else
+			state->restores[kept++] = *restore;
+	}
+	state->n_restores = kept;
+	if (change->arguments)
+		codec_copy_into(&unfinished_restore_schema,
+				array_add(state->restores, state->n_restores), change);
+}
+
+/* Also true if the head no longer has all revisions since then. */
+static bool has_restored_since(const struct head *head, int64_t revision)
+{
+	for (size_t i = 0; i < head->n_earlier; i++)
+		if (head->earlier[i].revision > revision &&
+		    streq(head->earlier[i].verb, VERB_RECOVER))
+			return true;
+	return (head->revision > revision && streq(head->verb, VERB_RECOVER)) ||
+	       head->revision > revision + HEAD_EARLIER_MAX;
+}
+
+bool unfinished_is_obsolete(const struct unfinished_restore *restore, const struct head *head)
+{
+	const struct head_volume *record = NULL;
+
+	if (!head)
+		return false;
+	if (!restore->volume)
+		return streq(head->restored, restore->backup) &&
+		       has_restored_since(head, restore->revision);
+	record = head_volume(head, restore->volume, NULL);
+	return record && record->generation != restore->generation;
+}
