@@ -32,9 +32,7 @@ static enum phase_result judge(struct rollout *r, const struct head *head)
 	if (head && head->open &&
 	    !(r->phase == PHASE_RECHECK && streq(head->open->verb, VERB_SNAPSHOT)))
 		return refuse(r, FAILURE_LEASE_HELD,
-			      xasprintf("run `ployzctl deploy attach %s` to wait for its end, "
-					"then " NEXT_REPEAT,
-					head->open->deploy),
+			      lease_next_step(head->open->verb, head->open->deploy),
 			      xasprintf("deploy %s of the source is open", head->open->deploy));
 	if (!head || head->revision != lineage->revision || !names_copies(head, lineage))
 		return refuse(r, FAILURE_STALE, xstrdup(NEXT_REPEAT),

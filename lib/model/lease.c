@@ -2,6 +2,7 @@
 #include "lib/model/lease.h"
 
 #include "lib/base/str.h"
+#include "lib/model/deploy.h"
 
 const char *const lease_state_names[] = { [LEASE_FREE] = "free", [LEASE_HELD] = "held", NULL };
 
@@ -89,6 +90,29 @@ enum lease_decision lease_decide(const struct lease *lease, const char *machine,
 	return LEASE_REFUSE;
 }
 
+char *lease_next_step(const char *verb, const char *deploy)
+{
+	if (streq(verb, VERB_SNAPSHOT))
+		return xasprintf(
+			"run `ployzctl deploy cancel %s` to cancel that copy, or `ployzctl "
+			"deploy attach %s` to wait for its end, then " NEXT_REPEAT,
+			deploy, deploy);
+	return xasprintf("run `ployzctl deploy attach %s` to wait for its end, then " NEXT_REPEAT,
+			 deploy);
+}
+
+static char *refusal_hint(const struct lease *lease)
+{
+	if (!lease->deploy)
+		return xasprintf("wait until it is released, or run `ployzctl lease break %s`",
+				 lease->ns);
+	if (streq(lease->verb, VERB_SNAPSHOT))
+		return lease_next_step(lease->verb, lease->deploy);
+	return xasprintf("wait for the deploy to finish (`ployzctl deploy attach %s`), or run "
+			 "`ployzctl lease break %s`",
+			 lease->deploy, lease->ns);
+}
+
 void lease_refusal(const struct lease *lease, uint64_t quiet_usec, uint64_t now_realtime_usec,
 		   struct failure *failure)
 {
@@ -109,12 +133,7 @@ void lease_refusal(const struct lease *lease, uint64_t quiet_usec, uint64_t now_
 			    lease->machine ? lease->machine : "unknown", age);
 		return;
 	}
-	hint = lease->deploy
-		       ? xasprintf("wait for the deploy to finish (`ployzctl deploy attach %s`), "
-				   "or run `ployzctl lease break %s`",
-				   lease->deploy, lease->ns)
-		       : xasprintf("wait until it is released, or run `ployzctl lease break %s`",
-				   lease->ns);
+	hint = refusal_hint(lease);
 	failure_set(failure, FAILURE_LEASE_HELD, hint,
 		    "cannot take the lease of namespace %s: %s has held it for %s %s on machine %s "
 		    "since %s (%s ago); if the holder has exited, the lease expires in at most %s",

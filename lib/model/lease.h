@@ -66,5 +66,7 @@ enum lease_decision lease_decide(const struct lease *lease, const char *machine,
  * it is not renewed. */
 void lease_refusal(const struct lease *lease, uint64_t quiet_usec, uint64_t now_realtime_usec,
 		   struct failure *failure);
+/* Returns the next step for a command that an open deploy blocks. The caller frees it. */
+char *lease_next_step(const char *verb, const char *deploy);
 
 #endif

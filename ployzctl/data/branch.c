@@ -113,8 +113,7 @@ static int check_namespaces(struct branch *branch)
 	branch->waiting->repeat = waiting_await(branch->ctl, branch->waiting, branch->source) > 0;
 	if (branch->waiting->repeat || branch->ctl->ended)
 		return await_report(branch->ctl, NULL);
-	hint = xasprintf("run `ployzctl deploy attach %s` to wait for its end, then " NEXT_REPEAT,
-			 source->head->open->deploy);
+	hint = lease_next_step(source->head->open->verb, source->head->open->deploy);
 	return session_refuse(FAILURE_LEASE_HELD, hint,
 			      "cannot %s: deploy %s of the source is open", branch->what,
 			      source->head->open->deploy);
