@@ -3,6 +3,7 @@
 #include "leased/phases/phases.h"
 
 #include "lib/model/descent.h"
+#include "lib/model/move-site.h"
 
 static enum phase_result poll_side(struct rollout *r, struct move *move, enum side which)
 {
@@ -156,6 +157,10 @@ static enum phase_result check(struct rollout *r)
 
 		move->survey.source = move->sides[SIDE_SOURCE].rpc.answer;
 		move->survey.target = move->sides[SIDE_TARGET].rpc.answer;
+		if (captures_kind(r) == CAPTURE_EXPORT &&
+		    !streq(move->survey.from, move->survey.to))
+			move->survey.driver = (int)move_site_driver(
+				(enum volume_driver)move->survey.driver, move->survey.target);
 		surveys[i] = move->survey;
 	}
 	if (move_check(surveys, r->n_moves, &failure) < 0)

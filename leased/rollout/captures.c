@@ -12,11 +12,14 @@ int captures_check(const struct deploy_request *request, struct failure *failure
 	bool valid = request->ns && !request->manifest && capture &&
 		     capture->kind != CAPTURE_DEPLOY &&
 		     (capture->kind == CAPTURE_STANDBY) == (capture->machine != NULL) &&
+		     (capture->kind == CAPTURE_EXPORT || !capture->sites.count) &&
 		     strv_count(capture->volumes) <= MANIFEST_MAX_LIST;
 
 	for (size_t i = 0; valid && capture->volumes[i]; i++)
 		valid = name_valid(capture->volumes[i]) &&
 			!strv_contains(capture->volumes + i + 1, capture->volumes[i]);
+	for (size_t i = 0; valid && i < capture->sites.count; i++)
+		valid = name_valid(capture->sites.items[i].value);
 	if (valid)
 		return 0;
 	return failure_set(failure, FAILURE_INVALID, NULL,
@@ -27,6 +30,15 @@ int captures_check(const struct deploy_request *request, struct failure *failure
 enum capture_kind captures_kind(const struct rollout *r)
 {
 	return r->request->capture ? (enum capture_kind)r->request->capture->kind : CAPTURE_DEPLOY;
+}
+
+const char *captures_site(const struct rollout *r, const char *volume)
+{
+	const struct capture_request *capture = r->request->capture;
+
+	if (!capture)
+		return NULL;
+	return capture->machine ?: pairs_get(&capture->sites, volume);
 }
 
 char *captures_name(const struct rollout *r)
@@ -98,6 +110,8 @@ static int check_volume(const struct rollout *r, const struct head_volume *recor
 			struct failure *why)
 {
 	const char *standby = r->request->capture->machine;
+	const char *site = record ? captures_site(r, record->name) : NULL;
+	int result = 0;
 
 	if (!record || record->uncommitted)
 		return failure_set(why, FAILURE_REFUSED, "run `ployzctl volume ls`",
@@ -114,7 +128,8 @@ static int check_volume(const struct rollout *r, const struct head_volume *recor
 	if (streq(standby, record->machine))
 		return failure_set(why, FAILURE_REFUSED, "choose another machine for the standby",
 				   "the volume itself is on machine %s", standby);
-	return check_home(r, record, why) ?: standby ? check_machine(r, standby, why) : 0;
+	result = check_home(r, record, why);
+	return result == 0 && site ? check_machine(r, site, why) : result;
 }
 
 enum phase_result captures_plan(struct rollout *r)

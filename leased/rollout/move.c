@@ -16,6 +16,7 @@ static struct move *move_new(const struct rollout *r, const struct plan_volume *
 
 	move->volume = volume;
 	move->survey = *survey;
+	move->survey.standby = captures_kind(r) == CAPTURE_STANDBY;
 	move->sides[SIDE_SOURCE].machine = survey->from;
 	move->sides[SIDE_SOURCE].generation = survey->generation;
 	move->sides[SIDE_TARGET].machine = survey->to;
@@ -50,7 +51,7 @@ void moves_take(struct rollout *r)
 
 		move_add(r->plan, &r->plan->volumes[i],
 			 request->lineage ? request->lineage->source : NULL,
-			 request->capture ? request->capture->machine : NULL, &surveys, &count);
+			 captures_site(r, r->plan->volumes[i].name), &surveys, &count);
 		for (size_t j = 0; j < count; j++)
 			*array_add(r->moves, r->n_moves) =
 				move_new(r, &r->plan->volumes[i], &surveys[j]);

@@ -97,6 +97,8 @@ const char *move_reason(const struct volume_step *step);
 /* Returns 0, or a negative errno and sets `failure`. */
 int captures_check(const struct deploy_request *request, struct failure *failure);
 enum capture_kind captures_kind(const struct rollout *rollout);
+/* Returns the machine (borrowed) that gets the volume's snapshot, or NULL for its own. */
+const char *captures_site(const struct rollout *rollout, const char *volume);
 /* Returns how many snapshots of that kind stay; 0: all. */
 int64_t captures_keep(const struct rollout *rollout, const struct move *move);
 /* The caller owns both results. The second is NULL if the rollout takes no snapshot. */

@@ -209,6 +209,8 @@ static const struct codec_field volume_change_fields[] = {
 	      .note = "engine volume whose data is adopted, or the origin of an archive"),
 	FIELD(struct volume_change, snapshot, CODEC_POINTER, .schema = &capture_schema,
 	      .note = "an import keeps the data as this snapshot, and commits nothing"),
+	FIELD(struct volume_change, driver, CODEC_ENUM, .flags = CODEC_OMIT,
+	      .names = volume_driver_names, .note = "of the copy that an import makes"),
 	FIELD_END,
 };
 const struct codec_schema volume_change_schema = SCHEMA(volume_change);
@@ -218,6 +220,9 @@ static const struct codec_field capture_request_fields[] = {
 	FIELD(struct capture_request, kind, CODEC_ENUM, .names = capture_kind_names),
 	FIELD(struct capture_request, name, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct capture_request, machine, CODEC_NAME, .note = "machine that gets a standby"),
+	FIELD(struct capture_request, sites, CODEC_PAIRS,
+	      .note = "for an export: the machine that gets each snapshot; absent: the volume's "
+		      "own"),
 	FIELD_END,
 };
 const struct codec_schema capture_request_schema = SCHEMA(capture_request);

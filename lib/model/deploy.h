@@ -135,6 +135,7 @@ struct volume_change {
 	/* adopt: engine volume whose data is copied; import: names the archive; may be NULL */
 	char *source;
 	struct capture *snapshot; /* import: the data becomes this snapshot, without a commit */
+	int driver;		  /* import: enum volume_driver; VOLUME_AUTO: a plain directory */
 };
 DEFINE_MODEL(volume_change);
 /* Snapshots of several volumes at one instant. */
@@ -142,7 +143,8 @@ struct capture_request {
 	char **volumes;
 	int kind; /* enum capture_kind */
 	char *name;
-	char *machine; /* for a standby: the machine that gets it */
+	char *machine;	    /* for a standby: the machine that gets it */
+	struct pairs sites; /* for an export: volume → machine that gets it, if not its own */
 };
 DEFINE_MODEL(capture_request);
 

@@ -15,6 +15,8 @@ static const struct codec_field fill_fields[] = {
 	FIELD(struct fill, snapshot, CODEC_NAME, .note = "absent: the live copy of the source"),
 	FIELD(struct fill, chosen, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "a standby is used even if the volume does not descend from it"),
+	FIELD(struct fill, temporary, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the snapshot need not outlast the deploy"),
 	FIELD_END,
 };
 const struct codec_schema fill_schema = SCHEMA(fill);

@@ -15,6 +15,7 @@ struct fill {
 	int driver;	/* enum volume_driver */
 	char *snapshot; /* its name; NULL: it is live */
 	bool chosen;	/* the operator has named its generation, so it need not be an ancestor */
+	bool temporary; /* the snapshot was made for this deploy, and need not outlast it */
 };
 DEFINE_MODEL(fill);
 

@@ -5,6 +5,7 @@
 
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
+#include "lib/model/descent.h"
 
 /* A target needs this much space beyond the volumes, and a twentieth of their size, because they
  * grow during the copy and file systems differ. */
@@ -14,7 +15,7 @@
 #define REFLINK_FILES_MAX 10000
 
 void move_add(const struct plan *plan, const struct plan_volume *volume, const char *origin,
-	      const char *standby, struct move_survey **surveys, size_t *count)
+	      const char *site, struct move_survey **surveys, size_t *count)
 {
 	const struct fill *fill = volume->fill;
 	struct move_survey survey = {
@@ -30,7 +31,7 @@ void move_add(const struct plan *plan, const struct plan_volume *volume, const c
 		struct move_survey snapshot = survey;
 
 		snapshot.role = ROLE_SNAPSHOT;
-		snapshot.to = standby ? standby : survey.from;
+		snapshot.to = site ? site : survey.from;
 		snapshot.driver = volume->from_driver ? volume->from_driver : volume->driver;
 		*array_add(*surveys, *count) = snapshot;
 	}
@@ -39,6 +40,8 @@ void move_add(const struct plan *plan, const struct plan_volume *volume, const c
 		survey.ns = origin ? origin : plan->ns;
 		survey.from = fill->from;
 		survey.generation = fill->generation;
+		survey.fill = fill;
+		survey.replaced = streq(volume->from, volume->machine) ? volume->generation : 0;
 	}
 	if (fill || volume->from)
 		*array_add(*surveys, *count) = survey;
@@ -54,6 +57,8 @@ enum move_method move_method(const struct move_survey *survey)
 	const struct volume_copy *copy = move_source(survey);
 	bool here = survey->role != ROLE_MOVE && streq(survey->from, survey->to);
 
+	if (survey->in_place)
+		return METHOD_IN_PLACE;
 	if (copy->driver == VOLUME_BTRFS && survey->driver == VOLUME_BTRFS)
 		return here ? METHOD_SNAPSHOT : METHOD_STREAM;
 	if (here && copy->reflink && copy->driver != VOLUME_BTRFS &&
@@ -61,6 +66,50 @@ enum move_method move_method(const struct move_survey *survey)
 	    (copy->files <= REFLINK_FILES_MAX || survey->role == ROLE_RESTORE))
 		return METHOD_REFLINK;
 	return METHOD_RSYNC;
+}
+
+/* A snapshot that an operator has kept stays one for as long as its volume has data. */
+bool move_may_promote(const struct move_survey *survey)
+{
+	const struct volume_copy *copy = move_source(survey);
+	const struct volume_copy *current =
+		volume_listed_find(survey->target, survey->ns, survey->volume, survey->replaced);
+
+	if (survey->role != ROLE_RESTORE || !streq(survey->from, survey->to) ||
+	    !survey->target->promotes || !copy->capture || copy->capture->kind == CAPTURE_EXPORT ||
+	    (copy->driver == VOLUME_BTRFS) != (survey->driver == VOLUME_BTRFS))
+		return false;
+	return !volume_copy_is_complete(current) || (survey->fill && survey->fill->temporary);
+}
+
+static bool is_standby(const struct volume_copy *copy)
+{
+	return copy->capture && copy->capture->kind == CAPTURE_STANDBY;
+}
+
+char **move_notes(const struct move_survey *survey)
+{
+	const struct volume_copy *copy = move_source(survey);
+	_cleanup_free_ char *name = NULL;
+	char **lines = NULL;
+
+	if (survey->role != ROLE_RESTORE || !copy->capture)
+		return NULL;
+	name = is_standby(copy) ? xstrdup("the standby")
+				: xasprintf("snapshot %s", copy->capture->name);
+	if (survey->in_place)
+		strv_push(&lines,
+			  xasprintf("%s itself becomes volume %s/%s, because %s on machine %s; a "
+				    "failure leaves it there, with what the services have written",
+				    name, survey->ns, survey->volume,
+				    copy->state == COPY_KEPT ? "there is no room for another copy"
+							     : "an earlier attempt has begun that",
+				    survey->to));
+	if (copy->capture->written)
+		strv_push(&lines, xasprintf("warning: an earlier attempt has started a container "
+					    "on %s of volume %s/%s, which may have changed it",
+					    name, survey->ns, survey->volume));
+	return lines;
 }
 
 bool move_captures(const struct move_survey *survey)
@@ -133,6 +182,9 @@ static const char *unusable(const struct move_survey *survey, const struct volum
 		return "a newer copy has replaced it";
 	if (copy->state == COPY_RECEIVING)
 		return "it is incomplete";
+	/* The deploy that promotes it has not committed. */
+	if (copy->state == COPY_CONFIRMED && move_may_promote(survey))
+		return NULL;
 	if ((copy->state == COPY_KEPT) != (survey->role == ROLE_RESTORE))
 		return copy->state == COPY_KEPT ? "it is a snapshot" : "it is not a snapshot";
 	return NULL;
@@ -164,28 +216,59 @@ static int check_target(const struct move_survey *survey, struct failure *failur
 	return 0;
 }
 
-static bool shares_blocks(const struct move_survey *survey)
+int move_check_ends(const struct move_survey *survey, struct failure *failure)
 {
-	return move_method(survey) == METHOD_SNAPSHOT || move_method(survey) == METHOD_REFLINK;
+	return check_source(survey, failure) ?: check_target(survey, failure);
 }
 
-static int check_space(const struct move_survey *surveys, size_t count,
-		       const struct move_survey *survey, struct failure *failure)
+static bool takes_space(const struct move_survey *survey)
 {
-	int64_t available = move_room(survey), needed = 0;
-	_cleanup_free_ char *needs = NULL, *has = NULL, *reason = NULL;
+	return move_method(survey) == METHOD_RSYNC || move_method(survey) == METHOD_STREAM;
+}
+
+int64_t move_needed(const struct move_survey *surveys, size_t count,
+		    const struct move_survey *survey)
+{
+	int64_t needed = 0;
 
 	for (size_t i = 0; i < count; i++)
-		if (streq(surveys[i].to, survey->to) && !shares_blocks(&surveys[i]) &&
+		if (streq(surveys[i].to, survey->to) && takes_space(&surveys[i]) &&
 		    (surveys[i].driver == VOLUME_BTRFS) == (survey->driver == VOLUME_BTRFS))
 			needed += MAX2(move_source(&surveys[i])->bytes, (int64_t)0);
-	needed += needed / SPARE_DIVISOR + SPARE_BYTES;
-	if (available < 0 || available >= needed)
-		return 0;
-	needs = size_human((uint64_t)needed);
-	has = size_human((uint64_t)available);
-	reason = xasprintf("%s of disk space is free, but the %s needs %s", has,
-			   survey->role == ROLE_MOVE ? "move" : "copy", needs);
+	return needed + needed / SPARE_DIVISOR + SPARE_BYTES;
+}
+
+static bool fits(const struct move_survey *surveys, size_t count, const struct move_survey *survey)
+{
+	return move_room(survey) < 0 || move_room(survey) >= move_needed(surveys, count, survey);
+}
+
+bool move_refreshes(const struct move_survey *survey)
+{
+	for (size_t i = 0; survey->standby && i < survey->target->n_copies; i++) {
+		const struct volume_copy *copy = &survey->target->copies[i];
+
+		if (is_standby(copy) && !copy->absent && streq(copy->ns, survey->ns) &&
+		    streq(copy->volume, survey->volume))
+			return true;
+	}
+	return false;
+}
+
+static int refuse_space(const struct move_survey *survey, int64_t needed, struct failure *failure)
+{
+	_cleanup_free_ char *needs = size_human((uint64_t)needed);
+	_cleanup_free_ char *has = size_human((uint64_t)move_room(survey));
+	_cleanup_free_ char *reason =
+		xasprintf("%s of disk space is free, but the %s needs %s", has,
+			  survey->role == ROLE_MOVE ? "move" : "copy", needs);
+
+	if (move_refreshes(survey))
+		return failure_set(failure, FAILURE_REFUSED,
+				   "free space there, or choose another machine with --on MACHINE",
+				   "cannot refresh the standby of volume %s/%s: on machine %s, %s "
+				   "beside the old standby, which stays usable",
+				   survey->ns, survey->volume, survey->to, reason);
 	return refuse(
 		survey, survey->to, reason,
 		streq(survey->from, survey->to)
@@ -195,13 +278,66 @@ static int check_space(const struct move_survey *surveys, size_t count,
 		failure);
 }
 
-int move_check(const struct move_survey *surveys, size_t count, struct failure *failure)
+int move_check(struct move_survey *surveys, size_t count, struct failure *failure)
 {
 	int r = 0;
 
+	for (size_t i = 0; r == 0 && i < count; i++) {
+		surveys[i].in_place = false;
+		r = move_check_ends(&surveys[i], failure);
+	}
+	/* A snapshot that is still being promoted cannot be read. */
 	for (size_t i = 0; r == 0 && i < count; i++)
-		r = check_source(&surveys[i], failure) ?: check_target(&surveys[i], failure);
+		surveys[i].in_place = move_may_promote(&surveys[i]) &&
+				      (move_source(&surveys[i])->state != COPY_KEPT ||
+				       !fits(surveys, count, &surveys[i]));
 	for (size_t i = 0; r == 0 && i < count; i++)
-		r = check_space(surveys, count, &surveys[i], failure);
+		if (!surveys[i].in_place && !fits(surveys, count, &surveys[i]))
+			r = refuse_space(&surveys[i], move_needed(surveys, count, &surveys[i]),
+					 failure);
 	return r;
+}
+
+/* --- the data */
+
+static int check_descent(const struct move_survey *survey, const struct head *head,
+			 struct failure *failure)
+{
+	const struct head_volume *record = head ? head_volume(head, survey->volume, NULL) : NULL;
+	const struct volume_copy *copy = move_source(survey);
+	_cleanup_free_ char *hint = NULL;
+
+	if (survey->role != ROLE_RESTORE || !is_standby(copy) || survey->fill->chosen ||
+	    descent_is_standby(record, copy))
+		return 0;
+	hint = descent_snapshot_step(copy, survey->from);
+	return failure_set(failure, FAILURE_REFUSED, hint,
+			   "cannot use the standby of volume %s/%s on machine %s: it %s",
+			   survey->ns, survey->volume, survey->from,
+			   descent_text(descent_of(record, copy)));
+}
+
+static int check_quota(const struct move_survey *survey, const struct manifest *manifest,
+		       struct failure *failure)
+{
+	const struct volume *volume = manifest ? manifest_volume(manifest, survey->volume) : NULL;
+	const struct volume_copy *copy = move_source(survey);
+	const uint64_t bytes = (uint64_t)MAX2(copy->bytes, (int64_t)0);
+	_cleanup_free_ char *size = NULL, *limit = NULL;
+
+	/* The pool may have compressed what it already has. */
+	if (survey->role == ROLE_SNAPSHOT || !volume || !volume->quota || bytes <= volume->quota ||
+	    copy->driver == VOLUME_BTRFS)
+		return 0;
+	size = size_human(bytes);
+	limit = size_human(volume->quota);
+	return failure_set(failure, FAILURE_REFUSED, "raise its `quota`",
+			   "cannot copy volume %s/%s: it has %s, but its quota is %s", manifest->ns,
+			   survey->volume, size, limit);
+}
+
+int move_check_data(const struct move_survey *survey, const struct head *head,
+		    const struct manifest *manifest, struct failure *failure)
+{
+	return check_descent(survey, head, failure) ?: check_quota(survey, manifest, failure);
 }

@@ -17,6 +17,7 @@ enum move_method {
 	METHOD_STREAM,	 /* btrfs send and receive */
 	METHOD_SNAPSHOT, /* of a subvolume, on its machine */
 	METHOD_REFLINK,	 /* of every file, on its machine */
+	METHOD_IN_PLACE, /* nothing is copied: the snapshot itself becomes the volume */
 };
 
 /* One copy that a plan makes, with the answers to agentd.volume.list; all fields are borrowed. */
@@ -29,18 +30,39 @@ struct move_survey {
 	int driver;			    /* enum volume_driver of the new copy */
 	const struct volume_listed *source; /* includes the sizes */
 	const struct volume_listed *target;
+	const struct fill *fill; /* NULL unless the plan has one for this copy */
+	int64_t replaced;	 /* with `fill`: generation of the recorded copy on `to`; 0: none */
+	bool standby;		 /* the new copy becomes one */
+	bool in_place;		 /* set by move_check() */
 };
 
 /* Appends the copies that the plan makes of one volume. `origin` is the source of a branch, and
- * `standby` the machine that gets the snapshot; both may be NULL. */
+ * `site` the machine that gets the snapshot; both may be NULL. */
 void move_add(const struct plan *plan, const struct plan_volume *volume, const char *origin,
-	      const char *standby, struct move_survey **surveys, size_t *count);
+	      const char *site, struct move_survey **surveys, size_t *count);
 /* Returns the copy that is read (borrowed), or NULL if its machine does not have it. */
 const struct volume_copy *move_source(const struct move_survey *survey);
-/* Checks the copies, the helpers of the machines, and the free space of each target for all copies
- * that it gets. Returns 0, or a negative errno with `failure`. */
-int move_check(const struct move_survey *surveys, size_t count, struct failure *failure);
-/* The remaining functions require that move_check() has succeeded. */
+/* Checks the copy that is read, and the helpers of both machines. This function and the other
+ * checks return 0, or a negative errno with `failure`. */
+int move_check_ends(const struct move_survey *survey, struct failure *failure);
+/* Also checks the free space of each target for all copies that it gets. Where that is too little,
+ * it chooses METHOD_IN_PLACE for the snapshots that allow it. */
+int move_check(struct move_survey *surveys, size_t count, struct failure *failure);
+/* The remaining functions require that one of these checks has succeeded. */
+/* Checks that the volume may get this data: a standby must be an ancestor, and the quota must
+ * suffice. `head` and `manifest` may be NULL. */
+int move_check_data(const struct move_survey *survey, const struct head *head,
+		    const struct manifest *manifest, struct failure *failure);
+/* Whether the snapshot can itself become the volume. If so, no check depends on its size. */
+bool move_may_promote(const struct move_survey *survey);
+/* Whether the new copy is a standby, and its machine has an earlier one. */
+bool move_refreshes(const struct move_survey *survey);
+/* Returns the bytes that the copies need where that of `survey` is created. */
+int64_t move_needed(const struct move_survey *surveys, size_t count,
+		    const struct move_survey *survey);
+/* Returns the lines that announce METHOD_IN_PLACE, or a source that a container may have changed.
+ * The caller owns the list, which may be NULL. */
+char **move_notes(const struct move_survey *survey);
 enum move_method move_method(const struct move_survey *survey);
 /* Whether the source stays in use, so that the copy captures one instant of it. */
 bool move_captures(const struct move_survey *survey);

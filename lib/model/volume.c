@@ -46,6 +46,7 @@ static const struct codec_field capture_fields[] = {
 	      .note = "generation of the copy that was read"),
 	FIELD(struct capture, proof, CODEC_ENUM, .flags = CODEC_OMIT, .names = proof_names,
 	      .note = "how the bytes are known to be those of the source"),
+	FLAG(struct capture, written, "a container has run on it, and may have changed it"),
 	FIELD_END,
 };
 const struct codec_schema capture_schema = SCHEMA(capture);
@@ -67,6 +68,8 @@ static const struct codec_field volume_copy_fields[] = {
 	FLAG(struct volume_copy, reflink, "its file system can share the blocks of files"),
 	FLAG(struct volume_copy, guarded, "nothing starts on it before the head is read"),
 	FLAG(struct volume_copy, received, "a deploy has made it from another copy"),
+	FIELD(struct volume_copy, promoted, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
+	      .note = "epoch of the deploy that has promoted it from a snapshot"),
 	FIELD(struct volume_copy, users, CODEC_STRV, .note = "containers that mount the copy"),
 	FIELD(struct volume_copy, bytes, CODEC_INT, OPTIONAL_COUNT,
 	      .note = "disk space in use; absent: not measured"),
@@ -99,6 +102,7 @@ static const struct codec_field volume_listed_fields[] = {
 	FIELD(struct volume_listed, measuring, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "a size is not known yet; repeat the request"),
 	FLAG(struct volume_listed, verifies, "the machine compares the contents of its copies"),
+	FLAG(struct volume_listed, promotes, "a snapshot there can itself become its volume"),
 	FIELD(struct volume_listed, free_bytes, CODEC_INT, OPTIONAL_COUNT,
 	      .note = "space for new volumes; absent: unknown"),
 	FIELD(struct volume_listed, pool_bytes, CODEC_INT, OPTIONAL_COUNT,
@@ -127,6 +131,7 @@ static const struct codec_field volume_order_fields[] = {
 	FLAG(struct volume_order, disposable, "a failed deploy always removes the copy"),
 	FLAG(struct volume_order, create, "for provide: the copy may not exist yet"),
 	FLAG(struct volume_order, input, "for adopt: the data is an archive from the operator"),
+	FLAG(struct volume_order, promote, "for adopt: the snapshot itself becomes the volume"),
 	FIELD(struct volume_order, capture, CODEC_POINTER, .schema = &capture_schema,
 	      .note = "the copy becomes a snapshot"),
 	FIELD(struct volume_order, keep, CODEC_INT, .flags = CODEC_OMIT,
@@ -134,7 +139,8 @@ static const struct codec_field volume_order_fields[] = {
 	FIELD(struct volume_order, oldest, CODEC_INT, .flags = CODEC_OMIT,
 	      .note = "for trim: the snapshots of deploys of earlier revisions are removed"),
 	FIELD(struct volume_order, record, CODEC_POINTER, .schema = &head_volume_schema,
-	      .note = "for trim: the snapshots from which it does not descend stay"),
+	      .note = "for trim: the snapshots from which it does not descend stay; with promote: "
+		      "the record that is replaced"),
 	FIELD_END,
 };
 const struct codec_schema volume_order_schema = SCHEMA(volume_order);
@@ -258,6 +264,7 @@ static const struct codec_field volume_move_fields[] = {
 	      .note = "digest of the bytes of all files on both machines"),
 	FIELD(struct volume_move, proof, CODEC_ENUM, .flags = CODEC_OMIT, .names = proof_names,
 	      .note = "how the bytes are known to be those of the source"),
+	FLAG(struct volume_move, in_place, "the snapshot itself has become the volume"),
 	FIELD(struct volume_move, copy_ms, CODEC_INT, .note = "the passes while the services ran"),
 	FIELD(struct volume_move, final_ms, CODEC_INT,
 	      .note = "the final pass and the confirmation"),

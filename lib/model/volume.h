@@ -17,7 +17,8 @@ bool volume_is_verb(const char *verb);
 
 /* A copy goes from `receiving` through `confirmed` to `live`, and when it is moved, through
  * `sealed` to `replaced`. A sealed copy is live again if its move does not commit. A snapshot goes
- * from `receiving` to `kept`. */
+ * from `receiving` to `kept`. When it is promoted to the volume, it goes through `confirmed` to
+ * `live`, or back to `kept` if its deploy does not commit. */
 enum copy_state {
 	COPY_LIVE,
 	COPY_RECEIVING, /* incomplete; no container may mount it */
@@ -53,6 +54,7 @@ struct capture {
 	int64_t epoch;	  /* of the deploy that took it; 0: an older agentd does not report it */
 	int64_t source;	  /* generation of the copy that was read; 0: not known */
 	int proof;	  /* enum proof */
+	bool written;	  /* a deploy that promoted it has started a container on it */
 };
 
 /* One generation of a volume on one machine. */
@@ -64,20 +66,21 @@ struct volume_copy {
 	char *deploy;	/* deploy that set the state; NULL: the copy has always been live */
 	int64_t opened; /* sequence of that deploy's opening entry */
 	char *since;	/* when the state was set; RFC 3339 */
-	struct capture *capture; /* set in COPY_KEPT */
+	struct capture *capture; /* set in COPY_KEPT, and while a snapshot is being promoted */
 	/* The remaining fields are observed, and never stored. */
 	char *engine_name;
-	int driver;	 /* enum volume_driver */
-	bool reflink;	 /* its file system can share the blocks of files */
-	bool guarded;	 /* it has a standby, so nothing starts on it before the head is read */
-	bool received;	 /* a deploy has made it from another copy */
-	char **users;	 /* names of the containers that mount it, running or not */
-	int64_t bytes;	 /* disk space in use; -1: not measured */
-	int64_t files;	 /* -1: not measured */
-	int64_t read_ms; /* time to read the files that have changed in the last minute */
-	char *error;	 /* why it cannot be measured or moved, or NULL */
-	bool absent;	 /* only its state is left; the engine has no such volume */
-	char *service;	 /* for the data in an image's VOLUME: its service, and its path there */
+	int driver;	  /* enum volume_driver */
+	bool reflink;	  /* its file system can share the blocks of files */
+	bool guarded;	  /* it has a standby, so nothing starts on it before the head is read */
+	bool received;	  /* a deploy has made it from another copy */
+	int64_t promoted; /* epoch of the deploy that has promoted it from a snapshot; 0: none */
+	char **users;	  /* names of the containers that mount it, running or not */
+	int64_t bytes;	  /* disk space in use; -1: not measured */
+	int64_t files;	  /* -1: not measured */
+	int64_t read_ms;  /* time to read the files that have changed in the last minute */
+	char *error;	  /* why it cannot be measured or moved, or NULL */
+	bool absent;	  /* only its state is left; the engine has no such volume */
+	char *service;	  /* for the data in an image's VOLUME: its service, and its path there */
 	char *target;
 };
 /* agentd.volume.list is read-only. While the answer has `measuring`, the client repeats the
@@ -97,6 +100,7 @@ struct volume_listed {
 	bool measuring;
 	bool verifies; /* the machine compares the contents of the copies that it sends or receives
 			*/
+	bool promotes; /* a snapshot there can itself become its volume */
 	int64_t free_bytes; /* space for new volumes; -1: unknown */
 	int64_t pool_bytes; /* the same for the driver btrfs; -1: see `pool_problem` */
 	char *pool_problem; /* why it has no usable pool although one is configured, or NULL */
@@ -124,10 +128,12 @@ struct volume_order {
 	bool disposable;	 /* a failed deploy removes it even if a container has run on it */
 	bool create;		 /* for provide: it may not exist yet */
 	bool input;		 /* for adopt: the data is an archive from the operator */
+	bool promote;		 /* for adopt: the copy is a snapshot, and becomes the volume */
 	struct capture *capture; /* the copy becomes a snapshot */
 	int64_t keep;		 /* for trim: how many snapshots of that kind stay */
 	int64_t oldest;		 /* for trim: the snapshots of earlier revisions go in any case */
-	/* For trim: the snapshots from which this record does not descend stay. */
+	/* For trim: the snapshots from which this record does not descend stay. With `promote`: the
+	 * record that the commit replaces, or NULL. */
 	struct head_volume *record;
 };
 /* Admits one connection to a machine's agentd. */
@@ -221,6 +227,7 @@ struct volume_move {
 	char *digest;
 	char *contents;	  /* digest of the files' bytes, for PROOF_CONTENTS */
 	int proof;	  /* enum proof */
+	bool in_place;	  /* the snapshot itself has become the volume */
 	int64_t copy_ms;  /* the passes while the services ran */
 	int64_t final_ms; /* the final pass and the confirmation */
 	int64_t pause_ms; /* how long the services were stopped or frozen */
