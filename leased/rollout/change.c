@@ -106,8 +106,12 @@ char *change_offer(const struct rollout *r, const struct manifest *manifest, con
 			if (!is_doomed(r, p->machine, &listed->copies[j]))
 				*array_add(kept[i].copies, kept[i].n_copies) = listed->copies[j];
 	}
-	offer = salvage_offer(
-		&(struct salvage){ r->head, volume, record, manifest, machines, count });
+	offer = salvage_offer(&(struct salvage){ .head = r->head,
+						 .volume = volume,
+						 .record = record,
+						 .manifest = manifest,
+						 .machines = machines,
+						 .n_machines = count });
 	for (size_t i = 0; i < count; i++)
 		free(kept[i].copies);
 	return offer;
