@@ -8,14 +8,14 @@
 #include "lib/base/str.h"
 
 /* A deploy gives a new copy the first generation above its epoch that is free. */
-static int64_t epoch_of_generation(int64_t generation)
+int64_t descent_first_epoch(int64_t generation)
 {
 	return generation - 1;
 }
 
 int64_t descent_epoch(const struct volume_copy *copy)
 {
-	return copy->capture->epoch ?: epoch_of_generation(copy->generation);
+	return copy->capture->epoch ?: descent_first_epoch(copy->generation);
 }
 
 bool descent_is_newer(const struct volume_copy *a, const struct volume_copy *b)
@@ -29,6 +29,19 @@ enum descent descent_of_epoch(const struct head_volume *record, int64_t epoch)
 		if (epoch > record->gaps[i].after && epoch < record->gaps[i].before)
 			return record->gaps[i].after ? DESCENT_LOST : DESCENT_EARLIER;
 	return DESCENT_ANCESTOR;
+}
+
+static bool ends_in(const struct gap *gap, int64_t first, int64_t last)
+{
+	return gap && first < gap->before && last > gap->after && last <= gap->before;
+}
+
+const struct gap *descent_gap_of(const struct head_volume *record, int64_t first, int64_t last)
+{
+	for (size_t i = 0; record && i < record->n_gaps; i++)
+		if (ends_in(&record->gaps[i], first, last))
+			return &record->gaps[i];
+	return record && ends_in(record->rewound, first, last) ? record->rewound : NULL;
 }
 
 enum descent descent_of(const struct head_volume *record, const struct volume_copy *copy)
@@ -60,7 +73,7 @@ bool descent_is_ahead(const struct head_volume *record, int64_t generation)
 {
 	int64_t known = record->n_gaps ? record->gaps[record->n_gaps - 1].before : 0;
 
-	return generation > record->generation && epoch_of_generation(generation) > known;
+	return generation > record->generation && descent_first_epoch(generation) > known;
 }
 
 bool descent_has_succeeded(const struct head_volume *record, const struct volume_copy *copy)
@@ -130,4 +143,13 @@ void descent_add_ancestor(struct head_volume *record, int64_t epoch)
 		if (inside)
 			descent_add_gap(record, epoch, gaps[i].before);
 	}
+}
+
+void descent_set_rewound(struct head_volume *record, int64_t after, int64_t epoch)
+{
+	free(steal(record->rewound));
+	if (!after)
+		return;
+	record->rewound = xmalloc(sizeof(*record->rewound));
+	*record->rewound = (struct gap){ after, epoch };
 }

@@ -14,6 +14,11 @@ enum descent {
 
 /* Judges the data that the volume's name had at this epoch. */
 enum descent descent_of_epoch(const struct head_volume *record, int64_t epoch);
+/* Returns the epoch of the deploy that made the copy with this generation. */
+int64_t descent_first_epoch(int64_t generation);
+/* Returns the discarded period (borrowed) in which a copy that was in use from epoch `first` to
+ * `last` took its last write, or NULL. `record` may be NULL. */
+const struct gap *descent_gap_of(const struct head_volume *record, int64_t first, int64_t last);
 
 /* In these functions, `copy`, `a` and `b` have a capture. */
 /* Returns the epoch of the deploy that took the snapshot. */
@@ -48,5 +53,7 @@ void descent_add_gap(struct head_volume *record, int64_t after, int64_t epoch);
 
 /* Records that the volume has got the data of the snapshot from this epoch. */
 void descent_add_ancestor(struct head_volume *record, int64_t epoch);
+/* Records that the deploy with this epoch discards the writes since epoch `after`; 0: not known. */
+void descent_set_rewound(struct head_volume *record, int64_t after, int64_t epoch);
 
 #endif

@@ -74,6 +74,9 @@ struct head_volume {
 	char *uncommitted;
 	struct gap *gaps; /* oldest first */
 	size_t n_gaps;
+	/* What the last restore or failover has discarded, or NULL. Unlike `gaps`, it keeps no
+	 * snapshot from being used or replaced. */
+	struct gap *rewound;
 	char **standbys; /* the machines on which a deploy has last seen a standby */
 	bool unsaved;	 /* the last manifest that named it had `backup: false` */
 };

@@ -1,40 +1,26 @@
-/* Chooses the copy on which a lost volume can continue, and words the next step (pure). */
+/* Ranks the copies on which a lost volume can continue (pure).
+ *
+ * Each copy gets the epoch up to which it has the volume's writes. Clocks differ, so they only
+ * place a backup that the log cannot place. */
 #include "lib/model/salvage.h"
 
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
-#include "lib/model/descent.h"
+#include "lib/model/offsite.h"
 
-struct find {
-	const struct salvage_machine *machine;
-	const struct volume_copy *copy; /* NULL: none was found */
+struct entry {
+	struct salvage_choice choice;
+	int64_t epoch;	/* of its last write */
+	int64_t shared; /* of the last write that the volume has too */
+};
+struct ranking {
+	const struct salvage *salvage;
+	struct entry *entries;
+	size_t count;
+	struct offsite_copy backup; /* all 0: none */
 };
 
 /* --- the copies */
-
-/* Returns the machine of the record, or NULL if that is not a member. */
-static const struct salvage_machine *home_of(const struct salvage *s)
-{
-	for (size_t i = 0; s->record && i < s->n_machines; i++)
-		if (streq(s->machines[i].member->id, s->record->machine))
-			return &s->machines[i];
-	return NULL;
-}
-
-const char *salvage_unknown(const struct salvage *s)
-{
-	const struct salvage_machine *home = home_of(s);
-
-	for (size_t i = 0; i < s->n_machines; i++)
-		if (&s->machines[i] != home && !s->machines[i].listed)
-			return s->machines[i].member->id;
-	return NULL;
-}
-
-static bool is_old(const struct volume_copy *copy)
-{
-	return copy->state == COPY_REPLACED || copy->state == COPY_KEPT;
-}
 
 static bool is_candidate(const struct salvage *s, const char *machine,
 			 const struct volume_copy *copy)
@@ -45,229 +31,195 @@ static bool is_candidate(const struct salvage *s, const char *machine,
 	    !volume_copy_is_complete(copy))
 		return false;
 	if (s->record && s->record->mode == VOLUME_SHARED)
-		return !row && !is_old(copy);
+		return !row && !salvage_is_old(copy);
 	if (copy->capture)
 		return copy->capture->kind != CAPTURE_EXPORT &&
 		       descent_of(s->record, copy) != DESCENT_EARLIER;
-	if (is_old(copy))
+	if (salvage_is_old(copy))
 		return true;
 	return !(row && row->generation == copy->generation) &&
 	       !(s->head->open && streq(s->head->open->deploy, copy->deploy));
 }
 
+static void collect(struct ranking *ranking, const struct salvage_machine *machine)
+{
+	for (size_t i = 0; machine->listed && i < machine->listed->n_copies; i++) {
+		const struct volume_copy *copy = &machine->listed->copies[i];
+
+		if (is_candidate(ranking->salvage, machine->member->id, copy))
+			*array_add(ranking->entries, ranking->count) =
+				(struct entry){ .choice = { .machine = machine, .copy = copy } };
+	}
+}
+
+/* --- their epochs */
+
+/* `time` may be NULL. */
+static bool precedes_backup(const struct ranking *ranking, const char *time)
+{
+	uint64_t usec = 0;
+
+	return time && time_parse(time, &usec) == 0 &&
+	       (int64_t)(usec / 1000000) <= ranking->backup.at_s;
+}
+
+/* Returns the next generation that is known to have been the volume, or INT64_MAX. */
+static int64_t successor_of(const struct ranking *ranking, const struct volume_copy *copy)
+{
+	const struct head_volume *record = ranking->salvage->record;
+	int64_t next = record ? record->generation : INT64_MAX;
+
+	for (size_t i = 0; i < ranking->count; i++) {
+		const struct volume_copy *other = ranking->entries[i].choice.copy;
+		const int64_t generation =
+			other->capture ? other->capture->source : other->generation;
+
+		if (generation > copy->generation && other->state != COPY_CONFIRMED)
+			next = MIN2(next, generation);
+	}
+	return next;
+}
+
+/* Returns the epoch at which a copy without a capture took its last write. Its direct successor may
+ * have been deleted, so the snapshots and the backup that followed its move also limit that. */
+static int64_t last_epoch(const struct ranking *ranking, const struct volume_copy *copy)
+{
+	const int64_t first = descent_first_epoch(copy->generation);
+	int64_t last = descent_first_epoch(successor_of(ranking, copy));
+
+	if (copy->state == COPY_CONFIRMED || last < first)
+		return first;
+	if (copy->state != COPY_REPLACED)
+		return last;
+	for (size_t i = 0; copy->opened && i < ranking->count; i++) {
+		const struct volume_copy *other = ranking->entries[i].choice.copy;
+
+		if (other->capture && other->capture->source != copy->generation &&
+		    other->opened > copy->opened && descent_epoch(other) > first)
+			last = MIN2(last, descent_epoch(other) - 1);
+	}
+	if (ranking->backup.epoch > first && precedes_backup(ranking, copy->since))
+		last = MIN2(last, ranking->backup.epoch);
+	return last;
+}
+
 /* Whether the copy is the recorded one on a disk that has joined again, or has succeeded it. */
-static bool is_current(const struct salvage *s, const struct volume_copy *copy)
+static bool is_current(const struct ranking *ranking, const struct volume_copy *copy)
 {
-	return !is_old(copy) && (!s->record || copy->generation == s->record->generation ||
-				 descent_is_ahead(s->record, copy->generation));
-}
+	const struct head_volume *record = ranking->salvage->record;
 
-/* A copy has the writes up to the deploy that set its state. */
-static bool is_newer(const struct salvage *s, const struct volume_copy *a,
-		     const struct volume_copy *b)
-{
-	if (is_current(s, a) != is_current(s, b))
-		return is_current(s, a);
-	if (a->capture && b->capture)
-		return descent_is_newer(a, b);
-	if (a->opened && b->opened && a->opened != b->opened)
-		return a->opened > b->opened;
-	return a->generation > b->generation;
-}
-
-static struct find newest(const struct salvage *s, bool standby)
-{
-	struct find found = { NULL, NULL };
-
-	for (size_t i = 0; i < s->n_machines; i++) {
-		const struct salvage_machine *machine = &s->machines[i];
-
-		for (size_t j = 0; machine->listed && j < machine->listed->n_copies; j++) {
-			const struct volume_copy *copy = &machine->listed->copies[j];
-
-			if (is_candidate(s, machine->member->id, copy) &&
-			    descent_is_standby(s->record, copy) == standby &&
-			    (!found.copy || is_newer(s, copy, found.copy)))
-				found = (struct find){ machine, copy };
-		}
-	}
-	return found;
-}
-
-/* --- whether `migrate --from-standby` can succeed */
-
-char **salvage_group(const struct manifest *manifest, const struct service *service)
-{
-	char **names = NULL;
-
-	for (size_t round = 0; round <= manifest->n_services; round++)
-		for (size_t i = 0; i < manifest->n_services; i++) {
-			const struct service *other = &manifest->services[i];
-			bool joined = other == service;
-
-			for (char **name = names; name && *name; name++)
-				joined |= service_mounts(other, *name);
-			for (size_t j = 0; joined && j < manifest->n_volumes; j++)
-				if (manifest->volumes[j].mode != VOLUME_SHARED &&
-				    service_mounts(other, manifest->volumes[j].name))
-					strv_push_unique(&names,
-							 xstrdup(manifest->volumes[j].name));
-		}
-	return names;
-}
-
-static bool is_among(const char *value, char *const *wanted)
-{
-	return !strv_count(wanted) || (value && strv_contains(wanted, value));
-}
-
-/* The label `arch` is optional, because the engine reports the architecture. */
-bool salvage_admits(const struct placement *placement, const struct member *member)
-{
-	for (size_t i = 0; i < placement->labels.count; i++) {
-		const struct pair *wanted = &placement->labels.items[i];
-		const char *value = pairs_get(&member->labels, wanted->key);
-
-		if (!streq(value, wanted->value) && (value || !streq(wanted->key, "arch")))
-			return false;
-	}
-	return (is_among(member->id, placement->machines) ||
-		is_among(member_name(member), placement->machines)) &&
-	       is_among(member->region, placement->regions) &&
-	       is_among(member->zone, placement->zones);
-}
-
-static bool has_standby(const struct head *head, const struct salvage_machine *machine,
-			const char *volume)
-{
-	const struct head_volume *record = head_volume(head, volume, NULL);
-
-	for (size_t i = 0; record && machine->listed && i < machine->listed->n_copies; i++)
-		if (streq(machine->listed->copies[i].ns, head->ns) &&
-		    descent_is_standby(record, &machine->listed->copies[i]))
-			return true;
-	return false;
-}
-
-/* A failover takes all volumes of the group, and is refused if one of them still has its data. */
-static bool may_fail_over(const struct salvage *s, const struct salvage_machine *to,
-			  const char *volume)
-{
-	const struct salvage_machine *home = home_of(s);
-	const struct head_volume *record = head_volume(s->head, volume, s->record->machine);
-
-	if (!record || !has_standby(s->head, to, volume))
+	if (salvage_is_old(copy))
 		return false;
-	if (home && home->listed &&
-	    volume_copy_is_complete(
-		    volume_listed_find(home->listed, s->head->ns, volume, record->generation)))
+	if (record && copy->generation == record->generation)
+		return true;
+	if (copy->state == COPY_CONFIRMED)
 		return false;
-	for (size_t i = 0; i < s->manifest->n_services; i++)
-		if (service_mounts(&s->manifest->services[i], volume) &&
-		    !salvage_admits(&s->manifest->services[i].placement, to->member))
-			return false;
-	return true;
+	return record ? descent_is_ahead(record, copy->generation)
+		      : successor_of(ranking, copy) == INT64_MAX;
 }
 
-/* Returns a service (borrowed) that can continue on the standbys of this machine, or NULL. */
-static const struct service *failover_service(const struct salvage *s,
-					      const struct salvage_machine *to)
+/* A copy with discarded writes still has all those from before them. `first` is the epoch at which
+ * it was made. */
+static void apply_gaps(const struct head_volume *record, struct entry *entry, int64_t first)
 {
-	_cleanup_(strv_freep) char **group = NULL;
-	const struct service *service = NULL;
+	const struct gap *gap = descent_gap_of(record, first, entry->epoch);
 
-	if (!s->record || !s->manifest || to->member->life_cycle != MACHINE_ACTIVE)
-		return NULL;
-	for (size_t i = 0; !service && i < s->manifest->n_services; i++)
-		if (service_mounts(&s->manifest->services[i], s->volume))
-			service = &s->manifest->services[i];
-	group = salvage_group(s->manifest, service);
-	for (char **volume = group; volume && *volume; volume++)
-		if (!may_fail_over(s, to, *volume))
-			return NULL;
-	return group ? service : NULL;
+	entry->shared = gap ? gap->after : entry->epoch;
+	if (gap)
+		entry->choice.descent = gap->after ? DESCENT_LOST : DESCENT_EARLIER;
 }
 
-/* Without --to, the newest standby of any volume of the group may choose the machine. */
-static bool has_rival(const struct salvage *s, const struct salvage_machine *to)
+static void place_copy(const struct ranking *ranking, struct entry *entry)
 {
+	const struct head_volume *record = ranking->salvage->record;
+	struct salvage_choice *choice = &entry->choice;
+	const struct volume_copy *copy = choice->copy;
+
+	choice->current = is_current(ranking, copy);
+	if (choice->current) {
+		entry->epoch = entry->shared = INT64_MAX;
+	} else if (copy->capture) {
+		entry->epoch = descent_epoch(copy);
+		choice->taken = xstrdup(copy->capture->taken);
+		apply_gaps(record, entry, entry->epoch);
+	} else {
+		entry->epoch = last_epoch(ranking, copy);
+		apply_gaps(record, entry, descent_first_epoch(copy->generation));
+		/* After a failover, the state was set when the machine returned. */
+		if (copy->state != COPY_LIVE && choice->descent == DESCENT_ANCESTOR)
+			choice->taken = xstrdup(copy->since);
+	}
+}
+
+/* The backup of another cluster, or of an earlier version, has no epoch. */
+static void add_backup(struct ranking *ranking)
+{
+	struct entry backup = { .choice.taken = offsite_time(ranking->backup.at_s),
+				.epoch = ranking->backup.epoch };
+
+	if (backup.epoch)
+		apply_gaps(ranking->salvage->record, &backup, backup.epoch);
+	for (size_t i = 0; !ranking->backup.epoch && i < ranking->count; i++)
+		if (precedes_backup(ranking, ranking->entries[i].choice.taken))
+			backup.epoch = backup.shared =
+				MAX2(backup.shared, ranking->entries[i].shared);
+	*array_add(ranking->entries, ranking->count) = backup;
+}
+
+/* --- the order */
+
+/* A backup may be recorded with the epoch before its own, so it is the newest of that epoch. */
+static int compare_entries(const void *x, const void *y)
+{
+	const struct entry *a = x, *b = y;
+	const struct salvage_choice *p = &a->choice, *q = &b->choice;
+
+	if (a->shared != b->shared)
+		return a->shared > b->shared ? -1 : 1;
+	if (p->descent != q->descent)
+		return p->descent < q->descent ? -1 : 1;
+	if (a->epoch != b->epoch)
+		return a->epoch > b->epoch ? -1 : 1;
+	if (!p->copy || !q->copy)
+		return !q->copy - !p->copy;
+	if (p->method != q->method)
+		return p->method < q->method ? -1 : 1;
+	if (p->copy->generation != q->copy->generation)
+		return p->copy->generation > q->copy->generation ? -1 : 1;
+	return strcmp(p->machine->member->id, q->machine->member->id);
+}
+
+struct salvage_choice *salvage_rank(const struct salvage *s, size_t *ret_count)
+{
+	struct ranking ranking = { .salvage = s };
+	const bool saved = !(s->record && s->record->mode == VOLUME_SHARED) &&
+			   offsite_copy_of(s->offsite, s->head->ns, s->volume, &ranking.backup);
+	struct salvage_choice *choices = NULL;
+
 	for (size_t i = 0; i < s->n_machines; i++)
-		for (size_t j = 0; &s->machines[i] != to && j < s->head->n_volumes; j++)
-			if (has_standby(s->head, &s->machines[i], s->head->volumes[j].name))
-				return true;
-	return false;
+		collect(&ranking, &s->machines[i]);
+	for (size_t i = 0; i < ranking.count; i++)
+		place_copy(&ranking, &ranking.entries[i]);
+	if (saved)
+		add_backup(&ranking);
+	for (size_t i = 0; i < ranking.count; i++)
+		salvage_set_method(s, &ranking.entries[i].choice);
+	if (ranking.count)
+		qsort(ranking.entries, ranking.count, sizeof(*ranking.entries), compare_entries);
+	choices = xcalloc(ranking.count + 1, sizeof(*choices));
+	for (size_t i = 0; i < ranking.count; i++)
+		choices[i] = ranking.entries[i].choice;
+	free(ranking.entries);
+	*ret_count = ranking.count;
+	return choices;
 }
 
-/* --- the steps */
-
-static char *copy_text(const struct volume_copy *copy)
+void salvage_choices_free(struct salvage_choice *choices, size_t count)
 {
-	const struct capture *capture = copy->capture;
-
-	if (!capture)
-		return xstrdup(is_old(copy) ? "the data from before the move"
-					    : "the unrecorded copy");
-	if (capture->kind == CAPTURE_STANDBY)
-		return xasprintf("the standby of %s", capture->taken ?: "unknown age");
-	return xasprintf("snapshot %s of %s", capture->name, capture->taken ?: "unknown age");
-}
-
-/* `dead` is a member that must be removed first, or NULL. */
-static char *adoption(const char *machine, const struct volume_copy *copy, const char *dead)
-{
-	_cleanup_free_ char *what = copy_text(copy);
-	struct strbuf text = STRBUF_INIT;
-
-	strbuf_printf(&text, "to use %s, run ", what);
-	if (dead)
-		strbuf_printf(&text, "`ployzctl machine rm --force %s` and then ", dead);
-	strbuf_printf(&text, "`ployzctl volume adopt %s/%s --on %s", copy->ns, copy->volume,
-		      machine);
-	if (is_old(copy))
-		strbuf_printf(&text, " --from %s", copy->engine_name);
-	strbuf_puts(&text, "`");
-	return strbuf_steal(&text);
-}
-
-char *salvage_adoption(const char *machine, const struct volume_copy *copy)
-{
-	return adoption(machine, copy, NULL);
-}
-
-/* An adoption needs no service, no `placement` and no other volume, so it serves every other case.
- */
-static char *step(const struct salvage *s, struct find found)
-{
-	const struct salvage_machine *home = home_of(s);
-	const char *machine = found.machine->member->id;
-	const struct service *service = descent_is_standby(s->record, found.copy)
-						? failover_service(s, found.machine)
-						: NULL;
-	_cleanup_free_ char *what = NULL, *to = NULL;
-
-	if (!service)
-		return adoption(machine, found.copy,
-				home && !home->listed ? home->member->id : NULL);
-	what = copy_text(found.copy);
-	to = has_rival(s, found.machine) ? xasprintf(" --to %s", machine) : xstrdup("");
-	return xasprintf("to continue on machine %s with %s, run `ployzctl migrate %s/%s "
-			 "--from-standby%s`",
-			 machine, what, s->head->ns, service->name, to);
-}
-
-/* A standby comes before a newer old copy, which a restore or a failed move may have left. */
-char *salvage_offer(const struct salvage *s)
-{
-	struct find standby = newest(s, true), other = newest(s, false);
-	_cleanup_free_ char *standby_step = NULL, *other_step = NULL;
-
-	if (!standby.copy)
-		return other.copy ? step(s, other) : NULL;
-	if (!other.copy || !is_newer(s, other.copy, standby.copy))
-		return step(s, standby);
-	standby_step = step(s, standby);
-	other_step = step(s, other);
-	if (is_current(s, other.copy))
-		return xasprintf("%s; or, %s", other_step, standby_step);
-	return xasprintf("%s; or, for later data, %s", standby_step, other_step);
+	for (size_t i = 0; i < count; i++) {
+		free(choices[i].taken);
+		free(choices[i].obstacle);
+		strv_free(choices[i].commands);
+	}
+	free(choices);
 }

@@ -238,7 +238,7 @@ char *hint_filter(const struct placing *placing, const struct host *host, enum f
 }
 
 /* Returns the steps that continue on another copy, or NULL. *ret_complete: every other machine has
- * listed its copies. */
+ * listed its copies, and the backups are known. */
 static char *offer_copy(const struct planning *planning, const char *volume,
 			const struct head_volume *record, bool *ret_complete)
 {
@@ -249,12 +249,14 @@ static char *offer_copy(const struct planning *planning, const char *volume,
 					 .record = record,
 					 .manifest = planning->input->before,
 					 .machines = machines,
-					 .n_machines = planning->n_hosts };
+					 .n_machines = planning->n_hosts,
+					 .offsite = planning->input->offsite,
+					 .offsite_unknown = planning->input->offsite_unknown };
 
 	for (size_t i = 0; i < planning->n_hosts; i++)
 		machines[i] = (struct salvage_machine){ planning->hosts[i].view->member,
 							planning->hosts[i].view->copies };
-	*ret_complete = !salvage_unknown(&salvage);
+	*ret_complete = !salvage_unknown(&salvage) && !salvage.offsite_unknown;
 	return salvage_offer(&salvage);
 }
 
@@ -267,6 +269,8 @@ char *hint_lost_volume(const struct planning *planning, const struct head_volume
 
 	if (host && (host->view->probe || is_reached(host)))
 		return hint_away(host);
+	if (!offer && planning->input->offsite_unknown)
+		offer = xasprintf(NEXT_SALVAGE, ns, record->name);
 	if (host && offer)
 		return xasprintf("start machine %s; if it is dead, %s", record->machine, offer);
 	if (host)

@@ -46,6 +46,8 @@ struct plan_input {
 	const struct relocation *relocation; /* NULL for a deploy or rollback */
 	const struct fill *fills;
 	size_t n_fills;
+	const struct offsite_state *offsite; /* this field and the next: see struct salvage */
+	bool offsite_unknown;
 	const struct assumptions *assumed; /* may be NULL; the caller applies its policy */
 };
 

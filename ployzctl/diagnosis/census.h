@@ -43,7 +43,10 @@ struct census {
 	} *standbys;			  /* known only from census_add_standbys() */
 	size_t n_standbys;
 	char **narrow; /* machines behind a path that drops large packets; set only by `status` */
-	const struct offsite_state *offsite; /* likewise; may be NULL */
+	const struct offsite_state
+		*offsite; /* this field and the next are those of struct salvage */
+	bool offsite_unknown;
+	struct offsite_state *owned_offsite; /* `offsite`, if census_take() has read it */
 
 	struct ployzctl *ctl;
 	uint64_t wait_usec;

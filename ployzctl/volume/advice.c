@@ -1,7 +1,5 @@
 /* Words the problems of records and copies, and their next steps (pure). No step gives up a volume
  * or deletes a copy while that copy may be the last data. */
-#include "lib/model/offsite.h"
-#include "lib/model/salvage.h"
 #include "ployzctl/volume/volume.h"
 
 /* --- a volume without usable data */
@@ -47,12 +45,10 @@ static bool blocks_adoption(const struct inventory *inventory, const struct inve
 	return false;
 }
 
-/* The caller frees `machines`. The machine `without`, which may be NULL, counts as removed. */
-static struct salvage salvage_of(const struct inventory *inventory,
-				 const struct inventory_item *record, const char *without,
-				 struct salvage_machine **machines)
+struct salvage advice_salvage(const struct inventory *inventory, const struct inventory_item *item,
+			      const char *without, struct salvage_machine **machines)
 {
-	const struct release *release = map_get(&inventory->releases, record->ns);
+	const struct release *release = map_get(&inventory->releases, item->ns);
 	size_t count = 0;
 
 	for (size_t i = 0; i < inventory->n_machines; i++) {
@@ -63,27 +59,46 @@ static struct salvage salvage_of(const struct inventory *inventory,
 				snapshot_member(inventory->snapshot, machine->id), machine->listed
 			};
 	}
-	return (struct salvage){ .head = record->head,
-				 .volume = record->volume,
-				 .record = record->record,
+	return (struct salvage){ .head = item->head,
+				 .volume = item->volume,
+				 .record = item->record,
 				 .manifest = release ? release->manifest : NULL,
 				 .machines = *machines,
-				 .n_machines = count };
+				 .n_machines = count,
+				 .offsite = inventory->offsite };
+}
+
+/* The records of a volume come before its other items. */
+char *advice_newer(const struct inventory *inventory, const char *ns, const char *volume,
+		   const struct volume_copy *used)
+{
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+		_cleanup_free_ struct salvage_machine *machines = NULL;
+		struct salvage salvage;
+
+		if (!streq(item->ns, ns) || !streq(item->volume, volume))
+			continue;
+		if (!item->head || (item->record &&
+				    (!advice_is_lost(item) || item->record->mode == VOLUME_SHARED)))
+			return NULL;
+		salvage = advice_salvage(inventory, item, NULL, &machines);
+		return salvage_warning(&salvage, used);
+	}
+	return NULL;
 }
 
 char *advice_offer(const struct inventory *inventory, const struct inventory_item *record,
 		   const char *without)
 {
 	_cleanup_free_ struct salvage_machine *machines = NULL;
-	const struct salvage salvage = salvage_of(inventory, record, without, &machines);
+	const struct salvage salvage = advice_salvage(inventory, record, without, &machines);
 	char *offer;
 
 	if (!without && record->state != ITEM_UNREACHABLE &&
 	    record->record->mode != VOLUME_SHARED && blocks_adoption(inventory, record))
 		return NULL;
 	offer = salvage_offer(&salvage);
-	if (!offer && !salvage_unknown(&salvage))
-		offer = offsite_offer(inventory->offsite, record->ns, record->volume);
 	if (offer && !without && record->state == ITEM_UNREACHABLE) {
 		_cleanup_free_ char *steps = offer;
 
@@ -95,7 +110,7 @@ char *advice_offer(const struct inventory *inventory, const struct inventory_ite
 static char *record_step(const struct inventory *inventory, const struct inventory_item *item)
 {
 	_cleanup_free_ struct salvage_machine *machines = NULL;
-	const struct salvage salvage = salvage_of(inventory, item, NULL, &machines);
+	const struct salvage salvage = advice_salvage(inventory, item, NULL, &machines);
 	const char *silent = salvage_unknown(&salvage);
 	_cleanup_free_ char *offer = advice_offer(inventory, item, NULL);
 	_cleanup_free_ char *command = inventory_rm_command(item);

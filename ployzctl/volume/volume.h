@@ -4,7 +4,7 @@
 #ifndef PLOYZ_PLOYZCTL_VOLUME_H
 #define PLOYZ_PLOYZCTL_VOLUME_H
 
-#include "lib/model/descent.h"
+#include "lib/model/salvage.h"
 #include "ployzctl/deploy/deploy.h"
 
 /* --- inventory.c (pure): joins the records in the heads with the copies on the machines */
@@ -42,6 +42,7 @@ struct inventory_item {
 	const struct head_volume *record; /* NULL: none */
 	const struct volume_copy *copy;	  /* NULL: none is known */
 	bool ancestor;			  /* moves lead from this copy to a recorded one */
+	bool discarded;			  /* a restore has replaced this ancestor with older data */
 };
 struct inventory {
 	const struct snapshot *snapshot;
@@ -54,6 +55,7 @@ struct inventory {
 	struct map releases; /* namespace → its committed struct release, from lookup_release() */
 	bool store_failed;   /* no more releases are read */
 	struct offsite_state *offsite; /* read with the first release; may be NULL */
+	bool offsite_read;
 };
 /* Fills `items` from the snapshot and the machines. A NULL `ns` or `volume` matches all. */
 void inventory_join(struct inventory *inventory, const char *ns, const char *volume);
@@ -94,7 +96,17 @@ json_t *inventory_json(const struct inventory_item *item);
 
 /* Whether the item is a record whose data cannot be used now. */
 bool advice_is_lost(const struct inventory_item *item);
-/* Returns the steps that continue on the record's standby or newest copy, or NULL if there is none.
+/* Returns the input for the ranking of the item's volume, whose namespace must exist. The caller
+ * frees `machines`. The machine `without`, which may be NULL, counts as removed. */
+struct salvage advice_salvage(const struct inventory *inventory, const struct inventory_item *item,
+			      const char *without, struct salvage_machine **machines);
+/* Returns a warning if the volume is lost and has a newer copy than `used` (NULL: its backup), or
+ * NULL. */
+char *advice_newer(const struct inventory *inventory, const char *ns, const char *volume,
+		   const struct volume_copy *used);
+/* Whether no service uses the copy, although it may have writes that its volume lacks. */
+bool advice_has_own_writes(const struct inventory_item *item);
+/* Returns the steps that continue on the record's newest copy, or NULL if there is none.
  * The machine `without`, which may be NULL, counts as removed. */
 char *advice_offer(const struct inventory *inventory, const struct inventory_item *record,
 		   const char *without);

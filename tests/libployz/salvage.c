@@ -164,7 +164,7 @@ static void test_row(size_t row)
 			machines[count++] = (struct salvage_machine){ &members[i], lists[i] };
 	}
 	offer = salvage_offer(&(struct salvage){ head, "data", head_volume_at(head, 0), manifest,
-						 machines, count });
+						 machines, count, NULL, false });
 	is(offer ?: "none", rows[row].expected ?: "none", rows[row].name);
 	for (size_t i = 0; i < ARRAY_SIZE(ids); i++)
 		volume_listed_free(lists[i]);
