@@ -17,6 +17,8 @@ static const struct codec_field fill_fields[] = {
 	      .note = "a standby is used even if the volume does not descend from it"),
 	FIELD(struct fill, temporary, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "the snapshot need not outlast the deploy"),
+	FIELD(struct fill, epoch, CODEC_INT, .flags = CODEC_OMIT, .max = EPOCH_MAX,
+	      .note = "of the data, if the snapshot was made from a backup of this cluster"),
 	FIELD_END,
 };
 const struct codec_schema fill_schema = SCHEMA(fill);

@@ -16,6 +16,7 @@ struct fill {
 	char *snapshot; /* its name; NULL: it is live */
 	bool chosen;	/* the operator has named its generation, so it need not be an ancestor */
 	bool temporary; /* the snapshot was made for this deploy, and need not outlast it */
+	int64_t epoch;	/* of the data, if that is older than the snapshot; otherwise 0 */
 };
 DEFINE_MODEL(fill);
 
