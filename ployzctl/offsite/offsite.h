@@ -202,6 +202,7 @@ struct part {
 	int64_t bytes;
 	char *digest;  /* see struct pump_sum */
 	int64_t epoch; /* of a volume's snapshot; 0: not recorded */
+	char *arch;    /* of an image; NULL: not recorded */
 };
 struct saved_namespace {
 	struct head *head;
