@@ -1,5 +1,5 @@
-/* Serves the requests of off-site backups: writes their record, and runs ployzctl for the volumes
- * of this machine, so that their bytes do not cross the mesh. */
+/* Serves the requests of off-site backups: writes their record, and runs ployzctl for the work with
+ * restic, so that the data crosses neither the mesh nor an operator's connection. */
 #include <sys/utsname.h>
 
 #include "timerd/timerd.h"
@@ -7,7 +7,7 @@
 #include "lib/model/unfinished.h"
 
 #define TRANSFERS_MAX 16
-#define ANSWER_MAX_BYTES 65536
+#define ANSWER_PIECE_BYTES ((size_t)128 * 1024) /* arrives in time also over a slow link */
 
 /* --- the record */
 
@@ -85,9 +85,14 @@ void offsite_record(struct task *task)
 struct transfer {
 	struct timerd *timerd;
 	char *id;
-	struct subprocess *subprocess; /* NULL: it has ended */
+	struct strbuf input; /* a line for each request with a piece of the order */
+	int64_t pieces;
+	bool started;
+	bool delivered;		       /* the client has been sent the end of the result */
+	struct subprocess *subprocess; /* NULL: it is not running */
 	struct timer *idle;
 	char *answer; /* NULL: see `failure` */
+	size_t answer_size;
 	struct failure failure;
 };
 
@@ -98,6 +103,7 @@ static void transfer_free(void *value)
 	subprocess_free(transfer->subprocess);
 	timer_free(transfer->idle);
 	failure_clear(&transfer->failure);
+	strbuf_clear(&transfer->input);
 	free(transfer->answer);
 	free(transfer->id);
 	free(transfer);
@@ -110,31 +116,71 @@ static void on_idle(void *userdata)
 	transfer_free(map_remove(&transfer->timerd->transfers, transfer->id));
 }
 
+static void refuse_size(struct transfer *transfer, const char *what)
+{
+	failure_set(&transfer->failure, FAILURE_TOO_LARGE, "run the command on a machine",
+		    "the %s exceeds %u MB", what, OFFSITE_TASK_MAX_BYTES >> 20);
+}
+
 static void on_end(int status, const char *output, void *userdata)
 {
 	struct transfer *transfer = userdata;
 
 	if (status == 0)
-		transfer->answer = subprocess_answer(transfer->subprocess, ANSWER_MAX_BYTES);
-	if (!transfer->answer)
+		transfer->answer = subprocess_answer(transfer->subprocess, OFFSITE_TASK_MAX_BYTES);
+	if (transfer->answer)
+		transfer->answer_size = strlen(transfer->answer);
+	else if (status == 0)
+		refuse_size(transfer, "answer");
+	else
 		failure_set(&transfer->failure, FAILURE_FAILED, NEXT_REPEAT,
 			    "ployzctl has ended on machine %s: %s", transfer->timerd->machine,
 			    *output ? output : "it was killed");
 	subprocess_free(steal(transfer->subprocess));
 }
 
-static struct transfer *transfer_start(struct timerd *timerd, const struct offsite_task *request)
+static struct transfer *transfer_new(struct timerd *timerd, const char *id)
 {
 	struct transfer *transfer = xcalloc(1, sizeof(*transfer));
-	_cleanup_free_ char *input = codec_print(&offsite_task_schema, request);
 
 	transfer->timerd = timerd;
-	transfer->id = xstrdup(request->id);
+	transfer->id = xstrdup(id);
 	transfer->idle = timer_new(timerd->loop, on_idle, transfer);
-	transfer->subprocess = command_ask(timerd, (char *const[]){ "offsite", "task", NULL },
-					   input, OFFSITE_RUN_USEC, on_end, transfer);
 	map_put(&timerd->transfers, transfer->id, transfer);
 	return transfer;
+}
+
+/* The last piece starts ployzctl. */
+static void take_piece(struct transfer *transfer, const struct offsite_task *request)
+{
+	_cleanup_free_ char *line = codec_print(&offsite_task_schema, request);
+
+	if (transfer->input.size + strlen(line) >= OFFSITE_TASK_MAX_BYTES) {
+		refuse_size(transfer, "order");
+		return;
+	}
+	strbuf_printf(&transfer->input, "%s\n", line);
+	transfer->pieces++;
+	if (request->more)
+		return;
+	transfer->started = true;
+	transfer->subprocess =
+		command_ask(transfer->timerd, (char *const[]){ "offsite", "task", NULL },
+			    transfer->input.text, OFFSITE_RUN_USEC, on_end, transfer);
+	strbuf_clear(&transfer->input);
+}
+
+/* A backup of many small volumes would reach the limit if delivered tasks counted. */
+static size_t count_open(const struct timerd *timerd)
+{
+	size_t count = 0;
+
+	for (struct map_item *i = NULL; (i = map_next(&timerd->transfers, i));) {
+		const struct transfer *transfer = i->value;
+
+		count += !transfer->delivered;
+	}
+	return count;
 }
 
 /* FAILURE_NOT_READY means that the client must do the work itself. */
@@ -144,14 +190,33 @@ static int check_start(const struct timerd *timerd, const struct offsite_task *r
 	_cleanup_(operator_record_freep) struct operator_record *scopes =
 		schedule_scopes((char *const[]){ EVERY_NAMESPACE, SYSTEM_NAMESPACE, NULL }, true);
 
-	if (!request->order)
+	if (!request->order || request->order->version != 1)
 		return failure_set(failure, FAILURE_NOT_FOUND, NEXT_REPEAT,
 				   "timerd on machine %s has restarted", timerd->machine);
-	if (timerd->transfers.count >= TRANSFERS_MAX)
+	if (count_open(timerd) >= TRANSFERS_MAX)
 		return failure_set(failure, FAILURE_REFUSED, NEXT_REPEAT,
 				   "timerd on machine %s has %d other tasks", timerd->machine,
 				   TRANSFERS_MAX);
 	return follow_may_act(timerd, scopes, failure) ? 0 : -EPERM;
+}
+
+/* A piece of the answer ends between two characters of UTF-8. */
+static void send_progress(struct bus_call *call, struct transfer *transfer, size_t offset)
+{
+	const size_t start = MIN2(offset, transfer->answer_size);
+	size_t end = MIN2(start + ANSWER_PIECE_BYTES, transfer->answer_size);
+	_cleanup_free_ char *piece = NULL;
+	struct utsname names = { .nodename = "" };
+
+	if (transfer->answer) {
+		while (((unsigned char)transfer->answer[end] & 0xc0) == 0x80)
+			end++;
+		piece = str_valid(transfer->answer + start, end - start);
+		transfer->delivered = end == transfer->answer_size;
+	}
+	uname(&names);
+	bus_call_ok(call, &(struct offsite_progress){ names.nodename, piece,
+						      end < transfer->answer_size });
 }
 
 void offsite_task(struct bus_call *call, void *object, void *userdata)
@@ -160,23 +225,24 @@ void offsite_task(struct bus_call *call, void *object, void *userdata)
 	struct timerd *timerd = userdata;
 	struct transfer *transfer = map_get(&timerd->transfers, request->id);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct utsname names = { .nodename = "" };
 
 	if (!transfer && check_start(timerd, request, &failure) < 0) {
 		bus_call_fail(call, &failure);
 		return;
 	}
 	if (!transfer)
-		transfer = transfer_start(timerd, request);
+		transfer = transfer_new(timerd, request->id);
 	timer_arm(transfer->idle, OFFSITE_TASK_IDLE_USEC);
-	uname(&names);
-	if (failure_is_set(&transfer->failure))
+	if (request->order && !transfer->started && request->order->version == transfer->pieces + 1)
+		take_piece(transfer, request);
+	if (request->stop && transfer->subprocess)
+		subprocess_stop(transfer->subprocess, OFFSITE_TASK_IDLE_USEC);
+	if (failure_is_set(&transfer->failure)) {
+		transfer->delivered = true;
 		bus_call_fail(call, &transfer->failure);
-	else
-		bus_call_ok(call, &(struct offsite_progress){ names.nodename, transfer->answer });
-	/* A backup of many small volumes would otherwise fill the table. */
-	if (!transfer->subprocess)
-		timer_arm(transfer->idle, SECOND_USEC);
+		return;
+	}
+	send_progress(call, transfer, (size_t)request->offset);
 }
 
 void offsite_clear(struct timerd *timerd)

@@ -15,7 +15,8 @@ static bool is_repeatable(enum subject_id subject)
 	return subject == SUBJECT_ATTACH || subject == SUBJECT_AGENT_LOGS ||
 	       subject == SUBJECT_ENDPOINT || subject == SUBJECT_STORE_DISMISS ||
 	       subject == SUBJECT_BACKUP_ORIGIN || subject == SUBJECT_BACKUP_SAVE ||
-	       subject == SUBJECT_BACKUP_READ || subject == SUBJECT_BACKUP_UPLOAD;
+	       subject == SUBJECT_BACKUP_READ || subject == SUBJECT_BACKUP_UPLOAD ||
+	       subject == SUBJECT_OFFSITE_TASK;
 }
 
 static char *secret_command(const char *ns, const char *name)

@@ -76,7 +76,13 @@ const struct codec_schema offsite_record_schema = SCHEMA(offsite_record);
 static const struct codec_field offsite_task_fields[] = {
 	FIELD(struct offsite_task, id, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct offsite_task, order, CODEC_POINTER, .schema = &sealed_schema,
-	      .note = "sealed to the machine's operator; only in the first request"),
+	      .note = "a piece, sealed to the machine's operator; its version counts from 1"),
+	FIELD(struct offsite_task, more, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "another piece of the order follows"),
+	FIELD(struct offsite_task, offset, CODEC_INT, .flags = CODEC_OMIT,
+	      .max = OFFSITE_TASK_MAX_BYTES, .note = "bytes of the answer that the client has"),
+	FIELD(struct offsite_task, stop, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "interrupt the task"),
 	FIELD_END,
 };
 const struct codec_schema offsite_task_schema = SCHEMA(offsite_task);
@@ -84,6 +90,8 @@ const struct codec_schema offsite_task_schema = SCHEMA(offsite_task);
 static const struct codec_field offsite_progress_fields[] = {
 	FIELD(struct offsite_progress, host, CODEC_STRING, .note = "the machine's host name"),
 	FIELD(struct offsite_progress, answer, CODEC_STRING, .note = "absent: the task still runs"),
+	FIELD(struct offsite_progress, more, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the answer continues"),
 	FIELD_END,
 };
 const struct codec_schema offsite_progress_schema = SCHEMA(offsite_progress);

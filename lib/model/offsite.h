@@ -69,12 +69,18 @@ DEFINE_MODEL(offsite_record);
 /* timerd.offsite.task: runs `ployzctl offsite task`, for as long as the request is repeated. */
 struct offsite_task {
 	char *id;
-	struct sealed *order; /* the input, sealed to the machine's operator; only in the first */
+	/* A piece of the input, sealed to the machine's operator. Its version counts from 1. */
+	struct sealed *order;
+	bool more;	/* another piece follows */
+	int64_t offset; /* bytes of the answer that the client has */
+	bool stop;
 };
 struct offsite_progress {
 	char *host;   /* the machine's host name */
-	char *answer; /* what the command has printed; NULL while it runs */
+	char *answer; /* what the command has printed, from `offset` on; NULL while it runs */
+	bool more;    /* the answer continues */
 };
+#define OFFSITE_TASK_MAX_BYTES (256u << 20) /* of the input, and of the answer */
 DEFINE_MODEL(offsite_task);
 DEFINE_MODEL(offsite_progress);
 #define OFFSITE_TASK_IDLE_USEC (10 * 1000000ull)

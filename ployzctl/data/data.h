@@ -84,6 +84,7 @@ struct pump {
 	const char *expected; /* with `sum`: input with another digest is not sent to its end */
 	const struct image_offered *image;
 	const char *image_name;
+	pid_t peer; /* with `sum`: the process at the other end of `fd`; its progress counts too */
 };
 /* Connects with the ticket, and copies between that stream and the pump's descriptor. Returns the
  * pid, or a negative errno with `failure`. */

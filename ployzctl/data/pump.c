@@ -1,5 +1,7 @@
 /* Copies an archive between a local file and an agentd's stream, in a child process. The parent has
  * threads, so the child uses neither the bus nor the loop. */
+#include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -11,6 +13,7 @@
 #include "lib/base/splicer.h"
 #include "lib/codec/tar.h"
 #include "lib/model/volume-job.h"
+#include "ployzctl/data/activity.h"
 #include "ployzctl/data/data.h"
 #include "ployzctl/dial.h"
 
@@ -34,13 +37,29 @@ _noreturn_ static void fail(const struct flow *flow, int fd, const char *verb, i
 	_exit(fd == flow->stream ? EXIT_FAILURE : PUMP_FILE_ERROR);
 }
 
+/* The peer may work for long before it takes or gives a byte. */
+static void await_ready(const struct flow *flow, int fd, short events)
+{
+	struct activity activity = { .pid = flow->pump->peer };
+
+	while (poll(&(struct pollfd){ fd, events, 0 }, 1, ACTIVITY_POLL_USEC / 1000) == 0)
+		if (activity.pid && activity_advances(&activity))
+			alarm(PUMP_STALL_S);
+}
+
 /* Discards the bytes if `to` is -1. */
 static void pass(const struct flow *flow, int to, const void *bytes, size_t size)
 {
-	const int r = to < 0 ? 0 : fd_write(to, bytes, size);
+	for (size_t done = 0; to >= 0 && done < size;) {
+		const ssize_t written = write(to, (const char *)bytes + done, size - done);
 
-	if (r < 0)
-		fail(flow, to, "write", -r);
+		if (written >= 0)
+			done += (size_t)written;
+		else if (errno == EAGAIN || errno == EINTR)
+			await_ready(flow, to, POLLOUT);
+		else
+			fail(flow, to, "write", errno);
+	}
 	if (!flow->hash)
 		return;
 	XXH3_128bits_update(flow->hash, bytes, size);
@@ -57,6 +76,10 @@ static void copy(const struct flow *flow, int from, int to, int64_t left)
 		const size_t wanted = left < 0 ? BUFFER_BYTES : (size_t)MIN2(left, BUFFER_BYTES);
 		const ssize_t size = read(from, buffer, wanted);
 
+		if (size < 0 && errno == EAGAIN) {
+			await_ready(flow, from, POLLIN);
+			continue;
+		}
 		if (size < 0 || (size == 0 && left > 0))
 			fail(flow, from, "read", size < 0 ? errno : EPIPE);
 		if (size == 0)
@@ -177,6 +200,8 @@ _noreturn_ static void run(const struct pump *pump, int stream)
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (pump->sum && (!flow.hash || XXH3_128bits_reset(flow.hash) != XXH_OK))
 		mem_exhausted();
+	if (pump->peer && fcntl(pump->fd, F_SETFL, O_NONBLOCK) < 0)
+		fail(&flow, pump->fd, "open", errno);
 	alarm(pump->sum ? PUMP_STALL_S : 0);
 	if (direction == PUMP_RECEIVE)
 		copy(&flow, stream, pump->fd, UNTIL_END);

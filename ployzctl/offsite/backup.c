@@ -1,7 +1,5 @@
 /* `ployzctl offsite backup`: saves the namespaces, then the log and the catalogue, and then removes
  * the backups that are no longer kept. */
-#include <sys/utsname.h>
-
 #include "ployzctl/offsite/save.h"
 
 #define RECIPIENT_LOG "backup" /* as record_list_seal() names it */
@@ -84,12 +82,10 @@ static int check_owner(const struct run *run, struct failure *failure)
 
 static int remove_locks(struct run *run, struct failure *failure)
 {
-	struct utsname names = { .nodename = "" };
 	const int r = locks_remove(&run->saving.repository, &run->saving.turn, failure);
 
 	run->forced |= r > 0;
-	uname(&names);
-	return r < 0 ? r : turn_add_host(&run->saving.turn, names.nodename, failure);
+	return r < 0 ? r : turn_add_host(&run->saving.turn, run->saving.repository.host, failure);
 }
 
 static int begin(struct run *run, struct failure *failure)
@@ -104,7 +100,7 @@ static int begin(struct run *run, struct failure *failure)
 	if (r < 0)
 		return r;
 	saving->catalogue->number = run->list.count ? run->list.backups[0].number + 1 : 1;
-	return remove_locks(run, failure) ?: snapshot_read(saving->ctl, &saving->snapshot, failure);
+	return repository_load_index(&saving->repository, &run->list, failure) ?: remove_locks(run, failure) ?: snapshot_read(saving->ctl, &saving->snapshot, failure);
 }
 
 /* --- the namespaces */

@@ -4,8 +4,6 @@
  * 30 minutes. Otherwise it can only remove all locks, so that is done only if each is from a host
  * and a time at which a command of this cluster has run it. That command has lost its turn.
  * A command that finds another lock records no hosts, since that lock may be from one of them. */
-#include <sys/utsname.h>
-
 #include "ployzctl/offsite/offsite.h"
 
 #define SKEW_S 60 /* between the clocks of two machines */
@@ -21,18 +19,16 @@ static int list(const struct repository *repository, char ***ret, struct failure
 	return r;
 }
 
-/* restic runs with TZ=UTC here, so the time of such a lock ends with Z. A lock of this host that
- * restic has not removed has a process. */
-static bool is_own(const json_t *lock, const struct offsite_state *state)
+/* restic runs with TZ=UTC here, so the time of such a lock ends with Z. A lock of `restic_host`
+ * that restic has not removed has a process. */
+static bool is_own(const json_t *lock, const char *restic_host, const struct offsite_state *state)
 {
 	const char *host = json_string_value(json_object_get(lock, "hostname"));
 	const char *time = json_string_value(json_object_get(lock, "time")) ?: "";
 	_cleanup_free_ char *from = offsite_time(state->hosts_from_s - SKEW_S);
 	_cleanup_free_ char *until = offsite_time(state->hosts_until_s + SKEW_S);
-	struct utsname names = { .nodename = "" };
 
-	uname(&names);
-	return host && strv_contains(state->hosts, host) && !streq(host, names.nodename) &&
+	return host && strv_contains(state->hosts, host) && !streq(host, restic_host) &&
 	       strchr(time, 'Z') && strcmp(time, from) >= 0 && strcmp(time, until) <= 0;
 }
 
@@ -50,7 +46,7 @@ static bool are_own(const struct repository *repository, char *const *ids,
 		if (restic_run(repository, arguments, RESTIC_QUICK_USEC, &output, NULL) < 0)
 			return false;
 		lock = json_bounded(output, strlen(output), 0, NULL);
-		if (!is_own(lock, state))
+		if (!is_own(lock, repository->host, state))
 			return false;
 	}
 	return true;

@@ -12,6 +12,7 @@
 #include "lib/model/offsite.h"
 #include "ployzctl/daily/daily.h"
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/offsite/repository.h"
 
 #define OFFSITE_FORMAT 1 /* of the recovery file, the tags and the catalogue */
 #define NEXT_NEWER "use the version of Ployz that wrote it, or a later one"
@@ -20,23 +21,6 @@ static inline int64_t offsite_now_s(void)
 {
 	return (int64_t)(time_now_usec() / 1000000);
 }
-
-/* --- location.c (pure): the names of repositories, and their credentials */
-
-enum location_kind { LOCATION_DIRECTORY, LOCATION_S3, LOCATION_SFTP, LOCATION_REST };
-struct location {
-	enum location_kind kind;
-	char *user, *host, *port; /* for SFTP; `port` may be NULL */
-};
-/* The caller clears `ret` in every case. */
-int location_parse(const char *repository, struct location *ret, struct failure *failure);
-void location_clear(struct location *location);
-/* Checks that the variables are those that this kind of repository needs. */
-int location_check_variables(enum location_kind kind, const struct pairs *variables,
-			     struct failure *failure);
-/* Returns the repository as restic needs it, which may be with a password. The caller frees it with
- * secret_text_free(). */
-char *location_with_login(const char *repository, const struct pairs *variables);
 
 /* --- settings.c */
 
@@ -68,56 +52,6 @@ int settings_read(struct ployzctl *ctl, struct offsite_settings **ret, struct fa
 int settings_require(struct ployzctl *ctl, struct offsite_settings **ret, struct failure *failure);
 /* Returns 0, or an exit code after printing an error. */
 int settings_store(struct ployzctl *ctl, const struct offsite_settings *settings);
-
-/* --- restic.c: runs restic */
-
-#define RESTIC_QUICK_USEC (90 * 1000000ull) /* for a command that reads no index */
-#define RESTIC_STALL_USEC (PUMP_STALL_S * 1000000ull)
-
-struct repository {
-	struct ployzctl *ctl; /* NULL: it is not open */
-	const struct recovery *recovery;
-	struct location location;
-	char *program;
-	char **environment;
-	int key, known_hosts; /* files in memory, for ssh */
-	bool uncached;
-	bool may_be_absent; /* restic gets one attempt to find it */
-};
-/* Runs nothing yet. `recovery` is borrowed. Without `known_hosts`, ssh accepts the first key that
- * it sees. The caller closes `ret` in every case. */
-int repository_open(struct ployzctl *ctl, const struct recovery *recovery, struct repository *ret,
-		    struct failure *failure);
-/* Returns the host's key as ssh has recorded it, or NULL. The caller frees it. */
-char *repository_known_hosts(const struct repository *repository);
-void repository_close(struct repository *repository);
-
-struct restic {
-	const struct repository *repository; /* NULL: it was not started */
-	pid_t pid;			     /* 0: it has ended with `status` */
-	int status;
-	int output, errors, ssh_log; /* files in memory */
-};
-#define SHORT_ID_LENGTH 8 /* of a snapshot, as `restic backup` prints it */
-
-/* Returns the descriptor of a file in memory that has this text (NULL: none), or -errno. */
-int restic_file(const char *text);
-/* `input` and `output` are descriptors; -1 means no input, and output into memory. */
-int restic_start(const struct repository *repository, const char *const *arguments, int input,
-		 int output, struct restic *ret, struct failure *failure);
-/* Returns whether restic has ended within that time. */
-bool restic_await(struct restic *restic, uint64_t usec);
-/* Waits for a successful exit. *ret_output, unless that is NULL, is what restic has printed. The
- * failure's message is only the reason. Its code is FAILURE_REFUSED for a wrong password, and
- * FAILURE_TIMEOUT if restic was stopped. */
-int restic_finish(struct restic *restic, uint64_t usec, char **ret_output, struct failure *failure);
-/* Stops restic if it is running. */
-void restic_clear(struct restic *restic);
-/* Starts restic without input, and finishes it. */
-int restic_run(const struct repository *repository, const char *const *arguments, uint64_t usec,
-	       char **ret_output, struct failure *failure);
-/* Puts `cannot ACTION: ` before the message, if the failure is set, and returns `r`. */
-int offsite_cannot(int r, struct failure *failure, const char *format, ...) _printf_(3, 4);
 
 /* --- backup-list.c (pure): the backups that the tags of a repository's snapshots describe */
 
@@ -248,35 +182,6 @@ int catalogue_read(const struct repository *repository, const struct listed_back
 int catalogue_read_rules(const struct repository *repository, const struct backup_list *list,
 			 struct offsite_settings *settings, struct failure *failure);
 
-/* --- transfer.c: the bytes of parts. The caller sets `file` in the part, and a message is only the
- * reason. */
-
-int transfer_put_text(const struct repository *repository, char *const *tags, const char *text,
-		      struct part *part, struct failure *failure);
-int transfer_put_volume(const struct repository *repository, char *const *tags, const char *machine,
-			const struct volume_archive *export, struct part *part,
-			struct failure *failure);
-/* `id` is the image's id on that machine. */
-int transfer_put_image(const struct repository *repository, char *const *tags, const char *machine,
-		       const char *id, struct part *part, struct failure *failure);
-/* Returns the name that the archive of an image gives it. The caller owns the name. */
-char *transfer_image_name(const char *id);
-
-/* A part that restic writes into a pipe. */
-struct retrieval {
-	const struct part *part; /* NULL: it was not started */
-	struct restic restic;
-	struct pump pump; /* has the end of the pipe */
-};
-int transfer_get(const struct repository *repository, const struct part *part,
-		 enum pump_direction direction, struct retrieval *ret, struct failure *failure);
-/* After the pump has read to the end: checks that it has got the part. */
-int transfer_check(struct retrieval *retrieval, struct failure *failure);
-/* Reads the part to its end, and checks it. */
-int transfer_verify(const struct repository *repository, const struct part *part,
-		    struct failure *failure);
-void transfer_clear(struct retrieval *retrieval);
-
 /* --- turn.c: the right to change the repository, which one command has at a time */
 
 struct turn {
@@ -315,33 +220,6 @@ void turn_clear(struct turn *turn);
 /* Removes the locks of runs that have ended. Returns 1 if restic itself would not yet have taken
  * one of them for stale. */
 int locks_remove(const struct repository *repository, struct turn *turn, struct failure *failure);
-
-/* --- task.c: work that another machine's timerd has ployzctl do */
-
-/* With `marker`, the task reads that snapshot under a lock; otherwise it saves a volume. */
-struct task_order {
-	struct recovery *recovery;
-	char *marker;
-	char **tags;
-	char *file;
-	struct volume_archive *export;
-};
-struct remote_task {
-	const char *machine;
-	char *id;
-	char *host; /* the machine's host name */
-};
-/* Fails with FAILURE_NOT_READY if the machine has no operator that may do the work. */
-int task_start(struct ployzctl *ctl, const struct snapshot *snapshot,
-	       const struct task_order *order, struct remote_task *task, struct failure *failure);
-/* Asks once. Returns 1 while the task runs. `ret` may be NULL. */
-int task_poll(struct ployzctl *ctl, const struct remote_task *task, struct part *ret,
-	      struct failure *failure);
-int task_await(struct ployzctl *ctl, const struct remote_task *task, struct part *ret,
-	       struct failure *failure);
-void task_clear(struct remote_task *task);
-extern const struct codec_schema task_answer_schema;
-int verb_offsite_task(struct ployzctl *ctl, const struct command *command);
 
 /* --- listing.c */
 

@@ -8,6 +8,7 @@
 #include <sys/wait.h>
 
 #include "lib/base/program.h"
+#include "ployzctl/data/activity.h"
 #include "ployzctl/offsite/offsite.h"
 
 #define POLL_RESTIC_USEC 10000ull
@@ -15,8 +16,11 @@
 #define OUTPUT_MAX_BYTES (1u << 30)
 #define ERRORS_MAX_BYTES 16384 /* the end of the error output that is searched for the reason */
 #define REASON_MAX_BYTES 400
+/* Each snapshot and each part's index is a small file, so the latency limits a reader. A writer
+ * keeps restic's 5 connections, because it needs a temporary pack for each. */
+#define READER_CONNECTIONS 32
 
-/* --- the repository */
+/* --- files in memory */
 
 int restic_file(const char *text)
 {
@@ -25,82 +29,6 @@ int restic_file(const char *text)
 	if (fd < 0 || fchmod(fd, 0600) < 0)
 		return -errno;
 	return fd_write(fd, text ?: "", strlen(text ?: "")) ?: fd_steal(&fd);
-}
-
-static char **environment_of(const struct recovery *recovery)
-{
-	static const char *const inherited[] = { "HOME",	"XDG_CACHE_HOME", "TMPDIR",
-						 "HTTPS_PROXY", "https_proxy",	  "NO_PROXY",
-						 "no_proxy",	"SSL_CERT_FILE" };
-	_cleanup_(secret_text_freep) char *repository =
-		location_with_login(recovery->repository, &recovery->variables);
-	char **environment = NULL;
-
-	strv_push(&environment, xasprintf("PATH=%s", getenv("PATH") ?: UNITS_PATH));
-	for (size_t i = 0; i < ARRAY_SIZE(inherited); i++)
-		if (getenv(inherited[i]))
-			strv_push(&environment,
-				  xasprintf("%s=%s", inherited[i], getenv(inherited[i])));
-	strv_push(&environment, xstrdup("TZ=UTC"));
-	strv_push(&environment, xasprintf("RESTIC_REPOSITORY=%s", repository));
-	strv_push(&environment, xasprintf("RESTIC_PASSWORD=%s", recovery->password));
-	for (size_t i = 0; i < recovery->variables.count; i++)
-		strv_push(&environment, xasprintf("%s=%s", recovery->variables.items[i].key,
-						  recovery->variables.items[i].value));
-	return environment;
-}
-
-static int find_programs(struct repository *repository, struct failure *failure)
-{
-	_cleanup_free_ char *ssh = programs_find("ssh");
-
-	repository->program = programs_find("restic");
-	if (!repository->program)
-		return failure_set(failure, FAILURE_NOT_READY,
-				   "install it with `apt install restic`",
-				   "cannot run restic: it is not installed");
-	if (!ssh && repository->location.kind == LOCATION_SFTP)
-		return failure_set(failure, FAILURE_NOT_READY,
-				   "install it with `apt install openssh-client`",
-				   "cannot run ssh, which SFTP needs: it is not installed");
-	return 0;
-}
-
-int repository_open(struct ployzctl *ctl, const struct recovery *recovery, struct repository *ret,
-		    struct failure *failure)
-{
-	struct location *location = &ret->location;
-	int r = 0;
-
-	*ret = (struct repository){
-		.ctl = ctl, .recovery = recovery, .key = -1, .known_hosts = -1
-	};
-	r = location_parse(recovery->repository, location, failure)
-		    ?: location_check_variables(location->kind, &recovery->variables, failure);
-	if (r < 0)
-		return r;
-	if (location->kind == LOCATION_DIRECTORY && ctl->tunnel)
-		return failure_set(failure, FAILURE_INVALID, "run the command on a machine",
-				   "cannot use repository %s from here: it is a directory of the "
-				   "machines",
-				   recovery->repository);
-	if ((location->kind == LOCATION_SFTP) != (recovery->ssh_key != NULL))
-		return failure_set(
-			failure, FAILURE_INVALID,
-			recovery->ssh_key ? "leave out --ssh-key"
-					  : "name a key without a passphrase with --ssh-key",
-			"cannot use repository %s: %s", recovery->repository,
-			recovery->ssh_key ? "only SFTP takes a key" : "SFTP needs a key");
-	ret->environment = environment_of(recovery);
-	ret->uncached = location->kind == LOCATION_DIRECTORY ||
-			!(getenv("HOME") || getenv("XDG_CACHE_HOME"));
-	ret->key = restic_file(recovery->ssh_key);
-	ret->known_hosts = restic_file(recovery->known_hosts);
-	if (ret->key < 0 || ret->known_hosts < 0)
-		return failure_set(failure, FAILURE_FAILED, NEXT_REPEAT,
-				   "cannot create a file in memory: %s",
-				   strerror(-MIN2(ret->key, ret->known_hosts)));
-	return find_programs(ret, failure);
 }
 
 /* Returns the last `max` bytes, which the caller frees, or NULL. */
@@ -119,20 +47,6 @@ char *repository_known_hosts(const struct repository *repository)
 	_cleanup_free_ char *text = read_end(repository->known_hosts, ERRORS_MAX_BYTES);
 
 	return text && *text ? steal(text) : NULL;
-}
-
-void repository_close(struct repository *repository)
-{
-	if (!repository->ctl)
-		return;
-	for (char **variable = repository->environment; variable && *variable; variable++)
-		secret_text_free(*variable);
-	free(repository->environment);
-	free(repository->program);
-	location_clear(&repository->location);
-	closep(&repository->key);
-	closep(&repository->known_hosts);
-	repository->ctl = NULL;
 }
 
 /* --- starting */
@@ -188,6 +102,23 @@ static int spawn(struct restic *restic, char *const *argv, int input, int output
 	return program_start(&options, &restic->pid);
 }
 
+static bool has_cache(const struct repository *repository)
+{
+	return !repository->uncached && (getenv("HOME") || getenv("XDG_CACHE_HOME"));
+}
+
+static bool only_reads(const char *const *arguments)
+{
+	return strv_contains((char *const *)arguments, "--no-lock");
+}
+
+/* The name of a server's repository begins with that of its backend. */
+static char *connections_option(const char *repository)
+{
+	return xasprintf("--option=%.*s.connections=%d", (int)strcspn(repository, ":"), repository,
+			 READER_CONNECTIONS);
+}
+
 int restic_start(const struct repository *repository, const char *const *arguments, int input,
 		 int output, struct restic *ret, struct failure *failure)
 {
@@ -195,14 +126,17 @@ int restic_start(const struct repository *repository, const char *const *argumen
 	size_t count = 0;
 	int r = 0;
 
+	assert(!repository->machine);
 	*ret = (struct restic){ .repository = repository,
 				.output = restic_file(NULL),
 				.errors = restic_file(NULL),
 				.ssh_log = restic_file(NULL) };
 	strv_add(&argv, &count, xstrdup(repository->program));
-	strv_add(&argv, &count, xstrdup(repository->uncached ? "--no-cache" : "--cleanup-cache"));
+	strv_add(&argv, &count, xstrdup(has_cache(repository) ? "--cleanup-cache" : "--no-cache"));
 	if (repository->location.kind == LOCATION_SFTP)
 		strv_add(&argv, &count, ssh_option(ret));
+	if (repository->location.kind != LOCATION_DIRECTORY && only_reads(arguments))
+		strv_add(&argv, &count, connections_option(repository->recovery->repository));
 	for (; *arguments; arguments++)
 		strv_add(&argv, &count, xstrdup(*arguments));
 	r = MIN2(ret->output, ret->errors);
@@ -243,6 +177,22 @@ bool restic_await(struct restic *restic, uint64_t usec)
 		if (await_pause(restic->repository->ctl, POLL_RESTIC_USEC) < 0)
 			break;
 	return !restic->pid;
+}
+
+/* Returns whether restic has ended before it has made no progress for that time. */
+static bool await_while_active(struct restic *restic, uint64_t usec)
+{
+	struct activity activity = { .pid = restic->pid };
+	uint64_t active_usec = boot_now_usec();
+
+	while (!restic_await(restic, MIN2(usec, ACTIVITY_POLL_USEC))) {
+		if (activity_advances(&activity))
+			active_usec = boot_now_usec();
+		if (restic->repository->ctl->ended || is_in_vain(restic) ||
+		    boot_now_usec() - active_usec >= usec)
+			return false;
+	}
+	return true;
 }
 
 /* The session may have ended, so this waits without the loop. */
@@ -346,6 +296,8 @@ static int explain(const struct restic *restic, enum failure_code code, const ch
 	static const struct {
 		const char *words, *hint;
 	} advice[] = {
+		{ "create repository at /", "create the directory on the machines, for the user "
+					    "ployz-timerd, then " NEXT_REPEAT },
 		{ "no space left", "make room in the repository, then " NEXT_REPEAT },
 		{ "SSH_FX_FAILURE",
 		  "make room in the repository if it is full, then " NEXT_REPEAT },
@@ -370,12 +322,13 @@ static int explain(const struct restic *restic, enum failure_code code, const ch
 
 int restic_finish(struct restic *restic, uint64_t usec, char **ret_output, struct failure *failure)
 {
-	if (!restic_await(restic, usec)) {
+	if (!await_while_active(restic, usec)) {
 		stop(restic);
 		if (restic->repository->ctl->ended)
 			return -EINTR;
 		if (!is_in_vain(restic))
-			return explain(restic, FAILURE_TIMEOUT, "has not ended in time", failure);
+			return explain(restic, FAILURE_TIMEOUT, "has stopped making progress",
+				       failure);
 	}
 	if (restic->status != 0)
 		return explain(restic, FAILURE_FAILED,
@@ -385,12 +338,72 @@ int restic_finish(struct restic *restic, uint64_t usec, char **ret_output, struc
 	return 0;
 }
 
+/* --- whole commands */
+
+/* An operator's order must not make timerd's restic do anything else. */
+bool restic_permits(const char *const *arguments)
+{
+	static char *const commands[] = { "init",  "snapshots", "list",	 "cat",	   "dump",
+					  "stats", "forget",	"prune", "unlock", NULL };
+	static char *const options[] = { "--",	    "--no-lock",    "--json",	       "--quiet",
+					 "--prune", "--remove-all", "--mode=raw-data", NULL };
+
+	if (!arguments || !*arguments || !strv_contains(commands, *arguments))
+		return false;
+	for (; *arguments; arguments++)
+		if (**arguments == '-' && !strv_contains(options, *arguments) &&
+		    !str_starts(*arguments, "--tag="))
+			return false;
+	return true;
+}
+
+/* Other operators may read the replies on the bus, so the output is sealed. */
+static int run_remotely(const struct repository *repository, const char *const *arguments,
+			uint64_t usec, char **ret_output, struct failure *failure)
+{
+	_cleanup_(secret_text_freep) char *key = secret_private_key();
+	_cleanup_free_ char *public_key = ret_output ? secret_public_key(key) : NULL;
+	_cleanup_free_ char *known = repository_known_hosts(repository);
+	const struct task_order order = { .kind = TASK_RUN,
+					  .arguments = (char **)arguments,
+					  .stall = usec,
+					  .output_key = public_key };
+	_cleanup_(task_clear) struct remote_task task = { 0 };
+	const int r = task_delegate(repository, &order, &task, failure)
+			      ?: task_await(repository->ctl, &task, NULL, failure);
+	const char *learned = task.answer && !known ? task.answer->known_hosts : NULL;
+	const int written =
+		learned ? fd_write(repository->known_hosts, learned, strlen(learned)) : 0;
+
+	if (written < 0)
+		return failure_set(failure, FAILURE_FAILED, NEXT_REPEAT,
+				   "the server's key cannot be kept: %s", strerror(-written));
+	if (r < 0 || !ret_output)
+		return r;
+	assert(task.answer);
+	*ret_output = task_unseal(task.id, &task.answer->output, key);
+	if (!*ret_output)
+		return failure_set(failure, FAILURE_FAILED, NEXT_REPEAT,
+				   "the answer of machine %s cannot be decrypted", task.machine);
+	return 0;
+}
+
 int restic_run(const struct repository *repository, const char *const *arguments, uint64_t usec,
 	       char **ret_output, struct failure *failure)
 {
 	_cleanup_(restic_clear) struct restic restic = { 0 };
-	const int r = restic_start(repository, arguments, -1, -1, &restic, failure);
+	_cleanup_close_ int output = -1;
+	int r = 0;
 
+	if (!restic_permits(arguments))
+		return failure_set(failure, FAILURE_INVALID, "run `ployzctl upgrade plan`",
+				   "this version does not run restic with such arguments");
+	if (repository->machine)
+		return run_remotely(repository, arguments, usec, ret_output, failure);
+	/* If this fails, the output goes into memory. */
+	if (!ret_output)
+		output = open("/dev/null", O_WRONLY | O_CLOEXEC);
+	r = restic_start(repository, arguments, -1, output, &restic, failure);
 	return r < 0 ? r : restic_finish(&restic, usec, ret_output, failure);
 }
 

@@ -3,8 +3,7 @@
  * A volume that the cluster lacks is imported. One that it has gets a snapshot with the backup's
  * data while its services run; one deploy then replaces the code and the data, and keeps the old
  * copies. A repeated command finds both kinds by their label. */
-#include <sys/wait.h>
-
+#include "ployzctl/offsite/download.h"
 #include "ployzctl/offsite/restore.h"
 
 /* --- what the cluster already has */
@@ -153,37 +152,28 @@ static void discard(struct ployzctl *ctl, const struct restoration *restoration)
 		deletion_run(&deletion);
 }
 
-/* The part itself is the cause if the repository answers, and a second reading fails too. */
-static int report_unreadable(const struct repository *repository,
-			     const struct restoration *restoration, const char *kind,
-			     struct retrieval *retrieval)
+static int report_unreadable(struct ployzctl *ctl, const struct restoration *restoration,
+			     const char *kind, const struct part *part,
+			     const struct download_fault *fault)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT, again = FAILURE_INIT;
-	_cleanup_(backup_list_clear) struct backup_list list = { 0 };
 	_cleanup_free_ char *before = offsite_time(restoration->catalogue->began_s - 1);
 	_cleanup_free_ char *hint = xasprintf(
 		NEXT_REPEAT "; if that fails too, use an earlier backup with --at %s", before);
-	bool damaged = false;
 
-	if (transfer_check(retrieval, &failure) == 0 || !failure_is_set(&failure))
+	if (!failure_is_set(&fault->failure))
 		return 0;
-	damaged = !WIFSIGNALED(retrieval->restic.status) &&
-		  catalogue_list(repository, &list, NULL) == 0 &&
-		  transfer_verify(repository, retrieval->part, &again) < 0 &&
-		  !repository->ctl->ended;
-	if (damaged)
-		discard(repository->ctl, restoration);
-	return session_refuse(FAILURE_FAILED, damaged ? hint : failure.hint,
-			      "cannot read %s %s of backup %lld: %s", kind, retrieval->part->name,
-			      (long long)restoration->catalogue->number, failure.message);
+	if (fault->damaged)
+		discard(ctl, restoration);
+	return session_refuse(FAILURE_FAILED, fault->damaged ? hint : fault->failure.hint,
+			      "cannot read %s %s of backup %lld: %s", kind, part->name,
+			      (long long)restoration->catalogue->number, fault->failure.message);
 }
 
 static int import_volume(const struct repository *repository, struct restoration *restoration,
 			 struct restored_volume *volume)
 {
 	struct ployzctl *ctl = repository->ctl;
-	_cleanup_(transfer_clear) struct retrieval retrieval = { 0 };
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(download_fault_clear) struct download_fault fault = { 0 };
 	struct capture snapshot = { .kind = CAPTURE_MANUAL,
 				    .name = restoration->label,
 				    .taken = restoration->saved->taken };
@@ -198,17 +188,14 @@ static int import_volume(const struct repository *repository, struct restoration
 
 	if (volume->arrival == ARRIVAL_SNAPSHOT)
 		change.snapshot = &snapshot;
-	if (transfer_get(repository, volume->part, PUMP_SEND, &retrieval, &failure) < 0)
-		return await_report(ctl, &failure);
-	submitted = archive_send(ctl, &request, &retrieval.pump);
+	submitted = download_volume(repository, volume->part, &request, &fault);
 	if (submitted.succeeded) {
 		volume->imported = volume->arrival == ARRIVAL_IMPORT;
 		restoration->sequence = submitted.sequence ?: restoration->sequence;
 		return 0;
 	}
-	if (!*retrieval.pump.sum->digest || ctl->ended)
-		return submitted.code;
-	return report_unreadable(repository, restoration, "volume", &retrieval) ?: submitted.code;
+	return report_unreadable(ctl, restoration, "volume", volume->part, &fault)
+		       ?: submitted.code;
 }
 
 int restoration_volumes(const struct repository *repository, struct restoration *restoration)
@@ -245,39 +232,13 @@ static int find_image(struct ployzctl *ctl, char *const *machines, const char *n
 	return 0;
 }
 
-/* agentd gives the engine nothing before restic has succeeded. */
 static int send_image(const struct repository *repository, const struct restoration *restoration,
-		      const struct part *part, char *name, const char *machine)
+		      const struct part *part, const char *name, const char *machine)
 {
-	struct ployzctl *ctl = repository->ctl;
-	_cleanup_(transfer_clear) struct retrieval retrieval = { 0 };
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_close_ int stream =
-		replica_open_on(ctl, machine, SUBJECT_IMAGE_LOAD,
-				&(struct image_load){ .image = name }, NULL, &failure);
-	struct channel_options options = { .output = STDERR_FILENO };
-	struct tool producer = { .name = "restic" };
-	int r = stream < 0 ? stream
-			   : transfer_get(repository, part, PUMP_SEND, &retrieval, &failure);
+	_cleanup_(download_fault_clear) struct download_fault fault = { 0 };
+	const int code = download_image(repository, part, name, machine, &fault);
 
-	if (r < 0)
-		return await_report(ctl, &failure);
-	terminal_line(stderr, "loading image %s on machine %s", name, machine);
-	producer.pid = retrieval.restic.pid;
-	options.input = producer.fd = retrieval.pump.fd;
-	options.producer = &producer;
-	r = channel_run(stream, &options, &failure);
-	if (!producer.pid) {
-		retrieval.pump.fd = -1;
-		retrieval.restic.pid = 0;
-		retrieval.restic.status = producer.status;
-	}
-	if (r < 0)
-		offsite_cannot(r, &failure, "load image %s on machine %s", name, machine);
-	if (r < 0 && producer.status != 0)
-		return report_unreadable(repository, restoration, "image", &retrieval)
-			       ?: await_report(ctl, &failure);
-	return r < 0 ? await_report(ctl, &failure) : r;
+	return report_unreadable(repository->ctl, restoration, "image", part, &fault) ?: code;
 }
 
 /* One image of the backup. */

@@ -240,12 +240,12 @@ static int create(struct setup *setup)
 
 	if (code)
 		return code;
-	if (setup->repository.location.kind == LOCATION_DIRECTORY)
+	if (setup->repository.location.kind == LOCATION_DIRECTORY && !setup->repository.machine)
 		prepare_directory(setup);
 	r = restic_run(&setup->repository, init, RESTIC_QUICK_USEC, NULL, &failure);
 	if (r == 0)
 		return 0;
-	if (!setup->filed && r != -EINTR)
+	if (!setup->filed && r != -EINTR && failure.code != FAILURE_UNREACHABLE)
 		unlink(setup->path);
 	offsite_cannot(r, &failure, "create repository %s", setup->wanted->recovery->repository);
 	return await_report(setup->ctl, &failure);

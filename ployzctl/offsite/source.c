@@ -110,12 +110,26 @@ void source_clear(struct backup_source *source)
 	backup_origin_free(source->origin);
 }
 
+/* A recovery file must also work while the context's cluster is lost. */
+static bool needs_machine(struct ployzctl *ctl)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *restic = programs_find("restic");
+
+	return !restic && session_find(ctl, &failure) == 0 && ctl->context.hosts;
+}
+
 int source_connect(struct ployzctl *ctl, const char *from)
 {
 	int r = 0;
 
 	if (!from)
 		return session_open(ctl);
+	if (needs_machine(ctl)) {
+		terminal_line(stderr,
+			      "restic is not installed here, so the cluster reads the repository");
+		return session_connect(ctl);
+	}
 	r = session_loop(ctl);
 	if (r < 0)
 		return session_refuse(FAILURE_FAILED, NEXT_REPEAT,

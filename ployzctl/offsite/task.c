@@ -1,83 +1,179 @@
-/* Has restic run on another machine: its timerd starts `ployzctl offsite task` with a sealed order.
- * Both sides are in this file. */
+/* Has restic run on a machine: its timerd starts `ployzctl offsite task` with a sealed order. The
+ * other side is in worker.c. */
 #include "ployzctl/offsite/offsite.h"
 
-#define TASK_POLL_USEC 100000ull
+/* Between these limits, the interval is a fraction of the task's age. */
+#define POLL_MIN_USEC 100000ull
+#define POLL_MAX_USEC 1000000ull
+#define POLL_FRACTION 30
+#define STOP_USEC (2 * 1000000ull)
+#define SEAL_NAMESPACE "_offsite"
 
+static const char *const kind_names[] = { "plain",	"open",	     "run",    "put-text",
+					  "put-volume", "put-image", "verify", "get-volume",
+					  "get-image",	NULL };
 static const struct codec_field task_order_fields[] = {
+	FIELD(struct task_order, kind, CODEC_ENUM, .flags = CODEC_OMIT, .names = kind_names),
 	FIELD(struct task_order, recovery, CODEC_POINTER, .flags = CODEC_REQUIRED,
 	      .schema = &recovery_schema),
+	FIELD(struct task_order, uncached, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct task_order, may_be_absent, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct task_order, arguments, CODEC_STRV),
+	FIELD(struct task_order, stall, CODEC_DURATION, .flags = CODEC_OMIT),
+	FIELD(struct task_order, output_key, CODEC_STRING),
 	FIELD(struct task_order, marker, CODEC_STRING),
 	FIELD(struct task_order, tags, CODEC_STRV),
 	FIELD(struct task_order, file, CODEC_STRING),
+	FIELD(struct task_order, text, CODEC_STRING),
+	FIELD(struct task_order, machine, CODEC_NAME),
+	FIELD(struct task_order, image, CODEC_STRING),
+	FIELD(struct task_order, name, CODEC_STRING),
 	FIELD(struct task_order, export, CODEC_POINTER, .schema = &volume_archive_schema),
+	FIELD(struct task_order, import, CODEC_POINTER, .schema = &volume_archive_schema),
+	FIELD(struct task_order, part, CODEC_POINTER, .schema = &part_schema),
 	FIELD_END,
 };
-DEFINE_MODEL(task_order);
 const struct codec_schema task_order_schema = SCHEMA(task_order);
 
-struct task_answer {
-	struct part *part;
-	struct error *error; /* NULL: the task has succeeded */
-};
+static const char *const fault_names[] = { "none", "restic-killed", "unreadable", NULL };
 static const struct codec_field task_answer_fields[] = {
 	FIELD(struct task_answer, part, CODEC_POINTER, .schema = &part_schema),
 	FIELD(struct task_answer, error, CODEC_POINTER, .schema = &error_schema),
+	FIELD(struct task_answer, fault, CODEC_ENUM, .flags = CODEC_OMIT, .names = fault_names),
+	FIELD_KEY(struct task_answer, output.pieces, "output", CODEC_LIST, .schema = &sealed_schema,
+		  .count_offset = offsetof(struct task_answer, output.count)),
+	FIELD(struct task_answer, known_hosts, CODEC_STRING),
 	FIELD_END,
 };
-DEFINE_MODEL(task_answer);
 const struct codec_schema task_answer_schema = SCHEMA(task_answer);
 
-static struct secret_about about_of(const char *id)
+/* --- sealed texts */
+
+bool task_seal(const char *id, const char *text, const char *public_key, struct sealed_text *ret)
 {
-	return (struct secret_about){ "_offsite", id, 1 };
+	const size_t size = strlen(text), step = (size_t)SECRET_VALUE_MAX;
+
+	for (size_t at = 0; at < size; at += step) {
+		_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
+		const struct secret_about about = { SEAL_NAMESPACE, id, (int64_t)ret->count + 1 };
+		char *value = secret_seal(&about, text + at, MIN2(size - at, step), &key);
+		char *wrapped = secret_wrap(&key, public_key);
+
+		*array_add(ret->pieces, ret->count) =
+			(struct sealed){ xstrdup(id), about.version, value, wrapped };
+		if (!wrapped)
+			return false;
+	}
+	return true;
 }
 
-/* --- the side that orders */
+char *task_unseal(const char *id, const struct sealed_text *sealed, const char *private_key)
+{
+	_cleanup_(strbuf_clear) struct strbuf text = { .secret = true };
+
+	for (size_t i = 0; i < sealed->count; i++) {
+		_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
+		_cleanup_(secret_text_freep) char *piece = NULL;
+		const struct secret_about about = { SEAL_NAMESPACE, id, (int64_t)i + 1 };
+		size_t size = 0;
+
+		if (secret_unwrap(sealed->pieces[i].key, private_key, &key) < 0 ||
+		    secret_open(&about, sealed->pieces[i].value, &key, &piece, &size) < 0)
+			return NULL;
+		strbuf_add(&text, piece, size);
+	}
+	return text.size ? strbuf_steal(&text) : xstrdup("");
+}
+
+void sealed_text_clear(struct sealed_text *sealed)
+{
+	while (sealed->count)
+		codec_clear(&sealed_schema, &sealed->pieces[--sealed->count]);
+	free(steal(sealed->pieces));
+}
+
+/* --- starting */
 
 int task_start(struct ployzctl *ctl, const struct snapshot *snapshot,
 	       const struct task_order *order, struct remote_task *task, struct failure *failure)
 {
 	const struct machine_facts *facts = snapshot_machine_facts(snapshot, task->machine);
 	_cleanup_(secret_text_freep) char *text = codec_print(&task_order_schema, order);
-	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
-	_cleanup_(offsite_progress_freep) struct offsite_progress *progress = NULL;
-	_cleanup_free_ char *value = NULL, *wrapped = NULL;
-	struct secret_about about;
-	int r = 0;
+	_cleanup_(sealed_text_clear) struct sealed_text sealed = { 0 };
 
+	task->ctl = ctl;
 	task->id = id_new();
-	about = about_of(task->id);
-	value = secret_seal(&about, text, strlen(text), &key);
-	wrapped = facts && facts->operator_key ? secret_wrap(&key, facts->operator_key) : NULL;
-	if (!value || !wrapped)
+	if (!facts || !task_seal(task->id, text, facts->operator_key, &sealed))
 		return failure_set(failure, FAILURE_NOT_READY, NEXT_STATUS,
 				   "machine %s has not published the key of its operator",
 				   task->machine);
-	r = await_machine(
-		ctl, SUBJECT_OFFSITE_TASK, task->machine,
-		&(struct offsite_task){ task->id, &(struct sealed){ task->id, 1, value, wrapped } },
-		REQUEST_USEC, &progress, failure);
-	if (r == 0)
-		task->host = xstrdup(progress->host ?: "");
-	return r;
+	for (size_t i = 0; i < sealed.count; i++) {
+		_cleanup_(offsite_progress_freep) struct offsite_progress *progress = NULL;
+		const struct offsite_task request = { .id = task->id,
+						      .order = &sealed.pieces[i],
+						      .more = i + 1 < sealed.count };
+		const int r = await_machine(ctl, SUBJECT_OFFSITE_TASK, task->machine, &request,
+					    REQUEST_USEC, &progress, failure);
+
+		if (r < 0)
+			return r;
+		if (!request.more)
+			task->host = xstrdup(progress->host ?: "");
+	}
+	task->running = true;
+	return 0;
 }
 
-int task_poll(struct ployzctl *ctl, const struct remote_task *task, struct part *ret,
+int task_delegate(const struct repository *repository, const struct task_order *order,
+		  struct remote_task *ret, struct failure *failure)
+{
+	struct recovery access = *repository->recovery;
+	struct task_order whole = *order;
+
+	/* No task opens the secrets of a catalogue. */
+	access.log_key = "-";
+	whole.recovery = &access;
+	whole.uncached = repository->uncached;
+	whole.may_be_absent = repository->may_be_absent;
+	ret->machine = repository->machine;
+	return task_start(repository->ctl, repository->workers->snapshot, &whole, ret, failure);
+}
+
+/* --- the result */
+
+/* Returns 1 while the task runs. */
+static int fetch_answer(struct ployzctl *ctl, struct remote_task *task, struct failure *failure)
+{
+	_cleanup_(strbuf_clear) struct strbuf text = { 0 };
+
+	for (bool more = true; more;) {
+		_cleanup_(offsite_progress_freep) struct offsite_progress *progress = NULL;
+		const struct offsite_task request = { .id = task->id,
+						      .offset = (int64_t)text.size };
+		const int r = await_machine(ctl, SUBJECT_OFFSITE_TASK, task->machine, &request,
+					    REQUEST_USEC, &progress, failure);
+
+		if (r < 0)
+			return r;
+		if (!progress->answer)
+			return 1;
+		strbuf_puts(&text, progress->answer);
+		more = progress->more && *progress->answer && text.size < OFFSITE_TASK_MAX_BYTES;
+	}
+	task->running = false;
+	codec_parse(&task_answer_schema, text.text ?: "", text.size, CODEC_LENIENT,
+		    (void **)&task->answer, NULL);
+	return 0;
+}
+
+int task_poll(struct ployzctl *ctl, struct remote_task *task, struct part *ret,
 	      struct failure *failure)
 {
-	_cleanup_(offsite_progress_freep) struct offsite_progress *progress = NULL;
-	_cleanup_(task_answer_freep) struct task_answer *answer = NULL;
-	const int r = await_machine(ctl, SUBJECT_OFFSITE_TASK, task->machine,
-				    &(struct offsite_task){ .id = task->id }, REQUEST_USEC,
-				    &progress, failure);
+	const int r = task->answer ? 0 : fetch_answer(ctl, task, failure);
+	const struct task_answer *answer = task->answer;
 
-	if (r < 0)
+	if (r != 0)
 		return r;
-	if (!progress->answer)
-		return 1;
-	codec_parse(&task_answer_schema, progress->answer, strlen(progress->answer), CODEC_LENIENT,
-		    (void **)&answer, NULL);
 	if (answer && answer->error)
 		return failure_set(failure, (enum failure_code)answer->error->code,
 				   answer->error->hint, "on machine %s, %s", task->machine,
@@ -92,102 +188,72 @@ int task_poll(struct ployzctl *ctl, const struct remote_task *task, struct part 
 	return 0;
 }
 
+static uint64_t poll_interval(uint64_t begun_usec)
+{
+	const uint64_t usec = MIN2((boot_now_usec() - begun_usec) / POLL_FRACTION, POLL_MAX_USEC);
+
+	return MAX2(usec, POLL_MIN_USEC);
+}
+
 /* The task outlasts a short silence of its machine. */
-int task_await(struct ployzctl *ctl, const struct remote_task *task, struct part *ret,
+int task_await(struct ployzctl *ctl, struct remote_task *task, struct part *ret,
 	       struct failure *failure)
 {
-	uint64_t answered_usec = boot_now_usec();
+	const uint64_t begun_usec = boot_now_usec();
+	uint64_t answered_usec = begun_usec;
 
-	while (await_pause(ctl, TASK_POLL_USEC) == 0) {
-		const int r = task_poll(ctl, task, ret, failure);
+	while (await_pause(ctl, poll_interval(begun_usec)) == 0) {
+		_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
+		const int r = task_poll(ctl, task, ret, &why);
 
-		if (r > 0)
+		if (r > 0) {
 			answered_usec = boot_now_usec();
-		else if (!failure_is_transient(failure))
+		} else if (task->answer || !failure_is_transient(&why)) {
+			failure_move(failure, &why);
 			return r;
-		else if (boot_now_usec() > answered_usec + OFFSITE_TASK_IDLE_USEC)
+		} else if (boot_now_usec() > answered_usec + OFFSITE_TASK_IDLE_USEC) {
+			task->running = false;
 			return failure_set(failure, FAILURE_UNREACHABLE, NEXT_STATUS,
 					   "machine %s, or its timerd, has stopped answering",
 					   task->machine);
-		failure_clear(failure);
+		}
 	}
 	return -EINTR;
 }
 
+int task_run(const struct repository *repository, const struct task_order *order, struct part *ret,
+	     struct failure *failure)
+{
+	_cleanup_(task_clear) struct remote_task task = { 0 };
+
+	return task_delegate(repository, order, &task, failure)
+		       ?: task_await(repository->ctl, &task, ret, failure);
+}
+
+/* --- ending */
+
+/* A session that a signal has ended still has its connection, and is reopened for this request. If
+ * the request is lost, timerd kills the task when nobody asks for it. */
+void task_stop(struct remote_task *task)
+{
+	struct ployzctl *ctl = task->ctl;
+	bool ended = false;
+
+	if (!task->running || (ctl->ended && !ctl->signalled))
+		return;
+	task->running = false;
+	ended = ctl->ended;
+	ctl->ended = false;
+	await_machine(ctl, SUBJECT_OFFSITE_TASK, task->machine,
+		      &(struct offsite_task){ .id = task->id, .stop = true }, STOP_USEC, NULL,
+		      NULL);
+	ctl->ended |= ended;
+}
+
 void task_clear(struct remote_task *task)
 {
-	free(task->id);
-	free(task->host);
-}
-
-/* --- the side that works */
-
-static struct task_order *read_order(const struct ployzctl *ctl)
-{
-	_cleanup_(offsite_task_freep) struct offsite_task *request = NULL;
-	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
-	_cleanup_(secret_text_freep) char *text = NULL;
-	_cleanup_free_ char *input = NULL;
-	struct task_order *order = NULL;
-	struct secret_about about;
-	size_t size = 0;
-
-	if (fd_read(STDIN_FILENO, (size_t)2 * SECRET_VALUE_MAX, &input, &size) == 0)
-		codec_parse(&offsite_task_schema, input, size, CODEC_LENIENT, (void **)&request,
-			    NULL);
-	if (!request || !request->order || !ctl->context.key)
-		return NULL;
-	about = about_of(request->id);
-	if (secret_unwrap(request->order->key, ctl->context.key, &key) == 0 &&
-	    secret_open(&about, request->order->value, &key, &text, &size) == 0)
-		codec_parse(&task_order_schema, text, size, CODEC_LENIENT, (void **)&order, NULL);
-	return order;
-}
-
-static int work(struct ployzctl *ctl, const struct task_order *order, struct part **ret,
-		struct failure *failure)
-{
-	_cleanup_(repository_close) struct repository repository = { 0 };
-	_cleanup_(part_freep) struct part *part = codec_new(&part_schema);
-	int r = 0;
-
-	if (!order || !(order->marker || (order->export && order->tags && order->file)))
-		return failure_set(failure, FAILURE_NOT_READY, NEXT_STATUS,
-				   "ployzctl cannot read its order");
-	r = repository_open(ctl, order->recovery, &repository, failure);
-	if (r < 0)
-		return r;
-	if (order->marker)
-		return restic_run(
-			&repository,
-			(const char *const[]){ "cat", "--", "snapshot", order->marker, NULL },
-			RESTIC_QUICK_USEC, NULL, failure);
-	part->file = xstrdup(order->file);
-	r = transfer_put_volume(&repository, order->tags, ctl->machine, order->export, part,
-				failure);
-	if (r == 0)
-		*ret = steal(part);
-	return r;
-}
-
-int verb_offsite_task(struct ployzctl *ctl, _unused_ const struct command *command)
-{
-	_cleanup_(task_answer_freep) struct task_answer *answer = codec_new(&task_answer_schema);
-	_cleanup_(task_order_freep) struct task_order *order = NULL;
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	const int code = session_open(ctl);
-
-	if (code)
-		return code;
-	order = read_order(ctl);
-	if (work(ctl, order, &answer->part, &failure) < 0) {
-		if (!failure_is_set(&failure))
-			return await_report(ctl, NULL);
-		/* The client would take these for a silence of this machine. */
-		if (failure_is_transient(&failure))
-			failure.code = FAILURE_FAILED;
-		answer->error = error_from_failure(&failure);
-	}
-	session_json(&task_answer_schema, answer);
-	return EXIT_DONE;
+	task_stop(task);
+	task_answer_free(steal(task->answer));
+	free(steal(task->id));
+	free(steal(task->host));
 }

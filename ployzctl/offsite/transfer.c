@@ -3,7 +3,7 @@
  * restic saves whatever it has read when its input ends. This process therefore keeps the pipe open
  * until the source has confirmed its end, and otherwise stops restic first. */
 #include <fcntl.h>
-#include <sys/mman.h>
+#include <sys/wait.h>
 
 #include "ployzctl/offsite/offsite.h"
 
@@ -70,13 +70,27 @@ static int finish_backup(struct restic *restic, struct part *part, struct failur
 	return 0;
 }
 
+static int put_remotely(const struct repository *repository, char *const *tags,
+			struct task_order *order, struct part *part, struct failure *failure)
+{
+	order->tags = (char **)tags;
+	order->file = part->file;
+	order->name = part->name;
+	return task_run(repository, order, part, failure);
+}
+
 int transfer_put_text(const struct repository *repository, char *const *tags, const char *text,
 		      struct part *part, struct failure *failure)
 {
 	_cleanup_(restic_clear) struct restic restic = { 0 };
-	_cleanup_close_ int input = restic_file(text);
-	int r = MIN2(input, 0);
+	_cleanup_close_ int input = -1;
+	struct task_order order = { .kind = TASK_PUT_TEXT, .text = (char *)text };
+	int r = 0;
 
+	if (repository->machine)
+		return put_remotely(repository, tags, &order, part, failure);
+	input = restic_file(text);
+	r = MIN2(input, 0);
 	if (r == 0 && lseek(input, 0, SEEK_SET) < 0)
 		r = -errno;
 	if (r < 0)
@@ -97,6 +111,7 @@ static int deposit_start(struct deposit *deposit, const struct repository *repos
 	deposit->pump.sum = pump_sum_new();
 	if (r == 0)
 		r = start_backup(repository, tags, file, ends[0], &deposit->restic, failure);
+	deposit->pump.peer = deposit->restic.pid;
 	closep(&ends[0]);
 	return r;
 }
@@ -120,8 +135,14 @@ int transfer_put_volume(const struct repository *repository, char *const *tags, 
 			struct failure *failure)
 {
 	_cleanup_(deposit_clear) struct deposit deposit = DEPOSIT_INIT;
-	int r = deposit_start(&deposit, repository, tags, part->file, failure);
+	struct task_order order = { .kind = TASK_PUT_VOLUME,
+				    .machine = (char *)machine,
+				    .export = (struct volume_archive *)export };
+	int r = 0;
 
+	if (repository->machine)
+		return put_remotely(repository, tags, &order, part, failure);
+	r = deposit_start(&deposit, repository, tags, part->file, failure);
 	if (r < 0)
 		return r;
 	r = archive_receive(repository->ctl, machine, export, &deposit.pump, failure);
@@ -164,9 +185,15 @@ int transfer_put_image(const struct repository *repository, char *const *tags, c
 	_cleanup_(image_offered_freep) struct image_offered *offer = NULL;
 	_cleanup_(deposit_clear) struct deposit deposit = DEPOSIT_INIT;
 	_cleanup_free_ char *name = transfer_image_name(part->name);
-	int r = await_offer(repository->ctl, machine, id, &offer, failure)
-			?: deposit_start(&deposit, repository, tags, part->file, failure);
+	struct task_order order = { .kind = TASK_PUT_IMAGE,
+				    .machine = (char *)machine,
+				    .image = (char *)id };
+	int r = 0;
 
+	if (repository->machine)
+		return put_remotely(repository, tags, &order, part, failure);
+	r = await_offer(repository->ctl, machine, id, &offer, failure)
+		    ?: deposit_start(&deposit, repository, tags, part->file, failure);
 	if (r < 0)
 		return r;
 	assert(offer);
@@ -200,6 +227,7 @@ int transfer_get(const struct repository *repository, const struct part *part,
 					     .expected = part->digest } };
 	if (r == 0)
 		r = restic_start(repository, arguments, -1, ends[1], &ret->restic, failure);
+	ret->pump.peer = ret->restic.pid;
 	closep(&ends[1]);
 	return r;
 }
@@ -208,7 +236,11 @@ int transfer_check(struct retrieval *retrieval, struct failure *failure)
 {
 	const int r = restic_finish(&retrieval->restic, RESTIC_QUICK_USEC, NULL, failure);
 
-	if (r < 0 || streq(retrieval->pump.sum->digest, retrieval->part->digest))
+	if (r == -EINTR || (r == 0 && streq(retrieval->pump.sum->digest, retrieval->part->digest)))
+		return r;
+	retrieval->fault =
+		WIFSIGNALED(retrieval->restic.status) ? PART_RESTIC_KILLED : PART_UNREADABLE;
+	if (r < 0)
 		return r;
 	return failure_set(failure, FAILURE_FAILED, NULL,
 			   "its digest differs from the one that was taken for the backup");
@@ -218,8 +250,12 @@ int transfer_verify(const struct repository *repository, const struct part *part
 		    struct failure *failure)
 {
 	_cleanup_(transfer_clear) struct retrieval retrieval = { 0 };
-	int r = transfer_get(repository, part, PUMP_MEASURE, &retrieval, failure);
+	const struct task_order order = { .kind = TASK_VERIFY, .part = (struct part *)part };
+	int r = 0;
 
+	if (repository->machine)
+		return task_run(repository, &order, NULL, failure);
+	r = transfer_get(repository, part, PUMP_MEASURE, &retrieval, failure);
 	if (r == 0)
 		r = pump_run(repository->ctl, NULL, &retrieval.pump, failure);
 	return *retrieval.pump.sum->digest ? transfer_check(&retrieval, failure) : r;

@@ -27,7 +27,8 @@ static bool verify_part(const struct repository *repository, const char *ns, con
 			return true;
 	}
 	if (failure_is_set(&failure))
-		session_refuse(FAILURE_FAILED, NEXT_DAMAGE,
+		session_refuse(FAILURE_FAILED,
+			       failure.code == FAILURE_FAILED ? NEXT_DAMAGE : failure.hint,
 			       "cannot verify %s %s of namespace %s: %s", kind, part->name, ns,
 			       failure.message);
 	return false;
