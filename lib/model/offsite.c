@@ -156,6 +156,52 @@ char *offsite_offer(const struct offsite_state *state, const char *ns, const cha
 			 ns, time, ns);
 }
 
+bool offsite_same_repository(const struct offsite_state *a, const struct offsite_state *b)
+{
+	return a && b && streq(a->repository, b->repository) && a->since_s == b->since_s;
+}
+
+static int64_t last_backup_s(const struct offsite_state *state)
+{
+	int64_t last_s = state->completed_s;
+
+	for (size_t i = 0; i < state->n_saved; i++) {
+		last_s = MAX2(last_s, state->saved[i].at_s);
+		for (size_t j = 0; j < state->saved[i].n_copies; j++)
+			last_s = MAX2(last_s, state->saved[i].copies[j].at_s);
+	}
+	return last_s;
+}
+
+bool offsite_is_behind(const struct offsite_state *status, const struct offsite_state *logged)
+{
+	if (!status || !status->repository)
+		return logged != NULL;
+	return offsite_same_repository(status, logged) &&
+	       last_backup_s(status) < last_backup_s(logged);
+}
+
+void offsite_catch_up(struct offsite_state **status, const struct offsite_state *logged)
+{
+	struct offsite_state *state = *status;
+
+	if (!offsite_is_behind(state, logged))
+		return;
+	if (!state) {
+		*status = codec_copy(&offsite_state_schema, logged);
+		return;
+	}
+	free(state->repository);
+	state->repository = xstrdup(logged->repository);
+	state->since_s = logged->since_s;
+	state->completed_s = logged->completed_s;
+	while (state->n_saved)
+		codec_clear(&offsite_saved_schema, &state->saved[--state->n_saved]);
+	for (size_t i = 0; i < logged->n_saved; i++)
+		codec_copy_into(&offsite_saved_schema, array_add(state->saved, state->n_saved),
+				&logged->saved[i]);
+}
+
 char *offsite_time(int64_t time_s)
 {
 	const time_t time = (time_t)time_s;

@@ -97,6 +97,12 @@ bool offsite_is_earlier(const struct offsite_state *state, const char *ns,
 			const struct head_volume *record);
 /* Returns the step that brings a volume back, or NULL if no backup has it. The caller owns it. */
 char *offsite_offer(const struct offsite_state *state, const char *ns, const char *volume);
+/* In the next two, either state may be NULL. */
+bool offsite_same_repository(const struct offsite_state *a, const struct offsite_state *b);
+/* Whether the status lacks backups that `logged`, the entry in PLOYZ_INTENT, has. */
+bool offsite_is_behind(const struct offsite_state *status, const struct offsite_state *logged);
+/* If so, gives them to *status, which it creates if necessary. */
+void offsite_catch_up(struct offsite_state **status, const struct offsite_state *logged);
 /* Returns RFC 3339 without a fraction. The caller owns the text. */
 char *offsite_time(int64_t time_s);
 /* Returns the host paths to which a service may write data. The caller owns the list. */
