@@ -65,7 +65,16 @@ int schedules_read_offsite(struct ployzctl *ctl, struct offsite_state **ret,
 			   struct failure *failure)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_OFFSITE_STATE, NULL, NULL);
+	_cleanup_free_ char *saved = subject_make(SUBJECT_OFFSITE_SAVED, NULL, NULL);
+	_cleanup_(offsite_state_freep) struct offsite_state *state = NULL, *logged = NULL;
+	int r = await_entry(ctl, STREAM_STATUS, subject, 0, &offsite_state_schema, &state, failure);
 
-	return await_entry(ctl, STREAM_STATUS, subject, 0, &offsite_state_schema, (void *)ret,
-			   failure);
+	if (r == 0)
+		r = await_entry(ctl, STREAM_INTENT, saved, 0, &offsite_state_schema, &logged,
+				failure);
+	if (r < 0)
+		return r;
+	offsite_catch_up(&state, logged);
+	*ret = steal(state);
+	return 0;
 }

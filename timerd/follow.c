@@ -1,4 +1,5 @@
-/* Follows the schedules, the jobs, their runs, the alerts, the operators and the members. */
+/* Follows the schedules, the jobs, their runs, the alerts, the backups, the operators and the
+ * members. */
 #include "timerd/timerd.h"
 
 /* A claim is a compare-and-set, so a view that is behind does no harm, and need not be noticed
@@ -18,7 +19,8 @@ static void on_entry(const char *subject, uint64_t sequence, const char *data, s
 	struct timerd *timerd = userdata;
 	struct stream_entry entry = { subject, sequence, 0, data, size };
 
-	if (timetable_take(&timerd->timetable, &entry) || alerts_take(timerd->alerts, &entry))
+	if (timetable_take(&timerd->timetable, &entry) || alerts_take(timerd->alerts, &entry) ||
+	    backups_take(timerd->backups, &entry))
 		return;
 	entry.data = data ?: "";
 	keyring_take(&timerd->keyring, &entry);
@@ -134,6 +136,7 @@ int follow_start(struct timerd *timerd)
 	};
 	_cleanup_free_ char *schedules = subject_filter(SUBJECT_SCHEDULE);
 	_cleanup_free_ char *alerts = subject_filter(SUBJECT_ALERT);
+	_cleanup_free_ char *backups = subject_filter(SUBJECT_OFFSITE_SAVED);
 	_cleanup_free_ char *heads = subject_filter(SUBJECT_NAMESPACE);
 	_cleanup_free_ char *operators = subject_filter(SUBJECT_OPERATOR);
 	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
@@ -141,8 +144,8 @@ int follow_start(struct timerd *timerd)
 	_cleanup_free_ char *position = subject_make(SUBJECT_LOG_POSITION, timerd->machine, NULL);
 	const struct projection_options options = {
 		.machine = timerd->machine,
-		.intent =
-			(const char *const[]){ schedules, alerts, heads, operators, members, NULL },
+		.intent = (const char *const[]){ schedules, alerts, backups, heads, operators,
+						 members, NULL },
 		.facts = (const char *const[]){ facts, NULL },
 	};
 	int r;

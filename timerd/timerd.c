@@ -47,6 +47,7 @@ static void on_advance(void *userdata)
 	follow_advance(timerd);
 	turns_advance(timerd);
 	tasks_advance(timerd);
+	backups_advance(timerd->backups);
 	alerts_advance(timerd->alerts);
 	if (timerd->daemon->stopping && !turns_running(timerd))
 		sd_event_exit(timerd->loop, 0);
@@ -74,6 +75,7 @@ static void timerd_clear(struct timerd *timerd)
 	while (!LIST_EMPTY(&timerd->tasks))
 		task_free(LIST_FIRST(&timerd->tasks));
 	turns_free(timerd);
+	backups_free(timerd->backups);
 	alerts_free(timerd->alerts);
 	offsite_clear(timerd);
 	clock_free(timerd->clock);
@@ -109,6 +111,7 @@ static int run(int argc, char **argv)
 	timerd.wake = timer_new(timerd.loop, on_wake, &timerd);
 	timerd.clock = clock_new(&timerd);
 	timerd.alerts = alerts_new(&timerd);
+	timerd.backups = backups_new(&timerd);
 	daemon->may_end = may_end;
 	daemon->may_end_userdata = &timerd;
 	read_operator(&timerd);

@@ -86,6 +86,7 @@ struct timerd {
 	struct map turns;    /* name of a schedule → struct turn */
 	int64_t offset_usec; /* of the wall clock from the boot-time clock, as the turns know it */
 	struct alerts *alerts;
+	struct backups *backups;
 	struct map transfers; /* id → struct transfer; see offsite.c */
 	LIST_HEAD(, task) tasks;
 	struct deferred *advance; /* advances the tasks and the turns; every event schedules it */
@@ -249,6 +250,20 @@ json_t *checks_report(const struct checks *checks);
 void offsite_record(struct task *task);
 void offsite_task(struct bus_call *call, void *object, void *userdata);
 void offsite_clear(struct timerd *timerd);
+
+/* --- backups.c */
+
+struct offsite_state;
+struct backups *backups_new(struct timerd *timerd);
+void backups_free(struct backups *backups);
+/* Takes an entry of the projection, and returns whether it is that of the backups. */
+bool backups_take(struct backups *backups, const struct stream_entry *entry);
+/* Notes a status that was stored at `stored_usec` (boot-time clock). Returns false while its
+ * request should wait for the log. */
+bool backups_record(struct backups *backups, const struct offsite_state *state,
+		    uint64_t stored_usec);
+/* Call it after every event. */
+void backups_advance(struct backups *backups);
 
 /* --- bus.c */
 

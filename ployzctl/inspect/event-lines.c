@@ -1,6 +1,7 @@
 /* Formats log entries as text for `ployzctl events` (pure). */
 #include "lib/model/alert.h"
 #include "lib/model/invite.h"
+#include "lib/model/offsite.h"
 #include "lib/model/pause.h"
 #include "lib/model/policy.h"
 #include "ployzctl/inspect/inspect.h"
@@ -275,6 +276,13 @@ static void alert_lines(const struct alert *alert, char ***lines)
 	add_line(lines, &text);
 }
 
+static void offsite_lines(const struct offsite_state *state, char ***lines)
+{
+	strv_push(lines, xasprintf("recorded the off-site backups of %zu namespace%s in %s",
+				   state->n_saved, state->n_saved == 1 ? "" : "s",
+				   or_else(state->repository, "-")));
+}
+
 static void release_lines(const struct release *release, char ***lines)
 {
 	const struct manifest *manifest = release->manifest;
@@ -362,6 +370,7 @@ static const struct kind {
 	{ SUBJECT_OPERATOR, "operator" },     { SUBJECT_INVITE_RECORD, "machine" },
 	{ SUBJECT_VOLUME_MOVE, NULL },	      { SUBJECT_PAUSE, NULL },
 	{ SUBJECT_SCHEDULE, "schedule" },     { SUBJECT_ALERT, "alert" },
+	{ SUBJECT_OFFSITE_SAVED, "offsite" },
 };
 
 static void object_lines(struct event_memory *memory, enum subject_id kind, const char *subject,
@@ -395,6 +404,9 @@ static void object_lines(struct event_memory *memory, enum subject_id kind, cons
 		return;
 	case SUBJECT_PAUSE:
 		pause_lines(object, lines);
+		return;
+	case SUBJECT_OFFSITE_SAVED:
+		offsite_lines(object, lines);
 		return;
 	case SUBJECT_ALERT:
 		alert_lines(object, lines);
