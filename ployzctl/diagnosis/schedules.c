@@ -1,6 +1,7 @@
 /* Describes the runs of schedules, and finds their problems for `status` and `doctor` (pure). */
 #include <time.h>
 
+#include "lib/model/salvage.h"
 #include "ployzctl/diagnosis/diagnosis.h"
 
 #define START_S 60 /* covers an election in the store, and the turns of all machines */
@@ -147,6 +148,204 @@ static void creator_problem(const struct status *status, const struct timetable_
 			operator_key(creator) ? "has lost a scope that it needs" : "was removed");
 }
 
+/* --- standbys that a schedule should refresh */
+
+/* A schedule of `volume standby`. All pointers are borrowed. */
+struct refresh {
+	const struct timetable_row *row;
+	const struct head *head;
+	const char *volume;  /* NULL: all of the namespace */
+	const char *machine; /* NULL: any */
+};
+
+static bool parse_refresh(const struct status *status, const struct timetable_row *row,
+			  struct refresh *ret)
+{
+	const struct schedule_record *schedule = timetable_schedule(row);
+	char *const *words = schedule->command;
+	const struct snapshot_head *at = NULL;
+	const struct member *member = NULL;
+	_cleanup_free_ char *prefix = NULL;
+
+	if (streq(words[0], "volume") && streq(words[1], "standby") &&
+	    strv_count(schedule->namespaces))
+		at = snapshot_head(status->snapshot, schedule->namespaces[0]);
+	if (!at)
+		return false;
+	*ret = (struct refresh){ .row = row, .head = at->head };
+	prefix = xasprintf("%s/", at->head->ns);
+	for (char *const *word = words + 2; *word; word++)
+		if (streq(word[-1], "--on"))
+			member = snapshot_member(status->snapshot, *word);
+		else if (str_starts(*word, "--on="))
+			member = snapshot_member(status->snapshot, *word + strlen("--on="));
+		else if (str_starts(*word, prefix))
+			ret->volume = *word + strlen(prefix);
+	ret->machine = member ? member->id : NULL;
+	return true;
+}
+
+static bool includes(const struct refresh *refresh, const struct head_volume *volume)
+{
+	return !refresh->volume || streq(refresh->volume, volume->name);
+}
+
+/* Whether a failover of the scheduled volume would also use the standby of this one. */
+static bool fails_over_with(const struct status *status, const struct refresh *refresh,
+			    const struct head_volume *volume)
+{
+	const struct release *release = map_get(&status->census.releases, refresh->head->ns);
+	_cleanup_(strv_freep) char **group = NULL;
+
+	for (size_t i = 0; release && !group && i < release->manifest->n_services; i++)
+		if (service_mounts(&release->manifest->services[i], refresh->volume))
+			group = salvage_group(release->manifest, &release->manifest->services[i]);
+	return strv_contains(group, volume->name);
+}
+
+/* Returns the time of the newest standby that the schedule could have made, or 0. */
+static int64_t refreshed_s(const struct census *census, const struct refresh *refresh,
+			   const struct head_volume *volume)
+{
+	uint64_t newest_usec = 0;
+
+	for (size_t i = 0; i < census->n_standbys; i++) {
+		const struct standby *standby = &census->standbys[i];
+		uint64_t usec = 0;
+
+		if (streq(standby->copy->ns, refresh->head->ns) &&
+		    descent_is_standby(volume, standby->copy) &&
+		    !streq(standby->machine, volume->machine) &&
+		    (!refresh->machine || streq(standby->machine, refresh->machine)) &&
+		    time_parse(standby->copy->capture->taken, &usec) == 0)
+			newest_usec = MAX2(newest_usec, usec);
+	}
+	return (int64_t)(newest_usec / 1000000);
+}
+
+/* Other problems report a machine of the volume or of its standbys that does not answer. */
+static bool is_observed(const struct census *census, const struct head_volume *volume)
+{
+	for (size_t i = 0; i < census->n_responses; i++) {
+		const struct response *response = &census->responses[i];
+
+		if (response->contact < CONTACT_FACTS &&
+		    (streq(response->machine, volume->machine) ||
+		     strv_contains(volume->standbys, response->machine)))
+			return false;
+	}
+	return shortfall_response(census, volume->machine);
+}
+
+/* Whether the first run after `since_s` has had its time. */
+static bool is_late(const struct status *status, const struct timetable_row *row, int64_t since_s)
+{
+	const struct times *times = timetable_schedule(row)->times;
+	const struct schedule_run *last = schedule_last_run(timetable_state(row));
+	const int64_t now_s = (int64_t)(status->now_usec / 1000000);
+	const int64_t due_s = times_next(times, MAX2(since_s, timetable_changed_s(row)));
+	int64_t interval_s = 0;
+
+	if (due_s > now_s || (last && last->outcome == RUN_RUNNING && last->due_s <= due_s))
+		return false;
+	interval_s = times_next(times, due_s) - due_s;
+	return now_s > due_s + MIN2(interval_s, SCHEDULE_LATE_S) + START_S;
+}
+
+/* Adds the problem and returns true if the schedule does not keep the volume's standby fresh. */
+static bool check_refresh(const struct status *status, const struct refresh *refresh,
+			  const struct head_volume *volume, struct problem_list *problems)
+{
+	const char *name = refresh->row->name, *ns = refresh->head->ns, *why = NULL;
+	const int64_t taken_s = refreshed_s(&status->census, refresh, volume);
+	_cleanup_free_ char *taken = status_due_text(taken_s);
+	struct next_step step = NEXT_NONE;
+	uint64_t commit_usec = 0;
+
+	/* A volume without a standby may be as new as the last commit. */
+	time_parse(refresh->head->at ?: "", &commit_usec);
+	if (volume->mode == VOLUME_SHARED || !includes(refresh, volume)) {
+		if (!taken_s)
+			return false;
+		why = "leaves it out";
+		if (volume->mode == VOLUME_SHARED)
+			step = next_step_new("a shared volume has no failover, so run `ployzctl "
+					     "volume rm %s/%s standby`",
+					     ns, volume->name);
+		else
+			step = next_step_new("a failover of volume %s needs it too, so replace "
+					     "that schedule with one for `volume standby %s`",
+					     refresh->volume, ns);
+	} else if (!(taken_s && timetable_is_paused(refresh->row)) &&
+		   !is_late(status, refresh->row, taken_s ?: (int64_t)(commit_usec / 1000000))) {
+		return false;
+	} else if (timetable_is_paused(refresh->row)) {
+		why = "is paused";
+		step = next_step_new("run `ployzctl schedule resume %s`, or to do without it "
+				     "`ployzctl schedule rm %s`",
+				     name, name);
+	} else {
+		why = "should have refreshed it";
+		step = next_step_new("run `ployzctl schedule run %s`; `ployzctl schedule show %s` "
+				     "has the earlier runs",
+				     name, name);
+	}
+	problem_add(problems, PROBLEM_STANDBY_STALE, OBJECT_OF(ns, volume->name), step,
+		    "the standby of volume %s/%s is %s%s, and schedule %s %s", ns, volume->name,
+		    taken_s ? "of " : "missing", taken_s ? taken : "", name, why);
+	return true;
+}
+
+/* The schedules that run for the volume count; without one, those that are paused or leave it out.
+ */
+static void stale_problem(const struct status *status, const struct refresh *refreshes,
+			  size_t count, const struct head *head, const struct head_volume *volume,
+			  struct problem_list *problems)
+{
+	const struct refresh *inactive = NULL;
+	bool active = false;
+
+	for (size_t i = 0; i < count; i++) {
+		const struct refresh *refresh = &refreshes[i];
+
+		if (refresh->head != head || !is_observed(&status->census, volume))
+			continue;
+		if (includes(refresh, volume) && !timetable_is_paused(refresh->row)) {
+			if (check_refresh(status, refresh, volume, problems))
+				return;
+			active = true;
+		} else if (includes(refresh, volume) ||
+			   (!inactive && fails_over_with(status, refresh, volume))) {
+			inactive = refresh;
+		}
+	}
+	if (inactive && !active)
+		check_refresh(status, inactive, volume, problems);
+}
+
+/* Nothing writes to the volumes of a namespace without services. */
+static void stale_problems(const struct status *status, char *const *names,
+			   struct problem_list *problems)
+{
+	_cleanup_free_ struct refresh *refreshes =
+		xcalloc(strv_count(names) + 1, sizeof(*refreshes));
+	size_t count = 0;
+
+	for (; names && *names; names++)
+		count += parse_refresh(status, map_get(&status->timetable.rows, *names),
+				       &refreshes[count]);
+	for (size_t i = 0; count && i < status->snapshot->n_heads; i++) {
+		const struct head *head = status->snapshot->heads[i].head;
+
+		for (size_t j = 0; head->n_services && j < head->n_volumes; j++)
+			if (&head->volumes[j] == head_volume(head, head->volumes[j].name, NULL))
+				stale_problem(status, refreshes, count, head, &head->volumes[j],
+					      problems);
+	}
+}
+
+/* --- all problems */
+
 void status_schedule_problems(const struct status *status, struct problem_list *problems)
 {
 	_cleanup_(strv_freep) char **names = schedules_names(&status->timetable);
@@ -168,4 +367,5 @@ void status_schedule_problems(const struct status *status, struct problem_list *
 		run_problem(row, problems);
 		overdue_problem(row, status->now_usec, problems);
 	}
+	stale_problems(status, names, problems);
 }
