@@ -76,10 +76,16 @@ bool descent_is_ahead(const struct head_volume *record, int64_t generation)
 	return generation > record->generation && descent_first_epoch(generation) > known;
 }
 
+bool descent_copy_is_ahead(const struct head_volume *record, const struct volume_copy *copy)
+{
+	return copy->generation != record->generation &&
+	       descent_is_ahead(record, copy->promoted ? copy->promoted + 1 : copy->generation);
+}
+
 bool descent_has_succeeded(const struct head_volume *record, const struct volume_copy *copy)
 {
 	return record->mode != VOLUME_SHARED && copy->state == COPY_LIVE &&
-	       (copy->guarded || copy->received) && descent_is_ahead(record, copy->generation);
+	       (copy->guarded || copy->received) && descent_copy_is_ahead(record, copy);
 }
 
 char *descent_ahead_step(const char *ns, const struct head_volume *record, const char *machine,

@@ -35,7 +35,9 @@ bool descent_is_standby(const struct head_volume *record, const struct volume_co
 /* Whether a live copy of this generation was made after the recorded one, by a commit that the
  * store has lost. */
 bool descent_is_ahead(const struct head_volume *record, int64_t generation);
-/* Whether that is so for a listed copy, which must also be marked as guarded or received. */
+/* The same for a listed copy, which may have been promoted from a snapshot. */
+bool descent_copy_is_ahead(const struct head_volume *record, const struct volume_copy *copy);
+/* Whether that is so, and the copy is live and marked as guarded or received. */
 bool descent_has_succeeded(const struct head_volume *record, const struct volume_copy *copy);
 /* Returns the next step for such a copy on `machine`. The caller owns it. */
 char *descent_ahead_step(const char *ns, const struct head_volume *record, const char *machine,

@@ -74,11 +74,14 @@ static void put_silent_standby(struct strbuf *text, const struct salvage *s)
 	}
 }
 
+/* The standbys in agentd's status lack the names that an adoption needs. */
 static char *offer_of(const struct salvage *s, const struct salvage_choice *choices, size_t count)
 {
 	struct strbuf text = STRBUF_INIT;
 
-	if (s->offsite_unknown && !choices[0].current)
+	if ((s->offsite_unknown && !choices[0].current) ||
+	    (choices[0].method == SALVAGE_ADOPTION && salvage_is_old(choices[0].copy) &&
+	     !choices[0].copy->engine_name))
 		return xasprintf(NEXT_SALVAGE, s->head->ns, s->volume);
 	put_step(&text, &choices[0]);
 	for (size_t i = 1; i < count && !s->offsite_unknown; i++)
@@ -109,8 +112,9 @@ char *salvage_warning(const struct salvage *s, const struct volume_copy *used)
 	struct strbuf text = STRBUF_INIT;
 
 	if (count && choices[0].copy != used && choices[0].descent != DESCENT_EARLIER) {
-		strbuf_printf(&text, "warning: volume %s/%s has a newer copy; ", s->head->ns,
-			      s->volume);
+		strbuf_printf(&text,
+			      "warning: volume %s/%s has a newer copy; instead of this command, ",
+			      s->head->ns, s->volume);
 		put_step(&text, &choices[0]);
 	}
 	salvage_choices_free(choices, count);

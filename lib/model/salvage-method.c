@@ -211,7 +211,7 @@ static char *failover_command(const struct salvage *s, const struct salvage_choi
 
 bool salvage_is_old(const struct volume_copy *copy)
 {
-	return copy->state == COPY_REPLACED || copy->state == COPY_KEPT;
+	return copy->state == COPY_REPLACED || copy->state == COPY_KEPT || copy->capture;
 }
 
 const struct volume_copy *salvage_default_copy(const struct volume_listed *listed, const char *ns,
@@ -233,11 +233,12 @@ const struct volume_copy *salvage_default_copy(const struct volume_listed *liste
 char *salvage_adopt_command(const char *machine, const struct volume_listed *listed,
 			    const struct volume_copy *copy)
 {
+	const char *source = copy->engine_name ?: "ENGINE-VOLUME";
 	const bool named = salvage_is_old(copy) ||
 			   (listed && copy != salvage_default_copy(listed, copy->ns, copy->volume));
 
 	return xasprintf("ployzctl volume adopt %s/%s --on %s%s%s", copy->ns, copy->volume, machine,
-			 named ? " --from " : "", named ? copy->engine_name : "");
+			 named ? " --from " : "", named ? source : "");
 }
 
 /* Returns the first service that mounts the volume, or NULL. */

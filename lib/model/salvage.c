@@ -7,6 +7,7 @@
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
 #include "lib/model/offsite.h"
+#include "lib/model/refit.h"
 
 struct entry {
 	struct salvage_choice choice;
@@ -22,6 +23,13 @@ struct ranking {
 
 /* --- the copies */
 
+/* What a restore has downloaded is older than its snapshot, and the backup stands for it. */
+static bool is_temporary(const struct capture *capture)
+{
+	return capture->kind == CAPTURE_EXPORT ||
+	       (!capture->source && str_starts(capture->name, RESTORATION_LABEL));
+}
+
 static bool is_candidate(const struct salvage *s, const char *machine,
 			 const struct volume_copy *copy)
 {
@@ -33,7 +41,7 @@ static bool is_candidate(const struct salvage *s, const char *machine,
 	if (s->record && s->record->mode == VOLUME_SHARED)
 		return !row && !salvage_is_old(copy);
 	if (copy->capture)
-		return copy->capture->kind != CAPTURE_EXPORT &&
+		return !is_temporary(copy->capture) &&
 		       descent_of(s->record, copy) != DESCENT_EARLIER;
 	if (salvage_is_old(copy))
 		return true;
@@ -84,11 +92,18 @@ static int64_t successor_of(const struct ranking *ranking, const struct volume_c
  * have been deleted, so the snapshots and the backup that followed its move also limit that. */
 static int64_t last_epoch(const struct ranking *ranking, const struct volume_copy *copy)
 {
+	const struct head_volume *record = ranking->salvage->record;
 	const int64_t first = descent_first_epoch(copy->generation);
 	int64_t last = descent_first_epoch(successor_of(ranking, copy));
 
 	if (copy->state == COPY_CONFIRMED || last < first)
 		return first;
+	/* A snapshot that has itself become the volume has kept its generation. */
+	for (size_t i = 0; record && last && i < record->n_gaps; i++)
+		if (record->gaps[i].after == last) {
+			last = record->gaps[i].before;
+			break;
+		}
 	if (copy->state != COPY_REPLACED)
 		return last;
 	for (size_t i = 0; copy->opened && i < ranking->count; i++) {
@@ -114,7 +129,7 @@ static bool is_current(const struct ranking *ranking, const struct volume_copy *
 		return true;
 	if (copy->state == COPY_CONFIRMED)
 		return false;
-	return record ? descent_is_ahead(record, copy->generation)
+	return record ? descent_copy_is_ahead(record, copy)
 		      : successor_of(ranking, copy) == INT64_MAX;
 }
 
@@ -168,7 +183,7 @@ static void add_backup(struct ranking *ranking)
 
 /* --- the order */
 
-/* A backup may be recorded with the epoch before its own, so it is the newest of that epoch. */
+/* A backup shares its epoch only with the copies that precede it. */
 static int compare_entries(const void *x, const void *y)
 {
 	const struct entry *a = x, *b = y;

@@ -68,7 +68,7 @@ const struct volume_copy *salvage_default_copy(const struct volume_listed *liste
 /* Returns the command that adopts a copy; `listed` may be NULL. The caller owns it. */
 char *salvage_adopt_command(const char *machine, const struct volume_listed *listed,
 			    const struct volume_copy *copy);
-/* Whether no container runs on the copy again. */
+/* Whether the copy is a replaced one or a snapshot. */
 bool salvage_is_old(const struct volume_copy *copy);
 /* Returns the id (borrowed) of another machine than the record's whose copies are not known, or
  * NULL. */

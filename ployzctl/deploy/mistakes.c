@@ -1,6 +1,7 @@
 /* Warns and asks before a deploy or a rollback that is probably a mistake. */
 #include "lib/model/mounts.h"
 #include "lib/model/offsite.h"
+#include "lib/model/salvage.h"
 #include "ployzctl/deploy/deploy.h"
 #include "ployzctl/older.h"
 
@@ -92,14 +93,19 @@ int mistakes_confirm(struct deploy_task *task, const struct plan *plan, bool sho
 /* The store records only the last backup, which may have been made after the deletion. */
 static char *backup_step(const struct offsite_state *state, const char *ns, const char *volume)
 {
-	char *offer = offsite_offer(state, ns, volume);
+	const struct head head = { .ns = (char *)ns };
+	_cleanup_free_ char *offer = salvage_offer(
+		&(struct salvage){ .head = &head, .volume = volume, .offsite = state });
 
 	if (offer)
-		return offer;
-	return xasprintf("if `ployzctl offsite ls` lists a backup from before the deletion, run "
-			 "`ployzctl offsite restore %s --at TIME`; `ployzctl ns history %s` shows "
-			 "when the volume was deleted",
-			 ns, ns);
+		return xasprintf(
+			"%s; `ployzctl volume show %s/%s` names a newer copy if there is one",
+			offer, ns, volume);
+	return xasprintf(
+		"if `ployzctl offsite ls` lists a backup from before the deletion, run "
+		"`ployzctl offsite restore %s/%s --at TIME`; `ployzctl ns history %s` shows "
+		"when the volume was deleted",
+		ns, volume, ns);
 }
 
 static int warn_deleted(struct ployzctl *ctl, const struct plan *plan)

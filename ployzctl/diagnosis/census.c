@@ -1,6 +1,8 @@
 /* Takes the census: asks each agentd for its instances, and reads the committed manifests. */
 #include "ployzctl/diagnosis/census.h"
 
+#include "lib/model/offsite.h"
+
 /* --- instances */
 
 /* An engine that hangs also delays the list. Unless leftovers are wanted, the facts can replace it,
@@ -239,6 +241,18 @@ static int list_copies(struct census *census)
 	return 0;
 }
 
+/* Without the backups, the steps refer to `volume show`. */
+static int read_offsite(struct census *census)
+{
+	int r = 0;
+
+	if (!census->snapshot->mirror && shortfall_needs_copies(census))
+		r = schedules_read_offsite(census->ctl, &census->owned_offsite, NULL);
+	census->offsite = census->owned_offsite;
+	census->offsite_unknown = census->snapshot->mirror || r < 0;
+	return r == -EINTR ? r : 0;
+}
+
 /* --- the census */
 
 void census_begin(struct census *census)
@@ -255,7 +269,7 @@ int census_finish(struct census *census)
 int census_take(struct census *census)
 {
 	census_begin(census);
-	return census_finish(census);
+	return census_finish(census) ?: read_offsite(census);
 }
 
 int census_assume(struct census *census, char *const *up)
@@ -332,6 +346,7 @@ void census_clear(struct census *census)
 		volume_copy_free(census->standbys[i].copy);
 	}
 	free(census->standbys);
+	offsite_state_free(census->owned_offsite);
 	for (size_t i = 0; i < census->n_responses; i++) {
 		free(census->responses[i].machine);
 		free(census->responses[i].error);

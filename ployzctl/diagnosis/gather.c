@@ -407,6 +407,7 @@ int status_gather(struct status *status, struct failure *failure)
 	status->asked_usec = time_now_usec();
 	ask_all(status, &requests);
 	store_answers = read_meanwhile(status);
+	status->census.offsite_unknown = !store_answers || status->offsite_error;
 	if (census_finish(&status->census) < 0 || await_answers(ctl, &requests.daemons) < 0)
 		return -EINTR;
 	ask_index(status, &requests);

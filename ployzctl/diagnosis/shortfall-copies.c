@@ -2,6 +2,18 @@
 #include "lib/model/salvage.h"
 #include "ployzctl/diagnosis/census.h"
 
+/* An operator without a key gets no list of copies, but the status shows the standbys. Returns
+ * `room` with borrowed copies, or NULL if the machine has none. */
+static const struct volume_listed *standbys_on(const struct census *census, const char *machine,
+					       struct volume_listed *room)
+{
+	for (size_t i = 0; i < census->n_standbys; i++)
+		if (census->standbys[i].copy->capture &&
+		    streq(census->standbys[i].machine, machine))
+			*array_add(room->copies, room->n_copies) = *census->standbys[i].copy;
+	return room->n_copies ? room : NULL;
+}
+
 /* `record` is NULL if it has been removed. */
 static char *offer_of(const struct census *census, const struct head *head, const char *volume,
 		      const struct head_volume *record, bool *ret_complete)
@@ -14,7 +26,12 @@ static char *offer_of(const struct census *census, const struct head *head, cons
 					 .record = record,
 					 .manifest = release ? release->manifest : NULL,
 					 .machines = machines,
-					 .n_machines = census->n_responses };
+					 .n_machines = census->n_responses,
+					 .offsite = census->offsite,
+					 .offsite_unknown = census->offsite_unknown };
+	_cleanup_free_ struct volume_listed *lists =
+		xcalloc(census->n_responses + 1, sizeof(*lists));
+	char *offer;
 
 	for (size_t i = 0; i < census->n_responses; i++)
 		machines[i] = (struct salvage_machine){
@@ -22,8 +39,15 @@ static char *offer_of(const struct census *census, const struct head *head, cons
 			census->responses[i].copies,
 		};
 	if (ret_complete)
-		*ret_complete = !salvage_unknown(&salvage);
-	return salvage_offer(&salvage);
+		*ret_complete = !salvage_unknown(&salvage) && !census->offsite_unknown;
+	for (size_t i = 0; record && i < census->n_responses; i++)
+		if (!machines[i].listed && !streq(census->responses[i].machine, record->machine))
+			machines[i].listed =
+				standbys_on(census, census->responses[i].machine, &lists[i]);
+	offer = salvage_offer(&salvage);
+	for (size_t i = 0; i < census->n_responses; i++)
+		free(lists[i].copies);
+	return offer;
 }
 
 char *shortfall_offer(const struct census *census, const struct head *head,

@@ -1,6 +1,5 @@
 /* Compares what the manifests ask for with what the machines run, and describes each shortfall and
  * its next step (pure). */
-#include "lib/model/offsite.h"
 #include "lib/model/salvage.h"
 #include "ployzctl/diagnosis/census.h"
 
@@ -125,25 +124,9 @@ static bool mounts(const struct service *spec, const char *volume)
 	return spec && service_mounts(spec, volume);
 }
 
-/* Returns the step that continues a service on its standby, or NULL. */
-static char *standby_step(const struct census *census, const char *ns, const char *service,
-			  const struct head_volume *volume)
-{
-	const struct standby *found = shortfall_standby(census, ns, volume);
-
-	return found ? xasprintf(
-			       "run `ployzctl migrate %s/%s --from-standby` to continue on machine "
-			       "%s with the data of %s",
-			       ns, service, found->machine, found->copy->capture->taken)
-		     : NULL;
-}
-
-/* An operator without a key gets no list of copies, but the status shows the standbys. */
 static char *continuation(const struct service_case *s, const struct head_volume *volume)
 {
-	return shortfall_offer(s->census, s->head, volume, NULL)
-		       ?: standby_step(s->census, s->head->ns, s->service->name, volume)
-		       ?: offsite_offer(s->census->offsite, s->head->ns, volume->name);
+	return shortfall_offer(s->census, s->head, volume, NULL);
 }
 
 static void add_lost_volume(const struct census *census, const struct head *head,
@@ -159,8 +142,6 @@ static void add_lost_volume(const struct census *census, const struct head *head
 				      head->services[i].name);
 	if (!offer && !complete)
 		offer = xasprintf(NEXT_SALVAGE, head->ns, volume->name);
-	if (!offer)
-		offer = offsite_offer(census->offsite, head->ns, volume->name);
 	if (offer) {
 		problem_add(problems, PROBLEM_VOLUME_LOST, OBJECT_OF(head->ns, volume->name),
 			    next_step_new("%s", offer),
@@ -254,10 +235,6 @@ bool shortfall_is_healable(const struct service *service)
 
 static void add_remedy(const struct service_case *s, const char *machine, struct remedies *ret)
 {
-	const struct head_volume *volume = mounted_volume(s, true);
-
-	if (volume && !ret->data)
-		ret->data = continuation(s, volume);
 	if (mounted_volume(s, false) || !has_alternative(s, machine))
 		return;
 	if (s->spec && shortfall_is_healable(s->spec) &&

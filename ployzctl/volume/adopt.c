@@ -44,6 +44,40 @@ static char *engine_name(const struct inventory *inventory, const char *machine,
 	return name;
 }
 
+/* Returns the copy that the change adopts, or NULL if its data is not a copy of this volume. */
+static const struct volume_copy *adopted_copy(const struct inventory *inventory, const char *ns,
+					      const struct volume_change *change)
+{
+	for (size_t i = 0; i < inventory->n_machines; i++) {
+		const struct volume_listed *listed = inventory->machines[i].listed;
+
+		if (!listed || !streq(inventory->machines[i].id, change->machine))
+			continue;
+		if (!change->source)
+			return salvage_default_copy(listed, ns, change->volumes[0]);
+		for (size_t j = 0; j < listed->n_copies; j++)
+			if (streq(listed->copies[j].engine_name, change->source) &&
+			    streq(listed->copies[j].volume, change->volumes[0]))
+				return &listed->copies[j];
+	}
+	return NULL;
+}
+
+/* Only a terminal is asked, because the verb has no --yes for scripts. */
+static bool confirm_older(const struct inventory *inventory, const char *ns,
+			  const struct volume_change *change, int *ret_code)
+{
+	const struct volume_copy *copy = adopted_copy(inventory, ns, change);
+	_cleanup_free_ char *warning =
+		copy ? advice_newer(inventory, ns, change->volumes[0], copy) : NULL;
+
+	if (!warning)
+		return true;
+	terminal_line(stderr, "%s", warning);
+	return session_confirm(!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO),
+			       "Adopt the older data?", "adopt the volume", ret_code);
+}
+
 static int adopt(struct ployzctl *ctl, const struct adopt_options *options, char *ns, char *volume)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
@@ -53,12 +87,8 @@ static int adopt(struct ployzctl *ctl, const struct adopt_options *options, char
 		.ns = ns, .why = ctl->options.why, .plan_seq = -1, .change = &change
 	};
 	const struct member *member;
-	int code;
+	int code = lookup_copies(ctl, ns, NULL, INVENTORY_STATES, &inventory);
 
-	if (options->from && str_starts(options->from, "image-"))
-		code = lookup_copies(ctl, ns, NULL, INVENTORY_STATES, &inventory);
-	else
-		code = lookup_snapshot(ctl, &inventory);
 	if (code)
 		return code;
 	member = snapshot_member(inventory.snapshot, options->on);
@@ -66,6 +96,8 @@ static int adopt(struct ployzctl *ctl, const struct adopt_options *options, char
 		return machine_unknown(options->on);
 	change.machine = member->id;
 	change.source = engine_name(&inventory, member->id, options->from);
+	if (!confirm_older(&inventory, ns, &change, &code))
+		return code;
 	return submit_request(ctl, SUBJECT_VOLUME_ADOPT, &request, NULL).code;
 }
 

@@ -10,6 +10,27 @@ bool advice_is_lost(const struct inventory_item *item)
 	       item->state == ITEM_LOST || item->state == ITEM_UNREACHABLE;
 }
 
+bool advice_is_orphan(const struct inventory_item *item)
+{
+	return item->head && item->copy && !item->copy->target && item->state != ITEM_INCOMING &&
+	       !head_volume(item->head, item->volume, NULL);
+}
+
+bool advice_has_own_writes(const struct inventory_item *item)
+{
+	if (item->record || !volume_copy_is_complete(item->copy) || item->copy->target)
+		return false;
+	if (item->copy->capture) {
+		const struct head_volume *row =
+			item->head ? head_volume(item->head, item->volume, NULL) : NULL;
+		const int64_t epoch = descent_epoch(item->copy);
+
+		return item->copy->capture->written || descent_gap_of(row, epoch, epoch);
+	}
+	return item->state == ITEM_UNRECORDED ||
+	       (item->state == ITEM_REPLACED && (item->discarded || !item->ancestor));
+}
+
 static bool is_sibling(const struct inventory_item *a, const struct inventory_item *b)
 {
 	return streq(a->ns, b->ns) && streq(a->volume, b->volume);
@@ -93,18 +114,21 @@ char *advice_offer(const struct inventory *inventory, const struct inventory_ite
 {
 	_cleanup_free_ struct salvage_machine *machines = NULL;
 	const struct salvage salvage = advice_salvage(inventory, record, without, &machines);
-	char *offer;
+	_cleanup_free_ char *offer = NULL;
+	struct strbuf text = STRBUF_INIT;
 
-	if (!without && record->state != ITEM_UNREACHABLE &&
+	if (!without && record->record && record->state != ITEM_UNREACHABLE &&
 	    record->record->mode != VOLUME_SHARED && blocks_adoption(inventory, record))
 		return NULL;
 	offer = salvage_offer(&salvage);
-	if (offer && !without && record->state == ITEM_UNREACHABLE) {
-		_cleanup_free_ char *steps = offer;
-
-		return xasprintf("start machine %s; if it is dead, %s", record->machine, steps);
-	}
-	return offer;
+	if (!offer)
+		return NULL;
+	if (!without && record->state == ITEM_UNREACHABLE)
+		strbuf_printf(&text, "start machine %s; if it is dead, ", record->machine);
+	strbuf_puts(&text, offer);
+	if ((inventory->store_failed || inventory->snapshot->mirror) && !inventory->offsite_read)
+		strbuf_puts(&text, "; `ployzctl offsite ls` may list a newer backup");
+	return strbuf_steal(&text);
 }
 
 static char *record_step(const struct inventory *inventory, const struct inventory_item *item)
@@ -127,14 +151,30 @@ static char *record_step(const struct inventory *inventory, const struct invento
 			 item->copy ? "delete it" : "give up its data", command);
 }
 
+/* Returns the step that adopts the copy, after that for a newer one. `lost` is the volume's record,
+ * or NULL. */
+static char *adoption_step(const struct inventory *inventory, const struct inventory_item *item,
+			   const struct inventory_item *lost)
+{
+	_cleanup_free_ char *adopt = salvage_adoption(item->machine, item->copy), *offer = NULL;
+	_cleanup_free_ char *command = salvage_adopt_command(item->machine, NULL, item->copy);
+	_cleanup_free_ char *quoted = xasprintf("`%s`", command);
+
+	if (lost || advice_is_orphan(item))
+		offer = advice_offer(inventory, lost ?: item, NULL);
+	if (!offer)
+		return steal(adopt);
+	return strstr(offer, quoted) ? steal(offer) : xasprintf("%s; or, %s", offer, adopt);
+}
+
 static char *copy_step(const struct inventory *inventory, const struct inventory_item *item)
 {
 	const struct inventory_item *record = lost_record(inventory, item);
 	const struct head_volume *row =
 		item->head ? head_volume(item->head, item->volume, NULL) : NULL;
 	bool usable = volume_copy_is_complete(item->copy) && !blocks_adoption(inventory, item);
-	_cleanup_free_ char *adopt = usable ? salvage_adoption(item->machine, item->copy) : NULL;
-	_cleanup_free_ char *offer = NULL, *command = inventory_rm_command(item);
+	_cleanup_free_ char *adopt = usable ? adoption_step(inventory, item, record) : NULL;
+	_cleanup_free_ char *command = inventory_rm_command(item);
 
 	if (row && descent_has_succeeded(row, item->copy))
 		return descent_ahead_step(item->ns, row, item->machine, item->generation);
@@ -144,10 +184,7 @@ static char *copy_step(const struct inventory *inventory, const struct inventory
 	if (!record || !adopt)
 		return xasprintf("%s%sto delete it, run `ployzctl %s`", adopt ?: "",
 				 adopt ? "; " : "", command);
-	offer = advice_offer(inventory, record, NULL);
-	if (offer && strstr(offer, adopt))
-		return steal(offer);
-	return xasprintf("%s%s%s", offer ?: "", offer ? "; or, " : "", adopt);
+	return steal(adopt);
 }
 
 static void describe_descent(const struct inventory_item *item, struct failure *failure)
@@ -178,7 +215,7 @@ bool advice_problem(const struct inventory *inventory, const struct inventory_it
 		[ITEM_UNREACHABLE] = "is recorded, but the machine does not answer",
 		[ITEM_LOST] = "is recorded, but the machine is no longer a member",
 		[ITEM_REPLACED] = "is replaced, but may have data that no live copy has",
-		[ITEM_UNRECORDED] = "is not recorded, so no service uses it",
+		[ITEM_UNRECORDED] = "is not recorded, but may have writes that no other copy has",
 	};
 	const char *reason = reasons[item->state];
 	_cleanup_free_ char *hint = NULL;
@@ -190,7 +227,10 @@ bool advice_problem(const struct inventory *inventory, const struct inventory_it
 	if (advice_is_kept(item) && !(item->head && head_volume(item->head, item->volume, NULL)))
 		reason = "is left of a volume that is no longer recorded";
 	if (precedes_failover(item))
-		reason = "is not in use, but may have writes that a failover has lost";
+		reason = "is not in use, but may have writes that a failover has lost or a restore "
+			 "has discarded";
+	if (item->state == ITEM_UNRECORDED && !volume_copy_is_complete(item->copy))
+		reason = "is incomplete and not recorded, so no service uses it";
 	if (!reason || inventory_may_prune(inventory, item))
 		return false;
 	hint = item->record ? record_step(inventory, item) : copy_step(inventory, item);
@@ -272,7 +312,7 @@ char *advice_vacate(const struct inventory *inventory, const struct inventory_it
 	if (record && descent_is_standby(record, item->copy))
 		return standby_step(inventory, item, record, leaving);
 	if (!record) {
-		adopt = salvage_adoption(item->machine, item->copy);
+		adopt = adoption_step(inventory, item, NULL);
 		return xasprintf("%s; to delete it, run `ployzctl %s`", adopt, command);
 	}
 	if (item->state == ITEM_STANDBY)

@@ -23,6 +23,8 @@ static bool is_older(const struct volume_copy *copy, uint64_t before_usec)
 	return time && time_parse(time, &usec) == 0 && usec < before_usec;
 }
 
+/* Nobody reads the warnings of a scheduled prune, so it keeps the copy that a restore has replaced.
+ */
 static bool selects(const struct deletion *deletion, const struct inventory *inventory,
 		    const struct inventory_item *item)
 {
@@ -30,6 +32,8 @@ static bool selects(const struct deletion *deletion, const struct inventory *inv
 
 	if (deletion->prune)
 		return item->copy && inventory_may_prune(inventory, item) &&
+		       !(deletion->ctl->schedule && item->discarded &&
+			 advice_has_own_writes(item)) &&
 		       (!deletion->before_usec || is_older(item->copy, deletion->before_usec));
 	return (!deletion->snapshot || (capture && streq(capture->name, deletion->snapshot))) &&
 	       (!deletion->machine || streq(item->machine, deletion->machine)) &&
@@ -143,6 +147,8 @@ int deletion_confirm(const struct deletion *deletion, const char *question, cons
 		_cleanup_free_ char *text = inventory_describe(deletion->targets[i]);
 
 		terminal_line(stderr, "to delete: %s", text);
+		if (advice_has_own_writes(deletion->targets[i]))
+			terminal_line(stderr, "  it may have writes that no other copy has");
 	}
 	for (size_t i = 0; i < deletion->n_targets; i++)
 		offer_instead(&deletion->inventory, deletion->targets[i]);

@@ -118,8 +118,9 @@ void inventory_read_release(struct ployzctl *ctl, const struct head *head,
 	if (inventory->snapshot->mirror || inventory->store_failed ||
 	    map_get(&inventory->releases, head->ns))
 		return;
-	if (!inventory->offsite && schedules_read_offsite(ctl, &inventory->offsite, NULL) < 0)
+	if (!inventory->offsite_read && schedules_read_offsite(ctl, &inventory->offsite, NULL) < 0)
 		inventory->store_failed = true;
+	inventory->offsite_read = !inventory->store_failed;
 	if (inventory->store_failed || !head->release || !head->n_services)
 		return;
 	if (await_entry(ctl, STREAM_MANIFESTS, NULL, (uint64_t)head->release, &release_schema,
@@ -147,7 +148,7 @@ int inventory_gather(struct ployzctl *ctl, const char *ns, const char *volume,
 		return r;
 	inventory_join(ret, ns, volume);
 	for (size_t i = 0; i < ret->n_items; i++)
-		if (advice_is_lost(&ret->items[i]))
+		if (advice_is_lost(&ret->items[i]) || advice_is_orphan(&ret->items[i]))
 			inventory_read_release(ctl, ret->items[i].head, ret);
 	if (ctl->signalled || ctl->ended)
 		return -EINTR;

@@ -67,7 +67,7 @@ static enum item_state copy_state(const struct volume_copy *copy, const struct h
 		return ITEM_REPLACED;
 	if (copy->target)
 		return ITEM_IMAGE;
-	if (copy->state == COPY_KEPT && copy->capture)
+	if (copy->capture && copy->state != COPY_RECEIVING)
 		return copy->capture->kind == CAPTURE_STANDBY ? ITEM_STANDBY : ITEM_SNAPSHOT;
 	if (head && head->open && streq(head->open->deploy, copy->deploy))
 		return ITEM_INCOMING;
@@ -153,9 +153,11 @@ static void mark_ancestor(struct inventory *inventory, const struct inventory_it
 	for (size_t i = 0; i < inventory->n_items; i++) {
 		struct inventory_item *other = &inventory->items[i];
 
-		other->ancestor |= !compare_volumes(other, record) &&
-				   streq(other->machine, move->from) &&
-				   other->generation == move->from_generation;
+		if (compare_volumes(other, record) || !streq(other->machine, move->from) ||
+		    other->generation != move->from_generation)
+			continue;
+		other->ancestor = true;
+		other->discarded = move->kind == MOVE_RESTORE;
 	}
 }
 
@@ -277,7 +279,8 @@ bool inventory_may_prune(const struct inventory *inventory, const struct invento
 {
 	const struct inventory_item *live = live_sibling(inventory, item);
 
-	if (inventory_descent(item) != DESCENT_ANCESTOR)
+	if (inventory_descent(item) != DESCENT_ANCESTOR ||
+	    (item->copy && item->copy->state == COPY_CONFIRMED))
 		return false;
 	if (item->state == ITEM_SNAPSHOT)
 		return live && item->copy->capture->kind != CAPTURE_EXPORT;

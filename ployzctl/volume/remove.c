@@ -117,10 +117,16 @@ static int prune(struct ployzctl *ctl, const char *ns, uint64_t age_usec)
 	for (size_t i = 0; i < inventory->n_items; i++) {
 		const struct inventory_item *item = &inventory->items[i];
 		_cleanup_(failure_clear) struct failure kept = FAILURE_INIT;
+		_cleanup_free_ char *command = inventory_rm_command(item);
 
 		if (item->copy && advice_problem(inventory, item, &kept))
 			session_refuse(FAILURE_NOT_READY, kept.hint, "not pruned: %s",
 				       kept.message);
+		else if (ctl->schedule && item->discarded && advice_has_own_writes(item))
+			terminal_line(stderr,
+				      "not pruned: volume %s/%s on machine %s has writes that a "
+				      "restore has discarded; to delete it, run `ployzctl %s`",
+				      item->ns, item->volume, item->machine, command);
 	}
 	if (deletion.n_targets)
 		code = deletion_confirm(&deletion, "Delete these copies for good?",

@@ -35,6 +35,16 @@ static void print_table(const struct inventory *inventory)
 	table_print(&table);
 }
 
+static void note_own_writes(const struct inventory_item *item)
+{
+	_cleanup_free_ char *name = inventory_name(item);
+	const bool written = item->copy->capture && item->copy->capture->written;
+
+	terminal_line(stderr, "%s on machine %s may have writes %s", name, item->machine,
+		      written ? "of a failed recovery that has run on it"
+			      : "that a restore has discarded");
+}
+
 /* Returns EXIT_NO if the list may be incomplete, or a record has no data. */
 static int report_problems(const struct inventory *inventory)
 {
@@ -52,6 +62,8 @@ static int report_problems(const struct inventory *inventory)
 		} else if (item->copy && item->copy->error) {
 			session_refuse(FAILURE_NOT_READY, NULL, "volume %s/%s on machine %s: %s",
 				       item->ns, item->volume, item->machine, item->copy->error);
+		} else if (advice_has_own_writes(item)) {
+			note_own_writes(item);
 		}
 	}
 	return failed ? EXIT_NO : EXIT_DONE;
@@ -140,6 +152,23 @@ static void print_json(const char *ns, const char *volume, const struct inventor
 				     "copies", copies, "moves", moves));
 }
 
+/* A volume without a record and without copies may still be in a backup. */
+static void offer_backup(struct ployzctl *ctl, struct inventory *inventory, const char *ns,
+			 const char *volume)
+{
+	const struct snapshot_head *at = snapshot_head(inventory->snapshot, ns);
+	_cleanup_free_ char *offer = NULL;
+
+	if (!at || inventory->n_items)
+		return;
+	inventory_read_release(ctl, at->head, inventory);
+	offer = advice_offer(
+		inventory, &(struct inventory_item){ .ns = ns, .volume = volume, .head = at->head },
+		NULL);
+	if (offer)
+		terminal_line(stderr, "volume %s/%s has been deleted; %s", ns, volume, offer);
+}
+
 static int show(struct ployzctl *ctl, const char *ns, const char *volume)
 {
 	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
@@ -149,6 +178,7 @@ static int show(struct ployzctl *ctl, const char *ns, const char *volume)
 	if (inventory_gather(ctl, ns, volume, INVENTORY_SIZES, &inventory, &failure) < 0 ||
 	    inventory_read_history(ctl, inventory.snapshot, ns, volume, &history, &failure) < 0)
 		return await_report(ctl, &failure);
+	offer_backup(ctl, &inventory, ns, volume);
 	if (!inventory.n_items && !history.n_moves)
 		return lookup_not_found(&inventory, ns, volume, NULL);
 	if (ctl->options.json) {

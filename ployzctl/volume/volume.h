@@ -96,6 +96,8 @@ json_t *inventory_json(const struct inventory_item *item);
 
 /* Whether the item is a record whose data cannot be used now. */
 bool advice_is_lost(const struct inventory_item *item);
+/* Whether the item is a copy of a volume that its namespace no longer records. */
+bool advice_is_orphan(const struct inventory_item *item);
 /* Returns the input for the ranking of the item's volume, whose namespace must exist. The caller
  * frees `machines`. The machine `without`, which may be NULL, counts as removed. */
 struct salvage advice_salvage(const struct inventory *inventory, const struct inventory_item *item,
