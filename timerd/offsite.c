@@ -71,12 +71,14 @@ static void on_last(const struct failure *failure, const struct stream_entry *en
 void offsite_record(struct task *task)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_OFFSITE_STATE, NULL, NULL);
+	const struct offsite_record *record = bus_call_request(task->call);
 
-	if (task->writer.stored)
-		task_ok(task, NULL);
-	else
+	if (!task->writer.stored)
 		stream_last(task->timerd->daemon->bus, STORE_DOMAIN, STREAM_STATUS, subject,
 			    CAS_STORE_USEC, on_last, task, &task->request);
+	else if (record->n_restores ||
+		 backups_record(task->timerd->backups, record->state, task->writer.ended_usec))
+		task_ok(task, NULL);
 }
 
 /* --- tasks */

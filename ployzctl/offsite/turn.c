@@ -125,13 +125,29 @@ int turn_renew(struct turn *turn, struct failure *failure)
 	return r;
 }
 
+/* A store that was recovered or restored has the last backups only in its log. */
+static int catch_up(struct turn *turn, struct failure *failure)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_OFFSITE_SAVED, NULL, NULL);
+	const struct entry_query query = { .stream = STREAM_INTENT, .subject = subject };
+	_cleanup_(offsite_state_freep) struct offsite_state *logged = NULL;
+	_cleanup_free_ struct stream_entry *entry = NULL;
+	const int r = await_raw_entry(turn->ctl, &query, &entry, failure);
+
+	/* This command replaces an entry that cannot be decoded. */
+	if (entry && codec_parse(&offsite_state_schema, entry->data, entry->size, CODEC_LENIENT,
+				 (void **)&logged, NULL) == 0)
+		offsite_catch_up(&turn->state, logged);
+	return r;
+}
+
 int turn_take(struct ployzctl *ctl, struct turn *ret, struct failure *failure)
 {
 	struct offsite_state *state = NULL;
 	int r = 0;
 
 	*ret = (struct turn){ .ctl = ctl };
-	r = await_vacancy(ret, failure);
+	r = await_vacancy(ret, failure) ?: catch_up(ret, failure);
 	if (r < 0)
 		return r;
 	state = ret->state;
