@@ -111,7 +111,8 @@ char *change_offer(const struct rollout *r, const struct manifest *manifest, con
 						 .record = record,
 						 .manifest = manifest,
 						 .machines = machines,
-						 .n_machines = count });
+						 .n_machines = count,
+						 .offsite_unknown = true });
 	for (size_t i = 0; i < count; i++)
 		free(kept[i].copies);
 	return offer;
@@ -263,7 +264,7 @@ static int choose_copy(struct rollout *r, const struct manifest *manifest,
 {
 	struct volume_change *change = r->request->change;
 	const struct volume_copy *copy = newest(listed, change, false);
-	_cleanup_free_ char *hint = NULL, *offer = NULL, *own = NULL;
+	_cleanup_free_ char *hint = NULL, *offer = NULL;
 
 	if (copy) {
 		change->generation = copy->generation;
@@ -280,9 +281,6 @@ static int choose_copy(struct rollout *r, const struct manifest *manifest,
 				   "the container engine with --from",
 			"machine %s has %s of it", change->machine,
 			has_snapshot(listed) ? "only a standby or snapshots" : "no copy");
-	own = salvage_adoption(change->machine, copy);
-	if (streq(offer, own))
-		free(steal(offer));
 	hint = xasprintf("%s%sto go back to that data, repeat the command with `--from %s`",
 			 offer ?: "", offer ? "; or, " : "", copy->engine_name);
 	return failure_set(why, FAILURE_REFUSED, hint,

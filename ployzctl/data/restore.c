@@ -43,20 +43,23 @@ static int begin(struct restore *restore, struct ployzctl *ctl, const char *ns, 
 	return code;
 }
 
-static void add(struct restore *restore, const struct inventory_item *snapshot, const char *machine)
+static void add_loss(struct restore *restore, const struct inventory_item *snapshot)
 {
 	const struct inventory_item *record =
 		inventory_record(&restore->inventory, snapshot->volume);
 	const struct capture *capture = snapshot->copy->capture;
 	const uint64_t now_usec = time_now_usec();
 	_cleanup_free_ char *age = age_of(capture->taken, now_usec);
+	char *newer =
+		advice_newer(&restore->inventory, snapshot->ns, snapshot->volume, snapshot->copy);
 	uint64_t taken_usec = 0;
 
 	if (capture->taken && time_parse(capture->taken, &taken_usec) == 0 && taken_usec < now_usec)
 		restore->age_usec = MAX2(restore->age_usec, now_usec - taken_usec);
 	strbuf_printf(&restore->copies, "%s/%s %s %lld %s\n", snapshot->ns, snapshot->volume,
 		      snapshot->machine, (long long)snapshot->generation, capture->taken ?: "-");
-	filling_add(&restore->filling, snapshot, machine, restore->generation != 0);
+	if (newer)
+		strv_push(&restore->losses, newer);
 	if (inventory_descent(snapshot) != DESCENT_ANCESTOR)
 		strv_push(&restore->losses, xasprintf("warning: snapshot %s of volume %s/%s %s",
 						      capture->name, snapshot->ns, snapshot->volume,
@@ -98,8 +101,11 @@ static int add_in_place(struct restore *restore, const struct inventory_item *sn
 	if (code)
 		return code;
 	if (!record || record->state != ITEM_UNREACHABLE) {
-		add(restore, snapshot,
-		    record && record->state != ITEM_LOST ? record->machine : snapshot->machine);
+		add_loss(restore, snapshot);
+		filling_add(&restore->filling, snapshot,
+			    record && record->state != ITEM_LOST ? record->machine
+								 : snapshot->machine,
+			    restore->generation != 0);
 		return 0;
 	}
 	hint = advice_offer(&restore->inventory, record, NULL);
@@ -442,42 +448,9 @@ int restore_revision(struct ployzctl *ctl, const struct revision *revision,
 
 /* --- migrate --from-standby */
 
-/* Returns the oldest of the machine's standbys of these volumes, or NULL if it lacks one. */
-static const struct inventory_item *oldest_on(const struct inventory *inventory,
-					      char *const *volumes, const char *machine)
-{
-	const struct inventory_item *oldest = NULL;
-
-	for (; *volumes; volumes++) {
-		const struct inventory_item *item =
-			inventory_snapshot(inventory, *volumes, STANDBY_NAME, machine);
-
-		if (!item || inventory_descent(item) != DESCENT_ANCESTOR)
-			return NULL;
-		if (!oldest || descent_is_newer(oldest->copy, item->copy))
-			oldest = item;
-	}
-	return oldest;
-}
-
-/* Returns the machine on which the fewest writes are lost, or NULL if none has all standbys. */
-static const char *best_machine(const struct inventory *inventory, char *const *volumes)
-{
-	const struct inventory_item *best = NULL;
-
-	for (size_t i = 0; i < inventory->n_machines; i++) {
-		const struct inventory_item *item =
-			oldest_on(inventory, volumes, inventory->machines[i].id);
-
-		if (item && (!best || descent_is_newer(item->copy, best->copy)))
-			best = item;
-	}
-	return best ? best->machine : NULL;
-}
-
 /* Without a machine, the newest standby chooses one. */
-static int add_standby(struct restore *restore, const char *ns, const char *service,
-		       const char *volume, const char **machine)
+static int check_standby(struct restore *restore, const char *ns, const char *service,
+			 const char *volume, const char **machine)
 {
 	const struct inventory_item *record = inventory_record(&restore->inventory, volume);
 	const struct inventory_item *item =
@@ -492,11 +465,45 @@ static int add_standby(struct restore *restore, const char *ns, const char *serv
 		return session_refuse(FAILURE_REFUSED, hint,
 				      "cannot %s: machine %s answers, and has volume %s",
 				      restore->what, record->machine, volume);
-	if (!item)
-		return not_found(restore, ns, NULL, reason);
+	if (!item) {
+		_cleanup_free_ char *offer =
+			record ? advice_offer(&restore->inventory, record, NULL) : NULL;
+
+		return not_found(restore, ns, offer, reason);
+	}
 	*machine = item->machine;
-	add(restore, item, item->machine);
+	add_loss(restore, item);
 	return check_descent(restore, item);
+}
+
+/* `volumes` is the service's group, and `machine` may be NULL. */
+static int add_standbys(struct restore *restore, const char *ns, const struct service *service,
+			char *const *volumes, const char *machine)
+{
+	struct deploy_task *task = &restore->filling.task;
+	const struct head *head = snapshot_head(restore->inventory.snapshot, ns)->head;
+	const struct inventory_item first = { .ns = ns,
+					      .volume = volumes[0],
+					      .head = head,
+					      .record = head_volume(head, volumes[0], NULL) };
+	_cleanup_free_ struct salvage_machine *machines = NULL;
+	struct salvage salvage = advice_salvage(&restore->inventory, &first, NULL, &machines);
+	struct salvage_choice choice = { .service = service };
+	int code = 0;
+
+	salvage.manifest = task->manifest;
+	choice.machine = salvage_failover_machine(&salvage, service);
+	if (!machine && choice.machine)
+		machine = choice.machine->member->id;
+	for (; !code && *volumes; volumes++)
+		code = check_standby(restore, ns, service->name, *volumes, &machine);
+	if (code)
+		return code;
+	for (size_t i = 0; i < salvage.n_machines; i++)
+		if (streq(machines[i].member->id, machine))
+			choice.machine = &machines[i];
+	task->fills = salvage_fills(&salvage, &choice, &task->n_fills);
+	return 0;
 }
 
 int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, const char *machine,
@@ -520,9 +527,7 @@ int restore_standby(struct ployzctl *ctl, const char *ns, const char *service, c
 				      manifest_service(manifest, service)
 					      ? "it mounts no volume that can have one"
 					      : "there is no such service");
-	machine = machine ? lookup_machine(ctl, &restore.inventory, machine)
-			  : best_machine(&restore.inventory, volumes);
-	for (char **volume = volumes; !code && *volume; volume++)
-		code = add_standby(&restore, ns, service, *volume, &machine);
+	code = add_standbys(&restore, ns, manifest_service(manifest, service), volumes,
+			    machine ? lookup_machine(ctl, &restore.inventory, machine) : NULL);
 	return code ? code : finish(&restore, "Continue with the data of the standby?");
 }
