@@ -143,19 +143,6 @@ bool offsite_is_earlier(const struct offsite_state *state, const char *ns,
 	       descent_of_epoch(record, copy.epoch) == DESCENT_EARLIER;
 }
 
-char *offsite_offer(const struct offsite_state *state, const char *ns, const char *volume)
-{
-	_cleanup_free_ char *time = NULL;
-	struct offsite_copy copy;
-
-	if (!offsite_copy_of(state, ns, volume, &copy))
-		return NULL;
-	time = offsite_time(copy.at_s);
-	return xasprintf("to return namespace %s to its off-site backup of %s, run `ployzctl "
-			 "offsite restore %s`",
-			 ns, time, ns);
-}
-
 bool offsite_same_repository(const struct offsite_state *a, const struct offsite_state *b)
 {
 	return a && b && streq(a->repository, b->repository) && a->since_s == b->since_s;

@@ -95,8 +95,6 @@ bool offsite_has_volume(const struct offsite_state *state, const char *ns, const
  * have other data. */
 bool offsite_is_earlier(const struct offsite_state *state, const char *ns,
 			const struct head_volume *record);
-/* Returns the step that brings a volume back, or NULL if no backup has it. The caller owns it. */
-char *offsite_offer(const struct offsite_state *state, const char *ns, const char *volume);
 /* In the next two, either state may be NULL. */
 bool offsite_same_repository(const struct offsite_state *a, const struct offsite_state *b);
 /* Whether the status lacks backups that `logged`, the entry in PLOYZ_INTENT, has. */
