@@ -33,7 +33,7 @@
 #   make check-volumes   copy random trees, and inject faults into every step that copies a volume; CASES= selects some
 #                        faults, and check-volumes-short runs a selection
 #   make check-histories  run random sequences of data verbs, deploys and faults on three machines, and compare the data
-#                        with a model; MINUTES=10 SEED=
+#                        with a model; MINUTES=10 SEED= PREDICTIONS=
 #   make check-damage    damage the files of one of the stores, and repair it with the printed step; MINUTES=20 (or all) SEED=
 #   make check-hosts     deploy the example hello on the newest engines and HAProxy, behind firewalls and on narrow paths
 #   make check-https     obtain and renew certificates on three machines under faults, and test the route options;
@@ -418,7 +418,7 @@ check-histories: MINUTES ?= 10
 check-histories:
 	@tests/setup/packages -l $(LOG) build run check example
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
-	@BUILD=$(BUILD) MINUTES=$(MINUTES) SEED=$(SEED) tests/histories/run
+	@BUILD=$(BUILD) MINUTES=$(MINUTES) SEED=$(SEED) PREDICTIONS=$(PREDICTIONS) tests/histories/run
 
 # Damages the files of a store, and puts a store back in time. The last line has the totals.
 check-damage: prepare-damage

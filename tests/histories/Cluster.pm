@@ -1,22 +1,24 @@
-# The three machines: their faults, and what their disks and containers show without asking Ployz. m1 runs a store.
+# The three machines: their faults, and what their disks and containers show without asking Ployz.
 package Cluster;
 use strict;
 use warnings;
 use Command;
 use Exporter 'import';
 use History;
-use List::Util qw(all any);
+use JSON::PP;
+use List::Util qw(all any first);
 use Model;
 
 our @EXPORT = qw(members machines_up state_of since gateway_of break_machine repair_machine boot_cut_off await_loss
-	await_answers use_stores break_pair break_direction was_cut_off signal_daemon copies records_in writers import_image restore_image);
+	await_answers use_stores break_pair break_direction was_cut_off signal_daemon copies records_in writers import_image restore_image
+	machine_name destroy_machine await_silence replace_machine add_ballast fill_disk free_disks use_repository containers);
 
 my @MACHINES = qw(m1 m2 m3);
 my $STREAMS = 6;
 my %state = map { $_ => 'up' } @MACHINES; # or the verb of `ployzctl dev` that has broken it, or `removed`
 my %since;                                # the time at which the last fault took effect
 my @cuts;                                 # { machine, from, to } for each cut and pause
-my $stores = 1;
+my @stores = 'm1';
 
 sub members { return grep { $state{$_} ne 'removed' } @MACHINES }
 sub machines_up { return grep { $state{$_} eq 'up' } @MACHINES }
@@ -26,6 +28,12 @@ sub mark_removed { $state{ $_[0] } = 'removed' }
 
 sub gateway_of {
 	return (split ' ', $ENV{GATEWAYS})[ substr($_[0], 1) - 1 ];
+}
+
+# Takes a name or an id.
+sub machine_name {
+	my ($word) = @_;
+	return (first { read_file("$ENV{LAB}/$_/etc/credentials/machine") =~ /^\Q$word\E$/ } @MACHINES) // $word;
 }
 
 sub program {
@@ -55,13 +63,14 @@ sub break_machine {
 	($state{$machine}, $since{$machine}) = ($fault, now);
 }
 
-# Moves the store to all machines, or to m1 alone.
+# Moves the store to all machines, or to one alone.
 sub use_stores {
-	my ($count) = @_;
-	return if $count == $stores;
-	note "the store moves to $count machine(s)";
-	program 'ployzctl', '--dir', "$ENV{LAB}/m1", qw(quorum set), $count, '--force', $count == 1 ? qw(--with m1) : ();
-	$stores = $count;
+	my @machines = @_;
+	return if "@machines" eq "@stores";
+	note "the store moves to @machines";
+	my @verb = @machines == @stores ? ('replace', @stores) : ('set', scalar @machines);
+	program 'ployzctl', '--dir', "$ENV{LAB}/m1", 'quorum', @verb, '--force', @machines == 1 ? ('--with', @machines) : ();
+	@stores = @machines;
 	await_answers();
 }
 
@@ -152,7 +161,7 @@ sub await_loss {
 	happens $LIMIT_S, sub { Command->query(qw(volume ls))->output =~ /cannot list[^\n]* machine $machine\b/ }, 0.5
 		or violation 'loss-not-reported', "`volume ls` does not report $machine after $LIMIT_S s";
 	# The machine may have led the store, or carried the links of the others.
-	await_answers if $stores > 1 && state_of($machine) ne 'up';
+	await_answers if @stores > 1 && state_of($machine) ne 'up';
 }
 
 sub was_cut_off {
@@ -170,12 +179,104 @@ sub signal_daemon {
 	note "SIG$signal to $daemon of $machine";
 }
 
+# --- the loss of a machine with its disk
+
+# Only the logs stay.
+sub destroy_machine {
+	my ($machine) = @_;
+	break_machine $machine, 'kill';
+	program qw(rm -rf --one-file-system), glob "$ENV{LAB}/$machine/{etc,state,run,token,engine/*}";
+}
+
+# Waits until no machine gets echoes from this one. That needs no store.
+sub await_silence {
+	my ($machine) = @_;
+	for my $other (machines_up) {
+		my $last;
+		my $is_silent = sub { ($last = Command->ployzctl({ through => $other }, qw(machine rtt), $other)->await)->output =~ /no answer/ };
+		next if happens $LIMIT_S, $is_silent, 0.5;
+		$last->show;
+		violation 'loss-not-reported', "$other does not report $machine after $LIMIT_S s";
+	}
+	note "no machine gets echoes from $machine";
+	await_answers if @stores > 1;
+}
+
+# An empty machine joins under the name of one that was destroyed and removed. The function runs while it boots.
+sub replace_machine {
+	my ($machine, $meanwhile) = @_;
+	my $quorum = decode_json program 'ployzctl', '--dir', "$ENV{LAB}/m1", qw(--json quorum show);
+	@stores = sort map { machine_name $_->{machine} } @{ $quorum->{current}{seats} };
+	my $invite = Command->ployzctl({ through => $stores[0], stdout => "$ENV{LAB}/$machine/token" }, qw(machine invite --keep-store))->await;
+	violation 'command-fails', 'cannot invite a machine: ' . $invite->output if $invite->{code};
+	start_machine $machine;
+	$meanwhile->();
+	happens $LIMIT_S, sub { -e "$ENV{LAB}/$machine/run/operator.conf" && -e "$ENV{LAB}/$machine/state/meshd/operator.json" }
+		or violation 'machine-stays-away', "the new $machine has not joined after $LIMIT_S s";
+	$state{$machine} = 'up';
+	await_answers;
+	program 'ployzctl', '--dir', "$ENV{LAB}/m1", qw(image push journal:1 --to), $machine;
+}
+
+# --- small disks and the repository
+
+my $MIB = 1 << 20;
+my $BALLAST_BYTES = 16 * $MIB;
+# Ployz makes no copy that leaves less than 64 MiB.
+my %FREE_BYTES = (full => 12 * $MIB, tight => 64 * $MIB + 1.5 * $BALLAST_BYTES);
+
+# Gives the volume in this directory the size for which the levels of `fill_disk` are meant.
+sub add_ballast {
+	write_file "$_[0]/ballast", 'x' x $BALLAST_BYTES;
+}
+
+# The level `tight` leaves space for one copy of a volume, and `full` for none.
+sub fill_disk {
+	my ($machine, $level) = @_;
+	my $disk = "$ENV{LAB}/$machine/engine";
+	program qw(sync -f), $disk;
+	my ($free) = program(qw(df --output=avail -B1), $disk) =~ /(\d+)/;
+	program 'fallocate', '-l', $free - $FREE_BYTES{$level}, "$disk/filler";
+	note "the disk of $machine is $level";
+}
+
+sub free_disks {
+	for my $machine (grep { unlink "$ENV{LAB}/$_/engine/filler" } @MACHINES) {
+		program qw(sync -f), "$ENV{LAB}/$machine/engine";
+		note "the disk of $machine has space again";
+	}
+}
+
+# Sets up the off-site backups, once for each cluster. Their schedule is due only in a leap year.
+sub use_repository {
+	my $recovery = "$ENV{WORK}/recovery";
+	return if -e $recovery;
+	program 'ployzctl', '--dir', "$ENV{LAB}/m1", qw(offsite set), "$ENV{WORK}/repository", '--recovery-file', $recovery,
+		'--cron', '0 0 29 2 *';
+	note 'the off-site backups are set up';
+}
+
 # --- engines
 
 sub engine_request {
 	my ($machine, $path, @options) = @_;
 	return ('curl', '-sS', '--fail-with-body', '--unix-socket', "$ENV{LAB}/$machine/run/docker.sock", @options,
 		"http://engine$path");
+}
+
+# The namespace's running containers: { machine, service, mounts }, with the directory of each mount by its target.
+sub containers {
+	my ($namespace) = @_;
+	my @containers;
+	for my $machine (machines_up) {
+		for my $container (@{ decode_json program engine_request $machine, '/containers/json' }) {
+			my ($service) = ($container->{Labels}{'ployz.instance'} // '') =~ /^$namespace\.([^.]+)/ or next;
+			my %mounts = map { $_->{Destination} => "$ENV{LAB}/$machine/engine/volumes/$_->{Name}/_data" }
+				grep { $_->{Name} } @{ $container->{Mounts} };
+			push @containers, { machine => $machine, service => $service, mounts => \%mounts };
+		}
+	}
+	return @containers;
 }
 
 # Gives one machine a new image with testsvc, which no registry has. `change` is an instruction of a Dockerfile.

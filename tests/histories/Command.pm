@@ -81,6 +81,25 @@ sub await {
 	return $self;
 }
 
+# Answers each question with yes, until the command has ended.
+sub agree {
+	my ($self) = @_;
+	for (my $number = 1; $self->reaches(qr{\A(?>.*?\[y/N\]){$number}}s); $number++) {
+		$self->type("y\n");
+	}
+	return $self;
+}
+
+sub is_done { return $_[0]{code} == 0 || $_[0]{code} == 7 }
+
+# Adds a command that has ended to the history, and to the totals of the operations.
+sub count {
+	my ($self) = @_;
+	tally 'op';
+	tally 'refused' if !$self->is_done;
+	return $self->show;
+}
+
 sub hangs {
 	my ($self) = @_;
 	note "still runs: $self->{text}", $self->output;

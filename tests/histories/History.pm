@@ -5,7 +5,7 @@ use warnings;
 use Exporter 'import';
 use Time::HiRes qw(clock_gettime CLOCK_MONOTONIC);
 
-our @EXPORT = qw(now pause happens note tally violation pick pick_list chance read_file $LIMIT_S);
+our @EXPORT = qw(now pause happens note tally violation pick pick_list chance read_file write_file $LIMIT_S);
 
 # For an event that must happen. It is generous, because the machine may be busy.
 our $LIMIT_S = 240;
@@ -36,6 +36,13 @@ sub read_file {
 	open my $in, '<', $file or return '';
 	local $/;
 	return <$in> // '';
+}
+
+sub write_file {
+	my ($file, @text) = @_;
+	open my $out, '>', $file or die "cannot write $file: $!\n";
+	print $out @text;
+	close $out or die "cannot write $file: $!\n";
 }
 
 sub begin {

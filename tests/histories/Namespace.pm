@@ -3,6 +3,7 @@
 #   contents    the contents (Model.pm) of which its live copy has one; several while an outcome is unknown
 #   machine     where it ran when it was last judged, and `copy`, on which copy
 #   captures    its snapshots and standbys, oldest first: { name, machine, copies, contents, is_certain }
+#   backups     the contents of which its last off-site backup has one
 #   given_up    the records whose deletion an operator has confirmed
 #   lost        the contents that failovers have left behind; `volume prune` must keep them
 #   fences      { copy, from, to }: no process may start on the copy in this time
@@ -30,7 +31,7 @@ sub new {
 	my $self = bless {
 		name => 'h' . History::seed() . $letter, letter => $letter, version => 0,
 		image => 'journal:1', volume => '', services => ['db'], writers => ['db'],
-		contents => [], captures => [], given_up => {}, lost => [], fences => [], tolerated => [], clients => {},
+		contents => [], captures => [], backups => [], given_up => {}, lost => [], fences => [], tolerated => [], clients => {},
 		%settings,
 	}, $class;
 	push @all, $self;
@@ -71,10 +72,8 @@ sub service_text {
 sub manifest {
 	my ($self) = @_;
 	my $file = "$ENV{WORK}/$self->{name}." . ++$self->{manifests} . '.yaml';
-	open my $out, '>', $file or die "cannot write $file: $!\n";
-	print $out "namespace: $self->{name}\n", defined $self->{volume} ? "volumes: {data: {$self->{volume}}}\n" : (),
+	write_file $file, "namespace: $self->{name}\n", defined $self->{volume} ? "volumes: {data: {$self->{volume}}}\n" : (),
 		"services:\n", map { $self->service_text($_) } @{ $self->{services} };
-	close $out or die "cannot write $file: $!\n";
 	note "manifest of $self->{name}: " . join '; ', "writers @{ $self->{writers} }",
 		map { "$_ $self->{$_}" } grep { length $self->{$_} } qw(version image volume placement pre_deploy secret);
 	return $file;

@@ -9,6 +9,7 @@ use Judge;
 use List::Util qw(any first);
 use Model;
 use Namespace;
+use Prediction;
 use Steps;
 
 # The time in which a machine that has booted would start a container.
@@ -291,6 +292,68 @@ sub drain {
 	must $space, qw(machine activate), $machine;
 }
 
+# --- off-site backups and small disks
+
+sub restore_words { return (qw(offsite restore), pick($_[0]{name}, $_[0]->volume), '--yes') }
+
+sub saved {
+	my ($space) = @_;
+	use_repository;
+	must $space, qw(offsite backup);
+	judge $space;
+	return $space;
+}
+
+sub with_ballast {
+	my $space = plain;
+	add_ballast $_->{mounts}{'/data'} for containers $space->{name};
+	return $space;
+}
+
+# A second backup or the restore is disturbed. A restore that has not succeeded is repeated.
+sub offsite {
+	my $space = saved plain;
+	my @words = restore_words $space;
+	if (chance 0.4) {
+		disturb $space, 'capture', qw(offsite backup);
+		judge $space;
+		must $space, @words;
+	} elsif (!disturb($space, 'restore', @words)->is_done) {
+		must $space, @words;
+	}
+	judge $space;
+	prune $space;
+}
+
+# The disk has no space for the snapshot of the backup, and later only for the download.
+sub small_disk_restore {
+	my $space = with_ballast;
+	fill_disk $space->{machine}, 'full';
+	saved $space;
+	free_disks;
+	fill_disk $space->{machine}, 'tight';
+	must $space, restore_words $space;
+	judge $space;
+}
+
+# The standby has no space for a second copy, and must stay usable after a failover that has failed.
+sub small_disk_failover {
+	my $space = with_ballast;
+	fill_disk standby($space), 'full';
+	my $old = lose $space->{machine};
+	my $op = interrupt $space, pick(steps_of 'failover'), {}, [ failover_words $space ],
+		pick \&Steps::daemon_dies, \&Steps::deploy_is_stopped;
+	if ($op->is_unknown) {
+		recover $space, $op->{command};
+	} elsif (!$op->is_done) {
+		fail_over $space;
+	}
+	free_disks;
+	old_machine_returns $space, $old;
+}
+
+sub prediction { return Prediction::run() }
+
 # --- questions
 
 # The copies change between the question of a command and its answer.
@@ -406,12 +469,14 @@ sub scheduled_heal {
 # Consecutive seeds take the patterns in this order.
 my @DECK = qw(failover_return handover question failover_after_move move lost_machine restore failover_fault reboot
 	branch failover_return stale_standby redeploy capture failover_stall rollback question drain failover_removal backup
-	image_volume broken_pair scheduled_heal one_direction);
+	image_volume broken_pair scheduled_heal one_direction offsite prediction small_disk_failover small_disk_restore prediction);
 
-# Half of the seeds have three stores. A change takes a while, so the number lasts for five seeds.
-sub stores {
+# Half of the seeds have three stores. A change takes a while, so the number lasts for five seeds. A prediction
+# chooses its own.
+sub place_stores {
 	my ($name, $seed) = @_;
-	return $name eq 'broken_pair' || int($seed / 5) % 2 ? 3 : 1;
+	return if $name eq 'prediction';
+	use_stores $name eq 'broken_pair' || int($seed / 5) % 2 ? members : 'm1';
 }
 
 sub deck {

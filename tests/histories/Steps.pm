@@ -289,6 +289,7 @@ sub advised_recovery {
 # Leaves three machines without namespaces, unless one has been removed.
 sub clean_up {
 	return if members() < 3;
+	free_disks;
 	repair_machine $_ for grep { state_of($_) ne 'up' } members;
 	for my $space (reverse Namespace::all()) {
 		my @words = (qw(ns rm), $space->{name}, qw(--volumes --yes));

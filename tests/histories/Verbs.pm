@@ -20,7 +20,7 @@ sub option {
 	return defined $index ? $words->[ $index + 1 ] : undef;
 }
 
-sub is_done { return $_[0]{code} == 0 || $_[0]{code} == 7 }
+sub is_done { return $_[0]{command}->is_done }
 sub is_unknown { return $_[0]{code} >= 9 }
 
 sub new_copies {
@@ -162,6 +162,19 @@ sub export {
 	captures $op, sub { $op->{exported} = [@_] };
 }
 
+# A backup can be complete although its command fails.
+sub offsite_backup {
+	my ($op) = @_;
+	my $space = $op->{space};
+	captures $op, sub { $space->{backups} = [ @_, $op->{code} ? @{ $space->{backups} } : () ] };
+}
+
+sub offsite_restore {
+	my ($op) = @_;
+	my $space = $op->{space};
+	replaces $op, $space, @{ $space->{backups} };
+}
+
 sub prune {
 	my ($op) = @_;
 	my $space = $op->{space};
@@ -228,6 +241,8 @@ my %EFFECTS = (
 	'machine rm' => sub { remove_machine $_[0], first { /^m\d$/ } @{ $_[0]{words} } },
 	'migrate' => sub { failover @_ if grep { $_ eq '--from-standby' } @{ $_[0]{words} } },
 	'ns rm' => \&remove_namespace,
+	'offsite backup' => \&offsite_backup,
+	'offsite restore' => \&offsite_restore,
 	'rollback' => \&rollback,
 	'volume adopt' => \&adopt,
 	'volume export' => \&export,
@@ -280,10 +295,8 @@ sub finish {
 	my ($op) = @_;
 	return $op if $op->{ended};
 	$op->confirm if !$op->{confirmed};
-	$op->{code} = $op->{command}->await->show->{code};
+	$op->{code} = $op->{command}->await->count->{code};
 	$op->{ended} = now;
-	tally 'op';
-	tally 'refused' if !is_done $op;
 	violation 'command-crashes', "`$op->{text}` has ended with $op->{code}" if $op->{code} > 9 && !$op->{is_killed};
 	$_->() for @{ $op->{on_finish} // [] };
 	return $op;

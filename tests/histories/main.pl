@@ -1,5 +1,5 @@
 #!/usr/bin/perl
-# Runs one pattern after the other on the cluster of tests/histories/round, until the time is over or the cluster is
+# Runs one pattern after the other on the cluster of tests/histories/round, until the run is over or the cluster is
 # used up. A violation is counted and printed; any other error ends the program with a failure.
 #
 #   main.pl SEED SECONDS
@@ -19,6 +19,7 @@ use Steps;
 $| = 1;
 $SIG{PIPE} = 'IGNORE';
 my @deck = Patterns::deck(split /[\s,]+/, $ENV{PATTERNS} // '');
+die "PREDICTIONS needs the pattern prediction\n" if $ENV{PREDICTIONS} && !grep { $_ eq 'prediction' } @deck;
 exit 0 if $ARGV[0] eq '--check';
 
 # Returns the violation that has ended the function, if any.
@@ -39,7 +40,7 @@ sub run_pattern {
 	History::begin($seed);
 	tally "pattern $seed";
 	my $violation = attempt sub {
-		use_stores Patterns::stores($name, $seed);
+		Patterns::place_stores($name, $seed);
 		Patterns::run($name);
 		judge_past $_ for Namespace::all();
 		clean_up;
@@ -60,4 +61,8 @@ sub run_pattern {
 
 my ($seed, $seconds) = @ARGV;
 my $end = now() + $seconds;
-1 while run_pattern($seed++) && now() < $end;
+my $is_over = sub {
+	my @predictions = read_file($ENV{TALLY}) =~ /^prediction$/mg;
+	return $ENV{PREDICTIONS} ? @predictions >= $ENV{PREDICTIONS} : now() >= $end;
+};
+1 while run_pattern($seed++) && !$is_over->();

@@ -1,8 +1,9 @@
 #!/usr/bin/perl
-# Tests the model of `make check-histories`, and that a run which cannot start does not pass.
+# Tests the model and the judge of predictions of `make check-histories`, and that a run which cannot start does not pass.
 use strict;
 use warnings;
 use lib 'tests/histories';
+use Forecast;
 use Model;
 use Test::More;
 
@@ -44,11 +45,64 @@ for (
 }
 is_deeply Model::compare($live, \%records, 'invented')->{forbidden}, ['invented'], 'a record that no client has sent is forbidden';
 
-for ([ PATTERNS => 'typo' ], [ MINUTES => 'ten' ], [ SEED => '-1' ]) {
+# m2 is lost with the volume, which has a standby on m3 and an older backup. The failover goes as predicted.
+my ($volume, $service, $app, $row, $loss, $site, $found);
+
+sub predict_failover {
+	$volume = { name => 'data', machine => 'm2', is_saved => 1, records => [ 1 .. 4 ], copies => [
+		{ kind => 'backup', records => [1], began => 10, ended => 12 },
+		{ kind => 'standby', machine => 'm3', records => [ 1, 2 ], began => 20, ended => 22 },
+	] };
+	$service = { name => 'db', host => 'shop.test', replicas => 1, volumes => [$volume] };
+	$app = { name => 'shop', victim => 'm2', survivors => [qw(m1 m3)], services => [$service], volumes => [$volume] };
+	$row = { namespace => 'shop', volume => 'data', copy => 'standby', to => 'm3', taken => '1970-01-01T00:00:21Z' };
+	$loss = { complete => 1, volumes => [$row],
+		services => [ { namespace => 'shop', service => 'db', routes => ['shop.test/'], recovered => 1 } ] };
+	$site = { replicas => 1, answers => 2 };
+	$found = { data => { machine => 'm3', records => [ 1, 2 ] } };
+}
+
+sub add_newer { push @{ $volume->{copies} }, { kind => $_[0], machine => $_[1], records => [ 1 .. 3 ] } }
+
+sub give_up {
+	@$row{qw(copy to)} = ('none', undef);
+	$loss->{complete} = $loss->{services}[0]{recovered} = $site->{replicas} = $site->{answers} = 0;
+	$found = {};
+}
+
+for (
+	[ 'a true prediction', '', sub { } ],
+	[ 'a gateway without the site', 'sites-mispredicted', sub { $site->{answers} = 1 } ],
+	[ 'a further replica', 'sites-mispredicted', sub { $site->{replicas} = 2 } ],
+	[ 'a route that is not named', 'sites-mispredicted', sub { $loss->{services}[0]{routes} = [] } ],
+	[ 'a missing record', 'records-mispredicted', sub { $found->{data}{records} = [2] } ],
+	[ 'another kind of copy', 'records-mispredicted', sub { $row->{copy} = 'backup' } ],
+	[ 'another time', 'records-mispredicted', sub { $row->{taken} = '1970-01-01T00:00:23Z' } ],
+	[ 'another machine', 'records-mispredicted', sub { $row->{to} = 'm1' } ],
+	[ 'a lost volume that is not listed', 'records-mispredicted', sub { $loss->{volumes} = [] } ],
+	[ 'a rewound volume that was not lost', 'records-mispredicted', sub { $loss->{volumes} = []; $volume->{machine} = 'm3' } ],
+	[ 'a newer backup', 'newer-copy-exists', sub { add_newer 'backup' } ],
+	[ 'a newer backup that fits on no disk', '', sub { add_newer 'backup'; $app->{disks} = { m1 => 'full', m3 => 'full' } } ],
+	[ 'a newer old copy', 'newer-copy-exists', sub { add_newer 'old-copy', 'm1' } ],
+	[ 'a newer copy that the placement excludes', '', sub { add_newer 'old-copy', 'm1'; $service->{placement} = [qw(m2 m3)] } ],
+	[ 'a newer copy on the lost machine', '', sub { add_newer 'snapshot', 'm2' } ],
+	[ 'no recovery although a copy exists', 'newer-copy-exists', \&give_up ],
+	[ 'no recovery and no copy', '', sub { give_up; $volume->{copies} = [] } ],
+	[ 'no recovery of a service without volumes', 'service-stays-down', sub { give_up; $service->{volumes} = [] } ],
+) {
+	my ($name, $kind, $change) = @$_;
+	predict_failover;
+	$change->();
+	my @misses = (Forecast::site_misses($app, $loss, 'recovered', { db => $site }), Forecast::record_misses($app, $loss, $found),
+		Forecast::better_recoveries($app, { db => $site }, $found));
+	is "@{[ map { $_->[0] } @misses ]}", $kind, "$name: " . ($kind || 'no miss');
+}
+
+for ([ PATTERNS => 'typo' ], [ MINUTES => 'ten' ], [ SEED => '-1' ], [ PREDICTIONS => 'many' ]) {
 	my ($variable, $value) = @$_;
 	local $ENV{$variable} = $value;
 	my $output = `tests/histories/run 2>&1`;
 	isnt $?, 0, "$variable=$value fails";
-	like $output, qr/^histories: ops=0 refused=0 violations=1\n\z/m, 'and the last line shows it';
+	like $output, qr/^histories: ops=0 refused=0 violations=1 predictions=0\n\z/m, 'and the last line shows it';
 }
 done_testing;

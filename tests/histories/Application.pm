@@ -1,0 +1,257 @@
+# The namespace of the pattern `prediction`, and its random history. Each volume gets one record after each command, and
+# none during a command, so the model has the exact records of every copy.
+#
+#   services    { name, host, image, replicas, volumes, placement, depends_on }; the first one is `db`
+#   volumes     { name, host, is_saved, machine, directory, records, copies }
+#   copies      of a volume, oldest first: { kind, name, machine, records, began, ended }, with the kinds of `risk`
+#   victim      the machine that will be destroyed; the others are the `survivors`
+#   disks       by machine: `tight` has space for one more copy of the volumes, and `full` for none
+package Application;
+use strict;
+use warnings;
+use Cluster;
+use Command;
+use HTTP::Tiny;
+use History;
+use List::Util qw(uniq);
+
+my $COMMON_IMAGE = 'journal:1';
+
+sub other_than {
+	my %is_excluded = map { $_ => 1 } @_;
+	return grep { !$is_excluded{$_} } members;
+}
+
+sub add_service {
+	my ($self, $name, @volumes) = @_;
+	my $host = "$name.$self->{name}.test";
+	@volumes = map { +{ name => $_, host => $host, is_saved => chance($_ eq 'data' ? 0.9 : 0.6), records => [], copies => [] } } @volumes;
+	push @{ $self->{volumes} }, @volumes;
+	push @{ $self->{services} }, { name => $name, host => $host, image => $COMMON_IMAGE, replicas => 1, volumes => \@volumes };
+	return $self->{services}[-1];
+}
+
+# The victim is never m1, which cannot join the cluster again in `ployzctl dev`.
+sub new {
+	my ($class) = @_;
+	my $self = bless { name => 'h' . History::seed(), victim => pick(qw(m2 m3)), disks => {}, record => 0 }, $class;
+	$self->{survivors} = [ other_than $self->{victim} ];
+	$self->add_service(@$_) for pick_list [ [qw(db data)] ], [ [qw(db data more)] ], [ [qw(db data)], [qw(app more)] ];
+	if (chance 0.7) {
+		my $web = $self->add_service('web');
+		@$web{qw(replicas depends_on)} = (pick(1, 1, 2, 3), chance(0.3) ? ['db'] : undef);
+	}
+	return $self;
+}
+
+sub service_text {
+	my ($service) = @_;
+	my $mounts = join ', ', map { "{volume: $_->{name}, target: /$_->{name}}" } @{ $service->{volumes} };
+	my @keys = (
+		"image: $service->{image}", "replicas: $service->{replicas}", 'pull: never', 'restart: always', 'stop_grace: 1s',
+		'command: [/bin/testsvc]', 'ports: {http: {port: 8080}}', 'ready: {http: {port: http, path: /health}, interval: 500ms}',
+		"routes: [{http: {port: http, hosts: [$service->{host}]}}]",
+	);
+	local $" = ', ';
+	push @keys, "mounts: [$mounts]" if $mounts;
+	push @keys, "placement: {machines: [@{ $service->{placement} }]}" if $service->{placement};
+	push @keys, "depends_on: [@{ $service->{depends_on} }]" if $service->{depends_on};
+	return "  $service->{name}:\n", map { "    $_\n" } @keys;
+}
+
+# The model, for the history.
+sub text {
+	my ($self) = @_;
+	my @lines;
+	for my $service (@{ $self->{services} }) {
+		push @lines, join '; ', "$service->{name}: $service->{replicas} of $service->{image}",
+			map { "$_ @{ $service->{$_} }" } grep { $service->{$_} } qw(placement depends_on);
+		for my $volume (@{ $service->{volumes} }) {
+			push @lines, "  $volume->{name} on $volume->{machine}: [@{ $volume->{records} }]" . ($volume->{is_saved} ? '' : '; backup: false');
+			push @lines, sprintf '    %-8s %-2s [%s], from %s to %s', $_->{kind}, $_->{machine} // '', "@{ $_->{records} }",
+				map { gmtime($_) =~ /(\S+:\S+)/ } @$_{qw(began ended)} for @{ $volume->{copies} };
+		}
+	}
+	return join "\n", @lines, map { "the disk of $_ is $self->{disks}{$_}" } sort keys %{ $self->{disks} };
+}
+
+# --- records
+
+sub request {
+	my ($gateway, $url, $timeout_s) = @_;
+	return HTTP::Tiny->new(timeout => $timeout_s, proxy => undef, http_proxy => undef)->get("http://$url", { peer => gateway_of $gateway });
+}
+
+# Returns { machine, directory, records } for each volume that a running container mounts. The records come from its site.
+sub read_volumes {
+	my ($self) = @_;
+	my %found;
+	for my $container (containers $self->{name}) {
+		for my $volume (grep { $container->{mounts}{"/$_->{name}"} } @{ $self->{volumes} }) {
+			my ($name, $response) = $volume->{name};
+			violation 'two-writers', "two containers mount volume $name" if $found{$name};
+			my $answers = sub { ($response = request 'm1', "$volume->{host}/file/$name/journal", 10)->{headers}{'x-name'} };
+			happens $LIMIT_S, $answers or violation 'service-stays-down', "cannot read volume $name: $response->{content}";
+			$found{$name} = { machine => $container->{machine}, directory => $container->{mounts}{"/$name"},
+				records => [ $response->{success} ? split ' ', $response->{content} : () ] };
+		}
+	}
+	return \%found;
+}
+
+sub append {
+	my ($self, $volume) = @_;
+	my $response = request 'm1', "$volume->{host}/append/$self->{record}/$volume->{name}/journal", $LIMIT_S;
+	violation 'service-stays-down', "cannot write to volume $volume->{name}: $response->{content}" if !$response->{success};
+	push @{ $volume->{records} }, $self->{record};
+}
+
+# Compares each volume with the model, and writes the next record to it.
+sub write_record {
+	my ($self) = @_;
+	my $volumes = $self->read_volumes;
+	$self->{record}++;
+	for my $volume (@{ $self->{volumes} }) {
+		my $found = $volumes->{ $volume->{name} } or violation 'service-stays-down', "no container mounts volume $volume->{name}";
+		violation 'wrong-records', "volume $volume->{name} has [@{ $found->{records} }] in place of [@{ $volume->{records} }]"
+			if "@{ $found->{records} }" ne "@{ $volume->{records} }";
+		@$volume{qw(machine directory)} = @$found{qw(machine directory)};
+		$self->append($volume);
+	}
+	note "record $self->{record} is written to " . join ', ', map { "$_->{name} on $_->{machine}" } @{ $self->{volumes} };
+}
+
+# --- steps
+
+sub change {
+	my $options = ref $_[0] ? shift : {};
+	my $command = Command->ployzctl($options, @_)->await->count;
+	violation 'command-fails', "`$command->{text}` ends with $command->{code}, although nothing prevents it" if !$command->is_done;
+}
+
+# Runs a command that leaves a copy of each volume, by default on the volume's machine.
+sub copy_by {
+	my ($copy, $volumes, @words) = @_;
+	my $began = time;
+	change @words;
+	push @{ $_->{copies} }, { machine => $_->{machine}, %$copy, records => [ @{ $_->{records} } ], began => $began, ended => time }
+		for @$volumes;
+}
+
+sub newest {
+	my ($volume, $kind) = @_;
+	return (grep { $_->{kind} eq $kind } @{ $volume->{copies} })[-1];
+}
+
+sub deploy {
+	my ($self) = @_;
+	my $file = "$ENV{WORK}/$self->{name}.yaml";
+	write_file $file, "namespace: $self->{name}\nvolumes:\n",
+		(map { "  $_->{name}: {" . ($_->{is_saved} ? '' : 'backup: false') . "}\n" } @{ $self->{volumes} }),
+		"services:\n", map { service_text $_ } @{ $self->{services} };
+	change qw(deploy --yes -f), $file;
+}
+
+# With `pull: never`, the target must have the image.
+sub migrate {
+	my ($self) = @_;
+	my ($db, $target) = ($self->{services}[0], shift @{ $self->{homes} });
+	change { through => $db->{volumes}[0]{machine} }, qw(image push), $db->{image}, '--to', $target if $db->{image} ne $COMMON_IMAGE;
+	copy_by { kind => 'old-copy' }, $db->{volumes}, 'migrate', "$self->{name}/db", '--to', $target, '--yes';
+}
+
+sub snapshot {
+	my ($self) = @_;
+	my $name = "after-$self->{record}";
+	copy_by { kind => 'snapshot', name => $name }, $self->{volumes}, qw(volume snapshot), $self->{name}, '--name', $name;
+}
+
+sub standby {
+	my ($self) = @_;
+	my $volume = pick @{ $self->{volumes} };
+	my ($target, @volumes) = chance(0.7) ? ($self->{name}, @{ $self->{volumes} }) : ("$self->{name}/$volume->{name}", $volume);
+	my $machine = pick other_than map { $_->{machine} } @volumes;
+	copy_by { kind => 'standby', machine => $machine }, \@volumes, qw(volume standby), $target, '--on', $machine;
+}
+
+# The machine of `db` may lack the space for the snapshot.
+sub backup {
+	my ($self) = @_;
+	use_repository;
+	fill_disk $self->{volumes}[0]{machine}, 'full' if chance 0.15;
+	copy_by { kind => 'backup', machine => undef }, [ grep { $_->{is_saved} } @{ $self->{volumes} } ], qw(offsite backup),
+		chance(0.3) ? $self->{name} : ();
+	free_disks;
+}
+
+# Returns one volume or the namespace to the last backup, or a volume to a snapshot on its machine.
+sub restore {
+	my ($self) = @_;
+	my @saved = grep { newest $_, 'backup' } @{ $self->{volumes} };
+	my @choices = map { [ 'backup', [$_], qw(offsite restore), "$self->{name}/$_->{name}" ] } @saved;
+	push @choices, [ 'backup', \@saved, qw(offsite restore), $self->{name} ] if @saved;
+	for my $volume (@{ $self->{volumes} }) {
+		my $snapshot = newest $volume, 'snapshot';
+		push @choices, [ 'snapshot', [$volume], qw(volume restore), "$self->{name}/$volume->{name}", $snapshot->{name} ]
+			if $snapshot && $snapshot->{machine} eq $volume->{machine};
+	}
+	return $self->snapshot if !@choices;
+	my ($kind, $volumes, @words) = pick_list @choices;
+	copy_by { kind => 'old-copy' }, $volumes, @words, '--yes';
+	$_->{records} = [ @{ newest($_, $kind)->{records} } ] for @$volumes;
+}
+
+sub down_and_up {
+	my ($self) = @_;
+	change qw(ns rm), $self->{name}, '--yes';
+	$self->deploy;
+}
+
+# Limits one service to the machines on which it runs, and perhaps one more.
+sub pin {
+	my ($self) = @_;
+	my $service = pick @{ $self->{services} };
+	my @machines = uniq map { $_->{machine} } grep { $_->{service} eq $service->{name} } containers $self->{name};
+	$service->{placement} = [ @machines, grep { defined } pick undef, other_than @machines ];
+	$self->deploy;
+}
+
+# --- the history
+
+sub random_steps {
+	my @steps = map { pick qw(standby standby standby backup backup migrate migrate snapshot down_and_up) } 1 .. pick 2, 3, 3, 4;
+	my ($source) = grep { $steps[$_] =~ /backup|snapshot/ } keys @steps;
+	splice @steps, pick($source + 1 .. @steps), 0, 'restore' if defined $source && chance 0.4;
+	return @steps, chance(0.3) ? 'pin' : ();
+}
+
+# Deploys the services so that most of them are on the victim after the migrations of `db`, and then allows every machine.
+sub begin {
+	my ($self, $migrations) = @_;
+	my ($victim, $db, @others) = ($self->{victim}, @{ $self->{services} });
+	my @homes = chance(0.9) ? $victim : pick other_than $victim;
+	unshift @homes, pick other_than $homes[0] for 1 .. $migrations;
+	($db->{placement}, $self->{homes}) = ([ shift @homes ], \@homes);
+	$_->{placement} = pick [$victim], [$victim], [ $_->{replicas} > 1 ? members : pick other_than $victim ] for @others;
+	my $built = pick grep { @{ $_->{placement} } == 1 } $db, @others;
+	$built->{image} = import_image $built->{placement}[0], $self->{name}, "LABEL for=$self->{name}" if chance 0.4;
+	$self->deploy;
+	delete $_->{placement} for $db, @others;
+	$self->deploy;
+	$self->write_record;
+}
+
+sub run_history {
+	my ($self) = @_;
+	my @steps = random_steps;
+	my $disks = $self->{disks} = { map { $_ => pick qw(tight full) } grep { chance 0.8 } chance(0.35) ? @{ $self->{survivors} } : () };
+	$self->begin(scalar grep { $_ eq 'migrate' } @steps);
+	add_ballast $self->{volumes}[0]{directory} if %$disks;
+	for my $step (@steps) {
+		$self->$step;
+		$self->write_record;
+	}
+	fill_disk $_, $disks->{$_} for sort keys %$disks;
+}
+
+1;

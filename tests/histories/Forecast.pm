@@ -1,0 +1,143 @@
+# Compares a loss in the answer of `ployzctl risk` with what has followed, and with the copies that existed (pure).
+#
+# Each function takes the application as it was before the loss (see Application.pm), the loss, and an observation. It
+# returns the misses, each as [ KIND, TEXT ].
+package Forecast;
+use strict;
+use warnings;
+use List::Util qw(all any first max);
+use Time::Local 'timegm';
+
+sub service_row {
+	my ($app, $loss, $service) = @_;
+	return first { $_->{namespace} eq $app->{name} && $_->{service} eq $service->{name} } @{ $loss->{services} // [] };
+}
+
+sub volume_row {
+	my ($app, $loss, $volume) = @_;
+	return first { $_->{namespace} eq $app->{name} && $_->{volume} eq $volume->{name} } @{ $loss->{volumes} // [] };
+}
+
+# The predicted number of replicas; `moment` is `left` or `recovered`. A service that is not listed loses none.
+sub replicas {
+	my ($app, $loss, $service, $moment) = @_;
+	my $row = service_row $app, $loss, $service;
+	return $row ? $row->{$moment} // 0 : $service->{replicas};
+}
+
+# `sites` has { replicas, answers } for each service: the containers that run, and the gateways through which it answers.
+sub site_misses {
+	my ($app, $loss, $moment, $sites) = @_;
+	my @misses;
+	for my $service (@{ $app->{services} }) {
+		my ($name, $row) = ($service->{name}, service_row $app, $loss, $service);
+		my ($count, $site) = (replicas($app, $loss, $service, $moment), $sites->{$name});
+		push @misses, "$name runs $site->{replicas} replicas, but `$moment` is $count" if $site->{replicas} != $count;
+		push @misses, "$name answers through $site->{answers} gateways, but `$moment` is $count"
+			if $site->{answers} != ($count ? @{ $app->{survivors} } : 0);
+		push @misses, "the route of $name is not named" if $row && !any { /^\Q$service->{host}\E\b/ } @{ $row->{routes} // [] };
+		push @misses, "$name stays down, but the recovery is `complete`" if $moment eq 'recovered' && !$count && $loss->{complete};
+	}
+	return map { [ 'sites-mispredicted', $_ ] } @misses;
+}
+
+# --- records
+
+sub seconds_of {
+	my ($time) = @_;
+	my ($year, $month, @rest) = $time =~ /^(\d+)-(\d+)-(\d+)T(\d+):(\d+):(\d+)(?:\.\d+)?Z$/ or die "$time is not a time in UTC\n";
+	return timegm reverse(@rest), $month - 1, $year;
+}
+
+# The records of each copy that the row can mean. Times have only whole seconds.
+sub predicted_records {
+	my ($app, $volume, $row) = @_;
+	return [] if $row->{copy} eq 'none';
+	my $taken = $row->{taken} && seconds_of $row->{taken};
+	return map { $_->{records} } grep {
+		$_->{kind} eq $row->{copy} && ($_->{machine} // '') ne $app->{victim} &&
+			(!$taken || $_->{began} <= $taken && $taken <= $_->{ended})
+	} @{ $volume->{copies} };
+}
+
+sub volume_miss {
+	my ($app, $loss, $volume, $found) = @_;
+	my $row = volume_row $app, $loss, $volume;
+	my $has = $found ? "has [@{ $found->{records} }] on $found->{machine}" : 'is not back';
+	if ($volume->{machine} ne $app->{victim}) {
+		return "is listed, but was on $volume->{machine}" if $row;
+		return if $found && "@{ $found->{records} }" eq "@{ $volume->{records} }";
+		return "$has, but was not lost and had [@{ $volume->{records} }]";
+	}
+	return 'was lost, but is not listed' if !$row;
+	return if !$found && $row->{copy} eq 'none' && !$row->{to};
+	return "$has, but `to` is " . ($row->{to} // 'missing') if !$found || $found->{machine} ne ($row->{to} // '');
+	return "$has, but only a volume with `backup: false` may start empty" if $row->{copy} eq 'none' && $volume->{is_saved};
+	my @predicted = predicted_records $app, $volume, $row;
+	return if any { "@$_" eq "@{ $found->{records} }" } @predicted;
+	return "$has, but the predicted copy ($row->{copy}) " . (join(' or ', map { "has [@$_]" } @predicted) || 'was never made');
+}
+
+# `found` has { machine, records } for each volume that exists after the commands.
+sub record_misses {
+	my ($app, $loss, $found) = @_;
+	return map {
+		my $name = $_->{name};
+		map { [ 'records-mispredicted', "volume $name $_" ] } volume_miss $app, $loss, $_, $found->{$name}
+	} @{ $app->{volumes} };
+}
+
+# --- better recoveries
+
+# Records are rising numbers, so the last one gives the age of a copy. These two values rank below every record.
+my ($EMPTY, $NOTHING) = (0, -1);
+
+sub last_record {
+	my ($copy) = @_;
+	return $copy ? $copy->{records}[-1] // $EMPTY : $NOTHING;
+}
+
+# A copy on the machine needs no free space, and a backup needs space for itself.
+sub newest_on {
+	my ($app, $volume, $machine) = @_;
+	my $has_space = ($app->{disks}{$machine} // '') ne 'full';
+	my @usable = grep { $_->{kind} eq 'backup' ? $has_space : $_->{machine} eq $machine } @{ $volume->{copies} };
+	return max $volume->{is_saved} ? $NOTHING : $EMPTY, map { last_record $_ } @usable;
+}
+
+sub permitted {
+	my ($app, $service) = @_;
+	my %is_named = map { $_ => 1 } @{ $service->{placement} // $app->{survivors} };
+	return grep { $is_named{$_} } @{ $app->{survivors} };
+}
+
+# The volumes of a service must meet on one machine. That is better if one volume is newer there, and none is older.
+sub better_machine {
+	my ($app, $service, $runs, $found) = @_;
+	my @volumes = @{ $service->{volumes} };
+	my @got = map { last_record $runs && $found->{ $_->{name} } } @volumes;
+	for my $machine (permitted $app, $service) {
+		my @best = map { newest_on $app, $_, $machine } @volumes;
+		next if any { $best[$_] == $NOTHING || $best[$_] < $got[$_] } keys @best;
+		my $newer = first { $best[$_] > max $got[$_], $EMPTY } keys @best;
+		return "$service->{name} could run on $machine, with volume $volumes[$newer]{name} up to record $best[$newer]" if defined $newer;
+	}
+	return;
+}
+
+# Uses only the test's own model, and not the answer.
+sub better_recoveries {
+	my ($app, $sites, $found) = @_;
+	my @misses;
+	for my $service (@{ $app->{services} }) {
+		my $runs = $sites->{ $service->{name} }{replicas};
+		if (@{ $service->{volumes} }) {
+			push @misses, map { [ 'newer-copy-exists', $_ ] } better_machine $app, $service, $runs, $found;
+		} elsif (!$runs && permitted($app, $service) && all { $sites->{$_}{replicas} } @{ $service->{depends_on} // [] }) {
+			push @misses, [ 'service-stays-down', "$service->{name} has no volume, and could run on another machine" ];
+		}
+	}
+	return @misses;
+}
+
+1;
