@@ -5,6 +5,7 @@
 #include <archive_entry.h>
 #include <fcntl.h>
 #include <linux/capability.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 
 #include "ployz-volume/ployz-volume.h"
@@ -21,9 +22,17 @@
 int tar_export(const struct work *work, struct failure *failure)
 {
 	char top[] = SANDBOX_VOLUME;
-	char *argv[] = { "tar", TAR_CREATE_OPTIONS, "--directory", top, ".", NULL };
-	int r = program_run(PROGRAM_TAR, argv, CAN_READ, -1, work->stream, failure);
+	char *argv[] = { "tar",	   TAR_CREATE_OPTIONS, "--directory",	 top, "--no-recursion",
+			 "--null", "--no-unquote",     "--files-from=-", NULL };
+	const int fd = memfd_create("members", MFD_CLOEXEC);
+	_cleanup_(fclosep) FILE *list = fd < 0 ? NULL : fdopen(fd, "w");
+	int r;
 
+	if (!list)
+		return fail_errno(failure, errno, "create a file in memory");
+	r = members_list(top, list, failure);
+	if (r == 0)
+		r = program_run(PROGRAM_TAR, argv, CAN_READ, fd, work->stream, failure);
 	if (r < 0)
 		return r;
 	r = stream_finish(work->stream);
@@ -114,6 +123,9 @@ static int extract(const struct work *work, struct archive *reader, struct archi
 		if (r == ARCHIVE_WARN && !strstr(archive_error_string(reader) ?: "", "locale"))
 			break;
 		take_attributes(entry);
+		/* The library sets a default ACL only if it also has to change the mode. */
+		if (streq(archive_entry_pathname(entry), "./") && chmod(".", 0) < 0)
+			return fail_errno(failure, errno, "set the mode of the volume");
 		if (archive_read_extract2(reader, entry, writer) != ARCHIVE_OK)
 			return refuse(reader, archive_entry_pathname(entry), failure);
 		if (streq(archive_entry_pathname(entry), "./"))

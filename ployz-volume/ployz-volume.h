@@ -183,6 +183,12 @@ DEFINE_CLEANUP(struct unpacker, unpacker_free);
 int tar_export(const struct work *work, struct failure *failure);
 int tar_import(const struct work *work, struct failure *failure);
 
+/* --- members.c */
+
+/* Writes the paths of a tree in the order of its archive, each with its NUL, and rewinds the list's
+ * descriptor. */
+int members_list(const char *top, FILE *list, struct failure *failure);
+
 /* --- scan.c */
 
 /* rsync needs room for a prefix and a temporary name within PATH_MAX. */

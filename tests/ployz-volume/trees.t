@@ -42,6 +42,13 @@ archived() {
 		same_trees "$disk/from$1" "$disk/unpacked$1"
 }
 
+extracted_by_tar() {
+	mkdir "$disk/plain$1"
+	"$BUILD/tool/volume-job" "$sender" "{\"kind\":\"export\",\"path\":\"$disk/from$1\"}" "$disk/archive" &&
+		tar -xf "$disk/archive" -C "$disk/plain$1" --numeric-owner --acls --xattrs --xattrs-include='*' &&
+		same_trees "$disk/from$1" "$disk/plain$1"
+}
+
 # The receiver has no volume, so the sender fails after it has listed the changes.
 pass_fails() {
 	! copy_pass "$disk/from$1" "$disk/none"
@@ -95,6 +102,7 @@ round=7
 each change $round 10
 each copied
 each archived
+each extracted_by_tar
 
 for seed in $seeds; do
 	if [ -e "$work/failed$seed" ]; then
@@ -119,6 +127,34 @@ for name in sticky setuid new; do
 	chmod u-s,+t "$disk/from-odd/$name"
 done
 ok 'a device changes its type, and ACLs change with the special bits' copied -odd
+
+# The order of an archive separates the files from their directories.
+mkdir -p "$disk/from-aged/a/empty" "$disk/from-aged/b/links" "$disk/from-aged/c/only/empty"
+(
+	cd "$disk/from-aged" || exit
+	truncate -s 16M a/sparse
+	touch -- '-T' 'back\nslash' "$(printf 'line\nend\377')"
+	touch -d 2001-01-01 b/first
+	touch -d 2002-01-01 a/second
+	touch -d 2003-01-01 b/third
+	ln b/third c/linked
+	for directory in . b b/links c/only; do
+		ln -s /absolute "$directory/late"
+		ln -s relative "$directory/early"
+	done
+	setfacl -m u:1001:rwx,d:u:1001:r a b c/only
+	for mode in 700 755; do
+		install -D /dev/null "$mode/file"
+		chmod "$mode" "$mode"
+	done
+	setfacl -m d:u:1001:r . 700 755
+	chmod 2550 b
+	find . -type d -exec touch -d 2004-01-01 {} +
+)
+ok 'an import restores the directories' archived -aged
+ok 'so does tar' extracted_by_tar -aged
+is "$(tar -tf "$disk/archive" | grep -v '/$' | sed -n 1,4p | xargs)" './b/first ./a/second ./b/third ./c/linked' 'the oldest files come first'
+ok 'holes stay holes' [ "$(du -ck "$disk"/*-aged/a/sparse | sed -n '$s/\t.*//p')" -lt 1024 ]
 
 ok 'the directory to which links point is unchanged' same_trees "$disk/outside-before" "$outside"
 done_testing

@@ -1,10 +1,12 @@
 /* Sends jobs to ployz-volume as agentd does, and prints the answers.
  *
  *   volume-job SOCKET JOB               one job; JOB is JSON
+ *   volume-job SOCKET JOB FILE          one job, whose stream is written to the file
  *   volume-job SOCKET JOB SOCKET JOB    two jobs, each with one end of a loopback TCP connection
  *
  * Each line has the number of the job and one answer, or "closed" if no final answer came. The exit
  * code is 0 if every job is done. */
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <sys/socket.h>
@@ -78,20 +80,32 @@ static int print_answer(int number, int fd)
 	return step->state;
 }
 
+static void save_stream(int stream, const char *path)
+{
+	_cleanup_close_ int file = must(creat(path, 0600), path);
+	char buffer[BUFSIZ];
+
+	for (int size; (size = must((int)read(stream, buffer, sizeof(buffer)), "read")) > 0;)
+		must(fd_write(file, buffer, (size_t)size), path);
+	close(stream);
+}
+
 int main(int argc, char **argv)
 {
 	struct pollfd jobs[2] = { { -1, POLLIN, 0 }, { -1, POLLIN, 0 } };
 	int ends[2] = { -1, -1 }, code = 0;
 
-	if (argc != 3 && argc != 5) {
-		fputs("usage: volume-job SOCKET JOB [SOCKET JOB]\n", stderr);
+	if (argc < 3 || argc > 5) {
+		fputs("usage: volume-job SOCKET JOB [FILE | SOCKET JOB]\n", stderr);
 		return 2;
 	}
 	setlinebuf(stdout);
-	if (argc == 5)
+	if (argc > 3)
 		connect_ends(ends);
-	for (int i = 0; i < argc / 2; i++)
+	for (int i = 0; i < (argc - 1) / 2; i++)
 		jobs[i].fd = send_job(argv[2 * i + 1], argv[2 * i + 2], ends[i]);
+	if (argc == 4)
+		save_stream(ends[1], argv[3]);
 	while (jobs[0].fd >= 0 || jobs[1].fd >= 0) {
 		must(poll(jobs, ARRAY_SIZE(jobs), -1), "poll");
 		for (int i = 0; i < 2; i++) {
