@@ -454,6 +454,7 @@ static void on_polled(struct poll *poll, void *userdata)
 	marker_free(meshd->known);
 	meshd->known = store_known(meshd->marker, poll);
 	meshd->verdict = store_judge(meshd->marker, meshd->known, meshd->init, poll);
+	meshd->verdict_outdated = false;
 	if (before != meshd->verdict.state)
 		meshd->since = time_now_usec();
 	audits_polled(meshd, previous);

@@ -225,6 +225,7 @@ struct meshd {
 	struct poll *poll;	      /* the last poll; NULL: none yet */
 	struct marker *known;	      /* the marker combined with the mirror state from `poll` */
 	struct store_verdict verdict; /* the verdict on the last poll */
+	bool verdict_outdated;	      /* a later probe has found another state */
 	struct failure error;	      /* the store's confirmed error, if any */
 	enum store_state suspected;   /* the error that the previous poll found */
 	uint64_t since;		      /* CLOCK_REALTIME of the last change of verdict.state */

@@ -118,7 +118,8 @@ static void on_polled(struct poll *result, void *userdata)
 	bool attaches = note->bus_outdated && !meshd->tracker->reattached;
 
 	probing->polling = NULL;
-	if (state != meshd->verdict.state || paused != poll_is_paused(meshd->poll))
+	meshd->verdict_outdated = state != meshd->verdict.state;
+	if (meshd->verdict_outdated || paused != poll_is_paused(meshd->poll))
 		poll_within(meshd, 0);
 	probe->generation = MAX2(store_accept_generation(known, poll) - 1, note->announced);
 	probe->usable =
