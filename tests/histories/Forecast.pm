@@ -89,12 +89,16 @@ sub record_misses {
 
 # --- better recoveries
 
-# Records are rising numbers, so the last one gives the age of a copy. These two values rank below every record.
+# The ranks of an empty volume, and of none.
 my ($EMPTY, $NOTHING) = (0, -1);
 
-sub last_record {
-	my ($copy) = @_;
-	return $copy ? $copy->{records}[-1] // $EMPTY : $NOTHING;
+# The number of the volume's records that the copy has. Records that a restore has discarded lower the rank by a half.
+sub rank {
+	my ($volume, $copy) = @_;
+	return $NOTHING if !$copy;
+	my %is_current = map { $_ => 1 } @{ $volume->{records} };
+	my $count = grep { $is_current{$_} } @{ $copy->{records} };
+	return $count < @{ $copy->{records} } ? $count - 0.5 : $count;
 }
 
 # A copy on the machine needs no free space, and a backup needs space for itself.
@@ -102,7 +106,7 @@ sub newest_on {
 	my ($app, $volume, $machine) = @_;
 	my $has_space = ($app->{disks}{$machine} // '') ne 'full';
 	my @usable = grep { $_->{kind} eq 'backup' ? $has_space : $_->{machine} eq $machine } @{ $volume->{copies} };
-	return max $volume->{is_saved} ? $NOTHING : $EMPTY, map { last_record $_ } @usable;
+	return max $volume->{is_saved} ? $NOTHING : $EMPTY, map { rank $volume, $_ } @usable;
 }
 
 sub permitted {
@@ -115,12 +119,12 @@ sub permitted {
 sub better_machine {
 	my ($app, $service, $runs, $found) = @_;
 	my @volumes = @{ $service->{volumes} };
-	my @got = map { last_record $runs && $found->{ $_->{name} } } @volumes;
+	my @got = map { rank $_, $runs && $found->{ $_->{name} } } @volumes;
 	for my $machine (permitted $app, $service) {
 		my @best = map { newest_on $app, $_, $machine } @volumes;
 		next if any { $best[$_] == $NOTHING || $best[$_] < $got[$_] } keys @best;
 		my $newer = first { $best[$_] > max $got[$_], $EMPTY } keys @best;
-		return "$service->{name} could run on $machine, with volume $volumes[$newer]{name} up to record $best[$newer]" if defined $newer;
+		return "$service->{name} could run on $machine, with a better copy of volume $volumes[$newer]{name}" if defined $newer;
 	}
 	return;
 }

@@ -22,7 +22,8 @@ sub examine {
 	my ($pid) = @_;
 	return if read_file("/proc/$pid/comm") ne "testsvc\n";
 	my ($namespace, $service) = read_file("/proc/$pid/cmdline") =~ m{\0--name\0([^/]+)/([^\0]+)} or return;
-	my ($machine, $copy) = read_file("/proc/$pid/mountinfo") =~ m{/lab/(m\d)/\S*?([^/ ]+)(?:/_data)? /data rw} or return;
+	my ($copy) = read_file("/proc/$pid/mountinfo") =~ m{\S*?([^/ ]+)(?:/_data)? /data rw} or return;
+	my ($machine) = read_file("/proc/$pid/cgroup") =~ m{/ployz-dev-\w+-(m\d)/} or return;
 	# A branch has the arguments of its source.
 	$namespace = $1 if $copy =~ /^ployz\.([^.]+)\.data/;
 	return if !is_alive $pid;

@@ -86,6 +86,7 @@ for (
 	[ 'a newer old copy', 'newer-copy-exists', sub { add_newer 'old-copy', 'm1' } ],
 	[ 'a newer copy that the placement excludes', '', sub { add_newer 'old-copy', 'm1'; $service->{placement} = [qw(m2 m3)] } ],
 	[ 'a newer copy on the lost machine', '', sub { add_newer 'snapshot', 'm2' } ],
+	[ 'records that a restore has discarded', 'newer-copy-exists', sub { $volume->{records} = [ 1, 4 ] } ],
 	[ 'no recovery although a copy exists', 'newer-copy-exists', \&give_up ],
 	[ 'no recovery and no copy', '', sub { give_up; $volume->{copies} = [] } ],
 	[ 'no recovery of a service without volumes', 'service-stays-down', sub { give_up; $service->{volumes} = [] } ],
