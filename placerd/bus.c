@@ -42,6 +42,7 @@ int placerd_serve(struct placerd *placerd)
 	static const struct bus_endpoint verbs[] = {
 		{ SUBJECT_PROBE, on_probe },
 		{ SUBJECT_PLAN, on_plan },
+		{ SUBJECT_RISK, assessment_start },
 	};
 
 	return daemon_serve(placerd->daemon, verbs, ARRAY_SIZE(verbs), status, placerd);

@@ -11,12 +11,10 @@ struct gathering {
 	const struct plan_request *request; /* borrowed from the call */
 	struct snapshot *snapshot;
 	struct manifests *manifests;
-	struct bus_scatter *scatter;
-	struct probing *own; /* probe of this machine, made without the bus */
+	struct inquiry inquiry;
 	struct silence *silence;
 	uint64_t probed_usec; /* when the probes were sent */
-	/* Unfinished parts: the manifests, the own probe and the other probes; and then the copies
-	 * and the witnesses. */
+	/* Unfinished parts: the manifests and the probes; and then the copies and the witnesses. */
 	size_t waiting;
 	char **images; /* images whose ids the probes must report */
 };
@@ -26,10 +24,7 @@ void gather_drop(struct gathering *g)
 	LIST_REMOVE(g, entry);
 	manifests_free(g->manifests);
 	snapshot_free(g->snapshot);
-	if (g->scatter)
-		bus_scatter_cancel(g->scatter);
-	if (g->own)
-		probe_drop(g->own);
+	inquiry_clear(&g->inquiry);
 	silence_free(g->silence);
 	strv_free(g->images);
 	free(g);
@@ -41,62 +36,17 @@ static void fail(struct gathering *g, const struct failure *failure)
 	gather_drop(g);
 }
 
-/* The snapshot, converted to the planner's input format. The arrays are owned; their contents are
- * borrowed. */
-struct views {
-	struct machine_view *machines;
-	struct namespace_view *others;
-	size_t n_others;
-	const struct head **heads;
-	struct route_known routes;
-};
-
-static void views_clear(struct views *views)
-{
-	free(views->machines);
-	free(views->others);
-	free(views->heads);
-}
-
-static void view_namespaces(struct views *views, const struct snapshot *s, const char *own)
-{
-	views->others = xcalloc(s->n_namespaces + 1, sizeof(*views->others));
-	views->heads = xcalloc(s->n_namespaces + 1, sizeof(*views->heads));
-	for (size_t i = 0; i < s->n_namespaces; i++) {
-		const struct namespace_entry *entry = &s->namespaces[i];
-
-		views->heads[views->routes.n_heads++] = entry->head;
-		if (!streq(entry->head->ns, own))
-			views->others[views->n_others++] =
-				(struct namespace_view){ entry->head, entry->stamp->manifest };
-	}
-}
-
-static void view_snapshot(struct views *views, const struct snapshot *s, const char *own)
-{
-	views->machines = xcalloc(s->n_members + 1, sizeof(*views->machines));
-	for (size_t i = 0; i < s->n_members; i++)
-		views->machines[i] =
-			(struct machine_view){ s->members[i].member, s->members[i].error,
-					       s->members[i].probe,  s->members[i].probe_error,
-					       s->members[i].copies, &s->members[i].liveness };
-	view_namespaces(views, s, own);
-	views->routes.claims = s->claims;
-	views->routes.n_claims = s->n_claims;
-	views->routes.heads = views->heads;
-	views->routes.unreadable = s->unreadable;
-}
-
 static void answer(struct gathering *g)
 {
 	const struct snapshot *s = g->snapshot;
 	const char *ns = g->request->manifest->ns;
 	const struct namespace_entry *own = snapshot_namespace(s, ns);
 	const struct assumptions *assumed = g->request->assumed;
+	const struct policy *policy = map_get(&s->policies, ns);
 	_cleanup_(views_clear) struct views views = { .n_others = 0 };
 	_cleanup_(plan_freep) struct plan *plan = NULL;
 
-	view_snapshot(&views, s, ns);
+	views_make(&views, s, ns);
 	plan = plan_make(&(struct plan_input){
 		.manifest = g->request->manifest,
 		.digests = &g->request->digests,
@@ -107,7 +57,7 @@ static void answer(struct gathering *g)
 				    ? head_committed(own->head, own->stamp->sequence)
 				    : 0,
 		.before = own ? own->stamp->manifest : NULL,
-		.policy = !s->policy && assumed ? assumed->policy : s->policy,
+		.policy = !policy && assumed ? assumed->policy : policy,
 		.assumed = assumed,
 		.others = views.others,
 		.n_others = views.n_others,
@@ -134,14 +84,6 @@ static void answer(struct gathering *g)
 	gather_drop(g);
 }
 
-static struct member_entry *find_member(struct gathering *g, const char *machine)
-{
-	for (size_t i = 0; i < g->snapshot->n_members; i++)
-		if (streq(g->snapshot->members[i].member->id, machine))
-			return &g->snapshot->members[i];
-	return NULL;
-}
-
 static bool has_engine(const struct member_entry *entry)
 {
 	return entry && entry->probe && entry->probe->engine;
@@ -155,7 +97,7 @@ static bool lacks_volume(struct gathering *g)
 	const struct head_volume *record;
 
 	for (size_t i = 0; own && (record = head_volume_at(own->head, i)); i++)
-		if (!has_engine(find_member(g, record->machine)))
+		if (!has_engine(snapshot_member(g->snapshot, record->machine)))
 			return true;
 	for (size_t i = 0; own && g->request->relocation && i < manifest->n_volumes; i++)
 		if (!head_volume(own->head, manifest->volumes[i].name, NULL))
@@ -171,73 +113,22 @@ static void inquiry_done(void *userdata)
 		answer(g);
 }
 
-static void on_copies(const char *machine, const struct failure *failure, void *listed,
-		      void *userdata)
+/* The copies are listed only if a next step may have to offer one. */
+static void part_done(void *userdata)
 {
 	struct gathering *g = userdata;
-
-	if (!machine) {
-		g->scatter = NULL;
-		inquiry_done(g);
-	} else if (!failure) {
-		find_member(g, machine)->copies = codec_copy(&volume_listed_schema, listed);
-	}
-}
-
-static void list_copies(struct gathering *g)
-{
 	const struct volume_list list = { .ns = g->request->manifest->ns };
-	_cleanup_(strv_freep) char **machines = NULL;
 
-	for (size_t i = 0; i < g->snapshot->n_members; i++)
-		if (has_engine(&g->snapshot->members[i]))
-			strv_push(&machines, xstrdup(g->snapshot->members[i].member->id));
-	bus_scatter(g->placerd->daemon->bus, SUBJECT_COPY_LIST, machines, &list, AGENT_USEC,
-		    on_copies, g, &g->scatter);
-}
-
-/* The copies are listed only if a next step may have to offer one. */
-static void part_done(struct gathering *g)
-{
 	if (--g->waiting > 0)
 		return;
+	g->inquiry.done = inquiry_done;
 	if (lacks_volume(g))
-		list_copies(g);
+		inquiry_list_copies(&g->inquiry, &list, AGENT_USEC);
 	g->silence = silence_judge(g->placerd, g->snapshot, g->request->manifest->ns,
 				   g->probed_usec + SILENCE_USEC, inquiry_done, g);
-	g->waiting = (size_t)(g->scatter != NULL) + (size_t)(g->silence != NULL);
+	g->waiting = (size_t)(g->inquiry.copies != NULL) + (size_t)(g->silence != NULL);
 	if (!g->waiting)
 		answer(g);
-}
-
-static void on_own_probe(struct probe *probe, void *userdata)
-{
-	struct gathering *g = userdata;
-
-	g->own = NULL;
-	find_member(g, probe->machine)->probe = probe;
-	part_done(g);
-}
-
-static void on_probe(const char *machine, const struct failure *failure, void *answered,
-		     void *userdata)
-{
-	struct gathering *g = userdata;
-	struct member_entry *entry = machine ? find_member(g, machine) : NULL;
-
-	if (!machine) {
-		g->scatter = NULL;
-		part_done(g);
-	} else if (failure) {
-		free(entry->probe_error);
-		entry->probe_error = xstrdup(failure->message);
-	} else if (!streq(((struct probe *)answered)->machine, machine)) {
-		free(entry->probe_error);
-		entry->probe_error = xasprintf("machine %s answered instead",
-					       ((struct probe *)answered)->machine);
-	} else {
-		entry->probe = codec_copy(&probe_schema, answered);
-	}
 }
 
 static void on_manifests(const struct failure *failure, void *userdata)
@@ -275,8 +166,6 @@ static void list_images(struct gathering *g)
 static void on_snapshot(const struct failure *failure, void *userdata)
 {
 	struct gathering *g = userdata;
-	const char *self = g->placerd->config->daemon.machine;
-	_cleanup_(strv_freep) char **others = NULL;
 	/* The plan of a branch looks for finished instances in its source. */
 	struct probe_request request = { .focus = g->request->n_fills ? NULL
 								      : g->request->manifest->ns };
@@ -288,17 +177,13 @@ static void on_snapshot(const struct failure *failure, void *userdata)
 	list_images(g);
 	request.images = g->images;
 	request.images_of = g->request->manifest->ns;
-	for (size_t i = 0; i < g->snapshot->n_members; i++)
-		if (!streq(g->snapshot->members[i].member->id, self))
-			strv_push(&others, xstrdup(g->snapshot->members[i].member->id));
-	g->waiting = 1 + (find_member(g, self) ? 1 : 0) + (others ? 1 : 0);
+	g->waiting = 2;
 	g->probed_usec = boot_now_usec();
 	g->manifests = manifests_read(g->placerd, g->snapshot, on_manifests, g);
-	if (find_member(g, self))
-		g->own = probe_make(g->placerd, &request, on_own_probe, g);
-	if (others)
-		bus_scatter(g->placerd->daemon->bus, SUBJECT_PROBE, others, &request, PROBE_USEC,
-			    on_probe, g, &g->scatter);
+	g->inquiry = (struct inquiry){
+		.placerd = g->placerd, .snapshot = g->snapshot, .done = part_done, .userdata = g
+	};
+	inquiry_probe(&g->inquiry, &request, NULL);
 }
 
 size_t gather_count(const struct placerd *placerd)

@@ -43,6 +43,9 @@ void placerd_free(struct placerd *placerd)
 		return;
 	while (!LIST_EMPTY(&placerd->gatherings))
 		gather_drop(LIST_FIRST(&placerd->gatherings));
+	while (!LIST_EMPTY(&placerd->assessments))
+		assessment_drop(LIST_FIRST(&placerd->assessments));
+	sizes_clear(placerd);
 	while (!LIST_EMPTY(&placerd->probings))
 		probe_drop(LIST_FIRST(&placerd->probings));
 	snapshot_free(placerd->last);

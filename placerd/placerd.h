@@ -1,5 +1,5 @@
 /* placerd: plans which machine runs each slot, using live probes and no state of its own. It
- * may use planner/ and lib/. */
+ * may use planner/, recovery/ and lib/. */
 #ifndef PLOYZ_PLACERD_H
 #define PLOYZ_PLACERD_H
 
@@ -11,6 +11,7 @@
 #define AGENT_USEC (2 * 1000000ull) /* agentd lists containers in tens of milliseconds */
 /* Timeout for probing another machine: AGENT_USEC plus the network round trip. */
 #define PROBE_USEC (3 * 1000000ull)
+#define LISTING_USEC (5 * 1000000ULL) /* for the copies of all namespaces */
 /* For each round of requests to the witnesses, which answer from memory. */
 #define WITNESS_USEC 1500000ull
 #define WITNESS_REPEAT_USEC 500000ull
@@ -38,11 +39,13 @@ struct placerd_config {
 struct placerd {
 	const struct placerd_config *config;
 	struct daemon *daemon;
-	LIST_HEAD(, gathering) gatherings; /* plans in progress */
-	LIST_HEAD(, probing) probings;	   /* probes of this machine in progress */
-	struct snapshot *last;		   /* of the last plan, or NULL */
-	struct preview *preview;	   /* the last plan for ployzctl, or NULL */
-	uint64_t plans;			   /* number of plans made since startup */
+	LIST_HEAD(, gathering) gatherings;   /* plans in progress */
+	LIST_HEAD(, probing) probings;	     /* probes of this machine in progress */
+	LIST_HEAD(, assessment) assessments; /* answers to placerd.risk in progress */
+	struct map sizes;		     /* machine → its last measured listing; see sizes.c */
+	struct snapshot *last;		     /* of the last plan, or NULL */
+	struct preview *preview;	     /* the last plan for ployzctl, or NULL */
+	uint64_t plans;			     /* number of plans made since startup */
 	uint64_t probes;
 };
 
@@ -90,6 +93,52 @@ struct silence *silence_judge(struct placerd *placerd, struct snapshot *snapshot
 			      uint64_t until_usec, loop_fn done, void *userdata);
 /* Accepts NULL. */
 void silence_free(struct silence *silence);
+
+/* --- inquiry.c: stores the answers in the snapshot's members */
+
+struct inquiry {
+	struct placerd *placerd;
+	struct snapshot *snapshot;
+	loop_fn done; /* called from the loop when no answer is pending */
+	void *userdata;
+	struct bus_scatter *probes, *copies;
+	struct probing *own; /* probe of this machine, made without the bus */
+};
+/* `absent`, which may be NULL, are not asked. */
+void inquiry_probe(struct inquiry *inquiry, const struct probe_request *request,
+		   char *const *absent);
+/* Asks the members whose probes show an engine. */
+void inquiry_list_copies(struct inquiry *inquiry, const struct volume_list *request, uint64_t usec);
+void inquiry_clear(struct inquiry *inquiry);
+
+/* --- views.c (pure) */
+
+/* The snapshot, converted to the planner's input format. The arrays are owned; their contents are
+ * borrowed. */
+struct views {
+	struct machine_view *machines;
+	struct namespace_view *others;
+	size_t n_others;
+	const struct head **heads;
+	struct route_known routes;
+};
+
+/* `others` gets all namespaces except `own`, which may be NULL. */
+void views_make(struct views *views, const struct snapshot *s, const char *own);
+void views_clear(struct views *views);
+
+/* --- sizes.c */
+
+/* Adds the last known sizes to a machine's listing. Returns false if they are missing or outdated;
+ * the machine is then measuring them. */
+bool sizes_fill(struct placerd *placerd, const char *machine, struct volume_listed *listed);
+void sizes_clear(struct placerd *placerd);
+
+/* --- assessment.c */
+
+/* The handler of placerd.risk; `userdata` is the placerd. */
+void assessment_start(struct bus_call *call, void *request, void *userdata);
+void assessment_drop(struct assessment *assessment);
 
 /* --- gather.c */
 

@@ -5,7 +5,7 @@
 #include "lib/model/pause.h"
 
 struct snapshot_reading {
-	char *ns;      /* the planned namespace */
+	char *ns;      /* the planned namespace; NULL: all */
 	uint64_t head; /* minimum sequence of the namespace's last entry; 0: any */
 	uint64_t last; /* sequence of the last entry of `ns` so far; 0: none */
 	snapshot_fn fn;
@@ -55,6 +55,7 @@ void snapshot_free(struct snapshot *s)
 	free(s->members);
 	free(s->regions);
 	free(s->claims);
+	map_clear(&s->policies, NULL);
 	strv_free(s->unreadable);
 	for (size_t i = 0; i < s->n_warnings; i++)
 		warning_free(s->warnings[i]);
@@ -101,6 +102,14 @@ struct namespace_entry *snapshot_namespace(const struct snapshot *s, const char 
 	return NULL;
 }
 
+struct member_entry *snapshot_member(const struct snapshot *s, const char *machine)
+{
+	for (size_t i = 0; i < s->n_members; i++)
+		if (streq(s->members[i].member->id, machine))
+			return &s->members[i];
+	return NULL;
+}
+
 /* Returns the next map item whose last entry is decodable, or NULL. Other items are skipped,
  * because a plan must not rely on an older entry. */
 static const struct view_item *next_good(const struct snapshot *s, const struct map *map,
@@ -134,7 +143,7 @@ static void list_good(struct snapshot *s)
 		*array_add(s->claims, s->n_claims) =
 			(struct route_claimed){ item->object, item->sequence };
 	while ((item = next_good(s, &s->view.policies, &at)))
-		s->policy = item->object;
+		map_put(&s->policies, at->key, item->object);
 }
 
 /* A machine whose record cannot be decoded may still have instances, so it is probed too. */
@@ -191,38 +200,44 @@ static void finish(struct snapshot *s, const struct failure *failure)
 	fn(failure_is_set(failure) ? failure : NULL, userdata);
 }
 
-static void complete(void *userdata)
+static void check_namespace(struct snapshot *s, struct failure *failure)
 {
-	struct snapshot *s = userdata;
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *policy = subject_make(SUBJECT_POLICY, s->reading->ns, NULL);
 	_cleanup_free_ char *set_policy = xasprintf(
 		"set the policy again with `ployzctl ns policy %s KEY=VALUE`", s->reading->ns);
-	const char *policy_error;
+	const char *policy_error = map_get(&s->view.errors, policy);
 
-	if (!is_complete(s))
-		return;
-	forget_undelivered(s);
-	policy_error = map_get(&s->view.errors, policy);
-	list_good(s);
-	list_errors(s);
 	warn_paused(s);
 	if (strv_contains(s->unreadable, s->reading->ns))
-		failure_set(&failure, FAILURE_FAILED,
+		failure_set(failure, FAILURE_FAILED,
 			    "check that all machines run the same version of Ployz",
 			    "cannot decode entry %llu of namespace %s: it may have been written by "
 			    "a newer version of Ployz",
 			    (unsigned long long)s->reading->last, s->reading->ns);
 	/* The default policy may permit more than the undecodable policy does. */
 	else if (policy_error)
-		failure_set(&failure, FAILURE_FAILED, set_policy,
+		failure_set(failure, FAILURE_FAILED, set_policy,
 			    "cannot decode the policy of namespace %s: %s", s->reading->ns,
 			    policy_error);
 	else if (!s->n_members)
-		failure_set(&failure, FAILURE_NOT_READY,
+		failure_set(failure, FAILURE_NOT_READY,
 			    "run `ployzctl status` to check that meshd is running",
 			    "cannot plan namespace %s: the store has no member record",
 			    s->reading->ns);
+}
+
+static void complete(void *userdata)
+{
+	struct snapshot *s = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (!is_complete(s))
+		return;
+	forget_undelivered(s);
+	list_good(s);
+	list_errors(s);
+	if (s->reading->ns)
+		check_namespace(s, &failure);
 	finish(s, &failure);
 }
 
@@ -326,8 +341,9 @@ struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t
 	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
 	_cleanup_free_ char *regions = subject_filter(SUBJECT_REGION);
 	_cleanup_free_ char *claims = subject_filter(SUBJECT_ROUTE);
-	_cleanup_free_ char *policy = subject_make(SUBJECT_POLICY, ns, NULL);
-	_cleanup_free_ char *pause = subject_make(SUBJECT_PAUSE, ns, NULL);
+	_cleanup_free_ char *policy =
+		ns ? subject_make(SUBJECT_POLICY, ns, NULL) : subject_filter(SUBJECT_POLICY);
+	_cleanup_free_ char *pause = ns ? subject_make(SUBJECT_PAUSE, ns, NULL) : NULL;
 	const char *const filters[] = { namespaces, members, regions, claims, policy, pause, NULL };
 	const struct stream_follow_options options = {
 		.domain = STORE_DOMAIN,

@@ -45,14 +45,15 @@ struct snapshot {
 	size_t n_regions;
 	struct route_claimed *claims;
 	size_t n_claims;
-	const struct policy *policy; /* policy of the planned namespace, or NULL */
-	struct warning **warnings;   /* about entries that cannot be decoded, and paused routes */
+	struct map policies;	   /* planned namespace → its struct policy, borrowed */
+	struct warning **warnings; /* about entries that cannot be decoded, and paused routes */
 	size_t n_warnings;
 };
 /* Called once. `failure` is NULL if the snapshot is complete, meaning that it has all of the
  * leader's entries and the namespace's last entry is at sequence `head` or later. */
 typedef void (*snapshot_fn)(const struct failure *failure, void *userdata);
-/* Takes over the entries of `placerd->last`, and decodes only those that have changed. */
+/* Takes over the entries of `placerd->last`, and decodes only those that have changed. If `ns` is
+ * NULL, all namespaces are planned. */
 struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t head,
 			       snapshot_fn fn, void *userdata);
 void snapshot_free(struct snapshot *snapshot);
@@ -60,6 +61,8 @@ void snapshot_free(struct snapshot *snapshot);
 void snapshot_retire(struct placerd *placerd, struct snapshot *snapshot);
 /* Returns the namespace's entry (borrowed), or NULL if it has no decodable entry. */
 struct namespace_entry *snapshot_namespace(const struct snapshot *snapshot, const char *ns);
+/* The same for a member; `machine` may be NULL. */
+struct member_entry *snapshot_member(const struct snapshot *snapshot, const char *machine);
 
 /* --- manifests.c */
 

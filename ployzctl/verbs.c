@@ -1,6 +1,7 @@
 /* The verb table, which drives dispatch, help and completion. */
 #include "ployzctl/access/access.h"
 #include "ployzctl/cluster/cluster.h"
+#include "ployzctl/cluster/risk.h"
 #include "ployzctl/completion/completion.h"
 #include "ployzctl/daily/daily.h"
 #include "ployzctl/data/data.h"
@@ -255,6 +256,10 @@ const struct verb verbs[] = {
 	{ "rebalance", "[NS] [--dry-run]", "Spread slots again after a machine returns or joins",
 	  verb_rebalance, 0, 1, namespace_argument, &options_rebalance, VERB_WRITES,
 	  VERB_NEEDS(FEATURE_VOLUMES), VERBS_MACHINES, "shop --dry-run" },
+	{ "risk", "[MACHINE | --zone ZONE | --region REGION | --all]",
+	  "Show what the loss of machines would cost, and the recovery", verb_risk, 0, 1,
+	  machine_argument, &options_risk, VERB_READS, VERB_NEEDS(FEATURE_RECOVERY), VERBS_MACHINES,
+	  "m2" },
 	{ "heal", "[--unreachable-for DURATION] [--dry-run] [--why TEXT]",
 	  "Replace the replicas of unreachable machines", verb_heal, 0, 0, NULL, &options_heal,
 	  VERB_WRITES, 0, VERBS_MACHINES, "--unreachable-for 5m" },

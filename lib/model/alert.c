@@ -83,6 +83,7 @@ static const struct codec_field alert_memory_fields[] = {
 	NUMBER(struct alert_memory, check_ms, "until the next check"),
 	NUMBER(struct alert_memory, heartbeat_ms, "until the next heartbeat"),
 	NUMBER(struct alert_memory, firewalls_ms, "until the next test of the firewalls"),
+	NUMBER(struct alert_memory, protection_ms, "until the protected volumes are planned again"),
 	FIELD_LIST(struct alert_memory, problems, n_problems, CODEC_LIST, &alert_problem_schema),
 	DELIVERIES(struct alert_memory),
 	FIELD(struct alert_memory, nonce, CODEC_STRING),
@@ -155,6 +156,7 @@ void alert_memory_advance(struct alert_memory *memory, uint64_t boot_usec)
 	count_down(&memory->check_ms, passed_ms);
 	count_down(&memory->heartbeat_ms, passed_ms);
 	count_down(&memory->firewalls_ms, passed_ms);
+	count_down(&memory->protection_ms, passed_ms);
 	for (size_t i = 0; i < memory->n_problems; i++) {
 		count_down(&memory->problems[i].wait_ms, passed_ms);
 		count_down(&memory->problems[i].hold_ms, passed_ms);

@@ -70,7 +70,7 @@ struct alert_memory {
 	char *machine;	 /* runs the checks */
 	int64_t checks;	 /* the number of those that have queried the cluster */
 	int64_t boot_ms; /* the holder's CLOCK_BOOTTIME, at which the countdowns are valid */
-	int64_t check_ms, heartbeat_ms, firewalls_ms; /* until each is due */
+	int64_t check_ms, heartbeat_ms, firewalls_ms, protection_ms; /* until each is due */
 	struct alert_problem *problems;
 	size_t n_problems;
 	struct alert_delivery *deliveries;

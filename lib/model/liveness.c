@@ -117,6 +117,11 @@ static int by_longest(const void *a, const void *b)
 	return (x < y) - (x > y);
 }
 
+bool liveness_is_majority(size_t witnesses, size_t others)
+{
+	return 2 * witnesses > others;
+}
+
 static struct liveness judge_votes(struct votes *votes)
 {
 	_cleanup_free_ char *names = machines_phrase(votes->silent ?: votes->absent);
@@ -127,7 +132,7 @@ static struct liveness judge_votes(struct votes *votes)
 					   votes->outdated ? "cannot be asked before its upgrade"
 							   : "does not answer");
 		verdict.silent = steal(votes->silent);
-	} else if (2 * votes->count <= votes->others) {
+	} else if (!liveness_is_majority(votes->count, votes->others)) {
 		verdict.reason = xasprintf("%zu of the %zu other members miss its echoes, which is "
 					   "no majority without %s",
 					   votes->count, votes->others, names);

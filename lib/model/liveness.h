@@ -46,6 +46,8 @@ struct liveness liveness_judge(const struct witnesses *witnesses, const char *ma
 /* Whether a member reaches the machine, or one that cannot be asked may do so. */
 bool liveness_may_be_reached(const struct liveness *liveness);
 void liveness_clear(struct liveness *liveness);
+/* Whether this many of a machine's `others` suffice to call it lost. */
+bool liveness_is_majority(size_t witnesses, size_t others);
 /* Whether `heal` may act while `unreached` of `all` members are unreachable. If these are several
  * and more than a third, the network is the likelier cause. */
 bool liveness_may_heal(size_t unreached, size_t all);

@@ -8,6 +8,11 @@ static const struct codec_field risk_request_fields[] = {
 	      .note = "those that are lost together; none: each member by itself"),
 	FIELD(struct risk_request, protection, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "only the problems of protected volumes are wanted"),
+	FIELD(struct risk_request, removed, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the machines are removed before the recovery"),
+	FIELD(struct risk_request, absent, CODEC_STRV, .note = "members that are not asked"),
+	FIELD(struct risk_request, stores, CODEC_STRV, .note = "the machines of the quorum"),
+	FIELD(struct risk_request, offsite, CODEC_POINTER, .schema = &offsite_state_schema),
 	FIELD_END,
 };
 const struct codec_schema risk_request_schema = SCHEMA(risk_request);
@@ -61,8 +66,14 @@ const struct codec_schema risk_loss_schema = SCHEMA(risk_loss);
 static const struct codec_field risk_fields[] = {
 	FIELD_LIST(struct risk, losses, n_losses, CODEC_LIST, &risk_loss_schema),
 	FIELD(struct risk, silent, CODEC_STRV, .note = "members that do not answer now"),
-	FIELD_LIST(struct risk, problems, n_problems, CODEC_LIST, &problem_schema,
-		   .note = "protection that would not work"),
+	{ .key = "problems",
+	  .type = CODEC_LIST,
+	  .offset = offsetof(struct risk, found.problems),
+	  .count_offset = offsetof(struct risk, found.n_problems),
+	  .schema = &problem_schema,
+	  .note = "protection that would not work" },
+	FIELD(struct risk, measuring, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the size of a volume is not known yet"),
 	FIELD_END,
 };
 const struct codec_schema risk_schema = SCHEMA(risk);

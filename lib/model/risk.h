@@ -2,15 +2,23 @@
 #ifndef PLOYZ_MODEL_RISK_H
 #define PLOYZ_MODEL_RISK_H
 
+#include "lib/model/offsite.h"
 #include "lib/model/problem.h"
+
+#define RISK_USEC (120 * 1000000ULL) /* placerd gives up a request after this time */
 
 struct risk_request {
 	char **machines; /* ids of those that are lost together; NULL: each member by itself */
-	bool protection; /* only the `problems` are wanted */
+	bool removed;	 /* `machines` are no longer members when the commands begin */
+	bool protection; /* only the problems are wanted */
+	char **absent;	 /* the members that have just failed to answer; they are not asked */
+	char **stores;	 /* the machines of the quorum */
+	struct offsite_state *offsite; /* NULL: the cluster makes no backups */
 };
 DEFINE_MODEL(risk_request);
 
-/* A service that has an instance on a lost machine. */
+/* A service that has an instance on a lost machine, or that `needs` one. An answer for each member
+ * leaves out those that keep a replica and recover in full. */
 struct risk_service {
 	char *ns, *service;
 	char **routes; /* their keys */
@@ -44,9 +52,9 @@ struct risk_loss {
 struct risk {
 	struct risk_loss *losses;
 	size_t n_losses;
-	char **silent; /* members that do not answer now; no plan uses them */
-	struct problem *problems;
-	size_t n_problems;
+	char **silent;		   /* members that do not answer now; no plan uses them */
+	struct problem_list found; /* protection that would not work */
+	bool measuring;		   /* a size is not known yet, so `found` may lack a problem */
 };
 DEFINE_MODEL(risk_service);
 DEFINE_MODEL(risk_volume);

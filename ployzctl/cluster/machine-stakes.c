@@ -1,6 +1,7 @@
 /* Keeps `ployzctl machine rm` from giving up a volume, a snapshot or a standby without naming it.
  */
 #include "ployzctl/cluster/cluster.h"
+#include "ployzctl/cluster/risk.h"
 #include "ployzctl/volume/volume.h"
 #include "ployzctl/diagnosis/witnesses.h"
 
@@ -115,6 +116,7 @@ static void warn_of_volumes(struct ployzctl *ctl, struct holdings *holdings, con
 {
 	struct inventory *inventory = &holdings->inventory;
 	_cleanup_free_ char *volumes = stakes_text(stakes);
+	bool planned = false;
 
 	if (volumes)
 		terminal_line(stderr, "the cluster loses %s with machine %s", volumes, machine);
@@ -122,7 +124,9 @@ static void warn_of_volumes(struct ployzctl *ctl, struct holdings *holdings, con
 		terminal_line(stderr,
 			      "  to keep the data, run `ployzctl machine drain %s --all` first",
 			      machine);
-	for (size_t i = 0; i < inventory->n_items; i++) {
+	if ((volumes || stakes->instances) && !holdings->snapshot.mirror)
+		planned = risk_warn_of_removal(ctl, holdings->id, is_silent(holdings));
+	for (size_t i = 0; !planned && i < inventory->n_items; i++) {
 		const struct inventory_item *item = &inventory->items[i];
 		_cleanup_free_ char *offer = NULL;
 

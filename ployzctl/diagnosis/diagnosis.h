@@ -45,6 +45,7 @@ struct status {
 	struct snapshot *owned; /* `snapshot`, if status_gather() has read it */
 	bool doctor;		/* test the firewalls, and skip what only the full report shows */
 	bool skips_firewalls;	/* with `doctor`: do not test them */
+	bool skips_protection;	/* plan no failovers and backups */
 	enum status_extent extent;
 	const char *history_ns;	       /* limits EXTENT_HISTORY; NULL: all namespaces */
 	uint64_t wait_usec;	       /* timeout of each request */
@@ -67,6 +68,9 @@ struct status {
 	char *timetable_error;
 	struct offsite_state *offsite; /* NULL without off-site settings or without a record */
 	char *offsite_error;
+	struct risk *protection; /* NULL: no volume is protected, or see `protection_unknown` */
+	char *protection_error;
+	bool protection_unknown; /* the check was skipped, or is incomplete */
 	struct observed *observed;
 	size_t n_observed;
 	struct observed_routes *routes;
@@ -263,6 +267,18 @@ void status_check_local(const struct ployzctl *ctl, struct problem_list *list);
 /* Returns the error that a local daemon logged since a few seconds before `asked_usec`
  * (CLOCK_REALTIME), or NULL. The caller owns the result. */
 char *status_last_error(const struct ployzctl *ctl, const char *daemon, uint64_t asked_usec);
+
+/* --- gather-risk.c */
+
+struct risk_request;
+/* Takes NULL. The bus of an older machine refuses the request. */
+bool risk_is_served(const json_t *placerd_status);
+/* Completes the request with the quorum and the backups, and asks placerd. The caller owns *ret.
+ * Returns like await_answer(). */
+int risk_gather(struct ployzctl *ctl, const struct risk_request *request, struct risk **ret,
+		struct failure *failure);
+/* Sets `protection` and its two companions, after the daemons have answered. */
+void status_gather_protection(struct status *status);
 
 /* --- gather-traffic.c */
 

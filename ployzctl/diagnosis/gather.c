@@ -2,6 +2,7 @@
 #include "lib/model/firewall.h"
 #include "lib/model/offsite.h"
 #include "lib/model/record-index.h"
+#include "lib/model/risk.h"
 #include "lib/model/store.h"
 #include "lib/model/tls.h"
 #include "ployzctl/diagnosis/diagnosis.h"
@@ -425,6 +426,7 @@ int status_gather(struct status *status, struct failure *failure)
 	if (await_condition(ctl, has_versions, status, requests.pings_end_usec) < 0)
 		return -EINTR;
 	status_gather_traffic(status);
+	status_gather_protection(status);
 	status->now_usec = time_now_usec();
 	return ctl->ended ? -EINTR : 0;
 }
@@ -466,6 +468,8 @@ void status_clear(struct status *status)
 	free(status->timetable_error);
 	offsite_state_free(status->offsite);
 	free(status->offsite_error);
+	risk_free(status->protection);
+	free(status->protection_error);
 	problem_list_clear(&status->firewalls);
 	strv_free(status->silent);
 	pairs_free(&status->untested);

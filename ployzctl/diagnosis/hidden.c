@@ -64,6 +64,14 @@ static bool lacks_instance(const struct status *status, const char *instance)
 	return status->snapshot->mirror;
 }
 
+static bool lacks_machine(const struct status *status)
+{
+	for (size_t i = 0; i < status->census.n_responses; i++)
+		if (status->census.responses[i].error)
+			return true;
+	return false;
+}
+
 /* Whether the check lacks a source of which the cluster has only one. */
 static bool lacks_source(const struct status *status, enum problem_source source)
 {
@@ -77,6 +85,8 @@ static bool lacks_source(const struct status *status, enum problem_source source
 	case FOUND_IN_OFFSITE:
 		return !status->records || status->timetable_error || status->keyring_error ||
 		       status->offsite_error;
+	case FOUND_IN_RISK:
+		return status->protection_unknown || status->offsite_error || lacks_machine(status);
 	case FOUND_IN_KEYS:
 		return status->keyring_error;
 	case FOUND_IN_CERTIFICATES:

@@ -1,4 +1,5 @@
 /* Derives the list of problems from the data that `ployzctl status` has gathered (pure). */
+#include "lib/model/risk.h"
 #include "lib/daemon/check.h"
 #include "lib/model/descent.h"
 #include "lib/model/store.h"
@@ -95,6 +96,17 @@ static void standby_date_problems(const struct status *status, struct problem_li
 	}
 }
 
+static void protection_problems(const struct status *status, struct problem_list *problems)
+{
+	if (status->protection)
+		problem_list_extend(problems, &status->protection->found);
+	if (status->protection_error)
+		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF("protection"),
+			    next_step_new("run `ployzctl risk`"),
+			    "cannot check whether the standbys and backups would work: %s",
+			    status->protection_error);
+}
+
 /* --- features */
 
 /* A machine can lack a feature that is in use after a downgrade. */
@@ -146,6 +158,7 @@ struct problem_list *status_problems(const struct status *status)
 	status_alert_problems(status, problems);
 	shortfall_problems(&status->census, problems);
 	standby_date_problems(status, problems);
+	protection_problems(status, problems);
 	status_deploy_problems(status, problems);
 	status_site_problems(status, problems);
 	causes_find(status, problems);
@@ -157,4 +170,9 @@ void status_notes(const struct status *status, struct problem_list *notes)
 	shortfall_crowding(&status->census, notes);
 	status_offsite_notes(status, notes);
 	status_nats_notes(status, notes);
+	if (status->protection && status->protection->measuring)
+		problem_add(notes, PROBLEM_CHECK_FAILED, OBJECT_OF("protection"),
+			    next_step_new("run `ployzctl doctor` again later"),
+			    "the room for the next backup is not known yet: volumes are being "
+			    "measured");
 }

@@ -76,6 +76,16 @@ const struct tool_row tools[] = {
 	  { { "url", TOOL_WORD, true, "Such as https://shop.example.com/cart.", NULL } },
 	  { { "route trace", "-- {url}", "a step fails" } } },
 
+	{ "risk",
+	  "Shows what the loss of a machine costs, and the commands that recover the newest data. Use it "
+	  "before `failover`. Without arguments, one row for each machine.",
+	  TOOL_RELAYS,
+	  { { "machine", TOOL_WORD, false, "The lost machine.", NULL },
+	    { "zone", TOOL_WORD, false, "Lose this zone instead.", NULL },
+	    { "region", TOOL_WORD, false, "Lose this region instead.", NULL },
+	    { "all", TOOL_FLAG, false, "Lose all machines instead.", NULL } },
+	  { { "risk", "--zone={zone} --region={region} --all={all} -- {machine}", NULL } } },
+
 	{ "help",
 	  "Lists the verbs of ployzctl, or explains one. Use it to name the right command to a person "
 	  "where no tool can help. It runs nothing.",

@@ -3,6 +3,7 @@
 #include "lib/model/lost.h"
 #include "lib/model/pause.h"
 #include "lib/model/policy.h"
+#include "lib/model/risk.h"
 #include "lib/model/store.h"
 #include "lib/model/tls.h"
 #include "lib/model/traffic.h"
@@ -244,6 +245,7 @@ const struct output outputs[] = {
 	{ "machine activate", { &member_schema } },
 	{ "machine rm", { QUORUM, &member_schema } },
 	{ "rebalance", { &rebalanced_output } },
+	{ "risk", { &risk_schema } },
 	{ "heal", { &healed_output } },
 	{ "region ls", { &region_schema } },
 	{ "region set", { &drained_region_output } },

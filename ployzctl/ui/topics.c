@@ -1,4 +1,5 @@
 /* The topics that a page can watch. Each gathers the data of a verb that only reads. */
+#include "lib/model/risk.h"
 #include "ployzctl/diagnosis/figures.h"
 #include "ployzctl/ui/ui.h"
 #include "ployzctl/volume/volume.h"
@@ -258,6 +259,20 @@ static int gather_copies(struct ployzctl *ctl, _unused_ char *const *arguments, 
 	return r;
 }
 
+/* risk: the answer of `ployzctl risk`. */
+static int gather_risk(struct ployzctl *ctl, _unused_ char *const *arguments, json_t **ret,
+		       struct failure *failure)
+{
+	_cleanup_(risk_freep) struct risk *risk = NULL;
+	int r = features_check(ctl, FEATURE_RECOVERY, "plan a recovery", failure);
+
+	if (r == 0)
+		r = risk_gather(ctl, &(struct risk_request){ .machines = NULL }, &risk, failure);
+	if (r == 0)
+		*ret = codec_encode(&risk_schema, risk);
+	return r;
+}
+
 /* moves/NS/VOLUME: the evidence of each move, with the words of `volume show`. */
 static int gather_moves(struct ployzctl *ctl, char *const *arguments, json_t **ret,
 			struct failure *failure)
@@ -296,6 +311,7 @@ static const struct topic topics[] = {
 	{ "history", 1, 1, gather_history, 0, true },
 	{ "diff", 3, 4, gather_diff, 0, false },
 	{ "copies", 0, 0, gather_copies, 10 * SECOND_USEC, true },
+	{ "risk", 0, 0, gather_risk, 15 * SECOND_USEC, true },
 	{ "moves", 2, 2, gather_moves, 0, true },
 };
 

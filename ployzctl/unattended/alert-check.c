@@ -52,6 +52,7 @@ static bool check(struct ployzctl *ctl, struct alert_order *order, const char *e
 		.ctl = ctl,
 		.doctor = true,
 		.skips_firewalls = !alert_tests_firewalls(&order->memory),
+		.skips_protection = !alert_plans_protection(&order->memory),
 	};
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
@@ -62,6 +63,8 @@ static bool check(struct ployzctl *ctl, struct alert_order *order, const char *e
 		order->memory.checks++;
 		if (!status.skips_firewalls)
 			order->memory.firewalls_ms = ALERT_FIREWALLS_MS;
+		if (status.protection)
+			order->memory.protection_ms = ALERT_PROTECTION_MS;
 		return true;
 	}
 	problems = codec_new(&problem_list_schema);

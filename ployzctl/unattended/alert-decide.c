@@ -37,6 +37,19 @@ bool alert_tests_firewalls(const struct alert_memory *memory)
 	return !memory->firewalls_ms;
 }
 
+/* A new problem is sent only after a second check has found it. */
+bool alert_plans_protection(const struct alert_memory *memory)
+{
+	for (size_t i = 0; i < memory->n_problems; i++) {
+		const struct alert_problem *entry = &memory->problems[i];
+
+		if (entry->present && !entry->open && !entry->wait_ms && !entry->hold_ms &&
+		    problem_kind_source(problem_kind_of(&entry->problem)) == FOUND_IN_RISK)
+			return true;
+	}
+	return !memory->protection_ms;
+}
+
 /* --- the alerts */
 
 /* Forgets the alerts that were removed or replaced. Returns the other ones with a webhook. */

@@ -49,10 +49,11 @@ int verb_schedule_rm(struct ployzctl *ctl, const struct command *command);
 
 /* --- alert-decide.c (pure): which problems are sent, and when */
 
-#define ALERT_WAIT_MS 20000		   /* how long a problem must last */
-#define ALERT_HOLD_MS (10 * 60 * 1000)	   /* least time between two announcements of it */
-#define ALERT_REPEAT_MS (24 * 3600 * 1000) /* interval of the reminders */
-#define ALERT_FIREWALLS_MS (5 * 60 * 1000) /* interval of the test of the firewalls */
+#define ALERT_WAIT_MS 20000		    /* how long a problem must last */
+#define ALERT_HOLD_MS (10 * 60 * 1000)	    /* least time between two announcements of it */
+#define ALERT_REPEAT_MS (24 * 3600 * 1000)  /* interval of the reminders */
+#define ALERT_PROTECTION_MS (3 * 60 * 1000) /* interval of the plans for protected volumes */
+#define ALERT_FIREWALLS_MS (5 * 60 * 1000)  /* interval of the test of the firewalls */
 #define ALERT_RETRY_MS 5000 /* interval of the checks while a new problem cannot be confirmed */
 
 /* The result of one check. */
@@ -66,6 +67,7 @@ struct alert_findings {
 };
 /* Whether the next check must test the firewalls. */
 bool alert_tests_firewalls(const struct alert_memory *memory);
+bool alert_plans_protection(const struct alert_memory *memory);
 /* Updates order->memory, which then has a delivery for each target. */
 void alert_decide(struct alert_order *order, const struct alert_findings *findings);
 /* Whether the next message to the alert contains the problem. */

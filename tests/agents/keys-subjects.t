@@ -35,6 +35,7 @@ leased.route.pause - {"namespace":"shop","paused":true}
 leased.secret.set - $SECRET
 leased.secret.rm - {"namespace":"shop","name":"password"}
 leased.secret.seal pattern,brancher {"namespace":"shop","name":"password"}
+placerd.risk all {}
 placerd.plan reader {"manifest":$MANIFEST}
 agentd.rebind brancher {"namespace":"pr-1","version":1,"original":$SECRET}
 agentd.lend reader {"original":$SECRET}

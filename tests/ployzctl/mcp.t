@@ -72,7 +72,7 @@ is(ask({ id => 1, method => 'initialize', params => { protocolVersion => '2025-1
 send_line({ method => 'notifications/initialized' });
 is_deeply([ keys %{ ask({ id => 2, method => 'tools/list' })->{result} } ], ['tools'], 'its results lack the newer fields');
 
-my @reading = qw(describe doctor ps logs events history trace help plan);
+my @reading = qw(describe doctor ps logs events history trace risk help plan);
 my @changing = qw(deploy rollback restart scale heal failover);
 is_deeply([ map { $_->{name} } tools() ], \@reading, 'by default, the tools only read');
 like(ask(call($_, {}))->{error}{message}, qr/without --allow-changes/, "$_ cannot be called") for @changing;

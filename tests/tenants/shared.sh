@@ -178,6 +178,7 @@ verb cp 'namespace pay' "$work/value" pay/web:/data/file
 verb describe works pay
 verb exec 'namespace pay' pay/web -- sh -c 'echo x >/data/file'
 verb heal works
+verb risk works
 verb mcp works
 tried="$tried ui" # it only has the requests of the verbs that read
 must ctl alert add ops --webhook http://127.0.0.1:9/hook

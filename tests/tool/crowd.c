@@ -4,6 +4,7 @@
  *   crowd URL MACHINES MANIFEST…
  *
  * The slots of the manifests are spread over the machines in turn. Every machine has every image.
+ * A volume has a standby on the next machine. Each probe of the first machine prints `probed`.
  * The answers to the last request are kept, so that a repeated request costs little. */
 #include "lib/ployz.h"
 
@@ -13,6 +14,7 @@
 struct machine {
 	char *id;
 	struct agent_listed listed;
+	struct volume_listed copies;
 	char *request, *answer;
 };
 
@@ -92,6 +94,30 @@ static void add_slot(char *ns, const struct service *spec, struct head_service *
 			&instance);
 }
 
+/* Call it after adding the slot that mounts the volume. */
+static void add_volume(struct head *head, char *name)
+{
+	struct volume_listed *next = &machines[n_slots % n_machines].copies;
+	struct capture capture = { .kind = CAPTURE_STANDBY,
+				   .name = STANDBY_NAME,
+				   .taken = TIME,
+				   .epoch = 2,
+				   .source = 1 };
+	const struct volume_copy standby = { .ns = head->ns,
+					     .volume = name,
+					     .generation = 2,
+					     .state = COPY_KEPT,
+					     .capture = &capture,
+					     .driver = VOLUME_DIR };
+
+	*array_add(head->volumes, head->n_volumes) =
+		(struct head_volume){ .name = xstrdup(name),
+				      .machine = xstrdup(machines[(n_slots - 1) % n_machines].id),
+				      .driver = VOLUME_DIR,
+				      .generation = 1 };
+	codec_copy_into(&volume_copy_schema, array_add(next->copies, next->n_copies), &standby);
+}
+
 /* The store is new, so the manifests get their sequences in order. */
 static void commit(const char *path, int64_t sequence)
 {
@@ -121,6 +147,8 @@ static void commit(const char *path, int64_t sequence)
 		service->digest = digest_of(spec->image);
 		for (int64_t j = 0; j < spec->replicas; j++)
 			add_slot(head->ns, spec, service);
+		for (size_t j = 0; j < spec->n_mounts; j++)
+			add_volume(head, spec->mounts[j].volume);
 	}
 	store(SUBJECT_NAMESPACE, head->ns, &head_schema, head);
 }
@@ -164,6 +192,10 @@ static void on_probe(const struct bus_message *message, void *userdata)
 	struct failure failure = FAILURE_INIT;
 	void *request;
 
+	if (machine == machines) {
+		puts("probed");
+		fflush(stdout);
+	}
 	if (!streq(text, machine->request)) {
 		if (codec_parse(&probe_request_schema, text, message->size, CODEC_LENIENT, &request,
 				&failure) < 0)
@@ -179,16 +211,30 @@ static void on_probe(const struct bus_message *message, void *userdata)
 		die("answer a probe", "the bus does not take the answer");
 }
 
+static void on_copies(const struct bus_message *message, void *userdata)
+{
+	const struct machine *machine = userdata;
+	_cleanup_free_ char *text = codec_print(&volume_listed_schema, &machine->copies);
+	_cleanup_free_ char *answer = xasprintf("{\"ok\":%s}", text);
+
+	if (bus_publish(bus, message->reply, NULL, NULL, answer, strlen(answer)) < 0)
+		die("list the copies", "the bus does not take the answer");
+}
+
 static void add_machine(struct machine *machine, size_t number)
 {
 	_cleanup_(member_freep) struct member *member = codec_new(&member_schema);
-	_cleanup_free_ char *subject = NULL;
+	_cleanup_free_ char *subject = NULL, *copies = NULL;
 	struct bus_subscription *subscription;
 
 	machine->id = xasprintf("m%03zu", number);
 	subject = subject_make(SUBJECT_PROBE, machine->id, NULL);
 	if (bus_subscribe(bus, subject, on_probe, machine, &subscription) < 0)
 		die("subscribe", subject);
+	machine->copies.free_bytes = 1LL << 40;
+	copies = subject_make(SUBJECT_COPY_LIST, machine->id, NULL);
+	if (bus_subscribe(bus, copies, on_copies, machine, &subscription) < 0)
+		die("subscribe", copies);
 	member->id = xstrdup(machine->id);
 	member->life_cycle = MACHINE_ACTIVE;
 	member->zone = xasprintf("z%zu", number % 4);

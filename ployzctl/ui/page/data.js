@@ -33,18 +33,37 @@ function protection({ status }, namespace, volume, { copies, silent }) {
 	};
 }
 
-/** A snapshot is lost with its machine, so only standbys and backups count.
- * @param {Cluster} cluster @param {ReturnType<typeof protection>} has @param {boolean} away The machine does not answer. @returns {State} */
-function cost({ status }, { standbys, unlisted, backupMs, backupIsEarlier }, away) {
-	const times = [...standbys.filter(copy => !flaw(copy)).map(takenMs), backupIsEarlier ? NaN : backupMs ?? NaN];
-	const newest = Math.max(...times.filter(ms => ms <= now() + CLOCK_MS));
-	const age = Math.max(now() - newest, 0);
+/** Returns the volume's row in the answer of `ployzctl risk`. @param {string} namespace @param {Volume} volume */
+function planned(namespace, { name, machine }) {
+	const loss = topic('risk').value?.losses?.find(({ machines }) => machines.includes(machine));
 
-	if (Number.isFinite(newest) && away) return { label: `any writes of the last ${span(age)}`, tone: 'warn' };
-	if (Number.isFinite(newest)) return { label: `the last ${span(age)} of writes`, tone: age > OLD_COPY_MS ? 'warn' : 'good' };
-	if (backupIsEarlier) return { label: 'perhaps all its data', tone: 'bad' };
-	if (unlisted.length || !status || status.offsite_error || times.some(Number.isFinite)) return { label: 'unknown', tone: 'unknown' };
-	return { label: 'all its data', tone: 'bad' };
+	return loss?.volumes?.find(row => row.namespace === namespace && row.volume === name);
+}
+
+/** @param {ReturnType<typeof planned>} row @param {boolean} away The machine does not answer.
+ * @param {boolean} unlisted The machine of a standby does not answer. @returns {State} */
+function cost(row, away, unlisted) {
+	const age = now() - Date.parse(row?.taken ?? '');
+
+	if (row?.copy === 'none' && !unlisted) return { label: 'all its data', tone: 'bad' };
+	if (Number.isNaN(age) || age < -CLOCK_MS) return { label: 'unknown', tone: 'unknown' };
+	if (away) return { label: `any writes of the last ${span(Math.max(age, 0))}`, tone: 'warn' };
+	return { label: `the last ${span(Math.max(age, 0))} of writes`, tone: age > OLD_COPY_MS ? 'warn' : 'good' };
+}
+
+/** @param {Cluster} cluster */
+function recoveryTable(cluster) {
+	return loaded(cluster, topic('risk'), ({ losses = [] }) => table(['If lost', 'Stops', 'Changes', 'Recovery'],
+		losses.map(({ machines, services = [], changes, commands = [], complete }) => {
+			const stopped = services.filter(({ left, needs }) => !left || needs);
+
+			return { key: machines.join(), cells: [
+				machines.map(cluster.nameOf).join(', '),
+				stopped.length ? stopped.map(({ namespace, service, routes }) => h('div', {}, routes?.join(', ') ?? `${namespace}/${service}`)) : muted('nothing'),
+				changes ? 'continue' : badge({ label: 'stop', tone: 'warn' }),
+				[!complete && badge({ label: 'not everything returns', tone: 'bad' }), commands.map(line => h('div', {}, command(cluster.named(line))))],
+			] };
+		})));
 }
 
 /** @param {Cluster} cluster @param {string} namespace @param {Volume} volume @param {Topics['copies']} listed */
@@ -52,8 +71,8 @@ function volumeRow(cluster, namespace, volume, listed) {
 	const name = `${namespace}/${volume.name}`;
 	const has = protection(cluster, namespace, volume, listed), { record, snapshots, standbys, unlisted, backupMs } = has;
 	const away = listed.silent.includes(volume.machine) || !cluster.machines.has(volume.machine);
-	const loss = cost(cluster, has, away);
-	const unprotected = loss.tone === 'bad' && !away && volume.mode !== 'shared' && cluster.machines.size > 1;
+	const row = planned(namespace, volume), loss = cost(row, away, unlisted.length > 0);
+	const unprotected = loss.tone === 'bad' && !away && !row?.refused && volume.mode !== 'shared' && cluster.machines.size > 1;
 	const noBackup = volume.unsaved ? 'left out' : 'none';
 
 	return {
@@ -68,7 +87,7 @@ function volumeRow(cluster, namespace, volume, listed) {
 				!standbys.length && !unlisted.length && muted('none'),
 			],
 			backupMs ? [time(backupMs), has.backupIsEarlier && muted('; the volume was created or imported later')] : muted(cluster.status?.offsite_error ? 'unknown' : noBackup),
-			[badge(loss), unprotected && h('div', {}, command(`ployzctl volume standby ${name}`))],
+			[badge(loss), row?.refused?.map(reason => h('div', {}, muted(cluster.named(reason)))), unprotected && h('div', {}, command(`ployzctl volume standby ${name}`))],
 		],
 	};
 }
@@ -119,7 +138,7 @@ function volumeView(cluster, namespace, name) {
 	if (!records.length) return { title, content: [heading(title, 'The cluster has no such volume.'), empty(link(['data'], 'List the volumes'))] };
 	return {
 		title,
-		topics: ['copies', `moves/${namespace}/${name}`],
+		topics: ['copies', 'risk', `moves/${namespace}/${name}`],
 		content: [
 			heading(title, ['For its size, run ', command(`ployzctl volume show ${namespace}/${name}`)]),
 			section('Protection', volumeTable(cluster, records.map(volume => ({ namespace, volume })))),
@@ -148,10 +167,11 @@ export function dataView(cluster, { path: [namespace, name] }) {
 	if (name) return volumeView(cluster, namespace, name);
 	return {
 		title: 'Data',
-		topics: volumes.length ? ['copies'] : [],
+		topics: volumes.length ? ['copies', 'risk'] : ['risk'],
 		content: [
 			heading('Data', [`${counted(volumes.length, 'volume')}.`, volumes.length > 0 && ' Choose one for its copies and the evidence of its moves.']),
 			section('Volumes', volumes.length ? volumeTable(cluster, volumes) : empty('No namespace has a volume.')),
+			section('If a machine is lost', recoveryTable(cluster)),
 			section('Branches', branches(cluster)),
 		],
 	};

@@ -39,8 +39,11 @@ import { entries, store, topic } from './store.js';
  * @typedef {{ what: string, outcome: string, figures?: string, proof?: string, deploy?: string, operator?: string, at?: string }} Move
  * @typedef {[ageMs: number, requests: number, errors: number, totalMs: number]} Point
  * @typedef {{ point_ms: number, routes: { keys: string[], points: Point[] }[], errors: string[] }} Traffic
+ * @typedef {{ machines: string[], changes: boolean, complete: boolean, commands?: string[],
+ *   services?: { namespace: string, service: string, routes?: string[], left: number, needs?: string }[],
+ *   volumes?: { namespace: string, volume: string, copy: string, taken?: string, refused?: string[] }[] }} Loss
  * @typedef {{ status: Status, usage: Usage[], traffic: Traffic, layout: Record<string, { image: string, volumes: string[] }>, history: Revision[],
- *   diff: Difference[], copies: { copies: Copy[], silent: string[] }, moves: Move[] }} Topics
+ *   diff: Difference[], copies: { copies: Copy[], silent: string[] }, moves: Move[], risk: { losses?: Loss[] } }} Topics
  */
 /**
  * @typedef {'good' | 'busy' | 'warn' | 'bad' | 'unknown' | 'idle'} Tone Each has its own colour and its own shape.

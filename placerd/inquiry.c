@@ -1,0 +1,93 @@
+/* Inquiry: asks the members of a snapshot for their probes and their copies of volumes. */
+#include "placerd/placerd.h"
+
+void inquiry_clear(struct inquiry *inquiry)
+{
+	bus_scatter_cancel(steal(inquiry->probes));
+	bus_scatter_cancel(steal(inquiry->copies));
+	if (inquiry->own)
+		probe_drop(steal(inquiry->own));
+}
+
+static void part_done(const struct inquiry *inquiry)
+{
+	if (!inquiry->own && !inquiry->probes && !inquiry->copies)
+		inquiry->done(inquiry->userdata);
+}
+
+static void on_own_probe(struct probe *probe, void *userdata)
+{
+	struct inquiry *inquiry = userdata;
+
+	inquiry->own = NULL;
+	snapshot_member(inquiry->snapshot, probe->machine)->probe = probe;
+	part_done(inquiry);
+}
+
+static void on_probe(const char *machine, const struct failure *failure, void *answer,
+		     void *userdata)
+{
+	struct inquiry *inquiry = userdata;
+	struct member_entry *entry = snapshot_member(inquiry->snapshot, machine);
+	const struct probe *probe = answer;
+
+	if (!machine) {
+		inquiry->probes = NULL;
+		part_done(inquiry);
+	} else if (failure) {
+		entry->probe_error = xstrdup(failure->message);
+	} else if (!streq(probe->machine, machine)) {
+		entry->probe_error = xasprintf("machine %s answered instead", probe->machine);
+	} else {
+		entry->probe = codec_copy(&probe_schema, probe);
+	}
+}
+
+void inquiry_probe(struct inquiry *inquiry, const struct probe_request *request,
+		   char *const *absent)
+{
+	struct placerd *placerd = inquiry->placerd;
+	_cleanup_(strv_freep) char **others = NULL;
+
+	for (size_t i = 0; i < inquiry->snapshot->n_members; i++) {
+		const char *machine = inquiry->snapshot->members[i].member->id;
+
+		if (strv_contains(absent, machine))
+			continue;
+		if (streq(machine, placerd->config->daemon.machine))
+			inquiry->own = probe_make(placerd, request, on_own_probe, inquiry);
+		else
+			strv_push(&others, xstrdup(machine));
+	}
+	if (others || !inquiry->own)
+		bus_scatter(placerd->daemon->bus, SUBJECT_PROBE, others, request, PROBE_USEC,
+			    on_probe, inquiry, &inquiry->probes);
+}
+
+static void on_copies(const char *machine, const struct failure *failure, void *listed,
+		      void *userdata)
+{
+	struct inquiry *inquiry = userdata;
+
+	if (!machine) {
+		inquiry->copies = NULL;
+		part_done(inquiry);
+	} else if (!failure) {
+		snapshot_member(inquiry->snapshot, machine)->copies =
+			codec_copy(&volume_listed_schema, listed);
+	}
+}
+
+void inquiry_list_copies(struct inquiry *inquiry, const struct volume_list *request, uint64_t usec)
+{
+	_cleanup_(strv_freep) char **machines = NULL;
+
+	for (size_t i = 0; i < inquiry->snapshot->n_members; i++) {
+		const struct member_entry *entry = &inquiry->snapshot->members[i];
+
+		if (entry->probe && entry->probe->engine)
+			strv_push(&machines, xstrdup(entry->member->id));
+	}
+	bus_scatter(inquiry->placerd->daemon->bus, SUBJECT_COPY_LIST, machines, request, usec,
+		    on_copies, inquiry, &inquiry->copies);
+}

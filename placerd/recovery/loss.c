@@ -1,0 +1,233 @@
+/* Loss (pure): what stops with some machines, and what the commands of a recovery bring back. */
+#include "placerd/recovery/recovery.h"
+
+#include "lib/model/mounts.h"
+
+static bool answers(const struct scenario *scenario, const char *machine)
+{
+	const struct machine_view *view = scenario_machine(scenario, machine);
+
+	return view && view->probe;
+}
+
+static size_t count_answering(const struct scenario *scenario)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < scenario->n_machines; i++)
+		count += scenario->machines[i].probe != NULL;
+	return count;
+}
+
+/* A removal moves the machine's store first. */
+static bool keeps_quorum(const struct scenario *scenario)
+{
+	const struct risk_request *request = scenario->input->request;
+	size_t count = 0;
+
+	for (char **store = request->stores; store && *store; store++)
+		count += answers(scenario, *store);
+	return request->removed || 2 * count > strv_count(request->stores);
+}
+
+/* --- what stops */
+
+static bool is_hit(const struct scenario *scenario, const struct head_service *service)
+{
+	for (size_t i = 0; i < service->n_slots; i++)
+		if (strv_contains(scenario->lost, service->slots[i].machine))
+			return true;
+	return false;
+}
+
+/* A service that runs to its completion is needed only for the start of others. */
+static bool has_finished(const struct scenario *before, const struct head_service *service)
+{
+	const struct host host = { .view = scenario_machine(before, service->slots[0].machine) };
+	const struct instance *instance =
+		host.view ? host_instance(&host, service->slots[0].instance) : NULL;
+
+	return instance && instance->finished;
+}
+
+/* The cluster before and after the loss. */
+struct comparison {
+	struct scenario before, after;
+	struct risk_loss *loss;
+};
+
+static void comparison_clear(struct comparison *comparison)
+{
+	scenario_clear(&comparison->before);
+	scenario_clear(&comparison->after);
+}
+
+/* Returns a service (borrowed) that stops, and on which this one depends, also through others. */
+static const char *stopped_dependency(const struct comparison *c, const struct namespace_view *view,
+				      const char *name, struct map *seen)
+{
+	const struct service *spec = view->manifest ? manifest_service(view->manifest, name) : NULL;
+	const char *found = NULL;
+
+	if (!spec || map_put(seen, name, seen))
+		return NULL;
+	for (char **other = spec->depends_on; !found && other && *other; other++) {
+		const struct head_service *service = head_service(view->head, *other);
+
+		if (service && is_hit(&c->after, service) && !scenario_ready(&c->after, service) &&
+		    !has_finished(&c->before, service))
+			return *other;
+		found = stopped_dependency(c, view, *other, seen);
+	}
+	return found;
+}
+
+static void add_uncopied(const struct comparison *c, const struct namespace_view *view,
+			 const char *name, const struct slot *slot)
+{
+	const struct service *spec = view->manifest ? manifest_service(view->manifest, name) : NULL;
+	const struct host host = { .view = scenario_machine(&c->before, slot->machine) };
+	const struct instance *instance = host.view ? host_instance(&host, slot->instance) : NULL;
+
+	for (size_t i = 0; spec && i < spec->n_mounts; i++)
+		if (!spec->mounts[i].readonly && host_path_holds_data(spec->mounts[i].bind))
+			strv_push_unique(&c->loss->uncopied,
+					 xasprintf("host path %s of service %s/%s",
+						   spec->mounts[i].bind, view->head->ns, name));
+	for (size_t i = 0; instance && i < instance->image_data.count; i++)
+		strv_push_unique(&c->loss->uncopied,
+				 xasprintf("the image's VOLUME %s of service %s/%s",
+					   instance->image_data.items[i].key, view->head->ns,
+					   name));
+}
+
+static void add_service(const struct comparison *c, const struct namespace_view *view,
+			const struct head_service *service)
+{
+	const struct head *head = view->head;
+	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT;
+	const char *needs = stopped_dependency(c, view, service->name, &seen);
+	struct risk_service *row = NULL;
+
+	if (!service->n_slots || (!needs && !is_hit(&c->after, service)))
+		return;
+	row = array_add(c->loss->services, c->loss->n_services);
+	*row = (struct risk_service){ .ns = xstrdup(head->ns),
+				      .service = xstrdup(service->name),
+				      .replicas = (int64_t)service->n_slots,
+				      .left = scenario_ready(&c->after, service),
+				      .needs = xstrdup(needs) };
+	for (size_t i = 0; i < head->n_routes; i++)
+		if (streq(head->routes[i].service, service->name))
+			strv_push(&row->routes, xstrdup(head->routes[i].key));
+	for (size_t i = 0; i < service->n_slots; i++)
+		if (strv_contains(c->after.lost, service->slots[i].machine))
+			add_uncopied(c, view, service->name, &service->slots[i]);
+}
+
+/* --- what returns */
+
+static void judge_service(const struct scenario *scenario, struct risk_service *row)
+{
+	_cleanup_free_ char *key = xasprintf("%s/%s", row->ns, row->service);
+	const struct namespace_view *view = scenario->namespaces;
+	const struct head_service *service = NULL;
+	const char *reason = map_get(&scenario->reasons, key);
+
+	while (!streq(view->head->ns, row->ns))
+		view++;
+	service = head_service(view->head, row->service);
+	row->recovered = scenario_ready(scenario, service);
+	if (!view->manifest)
+		reason = "its manifest is not in the store";
+	if (scenario_missing(scenario, view, service))
+		row->reason = xstrdup(reason ?: "no other machine can take it");
+}
+
+/* Without a majority of witnesses, only its removal makes a machine count as lost. */
+static void recover(struct scenario *scenario, struct risk_loss *loss)
+{
+	if (!loss->changes)
+		scenario_command(scenario, "recover");
+	if (!liveness_is_majority(count_answering(scenario), scenario->n_machines - 1))
+		for (char *const *machine = scenario->lost; *machine; machine++)
+			scenario_remove(scenario, *machine);
+	volumes_recover(scenario, loss);
+	replicas_recover(scenario);
+	for (size_t i = 0; i < loss->n_services; i++)
+		judge_service(scenario, &loss->services[i]);
+}
+
+/* The new machines are not known, so the restore plans its deploys when it runs. */
+static void restore_cluster(struct scenario *scenario, struct risk_loss *loss)
+{
+	const struct offsite_state *offsite = scenario->input->request->offsite;
+
+	volumes_list_saved(scenario, loss);
+	for (size_t i = 0; i < loss->n_services; i++) {
+		struct risk_service *row = &loss->services[i];
+
+		if (offsite_saved_of(offsite, row->ns))
+			row->recovered = row->replicas;
+		else
+			row->reason = xstrdup("no off-site backup has its namespace");
+	}
+	if (!offsite || !offsite->n_saved) {
+		strv_push(&loss->uncopied, xstrdup("the manifests, secrets and certificates"));
+		return;
+	}
+	scenario_command(scenario, "init CLUSTER");
+	scenario_command(scenario, "offsite restore --from RECOVERY-FILE");
+}
+
+static bool is_complete(const struct risk_loss *loss)
+{
+	for (size_t i = 0; i < loss->n_services; i++)
+		if (loss->services[i].reason)
+			return false;
+	for (size_t i = 0; i < loss->n_volumes; i++)
+		if (loss->volumes[i].copy == RISK_NO_COPY)
+			return false;
+	return !loss->uncopied;
+}
+
+/* An answer for 200 machines must fit into one message. */
+static void drop_unharmed(struct risk_loss *loss)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < loss->n_services; i++) {
+		struct risk_service *row = &loss->services[i];
+
+		if (row->left && !row->needs && !row->reason)
+			codec_clear(&risk_service_schema, row);
+		else
+			loss->services[kept++] = *row;
+	}
+	loss->n_services = kept;
+}
+
+void loss_plan(const struct recovery_input *input, char *const *lost, struct risk_loss *ret)
+{
+	_cleanup_(comparison_clear) struct comparison c = { .loss = ret };
+
+	scenario_begin(&c.before, input, NULL);
+	scenario_begin(&c.after, input, lost);
+	ret->machines = strv_copy(lost);
+	ret->changes = keeps_quorum(&c.after);
+	for (size_t i = 0; i < c.after.n_namespaces; i++) {
+		const struct namespace_view *view = &c.after.namespaces[i];
+
+		for (size_t j = 0; j < view->head->n_services; j++)
+			add_service(&c, view, &view->head->services[j]);
+	}
+	if (count_answering(&c.after))
+		recover(&c.after, ret);
+	else
+		restore_cluster(&c.after, ret);
+	if (strv_count(c.after.commands))
+		ret->commands = steal(c.after.commands);
+	ret->complete = is_complete(ret);
+	if (!input->request->machines)
+		drop_unharmed(ret);
+}

@@ -1,0 +1,352 @@
+/* Volumes (pure): walks the ranking of each lost volume's copies until a recovery is accepted.
+ *
+ * Volumes that services join need one machine. One of them leads: each of its copies names a
+ * machine, and the others take their newest copy on that machine or in the backup. */
+#include "placerd/recovery/recovery.h"
+
+#include "lib/model/mounts.h"
+
+struct lost_volume {
+	struct salvage salvage;
+	struct salvage_choice *choices;
+	size_t n_choices;
+	const struct salvage_choice *used; /* in this attempt; NULL: none */
+	struct risk_volume *row;
+};
+struct group {
+	struct scenario *scenario;
+	struct namespace_view *view;
+	struct salvage_machine *machines;
+	char **names;
+	struct lost_volume *volumes;
+	size_t count;
+};
+
+static void group_clear(struct group *group)
+{
+	for (size_t i = 0; i < group->count; i++)
+		salvage_choices_free(group->volumes[i].choices, group->volumes[i].n_choices);
+	free(group->volumes);
+	free(group->machines);
+	strv_free(group->names);
+}
+
+static bool is_related(const struct salvage_choice *choice)
+{
+	return choice->descent != DESCENT_EARLIER;
+}
+
+/* Returns the newest of the copies in the backup and on `machine`, which may be NULL; or NULL. */
+static const struct salvage_choice *newest_on(const struct lost_volume *volume,
+					      const struct salvage_machine *machine)
+{
+	for (size_t i = 0; i < volume->n_choices; i++) {
+		const struct salvage_choice *choice = &volume->choices[i];
+
+		if (is_related(choice) && (!choice->machine || choice->machine == machine))
+			return choice;
+	}
+	return NULL;
+}
+
+static enum risk_copy kind_of(const struct salvage_choice *choice)
+{
+	if (!choice->copy)
+		return RISK_BACKUP;
+	if (!choice->copy->capture)
+		return RISK_OLD_COPY;
+	return choice->copy->capture->kind == CAPTURE_STANDBY ? RISK_STANDBY : RISK_SNAPSHOT;
+}
+
+/* --- one attempt */
+
+static bool is_adopted(const struct lost_volume *volume)
+{
+	return volume->used && volume->used->copy;
+}
+
+static void move_records(const struct group *group, struct head *head)
+{
+	for (size_t i = 0; i < group->count; i++) {
+		const struct lost_volume *volume = &group->volumes[i];
+		struct head_volume *record =
+			(struct head_volume *)head_volume(head, volume->row->volume, NULL);
+
+		if (!is_adopted(volume))
+			continue;
+		free(record->machine);
+		record->machine = xstrdup(volume->used->machine->member->id);
+		record->generation = volume->used->copy->generation;
+	}
+}
+
+static void adopt(const struct group *group)
+{
+	for (size_t i = 0; i < group->count; i++) {
+		const struct lost_volume *volume = &group->volumes[i];
+		const struct salvage_choice *used = volume->used;
+
+		if (!is_adopted(volume))
+			continue;
+		scenario_remove(group->scenario, volume->row->machine);
+		strv_push(&group->scenario->commands,
+			  salvage_adopt_command(used->machine->member->id, used->machine->listed,
+						used->copy));
+	}
+	move_records(group, scenario_head(group->scenario, group->view));
+}
+
+/* In this function and the next, `trial` is the namespace after the adoptions. */
+static int adopt_and_redeploy(const struct group *group, const struct namespace_view *trial,
+			      struct failure *failure)
+{
+	_cleanup_(plan_freep) struct plan *plan = NULL;
+
+	if (trial->manifest && services_mount(trial->manifest, group->names[0])) {
+		plan = replicas_plan_redeploy(group->scenario, trial);
+		if (method_check_plan(plan, trial->manifest, group->names, failure) < 0)
+			return -EPERM;
+	}
+	adopt(group);
+	if (plan && plan->changes)
+		replicas_redeploy(group->scenario, group->view, plan);
+	return 0;
+}
+
+/* A restore also takes the standby of a volume without a backup. */
+static void take_fill(const struct group *group, const struct refit_fill *fill)
+{
+	for (size_t i = 0; i < group->count; i++) {
+		struct lost_volume *volume = &group->volumes[i];
+
+		if (!streq(volume->row->volume, fill->fill.volume) || fill->source == REFIT_BACKUP)
+			continue;
+		volume->used = NULL;
+		for (size_t j = 0; fill->source == REFIT_STANDBY && j < volume->n_choices; j++) {
+			const struct salvage_choice *choice = &volume->choices[j];
+
+			if (choice->copy && choice->copy->generation == fill->fill.generation &&
+			    streq(choice->machine->member->id, fill->fill.from))
+				volume->used = choice;
+		}
+	}
+}
+
+static int adopt_and_restore(const struct group *group, const struct namespace_view *trial,
+			     const struct lost_volume *restored, struct failure *failure)
+{
+	_cleanup_(refit_clear) struct refit refit = { 0 };
+	const char *name = restored->row->volume;
+	int r = 0;
+
+	if (!restored->used && !(restored->salvage.record->unsaved &&
+				 offsite_saved_of(restored->salvage.offsite, trial->head->ns)))
+		return failure_set(failure, FAILURE_NOT_FOUND, NULL,
+				   "its services also need volume %s, which has no copy there",
+				   name);
+	r = method_plan_restore(group->scenario, trial, name, &refit, failure);
+	if (r < 0)
+		return r;
+	adopt(group);
+	method_restore(group->scenario, group->view, name, &refit);
+	for (size_t i = 0; i < refit.n_fills; i++)
+		take_fill(group, &refit.fills[i]);
+	return 0;
+}
+
+/* `choice` is one of the leader's, or NULL for a restore without its data. */
+static int attempt(const struct group *group, const struct lost_volume *leader,
+		   const struct salvage_choice *choice, struct failure *failure)
+{
+	_cleanup_(head_freep) struct head *head = NULL;
+	struct namespace_view trial = *group->view;
+	const struct lost_volume *restored = NULL;
+	bool fails_over = choice != NULL;
+
+	for (size_t i = 0; i < group->count; i++) {
+		struct lost_volume *volume = &group->volumes[i];
+
+		volume->used = volume == leader
+				       ? choice
+				       : newest_on(volume, choice ? choice->machine : NULL);
+		fails_over &= volume->used && volume->used->method == SALVAGE_FAILOVER;
+		if (!is_adopted(volume) && !(restored && restored->used))
+			restored = volume;
+	}
+	if (fails_over)
+		return method_fail_over(group->scenario, group->view, &leader->salvage, choice,
+					failure);
+	trial.head = head = codec_copy(&head_schema, trial.head);
+	move_records(group, head);
+	if (restored)
+		return adopt_and_restore(group, &trial, restored, failure);
+	return adopt_and_redeploy(group, &trial, failure);
+}
+
+/* Nothing starts on a machine that is drained. */
+static int activate_and_attempt(const struct group *group, const struct lost_volume *leader,
+				const struct salvage_choice *choice, struct failure *failure)
+{
+	struct scenario *scenario = group->scenario;
+	const struct member *member = choice->machine ? choice->machine->member : NULL;
+	const size_t count = strv_count(scenario->commands);
+	int r = 0;
+
+	if (!member || member->life_cycle == MACHINE_ACTIVE)
+		return attempt(group, leader, choice, failure);
+	scenario_activate(scenario, member);
+	scenario_command(scenario, "machine activate %s", member->id);
+	r = attempt(group, leader, choice, failure);
+	if (r < 0) {
+		scenario_machine(scenario, member->id)->member = member;
+		free(steal(scenario->commands[count]));
+	}
+	return r;
+}
+
+/* --- the walk */
+
+static void refuse(const struct lost_volume *volume, const struct salvage_choice *choice,
+		   const char *reason)
+{
+	_cleanup_free_ char *copy = salvage_describe(choice);
+
+	strv_push(&volume->row->refused, xasprintf("%s cannot be used: %s", copy, reason));
+}
+
+/* Returns a volume whose newest copy is on a machine, or else the first. */
+static const struct lost_volume *leader_of(const struct group *group)
+{
+	for (size_t i = 0; i < group->count; i++) {
+		const struct lost_volume *volume = &group->volumes[i];
+
+		if (volume->n_choices && is_related(volume->choices) && volume->choices->machine)
+			return volume;
+	}
+	return group->volumes;
+}
+
+static bool walk(const struct group *group, const struct lost_volume *leader)
+{
+	for (size_t i = 0; i < leader->n_choices; i++) {
+		const struct salvage_choice *choice = &leader->choices[i];
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+		if (!is_related(choice))
+			refuse(leader, choice, "it is of an earlier volume with this name");
+		else if (activate_and_attempt(group, leader, choice, &failure) == 0)
+			return true;
+		else
+			refuse(leader, choice, choice->obstacle ?: failure.message);
+	}
+	return !newest_on(leader, NULL) && attempt(group, leader, NULL, NULL) == 0;
+}
+
+static void recover_group(const struct group *group)
+{
+	const struct lost_volume *leader = leader_of(group);
+	const bool recovered = walk(group, leader);
+	_cleanup_free_ char *reason =
+		xasprintf("its services also need volume %s", leader->row->volume);
+
+	for (size_t i = 0; i < group->count; i++) {
+		const struct lost_volume *volume = &group->volumes[i];
+		const struct salvage_choice *used = recovered ? volume->used : NULL;
+
+		for (size_t j = 0;
+		     volume != leader && j < volume->n_choices && &volume->choices[j] != used; j++)
+			if (is_related(&volume->choices[j]))
+				refuse(volume, &volume->choices[j], reason);
+		if (recovered)
+			volume->row->to = xstrdup(
+				head_volume(group->view->head, volume->row->volume, NULL)->machine);
+		if (used) {
+			volume->row->copy = (int)kind_of(used);
+			volume->row->taken = xstrdup(used->taken);
+		}
+	}
+}
+
+/* --- the rows */
+
+static void add_rows(const struct scenario *scenario, const struct head *head,
+		     struct risk_loss *loss)
+{
+	const struct head_volume *record = NULL;
+
+	for (size_t i = 0; (record = head_volume_at(head, i)); i++)
+		if (strv_contains(scenario->lost, record->machine))
+			*array_add(loss->volumes, loss->n_volumes) =
+				(struct risk_volume){ .ns = xstrdup(head->ns),
+						      .volume = xstrdup(record->name),
+						      .machine = xstrdup(record->machine) };
+}
+
+/* Adds the row's volume with its ranking, unless it is of a kind that has no copies. */
+static void group_add(struct group *group, struct risk_volume *row)
+{
+	const struct salvage salvage =
+		method_salvage(group->scenario, group->view, group->machines, row->volume);
+	struct lost_volume *volume = NULL;
+
+	if (salvage.record->mode == VOLUME_SHARED || salvage.record->uncommitted ||
+	    !streq(salvage.record->machine, row->machine))
+		return;
+	volume = array_add(group->volumes, group->count);
+	*volume = (struct lost_volume){ .salvage = salvage, .row = row };
+	volume->choices = salvage_rank(&volume->salvage, &volume->n_choices);
+}
+
+static void recover_namespace(struct scenario *scenario, struct namespace_view *view,
+			      struct risk_loss *loss)
+{
+	const size_t first = loss->n_volumes;
+	_cleanup_(strv_freep) char **done = NULL;
+
+	add_rows(scenario, view->head, loss);
+	for (size_t i = first; i < loss->n_volumes; i++) {
+		_cleanup_(group_clear) struct group group = { .scenario = scenario, .view = view };
+
+		if (strv_contains(done, loss->volumes[i].volume))
+			continue;
+		group.machines = scenario_copies(scenario);
+		group.names = refit_group(view->manifest ?: &(struct manifest){ 0 },
+					  loss->volumes[i].volume);
+		for (size_t j = i; j < loss->n_volumes; j++)
+			if (strv_contains(group.names, loss->volumes[j].volume)) {
+				group_add(&group, &loss->volumes[j]);
+				strv_push(&done, xstrdup(loss->volumes[j].volume));
+			}
+		if (group.count)
+			recover_group(&group);
+	}
+}
+
+void volumes_recover(struct scenario *scenario, struct risk_loss *loss)
+{
+	for (size_t i = 0; i < scenario->n_namespaces; i++)
+		recover_namespace(scenario, &scenario->namespaces[i], loss);
+}
+
+void volumes_list_saved(struct scenario *scenario, struct risk_loss *loss)
+{
+	for (size_t i = 0; i < scenario->n_namespaces; i++) {
+		const size_t first = loss->n_volumes;
+		_cleanup_(group_clear) struct group group = { .scenario = scenario,
+							      .view = &scenario->namespaces[i],
+							      .machines =
+								      scenario_copies(scenario) };
+
+		add_rows(scenario, group.view->head, loss);
+		for (size_t j = first; j < loss->n_volumes; j++)
+			group_add(&group, &loss->volumes[j]);
+		for (size_t j = 0; j < group.count; j++) {
+			const struct salvage_choice *backup = newest_on(&group.volumes[j], NULL);
+
+			if (!backup)
+				continue;
+			group.volumes[j].row->copy = RISK_BACKUP;
+			group.volumes[j].row->taken = xstrdup(backup->taken);
+		}
+	}
+}
