@@ -75,7 +75,7 @@ for (
 	[ 'a gateway without the site', 'sites-mispredicted', sub { $site->{answers} = 1 } ],
 	[ 'a further replica', 'sites-mispredicted', sub { $site->{replicas} = 2 } ],
 	[ 'a route that is not named', 'sites-mispredicted', sub { $loss->{services}[0]{routes} = [] } ],
-	[ 'a missing record', 'records-mispredicted', sub { $found->{data}{records} = [2] } ],
+	[ 'a missing record', 'records-mispredicted newer-copy-exists', sub { $found->{data}{records} = [2] } ],
 	[ 'another kind of copy', 'records-mispredicted', sub { $row->{copy} = 'backup' } ],
 	[ 'another time', 'records-mispredicted', sub { $row->{taken} = '1970-01-01T00:00:23Z' } ],
 	[ 'another machine', 'records-mispredicted', sub { $row->{to} = 'm1' } ],
