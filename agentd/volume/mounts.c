@@ -108,15 +108,21 @@ char *mounts_reason(const struct agentd *agentd, const struct volume_copy *copy)
 	return xasprintf("%s; %s", state, hint);
 }
 
-static int check_generations(const struct service *service, const struct volume_set *volumes,
+static int check_generations(const struct agentd *agentd, const char *ns,
+			     const struct service *service, const struct volume_set *volumes,
 			     struct failure *failure)
 {
 	for (size_t i = 0; i < volumes->generations->count; i++) {
 		const struct pair *pair = &volumes->generations->items[i];
 		int64_t generation = volume_set_generation(volumes, pair->key);
+		const struct volume_copy *copy =
+			copies_get(agentd->copies, ns, pair->key, generation);
+		const bool prepared = copy && copy->state == COPY_CONFIRMED;
 
-		/* The engine would create a new volume without any data. */
-		if (!generation || (generation > 1 && strv_contains(volumes->created, pair->key)))
+		/* The engine would create a new volume without any data. A restore prepares the
+		 * copy of a volume that starts empty. */
+		if (!generation ||
+		    (generation > 1 && !prepared && strv_contains(volumes->created, pair->key)))
 			return failure_set(
 				failure, FAILURE_INVALID, NULL,
 				"cannot start service %s: '%.40s' is not a valid generation of "
@@ -135,7 +141,7 @@ int mounts_permit(const struct agentd *agentd, const struct agent_command *comma
 	_cleanup_free_ char *state = NULL, *hint = NULL;
 
 	if (!copy)
-		return check_generations(service, volumes, failure);
+		return check_generations(agentd, command->ns, service, volumes, failure);
 	state = mounts_state(agentd, copy);
 	if (strv_contains(volumes->created, copy->volume))
 		hint = xasprintf(NEXT_SALVAGE

@@ -1,6 +1,8 @@
 /* Requests plans from placerd and derives candidates, pre_deploy runs and participants from
  * them. */
 #include "leased/rollout/rollout.h"
+
+#include "lib/model/refit.h"
 #include "lib/model/approval.h"
 
 void planning_ask(struct rollout *r, bool preview)
@@ -74,7 +76,8 @@ static bool mounts_new_volume(const struct rollout *r, const struct service *ser
 	for (size_t i = 0; i < r->plan->n_volumes; i++) {
 		const struct plan_volume *volume = &r->plan->volumes[i];
 
-		if ((volume->new_ || volume->uncommitted) && service_mounts(service, volume->name))
+		if ((volume->new_ || volume->uncommitted || refit_starts_empty(volume)) &&
+		    service_mounts(service, volume->name))
 			return true;
 	}
 	return false;

@@ -2,6 +2,8 @@
  * are ready and before its candidates start. */
 #include "leased/rollout/rollout.h"
 
+#include "lib/model/refit.h"
+
 void run_free(struct run *run)
 {
 	rpc_clear(&run->rpc);
@@ -32,8 +34,10 @@ struct volume *volumes_of(const struct rollout *r, const struct service *service
 			*array_add(volumes, count) = *volume;
 		for (size_t j = 0; volume && j < r->plan->n_volumes; j++) {
 			const struct plan_volume *planned = &r->plan->volumes[j];
+			const bool created =
+				(planned->new_ || planned->uncommitted) && !planned->from;
 
-			if ((planned->new_ || planned->uncommitted) && !planned->from &&
+			if ((created || refit_starts_empty(planned)) &&
 			    streq(planned->name, name) && streq(planned->machine, machine))
 				strv_push(ret_new, xstrdup(name));
 		}

@@ -42,6 +42,12 @@ struct fitting {
 	struct concession *concessions; /* one for each service */
 };
 
+bool refit_starts_empty(const struct plan_volume *volume)
+{
+	return volume->fill && volume->fill->temporary &&
+	       streq(volume->fill->snapshot, RESTORATION_EMPTY);
+}
+
 bool refit_is_usable(const struct salvage_machine *machine)
 {
 	return machine->listed && machine->member->life_cycle == MACHINE_ACTIVE;
@@ -103,8 +109,8 @@ static const struct volume_copy *snapshot_on(const struct refit_input *input,
 	for (size_t i = 0; machine->listed && i < machine->listed->n_copies; i++) {
 		const struct volume_copy *copy = &machine->listed->copies[i];
 
-		if (copy->state != COPY_KEPT || !copy->capture || copy->absent ||
-		    !streq(copy->ns, input->manifest->ns) ||
+		if ((copy->state != COPY_KEPT && copy->state != COPY_CONFIRMED) || !copy->capture ||
+		    copy->absent || !streq(copy->ns, input->manifest->ns) ||
 		    !streq(copy->volume, source->data.volume) ||
 		    !streq(copy->capture->name, source->data.snapshot))
 			continue;
@@ -304,7 +310,8 @@ static struct candidate candidate_of(const struct fitting *fitting, const struct
 					     ? preferred
 					     : snapshot_on(input, source, machine) != NULL;
 
-		c.need += source->data.bytes * (!present + source->data.copied);
+		c.need += source->data.bytes *
+			  (!present + !(source->data.imported || listed->promotes));
 		c.has_data |= present;
 		c.preferred |= preferred;
 		if (wants_pool(input, source->data.volume)) {
@@ -377,7 +384,8 @@ static void add_fill(const struct fitting *fitting, struct source source,
 			  .generation = copy ? copy->generation : 1,
 			  .driver = copy ? copy->driver : VOLUME_DIR,
 			  .snapshot = xstrdup(source.data.snapshot),
-			  .chosen = !standby },
+			  .chosen = !standby,
+			  .temporary = !standby },
 		.source = source.kind,
 		.present = copy,
 	};

@@ -17,7 +17,7 @@ struct refit_backup {
 	int64_t bytes;
 	const char *snapshot;  /* the name of its download, which a machine may have already */
 	const char *preferred; /* id of a machine */
-	bool copied;	       /* it needs room for a second copy, because daemons are older */
+	bool imported;	       /* the download is no snapshot, but the volume itself */
 };
 
 /* Sets *ret to the plan of a deploy, which may have refusals. The snapshots of the fills need not
@@ -66,6 +66,8 @@ struct refit {
 int refit_volumes(const struct refit_input *input, struct refit *ret, struct failure *failure);
 void refit_clear(struct refit *refit);
 
+/* Whether the row gets RESTORATION_EMPTY, so that its services must treat it as a new volume. */
+bool refit_starts_empty(const struct plan_volume *volume);
 /* Whether no machine has listed the recorded copy with all its data. */
 bool refit_is_lost(const struct refit_input *input, const struct head_volume *record);
 /* Returns the volume and those that need the same machine. The caller owns the list. */

@@ -20,6 +20,21 @@ static const struct codec_field unfinished_restore_fields[] = {
 };
 const struct codec_schema unfinished_restore_schema = SCHEMA(unfinished_restore);
 
+const struct unfinished_restore *unfinished_find(const struct offsite_state *state, const char *ns,
+						 const char *volume)
+{
+	for (size_t i = 0; state && i < state->n_restores; i++)
+		if (streq(state->restores[i].ns, ns) && streq(state->restores[i].volume, volume))
+			return &state->restores[i];
+	return NULL;
+}
+
+char *unfinished_target(const struct unfinished_restore *restore)
+{
+	return restore->volume ? xasprintf("%s/%s", restore->ns, restore->volume)
+			       : xstrdup(restore->ns);
+}
+
 void unfinished_apply(struct offsite_state *state, const struct unfinished_restore *change)
 {
 	size_t kept = 0;

@@ -17,6 +17,11 @@ struct unfinished_restore {
 };
 DEFINE_MODEL(unfinished_restore);
 
+/* Returns the record (borrowed), or NULL. `state` and `volume` may be NULL. */
+const struct unfinished_restore *unfinished_find(const struct offsite_state *state, const char *ns,
+						 const char *volume);
+/* Returns NS or NS/VOLUME. The caller owns it. */
+char *unfinished_target(const struct unfinished_restore *restore);
 /* Adds, replaces or removes a record. A change for a namespace also removes those of its volumes.
  */
 void unfinished_apply(struct offsite_state *state, const struct unfinished_restore *change);

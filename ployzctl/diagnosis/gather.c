@@ -384,7 +384,8 @@ static bool read_meanwhile(struct status *status)
 		return false;
 	}
 	read_schedules(status, true);
-	if (status_offsite_settings(status))
+	/* An unfinished restore may not have stored the settings yet. */
+	if (status_offsite_settings(status) || all_have(status->snapshot, FEATURE_RECOVERY))
 		read_offsite(status);
 	return true;
 }

@@ -1,5 +1,5 @@
 /* Describes the off-site backups for `status`, and finds the data that no copy protects (pure). */
-#include "lib/model/offsite.h"
+#include "lib/model/unfinished.h"
 #include "ployzctl/diagnosis/diagnosis.h"
 
 #define DAY_S 86400
@@ -50,7 +50,7 @@ static struct next_step overdue_step(const struct timetable_row *row)
 }
 
 /* A backup is overdue when a run after the last complete one has had its time. */
-void status_offsite_problems(const struct status *status, struct problem_list *problems)
+static void add_overdue(const struct status *status, struct problem_list *problems)
 {
 	const struct timetable_row *row = map_get(&status->timetable.rows, OFFSITE_SCHEDULE);
 	const struct schedule_record *schedule = timetable_schedule(row);
@@ -61,12 +61,6 @@ void status_offsite_problems(const struct status *status, struct problem_list *p
 
 	if (!status_offsite_settings(status) || status->timetable_error)
 		return;
-	if (status->offsite_error) {
-		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF("offsite"),
-			    next_step_new("run `ployzctl offsite ls`"),
-			    "cannot check the off-site backups: %s", status->offsite_error);
-		return;
-	}
 	due_s = schedule ? times_next(schedule->times, protected_since_s(status))
 			 : protected_since_s(status) + DAY_S;
 	if (due_s > now_s || !status->records)
@@ -86,6 +80,37 @@ void status_offsite_problems(const struct status *status, struct problem_list *p
 		    "the off-site backup that was due at %s is missing; %s%s", due,
 		    time ? "the last complete one is of " : "this cluster has no complete one",
 		    time ?: "");
+}
+
+static void add_unfinished(const struct status *status, const struct unfinished_restore *restore,
+			   struct problem_list *problems)
+{
+	const struct snapshot_head *at = snapshot_head(status->snapshot, restore->ns);
+	_cleanup_free_ char *target = unfinished_target(restore),
+			    *time = offsite_time(restore->began_s);
+
+	if (!restore->arguments || unfinished_is_obsolete(restore, at ? at->head : NULL))
+		return;
+	problem_add(problems, PROBLEM_RESTORE_UNFINISHED, OBJECT_OF(restore->ns),
+		    next_step_new(
+			    "unless it is still running, finish it with `ployzctl offsite restore "
+			    "%s`, or give it up with `ployzctl offsite restore %s --abandon`",
+			    restore->arguments, target),
+		    "the restore of %s %s, which began at %s, is unfinished",
+		    restore->volume ? "volume" : "namespace", target, time);
+}
+
+void status_offsite_problems(const struct status *status, struct problem_list *problems)
+{
+	if (status->offsite_error && !status->timetable_error) {
+		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF("offsite"),
+			    next_step_new("run `ployzctl offsite ls`"),
+			    "cannot check the off-site backups: %s", status->offsite_error);
+		return;
+	}
+	for (size_t i = 0; status->offsite && i < status->offsite->n_restores; i++)
+		add_unfinished(status, &status->offsite->restores[i], problems);
+	add_overdue(status, problems);
 }
 
 /* --- notes */

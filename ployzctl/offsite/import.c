@@ -259,18 +259,25 @@ void import_reseal(const struct importing *importing, const char *ns, struct sec
 
 /* --- policies */
 
+struct policy *import_saved_policy(const struct catalogue *catalogue, const char *ns)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_POLICY, ns, NULL);
+
+	for (size_t i = 0; i < catalogue->records.count; i++)
+		if (streq(catalogue->records.items[i].subject, subject))
+			return catalogue_record(&catalogue->records.items[i], SUBJECT_POLICY);
+	return NULL;
+}
+
 int import_policy(const struct importing *importing, const char *ns)
 {
-	const struct record_list *records = &importing->catalogue->records;
 	_cleanup_free_ char *subject = subject_make(SUBJECT_POLICY, ns, NULL);
 	const struct entry_query query = { .stream = STREAM_INTENT, .subject = subject };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(policy_freep) struct policy *policy = NULL;
+	_cleanup_(policy_freep) struct policy *policy =
+		import_saved_policy(importing->catalogue, ns);
 	_cleanup_free_ struct stream_entry *entry = NULL;
 
-	for (size_t i = 0; !policy && i < records->count; i++)
-		if (streq(records->items[i].subject, subject))
-			policy = catalogue_record(&records->items[i], SUBJECT_POLICY);
 	if (!policy)
 		return 0;
 	if (await_raw_entry(importing->ctl, &query, &entry, &failure) < 0)
@@ -399,4 +406,82 @@ int import_schedules(const struct importing *importing, const struct layout *lay
 		code = code ?: result;
 	}
 	return code;
+}
+
+/* --- the settings; the schedule of the backups is already there, and paused */
+
+static void note_backups(struct turn *turn, const struct restoration *restoration,
+			 const struct listed_backup *backup)
+{
+	const struct catalogue *used = NULL;
+
+	for (size_t i = 0; i < restoration->n_volumes; i++)
+		if (restoration->volumes[i].part &&
+		    streq(restoration->volumes[i].catalogue->id, backup->id))
+			used = restoration->volumes[i].catalogue;
+	if (streq(restoration->catalogue->id, backup->id))
+		used = restoration->catalogue;
+	if (used)
+		turn_note_saved(turn, catalogue_namespace(used, restoration->ns), used->began_s, 0);
+}
+
+/* The reason for --at may be that the newest backup is damaged. */
+static struct offsite_settings *read_rules(const struct backup_source *source)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct offsite_settings *rules = codec_new(&offsite_settings_schema);
+
+	if (catalogue_read_rules(&source->repository, &source->list, rules, &failure) == 0)
+		return rules;
+	terminal_line(stderr,
+		      "warning: %s; all backups stay until you run `ployzctl offsite set %s --keep "
+		      "RULES`",
+		      failure.message ?: "cannot read the rules of retention",
+		      source->recovery->repository);
+	free(rules->keep);
+	rules->keep = xstrdup("all");
+	return rules;
+}
+
+static int store_settings(const struct backup_source *source, const struct offsite_settings *rules)
+{
+	struct offsite_settings settings = *rules;
+	int code = 0;
+
+	settings.recovery = source->recovery;
+	code = settings_store(source->repository.ctl, &settings);
+	if (!code && source->changed)
+		terminal_line(stderr,
+			      "the cluster has the new settings of the repository, but the "
+			      "recovery file does not; write a new one with `ployzctl offsite set "
+			      "%s --recovery-file FILE`",
+			      source->recovery->repository);
+	return code;
+}
+
+int import_settings(const struct backup_source *source, const struct restoration *restorations,
+		    size_t count)
+{
+	struct ployzctl *ctl = source->repository.ctl;
+	_cleanup_(offsite_settings_freep) struct offsite_settings *own = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(turn_clear) struct turn turn = { 0 };
+
+	if (settings_read(ctl, &own, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (own && !(source->changed && streq(own->recovery->log_key, source->recovery->log_key)))
+		return 0;
+	if (own && streq(own->recovery->repository, source->recovery->repository))
+		return store_settings(source, own);
+	if (!own)
+		own = read_rules(source);
+	if (turn_take(ctl, &turn, &failure) < 0)
+		return await_report(ctl, &failure);
+	turn_use_repository(&turn, source->recovery->repository);
+	for (size_t i = source->list.count; i-- > 0;)
+		for (size_t j = 0; j < count; j++)
+			note_backups(&turn, &restorations[j], &source->list.backups[i]);
+	if (turn_release(&turn, &failure) < 0)
+		return await_report(ctl, &failure);
+	return store_settings(source, own);
 }

@@ -1,19 +1,12 @@
 /* Fits the namespaces of a backup to the machines of this cluster (pure). A manifest changes only
  * where it could not be deployed otherwise, and the plan names each change. */
-#include "lib/model/salvage.h"
+#include "lib/model/concession.h"
 #include "ployzctl/offsite/restore.h"
-
-/* As for a move: a machine needs this much space beyond the data, and a twentieth of its size. */
-#define SPARE_BYTES (64ll << 20)
-#define SPARE_DIVISOR 20
 
 /* Returns the member (borrowed) if it can take volumes and instances now, or NULL. */
 static const struct member *usable(const struct layout *layout, size_t index)
 {
-	const struct inventory_machine *machine = &layout->inventory->machines[index];
-	const struct member *member = snapshot_member(layout->inventory->snapshot, machine->id);
-
-	return machine->listed && member->life_cycle == MACHINE_ACTIVE ? member : NULL;
+	return refit_is_usable(&layout->machines[index]) ? layout->machines[index].member : NULL;
 }
 
 /* Returns the index of the member with this id or name, or the number of machines. */
@@ -85,12 +78,12 @@ int layout_begin(struct layout *layout, const struct catalogue *catalogue, struc
 	const struct inventory *inventory = layout->inventory;
 	_cleanup_(strv_freep) char **former = NULL;
 
-	layout->room = xcalloc(inventory->n_machines + 1, sizeof(*layout->room));
+	layout->machines = xcalloc(inventory->n_machines + 1, sizeof(*layout->machines));
 	for (size_t i = 0; i < inventory->n_machines; i++)
-		if (inventory->machines[i].listed)
-			layout->room[i] = inventory->machines[i].listed->free_bytes < 0
-						  ? INT64_MAX
-						  : inventory->machines[i].listed->free_bytes;
+		layout->machines[i] = (struct salvage_machine){
+			.member = snapshot_member(inventory->snapshot, inventory->machines[i].id),
+			.listed = inventory->machines[i].listed,
+		};
 	if (!least_mapped(layout))
 		return failure_set(failure, FAILURE_UNREACHABLE, NEXT_STATUS,
 				   "cannot restore: no active machine answers");
@@ -132,7 +125,8 @@ void layout_clear(struct layout *layout)
 	pairs_free(&layout->names);
 	pairs_free(&layout->chosen);
 	pairs_free(&layout->map);
-	free(layout->room);
+	free(layout->machines);
+	free(layout->taken);
 }
 
 /* --- placements */
@@ -214,213 +208,104 @@ static void fit_service(const struct layout *layout, struct restoration *restora
 	map_machines(layout, restoration, service);
 	drop_unmet(layout, restoration, service);
 	machines = (int64_t)count_admitted(layout, &service->placement);
-	if ((service->n_publish || service->host_network) && service->replicas > machines) {
-		strv_push(
-			&restoration->notes,
-			xasprintf("service %s gets %lld of its %lld replicas: each needs the ports "
-				  "of a machine",
-				  service->name, (long long)machines,
-				  (long long)service->replicas));
-		service->replicas = machines;
-	}
+	if ((service->n_publish || service->host_network) && service->replicas > machines)
+		concession_apply(&(struct concession){ .replicas = machines }, service,
+				 &restoration->notes);
 }
 
-/* --- volumes; those that services join are a group, and need one machine */
+/* --- volumes */
 
-static char **group_of(const struct manifest *manifest, const char *volume)
+/* A single volume goes where `risk` has predicted, unless --map names a machine. */
+static const char *preferred_machine(const struct layout *layout,
+				     const struct restoration *restoration, const char *volume)
 {
-	char **group = NULL;
+	const struct head_volume *record = head_volume(restoration->saved->head, volume, NULL);
+	const char *former = record ? former_name(layout, record->machine) : NULL;
 
-	for (size_t i = 0; !group && i < manifest->n_services; i++)
-		if (service_mounts(&manifest->services[i], volume))
-			group = salvage_group(manifest, &manifest->services[i]);
-	strv_push_unique(&group, xstrdup(volume));
-	return group;
+	if (!former || (restoration->volume && !pairs_get(&layout->chosen, former)))
+		return NULL;
+	return pairs_get(&layout->map, former);
 }
 
-static bool mounts_group(const struct service *service, char *const *group)
+static void take_fill(const struct layout *layout, struct restoration *restoration,
+		      const struct refit_fill *chosen)
 {
-	for (; *group; group++)
-		if (service_mounts(service, *group))
-			return true;
-	return false;
+	const struct snapshot *snapshot = layout->inventory->snapshot;
+	struct restored_volume *volume = NULL;
+
+	for (size_t i = 0; i < restoration->n_volumes; i++)
+		if (streq(restoration->volumes[i].name, chosen->fill.volume))
+			volume = &restoration->volumes[i];
+	if (!volume) {
+		volume = array_add(restoration->volumes, restoration->n_volumes);
+		*volume = (struct restored_volume){ .name = xstrdup(chosen->fill.volume),
+						    .source = chosen->source,
+						    .label = xstrdup(chosen->fill.snapshot),
+						    .arrival = ARRIVAL_SNAPSHOT };
+	}
+	volume->machine = snapshot_member(snapshot, chosen->fill.machine)->id;
+	volume->from = snapshot_member(snapshot, chosen->fill.from)->id;
+	volume->present |= chosen->present;
 }
 
-/* A snapshot is copied once more by the deploy. */
-static int64_t need_of(const struct restoration *restoration, char *const *group)
+static void take_refit(struct layout *layout, struct restoration *restoration, struct refit *refit)
 {
-	int64_t bytes = 0;
-
-	for (size_t i = 0; i < restoration->saved->n_volumes; i++) {
-		const struct restored_volume *volume = &restoration->volumes[i];
-
-		if (strv_contains(group, volume->part->name))
-			bytes += volume->part->bytes *
-				 (!volume->present + (volume->arrival == ARRIVAL_SNAPSHOT));
-	}
-	return bytes ? bytes + bytes / SPARE_DIVISOR : 0;
+	manifest_free(restoration->manifest);
+	restoration->manifest = steal(refit->manifest);
+	restoration->plan = steal(refit->plan);
+	for (size_t i = 0; i < refit->n_fills; i++)
+		take_fill(layout, restoration, &refit->fills[i]);
+	for (char **note = refit->notes; note && *note; note++)
+		strv_push(&restoration->notes, xstrdup(*note));
+	free(layout->taken);
+	layout->taken = steal(refit->taken);
 }
 
-/* Returns the index of a machine that answers and has a volume of the group, or its snapshot from
- * an earlier attempt; otherwise the number of machines. */
-static size_t present_home(const struct layout *layout, const struct restoration *restoration,
-			   char *const *group)
+int layout_place(struct layout *layout, struct restoration *restoration, refit_plan_fn *plan,
+		 void *userdata, struct failure *failure)
 {
-	const struct inventory *inventory = layout->inventory;
-
-	for (char *const *name = group; restoration->head && *name; name++) {
-		const struct head_volume *record = head_volume(restoration->head, *name, NULL);
-		const size_t index = record ? index_of(layout, record->machine) : SIZE_MAX;
-
-		if (index < inventory->n_machines && inventory->machines[index].listed)
-			return index;
-	}
-	for (size_t i = 0; i < restoration->saved->n_volumes; i++)
-		if (restoration->volumes[i].present &&
-		    strv_contains(group, restoration->volumes[i].part->name))
-			return index_of(layout, restoration->volumes[i].machine);
-	return inventory->n_machines;
-}
-
-static bool suits(const struct restoration *restoration, char *const *group,
-		  const struct member *member)
-{
-	for (size_t i = 0; i < restoration->manifest->n_services; i++) {
-		const struct service *service = &restoration->manifest->services[i];
-
-		if (mounts_group(service, group) && !salvage_admits(&service->placement, member))
-			return false;
-	}
-	return true;
-}
-
-/* Prefers the placements, then a machine that can take the data, then the successor of the
- * former machine. */
-static size_t best_home(const struct layout *layout, const struct restoration *restoration,
-			char *const *group, const char *former)
-{
-	const char *successor = layout_successor(layout, former);
-	const int64_t need = need_of(restoration, group);
-	size_t best = layout->inventory->n_machines;
-	int best_rank = -1;
-
-	for (size_t i = 0; i < layout->inventory->n_machines; i++) {
-		const struct member *member = usable(layout, i);
-		int rank = 0;
-
-		if (!member)
-			continue;
-		rank = 4 * suits(restoration, group, member) +
-		       2 * (layout->room[i] - SPARE_BYTES >= need &&
-			    !layout->inventory->machines[i].listed->problem) +
-		       streq(member_name(member), successor);
-		if (rank > best_rank ||
-		    (rank == best_rank && layout->room[i] > layout->room[best])) {
-			best = i;
-			best_rank = rank;
-		}
-	}
-	return best;
-}
-
-static void follow_volumes(const struct layout *layout, struct restoration *restoration,
-			   char *const *group, size_t home)
-{
-	const struct inventory_machine *machine = &layout->inventory->machines[home];
-	const struct member *member = snapshot_member(layout->inventory->snapshot, machine->id);
-	struct manifest *manifest = restoration->manifest;
-
-	for (size_t i = 0; i < manifest->n_services; i++) {
-		struct service *service = &manifest->services[i];
-
-		if (!mounts_group(service, group) || salvage_admits(&service->placement, member))
-			continue;
-		codec_clear(&placement_schema, &service->placement);
-		codec_init(&placement_schema, &service->placement);
-		strv_push(&service->placement.machines, xstrdup(member_name(member)));
-		strv_push(&restoration->notes,
-			  xasprintf("service %s is placed on machine %s, with its volume",
-				    service->name, member_name(member)));
-	}
-	for (size_t i = 0; i < manifest->n_volumes; i++) {
-		struct volume *volume = &manifest->volumes[i];
-
-		if (volume->driver != VOLUME_BTRFS || machine->listed->pool_bytes > 0 ||
-		    !strv_contains(group, volume->name))
-			continue;
-		volume->driver = VOLUME_AUTO;
-		volume->quota = 0;
-		strv_push(
-			&restoration->notes,
-			xasprintf("volume %s becomes a plain directory without a quota: machine %s "
-				  "has no btrfs pool",
-				  volume->name, member_name(member)));
-	}
-}
-
-static int place_group(struct layout *layout, struct restoration *restoration, char *const *group,
-		       const char *first, struct failure *failure)
-{
-	const struct inventory *inventory = layout->inventory;
-	const struct head_volume *former = head_volume(restoration->saved->head, first, NULL);
-	const int64_t need = need_of(restoration, group);
-	const struct volume_listed *listed = NULL;
-	size_t home = present_home(layout, restoration, group);
-
-	if (home == inventory->n_machines)
-		home = best_home(layout, restoration, group, former ? former->machine : "");
-	listed = inventory->machines[home].listed;
-	if (need && listed->problem)
-		return failure_set(failure, FAILURE_REFUSED, listed->hint,
-				   "cannot restore volume %s/%s: on machine %s, %s",
-				   restoration->ns, first, inventory->machines[home].id,
-				   listed->problem);
-	if (need && layout->room[home] - SPARE_BYTES < need) {
-		_cleanup_free_ char *needed = size_human((uint64_t)(need + SPARE_BYTES));
-		_cleanup_free_ char *left = size_human((uint64_t)layout->room[home]);
-
-		return failure_set(
-			failure, FAILURE_REFUSED,
-			"free up space there, or add a machine with a larger disk",
-			"cannot restore volume %s/%s: machine %s needs %s of disk space for "
-			"it, but has %s",
-			restoration->ns, first, inventory->machines[home].id, needed, left);
-	}
-	layout->room[home] -= need;
-	for (size_t i = 0; i < restoration->saved->n_volumes; i++) {
-		struct restored_volume *volume = &restoration->volumes[i];
-
-		if (!volume->machine && strv_contains(group, volume->part->name))
-			volume->machine = inventory->machines[home].id;
-	}
-	follow_volumes(layout, restoration, group, home);
-	return 0;
-}
-
-int layout_place(struct layout *layout, struct restoration *restoration, struct failure *failure)
-{
-	_cleanup_(strv_freep) char **placed = NULL;
+	_cleanup_free_ struct refit_backup *backups =
+		xcalloc(restoration->n_volumes + 1, sizeof(*backups));
+	_cleanup_(refit_clear) struct refit refit = { 0 };
+	const struct refit_input input = {
+		.head = restoration->head,
+		.manifest = restoration->manifest,
+		.volume = restoration->volume,
+		.backups = backups,
+		.n_backups = restoration->n_volumes,
+		.machines = layout->machines,
+		.n_machines = layout->inventory->n_machines,
+		.taken = layout->taken,
+		.plan = plan,
+		.userdata = userdata,
+	};
 	struct lineage *lineage = restoration->lineage;
 	int r = 0;
 
-	for (size_t i = 0; i < restoration->manifest->n_services; i++)
+	for (size_t i = 0; !restoration->volume && i < restoration->manifest->n_services; i++)
 		fit_service(layout, restoration, &restoration->manifest->services[i]);
 	if (lineage && lineage->machine) {
 		_cleanup_free_ char *former = steal(lineage->machine);
 
 		lineage->machine = xstrdup(pairs_get(&layout->map, former_name(layout, former)));
 	}
-	for (size_t i = 0; r == 0 && i < restoration->saved->n_volumes; i++) {
-		const char *name = restoration->volumes[i].part->name;
-		_cleanup_(strv_freep) char **group = group_of(restoration->manifest, name);
+	for (size_t i = 0; i < restoration->n_volumes; i++) {
+		const struct restored_volume *volume = &restoration->volumes[i];
 
-		if (strv_contains(placed, name))
-			continue;
-		r = place_group(layout, restoration, group, name, failure);
-		for (char **member = group; *member; member++)
-			strv_push(&placed, xstrdup(*member));
+		backups[i] = (struct refit_backup){
+			.volume = volume->name,
+			.bytes = volume->present ? 0 : volume->part->bytes,
+			.snapshot = volume->arrival == ARRIVAL_SNAPSHOT ? volume->label : NULL,
+			.preferred = preferred_machine(layout, restoration, volume->name),
+			.imported = volume->arrival == ARRIVAL_IMPORT,
+		};
 	}
-	return r;
+	r = refit_volumes(&input, &refit, failure);
+	if (r < 0 && !refit.plan)
+		return r;
+	failure_clear(failure);
+	take_refit(layout, restoration, &refit);
+	return 0;
 }
 
 char **layout_hosts(const struct layout *layout, const struct restoration *restoration,
@@ -428,8 +313,8 @@ char **layout_hosts(const struct layout *layout, const struct restoration *resto
 {
 	char **hosts = NULL;
 
-	for (size_t i = 0; !hosts && i < restoration->saved->n_volumes; i++)
-		if (service_mounts(service, restoration->volumes[i].part->name))
+	for (size_t i = 0; !hosts && i < restoration->n_volumes; i++)
+		if (service_mounts(service, restoration->volumes[i].name))
 			strv_push(&hosts, xstrdup(restoration->volumes[i].machine));
 	if (hosts)
 		return hosts;

@@ -2,10 +2,10 @@
 #include "ployzctl/offsite/offsite.h"
 
 struct ls_options {
-	char *from;
+	struct source_options source;
 };
 static const struct config_row rows[] = {
-	OPTION_FROM(struct ls_options),
+	OPTIONS_SOURCE(struct ls_options),
 	CONFIG_END,
 };
 const struct verb_options options_offsite_ls = { rows, sizeof(struct ls_options), NULL };
@@ -107,8 +107,8 @@ int verb_offsite_ls(struct ployzctl *ctl, const struct command *command)
 	const struct ls_options *options = command->options;
 	_cleanup_(source_clear) struct backup_source source = { 0 };
 	_cleanup_(table_clear) struct table table = { 0 };
-	const int code = source_connect(ctl, options->from)
-				 ?: source_open(ctl, options->from, NULL, &source);
+	const int code = source_connect(ctl, options->source.from)
+				 ?: source_open(ctl, &options->source, &source);
 
 	if (code)
 		return code;

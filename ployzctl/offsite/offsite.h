@@ -237,27 +237,37 @@ int verb_offsite_verify(struct ployzctl *ctl, const struct command *command);
 
 /* --- source.c: the backups that a command reads */
 
-#define OPTION_FROM(type)                                                    \
-	{ "from",                                                            \
-	  CONFIG_STRING,                                                     \
-	  offsetof(type, from),                                              \
-	  NULL,                                                              \
-	  "FILE",                                                            \
-	  "recovery file; by default, the cluster's own repository is read", \
-	  0,                                                                 \
-	  0 }
-#define OPTION_AT(type)                                             \
-	{ "at",                                                     \
-	  CONFIG_STRING,                                            \
-	  offsetof(type, at),                                       \
-	  NULL,                                                     \
-	  "TIME",                                                   \
-	  "use the last backups that began at this time or before", \
-	  0,                                                        \
-	  0 }
+struct source_options {
+	char *from, *at;
+	char *repository, *env_file, *ssh_key; /* these replace what the recovery file has */
+	bool accept_host_key;
+};
+#define OPTION_SOURCE(type, name, kind, member, value, help) \
+	{ name, kind, offsetof(type, source.member), NULL, value, help, 0, 0 }
+/* clang-format off */
+#define OPTIONS_SOURCE(type) \
+	OPTION_SOURCE(type, "from", CONFIG_STRING, from, "FILE", \
+		      "recovery file; by default, the cluster's own repository is read"), \
+	OPTION_SOURCE(type, "repository", CONFIG_STRING, repository, "REPOSITORY", \
+		      "where the repository is now, if it has moved"), \
+	OPTION_SOURCE(type, "env-file", CONFIG_STRING, env_file, "FILE", \
+		      "new credentials for the repository, as lines NAME=VALUE"), \
+	OPTION_SOURCE(type, "ssh-key", CONFIG_STRING, ssh_key, "FILE", \
+		      "new private key for SFTP, without a passphrase"), \
+	OPTION_SOURCE(type, "accept-host-key", CONFIG_BOOL, accept_host_key, NULL, \
+		      "trust the key that the SFTP server has now")
+/* clang-format on */
+#define OPTION_AT(type)                                      \
+	OPTION_SOURCE(type, "at", CONFIG_STRING, at, "TIME", \
+		      "use the last backups that began at this time or before")
+
+/* Adds the content of the two files, which may be NULL, to a recovery that has only its repository.
+ * Returns like source_open(). */
+int source_credentials(const char *env_file, const char *ssh_key, struct recovery *recovery);
 
 struct backup_source {
 	struct recovery *recovery;
+	bool changed;		      /* options have replaced a part of `recovery` */
 	struct backup_origin *origin; /* NULL: there is no session */
 	struct repository repository;
 	struct backup_list list;
@@ -268,11 +278,15 @@ struct backup_source {
 int source_connect(struct ployzctl *ctl, const char *from);
 /* Opens the repository of a recovery file, or without one that of the open session's cluster.
  * Returns 0, or an exit code after printing an error. The caller clears `ret` in every case. */
-int source_open(struct ployzctl *ctl, const char *from, const char *at, struct backup_source *ret);
+int source_open(struct ployzctl *ctl, const struct source_options *options,
+		struct backup_source *ret);
 /* Sets *ret to the catalogue (borrowed) of the backup that backup_list_find() returns. Fails with
  * FAILURE_NOT_FOUND if there is none. */
 int source_catalogue(struct backup_source *source, const char *ns, const struct catalogue **ret,
 		     struct failure *failure);
+/* The same for a backup of the list, or NULL. */
+int source_read(struct backup_source *source, const struct listed_backup *backup, const char *ns,
+		const struct catalogue **ret, struct failure *failure);
 void source_clear(struct backup_source *source);
 
 #endif

@@ -2,17 +2,26 @@
 #include "lib/model/alert.h"
 #include "ployzctl/offsite/restore.h"
 
+static int64_t bytes_of(const struct restored_volume *volume)
+{
+	return volume->part ? volume->part->bytes : 0;
+}
+
 static void print_volume(FILE *to, const struct restoration *restoration,
 			 const struct restored_volume *volume)
 {
-	const char *name = volume->part->name;
 	const struct head_volume *record =
-		restoration->head ? head_volume(restoration->head, name, NULL) : NULL;
-	_cleanup_free_ char *size = size_human((uint64_t)volume->part->bytes);
+		restoration->head ? head_volume(restoration->head, volume->name, NULL) : NULL;
+	_cleanup_free_ char *size = size_human((uint64_t)bytes_of(volume));
 
-	terminal_line(to, "  volume %s: %s, on machine %s%s", name, size, volume->machine,
+	if (!volume->part)
+		return;
+	terminal_line(to, "  volume %s: %s, on machine %s%s", volume->name, size, volume->machine,
 		      volume->present ? ", already read" : "");
-	if (record && volume->arrival == ARRIVAL_SNAPSHOT)
+	if (record && !streq(record->machine, volume->machine))
+		terminal_line(to, "    its later writes on machine %s are given up",
+			      record->machine);
+	else if (record && volume->arrival == ARRIVAL_SNAPSHOT)
 		terminal_line(to,
 			      "    its present data is replaced, and stays on machine %s until "
 			      "`volume prune`",
@@ -23,14 +32,14 @@ static json_t *plan_json(const struct restoration *restoration, char *const *not
 {
 	json_t *volumes = json_array(), *lines = json_array();
 
-	for (size_t i = 0; restoration->volumes && i < restoration->saved->n_volumes; i++) {
+	for (size_t i = 0; i < restoration->n_volumes && restoration->volumes[i].machine; i++) {
 		const struct restored_volume *volume = &restoration->volumes[i];
 
 		json_array_append_new(volumes,
-				      json_pack("{s:s, s:s?, s:I, s:b}", "volume",
-						volume->part->name, "machine", volume->machine,
-						"bytes", (json_int_t)volume->part->bytes,
-						"replaces", volume->arrival == ARRIVAL_SNAPSHOT));
+				      json_pack("{s:s, s:s?, s:I, s:b}", "volume", volume->name,
+						"machine", volume->machine, "bytes",
+						(json_int_t)bytes_of(volume), "replaces",
+						volume->arrival == ARRIVAL_SNAPSHOT));
 	}
 	for (; notes && *notes; notes++)
 		json_array_append_new(lines, json_utf8(*notes));
@@ -40,15 +49,56 @@ static json_t *plan_json(const struct restoration *restoration, char *const *not
 			 volumes, "notes", lines);
 }
 
+static bool restores(const struct restoration *restoration, const char *volume)
+{
+	for (size_t i = 0; i < restoration->n_volumes; i++)
+		if (streq(restoration->volumes[i].name, volume))
+			return true;
+	return false;
+}
+
+static void note_source(const struct restoration *restoration, const struct restored_volume *volume,
+			char ***notes)
+{
+	_cleanup_free_ char *time = volume->part ? offsite_time(volume->catalogue->began_s) : NULL;
+
+	if (volume->source == REFIT_EMPTY)
+		strv_push(notes, xasprintf("volume %s starts empty on machine %s: it is lost, and "
+					   "has `backup: false`",
+					   volume->name, volume->machine));
+	else if (volume->source == REFIT_STANDBY)
+		strv_push(notes, xasprintf("volume %s gets the data of its standby on machine %s: "
+					   "it is lost, and is not in the backup",
+					   volume->name, volume->from));
+	else if (volume->catalogue != restoration->catalogue)
+		strv_push(notes,
+			  xasprintf("volume %s comes from its own last backup, %lld of %s, so its "
+				    "data may not match that of the others",
+				    volume->name, (long long)volume->catalogue->number, time));
+}
+
 static char **notes_of(const struct restoration *restoration)
 {
-	char **notes = catalogue_unsaved(restoration->saved);
-	const struct head *head = restoration->head;
+	char **notes = restoration->volume ? NULL : catalogue_unsaved(restoration->saved);
+	const struct head *head = restoration->volume ? NULL : restoration->head;
+	const struct plan *plan = restoration->plan;
 
+	for (size_t i = 0; i < restoration->n_volumes; i++)
+		note_source(restoration, &restoration->volumes[i], &notes);
+	for (size_t i = 0; plan && i < plan->n_volumes; i++)
+		if (plan_volume_is_fresh(plan, &plan->volumes[i]))
+			strv_push_unique(
+				&notes, xasprintf("volume %s starts empty", plan->volumes[i].name));
+	for (size_t i = 0; plan && !plan->n_refusals && i < plan->n_slots; i++)
+		if (plan->slots[i].stays)
+			strv_push_unique(&notes,
+					 xasprintf("service %s stays as it is: %s",
+						   plan->slots[i].service, plan->slots[i].stays));
 	for (char **note = restoration->notes; note && *note; note++)
 		strv_push(&notes, xstrdup(*note));
 	for (size_t i = 0; head && i < head->n_volumes; i++)
-		if (!head_volume(restoration->saved->head, head->volumes[i].name, NULL))
+		if (!head_volume(restoration->saved->head, head->volumes[i].name, NULL) &&
+		    !restores(restoration, head->volumes[i].name))
 			strv_push_unique(&notes,
 					 xasprintf("volume %s is newer than the backup, and "
 						   "keeps its data",
@@ -59,6 +109,27 @@ static char **notes_of(const struct restoration *restoration)
 				  xasprintf("service %s is not in the backup, and is removed",
 					    head->services[i].name));
 	return notes;
+}
+
+static void print_service(FILE *to, const struct restoration *restoration,
+			  const struct service *service)
+{
+	const struct plan *plan = restoration->plan;
+	_cleanup_(strv_freep) char **machines = NULL;
+	_cleanup_free_ char *list = NULL;
+
+	for (size_t i = 0; plan && i < plan->n_slots; i++)
+		if ((plan->slots[i].action == SLOT_START ||
+		     plan->slots[i].action == SLOT_REPLACE) &&
+		    streq(plan->slots[i].service, service->name))
+			strv_push_unique(&machines, xstrdup(plan->slots[i].machine));
+	list = strv_join(machines, ", ");
+	if (!restoration->volume)
+		terminal_line(to, "  service %s: image %s%s", service->name, service->image,
+			      restoration_image(restoration, service->name) ? ", from the backup"
+									    : "");
+	else if (machines)
+		terminal_line(to, "  service %s: starts again on %s", service->name, list);
 }
 
 void report_plan(const struct ployzctl *ctl, const struct restoration *restoration)
@@ -75,22 +146,51 @@ void report_plan(const struct ployzctl *ctl, const struct restoration *restorati
 		terminal_line(to, "namespace %s: already restored", restoration->ns);
 		return;
 	}
-	terminal_line(to, "namespace %s: revision %lld of %s/%s, from backup %lld of %s (%s old)",
-		      restoration->ns, (long long)saved->head->revision,
-		      restoration->catalogue->cluster, saved->head->ns,
-		      (long long)restoration->catalogue->number, time, age ?: "-");
-	for (size_t i = 0; i < restoration->manifest->n_services; i++) {
-		const struct service *service = &restoration->manifest->services[i];
-		const struct head_service *former = head_service(saved->head, service->name);
-
-		terminal_line(to, "  service %s: image %s%s", service->name, service->image,
-			      former && catalogue_image(saved, former->digest) ? ", from the backup"
-									       : "");
-	}
-	for (size_t i = 0; i < saved->n_volumes; i++)
+	if (restoration->volume)
+		terminal_line(to,
+			      "namespace %s: keeps its revision, with data from backup %lld of %s "
+			      "(%s old)",
+			      restoration->ns, (long long)restoration->catalogue->number, time,
+			      age ?: "-");
+	else
+		terminal_line(
+			to, "namespace %s: revision %lld of %s/%s, from backup %lld of %s (%s old)",
+			restoration->ns, (long long)saved->head->revision,
+			restoration->catalogue->cluster, saved->head->ns,
+			(long long)restoration->catalogue->number, time, age ?: "-");
+	for (size_t i = 0; i < restoration->manifest->n_services; i++)
+		print_service(to, restoration, &restoration->manifest->services[i]);
+	for (size_t i = 0; i < restoration->n_volumes; i++)
 		print_volume(to, restoration, &restoration->volumes[i]);
 	for (char **note = notes; note && *note; note++)
 		terminal_line(to, "  %s", *note);
+}
+
+int report_refusals(const struct restoration *restoration)
+{
+	_cleanup_(strv_freep) char **lines =
+		restoration->plan ? tree_refusals(restoration->plan, NULL) : NULL;
+
+	if (!lines)
+		return 0;
+	return session_refuse_details(plan_failure_code(restoration->plan), NULL, lines + 1,
+				      "cannot restore %s %s%s%s: %s",
+				      restoration->volume ? "volume" : "namespace", restoration->ns,
+				      restoration->volume ? "/" : "", restoration->volume ?: "",
+				      lines[0]);
+}
+
+static void print_outcome(const char *ns, const struct restored_volume *volume)
+{
+	_cleanup_free_ char *time = volume->part ? offsite_time(volume->catalogue->began_s) : NULL;
+
+	if (volume->part)
+		terminal_line(stdout, "volume %s/%s: restored from backup %lld of %s", ns,
+			      volume->name, (long long)volume->catalogue->number, time);
+	else
+		terminal_line(stdout, "volume %s/%s: %s", ns, volume->name,
+			      volume->source == REFIT_EMPTY ? "started empty"
+							    : "restored from its standby");
 }
 
 void report_restored(const struct ployzctl *ctl, const struct restoration *restoration)
@@ -100,6 +200,9 @@ void report_restored(const struct ployzctl *ctl, const struct restoration *resto
 
 	if (ctl->options.json)
 		session_json_value(plan_json(restoration, notes));
+	else if (restoration->volume)
+		for (size_t i = 0; i < restoration->n_volumes; i++)
+			print_outcome(restoration->ns, &restoration->volumes[i]);
 	else
 		terminal_line(stdout, "namespace %s: restored from backup %lld of %s",
 			      restoration->ns, (long long)restoration->catalogue->number, time);
@@ -147,7 +250,7 @@ void report_paused(struct ployzctl *ctl, const struct catalogue *whole,
 	if (whole)
 		add_active(whole, NULL, &active);
 	for (size_t i = 0; i < count; i++)
-		if (restorations[i].done &&
+		if (restorations[i].done && !restorations[i].volume &&
 		    streq(restorations[i].ns, restorations[i].saved->head->ns))
 			add_active(restorations[i].catalogue, restorations[i].ns, &active);
 	if (!active)

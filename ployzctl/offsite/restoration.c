@@ -6,6 +6,8 @@
 #include "ployzctl/offsite/download.h"
 #include "ployzctl/offsite/restore.h"
 
+#define TAR_RECORD_BYTES 10240
+
 /* --- what the cluster already has */
 
 /* Sets *ret to the label (owned by the caller) of the restore that has made the volume, unless a
@@ -47,51 +49,31 @@ int restoration_is_unused(struct ployzctl *ctl, const struct inventory *inventor
 	return code;
 }
 
-/* Returns the snapshot with the backup's data or, without `label`, the record; or NULL. */
-static const struct inventory_item *item_of(const struct inventory *inventory, const char *ns,
-					    const char *volume, const char *label)
+bool restoration_is_download(const struct inventory_item *item)
 {
-	for (size_t i = 0; i < inventory->n_items; i++) {
-		const struct inventory_item *item = &inventory->items[i];
+	const struct capture *capture = item->state == ITEM_SNAPSHOT ? item->copy->capture : NULL;
 
-		if (!streq(item->ns, ns) || !streq(item->volume, volume))
-			continue;
-		if (label ? item->state == ITEM_SNAPSHOT && !item->copy->absent &&
-				    streq(item->copy->capture->name, label)
-			  : item->record != NULL)
-			return item;
-	}
-	return NULL;
+	/* The snapshots that an operator takes have the revision of that time. */
+	return capture && !capture->revision && str_starts(capture->name, RESTORATION_LABEL);
 }
 
 static int survey_volume(struct ployzctl *ctl, const struct inventory *inventory,
 			 const struct restoration *restoration, struct restored_volume *volume)
 {
-	const char *name = volume->part->name;
-	const struct inventory_item *record = item_of(inventory, restoration->ns, name, NULL);
-	const struct inventory_item *staged =
-		item_of(inventory, restoration->ns, name, restoration->label);
+	const char *name = volume->name;
+	const struct inventory_item *record = restoration_item(inventory, restoration->ns, name);
 	_cleanup_free_ char *label = NULL;
 	int code = 0;
 
 	if (record && record->state == ITEM_LIVE && !restoration->head->n_services)
 		code = unused_label(ctl, inventory, restoration->head, record->record, &label);
-	if (record && streq(label, restoration->label)) {
-		*volume = (struct restored_volume){ .part = volume->part,
-						    .present = true,
-						    .machine = record->machine };
+	volume->present = streq(label, volume->label);
+	if (volume->present)
 		return code;
-	}
 	/* An import would give the running revision the data of another. */
 	if (record || (restoration->head && restoration->head->n_services &&
 		       manifest_volume(restoration->manifest, name)))
 		volume->arrival = ARRIVAL_SNAPSHOT;
-	/* A volume stays on its machine while that answers. */
-	if (volume->arrival == ARRIVAL_SNAPSHOT && staged &&
-	    !(record && record->copy && !streq(record->machine, staged->machine))) {
-		volume->present = true;
-		volume->machine = staged->machine;
-	}
 	return code;
 }
 
@@ -100,16 +82,22 @@ int restoration_survey(struct ployzctl *ctl, const struct inventory *inventory,
 {
 	int code = 0;
 
-	restoration->volumes =
-		xcalloc(restoration->saved->n_volumes + 1, sizeof(*restoration->volumes));
-	for (size_t i = 0; i < restoration->saved->n_volumes; i++)
-		restoration->volumes[i].part = &restoration->saved->volumes[i];
-	for (size_t i = 0; !code && i < restoration->saved->n_volumes; i++)
+	for (size_t i = 0; !code && i < restoration->n_volumes; i++)
 		code = survey_volume(ctl, inventory, restoration, &restoration->volumes[i]);
 	return code;
 }
 
 /* --- volumes */
+
+static bool is_own_download(const struct restoration *restoration,
+			    const struct inventory_item *item)
+{
+	for (size_t i = 0; restoration_is_download(item) && i < restoration->n_volumes; i++)
+		if (streq(restoration->volumes[i].name, item->volume) &&
+		    streq(restoration->volumes[i].label, item->copy->capture->name))
+			return true;
+	return false;
+}
 
 static void remove_snapshots(struct ployzctl *ctl, const struct restoration *restoration,
 			     const struct inventory *inventory)
@@ -119,16 +107,24 @@ static void remove_snapshots(struct ployzctl *ctl, const struct restoration *res
 		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 		_cleanup_free_ char *command = NULL;
 
-		if (item->state != ITEM_SNAPSHOT ||
-		    !streq(item->copy->capture->name, restoration->label) ||
+		if (!is_own_download(restoration, item) ||
 		    deletion_remove_copy(ctl, item, &failure) == 0)
 			continue;
 		command = inventory_rm_command(item);
 		terminal_line(stderr,
 			      "warning: snapshot %s of volume %s/%s stays: %s; run `ployzctl %s`",
-			      restoration->label, item->ns, item->volume,
+			      item->copy->capture->name, item->ns, item->volume,
 			      failure.message ?: "interrupted", command);
 	}
+}
+
+static const struct catalogue *catalogue_of(const struct restoration *restoration,
+					    const struct part *part)
+{
+	for (size_t i = 0; i < restoration->n_volumes; i++)
+		if (restoration->volumes[i].part == part)
+			return restoration->volumes[i].catalogue;
+	return restoration->catalogue;
 }
 
 /* Removes what has arrived of a backup that cannot be read to its end. */
@@ -140,10 +136,10 @@ static void discard(struct ployzctl *ctl, const struct restoration *restoration)
 		return;
 	remove_snapshots(ctl, restoration, &deletion.inventory);
 	deletion.sequence = restoration->sequence;
-	for (size_t i = 0; i < restoration->saved->n_volumes; i++) {
+	for (size_t i = 0; i < restoration->n_volumes; i++) {
 		const struct restored_volume *volume = &restoration->volumes[i];
 		const struct inventory_item *record =
-			item_of(&deletion.inventory, restoration->ns, volume->part->name, NULL);
+			restoration_item(&deletion.inventory, restoration->ns, volume->name);
 
 		if (record && volume->imported)
 			*array_add(deletion.targets, deletion.n_targets) = record;
@@ -156,7 +152,8 @@ static int report_unreadable(struct ployzctl *ctl, const struct restoration *res
 			     const char *kind, const struct part *part,
 			     const struct download_fault *fault)
 {
-	_cleanup_free_ char *before = offsite_time(restoration->catalogue->began_s - 1);
+	const struct catalogue *catalogue = catalogue_of(restoration, part);
+	_cleanup_free_ char *before = offsite_time(catalogue->began_s - 1);
 	_cleanup_free_ char *hint = xasprintf(
 		NEXT_REPEAT "; if that fails too, use an earlier backup with --at %s", before);
 
@@ -166,7 +163,19 @@ static int report_unreadable(struct ployzctl *ctl, const struct restoration *res
 		discard(ctl, restoration);
 	return session_refuse(FAILURE_FAILED, fault->damaged ? hint : fault->failure.hint,
 			      "cannot read %s %s of backup %lld: %s", kind, part->name,
-			      (long long)restoration->catalogue->number, fault->failure.message);
+			      (long long)catalogue->number, fault->failure.message);
+}
+
+/* A tar archive without members consists of zeros. */
+static int send_empty(struct ployzctl *ctl, struct deploy_request *request)
+{
+	_cleanup_close_ int fd = restic_file(NULL);
+
+	if (fd < 0 || ftruncate(fd, TAR_RECORD_BYTES) < 0)
+		return session_refuse(FAILURE_FAILED, NEXT_REPEAT,
+				      "cannot create a file in memory: %s",
+				      strerror(fd < 0 ? -fd : errno));
+	return archive_send(ctl, request, &(struct pump){ .direction = PUMP_SEND, .fd = fd }).code;
 }
 
 static int import_volume(const struct repository *repository, struct restoration *restoration,
@@ -175,11 +184,15 @@ static int import_volume(const struct repository *repository, struct restoration
 	struct ployzctl *ctl = repository->ctl;
 	_cleanup_(download_fault_clear) struct download_fault fault = { 0 };
 	struct capture snapshot = { .kind = CAPTURE_MANUAL,
-				    .name = restoration->label,
-				    .taken = restoration->saved->taken };
-	struct volume_change change = { .volumes = (char *[]){ volume->part->name, NULL },
+				    .name = volume->label,
+				    .taken = volume->part ? catalogue_namespace(
+								    volume->catalogue,
+								    restoration->saved->head->ns)
+								    ->taken
+							  : NULL };
+	struct volume_change change = { .volumes = (char *[]){ volume->name, NULL },
 					.machine = (char *)volume->machine,
-					.source = restoration->label };
+					.source = volume->label };
 	struct deploy_request request = { .ns = (char *)restoration->ns,
 					  .why = ctl->options.why,
 					  .plan_seq = restoration->sequence,
@@ -188,6 +201,8 @@ static int import_volume(const struct repository *repository, struct restoration
 
 	if (volume->arrival == ARRIVAL_SNAPSHOT)
 		change.snapshot = &snapshot;
+	if (!volume->part)
+		return send_empty(ctl, &request);
 	submitted = download_volume(repository, volume->part, &request, &fault);
 	if (submitted.succeeded) {
 		volume->imported = volume->arrival == ARRIVAL_IMPORT;
@@ -202,7 +217,7 @@ int restoration_volumes(const struct repository *repository, struct restoration 
 {
 	int code = 0;
 
-	for (size_t i = 0; !code && i < restoration->saved->n_volumes; i++) {
+	for (size_t i = 0; !code && i < restoration->n_volumes; i++) {
 		if (repository->ctl->signalled)
 			return EXIT_INTERRUPTED;
 		if (!restoration->volumes[i].present)
@@ -245,7 +260,7 @@ static int send_image(const struct repository *repository, const struct restorat
 struct providing {
 	const struct repository *repository;
 	const struct restoration *restoration;
-	char *const *machines; /* all of them */
+	char *const *machines; /* all that answer */
 	const struct part *part;
 	const char *wanted; /* its name in the manifest */
 	char *id;	    /* the one to deploy; another image store gives an image another id */
@@ -278,6 +293,26 @@ static int provide_image(struct providing *image, char *const *holders, const ch
 				     &image->id);
 }
 
+static bool runs_on(const struct providing *image, const struct layout *layout, const char *machine)
+{
+	const struct machine_facts *facts =
+		snapshot_machine_facts(layout->inventory->snapshot, machine);
+
+	return !facts || arch_runs(facts->arch, image->part->arch);
+}
+
+/* If no machine has the image's architecture, the deploy pulls another one from its registry. */
+static int provide_once(struct providing *image, const struct layout *layout)
+{
+	const char *loader = NULL;
+
+	for (char *const *machine = image->machines; machine && *machine; machine++)
+		if (runs_on(image, layout, *machine) &&
+		    (!loader || streq(*machine, image->repository->ctl->machine)))
+			loader = *machine;
+	return loader ? provide_image(image, image->machines, loader) : 0;
+}
+
 /* A deploy copies no image of a service that has `pull: never`. */
 static int provide_service(struct providing *image, const struct layout *layout,
 			   const struct service *spec)
@@ -288,39 +323,53 @@ static int provide_service(struct providing *image, const struct layout *layout,
 	if (spec->pull == PULL_NEVER)
 		hosts = layout_hosts(layout, image->restoration, spec);
 	if (!hosts)
-		return provide_image(image, image->machines, image->repository->ctl->machine);
+		return provide_once(image, layout);
 	for (char **host = hosts; !code && *host; host++)
-		code = provide_image(image, (char *const[]){ *host, NULL }, *host);
+		if (runs_on(image, layout, *host))
+			code = provide_image(image, (char *const[]){ *host, NULL }, *host);
 	return code;
+}
+
+/* The restore of one volume leaves most services as they are. */
+static bool needs_image(const struct restoration *restoration, const char *service)
+{
+	const struct plan *plan = restoration->plan;
+
+	for (size_t i = 0; plan && i < plan->n_slots; i++)
+		if (plan->slots[i].action != SLOT_KEEP && streq(plan->slots[i].service, service))
+			return true;
+	return !plan || !restoration->volume;
 }
 
 int restoration_images(const struct repository *repository, const struct layout *layout,
 		       struct restoration *restoration)
 {
-	const struct saved_namespace *saved = restoration->saved;
-	_cleanup_(strv_freep) char **machines = snapshot_machines(layout->inventory->snapshot);
+	_cleanup_(strv_freep) char **machines = NULL;
 	_cleanup_(pairs_free) struct pairs provided = { NULL, 0 };
+	int code = 0;
 
-	for (size_t i = 0; i < restoration->manifest->n_services; i++) {
-		const struct service *spec = &restoration->manifest->services[i];
-		const struct head_service *service = head_service(saved->head, spec->name);
-		const struct part *part = service ? catalogue_image(saved, service->digest) : NULL;
-		const char *earlier = part ? pairs_get(&provided, part->name) : NULL;
-		struct providing image = { repository, restoration, machines,
-					   part,       spec->image, xstrdup(earlier) };
-		const int code = part ? provide_service(&image, layout, spec) : 0;
-		_cleanup_free_ char *id = image.id;
+	for (size_t i = 0; i < layout->inventory->n_machines; i++)
+		if (layout->machines[i].listed)
+			strv_push(&machines, xstrdup(layout->machines[i].member->id));
+	for (size_t i = 0; !code && i < restoration->digests.count; i++) {
+		struct pair *pin = &restoration->digests.items[i];
+		const struct service *spec = manifest_service(restoration->manifest, pin->key);
+		const struct part *part = restoration_image(restoration, pin->key);
+		struct providing image = { repository, restoration, machines, part, NULL, NULL };
 
-		if (code)
-			return code;
-		if (part && id && !earlier)
-			pairs_add(&provided, part->name, id);
-		if (service && service->digest)
-			pairs_add(&restoration->digests, spec->name, id ?: service->digest);
-		if (service && service->reference && !part)
-			pairs_add(&restoration->references, spec->name, service->reference);
+		if (!spec || !part || !needs_image(restoration, spec->name))
+			continue;
+		image.wanted = spec->image;
+		image.id = xstrdup(pairs_get(&provided, part->name));
+		code = provide_service(&image, layout, spec);
+		if (!image.id)
+			continue;
+		if (!pairs_get(&provided, part->name))
+			pairs_add(&provided, part->name, image.id);
+		free(pin->value);
+		pin->value = image.id;
 	}
-	return 0;
+	return code;
 }
 
 /* --- the deploy */
@@ -328,24 +377,28 @@ int restoration_images(const struct repository *repository, const struct layout 
 static int add_fills(const struct restoration *restoration, const struct inventory *inventory,
 		     struct filling *filling)
 {
-	for (size_t i = 0; i < restoration->saved->n_volumes; i++) {
+	for (size_t i = 0; i < restoration->n_volumes; i++) {
 		const struct restored_volume *volume = &restoration->volumes[i];
-		const struct inventory_item *item = inventory_snapshot(
-			inventory, volume->part->name, restoration->label, volume->machine);
+		const struct inventory_item *item =
+			inventory_snapshot(inventory, volume->name, volume->label, volume->from);
+		struct fill *fill = NULL;
 
 		if (volume->arrival != ARRIVAL_SNAPSHOT)
 			continue;
 		if (!item)
-			return lookup_no_snapshot(inventory, restoration->ns, volume->part->name,
-						  restoration->label);
-		filling_add(filling, item, volume->machine, true);
+			return lookup_no_snapshot(inventory, restoration->ns, volume->name,
+						  volume->label);
+		filling_add(filling, item, volume->machine, volume->source != REFIT_STANDBY);
+		fill = &filling->task.fills[filling->task.n_fills - 1];
+		fill->temporary = volume->source != REFIT_STANDBY;
+		fill->epoch = volume->epoch;
 	}
 	return 0;
 }
 
 int restoration_services(struct ployzctl *ctl, struct restoration *restoration)
 {
-	_cleanup_(inventory_clear) struct inventory inventory = { 0 };
+	_cleanup_(inventory_clear) struct inventory inventory = { 0 }, after = { 0 };
 	_cleanup_(filling_clear) struct filling filling = {
 		.task = { .ctl = ctl,
 			  .verb = VERB_RECOVER,
@@ -358,22 +411,25 @@ int restoration_services(struct ployzctl *ctl, struct restoration *restoration)
 			  .plan_seq = restoration->sequence },
 	};
 	struct deploy_task *task = &filling.task;
+	const bool runs = restoration->head && restoration->head->n_services;
 	int code = lookup_copies(ctl, restoration->ns, NULL, INVENTORY_STATES, &inventory)
 			   ?: add_fills(restoration, &inventory, &filling);
 
 	if (code)
 		return code;
-	if (!task->n_fills && !restoration->manifest->n_services &&
-	    !(restoration->head && restoration->head->n_services)) {
+	if (!task->n_fills &&
+	    (restoration->volume || (!restoration->manifest->n_services && !runs))) {
 		restoration->done = true;
 		return 0;
 	}
 	/* A namespace that exists stays what it is. */
-	if (!task->n_fills && !(restoration->head && restoration->head->n_services))
+	if (!task->n_fills && !runs)
 		task->lineage = restoration->lineage;
 	code = filling_plan(&filling) ?: deploy_task_submit(task);
 	restoration->done = task->committed;
-	if (restoration->done && !ctl->ended)
-		remove_snapshots(ctl, restoration, &inventory);
+	/* A snapshot may itself have become the volume. */
+	if (restoration->done && task->n_fills && !ctl->ended &&
+	    !lookup_copies(ctl, restoration->ns, NULL, INVENTORY_STATES, &after))
+		remove_snapshots(ctl, restoration, &after);
 	return code;
 }

@@ -1,37 +1,14 @@
-/* `ployzctl offsite restore`: brings back a whole cluster, or one namespace in a running one. It
- * checks all that it can before the question, and each step finds what an earlier command has
- * done. */
+/* `ployzctl offsite restore`: brings back a whole cluster, or a namespace or volume in a running
+ * one. It checks all that it can before the question, and each step finds what an earlier command
+ * has done. */
 #include "ployzctl/offsite/restore.h"
-
-struct restore_options {
-	char *from, *at, *as;
-	char **maps, **hosts;
-	bool copy_secrets;
-};
-static const struct config_row rows[] = {
-	OPTION_FROM(struct restore_options),
-	OPTION_AT(struct restore_options),
-	{ "map", CONFIG_STRV, offsetof(struct restore_options, maps), NULL, "OLD=NEW",
-	  "let a machine take the place of one in the backup; may be repeated", 0, 0 },
-	{ "as", CONFIG_STRING, offsetof(struct restore_options, as), NULL, "NEW",
-	  "restore the namespace as a branch with this name", 0, 0 },
-	{ "host", CONFIG_STRV, offsetof(struct restore_options, hosts), NULL, "OLD=NEW",
-	  "with --as, keep the routes of a host under a new name; may be repeated", 0, 0 },
-	{ "copy-secrets", CONFIG_BOOL, offsetof(struct restore_options, copy_secrets), NULL, NULL,
-	  "with --as, copy a secret also if an earlier branch had its own", 0, 0 },
-	OPTION_YES(""),
-	OPTION_DEPLOY_DRY_RUN,
-	OPTION_DEPLOY_WHY,
-	OPTION_WAIT,
-	OPTION_DEPLOY_VERBOSE,
-	CONFIG_END,
-};
-const struct verb_options options_offsite_restore = { rows, sizeof(struct restore_options), NULL };
 
 struct recovering {
 	struct ployzctl *ctl;
 	const struct restore_options *options;
-	const char *only; /* NULL: the whole cluster */
+	char *only;    /* NULL: the whole cluster */
+	char *volume;  /* NULL: all of that namespace */
+	bool upgraded; /* every member has FEATURE_RECOVERY */
 	struct backup_source source;
 	const struct catalogue *newest; /* of those that are used */
 	struct inventory inventory;
@@ -46,17 +23,10 @@ struct recovering {
 
 static void recovering_clear(struct recovering *recovering)
 {
-	for (size_t i = 0; i < recovering->count; i++) {
-		struct restoration *restoration = &recovering->restorations[i];
-
-		free(restoration->label);
-		free(restoration->volumes);
-		manifest_free(restoration->manifest);
-		lineage_free(restoration->lineage);
-		strv_free(restoration->notes);
-		pairs_free(&restoration->digests);
-		pairs_free(&restoration->references);
-	}
+	for (size_t i = 0; i < recovering->count; i++)
+		restoration_clear(&recovering->restorations[i]);
+	free(recovering->only);
+	free(recovering->volume);
 	free(recovering->restorations);
 	secret_copies_free(recovering->copies);
 	strv_free(recovering->lacking);
@@ -72,87 +42,19 @@ static struct importing importing_of(const struct recovering *recovering,
 				   recovering->inventory.snapshot };
 }
 
-/* --- the command line */
-
-static int take_options(struct recovering *recovering)
-{
-	const struct restore_options *options = recovering->options;
-
-	if (!recovering->only && (!options->from || options->as))
-		return session_refuse(FAILURE_INVALID,
-				      options->as
-					      ? "name the namespace"
-					      : "name its recovery file with --from, or name one "
-						"namespace",
-				      "cannot restore a whole cluster%s",
-				      options->as ? " with --as" : " without --from");
-	if (!options->as && (options->hosts || options->copy_secrets))
-		return session_refuse(FAILURE_INVALID, "add --as NEW",
-				      "cannot use --host or --copy-secrets: they are for a branch");
-	if (options->as && streq(options->as, recovering->only))
-		return session_refuse(FAILURE_INVALID, "choose another name, or leave out --as",
-				      "cannot restore namespace %s as a branch of itself",
-				      options->as);
-	for (char **word = options->maps; word && *word; word++) {
-		_cleanup_free_ char *old = xstrndup(*word, strcspn(*word, "="));
-		const char *rest = *word + strlen(old);
-
-		if (!*rest)
-			return session_refuse(FAILURE_INVALID, "write OLD=NEW",
-					      "cannot use --map '%s': not two machines", *word);
-		pairs_add(&recovering->layout.chosen, old, rest + 1);
-	}
-	return (options->as ? namespace_argument(options->as) : 0)
-		       ?: (options->maps ? assignment_arguments(options->maps) : 0);
-}
-
 /* --- which backups are used */
 
-/* Adds to the plan why the backup may not be the one that the operator expects. */
-static void note_choice(const struct backup_source *source, struct restoration *restoration)
+static int add_restoration(struct recovering *recovering, const char *ns)
 {
-	const char *ns = restoration->saved->head->ns;
-	const struct listed_backup *newest = backup_list_find(&source->list, NULL, source->at_s);
-	const struct listed_backup *serving =
-		backup_list_find_serving(&source->list, ns, source->at_s);
-	_cleanup_free_ char *time = serving ? offsite_time(serving->began_s) : NULL;
-
-	if (strv_contains(newest->failed, ns))
-		strv_push(&restoration->notes,
-			  xasprintf("backup %lld is newer, but lacks this namespace",
-				    (long long)newest->number));
-	if (serving && !restoration->saved->release)
-		strv_push(&restoration->notes,
-			  xasprintf("this backup has no services; for the last one that has, add "
-				    "--at %s",
-				    time));
-}
-
-static void add_restoration(struct recovering *recovering, const struct catalogue *catalogue,
-			    const char *ns)
-{
-	const struct saved_namespace *saved = catalogue_namespace(catalogue, ns);
 	struct restoration *restoration = array_add(recovering->restorations, recovering->count);
-	const struct snapshot_head *at = NULL;
 
-	*restoration = (struct restoration){
-		.catalogue = catalogue,
-		.saved = saved,
-		.ns = recovering->options->as ?: saved->head->ns,
-		.label = xasprintf(RESTORATION_LABEL "%s", catalogue->id),
-		.manifest = saved->release ? codec_copy(&manifest_schema, saved->release->manifest)
-					   : codec_new(&manifest_schema),
-		.lineage = codec_copy(&lineage_schema, saved->head->lineage),
-	};
-	if (!saved->release)
-		restoration->manifest->ns = xstrdup(ns);
-	while (restoration->lineage && restoration->lineage->n_volumes)
-		codec_clear(&fill_schema,
-			    &restoration->lineage->volumes[--restoration->lineage->n_volumes]);
-	at = snapshot_head(recovering->inventory.snapshot, restoration->ns);
-	restoration->head = at ? at->head : NULL;
-	restoration->sequence = lookup_sequence(&recovering->inventory, restoration->ns);
-	note_choice(&recovering->source, restoration);
+	*restoration =
+		(struct restoration){ .ns = recovering->options->as, .volume = recovering->volume };
+	if (restoration->volume)
+		return restoration_choose_volume(&recovering->source, &recovering->inventory, ns,
+						 restoration);
+	return restoration_choose_namespace(&recovering->source, &recovering->inventory, ns,
+					    restoration);
 }
 
 /* A namespace can claim a path on a host only after the owner of that host has granted it. */
@@ -173,33 +75,30 @@ static int in_order(const void *a, const void *b)
 }
 
 /* Each namespace comes from the last backup that has saved it. */
-static int select_backups(struct recovering *recovering, struct failure *failure)
+static int select_backups(struct recovering *recovering)
 {
 	struct backup_source *source = &recovering->source;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(strv_freep) char **namespaces = NULL;
-	int r = source_catalogue(source, recovering->only, &recovering->newest, failure);
+	int code = 0;
 
-	if (r < 0)
-		return r;
 	if (recovering->only) {
-		add_restoration(recovering, recovering->newest, recovering->only);
-		return 0;
+		code = add_restoration(recovering, recovering->only);
+		recovering->newest = recovering->restorations->catalogue;
+		return code;
 	}
+	if (source_catalogue(source, NULL, &recovering->newest, &failure) < 0)
+		return await_report(recovering->ctl, &failure);
 	namespaces = listed_backup_namespaces(backup_list_find(&source->list, NULL, source->at_s));
-	for (char **ns = namespaces; r == 0 && ns && *ns; ns++) {
-		const struct catalogue *catalogue = NULL;
-
-		if (!backup_list_find(&source->list, *ns, source->at_s))
-			strv_push(&recovering->lacking, xstrdup(*ns));
+	for (char **ns = namespaces; !code && ns && *ns; ns++)
+		if (backup_list_find(&source->list, *ns, source->at_s))
+			code = add_restoration(recovering, *ns);
 		else
-			r = source_catalogue(source, *ns, &catalogue, failure);
-		if (r == 0 && catalogue)
-			add_restoration(recovering, catalogue, *ns);
-	}
-	if (recovering->count)
+			strv_push(&recovering->lacking, xstrdup(*ns));
+	if (!code && recovering->count)
 		qsort(recovering->restorations, recovering->count,
 		      sizeof(*recovering->restorations), in_order);
-	return r;
+	return code;
 }
 
 /* --- what may be replaced */
@@ -228,7 +127,7 @@ static int refuse_other_backup(const struct recovering *recovering, const struct
 }
 
 /* Every namespace of the cluster must be from an earlier attempt. */
-static int check_whole(struct recovering *recovering)
+static int check_heads(struct recovering *recovering, bool continues)
 {
 	const struct snapshot *snapshot = recovering->inventory.snapshot;
 	const bool in_use =
@@ -245,6 +144,8 @@ static int check_whole(struct recovering *recovering)
 		for (size_t j = 0; j < recovering->count; j++)
 			if (streq(recovering->restorations[j].ns, head->ns))
 				restoration = &recovering->restorations[j];
+		if (continues && (!restoration || restoration->done))
+			continue;
 		if (restoration)
 			restoration->done = head->restored && head->n_services && !in_use;
 		if (restoration && restoration->done &&
@@ -265,6 +166,37 @@ static int check_whole(struct recovering *recovering)
 				head->ns);
 	}
 	return 0;
+}
+
+/* Whether an earlier command for the whole cluster, which has only options, has left this part. */
+static bool is_left(const struct offsite_state *state, const struct restoration *restoration)
+{
+	const struct unfinished_restore *left = unfinished_find(state, restoration->ns, NULL);
+
+	return left && str_starts(left->arguments ?: "", "--") &&
+	       streq(left->backup, restoration->catalogue->id) &&
+	       !unfinished_is_obsolete(left, restoration->head);
+}
+
+/* The cluster may have been in use since an unfinished restore, so that one continues with only
+ * the namespaces that it has left. */
+static int check_whole(struct recovering *recovering)
+{
+	_cleanup_(offsite_state_freep) struct offsite_state *state = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	bool continues = false;
+
+	if (schedules_read_offsite(recovering->ctl, &state, &failure) < 0)
+		return await_report(recovering->ctl, &failure);
+	for (size_t i = 0; i < recovering->count; i++)
+		continues |= is_left(state, &recovering->restorations[i]);
+	for (size_t i = 0; continues && i < recovering->count; i++) {
+		struct restoration *restoration = &recovering->restorations[i];
+
+		restoration->done = restoration->head && !head_is_empty(restoration->head) &&
+				    !is_left(state, restoration);
+	}
+	return check_heads(recovering, continues);
 }
 
 /* The namespace of another cluster does not replace its namesake. */
@@ -328,84 +260,85 @@ static int make_branch(struct recovering *recovering, struct restoration *restor
 
 /* --- the plan */
 
-static int place(struct recovering *recovering)
-{
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int code = 0;
-
-	recovering->layout.inventory = &recovering->inventory;
-	if (layout_begin(&recovering->layout, recovering->newest, &failure) < 0)
-		return session_report(&failure);
-	for (size_t i = 0; !code && i < recovering->count; i++) {
-		struct restoration *restoration = &recovering->restorations[i];
-
-		if (restoration->done)
-			continue;
-		code = restoration_survey(recovering->ctl, &recovering->inventory, restoration);
-		if (!code && layout_place(&recovering->layout, restoration, &failure) < 0)
-			code = session_report(&failure);
-	}
-	return code;
-}
-
-static int plan(struct recovering *recovering)
-{
-	struct ployzctl *ctl = recovering->ctl;
-	const struct restore_options *options = recovering->options;
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int code = 0;
-
-	code = source_open(ctl, options->from, options->at, &recovering->source)
-		       ?: lookup_copies(ctl, options->as ?: recovering->only, NULL, INVENTORY_SIZES,
-					&recovering->inventory);
-	if (code)
-		return code;
-	if (select_backups(recovering, &failure) < 0)
-		return await_report(ctl, &failure);
-	if (!recovering->only)
-		code = check_whole(recovering);
-	else if (options->as)
-		code = make_branch(recovering, recovering->restorations);
-	else
-		code = check_namesake(recovering, recovering->restorations);
-	code = code ?: place(recovering);
-	for (size_t i = 0; !code && i < recovering->count; i++)
-		report_plan(ctl, &recovering->restorations[i]);
-	for (char **ns = recovering->lacking; !code && ns && *ns; ns++)
-		terminal_line(stderr, "warning: namespace %s is in no backup", *ns);
-	return code;
-}
-
-/* --- the records of the cluster itself */
-
 static void note_failure(struct recovering *recovering, int code)
 {
 	if (code && (!recovering->code || recovering->ctl->ended))
 		recovering->code = code;
 }
 
-/* The schedule of the backups is already there, and paused. */
-static int import_settings(const struct recovering *recovering)
+static bool is_refused(const struct restoration *restoration)
+{
+	return restoration->plan && restoration->plan->n_refusals;
+}
+
+static int place(struct recovering *recovering)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(assumptions_freep) struct assumptions *assumed = NULL;
+	int code = 0;
+
+	recovering->upgraded = features_check(recovering->ctl, FEATURE_RECOVERY,
+					      "plan the deploys in advance", &failure) == 0;
+	if (recovering->upgraded)
+		assumed = codec_new(&assumptions_schema);
+	else if (failure.code == FAILURE_REFUSED)
+		terminal_line(stderr, "warning: %s", failure.message);
+	else
+		return await_report(recovering->ctl, &failure);
+	failure_clear(&failure);
+	recovering->layout.inventory = &recovering->inventory;
+	if (layout_begin(&recovering->layout, recovering->newest, &failure) < 0)
+		return session_report(&failure);
+	for (size_t i = 0; !code && i < recovering->count; i++)
+		if (!recovering->restorations[i].done)
+			code = restoration_plan(recovering->ctl, &recovering->layout, assumed,
+						&recovering->restorations[i]);
+	return code;
+}
+
+/* A namespace that does not fit keeps no other one down. */
+static int report(struct recovering *recovering)
+{
+	bool feasible = false;
+
+	for (size_t i = 0; i < recovering->count; i++)
+		report_plan(recovering->ctl, &recovering->restorations[i]);
+	for (char **ns = recovering->lacking; ns && *ns; ns++)
+		terminal_line(stderr, "warning: namespace %s is in no backup", *ns);
+	for (size_t i = 0; i < recovering->count; i++) {
+		const struct restoration *restoration = &recovering->restorations[i];
+
+		note_failure(recovering, report_refusals(restoration));
+		feasible |= !restoration->done && !is_refused(restoration);
+	}
+	return feasible && !recovering->ctl->options.dry_run ? 0 : recovering->code;
+}
+
+static int plan(struct recovering *recovering)
 {
 	struct ployzctl *ctl = recovering->ctl;
-	const struct offsite_settings settings = { .recovery = recovering->source.recovery,
-						   .keep = recovering->newest->keep };
-	_cleanup_(offsite_settings_freep) struct offsite_settings *own = NULL;
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(turn_clear) struct turn turn = { 0 };
+	const struct restore_options *options = recovering->options;
+	int code = source_open(ctl, &options->source, &recovering->source);
 
-	if (settings_read(ctl, &own, &failure) < 0 || (!own && turn_take(ctl, &turn, &failure) < 0))
-		return await_report(ctl, &failure);
-	if (own)
-		return 0;
-	turn_use_repository(&turn, settings.recovery->repository);
-	for (size_t i = 0; i < recovering->count; i++)
-		turn_note_saved(&turn, recovering->restorations[i].saved,
-				recovering->restorations[i].catalogue->began_s, 0);
-	if (turn_release(&turn, &failure) < 0)
-		return await_report(ctl, &failure);
-	return settings_store(ctl, &settings);
+	if (!code)
+		code = lookup_copies(ctl, options->as ?: recovering->only, NULL, INVENTORY_SIZES,
+				     &recovering->inventory);
+	if (!code)
+		code = select_backups(recovering);
+	if (code)
+		return code;
+	if (!recovering->only)
+		code = check_whole(recovering);
+	else if (options->as)
+		code = make_branch(recovering, recovering->restorations);
+	else
+		code = check_namesake(recovering, recovering->restorations);
+	if (!code)
+		code = place(recovering);
+	return code ?: report(recovering);
 }
+
+/* --- the records of the cluster itself */
 
 /* A namespace may have secrets and a policy before its first deploy, and `system` has credentials
  * for all. A failure here does not keep the services down. */
@@ -428,7 +361,8 @@ static void import_cluster(struct recovering *recovering)
 							 ?: import_secrets(&importing, *ns, NULL));
 	}
 	note_failure(recovering, import_schedules(&importing, &recovering->layout));
-	note_failure(recovering, import_settings(recovering));
+	note_failure(recovering, import_settings(&recovering->source, recovering->restorations,
+						 recovering->count));
 }
 
 /* --- the verb */
@@ -437,6 +371,8 @@ static int import_records(struct recovering *recovering, struct restoration *res
 {
 	const struct importing importing = importing_of(recovering, restoration->catalogue);
 
+	if (restoration->volume)
+		return 0;
 	if (recovering->copies)
 		return secret_copies_store(recovering->copies);
 	import_cluster(recovering);
@@ -455,6 +391,8 @@ static void restore_namespace(struct recovering *recovering, struct restoration 
 				 ?: restoration_services(recovering->ctl, restoration);
 
 	note_failure(recovering, code);
+	if (restoration->done && recovering->upgraded && !recovering->ctl->ended)
+		restoration_record_end(recovering->ctl, restoration);
 	if (restoration->done)
 		report_restored(recovering->ctl, restoration);
 }
@@ -485,19 +423,57 @@ static int conclude(struct recovering *recovering)
 	return left && !recovering->code ? EXIT_INTERRUPTED : recovering->code;
 }
 
+/* The command that continues must not use a later backup, which may have the damaged data. */
+static void record_begin(const struct recovering *recovering, const char *target)
+{
+	const struct backup_source *source = &recovering->source;
+	const struct listed_backup *newest = backup_list_find(&source->list, NULL, source->at_s);
+	const struct inventory_item *item =
+		restoration_item(&recovering->inventory, recovering->only, recovering->volume);
+	const bool unsaved = item && item->record->unsaved && !recovering->options->source.at;
+	_cleanup_free_ char *time = newest && !unsaved ? offsite_time(newest->began_s) : NULL;
+	_cleanup_free_ char *arguments = restore_arguments(recovering->options, target, time);
+
+	restoration_record_begin(recovering->ctl, recovering->restorations, recovering->count,
+				 arguments);
+}
+
+static const char *question_of(const struct recovering *recovering)
+{
+	if (recovering->code)
+		return "Restore the other namespaces?";
+	for (size_t i = 0; recovering->only && i < recovering->restorations->n_volumes; i++)
+		if (recovering->restorations->volumes[i].source == REFIT_EMPTY)
+			return "Restore this, and start the lost volumes without a backup empty?";
+	return "Restore this?";
+}
+
 int verb_offsite_restore(struct ployzctl *ctl, const struct command *command)
 {
+	const struct restore_options *options = command->options;
+	const char *target = command->words[0];
 	_cleanup_(recovering_clear) struct recovering recovering = { .ctl = ctl,
-								     .options = command->options,
-								     .only = command->words[0] };
+								     .options = options };
 	bool pending = false;
-	int code = take_options(&recovering) ?: session_open(ctl) ?: plan(&recovering);
+	int code = target ? lookup_target(target, &recovering.only, &recovering.volume) : 0;
 
+	if (!code)
+		code = restore_check_options(options, recovering.only, recovering.volume,
+					     &recovering.layout.chosen);
+	if (!code)
+		code = session_open(ctl);
+	if (!code && options->abandon)
+		return restoration_abandon(ctl, recovering.only, recovering.volume);
+	if (!code)
+		code = plan(&recovering);
 	if (code || ctl->options.dry_run ||
-	    !session_confirm(ctl->options.yes, "Restore this?", "restore the backup", &code))
+	    !session_confirm(ctl->options.yes, question_of(&recovering), "restore the backup",
+			     &code))
 		return code;
+	if (recovering.upgraded)
+		record_begin(&recovering, target);
 	for (size_t i = 0; i < recovering.count && !ctl->ended && !ctl->signalled; i++) {
-		if (!recovering.restorations[i].done)
+		if (!recovering.restorations[i].done && !is_refused(&recovering.restorations[i]))
 			restore_namespace(&recovering, &recovering.restorations[i]);
 		pending |= !recovering.restorations[i].done;
 	}

@@ -3,34 +3,44 @@
 #ifndef PLOYZ_PLOYZCTL_OFFSITE_RESTORE_H
 #define PLOYZ_PLOYZCTL_OFFSITE_RESTORE_H
 
+#include "lib/model/assumption.h"
+#include "lib/model/refit.h"
+#include "lib/model/unfinished.h"
 #include "ployzctl/offsite/offsite.h"
-
-/* Followed by a backup's id, it names the snapshots and the imports that are made from it. */
-#define RESTORATION_LABEL "offsite-"
 
 enum arrival {
 	ARRIVAL_IMPORT,	  /* the archive becomes the volume */
 	ARRIVAL_SNAPSHOT, /* it becomes a snapshot, and the deploy replaces the volume's data */
 };
 struct restored_volume {
+	char *name;
+	enum refit_source source;
+	const struct catalogue
+		*catalogue; /* this field and the next are NULL without REFIT_BACKUP */
 	const struct part *part;
+	int64_t epoch; /* as in struct fill */
+	char *label;   /* of its snapshot or its import */
 	enum arrival arrival;
-	bool present;	     /* an earlier command has brought the archive */
-	const char *machine; /* borrowed from the inventory */
-	bool imported;	     /* this command has made it a volume */
+	bool present;		    /* an earlier command has brought the archive */
+	const char *machine, *from; /* of the volume and of its snapshot; borrowed */
+	bool imported;		    /* this command has made it a volume */
 };
-/* The restore of one namespace. */
+/* The restore of one namespace, or of one volume under the committed revision. */
 struct restoration {
 	const struct catalogue *catalogue;
 	const struct saved_namespace *saved;
-	const char *ns; /* under which it is restored */
+	const struct saved_namespace *latest; /* may have further images; never NULL */
+	const char *ns;			      /* under which it is restored */
+	const char *volume;		      /* NULL: the whole namespace */
 	char *label;
-	const struct head *head;	 /* the cluster's, when the command began; may be NULL */
-	int64_t sequence;		 /* of the last commit that the operator has seen or made */
-	struct manifest *manifest;	 /* adapted to this cluster */
-	struct lineage *lineage;	 /* NULL: it does not become a branch */
-	struct restored_volume *volumes; /* one for each of the saved ones */
-	char **notes;			 /* further lines of the plan */
+	const struct head *head;   /* the cluster's, when the command began; may be NULL */
+	int64_t sequence;	   /* of the last commit that the operator has seen or made */
+	struct manifest *manifest; /* adapted to this cluster */
+	struct lineage *lineage;   /* NULL: it does not become a branch */
+	struct restored_volume *volumes;
+	size_t n_volumes;
+	struct plan *plan; /* made in advance, and may have refusals; NULL: placerd is older */
+	char **notes;	   /* further lines of the plan */
 	struct pairs digests, references; /* as in struct deploy_request */
 	bool done;			  /* this or an earlier command has restored it */
 };
@@ -42,18 +52,52 @@ struct layout {
 	struct pairs names;  /* id of a machine of the backup → its name */
 	struct pairs chosen; /* name of such a machine → the member that the operator has named */
 	struct pairs map;    /* name of each such machine → id of a member */
-	int64_t *room;	     /* bytes that are left on each machine of the inventory */
+	struct salvage_machine *machines; /* those of the inventory */
+	int64_t *taken;			  /* as in struct refit_input */
 };
 /* The caller has set `inventory` and `chosen`. Returns like await_answer(). */
 int layout_begin(struct layout *layout, const struct catalogue *catalogue, struct failure *failure);
 /* Returns the name (borrowed) of the member that takes the place of a machine, or NULL. */
 const char *layout_successor(const struct layout *layout, const char *machine);
-/* Adapts the manifest, and chooses a machine for each volume. Returns like await_answer(). */
-int layout_place(struct layout *layout, struct restoration *restoration, struct failure *failure);
+/* Adapts the manifest, and chooses a machine for each volume. `plan` may be NULL. Returns like
+ * await_answer(); the refusals of a plan are no failure. */
+int layout_place(struct layout *layout, struct restoration *restoration, refit_plan_fn *plan,
+		 void *userdata, struct failure *failure);
 /* Returns the machines on which a service of a placed namespace may run. The caller owns them. */
 char **layout_hosts(const struct layout *layout, const struct restoration *restoration,
 		    const struct service *service);
 void layout_clear(struct layout *layout);
+
+/* --- restoration-choice.c; the caller clears the restoration in every case */
+
+/* The caller may have set restoration->ns to another name. */
+int restoration_choose_namespace(struct backup_source *source, const struct inventory *inventory,
+				 const char *ns, struct restoration *restoration);
+/* The caller has set restoration->volume. */
+int restoration_choose_volume(struct backup_source *source, struct inventory *inventory,
+			      const char *ns, struct restoration *restoration);
+/* Returns the saved image (borrowed) that the service must run, or NULL. */
+const struct part *restoration_image(const struct restoration *restoration, const char *service);
+/* Returns the item (borrowed) of the volume's record, or NULL. */
+const struct inventory_item *restoration_item(const struct inventory *inventory, const char *ns,
+					      const char *volume);
+void restoration_clear(struct restoration *restoration);
+
+/* --- restoration-plan.c */
+
+/* Places the namespace, and plans its deploy unless `assumed` is NULL. Adds to `assumed` what that
+ * deploy takes of the machines. */
+int restoration_plan(struct ployzctl *ctl, struct layout *layout, struct assumptions *assumed,
+		     struct restoration *restoration);
+
+/* --- restoration-record.c; the cluster has FEATURE_RECOVERY */
+
+/* Both only warn of a failure, which must not keep the services down. */
+void restoration_record_begin(struct ployzctl *ctl, const struct restoration *restorations,
+			      size_t count, char *arguments);
+void restoration_record_end(struct ployzctl *ctl, const struct restoration *restoration);
+/* Deletes what an unfinished restore has downloaded, and its record. `volume` may be NULL. */
+int restoration_abandon(struct ployzctl *ctl, char *ns, char *volume);
 
 /* --- restoration.c */
 
@@ -64,6 +108,8 @@ int restoration_survey(struct ployzctl *ctl, const struct inventory *inventory,
  * label unless it is NULL, and that no revision has used. */
 int restoration_is_unused(struct ployzctl *ctl, const struct inventory *inventory,
 			  const struct head *head, const char *label, bool *ret);
+/* Whether the item is a snapshot that a restore has made. */
+bool restoration_is_download(const struct inventory_item *item);
 /* The steps, in their order. The last one needs the namespace's secrets in the store. */
 int restoration_volumes(const struct repository *repository, struct restoration *restoration);
 int restoration_images(const struct repository *repository, const struct layout *layout,
@@ -83,6 +129,8 @@ struct importing {
 int import_secrets(const struct importing *importing, const char *ns, struct manifest *manifest);
 /* Adds the secrets of a namespace to `list`, sealed to the members. */
 void import_reseal(const struct importing *importing, const char *ns, struct secrets *list);
+/* Returns the saved policy, which the caller owns, or NULL. */
+struct policy *import_saved_policy(const struct catalogue *catalogue, const char *ns);
 /* Stores the namespace's policy, unless it has one. */
 int import_policy(const struct importing *importing, const char *ns);
 /* Returns the namespaces that have a secret or a policy. The caller owns the list. */
@@ -91,15 +139,36 @@ char **import_namespaces(const struct catalogue *catalogue);
 int import_certificates(const struct importing *importing, const struct manifest *manifest);
 /* Adds the schedules that the cluster lacks, paused. */
 int import_schedules(const struct importing *importing, const struct layout *layout);
+/* Stores the repository with its credentials and its newest rules, and what it has saved. */
+int import_settings(const struct backup_source *source, const struct restoration *restorations,
+		    size_t count);
+
+/* --- restore-options.c */
+
+struct restore_options {
+	struct source_options source;
+	char *as;
+	char **maps, **hosts;
+	bool copy_secrets, abandon;
+};
+extern const struct verb_options options_offsite_restore;
+int restore_argument(const char *word);
+/* Adds the pairs of --map to `chosen`. `ns` and `volume` may be NULL. */
+int restore_check_options(const struct restore_options *options, const char *ns, const char *volume,
+			  struct pairs *chosen);
+/* Returns the arguments that repeat the command in any directory, with this value of --at. `target`
+ * and `at` may be NULL. The caller owns the text. */
+char *restore_arguments(const struct restore_options *options, const char *target, const char *at);
 
 /* --- restore.c */
 
-extern const struct verb_options options_offsite_restore;
 int verb_offsite_restore(struct ployzctl *ctl, const struct command *command);
 
 /* --- report.c */
 
 void report_plan(const struct ployzctl *ctl, const struct restoration *restoration);
+/* Prints the refusals of the plan, if it has any. */
+int report_refusals(const struct restoration *restoration);
 void report_restored(const struct ployzctl *ctl, const struct restoration *restoration);
 /* Prints the command that resumes what was running at the time of the backup. `whole` is the
  * catalogue from which the schedules were imported, or NULL. */

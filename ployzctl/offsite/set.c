@@ -7,7 +7,6 @@
 
 #define CRON_DEFAULT "17 2 * * *"
 #define PASSWORD_BYTES 32
-#define KEY_MAX_BYTES 16384
 #define RUNNER_USER "ployz-timerd"
 #define PROBE_POLL_USEC 200000ull
 
@@ -68,38 +67,6 @@ static bool is_same_repository(const struct setup *setup)
 
 /* --- the command line; these functions return 0, or an exit code after printing an error */
 
-static int take_variables(const char *path, struct recovery *recovery)
-{
-	_cleanup_(pairs_free) struct pairs variables = { NULL, 0 };
-	const int code = input_variables(path, &variables);
-
-	for (size_t i = 0; i < variables.count; i++) {
-		const struct pair *variable = &variables.items[i];
-
-		if (streq(variable->key, "RESTIC_PASSWORD") && *variable->value)
-			recovery->password = xstrdup(variable->value);
-		else if (!streq(variable->key, "RESTIC_REPOSITORY") ||
-			 !streq(variable->value, recovery->repository))
-			pairs_add(&recovery->variables, variable->key, variable->value);
-	}
-	return code;
-}
-
-static int take_key(const char *path, struct recovery *recovery)
-{
-	_cleanup_(secret_text_freep) char *text = NULL;
-	const int code = input_text(path, KEY_MAX_BYTES, &text);
-
-	if (code || !text)
-		return code;
-	if (!strstr(text, "PRIVATE KEY-----"))
-		return session_refuse(FAILURE_INVALID, "name the file without .pub",
-				      "cannot use %s: it is not a private key for ssh", path);
-	/* ssh refuses a key without its last line end. */
-	recovery->ssh_key = xasprintf("%s%s", text, text[strlen(text) - 1] == '\n' ? "" : "\n");
-	return 0;
-}
-
 static int take_options(struct setup *setup, const char *repository)
 {
 	const struct set_options *options = setup->options;
@@ -119,7 +86,7 @@ static int take_options(struct setup *setup, const char *repository)
 	if (failure_is_set(&failure) || location_parse(repository, &location, &failure) < 0 ||
 	    (options->keep && retention_parse(options->keep, &keep, &failure) < 0))
 		return session_report(&failure);
-	return take_variables(options->env_file, recovery) ?: take_key(options->ssh_key, recovery);
+	return source_credentials(options->env_file, options->ssh_key, recovery);
 }
 
 /* --- what earlier commands have left */

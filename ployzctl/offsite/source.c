@@ -1,6 +1,92 @@
 /* Opens the repository for a command that reads backups, and keeps the catalogues that it reads. */
 #include "ployzctl/offsite/offsite.h"
 
+#define KEY_MAX_BYTES 16384
+
+/* --- credentials */
+
+static int take_variables(const char *path, struct recovery *recovery)
+{
+	_cleanup_(pairs_free) struct pairs variables = { NULL, 0 };
+	const int code = input_variables(path, &variables);
+
+	for (size_t i = 0; i < variables.count; i++) {
+		const struct pair *variable = &variables.items[i];
+
+		if (streq(variable->key, "RESTIC_PASSWORD") && *variable->value)
+			recovery->password = xstrdup(variable->value);
+		else if (!streq(variable->key, "RESTIC_REPOSITORY") ||
+			 !streq(variable->value, recovery->repository))
+			pairs_add(&recovery->variables, variable->key, variable->value);
+	}
+	return code;
+}
+
+static int take_key(const char *path, struct recovery *recovery)
+{
+	_cleanup_(secret_text_freep) char *text = NULL;
+	const int code = input_text(path, KEY_MAX_BYTES, &text);
+
+	if (code || !text)
+		return code;
+	if (!strstr(text, "PRIVATE KEY-----"))
+		return session_refuse(FAILURE_INVALID, "name the file without .pub",
+				      "cannot use %s: it is not a private key for ssh", path);
+	/* ssh refuses a key without its last line end. */
+	recovery->ssh_key = xasprintf("%s%s", text, text[strlen(text) - 1] == '\n' ? "" : "\n");
+	return 0;
+}
+
+int source_credentials(const char *env_file, const char *ssh_key, struct recovery *recovery)
+{
+	return take_variables(env_file, recovery) ?: take_key(ssh_key, recovery);
+}
+
+/* What the options leave out stays, unless it is for another kind of repository. */
+static int apply_options(const struct source_options *options, struct backup_source *source)
+{
+	_cleanup_(recovery_freep) struct recovery *old = steal(source->recovery);
+	_cleanup_(location_clear) struct location was = { 0 }, is = { 0 };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct recovery *recovery = codec_new(&recovery_schema);
+	int code = 0;
+
+	source->recovery = recovery;
+	recovery->format = old->format;
+	recovery->repository = xstrdup(options->repository ?: old->repository);
+	recovery->log_key = steal(old->log_key);
+	if (location_parse(old->repository, &was, &failure) < 0 ||
+	    location_parse(recovery->repository, &is, &failure) < 0)
+		return session_report(&failure);
+	code = source_credentials(options->env_file, options->ssh_key, recovery);
+	if (!recovery->password)
+		recovery->password = steal(old->password);
+	if (code || was.kind != is.kind)
+		return code;
+	if (!recovery->variables.count) {
+		recovery->variables = old->variables;
+		old->variables = (struct pairs){ NULL, 0 };
+	}
+	if (!recovery->ssh_key)
+		recovery->ssh_key = steal(old->ssh_key);
+	if (!options->accept_host_key)
+		recovery->known_hosts = steal(old->known_hosts);
+	return 0;
+}
+
+static void keep_host_key(struct backup_source *source)
+{
+	char *key =
+		source->recovery->known_hosts ? NULL : repository_known_hosts(&source->repository);
+
+	if (!key)
+		return;
+	source->recovery->known_hosts = key;
+	terminal_line(stderr, "trusting the server's key: %.*s", (int)strcspn(key, "\n"), key);
+}
+
+/* --- backups */
+
 static int read_recovery(struct ployzctl *ctl, const char *from, struct recovery **ret)
 {
 	_cleanup_(offsite_settings_freep) struct offsite_settings *settings = NULL;
@@ -16,8 +102,10 @@ static int read_recovery(struct ployzctl *ctl, const char *from, struct recovery
 	return 0;
 }
 
-int source_open(struct ployzctl *ctl, const char *from, const char *at, struct backup_source *ret)
+int source_open(struct ployzctl *ctl, const struct source_options *options,
+		struct backup_source *ret)
 {
+	const char *at = options->at;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	uint64_t at_usec = 0;
 	int code = 0;
@@ -29,12 +117,17 @@ int source_open(struct ployzctl *ctl, const char *from, const char *at, struct b
 			"as 2d",
 			"cannot use --at '%s': not a time in the past", at);
 	ret->at_s = at ? (int64_t)(at_usec / 1000000) : INT64_MAX;
-	code = read_recovery(ctl, from, &ret->recovery);
+	ret->changed = options->repository || options->env_file || options->ssh_key ||
+		       options->accept_host_key;
+	code = read_recovery(ctl, options->from, &ret->recovery);
+	if (!code && ret->changed)
+		code = apply_options(options, ret);
 	if (code)
 		return code;
 	if (repository_open(ctl, ret->recovery, &ret->repository, &failure) < 0 ||
 	    catalogue_list(&ret->repository, &ret->list, &failure) < 0)
 		return await_report(ctl, &failure);
+	keep_host_key(ret);
 	if (!ctl->bus)
 		return 0;
 	if (await_answer(ctl, SUBJECT_BACKUP_ORIGIN, NULL, REQUEST_USEC, &ret->origin, &failure) <
@@ -77,7 +170,13 @@ static int check_key(const struct backup_source *source, const struct catalogue 
 int source_catalogue(struct backup_source *source, const char *ns, const struct catalogue **ret,
 		     struct failure *failure)
 {
-	const struct listed_backup *backup = backup_list_find(&source->list, ns, source->at_s);
+	return source_read(source, backup_list_find(&source->list, ns, source->at_s), ns, ret,
+			   failure);
+}
+
+int source_read(struct backup_source *source, const struct listed_backup *backup, const char *ns,
+		const struct catalogue **ret, struct failure *failure)
+{
 	struct catalogue *catalogue =
 		backup ? map_get(&source->catalogues, backup->snapshot) : NULL;
 	int r = 0;

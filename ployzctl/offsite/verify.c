@@ -6,10 +6,10 @@
 	"run `restic check --read-data` on the repository, as the guide to backups describes"
 
 struct verify_options {
-	char *from, *at;
+	struct source_options source;
 };
 static const struct config_row rows[] = {
-	OPTION_FROM(struct verify_options),
+	OPTIONS_SOURCE(struct verify_options),
 	OPTION_AT(struct verify_options),
 	CONFIG_END,
 };
@@ -96,8 +96,8 @@ int verb_offsite_verify(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(strv_freep) char **namespaces = NULL;
 	const struct catalogue *newest = NULL;
-	int code = source_connect(ctl, options->from)
-			   ?: source_open(ctl, options->from, options->at, &source);
+	int code = source_connect(ctl, options->source.from)
+			   ?: source_open(ctl, &options->source, &source);
 
 	if (code)
 		return code;

@@ -87,6 +87,8 @@ try_sftp() {
 	sftp_start 127.0.0.1 localhost
 	fails 'Host key verification failed.*--accept-host-key' offsite backup
 	is_not_set 'Host key verification failed' "$sftp/$version"
+	fails 'Host key verification failed' offsite ls --from "$recovery"
+	succeeds offsite verify --from "$recovery" --accept-host-key
 	succeeds offsite set "$sftp/$version" --accept-host-key --recovery-file "$work/$version-again.recovery"
 	succeeds offsite backup
 	case_result "$version restic, sftp: a wrong key, port or directory and a new key of the server are refused"
@@ -95,6 +97,7 @@ try_sftp() {
 try_rest() {
 	round_trip rest "$rest/$version" --env-file "$servers/rest.env"
 	sed 's/@/-/' "$servers/rest.env" >"$work/wrong.env"
+	fails '401' offsite ls --from "$recovery" --env-file "$work/wrong.env"
 	is_not_set '401' "$rest/other" --env-file "$work/wrong.env"
 	is_not_set 'connection refused' "rest:https://localhost:$(free_port)/other" --env-file "$servers/rest.env"
 	case_result "$version restic, rest: a wrong password or port is refused"

@@ -74,7 +74,7 @@ while read -r verb; do
 		*' --with' | *' --env' | *' --package' | *' --ssh-option' | 'image push --to' | 'branch --host') set -- 0 '^Usage' ;;
 		'dev --dns-listen' | 'dev --forward' | 'acme set --dns-resolver') set -- 0 '^Usage' ;;
 		'offsite restore --map' | 'offsite restore --host') set -- 0 '^Usage' ;;
-		'offsite set --env-file') set -- 2 "option $option: it is given twice" ;;
+		'offsite '*' --env-file') set -- 2 "option $option: it is given twice" ;;
 		'plan --file' | 'deploy --file' | 'convert --file' | *' --env-file' | *' --profile') set -- 0 '^Usage' ;;
 		*) set -- 2 "option $option: it is given twice" ;;
 		esac

@@ -95,7 +95,9 @@ static const struct row {
 	  "db {'machines':['one']}; data m1; service db is placed on machine two instead of west; "
 	  "service db is placed on machine one, with its volume", .arrival = ARRIVAL_SNAPSHOT },
 
-	{ .name = "that needs room for two copies", DB("", ""), { ONE, TWO }, { FREE(2), ROOMY },
+	{ .name = "that needs room for one copy", DB("", ""), { ONE, TWO }, { FREE(2) ",'promotes':true", ROOMY },
+	  "db {}; data m1", .arrival = ARRIVAL_SNAPSHOT },
+	{ .name = "or for two on an older machine", DB("", ""), { ONE, TWO }, { FREE(2), ROOMY },
 	  "cannot restore volume shop/data: machine m1 needs 2.2 GiB of disk space for it, but has 1.9 GiB",
 	  .arrival = ARRIVAL_SNAPSHOT },
 	{ .name = "no machine has the room", DB("", ""), { ONE, TWO }, { FREE(1), FREE(1) },
@@ -134,8 +136,8 @@ static char *describe(const struct layout *layout, const struct restoration *res
 		if (service->pull == PULL_NEVER)
 			strv_push(&parts, xasprintf("its image on %s", list));
 	}
-	for (size_t i = 0; i < restoration->saved->n_volumes; i++)
-		strv_push(&parts, xasprintf("%s %s", restoration->volumes[i].part->name,
+	for (size_t i = 0; i < restoration->n_volumes; i++)
+		strv_push(&parts, xasprintf("%s %s", restoration->volumes[i].name,
 					    restoration->volumes[i].machine));
 	for (char **note = restoration->notes; note && *note; note++)
 		strv_push(&parts, xstrdup(*note));
@@ -149,8 +151,6 @@ static char *outcome(const struct row *row, const struct inventory *inventory)
 {
 	_cleanup_(catalogue_freep) struct catalogue *catalogue =
 		parsed(&catalogue_schema, "{'format':1,'id':'b','records':[" RECORDS "]}");
-	_cleanup_(manifest_freep) struct manifest *manifest =
-		parsed(&manifest_schema, "{'namespace':'shop',%s}", row->manifest);
 	_cleanup_(head_freep) struct head *then = parsed(
 		&head_schema, "{'namespace':'shop','volumes':[{'name':'data','machine':'o2'},"
 			      "{'name':'files','machine':'o2'}]}");
@@ -160,24 +160,30 @@ static char *outcome(const struct row *row, const struct inventory *inventory)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const struct part parts[] = { { .name = "data", .bytes = VOLUME_BYTES },
 				      { .name = "files", .bytes = VOLUME_BYTES } };
-	struct restored_volume volumes[] = { { .part = &parts[0], .arrival = row->arrival },
-					     { .part = &parts[1], .arrival = row->arrival } };
-	const struct saved_namespace saved = { .head = then, .n_volumes = manifest->n_volumes };
-	struct restoration restoration = { .saved = &saved,
-					   .ns = "shop",
-					   .head = row->arrival == ARRIVAL_SNAPSHOT ? now : NULL,
-					   .manifest = manifest,
-					   .volumes = volumes };
+	struct restored_volume volumes[] = {
+		{ .name = "data", .part = &parts[0], .arrival = row->arrival },
+		{ .name = "files", .part = &parts[1], .arrival = row->arrival }
+	};
+	const struct saved_namespace saved = { .head = then };
+	struct restoration restoration = {
+		.saved = &saved,
+		.ns = "shop",
+		.head = row->arrival == ARRIVAL_SNAPSHOT ? now : NULL,
+		.manifest = parsed(&manifest_schema, "{'namespace':'shop',%s}", row->manifest),
+		.volumes = volumes
+	};
 	char *text = NULL;
 
+	restoration.n_volumes = restoration.manifest->n_volumes;
 	if (row->old)
 		pairs_add(&layout.chosen, row->old, row->new_);
 	if (layout_begin(&layout, catalogue, &failure) < 0 ||
-	    layout_place(&layout, &restoration, &failure) < 0)
+	    layout_place(&layout, &restoration, NULL, NULL, &failure) < 0)
 		text = steal(failure.message);
 	else
 		text = describe(&layout, &restoration);
 	strv_free(restoration.notes);
+	manifest_free(restoration.manifest);
 	return text;
 }
 

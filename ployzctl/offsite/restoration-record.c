@@ -1,0 +1,146 @@
+/* Records in the store which restores are unfinished, and gives one up. */
+#include "ployzctl/offsite/restore.h"
+
+static int send_changes(struct ployzctl *ctl, struct unfinished_restore *changes, size_t count,
+			struct failure *failure)
+{
+	_cleanup_free_ char *run = id_new();
+	const struct offsite_record record = { .state = &(struct offsite_state){ .run = run },
+					       .restores = changes,
+					       .n_restores = count };
+
+	return await_answer(ctl, SUBJECT_OFFSITE_RECORD, &record, CHANGE_USEC, NULL, failure);
+}
+
+void restoration_record_begin(struct ployzctl *ctl, const struct restoration *restorations,
+			      size_t count, char *arguments)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ struct unfinished_restore *changes = NULL;
+	size_t n_changes = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		const struct restoration *restoration = &restorations[i];
+		const struct head *head = restoration->head;
+		const struct head_volume *record =
+			head ? head_volume(head, restoration->volume, NULL) : NULL;
+
+		*array_add(changes, n_changes) = (struct unfinished_restore){
+			.ns = (char *)restoration->ns,
+			.volume = (char *)restoration->volume,
+			.arguments = restoration->done ? NULL : arguments,
+			.backup = restoration->catalogue->id,
+			.began_s = offsite_now_s(),
+			.revision = head ? head->revision : 0,
+			.generation = record ? record->generation : 0,
+		};
+	}
+	if (changes && send_changes(ctl, changes, n_changes, &failure) < 0 &&
+	    failure_is_set(&failure))
+		terminal_line(stderr,
+			      "warning: cannot record the restore: %s; if it stops, `status` will "
+			      "not say so",
+			      failure.message);
+}
+
+void restoration_record_end(struct ployzctl *ctl, const struct restoration *restoration)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct unfinished_restore change = { .ns = (char *)restoration->ns,
+					     .volume = (char *)restoration->volume };
+
+	if (send_changes(ctl, &change, 1, &failure) < 0 && failure_is_set(&failure))
+		terminal_line(
+			stderr,
+			"warning: cannot record the end of the restore: %s; run `ployzctl status`",
+			failure.message);
+}
+
+/* --- --abandon */
+
+/* Whether another unfinished restore of the namespace is for this volume. */
+static bool is_wanted(const struct offsite_state *state, const struct unfinished_restore *abandoned,
+		      const char *volume)
+{
+	return abandoned->volume && !streq(abandoned->volume, volume) &&
+	       (unfinished_find(state, abandoned->ns, volume) ||
+		unfinished_find(state, abandoned->ns, NULL));
+}
+
+static int find_downloads(struct deletion *deletion, const struct offsite_state *state,
+			  const struct unfinished_restore *restore)
+{
+	const struct inventory *inventory = &deletion->inventory;
+	int code = lookup_copies(deletion->ctl, restore->ns, NULL, INVENTORY_SIZES,
+				 &deletion->inventory);
+	const struct snapshot_head *at =
+		code ? NULL : snapshot_head(inventory->snapshot, restore->ns);
+	_cleanup_free_ char *label = xasprintf(RESTORATION_LABEL "%s", restore->backup ?: "");
+	bool unused = false;
+
+	if (at && !restore->volume)
+		code = restoration_is_unused(deletion->ctl, inventory, at->head, label, &unused);
+	if (code)
+		return code;
+	deletion->sequence = lookup_sequence(inventory, restore->ns);
+	for (size_t i = 0; i < inventory->n_items; i++) {
+		const struct inventory_item *item = &inventory->items[i];
+
+		if ((unused && item->record) ||
+		    (restoration_is_download(item) && !is_wanted(state, restore, item->volume)))
+			*array_add(deletion->targets, deletion->n_targets) = item;
+	}
+	return 0;
+}
+
+/* deletion_run() fails while a machine is away, which is often the reason for the restore. */
+static int delete_downloads(struct deletion *deletion)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	for (size_t i = 0; i < deletion->n_targets; i++)
+		if (deletion->targets[i]->record)
+			return deletion_run(deletion);
+	for (size_t i = 0; i < deletion->n_targets; i++)
+		if (deletion_remove_copy(deletion->ctl, deletion->targets[i], &failure) < 0)
+			return await_report(deletion->ctl, &failure);
+	return 0;
+}
+
+int restoration_abandon(struct ployzctl *ctl, char *ns, char *volume)
+{
+	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl, .ns = ns };
+	_cleanup_(offsite_state_freep) struct offsite_state *state = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	struct unfinished_restore change = { .ns = ns, .volume = volume };
+	_cleanup_free_ char *target = unfinished_target(&change);
+	_cleanup_free_ char *what = xasprintf("give up the restore of %s", target);
+	const struct unfinished_restore *restore = NULL;
+	int code = features_require(ctl, FEATURE_RECOVERY, "offsite restore --abandon");
+
+	if (code)
+		return code;
+	if (schedules_read_offsite(ctl, &state, &failure) < 0)
+		return await_report(ctl, &failure);
+	restore = unfinished_find(state, ns, volume);
+	if (!restore)
+		return session_refuse(FAILURE_NOT_FOUND, NEXT_STATUS,
+				      "cannot %s: none is unfinished", what);
+	code = find_downloads(&deletion, state, restore);
+	for (size_t i = 0; i < deletion.n_targets; i++) {
+		_cleanup_free_ char *text = inventory_describe(deletion.targets[i]);
+
+		terminal_line(stderr, "to delete: %s", text);
+	}
+	if (code || ctl->options.dry_run ||
+	    !session_confirm(ctl->options.yes || !deletion.n_targets, "Give up the restore?", what,
+			     &code))
+		return code;
+	code = delete_downloads(&deletion);
+	if (!code && send_changes(ctl, &change, 1, &failure) < 0)
+		return await_report(ctl, &failure);
+	if (!code)
+		terminal_line(ctl->options.json ? stderr : stdout, "gave up the restore of %s",
+			      target);
+	return code;
+}
