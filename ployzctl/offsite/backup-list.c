@@ -45,19 +45,43 @@ static char **tags_of(const json_t *snapshot)
 	return tags;
 }
 
-/* Takes `NAMESPACE/NAME:SNAPSHOT`. `existing` has the short ids of all snapshots; NULL: any. */
-static void take_part(struct listed_backup *backup, char ***names, const char *value,
-		      const struct map *existing)
+/* Takes a tag `KEY:NAMESPACE/NAME:SNAPSHOT`, and ignores others. `existing` has the short ids of
+ * all snapshots; NULL: any. */
+static void take_part(struct listed_backup *backup, const char *tag, const struct map *existing)
 {
-	const char *colon = strrchr(value, ':');
+	const bool volume = value_of(tag, "volume"), shared = value_of(tag, "shared-image");
+	const char *value = NULL, *colon = NULL;
 
+	if (!volume && !shared && !value_of(tag, "image"))
+		return;
+	value = tag + strcspn(tag, ":") + 1;
+	colon = strrchr(value, ':');
 	if (!colon || (existing && !map_get(existing, colon + 1))) {
-		strv_push_unique(&backup->failed, xstrndup(value, strcspn(value, "/")));
-		strv_push_unique(&backup->damaged, xstrndup(value, strcspn(value, "/")));
+		strv_push_unique(shared ? &backup->flawed : &backup->damaged,
+				 xstrndup(value, strcspn(value, "/")));
 		return;
 	}
-	strv_push(names, xstrndup(value, (size_t)(colon - value)));
+	strv_push(volume ? &backup->volumes : &backup->images,
+		  xstrndup(value, (size_t)(colon - value)));
 	strv_push_unique(&backup->parts, xstrdup(colon + 1));
+	if (shared)
+		strv_push_unique(&backup->shared, xstrdup(colon + 1));
+}
+
+/* A namespace that lacks a volume has both tags, and counts as saved. */
+static void take_namespaces(struct listed_backup *backup, char *const *tags)
+{
+	_cleanup_(strv_freep) char **saved = values_in(tags, "saved");
+	_cleanup_(strv_freep) char **failed = values_in(tags, "failed");
+
+	for (char **ns = saved; ns && *ns; ns++)
+		if (!strv_contains(backup->damaged, *ns))
+			strv_push(&backup->saved, xstrdup(*ns));
+	for (char **ns = failed; ns && *ns; ns++)
+		if (!strv_contains(saved, *ns))
+			strv_push(&backup->failed, xstrdup(*ns));
+	for (char **ns = backup->damaged; ns && *ns; ns++)
+		strv_push_unique(&backup->failed, xstrdup(*ns));
 }
 
 static struct listed_backup listed_backup_of(const char *snapshot, char *const *tags,
@@ -71,21 +95,16 @@ static struct listed_backup listed_backup_of(const char *snapshot, char *const *
 					.store = xstrdup(text_in(tags, "store")),
 					.cluster = xstrdup(text_in(tags, "cluster")),
 					.snapshot = xstrdup(snapshot),
-					.failed = values_in(tags, "failed"),
+					.lost = values_in(tags, "lost"),
+					.origins = values_in(tags, "origin"),
 					.skipped = values_in(tags, "skipped"),
 					.flawed = values_in(tags, "flawed"),
 					.bare = values_in(tags, "bare"),
 					.branches = values_in(tags, "branch") };
 
 	for (char *const *tag = tags; *tag; tag++)
-		if (value_of(*tag, "volume"))
-			take_part(&backup, &backup.volumes, value_of(*tag, "volume"), existing);
-		else if (value_of(*tag, "image"))
-			take_part(&backup, &backup.images, value_of(*tag, "image"), existing);
-	for (char *const *tag = tags; *tag; tag++)
-		if (value_of(*tag, "saved") &&
-		    !strv_contains(backup.failed, value_of(*tag, "saved")))
-			strv_push(&backup.saved, xstrdup(value_of(*tag, "saved")));
+		take_part(&backup, *tag, existing);
+	take_namespaces(&backup, tags);
 	return backup;
 }
 
@@ -105,17 +124,42 @@ static void sort(struct backup_list *list)
 		qsort(list->backups, list->count, sizeof(*list->backups), newest_first);
 }
 
-static bool is_named(const struct backup_list *list, const char *short_id)
-{
-	for (size_t i = 0; i < list->count; i++)
-		if (strv_contains(list->backups[i].parts, short_id))
-			return true;
-	return false;
-}
-
 static const char *id_of(const json_t *snapshot)
 {
 	return json_string_value(json_object_get(snapshot, "id")) ?: "";
+}
+
+/* Returns whether the snapshot has rules that the writer of the newest backup has chosen since. */
+static bool has_newer_rules(const struct backup_list *list, char *const *tags)
+{
+	return list->count && *text_in(tags, "keep") &&
+	       number_in(tags, "number") > list->backups[0].number &&
+	       streq(text_in(tags, "store"), list->backups[0].store);
+}
+
+/* Takes the snapshots that are no part of a backup. */
+static void take_unnamed(struct backup_list *list, const struct map *snapshots)
+{
+	int64_t rules_s = 0;
+
+	for (struct map_item *i = NULL; (i = map_next(snapshots, i));) {
+		_cleanup_(strv_freep) char **tags = tags_of(i->value), **rules = NULL;
+
+		if (!strv_contains(tags, "ployz") || strv_contains(tags, "catalogue") ||
+		    (number_in(tags, "format") != OFFSITE_FORMAT &&
+		     number_in(tags, "shared") != OFFSITE_FORMAT))
+			continue;
+		*array_add(list->debris, list->n_debris) =
+			(struct debris){ xstrdup(id_of(i->value)), xstrdup(text_in(tags, "store")),
+					 number_in(tags, "began") };
+		if (!has_newer_rules(list, tags) || number_in(tags, "began") < rules_s)
+			continue;
+		rules_s = number_in(tags, "began");
+		rules = values_in(tags, "keep");
+		free(list->keep);
+		list->keep = strv_join(rules, ",");
+		list->own_images = strv_contains(tags, "own-images");
+	}
 }
 
 int backup_list_parse(const json_t *snapshots, struct backup_list *ret)
@@ -141,17 +185,10 @@ int backup_list_parse(const json_t *snapshots, struct backup_list *ret)
 				listed_backup_of(id_of(snapshot), tags, &existing);
 	}
 	sort(ret);
-	json_array_foreach (snapshots, index, snapshot) {
-		_cleanup_(strv_freep) char **tags = tags_of(snapshot);
-		_cleanup_free_ char *short_id = xstrndup(id_of(snapshot), SHORT_ID_LENGTH);
-
-		if (strv_contains(tags, "ployz") && !strv_contains(tags, "catalogue") &&
-		    number_in(tags, "format") == OFFSITE_FORMAT && !is_named(ret, short_id))
-			*array_add(ret->debris, ret->n_debris) =
-				(struct debris){ xstrdup(id_of(snapshot)),
-						 xstrdup(text_in(tags, "store")),
-						 number_in(tags, "began") };
-	}
+	for (size_t i = 0; i < ret->count; i++)
+		for (char **part = ret->backups[i].parts; part && *part; part++)
+			map_remove(&existing, *part);
+	take_unnamed(ret, &existing);
 	return 0;
 }
 
@@ -180,6 +217,9 @@ void backup_list_clear(struct backup_list *list)
 		strv_free(backup->volumes);
 		strv_free(backup->images);
 		strv_free(backup->parts);
+		strv_free(backup->shared);
+		strv_free(backup->lost);
+		strv_free(backup->origins);
 	}
 	for (size_t i = 0; i < list->n_debris; i++) {
 		free(list->debris[i].snapshot);
@@ -187,6 +227,7 @@ void backup_list_clear(struct backup_list *list)
 	}
 	free(list->backups);
 	free(list->debris);
+	free(list->keep);
 	*list = (struct backup_list){ 0 };
 }
 
@@ -204,7 +245,7 @@ void backup_list_disown(struct backup_list *list, const char *store)
 
 bool listed_backup_is_complete(const struct listed_backup *backup)
 {
-	return !backup->failed && !backup->skipped && !backup->flawed;
+	return !backup->failed && !backup->skipped && !backup->flawed && !backup->lost;
 }
 
 static bool is_eligible(const struct listed_backup *backup, int64_t at_s)

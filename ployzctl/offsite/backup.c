@@ -16,7 +16,6 @@ struct run {
 	struct offsite_settings *settings;
 	struct backup_list list;
 	bool forced; /* a lock was removed whose process may still be ending */
-	int code;    /* of the first failure */
 };
 
 static void run_clear(struct run *run)
@@ -27,6 +26,10 @@ static void run_clear(struct run *run)
 	catalogue_free(run->saving.catalogue);
 	strv_free(run->saving.tags);
 	strv_free(run->saving.uploaded);
+	strv_free(run->saving.searched);
+	for (size_t i = 0; i < run->saving.n_images; i++)
+		codec_clear(&part_schema, &run->saving.images[i]);
+	free(run->saving.images);
 	offsite_settings_free(run->settings);
 	backup_list_clear(&run->list);
 }
@@ -51,7 +54,8 @@ static int prepare(struct run *run, struct failure *failure)
 					 .store = xstrdup(origin->store),
 					 .cluster = xstrdup(origin->cluster),
 					 .version = xstrdup(PLOYZ_VERSION),
-					 .keep = xstrdup(run->settings->keep) };
+					 .keep = xstrdup(run->settings->keep),
+					 .own_images = run->settings->own_images };
 	catalogue->public_key = secret_public_key(run->settings->recovery->log_key);
 	r = repository_open(ctl, run->settings->recovery, &saving->repository, failure);
 	return r == 0 && run->only ? namespace_check(ctl, run->only, failure) : r;
@@ -94,6 +98,7 @@ static int begin(struct run *run, struct failure *failure)
 	int r = 0;
 
 	saving->catalogue->began_s = offsite_now_s();
+	saving->list = &run->list;
 	saving->tags = catalogue_part_tags(saving->catalogue);
 	turn_use_repository(&saving->turn, run->settings->recovery->repository);
 	r = catalogue_list(&saving->repository, &run->list, failure) ?: check_owner(run, failure);
@@ -105,7 +110,7 @@ static int begin(struct run *run, struct failure *failure)
 
 /* --- the namespaces */
 
-static void note_failure(struct run *run, const char *ns, int code)
+static void note_failure(struct run *run, const char *ns)
 {
 	struct catalogue *catalogue = run->saving.catalogue;
 	struct saved_namespace *saved =
@@ -116,7 +121,6 @@ static void note_failure(struct run *run, const char *ns, int code)
 		*saved = catalogue->namespaces[--catalogue->n_namespaces];
 	}
 	strv_push_unique(&catalogue->failed, xstrdup(ns));
-	run->code = run->code ?: code;
 }
 
 /* The names come from the subjects, so that a head that cannot be decoded is not overlooked. */
@@ -146,14 +150,10 @@ static int save_namespaces(struct run *run, struct failure *failure)
 			run->only);
 	strv_sort(names);
 	for (char **ns = names; r == 0 && ns && *ns && !saving->ctl->ended; ns++) {
-		int code = 0;
-
 		if (run->only && !streq(run->only, *ns))
 			strv_push(&saving->catalogue->skipped, xstrdup(*ns));
-		else
-			code = save_namespace(saving, *ns);
-		if (code)
-			note_failure(run, *ns, code);
+		else if (save_namespace(saving, *ns))
+			note_failure(run, *ns);
 		if (saving->ctl->signalled)
 			session_end(saving->ctl, EXIT_INTERRUPTED);
 	}
@@ -209,12 +209,13 @@ static bool has_version(struct run *run, const struct secret *secret,
 
 	if (version && secret_recipient(version, RECIPIENT_LOG))
 		return true;
-	if (holder)
-		note_failure(run, secret->ns,
-			     session_refuse(FAILURE_UNREACHABLE, NEXT_STATUS,
-					    "cannot back up secret %s/%s: machine %s, which can "
-					    "decrypt it, has not shared it",
-					    secret->ns, secret->name, holder));
+	if (!holder)
+		return false;
+	session_refuse(FAILURE_UNREACHABLE, NEXT_STATUS,
+		       "cannot back up secret %s/%s: machine %s, which can "
+		       "decrypt it, has not shared it",
+		       secret->ns, secret->name, holder);
+	note_failure(run, secret->ns);
 	return false;
 }
 
@@ -347,28 +348,37 @@ static void print_saved(const struct run *run)
 
 /* --- the retention */
 
+/* The restic of a part that has failed may have left its lock. */
+static bool has_failures(const struct catalogue *catalogue)
+{
+	for (size_t i = 0; i < catalogue->n_namespaces; i++)
+		if (catalogue->namespaces[i].lost || catalogue->namespaces[i].lacks)
+			return true;
+	return catalogue->failed;
+}
+
+/* `forget --prune` would also remove the data of a snapshot that it has failed to remove. */
 static int forget(struct run *run, struct failure *failure)
 {
-	_cleanup_(strv_freep) char **doomed = NULL, **arguments = NULL;
+	static const char *const prune[] = { "prune", NULL };
+	const struct repository *repository = &run->saving.repository;
+	_cleanup_(strv_freep) char **doomed = NULL;
 	struct keep keep = { 0 };
 	size_t backups = 0;
 	int r = retention_parse(run->settings->keep, &keep, failure);
 
-	if (r == 0 && run->code)
+	if (r == 0 && has_failures(run->saving.catalogue))
 		r = remove_locks(run, failure);
 	if (r < 0)
 		return r;
 	doomed = retention_decide(&run->list, &keep, &backups);
 	if (!doomed)
 		return 0;
-	strv_push(&arguments, xstrdup("forget"));
-	if (!run->forced)
-		strv_push(&arguments, xstrdup("--prune"));
-	for (char **id = doomed; *id; id++)
-		strv_push(&arguments, xstrdup(*id));
-	r = turn_renew(&run->saving.turn, failure)
-		    ?: restic_run(&run->saving.repository, (const char *const *)arguments,
-				  OFFSITE_RUN_USEC, NULL, failure);
+	r = turn_renew(&run->saving.turn, failure);
+	if (r == 0)
+		r = forget_snapshots(repository, doomed, OFFSITE_RUN_USEC, failure);
+	if (r == 0 && !run->forced)
+		r = restic_run(repository, prune, OFFSITE_RUN_USEC, NULL, failure);
 	if (r == 0 && backups && !run->saving.ctl->options.json)
 		terminal_line(stdout, "removed %zu backup%s that %s no longer kept", backups,
 			      backups == 1 ? "" : "s", backups == 1 ? "is" : "are");
@@ -377,7 +387,7 @@ static int forget(struct run *run, struct failure *failure)
 
 /* --- the verb */
 
-/* The data is worth keeping, but the services would not start from this backup. */
+/* The data is worth keeping, but the services would not start from this backup alone. */
 static bool report_flaws(const struct run *run)
 {
 	const struct catalogue *catalogue = run->saving.catalogue;
@@ -387,7 +397,12 @@ static bool report_flaws(const struct run *run)
 		const struct saved_namespace *saved = &catalogue->namespaces[i];
 		_cleanup_free_ char *lacks = strv_join(saved->lacks, ", ");
 
-		found |= saved->lacks != NULL;
+		found |= saved->lacks || saved->lost;
+		for (char **volume = saved->lost; volume && *volume; volume++)
+			session_refuse(FAILURE_FAILED, "correct the cause above, then " NEXT_REPEAT,
+				       "cannot complete the backup: it lacks volume %s/%s; earlier "
+				       "backups of that volume stay",
+				       saved->head->ns, *volume);
 		if (saved->lacks)
 			session_refuse(
 				FAILURE_FAILED,
@@ -442,7 +457,7 @@ static int back_up(struct run *run)
 	}
 	if (ctl->ended)
 		return code;
-	if (!catalogue->failed && !code)
+	if (!has_failures(catalogue) && !code)
 		turn_forget_hosts(&run->saving.turn);
 	if (report_intruder(run) || code)
 		code = EXIT_CLEANUP_PENDING;

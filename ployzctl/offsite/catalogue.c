@@ -1,5 +1,5 @@
 /* The catalogue of a backup: its schema and its tags, and how it is found and read. */
-#include "ployzctl/offsite/offsite.h"
+#include "ployzctl/offsite/save.h"
 
 #define SHORT_ID "%.8s"
 
@@ -9,6 +9,7 @@ static const struct codec_field part_fields[] = {
 	FIELD(struct part, file, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct part, bytes, CODEC_INT),
 	FIELD_KEY(struct part, digest, "xxh128", CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct part, arch, CODEC_STRING),
 	FIELD(struct part, epoch, CODEC_INT, .max = EPOCH_MAX, .flags = CODEC_OMIT),
 	FIELD_END,
 };
@@ -52,15 +53,41 @@ const struct codec_schema catalogue_schema = SCHEMA(catalogue);
 
 /* --- tags; backup-list.c reads them */
 
-char **catalogue_part_tags(const struct catalogue *catalogue)
+static char **tags_with(const char *format_key, const struct catalogue *catalogue)
 {
 	char **tags = NULL;
 
 	strv_push(&tags, xstrdup("ployz"));
-	strv_push(&tags, xasprintf("format:%d", OFFSITE_FORMAT));
+	strv_push(&tags, xasprintf("%s:%d", format_key, OFFSITE_FORMAT));
 	strv_push(&tags, xasprintf("backup:%s", catalogue->id));
 	strv_push(&tags, xasprintf("store:%s", catalogue->store));
 	strv_push(&tags, xasprintf("began:%lld", (long long)catalogue->began_s));
+	return tags;
+}
+
+char **catalogue_part_tags(const struct catalogue *catalogue)
+{
+	return tags_with("format", catalogue);
+}
+
+/* Version 0.2 would remove a part with the first backup that names it. It overlooks this one, which
+ * has no tag `format`, and which a catalogue names in a tag `shared-image`. */
+char **catalogue_shared_tags(const struct catalogue *catalogue)
+{
+	return tags_with("shared", catalogue);
+}
+
+/* restic splits a tag at its commas. */
+char **catalogue_rules_tags(const struct catalogue *catalogue)
+{
+	_cleanup_(strv_freep) char **rules = strv_split(catalogue->keep, ", ");
+	char **tags = catalogue_part_tags(catalogue);
+
+	strv_push(&tags, xasprintf("number:%lld", (long long)catalogue->number));
+	for (char **rule = rules; rule && *rule; rule++)
+		strv_push(&tags, xasprintf("keep:%s", *rule));
+	if (catalogue->own_images)
+		strv_push(&tags, xstrdup("own-images"));
 	return tags;
 }
 
@@ -73,6 +100,28 @@ int64_t catalogue_bytes(const struct saved_namespace *saved)
 	for (size_t i = 0; i < saved->n_images; i++)
 		bytes += saved->images[i].bytes;
 	return bytes;
+}
+
+/* Version 0.2 knows no tag `lost`, and must not restore such a namespace as if it were whole. */
+static void add_volume_tags(const struct saved_namespace *saved, char ***tags)
+{
+	const char *ns = saved->head->ns;
+
+	for (size_t i = 0; i < saved->n_volumes; i++) {
+		const struct part *part = &saved->volumes[i];
+		const struct head_volume *record = head_volume(saved->head, part->name, NULL);
+
+		strv_push(tags,
+			  xasprintf("volume:%s/%s:" SHORT_ID, ns, part->name, part->snapshot));
+		if (record && record->n_gaps)
+			strv_push(tags,
+				  xasprintf("origin:%s/%s:%lld", ns, part->name,
+					    (long long)record->gaps[record->n_gaps - 1].before));
+	}
+	for (char **volume = saved->lost; volume && *volume; volume++)
+		strv_push(tags, xasprintf("lost:%s/%s", ns, *volume));
+	if (saved->lost)
+		strv_push(tags, xasprintf("failed:%s", ns));
 }
 
 char **catalogue_tags(const struct catalogue *catalogue)
@@ -95,14 +144,11 @@ char **catalogue_tags(const struct catalogue *catalogue)
 			strv_push(&tags, xasprintf("bare:%s", ns));
 		if (saved->head->lineage)
 			strv_push(&tags, xasprintf("branch:%s", ns));
-		for (size_t j = 0; j < saved->n_volumes; j++)
-			strv_push(&tags,
-				  xasprintf("volume:%s/%s:" SHORT_ID, ns, saved->volumes[j].name,
-					    saved->volumes[j].snapshot));
+		add_volume_tags(saved, &tags);
 		for (size_t j = 0; j < saved->n_images; j++)
 			strv_push(&tags,
-				  xasprintf("image:%s/%.19s:" SHORT_ID, ns, saved->images[j].name,
-					    saved->images[j].snapshot));
+				  xasprintf("shared-image:%s/%.19s:" SHORT_ID, ns,
+					    saved->images[j].name, saved->images[j].snapshot));
 	}
 	for (char **ns = catalogue->failed; ns && *ns; ns++)
 		strv_push(&tags, xasprintf("failed:%s", *ns));
@@ -167,11 +213,15 @@ char **catalogue_unsaved(const struct saved_namespace *saved)
 							   "shared, so each machine has its own",
 							   name));
 	}
+	for (size_t i = 0; i < head->n_services; i++)
+		if (!head->services[i].digest)
+			strv_push(&lines, xasprintf("the image of service %s is not in the backup: "
+						    "no replica has used it yet",
+						    head->services[i].name));
 	for (char **path = paths; path && *path; path++)
 		strv_push(&lines, xasprintf("host path %s is not in the backup", *path));
 	for (char **lack = saved->lacks; lack && *lack; lack++)
-		strv_push(&lines,
-			  xasprintf("%s is not in the backup: the cluster had lost it", *lack));
+		strv_push(&lines, xasprintf("%s is not in the backup", *lack));
 	return lines;
 }
 
@@ -201,6 +251,21 @@ static int refuse_newer(struct failure *failure)
 			   "it is from a newer version");
 }
 
+/* Many backups may name the part of an image, so its loss must not make their data unusable. */
+static void drop_removed_images(const struct listed_backup *backup, struct saved_namespace *saved)
+{
+	for (size_t i = saved->n_images; i-- > 0;) {
+		struct part *part = &saved->images[i];
+		_cleanup_free_ char *short_id = xstrndup(part->snapshot, SHORT_ID_LENGTH);
+
+		if (strv_contains(backup->parts, short_id))
+			continue;
+		strv_push(&saved->lacks, xasprintf("image %s", part->name));
+		codec_clear(&part_schema, part);
+		*part = saved->images[--saved->n_images];
+	}
+}
+
 static int load(const struct repository *repository, const struct listed_backup *backup,
 		struct catalogue **ret, struct failure *failure)
 {
@@ -221,8 +286,11 @@ static int load(const struct repository *repository, const struct listed_backup 
 	if (r < 0)
 		return r;
 	json = json_loads(text, 0, NULL);
-	if (codec_decode_new(&catalogue_schema, json, CODEC_LENIENT, (void **)ret, &why) == 0)
+	if (codec_decode_new(&catalogue_schema, json, CODEC_LENIENT, (void **)ret, &why) == 0) {
+		for (size_t i = 0; i < (*ret)->n_namespaces; i++)
+			drop_removed_images(backup, &(*ret)->namespaces[i]);
 		return 0;
+	}
 	if (codec_is_unknown_key(&why))
 		return refuse_newer(failure);
 	return failure_set(failure, FAILURE_REFUSED,

@@ -44,7 +44,7 @@ static const char *state_of(const struct listed_backup *backup)
 {
 	if (backup->format > OFFSITE_FORMAT)
 		return "newer format";
-	if (backup->failed || backup->flawed)
+	if (backup->failed || backup->flawed || backup->lost)
 		return "incomplete";
 	return backup->skipped ? "partial" : "complete";
 }
@@ -63,13 +63,13 @@ static void print_json(const struct listed_backup *backup)
 	_cleanup_free_ char *time = offsite_time(backup->began_s);
 
 	session_json_value(json_pack(
-		"{s:I, s:s, s:o, s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "backup",
+		"{s:I, s:s, s:o, s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "backup",
 		(json_int_t)backup->number, "time", time, "cluster", json_utf8(backup->cluster),
 		"state", state_of(backup), "bytes", (json_int_t)backup->bytes, "namespaces",
 		names_json(backup->saved), "failed", names_json(backup->failed), "flawed",
-		names_json(backup->flawed), "skipped", names_json(backup->skipped), "volumes",
-		names_json(backup->volumes), "images", names_json(backup->images), "catalogue",
-		json_utf8(backup->snapshot)));
+		names_json(backup->flawed), "lost", names_json(backup->lost), "skipped",
+		names_json(backup->skipped), "volumes", names_json(backup->volumes), "images",
+		names_json(backup->images), "catalogue", json_utf8(backup->snapshot)));
 }
 
 void listing_print_new(const struct ployzctl *ctl, const struct listed_backup *backup)
@@ -84,18 +84,31 @@ void listing_print_new(const struct ployzctl *ctl, const struct listed_backup *b
 			      time, contents, size);
 }
 
+static void add_lacking(struct strbuf *text, const char *what, char *const *names)
+{
+	_cleanup_free_ char *list = strv_join(names, ", ");
+
+	if (names)
+		strbuf_printf(text, ", lacks %s%s", what, list);
+}
+
+static char *state_text(const struct listed_backup *backup)
+{
+	struct strbuf text = STRBUF_INIT;
+
+	strbuf_puts(&text, state_of(backup));
+	add_lacking(&text, "", backup->failed);
+	add_lacking(&text, strv_count(backup->lost) == 1 ? "volume " : "volumes ", backup->lost);
+	add_lacking(&text, "a secret or an image of ", backup->flawed);
+	return strbuf_steal(&text);
+}
+
 static void add_row(struct table *table, const struct listed_backup *backup)
 {
 	_cleanup_free_ char *number = xasprintf("%lld", (long long)backup->number);
 	_cleanup_free_ char *time = offsite_time(backup->began_s), *contents = contents_of(backup);
 	_cleanup_free_ char *size = size_human((uint64_t)backup->bytes);
-	_cleanup_free_ char *failed = strv_join(backup->failed, ", ");
-	_cleanup_free_ char *flawed = strv_join(backup->flawed, ", ");
-	_cleanup_free_ char *state =
-		xasprintf("%s%s%s%s%s", state_of(backup), backup->failed ? ", lacks " : "",
-			  backup->failed ? failed : "",
-			  backup->flawed ? ", lacks a secret or an image of " : "",
-			  backup->flawed ? flawed : "");
+	_cleanup_free_ char *state = state_text(backup);
 
 	table_row(table, number, time, backup->cluster, size, state, contents);
 }

@@ -1,5 +1,6 @@
 /* Decides which backups stay (pure). The rules are applied to the complete backups, and again to
- * the backups of each namespace, so that a namespace that fails keeps its last good ones. */
+ * the backups of each namespace and each volume, so that one that fails keeps its last good ones.
+ */
 #include <time.h>
 
 #include "ployzctl/offsite/offsite.h"
@@ -76,17 +77,31 @@ static int64_t bucket_of(const struct backup_list *list, size_t index, enum keep
 /* The backups to which the rules are applied together. */
 struct series {
 	const char *ns; /* NULL: the complete backups */
-	bool flawless;	/* only those that have every secret and image of the namespace */
+	bool flawless;	/* only those that have every volume, secret and image of the namespace */
+	const char *volume; /* NAMESPACE/NAME: instead, the backups that have it */
 };
+
+/* Returns the first of the names that begins with `start` and the separator, or NULL. */
+static const char *name_below(char *const *names, const char *start, char separator)
+{
+	for (; names && *names; names++)
+		if (str_starts(*names, start) && (*names)[strlen(start)] == separator)
+			return *names;
+	return NULL;
+}
 
 static bool is_in_series(const struct listed_backup *backup, struct series series)
 {
 	if (backup->foreign)
 		return false;
+	if (series.volume)
+		return strv_contains(backup->volumes, series.volume);
 	if (!series.ns)
 		return listed_backup_is_complete(backup);
-	return strv_contains(backup->saved, series.ns) &&
-	       !(series.flawless && strv_contains(backup->flawed, series.ns));
+	if (series.flawless &&
+	    (strv_contains(backup->flawed, series.ns) || name_below(backup->lost, series.ns, '/')))
+		return false;
+	return strv_contains(backup->saved, series.ns);
 }
 
 /* For each rule, keeps the newest backup of each of its last periods that have one. */
@@ -107,6 +122,25 @@ static void keep_series(const struct decision *decision, struct series series)
 	}
 }
 
+static void keep_volumes(const struct decision *decision, const char *ns, char *const *volumes)
+{
+	for (; volumes && *volumes; volumes++)
+		if (str_starts(*volumes, ns) && (*volumes)[strlen(ns)] == '/')
+			keep_series(decision, (struct series){ .volume = *volumes });
+}
+
+static void keep_namespace(const struct decision *decision, const char *ns)
+{
+	const struct listed_backup *last = backup_list_find(decision->list, ns, INT64_MAX);
+
+	if (!last)
+		return;
+	keep_series(decision, (struct series){ .ns = ns });
+	keep_series(decision, (struct series){ .ns = ns, .flawless = true });
+	keep_volumes(decision, ns, last->volumes);
+	keep_volumes(decision, ns, last->lost);
+}
+
 /* Returns whether a rule would reach back to this backup if each of its periods had one. */
 static bool is_in_reach(const struct decision *decision, size_t index)
 {
@@ -120,8 +154,14 @@ static bool is_in_reach(const struct decision *decision, size_t index)
 	return false;
 }
 
-/* A removed namespace has no series, but keeps its last backup. Previews come and go, and would
- * keep every night's, so a branch keeps only one that was made for it alone. */
+/* Previews come and go, and would keep every night's backup, so a removed branch keeps only one
+ * that was made for it alone. */
+static bool is_preview(const struct listed_backup *backup, const char *ns)
+{
+	return strv_contains(backup->branches, ns) && !backup->skipped;
+}
+
+/* A removed namespace has no series, but keeps its last backup. */
 static void keep_removed(const struct decision *decision)
 {
 	_cleanup_(strv_freep) char **seen = listed_backup_namespaces(&decision->list->backups[0]);
@@ -130,11 +170,31 @@ static void keep_removed(const struct decision *decision)
 		const struct listed_backup *backup = &decision->list->backups[i];
 
 		for (char **ns = backup->saved; !backup->foreign && ns && *ns; ns++) {
-			if (strv_contains(seen, *ns) ||
-			    (strv_contains(backup->branches, *ns) && !backup->skipped))
+			if (strv_contains(seen, *ns) || is_preview(backup, *ns))
 				continue;
 			strv_push(&seen, xstrdup(*ns));
 			decision->kept[i] |= is_in_reach(decision, i);
+		}
+	}
+}
+
+/* So does a volume, also if another has taken its name. A creation, an import, a failover and
+ * another cluster each begin a new volume, which lacks data that the old one had. */
+static void keep_replaced(const struct decision *decision)
+{
+	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT;
+
+	for (size_t i = 0; i < decision->list->count; i++) {
+		struct listed_backup *backup = &decision->list->backups[i];
+
+		for (char **name = backup->volumes; !backup->foreign && name && *name; name++) {
+			_cleanup_free_ char *ns = xstrndup(*name, strcspn(*name, "/"));
+			_cleanup_free_ char *identity =
+				xasprintf("%s %s", backup->store,
+					  name_below(backup->origins, *name, ':') ?: *name);
+
+			if (!is_preview(backup, ns) && !map_put(&seen, identity, backup))
+				decision->kept[i] |= is_in_reach(decision, i);
 		}
 	}
 }
@@ -144,6 +204,30 @@ static bool is_recent(const struct backup_list *list, size_t index, const struct
 {
 	return !keep->counts[KEEP_LAST] &&
 	       llabs(list->backups[0].began_s - list->backups[index].began_s) < DAY_S;
+}
+
+/* Adds the snapshots of the backups that are not kept, except the parts that a kept one shares.
+ * Returns the number of those backups. */
+static size_t doom_backups(const struct decision *decision, char ***doomed, size_t *count)
+{
+	const struct backup_list *list = decision->list;
+	_cleanup_(map_clear_borrowed) struct map decided = MAP_INIT;
+	size_t backups = 0;
+
+	for (size_t i = 0; i < list->count; i++)
+		for (char **part = list->backups[i].shared; decision->kept[i] && part && *part;
+		     part++)
+			map_put(&decided, *part, *part);
+	for (size_t i = 0; i < list->count; i++) {
+		if (decision->kept[i])
+			continue;
+		backups++;
+		strv_add(doomed, count, xstrdup(list->backups[i].snapshot));
+		for (char **part = list->backups[i].parts; part && *part; part++)
+			if (!map_put(&decided, *part, *part))
+				strv_add(doomed, count, xstrdup(*part));
+	}
+	return backups;
 }
 
 char **retention_decide(struct backup_list *list, const struct keep *keep, size_t *ret_backups)
@@ -160,22 +244,14 @@ char **retention_decide(struct backup_list *list, const struct keep *keep, size_
 		return NULL;
 	backup_list_disown(list, newest->store);
 	keep_series(&decision, (struct series){ .ns = NULL });
-	for (char **ns = namespaces; ns && *ns; ns++) {
-		keep_series(&decision, (struct series){ .ns = *ns });
-		keep_series(&decision, (struct series){ .ns = *ns, .flawless = true });
-	}
+	for (char **ns = namespaces; ns && *ns; ns++)
+		keep_namespace(&decision, *ns);
 	keep_removed(&decision);
-	for (size_t i = 1; i < list->count; i++) {
-		const struct listed_backup *backup = &list->backups[i];
-
-		if (kept[i] || backup->foreign || backup->format > OFFSITE_FORMAT ||
-		    is_recent(list, i, keep))
-			continue;
-		++*ret_backups;
-		strv_add(&doomed, &count, xstrdup(backup->snapshot));
-		for (char **part = backup->parts; part && *part; part++)
-			strv_add(&doomed, &count, xstrdup(*part));
-	}
+	keep_replaced(&decision);
+	for (size_t i = 0; i < list->count; i++)
+		kept[i] |= i == 0 || list->backups[i].foreign ||
+			   list->backups[i].format > OFFSITE_FORMAT || is_recent(list, i, keep);
+	*ret_backups = doom_backups(&decision, &doomed, &count);
 	for (size_t i = 0; i < list->n_debris; i++)
 		if (streq(list->debris[i].store, newest->store) ||
 		    list->debris[i].began_s < newest->began_s - FOREIGN_DEBRIS_S)

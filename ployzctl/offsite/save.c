@@ -1,6 +1,7 @@
-/* Saves one namespace: its committed revision, its volumes at one instant, and the images that no
- * registry has. */
+/* Saves one namespace: its committed revision, its volumes at one instant, and its images. */
 #include "ployzctl/offsite/save.h"
+
+#include "lib/model/move-site.h"
 
 #define ATTEMPTS_MAX 3 /* a deploy may commit between the read of the head and the snapshot */
 
@@ -8,9 +9,11 @@ struct work {
 	struct saving *saving;
 	const char *ns;
 	struct saved_namespace *saved;
-	int64_t sequence; /* of the commit that `saved` has */
-	char **volumes;	  /* those that are saved */
-	char *name;	  /* of their snapshot */
+	int64_t sequence;   /* of the commit that `saved` has */
+	char **volumes;	    /* those that are saved */
+	char **lost;	    /* those that have failed */
+	char *name;	    /* of the snapshot */
+	struct pairs sites; /* as in struct capture_request */
 	struct inventory inventory;
 	struct turn_export *exports; /* one for each volume, once the snapshot exists */
 	size_t n_exports;
@@ -23,10 +26,97 @@ static void work_clear(struct work *work)
 	for (size_t i = 0; i < work->n_exports; i++)
 		free(work->exports[i].request.id);
 	free(work->exports);
+	pairs_free(&work->sites);
 	inventory_clear(&work->inventory);
 	saved_namespace_free(work->saved);
 	strv_free(work->volumes);
+	strv_free(work->lost);
 	free(work->name);
+}
+
+static const struct inventory_item *item_of(const struct work *work, const char *volume)
+{
+	return inventory_snapshot(&work->inventory, volume, work->name, NULL);
+}
+
+/* The records must be current only if there are volumes. Returns 0, or an exit code after printing
+ * an error. */
+static int list_copies(struct work *work, enum inventory_depth depth)
+{
+	inventory_clear(&work->inventory);
+	work->inventory =
+		(struct inventory){ .snapshot = work->volumes ? NULL : work->saving->snapshot };
+	return lookup_copies(work->saving->ctl, work->ns, NULL, depth, &work->inventory);
+}
+
+/* --- the volumes that can have a snapshot */
+
+/* Replaces the sites with those for these volumes, if there is room for all. */
+static int choose_sites(const struct work *work, char *const *volumes, struct pairs *sites,
+			struct failure *failure)
+{
+	const struct inventory *inventory = &work->inventory;
+	_cleanup_free_ struct move_site *machines =
+		xcalloc(inventory->n_machines + 1, sizeof(*machines));
+	struct pairs chosen = { NULL, 0 };
+	int r = 0;
+
+	for (size_t i = 0; i < inventory->n_machines; i++)
+		machines[i] = (struct move_site){ snapshot_member(inventory->snapshot,
+								  inventory->machines[i].id),
+						  inventory->machines[i].listed };
+	r = move_choose_sites(work->saved->head, volumes, machines, inventory->n_machines, &chosen,
+			      failure);
+	pairs_free(r < 0 ? &chosen : sites);
+	if (r == 0)
+		*sites = chosen;
+	return r;
+}
+
+/* Adds the volume to those that are saved. One that looks outdated may just have moved, so leased
+ * judges that. */
+static int admit_volume(struct work *work, char *volume, struct failure *failure)
+{
+	const struct inventory_item *item = inventory_record(&work->inventory, volume);
+	_cleanup_free_ char *show = xasprintf("run `ployzctl volume show %s/%s`", work->ns, volume);
+	_cleanup_(strv_freep) char **together = strv_copy(work->volumes);
+	_cleanup_(pairs_free) struct pairs alone = { NULL, 0 };
+	int r = 0;
+
+	if (item && advice_is_lost(item) && item->state != ITEM_OUTDATED)
+		return failure_set(failure, FAILURE_FAILED, show,
+				   "cannot back up volume %s/%s on machine %s: it is %s", work->ns,
+				   volume, item->machine, item_state_names[item->state]);
+	r = choose_sites(work, (char *const[]){ volume, NULL }, &alone, failure);
+	if (r < 0)
+		return r;
+	strv_push(&together, xstrdup(volume));
+	if (choose_sites(work, together, &work->sites, NULL) < 0)
+		return failure_set(
+			failure, FAILURE_REFUSED,
+			"free disk space (`ployzctl volume ls` shows old copies), or add a machine",
+			"cannot back up volume %s/%s: no machine has room for its snapshot "
+			"beside those of the other volumes",
+			work->ns, volume);
+	strv_push(&work->volumes, xstrdup(volume));
+	return 0;
+}
+
+/* Moves to `lost` the volumes that have no data or no room. Returns like list_copies(). */
+static int survey_volumes(struct work *work)
+{
+	const int code = list_copies(work, INVENTORY_SIZES);
+	_cleanup_(strv_freep) char **volumes = steal(work->volumes);
+
+	for (char **volume = volumes; !code && *volume; volume++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+		if (admit_volume(work, *volume, &failure) == 0)
+			continue;
+		session_report(&failure);
+		strv_push(&work->lost, xstrdup(*volume));
+	}
+	return code;
 }
 
 /* --- the revision and the instant */
@@ -39,7 +129,8 @@ static void choose_volumes(struct work *work)
 	for (size_t i = 0; i < saved->head->n_volumes; i++) {
 		const struct head_volume *record = &saved->head->volumes[i];
 
-		if (record->mode != VOLUME_SHARED && !record->unsaved)
+		if (record->mode != VOLUME_SHARED && !record->unsaved &&
+		    !strv_contains(work->lost, record->name))
 			strv_push_unique(&work->volumes, xstrdup(record->name));
 	}
 }
@@ -76,23 +167,30 @@ static int read_revision(struct work *work)
 }
 
 /* The snapshot is refused if the namespace has another revision, so the saved manifest is the one
- * that has written the data. Returns the exit code. */
-static int capture(struct work *work)
+ * that has written the data. `only` is one volume, or NULL for all. Returns the exit code. */
+static int capture(struct work *work, char *only)
 {
 	struct ployzctl *ctl = work->saving->ctl;
+	_cleanup_free_ char *id = id_new();
+	char *one[] = { only, NULL };
 	struct waiting waiting = { 0 };
 	unsigned attempts = 0;
 	int code = 0;
 
+	free(work->name);
+	work->name = xasprintf("export-%s", id);
 	do {
 		struct capture_request wanted = { .kind = CAPTURE_EXPORT, .name = work->name };
 		struct deploy_request request = { .ns = (char *)work->ns, .capture = &wanted };
 		struct submitted submitted;
 
 		code = read_revision(work);
+		if (!code && work->volumes)
+			code = survey_volumes(work);
 		if (code || !work->volumes)
 			return code;
-		wanted.volumes = work->volumes;
+		wanted.volumes = only ? one : work->volumes;
+		wanted.sites = work->sites;
 		request.plan_seq = work->sequence;
 		submitted = submit_request(ctl, SUBJECT_VOLUME_SNAPSHOT, &request, &waiting);
 		code = submitted.succeeded ? 0 : submitted.code;
@@ -101,27 +199,62 @@ static int capture(struct work *work)
 	return code;
 }
 
-/* --- volumes */
-
-static const struct inventory_item *item_of(const struct work *work, const char *volume)
+/* Returns whether one volume can be the cause of a snapshot's exit code. */
+static bool may_be_volume(const struct ployzctl *ctl, int code)
 {
-	return inventory_snapshot(&work->inventory, volume, work->name, NULL);
+	return (code == EXIT_FAILED || code == EXIT_UNREACHABLE) && !ctl->ended && !ctl->signalled;
 }
 
-static int find_snapshots(struct work *work, struct failure *failure)
+/* Tries each volume alone. These snapshots are of different instants, so none is saved. agentd
+ * removes one that stays. */
+static int exclude_failing(struct work *work)
 {
-	const int r = inventory_gather(work->saving->ctl, work->ns, NULL, INVENTORY_STATES,
-				       &work->inventory, failure);
+	struct ployzctl *ctl = work->saving->ctl;
+	_cleanup_(strv_freep) char **volumes = strv_copy(work->volumes);
 
-	for (char **volume = work->volumes; r == 0 && *volume; volume++) {
+	for (char **volume = volumes; *volume; volume++) {
+		int code = capture(work, *volume);
+
+		if (may_be_volume(ctl, code)) {
+			strv_push_unique(&work->lost, xstrdup(*volume));
+			continue;
+		}
+		if (!code)
+			code = list_copies(work, INVENTORY_STATES);
+		if (code)
+			return code;
+		if (item_of(work, *volume))
+			deletion_remove_copy(ctl, item_of(work, *volume), NULL);
+	}
+	return 0;
+}
+
+/* Takes one snapshot of all volumes that permit it. */
+static int capture_usable(struct work *work)
+{
+	int code = capture(work, NULL);
+
+	if (!may_be_volume(work->saving->ctl, code) || strv_count(work->volumes) < 2)
+		return code;
+	code = exclude_failing(work);
+	return code ? code : capture(work, NULL);
+}
+
+/* --- volumes */
+
+static void find_snapshots(struct work *work)
+{
+	for (char **volume = work->volumes; *volume; volume++) {
 		const struct inventory_item *item = item_of(work, *volume);
 
-		if (!item)
-			return failure_set(
-				failure, FAILURE_UNREACHABLE, NEXT_STATUS,
-				"cannot back up volume %s/%s: its machine does not list the "
-				"snapshot",
-				work->ns, *volume);
+		if (!item) {
+			session_refuse(FAILURE_UNREACHABLE, NEXT_STATUS,
+				       "cannot back up volume %s/%s: its machine does not list the "
+				       "snapshot",
+				       work->ns, *volume);
+			strv_push(&work->lost, xstrdup(*volume));
+			continue;
+		}
 		*array_add(work->exports, work->n_exports) = (struct turn_export){
 			item->machine, { (char *)work->ns, *volume, item->generation, id_new() }
 		};
@@ -130,7 +263,6 @@ static int find_snapshots(struct work *work, struct failure *failure)
 			work->saved->taken = xstrdup(item->copy->capture->taken);
 		}
 	}
-	return r;
 }
 
 /* Returns 1 if that machine cannot run restic, and has not touched the export. */
@@ -173,163 +305,75 @@ static int put_volume(struct work *work, struct turn_export *export, struct fail
 	if (r < 0)
 		return offsite_cannot(r, failure, "back up volume %s/%s", work->ns, volume);
 	part->name = xstrdup(volume);
+	part->epoch = descent_epoch(item_of(work, volume)->copy);
 	strv_push(&saving->uploaded, xstrdup(part->snapshot));
 	codec_copy_into(&part_schema, array_add(work->saved->volumes, work->saved->n_volumes),
 			part);
 	return 0;
 }
 
-/* agentd removes a snapshot that stays here, but only when it has made none for a minute. */
-static int put_volumes(struct work *work, struct failure *failure)
+/* agentd removes a snapshot that stays here, but only when it has made none for a minute. Returns
+ * like list_copies(). */
+static int put_volumes(struct work *work)
 {
+	struct ployzctl *ctl = work->saving->ctl;
 	struct turn *turn = &work->saving->turn;
-	int r = find_snapshots(work, failure);
+	const int code = list_copies(work, INVENTORY_STATES);
 
+	if (code)
+		return code;
+	find_snapshots(work);
 	for (size_t i = 0; i < work->n_exports; i++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		const char *volume = work->exports[i].request.volume;
+		int r = 0;
+
 		turn->exports = work->exports + i + 1;
-		turn->n_exports = r == 0 ? work->n_exports - i - 1 : 0;
-		r = r ?: put_volume(work, &work->exports[i], failure);
-		if (r != -EINTR && !failure_is_transient(failure))
-			deletion_remove_copy(work->saving->ctl,
-					     item_of(work, work->exports[i].request.volume), NULL);
+		turn->n_exports = work->n_exports - i - 1;
+		r = put_volume(work, &work->exports[i], &failure);
+		if (r == -EINTR)
+			return await_report(ctl, &failure);
+		if (r < 0) {
+			session_report(&failure);
+			strv_push(&work->lost, xstrdup(volume));
+		}
+		if (!failure_is_transient(&failure))
+			deletion_remove_copy(ctl, item_of(work, volume), NULL);
 	}
-	turn->n_exports = 0;
-	return r;
-}
-
-/* Without a snapshot, leased names no data that the backup lacks. */
-static int warn_lacking(struct work *work, struct failure *failure)
-{
-	int r = 0;
-
-	work->inventory.snapshot = work->saving->snapshot;
-	r = inventory_gather(work->saving->ctl, work->ns, NULL, INVENTORY_STATES, &work->inventory,
-			     failure);
-	if (r == 0)
-		archive_warn_lacking(&work->inventory);
-	return r;
-}
-
-/* --- images */
-
-/* A registry that runs in the cluster is lost with it. */
-static bool is_own_registry(const struct snapshot *snapshot, const char *reference)
-{
-	_cleanup_free_ char *name = image_qualified(reference);
-	_cleanup_free_ char *host = xstrndup(name, strcspn(name, ":/"));
-
-	if (streq(host, "localhost") || str_starts(host, "127.") || strstr(host, ".ployz.internal"))
-		return true;
-	for (size_t i = 0; i < snapshot->n_heads; i++)
-		for (size_t j = 0; j < snapshot->heads[i].head->n_routes; j++)
-			if (streq(snapshot->heads[i].head->routes[j].host, host))
-				return true;
-	return false;
-}
-
-static bool needs_image(const struct work *work, const struct head_service *service)
-{
-	const struct service *spec =
-		manifest_service(work->saved->release->manifest, service->name);
-
-	return service->digest && (!service->reference || (spec && spec->pull == PULL_NEVER) ||
-				   is_own_registry(work->saving->snapshot, service->reference));
-}
-
-/* Takes the image from the first machine that has it. Returns 1 if all answer, and none has it. */
-static int put_image(struct work *work, const struct head_service *service, struct part *part,
-		     struct failure *failure)
-{
-	struct saving *saving = work->saving;
-	const struct agent_list request = { .images = (char *[]){ service->digest, NULL },
-					    .images_of = (char *)work->ns };
-	_cleanup_(strv_freep) char **machines = snapshot_machines(saving->snapshot);
-	_cleanup_(answers_clear) struct answers answers = { 0 };
-	const struct machine_answer *source = NULL;
-	const char *silent = NULL;
-
-	if (await_machines(saving->ctl, SUBJECT_AGENT_LIST, machines, &request, REQUEST_USEC,
-			   &answers) < 0)
-		return -EINTR;
-	for (size_t i = 0; i < answers.count; i++) {
-		const struct agent_listed *listed = answers.items[i].value;
-
-		if (!listed || !listed->engine)
-			silent = answers.items[i].machine;
-		else if (listed->n_images && listed->images[0].digest &&
-			 (!source || streq(answers.items[i].machine, saving->ctl->local)))
-			source = &answers.items[i];
-	}
-	if (!source && !silent)
-		return 1;
-	if (!source)
-		return failure_set(failure, FAILURE_UNREACHABLE, NEXT_STATUS,
-				   "machine %s, which may have it, does not answer", silent);
-	return transfer_put_image(&saving->repository, saving->tags, source->machine,
-				  ((const struct agent_listed *)source->value)->images[0].digest,
-				  part, failure);
-}
-
-static int save_image(struct work *work, const struct head_service *service,
-		      struct failure *failure)
-{
-	const struct catalogue *catalogue = work->saving->catalogue;
-	struct saved_namespace *saved = work->saved;
-	_cleanup_(part_freep) struct part *part = NULL;
-	int r = 0;
-
-	for (size_t i = 0; !part && i < catalogue->n_namespaces; i++)
-		part = codec_copy(&part_schema,
-				  catalogue_image(&catalogue->namespaces[i], service->digest));
-	if (!part) {
-		part = codec_new(&part_schema);
-		part->name = xstrdup(service->digest);
-		part->file = xasprintf("%s.%s.image.tar", work->ns, service->name);
-		r = put_image(work, service, part, failure);
-	}
-	if (r < 0)
-		return offsite_cannot(r, failure, "back up the image of service %s/%s", work->ns,
-				      service->name);
-	if (r > 0) {
-		strv_push(&saved->lacks, xasprintf("the image of service %s", service->name));
-		return 0;
-	}
-	strv_push_unique(&work->saving->uploaded, xstrdup(part->snapshot));
-	codec_copy_into(&part_schema, array_add(saved->images, saved->n_images), part);
 	return 0;
 }
 
-static int save_images(struct work *work, struct failure *failure)
+/* Without a snapshot, leased names no data that the backup lacks. */
+static int warn_lacking(struct work *work)
 {
-	const struct head *head = work->saved->head;
-	int r = 0;
+	const int code = list_copies(work, INVENTORY_STATES);
 
-	for (size_t i = 0; r == 0 && i < head->n_services; i++)
-		if (needs_image(work, &head->services[i]) &&
-		    !catalogue_image(work->saved, head->services[i].digest))
-			r = save_image(work, &head->services[i], failure);
-	return r;
+	if (!code)
+		archive_warn_lacking(&work->inventory);
+	return code;
 }
 
 /* --- the namespace */
 
 int save_namespace(struct saving *saving, const char *ns)
 {
-	_cleanup_(work_clear) struct work work = {
-		.saving = saving, .ns = ns, .name = xasprintf("export-%s", saving->catalogue->id)
-	};
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(work_clear) struct work work = { .saving = saving, .ns = ns };
 	struct catalogue *catalogue = saving->catalogue;
-	const int code = capture(&work);
+	int code = capture_usable(&work);
 
 	if (code)
 		return code;
 	assert(work.saved && work.saved->head);
 	if (!work.saved->head->n_services && !work.saved->head->n_volumes)
 		return 0;
-	if ((work.volumes ? put_volumes(&work, &failure) : warn_lacking(&work, &failure)) < 0 ||
-	    save_images(&work, &failure) < 0)
-		return await_report(saving->ctl, &failure);
+	code = work.volumes ? put_volumes(&work) : warn_lacking(&work);
+	if (code)
+		return code;
+	if (work.lost && !work.saved->n_volumes)
+		return EXIT_FAILED;
+	work.saved->lost = steal(work.lost);
+	if (save_images(saving, work.saved) < 0)
+		return await_report(saving->ctl, NULL);
 	codec_copy_into(&saved_namespace_schema,
 			array_add(catalogue->namespaces, catalogue->n_namespaces), work.saved);
 	return 0;

@@ -13,11 +13,34 @@ struct saving {
 	struct snapshot *snapshot;
 	struct catalogue *catalogue;
 	char **tags;	 /* of each part */
-	char **uploaded; /* the snapshots of all parts so far, also of a namespace that has failed
-			  */
+	char **uploaded; /* the snapshots that this command has written, also in vain */
+	const struct backup_list *list; /* the earlier backups */
+	char **searched;		/* the ids of those whose images are in `images` */
+	struct part *images;		/* those that the repository is known to have */
+	size_t n_images;
 };
-/* Adds the namespace to the catalogue, unless it is empty. Returns 0, or an exit code after
- * printing an error. */
+/* Adds the namespace to the catalogue, unless it is empty or none of its volumes can be saved.
+ * Returns 0, or an exit code after printing an error. A single volume that fails is printed too,
+ * but only added to `lost`. */
 int save_namespace(struct saving *saving, const char *ns);
+
+/* --- save-images.c */
+
+/* Adds the committed images to `saved`. One that fails is printed, and added to `lacks`. Returns 0
+ * or -EINTR. */
+int save_images(struct saving *saving, struct saved_namespace *saved);
+
+/* --- catalogue.c: the caller owns the tags */
+
+/* Those of a part that several backups may name. */
+char **catalogue_shared_tags(const struct catalogue *catalogue);
+/* Those of a snapshot that records `keep` and `own_images` until backup `number` has them. */
+char **catalogue_rules_tags(const struct catalogue *catalogue);
+
+/* --- forget.c */
+
+/* Takes at least one id, which may be short. The failure's message is only the reason. */
+int forget_snapshots(const struct repository *repository, char *const *snapshots, uint64_t usec,
+		     struct failure *failure);
 
 #endif

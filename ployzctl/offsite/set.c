@@ -3,7 +3,7 @@
 #include <pwd.h>
 #include <sys/stat.h>
 
-#include "ployzctl/offsite/offsite.h"
+#include "ployzctl/offsite/save.h"
 
 #define CRON_DEFAULT "17 2 * * *"
 #define PASSWORD_BYTES 32
@@ -11,7 +11,7 @@
 #define PROBE_POLL_USEC 200000ull
 
 struct set_options {
-	char *env_file, *ssh_key, *keep, *recovery_file;
+	char *env_file, *ssh_key, *keep, *images, *recovery_file;
 	struct times times;
 	bool accept_host_key;
 };
@@ -24,10 +24,12 @@ static const struct config_row rows[] = {
 	  "trust the key that the SFTP server has now, in place of the stored one", 0, 0 },
 	{ "keep", CONFIG_STRING, offsetof(struct set_options, keep), NULL, "RULES",
 	  "which backups stay; at first, " KEEP_DEFAULT, 0, 0 },
+	{ "images", CONFIG_STRING, offsetof(struct set_options, images), NULL, "WHICH",
+	  "`own` leaves out the images of outside registries; at first, `all`", 0, 0 },
 	{ "cron", CONFIG_STRING, offsetof(struct set_options, times.cron), NULL, "EXPR",
 	  "times of the backups; at first, '" CRON_DEFAULT "'", 0, 0 },
 	{ "zone", CONFIG_STRING, offsetof(struct set_options, times.zone), NULL, "TZ",
-	  "time zone of the expression, such as Europe/Berlin; by default, UTC", 0, 0 },
+	  "time zone of the expression, such as Europe/Berlin; at first, UTC", 0, 0 },
 	{ "recovery-file", CONFIG_STRING, offsetof(struct set_options, recovery_file), NULL, "FILE",
 	  "where to write the recovery file; by default, CLUSTER.recovery", 0, 0 },
 	CONFIG_END,
@@ -45,7 +47,8 @@ struct setup {
 	struct recovery *filed; /* what that file has; NULL: it does not exist */
 	bool new_password;	/* it was made here, so it opens no existing repository */
 	struct repository repository;
-	bool opened; /* the repository exists, and the file has its password */
+	int64_t last_number; /* of its newest backup; 0: it has none */
+	bool opened;	     /* the repository exists, and the file has its password */
 };
 
 static void setup_clear(struct setup *setup)
@@ -86,7 +89,15 @@ static int take_options(struct setup *setup, const char *repository)
 	if (failure_is_set(&failure) || location_parse(repository, &location, &failure) < 0 ||
 	    (options->keep && retention_parse(options->keep, &keep, &failure) < 0))
 		return session_report(&failure);
+<<<<<<< HEAD
 	return source_credentials(options->env_file, options->ssh_key, recovery);
+=======
+	if (options->images && !streq(options->images, "all") && !streq(options->images, "own"))
+		return session_refuse(FAILURE_INVALID, "write `all` or `own`",
+				      "cannot use --images '%s': not a known value",
+				      options->images);
+	return take_variables(options->env_file, recovery) ?: take_key(options->ssh_key, recovery);
+>>>>>>> 3456ed19 (ployzctl: back up each volume by itself, and every image)
 }
 
 /* --- what earlier commands have left */
@@ -115,18 +126,28 @@ static int read_cluster(struct setup *setup, struct failure *failure)
 	return r;
 }
 
+/* `earlier` has the rules that the command line leaves out. */
+static void take_rules(const struct setup *setup, const struct offsite_settings *earlier)
+{
+	const struct set_options *options = setup->options;
+
+	free(setup->wanted->keep);
+	setup->wanted->keep = xstrdup(options->keep ?: earlier->keep);
+	setup->wanted->own_images =
+		options->images ? streq(options->images, "own") : earlier->own_images;
+}
+
 /* What the command line leaves out stays as it was. The recovery file of an interrupted command may
  * have the only copy of the password. */
 static void complete(struct setup *setup)
 {
 	struct recovery *recovery = setup->wanted->recovery;
 	const struct recovery *earlier = is_same_repository(setup) ? setup->before->recovery : NULL;
-	const char *kept = setup->before ? setup->before->keep : KEEP_DEFAULT;
+	const struct offsite_settings defaults = { .keep = KEEP_DEFAULT };
 
 	if (!earlier && setup->filed && streq(setup->filed->repository, recovery->repository))
 		earlier = setup->filed;
-	free(setup->wanted->keep);
-	setup->wanted->keep = xstrdup(setup->options->keep ?: kept);
+	take_rules(setup, setup->before ?: &defaults);
 	for (size_t i = 0; earlier && !setup->options->env_file && i < earlier->variables.count;
 	     i++)
 		pairs_add(&recovery->variables, earlier->variables.items[i].key,
@@ -222,6 +243,8 @@ static int check_owner(const struct setup *setup, const struct backup_list *list
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(catalogue_freep) struct catalogue *newest = NULL;
+	_cleanup_(offsite_settings_freep) struct offsite_settings *rules =
+		codec_new(&offsite_settings_schema);
 	_cleanup_free_ char *public_key = secret_public_key(setup->wanted->recovery->log_key);
 	const char *name = setup->wanted->recovery->repository;
 
@@ -235,7 +258,8 @@ static int check_owner(const struct setup *setup, const struct backup_list *list
 			"cannot use repository %s: it has the backups of another cluster, "
 			"%s",
 			name, list->backups[0].cluster);
-	if (catalogue_read(&setup->repository, &list->backups[0], &newest, &failure) < 0)
+	if (catalogue_read(&setup->repository, &list->backups[0], &newest, &failure) < 0 ||
+	    catalogue_read_rules(&setup->repository, list, rules, &failure) < 0)
 		return await_report(setup->ctl, &failure);
 	assert(newest);
 	if (!streq(newest->public_key, public_key))
@@ -243,10 +267,7 @@ static int check_owner(const struct setup *setup, const struct backup_list *list
 			FAILURE_REFUSED, "name its recovery file with --recovery-file",
 			"cannot use repository %s: its backups need another key", name);
 	/* The default rules would remove what longer ones have kept. */
-	if (!setup->options->keep) {
-		free(setup->wanted->keep);
-		setup->wanted->keep = xstrdup(newest->keep);
-	}
+	take_rules(setup, rules);
 	return 0;
 }
 
@@ -262,6 +283,7 @@ static int open_or_create(struct setup *setup)
 	setup->repository.may_be_absent = true;
 	r = catalogue_list(&setup->repository, &list, &failure);
 	setup->repository.may_be_absent = false;
+	setup->last_number = list.count ? list.backups[0].number : 0;
 	if (!recovery->known_hosts)
 		recovery->known_hosts = repository_known_hosts(&setup->repository);
 	if (r == 0)
@@ -368,9 +390,8 @@ static int test(const struct setup *setup)
 		return await_report(ctl, &failure);
 	code = probe_machines(setup, snapshot, marker->snapshot);
 	if (!ctl->ended && !streq(setup->wanted->keep, "all") &&
-	    restic_run(&setup->repository,
-		       (const char *const[]){ "forget", marker->snapshot, NULL }, RESTIC_QUICK_USEC,
-		       NULL, &failure) < 0 &&
+	    forget_snapshots(&setup->repository, (char *const[]){ marker->snapshot, NULL },
+			     RESTIC_QUICK_USEC, &failure) < 0 &&
 	    failure_is_set(&failure))
 		terminal_line(
 			stderr,
@@ -378,6 +399,29 @@ static int test(const struct setup *setup)
 			"no deletion, use --keep all",
 			failure.message);
 	return code;
+}
+
+/* A restore takes the rules from the repository, also if no backup follows this command. */
+static int record_rules(const struct setup *setup)
+{
+	_cleanup_free_ char *id = id_new();
+	const struct catalogue next = { .id = id,
+					.number = setup->last_number + 1,
+					.store = setup->origin->store,
+					.began_s = offsite_now_s(),
+					.keep = setup->wanted->keep,
+					.own_images = setup->wanted->own_images };
+	_cleanup_(strv_freep) char **tags = catalogue_rules_tags(&next);
+	_cleanup_(part_freep) struct part *part = codec_new(&part_schema);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (!setup->last_number || (!setup->options->keep && !setup->options->images))
+		return 0;
+	part->file = xstrdup("rules");
+	if (transfer_put_text(&setup->repository, tags, next.keep, part, &failure) == 0)
+		return 0;
+	offsite_cannot(0, &failure, "write to repository %s", setup->wanted->recovery->repository);
+	return await_report(setup->ctl, &failure);
 }
 
 /* --- the cluster */
@@ -403,6 +447,8 @@ static int add_schedule(struct setup *setup, struct failure *failure)
 
 	if (old && old->times->cron && !given->cron)
 		times.cron = old->times->cron;
+	if (old && !given->zone)
+		times.zone = old->times->zone;
 	after = times_text(wanted.times);
 	if (old && streq(before, after) && old->paused == wanted.paused)
 		return 0;
@@ -430,7 +476,12 @@ static int configure(struct setup *setup)
 		return await_report(ctl, &failure);
 	code = open_or_create(setup);
 	setup->opened = !code;
-	code = code ?: test(setup) ?: settings_store(ctl, setup->wanted);
+	if (!code)
+		code = test(setup);
+	if (!code)
+		code = record_rules(setup);
+	if (!code)
+		code = settings_store(ctl, setup->wanted);
 	if (ctl->ended)
 		return code ?: await_report(ctl, NULL);
 	if (!code)
@@ -461,6 +512,9 @@ static void print_result(const struct setup *setup)
 	}
 	terminal_line(stdout, "backups go to %s, which keeps %s", recovery->repository,
 		      setup->wanted->keep);
+	if (setup->wanted->own_images)
+		terminal_line(stdout, "they leave out the images of outside registries, which a "
+				      "restore must pull");
 	if (schedule->paused)
 		terminal_line(stdout, "schedule " OFFSITE_SCHEDULE " is paused; run `ployzctl "
 				      "schedule resume " OFFSITE_SCHEDULE "`");

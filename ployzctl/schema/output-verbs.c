@@ -126,7 +126,7 @@ OBJECT(offsite, HAS("repository", STRING), HAS("recovery_file", CUSTOM, OR_NULL)
        HAS("keep", STRING), HAS("schedule", STRING), HAS("paused", BOOL));
 OBJECT(backup, HAS("backup", INT), HAS("time", STRING), HAS("cluster", CUSTOM, OR_NULL),
        HAS("state", STRING), HAS("bytes", INT), HAS("namespaces", STRV), HAS("failed", STRV),
-       HAS("flawed", STRV), HAS("skipped", STRV), HAS("volumes", STRV), HAS("images", STRV),
+       HAS("flawed", STRV), HAS("lost", STRV), HAS("skipped", STRV), HAS("volumes", STRV), HAS("images", STRV),
        HAS("catalogue", CUSTOM, OR_NULL));
 OBJECT(verified, HAS("namespace", NAME), HAS("backup", INT), HAS("time", STRING),
        HAS("bytes", INT), HAS("intact", BOOL));

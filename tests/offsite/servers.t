@@ -94,6 +94,18 @@ try_sftp() {
 	case_result "$version restic, sftp: a wrong key, port or directory and a new key of the server are refused"
 }
 
+try_append_only() {
+	deleting=$rest
+	rest_start 127.0.0.1 localhost --append-only
+	succeeds offsite set "$rest/$version" --env-file "$servers/rest.env" --recovery-file "$work/$version-append.recovery"
+	said 'warning: cannot remove a test snapshot.*--keep all'
+	ctl offsite backup >"$work/out"
+	[ "$ctl_code" -eq 7 ] || wrong "the backup ends with $ctl_code instead of 7"
+	! grep -q ^removed "$work/out" || wrong 'it reports a removal'
+	rest=$deleting
+	case_result "$version restic, rest: a server that permits no deletion is noticed" "$work/out"
+}
+
 try_rest() {
 	round_trip rest "$rest/$version" --env-file "$servers/rest.env"
 	sed 's/@/-/' "$servers/rest.env" >"$work/wrong.env"
@@ -101,6 +113,8 @@ try_rest() {
 	is_not_set '401' "$rest/other" --env-file "$work/wrong.env"
 	is_not_set 'connection refused' "rest:https://localhost:$(free_port)/other" --env-file "$servers/rest.env"
 	case_result "$version restic, rest: a wrong password or port is refused"
+	# Older versions report a refused deletion themselves.
+	[ "$version" = debian ] || try_append_only
 }
 
 try_s3() {

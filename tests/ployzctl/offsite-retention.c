@@ -2,7 +2,7 @@
  * forgets. The first argument selects other random histories. */
 #include <time.h>
 
-#include "ployzctl/offsite/offsite.h"
+#include "ployzctl/offsite/save.h"
 #include "tests/tap.h"
 
 #define HOUR_S 3600LL
@@ -15,6 +15,7 @@
 static json_t *snapshots;
 static unsigned last_id;
 static int64_t last_number;
+static char last_image[SHORT_ID_LENGTH + 1];
 
 static void repository_reset(void)
 {
@@ -59,8 +60,21 @@ static void add_namespace(struct catalogue *catalogue, char name, char outcome)
 			       .bytes = 100 };
 	*array_add(saved->images, saved->n_images) =
 		(struct part){ .name = xstrdup("sha256:0123456789abcdef"),
-			       .snapshot = add_snapshot(catalogue_part_tags(catalogue)),
+			       .snapshot = outcome == '='
+						   ? xstrdup(last_image)
+						   : add_snapshot(catalogue_shared_tags(catalogue)),
 			       .bytes = 10 };
+	memcpy(last_image, saved->images[0].snapshot, SHORT_ID_LENGTH);
+	if (strchr("2D", outcome))
+		*array_add(saved->volumes, saved->n_volumes) =
+			(struct part){ .name = xstrdup("files"),
+				       .snapshot = add_snapshot(catalogue_part_tags(catalogue)) };
+	if (strchr("FD", outcome))
+		strv_push(&saved->lost, xstrdup(outcome == 'F' ? "files" : "disk"));
+	if (outcome == 'n') {
+		array_add(saved->head->volumes, saved->head->n_volumes)->name = xstrdup("data");
+		descent_add_gap(saved->head->volumes, 0, 9);
+	}
 	if (outcome != 'o')
 		*array_add(saved->head->services, saved->head->n_services) =
 			(struct head_service){ .name = xstrdup("web") };
@@ -74,7 +88,9 @@ static void add_namespace(struct catalogue *catalogue, char name, char outcome)
 
 /* `outcomes` has one character for each of the namespaces a, b, …: `+` saved, `!` failed after its
  * first part, `-` skipped, `?` saved with a part that is lost since, `.` it does not exist, `~`
- * saved without a secret, `b` saved as a branch, `o` saved without services. With
+ * saved without a secret, `b` saved as a branch, `o` saved without services, `=` saved
+ * with the last image, `n` saved with a new volume of the same name, `2` saved with the second
+ * volume `files`, `F` that one is lost, `D` it is saved and a third one is lost. With
  * `#`, the run dies after one more part; with `@`, it is a run of another cluster. */
 static void add_run(int64_t hour, const char *outcomes)
 {
@@ -86,7 +102,7 @@ static void add_run(int64_t hour, const char *outcomes)
 	for (const char *at = outcomes; *at; at++) {
 		const char name = (char)('a' + (at - outcomes));
 
-		if (strchr("+?~bo", *at))
+		if (strchr("+?~bo=n2FD", *at))
 			add_namespace(catalogue, name, *at);
 		if (*at == '!' || *at == '#')
 			free(add_snapshot(catalogue_part_tags(catalogue)));
@@ -110,7 +126,7 @@ static void fill(const char *history)
 		add_run(strtoll(*run, NULL, 10), strchr(*run, ':') + 1);
 }
 
-static void list(struct backup_list *list)
+static void read_list(struct backup_list *list)
 {
 	backup_list_clear(list);
 	if (backup_list_parse(snapshots, list) < 0)
@@ -123,7 +139,7 @@ static char *contents(void)
 	_cleanup_(backup_list_clear) struct backup_list list = { 0 };
 	struct strbuf text = STRBUF_INIT;
 
-	list(&list);
+	read_list(&list);
 	for (size_t i = list.count; i-- > 0;)
 		strbuf_printf(&text, "%lld%s%s",
 			      (long long)((list.backups[i].began_s - MONDAY_S) / HOUR_S),
@@ -141,12 +157,12 @@ static bool apply(const struct keep *keep)
 	size_t removed = 0, before = 0;
 	bool valid = true;
 
-	list(&list);
+	read_list(&list);
 	before = list.count;
 	doomed = retention_decide(&list, keep, &removed);
 	for (char **id = doomed; id && *id; id++)
 		valid &= forget(*id);
-	list(&list);
+	read_list(&list);
 	return valid && list.count + removed == before;
 }
 
@@ -162,6 +178,7 @@ static void test_listing(void)
 		{ "a backup of one namespace is not complete", "0:+-", "0*" },
 		{ "nor is one that has lost a part", "0:+?", "0*" },
 		{ "nor one that lacks a secret", "0:+~", "0*" },
+		{ "or a volume", "0:F", "0*" },
 		{ "the number orders them, not the clock", "48:+ 0:+ 24:+", "48 0 24" },
 	};
 
@@ -191,7 +208,7 @@ static void test_find(void)
 	_cleanup_(backup_list_clear) struct backup_list list = { 0 };
 
 	fill("0:++ 24:+! 48:+- 72:+? 96:++#");
-	list(&list);
+	read_list(&list);
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		const struct listed_backup *found =
 			backup_list_find(&list, rows[i].ns, MONDAY_S + rows[i].hour * HOUR_S);
@@ -208,7 +225,7 @@ static void test_passed_over(void)
 	_cleanup_(backup_list_clear) struct backup_list list = { 0 };
 
 	fill("0:++@ 1:++ 2:o+ 3:o? 4:++@");
-	list(&list);
+	read_list(&list);
 	is_int(backup_list_find(&list, "a", INT64_MAX)->number, 5,
 	       "a new cluster takes any backup");
 	backup_list_disown(&list, "own");
@@ -220,6 +237,53 @@ static void test_passed_over(void)
 	is_int(backup_list_find_damaged(&list, "b", INT64_MAX)->number, 4,
 	       "a newer one has lost a part");
 	ok(!backup_list_find_damaged(&list, "a", INT64_MAX), "which is of another namespace");
+}
+
+static void test_volumes(void)
+{
+	_cleanup_(backup_list_clear) struct backup_list list = { 0 };
+	_cleanup_free_ char *text = NULL;
+
+	fill("0:2 1:D 2:F");
+	read_list(&list);
+	is_int(backup_list_find(&list, "a", INT64_MAX)->number, 3,
+	       "a lost volume leaves its namespace saved");
+	is_int(backup_list_find_volume(&list, "a", "files", INT64_MAX)->number, 2,
+	       "and is found in an earlier backup");
+	ok(!backup_list_find_volume(&list, "a", "disk", INT64_MAX), "unless none has it");
+	text = json_dumps(snapshots, 0);
+	ok(strstr(text, "\"failed:a\"") && !list.backups[0].failed,
+	   "only version 0.2 takes that namespace for failed");
+
+	fill("0:+ 1:=");
+	forget(last_image);
+	read_list(&list);
+	ok(list.backups[0].saved && list.backups[0].flawed && list.backups[1].flawed,
+	   "the backups that have lost an image keep their data");
+}
+
+static void add_rules(int64_t second, char *store, char *keep)
+{
+	free(add_snapshot(catalogue_rules_tags(&(struct catalogue){ .id = "set",
+								    .store = store,
+								    .number = last_number + 1,
+								    .began_s = second,
+								    .keep = keep })));
+}
+
+static void test_newest_rules(void)
+{
+	_cleanup_(backup_list_clear) struct backup_list list = { 0 };
+
+	fill("0:+");
+	add_rules(2, "own", "daily=9, yearly=2");
+	add_rules(1, "own", "all");
+	add_rules(3, "other", "last=1");
+	read_list(&list);
+	is(list.keep, "daily=9,yearly=2", "the list has the cluster's last rules");
+	add_run(1, "+");
+	read_list(&list);
+	is(list.keep, NULL, "until a backup has them");
 }
 
 static void test_answers(void)
@@ -302,6 +366,17 @@ static void test_decisions(void)
 		{ "also one of the last ones", "last=2", "0:-+ 1:+.", "0* 1" },
 		{ "until no rule reaches it", "daily=1,monthly=2", "101:-+ 900:+. 2000:+.",
 		  "900 2000" },
+		{ "a lost volume keeps its backups", "last=2", "0:2 1:2 2:2 3:F 4:F 5:F",
+		  "1 2 4* 5*" },
+		{ "also those that lack another", "last=1", "0:2 1:D 2:D 3:F 4:F", "0 2* 4*" },
+		{ "a removed volume keeps its last backup", "monthly=2", "100:2 101:2 200:+",
+		  "101 200" },
+		{ "so does one whose name is taken", "monthly=2", "100:+ 101:+ 150:n 200:n",
+		  "101 200" },
+		{ "while a rule reaches it", "monthly=2", "101:+ 900:n 2000:n", "900 2000" },
+		{ "and one of the predecessor", "monthly=2", "100:+@ 101:+@ 200:+", "101 200" },
+		{ "an image stays while a backup names it", "last=1", "0:+ 1:= 2:=", "2" },
+		{ "and goes with the last one", "last=1", "0:+ 1:= 2:+", "2" },
 		{ "a removed branch keeps no nightly one", "monthly=2", "100:+b 200:+.", "200" },
 		{ "but one that was made for it", "monthly=2", "100:-b 101:+b 200:+.", "100* 200" },
 		{ "the backups from before a restore expire", "last=2", "0:+@ 1:+@ 2:+", "1 2" },
@@ -383,10 +458,10 @@ static const char *violation(const struct keep *keep, const char *outcomes)
 {
 	_cleanup_(backup_list_clear) struct backup_list before = { 0 }, after = { 0 };
 
-	list(&before);
+	read_list(&before);
 	if (!apply(keep))
 		return "it names a snapshot twice, or miscounts the backups";
-	list(&after);
+	read_list(&after);
 	for (size_t i = 0; outcomes[i]; i++) {
 		const char ns[] = { (char)('a' + i), '\0' };
 		const struct listed_backup *good = backup_list_find(&before, ns, INT64_MAX);
@@ -450,6 +525,8 @@ int main(int argc, char **argv)
 	test_listing();
 	test_find();
 	test_passed_over();
+	test_volumes();
+	test_newest_rules();
 	test_answers();
 	test_rules();
 	test_decisions();

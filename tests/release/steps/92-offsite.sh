@@ -27,3 +27,7 @@ timed_records='first scheduled job'
 runs_once 'after the restore' m1
 ok 'the backup from half-way is restored' ctl m1 offsite restore moved-half --from /root/shop.recovery --yes
 journal_has moved-half 'first second third' 'it has its data'
+
+ok "the new cluster takes the release's repository over" ctl m1 schedule resume offsite
+ok 'it adds a backup of every namespace' ctl m1 offsite backup
+ok 'that backup is intact' ctl m1 offsite verify
