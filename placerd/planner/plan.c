@@ -167,16 +167,26 @@ static bool follows_volume(const struct placing *placing)
 	return false;
 }
 
-static void plan_services(struct planning *planning, bool followers)
+/* The order in which services get the machines' capacity. */
+enum turn { TURN_ORDINARY, TURN_FOLLOWS_VOLUME, TURN_BYSTANDER, TURNS };
+
+static enum turn turn_of(const struct placing *placing)
+{
+	if (placing->bystander)
+		return TURN_BYSTANDER;
+	return follows_volume(placing) ? TURN_FOLLOWS_VOLUME : TURN_ORDINARY;
+}
+
+static void plan_services(struct planning *planning, enum turn turn)
 {
 	/* Existing slots are handled first, so that new slots get only the remaining capacity. */
 	for (size_t i = 0; i < planning->n_placings; i++)
-		if (follows_volume(&planning->placings[i]) == followers)
+		if (turn_of(&planning->placings[i]) == turn)
 			slots_stay(&planning->placings[i]);
 	for (size_t i = 0; i < planning->n_placings; i++) {
 		struct placing *placing = &planning->placings[i];
 
-		if (follows_volume(placing) != followers)
+		if (turn_of(placing) != turn)
 			continue;
 		slots_place(placing);
 		warn_host_network(planning, placing->service);
@@ -193,8 +203,9 @@ static void plan_deploy(struct planning *planning)
 	routes_check(planning);
 	for (size_t i = 0; i < planning->n_placings; i++)
 		slots_select(&planning->placings[i]);
-	plan_services(planning, false);
-	plan_services(planning, true);
+	bystanders_plan(planning);
+	for (enum turn turn = TURN_ORDINARY; turn < TURNS; turn++)
+		plan_services(planning, turn);
 	slots_replace_with(planning);
 	for (size_t i = 0; i < planning->n_placings; i++)
 		if (planning->placings[i].service->replace_with)

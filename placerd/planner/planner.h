@@ -119,6 +119,7 @@ struct placing {
 	 * rule it out, and neither does an unchanged `placement`. */
 	const struct host *tolerated;
 	bool with_volumes; /* the volumes move too, so they rule out no machine */
+	bool bystander; /* the deploy has fills, and changes neither the service nor its volumes */
 };
 
 /* --- plan.c */

@@ -1,4 +1,5 @@
-/* Relocations: the plans of a migration, a drain and a rebalance. */
+/* Relocations: the plans of a migration, a drain and a rebalance, and the slots that a restore
+ * leaves alone. */
 #ifndef PLOYZ_PLACERD_RELOCATION_H
 #define PLOYZ_PLACERD_RELOCATION_H
 
@@ -42,6 +43,14 @@ void rebalance_plan(struct planning *planning);
 /* --- restart.c */
 
 void restart_plan(struct planning *planning);
+
+/* --- bystanders.c */
+
+/* Finds the bystanders, and keeps their slots that run or must wait. Call it before slots_stay().
+ */
+void bystanders_plan(struct planning *planning);
+/* For a bystander, drops the refusals from index `first` on, and keeps its remaining slots. */
+void bystanders_drop_refusals(struct placing *placing, size_t first);
 
 /* --- paths.c */
 

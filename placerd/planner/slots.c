@@ -1,5 +1,5 @@
 /* Slots (pure): decides which slots of a service are kept, replaced, started or removed. */
-#include "placerd/planner/planner.h"
+#include "placerd/planner/relocation.h"
 
 #include "lib/model/mounts.h"
 
@@ -179,6 +179,8 @@ static void stay_global(struct placing *placing, const struct slot *slot)
 
 void slots_stay(struct placing *placing)
 {
+	const size_t refusals = placing->planning->plan->n_refusals;
+
 	for (size_t i = 0; i < placing->n_kept; i++) {
 		/* If an invalid head repeats a slot number, only the first slot is used. */
 		if (plan_has(placing, placing->kept[i]->slot))
@@ -188,6 +190,7 @@ void slots_stay(struct placing *placing)
 		else
 			slots_stay_one(placing, placing->kept[i]);
 	}
+	bystanders_drop_refusals(placing, refusals);
 }
 
 /* Returns why the slot moves to another machine; owned by the caller. */
@@ -326,7 +329,8 @@ static void place_global(struct placing *placing)
 
 	if (!head || !head->n_slots || has_machine(placing)) {
 		for (size_t i = 0; i < placing->n_lost; i++)
-			if (stuck_is_held(placing, placing->lost[i]))
+			if (!plan_has(placing, placing->lost[i]->slot) &&
+			    stuck_is_held(placing, placing->lost[i]))
 				stuck_plan(placing, placing->lost[i]);
 		if (!slots_place_global(placing))
 			filter_refuse(placing, -1);
@@ -386,10 +390,13 @@ static void place_replicas(struct placing *placing)
 
 void slots_place(struct placing *placing)
 {
+	const size_t refusals = placing->planning->plan->n_refusals;
+
 	if (is_global(placing->service))
 		place_global(placing);
 	else
 		place_replicas(placing);
+	bystanders_drop_refusals(placing, refusals);
 	for (size_t i = 0; i < placing->n_lost; i++)
 		if (!plan_keeps(placing->planning->plan, placing->lost[i]->instance))
 			give_up(placing->planning, placing->service->name, placing->lost[i]);

@@ -1,0 +1,160 @@
+/* Bystanders (pure): keeps a deploy with fills from restarting the services that it does not
+ * change, and from failing because of them. */
+#include "placerd/planner/relocation.h"
+
+#include "lib/model/assumption.h"
+
+static bool has_its_volumes(const struct placing *placing)
+{
+	for (size_t i = 0; i < placing->service->n_mounts; i++) {
+		const char *volume = placing->service->mounts[i].volume;
+
+		if (volume && !head_volume(placing->planning->input->head, volume, NULL))
+			return false;
+	}
+	return true;
+}
+
+static bool is_bystander(const struct placing *placing)
+{
+	const struct service *service = placing->service, *before = placing->before;
+	_cleanup_free_ char *is = NULL, *was = NULL, *renewal = NULL;
+
+	if (!before || service->replicas != before->replicas || !filter_same_placement(placing) ||
+	    !streq(placing->digest, placing->head->digest) || !has_its_volumes(placing))
+		return false;
+	is = service_hash(service, NULL);
+	was = service_hash(before, NULL);
+	renewal = renewal_reason(placing);
+	return streq(is, was) && !renewal;
+}
+
+/* Returns the volume (borrowed) of a slot that is down on that volume's machine, or NULL. The
+ * volume may be lost too. */
+static const char *stalled_volume(const struct placing *placing, const struct slot *slot)
+{
+	const struct head_volume *record = volume_binding(placing);
+	_cleanup_free_ char *down = slot_down(placing->planning, slot);
+
+	return down && record && streq(record->machine, slot->machine) ? record->name : NULL;
+}
+
+/* Returns a service (borrowed) with such a slot that others may need to become ready, or NULL. */
+static const char *find_stalled(const struct planning *planning)
+{
+	for (size_t i = 0; i < planning->n_placings; i++) {
+		const struct placing *placing = &planning->placings[i];
+
+		if (!placing->bystander || placing->service->once || placing->service->schedule)
+			continue;
+		for (size_t j = 0; j < placing->head->n_slots; j++)
+			if (stalled_volume(placing, &placing->head->slots[j]))
+				return placing->service->name;
+	}
+	return NULL;
+}
+
+static void add_dependencies(const struct placing *placing, char ***names)
+{
+	for (char **name = placing->service->depends_on; name && *name; name++) {
+		const struct placing *other = plan_placing(placing->planning, *name);
+
+		if (!other || strv_contains(*names, *name))
+			continue;
+		strv_push(names, xstrdup(*name));
+		add_dependencies(other, names);
+	}
+}
+
+static void leave_down(struct placing *placing, const struct slot *slot, const char *why,
+		       const char *hint)
+{
+	stuck_keep(placing, slot, why, hint);
+	plan_warn(placing->planning, WARNING_SLOT_STAYS,
+		  OBJECT_OF(placing->service->name, NUMBER_TEXT(slot->slot)), NEXT_NONE,
+		  "slot %lld of service %s stays on machine %s and may not be running: %s",
+		  (long long)slot->slot, placing->service->name, slot->machine, why);
+}
+
+/* Returns why a new instance for a slot that is down could fail the deploy, or NULL. The caller
+ * owns the result. A lost slot that cannot move, or is given up, gets none in any case. */
+static char *risk_of(const struct placing *placing, const struct slot *slot, const char *stalled)
+{
+	_cleanup_free_ char *lost = lost_machine(placing->planning, slot->machine);
+	const char *volume = stalled_volume(placing, slot);
+	const struct assumptions *assumed = placing->planning->input->assumed;
+
+	if (lost && (volume || placing->service->replicas == REPLICAS_GLOBAL ||
+		     stuck_is_held(placing, slot)))
+		return NULL;
+	if (volume)
+		return xasprintf("it is down, and its volume %s is not restored", volume);
+	if (stalled)
+		return xasprintf("it may need service %s, whose volume is not restored yet",
+				 stalled);
+	/* The pull could fail, or show a VOLUME whose data is on the lost machine. */
+	if (!placing->source && placing->reference &&
+	    !(assumed && pairs_get(&assumed->images, placing->service->name)))
+		return xstrdup("its image is on no machine that answers");
+	return NULL;
+}
+
+static void keep_slots(struct placing *placing, bool needed, const char *stalled)
+{
+	struct planning *planning = placing->planning;
+	_cleanup_free_ char *hint = hint_redeploy(planning, "to start it");
+
+	for (size_t i = 0; i < placing->head->n_slots; i++) {
+		const struct slot *slot = &placing->head->slots[i];
+		_cleanup_free_ char *down = slot_down(planning, slot);
+		_cleanup_free_ char *risk =
+			down && !needed ? risk_of(placing, slot, stalled) : NULL;
+
+		if (plan_has(placing, slot->slot))
+			continue;
+		if (risk) {
+			leave_down(placing, slot, risk, hint);
+		} else if (!down) {
+			stuck_keep(placing, slot, NULL, NULL);
+			host_claim(host_find(planning, slot->machine), planning->plan->ns,
+				   placing->service);
+		}
+	}
+}
+
+void bystanders_plan(struct planning *planning)
+{
+	_cleanup_(strv_freep) char **needed = NULL;
+	const char *stalled = NULL;
+
+	if (!planning->input->n_fills)
+		return;
+	for (size_t i = 0; i < planning->n_placings; i++) {
+		struct placing *placing = &planning->placings[i];
+
+		placing->bystander = is_bystander(placing);
+		if (!placing->bystander)
+			add_dependencies(placing, &needed);
+	}
+	stalled = find_stalled(planning);
+	for (size_t i = 0; i < planning->n_placings; i++) {
+		struct placing *placing = &planning->placings[i];
+
+		if (placing->bystander)
+			keep_slots(placing, strv_contains(needed, placing->service->name), stalled);
+	}
+}
+
+void bystanders_drop_refusals(struct placing *placing, size_t first)
+{
+	struct plan *plan = placing->planning->plan;
+
+	if (!placing->bystander || plan->n_refusals == first)
+		return;
+	for (size_t i = 0; i < placing->head->n_slots; i++)
+		if (!plan_has(placing, placing->head->slots[i].slot))
+			leave_down(placing, &placing->head->slots[i], plan->refusals[first].message,
+				   plan->refusals[first].hint);
+	while (plan->n_refusals > first)
+		codec_clear(&plan_refusal_schema, &plan->refusals[--plan->n_refusals]);
+}
