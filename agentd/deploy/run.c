@@ -436,6 +436,20 @@ static bool is_only_command(struct run *run)
 	return !other;
 }
 
+/* Returns false after ending the run. */
+static bool use_copies(struct run *run)
+{
+	const struct agentd *agentd = run->runs->agentd;
+	_cleanup_(strv_freep) char **names = mounts_names(
+		agentd, run->order->command.ns, run->order->service, VOLUME_SET(run->order));
+	const int r = mounts_use_promoted(agentd, names);
+
+	if (r < 0)
+		end(run, RAN_FAILED, -1,
+		    xasprintf("cannot store the state of its volume: %s", strerror(-r)));
+	return r == 0;
+}
+
 static void start(struct run *run)
 {
 	_cleanup_free_ char *path = xasprintf("/containers/%s/start", run->container);
@@ -451,7 +465,7 @@ static void start(struct run *run)
 		end(run, RAN_FAILED, -1, xstrdup(failure.message));
 		return;
 	}
-	if (!is_only_command(run))
+	if (!is_only_command(run) || !use_copies(run))
 		return;
 	/* The wait does not count against the command's timeout. */
 	if (!announce_is_done(run->announcement)) {

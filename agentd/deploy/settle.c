@@ -201,6 +201,14 @@ static bool execute(struct settle *settle, const struct copy_record *record)
 		attach(pending, copy->deploy);
 	if (settlement == SETTLING_DISCARD)
 		discard(agentd, copy);
+	if (settlement == SETTLING_DEMOTE)
+		return copies_demote(agentd->copies, record) == 0;
+	if (settlement == SETTLING_LIVE && record->snapshot) {
+		_cleanup_free_ char *name = container_volume(agentd->migrated, copy->ns,
+							     copy->volume, copy->generation);
+
+		job_forget_bases(agentd, name);
+	}
 	if (settlement != SETTLING_LIVE && settlement != SETTLING_REPLACE)
 		return false;
 	return copies_settle(agentd->copies, copy->ns, copy->volume, copy->generation,
@@ -327,6 +335,7 @@ static void add_problem(const struct settle *settle, const struct copy_record *r
 	case SETTLING_LIVE:
 	case SETTLING_REPLACE:
 	case SETTLING_DISCARD:
+	case SETTLING_DEMOTE:
 		problem_raise(list, PROBLEM_COPY_UNSETTLED,
 			      OBJECT_OF(copy->ns, copy->volume, NUMBER_TEXT(copy->generation)),
 			      next_log("agentd"), "%s, although deploy %s has ended", state,

@@ -89,16 +89,12 @@ static void on_source_listed(const struct map *volumes, const char *error, void 
 	struct transfer *transfer = userdata;
 	const char *name = transfer->order->source;
 	const struct engine_volume *source = transfer_find(transfer, volumes, error, name);
-	_cleanup_free_ char *hint = NULL;
 
 	transfer->inventory = NULL;
 	if (!source || !may_copy(transfer))
 		return;
 	if (source->running) {
-		hint = xasprintf("run `%s stop %s` on that machine, and " NEXT_REPEAT,
-				 steps_program(transfer->agentd), source->running);
-		transfer_fail(transfer, hint, "the running container %s mounts %s", source->running,
-			      name);
+		transfer_fail_mounted(transfer, source->running, name);
 		return;
 	}
 	transfer->source = xstrdup(source->path);
@@ -132,6 +128,15 @@ static void on_copy_listed(const struct map *volumes, const char *error, void *u
 	}
 }
 
+static inventory_fn first_step(const struct volume_order *order)
+{
+	if (order->promote)
+		return promotion_start;
+	if (order->input)
+		return on_room_listed;
+	return order->source ? on_source_listed : on_copy_listed;
+}
+
 void adoption_serve(struct bus_call *call, void *request, void *userdata)
 {
 	struct agentd *agentd = userdata;
@@ -142,15 +147,11 @@ void adoption_serve(struct bus_call *call, void *request, void *userdata)
 	if (transfer->task == TASK_NONE && !transfer->path) {
 		transfer_begin(transfer, TASK_ADOPT);
 		/* agentd may have restarted since it confirmed the copy. */
-		if (transfer_has_set(transfer, COPY_CONFIRMED))
+		if (transfer_has_set(transfer, COPY_CONFIRMED) && !transfer->order->promote)
 			transfer->step.state = VOLUME_STEP_DONE;
 		else
 			transfer->inventory =
-				inventory_ask(agentd,
-					      transfer->order->input	? on_room_listed
-					      : transfer->order->source ? on_source_listed
-									: on_copy_listed,
-					      transfer);
+				inventory_ask(agentd, first_step(transfer->order), transfer);
 	}
 	if (transfer->task == TASK_ADOPT)
 		bus_call_ok(call, &transfer->step);

@@ -58,8 +58,7 @@ static void add_volume(struct catalog *catalog, const char *name,
 		return;
 	copy->users = strv_copy(volume->users);
 	copy->driver = volume->in_pool ? VOLUME_BTRFS : VOLUME_AUTO;
-	copy->guarded = marks_has(catalog->agentd, MARK_GUARDED, name);
-	copy->received = marks_has(catalog->agentd, MARK_RECEIVED, name);
+	marks_describe(catalog->agentd, name, copy);
 	if (!copy->error)
 		copy->error = xstrdup(volume->error);
 	if (request->measure && volume->path)
@@ -221,6 +220,7 @@ void catalog_serve(struct bus_call *call, _unused_ void *request, void *userdata
 	catalog->wait = timer_new(agentd->daemon->loop, catalog_poll, agentd);
 	codec_init(&volume_listed_schema, &catalog->listed);
 	catalog->listed.verifies = true;
+	catalog->listed.promotes = true;
 	LIST_INSERT_HEAD(&agentd->transfers.catalogs, catalog, entry);
 	catalog->inventory = inventory_ask(agentd, on_listed, catalog);
 }

@@ -144,7 +144,7 @@ static bool retire(struct removal *removal)
 	struct copies *copies = removal->agentd->copies;
 	const struct volume_copy *record =
 		copies_get(copies, copy->ns, copy->volume, copy->generation);
-	int r = record && record->state == COPY_KEPT ? copies_retire(copies, record) : 0;
+	int r = record && record->capture ? copies_retire(copies, record) : 0;
 
 	/* A full disk must not prevent the removal that frees it. */
 	if (r < 0 && r != -ENOSPC && r != -EDQUOT)

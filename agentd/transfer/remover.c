@@ -133,13 +133,8 @@ static void release_guard(const struct remover *remover, const struct head *head
 		return;
 	}
 	r = marks_remove(remover->agentd, MARK_GUARDED, remover->name);
-	/* The snapshots from which its standbys were refreshed hold the space of old data. */
-	if (r == 0 && marks_has(remover->agentd, MARK_POOL, remover->name))
-		job_start(remover->agentd,
-			  &(const struct volume_job){ .kind = JOB_STREAM_FORGET,
-						      .path = remover->agentd->config->btrfs_pool,
-						      .name = remover->name },
-			  -1, NULL, NULL);
+	if (r == 0)
+		job_forget_bases(remover->agentd, remover->name);
 	if (r < 0)
 		steps_refuse(remover->agentd, remover->call, "release", &order,
 			     failure_write_hint(r), strerror(-r));

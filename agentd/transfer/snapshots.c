@@ -278,7 +278,7 @@ void snapshots_trim(struct bus_call *call, void *request, void *userdata)
 
 static bool is_listed(const struct volume_copy *copy, const char *ns)
 {
-	if (copy->state != COPY_KEPT || (ns && !streq(copy->ns, ns)))
+	if (!copy->capture || (ns && !streq(copy->ns, ns)))
 		return false;
 	return copy->capture->kind == CAPTURE_STANDBY ||
 	       (ns && copy->capture->kind == CAPTURE_DEPLOY);
@@ -306,8 +306,9 @@ void snapshots_list(const struct agentd *agentd, const char *ns, struct volume_c
 		    (ns && !streq(copy->ns, ns)))
 			continue;
 		record = copies_get(agentd->copies, copy->ns, copy->volume, copy->generation);
-		copy->guarded = marks_has(agentd, MARK_GUARDED, *name);
-		copy->received = strv_contains(received, *name);
+		if (record && record->capture)
+			continue;
+		marks_describe(agentd, *name, copy);
 		copy->state = record ? record->state : COPY_LIVE;
 		codec_copy_into(&volume_copy_schema, array_add(*copies, *count), copy);
 	}

@@ -111,6 +111,8 @@ bool transfer_is_busy(const struct transfer *transfer);
 enum copy_state transfer_state(const struct transfer *transfer);
 /* Whether the transfer's deploy has given the copy this state. */
 bool transfer_has_set(const struct transfer *transfer, enum copy_state state);
+/* Takes the result of a change of the copy's state. Returns false after failing the task. */
+bool transfer_stored(struct transfer *transfer, int r);
 /* Stores the copy's state. Returns false after failing the task. */
 bool transfer_store(struct transfer *transfer, enum copy_state state);
 /* Marks the new copy as complete; a snapshot stays incomplete until it is kept. Returns false after
@@ -129,6 +131,8 @@ void transfer_begin(struct transfer *transfer, enum transfer_task task);
 void transfer_step(struct transfer *transfer, const struct volume_step *step);
 void transfer_fail(struct transfer *transfer, const char *hint, const char *format, ...)
 	_printf_(3, 4);
+/* Fails the task because a running container mounts the engine volume `name`. */
+void transfer_fail_mounted(struct transfer *transfer, const char *container, const char *name);
 /* Returns an engine volume that can be copied, or NULL after failing the task. The arguments are
  * those of an inventory_fn. */
 const struct engine_volume *transfer_find(struct transfer *transfer, const struct map *volumes,
@@ -188,6 +192,10 @@ void passes_confirm(struct bus_call *call, void *request, void *userdata);
 void adoption_serve(struct bus_call *call, void *request, void *userdata);
 /* A ticket_fn for the archive of an import; `userdata` is the struct transfer. */
 void adoption_admit(int fd, void *userdata);
+
+/* --- promotion.c: agentd.volume.adopt with `promote` */
+/* An inventory_fn; `userdata` is the struct transfer. */
+void promotion_start(const struct map *volumes, const char *error, void *userdata);
 
 /* --- removals.c: deletes copies, and serves agentd.volume.abort */
 /* Deletes the engine volume, and then the copy's state. `call` (may be NULL) gets a step, and

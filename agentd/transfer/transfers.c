@@ -163,7 +163,7 @@ bool transfer_has_set(const struct transfer *transfer, enum copy_state state)
 	       streq(copy->deploy, transfer->order->command.deploy);
 }
 
-static bool stored(struct transfer *transfer, int r)
+bool transfer_stored(struct transfer *transfer, int r)
 {
 	if (r == -EPERM)
 		transfer_fail(transfer, NEXT_REPEAT, "the copy is %s",
@@ -178,15 +178,15 @@ bool transfer_store(struct transfer *transfer, enum copy_state state)
 {
 	const struct volume_order *order = transfer->order;
 
-	return stored(transfer, copies_set(transfer->agentd->copies, &order->command, order->volume,
-					   order->generation, state));
+	return transfer_stored(transfer, copies_set(transfer->agentd->copies, &order->command,
+						    order->volume, order->generation, state));
 }
 
 bool transfer_confirm(struct transfer *transfer)
 {
-	transfer->confirmed =
-		transfer->order->capture ||
-		stored(transfer, copies_confirm(transfer->agentd->copies, transfer->order));
+	transfer->confirmed = transfer->order->capture ||
+			      transfer_stored(transfer, copies_confirm(transfer->agentd->copies,
+								       transfer->order));
 	return transfer->confirmed;
 }
 
@@ -270,6 +270,14 @@ void transfer_fail(struct transfer *transfer, const char *hint, const char *form
 	va_end(args);
 	transfer_step(transfer, &step);
 	free(step.reason);
+}
+
+void transfer_fail_mounted(struct transfer *transfer, const char *container, const char *name)
+{
+	_cleanup_free_ char *hint = xasprintf("run `%s stop %s` on that machine, and " NEXT_REPEAT,
+					      steps_program(transfer->agentd), container);
+
+	transfer_fail(transfer, hint, "the running container %s mounts %s", container, name);
 }
 
 const struct engine_volume *transfer_find(struct transfer *transfer, const struct map *volumes,

@@ -18,6 +18,7 @@ struct copies {
 	void *discard_userdata;
 };
 
+static const struct codec_schema copy_record_schema;
 static const struct codec_field copy_record_fields[] = {
 	FIELD(struct copy_record, copy, CODEC_STRUCT, .flags = CODEC_REQUIRED,
 	      .schema = &volume_copy_schema),
@@ -26,6 +27,8 @@ static const struct codec_field copy_record_fields[] = {
 	FIELD(struct copy_record, before, CODEC_ENUM, .flags = CODEC_REQUIRED,
 	      .names = copy_state_names),
 	FIELD(struct copy_record, disposable, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct copy_record, snapshot, CODEC_POINTER, .schema = &copy_record_schema),
+	FIELD(struct copy_record, replaces, CODEC_STRING),
 	FIELD_END,
 };
 static const struct codec_schema copy_record_schema = SCHEMA(copy_record);
@@ -52,6 +55,13 @@ static struct copy_record *record_new(const char *ns, const char *volume, int64_
 	return record;
 }
 
+static bool has_its_captures(const struct copy_record *record)
+{
+	if (record->snapshot || record->before == COPY_KEPT)
+		return record->copy.capture && record->snapshot && record->snapshot->copy.capture;
+	return record->copy.state != COPY_KEPT || record->copy.capture;
+}
+
 /* Returns the record in a file, or a replaced copy with an error if the file is unusable. */
 static struct copy_record *record_read(const char *path, const char *ns, const char *volume,
 				       int64_t generation)
@@ -66,8 +76,8 @@ static struct copy_record *record_read(const char *path, const char *ns, const c
 		    0 &&
 	    streq(record->copy.ns, ns) && streq(record->copy.volume, volume) &&
 	    record->copy.generation == generation && record->copy.state != COPY_LIVE &&
-	    (record->copy.state != COPY_KEPT || record->copy.capture)) {
-		if (record->copy.capture)
+	    has_its_captures(record)) {
+		if (record->copy.state == COPY_KEPT)
 			record->copy.capture->epoch = record->epoch;
 		return record;
 	}
@@ -206,6 +216,18 @@ int copies_drop(struct copies *copies, const char *ns, const char *volume, int64
 	return 0;
 }
 
+static struct copy_record *record_of_deploy(const struct agent_command *command, const char *volume,
+					    int64_t generation, enum copy_state state)
+{
+	struct copy_record *record = record_new(command->ns, volume, generation, state);
+
+	record->copy.deploy = xstrdup(command->deploy);
+	record->copy.opened = command->opened;
+	record->store = command->generation;
+	record->epoch = command->epoch;
+	return record;
+}
+
 int copies_set(struct copies *copies, const struct agent_command *command, const char *volume,
 	       int64_t generation, enum copy_state state)
 {
@@ -218,11 +240,7 @@ int copies_set(struct copies *copies, const struct agent_command *command, const
 		return 0;
 	if (!settling_permits(from, state, own))
 		return -EPERM;
-	record = record_new(command->ns, volume, generation, state);
-	record->copy.deploy = xstrdup(command->deploy);
-	record->copy.opened = command->opened;
-	record->store = command->generation;
-	record->epoch = command->epoch;
+	record = record_of_deploy(command, volume, generation, state);
 	if (state == COPY_RECEIVING || from == COPY_RECEIVING)
 		record->before = COPY_RECEIVING;
 	else
@@ -275,10 +293,36 @@ int copies_keep(struct copies *copies, const struct volume_order *order)
 	return save(copies, record);
 }
 
+int copies_promote(struct copies *copies, const struct volume_order *order)
+{
+	const struct agent_command *command = &order->command;
+	const struct copy_record *old =
+		copies_record(copies, command->ns, order->volume, order->generation);
+	struct copy_record *record = NULL;
+
+	if (!old || !old->copy.capture)
+		return -EPERM;
+	record = record_of_deploy(command, order->volume, order->generation, COPY_CONFIRMED);
+	record->before = COPY_KEPT;
+	record->copy.capture = codec_copy(&capture_schema, old->copy.capture);
+	record->snapshot = record_next(old->snapshot ?: old);
+	record->replaces = order->record ? volume_record_key(command->ns, order->record) : NULL;
+	return save(copies, record);
+}
+
+int copies_demote(struct copies *copies, const struct copy_record *promoted)
+{
+	struct copy_record *record = record_next(promoted->snapshot);
+
+	record->copy.capture->written = promoted->copy.capture->written;
+	return save(copies, record);
+}
+
 int copies_retire(struct copies *copies, const struct volume_copy *snapshot)
 {
-	struct copy_record *record = record_next(
-		copies_record(copies, snapshot->ns, snapshot->volume, snapshot->generation));
+	const struct copy_record *old =
+		copies_record(copies, snapshot->ns, snapshot->volume, snapshot->generation);
+	struct copy_record *record = record_next(old->snapshot ?: old);
 
 	record->copy.state = COPY_RECEIVING;
 	capture_free(steal(record->copy.capture));
@@ -289,7 +333,10 @@ int copies_use(struct copies *copies, const struct copy_record *old)
 {
 	struct copy_record *record = record_next(old);
 
-	record->before = COPY_REPLACED;
+	if (record->snapshot)
+		record->copy.capture->written = true;
+	else
+		record->before = COPY_REPLACED;
 	return save(copies, record);
 }
 
@@ -318,6 +365,8 @@ int copies_undo(struct copies *copies, const struct agent_command *command, cons
 		return 0;
 	if (record->before == COPY_RECEIVING)
 		return 1;
+	if (record->snapshot)
+		return copies_demote(copies, record);
 	return copies_settle(copies, command->ns, volume, generation,
 			     (enum copy_state)record->before);
 }

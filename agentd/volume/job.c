@@ -150,3 +150,13 @@ struct job *job_start(struct agentd *agentd, const struct volume_job *order, int
 		timer_arm(job->limit, JOB_MEASURE_USEC);
 	return job;
 }
+
+void job_forget_bases(struct agentd *agentd, const char *name)
+{
+	const struct volume_job forget = { .kind = JOB_STREAM_FORGET,
+					   .path = agentd->config->btrfs_pool,
+					   .name = (char *)name };
+
+	if (marks_has(agentd, MARK_POOL, name))
+		job_start(agentd, &forget, -1, NULL, NULL);
+}

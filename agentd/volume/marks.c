@@ -1,8 +1,10 @@
 /* Marks: the copies whose containers agentd restarts itself, because the engine would do so at the
- * wrong time, and those that have succeeded another copy. A mark is an empty file, so that it holds
+ * wrong time, and those that have succeeded another copy. A mark is a file, so that it holds
  * from the first moment of a boot. */
 #include "agentd/agentd.h"
 #include "agentd/volume/volume.h"
+
+#define EPOCH_TEXT_MAX 32
 
 static char *path_of(const struct agentd *agentd, enum mark mark, const char *name)
 {
@@ -53,4 +55,26 @@ int marks_remove(const struct agentd *agentd, enum mark mark, const char *name)
 	_cleanup_free_ char *path = path_of(agentd, mark, name);
 
 	return unlink(path) < 0 && errno != ENOENT ? -errno : 0;
+}
+
+int marks_set_promoted(const struct agentd *agentd, const char *name, int64_t epoch)
+{
+	_cleanup_free_ char *path = path_of(agentd, MARK_RECEIVED, name);
+	_cleanup_free_ char *text = xasprintf("%lld", (long long)epoch);
+
+	return file_write_atomic(path, text, strlen(text), 0600);
+}
+
+void marks_describe(const struct agentd *agentd, const char *name, struct volume_copy *copy)
+{
+	_cleanup_free_ char *path = path_of(agentd, MARK_RECEIVED, name), *text = NULL;
+	size_t size = 0;
+
+	if (copy->capture)
+		return;
+	copy->guarded = marks_has(agentd, MARK_GUARDED, name);
+	copy->received = marks_has(agentd, MARK_RECEIVED, name);
+	if (!copy->received || file_read(path, EPOCH_TEXT_MAX, &text, &size) < 0 || !size ||
+	    int_parse(text, 1, EPOCH_MAX, &copy->promoted) < 0)
+		copy->promoted = 0;
 }

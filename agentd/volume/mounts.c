@@ -49,24 +49,41 @@ const struct volume_copy *mounts_barring(const struct agentd *agentd, char *cons
 	return NULL;
 }
 
-static const struct copy_record *first_unused(const struct agentd *agentd, char *const *names)
+static bool is_unused_promoted(const struct copy_record *record)
+{
+	return record->snapshot && !record->copy.capture->written;
+}
+
+static bool is_unused_received(const struct copy_record *record)
+{
+	return record->copy.state == COPY_CONFIRMED && record->before == COPY_RECEIVING &&
+	       !record->disposable;
+}
+
+/* A change of a state ends the iteration, which then begins again. */
+static int use_all(const struct agentd *agentd, char *const *names,
+		   bool (*is_unused)(const struct copy_record *record))
 {
 	const struct map_item *cursor = NULL;
+	int r = 0;
 
-	for (const struct copy_record *record; (record = copies_next(agentd->copies, &cursor));)
-		if (record->copy.state == COPY_CONFIRMED && record->before == COPY_RECEIVING &&
-		    !record->disposable && mounts_contain(agentd, names, &record->copy))
-			return record;
-	return NULL;
+	for (const struct copy_record *record = NULL;
+	     r == 0 && (record = copies_next(agentd->copies, &cursor));)
+		if (is_unused(record) && mounts_contain(agentd, names, &record->copy)) {
+			r = copies_use(agentd->copies, record);
+			cursor = NULL;
+		}
+	return r;
+}
+
+int mounts_use_promoted(const struct agentd *agentd, char *const *names)
+{
+	return use_all(agentd, names, is_unused_promoted);
 }
 
 int mounts_use(const struct agentd *agentd, char *const *names)
 {
-	int r = 0;
-
-	for (const struct copy_record *record; r == 0 && (record = first_unused(agentd, names));)
-		r = copies_use(agentd->copies, record);
-	return r;
+	return use_all(agentd, names, is_unused_received) ?: mounts_use_promoted(agentd, names);
 }
 
 bool mounts_contain(const struct agentd *agentd, char *const *names, const struct volume_copy *copy)

@@ -111,6 +111,28 @@ static const enum settlement settlements[2][KIND_COUNT][OUTCOME_COUNT] = {
 };
 /* clang-format on */
 
+/* Whether the head has the record that a promotion was to replace, so that it has not committed. */
+static bool has_same_record(const struct copy_record *record, const struct head *head)
+{
+	const struct head_volume *row = head_volume(head, record->copy.volume, NULL);
+	_cleanup_free_ char *key = row ? volume_record_key(record->copy.ns, row) : NULL;
+
+	return row ? streq(key, record->replaces) : !record->replaces;
+}
+
+/* A promoted copy is a snapshot again, unless it may have served as the volume: a later refresh
+ * would delete those writes. */
+static bool is_demoted(const struct copy_record *record, const struct head *head,
+		       enum outcome outcome, bool named)
+{
+	if (!record->snapshot || outcome == OUTCOME_OPEN || outcome == OUTCOME_UNKNOWN)
+		return false;
+	if (outcome == OUTCOME_FAILED)
+		return true;
+	return !named && (!record->copy.capture->written ||
+			  (outcome == OUTCOME_CLOSED && has_same_record(record, head)));
+}
+
 enum settlement settling_decide(const struct copy_record *record,
 				const struct settling_input *input)
 {
@@ -120,6 +142,8 @@ enum settlement settling_decide(const struct copy_record *record,
 	bool named = settling_is_named(copy, input->head, input->machine);
 
 	assert(copy->state != COPY_LIVE && !settling_is_final(copy));
+	if (is_demoted(record, input->head, outcome, named))
+		return SETTLING_DEMOTE;
 	/* Only this deploy or a later one can have made a generation above its epoch. */
 	if (outcome == OUTCOME_LOST && kind == KIND_SEALED) {
 		const struct head_volume *row = head_volume(input->head, copy->volume, NULL);

@@ -27,6 +27,10 @@ struct copy_record {
 	 * the copy. */
 	int before;
 	bool disposable; /* see struct volume_order */
+	/* While a snapshot is being promoted: its own record, and the volume_record_key() of the
+	 * record that the commit replaces (NULL: none). */
+	struct copy_record *snapshot;
+	char *replaces;
 };
 /* Whether a command may change the state. `own`: the same deploy has set `from`. */
 bool settling_permits(enum copy_state from, enum copy_state to, bool own);
@@ -56,6 +60,7 @@ enum settlement {
 	SETTLING_LIVE,
 	SETTLING_REPLACE,
 	SETTLING_DISCARD,
+	SETTLING_DEMOTE, /* it is a snapshot again */
 };
 /* Decides the next state of a copy that is receiving, confirmed or sealed. */
 enum settlement settling_decide(const struct copy_record *record,
@@ -86,13 +91,18 @@ int copies_set(struct copies *copies, const struct agent_command *command, const
 int copies_confirm(struct copies *copies, const struct volume_order *order);
 /* Makes a received copy a snapshot. */
 int copies_keep(struct copies *copies, const struct volume_order *order);
+/* Makes a snapshot confirmed, also one that an earlier deploy has promoted. */
+int copies_promote(struct copies *copies, const struct volume_order *order);
+/* Makes it a snapshot again. */
+int copies_demote(struct copies *copies, const struct copy_record *promoted);
 /* Makes a snapshot an incomplete copy again, which the next head discards. */
 int copies_retire(struct copies *copies, const struct volume_copy *snapshot);
-/* Records that a container may write to a received copy, so that a failed deploy keeps it. */
+/* Records that a container may write to a promoted copy, or to a received one, which a failed
+ * deploy then keeps. */
 int copies_use(struct copies *copies, const struct copy_record *record);
-/* Reverts what this deploy has set: a sealed or adopted copy gets its earlier state, and a used one
- * becomes replaced. Returns 1 and changes nothing for an unused copy that the deploy has created,
- * also a snapshot; the caller then removes it. */
+/* Reverts what this deploy has set: a sealed, adopted or promoted copy gets its earlier state, and
+ * a used one becomes replaced. Returns 1 and changes nothing for an unused copy that the deploy has
+ * created, also a snapshot; the caller then removes it. */
 int copies_undo(struct copies *copies, const struct agent_command *command, const char *volume,
 		int64_t generation);
 /* Makes a copy live or replaced, as a head demands. */
@@ -119,6 +129,10 @@ bool marks_any(const struct agentd *agentd, enum mark mark, char *const *names);
 char **marks_list(const struct agentd *agentd, enum mark mark);
 int marks_set(const struct agentd *agentd, enum mark mark, const char *name);
 int marks_remove(const struct agentd *agentd, enum mark mark, const char *name);
+/* Sets MARK_RECEIVED, with the epoch of the deploy that promotes the copy. */
+int marks_set_promoted(const struct agentd *agentd, const char *name, int64_t epoch);
+/* Sets `guarded`, `received` and `promoted`, unless the copy is a snapshot. */
+void marks_describe(const struct agentd *agentd, const char *name, struct volume_copy *copy);
 
 /* --- freezer.c: pauses the writers of volumes for at most FREEZE_USEC */
 struct freezer;
@@ -186,6 +200,8 @@ const struct volume_copy *mounts_barring(const struct agentd *agentd, char *cons
 					 const char *deploy);
 /* Calls copies_use() for those of the copies that need it. Returns 0 or a negative errno. */
 int mounts_use(const struct agentd *agentd, char *const *names);
+/* Does so only for the promoted copies. */
+int mounts_use_promoted(const struct agentd *agentd, char *const *names);
 /* Describe a copy that is not live: its state, the next step, and both. */
 char *mounts_state(const struct agentd *agentd, const struct volume_copy *copy);
 char *mounts_hint(const struct volume_copy *copy);
@@ -228,6 +244,9 @@ LIST_HEAD(jobs, job);
  * called for each step, after this function has returned. */
 struct job *job_start(struct agentd *agentd, const struct volume_job *order, int stream, job_fn fn,
 		      void *userdata);
+/* For a copy in the pool: removes the snapshots from which standbys were refreshed, which hold the
+ * space of old data. */
+void job_forget_bases(struct agentd *agentd, const char *name);
 /* Ends the job without a final step. Accepts NULL. */
 void job_cancel(struct job *job);
 

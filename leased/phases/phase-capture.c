@@ -44,12 +44,23 @@ static enum phase_result clone_copy(struct rollout *r, struct move *move)
 	return PHASE_DONE;
 }
 
+/* The snapshot was compared with its source when it was made. */
+static enum phase_result promote(struct rollout *r, struct move *move)
+{
+	const enum phase_result result = move_step(r, move, SIDE_TARGET, SUBJECT_COPY_ADOPT);
+
+	move->confirmed = result == PHASE_DONE;
+	return result;
+}
+
 static enum phase_result capture(struct rollout *r, struct move *move)
 {
 	enum phase_result result;
 
 	if (move->survey.role == ROLE_MOVE)
 		return PHASE_DONE;
+	if (move->method == METHOD_IN_PLACE)
+		return promote(r, move);
 	if (move_is_clone(move))
 		return clone_copy(r, move);
 	result = pass_poll(r, move);
@@ -63,7 +74,7 @@ enum phase_result phase_capture_start(struct rollout *r)
 	if (r->n_moves)
 		r->taken = r->ops->now_text(r);
 	for (size_t i = 0; i < r->n_moves; i++)
-		if (r->moves[i]->survey.role != ROLE_MOVE && !move_is_clone(r->moves[i]))
+		if (r->moves[i]->survey.role != ROLE_MOVE && move_has_passes(r->moves[i]))
 			pass_begin(r->moves[i], true);
 	return phase_capture_poll(r);
 }

@@ -23,6 +23,25 @@ enum phase_result phase_survey_start(struct rollout *r)
 	return phase_survey_poll(r);
 }
 
+/* The size of a snapshot decides whether it is copied. Returns true while it is being measured. */
+static bool measures(struct rollout *r)
+{
+	const struct volume_list list = { (char *)r->ns, r->request->change->volumes, true };
+	const struct volume_copy *copy = change_snapshot(r);
+	const struct volume_listed *listed = NULL;
+	struct rpc *rpc = NULL;
+
+	if (!copy)
+		return false;
+	rpc = &rollout_participant(r, r->request->change->machine)->rpc;
+	listed = rpc->answer;
+	if (!listed->measuring && (copy->bytes >= 0 || copy->error))
+		return false;
+	if (rpc_is_due(rpc, r->now_usec, !listed->measuring))
+		rpc_ask(r, rpc, SUBJECT_COPY_LIST, r->request->change->machine, &list, AGENT_USEC);
+	return true;
+}
+
 enum phase_result phase_survey_poll(struct rollout *r)
 {
 	_cleanup_(release_freep) struct release *release = NULL;
@@ -38,6 +57,8 @@ enum phase_result phase_survey_poll(struct rollout *r)
 	for (size_t i = 0; i < r->n_participants; i++)
 		if (rpc_await(&r->participants[i]->rpc))
 			return PHASE_WAIT;
+	if (measures(r))
+		return PHASE_WAIT;
 	/* If the store has lost the manifest, only the containers show what is mounted. */
 	if (r->read.n_entries)
 		codec_parse(&release_schema, r->read.entries[0].text, r->read.entries[0].size,
@@ -57,8 +78,12 @@ static void ask_adoption(struct rollout *r, struct participant *p, enum subject_
 				      .generation = change->generation,
 				      .source = change_imports(r) ? NULL : change->source,
 				      .input = change_imports(r),
+				      .driver = change_imports(r) ? change->driver : VOLUME_AUTO,
+				      .promote = r->adopts_in_place,
 				      .capture = change->snapshot };
 
+	if (order.promote)
+		order.record = (struct head_volume *)head_volume(r->head, order.volume, NULL);
 	rollout_command(r, &order.command);
 	if (p->locked)
 		rpc_ask(r, &p->rpc, subject, p->machine, &order, AGENT_USEC);
@@ -145,6 +170,7 @@ static void append_entry(struct rollout *r, const char *subject, char *volume)
 		.source = adopts ? change->source : NULL,
 		.contents = r->adopted_contents,
 		.proof = r->adopted_contents ? PROOF_CONTENTS : PROOF_NONE,
+		.in_place = r->adopts_in_place,
 		.at = now,
 		.nonce = nonce,
 	};

@@ -54,14 +54,14 @@ static bool would_be_lost(const struct rollout *r, const struct volume_copy *cop
 	       descent_of(head_volume(r->head, copy->volume, NULL), copy) != DESCENT_ANCESTOR;
 }
 
-static enum phase_result refuse_standby(struct rollout *r, const char *verb, const char *machine,
+static enum phase_result refuse_standby(struct rollout *r, const char *machine,
 					const struct volume_copy *copy)
 {
 	_cleanup_free_ char *hint = descent_snapshot_step(copy, machine);
 
 	return rollout_failf(
 		r, FAILURE_REFUSED, hint,
-		"cannot %s the standby of volume %s/%s on machine %s: it %s", verb, r->ns,
+		"cannot replace the standby of volume %s/%s on machine %s: it %s", r->ns,
 		copy->volume, machine,
 		descent_text(descent_of(head_volume(r->head, copy->volume, NULL), copy)));
 }
@@ -78,7 +78,7 @@ static enum phase_result compare_snapshots(struct rollout *r, struct move *move)
 		if (!copy->capture)
 			continue;
 		if (captures_kind(r) == CAPTURE_STANDBY && would_be_lost(r, copy))
-			return refuse_standby(r, "replace", move->survey.to, copy);
+			return refuse_standby(r, move->survey.to, copy);
 		if (captures_kind(r) == CAPTURE_STANDBY && copy->capture->kind == CAPTURE_STANDBY)
 			move->basis = MAX2(move->basis, copy->generation);
 		else if (streq(copy->capture->name, name))
@@ -90,18 +90,14 @@ static enum phase_result compare_snapshots(struct rollout *r, struct move *move)
 	return PHASE_DONE;
 }
 
-static enum phase_result check_quota(struct rollout *r, const struct move *move)
+/* The engine cannot rename a volume, so the snapshot keeps its generation. */
+static void take_in_place(struct rollout *r, struct move *move, const struct volume_copy *source)
 {
-	uint64_t quota = volumes_quota(r, move->volume->name),
-		 bytes = (uint64_t)move->evidence->bytes;
-	_cleanup_free_ char *size = size_human(bytes), *limit = size_human(quota);
-
-	/* The pool may have compressed what it already has. */
-	if (!quota || bytes <= quota || move_source(&move->survey)->driver == VOLUME_BTRFS)
-		return PHASE_DONE;
-	return rollout_failf(r, FAILURE_REFUSED, "raise its `quota`",
-			     "cannot copy volume %s/%s: it has %s, but its quota is %s", r->ns,
-			     move->volume->name, size, limit);
+	move->sides[SIDE_TARGET].generation = move->evidence->generation = source->generation;
+	move->evidence->in_place = true;
+	move->evidence->proof = source->capture->written ? PROOF_NONE : source->capture->proof;
+	rollout_note(r, "%s on machine %s itself becomes volume %s, without a copy",
+		     source->capture->name, move->survey.to, move->volume->name);
 }
 
 static enum phase_result take(struct rollout *r, size_t index)
@@ -115,20 +111,44 @@ static enum phase_result take(struct rollout *r, size_t index)
 			      : NULL;
 	const struct head_volume *record = head_volume(r->head, move->volume->name, NULL);
 	bool from_standby = source->capture && source->capture->kind == CAPTURE_STANDBY;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	if (from_standby && !move->volume->fill->chosen && !descent_is_standby(record, source))
-		return refuse_standby(r, "use", move->survey.from, source);
+	if (move_check_data(&move->survey, r->head, r->manifest, &failure) < 0)
+		return rollout_fail(r, &failure);
 	move->method = move_method(&move->survey);
 	move->verifies = move->method != METHOD_STREAM && move->survey.source->verifies &&
 			 move->survey.target->verifies;
 	move->source_epoch = source->capture ? descent_epoch(source) : 0;
+	if (move->survey.fill && move->survey.fill->epoch)
+		move->source_epoch = MIN2(move->source_epoch, move->survey.fill->epoch);
 	move->guarded = (retired && retired->guarded) || from_standby ||
 			(!retired && record && strv_count(record->standbys));
 	move->evidence->bytes = MAX2(source->bytes, (int64_t)0);
 	move->evidence->files = MAX2(source->files, (int64_t)0);
-	choose_generation(r, index);
-	return move->survey.role == ROLE_SNAPSHOT ? compare_snapshots(r, move)
-						  : check_quota(r, move);
+	if (move->method == METHOD_IN_PLACE)
+		take_in_place(r, move, source);
+	else
+		choose_generation(r, index);
+	return move->survey.role == ROLE_SNAPSHOT ? compare_snapshots(r, move) : PHASE_DONE;
+}
+
+/* A refresh keeps the old standby until the new one is complete. */
+static void warn_of_refresh(struct rollout *r, const struct move_survey *surveys)
+{
+	for (size_t i = 0; i < r->n_moves; i++) {
+		const int64_t room = move_room(&surveys[i]);
+		int64_t needed = move_needed(surveys, r->n_moves, &surveys[i]);
+
+		for (size_t j = 0; j < r->n_moves; j++)
+			if (surveys[j].driver == surveys[i].driver && !move_refreshes(&surveys[j]))
+				needed += r->moves[j]->evidence->bytes;
+		if (room >= 0 && room < needed)
+			rollout_note(r,
+				     "warning: machine %s has room for the standby of volume %s, "
+				     "but not for a refresh, which needs a second copy; free space "
+				     "there, or choose another machine",
+				     surveys[i].to, surveys[i].volume);
+	}
 }
 
 /* A snapshot or a standby has no plan that ployzctl could have shown. */
@@ -142,6 +162,8 @@ static void announce(struct rollout *r, const struct move_survey *surveys)
 		if (warning)
 			rollout_note(r, "warning: %s", warning);
 	}
+	if (captures_kind(r) == CAPTURE_STANDBY)
+		warn_of_refresh(r, surveys);
 	if (pause)
 		rollout_note(r, "%s", pause);
 }
@@ -166,8 +188,10 @@ static enum phase_result check(struct rollout *r)
 	if (move_check(surveys, r->n_moves, &failure) < 0)
 		return rollout_fail(r, &failure);
 	r->freezes = move_freezes(surveys, r->n_moves);
-	for (size_t i = 0; result == PHASE_DONE && i < r->n_moves; i++)
+	for (size_t i = 0; result == PHASE_DONE && i < r->n_moves; i++) {
+		r->moves[i]->survey.in_place = surveys[i].in_place;
 		result = take(r, i);
+	}
 	if (result == PHASE_DONE && r->request->capture)
 		announce(r, surveys);
 	return result;

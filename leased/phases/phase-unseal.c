@@ -31,6 +31,10 @@ static enum phase_result undo(struct rollout *r, struct move *move, enum side wh
 			     "cannot %s volume %s on machine %s: %s; its agentd does so when it "
 			     "finds this deploy closed",
 			     verb, move->volume->name, side->machine, reason);
+	else if (which == SIDE_TARGET && move->method == METHOD_IN_PLACE && move->confirmed)
+		rollout_note(r, "%s of volume %s stays on machine %s for another attempt",
+			     move->volume->fill->snapshot ?: "the snapshot", move->volume->name,
+			     side->machine);
 	else if (which == SIDE_TARGET && step && step->reason)
 		rollout_note(r,
 			     "the new copy of volume %s stays on machine %s, because %s; to delete "
@@ -50,7 +54,9 @@ static enum phase_result unseal(struct rollout *r, struct move *move)
 
 static enum phase_result discard(struct rollout *r, struct move *move)
 {
-	return undo(r, move, SIDE_TARGET, "remove the new copy of");
+	return undo(r, move, SIDE_TARGET,
+		    move->method == METHOD_IN_PLACE ? "release the snapshot of"
+						    : "remove the new copy of");
 }
 
 enum phase_result phase_unseal_start(struct rollout *r)

@@ -26,7 +26,7 @@ int change_check_adoption(const struct deploy_request *request, struct failure *
 	const struct volume_change *change = request->change;
 	int r = change_check_removal(request, failure);
 
-	if (r < 0 || (change->machine && !change->volumes[1] &&
+	if (r < 0 || (change->machine && !change->volumes[1] && change->driver != VOLUME_ZFS &&
 		      (!change->snapshot || change->snapshot->kind == CAPTURE_MANUAL) &&
 		      (!change->source || volume_engine_name_valid(change->source))))
 		return r;
@@ -301,6 +301,36 @@ static int64_t next_generation(const struct rollout *r)
 	return MIN2(highest, INT64_MAX - 1) + 1;
 }
 
+const struct volume_copy *change_snapshot(const struct rollout *r)
+{
+	const struct volume_change *change = r->request->change;
+	const struct participant *p = NULL;
+	const struct volume_listed *listed = NULL;
+
+	if (!change_adopts(r) || change_imports(r) || !change->source)
+		return NULL;
+	p = rollout_participant(r, change->machine);
+	listed = p ? p->rpc.answer : NULL;
+	for (size_t i = 0; listed && listed->promotes && i < listed->n_copies; i++)
+		if (listed->copies[i].capture &&
+		    streq(listed->copies[i].engine_name, change->source))
+			return &listed->copies[i];
+	return NULL;
+}
+
+/* An adoption copies to a plain directory, and shares no blocks. */
+static void choose_in_place(struct rollout *r, const struct volume_listed *listed)
+{
+	const struct volume_copy *copy = change_snapshot(r);
+
+	if (!copy || copy->capture->kind == CAPTURE_EXPORT || listed->free_bytes < 0 ||
+	    listed->free_bytes >= move_with_spare(MAX2(copy->bytes, (int64_t)0)))
+		return;
+	r->adopts_in_place = true;
+	r->adopted_driver = copy->driver;
+	r->request->change->generation = copy->generation;
+}
+
 static int choose_generation(struct rollout *r, const struct manifest *manifest,
 			     struct failure *why)
 {
@@ -319,6 +349,8 @@ static int choose_generation(struct rollout *r, const struct manifest *manifest,
 	if (listed->problem)
 		return failure_set(why, FAILURE_REFUSED, listed->hint, "%s", listed->problem);
 	change->generation = next_generation(r);
+	r->adopted_driver = change_imports(r) ? change->driver : VOLUME_AUTO;
+	choose_in_place(r, listed);
 	return 0;
 }
 
@@ -367,6 +399,9 @@ static char *describe(const struct rollout *r, const struct manifest *manifest)
 	else
 		strbuf_printf(&text, "removed the record%s %s",
 			      change->volumes[1] ? "s of volumes" : " of volume", volumes);
+	if (r->adopts_in_place)
+		strbuf_printf(&text, ", as %s itself, because there is no room for a copy",
+			      change->source);
 	/* The command that has named the archive continues with a deploy. */
 	if (change_imports(r) && change->source)
 		return strbuf_steal(&text);

@@ -15,6 +15,9 @@ bool change_commits(const struct rollout *r);
 bool change_adopts(const struct rollout *rollout);
 /* Returns the first record of this volume that the change drops (borrowed), or NULL. */
 const struct head_volume *change_dropped(const struct rollout *rollout, const char *volume);
+/* Returns the snapshot (borrowed) that an adoption names as its source, if its machine has listed
+ * it and can promote it; otherwise NULL. */
+const struct volume_copy *change_snapshot(const struct rollout *r);
 /* Decides from the participants' answers to agentd.volume.list whether the change is safe, and sets
  * the outcome and the generation to adopt. `manifest` is the committed one; NULL: not known. */
 enum phase_result change_judge(struct rollout *rollout, const struct manifest *manifest);

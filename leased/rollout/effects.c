@@ -20,16 +20,18 @@ static struct effect *add(const struct listing *listing, enum effect_kind kind,
 }
 
 /* Returns the volumes and host paths that the service may write to; the caller owns the list. The
- * new copy of a moving volume is omitted, because a failed deploy discards it. */
+ * new copy of a moving volume is omitted, because a failed deploy discards it; a promoted snapshot
+ * stays. */
 static char **writable_mounts(const struct rollout *r, const struct service *service)
 {
 	char **names = NULL;
 
 	for (size_t i = 0; i < service->n_mounts; i++) {
 		const struct mount *mount = &service->mounts[i];
+		const struct move *move = move_of(r, mount->volume);
 
 		if (!mount->readonly && (mount->volume || mount->bind) &&
-		    !move_of(r, mount->volume))
+		    (!move || move->method == METHOD_IN_PLACE))
 			strv_push_unique(&names,
 					 xstrdup(mount->volume ? mount->volume : mount->bind));
 	}

@@ -250,8 +250,13 @@ static void move_volumes(const struct rollout *rollout, struct head *head)
 			volume->name = xstrdup(planned->name);
 		}
 		descent_add_ancestor(volume, move->source_epoch);
-		if (move->survey.role != ROLE_MOVE && !streq(volume->machine, planned->machine))
+		/* Without a gap, a lower generation would mean that the store has lost a commit. */
+		if (move->survey.role != ROLE_MOVE &&
+		    (!streq(volume->machine, planned->machine) ||
+		     move->sides[SIDE_TARGET].generation < volume->generation))
 			descent_add_gap(volume, move->source_epoch, rollout->lease.epoch);
+		if (move->survey.role != ROLE_MOVE)
+			descent_set_rewound(volume, move->source_epoch, rollout->lease.epoch);
 		free(volume->machine);
 		volume->machine = xstrdup(planned->machine);
 		volume->driver = planned->driver;

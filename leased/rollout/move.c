@@ -83,6 +83,11 @@ bool move_is_clone(const struct move *move)
 	return move->method == METHOD_SNAPSHOT || move->method == METHOD_REFLINK;
 }
 
+bool move_has_passes(const struct move *move)
+{
+	return move->method == METHOD_RSYNC || move->method == METHOD_STREAM;
+}
+
 enum side move_retired(const struct move *move)
 {
 	return move->survey.role == ROLE_MOVE ? SIDE_SOURCE : SIDE_RETIRED;
@@ -155,6 +160,7 @@ static void ask(struct rollout *r, struct move *move, enum side which, enum subj
 		order.driver = survey->driver == VOLUME_BTRFS ? VOLUME_BTRFS : VOLUME_AUTO;
 		order.basis = move_is_clone(move) ? survey->generation : move->basis;
 		order.native = move->method == METHOD_STREAM;
+		order.promote = move->method == METHOD_IN_PLACE;
 		order.disposable = survey->role == ROLE_BRANCH;
 		order.guarded = move->guarded && survey->role != ROLE_SNAPSHOT;
 	}
@@ -168,7 +174,7 @@ static void ask(struct rollout *r, struct move *move, enum side which, enum subj
 	} else if (which == SIDE_TARGET) {
 		order.quota = volumes_quota(r, move->volume->name);
 	}
-	if (subject == SUBJECT_COPY_TRIM)
+	if (subject == SUBJECT_COPY_TRIM || order.promote)
 		order.record = (struct head_volume *)head_volume(r->head, order.volume, NULL);
 	rpc_ask(r, &side->rpc, subject, side->machine, &order, AGENT_USEC);
 }

@@ -51,7 +51,7 @@ struct move {
 	struct move_survey survey;	  /* its answers are valid only in PHASE_MEASURE */
 	enum move_method method;
 	int64_t basis;	      /* as in struct volume_order */
-	int64_t source_epoch; /* of the snapshot that is restored; otherwise 0 */
+	int64_t source_epoch; /* of the data that is restored; otherwise 0 */
 	bool guarded;	      /* the volume has a standby */
 	bool verifies; /* both machines compare contents, unless the file system makes the copy */
 	bool confirmed, kept, trimmed;
@@ -69,6 +69,7 @@ void moves_clear(struct rollout *rollout);
 /* Cancels the pending commands. */
 void moves_cancel(struct rollout *rollout);
 bool move_is_clone(const struct move *move);
+bool move_has_passes(const struct move *move);
 /* Returns the side whose copy the commit replaces; its machine may be NULL. */
 enum side move_retired(const struct move *move);
 /* Returns the copy that becomes the volume's live one, or NULL. */

@@ -91,7 +91,7 @@ static int check_descent(const struct restore *restore, const struct inventory_i
 }
 
 /* The volume stays on its machine, unless that has been removed. */
-static int add_in_place(struct restore *restore, const struct inventory_item *snapshot)
+static int add_at_home(struct restore *restore, const struct inventory_item *snapshot)
 {
 	const struct inventory_item *record =
 		inventory_record(&restore->inventory, snapshot->volume);
@@ -315,7 +315,7 @@ static int restore_named(struct ployzctl *ctl, const struct restore_options *opt
 		const struct inventory_item *item = &inventory->items[i];
 
 		if ((!volume || streq(item->volume, volume)) && is_wanted(&restore, item, name))
-			code = add_in_place(&restore, item);
+			code = add_at_home(&restore, item);
 	}
 	if (!code && !restore.losses)
 		code = not_found(&restore, ns, NULL, "there is no such snapshot");
@@ -407,7 +407,7 @@ static int add_of_revision(struct restore *restore, const struct release *releas
 	_cleanup_free_ char *reason = xasprintf("volume %s lacks snapshot %s", volume->name, name);
 
 	if (item)
-		return add_in_place(restore, item);
+		return add_at_home(restore, item);
 	if (volume->snapshot == SNAPSHOT_BEFORE_DEPLOY &&
 	    services_mount(release->manifest, volume->name) &&
 	    (!current || services_mount(current->manifest, volume->name)))

@@ -161,8 +161,11 @@ void moves_print(const struct moves *moves, FILE *to)
 
 	for (size_t i = 0; i < moves->count; i++) {
 		_cleanup_free_ char *warning = move_unverified(&moves->surveys[i]);
+		_cleanup_(strv_freep) char **notes = move_notes(&moves->surveys[i]);
 
 		print_copy(&moves->surveys[i], to);
+		for (char **note = notes; note && *note; note++)
+			terminal_line(to, "%s", *note);
 		if (warning)
 			terminal_line(to, "warning: %s", warning);
 	}
@@ -177,14 +180,17 @@ json_t *moves_json(const struct moves *moves)
 	for (size_t i = 0; i < moves->count; i++) {
 		const struct move_survey *survey = &moves->surveys[i];
 		const struct volume_copy *copy = move_source(survey);
+		json_t *row = json_pack(
+			"{s:s, s:s, s:s, s:I, s:I, s:I, s:b}", "volume", survey->volume, "from",
+			survey->from, "to", survey->to, "bytes", (json_int_t)copy->bytes, "files",
+			(json_int_t)copy->files, "free_bytes", (json_int_t)move_room(survey),
+			"verified", move_is_verified(survey));
 
-		json_array_append_new(volumes,
-				      json_pack("{s:s, s:s, s:s, s:I, s:I, s:I, s:b}", "volume",
-						survey->volume, "from", survey->from, "to",
-						survey->to, "bytes", (json_int_t)copy->bytes,
-						"files", (json_int_t)copy->files, "free_bytes",
-						(json_int_t)move_room(survey), "verified",
-						move_is_verified(survey)));
+		if (survey->in_place)
+			json_object_set_new(row, "in_place", json_true());
+		if (copy->capture && copy->capture->written)
+			json_object_set_new(row, "written", json_true());
+		json_array_append_new(volumes, row);
 	}
 	return json_pack("{s:o, s:I, s:I}", "volumes", volumes, "pause_ms",
 			 (json_int_t)(move_pause_usec(moves->surveys, moves->count, false) / 1000),

@@ -93,7 +93,7 @@ OBJECT(move, HAS_ALL(volume_move_schema), HAS("outcome", STRING));
 OBJECT(volume, HAS("namespace", NAME), HAS("volume", NAME), HAS("copies", LIST, OF(copy_output)),
        HAS("moves", LIST, OF(move_output)));
 OBJECT(planned_move, HAS("volume", NAME), HAS("from", NAME), HAS("to", NAME), HAS("bytes", INT),
-       HAS("files", INT), HAS("free_bytes", INT), HAS("verified", BOOL));
+       HAS("files", INT), HAS("free_bytes", INT), HAS("verified", BOOL), MAY_HAVE("in_place", BOOL), MAY_HAVE("written", BOOL));
 OBJECT(moves, HAS("volumes", LIST, OF(planned_move_output)), HAS("pause_ms", INT),
        HAS("busy_pause_ms", INT));
 OBJECT(plan, HAS_ALL(plan_schema), MAY_HAVE("moves", STRUCT, OF(moves_output)));

@@ -6,7 +6,7 @@
 #define OPENED 10
 
 /* The copies of deploy d1 (epoch 5, opened at entry 10 of store 2) on machine m1. */
-enum copy { RECEIVING, RECEIVED, ADOPTED, SEALED, COPIES };
+enum copy { RECEIVING, RECEIVED, ADOPTED, SEALED, PROMOTED, WRITTEN, COPIES };
 static const struct {
 	enum copy_state state, before;
 	int64_t generation;
@@ -15,6 +15,8 @@ static const struct {
 	[RECEIVED] = { COPY_CONFIRMED, COPY_RECEIVING, 6 },
 	[ADOPTED] = { COPY_CONFIRMED, COPY_REPLACED, 1 },
 	[SEALED] = { COPY_SEALED, COPY_LIVE, 1 },
+	[PROMOTED] = { COPY_CONFIRMED, COPY_KEPT, 6 },
+	[WRITTEN] = { COPY_CONFIRMED, COPY_KEPT, 6 },
 };
 
 static const struct row {
@@ -23,29 +25,29 @@ static const struct row {
 	const char *open, *failed;
 	const char *machine; /* of the volume's row; NULL: it has none */
 	int64_t generation;
-	/* For each copy: wait, doubt (?), live, replace or discard. */
+	/* For each copy: wait, doubt (?), live, replace, discard or snapshot. */
 	const char *expected;
 } rows[] = {
-	{ "the deploy is open, and names this machine", 2, 10, 3, "d1", NULL, "m1", 1, "wwww" },
-	{ "the deploy is open, and names another", 2, 10, 3, "d1", NULL, "m2", 1, "wwww" },
-	{ "it is open, but has failed", 2, 10, 3, "d1", "d1", "m1", 1, "ddrl" },
-	{ "an earlier deploy has failed", 2, 10, 3, "d1", "d0", "m1", 1, "wwww" },
-	{ "it is closed without a commit", 2, 11, 3, NULL, NULL, "m1", 1, "ddrl" },
-	{ "it is closed, and names another machine", 2, 11, 3, NULL, NULL, "m2", 1, "ddrr" },
-	{ "another deploy has closed it", 2, 11, 3, "d2", NULL, "m1", 1, "ddrl" },
-	{ "a commit names the new copy here", 2, 11, 0, NULL, NULL, "m1", 6, "?lrr" },
-	{ "a commit names a copy elsewhere", 2, 11, 0, NULL, NULL, "m2", 6, "drrr" },
-	{ "a later commit names the old copy", 2, 20, 15, NULL, NULL, "m1", 1, "drll" },
-	{ "a later commit has removed the volume", 2, 20, 15, NULL, NULL, NULL, 0, "drrr" },
-	{ "a head from before the opening entry", 2, 9, 3, NULL, NULL, "m1", 1, "????" },
-	{ "such a head names another machine", 2, 9, 3, NULL, NULL, "m2", 1, "????" },
-	{ "a head of an earlier store", 1, 50, 3, NULL, NULL, "m2", 1, "????" },
-	{ "no head", 0, 0, 0, NULL, NULL, NULL, 0, "????" },
-	{ "a restored store names the old copy", 3, 50, 3, NULL, NULL, "m1", 1, "d?l?" },
-	{ "a restored store names an older copy", 3, 5, 3, "d2", NULL, "m2", 4, "d???" },
-	{ "a restored store has no such volume", 3, 50, 3, NULL, NULL, NULL, 0, "d???" },
-	{ "a restored store calls the deploy failed", 3, 50, 3, NULL, "d1", "m1", 1, "d?l?" },
-	{ "a later store has the commit", 3, 11, 0, NULL, NULL, "m1", 6, "?l?r" },
+	{ "the deploy is open, and names this machine", 2, 10, 3, "d1", NULL, "m1", 1, "wwwwww" },
+	{ "the deploy is open, and names another", 2, 10, 3, "d1", NULL, "m2", 1, "wwwwww" },
+	{ "it is open, but has failed", 2, 10, 3, "d1", "d1", "m1", 1, "ddrlss" },
+	{ "an earlier deploy has failed", 2, 10, 3, "d1", "d0", "m1", 1, "wwwwww" },
+	{ "it is closed without a commit", 2, 11, 3, NULL, NULL, "m1", 1, "ddrlss" },
+	{ "it is closed, and names another machine", 2, 11, 3, NULL, NULL, "m2", 1, "ddrrss" },
+	{ "another deploy has closed it", 2, 11, 3, "d2", NULL, "m1", 1, "ddrlss" },
+	{ "a commit names the new copy here", 2, 11, 0, NULL, NULL, "m1", 6, "?lrrll" },
+	{ "a commit names a copy elsewhere", 2, 11, 0, NULL, NULL, "m2", 6, "drrrsr" },
+	{ "a later commit names the old copy", 2, 20, 15, NULL, NULL, "m1", 1, "drllss" },
+	{ "a later commit has removed the volume", 2, 20, 15, NULL, NULL, NULL, 0, "drrrsr" },
+	{ "a head from before the opening entry", 2, 9, 3, NULL, NULL, "m1", 1, "??????" },
+	{ "such a head names another machine", 2, 9, 3, NULL, NULL, "m2", 1, "??????" },
+	{ "a head of an earlier store", 1, 50, 3, NULL, NULL, "m2", 1, "??????" },
+	{ "no head", 0, 0, 0, NULL, NULL, NULL, 0, "??????" },
+	{ "a restored store names the old copy", 3, 50, 3, NULL, NULL, "m1", 1, "d?l?s?" },
+	{ "a restored store names an older copy", 3, 5, 3, "d2", NULL, "m2", 4, "d???s?" },
+	{ "a restored store has no such volume", 3, 50, 3, NULL, NULL, NULL, 0, "d???s?" },
+	{ "a restored store calls the deploy failed", 3, 50, 3, NULL, "d1", "m1", 1, "d?l?s?" },
+	{ "a later store has the commit", 3, 11, 0, NULL, NULL, "m1", 6, "?l?rll" },
 };
 
 static char decide(const struct row *row, enum copy copy)
@@ -60,12 +62,19 @@ static char decide(const struct row *row, enum copy copy)
 				   .volumes = &volume,
 				   .n_volumes = row->machine ? 1 : 0,
 				   .open = row->open ? &open : NULL };
+	const bool promoted = copies[copy].before == COPY_KEPT;
+	struct capture capture = { .written = copy == WRITTEN };
+	struct copy_record snapshot = { .copy.state = COPY_KEPT };
 	const struct copy_record record = {
-		.copy = { .volume = (char *)"data",
+		.copy = { .ns = (char *)"shop",
+			  .capture = promoted ? &capture : NULL,
+			  .volume = (char *)"data",
 			  .generation = copies[copy].generation,
 			  .state = (int)copies[copy].state,
 			  .deploy = (char *)"d1",
 			  .opened = OPENED },
+		.snapshot = promoted ? &snapshot : NULL,
+		.replaces = (char *)"shop/data/m1/1/0",
 		.store = 2,
 		.epoch = 5,
 		.before = (int)copies[copy].before,
@@ -73,7 +82,7 @@ static char decide(const struct row *row, enum copy copy)
 	const struct settling_input input = { row->store ? &head : NULL, (uint64_t)row->sequence,
 					      "m1", row->failed };
 
-	return "w?lrd"[settling_decide(&record, &input)];
+	return "w?lrds"[settling_decide(&record, &input)];
 }
 
 static void heads(void)
