@@ -9,7 +9,8 @@
  * Services that use the same image may have different `pull` settings. */
 struct image_job {
 	struct images *images;
-	char *ns, *deploy; /* NULL: requested by an operator */
+	char *ns;     /* NULL: for all namespaces */
+	char *deploy; /* NULL: requested by an operator */
 	char *image;
 	char *name;    /* the service's image; differs from `image` if that is an id */
 	bool resolved; /* leased has resolved the name, and has not described the source */
@@ -93,18 +94,27 @@ void images_free(struct images *images)
 	free(images);
 }
 
-void images_forget(struct images *images, const char *ns)
+/* The copy of a spare continues after its deploy. */
+static bool is_copying_by_id(const struct image_job *job)
+{
+	return job->state == PREPARED_PULLING && job->copy && streq(job->image, job->wanted);
+}
+
+/* Ends the namespace's jobs, except those of the deploy `kept`, which may be NULL. */
+static void forget_jobs(struct images *images, const char *ns, const char *kept)
 {
 	for (struct map_item *i = NULL; (i = map_next(&images->jobs, i));) {
-		struct image_job *job = i->value;
+		const struct image_job *job = i->value;
 
-		if (!streq(job->ns, ns))
-			continue;
-		_cleanup_free_ char *key = xstrdup(i->key);
-
-		map_remove(&images->jobs, key);
-		job_free(job);
+		if (streq(job->ns, ns) && !(kept && streq(job->deploy, kept)) &&
+		    !is_copying_by_id(job))
+			job_free(map_remove(&images->jobs, i->key));
 	}
+}
+
+void images_forget(struct images *images, const char *ns)
+{
+	forget_jobs(images, ns, NULL);
 }
 
 static void sum(const struct image_job *job, int64_t *ret_done, int64_t *ret_total)
@@ -594,15 +604,39 @@ static void answer_job(const struct image_job *job, struct agent_prepared *ret)
 	sum(job, &ret->done_bytes, &ret->total_bytes);
 }
 
+/* Returns the job with this key, or NULL. A copy of the same image that an earlier command has
+ * begun gets the key, so that it does not begin again. */
+static struct image_job *find_job(struct images *images, const char *key,
+				  const struct agent_prepare *order)
+{
+	struct image_job *found = map_get(&images->jobs, key);
+
+	for (struct map_item *i = NULL; !found && (i = map_next(&images->jobs, i));) {
+		struct image_job *job = i->value;
+
+		if (!is_copying_by_id(job) || !streq(job->ns, order->command.ns) ||
+		    !streq(job->image, order->image) || !streq(job->wanted, order->digest) ||
+		    !streq(job->from, order->from))
+			continue;
+		found = map_remove(&images->jobs, i->key);
+		free(job->deploy);
+		job->deploy = xstrdup(order->command.deploy);
+		map_put(&images->jobs, key, job);
+	}
+	return found;
+}
+
 void images_prepare(struct images *images, const struct agent_prepare *order,
 		    struct agent_prepared *ret)
 {
 	_cleanup_free_ char *key = xasprintf("%s/%s/%d/%s", order->command.ns,
 					     order->command.deploy, order->pull, order->image);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct image_job *job = map_get(&images->jobs, key);
+	struct image_job *job = find_job(images, key, order);
 
 	if (!job) {
+		/* A machine that only keeps spares is never locked. */
+		forget_jobs(images, order->command.ns, order->command.deploy);
 		job = xcalloc(1, sizeof(*job));
 		job->images = images;
 		job->ns = xstrdup(order->command.ns);
@@ -628,14 +662,20 @@ void images_prepare(struct images *images, const struct agent_prepare *order,
 
 void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret)
 {
-	_cleanup_free_ char *key = xasprintf("%s/%s", order->digest, order->image);
-	struct image_job *job = map_get(&images->jobs, key);
+	_cleanup_free_ char *key =
+		xasprintf("%s/%s/%s", order->digest, order->ns ?: "", order->image);
+	const struct agent_prepare same = { .command.ns = order->ns,
+					    .image = order->image,
+					    .digest = order->digest,
+					    .from = order->from };
+	struct image_job *job = find_job(images, key, &same);
 
 	if (!job) {
 		job = xcalloc(1, sizeof(*job));
 		job->images = images;
 		job->image = xstrdup(order->image);
-		job->name = xstrdup(order->image);
+		job->ns = xstrdup(order->ns);
+		job->name = xstrdup(order->name ?: order->image);
 		job->source = codec_copy(&image_seen_schema, order->source);
 		job->wanted = xstrdup(order->digest);
 		job->from = xstrdup(order->from);

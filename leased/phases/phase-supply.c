@@ -1,8 +1,45 @@
-/* The `supply` phase: copies to the machine of each standby the images that would be lost with the
- * volume's machine. A failure is only reported: the rollout has done what it was asked to. */
+/* The `supply` phase: copies the images that would be lost with one machine, first to the machines
+ * of standbys, and then the plan's spares. A failure is only reported: the rollout has done what it
+ * was asked to. */
 #include "leased/phases/phases.h"
 
 #include "lib/model/descent.h"
+
+/* A longer copy of a spare continues without the rollout, so that a rollback gets the lease. */
+#define SPARES_USEC (10 * 1000000ull)
+
+/* Returns why the machine does not get the image that it was asked to copy, or NULL. */
+static const char *failure_of(const struct rollout *r, const struct participant *p)
+{
+	const struct agent_prepared *prepared = p ? p->rpc.answer : NULL;
+
+	if (!p || !p->listed)
+		return "it does not answer";
+	if (rpc_verdict(&p->rpc, r->now_usec, RETRY_LIMIT_USEC) == VERDICT_ERROR)
+		return p->rpc.failure.message;
+	if (prepared && prepared->state == PREPARED_FAILED)
+		return prepared->reason ?: "no reason given";
+	return NULL;
+}
+
+static void ask(struct rollout *r, struct participant *p, const struct plan_image *image,
+		char *name)
+{
+	struct agent_prepare prepare = { .image = image->digest,
+					 .pull = PULL_MISSING,
+					 .digest = image->digest,
+					 .from = image->machine,
+					 .source = image->source,
+					 .name = name };
+
+	if (!rpc_is_due(&p->rpc, r->now_usec, p->repoll))
+		return;
+	p->repoll = false;
+	rollout_command(r, &prepare.command);
+	rpc_ask(r, &p->rpc, SUBJECT_AGENT_PREPARE, p->machine, &prepare, AGENT_USEC);
+}
+
+/* --- standbys */
 
 /* Returns a volume whose standby on `machine` needs the service's image, or NULL. */
 static const struct head_volume *needed_for(const struct rollout *r, const char *machine,
@@ -29,34 +66,15 @@ static char *name_of(const struct rollout *r, const struct head_service *service
 	return NULL;
 }
 
-static void ask(struct rollout *r, struct participant *p, const struct head_service *service)
-{
-	struct agent_prepare prepare = { .image = service->digest,
-					 .pull = PULL_MISSING,
-					 .digest = service->digest,
-					 .from = service->slots[0].machine,
-					 .name = name_of(r, service) };
-
-	p->repoll = false;
-	rollout_command(r, &prepare.command);
-	rpc_ask(r, &p->rpc, SUBJECT_AGENT_PREPARE, p->machine, &prepare, AGENT_USEC);
-}
-
 /* Returns false while the image is being copied. */
 static bool supply(struct rollout *r, struct participant *p, const struct head_service *service)
 {
 	const struct head_volume *record = needed_for(r, p->machine, service);
 	const struct agent_prepared *prepared = p->rpc.answer;
-	const char *reason = NULL;
+	const char *reason = failure_of(r, p);
 
 	if (!record || (prepared && prepared->state == PREPARED_READY))
 		return true;
-	if (!p->listed)
-		reason = "it does not answer";
-	else if (rpc_verdict(&p->rpc, r->now_usec, RETRY_LIMIT_USEC) == VERDICT_ERROR)
-		reason = p->rpc.failure.message;
-	else if (prepared && prepared->state == PREPARED_FAILED)
-		reason = prepared->reason ?: "no reason given";
 	if (reason)
 		rollout_note(
 			r,
@@ -64,10 +82,71 @@ static bool supply(struct rollout *r, struct participant *p, const struct head_s
 			"%s: %s; a failover needs it, so run `ployzctl volume standby %s/%s "
 			"--on %s` when that is corrected",
 			service->name, p->machine, reason, r->ns, record->name, p->machine);
-	else if (rpc_is_due(&p->rpc, r->now_usec, p->repoll))
-		ask(r, p, service);
+	else
+		ask(r, p,
+		    &(const struct plan_image){ .digest = service->digest,
+						.machine = service->slots[0].machine },
+		    name_of(r, service));
 	return reason != NULL;
 }
+
+/* --- spares */
+
+/* Returns false while the rollout waits for the copy. */
+static bool poll_spare(struct rollout *r, struct participant *p, const struct plan_image *spare)
+{
+	const struct agent_prepared *prepared = p->rpc.answer;
+
+	if (prepared && prepared->state == PREPARED_READY) {
+		rollout_note(r, "machine %s has a spare copy of the image of service %s",
+			     p->machine, spare->service);
+	} else if (prepared && r->now_usec - r->phase_usec >= SPARES_USEC) {
+		rollout_note(
+			r,
+			"machine %s continues to copy the image of service %s; `ployzctl doctor` "
+			"has a note until it has that spare copy",
+			p->machine, spare->service);
+	} else {
+		ask(r, p, spare, spare->source ? spare->source->image : NULL);
+		return false;
+	}
+	rpc_clear(&p->rpc);
+	return true;
+}
+
+/* Tries the targets in turn. Returns like poll_spare(). */
+static bool supply_spare(struct rollout *r, const struct plan_image *spare)
+{
+	for (; r->next_target < strv_count(spare->targets); r->next_target++) {
+		char *const *target = &spare->targets[r->next_target];
+		struct participant *p = rollout_participant(r, *target);
+		const char *reason = failure_of(r, p);
+
+		if (p && !reason)
+			return poll_spare(r, p, spare);
+		rollout_note(
+			r, "warning: cannot copy the image of service %s to machine %s: %s; %s",
+			spare->service, *target, reason,
+			target[1] ? "trying another machine"
+				  : "it has no spare copy, so run `ployzctl heal` when that is "
+				    "corrected");
+		if (p)
+			rpc_clear(&p->rpc);
+	}
+	return true;
+}
+
+static bool supply_spares(struct rollout *r)
+{
+	for (; r->plan && r->next_spare < r->plan->n_spares; r->next_spare++) {
+		if (!supply_spare(r, &r->plan->spares[r->next_spare]))
+			return false;
+		r->next_target = 0;
+	}
+	return true;
+}
+
+/* --- the phase */
 
 enum phase_result phase_supply_start(struct rollout *r)
 {
@@ -92,5 +171,5 @@ enum phase_result phase_supply_poll(struct rollout *r)
 		}
 		all &= p->supplied == r->head->n_services;
 	}
-	return all ? PHASE_DONE : PHASE_WAIT;
+	return all && supply_spares(r) ? PHASE_DONE : PHASE_WAIT;
 }

@@ -193,6 +193,10 @@ static char *by_image(const struct placing *placing, const struct host *host)
 			"image %s, which `ployzctl deploy` has built, is on no machine that "
 			"answers",
 			service->image);
+	if (image_is_lost(placing, host))
+		return xasprintf("the committed image %s is on no machine that answers, and no "
+				 "registry is known to have it",
+				 service->image);
 	if (placing->pinned) {
 		/* A digest always identifies the same image, whereas a tag may have been
 		 * reassigned. A relocation tries the tag, because the only machine with the image

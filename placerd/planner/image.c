@@ -50,6 +50,13 @@ const char *image_source_name(const struct placing *placing)
 	return seen_on(placing, placing->source)->image;
 }
 
+bool image_is_lost(const struct placing *placing, const struct host *host)
+{
+	return placing->pinned && !placing->source && !placing->reference &&
+	       placing->planning->input->relocation &&
+	       strv_contains(host->view->probe->features, feature_name(FEATURE_RECOVERY));
+}
+
 /* --- the choice */
 
 /* The committed reference is preferred, so that the head does not change, and then one in the
@@ -132,17 +139,24 @@ void image_find(struct placing *placing)
 
 /* --- the rows of the plan */
 
+struct plan_image image_row(const struct placing *placing, const char *machine)
+{
+	return (struct plan_image){
+		.service = xstrdup(placing->service->name),
+		.digest = xstrdup(placing->digest),
+		.reference = xstrdup(placing->reference),
+		.machine = xstrdup(machine),
+		.source = codec_copy(&image_seen_schema,
+				     source_on(placing, host_find(placing->planning, machine))),
+	};
+}
+
 static struct plan_image *add_row(const struct placing *placing, const char *machine)
 {
 	struct plan *plan = placing->planning->plan;
 	struct plan_image *image = array_add(plan->images, plan->n_images);
 
-	image->service = xstrdup(placing->service->name);
-	image->digest = xstrdup(placing->digest);
-	image->reference = xstrdup(placing->reference);
-	image->machine = xstrdup(machine);
-	image->source = codec_copy(&image_seen_schema,
-				   source_on(placing, host_find(placing->planning, machine)));
+	*image = image_row(placing, machine);
 	return image;
 }
 

@@ -45,7 +45,17 @@ const struct host *image_source(const struct placing *placing, const struct host
 bool image_may_pull(const struct placing *placing, const struct host *host);
 /* Returns a name (borrowed) of the image on `placing->source`; that may be its id. */
 const char *image_source_name(const struct placing *placing);
+/* Returns the row that names `machine` as the image's source. The caller owns its fields. */
+struct plan_image image_row(const struct placing *placing, const char *machine);
+/* Whether a relocation to `host` can get the committed image from no machine and no registry. A
+ * machine of a version without spares tries the image's name instead. */
+bool image_is_lost(const struct placing *placing, const struct host *host);
 /* Adds the participating machines to the plan. Call this after placing all slots. */
 void participants_plan(struct planning *planning);
+
+/* --- spares.c */
+
+/* Fills the plan's `spares`. Call it after placing all slots. */
+void spares_plan(struct planning *planning);
 
 #endif

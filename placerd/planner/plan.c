@@ -341,6 +341,7 @@ struct plan *plan_make(const struct plan_input *input)
 	paths_check_branches(&planning);
 	plan_slots(&planning);
 	participants_plan(&planning);
+	spares_plan(&planning);
 	volumes_plan(&planning);
 	emptied_warn(&planning);
 	routes_plan(&planning);

@@ -1,6 +1,7 @@
 /* `ployzctl machine drain` and `region set NAME draining`: mark machines, and move their slots and
  * volumes to other machines. */
 #include "ployzctl/cluster/drain.h"
+#include "ployzctl/cluster/spares.h"
 
 static const struct config_row drain_rows[] = {
 	{ "all", CONFIG_BOOL, offsetof(struct drain_options, all), NULL, NULL,
@@ -221,6 +222,8 @@ static int run(struct drain *drain, const char *region, const char *subject,
 		code = move(drain, subject, options);
 	if (!code && drain_report(drain, subject, document) != 0)
 		code = ctl->signalled ? EXIT_INTERRUPTED : unfinished;
+	if (!ctl->ended && !ctl->signalled)
+		spares_replace(ctl);
 	return code;
 }
 

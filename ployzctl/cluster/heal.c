@@ -1,6 +1,8 @@
 /* `ployzctl heal`: replaces the replicas of machines that have been unreachable for some time.
- * For machines that are back, it finishes the clean-ups and starts the global services. */
+ * For machines that are back, it finishes the clean-ups and starts the global services. It also
+ * makes the missing second copies of images. */
 #include "ployzctl/cluster/drain.h"
+#include "ployzctl/cluster/spares.h"
 #include "ployzctl/diagnosis/witnesses.h"
 
 struct heal_options {
@@ -26,6 +28,7 @@ struct heal {
 	char **unreached;  /* those of `down` that no member is known to reach */
 	char **unknown;	   /* those of `unreached` that are not lost */
 	char **notes;	   /* one line for each of `down` */
+	char **copied;	   /* the services whose image has got another copy */
 	bool postponed;	   /* a namespace waits for its lease */
 };
 
@@ -46,6 +49,7 @@ static void heal_clear(struct heal *heal)
 	forget_observation(heal);
 	drain_clear(&heal->drain);
 	drain_clear(&heal->globals);
+	strv_free(heal->copied);
 }
 
 /* --- the observation */
@@ -267,29 +271,26 @@ static int clean_up(struct heal *heal, const struct head *head, json_t *swept)
 
 /* Queues the namespaces with a global service that a reachable machine lacks. Returns 0, or an exit
  * code after printing an error. */
-static int find_incomplete(const struct heal *heal, struct drain *drain)
+static int find_incomplete(const struct census *census, struct drain *drain)
 {
-	struct ployzctl *ctl = heal->ctl;
+	struct ployzctl *ctl = census->ctl;
+	const struct snapshot *snapshot = census->snapshot;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
-	_cleanup_(census_clear) struct census census = { .ctl = ctl, .wait_usec = REQUEST_USEC };
 
-	if (snapshot_read(ctl, &snapshot, &failure) < 0)
-		return await_report(ctl, &failure);
-	census.snapshot = snapshot;
-	if (census_assume(&census, heal->up) < 0)
-		return await_report(ctl, NULL);
-	if (!shortfall_has_feature(&census, FEATURE_HEALTH))
-		return 0;
-	for (size_t i = 0; i < census.unread.n_problems; i++)
-		session_refuse(FAILURE_NOT_READY, census.unread.problems[i].next, "%s",
-			       census.unread.problems[i].what);
 	for (size_t i = 0; i < snapshot->n_heads; i++)
-		if (shortfall_lacks_global(&census, snapshot->heads[i].head))
+		if (shortfall_lacks_global(census, snapshot->heads[i].head))
 			drain_job_add(drain, snapshot->heads[i].head)->state = DRAIN_QUEUED;
 	if (drain->jobs.count && await_keyring(ctl, KEYRING_ALL, &drain->keyring, &failure) < 0)
 		return await_report(ctl, &failure);
 	return 0;
+}
+
+static bool skips_machine(const struct plan *plan)
+{
+	for (size_t i = 0; i < plan->n_warning_details; i++)
+		if (warning_is(&plan->warning_details[i], WARNING_SERVICE_SKIPS_MACHINE))
+			return true;
+	return false;
 }
 
 /* Adds the namespace to `completed` if it has got instances. Returns the exit code. */
@@ -307,21 +308,23 @@ static int report_completion(const struct drain_job *job, json_t *completed)
 		drain_job_warn(job);
 		terminal_line(stderr, "%s: no missing instance of a global service can start",
 			      job->first->ns);
-		return EXIT_DONE;
+		return EXIT_NO;
 	}
 	if (ctl->options.dry_run && !ctl->options.json)
 		drain_job_print(job, stdout);
 	json_array_append_new(completed, json_string(job->first->ns));
-	return exit_code(job);
+	if (exit_code(job))
+		return exit_code(job);
+	return skips_machine(job->plan) ? EXIT_NO : EXIT_DONE;
 }
 
 /* These deploys are separate, so that their failure keeps no replica from being replaced. Returns
  * the exit code. */
-static int complete_globals(struct heal *heal, json_t *completed)
+static int complete_globals(struct heal *heal, const struct census *census, json_t *completed)
 {
 	struct ployzctl *ctl = heal->ctl;
 	struct drain *drain = &heal->globals;
-	int code = find_incomplete(heal, drain);
+	int code = find_incomplete(census, drain);
 
 	if (code)
 		return code;
@@ -336,6 +339,36 @@ static int complete_globals(struct heal *heal, json_t *completed)
 }
 
 /* --- the verb */
+
+/* Adds the global instances and the copies of images that the manifests need. Returns the exit
+ * code. */
+static int complete(struct heal *heal, json_t *completed)
+{
+	struct ployzctl *ctl = heal->ctl;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_(census_clear) struct census census = { .ctl = ctl, .wait_usec = REQUEST_USEC };
+	int code;
+
+	if (snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	census.snapshot = snapshot;
+	census_assume(&census, heal->up);
+	if (!shortfall_has_feature(&census, FEATURE_HEALTH))
+		return EXIT_DONE;
+	if (census_read_manifests(&census) < 0)
+		return await_report(ctl, NULL);
+	for (size_t i = 0; i < census.unread.n_problems; i++)
+		session_refuse(FAILURE_NOT_READY, census.unread.problems[i].next, "%s",
+			       census.unread.problems[i].what);
+	code = complete_globals(heal, &census, completed);
+	if (!ctl->ended) {
+		const int result = spares_make(&census, &heal->copied);
+
+		code = code ?: result;
+	}
+	return !code && census.unread.n_problems ? EXIT_NO : code;
+}
 
 /* Returns the first exit code that is not 0. */
 static int conclude(struct heal *heal)
@@ -368,16 +401,18 @@ static int conclude(struct heal *heal)
 		code = code ?: result;
 	}
 	if (!ctl->ended) {
-		const int result = complete_globals(heal, json_object_get(document, "completed"));
+		const int result = complete(heal, json_object_get(document, "completed"));
 
 		code = code ?: result;
 	}
 	if (ctl->ended)
 		return ctl->exit_code;
+	if (heal->copied)
+		json_object_set_new(document, "copied", json_strv(heal->copied));
 	if (ctl->options.json)
 		session_json_value(steal(document));
 	else if (!code && !drain->jobs.count && !heal->globals.jobs.count &&
-		 !json_array_size(swept))
+		 !json_array_size(swept) && !heal->copied)
 		terminal_line(stdout, "nothing to heal");
 	return code;
 }

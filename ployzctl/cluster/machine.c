@@ -1,5 +1,6 @@
 /* `ployzctl machine`: lists, inspects, changes and removes the members of the cluster. */
 #include "ployzctl/cluster/cluster.h"
+#include "ployzctl/cluster/spares.h"
 
 struct machine_options {
 	bool all;
@@ -469,5 +470,8 @@ int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 	if (!ctl->options.json && removal.note)
 		terminal_line(stdout, "  %s", removal.note);
 	inherit_schedules(ctl, member->id);
+	/* A removed machine has no connection to the others. */
+	if (!streq(member->id, ctl->machine))
+		spares_replace(ctl);
 	return EXIT_DONE;
 }

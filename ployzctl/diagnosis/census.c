@@ -272,7 +272,7 @@ int census_take(struct census *census)
 	return census_finish(census) ?: read_offsite(census);
 }
 
-int census_assume(struct census *census, char *const *up)
+void census_assume(struct census *census, char *const *up)
 {
 	_cleanup_(strv_freep) char **machines = snapshot_machines(census->snapshot);
 
@@ -281,6 +281,10 @@ int census_assume(struct census *census, char *const *up)
 			.machine = xstrdup(*machine),
 			.contact = strv_contains(up, *machine) ? CONTACT_FACTS : CONTACT_SILENT,
 		};
+}
+
+int census_read_manifests(struct census *census)
+{
 	ask_releases(census);
 	return take_releases(census);
 }

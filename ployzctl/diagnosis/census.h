@@ -58,8 +58,10 @@ struct census {
 /* Asks every member for its instances, and reads the committed manifests. The caller sets
  * `snapshot`, `ns`, `leftovers`, `ctl` and `wait_usec`. Returns 0 or -EINTR. */
 int census_take(struct census *census);
-/* Like census_take(), but only reads the manifests, and trusts the facts of the machines `up`. */
-int census_assume(struct census *census, char *const *up);
+/* Together like census_take(), but they ask no machine, and trust the facts of the machines `up`.
+ */
+void census_assume(struct census *census, char *const *up);
+int census_read_manifests(struct census *census);
 /* The two steps of census_take(); the first only sends requests. */
 void census_begin(struct census *census);
 int census_finish(struct census *census);

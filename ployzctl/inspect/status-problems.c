@@ -1,5 +1,6 @@
 /* Prints the problems for `status` and `doctor`: the effect, then the cause, then one step. */
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/cluster/spares.h"
 
 /* The most folded problems that are listed for one cause. */
 #define STATUS_FOLDED 3
@@ -76,6 +77,8 @@ static void print_notes(const struct status *status)
 
 	status_notes(status, &notes);
 	status_ipv6_notes(status, &notes);
+	if (!status->lacks_key && !status->leaderless && spares_note(&status->census, &notes) < 0)
+		return;
 	for (size_t i = 0; i < notes.n_problems; i++) {
 		const struct problem *note = &notes.problems[i];
 

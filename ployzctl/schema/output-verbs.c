@@ -106,7 +106,8 @@ OBJECT(endpoint, HAS("machine", NAME), HAS("endpoint", STRING));
 OBJECT(drained_machine, HAS_ALL(member_schema), MAY_HAVE_ALL(drain_tally_schema));
 OBJECT(drained_region, HAS_ALL(region_schema), MAY_HAVE_ALL(drain_tally_schema));
 OBJECT(rebalanced, MAY_HAVE("plans", LIST, OF(plan_schema)), MAY_HAVE_ALL(drain_tally_schema));
-OBJECT(healed, HAS_ALL(rebalanced_output), HAS("unreachable", STRV), HAS("swept", STRV), HAS("completed", STRV));
+OBJECT(healed, HAS_ALL(rebalanced_output), HAS("unreachable", STRV), HAS("swept", STRV), HAS("completed", STRV),
+       MAY_HAVE("copied", STRV));
 OBJECT(invitation, HAS("token", STRING), HAS("lifetime", DURATION));
 OBJECT(steps, HAS("steps", STRV));
 OBJECT(host, HAS("host", STRING), MAY_HAVE("machine", NAME), MAY_HAVE("stage", STRING),

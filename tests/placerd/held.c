@@ -124,9 +124,10 @@ int main(void)
 {
 	try_rows(silent, ARRAY_SIZE(silent));
 	try_rows(image_data, ARRAY_SIZE(image_data));
-	ok(defers_check(LOST " image=web:1@", HEAL),
+	ok(defers_check(LOST " image=web:1@; reference web web@sha256:1", HEAL),
 	   "an image that must be pulled is checked later");
-	ok(!defers_check(LOST " image=web:1@", DRAIN), "not for a drain");
+	ok(!defers_check(LOST " image=web:1@; reference web web@sha256:1", DRAIN),
+	   "not for a drain");
 	ok(!defers_check(LOST, HEAL), "nor if a machine has the image");
 	return tap_done();
 }

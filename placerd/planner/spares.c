@@ -1,0 +1,199 @@
+/* Spares (pure): plans the copies that put each image without a registry on two machines. */
+#include "placerd/planner/planner.h"
+
+#include "lib/model/descent.h"
+#include "lib/model/spare.h"
+
+#define TARGETS_MAX 3		     /* machines that are tried for one copy */
+#define RESERVE_BYTES (512ull << 20) /* agentd keeps this much of the disk free */
+
+/* A machine that stays in service. */
+struct keeper {
+	const struct host *host;
+	bool holds;    /* it has the image after the commit */
+	bool eligible; /* the service could run there */
+	bool standby;  /* it gets the image anyway, for a failover */
+	bool apart;    /* no holder is in its zone */
+};
+struct keepers {
+	struct keeper *items;
+	size_t count;
+};
+
+static void keepers_clear(struct keepers *keepers)
+{
+	free(keepers->items);
+}
+
+/* Adds the machines to which the plan already brings the image, also for other services. */
+static void find_receivers(const struct placing *placing, struct map *machines)
+{
+	const struct planning *planning = placing->planning;
+	struct plan *plan = planning->plan;
+
+	for (size_t i = 0; i < plan->n_slots; i++) {
+		const struct plan_slot *slot = &plan->slots[i];
+
+		if ((slot->action == SLOT_START || slot->action == SLOT_REPLACE) &&
+		    streq(plan_placing(planning, slot->service)->digest, placing->digest))
+			map_put(machines, slot->machine, plan);
+	}
+	for (size_t i = 0; i < plan->n_spares; i++)
+		if (streq(plan->spares[i].digest, placing->digest))
+			map_put(machines, plan->spares[i].targets[0], plan);
+}
+
+/* The archive and the unpacked layers exist at the same time. */
+static bool can_take(const struct placing *placing, const struct host *host)
+{
+	const struct image_seen *seen = build_on(placing, &placing->build, placing->source);
+	const struct probe *probe = host->view->probe;
+	const uint64_t room = probe->disk_free - MIN2(probe->disk_free, RESERVE_BYTES);
+
+	return arch_runs(probe->arch, seen->arch ?: placing->source->view->probe->arch) &&
+	       (!probe->disk || room / 2 > (uint64_t)seen->bytes);
+}
+
+/* Returns the machines that have the image or can take it. */
+static struct keepers find_keepers(const struct placing *placing)
+{
+	const struct planning *planning = placing->planning;
+	_cleanup_(map_clear_borrowed) struct map receivers = MAP_INIT;
+	struct keepers keepers = { .items = xcalloc(planning->n_hosts, sizeof(struct keeper)) };
+
+	find_receivers(placing, &receivers);
+	for (size_t i = 0; i < planning->n_hosts; i++) {
+		const struct host *host = &planning->hosts[i];
+		const enum filter filter = filter_host(placing, host, false, NULL);
+		const bool holds =
+			host_digest(host, placing) || map_get(&receivers, host->view->member->id);
+
+		if (filter > FILTER_ENGINE && (holds || can_take(placing, host)))
+			keepers.items[keepers.count++] = (struct keeper){
+				.host = host, .holds = holds, .eligible = filter == FILTER_COUNT
+			};
+	}
+	return keepers;
+}
+
+/* With `pull: never`, an instance starts only where the image is, so the holders must be eligible
+ * as far as there are such machines. */
+static size_t count_missing(const struct placing *placing, const struct keepers *keepers)
+{
+	size_t holders = 0, eligible = 0, usable = 0, missing = 0;
+
+	for (size_t i = 0; i < keepers->count; i++) {
+		holders += keepers->items[i].holds;
+		eligible += keepers->items[i].eligible;
+		usable += keepers->items[i].holds && keepers->items[i].eligible;
+	}
+	if (holders < SPARE_HOLDERS)
+		missing = MIN2(keepers->count, SPARE_HOLDERS) - holders;
+	if (placing->service->pull == PULL_NEVER && usable < SPARE_HOLDERS)
+		missing = MAX2(missing, MIN2(eligible, SPARE_HOLDERS) - usable);
+	return missing;
+}
+
+static int compare_targets(const void *a, const void *b)
+{
+	const struct keeper *x = a, *y = b;
+	/* Small changes of the free space must not send each new build to another machine, which
+	 * lacks the layers of the previous one. */
+	const uint64_t x_gib = x->host->view->probe->disk_free >> 30;
+	const uint64_t y_gib = y->host->view->probe->disk_free >> 30;
+	const int orders[] = {
+		x->holds - y->holds, y->eligible - x->eligible,		y->standby - x->standby,
+		y->apart - x->apart, (x_gib < y_gib) - (x_gib > y_gib),
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(orders); i++)
+		if (orders[i])
+			return orders[i];
+	return strcmp(x->host->view->member->id, y->host->view->member->id);
+}
+
+/* Puts the best target first, and the holders last. */
+static void sort_targets(const struct placing *placing, struct keepers *keepers)
+{
+	const struct planning *planning = placing->planning;
+	_cleanup_free_ bool *zones = xcalloc(planning->n_hosts, sizeof(*zones));
+
+	for (size_t i = 0; i < keepers->count; i++)
+		zones[keepers->items[i].host->zone] |= keepers->items[i].holds;
+	for (size_t i = 0; i < keepers->count; i++) {
+		struct keeper *keeper = &keepers->items[i];
+
+		keeper->apart = !zones[keeper->host->zone];
+		keeper->standby =
+			placing->head && descent_needs_image(planning->input->head, placing->head,
+							     keeper->host->view->member->id);
+	}
+	qsort(keepers->items, keepers->count, sizeof(*keepers->items), compare_targets);
+}
+
+static void add_copies(const struct placing *placing)
+{
+	_cleanup_(keepers_clear) struct keepers keepers = find_keepers(placing);
+	struct plan *plan = placing->planning->plan;
+
+	/* Only the last copy has further targets, so two copies never end on one machine. */
+	for (size_t missing = count_missing(placing, &keepers); missing > 0; missing--) {
+		const size_t limit = MIN2(keepers.count, missing == 1 ? TARGETS_MAX : 1);
+		struct plan_image *row = array_add(plan->spares, plan->n_spares);
+
+		*row = image_row(placing, placing->source->view->member->id);
+		sort_targets(placing, &keepers);
+		for (size_t i = 0; i < limit && !keepers.items[i].holds; i++)
+			strv_push(&row->targets, xstrdup(keepers.items[i].host->view->member->id));
+		keepers.items[0].holds = true;
+	}
+}
+
+static void plan_copies(const struct placing *placing)
+{
+	const bool committed = placing->head && streq(placing->digest, placing->head->digest);
+
+	if (placing->source &&
+	    spare_is_needed(placing->service,
+			    committed ? placing->head->reference : placing->reference))
+		add_copies(placing);
+}
+
+/* A service without slots keeps its committed image, also if the name means a newer build. */
+static bool keeps_older_image(const struct placing *placing)
+{
+	return !placing->pinned && placing->head && placing->head->digest &&
+	       !streq(placing->digest, placing->head->digest) && !placing->service->replicas &&
+	       !strv_contains(placing->planning->plan->unresolved, placing->service->name);
+}
+
+static bool is_supported(const struct planning *planning)
+{
+	for (size_t i = 0; i < planning->n_hosts; i++) {
+		const struct probe *probe = planning->hosts[i].view->probe;
+
+		if (probe && !strv_contains(probe->features, feature_name(FEATURE_RECOVERY)))
+			return false;
+	}
+	return true;
+}
+
+void spares_plan(struct planning *planning)
+{
+	if (planning->plan->n_refusals || !is_supported(planning))
+		return;
+	for (size_t i = 0; i < planning->n_placings; i++) {
+		struct placing placing = planning->placings[i];
+		const bool older = keeps_older_image(&placing);
+
+		placing.with_volumes = true; /* a failover or a restore moves them */
+		if (older) {
+			placing.pinned = placing.head->digest;
+			placing.source = NULL;
+			image_find(&placing);
+		}
+		plan_copies(&placing);
+		if (older)
+			build_clear(&placing.build);
+	}
+}
