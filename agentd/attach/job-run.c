@@ -4,6 +4,7 @@
 
 #define POLL_USEC 10000ull
 #define OBSTACLE_USEC (5 * 1000000ull) /* how long a run waits for an obstacle to go away */
+#define EVENT_USEC 300000ull	       /* for the engine's event about a start */
 
 struct job_run {
 	struct client *client;
@@ -12,7 +13,8 @@ struct job_run {
 	uint64_t read;	       /* number of the read of the head that admits it; 0: none yet */
 	uint64_t until;	       /* for obstacles; boot-time clock */
 	uint64_t timeout_usec; /* from that head */
-	struct timer *poll, *limit;
+	char *starting;	       /* id of the container while a freeze must not pause it */
+	struct timer *poll, *limit, *started;
 	bool claimed, stopped, timed_out;
 };
 
@@ -28,17 +30,38 @@ static void fail(const struct job_run *run, enum failure_code code, const char *
 		    run->client->agentd->config->daemon.machine, why);
 }
 
-/* The deploy may be about to replace the job, or to freeze its volume. */
+/* The deploy may be about to replace the job. */
 static bool refuse_if_locked(const struct job_run *run)
 {
 	const struct lock *lock = locks_get(&run->client->agentd->locks, run->client->ns);
 	_cleanup_free_ char *why = NULL;
 
-	if (!lock || !locks_held(lock, lock->deploy, boot_now_usec()))
+	if (!lock || lock->admits_jobs || !locks_held(lock, lock->deploy, boot_now_usec()))
 		return false;
 	why = xasprintf("deploy %s is in progress", lock->deploy);
 	fail(run, FAILURE_LEASE_HELD, "repeat the command when it has ended", why);
 	return true;
+}
+
+static bool refuse_if_frozen(const struct job_run *run, const struct control *control)
+{
+	const struct freezer *freezer = run->client->agentd->freezer;
+
+	if (!control || !control->container ||
+	    !(freezer_holds(freezer, control->mounts) ||
+	      freezer_knows(freezer, control->container)))
+		return false;
+	fail(run, FAILURE_LEASE_HELD, NEXT_REPEAT, "its volume is frozen for a copy");
+	return true;
+}
+
+static void allow_pause(void *userdata)
+{
+	struct job_run *run = userdata;
+
+	if (run->starting)
+		freezer_proceed(run->client->agentd->freezer, run->starting);
+	free(steal(run->starting));
 }
 
 static void on_poll(void *userdata)
@@ -74,6 +97,7 @@ struct job_run *job_run_new(struct client *client, struct control *control)
 		.name = xasprintf("%s/%s", control->fact->ns, control->fact->service),
 		.poll = timer_new(agentd->daemon->loop, on_poll, run),
 		.limit = timer_new(agentd->daemon->loop, on_limit, run),
+		.started = timer_new(agentd->daemon->loop, allow_pause, run),
 	};
 	if (!control->fact->job || !control->service) {
 		fail(run, FAILURE_INVALID, "give it a `schedule`, and " NEXT_DEPLOY,
@@ -127,7 +151,7 @@ const char *job_run_poll(struct job_run *run)
 		run->until = boot_now_usec() + OBSTACLE_USEC;
 	}
 	timer_arm(run->poll, POLL_USEC);
-	if (refuse_if_locked(run) || !is_committed(run))
+	if (refuse_if_locked(run) || refuse_if_frozen(run, control) || !is_committed(run))
 		return NULL;
 	obstacle = control ? control_job_obstacle(control) : REASON_MISSING;
 	if (obstacle) {
@@ -151,10 +175,15 @@ bool job_run_start(struct job_run *run)
 	if (!control) {
 		fail(run, FAILURE_ENGINE, NEXT_STATUS, REASON_MISSING);
 	} else if (control->job.step == JOB_CLAIMED && job_run_poll(run)) {
+		/* A freeze would fail if the start came after its attempt to pause the container.
+		 */
+		run->starting = xstrdup(control->container);
+		freezer_defer(run->client->agentd->freezer, run->starting);
 		control_job_start(control);
 	} else if (control->job.error) {
 		job_run_finish(run, -1, control->job.error);
 	} else if (control->job.step == JOB_STARTED) {
+		timer_arm(run->started, EVENT_USEC);
 		timer_arm(run->limit, run->timeout_usec);
 		return true;
 	}
@@ -192,6 +221,8 @@ void job_run_free(struct job_run *run)
 		return;
 	if (control)
 		control_job_release(control);
+	allow_pause(run);
+	timer_free(run->started);
 	timer_free(run->poll);
 	timer_free(run->limit);
 	free(run->instance);

@@ -115,6 +115,7 @@ bool locks_take(struct locks *locks, const struct agent_lock *want, uint64_t now
 	release(lock);
 	lock->held = true;
 	lock->deploy = xstrdup(want->command.deploy);
+	lock->admits_jobs = want->admits_jobs;
 	lock->holder = xstrdup(want->holder);
 	if (other) {
 		forget_deploy(lock);

@@ -46,7 +46,9 @@ void participants_ask(struct rollout *r, struct participant *p, struct rpc *rpc)
 {
 	_cleanup_(reservation_freep) struct reservation *reserve =
 		participants_reserve(r, p->machine);
-	struct agent_lock lock = { .holder = (char *)r->self, .reserve = *reserve };
+	struct agent_lock lock = { .holder = (char *)r->self,
+				   .reserve = *reserve,
+				   .admits_jobs = r->request->capture || r->phase == PHASE_SUPPLY };
 
 	p->lock_sent = true;
 	rollout_command(r, &lock.command);

@@ -170,8 +170,12 @@ static int check_idle(struct stock *stock)
 		return code;
 	if (stock->ctl->ended)
 		return await_report(stock->ctl, NULL);
-	hint = xasprintf("repeat the command when it has ended; `ployzctl deploy ls %s` shows it",
-			 needs->deploying);
+	if (streq(needs->open->verb, VERB_SNAPSHOT))
+		hint = lease_next_step(needs->open->verb, needs->open->deploy);
+	else
+		hint = xasprintf(
+			"repeat the command when it has ended; `ployzctl deploy ls %s` shows it",
+			needs->deploying);
 	return session_refuse(
 		FAILURE_LEASE_HELD, hint,
 		"cannot prune images: namespace %s has an open deploy, which may need any of them",

@@ -71,6 +71,7 @@ struct needs {
 	struct map committed;  /* the set of ID and MACHINE/ID of all retained heads */
 	struct pairs images;   /* image id or name → NS@REVISION that needs it; newest first */
 	const char *deploying; /* a namespace with an open deploy, or NULL */
+	const struct open_deploy *open; /* that deploy */
 };
 enum image_state { IMAGE_NEEDED, IMAGE_FOREIGN, IMAGE_USED, IMAGE_NEW, IMAGE_UNUSED };
 /* Reads what has changed in the store. Returns 0, or an exit code after printing an error. */

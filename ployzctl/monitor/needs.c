@@ -9,7 +9,7 @@ struct history {
 	/* Image id → last revision that has it. A recovery of the store may have lost a manifest.
 	 */
 	struct map last;
-	bool open;
+	struct open_deploy *open;
 };
 
 static void on_head(const struct head *head, void *userdata)
@@ -22,7 +22,8 @@ static void on_head(const struct head *head, void *userdata)
 		map_put(&needs->namespaces, head->ns, history);
 	}
 	revision_list_add(&history->revisions, head);
-	history->open = head->open != NULL;
+	open_deploy_free(history->open);
+	history->open = codec_copy(&open_deploy_schema, head->open);
 	for (size_t i = 0; i < head->n_services; i++) {
 		const struct head_service *service = &head->services[i];
 
@@ -78,8 +79,10 @@ int needs_update(struct ployzctl *ctl, struct needs *needs)
 		const struct history *history = i->value;
 		int64_t left = needs->keep;
 
-		if (history->open)
+		if (history->open) {
 			needs->deploying = i->key;
+			needs->open = history->open;
+		}
 		for (size_t j = history->revisions.count; !code && left > 0 && j-- > 0;) {
 			code = add_revision(ctl, needs, i->key, &history->revisions.rows[j]);
 			left -= !history->revisions.rows[j].relocated;
@@ -155,6 +158,7 @@ static void history_free(void *value)
 
 	revision_list_clear(&history->revisions);
 	map_clear(&history->last, free);
+	open_deploy_free(history->open);
 	free(history);
 }
 
