@@ -213,12 +213,32 @@ static bool wants_snapshot(const struct manifest *manifest, const char *name)
 	return volume && volume->snapshot == SNAPSHOT_BEFORE_DEPLOY;
 }
 
+/* Whether the plan pins the committed images, and changes at most numbers of replicas. Its snapshot
+ * would push out one from before a change of the code. */
+static bool only_scales(const struct planning *planning)
+{
+	const struct plan *plan = planning->plan;
+
+	for (size_t i = 0; i < plan->differences.count; i++)
+		if (!streq(plan->differences.items[i].field, "replicas"))
+			return false;
+	for (size_t i = 0; i < planning->n_placings; i++) {
+		const struct placing *placing = &planning->placings[i];
+
+		if (placing->service->replicas && !(placing->pinned && placing->head &&
+						    streq(placing->pinned, placing->head->digest)))
+			return false;
+	}
+	return plan->compared;
+}
+
 /* Nothing can change the data of a machine that is away, so the other services need not wait. */
 void renewal_snapshots(struct planning *planning)
 {
 	const struct plan_input *input = planning->input;
 
-	if (!planning->plan->changes || input->relocation || input->n_fills)
+	if (!planning->plan->changes || input->relocation || input->n_fills ||
+	    only_scales(planning))
 		return;
 	for (size_t i = 0; i < planning->plan->n_volumes; i++) {
 		struct plan_volume *row = &planning->plan->volumes[i];

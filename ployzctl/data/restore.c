@@ -370,7 +370,7 @@ static int refuse_without_snapshot(const struct restore *restore, const struct r
 	if (!failed)
 		return not_found(restore, ns, NULL,
 				 "no deploy with `snapshot: before-deploy` has left a snapshot of "
-				 "that revision");
+				 "that revision, and a scale takes none");
 	hint = xasprintf("to use the older one of a deploy that failed at %s, run `ployzctl "
 			 "rollback %s --to %lld`, and then `ployzctl volume restore %s %s`",
 			 failed->copy->capture->taken ?: "-", ns, (long long)revision->number, ns,

@@ -7,6 +7,9 @@
 	   "'volumes':{'data':{" keys "}}}"
 #define BTRFS "'driver':'btrfs'"
 #define SNAPSHOT "'snapshot':'before-deploy'"
+#define IDLE                                                                                      \
+	NS "{'db':{'image':'web:1','replicas':0,'mounts':[{'volume':'data','target':'/data'}]}}," \
+	   "'volumes':{'data':{" SNAPSHOT "}}}"
 #define BUILT IMAGE_BUILT "shop/db"
 #define NEW " feature=branches"
 
@@ -37,6 +40,12 @@ static const struct {
 	{ { ROW("no change takes none", "m1" NEW, DB("web:1", SNAPSHOT), "db.0@m1=ready",
 		DB("web:1", SNAPSHOT), NULL) },
 	  false },
+	{ { ROW("a scale takes none", "m1" NEW "; pin db=id-web:1", IDLE, "", DB("web:1", SNAPSHOT),
+		NULL) },
+	  false },
+	{ { ROW("unless it starts another image", "m1 image=web:1@new" NEW "; pin db=new", IDLE, "",
+		DB("web:1", SNAPSHOT), NULL) },
+	  true },
 	{ { ROW("a new volume has none", "m1" NEW, NULL, NULL, DB("web:1", SNAPSHOT), NULL) },
 	  false },
 	{ { ROW("an older machine refuses the key", "m1", NULL, NULL, DB("web:1", SNAPSHOT),
