@@ -78,6 +78,7 @@ succeeds machine activate m3
 for service in $services; do
 	engine_of m3 DELETE "/images/$service:1" || wrong 'cannot delete a spare'
 done
+succeeds machine drain m4 --no-move
 succeeds machine rm m4 --yes
 are_on m3
 case_result 'so does its removal' "$work/out"
