@@ -74,8 +74,8 @@ for verb in doctor 'volume ls shop' 'volume show shop/data' 'ps shop' 'ns show s
 	# shellcheck disable=SC2086 # a list of words
 	offers 'migrate shop/db --from-standby' $verb || wrong "$verb does not offer the standby: $(cat "$work/out")"
 done
-offers '[^`]*(--from-standby|--on m1 --from ployz.shop.data[.0-9]*)' volume adopt shop/data --on m1 ||
-	wrong "volume adopt does not offer the standby: $(cat "$work/out")"
+offers 'volume show shop/data' volume adopt shop/data --on m1 ||
+	wrong "volume adopt does not refer to the ranking: $(cat "$work/out")"
 ctl deploy -f "$work/shop.yaml" >"$work/out" 2>&1 </dev/null
 follows "$(steps standby | head -n 1)"
 within 60 answers shop.test /health ready
