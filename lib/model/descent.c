@@ -38,10 +38,15 @@ static bool ends_in(const struct gap *gap, int64_t first, int64_t last)
 
 const struct gap *descent_gap_of(const struct head_volume *record, int64_t first, int64_t last)
 {
-	for (size_t i = 0; record && i < record->n_gaps; i++)
-		if (ends_in(&record->gaps[i], first, last))
-			return &record->gaps[i];
-	return record && ends_in(record->rewound, first, last) ? record->rewound : NULL;
+	const struct gap *found = NULL;
+
+	for (size_t i = 0; record && i <= record->n_gaps; i++) {
+		const struct gap *gap = i < record->n_gaps ? &record->gaps[i] : record->rewound;
+
+		if (ends_in(gap, first, last) && (!found || gap->after < found->after))
+			found = gap;
+	}
+	return found;
 }
 
 enum descent descent_of(const struct head_volume *record, const struct volume_copy *copy)

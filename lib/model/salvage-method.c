@@ -250,6 +250,32 @@ static const struct service *mounting_service(const struct salvage *s)
 	return NULL;
 }
 
+/* Whether the `placement` of every service that mounts the volume permits the member. */
+static bool admits_services(const struct salvage *s, const struct member *member)
+{
+	for (size_t i = 0; s->manifest && i < s->manifest->n_services; i++)
+		if (service_mounts(&s->manifest->services[i], s->volume) &&
+		    !salvage_admits(&s->manifest->services[i].placement, member))
+			return false;
+	return true;
+}
+
+/* Returns the command that moves the adopted volume to where its services may run, or NULL. */
+static char *migration_command(const struct salvage *s)
+{
+	const struct service *service = mounting_service(s);
+
+	for (size_t i = 0; service && i < s->n_machines; i++) {
+		const struct member *member = s->machines[i].member;
+
+		if (s->machines[i].listed && member->life_cycle == MACHINE_ACTIVE &&
+		    admits_services(s, member))
+			return xasprintf("ployzctl migrate %s/%s --to %s", s->head->ns,
+					 service->name, member->id);
+	}
+	return NULL;
+}
+
 /* An adoption only changes the record. A rollback to the committed revision starts the services,
  * also after the commits of other recoveries. */
 static char **adoption_commands(const struct salvage *s, const struct salvage_choice *choice)
@@ -257,13 +283,19 @@ static char **adoption_commands(const struct salvage *s, const struct salvage_ch
 	const struct salvage_machine *home = home_of(s);
 	const struct member *to = choice->machine->member;
 	const bool mounted = s->manifest ? mounting_service(s) != NULL : s->head->n_services > 0;
-	char **commands = NULL;
+	char **commands = NULL, *migration = NULL;
 
 	if (home && !home->listed)
 		strv_push(&commands, xasprintf("ployzctl machine rm --force %s", home->member->id));
 	strv_push(&commands, salvage_adopt_command(to->id, choice->machine->listed, choice->copy));
 	if (!mounted)
 		return commands;
+	if (!admits_services(s, to))
+		migration = migration_command(s);
+	if (migration) {
+		strv_push(&commands, migration);
+		return commands;
+	}
 	if (to->life_cycle != MACHINE_ACTIVE)
 		strv_push(&commands, xasprintf("ployzctl machine activate %s", to->id));
 	strv_push(&commands, xasprintf("ployzctl rollback %s --to %lld", s->head->ns,

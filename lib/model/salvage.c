@@ -71,6 +71,25 @@ static bool precedes_backup(const struct ranking *ranking, const char *time)
 	       (int64_t)(usec / 1000000) <= ranking->backup.at_s;
 }
 
+static int64_t first_epoch(const struct volume_copy *copy)
+{
+	return copy->promoted ?: descent_first_epoch(copy->generation);
+}
+
+/* Whether a deploy that has not committed has left the copy. An older one was then still the volume
+ * afterwards. */
+static bool is_attempt(const struct ranking *ranking, const struct volume_copy *copy)
+{
+	for (size_t i = 0; copy->opened && i < ranking->count; i++) {
+		const struct volume_copy *other = ranking->entries[i].choice.copy;
+
+		if (!other->capture && other->opened > copy->opened &&
+		    first_epoch(other) < first_epoch(copy))
+			return true;
+	}
+	return copy->state == COPY_CONFIRMED;
+}
+
 /* Returns the next generation that is known to have been the volume, or INT64_MAX. */
 static int64_t successor_of(const struct ranking *ranking, const struct volume_copy *copy)
 {
@@ -82,28 +101,38 @@ static int64_t successor_of(const struct ranking *ranking, const struct volume_c
 		const int64_t generation =
 			other->capture ? other->capture->source : other->generation;
 
-		if (generation > copy->generation && other->state != COPY_CONFIRMED)
+		if (descent_first_epoch(generation) > first_epoch(copy) &&
+		    (other->capture || !is_attempt(ranking, other)))
 			next = MIN2(next, generation);
 	}
 	return next;
+}
+
+/* Returns the epoch of the first failover that can have replaced a copy from epoch `first` whose
+ * successor was made at `next`, or 0. A standby that has itself become the volume was made before
+ * its failover. */
+static int64_t failover_epoch(const struct head_volume *record, int64_t first, int64_t next)
+{
+	for (size_t i = 0; record && i < record->n_gaps; i++) {
+		const struct gap *gap = &record->gaps[i];
+
+		if (gap->after && first < gap->before &&
+		    (next == gap->after || next >= gap->before))
+			return gap->before;
+	}
+	return 0;
 }
 
 /* Returns the epoch at which a copy without a capture took its last write. Its direct successor may
  * have been deleted, so the snapshots and the backup that followed its move also limit that. */
 static int64_t last_epoch(const struct ranking *ranking, const struct volume_copy *copy)
 {
-	const struct head_volume *record = ranking->salvage->record;
-	const int64_t first = descent_first_epoch(copy->generation);
+	const int64_t first = first_epoch(copy);
 	int64_t last = descent_first_epoch(successor_of(ranking, copy));
 
-	if (copy->state == COPY_CONFIRMED || last < first)
+	if (is_attempt(ranking, copy) || last < first)
 		return first;
-	/* A snapshot that has itself become the volume has kept its generation. */
-	for (size_t i = 0; record && last && i < record->n_gaps; i++)
-		if (record->gaps[i].after == last) {
-			last = record->gaps[i].before;
-			break;
-		}
+	last = failover_epoch(ranking->salvage->record, first, last) ?: last;
 	if (copy->state != COPY_REPLACED)
 		return last;
 	for (size_t i = 0; copy->opened && i < ranking->count; i++) {
@@ -159,7 +188,7 @@ static void place_copy(const struct ranking *ranking, struct entry *entry)
 		apply_gaps(record, entry, entry->epoch);
 	} else {
 		entry->epoch = last_epoch(ranking, copy);
-		apply_gaps(record, entry, descent_first_epoch(copy->generation));
+		apply_gaps(record, entry, first_epoch(copy));
 		/* After a failover, the state was set when the machine returned. */
 		if (copy->state != COPY_LIVE && choice->descent == DESCENT_ANCESTOR)
 			choice->taken = xstrdup(copy->since);

@@ -1,5 +1,6 @@
 /* Tests which copy is offered for a lost volume, and with which command. */
 #include "lib/model/salvage.h"
+#include "lib/model/offsite.h"
 #include "lib/ployz.h"
 #include "tests/tap.h"
 
@@ -24,12 +25,26 @@
 	"to continue on machine m2 with the standby of " taken ", run `ployzctl migrate " \
 	"shop/db --from-standby" to "`"
 #define ADOPT "`ployzctl volume adopt shop/data --on "
+#define START " and then `ployzctl rollback shop --to 2`"
 #define ADOPT_STANDBY "to use the standby of T, run " ADOPT "m2 --from e6`"
+#define NO_FAILOVER(why)                                                         \
+	"to use the standby of T (no failover is possible: " why "), run " ADOPT \
+	"m2 --from e6`" START
+#define OLDER "; or, for older data, "
+#define EARLY "1970-01-01T00:00:10.000Z"
+#define LATE "1970-01-01T00:00:50.000Z"
+#define BACKUP(note)                                              \
+	"to use the off-site backup of 1970-01-01T00:00:30Z" note \
+	", run `ployzctl offsite restore shop/data`"
+#define DISCARDED ", which may have writes that a failover or restore has discarded"
+#define WITH(more) "'volumes':[{'name':'data','machine':'m1','generation':10" more "}]"
+#define NO_BACKUP (-1)
+#define NOT_KNOWN (-2)
 #define REMOVED NULL
 #define SILENT "silent"
 
 /* The record is the head's first. `copies` are those of m1, m2 and m3. */
-static const struct {
+static const struct row {
 	const char *name, *head, *manifest, *copies[3], *expected;
 } rows[] = {
 	{ "no copy", DATA, PLAIN, { REMOVED, "", "" }, NULL },
@@ -60,17 +75,21 @@ static const struct {
 	  { REMOVED, STANDBY(6, "T"), "" },
 	  ADOPT_STANDBY },
 	{ "no manifest", DATA, NULL, { REMOVED, STANDBY(6, "T"), "" }, ADOPT_STANDBY },
-	{ "no record", "'revision':2", PLAIN, { REMOVED, STANDBY(6, "T"), "" }, ADOPT_STANDBY },
+	{ "no record",
+	  "'volumes':[]",
+	  PLAIN,
+	  { REMOVED, STANDBY(6, "T"), "" },
+	  ADOPT_STANDBY START },
 	{ "`placement` forbids the standby's machine",
 	  DATA,
 	  DB(MOUNT("data"), ",'placement':{'machines':['m1']}"),
 	  { REMOVED, STANDBY(6, "T"), "" },
-	  ADOPT_STANDBY },
+	  NO_FAILOVER("the `placement` of service db excludes machine m2") },
 	{ "a second volume without a standby",
 	  BOTH,
 	  DB(MOUNT("data") "," MOUNT("logs"), ""),
 	  { REMOVED, STANDBY(6, "T"), "" },
-	  ADOPT_STANDBY },
+	  NO_FAILOVER("volume logs has no standby on machine m2") },
 	{ "a second volume with one",
 	  BOTH,
 	  DB(MOUNT("data") "," MOUNT("logs"), ""),
@@ -81,46 +100,143 @@ static const struct {
 	  DB(MOUNT("data") "," MOUNT("logs"), ""),
 	  { COPY_OF("logs", 4, "live", ""),
 	    STANDBY(6, "T") "," KEPT_OF("logs", "standby", "standby", 6, "T"), "" },
-	  ADOPT_STANDBY },
+	  NO_FAILOVER("machine m1 still has volume logs") },
 	{ "an adoption needs the removal of a silent machine",
 	  DATA,
 	  PLAIN,
 	  { SILENT, COPY(1, "replaced", ""), "" },
-	  "to use the data from before the move, run `ployzctl machine rm --force m1` and "
-	  "then " ADOPT "m2 --from e1`" },
+	  "to use the data from before the move, run `ployzctl machine rm --force m1`, " ADOPT
+	  "m2 --from e1`" START },
 	{ "an old copy has the writes up to its move",
 	  DATA,
 	  PLAIN,
 	  { REMOVED, COPY(1, "replaced", ",'opened':3"), KEPT_OF("data", "manual", "a", 2, "T") },
-	  "to use the data from before the move, run " ADOPT "m2 --from e1`" },
+	  "to use the data from before the move, run " ADOPT "m2 --from e1`" START },
 	{ "a snapshot beside a missing copy",
 	  DATA,
 	  PLAIN,
 	  { KEPT_OF("data", "manual", "a", 7, "T"), COPY(1, "replaced", ",'opened':3"), "" },
-	  "to use snapshot a of T, run " ADOPT "m1 --from e7`" },
+	  "to use snapshot a of T, run " ADOPT "m1 --from e7`" START },
 	{ "an old copy is not offered beside a newer standby",
 	  DATA,
 	  PLAIN,
 	  { REMOVED, STANDBY(6, "T"), COPY(1, "replaced", ",'opened':3") },
 	  FAIL_OVER("T", "") },
-	{ "a newer one follows the standby",
+	{ "a newer one precedes the standby",
 	  DATA,
 	  PLAIN,
 	  { REMOVED, STANDBY(2, "T"), COPY(1, "replaced", ",'opened':3") },
-	  FAIL_OVER("T",
-		    "") "; or, for later data, to use the data from before the move, run " ADOPT
-			"m3 --from e1`" },
+	  "to use the data from before the move, run " ADOPT
+	  "m3 --from e1`" START OLDER FAIL_OVER("T", "") },
 	{ "the disk that has joined again comes first",
 	  DATA,
 	  PLAIN,
 	  { REMOVED, STANDBY(6, "T"), COPY(4, "live", "") },
-	  "to use the unrecorded copy, run " ADOPT "m3`; or, " FAIL_OVER("T", "") },
+	  "to use the unrecorded copy, run " ADOPT "m3`" START OLDER FAIL_OVER("T", "") },
 	{ "incomplete and temporary copies",
 	  DATA,
 	  PLAIN,
 	  { REMOVED, COPY(6, "receiving", "") "," COPY(1, "replaced", ",'absent':true"),
 	    KEPT_OF("data", "export", "e", 7, "T") },
 	  NULL },
+	{ "the download of a failed restore",
+	  DATA,
+	  PLAIN,
+	  { REMOVED, STANDBY(6, "T"), KEPT_OF("data", "manual", "offsite-a", 8, "T") },
+	  FAIL_OVER("T", "") },
+	{ "the copy of a failed move is as old as that",
+	  DATA,
+	  PLAIN,
+	  { REMOVED, STANDBY(8, "T"), COPY(6, "confirmed", "") },
+	  FAIL_OVER("T", "") },
+	{ "a silent machine with a standby",
+	  WITH(",'standbys':['m2','m3']"),
+	  PLAIN,
+	  { REMOVED, STANDBY(6, "T"), SILENT },
+	  FAIL_OVER("T", "") "; machine m3 has not listed its standby, which may be newer" },
+};
+
+/* The backup has this epoch, and was taken between EARLY and LATE. */
+static const struct {
+	int64_t epoch;
+	struct row row;
+} backup_rows[] = {
+	{ 5, { "only a backup", DATA, PLAIN, { SILENT, "", "" }, BACKUP("") } },
+	{ 5,
+	  { "a backup after the move, whatever the clocks say",
+	    DATA,
+	    PLAIN,
+	    { SILENT, COPY(1, "replaced", ",'since':'" LATE "'"), "" },
+	    BACKUP("") } },
+	{ 2,
+	  { "a backup before the move",
+	    DATA,
+	    PLAIN,
+	    { REMOVED, COPY(1, "replaced", ",'since':'" LATE "'"), "" },
+	    "to use the data from before the move, run " ADOPT
+	    "m2 --from e1`" START OLDER BACKUP("") } },
+	{ 5,
+	  { "a backup between two moves",
+	    WITH(""),
+	    PLAIN,
+	    { REMOVED, COPY(1, "replaced", ",'since':'" EARLY "'"), "" },
+	    BACKUP("") } },
+	{ 4,
+	  { "a backup before the standby",
+	    DATA,
+	    PLAIN,
+	    { SILENT, STANDBY(6, EARLY), "" },
+	    FAIL_OVER(EARLY, "") } },
+	{ 6,
+	  { "a backup after the standby",
+	    DATA,
+	    PLAIN,
+	    { SILENT, STANDBY(6, LATE), "" },
+	    BACKUP("") OLDER FAIL_OVER(LATE, "") } },
+	{ 0,
+	  { "the backup of an earlier cluster",
+	    DATA,
+	    PLAIN,
+	    { SILENT, STANDBY(6, LATE), "" },
+	    FAIL_OVER(LATE, "") } },
+	{ 0,
+	  { "a later backup without an epoch",
+	    DATA,
+	    PLAIN,
+	    { SILENT, STANDBY(6, EARLY), "" },
+	    BACKUP("") OLDER FAIL_OVER(EARLY, "") } },
+	{ 7,
+	  { "a failover has discarded its last writes",
+	    WITH(",'gaps':[{'after':5,'before':9}]"),
+	    PLAIN,
+	    { SILENT, STANDBY(6, "T"), "" },
+	    FAIL_OVER("T", "") } },
+	{ 7,
+	  { "a restore has, and the standby lacks more",
+	    WITH(",'rewound':{'after':5,'before':9}"),
+	    PLAIN,
+	    { SILENT, STANDBY(3, "T"), "" },
+	    BACKUP(DISCARDED) OLDER FAIL_OVER("T", "") } },
+	{ 7,
+	  { "the backup of an earlier volume",
+	    WITH(",'gaps':[{'before':9}]"),
+	    PLAIN,
+	    { SILENT, "", "" },
+	    BACKUP(", which is from before the volume was created, imported or adopted") } },
+	{ 5, { "a shared volume", WITH(",'mode':'shared'"), PLAIN, { SILENT, "", "" }, NULL } },
+	{ NOT_KNOWN,
+	  { "a backup may be newer than the standby",
+	    DATA,
+	    PLAIN,
+	    { SILENT, STANDBY(6, "T"), "" },
+	    "run `ployzctl volume show shop/data` for the command that continues on its standby or "
+	    "its newest copy" } },
+	{ NOT_KNOWN,
+	  { "but not than the volume's disk",
+	    DATA,
+	    PLAIN,
+	    { REMOVED, STANDBY(6, "T"), COPY(4, "live", "") },
+	    "to use the unrecorded copy, run " ADOPT "m3`" START } },
 };
 
 /* In `text`, ' stands for ". */
@@ -140,22 +256,25 @@ static void *parse(const struct codec_schema *schema, const char *before, const 
 	return object;
 }
 
-static void test_row(size_t row)
+static void test_row(const struct row *row, int64_t epoch)
 {
 	static const char *const ids[] = { "m1", "m2", "m3" };
 	_cleanup_(head_freep) struct head *head =
-		parse(&head_schema, "'namespace':'shop',", rows[row].head, "");
+		parse(&head_schema, "'namespace':'shop','revision':2,", row->head, "");
 	_cleanup_(manifest_freep) struct manifest *manifest = NULL;
 	_cleanup_free_ char *offer = NULL;
 	struct member members[ARRAY_SIZE(ids)];
 	struct volume_listed *lists[ARRAY_SIZE(ids)] = { NULL };
 	struct salvage_machine machines[ARRAY_SIZE(ids)];
+	struct offsite_volume backup = { .name = (char *)"data", .at_s = 30, .epoch = epoch };
+	struct offsite_saved saved = { .ns = head->ns, .copies = &backup, .n_copies = 1 };
+	const struct offsite_state offsite = { .saved = &saved, .n_saved = epoch >= 0 };
 	size_t count = 0;
 
-	if (rows[row].manifest)
-		manifest = parse(&manifest_schema, "'namespace':'shop',", rows[row].manifest, "");
+	if (row->manifest)
+		manifest = parse(&manifest_schema, "'namespace':'shop',", row->manifest, "");
 	for (size_t i = 0; i < ARRAY_SIZE(ids); i++) {
-		const char *copies = rows[row].copies[i];
+		const char *copies = row->copies[i];
 
 		members[i] = (struct member){ .id = (char *)ids[i], .life_cycle = MACHINE_ACTIVE };
 		if (copies && !streq(copies, SILENT))
@@ -164,8 +283,8 @@ static void test_row(size_t row)
 			machines[count++] = (struct salvage_machine){ &members[i], lists[i] };
 	}
 	offer = salvage_offer(&(struct salvage){ head, "data", head_volume_at(head, 0), manifest,
-						 machines, count, NULL, false });
-	is(offer ?: "none", rows[row].expected ?: "none", rows[row].name);
+						 machines, count, &offsite, epoch == NOT_KNOWN });
+	is(offer ?: "none", row->expected ?: "none", row->name);
 	for (size_t i = 0; i < ARRAY_SIZE(ids); i++)
 		volume_listed_free(lists[i]);
 }
@@ -173,6 +292,8 @@ static void test_row(size_t row)
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-		test_row(i);
+		test_row(&rows[i], NO_BACKUP);
+	for (size_t i = 0; i < ARRAY_SIZE(backup_rows); i++)
+		test_row(&backup_rows[i].row, backup_rows[i].epoch);
 	return tap_done();
 }

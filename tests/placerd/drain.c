@@ -138,7 +138,8 @@ static const struct row drains[] = {
 	  .edit = remove_volume },
 	{ ROW("the standby of a removed volume is offered", "m2", DB, "db.0@m1", ALL,
 	      "keep db.0 m1: volume data has been removed => to use the standby of T, run "
-	      "`ployzctl volume adopt shop/data --on m2 --from e5`\nno changes\n"),
+	      "`ployzctl volume adopt shop/data --on m2 --from e5` and then `ployzctl rollback "
+	      "shop --to 3`\nno changes\n"),
 	  .edit = leave_only_standby },
 	{ ROW("so is that of a dead machine", "m1 unreachable; m2", DB, "db.0@m1", ALL,
 	      LOST "did not answer => start machine m1; if it is dead, " FAIL_OVER
@@ -192,7 +193,8 @@ static const struct row rebalances[] = {
 	{ ROW("and is not replaced on an empty volume beside a standby", "m2", DB, "db.0@m1",
 	      SPREAD,
 	      "keep db.0 m1: machine m1 is not a member => to use the standby of T, run `ployzctl "
-	      "volume adopt shop/data --on m2 --from e5`\nno changes\n"),
+	      "volume adopt shop/data --on m2 --from e5` and then `ployzctl rollback shop --to "
+	      "3`\nno changes\n"),
 	  .edit = leave_only_standby },
 	{ ROW("a global service gets its missing slots", "m1; m2; m3 life=draining", WEB(GLOBAL),
 	      "web.1@m2=ready", SPREAD, "start web.0 m1\nneeds m1 m2") },

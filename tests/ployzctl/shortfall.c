@@ -11,7 +11,9 @@
 #define KEPT                                                                                     \
 	"{'namespace':'shop','volume':'data','generation':3,'state':'kept','engine_name':'e3','" \
 	"capture':{'kind':'standby','name':'standby','taken':'T'}}"
-#define ADOPT "to use the standby of T, run `ployzctl volume adopt shop/data --on m2 --from e3`"
+#define ADOPT                                                                                   \
+	"to use the standby of T, run `ployzctl volume adopt shop/data --on m2 --from e3` and " \
+	"then `ployzctl rollback shop --to 7`"
 #define GLOBAL ",'replicas':'global'"
 #define ROLLBACK "run `ployzctl rollback shop --to 7` (the current revision) to "
 #define SILENT \
@@ -67,7 +69,8 @@ static const struct row {
 	{ "and if the machine has lost the data", "nkr", ON(SLOT(0, "m1")) DATA("m1", "exclusive"),
 	  MOUNT ",'placement':{'machines':['m1']}",
 	  "0/1 / instance i0 of shop/db on machine m1 gone: its container no longer "
-	  "exists; " ADOPT },
+	  "exists; to use the standby of T, run `ployzctl volume adopt shop/data --on m2 --from "
+	  "e3` and then `ployzctl migrate shop/db --to m1`" },
 	{ "a silent machine may have a standby", "xsr", ON(SLOT(0, "m3")) DATA("m1", "exclusive"),
 	  "",
 	  "1/1 / volume shop/data lost: machine m1 was removed; run `ployzctl volume show "
