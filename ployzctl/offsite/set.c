@@ -89,15 +89,11 @@ static int take_options(struct setup *setup, const char *repository)
 	if (failure_is_set(&failure) || location_parse(repository, &location, &failure) < 0 ||
 	    (options->keep && retention_parse(options->keep, &keep, &failure) < 0))
 		return session_report(&failure);
-<<<<<<< HEAD
-	return source_credentials(options->env_file, options->ssh_key, recovery);
-=======
 	if (options->images && !streq(options->images, "all") && !streq(options->images, "own"))
 		return session_refuse(FAILURE_INVALID, "write `all` or `own`",
 				      "cannot use --images '%s': not a known value",
 				      options->images);
-	return take_variables(options->env_file, recovery) ?: take_key(options->ssh_key, recovery);
->>>>>>> 3456ed19 (ployzctl: back up each volume by itself, and every image)
+	return source_credentials(options->env_file, options->ssh_key, recovery);
 }
 
 /* --- what earlier commands have left */
