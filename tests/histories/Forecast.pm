@@ -103,9 +103,9 @@ sub rank {
 
 # A copy on the machine needs no free space, and a backup needs space for itself.
 sub newest_on {
-	my ($app, $volume, $machine) = @_;
+	my ($app, $volume, $machine, $is_permitted) = @_;
 	my $has_space = ($app->{disks}{$machine} // '') ne 'full';
-	my @usable = grep { $_->{kind} eq 'backup' ? $has_space : $_->{machine} eq $machine } @{ $volume->{copies} };
+	my @usable = grep { $_->{kind} eq 'backup' ? $has_space : $is_permitted && $_->{machine} eq $machine } @{ $volume->{copies} };
 	return max $volume->{is_saved} ? $NOTHING : $EMPTY, map { rank $volume, $_ } @usable;
 }
 
@@ -116,12 +116,14 @@ sub permitted {
 }
 
 # The volumes of a service must meet on one machine. That is better if one volume is newer there, and none is older.
+# Only a restore changes a placement, and only one that permits no machine.
 sub better_machine {
 	my ($app, $service, $runs, $found) = @_;
 	my @volumes = @{ $service->{volumes} };
 	my @got = map { rank $_, $runs && $found->{ $_->{name} } } @volumes;
-	for my $machine (permitted $app, $service) {
-		my @best = map { newest_on $app, $_, $machine } @volumes;
+	my @permitted = permitted $app, $service;
+	for my $machine (@permitted ? @permitted : @{ $app->{survivors} }) {
+		my @best = map { newest_on $app, $_, $machine, scalar @permitted } @volumes;
 		next if any { $best[$_] == $NOTHING || $best[$_] < $got[$_] } keys @best;
 		my $newer = first { $best[$_] > max $got[$_], $EMPTY } keys @best;
 		return "$service->{name} could run on $machine, with a better copy of volume $volumes[$newer]{name}" if defined $newer;

@@ -88,6 +88,7 @@ for (
 	[ 'a newer copy on the lost machine', '', sub { add_newer 'snapshot', 'm2' } ],
 	[ 'records that a restore has discarded', 'newer-copy-exists', sub { $volume->{records} = [ 1, 4 ] } ],
 	[ 'no recovery although a copy exists', 'newer-copy-exists', \&give_up ],
+	[ 'no restore of a service that is pinned to the machine', 'newer-copy-exists', sub { give_up; $service->{placement} = ['m2'] } ],
 	[ 'no recovery and no copy', '', sub { give_up; $volume->{copies} = [] } ],
 	[ 'no recovery of a service without volumes', 'service-stays-down', sub { give_up; $service->{volumes} = [] } ],
 ) {
