@@ -1,4 +1,4 @@
-/* Chooses the data and the machine of each restored volume, and adapts the manifest (pure).
+/* Chooses the machine of each restored volume, and adapts the manifest (pure).
  *
  * Each attempt starts from the original manifest, so it keeps only the changes that it needs. */
 #include "lib/model/refit.h"
@@ -9,18 +9,13 @@
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
 #include "lib/model/concession.h"
-#include "lib/model/descent.h"
 #include "lib/model/next.h"
+#include "lib/model/refit-data.h"
 
 /* As for a move: a machine needs this much space beyond the data, and a twentieth of its size. */
 #define SPARE_BYTES (64ll << 20)
 #define SPARE_DIVISOR 20
 
-/* The data that one volume gets. */
-struct source {
-	enum refit_source kind;
-	struct refit_backup data;
-};
 enum stage {
 	STAGE_STRICT,	/* each machine is tried with the services as they are */
 	STAGE_RELAXED,	/* each is tried with concessions */
@@ -29,7 +24,7 @@ enum stage {
 /* Volumes that services join need one machine. */
 struct group {
 	char **volumes;
-	struct source *sources; /* of those that are restored */
+	struct refit_data *sources; /* of those that are restored */
 	size_t n_sources;
 	enum stage stage;
 	size_t choice, n_candidates;
@@ -53,31 +48,6 @@ bool refit_is_usable(const struct salvage_machine *machine)
 	return machine->listed && machine->member->life_cycle == MACHINE_ACTIVE;
 }
 
-static const struct head_volume *record_of(const struct refit_input *input, const char *volume)
-{
-	return input->head ? head_volume(input->head, volume, NULL) : NULL;
-}
-
-/* Returns the machine of a record, which may be NULL, if that answers; otherwise NULL. */
-static const struct salvage_machine *holder_of(const struct refit_input *input,
-					       const struct head_volume *record)
-{
-	for (size_t i = 0; record && i < input->n_machines; i++)
-		if (input->machines[i].listed &&
-		    streq(input->machines[i].member->id, record->machine))
-			return &input->machines[i];
-	return NULL;
-}
-
-bool refit_is_lost(const struct refit_input *input, const struct head_volume *record)
-{
-	const struct salvage_machine *holder = holder_of(input, record);
-
-	return !holder ||
-	       !volume_copy_is_complete(volume_listed_find(holder->listed, input->head->ns,
-							   record->name, record->generation));
-}
-
 char **refit_group(const struct manifest *manifest, const char *volume)
 {
 	char **group = NULL;
@@ -97,104 +67,7 @@ static bool mounts_group(const struct service *service, const struct group *grou
 	return false;
 }
 
-/* --- the data of each volume */
-
-/* Returns the machine's newest snapshot with the data of the source, or NULL. */
-static const struct volume_copy *snapshot_on(const struct refit_input *input,
-					     const struct source *source,
-					     const struct salvage_machine *machine)
-{
-	const struct volume_copy *found = NULL;
-
-	for (size_t i = 0; machine->listed && i < machine->listed->n_copies; i++) {
-		const struct volume_copy *copy = &machine->listed->copies[i];
-
-		if ((copy->state != COPY_KEPT && copy->state != COPY_CONFIRMED) || !copy->capture ||
-		    copy->absent || !streq(copy->ns, input->manifest->ns) ||
-		    !streq(copy->volume, source->data.volume) ||
-		    !streq(copy->capture->name, source->data.snapshot))
-			continue;
-		if (source->kind == REFIT_STANDBY &&
-		    !descent_is_standby(record_of(input, copy->volume), copy))
-			continue;
-		if (!found || descent_is_newer(copy, found))
-			found = copy;
-	}
-	return found;
-}
-
-/* Sets `preferred` to the machine with the newest standby, and returns that standby or NULL. */
-static const struct volume_copy *find_standby(const struct refit_input *input,
-					      struct source *source)
-{
-	const struct volume_copy *newest = NULL;
-
-	for (size_t i = 0; i < input->n_machines; i++) {
-		const struct volume_copy *copy = snapshot_on(input, source, &input->machines[i]);
-
-		if (!copy || (newest && !descent_is_newer(copy, newest)))
-			continue;
-		newest = copy;
-		source->data.preferred = input->machines[i].member->id;
-		source->data.bytes = MAX2(copy->bytes, (int64_t)0);
-	}
-	return newest;
-}
-
-static int refuse_without_copy(const struct refit_input *input, const struct head_volume *record,
-			       struct failure *failure)
-{
-	const char *ns = input->manifest->ns;
-	_cleanup_(strbuf_clear) struct strbuf hint = STRBUF_INIT;
-
-	strbuf_printf(
-		&hint,
-		"look for a copy with `ployzctl volume show %s/%s`; to give its data up, run ", ns,
-		record->name);
-	for (size_t i = 0; i < input->n_machines; i++)
-		if (!input->machines[i].listed &&
-		    streq(input->machines[i].member->id, record->machine))
-			strbuf_printf(&hint, "`ployzctl machine rm --force %s` and ",
-				      record->machine);
-	strbuf_printf(&hint, "`ployzctl volume rm %s/%s`", ns, record->name);
-	return failure_set(
-		failure, FAILURE_NOT_FOUND, hint.text,
-		"cannot restore volume %s/%s: it is lost, and has neither a backup nor a standby",
-		ns, record->name);
-}
-
-/* Adds nothing for a volume that keeps its data. */
-static int add_source(const struct refit_input *input, const char *volume, struct group *group,
-		      struct failure *failure)
-{
-	const struct head_volume *record = record_of(input, volume);
-	const bool lost = record && !record->uncommitted && refit_is_lost(input, record);
-	const bool wanted =
-		!input->volume || streq(input->volume, volume) || (lost && !record->unsaved);
-	struct source source = { REFIT_STANDBY, { .volume = volume, .snapshot = STANDBY_NAME } };
-
-	for (size_t i = 0; wanted && i < input->n_backups; i++)
-		if (streq(input->backups[i].volume, volume))
-			source = (struct source){ REFIT_BACKUP, input->backups[i] };
-	if (source.kind != REFIT_BACKUP && !lost && streq(input->volume, volume))
-		return failure_set(failure, FAILURE_NOT_FOUND, "run `ployzctl offsite ls`",
-				   "cannot restore volume %s/%s: %s", input->manifest->ns, volume,
-				   record && record->unsaved
-					   ? "it has `backup: false`, and keeps its data"
-					   : "no backup has it");
-	if (source.kind != REFIT_BACKUP && !lost)
-		return 0;
-	if (source.kind == REFIT_STANDBY && !find_standby(input, &source)) {
-		if (!record->unsaved)
-			return refuse_without_copy(input, record, failure);
-		source = (struct source){ REFIT_EMPTY,
-					  { .volume = volume, .snapshot = RESTORATION_EMPTY } };
-	}
-	if (!source.data.snapshot)
-		source.data.snapshot = RESTORATION_LABEL "backup";
-	*array_add(group->sources, group->n_sources) = source;
-	return 0;
-}
+/* --- the groups */
 
 static int add_group(struct fitting *fitting, const char *volume, struct failure *failure)
 {
@@ -206,9 +79,14 @@ static int add_group(struct fitting *fitting, const char *volume, struct failure
 			return 0;
 	group = array_add(fitting->groups, fitting->n_groups);
 	group->volumes = refit_group(fitting->input->manifest, volume);
-	for (char **name = group->volumes; r == 0 && *name; name++)
-		r = add_source(fitting->input, *name, group, failure);
-	return r;
+	for (char **name = group->volumes; r >= 0 && *name; name++) {
+		struct refit_data source;
+
+		r = refit_choose_data(fitting->input, *name, &source, failure);
+		if (r > 0)
+			*array_add(group->sources, group->n_sources) = source;
+	}
+	return MIN2(r, 0);
 }
 
 static int64_t bytes_of(const struct group *group)
@@ -240,7 +118,7 @@ static int find_groups(struct fitting *fitting, struct failure *failure)
 		r = add_group(fitting, input->backups[i].volume, failure);
 	for (size_t i = 0; r == 0 && i < input->manifest->n_volumes; i++) {
 		const struct volume *volume = &input->manifest->volumes[i];
-		const struct head_volume *record = record_of(input, volume->name);
+		const struct head_volume *record = refit_record(input, volume->name);
 
 		if (record && record->unsaved && !record->uncommitted &&
 		    volume->mode != VOLUME_SHARED && refit_is_lost(input, record))
@@ -256,7 +134,7 @@ static int find_groups(struct fitting *fitting, struct failure *failure)
 /* The fields after `need` are the criteria, in their order. */
 struct candidate {
 	const struct salvage_machine *machine;
-	int64_t need;
+	struct refit_space need;
 	int admission; /* 2: the placements admit it; 1: all their keys but `machines` do */
 	bool fits, keeps_driver, has_data, preferred;
 	int64_t room;
@@ -265,7 +143,7 @@ struct candidate {
 static bool wants_pool(const struct refit_input *input, const char *name)
 {
 	const struct volume *volume = manifest_volume(input->manifest, name);
-	const struct head_volume *record = record_of(input, name);
+	const struct head_volume *record = refit_record(input, name);
 
 	if (volume && volume->driver != VOLUME_AUTO)
 		return volume->driver == VOLUME_BTRFS;
@@ -291,6 +169,33 @@ static int admission_of(const struct manifest *manifest, const struct group *gro
 	return admission;
 }
 
+/* A machine that promotes a snapshot to the volume needs one copy, if both have the same driver. */
+static struct refit_space need_on(const struct refit_input *input, const struct group *group,
+				  const struct salvage_machine *machine, bool with_pool)
+{
+	struct refit_space need = { 0, 0 };
+
+	for (size_t i = 0; i < group->n_sources; i++) {
+		const struct refit_data *source = &group->sources[i];
+		const struct volume_copy *copy = refit_snapshot(input, source, machine);
+		const bool pooled = with_pool && wants_pool(input, source->data.volume);
+		const bool promotes = machine->listed->promotes;
+		const int64_t bytes = source->data.bytes + source->data.bytes / SPARE_DIVISOR;
+
+		if (copy && promotes && (copy->driver == VOLUME_BTRFS) == pooled)
+			continue;
+		*(pooled ? &need.pool_bytes : &need.bytes) += bytes;
+		if (!copy && !promotes && (pooled || !source->data.imported))
+			need.bytes += bytes;
+	}
+	return need;
+}
+
+static bool has_room(int64_t room, int64_t need)
+{
+	return !need || room - SPARE_BYTES >= need;
+}
+
 static struct candidate candidate_of(const struct fitting *fitting, const struct group *group,
 				     const struct salvage_machine *machine)
 {
@@ -299,30 +204,22 @@ static struct candidate candidate_of(const struct fitting *fitting, const struct
 	struct candidate c = { .machine = machine,
 			       .admission = admission_of(input->manifest, group, machine->member),
 			       .room = listed->free_bytes < 0 ? INT64_MAX : listed->free_bytes };
-	int64_t pooled = 0;
-	bool pool = false;
+	const struct refit_space *taken = &fitting->result->taken[machine - input->machines];
 
-	c.room -= fitting->result->taken[machine - input->machines];
+	c.room -= taken->bytes;
+	c.need = need_on(input, group, machine, true);
+	c.keeps_driver = has_room(listed->pool_bytes - taken->pool_bytes, c.need.pool_bytes);
 	for (size_t i = 0; i < group->n_sources; i++) {
-		const struct source *source = &group->sources[i];
-		const bool preferred = streq(source->data.preferred, machine->member->id);
-		const bool present = source->kind == REFIT_STANDBY
-					     ? preferred
-					     : snapshot_on(input, source, machine) != NULL;
+		const struct refit_data *source = &group->sources[i];
 
-		c.need += source->data.bytes *
-			  (!present + !(source->data.imported || listed->promotes));
-		c.has_data |= present;
-		c.preferred |= preferred;
-		if (wants_pool(input, source->data.volume)) {
-			pool = true;
-			pooled += source->data.bytes;
-		}
+		c.keeps_driver &=
+			listed->pool_bytes >= 0 || !wants_pool(input, source->data.volume);
+		c.has_data |= refit_snapshot(input, source, machine) != NULL;
+		c.preferred |= streq(source->data.preferred, machine->member->id);
 	}
-	c.need += c.need / SPARE_DIVISOR;
-	c.fits = !listed->problem && (!c.need || c.room - SPARE_BYTES >= c.need);
-	c.keeps_driver =
-		!pool || listed->pool_bytes >= pooled + pooled / SPARE_DIVISOR + SPARE_BYTES;
+	if (!c.keeps_driver)
+		c.need = need_on(input, group, machine, false);
+	c.fits = !listed->problem && has_room(c.room, c.need.bytes);
 	return c;
 }
 
@@ -345,7 +242,7 @@ static int refuse_machine(const char *ns, const char *volume, const struct candi
 			  struct failure *failure)
 {
 	const struct volume_listed *listed = best->machine->listed;
-	_cleanup_free_ char *needed = size_human((uint64_t)(best->need + SPARE_BYTES));
+	_cleanup_free_ char *needed = size_human((uint64_t)(best->need.bytes + SPARE_BYTES));
 	_cleanup_free_ char *left = size_human((uint64_t)MAX2(best->room, (int64_t)0));
 
 	if (listed->problem)
@@ -366,27 +263,34 @@ static const struct salvage_machine *home_of(const struct refit_input *input,
 	const struct salvage_machine *home = NULL;
 
 	for (char **volume = group->volumes; !home && *volume; volume++)
-		home = holder_of(input, record_of(input, *volume));
+		home = refit_holder(input, refit_record(input, *volume));
 	return home;
 }
 
-static void add_fill(const struct fitting *fitting, struct source source,
-		     const struct salvage_machine *machine)
+static void add_fill(const struct fitting *fitting, const struct refit_data *source,
+		     const struct candidate *chosen)
 {
-	const bool standby = source.kind == REFIT_STANDBY;
-	const struct volume_copy *copy = standby ? find_standby(fitting->input, &source)
-						 : snapshot_on(fitting->input, &source, machine);
+	const struct salvage_machine *machine = chosen->machine;
+	const bool standby = source->standby;
+	const struct volume_copy *copy =
+		source->standby ?: refit_snapshot(fitting->input, source, machine);
+	int driver = VOLUME_DIR;
 
+	if (copy)
+		driver = copy->driver;
+	else if (chosen->keeps_driver && machine->listed->promotes &&
+		 wants_pool(fitting->input, source->data.volume))
+		driver = VOLUME_BTRFS;
 	*array_add(fitting->result->fills, fitting->result->n_fills) = (struct refit_fill){
-		.fill = { .volume = xstrdup(source.data.volume),
+		.fill = { .volume = xstrdup(source->data.volume),
 			  .machine = xstrdup(machine->member->id),
-			  .from = xstrdup(standby ? source.data.preferred : machine->member->id),
+			  .from = xstrdup(standby ? source->data.preferred : machine->member->id),
 			  .generation = copy ? copy->generation : 1,
-			  .driver = copy ? copy->driver : VOLUME_DIR,
-			  .snapshot = xstrdup(source.data.snapshot),
+			  .driver = driver,
+			  .snapshot = xstrdup(source->data.snapshot),
 			  .chosen = !standby,
 			  .temporary = !standby },
-		.source = source.kind,
+		.source = source->kind,
 		.present = copy,
 	};
 }
@@ -452,12 +356,14 @@ static int place_group(const struct fitting *fitting, struct group *group, struc
 	for (size_t i = 1; i < count; i++)
 		group->n_candidates += all[i].fits && all[i].admission == all[0].admission;
 	chosen = &all[MIN2(group->choice, group->n_candidates - 1)];
-	fitting->result->taken[chosen->machine - input->machines] += chosen->need;
+	fitting->result->taken[chosen->machine - input->machines].bytes += chosen->need.bytes;
+	fitting->result->taken[chosen->machine - input->machines].pool_bytes +=
+		chosen->need.pool_bytes;
 	/* A committed placement does not keep a service from the machine that it is on. */
 	if (!home || !input->volume)
 		follow_group(fitting->result, group, chosen->machine->member);
 	for (size_t i = 0; i < group->n_sources; i++) {
-		add_fill(fitting, group->sources[i], chosen->machine);
+		add_fill(fitting, &group->sources[i], chosen);
 		if (!chosen->keeps_driver && wants_pool(input, group->sources[i].data.volume))
 			drop_driver(fitting->result, group->sources[i].data.volume,
 				    chosen->machine);
@@ -521,7 +427,7 @@ static int make_plan(const struct fitting *fitting, struct failure *failure)
 	for (size_t i = 0; i < result->n_fills; i++) {
 		const struct fill *fill = &result->fills[i].fill;
 
-		if (record_of(input, fill->volume) ||
+		if (refit_record(input, fill->volume) ||
 		    manifest_volume(result->manifest, fill->volume))
 			*array_add(fills, count) = *fill;
 	}

@@ -20,6 +20,11 @@ struct refit_backup {
 	bool imported;	       /* the download is no snapshot, but the volume itself */
 };
 
+/* Disk space on one machine. */
+struct refit_space {
+	int64_t bytes, pool_bytes;
+};
+
 /* Sets *ret to the plan of a deploy, which may have refusals. The snapshots of the fills need not
  * exist. Returns 0, or a negative errno with `failure`. */
 typedef int refit_plan_fn(const struct manifest *manifest, const struct fill *fills, size_t n_fills,
@@ -36,8 +41,8 @@ struct refit_input {
 	size_t n_backups;
 	const struct salvage_machine *machines; /* the members; one without `listed` is lost */
 	size_t n_machines;
-	const int64_t *taken; /* bytes that other restores need on each of them; may be NULL */
-	refit_plan_fn *plan;  /* NULL: the best machines are used without a plan */
+	const struct refit_space *taken; /* by other restores, on each of them; may be NULL */
+	refit_plan_fn *plan;		 /* NULL: the best machines are used without a plan */
 	void *userdata;
 };
 
@@ -47,7 +52,7 @@ enum refit_source {
 	REFIT_EMPTY,   /* it is lost, and has `backup: false` and no standby */
 };
 struct refit_fill {
-	struct fill fill; /* its generation is valid only with `present` */
+	struct fill fill; /* without `present`, it describes the download, but not its generation */
 	enum refit_source source;
 	bool present; /* the snapshot exists */
 };
@@ -55,9 +60,9 @@ struct refit {
 	struct manifest *manifest; /* adapted */
 	struct refit_fill *fills;
 	size_t n_fills;
-	int64_t *taken;	   /* as in the input, with the bytes of this restore */
-	char **notes;	   /* one line for each change of the manifest */
-	struct plan *plan; /* NULL: none was made */
+	struct refit_space *taken; /* as in the input, with the bytes of this restore */
+	char **notes;		   /* one line for each change of the manifest */
+	struct plan *plan;	   /* NULL: none was made */
 };
 
 /* Tries the machines in their order, and then without reservations, until a plan has no refusals.
@@ -68,8 +73,6 @@ void refit_clear(struct refit *refit);
 
 /* Whether the row gets RESTORATION_EMPTY, so that its services must treat it as a new volume. */
 bool refit_starts_empty(const struct plan_volume *volume);
-/* Whether no machine has listed the recorded copy with all its data. */
-bool refit_is_lost(const struct refit_input *input, const struct head_volume *record);
 /* Returns the volume and those that need the same machine. The caller owns the list. */
 char **refit_group(const struct manifest *manifest, const char *volume);
 /* Whether the machine can take volumes and instances now. */

@@ -75,5 +75,5 @@ bool unfinished_is_obsolete(const struct unfinished_restore *restore, const stru
 		return streq(head->restored, restore->backup) &&
 		       has_restored_since(head, restore->revision);
 	record = head_volume(head, restore->volume, NULL);
-	return record && record->generation != restore->generation;
+	return (record ? record->generation : 0) != restore->generation;
 }

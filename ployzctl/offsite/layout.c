@@ -245,6 +245,7 @@ static void take_fill(const struct layout *layout, struct restoration *restorati
 	}
 	volume->machine = snapshot_member(snapshot, chosen->fill.machine)->id;
 	volume->from = snapshot_member(snapshot, chosen->fill.from)->id;
+	volume->pooled = chosen->fill.driver == VOLUME_BTRFS;
 	volume->present |= chosen->present;
 }
 

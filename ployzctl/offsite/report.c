@@ -1,5 +1,6 @@
 /* Prints the plan of a restore, and what the operator must do after it. */
 #include "lib/model/alert.h"
+#include "lib/model/concession.h"
 #include "ployzctl/offsite/restore.h"
 
 static int64_t bytes_of(const struct restored_volume *volume)
@@ -77,6 +78,22 @@ static void note_source(const struct restoration *restoration, const struct rest
 				    volume->name, (long long)volume->catalogue->number, time));
 }
 
+/* No deploy can replace a lost image while the service's volume is lost too. */
+static void note_unsaved_image(const struct restoration *restoration,
+			       const struct plan_refusal *refusal, char ***notes)
+{
+	const char *key = NULL;
+	const struct service *service = concession_subject(restoration->manifest, refusal, &key);
+
+	if (service && (!*key || streq(key, ".image")) &&
+	    !restoration_image(restoration, service->name))
+		strv_push_unique(notes,
+				 xasprintf("the backup lacks the image of service %s; if that is "
+					   "lost, `ployzctl offsite restore %s` returns the "
+					   "revision and all volumes to the backup",
+					   service->name, restoration->ns));
+}
+
 static char **notes_of(const struct restoration *restoration)
 {
 	char **notes = restoration->volume ? NULL : catalogue_unsaved(restoration->saved);
@@ -94,6 +111,8 @@ static char **notes_of(const struct restoration *restoration)
 			strv_push_unique(&notes,
 					 xasprintf("service %s stays as it is: %s",
 						   plan->slots[i].service, plan->slots[i].stays));
+	for (size_t i = 0; plan && restoration->volume && i < plan->n_refusals; i++)
+		note_unsaved_image(restoration, &plan->refusals[i], &notes);
 	for (char **note = restoration->notes; note && *note; note++)
 		strv_push(&notes, xstrdup(*note));
 	for (size_t i = 0; head && i < head->n_volumes; i++)

@@ -192,7 +192,8 @@ static int import_volume(const struct repository *repository, struct restoration
 							  : NULL };
 	struct volume_change change = { .volumes = (char *[]){ volume->name, NULL },
 					.machine = (char *)volume->machine,
-					.source = volume->label };
+					.source = volume->label,
+					.driver = volume->pooled ? VOLUME_BTRFS : VOLUME_AUTO };
 	struct deploy_request request = { .ns = (char *)restoration->ns,
 					  .why = ctl->options.why,
 					  .plan_seq = restoration->sequence,

@@ -21,6 +21,7 @@ struct restored_volume {
 	int64_t epoch; /* as in struct fill */
 	char *label;   /* of its snapshot or its import */
 	enum arrival arrival;
+	bool pooled;		    /* it arrives in the btrfs pool */
 	bool present;		    /* an earlier command has brought the archive */
 	const char *machine, *from; /* of the volume and of its snapshot; borrowed */
 	bool imported;		    /* this command has made it a volume */
@@ -53,7 +54,7 @@ struct layout {
 	struct pairs chosen; /* name of such a machine → the member that the operator has named */
 	struct pairs map;    /* name of each such machine → id of a member */
 	struct salvage_machine *machines; /* those of the inventory */
-	int64_t *taken;			  /* as in struct refit_input */
+	struct refit_space *taken;	  /* as in struct refit_input */
 };
 /* The caller has set `inventory` and `chosen`. Returns like await_answer(). */
 int layout_begin(struct layout *layout, const struct catalogue *catalogue, struct failure *failure);

@@ -224,7 +224,7 @@ back_up() {
 	succeeds schedule pause offsite
 	within 1200 has_ended "$since" || wrong 'the run does not end'
 	succeeds schedule show offsite
-	said 'backup 1 of .* has blog \(2 volumes, [23] images\), feeds \(1 volume, 1 image\), notes;'
+	said 'backup 1 of .* has blog \(2 volumes, [23] images\), feeds \(1 volume, 1 image\), notes \(1 image\);'
 	[ "$outcome" = succeeded ] || wrong "the outcome is '$outcome'"
 	grep -q '^ployz-timerd .*--stdin-filename=feeds.data.tar' "$(lab_root m3)/mnt/restic.log" ||
 		wrong "timerd has not run restic on the volume's machine"

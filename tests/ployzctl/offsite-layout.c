@@ -87,6 +87,8 @@ static const struct row {
 	  { ONE, TWO }, { ROOMY, FREE(2) }, "db {}; web {}; data m1; files m1" },
 	{ .name = "btrfs stays with a pool", DB("'driver':'btrfs'", ""),
 	  { ONE, TWO }, { ROOMY, ROOMY ",'pool_bytes':50000000000" }, "db {}; data m2" },
+	{ .name = "which is all the room that it needs", DB("'driver':'btrfs'", ""),
+	  { ONE, TWO }, { FREE(1) ",'pool_bytes':2000000000,'promotes':true", ROOMY }, "db {}; data m1 in the pool" },
 	{ .name = "but not without one", DB("'driver':'btrfs','quota':'2G'", ""),
 	  { ONE, TWO }, { ROOMY, ROOMY },
 	  "db {}; data m2; volume data becomes a plain directory without a quota: machine two has no btrfs pool" },
@@ -137,8 +139,9 @@ static char *describe(const struct layout *layout, const struct restoration *res
 			strv_push(&parts, xasprintf("its image on %s", list));
 	}
 	for (size_t i = 0; i < restoration->n_volumes; i++)
-		strv_push(&parts, xasprintf("%s %s", restoration->volumes[i].name,
-					    restoration->volumes[i].machine));
+		strv_push(&parts, xasprintf("%s %s%s", restoration->volumes[i].name,
+					    restoration->volumes[i].machine,
+					    restoration->volumes[i].pooled ? " in the pool" : ""));
 	for (char **note = restoration->notes; note && *note; note++)
 		strv_push(&parts, xstrdup(*note));
 	text = strv_join(parts, "; ");
