@@ -51,7 +51,7 @@ const struct verb verbs[] = {
 	  "[--no-build] [--approved DIGEST] [--yes] [--plan-seq N] [--why TEXT] [-v]",
 	  "Deploy a namespace and show its progress", verb_deploy, 0, 0, NULL, &options_deploy,
 	  VERB_WRITES, 0, VERBS_DAILY, "-f shop.yaml --why 'new checkout page'" },
-	{ "rollback", "NS [--to N] [--with-data] [--yes] [--why TEXT] [-v]",
+	{ "rollback", "NS [--to N | --current] [--with-data] [--yes] [--why TEXT] [-v]",
 	  "Redeploy an earlier revision with its original images", verb_rollback, 1, 1,
 	  namespace_argument, &options_rollback, VERB_WRITES, 0, VERBS_DAILY, "shop --to 3" },
 	{ "restart", "NS[/SERVICE]... [--dry-run] [--why TEXT] [-v]",

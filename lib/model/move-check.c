@@ -149,6 +149,11 @@ char *move_unverified(const struct move_survey *survey)
 		survey->ns, survey->volume, survey->source->verifies ? survey->to : survey->from);
 }
 
+int64_t move_with_margin(int64_t bytes)
+{
+	return bytes + bytes / SPARE_DIVISOR + SPARE_BYTES;
+}
+
 int64_t move_room(const struct move_survey *survey)
 {
 	return survey->driver == VOLUME_BTRFS ? survey->target->pool_bytes
@@ -228,7 +233,7 @@ static bool takes_space(const struct move_survey *survey)
 
 int64_t move_with_spare(int64_t bytes)
 {
-	return bytes + bytes / SPARE_DIVISOR + SPARE_BYTES;
+	return move_with_margin(bytes);
 }
 
 int64_t move_needed(const struct move_survey *surveys, size_t count,

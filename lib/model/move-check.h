@@ -79,6 +79,8 @@ char *move_unverified(const struct move_survey *survey);
 uint64_t move_pause_usec(const struct move_survey *surveys, size_t count, bool busy);
 /* Returns a line with both estimates, or NULL if there is no pause. The caller frees it. */
 char *move_pause_text(const struct move_survey *surveys, size_t count);
+/* Returns the free space that copies of this size need. */
+int64_t move_with_margin(int64_t bytes);
 /* Returns the free space (-1: unknown) where the new copy is created. */
 int64_t move_room(const struct move_survey *survey);
 

@@ -2,6 +2,7 @@
 #include "placerd/recovery/recovery.h"
 
 #include "lib/model/mounts.h"
+#include "lib/model/move-check.h"
 #include "lib/model/move-site.h"
 
 /* --- failovers */
@@ -121,7 +122,17 @@ static int64_t saved_bytes(const struct offsite_state *offsite)
 	return bytes;
 }
 
-/* No size matters if a second copy of all that is on the disk would fit with a wide margin. The
+static int64_t least_room(const struct plan_input *cluster)
+{
+	int64_t least = INT64_MAX;
+
+	for (size_t i = 0; i < cluster->n_machines; i++)
+		if (cluster->machines[i].copies && cluster->machines[i].copies->free_bytes >= 0)
+			least = MIN2(least, cluster->machines[i].copies->free_bytes);
+	return least;
+}
+
+/* No size matters if a second copy of all that is on the disk would fit. The
  * probe describes that disk only if it shows the same free space. */
 bool protection_needs_sizes(const struct recovery_input *input, const struct machine_view *machine)
 {
@@ -130,10 +141,14 @@ bool protection_needs_sizes(const struct recovery_input *input, const struct mac
 		      engine_room = (int64_t)machine->probe->disk_free;
 	const int64_t used = (int64_t)machine->probe->disk - engine_room;
 
-	if (!request->offsite || !machine->copies->n_copies || room < 0)
+	if (!machine->copies->n_copies || room < 0)
+		return false;
+	if (!request->protection && least_room(&input->cluster) < move_with_margin(used))
+		return true;
+	if (!request->offsite)
 		return false;
 	if (llabs(room - engine_room) > room / 100)
 		return true;
-	return room - used - used / 10 - (1LL << 30) <
+	return room - move_with_margin(used) <
 	       (request->protection ? 0 : saved_bytes(request->offsite));
 }

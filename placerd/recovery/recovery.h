@@ -90,11 +90,6 @@ void volumes_list_saved(struct scenario *scenario, struct risk_loss *loss);
 
 /* Starts the slots that are still on lost machines on the other ones. */
 void replicas_recover(struct scenario *scenario);
-/* The first plans the command that deploys the namespace again; the second adds and applies it. */
-struct plan *replicas_plan_redeploy(const struct scenario *scenario,
-				    const struct namespace_view *view);
-void replicas_redeploy(struct scenario *scenario, struct namespace_view *view,
-		       const struct plan *plan);
 
 /* --- loss.c */
 

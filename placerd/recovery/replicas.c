@@ -99,33 +99,8 @@ static void leave_members(struct scenario *scenario)
 			scenario_command(scenario, "machine drain %s", *machine);
 }
 
-/* The number of a later revision is not known in advance, so the command names the present one. */
-static struct manifest *present_manifest(const struct scenario *scenario, const char *ns)
-{
-	const struct namespace_view *view = scenario->input->cluster.others;
-
-	while (!streq(view->head->ns, ns))
-		view++;
-	return (struct manifest *)view->manifest;
-}
-
-struct plan *replicas_plan_redeploy(const struct scenario *scenario,
-				    const struct namespace_view *view)
-{
-	const struct plan_request request = { .manifest =
-						      present_manifest(scenario, view->head->ns) };
-
-	return scenario_plan(scenario, view, &request);
-}
-
-void replicas_redeploy(struct scenario *scenario, struct namespace_view *view,
-		       const struct plan *plan)
-{
-	scenario_command(scenario, "rollback %s --to %lld", plan->ns, (long long)plan->revision);
-	scenario_commit(scenario, view, plan, present_manifest(scenario, plan->ns));
-}
-
-/* Only a deploy replaces the slots of a removed machine, and those with a shared volume. */
+/* Only a deploy replaces the slots of a removed machine, and those with a shared or an adopted
+ * volume. */
 void replicas_recover(struct scenario *scenario)
 {
 	leave_members(scenario);
@@ -135,9 +110,11 @@ void replicas_recover(struct scenario *scenario)
 
 		if (!can_plan(scenario, view))
 			continue;
-		plan = replicas_plan_redeploy(scenario, view);
+		plan = scenario_plan(scenario, view, &(struct plan_request){ .manifest = NULL });
 		scenario_explain(scenario, plan);
-		if (count_starts(plan) && !plan_fresh_volume(plan))
-			replicas_redeploy(scenario, view, plan);
+		if (!count_starts(plan) || plan_fresh_volume(plan))
+			continue;
+		scenario_command(scenario, "rollback %s --current", plan->ns);
+		scenario_commit(scenario, view, plan, NULL);
 	}
 }

@@ -4,7 +4,7 @@
  * machine, and the others take their newest copy on that machine or in the backup. */
 #include "placerd/recovery/recovery.h"
 
-#include "lib/model/mounts.h"
+#include "lib/model/move-check.h"
 
 struct lost_volume {
 	struct salvage salvage;
@@ -96,20 +96,65 @@ static void adopt(const struct group *group)
 	move_records(group, scenario_head(group->scenario, group->view));
 }
 
-/* In this function and the next, `trial` is the namespace after the adoptions. */
-static int adopt_and_redeploy(const struct group *group, const struct namespace_view *trial,
-			      struct failure *failure)
+/* Returns the first service that mounts a volume of the group, or NULL. */
+static const struct service *service_of(const struct group *group)
 {
+	const struct manifest *manifest = group->view->manifest;
+
+	for (size_t i = 0; manifest && i < manifest->n_services; i++)
+		if (service_mounts(&manifest->services[i], group->names[0]))
+			return &manifest->services[i];
+	return NULL;
+}
+
+/* Takes the adopted copies on to a machine that can run their services. Returns false if there is
+ * none. In this function and the next ones, `trial` is the namespace after the adoptions. */
+static bool adopt_and_migrate(const struct group *group, const struct namespace_view *trial,
+			      const struct service *service)
+{
+	struct scenario *scenario = group->scenario;
+	int64_t bytes = 0;
+
+	for (size_t i = 0; i < group->count; i++)
+		bytes += MAX2(group->volumes[i].used->copy->bytes, (int64_t)0);
+	for (size_t i = 0; i < scenario->n_machines; i++) {
+		const struct machine_view to = scenario->machines[i];
+		struct relocation relocation = { .service = service->name,
+						 .slot = -1,
+						 .to = to.member->id };
+		_cleanup_(plan_freep) struct plan *plan = NULL;
+
+		if (!to.copies || to.copies->problem ||
+		    !salvage_admits(&service->placement, to.member) ||
+		    (to.copies->free_bytes >= 0 && to.copies->free_bytes < move_with_margin(bytes)))
+			continue;
+		plan = scenario_plan(scenario, trial,
+				     &(struct plan_request){ .relocation = &relocation });
+		if (method_check_plan(plan, trial->manifest, group->names, NULL) < 0)
+			continue;
+		adopt(group);
+		scenario_command(scenario, "migrate %s/%s --to %s", plan->ns, service->name,
+				 relocation.to);
+		scenario_use_space(scenario, relocation.to, bytes);
+		scenario_commit(scenario, group->view, plan, NULL);
+		return true;
+	}
+	return false;
+}
+
+/* The services start with the other replicas, when all volumes of the namespace are back. */
+static int adopt_all(const struct group *group, const struct namespace_view *trial,
+		     struct failure *failure)
+{
+	const struct service *service = service_of(group);
 	_cleanup_(plan_freep) struct plan *plan = NULL;
 
-	if (trial->manifest && services_mount(trial->manifest, group->names[0])) {
-		plan = replicas_plan_redeploy(group->scenario, trial);
-		if (method_check_plan(plan, trial->manifest, group->names, failure) < 0)
-			return -EPERM;
-	}
+	if (service)
+		plan = scenario_plan(group->scenario, trial,
+				     &(struct plan_request){ .manifest = NULL });
+	if (plan && method_check_plan(plan, trial->manifest, group->names, failure) < 0)
+		return adopt_and_migrate(group, trial, service) ? 0 : -EPERM;
 	adopt(group);
-	if (plan && plan->changes)
-		replicas_redeploy(group->scenario, group->view, plan);
 	return 0;
 }
 
@@ -173,14 +218,17 @@ static int attempt(const struct group *group, const struct lost_volume *leader,
 		if (!is_adopted(volume) && !(restored && restored->used))
 			restored = volume;
 	}
-	if (fails_over)
-		return method_fail_over(group->scenario, group->view, &leader->salvage, choice,
-					failure);
+	if (fails_over &&
+	    method_fail_over(group->scenario, group->view, &leader->salvage, choice, failure) == 0)
+		return 0;
+	if (choice && choice->machine && choice->machine->listed->problem)
+		return failure_set(failure, FAILURE_REFUSED, NULL, "on machine %s, %s",
+				   choice->machine->member->id, choice->machine->listed->problem);
 	trial.head = head = codec_copy(&head_schema, trial.head);
 	move_records(group, head);
 	if (restored)
 		return adopt_and_restore(group, &trial, restored, failure);
-	return adopt_and_redeploy(group, &trial, failure);
+	return adopt_all(group, &trial, fails_over ? NULL : failure);
 }
 
 /* Nothing starts on a machine that is drained. */

@@ -3,11 +3,13 @@
 
 struct rollback_options {
 	int64_t to;
-	bool with_data;
+	bool current, with_data;
 };
 static const struct config_row rows[] = {
 	{ "to", CONFIG_INT, offsetof(struct rollback_options, to), NULL, "N",
 	  "revision to deploy; by default, the previous revision", 1, INT64_MAX },
+	{ "current", CONFIG_BOOL, offsetof(struct rollback_options, current), NULL, NULL,
+	  "deploy the committed revision again, to start the instances that it lacks", 0, 0 },
 	{ "with-data", CONFIG_BOOL, offsetof(struct rollback_options, with_data), NULL, NULL,
 	  "also return the volumes to their snapshots from the end of that revision", 0, 0 },
 	OPTION_YES(" before removing all services, replacing data or starting without it"),
@@ -70,13 +72,21 @@ int verb_rollback(struct ployzctl *ctl, const struct command *command)
 {
 	const struct rollback_options *options = command->options;
 	const char *ns = command->words[0];
-	const int64_t wanted[] = { options->to ? options->to : REVISION_BEFORE, REVISION_CURRENT };
+	int64_t wanted[] = { options->to ? options->to : REVISION_BEFORE, REVISION_CURRENT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(revisions_clear) struct revisions revisions = { 0 };
 	_cleanup_(deploy_task_clear) struct deploy_task task = { .ctl = ctl };
 	const struct revision *revision = &revisions.items[0];
-	int code = session_open(ctl);
+	int code = 0;
 
+	if (options->current && (options->to || options->with_data))
+		return session_refuse(
+			FAILURE_INVALID, "give only one of them",
+			"cannot use --current with %s: that option needs another revision",
+			options->to ? "--to" : "--with-data");
+	if (options->current)
+		wanted[0] = REVISION_CURRENT;
+	code = session_open(ctl);
 	if (!code && options->with_data)
 		code = features_require(ctl, FEATURE_BRANCHES, "rollback --with-data");
 	if (code)

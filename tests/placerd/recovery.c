@@ -15,7 +15,7 @@
 #define FAILOVER(service) "; migrate shop/" service " --from-standby"
 #define ADOPT(machine) \
 	"; machine rm --force m1; volume adopt shop/data --on " machine " --from copy"
-#define REDEPLOY "; rollback shop --to 3"
+#define REDEPLOY "; rollback shop --current"
 #define MIB (1LL << 20)
 #define MACHINES_MAX 8
 
@@ -67,14 +67,18 @@ static const struct loss_row rows[] = {
 	  .lost = "m1 m2" },
 	{ LOSS("a standby without room for a copy", "m1; m2 disk=70M; m3", DB(""), "db.0@m1=ready",
 	       "standby:data:m2:7", "complete; db 0 1; data standby m2" FAILOVER("db")) },
-	{ LOSS("a standby without memory yields to the backup", "m1; m2 mem=1G; m3",
-	       DB(MEMORY("2G")), "db.0@m1=ready", "standby:data:m2:7 backup:data:-:6",
-	       "complete; db 0 1; data backup m3 !1; offsite restore shop/data"),
+	{ LOSS("a standby without memory moves on", "m1; m2 mem=1G; m3", DB(MEMORY("2G")),
+	       "db.0@m1=ready", "standby:data:m2:7 backup:data:-:6",
+	       "complete; db 0 1; data standby m3" ADOPT("m2") "; migrate shop/db --to m3"),
+	  .problems = "failover-refused shop/data" },
+	{ LOSS("only a restore adapts the placement", THREE, DB(ON("m1")), "db.0@m1=ready",
+	       "standby:data:m3:7 backup:data:-:6",
+	       "complete; db 0 1; data backup m2 !1; offsite restore shop/data"),
 	  .problems = "failover-refused shop/data" },
 	{ LOSS("a standby outside the placement", THREE, DB(ON("m1")), "db.0@m1=ready",
 	       "standby:data:m2:7", "partial; db 0 0; data none !1"),
 	  .problems = "failover-refused shop/data" },
-	{ LOSS("two failovers share the memory", "m1 mem=8G; m2; m3", TWO_DBS(MEMORY("3G")),
+	{ LOSS("two failovers share the memory", "m1 mem=8G; m2; m3 mem=1G", TWO_DBS(MEMORY("3G")),
 	       "a.0@m1=ready b.0@m1=ready", "standby:data:m2:7 standby:logs:m2:7",
 	       "partial; a 0 1; b 0 0; data standby m2; logs none !1" FAILOVER("a")),
 	  .problems = "failover-refused shop/logs" },
