@@ -185,7 +185,8 @@ int rollout_cancel(struct rollout *r, const char *operator_)
 	/* The rollout is already being aborted. */
 	if (failure_is_set(&r->failure) && !r->committed)
 		return 0;
-	if (r->phase >= PHASE_COMMIT)
+	/* A standby commits nothing, and the copy of its images may take long. */
+	if (r->phase >= PHASE_COMMIT && !(r->request->capture && r->phase == PHASE_SUPPLY))
 		return -EALREADY;
 	free(r->cancelled);
 	r->cancelled = xstrdup(operator_ ? operator_ : "an unnamed operator");

@@ -15,7 +15,7 @@ void rollout_free(struct rollout *rollout);
 extern const struct phase_row phases[PHASE_COUNT];
 /* Polls the current phase and performs the resulting transitions. */
 void rollout_poll(struct rollout *rollout, uint64_t now_usec);
-/* Makes the rollout fail at the next poll. Returns -EALREADY once PHASE_COMMIT has been reached. */
+/* Makes the rollout fail at the next poll. Returns -EALREADY if it is too late for that. */
 int rollout_cancel(struct rollout *rollout, const char *operator_);
 /* Handles a progress event from agentd by polling the affected instance again. */
 void rollout_on_progress(struct rollout *rollout, const struct progress *progress);
