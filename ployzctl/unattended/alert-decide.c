@@ -17,7 +17,7 @@
 
 static bool is_kind(const struct problem *problem, enum problem_kind kind)
 {
-	return streq(problem->kind, problem_kind_name(kind));
+	return problem_kind_of(problem) == kind;
 }
 
 /* The test adds a link and a table on every machine, which is too much for every check. It also

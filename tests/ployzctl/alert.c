@@ -376,6 +376,22 @@ static void test_urls(void)
 	}
 }
 
+static void test_protection(void)
+{
+	struct alert_problem entry = { .problem.kind = (char *)"failover-refused",
+				       .present = true,
+				       .wait_ms = 1 };
+	struct alert_memory memory = { .problems = &entry, .n_problems = 1 };
+
+	ok(alert_plans_protection(&memory), "the protected volumes are planned when that is due");
+	memory.protection_ms = 1;
+	ok(!alert_plans_protection(&memory), "and not in every check");
+	entry.wait_ms = 0;
+	ok(alert_plans_protection(&memory), "but once more before a new problem is sent");
+	entry.open = true;
+	ok(!alert_plans_protection(&memory), "and not for one that was sent");
+}
+
 int main(void)
 {
 	test_histories();
@@ -386,5 +402,6 @@ int main(void)
 	test_hidden();
 	test_formats();
 	test_urls();
+	test_protection();
 	return tap_done();
 }

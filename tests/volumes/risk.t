@@ -62,7 +62,7 @@ append shop.test second
 succeeds offsite backup
 case_result 'a backup for which no disk has room is a problem before it runs' "$work/out"
 
-ployzctl --dir "$lab" dev kill m2 >/dev/null || bail 'cannot kill m2'
+fault kill m2 >"$work/fault.out" || bail 'cannot kill m2'
 succeeds machine rm --force m2 --yes
 said 'stops shop.test .*from its off-site backup'
 sed -n 's/^  ployzctl //p' "$work/out" >"$work/commands"
