@@ -93,6 +93,8 @@ if ($ENV{HELD_RESTIC}) {
 } else {
 	my ($call, $point, $count) = trap_in 'armed';
 	put '>>', 'calls', hostname() . " @command";
+	# A backup uploads a saved image again only if this check fails.
+	die "blob not found\n" if defined $count && $call =~ /^filename=.*image/ && "@command" =~ / stats /;
 	if (defined $count && "@command" =~ $call && rename "$directory/armed", "$directory/taken") {
 		if ($point =~ /^(in|out)put$/) {
 			interpose $point, \&relay_bytes, $count;

@@ -139,7 +139,7 @@ arm_backup() { # arm_backup STEP
 	catalogue) arm 'filename=catalogue.json' '^write .*/snapshots/' 1 ;;
 	stored) arm 'filename=catalogue.json' '^remove .*/locks/' 1 ;;
 	forget) arm ' forget ' '^remove .*/snapshots/' 3 ;;
-	prune) arm ' forget ' '^remove .*/index/' 1 ;;
+	prune) arm ' prune' '^remove .*/index/' 1 ;;
 	esac
 }
 
@@ -151,6 +151,21 @@ codes_of() { # codes_of STEP/FAULT
 	image/machine) echo 0 6 ;; # the rest of the image may have been on its way
 	*) echo 6 ;;
 	esac
+}
+
+# A run that has saved a volume leaves an incomplete backup, if it still reaches the repository. Without its catalogue,
+# that is debris for the next run.
+drop_incomplete() { # drop_incomplete STEP FAULT
+	ctl --json offsite ls | jq -c "select(.backup > $last)" >"$work/newest"
+	if [ ! -s "$work/newest" ]; then
+		[ "$2" != restic ] || wrong 'the other parts are not saved'
+		return
+	fi
+	case $1:$(jq -r '[.state, .lost[], .flawed[]] | join(" ")' "$work/newest") in
+	'first:incomplete shop/data' | 'second:incomplete shop/files' | 'image:incomplete shop') ;;
+	*) wrong "the backup does not name what it lacks: $(cat "$work/newest")" ;;
+	esac
+	rm "$repository/snapshots/$(jq -r .catalogue "$work/newest")"
 }
 
 # A runner that is killed has another host name than the next one, so restic cannot tell that its lock is stale. An
@@ -172,6 +187,7 @@ backup_case() { # backup_case STEP FAULT
 	mend "$2"
 	[ "$2" != agentd ] || rm "$(data_dir "$(live_copy shop/data)")/large"
 	has_ended_with "$(codes_of "$1/$2")" "$(reason_of "$2")"
+	case $1/$2:$(ctl_code "$out") in first/*:6 | second/*:6 | image/*:6) drop_incomplete "$1" "$2" ;; esac
 	listed=$(states)
 	case $1:$(ctl_code "$out") in
 	stored:* | forget:* | prune:* | *:0) saved=$written last=$((last + 1)) ;;
@@ -380,7 +396,8 @@ case_slow() {
 case_disk() {
 	writes
 	disk_fill m2
-	is_refused 6 'm2.*[Ss]pace|[Ss]pace.*m2' offsite backup
+	succeeds offsite backup
+	saved=$written last=$((last + 1))
 	cp "$work/out" "$out"
 	is_refused 6 'machine m2 needs .* of disk space' offsite restore shop --yes
 	cat "$work/out" >>"$out"
@@ -390,7 +407,7 @@ case_disk() {
 	has_data shop "$written" v1
 	restores_beside
 	backs_up
-	report 'disk: a snapshot and a restore are refused without space, and change nothing'
+	report 'disk: without space, a backup uses the other machine, and a restore is refused'
 }
 
 case_away() {
