@@ -56,7 +56,7 @@ void restoration_record_end(struct ployzctl *ctl, const struct restoration *rest
 			failure.message);
 }
 
-/* --- --abandon */
+/* --- giving up */
 
 /* Whether another unfinished restore of the namespace is for this volume. */
 static bool is_wanted(const struct offsite_state *state, const struct unfinished_restore *abandoned,

@@ -160,7 +160,7 @@ case_result 'the volumes of a service leave a dead member together, and one star
 append shop.test c
 succeeds machine rm --force m2 --yes
 succeeds offsite restore shop/old --yes
-[ "$(ctl volume export shop/old 2>"$out" | tar -xO ./journal)" = a ] || wrong "the volume lacks its data: $(cat "$out")"
+[ "$(ctl volume export shop/old 2>"$out" | tar -xO ./journal | xargs)" = a ] || wrong "the volume lacks its data: $(cat "$out")"
 [ -n "$(live_copy shop/old)" ] || wrong "the volume is not live: $(ctl volume ls shop -o wide 2>&1)"
 has_all 'a c' a 'a b c'
 case_result 'a volume that no service mounts returns after the removal of its machine' "$work/out"
