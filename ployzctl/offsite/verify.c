@@ -53,7 +53,29 @@ static bool verify_whole(const struct backup_source *source, const struct saved_
 			FAILURE_FAILED,
 			"provide that, deploy the namespace, and run `ployzctl offsite backup`",
 			"cannot verify namespace %s: its backup lacks %s", ns, lacks);
-	return !damaged && !saved->lacks;
+	return !damaged && !saved->lacks && !saved->lost;
+}
+
+/* A restore takes a volume that the backup lacks from an earlier one, so that part is read. */
+static void report_lacking(struct backup_source *source, const char *ns, const char *volume)
+{
+	const struct listed_backup *backup =
+		backup_list_find_volume(&source->list, ns, volume, source->at_s);
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_free_ char *earlier = NULL;
+	const struct catalogue *catalogue = NULL;
+	const struct part *part = NULL;
+
+	if (backup && source_read(source, backup, ns, &catalogue, &failure) == 0)
+		part = catalogue_volume(catalogue_namespace(catalogue, ns), volume);
+	if (failure_is_set(&failure))
+		session_report(&failure);
+	if (part && verify_part(&source->repository, ns, "volume", part))
+		earlier = xasprintf(", but backup %lld has it intact", (long long)backup->number);
+	session_refuse(FAILURE_FAILED,
+		       "run `ployzctl offsite backup`, which saves it or gives the reason",
+		       "cannot verify volume %s/%s: the last backup lacks it%s", ns, volume,
+		       earlier ?: "");
 }
 
 /* Returns the exit code. */
@@ -74,6 +96,8 @@ static int verify_namespace(struct backup_source *source, const char *ns)
 		intact &= verify_part(&source->repository, ns, "volume", &saved->volumes[i]);
 	for (size_t i = 0; i < saved->n_images; i++)
 		intact &= verify_part(&source->repository, ns, "image", &saved->images[i]);
+	for (char **volume = saved->lost; volume && *volume && !ctl->ended; volume++)
+		report_lacking(source, ns, *volume);
 	if (ctl->ended)
 		return await_report(ctl, NULL);
 	size = size_human((uint64_t)catalogue_bytes(saved));

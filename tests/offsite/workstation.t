@@ -94,6 +94,14 @@ has_ballast shop
 cp "$work/honest" "$work/wrapped/restic"
 case_result 'other bytes than those of the backup are refused' "$work/out"
 
+sed -i "1a case \"\$*\" in *filename=shop.files.tar*) exit 1 ;; esac" "$work/wrapped/restic"
+! "$workstation/run" offsite backup >"$work/out" 2>&1 || wrong 'the backup succeeds'
+! "$workstation/run" offsite verify >"$work/out" 2>&1 || wrong 'verify succeeds'
+said 'shop/files: the last backup lacks it, but backup 2 has it intact'
+cp "$work/honest" "$work/wrapped/restic"
+carries_little offsite backup
+case_result 'verify reads a volume that the last backup lacks from the one before' "$work/out"
+
 cat "$lab"/m?/log/*.log >>"$work/shown" || bail 'cannot read the logs'
 end_pid "$sshd_pid"
 cluster_new second
@@ -108,6 +116,21 @@ case_result 'a new cluster is restored, and the machine of the service downloads
 is "$(ctl --json deploy ls shop | jq -r .operator | sort -u)" "$(grep -rh '^operator = ' "$workstation" | cut -d ' ' -f 3)" \
 	"every deploy is that of the workstation's operator"
 is "$(grep -cF -e "$PASSWORD" -e "$(sed -n 5p "$ssh_dir/user")" "$work/shown")" 0 'no argument, output or log has a credential'
+
+inside m2 ip route add prohibit "$SERVER" || bail 'cannot cut m2 off'
+carries_little offsite restore shop/data --yes
+said 'm2 gets its data over the mesh'
+has_run m1 ' dump .*/shop.data.tar'
+has_ballast shop
+case_result 'another machine downloads for one that cannot reach the repository' "$work/out"
+
+inside m1 ip route add prohibit "$SERVER" && nft insert rule inet workstation sent ip daddr "$SERVER" accept ||
+	bail 'cannot change the routes'
+ln -s "$real_restic" "$workstation/bin/"
+works offsite ls
+said 'restic runs on this computer.* complete '
+case_result 'a workstation with restic reads a repository that only it reaches' "$work/out"
+
 works volume export shop/data
 ok 'the counter notices a volume that the workstation does carry' test "$took_kb" -ge "$VOLUME_KB"
 done_testing
