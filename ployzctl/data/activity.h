@@ -1,4 +1,4 @@
-/* Tells a slow program from one that has stalled. */
+/* Distinguishes a slow program from one that has stalled. */
 #ifndef PLOYZ_PLOYZCTL_ACTIVITY_H
 #define PLOYZ_PLOYZCTL_ACTIVITY_H
 
