@@ -8,21 +8,21 @@
 #define RESERVE_BYTES (512ull << 20) /* agentd keeps this much of the disk free */
 
 /* A machine that stays in service. */
-struct keeper {
+struct location {
 	const struct host *host;
 	bool holds;    /* it has the image after the commit */
 	bool eligible; /* the service could run there */
 	bool standby;  /* it gets the image anyway, for a failover */
 	bool apart;    /* no holder is in its zone */
 };
-struct keepers {
-	struct keeper *items;
+struct locations {
+	struct location *items;
 	size_t count;
 };
 
-static void keepers_clear(struct keepers *keepers)
+static void locations_clear(struct locations *locations)
 {
-	free(keepers->items);
+	free(locations->items);
 }
 
 /* Adds the machines to which the plan already brings the image, also for other services. */
@@ -55,11 +55,12 @@ static bool can_take(const struct placing *placing, const struct host *host)
 }
 
 /* Returns the machines that have the image or can take it. */
-static struct keepers find_keepers(const struct placing *placing)
+static struct locations find_locations(const struct placing *placing)
 {
 	const struct planning *planning = placing->planning;
 	_cleanup_(map_clear_borrowed) struct map receivers = MAP_INIT;
-	struct keepers keepers = { .items = xcalloc(planning->n_hosts, sizeof(struct keeper)) };
+	struct locations locations = { .items = xcalloc(planning->n_hosts,
+							sizeof(struct location)) };
 
 	find_receivers(placing, &receivers);
 	for (size_t i = 0; i < planning->n_hosts; i++) {
@@ -69,26 +70,26 @@ static struct keepers find_keepers(const struct placing *placing)
 			host_digest(host, placing) || map_get(&receivers, host->view->member->id);
 
 		if (filter > FILTER_ENGINE && (holds || can_take(placing, host)))
-			keepers.items[keepers.count++] = (struct keeper){
+			locations.items[locations.count++] = (struct location){
 				.host = host, .holds = holds, .eligible = filter == FILTER_COUNT
 			};
 	}
-	return keepers;
+	return locations;
 }
 
 /* With `pull: never`, an instance starts only where the image is, so the holders must be eligible
  * as far as there are such machines. */
-static size_t count_missing(const struct placing *placing, const struct keepers *keepers)
+static size_t count_missing(const struct placing *placing, const struct locations *locations)
 {
 	size_t holders = 0, eligible = 0, usable = 0, missing = 0;
 
-	for (size_t i = 0; i < keepers->count; i++) {
-		holders += keepers->items[i].holds;
-		eligible += keepers->items[i].eligible;
-		usable += keepers->items[i].holds && keepers->items[i].eligible;
+	for (size_t i = 0; i < locations->count; i++) {
+		holders += locations->items[i].holds;
+		eligible += locations->items[i].eligible;
+		usable += locations->items[i].holds && locations->items[i].eligible;
 	}
 	if (holders < SPARE_HOLDERS)
-		missing = MIN2(keepers->count, SPARE_HOLDERS) - holders;
+		missing = MIN2(locations->count, SPARE_HOLDERS) - holders;
 	if (placing->service->pull == PULL_NEVER && usable < SPARE_HOLDERS)
 		missing = MAX2(missing, MIN2(eligible, SPARE_HOLDERS) - usable);
 	return missing;
@@ -96,7 +97,7 @@ static size_t count_missing(const struct placing *placing, const struct keepers 
 
 static int compare_targets(const void *a, const void *b)
 {
-	const struct keeper *x = a, *y = b;
+	const struct location *x = a, *y = b;
 	/* Small changes of the free space must not send each new build to another machine, which
 	 * lacks the layers of the previous one. */
 	const uint64_t x_gib = x->host->view->probe->disk_free >> 30;
@@ -113,39 +114,40 @@ static int compare_targets(const void *a, const void *b)
 }
 
 /* Puts the best target first, and the holders last. */
-static void sort_targets(const struct placing *placing, struct keepers *keepers)
+static void sort_targets(const struct placing *placing, struct locations *locations)
 {
 	const struct planning *planning = placing->planning;
 	_cleanup_free_ bool *zones = xcalloc(planning->n_hosts, sizeof(*zones));
 
-	for (size_t i = 0; i < keepers->count; i++)
-		zones[keepers->items[i].host->zone] |= keepers->items[i].holds;
-	for (size_t i = 0; i < keepers->count; i++) {
-		struct keeper *keeper = &keepers->items[i];
+	for (size_t i = 0; i < locations->count; i++)
+		zones[locations->items[i].host->zone] |= locations->items[i].holds;
+	for (size_t i = 0; i < locations->count; i++) {
+		struct location *location = &locations->items[i];
 
-		keeper->apart = !zones[keeper->host->zone];
-		keeper->standby =
+		location->apart = !zones[location->host->zone];
+		location->standby =
 			placing->head && descent_needs_image(planning->input->head, placing->head,
-							     keeper->host->view->member->id);
+							     location->host->view->member->id);
 	}
-	qsort(keepers->items, keepers->count, sizeof(*keepers->items), compare_targets);
+	qsort(locations->items, locations->count, sizeof(*locations->items), compare_targets);
 }
 
 static void add_copies(const struct placing *placing)
 {
-	_cleanup_(keepers_clear) struct keepers keepers = find_keepers(placing);
+	_cleanup_(locations_clear) struct locations locations = find_locations(placing);
 	struct plan *plan = placing->planning->plan;
 
 	/* Only the last copy has further targets, so two copies never end on one machine. */
-	for (size_t missing = count_missing(placing, &keepers); missing > 0; missing--) {
-		const size_t limit = MIN2(keepers.count, missing == 1 ? TARGETS_MAX : 1);
+	for (size_t missing = count_missing(placing, &locations); missing > 0; missing--) {
+		const size_t limit = MIN2(locations.count, missing == 1 ? TARGETS_MAX : 1);
 		struct plan_image *row = array_add(plan->spares, plan->n_spares);
 
 		*row = image_row(placing, placing->source->view->member->id);
-		sort_targets(placing, &keepers);
-		for (size_t i = 0; i < limit && !keepers.items[i].holds; i++)
-			strv_push(&row->targets, xstrdup(keepers.items[i].host->view->member->id));
-		keepers.items[0].holds = true;
+		sort_targets(placing, &locations);
+		for (size_t i = 0; i < limit && !locations.items[i].holds; i++)
+			strv_push(&row->targets,
+				  xstrdup(locations.items[i].host->view->member->id));
+		locations.items[0].holds = true;
 	}
 }
 

@@ -197,7 +197,7 @@ static int run(struct drain *drain, const char *region, const char *subject,
 {
 	struct ployzctl *ctl = drain->ctl;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	int unfinished = options->all ? EXIT_NO : EXIT_DONE, code = EXIT_DONE;
+	int unfinished = options->all ? EXIT_NO : EXIT_DONE, code = EXIT_DONE, stays;
 
 	if (find_work(drain, region, options->no_move ? KEYRING_MACHINES : KEYRING_ALL, &failure) <
 	    0) {
@@ -220,11 +220,14 @@ static int run(struct drain *drain, const char *region, const char *subject,
 	fflush(stdout);
 	if (drain->jobs.count)
 		code = move(drain, subject, options);
-	if (!code && drain_report(drain, subject, document) != 0)
-		code = ctl->signalled ? EXIT_INTERRUPTED : unfinished;
-	if (!ctl->ended && !ctl->signalled)
+	if (code)
+		return code;
+	stays = drain_report(drain, subject, document);
+	if (stays >= 0)
 		spares_replace(ctl);
-	return code;
+	if (!stays)
+		return EXIT_DONE;
+	return ctl->signalled ? EXIT_INTERRUPTED : unfinished;
 }
 
 /* Exactly one of `member` and `region` is set. */

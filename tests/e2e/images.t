@@ -113,5 +113,6 @@ ok 'one that may not be fetched' layered app:4 64
 sed -i 's/app:3/app:4\n    pull: never/' "$work/web.yaml"
 run ctl_at m1 deploy -f "$work/web.yaml"
 exits 0 'runs'
-is "$(id_on m2 app:4)" '' 'only where it is'
+is "$(ctl_at m1 --json ns show wide | grep -o '{"slot":[^}]*}' | grep -o '"machine":"[^"]*"' | sort -u)" '"machine":"m1"' 'only where it is'
+is "$(id_on m2 app:4)" "$(id_on m1 app:4)" 'and the other machine gets a spare copy'
 done_testing
