@@ -74,10 +74,10 @@ sub use_stores {
 	await_answers();
 }
 
-sub leads_all_streams {
-	my ($machine) = @_;
+sub lead_all_streams {
+	my %may_lead = map { $_ => 1 } @_;
 	my @leaders = Command->query(qw(quorum show))->output =~ /^(?:KV_|PLOYZ_)\S+ +\S+ +(\S+)/mg;
-	return @leaders == $STREAMS && all { $_ eq $machine } @leaders;
+	return @leaders == $STREAMS && all { $may_lead{$_} } @leaders;
 }
 
 # Cuts only the link between m2 and m3. The bus of the machine uses its own store, and those of the others use the store
@@ -89,7 +89,7 @@ sub break_pair {
 	program 'tests/lib/use-store', boot_pid($_), boot_pid($_ eq $machine ? $machine : $other) for @MACHINES;
 	await_answers();
 	dev qw(cut m2 m3);
-	happens $LIMIT_S, sub { leads_all_streams 'm1' }, 1 or die "m1 does not become the leader\n";
+	happens $LIMIT_S, sub { lead_all_streams 'm1' }, 1 or die "m1 does not become the leader\n";
 	return sub {
 		program 'tests/lib/use-store', boot_pid $_ for @MACHINES;
 		dev qw(heal m2 m3);
@@ -188,7 +188,7 @@ sub destroy_machine {
 	program qw(rm -rf --one-file-system), glob "$ENV{LAB}/$machine/{etc,state,run,token,engine/*}";
 }
 
-# Waits until no machine gets echoes from this one. That needs no store.
+# Waits until no machine gets echoes from this one, and several stores have elected their leaders.
 sub await_silence {
 	my ($machine) = @_;
 	for my $other (machines_up) {
@@ -199,7 +199,9 @@ sub await_silence {
 		violation 'loss-not-reported', "$other does not report $machine after $LIMIT_S s";
 	}
 	note "no machine gets echoes from $machine";
-	await_answers if @stores > 1;
+	return if @stores == 1;
+	await_answers;
+	happens $LIMIT_S, sub { lead_all_streams machines_up }, 0.5 or violation 'no-leader', "a stream has no leader after $LIMIT_S s";
 }
 
 # An empty machine joins under the name of one that was destroyed and removed. The function runs while it boots.
