@@ -313,9 +313,13 @@ void salvage_set_method(const struct salvage *s, struct salvage_choice *choice)
 	_cleanup_(strv_freep) char **group = NULL;
 
 	if (!choice->copy) {
+		/* Without --at, a volume with `backup: false` starts empty. */
+		const bool dated = s->record && s->record->unsaved;
+
 		choice->method = SALVAGE_BACKUP;
 		strv_push(&choice->commands,
-			  xasprintf("ployzctl offsite restore %s/%s", s->head->ns, s->volume));
+			  xasprintf("ployzctl offsite restore %s/%s%s%s", s->head->ns, s->volume,
+				    dated ? " --at " : "", dated ? choice->taken : ""));
 		return;
 	}
 	if (s->record && service &&

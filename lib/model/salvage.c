@@ -11,8 +11,9 @@
 
 struct entry {
 	struct salvage_choice choice;
-	int64_t epoch;	/* of its last write */
-	int64_t shared; /* of the last write that the volume has too */
+	int64_t epoch;	     /* of its last write */
+	int64_t shared;	     /* of the last write that the volume has too */
+	bool follows_backup; /* by the clocks, although both have one epoch */
 };
 struct ranking {
 	const struct salvage *salvage;
@@ -195,7 +196,8 @@ static void place_copy(const struct ranking *ranking, struct entry *entry)
 	}
 }
 
-/* The backup of another cluster, or of an earlier version, has no epoch. */
+/* The backup of another cluster, or of an earlier version, has no epoch. After a restore of the
+ * store, the next deploy may get the epoch of a backup again. */
 static void add_backup(struct ranking *ranking)
 {
 	struct entry backup = { .choice.taken = offsite_time(ranking->backup.at_s),
@@ -207,12 +209,17 @@ static void add_backup(struct ranking *ranking)
 		if (precedes_backup(ranking, ranking->entries[i].choice.taken))
 			backup.epoch = backup.shared =
 				MAX2(backup.shared, ranking->entries[i].shared);
+	for (size_t i = 0; i < ranking->count; i++) {
+		struct entry *entry = &ranking->entries[i];
+
+		entry->follows_backup = entry->epoch == backup.epoch && entry->choice.taken &&
+					!precedes_backup(ranking, entry->choice.taken);
+	}
 	*array_add(ranking->entries, ranking->count) = backup;
 }
 
 /* --- the order */
 
-/* A backup shares its epoch only with the copies that precede it. */
 static int compare_entries(const void *x, const void *y)
 {
 	const struct entry *a = x, *b = y;
@@ -224,6 +231,8 @@ static int compare_entries(const void *x, const void *y)
 		return p->descent < q->descent ? -1 : 1;
 	if (a->epoch != b->epoch)
 		return a->epoch > b->epoch ? -1 : 1;
+	if (a->follows_backup != b->follows_backup)
+		return a->follows_backup ? -1 : 1;
 	if (!p->copy || !q->copy)
 		return !q->copy - !p->copy;
 	if (p->method != q->method)

@@ -161,6 +161,19 @@ static const struct {
 	int64_t epoch;
 	struct row row;
 } backup_rows[] = {
+	{ 5,
+	  { "a restored store has used the epoch again",
+	    DATA,
+	    PLAIN,
+	    { SILENT, STANDBY(6, LATE), "" },
+	    FAIL_OVER(LATE, "") } },
+	{ 5,
+	  { "a backup from before `backup: false`",
+	    WITH(",'unsaved':true"),
+	    PLAIN,
+	    { SILENT, "", "" },
+	    "to use the off-site backup of 1970-01-01T00:00:30Z, run `ployzctl offsite restore "
+	    "shop/data --at 1970-01-01T00:00:30Z`" } },
 	{ 5, { "only a backup", DATA, PLAIN, { SILENT, "", "" }, BACKUP("") } },
 	{ 5,
 	  { "a backup after the move, whatever the clocks say",
