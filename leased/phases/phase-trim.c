@@ -120,7 +120,7 @@ static void disown_clean_up(struct rollout *r)
 
 enum phase_result phase_trim_start(struct rollout *r)
 {
-	if (r->request->capture)
+	if (r->request->capture || (change_imports(r) && !change_commits(r)))
 		disown_clean_up(r);
 	r->next_volume = 0;
 	return phase_trim_poll(r);
