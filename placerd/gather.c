@@ -36,6 +36,16 @@ static void fail(struct gathering *g, const struct failure *failure)
 	gather_drop(g);
 }
 
+/* timerd keeps the backups in the log only once every member has the feature. */
+static bool log_has_backups(const struct snapshot *s)
+{
+	for (size_t i = 0; i < s->n_members; i++)
+		if (s->members[i].probe &&
+		    !strv_contains(s->members[i].probe->features, feature_name(FEATURE_RECOVERY)))
+			return false;
+	return true;
+}
+
 static void answer(struct gathering *g)
 {
 	const struct snapshot *s = g->snapshot;
@@ -43,6 +53,8 @@ static void answer(struct gathering *g)
 	const struct namespace_entry *own = snapshot_namespace(s, ns);
 	const struct assumptions *assumed = g->request->assumed;
 	const struct policy *policy = map_get(&s->policies, ns);
+	_cleanup_free_ char *subject = subject_make(SUBJECT_OFFSITE_SAVED, NULL, NULL);
+	const struct stamp *backups = map_get(&s->stamps, subject);
 	_cleanup_(views_clear) struct views views = { .n_others = 0 };
 	_cleanup_(plan_freep) struct plan *plan = NULL;
 
@@ -71,6 +83,8 @@ static void answer(struct gathering *g)
 		.relocation = g->request->relocation,
 		.fills = g->request->fills,
 		.n_fills = g->request->n_fills,
+		.offsite = backups ? backups->offsite : NULL,
+		.offsite_unknown = !log_has_backups(s) || (backups && !backups->offsite),
 	});
 	for (size_t i = 0; i < s->n_warnings; i++)
 		plan_add_warning(plan, codec_copy(&warning_schema, s->warnings[i]));

@@ -1,7 +1,8 @@
-/* Snapshot: reads heads, members, regions, claims and one namespace's policy from the store's
- * leader. */
+/* Snapshot: reads heads, members, regions, claims, backups and one namespace's policy from the
+ * store's leader. */
 #include "placerd/placerd.h"
 
+#include "lib/model/offsite.h"
 #include "lib/model/pause.h"
 
 struct snapshot_reading {
@@ -33,8 +34,10 @@ static void stamp_free(void *value)
 {
 	struct stamp *stamp = value;
 
-	if (stamp)
-		manifest_free(stamp->manifest);
+	if (!stamp)
+		return;
+	manifest_free(stamp->manifest);
+	offsite_state_free(stamp->offsite);
 	free(stamp);
 }
 
@@ -263,6 +266,9 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 		*stamp = (struct stamp){ .sequence = entry->sequence,
 					 .time_usec = entry->time_usec };
 		map_put(&s->stamps, entry->subject, stamp);
+		if (subject_match(SUBJECT_OFFSITE_SAVED, entry->subject, NULL, NULL))
+			codec_parse(&offsite_state_schema, entry->data, entry->size, CODEC_LENIENT,
+				    (void **)&stamp->offsite, NULL);
 	}
 	stamp->delivered = true;
 	if (own) {
@@ -344,7 +350,9 @@ struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t
 	_cleanup_free_ char *policy =
 		ns ? subject_make(SUBJECT_POLICY, ns, NULL) : subject_filter(SUBJECT_POLICY);
 	_cleanup_free_ char *pause = ns ? subject_make(SUBJECT_PAUSE, ns, NULL) : NULL;
-	const char *const filters[] = { namespaces, members, regions, claims, policy, pause, NULL };
+	_cleanup_free_ char *backups = subject_filter(SUBJECT_OFFSITE_SAVED);
+	const char *const filters[] = { namespaces, members, regions, claims,
+					backups,    policy,  pause,   NULL };
 	const struct stream_follow_options options = {
 		.domain = STORE_DOMAIN,
 		.stream = STREAM_INTENT,

@@ -119,7 +119,8 @@ void bus_scatter(_unused_ struct bus *bus, enum subject_id subject, char *const 
 
 void bus_scatter_cancel(struct bus_scatter *scatter)
 {
-	bus_request_cancel((struct bus_request *)scatter);
+	if (scatter)
+		bus_request_cancel((struct bus_request *)scatter);
 }
 
 void stream_at(_unused_ struct bus *bus, _unused_ const char *domain, const char *stream,
@@ -458,8 +459,8 @@ static const struct {
 	/* the snapshot */
 	{ "the subjects that a plan reads", "plan; details; status; wait 4000",
 	  "pending: snapshot (PLOYZ_INTENT ployz.v1.intent.namespace.* ployz.v1.intent.member.* "
-	  "ployz.v1.intent.region.* ployz.v1.intent.route.* ployz.v1.intent.policy.shop "
-	  "ployz.v1.intent.pause.shop); "
+	  "ployz.v1.intent.region.* ployz.v1.intent.route.* ployz.v1.intent.offsite.saved "
+	  "ployz.v1.intent.policy.shop ployz.v1.intent.pause.shop); "
 	  "{\"plans\":0,\"probes\":0,\"planning\":1}; plan NO_QUORUM: cannot read PLOYZ_INTENT: "
 	  "timed out after 4 s" },
 	{ "an invalid manifest is refused before anything is read", "plan-invalid; pending",
@@ -681,8 +682,8 @@ static void test_program(void)
 		int created, bus, loop, exit;
 		const char *expected;
 	} runs[] = {
-		{ "a signal stops placerd", 1, 1, 0, 0, "bus, 2 verbs, waiting for requests" },
-		{ "an error stops it", 1, 1, -EIO, 1, "bus, 2 verbs, waiting for requests" },
+		{ "a signal stops placerd", 1, 1, 0, 0, "bus, 3 verbs, waiting for requests" },
+		{ "an error stops it", 1, 1, -EIO, 1, "bus, 3 verbs, waiting for requests" },
 		{ "--version", 0, 1, 0, 0, NULL },
 		{ "invalid options", -EINVAL, 1, 0, 1, NULL },
 		{ "a signal while it waits for the bus", 1, 0, 0, 0, "bus" },
