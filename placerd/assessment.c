@@ -54,7 +54,7 @@ static void answer(struct assessment *a)
 static void plan_member(struct assessment *a, char *machine)
 {
 	if (a->input.request->protection)
-		protection_check_failovers(&a->input, machine, &a->risk.found);
+		protection_check_machine(&a->input, machine, &a->risk.found);
 	else
 		loss_plan(&a->input, (char *[]){ machine, NULL },
 			  array_add(a->risk.losses, a->risk.n_losses));

@@ -54,18 +54,6 @@ static const char *find_stalled(const struct planning *planning)
 	return NULL;
 }
 
-static void add_dependencies(const struct placing *placing, char ***names)
-{
-	for (char **name = placing->service->depends_on; name && *name; name++) {
-		const struct placing *other = plan_placing(placing->planning, *name);
-
-		if (!other || strv_contains(*names, *name))
-			continue;
-		strv_push(names, xstrdup(*name));
-		add_dependencies(other, names);
-	}
-}
-
 static void leave_down(struct placing *placing, const struct slot *slot, const char *why,
 		       const char *hint)
 {
@@ -134,7 +122,7 @@ void bystanders_plan(struct planning *planning)
 
 		placing->bystander = is_bystander(placing);
 		if (!placing->bystander)
-			add_dependencies(placing, &needed);
+			dependencies_add(planning->input->manifest, placing->service, &needed);
 	}
 	stalled = find_stalled(planning);
 	for (size_t i = 0; i < planning->n_placings; i++) {

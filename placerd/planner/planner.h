@@ -133,6 +133,9 @@ struct plan_slot *plan_add(struct planning *planning, const char *service, int64
 			   enum slot_action action, const char *machine);
 /* Returns the placing of the service with this name, or NULL. */
 struct placing *plan_placing(const struct planning *planning, const char *service);
+/* Adds the services on which this one depends, also through others. */
+void dependencies_add(const struct manifest *manifest, const struct service *service,
+		      char ***names);
 bool plan_has(const struct placing *placing, int64_t slot);
 bool plan_keeps(const struct plan *plan, const char *instance);
 void plan_warn(struct planning *planning, enum warning_kind kind, const char *const *object,

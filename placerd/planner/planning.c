@@ -62,3 +62,13 @@ void plan_refuse(struct planning *planning, char *path, const char *hint, const 
 	refusal->message = xvasprintf(format, args);
 	va_end(args);
 }
+
+void dependencies_add(const struct manifest *manifest, const struct service *service, char ***names)
+{
+	for (char **name = service ? service->depends_on : NULL; name && *name; name++) {
+		if (strv_contains(*names, *name))
+			continue;
+		strv_push(names, xstrdup(*name));
+		dependencies_add(manifest, manifest_service(manifest, *name), names);
+	}
+}

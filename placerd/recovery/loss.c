@@ -64,22 +64,20 @@ static void comparison_clear(struct comparison *comparison)
 
 /* Returns a service (borrowed) that stops, and on which this one depends, also through others. */
 static const char *stopped_dependency(const struct comparison *c, const struct namespace_view *view,
-				      const char *name, struct map *seen)
+				      const char *name)
 {
-	const struct service *spec = view->manifest ? manifest_service(view->manifest, name) : NULL;
-	const char *found = NULL;
+	_cleanup_(strv_freep) char **needed = NULL;
 
-	if (!spec || map_put(seen, name, seen))
-		return NULL;
-	for (char **other = spec->depends_on; !found && other && *other; other++) {
+	if (view->manifest)
+		dependencies_add(view->manifest, manifest_service(view->manifest, name), &needed);
+	for (char **other = needed; other && *other; other++) {
 		const struct head_service *service = head_service(view->head, *other);
 
 		if (service && is_hit(&c->after, service) && !scenario_ready(&c->after, service) &&
 		    !has_finished(&c->before, service))
-			return *other;
-		found = stopped_dependency(c, view, *other, seen);
+			return service->name;
 	}
-	return found;
+	return NULL;
 }
 
 static void add_uncopied(const struct comparison *c, const struct namespace_view *view,
@@ -105,8 +103,7 @@ static void add_service(const struct comparison *c, const struct namespace_view 
 			const struct head_service *service)
 {
 	const struct head *head = view->head;
-	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT;
-	const char *needs = stopped_dependency(c, view, service->name, &seen);
+	const char *needs = stopped_dependency(c, view, service->name);
 	struct risk_service *row = NULL;
 
 	if (!service->n_slots || (!needs && !is_hit(&c->after, service)))
@@ -127,16 +124,23 @@ static void add_service(const struct comparison *c, const struct namespace_view 
 
 /* --- what returns */
 
-static void judge_service(const struct scenario *scenario, struct risk_service *row)
+static const struct namespace_view *view_of(const struct scenario *scenario,
+					    const struct risk_service *row)
 {
-	_cleanup_free_ char *key = xasprintf("%s/%s", row->ns, row->service);
 	const struct namespace_view *view = scenario->namespaces;
-	const struct head_service *service = NULL;
-	const char *reason = map_get(&scenario->reasons, key);
 
 	while (!streq(view->head->ns, row->ns))
 		view++;
-	service = head_service(view->head, row->service);
+	return view;
+}
+
+static void judge_service(const struct scenario *scenario, struct risk_service *row)
+{
+	_cleanup_free_ char *key = xasprintf("%s/%s", row->ns, row->service);
+	const struct namespace_view *view = view_of(scenario, row);
+	const struct head_service *service = head_service(view->head, row->service);
+	const char *reason = map_get(&scenario->reasons, key);
+
 	row->recovered = scenario_ready(scenario, service);
 	if (!view->manifest)
 		reason = "its manifest is not in the store";
@@ -158,20 +162,40 @@ static void recover(struct scenario *scenario, struct risk_loss *loss)
 		judge_service(scenario, &loss->services[i]);
 }
 
+/* A restore deploys the revision of the backup. The record of an earlier version lists no images.
+ */
+static void judge_restored(const struct scenario *scenario, struct risk_service *row,
+			   struct risk_loss *loss)
+{
+	const struct offsite_saved *saved =
+		offsite_saved_of(scenario->input->request->offsite, row->ns);
+	const struct head *head = view_of(scenario, row)->head;
+	const struct head_service *service = head_service(head, row->service);
+	uint64_t committed_usec = 0;
+
+	if (!saved) {
+		row->reason = xstrdup("no off-site backup has its namespace");
+		return;
+	}
+	if (head->at && time_parse(head->at, &committed_usec) == 0 &&
+	    (int64_t)(committed_usec / 1000000) > saved->at_s)
+		strv_push_unique(
+			&loss->uncopied,
+			xasprintf("the revisions of namespace %s since its last backup", row->ns));
+	else if ((saved->n_copies || saved->images) && !service->reference &&
+		 !strv_contains(saved->images, service->digest))
+		row->reason = xstrdup("neither the backup nor a registry has its image");
+	row->recovered = row->reason ? 0 : row->replicas;
+}
+
 /* The new machines are not known, so the restore plans its deploys when it runs. */
 static void restore_cluster(struct scenario *scenario, struct risk_loss *loss)
 {
 	const struct offsite_state *offsite = scenario->input->request->offsite;
 
 	volumes_list_saved(scenario, loss);
-	for (size_t i = 0; i < loss->n_services; i++) {
-		struct risk_service *row = &loss->services[i];
-
-		if (offsite_saved_of(offsite, row->ns))
-			row->recovered = row->replicas;
-		else
-			row->reason = xstrdup("no off-site backup has its namespace");
-	}
+	for (size_t i = 0; i < loss->n_services; i++)
+		judge_restored(scenario, &loss->services[i], loss);
 	if (!offsite || !offsite->n_saved) {
 		strv_push(&loss->uncopied, xstrdup("the manifests, secrets and certificates"));
 		return;

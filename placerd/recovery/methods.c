@@ -114,7 +114,7 @@ static int plan_restore(const struct manifest *manifest, const struct fill *fill
 }
 
 int method_plan_restore(const struct scenario *scenario, const struct namespace_view *view,
-			const char *volume, struct refit *ret, struct failure *failure)
+			const char *volume, bool dated, struct refit *ret, struct failure *failure)
 {
 	const struct head *head = view->head;
 	const struct offsite_state *offsite = scenario->input->request->offsite;
@@ -135,7 +135,8 @@ int method_plan_restore(const struct scenario *scenario, const struct namespace_
 				   "the manifest of namespace %s is not in the store", head->ns);
 	empty->ns = xstrdup(head->ns);
 	for (size_t i = 0; i < head->n_volumes; i++)
-		if (offsite_copy_of(offsite, head->ns, head->volumes[i].name, &copy))
+		if ((dated || !head->volumes[i].unsaved) &&
+		    offsite_copy_of(offsite, head->ns, head->volumes[i].name, &copy))
 			*array_add(backups, input.n_backups) =
 				(struct refit_backup){ .volume = head->volumes[i].name,
 						       .bytes = copy.bytes };
@@ -143,13 +144,12 @@ int method_plan_restore(const struct scenario *scenario, const struct namespace_
 	return refit_volumes(&input, ret, failure);
 }
 
-void method_restore(struct scenario *scenario, struct namespace_view *view, const char *volume,
+void method_restore(struct scenario *scenario, struct namespace_view *view,
 		    const struct refit *refit)
 {
 	const char *ns = view->head->ns;
 	struct offsite_copy copy = { 0 };
 
-	scenario_command(scenario, "offsite restore %s/%s", ns, volume);
 	for (size_t i = 0; i < refit->n_fills; i++)
 		if (offsite_copy_of(scenario->input->request->offsite, ns,
 				    refit->fills[i].fill.volume, &copy))

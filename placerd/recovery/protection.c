@@ -5,7 +5,7 @@
 #include "lib/model/move-check.h"
 #include "lib/model/move-site.h"
 
-/* --- failovers */
+/* --- failovers and restores */
 
 static int try_standby(struct scenario *scenario, struct namespace_view *view,
 		       const struct salvage *salvage, const struct salvage_choice *choice,
@@ -51,8 +51,30 @@ static void check_failover(struct scenario *scenario, struct namespace_view *vie
 			ns, volume, refused, failure.message);
 }
 
-void protection_check_failovers(const struct recovery_input *input, const char *machine,
-				struct problem_list *problems)
+/* A new machine could still take the backup, so this is only a note. */
+static void check_restore(struct scenario *scenario, struct namespace_view *view,
+			  const struct head_volume *record, struct problem_list *notes)
+{
+	_cleanup_(refit_clear) struct refit refit = { 0 };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const char *ns = view->head->ns;
+	struct offsite_copy copy = { 0 };
+
+	if (scenario->n_machines < 2 || record->unsaved ||
+	    !offsite_copy_of(scenario->input->request->offsite, ns, record->name, &copy))
+		return;
+	if (method_plan_restore(scenario, view, record->name, false, &refit, &failure) == 0)
+		method_restore(scenario, view, &refit);
+	else
+		problem_add(notes, PROBLEM_VOLUME_UNPROTECTED, OBJECT_OF(ns, record->name),
+			    next_step_new("run `ployzctl risk %s`", record->machine),
+			    "without machine %s, the other machines could not use the backup of "
+			    "volume %s/%s: %s",
+			    record->machine, ns, record->name, failure.message);
+}
+
+void protection_check_machine(const struct recovery_input *input, const char *machine,
+			      struct problem_list *problems)
 {
 	char *const lost[] = { (char *)machine, NULL };
 	_cleanup_(scenario_clear) struct scenario scenario = { 0 };
@@ -67,6 +89,8 @@ void protection_check_failovers(const struct recovery_input *input, const char *
 			if (streq(record->machine, machine) && record->mode != VOLUME_SHARED &&
 			    services_mount(view->manifest, record->name))
 				check_failover(&scenario, view, record->name, problems);
+			if (streq(view->head->volumes[j].machine, machine))
+				check_restore(&scenario, view, &view->head->volumes[j], problems);
 		}
 	}
 }

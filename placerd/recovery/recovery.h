@@ -70,10 +70,12 @@ struct salvage method_salvage(const struct scenario *scenario, const struct name
 int method_fail_over(struct scenario *scenario, struct namespace_view *view,
 		     const struct salvage *salvage, const struct salvage_choice *choice,
 		     struct failure *failure);
-/* The two steps of `offsite restore NS/VOLUME`. The caller clears `ret` in every case. */
+/* The two steps of `offsite restore NS/VOLUME`. Only a `dated` one, with --at, reads the
+ * backup of a volume that has `backup: false`. The caller adds the command, and clears `ret` in
+ * every case. */
 int method_plan_restore(const struct scenario *scenario, const struct namespace_view *view,
-			const char *volume, struct refit *ret, struct failure *failure);
-void method_restore(struct scenario *scenario, struct namespace_view *view, const char *volume,
+			const char *volume, bool dated, struct refit *ret, struct failure *failure);
+void method_restore(struct scenario *scenario, struct namespace_view *view,
 		    const struct refit *refit);
 /* Fails if the plan is refused, or leaves a service of these volumes without its instance. */
 int method_check_plan(const struct plan *plan, const struct manifest *manifest,
@@ -98,9 +100,9 @@ void loss_plan(const struct recovery_input *input, char *const *lost, struct ris
 
 /* --- protection.c */
 
-/* Adds the failovers from this machine that would be refused. */
-void protection_check_failovers(const struct recovery_input *input, const char *machine,
-				struct problem_list *problems);
+/* Adds the failovers and restores from this machine that would be refused. */
+void protection_check_machine(const struct recovery_input *input, const char *machine,
+			      struct problem_list *problems);
 /* Adds the volumes for whose next backup no machine has room. */
 void protection_check_room(const struct recovery_input *input, struct problem_list *problems);
 /* Whether the sizes of the machine's copies could change a result. */

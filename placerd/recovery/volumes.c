@@ -17,6 +17,8 @@ struct group {
 	struct scenario *scenario;
 	struct namespace_view *view;
 	struct salvage_machine *machines;
+	struct member
+		*members; /* those of `machines`; all are active, because a command can do that */
 	char **names;
 	struct lost_volume *volumes;
 	size_t count;
@@ -28,6 +30,7 @@ static void group_clear(struct group *group)
 		salvage_choices_free(group->volumes[i].choices, group->volumes[i].n_choices);
 	free(group->volumes);
 	free(group->machines);
+	free(group->members);
 	strv_free(group->names);
 }
 
@@ -80,14 +83,52 @@ static void move_records(const struct group *group, struct head *head)
 	}
 }
 
+/* Returns the bytes that an adoption copies, if the machine has this much room. Only a snapshot can
+ * do without a copy. */
+static int64_t adopted_bytes(const struct lost_volume *volume, int64_t room)
+{
+	const struct volume_copy *copy = is_adopted(volume) ? volume->used->copy : NULL;
+
+	if (!copy || room < 0 || !salvage_is_old(copy) ||
+	    (copy->capture && room < move_with_margin(copy->bytes)))
+		return 0;
+	return MAX2(copy->bytes, (int64_t)0);
+}
+
+static int check_adoptions(const struct group *group, const struct salvage_machine *machine,
+			   struct failure *failure)
+{
+	const struct volume_listed *listed = machine->listed;
+	int64_t room = listed->free_bytes;
+
+	if (listed->problem)
+		return failure_set(failure, FAILURE_REFUSED, NULL, "on machine %s, %s",
+				   machine->member->id, listed->problem);
+	for (size_t i = 0; i < group->count; i++) {
+		const int64_t bytes = adopted_bytes(&group->volumes[i], room);
+		_cleanup_free_ char *size = size_human((uint64_t)bytes);
+
+		if (bytes && bytes >= room)
+			return failure_set(failure, FAILURE_REFUSED, NULL,
+					   "its adoption needs %s of free disk space on machine %s",
+					   size, machine->member->id);
+		room -= bytes;
+	}
+	return 0;
+}
+
 static void adopt(const struct group *group)
 {
 	for (size_t i = 0; i < group->count; i++) {
 		const struct lost_volume *volume = &group->volumes[i];
 		const struct salvage_choice *used = volume->used;
+		const struct machine_view *to = NULL;
 
 		if (!is_adopted(volume))
 			continue;
+		to = scenario_machine(group->scenario, used->machine->member->id);
+		scenario_use_space(group->scenario, to->member->id,
+				   adopted_bytes(volume, to->copies->free_bytes));
 		scenario_remove(group->scenario, volume->row->machine);
 		strv_push(&group->scenario->commands,
 			  salvage_adopt_command(used->machine->member->id, used->machine->listed,
@@ -187,15 +228,54 @@ static int adopt_and_restore(const struct group *group, const struct namespace_v
 	if (!restored->used && !(restored->salvage.record->unsaved &&
 				 offsite_saved_of(restored->salvage.offsite, trial->head->ns)))
 		return failure_set(failure, FAILURE_NOT_FOUND, NULL,
-				   "its services also need volume %s, which has no copy there",
-				   name);
-	r = method_plan_restore(group->scenario, trial, name, &refit, failure);
+				   "its services also need volume %s, which has no copy there, "
+				   "unless you give that volume up with `ployzctl volume rm %s/%s` "
+				   "after the removal of its machine",
+				   name, trial->head->ns, name);
+	r = method_plan_restore(group->scenario, trial, name,
+				restored->used && restored->salvage.record->unsaved, &refit,
+				failure);
 	if (r < 0)
 		return r;
 	adopt(group);
-	method_restore(group->scenario, group->view, name, &refit);
+	if (restored->used)
+		strv_push(&group->scenario->commands, xstrdup(restored->used->commands[0]));
+	else
+		scenario_command(group->scenario, "offsite restore %s/%s", trial->head->ns, name);
+	method_restore(group->scenario, group->view, &refit);
 	for (size_t i = 0; i < refit.n_fills; i++)
 		take_fill(group, &refit.fills[i]);
+	return 0;
+}
+
+/* Orders the volumes by how well a restore that names them serves the others. */
+static int restore_rank(const struct lost_volume *volume)
+{
+	if (!volume->used)
+		return 0;
+	return volume->salvage.record->unsaved ? 1 : 2;
+}
+
+/* Fails if the leader's copy would make another volume older than a failover of all of them. */
+static int check_companions(const struct group *group, const struct lost_volume *leader,
+			    struct failure *failure)
+{
+	const struct salvage_choice *failover = leader->choices,
+				    *end = failover + leader->n_choices;
+
+	while (failover < end && failover->method != SALVAGE_FAILOVER)
+		failover++;
+	if (failover == end || !leader->used || failover <= leader->used)
+		return 0;
+	for (size_t i = 0; i < group->count; i++) {
+		const struct lost_volume *volume = &group->volumes[i];
+
+		if (!volume->used || volume->used > newest_on(volume, failover->machine))
+			return failure_set(failure, FAILURE_REFUSED, NULL,
+					   "its services also need volume %s, whose newest copy is "
+					   "on machine %s",
+					   volume->row->volume, failover->machine->member->id);
+	}
 	return 0;
 }
 
@@ -215,15 +295,17 @@ static int attempt(const struct group *group, const struct lost_volume *leader,
 				       ? choice
 				       : newest_on(volume, choice ? choice->machine : NULL);
 		fails_over &= volume->used && volume->used->method == SALVAGE_FAILOVER;
-		if (!is_adopted(volume) && !(restored && restored->used))
+		if (!is_adopted(volume) &&
+		    (!restored || restore_rank(volume) > restore_rank(restored)))
 			restored = volume;
 	}
+	if (check_companions(group, leader, failure) < 0)
+		return -EPERM;
 	if (fails_over &&
 	    method_fail_over(group->scenario, group->view, &leader->salvage, choice, failure) == 0)
 		return 0;
-	if (choice && choice->machine && choice->machine->listed->problem)
-		return failure_set(failure, FAILURE_REFUSED, NULL, "on machine %s, %s",
-				   choice->machine->member->id, choice->machine->listed->problem);
+	if (choice && choice->machine && check_adoptions(group, choice->machine, failure) < 0)
+		return -EPERM;
 	trial.head = head = codec_copy(&head_schema, trial.head);
 	move_records(group, head);
 	if (restored)
@@ -236,7 +318,9 @@ static int activate_and_attempt(const struct group *group, const struct lost_vol
 				const struct salvage_choice *choice, struct failure *failure)
 {
 	struct scenario *scenario = group->scenario;
-	const struct member *member = choice->machine ? choice->machine->member : NULL;
+	const struct member *member =
+		choice->machine ? scenario_machine(scenario, choice->machine->member->id)->member
+				: NULL;
 	const size_t count = strv_count(scenario->commands);
 	int r = 0;
 
@@ -285,7 +369,7 @@ static bool walk(const struct group *group, const struct lost_volume *leader)
 		else if (activate_and_attempt(group, leader, choice, &failure) == 0)
 			return true;
 		else
-			refuse(leader, choice, choice->obstacle ?: failure.message);
+			refuse(leader, choice, failure.message);
 	}
 	return !newest_on(leader, NULL) && attempt(group, leader, NULL, NULL) == 0;
 }
@@ -345,26 +429,66 @@ static void group_add(struct group *group, struct risk_volume *row)
 	volume->choices = salvage_rank(&volume->salvage, &volume->n_choices);
 }
 
+static void group_begin(struct group *group)
+{
+	group->machines = scenario_copies(group->scenario);
+	group->members = xcalloc(group->scenario->n_machines + 1, sizeof(*group->members));
+	for (size_t i = 0; i < group->scenario->n_machines; i++) {
+		group->members[i] = *group->machines[i].member;
+		group->members[i].life_cycle = MACHINE_ACTIVE;
+		group->machines[i].member = &group->members[i];
+	}
+}
+
+/* Whether a service of the volume's group depends on one with another of the `pending` volumes. */
+static bool must_wait(const struct manifest *manifest, const char *volume,
+		      const struct map *pending)
+{
+	_cleanup_(strv_freep) char **group = refit_group(manifest, volume), **needed = NULL;
+
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (char **name = group; *name; name++)
+			if (service_mounts(&manifest->services[i], *name))
+				dependencies_add(manifest, &manifest->services[i], &needed);
+	for (size_t i = 0; i < manifest->n_services; i++)
+		for (struct map_item *other = NULL; (other = map_next(pending, other));)
+			if (strv_contains(needed, manifest->services[i].name) &&
+			    !strv_contains(group, other->key) &&
+			    service_mounts(&manifest->services[i], other->key))
+				return true;
+	return false;
+}
+
+/* Returns the volumes that are recovered next. The caller owns the list. */
+static char **next_group(const struct manifest *manifest, const struct map *pending)
+{
+	for (struct map_item *i = NULL; (i = map_next(pending, i));)
+		if (!must_wait(manifest, i->key, pending))
+			return refit_group(manifest, i->key);
+	return refit_group(manifest, map_next(pending, NULL)->key);
+}
+
 static void recover_namespace(struct scenario *scenario, struct namespace_view *view,
 			      struct risk_loss *loss)
 {
 	const size_t first = loss->n_volumes;
-	_cleanup_(strv_freep) char **done = NULL;
+	_cleanup_(map_clear_borrowed) struct map pending = MAP_INIT;
 
 	add_rows(scenario, view->head, loss);
-	for (size_t i = first; i < loss->n_volumes; i++) {
+	for (size_t i = first; i < loss->n_volumes; i++)
+		if (!map_get(&pending, loss->volumes[i].volume))
+			map_put(&pending, loss->volumes[i].volume, &loss->volumes[i]);
+	while (pending.count) {
 		_cleanup_(group_clear) struct group group = { .scenario = scenario, .view = view };
 
-		if (strv_contains(done, loss->volumes[i].volume))
-			continue;
-		group.machines = scenario_copies(scenario);
-		group.names = refit_group(view->manifest ?: &(struct manifest){ 0 },
-					  loss->volumes[i].volume);
-		for (size_t j = i; j < loss->n_volumes; j++)
-			if (strv_contains(group.names, loss->volumes[j].volume)) {
-				group_add(&group, &loss->volumes[j]);
-				strv_push(&done, xstrdup(loss->volumes[j].volume));
-			}
+		group_begin(&group);
+		group.names = next_group(view->manifest ?: &(struct manifest){ 0 }, &pending);
+		for (char **name = group.names; *name; name++) {
+			struct risk_volume *row = map_remove(&pending, *name);
+
+			if (row)
+				group_add(&group, row);
+		}
 		if (group.count)
 			recover_group(&group);
 	}

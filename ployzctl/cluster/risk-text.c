@@ -57,8 +57,9 @@ static void print_volume(FILE *to, const struct risk_volume *volume)
 			      volume->ns, volume->volume, place, nouns[volume->copy],
 			      age ?: "of unknown age", age ? " old" : "");
 	else
-		terminal_line(to, LINE "volume %s/%s%s%s", "no copy", volume->ns, volume->volume,
-			      volume->to ? ", which starts empty" : "", place);
+		terminal_line(to, LINE "volume %s/%s%s%s",
+			      volume->refused && !volume->to ? "blocked" : "no copy", volume->ns,
+			      volume->volume, volume->to ? ", which starts empty" : "", place);
 	for (char **reason = volume->refused; reason && *reason; reason++)
 		terminal_line(to, LINE "%s", "", *reason);
 }
@@ -127,7 +128,7 @@ static char *uncopied_text(const struct risk_loss *loss)
 			strv_push_unique(&names, xasprintf("%s/%s", loss->volumes[i].ns,
 							   loss->volumes[i].volume));
 	if (loss->uncopied)
-		strv_push(&names, xstrdup("data outside volumes"));
+		strv_push(&names, xstrdup("other data"));
 	return first_of(names);
 }
 

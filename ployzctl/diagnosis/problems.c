@@ -96,10 +96,19 @@ static void standby_date_problems(const struct status *status, struct problem_li
 	}
 }
 
+static void add_planned(const struct status *status, bool notes, struct problem_list *list)
+{
+	for (size_t i = 0; status->protection && i < status->protection->found.n_problems; i++) {
+		struct problem *found = &status->protection->found.problems[i];
+
+		if ((problem_kind_of(found) == PROBLEM_VOLUME_UNPROTECTED) == notes)
+			problem_list_extend(list, &(struct problem_list){ found, 1 });
+	}
+}
+
 static void protection_problems(const struct status *status, struct problem_list *problems)
 {
-	if (status->protection)
-		problem_list_extend(problems, &status->protection->found);
+	add_planned(status, false, problems);
 	if (status->protection_error)
 		problem_add(problems, PROBLEM_CHECK_FAILED, OBJECT_OF("protection"),
 			    next_step_new("run `ployzctl risk`"),
@@ -170,6 +179,7 @@ void status_notes(const struct status *status, struct problem_list *notes)
 	shortfall_crowding(&status->census, notes);
 	status_offsite_notes(status, notes);
 	status_nats_notes(status, notes);
+	add_planned(status, true, notes);
 	if (status->protection && status->protection->measuring)
 		problem_add(notes, PROBLEM_CHECK_FAILED, OBJECT_OF("protection"),
 			    next_step_new("run `ployzctl doctor` again later"),

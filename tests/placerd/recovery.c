@@ -84,9 +84,12 @@ static const struct loss_row rows[] = {
 	  .problems = "failover-refused shop/logs" },
 	{ LOSS("two restores share the disk", "m1; m2 disk=200M; m3 disk=10M", TWO_DBS(""),
 	       "a.0@m1=ready b.0@m1=ready", "backup:data:-:6 backup:logs:-:6",
-	       "partial; a 0 1; b 0 0; data backup m2; logs none !1; offsite restore shop/data") },
+	       "partial; a 0 1; b 0 0; data backup m2; logs none !1; offsite restore shop/data"),
+	  .problems = "volume-unprotected shop/logs" },
 	{ LOSS("an old copy", THREE, DB(""), "db.0@m1=ready", "old:data:m3:2",
 	       "complete; db 0 1; data old-copy m3" ADOPT("m3") REDEPLOY) },
+	{ LOSS("an old copy without room", "m1; m2; m3 disk=10M", DB(""), "db.0@m1=ready",
+	       "old:data:m3:2", "partial; db 0 0; data none !1") },
 	{ LOSS("an old copy on a drained machine", "m1; m2; m3 life=draining", DB(""),
 	       "db.0@m1=ready", "old:data:m3:2",
 	       "complete; db 0 1; data old-copy m3; machine activate m3" ADOPT("m3") REDEPLOY) },
@@ -101,6 +104,25 @@ static const struct loss_row rows[] = {
 	{ LOSS("an unsaved volume starts empty", THREE, DB_LOGS("'backup':false"), "db.0@m1=ready",
 	       "backup:data:-:6",
 	       "partial; db 0 1; data backup m2; logs none m2; offsite restore shop/data") },
+	{ LOSS("a database returns before what depends on it", THREE,
+	       SHOP(SERVICE("a", MOUNTS("data") ",'depends_on':['b']") "," SERVICE("b",
+										   MOUNTS("logs")),
+		    "'data':{},'logs':{}"),
+	       "a.0@m1=ready b.0@m1=ready", "standby:data:m2:7 standby:logs:m2:7",
+	       "complete; a 0 1 needs b; b 0 1; data standby m2; logs standby m2" FAILOVER("b")
+		       FAILOVER("a")) },
+	{ LOSS("one newer standby rewinds no other volume", THREE, DB_LOGS(""), "db.0@m1=ready",
+	       "standby:data:m2:9 standby:data:m3:8 standby:logs:m3:8 backup:data:-:4 "
+	       "backup:logs:-:4",
+	       "complete; db 0 1; data standby m3 !1; logs standby m3" FAILOVER("db") " --to m3") },
+	{ LOSS("a standby on a drained machine", "m1; m2 life=draining; m3", DB(""),
+	       "db.0@m1=ready", "standby:data:m2:7",
+	       "complete; db 0 1; data standby m2; machine activate m2" FAILOVER("db")),
+	  .problems = "failover-refused shop/data" },
+	{ LOSS("all machines, and an image that the backup lacks", "m1", DB_WEB("", ""),
+	       "db.0@m1=ready web.0@m1=ready", "backup:data:-:6",
+	       "partial; db 0 1; web 0 0; data backup; init CLUSTER; offsite restore --from "
+	       "RECOVERY-FILE") },
 	{ LOSS("all machines", THREE, DB(""), "db.0@m1=ready", "standby:data:m2:7 backup:data:-:6",
 	       "complete; db 0 1; data backup; init CLUSTER; offsite restore --from RECOVERY-FILE"),
 	  .lost = "m1 m2 m3" },
@@ -111,7 +133,7 @@ static const struct loss_row rows[] = {
 	       "complete; db 0 1; data backup m3; offsite restore shop/data") },
 	{ LOSS("nor on another machine", "m1 disk=99M; m2 disk=99M; m3 disk=99M", DB(""),
 	       "db.0@m1=ready", "live:data:m1:1 backup:data:-:6", "partial; db 0 0; data none !1"),
-	  .problems = "backup-lacks-room shop/data" },
+	  .problems = "volume-unprotected shop/data; backup-lacks-room shop/data" },
 };
 
 static void add_backup(struct risk_request *request, const char *volume, int64_t epoch)
@@ -119,8 +141,9 @@ static void add_backup(struct risk_request *request, const char *volume, int64_t
 	struct offsite_saved *saved = NULL;
 
 	if (!request->offsite)
-		request->offsite = from_text(&offsite_state_schema,
-					     "{'run':'r','saved':[{'namespace':'shop'}]}");
+		request->offsite = from_text(
+			&offsite_state_schema,
+			"{'run':'r','saved':[{'namespace':'shop','images':['id-db:1']}]}");
 	saved = request->offsite->saved;
 	saved->at_s = saved->epoch = epoch;
 	strv_push(&saved->volumes, xstrdup(volume));
@@ -227,7 +250,7 @@ static char *problems_text(const struct recovery_input *input)
 	_cleanup_(problem_list_clear) struct problem_list list = { NULL, 0 };
 	_cleanup_(strv_freep) char **names = NULL;
 
-	protection_check_failovers(input, "m1", &list);
+	protection_check_machine(input, "m1", &list);
 	protection_check_room(input, &list);
 	for (size_t i = 0; i < list.n_problems; i++)
 		strv_push(&names,

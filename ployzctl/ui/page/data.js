@@ -45,6 +45,7 @@ function planned(namespace, { name, machine }) {
 function cost(row, away, unlisted) {
 	const age = now() - Date.parse(row?.taken ?? '');
 
+	if (row?.copy === 'none' && row.refused) return { label: 'perhaps all its data', tone: 'bad' };
 	if (row?.copy === 'none' && !unlisted) return { label: 'all its data', tone: 'bad' };
 	if (Number.isNaN(age) || age < -CLOCK_MS) return { label: 'unknown', tone: 'unknown' };
 	if (away) return { label: `any writes of the last ${span(Math.max(age, 0))}`, tone: 'warn' };
