@@ -9,12 +9,9 @@
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
 #include "lib/model/concession.h"
+#include "lib/model/move-check.h"
 #include "lib/model/next.h"
 #include "lib/model/refit-data.h"
-
-/* As for a move: a machine needs this much space beyond the data, and a twentieth of its size. */
-#define SPARE_BYTES (64ll << 20)
-#define SPARE_DIVISOR 20
 
 enum stage {
 	STAGE_STRICT,	/* each machine is tried with the services as they are */
@@ -180,7 +177,7 @@ static struct refit_space need_on(const struct refit_input *input, const struct 
 		const struct volume_copy *copy = refit_snapshot(input, source, machine);
 		const bool pooled = with_pool && wants_pool(input, source->data.volume);
 		const bool promotes = machine->listed->promotes;
-		const int64_t bytes = source->data.bytes + source->data.bytes / SPARE_DIVISOR;
+		const int64_t bytes = source->data.bytes;
 
 		if (copy && promotes && (copy->driver == VOLUME_BTRFS) == pooled)
 			continue;
@@ -193,7 +190,7 @@ static struct refit_space need_on(const struct refit_input *input, const struct 
 
 static bool has_room(int64_t room, int64_t need)
 {
-	return !need || room - SPARE_BYTES >= need;
+	return !need || room >= move_with_margin(need);
 }
 
 static struct candidate candidate_of(const struct fitting *fitting, const struct group *group,
@@ -242,7 +239,7 @@ static int refuse_machine(const char *ns, const char *volume, const struct candi
 			  struct failure *failure)
 {
 	const struct volume_listed *listed = best->machine->listed;
-	_cleanup_free_ char *needed = size_human((uint64_t)(best->need.bytes + SPARE_BYTES));
+	_cleanup_free_ char *needed = size_human((uint64_t)move_with_margin(best->need.bytes));
 	_cleanup_free_ char *left = size_human((uint64_t)MAX2(best->room, (int64_t)0));
 
 	if (listed->problem)

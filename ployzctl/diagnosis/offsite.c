@@ -82,6 +82,44 @@ static void add_overdue(const struct status *status, struct problem_list *proble
 		    time ?: "");
 }
 
+/* Whether the restore would replace a volume whose machine answers, and is not known to lack it. */
+static bool replaces_data(const struct status *status, const struct unfinished_restore *restore,
+			  const struct head *head)
+{
+	if (!head || !(restore->volume || head->n_services))
+		return false;
+	for (size_t i = 0; i < head->n_volumes; i++) {
+		const struct head_volume *record = &head->volumes[i];
+		const struct response *response =
+			shortfall_response(&status->census, record->machine);
+
+		if (!response || response->contact == CONTACT_SILENT ||
+		    (restore->volume && !streq(restore->volume, record->name)))
+			continue;
+		if (!response->copies ||
+		    volume_copy_is_complete(volume_listed_find(response->copies, head->ns,
+							       record->name, record->generation)))
+			return true;
+	}
+	return false;
+}
+
+/* The machine whose loss has led to the restore may have returned. */
+static struct next_step unfinished_step(const struct status *status,
+					const struct unfinished_restore *restore,
+					const struct head *head, const char *target)
+{
+	if (replaces_data(status, restore, head))
+		return next_step_new(
+			"unless it is still running, keep the present data and give it up with "
+			"`ployzctl offsite restore %s --abandon`, or replace that data and finish "
+			"it with `ployzctl offsite restore %s`",
+			target, restore->arguments);
+	return next_step_new("unless it is still running, finish it with `ployzctl offsite restore "
+			     "%s`, or give it up with `ployzctl offsite restore %s --abandon`",
+			     restore->arguments, target);
+}
+
 static void add_unfinished(const struct status *status, const struct unfinished_restore *restore,
 			   struct problem_list *problems)
 {
@@ -92,10 +130,7 @@ static void add_unfinished(const struct status *status, const struct unfinished_
 	if (!restore->arguments || unfinished_is_obsolete(restore, at ? at->head : NULL))
 		return;
 	problem_add(problems, PROBLEM_RESTORE_UNFINISHED, OBJECT_OF(restore->ns),
-		    next_step_new(
-			    "unless it is still running, finish it with `ployzctl offsite restore "
-			    "%s`, or give it up with `ployzctl offsite restore %s --abandon`",
-			    restore->arguments, target),
+		    unfinished_step(status, restore, at ? at->head : NULL, target),
 		    "the restore of %s %s, which began at %s, is unfinished",
 		    restore->volume ? "volume" : "namespace", target, time);
 }

@@ -81,6 +81,16 @@ static struct manifest *manifest_of(const struct release *release, const char *n
 
 /* --- volumes */
 
+/* Returns 0 for another store, whose epochs mean nothing here. In an older catalogue, the snapshot
+ * was the next deploy of the namespace. */
+static int64_t epoch_of(const struct backup_source *source, const struct catalogue *catalogue,
+			const char *ns, const struct part *part)
+{
+	if (!streq(catalogue->store, source->origin->store))
+		return 0;
+	return part->epoch ?: catalogue_namespace(catalogue, ns)->head->epoch + 1;
+}
+
 /* The imports of a namespace have one label, by which a repeated command recognises it. */
 static void add_part(const struct backup_source *source, struct restoration *restoration,
 		     const struct catalogue *catalogue, const struct part *part)
@@ -89,23 +99,20 @@ static void add_part(const struct backup_source *source, struct restoration *res
 		.name = xstrdup(part->name),
 		.catalogue = catalogue,
 		.part = part,
-		.epoch = streq(catalogue->store, source->origin->store) ? part->epoch : 0,
+		.epoch = epoch_of(source, catalogue, restoration->saved->head->ns, part),
 		.label = restoration->volume ? xasprintf(RESTORATION_LABEL "%s", catalogue->id)
 					     : xstrdup(restoration->label),
 	};
 }
 
-/* The epochs of another store mean nothing here. */
 static void note_identity(const struct backup_source *source, struct restoration *restoration,
 			  const struct catalogue *catalogue, const struct part *part)
 {
-	const struct head *then =
-		catalogue_namespace(catalogue, restoration->saved->head->ns)->head;
+	const int64_t epoch = epoch_of(source, catalogue, restoration->saved->head->ns, part);
 	const struct head_volume *record =
 		restoration->head ? head_volume(restoration->head, part->name, NULL) : NULL;
 
-	if (record && streq(catalogue->store, source->origin->store) &&
-	    descent_of_epoch(record, part->epoch ?: then->epoch) == DESCENT_EARLIER)
+	if (record && epoch && descent_of_epoch(record, epoch) == DESCENT_EARLIER)
 		strv_push(&restoration->notes,
 			  xasprintf("warning: volume %s was created or imported after backup %lld, "
 				    "which may have unrelated data",

@@ -39,12 +39,32 @@ static void assume_imports(struct assumptions *assumed, const struct restoration
 	}
 }
 
-static void note_newer_copies(const struct inventory *inventory, struct restoration *restoration)
+/* Without room for a copy, an earlier attempt has run the services on the download itself. */
+static void note_written(const struct inventory *inventory, struct restoration *restoration,
+			 const struct restored_volume *volume)
+{
+	const struct inventory_item *item =
+		inventory_snapshot(inventory, volume->name, volume->label, volume->from);
+	_cleanup_free_ char *command = NULL;
+
+	if (!item || !restoration_is_download(item) || !item->copy->capture->written)
+		return;
+	command = inventory_rm_command(item);
+	strv_push(&restoration->notes,
+		  xasprintf("warning: a container has run on the download of volume %s, which may "
+			    "therefore differ from the backup; to read it again, first run "
+			    "`ployzctl %s`",
+			    volume->name, command));
+}
+
+static void note_copies(const struct inventory *inventory, struct restoration *restoration)
 {
 	for (size_t i = 0; i < restoration->n_volumes; i++) {
 		const struct restored_volume *volume = &restoration->volumes[i];
 		char *warning = NULL;
 
+		if (volume->arrival == ARRIVAL_SNAPSHOT)
+			note_written(inventory, restoration, volume);
 		if (volume->source != REFIT_STANDBY)
 			warning = advice_newer(inventory, restoration->ns, volume->name, NULL);
 		if (warning)
@@ -89,6 +109,6 @@ int restoration_plan(struct ployzctl *ctl, struct layout *layout, struct assumpt
 		return await_report(ctl, &failure);
 	if (assumed && !restoration->plan->n_refusals)
 		assumptions_add_plan(assumed, restoration->manifest, restoration->plan);
-	note_newer_copies(layout->inventory, restoration);
+	note_copies(layout->inventory, restoration);
 	return assumed ? 0 : refuse_empty(restoration);
 }

@@ -122,7 +122,7 @@ is_refused 1 'backup: false`, and keeps its data' offsite restore shop/cache --y
 is_refused 1 'none is unfinished' offsite restore shop --abandon --yes
 kill_restore files shop
 has_download || wrong 'the first volume has not arrived'
-follows 'give it up'
+follows 'keep the present data and give it up'
 ! has_download || wrong 'a download stays'
 has_all 'a b' 'a b' 'a b'
 case_result 'a restore that was killed is a problem until it is given up'
@@ -195,7 +195,7 @@ has_all a a 'a b'
 answers mail.test mail
 deploy_small blog
 deploy_small later
-follows 'finish it'
+follows 'running, finish it'
 answers wiki.test wiki
 case_result 'the other namespaces are restored, and the step adds the last one to a cluster in use' "$work/out"
 
