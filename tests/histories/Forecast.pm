@@ -101,11 +101,12 @@ sub rank {
 	return $count < @{ $copy->{records} } ? $count - 0.5 : $count;
 }
 
-# A copy on the machine needs no free space, and a backup needs space for itself.
+# A standby or a snapshot can itself become the volume. A backup and an old copy need space for one copy.
 sub newest_on {
 	my ($app, $volume, $machine, $is_permitted) = @_;
 	my $has_space = ($app->{disks}{$machine} // '') ne 'full';
-	my @usable = grep { $_->{kind} eq 'backup' ? $has_space : $is_permitted && $_->{machine} eq $machine } @{ $volume->{copies} };
+	my @usable = grep { $has_space || $_->{kind} =~ /standby|snapshot/ }
+		grep { $_->{kind} eq 'backup' || $is_permitted && $_->{machine} eq $machine } @{ $volume->{copies} };
 	return max $volume->{is_saved} ? $NOTHING : $EMPTY, map { rank $volume, $_ } @usable;
 }
 

@@ -62,7 +62,7 @@ sub predict_failover {
 	$found = { data => { machine => 'm3', records => [ 1, 2 ] } };
 }
 
-sub add_newer { push @{ $volume->{copies} }, { kind => $_[0], machine => $_[1], records => [ 1 .. 3 ] } }
+sub add_newer { push @{ $volume->{copies} }, { kind => $_[0], machine => $_[1], records => [ 1 .. 3 ], began => 30, ended => 32 } }
 
 sub give_up {
 	@$row{qw(copy to)} = ('none', undef);
@@ -84,6 +84,8 @@ for (
 	[ 'a newer backup', 'newer-copy-exists', sub { add_newer 'backup' } ],
 	[ 'a newer backup that fits on no disk', '', sub { add_newer 'backup'; $app->{disks} = { m1 => 'full', m3 => 'full' } } ],
 	[ 'a newer old copy', 'newer-copy-exists', sub { add_newer 'old-copy', 'm1' } ],
+	[ 'a newer old copy on a full disk', '', sub { add_newer 'old-copy', 'm1'; $app->{disks}{m1} = 'full' } ],
+	[ 'a newer standby on a full disk', 'newer-copy-exists', sub { add_newer 'standby', 'm1'; $app->{disks}{m1} = 'full' } ],
 	[ 'a newer copy that the placement excludes', '', sub { add_newer 'old-copy', 'm1'; $service->{placement} = [qw(m2 m3)] } ],
 	[ 'a newer copy on the lost machine', '', sub { add_newer 'snapshot', 'm2' } ],
 	[ 'records that a restore has discarded', 'newer-copy-exists', sub { $volume->{records} = [ 1, 4 ] } ],
