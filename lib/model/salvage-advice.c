@@ -49,6 +49,11 @@ static void put_step(struct strbuf *text, const struct salvage_choice *choice)
 	strbuf_printf(text, ", run `%s`", choice->commands[0]);
 	for (char **command = choice->commands + 1; *command; command++)
 		strbuf_printf(text, "%s `%s`", command[1] ? "," : " and then", *command);
+	if (choice->needs_placement)
+		strbuf_printf(
+			text,
+			", and deploy the namespace with a `placement` that admits machine %s",
+			choice->machine->member->id);
 }
 
 /* Whether an operator may prefer the later choice: it lacks the discarded writes, or it needs no

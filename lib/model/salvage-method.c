@@ -278,7 +278,7 @@ static char *migration_command(const struct salvage *s)
 
 /* An adoption only changes the record. A rollback to the committed revision starts the services,
  * also after the commits of other recoveries. */
-static char **adoption_commands(const struct salvage *s, const struct salvage_choice *choice)
+static char **adoption_commands(const struct salvage *s, struct salvage_choice *choice)
 {
 	const struct salvage_machine *home = home_of(s);
 	const struct member *to = choice->machine->member;
@@ -290,10 +290,11 @@ static char **adoption_commands(const struct salvage *s, const struct salvage_ch
 	strv_push(&commands, salvage_adopt_command(to->id, choice->machine->listed, choice->copy));
 	if (!mounted)
 		return commands;
-	if (!admits_services(s, to))
+	if (!admits_services(s, to)) {
 		migration = migration_command(s);
-	if (migration) {
-		strv_push(&commands, migration);
+		choice->needs_placement = !migration;
+		if (migration)
+			strv_push(&commands, migration);
 		return commands;
 	}
 	if (to->life_cycle != MACHINE_ACTIVE)

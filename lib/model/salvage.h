@@ -40,7 +40,8 @@ struct salvage_choice {
 	bool current;		       /* it lacks no write */
 	const struct service *service; /* set for a failover */
 	char *obstacle;		       /* why a standby needs an adoption, or NULL */
-	char **commands; /* after these the services run; each begins with `ployzctl` */
+	bool needs_placement; /* the services run only after a deploy with another `placement` */
+	char **commands;      /* after these the services run; each begins with `ployzctl` */
 };
 
 /* --- salvage.c */

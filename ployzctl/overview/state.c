@@ -194,14 +194,14 @@ static void add_volume(struct overview *overview, const struct status *status,
 		.status_offsite_unknown =
 			status->snapshot->mirror || status->keyring_error || status->offsite_error,
 	};
+	struct offsite_copy backup = { 0 };
 
 	add_standby(&volume, &status->census, item->record);
 	add_snapshots(&volume, inventory, item);
 	if (item->record && offsite_is_earlier(status->offsite, item->ns, item->record))
 		volume.status_offsite_unknown = true;
-	else if (offsite_has_volume(status->offsite, item->ns, item->volume))
-		volume.status_offsite_at = time_format(
-			(uint64_t)offsite_saved_of(status->offsite, item->ns)->at_s * 1000000);
+	else if (offsite_copy_of(status->offsite, item->ns, item->volume, &backup))
+		volume.status_offsite_at = time_format((uint64_t)backup.at_s * 1000000);
 	overview_add(overview, PART_VOLUMES, &volume,
 		     item->state != ITEM_LIVE || volume.observed_standby_unknown);
 }

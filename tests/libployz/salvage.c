@@ -84,7 +84,9 @@ static const struct row {
 	  DATA,
 	  DB(MOUNT("data"), ",'placement':{'machines':['m1']}"),
 	  { REMOVED, STANDBY(6, "T"), "" },
-	  NO_FAILOVER("the `placement` of service db excludes machine m2") },
+	  "to use the standby of T (no failover is possible: the `placement` of service db "
+	  "excludes machine m2), run `ployzctl volume adopt shop/data --on m2 --from e6`"
+	  ", and deploy the namespace with a `placement` that admits machine m2" },
 	{ "a second volume without a standby",
 	  BOTH,
 	  DB(MOUNT("data") "," MOUNT("logs"), ""),

@@ -11,6 +11,9 @@
 #define KEPT                                                                                     \
 	"{'namespace':'shop','volume':'data','generation':3,'state':'kept','engine_name':'e3','" \
 	"capture':{'kind':'standby','name':'standby','taken':'T'}}"
+#define ADOPT_PINNED                                                                       \
+	"to use the standby of T, run `ployzctl volume adopt shop/data --on m2 --from e3`" \
+	", and deploy the namespace with a `placement` that admits machine m2"
 #define ADOPT                                                                                   \
 	"to use the standby of T, run `ployzctl volume adopt shop/data --on m2 --from e3` and " \
 	"then `ployzctl rollback shop --to 7`"
@@ -62,8 +65,8 @@ static const struct row {
 	  "adopt or remove the lost volume shop/data first" },
 	{ "its standby is offered instead", "xkr", ON(SLOT(0, "m1")) DATA("m1", "exclusive"),
 	  MOUNT ",'placement':{'machines':['m1']}",
-	  "0/1 / volume shop/data of shop/db lost: machine m1 was removed; " ADOPT
-	  " / " REMOVED ADOPT },
+	  "0/1 / volume shop/data of shop/db lost: machine m1 was removed; " ADOPT_PINNED
+	  " / " REMOVED ADOPT_PINNED },
 	{ "also after the removal of the record", "xkr", ON(SLOT(0, "m1")), MOUNT,
 	  "0/1 / " REMOVED ADOPT },
 	{ "and if the machine has lost the data", "nkr", ON(SLOT(0, "m1")) DATA("m1", "exclusive"),

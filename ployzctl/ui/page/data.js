@@ -21,7 +21,8 @@ function flaw(copy) {
 /** @param {Cluster} cluster @param {string} namespace @param {Volume} volume @param {Topics['copies']} listed */
 function protection({ status }, namespace, volume, { copies, silent }) {
 	const own = copies.filter(copy => copy.namespace === namespace && copy.volume === volume.name).sort((a, b) => takenMs(b) - takenMs(a));
-	const saved = status?.offsite?.saved?.find(backup => backup.namespace === namespace && backup.volumes?.includes(volume.name));
+	const row = status?.offsite?.saved?.find(backup => backup.namespace === namespace);
+	const saved = row?.copies?.find(copy => copy.name === volume.name) ?? (row?.volumes?.includes(volume.name) ? row : undefined);
 
 	return {
 		record: own.find(copy => copy.machine === volume.machine && 'record' in copy),

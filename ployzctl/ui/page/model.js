@@ -31,7 +31,7 @@ import { entries, store, topic } from './store.js';
  * @typedef {{ mirror: boolean, problems: Problem[], machines: Record<string, { answering: string[], silent: string[], blind?: string }>,
  *   links: [string, string][], schedules: Schedule[], certificates: Certificate[], store?: string, schedules_error?: string,
  *   certificates_error?: string, offsite_error?: string, cluster?: string, time?: string, earlier_backups: string[],
- *   offsite?: { saved?: { namespace: string, at_s: number, volumes?: string[] }[] } }} Status
+ *   offsite?: { saved?: { namespace: string, at_s: number, volumes?: string[], copies?: { name: string, at_s: number }[] }[] } }} Status
  * @typedef {{ namespace: string, volume: string, machine: string, state: string, unrelated?: string,
  *   copy?: { absent?: boolean, capture?: { name?: string, taken?: string } } }} Copy
  * @typedef {{ part: string, field: string | null, hidden: boolean, from?: string, to?: string }} Difference
