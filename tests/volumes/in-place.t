@@ -28,24 +28,8 @@ protects() { # protects NAMESPACE
 	copies "$1" | grep ^m1/ >"$work/$1.standby"
 }
 
-leave_room() { # leave_room DIRECTORY: fills its file system up to 40 MiB.
-	sync -f "$1"
-	fallocate -l "$(($(df -m --output=avail "$1" | tail -n 1) - 40))M" "$1/filler" || bail "cannot fill $1"
-	sync -f "$1"
-}
-
-is_noticed() {
-	ctl volume ls 2>&1 | grep -q 'copies on machine m2'
-}
-
 has_state() { # has_state NAMESPACE STATE: agentd reports this state for the copy on m1.
 	ctl --json volume ls "$1" 2>&1 | grep -q "\"copy\":{[^}]*\"state\":\"$2\""
-}
-
-commits() { # commits ARGUMENT…; the old container stays, so the clean-up may be pending.
-	ctl "$@" >"$work/out" 2>&1 </dev/null
-	code=$?
-	[ "$code" -eq 0 ] || [ "$code" -eq 7 ] || wrong "$* ends with $code: $(cat "$work/out")"
 }
 
 runs_in_place() { # runs_in_place NAMESPACE
@@ -74,6 +58,7 @@ strikes() { # strikes FAULT
 disks_make m1
 if [ "$DRIVER" = btrfs ]; then
 	pool=$ENGINE_TMPDIR/pool keys='driver: btrfs, quota: 8M'
+	pool_make btrfs "$pool" 128M
 	pool_make btrfs "$pool/m1" 512M
 	pool_make btrfs "$pool/m2" 512M
 	btrfs quota enable "$pool/m1" && btrfs quota enable "$pool/m2" || bail 'the pools have no quotas'
@@ -86,14 +71,14 @@ gateway=$(address m1):80
 for ns in unready adopted restored $PHASES $KILLS; do
 	protects "$ns"
 done
-leave_room "$lab/m1/engine"
-[ "$DRIVER" = dir ] || leave_room "$pool/m1"
+disk_leave "$lab/m1/engine" 40
+[ "$DRIVER" = dir ] || disk_leave "$pool/m1" 40
 
 is_refused 6 'cannot refresh the standby .* stays usable' volume standby unready/data
 case_result 'a refresh without room keeps the old standby' "$work/out"
 
 fault kill m2
-within 90 is_noticed || bail 'm2 is not missed'
+within 90 is_unlisted m2 || bail 'm2 is not missed'
 succeeds --json migrate unready/db --from-standby --dry-run
 said '"in_place":true'
 directory=$(data_dir "$(cat "$work/unready.standby")")

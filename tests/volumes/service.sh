@@ -130,6 +130,14 @@ disk_free() {
 	rm "$(volumes_dir "$1")/filler"
 }
 
+# disk_leave DIRECTORY MEGABYTES: leaves that much space on its file system.
+disk_leave() {
+	rm -f "$1/filler"
+	sync -f "$1"
+	fallocate -l "$(($(df -m --output=avail "$1" | tail -n 1) - $2))M" "$1/filler" || bail "cannot fill $1"
+	sync -f "$1"
+}
+
 # Unmounts the disk in every mount namespace that has inherited it. While one has it, a new mount would get the file
 # system that was shut down.
 disk_release() { # disk_release DIRECTORY

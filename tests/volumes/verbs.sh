@@ -7,6 +7,16 @@ succeeds() { # succeeds ARGUMENT…
 	ctl "$@" >"$work/out" 2>&1 </dev/null || wrong "$* ends with $?: $(cat "$work/out")"
 }
 
+commits() { # commits ARGUMENT…; the old container stays, so the clean-up may be pending.
+	ctl "$@" >"$work/out" 2>&1 </dev/null
+	code=$?
+	[ "$code" -eq 0 ] || [ "$code" -eq 7 ] || wrong "$* ends with $code: $(cat "$work/out")"
+}
+
+is_unlisted() { # is_missed MACHINE: the others have noticed that it does not answer.
+	ctl volume ls 2>&1 | grep -q "copies on machine $1"
+}
+
 said() { # said REGEX: the output, joined to one line, matches.
 	tr -s '\n ' ' ' <"$work/out" | grep -Eq -e "$1" || wrong "the output does not match $1: $(cat "$work/out")"
 }
