@@ -269,6 +269,7 @@ static int choose_copy(struct rollout *r, const struct manifest *manifest,
 	if (copy) {
 		change->generation = copy->generation;
 		r->adopted_driver = copy->driver;
+		r->adopts_in_place = copy->capture != NULL;
 		return 0;
 	}
 	copy = newest(listed, change, true);
@@ -324,7 +325,7 @@ static void choose_in_place(struct rollout *r, const struct volume_listed *liste
 	const struct volume_copy *copy = change_snapshot(r);
 
 	if (!copy || copy->capture->kind == CAPTURE_EXPORT || listed->free_bytes < 0 ||
-	    listed->free_bytes >= move_with_spare(MAX2(copy->bytes, (int64_t)0)))
+	    listed->free_bytes >= move_with_margin(MAX2(copy->bytes, (int64_t)0)))
 		return;
 	r->adopts_in_place = true;
 	r->adopted_driver = copy->driver;
@@ -399,7 +400,7 @@ static char *describe(const struct rollout *r, const struct manifest *manifest)
 	else
 		strbuf_printf(&text, "removed the record%s %s",
 			      change->volumes[1] ? "s of volumes" : " of volume", volumes);
-	if (r->adopts_in_place)
+	if (r->adopts_in_place && change->source)
 		strbuf_printf(&text, ", as %s itself, because there is no room for a copy",
 			      change->source);
 	/* The command that has named the archive continues with a deploy. */

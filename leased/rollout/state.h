@@ -409,7 +409,7 @@ struct rollout {
 	char *taken;	      /* when they were made; RFC 3339 */
 	bool copy_ended;      /* agentd has reported the end of a step of a copy */
 	int adopted_driver;   /* enum volume_driver of the copy that is adopted */
-	bool adopts_in_place; /* that copy is the snapshot that was named as the source */
+	bool adopts_in_place; /* that copy is a snapshot, which agentd promotes */
 	/* When the old instances were drained or frozen, had stopped, and the final pass began. */
 	uint64_t paused_usec, sealing_usec, transfer_usec;
 	struct leftover *leftovers;

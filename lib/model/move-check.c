@@ -231,11 +231,6 @@ static bool takes_space(const struct move_survey *survey)
 	return move_method(survey) == METHOD_RSYNC || move_method(survey) == METHOD_STREAM;
 }
 
-int64_t move_with_spare(int64_t bytes)
-{
-	return move_with_margin(bytes);
-}
-
 int64_t move_needed(const struct move_survey *surveys, size_t count,
 		    const struct move_survey *survey)
 {
@@ -245,7 +240,7 @@ int64_t move_needed(const struct move_survey *surveys, size_t count,
 		if (streq(surveys[i].to, survey->to) && takes_space(&surveys[i]) &&
 		    (surveys[i].driver == VOLUME_BTRFS) == (survey->driver == VOLUME_BTRFS))
 			needed += MAX2(move_source(&surveys[i])->bytes, (int64_t)0);
-	return move_with_spare(needed);
+	return move_with_margin(needed);
 }
 
 static bool fits(const struct move_survey *surveys, size_t count, const struct move_survey *survey)

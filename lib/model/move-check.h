@@ -42,8 +42,6 @@ void move_add(const struct plan *plan, const struct plan_volume *volume, const c
 	      const char *site, struct move_survey **surveys, size_t *count);
 /* Returns the copy that is read (borrowed), or NULL if its machine does not have it. */
 const struct volume_copy *move_source(const struct move_survey *survey);
-/* Returns the free space that copies of this size need. */
-int64_t move_with_spare(int64_t bytes);
 /* Checks the copy that is read, and the helpers of both machines. This function and the other
  * checks return 0, or a negative errno with `failure`. */
 int move_check_ends(const struct move_survey *survey, struct failure *failure);

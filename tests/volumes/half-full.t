@@ -73,7 +73,7 @@ disk_leave "$lab/m1/engine" 115
 disk_leave "$pool/m1" 115
 for volume in plain pooled; do
 	commits offsite restore "shop/$volume" --yes
-	[ "$volume" = pooled ] || said 'itself becomes volume shop/plain'
+	[ "$volume" = pooled ] || said 'the download itself becomes volume plain.* itself becomes volume shop/plain'
 	has_lines "$volume.test" "$volume"
 	copy=$(find "$(volumes_dir m1)" -maxdepth 1 -name "ployz.shop.$volume*" -printf %f)
 	cmp -s "$work/ballast" "$(data_dir "m1/$copy")/ballast" || wrong "m1 has not just one complete copy: $copy"
