@@ -330,6 +330,30 @@ static void drop_driver(struct refit *result, const char *name,
 			machine->listed->pool_bytes < 0 ? "btrfs pool" : "room in its btrfs pool"));
 }
 
+/* leased decides this with the real sizes, after the download. A pool shares the blocks. */
+static void note_in_place(const struct fitting *fitting, const struct group *group,
+			  const struct candidate *chosen)
+{
+	int64_t room = chosen->room - chosen->need.bytes;
+
+	for (size_t i = 0; chosen->machine->listed->promotes && i < group->n_sources; i++) {
+		const struct refit_data *source = &group->sources[i];
+		const int64_t bytes = source->data.bytes + source->data.bytes / SPARE_DIVISOR;
+
+		if (source->standby || source->data.imported ||
+		    (chosen->keeps_driver && wants_pool(fitting->input, source->data.volume)))
+			continue;
+		if (has_room(room, bytes))
+			room -= bytes;
+		else
+			strv_push(&fitting->result->notes,
+				  xasprintf("the download itself becomes volume %s: machine %s has "
+					    "no room for another copy",
+					    source->data.volume,
+					    member_name(chosen->machine->member)));
+	}
+}
+
 static int place_group(const struct fitting *fitting, struct group *group, struct failure *failure)
 {
 	const struct refit_input *input = fitting->input;
@@ -356,6 +380,7 @@ static int place_group(const struct fitting *fitting, struct group *group, struc
 	fitting->result->taken[chosen->machine - input->machines].bytes += chosen->need.bytes;
 	fitting->result->taken[chosen->machine - input->machines].pool_bytes +=
 		chosen->need.pool_bytes;
+	note_in_place(fitting, group, chosen);
 	/* A committed placement does not keep a service from the machine that it is on. */
 	if (!home || !input->volume)
 		follow_group(fitting->result, group, chosen->machine->member);

@@ -61,8 +61,8 @@ struct refit {
 	struct refit_fill *fills;
 	size_t n_fills;
 	struct refit_space *taken; /* as in the input, with the bytes of this restore */
-	char **notes;		   /* one line for each change of the manifest */
-	struct plan *plan;	   /* NULL: none was made */
+	char **notes;	   /* one line for each change of the manifest, or copy without room */
+	struct plan *plan; /* NULL: none was made */
 };
 
 /* Tries the machines in their order, and then without reservations, until a plan has no refusals.

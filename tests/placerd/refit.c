@@ -57,7 +57,8 @@ static const struct row {
 	{ .name = "no machine is left", WORLD(" life=draining", " unreachable"), DB(""), "!no active machine answers" },
 
 	{ .name = "the service's other lost volume comes too", WORLD("", ""), WITH("files", ""),
-	  "data m2 offsite-b; files m2 offsite-b" },
+	  "data m2 offsite-b; files m2 offsite-b; the download itself becomes volume files: "
+	  "machine m2 has no room for another copy" },
 	{ .name = "a healthy one does not", WORLD("", ""), WITH("files", ""), "data m3 offsite-b", "db.0@m3=ready", LIVE("files") },
 	{ .name = "nor that of another service", WORLD("", ""),
 	  SHOP(SERVICE("db", MOUNT("data"), "") "," SERVICE("web", MOUNT("files"), ""), "'data':{},'files':{}"),
