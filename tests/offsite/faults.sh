@@ -191,17 +191,21 @@ ends() {
 
 # --- faults
 
-kill_restic() {
+signal_restic() { # signal_restic SIGNAL
 	read -r restic_host restic_pid <"$traps/held"
 	case $restic_host in
-	m[12]) inside "$restic_host" kill -KILL "$restic_pid" ;;
-	*) kill -KILL "$restic_pid" ;;
+	m[12]) inside "$restic_host" kill "-$1" "$restic_pid" ;;
+	*) kill "-$1" "$restic_pid" ;;
 	esac
+}
+
+restic_has_ended() {
+	! signal_restic 0 2>/dev/null
 }
 
 strike() { # strike FAULT
 	case $1 in
-	restic) kill_restic ;;
+	restic) signal_restic KILL ;;
 	runner) kill_client && within 30 ctl_ended "$out" ;;
 	machine) power_cut m2 ;;
 	agentd | timerd) kill_program m2 "$1" ;;

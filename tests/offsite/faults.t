@@ -268,6 +268,10 @@ restore_case() { # restore_case KIND STEP FAULT ARGUMENT…
 	if reaches "$step"; then
 		[ "$step" != deploy ] || enter_deploy
 		strike "$the_fault"
+		# A machine's download continues until its timerd misses the runner.
+		if [ "$the_fault" = runner ] && [ -s "$traps/held" ]; then
+			within 30 restic_has_ended || wrong 'restic outlasts its runner'
+		fi
 	fi
 	release
 	ends

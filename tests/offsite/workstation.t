@@ -27,11 +27,6 @@ holds() { # holds ARGUMENT…: starts the command, and waits until it reaches th
 	client=$!
 	end_later $client
 	within 90 test -s "$traps/held" || bail "the command is not held: $(cat "$out")"
-	read -r held_host held_pid <"$traps/held"
-}
-
-restic_has_ended() {
-	! inside "$held_host" kill -0 "$held_pid" 2>/dev/null
 }
 
 is_unleased() {
