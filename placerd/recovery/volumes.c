@@ -336,7 +336,7 @@ static int activate_and_attempt(const struct group *group, const struct lost_vol
 	return r;
 }
 
-/* --- the walk */
+/* --- all attempts */
 
 static void refuse(const struct lost_volume *volume, const struct salvage_choice *choice,
 		   const char *reason)
