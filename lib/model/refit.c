@@ -338,7 +338,7 @@ static void note_in_place(const struct fitting *fitting, const struct group *gro
 
 	for (size_t i = 0; chosen->machine->listed->promotes && i < group->n_sources; i++) {
 		const struct refit_data *source = &group->sources[i];
-		const int64_t bytes = source->data.bytes + source->data.bytes / SPARE_DIVISOR;
+		const int64_t bytes = source->data.bytes;
 
 		if (source->standby || source->data.imported ||
 		    (chosen->keeps_driver && wants_pool(fitting->input, source->data.volume)))
