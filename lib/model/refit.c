@@ -220,13 +220,24 @@ static struct candidate candidate_of(const struct fitting *fitting, const struct
 	return c;
 }
 
+/* Grows by one with each 14 to 25 % of free space. Exact sizes would let a few written blocks
+ * change the machine between the prediction of a restore and the restore. */
+static int room_class(int64_t room)
+{
+	int halvings = 0;
+
+	for (; room >= 8; room /= 2)
+		halvings++;
+	return 4 * halvings + (int)MAX2(room, (int64_t)0);
+}
+
 static int best_first(const void *a, const void *b)
 {
 	const struct candidate *x = a, *y = b;
 	const int orders[] = {
 		y->admission - x->admission,	   y->fits - x->fits,
 		y->keeps_driver - x->keeps_driver, y->has_data - x->has_data,
-		y->preferred - x->preferred,	   (y->room > x->room) - (y->room < x->room)
+		y->preferred - x->preferred,	   room_class(y->room) - room_class(x->room)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(orders); i++)
