@@ -332,6 +332,17 @@ static void choose_in_place(struct rollout *r, const struct volume_listed *liste
 	r->request->change->generation = copy->generation;
 }
 
+static void find_ancestor(struct rollout *r)
+{
+	const struct volume_copy *copy = change_snapshot(r);
+	const struct head_volume *record =
+		copy ? head_volume(r->head, r->request->change->volumes[0], NULL) : NULL;
+
+	if (record && streq(copy->ns, r->ns) && streq(copy->volume, record->name) &&
+	    descent_of(record, copy) == DESCENT_ANCESTOR)
+		r->adopted_epoch = descent_epoch(copy);
+}
+
 static int choose_generation(struct rollout *r, const struct manifest *manifest,
 			     struct failure *why)
 {
@@ -352,6 +363,7 @@ static int choose_generation(struct rollout *r, const struct manifest *manifest,
 	change->generation = next_generation(r);
 	r->adopted_driver = change_imports(r) ? change->driver : VOLUME_AUTO;
 	choose_in_place(r, listed);
+	find_ancestor(r);
 	return 0;
 }
 
@@ -475,14 +487,15 @@ static void add_record(const struct rollout *r, struct head *head)
 		.mode = before ? before->mode : VOLUME_EXCLUSIVE,
 		.driver = r->adopted_driver ? r->adopted_driver : VOLUME_DIR,
 		.generation = change->generation,
+		.unsaved = before && before->unsaved,
 	};
-	if (!before || !streq(before->machine, record->machine) ||
-	    before->generation != record->generation) {
-		descent_add_gap(record, 0, r->lease.epoch);
-		return;
-	}
-	for (size_t i = 0; i < before->n_gaps; i++)
+	for (size_t i = 0; before && i < before->n_gaps; i++)
 		descent_add_gap(record, before->gaps[i].after, before->gaps[i].before);
+	if (before && streq(before->machine, record->machine) &&
+	    before->generation == record->generation)
+		return;
+	descent_add_gap(record, r->adopted_epoch, r->lease.epoch);
+	descent_set_rewound(record, r->adopted_epoch, r->lease.epoch);
 }
 
 struct head *change_head(const struct rollout *r, const char *now, const char *nonce)

@@ -172,8 +172,10 @@ static void add_notes(const struct status *status, const struct head *head,
 	for (size_t i = 0; i < head->n_volumes; i++) {
 		const struct head_volume *volume = &head->volumes[i];
 		const bool earlier = offsite_is_earlier(status->offsite, head->ns, volume);
+		const struct member *member = snapshot_member(status->snapshot, volume->machine);
 
-		if (shortfall_standby(&status->census, head->ns, volume) ||
+		if ((member && !member_takes_part(member)) ||
+		    shortfall_standby(&status->census, head->ns, volume) ||
 		    (!earlier && offsite_has_volume(status->offsite, head->ns, volume->name)))
 			continue;
 		problem_add(notes, PROBLEM_VOLUME_UNPROTECTED, OBJECT_OF(head->ns, volume->name),

@@ -225,6 +225,12 @@ void report_restored(const struct ployzctl *ctl, const struct restoration *resto
 	else
 		terminal_line(stdout, "namespace %s: restored from backup %lld of %s",
 			      restoration->ns, (long long)restoration->catalogue->number, time);
+	for (size_t i = 0; i < restoration->n_volumes; i++)
+		if (restoration->volumes[i].written)
+			terminal_line(stderr,
+				      "warning: volume %s/%s is not exactly the backup: it also "
+				      "has what a container has changed in an earlier attempt",
+				      restoration->ns, restoration->volumes[i].name);
 }
 
 /* Adds the schedules and jobs that were not paused at the time of the backup. A NULL `ns` selects

@@ -41,7 +41,7 @@ static void assume_imports(struct assumptions *assumed, const struct restoration
 
 /* Without room for a copy, an earlier attempt has run the services on the download itself. */
 static void note_written(const struct inventory *inventory, struct restoration *restoration,
-			 const struct restored_volume *volume)
+			 struct restored_volume *volume)
 {
 	const struct inventory_item *item =
 		inventory_snapshot(inventory, volume->name, volume->label, volume->from);
@@ -49,6 +49,7 @@ static void note_written(const struct inventory *inventory, struct restoration *
 
 	if (!item || !restoration_is_download(item) || !item->copy->capture->written)
 		return;
+	volume->written = true;
 	command = inventory_rm_command(item);
 	strv_push(&restoration->notes,
 		  xasprintf("warning: a container has run on the download of volume %s, which may "
@@ -60,7 +61,7 @@ static void note_written(const struct inventory *inventory, struct restoration *
 static void note_copies(const struct inventory *inventory, struct restoration *restoration)
 {
 	for (size_t i = 0; i < restoration->n_volumes; i++) {
-		const struct restored_volume *volume = &restoration->volumes[i];
+		struct restored_volume *volume = &restoration->volumes[i];
 		char *warning = NULL;
 
 		if (volume->arrival == ARRIVAL_SNAPSHOT)

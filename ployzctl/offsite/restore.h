@@ -22,6 +22,7 @@ struct restored_volume {
 	char *label;   /* of its snapshot or its import */
 	enum arrival arrival;
 	bool pooled;		    /* it arrives in the btrfs pool */
+	bool written;		    /* a container of a failed attempt has run on its download */
 	bool present;		    /* an earlier command has brought the archive */
 	const char *machine, *from; /* of the volume and of its snapshot; borrowed */
 	bool imported;		    /* this command has made it a volume */

@@ -104,11 +104,14 @@ static int await_vacancy(struct turn *turn, struct failure *failure)
 			continue;
 		changed_usec = boot_now_usec();
 		if (turn->state->running && changed_usec > begun_usec + ctl->options.wait)
-			return failure_set(failure, FAILURE_LEASE_HELD,
-					   "repeat the command when that has ended",
-					   "cannot run `%s`: a command on machine %s is using the "
-					   "repository",
-					   ctl->verb->name, turn->state->machine ?: "-");
+			return failure_set(
+				failure, FAILURE_LEASE_HELD,
+				"repeat the command when that has ended; to cancel a scheduled "
+				"backup, run `ployzctl schedule rm " OFFSITE_SCHEDULE
+				"`, and schedule it again with `ployzctl offsite set REPOSITORY`",
+				"cannot run `%s`: a command on machine %s is using the "
+				"repository",
+				ctl->verb->name, turn->state->machine ?: "-");
 	}
 	return r;
 }
