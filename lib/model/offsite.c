@@ -30,6 +30,8 @@ static const struct codec_field offsite_saved_fields[] = {
 	      .note = "of the namespace when it was saved"),
 	FIELD_LIST(struct offsite_saved, copies, n_copies, CODEC_LIST, &offsite_volume_schema,
 		   .flags = CODEC_OMIT, .note = "the last good backup of each volume"),
+	FIELD(struct offsite_saved, hash, CODEC_STRING,
+	      .note = "of the manifest in the newest backup"),
 	FIELD(struct offsite_saved, images, CODEC_STRV, .flags = CODEC_OMIT,
 	      .note = "the ids of those in the newest backup"),
 	FIELD_END,

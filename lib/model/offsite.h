@@ -29,6 +29,7 @@ struct offsite_saved {
 	int64_t epoch;		       /* of the namespace when it was saved; 0: not recorded */
 	struct offsite_volume *copies; /* an older timerd or ployzctl drops them */
 	size_t n_copies;
+	char *hash;    /* of the manifest in the newest backup; it is dropped likewise */
 	char **images; /* the ids in the newest backup; they are dropped likewise */
 };
 /* ployz.v1.status.offsite.state. Only the command that has written `run` may change the

@@ -10,15 +10,6 @@ static bool answers(const struct scenario *scenario, const char *machine)
 	return view && view->probe;
 }
 
-static size_t count_answering(const struct scenario *scenario)
-{
-	size_t count = 0;
-
-	for (size_t i = 0; i < scenario->n_machines; i++)
-		count += scenario->machines[i].probe != NULL;
-	return count;
-}
-
 /* A removal moves the machine's store first. */
 static bool keeps_quorum(const struct scenario *scenario)
 {
@@ -153,7 +144,7 @@ static void recover(struct scenario *scenario, struct risk_loss *loss)
 {
 	if (!loss->changes)
 		scenario_command(scenario, "recover");
-	if (!liveness_is_majority(count_answering(scenario), scenario->n_machines - 1))
+	if (!liveness_is_majority(scenario_answering(scenario), scenario->n_machines - 1))
 		for (char *const *machine = scenario->lost; *machine; machine++)
 			scenario_remove(scenario, *machine);
 	volumes_recover(scenario, loss);
@@ -162,7 +153,8 @@ static void recover(struct scenario *scenario, struct risk_loss *loss)
 		judge_service(scenario, &loss->services[i]);
 }
 
-/* A restore deploys the revision of the backup. The record of an earlier version lists no images.
+/* A restore deploys the revision of the backup. The record of an earlier version has no hash and no
+ * images.
  */
 static void judge_restored(const struct scenario *scenario, struct risk_service *row,
 			   struct risk_loss *loss)
@@ -171,20 +163,18 @@ static void judge_restored(const struct scenario *scenario, struct risk_service 
 		offsite_saved_of(scenario->input->request->offsite, row->ns);
 	const struct head *head = view_of(scenario, row)->head;
 	const struct head_service *service = head_service(head, row->service);
-	uint64_t committed_usec = 0;
 
 	if (!saved) {
 		row->reason = xstrdup("no off-site backup has its namespace");
 		return;
 	}
-	if (head->at && time_parse(head->at, &committed_usec) == 0 &&
-	    (int64_t)(committed_usec / 1000000) > saved->at_s)
+	if (saved->hash && !streq(saved->hash, head->hash))
 		strv_push_unique(
 			&loss->uncopied,
-			xasprintf("the revisions of namespace %s since its last backup", row->ns));
-	else if ((saved->n_copies || saved->images) && !service->reference &&
-		 !strv_contains(saved->images, service->digest))
-		row->reason = xstrdup("neither the backup nor a registry has its image");
+			xasprintf("the changes of the manifest of %s since its last backup",
+				  row->ns));
+	if (saved->hash && !service->reference && !strv_contains(saved->images, service->digest))
+		row->reason = xstrdup("neither the backup nor a registry has its present image");
 	row->recovered = row->reason ? 0 : row->replicas;
 }
 
@@ -245,7 +235,7 @@ void loss_plan(const struct recovery_input *input, char *const *lost, struct ris
 		for (size_t j = 0; j < view->head->n_services; j++)
 			add_service(&c, view, &view->head->services[j]);
 	}
-	if (count_answering(&c.after))
+	if (scenario_answering(&c.after))
 		recover(&c.after, ret);
 	else
 		restore_cluster(&c.after, ret);

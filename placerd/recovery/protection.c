@@ -60,7 +60,7 @@ static void check_restore(struct scenario *scenario, struct namespace_view *view
 	const char *ns = view->head->ns;
 	struct offsite_copy copy = { 0 };
 
-	if (scenario->n_machines < 2 || record->unsaved ||
+	if (!scenario_answering(scenario) || record->unsaved ||
 	    !offsite_copy_of(scenario->input->request->offsite, ns, record->name, &copy))
 		return;
 	if (method_plan_restore(scenario, view, record->name, false, &refit, &failure) == 0)

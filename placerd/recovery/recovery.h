@@ -35,6 +35,7 @@ void scenario_begin(struct scenario *ret, const struct recovery_input *input, ch
 void scenario_clear(struct scenario *scenario);
 /* Returns the member (borrowed), or NULL. */
 struct machine_view *scenario_machine(const struct scenario *scenario, const char *machine);
+size_t scenario_answering(const struct scenario *scenario); /* counts such members */
 /* Returns the members with their copies. The caller frees the array. */
 struct salvage_machine *scenario_copies(const struct scenario *scenario);
 /* Adds a command; the format omits `ployzctl`. */

@@ -37,10 +37,8 @@ static struct plan *plan_leaving(const struct scenario *scenario, const struct n
 /* A drain also starts what must not run twice, and what leaves data in its image's VOLUME. */
 static bool needs_drain(const struct scenario *scenario, char **machines)
 {
-	size_t unreached = 0;
+	const size_t unreached = scenario->n_machines - scenario_answering(scenario);
 
-	for (size_t i = 0; i < scenario->n_machines; i++)
-		unreached += !scenario->machines[i].probe;
 	if (!liveness_may_heal(unreached, scenario->n_machines))
 		return true;
 	for (size_t i = 0; i < scenario->n_namespaces; i++) {

@@ -52,6 +52,15 @@ struct machine_view *scenario_machine(const struct scenario *scenario, const cha
 	return NULL;
 }
 
+size_t scenario_answering(const struct scenario *scenario)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < scenario->n_machines; i++)
+		count += scenario->machines[i].probe != NULL;
+	return count;
+}
+
 struct salvage_machine *scenario_copies(const struct scenario *scenario)
 {
 	struct salvage_machine *machines = xcalloc(scenario->n_machines + 1, sizeof(*machines));

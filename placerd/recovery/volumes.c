@@ -6,6 +6,9 @@
 
 #include "lib/model/move-check.h"
 
+#define UNRELATED \
+	"it is from before the volume was created, imported or adopted, and may be other data"
+
 struct lost_volume {
 	struct salvage salvage;
 	struct salvage_choice *choices;
@@ -343,7 +346,7 @@ static void refuse(const struct lost_volume *volume, const struct salvage_choice
 {
 	_cleanup_free_ char *copy = salvage_describe(choice);
 
-	strv_push(&volume->row->refused, xasprintf("%s cannot be used: %s", copy, reason));
+	strv_push(&volume->row->refused, xasprintf("%s is not used: %s", copy, reason));
 }
 
 /* Returns a volume whose newest copy is on a machine, or else the first. */
@@ -365,7 +368,7 @@ static bool walk(const struct group *group, const struct lost_volume *leader)
 		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
 		if (!is_related(choice))
-			refuse(leader, choice, "it is of an earlier volume with this name");
+			refuse(leader, choice, UNRELATED);
 		else if (activate_and_attempt(group, leader, choice, &failure) == 0)
 			return true;
 		else
@@ -515,6 +518,8 @@ void volumes_list_saved(struct scenario *scenario, struct risk_loss *loss)
 		for (size_t j = 0; j < group.count; j++) {
 			const struct salvage_choice *backup = newest_on(&group.volumes[j], NULL);
 
+			if (!backup && group.volumes[j].n_choices)
+				refuse(&group.volumes[j], group.volumes[j].choices, UNRELATED);
 			if (!backup)
 				continue;
 			group.volumes[j].row->copy = RISK_BACKUP;

@@ -76,6 +76,9 @@ void risk_print_loss(FILE *to, const struct risk_loss *loss)
 			print_service(to, &loss->services[i]);
 	terminal_line(to, LINE "%s", "changes",
 		      loss->changes ? "continue" : "stop, because the store loses its quorum");
+	if (strv_contains(loss->commands, "ployzctl recover"))
+		terminal_line(to, LINE "before `recover`, make sure that the lost machines are off",
+			      "");
 	for (size_t i = 0; i < loss->n_volumes; i++)
 		print_volume(to, &loss->volumes[i]);
 	for (char **what = loss->uncopied; what && *what; what++)
@@ -128,7 +131,7 @@ static char *uncopied_text(const struct risk_loss *loss)
 			strv_push_unique(&names, xasprintf("%s/%s", loss->volumes[i].ns,
 							   loss->volumes[i].volume));
 	if (loss->uncopied)
-		strv_push(&names, xstrdup("other data"));
+		strv_push(&names, xstrdup("other state"));
 	return first_of(names);
 }
 

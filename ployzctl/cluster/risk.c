@@ -84,6 +84,21 @@ static void print_risk(const struct risk *risk, char *const *lost)
 	print_caveats(risk, lost);
 }
 
+/* The loss may have happened already, and have taken the quorum. */
+static int check_cluster(struct ployzctl *ctl)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	if (features_check(ctl, FEATURE_RECOVERY, "run `risk`", &failure) == 0)
+		return 0;
+	if (failure.code == FAILURE_NO_QUORUM)
+		return session_refuse(FAILURE_NO_QUORUM,
+				      "retry in 10 s; if most of the stores are off and will not "
+				      "return, first run `ployzctl recover`",
+				      "%s", failure.message);
+	return await_report(ctl, &failure);
+}
+
 int verb_risk(struct ployzctl *ctl, const struct command *command)
 {
 	const struct risk_options *options = command->options;
@@ -98,7 +113,7 @@ int verb_risk(struct ployzctl *ctl, const struct command *command)
 		return session_refuse(
 			FAILURE_INVALID, "give a machine, a zone or region, or --all",
 			"cannot plan the loss: the lost machines are named in two ways");
-	code = session_open(ctl);
+	code = session_open(ctl) ?: check_cluster(ctl);
 	if (!code && choices)
 		code = choose(ctl, command, &lost);
 	if (code)

@@ -230,7 +230,8 @@ void turn_note_saved(struct turn *turn, const struct saved_namespace *saved, int
 {
 	struct offsite_state *state = turn->state;
 	struct offsite_saved *before = offsite_saved_of(state, saved->head->ns);
-	struct offsite_saved row = { .ns = xstrdup(saved->head->ns) };
+	struct offsite_saved row = { .ns = xstrdup(saved->head->ns),
+				     .hash = xstrdup(saved->head->hash) };
 	struct offsite_copy copy = { .at_s = at_s };
 	uint64_t taken_usec = 0;
 

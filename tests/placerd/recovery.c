@@ -215,6 +215,8 @@ static void prepare(const struct loss_row *row, struct world *world, struct volu
 			add_copy(&listings[machine_index(world, parts[2])], parts[0], parts[1],
 				 epoch);
 	}
+	if (request->offsite)
+		request->offsite->saved->hash = xstrdup(head->hash);
 	request->machines = strv_split(row->lost ?: "m1", " ");
 }
 
