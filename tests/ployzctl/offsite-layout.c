@@ -98,7 +98,7 @@ static const struct row {
 	  "service db is placed on machine one, with its volume", .arrival = ARRIVAL_SNAPSHOT },
 
 	{ .name = "that needs room for one copy", DB("", ""), { ONE, TWO }, { FREE(2) ",'promotes':true", ROOMY },
-	  "db {}; data m1", .arrival = ARRIVAL_SNAPSHOT },
+	  "db {}; data m1; the download itself becomes volume data: machine one has no room for another copy", .arrival = ARRIVAL_SNAPSHOT },
 	{ .name = "or for two on an older machine", DB("", ""), { ONE, TWO }, { FREE(2), ROOMY },
 	  "cannot restore volume shop/data: machine m1 needs 2.2 GiB of disk space for it, but has 1.9 GiB",
 	  .arrival = ARRIVAL_SNAPSHOT },
