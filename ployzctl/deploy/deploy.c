@@ -165,6 +165,9 @@ int deploy_task_submit(struct deploy_task *task)
 	if (secrets_share_logins(ctl, task->manifest, task->plan, &failure) < 0)
 		return await_report(ctl, &failure);
 	code = keep_secrets(task) ?: execute(task, &record);
+	/* A deploy that has waited for the lease has a new id. */
+	if (record)
+		snprintf(task->deploy, sizeof(task->deploy), "%s", record->deploy);
 	task->committed =
 		record && (record->phase == DEPLOY_DONE || record->phase == DEPLOY_CLEANUP_PENDING);
 	task->revision = task->committed && record->changed ? record->revision : 0;

@@ -461,6 +461,43 @@ static void on_tick(void *userdata)
 	timer_arm(f->tick, TICK_USEC);
 }
 
+static void detach(struct follow *f)
+{
+	terminal_line(
+		stderr,
+		"ployzctl: detached while deploy %s continues; run `ployzctl deploy attach %s`",
+		f->deploy, f->deploy);
+	finish(f, EXIT_NO);
+}
+
+static void on_cancelled(const struct failure *failure, _unused_ void *answer, void *userdata)
+{
+	struct follow *f = userdata;
+
+	f->request = NULL;
+	if (failure) {
+		terminal_line(stderr, "ployzctl: %s", failure->message);
+		detach(f);
+		return;
+	}
+	terminal_line(stderr,
+		      "ployzctl: cancelled deploy %s, which needs this command for its data",
+		      f->deploy);
+	finish(f, EXIT_NO);
+}
+
+/* The import would keep the lease while it waits for its data. A second signal detaches. */
+static void cancel_import(struct follow *f)
+{
+	const struct deploy_ref ref = { .deploy = f->deploy, .ns = f->ns };
+
+	bus_subscription_free(steal(f->progress));
+	bus_request_cancelp(&f->request);
+	timer_disarm(f->tick);
+	bus_ask(f->ctl->bus, SUBJECT_CANCEL, f->machine, &ref, REQUEST_USEC, on_cancelled, f,
+		&f->request);
+}
+
 static void on_interrupted(void *userdata)
 {
 	struct follow *f = userdata;
@@ -475,11 +512,10 @@ static void on_interrupted(void *userdata)
 		return;
 	}
 	terminal_newline(stderr);
-	terminal_line(
-		stderr,
-		"ployzctl: detached while deploy %s continues; run `ployzctl deploy attach %s`",
-		f->deploy, f->deploy);
-	finish(f, EXIT_NO);
+	if (f->submitted && f->subject == SUBJECT_VOLUME_IMPORT && f->progress)
+		cancel_import(f);
+	else
+		detach(f);
 }
 
 void follow_take_signals(struct follow *f)

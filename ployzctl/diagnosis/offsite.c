@@ -49,28 +49,37 @@ static struct next_step overdue_step(const struct timetable_row *row)
 	return next_step_new("run `ployzctl schedule run " OFFSITE_SCHEDULE "`");
 }
 
-/* A backup is overdue when a run after the last complete one has had its time. */
-static void add_overdue(const struct status *status, struct problem_list *problems)
+/* A backup is overdue when a run after the last complete one has had its time. Returns when it was
+ * due, or 0. */
+static int64_t overdue_since_s(const struct status *status)
 {
 	const struct timetable_row *row = map_get(&status->timetable.rows, OFFSITE_SCHEDULE);
 	const struct schedule_record *schedule = timetable_schedule(row);
 	const struct schedule_run *last = schedule_last_run(timetable_state(row));
 	const int64_t now_s = (int64_t)(status->now_usec / 1000000);
-	_cleanup_free_ char *time = NULL, *due = NULL;
 	int64_t due_s = 0, grace_s = SCHEDULE_LATE_S;
 
 	if (!status_offsite_settings(status) || status->timetable_error)
-		return;
+		return 0;
 	due_s = schedule ? times_next(schedule->times, protected_since_s(status))
 			 : protected_since_s(status) + DAY_S;
 	if (due_s > now_s || !status->records)
-		return;
+		return 0;
 	if (schedule)
 		grace_s = MIN2(grace_s, times_next(schedule->times, due_s) - due_s);
 	/* The first run that was due is still at work. */
 	if (schedule && last && last->outcome == RUN_RUNNING && last->due_s <= due_s)
-		return;
-	if (now_s <= due_s + grace_s)
+		return 0;
+	return now_s > due_s + grace_s ? due_s : 0;
+}
+
+static void add_overdue(const struct status *status, struct problem_list *problems)
+{
+	const struct timetable_row *row = map_get(&status->timetable.rows, OFFSITE_SCHEDULE);
+	const int64_t due_s = overdue_since_s(status);
+	_cleanup_free_ char *time = NULL, *due = NULL;
+
+	if (!due_s)
 		return;
 	due = offsite_time(due_s);
 	time = status->offsite && status->offsite->completed_s
@@ -193,8 +202,15 @@ static void add_notes(const struct status *status, const struct head *head,
 
 void status_offsite_notes(const struct status *status, struct problem_list *notes)
 {
+	const struct timetable_row *row = map_get(&status->timetable.rows, OFFSITE_SCHEDULE);
+
 	if (status->snapshot->mirror || status->keyring_error || status->offsite_error)
 		return;
+	if (status_offsite_settings(status) && timetable_schedule(row) &&
+	    timetable_is_paused(row) && !overdue_since_s(status))
+		problem_add(notes, PROBLEM_OFFSITE_OVERDUE, NULL, overdue_step(row),
+			    "the cluster makes no off-site backups: schedule " OFFSITE_SCHEDULE
+			    " is paused");
 	for (size_t i = 0; i < status->snapshot->n_heads; i++)
 		add_notes(status, status->snapshot->heads[i].head, notes);
 }

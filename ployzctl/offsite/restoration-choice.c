@@ -9,6 +9,7 @@ void restoration_clear(struct restoration *restoration)
 	}
 	free(restoration->volumes);
 	free(restoration->label);
+	free(restoration->detached);
 	manifest_free(restoration->manifest);
 	lineage_free(restoration->lineage);
 	plan_free(restoration->plan);
@@ -275,6 +276,22 @@ static int add_companions(struct backup_source *source, const struct inventory *
 	return r;
 }
 
+static int refuse_volume(const struct backup_source *source, const char *ns, const char *volume)
+{
+	const struct listed_backup *backup = backup_list_find(&source->list, ns, source->at_s);
+	_cleanup_free_ char *prefix = xasprintf("%s/", ns);
+	_cleanup_(strbuf_clear) struct strbuf hint = STRBUF_INIT;
+
+	for (char **name = backup ? backup->volumes : NULL; name && *name; name++)
+		if (str_starts(*name, prefix))
+			strbuf_printf(&hint, "%s %s",
+				      hint.size ? "," : "name one of the saved volumes:", *name);
+	return session_refuse(FAILURE_NOT_FOUND,
+			      hint.size ? hint.text : "list the backups with `ployzctl offsite ls`",
+			      "cannot restore volume %s/%s: no backup%s has it", ns, volume,
+			      source->at_s == INT64_MAX ? "" : " until that time");
+}
+
 int restoration_choose_volume(struct backup_source *source, struct inventory *inventory,
 			      const char *ns, struct restoration *restoration)
 {
@@ -293,10 +310,7 @@ int restoration_choose_volume(struct backup_source *source, struct inventory *in
 	if (unsaved && source->at_s == INT64_MAX)
 		own = NULL;
 	if (!own && !unsaved)
-		return session_refuse(FAILURE_NOT_FOUND,
-				      "list the backups with `ployzctl offsite ls`",
-				      "cannot restore volume %s/%s: no backup%s has it", ns, volume,
-				      source->at_s == INT64_MAX ? "" : " until that time");
+		return refuse_volume(source, ns, volume);
 	if (source_read(source, own ?: newest, ns, &catalogue, &failure) < 0)
 		return await_report(ctl, &failure);
 	begin(restoration, inventory, catalogue, ns);

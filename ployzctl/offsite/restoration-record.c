@@ -144,3 +144,92 @@ int restoration_abandon(struct ployzctl *ctl, char *ns, char *volume)
 			      target);
 	return code;
 }
+
+/* --- a restore that has committed without its command */
+
+/* A volume also gets a new generation when it moves. */
+static bool has_committed(const struct unfinished_restore *restore, const struct head *head)
+{
+	const struct unfinished_restore any = { .backup = head->restored,
+						.revision = restore->revision };
+
+	return unfinished_is_obsolete(restore, head) && unfinished_is_obsolete(&any, head);
+}
+
+/* Without a record, the evidence is a download that is older than the volume's present copy. */
+static bool has_used_download(const struct inventory *inventory,
+			      const struct restoration *restoration)
+{
+	for (size_t i = 0; i < restoration->n_volumes; i++) {
+		const struct restored_volume *volume = &restoration->volumes[i];
+		const struct head_volume *record =
+			head_volume(restoration->head, volume->name, NULL);
+		const struct inventory_item *item =
+			inventory_snapshot(inventory, volume->name, volume->label, NULL);
+
+		if (item && record && item->generation < record->generation)
+			return streq(restoration->head->restored, restoration->catalogue->id);
+	}
+	return false;
+}
+
+/* What has been lost or removed since needs a new restore. */
+static bool is_intact(const struct inventory *inventory, const struct restoration *restoration)
+{
+	const struct inventory_item *named =
+		restoration_item(inventory, restoration->ns, restoration->volume);
+
+	if (named)
+		return volume_copy_is_complete(named->copy);
+	for (size_t i = 0; i < restoration->n_volumes; i++) {
+		const struct inventory_item *item =
+			restoration_item(inventory, restoration->ns, restoration->volumes[i].name);
+
+		if (!item || !volume_copy_is_complete(item->copy))
+			return false;
+	}
+	return restoration->head->n_services;
+}
+
+int restoration_settle(struct ployzctl *ctl, const struct inventory *inventory,
+		       struct restoration *restoration, bool dated)
+{
+	_cleanup_(deletion_clear) struct deletion deletion = { .ctl = ctl, .ns = restoration->ns };
+	_cleanup_(offsite_state_freep) struct offsite_state *state = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct unfinished_restore own = { .ns = (char *)restoration->ns,
+						.volume = (char *)restoration->volume };
+	_cleanup_free_ char *target = unfinished_target(&own);
+	const struct head *head = restoration->head;
+	const struct unfinished_restore *record = NULL;
+	bool other = false;
+	int code = 0;
+
+	if (!head || !head->restored || !is_intact(inventory, restoration))
+		return 0;
+	if (schedules_read_offsite(ctl, &state, &failure) < 0)
+		return await_report(ctl, &failure);
+	record = unfinished_find(state, own.ns, own.volume);
+	other = record && !streq(record->backup, restoration->catalogue->id);
+	if ((other && dated) ||
+	    !(record ? has_committed(record, head) : has_used_download(inventory, restoration)))
+		return 0;
+	restoration->done = true;
+	terminal_line(
+		ctl->options.json ? stderr : stdout,
+		"the interrupted restore of %s has committed, so this command only cleans up, "
+		"and keeps the present data",
+		target);
+	if (ctl->options.dry_run)
+		return 0;
+	code = find_downloads(&deletion, state, &own) ?: delete_downloads(&deletion);
+	if (!code && record)
+		restoration_record_end(ctl, restoration);
+	if (code || !other)
+		return code;
+	return session_refuse(
+		FAILURE_REFUSED, "only to discard all writes since that backup, " NEXT_REPEAT,
+		"cannot restore %s from backup %lld: the interrupted restore has used "
+		"another one",
+		target, (long long)restoration->catalogue->number);
+}

@@ -428,6 +428,9 @@ int restoration_services(struct ployzctl *ctl, struct restoration *restoration)
 		task->lineage = restoration->lineage;
 	code = filling_plan(&filling) ?: deploy_task_submit(task);
 	restoration->done = task->committed;
+	if (*task->deploy && !task->committed &&
+	    (code == EXIT_UNKNOWN || ctl->ended || (ctl->signalled && code == EXIT_NO)))
+		restoration->detached = xstrdup(task->deploy);
 	/* A snapshot may itself have become the volume. */
 	if (restoration->done && task->n_fills && !ctl->ended &&
 	    !lookup_copies(ctl, restoration->ns, NULL, INVENTORY_STATES, &after))

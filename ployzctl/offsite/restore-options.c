@@ -1,5 +1,6 @@
 /* Checks the command line of `ployzctl offsite restore`, and words the one that continues it. */
 #include <ctype.h>
+#include <fnmatch.h>
 
 #include "ployzctl/offsite/restore.h"
 
@@ -29,6 +30,9 @@ int restore_argument(const char *word)
 {
 	_cleanup_free_ char *ns = NULL, *volume = NULL;
 
+	if (fnmatch("*.recovery", word, 0) == 0)
+		return session_refuse(FAILURE_INVALID, "name a recovery file with --from",
+				      "cannot restore '%s': not a namespace or a volume", word);
 	return lookup_target(word, &ns, &volume);
 }
 

@@ -314,6 +314,11 @@ static int report(struct recovering *recovering)
 	return feasible && !recovering->ctl->options.dry_run ? 0 : recovering->code;
 }
 
+static bool is_settled(const struct recovering *recovering)
+{
+	return recovering->only && recovering->restorations->done;
+}
+
 static int plan(struct recovering *recovering)
 {
 	struct ployzctl *ctl = recovering->ctl;
@@ -325,7 +330,10 @@ static int plan(struct recovering *recovering)
 				     &recovering->inventory);
 	if (!code)
 		code = select_backups(recovering);
-	if (code)
+	if (!code && recovering->only && !options->as)
+		code = restoration_settle(ctl, &recovering->inventory, recovering->restorations,
+					  options->source.at);
+	if (code || is_settled(recovering))
 		return code;
 	if (!recovering->only)
 		code = check_whole(recovering);
@@ -397,6 +405,20 @@ static void restore_namespace(struct recovering *recovering, struct restoration 
 		report_restored(recovering->ctl, restoration);
 }
 
+static void report_detached(const struct restoration *restoration, bool whole)
+{
+	const char *id = restoration->detached;
+
+	terminal_line(
+		stderr,
+		"ployzctl: unless it fails, deploy %s will still replace the data in namespace "
+		"%s; follow it with `ployzctl deploy attach %s`, or stop it with `ployzctl "
+		"deploy cancel %s`, and repeat the restore %s",
+		id, restoration->ns, id, id,
+		whole ? "after its end, which keeps the restored namespaces"
+		      : "only if that deploy fails");
+}
+
 static int conclude(struct recovering *recovering)
 {
 	_cleanup_(strv_freep) char **left = NULL;
@@ -408,7 +430,9 @@ static int conclude(struct recovering *recovering)
 	if (recovering->imported)
 		report_omitted(recovering->newest, &recovering->layout);
 	for (size_t i = 0; i < recovering->count; i++)
-		if (!recovering->restorations[i].done)
+		if (recovering->restorations[i].detached)
+			report_detached(&recovering->restorations[i], !recovering->only);
+		else if (!recovering->restorations[i].done)
 			strv_push(&left, xstrdup(recovering->restorations[i].ns));
 	names = strv_join(left ?: recovering->lacking, ", ");
 	if (left)
@@ -466,6 +490,11 @@ int verb_offsite_restore(struct ployzctl *ctl, const struct command *command)
 		return restoration_abandon(ctl, recovering.only, recovering.volume);
 	if (!code)
 		code = plan(&recovering);
+	if (!code && is_settled(&recovering)) {
+		if (ctl->options.json)
+			report_restored(ctl, recovering.restorations);
+		return conclude(&recovering);
+	}
 	if (code || ctl->options.dry_run ||
 	    !session_confirm(ctl->options.yes, question_of(&recovering), "restore the backup",
 			     &code))

@@ -45,6 +45,7 @@ struct restoration {
 	char **notes;	   /* further lines of the plan */
 	struct pairs digests, references; /* as in struct deploy_request */
 	bool done;			  /* this or an earlier command has restored it */
+	char *detached; /* the deploy whose end this command has not seen, or NULL */
 };
 
 /* --- layout.c (pure): fits the namespaces of a backup to the machines of this cluster */
@@ -100,6 +101,10 @@ void restoration_record_begin(struct ployzctl *ctl, const struct restoration *re
 void restoration_record_end(struct ployzctl *ctl, const struct restoration *restoration);
 /* Deletes what an unfinished restore has downloaded, and its record. `volume` may be NULL. */
 int restoration_abandon(struct ployzctl *ctl, char *ns, char *volume);
+/* If the deploy of an interrupted command has committed, only cleans up after it, and sets `done`.
+ * `dated`: the operator has chosen the backup. This one also works without the feature. */
+int restoration_settle(struct ployzctl *ctl, const struct inventory *inventory,
+		       struct restoration *restoration, bool dated);
 
 /* --- restoration.c */
 

@@ -113,9 +113,10 @@ int source_open(struct ployzctl *ctl, const struct source_options *options,
 	if (at && since_parse(at, time_now_usec(), &at_usec, NULL) < 0)
 		return session_refuse(
 			FAILURE_INVALID,
-			"write a time as `ployzctl offsite ls` shows it, or an age such "
-			"as 2d",
-			"cannot use --at '%s': not a time in the past", at);
+			"write an age such as 1d or 12h, or a past time such as "
+			"2026-03-01T12:00:00Z",
+			"cannot use --at '%s': neither an age nor a past time in RFC 3339 form",
+			at);
 	ret->at_s = at ? (int64_t)(at_usec / 1000000) : INT64_MAX;
 	ret->changed = options->repository || options->env_file || options->ssh_key ||
 		       options->accept_host_key;
@@ -145,8 +146,8 @@ static int refuse_missing(const struct backup_source *source, const char *ns,
 	const bool bounded = source->at_s != INT64_MAX;
 
 	return failure_set(failure, FAILURE_NOT_FOUND,
-			   source->list.count ? "list its backups with `ployzctl offsite ls`, and "
-						"any --from of this command"
+			   source->list.count ? "list its backups with `ployzctl offsite ls`, or "
+						"with `ployzctl offsite ls --from FILE`"
 					      : "make one with `ployzctl offsite backup`",
 			   "cannot find a backup%s%s: repository %s has none%s%s",
 			   ns ? " of namespace " : "", ns ?: "", source->recovery->repository,

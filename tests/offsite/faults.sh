@@ -171,6 +171,13 @@ reaches() { # reaches STEP
 	is_held
 }
 
+# The imports of the volumes pass the same failpoints, so this one is set only when the deploy is requested.
+enter_deploy() {
+	: >"$PLOYZ_FAILPOINT/shop.start"
+	echo go >"$work/tell"
+	within "$RECOVERY_S" held start "$out" || wrong 'the deploy does not reach its start'
+}
+
 release() {
 	rm -f "$traps/armed" "$traps/held" "$PLOYZ_FAILPOINT"/*
 	[ -z "${relay_pid-}" ] || echo go >"$work/tell"

@@ -245,13 +245,6 @@ arm_restore() { # arm_restore STEP FAULT
 	fi
 }
 
-# The imports of the volumes pass the same failpoints, so this one is set only when the deploy is requested.
-enter_deploy() {
-	: >"$PLOYZ_FAILPOINT/shop.start"
-	echo go >"$work/tell"
-	within "$RECOVERY_S" held start "$out" || wrong 'the deploy does not reach its start'
-}
-
 # $arrived matches the files that earlier commands have brought.
 continues() {
 	[ -z "$arrived" ] || ! grep -E " dump .*/shop\.($arrived)\.tar" "$traps/calls" >"$work/again" ||

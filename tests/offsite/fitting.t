@@ -85,6 +85,33 @@ kill_restore() { # kill_restore VOLUME TARGET: kills the command while it reads 
 	within "$RECOVERY_S" ctl deploy sweep shop || wrong 'the lease stays'
 }
 
+interrupt() {
+	kill -INT "$(cat "$out.pid")"
+	ends
+	cp "$out" "$work/out"
+}
+
+repeats_detached() { # repeats_detached TARGET
+	append shop.test discarded
+	relay_start
+	arm_request 'leased\.recover'
+	ctl_start "$out" "$relayed" offsite restore "$1" --yes
+	reaches deploy
+	enter_deploy
+	interrupt
+	said 'will still replace the data.*deploy attach.*deploy cancel.*only if that deploy fails'
+	! grep -q 'which continues' "$out" || wrong 'it advises a repetition'
+	release
+	relay_end
+	succeeds deploy attach "$(sed -n 's/.*deploy cancel \([^`]*\)`.*/\1/p' "$out")"
+	append shop.test kept
+	succeeds offsite restore "$1" --yes
+	said 'only cleans up'
+	has_lines shop.test 'a kept'
+	! has_download || wrong 'a download stays'
+	case_result "the repetition of a detached restore of $1 keeps the later writes" "$out"
+}
+
 has_download() {
 	ctl volume ls shop 2>&1 | grep -q offsite-
 }
@@ -110,15 +137,35 @@ echo "RESTIC_PASSWORD=$PASSWORD" >"$work/variables"
 succeeds offsite set "$address/$repository" --ssh-key "$ssh_dir/user" --env-file "$work/variables" --recovery-file "$recovery" \
 	--keep last=5 --cron '0 0 29 2 *'
 succeeds offsite backup
-echo second | ctl secret set shop/key >"$work/out" 2>&1 || bail "$(cat "$work/out")"
-deploy_shop second
-write_all b
 [ -z "$problems" ] || bail "$problems"
+
+# --- interrupts
+
+: >"$PLOYZ_FAILPOINT/shop.adopt"
+ctl_start "$out" offsite restore shop/data --yes
+reaches import
+interrupt
+said 'cancelled deploy'
+release
+succeeds deploy sweep shop --wait 30s
+case_result 'an interrupt cancels the import, and frees the lease' "$out"
+
+repeats_detached shop/data
+repeats_detached shop
+succeeds offsite restore shop --yes
+has_lines shop.test a
+case_result 'after the clean-up, the command restores again' "$work/out"
 
 # --- healthy volumes
 
+echo second | ctl secret set shop/key >"$work/out" 2>&1 || bail "$(cat "$work/out")"
+deploy_shop second
+write_all b
 is_refused 1 'no backup has it' offsite restore shop/none --yes
+said 'saved volumes: shop/data'
 is_refused 1 'backup: false`, and keeps its data' offsite restore shop/cache --yes
+is_refused 2 'not a namespace' offsite restore dev.recovery
+said 'with --from'
 is_refused 1 'none is unfinished' offsite restore shop --abandon --yes
 kill_restore files shop
 has_download || wrong 'the first volume has not arrived'
@@ -193,6 +240,7 @@ case_result 'the plan adapts or names what does not fit, before any download' "$
 ends_with 6 offsite restore "$@" --yes
 has_all a a 'a b'
 answers mail.test mail
+ctl doctor 2>&1 | grep -q 'schedule offsite is paused' || wrong 'doctor does not note the paused backups'
 deploy_small blog
 deploy_small later
 follows 'running, finish it'
