@@ -16,7 +16,7 @@ my $packaged = -d "$ENV{RELEASE}/debian";
 
 # Returns the keys in the tables of options and configuration keys, including those that --help omits.
 sub row_keys {
-	my %keys = map { $_ => 1 } map { /(?:\{|SHARED_OPTION\()\s*"([a-z][\w-]*)",[\s\\]*CONFIG_[A-Z]+\b/g } @_;
+	my %keys = map { $_ => 1 } map { /(?:\{|SHARED_OPTION\(|OPTION_SOURCE\(type,)\s*"([a-z][\w-]*)",[\s\\]*CONFIG_[A-Z]+\b/g } @_;
 	return sort keys %keys;
 }
 
