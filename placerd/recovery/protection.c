@@ -43,9 +43,11 @@ static void check_failover(struct scenario *scenario, struct namespace_view *vie
 	if (refused)
 		problem_add(
 			problems, PROBLEM_FAILOVER_REFUSED, OBJECT_OF(ns, volume),
-			next_step_new("remove that obstacle, or run `ployzctl volume standby %s "
-				      "--on MACHINE` for a machine that can run the services",
-				      ns),
+			next_step_new(
+				"remove that obstacle, or run `ployzctl volume standby %s --on "
+				"MACHINE` for a machine that can run the services; to do without a "
+				"standby, run `ployzctl volume rm %s/%s standby`",
+				ns, ns, volume),
 			"a failover of volume %s/%s to its standby on machine %s would be refused: "
 			"%s",
 			ns, volume, refused, failure.message);

@@ -102,7 +102,7 @@ static char *first_of(char *const *names)
 {
 	const size_t count = strv_count(names);
 
-	if (count <= 2)
+	if (!names || count <= 2)
 		return strv_join(names, ", ");
 	return xasprintf("%s and %zu more", names[0], count - 1);
 }

@@ -259,7 +259,7 @@ static bool check_refresh(const struct status *status, const struct refresh *ref
 	const char *name = refresh->row->name, *ns = refresh->head->ns, *why = NULL;
 	const int64_t taken_s = refreshed_s(&status->census, refresh, volume);
 	_cleanup_free_ char *taken = status_due_text(taken_s);
-	struct next_step step = NEXT_NONE;
+	struct next_step step = { .text = NULL };
 	uint64_t commit_usec = 0;
 
 	/* A volume without a standby may be as new as the last commit. */

@@ -99,6 +99,9 @@ copies_use() { # copies_use SET WHEN
 	journal_has "$moved" first "$2, the volume has the data of the snapshot"
 	standby_is_proved "$1" "$2" "$moved" m1
 	standby_is_proved "$1" "$2" "$branch" m2
+	# The branch runs only on m1.
+	[ "$1" = half ] || like "$(ctl m1 doctor 2>&1)" "failover of volume $branch/data .* would be refused" "$2, that standby is a problem"
+	ok "$2, that standby is given up" ctl m1 volume rm "$branch/data" standby --yes
 
 	like "$(ctl m1 ns show "$branch" 2>&1)" "^branch +of $moved " "$2, the branch has its source"
 	ok "$2, the source's manifest is deployed to the branch" ctl m1 deploy -f "/root/$moved.yaml" --namespace "$branch"
