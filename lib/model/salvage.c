@@ -129,11 +129,13 @@ static int64_t failover_epoch(const struct head_volume *record, int64_t first, i
 static int64_t last_epoch(const struct ranking *ranking, const struct volume_copy *copy)
 {
 	const int64_t first = first_epoch(copy);
-	int64_t last = descent_first_epoch(successor_of(ranking, copy));
+	int64_t last = descent_first_epoch(successor_of(ranking, copy)), failover = 0;
 
 	if (is_attempt(ranking, copy) || last < first)
 		return first;
-	last = failover_epoch(ranking->salvage->record, first, last) ?: last;
+	failover = failover_epoch(ranking->salvage->record, first, last);
+	if (failover)
+		last = failover;
 	if (copy->state != COPY_REPLACED)
 		return last;
 	for (size_t i = 0; copy->opened && i < ranking->count; i++) {

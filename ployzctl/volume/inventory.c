@@ -279,8 +279,8 @@ bool inventory_may_prune(const struct inventory *inventory, const struct invento
 {
 	const struct inventory_item *live = live_sibling(inventory, item);
 
-	if (inventory_descent(item) != DESCENT_ANCESTOR ||
-	    (item->copy && item->copy->state == COPY_CONFIRMED))
+	if (!item->copy || item->copy->state == COPY_CONFIRMED ||
+	    inventory_descent(item) != DESCENT_ANCESTOR)
 		return false;
 	if (item->state == ITEM_SNAPSHOT)
 		return live && item->copy->capture->kind != CAPTURE_EXPORT;

@@ -38,7 +38,7 @@ static void print_table(const struct inventory *inventory)
 static void note_own_writes(const struct inventory_item *item)
 {
 	_cleanup_free_ char *name = inventory_name(item);
-	const bool written = item->copy->capture && item->copy->capture->written;
+	const bool written = item->copy && item->copy->capture && item->copy->capture->written;
 
 	terminal_line(stderr, "%s on machine %s may have writes %s", name, item->machine,
 		      written ? "of a failed recovery that has run on it"

@@ -102,8 +102,9 @@ int main(int argc, char **argv)
 	setlinebuf(stdout);
 	if (argc > 3)
 		connect_ends(ends);
-	for (int i = 0; i < (argc - 1) / 2; i++)
-		jobs[i].fd = send_job(argv[2 * i + 1], argv[2 * i + 2], ends[i]);
+	jobs[0].fd = send_job(argv[1], argv[2], ends[0]);
+	if (argc == 5)
+		jobs[1].fd = send_job(argv[3], argv[4], ends[1]);
 	if (argc == 4)
 		save_stream(ends[1], argv[3]);
 	while (jobs[0].fd >= 0 || jobs[1].fd >= 0) {

@@ -41,7 +41,6 @@ sub usage {
 	my %options = (%global, options $help);
 	my ($line) = $help =~ /^Usage: ployzctl \Q$verb\E(.*)/m or die "next-steps.pl: `$verb` has no usage line\n";
 	$line =~ s/\[OPTION\]\.\.\.//;
-	$line =~ s/\[([A-Z]+) \| -[^]]*\]/[$1]/;    # an argument, or options in its place
 	$options{$1} = defined $2 while $line =~ s/\[($OPTION)( [^]]+)?\](?:\.\.\.)?//;
 	my @required;    # lists of alternatives
 	while ($line =~ s/ (\($OPTION [^)]*\)|$OPTION [A-Z]+)//) {
