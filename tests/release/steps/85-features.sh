@@ -75,7 +75,7 @@ token=$(ctl m1 machine invite 2>/dev/null)
 run ctl m5 join "$token"
 exits 6 'a machine of the release cannot join while the key is in use'
 like "$err" 'lacks feature test-feature, which namespace keyed uses' 'the refusal names the feature and the namespace'
-is "$(ctl m1 machine ls --all | grep -c m5)" 0 'it has left no member record'
+is "$(ctl m1 machine ls --all | grep -cw m5)" 0 'it has left no member record'
 lab_remove m5
 
 # --- downgrades
