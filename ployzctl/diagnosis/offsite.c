@@ -162,10 +162,15 @@ void status_offsite_problems(const struct status *status, struct problem_list *p
 static struct next_step protection_step(const struct status *status, const struct head *head,
 					const struct head_volume *volume)
 {
+	const struct member *member = snapshot_member(status->snapshot, volume->machine);
+
 	if (volume->mode == VOLUME_SHARED)
 		return next_step_new("if its data matters, deploy it with the mode colocated");
 	if (volume->unsaved)
 		return next_step_new("if its data matters, remove `backup: false` from it");
+	if (status_offsite_settings(status) && member && !member_takes_part(member))
+		return next_step_new("its machine was removed, so run `ployzctl volume show %s/%s`",
+				     head->ns, volume->name);
 	if (status_offsite_settings(status))
 		return next_step_new("run `ployzctl offsite backup %s`", head->ns);
 	return next_step_new("run `ployzctl offsite set REPOSITORY`");
@@ -181,10 +186,8 @@ static void add_notes(const struct status *status, const struct head *head,
 	for (size_t i = 0; i < head->n_volumes; i++) {
 		const struct head_volume *volume = &head->volumes[i];
 		const bool earlier = offsite_is_earlier(status->offsite, head->ns, volume);
-		const struct member *member = snapshot_member(status->snapshot, volume->machine);
 
-		if ((member && !member_takes_part(member)) ||
-		    shortfall_standby(&status->census, head->ns, volume) ||
+		if (shortfall_standby(&status->census, head->ns, volume) ||
 		    (!earlier && offsite_has_volume(status->offsite, head->ns, volume->name)))
 			continue;
 		problem_add(notes, PROBLEM_VOLUME_UNPROTECTED, OBJECT_OF(head->ns, volume->name),
