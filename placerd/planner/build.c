@@ -41,12 +41,21 @@ static void mark(struct planning *planning, const char *key)
 		*mark_of(planning, key) = planning->searches;
 }
 
+/* Machines often list the same images, and comparing two names costs less than a lookup. */
 static void marks_make(struct planning *planning, struct host *host)
 {
 	const struct probe *probe = host->view->probe;
+	const struct host *last = host > planning->hosts && host[-1].marks ? host - 1 : NULL;
 
 	host->marks = xcalloc(2 * probe->n_images, sizeof(*host->marks));
 	for (size_t i = 0; i < probe->n_images; i++) {
+		if (last && i < last->view->probe->n_images &&
+		    streq(last->view->probe->images[i].image, probe->images[i].image) &&
+		    streq(last->view->probe->images[i].digest, probe->images[i].digest)) {
+			host->marks[2 * i] = last->marks[2 * i];
+			host->marks[2 * i + 1] = last->marks[2 * i + 1];
+			continue;
+		}
 		host->marks[2 * i] = mark_of(planning, probe->images[i].image ?: "");
 		host->marks[2 * i + 1] = mark_of(planning, probe->images[i].digest ?: "");
 	}

@@ -88,10 +88,21 @@ sub judge_volumes {
 	$app->append($_) for grep { $found->{ $_->{name} } } @{ $app->{volumes} };
 }
 
+# Exit code 8 in the first seconds after the loss of a store asks for a repetition after 10 s.
+sub remove_victim {
+	my ($app) = @_;
+	my @words = (qw(machine rm --force --yes), $app->{victim});
+	my $command = Command->ployzctl({}, @words)->await->count;
+	return if $command->is_done;
+	violation 'command-fails', "`$command->{text}` ends with $command->{code}" if $command->{code} != 8;
+	pause 10;
+	Application::change(@words);
+}
+
 sub clean_up {
 	my ($app, $loss) = @_;
 	free_disks;
-	Application::change(qw(machine rm --force --yes), $app->{victim}) if !any { /^ployzctl machine rm / } @{ $loss->{commands} // [] };
+	remove_victim $app if !any { /^ployzctl machine rm / } @{ $loss->{commands} // [] };
 	replace_machine $app->{victim}, sub { Application::change(qw(ns rm), $app->{name}, qw(--volumes --yes)) };
 }
 
