@@ -74,7 +74,7 @@ for build in 1 2 3; do
 	ok "build $build is deployed" remote deploy -f "$work/side.yaml"
 done
 ok 'images are pruned' remote image prune --keep 2 --yes
-is "$(remote image ls -o wide | grep -o 'side:[0-9]' | sort | xargs)" 'side:2 side:3' 'the oldest is gone'
+is "$(remote image ls -o wide | grep -o 'side:[0-9]' | sort | xargs)" 'side:2 side:2 side:3 side:3' 'the oldest is gone, and the others keep their spare copies'
 ok 'a rollback follows' remote rollback side
 is "$(remote exec side/web -- busybox cat /etc/version)" build-2 'with its own image'
 ok 'that application is removed' remote ns rm side --yes
