@@ -2,6 +2,7 @@
  */
 #include "lib/base/mem.h"
 #include "lib/base/str.h"
+#include "lib/model/move-check.h"
 #include "lib/model/salvage.h"
 
 char *salvage_describe(const struct salvage_choice *choice)
@@ -29,6 +30,25 @@ char *salvage_adoption(const char *machine, const struct volume_copy *copy)
 	return xasprintf("to use %s, run `%s`", what, command);
 }
 
+/* A replaced copy never runs again, so its adoption needs room for another one. Not every caller
+ * has measured it. */
+static void put_room(struct strbuf *text, const struct salvage_choice *choice)
+{
+	const struct volume_copy *copy = choice->copy;
+	const int64_t room = copy ? choice->machine->listed->free_bytes : -1;
+	_cleanup_free_ char *size = NULL;
+
+	if (room < 0 || copy->state != COPY_REPLACED || (copy->bytes >= 0 && copy->bytes < room))
+		return;
+	if (copy->bytes < 0) {
+		strbuf_printf(text, " (machine %s needs room to copy it)",
+			      choice->machine->member->id);
+		return;
+	}
+	size = size_human((uint64_t)move_with_margin(copy->bytes));
+	strbuf_printf(text, ", make room for %s on machine %s", size, choice->machine->member->id);
+}
+
 static void put_step(struct strbuf *text, const struct salvage_choice *choice)
 {
 	_cleanup_free_ char *what = salvage_describe(choice);
@@ -46,6 +66,7 @@ static void put_step(struct strbuf *text, const struct salvage_choice *choice)
 	if (choice->descent == DESCENT_EARLIER)
 		strbuf_puts(text,
 			    ", which is from before the volume was created, imported or adopted");
+	put_room(text, choice);
 	strbuf_printf(text, ", run `%s`", choice->commands[0]);
 	for (char **command = choice->commands + 1; *command; command++)
 		strbuf_printf(text, "%s `%s`", command[1] ? "," : " and then", *command);

@@ -109,6 +109,12 @@ static const struct row {
 	  { SILENT, COPY(1, "replaced", ""), "" },
 	  "to use the data from before the move, run `ployzctl machine rm --force m1`, " ADOPT
 	  "m2 --from e1`" START },
+	{ "an old copy needs room for another",
+	  DATA,
+	  PLAIN,
+	  { REMOVED, COPY(1, "replaced", ",'bytes':1073741824"), "" },
+	  "to use the data from before the move, make room for 1.1 GiB on machine m2, run " ADOPT
+	  "m2 --from e1`" START },
 	{ "an old copy has the writes up to its move",
 	  DATA,
 	  PLAIN,
@@ -294,6 +300,8 @@ static void test_row(const struct row *row, int64_t epoch)
 		members[i] = (struct member){ .id = (char *)ids[i], .life_cycle = MACHINE_ACTIVE };
 		if (copies && !streq(copies, SILENT))
 			lists[i] = parse(&volume_listed_schema, "'copies':[", copies, "]");
+		if (lists[i] && strstr(copies, "'bytes'"))
+			lists[i]->free_bytes = 1 << 20;
 		if (copies)
 			machines[count++] = (struct salvage_machine){ &members[i], lists[i] };
 	}
