@@ -16,6 +16,9 @@ static const struct codec_field unfinished_restore_fields[] = {
 	      .note = "of the namespace at that time"),
 	FIELD(struct unfinished_restore, generation, CODEC_INT, .max = EPOCH_MAX,
 	      .flags = CODEC_OMIT, .note = "of the volume at that time"),
+	FIELD(struct unfinished_restore, overtaken, CODEC_INT, .max = EPOCH_MAX,
+	      .flags = CODEC_OMIT,
+	      .note = "the first revision that a later restore of one volume can have made"),
 	FIELD_END,
 };
 const struct codec_schema unfinished_restore_schema = SCHEMA(unfinished_restore);
@@ -42,6 +45,9 @@ void unfinished_apply(struct offsite_state *state, const struct unfinished_resto
 	for (size_t i = 0; i < state->n_restores; i++) {
 		struct unfinished_restore *restore = &state->restores[i];
 
+		if (streq(restore->ns, change->ns) && !restore->volume && change->arguments &&
+		    !restore->overtaken)
+			restore->overtaken = MIN2(change->revision, EPOCH_MAX - 1) + 1;
 		if (streq(restore->ns, change->ns) &&
 		    (!change->volume || streq(restore->volume, change->volume)))
 			codec_clear(&unfinished_restore_schema, restore);
@@ -54,15 +60,23 @@ void unfinished_apply(struct offsite_state *state, const struct unfinished_resto
 				array_add(state->restores, state->n_restores), change);
 }
 
-/* Also true if the head no longer has all revisions since then. */
-static bool has_restored_since(const struct head *head, int64_t revision)
+static bool may_be_own(const struct unfinished_restore *restore, int64_t revision)
+{
+	return revision > restore->revision &&
+	       (!restore->overtaken || revision < restore->overtaken);
+}
+
+/* Also true if the head no longer has all revisions that the restore can have made. */
+static bool has_restored(const struct head *head, const struct unfinished_restore *restore)
 {
 	for (size_t i = 0; i < head->n_earlier; i++)
-		if (head->earlier[i].revision > revision &&
+		if (may_be_own(restore, head->earlier[i].revision) &&
 		    streq(head->earlier[i].verb, VERB_RECOVER))
 			return true;
-	return (head->revision > revision && streq(head->verb, VERB_RECOVER)) ||
-	       head->revision > revision + HEAD_EARLIER_MAX;
+	if (may_be_own(restore, head->revision) && streq(head->verb, VERB_RECOVER))
+		return true;
+	return head->revision - HEAD_EARLIER_MAX > restore->revision &&
+	       restore->overtaken - 1 != restore->revision;
 }
 
 bool unfinished_is_obsolete(const struct unfinished_restore *restore, const struct head *head)
@@ -72,8 +86,8 @@ bool unfinished_is_obsolete(const struct unfinished_restore *restore, const stru
 	if (!head)
 		return false;
 	if (!restore->volume)
-		return streq(head->restored, restore->backup) &&
-		       has_restored_since(head, restore->revision);
+		return (restore->overtaken || streq(head->restored, restore->backup)) &&
+		       has_restored(head, restore);
 	record = head_volume(head, restore->volume, NULL);
 	return (record ? record->generation : 0) != restore->generation;
 }

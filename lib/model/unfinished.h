@@ -14,6 +14,8 @@ struct unfinished_restore {
 	int64_t began_s;
 	int64_t revision;   /* of the namespace at that time */
 	int64_t generation; /* of the volume at that time; 0: it had no record */
+	/* The first revision that a later restore of one volume can have made; 0: there is none. */
+	int64_t overtaken;
 };
 DEFINE_MODEL(unfinished_restore);
 

@@ -42,6 +42,22 @@ static const struct {
 	{ { .ns = "blog", NULL, NULL }, "shop" },
 };
 
+/* The namespace's restore began at revision 4, and that of a volume at `began`. */
+static void check_overtaken(int64_t began, const char *head_text, bool obsolete, const char *name)
+{
+	_cleanup_(offsite_state_freep) struct offsite_state *state =
+		codec_new(&offsite_state_schema);
+	_cleanup_(head_freep) struct head *head =
+		parsed(&head_schema, "{'namespace':'shop'," RESTORE ",%s}", head_text);
+	struct unfinished_restore change = { "shop", NULL, "x", "b", .revision = 4 };
+
+	unfinished_apply(state, &change);
+	change.volume = "data";
+	change.revision = began;
+	unfinished_apply(state, &change);
+	is_int(unfinished_is_obsolete(unfinished_find(state, "shop", NULL), head), obsolete, name);
+}
+
 int main(void)
 {
 	_cleanup_(offsite_state_freep) struct offsite_state *state =
@@ -66,5 +82,9 @@ int main(void)
 		got = strv_join(targets, " ");
 		is(got, changes[i].expected, "the records after a change");
 	}
+	check_overtaken(4, "'revision':5,'restored':'b'", false, "one volume is not the namespace");
+	check_overtaken(4, "'revision':40,'restored':'b'", false, "also much later");
+	check_overtaken(5, "'revision':6,'restored':'c','earlier':[{'revision':5," RESTORE "}]",
+			true, "a volume's restore does not undo the end");
 	return tap_done();
 }
