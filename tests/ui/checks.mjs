@@ -264,6 +264,8 @@ async function checkDeletedStandby() {
 	const { code, err } = await run('docker', ['volume', 'rm', standby.copy.engine_name]);
 
 	if (code) throw new Error(err);
+	// The copy that the move has left would be the next best one.
+	await must(['volume', 'prune', '--yes']);
 	await says('a standby whose data was deleted protects nothing', 'tr[data-key^="shop/data"]', /has been deleted from the disk.*all its data/);
 	await says('that is a problem', '.overall', /^1 problem$/);
 	like((await run('ployzctl', ['status'])).out, /volume shop\/data no longer has a standby/, 'also in status');

@@ -26,7 +26,8 @@ offers() {
 	offers_step=$1
 	shift
 	ctl "$@" >"$work/out" 2>&1 </dev/null
-	grep -Eq -e "\`ployzctl $offers_step\`" "$work/out" && ! grep -q 'volume rm [a-z/]* --on\|empty volume' "$work/out"
+	grep -Eq -e "\`ployzctl $offers_step\`|^  ployzctl $offers_step\$" "$work/out" &&
+		! grep -q 'volume rm [a-z/]* --on\|empty volume' "$work/out"
 }
 
 starts() { # starts NAMESPACE MACHINE MACHINES: deploys it on MACHINE, and then with the placement MACHINES.

@@ -74,6 +74,8 @@ inside m2 kill -CONT "$agentd"
 keeps_all early
 case_result 'a machine whose agentd stalls is not lost' "$work/out"
 
+# The stall has made agentd's requests to its engine time out.
+within 60 ctl migrate sealed/db --to m3 --dry-run || bail 'm2 does not reach its engine'
 holds sealed transfer migrate sealed/db --to m3 --yes
 fault kill m2
 within 90 is_noticed || bail 'm2 is not missed'

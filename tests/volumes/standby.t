@@ -84,7 +84,7 @@ said 'shop/data no longer has a standby'
 DOCKER_HOST=unix://$lab/m3/run/docker.sock
 engine_api GET "/containers/$(engine_containers ployz.namespace=shop)/json" | grep -q '"RestartPolicy":{"Name":"\(no\)\?"' ||
 	wrong 'the engine would start the new copy at boot'
-succeeds volume standby shop/data --on m1
+succeeds volume standby shop/data --on m2
 within 30 ctl doctor || wrong "$(ctl doctor 2>&1)"
 succeeds volume rm shop/data standby --yes
 within 30 ctl doctor || wrong "$(ctl doctor 2>&1)"
