@@ -9,6 +9,7 @@
 #include "lib/base/str.h"
 
 #define CONFIG_FILE_MAX (256 * 1024)
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 static const struct config_row *find(const struct config_row *rows, const char *key, size_t length)
 {
@@ -168,8 +169,7 @@ static int line_set(const struct config_row *rows, void *config, char *line, boo
 		return 0;
 	equals = strchr(line, '=');
 	if (!equals)
-		return failure_set(failure, FAILURE_INVALID, NULL,
-				   "expected `key = value`, not '%s'", line);
+		return failure_set(failure, FAILURE_INVALID, NULL, "expected `key = value`");
 	*equals = '\0';
 	key = trim(line);
 	row = find(rows, key, strlen(key));
@@ -183,8 +183,6 @@ int config_read(const struct config_row *rows, void *config, const char *path, b
 		struct failure *failure)
 {
 	_cleanup_free_ char *text = NULL;
-	uint64_t begun = 0;
-	unsigned number = 1;
 	int r;
 
 	r = file_read(path, CONFIG_FILE_MAX, &text, NULL);
@@ -195,14 +193,28 @@ int config_read(const struct config_row *rows, void *config, const char *path, b
 			    strerror(-r));
 		return r;
 	}
+	return config_parse(rows, config, path, text, shared, failure);
+}
+
+/* No message quotes a line, because some of these files hold keys. */
+int config_parse(const struct config_row *rows, void *config, const char *path, char *text,
+		 bool shared, struct failure *failure)
+{
+	uint64_t begun = 0;
+	unsigned number = 1;
+	int r;
+
+	if (str_starts(text, BYTE_ORDER_MARK))
+		text += strlen(BYTE_ORDER_MARK);
 	for (char *line = text, *next; line; line = next, number++) {
 		next = strchr(line, '\n');
 		if (next)
 			*next++ = '\0';
 		r = line_set(rows, config, line, shared, &begun, failure);
 		if (r < 0) {
-			failure_set(failure, FAILURE_INVALID, failure->hint, "%s:%u: %s", path,
-				    number, failure->message);
+			if (failure)
+				failure_set(failure, FAILURE_INVALID, failure->hint, "%s:%u: %s",
+					    path, number, failure->message);
 			return r;
 		}
 	}

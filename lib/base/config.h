@@ -36,6 +36,9 @@ void config_clear(const struct config_row *rows, void *config);
  * includes file:line. */
 int config_read(const struct config_row *rows, void *config, const char *path, bool shared,
 		struct failure *failure);
+/* The same for the contents of the file, which it modifies. */
+int config_parse(const struct config_row *rows, void *config, const char *path, char *text,
+		 bool shared, struct failure *failure);
 /* Sets one value from text. Returns 0 or -EINVAL with `failure` set. */
 int config_set(const struct config_row *rows, void *config, const char *key, const char *value,
 	       struct failure *failure);

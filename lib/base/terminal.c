@@ -145,11 +145,20 @@ static char *with_words(const char *text)
 	return strbuf_steal(&out);
 }
 
+static char *(*rewrite)(const char *text);
+
+void terminal_rewrite(char *(*fn)(const char *text))
+{
+	rewrite = fn;
+}
+
 char *terminal_text(const char *text)
 {
-	_cleanup_free_ char *words = replaced && text ? with_words(text) : NULL;
+	_cleanup_free_ char *rewritten = rewrite && text ? rewrite(text) : NULL;
+	const char *source = rewritten ?: text;
+	_cleanup_free_ char *words = replaced && source ? with_words(source) : NULL;
 
-	return terminal_escape(words ? words : text);
+	return terminal_escape(words ?: source);
 }
 
 /* --- stdout and stderr */

@@ -19,6 +19,9 @@ char *terminal_escape(const char *text);
  * show machine ids as names. Words inside a path or subject are not replaced. The map is borrowed
  * and its values are strings; NULL disables the replacement. */
 void terminal_words(const struct map *words);
+/* Sets a function that rewrites the texts of the same functions before that, or NULL. It returns a
+ * new string, or NULL to keep the text. */
+void terminal_rewrite(char *(*fn)(const char *text));
 
 /* Escapes all further output on stdout and stderr like terminal_text(), except for newlines. Call
  * it once, before starting threads. */

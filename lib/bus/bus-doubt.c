@@ -68,6 +68,8 @@ static char *command_of(enum subject_id subject, const void *request)
 	case SUBJECT_OPERATOR_ADD:
 	case SUBJECT_OPERATOR_RM:
 		return xstrdup("operator ls");
+	case SUBJECT_INVITE_RM:
+		return xstrdup("token ls");
 	case SUBJECT_REGION_SET:
 	case SUBJECT_REGION_RM:
 		return xstrdup("region ls");

@@ -114,6 +114,9 @@ char *sealer_open(struct sealer *sealer, struct bus_message *message);
 int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 		    const struct bus_headers *headers, const char *text);
 
+/* --- bus-login.c */
+natsStatus bus_login(natsOptions *native, const struct bus_options *options);
+
 /* --- bus-doubt.c: changes whose outcome is unknown */
 
 /* Returns the next step for an operator who does not know whether this request took effect, or NULL

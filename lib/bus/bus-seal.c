@@ -5,6 +5,7 @@
 #include "lib/base/map.h"
 #include "lib/base/str.h"
 #include "lib/bus/bus-private.h"
+#include "lib/model/deploy.h"
 
 #define KEY_VARIANT sodium_base64_VARIANT_URLSAFE_NO_PADDING
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
@@ -90,15 +91,14 @@ static const unsigned char *shared_key(const struct sealer *sealer, struct key_c
 }
 
 /* Returns NULL if the message stays on this machine, or the inbox contains no key, as is the case
- * for standard NATS clients and guests. A reply to an operator is sealed on this machine too: all
- * operators are one user of the bus, and the reply may have a ticket. */
-static const unsigned char *inbox_key(struct sealer *sealer, const char *inbox, const char *subject)
+ * for standard NATS clients and guests. With `confidential`, a message is sealed on this machine
+ * too, because all operators may subscribe to the same subjects. */
+static const unsigned char *inbox_key(struct sealer *sealer, const char *inbox, bool confidential)
 {
 	_cleanup_free_ char *machine = subject_inbox_machine(inbox);
 	_cleanup_(strv_freep) char **words = NULL;
 
-	if (!sealer || !machine ||
-	    (streq(machine, sealer->machine) && !str_starts(subject, "_INBOX." USER_OPERATOR ".")))
+	if (!sealer || !machine || (streq(machine, sealer->machine) && !confidential))
 		return NULL;
 	words = strv_split(inbox, ".");
 	return shared_key(sealer,
@@ -106,10 +106,9 @@ static const unsigned char *inbox_key(struct sealer *sealer, const char *inbox, 
 			  words[3]);
 }
 
-int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
-		    const struct bus_headers *headers, const char *text)
+static int publish(struct bus *bus, const unsigned char *key, const char *subject,
+		   const struct bus_headers *headers, const char *text)
 {
-	const unsigned char *key = inbox_key(bus->sealer, inbox, subject);
 	struct bus_headers visible = { .keys = { HEADER_SEALED }, .count = 1 };
 	_cleanup_free_ unsigned char *sealed = NULL;
 	size_t size = strlen(text);
@@ -130,6 +129,27 @@ int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 		sealed + NONCE_BYTES, NULL, (const unsigned char *)text, size,
 		(const unsigned char *)subject, strlen(subject), NULL, sealed, key);
 	return bus_publish(bus, subject, NULL, &visible, sealed, size + OVERHEAD_BYTES);
+}
+
+/* A reply to an operator may have a ticket. */
+int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
+		    const struct bus_headers *headers, const char *text)
+{
+	const bool confidential = str_starts(subject, "_INBOX." USER_OPERATOR ".");
+
+	return publish(bus, inbox_key(bus->sealer, inbox, confidential), subject, headers, text);
+}
+
+int bus_event_for(struct bus *bus, enum subject_id subject, const char *inbox, const char *id,
+		  const void *object)
+{
+	_cleanup_free_ char *machine = subject_inbox_machine(inbox);
+	_cleanup_free_ char *name = subject_make(subject, machine, id);
+	_cleanup_free_ char *text = codec_print(subjects[subject].request, object);
+	const bool is_output = subject == SUBJECT_PROGRESS &&
+			       ((const struct progress *)object)->kind == PROGRESS_LINE;
+
+	return publish(bus, inbox_key(bus->sealer, inbox, is_output), name, NULL, text);
 }
 
 bool bus_is_sealed(const struct bus_message *message)

@@ -44,8 +44,8 @@ struct bus_call {
 	char *reply;
 	void *request;	       /* the decoded request */
 	const char *challenge; /* challenge to include in the answer, or NULL */
-	char *operator_;       /* the operator who signed the request, or NULL */
-	uint64_t since;	       /* CLOCK_BOOTTIME when the request arrived */
+	struct bus_signer signer;
+	uint64_t since; /* CLOCK_BOOTTIME when the request arrived */
 };
 
 static void call_free(struct bus_call *call)
@@ -54,7 +54,9 @@ static void call_free(struct bus_call *call)
 	if (call->endpoint)
 		codec_destroy(subjects[call->endpoint->row.subject].request, call->request);
 	free(call->reply);
-	free(call->operator_);
+	free(call->signer.operator_);
+	free(call->signer.key);
+	free(call->signer.creator);
 	free(call);
 }
 
@@ -126,8 +128,8 @@ static char *asker_of(const struct bus_call *call)
 {
 	_cleanup_(strv_freep) char **inbox = strv_split(call->reply, ".");
 
-	if (call->operator_)
-		return xasprintf("operator %s", call->operator_);
+	if (call->signer.operator_)
+		return xasprintf("operator %s", call->signer.operator_);
 	if (subject_is_guest_reply(call->reply))
 		return xstrdup("a guest");
 	return call->service->bus->user && strv_count(inbox) > 2
@@ -241,9 +243,9 @@ void bus_guard(struct bus *bus, bus_guard_fn fn, void *userdata)
 	bus->guard_userdata = userdata;
 }
 
-void bus_call_name(struct bus_call *call, const char *operator_)
+struct bus_signer *bus_call_signer(struct bus_call *call)
 {
-	call->operator_ = xstrdup(operator_);
+	return &call->signer;
 }
 
 void bus_call_serve(struct bus_call *call)
@@ -499,14 +501,4 @@ int bus_event(struct bus *bus, enum subject_id subject, const char *a, const cha
 	_cleanup_free_ char *text = codec_print(subjects[subject].request, object);
 
 	return bus_publish(bus, name, NULL, NULL, text, strlen(text));
-}
-
-int bus_event_for(struct bus *bus, enum subject_id subject, const char *inbox, const char *id,
-		  const void *object)
-{
-	_cleanup_free_ char *machine = subject_inbox_machine(inbox);
-	_cleanup_free_ char *name = subject_make(subject, machine, id);
-	_cleanup_free_ char *text = codec_print(subjects[subject].request, object);
-
-	return bus_publish_for(bus, inbox, name, NULL, text);
 }

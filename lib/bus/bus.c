@@ -216,9 +216,12 @@ static void connection_closed(struct bus *bus)
 	const char *text = NULL;
 
 	natsConnection_GetLastError(bus->native, &text);
-	log_error("cannot sign in to the bus again%s%s; exiting so that the credentials are "
-		  "reloaded on restart",
-		  text && *text ? ": " : "", text ? text : "");
+	/* ployzctl reports the end of its loop itself. */
+	if (!streq(bus->user, USER_OPERATOR))
+		log_error(
+			"cannot sign in to the bus again%s%s; exiting so that the credentials are "
+			"reloaded on restart",
+			text && *text ? ": " : "", text ? text : "");
 	sd_event_exit(bus->loop, -EACCES);
 }
 
@@ -507,8 +510,7 @@ static natsStatus native_options(natsOptions *o, const struct bus_options *optio
 	/* One delivery thread for all subscriptions is enough, because it only queues messages. */
 	IFOK(s, natsOptions_SetURL(o, options->url));
 	IFOK(s, natsOptions_SetName(o, options->name));
-	if (options->user)
-		IFOK(s, natsOptions_SetUserInfo(o, options->user, options->password));
+	IFOK(s, bus_login(o, options));
 	IFOK(s, natsOptions_UseGlobalMessageDelivery(o, true));
 	IFOK(s, natsOptions_SetTimeout(o, (int64_t)(connect_usec / 1000)));
 	IFOK(s, natsOptions_SetMaxReconnect(o, -1));

@@ -27,6 +27,9 @@ struct bus_options {
 	const char *name; /* connection name that nats-server shows */
 	const char *user; /* NULL: connect without authentication */
 	const char *password;
+	/* An operator's private key, which signs in in place of the password; may be NULL. It is
+	 * borrowed until bus_free(). */
+	const char *key;
 	uint64_t connect_usec; /* how long bus_open may wait for a first answer; 0: 2 s */
 	const char *service;   /* the server's systemd service and Unix user; NULL: ployz-nats */
 	/* Resend idempotent requests (most stream reads, and the creation of consumers) until they
@@ -184,9 +187,14 @@ struct bus_endpoint {
 typedef void (*bus_guard_fn)(struct bus_call *call, const struct bus_message *message,
 			     void *userdata);
 void bus_guard(struct bus *bus, bus_guard_fn fn, void *userdata);
-/* Copies the name of the operator who signed the request, so that a refusal can be logged with that
- * name. */
-void bus_call_name(struct bus_call *call, const char *operator_);
+/* Who has authorised a request. */
+struct bus_signer {
+	char *operator_; /* NULL: the request is not signed */
+	char *key;
+	char *creator; /* of the schedule whose run has sent it, or NULL */
+};
+/* The guard fills it in. It belongs to the call. */
+struct bus_signer *bus_call_signer(struct bus_call *call);
 /* Calls the handler of an authorised request. */
 void bus_call_serve(struct bus_call *call);
 enum subject_id bus_call_subject(const struct bus_call *call);
@@ -228,7 +236,8 @@ void bus_report_problems(struct bus *bus, bus_status_fn fn, void *userdata);
 int bus_event(struct bus *bus, enum subject_id subject, const char *a, const char *b,
 	      const void *object);
 /* Like bus_event(), but addressed to the sender of a request: the subject is built from the machine
- * named in `inbox` and from `id`. An event for another machine is sealed like a reply. */
+ * named in `inbox` and from `id`. An event for another machine is sealed like a reply, and so is
+ * every line of a container's output. */
 int bus_event_for(struct bus *bus, enum subject_id subject, const char *inbox, const char *id,
 		  const void *object);
 

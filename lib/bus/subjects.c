@@ -22,6 +22,7 @@
 #include "lib/model/plan.h"
 #include "lib/model/policy.h"
 #include "lib/model/quorum.h"
+#include "lib/model/quote.h"
 #include "lib/model/record-index.h"
 #include "lib/model/release.h"
 #include "lib/model/risk.h"

@@ -117,6 +117,19 @@ char *nkey_seed_text(const unsigned char *bytes)
 	return encode(seed_type, sizeof(seed_type), bytes);
 }
 
+char *nkey_of_operator(const char *public_key)
+{
+	unsigned char bytes[NKEY_BYTES];
+	size_t size = 0;
+
+	if (!public_key ||
+	    sodium_hex2bin(bytes, sizeof(bytes), public_key, strlen(public_key), NULL, &size,
+			   NULL) < 0 ||
+	    size != sizeof(bytes))
+		return NULL;
+	return encode(key_type, sizeof(key_type), bytes);
+}
+
 char *nkey_seed_new(void)
 {
 	unsigned char bytes[NKEY_BYTES];

@@ -17,6 +17,8 @@ char *nkey_seed_new(void);
 char *nkey_seed_text(const unsigned char *bytes);
 /* The public key of a seed; owned by the caller. Returns NULL if the text is not a user seed. */
 char *nkey_public(const char *seed);
+/* The same for an operator's public key, as in signature.h; NULL if the text is not one. */
+char *nkey_of_operator(const char *public_key);
 /* These functions decode a user's public key or seed into NKEY_BYTES bytes. They return 0, or
  * -EINVAL if the text is invalid. */
 int nkey_parse(const char *key, unsigned char *ret);

@@ -182,6 +182,7 @@ static void conclude(struct checking *c, const char *name, struct failure *failu
 		bus_call_fail(call, failure);
 		return;
 	}
+	bus_call_signer(call)->creator = steal(c->creator);
 	scope_sign_request(bus_call_subject(call), bus_call_request(call), name);
 	if (writes_store(c))
 		bus_ask(c->guard->bus, SUBJECT_STORE_CHECK, c->guard->machine, NULL,
@@ -292,7 +293,8 @@ static void decide(struct checking *c, const struct operator_record *record)
 		checking_free(c);
 		return;
 	}
-	bus_call_name(c->call, c->operator_);
+	*bus_call_signer(c->call) = (struct bus_signer){ .operator_ = xstrdup(c->operator_),
+							 .key = xstrdup(operator_key(record)) };
 	if (check(c, record, now_usec, &failure) < 0 || !c->schedule) {
 		conclude(c, c->operator_, &failure);
 	} else if (schedule_is_job(c->schedule)) {

@@ -140,7 +140,8 @@ const struct codec_schema agent_start_schema = SCHEMA(agent_start);
 
 static const struct codec_field excerpt_fields[] = {
 	FIELD(struct excerpt, lines, CODEC_STRV, .note = "the end of a container's output"),
-	FIELD(struct excerpt, summary, CODEC_STRING, .note = "the likely cause, as one line"),
+	FIELD(struct excerpt, summary, CODEC_STRING,
+	      .note = "reference to a quote of the likely cause"),
 	FIELD_END,
 };
 const struct codec_schema excerpt_schema = SCHEMA(excerpt);

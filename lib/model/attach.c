@@ -1,5 +1,7 @@
 /* The schemas of the requests that attach an operator to an instance. */
 #include "lib/model/attach.h"
+#include "lib/base/str.h"
+#include "lib/model/image.h"
 
 #include <limits.h>
 
@@ -63,6 +65,32 @@ static const struct codec_field image_load_fields[] = {
 	FIELD_END,
 };
 const struct codec_schema image_load_schema = SCHEMA(image_load);
+
+static int check_upload(const void *object, struct failure *failure)
+{
+	const struct image_upload *upload = object;
+	_cleanup_free_ char *prefix = xasprintf(IMAGE_BUILT "%s/", upload->ns);
+	const char *rest = str_starts(upload->image, prefix) ? upload->image + strlen(prefix) : "";
+	const char *tag = rest + strspn(rest, "abcdefghijklmnopqrstuvwxyz0123456789-_");
+
+	if (tag > rest && *tag == ':' &&
+	    strspn(tag + 1, "0123456789abcdef") == IMAGE_BUILT_DIGITS &&
+	    !tag[1 + IMAGE_BUILT_DIGITS])
+		return 0;
+	return failure_set(
+		failure, FAILURE_INVALID, NULL,
+		"image must be %sSERVICE:TAG, with the first %d digits of its id as the tag",
+		prefix, IMAGE_BUILT_DIGITS);
+}
+
+static const struct codec_field image_upload_fields[] = {
+	FIELD_KEY(struct image_upload, ns, "namespace", CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD(struct image_upload, image, CODEC_STRING, .flags = CODEC_REQUIRED, .max = 200),
+	FIELD_KEY(struct image_upload, operator_, "operator", CODEC_STRING,
+		  .max = TEXT_MAX_OPERATOR),
+	FIELD_END,
+};
+const struct codec_schema image_upload_schema = SCHEMA(image_upload, .check = check_upload);
 
 static const struct codec_field attached_fields[] = {
 	FIELD(struct attached, ticket, CODEC_POINTER, .flags = CODEC_REQUIRED,

@@ -61,6 +61,11 @@ struct image_load { /* agentd.image.load */
 	char *image;
 	char *operator_;
 };
+struct image_upload { /* agentd.image.upload */
+	char *ns;
+	char *image; /* IMAGE_BUILT NS/SERVICE:TAG, where TAG is the beginning of its id */
+	char *operator_;
+};
 struct attached {
 	struct ticket *ticket;
 	bool directory; /* upload: the archive is extracted in `path`, and not in its parent */
@@ -74,6 +79,7 @@ DEFINE_MODEL(attach_job);
 DEFINE_MODEL(attach_file);
 DEFINE_MODEL(attach_port);
 DEFINE_MODEL(image_load);
+DEFINE_MODEL(image_upload);
 DEFINE_MODEL(attached);
 DEFINE_MODEL(attach_result);
 

@@ -28,6 +28,7 @@ DEFINE_MODEL(image_seen);
 
 /* The beginning of the names of the images that `ployzctl deploy` builds. No registry has them. */
 #define IMAGE_BUILT "localhost/ployz/"
+#define IMAGE_BUILT_DIGITS 16 /* of the id, which are the tag of such an image */
 #define NEXT_BUILD                                                                        \
 	"start a machine that has it, or run `ployzctl deploy` in the Compose project's " \
 	"directory to build it again"

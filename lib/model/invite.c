@@ -24,6 +24,10 @@ static const struct codec_field invite_fields[] = {
 	FIELD(struct invite, public_key, CODEC_STRING,
 	      .note = "WireGuard public key of the machine that used the invite"),
 	FIELD_KEY(struct invite, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR),
+	FIELD(struct invite, operator_key, CODEC_STRING, .note = "with which it was requested"),
+	FIELD(struct invite, expires, CODEC_STRING, .note = "by the issuer's clock"),
+	FIELD(struct invite, revoked_by, CODEC_STRING, .max = TEXT_MAX_OPERATOR,
+	      .note = "the operator who has made it expire"),
 	FIELD(struct invite, since, CODEC_STRING),
 	FIELD(struct invite, nonce, CODEC_STRING, .note = "identifies this write"),
 	FIELD_END,
@@ -33,6 +37,24 @@ const struct codec_schema invite_schema = {
 	.size = sizeof(struct invite),
 	.fields = invite_fields,
 };
+
+static const struct codec_field invite_ref_fields[] = {
+	FIELD(struct invite_ref, id, CODEC_NAME, .flags = CODEC_REQUIRED),
+	FIELD_KEY(struct invite_ref, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR),
+	FIELD_END,
+};
+const struct codec_schema invite_ref_schema = SCHEMA(invite_ref);
+
+const struct operator_record *invite_revocation(const struct invite *invite,
+						const struct map *operators)
+{
+	const struct operator_record *record = map_get(operators, invite->operator_ ?: "");
+
+	if (record && record->key && record->cluster &&
+	    (!invite->operator_key || streq(invite->operator_key, record->key)))
+		return NULL;
+	return record;
+}
 
 static int check_keys(const char *public_key, const char *bus_key, struct failure *failure)
 {

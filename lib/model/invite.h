@@ -2,7 +2,9 @@
 #ifndef PLOYZ_MODEL_INVITE_H
 #define PLOYZ_MODEL_INVITE_H
 
+#include "lib/base/map.h"
 #include "lib/model/machine.h"
+#include "lib/model/operator.h"
 
 #define INVITE_LIFETIME "10m"
 #define INVITE_MIN_USEC (60 * 1000000ll)
@@ -18,10 +20,22 @@ struct invite {
 	char *machine;	  /* the machine that used the invite */
 	char *public_key; /* WireGuard public key of `machine` */
 	char *operator_;
+	char *operator_key; /* with which it was requested; NULL: not recorded */
+	char *expires;	    /* RFC 3339; NULL: not recorded */
+	char *revoked_by;   /* the operator who has made it expire, or NULL */
 	char *since;
 	char *nonce; /* identifies this write */
 };
 DEFINE_MODEL(invite);
+struct invite_ref { /* meshd.invite.rm */
+	char *id;
+	char *operator_;
+};
+DEFINE_MODEL(invite_ref);
+/* Returns the record of the invite's operator (borrowed) if that key can no longer add a machine,
+ * or else NULL. `operators` maps names to records. */
+const struct operator_record *invite_revocation(const struct invite *invite,
+						const struct map *operators);
 
 /* Until it is admitted, a new machine is called the guest. The guest's private keys are stored only
  * in the token. */

@@ -40,6 +40,8 @@ static const struct codec_field member_fields[] = {
 	FIELD(struct member, nonce, CODEC_STRING, .note = "identifies this write"),
 	FIELD_KEY(struct member, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR,
 		  .note = "operator who wrote this entry; absent: the machine itself"),
+	FIELD(struct member, wiped, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "it is removed, and an operator has stated that its disk was wiped"),
 	FIELD(struct member, why, CODEC_STRING, .max = TEXT_MAX_WHY),
 	FIELD_END,
 };
@@ -133,6 +135,8 @@ static const struct codec_field machine_state_fields[] = {
 	      .note = "id or name"),
 	FIELD(struct machine_state, life_cycle, CODEC_ENUM, .flags = CODEC_REQUIRED,
 	      .names = life_cycle_names),
+	FIELD(struct machine_state, wiped, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "for a removal, also a repeated one: its disk was wiped"),
 	FIELD(struct machine_state, force, CODEC_BOOL, .flags = CODEC_OMIT,
 	      .note = "remove the machine even if it has instances or volumes"),
 	FIELD(struct machine_state, asked, CODEC_BOOL, .flags = CODEC_OMIT,

@@ -31,6 +31,7 @@ struct member {
 	struct pairs labels;
 	int life_cycle;
 	bool seat;	 /* the machine has a seat in the quorum */
+	bool wiped;	 /* it is removed, and an operator has stated that its disk was wiped */
 	char *since;	 /* RFC 3339 */
 	char *nonce;	 /* identifies this write */
 	char *operator_; /* operator who wrote this entry; NULL: the machine itself */
@@ -93,6 +94,7 @@ struct machine_state { /* meshd.machine.state */
 	char *machine;
 	int life_cycle;
 	bool force; /* remove the machine even if it has instances or volumes */
+	bool wiped; /* for a removal, also a repeated one: as in struct member */
 	/* With `asked`, a removal is refused unless the machine has only the volumes in `shown`,
 	 * each as from volume_record_key(). */
 	bool asked;

@@ -154,6 +154,8 @@ static const struct codec_field operator_record_fields[] = {
 	      .note = "the operator may run cluster-wide commands and manage operators"),
 	FIELD(struct operator_record, narrow, CODEC_POINTER, .schema = &narrow_key_schema,
 	      .note = "replaces the key and the scopes above"),
+	FIELD(struct operator_record, no_password, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "its context was written without the password of a bus"),
 	FIELD_KEY(struct operator_record, operator_, "operator", CODEC_STRING,
 		  .max = TEXT_MAX_OPERATOR, .note = "the operator who wrote this entry"),
 	FIELD(struct operator_record, since, CODEC_STRING),
@@ -178,3 +180,13 @@ const struct codec_schema operator_ref_schema = {
 	.size = sizeof(struct operator_ref),
 	.fields = operator_ref_fields,
 };
+
+static const struct codec_field password_change_fields[] = {
+	FIELD(struct password_change, machines, CODEC_STRV, .note = "the members at that time"),
+	FIELD_KEY(struct password_change, operator_, "operator", CODEC_STRING,
+		  .max = TEXT_MAX_OPERATOR),
+	FIELD(struct password_change, since, CODEC_STRING),
+	FIELD(struct password_change, nonce, CODEC_STRING, .note = "identifies this change"),
+	FIELD_END,
+};
+const struct codec_schema password_change_schema = SCHEMA(password_change);

@@ -29,6 +29,7 @@ struct operator_record {
 	bool system;  /* may change namespace `system`, whose containers may be privileged */
 	bool cluster; /* may run cluster-wide commands and manage operators */
 	struct narrow_key *narrow; /* replaces the four fields above, or is NULL */
+	bool no_password;	   /* its context was written without the password of a bus */
 	char *operator_;	   /* operator who wrote this entry; NULL if `init` created it */
 	char *since;		   /* RFC 3339 */
 	char *nonce;		   /* identifies this write */
@@ -39,6 +40,15 @@ struct operator_ref { /* meshd.operator.rm */
 	char *operator_;
 };
 DEFINE_MODEL(operator_ref);
+/* ployz.v1.intent.password.operator: each of these machines gives the bus user `operator` a new
+ * password, once. The request for meshd.operator.rotate has only `machines`. */
+struct password_change {
+	char **machines;
+	char *operator_;
+	char *since; /* RFC 3339 */
+	char *nonce; /* identifies this change */
+};
+DEFINE_MODEL(password_change);
 
 /* Returns the public key (borrowed), or NULL if the operator was removed. Accepts NULL. */
 const char *operator_key(const struct operator_record *record);

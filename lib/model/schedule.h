@@ -6,7 +6,9 @@
 #include "lib/model/times.h"
 
 /* These limits bound what the runs take of PLOYZ_STATUS. */
-#define SCHEDULES_MAX 100 /* without jobs */
+#define SCHEDULES_MAX 100	/* without jobs */
+#define SCHEDULES_RESERVED 10	/* of these, for operators with the scope for the cluster */
+#define SCHEDULES_NARROW_MAX 20 /* of one narrow key */
 #define SCHEDULE_RUNS_MAX 20
 #define SCHEDULE_COMMAND_MAX_BYTES 8192
 

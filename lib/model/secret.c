@@ -89,6 +89,8 @@ static const struct codec_field secret_version_fields[] = {
 	RECIPIENTS(struct secret_version),
 	OPERATOR(struct secret_version),
 	FIELD(struct secret_version, since, CODEC_STRING),
+	FIELD(struct secret_version, known_to, CODEC_STRV,
+	      .note = "removed machines that could decrypt the same value in another version"),
 	FIELD_END,
 };
 const struct codec_schema secret_version_schema = SCHEMA(secret_version);
@@ -107,6 +109,7 @@ static const struct codec_field secret_fields[] = {
 };
 const struct codec_schema secret_schema = SCHEMA(secret);
 
+static const char *const content_names[] = { "other", "certificate", "withheld", NULL };
 static const struct codec_field secret_set_fields[] = {
 	NAMES(struct secret_set),
 	FIELD(struct secret_set, version, CODEC_INT, VERSION),
@@ -118,6 +121,10 @@ static const struct codec_field secret_set_fields[] = {
 	      .note = "the version in use, which is not dropped to make room"),
 	FIELD(struct secret_set, origin, CODEC_ENUM, .flags = CODEC_OMIT, .names = origin_names,
 	      .note = "copied: the value is that of a branch's source; absent: own"),
+	FIELD(struct secret_set, known_to, CODEC_STRV,
+	      .note = "removed machines that could decrypt the same value in another version"),
+	FIELD(struct secret_set, content, CODEC_ENUM, .flags = CODEC_OMIT, .names = content_names,
+	      .note = "from agentd.rebind: the value has a certificate with its private key"),
 	FIELD_END,
 };
 const struct codec_schema secret_set_schema = SCHEMA(secret_set);
@@ -210,6 +217,14 @@ const struct recipient *secret_recipient(const struct secret_version *version, c
 		if (streq(version->recipients[i].to, to))
 			return &version->recipients[i];
 	return NULL;
+}
+
+bool secret_is_known_to(const struct secret_version *version, const char *machine)
+{
+	_cleanup_free_ char *operators = recipient_operator(machine);
+
+	return secret_recipient(version, machine) || secret_recipient(version, operators) ||
+	       strv_contains(version->known_to, machine);
 }
 
 size_t recipients_seal(struct recipient *list, size_t count, const struct secret_value_key *key)
@@ -349,6 +364,7 @@ static int add_version(struct secret *secret, const struct secret_set *set, cons
 		.sealed = xstrdup(set->sealed),
 		.operator_ = xstrdup(set->operator_),
 		.since = xstrdup(now),
+		.known_to = strv_copy(set->known_to),
 	};
 	secret->last = set->version;
 	secret->origin = set->origin;

@@ -26,7 +26,8 @@ struct secret_version {
 	struct recipient *recipients;
 	size_t n_recipients;
 	char *operator_;
-	char *since; /* RFC 3339 */
+	char *since;	 /* RFC 3339 */
+	char **known_to; /* removed machines that could decrypt the same value in another version */
 };
 /* Where the last version came from. The first releases did not record it. */
 enum secret_origin { SECRET_UNKNOWN, SECRET_OWN, SECRET_COPIED };
@@ -44,6 +45,12 @@ DEFINE_MODEL(recipient);
 DEFINE_MODEL(secret_version);
 DEFINE_MODEL(secret);
 
+/* What agentd.rebind has found in a value. */
+enum secret_content {
+	SECRET_OTHER,
+	SECRET_CERTIFICATE, /* with its private key */
+	SECRET_WITHHELD,    /* one that the operator may not have, so the new value lacks it */
+};
 /* leased.secret.set: adds a version, or adds recipients to an existing version. */
 struct secret_set {
 	char *ns;
@@ -53,8 +60,10 @@ struct secret_set {
 	struct recipient *recipients;
 	size_t n_recipients;
 	char *operator_;
-	int64_t keep; /* the version in use, which is not dropped; 0: none */
-	int origin;   /* enum secret_origin */
+	int64_t keep;	 /* the version in use, which is not dropped; 0: none */
+	int origin;	 /* enum secret_origin */
+	char **known_to; /* as in struct secret_version */
+	int content;	 /* enum secret_content; only in the answer of agentd.rebind */
 };
 /* agentd.rebind: the answer is a request for leased.secret.set. */
 struct secret_rebind {
@@ -118,6 +127,8 @@ char *recipient_operator(const char *machine);
  * version. */
 const struct secret_version *secret_version(const struct secret *secret, int64_t version);
 const struct recipient *secret_recipient(const struct secret_version *version, const char *to);
+/* Whether the machine can decrypt the value of this version, there or elsewhere. */
+bool secret_is_known_to(const struct secret_version *version, const char *machine);
 /* Replaces an existing recipient of the same name, whose key may have changed. */
 void secret_add_recipient(struct secret_version *version, const struct recipient *recipient);
 /* Seals the value's encryption key to each recipient in `list`, and drops recipients whose public

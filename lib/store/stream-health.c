@@ -47,7 +47,7 @@ static void on_health(int error, const struct bus_message *reply, void *userdata
 	_cleanup_free_ struct health_call *call = userdata;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_json_ json_t *json = NULL;
-	struct server_health health = { NULL, NULL, NULL };
+	struct server_health health = { .name = NULL };
 	const json_t *server = NULL;
 
 	stream_answer(error, reply, "its health", &json, &failure);
@@ -58,6 +58,7 @@ static void on_health(int error, const struct bus_message *reply, void *userdata
 	server = json_object_get(json, "server");
 	health.name = json_string_value(json_object_get(server, "name"));
 	health.version = json_string_value(json_object_get(server, "ver"));
+	health.tag = json_string_value(json_array_get(json_object_get(server, "tags"), 0));
 	health.error = health_error(json_object_get(json, "data"));
 	call->fn(NULL, &health, call->userdata);
 }

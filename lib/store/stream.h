@@ -91,6 +91,7 @@ void stream_info_subjects(struct bus *bus, const char *domain, const char *strea
 struct server_health {
 	const char *name, *version;
 	const char *error; /* NULL if the server is healthy */
+	const char *tag;   /* the first in its configuration, or NULL */
 };
 /* Requests the health of the server that holds a domain's streams; `failure` is set if it did not
  * answer. After a failed write, nats-server 2.14 and later neither stores nor answers appends, and

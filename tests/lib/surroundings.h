@@ -166,6 +166,13 @@ const char *bus_call_inbox(_unused_ const struct bus_call *call)
 	return caller_inbox;
 }
 
+struct bus_signer *bus_call_signer(_unused_ struct bus_call *call)
+{
+	static struct bus_signer nobody;
+
+	return &nobody;
+}
+
 void *bus_call_request(struct bus_call *call)
 {
 	return call->request;

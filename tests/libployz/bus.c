@@ -249,7 +249,7 @@ static void test_logged(void)
 		fake_log_line[0] = '\0';
 		ask(OWN ">", OWN "lease.list", "_INBOX.operator.m2.c.r", "{}");
 		if (rows[i].operator_)
-			bus_call_name(call, rows[i].operator_);
+			bus_call_signer(call)->operator_ = xstrdup(rows[i].operator_);
 		failure_set(&failure, rows[i].code, NULL, "not yours");
 		failure_prefix(&failure, "a.b");
 		bus_call_fail(call, &failure);

@@ -26,7 +26,7 @@
  *           answers each request with the current contents of FILE, and prints the requests
  *
  * JSON may be `@FILE`; a FILE.yaml is sent as JSON. BUS_SIGN names a file with an operator's key:
- * requests to daemons are signed with it.
+ * requests to daemons are signed with it, and it signs in if PASSWORD is empty.
  *
  * Exits 0 on success, 1 when the request was refused or not answered, 2 on wrong usage. */
 #include <inttypes.h>
@@ -465,14 +465,9 @@ static void read_files(struct tool *tool)
 	}
 }
 
-static void sign(struct bus *bus)
+static void key_clear(struct key *key)
 {
-	const char *path = getenv("BUS_SIGN");
-	struct key key = { NULL, NULL };
-
-	if (path && config_read(key_rows, &key, path, true, NULL) == 0 && key.private_key)
-		bus_sign_as(bus, key.operator_, key.private_key);
-	config_clear(key_rows, &key);
+	config_clear(key_rows, key);
 }
 
 static const struct {
@@ -493,15 +488,18 @@ int main(int argc, char **argv)
 	struct tool tool = { .code = 2 };
 	struct failure failure = FAILURE_INIT;
 	struct bus_options options = { .name = "test" };
+	_cleanup_(key_clear) struct key key = { NULL, NULL };
 	int at = 2;
 
 	log_open("bus");
+	config_read(key_rows, &key, getenv("BUS_SIGN") ?: "", true, NULL);
 	if (argc > 2 && strchr(argv[2], ':')) {
 		char *colon = strchr(argv[2], ':');
 
 		*colon = '\0';
 		options.user = argv[2];
 		options.password = colon + 1;
+		options.key = *options.password ? NULL : key.private_key;
 		at = 3;
 	}
 	for (size_t i = 0; argc > at && i < ARRAY_SIZE(verbs); i++) {
@@ -515,7 +513,8 @@ int main(int argc, char **argv)
 			complain(&failure);
 			failure_clear(&failure);
 		} else {
-			sign(tool.bus);
+			if (key.private_key)
+				bus_sign_as(tool.bus, key.operator_, key.private_key);
 			tool.argc = argc - at - 1;
 			tool.argv = argv + at + 1;
 			read_files(&tool);

@@ -88,6 +88,13 @@ const char *bus_call_inbox(_unused_ const struct bus_call *call)
 	return NULL;
 }
 
+struct bus_signer *bus_call_signer(_unused_ struct bus_call *call)
+{
+	static struct bus_signer nobody;
+
+	return &nobody;
+}
+
 enum subject_id bus_call_subject(const struct bus_call *call)
 {
 	return call->subject;
