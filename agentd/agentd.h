@@ -9,6 +9,7 @@
 #include <dirent.h>
 #include <sys/queue.h>
 
+#include "lib/daemon/authority.h"
 #include "lib/daemon/health.h"
 #include "lib/ployz.h"
 

@@ -754,6 +754,8 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_AGENT_DOWNLOAD, spool_serve_file },
 		{ SUBJECT_AGENT_UPLOAD, spool_serve_file },
 		{ SUBJECT_AGENT_FORWARD, forward_serve },
+		{ SUBJECT_AGENT_QUOTES, quotes_serve },
+		{ SUBJECT_IMAGE_UPLOAD, spool_serve_build },
 		{ SUBJECT_IMAGE_LOAD, spool_serve_image },
 	};
 

@@ -26,6 +26,7 @@ struct log_stream {
 	bool ended;
 	uint64_t asked_usec, rest_until; /* boot-time clock */
 	struct timer *work, *hold, *refresh, *term;
+	struct authority *authority; /* of the last request */
 };
 
 struct logs {
@@ -58,6 +59,7 @@ static void stream_free(void *userdata)
 	timer_free(stream->hold);
 	timer_free(stream->refresh);
 	timer_free(stream->term);
+	authority_free(stream->authority);
 	free(stream->key);
 	free(stream->reader);
 	free(stream);
@@ -323,6 +325,15 @@ static void serve_page(struct log_stream *stream, struct bus_call *call, int64_t
 	timer_arm(stream->hold, stream->sent.caught_up ? IDLE_HOLD_USEC : BACKLOG_HOLD_USEC);
 }
 
+static void on_revoked(const struct failure *failure, void *userdata)
+{
+	struct log_stream *stream = userdata;
+
+	if (stream->call)
+		bus_call_fail(steal(stream->call), failure);
+	stream_free(stream);
+}
+
 void logs_serve(struct logs *logs, struct bus_call *call, const struct agent_logs *request)
 {
 	_cleanup_free_ char *key = xasprintf("%s/%s", request->ns, request->stream);
@@ -338,6 +349,8 @@ void logs_serve(struct logs *logs, struct bus_call *call, const struct agent_log
 		stream = open_stream(logs, call, key);
 	if (!stream)
 		return;
+	authority_free(stream->authority);
+	stream->authority = authority_new(logs->agentd->daemon, call, on_revoked, stream);
 	stream->asked_usec = boot_now_usec();
 	renew(stream);
 	wake(stream);

@@ -13,6 +13,8 @@
 #include "agentd/agentd.h"
 
 #define RESEALS_MAX 64 /* requests in progress; each holds a secret of up to 4 MB */
+#define HEAD_USEC (3 * 1000000ULL)
+#define WITHHELD "withheld: a branch does not get the certificate of its source\n"
 
 struct reseal {
 	LIST_ENTRY(reseal) entry;
@@ -20,6 +22,7 @@ struct reseal {
 	struct bus_call *call;
 	struct keyring keyring;
 	struct store_reading *reading;
+	struct bus_request *request; /* for the head of the original */
 };
 static LIST_HEAD(, reseal) reseals = LIST_HEAD_INITIALIZER(reseals);
 static size_t n_reseals;
@@ -29,6 +32,7 @@ static void reseal_free(struct reseal *reseal)
 	LIST_REMOVE(reseal, entry);
 	n_reseals--;
 	store_reading_free(reseal->reading);
+	bus_request_cancel(reseal->request);
 	keyring_clear(&reseal->keyring);
 	free(reseal);
 }
@@ -90,7 +94,31 @@ static bool open_original(const struct agentd *agentd, const struct secret_set *
 	       secret_open(&about, original->sealed, ret_key, ret_value, ret_size) == 0;
 }
 
-static int rebind(const struct reseal *reseal, const struct secret_rebind *request,
+/* Whether a route of the source has the secret as its certificate, and the operator may only branch
+ * that namespace. */
+static bool must_withhold(const struct reseal *reseal, const struct secret_set *original,
+			  const struct stream_entry *entry)
+{
+	const char *name = bus_call_signer(reseal->call)->operator_;
+	const struct operator_record *signer = keyring_operator(&reseal->keyring, name);
+	_cleanup_(head_freep) struct head *head = NULL;
+
+	if (!name || !entry || (signer && scope_has_namespace(signer, original->ns)))
+		return false;
+	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
+			NULL) < 0)
+		return true;
+	for (size_t i = 0; i < head->n_routes; i++) {
+		const struct setting *certificate = head->routes[i].options.tls.secret;
+
+		if (certificate && streq(certificate->secret, original->name))
+			return true;
+	}
+	return false;
+}
+
+/* An older ployzctl copies every secret, so a refusal would stop its branch. */
+static int rebind(const struct reseal *reseal, const struct secret_rebind *request, bool withhold,
 		  struct secret_set *set)
 {
 	const struct secret_about to = { request->ns, request->original->name, request->version };
@@ -102,15 +130,23 @@ static int rebind(const struct reseal *reseal, const struct secret_rebind *reque
 		return -EACCES;
 	*set = (struct secret_set){ .ns = xstrdup(to.ns),
 				    .name = xstrdup(to.name),
-				    .version = to.version,
-				    .sealed = secret_seal(&to, value, size, &key) };
+				    .version = to.version };
+	if (withhold) {
+		set->content = SECRET_WITHHELD;
+		set->sealed = secret_seal(&to, WITHHELD, strlen(WITHHELD), &key);
+	} else {
+		if (strstr(value, "-BEGIN CERTIFICATE-") && strstr(value, "PRIVATE KEY-"))
+			set->content = SECRET_CERTIFICATE;
+		set->sealed = secret_seal(&to, value, size, &key);
+	}
 	secret_value_free(value, size);
 	set->recipients = keyring_missing(&reseal->keyring, NULL, &set->n_recipients);
 	set->n_recipients = recipients_seal(set->recipients, set->n_recipients, &key);
 	return 0;
 }
 
-static void on_rebind_keyring(const struct failure *failure, void *userdata)
+static void on_rebind_head(const struct failure *failure, const struct stream_entry *entry,
+			   void *userdata)
 {
 	struct reseal *reseal = userdata;
 	const struct secret_rebind *request = bus_call_request(reseal->call);
@@ -119,9 +155,10 @@ static void on_rebind_keyring(const struct failure *failure, void *userdata)
 	_cleanup_free_ char *hint =
 		xasprintf("run `ployzctl secret seal %s/%s`", original->ns, original->name);
 
+	reseal->request = NULL;
 	if (failure)
 		bus_call_fail(reseal->call, failure);
-	else if (rebind(reseal, request, set) < 0)
+	else if (rebind(reseal, request, must_withhold(reseal, original, entry), set) < 0)
 		bus_call_failf(reseal->call, FAILURE_REFUSED, hint,
 			       "cannot copy secret %s/%s: machine %s cannot decrypt it",
 			       original->ns, original->name,
@@ -129,6 +166,19 @@ static void on_rebind_keyring(const struct failure *failure, void *userdata)
 	else
 		bus_call_ok(reseal->call, set);
 	reseal_free(reseal);
+}
+
+static void on_rebind_keyring(const struct failure *failure, void *userdata)
+{
+	struct reseal *reseal = userdata;
+	const struct secret_rebind *request = bus_call_request(reseal->call);
+	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, request->original->ns, NULL);
+
+	if (failure)
+		on_rebind_head(failure, NULL, reseal);
+	else
+		stream_last(reseal->agentd->daemon->bus, STORE_DOMAIN, STREAM_INTENT, subject,
+			    HEAD_USEC, on_rebind_head, reseal, &reseal->request);
 }
 
 static void on_lend_keyring(const struct failure *failure, void *userdata)

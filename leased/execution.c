@@ -292,18 +292,14 @@ static void on_progress(const struct bus_message *message, void *userdata)
 	struct execution *execution = userdata;
 	_cleanup_(progress_freep) struct progress *decoded = NULL;
 
-	/* Remote agents encrypt their progress events for leased, so a local ployzctl cannot read
-	 * them. Publish a decrypted copy on the local bus only; this subscription receives the copy
-	 * too and handles it below. */
-	if (bus_is_sealed(message)) {
-		bus_publish(execution->leased->daemon->bus, message->subject, NULL, NULL,
-			    message->data, message->size);
-		return;
-	}
 	if (!bus_is_event(message) || codec_parse(&progress_schema, message->data, message->size,
 						  CODEC_LENIENT, (void **)&decoded, NULL) < 0)
 		return;
-	readers_send(execution->leased, execution->rollout->record, decoded);
+	/* A local ployzctl cannot read what an agentd has sealed to leased. */
+	if (bus_is_sealed(message))
+		readers_publish(execution->leased, execution->rollout->record, decoded);
+	else if (!bus_header(message, HEADER_FORWARDED))
+		readers_send(execution->leased, execution->rollout->record, decoded);
 	rollout_on_progress(execution->rollout, decoded);
 }
 

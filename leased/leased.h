@@ -169,6 +169,10 @@ void readers_add(struct leased *leased, const char *deploy, const char *ns,
 /* Sends an event to each remote client that follows the deploy that `record` describes. */
 void readers_send(const struct leased *leased, const struct deploy *record,
 		  const struct progress *progress);
+/* Like readers_send(), and also publishes the shared copy, which has this header. */
+#define HEADER_FORWARDED "Ployz-Forwarded"
+void readers_publish(const struct leased *leased, const struct deploy *record,
+		     const struct progress *progress);
 /* Removes the readers of `deploy`, or of all deploys if it is NULL. */
 void readers_remove(struct leased *leased, const char *deploy);
 

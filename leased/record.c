@@ -210,7 +210,6 @@ void progress_send(struct execution *execution, struct progress *progress)
 	const struct log_about about = { .ns = r->ns,
 					 .deploy = r->request->deploy,
 					 .epoch = (uint64_t)r->record->epoch };
-	int error;
 
 	if (progress->kind == PROGRESS_NOTE)
 		log_write(LOG_INFO, &about, "deploy %s: %s", r->request->deploy, progress->message);
@@ -220,13 +219,7 @@ void progress_send(struct execution *execution, struct progress *progress)
 	progress->elapsed_ms = (int64_t)((r->now_usec - r->began_usec) / 1000);
 	if (!progress->machine)
 		progress->machine = (char *)execution->leased->machine;
-	/* Progress events are not durable by design: a client that misses one polls the record. */
-	error = bus_event(execution->leased->daemon->bus, SUBJECT_PROGRESS,
-			  execution->leased->machine, r->request->deploy, progress);
-	if (error < 0)
-		log_debug("cannot publish the progress of deploy %s: %s; clients will poll its "
-			  "record",
-			  r->request->deploy, strerror(-error));
+	readers_publish(execution->leased, r->record, progress);
 }
 
 void progress_send_end(struct leased *leased, const struct deploy *record, uint64_t elapsed_usec)
@@ -241,13 +234,8 @@ void progress_send_end(struct leased *leased, const struct deploy *record, uint6
 		.record = (struct deploy *)record,
 		.elapsed_ms = (int64_t)(elapsed_usec / 1000),
 	};
-	int r = bus_event(leased->daemon->bus, SUBJECT_PROGRESS, leased->machine, record->deploy,
-			  &end);
 
-	if (r < 0)
-		log_info("cannot publish the end of deploy %s: %s; clients will poll its record",
-			 record->deploy, strerror(-r));
-	readers_send(leased, record, &end);
+	readers_publish(leased, record, &end);
 	readers_remove(leased, record->deploy);
 }
 

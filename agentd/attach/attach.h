@@ -52,6 +52,7 @@ struct client {
 	char *ns;	       /* NULL: the work concerns no namespace */
 	struct bus_call *call; /* NULL once it is answered */
 	int fd;		       /* -1: not connected yet */
+	struct authority *authority;
 	sd_event_source *source;
 	struct timer *tick;
 	struct deferred *wake;
@@ -62,6 +63,7 @@ struct client {
 	struct queue input;	       /* the work drops what it has used */
 	size_t uncredited;
 	bool input_ended, finished;
+	bool revoked;  /* its pings no longer keep the stream open */
 	uint32_t size; /* of the terminal, as from attach_size(); 0: unknown */
 	const struct client_ops *ops;
 	void *work; /* NULL once it is released */
@@ -151,7 +153,8 @@ struct prune *prune_new(struct client *client, const char *container, const char
 bool prune_poll(struct prune *prune, const char **ret_error);
 void prune_free(struct prune *prune);
 
-/* --- spool.c: serves agentd.download, agentd.upload and agentd.image.load */
+/* --- spool.c: serves agentd.download, agentd.upload, agentd.image.load and agentd.image.upload */
+void spool_serve_build(struct bus_call *call, void *request, void *userdata);
 void spool_serve_file(struct bus_call *call, void *request, void *userdata);
 void spool_serve_image(struct bus_call *call, void *request, void *userdata);
 

@@ -17,6 +17,7 @@ static void client_free(struct client *client)
 {
 	release(client);
 	LIST_REMOVE(client, link);
+	authority_free(client->authority);
 	if (client->call)
 		bus_call_drop(client->call);
 	tickets_revoke(client->agentd->tickets, client);
@@ -77,7 +78,8 @@ static int receive(struct client *client)
 
 	if (size <= 0)
 		return size == -EAGAIN ? 0 : -ECONNRESET;
-	client->silent_usec = 0;
+	if (!client->revoked)
+		client->silent_usec = 0;
 	while ((r = frame_peek(&client->received, &frame)) > 0) {
 		take_frame(client, &frame);
 		frame_drop(&client->received, &frame);
@@ -161,6 +163,17 @@ static void on_connected(int fd, void *userdata)
 		client_wake(client);
 }
 
+/* The client gets the time of one ping to read the reason. */
+static void on_revoked(const struct failure *failure, void *userdata)
+{
+	struct client *client = userdata;
+
+	client->revoked = true;
+	client->silent_usec = ATTACH_SILENCE_USEC;
+	timer_arm(client->tick, ATTACH_PING_USEC);
+	client_finish(client, -1, failure);
+}
+
 struct client *client_new(struct agentd *agentd, struct bus_call *call, const char *ns,
 			  const struct client_ops *ops, void *work)
 {
@@ -182,6 +195,7 @@ struct client *client_new(struct agentd *agentd, struct bus_call *call, const ch
 		.ns = xstrdup(ns),
 		.call = call,
 		.fd = -1,
+		.authority = authority_new(agentd->daemon, call, on_revoked, client),
 		.tick = timer_new(agentd->daemon->loop, on_tick, client),
 		.wake = deferred_new(agentd->daemon->loop, advance, client),
 		.ops = ops,

@@ -15,6 +15,7 @@ struct forward {
 	sd_event_source *connecting;
 	struct timer *limit;
 	struct splicer *splicer;
+	struct authority *authority;
 };
 
 static void forward_free(void *userdata)
@@ -29,6 +30,7 @@ static void forward_free(void *userdata)
 	closep(&forward->fd);
 	timer_free(forward->limit);
 	splicer_free(forward->splicer);
+	authority_free(forward->authority);
 	free(forward->ns);
 	free(forward);
 }
@@ -51,6 +53,11 @@ static void refuse(struct forward *forward, int error)
 		       "cannot connect to port %lld of %s: %s", (long long)request->port,
 		       request->target.instance, strerror(-error));
 	forward_free(forward);
+}
+
+static void on_revoked(_unused_ const struct failure *failure, void *userdata)
+{
+	forward_free(userdata);
 }
 
 static void on_limit(void *userdata)
@@ -151,6 +158,7 @@ void forward_serve(struct bus_call *call, void *request, void *userdata)
 				     .call = call,
 				     .fd = -1,
 				     .limit = timer_new(agentd->daemon->loop, on_limit, forward) };
+	forward->authority = authority_new(agentd->daemon, call, on_revoked, forward);
 	LIST_INSERT_HEAD(&agentd->attachments.forwards, forward, link);
 	timer_arm(forward->limit, CONNECT_USEC);
 	if (!port->port) {

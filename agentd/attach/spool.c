@@ -9,6 +9,8 @@
 
 /* The free space is checked only beyond this size, so that a small file fits on a full disk. */
 #define UNCHECKED_BYTES (16 * 1024 * 1024)
+/* The spool, the engine's copy of it and the image are on the disk at the same time. */
+#define UPLOAD_COPIES 3
 #define LOADED_NAME "Loaded image: "
 
 struct spool {
@@ -21,6 +23,8 @@ struct spool {
 	struct engine_request *request;
 	struct image_lookup *lookup;
 	struct prune *prune;
+	struct intake *intake; /* for image.upload */
+	const char *config;    /* the result of intake_finish() */
 	struct stored_flush *flush;
 	bool asked;	    /* the archive's request has been sent */
 	struct strbuf head; /* of the archive that shows whether `name` is a directory */
@@ -32,18 +36,28 @@ static void fail(const struct spool *spool, enum failure_code code, const char *
 	client_fail(spool->client, code, hint, "cannot %s: %s", spool->action, why);
 }
 
+/* Returns the bytes that the file's disk can spare, or UINT64_MAX if that is not known. */
+static uint64_t room_of(int file)
+{
+	struct statvfs fs;
+	uint64_t bytes = 0;
+
+	if (fstatvfs(file, &fs) < 0)
+		return UINT64_MAX;
+	bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
+	return bytes - MIN2(bytes, (uint64_t)COPY_DISK_BYTES);
+}
+
 static bool append(struct spool *spool, const void *data, size_t size)
 {
 	const struct daemon_config *config = &spool->client->agentd->config->daemon;
-	struct statvfs fs;
 	int r;
 
 	if (spool->file < 0)
 		spool->file = open(config->state, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
 	r = spool->file < 0 ? -errno : fd_write(spool->file, data, size);
 	spool->size += (off_t)size;
-	if (r == 0 && spool->size > UNCHECKED_BYTES && fstatvfs(spool->file, &fs) == 0 &&
-	    (uint64_t)fs.f_bavail * fs.f_frsize < COPY_DISK_BYTES)
+	if (r == 0 && spool->size > UNCHECKED_BYTES && !room_of(spool->file))
 		r = -ENOSPC;
 	if (r < 0)
 		client_fail(spool->client, FAILURE_FAILED, failure_write_hint(r),
@@ -168,7 +182,7 @@ static void on_found(const struct engine_answer *answer, const struct image_seen
 		fail(spool, FAILURE_ENGINE, "use the image's full name", answer->message);
 		return;
 	}
-	stored_mark(spool->client->agentd, NULL, seen->digest);
+	stored_mark(spool->client->agentd, spool->client->ns, seen->digest);
 	flush_image(spool);
 }
 
@@ -206,6 +220,8 @@ static void on_loaded(const struct engine_answer *answer, void *userdata)
 	spool->request = NULL;
 	if (error)
 		fail(spool, FAILURE_ENGINE, NEXT_STATUS, error);
+	else if (spool->config)
+		give_name(spool, id ?: spool->config);
 	else if (loaded && !strchr(spool->name, '@') && !image_is_id(spool->name))
 		give_name(spool, loaded + strlen(LOADED_NAME));
 	else
@@ -231,15 +247,40 @@ static bool is_prepared(struct spool *spool)
 	return prepared;
 }
 
+/* Both return whether the file has all input so far. */
+static bool take_input(struct spool *spool, struct queue *input)
+{
+	const size_t size = queue_size(input);
+
+	if (!append(spool, queue_data(input), size))
+		return false;
+	queue_drop(input, size);
+	return true;
+}
+
+static bool verify_input(struct spool *spool, struct queue *input)
+{
+	queue_drop(input, intake_feed(spool->intake, queue_data(input), queue_size(input)));
+	if (queue_size(input))
+		client_wake(spool->client);
+	else if (spool->client->input_ended)
+		spool->config = intake_finish(spool->intake, strchr(spool->name, ':') + 1);
+	spool->size = (off_t)intake_size(spool->intake);
+	if (!intake_error(spool->intake))
+		return append(spool, "", 0) && !queue_size(input);
+	fail(spool, FAILURE_REFUSED,
+	     "take the image from a registry, or deploy with the scope for the cluster",
+	     intake_error(spool->intake));
+	return false;
+}
+
 static void poll_upload(void *work)
 {
 	struct spool *spool = work;
 	struct client *client = spool->client;
-	const size_t size = queue_size(&client->input);
 
-	if (spool->asked || !append(spool, queue_data(&client->input), size))
+	if (spool->asked || !(spool->intake ? verify_input : take_input)(spool, &client->input))
 		return;
-	queue_drop(&client->input, size);
 	spool->asked = client->input_ended && (!spool->instance || is_prepared(spool));
 	if (spool->asked && spool->instance)
 		ask_archive(spool, spool->name,
@@ -292,6 +333,7 @@ static void on_release(void *work)
 	engine_cancel(spool->request);
 	image_lookup_cancel(spool->lookup);
 	prune_free(spool->prune);
+	intake_free(spool->intake);
 	stored_flush_free(spool->flush);
 	closep(&spool->file);
 	strbuf_clear(&spool->head);
@@ -377,4 +419,17 @@ void spool_serve_image(struct bus_call *call, void *request, void *userdata)
 
 	if (spool)
 		client_invite(spool->client, false);
+}
+
+void spool_serve_build(struct bus_call *call, void *request, void *userdata)
+{
+	const struct image_upload *upload = request;
+	const struct attach_target target = { .ns = upload->ns, .operator_ = upload->operator_ };
+	_cleanup_free_ char *action = xasprintf("load image %s", upload->image);
+	struct spool *spool = spool_new(userdata, call, &target, upload->image, action);
+
+	if (!spool || !append(spool, "", 0))
+		return;
+	spool->intake = intake_new(spool->file, room_of(spool->file) / UPLOAD_COPIES);
+	client_invite(spool->client, false);
 }

@@ -274,9 +274,11 @@ static void end_with(struct run *run, int64_t code, bool oom)
 		_cleanup_free_ char *ended =
 			container_exit_text(pre_deploy->command[0], code, oom,
 					    run->runs->agentd->engine->podman, run->order->service);
+		_cleanup_free_ char *quote = quotes_add(run->runs->agentd, run->order->command.ns,
+							run->order->command.epoch, last ?: "");
 
 		end(run, RAN_FAILED, code,
-		    xasprintf("%s%s%s", ended, last ? "; its last line: " : "", last ? last : ""));
+		    xasprintf("%s%s%s", ended, last ? "; its last line: " : "", quote));
 	}
 }
 

@@ -63,10 +63,21 @@ void control_set_finished(struct control *control, bool finished)
 		    control->subscriber);
 }
 
+struct excerpt *control_excerpt(const struct control *control, const struct engine_answer *answer)
+{
+	struct excerpt *output = excerpt_read(answer);
+	_cleanup_free_ char *summary = output ? output->summary : NULL;
+
+	if (output)
+		output->summary = quotes_add(control->agentd, control->fact->ns,
+					     control->fact->epoch, summary);
+	return output;
+}
+
 static void on_crash_output(const struct engine_answer *answer, void *userdata)
 {
 	struct control *control = userdata;
-	struct excerpt *output = excerpt_read(answer);
+	struct excerpt *output = control_excerpt(control, answer);
 
 	control->crash_request = NULL;
 	if (!output)

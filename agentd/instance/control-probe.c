@@ -1,5 +1,20 @@
 /* Control probe: probes an instance with its committed settings, and restarts one that hangs. */
 #include "agentd/agentd.h"
+
+/* Returns the reason of a probe, which may be NULL, with a quote in place of the command's output.
+ */
+static char *quote_output(const struct control *control, const char *reason)
+{
+	const char *first = reason ? strchr(reason, *PROBE_OUTPUT_MARK) : NULL;
+	const char *last = reason ? strrchr(reason, *PROBE_OUTPUT_MARK) : NULL;
+	_cleanup_free_ char *output = NULL, *quote = NULL;
+
+	if (!first || !last || first == last)
+		return xstrdup(reason);
+	output = xstrndup(first + 1, (size_t)(last - first - 1));
+	quote = quotes_add(control->agentd, control->fact->ns, control->fact->epoch, output);
+	return xasprintf("%.*s%s%s", (int)(first - reason), reason, quote, last + 1);
+}
 #include "agentd/instance/instance.h"
 
 /* --- ready.restart_after */
@@ -12,8 +27,9 @@ static void want_restart(struct control *control)
 }
 
 /* The engine does not start a container that was stopped, so the next agentd must know of it. */
-static void restart_hung(struct control *control, const char *why)
+static void restart_hung(struct control *control, const char *miss)
 {
+	_cleanup_free_ char *why = quote_output(control, miss);
 	struct instance *fact = control->fact;
 	_cleanup_free_ char *limit = duration_human(control->service->ready->restart_after);
 	_cleanup_free_ char *reason = NULL;
@@ -67,9 +83,12 @@ static void take_miss(struct control *control, const char *why)
 
 /* --- the prober */
 
-static void on_probe(enum event event, const char *reason, void *userdata)
+/* Only the first miss changes the reason, so the output of the others is not kept. */
+static void on_probe(enum event event, const char *result, void *userdata)
 {
 	struct control *control = userdata;
+	const bool repeated = event == EVENT_MISSED && control->fact->state != INSTANCE_READY;
+	_cleanup_free_ char *reason = repeated ? NULL : quote_output(control, result);
 
 	if (event == EVENT_EXHAUSTED && control->fact->state == INSTANCE_STARTING) {
 		prober_free(steal(control->prober));
@@ -77,7 +96,7 @@ static void on_probe(enum event event, const char *reason, void *userdata)
 		return;
 	}
 	if (control_event(control, event, reason) && event == EVENT_MISSED)
-		take_miss(control, reason);
+		take_miss(control, result);
 }
 
 void control_probe(struct control *control)

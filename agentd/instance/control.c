@@ -216,7 +216,7 @@ static void on_last_output(const struct engine_answer *answer, void *userdata)
 	struct control *control = userdata;
 	enum event event = control->verdict;
 	_cleanup_free_ char *reason = steal(control->verdict_reason);
-	_cleanup_(excerpt_freep) struct excerpt *output = excerpt_read(answer);
+	_cleanup_(excerpt_freep) struct excerpt *output = control_excerpt(control, answer);
 
 	control->request = NULL;
 	control->verdict = EVENT_COUNT;

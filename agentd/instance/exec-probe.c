@@ -147,10 +147,12 @@ static void poll_soon(struct exec_probe *probe)
 static void take_exit(struct exec_probe *probe, const json_t *code)
 {
 	const struct strbuf *output = &probe->current.output;
-	_cleanup_free_ char *why =
-		xasprintf("%s: exit code %lld%s%s", probe->options.ready->exec[0],
-			  (long long)json_integer_value(code), output->size ? ": " : "",
-			  output->size ? output->text : "");
+	_cleanup_free_ char *marked =
+		output->size
+			? xasprintf(": " PROBE_OUTPUT_MARK "%s" PROBE_OUTPUT_MARK, output->text)
+			: NULL;
+	_cleanup_free_ char *why = xasprintf("%s: exit code %lld%s", probe->options.ready->exec[0],
+					     (long long)json_integer_value(code), marked ?: "");
 
 	free(steal(probe->current.id));
 	finish(probe,

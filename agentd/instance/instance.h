@@ -54,6 +54,8 @@ void image_probe_read(const json_t *image, const struct service *service, struct
 		      struct image_probe *ret);
 
 /* --- exec-probe.c */
+/* Encloses the output of the command in the reason of a failed probe. */
+#define PROBE_OUTPUT_MARK "\x1f"
 struct exec_probe;
 /* EXEC_UNKNOWN: the engine has given no verdict. */
 enum exec_verdict { EXEC_PASSED, EXEC_FAILED, EXEC_TIMED_OUT, EXEC_UNKNOWN };
@@ -226,7 +228,9 @@ void control_halt(struct control *control);
 bool control_end(struct control *control);
 /* Enables automatic restarts of an instance that has become ready. */
 void control_allow_restarts(struct control *control);
-/* Requests the input of excerpt_read(); `ret` works as in engine_ask(). */
+/* Like excerpt_read(), but the summary is the reference to a quote. */
+struct excerpt *control_excerpt(const struct control *control, const struct engine_answer *answer);
+/* Requests the input of control_excerpt(); `ret` works as in engine_ask(). */
 void control_last_output(struct control *control, engine_fn fn, struct engine_request **ret);
 /* Whether the deploy that has created the instance still holds its lock. */
 bool control_is_deploying(const struct control *control);

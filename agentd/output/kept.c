@@ -115,6 +115,7 @@ struct kept *kept_new(const char *state)
 	struct kept *kept = xcalloc(1, sizeof(*kept));
 
 	kept->root = xasprintf("%s/logs", state);
+	kept->quotes = quotes_new(state);
 	kept->budget = (struct kept_budget){ KEPT_NAMESPACE_BYTES, KEPT_MACHINE_BYTES };
 	for (char **ns = namespaces; ns && *ns; ns++) {
 		void *removal = NULL;
@@ -138,6 +139,7 @@ void kept_free(struct kept *kept)
 		kept_log_free(i->value);
 	map_clear(&kept->logs, NULL);
 	map_clear(&kept->removals, free);
+	quotes_free(kept->quotes);
 	free(kept->root);
 	free(kept);
 }
@@ -280,6 +282,7 @@ void kept_take_head(struct kept *kept, const struct head *head, const char *mach
 	for (struct map_item *i = NULL; (i = map_next(&kept->logs, i));)
 		if (kept_is_obsolete(kept, i->value))
 			discard(kept, i->value);
+	quotes_forget(kept->quotes, head->ns, removal->first_epoch);
 	/* An earlier version of agentd has already started the new namespace. */
 	if (head_instances_on(head, machine))
 		removal->first_epoch = 0;

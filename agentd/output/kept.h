@@ -79,6 +79,7 @@ struct kept {
 	struct kept_budget budget;
 	struct map logs;     /* container → struct kept_log */
 	struct map removals; /* namespace → struct kept_removal */
+	struct quotes *quotes;
 };
 struct kept *kept_new(const char *state);
 void kept_free(struct kept *kept);

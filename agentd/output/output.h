@@ -16,12 +16,22 @@ struct agentd;
 void progress_set_reader(struct agentd *agentd, const char *deploy, const struct bus_call *call);
 void progress_forget_reader(struct agentd *agentd, const char *deploy);
 /* Sends a deploy's progress to the sender of the deploy's last command. After a restart of agentd,
- * progress is published locally until the next command arrives. */
+ * progress other than output is published locally until the next command arrives. */
 void progress_send(struct agentd *agentd, const char *deploy, struct progress *progress);
 /* Sends progress of a deploy or an output stream to the inbox `reader`, or publishes it locally if
  * `reader` is NULL. */
 void progress_send_to(struct agentd *agentd, const char *reader, const char *id,
 		      struct progress *progress);
+
+/* --- quotes.c */
+struct quotes *quotes_new(const char *state);
+void quotes_free(struct quotes *quotes);
+/* Keeps output of a container, and returns the reference that a reason has in its place. The caller
+ * owns the reference. */
+char *quotes_add(const struct agentd *agentd, const char *ns, int64_t epoch, const char *text);
+/* Deletes the quotes of the lower epochs. */
+void quotes_forget(struct quotes *quotes, const char *ns, int64_t first_epoch);
+void quotes_serve(struct bus_call *call, void *request, void *userdata);
 
 /* --- excerpt.c (pure) */
 #define EXCERPT_READ_LINES 200

@@ -36,5 +36,8 @@ void progress_send_to(struct agentd *agentd, const char *reader, const char *id,
 
 void progress_send(struct agentd *agentd, const char *deploy, struct progress *progress)
 {
-	progress_send_to(agentd, map_get(&agentd->readers, deploy), deploy, progress);
+	const char *reader = map_get(&agentd->readers, deploy);
+
+	if (reader || progress->kind != PROGRESS_LINE || !agentd->daemon->guard)
+		progress_send_to(agentd, reader, deploy, progress);
 }

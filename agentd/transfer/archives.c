@@ -16,6 +16,7 @@ struct outflow {
 	struct inventory *inventory;
 	struct job *job;
 	struct timer *idle;
+	struct authority *authority; /* of the request that has got the ticket */
 };
 struct archives {
 	struct agentd *agentd;
@@ -49,6 +50,7 @@ static void outflow_free(void *p)
 	inventory_cancel(outflow->inventory);
 	job_cancel(outflow->job);
 	timer_free(outflow->idle);
+	authority_free(outflow->authority);
 	codec_clear(&volume_step_schema, &outflow->step);
 	volume_archive_free(outflow->request);
 	free(outflow->name);
@@ -113,6 +115,22 @@ static void on_reader(int fd, void *userdata)
 	outflow->job = job_start(outflow->archives->agentd, &job, fd, on_step, outflow);
 }
 
+static void on_revoked(_unused_ const struct failure *failure, void *userdata)
+{
+	const struct outflow *outflow = userdata;
+
+	outflow_free(map_remove(&outflow->archives->outflows, outflow->request->id));
+}
+
+static void invite_reader(struct outflow *outflow, struct bus_call *call)
+{
+	struct agentd *agentd = outflow->archives->agentd;
+
+	authority_free(outflow->authority);
+	outflow->authority = authority_new(agentd->daemon, call, on_revoked, outflow);
+	answer_ticket(agentd, call, on_reader, outflow);
+}
+
 static struct outflow *outflow_new(struct archives *archives, const struct volume_archive *request)
 {
 	struct agentd *agentd = archives->agentd;
@@ -148,7 +166,7 @@ void archives_export(struct bus_call *call, void *object, void *userdata)
 			       "cannot export volume %s/%s: another export has its id", request->ns,
 			       request->volume);
 	else if (outflow->path && !outflow->connected)
-		answer_ticket(agentd, call, on_reader, outflow);
+		invite_reader(outflow, call);
 	else
 		bus_call_ok(call, &outflow->step);
 }

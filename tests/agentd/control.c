@@ -1,6 +1,6 @@
 /* Tests instances and pre_deploy commands with unusual answers and events from the engine, and with
  * commands that arrive while an engine request is pending. */
-#include "tests/lib/surroundings.h"
+#include "tests/lib/quoted.h"
 
 #define RUN "shop.web.-1.d1"
 #define HTTP \

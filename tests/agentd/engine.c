@@ -1,6 +1,6 @@
 /* Tests agentd's use of the engine (listings, images, exec, output, events and an unreachable
  * engine), its progress messages and its shutdown. */
-#include "tests/lib/surroundings.h"
+#include "tests/lib/quoted.h"
 
 static struct deploy_of d1;
 
@@ -184,7 +184,7 @@ static void commands(void)
 	pass(20 * SECOND);
 	is_state(WEB, "unready", "one that does not makes it unready");
 	reason = published_field("shop", WEB, "reason");
-	ok(reason && strstr(reason, "check: exit code 4: it says why"), "  %s", reason);
+	ok(reason && strstr(quoted(reason), "check: exit code 4: it says why"), "  %s", reason);
 	engine.exec_code = 0;
 	pass(10 * SECOND);
 	is_state(WEB, "ready", "and ready again");
@@ -221,7 +221,7 @@ static void output(void)
 	engine_die(WEB, 3);
 	settle();
 	reason = published_field("shop", WEB, "reason");
-	ok(reason && strstr(reason, "its last output: plain text | last line"),
+	ok(reason && strstr(quoted(reason), "its last output: plain text | last line"),
 	   "a failure has the last output: %s", reason);
 	ask_start(&d1, "web", 1, RUNNING);
 	pass(SECOND);
@@ -746,7 +746,7 @@ static void earlier_run(void)
 	    "{%s,'service':{'name':'web','image':'x','pre_deploy':{'command':['x']}}}",
 	    command(&d2));
 	ok(strstr(answer.text, "\"exit_code\":5") &&
-		   strstr(answer.text, "its last line: without a newline"),
+		   strstr(quoted(answer.text), "its last line: without a newline"),
 	   "%s", answer.text);
 	world_end();
 }

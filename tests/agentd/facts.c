@@ -1,6 +1,6 @@
 /* Tests agentd's facts: the last query before the commit, which changes are appended, another
  * machine with the same id, and running pre_deploy commands. */
-#include "tests/lib/surroundings.h"
+#include "tests/lib/quoted.h"
 
 static struct deploy_of d1;
 
@@ -640,9 +640,9 @@ static void pre_deploy_endless(void)
 	ok(strstr(answer.text, "\"running\""), "its output is awaited: %s", answer.text);
 	pass(2 * SECOND);
 	ask_run();
-	ok(strstr(answer.text, "exit code 4; its last line: no such table"),
+	ok(strstr(quoted(answer.text), "exit code 4; its last line: no such table"),
 	   "output that does not end is read again without following: %s", answer.text);
-	is_int((long long)count(answer.text, "no such table"), 1, "once");
+	is_int((long long)count(quoted(answer.text), "no such table"), 1, "once");
 	is(engine_state(PRE), "none", "its container is removed");
 	world_end();
 	world_with_deploy(&d1);

@@ -1,0 +1,275 @@
+/* Builds a new archive from that of `docker save`. Each file gets its digest as its name, and the
+ * manifest is made here, so the engine sees no tag, link or index of the sender's. Layers are
+ * decompressed, because an engine does not verify one that it has already. */
+#include "agentd/image/image.h"
+
+#include <sodium.h>
+#include <zlib.h>
+
+#define MANIFEST "manifest.json"
+#define FILES_MAX (4 * COPY_LAYERS_MAX)
+#define SLICE_BYTES 4096	       /* of input, which gives at most 4 MB */
+#define WORK_BYTES ((uint64_t)1 << 20) /* of output, after which a call returns */
+#define GZIP_FIRST_BYTE 0x1f
+#define GZIP_WINDOW (16 + MAX_WBITS)
+#define HEX_DIGITS (2 * crypto_hash_sha256_BYTES)
+#define ALGORITHM "sha256:"
+#define INDEX_ENTRIES_MAX 32
+
+struct extent {
+	uint64_t start, size;
+};
+struct intake {
+	struct tar_reader reader;
+	int file;
+	uint64_t size, max_bytes;
+	struct map files; /* digest → struct extent */
+	struct extent current, manifest;
+	crypto_hash_sha256_state hash;
+	z_stream gzip;
+	bool compressed; /* the current file is */
+	char *config, *error;
+};
+
+static bool refuse(struct intake *intake, const char *reason)
+{
+	if (!intake->error)
+		intake->error = xstrdup(reason);
+	return false;
+}
+
+static bool write_at(struct intake *intake, uint64_t start, const void *data, size_t size)
+{
+	_cleanup_free_ char *limit = NULL, *reason = NULL;
+	int r = 0;
+
+	if (start + size > intake->max_bytes) {
+		limit = size_human(intake->max_bytes);
+		reason = xasprintf("it is larger than %s, the limit for this key on this disk",
+				   limit);
+		return refuse(intake, reason);
+	}
+	r = lseek(intake->file, (off_t)start, SEEK_SET) < 0 ? -errno
+							    : fd_write(intake->file, data, size);
+	intake->size = MAX2(intake->size, start + size);
+	return r == 0 || refuse(intake, strerror(-r));
+}
+
+/* --- one file */
+
+static bool begin_file(_unused_ uint64_t size, void *userdata)
+{
+	struct intake *intake = userdata;
+
+	intake->current = (struct extent){ tar_padded(intake->size) + TAR_BLOCK, 0 };
+	intake->compressed = false;
+	crypto_hash_sha256_init(&intake->hash);
+	inflateReset(&intake->gzip);
+	return intake->files.count < FILES_MAX || refuse(intake, "it has too many files");
+}
+
+static bool add_content(struct intake *intake, const void *data, size_t size)
+{
+	const uint64_t start = intake->current.start + intake->current.size;
+
+	crypto_hash_sha256_update(&intake->hash, data, size);
+	intake->current.size += size;
+	return write_at(intake, start, data, size);
+}
+
+static bool take_data(const void *data, size_t size, void *userdata)
+{
+	struct intake *intake = userdata;
+	z_stream *gzip = &intake->gzip;
+	unsigned char buffer[1 << 16];
+
+	intake->compressed |= !intake->current.size && *(const char *)data == GZIP_FIRST_BYTE;
+	if (!intake->compressed)
+		return add_content(intake, data, size);
+	gzip->next_in = (unsigned char *)data;
+	gzip->avail_in = (unsigned)size;
+	do {
+		int r = Z_OK;
+
+		gzip->next_out = buffer;
+		gzip->avail_out = sizeof(buffer);
+		r = inflate(gzip, Z_NO_FLUSH);
+		if (r == Z_STREAM_END)
+			r = inflateReset(gzip);
+		if (r != Z_OK && r != Z_BUF_ERROR)
+			return refuse(intake, "a compressed layer is damaged");
+		if (!add_content(intake, buffer, sizeof(buffer) - gzip->avail_out))
+			return false;
+	} while (gzip->avail_in || !gzip->avail_out);
+	return true;
+}
+
+static bool name_file(struct intake *intake, const char *name)
+{
+	unsigned char header[TAR_BLOCK];
+
+	tar_header(name, intake->current.size, header);
+	return write_at(intake, intake->current.start - TAR_BLOCK, header, sizeof(header));
+}
+
+static bool end_file(void *userdata)
+{
+	struct intake *intake = userdata;
+	unsigned char hash[crypto_hash_sha256_BYTES];
+	_cleanup_free_ char *hex = NULL, *digest = NULL;
+
+	crypto_hash_sha256_final(&intake->hash, hash);
+	hex = hex_text(hash, sizeof(hash));
+	digest = xasprintf(ALGORITHM "%s", hex);
+	free(map_put(&intake->files, digest, xmemdup(&intake->current, sizeof(intake->current))));
+	if (tar_member_is(&intake->reader, MANIFEST))
+		intake->manifest = intake->current;
+	return name_file(intake, hex);
+}
+
+size_t intake_feed(struct intake *intake, const void *data, size_t size)
+{
+	const uint64_t until = intake->size + WORK_BYTES;
+	size_t taken = 0;
+
+	while (taken < size && intake->size < until && !intake->error) {
+		const size_t slice = MIN2(size - taken, (size_t)SLICE_BYTES);
+
+		if (tar_feed(&intake->reader, (const char *)data + taken, slice) < 0)
+			refuse(intake, "it is not a tar archive");
+		taken += slice;
+	}
+	return taken;
+}
+
+/* --- the image */
+
+/* Returns NULL unless `extent` is that of a small file. */
+static char *read_text(const struct intake *intake, const struct extent *extent)
+{
+	_cleanup_free_ char *text = NULL;
+
+	if (!extent || extent->size > (uint64_t)COPY_CONFIG_MAX)
+		return NULL;
+	text = xcalloc(extent->size + 1, 1);
+	if (pread(intake->file, text, extent->size, (off_t)extent->start) != (ssize_t)extent->size)
+		return NULL;
+	return steal(text);
+}
+
+static json_t *read_json(const struct intake *intake, const struct extent *extent)
+{
+	_cleanup_free_ char *text = read_text(intake, extent);
+
+	return text ? json_bounded(text, strlen(text), 0, NULL) : NULL;
+}
+
+static const char *digest_in(const json_t *descriptor)
+{
+	return json_string_value(json_object_get(descriptor, "digest")) ?: "";
+}
+
+static bool is_manifest_of_image(const struct intake *intake, const char *digest)
+{
+	_cleanup_json_ json_t *manifest = read_json(intake, map_get(&intake->files, digest));
+
+	return streq(digest_in(json_object_get(manifest, "config")), intake->config);
+}
+
+/* With containerd's store, the id is the digest of the image's manifest or index. */
+static bool is_id(const struct intake *intake, const char *digest)
+{
+	_cleanup_json_ json_t *index = read_json(intake, map_get(&intake->files, digest));
+	const json_t *entries = json_object_get(index, "manifests");
+
+	for (size_t i = 0; i < MIN2(json_array_size(entries), (size_t)INDEX_ENTRIES_MAX); i++)
+		if (is_manifest_of_image(intake, digest_in(json_array_get(entries, i))))
+			return true;
+	return streq(digest, intake->config) || is_manifest_of_image(intake, digest);
+}
+
+/* A name thus never gets another image, also after another namespace has begun to use it. */
+static bool check_id(struct intake *intake, const char *digits)
+{
+	for (struct map_item *i = NULL; (i = map_next(&intake->files, i));)
+		if (str_starts(i->key + strlen(ALGORITHM), digits) && is_id(intake, i->key))
+			return true;
+	return refuse(intake, "its tag is not the beginning of its id");
+}
+
+/* Returns NULL after a refusal. */
+static char **find_layers(struct intake *intake)
+{
+	_cleanup_json_ json_t *manifest = read_json(intake, &intake->manifest);
+	const char *path =
+		json_string_value(json_object_get(json_array_get(manifest, 0), "Config"));
+	_cleanup_(strv_freep) char **layers = NULL;
+	_cleanup_free_ char *config = NULL;
+	const char *reason = "it has no configuration with the digest that its manifest names";
+
+	intake->config = xasprintf(ALGORITHM "%.*s", HEX_DIGITS, basename(path ?: ""));
+	config = read_text(intake, map_get(&intake->files, intake->config));
+	if (config)
+		layers = layers_read(intake->config, config, strlen(config), &reason);
+	for (char **layer = layers; layer && *layer; layer++)
+		if (!map_get(&intake->files, *layer))
+			reason = "a layer does not have its digest, or is compressed by another "
+				 "method than gzip";
+	if (!reason)
+		return steal(layers);
+	refuse(intake, reason);
+	return NULL;
+}
+
+const char *intake_finish(struct intake *intake, const char *digits)
+{
+	static const char end[2 * TAR_BLOCK];
+	_cleanup_(strv_freep) char **layers = NULL;
+	_cleanup_free_ char *manifest = NULL;
+
+	if (!intake->reader.ended)
+		refuse(intake, "it is incomplete");
+	layers = intake->error ? NULL : find_layers(intake);
+	if (!layers || !check_id(intake, digits))
+		return NULL;
+	manifest = layers_manifest(intake->config, layers);
+	if (begin_file(0, intake) && add_content(intake, manifest, strlen(manifest)) &&
+	    name_file(intake, MANIFEST) &&
+	    write_at(intake, tar_padded(intake->size), end, sizeof(end)))
+		return intake->config;
+	return NULL;
+}
+
+const char *intake_error(const struct intake *intake)
+{
+	return intake->error;
+}
+
+uint64_t intake_size(const struct intake *intake)
+{
+	return intake->size;
+}
+
+struct intake *intake_new(int file, uint64_t max_bytes)
+{
+	static const struct tar_ops ops = { begin_file, take_data, end_file };
+	struct intake *intake = xmalloc(sizeof(*intake));
+
+	*intake = (struct intake){ .reader = { .ops = &ops, .userdata = intake },
+				   .file = file,
+				   .max_bytes = MIN2(max_bytes, (uint64_t)INTAKE_MAX_BYTES) };
+	if (inflateInit2(&intake->gzip, GZIP_WINDOW) != Z_OK)
+		mem_exhausted();
+	return intake;
+}
+
+void intake_free(struct intake *intake)
+{
+	if (!intake)
+		return;
+	inflateEnd(&intake->gzip);
+	map_clear(&intake->files, free);
+	free(intake->config);
+	free(intake->error);
+	free(intake);
+}
