@@ -462,6 +462,7 @@ static void on_polled(struct poll *poll, void *userdata)
 	tracker_polled(meshd->tracker);
 	mesh_judged(meshd->mesh);
 	store_users_judged(meshd->store_users);
+	logins_judged(meshd->logins);
 	revoked_polled(meshd->revoked);
 	act(meshd);
 	attach_polled(meshd);

@@ -15,6 +15,8 @@ static const struct bus_endpoint verbs[] = {
 	{ SUBJECT_STORE_DISMISS, lost_serve },
 	{ SUBJECT_OPERATOR_ADD, operator_add_serve },
 	{ SUBJECT_OPERATOR_RM, operator_rm_serve },
+	{ SUBJECT_OPERATOR_ROTATE, withdrawals_serve },
+	{ SUBJECT_INVITE_RM, withdrawals_serve },
 	{ SUBJECT_MACHINE_SET, machine_serve },
 	{ SUBJECT_MACHINE_STATE, machine_serve },
 	{ SUBJECT_REGION_SET, machine_serve },
@@ -68,6 +70,7 @@ static json_t *status(void *userdata)
 		json_object_set_new(json, "subnet", json_string(subnet));
 	}
 	json_object_set_new(json, "time", json_string(now));
+	json_object_set_new(json, "logins", json_integer(logins_applied(meshd->logins)));
 	json_object_set_new(json, "arriving", invites_arriving(meshd));
 	json_object_set_new(json, "nats_versions", servers_versions(meshd));
 	json_object_set_new(json, "store", watch_status(meshd));
@@ -82,6 +85,7 @@ int meshd_serve(struct meshd *meshd)
 {
 	/* The other changes use require_undisputed_store(), or are a way out of a loss. */
 	static const enum subject_id writers[] = { SUBJECT_OPERATOR_ADD, SUBJECT_OPERATOR_RM,
+						   SUBJECT_OPERATOR_ROTATE, SUBJECT_INVITE_RM,
 						   SUBJECT_COUNT };
 	int r;
 

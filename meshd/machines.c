@@ -173,6 +173,7 @@ static struct member short_removal(const struct member *member)
 		.name = name_valid(member->name) ? member->name : NULL,
 		.public_key = member->public_key,
 		.life_cycle = MACHINE_REMOVED,
+		.wiped = member->wiped,
 		.operator_ = member->operator_,
 		.why = member->why,
 	};

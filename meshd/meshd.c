@@ -20,6 +20,9 @@ static const struct config_row rows[] = {
 	  "bring up the mesh device (as --prepare does), and exit", 0, 0 },
 	{ "join", CONFIG_BOOL, offsetof(struct meshd_config, join), NULL, NULL,
 	  "read a token from stdin, join its cluster, and exit", 0, 0 },
+	{ "logins", CONFIG_STRING, offsetof(struct meshd_config, logins), NULL, "FILE",
+	  "give the local bus the operators in this file of the runtime directory, and exit", 0,
+	  0 },
 	{ "init", CONFIG_STRING, offsetof(struct meshd_config, init), NULL, "NAME",
 	  "with --prepare: request that the store for cluster NAME be created", 0, 0 },
 	{ "operator", CONFIG_STRING, offsetof(struct meshd_config, operator_), NULL, "NAME",
@@ -125,6 +128,7 @@ struct meshd *meshd_new(struct daemon *daemon, const struct meshd_config *config
 	meshd->cpus = sysconf(_SC_NPROCESSORS_ONLN);
 	meshd->memory = (uint64_t)system.totalram * system.mem_unit;
 	meshd->subnet = -1;
+	meshd->logins = logins_new(meshd);
 	return meshd;
 }
 
@@ -150,6 +154,8 @@ void meshd_free(struct meshd *meshd)
 	invites_free(meshd);
 	map_clear(&meshd->claims_seen, free);
 	bootstrap_free(meshd);
+	withdrawals_free(meshd);
+	logins_free(meshd->logins);
 	free(meshd->name);
 	free(meshd->arch);
 	identity_public_keys_clear(&meshd->keys);
@@ -251,6 +257,8 @@ static int run(int argc, char **argv)
 	}
 	if (config.prepare || config.mesh)
 		return config.prepare ? prepare(&config) : mesh_prepare(&config);
+	if (config.logins)
+		return prepare_logins(&config);
 	if (config.join)
 		return meshd_join(daemon, &config);
 	r = daemon_open_bus(daemon);

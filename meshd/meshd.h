@@ -20,6 +20,7 @@
 #include "lib/store/streams.h"
 #include "meshd/members/members.h"
 #include "meshd/mesh/mesh.h"
+#include "meshd/nats/logins.h"
 #include "meshd/nats/nats.h"
 #include "meshd/state/state.h"
 #include "meshd/store/store.h"
@@ -47,6 +48,7 @@ struct meshd_config {
 	bool mesh;	 /* bring up the mesh device, and exit */
 	bool prepare;	 /* write identity, credentials and the servers' configuration, and exit */
 	bool join;	 /* join the cluster whose token is on stdin, and exit */
+	char *logins;	 /* apply the struct login_list in this file below <run>, and exit */
 	char *init;	 /* with prepare: name of the cluster to bootstrap, or NULL */
 	char *operator_; /* with init: name of the first operator */
 	char *name;	 /* machine name if there is no member record yet; NULL: host name */
@@ -71,6 +73,12 @@ struct meshd_config {
 
 /* Returns 0, or a negative errno after logging the reason. */
 int meshd_prepare(const struct meshd_config *config);
+/* Implements --logins. Returns like meshd_prepare(). */
+int prepare_logins(const struct meshd_config *config);
+/* Has the supervisor run --logins, or does that work if this process may. An error is logged. */
+void prepare_request_logins(const struct meshd_config *config, const struct login_list *list);
+/* Whether the supervisor has yet to take that request. */
+bool prepare_is_requested(const struct meshd_config *config);
 /* Validates the addresses of the servers. Returns like meshd_prepare(). */
 int prepare_check_values(const struct meshd_config *config);
 
@@ -88,6 +96,11 @@ void compact_free(struct meshd *meshd);
 struct accepting;
 void accept_serve(struct bus_call *call, void *request, void *userdata);
 void accept_free(struct meshd *meshd);
+
+/* --- withdrawals.c: invite.rm and operator.rotate */
+
+void withdrawals_serve(struct bus_call *call, void *request, void *userdata);
+void withdrawals_free(struct meshd *meshd);
 
 /* --- machines.c: machine.set, machine.state, region.set, region.rm */
 
@@ -283,7 +296,8 @@ struct meshd {
 	bool mirrors_unanswered; /* the condition has been reported */
 	/* The store (zeroed if not on this machine) and the local bus. */
 	struct watched_server servers[2];
-	uint64_t servers_polled; /* CLOCK_BOOTTIME of the last poll */
+	uint64_t servers_polled;  /* CLOCK_BOOTTIME of the last poll */
+	uint64_t reloading_until; /* CLOCK_BOOTTIME until which a server may be reloading */
 
 	/* State of usage.c, compact.c and accept.c. */
 	struct usage *usage;
@@ -299,6 +313,8 @@ struct meshd {
 	/* State of operators.c. */
 	struct operator_record *first_operator; /* NULL if none was created on this machine */
 	LIST_HEAD(, operator_change) operator_changes;
+	struct logins *logins;
+	LIST_HEAD(, withdrawal) withdrawals;
 
 	/* State of machines.c and invites.c. */
 	LIST_HEAD(, machine_change) machine_changes;

@@ -1,5 +1,5 @@
 /* Implements `meshd --prepare`, which writes the configuration of both nats-servers and records the
- * `init` request. */
+ * `init` request, and `meshd --logins`, which writes that of the local bus again. */
 #include "meshd/meshd.h"
 #include "meshd/leaves/leaves.h"
 
@@ -74,8 +74,10 @@ static int write_rendered(const char *directory, const char *name, char *text)
 
 /* The local bus is a leaf of every store, including the one on this machine. */
 static int render_local(const struct meshd_config *config, const struct identity *identity,
-			const char *listen, bool mesh)
+			const char *listen, const struct login_list *logins)
 {
+	const bool mesh = wireguard_mode_parse(config->wireguard) != WIREGUARD_NONE;
+	_cleanup_free_ char *tag = login_list_tag(logins);
 	char *const own[] = { config->leaf_listen, NULL };
 	const struct render_bus bus = {
 		.machine = identity->machine,
@@ -86,9 +88,23 @@ static int render_local(const struct meshd_config *config, const struct identity
 		.stores = own,
 		.remotes = mesh ? REMOTES_FILE : NULL,
 		.seed = identity->bus_seed,
+		.keys = logins ? logins->keys : NULL,
+		.tag = tag,
 	};
 
 	return write_rendered(config->daemon.run, "nats", render_bus(&bus));
+}
+
+/* Returns NULL if there is no such list. meshd requests one again that is lost. */
+static struct login_list *read_logins(const char *directory, const char *file)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	void *list = NULL;
+
+	if (read_object(directory, file, &login_list_schema, "meshd replaces it", &list, &failure) <
+	    0)
+		log_failure(&failure);
+	return list;
 }
 
 static int render(const struct meshd_config *config, const struct identity *identity,
@@ -100,6 +116,8 @@ static int render(const struct meshd_config *config, const struct identity *iden
 	_cleanup_(mesh_peers_freep) struct mesh_peers *peers = NULL;
 	_cleanup_(leaves_clear) struct leaves leaves = { NULL, 0 };
 	_cleanup_(quorum_note_freep) struct quorum_note *note = NULL;
+	_cleanup_(login_list_freep) struct login_list *logins =
+		read_logins(config->daemon.credentials, LOGINS_FILE);
 	struct store_config store = {
 		.machine = identity->machine,
 		.admin_password = identity->admin_password,
@@ -125,7 +143,7 @@ static int render(const struct meshd_config *config, const struct identity *iden
 		store_config_remove(config);
 	if (r >= 0 && mesh)
 		r = store_config_remotes(config, note->current, identity->machine);
-	return r < 0 ? r : render_local(config, identity, listen, mesh);
+	return r < 0 ? r : render_local(config, identity, listen, logins);
 }
 
 /* A machine that is in no cluster yet gets no key, because `init` chooses the operator's name.
@@ -200,4 +218,72 @@ int meshd_prepare(const struct meshd_config *config)
 	log_info("prepared machine %s: the configuration of its nats-servers is in %s",
 		 identity.machine, config->daemon.run);
 	return 0;
+}
+
+/* --- the operators of the local bus */
+
+/* timerd has a copy of the operators' password, and gets the new one because it exits when its own
+ * is refused. A full disk must not keep a removed operator connected. */
+static int apply_logins(const struct meshd_config *config, struct login_list *wanted)
+{
+	const char *credentials = config->daemon.credentials;
+	_cleanup_(login_list_freep) struct login_list *saved =
+		read_logins(credentials, LOGINS_FILE);
+	_cleanup_(identity_clear) struct identity identity = { 0 };
+	int r = prepare_check_values(config);
+
+	if (r < 0)
+		return r;
+	if (wanted->password && !(saved && streq(saved->password, wanted->password)) &&
+	    (identity_replace_password(credentials, USER_OPERATOR) < 0 ||
+	     identity_replace_password(credentials, "timerd") < 0))
+		free(steal(wanted->password));
+	r = write_object(credentials, LOGINS_FILE, &login_list_schema, wanted);
+	if (r < 0)
+		log_errno(LOG_WARNING, r, "cannot write %s/" LOGINS_FILE, credentials);
+	r = identity_open(credentials, &identity);
+	return r < 0 ? r : render_local(config, &identity, bus_listen(config->daemon.bus), wanted);
+}
+
+int prepare_logins(const struct meshd_config *config)
+{
+	_cleanup_(login_list_freep) struct login_list *wanted =
+		read_logins(config->daemon.run, config->logins);
+
+	if (wanted)
+		return apply_logins(config, wanted);
+	log_error("cannot change the operators of the local bus: %s/%s has no list",
+		  config->daemon.run, config->logins);
+	return -ENOENT;
+}
+
+static char *request_path(const struct meshd_config *config)
+{
+	return xasprintf("%s/" REMOTES_DIRECTORY "/" LOGINS_FILE, config->daemon.run);
+}
+
+/* Under `ployzctl dev`, one user runs everything. */
+void prepare_request_logins(const struct meshd_config *config, const struct login_list *list)
+{
+	_cleanup_free_ char *rendered = xasprintf("%s/nats.conf", config->daemon.run);
+	_cleanup_free_ char *path = request_path(config),
+			    *text = codec_print(&login_list_schema, list);
+	_cleanup_(login_list_freep) struct login_list *wanted =
+		codec_copy(&login_list_schema, list);
+	int r = 0;
+
+	if (access(rendered, W_OK) == 0) {
+		apply_logins(config, wanted);
+		return;
+	}
+	r = file_write_atomic(path, text, strlen(text), 0644);
+	if (r < 0)
+		log_errno(LOG_ERR, r, "cannot write %s", path);
+}
+
+bool prepare_is_requested(const struct meshd_config *config)
+{
+	_cleanup_free_ char *path = request_path(config);
+
+	return access(path, F_OK) == 0;
 }

@@ -44,6 +44,7 @@ static void check(struct problem_list *list, void *userdata)
 	_cleanup_free_ char *run = xasprintf("%s/" SERVERS_RESTART, meshd->config->daemon.run);
 
 	servers_check(meshd, list);
+	logins_check(meshd->logins, list);
 	check_disk(list, "the runtime files", run);
 	if (meshd->mesh)
 		check_mesh(meshd->mesh, list);

@@ -212,6 +212,23 @@ static struct cas *write_invite(const struct inviting *inviting, struct invite *
 			    record, &record->nonce, expected, fn, userdata);
 }
 
+/* Makes an unused invite expire with its operator's right to add a machine. Returns whether it has
+ * changed the record, which may be NULL. */
+static bool apply_revocation(const struct inviting *inviting, struct invite *record)
+{
+	const struct mesh *mesh = inviting->meshd->mesh;
+	const struct operator_record *revocation = NULL;
+
+	if (mesh && record && record->state == INVITE_ISSUED)
+		revocation = invite_revocation(record, &mesh->operators);
+	if (!revocation)
+		return false;
+	record->state = INVITE_EXPIRED;
+	free(record->revoked_by);
+	record->revoked_by = xstrdup(revocation->operator_);
+	return true;
+}
+
 /* --- meshd.invite */
 
 static void on_issued(enum cas_outcome outcome, _unused_ uint64_t sequence,
@@ -262,6 +279,8 @@ static void issue(struct invite_call *call)
 	record->id = id_new();
 	record->issuer = xstrdup(inviting->meshd->machine);
 	record->operator_ = xstrdup(request->operator_);
+	record->operator_key = xstrdup(bus_call_signer(call->call)->key);
+	record->expires = time_format(time_now_usec() + request->lifetime);
 	call->invited->invite = xstrdup(record->id);
 	add_guest(inviting, record->id, request);
 	if (guests_changed(inviting, &failure) < 0) {
@@ -472,6 +491,7 @@ static void on_invite(const struct failure *failure, const struct stream_entry *
 		codec_parse(&invite_schema, entry->data, entry->size, CODEC_LENIENT, &record, NULL);
 	invite_free(call->record);
 	call->record = record;
+	apply_revocation(inviting, record);
 	switch (guest_admit(find_guest(inviting, request->invite), record, request, inviting->boot,
 			    boot_now_usec(), &why)) {
 	case ADMIT_CONSUME:
@@ -630,13 +650,22 @@ static void review_machine(struct inviting *inviting, const struct stream_entry 
 	review(inviting);
 }
 
-static void review_invite(struct inviting *inviting, const struct stream_entry *entry)
+static void review_invite(struct inviting *inviting, const struct stream_entry *entry,
+			  enum guest_step step)
 {
 	_cleanup_(invite_freep) struct invite *record = NULL;
 
 	if (entry)
 		codec_parse(&invite_schema, entry->data, entry->size, CODEC_LENIENT,
 			    (void **)&record, NULL);
+	if (entry && apply_revocation(inviting, record)) {
+		inviting->cas = write_invite(inviting, record, entry->sequence, on_ended, inviting);
+		return;
+	}
+	if (step == GUEST_KEEP && !(record && record->state == INVITE_EXPIRED)) {
+		review_next(inviting);
+		return;
+	}
 	if (!record || record->state != INVITE_ISSUED) {
 		end_guest(inviting, inviting->next);
 		review(inviting);
@@ -663,7 +692,8 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 		review_machine(inviting, entry,
 			       guest_decide(guest, inviting->boot, boot_now_usec()));
 	else
-		review_invite(inviting, entry);
+		review_invite(inviting, entry,
+			      guest_decide(guest, inviting->boot, boot_now_usec()));
 }
 
 /* The index of the next guest whose record must be read, or n_list if there is none. */
@@ -679,7 +709,7 @@ static size_t next_guest(struct inviting *inviting)
 		if (step == GUEST_DROP) {
 			remove_guest(inviting, i);
 			guests_update(inviting);
-		} else if (!guest->ended && (guest->machine || step != GUEST_KEEP)) {
+		} else if (!guest->ended) {
 			break;
 		} else {
 			i++;

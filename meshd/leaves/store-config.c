@@ -138,6 +138,8 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	void *member = NULL;
 
+	if (!users->meshd->mesh)
+		logins_take(users->meshd->logins, subject, data, size);
 	if (!subject_match(SUBJECT_MEMBER, subject, &machine, NULL))
 		return;
 	if (data && codec_parse(&member_schema, data, size, CODEC_LENIENT, &member, &failure) < 0) {
@@ -157,10 +159,12 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 
 /* Check the store first, as for the mesh: if the store has lost entries, the machines that still
  * have those entries must stay connected. */
-static void on_settled(_unused_ const struct watermark *applied, void *userdata)
+static void on_settled(const struct watermark *applied, void *userdata)
 {
 	struct store_users *users = userdata;
 
+	if (!users->meshd->mesh)
+		logins_settled(users->meshd->logins, applied);
 	users->changed = true;
 	poll_within(users->meshd, 0);
 }
@@ -219,6 +223,7 @@ static int write_users(const struct store_users *users, bool judged)
 	else
 		leaves_of_peers(meshd->mesh ? meshd->mesh->peers : NULL, &self, &leaves);
 	leaves_add_guests(&leaves, meshd->guests);
+	users->meshd->reloading_until = boot_now_usec() + STORE_ASK_USEC;
 	return store_config_write(meshd->config, &store);
 }
 
@@ -265,8 +270,12 @@ int store_users_start(struct meshd *meshd)
 {
 	static const struct projection_ops ops = { .entry = on_entry, .settled = on_settled };
 	_cleanup_free_ char *filter = subject_filter(SUBJECT_MEMBER);
-	const char *const intent[] = { filter, NULL };
-	const struct projection_options options = { .machine = meshd->machine, .intent = intent };
+	_cleanup_free_ char *operators = subject_filter(SUBJECT_OPERATOR);
+	_cleanup_free_ char *password = subject_filter(SUBJECT_PASSWORD);
+	const char *const members[] = { filter, NULL };
+	const char *const with_logins[] = { filter, operators, password, NULL };
+	const struct projection_options options = { .machine = meshd->machine,
+						    .intent = meshd->mesh ? members : with_logins };
 	struct store_users *users;
 
 	if (meshd->store_users || !served_quorum(meshd))

@@ -77,7 +77,7 @@ enum admit_step guest_admit(const struct guest *guest, const struct invite *reco
 	else if (record->state == INVITE_USED && !guest->ended)
 		return ADMIT_CONTINUE;
 	else if (record->state != INVITE_ISSUED || guest->ended || has_ended(guest, boot, now))
-		why = "the invite has expired";
+		why = record->revoked_by ? "the invite was revoked" : "the invite has expired";
 	else
 		return ADMIT_CONSUME;
 	refuse(failure, request, why);

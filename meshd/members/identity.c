@@ -146,6 +146,27 @@ static int credential(const char *directory, const char *file, const char *user,
 	return 0;
 }
 
+/* The other lines of the file stay as they are. */
+int identity_replace_password(const char *directory, const char *user)
+{
+	_cleanup_free_ char *path = xasprintf("%s/%s.conf", directory, user);
+	_cleanup_(secret_text_freep) char *text = NULL, *password = hex_random(PASSWORD_BYTES);
+	_cleanup_(strbuf_clear) struct strbuf changed = { .secret = true };
+	int r = file_read(path, FILE_MAX, &text, NULL);
+
+	for (char *rest = text; rest && *rest;) {
+		const char *line = strsep(&rest, "\n");
+
+		if (str_starts(line + strspn(line, " \t"), "password"))
+			strbuf_printf(&changed, "password = %s\n", password);
+		else
+			strbuf_printf(&changed, "%s\n", line);
+	}
+	if (r == 0)
+		r = file_replace(path, changed.text, changed.size, FILE_MODE);
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot replace the password in %s", path) : 0;
+}
+
 char *identity_admin_password(const char *directory)
 {
 	_cleanup_free_ char *path = xasprintf("%s/" USER_ADMIN ".conf", directory);
@@ -165,6 +186,7 @@ int identity_publish(const char *directory, const struct identity *identity)
 {
 	_cleanup_free_ char *path = xasprintf("%s/" PUBLIC_KEYS, directory);
 	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	_cleanup_free_ char *before = NULL;
 	int r;
 
 	for (size_t i = 0; i < identity->n_users; i++)
@@ -173,6 +195,8 @@ int identity_publish(const char *directory, const struct identity *identity)
 				      identity->users[i].public_key);
 	strbuf_printf(&text, "bus = %s\n", identity->bus_key);
 	operator_key_publish(directory, &text);
+	if (file_read(path, FILE_MAX, &before, NULL) == 0 && streq(before, text.text))
+		return 0;
 	r = file_write_atomic(path, text.text, text.size, FILE_MODE);
 	return r < 0 ? log_errno(LOG_ERR, r, "cannot write %s", path) : 0;
 }

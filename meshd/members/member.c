@@ -553,6 +553,8 @@ int member_state(const struct membership *membership, const struct machine_state
 	}
 	wanted = codec_copy(&member_schema, row->member);
 	wanted->life_cycle = to;
+	wanted->wiped =
+		to == MACHINE_REMOVED && (request->wiped || (is_removed(row) && wanted->wiped));
 	*ret = next_record(row->member, wanted, request->operator_, request->why);
 	return 0;
 }

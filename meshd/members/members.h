@@ -90,8 +90,10 @@ struct public_keys {
 	char *agentd, *certd, *operator_, *bus; /* NULL if unknown; the reason was logged */
 	char *signer, *signing; /* name and key of the operator in operator.conf, or NULL */
 };
-/* Writes that file again, after operator.conf has changed. Returns 0, or a negative errno after
- * logging the reason. */
+/* Returns 0, or a negative errno after logging the reason. */
+int identity_replace_password(const char *directory, const char *user);
+/* Writes the file of the public keys again, after operator.conf has changed. Returns 0, or a
+ * negative errno after logging the reason. */
 int identity_publish(const char *directory, const struct identity *identity);
 void identity_public_keys(const char *directory, struct public_keys *ret);
 void identity_public_keys_clear(struct public_keys *keys);

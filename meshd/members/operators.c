@@ -88,6 +88,8 @@ static void on_target(const struct failure *failure, const struct stream_entry *
 	change->request = NULL;
 	if (!removal && !*key)
 		*key = xstrdup(operator_key(old));
+	if (!removal && operator_key(old))
+		change->wanted->no_password = old->no_password;
 	if (failure_is_set(&why) ||
 	    scope_check_change(change->by, old, change->wanted, removal, &why) < 0) {
 		change_fail(change, &why);

@@ -30,6 +30,7 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 	_cleanup_free_ char *machine = NULL;
 	void *object;
 
+	logins_take(mesh->meshd->logins, subject, data, size);
 	if (subject_match(SUBJECT_MEMBER, subject, &machine, NULL)) {
 		object = data ? decode(&member_schema, subject, data, size) : NULL;
 		if (object)
@@ -59,7 +60,7 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 
 /* Check the store before applying the change: if the store has lost entries, the tunnels to the
  * machines that still have those entries must stay up. */
-static void on_settled(_unused_ const struct watermark *applied, void *userdata)
+static void on_settled(const struct watermark *applied, void *userdata)
 {
 	struct mesh *mesh = userdata;
 	const struct member *self = map_get(&mesh->members, mesh->meshd->machine);
@@ -69,6 +70,7 @@ static void on_settled(_unused_ const struct watermark *applied, void *userdata)
 	 * unable to read its record later. */
 	if (self && self->life_cycle == MACHINE_REMOVED)
 		records_removed(mesh->meshd, self);
+	logins_settled(mesh->meshd->logins, applied);
 	mesh->changed = true;
 	timer_arm_within(mesh->judge, MAX2(mesh->judge_after, now) - now);
 }
@@ -80,7 +82,8 @@ void mesh_follow(struct mesh *mesh)
 	_cleanup_free_ char *machines = subject_filter(SUBJECT_MACHINE_FACTS);
 	_cleanup_free_ char *subnets = subject_filter(SUBJECT_SUBNET);
 	_cleanup_free_ char *operators = subject_filter(SUBJECT_OPERATOR);
-	const char *const intent[] = { members, subnets, operators, NULL };
+	_cleanup_free_ char *password = subject_filter(SUBJECT_PASSWORD);
+	const char *const intent[] = { members, subnets, operators, password, NULL };
 	const char *const facts[] = { machines, NULL };
 	const struct projection_options options = {
 		.machine = mesh->meshd->machine,

@@ -83,6 +83,8 @@ struct render_bus {
 	char *const *stores; /* host:port of every store that the leaf link may use */
 	const char *remotes; /* instead of `stores`: relative path of a file from render_remotes */
 	const char *seed;    /* nkey seed for authenticating to the stores */
+	char *const *keys;   /* nkeys that sign in with the permissions of USER_OPERATOR */
+	const char *tag;     /* by which meshd recognises this configuration; may be NULL */
 };
 struct leaf {
 	const char *machine;

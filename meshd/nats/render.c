@@ -198,11 +198,22 @@ static void readers(struct strbuf *out, const char *password)
 	user(out, &who, "STANDARD", &may);
 }
 
+static void key_users(struct strbuf *out, const struct render_bus *bus)
+{
+	_cleanup_(permissions_clear) struct permissions may = { 0 };
+
+	permissions_local(USER_OPERATOR, bus->machine, &may);
+	for (char *const *key = bus->keys; key && *key; key++)
+		user(out, &(struct sign_in){ .key = *key }, "STANDARD", &may);
+}
+
 char *render_bus(const struct render_bus *bus)
 {
 	struct strbuf out = STRBUF_INIT;
 
 	head(&out, "The local bus of this machine", bus->machine, bus->listen);
+	if (bus->tag)
+		row(&out, 0, "server_tags", bus->tag);
 	strbuf_puts(&out, "jetstream {\n");
 	row(&out, 1, "domain", bus->machine);
 	row(&out, 1, "store_dir", bus->data);
@@ -223,6 +234,7 @@ char *render_bus(const struct render_bus *bus)
 		permissions_local(who.name, bus->machine, &may);
 		user(&out, &who, NULL, &may);
 	}
+	key_users(&out, bus);
 	for (size_t i = 0; i < bus->n_users; i++)
 		if (streq(bus->users[i].name, USER_OPERATOR))
 			readers(&out, bus->users[i].password);

@@ -126,6 +126,8 @@ static void on_health(const struct failure *failure, const struct server_health 
 	server->version = xstrdup(health->version);
 	if (failure)
 		return; /* the stream poll reports a server that does not answer */
+	if (server == &server->meshd->servers[1])
+		logins_observe(server->meshd->logins, health->tag);
 	/* nats-server 2.10 renames a stream's directory while deleting it, and then mistakes the
 	 * renamed directory for a stream; ignore that error. */
 	if (error && strstr(error, "stream 'PLOYZ > ."))

@@ -141,9 +141,14 @@ static void read_leader(struct polled_stream *stream, const struct meshd *meshd)
 static void ask(struct query *query);
 
 /* Whether to retry an unanswered query once. A server drops requests while it reloads its
- * configuration, which happens at every join. */
+ * configuration, which happens at every join and every change of an operator. */
 static bool may_repeat(const struct query *query)
 {
+	const struct polling *polling = query->polling;
+
+	if (!query->repeated && polling->meshd->verdict.state == STORE_GOOD &&
+	    polling->poll->began < polling->meshd->reloading_until)
+		return true;
 	for (size_t i = 0; !query->mirror && !query->repeated && i < STREAMS_COUNT; i++)
 		if (query->polling->poll->store[i].result == POLL_PRESENT)
 			return true;

@@ -77,6 +77,7 @@ machine_start() {
 	within 30 wireguard_answers "$device" at "$1"
 	run at "$1" meshd --config "$work/$1/ployz.conf" --prepare
 	start "$work/$1/nats.log" nsenter -t "$at_pid" -n -m nats-server -c "$work/$1/run/nats.conf"
+	start "$work/$1/nats-reloads.log" tests/lib/reloads "$work/$1/run/nats.conf" "$started"
 	start "$work/$1/meshd.log" nsenter -t "$at_pid" -n -m meshd --config "$work/$1/ployz.conf"
 }
 machine_says() {

@@ -120,6 +120,7 @@ machine_join() {
 		"$(id_of "$1")" "$1" "$(wg pubkey <"$work/$1/credentials/wireguard.key")" \
 		"$(sed -n 's/^bus = //p' "$work/$1/credentials/public-keys")")" 0 >/dev/null
 	start_on "$1" nats nats-server -c "$work/$1/run/nats.conf"
+	start "$work/$1/nats-reloads.log" tests/lib/reloads "$work/$1/run/nats.conf" "$started"
 	start_on "$1" meshd meshd --config "$work/$1/ployz.conf" --state "$work/$1/state"
 	within 60 grep -Eq 'machine [a-z0-9]* \(web-0.\), subnet' "$work/$1/meshd.log"
 }

@@ -36,6 +36,7 @@ meshd_restart() {
 local_start() {
 	start "$work/nats.log" nats-server -c "$work/run/nats.conf"
 	nats_pid=$started
+	start "$work/nats-reloads.log" tests/lib/reloads "$work/run/nats.conf" "$nats_pid"
 	within 30 listens "127.0.0.1:$bus_port"
 }
 store_start() {
