@@ -1,7 +1,10 @@
 /* Serves the requests that add, change and run a schedule, and that read the output of a run. */
 #include "timerd/timerd.h"
 
+#include "lib/model/offsite.h"
+
 #define NEXT_LIST "run `ployzctl schedule ls`"
+#define NEXT_REMOVE "remove one that `ployzctl schedule ls` lists"
 
 /* The guard has verified the name, and has refused every change by a read-only operator. Which
  * scopes a request needs depends on the stored schedule. */
@@ -65,12 +68,17 @@ static char *essence(const struct schedule_record *schedule)
 	return codec_print(&schedule_record_schema, &part);
 }
 
-static size_t count_schedules(const struct timetable *timetable)
+/* Counts those of `creator`, or all if that is NULL. */
+static size_t count_schedules(const struct timetable *timetable, const char *creator)
 {
 	size_t count = 0;
 
-	for (struct map_item *i = NULL; (i = map_next(&timetable->rows, i));)
-		count += !schedule_is_job(i->key) && timetable_schedule(i->value);
+	for (struct map_item *i = NULL; (i = map_next(&timetable->rows, i));) {
+		const struct schedule_record *schedule = timetable_schedule(i->value);
+
+		count += !schedule_is_job(i->key) && schedule &&
+			 (!creator || streq(schedule->creator, creator));
+	}
 	return count;
 }
 
@@ -98,10 +106,31 @@ static int check_room(const struct timetable *timetable, const struct schedule_r
 	if (old && !streq(text, old_text))
 		return failure_set(failure, FAILURE_REFUSED, hint,
 				   "a different schedule has this name");
-	if (!old && count_schedules(timetable) >= SCHEDULES_MAX)
-		return failure_set(failure, FAILURE_REFUSED,
-				   "remove one that `ployzctl schedule ls` lists",
+	if (!old && count_schedules(timetable, NULL) >= SCHEDULES_MAX)
+		return failure_set(failure, FAILURE_REFUSED, NEXT_REMOVE,
 				   "the cluster has %d schedules", SCHEDULES_MAX);
+	return 0;
+}
+
+/* An operator of namespaces must not keep the cluster from its backups and its other schedules. */
+static int check_share(const struct timerd *timerd, const struct schedule_record *wanted,
+		       struct failure *failure)
+{
+	const struct operator_record *by = keyring_operator(&timerd->keyring, wanted->operator_);
+
+	if (!by || by->cluster)
+		return 0;
+	if (streq(wanted->name, OFFSITE_SCHEDULE))
+		return failure_set(failure, FAILURE_REFUSED, "choose another name",
+				   "this name is for the off-site backups");
+	if (by->narrow && count_schedules(&timerd->timetable, by->name) >= SCHEDULES_NARROW_MAX)
+		return failure_set(failure, FAILURE_REFUSED, NEXT_REMOVE,
+				   "a narrow key may have %d schedules", SCHEDULES_NARROW_MAX);
+	if (count_schedules(&timerd->timetable, NULL) >= SCHEDULES_MAX - SCHEDULES_RESERVED)
+		return failure_set(
+			failure, FAILURE_REFUSED, NEXT_REMOVE,
+			"the last %d of the cluster's %d schedules need the scope for the cluster",
+			SCHEDULES_RESERVED, SCHEDULES_MAX);
 	return 0;
 }
 
@@ -118,7 +147,8 @@ void schedules_add(struct task *task)
 		task_ok(task, wanted);
 		return;
 	}
-	if (check_new(wanted, &why) < 0 || check_room(&timerd->timetable, wanted, old, &why) < 0)
+	if (check_new(wanted, &why) < 0 || check_room(&timerd->timetable, wanted, old, &why) < 0 ||
+	    (!old && check_share(timerd, wanted, &why) < 0))
 		failure_set(&failure, (enum failure_code)why.code, why.hint,
 			    "cannot add schedule %s: %s", wanted->name, why.message);
 	else
