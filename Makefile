@@ -221,7 +221,7 @@ $(BUILD)/tool/switch: $(addprefix $(BUILD)/,tests/tool/switch.o ployzctl/dev/lan
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 
-$(BUILD)/tool/compose-dump: $(BUILD)/tests/tool/compose-dump.o $(call objects,ployzctl/compose) $(BUILD)/libployz.a
+$(BUILD)/tool/compose-dump: $(BUILD)/tests/tool/compose-dump.o $(call objects,ployzctl/compose) $(BUILD)/ployzctl/key-files.o $(BUILD)/libployz.a
 	@mkdir -p $(@D)
 	$(call say,LD,$@)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS)
 

@@ -10,8 +10,10 @@ static int report_loop_failure(const struct ployzctl *ctl, int error)
 		return session_refuse(FAILURE_UNKNOWN,
 				      "run `ployzctl status -v` to see the outcome",
 				      "cannot follow the change: %s", strerror(-error));
-	if (error == -EACCES) /* the bus rejected the login; lib/bus has logged the error */
-		return EXIT_UNREACHABLE;
+	if (error == -EACCES)
+		return session_refuse(FAILURE_UNREACHABLE, NEXT_REPEAT,
+				      "cannot sign in to the bus again: the operator was removed, "
+				      "or the password was replaced");
 	return session_refuse(FAILURE_BUG, NULL, "cannot run the event loop: %s", strerror(-error));
 }
 

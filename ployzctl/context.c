@@ -4,6 +4,10 @@
 #include <ctype.h>
 #include <regex.h>
 
+#include "lib/codec/text.h"
+#include "ployzctl/key-files.h"
+
+#define FILE_MAX_BYTES ((size_t)256 << 10)
 #define SUFFIX ".conf"
 #define DERIVED_NAME_MAX 48
 /* ssh may pass the user and the host to a shell, in a ProxyCommand. */
@@ -27,6 +31,7 @@ const struct config_row context_rows[] = {
 	{ "operator", CONFIG_STRING, offsetof(struct context, operator_), NULL, NULL, NULL, 0, 0 },
 	{ "signing-key", CONFIG_STRING, offsetof(struct context, signing_key), NULL, NULL, NULL, 0,
 	  0 },
+	{ "sign-in", CONFIG_STRING, offsetof(struct context, sign_in), NULL, NULL, NULL, 0, 0 },
 	CONFIG_END,
 };
 
@@ -35,6 +40,50 @@ void context_clear(struct context *context)
 	signature_key_free(steal(context->signing_key));
 	secret_text_free(steal(context->key));
 	config_clear(context_rows, context);
+}
+
+bool context_uses_key(const struct context *context)
+{
+	return context->signing_key && streq(context->sign_in, CONTEXT_BY_KEY);
+}
+
+/* Messages quote values such as the host, which must therefore not have the rest of the file. */
+static bool has_joined_lines(const char *text)
+{
+	for (const char *at = text; *(at += strcspn(at, "=#")); at += strcspn(at, "\n")) {
+		_cleanup_(secret_text_freep) char *value = xstrndup(at, strcspn(at, "#\n"));
+
+		if (strstr(value, "signing-key") || strstr(value, "password = ") ||
+		    strstr(value, "login = ") || strstr(value, "key = "))
+			return true;
+	}
+	return false;
+}
+
+int context_read(struct context *context, const char *path, struct failure *failure)
+{
+	_cleanup_(secret_text_freep) char *bytes = NULL, *text = NULL;
+	size_t size = 0;
+	int r = 0;
+
+	if (key_files_check_name(path, failure) < 0)
+		return -EINVAL;
+	r = file_read(path, FILE_MAX_BYTES, &bytes, &size);
+	if (r < 0 && r != -ENOENT)
+		failure_set(failure, FAILURE_INVALID, NULL, "cannot read %s: %s", path,
+			    strerror(-r));
+	if (r < 0)
+		return r;
+	/* A comment may be in another encoding. */
+	if (text_decode(path, bytes, size, &text, NULL) < 0)
+		text = steal(bytes);
+	if (has_joined_lines(text))
+		return failure_set(failure, FAILURE_INVALID,
+				   "save it with its line breaks; in a shell, put the variable in "
+				   "double quotes",
+				   "cannot read context %s: several settings are on one line",
+				   path);
+	return config_parse(context_rows, context, path, text, true, failure);
 }
 
 static char *path_of(const char *name, const char *suffix)
@@ -80,7 +129,7 @@ char *context_with_host(const char *host)
 		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 		_cleanup_free_ char *path = context_path(*name);
 
-		if (config_read(context_rows, &context, path, true, &failure) == 0 &&
+		if (context_read(&context, path, &failure) == 0 &&
 		    strv_contains(context.hosts, host))
 			return xstrdup(*name);
 	}

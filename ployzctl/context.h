@@ -14,12 +14,16 @@
 #define CONTEXT_SCHEME "ssh://"
 #define CONTEXT_DEFAULT "default" /* the cluster of this machine, unless a file has this name */
 #define CONTEXT_LAST_HOST ".last" /* suffix of the file that names the host to try first */
+#define CONTEXT_BY_KEY "key"
 #define TUNNEL_MARK "ployz-tunnel-1 "
 #define TUNNEL_LINE_MAX 65536
 
 /* --- context.c */
 extern const struct config_row context_rows[];
 void context_clear(struct context *context);
+/* Returns -ENOENT without a failure. No message quotes the file. */
+int context_read(struct context *context, const char *path, struct failure *failure);
+bool context_uses_key(const struct context *context);
 char *context_path(const char *name);
 bool context_exists(const char *name);
 /* Returns the names of the saved contexts, sorted. */

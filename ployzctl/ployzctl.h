@@ -58,6 +58,7 @@ struct context {
 	char *key;	 /* private key that decrypts secrets */
 	char *operator_; /* operator who signs the requests; NULL: they are not signed */
 	char *signing_key;
+	char *sign_in; /* CONTEXT_BY_KEY: the bus accepts `signing_key`, so no password is needed */
 	char *network; /* network namespace of a lab machine's bus; NULL: the current one */
 	char *logs;    /* log directory of `ployzctl dev`; NULL: logs are in the journal */
 	char **hosts;  /* ssh://[USER@]HOST[:PORT]; NULL: the bus is reached directly */
@@ -172,6 +173,12 @@ int session_open(struct ployzctl *ctl);
 int session_find(struct ployzctl *ctl, struct failure *failure);
 int session_connect(struct ployzctl *ctl);
 void session_close(struct ployzctl *ctl);
+
+/* --- sign-in.c */
+/* Opens a connection to the session's bus, which signs with the context's key. Returns 0, or a
+ * negative errno with `failure`; -EACCES: the bus has refused the context. */
+int session_sign_in(const struct ployzctl *ctl, sd_event *loop, struct bus **ret,
+		    struct failure *failure);
 
 /* --- features.c: refuses a command while a member lacks a feature that it needs */
 /* Checks the features of a manifest; if it needs none, nothing is read or sent. Returns like

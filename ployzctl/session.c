@@ -6,11 +6,12 @@
 #include <unistd.h>
 
 #include "ployzctl/context.h"
+#include "ployzctl/key-files.h"
 #include "ployzctl/older.h"
+#include "ployzctl/quotes.h"
 
 #define INSTALLED "/etc/ployz/"
 #define CONFIGURATION INSTALLED "ployz.conf"
-#define TUNNEL_CONNECT_USEC (10 * 1000000ull)
 
 /* --- errors and output */
 
@@ -81,7 +82,7 @@ void session_end(struct ployzctl *ctl, int exit_code)
 
 void session_json_value(json_t *json)
 {
-	_cleanup_free_ char *text = json_text(json);
+	_cleanup_free_ char *text = quotes_json_text(json);
 
 	terminal_verbatim(stdout, "%s", text);
 	json_decref(json);
@@ -161,7 +162,7 @@ static bool verb_has(const struct ployzctl *ctl, enum verb_flag flag)
 
 static int read_settings(struct context *context, const char *file, struct failure *failure)
 {
-	int r = config_read(context_rows, context, file, true, failure);
+	int r = context_read(context, file, failure);
 
 	if (r == -EACCES && str_starts(file, INSTALLED))
 		failure_set(failure, FAILURE_UNREACHABLE,
@@ -289,6 +290,8 @@ static int local_context(struct ployzctl *ctl, struct failure *failure)
 
 static int chosen_context(struct ployzctl *ctl, const char *word, struct failure *failure)
 {
+	if (key_files_check_name(word, failure) < 0)
+		return -EINVAL;
 	if (strstr(word, "://"))
 		return host_context(ctl, word, failure);
 	if (streq(word, CONTEXT_DEFAULT) && !context_exists(word))
@@ -472,14 +475,12 @@ int session_open(struct ployzctl *ctl)
 int session_connect(struct ployzctl *ctl)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct bus_options options = { .name = "ployzctl", .resends = true };
 	int r;
 
 	if (ctl->context.hosts) {
 		if (tunnel_open(ctl, &failure) < 0)
 			return session_report(&failure);
 		find_machine(ctl);
-		options.connect_usec = TUNNEL_CONNECT_USEC;
 	}
 	r = ctl->loop ? 0 : session_loop(ctl);
 	if (r >= 0 && ctl->tunnel)
@@ -488,29 +489,9 @@ int session_connect(struct ployzctl *ctl)
 	if (r < 0)
 		return session_refuse(FAILURE_BUG, NULL, "cannot create the event loop: %s",
 				      strerror(-r));
-	options.url = ctl->options.bus	 ? ctl->options.bus
-		      : ctl->context.bus ? ctl->context.bus
-					 : SESSION_BUS;
-	/* Treat an empty user name as unset; `operator add` writes an empty name if the invoking
-	 * operator's context has no user. */
-	options.user = streq(ctl->context.user, "") ? NULL : ctl->context.user;
-	options.password = ctl->context.password;
-	r = bus_open(ctl->loop, &options, &ctl->bus, &failure);
-	if (r == -EACCES && ctl->tunnel && ctl->context.logins)
-		return session_refuse(
-			FAILURE_UNREACHABLE, "get a new file from `ployzctl operator add NAME`",
-			"cannot sign in to the bus of %s: the context's password is wrong",
-			ctl->tunnel->host);
-	if (r < 0)
+	if (session_sign_in(ctl, ctl->loop, &ctl->bus, &failure) < 0)
 		return session_report(&failure);
-	if (ctl->context.signing_key &&
-	    bus_sign_as(ctl->bus, ctl->context.operator_, ctl->context.signing_key) < 0)
-		return session_refuse(FAILURE_INVALID,
-				      "restore the `operator` and `signing-key` lines in that file",
-				      "cannot sign requests: %s has no valid operator key",
-				      ctl->context_file);
-	if (ctl->context.signing_key && ctl->schedule)
-		bus_sign_for(ctl->bus, ctl->schedule);
+	quotes_begin(ctl);
 	if (!ctl->machine)
 		return session_refuse(FAILURE_INVALID, "use --machine",
 				      "cannot choose a machine: the context does not specify one");
@@ -519,6 +500,7 @@ int session_connect(struct ployzctl *ctl)
 
 void session_close(struct ployzctl *ctl)
 {
+	quotes_end();
 	next_use_logs(NULL);
 	names_clear(&ctl->names);
 	bus_free(ctl->bus);

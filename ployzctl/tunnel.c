@@ -143,6 +143,15 @@ static char **login_for(const struct tunnel *tunnel, const struct context *conte
 	return NULL;
 }
 
+/* Such a host keeps its password. An older one does not know the request for that. */
+static bool accepts_key(const struct tunnel *tunnel)
+{
+	const char *machine = answered(tunnel, "machine");
+
+	return json_is_true(json_object_get(tunnel->answer, "by_key")) && machine &&
+	       name_valid(machine);
+}
+
 /* Returns NULL after setting `failure`. */
 static struct tunnel *ask_host(const struct context *context, const char *host,
 			       const json_t *request, struct failure *failure)
@@ -170,7 +179,7 @@ static struct tunnel *ask_host(const struct context *context, const char *host,
 		return NULL;
 	}
 	login = login_for(tunnel, context);
-	if (login)
+	if (login || accepts_key(tunnel))
 		return steal(tunnel);
 	failure_set(failure, FAILURE_UNREACHABLE,
 		    "add the account to group ployz there, or pass a file from `ployzctl operator "
@@ -260,6 +269,8 @@ int tunnel_open(struct ployzctl *ctl, struct failure *failure)
 	/* A shell's completion must not prompt. */
 	if (ctl->verb && (ctl->verb->flags & VERB_HIDDEN))
 		strv_push(&ctl->context.ssh_options, xstrdup("BatchMode=yes"));
+	if (context_uses_key(&ctl->context))
+		json_object_set_new(request, "by_key", json_true());
 	ctl->tunnel = ask_last_host_first(ctl, request, failure);
 	if (!ctl->tunnel)
 		return -EHOSTUNREACH;
@@ -273,6 +284,9 @@ int tunnel_open(struct ployzctl *ctl, struct failure *failure)
 	login = login_for(ctl->tunnel, &ctl->context);
 	for (size_t i = 0; login && i < ARRAY_SIZE(login_keys); i++)
 		config_set(context_rows, &ctl->context, login_keys[i], login[i], NULL);
+	if (!login)
+		config_set(context_rows, &ctl->context, "machine", answered(ctl->tunnel, "machine"),
+			   NULL);
 	if (!ctl->context.key)
 		ctl->context.key = xstrdup(answered(ctl->tunnel, "key"));
 	return 0;
@@ -306,7 +320,10 @@ int tunnel_enrol(const char *name, struct context *context, const char *namespac
 		context->operator_ = operator_name(key);
 	request = json_pack("{s:{s:s, s:s, s:o*}}", "operator", "name", context->operator_, "key",
 			    key, "namespaces", namespaces ? json_utf8(namespaces) : NULL);
+	json_object_set_new(request, "by_key", json_true());
 	tunnel = ask_hosts(context, NULL, request, failure);
+	if (tunnel && accepts_key(tunnel))
+		context->sign_in = xstrdup(CONTEXT_BY_KEY);
 	return tunnel ? context_save(name, context, failure) : -EHOSTUNREACH;
 }
 
@@ -318,12 +335,13 @@ char **tunnel_logins(const struct ployzctl *ctl)
 	for (char **host = ctl->context.hosts; *host; host++) {
 		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 		_cleanup_(tunnel_freep) struct tunnel *other =
-			streq(*host, ctl->tunnel->host)
+			streq(*host, ctl->tunnel->host) && !accepts_key(ctl->tunnel)
 				? NULL
 				: ask_host(&ctl->context, *host, request, &failure);
 		_cleanup_(strv_freep) char **login = login_for(other ?: ctl->tunnel, &ctl->context);
 
-		strv_push_unique(&logins, strv_join(login, " "));
+		if (login)
+			strv_push_unique(&logins, strv_join(login, " "));
 		if (failure_is_set(&failure))
 			terminal_line(stderr,
 				      "warning: the new context has no password for a host: %s",

@@ -5,6 +5,7 @@
 #ifndef PLOYZ_PLOYZCTL_ACCESS_H
 #define PLOYZ_PLOYZCTL_ACCESS_H
 
+#include "lib/model/invite.h"
 #include "lib/model/problem.h"
 #include "ployzctl/ployzctl.h"
 
@@ -36,6 +37,10 @@ int secrets_read(struct ployzctl *ctl, const char *ns, const char *name, struct 
 /* Returns the secret (borrowed), or NULL. */
 const struct secret *secrets_find(const struct secrets *list, const char *ns, const char *name);
 void secrets_clear(struct secrets *list);
+/* Returns 1 if the version has the value of `candidate`, 0 if not, or an error like await_answer().
+ */
+int secrets_compare(struct ployzctl *ctl, const struct secret_version *version,
+		    struct secret_set *candidate, struct failure *failure);
 /* Returns the machines and operators that cannot decrypt `version`, or all machines and operators
  * if `version` is NULL. The `key` field of each entry is not set. The caller owns the list. */
 struct recipient *recipients_missing(const struct snapshot *snapshot,
@@ -100,7 +105,8 @@ struct secret_input {
 	const char *ns, *name;
 	char *value; /* wiped and freed by secret_input_clear() */
 	size_t size;
-	bool raw; /* keep every byte of the file */
+	bool raw;	       /* keep every byte of the file */
+	char *const *known_to; /* as in struct secret_version; borrowed */
 };
 void secret_input_clear(struct secret_input *set);
 /* Reads the value from `file`, or from standard input if `file` is NULL. Returns 0, or an exit code
@@ -160,6 +166,42 @@ int verb_operator_rm(struct ployzctl *ctl, const struct command *command);
 
 int verb_operator_grant(struct ployzctl *ctl, const struct command *command);
 int verb_operator_prune(struct ployzctl *ctl, const struct command *command);
+
+/* --- logins.c: the operators' access to the buses */
+
+/* Returns the members that lack FEATURE_REVOCATION, or NULL. The caller owns the list. */
+char **logins_older(const struct keyring *keyring);
+/* Waits until the buses have the operator's record, and warns of those that do not.
+ */
+void logins_await_operator(struct ployzctl *ctl, const struct keyring *keyring, const char *name);
+extern const struct verb_options options_operator_rotate;
+int verb_operator_rotate(struct ployzctl *ctl, const struct command *command);
+
+/* --- tokens.c */
+
+/* Fills a map from id to struct invite. Returns like await_answer(). */
+int tokens_read(struct ployzctl *ctl, struct map *ret, struct failure *failure);
+void tokens_clear(struct map *invites);
+int verb_token_ls(struct ployzctl *ctl, const struct command *command);
+int verb_token_rm(struct ployzctl *ctl, const struct command *command);
+
+/* --- additions.c */
+
+/* Prints what a removed operator has added, and the access that it may still have. `keyring` is
+ * from before the removal. */
+void additions_report(struct ployzctl *ctl, const struct keyring *keyring, const char *name);
+
+/* --- disclosure.c: the values that removed machines know */
+
+/* Adds a note with the secrets in use that the machine can decrypt, if there are any (pure).
+ * `releases` maps each namespace to its committed struct release. */
+void disclosure_note(const struct keyring *keyring, const struct map *releases, const char *machine,
+		     struct problem_list *notes);
+/* Adds the removed machines that know `original` to the list of a new version with its value. */
+void disclosure_inherit(struct ployzctl *ctl, const struct secret_version *original,
+			char ***known_to);
+/* Does so for each version of `secret`, which may be NULL, that has the value of `set`. */
+void disclosure_compare(struct ployzctl *ctl, const struct secret *secret, struct secret_set *set);
 
 /* --- creators.c */
 

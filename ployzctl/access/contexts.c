@@ -1,5 +1,6 @@
 /* `ployzctl context add`, `ls`, `use` and `rm`: the clusters that a workstation knows. */
 #include "ployzctl/access/access.h"
+#include "ployzctl/key-files.h"
 #include "ployzctl/context.h"
 
 struct context_options {
@@ -71,10 +72,11 @@ static int check_add(const char *name, const struct context_options *options,
 static int take_operator(const char *path, struct context *context, struct failure *failure)
 {
 	_cleanup_(context_clear) struct context from = { 0 };
-	int r = config_read(context_rows, &from, path, true, failure);
+	int r = context_read(&from, path, failure);
 	_cleanup_free_ char *key = from.signing_key ? signature_public_key(from.signing_key) : NULL;
 
-	/* A syntax error would quote the line, which may hold the key, in the log of a CI job. */
+	if (key_files_check_name(path, failure) < 0 || (r == -EINVAL && failure->hint))
+		return -EINVAL;
 	if (r < 0 || !key || !from.operator_ || !name_valid(from.operator_))
 		return failure_set(failure, FAILURE_INVALID,
 				   "pass a file that `ployzctl operator add NAME` has written",
@@ -84,6 +86,7 @@ static int take_operator(const char *path, struct context *context, struct failu
 					   : "it has no valid `operator` and `signing-key` lines");
 	context->operator_ = steal(from.operator_);
 	context->signing_key = steal(from.signing_key);
+	context->sign_in = steal(from.sign_in);
 	context->logins = steal(from.logins);
 	if (from.machine && from.user && from.password)
 		strv_push(&context->logins,
@@ -168,7 +171,7 @@ int verb_context_ls(struct ployzctl *ctl, _unused_ const struct command *command
 	for (char **name = names; *name; name++) {
 		_cleanup_(context_clear) struct context context = { 0 };
 		_cleanup_free_ char *path = context_path(*name), *hosts = NULL;
-		int r = config_read(context_rows, &context, path, true, &failure);
+		int r = context_read(&context, path, &failure);
 
 		if (r < 0 && r != -ENOENT)
 			code = session_report(&failure);
@@ -225,7 +228,7 @@ static int remove_context(struct ployzctl *ctl, const char *name)
 	_cleanup_free_ char *path = context_path(name), *current = NULL;
 	_cleanup_free_ char *note = xasprintf("%s" CONTEXT_LAST_HOST, path);
 	/* A damaged file is removed too. */
-	bool readable = config_read(context_rows, &ctl->context, path, true, &failure) == 0;
+	bool readable = context_read(&ctl->context, path, &failure) == 0;
 
 	if (context_current(&current, &failure) < 0 ||
 	    (streq(current, name) && context_use(NULL, &failure) < 0))

@@ -16,12 +16,15 @@ struct operator_task {
 	const char *name;
 	char *private_key; /* newly generated; NULL if the operator has a key or --key is given */
 	char *path;	   /* path of the new context file */
+	struct keyring keyring;
+	bool no_password; /* every bus will accept the new key */
 };
 
 static void operator_task_clear(struct operator_task *task)
 {
 	signature_key_free(task->private_key);
 	free(task->path);
+	keyring_clear(&task->keyring);
 }
 
 /* --- add */
@@ -56,16 +59,20 @@ static char *new_context(const struct operator_task *task)
 {
 	const struct ployzctl *ctl = task->ctl;
 	const struct context *own = &ctl->context;
-	_cleanup_(strv_freep) char **logins = ctl->tunnel ? tunnel_logins(ctl) : NULL;
+	_cleanup_(strv_freep) char **logins =
+		ctl->tunnel && !task->no_password ? tunnel_logins(ctl) : NULL;
 	struct context context = { .hosts = own->hosts,
 				   .logins = logins,
 				   .operator_ = (char *)task->name,
-				   .signing_key = task->private_key };
+				   .signing_key = task->private_key,
+				   .sign_in = task->no_password ? CONTEXT_BY_KEY : NULL };
 
 	if (!ctl->tunnel) {
 		context.network = own->network;
 		context.bus = ctl->options.bus ?: own->bus ?: (char *)SESSION_BUS;
 		context.machine = (char *)ctl->machine;
+	}
+	if (!ctl->tunnel && !task->no_password) {
 		context.user = own->user ?: (char *)"";
 		context.password = own->password ?: (char *)"";
 	}
@@ -106,18 +113,9 @@ static void warn_of_machine(const struct ployzctl *ctl, const char *name)
 /* An existing operator keeps its key; only a new operator gets a generated one. */
 static int make_key(struct operator_task *task)
 {
-	_cleanup_free_ char *subject = subject_make(SUBJECT_OPERATOR, task->name, NULL);
-	const struct entry_query query = { .stream = STREAM_INTENT, .subject = subject };
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(operator_record_freep) struct operator_record *record = NULL;
-	_cleanup_free_ struct stream_entry *entry = NULL;
+	_cleanup_(strv_freep) char **older = logins_older(&task->keyring);
 
-	if (await_raw_entry(task->ctl, &query, &entry, &failure) < 0)
-		return await_report(task->ctl, &failure);
-	if (entry)
-		codec_parse(&operator_record_schema, entry->data, entry->size, CODEC_LENIENT,
-			    (void **)&record, NULL);
-	if (operator_key(record)) {
+	if (keyring_operator(&task->keyring, task->name)) {
 		terminal_line(
 			stderr,
 			"note: operator %s exists, so it keeps its key and gets no new context "
@@ -126,6 +124,7 @@ static int make_key(struct operator_task *task)
 		return 0;
 	}
 	task->private_key = signature_private_key();
+	task->no_password = !older && task->keyring.members.count;
 	return write_context(task);
 }
 
@@ -203,6 +202,7 @@ static int add(const struct operator_task *task)
 		.namespaces = namespaces,
 		.system = options->system,
 		.cluster = options->cluster,
+		.no_password = task->no_password,
 	};
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(operator_record_freep) struct operator_record *record = NULL;
@@ -211,6 +211,7 @@ static int add(const struct operator_task *task)
 
 	if (r == 0) {
 		print_added(task, record);
+		logins_await_operator(task->ctl, &task->keyring, task->name);
 		return EXIT_DONE;
 	}
 	/* The file has the only copy of the private key. */
@@ -238,6 +239,7 @@ int verb_operator_add(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(operator_task_clear) struct operator_task task = { .ctl = ctl,
 								     .options = options,
 								     .name = command->words[0] };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const char *reason = contradiction(options);
 	int code = 0;
 
@@ -245,6 +247,8 @@ int verb_operator_add(struct ployzctl *ctl, const struct command *command)
 		return session_refuse(FAILURE_INVALID, "run `ployzctl operator add --help`",
 				      "cannot add operator %s: %s", task.name, reason);
 	code = session_open(ctl);
+	if (!code && await_keyring(ctl, KEYRING_MACHINES, &task.keyring, &failure) < 0)
+		return await_report(ctl, &failure);
 	task.path = options->context ? xstrdup(options->context) : xasprintf("%s.conf", task.name);
 	if (!code && !options->key)
 		code = make_key(&task);
@@ -341,6 +345,9 @@ int verb_operator_rm(struct ployzctl *ctl, const struct command *command)
 		session_json(&operator_record_schema, removed);
 	else
 		terminal_line(stdout, "operator %s removed", removed->name);
+	fflush(stdout);
 	creators_removed(ctl, removed->name, false);
+	logins_await_operator(ctl, &keyring, removed->name);
+	additions_report(ctl, &keyring, removed->name);
 	return EXIT_DONE;
 }

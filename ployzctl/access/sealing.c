@@ -259,3 +259,20 @@ int secrets_share_logins(struct ployzctl *ctl, const struct manifest *manifest,
 			r = share_login(ctl, logins.items[i], snapshot);
 	return r;
 }
+
+int secrets_compare(struct ployzctl *ctl, const struct secret_version *version,
+		    struct secret_set *candidate, struct failure *failure)
+{
+	_cleanup_(secret_compared_freep) struct secret_compared *answer = NULL;
+	struct secret_set original = *candidate;
+	int r = 0;
+
+	original.version = version->version;
+	original.sealed = version->sealed;
+	original.recipients = version->recipients;
+	original.n_recipients = version->n_recipients;
+	r = await_answer(ctl, SUBJECT_AGENT_COMPARE,
+			 &(struct secret_compare){ &original, candidate }, CHANGE_USEC, &answer,
+			 failure);
+	return r < 0 ? r : answer->equal;
+}

@@ -15,11 +15,30 @@ static int read_all(struct ployzctl *ctl, const char *ns, struct secrets *list)
 	return secrets_read(ctl, ns, NULL, list, &failure) < 0 ? await_report(ctl, &failure) : 0;
 }
 
+/* The private key would let the branch pass for its source. */
+static int leave_out(const struct secret *secret, const char *ns, bool used)
+{
+	_cleanup_free_ char *command = secret_set_command(ns, secret->name);
+	_cleanup_free_ char *hint = xasprintf("first give the branch its own with `%s`", command);
+
+	if (used)
+		return session_refuse(FAILURE_REFUSED, hint,
+				      "cannot copy secret %s/%s: it is the certificate of a route, "
+				      "and this key may only branch that namespace",
+				      secret->ns, secret->name);
+	terminal_line(stderr,
+		      "secret %s/%s is not copied: it has the private key of a certificate that "
+		      "the branch does not use",
+		      secret->ns, secret->name);
+	return 0;
+}
+
 static int add_request(struct secret_copies *copies, const struct secret *secret,
-		       const struct secret_version *version, const struct secret_about *about)
+		       const struct secret_version *version, const struct secret_about *about,
+		       bool used)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_free_ struct secret_set *set = NULL;
+	_cleanup_(secret_set_freep) struct secret_set *set = NULL;
 	struct secret_set original = { .ns = secret->ns,
 				       .name = secret->name,
 				       .version = version->version,
@@ -31,9 +50,13 @@ static int add_request(struct secret_copies *copies, const struct secret *secret
 	if (await_answer(copies->ctl, SUBJECT_AGENT_REBIND, &request, CHANGE_USEC, &set, &failure) <
 	    0)
 		return await_report(copies->ctl, &failure);
+	if (set->content == SECRET_WITHHELD || (set->content == SECRET_CERTIFICATE && !used))
+		return leave_out(secret, about->ns, used);
+	set->content = SECRET_OTHER;
+	disclosure_inherit(copies->ctl, version, &set->known_to);
 	set->operator_ = session_operator();
 	set->origin = SECRET_COPIED;
-	*array_add(copies->requests, copies->n_requests) = *set;
+	codec_copy_into(&secret_set_schema, array_add(copies->requests, copies->n_requests), set);
 	return 0;
 }
 
@@ -56,7 +79,7 @@ static int add_secret(struct secret_copies *copies, const struct secret *secret,
 			secrets_references(manifest, secret->name, version->version, &count);
 
 		if (used ? count > 0 : i + 1 == secret->n_versions)
-			code = add_request(copies, secret, version, &about);
+			code = add_request(copies, secret, version, &about, used);
 		for (size_t j = 0; j < count; j++)
 			list[j]->version = about.version;
 	}

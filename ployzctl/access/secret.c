@@ -143,8 +143,9 @@ static int print_stored(const struct ployzctl *ctl, const struct secret_stored *
 	return EXIT_DONE;
 }
 
-static int send_version(const struct secret_input *set, const struct snapshot *snapshot,
-			int64_t version, int64_t running, struct secret_stored **ret)
+static int send_version(const struct secret_input *set, const struct secret *before,
+			const struct snapshot *snapshot, int64_t version, int64_t running,
+			struct secret_stored **ret)
 {
 	const struct secret_about about = { set->ns, set->name, version };
 	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
@@ -155,6 +156,7 @@ static int send_version(const struct secret_input *set, const struct snapshot *s
 					.version = version,
 					.sealed = secret_seal(&about, set->value, set->size, &key),
 					.keep = running,
+					.known_to = strv_copy(set->known_to),
 					.operator_ = session_operator() };
 	request->recipients = recipients_missing(snapshot, NULL, &request->n_recipients);
 	request->n_recipients = recipients_seal(request->recipients, request->n_recipients, &key);
@@ -163,6 +165,7 @@ static int send_version(const struct secret_input *set, const struct snapshot *s
 				      "run `ployzctl status` to check the machines",
 				      "cannot seal secret %s/%s: no machine has published a key",
 				      set->ns, set->name);
+	disclosure_compare(set->ctl, before, request);
 	return change(set->ctl, SUBJECT_SECRET_SET, request, ret);
 }
 
@@ -191,8 +194,9 @@ int secrets_running_release(struct ployzctl *ctl, const struct head *head, struc
 
 /* A recovery can lose a version that the running instances use. If its number were assigned again,
  * the next deploy would consider them unchanged, and they would keep the old value. */
-static int send_after_running(const struct secret_input *set, const struct snapshot *snapshot,
-			      const struct head *head, int64_t version, struct secret_stored **ret)
+static int send_after_running(const struct secret_input *set, const struct secret *before,
+			      const struct snapshot *snapshot, const struct head *head,
+			      int64_t version, struct secret_stored **ret)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(release_freep) struct release *release = NULL;
@@ -201,9 +205,10 @@ static int send_after_running(const struct secret_input *set, const struct snaps
 	if (secrets_running_release(set->ctl, head, &release, &failure) < 0)
 		return await_report(set->ctl, &failure);
 	if (!release)
-		return send_version(set, snapshot, version + SECRET_VERSIONS_SKIPPED, 0, ret);
+		return send_version(set, before, snapshot, version + SECRET_VERSIONS_SKIPPED, 0,
+				    ret);
 	running = secret_pinned(release->manifest, set->name);
-	return send_version(set, snapshot, MAX2(version, running + 1), running, ret);
+	return send_version(set, before, snapshot, MAX2(version, running + 1), running, ret);
 }
 
 int secret_input_send(const struct secret_input *set, struct secret_stored **ret)
@@ -213,16 +218,18 @@ int secret_input_send(const struct secret_input *set, struct secret_stored **ret
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 	_cleanup_(secrets_clear) struct secrets before = { 0 };
 	const struct snapshot_head *at;
+	const struct secret *stored;
 	int64_t version;
 
 	if (secrets_read(ctl, set->ns, set->name, &before, &failure) < 0 ||
 	    snapshot_read(ctl, &snapshot, &failure) < 0)
 		return await_report(ctl, &failure);
-	version = before.count ? before.items[0]->last + 1 : 1;
+	stored = before.count ? before.items[0] : NULL;
+	version = stored ? stored->last + 1 : 1;
 	at = snapshot_head(snapshot, set->ns);
 	if (at && at->head->release)
-		return send_after_running(set, snapshot, at->head, version, ret);
-	return send_version(set, snapshot, version, 0, ret);
+		return send_after_running(set, stored, snapshot, at->head, version, ret);
+	return send_version(set, stored, snapshot, version, 0, ret);
 }
 
 int secret_input_store(const struct secret_input *set)

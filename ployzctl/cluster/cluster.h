@@ -76,6 +76,13 @@ int invite_issue(struct ployzctl *ctl, const struct invite_request *terms, char 
 extern const struct verb_options options_machine_invite;
 int verb_machine_invite(struct ployzctl *ctl, const struct command *command);
 
+/* --- machine-secrets.c */
+
+/* Adds a note with the secrets in use that the machine with this id can decrypt. */
+void machine_secrets_find(struct ployzctl *ctl, const char *machine, struct problem_list *notes);
+/* Implements `machine rm --wiped`. Returns the exit code. */
+int machine_secrets_wiped(struct ployzctl *ctl, const char *machine);
+
 /* --- machine-stakes.c */
 
 /* What the removal of a machine gives up. */

@@ -5,7 +5,7 @@
 struct machine_options {
 	bool all;
 	char *region, *zone;
-	bool force;
+	bool force, wiped;
 	char **with;
 };
 
@@ -305,6 +305,9 @@ static const struct config_row rm_rows[] = {
 	  "remove the machine even if it is active or has instances or volumes", 0, 0 },
 	{ "with", CONFIG_STRV, offsetof(struct machine_options, with), NULL, "MACHINE",
 	  "machine that takes over the removed machine's store", 0, 0 },
+	{ "wiped", CONFIG_BOOL, offsetof(struct machine_options, wiped), NULL, NULL,
+	  "after the removal: state that its disk was wiped, so its secrets need no new values", 0,
+	  0 },
 	OPTION_YES(""),
 	OPTION_WHY("recorded in the log"),
 	CONFIG_END,
@@ -353,12 +356,14 @@ struct removal {
 	char *machine;		     /* id or name */
 	struct machine_stakes shown; /* what the removal gives up */
 	char *note;		     /* printed after the removal, or NULL */
+	struct problem_list secrets;
 };
 
 static void removal_clear(struct removal *removal)
 {
 	machine_stakes_clear(&removal->shown);
 	free(removal->note);
+	problem_list_clear(&removal->secrets);
 }
 
 /* Names the volumes at stake, asks, and seals the secrets. Returns 0 or an exit code. */
@@ -446,6 +451,23 @@ static void inherit_schedules(struct ployzctl *ctl, const char *machine)
 				 !streq(facts->operator_, ctl->context.operator_));
 }
 
+/* A machine that removes itself can read nothing afterwards. */
+static bool is_local(const struct removal *removal)
+{
+	return streq(names_id(removal->ctl, removal->machine) ?: removal->machine,
+		     removal->ctl->local);
+}
+
+static void name_secrets(struct removal *removal, const struct member *member)
+{
+	if (!is_local(removal) && !member->wiped)
+		machine_secrets_find(removal->ctl, member->id, &removal->secrets);
+	fflush(stdout);
+	for (size_t i = 0; i < removal->secrets.n_problems; i++)
+		terminal_line(stderr, "note: %s; %s", removal->secrets.problems[i].what,
+			      removal->secrets.problems[i].next);
+}
+
 int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(removal_clear) struct removal removal = { .ctl = ctl,
@@ -455,10 +477,14 @@ int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(member_freep) struct member *member = NULL;
 	int code = session_open(ctl);
 
+	if (!code && removal.options->wiped)
+		return machine_secrets_wiped(ctl, removal.machine);
 	if (!code)
 		code = confirm_removal(&removal);
 	if (!code)
 		code = check_successors(ctl, removal.options->with);
+	if (!code && is_local(&removal))
+		machine_secrets_find(ctl, ctl->local, &removal.secrets);
 	if (!code)
 		code = remove_member(&removal, &member);
 	if (code)
@@ -469,6 +495,7 @@ int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 			      stakes->binding ? "volumes and instances" : "instances");
 	if (!ctl->options.json && removal.note)
 		terminal_line(stdout, "  %s", removal.note);
+	name_secrets(&removal, member);
 	inherit_schedules(ctl, member->id);
 	/* A removed machine has no connection to the others. */
 	if (!streq(member->id, ctl->machine))

@@ -52,7 +52,8 @@ static int keep_members(struct restore *restore)
 {
 	static const enum subject_id kept[] = { SUBJECT_MEMBER,	       SUBJECT_MACHINE_NAME,
 						SUBJECT_SUBNET,	       SUBJECT_OPERATOR,
-						SUBJECT_INVITE_RECORD, SUBJECT_COUNT };
+						SUBJECT_INVITE_RECORD, SUBJECT_PASSWORD,
+						SUBJECT_COUNT };
 	struct record_query query = { STORE_DOMAIN, STREAM_INTENT, kept, 0 };
 
 	if (restore->new_machine) {

@@ -1,5 +1,6 @@
 /* Copies the project's files, secrets and configs into the `files` of a manifest. */
 #include "ployzctl/compose/compose.h"
+#include "ployzctl/key-files.h"
 
 #include <fnmatch.h>
 #include <fts.h>
@@ -139,7 +140,7 @@ static bool is_confidential(const struct compose *c, const char *path, const cha
 		NODE_EACH (part, parts)
 			if (fnmatch(names[i], part->text, FNM_CASEFOLD) == 0)
 				return true;
-	return map_get(&c->confidential, path) ||
+	return map_get(&c->confidential, path) || key_files_kind(bytes, size) ||
 	       memmem(bytes, size, "PRIVATE KEY", strlen("PRIVATE KEY"));
 }
 
@@ -176,6 +177,24 @@ static const char *mode_of(struct compose *c, const struct node *at, const struc
 	return compose_print(c, "%04o", mode);
 }
 
+/* A mount that names such a file itself is meant. */
+static bool leaves_out(struct compose *c, const struct node *at, const FTSENT *entry)
+{
+	_cleanup_free_ char *bytes = NULL;
+	const char *kind = NULL;
+	size_t size = 0;
+
+	if (entry->fts_level && entry->fts_info == FTS_F &&
+	    compose_file_read(c, entry->fts_path, KEY_FILES_MAX_BYTES, &bytes, &size) == 0)
+		kind = key_files_kind(bytes, size);
+	if (kind)
+		compose_warn(c, at,
+			     "%s is %s, and is left out; if the service needs it, give it a mount "
+			     "of its own",
+			     compose_relative(c, c->cwd, entry->fts_path), kind);
+	return kind;
+}
+
 bool files_add(struct compose *c, const struct node *at, const char *path, const char *target,
 	       struct node *service)
 {
@@ -185,9 +204,11 @@ bool files_add(struct compose *c, const struct node *at, const char *path, const
 	for (const FTSENT *entry = NULL;
 	     !compose_is_full(c, at) && (entry = next_entry(c, tree, path));) {
 		const bool directory = entry->fts_info == FTS_D;
-		struct node *file =
-			directory ? node_new(at, NODE_MAP) : content_of(c, at, entry->fts_path);
+		struct node *file = NULL;
 
+		if (leaves_out(c, at, entry))
+			continue;
+		file = directory ? node_new(at, NODE_MAP) : content_of(c, at, entry->fts_path);
 		readable |= !directory && !node_get(file, "secret");
 		compose_put(file, "directory", at, directory ? "true" : NULL);
 		if (directory || entry->fts_info == FTS_F)

@@ -24,6 +24,34 @@ int image_find_in(const char *engine, const char *image, char **ret_id, struct f
 	return r;
 }
 
+/* Without the scope for the cluster, an operator may send only the builds of its namespaces. */
+static int open_stream(struct ployzctl *ctl, char *image, struct failure *failure)
+{
+	const char *built = str_starts(image, IMAGE_BUILT) ? image + strlen(IMAGE_BUILT) : NULL;
+	_cleanup_(operator_record_freep) struct operator_record *own = NULL;
+	_cleanup_free_ char *subject = NULL, *ns = NULL;
+	int r = 0;
+
+	if (built && ctl->context.operator_) {
+		ns = xstrndup(built, strcspn(built, "/"));
+		subject = subject_make(SUBJECT_OPERATOR, ctl->context.operator_, NULL);
+		r = await_entry(ctl, STREAM_INTENT, subject, 0, &operator_record_schema,
+				(void *)&own, failure);
+	}
+	if (r < 0)
+		return r;
+	if (own && !own->cluster)
+		return features_check(ctl, FEATURE_REVOCATION, "send an image with this key",
+				      failure)
+			       ?: replica_open_on(
+					  ctl, ctl->machine, SUBJECT_IMAGE_UPLOAD,
+					  &(struct image_upload){ .ns = ns, .image = image }, NULL,
+					  failure);
+	return features_check(ctl, FEATURE_DAILY, "send an image from this host", failure)
+		       ?: replica_open_on(ctl, ctl->machine, SUBJECT_IMAGE_LOAD,
+					  &(struct image_load){ .image = image }, NULL, failure);
+}
+
 int image_send(struct ployzctl *ctl, const char *engine, char *image, const char *id,
 	       struct failure *failure)
 {
@@ -38,9 +66,7 @@ int image_send(struct ployzctl *ctl, const char *engine, char *image, const char
 	if (r < 0 || (listed->n_images && listed->images[0].digest &&
 		      (!id || streq(listed->images[0].digest, id))))
 		return r;
-	stream = features_check(ctl, FEATURE_DAILY, "send an image from this host", failure)
-			 ?: replica_open_on(ctl, ctl->machine, SUBJECT_IMAGE_LOAD,
-					    &(struct image_load){ .image = image }, NULL, failure);
+	stream = open_stream(ctl, image, failure);
 	r = stream < 0 ? stream : tool_start(&tool, argv, STDOUT_FILENO, failure);
 	if (r < 0)
 		return r;

@@ -247,19 +247,22 @@ static int write_context(struct dev *dev)
 	return file_write_atomic(path, text.text, text.size, 0600);
 }
 
+void dev_refresh_context(struct dev *dev)
+{
+	const int r = dev->phase == DEV_RUNNING ? write_context(dev) : 0;
+
+	if (r < 0)
+		dev_print(dev, "cannot write %s/operator.conf: %s", dev->run, strerror(-r));
+}
+
 static void on_borrowing(void *userdata)
 {
 	struct dev *dev = userdata;
-	int r = 0;
 
-	if (dev->phase != DEV_RUNNING)
-		return;
-	if (borrows_operator(dev))
+	if (dev->phase == DEV_RUNNING && borrows_operator(dev))
 		timer_arm(dev->borrowing, DEV_BORROW_USEC);
 	else
-		r = write_context(dev);
-	if (r < 0)
-		dev_print(dev, "cannot write %s/operator.conf: %s", dev->run, strerror(-r));
+		dev_refresh_context(dev);
 }
 
 /* --- phases */

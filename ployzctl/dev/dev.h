@@ -196,6 +196,8 @@ void dev_engine_clean(struct dev *dev, void (*fn)(struct dev *dev));
 void dev_print(const struct dev *dev, const char *format, ...) _printf_(2, 3);
 /* Reads the id of the machine in `dir`; the caller owns *ret. Returns 0 or a negative errno. */
 int dev_read_id(const char *dir, char **ret);
+/* Writes the context of a running machine again. */
+void dev_refresh_context(struct dev *dev);
 
 /* --- the verbs, each in the file of its family */
 

@@ -18,8 +18,11 @@ static const struct {
 static int on_file(_unused_ sd_event_source *source, const struct inotify_event *event,
 		   void *userdata)
 {
-	const struct dev *dev = userdata;
+	struct dev *dev = userdata;
 
+	/* The password may be new. */
+	if (event->len && streq(event->name, "nats.conf"))
+		dev_refresh_context(dev);
 	for (size_t i = 0; event->len && dev->supervise && i < ARRAY_SIZE(requests); i++)
 		if (streq(event->name, requests[i].file))
 			supervise_signal(dev->supervise, requests[i].child, requests[i].signal);

@@ -1,5 +1,6 @@
 /* Derives the list of problems from the data that `ployzctl status` has gathered (pure). */
 #include "lib/model/risk.h"
+#include "ployzctl/access/access.h"
 #include "lib/daemon/check.h"
 #include "lib/model/descent.h"
 #include "lib/model/store.h"
@@ -179,6 +180,9 @@ void status_notes(const struct status *status, struct problem_list *notes)
 	shortfall_crowding(&status->census, notes);
 	status_offsite_notes(status, notes);
 	status_nats_notes(status, notes);
+	for (struct map_item *i = NULL; (i = map_next(&status->keyring.removed, i));)
+		if (!((const struct member *)i->value)->wiped)
+			disclosure_note(&status->keyring, &status->census.releases, i->key, notes);
 	add_planned(status, true, notes);
 	if (status->protection && status->protection->measuring)
 		problem_add(notes, PROBLEM_CHECK_FAILED, OBJECT_OF("protection"),

@@ -322,6 +322,12 @@ static void operator_lines(const struct operator_record *record, char ***lines)
 	add_line(lines, &text);
 }
 
+static void password_lines(const struct password_change *change, char ***lines)
+{
+	strv_push(lines, xasprintf("%s replaced the passwords of the buses",
+				   or_else(change->operator_, "unknown operator")));
+}
+
 static void subnet_lines(const char *subnet, const struct machine_claim *claim, char ***lines)
 {
 	struct strbuf text = STRBUF_INIT;
@@ -352,6 +358,8 @@ static void invite_lines(const struct invite *invite, char ***lines)
 		strbuf_printf(&text, "%s issued invite %s on %s",
 			      or_else(invite->operator_, "unknown operator"), invite->id,
 			      invite->issuer);
+	else if (invite->revoked_by)
+		strbuf_printf(&text, "%s revoked invite %s", invite->revoked_by, invite->id);
 	else
 		strbuf_printf(&text, "invite %s expired", invite->id);
 	add_line(lines, &text);
@@ -370,7 +378,7 @@ static const struct kind {
 	{ SUBJECT_OPERATOR, "operator" },     { SUBJECT_INVITE_RECORD, "machine" },
 	{ SUBJECT_VOLUME_MOVE, NULL },	      { SUBJECT_PAUSE, NULL },
 	{ SUBJECT_SCHEDULE, "schedule" },     { SUBJECT_ALERT, "alert" },
-	{ SUBJECT_OFFSITE_SAVED, "offsite" },
+	{ SUBJECT_OFFSITE_SAVED, "offsite" }, { SUBJECT_PASSWORD, "operator" },
 };
 
 static void object_lines(struct event_memory *memory, enum subject_id kind, const char *subject,
@@ -419,6 +427,9 @@ static void object_lines(struct event_memory *memory, enum subject_id kind, cons
 		return;
 	case SUBJECT_OPERATOR:
 		operator_lines(object, lines);
+		return;
+	case SUBJECT_PASSWORD:
+		password_lines(object, lines);
 		return;
 	case SUBJECT_INVITE_RECORD:
 		invite_lines(object, lines);

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "ployzctl/inspect/inspect.h"
+#include "ployzctl/quotes.h"
 #include "ployzctl/older.h"
 
 #define LAST_SHOWN 50 /* number of entries shown without --since */
@@ -63,7 +64,7 @@ static char **entry_json(const struct source *source, const struct stream_entry 
 			  "entry", data ? data : json_null());
 	char **lines = NULL;
 
-	strv_push(&lines, json_text(older_fields(json)));
+	strv_push(&lines, quotes_json_text(older_fields(json)));
 	return lines;
 }
 

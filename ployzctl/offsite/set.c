@@ -46,6 +46,8 @@ struct setup {
 	char *path;		/* of the recovery file */
 	struct recovery *filed; /* what that file has; NULL: it does not exist */
 	bool new_password;	/* it was made here, so it opens no existing repository */
+	bool given_password;	/* by --env-file */
+	bool renewed; /* it has created a repository with other keys than the previous one */
 	struct repository repository;
 	int64_t last_number; /* of its newest backup; 0: it has none */
 	bool opened;	     /* the repository exists, and the file has its password */
@@ -155,6 +157,7 @@ static void complete(struct setup *setup)
 	/* The repository may have moved, with the backups that need the same keys. */
 	if (!earlier && setup->before)
 		earlier = setup->before->recovery;
+	setup->given_password = recovery->password;
 	setup->new_password = !recovery->password && !earlier;
 	if (!recovery->password)
 		recovery->password =
@@ -214,6 +217,43 @@ static void prepare_directory(const struct setup *setup)
 		rmdir(path);
 }
 
+/* Gives the repository the keys of `source`, or new ones if that is NULL. */
+static int use_keys(struct setup *setup, const struct recovery *source, struct failure *failure)
+{
+	struct recovery *recovery = setup->wanted->recovery;
+
+	repository_close(&setup->repository);
+	if (!setup->given_password) {
+		secret_text_free(recovery->password);
+		recovery->password =
+			source ? xstrdup(source->password) : hex_random(PASSWORD_BYTES);
+	}
+	secret_text_free(recovery->log_key);
+	recovery->log_key = source ? xstrdup(source->log_key) : secret_private_key();
+	return repository_open(setup->ctl, recovery, &setup->repository, failure);
+}
+
+static bool has_previous_keys(const struct setup *setup, const struct recovery *recovery)
+{
+	return setup->before && streq(recovery->log_key, setup->before->recovery->log_key);
+}
+
+/* Every machine that was ever a member knows the previous keys. */
+static int renew_keys(struct setup *setup, const struct failure *unopened)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	setup->renewed = setup->before;
+	if (!has_previous_keys(setup, setup->wanted->recovery))
+		return 0;
+	if (setup->filed && has_previous_keys(setup, setup->filed))
+		return session_refuse(
+			FAILURE_REFUSED,
+			"to create it, with new keys, name a new file with --recovery-file", "%s",
+			unopened->message);
+	return use_keys(setup, setup->filed, &failure) < 0 ? await_report(setup->ctl, &failure) : 0;
+}
+
 /* The recovery file is written first, so that no repository exists without its password. */
 static int create(struct setup *setup)
 {
@@ -267,6 +307,32 @@ static int check_owner(const struct setup *setup, const struct backup_list *list
 	return 0;
 }
 
+static int list_backups(struct setup *setup, struct backup_list *ret, struct failure *failure)
+{
+	int r = 0;
+
+	setup->repository.may_be_absent = true;
+	r = catalogue_list(&setup->repository, ret, failure);
+	setup->repository.may_be_absent = false;
+	return r;
+}
+
+/* An interrupted command has left new keys in the file, and may have created the repository. */
+static int list_with_either_keys(struct setup *setup, struct backup_list *ret,
+				 struct failure *failure)
+{
+	const int r = list_backups(setup, ret, failure);
+	const struct recovery *other = setup->filed;
+
+	if (failure->code != FAILURE_REFUSED || !setup->before || !other ||
+	    has_previous_keys(setup, other))
+		return r;
+	if (!has_previous_keys(setup, setup->wanted->recovery))
+		other = setup->before->recovery;
+	failure_clear(failure);
+	return use_keys(setup, other, failure) ?: list_backups(setup, ret, failure);
+}
+
 /* restic 0.14 fails alike for a repository that is absent and one that does not answer; its `init`
  * replaces none. */
 static int open_or_create(struct setup *setup)
@@ -274,11 +340,8 @@ static int open_or_create(struct setup *setup)
 	struct recovery *recovery = setup->wanted->recovery;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(backup_list_clear) struct backup_list list = { 0 };
-	int r = 0;
+	const int r = list_with_either_keys(setup, &list, &failure);
 
-	setup->repository.may_be_absent = true;
-	r = catalogue_list(&setup->repository, &list, &failure);
-	setup->repository.may_be_absent = false;
 	setup->last_number = list.count ? list.backups[0].number : 0;
 	if (!recovery->known_hosts)
 		recovery->known_hosts = repository_known_hosts(&setup->repository);
@@ -298,7 +361,7 @@ static int open_or_create(struct setup *setup)
 	if (r == -EINTR || failure.code == FAILURE_TIMEOUT ||
 	    (setup->repository.location.kind == LOCATION_SFTP && !recovery->known_hosts))
 		return await_report(setup->ctl, &failure);
-	return create(setup);
+	return renew_keys(setup, &failure) ?: create(setup);
 }
 
 /* --- the test from every machine, since any may get a scheduled run */
@@ -498,6 +561,9 @@ static void print_result(const struct setup *setup)
 	next = status_due_text(times_next(schedule->times, offsite_now_s()));
 	if (keys)
 		terminal_line(stderr, "the server's key is stored: %s", keys[0]);
+	if (setup->renewed)
+		terminal_line(stderr, "the new repository has new keys; keep the previous recovery "
+				      "file for as long as you keep the earlier backups");
 	if (setup->ctl->options.json) {
 		session_json_value(json_pack("{s:o, s:o, s:o, s:s, s:b}", "repository",
 					     json_utf8(recovery->repository), "recovery_file",

@@ -73,8 +73,8 @@ int settings_write_file(const char *path, const struct recovery *recovery)
 
 /* --- the secret */
 
-static bool open_last(const struct ployzctl *ctl, const struct secret_version *version,
-		      struct offsite_settings **ret)
+static bool open_version(const struct ployzctl *ctl, const struct secret_version *version,
+			 struct offsite_settings **ret)
 {
 	const struct secret_about about = { SYSTEM_NAMESPACE, OFFSITE_SECRET, version->version };
 	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
@@ -95,7 +95,7 @@ int settings_read(struct ployzctl *ctl, struct offsite_settings **ret, struct fa
 
 	if (r < 0 || !list.count || !list.items[0]->n_versions)
 		return r;
-	if (!open_last(ctl, secret_version(list.items[0], 0), ret))
+	if (!open_version(ctl, secret_version(list.items[0], 0), ret))
 		return failure_set(
 			failure, FAILURE_REFUSED,
 			ctl->context.key ? "run `ployzctl secret seal`, then " NEXT_REPEAT
@@ -124,9 +124,29 @@ int settings_require(struct ployzctl *ctl, struct offsite_settings **ret, struct
 			   ctl->verb->name);
 }
 
+/* Other rules or credentials do not change what the repository's password opens. */
+static int find_knowing(struct ployzctl *ctl, const struct recovery *recovery, char ***ret,
+			struct failure *failure)
+{
+	_cleanup_(secrets_clear) struct secrets list = { 0 };
+	const int r = secrets_read(ctl, SYSTEM_NAMESPACE, OFFSITE_SECRET, &list, failure);
+
+	for (size_t i = 0; list.count && i < list.items[0]->n_versions; i++) {
+		const struct secret_version *version = &list.items[0]->versions[i];
+		_cleanup_(offsite_settings_freep) struct offsite_settings *earlier = NULL;
+
+		if (open_version(ctl, version, &earlier) && earlier &&
+		    streq(earlier->recovery->password, recovery->password))
+			disclosure_inherit(ctl, version, ret);
+	}
+	return r;
+}
+
 int settings_store(struct ployzctl *ctl, const struct offsite_settings *settings)
 {
 	_cleanup_(secret_stored_freep) struct secret_stored *stored = NULL;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(strv_freep) char **known_to = NULL;
 	_cleanup_(secret_input_clear) struct secret_input input = {
 		.ctl = ctl,
 		.ns = SYSTEM_NAMESPACE,
@@ -134,6 +154,9 @@ int settings_store(struct ployzctl *ctl, const struct offsite_settings *settings
 		.value = codec_print(&offsite_settings_schema, settings),
 	};
 
+	if (find_knowing(ctl, settings->recovery, &known_to, &failure) < 0)
+		return await_report(ctl, &failure);
+	input.known_to = known_to;
 	input.size = strlen(input.value);
 	return secret_input_send(&input, &stored);
 }

@@ -1,5 +1,6 @@
 /* Adds to an overview what runs, has failed, is scheduled and has changed (pure). */
 #include "ployzctl/older.h"
+#include "ployzctl/quotes.h"
 #include "ployzctl/overview/overview.h"
 
 #define RECENT_USEC (24 * 3600 * 1000000ull)
@@ -126,7 +127,7 @@ static void add_failure(struct overview *overview, const struct deploy *record, 
 		.operator_ = xstrdup(record->operator_),
 		.why = xstrdup(record->why),
 		.at = xstrdup(record->at),
-		.reason = error ? xstrdup(error->message) : NULL,
+		.reason = error ? quotes_insert(error->message) : NULL,
 		.next = error && !superseded ? older_text_units(next_logs(), error->hint) : NULL,
 		.has_effects = deploy_has_effects(record),
 		.has_output = record->aborted != NULL,

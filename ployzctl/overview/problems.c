@@ -1,5 +1,6 @@
 /* Selects and orders the problems of an overview, and lists what is stale or unknown (pure). */
 #include "ployzctl/overview/overview.h"
+#include "ployzctl/quotes.h"
 
 /* --- the namespace of a problem */
 
@@ -60,7 +61,7 @@ static void add_problem(struct overview *overview, const struct problem *problem
 {
 	item.kind = xstrdup(problem->kind);
 	item.object = xstrdup(problem->object);
-	item.what = xstrdup(problem->what);
+	item.what = quotes_insert(problem->what);
 	item.since = xstrdup(problem->since);
 	item.next = xstrdup(problem->next);
 	item.cause = problem->cause ? codec_copy(&problem_cause_schema, problem->cause) : NULL;

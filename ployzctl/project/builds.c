@@ -7,8 +7,6 @@
 #include <sys/mman.h>
 #include <sys/utsname.h>
 
-#define ID_DIGITS 16
-
 struct building {
 	const struct project *project;
 	struct builder builder;
@@ -108,7 +106,8 @@ static void add_secret(char ***argv, char ***environment, const struct node *sec
 }
 
 /* Returns the command without its tag and context. */
-static char **command_of(const struct building *b, const struct node *build, char ***environment)
+static char **command_of(const struct building *b, const struct node *build,
+			 const struct build_contexts *contexts, char ***environment)
 {
 	static const char *const options[][2] = {
 		{ "target", "target" },
@@ -118,7 +117,6 @@ static char **command_of(const struct building *b, const struct node *build, cha
 		{ "labels", "label" },
 		{ "ssh", "ssh" },
 		{ "no_cache_filter", "no-cache-filter" },
-		{ "additional_contexts", "build-context" },
 	};
 	const struct compose *c = &b->project->compose;
 	const char *context = compose_text(build, "context"),
@@ -132,6 +130,9 @@ static char **command_of(const struct building *b, const struct node *build, cha
 				   item->key && node_text(item) ? compose_print(c, "%s=%s", item->key, item->text)
 								: item->key ?: item->text);
 	}
+	NODE_EACH (item, node_get(build, "additional_contexts"))
+		strv_push(&argv, xasprintf("--build-context=%s=%s", item->key,
+					   build_contexts_get(contexts, node_text(item) ?: "")));
 	NODE_EACH (arg, node_get(build, "args"))
 		if (node_text(arg))
 			add_argument(&argv, environment, arg);
@@ -240,7 +241,8 @@ static int deliver(const struct building *b, const struct node *build, const cha
 		return session_report(&failure);
 	if (id)
 		name = compose_print(&b->project->compose, "%.*s:%.*s", (int)strcspn(draft, ":"),
-				     draft, ID_DIGITS, strchr(id, ':') ? strchr(id, ':') + 1 : id);
+				     draft, IMAGE_BUILT_DIGITS,
+				     strchr(id, ':') ? strchr(id, ':') + 1 : id);
 	if (!id ||
 	    !builder_succeeds(&b->builder,
 			      (const char *[]){ b->builder.engine, "tag", draft, name, NULL }) ||
@@ -260,11 +262,12 @@ static int deliver(const struct building *b, const struct node *build, const cha
 
 /* Uses the caches of the build unless `caches` is NULL, and sets it if there are any. */
 static bool run_build(const struct building *b, const struct builder_mode *mode,
-		      const struct node *build, const char *draft, bool *caches)
+		      const struct node *build, const struct build_contexts *contexts,
+		      const char *draft, bool *caches)
 {
 	const char *text = compose_text(build, "dockerfile_inline") ?: "";
 	_cleanup_(strv_freep) char **environment = strv_copy(b->builder.environment);
-	_cleanup_(strv_freep) char **argv = command_of(b, build, &environment);
+	_cleanup_(strv_freep) char **argv = command_of(b, build, contexts, &environment);
 	_cleanup_close_ int input = memfd_create("Dockerfile", MFD_CLOEXEC);
 
 	if (mode->setting)
@@ -273,7 +276,7 @@ static bool run_build(const struct building *b, const struct builder_mode *mode,
 		*caches = add_caches(&argv, mode, build);
 	add_option(&argv, "tag", draft);
 	strv_push(&argv, xstrdup("--"));
-	strv_push(&argv, xstrdup(compose_text(build, "context")));
+	strv_push(&argv, xstrdup(build_contexts_get(contexts, compose_text(build, "context"))));
 	return pwrite(input, text, strlen(text), 0) == (ssize_t)strlen(text) &&
 	       tool_run((const char *const *)argv, environment,
 			(int[]){ input, STDERR_FILENO, STDERR_FILENO }) == 0;
@@ -285,16 +288,24 @@ static int build_image(const struct building *b, const struct node *build, const
 	_cleanup_free_ char *nonce = id_new();
 	_cleanup_free_ char *draft =
 		xasprintf(IMAGE_BUILT "%s/%s:new-%s", b->project->manifest->ns, build->key, nonce);
+	_cleanup_(build_contexts_clear) struct build_contexts contexts = { 0 };
 	bool caches = false, built = false;
+	int code = 0;
 
 	if (!mode)
 		return failure_exit(FAILURE_FAILED);
+	code = build_contexts_add(&contexts, build, compose_text(build, "context"));
+	NODE_EACH (item, node_get(build, "additional_contexts"))
+		if (!code)
+			code = build_contexts_add(&contexts, build, node_text(item));
+	if (code)
+		return code;
 	terminal_line(stderr, "building service %s with %s", build->key, b->builder.engine);
-	built = run_build(b, mode, build, draft, &caches);
+	built = run_build(b, mode, build, &contexts, draft, &caches);
 	/* Which kinds of cache a builder supports shows only when it uses them. */
 	if (!built && caches) {
 		terminal_line(stderr, "building service %s again, without its caches", build->key);
-		built = run_build(b, mode, build, draft, NULL);
+		built = run_build(b, mode, build, &contexts, draft, NULL);
 	}
 	if (!built)
 		return session_refuse(

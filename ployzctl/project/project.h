@@ -71,6 +71,24 @@ bool builder_has(const struct builder_mode *mode, const char *option);
 /* Returns the next step after a failed build. */
 const char *builder_hint(const struct builder *builder);
 
+/* --- ignored.c (pure) */
+
+/* Whether these lines of a .dockerignore certainly exclude the relative path, and all below it. */
+bool ignored_for_certain(char *const *lines, const char *path);
+
+/* --- build-context.c */
+
+struct build_contexts {
+	struct pairs stand_ins; /* directory → temporary one that lacks its key files */
+	char *directory;	/* that has them, or NULL */
+};
+/* Looks for key files in a context of the build, warns of them, and makes a stand-in if needed. */
+int build_contexts_add(struct build_contexts *contexts, const struct node *build,
+		       const char *context);
+/* Returns what the builder gets for the context (borrowed). */
+const char *build_contexts_get(const struct build_contexts *contexts, const char *context);
+void build_contexts_clear(struct build_contexts *contexts);
+
 /* --- builds.c */
 
 /* Gives each service that is built the image that it runs now, for a plan that builds nothing. */

@@ -13,19 +13,8 @@
 static int has_value(struct ployzctl *ctl, const struct secret_version *version,
 		     struct secret_set *candidate, struct failure *failure)
 {
-	_cleanup_(secret_compared_freep) struct secret_compared *answer = NULL;
-	struct secret_set original = *candidate;
-	int r = 0;
+	const int r = version ? secrets_compare(ctl, version, candidate, failure) : 0;
 
-	if (!version)
-		return 0;
-	original.version = version->version;
-	original.sealed = version->sealed;
-	original.recipients = version->recipients;
-	original.n_recipients = version->n_recipients;
-	r = await_answer(ctl, SUBJECT_AGENT_COMPARE,
-			 &(struct secret_compare){ &original, candidate }, CHANGE_USEC, &answer,
-			 failure);
 	/* A deploy with such a plan's digest compares the values itself. */
 	if (failure->cause == CAUSE_UNAUTHORISED && ctl->verb->effect == VERB_READS) {
 		terminal_line(
@@ -36,7 +25,7 @@ static int has_value(struct ployzctl *ctl, const struct secret_version *version,
 		failure_clear(failure);
 		return 1;
 	}
-	return r < 0 ? r : answer->equal;
+	return r;
 }
 
 static void pin(const struct manifest *manifest, const char *name, int64_t version)
@@ -87,6 +76,7 @@ static int choose(struct project *project, const struct compose_secret *value,
 		if (r != 0)
 			return MIN2(r, 0);
 	}
+	disclosure_compare(project->ctl, secret, set);
 	set->keep = running;
 	pin(project->manifest, value->name, set->version);
 	strv_push(&project->supplied, xstrdup(value->name));

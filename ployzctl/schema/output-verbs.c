@@ -1,5 +1,6 @@
 /* The objects that each verb prints with --json (pure). */
 #include "lib/model/alert.h"
+#include "lib/model/invite.h"
 #include "lib/model/lost.h"
 #include "lib/model/pause.h"
 #include "lib/model/policy.h"
@@ -269,7 +270,10 @@ const struct output outputs[] = {
 	{ "operator grant", { &operator_record_schema, &secret_seal_schema } },
 	{ "operator ls", { &operator_record_schema } },
 	{ "operator rm", { &operator_record_schema } },
+	{ "operator rotate", { &password_change_schema } },
 	{ "operator prune", { &operator_record_schema } },
+	{ "token ls", { &invite_schema } },
+	{ "token rm", { &invite_schema } },
 
 	{ "quorum show", { &quorum_plan_schema } },
 	{ "quorum plan", { &quorum_plan_schema } },

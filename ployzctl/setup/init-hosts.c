@@ -136,7 +136,7 @@ static int read_context(struct bootstrap *bootstrap, struct failure *failure)
 
 	if (r < 0 || !context_exists(bootstrap->cluster))
 		return r;
-	r = config_read(context_rows, context, path, true, failure);
+	r = context_read(context, path, failure);
 	for (size_t i = 0; r == 0 && i < bootstrap->remote.n_hosts; i++)
 		if (is_member(bootstrap, &bootstrap->remote.hosts[i]) &&
 		    strv_contains(context->hosts, bootstrap->remote.hosts[i].destination))

@@ -50,12 +50,13 @@ static int resolve(const char *target, struct address *ret, struct strbuf *greet
 	return address_parse(words[0], 0, ret);
 }
 
-/* Returns 0, or an exit code after printing an error. */
-static int enrol(struct ployzctl *ctl, json_t *wanted)
+/* Clears *by_key unless every bus can accept the key. Returns 0, or an exit code after printing an
+ * error. */
+static int enrol(struct ployzctl *ctl, json_t *wanted, bool *by_key)
 {
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(strv_freep) char **namespaces = NULL;
+	_cleanup_(strv_freep) char **namespaces = NULL, **older = NULL;
 	const struct operator_record *own, *existing;
 	struct operator_record record = { .name = NULL };
 	const char *list = NULL;
@@ -86,8 +87,12 @@ static int enrol(struct ployzctl *ctl, json_t *wanted)
 		record.system = own->system;
 		record.cluster = own->cluster;
 	}
+	older = logins_older(&keyring);
+	*by_key = *by_key && !older;
+	record.no_password = *by_key;
 	if (operator_submit(ctl, &record, false, NULL, NULL, &failure) < 0)
 		return await_report(ctl, &failure);
+	logins_await_operator(ctl, &keyring, record.name);
 	return 0;
 }
 
@@ -107,11 +112,12 @@ static void add_problems(const struct ployzctl *ctl, json_t *answer)
 	json_object_set_new(answer, "found", codec_encode(&problem_list_schema, &list));
 }
 
-static int answer(const struct ployzctl *ctl, const json_t *request, const char *machine)
+static int answer(const struct ployzctl *ctl, const json_t *request, const char *machine,
+		  bool by_key)
 {
 	const struct context *own = &ctl->context;
 	_cleanup_(secret_text_freep) char *login =
-		own->user && own->password
+		own->user && own->password && !by_key
 			? xasprintf("%s %s %s", machine, own->user, own->password)
 			: NULL;
 	_cleanup_json_ json_t *json = json_pack(
@@ -119,6 +125,8 @@ static int answer(const struct ployzctl *ctl, const json_t *request, const char 
 		login, "key", json_is_true(json_object_get(request, "key")) ? own->key : NULL);
 	_cleanup_(secret_text_freep) char *text = NULL;
 
+	if (by_key)
+		json_object_set_new(json, "by_key", json_true());
 	if (json_is_true(json_object_get(request, "problems")))
 		add_problems(ctl, json);
 	text = json_text(json);
@@ -131,10 +139,12 @@ static int serve(struct ployzctl *ctl, const json_t *request)
 	_cleanup_(multiplex_freep) struct multiplex *multiplex = NULL;
 	_cleanup_free_ char *version = NULL, *server = NULL;
 	json_t *wanted = json_object_get(request, "operator");
+	bool by_key = json_is_true(json_object_get(request, "by_key"));
 	struct address address;
 	int r = session_find(ctl, &failure);
 
-	/* The workstation of an unprivileged account has the password itself. */
+	/* The workstation of an unprivileged account signs in with its key or its own copy of the
+	 * password. */
 	if (r < 0 && r != -EACCES)
 		return session_report(&failure);
 	if (ctl->context.hosts)
@@ -147,12 +157,14 @@ static int serve(struct ployzctl *ctl, const json_t *request)
 		return session_refuse(FAILURE_UNREACHABLE, "run `ployzctl doctor` on that machine",
 				      "cannot connect to the bus at %s: %s", bus_url(ctl),
 				      strerror(-r));
-	r = wanted && ctl->context.password ? enrol(ctl, wanted) : 0;
+	if (wanted && !ctl->context.password)
+		by_key = false;
+	r = wanted && ctl->context.password ? enrol(ctl, wanted, &by_key) : 0;
 	if (r)
 		return r;
 	signal(SIGPIPE, SIG_IGN);
 	/* The bus server is named after its machine. */
-	r = answer(ctl, request, ctl->local ?: server ?: "");
+	r = answer(ctl, request, ctl->local ?: server ?: "", by_key);
 	multiplex = multiplex_new(STDIN_FILENO, STDOUT_FILENO, resolve, ctl);
 	while (r == 0)
 		r = multiplex_step(multiplex, NULL, 0);

@@ -87,6 +87,19 @@ static void print_result(const struct setup *setup, bool changed)
 			      options->keep_containers ? "containers, " : "");
 }
 
+static void print_remains(const struct setup *setup)
+{
+	if (!setup->survey.cluster)
+		return;
+	fflush(stdout);
+	terminal_line(stderr, "the disk still has the volumes with their snapshots and old copies, "
+			      "the images and the journal");
+	terminal_line(stderr, "%s; before you give the disk away, wipe it",
+		      setup->options.keep_state
+			      ? "it also has the keys that decrypt the secrets"
+			      : "the deleted keys and secrets were not overwritten");
+}
+
 static int uninit(struct setup *setup)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -105,9 +118,11 @@ static int uninit(struct setup *setup)
 			     "remove Ployz from this machine", &code))
 		return code;
 	code = execute(setup, &steps);
-	if (!code)
-		print_result(setup, steps.count > 0);
-	return code;
+	if (code)
+		return code;
+	print_result(setup, steps.count > 0);
+	print_remains(setup);
+	return EXIT_DONE;
 }
 
 int verb_uninit(struct ployzctl *ctl, const struct command *command)

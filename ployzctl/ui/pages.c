@@ -1,5 +1,6 @@
 /* The open pages: their streams, what each watches, and when its topics are gathered. */
 #include "ployzctl/ui/ui.h"
+#include "ployzctl/quotes.h"
 
 #define BEAT_USEC 1000000ULL	/* lets both ends notice that the other has gone */
 #define SETTLE_USEC 300000ULL	/* a deploy appends several entries in a row */
@@ -12,7 +13,7 @@
 
 void page_send(struct page *page, json_t *event)
 {
-	_cleanup_free_ char *text = json_text(event);
+	_cleanup_free_ char *text = quotes_json_text(event);
 
 	json_decref(event);
 	if (web_backlog(page->request) > BACKLOG_MAX)

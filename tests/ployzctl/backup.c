@@ -72,9 +72,8 @@ static void add_secret(struct record_list *list, const char *name, const char *o
 	_cleanup_free_ char *owner = secret_public_key(owner_key);
 	_cleanup_free_ char *wrapped = secret_wrap(ret_key, owner);
 	struct recipient recipient = { (char *)"operator.old", owner, wrapped };
-	const struct secret_set set = {
-		(char *)"shop", (char *)name, 1, sealed, &recipient, 1, NULL, 0, 0
-	};
+	const struct secret_set set = { (char *)"shop", (char *)name, 1,
+					sealed,		&recipient,   .n_recipients = 1 };
 	_cleanup_(secret_freep) struct secret *secret =
 		secret_change(NULL, &set, "2026-01-01T00:00:00Z", "nonce", NULL);
 

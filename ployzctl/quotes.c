@@ -1,0 +1,165 @@
+/* Fetches a quote when it is printed, so that no text that a verb stores or sends has one.
+ * Callbacks print too, so these requests have a loop and a connection of their own. */
+#include "ployzctl/quotes.h"
+
+#include "lib/model/quote.h"
+
+#define ANSWER_USEC (3 * 1000000ULL)
+#define RETRY_USEC (30 * 1000000ULL) /* after a machine has not given its quotes */
+
+/* The quotes of one namespace on one machine. */
+struct source {
+	struct quote_list *list; /* NULL: none were given */
+	char **sought;		 /* the ids for which the machine has given its list */
+	struct failure failure;
+	uint64_t retry_usec; /* boot-time clock */
+	bool pending;
+};
+static struct {
+	const struct ployzctl *ctl;
+	sd_event *loop;
+	struct bus *bus;
+	struct map sources; /* NS/MACHINE → struct source */
+} session;
+
+static void on_answer(const struct failure *failure, void *answer, void *userdata)
+{
+	struct source *source = userdata;
+
+	source->pending = false;
+	if (failure) {
+		failure_copy(&source->failure, failure);
+		return;
+	}
+	quote_list_free(source->list);
+	source->list = codec_copy(&quote_list_schema, answer);
+}
+
+static void fetch(struct source *source, struct quote_reference *reference)
+{
+	struct bus_request *request = NULL;
+	int r = session.loop ? 0 : sd_event_new(&session.loop);
+
+	failure_clear(&source->failure);
+	if (r >= 0 && !session.bus)
+		r = session_sign_in(session.ctl, session.loop, &session.bus, &source->failure);
+	source->pending = r >= 0;
+	if (source->pending)
+		bus_ask(session.bus, SUBJECT_AGENT_QUOTES, reference->machine,
+			&(struct quote_request){ reference->ns }, ANSWER_USEC, on_answer, source,
+			&request);
+	while (source->pending && r >= 0)
+		r = sd_event_run(session.loop, UINT64_MAX);
+	if (source->pending)
+		bus_request_cancel(request);
+	if (r < 0 || failure_is_set(&source->failure))
+		source->retry_usec = boot_now_usec() + RETRY_USEC;
+	else
+		strv_push(&source->sought, xstrdup(reference->id));
+}
+
+static const char *find(const struct source *source, const char *id)
+{
+	for (size_t i = 0; source->list && i < source->list->n_quotes; i++)
+		if (streq(source->list->quotes[i].id, id))
+			return source->list->quotes[i].text;
+	return NULL;
+}
+
+static char *text_of(struct quote_reference *reference)
+{
+	_cleanup_free_ char *key = xasprintf("%s/%s", reference->ns, reference->machine);
+	struct source *source = map_get(&session.sources, key);
+
+	/* The alerts' checks are such a verb, and what they find leaves the cluster. */
+	if (session.ctl->verb && (session.ctl->verb->flags & VERB_HIDDEN))
+		return xstrdup("(shown by `ployzctl doctor`)");
+	if (!source) {
+		source = xcalloc(1, sizeof(*source));
+		map_put(&session.sources, key, source);
+	}
+	if (!find(source, reference->id) && !strv_contains(source->sought, reference->id) &&
+	    boot_now_usec() >= source->retry_usec)
+		fetch(source, reference);
+	if (find(source, reference->id))
+		return xstrdup(find(source, reference->id));
+	if (strv_contains(source->sought, reference->id))
+		return xstrdup("(no longer kept)");
+	if (source->failure.cause == CAUSE_UNAUTHORISED)
+		return xasprintf("(shown only to the operators of namespace %s)", reference->ns);
+	return xasprintf("(kept on machine %s, which does not answer)", reference->machine);
+}
+
+static void put(struct strbuf *out, const char *quote, bool in_json)
+{
+	_cleanup_json_ json_t *string = json_utf8(quote);
+	_cleanup_free_ char *escaped = json_text(string);
+
+	if (in_json)
+		strbuf_add(out, escaped + 1, strlen(escaped) - 2);
+	else
+		strbuf_puts(out, quote);
+}
+
+/* Returns NULL if the text has no reference. */
+static char *replace(const char *text, bool in_json)
+{
+	struct strbuf out = STRBUF_INIT;
+	struct quote_reference reference;
+
+	for (; session.ctl && quote_reference_find(text, &reference); text = reference.end) {
+		_cleanup_free_ char *quote = text_of(&reference);
+
+		strbuf_add(&out, text, (size_t)(reference.start - text));
+		put(&out, quote, in_json);
+	}
+	if (out.text)
+		strbuf_puts(&out, text);
+	return out.text;
+}
+
+static char *replace_in_text(const char *text)
+{
+	return replace(text, false);
+}
+
+char *quotes_insert(const char *text)
+{
+	char *replaced = text ? replace_in_text(text) : NULL;
+
+	return replaced ?: xstrdup(text);
+}
+
+char *quotes_json_text(const json_t *json)
+{
+	_cleanup_free_ char *text = json_text(json);
+	const bool is_output = streq(json_string_value(json_object_get(json, "kind")),
+				     progress_kind_names[PROGRESS_LINE]);
+	char *replaced = is_output ? NULL : replace(text, true);
+
+	return replaced ?: steal(text);
+}
+
+void quotes_begin(const struct ployzctl *ctl)
+{
+	session.ctl = ctl;
+	terminal_rewrite(replace_in_text);
+}
+
+static void source_free(void *value)
+{
+	struct source *source = value;
+
+	quote_list_free(source->list);
+	strv_free(source->sought);
+	failure_clear(&source->failure);
+	free(source);
+}
+
+void quotes_end(void)
+{
+	session.ctl = NULL;
+	bus_free(steal(session.bus));
+	sd_event_unref(steal(session.loop));
+	map_clear(&session.sources, source_free);
+}
