@@ -42,6 +42,8 @@ agentd.lend reader {"original":$SECRET}
 agentd.compare - {"original":$SECRET,"candidate":$SECRET}
 agentd.list all {"namespace":"shop"}
 agentd.logs reader {"stream":"a","namespace":"shop"}
+agentd.quotes reader {"namespace":"shop"}
+agentd.image.upload - {"namespace":"shop","image":"localhost/ployz/shop/web:0123456789abcdef"}
 agentd.firewall all {}
 agentd.image.copy - {"image":"a:1","digest":"$ID","from":"$machine"}
 agentd.image.save - {"digest":"$ID"}
@@ -85,6 +87,8 @@ meshd.store.accept - {}
 meshd.store.repair - {}
 meshd.store.dismiss - {}
 meshd.operator.add - {"name":"reader","namespaces":["*"],"cluster":true}
+meshd.operator.rotate - {}
+meshd.invite.rm - {"id":"abcdefghijkl"}
 meshd.operator.rm - {"name":"reader"}
 meshd.machine.set - {"machine":"$machine","name":"other"}
 meshd.machine.state - {"machine":"$machine","life_cycle":"draining"}

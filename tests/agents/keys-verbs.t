@@ -110,6 +110,9 @@ unfit upgrade-run
 all operator-ls
 - operator-rm pattern
 unfit operator-prune
+- operator-rotate --yes
+all token-ls
+- token-rm abcdefghijkl
 all quorum-show
 all quorum-plan 1
 unfit quorum-set 3

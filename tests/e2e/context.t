@@ -24,7 +24,7 @@ echo "restrict,command=\"ployzctl context serve --bus $bus\" $(cat "$ssh_dir/use
 ok 'a machine that has joined adds the operator' ployzctl context add prod ssh://root@m2 ssh://root@m1
 ok '--machine reaches the other one' ployzctl --context prod --machine m1 lease ls
 ok 'an operator for CI is added' ployzctl --context prod operator add ci --namespaces shop --file "$work/ci.conf"
-is "$(grep -c '^login = ' "$work/ci.conf")" 2 'its file has a password for each host'
+is "$(grep -c '^login = ' "$work/ci.conf")" 0 'its file has no password'
 ok 'the job adds its context' ployzctl context add ci ssh://ci@m2 ssh://ci@m1 --from "$work/ci.conf"
 ok 'the first host is switched off' fault kill m2
 for context in prod ci; do

@@ -121,6 +121,28 @@ as leased append ployz.v1.intent.namespace.shop '{"namespace":"shop","revision":
 admit mooooooooooo older "$key"
 like "$out" '"ok":.*"id":"mooooooooooo"' 'the same token admits it when no namespace uses the feature'
 
+# --- revoked tokens
+ctl token rm "$invite"
+like "$code $err" '^6 .*has used it' 'a used token cannot be revoked'
+invite
+ctl token ls
+like "$out" "^$invite " 'token ls lists an unused one'
+ctl token rm "$invite"
+admit mrrrrrrrrrrr other "$(guest key)"
+like "$out" 'the invite was revoked' 'a revoked token admits no machine'
+ok 'and its invite ends' within 30 grep -q "\"invite\":\"$invite\"[^}]*\"ended\":true" "$state/guests.json"
+for change in 'add ada --namespaces shop' 'rm ada'; do
+	ctl operator add ada --cluster --file "$work/ada.conf"
+	guest new >"$work/guest"
+	guest_secret=$(sed -n 1p "$work/guest")
+	run env BUS_SIGN="$work/ada.conf" bus "$url" operator: request "ployz.v1.$machine.meshd.invite" "$(sed -n 2p "$work/guest")"
+	invite=$(json '$j->{ok}{invite}')
+	# shellcheck disable=SC2086 # a list of words
+	ctl operator $change
+	admit mrrrrrrrrrrr other "$(guest key)"
+	like "$out" 'the invite was revoked' "nor does one after \`operator $change\`"
+done
+
 # --- the token of another cluster
 invite
 own=$fingerprint

@@ -192,4 +192,5 @@ cp "$credentials/operator.conf" "$work/8/etc/credentials"
 arrives 8 "$(ployzctl --context "$work/carol.conf" machine invite --keep-store 2>"$work/invite.err")"
 is "$(scopes_of 8)" '"namespaces":["shop"],"cluster":true' \
 	"it gets no more than the inviter's scopes, and a new key in place of one that it had before"
+like "$(first operator rm carol 2>&1)" 'carol has added machine .*machine rm' "the inviter's removal names the machine"
 done_testing

@@ -194,6 +194,19 @@ ok 'a restart that meshd requests from its unit' within 30 replaced store "$stor
 on m1 sh -c 'echo "# an older one" >>/run/ployz/nats.conf && /usr/lib/ployz/meshd --prepare' 2>/dev/null
 ok 'a reload after a change of the configuration' within 30 journal nats 'Reloaded'
 
+bus=$(pid_of nats) timerd=$(pid_of timerd)
+within 60 on m1 ployzctl lease ls
+is "$(on m1 ployzctl operator add ada --read-only --file /root/ada.conf 2>&1 >/dev/null)" '' 'the bus confirms a new operator'
+ok 'whose key signs in' on m1 ployzctl --context /root/ada.conf ns ls
+on m1 sh -c 'grep -v "^operator\|^signing-key" /etc/ployz/credentials/operator.conf >/root/old.conf'
+ok 'the password is replaced' on m1 ployzctl operator rotate --yes
+like "$(on m1 ployzctl --context /root/old.conf ns ls 2>&1)" 'wrong password' 'the old one is refused'
+is "$(on m1 stat -c '%a %U:%G' /etc/ployz/credentials/operator.conf)" '640 root:ployz' 'its file keeps its group'
+ok 'timerd starts again with the new one' within 30 replaced timerd "$timerd"
+ok 'the operator is removed' on m1 ployzctl operator rm ada
+like "$(on m1 ployzctl --context /root/ada.conf ns ls 2>&1)" 'operator ada does not exist' 'and is refused'
+is "$(pid_of nats) $(lab_failed m1)" "$bus " 'without a restart of the bus, or a failed unit'
+
 cp "$BUILD/tool/bus" "$(lab_root m1)/usr/lib/ployz/test-bus"
 password=$(on m1 sed -n 's/^password = //p' /etc/ployz/credentials/meshd.conf)
 member() { # member LIFE-CYCLE: the record of another machine
@@ -241,7 +254,7 @@ on m1 sh -c '
 	systemctl daemon-reload
 	cd /run/systemd/system && systemctl start attempts-*.service'
 is "$(on m1 sh /usr/lib/ployz/attempts control | grep -v ^SUCCEEDED)" '' 'without its unit root succeeds in all that follows'
-for unit in $running prepare mesh certd-prepare gateway-prepare filter reload restart; do
+for unit in $running prepare logins mesh certd-prepare gateway-prepare filter reload restart; do
 	attempts=0
 	while IFS='|' read -r result what protection; do
 		attempts=$((attempts + 1))

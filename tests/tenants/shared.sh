@@ -210,6 +210,9 @@ verb logs 'namespace pay' --gateway pay
 verb 'operator add' 'the cluster' eve --namespaces pay --file "$work/more.conf"
 verb 'operator grant' 'the cluster' m2
 verb 'operator prune' works
+verb 'operator rotate' 'the cluster' --yes
+verb 'token ls' works
+verb 'token rm' 'the cluster' abcdefghijkl
 verb port-forward 'namespace pay' pay/web 8080
 verb promote 'namespace pay' pay-test pay
 verb rebalance 'namespace pay' pay

@@ -13,26 +13,14 @@ apart "$0"
 . tests/lib/engine.sh
 . tests/lib/crash.sh
 . tests/lib/lab.sh
+. tests/lib/commands.sh
 . tests/hosts/registry.sh
 
 lab=$ENGINE_TMPDIR/lab
 export LAB_ENGINE INSECURE='192.0.2.1:5000 localhost localhost:5000 images.pay.test m2.test:5000'
 
-ctl() {
-	on m1 "$@"
-}
 eve() {
 	key eve "$@"
-}
-key() { # key OPERATOR VERB…
-	local name="$1"
-	shift
-	ployzctl --context "$work/$name.conf" "$@"
-}
-at() { # at MACHINE FUNCTION…: runs a function of tests/lib/engine.sh on that machine's engine.
-	DOCKER_HOST=unix://$lab/$1/run/docker.sock
-	shift
-	"$@"
 }
 id_on() { # id_on MACHINE IMAGE
 	at "$1" engine_api GET "/images/$2/json" 2>/dev/null | grep -o '"Id":"[^"]*"' | head -n 1 | cut -d '"' -f 4
@@ -42,20 +30,6 @@ id_on() { # id_on MACHINE IMAGE
 eve_bus() {
 	inside m1 env BUS_SIGN="$work/eve.conf" bus "$(sed -n 's/^bus = //p' "$work/eve.conf")" \
 		"operator:$(sed -n 's/^password = //p' "$work/eve.conf")" "$@"
-}
-
-# must COMMAND…: records a problem of the case unless the command succeeds. Its output is in $work/output.
-must() {
-	"$@" >"$work/output" 2>&1 </dev/null || wrong "$* ended with $?: $(cat "$work/output")"
-}
-prints() { # prints REGEX: the last command's output matches.
-	grep -Eq -e "$1" "$work/output" || wrong "expected '$1' in: $(cat "$work/output")"
-}
-fails() { # fails REGEX COMMAND…
-	local reason="$1"
-	shift
-	! "$@" >"$work/output" 2>&1 </dev/null || wrong "$* succeeded: $(cat "$work/output")"
-	prints "$reason"
 }
 
 # evil 'SERVICES' ['MORE']: writes $work/evil.yaml; the arguments are the contents of YAML maps.
@@ -86,10 +60,6 @@ pay_has() {
 	for missing; do
 		grep -Eq -e "$missing" "$work/expected" || return 1
 	done
-}
-
-prepared() { # prepared WHAT: ends the test if a `must` has failed.
-	[ -z "$problems" ] || bail "cannot prepare $1: $(echo "$problems" | tr '\n' ' ')"
 }
 
 ip address add 192.0.2.1/32 dev lo

@@ -1,0 +1,99 @@
+# shellcheck shell=dash
+# shellcheck disable=SC2154 # the libraries set the variables
+# A key for previews deploys its builds to a branch, and gets nothing more. The engine of m2 is the job's own.
+. tests/access/access.sh
+
+project=$work/project
+
+job() { # job VERB…: runs ployzctl as the job does.
+	(cd "$project" && DOCKER_HOST=unix://$lab/m2/run/docker.sock TMPDIR=$work/tmp PATH=$work/bin:$PATH key ci "$@")
+}
+names_on_m1() {
+	at m1 engine_api GET /images/json | grep -o '"RepoTags":\[[^]]*' | cut -d '[' -f 2 | tr ',' '\n' | sort | xargs
+}
+# saves SCRIPT: the script changes each archive of `docker save`, which is extracted in its directory.
+saves() {
+	cat >"$work/bin/docker" <<-END
+	#!/bin/sh
+	[ "\$1" = save ] || exec $(command -v docker) "\$@"
+	cd "\$(mktemp -d -p $work)" && $(command -v docker) "\$@" | tar -x && { $1; } && tar -c -- *
+	END
+	chmod 755 "$work/bin/docker"
+	echo "$1" >"$project/app.txt"
+}
+shop() { # shop ['KEYS']
+	echo "{namespace: shop, services: {web: {image: '$image', command: [/bin/testsvc], stop_grace: 0s, ports: {h: {port: 8080}},
+		routes: [{http: {port: h, hosts: [shop.test], tls: {secret: cert}}}], placement: {machines: [m1]}${1:+, $1}}}}" |
+		tr -d '\n\t' >"$work/shop.yaml"
+	must ctl deploy -f "$work/shop.yaml"
+}
+
+access_start 2
+mkdir -p "$project/deep" "$project/ignored" "$work/tmp" "$work/bin"
+at m2 engine_image "$image" || bail 'm2 takes no image'
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=shop.test \
+	-addext subjectAltName=DNS:shop.test >"$work/pem" 2>/dev/null
+for name in cert next-cert; do
+	must ctl secret set shop/$name --file "$work/pem"
+done
+set_secret shop/pw value
+shop
+add_key ci --namespaces 'pr-*' --branch-from shop
+prepared 'the source'
+
+must key ci branch shop pr-1 --yes
+must ctl branch shop pr-2 --yes
+must ctl secret ls
+prints 'pr-1.*pw'
+lacks 'pr-.*cert'
+shop 'files: {/pem: {secret: cert}}'
+fails 'first give the branch its own' key ci branch shop pr-3 --yes
+must ctl branch shop staging --yes
+must ctl exec staging/web -- cat /pem
+prints 'PRIVATE KEY'
+case_result "refused: getting the private key of the source's certificate (agentd withholds it)"
+
+fails 'for the off-site backups' key ci schedule add offsite --cron '0 0 29 2 *' -- restart pr-1/web
+for number in $(seq 20); do
+	must key ci schedule add "s$number" --cron '0 0 29 2 *' -- restart pr-1/web
+done
+fails 'may have 20 schedules' key ci schedule add more --cron '0 0 29 2 *' -- restart pr-1/web
+must ctl offsite set "$work/repository" --recovery-file "$project/deep/notes.txt"
+case_result "refused: using up the cluster's schedules (limit of a narrow key)"
+
+cp "$work/ci.conf" "$project/ci.conf"
+cp "$work/ci.conf" "$project/ignored/ci.conf"
+echo ignored >"$project/.dockerignore"
+echo first >"$project/app.txt"
+ln -s app.txt "$project/link"
+printf 'FROM %s\nCOPY . /app\n' "$image" >"$project/Dockerfile"
+echo 'services: {web: {build: ., command: [/bin/testsvc], stop_grace_period: 0s}}' >"$project/compose.yaml"
+must job deploy --namespace pr-1
+prints 'ci.conf is a context, and is left out'
+prints 'notes.txt is a recovery file, and is left out'
+lacks ignored/
+must key ci exec pr-1/web -- sh -c 'cat /app/link && ls -R /app'
+prints '^first$'
+lacks 'ci.conf|notes.txt|ignored'
+[ -z "$(ls "$work/tmp")" ] || wrong "the build leaves $(ls "$work/tmp")"
+[ -s "$project/ci.conf" ] || wrong 'the context is gone'
+case_result "the key deploys its build, which has no context and no recovery file, on $LAB_ENGINE"
+
+before=$(at m1 engine_api GET "/images/$image/json" | grep -o '"Id":"[^"]*"')
+saves "sed -i 's,localhost/ployz/pr-1/web:[0-9a-f]*,$image,' ./*.json"
+must job deploy --namespace pr-1
+[ "$(at m1 engine_api GET "/images/$image/json" | grep -o '"Id":"[^"]*"')" = "$before" ] || wrong "$image has changed"
+[ "$(names_on_m1 | grep -o localhost/ployz/pr-1/web | wc -l)" = 2 ] || wrong "m1 has $(names_on_m1)"
+case_result "held: uploading an archive with the name of another image, on $LAB_ENGINE (agentd discards the names)"
+
+before=$(names_on_m1)
+saves "find . -type f -size +100k -exec truncate -s +512 {} +"
+fails 'a layer does not have its digest' job deploy --namespace pr-1
+for name in "$image" localhost/ployz/shop/web:0123456789abcdef localhost/ployz/pr-1/../shop/web:0123456789abcdef; do
+	inside m1 env BUS_SIGN="$work/ci.conf" bus "$(sed -n 's/^bus = //p' "$work/ci.conf")" operator: \
+		request "ployz.v1.$(id_of m1).agentd.image.upload" "{\"namespace\":\"pr-1\",\"image\":\"$name\"}" >"$work/output" 2>&1
+	prints 'image must be localhost/ployz/pr-1/SERVICE'
+done
+[ "$(names_on_m1)" = "$before" ] || wrong "m1 has $(names_on_m1)"
+case_result "refused: uploading a changed layer or another name, on $LAB_ENGINE (agentd verifies both)"
+done_testing
