@@ -79,9 +79,9 @@ void readers_publish(const struct leased *leased, const struct deploy *record,
 		r = bus_publish(leased->daemon->bus, subject, NULL, &forwarded, text, strlen(text));
 	/* Progress events are not durable by design: a client that misses one polls the record. */
 	if (r < 0)
-		log_debug("cannot publish the progress of deploy %s: %s; clients will poll its "
-			  "record",
-			  record->deploy, strerror(-r));
+		log_write(is_end ? LOG_INFO : LOG_DEBUG, NULL,
+			  "cannot publish the %s of deploy %s: %s; clients will poll its record",
+			  is_end ? "end" : "progress", record->deploy, strerror(-r));
 	readers_send(leased, record, progress);
 }
 

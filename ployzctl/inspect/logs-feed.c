@@ -25,6 +25,7 @@ struct source {
 	enum source_state state;
 	struct bus_request *request;
 	bool repeated; /* the request was sent again after a timeout */
+	bool refused; /* the last answer was a refusal */
 	int64_t pages; /* received in this stream */
 	struct agent_streaming *page;
 	size_t next;	      /* index of the first line that has not been printed */
@@ -293,6 +294,14 @@ static void take_older(struct source *source)
 
 static void take_failure(struct source *source, const struct failure *failure)
 {
+	const bool was_refused = source->refused;
+
+	/* An agentd that has just started may refuse a request once. */
+	source->refused = failure->code == FAILURE_REFUSED;
+	if (source->refused && !was_refused && source->feed->query->options.follow) {
+		ask(source);
+		return;
+	}
 	/* A request also times out while this process waits for the reader of its output. */
 	if (source->pages && failure->code == FAILURE_TIMEOUT && !source->repeated) {
 		source->repeated = true;
@@ -307,10 +316,10 @@ static void take_failure(struct source *source, const struct failure *failure)
 		ask(source);
 		return;
 	}
-	if (source->state != SOURCE_FAILING)
+	if (source->state != SOURCE_FAILING || source->refused)
 		session_report(failure);
 	source->feed->code = EXIT_NO;
-	source->state = source->feed->query->options.follow ? SOURCE_FAILING : SOURCE_ENDED;
+	source->state = source->feed->query->options.follow && !source->refused ? SOURCE_FAILING : SOURCE_ENDED;
 }
 
 static void on_answer(const struct failure *failure, void *answer, void *userdata)
@@ -327,6 +336,7 @@ static void on_answer(const struct failure *failure, void *answer, void *userdat
 	if (source->state == SOURCE_FAILING)
 		terminal_line(stderr, "ployzctl: machine %s is reachable again", source->machine);
 	source->repeated = false;
+	source->refused = false;
 	source->output->wanted->instances += page->instances;
 	if (page->page)
 		take_page(source, page);

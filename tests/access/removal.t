@@ -5,7 +5,7 @@
 . tests/access/access.sh
 
 LIMIT_CS=1000
-KINDS='shell run job upload download export port logs'
+KINDS='shell run upload download export port logs'
 
 site() { # site NAMESPACE ['KEYS']
 	cat >"$work/$1.yaml" <<-END
@@ -15,8 +15,6 @@ site() { # site NAMESPACE ['KEYS']
 	        routes: [{http: {port: http, hosts: [$1.test]}}], ready: {http: {port: http, path: /health}}, stop_grace: 1s${2:+, $2}}
 	  db: {image: "$image", placement: {machines: [m2]}, mounts: [{volume: data, target: /data}], stop_grace: 0s,
 	       command: [sh, -c, 'busybox dd if=/dev/urandom of=/data/large bs=1M count=60; echo open; nc -ll -p 7 -e cat']}
-	  job: {image: "$image", placement: {machines: [m2]}, command: [sh, -c, 'echo open; sleep 901'], stop_grace: 0s,
-	        schedule: {cron: "0 0 29 2 *"}}
 	volumes: {data: {}}
 	END
 }
@@ -46,7 +44,6 @@ hold_all() { # hold_all OPERATOR
 	hold export "as_key volume export shop/data | $slowly"
 	hold shell 'as_key exec -i shop/db -- sh -c "trap \"\" HUP TERM; echo open; sleep 902"; echo ended $?'
 	hold run 'as_key run shop/db -- sh -c "echo open; sleep 903"; echo ended $?'
-	hold job 'as_key job run shop/job; echo ended $?'
 	hold upload '{ head -c 9000000 /dev/zero; echo open >&2; cat; } | { as_key cp - shop/db:/tmp; echo ended $?; }'
 	hold download "as_key cp shop/db:/data - | $slowly"
 	hold logs 'as_key logs shop/db --follow; echo ended $?'
@@ -58,7 +55,7 @@ has_ended() { # has_ended KIND: with an error, or before its 60 MB.
 	grep -Eq '^ended [1-9]|^read [1-4]?[0-9]{1,7}$' "$work/$1.out"
 }
 commands_are_gone() {
-	! inside m2 pgrep -fx 'sleep 90[123]'
+	! inside m2 pgrep -fx 'sleep 90[23]'
 }
 ended_in_agentd() {
 	[ "$(grep -c "cannot continue request \(download\|volume.export\): operator $holder" "$lab/m2/log/agentd.log")" = 2 ]

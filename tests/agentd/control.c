@@ -1,6 +1,7 @@
 /* Tests instances and pre_deploy commands with unusual answers and events from the engine, and with
  * commands that arrive while an engine request is pending. */
 #include "tests/lib/quoted.h"
+#include "tests/lib/surroundings.h"
 
 #define RUN "shop.web.-1.d1"
 #define HTTP \
@@ -331,7 +332,7 @@ static void failure_output(void)
 	has_part(awaited("/logs")->url, "tail=200", "the last lines are read");
 	send_event("die", "1", 0);
 	answer_held("/logs", 200, "['its output']");
-	has_reason("its output", "a repeated exit event does not discard them");
+	has_quoted_reason("its output", "a repeated exit event does not discard them");
 	world_end();
 }
 
@@ -417,7 +418,7 @@ static void exec_probes(void)
 	fake_piece(awaited("/exec/e1/start"), 200, first, strlen(first));
 	answer_held("/exec/e1/start", 200, NULL);
 	answer_held("/exec/e1/json", 200, "{'ExitCode':3}");
-	has_reason(reason, "a failure quotes 200 printable characters");
+	has_quoted_reason(reason, "a failure quotes 200 printable characters");
 	world_end();
 }
 

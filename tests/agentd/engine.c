@@ -1,6 +1,7 @@
 /* Tests agentd's use of the engine (listings, images, exec, output, events and an unreachable
  * engine), its progress messages and its shutdown. */
 #include "tests/lib/quoted.h"
+#include "tests/lib/surroundings.h"
 
 static struct deploy_of d1;
 

@@ -1,6 +1,7 @@
 /* Tests agentd's facts: the last query before the commit, which changes are appended, another
  * machine with the same id, and running pre_deploy commands. */
 #include "tests/lib/quoted.h"
+#include "tests/lib/surroundings.h"
 
 static struct deploy_of d1;
 

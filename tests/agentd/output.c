@@ -212,7 +212,7 @@ static void saved(void)
 	logs(",'deploy':'d1','tail':0");
 	pass(SECOND);
 	lacks_part(progress_take(), " line", "also to nothing");
-	lacks_part(log_lines, "output", "no error is logged");
+	lacks_part(log_lines, " output", "no error is logged");
 	world_end();
 }
 

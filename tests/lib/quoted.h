@@ -26,4 +26,11 @@ static inline const char *quoted(const char *text)
 	return text;
 }
 
+static inline void has_quoted_reason(const char *part, const char *name)
+{
+	_cleanup_free_ char *reason = published_field("shop", WEB, "reason");
+
+	has_part(quoted(reason), part, name);
+}
+
 #endif

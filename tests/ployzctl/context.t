@@ -44,7 +44,7 @@ down=ssh://root@127.0.0.1:$(free_port)
 answers 0 'context prod added, as operator alice' 'a context is added' context add prod ssh://root@one ssh://root@two --operator alice
 is "$(stat -c %a "$saved" "$saved/prod.conf" | xargs)" '700 600' 'only its owner can read it'
 is "$(grep -rlF "$(sed -n 's/^signing-key = //p' "$saved/prod.conf")" "$work")" "$saved/prod.conf" 'no other file has its key'
-is "$(cut -d ' ' -f 1 "$saved/prod.conf" | xargs)" 'ssh ssh operator signing-key' 'it has no secret of the machine'
+is "$(cut -d ' ' -f 1 "$saved/prod.conf" | xargs)" 'ssh ssh operator signing-key sign-in' 'it has no secret of the machine'
 answers 0 'alice +[^ ]*.*cluster' '--context selects it' --context prod operator ls
 answers 0 'using context prod' 'it is chosen' context use prod
 answers 0 'prod +\* +alice +ssh://root@one ssh://root@two' 'and listed' context ls
@@ -75,10 +75,13 @@ answers 0 'stored' 'it changes its namespace' --context ci secret set shop/token
 answers 6 'ci.*blog|^6 .*blog.*ci' 'but no other' --context ci secret set blog/token -f "$work/ployz.conf"
 ployzctl --context "$own" operator add job --namespaces shop --file "$work/job.conf" >/dev/null
 answers 0 'as operator job' 'a file that was written on the machine works too' context add job ssh://ci@two --from "$work/job.conf"
-sed 's/^password = /&x/' "$work/job.conf" >"$work/wrong.conf"
-answers 3 'password is wrong' 'a wrong password is named' context add bad ssh://ci@two --from "$work/wrong.conf"
+{ grep -v '^sign-in\|^user' "$work/job.conf" && grep '^user\|^password' "$own"; } >"$work/older.conf"
+sed 's/^password = /&x/' "$work/older.conf" >"$work/wrong.conf"
+answers 0 'as operator job' 'the key replaces a wrong password' context add older ssh://ci@two --from "$work/wrong.conf"
 ployzctl operator rm job >/dev/null
-answers 6 'no operator job' 'a revoked key is refused' context add bad ssh://ci@two --from "$work/job.conf"
+answers 3 'password is wrong' 'without a valid key, a wrong password is named' context add bad ssh://ci@two --from "$work/wrong.conf"
+answers 6 'no operator job' 'a revoked key is refused' context add bad ssh://ci@two --from "$work/older.conf"
+answers 6 'cannot sign in.*operator job does not exist' 'already by the bus, if it has no password' context add bad ssh://ci@two --from "$work/job.conf"
 
 # --- an installed machine, whose credentials are incomplete
 
