@@ -5,6 +5,7 @@
  * useless to anyone but a member. Only the last two decrypt the value itself. */
 #include "agentd/reseal.h"
 
+#include "lib/model/release.h"
 #include "lib/model/tls.h"
 
 #include <sodium.h>
@@ -22,7 +23,7 @@ struct reseal {
 	struct bus_call *call;
 	struct keyring keyring;
 	struct store_reading *reading;
-	struct bus_request *request; /* for the head of the original */
+	struct bus_request *request; /* for the head or the manifest of the original */
 };
 static LIST_HEAD(, reseal) reseals = LIST_HEAD_INITIALIZER(reseals);
 static size_t n_reseals;
@@ -94,24 +95,12 @@ static bool open_original(const struct agentd *agentd, const struct secret_set *
 	       secret_open(&about, original->sealed, ret_key, ret_value, ret_size) == 0;
 }
 
-/* Whether a route of the source has the secret as its certificate, and the operator may only branch
- * that namespace. */
-static bool must_withhold(const struct reseal *reseal, const struct secret_set *original,
-			  const struct stream_entry *entry)
+static bool is_of_route(const struct head *head, const char *name)
 {
-	const char *name = bus_call_signer(reseal->call)->operator_;
-	const struct operator_record *signer = keyring_operator(&reseal->keyring, name);
-	_cleanup_(head_freep) struct head *head = NULL;
-
-	if (!name || !entry || (signer && scope_has_namespace(signer, original->ns)))
-		return false;
-	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
-			NULL) < 0)
-		return true;
 	for (size_t i = 0; i < head->n_routes; i++) {
 		const struct setting *certificate = head->routes[i].options.tls.secret;
 
-		if (certificate && streq(certificate->secret, original->name))
+		if (certificate && streq(certificate->secret, name))
 			return true;
 	}
 	return false;
@@ -131,12 +120,12 @@ static int rebind(const struct reseal *reseal, const struct secret_rebind *reque
 	*set = (struct secret_set){ .ns = xstrdup(to.ns),
 				    .name = xstrdup(to.name),
 				    .version = to.version };
-	if (withhold) {
+	if (strstr(value, "-BEGIN CERTIFICATE-") && strstr(value, "PRIVATE KEY-"))
+		set->content = SECRET_CERTIFICATE;
+	if (withhold && set->content == SECRET_CERTIFICATE) {
 		set->content = SECRET_WITHHELD;
 		set->sealed = secret_seal(&to, WITHHELD, strlen(WITHHELD), &key);
 	} else {
-		if (strstr(value, "-BEGIN CERTIFICATE-") && strstr(value, "PRIVATE KEY-"))
-			set->content = SECRET_CERTIFICATE;
 		set->sealed = secret_seal(&to, value, size, &key);
 	}
 	secret_value_free(value, size);
@@ -145,10 +134,9 @@ static int rebind(const struct reseal *reseal, const struct secret_rebind *reque
 	return 0;
 }
 
-static void on_rebind_head(const struct failure *failure, const struct stream_entry *entry,
-			   void *userdata)
+/* `withhold` applies if the value is a certificate with its key. */
+static void finish_rebind(struct reseal *reseal, const struct failure *failure, bool withhold)
 {
-	struct reseal *reseal = userdata;
 	const struct secret_rebind *request = bus_call_request(reseal->call);
 	const struct secret_set *original = request->original;
 	_cleanup_(secret_set_freep) struct secret_set *set = codec_new(&secret_set_schema);
@@ -158,7 +146,7 @@ static void on_rebind_head(const struct failure *failure, const struct stream_en
 	reseal->request = NULL;
 	if (failure)
 		bus_call_fail(reseal->call, failure);
-	else if (rebind(reseal, request, must_withhold(reseal, original, entry), set) < 0)
+	else if (rebind(reseal, request, withhold, set) < 0)
 		bus_call_failf(reseal->call, FAILURE_REFUSED, hint,
 			       "cannot copy secret %s/%s: machine %s cannot decrypt it",
 			       original->ns, original->name,
@@ -168,14 +156,52 @@ static void on_rebind_head(const struct failure *failure, const struct stream_en
 	reseal_free(reseal);
 }
 
+static void on_rebind_release(const struct failure *failure, const struct stream_entry *entry,
+			      void *userdata)
+{
+	struct reseal *reseal = userdata;
+	const struct secret_rebind *request = bus_call_request(reseal->call);
+	const struct secret_set *original = request->original;
+	_cleanup_(release_freep) struct release *release = NULL;
+	bool is_used = false;
+
+	if (entry && codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT,
+				 (void **)&release, NULL) == 0)
+		is_used = streq(release->manifest->ns, original->ns) &&
+			  secret_pinned(release->manifest, original->name);
+	finish_rebind(reseal, failure, !is_used);
+}
+
+static void on_rebind_head(const struct failure *failure, const struct stream_entry *entry,
+			   void *userdata)
+{
+	struct reseal *reseal = userdata;
+	const struct secret_rebind *request = bus_call_request(reseal->call);
+	_cleanup_(head_freep) struct head *head = NULL;
+
+	if (entry)
+		codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
+			    NULL);
+	if (!head || !head->release || is_of_route(head, request->original->name))
+		finish_rebind(reseal, failure, true);
+	else
+		stream_at(reseal->agentd->daemon->bus, STORE_DOMAIN, STREAM_MANIFESTS,
+			  (uint64_t)head->release, HEAD_USEC, on_rebind_release, reseal,
+			  &reseal->request);
+}
+
+/* An operator who may only branch the source gets a certificate only if a service of the source has
+ * it, and no route. */
 static void on_rebind_keyring(const struct failure *failure, void *userdata)
 {
 	struct reseal *reseal = userdata;
 	const struct secret_rebind *request = bus_call_request(reseal->call);
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, request->original->ns, NULL);
+	const char *name = bus_call_signer(reseal->call)->operator_;
+	const struct operator_record *signer = keyring_operator(&reseal->keyring, name);
 
-	if (failure)
-		on_rebind_head(failure, NULL, reseal);
+	if (failure || !name || (signer && scope_has_namespace(signer, request->original->ns)))
+		finish_rebind(reseal, failure, false);
 	else
 		stream_last(reseal->agentd->daemon->bus, STORE_DOMAIN, STREAM_INTENT, subject,
 			    HEAD_USEC, on_rebind_head, reseal, &reseal->request);

@@ -30,6 +30,19 @@ void adoption_admit(int fd, void *userdata)
 	transfer->job = job_start(transfer->agentd, &job, fd, on_copied, transfer);
 }
 
+void adoption_revoke(const struct failure *failure, void *userdata)
+{
+	struct transfer *transfer = userdata;
+
+	if (transfer->step.state == VOLUME_STEP_RUNNING) {
+		timer_free(steal(transfer->input));
+		tickets_revoke(transfer->agentd->tickets, transfer);
+		job_cancel(steal(transfer->job));
+		transfer_fail(transfer, failure->hint, "%s", failure->message);
+	}
+	authority_free(steal(transfer->authority));
+}
+
 static void on_no_input(void *userdata)
 {
 	struct transfer *transfer = userdata;

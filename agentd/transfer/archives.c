@@ -219,6 +219,9 @@ void archives_import(struct bus_call *call, void *object, void *userdata)
 
 		if (transfer->input && streq(order->command.ns, request->ns) &&
 		    streq(order->command.deploy, request->id)) {
+			authority_free(transfer->authority);
+			transfer->authority =
+				authority_new(agentd->daemon, call, adoption_revoke, transfer);
 			answer_ticket(agentd, call, adoption_admit, transfer);
 			return;
 		}

@@ -58,22 +58,23 @@ enum transfer_task {
 };
 struct transfer {
 	struct agentd *agentd;
-	struct volume_order *order; /* the deploy and the copy */
-	const char *ns;		    /* of the copy; points into `order` */
-	char *name;		    /* of the engine volume */
-	char *path;		    /* its directory; NULL: not known yet */
-	enum transfer_task task;    /* the current or last task */
-	struct volume_step step;    /* the state of that task */
-	bool ended;		    /* no more commands are executed */
-	int64_t passes;		    /* passes that have succeeded */
-	bool complete;		    /* the last pass has succeeded; on the source, it was final */
-	struct volume_send *send;   /* the last pass that was requested, or NULL */
-	char *listing;		    /* the helper's name for the state of the passes, or NULL */
-	bool native;		    /* the passes are btrfs streams */
-	bool confirmed;		    /* the new copy is complete and synced */
-	char *source;		    /* the directory to adopt or clone, or the basis, or NULL */
-	char *original;		    /* the engine volume to clone, or NULL */
-	struct timer *input;	    /* set while an import waits for the operator */
+	struct volume_order *order;  /* the deploy and the copy */
+	const char *ns;		     /* of the copy; points into `order` */
+	char *name;		     /* of the engine volume */
+	char *path;		     /* its directory; NULL: not known yet */
+	enum transfer_task task;     /* the current or last task */
+	struct volume_step step;     /* the state of that task */
+	bool ended;		     /* no more commands are executed */
+	int64_t passes;		     /* passes that have succeeded */
+	bool complete;		     /* the last pass has succeeded; on the source, it was final */
+	struct volume_send *send;    /* the last pass that was requested, or NULL */
+	char *listing;		     /* the helper's name for the state of the passes, or NULL */
+	bool native;		     /* the passes are btrfs streams */
+	bool confirmed;		     /* the new copy is complete and synced */
+	char *source;		     /* the directory to adopt or clone, or the basis, or NULL */
+	char *original;		     /* the engine volume to clone, or NULL */
+	struct timer *input;	     /* set while an import waits for the operator */
+	struct authority *authority; /* of the operator who sends an archive */
 	struct freeze *freeze;
 	struct inventory *inventory;
 	struct dial *dial;
@@ -192,6 +193,8 @@ void passes_confirm(struct bus_call *call, void *request, void *userdata);
 void adoption_serve(struct bus_call *call, void *request, void *userdata);
 /* A ticket_fn for the archive of an import; `userdata` is the struct transfer. */
 void adoption_admit(int fd, void *userdata);
+/* An authority_fn: fails the import unless its archive is complete. */
+void adoption_revoke(const struct failure *failure, void *userdata);
 
 /* --- promotion.c: agentd.volume.adopt with `promote` */
 /* An inventory_fn; `userdata` is the struct transfer. */

@@ -18,6 +18,7 @@ static void stop_work(struct transfer *transfer)
 	dial_free(steal(transfer->dial));
 	job_cancel(steal(transfer->job));
 	timer_free(steal(transfer->input));
+	authority_free(steal(transfer->authority));
 }
 
 static void transfer_free(void *p)

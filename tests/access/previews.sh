@@ -46,6 +46,10 @@ must ctl branch shop pr-2 --yes
 must ctl secret ls
 prints 'pr-1.*pw'
 lacks 'pr-.*cert'
+shop 'files: {/pem: {secret: next-cert}}'
+must key ci branch shop pr-4 --yes
+must key ci exec pr-4/web -- cat /pem
+prints 'PRIVATE KEY'
 shop 'files: {/pem: {secret: cert}}'
 fails 'first give the branch its own' key ci branch shop pr-3 --yes
 must ctl branch shop staging --yes
