@@ -60,6 +60,7 @@ static char *record_of(const char *subject)
 		{ SUBJECT_OPERATOR, "operator" },   { SUBJECT_REGION, "region" },
 		{ SUBJECT_ROUTE, "route" },	    { SUBJECT_VOLUME_MOVE, "move of volume" },
 		{ SUBJECT_SCHEDULE, "schedule" },   { SUBJECT_ALERT, "alert" },
+		{ SUBJECT_INVITE_RECORD, "token" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
@@ -68,7 +69,20 @@ static char *record_of(const char *subject)
 		if (subject_match(kinds[i].subject, subject, &a, &b))
 			return xasprintf("%s %s%s%s", kinds[i].kind, a, b ? "/" : "", b ? b : "");
 	}
-	return xstrdup(subject);
+	return xstrdup(subject_match(SUBJECT_PASSWORD, subject, NULL, NULL) ? "the bus password"
+									    : subject);
+}
+
+/* `ployzctl restore` appends these records again. Only headers are compared, so it is not known
+ * whether the new entry is equal to the lost one. */
+static bool may_be_kept(const struct lost_entry *entry, const struct lost_entry *last)
+{
+	static const enum subject_id kept[] = { SUBJECTS_OF_ACCESS };
+
+	for (size_t i = 0; last && last->time_usec > entry->time_usec && i < ARRAY_SIZE(kept); i++)
+		if (subject_match(kept[i], entry->subject, NULL, NULL))
+			return true;
+	return false;
 }
 
 size_t lost_compare(const struct lost_entries *mirror, const struct lost_entries *store,
@@ -83,7 +97,7 @@ size_t lost_compare(const struct lost_entries *mirror, const struct lost_entries
 	for (size_t i = 0; i < mirror->count; i++) {
 		const struct lost_entry *entry = &mirror->list[i];
 		const struct lost_entry *last = map_get(&latest, entry->subject);
-		_cleanup_free_ char *what = NULL, *time = NULL;
+		_cleanup_free_ char *record = NULL, *what = NULL, *time = NULL;
 
 		while (at < store->count && store->list[at].sequence < entry->sequence)
 			at++;
@@ -97,7 +111,9 @@ size_t lost_compare(const struct lost_entries *mirror, const struct lost_entries
 			lost = true;
 		if (!lost)
 			continue;
-		what = record_of(entry->subject);
+		record = record_of(entry->subject);
+		what = xasprintf("%s%s", record,
+				 may_be_kept(entry, last) ? " (written again since)" : "");
 		time = time_format((uint64_t)entry->time_usec);
 		lost_report_add(report, what, time);
 		count++;

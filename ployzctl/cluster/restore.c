@@ -50,10 +50,7 @@ static int64_t newer_after(const struct backup *backup, const struct mirror_view
  * lock out members added since the backup and readmit removed members. */
 static int keep_members(struct restore *restore)
 {
-	static const enum subject_id kept[] = { SUBJECT_MEMBER,	       SUBJECT_MACHINE_NAME,
-						SUBJECT_SUBNET,	       SUBJECT_OPERATOR,
-						SUBJECT_INVITE_RECORD, SUBJECT_PASSWORD,
-						SUBJECT_COUNT };
+	static const enum subject_id kept[] = { SUBJECTS_OF_ACCESS, SUBJECT_COUNT };
 	struct record_query query = { STORE_DOMAIN, STREAM_INTENT, kept, 0 };
 
 	if (restore->new_machine) {

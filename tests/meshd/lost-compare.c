@@ -40,6 +40,18 @@ static void tail(void)
 	ok(entries.count == LOST_KEPT && entries.list[0].sequence == 4, "the oldest are dropped");
 }
 
+static void appended_again(void)
+{
+	struct lost_entry before = { 1, 10, "ployz.v1.intent.operator.ada" };
+	struct lost_entry after = { 1, 20, before.subject };
+	_cleanup_(lost_report_freep) struct lost_report *report = codec_new(&lost_report_schema);
+
+	lost_compare(&(struct lost_entries){ .list = &before, .count = 1 },
+		     &(struct lost_entries){ .list = &after, .count = 1 }, report);
+	is(report->n_changes ? report->changes[0].what : NULL, "operator ada (written again since)",
+	   "a restore keeps an operator");
+}
+
 int main(void)
 {
 	static const struct {
@@ -74,5 +86,6 @@ int main(void)
 		is_int((long long)count, (long long)rows[i].count, "  the number of entries");
 	}
 	tail();
+	appended_again();
 	return tap_done();
 }
