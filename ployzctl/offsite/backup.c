@@ -104,6 +104,8 @@ static int begin(struct run *run, struct failure *failure)
 	r = catalogue_list(&saving->repository, &run->list, failure) ?: check_owner(run, failure);
 	if (r < 0)
 		return r;
+	if (!run->list.count)
+		turn_forget_backups(&saving->turn, run->settings->recovery->repository);
 	saving->catalogue->number = run->list.count ? run->list.backups[0].number + 1 : 1;
 	return repository_load_index(&saving->repository, &run->list, failure) ?: remove_locks(run, failure) ?: snapshot_read(saving->ctl, &saving->snapshot, failure);
 }

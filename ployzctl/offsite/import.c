@@ -113,6 +113,7 @@ static int store_version(struct arriving *arriving, const struct secret_version 
 	else
 		set->sealed = secret_seal(&about, plain->value, plain->size, &plain->key);
 	set->recipients = members_of(arriving->importing->snapshot, plain, &set->n_recipients);
+	disclosure_inherit(arriving->importing->ctl, version, &set->known_to);
 	arriving->last = about.version;
 	arriving->stored = version;
 	return ask(arriving->importing->ctl, SUBJECT_SECRET_SET, set, CHANGE_USEC);

@@ -208,6 +208,8 @@ int turn_add_host(struct turn *turn, const char *host, struct failure *failure);
 void turn_forget_hosts(struct turn *turn);
 /* Makes the state that of this repository, unless it already is. */
 void turn_use_repository(struct turn *turn, const char *repository);
+/* For a repository that was found empty. Does nothing unless the record is about that one. */
+void turn_forget_backups(struct turn *turn, const char *repository);
 /* `epoch` is 0 for a backup of another cluster, whose epochs mean nothing here. */
 void turn_note_saved(struct turn *turn, const struct saved_namespace *saved, int64_t at_s,
 		     int64_t epoch);

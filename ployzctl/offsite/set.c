@@ -238,11 +238,23 @@ static bool has_previous_keys(const struct setup *setup, const struct recovery *
 	return setup->before && streq(recovery->log_key, setup->before->recovery->log_key);
 }
 
+static bool has_previous_password(const struct setup *setup)
+{
+	return setup->before &&
+	       streq(setup->wanted->recovery->password, setup->before->recovery->password);
+}
+
 /* Every machine that was ever a member knows the previous keys. */
 static int renew_keys(struct setup *setup, const struct failure *unopened)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
+	/* The earlier repository may return, and only the password distinguishes the two. */
+	if (setup->given_password && has_previous_password(setup) && is_same_repository(setup))
+		return session_refuse(FAILURE_REFUSED,
+				      "to create it again, change or remove RESTIC_PASSWORD, and "
+				      "name a new file with --recovery-file",
+				      "%s", unopened->message);
 	setup->renewed = setup->before;
 	if (!has_previous_keys(setup, setup->wanted->recovery))
 		return 0;
@@ -535,6 +547,8 @@ static int configure(struct setup *setup)
 		return await_report(ctl, &failure);
 	code = open_or_create(setup);
 	setup->opened = !code;
+	if (!code && !setup->last_number)
+		turn_forget_backups(&turn, setup->wanted->recovery->repository);
 	if (!code)
 		code = test(setup);
 	if (!code)
@@ -561,7 +575,12 @@ static void print_result(const struct setup *setup)
 	next = status_due_text(times_next(schedule->times, offsite_now_s()));
 	if (keys)
 		terminal_line(stderr, "the server's key is stored: %s", keys[0]);
-	if (setup->renewed)
+	if (setup->renewed && has_previous_password(setup))
+		terminal_line(stderr,
+			      "warning: RESTIC_PASSWORD is that of the previous repository, so the "
+			      "previous recovery file also opens the volumes in this one; keep "
+			      "that file for the earlier backups");
+	else if (setup->renewed)
 		terminal_line(stderr, "the new repository has new keys; keep the previous recovery "
 				      "file for as long as you keep the earlier backups");
 	if (setup->ctl->options.json) {

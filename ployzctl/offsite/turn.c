@@ -205,6 +205,17 @@ void turn_forget_hosts(struct turn *turn)
 	turn->state->hosts_from_s = turn->state->hosts_until_s = 0;
 }
 
+void turn_forget_backups(struct turn *turn, const char *repository)
+{
+	struct offsite_state *state = turn->state;
+
+	if (!streq(state->repository, repository))
+		return;
+	state->completed_s = 0;
+	while (state->n_saved)
+		codec_clear(&offsite_saved_schema, &state->saved[--state->n_saved]);
+}
+
 void turn_use_repository(struct turn *turn, const char *repository)
 {
 	struct offsite_state *state = turn->state;
@@ -214,9 +225,7 @@ void turn_use_repository(struct turn *turn, const char *repository)
 	free(state->repository);
 	state->repository = xstrdup(repository);
 	state->since_s = offsite_now_s();
-	state->completed_s = 0;
-	while (state->n_saved)
-		codec_clear(&offsite_saved_schema, &state->saved[--state->n_saved]);
+	turn_forget_backups(turn, repository);
 }
 
 static void add_copy(struct offsite_saved *row, const char *volume, struct offsite_copy copy)
