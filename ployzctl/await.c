@@ -11,7 +11,8 @@ static int report_loop_failure(const struct ployzctl *ctl, int error)
 				      "run `ployzctl status -v` to see the outcome",
 				      "cannot follow the change: %s", strerror(-error));
 	if (error == -EACCES)
-		return session_refuse(FAILURE_UNREACHABLE, NEXT_REPEAT,
+		return session_refuse(FAILURE_UNREACHABLE,
+				      "if the operator still exists, " NEXT_REPEAT,
 				      "cannot sign in to the bus again: the operator was removed, "
 				      "or the password was replaced");
 	return session_refuse(FAILURE_BUG, NULL, "cannot run the event loop: %s", strerror(-error));

@@ -53,7 +53,7 @@ static bool has_joined_lines(const char *text)
 	for (const char *at = text; *(at += strcspn(at, "=#")); at += strcspn(at, "\n")) {
 		_cleanup_(secret_text_freep) char *value = xstrndup(at, strcspn(at, "#\n"));
 
-		if (strstr(value, "signing-key") || strstr(value, "password = ") ||
+		if (strstr(value, "signing-key=") || strstr(value, "password = ") ||
 		    strstr(value, "login = ") || strstr(value, "key = "))
 			return true;
 	}
@@ -66,8 +66,6 @@ int context_read(struct context *context, const char *path, struct failure *fail
 	size_t size = 0;
 	int r = 0;
 
-	if (key_files_check_name(path, failure) < 0)
-		return -EINVAL;
 	r = file_read(path, FILE_MAX_BYTES, &bytes, &size);
 	if (r < 0 && r != -ENOENT)
 		failure_set(failure, FAILURE_INVALID, NULL, "cannot read %s: %s", path,
@@ -77,13 +75,18 @@ int context_read(struct context *context, const char *path, struct failure *fail
 	/* A comment may be in another encoding. */
 	if (text_decode(path, bytes, size, &text, NULL) < 0)
 		text = steal(bytes);
+	key_files_make_plain(text);
 	if (has_joined_lines(text))
 		return failure_set(failure, FAILURE_INVALID,
 				   "save it with its line breaks; in a shell, put the variable in "
 				   "double quotes",
 				   "cannot read context %s: several settings are on one line",
 				   path);
-	return config_parse(context_rows, context, path, text, true, failure);
+	r = config_parse(context_rows, context, path, text, true, failure);
+	if (r < 0 && failure && !failure->hint)
+		failure->hint = xstrdup("use a file of `ployzctl operator add NAME`, with each "
+					"setting on one line");
+	return r;
 }
 
 static char *path_of(const char *name, const char *suffix)

@@ -1,7 +1,6 @@
 /* Reads the files that options name: text as editors save it, and lines NAME=VALUE. */
 #include "lib/codec/text.h"
 #include "ployzctl/ployzctl.h"
-#include "ployzctl/key-files.h"
 
 #define VARIABLES_MAX_BYTES 16384
 
@@ -14,8 +13,6 @@ int input_text(const char *path, size_t max, char **ret)
 
 	if (!path)
 		return 0;
-	if (key_files_check_name(path, &failure) < 0)
-		return session_report(&failure);
 	r = streq(path, "-") ? fd_read(STDIN_FILENO, max, &bytes, &size)
 			     : file_read(path, max, &bytes, &size);
 	if (r < 0)

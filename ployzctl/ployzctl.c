@@ -1,6 +1,24 @@
 /* Entry point of ployzctl: sets up the output and runs the verb. */
 #include "ployzctl/ployzctl.h"
 
+#include "ployzctl/key-files.h"
+
+/* Errors quote arguments, and a shell splits a variable without quotes into several. The arguments
+ * after `--` belong to another program. */
+static int check_arguments(char *const *arguments)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(strbuf_clear) struct strbuf all = STRBUF_INIT;
+
+	for (; *arguments && !streq(*arguments, "--"); arguments++) {
+		if (key_files_check_name(*arguments, &failure) < 0)
+			return session_report(&failure);
+		strbuf_printf(&all, "%s ", *arguments);
+	}
+	return all.text && key_files_check_name(all.text, &failure) < 0 ? session_report(&failure)
+									: 0;
+}
+
 static int run(struct ployzctl *ctl, int argc, char **argv)
 {
 	terminal_guard();
@@ -9,7 +27,7 @@ static int run(struct ployzctl *ctl, int argc, char **argv)
 	log_set_level(LOG_WARNING);
 	ctl->schedule = getenv("PLOYZ_SCHEDULE");
 	config_init(global_rows, &ctl->options);
-	return verbs_run(ctl, argc - 1, argv + 1);
+	return check_arguments(argv) ?: verbs_run(ctl, argc - 1, argv + 1);
 }
 
 /* The exit code must not report a change that was made as a failure. A reader that has exited

@@ -31,7 +31,7 @@ static int open_bus(const struct ployzctl *ctl, sd_event *loop, struct bus **ret
 	if (!context->password)
 		failure_set(failure, FAILURE_REFUSED,
 			    "if the operator was removed, get a new file from `ployzctl operator "
-			    "add NAME`",
+			    "add NAME`; otherwise run `ployzctl doctor` as root on that machine",
 			    "cannot sign in to the bus of %s: operator %s does not exist there, or "
 			    "has another key",
 			    ctl->tunnel ? ctl->tunnel->host : options.url, context->operator_);

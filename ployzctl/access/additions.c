@@ -1,6 +1,7 @@
 /* Lists what a removed operator has added, because each of these may be a way back in. creators.c
  * deals with its schedules. */
 #include "lib/model/alert.h"
+#include "lib/model/offsite.h"
 #include "ployzctl/access/access.h"
 
 struct additions {
@@ -49,11 +50,14 @@ static void take_entry(const struct stream_entry *entry, void *target)
 		map_remove(&additions->alerts, alert->name);
 }
 
+/* The log may no longer have the entry that has added an operator. */
 static void print_addition(const char *name, const char *kind, const char *added,
 			   const char *options)
 {
-	terminal_line(stderr, "%s has added %s %s; unless you trust it, run `ployzctl %s rm %s%s`",
-		      name, kind, added, kind, added, options);
+	terminal_line(stderr,
+		      "%s has added%s %s %s; unless you trust it, run `ployzctl %s rm %s%s`", name,
+		      streq(kind, "operator") ? " or changed" : "", kind, added, kind, added,
+		      options);
 }
 
 static void print_invites(const struct keyring *keyring, const struct map *invites,
@@ -66,6 +70,25 @@ static void print_invites(const struct keyring *keyring, const struct map *invit
 		    !map_get(&keyring->removed, invite->machine))
 			print_addition(name, "machine", invite->machine, " --force");
 	}
+}
+
+static void warn_of_backups(struct ployzctl *ctl, const struct operator_record *record)
+{
+	_cleanup_(secrets_clear) struct secrets settings = { 0 };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const struct secret *secret = NULL;
+
+	if (!record || !record->system)
+		return;
+	if (secrets_read(ctl, SYSTEM_NAMESPACE, OFFSITE_SECRET, &settings, &failure) < 0)
+		await_report(ctl, &failure);
+	secret = secrets_find(&settings, SYSTEM_NAMESPACE, OFFSITE_SECRET);
+	if (secret && secret->n_versions)
+		terminal_line(stderr,
+			      "warning: %s may have the keys of the off-site backups, and can then "
+			      "read later ones too; run `ployzctl offsite set REPOSITORY "
+			      "--recovery-file NEW` with an empty location",
+			      record->name);
 }
 
 static void warn_of_access(const struct keyring *keyring, const char *name)
@@ -111,5 +134,6 @@ void additions_report(struct ployzctl *ctl, const struct keyring *keyring, const
 	print_invites(&present, &invites, name);
 	for (struct map_item *i = NULL; (i = map_next(&additions.alerts, i));)
 		print_addition(name, "alert", i->key, "");
+	warn_of_backups(ctl, keyring_operator(keyring, name));
 	warn_of_access(keyring, name);
 }

@@ -1,6 +1,5 @@
 /* `ployzctl context add`, `ls`, `use` and `rm`: the clusters that a workstation knows. */
 #include "ployzctl/access/access.h"
-#include "ployzctl/key-files.h"
 #include "ployzctl/context.h"
 
 struct context_options {
@@ -75,7 +74,7 @@ static int take_operator(const char *path, struct context *context, struct failu
 	int r = context_read(&from, path, failure);
 	_cleanup_free_ char *key = from.signing_key ? signature_public_key(from.signing_key) : NULL;
 
-	if (key_files_check_name(path, failure) < 0 || (r == -EINVAL && failure->hint))
+	if (r == -EINVAL && failure->hint)
 		return -EINVAL;
 	if (r < 0 || !key || !from.operator_ || !name_valid(from.operator_))
 		return failure_set(failure, FAILURE_INVALID,

@@ -140,6 +140,8 @@ static void print_added(const struct operator_task *task, const struct operator_
 		terminal_line(stdout,
 			      "  context  %s (contains the private key; share only with %s)",
 			      task->path, record->name);
+	if (task->private_key && task->no_password && !task->ctl->options.json)
+		terminal_line(stdout, "  needs    ployzctl 0.3.0 or later");
 	if (task->private_key)
 		warn_of_machine(task->ctl, record->name);
 }

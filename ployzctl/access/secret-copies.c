@@ -22,10 +22,11 @@ static int leave_out(const struct secret *secret, const char *ns, bool used)
 	_cleanup_free_ char *hint = xasprintf("first give the branch its own with `%s`", command);
 
 	if (used)
-		return session_refuse(FAILURE_REFUSED, hint,
-				      "cannot copy secret %s/%s: it is the certificate of a route, "
-				      "and this key may only branch that namespace",
-				      secret->ns, secret->name);
+		return session_refuse(
+			FAILURE_REFUSED, hint,
+			"cannot copy secret %s/%s: it has the private key of a certificate, "
+			"and this key may only branch that namespace",
+			secret->ns, secret->name);
 	terminal_line(stderr,
 		      "secret %s/%s is not copied: it has the private key of a certificate that "
 		      "the branch does not use",

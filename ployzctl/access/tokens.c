@@ -1,4 +1,5 @@
 /* `ployzctl token ls` and `rm`: the join tokens that can still admit a machine. */
+#include "lib/crypto/token.h"
 #include "ployzctl/access/access.h"
 
 static void take_invite(const struct stream_entry *entry, void *invites)
@@ -75,17 +76,22 @@ int verb_token_rm(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(invite_freep) struct invite *invite = NULL;
+	_cleanup_(token_freep) struct token *token = NULL;
+	const struct invite_ref request = {
+		.id = token_parse(command->words[0], &token, NULL) == 0 ? token->invite
+									: command->words[0],
+	};
 	int code = 0;
 
-	/* The argument may be the token itself, which is a password. */
-	if (!name_valid(command->words[0]))
-		return session_refuse(FAILURE_INVALID, "take the id from `ployzctl token ls`",
-				      "cannot revoke the token: the argument is not an id");
+	/* The argument may be most of a token, which is a password. */
+	if (!name_valid(request.id))
+		return session_refuse(
+			FAILURE_INVALID, "take the id from `ployzctl token ls`",
+			"cannot revoke the token: the argument is neither a token nor an id");
 	code = session_open(ctl);
 	if (code)
 		return code;
-	if (await_answer(ctl, SUBJECT_INVITE_RM, &(struct invite_ref){ .id = command->words[0] },
-			 CHANGE_USEC, &invite, &failure) < 0)
+	if (await_answer(ctl, SUBJECT_INVITE_RM, &request, CHANGE_USEC, &invite, &failure) < 0)
 		return await_report(ctl, &failure);
 	if (ctl->options.json)
 		session_json(&invite_schema, invite);

@@ -1,4 +1,5 @@
 /* `ployzctl backup`, `backup key` and `backup show`: create and inspect encrypted backups. */
+#include "ployzctl/key-files.h"
 #include "ployzctl/cluster/cluster.h"
 
 #include <unistd.h>
@@ -6,7 +7,6 @@
 #define SAVE_USEC (120 * 1000000ull) /* timeout for the snapshot of a whole stream */
 #define KEY_FILE_MAX 256
 /* Prefix that distinguishes a private key from a public key; the two otherwise look the same. */
-#define KEY_PREFIX "ployz-private-key:"
 
 struct backup_options {
 	char *to, *key;
@@ -57,23 +57,23 @@ static int read_key(const char *path, char **ret, struct failure *failure)
 	_cleanup_free_ char *public_key = NULL;
 	int r = file_read(path, KEY_FILE_MAX, &text, NULL);
 
-	if (r >= 0 && str_starts(text, KEY_PREFIX)) {
+	if (r >= 0 && str_starts(text, KEY_FILES_BACKUP_PREFIX)) {
 		text[strcspn(text, "\r\n")] = '\0';
-		public_key = secret_public_key(text + strlen(KEY_PREFIX));
+		public_key = secret_public_key(text + strlen(KEY_FILES_BACKUP_PREFIX));
 	}
 	if (!public_key)
 		return failure_set(failure, FAILURE_INVALID,
 				   "use a file created by `ployzctl backup key FILE`",
 				   "cannot read key %s: %s", path,
 				   r < 0 ? strerror(-r) : "it is not a private key for backups");
-	*ret = xstrdup(text + strlen(KEY_PREFIX));
+	*ret = xstrdup(text + strlen(KEY_FILES_BACKUP_PREFIX));
 	return 0;
 }
 
 static int write_key(const char *path, struct failure *failure)
 {
 	_cleanup_(secret_text_freep) char *key = secret_private_key();
-	_cleanup_(secret_text_freep) char *text = xasprintf(KEY_PREFIX "%s\n", key);
+	_cleanup_(secret_text_freep) char *text = xasprintf(KEY_FILES_BACKUP_PREFIX "%s\n", key);
 	int r = file_write_atomic(path, text, strlen(text), 0600);
 
 	if (r < 0)

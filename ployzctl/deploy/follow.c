@@ -259,7 +259,8 @@ static void attach_failed(struct follow *f, const struct failure *failure)
 	if (failure->code == FAILURE_NOT_FOUND && f->record)
 		read_log(f);
 	else if ((failure->code == FAILURE_NOT_FOUND && !f->in_doubt) ||
-		 (failure->code == FAILURE_INVALID && !f->submitted))
+		 ((failure->code == FAILURE_INVALID || failure->cause == CAUSE_UNAUTHORISED) &&
+		  !f->submitted))
 		give_up(f, failure);
 	else
 		no_answer(f, failure);

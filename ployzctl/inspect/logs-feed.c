@@ -25,7 +25,7 @@ struct source {
 	enum source_state state;
 	struct bus_request *request;
 	bool repeated; /* the request was sent again after a timeout */
-	bool refused; /* the last answer was a refusal */
+	bool refused;  /* the last answer was a refusal */
 	int64_t pages; /* received in this stream */
 	struct agent_streaming *page;
 	size_t next;	      /* index of the first line that has not been printed */
@@ -319,7 +319,8 @@ static void take_failure(struct source *source, const struct failure *failure)
 	if (source->state != SOURCE_FAILING || source->refused)
 		session_report(failure);
 	source->feed->code = EXIT_NO;
-	source->state = source->feed->query->options.follow && !source->refused ? SOURCE_FAILING : SOURCE_ENDED;
+	source->state = source->feed->query->options.follow && !source->refused ? SOURCE_FAILING
+										: SOURCE_ENDED;
 }
 
 static void on_answer(const struct failure *failure, void *answer, void *userdata)

@@ -1,6 +1,7 @@
 /* Reads and writes the recovery file, and the secret with the cluster's copy of it. */
 #include <fcntl.h>
 
+#include "ployzctl/key-files.h"
 #include "ployzctl/offsite/offsite.h"
 
 static const struct codec_field recovery_fields[] = {
@@ -37,6 +38,13 @@ int settings_read_file(const char *path, const char *next, struct recovery **ret
 	if (code)
 		return code;
 	json = json_bounded(text, strlen(text), 0, NULL);
+	/* A note in a password manager may have a title, and other spaces and quotes. */
+	if (!json && strchr(text, '{')) {
+		char *start = strchr(text, '{');
+
+		key_files_make_plain(start);
+		json = json_bounded(start, strlen(start), JSON_DISABLE_EOF_CHECK, NULL);
+	}
 	if (json_integer_value(json_object_get(json, "ployz_recovery")) > OFFSITE_FORMAT)
 		return session_refuse(FAILURE_INVALID, NEXT_NEWER,
 				      "cannot read %s: it is from a newer version", path);

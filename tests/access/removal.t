@@ -5,7 +5,7 @@
 . tests/access/access.sh
 
 LIMIT_CS=1000
-KINDS='shell run upload download export port logs'
+KINDS='shell run upload download export import port logs'
 
 site() { # site NAMESPACE ['KEYS']
 	cat >"$work/$1.yaml" <<-END
@@ -46,6 +46,7 @@ hold_all() { # hold_all OPERATOR
 	hold run 'as_key run shop/db -- sh -c "echo open; sleep 903"; echo ended $?'
 	hold upload '{ head -c 9000000 /dev/zero; echo open >&2; cat; } | { as_key cp - shop/db:/tmp; echo ended $?; }'
 	hold download "as_key cp shop/db:/data - | $slowly"
+	hold import '{ tar -C "${0%/*}" -c zeros | head -c 9000000; echo open >&2; cat; } | { as_key volume import blog/data --on m1; echo ended $?; }'
 	hold logs 'as_key logs shop/db --follow; echo ended $?'
 	start "$work/forward.out" ployzctl --context "$work/$1.conf" port-forward shop/db "$port:7"
 	within 30 grep -q "$port" "$work/forward.out"
@@ -92,8 +93,9 @@ set_secret shop/pw first
 set_secret shop/unused first
 site shop
 must ctl deploy -f "$work/shop.yaml"
+head -c 20M /dev/zero >"$work/zeros"
 traffic m1 m2
-add_key bob --namespaces shop,blog
+add_key bob --namespaces shop,blog,wiki
 ! grep -q password "$work/bob.conf" || wrong 'a new context has the password'
 with_password ada --namespaces '*' --system --cluster
 with_password carol --namespaces shop
@@ -101,9 +103,9 @@ must ctl offsite set "$work/one" --recovery-file "$work/one.recovery"
 prepared 'the cluster'
 
 hold_all bob
-must ctl operator add bob --namespaces shop
+must ctl operator add bob --namespaces shop,blog
 ! happens 4 has_ended shell || wrong 'the shell has ended within its scope'
-all_end 'the loss of its scope' operator add bob --namespaces blog
+all_end 'the loss of its scope' operator add bob --namespaces wiki
 
 # --- a colleague leaves
 
@@ -117,6 +119,7 @@ prints ' ada '
 hold_all ada
 all_end 'its removal' operator rm ada
 prints 'schedule nightly'
+prints 'may have the keys of the off-site backups'
 prints 'run `ployzctl operator rotate`'
 grep -o 'ployzctl [a-z]* rm [a-z]*' "$work/output" | sort >"$work/steps"
 [ "$(cut -d ' ' -f 4 "$work/steps" | xargs)" = 'own spare nightly' ] || wrong "it lists: $(cat "$work/output")"
@@ -175,6 +178,14 @@ lacks 'could decrypt'
 sed "s,$work/one,$work/two," "$work/one.recovery" >"$work/old.recovery"
 fails password ployzctl offsite ls --from "$work/old.recovery"
 case_result 'refused: using the keys on a returned server (machine rm, new values)'
+
+rm -r "$work/two"
+must ctl offsite set "$work/two" --recovery-file "$work/three.recovery"
+must ctl status
+prints 'this cluster has no complete one'
+{ echo 'A note' && sed 's/"/“/g' "$work/three.recovery"; } >"$work/pasted"
+must ployzctl offsite ls --from "$work/pasted"
+case_result 'a repository that is created again has none of the earlier backups'
 
 must ctl rollback shop
 is_healthy

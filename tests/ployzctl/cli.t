@@ -73,7 +73,7 @@ while read -r verb; do
 		case "$verb $option" in
 		*' --with' | *' --env' | *' --package' | *' --ssh-option' | 'image push --to' | 'branch --host') set -- 0 '^Usage' ;;
 		'dev --dns-listen' | 'dev --forward' | 'acme set --dns-resolver') set -- 0 '^Usage' ;;
-		'offsite restore --map' | 'offsite restore --host') set -- 0 '^Usage' ;;
+		'offsite restore --map' | 'offsite restore --host' | 'logs --grep') set -- 0 '^Usage' ;;
 		'offsite '*' --env-file') set -- 2 "option $option: it is given twice" ;;
 		'plan --file' | 'deploy --file' | 'convert --file' | *' --env-file' | *' --profile') set -- 0 '^Usage' ;;
 		*) set -- 2 "option $option: it is given twice" ;;
@@ -307,7 +307,8 @@ while read -r view; do
 	esac
 	is "$(terminal -c 60 ployzctl $view -o wide </dev/null | outline)" "$(cat "$work/run.out" "$work/run.err" | outline)" "$view -o wide omits nothing"
 	run terminal -c 60 ployzctl $view -o json
-	ok "$view -o json" perl -MJSON::PP -ne 'decode_json($_); END { $. or die "no output" }' "$work/run.out"
+	# A cluster without a mesh has no tokens.
+	[ "$view" = 'token ls' ] || ok "$view -o json" perl -MJSON::PP -ne 'decode_json($_); END { $. or die "no output" }' "$work/run.out"
 	[ "$view" != 'alert ls' ] || ends 0 'removed' alert rm ops
 done <"$work/views"
 like "$(COLUMNS=60 ployzctl ps shop)" '^shop +web +0 +box +ready' 'a narrow table keeps the names and the state'
