@@ -88,6 +88,7 @@ overhead | a deploy of one replica, beyond the engine's {engine_ms} ms | {one_ms
 propagate | from a commit until the gateway uses it, 99th percentile | {http_p99_ms} ms | at most 25 ms | http_p99_ms / 25 | at most 1
 propagate | from a commit until the resolver uses it, 99th percentile | {dns_p99_ms} ms | at most 25 ms | dns_p99_ms / 25 | at most 1
 plan | the slowest plan in a cluster of {machines} machines and {slots} replicas | {ms} ms | at most 1,000 ms | ms / 1000 | at most 1
+plan | `risk` for each of {machines} machines, with 100 namespaces | | that plan | risk | at most 40
 scale | the first deploy of {slots} replicas, on fake engines | {deploy_s} s
 compose | the conversion of a Compose file with {services} services | {ms} ms | a file with 100 services | ratio | at most 15
 compose | the refusal of a hostile Compose file | {refusal_ms} ms | at most 1,000 ms | refusal_ms / 1000 | at most 1
@@ -106,8 +107,10 @@ branch | the pause while a PostgreSQL of {mb} MB is branched, on ext4 | {dir_pau
 branch | the copy for that branch on btrfs, without a pause | {btrfs_ms} ms | `cp -a`: {cp_ms} ms | btrfs_ms / cp_ms | at most 0.1
 freeze | the pause while a standby of {gb} GB is refreshed | {pause_ms} ms | at most {2 * read_ms + 500} ms | pause_ms / (2 * read_ms + 500) | at most 1
 offsite | an off-site backup of {gb} GB, of which 1 % has changed | {backup_ms / 1000:1} s | tar and restic: {restic_ms / 1000:1} s | backup_ms / restic_ms
+offsite | the same, beside its limit | {backup_ms / 1000:1} s | at most {(1.5 * restic_ms + snapshot_ms) / 1000:1} s | backup_ms / (1.5 * restic_ms + snapshot_ms) | at most 1
 offsite | the bytes that this backup adds | | the bytes that have changed | bytes_ratio | at most 2
-offsite | its restore, until the namespace serves | {restore_ms / 1000:1} s | restic and tar: {restic_restore_ms / 1000:1} s | restore_ms / restic_restore_ms | at most 2
+offsite | the bytes for 1,200 kB of new small files | {small_kb} kB | at most 19,600 kB | small_kb / 19600 | at most 1
+offsite | the restore of {gb} GB, until the namespace serves | {restore_ms / 1000:1} s | restic and tar: {restic_restore_ms / 1000:1} s | restore_ms / restic_restore_ms | at most 2
 
 = Traffic
 gateway | requests a second through the gateway, beside Caddy | {ours_rps} | Caddy: {caddy_rps} | ours_rps / caddy_rps | at least 2
