@@ -10,6 +10,8 @@
 
 #include "lib/bus/bus-private.h"
 
+#define LOGINS_MAX 8
+
 typedef natsStatus (*read_fn)(void *socket, char *buffer, size_t room, int *ret_size);
 
 static _Thread_local natsStatus handshake_error;
@@ -43,9 +45,10 @@ natsStatus natsSock_Read(void *socket, char *buffer, size_t room, int *ret_size)
 
 natsStatus bus_handshake(natsOptions *options, natsConnection **ret)
 {
-	natsStatus status = NATS_OK;
+	natsStatus status = BUS_LOGIN_AGAIN;
 
 	handshake_error = NATS_OK;
-	status = natsConnection_Connect(ret, options);
+	for (unsigned i = 0; status == BUS_LOGIN_AGAIN && i < LOGINS_MAX; i++)
+		status = natsConnection_Connect(ret, options);
 	return status != NATS_OK && handshake_error != NATS_OK ? handshake_error : status;
 }

@@ -19,7 +19,11 @@ static natsStatus sign_nonce(_unused_ char **ret_error, unsigned char **ret, int
 	*ret = xmalloc(crypto_sign_BYTES);
 	*ret_size = crypto_sign_BYTES;
 	sodium_hex2bin(*ret, crypto_sign_BYTES, signature, strlen(signature), NULL, NULL, NULL);
-	return NATS_OK;
+	/* nats.c takes a signature that begins with a zero byte for an empty one. */
+	if (**ret)
+		return NATS_OK;
+	free(steal(*ret));
+	return BUS_LOGIN_AGAIN;
 }
 
 natsStatus bus_login(natsOptions *native, const struct bus_options *options)

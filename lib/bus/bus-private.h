@@ -115,6 +115,8 @@ int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 		    const struct bus_headers *headers, const char *text);
 
 /* --- bus-login.c */
+/* The result of one in 256 attempts with a key. The next attempt gets another nonce. */
+#define BUS_LOGIN_AGAIN NATS_INSUFFICIENT_BUFFER
 natsStatus bus_login(natsOptions *native, const struct bus_options *options);
 
 /* --- bus-doubt.c: changes whose outcome is unknown */

@@ -87,4 +87,8 @@ must ctl operator rm reader
 run key reader logs shop
 like "$code $err" 'operator reader does not exist' 'a removed narrow key is refused'
 
+# One in 256 signatures begins with a zero byte.
+must ctl operator add often --read-only --file "$work/often.conf"
+is "$(for _ in $(seq 1000); do key often lease show shop; done 2>&1 | grep -c '^ployzctl:')" 0 'a key signs in every time'
+
 done_testing

@@ -20,6 +20,7 @@ export XDG_CONFIG_HOME="$work/config"
 cat >"$work/decisions" <<END
 all status -v
 all doctor
+all risk
 all describe
 all ps shop
 reader top shop --once
@@ -122,6 +123,7 @@ all store-usage
 - store-compact --keep 1 --yes
 - store-accept --force --yes
 - store-dismiss
+- store-repair $name
 unfit backup $work/stolen --to $public
 unfit restore $work/backup --key $work/other.key --yes
 unfit recover --yes

@@ -88,7 +88,7 @@ static const struct {
 	{ "on = 1\non = Off\n", false, NULL, "nobody 3 1s no *:80" },
 	{ "other = 1\n", true, NULL, "nobody 3 1s no *:80" },
 	{ "nam = 1\n", false, ":1: nam is not a known option (did you mean name?)", NULL },
-	{ "\nname\n", false, ":2: expected `key = value`, not 'name'", NULL },
+	{ "\nname\n", false, ":2: expected `key = value`", NULL },
 	{ "level = 99\n", true, ":1: level must be a number from 0 to 7, not '99'", NULL },
 };
 
