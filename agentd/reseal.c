@@ -5,7 +5,6 @@
  * useless to anyone but a member. Only the last two decrypt the value itself. */
 #include "agentd/reseal.h"
 
-#include "lib/model/release.h"
 #include "lib/model/tls.h"
 
 #include <sodium.h>
@@ -15,6 +14,7 @@
 
 #define RESEALS_MAX 64 /* requests in progress; each holds a secret of up to 4 MB */
 #define HEAD_USEC (3 * 1000000ULL)
+#define PEM_BEGIN "-----BEGIN CERTIFICATE-----"
 #define WITHHELD "withheld: a branch does not get the certificate of its source\n"
 
 struct reseal {
@@ -23,7 +23,7 @@ struct reseal {
 	struct bus_call *call;
 	struct keyring keyring;
 	struct store_reading *reading;
-	struct bus_request *request; /* for the head or the manifest of the original */
+	struct bus_request *request; /* for the head of the original */
 };
 static LIST_HEAD(, reseal) reseals = LIST_HEAD_INITIALIZER(reseals);
 static size_t n_reseals;
@@ -95,20 +95,62 @@ static bool open_original(const struct agentd *agentd, const struct secret_set *
 	       secret_open(&about, original->sealed, ret_key, ret_value, ret_size) == 0;
 }
 
-static bool is_of_route(const struct head *head, const char *name)
+/* In DER, the length of a name precedes it. A search is enough, and keeps OpenSSL out of agentd. */
+static bool has_name(const unsigned char *der, size_t size, const char *prefix, const char *rest)
 {
+	_cleanup_free_ char *field =
+		xasprintf("%c%s%s", (int)(strlen(prefix) + strlen(rest)), prefix, rest);
+
+	return memmem(der, size, field, strlen(field));
+}
+
+/* Whether a route has the secret, or could have it, like its next or its previous certificate.
+ * `base64` begins with the certificate. */
+static bool is_for_route(const struct head *head, const char *name, const char *base64)
+{
+	const size_t length = strcspn(base64, "-");
+	_cleanup_free_ unsigned char *der = xmalloc(length + 1);
+	size_t size = 0;
+
+	if (sodium_base642bin(der, length, base64, length, " \t\r\n", &size, NULL,
+			      sodium_base64_VARIANT_ORIGINAL) < 0)
+		size = 0;
 	for (size_t i = 0; i < head->n_routes; i++) {
 		const struct setting *certificate = head->routes[i].options.tls.secret;
+		const char *host = head->routes[i].host, *parent = host ? strchr(host, '.') : NULL;
 
-		if (certificate && streq(certificate->secret, name))
+		if ((certificate && streq(certificate->secret, name)) ||
+		    (parent && (has_name(der, size, "", host) || has_name(der, size, "*", parent))))
 			return true;
 	}
 	return false;
 }
 
+/* An operator who may only branch the source must not be able to pass for it. `entry` has the
+ * source's head. */
+static enum secret_content classify(const struct reseal *reseal, const struct secret_set *original,
+				    const char *value, const struct stream_entry *entry)
+{
+	const char *name = bus_call_signer(reseal->call)->operator_,
+		   *begin = strstr(value, PEM_BEGIN);
+	const struct operator_record *signer = keyring_operator(&reseal->keyring, name);
+	_cleanup_(head_freep) struct head *head = NULL;
+
+	if (!begin || !strstr(value, "PRIVATE KEY-"))
+		return SECRET_OTHER;
+	if (!name || (signer && scope_has_namespace(signer, original->ns)))
+		return SECRET_CERTIFICATE;
+	if (entry)
+		codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
+			    NULL);
+	return !head || is_for_route(head, original->name, begin + strlen(PEM_BEGIN))
+		       ? SECRET_WITHHELD
+		       : SECRET_CERTIFICATE;
+}
+
 /* An older ployzctl copies every secret, so a refusal would stop its branch. */
-static int rebind(const struct reseal *reseal, const struct secret_rebind *request, bool withhold,
-		  struct secret_set *set)
+static int rebind(const struct reseal *reseal, const struct secret_rebind *request,
+		  const struct stream_entry *head, struct secret_set *set)
 {
 	const struct secret_about to = { request->ns, request->original->name, request->version };
 	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
@@ -120,23 +162,21 @@ static int rebind(const struct reseal *reseal, const struct secret_rebind *reque
 	*set = (struct secret_set){ .ns = xstrdup(to.ns),
 				    .name = xstrdup(to.name),
 				    .version = to.version };
-	if (strstr(value, "-BEGIN CERTIFICATE-") && strstr(value, "PRIVATE KEY-"))
-		set->content = SECRET_CERTIFICATE;
-	if (withhold && set->content == SECRET_CERTIFICATE) {
-		set->content = SECRET_WITHHELD;
+	set->content = (int)classify(reseal, request->original, value, head);
+	if (set->content == SECRET_WITHHELD)
 		set->sealed = secret_seal(&to, WITHHELD, strlen(WITHHELD), &key);
-	} else {
+	else
 		set->sealed = secret_seal(&to, value, size, &key);
-	}
 	secret_value_free(value, size);
 	set->recipients = keyring_missing(&reseal->keyring, NULL, &set->n_recipients);
 	set->n_recipients = recipients_seal(set->recipients, set->n_recipients, &key);
 	return 0;
 }
 
-/* `withhold` applies if the value is a certificate with its key. */
-static void finish_rebind(struct reseal *reseal, const struct failure *failure, bool withhold)
+static void on_rebind_head(const struct failure *failure, const struct stream_entry *entry,
+			   void *userdata)
 {
+	struct reseal *reseal = userdata;
 	const struct secret_rebind *request = bus_call_request(reseal->call);
 	const struct secret_set *original = request->original;
 	_cleanup_(secret_set_freep) struct secret_set *set = codec_new(&secret_set_schema);
@@ -146,7 +186,7 @@ static void finish_rebind(struct reseal *reseal, const struct failure *failure, 
 	reseal->request = NULL;
 	if (failure)
 		bus_call_fail(reseal->call, failure);
-	else if (rebind(reseal, request, withhold, set) < 0)
+	else if (rebind(reseal, request, entry, set) < 0)
 		bus_call_failf(reseal->call, FAILURE_REFUSED, hint,
 			       "cannot copy secret %s/%s: machine %s cannot decrypt it",
 			       original->ns, original->name,
@@ -156,52 +196,14 @@ static void finish_rebind(struct reseal *reseal, const struct failure *failure, 
 	reseal_free(reseal);
 }
 
-static void on_rebind_release(const struct failure *failure, const struct stream_entry *entry,
-			      void *userdata)
-{
-	struct reseal *reseal = userdata;
-	const struct secret_rebind *request = bus_call_request(reseal->call);
-	const struct secret_set *original = request->original;
-	_cleanup_(release_freep) struct release *release = NULL;
-	bool is_used = false;
-
-	if (entry && codec_parse(&release_schema, entry->data, entry->size, CODEC_LENIENT,
-				 (void **)&release, NULL) == 0)
-		is_used = streq(release->manifest->ns, original->ns) &&
-			  secret_pinned(release->manifest, original->name);
-	finish_rebind(reseal, failure, !is_used);
-}
-
-static void on_rebind_head(const struct failure *failure, const struct stream_entry *entry,
-			   void *userdata)
-{
-	struct reseal *reseal = userdata;
-	const struct secret_rebind *request = bus_call_request(reseal->call);
-	_cleanup_(head_freep) struct head *head = NULL;
-
-	if (entry)
-		codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
-			    NULL);
-	if (!head || !head->release || is_of_route(head, request->original->name))
-		finish_rebind(reseal, failure, true);
-	else
-		stream_at(reseal->agentd->daemon->bus, STORE_DOMAIN, STREAM_MANIFESTS,
-			  (uint64_t)head->release, HEAD_USEC, on_rebind_release, reseal,
-			  &reseal->request);
-}
-
-/* An operator who may only branch the source gets a certificate only if a service of the source has
- * it, and no route. */
 static void on_rebind_keyring(const struct failure *failure, void *userdata)
 {
 	struct reseal *reseal = userdata;
 	const struct secret_rebind *request = bus_call_request(reseal->call);
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, request->original->ns, NULL);
-	const char *name = bus_call_signer(reseal->call)->operator_;
-	const struct operator_record *signer = keyring_operator(&reseal->keyring, name);
 
-	if (failure || !name || (signer && scope_has_namespace(signer, request->original->ns)))
-		finish_rebind(reseal, failure, false);
+	if (failure)
+		on_rebind_head(failure, NULL, reseal);
 	else
 		stream_last(reseal->agentd->daemon->bus, STORE_DOMAIN, STREAM_INTENT, subject,
 			    HEAD_USEC, on_rebind_head, reseal, &reseal->request);

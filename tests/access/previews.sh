@@ -31,10 +31,10 @@ shop() { # shop ['KEYS']
 access_start 2
 mkdir -p "$project/deep" "$project/ignored" "$work/tmp" "$work/bin"
 at m2 engine_image "$image" || bail 'm2 takes no image'
-openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=shop.test \
-	-addext subjectAltName=DNS:shop.test >"$work/pem" 2>/dev/null
-for name in cert next-cert; do
-	must ctl secret set shop/$name --file "$work/pem"
+for pair in cert=shop.test next-cert=shop.test 'wild-cert=*.test' client-cert=other.shop.test; do
+	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=shop \
+		-addext "subjectAltName=DNS:${pair#*=}" >"$work/pem" 2>/dev/null
+	must ctl secret set "shop/${pair%=*}" --file "$work/pem"
 done
 set_secret shop/pw value
 shop
@@ -46,12 +46,14 @@ must ctl branch shop pr-2 --yes
 must ctl secret ls
 prints 'pr-1.*pw'
 lacks 'pr-.*cert'
-shop 'files: {/pem: {secret: next-cert}}'
+shop 'files: {/pem: {secret: client-cert}}'
 must key ci branch shop pr-4 --yes
 must key ci exec pr-4/web -- cat /pem
 prints 'PRIVATE KEY'
-shop 'files: {/pem: {secret: cert}}'
-fails 'first give the branch its own' key ci branch shop pr-3 --yes
+for certificate in wild-cert next-cert cert; do
+	shop "files: {/pem: {secret: $certificate}}"
+	fails 'first give the branch its own' key ci branch shop pr-3 --yes
+done
 must ctl branch shop staging --yes
 must ctl exec staging/web -- cat /pem
 prints 'PRIVATE KEY'

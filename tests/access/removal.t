@@ -81,9 +81,11 @@ opens_nothing() { # opens_nothing OPERATOR: on any machine.
 		fails 'cannot sign in' key moved events
 	done
 }
+doctor_passes() {
+	ctl doctor >"$work/output" 2>&1
+}
 is_healthy() {
-	within 90 ctl doctor || wrong "$(ctl doctor 2>&1)"
-	must ctl doctor
+	within 90 doctor_passes || wrong "$(cat "$work/output")"
 }
 
 lab_store=
