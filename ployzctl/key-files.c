@@ -58,6 +58,11 @@ int key_files_check_name(const char *name, struct failure *failure)
 		kind = key_files_kind(decoded, size);
 	if (!kind)
 		return 0;
+	if (strstr(name, KEY_FILES_BACKUP_PREFIX))
+		return failure_set(
+			failure, FAILURE_INVALID,
+			"name its file; `ployzctl backup key FILE` prints the public key",
+			"cannot use a backup key as an argument: it is not a public key");
 	return failure_set(failure, FAILURE_INVALID, "save it to a file, and name that file",
 			   "cannot use the content of %s as the name of a file", kind);
 }

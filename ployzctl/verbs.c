@@ -330,7 +330,7 @@ const struct verb verbs[] = {
 	{ "token ls", "", "List the join tokens that can still be used", verb_token_ls, 0, 0, NULL,
 	  NULL, VERB_READS, 0, VERBS_ACCESS, "" },
 	{ "token rm", "TOKEN-ID", "Revoke a join token", verb_token_rm, 1, 1, NULL, NULL,
-	  VERB_CHANGES, VERB_NEEDS(FEATURE_REVOCATION), VERBS_ACCESS, "k3v9x2m7q4" },
+	  VERB_CHANGES, 0, VERBS_ACCESS, "k3v9x2m7q4" },
 
 	{ "quorum show", "", "Show the stores, their replicas, and the candidates",
 	  verb_quorum_show, 0, 0, NULL, NULL, VERB_READS, 0, VERBS_STORE, "" },

@@ -91,8 +91,12 @@ int verb_token_rm(struct ployzctl *ctl, const struct command *command)
 	code = session_open(ctl);
 	if (code)
 		return code;
-	if (await_answer(ctl, SUBJECT_INVITE_RM, &request, CHANGE_USEC, &invite, &failure) < 0)
-		return await_report(ctl, &failure);
+	if (await_answer(ctl, SUBJECT_INVITE_RM, &request, CHANGE_USEC, &invite, &failure) < 0) {
+		/* Only this machine needs the feature: an older issuer reads the record too. */
+		if (failure_is_no_answer(&failure))
+			code = features_require(ctl, FEATURE_REVOCATION, "token rm");
+		return code ?: await_report(ctl, &failure);
+	}
 	if (ctl->options.json)
 		session_json(&invite_schema, invite);
 	else
