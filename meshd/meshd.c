@@ -128,7 +128,8 @@ struct meshd *meshd_new(struct daemon *daemon, const struct meshd_config *config
 	meshd->cpus = sysconf(_SC_NPROCESSORS_ONLN);
 	meshd->memory = (uint64_t)system.totalram * system.mem_unit;
 	meshd->subnet = -1;
-	meshd->logins = logins_new(meshd);
+	meshd->logins = logins_new(
+		meshd, (struct logins_writer){ prepare_request_logins, prepare_is_requested });
 	return meshd;
 }
 

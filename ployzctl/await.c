@@ -33,6 +33,11 @@ int await_turn(struct ployzctl *ctl, uint64_t usec)
 	return ctl->ended ? -EINTR : 0;
 }
 
+int await_side_loop(struct ployzctl *side)
+{
+	return sd_event_new(&side->loop);
+}
+
 int await_flag(struct ployzctl *ctl, const bool *done)
 {
 	while (!*done)

@@ -149,6 +149,9 @@ int await_http(struct ployzctl *ctl, struct http_call *calls, size_t count);
 
 /* Waits at most `usec` for one event, and handles it. */
 int await_turn(struct ployzctl *ctl, uint64_t usec);
+/* Gives a second session a loop that takes no signals. A callback of the first session can make
+ * short blocking calls in it. Returns 0 or a negative errno. */
+int await_side_loop(struct ployzctl *side);
 int await_flag(struct ployzctl *ctl, const bool *done);
 /* Returns the exit code after a callback or a signal has called session_end(). */
 int await_end(struct ployzctl *ctl);

@@ -87,6 +87,7 @@ struct ployzctl {
 	struct names names;
 	sd_event *loop; /* set by session_open */
 	struct bus *bus;
+	struct quotes *quotes;
 	struct tunnel *tunnel; /* set by session_open if the cluster is reached through ssh */
 	bool in_doubt;	       /* a change that was submitted is being followed */
 	bool ended;	       /* session_end() was called, so every blocking call fails */

@@ -1,5 +1,5 @@
 /* Fetches a quote when it is printed, so that no text that a verb stores or sends has one.
- * Callbacks print too, so these requests have a loop and a connection of their own. */
+ * Callbacks print too, so these requests have a session of their own. */
 #include "ployzctl/quotes.h"
 
 #include "lib/model/quote.h"
@@ -13,49 +13,33 @@ struct source {
 	char **sought;		 /* the ids for which the machine has given its list */
 	struct failure failure;
 	uint64_t retry_usec; /* boot-time clock */
-	bool pending;
 };
-static struct {
+struct quotes {
 	const struct ployzctl *ctl;
-	sd_event *loop;
-	struct bus *bus;
+	struct ployzctl side;
 	struct map sources; /* NS/MACHINE → struct source */
-} session;
+};
 
-static void on_answer(const struct failure *failure, void *answer, void *userdata)
+static void fetch(struct quotes *quotes, struct source *source, struct quote_reference *reference)
 {
-	struct source *source = userdata;
+	struct ployzctl *side = &quotes->side;
+	struct quote_list *list = NULL;
+	int r = side->loop ? 0 : await_side_loop(side);
 
-	source->pending = false;
-	if (failure) {
-		failure_copy(&source->failure, failure);
+	failure_clear(&source->failure);
+	if (r >= 0 && !side->bus)
+		r = session_sign_in(quotes->ctl, side->loop, &side->bus, &source->failure);
+	if (r >= 0)
+		r = await_machine(side, SUBJECT_AGENT_QUOTES, reference->machine,
+				  &(struct quote_request){ reference->ns }, ANSWER_USEC, &list,
+				  &source->failure);
+	if (r < 0) {
+		source->retry_usec = boot_now_usec() + RETRY_USEC;
 		return;
 	}
 	quote_list_free(source->list);
-	source->list = codec_copy(&quote_list_schema, answer);
-}
-
-static void fetch(struct source *source, struct quote_reference *reference)
-{
-	struct bus_request *request = NULL;
-	int r = session.loop ? 0 : sd_event_new(&session.loop);
-
-	failure_clear(&source->failure);
-	if (r >= 0 && !session.bus)
-		r = session_sign_in(session.ctl, session.loop, &session.bus, &source->failure);
-	source->pending = r >= 0;
-	if (source->pending)
-		bus_ask(session.bus, SUBJECT_AGENT_QUOTES, reference->machine,
-			&(struct quote_request){ reference->ns }, ANSWER_USEC, on_answer, source,
-			&request);
-	while (source->pending && r >= 0)
-		r = sd_event_run(session.loop, UINT64_MAX);
-	if (source->pending)
-		bus_request_cancel(request);
-	if (r < 0 || failure_is_set(&source->failure))
-		source->retry_usec = boot_now_usec() + RETRY_USEC;
-	else
-		strv_push(&source->sought, xstrdup(reference->id));
+	source->list = list;
+	strv_push(&source->sought, xstrdup(reference->id));
 }
 
 static const char *find(const struct source *source, const char *id)
@@ -66,21 +50,21 @@ static const char *find(const struct source *source, const char *id)
 	return NULL;
 }
 
-static char *text_of(struct quote_reference *reference)
+static char *text_of(struct quotes *quotes, struct quote_reference *reference)
 {
 	_cleanup_free_ char *key = xasprintf("%s/%s", reference->ns, reference->machine);
-	struct source *source = map_get(&session.sources, key);
+	struct source *source = map_get(&quotes->sources, key);
 
 	/* The alerts' checks are such a verb, and what they find leaves the cluster. */
-	if (session.ctl->verb && (session.ctl->verb->flags & VERB_HIDDEN))
+	if (quotes->ctl->verb && (quotes->ctl->verb->flags & VERB_HIDDEN))
 		return xstrdup("(shown by `ployzctl doctor`)");
 	if (!source) {
 		source = xcalloc(1, sizeof(*source));
-		map_put(&session.sources, key, source);
+		map_put(&quotes->sources, key, source);
 	}
 	if (!find(source, reference->id) && !strv_contains(source->sought, reference->id) &&
 	    boot_now_usec() >= source->retry_usec)
-		fetch(source, reference);
+		fetch(quotes, source, reference);
 	if (find(source, reference->id))
 		return xstrdup(find(source, reference->id));
 	if (strv_contains(source->sought, reference->id))
@@ -102,13 +86,13 @@ static void put(struct strbuf *out, const char *quote, bool in_json)
 }
 
 /* Returns NULL if the text has no reference. */
-static char *replace(const char *text, bool in_json)
+static char *replace(const char *text, bool in_json, void *quotes)
 {
 	struct strbuf out = STRBUF_INIT;
 	struct quote_reference reference;
 
-	for (; session.ctl && quote_reference_find(text, &reference); text = reference.end) {
-		_cleanup_free_ char *quote = text_of(&reference);
+	for (; quote_reference_find(text, &reference); text = reference.end) {
+		_cleanup_free_ char *quote = text_of(quotes, &reference);
 
 		strbuf_add(&out, text, (size_t)(reference.start - text));
 		put(&out, quote, in_json);
@@ -118,14 +102,9 @@ static char *replace(const char *text, bool in_json)
 	return out.text;
 }
 
-static char *replace_in_text(const char *text)
-{
-	return replace(text, false);
-}
-
 char *quotes_insert(const char *text)
 {
-	char *replaced = text ? replace_in_text(text) : NULL;
+	char *replaced = terminal_rewritten(text, false);
 
 	return replaced ?: xstrdup(text);
 }
@@ -135,15 +114,17 @@ char *quotes_json_text(const json_t *json)
 	_cleanup_free_ char *text = json_text(json);
 	const bool is_output = streq(json_string_value(json_object_get(json, "kind")),
 				     progress_kind_names[PROGRESS_LINE]);
-	char *replaced = is_output ? NULL : replace(text, true);
+	char *replaced = is_output ? NULL : terminal_rewritten(text, true);
 
 	return replaced ?: steal(text);
 }
 
-void quotes_begin(const struct ployzctl *ctl)
+void quotes_begin(struct ployzctl *ctl)
 {
-	session.ctl = ctl;
-	terminal_rewrite(replace_in_text);
+	quotes_end(ctl);
+	ctl->quotes = xcalloc(1, sizeof(*ctl->quotes));
+	ctl->quotes->ctl = ctl;
+	terminal_rewrite(replace, ctl->quotes);
 }
 
 static void source_free(void *value)
@@ -156,10 +137,14 @@ static void source_free(void *value)
 	free(source);
 }
 
-void quotes_end(void)
+void quotes_end(struct ployzctl *ctl)
 {
-	session.ctl = NULL;
-	bus_free(steal(session.bus));
-	sd_event_unref(steal(session.loop));
-	map_clear(&session.sources, source_free);
+	_cleanup_free_ struct quotes *quotes = steal(ctl->quotes);
+
+	if (!quotes)
+		return;
+	terminal_rewrite(NULL, NULL);
+	bus_free(quotes->side.bus);
+	sd_event_unref(quotes->side.loop);
+	map_clear(&quotes->sources, source_free);
 }

@@ -5,8 +5,8 @@
 #include "ployzctl/ployzctl.h"
 
 /* Between these calls, the texts that are printed get their quotes with the session's key. */
-void quotes_begin(const struct ployzctl *ctl);
-void quotes_end(void);
+void quotes_begin(struct ployzctl *ctl);
+void quotes_end(struct ployzctl *ctl);
 /* Returns a copy of the text, which may be NULL, with its quotes. The caller owns it. */
 char *quotes_insert(const char *text);
 /* Like json_text(), with the quotes. */

@@ -500,7 +500,7 @@ int session_connect(struct ployzctl *ctl)
 
 void session_close(struct ployzctl *ctl)
 {
-	quotes_end();
+	quotes_end(ctl);
 	next_use_logs(NULL);
 	names_clear(&ctl->names);
 	bus_free(ctl->bus);

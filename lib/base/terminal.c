@@ -145,16 +145,23 @@ static char *with_words(const char *text)
 	return strbuf_steal(&out);
 }
 
-static char *(*rewrite)(const char *text);
+static terminal_rewrite_fn rewrite;
+static void *rewrite_data;
 
-void terminal_rewrite(char *(*fn)(const char *text))
+void terminal_rewrite(terminal_rewrite_fn fn, void *userdata)
 {
 	rewrite = fn;
+	rewrite_data = userdata;
+}
+
+char *terminal_rewritten(const char *text, bool is_json)
+{
+	return rewrite && text ? rewrite(text, is_json, rewrite_data) : NULL;
 }
 
 char *terminal_text(const char *text)
 {
-	_cleanup_free_ char *rewritten = rewrite && text ? rewrite(text) : NULL;
+	_cleanup_free_ char *rewritten = terminal_rewritten(text, false);
 	const char *source = rewritten ?: text;
 	_cleanup_free_ char *words = replaced && source ? with_words(source) : NULL;
 

@@ -21,7 +21,10 @@ char *terminal_escape(const char *text);
 void terminal_words(const struct map *words);
 /* Sets a function that rewrites the texts of the same functions before that, or NULL. It returns a
  * new string, or NULL to keep the text. */
-void terminal_rewrite(char *(*fn)(const char *text));
+typedef char *(*terminal_rewrite_fn)(const char *text, bool is_json, void *userdata);
+void terminal_rewrite(terminal_rewrite_fn fn, void *userdata);
+/* Returns the result of that function, or NULL if there is none. */
+char *terminal_rewritten(const char *text, bool is_json);
 
 /* Escapes all further output on stdout and stderr like terminal_text(), except for newlines. Call
  * it once, before starting threads. */

@@ -2,7 +2,7 @@
  * track which machines answer, restrict the ports, and carry requests to other machines without the
  * bus.
  *
- * It may use wireguard/, state/, store/, members/ and lib/. */
+ * It may use wireguard/, state/, nats/, store/, members/ and lib/. */
 #ifndef PLOYZ_MESHD_MESH_H
 #define PLOYZ_MESHD_MESH_H
 

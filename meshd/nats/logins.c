@@ -10,6 +10,7 @@
 
 struct logins {
 	struct meshd *meshd;
+	struct logins_writer writer;
 	struct login_records records;
 	int64_t settled; /* sequence of the records; 0: they are incomplete, or in `wanted` */
 	struct login_list *wanted; /* NULL: not known yet */
@@ -31,9 +32,9 @@ static void insist(struct logins *logins)
 		logins->overdue |= logins->requested_usec != 0;
 		logins->requested_usec = boot_now_usec();
 		logins->meshd->reloading_until = boot_now_usec() + STORE_ASK_USEC;
-		prepare_request_logins(meshd->config, logins->wanted);
+		logins->writer.request(meshd->config, logins->wanted);
 	} else if (waited_usec >= RESTART_USEC && !logins->restarted &&
-		   !meshd->tracker->note->next && !prepare_is_requested(meshd->config)) {
+		   !meshd->tracker->note->next && !logins->writer.is_requested(meshd->config)) {
 		log_notice("the local bus has not reloaded its operators; restart requested");
 		logins->restarted = servers_restart(meshd->config, "nats") == 0;
 	}
@@ -127,11 +128,12 @@ void logins_check(const struct logins *logins, struct problem_list *list)
 			    "removed operator may still read, and a new one cannot sign in");
 }
 
-struct logins *logins_new(struct meshd *meshd)
+struct logins *logins_new(struct meshd *meshd, struct logins_writer writer)
 {
 	struct logins *logins = xcalloc(1, sizeof(*logins));
 
 	logins->meshd = meshd;
+	logins->writer = writer;
 	logins->poll = timer_new(meshd->loop, ask_tag, logins);
 	return logins;
 }

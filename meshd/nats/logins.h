@@ -32,7 +32,11 @@ char *login_list_tag(const struct login_list *list);
 
 /* --- logins.c: keeps the local bus to that list */
 
-struct logins *logins_new(struct meshd *meshd);
+struct logins_writer {
+	void (*request)(const struct meshd_config *config, const struct login_list *list);
+	bool (*is_requested)(const struct meshd_config *config);
+};
+struct logins *logins_new(struct meshd *meshd, struct logins_writer writer);
 void logins_free(struct logins *logins);
 /* The projection of the mesh calls these two; without a mesh, that of the store's users does. */
 void logins_take(struct logins *logins, const char *subject, const char *data, size_t size);

@@ -1,7 +1,7 @@
 /* The diagnosis: gather.c asks the cluster once, and pure files derive the problems from the
  * answers. `status`, `doctor`, `describe`, alerts, metrics and the page show the result.
  *
- * It may use ployzctl/ and lib/. */
+ * It may use access/, ployzctl/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DIAGNOSIS_H
 #define PLOYZ_PLOYZCTL_DIAGNOSIS_H
 
