@@ -6,8 +6,8 @@
 
 enum use { USE_SERVICE, USE_REGISTRY, USE_ALERT, USE_OFFSITE, USE_GATEWAY, USE_COUNT };
 static const char *const renewals[USE_COUNT] = {
-	[USE_SERVICE] = "store new values with `ployzctl secret set NS/NAME`, or in the files of a "
-			"Compose project, and deploy",
+	[USE_SERVICE] = ("store new values with `ployzctl secret set NS/NAME`, or in the files of "
+			 "a Compose project, and deploy"),
 	[USE_REGISTRY] = "give `ployzctl registry login NS/HOST` new credentials",
 	[USE_ALERT] = "give `ployzctl alert add NAME` new URLs",
 	[USE_OFFSITE] =

@@ -49,7 +49,7 @@ static void ask_machines(struct ployzctl *ctl, const char *subject, char ***mach
 }
 
 /* Returns a phrase for the machines that have not confirmed the entry, or NULL. The loss of the
- * connection is no news to the operator, because a bus may have to restart. */
+ * connection is not reported, because a bus may have to restart. */
 static char *await_buses(struct ployzctl *ctl, const struct keyring *keyring, const char *subject)
 {
 	_cleanup_(strv_freep) char **machines = members_by_feature(keyring, true);
