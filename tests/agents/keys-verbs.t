@@ -123,7 +123,7 @@ all store-usage
 - store-compact --keep 1 --yes
 - store-accept --force --yes
 - store-dismiss
-- store-repair $name
+unfit store-repair $name
 unfit backup $work/stolen --to $public
 unfit restore $work/backup --key $work/other.key --yes
 unfit recover --yes
