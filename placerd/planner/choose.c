@@ -1,5 +1,5 @@
-/* Choose (pure): ranks eligible machines by spread, volumes, region role, capacity and id. */
-#include "placerd/planner/planner.h"
+/* Choose (pure): ranks eligible machines by spread, region role, volumes, capacity and id. */
+#include "placerd/planner/choose.h"
 
 /* Capacity is compared in coarse steps, so that small fluctuations do not make the executed plan
  * differ from the previewed plan. */
@@ -9,6 +9,7 @@ struct score {
 	struct host *host;
 	bool apart;	   /* from the services that share its host paths */
 	bool alone;	   /* it is not the machine of local_partner() */
+	bool far;	   /* from the volumes of its dependencies */
 	size_t in_zone;	   /* slots of this service in the zone */
 	size_t on_machine; /* slots of this service on the machine */
 	size_t volumes;	   /* the service's volumes that are not on the machine */
@@ -44,6 +45,60 @@ static bool wants_data(const struct service *service)
 	return false;
 }
 
+static void add_region(const struct planning *planning, const char *machine, char ***regions)
+{
+	const struct host *host = host_find(planning, machine);
+
+	if (host && host->view->member->region)
+		strv_push_unique(regions, xstrdup(host->view->member->region));
+}
+
+/* A relocation adds the slots that stay to its plan only at the end. */
+static void add_regions(const struct placing *placing, char ***regions)
+{
+	const struct planning *planning = placing->planning;
+
+	for (size_t i = 0; i < planning->plan->n_slots; i++) {
+		const struct plan_slot *slot = &planning->plan->slots[i];
+
+		if (slot->action != SLOT_REMOVE && streq(slot->service, placing->service->name))
+			add_region(planning, slot->machine, regions);
+	}
+	for (size_t i = 0; placing->head && i < placing->head->n_slots; i++)
+		if (!plan_has(placing, placing->head->slots[i].slot))
+			add_region(planning, placing->head->slots[i].machine, regions);
+}
+
+bool choose_has_regions(const struct planning *planning)
+{
+	for (size_t i = 1; i < planning->n_hosts; i++)
+		if (!streq(planning->hosts[i].view->member->region,
+			   planning->hosts[0].view->member->region))
+			return true;
+	return false;
+}
+
+char **choose_data_regions(const struct placing *placing)
+{
+	_cleanup_(strv_freep) char **names = NULL;
+	char **regions = NULL;
+
+	if (placing->service->depends_on && choose_has_regions(placing->planning))
+		dependencies_add(placing->planning->input->manifest, placing->service, &names);
+	for (char **name = names; name && *name; name++) {
+		const struct placing *other = plan_placing(placing->planning, *name);
+
+		if (other && wants_data(other->service))
+			add_regions(other, &regions);
+	}
+	return regions;
+}
+
+bool choose_is_in(const struct host *host, char *const *regions)
+{
+	return host->view->member->region && strv_contains(regions, host->view->member->region);
+}
+
 static int capacity_used(const struct host *host)
 {
 	const struct probe *probe = host->view->probe;
@@ -65,6 +120,9 @@ static void score_host(struct placing *placing, struct host *host, struct score 
 	ret->volumes =
 		placing->service->n_mounts - volumes_recorded(placing, host->view->member->id);
 	ret->role = host->region && host->region->role == (int)suits ? 0 : 1;
+	/* No role leads a service away from its data. */
+	if (ret->volumes < placing->service->n_mounts)
+		ret->role = 0;
 	ret->apart = paths_apart(placing, host);
 	ret->used = capacity_used(host);
 	ret->instances = host->instances;
@@ -74,16 +132,20 @@ static void score_host(struct placing *placing, struct host *host, struct score 
  * *ret_order is negative if `a` is better. */
 static const char *compare(const struct score *a, const struct score *b, int *ret_order)
 {
+	static const char has_volumes[] = "it holds the service's volumes";
 	const struct {
 		size_t a, b;
 		const char *what;
 	} rows[] = {
 		{ a->apart, b->apart, "the users of a host path run together" },
 		{ a->alone, b->alone, "the users of loopback ports and host paths run together" },
+		{ a->on_machine > 0, b->on_machine > 0, "spread over machines" },
+		{ (size_t)a->role, (size_t)b->role,
+		  a->volumes != b->volumes ? has_volumes : "its region's role suits the service" },
 		{ a->in_zone, b->in_zone, "spread over zones" },
 		{ a->on_machine, b->on_machine, "spread over machines" },
-		{ a->volumes, b->volumes, "it holds the service's volumes" },
-		{ (size_t)a->role, (size_t)b->role, "its region's role suits the service" },
+		{ a->volumes, b->volumes, has_volumes },
+		{ a->far, b->far, "its region has the volumes that the service depends on" },
 		{ (size_t)a->used, (size_t)b->used, "it has the most free capacity" },
 		{ a->instances, b->instances, "it has the fewest instances" },
 	};
@@ -102,6 +164,7 @@ struct host *choose_host(struct placing *placing, char **ret_why)
 	struct planning *planning = placing->planning;
 	struct score best = { .host = NULL }, second = { .host = NULL };
 	const char *partner = local_partner(placing);
+	_cleanup_(strv_freep) char **near = choose_data_regions(placing);
 	size_t n_fit = 0;
 	int order = 0;
 
@@ -114,6 +177,7 @@ struct host *choose_host(struct placing *placing, char **ret_why)
 		n_fit++;
 		score_host(placing, &planning->hosts[i], &score);
 		score.alone = partner && !streq(partner, planning->hosts[i].view->member->id);
+		score.far = !choose_is_in(&planning->hosts[i], near);
 		if (best.host)
 			compare(&score, &best, &order);
 		if (!best.host || order < 0) {

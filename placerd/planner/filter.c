@@ -1,4 +1,5 @@
 /* Filter (pure): decides whether a machine is eligible for a service, and explains why not. */
+#include "lib/model/domain.h"
 #include "placerd/planner/planner.h"
 
 #include "lib/base/address.h"
@@ -25,7 +26,7 @@ static char *by_region(_unused_ const struct placing *placing, const struct host
 {
 	const struct region *region = host->region;
 
-	if (!region || (region->role != REGION_DRAINING && region->role != REGION_DISABLED))
+	if (!domain_is_closed(region))
 		return NULL;
 	return xasprintf("its region %s is %s", region->name, region_role_names[region->role]);
 }

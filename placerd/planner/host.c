@@ -1,4 +1,5 @@
 /* Host (pure): tracks the reserved and free capacity of each machine while a plan is made. */
+#include "lib/model/domain.h"
 #include "placerd/planner/planner.h"
 
 #include "lib/model/assumption.h"
@@ -186,8 +187,7 @@ static void find_zone(struct planning *planning, size_t at)
 	const struct member *member = planning->hosts[at].view->member;
 	size_t i = 0;
 
-	while (!streq(planning->hosts[i].view->member->region, member->region) ||
-	       !streq(planning->hosts[i].view->member->zone, member->zone))
+	while (!domain_equal(domain_of(planning->hosts[i].view->member), domain_of(member)))
 		i++;
 	planning->hosts[at].zone = i;
 }

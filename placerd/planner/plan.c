@@ -1,5 +1,6 @@
 /* Plan (pure): computes the actions of a deploy from a manifest, the committed state and the
  * machines. */
+#include "placerd/planner/choose.h"
 #include "placerd/planner/relocation.h"
 
 static struct placing placing_of(struct planning *planning, const struct service *service)
@@ -177,23 +178,38 @@ static enum turn turn_of(const struct placing *placing)
 	return follows_volume(placing) ? TURN_FOLLOWS_VOLUME : TURN_ORDINARY;
 }
 
+/* With several regions, a service's dependencies are placed first, so that it can follow them. */
+static void place_service(struct placing *placing, enum turn turn, bool *placed)
+{
+	struct planning *planning = placing->planning;
+	char *const *names = choose_has_regions(planning) ? placing->service->depends_on : NULL;
+
+	if (turn_of(placing) != turn || placed[placing - planning->placings])
+		return;
+	placed[placing - planning->placings] = true;
+	for (; names && *names; names++) {
+		struct placing *dependency = plan_placing(planning, *names);
+
+		if (dependency)
+			place_service(dependency, turn, placed);
+	}
+	slots_place(placing);
+	warn_host_network(planning, placing->service);
+	renewal_check(placing);
+	if (!placing->service->replace_with)
+		image_plan(placing);
+}
+
 static void plan_services(struct planning *planning, enum turn turn)
 {
+	_cleanup_free_ bool *placed = xcalloc(planning->n_placings + 1, sizeof(*placed));
+
 	/* Existing slots are handled first, so that new slots get only the remaining capacity. */
 	for (size_t i = 0; i < planning->n_placings; i++)
 		if (turn_of(&planning->placings[i]) == turn)
 			slots_stay(&planning->placings[i]);
-	for (size_t i = 0; i < planning->n_placings; i++) {
-		struct placing *placing = &planning->placings[i];
-
-		if (turn_of(placing) != turn)
-			continue;
-		slots_place(placing);
-		warn_host_network(planning, placing->service);
-		renewal_check(placing);
-		if (!placing->service->replace_with)
-			image_plan(placing);
-	}
+	for (size_t i = 0; i < planning->n_placings; i++)
+		place_service(&planning->placings[i], turn, placed);
 }
 
 static void plan_deploy(struct planning *planning)

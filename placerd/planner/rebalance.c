@@ -2,6 +2,7 @@
  *
  * It first changes only the number of slots of each service on each machine, one step at a time,
  * while a step improves the spread. Then it moves the difference, so no slot moves in vain. */
+#include "placerd/planner/choose.h"
 #include "placerd/planner/relocation.h"
 
 /* The slots of one service on one machine. */
@@ -10,6 +11,7 @@ struct share {
 	int movable; /* those of `slots` whose instance runs or is planned */
 	int change;  /* arrivals minus departures */
 	bool unfit;  /* the service should not be on the machine */
+	bool near;   /* its region has the volumes of the dependencies */
 };
 struct balance {
 	struct placing *placing;
@@ -18,7 +20,16 @@ struct balance {
 
 /* What a step improves, most important first. A step is taken if its first gain other than 0 is
  * positive. */
-enum gain { GAIN_FIT, GAIN_ZONE, GAIN_MACHINE, GAIN_ROLE, GAIN_LOAD, GAIN_COUNT };
+enum gain {
+	GAIN_FIT,
+	GAIN_FIRST,
+	GAIN_ROLE,
+	GAIN_ZONE,
+	GAIN_MACHINE,
+	GAIN_NEAR,
+	GAIN_LOAD,
+	GAIN_COUNT
+};
 struct step {
 	size_t from, to; /* indexes of hosts */
 	int gains[GAIN_COUNT];
@@ -36,6 +47,7 @@ static struct share *shares_make(const struct placing *placing)
 {
 	const struct planning *planning = placing->planning;
 	struct share *shares = xcalloc(planning->n_hosts + 1, sizeof(*shares));
+	_cleanup_(strv_freep) char **near = choose_data_regions(placing);
 
 	for (size_t i = 0; i < placing->head->n_slots; i++) {
 		const struct slot *slot = &placing->head->slots[i];
@@ -47,9 +59,11 @@ static struct share *shares_make(const struct placing *placing)
 		shares[host - planning->hosts].slots++;
 		shares[host - planning->hosts].movable += !down;
 	}
-	for (size_t i = 0; i < planning->n_hosts; i++)
+	for (size_t i = 0; i < planning->n_hosts; i++) {
+		shares[i].near = choose_is_in(&planning->hosts[i], near);
 		shares[i].unfit =
 			filter_host(placing, &planning->hosts[i], false, NULL) != FILTER_COUNT;
+	}
 	return shares;
 }
 
@@ -77,11 +91,15 @@ static struct step step_of(const struct balance *balance, size_t from, size_t to
 	struct step step = { .from = from, .to = to };
 
 	step.gains[GAIN_FIT] = balance->shares[from].unfit;
+	/* The change in the number of machines that have a replica. */
+	step.gains[GAIN_FIRST] =
+		(balance->shares[to].slots == 0) - (balance->shares[from].slots == 1);
 	if (balance->placing->service->placement.spread == SPREAD_ZONE && a->zone != b->zone)
 		step.gains[GAIN_ZONE] =
 			(int)hosts[a->zone].in_zone - (int)hosts[b->zone].in_zone - 1;
 	step.gains[GAIN_MACHINE] = balance->shares[from].slots - balance->shares[to].slots - 1;
 	step.gains[GAIN_ROLE] = is_for_compute(b) - is_for_compute(a);
+	step.gains[GAIN_NEAR] = balance->shares[to].near - balance->shares[from].near;
 	step.gains[GAIN_LOAD] = (int)a->instances - (int)b->instances - 1;
 	return step;
 }
@@ -110,8 +128,9 @@ static void step_take(struct balance *balance, const struct step *step)
 		host_take(&hosts[step->to], placing->planning->plan->ns, placing->service);
 	else
 		hosts[step->to].instances++;
-	*from = (struct share){ from->slots - 1, from->movable - 1, from->change - 1, from->unfit };
-	*to = (struct share){ to->slots + 1, to->movable + 1, to->change + 1, to->unfit };
+	*from = (struct share){ from->slots - 1, from->movable - 1, from->change - 1, from->unfit,
+				from->near };
+	*to = (struct share){ to->slots + 1, to->movable + 1, to->change + 1, to->unfit, to->near };
 }
 
 /* Takes the best step that improves the first `n_gains` gains. Returns false if there is none. */
@@ -206,7 +225,7 @@ void rebalance_plan(struct planning *planning)
 				(struct balance){ placing, shares_make(placing) };
 	}
 	/* The moves that the spread of a service requires may already even out the load. */
-	improve_all(balances, count, GAIN_ROLE);
+	improve_all(balances, count, GAIN_LOAD);
 	improve_all(balances, count, GAIN_COUNT);
 	for (size_t i = 0; i < count; i++) {
 		move_difference(&balances[i]);

@@ -1,4 +1,5 @@
 /* Chooses the machines for `ployzctl volume standby` without --on. */
+#include "lib/model/domain.h"
 #include "lib/model/salvage.h"
 #include "ployzctl/data/data.h"
 
@@ -61,8 +62,7 @@ static bool is_apart(const struct group *group, const char *machine)
 {
 	const struct member *member = snapshot_member(group->inventory->snapshot, machine);
 
-	return !streq(member->zone, group->home->zone) ||
-	       !streq(member->region, group->home->region);
+	return !domain_equal(domain_of(member), domain_of(group->home));
 }
 
 enum among { AMONG_APART, AMONG_ACTIVE, AMONG_ALL };

@@ -1,5 +1,6 @@
 /* Compares what the manifests ask for with what the machines run, and describes each shortfall and
  * its next step (pure). */
+#include "lib/model/domain.h"
 #include "lib/model/salvage.h"
 #include "ployzctl/diagnosis/census.h"
 
@@ -49,8 +50,7 @@ bool shortfall_region_is_closed(const struct snapshot *snapshot, const char *nam
 {
 	for (size_t i = 0; i < snapshot->n_regions; i++)
 		if (streq(snapshot->regions[i]->name, name))
-			return snapshot->regions[i]->role == REGION_DRAINING ||
-			       snapshot->regions[i]->role == REGION_DISABLED;
+			return domain_is_closed(snapshot->regions[i]);
 	return false;
 }
 

@@ -114,7 +114,8 @@ static inline void try_row(const struct row *row)
 	_cleanup_free_ char *text = NULL;
 
 	make_world(&world, row->world);
-	commit(&world, row->before, row->running);
+	if (row->before)
+		commit(&world, row->before, row->running);
 	if (row->edit)
 		row->edit(&world);
 	plan = plan_request(&world, row->request);

@@ -301,7 +301,14 @@ static bool is_spread(const struct trial *trial, const struct plan_slot *row)
 
 	for (size_t i = 0; i < world->n_machines; i++) {
 		bool zone = !streq(world->members[i]->zone, world->members[at]->zone);
+		const bool is_alone = count_near(trial, row->service, at, false) == 1;
+		const bool is_free = !count_near(trial, row->service, i, false);
 
+		/* A machine of its own counts for more than the zone. */
+		if (is_free && !is_alone)
+			return false;
+		if (is_alone && !is_free)
+			continue;
 		if (count_near(trial, row->service, at, zone) >
 		    count_near(trial, row->service, i, zone) + 1)
 			return false;

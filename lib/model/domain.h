@@ -1,0 +1,16 @@
+/* Failure domains, over which replicas, standbys, spare images and stores are spread (pure). */
+#ifndef PLOYZ_MODEL_DOMAIN_H
+#define PLOYZ_MODEL_DOMAIN_H
+
+#include "lib/model/machine.h"
+
+/* A zone of a region. The machines of a region that have no zone form one domain too. */
+struct domain {
+	const char *region, *zone; /* borrowed; each may be NULL */
+};
+struct domain domain_of(const struct member *member);
+bool domain_equal(struct domain a, struct domain b);
+/* Whether the region gets nothing new. It may be NULL, for one without a record. */
+bool domain_is_closed(const struct region *region);
+
+#endif
