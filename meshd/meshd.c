@@ -31,6 +31,8 @@ static const struct config_row rows[] = {
 	  "name of this machine, if it has no member record yet (default: the host name)", 0, 0 },
 	{ "region", CONFIG_STRING, offsetof(struct meshd_config, region), "default", "REGION",
 	  "region of this machine, if it has no member record yet", 0, 0 },
+	{ "zone", CONFIG_STRING, offsetof(struct meshd_config, zone), NULL, "ZONE",
+	  "zone of this machine, if it has no member record yet", 0, 0 },
 	{ "leaf-listen", CONFIG_STRING, offsetof(struct meshd_config, leaf_listen), "127.0.0.1:423",
 	  "ADDRESS:PORT",
 	  "address on which the store accepts leaf links if this machine has no mesh", 0, 0 },
@@ -102,6 +104,11 @@ static int check_values(const void *values)
 	if (config->daemon.check && !name_valid(config->region)) {
 		log_error("cannot use region '%s': a name has only a-z, 0-9 and hyphens",
 			  config->region);
+		return -EINVAL;
+	}
+	if (config->daemon.check && config->zone && !name_valid(config->zone)) {
+		log_error("cannot use zone '%s': a name has only a-z, 0-9 and hyphens",
+			  config->zone);
 		return -EINVAL;
 	}
 	if (check_mode(config->wireguard) < 0)

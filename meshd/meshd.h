@@ -53,6 +53,7 @@ struct meshd_config {
 	char *operator_; /* with init: name of the first operator */
 	char *name;	 /* machine name if there is no member record yet; NULL: host name */
 	char *region;	 /* region to use if there is no member record yet */
+	char *zone;	 /* likewise, or NULL */
 	char *leaf_listen;  /* the store's address:port for leaf links if there is no mesh */
 	char *store_listen; /* loopback address:port for admin connections to the store */
 	char *bus_data;	    /* the local bus's JetStream directory */
@@ -141,6 +142,7 @@ struct mesh {
 
 	struct projection *projection;
 	struct map members, facts; /* machine → struct member, struct machine_facts */
+	struct map closed;	   /* name of a draining or disabled region → this struct */
 	struct map operators; /* name → struct operator_record, for verifying quorum signatures */
 	struct map claims;    /* `10-101-7` → the machine that has claimed this subnet */
 	bool changed;	      /* the records have changed since they were last applied */

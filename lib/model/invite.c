@@ -91,6 +91,7 @@ static const struct codec_field invite_request_fields[] = {
 	      .note = "do not give the new machine an operator"),
 	FIELD(struct invite_request, region, CODEC_NAME,
 	      .note = "region of the new machine; absent: the issuer's region"),
+	FIELD(struct invite_request, zone, CODEC_NAME, .note = "zone of the new machine"),
 	FIELD_KEY(struct invite_request, operator_, "operator", CODEC_STRING,
 		  .max = TEXT_MAX_OPERATOR),
 	FIELD_END,

@@ -45,6 +45,7 @@ struct invite_request {	  /* meshd.invite */
 	char *bus_key;
 	uint64_t lifetime; /* µs */
 	char *region;	   /* region of the new machine; NULL: the issuer's region */
+	char *zone;	   /* NULL: none */
 	bool keep_store;   /* do not grow the quorum from one seat to three after the join */
 	bool no_operator;  /* do not give the new machine an operator */
 	char *operator_;

@@ -151,7 +151,10 @@ const struct codec_schema store_probe_schema = SCHEMA(store_probe);
 static const struct codec_field probed_machine_fields[] = {
 	FIELD(struct probed_machine, machine, CODEC_NAME, .flags = CODEC_REQUIRED),
 	FIELD(struct probed_machine, name, CODEC_STRING, .flags = CODEC_REQUIRED),
+	FIELD(struct probed_machine, region, CODEC_STRING),
 	FIELD(struct probed_machine, zone, CODEC_STRING),
+	FIELD(struct probed_machine, closed, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "its region is draining or disabled"),
 	FIELD(struct probed_machine, life_cycle, CODEC_ENUM, .names = life_cycle_names),
 	FIELD(struct probed_machine, rtt_usec, CODEC_INT),
 	FIELD(struct probed_machine, probe, CODEC_POINTER, .schema = &store_probe_schema,

@@ -102,7 +102,8 @@ struct store_probe {
 };
 DEFINE_MODEL(store_probe);
 struct probed_machine {
-	char *machine, *name, *zone;
+	char *machine, *name, *region, *zone;
+	bool closed; /* its region is draining or disabled */
 	int life_cycle;
 	int64_t rtt_usec;
 	struct store_probe *probe; /* NULL if the machine does not answer */

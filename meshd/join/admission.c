@@ -9,7 +9,7 @@
 struct admission {
 	struct meshd *meshd;
 	struct admit_request *request;
-	char *region;
+	char *region, *zone;
 	struct member *member; /* the record to write next */
 	uint64_t sequence;     /* sequence of the record's last entry; 0: none */
 	uint64_t used;	       /* sequence of the entry that marked the invite as used */
@@ -171,6 +171,7 @@ static struct member *new_member(const struct admission *admission)
 	member->overlay = overlay_of_key(member->public_key);
 	member->bus_key = xstrdup(admission->request->bus_key);
 	member->region = xstrdup(admission->region);
+	member->zone = xstrdup(admission->zone);
 	member->life_cycle = MACHINE_JOINING;
 	member->since = time_format(time_now_usec());
 	return member;
@@ -248,7 +249,7 @@ static void read_member(struct admission *admission)
 }
 
 struct admission *admission_start(struct meshd *meshd, const struct admit_request *request,
-				  uint64_t used, const char *region, admission_fn fn,
+				  uint64_t used, const struct guest *guest, admission_fn fn,
 				  void *userdata)
 {
 	struct admission *admission = xcalloc(1, sizeof(*admission));
@@ -256,7 +257,8 @@ struct admission *admission_start(struct meshd *meshd, const struct admit_reques
 	admission->meshd = meshd;
 	admission->request = codec_copy(&admit_request_schema, request);
 	admission->used = used;
-	admission->region = xstrdup(region);
+	admission->region = guest ? xstrdup(guest->region) : NULL;
+	admission->zone = guest ? xstrdup(guest->zone) : NULL;
 	/* Use the whole /16, because --subnet may specify only this machine's own /24. */
 	admission->pool = (struct subnet_pool){ meshd->pool.first, meshd->pool.base, -1 };
 	admission->fn = fn;
@@ -276,5 +278,6 @@ void admission_free(struct admission *admission)
 	member_free(admission->member);
 	failure_clear(&admission->refusal);
 	free(admission->region);
+	free(admission->zone);
 	free(admission);
 }

@@ -124,6 +124,7 @@ static void guest_clear(struct guest *guest)
 	free(guest->public_key);
 	free(guest->bus_key);
 	free(guest->region);
+	free(guest->zone);
 	free(guest->grow_for);
 	free(guest->scopes_of);
 	free(guest->machine);
@@ -261,6 +262,7 @@ static void add_guest(struct inviting *inviting, const char *invite,
 		.public_key = xstrdup(request->public_key),
 		.bus_key = xstrdup(request->bus_key),
 		.region = xstrdup(region),
+		.zone = xstrdup(request->zone),
 		.grow_for = request->keep_store ? NULL : xstrdup(request->operator_),
 		.scopes_of = request->no_operator ? NULL : xstrdup(request->operator_),
 	};
@@ -424,8 +426,8 @@ static void admit(struct invite_call *call, uint64_t used)
 		guests_update(call->inviting);
 		timer_arm_within(call->inviting->timer, ARRIVING_USEC);
 	}
-	call->admission = admission_start(call->inviting->meshd, request, used,
-					  guest ? guest->region : NULL, on_admitted, call);
+	call->admission =
+		admission_start(call->inviting->meshd, request, used, guest, on_admitted, call);
 }
 
 static void read_used(struct invite_call *call);

@@ -138,12 +138,12 @@ void eligibility_free(struct eligibility *eligibility);
 typedef void (*admission_fn)(const struct failure *failure, const struct member *member,
 			     void *userdata);
 struct admission;
-/* Admits a machine; `region` may be NULL. An id that is in use is refused; a name that is in use
- * gets a numeric suffix. Repeating the call for the same machine and keys yields the same record.
- * `used` is the sequence at which the invite was used; a machine that was removed after that point
- * is refused. */
+/* Admits a machine; `guest` has its place, or is NULL. An id that is in use is refused; a name that
+ * is in use gets a numeric suffix. Repeating the call for the same machine and keys yields the same
+ * record. `used` is the sequence at which the invite was used; a machine that was removed after
+ * that point is refused. */
 struct admission *admission_start(struct meshd *meshd, const struct admit_request *request,
-				  uint64_t used, const char *region, admission_fn fn,
+				  uint64_t used, const struct guest *guest, admission_fn fn,
 				  void *userdata);
 void admission_free(struct admission *admission);
 

@@ -10,6 +10,7 @@ static const struct codec_field guest_fields[] = {
 	FIELD(struct guest, public_key, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct guest, bus_key, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD(struct guest, region, CODEC_STRING),
+	FIELD(struct guest, zone, CODEC_STRING),
 	FIELD(struct guest, machine, CODEC_STRING),
 	FIELD(struct guest, grow_for, CODEC_STRING),
 	FIELD(struct guest, scopes_of, CODEC_STRING),

@@ -32,7 +32,7 @@ int plan_subnet_parse(const struct subnet_pool *pool, const char *text);
 struct plan_machine {
 	const char *machine;
 	const char *name;
-	const char *region;
+	const char *region, *zone;
 	const char *subnet;
 	const char *arch;
 	const char *version;
@@ -284,6 +284,7 @@ struct guest {
 	char *public_key;     /* WireGuard key, base64 */
 	char *bus_key;	      /* nkey (lib/crypto/nkey.h) */
 	char *region;	      /* region of the new machine */
+	char *zone;	      /* its zone, or NULL */
 	char *machine;	      /* id of the admitted machine; NULL: none yet */
 	/* The invite no longer admits a machine. Until `expires_usec` the guest can still connect
 	 * and learn the reason. */

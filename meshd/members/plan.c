@@ -155,6 +155,7 @@ struct member *plan_member(const struct member *actual, const struct plan_machin
 	if (!actual) {
 		replace(&wanted->id, machine->machine);
 		replace(&wanted->region, machine->region);
+		replace(&wanted->zone, machine->zone);
 		replace(&wanted->since, machine->now);
 		wanted->life_cycle = MACHINE_ACTIVE;
 		wanted->seat = machine->seat;

@@ -112,6 +112,7 @@ static struct plan_machine describe(const struct meshd *meshd, const char *subne
 		.machine = meshd->machine,
 		.name = meshd->name,
 		.region = meshd->config->region,
+		.zone = meshd->config->zone,
 		.subnet = subnet,
 		.arch = meshd->arch,
 		.version = PLOYZ_VERSION,

@@ -1,4 +1,5 @@
-/* Reads the members, machine facts, subnet claims and operators from the store. */
+/* Reads the members, machine facts, subnet claims, regions and operators from the store. */
+#include "lib/model/domain.h"
 #include "meshd/mesh/mesh.h"
 #include "meshd/meshd.h"
 
@@ -21,6 +22,15 @@ static void take_member(struct mesh *mesh, const char *machine, struct member *m
 	member->id = xstrdup(machine);
 	member_free(map_put(&mesh->members, machine, member));
 	revoked_learn(mesh->meshd->revoked, member);
+}
+
+static void take_region(struct mesh *mesh, const char *name, struct region *region)
+{
+	if (domain_is_closed(region))
+		map_put(&mesh->closed, name, mesh);
+	else
+		map_remove(&mesh->closed, name);
+	region_free(region);
 }
 
 static void on_entry(const char *subject, _unused_ uint64_t sequence, const char *data, size_t size,
@@ -49,6 +59,10 @@ static void on_entry(const char *subject, _unused_ uint64_t sequence, const char
 			free(map_put(&mesh->claims, machine,
 				     steal(((struct machine_claim *)object)->machine)));
 		machine_claim_free(object);
+	} else if (subject_match(SUBJECT_REGION, subject, &machine, NULL)) {
+		object = data ? decode(&region_schema, subject, data, size) : NULL;
+		if (object || !data)
+			take_region(mesh, machine, object);
 	} else if (subject_match(SUBJECT_OPERATOR, subject, &machine, NULL)) {
 		object = data ? decode(&operator_record_schema, subject, data, size) : NULL;
 		operator_record_free(object ? map_put(&mesh->operators, machine, object)
@@ -83,7 +97,8 @@ void mesh_follow(struct mesh *mesh)
 	_cleanup_free_ char *subnets = subject_filter(SUBJECT_SUBNET);
 	_cleanup_free_ char *operators = subject_filter(SUBJECT_OPERATOR);
 	_cleanup_free_ char *password = subject_filter(SUBJECT_PASSWORD);
-	const char *const intent[] = { members, subnets, operators, password, NULL };
+	_cleanup_free_ char *regions = subject_filter(SUBJECT_REGION);
+	const char *const intent[] = { members, regions, subnets, operators, password, NULL };
 	const char *const facts[] = { machines, NULL };
 	const struct projection_options options = {
 		.machine = mesh->meshd->machine,

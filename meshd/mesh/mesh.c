@@ -345,6 +345,7 @@ void mesh_free(struct mesh *mesh)
 	map_clear(&mesh->members, free_member);
 	map_clear(&mesh->facts, free_facts);
 	map_clear(&mesh->claims, free);
+	map_clear(&mesh->closed, NULL);
 	map_clear(&mesh->operators, free_operator);
 	device_clear(&mesh->device);
 	mesh_peers_free(mesh->peers);

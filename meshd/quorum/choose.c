@@ -1,4 +1,5 @@
 /* Chooses the quorum change that fulfils a request, or explains why there is none (pure). */
+#include "lib/model/domain.h"
 #include "lib/model/nats-version.h"
 #include "meshd/quorum/quorum.h"
 
@@ -57,18 +58,39 @@ static bool is_behind(const struct quorum_plan *plan, const struct probed_machin
 	return false;
 }
 
-/* Returns a machine in `quorum` that is in the same zone as `view`, or NULL. */
-static const char *zone_neighbour(const struct quorum_plan *plan, const struct quorum *quorum,
-				  const struct probed_machine *view)
+static bool share_domain(const struct probed_machine *a, const struct probed_machine *b)
 {
-	for (size_t i = 0; view->zone && i < quorum->n_seats; i++) {
+	return domain_equal((struct domain){ a->region, a->zone },
+			    (struct domain){ b->region, b->zone });
+}
+
+struct neighbours {
+	size_t count;
+	const char *first; /* its name; NULL: there is none */
+};
+
+/* Returns the machines in `quorum` that are in the failure domain of `view`. */
+static struct neighbours neighbours_of(const struct quorum_plan *plan, const struct quorum *quorum,
+				       const struct probed_machine *view)
+{
+	struct neighbours found = { 0, NULL };
+
+	for (size_t i = quorum->n_seats; i-- > 0;) {
 		const struct probed_machine *other =
 			quorum_plan_machine(plan, quorum->seats[i].machine);
 
-		if (other && streq(other->zone, view->zone))
-			return other->name;
+		if (other && share_domain(other, view))
+			found = (struct neighbours){ found.count + 1, other->name };
 	}
-	return NULL;
+	return found;
+}
+
+static bool has_one_domain(const struct quorum_plan *plan)
+{
+	for (size_t i = 1; i < plan->n_machines; i++)
+		if (!share_domain(&plan->machines[0], &plan->machines[i]))
+			return false;
+	return true;
 }
 
 /* Returns a machine in `quorum` whose nats-server has a different major or minor version, or NULL.
@@ -113,6 +135,8 @@ static char *lasting_obstacle(const struct probed_machine *view)
 	if (view->life_cycle != MACHINE_ACTIVE && view->life_cycle != MACHINE_STANDBY &&
 	    view->life_cycle != MACHINE_JOINING)
 		return xasprintf("is %s", life_cycle_names[view->life_cycle]);
+	if (view->closed)
+		return xasprintf("is in region %s, which is draining or disabled", view->region);
 	if (view->probe && view->probe->room < FILE_STORE_MAX_BYTES)
 		return xasprintf("has less than %llu MiB of free disk space",
 				 FILE_STORE_MAX_BYTES >> 20);
@@ -161,14 +185,17 @@ bool choose_may_improve(const struct quorum_plan *plan)
 	return false;
 }
 
-/* Returns why the machine needs --force to join `quorum`, or NULL if it does not. */
+/* Returns why the machine needs --force to join `quorum`, or NULL if it does not. A store may move
+ * to a place that is no worse than `before`, which may be NULL. */
 static char *objection(const struct quorum_plan *plan, const struct quorum *quorum,
-		       const struct probed_machine *view)
+		       const struct probed_machine *view, const struct probed_machine *before)
 {
 	const char *kept = first_answering(plan, quorum);
 	const struct store_probe *store =
 		probe_of(plan, kept ? kept : first_answering(plan, plan->current));
-	const char *neighbour = zone_neighbour(plan, quorum, view);
+	const struct neighbours neighbours = neighbours_of(plan, quorum, view);
+	const size_t accepted =
+		before && before->zone ? neighbours_of(plan, quorum, before).count : 0;
 
 	if (store && !streq(view->probe->version, store->version))
 		return xasprintf("runs Ployz %s instead of %s", view->probe->version,
@@ -176,11 +203,11 @@ static char *objection(const struct quorum_plan *plan, const struct quorum *quor
 	if (store && !streq(view->probe->nats_version, store->nats_version))
 		return xasprintf("runs nats-server %s instead of %s", view->probe->nats_version,
 				 store->nats_version);
-	if (view->rtt_usec > SEAT_RTT_MAX_USEC)
+	if (view->rtt_usec > SEAT_RTT_MAX_USEC && !(before && view->rtt_usec <= before->rtt_usec))
 		return xasprintf("has a round-trip time of %lld ms",
 				 (long long)view->rtt_usec / 1000);
-	if (neighbour)
-		return xasprintf("shares zone %s with %s", view->zone, neighbour);
+	if (view->zone && neighbours.count > accepted && !has_one_domain(plan))
+		return xasprintf("shares zone %s with %s", view->zone, neighbours.first);
 	return NULL;
 }
 
@@ -192,8 +219,9 @@ static bool is_listed(const struct choice *choice, const struct probed_machine *
 	       strv_contains(with, view->name);
 }
 
-/* Sets `unfit` for every machine without a store. Returns the first machine that is suitable for
- * `quorum`, or NULL; *ret_forced receives the first that would be suitable with --force. */
+/* Sets `unfit` for every machine without a store. Returns the suitable machine with the fewest
+ * neighbours in `quorum`, or NULL; *ret_forced receives the first that would be suitable with
+ * --force. */
 static struct probed_machine *judge_candidates(struct choice *choice, const struct quorum *quorum,
 					       struct probed_machine **ret_forced)
 {
@@ -211,8 +239,9 @@ static struct probed_machine *judge_candidates(struct choice *choice, const stru
 		view->unfit = obstacle(plan, quorum, view);
 		if (view->unfit)
 			continue;
-		view->unfit = objection(plan, quorum, view);
-		if (!fit && !view->unfit)
+		view->unfit = objection(plan, quorum, view, choice->named);
+		if (!view->unfit && (!fit || neighbours_of(plan, quorum, view).count <
+						     neighbours_of(plan, quorum, fit).count))
 			fit = view;
 		if (!*ret_forced)
 			*ret_forced = view;
@@ -265,11 +294,14 @@ static int add_seats(struct choice *choice, size_t count)
 static int merit(const struct choice *choice, const struct seat *seat)
 {
 	const struct probed_machine *view = quorum_plan_machine(choice->plan, seat->machine);
+	bool shares = false;
 
 	if (!view || !view->probe)
 		return 0;
-	return 1 + 8 * is_listed(choice, view) + 4 * (view->life_cycle != MACHINE_DRAINING) +
-	       2 * !zone_neighbour(choice->plan, choice->next, view);
+	shares = neighbours_of(choice->plan, choice->next, view).count;
+	return 1 + 8 * is_listed(choice, view) +
+	       4 * (view->life_cycle != MACHINE_DRAINING && !view->closed) +
+	       2 * !(shares && view->zone) + !shares;
 }
 
 static void keep_seats(struct choice *choice, size_t count, const char *except)

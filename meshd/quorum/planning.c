@@ -112,6 +112,9 @@ static void add_machine(struct quorum_plan *plan, const struct planning *plannin
 		.name = xstrdup(member ? member_name(member)
 				: name ? name
 				       : machine),
+		.region = member ? xstrdup(member->region) : NULL,
+		.closed = meshd->mesh && member && member->region &&
+			  map_get(&meshd->mesh->closed, member->region),
 		.zone = member ? xstrdup(member->zone) : NULL,
 		.life_cycle = member ? member->life_cycle : MACHINE_JOINING,
 		.rtt_usec = contact ? (int64_t)contact->reach.rtt_usec : 0,

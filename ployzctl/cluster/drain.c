@@ -172,6 +172,20 @@ static void warn_if_none_active(const struct keyring *keyring)
 			      "`ployzctl machine activate MACHINE`");
 }
 
+static void name_stores(const struct drain *drain)
+{
+	fflush(stdout);
+	for (char **id = drain->relocation.from; id && *id; id++) {
+		const struct member *member = map_get(&drain->keyring.members, *id);
+
+		if (member->seat)
+			terminal_line(stderr,
+				      "warning: machine %s keeps its store; move it with `ployzctl "
+				      "quorum replace %s`",
+				      *id, *id);
+	}
+}
+
 /* Finds the machines of `region`, unless it is NULL, and the namespaces that use the machines. */
 static int find_work(struct drain *drain, const char *region, enum keyring_part part,
 		     struct failure *failure)
@@ -215,6 +229,8 @@ static int run(struct drain *drain, const char *region, const char *subject,
 		terminal_line(
 			stdout,
 			"  the region has no machines; `ployzctl region ls` lists the regions");
+	if (region)
+		name_stores(drain);
 	if (options->no_move || !drain->relocation.from)
 		return EXIT_DONE;
 	fflush(stdout);

@@ -4,7 +4,7 @@
 
 struct invite_options {
 	char *lifetime;
-	char *region;
+	char *region, *zone;
 	bool keep_store, no_operator;
 };
 static const struct config_row invite_rows[] = {
@@ -12,6 +12,8 @@ static const struct config_row invite_rows[] = {
 	  "DURATION", "how long the token is valid, from 1m to 24h", 0, 0 },
 	{ "region", CONFIG_STRING, offsetof(struct invite_options, region), NULL, "REGION",
 	  "region of the new machine; by default, the inviting machine's region", 0, 0 },
+	{ "zone", CONFIG_STRING, offsetof(struct invite_options, zone), NULL, "ZONE",
+	  "zone of the new machine", 0, 0 },
 	{ "keep-store", CONFIG_BOOL, offsetof(struct invite_options, keep_store), NULL, NULL,
 	  "keep a single store, even with three or more machines", 0, 0 },
 	{ "no-operator", CONFIG_BOOL, offsetof(struct invite_options, no_operator), NULL, NULL,
@@ -63,6 +65,7 @@ static int invite(struct ployzctl *ctl, const struct invite_options *options)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(secret_text_freep) char *token = NULL;
 	struct invite_request request = { .region = options->region,
+					  .zone = options->zone,
 					  .keep_store = options->keep_store,
 					  .no_operator = options->no_operator };
 	int code;

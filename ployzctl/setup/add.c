@@ -17,6 +17,8 @@ static const struct config_row rows[] = {
 	  "ADDRESS[:PORT] on which the new machines' gateways accept HTTP", 0, 0 },
 	{ "region", CONFIG_STRING, offsetof(struct remote_options, region), NULL, "REGION",
 	  "region of the new machines", 0, 0 },
+	{ "zone", CONFIG_STRING, offsetof(struct remote_options, zone), NULL, "ZONE",
+	  "zone of the new machines", 0, 0 },
 	{ "keep-store", CONFIG_BOOL, offsetof(struct remote_options, keep_store), NULL, NULL,
 	  "keep a single store, even with three or more machines", 0, 0 },
 	{ "no-operator", CONFIG_BOOL, offsetof(struct remote_options, no_operator), NULL, NULL,
@@ -68,6 +70,7 @@ static void check(struct remote *remote, struct host *host)
 static void invite(struct remote *remote, struct host *host)
 {
 	const struct invite_request request = { .region = remote->options.region,
+						.zone = remote->options.zone,
 						.keep_store = remote->options.keep_store,
 						.no_operator = remote->options.no_operator,
 						.lifetime = REMOTE_WORK_USEC + SETUP_STEP_USEC };
@@ -278,6 +281,8 @@ static void remember(const struct remote *remote, const struct host *host)
 static int add(struct remote *remote, char *const *destinations)
 {
 	const struct setup_options passed = { .engine = remote->options.engine,
+					      .region = remote->options.region,
+					      .zone = remote->options.zone,
 					      .gateway = remote->options.gateway };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int code, r = plan_check_options(&passed, &failure);

@@ -211,6 +211,10 @@ static void start_init(struct bootstrap *bootstrap, struct host *host, bool dry_
 	_cleanup_(strv_freep) char **words = add_words(&bootstrap->remote, "init");
 
 	strv_push(&words, xasprintf("--wireguard=%s", bootstrap->wireguard));
+	if (bootstrap->remote.options.region)
+		strv_push(&words, xasprintf("--region=%s", bootstrap->remote.options.region));
+	if (bootstrap->remote.options.zone)
+		strv_push(&words, xasprintf("--zone=%s", bootstrap->remote.options.zone));
 	strv_push(&words, xstrdup(bootstrap->cluster));
 	if (dry_run)
 		strv_push(&words, xstrdup("--dry-run"));
@@ -374,6 +378,8 @@ int init_hosts(struct ployzctl *ctl, const struct setup_options *options, const 
 					 .ssh = options->ssh,
 					 .dist = options->dist,
 					 .engine = options->engine,
+					 .region = options->region,
+					 .zone = options->zone,
 					 .gateway = options->gateway } },
 		.cluster = cluster,
 		.wireguard = options->wireguard,

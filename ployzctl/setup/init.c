@@ -4,6 +4,10 @@
 
 static const struct config_row rows[] = {
 	SETUP_ROWS,
+	{ "region", CONFIG_STRING, offsetof(struct setup_options, region), NULL, "REGION",
+	  "region of the machines; by default, `default`", 0, 0 },
+	{ "zone", CONFIG_STRING, offsetof(struct setup_options, zone), NULL, "ZONE",
+	  "zone of the machines", 0, 0 },
 	{ "wireguard", CONFIG_STRING, offsetof(struct setup_options, wireguard), "auto", "KIND",
 	  "type of the mesh device (auto, kernel, userspace or none), unless set in the "
 	  "configuration",

@@ -50,6 +50,9 @@ int plan_check_options(const struct setup_options *options, struct failure *fail
 {
 	static const char *const meshes[] = { "auto", "kernel", "userspace", "none", NULL };
 	const char *engine = options->engine;
+	const struct pair names[] = { { "name", options->name },
+				      { "region", options->region },
+				      { "zone", options->zone } };
 	struct address address;
 
 	if (engine && !engine_kind_find(engine) &&
@@ -64,11 +67,13 @@ int plan_check_options(const struct setup_options *options, struct failure *fail
 		return failure_set(failure, FAILURE_INVALID, "use auto, kernel, userspace or none",
 				   "cannot use --wireguard '%s': unknown device type",
 				   options->wireguard);
-	if (options->name && !name_valid(options->name))
-		return failure_set(
-			failure, FAILURE_INVALID,
-			"use 1 to 63 characters from a-z, 0-9 and '-', starting with a letter",
-			"cannot use --name '%s': not a valid name", options->name);
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (names[i].value && !name_valid(names[i].value))
+			return failure_set(failure, FAILURE_INVALID,
+					   "use 1 to 63 characters from a-z, 0-9 and '-', starting "
+					   "with a letter",
+					   "cannot use --%s '%s': not a valid name", names[i].key,
+					   names[i].value);
 	return 0;
 }
 
@@ -141,6 +146,10 @@ int plan_settings(struct setup *setup, struct failure *failure)
 	/* Only init sets the name here; a joining machine sends its name in the join request. */
 	if (r >= 0 && setup->cluster)
 		r = set(setup, "name", &settings->name, options->name, failure);
+	if (r >= 0)
+		r = set(setup, "region", &settings->region, options->region, failure);
+	if (r >= 0)
+		r = set(setup, "zone", &settings->zone, options->zone, failure);
 	return r;
 }
 

@@ -30,7 +30,7 @@
 #define SETUP_READY_USEC (60 * 1000000ull)
 
 struct setup_options {
-	char *config, *engine, *gateway, *name, *wireguard;
+	char *config, *engine, *gateway, *name, *wireguard, *region, *zone;
 	char *dist, **packages, **ssh; /* options of init with hosts */
 	bool no_start;
 	bool keep_containers, keep_state; /* options of uninit */
@@ -58,7 +58,7 @@ struct engine_kind {
 
 /* The subset of the daemons' configuration that setup needs. */
 struct site_config {
-	char *engine, *network, *bridge, *subnet, *name;
+	char *engine, *network, *bridge, *subnet, *name, *region, *zone;
 	char *bus, *store_listen, **gateway_http, **gateway_https, *gateway_ipv6;
 	char *wireguard, *wireguard_device;
 	int64_t wireguard_port;

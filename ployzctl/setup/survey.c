@@ -20,6 +20,8 @@ static const struct config_row rows[] = {
 	ROW("bridge", CONFIG_STRING, bridge, "ployz0"),
 	ROW("subnet", CONFIG_STRING, subnet, "10.101.0.0/16"),
 	ROW("name", CONFIG_STRING, name, NULL),
+	ROW("region", CONFIG_STRING, region, "default"),
+	ROW("zone", CONFIG_STRING, zone, NULL),
 	ROW("bus", CONFIG_STRING, bus, SESSION_BUS),
 	ROW("store-listen", CONFIG_STRING, store_listen, "127.0.0.1:424"),
 	ROW("gateway-http", CONFIG_STRV, gateway_http, "*:80"),

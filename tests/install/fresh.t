@@ -141,7 +141,7 @@ cp "$home"/client/ployz_*.deb "$(lab_root m3)/root/ployz.deb"
 on m3 dpkg --unpack /root/ployz.deb >"$work/out" 2>&1 || bail "$(cat "$work/out")"
 before=$(logins)
 # shellcheck disable=SC2086 # a list of hosts
-run counted init shop $HOSTS
+run counted init shop $HOSTS --region eu --zone a
 exits 0 'init creates the cluster' || bail 'there is no cluster'
 like "$out" '^the store runs on m1, m., m., and tolerates the loss of one' '  with three stores'
 is "$(logins)" "$(for count in $before; do echo $((count + 1)); done | xargs)" '  and logs in to each host once'
@@ -167,6 +167,7 @@ ok 'doctor finds no problem' within 60 ctl doctor || diag "$(ctl doctor 2>&1)"
 # --- afterwards
 
 # shellcheck disable=SC2086 # a list of hosts
+is "$(ctl machine ls | grep -c ' eu  *a ')" 3 'every host has the region and the zone'
 run ctl init shop $HOSTS
 is "$code $(echo "$out" | grep -c 'already a member')" '0 3' 'init can be repeated'
 run ctl init other ssh://root@m2

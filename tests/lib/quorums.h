@@ -87,6 +87,10 @@ static inline void set_condition(struct probed_machine *view, const char *condit
 		view->life_cycle = MACHINE_REMOVED;
 	else if (streq(condition, "zone"))
 		view->zone = xstrdup("z");
+	else if (streq(condition, "region"))
+		view->region = xstrdup("r");
+	else if (streq(condition, "closed"))
+		view->closed = true;
 	else if (streq(condition, "slow"))
 		view->rtt_usec = 251000;
 	else if (streq(condition, "full"))

@@ -179,7 +179,8 @@ arrives() { # arrives N TOKEN
 }
 is "$(scopes_of 2)" '"namespaces":["*"],"system":true,"cluster":true' "a machine gets the inviter's scopes"
 machine_new 7
-arrives 7 "$(first machine invite --keep-store --no-operator 2>"$work/invite.err")"
+arrives 7 "$(first machine invite --keep-store --no-operator --region far --zone b 2>"$work/invite.err")"
+like "$(first machine ls)" ' far  *b ' 'a token gives its region and its zone'
 is "$(scopes_of 7)" '' 'with --no-operator it gets none'
 cluster=$(sed -n 's/.*"cluster":"\([^"]*\)".*/\1/p' "$work/7/lib/meshd/store.json")
 run at 7 meshd --config "$work/7/ployz.conf" --prepare --init "$cluster"
