@@ -166,8 +166,8 @@ ok 'doctor finds no problem' within 60 ctl doctor || diag "$(ctl doctor 2>&1)"
 
 # --- afterwards
 
-# shellcheck disable=SC2086 # a list of hosts
 is "$(ctl machine ls | grep -c ' eu  *a ')" 3 'every host has the region and the zone'
+# shellcheck disable=SC2086 # a list of hosts
 run ctl init shop $HOSTS
 is "$code $(echo "$out" | grep -c 'already a member')" '0 3' 'init can be repeated'
 run ctl init other ssh://root@m2
