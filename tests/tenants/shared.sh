@@ -122,7 +122,7 @@ eve_bus request "ployz.v1.$(id_of m1).agentd.image.load" '{"image":"localhost/si
 prints 'has no scope for the cluster'
 unharmed refused 'loading the result of a build' scope
 
-start_listener "$work/overheard" nsenter -t "$(boot_pid m1)" -n bus "$(sed -n 's/^bus = //p' "$work/eve.conf")" \
+start_listener "$work/overheard" nsenter -t "$(boot_pid m1)" -n env BUS_SIGN="$work/eve.conf" bus "$(sed -n 's/^bus = //p' "$work/eve.conf")" \
 	"operator:$(sed -n 's/^password = //p' "$work/eve.conf")" listen "_INBOX.operator.$(id_of m1).>" 100000 600
 must ctl exec pay/web -- true
 ctl volume export pay/data >"$work/data.tar" 2>"$work/output" || wrong "$(cat "$work/output")"
