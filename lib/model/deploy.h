@@ -145,6 +145,7 @@ struct capture_request {
 	char *name;
 	char *machine;	    /* for a standby: the machine that gets it */
 	struct pairs sites; /* for an export: volume → machine that gets it, if not its own */
+	int64_t rate;	    /* as in struct relocation */
 };
 DEFINE_MODEL(capture_request);
 

@@ -62,6 +62,9 @@ static const struct codec_field volume_copy_fields[] = {
 	FIELD(struct volume_copy, since, CODEC_STRING, .note = "when the state was set"),
 	FIELD(struct volume_copy, capture, CODEC_POINTER, .schema = &capture_schema,
 	      .note = "for a snapshot"),
+	FLAG(struct volume_copy, resumable, "incomplete; a later deploy may continue from it"),
+	FIELD(struct volume_copy, expires, CODEC_STRING,
+	      .note = "when the partial copy of a failed deploy is deleted"),
 	FIELD(struct volume_copy, engine_name, CODEC_STRING, .note = "name in the engine"),
 	FIELD(struct volume_copy, driver, CODEC_ENUM, .flags = CODEC_OMIT,
 	      .names = volume_driver_names),
@@ -103,6 +106,7 @@ static const struct codec_field volume_listed_fields[] = {
 	      .note = "a size is not known yet; repeat the request"),
 	FLAG(struct volume_listed, verifies, "the machine compares the contents of its copies"),
 	FLAG(struct volume_listed, promotes, "a snapshot there can itself become its volume"),
+	FLAG(struct volume_listed, resumes, "the machine continues from partial copies"),
 	FIELD(struct volume_listed, free_bytes, CODEC_INT, OPTIONAL_COUNT,
 	      .note = "space for new volumes; absent: unknown"),
 	FIELD(struct volume_listed, pool_bytes, CODEC_INT, OPTIONAL_COUNT,
@@ -129,6 +133,7 @@ static const struct codec_field volume_order_fields[] = {
 	FLAG(struct volume_order, native, "the passes are btrfs streams"),
 	FLAG(struct volume_order, guarded, "the volume has a standby"),
 	FLAG(struct volume_order, disposable, "a failed deploy always removes the copy"),
+	FLAG(struct volume_order, resumable, "continue from a partial copy, and leave one"),
 	FLAG(struct volume_order, create, "for provide: the copy may not exist yet"),
 	FLAG(struct volume_order, input, "for adopt: the data is an archive from the operator"),
 	FLAG(struct volume_order, promote, "for adopt: the snapshot itself becomes the volume"),
@@ -200,6 +205,7 @@ static const struct codec_field volume_step_fields[] = {
 	      .note = "time to read the files that have changed in the last minute"),
 	FLAG(struct volume_step, reflink, "the file system can share the blocks of files"),
 	FLAG(struct volume_step, ended_early, "the pass has left its work to the next one"),
+	FLAG(struct volume_step, full, "the pass has failed for lack of disk space"),
 	FIELD_END,
 };
 const struct codec_schema volume_step_schema = SCHEMA(volume_step);

@@ -67,6 +67,8 @@ struct volume_copy {
 	int64_t opened; /* sequence of that deploy's opening entry */
 	char *since;	/* when the state was set; RFC 3339 */
 	struct capture *capture; /* set in COPY_KEPT, and while a snapshot is being promoted */
+	bool resumable;		 /* in COPY_RECEIVING: a later deploy may continue from its files */
+	char *expires; /* for such a copy whose deploy has failed: when it is deleted; RFC 3339 */
 	/* The remaining fields are observed, and never stored. */
 	char *engine_name;
 	int driver;	  /* enum volume_driver */
@@ -101,6 +103,7 @@ struct volume_listed {
 	bool verifies; /* the machine compares the contents of the copies that it sends or receives
 			*/
 	bool promotes; /* a snapshot there can itself become its volume */
+	bool resumes;  /* the machine accepts `resumable` in an order */
 	int64_t free_bytes; /* space for new volumes; -1: unknown */
 	int64_t pool_bytes; /* the same for the driver btrfs; -1: see `pool_problem` */
 	char *pool_problem; /* why it has no usable pool although one is configured, or NULL */
@@ -123,12 +126,13 @@ struct volume_order {
 	/* Generation of the volume on this machine: for clone the original, for receive a similar
 	 * copy that shortens the first pass; 0: none. */
 	int64_t basis;
-	bool native;		 /* the passes are btrfs streams */
-	bool guarded;		 /* see struct volume_copy */
-	bool disposable;	 /* a failed deploy removes it even if a container has run on it */
-	bool create;		 /* for provide: it may not exist yet */
-	bool input;		 /* for adopt: the data is an archive from the operator */
-	bool promote;		 /* for adopt: the copy is a snapshot, and becomes the volume */
+	bool native;	 /* the passes are btrfs streams */
+	bool guarded;	 /* see struct volume_copy */
+	bool disposable; /* a failed deploy removes it even if a container has run on it */
+	bool resumable;	 /* for receive: see struct volume_copy; for abort: such a copy stays */
+	bool create;	 /* for provide: it may not exist yet */
+	bool input;	 /* for adopt: the data is an archive from the operator */
+	bool promote;	 /* for adopt: the copy is a snapshot, and becomes the volume */
 	struct capture *capture; /* the copy becomes a snapshot */
 	int64_t keep;		 /* for trim: how many snapshots of that kind stay */
 	int64_t oldest;		 /* for trim: the snapshots of earlier revisions go in any case */
@@ -177,6 +181,7 @@ struct volume_step {
 	char *suspect;	/* on the target: the first file that differs from what was sent, or NULL */
 	int64_t read_ms; /* measure: this field and the next are those of struct volume_copy */
 	bool reflink;
+	bool full;	  /* send, receive: the pass has failed for lack of disk space */
 	bool ended_early; /* send, receive: the pass has left its work to the next one */
 };
 /* A copy as the operator saw it before confirming its removal. */
