@@ -18,3 +18,8 @@ bool domain_is_closed(const struct region *region)
 	return region && !region->removed &&
 	       (region->role == REGION_DRAINING || region->role == REGION_DISABLED);
 }
+
+bool domain_is_far(const struct member *a, const struct member *b)
+{
+	return a && b && !streq(a->region, b->region);
+}

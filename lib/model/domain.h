@@ -10,6 +10,8 @@ struct domain {
 };
 struct domain domain_of(const struct member *member);
 bool domain_equal(struct domain a, struct domain b);
+/* Whether the machines are in different regions. Each may be NULL, and is then near all others. */
+bool domain_is_far(const struct member *a, const struct member *b);
 /* Whether the region gets nothing new. It may be NULL, for one without a record. */
 bool domain_is_closed(const struct region *region);
 

@@ -21,6 +21,7 @@ static const char *const restart_policy_names[] = { "unless-stopped", "always", 
 						    NULL };
 const char *const pull_policy_names[] = { "missing", "always", "never", NULL };
 static const char *const network_access_names[] = { "open", "internal", "none", NULL };
+const char *const traffic_policy_names[] = { "near", "any", NULL };
 static const char *const spread_names[] = { "zone", "machine", NULL };
 const char *const volume_mode_names[] = { "exclusive", "shared", "colocated", NULL };
 const char *const volume_driver_names[] = { "auto", "btrfs", "zfs", "dir", NULL };
@@ -409,6 +410,9 @@ static const struct codec_field service_fields[] = {
 	FIELD(struct service, new_privileges, CODEC_BOOL, FOR_PROJECTS),
 	FIELD(struct service, schedule, CODEC_POINTER, .schema = &job_schedule_schema,
 	      .feature = FEATURE_SCHEDULES),
+	FIELD(struct service, traffic, CODEC_ENUM, .flags = CODEC_OMIT,
+	      .names = traffic_policy_names, .feature = FEATURE_REGIONS,
+	      .note = "near: gateways and resolvers prefer the replicas of their own region"),
 	FIELD_END,
 };
 const struct codec_schema service_schema = SCHEMA(service, .keyed = true, .closed = true);
@@ -670,10 +674,9 @@ static char *hash_json(const json_t *json)
 }
 
 static char *const not_the_container[] = {
-	"replicas",  "routes",	     "update",		 "pull",
-	"placement", "depends_on",   "pre_deploy",	 "reachable_from",
-	"aliases",   "replace_with", "depends_on_start", "create_paths",
-	NULL,
+	"replicas",	    "routes",	    "update",	      "pull",	 "placement",
+	"depends_on",	    "pre_deploy",   "reachable_from", "aliases", "replace_with",
+	"depends_on_start", "create_paths", "traffic",	      NULL,
 };
 
 bool service_key_is_outside(const char *key)

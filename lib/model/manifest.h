@@ -101,6 +101,11 @@ enum network_access {
 	NETWORK_INTERNAL, /* it cannot connect to anything outside the cluster */
 	NETWORK_NONE,	  /* it has only a loopback interface */
 };
+enum traffic_policy {
+	TRAFFIC_NEAR, /* gateways and resolvers prefer the replicas of their own region */
+	TRAFFIC_ANY,
+};
+extern const char *const traffic_policy_names[];
 extern const char *const update_order_names[];
 extern const char *const pull_policy_names[];
 
@@ -198,6 +203,7 @@ struct service {
 	int network;		       /* enum network_access */
 	bool new_privileges;	       /* setuid bits and file capabilities take effect */
 	struct job_schedule *schedule; /* NULL: not a job */
+	int traffic;		       /* enum traffic_policy */
 };
 
 enum volume_mode {

@@ -53,6 +53,8 @@ static const struct codec_field head_service_fields[] = {
 	      .note = "absent: the service is not a job"),
 	FIELD(struct head_service, checks, CODEC_POINTER, .schema = &head_checks_schema,
 	      .note = "the keys of ready that apply to running instances"),
+	FIELD(struct head_service, near, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "gateways and resolvers prefer the replicas of their own region"),
 	FIELD_END,
 };
 const struct codec_schema head_service_schema = {

@@ -43,6 +43,7 @@ struct head_service {
 	bool followed;		       /* only in an open deploy: a `replace_with` names it */
 	struct job_schedule *schedule; /* NULL: not a job */
 	struct head_checks *checks;    /* NULL: a job, or an older version wrote the head */
+	bool near;		       /* TRAFFIC_NEAR is in effect */
 };
 /* One route. An http route with several hosts has one entry per host. */
 struct head_route {

@@ -292,6 +292,7 @@ static const struct codec_field plan_fields[] = {
 	FIELD(struct plan, followers, CODEC_STRV, .note = "services to restart after the commit"),
 	FIELD(struct plan, unready_followers, CODEC_STRV,
 	      .note = "those that are not ready; they are restarted separately"),
+	FIELD(struct plan, near, CODEC_STRV, .note = "services whose traffic stays in its region"),
 	FIELD(struct plan, digest, CODEC_STRING,
 	      .note = "only from ployzctl plan: the value for deploy --approved"),
 	FIELD_END,

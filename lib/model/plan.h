@@ -185,6 +185,7 @@ struct plan {
 	char **finishing;   /* replaced instances of jobs whose runs may finish */
 	/* Services that are restarted after the commit, in further deploys. */
 	char **followers, **unready_followers;
+	char **near;  /* the services that get `near` in the head */
 	char *digest; /* set only by `ployzctl plan`; see approval_digest() */
 };
 struct plan_refusal {

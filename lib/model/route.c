@@ -182,6 +182,10 @@ static const struct codec_field route_server_fields[] = {
 	FIELD(struct route_server, address, CODEC_STRING, .note = "ip:port"),
 	FIELD(struct route_server, state, CODEC_ENUM, .names = route_server_state_names),
 	FIELD(struct route_server, connections, CODEC_INT),
+	FIELD(struct route_server, reserve, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "ready, but unused while a server in the gateway's region works"),
+	FIELD(struct route_server, failing, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "ready, but unused until it accepts a connection again"),
 	FIELD_END,
 };
 static const struct codec_schema route_server_schema = SCHEMA(route_server);

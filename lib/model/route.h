@@ -116,6 +116,8 @@ struct route_server {
 	char *address; /* ip:port */
 	int state;     /* enum route_server_state */
 	int64_t connections;
+	bool reserve; /* ready, but unused while a server in the gateway's region works */
+	bool failing; /* ready, but unused until it accepts a connection again */
 };
 struct route_view {
 	char *key;
