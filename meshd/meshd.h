@@ -178,6 +178,7 @@ struct tracker {
 	struct meshd *meshd;
 	struct quorum_note *note;
 	struct direct *direct;
+	struct uplink *uplink; /* NULL if this machine has no mesh */
 	/* This machine is the coordinator and has switched its server to `next`. */
 	bool switched;
 	char *server;	     /* name of the store server as last configured; NULL: none */

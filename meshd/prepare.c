@@ -142,7 +142,7 @@ static int render(const struct meshd_config *config, const struct identity *iden
 	else if (r >= 0)
 		store_config_remove(config);
 	if (r >= 0 && mesh)
-		r = store_config_remotes(config, note->current, identity->machine);
+		r = store_config_remotes(config, note, identity->machine);
 	return r < 0 ? r : render_local(config, identity, listen, logins);
 }
 

@@ -5,6 +5,7 @@
 #ifndef PLOYZ_MESHD_LEAVES_H
 #define PLOYZ_MESHD_LEAVES_H
 
+#include <linux/inet_diag.h>
 #include <netinet/in.h>
 
 #include "lib/ployz.h"
@@ -55,7 +56,7 @@ void store_config_remove(const struct meshd_config *config);
 #define REMOTES_FILE REMOTES_DIRECTORY "/remotes.conf"
 /* Writes the list of stores, which the local bus reads at its next start. Returns 0, or a negative
  * errno after logging the reason. */
-int store_config_remotes(const struct meshd_config *config, const struct quorum *quorum,
+int store_config_remotes(const struct meshd_config *config, const struct quorum_note *note,
 			 const char *machine);
 
 /* Follows the member records, if this machine has a store. Returns 0, or a negative errno after
@@ -73,11 +74,26 @@ void store_users_changed(struct store_users *users);
 /* See projection_reattach(). Accepts NULL. */
 void store_users_reattach(struct store_users *users);
 
-/* --- connections.c: closes leaf links of removed users, which a reload leaves open */
+/* --- connections.c: the established TCP connections of this machine over IPv6 */
 
-/* Closes every TCP connection from one of the `count` addresses to the local `port`. Returns the
- * number closed, or a negative errno; -EOPNOTSUPP means that the kernel cannot close
- * connections. */
-int connections_close(const struct in6_addr *from, size_t count, uint16_t port);
+struct connection {
+	struct inet_diag_sockid id;
+	uint64_t sent_bytes;
+	bool dead; /* the peer has acknowledged nothing for 5 s, despite retransmissions */
+};
+struct connections {
+	struct connection *all;
+	size_t count;
+};
+/* Adds the connections with these ports (0: any). Returns 0 or a negative errno. */
+int connections_add(struct connections *found, uint16_t local_port, uint16_t remote_port);
+void connections_clear(struct connections *connections);
+/* Reads one connection again, which is far cheaper. Returns false if it is not found. */
+bool connection_refresh(struct connection *connection);
+/* Whether the local, or the remote, address is the overlay address of this WireGuard key. */
+bool connection_is_at(const struct connection *connection, const char *public_key);
+bool connection_is_with(const struct connection *connection, const char *public_key);
+/* Returns 0 or a negative errno; -EOPNOTSUPP means that the kernel cannot close connections. */
+int connection_close(const struct connection *connection);
 
 #endif

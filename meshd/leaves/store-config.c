@@ -92,11 +92,11 @@ int store_config_write(const struct meshd_config *config, const struct store_con
 	return write_changed(path, text, request);
 }
 
-int store_config_remotes(const struct meshd_config *config, const struct quorum *quorum,
+int store_config_remotes(const struct meshd_config *config, const struct quorum_note *note,
 			 const char *machine)
 {
 	_cleanup_free_ char *path = xasprintf("%s/" REMOTES_FILE, config->daemon.run);
-	_cleanup_free_ char *text = render_remotes(quorum, machine);
+	_cleanup_free_ char *text = render_remotes(note->current, machine, note->near);
 
 	return write_changed(path, text, NULL);
 }
@@ -173,26 +173,26 @@ static void on_settled(const struct watermark *applied, void *userdata)
  * connections open. */
 static void close_removed(const struct store_users *users)
 {
-	_cleanup_free_ struct in6_addr *removed = NULL;
-	size_t count = 0;
-	int closed;
+	_cleanup_(connections_clear) struct connections links = { 0 };
+	int closed = 0, r = connections_add(&links, STORE_PORT, 0);
+	bool any = false;
 
 	for (struct map_item *i = NULL; (i = map_next(&users->members, i));) {
 		const struct member *member = i->value;
-		struct wireguard_key key;
-		struct prefix overlay;
 
-		if (member->life_cycle != MACHINE_REMOVED ||
-		    wireguard_key_parse(member->public_key, &key) < 0)
+		if (member->life_cycle != MACHINE_REMOVED)
 			continue;
-		overlay_of(&key, &overlay);
-		memcpy(array_add(removed, count), overlay.bytes, sizeof(*removed));
+		any = true;
+		for (size_t k = 0; r >= 0 && k < links.count; k++)
+			if (connection_is_with(&links.all[k], member->public_key)) {
+				r = connection_close(&links.all[k]);
+				closed++;
+			}
 	}
-	closed = count ? connections_close(removed, count, STORE_PORT) : 0;
-	if (closed < 0)
-		log_errno(LOG_WARNING, closed,
+	if (any && r < 0)
+		log_errno(LOG_WARNING, r,
 			  "cannot disconnect removed machines from the store; their connections "
-			  "will time out in 6 s");
+			  "will time out in 12 s");
 	else if (closed)
 		log_notice("closed %d store connections from removed machines", closed);
 }

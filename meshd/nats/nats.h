@@ -67,6 +67,21 @@ void permissions_system(struct permissions *ret);
 void permissions_reader(struct permissions *ret);
 void permissions_clear(struct permissions *permissions);
 
+/* --- ranking.c: the order in which a machine prefers the stores (pure) */
+
+enum seat_distance { SEAT_OWN, SEAT_NEAR, SEAT_FAR };
+struct ranked_seat {
+	const struct seat *seat;
+	enum seat_distance distance;
+	uint32_t weight;
+};
+/* Returns a row for each seat, the best one first; the caller owns the array. */
+struct ranked_seat *ranking_of_seats(const struct quorum *quorum, const char *machine,
+				     char *const *near);
+/* Returns the other machines with a seat in the region of `machine`. The
+ * caller owns the list. */
+char **ranking_near(const struct quorum *quorum, const char *machine, const struct map *members);
+
 /* --- render.c: the configurations of the two nats-servers (pure) */
 
 struct render_user {
@@ -113,7 +128,7 @@ struct render_store {
 char *render_bus(const struct render_bus *bus);
 char *render_store(const struct render_store *store);
 /* Renders the part of the local bus's configuration that lists the stores. */
-char *render_remotes(const struct quorum *quorum, const char *machine);
+char *render_remotes(const struct quorum *quorum, const char *machine, char *const *near);
 /* Renders the configuration of the temporary server through which a machine requests admission; it
  * has one user and no JetStream. */
 char *render_guest(const struct render_bus *bus);

@@ -69,8 +69,8 @@ static void head(struct strbuf *out, const char *what, const char *server_name, 
 	row(out, 0, "server_name", server_name);
 	row(out, 0, "listen", listen);
 	strbuf_printf(out, "max_payload: %u\n", BUS_PAYLOAD_MAX);
-	/* For clients, routes and leaf links alike, a broken connection is detected after 6 s. */
-	strbuf_puts(out, "ping_interval: \"2s\"\nping_max: 2\n");
+	/* A peer may be slow for 10 s. meshd closes the connections to a lost machine sooner. */
+	strbuf_puts(out, "ping_interval: \"2s\"\nping_max: 5\n");
 	/* The journal adds the time. */
 	strbuf_puts(out, "logtime: false\n");
 }
@@ -153,25 +153,17 @@ static char *seat_address(const struct seat *seat, int port)
 	return xasprintf("[%s]:%d", overlay, port);
 }
 
-/* A server that loses its store connects to the first other one in this list. Each machine has its
- * own order, so that the remaining stores share these links: a server gives up a new link that the
- * store has not accepted within 2 s. */
-char *render_remotes(const struct quorum *quorum, const char *machine)
+/* A server starts with the first store of this list. If it loses its store, it tries those that
+ * were advertised and are not listed, and then the first other one. */
+char *render_remotes(const struct quorum *quorum, const char *machine, char *const *near)
 {
-	_cleanup_free_ char *hash = hash_hex(machine, strlen(machine));
+	_cleanup_free_ struct ranked_seat *ranked = ranking_of_seats(quorum, machine, near);
 	_cleanup_(strv_freep) char **stores = NULL;
-	unsigned long order = strtoul(hash + strlen(hash) - 8, NULL, 16);
 	struct strbuf out = STRBUF_INIT;
 
-	for (size_t i = 0; i < quorum->n_seats; i++) {
-		char *address = seat_address(&quorum->seats[i], STORE_PORT);
-		const size_t place = order % (i + 1);
-
-		strv_push(&stores, address);
-		stores[i] = stores[place];
-		stores[place] = address;
-		order /= i + 1;
-	}
+	for (size_t i = 0; i < quorum->n_seats; i++)
+		strv_push(&stores, seat_address(ranked[i].seat, STORE_PORT));
+	strbuf_puts(&out, "\t\t\tno_randomize: true\n");
 	urls(&out, stores);
 	return strbuf_steal(&out);
 }
@@ -219,12 +211,12 @@ char *render_bus(const struct render_bus *bus)
 	row(&out, 1, "store_dir", bus->data);
 	file_store(&out);
 	strbuf_puts(&out, "}\n");
-	/* The server tries the stores in turn, and logs only every 100th failed attempt. */
-	strbuf_puts(&out, "reconnect_error_reports: 100\n");
+	/* The server tries the stores in turn, and logs only every 250th failed attempt. */
+	strbuf_puts(&out, "reconnect_error_reports: 250\n");
 	/* Disable the sublist cache, which the server would search for every subscription of every
 	 * other machine. */
 	strbuf_puts(&out, "no_sublist_cache: true\n");
-	remotes(&out, bus, "250ms");
+	remotes(&out, bus, "100ms");
 	accounts_begin(&out, bus->machine, NULL);
 	for (size_t i = 0; i < bus->n_users; i++) {
 		const struct sign_in who = { .name = bus->users[i].name,

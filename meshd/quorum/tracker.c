@@ -2,6 +2,7 @@
  * servers and packet filter to match. */
 #include "meshd/quorum/quorum.h"
 #include "meshd/meshd.h"
+#include "meshd/quorum/uplink.h"
 
 #include "lib/store/lease.h"
 
@@ -162,7 +163,8 @@ void tracker_apply(struct tracker *tracker)
 		mesh_seats(meshd->mesh, current);
 		apply_filter(tracker, &failure);
 		apply_server(tracker, &failure);
-		if (meshd->mesh && store_config_remotes(meshd->config, current, meshd->machine) < 0)
+		if (meshd->mesh &&
+		    store_config_remotes(meshd->config, tracker->note, meshd->machine) < 0)
 			fail_with_log(&failure,
 				      "cannot write the list of stores for the local bus");
 	}
@@ -171,14 +173,37 @@ void tracker_apply(struct tracker *tracker)
 
 /* --- the note */
 
+/* Returns `near` for a quorum; the caller owns it. */
+static char **find_near(const struct tracker *tracker, const struct quorum *quorum)
+{
+	const struct mesh *mesh = tracker->meshd->mesh;
+
+	if (!mesh || !projection_applied(mesh->projection)->intent)
+		return strv_copy(tracker->note->near);
+	return ranking_near(quorum, tracker->meshd->machine, &mesh->members);
+}
+
+static bool is_near_outdated(const struct tracker *tracker)
+{
+	_cleanup_(strv_freep) char **near = find_near(tracker, tracker->note->current);
+	_cleanup_free_ char *found = strv_join(near, " ");
+	_cleanup_free_ char *saved = strv_join(tracker->note->near, " ");
+
+	return !streq(found, saved);
+}
+
 int tracker_update(struct tracker *tracker, struct quorum_note *note, struct failure *failure)
 {
 	struct meshd *meshd = tracker->meshd;
 	bool adopted = quorum_compare(note->current, tracker->note->current) != 0;
 	bool restart = adopted && note_needs_restart(tracker->note->current, note->current);
 	_cleanup_free_ char *machines = quorum_machines(note->current);
-	int r = quorum_note_write(meshd->config->daemon.state, note);
+	const bool reranked = is_near_outdated(tracker);
+	int r = 0;
 
+	strv_free(note->near);
+	note->near = find_near(tracker, note->current);
+	r = quorum_note_write(meshd->config->daemon.state, note);
 	if (r < 0) {
 		quorum_note_free(note);
 		return failure_set(failure, FAILURE_FAILED, failure_write_hint(r),
@@ -191,6 +216,8 @@ int tracker_update(struct tracker *tracker, struct quorum_note *note, struct fai
 	quorum_note_free(tracker->note);
 	tracker->note = note;
 	tracker->switched &= coordinates(tracker);
+	if (adopted || reranked)
+		uplink_noted(tracker->uplink);
 	tracker_apply(tracker);
 	if (adopted) {
 		log_notice("the store %s %s",
@@ -224,6 +251,7 @@ struct quorum_sync *tracker_offer(struct tracker *tracker, const char *to)
 	sync->joins_late = note->joins_late;
 	sync->change = note->order ? xstrdup(note->order->id) : NULL;
 	sync->server = tracker->server_runs ? xstrdup(tracker->server) : NULL;
+	uplink_offer(tracker->uplink, sync);
 	dispute_offer(tracker->meshd, sync);
 	return sync;
 }
@@ -248,6 +276,7 @@ void tracker_take(struct tracker *tracker, const char *from, const struct quorum
 		tracker->rival =
 			note_is_rival(tracker->note->current, sync->current) ? xstrdup(from) : NULL;
 	}
+	uplink_take(tracker->uplink, from, sync);
 	dispute_take(tracker->meshd, from, sync);
 	if (streq(from, tracker->note->coordinator))
 		tracker->announced = boot_now_usec();
@@ -352,6 +381,7 @@ static void on_tick(void *userdata)
 		tracker_apply(tracker);
 	tracker_server_runs(tracker);
 	expire(tracker, now);
+	uplink_tick(tracker->uplink);
 	if (!meshd->mesh || tracker->syncing || failure_is_set(&meshd->excluded))
 		return;
 	if (!tracker->note->next && !meshd->has_store &&
@@ -460,6 +490,9 @@ void tracker_polled(struct tracker *tracker)
 	tracker->reattached |= is_attached(meshd);
 	tracker->behind_confirmed = behind && tracker->behind;
 	tracker->behind = behind;
+	if (is_attached(meshd) && current->revision && is_near_outdated(tracker))
+		update_or_report(tracker, codec_copy(&quorum_note_schema, tracker->note));
+	uplink_polled(tracker->uplink);
 }
 
 static void find_problem(const struct tracker *tracker, struct failure *failure)
@@ -535,6 +568,7 @@ int tracker_start(struct meshd *meshd, const struct direct_endpoint *endpoints)
 	tracker->meshd = meshd;
 	tracker->note = note;
 	tracker->direct = direct_new(meshd, endpoints);
+	tracker->uplink = uplink_new(meshd);
 	tracker->inherited = note->announced;
 	tracker->incarnation = id_new();
 	tracker->adopted = tracker->announced = boot_now_usec();
@@ -556,6 +590,7 @@ void tracker_free(struct meshd *meshd)
 		return;
 	batch_free(tracker->syncing);
 	direct_free(tracker->direct);
+	uplink_free(tracker->uplink);
 	saved_free_all(tracker);
 	dispute_free(tracker);
 	repair_free(tracker);

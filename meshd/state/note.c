@@ -21,6 +21,7 @@ static const struct codec_field quorum_note_fields[] = {
 	FIELD(struct quorum_note, announced, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD(struct quorum_note, order, CODEC_POINTER, .schema = &quorum_order_schema),
 	FIELD(struct quorum_note, bus_outdated, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct quorum_note, near, CODEC_STRV, .flags = CODEC_OMIT),
 	FIELD(struct quorum_note, damage, CODEC_POINTER, .schema = &damage_mark_schema),
 	FIELD(struct quorum_note, directory, CODEC_STRING),
 	FIELD(struct quorum_note, store_outdated, CODEC_BOOL, .flags = CODEC_OMIT),
@@ -50,6 +51,7 @@ static const struct codec_field quorum_sync_fields[] = {
 	FIELD(struct quorum_sync, server, CODEC_STRING),
 	FIELD(struct quorum_sync, known, CODEC_POINTER, .schema = &marker_schema),
 	FIELD(struct quorum_sync, objection, CODEC_POINTER, .schema = &objection_schema),
+	FIELD(struct quorum_sync, served_usec, CODEC_INT, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 const struct codec_schema quorum_sync_schema = SCHEMA(quorum_sync);

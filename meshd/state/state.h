@@ -94,6 +94,7 @@ struct quorum_note {
 	struct quorum_order *order; /* the order that this machine is executing, or NULL */
 	/* The local bus may be running with an outdated list of stores. */
 	bool bus_outdated;
+	char **near;		    /* the other machines with a seat in this machine's region */
 	struct damage_mark *damage; /* may be NULL */
 	/* The directory of the store since its last repair: `SEAT-ID`, or NULL. */
 	char *directory;
@@ -121,6 +122,9 @@ struct quorum_sync {
 	char *server;		     /* name of the store server running on the sender, or NULL */
 	struct marker *known;	     /* the last entries that the sender has seen, or NULL */
 	struct objection *objection; /* may be NULL */
+	/* Age of the sender's last poll if that found the sender's own store current; otherwise 0.
+	 */
+	int64_t served_usec;
 };
 DEFINE_MODEL(quorum_sync);
 

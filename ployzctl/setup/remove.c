@@ -20,7 +20,7 @@ static bool is_own_table(const char *name, const struct site_config *settings)
 
 	return streq(name, settings->bridge) ||
 	       (str_starts(name, device) &&
-		strv_contains((char *const *)ARGV("-guests", "-stores", "-ports"),
+		strv_contains((char *const *)ARGV("-guests", "-stores", "-ports", "-uplink"),
 			      name + strlen(device)));
 }
 

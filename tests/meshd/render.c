@@ -43,17 +43,17 @@ static const char *const bus_golden =
 	"listen: \"127.0.0.1:4222\"\n"
 	"max_payload: 8388608\n"
 	"ping_interval: \"2s\"\n"
-	"ping_max: 2\n"
+	"ping_max: 5\n"
 	"logtime: false\n"
 	"jetstream {\n"
 	"\tdomain: \"maaa\"\n"
 	"\tstore_dir: \"/var/lib/ployz/\\\"bus\\\"\"\n"
 	"\tmax_file_store: 1610612736\n"
 	"}\n"
-	"reconnect_error_reports: 100\n"
+	"reconnect_error_reports: 250\n"
 	"no_sublist_cache: true\n"
 	"leafnodes {\n"
-	"\treconnect: \"250ms\"\n"
+	"\treconnect: \"100ms\"\n"
 	"\tremotes: [\n"
 	"\t\t{\n"
 	"\t\t\taccount: PLOYZ\n"
@@ -135,7 +135,9 @@ static void test_bus(void)
 	};
 	struct render_bus many = bus;
 	_cleanup_free_ char *text = render_bus(&bus), *linked = NULL, *cut = NULL;
-	_cleanup_free_ char *including = NULL, *remotes = render_remotes(&three, "m2");
+	_cleanup_free_ char *including = NULL,
+			    *remotes =
+				    render_remotes(&three, "m2", (char *[]){ (char *)"m3", NULL });
 
 	is(text, bus_golden, "the local bus of one machine");
 	many.stores = (char *[]){ (char *)"[fd00::a]:7422", (char *)"[fd00::b]:7422", NULL };
@@ -152,12 +154,13 @@ static void test_bus(void)
 		   !strstr(including, "urls"),
 	   "with a mesh, the list of stores is a separate file");
 	is(remotes,
+	   "\t\t\tno_randomize: true\n"
 	   "\t\t\turls: [\n"
-	   "\t\t\t\t\"nats-leaf://[fd04::]:7422\"\n"
 	   "\t\t\t\t\"nats-leaf://[fd08::]:7422\"\n"
 	   "\t\t\t\t\"nats-leaf://[fd0c::]:7422\"\n"
+	   "\t\t\t\t\"nats-leaf://[fd04::]:7422\"\n"
 	   "\t\t\t]\n",
-	   "that file lists every seat");
+	   "that file lists the own store, then those of the region, then the others");
 }
 
 static void test_store(void)
@@ -180,7 +183,7 @@ static void test_store(void)
 		   "listen: \"127.0.0.1:424\"\n"
 		   "max_payload: 8388608\n"
 		   "ping_interval: \"2s\"\n"
-		   "ping_max: 2\n"
+		   "ping_max: 5\n"
 		   "logtime: false\n"
 		   "jetstream {\n"
 		   "\tdomain: \"ployz\"\n"
@@ -629,7 +632,7 @@ static void test_order_of_stores(void)
 
 	for (int i = 0; i < 200; i++) {
 		_cleanup_free_ char *machine = xasprintf("m%d", i);
-		_cleanup_free_ char *remotes = render_remotes(&three, machine);
+		_cleanup_free_ char *remotes = render_remotes(&three, machine, NULL);
 		const char *second = strstr(remotes, "fd08"), *third = strstr(remotes, "fd0c");
 
 		if (!strstr(remotes, "fd04") || !second || !third)
