@@ -69,21 +69,12 @@ static void add_regions(const struct placing *placing, char ***regions)
 			add_region(planning, placing->head->slots[i].machine, regions);
 }
 
-bool choose_has_regions(const struct planning *planning)
-{
-	for (size_t i = 1; i < planning->n_hosts; i++)
-		if (!streq(planning->hosts[i].view->member->region,
-			   planning->hosts[0].view->member->region))
-			return true;
-	return false;
-}
-
-char **choose_data_regions(const struct placing *placing)
+static char **data_regions(const struct placing *placing)
 {
 	_cleanup_(strv_freep) char **names = NULL;
 	char **regions = NULL;
 
-	if (placing->service->depends_on && choose_has_regions(placing->planning))
+	if (placing->service->depends_on && placing->planning->has_regions)
 		dependencies_add(placing->planning->input->manifest, placing->service, &names);
 	for (char **name = names; name && *name; name++) {
 		const struct placing *other = plan_placing(placing->planning, *name);
@@ -94,9 +85,21 @@ char **choose_data_regions(const struct placing *placing)
 	return regions;
 }
 
-bool choose_is_in(const struct host *host, char *const *regions)
+bool choose_is_near_data(struct placing *placing, const struct host *host)
 {
-	return host->view->member->region && strv_contains(regions, host->view->member->region);
+	const struct planning *planning = placing->planning;
+
+	if (!placing->near_data) {
+		_cleanup_(strv_freep) char **regions = data_regions(placing);
+
+		placing->near_data = xcalloc(planning->n_hosts, sizeof(*placing->near_data));
+		for (size_t i = 0; i < planning->n_hosts; i++) {
+			const char *region = planning->hosts[i].view->member->region;
+
+			placing->near_data[i] = region && strv_contains(regions, region);
+		}
+	}
+	return placing->near_data[host - planning->hosts];
 }
 
 static int capacity_used(const struct host *host)
@@ -164,7 +167,6 @@ struct host *choose_host(struct placing *placing, char **ret_why)
 	struct planning *planning = placing->planning;
 	struct score best = { .host = NULL }, second = { .host = NULL };
 	const char *partner = local_partner(placing);
-	_cleanup_(strv_freep) char **near = choose_data_regions(placing);
 	size_t n_fit = 0;
 	int order = 0;
 
@@ -177,7 +179,7 @@ struct host *choose_host(struct placing *placing, char **ret_why)
 		n_fit++;
 		score_host(placing, &planning->hosts[i], &score);
 		score.alone = partner && !streq(partner, planning->hosts[i].view->member->id);
-		score.far = !choose_is_in(&planning->hosts[i], near);
+		score.far = !choose_is_near_data(placing, &planning->hosts[i]);
 		if (best.host)
 			compare(&score, &best, &order);
 		if (!best.host || order < 0) {

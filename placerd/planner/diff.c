@@ -78,3 +78,54 @@ const char *diff_why_kept(const struct placing *placing)
 			return WHY_SAME_CONTAINER;
 	return plan->compared ? WHY_UNCHANGED : WHY_SAME_CONTAINER;
 }
+
+/* Whether the service's traffic changes although its manifest does not say so. */
+static bool becomes_near(const struct placing *placing)
+{
+	const int64_t replicas = placing->service->replicas;
+
+	return placing->head && !placing->head->near && placing->planning->has_regions &&
+	       (replicas > 1 || replicas == REPLICAS_GLOBAL) &&
+	       (!placing->before || placing->before->traffic == TRAFFIC_NEAR);
+}
+
+/* The differences of one part are adjacent. */
+static void add_traffic(struct differences *differences, const char *service)
+{
+	size_t at = differences->count;
+
+	for (size_t i = 0; i < differences->count; i++)
+		if (difference_is_of_service(&differences->items[i], service))
+			at = i + 1;
+	(void)array_add(differences->items, differences->count);
+	for (size_t i = differences->count - 1; i > at; i--)
+		differences->items[i] = differences->items[i - 1];
+	differences->items[at] = (struct difference){
+		.part = xasprintf("services.%s", service),
+		.field = xstrdup("traffic"),
+		.from = xstrdup(traffic_policy_names[TRAFFIC_ANY]),
+		.to = xstrdup(traffic_policy_names[TRAFFIC_NEAR]),
+	};
+}
+
+void diff_traffic(struct planning *planning)
+{
+	const bool may_begin =
+		!planning->input->relocation && features_all_have(planning, FEATURE_REGIONS);
+	struct plan *plan = planning->plan;
+
+	for (size_t i = 0; i < planning->n_placings; i++) {
+		const struct placing *placing = &planning->placings[i];
+		const struct service *service = placing->service;
+
+		if (service->traffic != TRAFFIC_NEAR || service->schedule ||
+		    !service_has_address(service))
+			continue;
+		if (may_begin || (placing->head && placing->head->near))
+			strv_push(&plan->near, xstrdup(service->name));
+		if (may_begin && becomes_near(placing)) {
+			add_traffic(&plan->differences, service->name);
+			plan->changes = true;
+		}
+	}
+}

@@ -1,5 +1,6 @@
 /* Drain (pure): plans how a namespace leaves some machines. What cannot move stays, with the
  * reason; it never refuses the plan. */
+#include "placerd/planner/choose.h"
 #include "placerd/planner/relocation.h"
 
 static bool is_drained(const struct planning *planning, const char *machine)

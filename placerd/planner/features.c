@@ -25,3 +25,14 @@ void features_check(struct planning *planning)
 	if (support_check(&support, &needs, &failure) < 0)
 		plan_refuse(planning, NULL, failure.hint, "%s", failure.message);
 }
+
+bool features_all_have(const struct planning *planning, enum feature feature)
+{
+	for (size_t i = 0; i < planning->n_hosts; i++) {
+		const struct probe *probe = planning->hosts[i].view->probe;
+
+		if (probe && !strv_contains(probe->features, feature_name(feature)))
+			return false;
+	}
+	return true;
+}

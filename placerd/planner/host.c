@@ -227,6 +227,8 @@ void hosts_make(struct planning *planning)
 
 		host->view = &input->machines[i];
 		host->region = find_region(input, host->view->member->region);
+		planning->has_regions |=
+			domain_is_far(host->view->member, input->machines[0].member);
 		if (!host->view->probe)
 			continue;
 		host->memory_left =

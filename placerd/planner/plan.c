@@ -1,6 +1,5 @@
 /* Plan (pure): computes the actions of a deploy from a manifest, the committed state and the
  * machines. */
-#include "placerd/planner/choose.h"
 #include "placerd/planner/relocation.h"
 
 static struct placing placing_of(struct planning *planning, const struct service *service)
@@ -182,7 +181,7 @@ static enum turn turn_of(const struct placing *placing)
 static void place_service(struct placing *placing, enum turn turn, bool *placed)
 {
 	struct planning *planning = placing->planning;
-	char *const *names = choose_has_regions(planning) ? placing->service->depends_on : NULL;
+	char *const *names = planning->has_regions ? placing->service->depends_on : NULL;
 
 	if (turn_of(placing) != turn || placed[placing - planning->placings])
 		return;
@@ -321,6 +320,7 @@ static void planning_clear(struct planning *planning)
 	for (size_t i = 0; i < planning->n_placings; i++) {
 		free(planning->placings[i].kept);
 		free(planning->placings[i].lost);
+		free(planning->placings[i].near_data);
 		build_clear(&planning->placings[i].build);
 	}
 	free(planning->placings);
@@ -363,5 +363,6 @@ struct plan *plan_make(const struct plan_input *input)
 	routes_plan(&planning);
 	find_changes(&planning);
 	renewal_snapshots(&planning);
+	diff_traffic(&planning);
 	return plan;
 }

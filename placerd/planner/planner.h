@@ -82,6 +82,7 @@ struct planning {
 	struct listen *listens; /* tcp ports of `wanted` and of all other heads */
 	size_t n_listens;
 	bool https;		  /* one of these heads needs the HTTPS port */
+	bool has_regions;	  /* the machines are in more than one */
 	bool has_paths;		  /* some placing has a `path` */
 	struct placing *placings; /* one for each service of the manifest */
 	size_t n_placings;
@@ -118,6 +119,7 @@ struct placing {
 	/* The machine of a slot that cannot move, or NULL. Its life cycle and its region do not
 	 * rule it out, and neither does an unchanged `placement`. */
 	const struct host *tolerated;
+	bool *near_data;   /* for each host; NULL until choose_is_near_data() needs it */
 	bool with_volumes; /* the volumes move too, so they rule out no machine */
 	bool bystander; /* the deploy has fills, and changes neither the service nor its volumes */
 };
@@ -316,12 +318,6 @@ void renewal_check(const struct placing *placing);
 /* Marks the volumes that get a snapshot. Call it when the rest of the plan is complete. */
 void renewal_snapshots(struct planning *planning);
 
-/* --- choose.c */
-
-/* Returns the best machine for a new container of the service, or NULL if none is eligible.
- * `ret_why` receives the reason for the choice, owned by the caller. */
-struct host *choose_host(struct placing *placing, char **ret_why);
-
 /* --- keep.c */
 
 /* Fills `kept` and `lost`, and plans the removal of all other slots. Must be called for every
@@ -414,6 +410,8 @@ void diff_plan(struct planning *planning);
 /* Returns the changed keys that concern the service's containers, or NULL. The caller frees it. */
 char *diff_container(const struct placing *placing, bool other_image);
 const char *diff_why_kept(const struct placing *placing);
+/* Fills the plan's `near`. Call it last: the change that it adds must cause no other. */
+void diff_traffic(struct planning *planning);
 
 /* --- emptied.c */
 
@@ -436,6 +434,8 @@ void routes_plan(struct planning *planning);
 /* --- features.c */
 
 void features_check(struct planning *planning);
+/* Only the machines that have answered count. */
+bool features_all_have(const struct planning *planning, enum feature feature);
 
 /* --- quota.c */
 

@@ -43,11 +43,10 @@ static bool has_data(const struct service *service)
 	return false;
 }
 
-static struct share *shares_make(const struct placing *placing)
+static struct share *shares_make(struct placing *placing)
 {
 	const struct planning *planning = placing->planning;
 	struct share *shares = xcalloc(planning->n_hosts + 1, sizeof(*shares));
-	_cleanup_(strv_freep) char **near = choose_data_regions(placing);
 
 	for (size_t i = 0; i < placing->head->n_slots; i++) {
 		const struct slot *slot = &placing->head->slots[i];
@@ -60,7 +59,7 @@ static struct share *shares_make(const struct placing *placing)
 		shares[host - planning->hosts].movable += !down;
 	}
 	for (size_t i = 0; i < planning->n_hosts; i++) {
-		shares[i].near = choose_is_in(&planning->hosts[i], near);
+		shares[i].near = choose_is_near_data(placing, &planning->hosts[i]);
 		shares[i].unfit =
 			filter_host(placing, &planning->hosts[i], false, NULL) != FILTER_COUNT;
 	}

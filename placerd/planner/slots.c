@@ -1,4 +1,5 @@
 /* Slots (pure): decides which slots of a service are kept, replaced, started or removed. */
+#include "placerd/planner/choose.h"
 #include "placerd/planner/relocation.h"
 
 #include "lib/model/mounts.h"

@@ -318,6 +318,8 @@ static struct head *make_head(struct world *world, const struct manifest *manife
 	}
 	for (char **word = words; word && *word; word++)
 		run_slot(world, head, manifest, *word);
+	for (size_t i = 0; i < head->n_services; i++)
+		head->services[i].near = manifest->services[i].traffic == TRAFFIC_NEAR;
 	return head;
 }
 
