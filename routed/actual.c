@@ -4,12 +4,14 @@
 /* Bits of the admin state in `show servers state` (format version 1). */
 #define ADMIN_MAINT 0x01
 #define ADMIN_DRAIN 0x08
+#define OPERATION_STOPPED "0"
 
 void actual_clear(struct actual *actual)
 {
 	for (size_t i = 0; i < actual->n_servers; i++) {
 		free(actual->servers[i].backend);
 		free(actual->servers[i].name);
+		free(actual->servers[i].instance);
 		free(actual->servers[i].address);
 	}
 	free(actual->servers);
@@ -39,6 +41,7 @@ void actual_add(struct actual *actual, const struct actual_server *server)
 	_cleanup_free_ char *key = xasprintf("%s/%s", server->backend, server->name);
 
 	*array_add(actual->servers, actual->n_servers) = *server;
+	actual->servers[actual->n_servers - 1].instance = role_instance(server->name);
 	map_put(&actual->server_index, key, (void *)(uintptr_t)actual->n_servers);
 }
 
@@ -105,8 +108,8 @@ static size_t split(char *line, const char *separators, char **words, size_t max
 	return n;
 }
 
-/* Columns: 1 backend, 3 server, 4 address, 6 admin state, 9 seconds since the last state change, 18
- * port. */
+/* Columns: 1 backend, 3 server, 4 address, 5 operational state, 6 admin state, 9 seconds since the
+ * last state change, 18 port. */
 int actual_read_servers(struct actual *actual, const char *reply)
 {
 	_cleanup_(strv_freep) char **lines = strv_split(reply, "\r\n");
@@ -133,6 +136,7 @@ int actual_read_servers(struct actual *actual, const char *reply)
 		server.state = admin & ADMIN_MAINT   ? SERVER_DOWN
 			       : admin & ADMIN_DRAIN ? SERVER_DRAIN
 						     : SERVER_READY;
+		server.failing = server.state == SERVER_READY && streq(words[5], OPERATION_STOPPED);
 		actual_add(actual, &server);
 	}
 	return 0;

@@ -27,18 +27,48 @@ static enum route_server_state view_state(const struct table_server *server)
 	return states[server->address ? server->state : SERVER_DOWN];
 }
 
-static void view_server(const struct routed *routed, const char *backend,
-			const struct table_server *server, struct route_server *view)
+static const struct actual_server *in_role(const struct routed *routed, const char *backend,
+					   const struct table_server *server, enum server_role role)
 {
-	const struct actual_server *actual =
-		actual_server(&routed->actual, backend, server->instance);
+	_cleanup_free_ char *name = role_name(server->instance, role);
 
+	return actual_server(&routed->actual, backend, name);
+}
+
+static bool is_failing(const struct routed *routed, const char *backend,
+		       const struct table_server *server)
+{
+	const struct actual_server *actual = in_role(routed, backend, server, ROLE_NEAR);
+
+	return server_is_open(server) && actual && actual->failing;
+}
+
+static bool uses_near(const struct routed *routed, const char *name,
+		      const struct table_backend *backend)
+{
+	for (size_t i = 0; i < backend->n_servers; i++)
+		if (!backend->servers[i].far && server_is_open(&backend->servers[i]) &&
+		    !is_failing(routed, name, &backend->servers[i]))
+			return true;
+	return false;
+}
+
+static void view_server(const struct routed *routed, const char *backend,
+			const struct table_server *server, bool stays_near,
+			struct route_server *view)
+{
 	view->instance = xstrdup(server->instance);
 	view->machine = xstrdup(server->machine);
 	if (server->address)
 		view->address = xasprintf("%s:%lld", server->address, (long long)server->port);
 	view->state = view_state(server);
-	view->connections = actual ? actual->connections : 0;
+	view->reserve = stays_near && server->far && server_is_open(server);
+	view->failing = is_failing(routed, backend, server);
+	for (enum server_role role = ROLE_PLAIN; role < ROLES; role++) {
+		const struct actual_server *actual = in_role(routed, backend, server, role);
+
+		view->connections += actual ? actual->connections : 0;
+	}
 }
 
 static void view_route(const struct routed *routed, const struct table_route *route, bool brief,
@@ -47,6 +77,7 @@ static void view_route(const struct routed *routed, const struct table_route *ro
 	const struct table_backend *backend = table_backend(routed->table, route->owner);
 	_cleanup_free_ char *name = backend ? table_backend_name(backend) : NULL;
 	const struct history *history = records_history(&routed->records, route->owner);
+	const bool stays_near = name && uses_near(routed, name, backend);
 	unsigned listed = 0; /* a bit for each state */
 
 	view->key = xstrdup(route->key);
@@ -74,7 +105,7 @@ static void view_route(const struct routed *routed, const struct table_route *ro
 		if (brief && (listed & state))
 			continue;
 		listed |= state;
-		view_server(routed, name, &backend->servers[i],
+		view_server(routed, name, &backend->servers[i], stays_near,
 			    array_add(view->servers, view->n_servers));
 	}
 }

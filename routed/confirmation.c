@@ -136,7 +136,7 @@ static int64_t connections_in(const struct actual *actual, char *const *instance
 	int64_t sum = 0;
 
 	for (size_t i = 0; i < actual->n_servers; i++)
-		if (strv_contains(instances, actual->servers[i].name))
+		if (strv_contains(instances, actual->servers[i].instance))
 			sum += actual->servers[i].connections;
 	return sum;
 }
@@ -155,7 +155,7 @@ static bool may_be_older(const struct routed *routed, char *const *instances)
 {
 	for (size_t i = 0; routed->sent && i < routed->actual.n_servers; i++)
 		if (routed->actual.servers[i].state == SERVER_READY &&
-		    strv_contains(instances, routed->actual.servers[i].name))
+		    strv_contains(instances, routed->actual.servers[i].instance))
 			return true;
 	return false;
 }

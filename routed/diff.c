@@ -150,7 +150,7 @@ static void release_slots(struct table *table, const struct actual *actual)
 		int64_t slot = slot_number(server->backend);
 
 		if (slot && users[slot] && !numbers_has(&own, slot) && is_used(server) &&
-		    !has_server(users[slot], server->name))
+		    !has_server(users[slot], server->instance))
 			users[slot]->slot = 0;
 	}
 }
@@ -204,28 +204,34 @@ static void reload(struct diff *diff, char *why)
 /* When a server's address changes, HAProxy closes only idle connections. Active connections are
  * shut down first, because HAProxy would otherwise reuse them later, when the old address may
  * belong to another instance. */
-static void move_server(struct diff *diff, const char *backend, const struct table_server *wanted)
+static void move_server(struct diff *diff, const struct actual_server *server,
+			const struct table_server *wanted)
 {
-	command(diff, xasprintf("shutdown sessions server %s/%s", backend, wanted->instance));
-	command(diff, xasprintf("set server %s/%s addr %s port %lld", backend, wanted->instance,
+	command(diff, xasprintf("shutdown sessions server %s/%s", server->backend, server->name));
+	command(diff, xasprintf("set server %s/%s addr %s port %lld", server->backend, server->name,
 				wanted->address, (long long)wanted->port));
 }
 
 /* Adds or enables a server. These commands come first, so that the server is ready before any other
  * change. */
 static void open_server(struct diff *diff, const struct actual *actual, const char *backend,
-			const struct table_server *wanted, const char *options)
+			const struct table_server *wanted, enum server_role role,
+			const char *options)
 {
-	const struct actual_server *server = actual_server(actual, backend, wanted->instance);
+	_cleanup_free_ char *name = role_name(wanted->instance, role);
+	const struct actual_server *server = actual_server(actual, backend, name);
 
 	if (!server)
-		command(diff,
-			xasprintf("add server %s/%s %s:%lld " POOL "%s", backend, wanted->instance,
-				  wanted->address, (long long)wanted->port, options));
+		command(diff, xasprintf("add server %s/%s %s:%lld " POOL "%s%s", backend, name,
+					wanted->address, (long long)wanted->port, options,
+					role_options(role)));
 	else if (!streq(server->address, wanted->address) || server->port != wanted->port)
-		move_server(diff, backend, wanted);
-	if (!server || server->state != SERVER_READY)
-		command(diff, xasprintf("set server %s/%s state ready", backend, wanted->instance));
+		move_server(diff, server, wanted);
+	if (server && server->state == SERVER_READY)
+		return;
+	if (role == ROLE_NEAR)
+		command(diff, xasprintf("enable health %s/%s", backend, name));
+	command(diff, xasprintf("set server %s/%s state ready", backend, name));
 }
 
 /* Once it is no longer needed, the placeholder HOLD_SERVER is disabled rather than deleted, because
@@ -246,6 +252,7 @@ static void open_servers(const struct table *table, const struct actual *actual,
 	for (size_t i = 0; i < table->n_backends; i++) {
 		const struct table_backend *backend = &table->backends[i];
 		_cleanup_free_ char *name = table_backend_name(backend);
+		const bool has_far = roles_have_far(backend, server_is_open);
 
 		if (!name || (backend->passthrough && !actual_has_backend(actual, HAS_PASSTHROUGH)))
 			continue;
@@ -260,9 +267,12 @@ static void open_servers(const struct table *table, const struct actual *actual,
 		for (size_t j = 0; j < backend->n_servers; j++)
 			if (server_is_open(&backend->servers[j]))
 				open_server(diff, actual, name, &backend->servers[j],
+					    role_of(&backend->servers[j], has_far),
 					    table_server_options(backend));
 		if (table_backend_holds(backend))
 			open_hold(diff, actual, name);
+		if (has_far && !actual_has_backend(actual, HAS_ROLES))
+			reload(diff, xstrdup("its configuration would use only one far instance"));
 	}
 }
 
@@ -361,14 +371,23 @@ static void change_map(const struct table *table, const struct actual *actual, c
 	delete_keys(actual, map, &wanted, false, diff);
 }
 
+static bool has_name(const struct table_backend *backend, const struct table_server *server,
+		     const char *name)
+{
+	_cleanup_free_ char *wanted = role_name(
+		server->instance, role_of(server, roles_have_far(backend, server_is_open)));
+
+	return streq(wanted, name);
+}
+
 static bool is_wanted(const struct table_backend *backend, const struct actual_server *server)
 {
 	if (is_hold(server))
 		return table_backend_holds(backend);
 	for (size_t i = 0; i < backend->n_servers; i++)
 		if (server_is_open(&backend->servers[i]) &&
-		    streq(backend->servers[i].instance, server->name))
-			return true;
+		    streq(backend->servers[i].instance, server->instance))
+			return has_name(backend, &backend->servers[i], server->name);
 	return false;
 }
 
@@ -406,8 +425,8 @@ static void close_servers(const struct table *table, const struct map *names,
 						server->name));
 		} else if (!is_used(server)) {
 			command(diff, xasprintf("del server %s/%s", server->backend, server->name));
-		} else if (server->connections && (strv_contains(table->ended, server->name) ||
-						   is_lost(backend, server->name))) {
+		} else if (server->connections && (strv_contains(table->ended, server->instance) ||
+						   is_lost(backend, server->instance))) {
 			command(diff, xasprintf("shutdown sessions server %s/%s", server->backend,
 						server->name));
 		}

@@ -17,9 +17,9 @@ struct logged {
 /* --- parsing */
 
 /* Skips the words before the one that begins with `key`, and returns the rest of that, or NULL. */
-static const char *take_word(char **rest, const char *key)
+static char *take_word(char **rest, const char *key)
 {
-	for (const char *word; (word = strsep(rest, " "));)
+	for (char *word; (word = strsep(rest, " "));)
 		if (str_starts(word, key))
 			return word + strlen(key);
 	return NULL;
@@ -54,9 +54,12 @@ static bool take_number(char **rest, const char *key, int64_t *ret)
 /* The client's texts come last, so they cannot imitate another field. */
 static bool parse(char *line, struct logged *ret)
 {
+	char *server;
+
 	ret->ns = take_word(&line, "namespace=");
 	ret->service = take_word(&line, "service=");
-	ret->server = take_word(&line, "instance=");
+	server = take_word(&line, "instance=");
+	ret->server = strsep(&server, ROLE_SEPARATOR);
 	ret->end = take_word(&line, "end=");
 	ret->backend = take_word(&line, "backend=");
 	if (!ret->ns || !ret->service || !ret->server || !ret->end || !ret->backend ||

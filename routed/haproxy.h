@@ -20,6 +20,7 @@
 #define HAS_ACCESS_LOG "access-log"
 #define HAS_IPV6 "ipv6"
 #define HAS_FAILURE_LOG "failure-log"
+#define HAS_ROLES "roles"
 /* The frontend for HTTP. The log has it as the backend of a request that it answers itself. */
 #define FRONTEND "gateway"
 #define LOG_LINE_BYTES 4096
@@ -35,8 +36,10 @@
 
 struct actual_server {
 	char *backend, *name, *address;
+	char *instance; /* set by actual_add() */
 	int64_t port;
 	int state;	     /* enum server_state; HAProxy's `maint` is SERVER_DOWN */
+	bool failing;	     /* HAProxy has marked it as down */
 	int64_t connections; /* currently open */
 	int64_t changed_s;   /* seconds since its state last changed */
 };

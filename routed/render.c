@@ -74,6 +74,8 @@ static void render_global(struct strbuf *out, const struct render *render)
  * instances are replaced. A request that has reached a server is never resent, because a request
  * that crashes one server would crash all of them.
  *
+ * timeout check: without it, a check may try to connect for its whole interval; see roles.c.
+ *
  * abortonclose: lets the service detect that a client has disconnected.
  *
  * The 503 response must not use nbsrv or any other backend value, because that crashes
@@ -85,12 +87,14 @@ static void render_defaults(struct strbuf *out, const struct render *render)
 		      "\tmode http\n"
 		      "\tbalance leastconn\n"
 		      "\ttimeout connect 2s\n"
+		      "\ttimeout check 2s\n"
 		      "\ttimeout queue 30s\n"
 		      "\ttimeout client 5m\n"
 		      "\ttimeout server 5m\n"
 		      "\ttimeout http-request 10s\n"
 		      "\ttimeout http-keep-alive 1m\n"
 		      "\ttimeout tunnel 1h\n"
+		      "\toption allbackups\n"
 		      "\tretries 30\n"
 		      "\toption redispatch 1\n"
 		      "\tretry-on conn-failure\n"
@@ -295,6 +299,7 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 	strbuf_printf(out, "backend " HAS_OPTIONS " from common\n%s\n",
 		      render->https ? "backend " HAS_HTTPS " from common\n" : "");
 	strbuf_puts(out, "backend " HAS_FAILURE_LOG " from common\n");
+	strbuf_puts(out, "backend " HAS_ROLES " from common\n");
 	if (table->access_log)
 		strbuf_puts(out, "backend " HAS_ACCESS_LOG " from common\n");
 	if (table->ipv6)
@@ -306,12 +311,18 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 
 static void render_servers(struct strbuf *out, const struct table_backend *backend)
 {
-	for (size_t i = 0; backend && i < backend->n_servers; i++)
-		if (server_is_ready(&backend->servers[i]))
-			strbuf_printf(out, "\tserver %s %s:%lld%s\n", backend->servers[i].instance,
-				      backend->servers[i].address,
-				      (long long)backend->servers[i].port,
-				      table_server_options(backend));
+	const bool has_far = backend && roles_have_far(backend, server_is_ready);
+
+	for (size_t i = 0; backend && i < backend->n_servers; i++) {
+		const struct table_server *server = &backend->servers[i];
+		const enum server_role role = role_of(server, has_far);
+		_cleanup_free_ char *name = role_name(server->instance, role);
+
+		if (server_is_ready(server))
+			strbuf_printf(out, "\tserver %s %s:%lld%s%s\n", name, server->address,
+				      (long long)server->port, table_server_options(backend),
+				      role_options(role));
+	}
 	if (backend && table_backend_is_held(backend))
 		strbuf_printf(out, "\tserver " HOLD_SERVER " " HOLD_ADDRESS ":%d\n", HOLD_PORT);
 }

@@ -469,6 +469,7 @@ static void rebuild_table(struct routed *routed, const struct watermark *waterma
 	bool keep_slots = !routed->known || routed->sent || is_reloading(routed);
 
 	routed->table = table_build(&routed->view, watermark, routed->taken, routed->n_taken);
+	roles_mark_far(routed->table, &routed->view, routed->config->daemon.machine);
 	routed->version++;
 	records_settle(&routed->records, routed->table, &routed->view, boot_now_usec());
 	routed->loaded = routed->changed = true;

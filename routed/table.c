@@ -12,6 +12,7 @@ static const struct codec_field server_fields[] = {
 	FIELD(struct table_server, address, CODEC_STRING),
 	FIELD(struct table_server, port, CODEC_INT, .min = 1, .max = 65535, .initial = 1),
 	FIELD(struct table_server, state, CODEC_ENUM, .names = server_state_names),
+	FIELD(struct table_server, far, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
 };
 static const struct codec_schema server_schema = {

@@ -53,6 +53,7 @@ struct table_server {
 	char *address; /* IPv4 address; NULL if unknown */
 	int64_t port;
 	int state; /* enum server_state */
+	bool far;  /* in another region, and the service prefers its replicas in this one */
 	/* The remaining fields are not saved. */
 	bool awaited;	/* requests wait for this server if no other is ready */
 	bool left_out;	/* its machine is unreachable or has only just recovered */
@@ -180,6 +181,31 @@ int64_t table_needs(const struct table *table, const char *ns);
 /* Returns the decoding error (borrowed) that blocks confirmations for `ns`, or NULL if there is no
  * error. A NULL `ns` matches any namespace. */
 const char *table_held_of(const struct table *table, const char *ns);
+
+/* --- roles.c */
+
+/* HAProxy cannot change the role of a server, so an instance has another name in each role. */
+enum server_role {
+	ROLE_PLAIN,
+	ROLE_NEAR, /* unused after a failed connection, until it accepts one again */
+	ROLE_FAR,  /* used only while no other server is */
+	ROLES,
+};
+#define ROLE_SEPARATOR ":"
+/* Sets `far` in the servers of a table that was built from this view, for the gateway of `machine`.
+ */
+void roles_mark_far(struct table *table, const struct view *view, const char *machine);
+/* Whether the backend has a far server for which `is_used` is true. */
+bool roles_have_far(const struct table_backend *backend,
+		    bool (*is_used)(const struct table_server *server));
+/* `has_far` is the result of roles_have_far(). */
+enum server_role role_of(const struct table_server *server, bool has_far);
+/* Returns the server's name in HAProxy; owned by the caller. */
+char *role_name(const char *instance, enum server_role role);
+/* Reverses role_name(); owned by the caller. */
+char *role_instance(const char *name);
+/* Returns the role's static options, to follow table_server_options(). */
+const char *role_options(enum server_role role);
 
 /* --- options.c */
 
