@@ -19,7 +19,7 @@ struct answer {
 	struct name name;
 	struct lookup lookup;
 	uint16_t type;
-	size_t first; /* index of the slot that the answer begins with */
+	size_t far; /* number of a service's addresses in other regions */
 };
 
 /* Appends a record; libknot copies the data. A record that does not fit is omitted, and TC is set
@@ -140,37 +140,66 @@ static void put_text(struct answer *a)
 	put_here(a, KNOT_RRTYPE_TXT, data, size);
 }
 
-/* Chooses the first slot at random among the slots in the answer. Choosing among all slots would
- * favor a slot that follows an omitted slot. */
-static void rotate(struct answer *a)
-{
-	const struct zone_service *service = a->lookup.service;
-	size_t count = lookup_count(&a->lookup);
-	size_t skip = count ? a->caller->rotation % count : 0;
+/* Returns false if the packet is full. */
+typedef bool (*put_slot_fn)(struct answer *a, const struct zone_slot *slot);
 
-	for (a->first = 0; a->first < service->n_slots; a->first++)
-		if (lookup_has(&a->lookup, &service->slots[a->first]) && !skip--)
-			break;
+static bool is_listed(const struct answer *a, const struct zone_slot *slot, bool far)
+{
+	return slot->far == far && lookup_has(&a->lookup, slot);
 }
 
-/* Returns the slot at this position in the rotated order. */
-static const struct zone_slot *rotated(const struct answer *a, size_t at)
+/* Chooses the first slot at random among the listed ones. Choosing among all slots would favor a
+ * slot that follows an omitted slot. */
+static size_t first_slot(const struct answer *a, bool far)
 {
 	const struct zone_service *service = a->lookup.service;
+	size_t count = lookup_count(&a->lookup), skip;
 
-	return &service->slots[(at + a->first) % service->n_slots];
+	for (size_t i = 0; i < service->n_slots; i++)
+		count -= is_listed(a, &service->slots[i], !far);
+	skip = count ? a->caller->rotation % count : 0;
+	for (size_t i = 0; i < service->n_slots; i++)
+		if (is_listed(a, &service->slots[i], far) && !skip--)
+			return i;
+	return 0;
 }
 
-static void put_addresses(struct answer *a)
+/* Puts either the near or the far slots of the answer. */
+static bool put_slots(struct answer *a, bool far, put_slot_fn put_slot)
 {
-	for (size_t i = 0; i < a->lookup.service->n_slots; i++) {
-		const struct zone_slot *slot = rotated(a, i);
+	const struct zone_service *service = a->lookup.service;
+	const size_t first = first_slot(a, far);
 
-		if (lookup_has(&a->lookup, slot) &&
-		    put_address(a, knot_pkt_qname(a->query), KNOT_COMPR_HINT_QNAME, slot->address,
-				false) != KNOT_EOK)
-			return;
+	for (size_t i = 0; i < service->n_slots; i++) {
+		const struct zone_slot *slot = &service->slots[(first + i) % service->n_slots];
+
+		if (is_listed(a, slot, far) && !put_slot(a, slot))
+			return false;
 	}
+	return true;
+}
+
+static void put_near_first(struct answer *a, put_slot_fn put_slot)
+{
+	if (put_slots(a, false, put_slot))
+		put_slots(a, true, put_slot);
+}
+
+static bool put_slot_address(struct answer *a, const struct zone_slot *slot)
+{
+	a->far += slot->far;
+	return put_address(a, knot_pkt_qname(a->query), KNOT_COMPR_HINT_QNAME, slot->address,
+			   false) == KNOT_EOK;
+}
+
+/* An alias may have several services. */
+static void put_addresses(struct answer *a, bool far)
+{
+	const struct lookup first = a->lookup;
+
+	while (put_slots(a, far, put_slot_address) && lookup_next(&a->lookup, &a->caller->caller))
+		;
+	a->lookup = first;
 }
 
 static bool target(const struct answer *a, const struct zone_slot *slot,
@@ -183,36 +212,26 @@ static bool target(const struct answer *a, const struct zone_slot *slot,
 	return name_write(text, ret);
 }
 
-static void put_services(struct answer *a)
+/* Clients choose among SRV records by their priority, not by their order. */
+static bool put_service(struct answer *a, const struct zone_slot *slot)
 {
 	uint8_t data[6 + KNOT_DNAME_MAXLEN];
 
-	for (size_t i = 0; i < a->lookup.service->n_slots; i++) {
-		const struct zone_slot *slot = rotated(a, i);
-
-		if (!lookup_has(&a->lookup, slot) || !target(a, slot, data + 6))
-			continue;
-		knot_wire_write_u16(data, 0);
-		knot_wire_write_u16(data + 2, 1);
-		knot_wire_write_u16(data + 4, (uint16_t)a->lookup.port->port);
-		if (put_here(a, KNOT_RRTYPE_SRV, data, (uint16_t)(6 + knot_dname_size(data + 6))) !=
-		    KNOT_EOK)
-			return;
-	}
+	if (!target(a, slot, data + 6))
+		return true;
+	knot_wire_write_u16(data, slot->far ? 1 : 0);
+	knot_wire_write_u16(data + 2, 1);
+	knot_wire_write_u16(data + 4, (uint16_t)a->lookup.port->port);
+	return put_here(a, KNOT_RRTYPE_SRV, data, (uint16_t)(6 + knot_dname_size(data + 6))) ==
+	       KNOT_EOK;
 }
 
-static void put_targets(struct answer *a)
+static bool put_target(struct answer *a, const struct zone_slot *slot)
 {
 	uint8_t owner[KNOT_DNAME_MAXLEN];
 
-	knot_pkt_begin(a->pkt, KNOT_ADDITIONAL);
-	for (size_t i = 0; i < a->lookup.service->n_slots; i++) {
-		const struct zone_slot *slot = rotated(a, i);
-
-		if (lookup_has(&a->lookup, slot) && target(a, slot, owner) &&
-		    put_address(a, owner, KNOT_COMPR_HINT_NONE, slot->address, true) != KNOT_EOK)
-			return;
-	}
+	return !target(a, slot, owner) ||
+	       put_address(a, owner, KNOT_COMPR_HINT_NONE, slot->address, true) == KNOT_EOK;
 }
 
 static void put_reverse(struct answer *a)
@@ -267,12 +286,12 @@ static void fill(struct answer *a)
 		put_localhost(a);
 		break;
 	case LOOKUP_SERVICE:
-		if (a->type == KNOT_RRTYPE_A)
-			do
-				put_addresses(a);
-			while (lookup_next(&a->lookup, &a->caller->caller));
-		else if (a->type == KNOT_RRTYPE_TXT)
+		if (a->type == KNOT_RRTYPE_A) {
+			put_addresses(a, false);
+			put_addresses(a, true);
+		} else if (a->type == KNOT_RRTYPE_TXT) {
 			put_text(a);
+		}
 		break;
 	case LOOKUP_SLOT:
 		if (a->type == KNOT_RRTYPE_A && lookup_has(&a->lookup, a->lookup.slot))
@@ -283,7 +302,7 @@ static void fill(struct answer *a)
 		break;
 	case LOOKUP_PORT:
 		if (a->type == KNOT_RRTYPE_SRV)
-			put_services(a);
+			put_near_first(a, put_service);
 		break;
 	case LOOKUP_REVERSE:
 		if (a->type == KNOT_RRTYPE_PTR)
@@ -303,15 +322,14 @@ static void write_zone(struct answer *a)
 		put_soa(a);
 		return;
 	}
-	if (a->lookup.service)
-		rotate(a);
 	knot_pkt_begin(a->pkt, KNOT_ANSWER);
 	fill(a);
 	if (knot_wire_get_ancount(a->pkt->wire) == 0 && !knot_wire_get_tc(a->pkt->wire)) {
 		knot_pkt_begin(a->pkt, KNOT_AUTHORITY);
 		put_soa(a);
 	} else if (a->lookup.verdict == LOOKUP_PORT && a->type == KNOT_RRTYPE_SRV) {
-		put_targets(a);
+		knot_pkt_begin(a->pkt, KNOT_ADDITIONAL);
+		put_near_first(a, put_target);
 	}
 }
 
@@ -383,12 +401,16 @@ static enum answer_verdict answer_parsed(struct answer *a, uint8_t *out, size_t 
 	return rcode < 0 ? ANSWER_FORWARD : ANSWER_SEND;
 }
 
-enum answer_verdict answer_make(const struct zone *zone, const struct answer_caller *caller,
-				const uint8_t *query, size_t size, uint8_t *out, size_t *ret_size)
+enum answer_verdict answer_make_for_memo(const struct zone *zone,
+					 const struct answer_caller *caller, const uint8_t *query,
+					 size_t size, uint8_t *out, size_t *ret_size,
+					 size_t *ret_far)
 {
 	struct answer a = { .zone = zone, .caller = caller };
+	enum answer_verdict verdict;
 	_cleanup_(knot_pkt_freep) knot_pkt_t *parsed = NULL;
 
+	*ret_far = 0;
 	if (size < KNOT_WIRE_HEADER_SIZE || knot_wire_get_qr(query))
 		return ANSWER_DROP;
 	if (knot_wire_get_opcode(query) != KNOT_OPCODE_QUERY) {
@@ -405,7 +427,17 @@ enum answer_verdict answer_make(const struct zone *zone, const struct answer_cal
 		return ANSWER_SEND;
 	}
 	a.query = parsed;
-	return answer_parsed(&a, out, ret_size);
+	verdict = answer_parsed(&a, out, ret_size);
+	*ret_far = a.far;
+	return verdict;
+}
+
+enum answer_verdict answer_make(const struct zone *zone, const struct answer_caller *caller,
+				const uint8_t *query, size_t size, uint8_t *out, size_t *ret_size)
+{
+	size_t far;
+
+	return answer_make_for_memo(zone, caller, query, size, out, ret_size, &far);
 }
 
 size_t answer_refuse(const uint8_t *query, size_t size, uint8_t rcode, bool truncated, uint8_t *out)

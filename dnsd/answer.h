@@ -26,6 +26,11 @@ struct answer_caller {
  * the largest answer that the client accepts. */
 enum answer_verdict answer_make(const struct zone *zone, const struct answer_caller *caller,
 				const uint8_t *query, size_t size, uint8_t *out, size_t *ret_size);
+/* Like answer_make(), and counts the far addresses, which must stay at the end of the answer. */
+enum answer_verdict answer_make_for_memo(const struct zone *zone,
+					 const struct answer_caller *caller, const uint8_t *query,
+					 size_t size, uint8_t *out, size_t *ret_size,
+					 size_t *ret_far);
 /* Writes an answer with the query's question, this rcode, the TC bit if `truncated` is set, and no
  * records except OPT. Returns its size, at most ANSWER_REFUSE_MAX. */
 #define ANSWER_REFUSE_MAX (KNOT_WIRE_HEADER_SIZE + KNOT_DNAME_MAXLEN + 4 + KNOT_EDNS_MIN_SIZE)
@@ -42,6 +47,6 @@ void memo_clear(struct memo *memo);
 bool memo_get(struct memo *memo, const struct answer_caller *caller, const uint8_t *query,
 	      size_t size, uint8_t *out, size_t *ret_size);
 void memo_put(struct memo *memo, const struct answer_caller *caller, const uint8_t *query,
-	      size_t size, const uint8_t *answer, size_t answered);
+	      size_t size, const uint8_t *answer, size_t answered, size_t far);
 
 #endif

@@ -12,6 +12,7 @@ bool confirmation_serve_stored(struct dnsd *dnsd, const char *why)
 	if (dnsd->loaded || dnsd->saved_zone || !dnsd->saved)
 		return dnsd->loaded || dnsd->saved_zone;
 	dnsd->saved_zone = zone_new();
+	dnsd->saved_zone->self = dnsd->machine;
 	zone_observe(dnsd->saved_zone, observer_observation(dnsd->observer));
 	for (struct map_item *item = NULL; (item = map_next(&dnsd->saved->entries, item));) {
 		const struct stored_entry *entry = item->value;

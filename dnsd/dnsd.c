@@ -42,6 +42,7 @@ struct dnsd *dnsd_new(struct daemon *daemon, const struct dnsd_config *config)
 	dnsd->machine = config->daemon.machine;
 	dnsd->started = time_now_usec();
 	dnsd->zone = zone_new();
+	dnsd->zone->self = dnsd->machine;
 	TAILQ_INIT(&dnsd->connections);
 	TAILQ_INIT(&dnsd->deferred);
 	dnsd->batch = udp_batch_new();

@@ -20,6 +20,7 @@ struct entry {
 	bool candidate;
 	uint16_t query, answer; /* bytes */
 	uint16_t addresses;	/* number of A records to rotate, or 0 */
+	uint16_t far;		/* how many of them are far */
 	uint8_t data[];		/* the query, then the answer, both without their ids */
 };
 
@@ -71,17 +72,25 @@ static bool answers(const struct memo *memo, const struct entry *entry,
 	       memcmp(entry->data, query + ID, size - ID) == 0;
 }
 
-/* Copies the answer, beginning with the address at `first`. */
-static void copy(const struct entry *entry, size_t question, size_t first, uint8_t *out)
+static void rotate(const uint8_t *addresses, size_t count, uint32_t rotation, uint8_t *out)
+{
+	const size_t all = count * ADDRESS, skipped = count ? rotation % count * ADDRESS : 0;
+
+	memcpy(out, addresses + skipped, all - skipped);
+	memcpy(out + all - skipped, addresses, skipped);
+}
+
+/* Copies the answer, and rotates its near and its far addresses separately. */
+static void copy(const struct entry *entry, size_t question, uint32_t rotation, uint8_t *out)
 {
 	const uint8_t *answer = entry->data + entry->query;
-	size_t records = KNOT_WIRE_HEADER_SIZE - ID + question, skipped = first * ADDRESS;
-	size_t all = entry->addresses * ADDRESS;
+	const size_t near = (size_t)entry->addresses - entry->far;
+	const size_t near_at = KNOT_WIRE_HEADER_SIZE - ID + question,
+		     far_at = near_at + near * ADDRESS;
 
-	memcpy(out, answer, records);
-	memcpy(out + records, answer + records + skipped, all - skipped);
-	memcpy(out + records + all - skipped, answer + records, skipped);
-	memcpy(out + records + all, answer + records + all, entry->answer - records - all);
+	memcpy(out, answer, entry->answer);
+	rotate(answer + near_at, near, rotation, out + near_at);
+	rotate(answer + far_at, entry->far, rotation, out + far_at);
 }
 
 bool memo_get(struct memo *memo, const struct answer_caller *caller, const uint8_t *query,
@@ -100,8 +109,7 @@ bool memo_get(struct memo *memo, const struct answer_caller *caller, const uint8
 		return false;
 	memcpy(out, query, ID);
 	if (entry->addresses)
-		copy(entry, message_question(query, size), caller->rotation % entry->addresses,
-		     out + ID);
+		copy(entry, message_question(query, size), caller->rotation, out + ID);
 	else
 		memcpy(out + ID, entry->data + entry->query, entry->answer);
 	*ret_size = entry->answer + ID;
@@ -124,7 +132,7 @@ static uint16_t count_addresses(const uint8_t *answer, size_t size)
 }
 
 void memo_put(struct memo *memo, const struct answer_caller *caller, const uint8_t *query,
-	      size_t size, const uint8_t *answer, size_t answered)
+	      size_t size, const uint8_t *answer, size_t answered, size_t far)
 {
 	struct entry **ways[WAYS], **slot, *entry;
 	uint16_t addresses;
@@ -153,7 +161,8 @@ void memo_put(struct memo *memo, const struct answer_caller *caller, const uint8
 				 .candidate = caller->caller.candidate,
 				 .query = (uint16_t)(size - ID),
 				 .answer = (uint16_t)(answered - ID),
-				 .addresses = addresses };
+				 .addresses = addresses,
+				 .far = (uint16_t)far };
 	memcpy(entry->data, query + ID, size - ID);
 	memcpy(entry->data + size - ID, answer + ID, answered - ID);
 }

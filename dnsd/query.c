@@ -106,12 +106,13 @@ static enum answer_verdict answer_zone(struct dnsd *dnsd, const struct zone *zon
 {
 	bool may_repeat = !caller->tcp && caller->allowed && caller->loaded;
 	enum answer_verdict verdict;
+	size_t far;
 
 	if (may_repeat && memo_get(dnsd->memo, caller, wire, size, out, ret_size))
 		return ANSWER_SEND;
-	verdict = answer_make(zone, caller, wire, size, out, ret_size);
+	verdict = answer_make_for_memo(zone, caller, wire, size, out, ret_size, &far);
 	if (may_repeat && verdict == ANSWER_SEND && knot_wire_get_aa(out))
-		memo_put(dnsd->memo, caller, wire, size, out, *ret_size);
+		memo_put(dnsd->memo, caller, wire, size, out, *ret_size, far);
 	return verdict;
 }
 

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "lib/base/address.h"
+#include "lib/model/domain.h"
 
 static size_t bucket_of(uint32_t address)
 {
@@ -100,6 +101,12 @@ static void touch_facts(struct zone *zone, const char *machine)
 	}
 }
 
+static void touch_all(struct zone *zone)
+{
+	for (struct map_item *item = NULL; (item = map_next(&zone->namespaces, item));)
+		((struct zone_namespace *)item->value)->dirty = true;
+}
+
 static struct zone_machine *find_machine(const struct zone *zone, const char *id)
 {
 	for (size_t i = 0; i < zone->n_machines; i++)
@@ -113,6 +120,7 @@ static int take_member(struct zone *zone, const char *id, const struct member *m
 {
 	bool is_member = member && member->life_cycle != MACHINE_REMOVED;
 	struct zone_machine *machine = find_machine(zone, id);
+	const struct member *before = view_member(&zone->view, id);
 	struct subnet subnet = { 0, 0 };
 
 	if (is_member && member->subnet && subnet_parse(member->subnet, &subnet) < 0)
@@ -121,6 +129,8 @@ static int take_member(struct zone *zone, const char *id, const struct member *m
 	/* Facts of a machine that is not a member count as absent. */
 	if (is_member != view_machine_is_member(&zone->view, id))
 		touch_facts(zone, id);
+	if ((!before && streq(id, zone->self)) || domain_is_far(before, member))
+		touch_all(zone);
 	if (!subnet.mask) {
 		if (machine) {
 			free(machine->id);
@@ -400,6 +410,20 @@ static void mark_followed(const struct zone_namespace *ns, const struct open_dep
 	}
 }
 
+/* Candidates follow the committed setting of their service. */
+static void mark_far(const struct zone *zone, const struct head *head, const struct map *services)
+{
+	const struct member *self = zone->self ? view_member(&zone->view, zone->self) : NULL;
+
+	for (size_t i = 0; head && i < head->n_services; i++) {
+		const struct zone_service *service = map_get(services, head->services[i].name);
+
+		for (size_t j = 0; head->services[i].near && service && j < service->n_slots; j++)
+			service->slots[j].far = domain_is_far(
+				self, view_member(&zone->view, service->slots[j].machine));
+	}
+}
+
 static void set_add(struct zone_set *set, int observed)
 {
 	set->count++;
@@ -482,6 +506,8 @@ static void build(struct zone *zone, struct zone_namespace *ns)
 		candidate_finish(item->value);
 	if (ns->open)
 		mark_followed(ns, ns->head->open);
+	mark_far(zone, ns->head, &ns->services);
+	mark_far(zone, ns->head, &ns->candidates);
 	namespace_observe(ns, zone->observation);
 	ns->dirty = false;
 }

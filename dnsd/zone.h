@@ -43,6 +43,7 @@ struct zone_slot {
 	bool ready;	  /* reported as ready, and has an address */
 	bool running;	  /* has an address and is starting, unready or ready */
 	int observed;	  /* enum observed_state of its machine */
+	bool far;	  /* in another region, and its service prefers near replicas */
 };
 /* Counts either the ready or the running slots of a service. Answers contain only the slots on the
  * machines with the best reachability. If no machine is reachable, answers contain every slot of
@@ -104,6 +105,7 @@ struct zone_machine {
 	struct subnet subnet;
 };
 struct zone {
+	const char *self;		       /* this machine; borrowed. NULL: no slot is far */
 	struct view view;		       /* the decoded entries */
 	struct stored_view *texts;	       /* the text of each entry in effect */
 	struct map namespaces;		       /* ns → struct zone_namespace */

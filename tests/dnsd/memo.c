@@ -11,7 +11,7 @@ static uint8_t query[512], out[DNSD_UDP_MAX];
 static void put(struct memo *memo, const struct answer_caller *caller, const char *asked,
 		const uint8_t *answer, size_t size)
 {
-	memo_put(memo, caller, query, dns_query(asked, query), answer, size);
+	memo_put(memo, caller, query, dns_query(asked, query), answer, size, 0);
 }
 
 /* The answer as text; NULL: there is none. */
@@ -61,7 +61,7 @@ static void test_many(struct memo *memo, const struct answer_caller *caller)
 			if (round == 0) {
 				size = make_answer(name, 1, KNOT_RRTYPE_A, answer);
 				memcpy(answer + size - KNOT_EDNS_MIN_SIZE - 4, &i, sizeof(i));
-				memo_put(memo, caller, query, length, answer, size);
+				memo_put(memo, caller, query, length, answer, size, 0);
 			} else if (memo_get(memo, caller, query, length, out, &size)) {
 				found++;
 				wrong += memcmp(out + size - KNOT_EDNS_MIN_SIZE - 4, &i,
