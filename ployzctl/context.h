@@ -67,9 +67,23 @@ char *ssh_errors(const struct ssh *ssh);
 int ssh_stop(struct ssh *ssh);
 void ssh_clear(struct ssh *ssh);
 
+/* --- ssh-keep.c */
+#define SSH_KEEP_IDLE "60" /* seconds for which ssh keeps an unused connection */
+/* The connections that a command may use. A socket need not exist yet, and each may be NULL. */
+struct ssh_keep {
+	char *socket;	   /* of the connection that ployzctl keeps */
+	char *user_socket; /* the ControlPath of the user's configuration */
+	int lock;	   /* reserves `socket` */
+};
+#define SSH_KEEP_INIT { NULL, NULL, -1 }
+/* `settings` is the output of `ssh -G` for the host. */
+void ssh_keep_find(const char *settings, struct ssh_keep *ret);
+void ssh_keep_clear(struct ssh_keep *keep);
+
 /* --- tunnel.c */
 struct tunnel {
 	struct ssh ssh;
+	struct ssh_keep keep;
 	char *host; /* ssh://…, which ssh accepts as a destination */
 	json_t *answer;
 	const char *version; /* of the machine's ployzctl; borrowed from `answer` */

@@ -1,5 +1,6 @@
 /* Runs ssh under a relay process, which moves the bytes while ployzctl blocks, and ends ssh however
  * ployzctl ends. */
+#include <limits.h>
 #include <signal.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -99,6 +100,25 @@ static bool kill_orphans(void)
 	return found;
 }
 
+/* Whether ssh has left a connection in the background, which still needs its ProxyCommand. */
+static bool has_master(void)
+{
+	_cleanup_(fclosep) FILE *children = fopen("/proc/thread-self/children", "re");
+	pid_t pid;
+
+	while (children && fscanf(children, "%d", &pid) == 1) {
+		_cleanup_free_ char *path = xasprintf("/proc/%d/comm", pid), *name = NULL;
+		siginfo_t ended = { 0 };
+
+		if (getpgid(pid) != getpgrp() && file_read(path, NAME_MAX, &name, NULL) >= 0 &&
+		    streq(name, "ssh\n") &&
+		    waitid(P_PID, (id_t)pid, &ended, WEXITED | WNOHANG | WNOWAIT) == 0 &&
+		    !ended.si_pid)
+			return true;
+	}
+	return false;
+}
+
 static int end_ssh(pid_t pid)
 {
 	uint64_t deadline = boot_now_usec() + EXIT_USEC;
@@ -112,7 +132,7 @@ static int end_ssh(pid_t pid)
 		if (recv(RELAY_STREAM, discarded, sizeof(discarded), MSG_DONTWAIT) <= 0)
 			usleep(EXIT_POLL_USEC);
 	}
-	while (kill_orphans())
+	while (!has_master() && kill_orphans())
 		;
 	return WIFEXITED(status) ? WEXITSTATUS(status) : SSH_FAILED;
 }

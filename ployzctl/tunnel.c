@@ -1,6 +1,8 @@
 /* Sends a request to `ployzctl context serve` on the first host of a context that works. */
+#include <linux/sockios.h>
 #include <poll.h>
 #include <signal.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/utsname.h>
 
@@ -9,10 +11,12 @@
 
 #define ANSWER_USEC (45 * 1000000ull)
 #define PROMPT_USEC (180 * 1000000ull) /* at a terminal, where ssh may ask for a passphrase */
+#define REUSE_USEC (2 * 1000000ull)    /* for one round trip on an open connection */
 #define SIGNAL_POLL_MSEC 200
 #define SHELL_NOT_FOUND 127
 #define SERVE "ployzctl context serve"
 #define SERVE_AS_ROOT "sh -c '[ $(id -u) = 0 ] || set -- sudo -n; exec \"$@\" " SERVE "'"
+#define OPTIONS(...) ((const char *const[]){ __VA_ARGS__, NULL })
 #define ERROR_PREFIX "ployzctl: "
 
 void tunnel_free(struct tunnel *tunnel)
@@ -20,6 +24,7 @@ void tunnel_free(struct tunnel *tunnel)
 	if (!tunnel)
 		return;
 	ssh_clear(&tunnel->ssh);
+	ssh_keep_clear(&tunnel->keep);
 	json_decref(tunnel->answer);
 	free(tunnel->host);
 	free(tunnel);
@@ -27,10 +32,24 @@ void tunnel_free(struct tunnel *tunnel)
 
 /* --- one host */
 
+enum login {
+	LOGIN_KEPT,  /* the request changes nothing, and may use the login of an earlier command */
+	LOGIN_FRESH, /* it gives access, so the host must check the ssh key now */
+};
+
+/* One request to one host; all fields are borrowed. */
+struct attempt {
+	struct tunnel *tunnel;
+	const struct context *context;
+	const char *program;
+	const char *line;
+};
+
 /* ssh uses the first value given for an option. These override the settings for interactive logins
  * that would break the stream or leave a process behind; a running master connection is used. */
-static char **command_for(const char *program, const struct context *context, const char *host)
+static char **command_for(const struct attempt *attempt, const char *const *first)
 {
+	const struct context *context = attempt->context;
 	const char *const fixed[] = { "-oConnectTimeout=10",
 				      "-oServerAliveInterval=10",
 				      "-oControlMaster=no",
@@ -39,13 +58,13 @@ static char **command_for(const char *program, const struct context *context, co
 				      "-oLogLevel=ERROR",
 				      "-Tax",
 				      "--",
-				      host,
+				      attempt->tunnel->host,
 				      context->ssh_as_root ? SERVE_AS_ROOT : SERVE };
 	char **argv = NULL;
 
-	strv_push(&argv, xstrdup(program));
-	if (context->ssh_sharing)
-		strv_push(&argv, xstrdup(context->ssh_sharing));
+	strv_push(&argv, xstrdup(attempt->program));
+	for (; *first; first++)
+		strv_push(&argv, xstrdup(*first));
 	for (char **option = context->ssh_options; option && *option; option++)
 		strv_push(&argv, xasprintf("-o%s", *option));
 	for (size_t i = 0; i < ARRAY_SIZE(fixed); i++)
@@ -61,6 +80,21 @@ static bool is_interrupted(void)
 	return sigpending(&set) == 0 && (sigismember(&set, SIGINT) || sigismember(&set, SIGTERM));
 }
 
+/* Returns the number of bytes, 0 at the end, or a negative errno. */
+static ssize_t read_some(const struct ssh *ssh, char *text, size_t size, uint64_t deadline)
+{
+	ssize_t n;
+
+	do {
+		if (is_interrupted())
+			return -EINTR;
+		if (boot_now_usec() > deadline)
+			return -ETIMEDOUT;
+	} while (poll(&(struct pollfd){ ssh->stream, POLLIN, 0 }, 1, SIGNAL_POLL_MSEC) <= 0);
+	n = read(ssh->stream, text, size);
+	return n < 0 ? -ECONNRESET : n;
+}
+
 /* Skips what the login shell prints. Nothing follows the answer until a connection is opened. */
 static int read_answer(struct tunnel *tunnel)
 {
@@ -70,23 +104,111 @@ static int read_answer(struct tunnel *tunnel)
 	size_t size = 0;
 
 	while (!mark || !strchr(mark, '\n')) {
-		ssize_t n;
+		ssize_t n = read_some(&tunnel->ssh, text + size, TUNNEL_LINE_MAX - size, deadline);
 
-		if (is_interrupted())
-			return -EINTR;
-		if (boot_now_usec() > deadline)
-			return -ETIMEDOUT;
-		if (poll(&(struct pollfd){ tunnel->ssh.stream, POLLIN, 0 }, 1, SIGNAL_POLL_MSEC) <=
-		    0)
-			continue;
-		n = read(tunnel->ssh.stream, text + size, TUNNEL_LINE_MAX - size);
 		if (n <= 0)
-			return -ECONNRESET;
+			return n < 0 ? (int)n : -ECONNRESET;
 		size += (size_t)n;
 		mark = memmem(text, size, TUNNEL_MARK, strlen(TUNNEL_MARK));
 	}
 	tunnel->answer = json_loads(mark + strlen(TUNNEL_MARK), JSON_DISABLE_EOF_CHECK, NULL);
 	return json_unpack(tunnel->answer, "{s:s}", "version", &tunnel->version) < 0 ? -EPROTO : 0;
+}
+
+static int send_request(const struct attempt *attempt, const char *const *options)
+{
+	_cleanup_(strv_freep) char **argv = command_for(attempt, options);
+	struct ssh *ssh = &attempt->tunnel->ssh;
+	int r = ssh_start(ssh, argv);
+
+	if (r < 0)
+		return r;
+	return send(ssh->stream, attempt->line, strlen(attempt->line), MSG_NOSIGNAL) < 0 ? -errno
+											 : 0;
+}
+
+/* If ssh cannot print its settings, the login that follows reports why. */
+static void find_sockets(const struct attempt *attempt)
+{
+	const uint64_t deadline = boot_now_usec() + REUSE_USEC;
+	_cleanup_(strv_freep) char **argv = command_for(attempt, OPTIONS("-G"));
+	_cleanup_free_ char *text = xcalloc(1, TUNNEL_LINE_MAX + 1);
+	_cleanup_(ssh_clear) struct ssh ssh = SSH_INIT;
+	size_t size = 0;
+	ssize_t n;
+
+	if (ssh_start(&ssh, argv) < 0)
+		return;
+	while ((n = read_some(&ssh, text + size, TUNNEL_LINE_MAX - size, deadline)) > 0)
+		size += (size_t)n;
+	if (n == 0 && ssh_stop(&ssh) == 0)
+		ssh_keep_find(text, &attempt->tunnel->keep);
+}
+
+/* ssh reads its input only after the host has opened the session. That distinguishes a slow answer
+ * from a connection that a change of the network has broken. */
+static bool session_opens(const struct ssh *ssh)
+{
+	int unread = 0;
+	char byte;
+
+	if (poll(&(struct pollfd){ ssh->stream, POLLIN, 0 }, 1, REUSE_USEC / 1000) > 0)
+		return recv(ssh->stream, &byte, 1, MSG_PEEK) > 0;
+	return ioctl(ssh->stream, SIOCOUTQ, &unread) == 0 && unread == 0;
+}
+
+/* Sends the request over an open connection, and returns whether that works. The ProxyCommand
+ * keeps ssh from logging in instead, which may take longer and prompt. */
+static bool reuse(const struct attempt *attempt, const char *socket, const char *option)
+{
+	struct ssh *ssh = &attempt->tunnel->ssh;
+
+	if (!socket || access(socket, F_OK) < 0)
+		return false;
+	if (send_request(attempt, OPTIONS("-oProxyCommand=false", option)) == 0 &&
+	    session_opens(ssh))
+		return true;
+	ssh_clear(ssh);
+	*ssh = (struct ssh)SSH_INIT;
+	return false;
+}
+
+static int send_kept(const struct attempt *attempt)
+{
+	const struct ssh_keep *keep = &attempt->tunnel->keep;
+	_cleanup_free_ char *path = NULL;
+
+	find_sockets(attempt);
+	if (!keep->socket)
+		return send_request(attempt, OPTIONS(NULL));
+	path = xasprintf("-oControlPath=%s", keep->socket);
+	if (reuse(attempt, keep->socket, path))
+		return 0;
+	if (unlink(keep->socket) < 0 && errno != ENOENT)
+		return -errno;
+	if (reuse(attempt, keep->user_socket, NULL))
+		return 0;
+	return send_request(
+		attempt, OPTIONS(path, "-oControlMaster=yes", "-oControlPersist=" SSH_KEEP_IDLE));
+}
+
+static bool has_own_sharing(const struct context *context)
+{
+	for (char **option = context->ssh_options; option && *option; option++)
+		if (strncasecmp(*option, "Control", strlen("Control")) == 0)
+			return true;
+	return context->ssh_sharing != NULL;
+}
+
+static int exchange(const struct attempt *attempt, enum login how)
+{
+	int r;
+
+	if (how == LOGIN_KEPT && !has_own_sharing(attempt->context))
+		r = send_kept(attempt);
+	else
+		r = send_request(attempt, OPTIONS(attempt->context->ssh_sharing));
+	return r < 0 ? r : read_answer(attempt->tunnel);
 }
 
 static int explain(struct tunnel *tunnel, int error, struct failure *failure)
@@ -154,26 +276,21 @@ static bool accepts_key(const struct tunnel *tunnel)
 
 /* Returns NULL after setting `failure`. */
 static struct tunnel *ask_host(const struct context *context, const char *host,
-			       const json_t *request, struct failure *failure)
+			       const json_t *request, enum login how, struct failure *failure)
 {
 	_cleanup_(tunnel_freep) struct tunnel *tunnel = xmalloc(sizeof(*tunnel));
 	_cleanup_free_ char *program = programs_find("ssh"), *json = json_text(request);
 	_cleanup_free_ char *line = xasprintf("%s\n", json);
-	_cleanup_(strv_freep) char **argv = NULL, **login = NULL;
+	_cleanup_(strv_freep) char **login = NULL;
 	int r;
 
-	*tunnel = (struct tunnel){ .ssh = SSH_INIT, .host = xstrdup(host) };
+	*tunnel = (struct tunnel){ .ssh = SSH_INIT, .keep = SSH_KEEP_INIT, .host = xstrdup(host) };
 	if (!program) {
 		failure_set(failure, FAILURE_FAILED, "run `apt-get install openssh-client`",
 			    "cannot reach %s: ssh is not installed", host);
 		return NULL;
 	}
-	argv = command_for(program, context, host);
-	r = ssh_start(&tunnel->ssh, argv);
-	if (r == 0)
-		r = send(tunnel->ssh.stream, line, strlen(line), MSG_NOSIGNAL) < 0
-			    ? -errno
-			    : read_answer(tunnel);
+	r = exchange(&(struct attempt){ tunnel, context, program, line }, how);
 	if (r < 0) {
 		explain(tunnel, r, failure);
 		return NULL;
@@ -200,7 +317,7 @@ static char *failure_line(const struct failure *failure)
 
 /* Begins with the host `first` if the context lists it. Returns NULL after setting `failure`. */
 static struct tunnel *ask_hosts(const struct context *context, const char *first,
-				const json_t *request, struct failure *failure)
+				const json_t *request, enum login how, struct failure *failure)
 {
 	_cleanup_(strv_freep) char **reasons = NULL;
 	_cleanup_free_ char *details = NULL, *text = NULL;
@@ -213,8 +330,8 @@ static struct tunnel *ask_hosts(const struct context *context, const char *first
 			start = i;
 	}
 	for (size_t i = 0; i < count; i++) {
-		struct tunnel *tunnel =
-			ask_host(context, context->hosts[(start + i) % count], request, failure);
+		struct tunnel *tunnel = ask_host(context, context->hosts[(start + i) % count],
+						 request, how, failure);
 
 		if (tunnel) {
 			for (char **reason = reasons; reason && *reason; reason++)
@@ -247,7 +364,7 @@ static struct tunnel *ask_last_host_first(const struct ployzctl *ctl, const json
 		if (file_read(note, TUNNEL_LINE_MAX, &last, NULL) < 0)
 			last = xstrdup(ctl->context.hosts[0]);
 	}
-	tunnel = ask_hosts(&ctl->context, last, request, failure);
+	tunnel = ask_hosts(&ctl->context, last, request, LOGIN_KEPT, failure);
 	if (tunnel && note && !streq(tunnel->host, last))
 		(void)file_write_atomic(note, tunnel->host, strlen(tunnel->host), 0600);
 	return tunnel;
@@ -321,7 +438,7 @@ int tunnel_enrol(const char *name, struct context *context, const char *namespac
 	request = json_pack("{s:{s:s, s:s, s:o*}}", "operator", "name", context->operator_, "key",
 			    key, "namespaces", namespaces ? json_utf8(namespaces) : NULL);
 	json_object_set_new(request, "by_key", json_true());
-	tunnel = ask_hosts(context, NULL, request, failure);
+	tunnel = ask_hosts(context, NULL, request, LOGIN_FRESH, failure);
 	if (tunnel && accepts_key(tunnel))
 		context->sign_in = xstrdup(CONTEXT_BY_KEY);
 	return tunnel ? context_save(name, context, failure) : -EHOSTUNREACH;
@@ -337,7 +454,7 @@ char **tunnel_logins(const struct ployzctl *ctl)
 		_cleanup_(tunnel_freep) struct tunnel *other =
 			streq(*host, ctl->tunnel->host) && !accepts_key(ctl->tunnel)
 				? NULL
-				: ask_host(&ctl->context, *host, request, &failure);
+				: ask_host(&ctl->context, *host, request, LOGIN_FRESH, &failure);
 		_cleanup_(strv_freep) char **login = login_for(other ?: ctl->tunnel, &ctl->context);
 
 		if (login)

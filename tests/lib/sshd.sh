@@ -29,6 +29,8 @@ ssh_prepare() {
 	printf '#!/bin/sh\nexec %s -F %s "$@"\n' "$(command -v ssh)" "$ssh_dir/config" >"$ssh_dir/bin/ssh"
 	chmod 755 "$ssh_dir/bin/ssh"
 	PATH=$ssh_dir/bin:$PATH
+	# The sockets of kept connections end with the test.
+	export XDG_RUNTIME_DIR=/run
 }
 
 # sshd_start NAME CONTEXT [ADDRESS]: starts the server of ssh://root@NAME, whose ployzctl uses the file CONTEXT, and
@@ -71,4 +73,17 @@ ssh_of() {
 # Whether neither end of a connection is running in the test's pid namespace.
 ssh_none_left() {
 	! grep -lsaE 'ployzctl.context.serv[e]' /proc/[0-9]*/cmdline | grep .
+}
+
+# Prints the pids of the connections that ssh keeps in the background, and fails if there is none.
+ssh_masters() {
+	grep -lsa '^ssh: ' /proc/[0-9]*/cmdline | cut -d / -f 3 | grep .
+}
+
+# Ends those connections, which the end of a server's listener does not.
+ssh_disconnect() {
+	for ssh_master in $(ssh_masters); do
+		kill -KILL "$ssh_master"
+		within 30 gone "$ssh_master"
+	done
 }

@@ -55,7 +55,7 @@ is "$(echo unread | { ployzctl ns ls >/dev/null && cat; })" unread 'ssh leaves s
 run ployzctl backup "$work/backup" --to "$(ployzctl backup key "$work/backup.key" 2>/dev/null | grep -oE '[A-Za-z0-9+/]{43}=' | head -n 1)"
 is "$code $err" '0 ' 'a backup has the secrets'
 ok 'no process is left' within 30 ssh_none_left
-is "$(find "$work" -name 'master-*')" '' 'not even a master connection'
+is "$(find "$work" -name 'master-*')" '' 'and no master connection at the path of the user'
 
 run env PLOYZ_CONTEXT=ssh://root@two ployzctl lease ls
 is "$code $err" '0 ' 'an address uses the key of the context that lists it'
@@ -97,6 +97,62 @@ like "$(serve_installed)" '"problems":.*wireguard.key' 'a machine reports its ow
 like "$(serve_installed setpriv --reuid 4242 --regid 4242 --clear-groups)" \
 	"\"machine\":\"$machine\",\"problems\"" 'an unprivileged account finds its bus, but no password'
 
+# --- kept connections
+
+# logs_in COUNT NAME [OPTION…]: checks how often a command logs in, and that it works silently and releases its pipes.
+logs_in() {
+	expected="$1" name="$2" before=$(cat "$ssh_dir"/*.log | grep -c '^Accepted')
+	shift 2
+	run timeout 20 sh -c '{ ployzctl "$@" lease ls 3>&1 >/dev/null; echo $?; } 2>&1 | cat' sh "$@"
+	is "$code $out $(($(cat "$ssh_dir"/*.log | grep -c '^Accepted') - before))" "0 0 $expected" "$name"
+}
+with_option() { # with_option OPTION: prints the path of a context with this option for ssh.
+	{ cat "$saved/prod.conf" && echo "ssh-option = $1"; } >"$work/option.conf"
+	echo "$work/option.conf"
+}
+sockets=$XDG_RUNTIME_DIR/ployz-ssh-0
+
+ssh_disconnect
+logs_in 1 'a command logs in if the connection has ended'
+logs_in 0 'the next one uses its connection'
+is "$(stat -c %a "$sockets")" 700 'whose socket is private'
+# shellcheck disable=SC2046 # a list of pids
+kill -STOP $(child_of "$first" sshd) $(child_of "$first" sshd-session)
+logs_in 1 'a connection that has become silent is replaced'
+logs_in 0 'by one that is kept'
+touch -d '6 minutes ago' "$sockets"/*
+logs_in 1 'and so is an old one'
+follow
+logs_in 1 'a connection serves one command at a time'
+end_pid "$started"
+proxied=$(with_option 'ProxyCommand=busybox nc %h %p')
+logs_in 1 'other settings get another connection' --context "$proxied"
+logs_in 0 'which keeps its ProxyCommand' --context "$proxied"
+for turn in first second; do
+	logs_in 1 "with ControlPath=none, the $turn command logs in" --context "$(with_option ControlPath=none)"
+done
+
+ployzctl context add leaver ssh://root@one --operator leaver >/dev/null
+logs_in 0 'another operator has a connection' --context leaver
+ployzctl operator rm leaver >/dev/null
+answers 6 'operator leaver does not exist' 'which is of no use after the removal' --context leaver lease ls
+mv "$ssh_dir/root.keys" "$ssh_dir/removed"
+answers 3 'Permission denied' 'and adds no operator without the ssh key' context add bad ssh://root@one
+mv "$ssh_dir/removed" "$ssh_dir/root.keys"
+
+ssh_disconnect
+ssh -fN -oRemoteCommand=none root@one >/dev/null 2>&1
+logs_in 0 'a master connection of the user is used'
+ssh -q -O exit root@one
+chmod 755 "$sockets"
+logs_in 1 'a directory that others can enter'
+mkdir "$XDG_RUNTIME_DIR/$(printf %060d 0)"
+XDG_RUNTIME_DIR=$XDG_RUNTIME_DIR/$(printf %060d 0)
+logs_in 0 'and one with a long path are both replaced by one in /tmp'
+ok '`ssh -O exit` ends it' ssh -O exit -S "$(grep -ao '/tmp/ployz-ssh-0/[^ ]*' "/proc/$(ssh_masters)/cmdline")" one
+XDG_RUNTIME_DIR=${sockets%/*}
+chmod 700 "$sockets"
+
 # --- failures
 
 follow
@@ -115,6 +171,7 @@ kill -KILL "$started"
 ok 'SIGKILL during the connection ends a ProxyCommand' within 30 gone "$(cat "$work/proxy")"
 
 end_pid "$first"
+ssh_disconnect
 answers 0 'using ssh://root@two: cannot reach ssh://root@one' 'the next host is tried' lease ls
 run ployzctl lease ls
 is "$code $err" '0 ' 'and the next command begins with it'
@@ -144,4 +201,5 @@ answers 2 'no such context; run' 'a choice without its file never selects anothe
 PATH=$ssh_dir/remote:$PATH
 answers 6 'only the client is installed.*package ployz' 'init needs the daemons' init test --dry-run
 answers 1 'only the client is installed.*package ployz' 'and so does dev' dev --dir "$work/dev"
+ssh_disconnect
 done_testing
