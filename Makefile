@@ -40,6 +40,7 @@
 #                        check-https-short leaves out the 1,000 certificates
 #   make check-daily     test exec, run, cp, port-forward, restart and scale on both engines, and under faults
 #   make check-unattended  run schedules, jobs, alerts and heal on three machines under faults
+#   make check-regions   send requests in two distant regions while replicas die; MINUTES= (10) must bring no alert
 #   make check-incidents  break three machines in 21 ways, and repair each through ployzctl mcp; NAMES= selects some
 #   make check-offsite   back up both examples over SFTP and S3, destroy their machines, and restore them on new ones;
 #                        inject faults into every step of a backup and a restore
@@ -142,7 +143,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
 	check-hosts check-https check-https-short check-daily check-compose check-blog check-desk check-histories check-unattended \
 	check-offsite check-agents check-damage check-incidents check-ui screenshots setup-browser bench-all dist site check-install check-arm64 \
-	nats-servers node feeds-image
+	check-regions nats-servers node feeds-image
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -436,6 +437,9 @@ check-https check-https-short: prepare-https-short
 
 check-daily: prepare-daily
 	@BUILD=$(BUILD) COUNT=daily tests/crash $(wildcard tests/daily/*.t)
+
+check-regions: prepare-regions
+	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run tests/regions/traffic.t
 
 check-unattended: prepare-unattended
 	@BUILD=$(BUILD) PATIENCE_S=1800 tests/run $(wildcard tests/unattended/*.t)

@@ -154,6 +154,7 @@ static void add_service(const struct rollout *rollout, struct head *head,
 	if (!service->digest)
 		service->digest = xstrdup(head_idle_digest(rollout, wanted->name));
 	describe_image(rollout, service, before);
+	service->near = strv_contains(rollout->plan->near, wanted->name);
 }
 
 static void add_new_volumes(const struct rollout *rollout, struct head *head)

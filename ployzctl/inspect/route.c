@@ -25,6 +25,10 @@ static char *servers_text(const struct route_view *route)
 				      server->machine);
 		else if (server->state != ROUTE_SERVER_READY)
 			strbuf_printf(&text, " (%s)", route_server_state_names[server->state]);
+		else if (server->failing)
+			strbuf_puts(&text, " (excluded: accepts no connection)");
+		else if (server->reserve)
+			strbuf_puts(&text, " (in reserve)");
 	}
 	if (route->n_servers > SERVERS_SHOWN)
 		strbuf_printf(&text, ", and %zu more", route->n_servers - SERVERS_SHOWN);

@@ -287,20 +287,37 @@ static void check_servers(struct judging *j, const struct route_view *route)
 {
 	const struct route_server *unreachable = unreachable_server(route);
 	const size_t ready = route_ready(route);
+	const struct route_server *failing = NULL;
+	size_t used = ready;
 
+	for (size_t i = 0; i < route->n_servers; i++) {
+		if (route->servers[i].failing)
+			failing = &route->servers[i];
+		used -= route->servers[i].failing || route->servers[i].reserve;
+	}
 	j->routed |= ready > 0;
 	j->unrouted |= !ready;
 	if (unreachable && ready < j->ready)
 		add(j, ready ? TRACE_WARNING : TRACE_FAILED,
 		    next_step_new("run `ployzctl machine rtt %s`", j->machine),
 		    "cannot reach machine %s, and sends requests to %zu of %zu instances",
-		    unreachable->machine, ready, route->n_servers);
+		    unreachable->machine, used, route->n_servers);
 	else if (!ready && j->ready)
 		add(j, TRACE_FAILED, next_lagging(j), "does not use the ready instances yet");
 	else if (!ready)
 		add(j, TRACE_OK, NEXT_NONE, "has the route, but %s",
 		    streq(route_state(route), "held") ? "requests wait for an instance"
 						      : "no ready instance");
+	else if (failing)
+		add(j, TRACE_WARNING,
+		    next_step_new("run `ployzctl logs %s/%s`", route->ns, route->service),
+		    "cannot connect to instance %s, and sends requests to %zu of %zu instances",
+		    failing->instance, used, route->n_servers);
+	else if (used < ready)
+		add(j, TRACE_OK, NEXT_NONE,
+		    "sends requests to %zu of %zu instances, and keeps %zu of other regions in "
+		    "reserve",
+		    used, route->n_servers, ready - used);
 	else
 		add(j, TRACE_OK, NEXT_NONE, "sends requests to %zu of %zu instance%s", ready,
 		    route->n_servers, route->n_servers == 1 ? "" : "s");
