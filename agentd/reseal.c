@@ -120,32 +120,59 @@ static bool is_for_route(const struct head *head, const char *name, const char *
 		const char *host = head->routes[i].host, *parent = host ? strchr(host, '.') : NULL;
 
 		if ((certificate && streq(certificate->secret, name)) ||
-		    (parent && (has_name(der, size, "", host) || has_name(der, size, "*", parent))))
+		    (host && has_name(der, size, "", host)) ||
+		    (parent && has_name(der, size, "*", parent)))
 			return true;
 	}
 	return false;
 }
 
-/* An operator who may only branch the source must not be able to pass for it. `entry` has the
- * source's head. */
+/* An operator who may only branch the source must not be able to pass for it. */
+static bool only_branches(const struct reseal *reseal, const char *ns)
+{
+	const char *name = bus_call_signer(reseal->call)->operator_;
+	const struct operator_record *signer = keyring_operator(&reseal->keyring, name);
+
+	return name && !(signer && scope_has_namespace(signer, ns));
+}
+
+/* Returns the base64 of the certificate in a value that also has a private key, or NULL. */
+static const char *find_certificate(const char *value)
+{
+	const char *begin = strstr(value, PEM_BEGIN);
+
+	return begin && strstr(value, "PRIVATE KEY-") ? begin + strlen(PEM_BEGIN) : NULL;
+}
+
+static bool needs_head(const struct reseal *reseal, const struct secret_set *original)
+{
+	_cleanup_(secret_key_clear) struct secret_value_key key = { { 0 } };
+	char *value = NULL;
+	size_t size = 0;
+	const bool needs = only_branches(reseal, original->ns) &&
+			   open_original(reseal->agentd, original, &key, &value, &size) &&
+			   find_certificate(value);
+
+	secret_value_free(value, size);
+	return needs;
+}
+
+/* `entry` has the source's head if needs_head(). */
 static enum secret_content classify(const struct reseal *reseal, const struct secret_set *original,
 				    const char *value, const struct stream_entry *entry)
 {
-	const char *name = bus_call_signer(reseal->call)->operator_,
-		   *begin = strstr(value, PEM_BEGIN);
-	const struct operator_record *signer = keyring_operator(&reseal->keyring, name);
+	const char *certificate = find_certificate(value);
 	_cleanup_(head_freep) struct head *head = NULL;
 
-	if (!begin || !strstr(value, "PRIVATE KEY-"))
+	if (!certificate)
 		return SECRET_OTHER;
-	if (!name || (signer && scope_has_namespace(signer, original->ns)))
+	if (!only_branches(reseal, original->ns))
 		return SECRET_CERTIFICATE;
 	if (entry)
 		codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
 			    NULL);
-	return !head || is_for_route(head, original->name, begin + strlen(PEM_BEGIN))
-		       ? SECRET_WITHHELD
-		       : SECRET_CERTIFICATE;
+	return !head || is_for_route(head, original->name, certificate) ? SECRET_WITHHELD
+									: SECRET_CERTIFICATE;
 }
 
 /* An older ployzctl copies every secret, so a refusal would stop its branch. */
@@ -202,7 +229,7 @@ static void on_rebind_keyring(const struct failure *failure, void *userdata)
 	const struct secret_rebind *request = bus_call_request(reseal->call);
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, request->original->ns, NULL);
 
-	if (failure)
+	if (failure || !needs_head(reseal, request->original))
 		on_rebind_head(failure, NULL, reseal);
 	else
 		stream_last(reseal->agentd->daemon->bus, STORE_DOMAIN, STREAM_INTENT, subject,

@@ -23,7 +23,7 @@ saves() {
 }
 shop() { # shop ['KEYS']
 	echo "{namespace: shop, services: {web: {image: '$image', command: [/bin/testsvc], stop_grace: 0s, ports: {h: {port: 8080}},
-		routes: [{http: {port: h, hosts: [shop.test], tls: {secret: cert}}}], placement: {machines: [m1]}${1:+, $1}}}}" |
+		routes: [{http: {port: h, hosts: [shop.test], tls: {secret: cert}}}, {http: {port: h, hosts: [intranet]}}], placement: {machines: [m1]}${1:+, $1}}}}" |
 		tr -d '\n\t' >"$work/shop.yaml"
 	must ctl deploy -f "$work/shop.yaml"
 }
@@ -31,7 +31,7 @@ shop() { # shop ['KEYS']
 access_start 2
 mkdir -p "$project/deep" "$project/ignored" "$work/tmp" "$work/bin"
 at m2 engine_image "$image" || bail 'm2 takes no image'
-for pair in cert=shop.test next-cert=shop.test 'wild-cert=*.test' client-cert=other.shop.test; do
+for pair in cert=shop.test next-cert=shop.test 'wild-cert=*.test' short-cert=intranet client-cert=other.shop.test; do
 	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=shop \
 		-addext "subjectAltName=DNS:${pair#*=}" >"$work/pem" 2>/dev/null
 	must ctl secret set "shop/${pair%=*}" --file "$work/pem"
@@ -50,7 +50,7 @@ shop 'files: {/pem: {secret: client-cert}}'
 must key ci branch shop pr-4 --yes
 must key ci exec pr-4/web -- cat /pem
 prints 'PRIVATE KEY'
-for certificate in wild-cert next-cert cert; do
+for certificate in short-cert wild-cert next-cert cert; do
 	shop "files: {/pem: {secret: $certificate}}"
 	fails 'first give the branch its own' key ci branch shop pr-3 --yes
 done
