@@ -332,6 +332,8 @@ static int exchange(struct reception *rx, struct failure *failure)
 		r = removal_receive(rx->in, failure);
 	if (r == 0)
 		r = store_requests(rx);
+	if (r == 0 && rx->work->job->partial)
+		r = partial_prune(rx->requests, failure);
 	if (r == 0)
 		r = each_request(rx, answer, NULL);
 	if (r == 0)

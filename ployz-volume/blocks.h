@@ -165,6 +165,10 @@ FILE *frame_open_spool(int state);
  * path, or is in the place of one of its directories, is removed. They return a negative errno on
  * failure. */
 
+/* rsync damages an ACL that it sets while a directory becomes sticky, but not when it ceases to be.
+ */
+#define PLACE_DIRECTORY_MODE (S_IRWXU | S_ISVTX)
+
 /* Returns the descriptor of a new, empty file. */
 int place_file(const char *path);
 /* Copies at most `size` bytes of the file in SANDBOX_BASIS. Returns -ENOENT if that has none. */
@@ -173,6 +177,13 @@ int place_from_basis(const char *path, int64_t size);
 int place_link(const char *first, const char *path);
 int place_bytes(int fd, const char *bytes, size_t size, int64_t offset);
 int place_zeros(int fd, int64_t offset, int64_t size);
+
+/* --- partial.c */
+
+int partial_swap(const struct work *work, struct failure *failure);
+/* Leaves in SANDBOX_VOLUME only the files that a FRAME_FILE of `requests` names, and their
+ * directories. The requests are in the order of a scan. */
+int partial_prune(FILE *requests, struct failure *failure);
 
 /* --- blocks-send.c and blocks-receive.c */
 

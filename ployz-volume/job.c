@@ -17,6 +17,8 @@
 #define PROGRESS_MS 200
 #define KEEPALIVE_S 2
 #define SILENCE_S 15 /* a peer that sends no segment for this long is unreachable */
+/* The same for the first pass, which is the long one, and for which no service is stopped. */
+#define FIRST_SILENCE_S 90
 
 struct job {
 	int connection;
@@ -66,7 +68,7 @@ static void prepare_stream(int stream)
 		{ SOL_SOCKET, SO_KEEPALIVE, 1 },
 		{ IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_S },
 		{ IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_S },
-		{ IPPROTO_TCP, TCP_KEEPCNT, SILENCE_S },
+		{ IPPROTO_TCP, TCP_KEEPCNT, FIRST_SILENCE_S },
 		{ IPPROTO_TCP, TCP_USER_TIMEOUT, 0 },
 		{ IPPROTO_TCP, TCP_NODELAY, 1 },
 	};
@@ -74,6 +76,11 @@ static void prepare_stream(int stream)
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++)
 		setsockopt(stream, options[i][0], options[i][1], &options[i][2], sizeof(int));
 	fcntl(stream, F_SETFL, 0);
+}
+
+static unsigned silence_s(const struct job *job)
+{
+	return job->work.job && job->work.job->pass == 1 ? FIRST_SILENCE_S : SILENCE_S;
 }
 
 /* Counts the received bytes, and returns false if the peer has been silent for too long. */
@@ -96,7 +103,7 @@ static bool observe_stream(struct job *job)
 		job->segments = info.tcpi_segs_in;
 		job->segment_usec = now;
 	}
-	return now - job->segment_usec < SILENCE_S * 1000000ull;
+	return now - job->segment_usec < silence_s(job) * 1000000ull;
 }
 
 /* A file's name may consist of any bytes. Returns NULL if there is no text. */
@@ -127,6 +134,7 @@ static void answer(const struct job *job, enum step_state state, const struct fa
 		.suspect = suspect,
 		.read_ms = done ? report->read_ms : 0,
 		.reflink = done && report->reflink,
+		.full = state == VOLUME_STEP_FAILED && report->full,
 		.ended_early = done && report->ended_early,
 	};
 	_cleanup_free_ char *text = codec_print(&volume_step_schema, &step);
@@ -152,6 +160,7 @@ _noreturn_ static void work_and_exit(struct work *work, int parent)
 	struct failure failure = FAILURE_INIT;
 	struct report *report = work->report;
 	sigset_t none;
+	int r;
 
 	signal(SIGTERM, on_terminate);
 	prctl(PR_SET_PDEATHSIG, SIGTERM);
@@ -159,7 +168,9 @@ _noreturn_ static void work_and_exit(struct work *work, int parent)
 		_exit(EXIT_FAILURE);
 	sigemptyset(&none);
 	sigprocmask(SIG_SETMASK, &none, NULL);
-	report->succeeded = work_run(work, &failure) == 0;
+	r = work_run(work, &failure);
+	report->succeeded = r == 0;
+	report->full = r == -ENOSPC || r == -EDQUOT;
 	snprintf(report->reason, sizeof(report->reason), "%s", failure.message ?: "");
 	snprintf(report->hint, sizeof(report->hint), "%s", failure.hint ?: "");
 	on_terminate(0);
@@ -205,8 +216,8 @@ static int watch(struct job *job, struct failure *failure)
 		if (!observe_stream(job))
 			return failure_set(failure, FAILURE_UNREACHABLE, verdict_hint(ETIMEDOUT),
 					   "the other machine has been "
-					   "silent for %d s",
-					   SILENCE_S);
+					   "silent for %u s",
+					   silence_s(job));
 		answer(job, VOLUME_STEP_RUNNING, failure);
 	}
 	if (events[1].revents)

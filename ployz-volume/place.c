@@ -5,10 +5,6 @@
 
 #include "ployz-volume/blocks.h"
 
-/* rsync damages an ACL that it sets while a directory becomes sticky, but not when it ceases to be.
- */
-#define DIRECTORY_MODE (S_IRWXU | S_ISVTX)
-
 static int make_parents(const char *path)
 {
 	_cleanup_free_ char *parent = xstrdup(path);
@@ -19,7 +15,8 @@ static int make_parents(const char *path)
 		*slash = '\0';
 		if (lstat(parent, &st) == 0 && S_ISDIR(st.st_mode))
 			continue;
-		if ((unlink(parent) < 0 && errno != ENOENT) || mkdir(parent, DIRECTORY_MODE) < 0)
+		if ((unlink(parent) < 0 && errno != ENOENT) ||
+		    mkdir(parent, PLACE_DIRECTORY_MODE) < 0)
 			return -errno;
 	}
 	return 0;

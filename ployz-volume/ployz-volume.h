@@ -52,6 +52,7 @@ struct report {
 	_Atomic bool stream_ended; /* the peer may now be silent */
 	/* The remaining fields are read after the work has ended. */
 	bool succeeded;
+	bool full;
 	bool reflink;
 	bool ended_early;
 	int64_t read_ms;

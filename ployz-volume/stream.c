@@ -217,6 +217,10 @@ int stream_send(const struct work *work, struct failure *failure)
 				      failure);
 	if (r < 0)
 		return r;
+	/* The kernel writes the stream, so only the kernel can limit its rate. */
+	if (job->rate && setsockopt(work->stream, SOL_SOCKET, SO_MAX_PACING_RATE, &job->rate,
+				    sizeof(job->rate)) < 0)
+		return fail_errno(failure, errno, "limit the rate");
 	r = job->pass > 1 ? 1 : ask_base(&passes, work->stream);
 	if (r >= 0)
 		r = send_snapshot(&passes, r, work->stream);

@@ -289,6 +289,7 @@ static const struct {
 	[JOB_IMPORT] = { run_import, PATH | WRITES | STREAM },
 	[JOB_FILES] = { files_count, PATH },
 	[JOB_DISK] = { run_disk, PATH },
+	[JOB_SWAP] = { partial_swap, PATH | WRITES | NAME },
 	[JOB_SUBVOLUME] = { pool_subvolume, PATH | WRITES | NAME },
 	[JOB_SNAPSHOT] = { pool_snapshot, PATH | WRITES | NAME },
 	[JOB_DESTROY] = { pool_destroy, PATH | WRITES | NAME },
@@ -316,7 +317,7 @@ static const char *missing(const struct work *work, unsigned needs)
 	if (((needs & NAME) && !is_file_name(job->name)) ||
 	    (job->kind == JOB_STREAM_FORGET && job->name && !is_file_name(job->name)) ||
 	    (job->standby && !is_file_name(job->standby)) ||
-	    (job->kind == JOB_SNAPSHOT && !is_file_name(job->source)))
+	    ((job->kind == JOB_SNAPSHOT || job->kind == JOB_SWAP) && !is_file_name(job->source)))
 		return "the name of a subvolume";
 	if ((needs & STREAM) && work->stream < 0)
 		return "a stream";

@@ -199,6 +199,8 @@ static bool execute(struct settle *settle, const struct copy_record *record)
 
 	if (settlement == SETTLING_WAIT && pending && is_abandoned(agentd, copy))
 		attach(pending, copy->deploy);
+	if (settlement == SETTLING_DISCARD && copies_keep_partial(agentd->copies, record) == 0)
+		return true;
 	if (settlement == SETTLING_DISCARD)
 		discard(agentd, copy);
 	if (settlement == SETTLING_DEMOTE)

@@ -34,21 +34,16 @@ void adoption_revoke(const struct failure *failure, void *userdata)
 {
 	struct transfer *transfer = userdata;
 
-	if (transfer->step.state == VOLUME_STEP_RUNNING) {
-		timer_free(steal(transfer->input));
-		tickets_revoke(transfer->agentd->tickets, transfer);
-		job_cancel(steal(transfer->job));
+	transfer_stop_work(transfer);
+	if (transfer->step.state == VOLUME_STEP_RUNNING)
 		transfer_fail(transfer, failure->hint, "%s", failure->message);
-	}
-	authority_free(steal(transfer->authority));
 }
 
 static void on_no_input(void *userdata)
 {
 	struct transfer *transfer = userdata;
 
-	timer_free(steal(transfer->input));
-	tickets_revoke(transfer->agentd->tickets, transfer);
+	transfer_stop_work(transfer);
 	transfer_fail(transfer, "repeat the command on a machine of the cluster",
 		      "ployzctl has not connected to send the archive");
 }
@@ -89,7 +84,8 @@ static bool may_copy(struct transfer *transfer)
 		return true;
 	record = copies_get(transfer->agentd->copies, own->ns, own->volume, own->generation);
 	if (record && record->state == COPY_RECEIVING)
-		transfer_fail(transfer, NULL, "%s is an incomplete copy", order->source);
+		transfer_fail(transfer, "run `ployzctl volume ls` to find a complete one",
+			      "%s is an incomplete copy", order->source);
 	else if (!(record && record->state == COPY_REPLACED) &&
 		 !(streq(own->ns, order->command.ns) && streq(own->volume, order->volume)))
 		transfer_fail(transfer, NULL, "%s holds the data of volume %s/%s", order->source,

@@ -221,6 +221,7 @@ void catalog_serve(struct bus_call *call, _unused_ void *request, void *userdata
 	codec_init(&volume_listed_schema, &catalog->listed);
 	catalog->listed.verifies = true;
 	catalog->listed.promotes = true;
+	catalog->listed.resumes = true;
 	LIST_INSERT_HEAD(&agentd->transfers.catalogs, catalog, entry);
 	catalog->inventory = inventory_ask(agentd, on_listed, catalog);
 }

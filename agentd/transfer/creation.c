@@ -120,7 +120,8 @@ void creation_start(struct transfer *transfer, const struct map *volumes, const 
 	else if (map_get(volumes, transfer->name))
 		transfer_fail(transfer, NEXT_REPEAT ", which chooses another name",
 			      "the engine already has a volume %s", transfer->name);
-	else if (transfer_store(transfer, COPY_RECEIVING))
+	else if (transfer_stored(transfer,
+				 copies_receive(transfer->agentd->copies, transfer->order)))
 		create(transfer);
 }
 

@@ -31,6 +31,8 @@ static void on_admitted(int fd, void *userdata)
 				  .path = transfer->path,
 				  .source = transfer->source,
 				  .listing = transfer->listing,
+				  .pass = transfer->passes + 1,
+				  .partial = transfer->original && !transfer->passes,
 				  .standby = transfer_standby(transfer) };
 
 	if (transfer->native) {
@@ -76,7 +78,10 @@ static void on_target_listed(const struct map *volumes, const char *error, void 
 	transfer->source = xstrdup(basis ? basis->path : NULL);
 	transfer->native = order->native;
 	name_listing(transfer);
-	creation_start(transfer, volumes, error, transfer_done);
+	if (volumes && order->resumable)
+		transfer->original = partials_find(transfer, volumes);
+	creation_start(transfer, volumes, error,
+		       transfer->original ? partials_take : transfer_done);
 }
 
 void passes_receive(struct bus_call *call, void *request, void *userdata)
@@ -111,6 +116,7 @@ static void on_connected(int fd, void *userdata)
 	struct volume_job job = { .kind = JOB_SEND,
 				  .path = transfer->path,
 				  .listing = transfer->listing,
+				  .pass = transfer->passes + 1,
 				  .basis = transfer->send->ticket.basis,
 				  .blocks = transfer->send->ticket.blocks,
 				  .final = transfer->send->final,

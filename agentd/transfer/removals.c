@@ -241,7 +241,7 @@ void removals_discard(const struct volume_copy *copy, void *userdata)
 	removals_start(userdata, &which, NULL, NULL, false);
 }
 
-/* The step has a reason if the copy is kept as a replaced one. */
+/* The step has a reason if the copy is kept as a replaced or partial one. */
 static void answer_undone(const struct agentd *agentd, struct bus_call *call,
 			  const struct volume_remove *copy)
 {
@@ -251,6 +251,8 @@ static void answer_undone(const struct agentd *agentd, struct bus_call *call,
 
 	if (kept && kept->state == COPY_REPLACED)
 		step.reason = (char *)"a container has run on it";
+	else if (kept && kept->expires)
+		step.reason = (char *)"a repetition of the command within a day continues from it";
 	bus_call_ok(call, &step);
 }
 
@@ -270,6 +272,10 @@ void removals_abort(struct bus_call *call, void *request, void *userdata)
 		return;
 	}
 	r = copies_undo(agentd->copies, &order->command, order->volume, order->generation);
+	if (r > 0 && order->resumable &&
+	    copies_keep_partial(agentd->copies, copies_record(agentd->copies, copy.ns, copy.volume,
+							      copy.generation)) == 0)
+		r = 0;
 	if (r > 0) {
 		removals_start(agentd, &copy, order->command.deploy, call, false);
 	} else if (r == 0) {

@@ -306,7 +306,7 @@ void snapshots_list(const struct agentd *agentd, const char *ns, struct volume_c
 		    (ns && !streq(copy->ns, ns)))
 			continue;
 		record = copies_get(agentd->copies, copy->ns, copy->volume, copy->generation);
-		if (record && record->capture)
+		if (record && (record->capture || record->expires))
 			continue;
 		marks_describe(agentd, *name, copy);
 		copy->state = record ? record->state : COPY_LIVE;

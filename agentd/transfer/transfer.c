@@ -13,12 +13,15 @@ void transfer_setup(struct agentd *agentd)
 	agentd->transfers.archives = archives_new(agentd);
 	agentd->transfers.sizes = sizes_new(agentd, catalog_poll);
 	copies_on_discard(agentd->copies, removals_discard, agentd);
+	agentd->transfers.expiry = timer_new(agentd->daemon->loop, partials_expire, agentd);
+	timer_arm(agentd->transfers.expiry, TRANSFER_WAIT_USEC);
 }
 
 void transfer_teardown(struct agentd *agentd)
 {
 	struct transfers *transfers = &agentd->transfers;
 
+	timer_free(transfers->expiry);
 	catalog_clear(transfers);
 	archives_free(transfers->archives);
 	remover_clear(transfers);

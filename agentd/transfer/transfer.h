@@ -72,7 +72,7 @@ struct transfer {
 	bool native;		     /* the passes are btrfs streams */
 	bool confirmed;		     /* the new copy is complete and synced */
 	char *source;		     /* the directory to adopt or clone, or the basis, or NULL */
-	char *original;		     /* the engine volume to clone, or NULL */
+	char *original;		     /* the engine volume to clone or to continue, or NULL */
 	struct timer *input;	     /* set while an import waits for the operator */
 	struct authority *authority; /* of the operator who sends an archive */
 	struct freeze *freeze;
@@ -91,6 +91,7 @@ struct transfers {
 	struct jobs jobs;
 	struct sizes *sizes;
 	struct archives *archives;
+	struct timer *expiry; /* of partial copies */
 	LIST_HEAD(, catalog) catalogs;
 	LIST_HEAD(, remover) removers;
 };
@@ -105,6 +106,8 @@ void transfers_unlocked(struct agentd *agentd);
 void transfers_clear(struct transfers *transfers);
 /* Returns a deploy that is copying from or to this engine volume (borrowed), or NULL. */
 const char *transfers_user(const struct transfers *transfers, const char *name);
+/* Cancels all that the current task waits for. */
+void transfer_stop_work(struct transfer *transfer);
 /* Stops the transfer's work for good. */
 void transfer_end(struct transfer *transfer);
 bool transfer_is_busy(const struct transfer *transfer);
@@ -114,8 +117,6 @@ enum copy_state transfer_state(const struct transfer *transfer);
 bool transfer_has_set(const struct transfer *transfer, enum copy_state state);
 /* Takes the result of a change of the copy's state. Returns false after failing the task. */
 bool transfer_stored(struct transfer *transfer, int r);
-/* Stores the copy's state. Returns false after failing the task. */
-bool transfer_store(struct transfer *transfer, enum copy_state state);
 /* Marks the new copy as complete; a snapshot stays incomplete until it is kept. Returns false after
  * failing the task. */
 bool transfer_confirm(struct transfer *transfer);
@@ -188,6 +189,16 @@ void archives_expect(struct archives *archives);
 void passes_receive(struct bus_call *call, void *request, void *userdata);
 void passes_send(struct bus_call *call, void *request, void *userdata);
 void passes_confirm(struct bus_call *call, void *request, void *userdata);
+
+/* --- partials.c: the incomplete copies that failed deploys have left */
+#define PARTIALS_CHECK_USEC (10 * 60 * 1000000ULL)
+/* Returns the engine's name of the copy from which the transfer can continue, or NULL. The caller
+ * owns it. */
+char *partials_find(const struct transfer *transfer, const struct map *volumes);
+/* Moves the files of `original` to the new copy, removes the partial copies, and ends the task. */
+void partials_take(struct transfer *transfer);
+/* Removes the expired ones, now and periodically. `userdata` is the struct agentd. */
+void partials_expire(void *userdata);
 
 /* --- adoption.c: agentd.volume.adopt */
 void adoption_serve(struct bus_call *call, void *request, void *userdata);

@@ -11,7 +11,7 @@ static const char *const verbs[] = {
 
 /* --- the table */
 
-static void stop_work(struct transfer *transfer)
+void transfer_stop_work(struct transfer *transfer)
 {
 	tickets_revoke(transfer->agentd->tickets, transfer);
 	inventory_cancel(steal(transfer->inventory));
@@ -25,7 +25,7 @@ static void transfer_free(void *p)
 {
 	struct transfer *transfer = p;
 
-	stop_work(transfer);
+	transfer_stop_work(transfer);
 	freeze_free(transfer->freeze);
 	engine_cancel(transfer->creation);
 	codec_clear(&volume_step_schema, &transfer->step);
@@ -51,7 +51,7 @@ void transfer_end(struct transfer *transfer)
 	    (transfer->send && !marks_has(transfer->agentd, MARK_GUARDED, transfer->name)))
 		forget.standby = NULL;
 	listing = steal(transfer->listing);
-	stop_work(transfer);
+	transfer_stop_work(transfer);
 	freeze_free(steal(transfer->freeze));
 	transfer->ended = true;
 	if (listing)
@@ -175,14 +175,6 @@ bool transfer_stored(struct transfer *transfer, int r)
 	return r >= 0;
 }
 
-bool transfer_store(struct transfer *transfer, enum copy_state state)
-{
-	const struct volume_order *order = transfer->order;
-
-	return transfer_stored(transfer, copies_set(transfer->agentd->copies, &order->command,
-						    order->volume, order->generation, state));
-}
-
 bool transfer_confirm(struct transfer *transfer)
 {
 	transfer->confirmed = transfer->order->capture ||
@@ -235,7 +227,7 @@ bool transfer_is_busy(const struct transfer *transfer)
 
 void transfer_begin(struct transfer *transfer, enum transfer_task task)
 {
-	stop_work(transfer);
+	transfer_stop_work(transfer);
 	codec_clear(&volume_step_schema, &transfer->step);
 	transfer->step = (struct volume_step){ .state = VOLUME_STEP_RUNNING };
 	transfer->task = task;

@@ -228,8 +228,8 @@ static struct copy_record *record_of_deploy(const struct agent_command *command,
 	return record;
 }
 
-int copies_set(struct copies *copies, const struct agent_command *command, const char *volume,
-	       int64_t generation, enum copy_state state)
+static int set_state(struct copies *copies, const struct agent_command *command, const char *volume,
+		     int64_t generation, enum copy_state state, bool resumable)
 {
 	const struct copy_record *old = copies_record(copies, command->ns, volume, generation);
 	bool own = old && streq(old->copy.deploy, command->deploy);
@@ -241,11 +241,24 @@ int copies_set(struct copies *copies, const struct agent_command *command, const
 	if (!settling_permits(from, state, own))
 		return -EPERM;
 	record = record_of_deploy(command, volume, generation, state);
+	record->copy.resumable = resumable;
 	if (state == COPY_RECEIVING || from == COPY_RECEIVING)
 		record->before = COPY_RECEIVING;
 	else
 		record->before = old ? COPY_REPLACED : COPY_LIVE;
 	return save(copies, record);
+}
+
+int copies_set(struct copies *copies, const struct agent_command *command, const char *volume,
+	       int64_t generation, enum copy_state state)
+{
+	return set_state(copies, command, volume, generation, state, false);
+}
+
+int copies_receive(struct copies *copies, const struct volume_order *order)
+{
+	return set_state(copies, &order->command, order->volume, order->generation, COPY_RECEIVING,
+			 order->resumable);
 }
 
 static struct copy_record *record_next(const struct copy_record *old)
@@ -254,6 +267,19 @@ static struct copy_record *record_next(const struct copy_record *old)
 
 	free(steal(record->copy.since));
 	return record;
+}
+
+int copies_keep_partial(struct copies *copies, const struct copy_record *old)
+{
+	struct copy_record *record = NULL;
+
+	if (!old->copy.resumable)
+		return -EPERM;
+	if (old->copy.expires)
+		return 0;
+	record = record_next(old);
+	record->copy.expires = time_format(time_now_usec() + PARTIAL_KEEP_USEC);
+	return save(copies, record);
 }
 
 /* Returns a successor of the record that the order's deploy is receiving, or NULL. */
@@ -269,6 +295,8 @@ static struct copy_record *received(const struct copies *copies, const struct vo
 		return NULL;
 	record = record_next(old);
 	record->copy.state = (int)state;
+	record->copy.resumable = false;
+	free(steal(record->copy.expires));
 	record->disposable = order->disposable;
 	return record;
 }

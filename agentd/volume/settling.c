@@ -20,7 +20,18 @@ bool settling_permits(enum copy_state from, enum copy_state to, bool own)
 
 bool settling_is_final(const struct volume_copy *copy)
 {
-	return copy->state == COPY_REPLACED || copy->state == COPY_KEPT;
+	return copy->state == COPY_REPLACED || copy->state == COPY_KEPT || copy->expires;
+}
+
+/* An expiry in the far future was set by a wrong clock. */
+bool settling_has_expired(const struct volume_copy *copy, uint64_t now_usec)
+{
+	uint64_t usec = 0;
+
+	if (copy->state != COPY_RECEIVING || !copy->expires)
+		return false;
+	return time_parse(copy->expires, &usec) < 0 || usec <= now_usec ||
+	       usec - now_usec > 2 * PARTIAL_KEEP_USEC;
 }
 
 bool settling_may_run(const struct volume_copy *copy, const char *deploy)

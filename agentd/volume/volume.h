@@ -36,6 +36,9 @@ struct copy_record {
 bool settling_permits(enum copy_state from, enum copy_state to, bool own);
 /* Whether no head changes the state any more. */
 bool settling_is_final(const struct volume_copy *copy);
+#define PARTIAL_KEEP_USEC (24 * 3600 * 1000000ULL)
+/* Whether it is a partial copy that must be deleted at this time of the wall clock. */
+bool settling_has_expired(const struct volume_copy *copy, uint64_t now_usec);
 /* Whether a container of this deploy may run on the copy; `copy` is NULL if it is live. */
 bool settling_may_run(const struct volume_copy *copy, const char *deploy);
 /* Whether the head (may be NULL) names this copy on `machine`. */
@@ -87,6 +90,11 @@ const struct copy_record *copies_next(const struct copies *copies, const struct 
  * engine has no such volume yet. */
 int copies_set(struct copies *copies, const struct agent_command *command, const char *volume,
 	       int64_t generation, enum copy_state state);
+/* Like copies_set() with COPY_RECEIVING, for a copy that may be resumable. */
+int copies_receive(struct copies *copies, const struct volume_order *order);
+/* Makes the copy of a failed deploy a partial one, which stays for PARTIAL_KEEP_USEC. Returns
+ * -EPERM unless it is resumable. */
+int copies_keep_partial(struct copies *copies, const struct copy_record *record);
 /* Makes a received copy confirmed. */
 int copies_confirm(struct copies *copies, const struct volume_order *order);
 /* Makes a received copy a snapshot. */

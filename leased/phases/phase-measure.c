@@ -10,13 +10,18 @@ static enum phase_result poll_side(struct rollout *r, struct move *move, enum si
 	struct move_side *side = &move->sides[which];
 	const struct volume_listed *listed = side->rpc.answer;
 	char *volumes[] = { move->volume->name, NULL };
-	const struct volume_list list = { (char *)(which == SIDE_SOURCE ? move->survey.ns : r->ns),
-					  volumes, which == SIDE_SOURCE };
+	struct volume_list list = { (char *)(which == SIDE_SOURCE ? move->survey.ns : r->ns),
+				    volumes, false };
 
 	if (rpc_verdict(&side->rpc, r->now_usec, RETRY_LIMIT_USEC) == VERDICT_ERROR)
 		return rollout_rpc_error(r, &side->rpc);
-	if (listed && !listed->measuring)
+	if (which == SIDE_TARGET && !move->has_partial && move_partial(listed, r->ns, NULL)) {
+		move->has_partial = true;
+		rpc_clear(&side->rpc);
+	} else if (listed && !listed->measuring) {
 		return PHASE_DONE;
+	}
+	list.measure = which == SIDE_SOURCE || (which == SIDE_TARGET && move->has_partial);
 	if (rpc_is_due(&side->rpc, r->now_usec, false))
 		rpc_ask(r, &side->rpc, SUBJECT_COPY_LIST, side->machine, &list, AGENT_USEC);
 	return PHASE_WAIT;
@@ -118,6 +123,7 @@ static enum phase_result take(struct rollout *r, size_t index)
 	move->method = move_method(&move->survey);
 	move->verifies = move->method != METHOD_STREAM && move->survey.source->verifies &&
 			 move->survey.target->verifies;
+	move->resumable = move_is_resumable(&move->survey);
 	move->source_epoch = source->capture ? descent_epoch(source) : 0;
 	if (move->survey.fill && move->survey.fill->epoch)
 		move->source_epoch = MIN2(move->source_epoch, move->survey.fill->epoch);
@@ -158,7 +164,10 @@ static void announce(struct rollout *r, const struct move_survey *surveys)
 
 	for (size_t i = 0; i < r->n_moves; i++) {
 		_cleanup_free_ char *warning = move_unverified(&surveys[i]);
+		_cleanup_(strv_freep) char **notes = move_notes(&surveys[i]);
 
+		for (char **note = notes; note && *note; note++)
+			rollout_note(r, "%s", *note);
 		if (warning)
 			rollout_note(r, "warning: %s", warning);
 	}

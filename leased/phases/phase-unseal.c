@@ -26,7 +26,13 @@ static enum phase_result undo(struct rollout *r, struct move *move, enum side wh
 		return PHASE_WAIT;
 	if (side->rpc.failure.code == FAILURE_FENCED)
 		return rollout_lose(r, &side->rpc.failure);
-	if (reason)
+	if (reason && which == SIDE_TARGET && move->resumable && !move->confirmed)
+		rollout_note(
+			r,
+			"cannot release the new copy of volume %s on machine %s: %s; a repetition "
+			"of the command within a day continues from what has arrived",
+			move->volume->name, side->machine, reason);
+	else if (reason)
 		rollout_note(r,
 			     "cannot %s volume %s on machine %s: %s; its agentd does so when it "
 			     "finds this deploy closed",

@@ -162,6 +162,8 @@ static void ask(struct rollout *r, struct move *move, enum side which, enum subj
 		order.native = move->method == METHOD_STREAM;
 		order.promote = move->method == METHOD_IN_PLACE;
 		order.disposable = survey->role == ROLE_BRANCH;
+		order.resumable =
+			move->resumable && !(subject == SUBJECT_COPY_ABORT && r->cancelled);
 		order.guarded = move->guarded && survey->role != ROLE_SNAPSHOT;
 	}
 	if (which == SIDE_TARGET && survey->role == ROLE_SNAPSHOT) {
@@ -189,6 +191,8 @@ enum phase_result move_command(struct rollout *r, struct move *move, enum side w
 	case VERDICT_ERROR:
 		return rollout_rpc_error(r, &side->rpc);
 	case VERDICT_ANSWER:
+		/* A partial copy must not keep a disk full. */
+		move->resumable &= !step->full;
 		if (step->state != VOLUME_STEP_RUNNING)
 			return PHASE_DONE;
 		break;

@@ -54,6 +54,8 @@ struct move {
 	int64_t source_epoch; /* of the data that is restored; otherwise 0 */
 	bool guarded;	      /* the volume has a standby */
 	bool verifies; /* both machines compare contents, unless the file system makes the copy */
+	bool has_partial; /* the target has a partial copy, whose size counts as room */
+	bool resumable;	  /* as in struct volume_order */
 	bool confirmed, kept, trimmed;
 	struct move_side sides[SIDES];
 	struct pass pass;

@@ -70,6 +70,8 @@ static int64_t rate_of(const struct rollout *r, const struct move *move)
 {
 	int64_t rate = r->request->relocation ? r->request->relocation->rate : 0;
 
+	if (r->request->capture)
+		rate = r->request->capture->rate;
 	return rate && !move->pass.final ? MAX2(rate / (int64_t)r->n_moves, (int64_t)1) : 0;
 }
 

@@ -13,6 +13,8 @@
 #define SPARE_DIVISOR 20
 /* With more files, linking each of them would freeze the writers for longer than a final pass. */
 #define REFLINK_FILES_MAX 10000
+/* A smaller volume is sent again so fast that a partial copy of it is of no use. */
+#define RESUMABLE_BYTES_MIN (16LL << 20)
 
 void move_add(const struct plan *plan, const struct plan_volume *volume, const char *origin,
 	      const char *site, struct move_survey **surveys, size_t *count)
@@ -20,6 +22,7 @@ void move_add(const struct plan *plan, const struct plan_volume *volume, const c
 	const struct fill *fill = volume->fill;
 	struct move_survey survey = {
 		.ns = plan->ns,
+		.to_ns = plan->ns,
 		.volume = volume->name,
 		.from = volume->from ? volume->from : volume->machine,
 		.to = volume->machine,
@@ -68,6 +71,38 @@ enum move_method move_method(const struct move_survey *survey)
 	return METHOD_RSYNC;
 }
 
+const struct volume_copy *move_partial(const struct volume_listed *listed, const char *ns,
+				       const char *volume)
+{
+	const struct volume_copy *newest = NULL;
+
+	for (size_t i = 0; listed && i < listed->n_copies; i++) {
+		const struct volume_copy *copy = &listed->copies[i];
+
+		if (copy->resumable && !copy->absent && streq(copy->ns, ns) &&
+		    (!volume || streq(copy->volume, volume)) &&
+		    (!newest || copy->generation > newest->generation))
+			newest = copy;
+	}
+	return newest;
+}
+
+bool move_is_resumable(const struct move_survey *survey)
+{
+	return survey->target->resumes && survey->source->verifies &&
+	       !streq(survey->from, survey->to) && survey->driver != VOLUME_BTRFS &&
+	       move_source(survey)->bytes >= RESUMABLE_BYTES_MIN;
+}
+
+/* Returns the disk space that the new copy takes over from a partial one. */
+static int64_t resumed_bytes(const struct move_survey *survey)
+{
+	const struct volume_copy *partial =
+		move_partial(survey->target, survey->to_ns, survey->volume);
+
+	return partial && move_is_resumable(survey) ? MAX2(partial->bytes, (int64_t)0) : 0;
+}
+
 /* A snapshot that an operator has kept stays one for as long as its volume has data. */
 bool move_may_promote(const struct move_survey *survey)
 {
@@ -93,8 +128,16 @@ char **move_notes(const struct move_survey *survey)
 	_cleanup_free_ char *name = NULL;
 	char **lines = NULL;
 
+	if (resumed_bytes(survey)) {
+		_cleanup_free_ char *size = size_human((uint64_t)resumed_bytes(survey));
+
+		strv_push(
+			&lines,
+			xasprintf("volume %s/%s continues from a partial copy of %s on machine %s",
+				  survey->to_ns, survey->volume, size, survey->to));
+	}
 	if (survey->role != ROLE_RESTORE || !copy->capture)
-		return NULL;
+		return lines;
 	name = is_standby(copy) ? xstrdup("the standby")
 				: xasprintf("snapshot %s", copy->capture->name);
 	if (survey->in_place)
@@ -239,7 +282,8 @@ int64_t move_needed(const struct move_survey *surveys, size_t count,
 	for (size_t i = 0; i < count; i++)
 		if (streq(surveys[i].to, survey->to) && takes_space(&surveys[i]) &&
 		    (surveys[i].driver == VOLUME_BTRFS) == (survey->driver == VOLUME_BTRFS))
-			needed += MAX2(move_source(&surveys[i])->bytes, (int64_t)0);
+			needed += MAX2(move_source(&surveys[i])->bytes - resumed_bytes(&surveys[i]),
+				       (int64_t)0);
 	return move_with_margin(needed);
 }
 

@@ -23,17 +23,18 @@ enum move_method {
 /* One copy that a plan makes, with the answers to agentd.volume.list; all fields are borrowed. */
 struct move_survey {
 	enum move_role role;
-	const char *ns; /* of the source */
+	const char *ns;	   /* of the source */
+	const char *to_ns; /* of the new copy */
 	const char *volume;
 	const char *from, *to;
 	int64_t generation;		    /* of the source */
 	int driver;			    /* enum volume_driver of the new copy */
 	const struct volume_listed *source; /* includes the sizes */
-	const struct volume_listed *target;
-	const struct fill *fill; /* NULL unless the plan has one for this copy */
-	int64_t replaced;	 /* with `fill`: generation of the recorded copy on `to`; 0: none */
-	bool standby;		 /* the new copy becomes one */
-	bool in_place;		 /* set by move_check() */
+	const struct volume_listed *target; /* includes them if it has a partial copy */
+	const struct fill *fill;	    /* NULL unless the plan has one for this copy */
+	int64_t replaced; /* with `fill`: generation of the recorded copy on `to`; 0: none */
+	bool standby;	  /* the new copy becomes one */
+	bool in_place;	  /* set by move_check() */
 };
 
 /* Appends the copies that the plan makes of one volume. `origin` is the source of a branch, and
@@ -42,6 +43,10 @@ void move_add(const struct plan *plan, const struct plan_volume *volume, const c
 	      const char *site, struct move_survey **surveys, size_t *count);
 /* Returns the copy that is read (borrowed), or NULL if its machine does not have it. */
 const struct volume_copy *move_source(const struct move_survey *survey);
+/* Returns the newest partial copy (borrowed) of a volume, or of any if `volume` is NULL; or NULL.
+ * `listed` may be NULL. */
+const struct volume_copy *move_partial(const struct volume_listed *listed, const char *ns,
+				       const char *volume);
 /* Checks the copy that is read, and the helpers of both machines. This function and the other
  * checks return 0, or a negative errno with `failure`. */
 int move_check_ends(const struct move_survey *survey, struct failure *failure);
@@ -57,11 +62,13 @@ int move_check_data(const struct move_survey *survey, const struct head *head,
 bool move_may_promote(const struct move_survey *survey);
 /* Whether the new copy is a standby, and its machine has an earlier one. */
 bool move_refreshes(const struct move_survey *survey);
+/* Whether the copy continues from a partial one, and leaves one if it is interrupted. */
+bool move_is_resumable(const struct move_survey *survey);
 /* Returns the bytes that the copies need where that of `survey` is created. */
 int64_t move_needed(const struct move_survey *surveys, size_t count,
 		    const struct move_survey *survey);
-/* Returns the lines that announce METHOD_IN_PLACE, or a source that a container may have changed.
- * The caller owns the list, which may be NULL. */
+/* Returns the lines that announce METHOD_IN_PLACE, a partial copy, or a source that a container may
+ * have changed. The caller owns the list, which may be NULL. */
 char **move_notes(const struct move_survey *survey);
 enum move_method move_method(const struct move_survey *survey);
 /* Whether the source stays in use, so that the copy captures one instant of it. */

@@ -18,6 +18,7 @@ const char *const job_kind_names[] = {
 	[JOB_FILES] = "files",
 	[JOB_DISK] = "disk",
 	[JOB_SIGNAL] = "signal",
+	[JOB_SWAP] = "swap",
 	[JOB_SUBVOLUME] = "subvolume",
 	[JOB_SNAPSHOT] = "snapshot",
 	[JOB_DESTROY] = "destroy",
@@ -47,6 +48,7 @@ static const struct codec_field volume_job_fields[] = {
 	FIELD(struct volume_job, final, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct volume_job, basis, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct volume_job, local, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct volume_job, partial, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct volume_job, frozen, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD_END,
 };

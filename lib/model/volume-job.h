@@ -11,6 +11,7 @@
 
 #define VOLUME_SOCKET_DEFAULT "/run/ployz/volume.sock"
 #define VOLUME_MESSAGE_MAX 16384 /* bytes */
+#define ENGINE_DATA "_data"	 /* the directory with the files of a volume, in both engines */
 
 /* The arguments with which tar writes all that a volume may hold to its standard output. */
 /* Unchanged files give the same bytes in each archive, so that a backup can share them. */
@@ -35,6 +36,8 @@ enum job_kind {
 	JOB_DISK,
 	/* Signals the session of process `pid` in container `name`. SIGKILL follows a SIGHUP. */
 	JOB_SIGNAL,
+	JOB_SWAP, /* exchanges the ENGINE_DATA of the engine volumes `name` and `source` in `path`
+		   */
 	/* The `path` of the remaining jobs is a btrfs pool, and `name` a subvolume in it. */
 	JOB_SUBVOLUME, /* creates it if `create` is set, and sets its quota */
 	JOB_SNAPSHOT,  /* creates it as a snapshot of the subvolume `source` */
@@ -55,20 +58,21 @@ struct volume_job {
 	 * subvolume; for JOB_CHECK the pool. */
 	char *source;
 	char *listing; /* name under which the helper keeps the state of the last pass */
-	int64_t rate;  /* JOB_SEND: bytes per second; 0: unlimited */
+	int64_t rate;  /* of a sender: bytes per second; 0: unlimited */
 	char *name;
 	uint64_t quota; /* bytes; 0: none */
-	int64_t pass;	/* of a stream: 1 + the passes that have succeeded */
+	int64_t pass;	/* 1 + the passes that have succeeded */
 	int64_t pid, signal;
 	char **skip;   /* JOB_FILES: paths that do not count, each beginning with ./ */
 	int64_t most;  /* JOB_FILES: it ends after this many; 0: no limit */
 	char *standby; /* the machine that gets a standby from these passes, or NULL */
 	bool create;
-	bool blocks; /* JOB_SEND: the receiver is not older, and compares the sums of blocks */
-	bool final;  /* JOB_SEND: no pass follows */
-	bool basis;  /* JOB_SEND: the receiver has a similar directory */
-	bool local;  /* JOB_SEND: the receiver is on this machine */
-	bool frozen; /* no pass follows, and the writers wait: the volume is not synced */
+	bool blocks;  /* JOB_SEND: the receiver is not older, and compares the sums of blocks */
+	bool final;   /* JOB_SEND: no pass follows */
+	bool basis;   /* JOB_SEND: the receiver has a similar directory */
+	bool local;   /* JOB_SEND: the receiver is on this machine */
+	bool partial; /* JOB_RECEIVE: the pass is the first, and `path` has a partial copy */
+	bool frozen;  /* no pass follows, and the writers wait: the volume is not synced */
 };
 /* The subvolume of a pool that holds the snapshots of a listing's passes, named by their numbers.
  */

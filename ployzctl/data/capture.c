@@ -8,6 +8,7 @@
 struct capture_options {
 	char *name;
 	char *on;
+	uint64_t rate;
 };
 static const struct config_row snapshot_rows[] = {
 	{ "name", CONFIG_STRING, offsetof(struct capture_options, name), NULL, "NAME",
@@ -21,6 +22,8 @@ static const struct config_row standby_rows[] = {
 	{ "on", CONFIG_STRING, offsetof(struct capture_options, on), NULL, "MACHINE",
 	  "machine that keeps the standby; by default, the one that has it, or else a suitable one",
 	  0, 0 },
+	{ "rate", CONFIG_SIZE, offsetof(struct capture_options, rate), NULL, "R",
+	  "bytes per second while the services run, such as 20M; by default, unlimited", 0, 0 },
 	OPTION_WAIT,
 	CONFIG_END,
 };
@@ -209,6 +212,8 @@ static int take(struct ployzctl *ctl, const char *word, struct capture_request c
 	struct waiting waiting = { 0 };
 	int code = lookup_target(word, &ns, &volume) ?: session_open(ctl);
 
+	if (!code && capture.rate)
+		code = features_require(ctl, FEATURE_REGIONS, "volume standby --rate");
 	if (code)
 		return code;
 	do
@@ -241,7 +246,9 @@ int verb_volume_standby(struct ployzctl *ctl, const struct command *command)
 	const struct capture_options *options = command->options;
 	const struct capture_request capture = { .kind = CAPTURE_STANDBY,
 						 .name = (char *)STANDBY_NAME,
-						 .machine = options->on };
+						 .machine = options->on,
+						 .rate = (int64_t)MIN2(options->rate,
+								       (uint64_t)INT64_MAX) };
 	const int code = options->on ? machine_argument(options->on) : 0;
 
 	return code ?: take(ctl, command->words[0], capture);

@@ -1,5 +1,6 @@
 /* Chooses the machines for `ployzctl volume standby` without --on. */
 #include "lib/model/domain.h"
+#include "lib/model/move-check.h"
 #include "lib/model/salvage.h"
 #include "ployzctl/data/data.h"
 
@@ -91,6 +92,7 @@ static const char *newest_standby(const struct group *group, enum among among)
 struct candidate {
 	const struct member *member;
 	bool apart;
+	bool has_partial;
 	int64_t free_bytes;
 };
 
@@ -100,6 +102,8 @@ static int compare_candidates(const void *a, const void *b)
 
 	if (x->apart != y->apart)
 		return x->apart ? -1 : 1;
+	if (x->has_partial != y->has_partial)
+		return x->has_partial ? -1 : 1;
 	if (x->free_bytes != y->free_bytes)
 		return x->free_bytes > y->free_bytes ? -1 : 1;
 	return strcmp(x->member->id, y->member->id);
@@ -121,6 +125,7 @@ static struct candidate *list_candidates(const struct group *group, size_t *ret_
 			*array_add(list, count) = (struct candidate){
 				member,
 				is_apart(group, member->id),
+				move_partial(listed, group->head->ns, NULL) != NULL,
 				listed->free_bytes,
 			};
 	}

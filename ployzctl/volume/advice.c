@@ -13,7 +13,7 @@ bool advice_is_lost(const struct inventory_item *item)
 bool advice_is_orphan(const struct inventory_item *item)
 {
 	return item->head && item->copy && !item->copy->target && item->state != ITEM_INCOMING &&
-	       !head_volume(item->head, item->volume, NULL);
+	       item->state != ITEM_PARTIAL && !head_volume(item->head, item->volume, NULL);
 }
 
 bool advice_has_own_writes(const struct inventory_item *item)

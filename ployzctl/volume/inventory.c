@@ -9,7 +9,7 @@ const char *const item_state_names[] = {
 	[ITEM_LOST] = "lost",	      [ITEM_INCOMING] = "incoming",
 	[ITEM_REPLACED] = "replaced", [ITEM_UNRECORDED] = "unrecorded",
 	[ITEM_SNAPSHOT] = "snapshot", [ITEM_STANDBY] = "standby",
-	[ITEM_IMAGE] = "image",
+	[ITEM_IMAGE] = "image",	      [ITEM_PARTIAL] = "partial",
 };
 
 /* --- the join */
@@ -71,7 +71,7 @@ static enum item_state copy_state(const struct volume_copy *copy, const struct h
 		return copy->capture->kind == CAPTURE_STANDBY ? ITEM_STANDBY : ITEM_SNAPSHOT;
 	if (head && head->open && streq(head->open->deploy, copy->deploy))
 		return ITEM_INCOMING;
-	return ITEM_UNRECORDED;
+	return copy->resumable ? ITEM_PARTIAL : ITEM_UNRECORDED;
 }
 
 static void add_copy(struct inventory *inventory, const char *machine,
@@ -282,6 +282,8 @@ bool inventory_may_prune(const struct inventory *inventory, const struct invento
 	if (!item->copy || item->copy->state == COPY_CONFIRMED ||
 	    inventory_descent(item) != DESCENT_ANCESTOR)
 		return false;
+	if (item->state == ITEM_PARTIAL)
+		return true;
 	if (item->state == ITEM_SNAPSHOT)
 		return live && item->copy->capture->kind != CAPTURE_EXPORT;
 	if (item->state == ITEM_STANDBY)

@@ -45,6 +45,16 @@ static void note_own_writes(const struct inventory_item *item)
 			      : "that a restore has discarded");
 }
 
+static void note_partial(const struct inventory_item *item)
+{
+	_cleanup_free_ char *name = inventory_name(item), *command = inventory_rm_command(item);
+
+	terminal_line(stderr,
+		      "%s on machine %s only shortens a repeated copy, and stays until %s; to "
+		      "delete it now, run `ployzctl %s`",
+		      name, item->machine, item->copy->expires ?: "tomorrow", command);
+}
+
 /* Returns EXIT_NO if the list may be incomplete, or a record has no data. */
 static int report_problems(const struct inventory *inventory)
 {
@@ -64,6 +74,8 @@ static int report_problems(const struct inventory *inventory)
 				       item->ns, item->volume, item->machine, item->copy->error);
 		} else if (advice_has_own_writes(item)) {
 			note_own_writes(item);
+		} else if (item->copy && item->state == ITEM_PARTIAL) {
+			note_partial(item);
 		}
 	}
 	return failed ? EXIT_NO : EXIT_DONE;

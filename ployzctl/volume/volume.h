@@ -26,6 +26,7 @@ enum item_state {
 	ITEM_LOST,	  /* the machine is not a member */
 	/* No record names the copy. */
 	ITEM_INCOMING, /* the open deploy is creating it */
+	ITEM_PARTIAL,  /* a failed deploy has left it for its repetition */
 	ITEM_REPLACED,
 	ITEM_UNRECORDED,
 	ITEM_IMAGE, /* an instance has it as a VOLUME of its image */

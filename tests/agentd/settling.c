@@ -145,10 +145,37 @@ static void names(void)
 	}
 }
 
+static void expiry(void)
+{
+	static const struct {
+		const char *name, *expires;
+		enum copy_state state;
+		bool expired;
+	} rows[] = {
+		{ "a copy that is being received stays", NULL, COPY_RECEIVING, false },
+		{ "a new partial copy stays", "2027-01-11T00:00:00.000Z", COPY_RECEIVING, false },
+		{ "an old one expires", "2027-01-09T23:59:59.000Z", COPY_RECEIVING, true },
+		{ "so does one of a wrong clock", "2028-01-10T00:00:00.000Z", COPY_RECEIVING,
+		  true },
+		{ "and one with an invalid time", "soon", COPY_RECEIVING, true },
+		{ "a snapshot never expires", "2027-01-01T00:00:00.000Z", COPY_KEPT, false },
+	};
+	uint64_t now_usec = 0;
+
+	is_int(time_parse("2027-01-10T00:00:00.000Z", &now_usec), 0, "the time is valid");
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		const struct volume_copy copy = { .state = (int)rows[i].state,
+						  .expires = (char *)rows[i].expires };
+
+		is_int(settling_has_expired(&copy, now_usec), rows[i].expired, "%s", rows[i].name);
+	}
+}
+
 int main(void)
 {
 	heads();
 	commands();
 	names();
+	expiry();
 	return tap_done();
 }

@@ -31,7 +31,7 @@ job() {
 copy_pass() {
 	"$BUILD/tool/volume-job" "$sender" \
 		"{\"kind\":\"send\",\"path\":\"$1\",\"listing\":\"${1##*/}\",\"rate\":${3:-0},\"blocks\":${BLOCKS:-true},\"final\":${pass_final:-true}}" \
-		"$receiver" "{\"kind\":\"receive\",\"path\":\"$2\",\"listing\":\"${2##*/}\"}"
+		"$receiver" "{\"kind\":\"receive\",\"path\":\"$2\",\"listing\":\"${2##*/}\",\"partial\":${pass_partial:-false}}"
 }
 
 # early_pass FROM TO [RATE]: the same for a pass that another one follows.

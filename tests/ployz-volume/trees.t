@@ -33,6 +33,12 @@ copied_early() {
 	early_pass "$disk/from$1" "$disk/to$1"
 }
 
+# A new copy, which knows nothing of the earlier passes, takes over their files.
+continued() (
+	rm "$disk/sender-state/from$1" "$disk/sender-state/from$1.sums" "$disk/receiver-state/to$1.sums"
+	pass_partial=true copied "$1"
+)
+
 # tar leaves out sockets, and stores each name of a device or a FIFO as a file of its own.
 archived() {
 	find "$disk/from$1" '(' -type s -o -type b,c,p -links +1 ')' -delete
@@ -101,6 +107,8 @@ each copied_early
 round=7
 each change $round 10
 each copied
+round=8
+[ "${BLOCKS-}" = false ] || { each change $round 200 && each continued; }
 each archived
 each extracted_by_tar
 
