@@ -189,7 +189,7 @@ const struct verb verbs[] = {
 	{ "volume restore", "NS[/VOLUME] SNAPSHOT [--generation N] [--yes] [--why TEXT]",
 	  "Return volumes to a snapshot", verb_volume_restore, 2, 2, NULL, &options_volume_restore,
 	  VERB_WRITES, VERB_NEEDS(FEATURE_BRANCHES), VERBS_VOLUMES, "shop/data before-upgrade" },
-	{ "volume standby", "NS[/VOLUME] [--on MACHINE]",
+	{ "volume standby", "NS[/VOLUME] [--on MACHINE] [--rate R]",
 	  "Make or refresh a copy on another machine", verb_volume_standby, 1, 1, NULL,
 	  &options_volume_standby, VERB_WRITES, VERB_NEEDS(FEATURE_BRANCHES), VERBS_VOLUMES,
 	  "shop/data --on m3" },

@@ -2,6 +2,7 @@
  * target, and adds them to the plan. */
 #include "placerd/planner/relocation.h"
 
+#include "lib/model/move-check.h"
 #include "lib/model/support.h"
 
 /* Free disk space is compared in coarse steps, so that the executed plan has the target of the
@@ -269,13 +270,24 @@ static bool is_for_data(const struct host *host)
 	return host->region && host->region->role == REGION_HOME_DATA;
 }
 
-static bool is_better(const struct host *a, const struct host *b)
+static bool has_partial(const struct move *move, const struct host *host)
+{
+	for (size_t i = 0; i < move->n_volumes; i++)
+		if (move_partial(host->view->copies, move->planning->plan->ns,
+				 move->volumes[i]->name))
+			return true;
+	return false;
+}
+
+static bool is_better(const struct move *move, const struct host *a, const struct host *b)
 {
 	uint64_t disk_a = a->view->probe->disk_free / DISK_STEP_BYTES;
 	uint64_t disk_b = b->view->probe->disk_free / DISK_STEP_BYTES;
 
 	if (is_for_data(a) != is_for_data(b))
 		return is_for_data(a);
+	if (has_partial(move, a) != has_partial(move, b))
+		return has_partial(move, a);
 	return disk_a != disk_b ? disk_a > disk_b : a->instances < b->instances;
 }
 
@@ -295,7 +307,7 @@ struct host *move_choose(const struct move *move, struct failure *failure)
 		if (!move_changes(move, host->view->member->id))
 			continue;
 		filter = move_check_target(move, host, &why);
-		if (filter == FILTER_COUNT && (!best || is_better(host, best)))
+		if (filter == FILTER_COUNT && (!best || is_better(move, host, best)))
 			best = host;
 		if (filter != FILTER_COUNT && filter >= furthest) {
 			furthest = filter;

@@ -8,6 +8,7 @@
 struct listing {
 	const char *machine, *ns;
 	char **volumes;		      /* those that are read there */
+	bool has_partial;	      /* it has a partial copy, whose size counts as room */
 	struct volume_listed *listed; /* NULL until it is complete */
 };
 
@@ -42,7 +43,7 @@ static int ask_listings(struct ployzctl *ctl, const struct moves *moves, struct 
 	for (struct map_item *i = NULL; (i = map_next(&moves->listings, i));) {
 		const struct listing *listing = i->value;
 		const struct volume_list list = { (char *)listing->ns, listing->volumes,
-						  listing->volumes != NULL };
+						  listing->volumes || listing->has_partial };
 
 		if (!listing->listed)
 			answers_ask(ctl, &answers, SUBJECT_COPY_LIST, listing->machine, &list,
@@ -60,10 +61,11 @@ static int ask_listings(struct ployzctl *ctl, const struct moves *moves, struct 
 			failure_move(failure, &answer->failure);
 			return -EREMOTEIO;
 		}
-		if (((const struct volume_listed *)answer->value)->measuring)
-			measuring++;
-		else
+		if (!listing->has_partial && move_partial(answer->value, listing->ns, NULL))
+			listing->has_partial = true;
+		else if (!((const struct volume_listed *)answer->value)->measuring)
 			listing->listed = steal(answer->value);
+		measuring += !listing->listed;
 		answer++;
 	}
 	return measuring;

@@ -226,6 +226,7 @@ int schedulable_parse(struct schedule_record *schedule, struct schedulable_names
 	make_portable(trial.verb, schedule->command + used);
 	on = arguments_value(&command, "on");
 	ret->machine = on ? xstrdup(*on) : NULL;
+	ret->has_rate = arguments_value(&command, "rate");
 	return take_targets(trial.verb, command.words, schedule, &ret->targets);
 }
 
@@ -319,5 +320,7 @@ int schedulable_resolve(struct ployzctl *ctl, struct schedule_record *schedule,
 		code = check_counts(ctl, head, names->targets);
 	if (!code && names->machine)
 		code = check_machine(ctl, names->machine);
+	if (!code && names->has_rate)
+		code = features_require(ctl, FEATURE_REGIONS, "volume standby --rate");
 	return code;
 }

@@ -76,7 +76,7 @@ int verb_schedule_add(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(schedule_record_freep) struct schedule_record *wanted =
 		codec_new(&schedule_record_schema);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(schedulable_names_clear) struct schedulable_names names = { NULL, NULL };
+	_cleanup_(schedulable_names_clear) struct schedulable_names names = { 0 };
 	int code = 0;
 
 	wanted->name = xstrdup(command->words[0]);

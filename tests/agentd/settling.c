@@ -151,7 +151,7 @@ static void expiry(void)
 		const char *name, *expires;
 		enum copy_state state;
 		bool expired;
-	} rows[] = {
+	} times[] = {
 		{ "a copy that is being received stays", NULL, COPY_RECEIVING, false },
 		{ "a new partial copy stays", "2027-01-11T00:00:00.000Z", COPY_RECEIVING, false },
 		{ "an old one expires", "2027-01-09T23:59:59.000Z", COPY_RECEIVING, true },
@@ -163,11 +163,11 @@ static void expiry(void)
 	uint64_t now_usec = 0;
 
 	is_int(time_parse("2027-01-10T00:00:00.000Z", &now_usec), 0, "the time is valid");
-	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-		const struct volume_copy copy = { .state = (int)rows[i].state,
-						  .expires = (char *)rows[i].expires };
+	for (size_t i = 0; i < ARRAY_SIZE(times); i++) {
+		const struct volume_copy copy = { .state = (int)times[i].state,
+						  .expires = (char *)times[i].expires };
 
-		is_int(settling_has_expired(&copy, now_usec), rows[i].expired, "%s", rows[i].name);
+		is_int(settling_has_expired(&copy, now_usec), times[i].expired, times[i].name);
 	}
 }
 

@@ -18,7 +18,7 @@ static int parse_schedule(const struct command *command, bool whole)
 {
 	_cleanup_(schedule_record_freep) struct schedule_record *schedule =
 		codec_new(&schedule_record_schema);
-	_cleanup_(schedulable_names_clear) struct schedulable_names names = { NULL, NULL };
+	_cleanup_(schedulable_names_clear) struct schedulable_names names = { 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	const uint64_t *every = arguments_value(command, "every");
 	const struct times times = { .cron = option(command, "cron"),
