@@ -1,5 +1,4 @@
 /* Chooses the quorum change that fulfils a request, or explains why there is none (pure). */
-#include "lib/model/domain.h"
 #include "lib/model/nats-version.h"
 #include "meshd/quorum/quorum.h"
 
@@ -27,189 +26,7 @@ static int refuse(struct choice *choice, enum failure_code code, const char *hin
 	return failure_set(choice->failure, code, hint, "cannot %s: %s", choice->what, reason);
 }
 
-/* Returns NULL if the machine did not answer. */
-static const struct store_probe *probe_of(const struct quorum_plan *plan, const char *machine)
-{
-	const struct probed_machine *view = quorum_plan_machine(plan, machine);
-
-	return view ? view->probe : NULL;
-}
-
-/* Returns the first current store machine that answers and remains in `quorum`, or NULL. */
-static const char *first_answering(const struct quorum_plan *plan, const struct quorum *quorum)
-{
-	for (size_t i = 0; i < quorum->n_seats; i++)
-		if (!quorum->seats[i].leaving &&
-		    quorum_seat(plan->current, quorum->seats[i].machine) &&
-		    probe_of(plan, quorum->seats[i].machine))
-			return quorum->seats[i].machine;
-	return NULL;
-}
-
-/* --- candidates */
-
-static bool is_behind(const struct quorum_plan *plan, const struct probed_machine *view)
-{
-	const struct mirror_view *mirror = probed_machine_mirror(view, STREAM_INTENT);
-
-	for (size_t i = 0; mirror && i < plan->n_streams; i++)
-		if (streq(plan->streams[i].stream, STREAM_INTENT))
-			return plan->streams[i].sequence - mirror->sequence > SEAT_LAG_MAX;
-	return false;
-}
-
-static bool share_domain(const struct probed_machine *a, const struct probed_machine *b)
-{
-	return domain_equal((struct domain){ a->region, a->zone },
-			    (struct domain){ b->region, b->zone });
-}
-
-struct neighbours {
-	size_t count;
-	const char *first; /* its name; NULL: there is none */
-};
-
-/* Returns the machines in `quorum` that are in the failure domain of `view`. */
-static struct neighbours neighbours_of(const struct quorum_plan *plan, const struct quorum *quorum,
-				       const struct probed_machine *view)
-{
-	struct neighbours found = { 0, NULL };
-
-	for (size_t i = quorum->n_seats; i-- > 0;) {
-		const struct probed_machine *other =
-			quorum_plan_machine(plan, quorum->seats[i].machine);
-
-		if (other && share_domain(other, view))
-			found = (struct neighbours){ found.count + 1, other->name };
-	}
-	return found;
-}
-
-static bool has_one_domain(const struct quorum_plan *plan)
-{
-	for (size_t i = 1; i < plan->n_machines; i++)
-		if (!share_domain(&plan->machines[0], &plan->machines[i]))
-			return false;
-	return true;
-}
-
-/* Returns a machine in `quorum` whose nats-server has a different major or minor version, or NULL.
- * Servers of different series replicate the streams that they already have, but cannot add a
- * replica: 2.10 and 2.15 reassign streams in different ways, and an empty 2.15 replica does not
- * catch up with a 2.10 leader. */
-static const struct probed_machine *other_series(const struct quorum_plan *plan,
-						 const struct quorum *quorum,
-						 const struct store_probe *probe)
-{
-	for (size_t i = 0; i < quorum->n_seats; i++) {
-		const struct probed_machine *other =
-			quorum_plan_machine(plan, quorum->seats[i].machine);
-		const char *version = other && other->probe ? other->probe->nats_version : NULL;
-
-		if (version && !nats_same_series(version, probe->nats_version))
-			return other;
-	}
-	return NULL;
-}
-
-/* Returns a running machine in `quorum` whose link to `view` is down, or NULL. */
-static const struct probed_machine *cut_off_from(const struct quorum_plan *plan,
-						 const struct quorum *quorum,
-						 const struct probed_machine *view)
-{
-	for (size_t i = 0; view->probe && i < quorum->n_seats; i++) {
-		const struct probed_machine *other =
-			quorum_plan_machine(plan, quorum->seats[i].machine);
-
-		if (other && other->probe &&
-		    (strv_contains(view->probe->unreached, other->machine) ||
-		     strv_contains(other->probe->unreached, view->machine)))
-			return other;
-	}
-	return NULL;
-}
-
-/* Returns why the machine cannot run a store until an operator acts, or NULL. */
-static char *lasting_obstacle(const struct probed_machine *view)
-{
-	if (view->life_cycle != MACHINE_ACTIVE && view->life_cycle != MACHINE_STANDBY &&
-	    view->life_cycle != MACHINE_JOINING)
-		return xasprintf("is %s", life_cycle_names[view->life_cycle]);
-	if (view->closed)
-		return xasprintf("is in region %s, which is draining or disabled", view->region);
-	if (view->probe && view->probe->room < FILE_STORE_MAX_BYTES)
-		return xasprintf("has less than %llu MiB of free disk space",
-				 FILE_STORE_MAX_BYTES >> 20);
-	return NULL;
-}
-
-/* Returns why the machine cannot run a store at the moment, or NULL. */
-static const char *temporary_obstacle(const struct quorum_plan *plan,
-				      const struct probed_machine *view)
-{
-	if (!view->probe)
-		return "does not answer";
-	if (view->life_cycle == MACHINE_JOINING)
-		return "is joining";
-	if (!view->probe->usable)
-		return "cannot use the store";
-	return is_behind(plan, view) ? "has a local mirror that is behind" : NULL;
-}
-
-/* Returns why the machine cannot join `quorum` even with --force, or NULL if it can. */
-static char *obstacle(const struct quorum_plan *plan, const struct quorum *quorum,
-		      const struct probed_machine *view)
-{
-	const struct probed_machine *other =
-		view->probe ? other_series(plan, quorum, view->probe) : NULL;
-	const struct probed_machine *cut_off = cut_off_from(plan, quorum, view);
-	char *lasting = lasting_obstacle(view);
-
-	if (!lasting && cut_off)
-		return xasprintf("has no link to machine %s", cut_off->name);
-	if (!lasting && other)
-		return xasprintf("runs nats-server %s instead of %s", view->probe->nats_version,
-				 other->probe->nats_version);
-	return lasting ? lasting : xstrdup(temporary_obstacle(plan, view));
-}
-
-bool choose_may_improve(const struct quorum_plan *plan)
-{
-	for (size_t i = 0; i < plan->n_machines; i++) {
-		const struct probed_machine *view = &plan->machines[i];
-		_cleanup_free_ char *lasting = lasting_obstacle(view);
-
-		if (view->unfit && !lasting && temporary_obstacle(plan, view))
-			return true;
-	}
-	return false;
-}
-
-/* Returns why the machine needs --force to join `quorum`, or NULL if it does not. A store may move
- * to a place that is no worse than `before`, which may be NULL. */
-static char *objection(const struct quorum_plan *plan, const struct quorum *quorum,
-		       const struct probed_machine *view, const struct probed_machine *before)
-{
-	const char *kept = first_answering(plan, quorum);
-	const struct store_probe *store =
-		probe_of(plan, kept ? kept : first_answering(plan, plan->current));
-	const struct neighbours neighbours = neighbours_of(plan, quorum, view);
-	const size_t accepted =
-		before && before->zone ? neighbours_of(plan, quorum, before).count : 0;
-
-	if (store && !streq(view->probe->version, store->version))
-		return xasprintf("runs Ployz %s instead of %s", view->probe->version,
-				 store->version);
-	if (store && !streq(view->probe->nats_version, store->nats_version))
-		return xasprintf("runs nats-server %s instead of %s", view->probe->nats_version,
-				 store->nats_version);
-	if (view->rtt_usec > SEAT_RTT_MAX_USEC && !(before && view->rtt_usec <= before->rtt_usec))
-		return xasprintf("has a round-trip time of %lld ms",
-				 (long long)view->rtt_usec / 1000);
-	if (view->zone && neighbours.count > accepted && !has_one_domain(plan))
-		return xasprintf("shares zone %s with %s", view->zone, neighbours.first);
-	return NULL;
-}
+/* --- new seats */
 
 static bool is_listed(const struct choice *choice, const struct probed_machine *view)
 {
@@ -236,12 +53,12 @@ static struct probed_machine *judge_candidates(struct choice *choice, const stru
 		if (quorum_seat(plan->current, view->machine) ||
 		    quorum_seat(quorum, view->machine) || !is_listed(choice, view))
 			continue;
-		view->unfit = obstacle(plan, quorum, view);
+		view->unfit = candidate_obstacle(plan, quorum, view);
 		if (view->unfit)
 			continue;
-		view->unfit = objection(plan, quorum, view, choice->named);
-		if (!view->unfit && (!fit || neighbours_of(plan, quorum, view).count <
-						     neighbours_of(plan, quorum, fit).count))
+		view->unfit = candidate_objection(plan, quorum, view, choice->named);
+		if (!view->unfit && (!fit || candidate_neighbours(plan, quorum, view).count <
+						     candidate_neighbours(plan, quorum, fit).count))
 			fit = view;
 		if (!*ret_forced)
 			*ret_forced = view;
@@ -298,7 +115,7 @@ static int merit(const struct choice *choice, const struct seat *seat)
 
 	if (!view || !view->probe)
 		return 0;
-	shares = neighbours_of(choice->plan, choice->next, view).count;
+	shares = candidate_neighbours(choice->plan, choice->next, view).count;
 	return 1 + 8 * is_listed(choice, view) +
 	       4 * (view->life_cycle != MACHINE_DRAINING && !view->closed) +
 	       2 * !(shares && view->zone) + !shares;
@@ -385,13 +202,15 @@ static int refuse_silent_seats(struct choice *choice)
 		      "meshd does not answer on the machines that run the store");
 }
 
-/* Refuses the request if the stores that are kept cannot add a replica; see other_series(). */
+/* Refuses the request if the stores that are kept cannot add a replica; see
+ * candidate_other_series(). */
 static int require_one_series(struct choice *choice)
 {
 	const struct quorum_plan *plan = choice->plan;
-	const char *kept = first_answering(plan, choice->next);
+	const char *kept = candidate_first_answering(plan, choice->next);
 	const struct probed_machine *view = kept ? quorum_plan_machine(plan, kept) : NULL,
-				    *other = view ? other_series(plan, choice->next, view->probe)
+				    *other = view ? candidate_other_series(plan, choice->next,
+									   view->probe)
 						  : NULL;
 
 	if (!other)
@@ -437,7 +256,8 @@ static int choose_seats(struct choice *choice, size_t count, const char *except)
 		r = require_raftz(choice);
 	if (r < 0)
 		return r;
-	coordinator = first_answering(choice->plan, current->n_seats == 1 ? current : choice->next);
+	coordinator = candidate_first_answering(choice->plan,
+						current->n_seats == 1 ? current : choice->next);
 	if (!coordinator)
 		return refuse_silent_seats(choice);
 	make_order(choice, count == 1 || current->n_seats == 1 ? METHOD_MIGRATION : METHOD_SEATS,
@@ -506,7 +326,7 @@ static int choose_replace(struct choice *choice)
 static int choose_step_down(struct choice *choice)
 {
 	const struct quorum *current = choice->plan->current;
-	const char *coordinator = first_answering(choice->plan, current);
+	const char *coordinator = candidate_first_answering(choice->plan, current);
 
 	choice->what = xasprintf("make machine %s step down", choice->named->name);
 	if (require_seat(choice) < 0 || require_store(choice) < 0)

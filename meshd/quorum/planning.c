@@ -228,7 +228,7 @@ static void decide(struct planning *planning)
 	int r = choose_order(plan, planning->call ? bus_call_request(planning->call) : &three,
 			     meshd->machine, &failure);
 
-	if (r < 0 && !planning->call && choose_may_improve(plan) &&
+	if (r < 0 && !planning->call && candidate_may_improve(plan) &&
 	    boot_now_usec() - planning->joined < GROWTH_USEC) {
 		log_info("%s; retrying in 1 s", failure.message);
 		planning->repeat = timer_new(meshd->loop, repeat_growth, planning);

@@ -25,12 +25,41 @@
  * is ignored. */
 #define GENERATIONS_AHEAD_MAX 65536
 
-/* --- choose.c: chooses the change that fulfils a request (pure) */
+/* --- candidate.c: judges whether a machine can run a store (pure) */
 
 /* Maximum round-trip time to a store machine; higher latency would slow down every write. */
 #define SEAT_RTT_MAX_USEC 250000
 /* Maximum number of entries by which a candidate's mirror may be behind. */
 #define SEAT_LAG_MAX 1000
+
+struct neighbours {
+	size_t count;
+	const char *first; /* its name; NULL: there is none */
+};
+/* Returns the first current store machine that answers and remains in `quorum`, or NULL. */
+const char *candidate_first_answering(const struct quorum_plan *plan, const struct quorum *quorum);
+/* Returns the machines in `quorum` that are in the failure domain of `view`. */
+struct neighbours candidate_neighbours(const struct quorum_plan *plan, const struct quorum *quorum,
+				       const struct probed_machine *view);
+/* Returns a machine in `quorum` whose nats-server has a different major or minor version, or NULL.
+ * Servers of different series replicate the streams that they already have, but cannot add a
+ * replica: 2.10 and 2.15 reassign streams in different ways, and an empty 2.15 replica does not
+ * catch up with a 2.10 leader. */
+const struct probed_machine *candidate_other_series(const struct quorum_plan *plan,
+						    const struct quorum *quorum,
+						    const struct store_probe *probe);
+/* Returns why the machine cannot join `quorum` even with --force, or NULL if it can. */
+char *candidate_obstacle(const struct quorum_plan *plan, const struct quorum *quorum,
+			 const struct probed_machine *view);
+/* Returns why the machine needs --force to join `quorum`, or NULL if it does not. A store may move
+ * to a place that is no worse than `before`, which may be NULL. */
+char *candidate_objection(const struct quorum_plan *plan, const struct quorum *quorum,
+			  const struct probed_machine *view, const struct probed_machine *before);
+/* Whether choose_order() has rejected a machine for a reason that may be temporary. */
+bool candidate_may_improve(const struct quorum_plan *plan);
+
+/* --- choose.c: chooses the change that fulfils a request (pure) */
+
 /* While a majority of the stores is running, the store counts as lost only after it has been
  * unusable for this long: an election takes up to 9 s, and a restart of all stores takes 12 s. */
 #define STORE_LOST_USEC 30000000
@@ -40,8 +69,6 @@
  * set. */
 int choose_order(struct quorum_plan *plan, const struct quorum_request *request,
 		 const char *machine, struct failure *failure);
-/* Whether choose_order() has rejected a machine for a reason that may be temporary. */
-bool choose_may_improve(const struct quorum_plan *plan);
 /* Whether `machine` may execute an order on this quorum. Returns 0, or a negative errno with
  * `failure` set. */
 int choose_check(const struct quorum *current, const struct quorum_order *order,

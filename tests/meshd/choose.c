@@ -197,7 +197,7 @@ static void test_may_improve(const char *conditions, bool expected)
 	_cleanup_(quorum_plan_freep) struct quorum_plan *plan = plan_of("abc", "a", conditions);
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	ok(choose_order(plan, &three, "a", &failure) < 0 && choose_may_improve(plan) == expected,
+	ok(choose_order(plan, &three, "a", &failure) < 0 && candidate_may_improve(plan) == expected,
 	   "a refusal for [%s] is %s", conditions, expected ? "temporary" : "final");
 }
 
