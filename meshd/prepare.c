@@ -107,6 +107,16 @@ static struct login_list *read_logins(const char *directory, const char *file)
 	return list;
 }
 
+/* systemd reads this file as root, so it must not be in a directory that a daemon can change. */
+static int write_environment(const struct meshd_config *config, size_t machines)
+{
+	_cleanup_free_ char *path = xasprintf("%s/store.env", config->daemon.run);
+	const char *text = render_store_environment(machines);
+	const int r = file_write_atomic(path, text, strlen(text), 0644);
+
+	return r < 0 ? log_errno(LOG_ERR, r, "cannot write %s", path) : 0;
+}
+
 static int render(const struct meshd_config *config, const struct identity *identity,
 		  const char *listen)
 {
@@ -137,6 +147,8 @@ static int render(const struct meshd_config *config, const struct identity *iden
 	store.directory = note->directory;
 	leaves_of_peers(peers, &self, &leaves);
 	r = store_config_directory(config);
+	if (r >= 0 && peers)
+		r = write_environment(config, peers->n_peers + 1);
 	if (r >= 0 && note_serves(note->current, identity->machine))
 		r = store_config_write(config, &store);
 	else if (r >= 0)

@@ -127,6 +127,8 @@ struct render_store {
 /* These functions return a nats-server configuration as text, owned by the caller. */
 char *render_bus(const struct render_bus *bus);
 char *render_store(const struct render_store *store);
+/* Returns the variables that replace those of the store's unit in a cluster of this size. */
+const char *render_store_environment(size_t machines);
 /* Renders the part of the local bus's configuration that lists the stores. */
 char *render_remotes(const struct quorum *quorum, const char *machine, char *const *near);
 /* Renders the configuration of the temporary server through which a machine requests admission; it

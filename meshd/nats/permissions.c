@@ -19,6 +19,7 @@ struct user {
 	bool browses;	     /* uses standard NATS clients */
 	bool observes;	     /* subscribes to reachability events */
 	bool sleeps;	     /* subscribes to the position of the log, instead of heartbeats */
+	bool local;	     /* sends no requests to the daemons of other machines */
 };
 
 static const char letters[STREAMS_COUNT + 1] = {
@@ -49,13 +50,14 @@ static const struct user users[] = {
 	  .health = true,
 	  .observes = true },
 	{ .name = "placerd", .reads = "M", .follows = "I", .mirrors = "I" },
-	{ .name = "routed", .follows = "IF", .mirrors = "IF", .observes = true },
-	{ .name = "dnsd", .follows = "IF", .mirrors = "IF", .observes = true },
+	{ .name = "routed", .local = true, .follows = "IF", .mirrors = "IF", .observes = true },
+	{ .name = "dnsd", .local = true, .follows = "IF", .mirrors = "IF", .observes = true },
 	{ .name = "agentd", .follows = "IF", .mirrors = "IF", .reports = true, .health = true },
 	{ .name = "certd",
 	  .follows = "IFXL",
 	  .mirrors = "IX",
 	  .leases = LEASE_TLS,
+	  .local = true,
 	  .health = true },
 	{ .name = "timerd",
 	  .follows = "IFXS",
@@ -303,9 +305,11 @@ void permissions_leaf(const char *machine, struct permissions *ret)
 		if (!streq(users[i].name, USER_OPERATOR))
 			add_endpoints(&ret->subscribe, users[i].name, machine);
 		add_outgoing(&ret->publish, &users[i], machine);
-		/* Exclude the daemons' longer inbox subjects. Only the store publishes on them, and
-		 * it would announce each subscription to every leaf that may publish to its
-		 * subject. */
+		/* Exclude the inboxes of `local` users, and the daemons' longer inbox subjects.
+		 * Only the store publishes on them, and it would announce each subscription to
+		 * every leaf that may publish to its subject. */
+		if (users[i].local)
+			continue;
 		strv_push_unique(&ret->publish,
 				 xasprintf("_INBOX.%s.%s", users[i].name,
 					   streq(users[i].name, USER_OPERATOR) ? ">" : "*.*.*"));

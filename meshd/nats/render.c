@@ -1,6 +1,9 @@
 /* Renders the configurations of the two nats-servers (pure). */
 #include "meshd/nats/nats.h"
 
+/* From this number of machines on, a store spends memory to save CPU time. */
+#define LARGE_MACHINES 32
+
 /* Subjects on which the push consumers of USER_READER deliver. */
 #define READER_INBOXES "\"_INBOX." USER_READER ".>\""
 
@@ -71,6 +74,8 @@ static void head(struct strbuf *out, const char *what, const char *server_name, 
 	strbuf_printf(out, "max_payload: %u\n", BUS_PAYLOAD_MAX);
 	/* A peer may be slow for 10 s. meshd closes the connections to a lost machine sooner. */
 	strbuf_puts(out, "ping_interval: \"2s\"\nping_max: 5\n");
+	/* The server would search this cache for every subscription of every other machine. */
+	strbuf_puts(out, "no_sublist_cache: true\n");
 	/* The journal adds the time. */
 	strbuf_puts(out, "logtime: false\n");
 }
@@ -213,9 +218,6 @@ char *render_bus(const struct render_bus *bus)
 	strbuf_puts(&out, "}\n");
 	/* The server tries the stores in turn, and logs only every 250th failed attempt. */
 	strbuf_puts(&out, "reconnect_error_reports: 250\n");
-	/* Disable the sublist cache, which the server would search for every subscription of every
-	 * other machine. */
-	strbuf_puts(&out, "no_sublist_cache: true\n");
 	remotes(&out, bus, "100ms");
 	accounts_begin(&out, bus->machine, NULL);
 	for (size_t i = 0; i < bus->n_users; i++) {
@@ -332,6 +334,11 @@ static void guests_begin(struct strbuf *out, const char *machine)
 		      "\t\tmappings: { \"$JS.>\": \"refused.>\", \"$SYS.>\": \"refused.>\" }\n"
 		      "\t\tusers: [\n",
 		      admit, admit);
+}
+
+const char *render_store_environment(size_t machines)
+{
+	return machines >= LARGE_MACHINES ? "GOGC=100\n" : "";
 }
 
 char *render_store(const struct render_store *store)

@@ -12,6 +12,7 @@
 /* The subjects on which nats-server receives the answer and the entries. */
 #define REPLY_PREFIX "$JSC.R."
 #define DELIVER_PREFIX "$JS.M."
+#define HEARTBEAT_NSEC 3000000000LL
 
 struct attach_request {
 	char *subject; /* the part after the prefix of the API */
@@ -47,6 +48,16 @@ static bool is_from_mirror(const struct bus_message *message, const json_t *json
 	       str_starts(deliver, DELIVER_PREFIX);
 }
 
+/* A mirror asks for a heartbeat every second, which would be half of an idle store's messages. It
+ * waits for one as long as it lets its consumer be inactive. */
+static void slow_heartbeats(json_t *request)
+{
+	json_t *config = json_object_get(request, "config");
+
+	if (json_integer_value(json_object_get(config, "inactive_threshold")) > 3 * HEARTBEAT_NSEC)
+		json_object_set_new(config, "idle_heartbeat", json_integer(HEARTBEAT_NSEC));
+}
+
 static void on_request(const struct bus_message *message, void *userdata)
 {
 	struct meshd *meshd = userdata;
@@ -60,12 +71,13 @@ static void on_request(const struct bus_message *message, void *userdata)
 		log_warning("ignoring a message on %s that is not from a local mirror", api);
 		return;
 	}
+	slow_heartbeats(json);
 	held = &meshd->attach.held[row - streams_rows];
 	request_free(*held);
 	*held = xmalloc(sizeof(**held));
 	**held = (struct attach_request){ .subject = xstrdup(message->subject + strlen(api)),
 					  .reply = xstrdup(message->reply),
-					  .text = xstrdup(message->data),
+					  .text = json_text(json),
 					  .level = xstrdup(bus_header(message, API_LEVEL)),
 					  .arrived = boot_now_usec() };
 	/* A mirror loses its consumer when the store restarts, which a poll may not notice. */

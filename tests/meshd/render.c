@@ -44,6 +44,7 @@ static const char *const bus_golden =
 	"max_payload: 8388608\n"
 	"ping_interval: \"2s\"\n"
 	"ping_max: 5\n"
+	"no_sublist_cache: true\n"
 	"logtime: false\n"
 	"jetstream {\n"
 	"\tdomain: \"maaa\"\n"
@@ -51,7 +52,6 @@ static const char *const bus_golden =
 	"\tmax_file_store: 1610612736\n"
 	"}\n"
 	"reconnect_error_reports: 250\n"
-	"no_sublist_cache: true\n"
 	"leafnodes {\n"
 	"\treconnect: \"100ms\"\n"
 	"\tremotes: [\n"
@@ -184,6 +184,7 @@ static void test_store(void)
 		   "max_payload: 8388608\n"
 		   "ping_interval: \"2s\"\n"
 		   "ping_max: 5\n"
+		   "no_sublist_cache: true\n"
 		   "logtime: false\n"
 		   "jetstream {\n"
 		   "\tdomain: \"ployz\"\n"
@@ -455,7 +456,8 @@ static const struct {
 	{ "leaf", false, "_INBOX.leased.maaa.1", true },
 	{ "leaf", false, "_INBOX.leased.mbbb.1", false },
 	{ "leaf", true, "_INBOX.leased.mbbb.c.1", true },
-	{ "leaf", true, "_INBOX.routed.mbbb.c.x.1", false },
+	{ "leaf", true, "_INBOX.leased.mbbb.c.x.1", false },
+	{ "leaf", true, "_INBOX.routed.mbbb.c.1", false },
 	{ "leaf", true, "_INBOX.operator.mbbb.c.x.1", true },
 };
 
@@ -644,10 +646,17 @@ static void test_order_of_stores(void)
 	ok(MIN2(to_second, to_third) >= 80, "without the first store, the other two share them");
 }
 
+static void test_environment(void)
+{
+	is(render_store_environment(31), "", "the store of a small cluster keeps its footprint");
+	is(render_store_environment(32), "GOGC=100\n", "that of a large one collects less often");
+}
+
 int main(void)
 {
 	test_bus();
 	test_store();
+	test_environment();
 	test_permissions();
 	test_nothing_changes();
 	test_verbs();

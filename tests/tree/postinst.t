@@ -4,13 +4,15 @@
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 
-mkdir -p "$work/bin" "$work/run/systemd/system" "$work/run/ployz/store"
+mkdir -p "$work/bin" "$work/run/systemd/system" "$work/run/ployz/store" "$work/run/ployz/remotes"
+touch "$work/run/ployz/nats.conf"
 sed -E "/confmodule/d; s,([ =])(/run|/etc)/,\1$work\2/,g; s,/usr/lib/ployz/,$work/bin/," debian/ployz.postinst >"$work/postinst"
 printf '#!/bin/sh\necho systemd 252\n' | tee "$work/bin/systemctl" >"$work/bin/choose-nats-server"
 cat >"$work/bin/deb-systemd-invoke" <<END
 #!/bin/sh
 echo "\$2" >>"$work/units"
 [ "\$2" != ployz-prepare.service ] || printf '\t"%s"\n' "\$SUBJECT" >"$work/run/ployz/store/store.conf"
+[ "\$2" != ployz-prepare.service ] || [ ! -e "$work/remotes" ] || mv "$work/remotes" "$work/run/ployz/remotes/remotes.conf"
 [ "\$2" != "\$KILL_AT" ] || kill -KILL \$PPID
 END
 chmod +x "$work"/bin/*
@@ -29,4 +31,8 @@ is "$(configure b)" 1 'it is restarted if they change'
 is "$(configure b)" 0 'a reinstallation does not restart it again'
 is "$(configure c ployz-leased.service)" 0 'an upgrade is killed before it restarts the store'
 is "$(configure c)" 1 'the repeated upgrade restarts it'
+is "$(grep -cx ployz-nats.service "$work/units")" 0 'the bus keeps running'
+echo 'no_randomize: true' >"$work/remotes"
+configure c >/dev/null
+is "$(grep -cx ployz-nats.service "$work/units")" 1 'it is restarted if the new version lists the stores differently'
 done_testing
