@@ -129,6 +129,14 @@ static void follow_states(struct timerd *timerd)
 	timerd->states = stream_follow_new(timerd->daemon->bus, &options, &ops, timerd);
 }
 
+/* Until there is a schedule or a request, the runs are read only once, which saves a consumer. */
+static void need_states(struct timerd *timerd)
+{
+	timerd->needs_states = true;
+	if (!timerd->states)
+		follow_states(timerd);
+}
+
 int follow_start(struct timerd *timerd)
 {
 	static const struct projection_ops ops = {
@@ -163,15 +171,22 @@ void follow_advance(struct timerd *timerd)
 {
 	const bool quiet = !alerts_count(timerd->alerts) && !timerd->store_in_doubt;
 
-	stream_follow_set_quiet(timerd->states, quiet);
+	if (timerd->timetable.rows.count)
+		need_states(timerd);
+	if (!timerd->needs_states && timerd->states && stream_follow_is_live(timerd->states))
+		stream_follow_free(steal(timerd->states));
+	if (timerd->states)
+		stream_follow_set_quiet(timerd->states, quiet);
 	projection_set_quiet(timerd->projection, quiet);
 }
 
 bool follow_is_fresh(struct timerd *timerd, uint64_t since_usec)
 {
 	const bool log = projection_checked(timerd->projection) >= MAX2(since_usec, 1);
-	const bool states = stream_follow_checked(timerd->states) >= MAX2(since_usec, 1);
+	bool states = false;
 
+	need_states(timerd);
+	states = stream_follow_checked(timerd->states) >= MAX2(since_usec, 1);
 	/* A follower that is not live retries by itself. */
 	if (!log && projection_is_live(timerd->projection))
 		projection_check(timerd->projection);

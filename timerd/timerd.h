@@ -77,6 +77,7 @@ struct timerd {
 	struct own_operator own;
 	struct projection *projection;	   /* of the schedules, heads, operators and members */
 	struct stream_follow *states;	   /* of the runs */
+	bool needs_states;		   /* otherwise `states` may be NULL */
 	struct failure states_lost;	   /* why that follower is not live */
 	struct bus_subscription *position; /* of the log, as leased sees it */
 	bool store_in_doubt;		   /* leased cannot follow the log */
