@@ -10,7 +10,7 @@ struct signin {
 	char *user, *password;
 };
 
-/* Opens a connection on a new loop, and exits on failure. */
+/* Opens a connection on the program's one loop, and exits on failure. */
 static inline struct bus *signin(const char *credentials)
 {
 	static const struct config_row rows[] = {
@@ -25,9 +25,9 @@ static inline struct bus *signin(const char *credentials)
 				       .name = "bench",
 				       .connect_usec = 30000000 };
 	struct bus *bus;
-	sd_event *loop;
+	static sd_event *loop;
 
-	if (loop_new(&loop) < 0)
+	if (!loop && loop_new(&loop) < 0)
 		errx(1, "cannot create the event loop");
 	if (config_read(rows, &who, credentials, true, &failure) < 0)
 		errx(1, "%s", failure.message);

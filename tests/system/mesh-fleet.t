@@ -1,0 +1,11 @@
+#!/bin/sh
+# A simulated machine of tests/bench/fleet has the subscriptions and consumers of a real one.
+. tests/lib/tap.sh
+. tests/lib/fixture.sh
+. tests/lib/nats.sh
+
+need_nats oldest
+run env FLEET=4 COMPARE_ONLY=yes tests/bench/fleet
+exits 0 'both machines have the same subscriptions'
+like "$out" 'has 45 subscriptions and 13 consumers' 'their number has not grown; each one adds to the load of the stores'
+done_testing
