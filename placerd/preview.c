@@ -51,7 +51,8 @@ void preview_keep(struct placerd *placerd, const struct plan_request *request,
 		.plan = codec_copy(&plan_schema, plan),
 		.expiry = timer_new(placerd->daemon->loop, on_expiry, placerd),
 	};
-	timer_arm(placerd->preview->expiry, PREVIEW_USEC);
+	timer_arm(placerd->preview->expiry,
+		  PREVIEW_USEC + bus_allowance_usec(placerd->daemon->bus));
 }
 
 bool preview_answer(struct placerd *placerd, struct bus_call *call,

@@ -358,6 +358,7 @@ struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t
 		.stream = STREAM_INTENT,
 		.filters = filters,
 		.from = STREAM_FROM_LAST_PER_SUBJECT,
+		.eager = true,
 	};
 	struct snapshot *s = placerd->last ? steal(placerd->last) : xcalloc(1, sizeof(*s));
 	struct snapshot_reading *reading = xcalloc(1, sizeof(*reading));
@@ -369,7 +370,7 @@ struct snapshot *snapshot_read(struct placerd *placerd, const char *ns, uint64_t
 	reading->userdata = userdata;
 	reading->completion = deferred_new(placerd->daemon->loop, complete, s);
 	reading->deadline = timer_new(placerd->daemon->loop, on_deadline, s);
-	timer_arm(reading->deadline, SNAPSHOT_USEC);
+	timer_arm(reading->deadline, SNAPSHOT_USEC + bus_allowance_usec(placerd->daemon->bus));
 	reading->follow = stream_follow_new(placerd->daemon->bus, &options, &ops, s);
 	return s;
 }

@@ -8,6 +8,7 @@
 
 #include "lib/base/loop.h"
 #include "lib/bus/bus.h"
+#include "lib/bus/distance.h"
 
 #define STATUS_VERB "status" /* every daemon answers it, without a signature */
 
@@ -72,6 +73,7 @@ struct bus {
 	void *guard_userdata;
 	struct signer *signer; /* NULL: this program's requests are not signed */
 	struct sealer *sealer;
+	struct distance distance;
 };
 
 /* Runs `call` unless `status` is already an error. */
@@ -85,8 +87,8 @@ struct bus {
  * answered. */
 void bus_request_own(struct bus_request *request, void (*destroy)(void *userdata));
 /* Declares that the request may be sent several times; see `resends` in struct bus_options.
- * `subject` and `text` must be those of the request, and are copied. */
-void bus_request_idempotent(struct bus_request *request, const char *subject, const char *text);
+ * `text` must be that of the request, and is copied. */
+void bus_request_idempotent(struct bus_request *request, const char *text);
 void bus_services_free(struct bus *bus);
 
 /* --- bus-handshake.c */

@@ -20,6 +20,9 @@
 #define PING_INTERVAL_MSEC 10000 /* a frozen server is noticed after two unanswered pings */
 #define WRITE_DEADLINE_MSEC 2000 /* limits a blocked publish; well below any watchdog timeout */
 #define HANDOFF_BATCH 256	 /* messages handled in one wake-up of the loop */
+/* Round trips that a time limit grows by. A daemon may ask the store and other daemons in turn. */
+#define STORE_TRIPS 2
+#define DAEMON_TRIPS 8
 
 /* 128 random bits in base64url, so that a client that may publish to this inbox cannot guess a
  * pending reply subject and forge an answer. */
@@ -52,7 +55,10 @@ struct bus_request {
 	struct timer *timer;
 	struct signed_message *signed_; /* NULL: not signed */
 	struct timer *resend;		/* NULL: the request is sent only once */
-	char *subject, *text;		/* what `resend` sends */
+	char *subject;
+	char *text;		 /* what `resend` sends */
+	uint64_t sent_usec;	 /* 0: it was sent again, so its answer measures nothing */
+	uint64_t allowance_usec; /* what the time limit has grown by */
 	bus_reply_fn fn;
 	void *userdata;
 	void (*destroy)(void *userdata); /* frees `userdata` on cancellation; may be NULL */
@@ -130,11 +136,25 @@ void bus_request_own(struct bus_request *request, void (*destroy)(void *userdata
 	request->destroy = destroy;
 }
 
+uint64_t bus_allowance_usec(const struct bus *bus)
+{
+	return DAEMON_TRIPS * distance_usec(&bus->distance, boot_now_usec());
+}
+
+/* The distance is consulted only now, because other answers may have shown it meanwhile. */
 static void on_request_timer(void *userdata)
 {
 	struct bus_request *request = userdata;
+	const uint64_t trips =
+		str_starts(request->subject, SUBJECT_PREFIX) ? DAEMON_TRIPS : STORE_TRIPS;
+	const uint64_t usec = trips * distance_usec(&request->bus->distance, boot_now_usec());
 
-	request_finish(request, request->error, NULL);
+	if (request->error != -ETIMEDOUT || usec <= request->allowance_usec) {
+		request_finish(request, request->error, NULL);
+		return;
+	}
+	timer_arm(request->timer, usec - request->allowance_usec);
+	request->allowance_usec = usec;
 }
 
 static void token_make(char token[static TOKEN_LENGTH + 1])
@@ -152,6 +172,21 @@ static struct bus_requests *requests_of(struct bus *bus, const char *token)
 	return &bus->requests[(unsigned char)token[0] % ARRAY_SIZE(bus->requests)];
 }
 
+static void take_reply(struct bus_request *request, const struct bus_message *reply)
+{
+	const struct distance_sample sample = {
+		.subject = request->subject,
+		.challenged = signed_message_retry(request->bus, request->signed_, reply),
+		.sent_usec = request->sent_usec,
+		.answered_usec = boot_now_usec(),
+	};
+
+	if (request->sent_usec)
+		distance_take(&request->bus->distance, &sample);
+	if (!sample.challenged)
+		request_finish(request, 0, reply);
+}
+
 static void on_reply(const struct bus_message *message, void *userdata)
 {
 	const char *token = strrchr(message->subject, '.');
@@ -163,8 +198,8 @@ static void on_reply(const struct bus_message *message, void *userdata)
 		if (streq(r->token, token)) {
 			if (natsMsg_IsNoResponders(message->native))
 				request_finish(r, -EHOSTUNREACH, NULL);
-			else if (!signed_message_retry(r->bus, r->signed_, message))
-				request_finish(r, 0, message);
+			else
+				take_reply(r, message);
 			return;
 		}
 }
@@ -405,6 +440,8 @@ void bus_request(struct bus *bus, const char *subject, const struct bus_headers 
 	int r;
 
 	request->bus = bus;
+	request->subject = xstrdup(subject);
+	request->sent_usec = boot_now_usec();
 	token_make(request->token);
 	request->number = bus->next_request++;
 	request->fn = fn;
@@ -431,17 +468,17 @@ static void on_resend(void *userdata)
 	int r = bus_publish(request->bus, request->subject, reply, NULL, request->text,
 			    strlen(request->text));
 
+	request->sent_usec = 0;
 	if (r < 0)
 		request_finish(request, r, NULL);
 	else
 		timer_arm(request->resend, RESEND_USEC);
 }
 
-void bus_request_idempotent(struct bus_request *request, const char *subject, const char *text)
+void bus_request_idempotent(struct bus_request *request, const char *text)
 {
 	if (!request->bus->resends)
 		return;
-	request->subject = xstrdup(subject);
 	request->text = xstrdup(text);
 	request->resend = timer_new(request->bus->loop, on_resend, request);
 	timer_arm(request->resend, RESEND_USEC);
@@ -682,6 +719,7 @@ void bus_free(struct bus *bus)
 	sd_event_unref(bus->loop);
 	handoff_retire(bus->handoff);
 	free(bus->watchers);
+	distance_clear(&bus->distance);
 	signer_free(bus->signer);
 	sealer_free(bus->sealer);
 	free(bus->inbox);

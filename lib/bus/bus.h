@@ -3,6 +3,7 @@
  *   subjects    every subject, stream and bucket
  *   scope       what an operator may request
  *   handoff     messages from the threads of nats.c to the loop
+ *   distance    the round trip that time limits allow for
  *   bus         the NATS connection: requests, subscriptions, endpoints, services protocol */
 
 /* The NATS connection.
@@ -130,12 +131,15 @@ void bus_subscription_free(struct bus_subscription *subscription);
  * reply, or with NULL and -EHOSTUNREACH (immediately, if there is no subscriber), -ETIMEDOUT,
  * -ECONNRESET (the connection was lost after the request was sent) or an error from bus_publish().
  * `fn` is never called before bus_request() has returned. *ret (`ret` may be NULL) is valid until
- * `fn` is called. */
+ * `fn` is called. The time limit is for a near cluster, and grows with the measured round trip. */
 struct bus_request;
 typedef void (*bus_reply_fn)(int error, const struct bus_message *reply, void *userdata);
 void bus_request(struct bus *bus, const char *subject, const struct bus_headers *headers,
 		 const void *data, size_t size, uint64_t timeout_usec, bus_reply_fn fn,
 		 void *userdata, struct bus_request **ret);
+/* Returns what the time limit of a request to a daemon grows by; 0 in a near cluster. A timer that
+ * spans requests must add it too. */
+uint64_t bus_allowance_usec(const struct bus *bus);
 void bus_request_cancel(struct bus_request *request);
 static inline void bus_request_cancelp(struct bus_request **request)
 {

@@ -27,12 +27,15 @@
  * record from the store may take seconds. */
 #define CHECKS_MAX 1024
 #define CHECKS_MAX_BYTES (4 * 1024 * 1024)
+#define EARLY_CHECKS_MAX 64 /* with more checks than this, no record is read early */
 
 /* A signed request that is waiting for the operator's record to be read. */
 struct checking {
 	LIST_ENTRY(checking) entry;
 	struct guard *guard;
-	struct bus_call *call;
+	struct bus_call *call;		/* NULL: the client is still signing the challenge */
+	struct timer *expiry;		/* set until then */
+	struct operator_record *record; /* if it has arrived before the call */
 	struct bus_request *request;
 	char *operator_, *challenge, *reply, *text, *signature;
 	char *schedule; /* whose run has sent the request, or NULL */
@@ -59,6 +62,8 @@ static void checking_free(struct checking *c)
 	c->guard->count--;
 	c->guard->bytes -= c->size;
 	bus_request_cancel(c->request);
+	timer_free(c->expiry);
+	operator_record_free(c->record);
 	free(c->operator_);
 	free(c->challenge);
 	free(c->reply);
@@ -333,6 +338,12 @@ static void on_record(const struct failure *failure, const struct stream_entry *
 	void *record = NULL;
 
 	c->request = NULL;
+	if (!c->call) {
+		if (entry)
+			codec_parse(&operator_record_schema, entry->data, entry->size,
+				    CODEC_LENIENT, (void **)&c->record, NULL);
+		return;
+	}
 	if (!entry && !c->mirror) {
 		c->absent = !failure;
 		c->mirror = true;
@@ -364,6 +375,54 @@ static void read_record(struct checking *c)
 
 /* --- incoming requests */
 
+static struct checking *checking_new(struct guard *guard, const struct signed_request *request)
+{
+	struct checking *c = xcalloc(1, sizeof(*c));
+
+	guard->count++;
+	c->guard = guard;
+	c->operator_ = xstrdup(request->operator_);
+	c->reply = xstrdup(request->reply);
+	LIST_INSERT_HEAD(&guard->all, c, entry);
+	return c;
+}
+
+/* These go to every machine, change nothing, and disclose no secret or output. */
+static bool is_listing(const struct bus_call *call)
+{
+	const enum subject_id subject = bus_call_subject(call);
+
+	return subject == SUBJECT_AGENT_LIST || subject == SUBJECT_COPY_LIST ||
+	       subject == SUBJECT_IMAGE_LIST || subject == SUBJECT_ROUTED_ROUTES;
+}
+
+static void on_expiry(void *userdata)
+{
+	checking_free(userdata);
+}
+
+/* Reads the record while the challenge travels. It serves only the repetition of this request, and
+ * only for as long as the read itself could have taken. */
+static void read_early(struct guard *guard, const struct signed_request *request)
+{
+	struct checking *c = checking_new(guard, request);
+
+	c->expiry = timer_new(bus_loop(guard->bus), on_expiry, c);
+	timer_arm(c->expiry, RECORD_USEC);
+	read_record(c);
+}
+
+static struct checking *find_early(const struct guard *guard, const struct signed_request *request)
+{
+	struct checking *c;
+
+	LIST_FOREACH (c, &guard->all, entry)
+		if (!c->call && streq(c->reply, request->reply) &&
+		    streq(c->operator_, request->operator_))
+			return c;
+	return NULL;
+}
+
 static void check_signed(struct guard *guard, struct bus_call *call,
 			 const struct bus_message *message)
 {
@@ -386,6 +445,8 @@ static void check_signed(struct guard *guard, struct bus_call *call,
 		return;
 	}
 	if (!challenge_known(&guard->challenges, request.challenge, boot_now_usec())) {
+		if (is_listing(call) && guard->count < EARLY_CHECKS_MAX)
+			read_early(guard, &request);
 		refuse_outdated(guard, call, request.operator_, request.challenge);
 		return;
 	}
@@ -393,20 +454,21 @@ static void check_signed(struct guard *guard, struct bus_call *call,
 		refuse_overloaded(guard, call);
 		return;
 	}
-	guard->count++;
+	c = is_listing(call) ? find_early(guard, &request) : NULL;
+	if (!c)
+		c = checking_new(guard, &request);
+	timer_free(steal(c->expiry));
 	guard->bytes += message->size;
-	c = xcalloc(1, sizeof(*c));
 	c->size = message->size;
-	c->guard = guard;
 	c->call = call;
-	c->operator_ = xstrdup(request.operator_);
 	c->challenge = xstrdup(request.challenge);
-	c->reply = xstrdup(request.reply);
 	c->signature = xstrdup(signature);
 	c->schedule = xstrdup(request.schedule);
 	c->text = signature_text(&request);
-	LIST_INSERT_HEAD(&guard->all, c, entry);
-	read_record(c);
+	if (c->record)
+		decide(c, c->record);
+	else if (!c->request)
+		read_record(c);
 }
 
 static void on_request(struct bus_call *call, const struct bus_message *message, void *userdata)

@@ -335,7 +335,10 @@ struct held_lease *held_lease_new(struct bus *bus, struct lease_watch *watch,
 				  void *userdata)
 {
 	struct held_lease *held = xcalloc(1, sizeof(*held));
+	const struct lease_seen *seen = NULL;
 
+	if (ops->trusts_watch && lease_watch_is_live(watch))
+		seen = map_get(lease_watch_all(watch), holder->ns);
 	held->bus = bus;
 	held->watch = watch;
 	held->ops = ops;
@@ -345,7 +348,10 @@ struct held_lease *held_lease_new(struct bus *bus, struct lease_watch *watch,
 	held->give_up_usec = boot_now_usec() + LEASE_TAKE_USEC;
 	held->next = timer_new(bus_loop(bus), on_next, held);
 	held->deadline = timer_new(bus_loop(bus), on_deadline, held);
-	read_lease(held);
+	if (seen && seen->lease->state == LEASE_FREE)
+		decide(held, codec_copy(&lease_schema, seen->lease), seen->revision);
+	else
+		read_lease(held);
 	return held;
 }
 

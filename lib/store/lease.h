@@ -65,6 +65,9 @@ struct held_lease_ops {
 	 * taken over at once if its deploy has ended. If this callback is NULL, such a lease is
 	 * never taken over. */
 	bool (*executes)(const char *deploy, void *userdata);
+	/* A lease that the watch shows as free is written without a read. It is for callers that
+	 * the store has just answered, because an unanswered write may be stored later. */
+	bool trusts_watch;
 };
 struct held_lease;
 /* Takes the lease of `holder->ns` for `holder` (machine, incarnation, deploy, verb, operator). */

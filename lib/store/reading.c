@@ -1,4 +1,4 @@
-/* Reads the last entries of several streams, one stream after the other. */
+/* Reads the last entries of several streams at the same time. */
 #include "lib/store/reading.h"
 
 #include "lib/base/loop.h"
@@ -7,8 +7,8 @@
 struct store_reading {
 	struct bus *bus;
 	struct reading_order order;
-	size_t next; /* in order.sources */
-	struct stream_follow *follow;
+	struct stream_follow **follows; /* one for each source */
+	size_t pending;
 	struct deferred *step;
 	struct failure failure;
 	stream_done_fn fn;
@@ -26,36 +26,44 @@ static void on_live(_unused_ uint64_t sequence, void *userdata)
 {
 	struct store_reading *reading = userdata;
 
-	deferred_schedule(reading->step);
+	if (--reading->pending == 0)
+		deferred_schedule(reading->step);
 }
 
 static void on_lost(const struct failure *why, void *userdata)
 {
 	struct store_reading *reading = userdata;
 
-	failure_copy(&reading->failure, why);
+	if (!failure_is_set(&reading->failure))
+		failure_copy(&reading->failure, why);
 	deferred_schedule(reading->step);
 }
 
-static void follow_next(struct store_reading *reading)
+static struct stream_follow *follow(struct store_reading *reading,
+				    const struct reading_source *source)
 {
 	static const struct stream_follow_ops ops = { .entry = on_entry,
 						      .live = on_live,
 						      .lost = on_lost };
-	const struct reading_source *source = &reading->order.sources[reading->next];
 	_cleanup_(strv_freep) char **filters = NULL;
 	struct stream_follow_options options = {
 		.domain = STORE_DOMAIN,
 		.stream = source->stream,
 		.from = STREAM_FROM_LAST_PER_SUBJECT,
 		.once = true,
+		.eager = true,
 	};
 
 	for (const enum subject_id *id = source->subjects; *id != SUBJECT_COUNT; id++)
 		strv_push(&filters, subject_filter(*id));
 	options.filters = (const char *const *)filters;
-	reading->next++;
-	reading->follow = stream_follow_new(reading->bus, &options, &ops, reading);
+	return stream_follow_new(reading->bus, &options, &ops, reading);
+}
+
+static void stop(struct store_reading *reading)
+{
+	for (size_t i = 0; i < reading->order.count; i++)
+		stream_follow_free(steal(reading->follows[i]));
 }
 
 static void step(void *userdata)
@@ -63,14 +71,9 @@ static void step(void *userdata)
 	struct store_reading *reading = userdata;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
-	stream_follow_free(steal(reading->follow));
+	stop(reading);
 	failure_move(&failure, &reading->failure);
-	if (failure_is_set(&failure))
-		reading->fn(&failure, reading->userdata);
-	else if (reading->next == reading->order.count)
-		reading->fn(NULL, reading->userdata);
-	else
-		follow_next(reading);
+	reading->fn(failure_is_set(&failure) ? &failure : NULL, reading->userdata);
 }
 
 struct store_reading *store_reading_new(struct bus *bus, const struct reading_order *order,
@@ -83,7 +86,10 @@ struct store_reading *store_reading_new(struct bus *bus, const struct reading_or
 	reading->fn = fn;
 	reading->userdata = userdata;
 	reading->step = deferred_new(bus_loop(bus), step, reading);
-	follow_next(reading);
+	reading->follows = xcalloc(order->count, sizeof(struct stream_follow *));
+	reading->pending = order->count;
+	for (size_t i = 0; i < order->count; i++)
+		reading->follows[i] = follow(reading, &order->sources[i]);
 	return reading;
 }
 
@@ -91,7 +97,8 @@ void store_reading_free(struct store_reading *reading)
 {
 	if (!reading)
 		return;
-	stream_follow_free(reading->follow);
+	stop(reading);
+	free(reading->follows);
 	deferred_free(reading->step);
 	failure_clear(&reading->failure);
 	free(reading);

@@ -45,6 +45,7 @@ struct stream_follow {
 	uint64_t heartbeat_usec;
 	bool quiet;
 	bool once;
+	bool eager; /* until the first attachment has the stream's state, or has ended */
 	bool headers_only;
 	const struct stream_follow_ops *ops;
 	void *userdata;
@@ -120,7 +121,7 @@ static void detach(struct stream_follow *f)
 	timer_disarm(f->retry);
 	timer_disarm(f->lag);
 	timer_disarm(f->verify);
-	f->attached = f->live = f->checking = false;
+	f->attached = f->live = f->checking = f->eager = false;
 	f->consumer_sequence = 0;
 }
 
@@ -178,6 +179,15 @@ static void lost(struct stream_follow *f, const struct failure *why)
 	leave(f);
 }
 
+/* The stream's state explains a failure best, so an eager attachment is repeated in order. */
+static void request_failed(struct stream_follow *f, const struct failure *why)
+{
+	if (f->eager)
+		stream_follow_kick(f);
+	else
+		lost(f, why);
+}
+
 static void on_silence(void *userdata)
 {
 	struct stream_follow *f = userdata;
@@ -201,7 +211,7 @@ static bool is_complete(const struct stream_follow *f)
 static void lag_arm(struct stream_follow *f)
 {
 	f->lag_last = f->last;
-	timer_arm(f->lag, LAG_USEC);
+	timer_arm(f->lag, LAG_USEC + bus_allowance_usec(f->bus));
 }
 
 /* Completes the attachment or the check if all entries have been delivered. */
@@ -266,7 +276,7 @@ static void on_target(const struct failure *failure, const struct stream_entry *
 
 	target->request = NULL;
 	if (failure) {
-		lost(f, failure);
+		request_failed(f, failure);
 		return;
 	}
 	if (entry)
@@ -420,7 +430,7 @@ static void on_created(int error, const struct bus_message *reply, void *userdat
 	f->creation = NULL;
 	stream_answer(error, reply, f->stream, &json, &failure);
 	if (failure_is_set(&failure)) {
-		lost(f, &failure);
+		request_failed(f, &failure);
 		return;
 	}
 	f->attached = true;
@@ -441,7 +451,7 @@ static void create(struct stream_follow *f)
 		.start = f->last ? f->last + 1 : f->start,
 		.heartbeat_usec = heartbeat_usec(f),
 		.headers_only = f->headers_only,
-		.no_flow_control = lacks_little(f),
+		.no_flow_control = !f->eager && lacks_little(f),
 	};
 	_cleanup_json_ json_t *request = NULL;
 	_cleanup_free_ char *api = NULL, *text = NULL, *more = NULL;
@@ -467,7 +477,7 @@ static void create(struct stream_follow *f)
 	timer_arm(f->silence, heartbeat_usec(f) * 5 / 2);
 	bus_request(f->bus, api, NULL, text, strlen(text), ATTACH_USEC, on_created, f,
 		    &f->creation);
-	bus_request_idempotent(f->creation, api, text);
+	bus_request_idempotent(f->creation, text);
 }
 
 static void begin(struct stream_follow *f)
@@ -575,12 +585,38 @@ static void on_info(const struct failure *failure, const json_t *info, void *use
 	}
 }
 
+/* `head` stays 0, because the leader may have read the filters' last entries before its state. */
+static void on_eager_info(const struct failure *failure, const json_t *info, void *userdata)
+{
+	struct stream_follow *f = userdata;
+
+	f->request = NULL;
+	f->eager = false;
+	if (failure) {
+		lost(f, failure);
+		return;
+	}
+	stream_seen_parse(info, &f->now);
+	if (f->seen.sequence > f->now.sequence) {
+		f->now.sequence = f->seen.sequence;
+		f->now.time_usec = f->seen.time_usec;
+	}
+	stream_seen_copy(&f->seen, &f->now);
+	f->reread = xstrdup(streams_reread(info));
+	check_complete(f);
+}
+
 static void attach(void *userdata)
 {
 	struct stream_follow *f = userdata;
 
 	f->asked_usec = boot_now_usec();
-	stream_info(f->bus, f->domain, f->stream, ATTACH_USEC, on_info, f, &f->request);
+	stream_info(f->bus, f->domain, f->stream, ATTACH_USEC, f->eager ? on_eager_info : on_info,
+		    f, &f->request);
+	if (!f->eager)
+		return;
+	ask_targets(f);
+	create(f);
 }
 
 void stream_follow_kick(struct stream_follow *f)
@@ -640,6 +676,7 @@ struct stream_follow *stream_follow_new(struct bus *bus,
 	f->start = options->from == STREAM_FROM_SEQUENCE ? options->sequence : 0;
 	f->heartbeat_usec = options->heartbeat_usec ? options->heartbeat_usec : HEARTBEAT_USEC;
 	f->once = options->once;
+	f->eager = options->eager && !options->seen && options->from != STREAM_FROM_NEW;
 	f->headers_only = options->headers_only;
 	if (options->seen)
 		stream_seen_copy(&f->seen, options->seen);

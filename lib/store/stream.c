@@ -280,7 +280,7 @@ static void message_get(struct bus *bus, const char *domain, const char *stream,
 	bus_request(bus, api, NULL, text, strlen(text), timeout_usec, on_message, call, &handle);
 	/* Duplicates of a large manifest could saturate a slow link. */
 	if (!streq(stream, STREAM_MANIFESTS))
-		bus_request_idempotent(handle, api, text);
+		bus_request_idempotent(handle, text);
 	bus_request_own(handle, js_call_free);
 	if (ret)
 		*ret = handle;
@@ -348,7 +348,7 @@ static void info_get(struct bus *bus, const char *domain, const char *stream, co
 
 	call->fn.info = fn;
 	bus_request(bus, api, NULL, request, strlen(request), timeout_usec, on_info, call, &handle);
-	bus_request_idempotent(handle, api, request);
+	bus_request_idempotent(handle, request);
 	bus_request_own(handle, js_call_free);
 	if (ret)
 		*ret = handle;

@@ -150,6 +150,10 @@ struct stream_follow_options {
 	uint64_t heartbeat_usec; /* 0: 5 s */
 	/* End after the first `lost` or `live`; retry only if the replica is lagging. */
 	bool once;
+	/* For a reader that a command waits for: the first attachment takes one round trip instead
+	 * of two, and always has flow control. `live` then gets the last matching sequence. It is
+	 * ignored with `seen` or STREAM_FROM_NEW. */
+	bool eager;
 	bool headers_only;		/* entries have empty `data`; `size` is the stored size */
 	const struct stream_seen *seen; /* previously seen state, or NULL; copied */
 };

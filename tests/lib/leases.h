@@ -44,7 +44,7 @@ static inline bool on_executes(const char *deploy, _unused_ void *userdata)
 	return executes && streq(deploy, "d1");
 }
 
-static const struct held_lease_ops ops = { on_changed, on_renewed, on_waiting, on_executes };
+static const struct held_lease_ops ops = { on_changed, on_renewed, on_waiting, on_executes, false };
 static const struct held_lease_ops few_ops = { .changed = on_changed };
 
 static inline void on_seen(const struct lease *lease, uint64_t revision, _unused_ void *userdata)

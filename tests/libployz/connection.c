@@ -449,13 +449,13 @@ static void test_resend(void)
 	HOLDS(bus_subscribe(bus, "q.lossy", on_lossy, &received, &lossy) == 0);
 	count = 0;
 	request(&asked, "q.lossy", "read", 2000000);
-	bus_request_idempotent(asked.handle, "q.lossy", "read");
+	bus_request_idempotent(asked.handle, "read");
 	ok(until(1) && asked.error == -ETIMEDOUT && received == 1,
 	   "an idempotent request is sent once by default");
 	bus->resends = true;
 	count = received = 0;
 	request(&asked, "q.lossy", "read", PATIENCE_USEC);
-	bus_request_idempotent(asked.handle, "q.lossy", "read");
+	bus_request_idempotent(asked.handle, "read");
 	ok(until(1) && streq(asked.data, "read") && received == 2,
 	   "with `resends`, it is sent again until it is answered");
 	bus->resends = false;

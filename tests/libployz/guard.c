@@ -21,8 +21,9 @@
 
 static struct store_stream *store, *mirror;
 static struct guard *guard;
-static char *served;	      /* `deploy by ada`; NULL: no handler was called */
-static uint64_t reading_usec; /* passes before the store answers */
+static char *served;		    /* `deploy by ada`; NULL: no handler was called */
+static uint64_t reading_usec;	    /* passes before the store answers */
+static void (*while_signing)(void); /* runs before a request is repeated; may be NULL */
 
 static void on_deploy(struct bus_call *call, void *request, _unused_ void *userdata)
 {
@@ -44,6 +45,7 @@ static const struct bus_endpoint endpoints[] = {
 	{ SUBJECT_DEPLOY, on_deploy },
 	{ SUBJECT_LEASE_LIST, on_other },
 	{ SUBJECT_AGENT_STOP, on_other },
+	{ SUBJECT_AGENT_LIST, on_other },
 };
 
 static void put(struct store_stream *stream, const char *name, const char *private_key,
@@ -148,6 +150,8 @@ static void request_as(const char *operator_, const char *key, const char *subje
 	copy_headers(&headers, keys, values);
 	again = signed_message_retry(&fake_bus, message, &answer);
 	free_headers(keys, values);
+	if (again && while_signing)
+		while_signing();
 	if (again)
 		carry(subject, reply, data);
 	signed_message_free(message);
@@ -352,6 +356,46 @@ static void test_crowd(void)
 	end();
 }
 
+static void remove_ada(void)
+{
+	put(store, "ada", NULL, NULL);
+}
+
+static void remove_ada_and_wait(void)
+{
+	remove_ada();
+	store_pass(SECONDS(1.1));
+}
+
+static void test_early(void)
+{
+	static const char listing[] = "ployz.v1.m1.leased.list";
+
+	begin();
+	request_as("ada", ADA, listing, "{}");
+	ok(served && store_n_reads == 1,
+	   "a listing uses the record that was read during its challenge");
+	request_as("ada", BOB, listing, "{}");
+	ok(!served, "refused: a listing with another key (signature)");
+	remove_ada();
+	request_as("ada", ADA, listing, "{}");
+	ok(!served, "refused: the next listing of a removed operator (signature)");
+	end();
+	begin();
+	while_signing = remove_ada_and_wait;
+	request_as("ada", ADA, listing, "{}");
+	ok(!served && answer_has("does not exist"),
+	   "refused: a listing whose signature is held back until after the removal (signature)");
+	end();
+	begin();
+	while_signing = remove_ada;
+	request_as("ada", ADA, DEPLOY, SHOP);
+	ok(!served && answer_has("does not exist"),
+	   "refused: a change whose operator is removed during the challenge (signature)");
+	while_signing = NULL;
+	end();
+}
+
 int main(void)
 {
 	test_requests();
@@ -360,5 +404,6 @@ int main(void)
 	test_expiry();
 	test_store();
 	test_crowd();
+	test_early();
 	return tap_done();
 }

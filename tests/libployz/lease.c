@@ -751,6 +751,32 @@ static void test_release(void)
 	held_lease_free(NULL);
 }
 
+static void test_watch(void)
+{
+	static const struct held_lease_ops trusting = { .changed = on_changed,
+							.trusts_watch = true };
+
+	begin();
+	put_free();
+	store_run();
+	store_reads = STORE_SILENT;
+	held = held_lease_new(&fake_bus, watch, &holder, &trusting, NULL);
+	store_run();
+	ok(stored_is(LEASE_HELD, 2, "d1"), "a lease that the watch shows as free needs no read");
+	end();
+
+	begin();
+	put_free();
+	store_run();
+	store_mute = true;
+	put_held();
+	held = held_lease_new(&fake_bus, watch, &holder, &trusting, NULL);
+	store_pass(S(1));
+	ok(held_lease_state(held) == HELD_REFUSED && stored_is(LEASE_HELD, 3, "d0"),
+	   "a watch that is behind takes no lease from its holder");
+	end();
+}
+
 int main(void)
 {
 	blocks_begin();
@@ -766,5 +792,6 @@ int main(void)
 	test_raise();
 	test_write_under_way();
 	test_release();
+	test_watch();
 	return tap_done();
 }

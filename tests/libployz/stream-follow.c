@@ -561,6 +561,32 @@ static void test_flow_control(void)
 	follow_end();
 }
 
+static void test_eager(void)
+{
+	const struct stream_follow_options options = {
+		.domain = "ployz", .stream = "PLOYZ_INTENT", .filters = members, .eager = true
+	};
+
+	follow_begin();
+	fill();
+	follow = stream_follow_new(&fake_bus, &options, &follow_ops, NULL);
+	store_run();
+	ok(has_heard("3 4 L4 "), "an eager follower is live as of its last entry");
+	ok(strstr(store_last_creation, "\"flow_control\":true"), "it has flow control");
+	follow_end();
+
+	follow_begin();
+	fill();
+	store_infos = STORE_SILENT;
+	follow = stream_follow_new(&fake_bus, &options, &follow_ops, NULL);
+	store_run();
+	ok(has_heard("3 4 "), "it gets entries before the stream's state, but is not live");
+	store_infos = STORE_ANSWERS;
+	store_pass(S(6));
+	ok(has_heard("L5 "), "its next attachment continues after them");
+	follow_end();
+}
+
 int main(void)
 {
 	blocks_begin();
@@ -572,5 +598,6 @@ int main(void)
 	test_silence();
 	test_quiet();
 	test_flow_control();
+	test_eager();
 	return tap_done();
 }

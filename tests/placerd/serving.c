@@ -132,6 +132,11 @@ void stream_at(_unused_ struct bus *bus, _unused_ const char *domain, const char
 	(*ret)->entry = fn;
 }
 
+uint64_t bus_allowance_usec(_unused_ const struct bus *bus)
+{
+	return 0;
+}
+
 struct stream_follow *stream_follow_new(_unused_ struct bus *bus,
 					const struct stream_follow_options *options,
 					const struct stream_follow_ops *ops, void *userdata)

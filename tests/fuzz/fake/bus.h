@@ -154,8 +154,7 @@ void bus_request(struct bus *bus, const char *subject, const struct bus_headers 
 		*ret = request;
 }
 
-void bus_request_idempotent(_unused_ struct bus_request *request, _unused_ const char *subject,
-			    _unused_ const char *text)
+void bus_request_idempotent(_unused_ struct bus_request *request, _unused_ const char *text)
 {
 }
 
@@ -202,6 +201,11 @@ static void fake_timed_out(void *userdata)
 	request->destroy = NULL;
 	bus_request_cancel(request);
 	fn(error, NULL, asker);
+}
+
+uint64_t bus_allowance_usec(_unused_ const struct bus *bus)
+{
+	return 0;
 }
 
 sd_event *bus_loop(_unused_ const struct bus *bus)
