@@ -196,17 +196,19 @@ int await_raw_entry(struct ployzctl *ctl, const struct entry_query *query,
 	return r;
 }
 
-int await_entry(struct ployzctl *ctl, const char *stream, const char *subject, uint64_t sequence,
-		const struct codec_schema *schema, void *ret, struct failure *failure)
+int await_decode(const struct machine_answer *answer, const struct codec_schema *schema, void *ret,
+		 struct failure *failure)
 {
-	const struct entry_query query = { .stream = stream,
-					   .subject = subject,
-					   .sequence = sequence };
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
-	_cleanup_free_ struct stream_entry *entry = NULL;
+	const struct stream_entry *entry = answer->entry;
 	void *object = NULL;
-	int r = await_raw_entry(ctl, &query, &entry, failure);
+	int r = 0;
 
+	if (failure_is_set(&answer->failure)) {
+		failure_copy(&why, &answer->failure);
+		failure_move(failure, &why);
+		r = -EREMOTEIO;
+	}
 	if (entry &&
 	    codec_parse(schema, entry->data, entry->size, CODEC_LENIENT, &object, &why) < 0) {
 		failure_set(failure, FAILURE_REFUSED,
@@ -218,6 +220,21 @@ int await_entry(struct ployzctl *ctl, const char *stream, const char *subject, u
 	}
 	memcpy(ret, &object, sizeof(object));
 	return r;
+}
+
+int await_entry(struct ployzctl *ctl, const char *stream, const char *subject, uint64_t sequence,
+		const struct codec_schema *schema, void *ret, struct failure *failure)
+{
+	const struct entry_query query = { .stream = stream,
+					   .subject = subject,
+					   .sequence = sequence };
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+
+	memset(ret, 0, sizeof(void *));
+	answers_ask_entry(ctl, &answers, &query);
+	if (await_answers(ctl, &answers) < 0)
+		return -EINTR;
+	return await_decode(answers.items, schema, ret, failure);
 }
 
 /* --- reads of the store that end with a callback of lib/store */
@@ -273,16 +290,6 @@ int await_stream(struct ployzctl *ctl, const char *stream, uint64_t timeout_usec
 	return r;
 }
 
-int await_generation(struct ployzctl *ctl, uint64_t timeout_usec, int64_t *ret,
-		     struct failure *failure)
-{
-	_cleanup_(stream_seen_clear) struct stream_seen seen = { 0 };
-	const int r = await_stream(ctl, STREAM_INTENT, timeout_usec, &seen, failure);
-
-	*ret = seen.generation;
-	return r;
-}
-
 int await_keyring(struct ployzctl *ctl, enum keyring_part part, struct keyring *ret,
 		  struct failure *failure)
 {
@@ -311,16 +318,32 @@ static void on_live(uint64_t sequence, void *userdata)
 	read->done = true;
 }
 
+struct scanning {
+	struct ployzctl *ctl;
+	struct read read;
+	struct stream_follow *follow;
+	struct timer *timer;
+	bool extended; /* the time limit has grown with the round trip */
+};
+
 static void on_timeout(void *userdata)
 {
-	struct read *read = userdata;
+	struct scanning *scanning = userdata;
+	struct read *read = &scanning->read;
 
+	if (read->done)
+		return;
+	if (!scanning->extended) {
+		scanning->extended = true;
+		timer_arm(scanning->timer, bus_allowance_usec(scanning->ctl->bus));
+		return;
+	}
 	failure_set(&read->failure, FAILURE_TIMEOUT, NEXT_STATUS,
 		    "cannot read stream %s: it does not answer in time", read->scan->stream);
 	read->done = true;
 }
 
-int await_scan(struct ployzctl *ctl, struct stream_scan *scan, struct failure *failure)
+struct scanning *scanning_new(struct ployzctl *ctl, struct stream_scan *scan)
 {
 	static const struct stream_follow_ops ops = { .entry = on_entry,
 						      .live = on_live,
@@ -332,19 +355,43 @@ int await_scan(struct ployzctl *ctl, struct stream_scan *scan, struct failure *f
 		.from = scan->from,
 		.sequence = scan->sequence,
 		.once = true,
+		.eager = true,
 	};
-	struct read read = { .scan = scan };
-	_cleanup_(timer_freep) struct timer *timer = timer_new(ctl->loop, on_timeout, &read);
-	_cleanup_(stream_follow_freep) struct stream_follow *follow =
-		stream_follow_new(ctl->bus, &options, &ops, &read);
-	int r;
+	struct scanning *scanning = xcalloc(1, sizeof(*scanning));
 
+	scanning->ctl = ctl;
+	scanning->read.scan = scan;
+	scanning->follow = stream_follow_new(ctl->bus, &options, &ops, &scanning->read);
+	scanning->timer = timer_new(ctl->loop, on_timeout, scanning);
 	if (scan->timeout_usec)
-		timer_arm(timer, scan->timeout_usec);
-	r = await_read(ctl, &read, failure);
+		timer_arm(scanning->timer, scan->timeout_usec);
+	return scanning;
+}
+
+void scanning_free(struct scanning *scanning)
+{
+	if (!scanning)
+		return;
+	stream_follow_free(scanning->follow);
+	timer_free(scanning->timer);
+	failure_clear(&scanning->read.failure);
+	free(scanning);
+}
+
+int await_scanning(struct scanning *scanning, struct failure *failure)
+{
+	const int r = await_read(scanning->ctl, &scanning->read, failure);
+
 	if (r == 0)
-		scan->generation = stream_follow_seen(follow)->generation;
+		scanning->read.scan->generation = stream_follow_seen(scanning->follow)->generation;
 	return r;
+}
+
+int await_scan(struct ployzctl *ctl, struct stream_scan *scan, struct failure *failure)
+{
+	_cleanup_(scanning_freep) struct scanning *scanning = scanning_new(ctl, scan);
+
+	return await_scanning(scanning, failure);
 }
 
 struct record_target {

@@ -99,9 +99,6 @@ int await_raw_entry(struct ployzctl *ctl, const struct entry_query *query,
  * is the decoded entry, which the caller owns, or NULL if there is none. */
 int await_entry(struct ployzctl *ctl, const char *stream, const char *subject, uint64_t sequence,
 		const struct codec_schema *schema, void *ret, struct failure *failure);
-/* Sets *ret to the store's generation. */
-int await_generation(struct ployzctl *ctl, uint64_t timeout_usec, int64_t *ret,
-		     struct failure *failure);
 /* Reads the state of one of the store's streams. The caller clears `ret`. */
 int await_stream(struct ployzctl *ctl, const char *stream, uint64_t timeout_usec,
 		 struct stream_seen *ret, struct failure *failure);
@@ -122,6 +119,15 @@ struct stream_scan {
 	int64_t generation;
 };
 int await_scan(struct ployzctl *ctl, struct stream_scan *scan, struct failure *failure);
+/* The two halves of await_scan(), for scans that run at the same time. `scan` is borrowed. */
+struct scanning;
+struct scanning *scanning_new(struct ployzctl *ctl, struct stream_scan *scan);
+int await_scanning(struct scanning *scanning, struct failure *failure);
+void scanning_free(struct scanning *scanning);
+DEFINE_CLEANUP(struct scanning, scanning_free);
+/* Decodes the entry in an answer to answers_ask_entry(), with the results of await_entry(). */
+int await_decode(const struct machine_answer *answer, const struct codec_schema *schema, void *ret,
+		 struct failure *failure);
 struct record_query {
 	const char *domain, *stream;
 	const enum subject_id *subjects; /* ends with SUBJECT_COUNT */

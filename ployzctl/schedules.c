@@ -67,11 +67,18 @@ int schedules_read_offsite(struct ployzctl *ctl, struct offsite_state **ret,
 	_cleanup_free_ char *subject = subject_make(SUBJECT_OFFSITE_STATE, NULL, NULL);
 	_cleanup_free_ char *saved = subject_make(SUBJECT_OFFSITE_SAVED, NULL, NULL);
 	_cleanup_(offsite_state_freep) struct offsite_state *state = NULL, *logged = NULL;
-	int r = await_entry(ctl, STREAM_STATUS, subject, 0, &offsite_state_schema, &state, failure);
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+	int r = 0;
 
+	answers_ask_entry(ctl, &answers,
+			  &(struct entry_query){ .stream = STREAM_STATUS, .subject = subject });
+	answers_ask_entry(ctl, &answers,
+			  &(struct entry_query){ .stream = STREAM_INTENT, .subject = saved });
+	r = await_answers(ctl, &answers);
 	if (r == 0)
-		r = await_entry(ctl, STREAM_INTENT, saved, 0, &offsite_state_schema, &logged,
-				failure);
+		r = await_decode(&answers.items[0], &offsite_state_schema, &state, failure);
+	if (r == 0)
+		r = await_decode(&answers.items[1], &offsite_state_schema, &logged, failure);
 	if (r < 0)
 		return r;
 	offsite_catch_up(&state, logged);

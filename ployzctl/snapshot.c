@@ -46,6 +46,7 @@ static void take_alert(struct snapshot *snapshot, const struct stream_entry *ent
 struct snapshot_reading {
 	struct snapshot *snapshot;
 	const struct snapshot_tap *tap; /* may be NULL */
+	bool in_order;			/* the facts are read after the log */
 };
 
 static void take_entry(const struct stream_entry *entry, void *target)
@@ -159,25 +160,44 @@ const char *snapshot_domain(const struct ployzctl *ctl, const struct snapshot *s
 	return snapshot->mirror ? ctl->local : STORE_DOMAIN;
 }
 
-static int read_streams(struct ployzctl *ctl, struct snapshot *snapshot,
-			const struct snapshot_tap *tap, struct failure *failure)
+/* Whether a deploy has committed between the reads of the two streams. */
+static bool lacks_facts(const struct snapshot *snapshot)
 {
-	struct snapshot_reading reading = { snapshot, tap };
-	struct stream_scan scan = { .domain = snapshot_domain(ctl, snapshot),
-				    .stream = STREAM_INTENT,
-				    .from = STREAM_FROM_LAST_PER_SUBJECT,
-				    .take = take_entry,
-				    .target = &reading };
-	int r = await_scan(ctl, &scan, failure);
+	for (size_t i = 0; i < snapshot->n_heads; i++)
+		if (snapshot->heads[i].head->generation == snapshot->applied.generation &&
+		    snapshot->heads[i].head->facts > snapshot->applied.facts)
+			return true;
+	return false;
+}
 
-	if (r < 0)
-		return r;
-	snapshot->applied.intent = (int64_t)scan.last;
-	if (snapshot->mirror)
-		snapshot->applied.generation = scan.generation;
-	scan.stream = STREAM_FACTS;
-	r = await_scan(ctl, &scan, failure);
-	snapshot->applied.facts = (int64_t)scan.last;
+/* `usec` limits the wait for the first answer of the store. */
+static int read_streams(struct ployzctl *ctl, struct snapshot_reading *reading, uint64_t usec,
+			struct failure *failure)
+{
+	struct snapshot *snapshot = reading->snapshot;
+	struct stream_scan intent = { .domain = snapshot_domain(ctl, snapshot),
+				      .stream = STREAM_INTENT,
+				      .from = STREAM_FROM_LAST_PER_SUBJECT,
+				      .take = take_entry,
+				      .target = reading };
+	struct stream_scan facts = intent;
+	_cleanup_(scanning_freep) struct scanning *first = scanning_new(ctl, &intent),
+						  *second = NULL;
+	_cleanup_(stream_seen_clear) struct stream_seen seen = { 0 };
+	int r = 0;
+
+	facts.stream = STREAM_FACTS;
+	if (!reading->in_order) {
+		second = scanning_new(ctl, &facts);
+		r = await_stream(ctl, STREAM_INTENT, usec, &seen, failure);
+	}
+	if (r == 0)
+		r = await_scanning(first, failure);
+	if (r == 0)
+		r = second ? await_scanning(second, failure) : await_scan(ctl, &facts, failure);
+	snapshot->applied = (struct watermark){ .generation = intent.generation,
+						.intent = (int64_t)intent.last,
+						.facts = (int64_t)facts.last };
 	return r;
 }
 
@@ -186,16 +206,21 @@ int snapshot_read_tapped(struct ployzctl *ctl, uint64_t usec, const struct snaps
 {
 	_cleanup_(failure_clear) struct failure why = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = xcalloc(1, sizeof(*snapshot));
-	int r = await_generation(ctl, usec, &snapshot->applied.generation, &why);
+	struct snapshot_reading reading = { .snapshot = snapshot, .tap = tap };
+	int r = read_streams(ctl, &reading, usec, &why);
 
-	if (r == 0)
-		r = read_streams(ctl, snapshot, tap, &why);
+	reading.in_order = true;
+	if (r == 0 && lacks_facts(snapshot)) {
+		snapshot_clear(snapshot);
+		r = read_streams(ctl, &reading, usec, &why);
+	}
 	if (r < 0 && r != -EINTR) {
 		terminal_line(stderr, "ployzctl: %s; reading this machine's local mirrors",
 			      why.message);
 		snapshot_clear(snapshot);
 		snapshot->mirror = true;
-		r = read_streams(ctl, snapshot, NULL, failure);
+		reading.tap = NULL;
+		r = read_streams(ctl, &reading, usec, failure);
 	}
 	if (r < 0)
 		return r;

@@ -153,7 +153,7 @@ static void ask_index(const struct status *status, struct requests *requests)
 						      .ns = (char *)status->history_ns,
 						      .counts = status->extent == EXTENT_COUNTS };
 
-	if (!is_brief(status) || status->snapshot->mirror)
+	if (!is_brief(status) || status->snapshot->mirror || requests->index.count)
 		return;
 	for (size_t i = 0; i < requests->daemons.count; i++) {
 		const struct machine_answer *answer = &requests->daemons.items[i];
@@ -410,6 +410,7 @@ int status_gather(struct status *status, struct failure *failure)
 	ask_all(status, &requests);
 	store_answers = read_meanwhile(status);
 	status->census.offsite_unknown = !store_answers || status->offsite_error;
+	ask_index(status, &requests);
 	if (census_finish(&status->census) < 0 || await_answers(ctl, &requests.daemons) < 0)
 		return -EINTR;
 	ask_index(status, &requests);
@@ -424,6 +425,8 @@ int status_gather(struct status *status, struct failure *failure)
 	if (await_all(status, &requests) < 0)
 		return -EINTR;
 	take_all(status, &requests);
+	if (requests.pings_end_usec)
+		requests.pings_end_usec += bus_allowance_usec(ctl->bus);
 	if (await_condition(ctl, has_versions, status, requests.pings_end_usec) < 0)
 		return -EINTR;
 	status_gather_traffic(status);
