@@ -216,13 +216,9 @@ static void execute_unlock(struct bus_call *call, void *object, void *userdata)
 static void execute_prepare(struct bus_call *call, void *object, void *userdata)
 {
 	struct agentd *agentd = userdata;
-	struct agent_prepared answer;
 
-	if (!engine_available(call, agentd))
-		return;
-	images_prepare(agentd->images, object, &answer);
-	bus_call_ok(call, &answer);
-	codec_clear(&agent_prepared_schema, &answer);
+	if (engine_available(call, agentd))
+		images_prepare(agentd->images, object, call);
 }
 
 static struct control *control_of_order(struct agentd *agentd, const struct agent_start *order)

@@ -44,7 +44,7 @@ struct images;
 struct images *images_new(struct agentd *agentd);
 void images_free(struct images *images);
 void images_prepare(struct images *images, const struct agent_prepare *order,
-		    struct agent_prepared *ret);
+		    struct bus_call *call);
 void images_forget(struct images *images, const char *ns);
 /* Serves image.copy: copies the image from the requested machine unless it is already present. */
 void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret);

@@ -4,6 +4,8 @@
 #include "agentd/agentd.h"
 
 #define PULL_LINE_MAX (64 * 1024)
+/* The first request waits this long for an image that is here, which saves a second request. */
+#define FIRST_ANSWER_USEC 200000ULL
 
 /* A job that fetches one image for one deploy; a repeated request returns the job's progress.
  * Services that use the same image may have different `pull` settings. */
@@ -33,8 +35,10 @@ struct image_job {
 	struct origin_check *check;
 	struct engine_request *request;
 	struct engine_request *pulling;
-	struct timer *idle; /* fires when the pull produces no output */
-	uint64_t idle_usec; /* time without output */
+	struct timer *idle;    /* fires when the pull produces no output */
+	uint64_t idle_usec;    /* time without output */
+	struct bus_call *call; /* the first request, until it is answered */
+	struct timer *answer;
 	struct copy *copy;
 	struct pull_layers layers;
 	struct strbuf line;
@@ -54,10 +58,43 @@ struct images *images_new(struct agentd *agentd)
 	return images;
 }
 
+static void sum(const struct image_job *job, int64_t *ret_done, int64_t *ret_total)
+{
+	if (job->copy)
+		copy_sum(job->copy, ret_done, ret_total);
+	else
+		pull_sum(&job->layers, ret_done, ret_total);
+}
+
+static void answer_job(const struct image_job *job, struct agent_prepared *ret)
+{
+	codec_init(&agent_prepared_schema, ret);
+	ret->state = job->state;
+	ret->digest = xstrdup(job->digest);
+	ret->reference = xstrdup(job->reference);
+	ret->reason = xstrdup(job->reason);
+	ret->seen = codec_copy(&image_seen_schema, job->seen);
+	sum(job, &ret->done_bytes, &ret->total_bytes);
+}
+
+static void answer_call(void *userdata)
+{
+	struct image_job *job = userdata;
+	struct agent_prepared answer;
+
+	if (!job->call)
+		return;
+	answer_job(job, &answer);
+	bus_call_ok(steal(job->call), &answer);
+	codec_clear(&agent_prepared_schema, &answer);
+}
+
 static void job_free(void *p)
 {
 	struct image_job *job = p;
 
+	answer_call(job);
+	timer_free(job->answer);
 	image_lookup_cancel(job->lookup);
 	origin_check_free(job->check);
 	engine_cancel(job->request);
@@ -117,14 +154,6 @@ void images_forget(struct images *images, const char *ns)
 	forget_jobs(images, ns, NULL);
 }
 
-static void sum(const struct image_job *job, int64_t *ret_done, int64_t *ret_total)
-{
-	if (job->copy)
-		copy_sum(job->copy, ret_done, ret_total);
-	else
-		pull_sum(&job->layers, ret_done, ret_total);
-}
-
 static void report(struct image_job *job, const char *message)
 {
 	static const enum progress_state states[] = {
@@ -146,6 +175,7 @@ static void report(struct image_job *job, const char *message)
 	sum(job, &progress.done_bytes, &progress.total_bytes);
 	progress_send(job->images->agentd, job->deploy, &progress);
 	codec_clear(&progress_schema, &progress);
+	answer_call(job);
 }
 
 static void fail(struct image_job *job, char *reason)
@@ -593,17 +623,6 @@ static void start(struct image_job *job)
 		inspect(job, job->image, on_local);
 }
 
-static void answer_job(const struct image_job *job, struct agent_prepared *ret)
-{
-	codec_init(&agent_prepared_schema, ret);
-	ret->state = job->state;
-	ret->digest = xstrdup(job->digest);
-	ret->reference = xstrdup(job->reference);
-	ret->reason = xstrdup(job->reason);
-	ret->seen = codec_copy(&image_seen_schema, job->seen);
-	sum(job, &ret->done_bytes, &ret->total_bytes);
-}
-
 /* Returns the job with this key, or NULL. A copy of the same image that an earlier command has
  * begun gets the key, so that it does not begin again. */
 static struct image_job *find_job(struct images *images, const char *key,
@@ -626,8 +645,7 @@ static struct image_job *find_job(struct images *images, const char *key,
 	return found;
 }
 
-void images_prepare(struct images *images, const struct agent_prepare *order,
-		    struct agent_prepared *ret)
+void images_prepare(struct images *images, const struct agent_prepare *order, struct bus_call *call)
 {
 	_cleanup_free_ char *key = xasprintf("%s/%s/%d/%s", order->command.ns,
 					     order->command.deploy, order->pull, order->image);
@@ -657,7 +675,14 @@ void images_prepare(struct images *images, const struct agent_prepare *order,
 		else
 			start(job);
 	}
-	answer_job(job, ret);
+	answer_call(job);
+	job->call = call;
+	if (job->answer || job->reported) {
+		answer_call(job);
+		return;
+	}
+	job->answer = timer_new(images->agentd->daemon->loop, answer_call, job);
+	timer_arm(job->answer, FIRST_ANSWER_USEC);
 }
 
 void images_copy(struct images *images, const struct image_copy *order, struct agent_prepared *ret)

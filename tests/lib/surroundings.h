@@ -130,6 +130,7 @@ void bus_call_ok(struct bus_call *call, const void *object)
 		object ? codec_encode(subjects[call->subject].reply, object) : json_object();
 
 	call->reply->given = true;
+	free(call->reply->text);
 	call->reply->text = json_text(json);
 	call_end(call);
 }
