@@ -186,8 +186,15 @@ static void on_attach(struct bus_call *call, void *request, void *userdata)
 	const struct deploy_ref *ref = request;
 	struct leased *leased = userdata;
 	const struct deploy *record = execution_record(leased, ref->deploy);
+	const struct execution *execution = execution_find(leased, ref->deploy);
 
 	readers_add(leased, ref->deploy, ref->ns, call);
+	/* The client asks again, so that its next command finds the lease free. */
+	if (execution && !execution->rollout->ended &&
+	    deploy_phase_is_end((enum deploy_phase)execution->rollout->record->phase)) {
+		bus_call_ok(call, &(struct deploy_accepted){ .deploy = ref->deploy });
+		return;
+	}
 	if (record && record->phase != DEPLOY_UNKNOWN) {
 		answer_record(call, record, ref->ns);
 		return;

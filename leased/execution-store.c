@@ -110,6 +110,7 @@ static void follow(struct store_read *read, const char *const *filters, enum str
 		.filters = filters,
 		.from = from,
 		.once = true,
+		.eager = true,
 	};
 	struct reading *reading = reading_new(read);
 	struct bus *bus = bus_of(read->rollout);

@@ -70,6 +70,7 @@ static void lease_take(struct rollout *r)
 		.renewed = on_lease_renewed,
 		.waiting = on_lease_waiting,
 		.executes = executes,
+		.trusts_watch = true,
 	};
 	struct execution *execution = of(r);
 	_cleanup_free_ char *now = time_format(time_now_usec());
@@ -274,6 +275,7 @@ static void on_poll(void *userdata)
 	struct execution *execution = userdata;
 
 	rollout_poll(execution->rollout, boot_now_usec());
+	record_report(execution);
 	if (is_finished(execution))
 		finish(execution);
 }
@@ -315,6 +317,7 @@ struct execution *execution_new(struct leased *leased, const struct deploy_reque
 	execution->poll = deferred_new(leased->daemon->loop, on_poll, execution);
 	execution->tick = timer_new(leased->daemon->loop, on_tick, execution);
 	execution->rollout = rollout_new(&ops, execution, leased->machine, request);
+	execution->rollout->ahead = ahead_new();
 	error = bus_subscribe(leased->daemon->bus, subject, on_progress, execution,
 			      &execution->progress);
 	if (error < 0)

@@ -152,6 +152,8 @@ void execution_extend_write(struct execution *execution);
 
 /* --- record.c: the durable status record, and progress events */
 void record_write(struct execution *execution, bool final);
+/* Reports the outcome once the rollout has ended and its record is written. */
+void record_report(struct execution *execution);
 void record_writer_free(struct record_writer *writer);
 /* Marks another deploy's record as ended, unless it has already ended. Failures are not retried. */
 void record_close(struct execution *execution, const char *deploy, enum deploy_phase phase,

@@ -9,8 +9,10 @@ struct record_writer {
 	struct execution *execution;
 	struct bus_request *request;
 	struct timer *retry_timer;
-	struct reclaim *reclaim; /* the last step, after the final record is stored */
+	struct reclaim *reclaim; /* runs while the final record is written */
 	struct timer *reclaim_timer;
+	bool reclaiming;
+	bool settled; /* the final record is stored, or will not be */
 	bool dirty;
 	bool final;	/* the outcome is reported once this record is stored */
 	bool repeating; /* a failure to store the record has been logged */
@@ -19,16 +21,21 @@ struct record_writer {
 
 static void send(void *userdata);
 
-static void report_end(struct record_writer *writer)
+void record_report(struct execution *execution)
 {
-	struct execution *execution = writer->execution;
+	const struct record_writer *writer = execution->writer;
 	const struct rollout *r = execution->rollout;
 
+	if (execution->reported || !r->ended || !writer->settled || writer->reclaiming)
+		return;
 	progress_send_end(execution->leased, r->record, r->now_usec - r->began_usec);
-	/* The execution must not be freed inside one of its own callbacks, so the next poll frees
-	 * it. */
 	execution->reported = true;
-	deferred_schedule(execution->poll);
+}
+
+static void settle(struct record_writer *writer)
+{
+	writer->settled = true;
+	deferred_schedule(writer->execution->poll);
 }
 
 /* Without progress, ployzctl would read the final record and exit before the compaction ends. */
@@ -50,13 +57,15 @@ static void on_reclaimed(const char *report, void *userdata)
 	timer_disarm(writer->reclaim_timer);
 	if (report)
 		rollout_note(writer->execution->rollout, "%s", report);
-	report_end(writer);
+	writer->reclaiming = false;
+	deferred_schedule(writer->execution->poll);
 }
 
 static void make_room(struct record_writer *writer)
 {
 	struct leased *leased = writer->execution->leased;
 
+	writer->reclaiming = true;
 	writer->reclaim = reclaim_start(leased, false, on_reclaimed, writer);
 	writer->reclaim_timer = timer_new(leased->daemon->loop, on_reclaiming, writer);
 	timer_arm(writer->reclaim_timer, REPEAT_USEC);
@@ -69,7 +78,7 @@ static void repeat(struct record_writer *writer, const struct failure *why)
 			    writer->execution->rollout->request->deploy, why->message);
 	writer->repeating = true;
 	if (writer->final && ++writer->tries >= RECORD_TRIES)
-		report_end(writer);
+		settle(writer);
 	else
 		timer_arm(writer->retry_timer, CAS_REPEAT_USEC);
 }
@@ -88,7 +97,7 @@ static void on_recorded(enum stream_outcome outcome, _unused_ uint64_t sequence,
 	if (writer->dirty)
 		send(writer);
 	else if (writer->final)
-		make_room(writer);
+		settle(writer);
 }
 
 static void append(struct leased *leased, const struct deploy *record, uint64_t expected,
@@ -127,7 +136,7 @@ static void on_last(const struct failure *failure, const struct stream_entry *en
 	if (last && deploy_phase_is_end((enum deploy_phase)last->phase)) {
 		deploy_free(r->record);
 		r->record = steal(last);
-		report_end(writer);
+		settle(writer);
 		return;
 	}
 	append(writer->execution->leased, r->record, entry ? entry->sequence : 0, on_recorded,
@@ -182,9 +191,11 @@ void record_write(struct execution *execution, bool final)
 	/* A deploy that never held the lease changed nothing, so its outcome is reported but not
 	 * stored. */
 	if (final && !execution->rollout->record->epoch) {
-		report_end(writer);
+		settle(writer);
 		return;
 	}
+	if (final)
+		make_room(writer);
 	writer->dirty = true;
 	if (!writer->request && !timer_is_armed(writer->retry_timer))
 		send(writer);

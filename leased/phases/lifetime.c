@@ -67,6 +67,7 @@ void rollout_free(struct rollout *r)
 	for (size_t i = 0; i < r->n_participants; i++)
 		participant_free(r->participants[i]);
 	free(r->participants);
+	ahead_free(steal(r->ahead));
 	for (size_t i = 0; i < r->n_leftovers; i++) {
 		free(r->leftovers[i].machine);
 		free(r->leftovers[i].instance);

@@ -193,8 +193,7 @@ static enum phase_result announce(struct rollout *r, char *volume)
 	enum phase_result result;
 
 	if (r->read.state == RPC_IDLE) {
-		r->read.state = RPC_WAITING;
-		r->ops->read_last(&r->read, STREAM_INTENT, subject);
+		read_begin(&r->read, STREAM_INTENT, subject);
 	}
 	result = rollout_poll_read(r);
 	if (result != PHASE_DONE)

@@ -9,6 +9,13 @@ static bool has_routes(const struct manifest *manifest)
 	return false;
 }
 
+void phase_claim_ahead(struct rollout *r)
+{
+	if (r->manifest && has_routes(r->manifest))
+		ahead_read(r, (struct ahead_use){ PHASE_CLAIM, STORE_READ_USEC }, STREAM_INTENT,
+			   NULL);
+}
+
 enum phase_result phase_claim_start(struct rollout *r)
 {
 	if (r->nothing || !r->manifest || !r->plan->changes || !has_routes(r->manifest))

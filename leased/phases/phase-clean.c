@@ -17,6 +17,7 @@ enum phase_result phase_confirm_start(struct rollout *r)
 		return PHASE_DONE;
 	if (r->committed)
 		rollout_phase(r, DEPLOY_CLEANING, NULL);
+	confirmation_ask_ahead(r);
 	return phase_confirm_poll(r);
 }
 

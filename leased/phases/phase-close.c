@@ -68,15 +68,21 @@ static void count_left(struct rollout *r)
 		    r->record->left[0].reason ? r->record->left[0].reason : "no answer");
 }
 
-enum phase_result phase_end_start(struct rollout *r)
+void phase_end_record(struct rollout *r)
 {
 	count_left(r);
 	rollout_conclude(r);
 	if (!r->cleaned && (r->record->phase == DEPLOY_CLEANUP_PENDING ||
 			    r->failure.code == FAILURE_CLEANUP_PENDING))
 		cleaning_left(r, r->failure.message);
-	r->ended = true;
 	r->ops->record(r, true);
+}
+
+enum phase_result phase_end_start(struct rollout *r)
+{
+	r->ended = true;
+	if (!deploy_phase_is_end((enum deploy_phase)r->record->phase))
+		phase_end_record(r);
 	return PHASE_WAIT;
 }
 

@@ -19,8 +19,7 @@ static enum phase_result read_last(struct rollout *r)
 		return PHASE_DONE;
 	subject = subject_make(SUBJECT_VOLUME_MOVE, r->ns, move->volume->name);
 	write_clear(&r->write);
-	r->read.state = RPC_WAITING;
-	r->ops->read_last(&r->read, STREAM_INTENT, subject);
+	read_begin(&r->read, STREAM_INTENT, subject);
 	return PHASE_WAIT;
 }
 

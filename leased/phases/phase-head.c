@@ -6,15 +6,15 @@ static void read_head(struct rollout *r)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, r->ns, NULL);
 
-	read_clear(&r->read);
-	r->read.state = RPC_WAITING;
-	r->ops->read_last(&r->read, STREAM_INTENT, subject);
+	read_begin(&r->read, STREAM_INTENT, subject);
 }
 
 enum phase_result phase_head_start(struct rollout *r)
 {
 	rollout_phase(r, DEPLOY_PLANNING, NULL);
 	read_head(r);
+	phase_secrets_ahead(r);
+	phase_preview_ahead(r);
 	return PHASE_WAIT;
 }
 

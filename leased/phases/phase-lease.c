@@ -3,8 +3,19 @@
 
 #define LEASE_WAIT_USEC (10 * 60 * 1000000ull)
 
+/* The preliminary plan is made while the lease is taken. It counts only if PHASE_HEAD then reads
+ * the same entry. */
+static void read_head_early(struct rollout *r)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, r->ns, NULL);
+
+	if (r->ahead && r->manifest)
+		read_begin(&r->read, STREAM_INTENT, subject);
+}
+
 enum phase_result phase_lease_start(struct rollout *r)
 {
+	read_head_early(r);
 	r->began_usec = r->began_usec ? r->began_usec : r->now_usec;
 	r->ops->lease_take(r);
 	return PHASE_WAIT;
@@ -27,6 +38,11 @@ static enum phase_result refused(struct rollout *r)
 
 enum phase_result phase_lease_poll(struct rollout *r)
 {
+	if (r->read.state == RPC_ANSWERED) {
+		planning_ask_ahead(r, PHASE_PREVIEW,
+				   r->read.n_entries ? r->read.entries[0].sequence : 0);
+		read_clear(&r->read);
+	}
 	switch (r->lease.state) {
 	case HELD_HELD:
 		r->record->epoch = r->lease.epoch;
@@ -47,14 +63,22 @@ enum phase_result phase_lease_poll(struct rollout *r)
 enum phase_result phase_release_start(struct rollout *r)
 {
 	/* A request to release a lost lease would never complete. */
-	if (r->lease.state == HELD_LOST)
-		return PHASE_DONE;
-	r->lease.state = HELD_RELEASING;
-	r->ops->lease_release(r);
-	return PHASE_WAIT;
+	if (r->lease.state != HELD_LOST) {
+		r->lease.state = HELD_RELEASING;
+		r->ops->lease_release(r);
+	}
+	/* The outcome can no longer change. Its record begins the restart of the followers, which
+	 * needs the lease. */
+	if (!r->request->restart_followers)
+		phase_end_record(r);
+	return phase_release_poll(r);
 }
 
+/* A lock that could not be released expires on its own. */
 enum phase_result phase_release_poll(struct rollout *r)
 {
+	for (size_t i = 0; i < r->n_participants; i++)
+		if (rpc_await(&r->participants[i]->rpc))
+			return PHASE_WAIT;
 	return r->lease.state == HELD_RELEASING ? PHASE_WAIT : PHASE_DONE;
 }

@@ -14,6 +14,16 @@ static void ask(struct rollout *r, struct participant *p)
 	rpc_ask(r, &p->list, SUBJECT_AGENT_FENCE, p->machine, &command, AGENT_USEC);
 }
 
+/* If the last deploy has ended and cleaned up, no command of it can change a committed instance.
+ * The plan then counts, unless a machine does not answer, or lists any other instance. */
+static bool may_plan_early(struct rollout *r)
+{
+	for (size_t i = 0; i < r->n_participants; i++)
+		if (!r->ops->reaches(r, r->participants[i]->machine))
+			return false;
+	return r->manifest && !r->request->capture && !r->orphan && !r->previous;
+}
+
 /* Uses the current list of machines, because machines may have joined since the preview. After a
  * store outage, the machine view must be reloaded first. */
 static enum phase_result ask_all(struct rollout *r)
@@ -34,6 +44,8 @@ static enum phase_result ask_all(struct rollout *r)
 		rpc_clear(&r->participants[i]->list);
 		ask(r, r->participants[i]);
 	}
+	if (may_plan_early(r))
+		planning_ask_ahead(r, PHASE_PLAN, r->opened);
 	r->fencing = true;
 	return PHASE_WAIT;
 }
@@ -62,6 +74,8 @@ static enum phase_result poll_one(struct rollout *r, struct participant *p)
 		return PHASE_DONE;
 	if (rpc_await(&p->list))
 		return PHASE_WAIT;
+	if (!participants_has_only_committed(r, p))
+		ahead_drop(r, PHASE_PLAN);
 	switch (rpc_verdict(&p->list, r->now_usec, limit_usec)) {
 	case VERDICT_PENDING:
 		if (rpc_is_due(&p->list, r->now_usec, false))

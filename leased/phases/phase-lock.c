@@ -90,6 +90,20 @@ static enum phase_result replan(struct rollout *r, const char *machine, const ch
 	return PHASE_WAIT;
 }
 
+/* The order keeps two deploys from refusing each other, so it matters only for what another
+ * namespace may want. */
+static void lock_uncontended(struct rollout *r)
+{
+	for (size_t i = 0; i < r->n_participants; i++) {
+		struct participant *p = r->participants[i];
+		_cleanup_(reservation_freep) struct reservation *reserve =
+			p->needed ? participants_reserve(r, p->machine) : NULL;
+
+		if (reserve && !reserve->memory && reserve->cpus <= 0 && !reserve->n_host_ports)
+			participants_ask(r, p, &p->rpc);
+	}
+}
+
 static enum phase_result lock_next(struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_participants; i++) {
@@ -121,7 +135,11 @@ static enum phase_result lock_next(struct rollout *r)
 
 enum phase_result phase_lock_start(struct rollout *r)
 {
-	return is_needed(r) ? lock_next(r) : PHASE_DONE;
+	if (!is_needed(r))
+		return PHASE_DONE;
+	lock_uncontended(r);
+	phase_claim_ahead(r);
+	return lock_next(r);
 }
 
 enum phase_result phase_lock_poll(struct rollout *r)
@@ -158,11 +176,7 @@ enum phase_result phase_unlock_start(struct rollout *r)
 	return phase_unlock_poll(r);
 }
 
-enum phase_result phase_unlock_poll(struct rollout *r)
+enum phase_result phase_unlock_poll(_unused_ struct rollout *r)
 {
-	for (size_t i = 0; i < r->n_participants; i++)
-		if (rpc_await(&r->participants[i]->rpc))
-			return PHASE_WAIT;
-	/* A lock that could not be released expires on its own. */
 	return PHASE_DONE;
 }

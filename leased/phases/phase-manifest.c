@@ -18,6 +18,14 @@ static void digests_of(const struct rollout *r, struct pairs *ret)
 	}
 }
 
+/* The age of the answer does not matter, because the append is a compare-and-set. */
+void phase_manifest_ahead(struct rollout *r)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_MANIFEST, r->ns, NULL);
+
+	ahead_read(r, (struct ahead_use){ PHASE_MANIFEST, UINT64_MAX }, STREAM_MANIFESTS, subject);
+}
+
 enum phase_result phase_manifest_start(struct rollout *r)
 {
 	_cleanup_free_ char *subject = NULL;
@@ -25,8 +33,7 @@ enum phase_result phase_manifest_start(struct rollout *r)
 	if (r->nothing || !r->manifest || !r->plan->changes)
 		return PHASE_DONE;
 	subject = subject_make(SUBJECT_MANIFEST, r->ns, NULL);
-	r->read.state = RPC_WAITING;
-	r->ops->read_last(&r->read, STREAM_MANIFESTS, subject);
+	read_begin(&r->read, STREAM_MANIFESTS, subject);
 	return PHASE_WAIT;
 }
 
@@ -68,6 +75,7 @@ static void append_new(struct rollout *r, int64_t number, uint64_t expected)
 	release.hash = hash = release_hash(r->manifest, &digests);
 	json = codec_encode(&release_schema, &release);
 	append(r, json, expected);
+	phase_query_ahead(r);
 	r->release_number = number;
 }
 

@@ -65,8 +65,7 @@ enum phase_result phase_origin_poll(struct rollout *r)
 	enum phase_result result;
 
 	if (r->read.state == RPC_IDLE) {
-		r->read.state = RPC_WAITING;
-		r->ops->read_last(&r->read, STREAM_INTENT, subject);
+		read_begin(&r->read, STREAM_INTENT, subject);
 	}
 	result = rollout_poll_read(r);
 	if (result != PHASE_DONE)

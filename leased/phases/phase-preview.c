@@ -2,6 +2,9 @@
  * to clean up ends here, without appending to the log. */
 #include "leased/phases/phases.h"
 
+/* Within this time, placerd repeats a plan with changes that it has just made for ployzctl. */
+#define REPEATED_PLAN_USEC 20000ULL
+
 static void read_previous(struct rollout *r)
 {
 	_cleanup_free_ char *subject = NULL;
@@ -9,8 +12,7 @@ static void read_previous(struct rollout *r)
 	if (!r->base || !r->base->deploy)
 		return;
 	subject = subject_make(SUBJECT_DEPLOY_STATUS, r->ns, r->base->deploy);
-	r->read.state = RPC_WAITING;
-	r->ops->read_last(&r->read, STREAM_STATUS, subject);
+	read_begin(&r->read, STREAM_STATUS, subject);
 }
 
 /* Waits until the machine view agrees with the store. */
@@ -54,6 +56,20 @@ static enum phase_result poll_lists(struct rollout *r)
 	return result;
 }
 
+void phase_preview_ahead(struct rollout *r)
+{
+	const struct agent_list list = { .command = { .ns = (char *)r->ns } };
+	_cleanup_(strv_freep) char **machines = NULL;
+
+	if (ahead_waited_usec(r, SUBJECT_PLAN) < REPEATED_PLAN_USEC ||
+	    !r->ops->members(r, &machines))
+		return;
+	for (char **machine = machines; machine && *machine; machine++)
+		ahead_ask(
+			r, (struct ahead_use){ PHASE_PREVIEW, REPEAT_USEC },
+			&(struct ahead_request){ SUBJECT_AGENT_LIST, *machine, &list, AGENT_USEC });
+}
+
 enum phase_result phase_preview_start(struct rollout *r)
 {
 	if (r->manifest)
@@ -79,14 +95,10 @@ static void take_previous(struct rollout *r)
 /* Whether the namespace has an instance that its head does not list. */
 static bool has_strays(const struct rollout *r)
 {
-	for (size_t i = 0; i < r->n_participants; i++) {
-		const struct agent_listed *listed = r->participants[i]->list.answer;
-
-		for (size_t j = 0; listed && j < listed->n_instances; j++)
-			if (listed->instances[j].state != INSTANCE_GONE &&
-			    !(r->base && head_instance(r->base, listed->instances[j].id, NULL)))
-				return true;
-	}
+	for (size_t i = 0; i < r->n_participants; i++)
+		if (r->participants[i]->list.answer &&
+		    !participants_has_only_committed(r, r->participants[i]))
+			return true;
 	return false;
 }
 

@@ -1,6 +1,8 @@
 /* The `query` phase: inspects every candidate once more, just before the commit. */
 #include "leased/phases/phases.h"
 
+#define ANSWER_AGE_USEC 100000ULL /* how long before this phase an answer may have arrived */
+
 static bool is_new(const struct candidate *c)
 {
 	return c->service && c->action != SLOT_KEEP && c->action != SLOT_REMOVE;
@@ -14,6 +16,21 @@ static char **instances_on(const struct rollout *r, const char *machine)
 		if (is_new(r->candidates[i]) && streq(r->candidates[i]->slot->machine, machine))
 			strv_push(&instances, xstrdup(r->candidates[i]->instance));
 	return instances;
+}
+
+void phase_query_ahead(struct rollout *r)
+{
+	for (size_t i = 0; !r->n_moves && i < r->n_participants; i++) {
+		const char *machine = r->participants[i]->machine;
+		_cleanup_(strv_freep) char **instances = instances_on(r, machine);
+		struct agent_probe probe = { .instances = instances };
+
+		rollout_command(r, &probe.command);
+		if (instances)
+			ahead_ask(r, (struct ahead_use){ PHASE_QUERY, ANSWER_AGE_USEC },
+				  &(struct ahead_request){ SUBJECT_AGENT_PROBE, machine, &probe,
+							   AGENT_USEC });
+	}
 }
 
 /* All answers must come from the same round, because earlier answers may be out of date. */

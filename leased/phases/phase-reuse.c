@@ -73,8 +73,7 @@ static enum phase_result check_earlier(struct rollout *r, const struct plan_volu
 	if (!p || !may_have_copy(r, &p->rpc, volume))
 		return PHASE_DONE;
 	if (r->read.state == RPC_IDLE) {
-		r->read.state = RPC_WAITING;
-		r->ops->read_last(&r->read, STREAM_INTENT, subject);
+		read_begin(&r->read, STREAM_INTENT, subject);
 	}
 	result = rollout_poll_read(r);
 	if (result != PHASE_DONE || !r->read.n_entries)

@@ -2,6 +2,8 @@
  * manifest does not specify one. */
 #include "leased/phases/phases.h"
 
+#define SECRETS_AHEAD_MAX 32 /* the answers share one link, and each has a time limit */
+
 /* Returns the name of the first secret that has not been read yet, or NULL. */
 static const char *next_secret(const struct rollout *r)
 {
@@ -18,7 +20,23 @@ static const char *next_secret(const struct rollout *r)
 	return NULL;
 }
 
-enum phase_result phase_secrets_start(struct rollout *r)
+void phase_secrets_ahead(struct rollout *r)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; r->manifest && i < r->manifest->n_services; i++)
+		for (struct setting *at = NULL;
+		     (at = service_any_secret(&r->manifest->services[i], at));) {
+			_cleanup_free_ char *subject =
+				subject_make(SUBJECT_SECRET, r->ns, at->secret);
+
+			if (++count <= SECRETS_AHEAD_MAX)
+				ahead_read(r, (struct ahead_use){ PHASE_SECRETS, REPEAT_USEC },
+					   STREAM_SECRETS, subject);
+		}
+}
+
+static enum phase_result read_next(struct rollout *r)
 {
 	const char *name = r->manifest ? next_secret(r) : NULL;
 	_cleanup_free_ char *subject = NULL;
@@ -26,9 +44,7 @@ enum phase_result phase_secrets_start(struct rollout *r)
 	if (!name)
 		return PHASE_DONE;
 	subject = subject_make(SUBJECT_SECRET, r->ns, name);
-	read_clear(&r->read);
-	r->read.state = RPC_WAITING;
-	r->ops->read_last(&r->read, STREAM_SECRETS, subject);
+	read_begin(&r->read, STREAM_SECRETS, subject);
 	return PHASE_WAIT;
 }
 
@@ -50,7 +66,13 @@ static enum phase_result take(struct rollout *r)
 	if (secret_choose(r->manifest, name, secret, &failure) < 0)
 		return rollout_fail(r, &failure);
 	*array_add(r->secrets, r->n_secrets) = steal(secret);
-	return phase_secrets_start(r);
+	return read_next(r);
+}
+
+enum phase_result phase_secrets_start(struct rollout *r)
+{
+	phase_secrets_ahead(r);
+	return read_next(r);
 }
 
 enum phase_result phase_secrets_poll(struct rollout *r)
@@ -58,7 +80,7 @@ enum phase_result phase_secrets_poll(struct rollout *r)
 	enum phase_result result;
 
 	if (r->read.state == RPC_IDLE) /* the last read failed */
-		return phase_secrets_start(r);
+		return read_next(r);
 	result = rollout_poll_read(r);
 	return result == PHASE_DONE ? take(r) : result;
 }

@@ -63,6 +63,7 @@ enum phase_result phase_start_start(struct rollout *r)
 {
 	if (r->nothing || !r->manifest || !r->plan->changes)
 		return PHASE_DONE;
+	phase_manifest_ahead(r);
 	ordering_prepare(r);
 	for (size_t i = 0; i < r->n_leftovers; i++)
 		if (!strv_contains(r->plan->finishing, r->leftovers[i].instance))
@@ -145,6 +146,37 @@ static enum phase_result poll_all(struct rollout *r, bool *ret_moved)
 	return poll_candidates(r, ret_moved);
 }
 
+static bool is_reported_ready(const struct candidate *c)
+{
+	return c->state == CANDIDATE_STARTING && c->reported_ready && c->service->n_ports &&
+	       !c->service->once && !c->service->schedule;
+}
+
+/* PHASE_QUERY asks about every candidate, so agentd's events suffice for the last ones. Returns
+ * whether no other candidate is left. */
+static bool take_reports(struct rollout *r)
+{
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		const struct candidate *c = r->candidates[i];
+
+		if (c->service && c->state != CANDIDATE_READY && !is_reported_ready(c))
+			return false;
+	}
+	for (size_t i = 0; i < r->n_candidates; i++) {
+		struct candidate *c = r->candidates[i];
+
+		if (c->state != CANDIDATE_STARTING)
+			continue;
+		if (!c->ran)
+			c->ran_usec = r->now_usec;
+		if (!c->ready_usec)
+			c->ready_usec = r->now_usec;
+		c->ran = true;
+		c->state = CANDIDATE_READY;
+	}
+	return true;
+}
+
 enum phase_result phase_start_poll(struct rollout *r)
 {
 	enum phase_result result = r->removal ? poll_removal(r) : PHASE_DONE;
@@ -156,5 +188,7 @@ enum phase_result phase_start_poll(struct rollout *r)
 	do
 		result = poll_all(r, &moved);
 	while (result == PHASE_WAIT && moved);
+	if (result == PHASE_WAIT && r->ahead && take_reports(r))
+		return PHASE_DONE;
 	return result;
 }

@@ -36,8 +36,7 @@ static void read_record(struct rollout *r, const char *deploy)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_DEPLOY_STATUS, r->ns, deploy);
 
-	r->read.state = RPC_WAITING;
-	r->ops->read_last(&r->read, STREAM_STATUS, subject);
+	read_begin(&r->read, STREAM_STATUS, subject);
 }
 
 static void take_record(struct rollout *r, const char *deploy)

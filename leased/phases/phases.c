@@ -81,8 +81,10 @@ static void leave(struct rollout *r)
 	}
 	for (size_t i = 0; i < r->n_runs; i++)
 		rpc_clear(&r->runs[i]->rpc);
-	for (size_t i = 0; i < r->n_participants; i++)
+	/* PHASE_RELEASE waits for the answers of PHASE_UNLOCK. */
+	for (size_t i = 0; r->phase != PHASE_UNLOCK && i < r->n_participants; i++)
 		rpc_clear(&r->participants[i]->rpc);
+	ahead_drop(r, r->phase);
 }
 
 static void enter(struct rollout *r, enum phase phase)
@@ -157,6 +159,7 @@ void rollout_poll(struct rollout *r, uint64_t now_usec)
 		return;
 	r->polling = true;
 	r->now_usec = now_usec;
+	ahead_poll(r);
 	while (!r->ended) {
 		enum phase_result result = run(r);
 
@@ -242,6 +245,8 @@ void rollout_on_progress(struct rollout *r, const struct progress *p)
 		if ((pull && streq(p->machine, c->slot->machine)) ||
 		    (slot && (streq(p->instance, c->instance) || streq(p->instance, c->slot->old))))
 			c->repoll = true;
+		if (p->kind == PROGRESS_SLOT && streq(p->instance, c->instance))
+			c->reported_ready = p->state == PROGRESS_READY;
 		if (p->kind == PROGRESS_SLOT)
 			rpc_on_progress(&c->rpc, p->machine);
 	}
@@ -249,6 +254,8 @@ void rollout_on_progress(struct rollout *r, const struct progress *p)
 		rollout_participant(r, p->machine)->repoll = true;
 	if (p->kind == PROGRESS_COPY)
 		on_copy_progress(r, p);
+	if (slot)
+		ahead_drop(r, PHASE_QUERY);
 	if (slot && r->removal)
 		removal_on_progress(r->removal, p->instance);
 	if (slot || pull)

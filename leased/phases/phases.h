@@ -79,4 +79,13 @@ PHASE(phase_release);
 PHASE(phase_end);
 #undef PHASE
 
+/* Each sends the first requests of its phase from an earlier one; see leased/rollout/ahead.h. */
+void phase_secrets_ahead(struct rollout *r);
+void phase_preview_ahead(struct rollout *r);
+void phase_claim_ahead(struct rollout *r);
+void phase_manifest_ahead(struct rollout *r);
+void phase_query_ahead(struct rollout *r);
+/* Concludes the rollout and writes its final record. */
+void phase_end_record(struct rollout *r);
+
 #endif

@@ -291,8 +291,7 @@ static enum phase_result poll_read(struct claiming *claiming)
 	enum phase_result result;
 
 	if (r->read.state == RPC_IDLE) {
-		r->read.state = RPC_WAITING;
-		r->ops->read_claims(&r->read);
+		read_begin(&r->read, STREAM_INTENT, NULL);
 		return PHASE_WAIT;
 	}
 	result = rollout_poll_read(r);

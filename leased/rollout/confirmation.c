@@ -26,6 +26,21 @@ struct confirmation {
 
 static const enum subject_id confirm_subjects[] = { SUBJECT_ROUTED_APPLIED, SUBJECT_DNSD_APPLIED };
 
+void confirmation_ask_ahead(struct rollout *r)
+{
+	const struct applied_request request = { .ns = (char *)r->ns,
+						 .wanted = rollout_watermark(r) };
+	_cleanup_(strv_freep) char **machines = NULL;
+
+	if (!r->ahead || !r->ops->members(r, &machines))
+		return;
+	for (char **machine = machines; machine && *machine; machine++)
+		for (size_t i = 0; i < ARRAY_SIZE(confirm_subjects); i++)
+			ahead_ask(r, (struct ahead_use){ PHASE_CONFIRM, APPLIED_USEC },
+				  &(struct ahead_request){ confirm_subjects[i], *machine, &request,
+							   APPLIED_USEC });
+}
+
 struct confirmation *confirmation_new(struct rollout *r, const struct watermark *wanted)
 {
 	_cleanup_(strv_freep) char **machines = NULL;

@@ -70,8 +70,7 @@ enum phase_result logins_read(struct rollout *r)
 			return PHASE_DONE;
 		if (r->read.state == RPC_IDLE) {
 			subject = secret_subject(ns, name);
-			r->read.state = RPC_WAITING;
-			r->ops->read_last(&r->read, STREAM_SECRETS, subject);
+			read_begin(&r->read, STREAM_SECRETS, subject);
 		}
 		result = rollout_poll_read(r);
 		if (result == PHASE_DONE)

@@ -101,8 +101,7 @@ static enum phase_result reread(struct rollout *r)
 		return rollout_fenced(r, "other deploys keep changing its namespace");
 	if (r->read.state == RPC_IDLE) {
 		subject = subject_make(SUBJECT_NAMESPACE, r->ns, NULL);
-		r->read.state = RPC_WAITING;
-		r->ops->read_last(&r->read, STREAM_INTENT, subject);
+		read_begin(&r->read, STREAM_INTENT, subject);
 		return PHASE_WAIT;
 	}
 	result = rollout_poll_read(r);

@@ -106,3 +106,14 @@ bool participants_are_locked(const struct rollout *r, const char **ret_machine)
 	}
 	return true;
 }
+
+bool participants_has_only_committed(const struct rollout *r, const struct participant *p)
+{
+	const struct agent_listed *listed = p->list.answer;
+
+	for (size_t i = 0; listed && i < listed->n_instances; i++)
+		if (listed->instances[i].state != INSTANCE_GONE &&
+		    !(r->base && head_instance(r->base, listed->instances[i].id, NULL)))
+			return false;
+	return listed != NULL;
+}

@@ -5,19 +5,34 @@
 #include "lib/model/refit.h"
 #include "lib/model/approval.h"
 
-void planning_ask(struct rollout *r, bool preview)
+/* The result borrows from the rollout. */
+static struct plan_request request_for(const struct rollout *r, uint64_t head)
 {
 	const struct lineage *lineage = r->request->lineage;
-	const struct plan_request request = {
+
+	return (struct plan_request){
 		.manifest = r->manifest,
 		.deploy = r->request->deploy,
-		.head = (int64_t)(preview ? r->sequence : r->opened),
+		.head = (int64_t)head,
 		.digests = r->pinned,
 		.references = r->request->references,
 		.relocation = r->request->relocation,
 		.fills = lineage ? lineage->volumes : r->request->fills,
 		.n_fills = lineage ? lineage->n_volumes : r->request->n_fills,
 	};
+}
+
+void planning_ask_ahead(struct rollout *r, enum phase phase, uint64_t head)
+{
+	const struct plan_request request = request_for(r, head);
+
+	ahead_ask(r, (struct ahead_use){ phase, REPEAT_USEC },
+		  &(struct ahead_request){ SUBJECT_PLAN, r->self, &request, PLAN_USEC });
+}
+
+void planning_ask(struct rollout *r, bool preview)
+{
+	const struct plan_request request = request_for(r, preview ? r->sequence : r->opened);
 
 	rpc_ask(r, &r->planning, SUBJECT_PLAN, r->self, &request, PLAN_USEC);
 }

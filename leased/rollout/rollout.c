@@ -378,6 +378,8 @@ bool rollout_is_stopped(struct rollout *r, const char *point)
 {
 	bool stopped = r->ops->stopped && r->ops->stopped(r, point);
 
+	for (enum phase phase = r->phase; stopped && phase < PHASE_COUNT; phase++)
+		ahead_drop(r, phase);
 	if (stopped && !r->stopped)
 		rollout_note(r, "failpoint: waiting before phase %s", point);
 	r->stopped = stopped;

@@ -7,6 +7,7 @@
 #ifndef PLOYZ_LEASED_ROLLOUT_H
 #define PLOYZ_LEASED_ROLLOUT_H
 
+#include "leased/rollout/ahead.h"
 #include "leased/rollout/failover.h"
 #include "leased/rollout/move.h"
 #include "leased/rollout/state.h"
@@ -129,6 +130,8 @@ void read_done(struct store_read *read, const struct failure *failure);
 struct store_entry *read_add(struct store_read *read, const char *subject, uint64_t sequence,
 			     const char *text, size_t size);
 void read_clear(struct store_read *read);
+/* Reads the last entry of a subject or, if that is NULL, those of all namespaces and claims. */
+void read_begin(struct store_read *read, const char *stream, const char *subject);
 void write_done(struct store_write *write, enum write_state state, uint64_t sequence,
 		const struct failure *failure);
 void write_clear(struct store_write *write);
@@ -196,6 +199,8 @@ bool record_is_void(const struct deploy *record);
 
 /* --- planning.c: requests plans from placerd and derives the work from them */
 void planning_ask(struct rollout *rollout, bool preview);
+/* Requests the plan that `phase` will need if the namespace's last entry is then `head`. */
+void planning_ask_ahead(struct rollout *r, enum phase phase, uint64_t head);
 enum phase_result planning_poll(struct rollout *rollout);
 /* Discards the plan and requests a new one based on the deploy's opening entry. */
 void planning_restart(struct rollout *rollout);
@@ -228,6 +233,8 @@ enum phase_result participants_renew(struct rollout *rollout);
 /* Whether every needed lock has been acknowledged recently enough to still be valid. If not,
  * *ret_machine names a machine whose lock may have expired. */
 bool participants_are_locked(const struct rollout *rollout, const char **ret_machine);
+/* Whether the machine has sent its list, and the committed state names all instances in it. */
+bool participants_has_only_committed(const struct rollout *r, const struct participant *p);
 
 /* --- candidate.c */
 void candidate_free(struct candidate *candidate);
@@ -295,6 +302,8 @@ struct confirmation;
 struct confirmation *confirmation_new(struct rollout *rollout, const struct watermark *wanted);
 /* Returns PHASE_FAILED after CONFIRM_USEC; the failure names a daemon that has not confirmed. */
 enum phase_result confirmation_poll(struct confirmation *confirmation);
+/* Asks the known machines while the list of machines is being checked. */
+void confirmation_ask_ahead(struct rollout *r);
 void confirmation_free(struct confirmation *confirmation);
 
 /* --- draining.c: waits until an instance has no connections or its grace period is over */

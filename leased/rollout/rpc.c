@@ -19,7 +19,7 @@ void rpc_on_progress(struct rpc *rpc, const char *machine)
 
 static void forget(struct rpc *rpc)
 {
-	if (rpc->state == RPC_WAITING)
+	if (rpc->state == RPC_WAITING && !ahead_cancel(rpc->rollout, rpc))
 		rpc->rollout->ops->cancel_rpc(rpc);
 	failure_clear(&rpc->failure);
 	if (rpc->answer)
@@ -50,7 +50,8 @@ void rpc_ask(struct rollout *rollout, struct rpc *rpc, enum subject_id subject, 
 	}
 	rpc->sent_usec = rollout->now_usec;
 	rpc->state = RPC_WAITING;
-	rollout->ops->ask(rpc, request, timeout_usec + rollout->slack_usec);
+	if (!ahead_serve_rpc(rpc, request))
+		rollout->ops->ask(rpc, request, timeout_usec + rollout->slack_usec);
 }
 
 void rpc_answer(struct rpc *rpc, const struct failure *failure, void *answer)

@@ -2,6 +2,7 @@
 #ifndef PLOYZ_LEASED_ROLLOUT_STATE_H
 #define PLOYZ_LEASED_ROLLOUT_STATE_H
 
+#include "leased/rollout/requests.h"
 #include "lib/ployz.h"
 
 /* --- limits; all in µs of the boot-time clock */
@@ -66,65 +67,6 @@
 #define RELEASES_BEFORE_COPY 48
 
 struct rollout;
-
-/* --- one request to another daemon */
-
-enum rpc_state { RPC_IDLE, RPC_WAITING, RPC_ANSWERED, RPC_FAILED };
-struct rpc {
-	struct rollout *rollout;
-	enum rpc_state state;
-	enum subject_id subject;
-	char *machine;
-	struct failure failure; /* set in RPC_FAILED */
-	void *answer;		/* set in RPC_ANSWERED; its type is the subject's reply schema */
-	uint64_t sent_usec;	/* when the last request was sent (boot-time clock) */
-	/* When the last answer arrived (boot-time clock); until the first answer, when the first
-	 * request was sent. */
-	uint64_t answered_usec;
-	void *handle; /* private to the ops that send the request */
-};
-enum rpc_verdict { VERDICT_PENDING, VERDICT_ANSWER, VERDICT_ERROR };
-
-/* --- one read from the leader, and one compare-and-set write */
-
-struct store_entry {
-	char *subject;
-	uint64_t sequence;
-	char *text;
-	size_t size;
-};
-struct store_read {
-	struct rollout *rollout;
-	enum rpc_state state;
-	struct failure failure;
-	struct store_entry *entries; /* empty if the subject has no entries */
-	size_t n_entries;
-	void *handle;
-};
-enum write_state {
-	WRITE_IDLE,
-	WRITE_WAITING,
-	WRITE_DONE,
-	WRITE_SUPERSEDED, /* stored, but another writer has appended since */
-	WRITE_CONFLICT,	  /* not stored: another writer appended first */
-	WRITE_REFUSED,	  /* not stored: the store refused it */
-	WRITE_UNKNOWN,	  /* may have been stored, or may be stored later */
-};
-struct store_write {
-	struct rollout *rollout;
-	enum write_state state;
-	uint64_t sequence;
-	struct failure failure;
-	void *handle;
-};
-struct store_append {
-	const char *stream;
-	const char *subject;
-	const char *text;
-	const char *nonce;
-	uint64_t expected;
-	bool eager; /* fail at once if the store's disk is full */
-};
 
 /* --- side effects of the model. Every member except `stopped` is required. */
 
@@ -276,6 +218,7 @@ struct candidate {
 	enum candidate_state state;
 	struct rpc rpc;	     /* request about the candidate or its old instance */
 	bool repoll;	     /* a progress event arrived, so the request must be repeated */
+	bool reported_ready; /* the last event about the candidate says so */
 	bool old_runs;	     /* the old instance was running when its machine was locked */
 	bool prepared;	     /* the image is present on the candidate's machine */
 	bool started;	     /* a start request was sent, so the instance may exist */
@@ -372,6 +315,7 @@ struct rollout {
 	bool awaits_lease; /* no client could repeat it, so it waits for another holder */
 
 	int64_t generation; /* generation of the store */
+	struct ahead *ahead;
 	struct store_read read;
 	struct store_write write;
 	struct head *head; /* the namespace's head as last read or written; NULL: none yet */

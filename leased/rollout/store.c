@@ -3,7 +3,7 @@
 
 void read_clear(struct store_read *read)
 {
-	if (read->state == RPC_WAITING)
+	if (read->state == RPC_WAITING && !ahead_cancel(read->rollout, read))
 		read->rollout->ops->cancel_read(read);
 	for (size_t i = 0; i < read->n_entries; i++) {
 		free(read->entries[i].subject);
@@ -13,6 +13,18 @@ void read_clear(struct store_read *read)
 	read->n_entries = 0;
 	failure_clear(&read->failure);
 	read->state = RPC_IDLE;
+}
+
+void read_begin(struct store_read *read, const char *stream, const char *subject)
+{
+	read_clear(read);
+	read->state = RPC_WAITING;
+	if (ahead_serve_read(read, stream, subject))
+		return;
+	if (subject)
+		read->rollout->ops->read_last(read, stream, subject);
+	else
+		read->rollout->ops->read_claims(read);
 }
 
 struct store_entry *read_add(struct store_read *read, const char *subject, uint64_t sequence,

@@ -229,7 +229,8 @@ static void late_check(void)
 	fault("STREAM.INFO.PLOYZ_INTENT", NULL, STORE_SILENT, 1);
 	deploy("d1", "ok:1");
 	pass(0.3);
-	ok(!has(&requests, "agentd.fence"), "the machines are not known before the view is checked");
+	ok(!has(&requests, "agentd.fence"),
+	   "the machines are not known before the view is checked");
 	store_release("$JS");
 	store_run();
 	ok(has(&requests, "m2.agentd.fence"), "and asked as soon as it is");
@@ -430,7 +431,7 @@ static void rollback_unread(void)
 
 static void unread_head(void)
 {
-	fault("MSG.GET.PLOYZ_INTENT", "last_by_subj\":\"_R_." HEAD, STORE_SILENT, 2);
+	fault("MSG.GET.PLOYZ_INTENT", "last_by_subj\":\"_R_." HEAD, STORE_SILENT, 3);
 	deploy("d1", "ok:1");
 	pass(2.5);
 	is(phase_of("d1"), "planning", "a head that cannot be read is read again");

@@ -1,6 +1,10 @@
 /* Tests the phases of a rollout up to its route claims. */
 #include "tests/rollouts/rows.h"
 
+#define RESERVING                                                                          \
+	"{\"namespace\":\"shop\",\"services\":{\"web\":{\"image\":\"w:2\",\"replicas\":2," \
+	"\"resources\":{\"memory\":\"64M\"}}}}"
+
 /* Each line is one line of the script. */
 /* clang-format off */
 static const struct script_row rows[] = {
@@ -550,7 +554,7 @@ static const struct script_row rows[] = {
 	  "fails STALE placerd based it on entry 4\n"
 	  "= close" },
 	{ "locks are taken in machine order, one after the other",
-	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
+	  { .manifest = RESERVING, .head = HEAD, .plan = REPLACE },
 	  "enter lock\n"
 	  "> m1 agentd.lock\n"
 	  ">\n"
@@ -569,9 +573,21 @@ static const struct script_row rows[] = {
 	  "> append\n"
 	  "write done 6\n"
 	  "> m1 agentd.unlock\n"
+	  "> lease release\n"
 	  ">\n"
+	  "lease released\n"
+	  "= release\n"
 	  "< m1 unlock {}\n"
-	  "= release" },
+	  "= end" },
+	{ "locks that reserve nothing are taken together",
+	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
+	  "enter lock\n"
+	  "> m1 agentd.lock\n"
+	  "> m2 agentd.lock\n"
+	  "< m2 lock {}\n"
+	  "= lock\n"
+	  "< m1 lock {}\n"
+	  "= prepare" },
 	{ "a kept instance that has ended: planned again",
 	  { .manifest = WEB, .head = HEAD, .plan = KEEP_AND_START },
 	  "enter lock\n"
@@ -607,7 +623,7 @@ static const struct script_row rows[] = {
 	  "< m1 lock {}\n"
 	  "fails FAILED which the plan keeps, has stopped running" },
 	{ "a lock without an answer may be held, and is released",
-	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
+	  { .manifest = RESERVING, .head = HEAD, .plan = REPLACE },
 	  "enter lock\n"
 	  "> m1 agentd.lock\n"
 	  "tick 11\n"
@@ -616,6 +632,7 @@ static const struct script_row rows[] = {
 	  "> append\n"
 	  "write done 6\n"
 	  "> m1 agentd.unlock\n"
+	  "> lease release\n"
 	  ">" },
 	{ "a lock is asked for again within 10 s",
 	  { .manifest = WEB, .head = HEAD, .plan = REPLACE },
@@ -671,7 +688,7 @@ static const struct script_row rows[] = {
 	  "< m1 lock {\"instances\":[" INSTANCE("shop.web.0.d1", "stopped") "]}\n"
 	  "notes planning again" },
 	{ "machines are locked by name, not in the plan's order",
-	  { .manifest = WEB, .plan = PLAN(ROW("web", "0", "start", "m3", "") "," ROW("web", "1", "start", "m0", "")) },
+	  { .manifest = RESERVING, .plan = PLAN(ROW("web", "0", "start", "m3", "") "," ROW("web", "1", "start", "m0", "")) },
 	  "enter lock\n"
 	  "> m0 agentd.lock\n"
 	  ">\n"

@@ -544,6 +544,7 @@ void holder_begin(struct world *w, int index, const char *ns, const char *deploy
 	if (!sweep)
 		request.manifest = manifest_of(w, ns, image);
 	h->rollout = rollout_new(&ops, h, w->agents[index % MACHINES].name, &request);
+	h->rollout->ahead = ahead_new();
 	if (w->options.table && !h->final)
 		h->rollout->table = w->options.table;
 	manifest_free(request.manifest);

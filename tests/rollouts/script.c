@@ -653,6 +653,8 @@ char *script_run(const struct script_options *options, const char *text)
 		request.relocation = decode(&s, &relocation_schema, options->relocation);
 	s.members = strv_split("m1 m2", " ");
 	s.rollout = rollout_new(&ops, &s, "m1", &request);
+	if (options->ahead)
+		s.rollout->ahead = ahead_new();
 	manifest_free(request.manifest);
 	relocation_free(request.relocation);
 	prepare(&s, options);

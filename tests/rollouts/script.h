@@ -34,6 +34,7 @@ struct script_options {
 	const char *relocation; /* JSON; NULL: none */
 	int64_t plan_seq;	/* 0: any */
 	bool yes;
+	bool ahead;  /* requests are sent early, as in leased */
 	bool logins; /* the script answers reads of registry credentials; otherwise none exist */
 };
 
