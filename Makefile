@@ -61,7 +61,7 @@
 #   make check-mutants   count the random mutants of FILES that the quick tests detect
 #   make fuzz            fuzz the parsers of untrusted input (tests/fuzz/NAME.c); make fuzz-corpus also saves the inputs
 #                        that increase coverage
-#   make bench-NAME      run tests/bench/NAME: deploy, overhead, switch, propagate, start, footprint, filter, dns,
+#   make bench-NAME      run tests/bench/NAME: deploy, overhead, wan, switch, propagate, start, footprint, filter, dns,
 #                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, describe, exec, compose, migrate,
 #                        branch, freeze, volume-memory, plan, scale, status or instructions;
 #                        MACHINES=3 runs deploy and switch on three machines
