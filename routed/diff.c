@@ -216,15 +216,15 @@ static void move_server(struct diff *diff, const struct actual_server *server,
  * change. */
 static void open_server(struct diff *diff, const struct actual *actual, const char *backend,
 			const struct table_server *wanted, enum server_role role,
-			const char *options)
+			const struct table_backend *owner)
 {
 	_cleanup_free_ char *name = role_name(wanted->instance, role);
 	const struct actual_server *server = actual_server(actual, backend, name);
 
 	if (!server)
 		command(diff, xasprintf("add server %s/%s %s:%lld " POOL "%s%s", backend, name,
-					wanted->address, (long long)wanted->port, options,
-					role_options(role)));
+					wanted->address, (long long)wanted->port,
+					table_server_options(owner), role_options(owner, role)));
 	else if (!streq(server->address, wanted->address) || server->port != wanted->port)
 		move_server(diff, server, wanted);
 	if (server && server->state == SERVER_READY)
@@ -267,8 +267,7 @@ static void open_servers(const struct table *table, const struct actual *actual,
 		for (size_t j = 0; j < backend->n_servers; j++)
 			if (server_is_open(&backend->servers[j]))
 				open_server(diff, actual, name, &backend->servers[j],
-					    role_of(&backend->servers[j], has_far),
-					    table_server_options(backend));
+					    role_of(&backend->servers[j], has_far), backend);
 		if (table_backend_holds(backend))
 			open_hold(diff, actual, name);
 		if (has_far && !actual_has_backend(actual, HAS_ROLES))

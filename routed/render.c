@@ -321,7 +321,7 @@ static void render_servers(struct strbuf *out, const struct table_backend *backe
 		if (server_is_ready(server))
 			strbuf_printf(out, "\tserver %s %s:%lld%s%s\n", name, server->address,
 				      (long long)server->port, table_server_options(backend),
-				      role_options(role));
+				      role_options(backend, role));
 	}
 	if (backend && table_backend_is_held(backend))
 		strbuf_printf(out, "\tserver " HOLD_SERVER " " HOLD_ADDRESS ":%d\n", HOLD_PORT);

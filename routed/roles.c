@@ -4,16 +4,14 @@
 
 #include "lib/model/domain.h"
 
-/* `observe` needs `check`. The checks are frequent only after a failure, because every gateway of
- * the region makes them, and some services log or count connections without a request. */
-static const struct {
-	const char *suffix, *options;
-} roles[ROLES] = {
-	[ROLE_PLAIN] = { "", "" },
-	[ROLE_NEAR] = { ROLE_SEPARATOR "near",
-			" check inter 1h fastinter 1s downinter 1s rise 1 fall 1"
-			" observe layer4 error-limit 1 on-error mark-down" },
-	[ROLE_FAR] = { ROLE_SEPARATOR "far", " backup" },
+#define CHECKS(interval)                                                    \
+	" check inter " interval " fastinter 1s downinter 1s rise 1 fall 1" \
+	" observe layer4 error-limit 1 on-error mark-down"
+
+static const char *const suffixes[ROLES] = {
+	[ROLE_PLAIN] = "",
+	[ROLE_NEAR] = ROLE_SEPARATOR "near",
+	[ROLE_FAR] = ROLE_SEPARATOR "far",
 };
 
 /* If all servers are far, none is marked: HAProxy waits a second before a retry on a backup. */
@@ -59,7 +57,7 @@ enum server_role role_of(const struct table_server *server, bool has_far)
 
 char *role_name(const char *instance, enum server_role role)
 {
-	return xasprintf("%s%s", instance, roles[role].suffix);
+	return xasprintf("%s%s", instance, suffixes[role]);
 }
 
 char *role_instance(const char *name)
@@ -67,7 +65,12 @@ char *role_instance(const char *name)
 	return xstrndup(name, strcspn(name, ROLE_SEPARATOR));
 }
 
-const char *role_options(enum server_role role)
+/* `observe` needs `check`. The checks are frequent only after a failure, because every gateway of
+ * the region makes them, and some services log or count connections without a request. With h2c,
+ * HAProxy 3.2 takes a failed connection for a failed response, so only a check detects it. */
+const char *role_options(const struct table_backend *backend, enum server_role role)
 {
-	return roles[role].options;
+	if (role == ROLE_NEAR)
+		return backend->h2c ? CHECKS("1s") : CHECKS("1h");
+	return role == ROLE_FAR ? " backup" : "";
 }

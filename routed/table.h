@@ -205,7 +205,7 @@ char *role_name(const char *instance, enum server_role role);
 /* Reverses role_name(); owned by the caller. */
 char *role_instance(const char *name);
 /* Returns the role's static options, to follow table_server_options(). */
-const char *role_options(enum server_role role);
+const char *role_options(const struct table_backend *backend, enum server_role role);
 
 /* --- options.c */
 

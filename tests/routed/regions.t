@@ -11,9 +11,10 @@ done
 pool=4
 port=$(free_port)
 revision=0
+options= # of the HTTP route, as JSON
 
 settle() {
-	is_applied || bail "$(applied; cat "$work/routed.log")"
+	is_applied shop || bail "$(applied shop; cat "$work/routed.log")"
 }
 
 label() { # label NUMBER REGION
@@ -29,7 +30,7 @@ deploy() { # deploy a|b NEAR
 	revision=$((revision + 1))
 	slots=$(for n in 2 3 4 5; do echo "{\"slot\":$n,\"instance\":\"$1$n\",\"machine\":\"m$n\"}"; done | paste -sd,)
 	commit shop "$(head_json shop $revision "$(http_route shop.test /),$(tcp_route "$port")" "$slots" |
-		sed "s/\"slots\"/\"near\":$2,&/")"
+		sed "s/\"slots\"/\"near\":$2,&/; s/\"strip\":false/&$options/")"
 	settle
 }
 
@@ -62,11 +63,16 @@ has_retried() { # has_retried SERVER
 	haproxy_command 'show stat -1 4 -1' | awk -F, -v name="$1" '$2 == name && $16 + $17 > 0' | grep -q .
 }
 
+has_failure_of() { # has_failure_of INSTANCE
+	bus "$bus_url" request ployz.v1.m1.routed.failures '{"namespace":"shop"}' 5 | grep -q "\"instance\":\"$1\"[^}]*/broken"
+}
+
 process() {
 	haproxy_command 'show info' | grep '^Pid'
 }
 
 bus_start || bail 'the bus did not start'
+# shellcheck disable=SC2119 # its arguments are optional
 streams_make || bail "no streams: $(cat "$work/out")"
 prepare >"$work/out" 2>&1 || bail "$(cat "$work/out")"
 haproxy_start || bail "$(cat "$work/haproxy.log")"
@@ -151,4 +157,27 @@ haproxy_start || bail "$(cat "$work/haproxy.log")"
 routed_start || bail "$(cat "$work/routed.log")"
 settle
 is "$(used)" '45 45' 'the configuration of an earlier version is replaced'
+
+crash 4
+crash 5
+for instance in 2=near 4=far 5=far; do
+	number=${instance%=*}
+	cat >"$work/h2c.cfg" <<-END
+	frontend h2c
+	mode http
+	bind 127.0.0.$number:$app_port proto h2
+	http-request return status 500 if { path /broken }
+	http-request return content-type text/plain string ${instance#*=}
+	END
+	start "$work/h2c.log" haproxy -db -f "$work/h2c.cfg"
+	echo "$started" >"$work/pid$number"
+	within 30 listens "127.0.0.$number:$app_port" || bail "$(cat "$work/h2c.log")"
+done
+options=',"options":{"protocol":"h2c"}'
+deploy b true
+is "$(get_status shop.test /broken) $(get shop.test /)" '500 near' 'with h2c, requests stay near, also after a 500'
+ok 'the failed request names its instance' within 30 has_failure_of b2
+crash 2
+ok 'a check detects its end' within 30 routes_show '"instance":"b2"[^}]*"failing":true'
+is "$(get shop.test /)" far 'and a far instance answers'
 done_testing
