@@ -128,9 +128,6 @@ bool zone_apply(struct zone *zone, const struct watermark *applied);
 bool zone_waits(const struct zone *zone, const char *ns);
 /* Rebuilds the namespaces that have changed, and returns how many were rebuilt. */
 size_t zone_settle(struct zone *zone);
-/* Excludes instances on unreachable machines from answers. `observation` is borrowed and may be
- * NULL. Call this function again whenever the observation changes. */
-void zone_observe(struct zone *zone, const struct observation *observation);
 /* Applies a stored entry unless its subject already has an entry in effect; see view_restore(). */
 int zone_restore(struct zone *zone, const char *subject, const char *data, size_t size);
 /* Why the last entry of a subject could not be decoded, or NULL; borrowed. */
@@ -157,6 +154,14 @@ bool zone_is_on(const struct zone *zone, const char *machine, uint32_t address);
 /* Gets a machine's bridge address (the first address of its subnet) in host order. Returns false if
  * the machine has no subnet. */
 bool zone_bridge(const struct zone *zone, const char *machine, uint32_t *ret);
+
+/* --- zone-rank.c */
+
+/* Marks the slots of a namespace that has just been built. */
+void zone_rank(const struct zone *zone, const struct zone_namespace *ns);
+/* Excludes instances on unreachable machines from answers. `observation` is borrowed and may be
+ * NULL. Call this function again whenever the observation changes. */
+void zone_observe(struct zone *zone, const struct observation *observation);
 
 /* --- name.c */
 
