@@ -13,10 +13,12 @@
 #define REPLY_PREFIX "$JSC.R."
 #define DELIVER_PREFIX "$JS.M."
 #define HEARTBEAT_NSEC 3000000000LL
+#define BURST_ENTRIES 32 /* a mirror that lacks more needs flow control */
 
 struct attach_request {
 	char *subject; /* the part after the prefix of the API */
-	char *reply, *text;
+	char *reply;
+	json_t *body;
 	char *level; /* value of API_LEVEL, or NULL */
 	uint64_t arrived;
 };
@@ -33,7 +35,7 @@ static void request_free(struct attach_request *request)
 		return;
 	free(request->subject);
 	free(request->reply);
-	free(request->text);
+	json_decref(request->body);
 	free(request->level);
 	free(request);
 }
@@ -46,16 +48,6 @@ static bool is_from_mirror(const struct bus_message *message, const json_t *json
 
 	return message->reply && str_starts(message->reply, REPLY_PREFIX) && deliver &&
 	       str_starts(deliver, DELIVER_PREFIX);
-}
-
-/* A mirror asks for a heartbeat every second, which would be half of an idle store's messages. It
- * waits for one as long as it lets its consumer be inactive. */
-static void slow_heartbeats(json_t *request)
-{
-	json_t *config = json_object_get(request, "config");
-
-	if (json_integer_value(json_object_get(config, "inactive_threshold")) > 3 * HEARTBEAT_NSEC)
-		json_object_set_new(config, "idle_heartbeat", json_integer(HEARTBEAT_NSEC));
 }
 
 static void on_request(const struct bus_message *message, void *userdata)
@@ -71,13 +63,12 @@ static void on_request(const struct bus_message *message, void *userdata)
 		log_warning("ignoring a message on %s that is not from a local mirror", api);
 		return;
 	}
-	slow_heartbeats(json);
 	held = &meshd->attach.held[row - streams_rows];
 	request_free(*held);
 	*held = xmalloc(sizeof(**held));
 	**held = (struct attach_request){ .subject = xstrdup(message->subject + strlen(api)),
 					  .reply = xstrdup(message->reply),
-					  .text = json_text(json),
+					  .body = steal(json),
 					  .level = xstrdup(bus_header(message, API_LEVEL)),
 					  .arrived = boot_now_usec() };
 	/* A mirror loses its consumer when the store restarts, which a poll may not notice. */
@@ -96,16 +87,33 @@ int attach_start(struct meshd *meshd)
 	return r < 0 ? log_errno(LOG_ERR, r, "cannot subscribe to %s", subject) : 0;
 }
 
+/* Returns the request for a consumer that costs the store less; the caller owns it. A mirror asks
+ * for a heartbeat every second, but waits for one as long as it lets its consumer be inactive. Flow
+ * control needs a subscription that the store propagates to every machine. */
+static char *economical_request(json_t *body, int64_t lacking)
+{
+	json_t *config = json_object_get(body, "config");
+
+	if (json_integer_value(json_object_get(config, "inactive_threshold")) > 3 * HEARTBEAT_NSEC)
+		json_object_set_new(config, "idle_heartbeat", json_integer(HEARTBEAT_NSEC));
+	if (lacking <= BURST_ENTRIES)
+		json_object_del(config, "flow_control");
+	return json_text(body);
+}
+
 /* If the request is lost, the mirror repeats it, or stalls and is rebuilt. */
 static void pass_on(struct meshd *meshd, enum streams_id id)
 {
 	struct attach_request *request = steal(meshd->attach.held[id]);
 	_cleanup_free_ char *subject = xasprintf("$JS." STORE_DOMAIN ".API%s", request->subject);
+	_cleanup_free_ char *text =
+		economical_request(request->body, meshd->poll->store[id].last_sequence -
+							  meshd->poll->mirrors[id].last_sequence);
 	const struct bus_headers headers = { .keys = { API_LEVEL },
 					     .values = { request->level },
 					     .count = request->level ? 1 : 0 };
-	const int r = bus_publish(meshd->bus, subject, request->reply, &headers, request->text,
-				  strlen(request->text));
+	const int r =
+		bus_publish(meshd->bus, subject, request->reply, &headers, text, strlen(text));
 
 	if (r < 0)
 		log_errno(LOG_WARNING, r, "cannot attach the local mirror of %s; retrying",
