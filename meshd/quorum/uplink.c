@@ -5,7 +5,9 @@
 #include "meshd/quorum/uplink.h"
 #include "meshd/meshd.h"
 
+#include <arpa/inet.h>
 #include <sodium.h>
+#include <unistd.h>
 
 #define STEER_USEC 2000000ULL /* how long the other stores are refused */
 #define FRESH_USEC 4000000ULL /* how long after its poll a move may begin */
@@ -19,7 +21,9 @@ struct uplink {
 	struct meshd *meshd;
 	struct quorum *quorum; /* owns the seats of `state` */
 	struct uplink_state state;
-	struct connection link; /* valid if `state.used` is set */
+	struct connection link;		  /* valid if `state.used` is set */
+	const struct uplink_store *tried; /* the store to which `trial` connects, or NULL */
+	int trial;
 	int64_t lease_sequence;
 	uint64_t answered; /* CLOCK_BOOTTIME when the last poll ended */
 	uint64_t steered;  /* when the table was added to the packet filter; 0: there is none */
@@ -131,17 +135,51 @@ static void close_dead_peers(struct uplink *uplink)
 			report(uplink, connection_close(&found.all[i]));
 }
 
-static void consider_move(struct uplink *uplink, bool idle)
+/* A link is given up only for a store that has just accepted a connection from this machine. */
+static void trial_begin(struct uplink *uplink, const struct uplink_store *store)
+{
+	_cleanup_free_ char *overlay = overlay_of_key(store->ranked.seat->public_key);
+	struct sockaddr_in6 to = { .sin6_family = AF_INET6, .sin6_port = htons(STORE_PORT) };
+
+	inet_pton(AF_INET6, overlay, &to.sin6_addr);
+	uplink->trial = socket(AF_INET6, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	if (uplink->trial >= 0)
+		uplink->tried = store;
+	if (uplink->trial < 0 || (connect(uplink->trial, (struct sockaddr *)&to, sizeof(to)) < 0 &&
+				  errno != EINPROGRESS))
+		log_errno(LOG_DEBUG, errno, "cannot connect to the store on %s",
+			  name_of(uplink, store));
+}
+
+/* Returns the store if it has sent its greeting, otherwise NULL. */
+static const struct uplink_store *trial_end(struct uplink *uplink)
+{
+	const struct uplink_store *store = steal(uplink->tried);
+	bool greeted = false;
+	char byte = 0;
+
+	if (!store)
+		return NULL;
+	greeted = read(uplink->trial, &byte, 1) == 1;
+	close(uplink->trial);
+	return greeted ? store : NULL;
+}
+
+static void consider_move(struct uplink *uplink, const struct uplink_store *accepting, bool idle)
 {
 	const struct quorum_note *note = uplink->meshd->tracker->note;
 	struct uplink_state *state = &uplink->state;
 	const uint64_t now = boot_now_usec();
 	const struct uplink_store *to = uplink_choose_working(state);
 
-	if (!to && idle && now - uplink->answered < FRESH_USEC)
+	if (!to && now - uplink->answered < FRESH_USEC)
 		to = uplink_choose_better(state);
 	if (!to || note->next || note->order || note->current->unfinished)
 		return;
+	if (to != accepting || (!idle && !state->failing_since)) {
+		trial_begin(uplink, to);
+		return;
+	}
 	move(uplink, to, state->failing_since ? "has a quorum" : "this machine prefers");
 	uplink_count_move(state, now);
 }
@@ -149,11 +187,13 @@ static void consider_move(struct uplink *uplink, bool idle)
 void uplink_tick(struct uplink *uplink)
 {
 	struct uplink_state *state = NULL;
+	const struct uplink_store *accepting = NULL;
 	uint64_t sent_bytes = 0;
 
 	if (!uplink || !uplink->meshd->mesh->contacts.count)
 		return;
 	state = &uplink->state;
+	accepting = trial_end(uplink);
 	sent_bytes = uplink->link.sent_bytes;
 	if (uplink->steered && boot_now_usec() - uplink->steered >= STEER_USEC)
 		steer(uplink, NULL);
@@ -175,7 +215,7 @@ void uplink_tick(struct uplink *uplink)
 		report(uplink, connection_close(&uplink->link));
 		return;
 	}
-	consider_move(uplink, uplink->link.sent_bytes - sent_bytes < IDLE_BYTES);
+	consider_move(uplink, accepting, uplink->link.sent_bytes - sent_bytes < IDLE_BYTES);
 }
 
 static bool is_current(const struct uplink *uplink, const struct uplink_store *store)
@@ -255,6 +295,7 @@ static void rank_stores(struct uplink *uplink)
 	struct uplink_state *state = &uplink->state;
 	_cleanup_free_ struct ranked_seat *ranked = NULL;
 
+	trial_end(uplink);
 	quorum_free(uplink->quorum);
 	uplink->quorum = note_share(note->current, NULL);
 	ranked = ranking_of_seats(uplink->quorum, uplink->meshd->machine, note->near);
@@ -300,6 +341,7 @@ void uplink_free(struct uplink *uplink)
 {
 	if (!uplink)
 		return;
+	trial_end(uplink);
 	quorum_free(uplink->quorum);
 	free(uplink->state.stores);
 	free(uplink);

@@ -12,7 +12,7 @@ apart "$0"
 . tests/lib/lab.sh
 
 link_of() { # link_of MACHINE: prints both ends of its leaf link.
-	inside "$1" ss -Htn state established 'dport = 7422' | awk '{ print $3, $4 }'
+	inside "$1" ss -Htnp state established 'dport = 7422' | awk '/nats-server/ { print $3, $4 }'
 }
 uses() { # uses MACHINE STORE
 	link_of "$1" | grep -qF "[$(cat "$work/$2.overlay")]:7422" || ! sleep 0.3
