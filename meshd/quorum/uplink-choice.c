@@ -22,7 +22,7 @@ static bool has_lasted(const struct uplink_state *state, uint64_t since, uint64_
 /* If the used store serves its own machine, it is only slow. */
 const struct uplink_store *uplink_choose_working(const struct uplink_state *state)
 {
-	if (!state->used || state->used->served ||
+	if ((state->used && state->used->served) ||
 	    !has_lasted(state, state->failing_since, FAILING_USEC) ||
 	    !has_lasted(state, MAX2(state->linked, state->moved), FAILING_USEC))
 		return NULL;

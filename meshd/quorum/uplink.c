@@ -24,6 +24,9 @@ struct uplink {
 	struct connection link;		  /* valid if `state.used` is set */
 	const struct uplink_store *tried; /* the store to which `trial` connects, or NULL */
 	int trial;
+	bool missed;	/* the link has not changed its store since a move during this failure */
+	bool restarted; /* the bus was restarted during this failure */
+	const struct uplink_store *left; /* the store before that move, or NULL */
 	int64_t lease_sequence;
 	uint64_t answered; /* CLOCK_BOOTTIME when the last poll ended */
 	uint64_t steered;  /* when the table was added to the packet filter; 0: there is none */
@@ -63,13 +66,13 @@ static void find_link(struct uplink *uplink)
 	if (state->used && connection_refresh(&uplink->link))
 		return;
 	state->used = NULL;
-	state->linked = boot_now_usec();
 	report(uplink, connections_add(&found, 0, STORE_PORT));
 	for (size_t i = 0; i < found.count; i++)
 		for (size_t k = 0; k < state->n_stores; k++)
 			if (connection_is_with(&found.all[i],
 					       state->stores[k].ranked.seat->public_key)) {
 				state->used = &state->stores[k];
+				state->linked = boot_now_usec();
 				uplink->link = found.all[i];
 			}
 }
@@ -115,6 +118,20 @@ static void move(struct uplink *uplink, const struct uplink_store *to, const cha
 	log_notice("moving the leaf link from the store on %s to the one on %s, which %s",
 		   name_of(uplink, uplink->state.used), name_of(uplink, to), why);
 	report(uplink, connection_close(&uplink->link));
+}
+
+/* The bus knows only the stores with which it was started, and those that its store advertises. A
+ * store that is cut off advertises no others. */
+static void escape(struct uplink *uplink, const struct uplink_store *to)
+{
+	if (uplink->missed && !uplink->restarted) {
+		log_warning("the local bus does not connect to the store on %s; restarting the bus",
+			    name_of(uplink, to));
+		uplink->restarted = servers_restart(uplink->meshd->config, "nats") == 0;
+	}
+	uplink->missed = true;
+	uplink->left = uplink->state.used;
+	move(uplink, to, "has a quorum");
 }
 
 /* Requests to a lost machine fail at once only when its link is closed. A listing searches all
@@ -174,13 +191,16 @@ static void consider_move(struct uplink *uplink, const struct uplink_store *acce
 
 	if (!to && now - uplink->answered < FRESH_USEC)
 		to = uplink_choose_better(state);
-	if (!to || note->next || note->order || note->current->unfinished)
+	if (!to || state->n_stores < 2 || note->next || note->order || note->current->unfinished)
 		return;
 	if (to != accepting || (!idle && !state->failing_since)) {
 		trial_begin(uplink, to);
 		return;
 	}
-	move(uplink, to, state->failing_since ? "has a quorum" : "this machine prefers");
+	if (state->failing_since)
+		escape(uplink, to);
+	else
+		move(uplink, to, "this machine prefers");
 	uplink_count_move(state, now);
 }
 
@@ -208,6 +228,8 @@ void uplink_tick(struct uplink *uplink)
 			store->current_since = 0;
 	}
 	find_link(uplink);
+	if (state->used && state->used != uplink->left)
+		uplink->missed = false;
 	if (state->used && uplink->link.dead) {
 		log_warning(
 			"machine %s acknowledges no packets; closing the leaf link to its store",
@@ -252,6 +274,8 @@ void uplink_polled(struct uplink *uplink)
 		state->failing_since = 0;
 	else if (!state->failing_since)
 		state->failing_since = now;
+	if (!state->failing_since)
+		uplink->missed = uplink->restarted = false;
 	if (uplink->lease_sequence != meshd->poll->store[STREAMS_LEASES].last_sequence)
 		state->leases_changed = now;
 	uplink->lease_sequence = meshd->poll->store[STREAMS_LEASES].last_sequence;
@@ -300,7 +324,7 @@ static void rank_stores(struct uplink *uplink)
 	uplink->quorum = note_share(note->current, NULL);
 	ranked = ranking_of_seats(uplink->quorum, uplink->meshd->machine, note->near);
 	free(state->stores);
-	state->used = NULL;
+	state->used = uplink->left = NULL;
 	state->n_stores = uplink->quorum->n_seats;
 	state->stores = xcalloc(state->n_stores, sizeof(*state->stores));
 	for (size_t i = 0; i < state->n_stores; i++)

@@ -26,7 +26,7 @@ struct uplink_state {
 	unsigned moves;	     /* recent moves; each one doubles the wait for the next */
 	uint64_t delay_usec; /* differs between machines, so that their links do not move at once */
 };
-/* Returns a store that works while the used one does not, or NULL. */
+/* Returns a store that works while the used one does not or there is no link, or NULL. */
 const struct uplink_store *uplink_choose_working(const struct uplink_state *state);
 /* Returns a better store to which a working link may move after the last poll, or NULL. */
 const struct uplink_store *uplink_choose_better(const struct uplink_state *state);

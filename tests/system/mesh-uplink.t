@@ -64,8 +64,10 @@ sleep 8
 signal_store $near CONT
 ok 'deploys work after a store was slow for 8 s' within 90 deploys m4 || diag "$(cat "$work/next.out")"
 is "$(link_of m4)" "$link" '  and its links were kept'
+is "$(cat "$lab"/m?/run/bus.pid)" "$buses" 'no bus was restarted'
 
-inside $near nft -f - <<'END'
+# Each bus was started with the address of m1 alone, and knows the other stores only while they are advertised.
+inside m1 nft -f - <<'END'
 table ip6 apart {
 	chain input {
 		type filter hook input priority 0
@@ -74,17 +76,17 @@ table ip6 apart {
 	}
 }
 END
-for member in m4 $near; do
-	ok "the bus of $member leaves a store that is cut off from the others" within 90 has_left "$member" $near
+for member in m1 m4; do
+	ok "the bus of $member avoids a store that is cut off from the others" within 90 has_left "$member" m1
 done
-ok '  and deploys work' within 90 deploys $near || diag "$(cat "$work/next.out")"
-inside $near nft delete table ip6 apart
-is "$(cat "$lab"/m?/run/bus.pid)" "$buses" 'no bus was restarted'
+ok '  and deploys work' within 90 deploys m1 || diag "$(cat "$work/next.out")"
+inside m1 nft delete table ip6 apart
 
+within 90 all_answer || bail "the machines do not answer: $(cat "$work/answer")"
 for lost in m1 m2 m3; do
 	! uses m4 $lost || break
 done
 fault cut "$lost"
 ok "a bus leaves a lost machine before the servers' pings time out" within 9 has_left m4 "$lost"
-[ -z "${SHOW-}" ] || diag "$(grep -Ei 'leaf link' "$work/lab.log")"
+[ -z "${SHOW-}" ] || diag "$(grep -Ei 'leaf link|local bus|reach the store' "$work/lab.log")"
 done_testing
