@@ -83,6 +83,10 @@ deploy:3 | a deploy of {replicas} replicas to three machines | {ours_ms} ms | ba
 deploy:3 | the same, beside Docker Swarm | {ours_ms} ms | Swarm, until its tasks run: {swarm_ms} ms | ours_ms / swarm_ms
 switch | failed requests during {deploys} deploys | {failed} of {requests} | none may fail
 switch:3 | failed requests during {deploys} deploys to three machines | {failed} of {requests} | none may fail
+wan | round trips of `ps` | {ps} | at most 6 | ps / 6 | at most 1
+wan | round trips of `status` | {status} | at most 8 | status / 8 | at most 1
+wan | round trips of a deploy that changes nothing | {unchanged} | at most 12 | unchanged / 12 | at most 1
+wan | round trips of a deploy of one replica | {one} | at most 40 | one / 40 | at most 1
 overhead | a deploy that changes nothing | {noop_ms} ms | at most 150 ms | noop_ms / 150 | at most 1
 overhead | a deploy of one replica, beyond the engine's {engine_ms} ms | {one_ms - engine_ms} ms | at most 120 ms | (one_ms - engine_ms) / 120 | at most 1
 propagate | from a commit until the gateway uses it, 99th percentile | {http_p99_ms} ms | at most 25 ms | http_p99_ms / 25 | at most 1
