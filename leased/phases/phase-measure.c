@@ -192,6 +192,7 @@ static enum phase_result check(struct rollout *r)
 		    !streq(move->survey.from, move->survey.to))
 			move->survey.driver = (int)move_site_driver(
 				(enum volume_driver)move->survey.driver, move->survey.target);
+		move_take_peers(&move->survey, move->peers.answer, r->self);
 		surveys[i] = move->survey;
 	}
 	if (move_check(surveys, r->n_moves, &failure) < 0)
@@ -206,8 +207,18 @@ static enum phase_result check(struct rollout *r)
 	return result;
 }
 
+/* The phase does not wait for the answer, which only improves an estimate. */
+static void ask_peers(struct rollout *r, struct move *move)
+{
+	if (!streq(move->survey.from, move->survey.to) || !streq(move->survey.from, r->self))
+		rpc_ask(r, &move->peers, SUBJECT_PEERS, move->survey.from,
+			&(struct peers_request){ .machine = NULL }, AGENT_USEC);
+}
+
 enum phase_result phase_measure_start(struct rollout *r)
 {
+	for (size_t i = 0; r->request->capture && i < r->n_moves; i++)
+		ask_peers(r, r->moves[i]);
 	return r->n_moves ? phase_measure_poll(r) : PHASE_DONE;
 }
 

@@ -60,9 +60,11 @@ void moves_take(struct rollout *r)
 
 void moves_cancel(struct rollout *r)
 {
-	for (size_t i = 0; i < r->n_moves; i++)
+	for (size_t i = 0; i < r->n_moves; i++) {
+		rpc_clear(&r->moves[i]->peers);
 		for (enum side side = SIDE_SOURCE; side < SIDES; side++)
 			rpc_clear(&r->moves[i]->sides[side].rpc);
+	}
 }
 
 void moves_clear(struct rollout *r)

@@ -58,6 +58,7 @@ struct move {
 	bool resumable;	  /* as in struct volume_order */
 	bool confirmed, kept, trimmed;
 	struct move_side sides[SIDES];
+	struct rpc peers; /* of the source, for the estimate of the pause */
 	struct pass pass;
 	struct volume_move *evidence; /* filled in as the move proceeds */
 	bool recorded;		      /* the evidence is stored */

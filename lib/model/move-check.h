@@ -2,6 +2,7 @@
 #ifndef PLOYZ_MODEL_MOVE_CHECK_H
 #define PLOYZ_MODEL_MOVE_CHECK_H
 
+#include "lib/model/mesh.h"
 #include "lib/model/volume.h"
 
 #define FREEZE_USEC (30 * 1000000ull) /* agentd resumes frozen containers after this time */
@@ -35,6 +36,8 @@ struct move_survey {
 	int64_t replaced; /* with `fill`: generation of the recorded copy on `to`; 0: none */
 	bool standby;	  /* the new copy becomes one */
 	bool in_place;	  /* set by move_check() */
+	/* Round-trip times from `from` to `to`, and to the machine of the rollout; 0: not known. */
+	uint64_t target_rtt_usec, rollout_rtt_usec;
 };
 
 /* Appends the copies that the plan makes of one volume. `origin` is the source of a branch, and
@@ -79,6 +82,10 @@ bool move_freezes(const struct move_survey *surveys, size_t count);
 bool move_is_verified(const struct move_survey *survey);
 /* Returns a warning if it will not, or NULL. The caller frees it. */
 char *move_unverified(const struct move_survey *survey);
+/* Sets the round-trip times. `peers` is the answer of machine `from`, or NULL; `executor` is the
+ * machine of the rollout. */
+void move_take_peers(struct move_survey *survey, const struct peer_list *peers,
+		     const char *executor);
 /* Estimates how long the services are stopped or frozen: if the files that have changed in the last
  * minute change again, or with `busy` if all do. */
 uint64_t move_pause_usec(const struct move_survey *surveys, size_t count, bool busy);

@@ -12,6 +12,12 @@
  */
 #define SEARCH_BYTES_PER_USEC 400U
 #define SEARCH_REMOTE_BYTES_PER_USEC 50U
+/* The round trips of a final pass, and those of the rollout's commands during a pause.
+ * tests/volumes/distance.t compares them with real pauses. */
+#define PASS_ROUND_TRIPS 12U
+#define STREAM_ROUND_TRIPS 2U
+#define STOP_ROUND_TRIPS 25U
+#define FREEZE_ROUND_TRIPS 6U
 
 static uint64_t known(int64_t count)
 {
@@ -39,6 +45,36 @@ static uint64_t final_pass_usec(const struct move_survey *survey, bool busy)
 	return busy ? MAX2(recent, known(copy->bytes) / rate) : recent;
 }
 
+void move_take_peers(struct move_survey *survey, const struct peer_list *peers,
+		     const char *executor)
+{
+	for (size_t i = 0; peers && i < peers->n_peers; i++) {
+		const struct peer_view *peer = &peers->peers[i];
+
+		if (streq(peer->machine, survey->to))
+			survey->target_rtt_usec = known(peer->rtt_usec);
+		if (streq(peer->machine, executor))
+			survey->rollout_rtt_usec = known(peer->rtt_usec);
+	}
+}
+
+/* The volumes are copied at the same time, so only the most distant one counts. */
+static uint64_t distance_usec(const struct move_survey *surveys, size_t count)
+{
+	const unsigned commands = stops(surveys, count) ? STOP_ROUND_TRIPS : FREEZE_ROUND_TRIPS;
+	uint64_t longest = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		const struct move_survey *survey = &surveys[i];
+		const unsigned pass = move_method(survey) == METHOD_STREAM ? STREAM_ROUND_TRIPS
+									   : PASS_ROUND_TRIPS;
+		const uint64_t farthest = MAX2(survey->target_rtt_usec, survey->rollout_rtt_usec);
+
+		longest = MAX2(longest, pass * survey->target_rtt_usec + commands * farthest);
+	}
+	return longest;
+}
+
 uint64_t move_pause_usec(const struct move_survey *surveys, size_t count, bool busy)
 {
 	uint64_t usec = stops(surveys, count) ? STOP_USEC : FREEZE_FIXED_USEC;
@@ -53,7 +89,7 @@ uint64_t move_pause_usec(const struct move_survey *surveys, size_t count, bool b
 		if (method == METHOD_RSYNC)
 			usec += final_pass_usec(&surveys[i], busy);
 	}
-	return usec;
+	return usec + distance_usec(surveys, count);
 }
 
 char *move_pause_text(const struct move_survey *surveys, size_t count)

@@ -71,6 +71,33 @@ static int ask_listings(struct ployzctl *ctl, const struct moves *moves, struct 
 	return measuring;
 }
 
+/* A source that does not answer only makes the estimate of the pause too short. */
+static int ask_distances(struct ployzctl *ctl, struct moves *moves)
+{
+	_cleanup_(answers_clear) struct answers answers = { 0 };
+	_cleanup_(strv_freep) char **sources = NULL;
+
+	for (size_t i = 0; i < moves->count; i++) {
+		const struct move_survey *survey = &moves->surveys[i];
+
+		if (survey->role != ROLE_RESTORE &&
+		    (!streq(survey->from, survey->to) || !streq(survey->from, ctl->machine)))
+			strv_push_unique(&sources, xstrdup(survey->from));
+	}
+	if (!sources)
+		return 0;
+	answers_ask_each(ctl, &answers, SUBJECT_PEERS, sources,
+			 &(struct peers_request){ .machine = NULL }, REQUEST_USEC);
+	if (await_answers(ctl, &answers) < 0)
+		return -EINTR;
+	for (size_t i = 0; i < moves->count; i++)
+		for (size_t j = 0; j < answers.count; j++)
+			if (streq(answers.items[j].machine, moves->surveys[i].from))
+				move_take_peers(&moves->surveys[i], answers.items[j].value,
+						ctl->machine);
+	return 0;
+}
+
 int moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *origin,
 		  struct moves **ret, struct failure *failure)
 {
@@ -99,6 +126,8 @@ int moves_measure(struct ployzctl *ctl, const struct plan *plan, const char *ori
 		survey->target = listing_of(moves, survey->to, plan->ns)->listed;
 	}
 	r = move_check(moves->surveys, moves->count, failure);
+	if (r == 0)
+		r = ask_distances(ctl, moves);
 	if (r < 0)
 		return r;
 	*ret = steal(moves);

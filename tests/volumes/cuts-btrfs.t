@@ -15,7 +15,7 @@ apart "$0"
 pool=$ENGINE_TMPDIR/pool
 pool_make btrfs "$pool" 1G
 machines_start 3 --btrfs-pool "$pool"
-shop_start 'driver: btrfs, '
+shop_start btrfs
 survives_cut
 grep -Eq ' at [2-4][.0-9]* ?Mi?B?/s' "$work/slow.out" || wrong 'the rate is not limited'
 case_result 'a stream keeps its rate, and survives 30 s without its link' "$work/slow.out"

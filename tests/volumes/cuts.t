@@ -19,7 +19,7 @@ returns() { # returns MACHINE
 disks_make m2
 disks_make m3
 machines_start 3
-shop_start
+shop_start dir
 
 survives_cut
 succeeds volume rm shop/data standby --yes

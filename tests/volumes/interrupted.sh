@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154 # the test and its libraries set the variables
+# shellcheck disable=SC2034,SC2154 # the test and its libraries set and use the variables
 # Starts slow copies of one large file to m3, and counts what the mesh carries there. Sourced after
 # tests/volumes/verbs.sh.
 
@@ -14,10 +14,10 @@ has_received() { # has_received MEGABYTES: since the last command began.
 	[ $(($(received_mb) - received_before)) -ge "$1" ]
 }
 
-# shop_start [VOLUME-KEYS]: deploys the namespace shop on m2.
+# shop_start DRIVER: deploys the namespace shop on m2.
 shop_start() {
 	for machines in m2 'm1, m2, m3'; do
-		journal_manifest shop "$machines" | sed "s/data: {/&${1-}/" >"$work/shop.yaml"
+		journal_manifest shop "$machines" | sed "s/data: {/&driver: $1, /" >"$work/shop.yaml"
 		journal_deploy shop <"$work/shop.yaml"
 	done
 	gateway=$(address m1):80

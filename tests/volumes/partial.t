@@ -22,7 +22,7 @@ is_interrupted() { # is_interrupted NAMESPACE ARGUMENT…
 
 disks_make m3
 machines_start 3
-shop_start
+shop_start dir
 
 touch "$(data_dir "$(live shop)")/empty"
 echo old >"$(data_dir "$(live shop)")/a-removed"
