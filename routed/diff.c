@@ -271,7 +271,8 @@ static void open_servers(const struct table *table, const struct actual *actual,
 		if (table_backend_holds(backend))
 			open_hold(diff, actual, name);
 		if (has_far && !actual_has_backend(actual, HAS_ROLES))
-			reload(diff, xstrdup("its configuration would use only one far instance"));
+			reload(diff,
+			       xstrdup("its configuration cannot keep far instances in reserve"));
 	}
 }
 

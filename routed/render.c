@@ -115,6 +115,25 @@ static void render_defaults(struct strbuf *out, const struct render *render)
 		    "\n");
 }
 
+/* Continues the defaults. With leastconn, HAProxy 3.2 may find no backup after the last other
+ * server has left, and queues all requests. `random` takes the less busy of two servers. */
+static void render_roles(struct strbuf *out, const struct table *table)
+{
+	bool has_far = false;
+
+	for (size_t i = 0; i < table->n_backends; i++)
+		has_far |= roles_have_far(&table->backends[i], server_is_ready);
+	if (has_far)
+		strbuf_puts(out, ".if version_atleast(3.2)\n"
+				 "\tbalance random\n"
+				 ".endif\n"
+				 "backend " HAS_ROLES " from common\n");
+	else
+		strbuf_puts(out, ".if version_before(3.2)\n"
+				 "backend " HAS_ROLES " from common\n"
+				 ".endif\n");
+}
+
 /* These tables count active requests and connections per namespace, client address and client
  * network, so that no single one can exhaust HAProxy's resources. Networks are counted because a
  * namespace's containers on one machine share a network, and an IPv6 client usually owns a whole
@@ -299,7 +318,6 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 	strbuf_printf(out, "backend " HAS_OPTIONS " from common\n%s\n",
 		      render->https ? "backend " HAS_HTTPS " from common\n" : "");
 	strbuf_puts(out, "backend " HAS_FAILURE_LOG " from common\n");
-	strbuf_puts(out, "backend " HAS_ROLES " from common\n");
 	if (table->access_log)
 		strbuf_puts(out, "backend " HAS_ACCESS_LOG " from common\n");
 	if (table->ipv6)
@@ -403,6 +421,7 @@ char *render_config(const struct table *table, const struct render *render)
 
 	render_global(&out, render);
 	render_defaults(&out, render);
+	render_roles(&out, table);
 	render_tables(&out);
 	render_gateway(&out, table, render);
 	if (table->passthrough)

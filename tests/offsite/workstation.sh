@@ -25,7 +25,7 @@ workstation_start() {
 		}
 	}
 	END
-	printf '#!/bin/sh\nexec env -i PATH=%s/bin HOME=%s PLOYZ_CONTEXT=ssh://root@%s ployzctl "$@"\n' \
+	printf '#!/bin/sh\nexec env -i XDG_RUNTIME_DIR=/run PATH=%s/bin HOME=%s PLOYZ_CONTEXT=ssh://root@%s ployzctl "$@"\n' \
 		"$workstation" "$workstation" "$1" >"$workstation/run"
 	chmod 755 "$workstation/run"
 }

@@ -43,10 +43,11 @@ crash() { # crash NUMBER
 	end_pid "$(cat "$work/pid$1")"
 }
 
-# Prints the machines that answer on the HTTP route and on the tcp route, and any failure.
+# Prints the machines that answer on the HTTP route and on the tcp route, and any failure. HAProxy 3.2 does not use idle
+# servers strictly in turn, so this takes many requests.
 used() {
 	for at in "$gateway" "127.0.0.1:$port"; do
-		curl -sS --max-time 15 -H 'Host: shop.test' "http://$at/?[1-16]" 2>&1 | sed 's/^127.0.0.//' | sort -u | tr -d '\n'
+		curl -sS --fail-early --max-time 15 -H 'Host: shop.test' "http://$at/?[1-100]" 2>&1 | sed 's/^127.0.0.//' | sort -u | tr -d '\n'
 		echo
 	done | paste -sd ' '
 }
@@ -65,6 +66,10 @@ has_retried() { # has_retried SERVER
 
 has_failure_of() { # has_failure_of INSTANCE
 	bus "$bus_url" request ployz.v1.m1.routed.failures '{"namespace":"shop"}' 5 | grep -q "\"instance\":\"$1\"[^}]*/broken"
+}
+
+is_failing() { # is_failing KIND INSTANCE
+	routes_show "\"kind\":\"$1\"[^]]*\"instance\":\"$2\"[^}]*\"failing\":true"
 }
 
 process() {
@@ -87,12 +92,16 @@ done
 deploy a true
 before=$(process)
 ok 'one region has plain servers' has_servers 'a2 a3 a4 a5'
+is "$(grep -c 'balance random' "$run_dir/haproxy.cfg")" 0 'and leastconn in every version'
 
 start "$work/load" load -k 2 -n 2 -r 20 -H shop.test "$gateway" /
 load_pid=$started
 label 4 us
 label 5 us
 settle
+# From 3.2 on, the first far instance needs a reload.
+! "${HAPROXY:-haproxy}" -cc 'version_atleast(3.2)' || before=$(process)
+ok 'with far instances, HAProxy 3.2 does not use leastconn' grep -q 'balance random' "$run_dir/haproxy.cfg"
 is "$(used)" '23 23' 'after a new label, only the near instances get requests'
 like "$(routes)" '"instance":"a4"[^}]*"state":"ready"[^}]*"reserve":true' 'the others are reported as a reserve'
 deploy a false
@@ -118,12 +127,23 @@ start "$work/held" perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(shift)
 ok 'the connections of a near instance are reported' within 30 routes_show '"connections":1'
 like "$(drained 200 b2 b3)" '"connections":1' 'and a deploy would wait for them'
 end_pid "$started"
+report 2 unready
+settle
+start "$work/held" perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(shift) or die; sleep' "127.0.0.1:$port"
+within 30 routes_show '"instance":"b3"[^}]*"connections":1' || bail 'no connection is held'
+report 3 unready
+settle
+is "$(used)" '45 45' 'idle far instances replace a near one that is busy'
+end_pid "$started"
+report 2 ready
+report 3 ready
+settle
 
 crash 2
 is "$(used)" '3 3' 'a refused connection is retried on another near instance'
 crash 3
 is "$(used)" '45 45' 'and then on the far ones, although the store has no new fact'
-ok 'the failure is reported' within 30 routes_show '"instance":"b3"[^}]*"failing":true'
+ok 'the failure is reported' within 30 is_failing tcp b3
 is "$(routes | grep -c reserve)" 0 'and no reserve'
 serve 2
 ok 'requests return to an instance that works again' within 30 uses 2
@@ -178,6 +198,6 @@ deploy b true
 is "$(get_status shop.test /broken) $(get shop.test /)" '500 near' 'with h2c, requests stay near, also after a 500'
 ok 'the failed request names its instance' within 30 has_failure_of b2
 crash 2
-ok 'a check detects its end' within 30 routes_show '"instance":"b2"[^}]*"failing":true'
+ok 'a check detects its end' within 30 is_failing http b2
 is "$(get shop.test /)" far 'and a far instance answers'
 done_testing
