@@ -74,6 +74,8 @@ struct bus {
 	struct signer *signer; /* NULL: this program's requests are not signed */
 	struct sealer *sealer;
 	struct distance distance;
+	char *local_prefix;    /* of the subjects of this machine's daemons */
+	uint64_t gap_end_usec; /* of the last wait for subscribers; 0: none */
 };
 
 /* Runs `call` unless `status` is already an error. */
@@ -86,9 +88,8 @@ struct bus {
 /* `destroy` frees the request's userdata when the request is cancelled before it has been
  * answered. */
 void bus_request_own(struct bus_request *request, void (*destroy)(void *userdata));
-/* Declares that the request may be sent several times; see `resends` in struct bus_options.
- * `text` must be that of the request, and is copied. */
-void bus_request_idempotent(struct bus_request *request, const char *text);
+/* Declares that the request may be sent several times; see `resends` in struct bus_options. */
+void bus_request_idempotent(struct bus_request *request);
 void bus_services_free(struct bus *bus);
 
 /* --- bus-handshake.c */
@@ -115,6 +116,10 @@ char *sealer_open(struct sealer *sealer, struct bus_message *message);
  * Accepts at most three `headers`; returns the same errors as bus_publish(). */
 int bus_publish_for(struct bus *bus, const char *inbox, const char *subject,
 		    const struct bus_headers *headers, const char *text);
+
+/* --- bus-request.c */
+void bus_requests_on_reply(const struct bus_message *message, void *userdata);
+void bus_requests_fail(struct bus *bus);
 
 /* --- bus-login.c */
 /* The result of one in 256 attempts with a key. The next attempt gets another nonce. */

@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <nats/nats.h>
-#include <sodium.h>
 #include <stdio.h>
 #include <sys/eventfd.h>
 
@@ -14,21 +13,11 @@
 #include "lib/bus/handoff.h"
 
 #define CONNECT_USEC 2000000ull
-#define RESEND_USEC 1500000ull /* resend interval of an idempotent request */
 /* The reconnect delay is short, because a killed local server is restarted within two seconds. */
 #define RECONNECT_WAIT_MSEC 100
 #define PING_INTERVAL_MSEC 10000 /* a frozen server is noticed after two unanswered pings */
 #define WRITE_DEADLINE_MSEC 2000 /* limits a blocked publish; well below any watchdog timeout */
 #define HANDOFF_BATCH 256	 /* messages handled in one wake-up of the loop */
-/* Round trips that a time limit grows by. A daemon may ask the store and other daemons in turn. */
-#define STORE_TRIPS 2
-#define DAEMON_TRIPS 8
-
-/* 128 random bits in base64url, so that a client that may publish to this inbox cannot guess a
- * pending reply subject and forge an answer. */
-#define TOKEN_BYTES 16
-#define TOKEN_LENGTH 22
-
 struct closure {
 	struct handoff *handoff;
 	uint64_t subscription;
@@ -44,24 +33,6 @@ struct bus_subscription {
 	natsSubscription *native;
 	bus_message_fn fn;
 	void *userdata;
-};
-
-struct bus_request {
-	struct bus *bus;
-	LIST_ENTRY(bus_request) link;
-	char token[TOKEN_LENGTH + 1]; /* last token of its reply subject */
-	uint64_t number;	      /* sequence number, in the order of sending */
-	int error; /* reported when the timer expires: -ETIMEDOUT or the send error */
-	struct timer *timer;
-	struct signed_message *signed_; /* NULL: not signed */
-	struct timer *resend;		/* NULL: the request is sent only once */
-	char *subject;
-	char *text;		 /* what `resend` sends */
-	uint64_t sent_usec;	 /* 0: it was sent again, so its answer measures nothing */
-	uint64_t allowance_usec; /* what the time limit has grown by */
-	bus_reply_fn fn;
-	void *userdata;
-	void (*destroy)(void *userdata); /* frees `userdata` on cancellation; may be NULL */
 };
 
 static void on_native_message(_unused_ natsConnection *nc, _unused_ natsSubscription *sub,
@@ -106,125 +77,6 @@ static void on_native_error(_unused_ natsConnection *nc, _unused_ natsSubscripti
 		    text ? text : "");
 }
 
-static void request_finish(struct bus_request *request, int error, const struct bus_message *reply)
-{
-	bus_reply_fn fn = request->fn;
-	void *userdata = request->userdata;
-
-	request->destroy = NULL;
-	bus_request_cancel(request);
-	fn(error, reply, userdata);
-}
-
-void bus_request_cancel(struct bus_request *request)
-{
-	if (!request)
-		return;
-	LIST_REMOVE(request, link);
-	timer_free(request->timer);
-	timer_free(request->resend);
-	free(request->subject);
-	free(request->text);
-	signed_message_free(request->signed_);
-	if (request->destroy)
-		request->destroy(request->userdata);
-	free(request);
-}
-
-void bus_request_own(struct bus_request *request, void (*destroy)(void *userdata))
-{
-	request->destroy = destroy;
-}
-
-uint64_t bus_allowance_usec(const struct bus *bus)
-{
-	return DAEMON_TRIPS * distance_usec(&bus->distance, boot_now_usec());
-}
-
-/* The distance is consulted only now, because other answers may have shown it meanwhile. */
-static void on_request_timer(void *userdata)
-{
-	struct bus_request *request = userdata;
-	const uint64_t trips =
-		str_starts(request->subject, SUBJECT_PREFIX) ? DAEMON_TRIPS : STORE_TRIPS;
-	const uint64_t usec = trips * distance_usec(&request->bus->distance, boot_now_usec());
-
-	if (request->error != -ETIMEDOUT || usec <= request->allowance_usec) {
-		request_finish(request, request->error, NULL);
-		return;
-	}
-	timer_arm(request->timer, usec - request->allowance_usec);
-	request->allowance_usec = usec;
-}
-
-static void token_make(char token[static TOKEN_LENGTH + 1])
-{
-	unsigned char bytes[TOKEN_BYTES];
-
-	randombytes_buf(bytes, sizeof(bytes));
-	sodium_bin2base64(token, TOKEN_LENGTH + 1, bytes, sizeof(bytes),
-			  sodium_base64_VARIANT_URLSAFE_NO_PADDING);
-}
-
-/* The list of pending requests that a token belongs to. */
-static struct bus_requests *requests_of(struct bus *bus, const char *token)
-{
-	return &bus->requests[(unsigned char)token[0] % ARRAY_SIZE(bus->requests)];
-}
-
-static void take_reply(struct bus_request *request, const struct bus_message *reply)
-{
-	const struct distance_sample sample = {
-		.subject = request->subject,
-		.challenged = signed_message_retry(request->bus, request->signed_, reply),
-		.sent_usec = request->sent_usec,
-		.answered_usec = boot_now_usec(),
-	};
-
-	if (request->sent_usec)
-		distance_take(&request->bus->distance, &sample);
-	if (!sample.challenged)
-		request_finish(request, 0, reply);
-}
-
-static void on_reply(const struct bus_message *message, void *userdata)
-{
-	const char *token = strrchr(message->subject, '.');
-	struct bus_request *r;
-
-	if (!token++)
-		return;
-	LIST_FOREACH (r, requests_of(userdata, token), link)
-		if (streq(r->token, token)) {
-			if (natsMsg_IsNoResponders(message->native))
-				request_finish(r, -EHOSTUNREACH, NULL);
-			else
-				take_reply(r, message);
-			return;
-		}
-}
-
-/* Fails the pending requests at once instead of letting them time out; they may or may not have
- * been executed. New requests that the callbacks send are not affected. */
-static void fail_pending(struct bus *bus)
-{
-	uint64_t newest = bus->next_request;
-
-	for (size_t i = 0; i < ARRAY_SIZE(bus->requests); i++) {
-		struct bus_request *r = LIST_FIRST(&bus->requests[i]);
-
-		while (r) {
-			if (r->number < newest) {
-				request_finish(r, r->error == -ETIMEDOUT ? -ECONNRESET : r->error,
-					       NULL);
-				r = LIST_FIRST(&bus->requests[i]);
-			} else {
-				r = LIST_NEXT(r, link);
-			}
-		}
-	}
-}
-
 static void connection_changed(struct bus *bus, bool connected)
 {
 	if (bus->connected == connected)
@@ -235,7 +87,7 @@ static void connection_changed(struct bus *bus, bool connected)
 	else
 		log_warning("bus connection lost; reconnecting");
 	if (!connected)
-		fail_pending(bus);
+		bus_requests_fail(bus);
 	for (size_t i = 0; i < bus->n_watchers; i++) {
 		struct bus_watcher watcher = bus->watchers[i];
 
@@ -431,59 +283,6 @@ int bus_publish(struct bus *bus, const char *subject, const char *reply,
 	}
 }
 
-void bus_request(struct bus *bus, const char *subject, const struct bus_headers *headers,
-		 const void *data, size_t size, uint64_t timeout_usec, bus_reply_fn fn,
-		 void *userdata, struct bus_request **ret)
-{
-	struct bus_request *request = xcalloc(1, sizeof(*request));
-	_cleanup_free_ char *reply = NULL;
-	int r;
-
-	request->bus = bus;
-	request->subject = xstrdup(subject);
-	request->sent_usec = boot_now_usec();
-	token_make(request->token);
-	request->number = bus->next_request++;
-	request->fn = fn;
-	request->userdata = userdata;
-	request->timer = timer_new(bus->loop, on_request_timer, request);
-	LIST_INSERT_HEAD(requests_of(bus, request->token), request, link);
-	reply = xasprintf("%s.%s", bus->inbox, request->token);
-	if (!headers)
-		request->signed_ = signed_message_new(bus, subject, reply, data, size);
-	r = request->signed_ ? signed_message_send(bus, request->signed_)
-			     : bus_publish(bus, subject, reply, headers, data, size);
-	/* A failure to send is reported in the next loop iteration, never before the caller has its
-	 * handle. */
-	request->error = r < 0 ? r : -ETIMEDOUT;
-	timer_arm(request->timer, r < 0 ? 0 : timeout_usec);
-	if (ret)
-		*ret = request;
-}
-
-static void on_resend(void *userdata)
-{
-	struct bus_request *request = userdata;
-	_cleanup_free_ char *reply = xasprintf("%s.%s", request->bus->inbox, request->token);
-	int r = bus_publish(request->bus, request->subject, reply, NULL, request->text,
-			    strlen(request->text));
-
-	request->sent_usec = 0;
-	if (r < 0)
-		request_finish(request, r, NULL);
-	else
-		timer_arm(request->resend, RESEND_USEC);
-}
-
-void bus_request_idempotent(struct bus_request *request, const char *text)
-{
-	if (!request->bus->resends)
-		return;
-	request->text = xstrdup(text);
-	request->resend = timer_new(request->bus->loop, on_resend, request);
-	timer_arm(request->resend, RESEND_USEC);
-}
-
 const char *bus_header(const struct bus_message *message, const char *key)
 {
 	const char *value = NULL;
@@ -520,16 +319,6 @@ void bus_unwatch_state(struct bus *bus, const void *userdata)
 	for (size_t i = 0; i < bus->n_watchers; i++)
 		if (bus->watchers[i].userdata == userdata)
 			bus->watchers[i] = (struct bus_watcher){ NULL, NULL };
-}
-
-char *bus_inbox(struct bus *bus)
-{
-	char token[TOKEN_LENGTH + 1];
-
-	token_make(token);
-	/* The subject has one more token than a reply subject, so the subscription for replies does
-	 * not match it. */
-	return xasprintf("%s.x.%s", bus->inbox, token);
 }
 
 int bus_flush(struct bus *bus, uint64_t usec)
@@ -656,6 +445,7 @@ int bus_open(sd_event *loop, const struct bus_options *options, struct bus **ret
 	bus->handoff = handoff_new();
 	bus->loop = sd_event_ref(loop);
 	bus->user = xstrdup(options->user);
+	bus->local_prefix = xasprintf(SUBJECT_PREFIX "%s.", server ? server : "");
 	bus->resends = options->resends;
 	bus->sealer = sealer_new(server ? server : "local");
 	bus->inbox = sealer_inbox(bus->sealer, options->user ? options->user : "anyone");
@@ -682,7 +472,7 @@ int bus_open(sd_event *loop, const struct bus_options *options, struct bus **ret
 	r = sd_event_add_io(loop, &bus->source, handoff_event(bus->handoff), EPOLLIN, on_handoff,
 			    bus);
 	if (r >= 0)
-		r = bus_subscribe(bus, wildcard, on_reply, bus, NULL);
+		r = bus_subscribe(bus, wildcard, bus_requests_on_reply, bus, NULL);
 	if (r < 0) {
 		failure_set(failure, FAILURE_UNREACHABLE, "try again",
 			    "cannot receive from the bus at %s: %s", options->url, strerror(-r));
@@ -723,6 +513,7 @@ void bus_free(struct bus *bus)
 	signer_free(bus->signer);
 	sealer_free(bus->sealer);
 	free(bus->inbox);
+	free(bus->local_prefix);
 	free(bus->user);
 	free(bus);
 }

@@ -35,6 +35,7 @@ struct bus_options {
 	const char *service;   /* the server's systemd service and Unix user; NULL: ployz-nats */
 	/* Resend idempotent requests (most stream reads, and the creation of consumers) until they
 	 * are answered or time out. The store drops requests during a reload or an election.
+	 * Also resend the first requests that find no subscriber on another machine.
 	 * Daemons leave this off, because they retry with a backoff. */
 	bool resends;
 };

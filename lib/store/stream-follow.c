@@ -477,7 +477,7 @@ static void create(struct stream_follow *f)
 	timer_arm(f->silence, heartbeat_usec(f) * 5 / 2);
 	bus_request(f->bus, api, NULL, text, strlen(text), ATTACH_USEC, on_created, f,
 		    &f->creation);
-	bus_request_idempotent(f->creation, text);
+	bus_request_idempotent(f->creation);
 }
 
 static void begin(struct stream_follow *f)

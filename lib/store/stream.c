@@ -280,7 +280,7 @@ static void message_get(struct bus *bus, const char *domain, const char *stream,
 	bus_request(bus, api, NULL, text, strlen(text), timeout_usec, on_message, call, &handle);
 	/* Duplicates of a large manifest could saturate a slow link. */
 	if (!streq(stream, STREAM_MANIFESTS))
-		bus_request_idempotent(handle, text);
+		bus_request_idempotent(handle);
 	bus_request_own(handle, js_call_free);
 	if (ret)
 		*ret = handle;
@@ -293,7 +293,9 @@ void stream_last(struct bus *bus, const char *domain, const char *stream, const 
 	_cleanup_free_ char *stored = subject_to_store(filter);
 	_cleanup_json_ json_t *which = json_pack("{s:s}", "last_by_subj", stored);
 
-	message_get(bus, domain, stream, which, filter, timeout_usec, fn, userdata, ret);
+	message_get(bus, domain, stream, which,
+		    streq(filter, STREAM_ALL_SUBJECTS) ? stream : filter, timeout_usec, fn,
+		    userdata, ret);
 }
 
 void stream_next(struct bus *bus, const char *domain, const char *stream, const char *filter,
@@ -348,7 +350,7 @@ static void info_get(struct bus *bus, const char *domain, const char *stream, co
 
 	call->fn.info = fn;
 	bus_request(bus, api, NULL, request, strlen(request), timeout_usec, on_info, call, &handle);
-	bus_request_idempotent(handle, request);
+	bus_request_idempotent(handle);
 	bus_request_own(handle, js_call_free);
 	if (ret)
 		*ret = handle;

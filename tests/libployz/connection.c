@@ -449,18 +449,40 @@ static void test_resend(void)
 	HOLDS(bus_subscribe(bus, "q.lossy", on_lossy, &received, &lossy) == 0);
 	count = 0;
 	request(&asked, "q.lossy", "read", 2000000);
-	bus_request_idempotent(asked.handle, "read");
+	bus_request_idempotent(asked.handle);
 	ok(until(1) && asked.error == -ETIMEDOUT && received == 1,
 	   "an idempotent request is sent once by default");
 	bus->resends = true;
 	count = received = 0;
 	request(&asked, "q.lossy", "read", PATIENCE_USEC);
-	bus_request_idempotent(asked.handle, "read");
+	bus_request_idempotent(asked.handle);
 	ok(until(1) && streq(asked.data, "read") && received == 2,
 	   "with `resends`, it is sent again until it is answered");
 	bus->resends = false;
 	count = 0;
 	bus_subscription_free(lossy);
+}
+
+static void test_gap(void)
+{
+	static const char remote[] = "ployz.v1.far.agentd.status";
+	struct bus_subscription *late = NULL;
+	size_t received = 1;
+	struct asked asked, other;
+
+	bus->resends = true;
+	count = 0;
+	request(&asked, remote, "read", PATIENCE_USEC);
+	request(&other, "q.nobody", "", PATIENCE_USEC);
+	HOLDS(until(1) && other.error == -EHOSTUNREACH);
+	HOLDS(bus_subscribe(bus, remote, on_lossy, &received, &late) == 0);
+	ok(until(2) && streq(asked.data, "read"),
+	   "a machine that is absent for a moment gets the request");
+	bus_subscription_free(late);
+	request(&asked, remote, "read", PATIENCE_USEC);
+	ok(until(3) && asked.error == -EHOSTUNREACH, "one that stays absent is reported");
+	bus->resends = false;
+	count = 0;
 }
 
 static void test_requests(void)
@@ -860,6 +882,7 @@ int main(void)
 	test_messages();
 	test_many();
 	test_resend();
+	test_gap();
 	test_requests();
 	test_loss();
 	test_free();

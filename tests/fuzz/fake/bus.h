@@ -154,7 +154,7 @@ void bus_request(struct bus *bus, const char *subject, const struct bus_headers 
 		*ret = request;
 }
 
-void bus_request_idempotent(_unused_ struct bus_request *request, _unused_ const char *text)
+void bus_request_idempotent(_unused_ struct bus_request *request)
 {
 }
 

@@ -1,0 +1,250 @@
+/* Sends requests, and ends each with its reply or its time limit. */
+#include <errno.h>
+#include <nats/nats.h>
+#include <sodium.h>
+
+#include "lib/base/str.h"
+#include "lib/bus/bus-private.h"
+
+/* While a machine's bus changes its store, that machine has no subscribers for this long, plus the
+ * time that its subscriptions travel. A connection waits for one such gap in each period. */
+#define GAP_USEC 600000ull
+#define GAP_PERIOD_USEC (30 * 1000000ull)
+#define RESEND_USEC 1500000ull /* resend interval of an idempotent request */
+/* Round trips that a time limit grows by. A daemon may ask the store and other daemons in turn. */
+#define STORE_TRIPS 2
+#define DAEMON_TRIPS 8
+
+/* 128 random bits in base64url, so that a client that may publish to this inbox cannot guess a
+ * pending reply subject and forge an answer. */
+#define TOKEN_BYTES 16
+#define TOKEN_LENGTH 22
+
+struct bus_request {
+	struct bus *bus;
+	LIST_ENTRY(bus_request) link;
+	char token[TOKEN_LENGTH + 1]; /* last token of its reply subject */
+	uint64_t number;	      /* sequence number, in the order of sending */
+	int error; /* reported when the timer expires: -ETIMEDOUT or the send error */
+	struct timer *timer;
+	struct signed_message *signed_; /* NULL: not signed */
+	struct timer *resend;		/* NULL: the request is sent only once */
+	char *subject;
+	char *text; /* what `resend` sends */
+	size_t size;
+	bool idempotent;
+	uint64_t sent_usec;	 /* 0: it was sent again, so its answer measures nothing */
+	uint64_t allowance_usec; /* what the time limit has grown by */
+	bus_reply_fn fn;
+	void *userdata;
+	void (*destroy)(void *userdata); /* frees `userdata` on cancellation; may be NULL */
+};
+
+static void request_finish(struct bus_request *request, int error, const struct bus_message *reply)
+{
+	bus_reply_fn fn = request->fn;
+	void *userdata = request->userdata;
+
+	request->destroy = NULL;
+	bus_request_cancel(request);
+	fn(error, reply, userdata);
+}
+
+void bus_request_cancel(struct bus_request *request)
+{
+	if (!request)
+		return;
+	LIST_REMOVE(request, link);
+	timer_free(request->timer);
+	timer_free(request->resend);
+	free(request->subject);
+	free(request->text);
+	signed_message_free(request->signed_);
+	if (request->destroy)
+		request->destroy(request->userdata);
+	free(request);
+}
+
+void bus_request_own(struct bus_request *request, void (*destroy)(void *userdata))
+{
+	request->destroy = destroy;
+}
+
+uint64_t bus_allowance_usec(const struct bus *bus)
+{
+	return DAEMON_TRIPS * distance_usec(&bus->distance, boot_now_usec());
+}
+
+/* The distance is consulted only now, because other answers may have shown it meanwhile. */
+static void on_request_timer(void *userdata)
+{
+	struct bus_request *request = userdata;
+	const uint64_t trips =
+		str_starts(request->subject, SUBJECT_PREFIX) ? DAEMON_TRIPS : STORE_TRIPS;
+	const uint64_t usec = trips * distance_usec(&request->bus->distance, boot_now_usec());
+
+	if (request->error != -ETIMEDOUT || usec <= request->allowance_usec) {
+		request_finish(request, request->error, NULL);
+		return;
+	}
+	timer_arm(request->timer, usec - request->allowance_usec);
+	request->allowance_usec = usec;
+}
+
+static void token_make(char token[static TOKEN_LENGTH + 1])
+{
+	unsigned char bytes[TOKEN_BYTES];
+
+	randombytes_buf(bytes, sizeof(bytes));
+	sodium_bin2base64(token, TOKEN_LENGTH + 1, bytes, sizeof(bytes),
+			  sodium_base64_VARIANT_URLSAFE_NO_PADDING);
+}
+
+/* The list of pending requests that a token belongs to. */
+static struct bus_requests *requests_of(struct bus *bus, const char *token)
+{
+	return &bus->requests[(unsigned char)token[0] % ARRAY_SIZE(bus->requests)];
+}
+
+static void take_reply(struct bus_request *request, const struct bus_message *reply)
+{
+	const struct distance_sample sample = {
+		.subject = request->subject,
+		.challenged = signed_message_retry(request->bus, request->signed_, reply),
+		.sent_usec = request->sent_usec,
+		.answered_usec = boot_now_usec(),
+	};
+
+	if (request->sent_usec)
+		distance_take(&request->bus->distance, &sample);
+	if (!sample.challenged)
+		request_finish(request, 0, reply);
+}
+
+/* Returns whether a request that has reached nobody will be sent again. */
+static bool awaits_gap(struct bus_request *request)
+{
+	struct bus *bus = request->bus;
+	const uint64_t now = boot_now_usec();
+	const bool remote = str_starts(request->subject, "$JS." STORE_DOMAIN ".") ||
+			    (str_starts(request->subject, SUBJECT_PREFIX) &&
+			     !str_starts(request->subject, bus->local_prefix));
+
+	if (!request->text || !remote)
+		return false;
+	if (!bus->gap_end_usec || now > bus->gap_end_usec + GAP_PERIOD_USEC)
+		bus->gap_end_usec =
+			now + GAP_USEC + STORE_TRIPS * distance_usec(&bus->distance, now);
+	if (now >= bus->gap_end_usec)
+		return false;
+	request->error = -EHOSTUNREACH;
+	timer_arm(request->resend, bus->gap_end_usec - now);
+	return true;
+}
+
+void bus_requests_on_reply(const struct bus_message *message, void *userdata)
+{
+	const char *token = strrchr(message->subject, '.');
+	struct bus_request *r;
+
+	if (!token++)
+		return;
+	LIST_FOREACH (r, requests_of(userdata, token), link)
+		if (streq(r->token, token)) {
+			if (!natsMsg_IsNoResponders(message->native))
+				take_reply(r, message);
+			else if (!awaits_gap(r))
+				request_finish(r, -EHOSTUNREACH, NULL);
+			return;
+		}
+}
+
+/* Fails the pending requests at once instead of letting them time out; they may or may not have
+ * been executed. New requests that the callbacks send are not affected. */
+void bus_requests_fail(struct bus *bus)
+{
+	uint64_t newest = bus->next_request;
+
+	for (size_t i = 0; i < ARRAY_SIZE(bus->requests); i++) {
+		struct bus_request *r = LIST_FIRST(&bus->requests[i]);
+
+		while (r) {
+			if (r->number < newest) {
+				request_finish(r, r->error == -ETIMEDOUT ? -ECONNRESET : r->error,
+					       NULL);
+				r = LIST_FIRST(&bus->requests[i]);
+			} else {
+				r = LIST_NEXT(r, link);
+			}
+		}
+	}
+}
+
+static void on_resend(void *userdata)
+{
+	struct bus_request *request = userdata;
+	struct bus *bus = request->bus;
+	_cleanup_free_ char *reply = xasprintf("%s.%s", bus->inbox, request->token);
+	const int r = request->signed_ ? signed_message_send(bus, request->signed_)
+				       : bus_publish(bus, request->subject, reply, NULL,
+						     request->text, request->size);
+
+	request->sent_usec = 0;
+	request->error = -ETIMEDOUT;
+	if (r < 0)
+		request_finish(request, r, NULL);
+	else if (request->idempotent)
+		timer_arm(request->resend, RESEND_USEC);
+}
+
+void bus_request(struct bus *bus, const char *subject, const struct bus_headers *headers,
+		 const void *data, size_t size, uint64_t timeout_usec, bus_reply_fn fn,
+		 void *userdata, struct bus_request **ret)
+{
+	struct bus_request *request = xcalloc(1, sizeof(*request));
+	_cleanup_free_ char *reply = NULL;
+	int r;
+
+	request->bus = bus;
+	request->subject = xstrdup(subject);
+	request->sent_usec = boot_now_usec();
+	token_make(request->token);
+	request->number = bus->next_request++;
+	request->fn = fn;
+	request->userdata = userdata;
+	request->timer = timer_new(bus->loop, on_request_timer, request);
+	LIST_INSERT_HEAD(requests_of(bus, request->token), request, link);
+	reply = xasprintf("%s.%s", bus->inbox, request->token);
+	if (!headers && bus->resends) {
+		request->text = xmemdup(data, size);
+		request->size = size;
+		request->resend = timer_new(bus->loop, on_resend, request);
+	}
+	if (!headers)
+		request->signed_ = signed_message_new(bus, subject, reply, data, size);
+	r = request->signed_ ? signed_message_send(bus, request->signed_)
+			     : bus_publish(bus, subject, reply, headers, data, size);
+	/* A failure to send is reported in the next loop iteration, never before the caller has its
+	 * handle. */
+	request->error = r < 0 ? r : -ETIMEDOUT;
+	timer_arm(request->timer, r < 0 ? 0 : timeout_usec);
+	if (ret)
+		*ret = request;
+}
+
+void bus_request_idempotent(struct bus_request *request)
+{
+	request->idempotent = true;
+	if (request->resend)
+		timer_arm(request->resend, RESEND_USEC);
+}
+
+char *bus_inbox(struct bus *bus)
+{
+	char token[TOKEN_LENGTH + 1];
+
+	token_make(token);
+	/* The subject has one more token than a reply subject, so the subscription for replies does
+	 * not match it. */
+	return xasprintf("%s.x.%s", bus->inbox, token);
+}
