@@ -1,4 +1,5 @@
 /* Decides whether a machine or a region may be changed, and builds its next record (pure). */
+#include "lib/model/domain.h"
 #include "meshd/members/members.h"
 
 #include <ctype.h>
@@ -388,8 +389,9 @@ static int check_empty(const struct membership *membership, const struct member 
 		first ? " --all" : "",
 		first && to == MACHINE_REMOVED ? ", or use --force if the machine is lost" : "");
 	_cleanup_free_ char *what = cannot(to, member);
+	const struct region_row *region = membership_region(membership, member->region);
 
-	if (member->life_cycle == MACHINE_ACTIVE)
+	if (member->life_cycle == MACHINE_ACTIVE && !(region && domain_is_closed(region->region)))
 		return failure_set(failure, FAILURE_REFUSED, drain,
 				   "%s: it is active, and deploys may use it", what);
 	for (size_t i = 0; i < membership->n_heads; i++) {

@@ -233,6 +233,23 @@ static void test_shown(void)
 	}
 }
 
+static void test_closed_region(void)
+{
+	_cleanup_(membership_clear) struct membership m = { .members = NULL };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(member_freep) struct member *member = NULL;
+	struct machine_state request = { .machine = (char *)"beta", .life_cycle = MACHINE_REMOVED };
+
+	cluster(&m);
+	put(&m, 20, REGION "eu", "{'name':'eu','role':'draining'}");
+	put(&m, 21, MEMBER "mz", "{'id':'mz','name':'zeta','region':'eu','life_cycle':'active'}");
+	ok(member_state(&m, &request, &member, &failure) < 0,
+	   "a machine of a draining region stays while it is used");
+	request.machine = (char *)"zeta";
+	is_int(member_state(&m, &request, &member, &failure), 0,
+	       "an empty one needs no drain of its own");
+}
+
 /* The last machine cannot be removed, even if records of removed machines remain. */
 static void test_only(void)
 {
@@ -450,6 +467,7 @@ int main(void)
 	test_states();
 	test_shown();
 	test_only();
+	test_closed_region();
 	test_sets();
 	test_many_labels();
 	test_regions();
