@@ -436,7 +436,7 @@ const struct verb verbs[] = {
 	  NULL, NULL, VERB_CHANGES, VERB_LOCAL, VERBS_DEV, "m1 m2" },
 	{ "dev loss", "MACHINE [MACHINE] PERCENT", "Drop a percentage of packets", verb_dev_fault,
 	  2, 3, NULL, NULL, VERB_CHANGES, VERB_LOCAL, VERBS_DEV, "m2 10" },
-	{ "dev delay", "MACHINE [MACHINE] DURATION", "Delay packets on links", verb_dev_fault, 2, 3,
+	{ "dev delay", "MACHINE [MACHINE] DURATION", "Delay packets each way", verb_dev_fault, 2, 3,
 	  NULL, NULL, VERB_CHANGES, VERB_LOCAL, VERBS_DEV, "m1 m2 80ms" },
 	{ "dev pause", "MACHINE", "Freeze and disconnect a machine", verb_dev_fault, 1, 1, NULL,
 	  NULL, VERB_CHANGES, VERB_LOCAL, VERBS_DEV, "m2" },

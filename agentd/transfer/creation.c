@@ -115,7 +115,8 @@ void creation_start(struct transfer *transfer, const struct map *volumes, const 
 	/* An unknown part of a pass has arrived, and may not be on the disk. */
 	if (transfer_has_set(transfer, COPY_RECEIVING))
 		transfer_fail(transfer, NEXT_REPEAT,
-			      "agentd has restarted or lost the deploy's lock during the copy");
+			      "agentd has restarted during the copy, or has lost its connection to "
+			      "the deploy");
 	/* The volume would be deleted if the deploy failed. */
 	else if (map_get(volumes, transfer->name))
 		transfer_fail(transfer, NEXT_REPEAT ", which chooses another name",

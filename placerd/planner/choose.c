@@ -167,7 +167,7 @@ struct host *choose_host(struct placing *placing, char **ret_why)
 	struct planning *planning = placing->planning;
 	struct score best = { .host = NULL }, second = { .host = NULL };
 	const char *partner = local_partner(placing);
-	size_t n_fit = 0;
+	size_t n_fit = 0, n_suited = 0;
 	int order = 0;
 
 	count_slots(placing);
@@ -178,6 +178,7 @@ struct host *choose_host(struct placing *placing, char **ret_why)
 			continue;
 		n_fit++;
 		score_host(placing, &planning->hosts[i], &score);
+		n_suited += score.role == 0;
 		score.alone = partner && !streq(partner, planning->hosts[i].view->member->id);
 		score.far = !choose_is_near_data(placing, &planning->hosts[i]);
 		if (best.host)
@@ -201,6 +202,11 @@ struct host *choose_host(struct placing *placing, char **ret_why)
 		*ret_why = xstrdup("the only machine");
 	else if (n_fit == 1)
 		*ret_why = xstrdup("the only eligible machine");
+	else if (!best.role && !second.role && n_suited < n_fit &&
+		 best.volumes == placing->service->n_mounts)
+		*ret_why =
+			xasprintf("best of %zu machines whose region's role suits the service: %s",
+				  n_suited, compare(&best, &second, &order));
 	else
 		*ret_why = xasprintf("best of %zu eligible machines: %s", n_fit,
 				     compare(&best, &second, &order));

@@ -179,10 +179,11 @@ static void name_stores(const struct drain *drain)
 		const struct member *member = map_get(&drain->keyring.members, *id);
 
 		if (member->seat)
-			terminal_line(stderr,
-				      "warning: machine %s keeps its store; move it with `ployzctl "
-				      "quorum replace %s`",
-				      *id, *id);
+			terminal_line(
+				stderr,
+				"warning: machine %s keeps its store until its removal; if another "
+				"machine can take it, move it with `ployzctl quorum replace %s`",
+				*id, *id);
 	}
 }
 

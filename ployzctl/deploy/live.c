@@ -78,7 +78,9 @@ static char *copy_line(const struct progress *p)
 	strbuf_printf(&text, "volume %s to %s, pass %lld%s: ", p->volume ? p->volume : "?",
 		      p->machine ? p->machine : "?", (long long)p->pass,
 		      p->message ? " (final)" : "");
-	if (p->state == PROGRESS_READY)
+	if (p->state == PROGRESS_READY && !p->rate)
+		strbuf_printf(&text, "sent %s", done);
+	else if (p->state == PROGRESS_READY)
 		strbuf_printf(&text, "sent %s at %s/s", done, rate);
 	else if (p->pass > 1 &&
 		 p->total_bytes) /* only changed blocks are sent; their number is unknown */
