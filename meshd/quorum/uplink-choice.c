@@ -10,6 +10,7 @@
 #define EQUAL_USEC 60000000ULL
 /* No lease is held if none was written for this long. */
 #define NO_LEASE_USEC (LEASE_RENEW_USEC * 3 / 2)
+#define BUSY_USEC 600000000ULL /* how long traffic postpones the move to a nearer store */
 #define BACKOFF_USEC 15000000ULL
 #define MOVES_MAX 7		  /* limits the wait to 32 minutes */
 #define FORGET_USEC 3600000000ULL /* earlier moves do not count after this time without one */
@@ -47,6 +48,13 @@ const struct uplink_store *uplink_choose_better(const struct uplink_state *state
 			return has_lasted(state, store->current_since, usec) ? store : NULL;
 	}
 	return NULL;
+}
+
+bool uplink_may_interrupt(const struct uplink_state *state, const struct uplink_store *to)
+{
+	return state->failing_since ||
+	       (to->ranked.distance < state->used->ranked.distance &&
+		has_lasted(state, MAX2(to->current_since, state->linked), BUSY_USEC));
 }
 
 void uplink_count_move(struct uplink_state *state, uint64_t now)

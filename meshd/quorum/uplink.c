@@ -193,7 +193,7 @@ static void consider_move(struct uplink *uplink, const struct uplink_store *acce
 		to = uplink_choose_better(state);
 	if (!to || state->n_stores < 2 || note->next || note->order || note->current->unfinished)
 		return;
-	if (to != accepting || (!idle && !state->failing_since)) {
+	if (to != accepting || (!idle && !uplink_may_interrupt(state, to))) {
 		trial_begin(uplink, to);
 		return;
 	}

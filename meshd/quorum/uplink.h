@@ -30,6 +30,8 @@ struct uplink_state {
 const struct uplink_store *uplink_choose_working(const struct uplink_state *state);
 /* Returns a better store to which a working link may move after the last poll, or NULL. */
 const struct uplink_store *uplink_choose_better(const struct uplink_state *state);
+/* Whether the link may move to the chosen store although it is not idle. */
+bool uplink_may_interrupt(const struct uplink_state *state, const struct uplink_store *to);
 void uplink_count_move(struct uplink_state *state, uint64_t now);
 
 /* --- uplink.c: watches, closes and moves the link. Each function accepts a NULL `uplink`. */

@@ -13,7 +13,7 @@ static const struct row {
 	int expected;
 	unsigned used, moves;
 	int current[4], served[4], failing, linked, leases, moved, delay;
-	bool own_unreachable;
+	bool own_unreachable, busy;
 } rows[] = {
 	{ "the own store is kept", STAYS, 0, .current = { 99, 99, 99, 99 } },
 	{ "the link returns to it", 0, 3, .current = { 15, 99, 99, 99 }, .delay = 50 },
@@ -24,6 +24,11 @@ static const struct row {
 	{ "  after the machine's delay", STAYS, 3, .current = { 0, 15, 99, 99 }, .delay = 1 },
 	{ "an equal store must be current for longer", STAYS, 2, .current = { 0, 59, 99 } },
 	{ "  and then gets its links back", 1, 2, .current = { 0, 60, 99 } },
+	{ "a busy link stays", STAYS, 1, .current = { 599 }, .busy = true },
+	{ "  for ten minutes", 0, 1, .current = { 600 }, .busy = true },
+	{ "  or for ever if the store is no nearer", STAYS, 2, .current = { 0, 999 },
+	  .busy = true },
+	{ "  unless it fails", 1, 0, .failing = 10, .served = { 0, 1 }, .busy = true },
 	{ "each move doubles the wait", STAYS, 1, .current = { 999 }, .moves = 3, .moved = 119 },
 	{ "  which ends", 0, 1, .current = { 999 }, .moves = 3, .moved = 120 },
 	{ "a store that is cut off is left", 2, 0, .failing = 10, .served = { 0, 0, 1, 1 } },
@@ -61,6 +66,8 @@ static void test_row(const struct row *row)
 						   .current_since = ago(row->current[i]),
 						   .served = ago(row->served[i]) };
 	to = uplink_choose_working(&state) ?: uplink_choose_better(&state);
+	if (to && row->busy && !uplink_may_interrupt(&state, to))
+		to = NULL;
 	is_int(to ? to - stores : STAYS, row->expected, row->name);
 }
 
