@@ -3,9 +3,9 @@
  *
  *   readers CREDENTIALS-DIRECTORY MACHINE <ROWS
  *
- * ROWS are those of tests/bench/fleet-daemons, without the first column and with the machine's id.
- * It prints `live` once, and `seen SENT RECEIVED` (ms of the boot-time clock) when the last of its
- * projections with heartbeats has an entry. It must also compile against the last release. */
+ * ROWS are those of tests/bench/fleet-daemons.txt, without the first column and with the machine's
+ * id. It prints `live` once, and `seen SENT RECEIVED` (ms of the boot-time clock) when the last of
+ * its projections with heartbeats has an entry. It must also compile against the last release. */
 #include <stdio.h>
 
 #include "lib/store/lease.h"
