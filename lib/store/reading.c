@@ -4,43 +4,45 @@
 #include "lib/base/loop.h"
 #include "lib/base/str.h"
 
+struct part {
+	struct store_reading *reading;
+	struct stream_follow *follow;
+	bool ended;
+	struct failure failure;
+};
 struct store_reading {
 	struct bus *bus;
 	struct reading_order order;
-	struct stream_follow **follows; /* one for each source */
-	size_t pending;
+	struct part *parts; /* one for each source */
 	struct deferred *step;
-	struct failure failure;
 	stream_done_fn fn;
 	void *userdata;
 };
 
 static void on_entry(const struct stream_entry *entry, void *userdata)
 {
-	struct store_reading *reading = userdata;
+	const struct part *part = userdata;
 
-	reading->order.take(entry, reading->order.target);
+	part->reading->order.take(entry, part->reading->order.target);
 }
 
 static void on_live(_unused_ uint64_t sequence, void *userdata)
 {
-	struct store_reading *reading = userdata;
+	struct part *part = userdata;
 
-	if (--reading->pending == 0)
-		deferred_schedule(reading->step);
+	part->ended = true;
+	deferred_schedule(part->reading->step);
 }
 
 static void on_lost(const struct failure *why, void *userdata)
 {
-	struct store_reading *reading = userdata;
+	struct part *part = userdata;
 
-	if (!failure_is_set(&reading->failure))
-		failure_copy(&reading->failure, why);
-	deferred_schedule(reading->step);
+	failure_copy(&part->failure, why);
+	on_live(0, part);
 }
 
-static struct stream_follow *follow(struct store_reading *reading,
-				    const struct reading_source *source)
+static void follow(struct part *part, const struct reading_source *source)
 {
 	static const struct stream_follow_ops ops = { .entry = on_entry,
 						      .live = on_live,
@@ -57,22 +59,29 @@ static struct stream_follow *follow(struct store_reading *reading,
 	for (const enum subject_id *id = source->subjects; *id != SUBJECT_COUNT; id++)
 		strv_push(&filters, subject_filter(*id));
 	options.filters = (const char *const *)filters;
-	return stream_follow_new(reading->bus, &options, &ops, reading);
+	part->follow = stream_follow_new(part->reading->bus, &options, &ops, part);
 }
 
 static void stop(struct store_reading *reading)
 {
-	for (size_t i = 0; i < reading->order.count; i++)
-		stream_follow_free(steal(reading->follows[i]));
+	for (size_t i = 0; i < reading->order.count; i++) {
+		stream_follow_free(steal(reading->parts[i].follow));
+		failure_clear(&reading->parts[i].failure);
+	}
 }
 
+/* The first source that fails is reported, whichever has answered first. */
 static void step(void *userdata)
 {
 	struct store_reading *reading = userdata;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
+	for (size_t i = 0; i < reading->order.count && !failure_is_set(&failure); i++) {
+		if (!reading->parts[i].ended)
+			return;
+		failure_move(&failure, &reading->parts[i].failure);
+	}
 	stop(reading);
-	failure_move(&failure, &reading->failure);
 	reading->fn(failure_is_set(&failure) ? &failure : NULL, reading->userdata);
 }
 
@@ -86,10 +95,11 @@ struct store_reading *store_reading_new(struct bus *bus, const struct reading_or
 	reading->fn = fn;
 	reading->userdata = userdata;
 	reading->step = deferred_new(bus_loop(bus), step, reading);
-	reading->follows = xcalloc(order->count, sizeof(struct stream_follow *));
-	reading->pending = order->count;
-	for (size_t i = 0; i < order->count; i++)
-		reading->follows[i] = follow(reading, &order->sources[i]);
+	reading->parts = xcalloc(order->count, sizeof(*reading->parts));
+	for (size_t i = 0; i < order->count; i++) {
+		reading->parts[i].reading = reading;
+		follow(&reading->parts[i], &order->sources[i]);
+	}
 	return reading;
 }
 
@@ -98,8 +108,7 @@ void store_reading_free(struct store_reading *reading)
 	if (!reading)
 		return;
 	stop(reading);
-	free(reading->follows);
+	free(reading->parts);
 	deferred_free(reading->step);
-	failure_clear(&reading->failure);
 	free(reading);
 }
