@@ -74,8 +74,10 @@ struct bus {
 	struct signer *signer; /* NULL: this program's requests are not signed */
 	struct sealer *sealer;
 	struct distance distance;
-	char *local_prefix;    /* of the subjects of this machine's daemons */
-	uint64_t gap_end_usec; /* of the last wait for subscribers; 0: none */
+	char *local_prefix;		  /* of the subjects of this machine's daemons */
+	struct timer *gap;		  /* NULL: no request has waited for subscribers yet */
+	TAILQ_HEAD(, bus_request) in_gap; /* those that wait, in their order */
+	uint64_t gap_end_usec;		  /* of the last wait for subscribers; 0: none */
 };
 
 /* Runs `call` unless `status` is already an error. */

@@ -33,6 +33,8 @@ struct bus_request {
 	char *text; /* what `resend` sends */
 	size_t size;
 	bool idempotent;
+	bool in_gap;
+	TAILQ_ENTRY(bus_request) gap_link;
 	uint64_t sent_usec;	 /* 0: it was sent again, so its answer measures nothing */
 	uint64_t allowance_usec; /* what the time limit has grown by */
 	bus_reply_fn fn;
@@ -55,6 +57,8 @@ void bus_request_cancel(struct bus_request *request)
 	if (!request)
 		return;
 	LIST_REMOVE(request, link);
+	if (request->in_gap)
+		TAILQ_REMOVE(&request->bus->in_gap, request, gap_link);
 	timer_free(request->timer);
 	timer_free(request->resend);
 	free(request->subject);
@@ -121,6 +125,35 @@ static void take_reply(struct bus_request *request, const struct bus_message *re
 		request_finish(request, 0, reply);
 }
 
+static void on_resend(void *userdata)
+{
+	struct bus_request *request = userdata;
+	struct bus *bus = request->bus;
+	_cleanup_free_ char *reply = xasprintf("%s.%s", bus->inbox, request->token);
+	const int r = request->signed_ ? signed_message_send(bus, request->signed_)
+				       : bus_publish(bus, request->subject, reply, NULL,
+						     request->text, request->size);
+
+	request->sent_usec = 0;
+	request->error = -ETIMEDOUT;
+	if (r < 0)
+		request_finish(request, r, NULL);
+	else if (request->idempotent)
+		timer_arm(request->resend, RESEND_USEC);
+}
+
+static void on_gap_end(void *userdata)
+{
+	struct bus *bus = userdata;
+	struct bus_request *request;
+
+	while ((request = TAILQ_FIRST(&bus->in_gap))) {
+		TAILQ_REMOVE(&bus->in_gap, request, gap_link);
+		request->in_gap = false;
+		on_resend(request);
+	}
+}
+
 /* Returns whether a request that has reached nobody will be sent again. */
 static bool awaits_gap(struct bus_request *request)
 {
@@ -138,7 +171,14 @@ static bool awaits_gap(struct bus_request *request)
 	if (now >= bus->gap_end_usec)
 		return false;
 	request->error = -EHOSTUNREACH;
-	timer_arm(request->resend, bus->gap_end_usec - now);
+	if (!bus->gap) {
+		bus->gap = timer_new(bus->loop, on_gap_end, bus);
+		TAILQ_INIT(&bus->in_gap);
+	}
+	if (!request->in_gap)
+		TAILQ_INSERT_TAIL(&bus->in_gap, request, gap_link);
+	request->in_gap = true;
+	timer_arm(bus->gap, bus->gap_end_usec - now);
 	return true;
 }
 
@@ -178,23 +218,6 @@ void bus_requests_fail(struct bus *bus)
 			}
 		}
 	}
-}
-
-static void on_resend(void *userdata)
-{
-	struct bus_request *request = userdata;
-	struct bus *bus = request->bus;
-	_cleanup_free_ char *reply = xasprintf("%s.%s", bus->inbox, request->token);
-	const int r = request->signed_ ? signed_message_send(bus, request->signed_)
-				       : bus_publish(bus, request->subject, reply, NULL,
-						     request->text, request->size);
-
-	request->sent_usec = 0;
-	request->error = -ETIMEDOUT;
-	if (r < 0)
-		request_finish(request, r, NULL);
-	else if (request->idempotent)
-		timer_arm(request->resend, RESEND_USEC);
 }
 
 void bus_request(struct bus *bus, const char *subject, const struct bus_headers *headers,

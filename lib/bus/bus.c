@@ -505,6 +505,7 @@ void bus_free(struct bus *bus)
 	}
 	natsConnection_Destroy(bus->native);
 	natsStatistics_Destroy(bus->statistics);
+	timer_free(bus->gap);
 	sd_event_source_disable_unref(bus->source);
 	sd_event_unref(bus->loop);
 	handoff_retire(bus->handoff);
