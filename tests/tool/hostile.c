@@ -153,11 +153,16 @@ static bool is_asked_by(const char *user)
 	return false;
 }
 
+static bool asks_other_machines(const char *user)
+{
+	return !streq(user, "routed") && !streq(user, "dnsd") && !streq(user, "certd");
+}
+
 static void add_inboxes(void)
 {
 	for (const char *const *user = users; *user; user++) {
 		add(true, xasprintf("_INBOX.%s.%s.c.r", *user, OTHER),
-		    matrix.leaf || is_asked_by(*user));
+		    matrix.leaf ? asks_other_machines(*user) : is_asked_by(*user));
 		add(false, xasprintf("_INBOX.%s.%s.c.r", *user, matrix.machine), is_user(*user));
 		add(false, xasprintf("_INBOX.%s.%s.c.r", *user, OTHER), false);
 	}
