@@ -57,7 +57,6 @@ static const struct user users[] = {
 	  .follows = "IFXL",
 	  .mirrors = "IX",
 	  .leases = LEASE_TLS,
-	  .local = true,
 	  .health = true },
 	{ .name = "timerd",
 	  .follows = "IFXS",

@@ -155,7 +155,7 @@ static bool is_asked_by(const char *user)
 
 static bool asks_other_machines(const char *user)
 {
-	return !streq(user, "routed") && !streq(user, "dnsd") && !streq(user, "certd");
+	return !streq(user, "routed") && !streq(user, "dnsd");
 }
 
 static void add_inboxes(void)
