@@ -74,9 +74,10 @@ int64_t leased_generation(const struct leased *leased);
 int leased_serve(struct leased *leased);
 void breakings_free(struct leased *leased);
 
-/* --- policy.c: writes the policies of namespaces */
+/* --- policy.c: writes policies, pauses and the trusted proxies */
 void policy_serve(struct bus_call *call, void *request, void *userdata);
 void policy_serve_pause(struct bus_call *call, void *request, void *userdata);
+void policy_serve_trust(struct bus_call *call, void *request, void *userdata);
 void policy_writes_free(struct leased *leased);
 /* --- quota.c: checks the storage quota for a namespace's secrets */
 struct quota;

@@ -32,6 +32,7 @@
 #include "lib/model/store.h"
 #include "lib/model/tls.h"
 #include "lib/model/traffic.h"
+#include "lib/model/trust.h"
 #include "lib/model/volume.h"
 
 /* The pasted empty string refuses NULL. */

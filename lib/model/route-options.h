@@ -8,6 +8,7 @@
 /* In heads and claims, the host of a default route with `tls: passthrough`. */
 #define ROUTE_DEFAULT_TLS "*:tls"
 #define ROUTE_CHALLENGE_PATH "/.well-known/acme-challenge"
+#define ROUTE_HEALTH_PATH "/.well-known/ployz/health" /* for the checks of load balancers */
 
 enum tls_mode {
 	TLS_OFF,
@@ -34,6 +35,7 @@ struct route_options {
 	uint64_t timeout;     /* µs; 0: the gateway's default */
 	int protocol;	      /* enum backend_protocol */
 	bool proxy_protocol;
+	bool sticky, compress;
 	int max_errors; /* 0: the default; read it with route_max_errors() */
 };
 extern const struct codec_schema route_options_schema;
@@ -59,6 +61,10 @@ extern const struct codec_schema route_options_schema;
 		ROUTE_OPTION(type, at, protocol, CODEC_ENUM, .flags = CODEC_OMIT,             \
 			     .names = backend_protocol_names),                                \
 		ROUTE_OPTION(type, at, proxy_protocol, CODEC_BOOL, .flags = CODEC_OMIT),      \
+		FIELD_KEY(type, at sticky, "sticky", CODEC_BOOL, .flags = CODEC_OMIT,         \
+			  .feature = FEATURE_EDGE),                                           \
+		FIELD_KEY(type, at compress, "compress", CODEC_BOOL, .flags = CODEC_OMIT,     \
+			  .feature = FEATURE_EDGE),                                           \
 		FIELD_KEY(type, at max_errors, "max_errors", CODEC_CUSTOM,                    \
 			  .feature = FEATURE_TRAFFIC, .custom = &route_max_errors_custom)
 #define ROUTE_HSTS_MAX_USEC (3650LL * 24 * 3600 * 1000000)

@@ -142,6 +142,8 @@ struct route_list {
 	struct watermark applied;
 	char *stale_since;
 	char *proxy_error; /* why HAProxy is serving no routes, or NULL */
+	/* Why HAProxy still has earlier settings, or NULL. */
+	char *settings_error;
 	struct route_view *routes;
 	size_t n_routes;
 };

@@ -43,6 +43,7 @@ struct view {
 	struct map regions;  /* by name: struct region */
 	struct map policies; /* by namespace: struct policy */
 	struct map pauses;   /* by namespace: struct route_pause */
+	struct map trust;    /* by subject, of which there is one: struct route_trust */
 	struct map facts;    /* by `MACHINE.NAMESPACE`: struct instances */
 	struct map errors;   /* by subject: `entry N on SUBJECT: REASON` if its last entry is bad */
 	view_change_fn on_change; /* may be NULL */

@@ -1,5 +1,5 @@
-/* The verbs `acme`, `cert`, `route pause` and `route resume`, and the steps of a deploy that
- * concern certificates and passwords.
+/* The verbs `acme`, `cert`, `route pause`, `route resume` and `route trust`, and the steps of a
+ * deploy that concern certificates and passwords.
  *
  * It may use ployzctl/, access/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_GATEWAY_H
@@ -31,6 +31,8 @@ enum confirm_extent {
  * printing an error. */
 int confirm_gateways(struct ployzctl *ctl, const char *ns, enum confirm_extent extent,
 		     confirm_judge_fn judge, const void *wanted);
+/* The same for the settings that the entry at this sequence of the intent has changed. */
+int confirm_settings(struct ployzctl *ctl, int64_t sequence);
 
 /* --- obtain.c */
 
@@ -59,5 +61,10 @@ int verb_cert_rotate(struct ployzctl *ctl, const struct command *command);
 extern const struct verb_options options_route_pause;
 int verb_route_pause(struct ployzctl *ctl, const struct command *command);
 int verb_route_resume(struct ployzctl *ctl, const struct command *command);
+
+/* --- trust.c */
+
+extern const struct verb_options options_route_trust;
+int verb_route_trust(struct ployzctl *ctl, const struct command *command);
 
 #endif
