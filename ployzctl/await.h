@@ -146,6 +146,8 @@ struct http_call {
 	int error, status;
 	char *text;
 	json_t *json; /* with `wants_json`: the body, or NULL if it is not JSON */
+	int64_t retry_after_s;
+	char body_start[32];
 };
 /* Sends the requests at the same time, and waits for all. Each has its own result. */
 int await_http(struct ployzctl *ctl, struct http_call *calls, size_t count);

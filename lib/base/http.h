@@ -28,6 +28,9 @@ struct http_answer {
 	const char *body;
 	size_t size;
 	const char *text; /* curl's error text; "" if there was no error */
+	/* The absolute URL of a redirect, which is never followed; or NULL. */
+	const char *location;
+	int64_t retry_after_s; /* from the header Retry-After; 0: none */
 };
 typedef void (*http_done_fn)(const struct http_answer *answer, void *userdata);
 
@@ -40,9 +43,9 @@ enum http_flow {
 typedef enum http_flow (*http_body_fn)(int status, const char *data, size_t size, void *userdata);
 
 struct http_options {
-	const char *socket;	    /* a Unix socket's path; NULL: TCP */
-	const char *method;	    /* NULL: GET */
-	const char *url;	    /* http://…, or with `external` also https://… */
+	const char *socket; /* a Unix socket's path; NULL: TCP */
+	const char *method; /* NULL: GET */
+	const char *url;    /* http://…, or with `external` or `unverified` also https://… */
 	const char *const *headers; /* `Name: value`, NULL-terminated; or NULL */
 	const void *body;	    /* copied */
 	size_t size;
@@ -58,6 +61,8 @@ struct http_options {
 	http_body_fn on_body;  /* streams 2xx responses; other responses are buffered */
 	http_done_fn done;     /* called once unless cancelled, never from within http_start() */
 	void *userdata;
+	const char *address; /* an IP address to connect to in place of the URL's host; or NULL */
+	bool unverified;     /* accept any certificate */
 };
 /* Starts a request. *ret (may be NULL) is valid until `done` is called. Returns 0, or -EINVAL for
  * an invalid URL. */

@@ -46,6 +46,10 @@ struct alert_delivery {
 	int64_t version;
 	char *webhook_error, *heartbeat_error; /* NULL: the request has succeeded */
 	char *sent;			       /* RFC 3339; NULL: no message yet */
+	/* While the webhook fails: */
+	int64_t failures; /* in a row */
+	int64_t retry_ms; /* until it may be called again */
+	char *failed_on;  /* the machine of the last request */
 };
 DEFINE_MODEL(alert_delivery);
 

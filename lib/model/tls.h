@@ -143,6 +143,9 @@ struct supply_item {
 	bool not_ecdsa;		   /* the key is of another type, such as RSA */
 	char *salt;
 	char **digests; /* for each user: SHA-256 of base64(USER:PASSWORD) and the salt, in hex */
+	/* Only without `pem`: a self-signed certificate and its key, with which a proxy can pass on
+	 * the CA's challenge over TLS. It has no `serial`, and does not affect `source`. */
+	char *temporary;
 };
 /* The file SUPPLY_FILE in the directory `certificates`, which is on a tmpfs. */
 struct supply {
