@@ -98,6 +98,9 @@ int tunnel_enrol(const char *name, struct context *context, const char *namespac
 /* Returns the `login` values for the hosts of the open session, and warns of each host that gives
  * none. */
 char **tunnel_logins(const struct ployzctl *ctl);
+/* Returns the name or address to which ssh connects for the open session, or NULL if it is not
+ * known. The caller frees it. */
+char *tunnel_hostname(const struct ployzctl *ctl);
 /* Adds the problems of the installation on the host, for `status` and `doctor`. Does nothing
  * without a tunnel. */
 void tunnel_problems(const struct ployzctl *ctl, struct problem_list *list);

@@ -66,8 +66,8 @@ struct bus {
 	struct __natsStatistics *statistics; /* buffer for the connection's counters */
 	struct bus_watcher *watchers;	     /* entries with a NULL `fn` are unused */
 	size_t n_watchers;
-	bus_status_fn problems; /* adds `problems` to the status; may be NULL */
-	void *problems_userdata;
+	bus_status_fn extension; /* adds members to the status; may be NULL */
+	void *extension_userdata;
 	LIST_HEAD(, bus_service) services; /* registered by bus_serve() */
 	bus_guard_fn guard;		   /* NULL: requests are not authorised individually */
 	void *guard_userdata;

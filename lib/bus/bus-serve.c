@@ -337,15 +337,15 @@ static json_t *status_of(const struct bus_service *service)
 	for (char *const *name = features_supported; *name; name++)
 		json_array_append_new(features, json_string(*name));
 	json_object_set_new(status, "features", features);
-	if (bus->problems)
-		json_object_set_new(status, "problems", bus->problems(bus->problems_userdata));
+	if (bus->extension)
+		json_object_update_new(status, bus->extension(bus->extension_userdata));
 	return status;
 }
 
-void bus_report_problems(struct bus *bus, bus_status_fn fn, void *userdata)
+void bus_extend_status(struct bus *bus, bus_status_fn fn, void *userdata)
 {
-	bus->problems = fn;
-	bus->problems_userdata = userdata;
+	bus->extension = fn;
+	bus->extension_userdata = userdata;
 }
 
 static void on_request(const struct bus_message *message, void *userdata)

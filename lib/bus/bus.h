@@ -234,8 +234,8 @@ int bus_serve(struct bus *bus, const char *daemon, const char *machine,
 	      const struct bus_endpoint *endpoints, size_t count, bus_status_fn status,
 	      void *userdata);
 
-/* Adds the result of `fn` (a new reference) to each `status` answer, under the key `problems`. */
-void bus_report_problems(struct bus *bus, bus_status_fn fn, void *userdata);
+/* Adds the members of the object that `fn` returns (a new reference) to each `status` answer. */
+void bus_extend_status(struct bus *bus, bus_status_fn fn, void *userdata);
 /* Publishes an event encoded with its subject's request schema. Returns the same errors as
  * bus_publish(). */
 int bus_event(struct bus *bus, enum subject_id subject, const char *a, const char *b,

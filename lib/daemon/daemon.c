@@ -329,7 +329,7 @@ int daemon_sign_in(const struct daemon *daemon, const char *user, const struct b
 	return bus_open(daemon->loop, &signed_in, ret, failure);
 }
 
-static json_t *report_problems(void *health)
+static json_t *report_health(void *health)
 {
 	return health_report(health);
 }
@@ -341,7 +341,7 @@ int daemon_serve(struct daemon *daemon, const struct bus_endpoint *verbs, size_t
 
 	daemon->userdata = userdata;
 	bus_watch_state(daemon->bus, on_bus_state, daemon);
-	bus_report_problems(daemon->bus, report_problems, daemon->health);
+	bus_extend_status(daemon->bus, report_health, daemon->health);
 	if (daemon->signed_in)
 		daemon->guard = guard_new(daemon->bus, daemon->config->machine);
 	guard_check_store(daemon->guard, daemon->writers);

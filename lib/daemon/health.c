@@ -203,5 +203,5 @@ json_t *health_report(struct health *health)
 	for (size_t i = 0; i < health->list.n_problems; i++)
 		json_array_append_new(list,
 				      codec_encode(&problem_schema, &health->list.problems[i]));
-	return list;
+	return json_pack("{s:o}", "problems", list);
 }

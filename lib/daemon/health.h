@@ -36,7 +36,7 @@ void health_ready(struct health *health);
 void health_set_bus(struct health *health, const struct failure *failure);
 /* Sets the STATUS= text that is shown while there is no problem; the text is copied. */
 void health_set_activity(struct health *health, const char *activity);
-/* Runs the checks now and returns the problems as a JSON array, which the caller owns. */
+/* Runs the checks now and returns their part of the status, an object that the caller owns. */
 json_t *health_report(struct health *health);
 
 #endif

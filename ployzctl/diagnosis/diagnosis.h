@@ -142,6 +142,8 @@ struct quorum *status_quorum(const struct status *status);
 bool status_is_unreachable(const struct status *status, const char *machine);
 /* Adds the problems of machines and their daemons. */
 void status_daemon_problems(const struct status *status, struct problem_list *problems);
+/* Adds a note for what the daemons report as in need of a restart. */
+void status_restart_notes(const struct status *status, struct problem_list *notes);
 /* Returns the next step for a store that does not answer. */
 struct next_step status_outage_step(const struct status *status);
 /* Makes a step say so if it must be taken on another machine. */
