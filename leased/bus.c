@@ -437,6 +437,7 @@ int leased_serve(struct leased *leased)
 		{ SUBJECT_LEASE_BREAK, on_lease_break },
 		{ SUBJECT_POLICY_SET, policy_serve },
 		{ SUBJECT_ROUTE_PAUSE, policy_serve_pause },
+		{ SUBJECT_ROUTE_TRUST, policy_serve_trust },
 		{ SUBJECT_SECRET_SET, on_secret_set },
 		{ SUBJECT_SECRET_RM, on_secret_rm },
 		{ SUBJECT_SECRET_SEAL, sealing_share },
@@ -444,8 +445,9 @@ int leased_serve(struct leased *leased)
 	};
 	/* A rollout checks the store itself. */
 	static const enum subject_id writers[] = { SUBJECT_POLICY_SET,	SUBJECT_ROUTE_PAUSE,
-						   SUBJECT_SECRET_SET,	SUBJECT_SECRET_RM,
-						   SUBJECT_SECRET_SEAL, SUBJECT_COUNT };
+						   SUBJECT_ROUTE_TRUST, SUBJECT_SECRET_SET,
+						   SUBJECT_SECRET_RM,	SUBJECT_SECRET_SEAL,
+						   SUBJECT_COUNT };
 
 	leased->daemon->writers = writers;
 	leased->daemon->health_ops = &leased_health;

@@ -1,9 +1,10 @@
-/* Writes a namespace's policy, against the entry that the operator last read, or the pause of its
- * routes; both by compare-and-set. */
+/* Writes a namespace's policy, against the entry that the operator last read, the pause of its
+ * routes, or the trusted proxies; all by compare-and-set. */
 #include "leased/leased.h"
 
 #include "lib/model/pause.h"
 #include "lib/model/policy.h"
+#include "lib/model/trust.h"
 
 /* Time limit for the write: short because the operator is waiting, but long enough for a leader
  * election in the store (up to 8 s). */
@@ -182,4 +183,52 @@ void policy_serve_pause(struct bus_call *call, void *request, void *userdata)
 
 	stream_last(write->leased->daemon->bus, STORE_DOMAIN, STREAM_INTENT, subject,
 		    CAS_STORE_USEC, on_last_pause, write, &write->read);
+}
+
+static void on_trusted(enum cas_outcome outcome, uint64_t sequence, const struct failure *failure,
+		       void *userdata)
+{
+	struct policy_write *write = userdata;
+
+	if (outcome == CAS_CONFLICT)
+		bus_call_failf(
+			write->call, FAILURE_STALE, NEXT_REPEAT,
+			"cannot set the trusted proxies: another operator has just set them");
+	else if (outcome == CAS_DONE || outcome == CAS_SUPERSEDED)
+		bus_call_ok(write->call, &(struct policy_changed){ (int64_t)sequence });
+	else
+		bus_call_fail(write->call, failure);
+	write_free(write);
+}
+
+static void on_last_trust(const struct failure *failure, const struct stream_entry *last,
+			  void *userdata)
+{
+	struct policy_write *write = userdata;
+	const struct route_trust *wanted = bus_call_request(write->call);
+	_cleanup_free_ char *subject = subject_make(SUBJECT_TRUST, NULL, NULL);
+	_cleanup_free_ char *at = time_format(time_now_usec()), *nonce = id_new();
+	const struct route_trust entry = { wanted->networks, wanted->proxy_protocol,
+					   wanted->operator_, at, nonce };
+	_cleanup_free_ char *text = codec_print(&route_trust_schema, &entry);
+
+	write->read = NULL;
+	if (failure)
+		on_trusted(CAS_REFUSED, 0, failure, write);
+	else
+		append(write,
+		       (struct cas_options){ .key = subject,
+					     .text = text,
+					     .nonce = nonce,
+					     .expected = last ? last->sequence : 0 },
+		       on_trusted);
+}
+
+void policy_serve_trust(struct bus_call *call, _unused_ void *request, void *userdata)
+{
+	struct policy_write *write = write_new(userdata, call);
+	_cleanup_free_ char *subject = subject_make(SUBJECT_TRUST, NULL, NULL);
+
+	stream_last(write->leased->daemon->bus, STORE_DOMAIN, STREAM_INTENT, subject,
+		    CAS_STORE_USEC, on_last_trust, write, &write->read);
 }

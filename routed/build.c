@@ -115,6 +115,8 @@ static const char *backend_for(struct build *build, const struct head *head,
 	backend->h2c = options->protocol == BACKEND_H2C;
 	backend->proxy_protocol = options->proxy_protocol;
 	backend->passthrough = passes;
+	backend->sticky = options->sticky;
+	backend->compress = options->compress;
 	add_servers(build, head, service, port, backend);
 	return backend->owner;
 }

@@ -120,6 +120,8 @@ static void on_routes(struct bus_call *call, void *request, void *userdata)
 	list->applied = routed->applied.watermark;
 	list->stale_since = stale ? time_format(stale) : NULL;
 	list->proxy_error = routed_proxy_error(routed);
+	if (diff_changes_settings(routed->table, &routed->actual))
+		list->settings_error = xstrdup(routed->reload_error);
 	for (size_t i = 0; i < routed->table->n_routes; i++)
 		view_route(routed, &routed->table->routes[i], wanted->brief,
 			   array_add(list->routes, list->n_routes));

@@ -1,6 +1,8 @@
 /* Diff (pure): computes the commands that change HAProxy's state to match the table. */
 #include "routed/haproxy.h"
 
+#define SLOT_LETTERS POOL_LETTERS "s"
+
 void diff_clear(struct diff *diff)
 {
 	strv_free(diff->commands);
@@ -14,8 +16,7 @@ static int64_t slot_number(const char *backend)
 {
 	int64_t slot;
 
-	return (backend[0] == 'p' || backend[0] == 's') &&
-			       int_parse(backend + 1, 1, SLOT_MAX, &slot) == 0
+	return strspn(backend, SLOT_LETTERS) && int_parse(backend + 1, 1, SLOT_MAX, &slot) == 0
 		       ? slot
 		       : 0;
 }
@@ -117,7 +118,7 @@ static bool has_server(const struct table_backend *backend, const char *name)
 static int64_t value_slot(const char *value)
 {
 	char *end = NULL;
-	long slot = value[0] == 'p' || value[0] == 's' ? strtol(value + 1, &end, 10) : 0;
+	long slot = strspn(value, SLOT_LETTERS) ? strtol(value + 1, &end, 10) : 0;
 
 	return slot > 0 && slot <= SLOT_MAX && *end == '|' ? slot : 0;
 }
@@ -257,6 +258,7 @@ static void open_servers(const struct table *table, const struct actual *actual,
 		if (!name || (backend->passthrough && !actual_has_backend(actual, HAS_PASSTHROUGH)))
 			continue;
 		if (!actual_has_backend(actual, name)) {
+			diff->reload_first |= backend->sticky || backend->compress;
 			reload(diff,
 			       backend->kind == KIND_TCP
 				       ? xasprintf("port %lld is new", (long long)backend->listen)
@@ -441,6 +443,11 @@ static bool is_listen_wanted(const struct map *names, const char *backend)
 	return map_get(names, plain) || map_get(names, proxy);
 }
 
+bool diff_changes_settings(const struct table *table, const struct actual *actual)
+{
+	return table->settings && !actual_has_backend(actual, table->settings);
+}
+
 /* Requests a reload if the frontends or the rules must change. */
 static void change_frontends(const struct table *table, const struct actual *actual,
 			     struct diff *diff)
@@ -448,11 +455,6 @@ static void change_frontends(const struct table *table, const struct actual *act
 	if (table->https != actual_has_backend(actual, HAS_HTTPS))
 		reload(diff, xstrdup(table->https ? "a route needs the HTTPS port"
 						  : "no route needs the HTTPS port"));
-	if (table->access_log != actual_has_backend(actual, HAS_ACCESS_LOG))
-		reload(diff,
-		       xasprintf("the access log is turned %s", table->access_log ? "on" : "off"));
-	if (table->ipv6 != actual_has_backend(actual, HAS_IPV6))
-		reload(diff, xasprintf("IPv6 is turned %s", table->ipv6 ? "on" : "off"));
 	if (table->default_tls && actual_has_backend(actual, HAS_PASSTHROUGH) &&
 	    !actual_has_backend(actual, HAS_DEFAULT_TLS))
 		reload(diff, xstrdup("the configuration cannot pass a default route through"));
@@ -464,6 +466,10 @@ static void change_frontends(const struct table *table, const struct actual *act
 			reload(diff, xstrdup("its configuration has no rules for route options"));
 	if (!actual_has_backend(actual, HAS_FAILURE_LOG))
 		reload(diff, xstrdup("its configuration does not log failed requests"));
+	if (diff_changes_settings(table, actual))
+		reload(diff, xstrdup(table->state == GATEWAY_REMOVED
+					     ? "this machine was removed, and stops listening"
+					     : "its settings have changed"));
 }
 
 /* Requests a reload to release each port that no longer has a route. */

@@ -165,7 +165,8 @@ static const char *owner_of(const struct table *table, const struct logged *logg
 	_cleanup_free_ char *prefix = xasprintf("%s/%s/", logged->ns, logged->service);
 	int64_t slot;
 
-	if (*logged->backend != 'p' || int_parse(logged->backend + 1, 1, SLOT_MAX, &slot) < 0)
+	if (!strspn(logged->backend, POOL_LETTERS) ||
+	    int_parse(logged->backend + 1, 1, SLOT_MAX, &slot) < 0)
 		return NULL;
 	for (size_t i = 0; i < table->n_backends; i++)
 		if (table->backends[i].slot == slot && str_starts(table->backends[i].owner, prefix))

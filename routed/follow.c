@@ -51,10 +51,13 @@ int routed_follow(struct routed *routed)
 	_cleanup_free_ char *claims = subject_filter(SUBJECT_ROUTE);
 	_cleanup_free_ char *members = subject_filter(SUBJECT_MEMBER);
 	_cleanup_free_ char *pauses = subject_filter(SUBJECT_PAUSE);
+	_cleanup_free_ char *regions = subject_filter(SUBJECT_REGION);
+	_cleanup_free_ char *trust = subject_filter(SUBJECT_TRUST);
 	_cleanup_free_ char *facts = subject_filter(SUBJECT_INSTANCES);
 	const struct projection_options options = {
 		.machine = routed->config->daemon.machine,
-		.intent = (const char *const[]){ heads, claims, members, pauses, NULL },
+		.intent = (const char *const[]){ heads, claims, members, pauses, regions, trust,
+						 NULL },
 		.facts = (const char *const[]){ facts, NULL },
 		.served = routed->table->watermark,
 		.seen = routed->table->seen,

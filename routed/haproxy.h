@@ -17,10 +17,11 @@
 #define HAS_HTTPS "https"
 #define HAS_PASSTHROUGH "terminate"
 #define HAS_DEFAULT_TLS "default-tls"
-#define HAS_ACCESS_LOG "access-log"
 #define HAS_IPV6 "ipv6"
 #define HAS_FAILURE_LOG "failure-log"
 #define HAS_ROLES "roles"
+#define HAS_SETTINGS "settings-" /* followed by a digest; see render_settings() */
+#define HAS_PORT "port-"	 /* followed by a port for HTTP or HTTPS */
 /* The frontend for HTTP. The log has it as the backend of a request that it answers itself. */
 #define FRONTEND "gateway"
 #define LOG_LINE_BYTES 4096
@@ -82,6 +83,7 @@ struct diff {
 	size_t first, end; /* range of commands sent in the last session */
 	char *refused;	   /* first command that HAProxy refused, with the reason; or NULL */
 	char *reload;	   /* why a reload must follow the commands, or NULL */
+	bool reload_first; /* the commands would close servers that only the reload replaces */
 };
 void diff_clear(struct diff *diff);
 /* Assigns a slot to each HTTP backend of the table. In order of preference, this is the backend's
@@ -92,6 +94,7 @@ void diff_assign(struct table *table, const struct actual *actual, const struct 
 /* Whether the running HAProxy can serve the route, which has a backend, without a reload. */
 bool diff_can_serve(const struct table *table, const struct actual *actual,
 		    const struct table_route *route);
+bool diff_changes_settings(const struct table *table, const struct actual *actual);
 void diff_make(const struct table *table, const struct actual *actual, const char *map,
 	       struct diff *ret);
 
@@ -109,6 +112,8 @@ struct render {
 	const char *log;     /* socket at which routed receives the failed requests */
 	const char *map;     /* path of the map file */
 	char **trust;	     /* addresses and networks of trusted load balancers, or NULL */
+	bool proxy_protocol; /* their connections begin with a PROXY header */
+	bool closed;	     /* the gateway listens on no address */
 	int64_t head;	     /* maximum size of request headers, in bytes */
 	int64_t pool;
 	int64_t connections; /* limit per namespace and per client address */
@@ -126,6 +131,8 @@ static inline void render_https_ports(struct strbuf *out, const struct render *r
 /* The caller owns the returned strings. */
 char *render_config(const struct table *table, const struct render *render);
 char *render_map(const struct table *table);
+/* Returns the name of a backend that only a configuration with the same settings and rules has. */
+char *render_settings(const struct table *table, const struct render *render);
 /* Returns where the gateway listens in addition to `bind`, which is ADDRESS:PORT, or NULL. `ipv6`
  * is NULL or an address; `::` applies only to a bind for all IPv4 addresses. */
 char *render_ipv6_bind(const char *bind, const char *ipv6);
@@ -146,6 +153,8 @@ void rules_render_challenge(struct strbuf *out, const struct render *render);
 void rules_render_options(struct strbuf *out, const struct render *render);
 /* The redirect that keeps the path; it follows `strip`. */
 void rules_render_moved(struct strbuf *out);
+/* The rules of a pool; they precede those of rules_render_service(). */
+void rules_render_pool(struct strbuf *out, const struct render *render, unsigned pool);
 
 /* --- haproxy.c */
 

@@ -210,11 +210,33 @@ static void close_hosts(struct table *table)
 		add_entry(table, xasprintf("%s@tls", *host), "1");
 }
 
+/* Maps each cookie to its server. HAProxy's own persistence would also use a draining server. */
+static void add_cookies(struct table *table, const struct table_backend *backend)
+{
+	_cleanup_free_ char *name = table_backend_name(backend);
+	const bool has_far = roles_have_far(backend, server_is_open);
+
+	for (size_t i = 0; name && i < backend->n_servers; i++) {
+		const struct table_server *server = &backend->servers[i];
+		_cleanup_free_ char *hash = hash_hex(server->instance, strlen(server->instance));
+		_cleanup_free_ char *value = role_name(server->instance, role_of(server, has_far));
+
+		if (server_is_open(server))
+			add_entry(table, xasprintf("%.*s@%s", STICKY_HASH_LENGTH, hash, name),
+				  value);
+	}
+}
+
 void options_apply(struct table *table, const struct offers *offers)
 {
 	bool fallback = false;
 
 	table_reset(table);
+	if (table->state != GATEWAY_READY)
+		add_entry(table, xstrdup(KEY_UNREADY), "1");
+	for (size_t i = 0; i < table->n_backends; i++)
+		if (table->backends[i].sticky)
+			add_cookies(table, &table->backends[i]);
 	for (size_t i = 0; i < table->n_routes; i++) {
 		struct table_route *route = &table->routes[i];
 

@@ -12,6 +12,7 @@
 
 /* Size limit for table.json; larger than any table that the streams can produce. */
 #define SAVED_MAX_BYTES (256u * 1024 * 1024)
+#define STARTING_S 30 /* since the start or reload of HAProxy */
 
 /* HAProxy would refuse its whole configuration. */
 static bool kernel_lacks_ipv6(void)
@@ -41,6 +42,15 @@ void prepare_paths(struct routed *routed)
 	routed->saved_path = xasprintf("%s/table.json", config->state);
 }
 
+/* A gateway without a table would answer every visitor with 404. */
+static struct table *unready_table(void)
+{
+	struct table *table = codec_new(&table_schema);
+
+	table->state = GATEWAY_UNREADY;
+	return table;
+}
+
 struct table *prepare_saved(const struct routed_config *config, json_t **ret_entries)
 {
 	_cleanup_free_ char *path = xasprintf("%s/table.json", config->daemon.state);
@@ -53,7 +63,7 @@ struct table *prepare_saved(const struct routed_config *config, json_t **ret_ent
 
 	r = file_read(path, SAVED_MAX_BYTES, &text, &size);
 	if (r == -ENOENT)
-		return codec_new(&table_schema);
+		return unready_table();
 	if (r >= 0) {
 		json = json_loadb(text, size, 0, NULL);
 		r = codec_decode_new(&table_schema, json, CODEC_LENIENT, &table, &failure);
@@ -61,7 +71,7 @@ struct table *prepare_saved(const struct routed_config *config, json_t **ret_ent
 	if (r < 0) {
 		log_warning("cannot read %s: %s; starting without routes", path,
 			    failure.message ? failure.message : strerror(-r));
-		return codec_new(&table_schema);
+		return unready_table();
 	}
 	table_sort(table);
 	if (ret_entries)
@@ -108,9 +118,11 @@ static int write_when_changed(struct routed *routed, const char *path, char *tex
 	return 0;
 }
 
-int prepare_write(struct routed *routed)
+static struct render render_of(const struct routed *routed)
 {
-	struct render render = {
+	const struct route_trust *trust = routed->table->trust;
+
+	return (struct render){
 		.http = routed->config->gateway_http,
 		.https = routed->table->https ? routed->https : NULL,
 		.list = routed->keys.list_path,
@@ -120,11 +132,19 @@ int prepare_write(struct routed *routed)
 		.relay = routed->relay,
 		.log = routed->log_socket,
 		.map = routed->map_path,
-		.trust = routed->config->trust,
+		.trust = routed->trust,
+		.proxy_protocol =
+			routed->config->proxy_protocol || (trust && trust->proxy_protocol),
+		.closed = routed->table->state == GATEWAY_REMOVED,
 		.head = routed->config->head,
 		.pool = routed->config->pool,
 		.connections = routed->config->connections,
 	};
+}
+
+int prepare_write(struct routed *routed)
+{
+	struct render render = render_of(routed);
 	int r = keys_write(&routed->keys, routed->table);
 
 	if (r < 0)
@@ -247,15 +267,28 @@ static char *check_listen(const struct routed *routed, const char *port, int64_t
 		     : NULL;
 }
 
+static bool has_backend_with(const struct actual *actual, const char *begin)
+{
+	for (struct map_item *i = NULL; (i = map_next(&actual->backends, i));)
+		if (str_starts(i->key, begin))
+			return true;
+	return false;
+}
+
 /* Whether HAProxy itself listens on the port, for any namespace. */
 static bool is_listening(const struct actual *actual, const char *port)
 {
 	_cleanup_free_ char *begin = xasprintf("tcp-%s-", port);
 
-	for (struct map_item *i = NULL; (i = map_next(&actual->backends, i));)
-		if (str_starts(i->key, begin))
-			return true;
-	return false;
+	return has_backend_with(actual, begin);
+}
+
+/* The same, or for HTTP or HTTPS. */
+static bool holds_port(const struct actual *actual, const char *port)
+{
+	_cleanup_free_ char *marker = xasprintf(HAS_PORT "%s", port);
+
+	return is_listening(actual, port) || actual_has_backend(actual, marker);
 }
 
 static bool has_tls(const struct table *table)
@@ -305,11 +338,11 @@ static char *https_error(const struct routed *routed)
 }
 
 /* Returns the addresses that the table needs, as ADDRESS:PORT. The caller owns the list. */
-static char **all_binds(const struct routed *routed)
+static char **all_binds(const struct routed *routed, bool https)
 {
 	char **binds = strv_copy(routed->config->gateway_http);
 
-	for (char **bind = routed->https; bind && *bind && has_tls(routed->table); bind++)
+	for (char **bind = routed->https; bind && *bind && https; bind++)
 		strv_push(&binds, xstrdup(*bind));
 	for (size_t i = 0; i < routed->table->n_routes; i++)
 		if (routed->table->routes[i].kind == KIND_TCP && routed->table->routes[i].owner)
@@ -326,7 +359,7 @@ static char *ipv6_error(const struct routed *routed)
 
 	if (!routed->ipv6 || actual_has_backend(&routed->actual, HAS_IPV6))
 		return NULL;
-	binds = all_binds(routed);
+	binds = all_binds(routed, has_tls(routed->table));
 	for (char **bind = binds; bind && *bind; bind++) {
 		_cleanup_free_ char *host = NULL;
 		int64_t port = 0;
@@ -341,6 +374,71 @@ static char *ipv6_error(const struct routed *routed)
 	return NULL;
 }
 
+/* Like try_listen(), for a port that HAProxy may hold itself. The configuration of an earlier
+ * version does not list its ports. */
+static int try_again(const struct routed *routed, const char *bind)
+{
+	_cleanup_free_ char *host = NULL;
+	int64_t port = 0;
+	int r = render_bind_parse(bind, &host, &port);
+
+	if (r < 0)
+		return r;
+	if (has_backend_with(&routed->actual, HAS_SETTINGS) &&
+	    !holds_port(&routed->actual, strrchr(bind, ':') + 1))
+		return try_listen(routed, host, port);
+	r = try_address(host, port);
+	if ((r == 0 || r == -EADDRINUSE) && routed->table->ipv6)
+		r = try_ipv6(routed, host, port);
+	return r == -EADDRINUSE ? 0 : r;
+}
+
+/* A new process that cannot bind an address makes the old one pause all its ports while it retries.
+ */
+char *prepare_settings_error(const struct routed *routed)
+{
+	_cleanup_(strv_freep) char **binds = NULL;
+
+	if (routed->table->state == GATEWAY_REMOVED ||
+	    !diff_changes_settings(routed->table, &routed->actual))
+		return NULL;
+	binds = all_binds(routed, routed->table->https);
+	for (char **bind = binds; bind && *bind; bind++) {
+		const int r = try_again(routed, *bind);
+
+		if (r < 0)
+			return xasprintf("cannot listen on %s%s: %s", *bind,
+					 routed->table->ipv6 ? " or its IPv6 address" : "",
+					 strerror(-r));
+	}
+	return NULL;
+}
+
+static void apply_settings(struct routed *routed)
+{
+	const struct route_trust *trust = routed->table->trust;
+	struct render render;
+
+	strv_free(routed->trust);
+	routed->trust = strv_copy(trust ? trust->networks : NULL);
+	for (char **network = routed->config->trust; network && *network; network++)
+		strv_push_unique(&routed->trust, xstrdup(*network));
+	render = render_of(routed);
+	routed->table->settings = render_settings(routed->table, &render);
+}
+
+/* A gateway that is not ready yet also waits for its HTTPS port, certificates and passwords. The
+ * wait is limited, because every gateway may lack the same certificate. */
+static bool is_starting(const struct routed *routed)
+{
+	if (!map_get(&routed->actual.map, KEY_UNREADY) || routed->actual.uptime_s >= STARTING_S)
+		return false;
+	for (size_t i = 0; i < routed->table->n_routes; i++)
+		if (routed->table->routes[i].lacks)
+			return true;
+	return diff_changes_settings(routed->table, &routed->actual);
+}
+
 void prepare_options(struct routed *routed)
 {
 	if (keys_are_outdated(&routed->keys) || routed->keys.error)
@@ -351,6 +449,9 @@ void prepare_options(struct routed *routed)
 	routed->table->access_log = routed->config->access_log;
 	routed->table->ipv6 = routed->ipv6 && !routed->ipv6_error;
 	routed->table->passthrough |= routed->table->https && routed->config->passthrough;
+	apply_settings(routed);
+	if (is_starting(routed))
+		free(map_put(&routed->table->entries, KEY_UNREADY, xstrdup("1")));
 }
 
 /* HAProxy refuses its whole configuration if even one port cannot be bound. */

@@ -4,6 +4,8 @@
 
 /* Connection limit for a client network, as a multiple of the limit for a single client. */
 #define NETWORK_CLIENTS 2
+/* HAProxy accepts 64 words in a line. */
+#define NETWORKS_PER_LINE 32
 
 int render_bind_parse(const char *bind, char **ret_address, int64_t *ret_port)
 {
@@ -29,6 +31,8 @@ static void render_bind(struct strbuf *out, const struct render *render, const c
 {
 	_cleanup_free_ char *ipv6 = render_ipv6_bind(bind, render->ipv6);
 
+	if (render->closed)
+		return;
 	strbuf_printf(out, "\tbind %s%s\n", bind, options);
 	if (ipv6)
 		strbuf_printf(out, "\tbind %s v6only%s\n", ipv6, options);
@@ -108,7 +112,7 @@ static void render_defaults(struct strbuf *out, const struct render *render)
 		    "\thttp-error status 502 content-type text/plain string \"the service aborted "
 		    "its response, or the response headers are too long or invalid\\n\"\n"
 		    "\thttp-error status 503 content-type text/plain lf-string "
-		    "\"%[var(txn.to),field(3,|)] has no ready instance%[srv_id,bool,iif( that "
+		    "\"this site has no ready instance%[srv_id,bool,iif( that "
 		    "accepts connections,)]\\n\"\n"
 		    "\thttp-error status 504 content-type text/plain string \"the service did not "
 		    "answer in time\\n\"\n"
@@ -148,6 +152,41 @@ static void render_tables(struct strbuf *out)
 			 "\tstick-table type ipv6 size 100k expire 10m store conn_cur\n\n");
 }
 
+static void render_trusted(struct strbuf *out, const struct render *render)
+{
+	for (size_t i = 0; render->trust[i]; i++) {
+		if (i % NETWORKS_PER_LINE == 0)
+			strbuf_printf(out, "%s\tacl trusted src", i ? "\n" : "");
+		strbuf_printf(out, " %s", render->trust[i]);
+	}
+	strbuf_puts(out, "\n");
+	if (render->proxy_protocol)
+		strbuf_puts(out, "\ttcp-request connection expect-proxy layer4 if trusted\n");
+}
+
+#define IF_PROXIED " if { fc_rcvd_proxy } { fc_dst_port gt 0 } !trusted\n"
+
+/* After a PROXY header, `src` is the client, and `dst_port` is the load balancer's port, which may
+ * differ from the one that shows HTTPS. HAProxy's own hops have no `fc_dst_port`. These rules
+ * follow all rules for connections. */
+static void render_proxied(struct strbuf *out, const struct render *render)
+{
+	if (!render->proxy_protocol || !render_trusts(render))
+		return;
+	strbuf_printf(out,
+		      "\ttcp-request session track-sc1 src table clients" IF_PROXIED
+		      "\ttcp-request session track-sc2 src,ipmask(24,64) table networks" IF_PROXIED
+		      "\ttcp-request session reject if { sc1_conn_cur gt %lld }\n"
+		      "\ttcp-request session reject if { sc2_conn_cur gt %lld }\n",
+		      (long long)render->connections,
+		      (long long)(NETWORK_CLIENTS * render->connections));
+	if (!render->https)
+		return;
+	strbuf_puts(out, "\ttcp-request session set-dst-port fc_dst_port if { fc_dst_port");
+	render_https_ports(out, render);
+	strbuf_puts(out, " }\n");
+}
+
 /* Trusted load balancers are exempt, because they carry the connections of many clients. The first
  * `uncounted` connections of the frontend are not tracked, because tracking takes a lock for each
  * request. */
@@ -159,12 +198,8 @@ static void render_client_limit(struct strbuf *out, const struct render *render,
 	_cleanup_free_ char *condition = xasprintf("%s%s%s", uncounted || trusts ? " if" : "", busy,
 						   trusts ? " !trusted" : "");
 
-	if (trusts) {
-		strbuf_puts(out, "\tacl trusted src");
-		for (char **address = render->trust; *address; address++)
-			strbuf_printf(out, " %s", *address);
-		strbuf_puts(out, "\n");
-	}
+	if (trusts)
+		render_trusted(out, render);
 	strbuf_printf(out,
 		      "\ttcp-request connection track-sc1 src table clients%s\n"
 		      "\ttcp-request connection track-sc2 src,ipmask(24,64) table networks%s\n"
@@ -260,6 +295,7 @@ static void render_passthrough(struct strbuf *out, const struct render *render, 
 	for (char **bind = render->https; *bind; bind++)
 		render_bind(out, render, *bind, "");
 	render_client_limit(out, render, 0);
+	render_proxied(out, render);
 	if (log)
 		render_tcp_log(out, LOG_OWNER);
 	strbuf_printf(
@@ -293,6 +329,20 @@ static void render_passthrough(struct strbuf *out, const struct render *render, 
 		(long long)render->connections, inner);
 }
 
+/* HAProxy answers this path before it evaluates any rule. A service's 503 is that of its backend.
+ */
+static void render_health(struct strbuf *out, const struct render *render)
+{
+	strbuf_printf(out,
+		      "\tmonitor-uri " ROUTE_HEALTH_PATH "\n"
+		      "\tmonitor fail if { str(" KEY_UNREADY "),map_str(%s) -m found }\n"
+		      "\thttp-error status 200 content-type text/plain hdr cache-control no-store "
+		      "string \"this gateway is ready\\n\"\n"
+		      "\thttp-error status 503 content-type text/plain hdr cache-control no-store "
+		      "string \"this gateway is starting or leaving\\n\"\n",
+		      render->map);
+}
+
 /* http-no-delay: without it, a chunk of a stream can be delayed by up to 200 ms.
  * idle-close-on-response: after a reload, the old process closes a client connection only after a
  * response, never while the client may be sending a request. */
@@ -307,9 +357,11 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 	strbuf_printf(out, "\tbind \"${PLOYZ_GATEWAY_RELAY-%s}\" mode 600 accept-proxy\n",
 		      render->relay);
 	render_client_limit(out, render, render->connections / STREAMS_MAX);
+	render_proxied(out, render);
 	if (render->https)
 		render_https(out, table, render);
 	render_http_log(out, render, table->access_log);
+	render_health(out, render);
 	rules_render(out, render);
 	strbuf_printf(out,
 		      "\nbackend " SUCCESSOR " from common\n"
@@ -318,8 +370,6 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 	strbuf_printf(out, "backend " HAS_OPTIONS " from common\n%s\n",
 		      render->https ? "backend " HAS_HTTPS " from common\n" : "");
 	strbuf_puts(out, "backend " HAS_FAILURE_LOG " from common\n");
-	if (table->access_log)
-		strbuf_puts(out, "backend " HAS_ACCESS_LOG " from common\n");
 	if (table->ipv6)
 		strbuf_puts(out, "backend " HAS_IPV6 " from common\n");
 	strbuf_puts(out, "defaults service from common\n");
@@ -376,14 +426,17 @@ static void render_tcp(struct strbuf *out, const struct table_backend *backend,
 	render_client_limit(out, render, 0);
 	if (log)
 		render_tcp_log(out, owner);
-	strbuf_printf(
-		out,
-		"\ttcp-request connection track-sc0 str(%.*s) table namespaces\n"
-		"\ttcp-request connection reject if { sc0_conn_cur gt %lld }\n"
-		"\tuse_backend %s" PROXY_SUFFIX " if { str(%lld@proxy),map_str(%s) -m found }\n"
-		"\tdefault_backend %s\n",
-		(int)strcspn(backend->owner, "/"), backend->owner, (long long)render->connections,
-		name, (long long)backend->listen, render->map, name);
+	strbuf_printf(out,
+		      "\ttcp-request connection track-sc0 str(%.*s) table namespaces\n"
+		      "\ttcp-request connection reject if { sc0_conn_cur gt %lld }\n",
+		      (int)strcspn(backend->owner, "/"), backend->owner,
+		      (long long)render->connections);
+	render_proxied(out, render);
+	strbuf_printf(out,
+		      "\tuse_backend %s" PROXY_SUFFIX
+		      " if { str(%lld@proxy),map_str(%s) -m found }\n"
+		      "\tdefault_backend %s\n",
+		      name, (long long)backend->listen, render->map, name);
 	for (int proxy = 1; proxy >= 0; proxy--) {
 		strbuf_printf(out,
 			      "backend %s%s from common\n"
@@ -394,7 +447,34 @@ static void render_tcp(struct strbuf *out, const struct table_backend *backend,
 	}
 }
 
-static void render_pool(struct strbuf *out, const struct table *table, int64_t pool)
+/* A pool for `sticky` or `compress` is declared only if a route needs it. `used` has the backend of
+ * each slot. HAProxy does not accept `use-server` among defaults. */
+static void render_option_pool(struct strbuf *out, const struct render *render, unsigned pool,
+			       const struct table_backend *const *used, int64_t size)
+{
+	const char letter = POOL_LETTERS[pool];
+	bool needed = false;
+
+	for (int64_t slot = 1; slot <= size; slot++)
+		needed |= used[slot] && table_backend_pool(used[slot]) == pool;
+	if (!needed)
+		return;
+	strbuf_printf(out, "defaults service-%c from common\n", letter);
+	rules_render_pool(out, render, pool);
+	rules_render_service(out, render);
+	for (int64_t slot = 1; slot <= size; slot++) {
+		strbuf_printf(out, "backend %c%lld from service-%c\n", letter, (long long)slot,
+			      letter);
+		if (pool & POOL_STICKY)
+			strbuf_puts(out, "\tuse-server %[var(txn.server)] if { var(txn.server) -m "
+					 "found }\n");
+		if (used[slot] && table_backend_pool(used[slot]) == pool)
+			render_servers(out, used[slot]);
+	}
+}
+
+static void render_pools(struct strbuf *out, const struct table *table, const struct render *render,
+			 int64_t pool)
 {
 	_cleanup_free_ const struct table_backend **used =
 		xcalloc((size_t)pool + 1, sizeof(struct table_backend *));
@@ -404,14 +484,50 @@ static void render_pool(struct strbuf *out, const struct table *table, int64_t p
 			used[table->backends[i].slot] = &table->backends[i];
 	for (int64_t slot = 1; slot <= pool; slot++) {
 		const bool passed = used[slot] && used[slot]->passthrough;
+		const bool plain = used[slot] && !passed && !table_backend_pool(used[slot]);
 
 		strbuf_printf(out, "backend p%lld from service\n", (long long)slot);
-		render_servers(out, passed ? NULL : used[slot]);
+		render_servers(out, plain ? used[slot] : NULL);
 		if (!table->passthrough)
 			continue;
 		strbuf_printf(out, "backend s%lld from passed\n", (long long)slot);
 		render_servers(out, passed ? used[slot] : NULL);
 	}
+	for (unsigned i = 1; i < POOLS; i++)
+		render_option_pool(out, render, i, used, pool);
+}
+
+/* The digest is that of the text without routes, so it also covers a new setting or rule. */
+char *render_settings(const struct table *table, const struct render *render)
+{
+	const struct table empty = { .access_log = table->access_log, .ipv6 = table->ipv6 };
+	_cleanup_(strbuf_clear) struct strbuf text = STRBUF_INIT;
+	_cleanup_free_ char *hash = NULL;
+
+	render_global(&text, render);
+	render_defaults(&text, render);
+	render_gateway(&text, &empty, render);
+	rules_render_pool(&text, render, POOL_STICKY | POOL_COMPRESS);
+	strbuf_printf(&text, "%s %s %lld", render->address, render->ipv6 ? render->ipv6 : "",
+		      (long long)render->pool);
+	hash = hash_hex(text.text, text.size);
+	return xasprintf(HAS_SETTINGS "%.16s", hash);
+}
+
+static void render_markers(struct strbuf *out, const struct table *table,
+			   const struct render *render)
+{
+	char *const *const binds[] = { render->http, render->https };
+	_cleanup_(strv_freep) char **ports = NULL;
+
+	if (!table->settings)
+		return;
+	strbuf_printf(out, "backend %s from common\n", table->settings);
+	for (size_t i = 0; i < ARRAY_SIZE(binds); i++)
+		for (char *const *bind = binds[i]; bind && *bind; bind++)
+			strv_push_unique(&ports, xstrdup(strrchr(*bind, ':') + 1));
+	for (char **port = ports; port && *port; port++)
+		strbuf_printf(out, "backend " HAS_PORT "%s from common\n", *port);
 }
 
 char *render_config(const struct table *table, const struct render *render)
@@ -423,12 +539,13 @@ char *render_config(const struct table *table, const struct render *render)
 	render_defaults(&out, render);
 	render_roles(&out, table);
 	render_tables(&out);
+	render_markers(&out, table, render);
 	render_gateway(&out, table, render);
 	if (table->passthrough)
 		render_passthrough(&out, render, table->access_log);
 	strbuf_puts(&out, "# Spare backends are declared here because HAProxy cannot add any while "
 			  "it runs.\n");
-	render_pool(&out, table, pool);
+	render_pools(&out, table, render, pool);
 	for (size_t i = 0; i < table->n_backends; i++)
 		if (table->backends[i].kind == KIND_TCP)
 			render_tcp(&out, &table->backends[i], render, table->access_log);

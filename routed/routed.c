@@ -37,6 +37,8 @@ static const struct config_row rows[] = {
 	{ "gateway-trust", CONFIG_STRV, offsetof(struct routed_config, trust), NULL, "ADDRESS[/N]",
 	  "load balancer whose client address headers are trusted; may be given several times", 0,
 	  0 },
+	{ "gateway-proxy-protocol", CONFIG_BOOL, offsetof(struct routed_config, proxy_protocol),
+	  NULL, NULL, "require the PROXY protocol from the trusted load balancers", 0, 0 },
 	{ "pool", CONFIG_INT, offsetof(struct routed_config, pool), "512", "N",
 	  "number of HTTP services that can be routed without a reload", 1, 10000 },
 	CONFIG_END,
@@ -144,6 +146,7 @@ void routed_free(struct routed *routed)
 	view_clear(&routed->view);
 	keys_clear(&routed->keys);
 	strv_free(routed->https);
+	strv_free(routed->trust);
 	free(routed->taken);
 	free(routed->socket);
 	free(routed->master);

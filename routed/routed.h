@@ -50,6 +50,7 @@ struct routed_config {
 	int64_t head;	       /* --gateway-head: maximum size of request headers, bytes */
 	int64_t connections;   /* --gateway-connections: limit per namespace and address */
 	int64_t pool;	       /* --pool: number of predeclared HTTP backends */
+	bool proxy_protocol;   /* --gateway-proxy-protocol */
 	bool access_log;       /* --gateway-access-log */
 	bool passthrough;      /* --gateway-passthrough */
 };
@@ -97,6 +98,7 @@ struct routed {
 	int64_t *taken;	      /* ports of the HTTP gateway */
 	size_t n_taken;
 	char **https;	  /* HTTPS listen addresses */
+	char **trust;	  /* the trusted proxies of this machine and of the cluster */
 	const char *ipv6; /* --gateway-ipv6, unless the kernel lacks IPv6 */
 	char *ipv6_error; /* why it is not used, or NULL */
 	struct keys keys;
@@ -125,6 +127,7 @@ struct routed {
 	uint64_t master_until;		/* CLOCK_BOOTTIME: the master may restart until then */
 	uint64_t reload_until;		/* CLOCK_BOOTTIME: reload deadline, or time of the retry */
 	int64_t reloads;		/* number of reloads that this process requested */
+	bool postponed;			/* the commands of the diff wait for the reload */
 	char *reload_error;		/* why the last reload failed, or NULL */
 	const char *reload_step;	/* the next step with which it ends, or NULL */
 	char *proxy_error;		/* why the last session failed, or NULL */
@@ -165,6 +168,8 @@ void prepare_options(struct routed *routed);
 /* Sets an error on each tcp route whose port is in use by another program, and does the same for
  * the HTTPS port. */
 void prepare_check_listens(struct routed *routed);
+/* Returns why HAProxy could not listen with changed settings, or NULL. The caller frees it. */
+char *prepare_settings_error(const struct routed *routed);
 /* Whether any port in `listen_errors` has become available. */
 bool prepare_listen_is_free(const struct routed *routed);
 /* Writes HAProxy's files from the saved table. Returns 0, or a negative errno after logging the

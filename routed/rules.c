@@ -15,6 +15,7 @@
 #define HEX DIGITS "abcdefABCDEF"
 /* Characters that RFC 1123 and RFC 2181 permit in host names. */
 #define HOST_CHARACTERS DIGITS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-_"
+#define FORWARDED_LINES 8 /* HAProxy can count 10 lines of a header from its end */
 #define PLAIN "content-type text/plain "
 #define UNLESS_FOUND " unless { var(txn.to) -m found }"
 /* Matches any request that remove_headers() might modify. The condition does a substring search in
@@ -223,6 +224,19 @@ void rules_render(struct strbuf *out, const struct render *render)
 			 "\tuse_backend %[var(txn.to),field(1,|)]\n");
 }
 
+/* Many services read only one line of X-Forwarded-For, and `option forwardfor` adds another. */
+static void add_client(struct strbuf *out, const struct render *render)
+{
+	if (!render_trusts(render)) {
+		strbuf_puts(out, "\toption forwardfor\n");
+		return;
+	}
+	strbuf_puts(out, "\thttp-request set-header X-Forwarded-For \"");
+	for (int i = FORWARDED_LINES; i > 0; i--)
+		strbuf_printf(out, "%%[req.fhdr(x-forwarded-for,-%d),concat(', ')]", i);
+	strbuf_puts(out, "%[src]\"\n");
+}
+
 /* The scheme follows from the port, which also a request from an old process keeps. */
 static void add_scheme(struct strbuf *out, const struct render *render)
 {
@@ -246,7 +260,7 @@ static void add_scheme(struct strbuf *out, const struct render *render)
  * resources. Counting is skipped while there are too few connections to reach the limit. */
 void rules_render_service(struct strbuf *out, const struct render *render)
 {
-	strbuf_puts(out, "\toption forwardfor\n");
+	add_client(out, render);
 	add_scheme(out, render);
 	strbuf_printf(
 		out,
@@ -258,8 +272,7 @@ void rules_render_service(struct strbuf *out, const struct render *render)
 	rule(out, "set-timeout server var(txn.timeout) if { var(txn.timeout) -m found }");
 	rule(out, "track-sc0 var(txn.to),field(3,|),field(1,/) table namespaces");
 	strbuf_printf(out,
-		      "\thttp-request return status 503 " PLAIN
-		      "lf-string \"namespace %%[var(txn.to),field(3,|),field(1,/)] has %lld "
+		      "\thttp-request return status 503 " PLAIN "string \"this site has %lld "
 		      "requests in progress, which is its limit\\n\" if { sc0_conn_cur gt %lld }\n",
 		      (long long)render->connections, (long long)render->connections);
 }

@@ -158,7 +158,8 @@ static enum sync_state table_reached(struct routed *routed)
 			      routed->table->n_routes, (long long)watermark->intent,
 			      (long long)watermark->facts);
 	routed->reached = routed->syncing;
-	if (actual_has_backend(&routed->actual, HAS_HTTPS))
+	if (actual_has_backend(&routed->actual, HAS_HTTPS) &&
+	    routed->table->state != GATEWAY_REMOVED)
 		loader_sync(routed->loader, routed->table, routed->actual.pid);
 	sync_confirm(routed);
 	return routed->drained_waiters.count ? ask_master(routed, SYNC_LISTING, "show proc")
@@ -186,7 +187,10 @@ static enum sync_state reload_failed(struct routed *routed, const char *step, ch
 	free(routed->reload_error);
 	routed->reload_error = why;
 	routed->reload_until = boot_now_usec() + RELOAD_RETRY_USEC;
-	return routed->known ? table_reached(routed) : proxy_failed(routed, xstrdup(why));
+	if (!routed->known)
+		return proxy_failed(routed, xstrdup(why));
+	return routed->postponed ? wait_in(routed, SYNC_BACKOFF, RELOAD_POLL_USEC)
+				 : table_reached(routed);
 }
 
 /* HAProxy 2.6 closes the connection at once; 2.7 and later answer when the reload is done, with
@@ -215,8 +219,16 @@ static enum sync_state after_reload_request(struct routed *routed)
 
 static enum sync_state request_reload(struct routed *routed)
 {
+	_cleanup_free_ char *error = NULL;
+
 	if (routed->reload_error && boot_now_usec() < routed->reload_until)
 		return table_reached(routed);
+	error = prepare_settings_error(routed);
+	if (error)
+		return reload_failed(
+			routed,
+			"free the port, or correct the address in ployz.conf and restart routed",
+			xasprintf("cannot reload HAProxy: %s", error));
 	log_notice("reloading HAProxy: %s", routed->diff.reload);
 	/* Force both files to be written: --prepare may have overwritten them. */
 	free(steal(routed->rendered));
@@ -327,7 +339,8 @@ static void make_diff(struct routed *routed)
 static enum sync_state write_diff(struct routed *routed)
 {
 	make_diff(routed);
-	if (routed->diff.commands)
+	routed->postponed = routed->diff.reload_first && !routed->reload_error;
+	if (routed->diff.commands && !routed->postponed)
 		return send_diff(routed, SYNC_WRITING);
 	proxy_answered(routed);
 	if (routed->diff.reload)
@@ -470,6 +483,7 @@ static void rebuild_table(struct routed *routed, const struct watermark *waterma
 
 	routed->table = table_build(&routed->view, watermark, routed->taken, routed->n_taken);
 	roles_mark_far(routed->table, &routed->view, routed->config->daemon.machine);
+	state_apply(routed->table, &routed->view, routed->config->daemon.machine);
 	routed->version++;
 	records_settle(&routed->records, routed->table, &routed->view, boot_now_usec());
 	routed->loaded = routed->changed = true;

@@ -5,6 +5,7 @@
 
 const char *const kind_names[] = { "http", "tcp", NULL };
 const char *const server_state_names[] = { "down", "drain", "held", "ready", NULL };
+static const char *const gateway_state_names[] = { "ready", "unready", "removed", NULL };
 
 static const struct codec_field server_fields[] = {
 	FIELD(struct table_server, instance, CODEC_STRING, .flags = CODEC_REQUIRED),
@@ -27,6 +28,8 @@ static const struct codec_field backend_fields[] = {
 	FIELD(struct table_backend, h2c, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct table_backend, proxy_protocol, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct table_backend, passthrough, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct table_backend, sticky, CODEC_BOOL, .flags = CODEC_OMIT),
+	FIELD(struct table_backend, compress, CODEC_BOOL, .flags = CODEC_OMIT),
 	FIELD(struct table_backend, slot, CODEC_INT, .min = 0, .max = SLOT_MAX),
 	FIELD(struct table_backend, listen, CODEC_INT, .min = 0, .max = 65535),
 	FIELD_LIST(struct table_backend, servers, n_servers, CODEC_LIST, &server_schema),
@@ -104,6 +107,8 @@ static const struct codec_field table_fields[] = {
 	FIELD_LIST(struct table, challenges, n_challenges, CODEC_LIST, &challenge_schema),
 	FIELD(struct table, closed, CODEC_STRV),
 	FIELD(struct table, closed_tls, CODEC_STRV),
+	FIELD(struct table, state, CODEC_ENUM, .flags = CODEC_OMIT, .names = gateway_state_names),
+	FIELD(struct table, trust, CODEC_POINTER, .schema = &route_trust_schema),
 	FIELD_END,
 };
 const struct codec_schema table_schema = { .name = "table",
@@ -117,6 +122,7 @@ void table_reset(struct table *table)
 		free(steal(table->routes[i].lacks));
 	}
 	map_clear(&table->entries, free);
+	free(steal(table->settings));
 	table->https = table->passthrough = table->default_tls = false;
 }
 
@@ -210,15 +216,22 @@ bool table_observe(struct table *table, const struct observation *observation)
 	return changed;
 }
 
+unsigned table_backend_pool(const struct table_backend *backend)
+{
+	return (backend->sticky ? POOL_STICKY : 0U) | (backend->compress ? POOL_COMPRESS : 0U);
+}
+
 char *table_backend_name(const struct table_backend *backend)
 {
 	if (backend->kind == KIND_TCP)
 		return xasprintf("tcp-%lld-%.*s%s", (long long)backend->listen,
 				 (int)strcspn(backend->owner, "/"), backend->owner,
 				 backend->proxy_protocol ? PROXY_SUFFIX : "");
-	return backend->slot ? xasprintf("%c%lld", backend->passthrough ? 's' : 'p',
-					 (long long)backend->slot)
-			     : NULL;
+	if (!backend->slot)
+		return NULL;
+	return xasprintf("%c%lld",
+			 backend->passthrough ? 's' : POOL_LETTERS[table_backend_pool(backend)],
+			 (long long)backend->slot);
 }
 
 void table_name_backends(const struct table *table, struct map *ret)

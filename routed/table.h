@@ -3,6 +3,7 @@
 #ifndef PLOYZ_ROUTED_TABLE_H
 #define PLOYZ_ROUTED_TABLE_H
 
+#include "lib/model/trust.h"
 #include "lib/ployz.h"
 #include "lib/store/claims.h"
 
@@ -18,6 +19,12 @@
 #define HOLD_PORT 1
 /* Each tcp route has a second backend, whose servers get the PROXY protocol. */
 #define PROXY_SUFFIX ".proxy"
+/* The name of an HTTP backend is the letter of its pool and its slot. The pools are for plain,
+ * sticky, compressed, and both sticky and compressed routes. */
+#define POOL_LETTERS "pkzy"
+enum { POOL_STICKY = 1, POOL_COMPRESS = 2, POOLS = 4 };
+/* While the map has this key, the health path answers 503. */
+#define KEY_UNREADY "gateway@unready"
 
 /* --- view.c */
 
@@ -44,6 +51,11 @@ enum server_state {
 	SERVER_HELD,  /* draining while no server is ready: requests wait for a replacement */
 	SERVER_READY,
 };
+enum gateway_state {
+	GATEWAY_READY,
+	GATEWAY_UNREADY, /* it serves, but load balancers should use the others */
+	GATEWAY_REMOVED, /* it does not listen */
+};
 extern const char *const kind_names[];
 extern const char *const server_state_names[];
 
@@ -67,6 +79,7 @@ struct table_backend {
 	int kind;
 	bool h2c, proxy_protocol; /* how its servers are addressed */
 	bool passthrough;	  /* http: it gets the TLS connections themselves */
+	bool sticky, compress;	  /* http: they select its pool */
 	int64_t slot;		  /* http: backend number in the pool, from 1; 0 if unassigned */
 	int64_t listen;		  /* tcp */
 	struct table_server *servers;
@@ -124,11 +137,14 @@ struct table {
 	/* Claimed hosts that must not reach another namespace: by their paths without a route, and
 	 * by the default route that is passed through. */
 	char **closed, **closed_tls;
+	int state;		   /* enum gateway_state */
+	struct route_trust *trust; /* of the cluster, or NULL */
 	/* options_apply() sets the remaining fields, which are not saved. */
 	struct map entries;	 /* key → value: the map's entries besides the routes */
 	bool https, passthrough; /* what HAProxy must listen for */
 	bool default_tls;	 /* a default route is passed through */
 	bool access_log, ipv6;	 /* set by prepare_options() */
+	char *settings;		 /* from render_settings(); also set by prepare_options() */
 };
 extern const struct codec_schema table_schema;
 void table_free(struct table *table);
@@ -159,6 +175,8 @@ static inline bool server_is_open(const struct table_server *server)
 bool table_backend_is_held(const struct table_backend *backend);
 /* Whether the backend makes requests wait, treating `left_out` servers as not ready. */
 bool table_backend_holds(const struct table_backend *backend);
+/* Returns an index of POOL_LETTERS. */
+unsigned table_backend_pool(const struct table_backend *backend);
 /* The backend's name in HAProxy, such as p7, s7 (passthrough) or tcp-5432-shop; owned by the
  * caller. NULL if an HTTP backend has no slot. A tcp name includes the namespace because the
  * configuration counts connections per namespace; moving a port to another namespace therefore
@@ -181,6 +199,12 @@ int64_t table_needs(const struct table *table, const char *ns);
 /* Returns the decoding error (borrowed) that blocks confirmations for `ns`, or NULL if there is no
  * error. A NULL `ns` matches any namespace. */
 const char *table_held_of(const struct table *table, const char *ns);
+
+/* --- state.c */
+
+/* Sets `state` and `trust` in a table that was built from this view, for the gateway of `machine`.
+ */
+void state_apply(struct table *table, const struct view *view, const char *machine);
 
 /* --- roles.c */
 
@@ -216,9 +240,10 @@ const char *role_options(const struct table_backend *backend, enum server_role r
 #define FLAG_STRICT "G"	     /* see `strict` */
 #define FLAG_UNAVAILABLE "U" /* `auth` cannot be checked */
 #define FLAG_PAUSED "P"
-#define FLAG_REDIRECT "R" /* to the URL in the text */
-#define FLAG_MOVED "M"	  /* the same, with the request's path and query */
-#define NO_ROUTE "none"	  /* a map value that hides shorter keys */
+#define FLAG_REDIRECT "R"     /* to the URL in the text */
+#define FLAG_MOVED "M"	      /* the same, with the request's path and query */
+#define NO_ROUTE "none"	      /* a map value that hides shorter keys */
+#define STICKY_HASH_LENGTH 16 /* hex digits of SHA-256 in the cookie of a sticky route */
 #define LACK_CERTIFICATE "certd has supplied no certificate"
 #define LACK_PASSWORDS "certd has not supplied the passwords"
 

@@ -3,8 +3,8 @@
 
 json_t *view_encode(const struct view *view)
 {
-	const struct map *maps[] = { &view->heads, &view->claims, &view->members, &view->facts,
-				     &view->pauses };
+	const struct map *maps[] = { &view->heads,  &view->claims,  &view->members, &view->facts,
+				     &view->pauses, &view->regions, &view->trust };
 	json_t *json = json_object();
 
 	for (size_t i = 0; i < ARRAY_SIZE(maps); i++)

@@ -55,6 +55,8 @@ static char *command_of(enum subject_id subject, const void *request)
 		return policy->policy ? xasprintf("ns policy %s", policy->policy->ns) : NULL;
 	case SUBJECT_ROUTE_PAUSE:
 		return xstrdup("route ls");
+	case SUBJECT_ROUTE_TRUST:
+		return xstrdup("route trust");
 	case SUBJECT_CERT_RENEW:
 	case SUBJECT_CERT_ROTATE:
 	case SUBJECT_ACME_SET:

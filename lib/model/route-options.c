@@ -108,8 +108,9 @@ char *route_backend_port(const char *port, int64_t listen, const struct route_op
 {
 	if (listen)
 		return xasprintf("%s/%lld", port, (long long)listen);
-	return xasprintf("%s%s%s%s", port, options->tls.mode == TLS_PASSTHROUGH ? "/sni" : "",
-			 options->protocol ? "/h2c" : "", options->proxy_protocol ? "/proxy" : "");
+	return xasprintf("%s%s%s%s%s%s", port, options->tls.mode == TLS_PASSTHROUGH ? "/sni" : "",
+			 options->protocol ? "/h2c" : "", options->proxy_protocol ? "/proxy" : "",
+			 options->sticky ? "/sticky" : "", options->compress ? "/gzip" : "");
 }
 
 static const struct codec_field route_options_fields[] = {
@@ -183,6 +184,10 @@ static const char *needs_request(const struct route_options *options)
 {
 	if (options->max_errors)
 		return "max_errors";
+	if (options->sticky)
+		return "sticky";
+	if (options->compress)
+		return "compress";
 	return options->plain	   ? "plain"
 	       : options->hsts	   ? "hsts"
 	       : options->redirect ? "redirect"

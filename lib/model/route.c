@@ -223,6 +223,8 @@ static const struct codec_field route_list_fields[] = {
 	      .note = "when the state became stale; absent if the state is current"),
 	FIELD(struct route_list, proxy_error, CODEC_STRING,
 	      .note = "why HAProxy is not serving any routes; absent if HAProxy is responding"),
+	FIELD(struct route_list, settings_error, CODEC_STRING,
+	      .note = "why HAProxy still has earlier settings"),
 	FIELD_LIST(struct route_list, routes, n_routes, CODEC_LIST, &route_view_schema),
 	FIELD_END,
 };

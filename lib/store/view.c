@@ -8,6 +8,7 @@
 #include "lib/model/pause.h"
 #include "lib/model/policy.h"
 #include "lib/model/route.h"
+#include "lib/model/trust.h"
 
 struct kind {
 	enum subject_id subject;
@@ -31,6 +32,7 @@ static const struct kind kinds[] = {
 	  offsetof(struct policy, ns) },
 	{ SUBJECT_PAUSE, &route_pause_schema, offsetof(struct view, pauses),
 	  offsetof(struct route_pause, ns) },
+	{ SUBJECT_TRUST, &route_trust_schema, offsetof(struct view, trust), 0 },
 };
 
 /* A parsed subject. */
@@ -66,6 +68,8 @@ static bool locate(struct view *view, const char *subject, struct location *ret)
 		ret->map = (struct map *)((char *)view + kind->map);
 		if (kind->subject == SUBJECT_ROUTE)
 			ret->key = view_claim_key(ret->a);
+		else if (!ret->a)
+			ret->key = xstrdup(subject);
 		else
 			ret->key = ret->b ? xasprintf("%s.%s", ret->a, ret->b) : xstrdup(ret->a);
 		return true;
@@ -88,8 +92,11 @@ DEFINE_CLEANUP(struct view_item, item_free);
 
 static bool matches(const struct location *at, const void *object)
 {
-	const char *name = *(char *const *)((const char *)object + at->kind->name);
+	const char *name;
 
+	if (!at->a)
+		return true;
+	name = *(char *const *)((const char *)object + at->kind->name);
 	if (at->kind->subject == SUBJECT_INSTANCES)
 		return streq(name, at->a) && streq(((const struct instances *)object)->ns, at->b);
 	return streq(name, at->key);

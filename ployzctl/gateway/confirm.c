@@ -10,6 +10,7 @@ struct confirming {
 	struct ployzctl *ctl;
 	const char *ns;
 	enum confirm_extent extent;
+	int64_t sequence; /* of the intent with new settings, or 0 to judge the routes */
 	confirm_judge_fn judge;
 	const void *wanted;
 	int exit_code;	/* if the gateways that answer have made the change */
@@ -33,6 +34,14 @@ static void add_lack(struct confirming *c, const char *machine, const char *rout
 		strv_push(&c->lacks, xasprintf("%s on machine %s: %s", route, machine, line));
 }
 
+static const char *settings_lack(const struct route_list *list, int64_t sequence)
+{
+	if (list->proxy_error)
+		return list->proxy_error;
+	return list->applied.intent < sequence ? "it has not applied the change yet"
+					       : list->settings_error;
+}
+
 static void judge_gateway(struct confirming *c, const char *machine, const struct route_list *list)
 {
 	if (!list && c->extent == CONFIRM_ALL) {
@@ -48,6 +57,13 @@ static void judge_gateway(struct confirming *c, const char *machine, const struc
 			stderr,
 			"the gateway of machine %s does not answer; it follows when it is back",
 			machine);
+		return;
+	}
+	if (c->sequence) {
+		const char *lack = settings_lack(list, c->sequence);
+
+		if (lack)
+			add_lack(c, machine, "the gateway", lack);
 		return;
 	}
 	for (size_t i = 0; i < list->n_routes; i++) {
@@ -77,12 +93,9 @@ static int ask_gateways(struct confirming *c)
 	return r;
 }
 
-int confirm_gateways(struct ployzctl *ctl, const char *ns, enum confirm_extent extent,
-		     confirm_judge_fn judge, const void *wanted)
+static int confirm(struct confirming *c)
 {
-	_cleanup_(confirming_clear) struct confirming c = {
-		.ctl = ctl, .ns = ns, .extent = extent, .judge = judge, .wanted = wanted
-	};
+	struct ployzctl *ctl = c->ctl;
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	uint64_t deadline_usec = 0;
@@ -94,19 +107,38 @@ int confirm_gateways(struct ployzctl *ctl, const char *ns, enum confirm_extent e
 		return ctl->ended ? code : EXIT_NO;
 	}
 	for (struct map_item *i = NULL; (i = map_next(&keyring.members, i));)
-		strv_push(&c.waiting, xstrdup(i->key));
-	while (ask_gateways(&c) == 0) {
-		if (!c.waiting)
-			return c.exit_code;
-		if (c.n_lacks < fewest) {
-			fewest = c.n_lacks;
+		strv_push(&c->waiting, xstrdup(i->key));
+	while (ask_gateways(c) == 0) {
+		if (!c->waiting)
+			return c->exit_code;
+		if (c->n_lacks < fewest) {
+			fewest = c->n_lacks;
 			deadline_usec = boot_now_usec() + TIMEOUT_USEC;
 		}
 		if (boot_now_usec() >= deadline_usec)
-			return session_refuse_details(FAILURE_NOT_READY, NEXT_STATUS, c.lacks,
+			return session_refuse_details(FAILURE_NOT_READY, NEXT_STATUS, c->lacks,
 						      "not every gateway has made the change");
 		if (await_pause(ctl, REPEAT_USEC) < 0)
 			break;
 	}
 	return await_report(ctl, NULL);
+}
+
+int confirm_gateways(struct ployzctl *ctl, const char *ns, enum confirm_extent extent,
+		     confirm_judge_fn judge, const void *wanted)
+{
+	_cleanup_(confirming_clear) struct confirming c = {
+		.ctl = ctl, .ns = ns, .extent = extent, .judge = judge, .wanted = wanted
+	};
+
+	return confirm(&c);
+}
+
+int confirm_settings(struct ployzctl *ctl, int64_t sequence)
+{
+	_cleanup_(confirming_clear) struct confirming c = { .ctl = ctl,
+							    .extent = CONFIRM_ALL,
+							    .sequence = sequence };
+
+	return confirm(&c);
 }

@@ -3,6 +3,7 @@
 #include "lib/model/invite.h"
 #include "lib/model/offsite.h"
 #include "lib/model/pause.h"
+#include "lib/model/trust.h"
 #include "lib/model/policy.h"
 #include "ployzctl/inspect/inspect.h"
 #include "ployzctl/volume/volume.h"
@@ -233,6 +234,18 @@ static void policy_lines(const struct policy *policy, char ***lines)
 	add_line(lines, &text);
 }
 
+static void trust_lines(const struct route_trust *trust, char ***lines)
+{
+	_cleanup_free_ char *networks = strv_join(trust->networks, " ");
+	struct strbuf text = STRBUF_INIT;
+
+	strbuf_printf(&text, "%s set the trusted proxies: %s%s",
+		      or_else(trust->operator_, "unknown operator"),
+		      strv_count(trust->networks) ? networks : "none",
+		      trust->proxy_protocol ? ", with the PROXY protocol" : "");
+	add_line(lines, &text);
+}
+
 static void pause_lines(const struct route_pause *pause, char ***lines)
 {
 	struct strbuf text = STRBUF_INIT;
@@ -379,6 +392,7 @@ static const struct kind {
 	{ SUBJECT_VOLUME_MOVE, NULL },	      { SUBJECT_PAUSE, NULL },
 	{ SUBJECT_SCHEDULE, "schedule" },     { SUBJECT_ALERT, "alert" },
 	{ SUBJECT_OFFSITE_SAVED, "offsite" }, { SUBJECT_PASSWORD, "operator" },
+	{ SUBJECT_TRUST, "route" },
 };
 
 static void object_lines(struct event_memory *memory, enum subject_id kind, const char *subject,
@@ -409,6 +423,9 @@ static void object_lines(struct event_memory *memory, enum subject_id kind, cons
 		return;
 	case SUBJECT_ROUTE:
 		route_lines(object, lines);
+		return;
+	case SUBJECT_TRUST:
+		trust_lines(object, lines);
 		return;
 	case SUBJECT_PAUSE:
 		pause_lines(object, lines);

@@ -127,7 +127,7 @@ report() {
 }
 log_mark
 report "$(echo "$fact" | sed "s/\"address\":\"[0-9.]*\"/\"address\":\"127.0.0.1\"/; s/\"port\":8080/\"port\":$port/")"
-like "$(curl -s --max-time 10 -H 'Host: shop.test' "http://$gateway/")" 'shop/web/http has no ready instance' \
+like "$(curl -s --max-time 10 -H 'Host: shop.test' "http://$gateway/")" 'this site has no ready instance' \
 	"refused: requests of the gateway to the machine's loopback (subnet of a machine)"
 is "$(ask web.shop.ployz.internal A)" '' 'refused: the name of a service for another address (subnet of a machine)'
 ok 'the log of routed names who and what' \

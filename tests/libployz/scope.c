@@ -76,6 +76,7 @@ static const struct {
 	{ SUBJECT_MACHINE_SET, "{\"machine\":\"m1\",\"name\":\"web\"}", "root clu" },
 	{ SUBJECT_MACHINE_STATE, "{\"machine\":\"m1\",\"life_cycle\":\"draining\"}", "root clu" },
 	{ SUBJECT_REGION_SET, "{\"name\":\"eu\",\"role\":\"compute\"}", "root clu" },
+	{ SUBJECT_ROUTE_TRUST, "{}", "root clu" },
 	{ SUBJECT_REGION_RM, "{\"name\":\"eu\"}", "root clu" },
 	{ SUBJECT_VOLUME_ADOPT, ADOPT("shop", "pgdata"), "root ops" },
 	{ SUBJECT_VOLUME_ADOPT, ADOPT("pay", "pgdata"), "root" },

@@ -106,7 +106,7 @@ ask() {
 }
 for from in 127.0.0.2 127.1.2.3; do
 	got=$(ask $from 'X-Forwarded-For: 192.0.2.1' 'X-Forwarded-Proto: https' 'X-Forwarded-Host: shop.test' 'Proxy: x')
-	is "$(printf '%s\n' "$got" | sed -n 's/^x-forwarded-for: //p' | paste -sd' ')" "192.0.2.1 $from" \
+	is "$(printf '%s\n' "$got" | sed -n 's/^x-forwarded-for: //p')" "192.0.2.1, $from" \
 		"trusted: the client that $from names, and its own address"
 	like "$got" '^x-forwarded-proto: https$' '  the protocol'
 	like "$got" '^x-forwarded-host: shop.test$' '  the host'

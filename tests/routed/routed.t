@@ -141,7 +141,7 @@ like "$(drained 9000 tcp.web.0.a)" '"connections": *0' 'and waits until it has e
 facts shop "$(fact_json shop.web.0.b shop unready 127.0.0.3)"
 applied >"$work/out"
 is "$(get_status shop.example /)" 503 'no ready instance is 503'
-like "$(get shop.example /)" 'shop/web/http has no ready instance' 'and says so'
+like "$(get shop.example /)" '^this site has no ready instance$' 'and says so, without internal names'
 two="$(slot_json 0 shop.web.0.b 127.0.0.3),$(slot_json 1 shop.web.1.b 127.0.0.4)"
 commit shop "$(head_json shop 3 "$(http_route shop.example /)" "$two")"
 applied >"$work/out"
@@ -225,7 +225,7 @@ member m2 removed
 unlike "$(applied late)" '"held"' 'unless the machine is removed'
 member m1 removed
 applied >"$work/out"
-is "$(get_status shop.example /)" 503 'the facts of a removed machine count as absent'
+unlike "$(routes)" '"state":"ready"' 'the facts of a removed machine count as absent'
 member m1 active
 applied >"$work/out"
 is "$(get shop.example /)" 127.0.0.2 'until it is back'

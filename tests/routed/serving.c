@@ -522,10 +522,12 @@ static const struct {
 	{ "what routed follows", "followed",
 	  "ployz.v1.intent.namespace.* ployz.v1.intent.route.* ployz.v1.intent.member.* "
 	  "ployz.v1.intent.pause.* "
+	  "ployz.v1.intent.region.* ployz.v1.intent.gateway.trust "
 	  "ployz.v1.facts.*.* of m1, served generation 0, intent 0, facts 0, seen nothing" },
 	{ "the first route of the first view", SHOP "asked; confirm a shop; routes; activity; log",
 	  "add server p1/shop1 10.1.0.1:80 pool-purge-delay 5s pool-max-conn -1, set server "
-	  "p1/shop1 state ready, add map run/haproxy-routes.map h.test/ p1|raw|shop/web/http; a "
+	  "p1/shop1 state ready, add map run/haproxy-routes.map h.test/ p1|raw|shop/web/http, del "
+	  "map run/haproxy-routes.map gateway@unready; a "
 	  "1/3/3; routes 1/3/3 [h.test/ http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>]; "
 	  "1 routes, as of intent 3, facts 3; found HAProxy 2.6.12, process 1" },
 	{ "a view without a difference",
@@ -542,7 +544,8 @@ static const struct {
 	  "routes 0/0/0 ; b NOT_READY: cannot confirm generation 1, intent 3, facts 3: the gateway "
 	  "has applied nothing yet; check the gateway with `ployzctl status`, then retry; none; a "
 	  "1/3/3; add server p1/shop1 10.1.0.1:80 pool-purge-delay 5s pool-max-conn -1, set server "
-	  "p1/shop1 state ready, add map run/haproxy-routes.map h.test/ p1|raw|shop/web/http; "
+	  "p1/shop1 state ready, add map run/haproxy-routes.map h.test/ p1|raw|shop/web/http, del "
+	  "map run/haproxy-routes.map gateway@unready; "
 	  "{\"generation\":1,\"intent\":3,\"facts\":3}" },
 	{ "a partial view changes nothing",
 	  SHOP "busy 5432; claim shop tcp/5432; head shop 1 h.test/ tcp/5432; settle; quiet; gone "
@@ -568,7 +571,8 @@ static const struct {
 	{ "a route without a claim",
 	  "facts shop shop1=ready; head shop 1 h.test/; settle; asked; confirm a shop; confirm b "
 	  "blog; routes; status problems held unserved",
-	  "a 1/2/2 without h.test/: no namespace has claimed h.test; deploy shop again; b 1/2/2; "
+	  "del map run/haproxy-routes.map gateway@unready; a 1/2/2 without h.test/: no namespace "
+	  "has claimed h.test; deploy shop again; b 1/2/2; "
 	  "routes 1/2/2 [h.test/ http shop/web:http error: no namespace has claimed h.test; deploy "
 	  "shop again]; [\"route h.test/ of shop/web not served by the gateway: no namespace has "
 	  "claimed h.test; deploy shop again\"]; []; [\"h.test/ of shop/web is not served: no "
@@ -779,7 +783,8 @@ static const struct {
 	  "hang; " SHOP "one; facts shop shop1=unready; settle; asked; go; confirm a shop; asked",
 	  "a 1/4/4; add server p1/shop1 10.1.0.1:80 pool-purge-delay 5s pool-max-conn -1, set "
 	  "server p1/shop1 state ready, add map run/haproxy-routes.map h.test/ "
-	  "p1|raw|shop/web/http, set server p1/shop1 state drain" },
+	  "p1|raw|shop/web/http, del map run/haproxy-routes.map gateway@unready, set server "
+	  "p1/shop1 state drain" },
 
 	/* reloads */
 	{ "a tcp port needs a reload",
@@ -976,6 +981,7 @@ static const struct {
 	  "shop shop1=ready; head shop 1 h.test/; settle; asked; log; poll",
 	  "a 1/3/3; ployz.v1.intent.namespace.* ployz.v1.intent.route.* ployz.v1.intent.member.* "
 	  "ployz.v1.intent.pause.* "
+	  "ployz.v1.intent.region.* ployz.v1.intent.gateway.trust "
 	  "ployz.v1.facts.*.* of m1, served generation 1, intent 3, facts 3, seen {\"a\":1}; ; "
 	  "routes 0/0/0 [h.test/ http shop/web:http <shop1 of m1 at 10.1.0.1:80 ready 0>]; ; found "
 	  "HAProxy 2.6.12, process 1; 1000 ms" },
@@ -1006,6 +1012,7 @@ static const struct {
 	  "a 1/3/3; found HAProxy 2.6.12, process 1 | cannot read state/table.json: must be an "
 	  "object, not nothing; starting without routes; ployz.v1.intent.namespace.* "
 	  "ployz.v1.intent.route.* ployz.v1.intent.member.* ployz.v1.intent.pause.* "
+	  "ployz.v1.intent.region.* ployz.v1.intent.gateway.trust "
 	  "ployz.v1.facts.*.* of m1, served "
 	  "generation 0, intent 0, facts 0, seen nothing; routes 0/0/0 HAProxy has not answered "
 	  "yet at run/haproxy.sock" },

@@ -53,7 +53,7 @@ for from in 3 4 5; do
 		-H 'Host: greedy.test' "http://127.0.0.1:$gateway/hold"
 done
 refuses() {
-	get greedy / 6 | grep -q 'namespace greedy has 3 requests in progress, which is its limit'
+	get greedy / 6 | grep -q '^this site has 3 requests in progress, which is its limit'
 }
 ok 'refused: a fourth request to a namespace that holds three (limit of a namespace)' within 30 refuses
 ok 'held: requests to another namespace (limit of a namespace)' answers modest / 6

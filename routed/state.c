@@ -1,0 +1,29 @@
+/* State (pure): finds what the log says about this gateway itself. Only intent counts: all gateways
+ * would react to an outage of the store together, and load balancers would have none left. */
+#include "routed/table.h"
+
+static enum gateway_state state_of(const struct view *view, const struct member *self)
+{
+	const struct view_item *item = self->region ? map_get(&view->regions, self->region) : NULL;
+	const struct region *region = item ? item->object : NULL;
+
+	if (self->life_cycle == MACHINE_REMOVED)
+		return GATEWAY_REMOVED;
+	if (self->life_cycle == MACHINE_JOINING || self->life_cycle == MACHINE_DRAINING)
+		return GATEWAY_UNREADY;
+	if (region && !region->removed && region->role == REGION_DRAINING)
+		return GATEWAY_UNREADY;
+	return GATEWAY_READY;
+}
+
+void state_apply(struct table *table, const struct view *view, const char *machine)
+{
+	_cleanup_free_ char *subject = subject_make(SUBJECT_TRUST, NULL, NULL);
+	const struct view_item *trust = map_get(&view->trust, subject);
+	const struct member *self = view_member(view, machine);
+
+	if (self)
+		table->state = (int)state_of(view, self);
+	if (trust)
+		table->trust = codec_copy(&route_trust_schema, trust->object);
+}
