@@ -163,7 +163,7 @@ struct router {
 	const struct node *all;
 	const struct node *strip, *allow; /* lists, or NULL */
 	const char *hsts;
-	bool tls, redirects;
+	bool tls, redirects, compress;
 	int n_middlewares;
 };
 
@@ -176,6 +176,24 @@ static void refuse(struct compose *c, const struct node *at, const char *what, c
 }
 
 static void take_middlewares(struct router *r, const struct node *label);
+
+/* A type may be excluded because its responses are streamed. */
+static void take_compress(struct router *r, const struct node *kind)
+{
+	const char *excluded = label_at(kind, "excludedcontenttypes");
+
+	if (node_get(kind, "includedcontenttypes") ||
+	    (excluded && !streq(excluded, "text/event-stream"))) {
+		compose_note(r->compose, kind,
+			     "the middleware `compress` has no effect with its own list of types");
+		return;
+	}
+	r->compress |= node_boolean(kind) != 0;
+	NODE_EACH (setting, kind)
+		if (!streq(setting->key, "excludedcontenttypes"))
+			compose_note(r->compose, setting, "`%s` of `compress` has no effect",
+				     setting->key);
+}
 
 static void take_middleware(struct router *r, const struct node *kind)
 {
@@ -190,7 +208,9 @@ static void take_middleware(struct router *r, const struct node *kind)
 		r->redirects = true;
 	} else if (streq(kind->key, "chain") && only && streq(only->key, "middlewares")) {
 		take_middlewares(r, only);
-	} else if (streq(kind->key, "compress") || streq(kind->key, "retry")) {
+	} else if (streq(kind->key, "compress")) {
+		take_compress(r, kind);
+	} else if (streq(kind->key, "retry")) {
 		compose_note(r->compose, kind, "the middleware `%s` has no effect", kind->key);
 	} else if (streq(kind->key, "headers")) {
 		NODE_EACH (header, kind)
@@ -296,8 +316,8 @@ static void take_entry_points(struct router *r, const struct node *router)
 			      router->key);
 }
 
-static const struct node *backend_of(const struct compose_service *s, const struct node *own,
-				     const struct node *router)
+static const struct node *balancer_of(const struct compose_service *s, const struct node *own,
+				      const struct node *router)
 {
 	const struct node *services = compose_at(own, "http/services");
 	const char *name = label_at(router, "service");
@@ -309,10 +329,21 @@ static const struct node *backend_of(const struct compose_service *s, const stru
 	if (!streq(scheme, "http") && !streq(scheme, "h2c"))
 		refuse(s->compose, service, "scheme", scheme);
 	NODE_EACH (setting, node_get(service, "loadbalancer"))
-		if (!streq(setting->key, "server"))
+		if (!streq(setting->key, "server") && !streq(setting->key, "sticky"))
 			compose_warn(s->compose, setting, "Traefik's `%s` has no effect",
 				     setting->key);
-	return compose_at(service, "loadbalancer/server");
+	NODE_EACH (setting, compose_at(service, "loadbalancer/sticky/cookie"))
+		compose_note(s->compose, setting,
+			     "`%s` has no effect: the gateway sets its own cookie", setting->key);
+	return node_get(service, "loadbalancer");
+}
+
+static bool is_sticky(const struct node *balancer)
+{
+	const struct node *sticky = node_get(balancer, "sticky");
+	const struct node *cookie = node_get(sticky, "cookie");
+
+	return sticky && node_boolean(cookie ? cookie : sticky) != 0;
 }
 
 static bool strips(const struct router *r, const char *path)
@@ -328,8 +359,9 @@ static bool strips(const struct router *r, const char *path)
 /* Two routers often serve one rule, with and without TLS. The first wins, as the gateway redirects
  * to it. `routes` has the earlier routes by host and path. */
 static void add_route(const struct compose_service *s, const struct router *r,
-		      const struct node *term, const struct node *server, struct map *routes)
+		      const struct node *term, const struct node *balancer, struct map *routes)
 {
+	const struct node *server = node_get(balancer, "server");
 	struct compose *c = s->compose;
 	const char *host = compose_text(term, "host"), *port = label_at(server, "port");
 	const char *path = compose_path(c, "/", compose_text(term, "path") ?: "/");
@@ -351,6 +383,8 @@ static void add_route(const struct compose_service *s, const struct router *r,
 	compose_put(route, "hsts", term, r->tls ? r->hsts : NULL);
 	compose_put(route, "protocol", term,
 		    streq(label_at(server, "scheme"), "h2c") ? "h2c" : NULL);
+	compose_put(route, "sticky", term, is_sticky(balancer) ? "true" : NULL);
+	compose_put(route, "compress", term, r->compress ? "true" : NULL);
 	compose_copy(route, "allow", r->allow);
 	compose_note(c, term, "the rule becomes route %s", key);
 }
@@ -363,7 +397,7 @@ static void take_router(const struct compose_service *s, const struct node *all,
 	struct router r = { .compose = s->compose, .all = all };
 	struct rule rule = { s->compose, node_get(router, "rule") ?: router,
 			     label_at(router, "rule") ?: "", 0 };
-	const struct node *terms = parse_or(&rule), *server = NULL;
+	const struct node *terms = parse_or(&rule), *balancer = NULL;
 
 	NODE_EACH (setting, router)
 		if (!strv_contains(known, setting->key))
@@ -376,13 +410,13 @@ static void take_router(const struct compose_service *s, const struct node *all,
 	take_middlewares(&r, node_get(router, "middlewares"));
 	if (r.redirects && !r.tls)
 		return;
-	server = backend_of(s, own, router);
+	balancer = balancer_of(s, own, router);
 	if (!terms || rule.next[strspn(rule.next, " \t\n")])
 		refuse(s->compose, rule.at,
 		       "rule, which may have only Host() and PathPrefix(), of router", router->key);
 	else
 		NODE_EACH (term, terms)
-			add_route(s, &r, term, server, routes);
+			add_route(s, &r, term, balancer, routes);
 }
 
 void traefik_check(struct compose *c, const struct node *all)

@@ -117,6 +117,39 @@ static void drop_refinements(const struct project *project)
 	}
 }
 
+/* The routes of `x-ployz` keep their keys, and the plan refuses them. */
+static void drop_edge_labels(struct project *project)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	bool dropped = false;
+
+	if (features_check(project->ctl, FEATURE_EDGE, "apply all labels for Traefik", &failure) ==
+		    0 ||
+	    failure.code != FAILURE_REFUSED)
+		return;
+	NODE_EACH (from, node_get(project->compose.project, "services")) {
+		const struct compose_service s = compose_service(&project->compose, from);
+		const struct service *service =
+			s.to ? manifest_service(project->manifest, s.to->key) : NULL;
+
+		if (!service || compose_at(from, COMPOSE_OWN "/routes"))
+			continue;
+		for (size_t i = 0; i < service->n_routes; i++) {
+			struct http_route *http = service->routes[i].http;
+
+			if (!http)
+				continue;
+			dropped |= http->options.sticky || http->options.compress;
+			http->options.sticky = http->options.compress = false;
+		}
+	}
+	if (dropped)
+		terminal_line(stderr,
+			      "warning: %s; until you deploy again after the upgrade, `sticky` and "
+			      "`compress` have no effect",
+			      failure.message);
+}
+
 /* A project that an older version has deployed must stay deployable during an upgrade. A member
  * that has FEATURE_HEALTH also has the earlier features. */
 static void adapt_to_members(struct project *project)
@@ -125,6 +158,8 @@ static void adapt_to_members(struct project *project)
 	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
 
 	manifest_features(project->manifest, &needs);
+	if (pairs_get(&needs, feature_name(FEATURE_EDGE)))
+		drop_edge_labels(project);
 	if (pairs_get(&needs, feature_name(FEATURE_HEALTH))) {
 		/* The plan repeats the check, and reports any other failure. */
 		if (features_check(project->ctl, FEATURE_HEALTH, "apply all health settings",
