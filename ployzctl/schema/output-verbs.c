@@ -3,6 +3,7 @@
 #include "lib/model/invite.h"
 #include "lib/model/lost.h"
 #include "lib/model/pause.h"
+#include "lib/model/trust.h"
 #include "lib/model/policy.h"
 #include "lib/model/risk.h"
 #include "lib/model/store.h"
@@ -215,6 +216,7 @@ const struct output outputs[] = {
 	{ "route trace", { &trace_schema } },
 	{ "route pause", { &pause_change_schema } },
 	{ "route resume", { &pause_change_schema } },
+	{ "route trust", { &route_trust_schema } },
 	{ "acme set", { &acme_output } },
 	{ "cert ls", { &cert_view_schema } },
 	{ "cert renew", NO_JSON },

@@ -32,6 +32,7 @@ leased.lease.show all {"namespace":"shop"}
 leased.lease.break - {"namespace":"shop"}
 leased.policy.set - {"policy":{"namespace":"shop","instances":1}}
 leased.route.pause - {"namespace":"shop","paused":true}
+leased.route.trust - {"networks":["192.0.2.1"]}
 leased.secret.set - $SECRET
 leased.secret.rm - {"namespace":"shop","name":"password"}
 leased.secret.seal pattern,brancher {"namespace":"shop","name":"password"}

@@ -220,6 +220,7 @@ verb restart 'namespace pay' pay/web
 verb 'route pause' 'namespace pay' pay
 verb 'route resume' 'namespace pay' pay
 verb 'route trace' works http://plain.pay.test/api
+verb 'route trust' 'the cluster' 192.0.2.1
 verb run 'namespace pay' pay/web -- sh -c 'echo x >/data/file'
 verb scale 'namespace pay' pay/web=0
 must ctl schedule add pays --cron @yearly -- restart pay
