@@ -52,8 +52,9 @@ static void check(struct remote *remote, struct host *host)
 			return;
 		}
 	if (!member || member->life_cycle == MACHINE_REMOVED) {
-		if (host_check_new(host, version, &host->failure) == 0 && !host->facts.version &&
-		    remote->dist.directory)
+		if (host_check_new(host, version, &host->failure) == 0 &&
+		    host_check_engine(host, remote->options.engine, &host->failure) == 0 &&
+		    !host->facts.version && remote->dist.directory)
 			check_package(remote, host, version);
 	} else if (member->life_cycle != MACHINE_JOINING) {
 		host->result = "already a member";
@@ -94,6 +95,9 @@ void add_install(struct remote *remote, struct host *host)
 	host->stage = "install";
 	if (remote_packages(remote, host, &action) < 0)
 		return;
+	if (host->facts.apt_wait_s)
+		terminal_line(stderr, "%s: another program is using apt; waiting for up to %lld s",
+			      host->label, (long long)host->facts.apt_wait_s);
 	host->installed = true;
 	remote_start(remote, host, &action);
 }
@@ -300,6 +304,7 @@ static int add(struct remote *remote, char *const *destinations)
 	if (code)
 		return code;
 	remote->admits = remote->ctl->tunnel && remote->ctl->context_file && !remote->options.ssh;
+	connections_accept_keys(remote);
 	remote_probe(remote);
 	code = add_hosts(remote);
 	for (size_t i = 0; remote->admits && i < remote->n_hosts; i++)

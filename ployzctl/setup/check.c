@@ -80,6 +80,17 @@ static int check_daemons(struct setup *setup, struct failure *failure)
 	return 0;
 }
 
+static int check_snap(struct setup *setup, struct failure *failure)
+{
+	if (!streq(setup->survey.settings.engine, ENGINE_DEFAULT) ||
+	    access(SETUP_SNAP_UNIT, F_OK) < 0)
+		return 0;
+	return failure_set(failure, FAILURE_REFUSED,
+			   "run `snap remove docker`, which deletes its containers and volumes, or "
+			   "use `--engine podman`",
+			   "cannot use the container engine: " SETUP_SNAP_REASON);
+}
+
 /* If the engine is not running yet and has to be started, a later step checks it. */
 static int check_engine(struct setup *setup, struct failure *failure)
 {
@@ -324,6 +335,7 @@ int check_machine(struct setup *setup, struct failure *failure)
 		{ CHECK_START, check_servers },
 		{ CHECK_FIRST_START, check_subnet_form },
 		{ CHECK_START, check_daemons },
+		{ CHECK_FIRST_START, check_snap },
 		{ CHECK_FILES, check_engine },
 		{ CHECK_FIRST_START, check_disks },
 		{ CHECK_FIRST_START, check_ports },

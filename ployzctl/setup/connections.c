@@ -31,15 +31,13 @@ static void settings_read(const struct remote *remote, const struct host *host,
 			ret->socket = xstrdup(*line + strlen(key));
 }
 
-/* Nobody knows the key of a server that was just rented, so ssh records it as it would after the
- * answer yes. A key that has changed is refused. */
 static void start_master(struct remote *remote, struct host *host, bool asks)
 {
 	_cleanup_(strv_freep) char **argv =
 		remote_ssh(remote,
 			   ARGV(remote->sharing, "-oControlMaster=yes", "-oControlPersist=no",
 				"-oClearAllForwardings=yes", "-oForkAfterAuthentication=no", "-N",
-				asks ? "-oStrictHostKeyChecking=accept-new" : NULL),
+				asks ? REMOTE_ACCEPT_KEY : NULL),
 			   host->destination);
 
 	host->master = process_start(remote->ctl, &(struct process_options){
@@ -90,6 +88,17 @@ int connections_open(struct remote *remote)
 		free(all[i].socket);
 	}
 	return 0;
+}
+
+void connections_accept_keys(struct remote *remote)
+{
+	for (size_t i = 0; i < remote->n_hosts; i++) {
+		struct ssh_settings settings = { 0 };
+
+		settings_read(remote, &remote->hosts[i], &settings);
+		remote->hosts[i].accepts_key = settings.asks;
+		free(settings.socket);
+	}
 }
 
 void connections_close(struct remote *remote)

@@ -3,6 +3,7 @@
 #include <ctype.h>
 
 #include "ployzctl/setup/remote.h"
+#include "ployzctl/setup/setup.h"
 
 #define SYSTEMD_MIN 252
 #define GLIBC_MIN "2.36"
@@ -20,6 +21,8 @@ static const struct config_row rows[] = {
 	ROW("lacks-ipv6", CONFIG_BOOL, lacks_ipv6),
 	ROW("client", CONFIG_BOOL, client),
 	ROW("apt", CONFIG_BOOL, apt),
+	ROW("apt-wait", CONFIG_INT, apt_wait_s),
+	ROW("docker-snap", CONFIG_BOOL, docker_snap),
 	ROW("root", CONFIG_BOOL, root),
 	ROW("version", CONFIG_STRING, version),
 	ROW("machine", CONFIG_STRING, machine),
@@ -98,4 +101,18 @@ int host_check_new(const struct host *host, const char *version, struct failure 
 				   "install Ployz there with `make install`",
 				   "cannot add %s: it has neither Ployz nor apt-get", host->label);
 	return 0;
+}
+
+/* A host that has Ployz checks its configured engine itself. */
+int host_check_engine(const struct host *host, const char *engine, struct failure *failure)
+{
+	const struct engine_kind *kind = engine_kind_find(engine);
+
+	if (!host->facts.docker_snap || host->facts.version ||
+	    (kind && streq(kind->name, "podman")))
+		return 0;
+	return failure_set(failure, FAILURE_REFUSED,
+			   "run `snap remove docker` there, which deletes its containers and "
+			   "volumes, or use `--engine podman`",
+			   "cannot add %s: " SETUP_SNAP_REASON, host->label);
 }

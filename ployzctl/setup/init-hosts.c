@@ -95,7 +95,8 @@ static void check_new(struct remote *remote, struct host *host)
 			    host->facts.cluster);
 		return;
 	}
-	if (host_check_new(host, PLOYZ_VERSION, &host->failure) < 0)
+	if (host_check_new(host, PLOYZ_VERSION, &host->failure) < 0 ||
+	    host_check_engine(host, remote->options.engine, &host->failure) < 0)
 		return;
 	if (!host->facts.version && !remote->dist.directory && !remote->archive)
 		failure_set(&host->failure, FAILURE_INVALID,

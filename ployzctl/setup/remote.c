@@ -5,6 +5,7 @@
 #include "ployzctl/context.h"
 
 #define ARCHIVE_MAX_BYTES (256u << 20)
+#define ADVICE_MAX_BYTES 1000
 
 __asm__(".pushsection .rodata\n"
 	"remote_script: .incbin \"ployzctl/setup/remote.sh\"\n"
@@ -77,21 +78,26 @@ char **remote_ssh(const struct remote *remote, const char *const *first, const c
 	return argv;
 }
 
-static char **command_for(const struct remote *remote, const char *destination)
+static char **command_for(const struct remote *remote, const struct host *host)
 {
 	char **argv = NULL;
 
-	if (!destination)
+	if (!host->destination)
 		return strv_copy((char *const *)ARGV("sh", "-c", remote_script));
-	argv = remote_ssh(remote, ARGV(remote->sharing, "-oControlMaster=no"), destination);
+	if (remote->sharing)
+		argv = remote_ssh(remote, ARGV(remote->sharing, "-oControlMaster=no"),
+				  host->destination);
+	else
+		argv = remote_ssh(remote, ARGV(host->accepts_key ? REMOTE_ACCEPT_KEY : NULL),
+				  host->destination);
 	strv_push(&argv, login_command());
 	return argv;
 }
 
-static struct process *start_script(const struct remote *remote, const char *destination,
+static struct process *start_script(const struct remote *remote, const struct host *host,
 				    const struct remote_action *action)
 {
-	_cleanup_(strv_freep) char **argv = command_for(remote, destination);
+	_cleanup_(strv_freep) char **argv = command_for(remote, host);
 	_cleanup_(strbuf_clear) struct strbuf input = { .secret = true };
 
 	for (const char *const *word = action->words; *word; word++)
@@ -105,7 +111,7 @@ static struct process *start_script(const struct remote *remote, const char *des
 			.argv = (const char *const *)argv,
 			.input = input.text,
 			.input_size = input.size,
-			.output_max = streq(action->words[0], "archive") || !destination
+			.output_max = streq(action->words[0], "archive") || !host->destination
 					      ? ARCHIVE_MAX_BYTES
 					      : 0,
 			.timeout_usec =
@@ -126,7 +132,7 @@ static int build_archive(struct remote *remote, struct failure *failure)
 		for (char **file = remote->options.packages; file && *file; file++)
 			strv_push(&words, xasprintf("%s%s", **file == '/' ? "" : "./", *file));
 		remote->archive = start_script(
-			remote, tunnel ? tunnel->host : NULL,
+			remote, &(struct host){ .destination = tunnel ? tunnel->host : NULL },
 			&(struct remote_action){ .words = (const char *const *)words });
 		process_wait(remote->ctl, remote->archive, false);
 	}
@@ -205,6 +211,26 @@ void remote_failure(const struct host *host, const struct process *process, stru
 	}
 }
 
+/* A cloud image answers a login as root with advice on standard output, in place of the command.
+ * Its exit status may be 0. Every probe that runs reports `boot`. */
+static void find_login_advice(const struct host *host, const struct process *process,
+			      struct failure *ret)
+{
+	_cleanup_free_ char *output = NULL, *advice = NULL;
+	_cleanup_(strv_freep) char **lines = NULL;
+
+	if (host->facts.boot || process->status < 0 || process->status == SSH_FAILED)
+		return;
+	output = str_valid(process->output, MIN2(process->output_size, (size_t)ADVICE_MAX_BYTES));
+	lines = strv_split(output, "\r\n");
+	if (!strv_count(lines))
+		return;
+	advice = strv_join(lines, " ");
+	failure_set(ret, FAILURE_REFUSED, "name an account that may run commands, as in USER@HOST",
+		    "cannot run a command on %s: the login answers '%s' (%s)", host->label, advice,
+		    process->errors);
+}
+
 static void collect(struct host *host)
 {
 	_cleanup_(process_freep) struct process *process = steal(host->process);
@@ -212,11 +238,13 @@ static void collect(struct host *host)
 
 	host->status = process->status;
 	host_facts_read(&host->facts, process->output);
+	find_login_advice(host, process, &failure);
+	if (host->status && !failure_is_set(&failure))
+		remote_failure(host, process, &failure);
 	terminal_line(stderr, "%s: %s %s", host->label, host->stage,
-		      host->status ? "failed" : "done");
-	if (!host->status)
+		      failure_is_set(&failure) ? "failed" : "done");
+	if (!failure_is_set(&failure))
 		return;
-	remote_failure(host, process, &failure);
 	if (failure_is_set(&host->failure))
 		session_report(&failure);
 	else
@@ -268,7 +296,7 @@ void remote_start(struct remote *remote, struct host *host, const struct remote_
 	wait_for_at_most(remote, REMOTE_PARALLEL - 1);
 	remote_stage(host, action->stage);
 	host->doing = action->doing;
-	host->process = start_script(remote, host->destination, action);
+	host->process = start_script(remote, host, action);
 }
 
 void remote_probe(struct remote *remote)

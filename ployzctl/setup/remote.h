@@ -11,6 +11,9 @@
 #define REMOTE_WORK_USEC (1200 * 1000000ull)
 /* Long enough for a leader election and for the replicas to catch up. */
 #define REMOTE_QUORUM_USEC (180 * 1000000ull)
+/* Nobody knows the key of a server that was just rented, so ssh records it as it would after the
+ * answer yes. A key that has changed is refused. */
+#define REMOTE_ACCEPT_KEY "-oStrictHostKeyChecking=accept-new"
 
 /* The facts that remote.sh has reported about a machine so far. */
 struct host_facts {
@@ -21,7 +24,8 @@ struct host_facts {
 	char *nats_server;  /* version of the host's own; NULL: it has none */
 	char **ports;	    /* the TCP ports on which programs listen, as four hex digits */
 	char **udp_ports;
-	bool apt, root, lacks_ipv6;
+	bool apt, root, lacks_ipv6, docker_snap;
+	int64_t apt_wait_s;    /* the longest wait for the locks of apt; 0: none is held */
 	bool client;	       /* it has the package ployzctl, which conflicts with ployz */
 	char *version;	       /* Ployz version; NULL: not installed */
 	char *machine;	       /* machine id; NULL: not a member of a cluster */
@@ -36,6 +40,7 @@ struct host {
 	struct host_facts facts;
 	struct process *process; /* the running action, or NULL */
 	struct process *master;	 /* holds the connection that all actions share, or NULL */
+	bool accepts_key;	 /* ssh records its key if that is unknown */
 	bool installed;		 /* this command has installed Ployz */
 	const char *doing;	 /* verb phrase for errors: "cannot <doing> <label>" */
 	const char *stage;	 /* the last stage that was started */
@@ -111,6 +116,8 @@ void host_facts_read(struct host_facts *facts, const char *output);
 /* Checks that the machine can join a cluster of this version. Returns 0, or a negative errno and
  * sets `failure`. */
 int host_check_new(const struct host *host, const char *version, struct failure *failure);
+/* Likewise, checks that the package can be installed for `engine`, which may be NULL. */
+int host_check_engine(const struct host *host, const char *engine, struct failure *failure);
 void host_facts_clear(struct host_facts *facts);
 
 /* --- dist.c: an int function returns 0, or a negative errno and sets `failure` */
@@ -128,6 +135,8 @@ void dist_clear(struct dist *dist);
 /* Opens one connection to each host, which all later actions share. A host that cannot be reached
  * gets its failure. Returns 0, or an exit code after printing an error. */
 int connections_open(struct remote *remote);
+/* Without shared connections, lets the actions accept unknown host keys as those do. */
+void connections_accept_keys(struct remote *remote);
 void connections_close(struct remote *remote);
 
 /* --- add.c */

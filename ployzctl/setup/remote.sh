@@ -7,6 +7,8 @@ export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=
 umask 022
 CHOOSE_NATS=/usr/lib/ployz/choose-nats-server
 CARRIED_NATS=/usr/lib/ployz/nats-server
+LOCK_WAIT_S=300
+lock_waited_s=0
 
 fail() {
 	echo "$*" >&2
@@ -22,13 +24,35 @@ has() {
 	command -v "$1" >/dev/null
 }
 
-# The output goes to a file, so a lost connection does not interrupt dpkg.
+# Runs apt or dpkg. The output goes to a file, so a lost connection does not interrupt dpkg.
+logged() {
+	as_root env LC_ALL=C DEBIAN_FRONTEND=noninteractive "$@" >"$work/apt.log" 2>&1 </dev/null
+}
+
+lock_error() {
+	grep -E -m 1 '^E: Could not get lock |^dpkg: error: .* locked by ' "$work/apt.log"
+}
+
+# Repeats the command while another program has a lock that it needs. apt's own option waits only for those of dpkg.
+when_unlocked() {
+	until "$@"; do
+		lock_error >/dev/null && [ $lock_waited_s -lt $LOCK_WAIT_S ] || return 1
+		sleep 2
+		lock_waited_s=$((lock_waited_s + 2))
+	done
+}
+
+apt_once() {
+	logged apt-get --yes --quiet -o DPkg::Lock::Timeout=0 -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confold "$@"
+}
+
 apt_get() {
-	as_root env DEBIAN_FRONTEND=noninteractive apt-get --yes --quiet -o DPkg::Lock::Timeout=120 -o Dpkg::Use-Pty=0 \
-		-o Dpkg::Options::=--force-confold "$@" >"$work/apt.log" 2>&1 </dev/null
+	when_unlocked apt_once "$@"
 }
 
 apt_fail() {
+	! reason=$(lock_error) ||
+		fail "apt is still locked after $LOCK_WAIT_S s: ${reason#E: }; repeat the command when that process has ended"
 	fail "$(grep -E -A 1 '^(E:|dpkg: error)|Depends:' "$work/apt.log" | grep -vx -e -- || tail -n 3 "$work/apt.log")"
 }
 
@@ -114,12 +138,14 @@ action_probe() {
 	nats_version nats-server | sed 's/^/nats-server=/'
 	sed -n 's/^ *[0-9]*: [0-9A-F]*:\([0-9A-F]*\) [^ ]* 0A .*/port=\1/p' /proc/net/tcp* | sort -u
 	! has apt-get || echo apt=yes
+	[ ! -e /etc/systemd/system/snap.docker.dockerd.service ] || echo docker-snap=yes
 	[ "$(state_of ployzctl)" != installed ] || echo client=yes
 	[ "$(cat /proc/sys/net/ipv6/conf/default/disable_ipv6 2>/dev/null)" = 0 ] || echo lacks-ipv6=yes
 	sed -n 's/^ *[0-9]*: [0-9A-F]*:\([0-9A-F]*\) .*/udp-port=\1/p' /proc/net/udp /proc/net/udp6 2>/dev/null | sort -u
 	! has ployzctl || is_half_installed || echo "version=$(ployzctl version | cut -d ' ' -f 2)"
 	as_root true || return 0
 	echo root=yes
+	! as_root lslocks --raw --output PATH 2>/dev/null | grep -qE '^/var/(lib|cache)/(apt|dpkg)/' || echo apt-wait=$LOCK_WAIT_S
 	print_membership
 }
 
@@ -133,22 +159,26 @@ had_files() {
 	grep -qxF -e "$1" -e "${1%%[.:]*}" "$work/known"
 }
 
+# Each attempt lists the packages again, so that an undo keeps those that the holder of a lock has installed.
+install_once() {
+	packages_except not-installed >"$work/known" || exit
+	find /etc/ /var/lib/ -mindepth 1 -maxdepth 1 -printf '%f\n' >>"$work/known" || exit
+	packages_except 'not-installed|config-files' >"$work/installed" || exit
+	apt_once "$@"
+}
+
 # Installs the archive and the named packages. Prints the arguments for action_uninstall, even after a failure.
 action_install() {
 	receive
 	# apt refuses to work after dpkg was interrupted. A new installation also brings the recommended packages.
 	if is_half_installed; then
-		as_root env DEBIAN_FRONTEND=noninteractive sh -c \
-			'dpkg --remove --force-remove-reinstreq ployz && dpkg --force-confold --configure --pending' \
-			>"$work/apt.log" 2>&1 </dev/null || apt_fail
+		when_unlocked logged dpkg --remove --force-remove-reinstreq ployz || apt_fail
+		when_unlocked logged dpkg --force-confold --configure --pending || apt_fail
 	fi
 	set -- install --no-remove "$work"/packages/*.deb "$@"
 	apt_get --download-only "$@" || { apt_get update && apt_get --download-only "$@"; } || apt_fail
-	packages_except not-installed >"$work/known"
-	find /etc/ /var/lib/ -mindepth 1 -maxdepth 1 -printf '%f\n' >>"$work/known"
-	packages_except 'not-installed|config-files' >"$work/installed"
 	installed=true
-	apt_get "$@" || installed=false
+	when_unlocked install_once "$@" || installed=false
 	packages_except 'not-installed|config-files' | comm -23 - "$work/installed" | while read -r name; do
 		if had_files "$name"; then echo "undo=remove:$name"; else echo "undo=purge:$name"; fi
 	done
@@ -160,8 +190,8 @@ action_uninstall() {
 	! is_member || fail "it has joined a cluster"
 	# shellcheck disable=SC2046 # names of packages
 	apt_get remove $(printf '%s\n' "$@" | cut -d : -f 2-) || apt_fail
-	printf '%s\n' "$@" | sed -n 's/^purge://p' |
-		as_root env DEBIAN_FRONTEND=noninteractive xargs -r dpkg --purge >"$work/apt.log" 2>&1 || apt_fail
+	printf '%s\n' "$@" | sed -n 's/^purge://p' >"$work/purged"
+	when_unlocked logged xargs -r -a "$work/purged" dpkg --purge || apt_fail
 }
 
 # Lets later logins of this account reach the bus without sudo.

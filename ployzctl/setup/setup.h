@@ -23,6 +23,9 @@
 /* Debian's own units for nats-server and HAProxy; Ployz runs these programs under its own units
  * instead. */
 #define SETUP_UNUSED "nats-server.service", "haproxy.service"
+/* Docker as a snap cannot mount the files of Ployz, and takes the socket of any other Docker. */
+#define SETUP_SNAP_UNIT "/etc/systemd/system/snap.docker.dockerd.service"
+#define SETUP_SNAP_REASON "Docker is installed as a snap, which cannot mount the files of Ployz"
 
 #define SETUP_FILE_MAX_BYTES (1u << 20)
 #define SETUP_STEP_USEC (180 * 1000000ull) /* longer than systemd's timeout for a unit */
