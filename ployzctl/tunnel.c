@@ -127,8 +127,8 @@ static int send_request(const struct attempt *attempt, const char *const *option
 											 : 0;
 }
 
-/* If ssh cannot print its settings, the login that follows reports why. */
-static void find_sockets(const struct attempt *attempt)
+/* Returns the output of `ssh -G`, which the caller frees, or NULL. */
+static char *read_settings(const struct attempt *attempt)
 {
 	const uint64_t deadline = boot_now_usec() + REUSE_USEC;
 	_cleanup_(strv_freep) char **argv = command_for(attempt, OPTIONS("-G"));
@@ -138,11 +138,35 @@ static void find_sockets(const struct attempt *attempt)
 	ssize_t n;
 
 	if (ssh_start(&ssh, argv) < 0)
-		return;
+		return NULL;
 	while ((n = read_some(&ssh, text + size, TUNNEL_LINE_MAX - size, deadline)) > 0)
 		size += (size_t)n;
-	if (n == 0 && ssh_stop(&ssh) == 0)
+	return n == 0 && ssh_stop(&ssh) == 0 ? steal(text) : NULL;
+}
+
+/* If ssh cannot print its settings, the login that follows reports why. */
+static void find_sockets(const struct attempt *attempt)
+{
+	_cleanup_free_ char *text = read_settings(attempt);
+
+	if (text)
 		ssh_keep_find(text, &attempt->tunnel->keep);
+}
+
+char *tunnel_hostname(const struct ployzctl *ctl)
+{
+	static const char key[] = "\nhostname ";
+	_cleanup_free_ char *program = programs_find("ssh"), *text = NULL;
+	const char *name = NULL;
+
+	if (ctl->tunnel && program)
+		text = read_settings(
+			&(struct attempt){ ctl->tunnel, &ctl->context, program, NULL });
+	name = text ? strstr(text, key) : NULL;
+	if (!name)
+		return NULL;
+	name += strlen(key);
+	return xstrndup(name, strcspn(name, "\n"));
 }
 
 /* ssh reads its input only after the host has opened the session. That distinguishes a slow answer

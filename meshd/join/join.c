@@ -245,7 +245,8 @@ static enum join_result refuse_handshake(struct join *join)
 	failure_set(
 		&join->failure, FAILURE_UNREACHABLE,
 		"check that no firewall blocks that UDP port, or create another token with "
-		"`ployzctl machine invite`",
+		"`ployzctl machine invite`; if that machine is behind NAT, give its public address "
+		"to that command or to `machine add` with --endpoint",
 		"cannot reach the inviting machine at %s: it does not answer, or the token is no "
 		"longer valid",
 		endpoints);

@@ -68,11 +68,23 @@ void custody_print_summary(struct ployzctl *ctl, FILE *to, const struct quorum *
 
 /* --- invite.c */
 
+#define INVITE_ENDPOINT_ROW(type)                                               \
+	{ "endpoint",                                                           \
+	  CONFIG_STRING,                                                        \
+	  offsetof(type, endpoint),                                             \
+	  NULL,                                                                 \
+	  "ADDR",                                                               \
+	  "public ADDRESS[:PORT] of the inviting machine, if it is behind NAT", \
+	  0,                                                                    \
+	  0 }
+/* Checks the value of that option, which may be NULL. Returns 0, or a negative errno and sets
+ * `failure`. */
+int invite_check_endpoint(const char *endpoint, struct failure *failure);
 /* Generates keys, requests an invite from the session's machine and runs the loop until the answer
  * arrives. Returns 0, -EINTR if the loop has ended, or another negative errno and sets `failure`.
- * Free the token with secret_text_free. */
-int invite_issue(struct ployzctl *ctl, const struct invite_request *terms, char **ret_token,
-		 struct failure *failure);
+ * `endpoint` has passed that check. Free the token with secret_text_free. */
+int invite_issue(struct ployzctl *ctl, const struct invite_request *terms, const char *endpoint,
+		 char **ret_token, struct failure *failure);
 extern const struct verb_options options_machine_invite;
 int verb_machine_invite(struct ployzctl *ctl, const struct command *command);
 

@@ -23,6 +23,7 @@ static const struct config_row rows[] = {
 	  "keep a single store, even with three or more machines", 0, 0 },
 	{ "no-operator", CONFIG_BOOL, offsetof(struct remote_options, no_operator), NULL, NULL,
 	  "do not give root on the new machines your scopes", 0, 0 },
+	INVITE_ENDPOINT_ROW(struct remote_options),
 	REMOTE_SSH_ROW,
 	CONFIG_END,
 };
@@ -77,7 +78,8 @@ static void invite(struct remote *remote, struct host *host)
 						.lifetime = REMOTE_WORK_USEC + SETUP_STEP_USEC };
 
 	host->stage = "invite";
-	if (invite_issue(remote->ctl, &request, &host->token, &host->failure) == -EINTR)
+	if (invite_issue(remote->ctl, &request, remote->options.endpoint, &host->token,
+			 &host->failure) == -EINTR)
 		failure_set(&host->failure, FAILURE_UNREACHABLE, "run `ployzctl status`",
 			    "cannot invite %s: the connection to the bus was closed", host->label);
 }
@@ -291,6 +293,8 @@ static int add(struct remote *remote, char *const *destinations)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	int code, r = plan_check_options(&passed, &failure);
 
+	if (r >= 0)
+		r = invite_check_endpoint(remote->options.endpoint, &failure);
 	for (; r >= 0 && *destinations; destinations++) {
 		r = host_check_destination(*destinations, &failure);
 		*array_add(remote->hosts, remote->n_hosts) = (struct host){

@@ -52,7 +52,7 @@ struct host {
 };
 struct remote_options {
 	char **packages, **ssh;
-	char *dist, *engine, *gateway, *region, *zone;
+	char *dist, *engine, *gateway, *region, *zone, *endpoint;
 	bool keep_store, no_operator;
 	bool nats_server; /* upgrade run: also change to the package's newest nats-server */
 };
