@@ -282,7 +282,8 @@ const struct verb verbs[] = {
 	  SIZE_MAX, NULL, &options_machine_add, VERB_CHANGES, 0, VERBS_SETUP,
 	  "--package ployz.deb root@192.0.2.12" },
 	{ "machine invite",
-	  "[--lifetime DURATION] [--region REGION] [--zone ZONE] [--keep-store] [--no-operator]",
+	  "[--lifetime DURATION] [--region REGION] [--zone ZONE] [--keep-store] [--no-operator] "
+	  "[--endpoint ADDR]",
 	  "Print a join token for a new machine", verb_machine_invite, 0, 0, NULL,
 	  &options_machine_invite, VERB_CHANGES, 0, VERBS_SETUP, "--lifetime 1h" },
 	{ "join", "[--engine ENGINE] [--gateway ADDR] [OPTION]... TOKEN",
