@@ -5,6 +5,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/daemon/disk.h"
+#include "lib/daemon/libraries.h"
 #include "lib/base/log.h"
 #include "lib/base/str.h"
 
@@ -23,7 +24,8 @@ struct health {
 	char *notified; /* the last STATUS= that was sent */
 	struct timer *poll, *start;
 	unsigned polls, start_checks;
-	int64_t offset_usec; /* CLOCK_REALTIME minus CLOCK_BOOTTIME at the last check */
+	uint64_t started_usec; /* CLOCK_BOOTTIME */
+	int64_t offset_usec;   /* CLOCK_REALTIME minus CLOCK_BOOTTIME at the last check */
 };
 
 /* Returns NULL if there is no problem. */
@@ -141,6 +143,7 @@ struct health *health_new(const struct daemon *daemon, const struct config_row *
 	struct health *health = xcalloc(1, sizeof(*health));
 
 	health->daemon = daemon;
+	health->started_usec = boot_now_usec();
 	health->rows = rows;
 	health->activity = xstrdup("starting");
 	health->poll = timer_new(daemon->loop, on_poll, health);
@@ -196,12 +199,13 @@ void health_set_activity(struct health *health, const char *activity)
 
 json_t *health_report(struct health *health)
 {
-	json_t *list = json_array();
+	json_t *list = json_array(), *status = json_pack("{s:o}", "problems", list);
 
 	check_files(health);
 	check(health);
 	for (size_t i = 0; i < health->list.n_problems; i++)
 		json_array_append_new(list,
 				      codec_encode(&problem_schema, &health->list.problems[i]));
-	return json_pack("{s:o}", "problems", list);
+	libraries_report(status, health->started_usec);
+	return status;
 }

@@ -397,3 +397,62 @@ void status_daemon_problems(const struct status *status, struct problem_list *pr
 		clock_problem(status, o, problems);
 	}
 }
+
+/* Adds the strings of a list in a status to `names`, and returns whether it has any. */
+static bool take_names(const json_t *object, const char *key, char ***names)
+{
+	const json_t *list = json_object_get(object, key);
+
+	for (size_t i = 0; i < json_array_size(list); i++)
+		if (json_is_string(json_array_get(list, i)))
+			strv_push_unique(names,
+					 xstrdup(json_string_value(json_array_get(list, i))));
+	return json_array_size(list) > 0;
+}
+
+/* A reload executes HAProxy again, and drops no connection. */
+static void note_libraries(const struct status *status, const char *machine,
+			   struct problem_list *notes)
+{
+	_cleanup_(strv_freep) char **files = NULL;
+	_cleanup_(strbuf_clear) struct strbuf units = STRBUF_INIT, command = STRBUF_INIT;
+	_cleanup_free_ char *names = NULL;
+	bool gateway = false;
+
+	for (size_t i = 0; i < status->n_observed; i++) {
+		const struct observed *o = &status->observed[i];
+
+		if (!streq(o->machine, machine))
+			continue;
+		if (take_names(o->answer, "replaced", &files))
+			strbuf_printf(&units, " ployz-%s", o->daemon);
+		gateway |= take_names(json_object_get(o->answer, "haproxy"), "replaced", &files);
+	}
+	if (!files)
+		return;
+	if (gateway)
+		strbuf_printf(&command, "systemctl reload ployz-gateway%s",
+			      units.text ? " && " : "");
+	if (units.text)
+		strbuf_printf(&command, "systemctl restart%s", units.text);
+	names = strv_join(files, ", ");
+	problem_add(
+		notes, PROBLEM_LIBRARIES_REPLACED, OBJECT_OF(machine),
+		status_on_machine(status, machine,
+				  next_local("run `%s` while no deploy is running", command.text)),
+		"units of machine %s still run files that an update has replaced: %s", machine,
+		names);
+}
+
+void status_restart_notes(const struct status *status, struct problem_list *notes)
+{
+	_cleanup_(strv_freep) char **machines = NULL;
+
+	/* A development cluster has no units. */
+	if (status->ctl->context.logs)
+		return;
+	for (size_t i = 0; i < status->n_observed; i++)
+		strv_push_unique(&machines, xstrdup(status->observed[i].machine));
+	for (char **machine = machines; machine && *machine; machine++)
+		note_libraries(status, *machine, notes);
+}

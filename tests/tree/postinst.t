@@ -35,4 +35,10 @@ is "$(grep -cx ployz-nats.service "$work/units")" 0 'the bus keeps running'
 echo 'no_randomize: true' >"$work/remotes"
 configure c >/dev/null
 is "$(grep -cx ployz-nats.service "$work/units")" 1 'it is restarted if the new version lists the stores differently'
+
+override=$work/etc/needrestart/conf.d/ployz.conf
+is "$(readlink "$override")" /usr/share/ployz/needrestart.conf 'needrestart gets the override'
+rm "$override" && : >"$override"
+configure c >/dev/null
+ok "an administrator's file in its place is kept" test ! -L "$override"
 done_testing
