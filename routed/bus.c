@@ -1,6 +1,8 @@
 /* Bus: serves the `applied`, `drained`, `routes`, `traffic`, `failures` and `status` endpoints. */
 #include "routed/routed.h"
 
+#include "lib/daemon/libraries.h"
+
 static void on_applied(struct bus_call *call, _unused_ void *request, void *userdata)
 {
 	if (confirmation_add_applied(userdata, call))
@@ -168,6 +170,15 @@ static json_t *unserved_list(const struct routed *routed)
 	return list;
 }
 
+/* HAProxy may round its uptime up, so its start is taken as a second later. */
+static void report_libraries(const struct routed *routed, json_t *proxy)
+{
+	const uint64_t latest_usec = routed->answered_usec + 1000000;
+	const uint64_t age_usec = MIN2((uint64_t)routed->actual.uptime_s * 1000000, latest_usec);
+
+	libraries_report_other(proxy, "/usr/sbin/haproxy", latest_usec - age_usec);
+}
+
 static json_t *proxy_status(const struct routed *routed)
 {
 	_cleanup_free_ char *error = routed_proxy_error(routed);
@@ -178,6 +189,7 @@ static json_t *proxy_status(const struct routed *routed)
 		json_object_set_new(proxy, "pid", json_integer(routed->actual.pid));
 		json_object_set_new(proxy, "version", json_utf8(routed->actual.version));
 		json_object_set_new(proxy, "uptime_s", json_integer(routed->actual.uptime_s));
+		report_libraries(routed, proxy);
 	}
 	json_object_set_new(proxy, "reloads", json_integer(routed->reloads));
 	return proxy;
