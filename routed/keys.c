@@ -62,15 +62,22 @@ static bool is_token(const char *text)
 	return true;
 }
 
+const char *keys_pem(const struct supply_item *item)
+{
+	return item->pem ? item->pem : item->temporary;
+}
+
 /* These texts become parts of HAProxy's commands. A blank line would end a command's payload. */
 static bool is_usable(const struct supply_item *item)
 {
+	const char *pem = keys_pem(item);
+
 	for (char **digest = item->digests; digest && *digest; digest++)
 		if (!is_token(*digest))
 			return false;
 	return is_token(item->thumbprint) && is_token(item->salt) && !item->pem == !item->serial &&
-	       (!item->pem || (hostname_valid(item->name) && *item->pem == '-' &&
-			       !strstr(item->pem, "\n\n") && !strchr(item->pem, '\r')));
+	       (!pem || (hostname_valid(item->name) && *pem == '-' && !strstr(pem, "\n\n") &&
+			 !strchr(pem, '\r')));
 }
 
 /* HAProxy prefers a wildcard's ECDSA certificate to a host's own of another type. */
@@ -118,17 +125,18 @@ static int take_item(struct keys *keys, struct supply_item *item)
 {
 	_cleanup_(secret_text_freep) char *named = NULL;
 	_cleanup_free_ char *hash = NULL, *path = NULL;
+	const char *pem = keys_pem(item);
 	int r = 0;
 
 	if (!is_usable(item))
 		return -EBADMSG;
-	if (item->pem) {
+	if (pem) {
 		_cleanup_free_ char *filter = keys_filter(keys, item->name);
 
-		named = xasprintf("%s %s", filter, item->pem);
+		named = xasprintf("%s %s", filter, pem);
 		hash = hash_hex(named, strlen(named));
 		path = xasprintf("%s/%.*s.pem", keys->directory, NAME_LENGTH, hash);
-		r = put_file(keys, path, item->pem);
+		r = put_file(keys, path, pem);
 		if (r < 0)
 			return r;
 		read_refusal(keys, item->name, path);

@@ -33,6 +33,9 @@ void keys_read(struct keys *keys);
 void keys_refused(struct keys *keys, const char *host, const char *why);
 /* Fills the empty map with host → file (borrowed) for the hosts of the table that have one. */
 void keys_wanted(const struct keys *keys, const struct table *table, struct map *ret);
+/* Returns what HAProxy loads for the item (borrowed): its certificate, or else its temporary one,
+ * or NULL. Only `serial` shows that a host has a certificate. */
+const char *keys_pem(const struct supply_item *item);
 /* Returns the SNI filter of a host in the supply, which ends with the host. The caller owns it. */
 char *keys_filter(const struct keys *keys, const char *host);
 /* Writes the crt-list for the table, and removes unused files. Returns 0 or a negative errno. */
@@ -46,7 +49,7 @@ struct loader *loader_new(sd_event *loop, const char *socket, struct keys *keys)
 void loader_free(struct loader *loader);
 /* Makes the HAProxy with this process id serve the table's certificates, in the background. */
 void loader_sync(struct loader *loader, const struct table *table, int64_t pid);
-/* Whether HAProxy has the current certificate of the host. */
+/* Whether HAProxy has the current certificate of the host, and no other. */
 bool loader_has(const struct loader *loader, const char *host);
 
 #endif

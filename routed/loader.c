@@ -14,11 +14,12 @@ struct loader {
 	sd_event *loop;
 	const char *socket;
 	struct keys *keys;
-	struct map wanted; /* host → file */
-	struct map listed; /* file → host, as HAProxy has last reported it */
-	struct map tried;  /* the files that were sent since `checked_usec` */
-	char **adding;	   /* the hosts whose commands begin the session's second half */
-	size_t first;	   /* index of those commands */
+	struct map wanted;  /* host → file */
+	struct map listed;  /* file → host, as HAProxy has last reported it */
+	struct map doubled; /* the hosts with several files in `listed`; HAProxy may serve any */
+	struct map tried;   /* the files that were sent since `checked_usec` */
+	char **adding;	    /* the hosts whose commands begin the session's second half */
+	size_t first;	    /* index of those commands */
 	int64_t pid;
 	bool due; /* `wanted` or the process has changed since the last round began */
 	uint64_t checked_usec;
@@ -41,6 +42,7 @@ void loader_free(struct loader *loader)
 	map_clear(&loader->wanted, free);
 	map_clear(&loader->listed, free);
 	map_clear(&loader->tried, NULL);
+	map_clear(&loader->doubled, NULL);
 	strv_free(loader->adding);
 	free(loader);
 }
@@ -49,7 +51,7 @@ bool loader_has(const struct loader *loader, const char *host)
 {
 	const char *file = map_get(&loader->keys->files, host);
 
-	return file && map_get(&loader->listed, file);
+	return file && map_get(&loader->listed, file) && !map_get(&loader->doubled, host);
 }
 
 static void on_changed(int error, char *const *replies, void *userdata)
@@ -90,7 +92,7 @@ static void add_certificate(struct loader *loader, const char *host, const char 
 	map_put(&loader->tried, file, loader);
 	strv_push(&loader->adding, xstrdup(host));
 	strv_push(commands, xasprintf("new ssl cert %s", file));
-	strv_push(commands, xasprintf("set ssl cert %s <<\n%s", file, item->pem));
+	strv_push(commands, xasprintf("set ssl cert %s <<\n%s", file, keys_pem(item)));
 	strv_push(commands, xasprintf("commit ssl cert %s", file));
 	strv_push(commands, xasprintf("abort ssl cert %s", file));
 	strv_push(commands, xasprintf("add ssl crt-list %s <<\n%s %s\n", loader->keys->list_path,
@@ -132,6 +134,16 @@ static void take_listed(struct loader *loader, const char *reply)
 	}
 }
 
+static void find_doubled(struct loader *loader)
+{
+	_cleanup_(map_clear_borrowed) struct map seen = MAP_INIT;
+
+	map_clear(&loader->doubled, NULL);
+	for (struct map_item *i = NULL; (i = map_next(&loader->listed, i));)
+		if (map_put(&seen, i->value, loader))
+			map_put(&loader->doubled, i->value, loader);
+}
+
 static void on_read(int error, char *const *replies, void *userdata)
 {
 	struct loader *loader = userdata;
@@ -143,6 +155,7 @@ static void on_read(int error, char *const *replies, void *userdata)
 	if (error)
 		return;
 	take_listed(loader, replies[1]);
+	find_doubled(loader);
 	remove_unwanted(loader, stored, &commands);
 	strv_free(steal(loader->adding));
 	loader->first = strv_count(commands);
