@@ -36,10 +36,42 @@ struct server {
 	size_t n_calls;
 };
 
+/* --- replies */
+
+/* The answer to one line of input. */
+struct reply {
+	json_t *responses;
+	bool is_batch;
+	size_t references; /* one for each unanswered call, and one while the line is read */
+};
+
+/* Sends the reply when its last reference is dropped. A failure to write ends the loop. */
+static void reply_unref(struct reply *reply)
+{
+	if (!reply || --reply->references)
+		return;
+	if (json_array_size(reply->responses)) {
+		session_json_value(json_incref(
+			reply->is_batch ? reply->responses : json_array_get(reply->responses, 0)));
+		fflush(stdout);
+	}
+	json_decref(reply->responses);
+	free(reply);
+}
+
+/* --- calls */
+
+static void end_request(struct call *call)
+{
+	json_decref(steal(call->request.id));
+	reply_unref(steal(call->reply));
+}
+
 static void server_clear(struct server *server)
 {
 	for (struct call *call = LIST_FIRST(&server->calls), *next = NULL; call; call = next) {
 		next = LIST_NEXT(call, link);
+		end_request(call);
 		call_free(call);
 	}
 	strbuf_clear(&server->line);
@@ -47,23 +79,15 @@ static void server_clear(struct server *server)
 	strv_free(server->cluster);
 }
 
-/* Consumes the reference. A failure to write ends the loop. */
-static void send_response(json_t *response)
-{
-	session_json_value(response);
-	fflush(stdout);
-}
-
-/* --- calls */
-
 static void answer(struct call *call, const int *status)
 {
-	if (call->request.id)
-		send_response(protocol_response(&call->request, call_result(call, status)));
-	json_decref(steal(call->request.id));
+	if (call->reply)
+		json_array_append_new(call->reply->responses,
+				      protocol_response(&call->request, call_result(call, status)));
+	end_request(call);
 }
 
-static void start(struct server *server, struct protocol_step *step)
+static void start(struct server *server, struct protocol_step *step, struct reply *reply)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	struct call *call = NULL;
@@ -75,9 +99,12 @@ static void start(struct server *server, struct protocol_step *step)
 	else
 		call_start(step, server->cluster, &call, &failure);
 	if (!call) {
-		send_response(protocol_response(&step->request, result_failure(&failure)));
+		json_array_append_new(reply->responses,
+				      protocol_response(&step->request, result_failure(&failure)));
 		return;
 	}
+	call->reply = reply;
+	reply->references++;
 	call->deadline_usec = boot_now_usec() + server->protocol.options->timeout;
 	LIST_INSERT_HEAD(&server->calls, call, link);
 	server->n_calls++;
@@ -91,7 +118,7 @@ static void cancel(const struct server *server, const json_t *id)
 	LIST_FOREACH (call, &server->calls, link)
 		if (json_equal(call->request.id, id)) {
 			kill(call->pid, SIGTERM);
-			json_decref(steal(call->request.id));
+			end_request(call);
 		}
 }
 
@@ -124,18 +151,40 @@ static int settle(struct server *server)
 
 /* --- input */
 
+static void take_step(struct server *server, struct protocol_step *step, struct reply *reply)
+{
+	if (step->action == PROTOCOL_RESPOND)
+		json_array_append_new(reply->responses, steal(step->response));
+	else if (step->action == PROTOCOL_CALL)
+		start(server, step, reply);
+	else if (step->action == PROTOCOL_CANCEL)
+		cancel(server, step->request.id);
+}
+
+static void take_batch(struct server *server, const json_t *messages, struct reply *reply)
+{
+	reply->is_batch = true;
+	for (size_t i = 0; i < json_array_size(messages); i++) {
+		_cleanup_(protocol_step_clear) struct protocol_step step = { 0 };
+
+		protocol_read_batched(&server->protocol, json_array_get(messages, i), &step);
+		take_step(server, &step, reply);
+	}
+}
+
 static void take_line(struct server *server)
 {
 	_cleanup_(protocol_step_clear) struct protocol_step step = { 0 };
+	struct reply *reply = xcalloc(1, sizeof(*reply));
 
+	*reply = (struct reply){ .responses = json_array(), .references = 1 };
 	protocol_read(&server->protocol, server->line.text, server->line.size, &step);
 	strbuf_clear(&server->line);
-	if (step.action == PROTOCOL_RESPOND)
-		send_response(steal(step.response));
-	else if (step.action == PROTOCOL_CALL)
-		start(server, &step);
-	else if (step.action == PROTOCOL_CANCEL)
-		cancel(server, step.request.id);
+	if (step.action == PROTOCOL_BATCH)
+		take_batch(server, step.messages, reply);
+	else
+		take_step(server, &step, reply);
+	reply_unref(reply);
 }
 
 /* Returns 0 or a negative errno. */

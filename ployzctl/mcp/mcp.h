@@ -96,7 +96,8 @@ json_t *result_failure(const struct failure *failure);
 
 struct protocol_state {
 	const struct mcp_options *options;
-	bool initialized; /* requests without a version are of the revision with a handshake */
+	bool initialized; /* requests without a version are of a revision with a handshake */
+	bool has_batches; /* that revision has them */
 };
 /* What a response needs of its request. */
 struct protocol_request {
@@ -105,14 +106,24 @@ struct protocol_request {
 };
 /* What to do about a message. */
 struct protocol_step {
-	enum { PROTOCOL_IGNORE, PROTOCOL_RESPOND, PROTOCOL_CALL, PROTOCOL_CANCEL } action;
+	enum {
+		PROTOCOL_IGNORE,
+		PROTOCOL_RESPOND,
+		PROTOCOL_CALL,
+		PROTOCOL_CANCEL,
+		PROTOCOL_BATCH
+	} action;
 	struct protocol_request request; /* for PROTOCOL_CANCEL, the one to cancel */
 	json_t *response;
+	json_t *messages; /* of a batch */
 	struct invocation invocation;
 };
 /* Fills the zeroed `ret` for one line of input. */
 void protocol_read(struct protocol_state *protocol, const char *line, size_t size,
 		   struct protocol_step *ret);
+/* The same for one message of a batch. */
+void protocol_read_batched(struct protocol_state *protocol, const json_t *message,
+			   struct protocol_step *ret);
 void protocol_step_clear(struct protocol_step *step);
 /* Returns a new response, and consumes the reference to `result`. */
 json_t *protocol_response(const struct protocol_request *request, json_t *result);
@@ -125,6 +136,7 @@ struct call {
 	LIST_ENTRY(call) link;
 	struct protocol_request request; /* has no id once it is answered or cancelled */
 	struct invocation invocation;
+	struct reply *reply; /* gets its response; NULL once the request has no id */
 	pid_t pid;
 	int out, err;
 	uint64_t deadline_usec; /* CLOCK_BOOTTIME */

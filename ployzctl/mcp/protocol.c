@@ -1,9 +1,11 @@
-/* Decides what to do about a JSON-RPC message, in both revisions of the protocol (pure). A request
+/* Decides what to do about a JSON-RPC message, in each revision of the protocol (pure). A request
  * of the stateless revision names its version; any other must follow `initialize`. */
 #include "ployzctl/mcp/mcp.h"
 
 #define REVISION_STATELESS "2026-07-28"
 #define REVISION_HANDSHAKE "2025-11-25"
+#define REVISION_BATCHES "2025-03-26" /* the only one in which a server must accept batches */
+#define BATCH_MAX 100
 #define META "io.modelcontextprotocol/"
 #define CACHE_MS 0 /* the next server may have other options */
 
@@ -21,6 +23,19 @@ enum rpc_error {
 	RPC_VERSION = -32022,
 };
 
+/* The tools work alike in all of these: their results are text, and a client ignores the
+ * annotations if it does not know them. */
+static const char *const handshake_revisions[] = { REVISION_HANDSHAKE, "2025-06-18",
+						   REVISION_BATCHES, "2024-11-05" };
+
+static bool has_handshake(const char *revision)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(handshake_revisions); i++)
+		if (streq(revision, handshake_revisions[i]))
+			return true;
+	return false;
+}
+
 /* --- responses */
 
 static json_t *server_info(void)
@@ -30,7 +45,11 @@ static json_t *server_info(void)
 
 static json_t *revisions(void)
 {
-	return json_pack("[s, s]", REVISION_STATELESS, REVISION_HANDSHAKE);
+	json_t *list = json_pack("[s]", REVISION_STATELESS);
+
+	for (size_t i = 0; i < ARRAY_SIZE(handshake_revisions); i++)
+		json_array_append_new(list, json_string(handshake_revisions[i]));
+	return list;
 }
 
 json_t *protocol_response(const struct protocol_request *request, json_t *result)
@@ -76,15 +95,20 @@ static json_t *cacheable(const struct protocol_step *step, json_t *result)
 static void initialize(struct protocol_state *protocol, const json_t *params,
 		       struct protocol_step *step)
 {
-	if (!json_is_string(json_object_get(params, "protocolVersion"))) {
+	const char *revision = json_string_value(json_object_get(params, "protocolVersion"));
+
+	if (!revision) {
 		refuse(step, RPC_PARAMS,
 		       "cannot initialize: there is no protocolVersion; send " REVISION_HANDSHAKE);
 		return;
 	}
+	if (!has_handshake(revision))
+		revision = REVISION_HANDSHAKE;
 	protocol->initialized = true;
-	respond(step, json_pack("{s:s, s:{s:{}}, s:o, s:s}", "protocolVersion", REVISION_HANDSHAKE,
-				"capabilities", "tools", "serverInfo", server_info(),
-				"instructions", INSTRUCTIONS));
+	protocol->has_batches = streq(revision, REVISION_BATCHES);
+	respond(step,
+		json_pack("{s:s, s:{s:{}}, s:o, s:s}", "protocolVersion", revision, "capabilities",
+			  "tools", "serverInfo", server_info(), "instructions", INSTRUCTIONS));
 }
 
 static void call(const struct protocol_state *protocol, json_t *params, struct protocol_step *step)
@@ -97,7 +121,7 @@ static void call(const struct protocol_state *protocol, json_t *params, struct p
 		step->action = PROTOCOL_CALL;
 }
 
-/* Returns false after refusing a request that is of neither revision. */
+/* Returns false after refusing a request that is of no known revision. */
 static bool take_revision(const struct protocol_state *protocol, const char *method,
 			  const json_t *params, struct protocol_step *step)
 {
@@ -105,7 +129,7 @@ static bool take_revision(const struct protocol_state *protocol, const char *met
 	const char *version = json_string_value(json_object_get(meta, META "protocolVersion"));
 
 	step->request.stateless = streq(version, REVISION_STATELESS);
-	if (version && !step->request.stateless && !streq(version, REVISION_HANDSHAKE)) {
+	if (version && !step->request.stateless && !has_handshake(version)) {
 		refuse(step, RPC_VERSION,
 		       "cannot use protocol version '%.40s': it is not supported; "
 		       "use " REVISION_STATELESS " or " REVISION_HANDSHAKE,
@@ -181,6 +205,32 @@ static void read_message(struct protocol_state *protocol, const json_t *message,
 	}
 }
 
+static void read_batch(json_t *messages, struct protocol_step *step)
+{
+	if (json_array_size(messages) > BATCH_MAX) {
+		refuse(step, RPC_REQUEST,
+		       "cannot read the batch: it has more than %d messages; send fewer",
+		       BATCH_MAX);
+		return;
+	}
+	step->action = PROTOCOL_BATCH;
+	step->messages = json_incref(messages);
+}
+
+void protocol_read_batched(struct protocol_state *protocol, const json_t *message,
+			   struct protocol_step *ret)
+{
+	json_t *id = json_object_get(message, "id");
+
+	if (id && streq(json_string_value(json_object_get(message, "method")), "initialize")) {
+		ret->request.id = take_id(id);
+		refuse(ret, RPC_REQUEST,
+		       "cannot initialize: the request is in a batch; send it alone");
+		return;
+	}
+	read_message(protocol, message, ret);
+}
+
 void protocol_read(struct protocol_state *protocol, const char *line, size_t size,
 		   struct protocol_step *ret)
 {
@@ -195,7 +245,9 @@ void protocol_read(struct protocol_state *protocol, const char *line, size_t siz
 		return;
 	}
 	message = json_bounded(line, size, JSON_DECODE_ANY | JSON_REJECT_DUPLICATES, &error);
-	if (message)
+	if (protocol->has_batches && json_array_size(message))
+		read_batch(message, ret);
+	else if (message)
 		read_message(protocol, message, ret);
 	else
 		refuse(ret, RPC_PARSE,
@@ -207,5 +259,6 @@ void protocol_step_clear(struct protocol_step *step)
 {
 	json_decref(step->request.id);
 	json_decref(step->response);
+	json_decref(step->messages);
 	invocation_clear(&step->invocation);
 }

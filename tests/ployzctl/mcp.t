@@ -1,5 +1,5 @@
 #!/usr/bin/perl
-# `ployzctl mcp` without a cluster: both revisions of the protocol, bad input, and the limits of the skill.
+# `ployzctl mcp` without a cluster: the revisions of the protocol, bad input, and the limits of the skill.
 use strict;
 use warnings;
 use Cwd 'abs_path';
@@ -15,6 +15,7 @@ my $work = tempdir(CLEANUP => 1);
 my $json = JSON::PP->new->utf8->canonical;
 my $META = 'io.modelcontextprotocol/';
 my %STATELESS = (_meta => { "${META}protocolVersion" => '2026-07-28', "${META}clientCapabilities" => {} });
+my @HANDSHAKE = qw(2025-11-25 2025-06-18 2025-03-26 2024-11-05);
 my ($from, $to, $pid);
 @ENV{qw(HOME PLOYZ_CONTEXT COLUMNS)} = ($work, "$work/no-context", 40);
 alarm 120;
@@ -35,6 +36,8 @@ sub send_line { print $to ref $_[0] ? $json->encode({ jsonrpc => '2.0', %{ $_[0]
 sub receive { $json->decode(scalar <$from> // '{}') }
 sub ask { send_line(@_); receive() }
 sub call { return { id => $_[2] // 1, method => 'tools/call', params => { name => $_[0], arguments => $_[1], %STATELESS } } }
+sub initialize { return { id => 1, method => 'initialize', params => { protocolVersion => $_[0] } } }
+sub batch { $json->encode([ map { +{ jsonrpc => '2.0', %$_ } } @_ ]) }
 sub text { $_[0]{result}{content}[0]{text} // '' }
 sub tools { @{ ask({ id => 1, method => 'tools/list', params => \%STATELESS })->{result}{tools} } }
 
@@ -61,14 +64,18 @@ start();
 is(ask({ id => 1, method => 'tools/list' })->{error}{code}, -32602, 'a request needs a version or the handshake');
 my $result = ask({ id => 'a', method => 'server/discover', params => \%STATELESS })->{result};
 is_deeply([ @$result{qw(resultType supportedVersions capabilities ttlMs cacheScope)}, $result->{_meta}{"${META}serverInfo"}{name} ],
-	[ 'complete', [ '2026-07-28', '2025-11-25' ], { tools => {} }, 0, 'private', 'ployz' ], 'server/discover');
+	[ 'complete', [ '2026-07-28', @HANDSHAKE ], { tools => {} }, 0, 'private', 'ployz' ], 'server/discover');
 my $error = ask({ id => 1, method => 'tools/list', params => { _meta => { "${META}protocolVersion" => '2099-01-01' } } })->{error};
-is_deeply([ @$error{qw(code data)} ], [ -32022, { requested => '2099-01-01', supported => [ '2026-07-28', '2025-11-25' ] } ],
+is_deeply([ @$error{qw(code data)} ], [ -32022, { requested => '2099-01-01', supported => [ '2026-07-28', @HANDSHAKE ] } ],
 	'an unknown version gets the known ones');
 is(ask({ id => 1, method => 'tools/list', params => { _meta => { "${META}protocolVersion" => '2026-07-28' } } })->{error}{code},
 	-32602, 'the capabilities of the client are required');
-is(ask({ id => 1, method => 'initialize', params => { protocolVersion => '2025-11-25' } })->{result}{protocolVersion},
-	'2025-11-25', 'initialize');
+for my $revision (@HANDSHAKE) {
+	is(ask(initialize($revision))->{result}{protocolVersion}, $revision, "a client of $revision gets its revision");
+	like(text(ask({ id => 2, method => 'tools/call', params => { name => 'help' } })), qr/exit code 0 /, '  and can call a tool');
+	is(ref ask(batch({ id => 3, method => 'ping' })), $revision eq '2025-03-26' ? 'ARRAY' : 'HASH', '  in a batch only if it has them');
+}
+is(ask(initialize('2024-01-01'))->{result}{protocolVersion}, '2025-11-25', 'any other client is offered the newest with a handshake');
 send_line({ method => 'notifications/initialized' });
 is_deeply([ keys %{ ask({ id => 2, method => 'tools/list' })->{result} } ], ['tools'], 'its results lack the newer fields');
 
@@ -156,6 +163,24 @@ close $from;
 waitpid $pid, 0;
 is($?, 0, 'a closed output ends the server');
 ok(@children == 32 && eventually(sub { !grep { read_file("/proc/$_/stat") =~ /\) [^Z] / } @children }), 'and the verbs that only read');
+
+# --- batches
+
+sub outcomes { join ' ', sort map { ($_->{id} // 'none') . ':' . ($_->{error}{code} // 'ok') } @{ $_[0] } }
+
+start('--directory', "$work/project");
+ask(initialize('2025-03-26'));
+my $cancel = { method => 'notifications/cancelled', params => { requestId => 'slow' } };
+my $slow = call('plan', { file => 'slow.yaml' }, 'slow');
+is(outcomes(ask(batch(initialize('2025-11-25'), call('help', {}, 2), call('help', {}, 3), $cancel, {}))),
+	'1:-32600 2:ok 3:ok none:-32600', 'a batch gets one answer, with a response for each request');
+is(outcomes(ask(batch($slow, $cancel, call('help', {}, 4)))), '4:ok', 'it may cancel its own call');
+send_line(batch($slow, { id => 5, method => 'ping' }));
+is(ask({ id => 6, method => 'ping' })->{id}, 6, 'it waits for its calls, and other requests do not');
+is(outcomes(ask($cancel)), '5:ok', 'a cancellation ends that wait');
+is(ask(batch(($cancel) x $_))->{error}{code}, -32600, "a batch of $_ messages is refused") for 0, 101;
+send_line(batch($cancel));
+is(finish(), 0, 'a batch of notifications gets no answer');
 
 # --- the context and the program
 
