@@ -158,6 +158,8 @@ static void on_http(const struct http_answer *answer, void *userdata)
 
 	call->error = answer->error;
 	call->status = answer->status;
+	call->retry_after_s = answer->retry_after_s;
+	snprintf(call->body_start, sizeof(call->body_start), "%s", answer->body);
 	if (call->wants_json)
 		call->json = json_loadb(answer->body, answer->size, 0, NULL);
 	call->text = str_valid(answer->text, strlen(answer->text));

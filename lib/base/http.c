@@ -26,7 +26,7 @@ struct http_request {
 	struct http *http;
 	LIST_ENTRY(http_request) link;
 	CURL *easy;
-	struct curl_slist *headers;
+	struct curl_slist *headers, *connect_to;
 	struct timer *idle;
 	uint64_t idle_usec;
 	size_t max;
@@ -51,6 +51,7 @@ static void request_free(struct http_request *request)
 		curl.multi_remove_handle(request->http->multi, request->easy);
 	curl.easy_cleanup(request->easy);
 	curl.slist_free_all(request->headers);
+	curl.slist_free_all(request->connect_to);
 	timer_free(request->idle);
 	strbuf_clear(&request->answer);
 	free(request);
@@ -85,9 +86,13 @@ static int error_of(const struct http_request *request, CURLcode code)
 static void request_end(struct http_request *request, CURLcode code)
 {
 	struct http_answer answer = { .body = "", .text = "" };
+	curl_off_t retry_after_s = 0;
 	long status = 0;
 
 	curl.easy_getinfo(request->easy, CURLINFO_RESPONSE_CODE, &status);
+	curl.easy_getinfo(request->easy, CURLINFO_REDIRECT_URL, &answer.location);
+	curl.easy_getinfo(request->easy, CURLINFO_RETRY_AFTER, &retry_after_s);
+	answer.retry_after_s = MAX2(retry_after_s, 0);
 	answer.error = error_of(request, code);
 	/* curl also accepts status codes outside this range. */
 	if (status >= 100 && status <= 999) {
@@ -361,12 +366,30 @@ static void set_request(struct http_request *request, const struct http_options 
 	curl.easy_setopt(easy, CURLOPT_FORBID_REUSE, (long)options->fresh);
 }
 
+static void set_peer(struct http_request *request, const struct http_options *options)
+{
+	if (options->address) {
+		_cleanup_free_ char *rule = xasprintf(
+			strchr(options->address, ':') ? "::[%s]:" : "::%s:", options->address);
+
+		request->connect_to = curl.slist_append(NULL, rule);
+		if (!request->connect_to)
+			mem_exhausted();
+		curl.easy_setopt(request->easy, CURLOPT_CONNECT_TO, request->connect_to);
+	}
+	if (options->unverified) {
+		curl.easy_setopt(request->easy, CURLOPT_SSL_VERIFYPEER, 0L);
+		curl.easy_setopt(request->easy, CURLOPT_SSL_VERIFYHOST, 0L);
+	}
+}
+
 int http_start(struct http *http, const struct http_options *options, struct http_request **ret)
 {
+	const bool allows_tls = options->external || options->unverified;
 	struct http_request *request;
 
 	if ((!str_starts(options->url, "http://") &&
-	     !(options->external && str_starts(options->url, "https://"))) ||
+	     !(allows_tls && str_starts(options->url, "https://"))) ||
 	    strlen(options->url) > URL_MAX)
 		return -EINVAL;
 	request = xcalloc(1, sizeof(*request));
@@ -387,8 +410,7 @@ int http_start(struct http *http, const struct http_options *options, struct htt
 	}
 	curl.easy_setopt(request->easy, CURLOPT_PRIVATE, request);
 	curl.easy_setopt(request->easy, CURLOPT_URL, options->url);
-	curl.easy_setopt(request->easy, CURLOPT_PROTOCOLS_STR,
-			 options->external ? "http,https" : "http");
+	curl.easy_setopt(request->easy, CURLOPT_PROTOCOLS_STR, allows_tls ? "http,https" : "http");
 	/* Do not normalise the path: an image name that contains /../ would address a different
 	 * endpoint. */
 	curl.easy_setopt(request->easy, CURLOPT_PATH_AS_IS, 1l);
@@ -404,6 +426,7 @@ int http_start(struct http *http, const struct http_options *options, struct htt
 	curl.easy_setopt(request->easy, CURLOPT_ERRORBUFFER, request->text);
 	curl.easy_setopt(request->easy, CURLOPT_WRITEFUNCTION, on_body);
 	curl.easy_setopt(request->easy, CURLOPT_WRITEDATA, request);
+	set_peer(request, options);
 	set_request(request, options);
 	if (http->inside) {
 		deferred_schedule(http->later);
