@@ -115,6 +115,9 @@ void schedule_view(const struct schedule *schedule, const struct secure_host *ho
 /* --- probe.c */
 
 enum probe_result { PROBE_REACHED, PROBE_WRONG, PROBE_PARTLY };
+/* Returns the URL to request after a redirect, which the caller owns. Returns NULL unless it leads
+ * to the same host, and to port 80, 443 or `port`. */
+char *probe_redirect(const char *location, const char *host, const char *port);
 /* Implements `certd probe HOST PORT THUMBPRINT SECONDS`, and returns an enum probe_result. */
 int probe_main(char **argv);
 
@@ -172,6 +175,8 @@ struct supplier {
 void supply_load(struct supplier *supplier);
 /* Takes ownership of the item. */
 void supply_put(struct supplier *supplier, struct supply_item *item);
+/* Records that the item has changed. */
+void supply_touch(struct supplier *supplier, const char *name);
 void supply_remove(struct supplier *supplier, const char *name);
 /* Writes what is out of date or damaged; only a few sealed files in one call. Returns 1 if more are
  * left, 0, or a negative errno with `error` set. */
@@ -183,8 +188,9 @@ int supply_directory(const struct certd_config *config);
 
 /* --- items.c */
 
-/* Makes the supplier's items those that the view needs. */
-void items_update(struct supplier *supplier, const struct schedule *schedule,
+/* Makes the supplier's items those that the view needs. Returns true if work is left for another
+ * call. */
+bool items_update(struct supplier *supplier, const struct schedule *schedule,
 		  const struct view *view, const struct map *hosts);
 
 /* --- the daemon */

@@ -11,11 +11,12 @@ static void on_supply(void *userdata)
 {
 	struct certd *certd = userdata;
 	const struct schedule schedule = certd_schedule(certd);
+	bool unfinished = false;
 
 	if (projection_is_live(certd->projection) && !certd->hosts_outdated &&
 	    !vault_locked(&certd->vault))
-		items_update(&certd->supplier, &schedule, &certd->view, &certd->hosts);
-	if (supply_write(&certd->supplier) > 0)
+		unfinished = items_update(&certd->supplier, &schedule, &certd->view, &certd->hosts);
+	if (supply_write(&certd->supplier) > 0 || unfinished)
 		timer_arm(certd->supply_timer, SUPPLY_DELAY_USEC);
 }
 

@@ -4,6 +4,7 @@
 #include "certd/certd.h"
 
 #define SALT_LENGTH 32
+#define TEMPORARIES_AT_ONCE 64 /* each needs a new key */
 
 static struct supply_item *item_new(const char *name, const char *ns, const char *source)
 {
@@ -60,8 +61,51 @@ static void update_host(struct supplier *supplier, const struct schedule *schedu
 		item->pem = xstrdup(old->pem);
 		item->serial = xstrdup(old->serial);
 		item->not_ecdsa = old->not_ecdsa;
+		item->temporary = xstrdup(old->temporary);
 	}
 	supply_put(supplier, item);
+}
+
+/* Only the HTTP challenge needs one. HAProxy would prefer it to the real certificate of a wildcard.
+ */
+static bool needs_temporary(const struct supplier *supplier, const struct supply_item *item)
+{
+	const char *domain = strchr(item->name, '.');
+	const struct supply_item *wildcard = NULL;
+	_cleanup_free_ char *name = NULL;
+
+	if (item->pem || !item->thumbprint || !domain)
+		return false;
+	name = xasprintf("*%s", domain);
+	wildcard = map_get(&supplier->items, name);
+	return !wildcard || !wildcard->pem;
+}
+
+/* Returns like items_update(). */
+static bool update_temporaries(struct supplier *supplier, int64_t now)
+{
+	size_t made = 0;
+
+	for (struct map_item *i = NULL; (i = map_next(&supplier->items, i));) {
+		struct supply_item *item = i->value;
+		const bool needed = needs_temporary(supplier, item);
+
+		if (!needed && item->temporary) {
+			secret_text_free(steal(item->temporary));
+			supply_touch(supplier, item->name);
+		} else if (needed && !item->temporary && made < TEMPORARIES_AT_ONCE) {
+			item->temporary = x509_issue(NULL, item->name, now);
+			if (!item->temporary) {
+				log_warning("cannot make a temporary certificate for %s: OpenSSL "
+					    "has failed; retrying after the next change",
+					    item->name);
+				continue;
+			}
+			supply_touch(supplier, item->name);
+			made++;
+		}
+	}
+	return made == TEMPORARIES_AT_ONCE;
 }
 
 /* The salt is the same after a restart, and another on each machine. */
@@ -117,7 +161,7 @@ static void update_all_passwords(struct supplier *supplier, const struct vault *
 	}
 }
 
-void items_update(struct supplier *supplier, const struct schedule *schedule,
+bool items_update(struct supplier *supplier, const struct schedule *schedule,
 		  const struct view *view, const struct map *hosts)
 {
 	_cleanup_(map_clear_borrowed) struct map wanted = MAP_INIT;
@@ -139,4 +183,5 @@ void items_update(struct supplier *supplier, const struct schedule *schedule,
 		if (name)
 			supply_remove(supplier, name);
 	}
+	return update_temporaries(supplier, schedule->now_s);
 }

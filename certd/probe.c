@@ -11,22 +11,30 @@
 #define ADDRESSES_MAX 256
 #define ANSWER_MAX_BYTES 65536
 #define TIMEOUT_MAX_S 60
+#define REDIRECTS_MAX 10 /* as at Let's Encrypt */
 
 struct target {
 	struct test *test;
 	char address[NI_MAXHOST];
 	int error, status; /* of the last answer */
 	bool reached;
+	unsigned redirects;	/* that were followed */
+	const char *refusal;	/* why the last one was not, or NULL */
+	uint64_t deadline_usec; /* of the request with all its redirects */
 };
 struct test {
 	const char *host, *port;
 	char *token, *expected;
+	sd_event *loop;
+	struct http *http;
 	struct target *targets;
 	size_t n_targets, pending;
 };
 
 static void test_clear(struct test *test)
 {
+	http_free(test->http);
+	sd_event_unref(test->loop);
 	free(test->token);
 	free(test->expected);
 	free(test->targets);
@@ -51,6 +59,39 @@ static int resolve(struct test *test)
 	return r;
 }
 
+char *probe_redirect(const char *location, const char *host, const char *port)
+{
+	const char *scheme =
+		strncasecmp(location, "https:", strlen("https:")) == 0 ? "https" : "http";
+	_cleanup_free_ char *origin = xasprintf("%s://%s", scheme, host), *named = NULL;
+	const char *rest = NULL;
+
+	if (strncasecmp(location, origin, strlen(origin)) != 0)
+		return NULL;
+	rest = location + strlen(origin);
+	named = xstrndup(rest, strcspn(rest, "/?#"));
+	if (!*named || streq(named, ":80") || streq(named, ":443") ||
+	    (*named == ':' && streq(named + 1, port)))
+		return xasprintf("%s%s", origin, rest);
+	return NULL;
+}
+
+static void request(struct target *target, const char *url);
+
+static void follow(struct target *target, const char *location)
+{
+	_cleanup_free_ char *url = probe_redirect(location, target->test->host, target->test->port);
+
+	if (!url) {
+		target->refusal = "to another host or port";
+	} else if (target->redirects == REDIRECTS_MAX) {
+		target->refusal = "too often";
+	} else {
+		target->redirects++;
+		request(target, url);
+	}
+}
+
 static void on_answer(const struct http_answer *answer, void *userdata)
 {
 	struct target *target = userdata;
@@ -59,50 +100,76 @@ static void on_answer(const struct http_answer *answer, void *userdata)
 	target->status = answer->status;
 	target->reached = answer->status == 200 && streq(answer->body, target->test->expected);
 	target->test->pending--;
+	if (answer->location)
+		follow(target, answer->location);
 }
 
-static void ask(struct http *http, struct target *target)
+/* Like Let's Encrypt, this accepts any certificate. The name is not resolved again, so a redirect
+ * cannot lead to another address. */
+static void request(struct target *target, const char *url)
 {
 	struct test *test = target->test;
-	const bool six = strchr(target->address, ':');
+	const uint64_t now_usec = boot_now_usec();
 	_cleanup_free_ char *host = xasprintf("Host: %s", test->host);
-	_cleanup_free_ char *url =
-		xasprintf("http://%s%s%s:%s" ROUTE_CHALLENGE_PATH "/%s", six ? "[" : "",
-			  target->address, six ? "]" : "", test->port, test->token);
-	const struct http_options options = { .url = url,
-					      .headers = (const char *const[]){ host, NULL },
-					      .timeout_usec = ANSWER_USEC,
-					      .max = ANSWER_MAX_BYTES,
-					      .fresh = true,
-					      .done = on_answer,
-					      .userdata = target };
+	const struct http_options options = {
+		.url = url,
+		.address = target->address,
+		.unverified = true,
+		.headers = (const char *const[]){ host, "User-Agent: Ployz", NULL },
+		.timeout_usec =
+			target->deadline_usec > now_usec ? target->deadline_usec - now_usec : 1,
+		.max = ANSWER_MAX_BYTES,
+		.fresh = true,
+		.done = on_answer,
+		.userdata = target,
+	};
 
-	target->error = http_start(http, &options, NULL);
+	target->error = http_start(test->http, &options, NULL);
 	test->pending += target->error == 0;
+}
+
+static void ask(struct target *target)
+{
+	const struct test *test = target->test;
+	_cleanup_free_ char *url = xasprintf("http://%s:%s" ROUTE_CHALLENGE_PATH "/%s", test->host,
+					     test->port, test->token);
+
+	target->redirects = 0;
+	target->refusal = NULL;
+	target->deadline_usec = boot_now_usec() + ANSWER_USEC;
+	request(target, url);
+}
+
+static bool has_answered(const struct target *target)
+{
+	return target->status || target->redirects;
+}
+
+static bool is_wrong(const struct target *target)
+{
+	return has_answered(target) && !target->reached;
 }
 
 /* A gateway may not have the route or the account yet, so a wrong answer is requested again. */
 static int ask_all(struct test *test, uint64_t until_usec)
 {
-	_cleanup_(sd_event_unrefp) sd_event *loop = NULL;
-	_cleanup_(http_freep) struct http *http = NULL;
-	int r = sd_event_new(&loop);
+	int r = sd_event_new(&test->loop);
 	bool wrong = true;
 
 	if (r >= 0)
-		r = http_new(loop, &http);
+		r = http_new(test->loop, &test->http);
 	for (bool first = true; r >= 0 && wrong && (first || boot_now_usec() < until_usec);
 	     first = false) {
 		if (!first)
 			usleep(REPEAT_USEC);
 		for (size_t i = 0; i < test->n_targets; i++)
-			if (first || (test->targets[i].status && !test->targets[i].reached))
-				ask(http, &test->targets[i]);
+			if (first || is_wrong(&test->targets[i]))
+				ask(&test->targets[i]);
 		while (r >= 0 && test->pending)
-			r = sd_event_run(loop, UINT64_MAX);
+			r = sd_event_run(test->loop, UINT64_MAX);
 		wrong = false;
 		for (size_t i = 0; i < test->n_targets; i++)
-			wrong |= test->targets[i].status && !test->targets[i].reached;
+			wrong |= is_wrong(&test->targets[i]);
 	}
 	return r;
 }
@@ -119,6 +186,25 @@ static bool is_passed_over(const struct test *test, const struct target *target)
 	return target->error == -ENETUNREACH || target->error == -EADDRNOTAVAIL;
 }
 
+/* The name may point to a private server, so no text of its answer is printed. */
+static void print_reason(const struct target *target)
+{
+	if (target->refusal)
+		printf(", which redirects the challenge %s", target->refusal);
+	else if (target->redirects && target->status)
+		printf(", which redirects the challenge, and then does not pass it to a gateway of "
+		       "this cluster (HTTP status %d)",
+		       target->status);
+	else if (target->redirects)
+		printf(", which redirects the challenge, and then does not answer (%s)",
+		       strerror(-target->error));
+	else if (target->status)
+		printf(", which is not a gateway of this cluster (HTTP status %d)", target->status);
+	else
+		printf(", which does not answer on port %s (%s)", target->test->port,
+		       strerror(-target->error));
+}
+
 static enum probe_result judge(const struct test *test)
 {
 	size_t reached = 0, wrong = 0, silent = 0, shown = 0;
@@ -127,8 +213,8 @@ static enum probe_result judge(const struct test *test)
 		const struct target *target = &test->targets[i];
 
 		reached += target->reached;
-		wrong += !target->reached && target->status;
-		silent += !target->status && !is_passed_over(test, target);
+		wrong += is_wrong(target);
+		silent += !has_answered(target) && !is_passed_over(test, target);
 	}
 	if (reached && !wrong && !silent)
 		return PROBE_REACHED;
@@ -138,12 +224,7 @@ static enum probe_result judge(const struct test *test)
 		if (target->reached)
 			continue;
 		printf("%s%s", shown++ ? ", and to " : "its name points to ", target->address);
-		if (target->status)
-			printf(", which is not a gateway of this cluster (HTTP status %d)",
-			       target->status);
-		else
-			printf(", which does not answer on port %s (%s)", test->port,
-			       strerror(-target->error));
+		print_reason(target);
 	}
 	return reached && !wrong ? PROBE_PARTLY : PROBE_WRONG;
 }

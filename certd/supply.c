@@ -14,8 +14,10 @@ static void item_free(void *value)
 {
 	struct supply_item *item = value;
 
-	if (item)
+	if (item) {
 		secret_text_free(steal(item->pem));
+		secret_text_free(steal(item->temporary));
+	}
 	supply_item_free(item);
 }
 
@@ -26,18 +28,22 @@ void supply_clear(struct supplier *supplier)
 	failure_clear(&supplier->error);
 }
 
+void supply_touch(struct supplier *supplier, const char *name)
+{
+	map_put(&supplier->unsaved, name, supplier);
+	supplier->unpublished = true;
+}
+
 void supply_put(struct supplier *supplier, struct supply_item *item)
 {
-	map_put(&supplier->unsaved, item->name, supplier);
+	supply_touch(supplier, item->name);
 	item_free(map_put(&supplier->items, item->name, item));
-	supplier->unpublished = true;
 }
 
 void supply_remove(struct supplier *supplier, const char *name)
 {
-	map_put(&supplier->unsaved, name, supplier);
+	supply_touch(supplier, name);
 	item_free(map_remove(&supplier->items, name));
-	supplier->unpublished = true;
 }
 
 /* --- sealed files */

@@ -5,6 +5,7 @@
 #include <openssl/pem.h>
 #include <sodium.h>
 
+#define TEMPORARY_NAME "Ployz temporary certificate"
 #define CA_LIFE_S (20LL * 365 * DAY_S)
 #define CA_START_S 1735689600LL /* 2025-01-01, before any cluster was created */
 #define LEAF_LIFE_S (90 * DAY_S)
@@ -132,7 +133,7 @@ static bool add_extensions(X509 *certificate, X509 *issuer, const char *host)
 	return add_extension(certificate, issuer, NID_basic_constraints, "critical,CA:FALSE") &&
 	       add_extension(certificate, issuer, NID_key_usage, "critical,digitalSignature") &&
 	       add_extension(certificate, issuer, NID_ext_key_usage, "serverAuth") &&
-	       add_extension(certificate, issuer, NID_authority_key_identifier, "keyid") &&
+	       add_extension(certificate, issuer, NID_authority_key_identifier, "keyid:always") &&
 	       add_extension(certificate, issuer, NID_subject_alt_name, names);
 }
 
@@ -153,16 +154,19 @@ char *x509_issue(const struct bundle *ca, const char *host, int64_t now_s)
 	_cleanup_(X509_freep) X509 *certificate = X509_new();
 	_cleanup_(BN_freep) BIGNUM *serial = BN_new();
 	_cleanup_free_ char *id = id_new(), *ca_name = xasprintf("Ployz local CA %s", id);
+	const char *common = ca_name;
 	X509 *issuer = ca ? ca->leaf : certificate;
 	struct strbuf pem = { .secret = true };
 
+	if (host)
+		common = ca ? host : TEMPORARY_NAME;
 	if (!key || !certificate || !serial || !X509_set_version(certificate, X509_VERSION_3) ||
 	    !BN_rand(serial, SERIAL_BITS, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) ||
 	    !BN_to_ASN1_INTEGER(serial, X509_get_serialNumber(certificate)) ||
-	    !set_name(X509_get_subject_name(certificate), ca ? host : ca_name) ||
+	    !set_name(X509_get_subject_name(certificate), common) ||
 	    !X509_set_issuer_name(certificate, X509_get_subject_name(issuer)) ||
-	    !set_validity(certificate, !ca, now_s) || !X509_set_pubkey(certificate, key) ||
-	    !add_extensions(certificate, issuer, ca ? host : NULL) ||
+	    !set_validity(certificate, !host, now_s) || !X509_set_pubkey(certificate, key) ||
+	    !add_extensions(certificate, issuer, host) ||
 	    X509_sign(certificate, ca ? ca->key : key, EVP_sha256()) <= 0)
 		return NULL;
 	bundle_add_certificate(&pem, certificate);

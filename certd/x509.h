@@ -46,7 +46,8 @@ char *x509_key_new(void);
 char *x509_thumbprint(const char *key);
 /* Returns a signing request for one host. */
 char *x509_request(const char *key, const char *host);
-/* Returns a certificate and its new key: for a host, or of a new CA if `ca` is NULL. */
+/* Returns a certificate and its new key: for a host, or of a new CA if `host` is NULL. It is
+ * self-signed if `ca` is NULL. */
 char *x509_issue(const struct bundle *ca, const char *host, int64_t now_s);
 
 /* --- passwords.c (pure) */

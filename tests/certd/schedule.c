@@ -238,6 +238,54 @@ static void test_rate_limit(void)
 	is_int(due_s(&vault), ISSUED_S + 3 * DAY_S + 60, "a rate limit is waited out");
 }
 
+/* Returns the item of shop.test (borrowed) after an update; *.test has a route too. */
+static const struct supply_item *supplied(struct supplier *supplier, const struct vault *vault)
+{
+	_cleanup_(map_clear_borrowed) struct map hosts = MAP_INIT;
+	struct secure_host own = shop, wildcard = { "*.test", "shop", &automatic };
+
+	map_put(&hosts, own.host, &own);
+	map_put(&hosts, wildcard.host, &wildcard);
+	items_update(supplier, &(struct schedule){ vault, false, ISSUED_S },
+		     &(struct view){ .heads = MAP_INIT }, &hosts);
+	return map_get(&supplier->items, shop.host);
+}
+
+static void test_temporary(void)
+{
+	_cleanup_(vault_clear) struct vault vault = { .gateway = NULL };
+	_cleanup_(supply_clear) struct supplier supplier = { .config = NULL };
+	_cleanup_free_ char *first = NULL;
+	const struct supply_item *item = NULL;
+	struct supply_item *wildcard = NULL;
+
+	add_gateway_key(&vault);
+	ok(!supplied(&supplier, &vault)->temporary, "no temporary certificate without an account");
+	store(&vault, vault_edit(&vault, "", ENTRY_ACCOUNT),
+	      "{\"directory\":\"d\",\"email\":\"e\",\"thumbprint\":\"t\"}", DIRECTORY);
+	item = supplied(&supplier, &vault);
+	ok(item->temporary && !item->pem && !item->serial,
+	   "a new host has one, in no field that an older routed reads");
+	first = xstrdup(item->temporary);
+	note(&vault, ATTEMPT_FAILED, "refused", ISSUED_S);
+	ok(streq(supplied(&supplier, &vault)->temporary, first), "it outlasts a failed order");
+
+	wildcard = map_get(&supplier.items, "*.test");
+	ok(!wildcard->temporary, "a wildcard has none");
+	wildcard->pem = xstrdup("pem");
+	ok(!supplied(&supplier, &vault)->temporary, "it does not hide a wildcard's certificate");
+	free(steal(wildcard->pem));
+	ok(supplied(&supplier, &vault)->temporary, "and returns without that");
+
+	issue(&vault);
+	item = supplied(&supplier, &vault);
+	ok(streq(item->pem, "pem") && !item->temporary, "the real certificate replaces it");
+	store(&vault, vault_edit(&(struct vault){ .gateway = NULL }, ENTRY_HOST, shop.host), NULL,
+	      NULL);
+	item = supplied(&supplier, &vault);
+	ok(streq(item->pem, "pem") && !item->temporary, "and stays if the store loses it");
+}
+
 int main(void)
 {
 	test_issuers();
@@ -246,5 +294,6 @@ int main(void)
 	test_rate_limit();
 	test_wrong_clock_local();
 	test_wrong_clock_acme();
+	test_temporary();
 	return tap_done();
 }
