@@ -118,14 +118,16 @@ static size_t rank(const struct checks *checks)
 }
 
 /* A URL may fail only for one machine, because of its network or its clock. The first two machines
- * then take turns, each between two checks of the other. */
+ * then take turns, each between two checks of the other. A turn lasts until the machine has tried
+ * the webhook, which may have to wait. */
 static bool retries_urls(const struct checks *checks, uint64_t now)
 {
 	const struct alert_memory *memory = checks->memory;
 	bool failing = false;
 
 	for (size_t i = 0; i < memory->n_deliveries; i++)
-		failing |= memory->deliveries[i].webhook_error ||
+		failing |= (memory->deliveries[i].webhook_error &&
+			    !streq(memory->deliveries[i].failed_on, checks->timerd->machine)) ||
 			   memory->deliveries[i].heartbeat_error;
 	return failing && rank(checks) <= 1 && now - checks->claimed_usec > SILENT_USEC &&
 	       now - checks->checked_usec < RETRY_USEC &&

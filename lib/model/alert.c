@@ -55,6 +55,10 @@ static const struct codec_field alert_delivery_fields[] = {
 	      .note = "why the last request has failed"),
 	FIELD(struct alert_delivery, sent, CODEC_STRING,
 	      .note = "when the last message was delivered"),
+	NUMBER(struct alert_delivery, failures, "of the webhook, in a row"),
+	NUMBER(struct alert_delivery, retry_ms, "until the webhook may be called again"),
+	FIELD(struct alert_delivery, failed_on, CODEC_NAME,
+	      .note = "the machine of the last such failure"),
 	FIELD_END,
 };
 const struct codec_schema alert_delivery_schema = SCHEMA(alert_delivery);
@@ -157,6 +161,8 @@ void alert_memory_advance(struct alert_memory *memory, uint64_t boot_usec)
 	count_down(&memory->heartbeat_ms, passed_ms);
 	count_down(&memory->firewalls_ms, passed_ms);
 	count_down(&memory->protection_ms, passed_ms);
+	for (size_t i = 0; i < memory->n_deliveries; i++)
+		count_down(&memory->deliveries[i].retry_ms, passed_ms);
 	for (size_t i = 0; i < memory->n_problems; i++) {
 		count_down(&memory->problems[i].wait_ms, passed_ms);
 		count_down(&memory->problems[i].hold_ms, passed_ms);

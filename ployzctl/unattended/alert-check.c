@@ -6,6 +6,9 @@
 #define HTTP_USEC (5 * 1000000ull)
 #define ANSWER_MAX (64 * 1024)
 #define ERROR_BYTES 300
+/* Healthchecks.io sends this with status 200. Its `OK (rate limited)` is no failure, because other
+ * requests have just arrived. */
+#define UNKNOWN_CHECK "OK (not found)"
 
 /* --- the checks */
 
@@ -109,6 +112,8 @@ static char *error_of(const struct http_call *call, const char *machine)
 {
 	if (!call)
 		return xasprintf("machine %s cannot decrypt its URL", machine);
+	if (call->status == 200 && str_starts(call->body_start, UNKNOWN_CHECK))
+		return xstrdup("it knows no such check, and answers `" UNKNOWN_CHECK "`");
 	if (call->status >= 200 && call->status < 300)
 		return NULL;
 	if (call->status >= 300 && call->status < 400)
@@ -144,6 +149,17 @@ static struct http_call *add_call(struct http_call *calls, size_t *count, const 
 	return call;
 }
 
+static void back_off(const struct alert_memory *memory, const struct parcel *parcel)
+{
+	struct alert_delivery *delivery = parcel->delivery;
+	const int64_t elapsed_ms = MAX2((int64_t)(boot_now_usec() / 1000) - memory->boot_ms, 0);
+
+	delivery->failures++;
+	delivery->failed_on = xstrdup(memory->machine);
+	delivery->retry_ms =
+		alert_backoff_ms(delivery->failures, parcel->webhook->retry_after_s, elapsed_ms);
+}
+
 static void record(struct alert_order *order, const struct parcel *parcel, const char *now)
 {
 	struct alert_delivery *delivery = parcel->delivery;
@@ -152,12 +168,19 @@ static void record(struct alert_order *order, const struct parcel *parcel, const
 		free(delivery->heartbeat_error);
 		delivery->heartbeat_error = error_of(parcel->heartbeat, order->machine);
 	}
+	if (delivery->retry_ms)
+		return;
+	free(steal(delivery->failed_on));
 	/* A URL that is lost is a problem before there is anything to send. */
 	free(steal(delivery->webhook_error));
 	if (parcel->message.body || (parcel->alert->webhook && !parcel->urls))
 		delivery->webhook_error = error_of(parcel->webhook, order->machine);
-	if (delivery->webhook_error)
+	if (delivery->webhook_error) {
+		if (parcel->webhook && !order->test)
+			back_off(&order->memory, parcel);
 		return;
+	}
+	delivery->failures = 0;
 	/* Folded problems are delivered also without a message. */
 	alert_delivered(&order->memory, delivery->name);
 	if (!parcel->message.body)
@@ -180,7 +203,8 @@ static int deliver(struct ployzctl *ctl, struct alert_order *order, bool beats, 
 		p->delivery = alert_memory_delivery(&order->memory, p->alert);
 		p->urls = open_urls(&order->targets[i], ctl->context.key);
 		p->beats = beats && p->alert->heartbeat;
-		if (alert_message(order, p->alert, now, &p->message) && p->urls)
+		if (!p->delivery->retry_ms && alert_message(order, p->alert, now, &p->message) &&
+		    p->urls)
 			p->webhook = add_call(calls, &count, p->urls->webhook, &p->message);
 		if (p->beats && p->urls)
 			p->heartbeat = add_call(calls, &count, p->urls->heartbeat,

@@ -15,6 +15,13 @@
 #define SITE_HOLD_MS (2 * 60 * 1000)
 #define CHECK_MIN_MS 2000 /* least interval of the checks */
 
+/* A short outage of a webhook must not delay a message, so the first retries come with each regular
+ * check. */
+#define QUICK_RETRIES 4
+#define QUICK_RETRY_MS 10000
+#define BACKOFF_MAX_MS 300000
+#define RETRY_AFTER_MAX_S 3600 /* a wrong header must not silence an alert for longer */
+
 static bool is_kind(const struct problem *problem, enum problem_kind kind)
 {
 	return problem_kind_of(problem) == kind;
@@ -104,6 +111,16 @@ static void keep_owed(struct alert_problem *entry, char *const *list, const char
 bool alert_is_owed(const struct alert_problem *entry, const char *alert)
 {
 	return (entry->open || !entry->present) && strv_contains(entry->owed, alert);
+}
+
+int64_t alert_backoff_ms(int64_t failures, int64_t asked_s, int64_t elapsed_ms)
+{
+	const int64_t asked_ms = asked_s ? MIN2(asked_s, RETRY_AFTER_MAX_S) * 1000 + elapsed_ms : 0;
+	int64_t ms = failures <= QUICK_RETRIES ? QUICK_RETRY_MS : ALERT_CHECK_MS;
+
+	for (int64_t i = QUICK_RETRIES; i < failures && ms < BACKOFF_MAX_MS; i++)
+		ms = MIN2(2 * ms, BACKOFF_MAX_MS);
+	return MAX2(ms, asked_ms);
 }
 
 void alert_delivered(struct alert_memory *memory, const char *alert)

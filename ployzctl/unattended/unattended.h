@@ -73,6 +73,9 @@ bool alert_plans_protection(const struct alert_memory *memory);
 void alert_decide(struct alert_order *order, const struct alert_findings *findings);
 /* Whether the next message to the alert contains the problem. */
 bool alert_is_owed(const struct alert_problem *entry, const char *alert);
+/* Returns the wait after a webhook has failed that often in a row. `asked_s` is its Retry-After, or
+ * 0; it has arrived `elapsed_ms` after the start of the check, from which the wait counts. */
+int64_t alert_backoff_ms(int64_t failures, int64_t asked_s, int64_t elapsed_ms);
 /* Records that the alert has received its message. */
 void alert_delivered(struct alert_memory *memory, const char *alert);
 

@@ -392,6 +392,27 @@ static void test_protection(void)
 	ok(!alert_plans_protection(&memory), "and not for one that was sent");
 }
 
+static void test_backoff(void)
+{
+	static const struct {
+		int64_t failures, asked_s, expected_ms;
+		const char *name;
+	} rows[] = {
+		{ 1, 0, 10000, "a webhook that has failed is called by the next regular check" },
+		{ 4, 0, 10000, "four times" },
+		{ 5, 0, 30000, "then it waits" },
+		{ 6, 0, 60000, "twice as long each time" },
+		{ INT64_MAX, 0, 300000, "up to five minutes" },
+		{ 1, 600, 602000, "Retry-After counts from the answer" },
+		{ 6, 1, 60000, "does not shorten the wait" },
+		{ 1, INT64_MAX, 3602000, "and is limited to an hour" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+		is_int(alert_backoff_ms(rows[i].failures, rows[i].asked_s, 2000),
+		       rows[i].expected_ms, rows[i].name);
+}
+
 int main(void)
 {
 	test_histories();
@@ -403,5 +424,6 @@ int main(void)
 	test_formats();
 	test_urls();
 	test_protection();
+	test_backoff();
 	return tap_done();
 }

@@ -25,6 +25,9 @@ like "$(cat "$log")" ' POST /ops/t0ken Problems will be sent here' 'and sends a 
 ctl alert add tls --webhook "https://127.0.0.1:$(free_port)/t0ken" >/dev/null
 run ctl alert test tls
 like "$code $err" '^1 .*: it refuses the connection' 'an https URL is tried'
+ctl alert add tls --heartbeat "http://$host/unknown/t0ken" >/dev/null
+run ctl alert test tls
+like "$code $err" '^1 .*heartbeat .*: it knows no such check' 'a heartbeat to an unknown check fails, despite its status 200'
 is "$(grep -rlD skip t0ken "$cluster_dir")" '' 'no file of the machine has a URL'
 ctl alert rm tls >/dev/null
 run ctl alert rm ops
