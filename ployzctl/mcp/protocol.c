@@ -220,9 +220,10 @@ static void read_batch(json_t *messages, struct protocol_step *step)
 void protocol_read_batched(struct protocol_state *protocol, const json_t *message,
 			   struct protocol_step *ret)
 {
+	const char *method = json_string_value(json_object_get(message, "method"));
 	json_t *id = json_object_get(message, "id");
 
-	if (id && streq(json_string_value(json_object_get(message, "method")), "initialize")) {
+	if (id && streq(method, "initialize")) {
 		ret->request.id = take_id(id);
 		refuse(ret, RPC_REQUEST,
 		       "cannot initialize: the request is in a batch; send it alone");
