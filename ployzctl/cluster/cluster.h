@@ -1,7 +1,7 @@
 /* The verbs `machine`, `region`, `rebalance`, `heal`, `quorum`, `recover`, `store`, `lease`,
  * `backup` and `restore`: they manage the machines and the store.
  *
- * It may use ployzctl/, access/, diagnosis/, deploy/, volume/ and lib/. */
+ * It may use ployzctl/, access/, gateway/, diagnosis/, deploy/, volume/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_CLUSTER_H
 #define PLOYZ_PLOYZCTL_CLUSTER_H
 

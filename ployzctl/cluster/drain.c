@@ -2,6 +2,7 @@
  * volumes to other machines. */
 #include "ployzctl/cluster/drain.h"
 #include "ployzctl/cluster/spares.h"
+#include "ployzctl/gateway/hosts.h"
 
 static const struct config_row drain_rows[] = {
 	{ "all", CONFIG_BOOL, offsetof(struct drain_options, all), NULL, NULL,
@@ -232,6 +233,10 @@ static int run(struct drain *drain, const char *region, const char *subject,
 			"  the region has no machines; `ployzctl region ls` lists the regions");
 	if (region)
 		name_stores(drain);
+	if (drain->relocation.from)
+		hosts_warn(ctl, drain->relocation.from,
+			   "before you remove the machine, change the DNS records, and wait for "
+			   "their TTL");
 	if (options->no_move || !drain->relocation.from)
 		return EXIT_DONE;
 	fflush(stdout);

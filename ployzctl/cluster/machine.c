@@ -1,6 +1,7 @@
 /* `ployzctl machine`: lists, inspects, changes and removes the members of the cluster. */
 #include "ployzctl/cluster/cluster.h"
 #include "ployzctl/cluster/spares.h"
+#include "ployzctl/gateway/hosts.h"
 
 struct machine_options {
 	bool all;
@@ -479,8 +480,11 @@ int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 
 	if (!code && removal.options->wiped)
 		return machine_secrets_wiped(ctl, removal.machine);
-	if (!code)
-		code = confirm_removal(&removal);
+	if (code)
+		return code;
+	hosts_warn(ctl, (char *const[]){ removal.machine, NULL },
+		   "change the DNS records, because a removed machine serves no visitors");
+	code = confirm_removal(&removal);
 	if (!code)
 		code = check_successors(ctl, removal.options->with);
 	if (!code && is_local(&removal))

@@ -1,5 +1,6 @@
 /* `ployzctl risk`: shows what the loss of machines would cost, and how to recover from it. */
 #include "ployzctl/cluster/risk.h"
+#include "ployzctl/gateway/hosts.h"
 
 struct risk_options {
 	char *zone, *region;
@@ -124,6 +125,7 @@ int verb_risk(struct ployzctl *ctl, const struct command *command)
 		session_json(&risk_schema, risk);
 	else
 		print_risk(risk, lost);
+	hosts_warn(ctl, lost, "after its loss, change the DNS records");
 	return EXIT_DONE;
 }
 

@@ -1,7 +1,7 @@
 /* The diagnosis: gather.c asks the cluster once, and pure files derive the problems from the
  * answers. `status`, `doctor`, `describe`, alerts, metrics and the page show the result.
  *
- * It may use access/, ployzctl/ and lib/. */
+ * It may use access/, gateway/, ployzctl/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DIAGNOSIS_H
 #define PLOYZ_PLOYZCTL_DIAGNOSIS_H
 
@@ -245,10 +245,10 @@ char *status_offsite_summary(const struct status *status);
 void status_offsite_problems(const struct status *status, struct problem_list *problems);
 void status_offsite_notes(const struct status *status, struct problem_list *notes);
 
-/* --- ipv6.c */
+/* --- addresses.c */
 
 /* May look up the hosts of the routes, for at most a second. */
-void status_ipv6_notes(const struct status *status, struct problem_list *notes);
+void status_host_notes(const struct status *status, struct problem_list *notes);
 
 /* --- alerts.c (pure) */
 

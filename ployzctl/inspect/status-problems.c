@@ -76,7 +76,7 @@ static void print_notes(const struct status *status)
 	_cleanup_(problem_list_clear) struct problem_list notes = { NULL, 0 };
 
 	status_notes(status, &notes);
-	status_ipv6_notes(status, &notes);
+	status_host_notes(status, &notes);
 	if (!status->lacks_key && !status->leaderless && spares_note(&status->census, &notes) < 0)
 		return;
 	for (size_t i = 0; i < notes.n_problems; i++) {

@@ -1,0 +1,28 @@
+/* Looks up the hosts of the routes with this computer's resolver, and finds their machines. */
+#ifndef PLOYZ_PLOYZCTL_HOSTS_H
+#define PLOYZ_PLOYZCTL_HOSTS_H
+
+#include "ployzctl/ployzctl.h"
+
+struct host_address {
+	char *host;
+	char *address; /* as from inet_ntop() */
+};
+struct host_addresses {
+	struct host_address *items;
+	size_t count;
+	size_t unanswered; /* hosts whose lookup has not ended in time */
+};
+
+/* Blocks for at most a second. */
+void hosts_look_up(const struct snapshot *snapshot, struct host_addresses *ret);
+void host_addresses_clear(struct host_addresses *addresses);
+/* Returns "host A resolves to machine M (ADDRESS)", which the caller owns, or NULL. An address that
+ * another active machine has too does not count. */
+char *hosts_of_machine(const struct host_addresses *addresses, const struct snapshot *snapshot,
+		       const char *machine);
+/* Prints a warning with this step for each of the machines, or of all if that is NULL, to which a
+ * host resolves. */
+void hosts_warn(struct ployzctl *ctl, char *const *machines, const char *step);
+
+#endif
