@@ -59,7 +59,7 @@ static void judge_gateway(struct confirming *c, const char *machine, const struc
 			machine);
 		return;
 	}
-	if (c->sequence) {
+	if (!c->judge) {
 		const char *lack = settings_lack(list, c->sequence);
 
 		if (lack)
