@@ -1,5 +1,6 @@
-/* State (pure): finds what the log says about this gateway itself. Only intent counts: all gateways
- * would react to an outage of the store together, and load balancers would have none left. */
+/* State (pure): finds what the log states about this gateway itself. Only intent counts: all
+ * gateways would react to an outage of the store together, and load balancers would have none left.
+ */
 #include "routed/table.h"
 
 static enum gateway_state state_of(const struct view *view, const struct member *self)

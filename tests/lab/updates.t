@@ -1,5 +1,5 @@
 #!/bin/sh
-# An update of the system replaces libraries: needrestart is told to leave Ployz alone, and the step of `doctor` works.
+# An update of the system replaces libraries: needrestart leaves Ployz alone, and the step of `doctor` works.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lab/lab.sh
