@@ -326,6 +326,7 @@ int snapshot_read(struct ployzctl *ctl, struct snapshot **ret, struct failure *f
 struct snapshot_tap {
 	void (*take)(const struct stream_entry *entry, void *target);
 	void *target;
+	bool quiet; /* entries that cannot be decoded are not reported; `take` may then be NULL */
 };
 /* Like snapshot_read_within(). `tap` gets each entry of the store, but none of the mirrors. */
 int snapshot_read_tapped(struct ployzctl *ctl, uint64_t usec, const struct snapshot_tap *tap,

@@ -55,7 +55,7 @@ static void take_entry(const struct stream_entry *entry, void *target)
 	struct snapshot *snapshot = reading->snapshot;
 	void *object;
 
-	if (reading->tap)
+	if (reading->tap && reading->tap->take)
 		reading->tap->take(entry, reading->tap->target);
 	if (subject_match(SUBJECT_NAMESPACE, entry->subject, NULL, NULL)) {
 		object = snapshot_decode(&head_schema, entry, &snapshot->errors);
@@ -230,7 +230,7 @@ int snapshot_read_tapped(struct ployzctl *ctl, uint64_t usec, const struct snaps
 		qsort(snapshot->members, snapshot->n_members, sizeof(struct member *),
 		      compare_members);
 	drop_removed(snapshot);
-	for (char **error = snapshot->errors; error && *error; error++)
+	for (char **error = snapshot->errors; !(tap && tap->quiet) && error && *error; error++)
 		session_refuse(FAILURE_INVALID, "skipping it", "%s", *error);
 	*ret = steal(snapshot);
 	return 0;

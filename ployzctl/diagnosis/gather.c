@@ -399,8 +399,8 @@ int status_gather(struct status *status, struct failure *failure)
 
 	status->wait_usec = status->doctor ? DOCTOR_USEC : REQUEST_USEC;
 	r = snapshot_read_tapped(ctl, status->wait_usec,
-				 &(struct snapshot_tap){ take_entry, status }, &status->owned,
-				 failure);
+				 &(struct snapshot_tap){ .take = take_entry, .target = status },
+				 &status->owned, failure);
 	if (r < 0)
 		return r;
 	status->snapshot = status->owned;

@@ -151,7 +151,8 @@ void hosts_warn(struct ployzctl *ctl, char *const *machines, const char *step)
 	_cleanup_(strv_freep) char **all = NULL;
 
 	fflush(stdout);
-	if (snapshot_read(ctl, &snapshot, &failure) < 0) {
+	if (snapshot_read_tapped(ctl, REQUEST_USEC, &(struct snapshot_tap){ .quiet = true },
+				 &snapshot, &failure) < 0) {
 		if (failure.message)
 			terminal_line(stderr, "warning: cannot check the hosts: %s",
 				      failure.message);
