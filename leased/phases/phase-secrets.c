@@ -22,17 +22,20 @@ static const char *next_secret(const struct rollout *r)
 
 void phase_secrets_ahead(struct rollout *r)
 {
-	size_t count = 0;
+	_cleanup_(strv_freep) char **names = NULL;
 
 	for (size_t i = 0; r->manifest && i < r->manifest->n_services; i++)
 		for (struct setting *at = NULL;
 		     (at = service_any_secret(&r->manifest->services[i], at));) {
-			_cleanup_free_ char *subject =
-				subject_make(SUBJECT_SECRET, r->ns, at->secret);
+			_cleanup_free_ char *subject = NULL;
 
-			if (++count <= SECRETS_AHEAD_MAX)
-				ahead_read(r, (struct ahead_use){ PHASE_SECRETS, REPEAT_USEC },
-					   STREAM_SECRETS, subject);
+			if (strv_contains(names, at->secret) ||
+			    strv_count(names) == SECRETS_AHEAD_MAX)
+				continue;
+			strv_push(&names, xstrdup(at->secret));
+			subject = subject_make(SUBJECT_SECRET, r->ns, at->secret);
+			ahead_read(r, (struct ahead_use){ PHASE_SECRETS, REPEAT_USEC },
+				   STREAM_SECRETS, subject);
 		}
 }
 
