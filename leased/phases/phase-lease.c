@@ -46,7 +46,8 @@ enum phase_result phase_lease_poll(struct rollout *r)
 	switch (r->lease.state) {
 	case HELD_HELD:
 		r->record->epoch = r->lease.epoch;
-		return PHASE_DONE;
+		/* The early head arrives before a read that begins now. */
+		return r->read.state == RPC_WAITING ? PHASE_WAIT : PHASE_DONE;
 	case HELD_REFUSED:
 		return refused(r);
 	case HELD_LOST:

@@ -72,6 +72,8 @@ void phase_preview_ahead(struct rollout *r)
 
 enum phase_result phase_preview_start(struct rollout *r)
 {
+	/* On the leader of the leases, the early plan was too young at the start of PHASE_HEAD. */
+	phase_preview_ahead(r);
 	if (r->manifest)
 		planning_ask(r, true);
 	read_previous(r);
