@@ -16,6 +16,8 @@ struct policy_write {
 	struct leased *leased;
 	struct bus_request *read;
 	struct cas *cas;
+	char *subject, *nonce, *text; /* for replace() */
+	char *conflict;		      /* the message if another writer was faster */
 };
 
 static void write_free(struct policy_write *write)
@@ -23,6 +25,10 @@ static void write_free(struct policy_write *write)
 	LIST_REMOVE(write, entry);
 	bus_request_cancel(write->read);
 	cas_free(write->cas);
+	free(write->subject);
+	free(write->nonce);
+	free(write->text);
+	free(write->conflict);
 	free(write);
 }
 
@@ -133,17 +139,13 @@ void policy_serve(struct bus_call *call, void *request, void *userdata)
 			    CAS_STORE_USEC, on_last_policy, write, &write->read);
 }
 
-static void on_paused(enum cas_outcome outcome, uint64_t sequence, const struct failure *failure,
-		      void *userdata)
+static void on_replaced(enum cas_outcome outcome, uint64_t sequence, const struct failure *failure,
+			void *userdata)
 {
 	struct policy_write *write = userdata;
-	const struct pause_change *change = bus_call_request(write->call);
 
 	if (outcome == CAS_CONFLICT)
-		bus_call_failf(write->call, FAILURE_STALE, NEXT_REPEAT,
-			       "cannot %s the routes of namespace %s: another operator has just "
-			       "paused or resumed them",
-			       change->paused ? "pause" : "resume", change->ns);
+		bus_call_failf(write->call, FAILURE_STALE, NEXT_REPEAT, "%s", write->conflict);
 	else if (outcome == CAS_DONE || outcome == CAS_SUPERSEDED)
 		bus_call_ok(write->call, &(struct policy_changed){ (int64_t)sequence });
 	else
@@ -151,84 +153,59 @@ static void on_paused(enum cas_outcome outcome, uint64_t sequence, const struct 
 	write_free(write);
 }
 
-static void on_last_pause(const struct failure *failure, const struct stream_entry *last,
-			  void *userdata)
+static void on_last(const struct failure *failure, const struct stream_entry *last, void *userdata)
 {
 	struct policy_write *write = userdata;
-	const struct pause_change *change = bus_call_request(write->call);
-	_cleanup_free_ char *subject = subject_make(SUBJECT_PAUSE, change->ns, NULL);
-	_cleanup_free_ char *at = time_format(time_now_usec()), *nonce = id_new();
-	const struct route_pause entry = {
-		change->ns, change->paused, change->message, change->operator_, at, nonce
-	};
-	_cleanup_free_ char *text = codec_print(&route_pause_schema, &entry);
 
 	write->read = NULL;
 	if (failure)
-		on_paused(CAS_REFUSED, 0, failure, write);
+		on_replaced(CAS_REFUSED, 0, failure, write);
 	else
 		append(write,
-		       (struct cas_options){ .key = subject,
-					     .text = text,
-					     .nonce = nonce,
+		       (struct cas_options){ .key = write->subject,
+					     .text = write->text,
+					     .nonce = write->nonce,
 					     .expected = last ? last->sequence : 0 },
-		       on_paused);
+		       on_replaced);
+}
+
+/* Appends the write's text after the last entry of its subject, whichever that is. */
+static void replace(struct policy_write *write)
+{
+	stream_last(write->leased->daemon->bus, STORE_DOMAIN, STREAM_INTENT, write->subject,
+		    CAS_STORE_USEC, on_last, write, &write->read);
 }
 
 void policy_serve_pause(struct bus_call *call, void *request, void *userdata)
 {
+	const struct pause_change *change = request;
 	struct policy_write *write = write_new(userdata, call);
-	_cleanup_free_ char *subject =
-		subject_make(SUBJECT_PAUSE, ((const struct pause_change *)request)->ns, NULL);
+	_cleanup_free_ char *at = time_format(time_now_usec());
 
-	stream_last(write->leased->daemon->bus, STORE_DOMAIN, STREAM_INTENT, subject,
-		    CAS_STORE_USEC, on_last_pause, write, &write->read);
+	write->subject = subject_make(SUBJECT_PAUSE, change->ns, NULL);
+	write->nonce = id_new();
+	write->text =
+		codec_print(&route_pause_schema,
+			    &(struct route_pause){ change->ns, change->paused, change->message,
+						   change->operator_, at, write->nonce });
+	write->conflict = xasprintf("cannot %s the routes of namespace %s: another operator has "
+				    "just paused or resumed them",
+				    change->paused ? "pause" : "resume", change->ns);
+	replace(write);
 }
 
-static void on_trusted(enum cas_outcome outcome, uint64_t sequence, const struct failure *failure,
-		       void *userdata)
+void policy_serve_trust(struct bus_call *call, void *request, void *userdata)
 {
-	struct policy_write *write = userdata;
-
-	if (outcome == CAS_CONFLICT)
-		bus_call_failf(
-			write->call, FAILURE_STALE, NEXT_REPEAT,
-			"cannot set the trusted proxies: another operator has just set them");
-	else if (outcome == CAS_DONE || outcome == CAS_SUPERSEDED)
-		bus_call_ok(write->call, &(struct policy_changed){ (int64_t)sequence });
-	else
-		bus_call_fail(write->call, failure);
-	write_free(write);
-}
-
-static void on_last_trust(const struct failure *failure, const struct stream_entry *last,
-			  void *userdata)
-{
-	struct policy_write *write = userdata;
-	const struct route_trust *wanted = bus_call_request(write->call);
-	_cleanup_free_ char *subject = subject_make(SUBJECT_TRUST, NULL, NULL);
-	_cleanup_free_ char *at = time_format(time_now_usec()), *nonce = id_new();
-	const struct route_trust entry = { wanted->networks, wanted->proxy_protocol,
-					   wanted->operator_, at, nonce };
-	_cleanup_free_ char *text = codec_print(&route_trust_schema, &entry);
-
-	write->read = NULL;
-	if (failure)
-		on_trusted(CAS_REFUSED, 0, failure, write);
-	else
-		append(write,
-		       (struct cas_options){ .key = subject,
-					     .text = text,
-					     .nonce = nonce,
-					     .expected = last ? last->sequence : 0 },
-		       on_trusted);
-}
-
-void policy_serve_trust(struct bus_call *call, _unused_ void *request, void *userdata)
-{
+	const struct route_trust *wanted = request;
 	struct policy_write *write = write_new(userdata, call);
-	_cleanup_free_ char *subject = subject_make(SUBJECT_TRUST, NULL, NULL);
+	_cleanup_free_ char *at = time_format(time_now_usec());
 
-	stream_last(write->leased->daemon->bus, STORE_DOMAIN, STREAM_INTENT, subject,
-		    CAS_STORE_USEC, on_last_trust, write, &write->read);
+	write->subject = subject_make(SUBJECT_TRUST, NULL, NULL);
+	write->nonce = id_new();
+	write->text = codec_print(&route_trust_schema,
+				  &(struct route_trust){ wanted->networks, wanted->proxy_protocol,
+							 wanted->operator_, at, write->nonce });
+	write->conflict =
+		xstrdup("cannot set the trusted proxies: another operator has just set them");
+	replace(write);
 }
