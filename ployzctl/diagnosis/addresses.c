@@ -1,4 +1,4 @@
-/* Notes the addresses of the routes' hosts at which no gateway serves, or will serve, visitors. */
+/* Finds the addresses of the routes' hosts at which no gateway serves, or will serve, visitors. */
 #include "lib/base/address.h"
 #include "ployzctl/diagnosis/diagnosis.h"
 #include "ployzctl/gateway/hosts.h"
@@ -54,7 +54,8 @@ static const char *absence(const struct status *status, const struct member *mem
 	return snapshot->mirror ? NULL : "does not answer";
 }
 
-void status_host_notes(const struct status *status, struct problem_list *notes)
+void status_check_hosts(const struct status *status, struct problem_list *problems,
+			struct problem_list *notes)
 {
 	const struct snapshot *snapshot = status->snapshot;
 	_cleanup_(strv_freep) char **lacking = lacking_machines(status);
@@ -66,6 +67,7 @@ void status_host_notes(const struct status *status, struct problem_list *notes)
 	if (!needed)
 		return;
 	hosts_look_up(snapshot, &addresses);
+	hosts_warn_of_unanswered(&addresses);
 	offer_ipv6(&addresses, lacking, notes);
 	for (size_t i = 0; i < snapshot->n_members; i++) {
 		const char *machine = snapshot->members[i]->id,
@@ -73,7 +75,13 @@ void status_host_notes(const struct status *status, struct problem_list *notes)
 		_cleanup_free_ char *text =
 			why ? hosts_of_machine(&addresses, snapshot, machine) : NULL;
 
-		if (text)
+		/* A removed machine's address may now belong to a balancer. */
+		if (text && snapshot->members[i]->life_cycle == MACHINE_REMOVED &&
+		    hosts_are_refused(&addresses, snapshot, machine))
+			problem_add(problems, PROBLEM_HOST_MISDIRECTED, OBJECT_OF(machine),
+				    next_step_new("replace that address in the DNS records"),
+				    "%s, which %s and accepts no visitors", text, why);
+		else if (text)
 			problem_add(notes, PROBLEM_HOST_MISDIRECTED, OBJECT_OF(machine),
 				    next_step_new("unless the machine returns, replace that "
 						  "address in the DNS records"),

@@ -247,8 +247,9 @@ void status_offsite_notes(const struct status *status, struct problem_list *note
 
 /* --- addresses.c */
 
-/* May look up the hosts of the routes, for at most a second. */
-void status_host_notes(const struct status *status, struct problem_list *notes);
+/* May look up the hosts of the routes, and connect to those of removed machines. */
+void status_check_hosts(const struct status *status, struct problem_list *problems,
+			struct problem_list *notes);
 
 /* --- alerts.c (pure) */
 

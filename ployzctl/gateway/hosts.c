@@ -2,11 +2,15 @@
 #include "ployzctl/gateway/hosts.h"
 
 #include <netdb.h>
+#include <poll.h>
 
 #include "lib/base/address.h"
 
 #define LOOKUP_USEC 1000000ULL /* for all hosts together */
 #define LOOKUP_POLL_USEC 5000
+#define CONNECT_MS 1500 /* long enough for one lost packet */
+#define HTTP_PORT 80
+#define HTTPS_PORT 443
 #define NAMED_MAX 10 /* hosts in one message */
 
 /* Every name below .localhost has the address ::1. */
@@ -55,6 +59,7 @@ void hosts_look_up(const struct snapshot *snapshot, struct host_addresses *ret)
 	const size_t count = strv_count(hosts);
 	const uint64_t end_usec = boot_now_usec() + LOOKUP_USEC;
 	struct lookup *lookups = xcalloc(count + 1, sizeof(*lookups));
+	bool running = false;
 
 	for (size_t i = 0; i < count; i++) {
 		struct gaicb *request = &lookups[i].request;
@@ -69,13 +74,14 @@ void hosts_look_up(const struct snapshot *snapshot, struct host_addresses *ret)
 		while ((r = gai_error(&lookups[i].request)) == EAI_INPROGRESS &&
 		       boot_now_usec() < end_usec)
 			usleep(LOOKUP_POLL_USEC);
-		if (r == EAI_INPROGRESS)
-			ret->unanswered++;
-		else if (r == 0 && lookups[i].request.ar_result)
+		running |= r == EAI_INPROGRESS;
+		if (r == 0 && lookups[i].request.ar_result)
 			take_result(&lookups[i], ret);
+		else if (r != EAI_NONAME && r != EAI_NODATA)
+			ret->unanswered++;
 	}
 	/* A lookup that is running cannot be cancelled, and its thread writes to the array. */
-	if (!ret->unanswered)
+	if (!running)
 		free(lookups);
 }
 
@@ -143,6 +149,48 @@ char *hosts_of_machine(const struct host_addresses *addresses, const struct snap
 	return xasprintf("host %s resolves to machine %s (%s)", names.text, machine, list);
 }
 
+static bool accepts(const char *text, int port)
+{
+	struct address address;
+	_cleanup_close_ int fd = -1;
+	struct pollfd wait = { .events = POLLOUT };
+
+	if (address_parse(text, port, &address) < 0)
+		return false;
+	wait.fd = fd =
+		socket(address.socket.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	if (fd < 0 || (connect(fd, (struct sockaddr *)&address.socket, address.length) < 0 &&
+		       errno != EINPROGRESS))
+		return false;
+	return poll(&wait, 1, CONNECT_MS) == 1 && wait.revents == POLLOUT;
+}
+
+bool hosts_are_refused(const struct host_addresses *addresses, const struct snapshot *snapshot,
+		       const char *machine)
+{
+	_cleanup_(strv_freep) char **tried = NULL;
+
+	for (size_t i = 0; i < addresses->count; i++) {
+		const char *address = addresses->items[i].address;
+
+		if (strv_contains(tried, address) || !is_only_owner(snapshot, machine, address))
+			continue;
+		if (accepts(address, HTTP_PORT) || accepts(address, HTTPS_PORT))
+			return false;
+		strv_push(&tried, xstrdup(address));
+	}
+	return tried != NULL;
+}
+
+void hosts_warn_of_unanswered(const struct host_addresses *addresses)
+{
+	if (addresses->unanswered)
+		terminal_line(stderr,
+			      "warning: cannot look up %zu of the routes' hosts: this computer's "
+			      "resolver does not answer; check their DNS records yourself",
+			      addresses->unanswered);
+}
+
 void hosts_warn(struct ployzctl *ctl, char *const *machines, const char *step)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -168,9 +216,5 @@ void hosts_warn(struct ployzctl *ctl, char *const *machines, const char *step)
 		if (text)
 			terminal_line(stderr, "warning: %s; %s", text, step);
 	}
-	if (addresses.unanswered)
-		terminal_line(stderr,
-			      "warning: cannot look up %zu of the routes' hosts: no answer within "
-			      "a second; check their DNS records yourself",
-			      addresses.unanswered);
+	hosts_warn_of_unanswered(&addresses);
 }

@@ -11,7 +11,7 @@ struct host_address {
 struct host_addresses {
 	struct host_address *items;
 	size_t count;
-	size_t unanswered; /* hosts whose lookup has not ended in time */
+	size_t unanswered; /* hosts whose lookup has failed, or has not ended in time */
 };
 
 /* Blocks for at most a second. */
@@ -21,6 +21,11 @@ void host_addresses_clear(struct host_addresses *addresses);
  * another active machine has too does not count. */
 char *hosts_of_machine(const struct host_addresses *addresses, const struct snapshot *snapshot,
 		       const char *machine);
+/* Whether hosts resolve to the machine, and none of those addresses accepts a connection on port 80
+ * or 443. Blocks for at most three seconds for each address. */
+bool hosts_are_refused(const struct host_addresses *addresses, const struct snapshot *snapshot,
+		       const char *machine);
+void hosts_warn_of_unanswered(const struct host_addresses *addresses);
 /* Prints a warning with this step for each of the machines, or of all if that is NULL, to which a
  * host resolves. */
 void hosts_warn(struct ployzctl *ctl, char *const *machines, const char *step);

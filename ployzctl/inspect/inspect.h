@@ -35,6 +35,8 @@ json_t *status_json(const struct status *status, const struct problem_list *prob
 void status_list_problems(const struct problem_list *problems, bool all);
 /* Prints only the problems and the notes, for `doctor`. */
 void status_print_problems(const struct status *status, const struct problem_list *problems);
+/* Adds the problems of the routes' hosts, and prints the notes too. */
+void status_print_doctor(const struct status *status, struct problem_list *problems);
 
 /* --- status.c */
 

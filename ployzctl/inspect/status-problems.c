@@ -71,16 +71,13 @@ static void print_group(const struct problem_group *group, uint64_t now_usec)
 }
 
 /* A note is advice, and does not change the exit code. */
-static void print_notes(const struct status *status)
+static void print_notes(const struct status *status, struct problem_list *notes)
 {
-	_cleanup_(problem_list_clear) struct problem_list notes = { NULL, 0 };
-
-	status_notes(status, &notes);
-	status_host_notes(status, &notes);
-	if (!status->lacks_key && !status->leaderless && spares_note(&status->census, &notes) < 0)
+	status_notes(status, notes);
+	if (!status->lacks_key && !status->leaderless && spares_note(&status->census, notes) < 0)
 		return;
-	for (size_t i = 0; i < notes.n_problems; i++) {
-		const struct problem *note = &notes.problems[i];
+	for (size_t i = 0; i < notes->n_problems; i++) {
+		const struct problem *note = &notes->problems[i];
 
 		if (status->ctl->options.json) {
 			json_t *json = codec_encode(&problem_schema, note);
@@ -104,6 +101,15 @@ void status_print_problems(const struct status *status, const struct problem_lis
 		session_json(&problem_schema, &problems->problems[i]);
 	for (struct problem_group group = { 0 }; !json && groups_next(problems, &group);)
 		print_group(&group, status->now_usec);
+}
+
+void status_print_doctor(const struct status *status, struct problem_list *problems)
+{
+	_cleanup_(problem_list_clear) struct problem_list notes = { NULL, 0 };
+
 	if (status->snapshot)
-		print_notes(status);
+		status_check_hosts(status, problems, &notes);
+	status_print_problems(status, problems);
+	if (status->snapshot)
+		print_notes(status, &notes);
 }

@@ -50,7 +50,7 @@ static int report(struct ployzctl *ctl, bool doctor)
 		return await_report(ctl, &failure);
 	problems = status_problems(&status);
 	if (doctor)
-		status_print_problems(&status, problems);
+		status_print_doctor(&status, problems);
 	else if (!ctl->options.json && ctl->options.verbose)
 		status_print(&status, problems);
 	else if (!ctl->options.json)

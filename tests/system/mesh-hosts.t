@@ -33,8 +33,12 @@ on m1 machine activate m2 >"$work/out" 2>&1 || bail "cannot activate m2: $(cat "
 fault kill m2 >/dev/null
 ok 'doctor names the host of a dead machine' within 30 doctor_notes 'does not answer'
 like "$(on m1 machine rm m2 --force --yes 2>&1)" "^warning: $named" 'the removal names it'
-ok '  and doctor afterwards' doctor_notes 'was removed'
+on m1 doctor >"$work/out" 2>&1
+is $? 1 '  and doctor fails afterwards'
+like "$(cat "$work/out")" "^$named, which was removed and accepts no visitors" '  for that host'
+echo '127.0.0.1 localhost' >"$work/hosts"
+like "$(on m1 doctor 2>&1)" '^warning: cannot look up 1 of' 'a resolver that cannot be reached is reported'
 points_to m1
-unlike "$(on m1 doctor 2>&1)" resolves 'the changed record ends the note'
+unlike "$(on m1 doctor 2>&1)" resolves 'the changed record ends the problem'
 
 done_testing
