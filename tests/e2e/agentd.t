@@ -229,10 +229,10 @@ nft delete table inet "$bridge"
 ok 'a table that somebody removes comes back' within 30 has_tables
 
 # Output.
-start_listener "$work/lines" "$bus" "$bus_url" listen ployz.v1.progress.$bus_machine.stream1 100 20
+start_listener "$work/lines" "$bus" "$bus_url" listen ployz.v1.progress.$bus_machine.stream1 100 60 \
+	"ployz.v1.$bus_machine.agentd.logs" '{"stream":"stream1","namespace":"shop","follow":true}'
 listen_pid=$started
-ask logs '{"stream":"stream1","namespace":"shop","follow":true}'
-like "$out" '"instances":1' 'its output is followed'
+ok 'its output is followed' within 30 grep -q '"instances":1' "$work/lines"
 curl -s --max-time 5 "http://$address:8080/said" >"$work/out"
 ok 'and comes as lines' within 30 grep -q '"kind":"line".*"stream":"std' "$work/lines"
 ask logs '{"stream":"stream1","namespace":"shop","stop":true}'
@@ -356,12 +356,20 @@ ran() {
 	printf '%s' "$out" | grep -q "\"state\":\"$2\""
 }
 good=$(pre good '["/bin/sh","-c","echo migrating; cat /etc/version"]' 5s)
-start_listener "$work/run.lines" "$bus" "$bus_url" listen ployz.v1.progress.$bus_machine.d3 2 20
-ok 'a pre_deploy command runs' within 30 ran "$good" 'done'
-ok 'its output comes as progress' within 30 grep -q '"message":"migrating"' "$work/run.lines"
+# The output is sealed to the connection of the deploy's last request, so nothing else may ask.
+end_pid "$renew_pid"
+renew_pid=
+start_listener "$work/run.lines" "$bus" "$bus_url" listen ployz.v1.progress.$bus_machine.d3 3 20 \
+	"ployz.v1.$bus_machine.agentd.run" "$good"
+ok 'the output of a pre_deploy command comes as progress' within 30 grep -q '"message":"migrating"' "$work/run.lines"
+renewed
+ok 'the command ends' within 30 ran "$good" 'done'
 ok 'one that fails' within 30 ran "$(pre poor '["/bin/sh","-c","echo no such table; exit 4"]' 5s)" failed
 ran "$(pre poor '["/bin/sh","-c","echo no such table; exit 4"]' 5s)" failed
-like "$out" 'exit code 4; its last line: no such table' 'says with what, and its last line'
+like "$out" 'exit code 4; its last line: .output:shop/' 'says with what, and refers to its last line'
+quote=$(printf '%s' "$out" | sed 's|.*/\([0-9a-f]*\)].*|\1|')
+ask quotes '{"namespace":"shop"}'
+like "$out" "\"id\":\"$quote\",\"text\":\"no such table" 'which agentd keeps'
 ok 'one that does not end' within 15 ran "$(pre long '["/bin/sleep","60"]' 1s)" failed
 # Their removal is still in progress when their end is reported.
 none_left() {

@@ -20,8 +20,9 @@
  *           (defaults: 1, test, 1)
  *   bus URL [USER:PASSWORD] mirrors DOMAIN
  *           creates or updates a machine's local mirrors
- *   bus URL [USER:PASSWORD] listen SUBJECT COUNT [SECONDS]
- *           prints `subject data`, one per line; creates $BUS_LISTENING when it has subscribed
+ *   bus URL [USER:PASSWORD] listen SUBJECT COUNT [SECONDS [REQUEST-SUBJECT JSON]]
+ *           prints `subject data`, one per line; creates $BUS_LISTENING when it has subscribed;
+ *           then sends the request, so that it can open what is sealed to the sender
  *   bus URL [USER:PASSWORD] answer SUBJECT FILE
  *           answers each request with the current contents of FILE, and prints the requests
  *
@@ -386,6 +387,14 @@ static void on_silence(void *userdata)
 	end(userdata, 1);
 }
 
+static void on_listener_reply(int error, const struct bus_message *reply, void *userdata)
+{
+	if (error < 0)
+		on_reply(error, reply, userdata);
+	else
+		on_message(reply, userdata);
+}
+
 static void verb_listen(struct tool *tool)
 {
 	const char *mark = getenv("BUS_LISTENING");
@@ -407,6 +416,9 @@ static void verb_listen(struct tool *tool)
 		end(tool, 1);
 		return;
 	}
+	if (tool->argc > 4)
+		bus_request(tool->bus, tool->argv[3], NULL, tool->argv[4], strlen(tool->argv[4]),
+			    patience(tool, 2), on_listener_reply, tool, NULL);
 	tool->patience = timer_new(tool->loop, on_silence, tool);
 	timer_arm(tool->patience, patience(tool, 2));
 }
