@@ -112,9 +112,9 @@ struct render {
 	const char *log;     /* socket at which routed receives the failed requests */
 	const char *map;     /* path of the map file */
 	char **trust;	     /* addresses and networks of trusted load balancers, or NULL */
-	bool proxy_protocol; /* their connections begin with a PROXY header */
-	bool closed;	     /* the gateway listens on no address */
-	int64_t head;	     /* maximum size of request headers, in bytes */
+	char **proxied; /* those of them whose connections begin with a PROXY header, or NULL */
+	bool closed;	/* the gateway listens on no address */
+	int64_t head;	/* maximum size of request headers, in bytes */
 	int64_t pool;
 	int64_t connections; /* limit per namespace and per client address */
 };

@@ -120,8 +120,6 @@ static int write_when_changed(struct routed *routed, const char *path, char *tex
 
 static struct render render_of(const struct routed *routed)
 {
-	const struct route_trust *trust = routed->table->trust;
-
 	return (struct render){
 		.http = routed->config->gateway_http,
 		.https = routed->table->https ? routed->https : NULL,
@@ -133,8 +131,7 @@ static struct render render_of(const struct routed *routed)
 		.log = routed->log_socket,
 		.map = routed->map_path,
 		.trust = routed->trust,
-		.proxy_protocol =
-			routed->config->proxy_protocol || (trust && trust->proxy_protocol),
+		.proxied = routed->proxied,
 		.closed = routed->table->state == GATEWAY_REMOVED,
 		.head = routed->config->head,
 		.pool = routed->config->pool,
@@ -414,15 +411,25 @@ char *prepare_settings_error(const struct routed *routed)
 	return NULL;
 }
 
+static void add_trusted(struct routed *routed, char *const *networks, bool proxy_protocol)
+{
+	for (char *const *network = networks; network && *network; network++) {
+		strv_push_unique(&routed->trust, xstrdup(*network));
+		if (proxy_protocol)
+			strv_push_unique(&routed->proxied, xstrdup(*network));
+	}
+}
+
 static void apply_settings(struct routed *routed)
 {
 	const struct route_trust *trust = routed->table->trust;
 	struct render render;
 
-	strv_free(routed->trust);
-	routed->trust = strv_copy(trust ? trust->networks : NULL);
-	for (char **network = routed->config->trust; network && *network; network++)
-		strv_push_unique(&routed->trust, xstrdup(*network));
+	strv_free(steal(routed->trust));
+	strv_free(steal(routed->proxied));
+	if (trust)
+		add_trusted(routed, trust->networks, trust->proxy_protocol);
+	add_trusted(routed, routed->config->trust, routed->config->proxy_protocol);
 	render = render_of(routed);
 	routed->table->settings = render_settings(routed->table, &render);
 }

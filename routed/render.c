@@ -152,16 +152,23 @@ static void render_tables(struct strbuf *out)
 			 "\tstick-table type ipv6 size 100k expire 10m store conn_cur\n\n");
 }
 
-static void render_trusted(struct strbuf *out, const struct render *render)
+static void render_sources(struct strbuf *out, const char *name, char *const *networks)
 {
-	for (size_t i = 0; render->trust[i]; i++) {
+	for (size_t i = 0; networks[i]; i++) {
 		if (i % NETWORKS_PER_LINE == 0)
-			strbuf_printf(out, "%s\tacl trusted src", i ? "\n" : "");
-		strbuf_printf(out, " %s", render->trust[i]);
+			strbuf_printf(out, "%s\tacl %s src", i ? "\n" : "", name);
+		strbuf_printf(out, " %s", networks[i]);
 	}
 	strbuf_puts(out, "\n");
-	if (render->proxy_protocol)
-		strbuf_puts(out, "\ttcp-request connection expect-proxy layer4 if trusted\n");
+}
+
+static void render_trusted(struct strbuf *out, const struct render *render)
+{
+	render_sources(out, "trusted", render->trust);
+	if (!render->proxied)
+		return;
+	render_sources(out, "proxied", render->proxied);
+	strbuf_puts(out, "\ttcp-request connection expect-proxy layer4 if proxied\n");
 }
 
 #define IF_PROXIED " if { fc_rcvd_proxy } { fc_dst_port gt 0 } !trusted\n"
@@ -171,7 +178,7 @@ static void render_trusted(struct strbuf *out, const struct render *render)
  * follow all rules for connections. */
 static void render_proxied(struct strbuf *out, const struct render *render)
 {
-	if (!render->proxy_protocol || !render_trusts(render))
+	if (!render->proxied)
 		return;
 	strbuf_printf(out,
 		      "\ttcp-request session track-sc1 src table clients" IF_PROXIED

@@ -134,21 +134,24 @@ void rules_render_moved(struct strbuf *out)
 	rule_if(out, HAS(FLAG_MOVED), "redirect location " TEXT "%[pathq] code 308");
 }
 
+#define UNLESS_KEPT " unless { srv_name,strcmp(txn.server) eq 0 }\n"
+
 /* The cookie is named after the service, because several can share a host, and its value stands
- * for the instance. HAProxy cannot compute the name that it looks for, so it tries every cookie. */
+ * for the instance. HAProxy cannot compute the name that it looks for, so it tries every cookie.
+ * A shared cache must not give the cookie to other visitors. */
 static void keep_instance(struct strbuf *out, const struct render *render)
 {
-	strbuf_printf(
-		out,
-		RULE
-		"set-var(txn.backend) be_name\n" RULE
-		"unset-var(txn.server) unless { req.cook(),concat(@,txn.backend),"
-		"map_str(%s,-),set-var(txn.server) -m len gt 1 }\n"
-		"\thttp-response add-header set-cookie \"ployz-"
-		"%%[var(txn.to),field(3,|),field(1,/,2),sha2(256),hex,lower,bytes(0,8)]="
-		"%%[srv_name,field(1," ROLE_SEPARATOR "),sha2(256),hex,lower,bytes(0,%d)]; "
-		"Path=/; HttpOnly; SameSite=Lax\" unless { srv_name,strcmp(txn.server) eq 0 }\n",
-		render->map, STICKY_HASH_LENGTH);
+	strbuf_printf(out,
+		      RULE "set-var(txn.backend) be_name\n" RULE
+			   "unset-var(txn.server) unless { req.cook(),concat(@,txn.backend),"
+			   "map_str(%s,-),set-var(txn.server) -m len gt 1 }\n"
+			   "\thttp-response add-header set-cookie \"ployz-"
+			   "%%[var(txn.to),field(3,|),field(1,/,2),sha2(256),hex,lower,bytes(0,8)]="
+			   "%%[srv_name,field(1," ROLE_SEPARATOR
+			   "),sha2(256),hex,lower,bytes(0,%d)]; "
+			   "Path=/; HttpOnly; SameSite=Lax\"" UNLESS_KEPT
+			   "\thttp-response add-header cache-control private" UNLESS_KEPT,
+		      render->map, STICKY_HASH_LENGTH);
 }
 
 /* The types leave out text/event-stream, because compression can delay an event. */

@@ -17,6 +17,14 @@ static enum gateway_state state_of(const struct view *view, const struct member 
 	return GATEWAY_READY;
 }
 
+static bool is_any_ready(const struct view *view)
+{
+	for (struct map_item *i = NULL; (i = map_next(&view->members, i));)
+		if (state_of(view, ((const struct view_item *)i->value)->object) == GATEWAY_READY)
+			return true;
+	return false;
+}
+
 void state_apply(struct table *table, const struct view *view, const char *machine)
 {
 	_cleanup_free_ char *subject = subject_make(SUBJECT_TRUST, NULL, NULL);
@@ -25,6 +33,10 @@ void state_apply(struct table *table, const struct view *view, const char *machi
 
 	if (self)
 		table->state = (int)state_of(view, self);
+	/* The visitors have nowhere else to go. */
+	if (self && table->state == GATEWAY_UNREADY && self->life_cycle != MACHINE_JOINING &&
+	    !is_any_ready(view))
+		table->state = GATEWAY_READY;
 	if (trust)
 		table->trust = codec_copy(&route_trust_schema, trust->object);
 }

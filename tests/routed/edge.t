@@ -124,6 +124,7 @@ routed_start || bail "$(cat "$work/routed.log")"
 within 30 is_applied shop || bail "$(cat "$work/routed.log")"
 claim shop shop.test safe.test passed.test new.test "tcp/$port"
 label 1 eu
+label 5 asia
 for number in 2 3 4; do
 	label $number eu
 	serve $number
@@ -141,6 +142,10 @@ for row in draining=503 disabled=200 compute=200; do
 	record region.eu "{\"name\":\"eu\",\"role\":\"${row%=*}\"}"
 	is "$(health)" "${row#*=}" "region $row"
 done
+label 5 eu
+record region.eu '{"name":"eu","role":"draining"}'
+is "$(health)" 200 'the gateways do not all leave together'
+record region.eu '{"name":"eu","role":"compute"}'
 is "$(reloads)" "$before" 'all without a reload'
 
 # --- settings
@@ -189,6 +194,8 @@ is "$(health) $(balanced 11 http://shop.test/client)" '503 127.0.0.9 http' 'the 
 restart_with '--gateway-connections 2'
 ok 'the limit of connections applies to the client in the header' perl -MIO::Select -MIO::Socket::INET -e \
 	'exit !IO::Select->new(map { IO::Socket::INET->new($ARGV[0]) or die } 1 .. 4)->can_read(5)' "127.0.0.11:$front"
+restart_with '--gateway-trust 127.0.0.78'
+is "$(ask /client --interface 127.0.0.78 -H 'X-Forwarded-For: 192.0.2.1')" '192.0.2.1, 127.0.0.78 http' "the machine's own proxy needs no header"
 record gateway.trust '{}'
 is "$(forwarded)" "$BALANCER http" 'an empty list ends the trust'
 restart_with "--gateway-trust $BALANCER --gateway-proxy-protocol"
@@ -209,10 +216,11 @@ is "$(ask /text --compressed | cksum) $(ask /text | cksum)" "$(cksum <"$work/tex
 unlike "$(ask /events -i --compressed)" 'content-encoding|set-cookie' 'an event stream is not'
 deploy '"sticky":true'
 like "$(ask / -i)" '^set-cookie: ployz-[0-9a-f]{8}=[0-9a-f]{16}; Path=/; HttpOnly' 'a new visitor gets a cookie'
+like "$(ask / -i)" '^cache-control: private' 'which no shared cache may keep'
 first=$(ask / -c "$work/jar")
 cookie="Cookie: a=; b=0123456789abcdef; $(awk '/ployz-/ { print $6 "=" $7 }' "$work/jar"); c=d"
 is "$(used -H "$cookie") $(used -H 'Cookie: a=b')" "$first 234" 'which keeps only that visitor on one instance'
-unlike "$(ask /text -i --compressed -H "$cookie")" 'set-cookie|content-encoding' 'and is not sent again'
+unlike "$(ask /text -i --compressed -H "$cookie")" 'set-cookie|content-encoding|private' 'and is not sent again'
 deploy '"sticky":true,"compress":true'
 is "$(used -H "$cookie") $(ask /text -i --compressed | grep -c '^content-encoding')" "$first 1" 'a route can have both'
 others=$(echo 234 | tr -d "$first")
