@@ -95,6 +95,18 @@ int address_try_bind(const struct address *address, int type)
 	return ntohs(bound.sin6_port);
 }
 
+int address_connect(const struct address *address)
+{
+	_cleanup_close_ int fd =
+		socket(address->socket.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+
+	if (fd < 0 ||
+	    (connect(fd, (const struct sockaddr *)&address->socket, address->length) < 0 &&
+	     errno != EINPROGRESS))
+		return -errno;
+	return fd_steal(&fd);
+}
+
 char *address_format(const struct address *address)
 {
 	char host[INET6_ADDRSTRLEN] = "", service[8] = "";
@@ -227,6 +239,16 @@ char *prefix_text(const struct prefix *prefix)
 
 	return xasprintf("%s/%d", inet_ntop(prefix->family, prefix->bytes, host, sizeof(host)),
 			 prefix->bits);
+}
+
+bool prefix_contains(const struct prefix *outer, const struct prefix *inner)
+{
+	struct prefix widened;
+
+	return outer->bits <= inner->bits &&
+	       prefix_set(&widened, inner->family, inner->bytes,
+			  prefix_address_bytes(inner->family), outer->bits) == 0 &&
+	       prefix_equal(outer, &widened);
 }
 
 bool prefix_equal(const struct prefix *a, const struct prefix *b)

@@ -27,6 +27,8 @@ int address_parse_listen(const char *text, int default_port, struct address *ret
 /* Binds a socket of `type` and closes it again, to test whether the address is available. Returns
  * the port that was bound, or a negative errno. */
 int address_try_bind(const struct address *address, int type);
+/* Begins a connection without blocking. Returns the stream socket, or a negative errno. */
+int address_connect(const struct address *address);
 /* Returns ADDRESS:PORT as a string that the caller frees. */
 char *address_format(const struct address *address);
 bool address_equal(const struct address *a, const struct address *b);
@@ -68,6 +70,7 @@ uint32_t prefix_ipv4(const struct prefix *prefix);
 /* Returns ADDRESS/LENGTH as a string that the caller frees. */
 char *prefix_text(const struct prefix *prefix);
 bool prefix_equal(const struct prefix *a, const struct prefix *b);
+bool prefix_contains(const struct prefix *outer, const struct prefix *inner);
 /* Returns the size of an address of this family, or 0 for an unknown family. */
 size_t prefix_address_bytes(int family);
 

@@ -2,7 +2,7 @@
  * volumes to other machines. */
 #include "ployzctl/cluster/drain.h"
 #include "ployzctl/cluster/spares.h"
-#include "ployzctl/gateway/hosts.h"
+#include "ployzctl/gateway/gateway.h"
 
 static const struct config_row drain_rows[] = {
 	{ "all", CONFIG_BOOL, offsetof(struct drain_options, all), NULL, NULL,
@@ -234,9 +234,7 @@ static int run(struct drain *drain, const char *region, const char *subject,
 	if (region)
 		name_stores(drain);
 	if (drain->relocation.from)
-		hosts_warn(ctl, drain->relocation.from,
-			   "before you remove the machine, change the DNS records, and wait for "
-			   "their TTL");
+		confirm_leaving(ctl, drain->relocation.from);
 	if (options->no_move || !drain->relocation.from)
 		return EXIT_DONE;
 	fflush(stdout);

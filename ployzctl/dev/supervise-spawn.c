@@ -111,7 +111,6 @@ int supervise_connect(const char *at, bool unix_socket)
 {
 	struct address address = { .length = sizeof(struct sockaddr_un) };
 	struct sockaddr_un *un = (struct sockaddr_un *)&address.socket;
-	_cleanup_close_ int fd = -1;
 
 	if (unix_socket) {
 		un->sun_family = AF_UNIX;
@@ -121,11 +120,5 @@ int supervise_connect(const char *at, bool unix_socket)
 	} else if (address_parse(at, ADDRESS_PORT_REQUIRED, &address) < 0) {
 		return -EINVAL;
 	}
-	fd = socket(address.socket.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (fd < 0)
-		return -errno;
-	if (connect(fd, (struct sockaddr *)&address.socket, address.length) == 0 ||
-	    errno == EINPROGRESS)
-		return fd_steal(&fd);
-	return -errno;
+	return address_connect(&address);
 }

@@ -82,9 +82,11 @@ void status_check_hosts(const struct status *status, struct problem_list *proble
 				    next_step_new("replace that address in the DNS records"),
 				    "%s, which %s and accepts no visitors", text, why);
 		else if (text)
-			problem_add(notes, PROBLEM_HOST_MISDIRECTED, OBJECT_OF(machine),
-				    next_step_new("unless the machine returns, replace that "
-						  "address in the DNS records"),
-				    "%s, which %s", text, why);
+			problem_add(
+				notes, PROBLEM_HOST_MISDIRECTED, OBJECT_OF(machine),
+				next_step_new(
+					"unless visitors will be served at that address, replace "
+					"it in the DNS records"),
+				"%s, which %s", text, why);
 	}
 }

@@ -1,5 +1,6 @@
 /* Polls the gateways until each has made a change that does not come with a commit. */
 #include "ployzctl/gateway/gateway.h"
+#include "ployzctl/gateway/hosts.h"
 
 #define ANSWER_USEC (3 * 1000000ULL)
 #define REPEAT_USEC 100000ULL
@@ -141,4 +142,39 @@ int confirm_settings(struct ployzctl *ctl, int64_t sequence)
 							    .sequence = sequence };
 
 	return confirm(&c);
+}
+
+static void take_last_state(const struct stream_entry *entry, void *target)
+{
+	int64_t *sequence = target;
+
+	if (subject_match(SUBJECT_MEMBER, entry->subject, NULL, NULL) ||
+	    subject_match(SUBJECT_REGION, entry->subject, NULL, NULL))
+		*sequence = (int64_t)entry->sequence;
+}
+
+void confirm_leaving(struct ployzctl *ctl, char *const *machines)
+{
+	_cleanup_(confirming_clear) struct confirming c = { .ctl = ctl, .extent = CONFIRM_SERVED };
+	const struct snapshot_tap tap = { take_last_state, &c.sequence, true };
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = hosts_read(ctl, &tap);
+	const uint64_t deadline_usec = boot_now_usec() + ANSWER_USEC;
+
+	if (!snapshot)
+		return;
+	hosts_warn_in(snapshot, machines,
+		      "before you remove the machine, change the DNS records, and wait for "
+		      "their TTL");
+	for (char *const *machine = machines; *machine; machine++) {
+		const struct machine_facts *facts = snapshot_machine_facts(snapshot, *machine);
+
+		if (facts && strv_contains(facts->features, feature_name(FEATURE_EDGE)))
+			strv_push(&c.waiting, xstrdup(*machine));
+	}
+	while (c.waiting && ask_gateways(&c) == 0)
+		if (!c.waiting || boot_now_usec() >= deadline_usec ||
+		    await_pause(ctl, REPEAT_USEC) < 0)
+			break;
+	for (char **lack = c.lacks; lack && *lack; lack++)
+		terminal_line(stderr, "warning: a balancer may still use %s; " NEXT_STATUS, *lack);
 }

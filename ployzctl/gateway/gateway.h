@@ -33,6 +33,8 @@ int confirm_gateways(struct ployzctl *ctl, const char *ns, enum confirm_extent e
 		     confirm_judge_fn judge, const void *wanted);
 /* The same for the settings that the entry at this sequence of the intent has changed. */
 int confirm_settings(struct ployzctl *ctl, int64_t sequence);
+/* Warns of each way in which visitors may still come to these draining machines. */
+void confirm_leaving(struct ployzctl *ctl, char *const *machines);
 
 /* --- obtain.c */
 

@@ -157,12 +157,8 @@ static bool accepts(const char *text, int port)
 
 	if (address_parse(text, port, &address) < 0)
 		return false;
-	wait.fd = fd =
-		socket(address.socket.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (fd < 0 || (connect(fd, (struct sockaddr *)&address.socket, address.length) < 0 &&
-		       errno != EINPROGRESS))
-		return false;
-	return poll(&wait, 1, CONNECT_MS) == 1 && wait.revents == POLLOUT;
+	wait.fd = fd = address_connect(&address);
+	return fd >= 0 && poll(&wait, 1, CONNECT_MS) == 1 && wait.revents == POLLOUT;
 }
 
 bool hosts_are_refused(const struct host_addresses *addresses, const struct snapshot *snapshot,
@@ -191,22 +187,23 @@ void hosts_warn_of_unanswered(const struct host_addresses *addresses)
 			      addresses->unanswered);
 }
 
-void hosts_warn(struct ployzctl *ctl, char *const *machines, const char *step)
+struct snapshot *hosts_read(struct ployzctl *ctl, const struct snapshot_tap *tap)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
-	_cleanup_(host_addresses_clear) struct host_addresses addresses = { 0 };
-	_cleanup_(strv_freep) char **all = NULL;
+	struct snapshot *snapshot = NULL;
 
 	fflush(stdout);
-	if (snapshot_read_tapped(ctl, REQUEST_USEC, &(struct snapshot_tap){ .quiet = true },
-				 &snapshot, &failure) < 0) {
-		if (failure.message)
-			terminal_line(stderr, "warning: cannot check the hosts: %s",
-				      failure.message);
-		return;
-	}
-	all = snapshot_machines(snapshot);
+	if (snapshot_read_tapped(ctl, REQUEST_USEC, tap, &snapshot, &failure) < 0 &&
+	    failure.message)
+		terminal_line(stderr, "warning: cannot check the hosts: %s", failure.message);
+	return snapshot;
+}
+
+void hosts_warn_in(const struct snapshot *snapshot, char *const *machines, const char *step)
+{
+	_cleanup_(host_addresses_clear) struct host_addresses addresses = { 0 };
+	_cleanup_(strv_freep) char **all = snapshot_machines(snapshot);
+
 	hosts_look_up(snapshot, &addresses);
 	for (char *const *word = machines ? machines : all; word && *word; word++) {
 		const struct member *member = snapshot_member(snapshot, *word);
@@ -217,4 +214,13 @@ void hosts_warn(struct ployzctl *ctl, char *const *machines, const char *step)
 			terminal_line(stderr, "warning: %s; %s", text, step);
 	}
 	hosts_warn_of_unanswered(&addresses);
+}
+
+void hosts_warn(struct ployzctl *ctl, char *const *machines, const char *step)
+{
+	_cleanup_(snapshot_freep) struct snapshot *snapshot =
+		hosts_read(ctl, &(struct snapshot_tap){ .quiet = true });
+
+	if (snapshot)
+		hosts_warn_in(snapshot, machines, step);
 }

@@ -29,5 +29,8 @@ void hosts_warn_of_unanswered(const struct host_addresses *addresses);
 /* Prints a warning with this step for each of the machines, or of all if that is NULL, to which a
  * host resolves. */
 void hosts_warn(struct ployzctl *ctl, char *const *machines, const char *step);
+/* The two steps of hosts_warn(). The first returns NULL after a warning. */
+struct snapshot *hosts_read(struct ployzctl *ctl, const struct snapshot_tap *tap);
+void hosts_warn_in(const struct snapshot *snapshot, char *const *machines, const char *step);
 
 #endif

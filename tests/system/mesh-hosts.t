@@ -29,9 +29,11 @@ like "$(on m1 risk m2 2>&1)" "^warning: $named" 'risk names the host'
 unlike "$(on m1 risk m1 2>&1)" resolves '  but not for another machine'
 like "$(on m1 machine drain m2 2>&1)" "^warning: $named" 'a drain names it'
 ok '  and doctor afterwards' doctor_notes 'is draining'
+unlike "$(on m1 machine drain m2 2>&1)" 'gateway' 'the gateway confirms the drain'
 on m1 machine activate m2 >"$work/out" 2>&1 || bail "cannot activate m2: $(cat "$work/out")"
 fault kill m2 >/dev/null
 ok 'doctor names the host of a dead machine' within 30 doctor_notes 'does not answer'
+like "$(on m1 machine drain m2 --no-move 2>&1)" 'the gateway of machine m2 does not answer' 'a drain reports a silent gateway'
 like "$(on m1 machine rm m2 --force --yes 2>&1)" "^warning: $named" 'the removal names it'
 on m1 doctor >"$work/out" 2>&1
 is $? 1 '  and doctor fails afterwards'
