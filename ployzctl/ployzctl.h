@@ -315,6 +315,7 @@ struct snapshot {
 	size_t n_regions;
 	struct alert **alerts; /* sorted by name; excludes removed alerts */
 	size_t n_alerts;
+	struct route_trust *trust; /* may be NULL */
 	struct machine_facts **machine_facts;
 	size_t n_machine_facts;
 	struct snapshot_facts *instances; /* excludes the facts of removed members */

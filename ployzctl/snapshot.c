@@ -1,6 +1,7 @@
 /* Reads the last entry of each subject of PLOYZ_INTENT and PLOYZ_FACTS, from the store or else from
  * the local mirrors. */
 #include "lib/model/alert.h"
+#include "lib/model/trust.h"
 #include "ployzctl/ployzctl.h"
 
 void *snapshot_decode(const struct codec_schema *schema, const struct stream_entry *entry,
@@ -66,6 +67,9 @@ static void take_entry(const struct stream_entry *entry, void *target)
 		take_member(snapshot, entry);
 	} else if (subject_match(SUBJECT_ALERT, entry->subject, NULL, NULL)) {
 		take_alert(snapshot, entry);
+	} else if (subject_match(SUBJECT_TRUST, entry->subject, NULL, NULL)) {
+		route_trust_free(snapshot->trust);
+		snapshot->trust = snapshot_decode(&route_trust_schema, entry, &snapshot->errors);
 	} else if (subject_match(SUBJECT_REGION, entry->subject, NULL, NULL)) {
 		object = snapshot_decode(&region_schema, entry, &snapshot->errors);
 		if (object)
@@ -138,6 +142,7 @@ void snapshot_clear(struct snapshot *snapshot)
 		instances_free(snapshot->instances[i].list);
 	for (size_t i = 0; i < snapshot->n_alerts; i++)
 		alert_free(snapshot->alerts[i]);
+	route_trust_free(snapshot->trust);
 	free(snapshot->alerts);
 	free(snapshot->heads);
 	free(snapshot->members);

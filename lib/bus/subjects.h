@@ -41,10 +41,10 @@ enum subject_id {
 #undef MESSAGE
 	SUBJECT_COUNT,
 };
-/* The records of machines and operators, which the restore of an older log keeps. */
+/* The records of machines, operators and proxies, which the restore of an older log keeps. */
 #define SUBJECTS_OF_ACCESS                                                      \
 	SUBJECT_MEMBER, SUBJECT_MACHINE_NAME, SUBJECT_SUBNET, SUBJECT_OPERATOR, \
-		SUBJECT_INVITE_RECORD, SUBJECT_PASSWORD
+		SUBJECT_INVITE_RECORD, SUBJECT_PASSWORD, SUBJECT_TRUST
 
 struct subject {
 	const char *pattern;

@@ -5,6 +5,7 @@
 #include "lib/codec/codec.h"
 
 #define TRUST_NETWORKS_MAX 512
+#define TRUST_USER "`route trust`" /* in messages about the feature that it needs */
 
 /* ployz.v1.intent.gateway.trust, and the request leased.route.trust */
 struct route_trust {

@@ -1,5 +1,6 @@
 /* Refuses a new machine that lacks a feature which a committed revision uses. Its gateway and its
  * agentd would ignore that part of the revision. */
+#include "lib/model/trust.h"
 #include "meshd/join/join.h"
 
 struct eligibility {
@@ -21,23 +22,37 @@ void eligibility_free(struct eligibility *eligibility)
 	free(eligibility);
 }
 
-/* A head that cannot be decoded is served by no machine, so it does not prevent a join. */
-static void on_head(const struct stream_entry *entry, void *userdata)
+static void require(struct eligibility *eligibility, char *const *features, const char *user)
 {
-	struct eligibility *eligibility = userdata;
-	_cleanup_(head_freep) struct head *head = NULL;
-	_cleanup_(strv_freep) char **missing = NULL;
+	_cleanup_(strv_freep) char **missing =
+		features_missing(features, eligibility->request->features);
 
-	if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT, (void **)&head,
-			NULL) < 0)
-		return;
-	missing = features_missing(head->features, eligibility->request->features);
 	if (missing)
 		failure_set(
 			&eligibility->failure, FAILURE_REFUSED,
 			"install the cluster's version of Ployz on that machine, and join again",
-			"cannot admit machine %s: it lacks feature %s, which namespace %s uses",
-			eligibility->request->name, missing[0], head->ns);
+			"cannot admit machine %s: it lacks feature %s, which %s uses",
+			eligibility->request->name, missing[0], user);
+}
+
+/* An entry that cannot be decoded is served by no machine, so it does not prevent a join. */
+static void on_entry(const struct stream_entry *entry, void *userdata)
+{
+	_cleanup_(route_trust_freep) struct route_trust *trust = NULL;
+	_cleanup_(head_freep) struct head *head = NULL;
+	_cleanup_free_ char *user = NULL;
+
+	if (subject_match(SUBJECT_TRUST, entry->subject, NULL, NULL)) {
+		if (codec_parse(&route_trust_schema, entry->data, entry->size, CODEC_LENIENT,
+				(void **)&trust, NULL) == 0 &&
+		    strv_count(trust->networks))
+			require(userdata, (char *[]){ (char *)feature_name(FEATURE_EDGE), NULL },
+				TRUST_USER);
+	} else if (codec_parse(&head_schema, entry->data, entry->size, CODEC_LENIENT,
+			       (void **)&head, NULL) == 0) {
+		user = xasprintf("namespace %s", head->ns);
+		require(userdata, head->features, user);
+	}
 }
 
 static void on_live(_unused_ uint64_t sequence, void *userdata)
@@ -69,13 +84,14 @@ static void on_end(void *userdata)
 struct eligibility *eligibility_check(struct bus *bus, const struct admit_request *request,
 				      eligibility_fn fn, void *userdata)
 {
-	static const struct stream_follow_ops ops = { .entry = on_head,
+	static const struct stream_follow_ops ops = { .entry = on_entry,
 						      .live = on_live,
 						      .lost = on_lost };
 	_cleanup_(strv_freep) char **missing =
 		features_missing(features_supported, request->features);
 	_cleanup_free_ char *heads = subject_filter(SUBJECT_NAMESPACE);
-	const char *const filters[] = { heads, NULL };
+	_cleanup_free_ char *trust = subject_filter(SUBJECT_TRUST);
+	const char *const filters[] = { heads, trust, NULL };
 	const struct stream_follow_options options = {
 		.domain = STORE_DOMAIN,
 		.stream = STREAM_INTENT,

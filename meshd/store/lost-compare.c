@@ -69,6 +69,8 @@ static char *record_of(const char *subject)
 		if (subject_match(kinds[i].subject, subject, &a, &b))
 			return xasprintf("%s %s%s%s", kinds[i].kind, a, b ? "/" : "", b ? b : "");
 	}
+	if (subject_match(SUBJECT_TRUST, subject, NULL, NULL))
+		return xstrdup("the trusted proxies");
 	return xstrdup(subject_match(SUBJECT_PASSWORD, subject, NULL, NULL) ? "the bus password"
 									    : subject);
 }

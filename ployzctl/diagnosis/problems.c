@@ -1,4 +1,5 @@
 /* Derives the list of problems from the data that `ployzctl status` has gathered (pure). */
+#include "lib/model/trust.h"
 #include "lib/model/risk.h"
 #include "ployzctl/access/access.h"
 #include "lib/daemon/check.h"
@@ -127,6 +128,8 @@ static void feature_problems(const struct status *status, struct problem_list *p
 	_cleanup_(pairs_free) struct pairs needs = { NULL, 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
+	if (snapshot->trust && strv_count(snapshot->trust->networks))
+		pairs_add(&needs, feature_name(FEATURE_EDGE), TRUST_USER);
 	for (size_t i = 0; i < snapshot->n_heads; i++) {
 		const struct head *head = snapshot->heads[i].head;
 		_cleanup_free_ char *user = xasprintf("namespace %s", head->ns);

@@ -1,9 +1,11 @@
 /* `ployzctl route trust`: shows or sets the proxies that all gateways trust. */
 #include "lib/model/trust.h"
+#include "lib/base/address.h"
 #include "lib/model/policy.h"
 #include "ployzctl/gateway/gateway.h"
 
 #define NEXT_HELP "run `ployzctl route trust --help`"
+#define NEXT_NARROW "name only the addresses of the proxies"
 
 struct trust_options {
 	bool proxy_protocol, none;
@@ -14,6 +16,7 @@ static const struct config_row trust_rows[] = {
 	  "require the PROXY protocol on their connections", 0, 0 },
 	{ "none", CONFIG_BOOL, offsetof(struct trust_options, none), NULL, NULL, "empty the list",
 	  0, 0 },
+	OPTION_YES(" before a proxy or the PROXY protocol is dropped"),
 	CONFIG_END,
 };
 const struct verb_options options_route_trust = { trust_rows, sizeof(struct trust_options), NULL };
@@ -43,6 +46,90 @@ static int show(struct ployzctl *ctl)
 		trust = codec_new(&route_trust_schema);
 	print_trust(ctl, trust);
 	return EXIT_DONE;
+}
+
+static bool contains(const char *network, const char *other)
+{
+	struct prefix outer, inner;
+
+	return network && other && prefix_parse_masked(network, &outer) >= 0 &&
+	       prefix_parse_masked(other, &inner) >= 0 && prefix_contains(&outer, &inner);
+}
+
+static bool contains_endpoint(const char *network, const struct machine_facts *facts)
+{
+	for (size_t i = 0; facts && facts->endpoints && facts->endpoints[i]; i++) {
+		_cleanup_free_ char *host = NULL;
+		int64_t port = 0;
+
+		if (address_split(facts->endpoints[i], ADDRESS_PORT_REQUIRED, &host, &port) == 0 &&
+		    contains(network, host))
+			return true;
+	}
+	return false;
+}
+
+static int check_network(const struct snapshot *snapshot, const char *network, bool proxy_protocol)
+{
+	if (contains(network, "0.0.0.0/0") || contains(network, "::ffff:0:0/96"))
+		return session_refuse(FAILURE_INVALID, NEXT_NARROW,
+				      "cannot trust %s: every visitor could claim any address",
+				      network);
+	for (size_t i = 0; i < snapshot->n_members; i++) {
+		const struct member *member = snapshot->members[i];
+
+		if (member->life_cycle == MACHINE_REMOVED)
+			continue;
+		if (contains(network, member->subnet) || contains(member->subnet, network))
+			return session_refuse(FAILURE_INVALID, NEXT_NARROW,
+					      "cannot trust %s: containers in %s could claim any "
+					      "address",
+					      network, member->subnet);
+		if (proxy_protocol &&
+		    contains_endpoint(network, snapshot_machine_facts(snapshot, member->id)))
+			return session_refuse(FAILURE_INVALID, NEXT_NARROW,
+					      "cannot require the PROXY protocol from %s: machine "
+					      "%s is in that network, and does not send it",
+					      network, member->id);
+	}
+	return EXIT_DONE;
+}
+
+/* Returns what the new list takes away (borrowed), or NULL. */
+static const char *dropped(const struct route_trust *old, const struct route_trust *trust)
+{
+	for (size_t i = 0; old && old->networks && old->networks[i]; i++) {
+		bool kept = false;
+
+		for (char **network = trust->networks; !kept && *network; network++)
+			kept = contains(*network, old->networks[i]);
+		if (!kept)
+			return old->networks[i];
+	}
+	return old && old->proxy_protocol && !trust->proxy_protocol ? "the PROXY protocol" : NULL;
+}
+
+/* Returns 0, or an exit code after printing an error. */
+static int check(struct ployzctl *ctl, const struct route_trust *trust)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
+	_cleanup_free_ char *question = NULL, *what = NULL;
+	const char *loss = NULL;
+	int code = features_require(ctl, FEATURE_EDGE, "route trust");
+
+	if (code)
+		return code;
+	if (snapshot_read(ctl, &snapshot, &failure) < 0)
+		return await_report(ctl, &failure);
+	for (char **network = trust->networks; !code && *network; network++)
+		code = check_network(snapshot, *network, trust->proxy_protocol);
+	loss = dropped(snapshot->trust, trust);
+	if (code || !loss)
+		return code;
+	question = xasprintf("This replaces the whole setting, and drops %s. Continue?", loss);
+	what = xasprintf("drop %s from the trusted proxies", loss);
+	return session_confirm(ctl->options.yes, question, what, &code) ? EXIT_DONE : code;
 }
 
 static int change(struct ployzctl *ctl, const struct route_trust *trust)
@@ -78,6 +165,8 @@ int verb_route_trust(struct ployzctl *ctl, const struct command *command)
 		return session_refuse(FAILURE_INVALID, NEXT_HELP,
 				      "cannot set the trusted proxies: %s", failure.message);
 	code = session_open(ctl);
+	if (!code && *command->words)
+		code = check(ctl, &trust);
 	if (code)
 		return code;
 	return options->none || *command->words ? change(ctl, &trust) : show(ctl);
