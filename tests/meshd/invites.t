@@ -118,6 +118,10 @@ key=$(guest key)
 admit mooooooooooo older "$key"
 like "$out" '"REFUSED".*it lacks feature secret-seal, which namespace shop uses' 'a machine that lacks a feature in use is refused'
 as leased append ployz.v1.intent.namespace.shop '{"namespace":"shop","revision":2}' any >/dev/null
+as leased append ployz.v1.intent.gateway.trust '{"networks":["192.0.2.1"]}' any >/dev/null
+admit mooooooooooo older "$key"
+like "$out" '"REFUSED".*it lacks feature edge, which .route trust. uses' 'also if the trusted proxies need it'
+as leased append ployz.v1.intent.gateway.trust '{}' any >/dev/null
 admit mooooooooooo older "$key"
 like "$out" '"ok":.*"id":"mooooooooooo"' 'the same token admits it when no namespace uses the feature'
 
