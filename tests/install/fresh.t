@@ -1,6 +1,6 @@
 #!/bin/sh
 # From the client archive to HTTPS in three commands, on Debian 12, 13 and testing with one package file. The registry,
-# the CA and the CA's resolver run in the workstation's network.
+# the CA and the CA's resolver run in the workstation's network. The first server is behind 1:1 NAT.
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/install/install.sh
@@ -69,6 +69,7 @@ services_start() {
 LAB_BARE=yes lab_begin
 workstation_start
 server m1 12
+put_behind_nat m1
 server m2 13
 server m3 testing
 account m1 admin NOPASSWD:ALL
@@ -135,16 +136,23 @@ like "$code $err" 'cannot add admin@m1: cannot use 10.101.0.0/16 for containers'
 is "$(packages | grep ' installed$' | diff "$work/packages" -)$(ctl context ls | grep shop)" '' '  whose new packages are removed'
 on m1 ip address del 10.101.3.3/32 dev lo
 
-# --- the three commands; dpkg was interrupted on m3
+# --- the three commands; apt is locked, and dpkg was interrupted on m3
 
 cp "$home"/client/ployz_*.deb "$(lab_root m3)/root/ployz.deb"
 on m3 dpkg --unpack /root/ployz.deb >"$work/out" 2>&1 || bail "$(cat "$work/out")"
+lock_apt m1 cache/apt/archives/lock
+lock_apt m2 lib/apt/lists/lock
+lock_apt m3 lib/dpkg/lock-frontend
 before=$(logins)
 # shellcheck disable=SC2086 # a list of hosts
 run counted init shop $HOSTS --region eu --zone a
 exits 0 'init creates the cluster' || bail 'there is no cluster'
 like "$out" '^the store runs on m1, m., m., and tolerates the loss of one' '  with three stores'
 is "$(logins)" "$(for count in $before; do echo $((count + 1)); done | xargs)" '  and logs in to each host once'
+for machine in $MEMBERS; do
+	ok "  and has waited for apt on $machine" on "$machine" test -e /run/apt-waited
+done
+like "$err" '^admin@m1: another program is using apt; waiting' '  which it says'
 must 'acme set' counted acme set --email ops@shop.example --directory https://ca.example:14000/dir --ca ca.pem
 must 'deploy' counted deploy -f compose.yaml
 is "$(status_from 10.9.0.1 /)" 200 'HTTPS answers' && lab_count commands "$(wc -l <"$work/commands")"

@@ -21,6 +21,32 @@ give_ipv6() {
 	on "$1" ip address add "fd09::${1#m}/64" dev eth0 nodad || bail "$1 takes no IPv6 address"
 }
 
+# put_behind_nat MACHINE: machine mN gets 10.9.0.10N, which no other one reaches, and 10.9.0.N is translated to that.
+# The local route only answers ARP.
+put_behind_nat() {
+	nat_public=10.9.0.${1#m} nat_private=10.9.0.10${1#m}
+	on "$1" ip -batch - <<-END || bail "$1 takes no private address"
+	address del $nat_public/24 dev eth0
+	address add $nat_private/24 dev eth0
+	route add local $nat_public dev lo
+	END
+	nsenter --target "$(lab_pid "$1/init")" --net nft -f - <<-END || bail "cannot translate the address of $1"
+	table ip provider {
+		chain private { type filter hook prerouting priority raw; iifname eth0 ip daddr $nat_private drop; }
+		chain inbound { type nat hook prerouting priority -110; ip daddr $nat_public dnat to $nat_private; }
+		chain outbound { type nat hook postrouting priority 90; oifname eth0 snat to $nat_public; }
+	}
+	END
+}
+
+# lock_apt MACHINE LOCK: holds /var/LOCK until an installation has failed to get it, and then creates /run/apt-waited.
+lock_apt() {
+	cp tests/lib/hold-lock "$(lab_root "$1")/root/"
+	on "$1" systemd-run --quiet sh -c "/root/hold-lock /var/$2 >/run/apt-locked &
+		until grep -qs 'Could not get lock' /tmp/*/apt.log; do sleep 0.2; done; touch /run/apt-waited" &&
+		within 30 on "$1" grep locked /run/apt-locked || bail "cannot lock apt on $1"
+}
+
 # ann COMMAND…: runs the command on the workstation.
 ann() {
 	on m4 setpriv --reuid ann --regid ann --init-groups env -C /home/ann HOME=/home/ann USER=ann "$@" </dev/null
