@@ -137,6 +137,7 @@ struct mesh {
 	char *written;		  /* the text last written to peers.json, or NULL */
 	struct map contacts;	  /* machine → struct contact */
 	char **endpoints;	  /* this machine's own endpoints */
+	char **published;	  /* the same with its secondary addresses, for its facts */
 	char *reflexive;	  /* this machine's address as other machines see it, or NULL */
 	struct failure error;	  /* the device's current error, if any */
 

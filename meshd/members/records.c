@@ -124,7 +124,7 @@ static struct plan_machine describe(const struct meshd *meshd, const char *subne
 		.overlay = meshd->mesh ? meshd->mesh->overlay : NULL,
 		.bus_key = meshd->keys.bus,
 		.seat = meshd->has_store,
-		.endpoints = meshd->mesh ? meshd->mesh->endpoints : NULL,
+		.endpoints = meshd->mesh ? meshd->mesh->published : NULL,
 		.cpus = meshd->cpus,
 		.memory = meshd->memory,
 		.generation = meshd->marker->generation,

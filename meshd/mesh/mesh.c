@@ -76,11 +76,14 @@ static void save(struct mesh *mesh)
 
 static void find_endpoints(struct mesh *mesh, const struct links *links)
 {
-	char **endpoints =
-		endpoints_find(links, (int)mesh->meshd->config->wireguard_port, mesh->reflexive);
-	_cleanup_free_ char *was = strv_join(mesh->endpoints, " ");
-	_cleanup_free_ char *is = strv_join(endpoints, " ");
+	const int port = (int)mesh->meshd->config->wireguard_port;
+	char **endpoints = endpoints_find(links, port, mesh->reflexive);
+	char **published = endpoints_with_secondary(endpoints, links, port);
+	_cleanup_free_ char *was = strv_join(mesh->published, " ");
+	_cleanup_free_ char *is = strv_join(published, " ");
 
+	strv_free(mesh->published);
+	mesh->published = published;
 	strv_free(mesh->endpoints);
 	mesh->endpoints = endpoints;
 	if (streq(was, is))
@@ -352,6 +355,7 @@ void mesh_free(struct mesh *mesh)
 	wireguard_key_clear(&mesh->private_key);
 	failure_clear(&mesh->error);
 	strv_free(mesh->endpoints);
+	strv_free(mesh->published);
 	free(mesh->reflexive);
 	free(mesh->public_key);
 	free(mesh->overlay);

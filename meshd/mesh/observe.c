@@ -269,7 +269,7 @@ static void on_reflexive(_unused_ const char *machine, _unused_ const struct fai
 		mesh->asking = NULL;
 		return;
 	}
-	if (!endpoint || strv_contains(mesh->endpoints, endpoint) ||
+	if (!endpoint || strv_contains(mesh->published, endpoint) ||
 	    address_parse(endpoint, 0, &address) < 0 || !endpoint_is_usable(&address))
 		return;
 	log_info("machine %s sees this machine's address as %s", machine, endpoint);

@@ -112,22 +112,35 @@ static void add(char ***endpoints, char *endpoint)
 		strv_push(endpoints, endpoint);
 }
 
+static void add_local(char ***endpoints, const struct links *links, int port, bool secondary)
+{
+	for (enum kind kind = PRIVATE; kind < UNUSABLE; kind++)
+		for (size_t i = 0; i < links->n_addresses; i++) {
+			const struct local_address *address = &links->addresses[i];
+
+			if (address->secondary == secondary && uplink_of(links, address) &&
+			    kind_of(address->prefix.family, address->prefix.bytes) == kind)
+				add(endpoints, endpoint_text(&address->prefix, port));
+		}
+}
+
 char **endpoints_find(const struct links *links, int port, const char *reflexive)
 {
 	char **endpoints = NULL;
 	struct address address;
 
-	for (enum kind kind = PRIVATE; kind < UNUSABLE; kind++)
-		for (size_t i = 0; i < links->n_addresses; i++) {
-			const struct prefix *prefix = &links->addresses[i].prefix;
-
-			if (uplink_of(links, &links->addresses[i]) &&
-			    kind_of(prefix->family, prefix->bytes) == kind)
-				add(&endpoints, endpoint_text(prefix, port));
-		}
+	add_local(&endpoints, links, port, false);
 	if (reflexive && address_parse(reflexive, 0, &address) == 0 && endpoint_is_usable(&address))
 		add(&endpoints, xstrdup(reflexive));
 	return endpoints;
+}
+
+char **endpoints_with_secondary(char *const *endpoints, const struct links *links, int port)
+{
+	char **all = strv_copy(endpoints);
+
+	add_local(&all, links, port, true);
+	return all;
 }
 
 char **endpoints_select(char *const *endpoints, size_t max)

@@ -100,6 +100,10 @@ static int on_address(const struct nlmsghdr *header, void *userdata)
 	mnl_attr_parse(header, sizeof(*message), on_address_value, &raw);
 	/* On a point-to-point link, IFA_ADDRESS is the address of the other end. */
 	attr = raw.local ? raw.local : raw.address;
+	/* IFA_F_SECONDARY of IPv4 and IFA_F_TEMPORARY of IPv6 are the same bit. */
+	address.secondary = message->ifa_family == AF_INET && (raw.flags & IFA_F_SECONDARY);
+	if (address.secondary)
+		raw.flags &= ~(uint32_t)IFA_F_SECONDARY;
 	address.stable = !(raw.flags & (IFA_F_TEMPORARY | IFA_F_DEPRECATED | IFA_F_TENTATIVE |
 					IFA_F_DADFAILED));
 	if (attr && prefix_set(&address.prefix, message->ifa_family, mnl_attr_get_payload(attr),

@@ -162,8 +162,9 @@ struct local_link {
 struct local_address {
 	int link;
 	struct prefix prefix;
-	int network; /* prefix length of its network */
-	bool stable; /* not temporary, deprecated or tentative */
+	int network;	/* prefix length of its network */
+	bool stable;	/* not temporary, deprecated or tentative */
+	bool secondary; /* IPv4: the link has an earlier address in the same network */
 };
 struct mesh_route {
 	struct prefix to;
@@ -197,6 +198,9 @@ bool endpoint_is_usable(const struct address *address);
 /* Returns this machine's endpoints (address:port), private addresses first. `reflexive` (may be
  * NULL) is the address that other machines see. The caller owns the list. */
 char **endpoints_find(const struct links *links, int port, const char *reflexive);
+/* Returns `endpoints`, followed by the secondary addresses, which endpoints_find() omits because
+ * they may move to another machine. The caller owns the list. */
+char **endpoints_with_secondary(char *const *endpoints, const struct links *links, int port);
 /* Returns at most `max` endpoints, taken from both ends of the list so that private and public
  * addresses are included. The caller owns the list. */
 char **endpoints_select(char *const *endpoints, size_t max);

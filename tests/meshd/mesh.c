@@ -3,7 +3,7 @@
 #include "tests/tap.h"
 
 /* --- endpoints. Links in text: `name[/kind][<master][:mtu][-]=address[?],address …`; `-`: it is
- * down; `?`: the address is temporary. */
+ * down; `?`: the address is temporary; `+` in its place: it is secondary. */
 
 static void read_addresses(struct links *links, int index, char *text)
 {
@@ -11,13 +11,14 @@ static void read_addresses(struct links *links, int index, char *text)
 
 	for (char **at = list; at && *at; at++) {
 		struct local_address *address = array_add(links->addresses, links->n_addresses);
-		char *mark = strchr(*at, '?');
+		char *mark = strpbrk(*at, "?+");
 
+		address->secondary = mark && *mark == '+';
 		if (mark)
 			*mark = '\0';
 		address->link = index;
 		address->network = strchr(*at, ':') ? 64 : 24;
-		address->stable = !mark;
+		address->stable = !mark || address->secondary;
 		if (prefix_parse(*at, &address->prefix) < 0)
 			abort();
 	}
@@ -119,6 +120,19 @@ static const struct {
 	{ "", "10.0.0.1:1", NULL },
 	{ "", NULL, NULL },
 };
+
+static void test_secondary(void)
+{
+	_cleanup_(links_clear) struct links links = read_links(
+		"eth0=10.0.0.2,10.0.0.9+,198.51.100.7 docker0/bridge=172.17.0.1,172.17.0.2+");
+	_cleanup_(strv_freep) char **own = endpoints_find(&links, 1, "203.0.113.5:2");
+	_cleanup_(strv_freep) char **all = endpoints_with_secondary(own, &links, 1);
+	_cleanup_free_ char *own_text = strv_join(own, " "), *all_text = strv_join(all, " ");
+
+	is(own_text, "10.0.0.2:1 198.51.100.7:1 203.0.113.5:2", "a token has no secondary address");
+	is(all_text, "10.0.0.2:1 198.51.100.7:1 203.0.113.5:2 10.0.0.9:1",
+	   "the facts have it last");
+}
 
 static void test_endpoints(void)
 {
@@ -525,6 +539,7 @@ static void test_run(const struct run *run)
 int main(void)
 {
 	test_endpoints();
+	test_secondary();
 	test_peers();
 	for (size_t i = 0; i < ARRAY_SIZE(runs); i++)
 		test_run(&runs[i]);
