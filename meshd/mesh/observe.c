@@ -161,6 +161,16 @@ static void probe_path(struct mesh *mesh, struct contact *contact, uint64_t now)
 		echo_send(mesh->echo, &contact->overlay, now, size);
 }
 
+static bool has_endpoint(const struct mesh *mesh, const struct contact *contact)
+{
+	const struct mesh_peer *peer = NULL;
+
+	if (contact->endpoint.length || contact->trying)
+		return true;
+	peer = mesh_peers_find(mesh->peers, contact->machine);
+	return peer && peer->endpoint;
+}
+
 static void tick(void *userdata)
 {
 	struct mesh *mesh = userdata;
@@ -173,7 +183,7 @@ static void tick(void *userdata)
 		if (reach_lost(&contact->reach, now, late))
 			now_unreachable(mesh, contact);
 		probe_path(mesh, contact, now);
-		if (!reach_due(&contact->reach, now))
+		if (!reach_due(&contact->reach, now) || !has_endpoint(mesh, contact))
 			continue;
 		contact->reach.asked = now;
 		echo_send(mesh->echo, &contact->overlay, now, 0);

@@ -330,10 +330,11 @@ void mesh_device(const struct mesh_peers *peers, const struct wireguard_key *pri
 			continue;
 		peer = array_add(ret->peers, ret->n_peers);
 		peer->key = key;
-		peer->keepalive = MESH_KEEPALIVE;
 		if (from->endpoint && (address_parse(from->endpoint, 0, &peer->endpoint) < 0 ||
 				       !endpoint_is_usable(&peer->endpoint)))
 			peer->endpoint.length = 0;
+		/* wireguard-go logs an error for each packet to a peer without an endpoint. */
+		peer->keepalive = peer->endpoint.length ? MESH_KEEPALIVE : 0;
 		overlay_of(&key, array_add(peer->allowed, peer->n_allowed));
 		if (from->subnet && prefix_parse(from->subnet, &subnet) == 0)
 			*array_add(peer->allowed, peer->n_allowed) = subnet;
