@@ -58,6 +58,8 @@ void store_config_remove(const struct meshd_config *config);
  * errno after logging the reason. */
 int store_config_remotes(const struct meshd_config *config, const struct quorum_note *note,
 			 const char *machine);
+/* Tells run-server that the store is being migrated now. Logs a failure. */
+void store_config_mark_migration(const struct meshd_config *config);
 
 /* Follows the member records, if this machine has a store. Returns 0, or a negative errno after
  * logging the reason. */

@@ -5,6 +5,7 @@
 
 #include <grp.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #define CONFIG_FILE_MAX (8u << 20) /* the file for 200 machines takes 2 MiB */
@@ -99,6 +100,16 @@ int store_config_remotes(const struct meshd_config *config, const struct quorum_
 	_cleanup_free_ char *text = render_remotes(note->current, machine, note->near);
 
 	return write_changed(path, text, NULL);
+}
+
+/* The time is that of the wall clock, because the servers' units hide /proc/uptime. */
+void store_config_mark_migration(const struct meshd_config *config)
+{
+	_cleanup_free_ char *path =
+		xasprintf("%s/" REMOTES_DIRECTORY "/migrating", config->daemon.run);
+	_cleanup_free_ char *text = xasprintf("%lld\n", (long long)time(NULL));
+
+	write_changed(path, text, NULL);
 }
 
 static void remove_file(const char *path)

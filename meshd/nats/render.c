@@ -217,7 +217,7 @@ char *render_bus(const struct render_bus *bus)
 	file_store(&out);
 	strbuf_puts(&out, "}\n");
 	/* The server tries the stores in turn, and logs only every 250th failed attempt. */
-	strbuf_puts(&out, "reconnect_error_reports: 250\n");
+	strbuf_puts(&out, "connect_error_reports: 250\nreconnect_error_reports: 250\n");
 	remotes(&out, bus, "100ms");
 	accounts_begin(&out, bus->machine, NULL);
 	for (size_t i = 0; i < bus->n_users; i++) {

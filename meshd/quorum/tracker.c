@@ -215,6 +215,8 @@ int tracker_update(struct tracker *tracker, struct quorum_note *note, struct fai
 			   note->coordinator, (long long)note->next->generation);
 	quorum_note_free(tracker->note);
 	tracker->note = note;
+	if (note->next)
+		store_config_mark_migration(meshd->config);
 	tracker->switched &= coordinates(tracker);
 	if (adopted || reranked)
 		uplink_noted(tracker->uplink);
@@ -381,6 +383,8 @@ static void on_tick(void *userdata)
 		tracker_apply(tracker);
 	tracker_server_runs(tracker);
 	expire(tracker, now);
+	if (tracker->note->next)
+		store_config_mark_migration(meshd->config);
 	uplink_tick(tracker->uplink);
 	if (!meshd->mesh || tracker->syncing || failure_is_set(&meshd->excluded))
 		return;

@@ -51,6 +51,7 @@ static const char *const bus_golden =
 	"\tstore_dir: \"/var/lib/ployz/\\\"bus\\\"\"\n"
 	"\tmax_file_store: 1610612736\n"
 	"}\n"
+	"connect_error_reports: 250\n"
 	"reconnect_error_reports: 250\n"
 	"leafnodes {\n"
 	"\treconnect: \"100ms\"\n"
