@@ -27,6 +27,12 @@ logins() {
 	done | xargs
 }
 
+# nats-server and wireguard-go state the level only in the text.
+journal_errors() { # journal_errors MACHINE
+	on "$1" journalctl --quiet --priority=err --unit='ployz*' 2>&1
+	on "$1" journalctl --quiet --unit='ployz*' | grep -E '\[(ERR|FTL)\]|ERROR:'
+}
+
 # fetch ADDRESS PATH [CURL-OPTION…]
 fetch() {
 	fetch_address=$1 fetch_path=$2
@@ -163,6 +169,7 @@ for machine in $MEMBERS; do
 		"$machine serves it over both families" && systems=$((systems + 1))
 	is "$(nats_version "$machine")" "$(on m1 /usr/lib/ployz/nats-server --version)" "  and runs the package's newer nats-server"
 	is "$(lab_failed "$machine")" '' '  and has no failed unit'
+	is "$(journal_errors "$machine")" '' '  and no error in the journal'
 	diag "$(on "$machine" sh -c '. /etc/os-release; echo "$PRETTY_NAME"')"
 done
 lab_count systems $systems
@@ -182,6 +189,12 @@ run ctl init other ssh://root@m2
 like "$code $err" 'cannot add root@m2: it belongs to cluster shop; ' 'a member is refused for another cluster'
 run ctl upgrade run
 is "$code $(echo "$out" | grep -c 'up to date')" '0 3' 'upgrade run reaches the machines as init did'
+on m2 ip address add 10.9.0.202/24 dev eth0
+name shop.example 10.9.0.202 m4
+ok 'risk names a host that resolves to a floating address' within 60 \
+	eval 'ctl risk m2 2>&1 | grep "host shop.example resolves to machine .*(10.9.0.202)"'
+on m3 systemctl stop ployz-store
+ok 'a store that stops is an error in the journal' within 60 eval 'journal_errors m1 | grep "connect to route"'
 must 'a machine reboots' lab_reboot m3
 ok '  and serves, although it has no IPv6 address now' within 120 eval '[ "$(status_from 10.9.0.3 /)" = 200 ]'
 

@@ -42,8 +42,10 @@ put_behind_nat() {
 # lock_apt MACHINE LOCK: holds /var/LOCK until an installation has failed to get it, and then creates /run/apt-waited.
 lock_apt() {
 	cp tests/lib/hold-lock "$(lab_root "$1")/root/"
+	# lslocks cannot name a file whose inode number has changed in the overlay.
+	on "$1" rm -f "/var/$2"
 	on "$1" systemd-run --quiet sh -c "/root/hold-lock /var/$2 >/run/apt-locked &
-		until grep -qs 'Could not get lock' /tmp/*/apt.log; do sleep 0.2; done; touch /run/apt-waited" &&
+		until grep -qs -e 'Could not get lock' -e 'locked by' /tmp/*/apt.log; do sleep 0.2; done; touch /run/apt-waited" &&
 		within 30 on "$1" grep locked /run/apt-locked || bail "cannot lock apt on $1"
 }
 
