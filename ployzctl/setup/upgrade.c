@@ -88,6 +88,26 @@ static int check_health(struct ployzctl *ctl, const struct health_target *target
 	return quorum_is_whole(ctl, target, CURRENT_FOR_USEC, failure);
 }
 
+/* Fails if a nats-server of the machine reports an error. check_health() finds a silent store. */
+static int check_servers(struct ployzctl *ctl, const struct health_target *target,
+			 struct failure *failure)
+{
+	const char *machine = target->machine;
+	_cleanup_json_ json_t *status = NULL;
+	const json_t *problem = NULL;
+	size_t i = 0;
+
+	await_status(ctl, machine, "meshd", REQUEST_USEC, &status);
+	json_array_foreach (json_object_get(status, "problems"), i, problem)
+		if (streq(json_string_value(json_object_get(problem, "kind")),
+			  problem_kind_name(PROBLEM_SERVER_ERROR)))
+			return failure_set(failure, FAILURE_FAILED, "run `ployzctl doctor`",
+					   "cannot continue the upgrade: on machine %s, %s",
+					   machine,
+					   json_string_value(json_object_get(problem, "what")));
+	return 0;
+}
+
 /* --- the stages of one machine; each sets host->failure if it fails */
 
 static void start_action(struct remote *remote, struct host *host, const char *stage,
@@ -135,9 +155,17 @@ static void install(struct remote *remote, struct host *host)
 
 static void verify(struct remote *remote, struct host *host)
 {
+	const struct quorum *quorum = remote->plan->current;
+	int r = 0;
+
 	remote_stage(host, "verify");
-	if (health_await(remote->ctl, check_health, host->machine, REMOTE_QUORUM_USEC,
-			 &host->failure) >= 0)
+	r = health_await(remote->ctl, check_health, host->machine, REMOTE_QUORUM_USEC,
+			 &host->failure);
+	/* The restart of one store can make another one catch up. */
+	for (size_t i = 0; r >= 0 && quorum_seat(quorum, host->machine) && i < quorum->n_seats; i++)
+		r = health_await(remote->ctl, check_servers, quorum->seats[i].machine,
+				 REMOTE_QUORUM_USEC, &host->failure);
+	if (r >= 0)
 		host->result = "upgraded";
 }
 
