@@ -193,7 +193,7 @@ on m2 ip address add 10.9.0.202/24 dev eth0
 name shop.example 10.9.0.202 m4
 ok 'risk names a host that resolves to a floating address' within 60 \
 	eval 'ctl risk m2 2>&1 | grep "host shop.example resolves to machine .*(10.9.0.202)"'
-on m3 systemctl stop ployz-store
+on m3 systemctl --quiet stop ployz-store
 ok 'a store that stops is an error in the journal' within 60 eval 'journal_errors m1 | grep "connect to route"'
 must 'a machine reboots' lab_reboot m3
 ok '  and serves, although it has no IPv6 address now' within 120 eval '[ "$(status_from 10.9.0.3 /)" = 200 ]'
