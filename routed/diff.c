@@ -2,6 +2,8 @@
 #include "routed/haproxy.h"
 
 #define SLOT_LETTERS POOL_LETTERS "s"
+/* The reload of a draining gateway waits at most this long for a backend that holds requests. */
+#define HOLD_WAIT_S 30
 
 void diff_clear(struct diff *diff)
 {
@@ -278,6 +280,47 @@ static void open_servers(const struct table *table, const struct actual *actual,
 	}
 }
 
+/* Returns the backend in which HAProxy holds requests for this route and its port, or NULL. */
+static const char *holding_backend(const struct actual *actual, const struct table_route *route)
+{
+	_cleanup_free_ char *key = table_map_key(route), *owner = NULL, *port = NULL;
+	const char *value = map_get(&actual->map, key);
+	_cleanup_(strv_freep) char **parts = value ? strv_split(value, "|") : NULL;
+	const struct actual_server *hold;
+
+	if (strv_count(parts) != 3 || !strspn(value, POOL_LETTERS))
+		return NULL;
+	hold = actual_server(actual, parts[0], HOLD_SERVER);
+	if (!hold || hold->state != SERVER_READY)
+		return NULL;
+	owner = xasprintf("%s/", parts[2]);
+	port = xasprintf("%s/%s/%s/", route->ns, route->service, route->port);
+	return str_starts(owner, port) ? hold->backend : NULL;
+}
+
+/* An option such as `sticky` moves a route to another backend, but a held request cannot follow it.
+ * The former backend therefore gets the new servers too; see serves_held(). */
+static void open_for_held(const struct table *table, const struct map *names,
+			  const struct actual *actual, struct diff *diff)
+{
+	_cleanup_(map_clear_borrowed) struct map opened = MAP_INIT;
+
+	for (size_t i = 0; i < table->n_routes; i++) {
+		struct table_backend *backend = table_backend(table, table->routes[i].owner);
+		const char *former;
+
+		if (!backend || backend->kind != KIND_HTTP || backend->passthrough)
+			continue;
+		former = holding_backend(actual, &table->routes[i]);
+		if (!former || map_get(names, former) || map_put(&opened, former, backend))
+			continue;
+		for (size_t j = 0; j < backend->n_servers; j++)
+			if (server_is_open(&backend->servers[j]))
+				open_server(diff, actual, former, &backend->servers[j], ROLE_PLAIN,
+					    backend);
+	}
+}
+
 /* Whether a map value points to a service in the same namespace as `owner`. */
 static bool is_of_namespace(const char *value, const char *owner)
 {
@@ -393,6 +436,25 @@ static bool is_wanted(const struct table_backend *backend, const struct actual_s
 	return false;
 }
 
+/* Whether held requests may still need this server of a backend that has left the table. */
+static bool serves_held(const struct table *table, const struct actual *actual,
+			const struct actual_server *server)
+{
+	const struct actual_server *hold = actual_server(actual, server->backend, HOLD_SERVER);
+
+	if (!hold || !is_used(hold))
+		return false;
+	for (size_t i = 0; i < table->n_backends; i++)
+		for (size_t j = 0; j < table->backends[i].n_servers; j++) {
+			const struct table_server *wanted = &table->backends[i].servers[j];
+
+			if (server_is_open(wanted) && streq(wanted->instance, server->instance) &&
+			    streq(wanted->address, server->address))
+				return true;
+		}
+	return false;
+}
+
 /* TCP retransmits for about 15 minutes, and HAProxy waits minutes for a response. Closing the
  * connections to a lost machine lets clients fail sooner. */
 static bool is_lost(const struct table_backend *backend, const char *instance)
@@ -413,7 +475,7 @@ static void close_servers(const struct table *table, const struct map *names,
 		const struct actual_server *server = &actual->servers[i];
 		const struct table_backend *backend = map_get(names, server->backend);
 
-		if (backend && is_wanted(backend, server))
+		if (backend ? is_wanted(backend, server) : serves_held(table, actual, server))
 			continue;
 		if (is_hold(server)) {
 			if (server->state == SERVER_READY)
@@ -448,6 +510,19 @@ bool diff_changes_settings(const struct table *table, const struct actual *actua
 	return table->settings && !actual_has_backend(actual, table->settings);
 }
 
+/* Held requests would stay in the old process, which gets no new servers. */
+static bool drain_waits(const struct table *table, const struct actual *actual)
+{
+	for (size_t i = 0; table->state == GATEWAY_DRAINING && i < actual->n_servers; i++) {
+		const struct actual_server *server = &actual->servers[i];
+
+		if (is_hold(server) && server->state == SERVER_READY &&
+		    server->changed_s < HOLD_WAIT_S)
+			return true;
+	}
+	return false;
+}
+
 /* Requests a reload if the frontends or the rules must change. */
 static void change_frontends(const struct table *table, const struct actual *actual,
 			     struct diff *diff)
@@ -466,7 +541,7 @@ static void change_frontends(const struct table *table, const struct actual *act
 			reload(diff, xstrdup("its configuration has no rules for route options"));
 	if (!actual_has_backend(actual, HAS_FAILURE_LOG))
 		reload(diff, xstrdup("its configuration does not log failed requests"));
-	if (diff_changes_settings(table, actual))
+	if (diff_changes_settings(table, actual) && !drain_waits(table, actual))
 		reload(diff, xstrdup(table->state == GATEWAY_REMOVED
 					     ? "this machine was removed, and stops listening"
 					     : "its settings have changed"));
@@ -489,6 +564,7 @@ void diff_make(const struct table *table, const struct actual *actual, const cha
 
 	table_name_backends(table, &names);
 	open_servers(table, actual, ret);
+	open_for_held(table, &names, actual, ret);
 	ret->n_opening = ret->n_commands;
 	change_map(table, actual, map, ret);
 	close_servers(table, &names, actual, ret);

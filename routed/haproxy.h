@@ -113,6 +113,7 @@ struct render {
 	const char *map;     /* path of the map file */
 	char **trust;	     /* addresses and networks of trusted load balancers, or NULL */
 	char **proxied; /* those of them whose connections begin with a PROXY header, or NULL */
+	bool draining;	/* clients must connect again for each request */
 	bool closed;	/* the gateway listens on no address */
 	int64_t head;	/* maximum size of request headers, in bytes */
 	int64_t pool;

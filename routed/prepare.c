@@ -132,6 +132,7 @@ static struct render render_of(const struct routed *routed)
 		.map = routed->map_path,
 		.trust = routed->trust,
 		.proxied = routed->proxied,
+		.draining = routed->table->state == GATEWAY_DRAINING,
 		.closed = routed->table->state == GATEWAY_REMOVED,
 		.head = routed->config->head,
 		.pool = routed->config->pool,

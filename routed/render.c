@@ -258,8 +258,6 @@ static void render_http_log(struct strbuf *out, const struct render *render, boo
 		strbuf_puts(out, "\toption dontlog-normal\n");
 }
 
-#define TLS_BIND " ssl crt-list %s strict-sni alpn h2,http/1.1"
-
 /* An abstract socket has no permissions. Its name is therefore not predictable, and the frontend
  * trusts only a PROXY header that has the token. */
 static char *inner_socket(const struct render *render)
@@ -269,19 +267,21 @@ static char *inner_socket(const struct render *render)
 	return xasprintf("abns@ployz-%.32s", hash);
 }
 
+/* A draining gateway prefers HTTP/1.1, because no rule can end a connection with HTTP/2. */
 static void render_https(struct strbuf *out, const struct table *table, const struct render *render)
 {
 	_cleanup_free_ char *inner = table->passthrough ? inner_socket(render) : NULL;
-	_cleanup_free_ char *tls = xasprintf(TLS_BIND, render->list);
+	_cleanup_free_ char *tls = xasprintf(" ssl crt-list %s strict-sni alpn %s", render->list,
+					     render->draining ? "http/1.1,h2" : "h2,http/1.1");
 
 	for (char **bind = render->https; !inner && *bind; bind++)
 		render_bind(out, render, *bind, tls);
 	if (inner)
 		strbuf_printf(out,
-			      "\tbind %s name inner accept-proxy" TLS_BIND "\n"
+			      "\tbind %s name inner accept-proxy%s\n"
 			      "\ttcp-request session reject if { so_name inner } "
 			      "!{ fc_pp_unique_id -m str %s }\n",
-			      inner, render->list, render->token);
+			      inner, tls, render->token);
 	strbuf_puts(out, "\tacl secure dst_port");
 	render_https_ports(out, render);
 	strbuf_puts(out, "\n");
@@ -369,6 +369,11 @@ static void render_gateway(struct strbuf *out, const struct table *table,
 		render_https(out, table, render);
 	render_http_log(out, render, table->access_log);
 	render_health(out, render);
+	/* A balancer or a DNS record moves only new connections to another gateway. */
+	if (render->draining)
+		strbuf_puts(
+			out,
+			"\thttp-after-response set-header connection close if { status ge 200 }\n");
 	rules_render(out, render);
 	strbuf_printf(out,
 		      "\nbackend " SUCCESSOR " from common\n"

@@ -128,7 +128,7 @@ struct routed {
 	uint64_t master_until;		/* CLOCK_BOOTTIME: the master may restart until then */
 	uint64_t reload_until;		/* CLOCK_BOOTTIME: reload deadline, or time of the retry */
 	int64_t reloads;		/* number of reloads that this process requested */
-	bool postponed;			/* the commands of the diff wait for the reload */
+	bool postponed;			/* only the opening commands precede the reload */
 	char *reload_error;		/* why the last reload failed, or NULL */
 	const char *reload_step;	/* the next step with which it ends, or NULL */
 	char *proxy_error;		/* why the last session failed, or NULL */

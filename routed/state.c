@@ -10,10 +10,12 @@ static enum gateway_state state_of(const struct view *view, const struct member 
 
 	if (self->life_cycle == MACHINE_REMOVED)
 		return GATEWAY_REMOVED;
-	if (self->life_cycle == MACHINE_JOINING || self->life_cycle == MACHINE_DRAINING)
+	if (self->life_cycle == MACHINE_JOINING)
 		return GATEWAY_UNREADY;
+	if (self->life_cycle == MACHINE_DRAINING)
+		return GATEWAY_DRAINING;
 	if (region && !region->removed && region->role == REGION_DRAINING)
-		return GATEWAY_UNREADY;
+		return GATEWAY_DRAINING;
 	return GATEWAY_READY;
 }
 
@@ -34,8 +36,7 @@ void state_apply(struct table *table, const struct view *view, const char *machi
 	if (self)
 		table->state = (int)state_of(view, self);
 	/* The visitors have nowhere else to go. */
-	if (self && table->state == GATEWAY_UNREADY && self->life_cycle != MACHINE_JOINING &&
-	    !is_any_ready(view))
+	if (table->state == GATEWAY_DRAINING && !is_any_ready(view))
 		table->state = GATEWAY_READY;
 	if (trust)
 		table->trust = codec_copy(&route_trust_schema, trust->object);

@@ -317,7 +317,7 @@ static enum sync_state after_write(struct routed *routed)
 	if (routed->session_error)
 		return session_failed(routed, routed->session_error);
 	take_refusals(&routed->diff, routed->replies);
-	if (routed->diff.end < routed->diff.n_commands)
+	if (routed->diff.end < routed->diff.n_commands && !routed->postponed)
 		return send_diff(routed, SYNC_WRITING);
 	if (routed->diff.refused)
 		return proxy_failed(routed, steal(routed->diff.refused));
@@ -340,7 +340,8 @@ static enum sync_state write_diff(struct routed *routed)
 {
 	make_diff(routed);
 	routed->postponed = routed->diff.reload_first && !routed->reload_error;
-	if (routed->diff.commands && !routed->postponed)
+	/* Servers are opened before any reload, because held requests stay in the old process. */
+	if (routed->postponed ? routed->diff.n_opening : routed->diff.n_commands)
 		return send_diff(routed, SYNC_WRITING);
 	proxy_answered(routed);
 	if (routed->diff.reload)

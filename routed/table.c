@@ -5,7 +5,8 @@
 
 const char *const kind_names[] = { "http", "tcp", NULL };
 const char *const server_state_names[] = { "down", "drain", "held", "ready", NULL };
-static const char *const gateway_state_names[] = { "ready", "unready", "removed", NULL };
+static const char *const gateway_state_names[] = { "ready", "unready", "draining", "removed",
+						   NULL };
 
 static const struct codec_field server_fields[] = {
 	FIELD(struct table_server, instance, CODEC_STRING, .flags = CODEC_REQUIRED),

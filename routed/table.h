@@ -53,8 +53,9 @@ enum server_state {
 };
 enum gateway_state {
 	GATEWAY_READY,
-	GATEWAY_UNREADY, /* it serves, but load balancers should use the others */
-	GATEWAY_REMOVED, /* it does not listen */
+	GATEWAY_UNREADY,  /* it serves, but load balancers should use the others */
+	GATEWAY_DRAINING, /* unready, and it keeps no client connection after a response */
+	GATEWAY_REMOVED,  /* it does not listen */
 };
 extern const char *const kind_names[];
 extern const char *const server_state_names[];

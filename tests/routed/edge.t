@@ -18,6 +18,8 @@ secure=127.0.0.1:$(free_port)
 usual="--gateway-https $secure --certificates $work/certd"
 routed_more=$usual
 revision=0
+alike= # further options of safe.test
+instances='2 3 4'
 
 settle() {
 	is_applied shop || bail "$(applied shop; cat "$work/routed.log" "$work/haproxy.log")"
@@ -44,8 +46,8 @@ route() { # route HOST OPTIONS
 
 deploy() { # deploy OPTIONS [,ROUTE]: the options are those of shop.test.
 	revision=$((revision + 1))
-	slots=$(for n in 2 3 4; do echo "{\"slot\":$n,\"instance\":\"a$n\",\"machine\":\"m$n\"}"; done | paste -sd,)
-	commit shop "$(head_json shop $revision "$(route shop.test "$1"),$(route safe.test '"tls":"local"'),$(tcp_route "$port")${2-}" "$slots" |
+	slots=$(for n in $instances; do echo "{\"slot\":$n,\"instance\":\"a$n\",\"machine\":\"m$n\"}"; done | paste -sd,)
+	commit shop "$(head_json shop $revision "$(route shop.test "$1"),$(route safe.test "\"tls\":\"local\"$alike"),$(tcp_route "$port")${2-}" "$slots" |
 		sed 's/"slots"/"near":true,&/')"
 	settle
 }
@@ -146,7 +148,16 @@ label 5 eu
 record region.eu '{"name":"eu","role":"draining"}'
 is "$(health)" 200 'the gateways do not all leave together'
 record region.eu '{"name":"eu","role":"compute"}'
-is "$(reloads)" "$before" 'all without a reload'
+is "$(reloads)" $((before + 4)) 'only the start and the end of a drain need a reload'
+
+connections() { # prints the protocol and the number of new connections for each of two requests.
+	curl -sk --max-time 15 --connect-to "::$secure" -o /dev/null -w '%{http_version}:%{num_connects} ' 'https://safe.test/?[1-2]'
+}
+label 1 eu draining
+is "$(connections)" '1.1:1 1.1:1 ' 'a draining gateway keeps no connection'
+like "$(openssl s_client -connect "$secure" -servername safe.test -alpn h2 </dev/null 2>&1 | grep -a ^ALPN)" h2 'but accepts clients that need HTTP/2'
+label 1 eu
+is "$(connections)" '2:1 2:0 ' 'an active one keeps them again'
 
 # --- settings
 restart_with ''
@@ -240,6 +251,35 @@ is "$(used -H "$cookie")" "$first" 'the cookie outlasts a boot and a change of t
 end_pid "$(cat "$work/pid$first")"
 like "$(used -b "$work/jar")" "^[$others]\$" 'the visitor of a dead near instance moves to one far instance'
 restart_with ''
+
+# --- a stop-first deploy changes the route's backend; the first row also needs a reload
+serve 5
+label 5 eu
+is_holding() {
+	[ "$(held_retries)" -gt "$retries" ]
+}
+held_retries() {
+	haproxy_command 'show stat -1 4 -1' | awk -F, '$2 == "hold" { n += $16 } END { print n + 0 }'
+}
+for row in '5="compress":true' "${others#?}=" '5="compress":true'; do
+	for number in $instances; do
+		report "$number" stopped
+	done
+	retries=$(held_retries)
+	ask / >"$work/held" &
+	held_pid=$!
+	within 30 is_holding || bail 'the request is not held'
+	[ -n "${row#*=}" ] || label 1 eu draining # its reload must wait for the request
+	instances=${row%=*}
+	report "$instances" ready
+	options=${row#*=}
+	alike=${options:+,$options}
+	deploy "$options"
+	wait $held_pid
+	is "$(cat "$work/held")" "$instances" "a held request is served after a change to {$options}"
+done
+ok 'the former backends close their servers' within 30 eval \
+	'[ "$(haproxy_command "show stat -1 4 -1" | grep -c "^[pkzy][0-9]*,a.*,no check,")" -eq 1 ]'
 
 # --- removal
 label 1 eu removed
