@@ -12,6 +12,9 @@
 #define ANSWER_MAX_BYTES 65536
 #define TIMEOUT_MAX_S 60
 #define REDIRECTS_MAX 10 /* as at Let's Encrypt */
+#define AGREEING_ANSWERS 32
+/* From the start of the test. After the store has moved, a gateway can lag by 12 s. */
+#define AGREEMENT_USEC (20 * SECOND_USEC)
 
 struct target {
 	struct test *test;
@@ -150,6 +153,15 @@ static bool is_wrong(const struct target *target)
 	return has_answered(target) && !target->reached;
 }
 
+static int await_answers(const struct test *test)
+{
+	int r = 0;
+
+	while (r >= 0 && test->pending)
+		r = sd_event_run(test->loop, UINT64_MAX);
+	return r;
+}
+
 /* A gateway may not have the route or the account yet, so a wrong answer is requested again. */
 static int ask_all(struct test *test, uint64_t until_usec)
 {
@@ -165,11 +177,32 @@ static int ask_all(struct test *test, uint64_t until_usec)
 		for (size_t i = 0; i < test->n_targets; i++)
 			if (first || is_wrong(&test->targets[i]))
 				ask(&test->targets[i]);
-		while (r >= 0 && test->pending)
-			r = sd_event_run(test->loop, UINT64_MAX);
+		r = await_answers(test);
 		wrong = false;
 		for (size_t i = 0; i < test->n_targets; i++)
 			wrong |= is_wrong(&test->targets[i]);
+	}
+	return r;
+}
+
+/* An address may be that of a balancer, where one right answer shows only that one gateway is
+ * ready. This delays the order, but does not prevent it: a proxy may limit repeated requests. */
+static int await_agreement(struct test *test, uint64_t until_usec)
+{
+	unsigned agreeing = 0;
+	int r = 0;
+
+	while (r >= 0 && agreeing < AGREEING_ANSWERS && boot_now_usec() < until_usec) {
+		for (size_t i = 0; i < test->n_targets; i++)
+			if (has_answered(&test->targets[i]))
+				ask(&test->targets[i]);
+		r = await_answers(test);
+		agreeing++;
+		for (size_t i = 0; i < test->n_targets; i++)
+			if (is_wrong(&test->targets[i]))
+				agreeing = 0;
+		if (!agreeing)
+			usleep(REPEAT_USEC);
 	}
 	return r;
 }
@@ -232,6 +265,8 @@ static enum probe_result judge(const struct test *test)
 int probe_main(char **argv)
 {
 	_cleanup_(test_clear) struct test test = { .host = argv[0], .port = argv[1] };
+	const uint64_t begun_usec = boot_now_usec();
+	enum probe_result result = PROBE_WRONG;
 	int64_t timeout_s = 0;
 	int r = resolve(&test);
 
@@ -243,9 +278,13 @@ int probe_main(char **argv)
 	test.token = hex_random(TOKEN_BYTES);
 	test.expected = xasprintf("%s.%s", test.token, argv[2]);
 	r = ask_all(&test, boot_now_usec() + (uint64_t)timeout_s * SECOND_USEC);
+	if (r >= 0)
+		result = judge(&test);
+	if (result != PROBE_WRONG)
+		r = await_agreement(&test, begun_usec + AGREEMENT_USEC);
 	if (r < 0) {
 		printf("its name cannot be tested: %s", strerror(-r));
 		return PROBE_WRONG;
 	}
-	return (int)judge(&test);
+	return (int)result;
 }

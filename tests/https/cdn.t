@@ -16,7 +16,7 @@ cluster_dir=$lab/m1
 lab_start 1 --engine fake
 origin=$(address m1)
 outside=$(ip -o route get "$origin" | sed 's/.* src \([0-9.]*\).*/\1/')
-for name in ca shop away port ten eleven text closed; do
+for name in ca shop away port ten eleven text closed late; do
 	echo "$outside $name.example"
 done >>"$work/hosts"
 echo '::1 six.example' >>"$work/hosts"
@@ -49,6 +49,9 @@ listen proxy
 	http-request redirect location %[path]?x%[query] if { ssl_fc_sni eleven.example } !{ query -m len 10 }
 	http-request return content-type text/plain lf-string %[path,field(4,/)].print if { ssl_fc_sni ten.example eleven.example six.example }
 	http-request return status 403 content-type text/plain string private if { ssl_fc_sni text.example }
+	http-request set-var(proc.late) var(proc.late,0),add(1) if { ssl_fc_sni late.example }
+	http-request return status 404 if { ssl_fc_sni late.example } { var(proc.late) -m int 3 6 9 }
+	http-request return content-type text/plain lf-string %[path,field(4,/)].print hdr count %[var(proc.late)] if { ssl_fc_sni late.example }
 	http-request reject if { ssl_fc_sni closed.example }
 	server origin $origin:443 ssl verify none sni str(shop.example)
 END
@@ -67,6 +70,8 @@ probes away '^1:.*to another host or port$' 'so is another host'
 probes port '^1:.*to another host or port$' 'and another port'
 probes text '^1:[^(]*of this cluster \(HTTP status 403\)$' 'a wrong answer is reported without its body'
 probes closed '^1:.*and then does not answer' 'a missing answer is reported'
+probes late '^0:$' 'a gateway that lags behind a balancer does not prevent the order'
+like "$(curl -ski https://late.example/)" '^count: 42' 'which waits for 32 right answers after its last wrong one'
 
 # --- the CA is down, so the host keeps its temporary certificate
 is_temporary() {
