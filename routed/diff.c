@@ -250,6 +250,19 @@ static void open_hold(struct diff *diff, const struct actual *actual, const char
 		command(diff, xasprintf("set server %s/" HOLD_SERVER " state ready", backend));
 }
 
+static void open_backend(struct diff *diff, const struct actual *actual, const char *name,
+			 const struct table_backend *backend)
+{
+	const bool has_far = roles_have_far(backend, server_is_open);
+
+	for (size_t i = 0; i < backend->n_servers; i++)
+		if (server_is_open(&backend->servers[i]))
+			open_server(diff, actual, name, &backend->servers[i],
+				    role_of(&backend->servers[i], has_far), backend);
+	if (table_backend_holds(backend))
+		open_hold(diff, actual, name);
+}
+
 static void open_servers(const struct table *table, const struct actual *actual, struct diff *diff)
 {
 	for (size_t i = 0; i < table->n_backends; i++) {
@@ -268,56 +281,55 @@ static void open_servers(const struct table *table, const struct actual *actual,
 						   backend->owner));
 			continue;
 		}
-		for (size_t j = 0; j < backend->n_servers; j++)
-			if (server_is_open(&backend->servers[j]))
-				open_server(diff, actual, name, &backend->servers[j],
-					    role_of(&backend->servers[j], has_far), backend);
-		if (table_backend_holds(backend))
-			open_hold(diff, actual, name);
+		open_backend(diff, actual, name, backend);
 		if (has_far && !actual_has_backend(actual, HAS_ROLES))
 			reload(diff,
 			       xstrdup("its configuration cannot keep far instances in reserve"));
 	}
 }
 
-/* Returns the backend in which HAProxy holds requests for this route and its port, or NULL. */
-static const char *holding_backend(const struct actual *actual, const struct table_route *route)
+/* Returns the backend that HAProxy's map has for the route, if that is for the same port and may
+ * get its servers; otherwise NULL. The caller owns the result. */
+static char *former_backend(const struct actual *actual, const struct table_route *route)
 {
 	_cleanup_free_ char *key = table_map_key(route), *owner = NULL, *port = NULL;
 	const char *value = map_get(&actual->map, key);
 	_cleanup_(strv_freep) char **parts = value ? strv_split(value, "|") : NULL;
-	const struct actual_server *hold;
 
-	if (strv_count(parts) != 3 || !strspn(value, POOL_LETTERS))
+	if (!parts || strv_count(parts) != 3 || !strspn(parts[0], POOL_LETTERS) ||
+	    !actual_has_backend(actual, parts[0]))
 		return NULL;
-	hold = actual_server(actual, parts[0], HOLD_SERVER);
-	if (!hold || hold->state != SERVER_READY)
+	/* The requests of that backend must have passed the same guards. */
+	if ((route->options.auth || route->options.allow) &&
+	    !streq(strchr(parts[1], ':'), route->encoded))
 		return NULL;
 	owner = xasprintf("%s/", parts[2]);
 	port = xasprintf("%s/%s/%s/", route->ns, route->service, route->port);
-	return str_starts(owner, port) ? hold->backend : NULL;
+	return str_starts(owner, port) ? xstrdup(parts[0]) : NULL;
 }
 
-/* An option such as `sticky` moves a route to another backend, but a held request cannot follow it.
- * The former backend therefore gets the new servers too; see serves_held(). */
-static void open_for_held(const struct table *table, const struct map *names,
-			  const struct actual *actual, struct diff *diff)
+/* An option such as `sticky` moves a route to another backend. The former one gets the same
+ * servers, and is added to `names`, until a reload has created the new one, or if it holds
+ * requests, which cannot move; see serves_held(). */
+static void open_former(const struct table *table, const struct actual *actual, struct map *names,
+			struct diff *diff)
 {
-	_cleanup_(map_clear_borrowed) struct map opened = MAP_INIT;
-
 	for (size_t i = 0; i < table->n_routes; i++) {
-		struct table_backend *backend = table_backend(table, table->routes[i].owner);
-		const char *former;
+		const struct table_route *route = &table->routes[i];
+		struct table_backend *backend = table_backend(table, route->owner);
+		_cleanup_free_ char *former = NULL;
+		const struct actual_server *hold;
 
-		if (!backend || backend->kind != KIND_HTTP || backend->passthrough)
+		if (backend && backend->kind == KIND_HTTP && !backend->passthrough)
+			former = former_backend(actual, route);
+		if (!former || map_get(names, former))
 			continue;
-		former = holding_backend(actual, &table->routes[i]);
-		if (!former || map_get(names, former) || map_put(&opened, former, backend))
-			continue;
-		for (size_t j = 0; j < backend->n_servers; j++)
-			if (server_is_open(&backend->servers[j]))
-				open_server(diff, actual, former, &backend->servers[j], ROLE_PLAIN,
-					    backend);
+		hold = actual_server(actual, former, HOLD_SERVER);
+		if ((hold && hold->state == SERVER_READY) ||
+		    !diff_can_serve(table, actual, route)) {
+			map_put(names, former, backend);
+			open_backend(diff, actual, former, backend);
+		}
 	}
 }
 
@@ -564,7 +576,7 @@ void diff_make(const struct table *table, const struct actual *actual, const cha
 
 	table_name_backends(table, &names);
 	open_servers(table, actual, ret);
-	open_for_held(table, &names, actual, ret);
+	open_former(table, actual, &names, ret);
 	ret->n_opening = ret->n_commands;
 	change_map(table, actual, map, ret);
 	close_servers(table, &names, actual, ret);

@@ -281,6 +281,13 @@ done
 ok 'the former backends close their servers' within 30 eval \
 	'[ "$(haproxy_command "show stat -1 4 -1" | grep -c "^[pkzy][0-9]*,a.*,no check,")" -eq 1 ]'
 
+restart_with "--gateway-http 127.0.0.5:$app_port"
+alike=',"sticky":true'
+deploy '"sticky":true'
+is "$(ask / -i | grep -c ^set-cookie) $(ask /)" '0 5' 'a route keeps its former backend while the reload fails'
+restart_with ''
+like "$(ask / -i)" ^set-cookie 'and moves after the reload'
+
 # --- removal
 label 1 eu removed
 ok 'a removed machine stops listening' within 30 is_closed
