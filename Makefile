@@ -38,6 +38,7 @@
 #   make check-hosts     deploy the example hello on the newest engines and HAProxy, behind firewalls and on narrow paths
 #   make check-https     obtain and renew certificates on three machines under faults, and test the route options;
 #                        check-https-short leaves out the 1,000 certificates
+#   make check-edge      replace each machine while visitors come through a balancer and a CDN; no request may fail
 #   make check-daily     test exec, run, cp, port-forward, restart and scale on both engines, and under faults
 #   make check-unattended  run schedules, jobs, alerts and heal on three machines under faults
 #   make check-regions   send requests in two distant regions while replicas die; MINUTES= (10) must bring no alert
@@ -143,7 +144,7 @@ PARALLEL = $(if $(filter -j% --jobserver%,$(MAKEFLAGS)),,-j$(shell nproc))
 	install-client check-all check-suite check-sanitizers check-real check-release lint-new setup-gate check-volumes check-volumes-short \
 	check-hosts check-https check-https-short check-daily check-compose check-blog check-desk check-histories check-unattended \
 	check-offsite check-agents check-damage check-incidents check-ui screenshots setup-browser bench-all dist site check-install check-arm64 \
-	check-regions nats-servers node feeds-image
+	check-edge check-regions nats-servers node feeds-image
 .SECONDEXPANSION:
 .SECONDARY:
 
@@ -434,6 +435,9 @@ check-hosts: prepare-hosts
 check-https-short: export FAULTS :=
 check-https check-https-short: prepare-https-short
 	@BUILD=$(BUILD) COUNT=https tests/crash $(wildcard tests/https/*.t)
+
+check-edge: prepare-edge
+	@BUILD=$(BUILD) COUNT=edge tests/crash $(wildcard tests/edge/*.t)
 
 check-daily: prepare-daily
 	@BUILD=$(BUILD) COUNT=daily tests/crash $(wildcard tests/daily/*.t)
