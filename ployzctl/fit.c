@@ -135,6 +135,56 @@ char *fit_wrap(const char *line, size_t columns)
 	return strbuf_steal(&text);
 }
 
+/* Returns the first `mark` outside backticks and parentheses, or NULL. */
+static const char *find_mark(const char *text, const char *mark)
+{
+	for (; *text; text++) {
+		if (str_starts(text, mark))
+			return text;
+		if (*text == '`' || *text == '(')
+			text = strchr(text + 1, *text == '`' ? '`' : ')') ?: text;
+	}
+	return NULL;
+}
+
+/* Splits at the last colon that fits, or else at the first. */
+static void add_clause(char ***lines, const char *text, size_t columns)
+{
+	const char *colon = NULL;
+
+	while (text_width(text) > columns && (colon = find_mark(text, ": "))) {
+		const char *limit = text + fit_prefix(text, columns), *next = NULL;
+
+		while ((next = find_mark(colon + 1, ": ")) && next < limit)
+			colon = next;
+		strv_push(lines, xstrndup(text, (size_t)(colon + 1 - text)));
+		text = colon + 2;
+	}
+	strv_push(lines, xstrdup(text));
+}
+
+/* A bar separates the lines that a failure quotes from a container's output. */
+char **fit_clauses(const char *text, size_t columns)
+{
+	char **lines = NULL;
+
+	while (*text) {
+		const char *end = find_mark(text, "; ") ?: text + strlen(text);
+		const char *bar = find_mark(text, " | ");
+		_cleanup_free_ char *clause = NULL;
+
+		if (bar && bar < end)
+			end = bar;
+		clause = xstrndup(text, (size_t)(end - text));
+		if (str_starts(clause, "| "))
+			strv_push(&lines, steal(clause));
+		else
+			add_clause(&lines, clause, columns);
+		text = *end == ';' ? end + 2 : end + (*end == ' ');
+	}
+	return lines;
+}
+
 /* --- the terminal */
 
 size_t fit_terminal(int fd)
@@ -151,6 +201,11 @@ size_t fit_terminal(int fd)
 size_t fit_columns(const FILE *file)
 {
 	return terminal_wraps(file) ? fit_terminal(terminal_descriptor(file)) : 0;
+}
+
+bool fit_is_screen(const FILE *file)
+{
+	return terminal_wraps(file) && isatty(terminal_descriptor(file));
 }
 
 void fit_enable(bool enable)

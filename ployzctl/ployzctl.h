@@ -228,6 +228,11 @@ char *fit_take(const char **text, size_t columns);
 /* Wraps a line at word boundaries, and indents the continuation lines. The caller owns the
  * result. */
 char *fit_wrap(const char *line, size_t columns);
+/* Splits the text of a failure into its clauses, and further at colons where a clause does not fit
+ * into `columns`. A `quoted command` is never split. The caller owns the list. */
+char **fit_clauses(const char *text, size_t columns);
+/* Whether the stream is a terminal, and fitted. Scripts read no such output. */
+bool fit_is_screen(const FILE *file);
 /* Returns $COLUMNS, or else the width of the terminal at `fd`, or else 0. */
 size_t fit_terminal(int fd);
 /* Like fit_terminal, but returns 0 while fitting is disabled for the stream. */

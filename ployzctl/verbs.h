@@ -68,7 +68,8 @@ struct verb_options {
 /* Their notes for a verb that deploys. */
 #define OPTION_DEPLOY_WHY OPTION_WHY("stored with the revision")
 #define OPTION_DEPLOY_DRY_RUN OPTION_DRY_RUN("show the plan, and change nothing")
-#define OPTION_DEPLOY_VERBOSE OPTION_VERBOSE("print the duration of each phase")
+#define OPTION_DEPLOY_VERBOSE \
+	OPTION_VERBOSE("print the whole plan and progress, and the duration of each phase")
 
 /* A command line that agrees with its verb's row. */
 struct command {

@@ -122,6 +122,10 @@ static void on_routes(struct bus_call *call, void *request, void *userdata)
 	list->applied = routed->applied.watermark;
 	list->stale_since = stale ? time_format(stale) : NULL;
 	list->proxy_error = routed_proxy_error(routed);
+	if (routed->config->gateway_http)
+		list->http = xstrdup(routed->config->gateway_http[0]);
+	if (routed->https)
+		list->https = xstrdup(routed->https[0]);
 	if (diff_changes_settings(routed->table, &routed->actual))
 		list->settings_error = xstrdup(routed->reload_error);
 	for (size_t i = 0; i < routed->table->n_routes; i++)

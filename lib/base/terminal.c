@@ -1,8 +1,14 @@
-/* Escapes control characters in text and in everything written to stdout and stderr. */
+/* Escapes control characters in text and in everything written to stdout and stderr, and shows
+ * the status line. */
 #include "lib/base/terminal.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdatomic.h>
 #include <stdlib.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "lib/base/file.h"
@@ -168,6 +174,133 @@ char *terminal_text(const char *text)
 	return terminal_escape(words ?: source);
 }
 
+/* --- the status line */
+
+#define STATUS_AFTER_USEC (3 * 1000000ULL)
+#define STATUS_REDRAW_USEC 1000000ULL
+#define STATUS_COLUMNS 80 /* if the terminal states no width */
+#define ERASE_LINE "\r\x1b[K"
+#define ERASE_BELOW "\x1b[J"
+
+/* Any thread may write a log line. */
+static struct {
+	char *activity; /* NULL: disabled */
+	uint64_t begun_usec;
+	_Atomic uint64_t output_usec;
+	atomic_bool drawn;
+	atomic_bool line_is_open; /* the cursor's line has other output */
+} status;
+
+bool terminal_animates(void)
+{
+	const char *term = getenv("TERM");
+
+	return isatty(STDERR_FILENO) && !getenv("NO_COLOR") && term && !streq(term, "dumb");
+}
+
+/* The reader of a pipe, such as a pager, may be using the terminal. */
+void terminal_status_enable(const char *activity)
+{
+	struct stat output;
+
+	free(steal(status.activity));
+	if (!activity || !isatty(STDERR_FILENO) || fstat(STDOUT_FILENO, &output) < 0 ||
+	    S_ISFIFO(output.st_mode) || S_ISSOCK(output.st_mode))
+		return;
+	status.activity = terminal_escape(activity);
+	status.output_usec = status.begun_usec = boot_now_usec();
+}
+
+void terminal_status_set(const char *format, ...)
+{
+	_cleanup_free_ char *text = NULL, *safe = NULL;
+	va_list args;
+
+	if (!status.activity)
+		return;
+	va_start(args, format);
+	text = xvasprintf(format, args);
+	va_end(args);
+	safe = terminal_text(text);
+	free(status.activity);
+	status.activity = steal(safe);
+}
+
+/* False in the background, and while a child such as ssh waits for the answer to a prompt. Linux
+ * lets one process read a terminal at a time, so an empty read finds such a child. */
+static bool terminal_is_free(void)
+{
+	_cleanup_close_ int fd = open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	char unused = 0;
+
+	return fd < 0 || (tcgetpgrp(fd) == getpgrp() && read(fd, &unused, 0) == 0);
+}
+
+/* A line that wraps could not be erased. */
+static void status_draw(const char *text)
+{
+	struct winsize size = { 0 };
+	_cleanup_free_ char *cut = NULL;
+
+	if (ioctl(STDERR_FILENO, TIOCGWINSZ, &size) < 0 || !size.ws_col)
+		size.ws_col = STATUS_COLUMNS;
+	cut = str_cut(text, size.ws_col - 1U);
+	status.drawn = fd_write(STDERR_FILENO, cut, strlen(cut)) == 0;
+}
+
+uint64_t terminal_status_show(uint64_t usec)
+{
+	const uint64_t now_usec = boot_now_usec();
+	_cleanup_free_ char *text = NULL;
+
+	if (!status.activity)
+		return usec;
+	terminal_status_hide();
+	if (now_usec >= status.output_usec + STATUS_AFTER_USEC && !status.line_is_open &&
+	    terminal_is_free()) {
+		text = xasprintf("[%llu s] waiting for %s ",
+				 (unsigned long long)(now_usec - status.begun_usec) / 1000000,
+				 status.activity);
+		if (terminal_animates())
+			status_draw(text);
+		else
+			terminal_verbatim(stderr, "%s", text);
+	}
+	return MIN2(usec, (uint64_t)STATUS_REDRAW_USEC);
+}
+
+void terminal_status_hide(void)
+{
+	const int saved = errno;
+
+	if (atomic_exchange(&status.drawn, false) && terminal_is_free())
+		fd_write(STDERR_FILENO, ERASE_LINE, strlen(ERASE_LINE));
+	errno = saved;
+}
+
+int terminal_poll(struct pollfd *fds, size_t count, int timeout_ms)
+{
+	const uint64_t usec =
+		terminal_status_show(timeout_ms < 0 ? UINT64_MAX : (uint64_t)timeout_ms * 1000);
+	const int r = poll(fds, count, usec == UINT64_MAX ? -1 : (int)(usec / 1000));
+
+	terminal_status_hide();
+	return r;
+}
+
+static bool ends_with(const char *data, size_t size, const char *end)
+{
+	return size >= strlen(end) && memcmp(data + size - strlen(end), end, strlen(end)) == 0;
+}
+
+static void status_before_output(const char *data, size_t size)
+{
+	terminal_status_hide();
+	status.output_usec = boot_now_usec();
+	status.line_is_open = !ends_with(data, size, "\n") && !ends_with(data, size, ERASE_LINE) &&
+			      !ends_with(data, size, ERASE_BELOW);
+}
+
 /* --- stdout and stderr */
 
 /* State of a guarded stream: its descriptor, and the first bytes of an incomplete character. */
@@ -176,6 +309,7 @@ struct guard {
 	int fd;
 	int error; /* negative errno of the first write that failed */
 	bool raw;
+	bool is_terminal;
 	unsigned char rest[4];
 	size_t n_rest;
 	terminal_wrap_fn wrap;
@@ -235,6 +369,8 @@ static ssize_t guard_write(void *cookie, const char *data, size_t size)
 	_cleanup_(strbuf_clear) struct strbuf in = STRBUF_INIT, out = STRBUF_INIT;
 	int r;
 
+	if (guard->is_terminal)
+		status_before_output(data, size);
 	if (guard->raw) {
 		r = fd_write(guard->fd, data, size);
 	} else {
@@ -260,6 +396,7 @@ static FILE *guard_open(struct guard *guard, FILE *before)
 	bool lines = guard->fd == STDERR_FILENO || isatty(guard->fd);
 
 	fflush(before);
+	guard->is_terminal = isatty(guard->fd);
 	guard->file = fopencookie(guard, "w", functions);
 	if (!guard->file)
 		mem_exhausted();
@@ -358,6 +495,7 @@ void terminal_prompt(const char *question, const char *choices)
 
 	fputs(safe, stderr);
 	fflush(stderr);
+	status.line_is_open = false; /* the echo of the answer ends it */
 }
 
 void terminal_document(FILE *to, const char *text)

@@ -61,4 +61,22 @@ int terminal_descriptor(const FILE *file);
 /* Returns the negative errno of the first write to stdout or stderr that failed, or 0. */
 int terminal_error(const FILE *file);
 
+/* Whether stderr is a terminal on which lines may be redrawn. */
+bool terminal_animates(void);
+
+/* The status line shows that a program without recent output is still waiting. It exists only
+ * during a wait, so it never mixes with other output. These functions are for the main thread. */
+
+/* Enables the line if stderr is a terminal; NULL disables it. `activity` is copied. */
+void terminal_status_enable(const char *activity);
+/* Replaces the activity of an enabled line. */
+void terminal_status_set(const char *format, ...) _printf_(1, 2);
+/* Call it before a wait of `usec`. Returns how long to wait instead, which may be shorter. */
+uint64_t terminal_status_show(uint64_t usec);
+/* Call it after the wait. It preserves errno. */
+void terminal_status_hide(void);
+/* poll() with the status line, so it may return 0 before the timeout. */
+struct pollfd;
+int terminal_poll(struct pollfd *fds, size_t count, int timeout_ms);
+
 #endif

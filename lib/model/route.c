@@ -225,6 +225,9 @@ static const struct codec_field route_list_fields[] = {
 	      .note = "why HAProxy is not serving any routes; absent if HAProxy is responding"),
 	FIELD(struct route_list, settings_error, CODEC_STRING,
 	      .note = "why HAProxy still has earlier settings"),
+	FIELD(struct route_list, http, CODEC_STRING,
+	      .note = "first ADDRESS:PORT of the gateway for HTTP"),
+	FIELD(struct route_list, https, CODEC_STRING, .note = "the same for HTTPS"),
 	FIELD_LIST(struct route_list, routes, n_routes, CODEC_LIST, &route_view_schema),
 	FIELD_END,
 };

@@ -144,6 +144,7 @@ struct route_list {
 	char *proxy_error; /* why HAProxy is serving no routes, or NULL */
 	/* Why HAProxy still has earlier settings, or NULL. */
 	char *settings_error;
+	char *http, *https; /* the first ADDRESS:PORT of each; NULL from an older routed */
 	struct route_view *routes;
 	size_t n_routes;
 };

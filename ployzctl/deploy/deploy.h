@@ -179,6 +179,9 @@ struct follow_options {
 	/* A chain sets this to its last commit that no other command's commit precedes. May be
 	 * NULL. */
 	struct follow_commit *last;
+	/* Machines that were down before the deploy, or NULL. If only their clean-up is pending,
+	 * the caller reports that; see outcome_awaits(). Borrowed. */
+	char *const *absent;
 };
 struct follow;
 /* Called when the deploy has ended or is no longer followed. `record` is the last record received,
@@ -300,6 +303,8 @@ int deploy_task_submit(struct deploy_task *task);
 /* Plans and submits, and asks in between if the plan removes everything or is a likely mistake. */
 int deploy_task_run(struct deploy_task *task);
 void deploy_task_clear(struct deploy_task *task);
+/* Refuses a plan that is not based on the approved sequence. */
+int deploy_task_check_sequence(const struct deploy_task *task, const struct plan *plan);
 /* Prints the refusals of the plan, and returns the exit code. */
 int deploy_task_refuse(const struct deploy_task *task, const struct plan *plan);
 

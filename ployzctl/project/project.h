@@ -35,6 +35,13 @@ struct project {
 int project_read(struct project *project, const struct compose_options *options);
 void project_clear(struct project *project);
 
+/* --- notes.c */
+
+/* Prints the notes and warnings about the files. */
+void notes_print(const struct project *project);
+/* Records that a revision with these notes is committed. */
+void notes_remember(const struct project *project);
+
 /* --- values.c */
 
 /* Pins the project's secrets to stored versions with the same values, or else to new versions,
