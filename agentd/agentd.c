@@ -419,6 +419,7 @@ void agentd_free(struct agentd *agentd)
 	policies_clear(&agentd->policies);
 	bridge_watch_clear(&agentd->bridge_watch);
 	image_watch_clear(&agentd->image_watch);
+	runtime_watch_clear(&agentd->runtime_watch);
 	engine_cancel(agentd->adopting);
 	engine_free(agentd->engine);
 	http_free(agentd->http);

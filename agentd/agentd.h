@@ -162,6 +162,7 @@ struct agentd {
 	struct attachments attachments;
 	struct bridge_watch bridge_watch;
 	struct image_watch image_watch;
+	struct runtime_watch runtime_watch;
 	struct disk_watch *disk_watch;
 	struct locks locks;
 	struct aborts *aborts;

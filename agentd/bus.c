@@ -690,12 +690,12 @@ static json_t *status(void *userdata)
 		json_object_set_new(network, "subnet", json_string(agentd->network.subnet));
 	for (struct map_item *i = NULL; (i = map_next(&agentd->locks.map, i));)
 		json_object_set_new(locks, i->key, lock_status(i->value));
-	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:b, s:I, s:o}", "engine",
+	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:b, s:I, s:o, s:o*}", "engine",
 			 engine_status(agentd->engine), "network", network, "filter",
 			 filter_status(agentd->filter), "facts", facts_status(agentd->facts),
 			 "locks", locks, "adopted", agentd->adopted, "instances",
-			 (json_int_t)agentd->controls.count, "standbys",
-			 snapshots_standbys(agentd));
+			 (json_int_t)agentd->controls.count, "standbys", snapshots_standbys(agentd),
+			 "signals_denied", runtime_watch_status(agentd));
 }
 
 int agentd_serve(struct agentd *agentd)

@@ -107,6 +107,7 @@ static void poll_all(void *userdata)
 	engine_ping(agentd->engine);
 	bridge_watch_poll(agentd);
 	image_watch_poll(agentd);
+	runtime_watch_poll(agentd);
 	disk_watch_poll(agentd->disk_watch);
 	image_scans_poll(agentd);
 }

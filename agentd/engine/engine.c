@@ -513,6 +513,7 @@ static void on_info(const struct engine_answer *answer, void *userdata)
 	engine->cpus = json_integer_value(json_object_get(answer->json, "NCPU"));
 	engine->limits_memory = json_is_true(json_object_get(answer->json, "MemoryLimit"));
 	engine->limits_pids = json_is_true(json_object_get(answer->json, "PidsLimit"));
+	engine->apparmor = lists(json_object_get(answer->json, "SecurityOptions"), "name=apparmor");
 	engine->containerd = has_containerd_store(answer->json);
 	strv_free(steal(engine->unenforced));
 	for (size_t i = 0; i < ARRAY_SIZE(limits); i++)

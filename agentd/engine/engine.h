@@ -71,6 +71,7 @@ struct engine {
 	bool up;    /* the engine is reachable, and its event stream is open */
 	bool tried; /* at least one connection attempt has completed */
 	bool podman;
+	bool apparmor;
 	bool containerd; /* Docker with containerd's image store, whose ids are not configurations
 			  */
 	struct engine_api api;

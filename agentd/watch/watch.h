@@ -42,6 +42,18 @@ void image_watch_poll(struct agentd *agentd);
 void image_watch_check(const struct agentd *agentd, struct problem_list *list);
 void image_watch_clear(struct image_watch *watch);
 
+/* --- watch-runtime.c: containers in which AppArmor may deny signals */
+
+struct runtime_watch {
+	struct map containers; /* id → struct watched_runtime */
+};
+/* Judges Podman's own description of a container (pure). */
+bool runtime_denies_signals(const json_t *container);
+void runtime_watch_poll(struct agentd *agentd);
+/* Returns a new list with NAMESPACE/SERVICE for each such container, or NULL. */
+json_t *runtime_watch_status(const struct agentd *agentd);
+void runtime_watch_clear(struct runtime_watch *watch);
+
 /* --- watch-bridge.c: the containers' network in the kernel */
 
 struct bridge_watch {
