@@ -6,6 +6,8 @@
 
 /* Podman's default pids limit needs a controller that the machine's cgroup may lack. */
 #define SETTINGS "[containers]\npids_limit = 0\n"
+/* As in ployz-podman.service. */
+#define RUNTIME "[engine]\nruntime = \"runc\"\n"
 
 /* Podman has no option to relocate these directories, which hold its IP address allocations and a
  * cache. */
@@ -22,7 +24,9 @@ int dev_podman_prepare(const struct dev *dev, struct failure *failure)
 {
 	_cleanup_free_ char *settings = xasprintf("%s/etc/containers.conf", dev->dir);
 	_cleanup_free_ char *networks = xasprintf("%s/podman/networks", dev->dir);
-	int r = file_write_atomic(settings, SETTINGS, strlen(SETTINGS), 0644);
+	_cleanup_free_ char *runc = programs_find("runc");
+	const char *text = runc ? SETTINGS RUNTIME : SETTINGS;
+	int r = file_write_atomic(settings, text, strlen(text), 0644);
 
 	if (r >= 0)
 		r = directory_make(networks, 0700);

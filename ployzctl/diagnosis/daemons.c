@@ -444,10 +444,27 @@ static void note_libraries(const struct status *status, const char *machine,
 		names);
 }
 
+static void note_signals(const struct status *status, struct problem_list *notes)
+{
+	_cleanup_(strv_freep) char **services = NULL;
+
+	for (size_t i = 0; i < status->n_observed; i++)
+		take_names(status->observed[i].answer, "signals_denied", &services);
+	for (char **service = services; service && *service; service++)
+		problem_add(notes, PROBLEM_SIGNALS_DENIED, OBJECT_OF(*service),
+			    next_step_new("run `ployzctl restart %s`; with a Podman service other "
+					  "than ployz-podman, first set its runtime to runc",
+					  *service),
+			    "service %s runs with crun, so AppArmor may deny signals between its "
+			    "processes",
+			    *service);
+}
+
 void status_restart_notes(const struct status *status, struct problem_list *notes)
 {
 	_cleanup_(strv_freep) char **machines = NULL;
 
+	note_signals(status, notes);
 	/* A development cluster has no units. */
 	if (status->ctl->context.logs)
 		return;

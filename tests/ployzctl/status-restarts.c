@@ -13,6 +13,8 @@ static const struct {
 	{ "invalid lists", "{\"replaced\":[1]}", "{\"replaced\":1}", NULL },
 	{ "two daemons", "{" LIBC "}", "{" LIBC "}",
 	  ": libc.so.6; on that machine, run `systemctl restart ployz-agentd ployz-routed`" },
+	{ "two containers with crun", "{\"signals_denied\":[\"shop/db\",\"shop/db\"]}", "{}",
+	  "`ployzctl restart shop/db`" },
 	{ "the gateway", "{}", "{" GATEWAY "}", "`systemctl reload ployz-gateway`" },
 	{ "both", "{" LIBC "}", "{" GATEWAY "}",
 	  "`systemctl reload ployz-gateway && systemctl restart ployz-agentd`" },
