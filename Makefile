@@ -22,7 +22,7 @@
 #   make check-suite     run the tests of the programs, the library and the tree, and those in tests/e2e
 #   make check-quick     run the tests that need no containers
 #   make check-system    test the installed system under systemd; includes check-units (the units), check-kernel
-#                        (WireGuard in the kernel) and check-machines (several machines)
+#                        (WireGuard, AppArmor and cgroup v2 in qemu) and check-machines (several machines)
 #   make check-lab       test the package on booted machines, from installation to purge; RELEASES="12 13"
 #   make check-install   create a cluster of Debian 12, 13 and testing from the client archive, serve HTTPS, upgrade and purge
 #   make check-arm64     cross-build for arm64, and run the C tests and a deploy under qemu-user
@@ -374,10 +374,11 @@ check-lab check-lab-short: prepare-lab-short
 check-units: prepare-units
 	@BUILD=$(BUILD) tests/run quick tests/system/units.t tests/system/mesh.t tests/system/installed.t
 
-# Tests the mesh device in a virtual machine whose kernel has WireGuard.
+# Tests the mesh device in a virtual machine whose kernel has WireGuard, and both engines on Debian 13's kernel.
 check-kernel: prepare-kernel
 	@[ "$$(uname -m)" != x86_64 ] || tests/setup/kernel -l $(LOG) $(BUILD)/kernel
 	@BUILD=$(BUILD) tests/run quick tests/system/kernel.t
+	@BUILD=$(BUILD) PATIENCE_S=3000 tests/run tests/system/kernel-engines.t
 
 # Runs the attack tests. Prints one line per attempt, then the totals.
 check-hostile: setup-check lab-deb
