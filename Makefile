@@ -64,7 +64,7 @@
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, wan, switch, propagate, start, footprint, filter, dns,
 #                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, describe, exec, compose, migrate,
-#                        branch, freeze, volume-memory, plan, scale, status or instructions;
+#                        branch, freeze, volume-memory, plan, scale, ship, status or instructions;
 #                        MACHINES=3 runs deploy and switch on three machines
 #   make bench-all       run every benchmark, or those in BENCHES, and print the table of docs/performance.md
 #
@@ -551,7 +551,8 @@ bench-failover bench-lease bench-quorum bench-fleet: setup-check
 bench-all:
 	@BUILD=$(BUILD) tests/bench/all
 bench-%: tests/bench/%
-	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate branch,$*),example) $(filter offsite,$*)
+	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate branch ship,$*),example) \
+		$(filter offsite ship,$*)
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/bench/$*
 

@@ -83,6 +83,9 @@ deploy:3 | a deploy of {replicas} replicas to three machines | {ours_ms} ms | ba
 deploy:3 | the same, beside Docker Swarm | {ours_ms} ms | Swarm, until its tasks run: {swarm_ms} ms | ours_ms / swarm_ms
 switch | failed requests during {deploys} deploys | {failed} of {requests} | none may fail
 switch:3 | failed requests during {deploys} deploys to three machines | {failed} of {requests} | none may fail
+ship | from a changed line on a workstation to its first answer | {ours_ms / 1000:1} s | a registry and Compose: {registry_ms / 1000:1} s | ours_ms / registry_ms | at most 1.5
+ship | what that deploy sends | {sent_kb} kB | the changed layer of {layer_kb} kB, and 1 MB | sent_kb / (layer_kb + 1000) | at most 1
+ship | what the first deploy sends | | the first push to a registry | first_ratio | at most 1.1
 wan | round trips of `ps` | {ps} | at most 6 | ps / 6 | at most 1
 wan | round trips of `status` | {status} | at most 8 | status / 8 | at most 1
 wan | round trips of a deploy that changes nothing | {unchanged} | at most 12 | unchanged / 12 | at most 1
