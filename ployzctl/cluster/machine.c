@@ -499,6 +499,11 @@ int verb_machine_rm(struct ployzctl *ctl, const struct command *command)
 			      stakes->binding ? "volumes and instances" : "instances");
 	if (!ctl->options.json && removal.note)
 		terminal_line(stdout, "  %s", removal.note);
+	fflush(stdout);
+	if (removal.shown.silent)
+		terminal_line(stderr,
+			      "note: the machine does not know of its removal; delete it from "
+			      "any balancer, and run `ployzctl uninit` on it if it returns");
 	name_secrets(&removal, member);
 	inherit_schedules(ctl, member->id);
 	/* A removed machine has no connection to the others. */

@@ -39,7 +39,7 @@ add_machine() { # add_machine MACHINE
 	grep -v ' ' "$work/out" >"$lab/$1/token"
 	members="$members $1"
 	ok "the balancer takes the new $1 in" within 90 balancer_has "$1" '^UP L7OK 200'
-	ok '  and the cluster has three stores and no problem' within 90 has_three_stores || diag "$(ctl status 2>&1)"
+	ok '  and the cluster has three stores and no problem' within 90 has_three_stores || diag "$(ctl status 2>&1; grep -rhIs 'quorum set 3' "$work/lab.log" "$lab"/m?/log)"
 }
 
 # serials HOST: prints the distinct serial numbers of the gateways' certificates, or `invalid`.
