@@ -245,6 +245,7 @@ struct manifest {
 	struct grants grants;
 	struct reach reachable_from; /* the default for all services */
 	char **variables;	     /* those of a Compose project that had a value */
+	struct pairs branch_env;     /* see lib/model/branch-env.h */
 };
 extern const char *const volume_mode_names[];
 extern const char *const volume_driver_names[];

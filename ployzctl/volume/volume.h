@@ -224,6 +224,7 @@ struct deletion {
 	const struct inventory_item **targets; /* point into the inventory */
 	size_t n_targets;
 	int64_t sequence; /* of the last commit of `ns` that the operator has seen or made */
+	bool stopped;	  /* the command has removed the services of `ns` since the question */
 };
 void deletion_clear(struct deletion *deletion);
 /* Fills the inventory, the targets and `sequence`. Returns 0, or an exit code after printing an
