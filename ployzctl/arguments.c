@@ -3,24 +3,30 @@
 
 /* These letters apply wherever their option exists. */
 static const struct short_option global_shorts[] = {
-	{ 'h', "help" }, { 'o', "output" }, { 'v', "verbose" }, { 0, NULL }
+	{ 'h', "help" }, { 'o', "output" }, { 'v', "verbose" }, { 'y', "yes" }, { 0, NULL }
 };
 static const struct config_row shared_rows[] = {
 	OPTION_YES(""),	    OPTION_WHY(""), OPTION_DRY_RUN(""),
 	OPTION_VERBOSE(""), OPTION_WAIT,    CONFIG_END,
 };
+static const struct config_row yes_rows[] = { OPTION_YES(""), CONFIG_END };
 
 const struct verb *verb_match(int argc, char **argv, int *ret_used)
 {
 	for (int words = MIN2(argc, 2); words > 0; words--) {
 		_cleanup_free_ char *name =
-			words == 2 ? xasprintf("%s %s", argv[0], argv[1]) : xstrdup(argv[0]);
+			words == 2 ? xasprintf("%s %s", argv[0], synonyms_action(argv[1]))
+				   : xstrdup(argv[0]);
 		const struct verb *verb = verb_find(name);
 
 		if (verb) {
 			*ret_used = words;
 			return verb;
 		}
+	}
+	if (argc && streq(synonyms_action(argv[0]), "ls") && (argc == 1 || argv[1][0] == '-')) {
+		*ret_used = 1;
+		return verb_find("ns ls");
 	}
 	return NULL;
 }
@@ -119,6 +125,13 @@ const struct config_row *arguments_option(const struct verb_options *options, ch
 	return option.row;
 }
 
+bool arguments_is_yes(char *word)
+{
+	struct given option;
+
+	return option_read(yes_rows, NULL, 1, &word, &option);
+}
+
 static char *option_text(const struct given *option)
 {
 	return option->value ? xasprintf("--%s=%s", option->row->key, option->value)
@@ -131,7 +144,8 @@ void arguments_verb_first(int argc, char **argv)
 		char *word = argv[i];
 		struct given option;
 
-		if (option_read(global_rows, NULL, argc - i, argv + i, &option)) {
+		if (option_read(global_rows, NULL, argc - i, argv + i, &option) ||
+		    option_read(yes_rows, NULL, argc - i, argv + i, &option)) {
 			i += option.words;
 			continue;
 		}
@@ -230,10 +244,10 @@ int arguments_parse(struct global_options *global, const struct config_row *rows
 				  option_text(&option));
 		else if (option_read(global_rows, NULL, argc - i, argv + i, &option))
 			strv_push(&common, option_text(&option));
-		else if (is_option(argv[i]))
-			return unknown_option(rows, argv[i], failure);
-		else
+		else if (!is_option(argv[i]))
 			strv_push(&words, xstrdup(argv[i]));
+		else if (!arguments_is_yes(argv[i])) /* A verb that asks nothing ignores it. */
+			return unknown_option(rows, argv[i], failure);
 		if (option.row && is_bare_wait(&option))
 			return failure_set(
 				failure, FAILURE_INVALID,
@@ -426,12 +440,18 @@ int revision_argument(const char *word, int64_t *ret)
 			      "cannot read revision '%s': not a positive integer", word);
 }
 
+int target_argument(const char *word, unsigned forms, struct target *ret)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+
+	return target_parse(word, forms, ret, &failure) < 0 ? session_report(&failure) : 0;
+}
+
 int namespace_argument(const char *word)
 {
-	if (name_valid(word))
-		return 0;
-	return session_refuse(FAILURE_INVALID, "run `ployzctl ns ls`",
-			      "cannot use namespace '%s': not a valid name", word);
+	_cleanup_(target_clear) struct target target = { 0 };
+
+	return target_argument(word, TARGET_NAMESPACE, &target);
 }
 
 int deploy_argument(const char *word)

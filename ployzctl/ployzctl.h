@@ -1,5 +1,5 @@
-/* ployzctl is the command-line client of a cluster. The files at the top are its lowest layer: the
- * session, the arguments, the tables, and the reads that many verbs share. It may use lib/.
+/* ployzctl is the command-line client of a cluster. The files at the top have the session, the
+ * arguments, the tables, and the reads that many verbs share. It may use syntax/ and lib/.
  *
  * The verbs are in folders by task, which HACKING.md lists in their order. Only ployzctl.c and
  * verbs.c stand above the folders. */
@@ -13,6 +13,7 @@
 #include "lib/codec/document.h"
 #include "lib/ployz.h"
 #include "ployzctl/await.h"
+#include "ployzctl/syntax/syntax.h"
 #include "ployzctl/verbs.h"
 
 struct offsite_state;
@@ -89,6 +90,7 @@ struct ployzctl {
 	struct bus *bus;
 	struct quotes *quotes;
 	struct tunnel *tunnel; /* set by session_open if the cluster is reached through ssh */
+	bool opened;	       /* session_open() has succeeded */
 	bool in_doubt;	       /* a change that was submitted is being followed */
 	bool ended;	       /* session_end() was called, so every blocking call fails */
 	int exit_code;	       /* from session_end() */
@@ -123,6 +125,10 @@ void arguments_clear(struct command *command);
 int assignment_arguments(char *const *words);
 /* Parses a revision number. Returns 0, or an exit code after printing an error. */
 int revision_argument(const char *word, int64_t *ret);
+/* Calls target_parse(). Returns 0, or an exit code after printing an error. */
+int target_argument(const char *word, unsigned forms, struct target *ret);
+/* Whether the word is --yes or -y, which every verb accepts. */
+bool arguments_is_yes(char *word);
 /* Validates a namespace name. Returns 0, or an exit code after printing an error. */
 int namespace_argument(const char *word);
 /* Validates a deploy id. Returns 0, or an exit code after printing an error. */
@@ -167,8 +173,8 @@ bool session_ask(bool yes, const char *question, const char *what, const char *d
 		 int *ret_code);
 /* Creates ctl->loop, which handles SIGINT and SIGTERM. Returns 0 or a negative errno. */
 int session_loop(struct ployzctl *ctl);
-/* Reads the context, creates the loop and connects to the bus. Returns 0, or an exit code after
- * printing an error. */
+/* Reads the context, creates the loop and connects to the bus, unless that has succeeded before.
+ * Returns 0, or an exit code after printing an error. */
 int session_open(struct ployzctl *ctl);
 /* The two steps of session_open. session_find returns 0, or a negative errno with `failure`. */
 int session_find(struct ployzctl *ctl, struct failure *failure);

@@ -468,8 +468,13 @@ int session_find(struct ployzctl *ctl, struct failure *failure)
 int session_open(struct ployzctl *ctl)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int code = 0;
 
-	return session_find(ctl, &failure) < 0 ? session_report(&failure) : session_connect(ctl);
+	if (ctl->opened)
+		return 0;
+	code = session_find(ctl, &failure) < 0 ? session_report(&failure) : session_connect(ctl);
+	ctl->opened = !code;
+	return code;
 }
 
 int session_connect(struct ployzctl *ctl)

@@ -1,7 +1,7 @@
 /* The verbs `context`, `operator`, `secret` and `registry`: who may act on the cluster, and who can
  * decrypt its secrets.
  *
- * It may use ployzctl/ and lib/. */
+ * It may use syntax/, ployzctl/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_ACCESS_H
 #define PLOYZ_PLOYZCTL_ACCESS_H
 

@@ -1,7 +1,8 @@
 /* The verbs `status`, `doctor`, `ps`, `logs`, `events`, `route` and `dns`: they show the cluster
  * and change nothing.
  *
- * It may use ployzctl/, access/, gateway/, diagnosis/, deploy/, volume/, cluster/ and lib/. */
+ * It may use syntax/, ployzctl/, access/, gateway/, diagnosis/, deploy/, volume/, project/,
+ * cluster/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_INSPECT_H
 #define PLOYZ_PLOYZCTL_INSPECT_H
 
@@ -71,10 +72,6 @@ int verb_ps(struct ployzctl *ctl, const struct command *command);
 
 /* --- targets.c: the services selected by the arguments of `logs` */
 
-struct target {
-	char *ns;
-	char *service; /* NULL: the whole namespace */
-};
 /* A list of targets without duplicates. */
 struct targets {
 	struct target *items;

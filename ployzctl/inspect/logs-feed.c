@@ -78,7 +78,7 @@ static void ask(struct source *source)
 	struct agent_logs request = {
 		.stream = source->output->id,
 		.ns = wanted->target.ns,
-		.service = wanted->target.service,
+		.service = wanted->target.name,
 		.deploy = (char *)wanted->deploy,
 		.replaced = wanted->replaced,
 		.follow = query->options.follow,

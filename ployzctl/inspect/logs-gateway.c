@@ -108,8 +108,8 @@ int logs_gateway(struct logs_query *query)
 
 	ctl->interrupted = on_interrupt;
 	ctl->interrupted_data = query;
-	while (failures_gather(ctl, query->snapshot, target->ns, target->service,
-			       &reading.failures) >= 0) {
+	while (failures_gather(ctl, query->snapshot, target->ns, target->name, &reading.failures) >=
+	       0) {
 		print_items(&reading);
 		/* main() reports a write error, unless the reader of the output has exited. */
 		if (fflush(stdout) != 0)

@@ -49,8 +49,7 @@ static int refuse_previous(const struct target *target, const char *why)
 	return session_refuse(FAILURE_NOT_FOUND,
 			      "omit --previous for the current instances, including their restarts",
 			      "cannot show the previous output of %s%s%s: %s", target->ns,
-			      target->service ? "/" : "", target->service ? target->service : "",
-			      why);
+			      target->name ? "/" : "", target->name ? target->name : "", why);
 }
 
 /* Collects the committed services and the services that have uncommitted instances. */
@@ -99,7 +98,7 @@ static const char *last_aborted(const struct records *records, const struct targ
 		const struct deploy *record = records->items[i];
 
 		if (record->aborted && streq(record->ns, target->ns) &&
-		    (!target->service || strv_contains(record->aborted, target->service)))
+		    (!target->name || strv_contains(record->aborted, target->name)))
 			deploy = record->deploy;
 	}
 	return deploy;
@@ -115,7 +114,7 @@ static int choose_aborted(struct logs *logs, const struct records *records, cons
 	/* None of the running services matches, but include them so that the error message can
 	 * suggest a similar name. */
 	for (size_t i = 0; i < logs->known.count; i++)
-		targets_add(&known, logs->known.items[i].ns, logs->known.items[i].service);
+		targets_add(&known, logs->known.items[i].ns, logs->known.items[i].name);
 	for (size_t i = 0; i < records->count; i++)
 		gather_aborted(records->items[i], &known);
 	r = targets_find(&known, name, &logs->targets, failure);
@@ -193,7 +192,7 @@ static int find_previous(struct logs *logs)
 		struct logs_output *output = &logs->query.outputs[i];
 
 		output->replaced =
-			past_replaced(&logs->replaced, output->target.ns, output->target.service);
+			past_replaced(&logs->replaced, output->target.ns, output->target.name);
 		if (!output->replaced)
 			return refuse_previous(&output->target,
 					       "its history has no replaced instance");

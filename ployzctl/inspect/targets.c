@@ -1,24 +1,35 @@
 /* Resolves the arguments of `ployzctl logs`, such as `web`, `shop/web` or `shop`, to services. */
 #include "ployzctl/inspect/inspect.h"
 
+/* Takes over the target's texts, unless it is a duplicate. */
+static void take(struct targets *targets, struct target *target)
+{
+	for (size_t i = 0; i < targets->count; i++) {
+		const struct target *other = &targets->items[i];
+
+		if (other->form == target->form && streq(other->ns, target->ns) &&
+		    streq(other->name, target->name) && other->slot == target->slot &&
+		    streq(other->instance, target->instance))
+			return;
+	}
+	*array_add(targets->items, targets->count) = *target;
+	*target = (struct target){ 0 };
+}
+
 void targets_add(struct targets *targets, const char *ns, const char *service)
 {
-	struct target *target;
+	_cleanup_(target_clear) struct target target = { .form = service ? TARGET_SERVICE
+									 : TARGET_NAMESPACE,
+							 .ns = xstrdup(ns),
+							 .name = xstrdup(service) };
 
-	for (size_t i = 0; i < targets->count; i++)
-		if (streq(targets->items[i].ns, ns) && streq(targets->items[i].service, service))
-			return;
-	target = array_add(targets->items, targets->count);
-	target->ns = xstrdup(ns);
-	target->service = xstrdup(service);
+	take(targets, &target);
 }
 
 void targets_clear(struct targets *targets)
 {
-	for (size_t i = 0; i < targets->count; i++) {
-		free(targets->items[i].ns);
-		free(targets->items[i].service);
-	}
+	for (size_t i = 0; i < targets->count; i++)
+		target_clear(&targets->items[i]);
 	free(targets->items);
 	*targets = (struct targets){ NULL, 0 };
 }
@@ -32,8 +43,8 @@ static int not_found(const struct targets *known, const char *name, struct failu
 	for (size_t i = 0; i < known->count; i++) {
 		const struct target *target = &known->items[i];
 
-		strv_push(&names, xasprintf("%s/%s", target->ns, target->service));
-		strv_push(&names, xstrdup(target->service));
+		strv_push(&names, xasprintf("%s/%s", target->ns, target->name));
+		strv_push(&names, xstrdup(target->name));
 		strv_push(&names, xstrdup(target->ns));
 	}
 	nearest = names ? str_nearest(name, (const char *const *)names) : NULL;
@@ -56,30 +67,27 @@ static int several(const struct targets *matches, const char *name, struct failu
 			   list.text);
 }
 
-/* `name` is either SERVICE or NAMESPACE/SERVICE. */
-static bool matches(const struct target *target, const char *name)
-{
-	const char *slash = strchr(name, '/');
-	size_t length = slash ? (size_t)(slash - name) : 0;
-
-	if (!slash)
-		return streq(target->service, name);
-	return strlen(target->ns) == length && strncmp(target->ns, name, length) == 0 &&
-	       streq(target->service, slash + 1);
-}
-
 int targets_find(const struct targets *known, const char *name, struct targets *to,
 		 struct failure *failure)
 {
 	_cleanup_(targets_clear) struct targets found = { NULL, 0 };
+	_cleanup_(target_clear) struct target target = { 0 };
 
+	if (target_parse(name, TARGET_RUNNING, &target, NULL) < 0)
+		return not_found(known, name, failure);
+	for (size_t i = 0; target.name && i < known->count; i++)
+		if (streq(known->items[i].ns, target.ns) &&
+		    streq(known->items[i].name, target.name)) {
+			take(to, &target);
+			return 0;
+		}
 	for (size_t i = 0; i < known->count; i++)
-		if (matches(&known->items[i], name))
-			targets_add(&found, known->items[i].ns, known->items[i].service);
+		if (streq(known->items[i].name, name))
+			targets_add(&found, known->items[i].ns, known->items[i].name);
 	if (found.count > 1)
 		return several(&found, name, failure);
 	if (found.count == 1) {
-		targets_add(to, found.items[0].ns, found.items[0].service);
+		targets_add(to, found.items[0].ns, found.items[0].name);
 		return 0;
 	}
 	for (size_t i = 0; i < known->count; i++)

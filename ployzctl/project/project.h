@@ -1,7 +1,8 @@
 /* The verbs that read the operator's files, `plan`, `deploy` and `convert`, and what a Compose
  * project needs before it is deployed: its secrets and its images. watch.h has `deploy --watch`.
  *
- * It may use ployzctl/, access/, diagnosis/, diagnosis/, deploy/, data/, daily/, compose/ and lib/.
+ * It may use syntax/, ployzctl/, access/, diagnosis/, diagnosis/, deploy/, data/, daily/, compose/
+ * and lib/.
  */
 #ifndef PLOYZ_PLOYZCTL_PROJECT_H
 #define PLOYZ_PLOYZCTL_PROJECT_H

@@ -1,6 +1,6 @@
 /* The verbs `volume` and `ns rm`: they show, delete and adopt the data of volumes.
  *
- * It may use ployzctl/, access/, diagnosis/, deploy/ and lib/. */
+ * It may use syntax/, ployzctl/, access/, diagnosis/, deploy/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_VOLUME_H
 #define PLOYZ_PLOYZCTL_VOLUME_H
 

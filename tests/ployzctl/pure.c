@@ -46,7 +46,7 @@ static void try_targets(void)
 			got = xasprintf("%s; %s", failure.message, failure.hint);
 		else
 			got = xasprintf("%s/%s", found.items[0].ns,
-					found.items[0].service ? found.items[0].service : "*");
+					found.items[0].name ? found.items[0].name : "*");
 		is(got, targets[i].expected, targets[i].name);
 	}
 }
