@@ -345,38 +345,8 @@ int tar_read_directory(const void *data, size_t size, struct file_access *ret);
 /* Returns the content of the regular file that is an archive's first member, or NULL if there is no
  * such file or it exceeds TAR_TEXT_MAX. The caller frees the result. */
 char *tar_text(const void *data, size_t size);
-/* Parses octal digits with optional leading spaces and a terminating space or NUL; returns -1 on
- * error. */
-int64_t tar_octal(const unsigned char *field, size_t size);
-/* Whether the block has the checksum of a header. */
-bool tar_is_header(const unsigned char header[TAR_BLOCK]);
 /* Builds an extended header without records, which a reader passes over. */
 void tar_filler(unsigned char ret[TAR_BLOCK]);
-
-/* --- tar-scan.c (pure): the members of an operator's or a container's archive */
-struct tar_member {
-	char *name;
-	bool directory;
-	uint64_t start, end; /* of its headers in the archive */
-};
-enum tar_scan_step { TAR_SCAN_HEADER, TAR_SCAN_EXTENSION, TAR_SCAN_SPARSE_MAP };
-struct tar_scan {		  /* begins zeroed */
-	uint64_t offset;	  /* of the next byte that is needed */
-	struct tar_member member; /* the last one found */
-	enum tar_scan_step step;
-	struct strbuf piece; /* the incomplete block or extension */
-	uint64_t start;	     /* of the next member */
-	uint64_t size;	     /* of the content after the last header */
-	char extension;	     /* the type of that header */
-	char *pax_name, *long_name;
-	int64_t pax_size;
-	bool has_pax_size;
-};
-/* Takes the archive's bytes at `position`, which must not be after scan->offset. Returns 1 for a
- * member, after which the same bytes may hold another; 0 if it needs more; -ENODATA at the end; or
- * -EINVAL. */
-int tar_scan_feed(struct tar_scan *scan, uint64_t position, const void *data, size_t size);
-void tar_scan_clear(struct tar_scan *scan);
 
 /* --- lines.c (pure): splits the engine's multiplexed output into lines */
 typedef void (*line_fn)(const char *stream, const char *line, size_t size, bool cut,

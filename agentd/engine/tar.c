@@ -5,23 +5,6 @@
 
 #include "agentd/engine/engine.h"
 
-int64_t tar_octal(const unsigned char *field, size_t size)
-{
-	int64_t value = 0;
-	size_t i = 0, digits = 0;
-
-	while (i < size && field[i] == ' ')
-		i++;
-	for (; i < size && field[i] >= '0' && field[i] <= '7'; i++, digits++)
-		value = value * 8 + (field[i] - '0');
-	return digits && (i == size || field[i] == ' ' || !field[i]) ? value : -1;
-}
-
-bool tar_is_header(const unsigned char header[TAR_BLOCK])
-{
-	return tar_octal(header + TAR_CHECKSUM, 8) == tar_checksum(header);
-}
-
 /* Ids that need more than seven octal digits are written in GNU's base-256 form. */
 static void put_id(char *field, int64_t id)
 {

@@ -7,6 +7,7 @@
 #include "lib/model/agent.h"
 #include "lib/model/alert.h"
 #include "lib/model/attach.h"
+#include "lib/model/layers.h"
 #include "lib/model/backup.h"
 #include "lib/model/deploy.h"
 #include "lib/model/firewall.h"

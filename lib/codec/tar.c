@@ -1,4 +1,4 @@
-/* Writes the headers of tar archives (pure). */
+/* Reads and writes the headers of tar archives (pure). */
 #include "lib/codec/tar.h"
 
 #include <assert.h>
@@ -34,4 +34,21 @@ void tar_header(const char *name, uint64_t size, unsigned char ret[TAR_BLOCK])
 	snprintf(text + TAR_CHECKSUM, 8, "%06o", tar_checksum((unsigned char *)text));
 	text[TAR_CHECKSUM + 7] = ' ';
 	memcpy(ret, text, TAR_BLOCK);
+}
+
+int64_t tar_octal(const unsigned char *field, size_t size)
+{
+	int64_t value = 0;
+	size_t i = 0, digits = 0;
+
+	while (i < size && field[i] == ' ')
+		i++;
+	for (; i < size && field[i] >= '0' && field[i] <= '7'; i++, digits++)
+		value = value * 8 + (field[i] - '0');
+	return digits && (i == size || field[i] == ' ' || !field[i]) ? value : -1;
+}
+
+bool tar_is_header(const unsigned char header[TAR_BLOCK])
+{
+	return tar_octal(header + TAR_CHECKSUM, 8) == tar_checksum(header);
 }

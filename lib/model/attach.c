@@ -59,9 +59,17 @@ static const struct codec_field attach_port_fields[] = {
 };
 const struct codec_schema attach_port_schema = SCHEMA(attach_port);
 
+#define PACKING_FIELDS(type)                                                                   \
+	FIELD_KEY(type, packing.zstd, "zstd", CODEC_BOOL, .flags = CODEC_OMIT,                 \
+		  .note = "the archive is one frame of zstd, with a window of at most 8 MiB"), \
+		FIELD_KEY(                                                                     \
+			type, packing.base, "base", CODEC_STRING, .max = 200,                  \
+			.note = "id of an image; the archive may lack the layers shared with it")
+
 static const struct codec_field image_load_fields[] = {
 	FIELD(struct image_load, image, CODEC_STRING, .flags = CODEC_REQUIRED),
 	FIELD_KEY(struct image_load, operator_, "operator", CODEC_STRING, .max = TEXT_MAX_OPERATOR),
+	PACKING_FIELDS(struct image_load),
 	FIELD_END,
 };
 const struct codec_schema image_load_schema = SCHEMA(image_load);
@@ -88,6 +96,7 @@ static const struct codec_field image_upload_fields[] = {
 	FIELD(struct image_upload, image, CODEC_STRING, .flags = CODEC_REQUIRED, .max = 200),
 	FIELD_KEY(struct image_upload, operator_, "operator", CODEC_STRING,
 		  .max = TEXT_MAX_OPERATOR),
+	PACKING_FIELDS(struct image_upload),
 	FIELD_END,
 };
 const struct codec_schema image_upload_schema = SCHEMA(image_upload, .check = check_upload);

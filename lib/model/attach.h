@@ -57,14 +57,21 @@ struct attach_port { /* agentd.forward; its stream has no frames */
 	struct attach_target target;
 	int64_t port;
 };
+#define PACKING_WINDOW_LOG 23 /* zstd's window, and thus agentd's memory for a stream, is 8 MiB */
+struct image_packing {
+	bool zstd;  /* the archive is one frame of zstd */
+	char *base; /* it may lack the layers shared with the image of this id; or NULL */
+};
 struct image_load { /* agentd.image.load */
 	char *image;
 	char *operator_;
+	struct image_packing packing;
 };
 struct image_upload { /* agentd.image.upload */
 	char *ns;
 	char *image; /* IMAGE_BUILT NS/SERVICE:TAG, where TAG is the beginning of its id */
 	char *operator_;
+	struct image_packing packing;
 };
 struct attached {
 	struct ticket *ticket;

@@ -169,8 +169,11 @@ static void receive(struct channel *channel)
 static void read_input(struct channel *channel)
 {
 	char buffer[QUEUE_READ_BYTES];
-	struct tool *producer = channel->options->producer;
-	ssize_t size = read(channel->input, buffer, MIN2(sizeof(buffer), channel->credit));
+	const struct channel_options *options = channel->options;
+	struct tool *producer = options->producer;
+	const size_t wanted = MIN2(sizeof(buffer), channel->credit);
+	const ssize_t size = options->read ? options->read(options->userdata, buffer, wanted)
+					   : read(channel->input, buffer, wanted);
 
 	if (size > 0) {
 		frame_add(&channel->sending, FRAME_INPUT, buffer, (size_t)size);
@@ -250,6 +253,8 @@ static void turn(struct channel *channel)
 		read_input(channel);
 	if (channel->result == RUNNING)
 		tick(channel);
+	if (channel->options->progress)
+		channel->options->progress(channel->options->userdata);
 	if (queue_send(&channel->sending, channel->socket) < 0)
 		queue_clear(&channel->sending);
 }

@@ -59,6 +59,11 @@ struct channel_options {
 	bool command;		 /* signals are passed on */
 	bool terminal;		 /* the terminal's size is passed on, and its input is raw */
 	uint64_t terminate_usec; /* for the command to exit after SIGTERM; 0: the default */
+	/* Both may be NULL. The first replaces read(2) on `input`; the second follows each event.
+	 */
+	ssize_t (*read)(void *userdata, void *buffer, size_t size);
+	void (*progress)(void *userdata);
+	void *userdata;
 };
 /* Blocks the signals that channel_run() handles. Call it before session_open(). */
 void channel_prepare(void);
@@ -93,8 +98,9 @@ char *quarantine_link_in(const char *path, bool follow_last);
 char *image_tagged(const char *image);
 /* Sets *ret_id to the image's id in this host's `docker` or `podman`, or leaves it NULL. */
 int image_find_in(const char *engine, const char *image, char **ret_id, struct failure *failure);
-/* Sends the image to the session's machine, unless that has the name with this id, or with any if
- * `id` is NULL. Returns like channel_run(). */
+/* Sends the image to the session's machine, unless that has the name with this id. If `id` is NULL,
+ * the name identifies the image, and another machine gets it if that has more of its layers.
+ * Returns like channel_run(). */
 int image_send(struct ployzctl *ctl, const char *engine, char *image, const char *id,
 	       struct failure *failure);
 /* Sends the image from this host's engine to the session's machine, unless that has it. Does

@@ -1,6 +1,8 @@
 /* Finds the members of a tar archive, with their full names, without reading their contents (pure).
  * It accepts the formats that the engines accept: ustar, pax and GNU. */
-#include "agentd/engine/engine.h"
+#include "lib/codec/tar.h"
+
+#include <errno.h>
 
 #define NAME_BYTES 100
 #define SIZE 124
