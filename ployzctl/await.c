@@ -24,7 +24,8 @@ int await_turn(struct ployzctl *ctl, uint64_t usec)
 
 	if (ctl->ended)
 		return -EINTR;
-	r = sd_event_run(ctl->loop, usec);
+	r = sd_event_run(ctl->loop, terminal_status_show(usec));
+	terminal_status_hide();
 	/* lib/bus ends the loop with a negative errno. */
 	if (r >= 0)
 		sd_event_get_exit_code(ctl->loop, &r);

@@ -12,6 +12,8 @@
 
 #define INSTALLED "/etc/ployz/"
 #define CONFIGURATION INSTALLED "ployz.conf"
+#define CLAUSES_FIRST 4
+#define CLAUSES_LAST 8 /* enough for the quote from a container, and the next steps */
 
 /* --- errors and output */
 
@@ -29,6 +31,44 @@ static void print_details(char *const *details)
 	}
 }
 
+/* Of many clauses, such as one for each machine, the first and the last are shown, and every one
+ * that has a command. */
+static void print_clauses(char *const *clauses)
+{
+	const size_t count = strv_count(clauses);
+	size_t omitted = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		if (i >= CLAUSES_FIRST && i + CLAUSES_LAST < count && !strchr(clauses[i], '`')) {
+			omitted++;
+			continue;
+		}
+		if (omitted == 1)
+			terminal_verbatim(stderr, "  %s", clauses[i - 1]);
+		else if (omitted)
+			terminal_line(stderr, "  (%zu more lines with `-o wide`)", omitted);
+		omitted = 0;
+		terminal_verbatim(stderr, "%s%s", i ? "  " : "", clauses[i]);
+	}
+}
+
+static void print_failure(const char *path, const char *message, const char *hint)
+{
+	_cleanup_free_ char *line = xasprintf("ployzctl: %s%s%s%s%s", path, *path ? ": " : "",
+					      message, *hint ? "; " : "", hint);
+	_cleanup_free_ char *text = terminal_text(line);
+	_cleanup_(strv_freep) char **clauses = NULL;
+	const size_t columns = fit_is_screen(stderr) ? fit_columns(stderr) : 0;
+
+	if (!columns || text_width(text) <= columns) {
+		terminal_verbatim(stderr, "%s", text);
+		return;
+	}
+	clauses = fit_clauses(text + strlen("ployzctl: "), columns - strlen("ployzctl: "));
+	terminal_print(stderr, "ployzctl: ");
+	print_clauses(clauses);
+}
+
 /* The hint is appended to the first line of the message. */
 int session_report(const struct failure *failure)
 {
@@ -41,8 +81,7 @@ int session_report(const struct failure *failure)
 	/* In a file that has both outputs, the error must follow what was printed before it. */
 	fflush(stdout);
 	if (lines) {
-		terminal_line(stderr, "ployzctl: %s%s%s%s%s", path, *path ? ": " : "", message,
-			      *hint ? "; " : "", hint);
+		print_failure(path, message, hint);
 		print_details(lines + 1);
 	}
 	return failure_exit((enum failure_code)failure->code);

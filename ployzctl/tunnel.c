@@ -90,7 +90,8 @@ static ssize_t read_some(const struct ssh *ssh, char *text, size_t size, uint64_
 			return -EINTR;
 		if (boot_now_usec() > deadline)
 			return -ETIMEDOUT;
-	} while (poll(&(struct pollfd){ ssh->stream, POLLIN, 0 }, 1, SIGNAL_POLL_MSEC) <= 0);
+	} while (terminal_poll(&(struct pollfd){ ssh->stream, POLLIN, 0 }, 1, SIGNAL_POLL_MSEC) <=
+		 0);
 	n = read(ssh->stream, text, size);
 	return n < 0 ? -ECONNRESET : n;
 }

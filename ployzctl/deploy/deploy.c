@@ -3,6 +3,7 @@
 
 #include "lib/model/approval.h"
 #include "lib/model/tls.h"
+#include "ployzctl/deploy/brief.h"
 #include "ployzctl/older.h"
 
 /* Prints the plan without its refusals, because the error message that follows lists them. */
@@ -12,6 +13,13 @@ static void show_plan(const struct deploy_task *task, const struct plan *plan)
 
 	if (task->ctl->options.json)
 		return;
+	if (brief_is_wanted(task->ctl)) {
+		_cleanup_(strv_freep) char **lines = tree_brief(plan);
+
+		for (char **line = lines; *line; line++)
+			terminal_line(stderr, "%s", *line);
+		return;
+	}
 	shown.changes = plan->changes || plan->n_refusals;
 	shown.n_refusals = 0;
 	tree_print(task->ctl->options.dry_run ? stdout : stderr, &shown, task->source);
@@ -110,6 +118,11 @@ static int keep_secrets(const struct deploy_task *task)
 	return code == EXIT_NO_QUORUM ? code : EXIT_FAILED;
 }
 
+static char *const *absent_machines(const struct deploy_task *task)
+{
+	return brief_is_wanted(task->ctl) ? task->plan->unreachable : NULL;
+}
+
 static int execute(struct deploy_task *task, struct deploy **ret_record)
 {
 	struct ployzctl *ctl = task->ctl;
@@ -147,6 +160,7 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.report = true,
 		.replan = task->replan,
 		.last = &task->last,
+		.absent = absent_machines(task),
 	};
 
 	if (!ctl->options.json)
@@ -155,12 +169,29 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 	return follow_run(ctl, &options, ret_record);
 }
 
+/* Returns the exit code of a committed deploy, which is `code` so far. */
+static int add_certificates(const struct deploy_task *task, int code)
+{
+	struct ployzctl *ctl = task->ctl;
+	int certificates = 0;
+
+	if (ctl->signalled || task->relocation || !tls_is_needed(task->manifest))
+		return code;
+	certificates = obtain_certificates(ctl, SUBJECT_CERT_RENEW,
+					   &(struct cert_request){ .ns = task->manifest->ns });
+	if (ctl->ended)
+		return certificates;
+	/* The revision is committed, so every failure is reported like a route that is not served.
+	 */
+	return !code && certificates ? EXIT_NO : code;
+}
+
 int deploy_task_submit(struct deploy_task *task)
 {
 	struct ployzctl *ctl = task->ctl;
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(deploy_freep) struct deploy *record = NULL;
-	int code, certificates;
+	int code;
 
 	if (secrets_share_logins(ctl, task->manifest, task->plan, &failure) < 0)
 		return await_report(ctl, &failure);
@@ -171,16 +202,30 @@ int deploy_task_submit(struct deploy_task *task)
 	task->committed =
 		record && (record->phase == DEPLOY_DONE || record->phase == DEPLOY_CLEANUP_PENDING);
 	task->revision = task->committed && record->changed ? record->revision : 0;
-	if (!task->committed || ctl->signalled || task->relocation ||
-	    !tls_is_needed(task->manifest))
+	if (!task->committed)
 		return code;
-	certificates = obtain_certificates(ctl, SUBJECT_CERT_RENEW,
-					   &(struct cert_request){ .ns = task->manifest->ns });
-	if (ctl->ended)
-		return certificates;
-	/* The revision is committed, so every failure is reported like a route that is not served.
-	 */
-	return !code && certificates ? EXIT_NO : code;
+	code = add_certificates(task, code);
+	ending_print(task, record, absent_machines(task));
+	return code;
+}
+
+int deploy_task_check_sequence(const struct deploy_task *task, const struct plan *plan)
+{
+	if (!task->approved || task->plan_seq == plan->sequence)
+		return 0;
+	return session_refuse(
+		FAILURE_STALE, "run `ployzctl plan` again",
+		"cannot execute the plan: namespace %s has changed since sequence %lld", plan->ns,
+		(long long)task->plan_seq);
+}
+
+static int finish_dry_run(struct deploy_task *task)
+{
+	int code = deploy_task_check_sequence(task, task->plan);
+
+	if (!code && task->to)
+		code = mistakes_confirm_rollback(task);
+	return code ?: deploy_task_measure(task);
 }
 
 int deploy_task_run(struct deploy_task *task)
@@ -194,6 +239,8 @@ int deploy_task_run(struct deploy_task *task)
 	if (code)
 		return code;
 	assert(task->plan);
+	if (task->ctl->options.dry_run)
+		return finish_dry_run(task);
 	if (!session_confirm(task->ctl->options.yes || !task->plan->removes_all, question, what,
 			     &code))
 		return code;

@@ -1,6 +1,6 @@
 /* Follows a deploy, and then the restarts of the services that its record names as its followers.
  * leased begins them. If it is older or has exited, the client that submitted the deploy does. */
-#include "ployzctl/deploy/deploy.h"
+#include "ployzctl/deploy/brief.h"
 
 struct follow_chain {
 	struct ployzctl *ctl;
@@ -10,6 +10,7 @@ struct follow_chain {
 	bool submitted;
 	bool shared;
 	bool report;
+	char *const *absent;
 	struct follow_commit *last;
 	struct follow *first;
 	const struct deploy *record; /* of `first`, which owns it */
@@ -71,14 +72,17 @@ static void follow_restart(struct follow_chain *chain, const char *id,
 {
 	struct ployzctl *ctl = chain->ctl;
 	_cleanup_free_ char *names = strv_join(chain->current, ", ");
-	const struct follow_options options = { .request = request,
-						.subject = SUBJECT_MIGRATE,
-						.deploy = id,
-						.ns = chain->record->ns,
-						.machine = chain->machine,
-						.report = true,
-						.begun = !request,
-						.shared = chain->shared || ctl->options.json };
+	const struct follow_options options = {
+		.request = request,
+		.subject = SUBJECT_MIGRATE,
+		.deploy = id,
+		.ns = chain->record->ns,
+		.machine = chain->machine,
+		.report = true,
+		.begun = !request,
+		.absent = outcome_awaits(chain->record, chain->absent) ? chain->absent : NULL,
+		.shared = chain->shared || ctl->options.json
+	};
 	struct follow *follow = NULL;
 
 	terminal_line(stderr, "deploy %s restarts %s of namespace %s", id, names, options.ns);
@@ -151,6 +155,7 @@ struct follow_chain *follow_chain_new(struct ployzctl *ctl, const struct follow_
 					.submitted = options->request != NULL,
 					.shared = options->shared,
 					.report = options->report,
+					.absent = options->absent,
 					.last = options->last };
 	chain->first = follow_new(ctl, options, on_ended, chain);
 	return chain;

@@ -1,7 +1,5 @@
 /* Shows the progress of a deploy until it ends, and polls leased while no progress arrives. */
-#include <unistd.h>
-
-#include "ployzctl/deploy/deploy.h"
+#include "ployzctl/deploy/brief.h"
 
 #define TICK_USEC 1000000ull /* redraw interval of the animated display */
 
@@ -18,6 +16,7 @@ struct follow {
 	bool report;	       /* print the outcome */
 	bool verbose;
 	bool shared;
+	char *const *absent;
 	bool ended;
 	struct failure failure; /* why the deploy is no longer followed */
 
@@ -88,9 +87,13 @@ static void finish_record(struct follow *f, const struct deploy *record)
 		return;
 	if (json && !f->shared)
 		session_json(&deploy_schema, record);
-	if (f->live)
+	if (f->live) {
+		live_collapse(f->live, record);
 		live_end(f->live, f->report && record->failure ? record->failure->message : NULL);
-	if (f->report)
+	}
+	if (f->report && brief_is_wanted(f->ctl))
+		code = outcome_report_brief(stdout, record, f->absent);
+	else if (f->report)
 		code = outcome_report(json ? stderr : stdout, record, f->verbose);
 	finish(f, code);
 }
@@ -529,13 +532,13 @@ void follow_take_signals(struct follow *f)
 
 static void open_display(struct follow *f, bool plan)
 {
-	const char *term = getenv("TERM");
-	bool animated = !f->shared && isatty(STDERR_FILENO) && !getenv("NO_COLOR") && term &&
-			!streq(term, "dumb");
+	const bool animated = !f->shared && terminal_animates();
 
 	if (f->ctl->options.json)
 		return;
 	f->live = live_new(stderr, animated, plan);
+	if (brief_is_wanted(f->ctl))
+		live_abridge(f->live, f->absent);
 	if (f->shared)
 		live_label(f->live, f->ns);
 	if (animated)
@@ -560,6 +563,7 @@ struct follow *follow_new(struct ployzctl *ctl, const struct follow_options *opt
 	f->report = options->report;
 	f->verbose = options->verbose;
 	f->shared = options->shared;
+	f->absent = options->absent;
 	f->subject = options->subject;
 	f->waiting = options->replan ?: &f->own_waiting;
 	if (options->request && ctl->options.wait && !options->replan)

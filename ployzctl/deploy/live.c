@@ -1,10 +1,12 @@
 /* Displays a deploy's progress as a redrawn block on a terminal, or as one line per event. */
-#include "ployzctl/deploy/deploy.h"
+#include "lib/model/quote.h"
+#include "ployzctl/deploy/brief.h"
 
 #define USUAL_COLUMNS 80
 #define THROTTLE_MIN_USEC (5 * 1000000ull)
 #define THROTTLE_MAX_USEC (60 * 1000000ull)
 #define BLOCK_MAX 24 /* maximum height of the block; fits a standard terminal */
+#define TAIL_MAX 10
 
 struct live_slot {
 	char *key;  /* the instance id, or else "service/slot" */
@@ -18,6 +20,9 @@ struct live_slot {
 struct live {
 	FILE *to;
 	bool animated;
+	bool brief;
+	char *const *absent;
+	char **tail;	   /* with `brief`: the last lines of containers' output */
 	bool plan;	   /* print the plan when it arrives */
 	const char *label; /* may be NULL */
 	struct live_slot *slots;
@@ -42,6 +47,12 @@ struct live *live_new(FILE *to, bool animated, bool plan)
 void live_label(struct live *live, const char *label)
 {
 	live->label = label;
+}
+
+void live_abridge(struct live *live, char *const *absent)
+{
+	live->absent = absent;
+	live->brief = live->animated;
 }
 
 static const char *live_state(enum progress_state state)
@@ -154,6 +165,8 @@ static void draw(struct live *live)
 {
 	uint64_t now = boot_now_usec();
 
+	for (char **line = live->tail; line && *line; line++)
+		draw_line(live, *line);
 	for (size_t i = 0; i < live->n_slots && live->drawn < BLOCK_MAX; i++) {
 		const struct live_slot *slot = &live->slots[i];
 		_cleanup_free_ char *age = duration_human(now - slot->since_usec);
@@ -173,7 +186,7 @@ static void draw(struct live *live)
 
 void live_tick(struct live *live)
 {
-	if (!live->animated || !(live->n_slots || live->pull))
+	if (!live->animated || !(live->n_slots || live->pull || live->tail))
 		return;
 	erase(live);
 	draw(live);
@@ -302,6 +315,39 @@ static void show_plan(struct live *live, const struct plan *plan)
 	print_above(live, heading, lines + 1);
 }
 
+/* A note that ends with a colon introduces the output that follows it. */
+static bool is_output(const struct progress *p, const char *line)
+{
+	return p->kind == PROGRESS_LINE ||
+	       (p->kind == PROGRESS_NOTE && streq(strrchr(line, ':'), ":"));
+}
+
+/* The plan has named these machines. Notes have no kind; one with other words is printed. */
+static bool repeats_absence(const struct live *live, const struct progress *p)
+{
+	if (p->kind != PROGRESS_NOTE || !p->message)
+		return false;
+	for (char *const *machine = live->absent; machine && *machine; machine++) {
+		_cleanup_free_ char *fence = xasprintf("cannot fence machine %s:", *machine);
+		_cleanup_free_ char *confirmation =
+			xasprintf("continuing without confirmation from machine %s:", *machine);
+
+		if (str_starts(p->message, fence) || str_starts(p->message, confirmation))
+			return true;
+	}
+	return false;
+}
+
+static void add_to_tail(struct live *live, const char *line)
+{
+	char **tail = strv_copy(strv_count(live->tail) < TAIL_MAX ? live->tail : live->tail + 1);
+
+	strv_push(&tail, xasprintf("  %s", line));
+	strv_free(live->tail);
+	live->tail = tail;
+	live_tick(live);
+}
+
 static void show(struct live *live, const struct progress *p)
 {
 	_cleanup_free_ char *line = live_line(p);
@@ -324,8 +370,12 @@ static void show(struct live *live, const struct progress *p)
 		return;
 	if (p->kind == PROGRESS_PHASE && !deploy_phase_is_end((enum deploy_phase)p->phase))
 		free(steal(live->pull));
-	if (!line)
+	if (!line || repeats_absence(live, p) || (live->brief && p->kind == PROGRESS_PHASE))
 		return;
+	if (live->brief && is_output(p, line)) {
+		add_to_tail(live, line);
+		return;
+	}
 	/* After `deploy attach`, the elapsed time is unknown until leased reports it. */
 	if (!live->begun_usec && live->plan) {
 		live_print(live, "           %s", line);
@@ -361,6 +411,20 @@ void live_progress(struct live *live, const struct progress *p)
 	show(live, &shown);
 }
 
+void live_collapse(struct live *live, const struct deploy *record)
+{
+	struct quote_reference quote;
+
+	if (!live->brief)
+		return;
+	erase(live);
+	if (record->phase != DEPLOY_FAILED ||
+	    (record->failure && quote_reference_find(record->failure->message ?: "", &quote)))
+		return;
+	for (char **line = live->tail; line && *line; line++)
+		terminal_verbatim(live->to, "%s", *line);
+}
+
 void live_end(struct live *live, const char *outcome)
 {
 	live->animated = false; /* keep the block on screen; later output follows it */
@@ -381,6 +445,7 @@ void live_free(struct live *live)
 		free(live->slots[i].message);
 	}
 	free(live->slots);
+	strv_free(live->tail);
 	map_clear(&live->paces, free);
 	pairs_free(&live->reasons);
 	free(live->pull);

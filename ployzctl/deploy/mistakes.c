@@ -149,7 +149,7 @@ int mistakes_confirm_rollback(struct deploy_task *task)
 	if (!plan_fresh_volume(task->plan))
 		return 0;
 	code = warn_deleted(task->ctl, task->plan);
-	if (code)
+	if (code || task->ctl->options.dry_run)
 		return code;
 	task->confirmed = session_confirm(task->ctl->options.yes, "Roll back without that data?",
 					  what, &code);

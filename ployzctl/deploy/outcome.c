@@ -1,5 +1,5 @@
 /* Reports the outcome of a deploy, using the log if leased could not provide the outcome. */
-#include "ployzctl/deploy/deploy.h"
+#include "ployzctl/deploy/brief.h"
 
 /* --- from the log */
 
@@ -127,7 +127,7 @@ static int report_failure(const struct deploy *record)
 	}
 }
 
-static void report_done(FILE *to, const struct deploy *record)
+static void report_done(FILE *to, const struct deploy *record, bool brief)
 {
 	_cleanup_free_ char *time = duration_of(record);
 	const char *note = record->n_phases ? record->phases[record->n_phases - 1].note : NULL;
@@ -141,6 +141,9 @@ static void report_done(FILE *to, const struct deploy *record)
 	else if (!record->revision || !record->changed)
 		terminal_line(to, "deploy %s of namespace %s: %s", record->deploy, record->ns,
 			      note ? note : "nothing to change");
+	else if (brief)
+		terminal_line(to, "deploy %s of namespace %s: committed revision %lld in %s",
+			      record->deploy, record->ns, (long long)record->revision, time);
 	else
 		terminal_line(
 			to,
@@ -148,7 +151,7 @@ static void report_done(FILE *to, const struct deploy *record)
 			"%s",
 			record->deploy, record->ns, (long long)record->revision,
 			(long long)record->sequence, time);
-	if (note && record->changed && volume_is_verb(record->verb))
+	if (note && record->phase == DEPLOY_DONE && record->changed && volume_is_verb(record->verb))
 		terminal_line(to, "%s", note);
 }
 
@@ -190,7 +193,7 @@ int outcome_report(FILE *to, const struct deploy *record, bool verbose)
 	int code = EXIT_DONE;
 
 	if (record->phase == DEPLOY_DONE)
-		report_done(to, record);
+		report_done(to, record, false);
 	else
 		code = report_failure(record);
 	code = report_left(record, code);
@@ -198,4 +201,23 @@ int outcome_report(FILE *to, const struct deploy *record, bool verbose)
 	if (verbose)
 		print_phases(to, record);
 	return code;
+}
+
+bool outcome_awaits(const struct deploy *record, char *const *absent)
+{
+	for (size_t i = 0; i < record->n_left; i++)
+		if (!strv_contains(absent, record->left[i].machine))
+			return false;
+	return record->phase == DEPLOY_CLEANUP_PENDING && record->changed && record->n_left;
+}
+
+int outcome_report_brief(FILE *to, const struct deploy *record, char *const *absent)
+{
+	const bool awaits = outcome_awaits(record, absent);
+
+	if (!awaits && record->phase != DEPLOY_DONE)
+		return outcome_report(to, record, false);
+	report_done(to, record, true);
+	return report_unserved(record,
+			       awaits ? EXIT_CLEANUP_PENDING : report_left(record, EXIT_DONE));
 }

@@ -1,5 +1,5 @@
 /* Formats a plan as a tree (pure). */
-#include "ployzctl/deploy/deploy.h"
+#include "ployzctl/deploy/brief.h"
 
 static const char *const signs[] = {
 	[SLOT_KEEP] = "=",
@@ -62,32 +62,38 @@ static void slots(const struct plan *plan, char ***lines)
 	}
 }
 
-static void routes(const struct plan *plan, char ***lines)
+static void routes(const struct plan *plan, bool brief, char ***lines)
 {
 	static const char *const route_signs[] = {
 		[ROUTE_ADD] = "+", [ROUTE_KEEP] = "=", [ROUTE_CHANGE] = "~", [ROUTE_REMOVE] = "-"
 	};
 
-	if (plan->n_routes)
+	if (plan->n_routes && !brief)
 		strv_push(lines, xstrdup("  routes"));
 	for (size_t i = 0; i < plan->n_routes; i++) {
 		const struct plan_route *route = &plan->routes[i];
 
-		strv_push(lines, xasprintf("    %s %s%s%s", route_signs[route->action], route->key,
+		if (brief && route->action == ROUTE_KEEP)
+			continue;
+		strv_push(lines, xasprintf(brief ? "  %s route %s%s%s" : "    %s %s%s%s",
+					   route_signs[route->action], route->key,
 					   route->service ? " to " : "",
 					   route->service ? route->service : ""));
 	}
 }
 
-static void volumes(const struct plan *plan, char ***lines)
+static void volumes(const struct plan *plan, bool brief, char ***lines)
 {
-	if (plan->n_volumes)
+	if (plan->n_volumes && !brief)
 		strv_push(lines, xstrdup("  volumes"));
 	for (size_t i = 0; i < plan->n_volumes; i++) {
 		const struct plan_volume *volume = &plan->volumes[i];
 		struct strbuf line = STRBUF_INIT;
 
-		strbuf_printf(&line, "    %s %s on %s%s",
+		if (brief && !volume->new_ && !volume->from && !volume->fill &&
+		    !volume->from_driver && !volume->snapshot && !volume->uncommitted)
+			continue;
+		strbuf_printf(&line, brief ? "  %s volume %s on %s%s" : "    %s %s on %s%s",
 			      volume->new_   ? "+"
 			      : volume->from ? "~"
 			      : volume->fill ? "+"
@@ -187,8 +193,8 @@ char **tree_plan(const struct plan *plan, const struct node *source)
 		strv_push(&lines, xasprintf("namespace %s, nothing committed yet", plan->ns));
 	settings(plan, &lines);
 	slots(plan, &lines);
-	routes(plan, &lines);
-	volumes(plan, &lines);
+	routes(plan, false, &lines);
+	volumes(plan, false, &lines);
 	participants(plan, &lines);
 	totals(plan, &lines);
 	for (char **warning = plan->warnings; warning && *warning; warning++)
@@ -206,4 +212,117 @@ void tree_print(FILE *to, const struct plan *plan, const struct node *source)
 
 	for (char **line = lines; *line; line++)
 		terminal_line(to, "%s", *line);
+}
+
+/* --- the short form */
+
+/* The tag of a built image is a part of its id, which means nothing to the reader. */
+static bool is_rebuild(const struct difference *d)
+{
+	return streq(d->field, "image") && d->from && d->to && str_starts(d->from, IMAGE_BUILT) &&
+	       str_starts(d->to, IMAGE_BUILT);
+}
+
+static bool has_rebuild(const struct differences *all, const char *part)
+{
+	for (size_t i = 0; i < all->count; i++)
+		if (streq(all->items[i].part, part) && is_rebuild(&all->items[i]))
+			return true;
+	return false;
+}
+
+static void brief_settings(const struct differences *all, char ***lines)
+{
+	_cleanup_free_ struct difference *others = NULL;
+	_cleanup_(strv_freep) char **rebuilt = NULL, **changes = NULL;
+	_cleanup_free_ char *names = NULL;
+	size_t count = 0;
+
+	for (size_t i = 0; i < all->count; i++) {
+		const struct difference *d = &all->items[i];
+
+		if (is_rebuild(d))
+			strv_push(&rebuilt, xstrdup(d->part));
+		else if (!streq(d->field, "digest") || !has_rebuild(all, d->part))
+			*array_add(others, count) = *d;
+	}
+	names = strv_join(rebuilt, ", ");
+	if (rebuilt)
+		strv_push(lines, xasprintf("  ~ %s: another build of the image", names));
+	changes = difference_lines(&(struct differences){ .items = others, .count = count },
+				   DIFF_PLAN);
+	for (char **line = changes; line && *line; line++)
+		strv_push(lines, xasprintf("  %s", *line));
+}
+
+/* One line for the slots with the service and the action of `like`. */
+static char *brief_slots(const struct plan *plan, const struct plan_slot *like)
+{
+	_cleanup_(strv_freep) char **places = NULL;
+	_cleanup_free_ char *list = NULL;
+	size_t count = 0;
+	bool stops = false;
+
+	for (size_t i = 0; i < plan->n_slots; i++) {
+		const struct plan_slot *slot = &plan->slots[i];
+		const char *machine = slot->machine ?: "no machine";
+
+		if (slot->action != like->action || !streq(slot->service, like->service))
+			continue;
+		count++;
+		stops |= slot->action == SLOT_REPLACE && slot->update == UPDATE_STOP_FIRST;
+		if (slot->from && !streq(slot->from, machine))
+			strv_push_unique(&places, xasprintf("%s (was on %s)", machine, slot->from));
+		else
+			strv_push_unique(&places, xstrdup(machine));
+	}
+	list = strv_join(places, ", ");
+	return xasprintf("  %s %s: %s %zu on %s%s", signs[like->action], like->service,
+			 slot_action_names[like->action], count, list, stops ? ", stop-first" : "");
+}
+
+/* Whether the warning only repeats that a machine does not answer. */
+static bool is_about_absence(const struct plan *plan, const char *text)
+{
+	for (size_t i = 0; i < plan->n_warning_details; i++) {
+		const struct warning *warning = &plan->warning_details[i];
+
+		if ((warning_is(warning, WARNING_MACHINE_UNREACHABLE) ||
+		     warning_is(warning, WARNING_SLOT_ABANDONED)) &&
+		    streq(warning->what, text))
+			return true;
+	}
+	return false;
+}
+
+char **tree_brief(const struct plan *plan)
+{
+	char **lines = NULL;
+
+	if (plan->revision)
+		strv_push(&lines, xasprintf("namespace %s, from revision %lld", plan->ns,
+					    (long long)plan->revision));
+	else
+		strv_push(&lines, xasprintf("namespace %s, nothing committed yet", plan->ns));
+	brief_settings(&plan->differences, &lines);
+	for (size_t i = 0; i < plan->n_slots; i++) {
+		const struct plan_slot *slot = &plan->slots[i];
+
+		if (slot->action != SLOT_KEEP)
+			strv_push_unique(&lines, brief_slots(plan, slot));
+		else if (slot->stays)
+			strv_push_unique(&lines,
+					 xasprintf("  = %s stays on %s: %s%s%s", slot->service,
+						   slot->machine ?: "its machine", slot->stays,
+						   slot->stays_hint ? "; " : "",
+						   slot->stays_hint ?: ""));
+	}
+	routes(plan, true, &lines);
+	volumes(plan, true, &lines);
+	for (char **machine = plan->unreachable; machine && *machine; machine++)
+		strv_push(&lines, xasprintf("  machine %s does not answer", *machine));
+	for (char **warning = plan->warnings; warning && *warning; warning++)
+		if (!plan->unreachable || !is_about_absence(plan, *warning))
+			strv_push(&lines, xasprintf("  warning: %s", *warning));
+	return lines;
 }

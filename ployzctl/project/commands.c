@@ -50,6 +50,7 @@ static const struct config_row deploy_rows[] = {
 	       "then watch for this long, and exit with 10 if errors or restarts have increased"),
 	OPTION("rollback", CONFIG_BOOL, rollback, NULL,
 	       "with --watch, roll such a revision back, without its data"),
+	OPTION_DRY_RUN("show the plan, and build and change nothing"),
 	OPTION_DEPLOY_WHY,
 	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
@@ -188,22 +189,21 @@ static int check_values(struct project *project, const struct plan *plan, struct
 static int supply(struct project *project, struct deploy_task *task, bool build)
 {
 	_cleanup_(plan_freep) struct plan *plan = NULL;
+	const bool dry_run = task->ctl->options.dry_run;
 	int code = 0;
 
 	if (!project->n_sets && !node_item(project->compose.builds, 0))
 		return 0;
-	code = plan_project(project, false, &plan);
+	code = plan_project(project, dry_run, &plan);
 	if (plan && task->digest)
 		code = check_values(project, plan, task);
 	if (code || !plan)
 		return code;
 	if (plan->n_refusals)
 		return deploy_task_refuse(task, plan);
-	if (task->approved && task->plan_seq != plan->sequence)
-		return session_refuse(
-			FAILURE_STALE, "run `ployzctl plan` again",
-			"cannot execute the plan: namespace %s has changed since sequence %lld",
-			plan->ns, (long long)task->plan_seq);
+	code = deploy_task_check_sequence(task, plan);
+	if (code || dry_run)
+		return code;
 	code = mistakes_confirm(task, plan, false);
 	if (code)
 		return code;
@@ -300,6 +300,8 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 	task.supplied = project.supplied;
 	task.unnamed = is_unnamed(&project.compose);
 	code = attempt_all(&project, &task, &watch, options->build);
+	if (task.committed)
+		notes_remember(&project);
 	return watch_run(&watch, &task, code);
 }
 

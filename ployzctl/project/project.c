@@ -1,6 +1,8 @@
 /* Reads a manifest or a Compose project, whichever the files are. */
 #include "ployzctl/project/project.h"
 
+#include "ployzctl/deploy/brief.h"
+
 void project_clear(struct project *project)
 {
 	free(project->digest);
@@ -363,9 +365,11 @@ int project_read(struct project *project, const struct compose_options *options)
 	project->manifest = translate_finish(c);
 	if (!project->manifest)
 		return refuse_files(project);
+	if (c->ns && c->remarks.count && !project->offline && brief_is_wanted(project->ctl))
+		read_head(project);
 	if (project->head_code)
 		return project->head_code;
-	print_lines(&c->remarks);
+	notes_print(project);
 	if (!c->ns && c->n_secrets)
 		c->ns = compose_print(c, "%s", project->manifest->ns);
 	return project->offline ? 0 : open_namespace(project);

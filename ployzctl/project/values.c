@@ -16,7 +16,8 @@ static int has_value(struct ployzctl *ctl, const struct secret_version *version,
 	const int r = version ? secrets_compare(ctl, version, candidate, failure) : 0;
 
 	/* A deploy with such a plan's digest compares the values itself. */
-	if (failure->cause == CAUSE_UNAUTHORISED && ctl->verb->effect == VERB_READS) {
+	if (failure->cause == CAUSE_UNAUTHORISED &&
+	    (ctl->verb->effect == VERB_READS || ctl->options.dry_run)) {
 		terminal_line(
 			stderr,
 			"note: this key may not compare secrets, so the plan assumes that the "

@@ -238,6 +238,7 @@ int verb_schedule_run(struct ployzctl *ctl, const struct command *command)
 		return code;
 	if (start(ctl, name, &started, &failure) < 0)
 		return await_report(ctl, &failure);
+	terminal_status_set("run %lld of schedule %s", (long long)started->number, name);
 	if (await_result(ctl, name, started->number, &state, &failure) < 0) {
 		if (ctl->signalled)
 			terminal_line(stderr, "run %lld continues; %s", (long long)started->number,

@@ -309,6 +309,7 @@ int web_serve(struct ployzctl *ctl, web_work_fn work, void *userdata)
 {
 	uint64_t usec = 0;
 
+	terminal_status_enable(NULL);
 	while (work(userdata, &usec) == 0)
 		if (await_turn(ctl, usec) < 0)
 			break;

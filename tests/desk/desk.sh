@@ -154,3 +154,24 @@ ship_broken() {
 	fi
 	ok 'every gateway serves the last good release' within 60 serves
 }
+
+# --- terminals
+
+# on_screen NAME CODE VERB…: like `operate`, on a terminal. The rows that stay, without the builder's, are in $work/screen.
+on_screen() {
+	screen_name=$1 screen_expected=$2
+	shift 2
+	with_engine "$builder" in_project env SILENCE="$work/silence" "$PWD/tests/lib/on-screen" \
+		ployzctl --dir "$lab/$builder" "$@" >"$work/rows" </dev/null
+	screen_code=$?
+	awk '/^(sent|machine|namespace) / { building = 0 } !building; /^building service/ { building = 1 }' "$work/rows" >"$work/screen"
+	if ! is "$screen_code" "$screen_expected" "$screen_name: exit code $screen_expected" || [ -n "${SHOW-}" ]; then
+		diag "$(cat "$work/rows")"
+	fi
+	echo "$screen_name: rows=$(wc -l <"$work/screen") silence_ms=$(cat "$work/silence")"
+}
+
+# Prints the page at the URL in the last row.
+last_url_page() {
+	curl --silent --fail --noproxy '*' --max-time 10 -H "Host: $HOST" "$(awk 'END { print $1 }' "$work/screen")"
+}

@@ -54,7 +54,7 @@ machine_of() { # machine_of SERVICE
 # is_missed MACHINE: whether another machine has noticed that it is off, and can use the store.
 is_missed() {
 	missed_by=$(others "$1" | cut -d ' ' -f 1)
-	on "$missed_by" status | grep -q "^  machine $1 does not answer[^,]" && on "$missed_by" ns history "$EXAMPLE"
+	on "$missed_by" status | grep -Eq "^ +(cause: )?machine $1 does not answer[^,]" && on "$missed_by" ns history "$EXAMPLE"
 }
 
 # --- clients

@@ -138,14 +138,15 @@ defaults() {
 page_variables() {
 	items "$1" ENVIRONMENT | cut -f 3 | tr -d ',' | tr ' ' '\n'
 }
-# systemd's own are read by libsystemd.
-same "$(page_variables ployz.8)" "$(variables lib/*/*.c; printf 'NOTIFY_SOCKET\nWATCHDOG_PID\nWATCHDOG_USEC')" \
+# systemd's own are read by libsystemd. Only ployzctl calls the part of terminal.c that reads variables.
+# shellcheck disable=SC2046 # a list of files
+same "$(page_variables ployz.8)" "$(variables $(find lib -name '*.c' ! -name terminal.c); printf 'NOTIFY_SOCKET\nWATCHDOG_PID\nWATCHDOG_USEC')" \
 	'ployz(8) has the variables that daemons read'
 dev='ployzctl/dev/*.c'
 # shellcheck disable=SC2086 # patterns of files
 same "$(page_variables ployzctl-dev.1)" "$(variables $dev; defaults $dev)" 'ployzctl-dev(1) has its own'
 # shellcheck disable=SC2046 # a list of files
-same "$(page_variables ployzctl.1)" "$(variables $(find ployzctl -name '*.c' ! -path '*/dev/*'))" 'ployzctl(1) has those of the verbs'
+same "$(page_variables ployzctl.1)" "$(variables lib/base/terminal.c $(find ployzctl -name '*.c' ! -path '*/dev/*'))" 'ployzctl(1) has those of the verbs'
 for program in $daemons; do
 	# shellcheck disable=SC2046 # a list of files
 	is "$(page_variables "$program.8")" "$(variables $(find "$program" -name '*.c') | sort -u)" "$program(8) has its own"
