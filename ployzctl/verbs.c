@@ -48,10 +48,10 @@ const struct verb verbs[] = {
 	  NULL, &options_plan, VERB_READS, 0, VERBS_DAILY, "-f shop.yaml" },
 	{ "deploy",
 	  "[-f FILE]... [--namespace NS] [--env-file FILE]... [--profile NAME]... [--build] "
-	  "[--no-build] [--approved DIGEST] [--yes] [--plan-seq N] [--why TEXT] [-v]",
+	  "[--no-build] [--approved DIGEST] [--yes] [--plan-seq N] [--dry-run] [--why TEXT] [-v]",
 	  "Deploy a namespace and show its progress", verb_deploy, 0, 0, NULL, &options_deploy,
 	  VERB_WRITES, 0, VERBS_DAILY, "-f shop.yaml --why 'new checkout page'" },
-	{ "rollback", "NS [--to N] [--current] [--with-data] [--yes] [--why TEXT] [-v]",
+	{ "rollback", "NS [--to N] [--current] [--with-data] [--yes] [--dry-run] [--why TEXT] [-v]",
 	  "Redeploy an earlier revision with its original images", verb_rollback, 1, 1,
 	  namespace_argument, &options_rollback, VERB_WRITES, 0, VERBS_DAILY, "shop --to 3" },
 	{ "restart", "NS[/SERVICE]... [--dry-run] [--why TEXT] [-v]",
@@ -548,6 +548,16 @@ static bool wants_family_help(char *const *line)
 	return streq(line[1], "help");
 }
 
+/* A command that follows a log has no end to wait for. */
+static void enable_status(const struct ployzctl *ctl, const struct command *command)
+{
+	_cleanup_free_ char *activity = xasprintf("`%s` to finish", ctl->verb->name);
+
+	if (!ctl->options.json && !(ctl->verb->flags & (VERB_HIDDEN | VERB_RAW)) &&
+	    !arguments_value(command, "follow"))
+		terminal_status_enable(activity);
+}
+
 static int run_verb(struct ployzctl *ctl, int argc, char **argv)
 {
 	const struct verb *verb = ctl->verb;
@@ -562,6 +572,7 @@ static int run_verb(struct ployzctl *ctl, int argc, char **argv)
 		return EXIT_DONE;
 	if (code)
 		return verb->flags & VERB_COMMAND ? EXIT_OWN_FAILURE : code;
+	enable_status(ctl, &command);
 	code = verb->run(ctl, &command);
 	if (verb->effect == VERB_READS && bus_asked_change(ctl->bus))
 		return session_refuse(

@@ -242,7 +242,7 @@ static void turn(struct channel *channel)
 		[OUTPUT] = { channel->blocked, POLLOUT, 0 },
 	};
 
-	if (poll(ready, ARRAY_SIZE(ready), ATTACH_PING_USEC / 1000) < 0 && errno != EINTR)
+	if (terminal_poll(ready, ARRAY_SIZE(ready), ATTACH_PING_USEC / 1000) < 0 && errno != EINTR)
 		fail_locally(channel, "wait for the stream");
 	if (ready[SIGNALS].revents)
 		read_signal(channel);
@@ -298,6 +298,9 @@ int channel_run(int socket, const struct channel_options *options, struct failur
 		fail_locally(&channel, "receive signals");
 	else if (options->terminal && options->input >= 0)
 		make_raw(&channel);
+	/* The terminal belongs to the command. */
+	if (options->command)
+		terminal_status_enable(NULL);
 	setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
 	while (channel.result == RUNNING)
 		turn(&channel);

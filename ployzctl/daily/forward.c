@@ -105,6 +105,7 @@ static int serve(const struct listener *listener)
 /* Open connections keep flowing while a new one waits for its ticket. */
 static int serve_all(struct forwarding *forwarding)
 {
+	terminal_status_enable(NULL);
 	while (await_flag(forwarding->ctl, &forwarding->ready) == 0) {
 		forwarding->ready = false;
 		for (size_t i = 0; i < forwarding->n_listeners && !forwarding->ctl->signalled;

@@ -1,6 +1,8 @@
 /* Runs tar or an engine's client at the other end of a pipe. The program prints its own errors. */
 #include <fcntl.h>
 #include <signal.h>
+#include <poll.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 
 #include "lib/base/program.h"
@@ -20,11 +22,22 @@ static int spawn(const char *const *argv, char *const *environment, const int fd
 	return -program_start(&options, ret);
 }
 
+/* For a tool that prints nothing. If this wait fails, the caller waits without the status line. */
+static void wait_with_status(pid_t pid)
+{
+	_cleanup_close_ int process = (int)syscall(SYS_pidfd_open, pid, 0);
+
+	while (process >= 0 && terminal_poll(&(struct pollfd){ process, POLLIN, 0 }, 1, -1) == 0)
+		continue;
+}
+
 int tool_run(const char *const *argv, char *const *environment, const int fds[3])
 {
 	pid_t pid = 0;
 	int status = -spawn(argv, environment, fds, &pid);
 
+	if (status == 0 && fds[STDERR_FILENO] > STDERR_FILENO)
+		wait_with_status(pid);
 	return status == 0 && waitpid(pid, &status, 0) < 0 ? -errno : status;
 }
 

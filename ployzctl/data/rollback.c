@@ -13,6 +13,7 @@ static const struct config_row rows[] = {
 	{ "with-data", CONFIG_BOOL, offsetof(struct rollback_options, with_data), NULL, NULL,
 	  "also return the volumes to their snapshots from the end of that revision", 0, 0 },
 	OPTION_YES(" before removing all services, replacing data or starting without it"),
+	OPTION_DEPLOY_DRY_RUN,
 	OPTION_DEPLOY_WHY,
 	OPTION_WAIT,
 	OPTION_DEPLOY_VERBOSE,
@@ -39,8 +40,9 @@ static int prepare(struct deploy_task *task, const char *ns, const struct revisi
 	if (!revision->content)
 		return refuse_missing(ns, revision);
 	if (!task->ctl->options.json)
-		terminal_line(stderr, "namespace %s: rolling back to revision %lld, deployed by %s",
-			      ns, (long long)revision->number,
+		terminal_line(stderr, "namespace %s: %s to revision %lld, deployed by %s", ns,
+			      task->ctl->options.dry_run ? "would roll back" : "rolling back",
+			      (long long)revision->number,
 			      revision->deploy ? revision->deploy : "-");
 	task->verb = "rollback";
 	task->subject = SUBJECT_ROLLBACK;
