@@ -1,5 +1,6 @@
 /* Bus: the requests that agentd serves. */
 #include "agentd/agentd.h"
+#include "agentd/image/bases.h"
 #include "agentd/reseal.h"
 
 static void answer_instance(struct bus_call *call, const struct agentd *agentd, const char *id)
@@ -751,8 +752,10 @@ int agentd_serve(struct agentd *agentd)
 		{ SUBJECT_AGENT_UPLOAD, spool_serve_file },
 		{ SUBJECT_AGENT_FORWARD, forward_serve },
 		{ SUBJECT_AGENT_QUOTES, quotes_serve },
-		{ SUBJECT_IMAGE_UPLOAD, spool_serve_build },
-		{ SUBJECT_IMAGE_LOAD, spool_serve_image },
+		{ SUBJECT_IMAGE_UPLOAD, load_serve_build },
+		{ SUBJECT_IMAGE_LOAD, load_serve_image },
+		{ SUBJECT_IMAGE_LAYERS, bases_serve },
+		{ SUBJECT_IMAGE_OWN_LAYERS, bases_serve },
 	};
 
 	agentd->daemon->health_ops = &agentd_health;

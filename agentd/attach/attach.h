@@ -153,10 +153,17 @@ struct prune *prune_new(struct client *client, const char *container, const char
 bool prune_poll(struct prune *prune, const char **ret_error);
 void prune_free(struct prune *prune);
 
-/* --- spool.c: serves agentd.download, agentd.upload, agentd.image.load and agentd.image.upload */
-void spool_serve_build(struct bus_call *call, void *request, void *userdata);
+/* --- spool.c: serves agentd.download and agentd.upload */
 void spool_serve_file(struct bus_call *call, void *request, void *userdata);
-void spool_serve_image(struct bus_call *call, void *request, void *userdata);
+/* Returns the bytes that the file's disk can spare, or UINT64_MAX if that is not known. */
+uint64_t spool_room(int file);
+/* Fails the client and returns false if the disk is too full for a file of this size, or if `error`
+ * is a negative errno. `action` completes "cannot". */
+bool spool_check(struct client *client, const char *action, int file, uint64_t size, int error);
+
+/* --- load.c: serves agentd.image.upload and agentd.image.load */
+void load_serve_build(struct bus_call *call, void *request, void *userdata);
+void load_serve_image(struct bus_call *call, void *request, void *userdata);
 
 /* --- forward.c: serves agentd.forward */
 void forward_serve(struct bus_call *call, void *request, void *userdata);

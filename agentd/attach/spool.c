@@ -9,23 +9,16 @@
 
 /* The free space is checked only beyond this size, so that a small file fits on a full disk. */
 #define UNCHECKED_BYTES (16 * 1024 * 1024)
-/* The spool, the engine's copy of it and the image are on the disk at the same time. */
-#define UPLOAD_COPIES 3
-#define LOADED_NAME "Loaded image: "
 
 struct spool {
 	struct client *client;
-	char *action;	/* completes "cannot" */
-	char *instance; /* NULL for an image */
-	char *name;	/* the path in the container, or the image */
+	char *action; /* completes "cannot" */
+	char *instance;
+	char *name; /* the path in the container */
 	int file;
 	off_t size, sent;
 	struct engine_request *request;
-	struct image_lookup *lookup;
 	struct prune *prune;
-	struct intake *intake; /* for image.upload */
-	const char *config;    /* the result of intake_finish() */
-	struct stored_flush *flush;
 	bool asked;	    /* the archive's request has been sent */
 	struct strbuf head; /* of the archive that shows whether `name` is a directory */
 };
@@ -36,8 +29,7 @@ static void fail(const struct spool *spool, enum failure_code code, const char *
 	client_fail(spool->client, code, hint, "cannot %s: %s", spool->action, why);
 }
 
-/* Returns the bytes that the file's disk can spare, or UINT64_MAX if that is not known. */
-static uint64_t room_of(int file)
+uint64_t spool_room(int file)
 {
 	struct statvfs fs;
 	uint64_t bytes = 0;
@@ -46,6 +38,19 @@ static uint64_t room_of(int file)
 		return UINT64_MAX;
 	bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
 	return bytes - MIN2(bytes, (uint64_t)COPY_DISK_BYTES);
+}
+
+bool spool_check(struct client *client, const char *action, int file, uint64_t size, int error)
+{
+	const struct daemon_config *config = &client->agentd->config->daemon;
+
+	if (error == 0 && size > UNCHECKED_BYTES && !spool_room(file))
+		error = -ENOSPC;
+	if (error < 0)
+		client_fail(client, FAILURE_FAILED, failure_write_hint(error),
+			    "cannot %s: cannot keep the archive in %s on machine %s: %s", action,
+			    config->state, config->machine, strerror(-error));
+	return error == 0;
 }
 
 static bool append(struct spool *spool, const void *data, size_t size)
@@ -57,13 +62,7 @@ static bool append(struct spool *spool, const void *data, size_t size)
 		spool->file = open(config->state, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
 	r = spool->file < 0 ? -errno : fd_write(spool->file, data, size);
 	spool->size += (off_t)size;
-	if (r == 0 && spool->size > UNCHECKED_BYTES && !room_of(spool->file))
-		r = -ENOSPC;
-	if (r < 0)
-		client_fail(spool->client, FAILURE_FAILED, failure_write_hint(r),
-			    "cannot %s: cannot keep the archive in %s on machine %s: %s",
-			    spool->action, config->state, config->machine, strerror(-r));
-	return r == 0;
+	return spool_check(spool->client, spool->action, spool->file, (uint64_t)spool->size, r);
 }
 
 /* The engine also writes to the volumes of a container that a move or a snapshot has stopped. */
@@ -151,83 +150,6 @@ static void on_uploaded(const struct engine_answer *answer, void *userdata)
 		client_finish(spool->client, 0, NULL);
 }
 
-static void on_flushed(int error, void *userdata)
-{
-	const struct spool *spool = userdata;
-
-	if (error)
-		fail(spool, FAILURE_FAILED, NEXT_REPEAT, strerror(-error));
-	else
-		client_finish(spool->client, 0, NULL);
-}
-
-static void flush_image(struct spool *spool)
-{
-	int r;
-
-	closep(&spool->file);
-	spool->file = -1;
-	r = stored_flush(spool->client->agentd, spool->name, on_flushed, spool, &spool->flush);
-	if (r < 0)
-		on_flushed(r, spool);
-}
-
-static void on_found(const struct engine_answer *answer, const struct image_seen *seen,
-		     void *userdata)
-{
-	struct spool *spool = userdata;
-
-	spool->lookup = NULL;
-	if (!seen) {
-		fail(spool, FAILURE_ENGINE, "use the image's full name", answer->message);
-		return;
-	}
-	stored_mark(spool->client->agentd, spool->client->ns, seen->digest);
-	flush_image(spool);
-}
-
-static void on_named(const struct engine_answer *answer, void *userdata)
-{
-	struct spool *spool = userdata;
-
-	spool->request = NULL;
-	if (!engine_ok(answer))
-		fail(spool, FAILURE_ENGINE, "use the image's full name", answer->message);
-	else
-		spool->lookup = image_lookup(spool->client->agentd, NULL, spool->name, ENGINE_USEC,
-					     on_found, spool);
-}
-
-/* Podman saves `web:1` as `localhost/web:1`, which would leave the name to an older build. `loaded`
- * points to the archive's name in a JSON string. */
-static void give_name(struct spool *spool, const char *loaded)
-{
-	_cleanup_free_ char *name = xstrndup(loaded, strcspn(loaded, "\\\","));
-	_cleanup_free_ char *from = http_escape(name, "/:@");
-	_cleanup_free_ char *path =
-		naming_tag_path(spool->client->agentd->engine, from, spool->name);
-
-	engine_ask(spool->client->agentd->engine, "POST", path, NULL, ENGINE_USEC, on_named, spool,
-		   &spool->request);
-}
-
-static void on_loaded(const struct engine_answer *answer, void *userdata)
-{
-	struct spool *spool = userdata;
-	_cleanup_free_ char *id = NULL, *error = copy_load_error(answer, &id);
-	const char *loaded = error ? NULL : strstr(answer->body, LOADED_NAME);
-
-	spool->request = NULL;
-	if (error)
-		fail(spool, FAILURE_ENGINE, NEXT_STATUS, error);
-	else if (spool->config)
-		give_name(spool, id ?: spool->config);
-	else if (loaded && !strchr(spool->name, '@') && !image_is_id(spool->name))
-		give_name(spool, loaded + strlen(LOADED_NAME));
-	else
-		on_named(answer, spool);
-}
-
 /* Returns whether the archive may go to the instance now. ask_archive() reports a missing one. */
 static bool is_prepared(struct spool *spool)
 {
@@ -247,7 +169,7 @@ static bool is_prepared(struct spool *spool)
 	return prepared;
 }
 
-/* Both return whether the file has all input so far. */
+/* Returns whether the file has all input so far. */
 static bool take_input(struct spool *spool, struct queue *input)
 {
 	const size_t size = queue_size(input);
@@ -258,31 +180,15 @@ static bool take_input(struct spool *spool, struct queue *input)
 	return true;
 }
 
-static bool verify_input(struct spool *spool, struct queue *input)
-{
-	queue_drop(input, intake_feed(spool->intake, queue_data(input), queue_size(input)));
-	if (queue_size(input))
-		client_wake(spool->client);
-	else if (spool->client->input_ended)
-		spool->config = intake_finish(spool->intake, strchr(spool->name, ':') + 1);
-	spool->size = (off_t)intake_size(spool->intake);
-	if (!intake_error(spool->intake))
-		return append(spool, "", 0) && !queue_size(input);
-	fail(spool, FAILURE_REFUSED,
-	     "take the image from a registry, or deploy with the scope for the cluster",
-	     intake_error(spool->intake));
-	return false;
-}
-
 static void poll_upload(void *work)
 {
 	struct spool *spool = work;
 	struct client *client = spool->client;
 
-	if (spool->asked || !(spool->intake ? verify_input : take_input)(spool, &client->input))
+	if (spool->asked || !take_input(spool, &client->input))
 		return;
-	spool->asked = client->input_ended && (!spool->instance || is_prepared(spool));
-	if (spool->asked && spool->instance)
+	spool->asked = client->input_ended && is_prepared(spool);
+	if (spool->asked)
 		ask_archive(spool, spool->name,
 			    (struct http_options){ .method = "PUT",
 						   .type = "application/x-tar",
@@ -290,10 +196,6 @@ static void poll_upload(void *work)
 						   .file = spool->file,
 						   .file_size = (uint64_t)spool->size },
 			    on_uploaded);
-	else if (spool->asked)
-		engine_upload(client->agentd->engine, "/images/load?quiet=1", spool->file,
-			      (uint64_t)spool->size, COPY_LOAD_USEC, on_loaded, spool,
-			      &spool->request);
 }
 
 static enum http_flow on_head(_unused_ int status, const char *data, size_t size, void *userdata)
@@ -331,10 +233,7 @@ static void on_release(void *work)
 	struct spool *spool = work;
 
 	engine_cancel(spool->request);
-	image_lookup_cancel(spool->lookup);
 	prune_free(spool->prune);
-	intake_free(spool->intake);
-	stored_flush_free(spool->flush);
 	closep(&spool->file);
 	strbuf_clear(&spool->head);
 	free(spool->action);
@@ -408,28 +307,4 @@ void spool_serve_file(struct bus_call *call, void *request, void *userdata)
 	else
 		ask_archive(spool, inside, (struct http_options){ .on_body = on_head },
 			    on_examined);
-}
-
-void spool_serve_image(struct bus_call *call, void *request, void *userdata)
-{
-	const struct image_load *load = request;
-	const struct attach_target target = { .operator_ = load->operator_ };
-	_cleanup_free_ char *action = xasprintf("load image %.200s", load->image);
-	const struct spool *spool = spool_new(userdata, call, &target, load->image, action);
-
-	if (spool)
-		client_invite(spool->client, false);
-}
-
-void spool_serve_build(struct bus_call *call, void *request, void *userdata)
-{
-	const struct image_upload *upload = request;
-	const struct attach_target target = { .ns = upload->ns, .operator_ = upload->operator_ };
-	_cleanup_free_ char *action = xasprintf("load image %s", upload->image);
-	struct spool *spool = spool_new(userdata, call, &target, upload->image, action);
-
-	if (!spool || !append(spool, "", 0))
-		return;
-	spool->intake = intake_new(spool->file, room_of(spool->file) / UPLOAD_COPIES);
-	client_invite(spool->client, false);
 }

@@ -10,7 +10,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "agentd/image/image.h"
+#include "agentd/image/bases.h"
 #include "agentd/agentd.h"
 
 #define RECEIVE_BYTES (64u * 1024)
@@ -35,10 +35,7 @@ struct copy {
 	void *userdata;
 
 	struct engine_request *request;
-	char **images; /* ids of this machine's images */
-	size_t next;   /* index of the next image to inspect */
-	char ***local; /* layer digests of each local image */
-	size_t n_local;
+	struct bases *bases; /* NULL: the engine needs all layers */
 
 	struct bus_request *offer_request;
 	struct image_offered *offer; /* the latest offer */
@@ -88,6 +85,7 @@ static void release(struct copy *copy)
 	disconnect(copy);
 	bus_request_cancel(steal(copy->offer_request));
 	engine_cancel(steal(copy->request));
+	bases_free(steal(copy->bases));
 	stored_flush_free(steal(copy->flush));
 	timer_disarm(copy->retry);
 	timer_disarm(copy->stall);
@@ -344,12 +342,11 @@ static bool has_space(const struct copy *copy)
 /* Returns 0, or a negative errno after ending the copy. */
 static int plan_layers(struct copy *copy)
 {
+	const struct base *base = copy->all_layers ? NULL : bases_best(copy->bases, copy->layers);
 	int r;
 
 	clear_contents(copy);
-	copy->have = 0;
-	for (size_t i = 0; i < copy->n_local && !copy->all_layers; i++)
-		copy->have = MAX2(copy->have, layers_common(copy->layers, copy->local[i]));
+	copy->have = base ? layers_common(copy->layers, base->layers) : 0;
 	r = open_archive(copy);
 	if (r == 0)
 		r = write_archive(copy);
@@ -537,62 +534,6 @@ static void connect_to(struct copy *copy)
 	request(copy, &copy->contents[copy->at]);
 }
 
-/* --- local layers */
-
-static void inspect_next(struct copy *copy);
-
-static void take_image(struct copy *copy, const json_t *image)
-{
-	const json_t *layers = json_object_get(json_object_get(image, "RootFS"), "Layers"), *layer;
-	size_t i;
-
-	json_array_foreach (layers, i, layer) {
-		if (i == 0)
-			*array_add(copy->local, copy->n_local) = NULL;
-		if (json_string_value(layer))
-			strv_push(&copy->local[copy->n_local - 1],
-				  xstrdup(json_string_value(layer)));
-	}
-}
-
-static void on_inspected(const struct engine_answer *answer, void *userdata)
-{
-	struct copy *copy = userdata;
-
-	copy->request = NULL;
-	take_image(copy, answer->json);
-	inspect_next(copy);
-}
-
-static void inspect_next(struct copy *copy)
-{
-	_cleanup_free_ char *path = NULL;
-
-	if (!copy->images || !copy->images[copy->next] || copy->next == COPY_IMAGES_MAX) {
-		ask_offer(copy);
-		return;
-	}
-	path = xasprintf("/images/%s/json", copy->images[copy->next++]);
-	engine_ask(copy->agentd->engine, "GET", path, NULL, ENGINE_INFO_USEC, on_inspected, copy,
-		   &copy->request);
-}
-
-static void on_images(const struct engine_answer *answer, void *userdata)
-{
-	struct copy *copy = userdata;
-	const json_t *image;
-	size_t i;
-
-	copy->request = NULL;
-	json_array_foreach (answer->json, i, image) {
-		const char *id = json_string_value(json_object_get(image, "Id"));
-
-		if (id && layers_digest_valid(id))
-			strv_push(&copy->images, xstrdup(id));
-	}
-	inspect_next(copy);
-}
-
 /* --- start and timeouts */
 
 static void on_stall(void *userdata)
@@ -626,12 +567,12 @@ struct copy *copy_new(struct agentd *agentd, const char *id, const char *from, l
 	copy->limit = timer_new(loop, on_limit, copy);
 	timer_arm(copy->stall, COPY_STALL_USEC);
 	timer_arm(copy->limit, COPY_USEC);
-	/* Podman 4 and containerd load an archive only if the archive contains every layer. */
-	if (agentd->engine->podman || agentd->engine->containerd)
-		ask_offer(copy);
+	if (bases_are_implied(agentd->engine))
+		copy->bases =
+			bases_new(agentd, &(struct bases_filter){ .usec = COPY_STALL_USEC / 2 },
+				  ask_offer, copy);
 	else
-		engine_ask(agentd->engine, "GET", "/images/json", NULL, ENGINE_USEC, on_images,
-			   copy, &copy->request);
+		ask_offer(copy);
 	return copy;
 }
 
@@ -646,10 +587,6 @@ void copy_free(struct copy *copy)
 		return;
 	release(copy);
 	clear_contents(copy);
-	for (size_t i = 0; i < copy->n_local; i++)
-		strv_free(copy->local[i]);
-	free(copy->local);
-	strv_free(copy->images);
 	strv_free(copy->layers);
 	strbuf_clear(&copy->config);
 	image_offered_free(copy->offer);

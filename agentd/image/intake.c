@@ -3,7 +3,8 @@
  * decompressed, because an engine does not verify one that it has already. */
 #include "agentd/image/image.h"
 
-#include <sodium.h>
+#include <openssl/evp.h>
+#include <openssl/sha.h>
 #include <zlib.h>
 
 #define MANIFEST "manifest.json"
@@ -12,7 +13,7 @@
 #define WORK_BYTES ((uint64_t)1 << 20) /* of output, after which a call returns */
 #define GZIP_FIRST_BYTE 0x1f
 #define GZIP_WINDOW (16 + MAX_WBITS)
-#define HEX_DIGITS (2 * crypto_hash_sha256_BYTES)
+#define HEX_DIGITS (2 * SHA256_DIGEST_LENGTH)
 #define ALGORITHM "sha256:"
 #define INDEX_ENTRIES_MAX 32
 
@@ -25,10 +26,11 @@ struct intake {
 	uint64_t size, max_bytes;
 	struct map files; /* digest → struct extent */
 	struct extent current, manifest;
-	crypto_hash_sha256_state hash;
+	EVP_MD_CTX *hash; /* unlike libsodium, OpenSSL uses the processor's instructions for it */
 	z_stream gzip;
 	bool compressed; /* the current file is */
 	char *config, *error;
+	char **layers;
 };
 
 static bool refuse(struct intake *intake, const char *reason)
@@ -63,7 +65,8 @@ static bool begin_file(_unused_ uint64_t size, void *userdata)
 
 	intake->current = (struct extent){ tar_padded(intake->size) + TAR_BLOCK, 0 };
 	intake->compressed = false;
-	crypto_hash_sha256_init(&intake->hash);
+	if (!EVP_DigestInit_ex(intake->hash, EVP_sha256(), NULL))
+		return refuse(intake, "OpenSSL has no SHA-256");
 	inflateReset(&intake->gzip);
 	return intake->files.count < FILES_MAX || refuse(intake, "it has too many files");
 }
@@ -72,8 +75,10 @@ static bool add_content(struct intake *intake, const void *data, size_t size)
 {
 	const uint64_t start = intake->current.start + intake->current.size;
 
-	crypto_hash_sha256_update(&intake->hash, data, size);
+	EVP_DigestUpdate(intake->hash, data, size);
 	intake->current.size += size;
+	if (intake->current.size >= TAR_SIZE_MAX)
+		return refuse(intake, "a layer is larger than 8 GiB");
 	return write_at(intake, start, data, size);
 }
 
@@ -115,10 +120,10 @@ static bool name_file(struct intake *intake, const char *name)
 static bool end_file(void *userdata)
 {
 	struct intake *intake = userdata;
-	unsigned char hash[crypto_hash_sha256_BYTES];
+	unsigned char hash[SHA256_DIGEST_LENGTH];
 	_cleanup_free_ char *hex = NULL, *digest = NULL;
 
-	crypto_hash_sha256_final(&intake->hash, hash);
+	EVP_DigestFinal_ex(intake->hash, hash, NULL);
 	hex = hex_text(hash, sizeof(hash));
 	digest = xasprintf(ALGORITHM "%s", hex);
 	free(map_put(&intake->files, digest, xmemdup(&intake->current, sizeof(intake->current))));
@@ -211,28 +216,40 @@ static char **find_layers(struct intake *intake)
 	config = read_text(intake, map_get(&intake->files, intake->config));
 	if (config)
 		layers = layers_read(intake->config, config, strlen(config), &reason);
-	for (char **layer = layers; layer && *layer; layer++)
-		if (!map_get(&intake->files, *layer))
-			reason = "a layer does not have its digest, or is compressed by another "
-				 "method than gzip";
 	if (!reason)
 		return steal(layers);
 	refuse(intake, reason);
 	return NULL;
 }
 
-const char *intake_finish(struct intake *intake, const char *digits)
+bool intake_identify(struct intake *intake, const char *digits)
 {
-	static const char end[2 * TAR_BLOCK];
-	_cleanup_(strv_freep) char **layers = NULL;
-	_cleanup_free_ char *manifest = NULL;
-
 	if (!intake->reader.ended)
 		refuse(intake, "it is incomplete");
-	layers = intake->error ? NULL : find_layers(intake);
-	if (!layers || !check_id(intake, digits))
+	intake->layers = intake->error ? NULL : find_layers(intake);
+	intake->reader = (struct tar_reader){ .ops = intake->reader.ops, .userdata = intake };
+	return intake->layers && check_id(intake, digits);
+}
+
+char *const *intake_layers(const struct intake *intake)
+{
+	return intake->layers;
+}
+
+const char *intake_finish(struct intake *intake, size_t implied)
+{
+	static const char end[2 * TAR_BLOCK];
+	_cleanup_free_ char *manifest = NULL;
+
+	if (intake->reader.left)
+		refuse(intake, "the archive with its lower layers is incomplete");
+	for (char **layer = intake->layers + implied; *layer; layer++)
+		if (!map_get(&intake->files, *layer))
+			refuse(intake, "a layer does not have its digest, or is compressed by "
+				       "another method than gzip");
+	if (intake->error)
 		return NULL;
-	manifest = layers_manifest(intake->config, layers);
+	manifest = layers_manifest(intake->config, intake->layers);
 	if (begin_file(0, intake) && add_content(intake, manifest, strlen(manifest)) &&
 	    name_file(intake, MANIFEST) &&
 	    write_at(intake, tar_padded(intake->size), end, sizeof(end)))
@@ -257,8 +274,9 @@ struct intake *intake_new(int file, uint64_t max_bytes)
 
 	*intake = (struct intake){ .reader = { .ops = &ops, .userdata = intake },
 				   .file = file,
-				   .max_bytes = MIN2(max_bytes, (uint64_t)INTAKE_MAX_BYTES) };
-	if (inflateInit2(&intake->gzip, GZIP_WINDOW) != Z_OK)
+				   .max_bytes = max_bytes,
+				   .hash = EVP_MD_CTX_new() };
+	if (!intake->hash || inflateInit2(&intake->gzip, GZIP_WINDOW) != Z_OK)
 		mem_exhausted();
 	return intake;
 }
@@ -269,6 +287,8 @@ void intake_free(struct intake *intake)
 		return;
 	inflateEnd(&intake->gzip);
 	map_clear(&intake->files, free);
+	EVP_MD_CTX_free(intake->hash);
+	strv_free(intake->layers);
 	free(intake->config);
 	free(intake->error);
 	free(intake);

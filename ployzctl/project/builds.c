@@ -2,7 +2,7 @@
  *
  * An image is named after its id. A plain tag would mean the newest build in the cluster, so that a
  * reverted change, which the builder's cache answers with an older image, would not be deployed. */
-#include "ployzctl/project/project.h"
+#include "ployzctl/project/build-args.h"
 
 #include <sys/mman.h>
 #include <sys/utsname.h>
@@ -11,11 +11,18 @@ struct building {
 	const struct project *project;
 	struct builder builder;
 	const char *platform; /* that of the session's machine, or NULL if it is this host's */
+	struct map images;    /* result of build_key() → the name of its image (borrowed) */
+	char **published, **unpublished; /* the names for which a registry was asked */
+	char **sent;
 };
 
 static void building_clear(struct building *building)
 {
 	builder_clear(&building->builder);
+	map_clear_borrowed(&building->images);
+	strv_free(building->published);
+	strv_free(building->unpublished);
+	strv_free(building->sent);
 }
 
 /* Returns the build whose result the service runs: its own, or that of a service with its image. */
@@ -44,27 +51,57 @@ static void set_image(struct service *service, const char *image)
 		service->pull = PULL_MISSING;
 }
 
+/* Returns the image of the committed service if a deploy has built it, or NULL. */
+static const char *committed_image(const struct project *project, const char *name)
+{
+	const struct service *service =
+		project->release ? manifest_service(project->release->manifest, name) : NULL;
+
+	return service && str_starts(service->image, IMAGE_BUILT) ? service->image : NULL;
+}
+
+/* Prints a note, and returns whether the arguments are known to have changed. A revision without a
+ * hash may be that of an earlier version, which has recorded none. */
+static bool explain_build(const struct project *project, const char *service,
+			  const struct node *build, bool compare)
+{
+	const char *now = pairs_get(&project->manifest->build_args, build->key);
+	const char *before =
+		compare ? pairs_get(&project->release->manifest->build_args, build->key) : now;
+
+	if (streq(before, now))
+		terminal_line(stderr,
+			      "note: a plan does not build; if the build of service %s gives a new "
+			      "image, the deploy also replaces it",
+			      service);
+	else
+		terminal_line(
+			stderr,
+			"note: the build of service %s has %s; the deploy replaces the service if "
+			"that gives a new image",
+			service,
+			before ? "other arguments or another target"
+			       : "arguments or a target that the last revision does not record");
+	return before && !streq(before, now);
+}
+
 void builds_assume(const struct project *project, bool explain)
 {
+	const bool recorded = build_args_record(project);
+
 	for (size_t i = 0; i < project->manifest->n_services; i++) {
 		struct service *service = &project->manifest->services[i];
-		const struct service *running =
-			project->release
-				? manifest_service(project->release->manifest, service->name)
-				: NULL;
+		const struct node *build = build_of(project, service);
+		const char *image = committed_image(project, service->name);
 
-		if (!build_of(project, service))
+		if (!build)
 			continue;
 		if (service->pull == PULL_NEVER)
 			service->pull = PULL_MISSING;
-		if (running && str_starts(running->image, IMAGE_BUILT))
-			set_image(service, running->image);
-		if (explain)
-			terminal_line(stderr,
-				      "note: a plan does not build; if the build of service %s "
-				      "gives a new "
-				      "image, the deploy also replaces it",
-				      service->name);
+		if (explain && explain_build(project, service->name, build, recorded && image))
+			continue;
+		if (image)
+			set_image(service, image);
 	}
 }
 
@@ -193,19 +230,24 @@ static int find_platform(struct building *b)
 }
 
 /* A name without a slash would be looked up among the registry's official images. */
-static bool is_published(const struct building *b, const struct node *build)
+static bool is_published(struct building *b, const struct node *build)
 {
 	const char *image = compose_text(build, "image"),
 		   *policy = compose_text(build, "pull_policy");
 
-	if (!strchr(image, '/') || streq(policy, "build") || streq(policy, "never"))
+	if (!strchr(image, '/') || streq(policy, "build") || streq(policy, "never") ||
+	    strv_contains(b->unpublished, image))
 		return false;
+	if (strv_contains(b->published, image))
+		return true;
 	if (!builder_succeeds(&b->builder, (const char *[]){ b->builder.engine, "manifest",
 							     "inspect", image, NULL })) {
 		terminal_line(stderr, "service %s: the registry does not provide %s", build->key,
 			      image);
+		strv_push(&b->unpublished, xstrdup(image));
 		return false;
 	}
+	strv_push(&b->published, xstrdup(image));
 	terminal_line(stderr,
 		      "warning: service %s runs the published image %s, and is not built; to build "
 		      "it, add "
@@ -227,12 +269,10 @@ static int add_tag(const struct building *b, const struct node *build, const cha
 			      build->key, tag, b->builder.engine);
 }
 
-/* Names the image `draft` after its id, and sends it. */
-static int deliver(const struct building *b, const struct node *build, const char *draft,
-		   const char **ret)
+/* Names the image `draft` after its id. */
+static int name_draft(const struct building *b, const char *draft, const char **ret)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	struct ployzctl *ctl = b->project->ctl;
 	_cleanup_free_ char *id = NULL;
 	char *name = NULL;
 	int r = image_find_in(b->builder.engine, draft, &id, &failure);
@@ -252,12 +292,37 @@ static int deliver(const struct building *b, const struct node *build, const cha
 				      "use a builder that loads its result into the engine",
 				      "cannot name image %s: %s does not have it after the build",
 				      draft, b->builder.engine);
-	r = add_tag(b, build, name);
-	if (r)
-		return r;
-	r = image_send(ctl, b->builder.engine, name, NULL, &failure);
 	*ret = name;
-	return r < 0 ? await_report(ctl, &failure) : r;
+	return 0;
+}
+
+/* Services with one build share its name. But a service keeps the name under which it runs this
+ * image, because another name would replace its containers. */
+static const char *name_for(const struct building *b, const struct service *service,
+			    const char *image)
+{
+	const char *committed = committed_image(b->project, service->name);
+	_cleanup_free_ char *own = xasprintf(IMAGE_BUILT "%s/", b->project->manifest->ns);
+
+	if (committed && !streq(committed, image) && str_starts(committed, own) &&
+	    streq(strchr(committed, ':'), strchr(image, ':')) &&
+	    builder_succeeds(&b->builder,
+			     (const char *[]){ b->builder.engine, "tag", image, committed, NULL }))
+		return committed;
+	return image;
+}
+
+static int deliver(struct building *b, struct service *service, const char *image)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	int r = 0;
+
+	set_image(service, name_for(b, service, image));
+	if (strv_contains(b->sent, service->image))
+		return 0;
+	strv_push(&b->sent, xstrdup(service->image));
+	r = image_send(b->project->ctl, b->builder.engine, service->image, NULL, &failure);
+	return r < 0 ? await_report(b->project->ctl, &failure) : r;
 }
 
 /* Uses the caches of the build unless `caches` is NULL, and sets it if there are any. */
@@ -312,14 +377,37 @@ static int build_image(const struct building *b, const struct node *build, const
 			FAILURE_FAILED, builder_hint(&b->builder),
 			"cannot build service %s (%s:%d): %s has failed, so nothing was deployed",
 			build->key, build->file, build->line, b->builder.engine);
-	return deliver(b, build, draft, ret);
+	return name_draft(b, draft, ret);
+}
+
+/* Returns a text that is the same for builds that differ only in the name of their result. */
+static char *build_key(const struct node *build)
+{
+	_cleanup_json_ json_t *json = NULL;
+
+	if (node_to_json(build, &json, NULL) < 0)
+		return xstrdup(build->key);
+	json_object_del(json, "image");
+	json_object_del(json, "tag");
+	json_object_del(json, "pull_policy");
+	return json_sorted(json);
+}
+
+static int build_service(struct building *b, struct service *service, const struct node *build)
+{
+	_cleanup_(secret_text_freep) char *key = build_key(build);
+	const char *image = map_get(&b->images, key);
+	const int code = image ? 0 : build_image(b, build, &image);
+
+	if (!image)
+		return code;
+	map_put(&b->images, key, (char *)image);
+	return add_tag(b, build, image) ?: deliver(b, service, image);
 }
 
 int builds_run(const struct project *project, bool always)
 {
-	_cleanup_(building_clear) struct building b = { .project = project };
-	_cleanup_(map_clear_borrowed) struct map images =
-		MAP_INIT; /* a build as JSON → its image */
+	_cleanup_(building_clear) struct building b = { .project = project, .images = MAP_INIT };
 	int code = node_item(project->compose.builds, 0)
 			   ? builder_open(&b.builder, project->ctl) ?: find_platform(&b)
 			   : 0;
@@ -327,23 +415,13 @@ int builds_run(const struct project *project, bool always)
 	for (size_t i = 0; !code && i < project->manifest->n_services; i++) {
 		struct service *service = &project->manifest->services[i];
 		const struct node *build = build_of(project, service);
-		_cleanup_(secret_text_freep) char *key = NULL;
-		_cleanup_json_ json_t *json = NULL;
-		const char *image = NULL;
 
 		if (!build)
 			continue;
-		key = node_to_json(build, &json, NULL) == 0 ? json_sorted(json)
-							    : xstrdup(build->key);
-		image = map_get(&images, key);
-		if (!image && !always && is_published(&b, build))
-			image = compose_text(build, "image");
-		if (!image)
-			code = build_image(&b, build, &image);
-		if (image) {
-			map_put(&images, key, (char *)image);
-			set_image(service, image);
-		}
+		if (!always && is_published(&b, build))
+			set_image(service, compose_text(build, "image"));
+		else
+			code = build_service(&b, service, build);
 	}
 	return code;
 }

@@ -1,12 +1,13 @@
 # shellcheck shell=dash
 # shellcheck disable=SC2154 # the libraries set the variables
-# A key for previews deploys its builds to a branch, and gets nothing more. The engine of m2 is the job's own.
+# A key for previews deploys its builds to a branch, and gets nothing more.
 . tests/access/access.sh
 
 project=$work/project
+job_engine=unix://$ENGINE_TMPDIR/job/run/docker.sock
 
 job() { # job VERB…: runs ployzctl as the job does.
-	(cd "$project" && DOCKER_HOST=unix://$lab/m2/run/docker.sock TMPDIR=$work/tmp PATH=$work/bin:$PATH key ci "$@")
+	(cd "$project" && DOCKER_HOST=$job_engine TMPDIR=$work/tmp PATH=$work/bin:$PATH key ci "$@")
 }
 names_on_m1() {
 	at m1 engine_api GET /images/json | grep -o '"RepoTags":\[[^]]*' | cut -d '[' -f 2 | tr ',' '\n' | sort | xargs
@@ -28,9 +29,12 @@ shop() { # shop ['KEYS']
 	must ctl deploy -f "$work/shop.yaml"
 }
 
-access_start 2
+access_start 1
 mkdir -p "$project/deep" "$project/ignored" "$work/tmp" "$work/bin"
-at m2 engine_image "$image" || bail 'm2 takes no image'
+mkdir -p "$ENGINE_TMPDIR/job/run"
+start "$work/job.log" unshare --mount --net sh -ec 'mount -t tmpfs tmpfs /run; exec "$@"' sh tests/volumes/engine "${job_engine#unix://}"
+DOCKER_HOST=$job_engine
+within 90 engine_answers "$job_engine" && engine_image "$image" || bail "the job's engine takes no image: $(cat "$work/job.log")"
 for pair in cert=shop.test next-cert=shop.test 'wild-cert=*.test' short-cert=intranet client-cert=other.shop.test; do
 	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=shop \
 		-addext "subjectAltName=DNS:${pair#*=}" >"$work/pem" 2>/dev/null
@@ -93,7 +97,7 @@ must job deploy --namespace pr-1
 case_result "held: uploading an archive with the name of another image, on $LAB_ENGINE (agentd discards the names)"
 
 before=$(names_on_m1)
-saves "find . -type f -size +100k -exec truncate -s +512 {} +"
+saves "find . -type f -exec grep -qa ustar {} ';' -exec truncate -s +512 {} +"
 fails 'a layer does not have its digest' job deploy --namespace pr-1
 for name in "$image" localhost/ployz/shop/web:0123456789abcdef localhost/ployz/pr-1/../shop/web:0123456789abcdef; do
 	inside m1 env BUS_SIGN="$work/ci.conf" bus "$(sed -n 's/^bus = //p' "$work/ci.conf")" operator: \

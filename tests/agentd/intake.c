@@ -18,7 +18,10 @@ enum change {
 	OTHER_CONFIG,
 	CUT,
 	BOMB,
-	DAMAGED
+	DAMAGED,
+	ABSENT,
+	IMPLIED,
+	EXPORTED,
 };
 static const struct row {
 	const char *name;
@@ -35,6 +38,9 @@ static const struct row {
 	{ "an archive without its end", CUT, "incomplete" },
 	{ "a layer that expands beyond the limit", BOMB, "larger than" },
 	{ "a damaged compressed layer", DAMAGED, "damaged" },
+	{ "a layer that is only named", ABSENT, "does not have its digest" },
+	{ "a layer that the engine has", IMPLIED, NULL },
+	{ "a layer from a second archive", EXPORTED, NULL },
 };
 static const char zeros[LAYER_BYTES];
 
@@ -90,7 +96,8 @@ static char *make_archive(struct strbuf *archive, enum change change)
 		add_text(archive, "index.json",
 			 xasprintf("{\"manifests\":[{\"digest\":\"sha256:%s\"}]}", manifest));
 
-	add_layer(archive, change);
+	if (change != ABSENT && change != IMPLIED && change != EXPORTED)
+		add_layer(archive, change);
 	free(add_text(archive, "manifest.json",
 		      xasprintf("[{\"Config\":\"blobs/%s.json\",\"RepoTags\":[\"postgres:17\"]}]",
 				config + (change == OTHER_CONFIG))));
@@ -101,7 +108,7 @@ static char *make_archive(struct strbuf *archive, enum change change)
 	return change == OTHER_TAG ? steal(layer) : steal(config);
 }
 
-static void check_result(int file)
+static void check_result(int file, bool has_layer)
 {
 	_cleanup_(tar_scan_clear) struct tar_scan scan = { 0 };
 	_cleanup_(strbuf_clear) struct strbuf named = STRBUF_INIT;
@@ -114,8 +121,15 @@ static void check_result(int file)
 		if (scan.member.name[strspn(scan.member.name, "0123456789abcdef")])
 			strbuf_printf(&named, "%s %s", scan.member.name, bytes + scan.member.end);
 	ok(named.text && str_starts(named.text, "manifest.json ") &&
-		   !strstr(named.text, "postgres") && size > LAYER_BYTES,
-	   "the engine gets the layer, and no name");
+		   !strstr(named.text, "postgres") && (size > LAYER_BYTES) == has_layer,
+	   "the engine gets the layers that it lacks, and no name");
+}
+
+static void feed(struct intake *intake, const struct strbuf *archive)
+{
+	for (size_t at = 0; at < archive->size && !intake_error(intake);)
+		at += intake_feed(intake, archive->text + at,
+				  MIN2(archive->size - at, (size_t)70001));
 }
 
 static void test_row(const struct row *row)
@@ -128,15 +142,19 @@ static void test_row(const struct row *row)
 	const char *config = NULL;
 
 	id[IMAGE_BUILT_DIGITS] = '\0';
-	for (size_t at = 0; at < archive.size && !intake_error(intake);)
-		at += intake_feed(intake, archive.text + at,
-				  MIN2(archive.size - at, (size_t)70001));
-	config = intake_finish(intake, id);
+	feed(intake, &archive);
+	if (intake_identify(intake, id)) {
+		strbuf_clear(&archive);
+		if (row->change == EXPORTED)
+			free(make_archive(&archive, GZIP));
+		feed(intake, &archive);
+		config = intake_finish(intake, row->change == IMPLIED);
+	}
 	if (row->error) {
 		ok(!config && strstr(intake_error(intake), row->error), "%s", row->name);
 	} else {
 		is(intake_error(intake), NULL, row->name);
-		check_result(file);
+		check_result(file, row->change != IMPLIED);
 	}
 	intake_free(intake);
 }

@@ -3,7 +3,7 @@
 # Asks for the second build, which was lost with its machine, and follows the printed step on another machine.
 
 # The machine on which web has run the second build may be a remaining one; its operator deletes the unused image.
-second_image=$(on "$observer" ns manifest blog "$second_revision" | sed -n 's,.*localhost/ployz/blog/web:\([0-9a-f]*\).*,\1,p')
+second_image=$(on "$observer" ns manifest blog "$second_revision" | sed -n 's,.*localhost/ployz/blog/[a-z]*:\([0-9a-f]*\).*,\1,p' | sort -u)
 for member in $members; do
 	with_engine "$member" docker rmi --force "$second_image" >"$work/out" 2>&1
 done

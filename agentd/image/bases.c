@@ -1,0 +1,202 @@
+/* Lists the engine's images with their layers, newest first. */
+#include "agentd/image/bases.h"
+
+#include "agentd/agentd.h"
+#include "lib/model/layers.h"
+
+#define SEARCH_USEC (2 * 1000000ULL) /* an operator waits for the answer */
+
+struct bases {
+	struct engine *engine;
+	struct bases_filter filter;
+	uint64_t end_usec; /* boot-time clock */
+	loop_fn done;
+	void *userdata;
+	struct engine_request *request;
+	char **used; /* the images of the namespace's containers */
+	struct base *items;
+	size_t count, inspected;
+};
+
+static void inspect_next(struct bases *bases);
+
+static void on_inspected(const struct engine_answer *answer, void *userdata)
+{
+	struct bases *bases = userdata;
+	struct base *base = &bases->items[bases->inspected++];
+	const json_t *layers = json_object_get(json_object_get(answer->json, "RootFS"), "Layers");
+
+	for (size_t i = 0; json_is_string(json_array_get(layers, i)); i++)
+		strv_push(&base->layers, xstrdup(json_string_value(json_array_get(layers, i))));
+	inspect_next(bases);
+}
+
+static void inspect_next(struct bases *bases)
+{
+	_cleanup_free_ char *path = NULL;
+
+	bases->request = NULL;
+	if (bases->inspected == MIN2(bases->count, (size_t)COPY_IMAGES_MAX) ||
+	    boot_now_usec() > bases->end_usec) {
+		bases->done(bases->userdata);
+		return;
+	}
+	path = xasprintf("/images/%s/json", bases->items[bases->inspected].id);
+	engine_ask(bases->engine, "GET", path, NULL, ENGINE_INFO_USEC, on_inspected, bases,
+		   &bases->request);
+}
+
+/* Podman omits the prefix of a container's image id. */
+static bool is_of_namespace(const struct bases *bases, const char *id, const json_t *tags)
+{
+	_cleanup_free_ char *prefix = xasprintf(IMAGE_BUILT "%s/", bases->filter.ns);
+
+	for (size_t i = 0; json_is_string(json_array_get(tags, i)); i++)
+		if (str_starts(json_string_value(json_array_get(tags, i)), prefix))
+			return true;
+	return strv_contains(bases->used, id) || strv_contains(bases->used, id + strlen("sha256:"));
+}
+
+static int compare_newest_first(const void *a, const void *b)
+{
+	const struct base *x = a, *y = b;
+
+	return (x->built_s < y->built_s) - (x->built_s > y->built_s);
+}
+
+static void on_images(const struct engine_answer *answer, void *userdata)
+{
+	struct bases *bases = userdata;
+	const struct bases_filter *filter = &bases->filter;
+
+	for (size_t i = 0; i < json_array_size(answer->json); i++) {
+		const json_t *image = json_array_get(answer->json, i);
+		const char *id = json_string_value(json_object_get(image, "Id"));
+
+		if (!id || !layers_digest_valid(id) || (filter->id && !streq(filter->id, id)))
+			continue;
+		if (filter->ns && !is_of_namespace(bases, id, json_object_get(image, "RepoTags")))
+			continue;
+		*array_add(bases->items, bases->count) = (struct base){
+			.id = xstrdup(id),
+			.built_s = json_integer_value(json_object_get(image, "Created")),
+		};
+	}
+	if (bases->count)
+		qsort(bases->items, bases->count, sizeof(*bases->items), compare_newest_first);
+	bases->end_usec = boot_now_usec() + filter->usec;
+	inspect_next(bases);
+}
+
+static void ask_images(struct bases *bases)
+{
+	engine_ask(bases->engine, "GET", "/images/json", NULL, ENGINE_USEC, on_images, bases,
+		   &bases->request);
+}
+
+static void on_containers(const struct engine_answer *answer, void *userdata)
+{
+	struct bases *bases = userdata;
+
+	for (size_t i = 0; i < json_array_size(answer->json); i++) {
+		const json_t *container = json_array_get(answer->json, i);
+		const json_t *ns =
+			json_object_get(json_object_get(container, "Labels"), "ployz.namespace");
+		const char *id = json_string_value(json_object_get(container, "ImageID"));
+
+		if (id && streq(json_string_value(ns), bases->filter.ns))
+			strv_push_unique(&bases->used, xstrdup(id));
+	}
+	ask_images(bases);
+}
+
+struct bases *bases_new(struct agentd *agentd, const struct bases_filter *filter, loop_fn done,
+			void *userdata)
+{
+	struct bases *bases = xmalloc(sizeof(*bases));
+
+	*bases = (struct bases){
+		.engine = agentd->engine, .filter = *filter, .done = done, .userdata = userdata
+	};
+	if (filter->ns)
+		engine_ask(bases->engine, "GET", "/containers/json?all=1", NULL, ENGINE_USEC,
+			   on_containers, bases, &bases->request);
+	else
+		ask_images(bases);
+	return bases;
+}
+
+const struct base *bases_best(const struct bases *bases, char *const *layers)
+{
+	const struct base *best = NULL;
+	size_t most = 0;
+
+	for (size_t i = 0; bases && i < bases->inspected; i++) {
+		const size_t shared = layers_common(layers, bases->items[i].layers);
+
+		if (shared > most) {
+			most = shared;
+			best = &bases->items[i];
+		}
+	}
+	return best;
+}
+
+void bases_free(struct bases *bases)
+{
+	if (!bases)
+		return;
+	engine_cancel(bases->request);
+	for (size_t i = 0; i < bases->count; i++) {
+		free(bases->items[i].id);
+		strv_free(bases->items[i].layers);
+	}
+	free(bases->items);
+	strv_free(bases->used);
+	free(bases);
+}
+
+bool bases_are_implied(const struct engine *engine)
+{
+	return !engine->podman && !engine->containerd;
+}
+
+/* --- the requests */
+
+struct query {
+	struct bus_call *call;
+	char *const *layers;
+	struct bases *bases;
+};
+
+static void answer_query(void *userdata)
+{
+	struct query *query = userdata;
+	const struct base *base = bases_best(query->bases, query->layers);
+	struct layers_found found = { .arch = query->bases->engine->arch };
+
+	if (base) {
+		found.base = base->id;
+		found.count = (int64_t)layers_common(query->layers, base->layers);
+	}
+	bus_call_ok(query->call, &found);
+	bases_free(query->bases);
+	free(query);
+}
+
+void bases_serve(struct bus_call *call, void *request, void *userdata)
+{
+	struct query *query = xcalloc(1, sizeof(*query));
+	struct bases_filter filter = { .usec = SEARCH_USEC };
+
+	if (bus_call_subject(call) == SUBJECT_IMAGE_OWN_LAYERS) {
+		const struct own_layers_query *own = request;
+
+		filter.ns = own->ns;
+		query->layers = own->layers;
+	} else {
+		query->layers = ((const struct layers_query *)request)->layers;
+	}
+	query->call = call;
+	query->bases = bases_new(userdata, &filter, answer_query, query);
+}
