@@ -76,6 +76,8 @@ void verbs_help(FILE *to)
 	terminal_newline(to);
 	terminal_line(to, "Usage: ployzctl [OPTION]... VERB [ARGUMENT]...");
 	terminal_line(to, "Run `ployzctl help VERB` for a verb's arguments and an example.");
+	terminal_line(to, "In the directory of project shop, web is short for shop/web. -y is "
+			  "short for --yes.");
 	for (size_t group = 0; group < ARRAY_SIZE(group_titles); group++) {
 		terminal_newline(to);
 		terminal_line(to, "%s:", group_titles[group]);

@@ -16,6 +16,7 @@
 #include "ployzctl/offsite/restore.h"
 #include "ployzctl/overview/overview.h"
 #include "ployzctl/project/project.h"
+#include "ployzctl/project/shorthand.h"
 #include "ployzctl/schema/schema.h"
 #include "ployzctl/setup/setup.h"
 #include "ployzctl/ui/ui.h"
@@ -29,13 +30,14 @@ const struct verb verbs[] = {
 	{ "status", "[-v]", "Show the problems, the machines and the namespaces", verb_status, 0, 0,
 	  NULL, &options_status, VERB_READS, 0, VERBS_DAILY, "-v" },
 	{ "describe", "[NS]", "Summarise the cluster for one reading, in at most 16 KB",
-	  verb_describe, 0, 1, namespace_argument, NULL, VERB_READS, 0, VERBS_DAILY, "shop" },
+	  verb_describe, 0, 1, NULL, NULL, VERB_READS, 0, VERBS_DAILY, "shop" },
 	{ "ui", "[--port PORT]", "Serve a read-only page that shows the cluster", verb_ui, 0, 0,
 	  NULL, &options_ui, VERB_READS, 0, VERBS_DAILY, "--port 9743" },
-	{ "ps", "[NS]", "List the instances of all machines", verb_ps, 0, 1, namespace_argument,
-	  NULL, VERB_READS, 0, VERBS_DAILY, "shop" },
-	{ "top", "[NS] [--once]", "Show the CPU, memory and network use of instances and machines",
-	  verb_top, 0, 1, namespace_argument, &options_top, VERB_READS, 0, VERBS_DAILY, "shop" },
+	{ "ps", "[NS[/SERVICE]]", "List the instances of all machines", verb_ps, 0, 1, NULL, NULL,
+	  VERB_READS, 0, VERBS_DAILY, "shop" },
+	{ "top", "[NS[/SERVICE]] [--once]",
+	  "Show the CPU, memory and network use of instances and machines", verb_top, 0, 1, NULL,
+	  &options_top, VERB_READS, 0, VERBS_DAILY, "shop" },
 	{ "logs",
 	  "[-f] [-t] [--since WHEN] [--until WHEN] [--grep TEXT]... [--tail N] [--raw] "
 	  "[--previous] [--deploy ID] [--gateway] [TARGET]...",
@@ -75,20 +77,19 @@ const struct verb verbs[] = {
 	  VERB_CHANGES, 0, VERBS_DAILY, "shop/db 15432:5432" },
 	{ "doctor", "", "List every problem, when it began, and the next step", verb_doctor, 0, 0,
 	  NULL, NULL, VERB_READS, 0, VERBS_DAILY, "" },
-	{ "events", "[-f] [--since SEQ] [NS]", "Show the log: who changed what, and from where",
-	  verb_events, 0, 1, namespace_argument, &options_events, VERB_READS, 0, VERBS_DAILY,
-	  "-f shop" },
+	{ "events", "[-f] [--since WHEN] [NS]", "Show the log: who changed what, and from where",
+	  verb_events, 0, 1, NULL, &options_events, VERB_READS, 0, VERBS_DAILY, "-f shop" },
 	{ "metrics", "[--listen ADDRESS]", "Print or serve metrics for Prometheus", verb_metrics, 0,
 	  0, NULL, &options_metrics, VERB_READS, 0, VERBS_DAILY, "--listen 127.0.0.1:9742" },
 
 	{ "ns ls", "", "List namespaces", verb_ns_ls, 0, 0, NULL, NULL, VERB_READS, 0,
 	  VERBS_DEPLOYS, "" },
 	{ "ns show", "NS", "Show a namespace: services, slots, routes, volumes", verb_ns_show, 1, 1,
-	  namespace_argument, NULL, VERB_READS, 0, VERBS_DEPLOYS, "shop" },
-	{ "ns history", "NS", "List the revisions of a namespace", verb_ns_history, 1, 1,
-	  namespace_argument, NULL, VERB_READS, 0, VERBS_DEPLOYS, "shop" },
+	  NULL, NULL, VERB_READS, 0, VERBS_DEPLOYS, "shop" },
+	{ "ns history", "NS", "List the revisions of a namespace", verb_ns_history, 1, 1, NULL,
+	  NULL, VERB_READS, 0, VERBS_DEPLOYS, "shop" },
 	{ "ns manifest", "NS [REVISION]", "Print the manifest of a revision", verb_ns_manifest, 1,
-	  2, namespace_argument, NULL, VERB_READS, 0, VERBS_DEPLOYS, "shop >committed.yaml" },
+	  2, NULL, NULL, VERB_READS, 0, VERBS_DEPLOYS, "shop >committed.yaml" },
 	{ "ns policy", "NS [KEY=VALUE]... [--why TEXT]",
 	  "Show or set what a namespace may use: instances, memory, cpus, log, secrets, ports",
 	  verb_ns_policy, 1, 1 + POLICY_KEYS, namespace_argument, &options_ns_policy, VERB_CHANGES,
@@ -100,7 +101,7 @@ const struct verb verbs[] = {
 	  "Print the manifest that a Compose file becomes", verb_convert, 0, 0, NULL, &options_file,
 	  VERB_READS, VERB_LOCAL, VERBS_DEPLOYS, "-f compose.yaml" },
 	{ "diff", "NS A [B]", "Compare two revisions; exit with 1 if they differ", verb_diff, 2, 3,
-	  namespace_argument, NULL, VERB_READS, 0, VERBS_DEPLOYS, "shop 3 4" },
+	  NULL, NULL, VERB_READS, 0, VERBS_DEPLOYS, "shop 3 4" },
 	{ "deploy ls", "[NS]", "List deploys, oldest first", verb_deploy_ls, 0, 1,
 	  namespace_argument, NULL, VERB_READS, 0, VERBS_DEPLOYS, "shop" },
 	{ "deploy show", "ID", "Show a deploy's phases and outcome", verb_deploy_show, 1, 1,
@@ -361,8 +362,8 @@ const struct verb verbs[] = {
 	  verb_store_repair, 1, 1, machine_argument, NULL, VERB_CHANGES, 0, VERBS_STORE, "m3" },
 	{ "store dismiss", "", "List the entries that a recovery has lost, and end their report",
 	  verb_store_dismiss, 0, 0, NULL, NULL, VERB_CHANGES, 0, VERBS_STORE, "" },
-	{ "backup", "FILE --to KEY", "Write the store to an encrypted file", verb_backup, 1, 1,
-	  NULL, &options_backup, VERB_CHANGES, VERB_DECRYPTS, VERBS_STORE,
+	{ "backup", "FILE --to KEY", "Save the store in a file; only `offsite` saves volumes",
+	  verb_backup, 1, 1, NULL, &options_backup, VERB_CHANGES, VERB_DECRYPTS, VERBS_STORE,
 	  "cluster.backup --to \"$PUBLIC_KEY\"" },
 	{ "backup key", "FILE", "Create a private key for backups, and print its public key",
 	  verb_backup_key, 1, 1, NULL, NULL, VERB_CHANGES, VERB_LOCAL, VERBS_STORE, "backup.key" },
@@ -473,16 +474,6 @@ int verb_version(struct ployzctl *ctl, _unused_ const struct command *command)
 	return EXIT_DONE;
 }
 
-static const char *nearest_verb(const char *word)
-{
-	const char *names[ARRAY_SIZE(verbs) + 1] = { NULL };
-	size_t n = 0;
-
-	for (const struct verb *verb = NULL; (verb = verb_next(verb));)
-		names[n++] = verb->name;
-	return str_nearest(word, names);
-}
-
 const struct verb *verbs_nearest(const char *family, const char *word)
 {
 	const char *seconds[ARRAY_SIZE(verbs) + 1] = { NULL }, *nearest;
@@ -493,28 +484,6 @@ const struct verb *verbs_nearest(const char *family, const char *word)
 			seconds[n++] = verbs[i].name + skipped;
 	nearest = str_nearest(word, seconds);
 	return nearest ? verb_find(nearest - skipped) : NULL;
-}
-
-static int unknown_verb(int argc, char **argv)
-{
-	_cleanup_free_ char *typed = argc > 1 && argv[1][0] != '-'
-					     ? xasprintf("%s %s", argv[0], argv[1])
-					     : xstrdup(argv[0]);
-	_cleanup_(strbuf_clear) struct strbuf family = STRBUF_INIT;
-	const char *nearest = nearest_verb(typed);
-	_cleanup_free_ char *hint = NULL;
-
-	if (!nearest)
-		nearest = nearest_verb(argv[0]);
-	for (size_t i = 0; i < n_verbs; i++)
-		if (is_of_family(&verbs[i], argv[0]))
-			strbuf_printf(&family, "%s%s", family.size ? ", " : "", verbs[i].name);
-	if (family.size)
-		hint = xasprintf("use one of: %s", family.text);
-	else if (nearest)
-		hint = xasprintf("did you mean '%s'? Run `ployzctl help` for a list", nearest);
-	return session_refuse(FAILURE_INVALID, hint ? hint : "run `ployzctl help`",
-			      "cannot run '%s': not a verb", family.size ? typed : argv[0]);
 }
 
 /* Handles a command line that has no verb. */
@@ -535,8 +504,10 @@ static int run_options(struct ployzctl *ctl, char *const *options)
 	}
 	if (ctl->options.version)
 		verbs_version(ctl);
+	else if (ctl->options.help)
+		verbs_help(stdout);
 	else
-		verbs_help(ctl->options.help ? stdout : stderr);
+		suggest_daily(stderr);
 	return ctl->options.version || ctl->options.help ? EXIT_DONE : EXIT_USAGE;
 }
 
@@ -565,7 +536,7 @@ static int run_verb(struct ployzctl *ctl, int argc, char **argv)
 	int code = ctl->schedule ? schedulable_admit(ctl) : 0;
 
 	if (!code && !(verb->flags & VERB_RAW))
-		code = arguments_take(ctl, &command);
+		code = arguments_take(ctl, &command) ?: shorthand_expand(ctl, verb, &command);
 	if (ctl->schedule && !ctl->options.wait)
 		ctl->options.wait = SCHEDULE_LATE_S * 1000000ull;
 	if (code < 0)
@@ -596,7 +567,7 @@ int verbs_run(struct ployzctl *ctl, int argc, char **argv)
 		return run_options(ctl, argv);
 	if (wants_family_help(argv) && family_help(argv[0], "Usage:"))
 		return EXIT_DONE;
-	return unknown_verb(argc, argv);
+	return suggest_verb(argc, argv);
 }
 
 int verb_help(struct ployzctl *ctl, const struct command *command)

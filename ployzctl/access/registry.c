@@ -7,25 +7,6 @@
 #define DOCKER_CONFIG_MAX (1024 * 1024)
 #define GIVE_USERNAME "use --username USER, and write the password to standard input"
 
-/* Splits `NS/HOST` in place. *ret_ns points into `word`, and the caller frees *ret_name. Returns 0,
- * or an exit code after printing an error. */
-static int registry_argument(char *word, const char **ret_ns, char **ret_name)
-{
-	char *slash = strchr(word, '/');
-
-	if (slash)
-		*slash = '\0';
-	*ret_ns = word;
-	*ret_name = slash && name_valid(word) ? registry_secret(slash + 1) : NULL;
-	if (*ret_name)
-		return 0;
-	return session_refuse(FAILURE_INVALID,
-			      "write it as NAMESPACE/HOST, such as shop/ghcr.io, or system/ghcr.io "
-			      "for all namespaces",
-			      "cannot use registry '%s%s%s': not a valid name", word,
-			      slash ? "/" : "", slash ? slash + 1 : "");
-}
-
 /* --- login */
 
 static char *join_login(const char *user, const char *password)
@@ -149,12 +130,16 @@ int verb_registry_login(struct ployzctl *ctl, const struct command *command)
 	const struct login_options *options = command->options;
 	_cleanup_free_ char *name = NULL;
 	_cleanup_(secret_input_clear) struct secret_input input = { .ctl = ctl };
-	int code = registry_argument(command->words[0], &input.ns, &name);
+	_cleanup_(target_clear) struct target target = { 0 };
+	int code = target_argument(command->words[0], TARGET_REGISTRY, &target);
 
+	if (code)
+		return code;
+	name = registry_secret(target.name);
+	input.ns = target.ns;
 	input.name = name;
-	if (!code)
-		code = options->username ? read_login(&input, options->username, options->file)
-					 : import_login(&input, options->file);
+	code = options->username ? read_login(&input, options->username, options->file)
+				 : import_login(&input, options->file);
 	if (!code && input.size > SECRET_VALUE_MAX)
 		code = session_refuse(FAILURE_TOO_LARGE, NULL,
 				      "cannot store the credentials for %s: they exceed %d bytes",
@@ -169,10 +154,13 @@ int verb_registry_login(struct ployzctl *ctl, const struct command *command)
 int verb_registry_logout(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_free_ char *name = NULL;
-	const char *ns = NULL;
-	const int code = registry_argument(command->words[0], &ns, &name);
+	_cleanup_(target_clear) struct target target = { 0 };
+	const int code = target_argument(command->words[0], TARGET_REGISTRY, &target);
 
-	return code ? code : secret_delete(ctl, ns, name);
+	if (code)
+		return code;
+	name = registry_secret(target.name);
+	return secret_delete(ctl, target.ns, name);
 }
 
 int verb_registry_ls(struct ployzctl *ctl, const struct command *command)

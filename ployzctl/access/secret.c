@@ -9,24 +9,6 @@
 /* Long enough for an election in the store, during which leased retries its write. */
 #define STORE_USEC (15 * 1000000ull)
 
-/* Splits `NS/NAME` in place; the results point into `word`. Returns 0, or an exit code after
- * printing an error. */
-static int secret_argument(char *word, const char **ret_ns, const char **ret_name)
-{
-	char *slash = strchr(word, '/');
-
-	if (slash)
-		*slash = '\0';
-	if (slash && name_valid(word) && (name_valid(slash + 1) || registry_host(slash + 1))) {
-		*ret_ns = word;
-		*ret_name = slash + 1;
-		return 0;
-	}
-	return session_refuse(FAILURE_INVALID, "use the form NAMESPACE/NAME, such as shop/db",
-			      "cannot use secret '%s%s%s': not a valid name", word,
-			      slash ? "/" : "", slash ? slash + 1 : "");
-}
-
 /* --- set */
 
 struct set_options {
@@ -247,8 +229,11 @@ int verb_secret_set(struct ployzctl *ctl, const struct command *command)
 {
 	const struct set_options *options = command->options;
 	_cleanup_(secret_input_clear) struct secret_input set = { .ctl = ctl, .raw = options->raw };
-	int code = secret_argument(command->words[0], &set.ns, &set.name);
+	_cleanup_(target_clear) struct target target = { 0 };
+	int code = target_argument(command->words[0], TARGET_SECRET, &target);
 
+	set.ns = target.ns;
+	set.name = target.name;
 	if (!code)
 		code = secret_input_read(&set, options->file, "Value: ");
 	return code ? code : secret_input_store(&set);
@@ -363,8 +348,10 @@ int verb_secret_seal(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	const char *ns = NULL, *name = NULL;
-	int code = command->words[0] ? secret_argument(command->words[0], &ns, &name) : 0;
+	_cleanup_(target_clear) struct target target = { 0 };
+	int code =
+		command->words[0] ? target_argument(command->words[0], TARGET_SECRET, &target) : 0;
+	const char *ns = target.ns, *name = target.name;
 
 	if (!code)
 		code = session_open(ctl);
@@ -391,8 +378,9 @@ int secret_delete(struct ployzctl *ctl, const char *ns, const char *name)
 int verb_secret_rm(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_free_ char *question = NULL, *what = NULL;
-	const char *ns = NULL, *name = NULL;
-	int code = secret_argument(command->words[0], &ns, &name);
+	_cleanup_(target_clear) struct target target = { 0 };
+	int code = target_argument(command->words[0], TARGET_SECRET, &target);
+	const char *ns = target.ns, *name = target.name;
 
 	if (code)
 		return code;

@@ -304,6 +304,8 @@ static int back_up(struct ployzctl *ctl, const char *path, const char *public_ke
 	if (write_backup(ctl, &backup, &failure) < 0)
 		return await_report(ctl, &failure);
 	backup_print(ctl, &backup);
+	terminal_line(stderr, "note: this backup has no data of volumes; to save them too, run "
+			      "`ployzctl offsite set REPOSITORY`");
 	for (char **name = unopened; name && *name; name++)
 		session_refuse(
 			FAILURE_REFUSED,

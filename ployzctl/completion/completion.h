@@ -1,7 +1,7 @@
 /* Completion of command lines, for the shell functions in this folder. It reads the rows of the
  * verbs, and runs none.
  *
- * It may use ployzctl/ and lib/. */
+ * It may use syntax/, ployzctl/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_COMPLETION_H
 #define PLOYZ_PLOYZCTL_COMPLETION_H
 
@@ -48,5 +48,12 @@ char **complete_contexts(void);
 /* Prints one candidate per line, with a tab before its description if it has one. The lines
  * `:files` and `:directories` tell the shell to add those. */
 int verb_complete(struct ployzctl *ctl, const struct command *command);
+
+/* --- suggest.c */
+
+/* Prints one screen of the daily verbs. */
+void suggest_daily(FILE *to);
+/* Reports that argv begins with no verb, and names the likely one. Returns the exit code. */
+int suggest_verb(int argc, char *const *argv);
 
 #endif

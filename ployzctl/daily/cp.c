@@ -282,17 +282,17 @@ static int take_paths(struct copying *copying, const char *local, const char *re
 	copying->local = local;
 	copying->remote = remote + strlen(service) + 1;
 	copying->request.path = normalized(copying->remote);
-	return replica_parse(service, &copying->replica, &copying->failure);
+	return target_parse(service, TARGET_REPLICA, &copying->replica.target, &copying->failure);
 }
 
 static void name_slot(const struct replica *replica)
 {
-	const struct head_service *service = head_service(replica->head, replica->service);
+	const struct head_service *service = head_service(replica->head, replica->target.name);
 
-	if (replica->slot < 0 && service->n_slots > 1)
-		terminal_line(stderr, "used only %s/%s/%lld, one of %zu replicas", replica->ns,
-			      replica->service, (long long)service->slots[replica->chosen].slot,
-			      service->n_slots);
+	if (!target_has_slot(&replica->target) && service->n_slots > 1)
+		terminal_line(stderr, "used only %s/%s/%lld, one of %zu replicas",
+			      replica->target.ns, replica->target.name,
+			      (long long)service->slots[replica->chosen].slot, service->n_slots);
 }
 
 int verb_cp(struct ployzctl *ctl, const struct command *command)

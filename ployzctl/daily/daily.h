@@ -1,7 +1,7 @@
 /* The verbs that work on what already runs: `exec`, `run`, `cp`, `port-forward`, `restart`,
  * `scale`, `ns manifest`, `image push` and `schedule job`.
  *
- * It may use ployzctl/, diagnosis/, deploy/, volume/, data/ and lib/. */
+ * It may use syntax/, ployzctl/, diagnosis/, deploy/, volume/, data/ and lib/. */
 #ifndef PLOYZ_PLOYZCTL_DAILY_H
 #define PLOYZ_PLOYZCTL_DAILY_H
 
@@ -14,17 +14,12 @@
 /* --- replica.c: chooses an instance, and opens a stream to it */
 
 struct replica {
-	char *ns, *service;
-	int64_t slot;	   /* -1: any */
+	struct target target;
 	struct head *head; /* NULL: not read yet */
 	size_t chosen;	   /* index of the slot that is tried first */
 };
-/* Parses NS/SERVICE[/SLOT]. */
-int replica_parse(const char *word, struct replica *ret, struct failure *failure);
 /* Reads the head, and checks that it has a matching slot. */
 int replica_read(struct ployzctl *ctl, struct replica *replica, struct failure *failure);
-/* Sets the failure for a service that the head lacks. */
-int replica_unknown(const struct head *head, const char *service, struct failure *failure);
 /* Both return a socket that the caller owns. The first completes the request, which begins with
  * `target`, for one slot after another until a machine accepts it. `ret_directory` may be NULL. */
 int replica_open(struct ployzctl *ctl, struct replica *replica, enum subject_id subject,

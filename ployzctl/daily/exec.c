@@ -65,7 +65,7 @@ int verb_exec(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(replica_clear) struct replica replica = { 0 };
 	struct attach_command request = *(const struct attach_command *)command->options;
-	int r = replica_parse(command->words[0], &replica, &failure);
+	int r = target_parse(command->words[0], TARGET_REPLICA, &replica.target, &failure);
 
 	request.command = command->words + 1;
 	if (r == 0)

@@ -159,8 +159,8 @@ static int add_listener(struct forwarding *forwarding, const char *word, struct 
 static int find_port(struct listener *listener, struct failure *failure)
 {
 	const struct replica *replica = &listener->forwarding->replica;
-	const struct port *port =
-		head_service_port(head_service(replica->head, replica->service), listener->name);
+	const struct port *port = head_service_port(
+		head_service(replica->head, replica->target.name), listener->name);
 
 	if (port && port->protocol == PROTOCOL_TCP)
 		listener->port = port->port;
@@ -168,7 +168,7 @@ static int find_port(struct listener *listener, struct failure *failure)
 		return failure_set(
 			failure, FAILURE_NOT_FOUND, "write the port's number",
 			"cannot forward port %s: service %s/%s has no TCP port of that name",
-			listener->name, replica->ns, replica->service);
+			listener->name, replica->target.ns, replica->target.name);
 	if (listener->local == SAME_PORT)
 		listener->local = listener->port;
 	return 0;
@@ -219,7 +219,7 @@ static int begin(struct forwarding *forwarding, struct failure *failure)
 						     "local", local, "port", port));
 		else
 			terminal_line(stdout, "forwarding " LOOPBACK ":%lld to port %lld of %s/%s",
-				      local, port, replica->ns, replica->service);
+				      local, port, replica->target.ns, replica->target.name);
 	}
 	fflush(stdout);
 	return r;
@@ -231,7 +231,7 @@ int verb_port_forward(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(forwarding_clear) struct forwarding forwarding = { .ctl = ctl };
 	struct rlimit files;
-	int r = replica_parse(words[0], &forwarding.replica, &failure);
+	int r = target_parse(words[0], TARGET_REPLICA, &forwarding.replica.target, &failure);
 
 	for (char *const *word = words + 1; r == 0 && *word; word++)
 		r = add_listener(&forwarding, *word, &failure);

@@ -9,7 +9,7 @@
 
 static const struct head_service *job_of(const struct replica *replica)
 {
-	return head_service(replica->head, replica->service);
+	return head_service(replica->head, replica->target.name);
 }
 
 static int read_job(struct ployzctl *ctl, struct replica *replica, struct failure *failure)
@@ -19,8 +19,8 @@ static int read_job(struct ployzctl *ctl, struct replica *replica, struct failur
 	if (r < 0 || job_of(replica)->schedule)
 		return r;
 	return failure_set(failure, FAILURE_INVALID, "give it a `schedule`, and deploy again",
-			   "cannot run job %s/%s: the service is not a job", replica->ns,
-			   replica->service);
+			   "cannot run job %s/%s: the service is not a job", replica->target.ns,
+			   replica->target.name);
 }
 
 /* Returns like channel_run(). */
@@ -31,7 +31,8 @@ static int run_instance(struct ployzctl *ctl, const struct replica *replica,
 		.input = -1, .output = STDOUT_FILENO, .command = true, .terminate_usec = STOP_USEC
 	};
 	const struct slot *slot = job_of(replica)->slots;
-	const struct attach_job request = { { .ns = replica->ns, .instance = slot->instance } };
+	const struct attach_job request = { { .ns = replica->target.ns,
+					      .instance = slot->instance } };
 	_cleanup_close_ int stream =
 		replica_open_on(ctl, slot->machine, SUBJECT_AGENT_JOB, &request, NULL, failure);
 	_cleanup_free_ char *why = NULL;
@@ -43,7 +44,7 @@ static int run_instance(struct ployzctl *ctl, const struct replica *replica,
 	why = xstrdup(failure->message);
 	failure_clear(failure);
 	return failure_set(failure, FAILURE_UNREACHABLE, NEXT_MACHINE, "cannot run job %s/%s: %s",
-			   replica->ns, replica->service, why);
+			   replica->target.ns, replica->target.name, why);
 }
 
 static bool is_replaced(struct ployzctl *ctl, struct replica *replica)
@@ -85,7 +86,7 @@ int verb_schedule_job(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(replica_clear) struct replica replica = { 0 };
-	int r = replica_parse(command->words[0], &replica, &failure);
+	int r = target_parse(command->words[0], TARGET_REPLICA, &replica.target, &failure);
 
 	if (r == 0) {
 		channel_prepare();

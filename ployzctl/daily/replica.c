@@ -2,47 +2,16 @@
 #include "ployzctl/daily/daily.h"
 #include "ployzctl/dial.h"
 
-int replica_parse(const char *word, struct replica *ret, struct failure *failure)
-{
-	_cleanup_free_ char *text = xstrdup(word);
-	char *rest = text;
-	const char *ns = strsep(&rest, "/"), *service = strsep(&rest, "/");
-	int64_t slot = -1;
-
-	if (!service || !name_valid(ns) || !name_valid(service) ||
-	    (rest && int_parse(rest, 0, INT32_MAX, &slot) < 0))
-		return failure_set(failure, FAILURE_INVALID, "write NS/SERVICE, such as shop/db",
-				   "cannot use '%s': it does not name a service", word);
-	*ret = (struct replica){ .ns = xstrdup(ns), .service = xstrdup(service), .slot = slot };
-	return 0;
-}
-
 void replica_clear(struct replica *replica)
 {
-	free(replica->ns);
-	free(replica->service);
+	target_clear(&replica->target);
 	head_free(replica->head);
-}
-
-int replica_unknown(const struct head *head, const char *service, struct failure *failure)
-{
-	_cleanup_free_ char *hint =
-		xasprintf("run `ployzctl ns show %s` to list its services", head->ns);
-
-	return failure_set(failure, FAILURE_NOT_FOUND, hint,
-			   "cannot find service %s/%s: the namespace has no such service", head->ns,
-			   service);
-}
-
-static bool matches(const struct replica *replica, const struct slot *slot)
-{
-	return replica->slot < 0 || replica->slot == slot->slot;
 }
 
 /* Without the store, the local mirror still names the instances of this machine. */
 static int read_head(struct ployzctl *ctl, struct replica *replica, struct failure *failure)
 {
-	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, replica->ns, NULL);
+	_cleanup_free_ char *subject = subject_make(SUBJECT_NAMESPACE, replica->target.ns, NULL);
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 	struct head *head = NULL;
 	int r = await_entry(ctl, STREAM_INTENT, subject, 0, &head_schema, &head, failure);
@@ -56,11 +25,11 @@ static int read_head(struct ployzctl *ctl, struct replica *replica, struct failu
 		r = snapshot_read(ctl, &snapshot, failure);
 		if (r < 0)
 			return r;
-		at = snapshot_head(snapshot, replica->ns);
+		at = snapshot_head(snapshot, replica->target.ns);
 		head = at ? codec_copy(&head_schema, at->head) : NULL;
 	}
 	if (!head) {
-		namespace_unknown(replica->ns, failure);
+		namespace_unknown(replica->target.ns, failure);
 		return -ENOENT;
 	}
 	head_free(replica->head);
@@ -70,20 +39,15 @@ static int read_head(struct ployzctl *ctl, struct replica *replica, struct failu
 
 static int check_slots(const struct replica *replica, struct failure *failure)
 {
-	const struct head_service *service = head_service(replica->head, replica->service);
+	const struct head_service *service = head_service(replica->head, replica->target.name);
 	_cleanup_free_ char *hint = NULL;
 
-	if (!service)
-		return replica_unknown(replica->head, replica->service, failure);
-	for (size_t i = 0; i < service->n_slots; i++)
-		if (matches(replica, &service->slots[i]))
-			return 0;
-	hint = service->n_slots
-		       ? xasprintf("run `ployzctl ps %s` to list its slots", replica->ns)
-		       : xasprintf("run `ployzctl scale %s/%s=1`", replica->ns, service->name);
+	if (!service || service->n_slots)
+		return target_check(&replica->target, replica->head, failure);
+	hint = xasprintf("run `ployzctl scale %s/%s=1`", replica->target.ns, service->name);
 	return failure_set(failure, FAILURE_NOT_FOUND, hint,
-			   "cannot find an instance of service %s/%s: it has no %s", replica->ns,
-			   service->name, service->n_slots ? "such slot" : "replicas");
+			   "cannot find an instance of service %s/%s: it has no replicas",
+			   replica->target.ns, service->name);
 }
 
 int replica_read(struct ployzctl *ctl, struct replica *replica, struct failure *failure)
@@ -125,14 +89,15 @@ int replica_open(struct ployzctl *ctl, struct replica *replica, enum subject_id 
 
 	if (r < 0)
 		return r;
-	service = head_service(replica->head, replica->service);
+	service = head_service(replica->head, replica->target.name);
 	for (size_t i = 0; i < service->n_slots; i++) {
 		const size_t index = (replica->chosen + i) % service->n_slots;
 		const struct slot *slot = &service->slots[index];
 
-		if (!matches(replica, slot))
+		if (!target_selects(&replica->target, service->name, slot->slot, slot->instance))
 			continue;
-		*target = (struct attach_target){ .ns = replica->ns, .instance = slot->instance };
+		*target = (struct attach_target){ .ns = replica->target.ns,
+						  .instance = slot->instance };
 		failure_clear(failure);
 		r = replica_open_on(ctl, slot->machine, subject, target, ret_directory, failure);
 		if (r >= 0)

@@ -4,6 +4,7 @@
 struct redeploy {
 	char **words; /* borrowed */
 	char *ns;
+	unsigned forms; /* of the words */
 	struct filling filling;
 	struct relocation relocation;
 	struct failure failure;
@@ -17,10 +18,9 @@ static const struct config_row rows[] = {
 };
 const struct verb_options options_redeploy = { rows, 0, NULL };
 
-/* Changes the task for one service, which is NULL while the arguments are only being checked.
- * `suffix` is what follows NS/SERVICE. Returns 0, or an exit code after printing an error. */
+/* Changes the task for one service. Returns 0, or an exit code after printing an error. */
 typedef int (*change_fn)(struct redeploy *redeploy, struct service *service, const char *word,
-			 const char *suffix);
+			 const struct target *target);
 
 static void redeploy_clear(struct redeploy *redeploy)
 {
@@ -35,13 +35,12 @@ static int apply(struct redeploy *redeploy, const struct head *head, const char 
 		 change_fn change)
 {
 	const struct manifest *manifest = redeploy->filling.task.manifest;
-	_cleanup_free_ char *ns = xstrndup(word, strcspn(word, "/="));
-	const char *rest = word + strlen(ns);
-	_cleanup_free_ char *name =
-		*rest == '/' ? xstrndup(rest + 1, strcspn(rest + 1, "/=")) : NULL;
-	const char *suffix = name ? rest + 1 + strlen(name) : rest;
-	int code = 0;
+	_cleanup_(target_clear) struct target target = { 0 };
+	int code = target_argument(word, redeploy->forms, &target);
+	const char *ns = target.ns, *name = target.name;
 
+	if (code)
+		return code;
 	if (!redeploy->ns)
 		redeploy->ns = xstrdup(ns);
 	if (!streq(ns, redeploy->ns))
@@ -49,14 +48,13 @@ static int apply(struct redeploy *redeploy, const struct head *head, const char 
 				      "cannot change namespaces %s and %s: a deploy changes one",
 				      redeploy->ns, ns);
 	if (!head)
-		return change(redeploy, NULL, word, suffix) ?: namespace_argument(ns);
-	if (name && !manifest_service(manifest, name)) {
-		replica_unknown(head, name, &redeploy->failure);
+		return target.form == TARGET_COUNT ? assignment_arguments(redeploy->words) : 0;
+	if (name && !manifest_service(manifest, name) &&
+	    target_check(&target, NULL, &redeploy->failure) < 0)
 		return session_report(&redeploy->failure);
-	}
 	for (size_t i = 0; !code && i < manifest->n_services; i++)
 		if (!name || streq(name, manifest->services[i].name))
-			code = change(redeploy, &manifest->services[i], word, suffix);
+			code = change(redeploy, &manifest->services[i], word, &target);
 	return code;
 }
 
@@ -96,9 +94,10 @@ static int deploy(struct ployzctl *ctl, struct redeploy *redeploy, change_fn cha
 	return deploy_task_submit(&filling->task);
 }
 
-static int run(struct ployzctl *ctl, char **words, change_fn change)
+static int run(struct ployzctl *ctl, char **words, unsigned forms, change_fn change)
 {
 	_cleanup_(redeploy_clear) struct redeploy redeploy = { .words = words,
+							       .forms = forms,
 							       .relocation.slot = -1 };
 	struct waiting waiting = { 0 };
 	int code = 0;
@@ -111,6 +110,7 @@ static int run(struct ployzctl *ctl, char **words, change_fn change)
 		return code;
 	do {
 		_cleanup_(redeploy_clear) struct redeploy attempt = { .words = words,
+								      .forms = forms,
 								      .ns = xstrdup(redeploy.ns),
 								      .relocation.slot = -1 };
 
@@ -119,15 +119,9 @@ static int run(struct ployzctl *ctl, char **words, change_fn change)
 	return code;
 }
 
-static int restart(struct redeploy *redeploy, struct service *service, const char *word,
-		   const char *suffix)
+static int restart(struct redeploy *redeploy, struct service *service, _unused_ const char *word,
+		   _unused_ const struct target *target)
 {
-	if (*suffix)
-		return session_refuse(
-			FAILURE_INVALID, "write NS or NS/SERVICE, such as shop/web",
-			"cannot restart '%s': it names neither a namespace nor a service", word);
-	if (!service)
-		return 0;
 	redeploy->filling.task.subject = SUBJECT_MIGRATE;
 	redeploy->filling.task.relocation = &redeploy->relocation;
 	strv_push_unique(&redeploy->relocation.restart, xstrdup(service->name));
@@ -136,7 +130,7 @@ static int restart(struct redeploy *redeploy, struct service *service, const cha
 
 int verb_restart(struct ployzctl *ctl, const struct command *command)
 {
-	return run(ctl, command->words, restart);
+	return run(ctl, command->words, TARGET_NAMESPACE | TARGET_SERVICE, restart);
 }
 
 int scale_check(const struct service *service, const char *word)
@@ -155,27 +149,17 @@ int scale_check(const struct service *service, const char *word)
 	return 0;
 }
 
-static int scale(struct redeploy *redeploy, struct service *service, const char *word,
-		 const char *suffix)
+static int scale(_unused_ struct redeploy *redeploy, struct service *service, const char *word,
+		 const struct target *target)
 {
-	int64_t replicas;
-	int code;
+	const int code = scale_check(service, word);
 
-	if (!strchr(word, '/') || *suffix != '=' ||
-	    int_parse(suffix + 1, 0, REPLICAS_MAX, &replicas) < 0)
-		return session_refuse(
-			FAILURE_INVALID, "write NS/SERVICE=N, such as shop/web=3",
-			"cannot scale '%s': it needs a service and a number from 0 to %d", word,
-			REPLICAS_MAX);
-	if (!service)
-		return assignment_arguments(redeploy->words);
-	code = scale_check(service, word);
 	if (!code)
-		service->replicas = replicas;
+		service->replicas = target->count;
 	return code;
 }
 
 int verb_scale(struct ployzctl *ctl, const struct command *command)
 {
-	return run(ctl, command->words, scale);
+	return run(ctl, command->words, TARGET_COUNT, scale);
 }

@@ -31,52 +31,36 @@ const struct verb_options options_migrate = { rows, sizeof(struct migrate_option
 struct migration {
 	struct ployzctl *ctl;
 	const struct migrate_options *options;
-	char *ns;
+	struct target target;
 	struct relocation relocation;
 	struct waiting waiting;
 };
 
 static void migration_clear(struct migration *migration)
 {
-	free(migration->relocation.service);
-	free(migration->ns);
-}
-
-/* Parses NS/SERVICE or NS/SERVICE/SLOT. Returns 0, or an exit code after printing an error. */
-static int take_target(struct migration *migration, const char *word)
-{
-	_cleanup_free_ char *text = xstrdup(word);
-	char *rest = text;
-	const char *ns = strsep(&rest, "/"), *service = strsep(&rest, "/");
-
-	if (!service || !name_valid(service) ||
-	    (rest && int_parse(rest, 0, INT32_MAX, &migration->relocation.slot) < 0))
-		return session_refuse(FAILURE_INVALID,
-				      "write NS/SERVICE or NS/SERVICE/SLOT, such as "
-				      "shop/db",
-				      "cannot migrate '%s': it does not name a service", word);
-	migration->ns = xstrdup(ns);
-	migration->relocation.service = xstrdup(service);
-	return namespace_argument(ns);
+	target_clear(&migration->target);
 }
 
 static int take_options(struct migration *migration)
 {
 	const struct migrate_options *options = migration->options;
 
-	if (options->from_standby && (options->rate || migration->relocation.slot >= 0))
+	migration->relocation.service = migration->target.name;
+	if (target_has_slot(&migration->target))
+		migration->relocation.slot = migration->target.slot;
+	if (options->from_standby && (options->rate || target_has_slot(&migration->target)))
 		return session_refuse(
 			FAILURE_INVALID, "leave out the slot and --rate",
 			"cannot migrate %s/%s: a standby serves the whole service, and "
 			"is on its machine already",
-			migration->ns, migration->relocation.service);
+			migration->target.ns, migration->relocation.service);
 	if (options->accept_loss && !options->from_standby)
 		return session_refuse(FAILURE_INVALID, "leave it out",
 				      "cannot use --accept-loss: only --from-standby loses data");
 	if (!options->to && !options->from_standby)
 		return session_refuse(FAILURE_INVALID, "specify one with --to MACHINE",
-				      "cannot migrate %s/%s: no machine was given", migration->ns,
-				      migration->relocation.service);
+				      "cannot migrate %s/%s: no machine was given",
+				      migration->target.ns, migration->relocation.service);
 	migration->relocation.rate = (int64_t)MIN2(options->rate, (uint64_t)INT64_MAX);
 	return options->to ? machine_argument(options->to) : 0;
 }
@@ -94,7 +78,7 @@ static int move(struct migration *migration, const struct release *release)
 		.replan = &migration->waiting,
 	};
 	_cleanup_free_ char *what = xasprintf("pause service %s/%s and move its volumes",
-					      migration->ns, migration->relocation.service);
+					      migration->target.ns, migration->relocation.service);
 	int code = deploy_task_plan(&task) ?: deploy_task_measure(&task);
 
 	if (code || ctl->options.dry_run ||
@@ -112,22 +96,27 @@ static int migrate(struct migration *migration)
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 	_cleanup_(revisions_clear) struct revisions revisions = { 0 };
+	const struct snapshot_head *at = NULL;
 	const struct member *member;
 
 	if (snapshot_read(ctl, &snapshot, &failure) < 0)
 		return await_report(ctl, &failure);
+	at = snapshot_head(snapshot, migration->target.ns);
+	if (at && migration->target.instance &&
+	    target_check(&migration->target, at->head, &failure) < 0)
+		return session_report(&failure);
 	member = snapshot_member(snapshot, migration->options->to);
 	if (!member)
 		return machine_unknown(migration->options->to);
 	migration->relocation.to = member->id;
-	if (revisions_read(ctl, migration->ns, &wanted, 1, &revisions, &failure) < 0)
+	if (revisions_read(ctl, migration->target.ns, &wanted, 1, &revisions, &failure) < 0)
 		return await_report(ctl, &failure);
 	if (!revisions.items[0].content)
 		return session_refuse(FAILURE_NOT_FOUND,
 				      "deploy its manifest once more, then " NEXT_REPEAT,
 				      "cannot migrate a service of namespace %s: its manifest is "
 				      "not in the store",
-				      migration->ns);
+				      migration->target.ns);
 	return move(migration, revisions.items[0].content);
 }
 
@@ -137,7 +126,7 @@ int verb_migrate(struct ployzctl *ctl, const struct command *command)
 	_cleanup_(migration_clear) struct migration migration = { .ctl = ctl,
 								  .options = options,
 								  .relocation.slot = -1 };
-	int code = take_target(&migration, command->words[0]);
+	int code = target_argument(command->words[0], TARGET_REPLICA, &migration.target);
 
 	if (!code)
 		code = take_options(&migration);
@@ -147,8 +136,9 @@ int verb_migrate(struct ployzctl *ctl, const struct command *command)
 		return code;
 	if (options->from_standby)
 		return features_require(ctl, FEATURE_BRANCHES, "migrate --from-standby")
-			       ?: restore_standby(ctl, migration.ns, migration.relocation.service,
-						  options->to, options->accept_loss);
+			       ?: restore_standby(ctl, migration.target.ns,
+						  migration.relocation.service, options->to,
+						  options->accept_loss);
 	do
 		code = migrate(&migration);
 	while (waiting_repeats(ctl, &migration.waiting));

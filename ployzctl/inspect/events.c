@@ -9,15 +9,15 @@
 
 struct events_options {
 	bool follow;
-	int64_t since;
+	char *since;
 };
 static const struct config_row events_rows[] = {
 	{ "follow", CONFIG_BOOL, offsetof(struct events_options, follow), NULL, NULL,
 	  "print new entries as they arrive (-f)", 0, 0 },
-	{ "since", CONFIG_INT, offsetof(struct events_options, since), "-1", "SEQ",
-	  "start at this sequence number of the intent stream; by default, show the last 50 "
-	  "entries",
-	  -1, INT64_MAX },
+	{ "since", CONFIG_STRING, offsetof(struct events_options, since), NULL, "WHEN",
+	  "start at a duration or a time such as 10m or 14:30, or at a sequence number of the "
+	  "intent stream; by default, show the last 50 entries",
+	  0, 0 },
 	CONFIG_END,
 };
 static const struct short_option shorts[] = { { 'f', "follow" }, { 0, NULL } };
@@ -41,8 +41,10 @@ struct source {
 struct events {
 	struct ployzctl *ctl;
 	struct events_options options;
-	const char *ns; /* NULL: all namespaces */
-	bool found;	/* at least one entry for `ns` has been read */
+	int64_t from_sequence; /* 0 if --since is a time; -1 without --since */
+	uint64_t from_usec;    /* that time, or 0 */
+	const char *ns;	       /* NULL: all namespaces */
+	bool found;	       /* at least one entry for `ns` has been read */
 	struct event_memory memory;
 	struct source sources[3];
 	struct deferred *reattach;
@@ -122,11 +124,11 @@ static int compare_held(const void *a, const void *b)
 	return (x->sequence > y->sequence) - (x->sequence < y->sequence);
 }
 
-/* --since is a sequence number in the intent stream. Entries of the other streams are shown if they
+/* A sequence number refers to the intent stream. Entries of the other streams are shown if they
  * are not older than the first selected intent entry. */
 static bool wanted(const struct events *events, uint64_t time_usec)
 {
-	return events->options.since < 0 || (events->since_usec && time_usec >= events->since_usec);
+	return events->from_sequence < 0 || (events->since_usec && time_usec >= events->since_usec);
 }
 
 static void show_held(struct events *events)
@@ -135,7 +137,7 @@ static void show_held(struct events *events)
 
 	if (events->n_held)
 		qsort(events->held, events->n_held, sizeof(*events->held), compare_held);
-	if (events->options.since < 0 && events->n_held > LAST_SHOWN)
+	if (events->from_sequence < 0 && events->n_held > LAST_SHOWN)
 		first = events->n_held - LAST_SHOWN;
 	for (size_t i = first; i < events->n_held; i++)
 		if (wanted(events, events->held[i].time_usec))
@@ -148,7 +150,7 @@ static void bound_held(struct events *events)
 {
 	size_t keep = (size_t)LAST_SHOWN * ARRAY_SIZE(events->sources), dropped;
 
-	if (events->options.since >= 0 || events->n_held < 16 * keep)
+	if (events->from_sequence >= 0 || events->n_held < 16 * keep)
 		return;
 	qsort(events->held, events->n_held, sizeof(*events->held), compare_held);
 	dropped = events->n_held - keep;
@@ -170,13 +172,15 @@ static void on_entry(const struct stream_entry *entry, void *userdata)
 	_cleanup_(strv_freep) char **lines = NULL, **shown = NULL;
 
 	event_lines(&events->memory, entry, &about, &lines);
-	if (intent && (int64_t)entry->sequence < events->options.since)
+	if (intent && (int64_t)entry->sequence < events->from_sequence)
 		return;
 	if (intent && !events->since_usec)
 		events->since_usec = entry->time_usec;
 	if (events->ns && !streq(events->ns, about))
 		return;
 	events->found = true;
+	if (entry->time_usec < events->from_usec)
+		return;
 	if (events->ctl->options.json)
 		shown = entry_json(source, entry);
 	else
@@ -323,6 +327,11 @@ int verb_events(struct ployzctl *ctl, const struct command *command)
 	struct events events = { .ctl = ctl,
 				 .options = *(const struct events_options *)command->options,
 				 .ns = command->words[0] };
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const char *since = events.options.since ?: "-1";
 
+	if (int_parse(since, -1, INT64_MAX, &events.from_sequence) < 0 &&
+	    since_parse(since, time_now_usec(), &events.from_usec, &failure) < 0)
+		return session_report(&failure);
 	return read_log(&events);
 }

@@ -61,6 +61,8 @@ static enum log_history history_of(const struct source *source)
 {
 	if (source->output->wanted->deploy || source->output->wanted->replaced)
 		return LOG_HISTORY_NONE;
+	if (source->output->wanted->target.instance)
+		return LOG_HISTORY_ALL;
 	return logs_is_search(&source->feed->query->options) ? LOG_HISTORY_ALL
 							     : LOG_HISTORY_REPLACED;
 }
@@ -82,7 +84,7 @@ static void ask(struct source *source)
 		.deploy = (char *)wanted->deploy,
 		.replaced = wanted->replaced,
 		.follow = query->options.follow,
-		.tail = source->resume_usec ? -1 : query->options.tail,
+		.tail = source->resume_usec ? -1 : query->tail,
 		.since_ms = since ? (int64_t)((now - MIN2(now, since_usec)) / 1000) : -1,
 		.page = source->pages + 1,
 		.history = (int)history_of(source),
@@ -181,9 +183,21 @@ static int64_t *count_of(struct feed_output *output, const char *service, int64_
 /* A replica that has moved has last lines on several machines. */
 static bool is_before_tail(const struct source *source, const struct progress *line)
 {
-	const int64_t tail = source->feed->query->options.tail;
+	const int64_t tail = source->feed->query->tail;
 
 	return tail >= 0 && (*count_of(source->output, line->service, line->slot))-- > tail;
+}
+
+/* The machines send the lines of the whole service. */
+static void print_selected(const struct feed_output *output, const struct progress *line)
+{
+	const struct target *target = &output->wanted->target;
+
+	if (target_has_slot(target) &&
+	    !target_selects(target, line->service, line->slot, line->instance))
+		return;
+	output->wanted->printed = true;
+	logs_print(output->feed->query, line);
 }
 
 static void advance(struct feed *feed)
@@ -195,7 +209,7 @@ static void advance(struct feed *feed)
 		const struct progress *line = &source->page->lines[source->next++];
 
 		if (!is_before_tail(source, line))
-			logs_print(feed->query, line);
+			print_selected(source->output, line);
 	}
 	/* main() reports a write error, unless the reader of the output has exited. */
 	if (fflush(stdout) != 0 || terminal_error(stdout) < 0) {
@@ -359,7 +373,7 @@ static void on_event(const struct bus_message *message, void *userdata)
 	    (event->ns && !streq(event->ns, output->wanted->target.ns)))
 		return;
 	if (event->kind == PROGRESS_LINE)
-		logs_print(feed->query, event);
+		print_selected(output, event);
 	for (size_t i = 0; i < feed->n_sources; i++) {
 		struct source *source = &feed->sources[i];
 

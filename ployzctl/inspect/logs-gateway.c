@@ -44,7 +44,7 @@ static void print_item(struct logs_query *query, const struct failures_item *ite
 static void print_items(const struct reading *reading)
 {
 	const struct failures *failures = &reading->failures;
-	int64_t left = reading->following ? -1 : reading->query->options.tail;
+	int64_t left = reading->following ? -1 : reading->query->tail;
 	size_t first = failures->count;
 
 	while (first > 0 && left != 0)
@@ -106,6 +106,10 @@ int logs_gateway(struct logs_query *query)
 	const struct target *target = &query->outputs[0].target;
 	struct ployzctl *ctl = query->ctl;
 
+	if (target_has_slot(target))
+		return session_refuse(FAILURE_INVALID, "name its service",
+				      "cannot run `logs --gateway` for one replica: a failed "
+				      "request may have reached none");
 	ctl->interrupted = on_interrupt;
 	ctl->interrupted_data = query;
 	while (failures_gather(ctl, query->snapshot, target->ns, target->name, &reading.failures) >=

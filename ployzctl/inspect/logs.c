@@ -3,6 +3,9 @@
 
 #include "ployzctl/inspect/logs.h"
 #include "ployzctl/inspect/past.h"
+#include "ployzctl/project/shorthand.h"
+
+#define TAIL_MAX 1000000
 
 static const struct config_row logs_rows[] = {
 	{ "follow", CONFIG_BOOL, offsetof(struct logs_options, follow), NULL, NULL,
@@ -16,8 +19,8 @@ static const struct config_row logs_rows[] = {
 	{ "grep", CONFIG_STRV, offsetof(struct logs_options, grep), NULL, "TEXT",
 	  "show only lines that contain TEXT, which is not a pattern; repeat it for alternatives",
 	  0, 0 },
-	{ "tail", CONFIG_INT, offsetof(struct logs_options, tail), "-1", "N",
-	  "show only the last N lines of each replica; -1 shows all", -1, 1000000 },
+	{ "tail", CONFIG_STRING, offsetof(struct logs_options, tail), "all", "N",
+	  "show only the last N lines of each replica (-n)", 0, 0 },
 	{ "timestamps", CONFIG_BOOL, offsetof(struct logs_options, timestamps), NULL, NULL,
 	  "begin each line with the time at which it was written (-t)", 0, 0 },
 	{ "raw", CONFIG_BOOL, offsetof(struct logs_options, raw), NULL, NULL,
@@ -31,13 +34,14 @@ static const struct config_row logs_rows[] = {
 	CONFIG_END,
 };
 static const struct short_option shorts[] = {
-	{ 'f', "follow" }, { 'p', "previous" }, { 't', "timestamps" }, { 0, NULL }
+	{ 'f', "follow" }, { 'n', "tail" }, { 'p', "previous" }, { 't', "timestamps" }, { 0, NULL }
 };
 const struct verb_options options_logs = { logs_rows, sizeof(struct logs_options), shorts };
 
 struct logs {
 	struct logs_query query;
 	char **names;	      /* targets as given on the command line */
+	char *project;	      /* the namespace that is shown without `names`, or NULL */
 	struct targets known; /* services that have or had instances */
 	struct targets targets;
 	struct replaced replaced; /* read only for --previous, or for a service that was removed */
@@ -104,6 +108,17 @@ static const char *last_aborted(const struct records *records, const struct targ
 	return deploy;
 }
 
+/* Prefers the service of the current directory's project to those of other namespaces. */
+static int find_target(const struct targets *known, const char *name, struct targets *to,
+		       struct failure *failure)
+{
+	_cleanup_free_ char *whole = shorthand_service(name);
+
+	if (whole && targets_find(known, whole, to, NULL) == 0)
+		return 0;
+	return targets_find(known, name, to, failure);
+}
+
 static int choose_aborted(struct logs *logs, const struct records *records, const char *name,
 			  struct failure *failure)
 {
@@ -117,7 +132,7 @@ static int choose_aborted(struct logs *logs, const struct records *records, cons
 		targets_add(&known, logs->known.items[i].ns, logs->known.items[i].name);
 	for (size_t i = 0; i < records->count; i++)
 		gather_aborted(records->items[i], &known);
-	r = targets_find(&known, name, &logs->targets, failure);
+	r = find_target(&known, name, &logs->targets, failure);
 	if (r < 0 || logs->query.n_outputs == logs->targets.count)
 		return r;
 	if (logs_is_search(&logs->query.options)) {
@@ -138,8 +153,12 @@ static int choose(struct logs *logs, const struct records *records, struct failu
 {
 	int r = 0;
 
+	if (logs->project) {
+		targets_add(&logs->targets, logs->project, NULL);
+		add_outputs(logs, NULL);
+	}
 	for (char **name = logs->names; name && *name && r >= 0; name++) {
-		r = targets_find(&logs->known, *name, &logs->targets, failure);
+		r = find_target(&logs->known, *name, &logs->targets, failure);
 		add_outputs(logs, logs->query.options.deploy);
 		if (r < 0 && failure->code == FAILURE_NOT_FOUND && records)
 			r = choose_aborted(logs, records, *name, failure);
@@ -229,6 +248,8 @@ static int find_outputs(struct logs *logs)
 
 	if (snapshot_read(query->ctl, &query->snapshot, &failure) < 0)
 		return await_report(query->ctl, &failure);
+	if (logs->project && !snapshot_head(query->snapshot, logs->project))
+		return namespace_report(logs->project);
 	if (!query->options.deploy) {
 		gather_known(query->snapshot, &logs->known);
 		return query->options.previous ? find_previous(logs) : find_named(logs);
@@ -239,12 +260,26 @@ static int find_outputs(struct logs *logs)
 	return 0;
 }
 
+/* A replica that no longer exists may have left output, so it is looked up only without any. */
+static int check_replica(const struct snapshot *snapshot, const struct logs_output *output,
+			 struct failure *failure)
+{
+	const struct snapshot_head *at = snapshot_head(snapshot, output->target.ns);
+
+	if (output->printed || !target_has_slot(&output->target))
+		return 0;
+	return target_check(&output->target, at ? at->head : NULL, failure);
+}
+
 /* Called only if every machine has answered, because any of them may have the output. */
 static int explain_absence(const struct logs_query *query)
 {
 	for (size_t i = 0; i < query->n_outputs; i++) {
 		const struct logs_output *output = &query->outputs[i];
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 
+		if (check_replica(query->snapshot, output, &failure) < 0)
+			return session_report(&failure);
 		if (output->deploy && !output->instances)
 			return session_refuse(
 				FAILURE_NOT_FOUND, NULL,
@@ -274,10 +309,10 @@ static int check_arguments(struct logs *logs)
 		return session_refuse(FAILURE_INVALID, "omit them",
 				      "cannot use --deploy, --previous or --raw with --gateway: "
 				      "they apply to the output of containers");
-	if (options->gateway && strv_count(logs->names) != 1)
+	if (options->gateway && !logs->project && strv_count(logs->names) != 1)
 		return session_refuse(FAILURE_INVALID, "name one namespace or service",
 				      "cannot run `logs --gateway`: it needs exactly one TARGET");
-	if (!options->deploy && !logs->names)
+	if (!options->deploy && !logs->names && !logs->project)
 		return session_refuse(FAILURE_INVALID, "run `ployzctl logs --help`",
 				      "cannot run `logs`: it needs a TARGET or --deploy");
 	if (options->previous && (options->deploy || timed))
@@ -292,6 +327,16 @@ static int check_arguments(struct logs *logs)
 		return session_refuse(FAILURE_INVALID, "omit one of them",
 				      "cannot use --until with --follow: new lines have no end");
 	return options->deploy ? deploy_argument(options->deploy) : 0;
+}
+
+static int read_tail(struct logs_query *query)
+{
+	const char *tail = query->options.tail;
+
+	if (int_parse(streq(tail, "all") ? "-1" : tail, -1, TAIL_MAX, &query->tail) == 0)
+		return 0;
+	return session_refuse(FAILURE_INVALID, "write a number of lines, or `all`",
+			      "cannot use --tail '%s': not a number from 0 to %d", tail, TAIL_MAX);
 }
 
 static int read_times(struct logs_query *query)
@@ -318,6 +363,7 @@ static void logs_clear(struct logs *logs)
 	for (size_t i = 0; i < logs->query.n_outputs; i++)
 		strv_free(logs->query.outputs[i].replaced);
 	free(logs->query.outputs);
+	free(logs->project);
 	snapshot_free(logs->query.snapshot);
 	targets_clear(&logs->targets);
 	targets_clear(&logs->known);
@@ -333,11 +379,12 @@ int verb_logs(struct ployzctl *ctl, const struct command *command)
 			   .options = *options,
 			   .colours = isatty(STDOUT_FILENO) && !getenv("NO_COLOR") },
 		.names = command->words[0] ? command->words : NULL,
+		.project = command->words[0] || options->deploy ? NULL : shorthand_namespace(),
 	};
 	int code = check_arguments(&logs);
 
 	if (!code)
-		code = read_times(&logs.query);
+		code = read_tail(&logs.query) ?: read_times(&logs.query);
 	if (!code)
 		code = session_open(ctl);
 	if (!code && options->previous)

@@ -8,7 +8,7 @@ struct logs_options {
 	bool follow, timestamps, raw, previous, gateway;
 	char *since, *until;
 	char **grep;
-	int64_t tail;
+	char *tail;
 	char *deploy;
 };
 /* One requested service or namespace. */
@@ -17,11 +17,13 @@ struct logs_output {
 	const char *deploy;   /* failed deploy (borrowed), or NULL */
 	char **replaced;      /* with --previous: the instances */
 	int64_t instances;    /* number of instances that the machines have reported */
+	bool printed;	      /* at least one line */
 };
 struct logs_query {
 	struct ployzctl *ctl;
 	struct logs_options options;
 	uint64_t since_usec, until_usec; /* CLOCK_REALTIME, inclusive */
+	int64_t tail;			 /* -1: all lines */
 	struct snapshot *snapshot;
 	struct logs_output *outputs;
 	size_t n_outputs;

@@ -65,15 +65,42 @@ static void print_table(const struct ps_listing *listing)
 	table_print(&table);
 }
 
+/* Drops the rows outside the target. Fails if the target does not exist. */
+static int select_rows(struct ps_listing *listing, const struct target *target,
+		       struct failure *failure)
+{
+	const struct snapshot_head *at = snapshot_head(listing->snapshot, target->ns);
+	size_t kept = 0;
+
+	for (size_t i = 0; i < listing->n_rows; i++) {
+		const struct instance_row row = listing->rows[i];
+
+		if (target_selects(target, row.instance->service, row.instance->slot,
+				   row.instance->id)) {
+			listing->rows[kept++] = row;
+		} else {
+			free(row.machine);
+			instance_free(row.instance);
+		}
+	}
+	listing->n_rows = kept;
+	return kept ? 0 : target_check(target, at ? at->head : NULL, failure);
+}
+
 int verb_ps(struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	_cleanup_(target_clear) struct target target = { 0 };
 	_cleanup_(ps_clear) struct ps_listing listing = { 0 };
-	int code = session_open(ctl);
+	int code =
+		command->words[0] ? target_argument(command->words[0], TARGET_RUNNING, &target) : 0;
 
+	if (!code)
+		code = session_open(ctl);
 	if (code)
 		return code;
-	if (ps_gather(ctl, command->words[0], &listing, &failure) < 0)
+	if (ps_gather(ctl, target.ns, &listing, &failure) < 0 ||
+	    (target.name && select_rows(&listing, &target, &failure) < 0))
 		return await_report(ctl, &failure);
 	if (!ctl->options.json)
 		print_table(&listing);

@@ -32,6 +32,9 @@ static char **environment(void)
 	char **variables = NULL;
 
 	strv_push(&variables, xstrdup("NO_COLOR=1"));
+	/* The directory in which the agent has started the server must not decide a target. */
+	strv_push(&variables, xstrdup("COMPOSE_FILE=/dev/null"));
+	strv_push(&variables, xstrdup("COMPOSE_ENV_FILES=/dev/null"));
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
 		const char *value = getenv(names[i]);
 

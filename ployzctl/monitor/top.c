@@ -32,6 +32,7 @@ struct row {
 	int64_t restarts;
 };
 struct rows {
+	const struct target *target; /* selects the instances */
 	struct row *items;
 	size_t count;
 };
@@ -76,7 +77,9 @@ static void add_rows(struct rows *rows, const char *machine, const struct machin
 		struct row row = { machine, now, instance, .restarts = instance->restarts };
 
 		measure(&row, earlier(before, instance), &instance->usage);
-		*array_add(rows->items, rows->count) = row;
+		if (target_selects(rows->target, instance->service, instance->slot,
+				   instance->instance))
+			*array_add(rows->items, rows->count) = row;
 		total.restarts += instance->restarts;
 	}
 	measure(&total, before ? &before->usage : NULL, &now->usage);
@@ -178,10 +181,11 @@ static void print_tables(const struct rows *rows, const struct top_routes *route
 }
 
 /* Returns whether any machine has answered. */
-static bool show(const struct ployzctl *ctl, const struct answers *before,
-		 const struct answers *now, const struct top_routes *routes, bool live)
+static bool show(const struct ployzctl *ctl, const struct target *target,
+		 const struct answers *before, const struct answers *now,
+		 const struct top_routes *routes, bool live)
 {
-	struct rows rows = { 0 };
+	struct rows rows = { .target = target };
 
 	for (size_t i = 0; i < now->count; i++)
 		if (now->items[i].value)
@@ -200,8 +204,8 @@ static bool show(const struct ployzctl *ctl, const struct answers *before,
 	return true;
 }
 
-static int watch(struct ployzctl *ctl, char *const *machines, const struct usage_request *request,
-		 struct top_routes *routes, bool live)
+static int watch(struct ployzctl *ctl, const struct target *target, char *const *machines,
+		 const struct usage_request *request, struct top_routes *routes, bool live)
 {
 	_cleanup_(answers_clear) struct answers now = { 0 };
 	int r = await_machines(ctl, SUBJECT_AGENT_USAGE, machines, request, REQUEST_USEC, &now);
@@ -218,7 +222,7 @@ static int watch(struct ployzctl *ctl, char *const *machines, const struct usage
 		r = await_machines(ctl, SUBJECT_AGENT_USAGE, machines, request, REQUEST_USEC, &now);
 		if (r < 0 || top_routes_await(ctl, routes) < 0)
 			break;
-		shown |= show(ctl, &before, &now, routes, live);
+		shown |= show(ctl, target, &before, &now, routes, live);
 		failed = usage_report(&now);
 		if (!shown || !live)
 			return shown && failed ? EXIT_NO : failed;
@@ -229,21 +233,27 @@ static int watch(struct ployzctl *ctl, char *const *machines, const struct usage
 int verb_top(struct ployzctl *ctl, const struct command *command)
 {
 	const struct top_options *options = command->options;
-	const char *ns = command->words[0];
+	_cleanup_(target_clear) struct target target = { 0 };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = NULL;
 	_cleanup_(strv_freep) char **machines = NULL;
 	_cleanup_(usage_request_freep) struct usage_request *request =
 		codec_new(&usage_request_schema);
 	_cleanup_(top_routes_clear) struct top_routes routes = { 0 };
-	int code = session_open(ctl) ?: features_require(ctl, FEATURE_DAILY, "top");
+	int code =
+		command->words[0] ? target_argument(command->words[0], TARGET_RUNNING, &target) : 0;
+	const char *ns = target.ns;
 
+	if (!code)
+		code = session_open(ctl) ?: features_require(ctl, FEATURE_DAILY, "top");
 	if (code)
 		return code;
 	if (snapshot_read(ctl, &snapshot, &failure) < 0)
 		return await_report(ctl, &failure);
 	if (ns && !snapshot_head(snapshot, ns))
 		return namespace_report(ns);
+	if (ns && target_check(&target, snapshot_head(snapshot, ns)->head, &failure) < 0)
+		return session_report(&failure);
 	if (ns)
 		strv_push(&request->namespaces, xstrdup(ns));
 	else
@@ -254,6 +264,6 @@ int verb_top(struct ployzctl *ctl, const struct command *command)
 	/* Scripts take each line with a namespace for an instance. */
 	if (!ctl->options.json || options->routes)
 		top_routes_find(&routes, snapshot, request->namespaces);
-	return watch(ctl, machines, request, &routes,
+	return watch(ctl, &target, machines, request, &routes,
 		     !options->once && !ctl->options.json && isatty(STDOUT_FILENO));
 }

@@ -88,6 +88,8 @@ static int refuse(const char *word, unsigned forms, struct failure *failure)
 		strbuf_printf(&hint, "write %s%s", whole ? "NS or " : "", descriptions[i].usage);
 		if (forms & TARGET_COUNT)
 			strbuf_printf(&hint, ", with N from 0 to %d", REPLICAS_MAX);
+		if (strpbrk(word, "_ABCDEFGHIJKLMNOPQRSTUVWXYZ"))
+			strbuf_puts(&hint, " (a name consists of a-z, 0-9 and -)");
 		return failure_set(failure, FAILURE_INVALID, hint.text,
 				   "cannot use '%s': it does not name %s%s", word,
 				   whole ? "a namespace or " : "", descriptions[i].object);

@@ -1,36 +1,30 @@
 /* Decides which commands may be scheduled, and which scopes they need. */
 #include "ployzctl/daily/daily.h"
+#include "ployzctl/project/shorthand.h"
 #include "ployzctl/unattended/unattended.h"
 
-/* The forms of the arguments that name something of a namespace. */
-enum form {
-	FORM_NAMESPACE = 1 << 0, /* NS */
-	FORM_SERVICE = 1 << 1,	 /* NS/SERVICE */
-	FORM_SLOT = 1 << 2,	 /* NS/SERVICE/SLOT */
-	FORM_COUNT = 1 << 3,	 /* NS/SERVICE=N */
-	FORM_VOLUME = 1 << 4,	 /* NS/VOLUME */
-};
 /* The scopes that a command needs beyond the namespace that it names. */
 enum needs { NEEDS_NO_MORE, NEEDS_CLUSTER, NEEDS_EVERYTHING };
 static const struct schedulable {
 	const char *verb;
-	unsigned forms;
+	unsigned forms; /* never TARGET_INSTANCE, because a deploy replaces the instance */
 	enum needs needs;
 	const char *refused; /* an option with which it cannot run unattended, or twice */
 	const char *why;
 } schedulables[] = {
-	{ "run", FORM_SERVICE | FORM_SLOT, NEEDS_NO_MORE, "interactive", "a run has no input" },
-	{ "exec", FORM_SERVICE | FORM_SLOT, NEEDS_NO_MORE, "interactive", "a run has no input" },
-	{ "restart", FORM_NAMESPACE | FORM_SERVICE, NEEDS_NO_MORE, NULL, NULL },
-	{ "scale", FORM_COUNT, NEEDS_NO_MORE, NULL, NULL },
-	{ "volume snapshot", FORM_NAMESPACE | FORM_VOLUME, NEEDS_NO_MORE, "name",
+	{ "run", TARGET_SERVICE | TARGET_SLOT, NEEDS_NO_MORE, "interactive", "a run has no input" },
+	{ "exec", TARGET_SERVICE | TARGET_SLOT, NEEDS_NO_MORE, "interactive",
+	  "a run has no input" },
+	{ "restart", TARGET_NAMESPACE | TARGET_SERVICE, NEEDS_NO_MORE, NULL, NULL },
+	{ "scale", TARGET_COUNT, NEEDS_NO_MORE, NULL, NULL },
+	{ "volume snapshot", TARGET_NAMESPACE | TARGET_VOLUME, NEEDS_NO_MORE, "name",
 	  "each snapshot needs another name" },
-	{ "volume standby", FORM_NAMESPACE | FORM_VOLUME, NEEDS_NO_MORE, NULL, NULL },
-	{ "volume prune", FORM_NAMESPACE, NEEDS_NO_MORE, NULL, NULL },
+	{ "volume standby", TARGET_NAMESPACE | TARGET_VOLUME, NEEDS_NO_MORE, NULL, NULL },
+	{ "volume prune", TARGET_NAMESPACE, NEEDS_NO_MORE, NULL, NULL },
 	{ "image prune", 0, NEEDS_CLUSTER, NULL, NULL },
 	{ "heal", 0, NEEDS_NO_MORE, NULL, NULL },
-	{ "offsite backup", FORM_NAMESPACE, NEEDS_EVERYTHING, NULL, NULL },
-	{ "offsite verify", FORM_NAMESPACE, NEEDS_EVERYTHING, "from",
+	{ "offsite backup", TARGET_NAMESPACE, NEEDS_EVERYTHING, NULL, NULL },
+	{ "offsite verify", TARGET_NAMESPACE, NEEDS_EVERYTHING, "from",
 	  "each machine has its own files" },
 };
 
@@ -89,46 +83,15 @@ static int check_options(const struct ployzctl *trial, const struct command *com
 	return 0;
 }
 
-/* An argument, split at its separators. */
-struct parts {
-	char *ns, *name; /* `name` may be NULL */
-	unsigned forms;	 /* those that it may have; 0: none */
-};
-
-static void parts_clear(struct parts *parts)
-{
-	free(parts->ns);
-	free(parts->name);
-}
-
-static struct parts split(const char *word)
-{
-	struct parts parts = { .ns = xstrndup(word, strcspn(word, "/")) };
-	const char *rest = word + strlen(parts.ns);
-	int64_t number = 0;
-
-	if (*rest) {
-		parts.name = xstrndup(rest + 1, strcspn(rest + 1, "/="));
-		rest += 1 + strlen(parts.name);
-	}
-	if (!name_valid(parts.ns) || (parts.name && !name_valid(parts.name)))
-		return parts;
-	if (!*rest)
-		parts.forms = parts.name ? FORM_SERVICE | FORM_VOLUME : FORM_NAMESPACE;
-	else if (int_parse(rest + 1, 0, REPLICAS_MAX, &number) == 0)
-		parts.forms = *rest == '=' ? FORM_COUNT : FORM_SLOT;
-	return parts;
-}
-
 static int take_targets(const struct verb *verb, char *const *words,
 			struct schedule_record *schedule, char ***ret_targets)
 {
 	_cleanup_free_ char *hint = xasprintf("write `%s %s`", verb->name, verb->arguments);
 
 	for (char *const *word = words; *word; word++) {
-		_cleanup_(parts_clear) struct parts parts = split(*word);
+		_cleanup_(target_clear) struct target parts = { 0 };
 
-		if (!(parts.forms & find(verb)->forms))
+		if (target_parse(*word, find(verb)->forms, &parts, NULL) < 0)
 			return session_refuse(FAILURE_INVALID, hint,
 					      "cannot schedule `%s`: '%s' is not a valid argument",
 					      verb->name, *word);
@@ -161,28 +124,43 @@ static char *portable_value(const struct config_row *row, const char *value)
 	return xstrdup(value);
 }
 
-/* Rewrites the options among the words after the verb, because the machine that runs the command
- * may have an older ployzctl. A command for a container stays as it is. */
-static void make_portable(const struct verb *verb, char **words)
+/* Returns the command with whole targets and with options that every release reads, because the
+ * machine that runs it may have an older ployzctl. A command for a container stays as it is. */
+static char **portable_command(const struct verb *verb, const struct command *command)
 {
-	size_t arguments = 0;
+	char **line = strv_split(verb->name, " ");
+	size_t arguments = 0, plain = 0;
+	bool options = true;
 
-	for (char **word = words; *word && !streq(*word, "--"); word++) {
-		_cleanup_free_ char *typed = NULL, *portable = NULL;
+	for (char **word = command->argv + 1; *word; word++) {
+		_cleanup_free_ char *portable = NULL;
 		const char *value = NULL;
 		const struct config_row *row = arguments_option(verb->options, *word, &value);
 
-		arguments += **word != '-';
-		if (verb->flags & VERB_COMMAND && arguments > 1)
-			return;
-		if (row && row->type != CONFIG_BOOL && !value && word[1])
-			value = *++word;
-		if (!row || !value)
+		if (!options || **word != '-' || !(*word)[1]) {
+			strv_push(&line, xstrdup(command->words[arguments++]));
+			if (verb->flags & VERB_COMMAND && **word != '-' && ++plain > 1)
+				options = false;
 			continue;
-		typed = *word;
-		portable = portable_value(row, value);
-		*word = xasprintf("%.*s%s", (int)(value - typed), typed, portable);
+		}
+		if (arguments_is_yes(*word) && !row)
+			continue;
+		options = !streq(*word, "--");
+		if (row && row->type != CONFIG_BOOL && !value && word[1]) {
+			strv_push(&line, xstrdup(*word));
+			value = *++word;
+		}
+		portable = row && value ? portable_value(row, value) : NULL;
+		if (row && streq(row->key, "yes"))
+			strv_push(&line,
+				  portable ? xasprintf("--yes=%s", portable) : xstrdup("--yes"));
+		else if (portable)
+			strv_push(&line,
+				  xasprintf("%.*s%s", (int)(value - *word), *word, portable));
+		else
+			strv_push(&line, xstrdup(*word));
 	}
+	return line;
 }
 
 static void trial_clear(struct ployzctl *trial)
@@ -197,10 +175,12 @@ void schedulable_names_clear(struct schedulable_names *names)
 	free(names->machine);
 }
 
-int schedulable_parse(struct schedule_record *schedule, struct schedulable_names *ret)
+int schedulable_parse(struct ployzctl *ctl, struct schedule_record *schedule,
+		      struct schedulable_names *ret)
 {
 	const int count = (int)strv_count(schedule->command);
 	_cleanup_free_ char *invalid = strv_find_invalid(schedule->command);
+	_cleanup_(strv_freep) char **typed = NULL;
 	char *const *on = NULL;
 	int used = 0, code = 0;
 	_cleanup_(trial_clear) struct ployzctl trial = { .verb = verb_match(
@@ -220,10 +200,12 @@ int schedulable_parse(struct schedule_record *schedule, struct schedulable_names
 				      "cannot schedule `%s`: it would do nothing",
 				      trial.verb->name);
 	if (!code)
-		code = check_options(&trial, &command);
+		code = check_options(&trial, &command)
+			       ?: shorthand_expand(ctl, trial.verb, &command);
 	if (code)
 		return code;
-	make_portable(trial.verb, schedule->command + used);
+	typed = schedule->command;
+	schedule->command = portable_command(trial.verb, &command);
 	on = arguments_value(&command, "on");
 	ret->machine = on ? xstrdup(*on) : NULL;
 	ret->has_rate = arguments_value(&command, "rate");
@@ -235,11 +217,13 @@ int schedulable_parse(struct schedule_record *schedule, struct schedulable_names
 static int check_target(const struct schedulable *row, const struct head *head, const char *target)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(parts_clear) struct parts parts = split(target);
+	_cleanup_(target_clear) struct target parts = { 0 };
 
+	if (target_parse(target, row->forms, &parts, &failure) < 0)
+		return session_report(&failure);
 	if (!head || head_is_empty(head))
 		return namespace_report(parts.ns);
-	if (row->forms & FORM_VOLUME) {
+	if (row->forms & TARGET_VOLUME) {
 		if (parts.name ? head_volume(head, parts.name, NULL) != NULL : head->n_volumes > 0)
 			return 0;
 		return session_refuse(FAILURE_NOT_FOUND, "run `ployzctl volume ls`",
@@ -247,7 +231,7 @@ static int check_target(const struct schedulable *row, const struct head *head, 
 	}
 	if (!parts.name || head_service(head, parts.name))
 		return 0;
-	replica_unknown(head, parts.name, &failure);
+	target_check(&parts, head, &failure);
 	return session_report(&failure);
 }
 
@@ -258,10 +242,14 @@ static int check_counts(struct ployzctl *ctl, const struct head *head, char *con
 	int code = filling_release(ctl, head, "schedule `scale`", &release);
 
 	for (char *const *target = targets; !code && *target; target++) {
-		_cleanup_(parts_clear) struct parts parts = split(*target);
-		const struct service *service = manifest_service(release->manifest, parts.name);
+		_cleanup_(target_clear) struct target parts = { 0 };
+		const struct service *service = NULL;
 
-		code = service ? scale_check(service, *target) : 0;
+		code = target_argument(*target, TARGET_COUNT, &parts);
+		if (!code)
+			service = manifest_service(release->manifest, parts.name);
+		if (service)
+			code = scale_check(service, *target);
 	}
 	return code ?: assignment_arguments(targets);
 }
@@ -316,7 +304,7 @@ int schedulable_resolve(struct ployzctl *ctl, struct schedule_record *schedule,
 		return await_report(ctl, &failure);
 	for (char *const *target = names->targets; !code && *target; target++)
 		code = check_target(row, head, *target);
-	if (!code && row->forms & FORM_COUNT)
+	if (!code && row->forms & TARGET_COUNT)
 		code = check_counts(ctl, head, names->targets);
 	if (!code && names->machine)
 		code = check_machine(ctl, names->machine);

@@ -85,7 +85,7 @@ int verb_schedule_add(struct ployzctl *ctl, const struct command *command)
 	wanted->command = strv_copy(command->words + 1);
 	code = check_schedule(wanted);
 	if (!code)
-		code = schedulable_parse(wanted, &names);
+		code = schedulable_parse(ctl, wanted, &names);
 	if (!code)
 		code = session_open(ctl);
 	if (!code)

@@ -1,6 +1,7 @@
 /* The verbs `schedule` and `alert`: what the cluster does while no operator watches.
  *
- * It may use ployzctl/, access/, diagnosis/, data/, daily/, inspect/ and lib/. */
+ * It may use syntax/, ployzctl/, access/, diagnosis/, data/, daily/, project/, inspect/ and lib/.
+ */
 #ifndef PLOYZ_PLOYZCTL_UNATTENDED_H
 #define PLOYZ_PLOYZCTL_UNATTENDED_H
 
@@ -21,7 +22,8 @@ struct schedulable_names {
 void schedulable_names_clear(struct schedulable_names *names);
 /* Checks schedule->command by itself, rewrites values that older releases refuse, and sets the
  * scopes that it needs. Returns like schedulable_admit(). */
-int schedulable_parse(struct schedule_record *schedule, struct schedulable_names *ret);
+int schedulable_parse(struct ployzctl *ctl, struct schedule_record *schedule,
+		      struct schedulable_names *ret);
 /* Checks that the cluster has what the command names, and completes the scopes. */
 int schedulable_resolve(struct ployzctl *ctl, struct schedule_record *schedule,
 			const struct schedulable_names *names);

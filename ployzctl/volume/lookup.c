@@ -1,30 +1,24 @@
 /* Finds the volumes that a command names, and reports those that cannot be found. */
 #include "ployzctl/volume/volume.h"
 
+static int take_names(const char *word, unsigned forms, char **ret_ns, char **ret_volume)
+{
+	_cleanup_(target_clear) struct target target = { 0 };
+	const int code = target_argument(word, forms, &target);
+
+	*ret_ns = steal(target.ns);
+	*ret_volume = steal(target.name);
+	return code;
+}
+
 int lookup_argument(const char *word, char **ret_ns, char **ret_volume)
 {
-	const char *slash = strchr(word, '/');
-	_cleanup_free_ char *ns = slash ? xstrndup(word, (size_t)(slash - word)) : NULL;
-
-	if (!slash)
-		return session_refuse(FAILURE_INVALID, "run `ployzctl volume ls`",
-				      "cannot use volume '%s': not of the form NS/VOLUME", word);
-	if (!name_valid(ns) || !name_valid(slash + 1))
-		return session_refuse(FAILURE_INVALID, "use the names in the manifest",
-				      "cannot use volume '%s': in NS/VOLUME, each name consists of "
-				      "a-z, 0-9 and -",
-				      word);
-	*ret_ns = steal(ns);
-	*ret_volume = xstrdup(slash + 1);
-	return 0;
+	return take_names(word, TARGET_VOLUME, ret_ns, ret_volume);
 }
 
 int lookup_target(const char *word, char **ret_ns, char **ret_volume)
 {
-	if (strchr(word, '/'))
-		return lookup_argument(word, ret_ns, ret_volume);
-	*ret_ns = xstrdup(word);
-	return namespace_argument(word);
+	return take_names(word, TARGET_NAMESPACE | TARGET_VOLUME, ret_ns, ret_volume);
 }
 
 int lookup_snapshot(struct ployzctl *ctl, struct inventory *inventory)

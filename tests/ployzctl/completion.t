@@ -41,7 +41,7 @@ status|--ver|--verbose --version
 dev|--mach|--machines
 dev boot||
 ps -o||wide json
-ps||shop
+ps||shop shop/web shop/db
 ps shop||
 logs -f --tail 5 shop||shop shop/web web shop/db db
 logs --tail||
@@ -62,8 +62,8 @@ END
 PLOYZ_CONTEXT=nosuch
 offers <<'END'
 ps||
---context prod ps||shop
-ps --context=prod||shop
+--context prod ps||shop shop/web shop/db
+ps --context=prod||shop shop/web shop/db
 ns --dir ~/lab show||shop
 END
 PLOYZ_CONTEXT=prod
@@ -114,7 +114,7 @@ done
 
 kill -STOP "${store_pid:?}"
 offers <<'END'
-ps|s|shop
+ps|s|shop shop/web shop/db
 END
 kill -STOP "$bus_pid"
 offers <<'END'

@@ -53,7 +53,7 @@ head -c 65537 /dev/zero >"$work/large"
 run ctl secret set shop/db --file "$work/large"
 exits 2 'refused: one of more than 64 KiB'
 run ctl secret set db --file "$work/value"
-like "$err" "cannot use secret 'db': not a valid name; use the form NAMESPACE/NAME" 'refused: a name without a namespace'
+like "$err" "cannot use 'db': it does not name a secret; write NS/NAME" 'refused: a name without a namespace'
 
 run ctl secret rm shop/db
 exits 2 'a removal needs a confirmation'

@@ -14,7 +14,7 @@ static char *option(const struct command *command, const char *key)
 	return value ? *value : NULL;
 }
 
-static int parse_schedule(const struct command *command, bool whole)
+static int parse_schedule(struct ployzctl *ctl, const struct command *command, bool whole)
 {
 	_cleanup_(schedule_record_freep) struct schedule_record *schedule =
 		codec_new(&schedule_record_schema);
@@ -31,7 +31,7 @@ static int parse_schedule(const struct command *command, bool whole)
 	if (strv_count(command->words) < 2)
 		return 0;
 	schedule->command = strv_copy(command->words + 1);
-	return schedulable_parse(schedule, &names);
+	return schedulable_parse(ctl, schedule, &names);
 }
 
 /* Parses values that the table of verbs treats as plain text. */
@@ -75,7 +75,7 @@ static int parse_command(int argc, char **argv, bool whole)
 		code = verbs_run(&ctl, argc, argv); /* prints the help, the version or an error */
 	}
 	if (found && !code)
-		code = streq(verb.name, "schedule add") ? parse_schedule(&command, whole)
+		code = streq(verb.name, "schedule add") ? parse_schedule(&ctl, &command, whole)
 							: parse_values(verb.name, &command);
 	config_clear(global_rows, &ctl.options);
 	free(ctl.options.why);

@@ -88,7 +88,7 @@ usages=$(printf '%s\n' "$verbs" | while read -r verb; do
 	# shellcheck disable=SC2086 # one word or two
 	ployzctl $verb --help | sed -n '1s/^Usage: ployzctl //p'
 done)
-same "$(items ployzctl.1 DESCRIPTION | awk -F "$tab" '$1 != "" && $1 != "Features" && $1 != "Times" && $2 == "" && $3 ~ /^[a-z]/ {print $3}')" "$usages" \
+same "$(items ployzctl.1 DESCRIPTION | awk -F "$tab" '$1 != "" && $1 != "Features" && $1 != "Times" && $1 != "Targets" && $2 == "" && $3 ~ /^[a-z]/ {print $3}')" "$usages" \
 	'ployzctl(1) has every verb with its arguments'
 global=$(ployzctl --help | help_options | cut -f 1)
 same "$(page_options ployzctl.1 '' | cut -f 1)" "$global" 'ployzctl(1) has the options of all verbs'
