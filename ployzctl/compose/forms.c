@@ -142,21 +142,23 @@ static void long_ports(struct compose *c, struct node *service)
 
 static void take_option(struct compose *c, struct node *mount, const struct node *option)
 {
-	static char *const idle[] = { "",	   "rw",	 "z",	    "Z",	"cached",
-				      "delegated", "consistent", "private", "rprivate", NULL };
+	static char *const idle[] = { "",	    "z",       "Z",	   "cached", "delegated",
+				      "consistent", "private", "rprivate", NULL };
 	static char *const propagations[] = { "shared", "rshared", "slave", "rslave", NULL };
 
 	if (streq(option->text, "ro"))
 		compose_put(mount, "read_only", option, "true");
+	else if (streq(option->text, "rw"))
+		compose_put(mount, "read_only", option, "false");
 	else if (streq(option->text, "nocopy"))
 		compose_put(mount, "volume/nocopy", option, "true");
 	else if (strv_contains(propagations, option->text))
 		compose_copy(mount, "bind/propagation", option);
 	else if (!strv_contains(idle, option->text))
-		compose_error(
-			c, option,
-			"'%s' is not an option of a mount; write SOURCE:TARGET or SOURCE:TARGET:ro",
-			option->text);
+		compose_warn(c, option,
+			     "'%s' is not an option of a mount, and is ignored as in Compose; for "
+			     "a read-only mount, write `ro` or `ro,z`",
+			     option->text);
 }
 
 static struct node *long_mount(struct compose *c, const struct node *item)

@@ -48,6 +48,15 @@ void networks_translate(const struct compose_service *s)
 	}
 }
 
+/* Turning IPv6 off restricts nothing, because containers have only IPv4. */
+static bool is_restriction(const struct node *option)
+{
+	if (!option->key || strstr(option->key, ".enable_ipv6"))
+		return false;
+	return strstr(option->key, "host_binding") ||
+	       (strstr(option->key, ".enable_i") && node_boolean(option) == 0);
+}
+
 static void check_definitions(struct compose *c)
 {
 	const struct node *defined = node_get(c->project, "networks");
@@ -69,9 +78,7 @@ static void check_definitions(struct compose *c)
 				"network %s is not defined; add it to the top-level `networks`",
 				network->key);
 		NODE_EACH (option, compose_at(node_get(defined, network->key), "driver_opts"))
-			if (option->key &&
-			    (strstr(option->key, "host_binding") ||
-			     (strstr(option->key, ".enable_i") && node_boolean(option) == 0)))
+			if (is_restriction(option))
 				compose_error(c, option,
 					      "cannot apply this restriction; remove it, and begin "
 					      "each private port with its address");
