@@ -1,7 +1,7 @@
 /* Names the data that a command deletes, asks, and removes first the records and then the copies.
  *
  * Only the copies that were named are deleted, and agentd refuses one that has changed since, or
- * that a head still names. */
+ * that a head still names. The exception is what services write while `ns rm` stops them. */
 #include "ployzctl/volume/volume.h"
 
 #define REMOVE_POLL_USEC 100000ull
@@ -297,17 +297,37 @@ int deletion_release_guards(const struct deletion *deletion, const struct invent
 	return EXIT_DONE;
 }
 
-/* Returns the exit code. */
-static int name_left(const struct deletion *deletion, const struct inventory *current)
+/* A machine lists an image's VOLUME only once it has data, and a service such as Redis first writes
+ * there when it stops. After another commit, the data may be that of a new namespace. */
+static bool was_written_at_stop(const struct deletion *deletion, const struct inventory *current,
+				const struct inventory_item *item)
+{
+	const struct inventory *shown = &deletion->inventory;
+
+	if (!deletion->stopped || !item->copy || !item->copy->target ||
+	    lookup_sequence(current, item->ns) != deletion->sequence)
+		return false;
+	for (size_t i = 0; i < shown->n_machines; i++)
+		if (streq(shown->machines[i].id, item->machine))
+			return shown->machines[i].listed != NULL;
+	return false;
+}
+
+/* Deletes or names the copies that have appeared since the question. Returns the exit code. */
+static int handle_new(const struct deletion *deletion, const struct inventory *current)
 {
 	int code = EXIT_DONE;
 
-	for (size_t i = 0; i < current->n_items; i++) {
+	for (size_t i = 0; i < current->n_items && code != EXIT_INTERRUPTED; i++) {
 		const struct inventory_item *item = &current->items[i];
 		_cleanup_free_ char *text = NULL, *hint = NULL;
 
 		if (!is_new(deletion, current, item))
 			continue;
+		if (was_written_at_stop(deletion, current, item)) {
+			code = delete_copy(deletion, item) ?: code;
+			continue;
+		}
 		text = inventory_describe(item);
 		hint = xasprintf("run `ployzctl volume show %s/%s` to see its copies now", item->ns,
 				 item->volume);
@@ -323,7 +343,7 @@ static int conclude(const struct deletion *deletion, int code)
 	const struct inventory *last = &deletion->inventory;
 	int result = EXIT_DONE;
 
-	if (deletion->n_targets) {
+	if (deletion->n_targets || deletion->stopped) {
 		result = lookup_copies(deletion->ctl, deletion->ns, deletion->volume,
 				       INVENTORY_STATES, &current);
 		if (result)
@@ -331,7 +351,7 @@ static int conclude(const struct deletion *deletion, int code)
 		last = &current;
 	}
 	if (!deletion->prune)
-		result = name_left(deletion, last);
+		result = handle_new(deletion, last);
 	if (!code)
 		code = deletion_release_guards(deletion, last);
 	if (lookup_report_silent(&deletion->inventory, deletion->machine,

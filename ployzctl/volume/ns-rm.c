@@ -54,6 +54,7 @@ static struct submitted deploy_nothing(struct deletion *deletion, char *ns)
 
 	if (result.sequence)
 		deletion->sequence = result.sequence;
+	deletion->stopped = result.succeeded;
 	return result;
 }
 
