@@ -52,6 +52,83 @@ static int prepare(struct deploy_task *task, const char *ns, const struct revisi
 	return 0;
 }
 
+/* Returns NULL if the release cannot be read, with `failure` unless it is no longer kept. */
+static struct release *release_of(struct ployzctl *ctl, const char *ns,
+				  const struct revision_row *row, struct failure *failure)
+{
+	_cleanup_(release_freep) struct release *release = NULL;
+
+	if (!row->release || await_entry(ctl, STREAM_MANIFESTS, NULL, (uint64_t)row->release,
+					 &release_schema, &release, failure) < 0)
+		return NULL;
+	return release_is_of(release, ns, row->number) ? steal(release) : NULL;
+}
+
+/* Whether the manifests and the images are equal, apart from the numbers of replicas. */
+static bool is_same_release(const struct release *a, const struct release *b)
+{
+	_cleanup_(manifest_freep) struct manifest *scaled =
+		codec_copy(&manifest_schema, a->manifest);
+	_cleanup_free_ char *ours = NULL, *theirs = release_hash(b->manifest, &b->digests);
+
+	for (size_t i = 0; i < scaled->n_services; i++) {
+		const struct service *other =
+			manifest_service(b->manifest, scaled->services[i].name);
+
+		if (other)
+			scaled->services[i].replicas = other->replicas;
+	}
+	ours = release_hash(scaled, &a->digests);
+	return streq(ours, theirs);
+}
+
+/* Returns the last revision before `target` with another release, or 0. */
+static int64_t previous_release(struct ployzctl *ctl, const struct revision_list *list,
+				const struct revision *target, struct failure *failure)
+{
+	for (size_t i = list->count; i-- > 0;) {
+		const struct revision_row *row = &list->rows[i];
+		_cleanup_(release_freep) struct release *release = NULL;
+
+		if (row->number >= target->number || row->release == target->release)
+			continue;
+		release = release_of(ctl, target->content->ns, row, failure);
+		if (!release || !release->manifest->n_services)
+			return 0;
+		if (!is_same_release(release, target->content))
+			return row->number;
+	}
+	return 0;
+}
+
+/* An operator who has scaled a bad release expects the rollback to remove that release. The
+ * contents are compared, because a deploy or another rollback can also change only the replicas. */
+static void note_scale(struct ployzctl *ctl, const struct revision_list *list,
+		       const struct revision *target)
+{
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	const char *ns = target->content->ns;
+	_cleanup_(release_freep) struct release *undone =
+		release_of(ctl, ns, &list->rows[list->count - 1], &failure);
+	int64_t previous = 0;
+
+	if (undone && !streq(undone->hash, target->content->hash) &&
+	    is_same_release(undone, target->content)) {
+		terminal_line(
+			stderr,
+			"this rollback undoes only a scale; the images and settings stay the same");
+		previous = previous_release(ctl, list, target, &failure);
+	}
+	if (previous)
+		terminal_line(
+			stderr,
+			"to return to the previous release, run `ployzctl rollback %s --to %lld`",
+			ns, (long long)previous);
+	if (failure_is_set(&failure))
+		terminal_line(stderr, "warning: cannot compare the revisions of namespace %s: %s",
+			      ns, failure.message);
+}
+
 int rollback_unattended(struct deploy_task *task, const char *ns, int64_t to)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -98,7 +175,10 @@ int verb_rollback(struct ployzctl *ctl, const struct command *command)
 	code = prepare(&task, ns, revision);
 	if (code)
 		return code;
-	if (!options->with_data)
-		return deploy_task_run(&task);
-	return restore_revision(ctl, revision, revisions.items[1].content);
+	if (options->with_data)
+		return restore_revision(ctl, revision, revisions.items[1].content);
+	code = deploy_task_run(&task);
+	if ((!code || task.committed) && !ctl->ended && !options->current)
+		note_scale(ctl, &revisions.list, revision);
+	return code;
 }
