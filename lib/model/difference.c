@@ -52,6 +52,8 @@ static bool is_confidential(const struct comparison *c, const char *field, const
 		"routes*.auth",
 	};
 
+	if (c->form == DIFF_PLAN && str_starts(field, "branch_env"))
+		return true;
 	if (c->form != DIFF_PLAN || !str_starts(c->part, SERVICE_PREFIX))
 		return false;
 	for (size_t i = 0; i < ARRAY_SIZE(patterns); i++)

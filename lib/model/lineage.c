@@ -2,6 +2,7 @@
 #include "lib/model/lineage.h"
 
 #include "lib/base/str.h"
+#include "lib/model/branch-env.h"
 
 static const struct codec_field fill_fields[] = {
 	FIELD(struct fill, volume, CODEC_NAME, .flags = CODEC_REQUIRED),
@@ -137,6 +138,7 @@ char **lineage_apply(const struct lineage *lineage, const char *ns, struct manif
 	for (size_t i = 0; i < manifest->grants.count; i++)
 		codec_clear(&grant_schema, &manifest->grants.items[i]);
 	manifest->grants.count = 0;
+	branch_env_apply(manifest);
 	for (size_t i = 0; i < manifest->n_services; i++) {
 		struct service *service = &manifest->services[i];
 

@@ -522,6 +522,7 @@ static const struct codec_field manifest_fields[] = {
 	FIELD(struct manifest, variables, CODEC_STRV, FOR_PROJECTS),
 	FIELD(struct manifest, build_args, CODEC_PAIRS, .flags = CODEC_OMIT,
 	      .feature = FEATURE_SHIP),
+	FIELD(struct manifest, branch_env, CODEC_PAIRS, .feature = FEATURE_SHIP),
 	FIELD_END,
 };
 const struct codec_schema manifest_schema = SCHEMA(manifest, .closed = true);

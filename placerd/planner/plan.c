@@ -2,6 +2,8 @@
  * machines. */
 #include "placerd/planner/relocation.h"
 
+#include "lib/model/branch-env.h"
+
 static struct placing placing_of(struct planning *planning, const struct service *service)
 {
 	const struct plan_input *input = planning->input;
@@ -330,6 +332,36 @@ static void planning_clear(struct planning *planning)
 	map_clear(&planning->hashes, free);
 }
 
+/* An older ployzctl does not apply the variables of a branch, and a revision of an earlier branch
+ * with this name may have others. */
+static void check_branch_env(struct planning *planning)
+{
+	const struct plan_input *input = planning->input;
+	const struct manifest *manifest = input->manifest, *before = input->before;
+	_cleanup_free_ char *hint = NULL;
+	const char *key = NULL;
+
+	if (!before || !before->n_services || !manifest->n_services || !input->head)
+		return;
+	if (!input->head->lineage) {
+		if (manifest->branch_env.count && !before->branch_env.count)
+			plan_refuse(planning, xstrdup("branch_env"),
+				    "deploy the namespace's own file",
+				    "cannot use the variables of a branch: namespace %s is not a "
+				    "branch",
+				    manifest->ns);
+		return;
+	}
+	key = branch_env_missing(&before->branch_env, manifest);
+	if (!key)
+		return;
+	hint = xasprintf(
+		"deploy the file with `--namespace %s`, and with the cluster's version of ployzctl",
+		manifest->ns);
+	plan_refuse(planning, NULL, hint, "cannot change variable %s: `branch --env` has set it",
+		    key);
+}
+
 struct plan *plan_make(const struct plan_input *input)
 {
 	_cleanup_(planning_clear) struct planning planning = {
@@ -355,6 +387,7 @@ struct plan *plan_make(const struct plan_input *input)
 	warn_missing(&planning);
 	features_check(&planning);
 	paths_check_branches(&planning);
+	check_branch_env(&planning);
 	plan_slots(&planning);
 	participants_plan(&planning);
 	spares_plan(&planning);

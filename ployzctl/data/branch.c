@@ -1,19 +1,28 @@
 /* `ployzctl branch`: a new namespace with the manifest, images, secrets and data of another. */
+#include "lib/codec/text.h"
+#include "lib/model/branch-env.h"
 #include "lib/model/mounts.h"
 #include "ployzctl/data/data.h"
+#include "ployzctl/deploy/branch-variables.h"
 
 struct branch_options {
 	char *volumes;
-	char **hosts;
+	char **hosts, **env;
 	int64_t replicas;
 	char *to;
-	bool copy_secrets;
+	bool copy_secrets, reset_env;
 };
 static const struct config_row rows[] = {
 	{ "volumes", CONFIG_STRING, offsetof(struct branch_options, volumes), "copy", "copy|fresh",
 	  "whether the volumes are copies or start empty", 0, 0 },
 	{ "host", CONFIG_STRV, offsetof(struct branch_options, hosts), NULL, "OLD=NEW",
-	  "keep the routes of a host, under a new name; may be repeated", 0, 0 },
+	  "keep the routes of a host (*: the default route) under a new name; may be repeated", 0,
+	  0 },
+	{ "env", CONFIG_STRV, offsetof(struct branch_options, env), NULL, "KEY=VALUE",
+	  "set a variable, also in later deploys; SERVICE/KEY for one service; may be repeated", 0,
+	  0 },
+	{ "reset-env", CONFIG_BOOL, offsetof(struct branch_options, reset_env), NULL, NULL,
+	  "do not keep the variables of an earlier branch of this name", 0, 0 },
 	{ "replicas", CONFIG_INT, offsetof(struct branch_options, replicas), NULL, "N",
 	  "replicas of each service that can have several", 1, 1000 },
 	{ "to", CONFIG_STRING, offsetof(struct branch_options, to), NULL, "MACHINE",
@@ -37,6 +46,7 @@ struct branch {
 	struct inventory inventory;
 	const struct head *head; /* of the source */
 	struct lineage lineage;
+	struct pairs env;
 	struct filling filling;
 	struct secret_copies *secrets;
 	struct waiting *waiting;
@@ -46,6 +56,7 @@ static void branch_clear(struct branch *branch)
 {
 	secret_copies_free(branch->secrets);
 	filling_clear(&branch->filling);
+	pairs_free(&branch->env);
 	codec_clear(&lineage_schema, &branch->lineage);
 	inventory_clear(&branch->inventory);
 	free(branch->what);
@@ -58,7 +69,8 @@ static int take_host(struct lineage *lineage, const char *word)
 	const char *equals = strchr(word, '=');
 	_cleanup_free_ char *old = equals ? xstrndup(word, (size_t)(equals - word)) : NULL;
 
-	if (!equals || !hostname_valid(old) || !hostname_valid(equals + 1))
+	if (!equals || !(hostname_valid(old) || streq(old, ROUTE_DEFAULT_HOST)) ||
+	    !hostname_valid(equals + 1))
 		return session_refuse(FAILURE_INVALID,
 				      "write OLD=NEW, such as shop.example=staging.shop.example",
 				      "cannot use --host '%s': not two host names", word);
@@ -75,6 +87,21 @@ int branch_take_hosts(char *const *words, struct lineage *lineage)
 	return code || !words ? code : assignment_arguments(words);
 }
 
+static int take_variable(struct pairs *env, const char *word)
+{
+	const size_t length = strcspn(word, "=");
+	_cleanup_free_ char *key = xstrndup(word, length);
+
+	if (!word[length] || !*branch_env_name(key))
+		return session_refuse(FAILURE_INVALID, "write KEY=VALUE or SERVICE/KEY=VALUE",
+				      "cannot use --env '%s': it lacks a name or a value", key);
+	if (!text_is_valid(word, strlen(word)))
+		return session_refuse(FAILURE_INVALID, "correct the variable",
+				      "cannot use --env '%s': not text in UTF-8", key);
+	pairs_add(env, key, word + length + 1);
+	return 0;
+}
+
 static int take_options(struct branch *branch)
 {
 	const struct branch_options *options = branch->options;
@@ -86,6 +113,10 @@ static int take_options(struct branch *branch)
 				      options->volumes);
 	if (!code && options->to)
 		code = machine_argument(options->to);
+	for (char **word = options->env; !code && word && *word; word++)
+		code = take_variable(&branch->env, *word);
+	if (!code && options->env)
+		code = assignment_arguments(options->env);
 	return code ? code : branch_take_hosts(options->hosts, &branch->lineage);
 }
 
@@ -124,12 +155,15 @@ static int check_hosts(const struct lineage *lineage, const struct manifest *man
 {
 	_cleanup_free_ char *show =
 		xasprintf("run `ployzctl ns show %s` to list its routes", lineage->source);
+	const bool has_default = lineage_has_host(manifest, ROUTE_DEFAULT_HOST);
 
 	for (size_t i = 0; i < lineage->hosts.count; i++) {
 		const struct pair *host = &lineage->hosts.items[i];
+		_cleanup_free_ char *use_default =
+			xasprintf("for its default route, write --host '*=%s'", host->value);
 
 		if (!lineage_has_host(manifest, host->key))
-			return session_refuse(FAILURE_INVALID, show,
+			return session_refuse(FAILURE_INVALID, has_default ? use_default : show,
 					      "cannot %s: the source has no route for host %s",
 					      what, host->key);
 		if (lineage_has_host(manifest, host->value))
@@ -214,6 +248,47 @@ int branch_adapt(struct manifest *manifest, const char *ns, struct lineage *line
 	return code ? code : manifest_file_adapt(manifest, ns, lineage);
 }
 
+static int check_variables(const struct branch *branch, const struct manifest *manifest)
+{
+	_cleanup_free_ char *show =
+		xasprintf("run `ployzctl ns show %s` to list its services", branch->source);
+
+	for (size_t i = 0; i < branch->env.count; i++) {
+		const char *key = branch->env.items[i].key;
+		_cleanup_free_ char *service = xstrndup(key, strcspn(key, "/"));
+
+		if (strchr(key, '/') && !manifest_service(manifest, service))
+			return session_refuse(
+				FAILURE_INVALID, show,
+				"cannot use --env '%s': the source has no service '%s'", key,
+				service);
+	}
+	return branch->env.count ? features_require(branch->ctl, FEATURE_SHIP, "branch --env") : 0;
+}
+
+/* A branch that is made again for newer data must not return to the values of its source. */
+static int set_variables(struct branch *branch, struct manifest *manifest)
+{
+	const struct snapshot_head *removed = snapshot_head(branch->inventory.snapshot, branch->ns);
+	const struct lineage *former = removed ? removed->head->lineage : NULL;
+	const size_t given = branch->env.count;
+	int code = check_variables(branch, manifest);
+
+	if (!code && former && streq(former->source, branch->source) && !branch->options->reset_env)
+		code = branch_variables_read(branch->ctl, removed->head, &branch->env);
+	if (code)
+		return code;
+	for (size_t i = given; i < branch->env.count; i++)
+		terminal_line(
+			stderr,
+			"variable %s is kept from the removed branch %s; --reset-env leaves it out",
+			branch->env.items[i].key, branch->ns);
+	branch_env_inherit(&branch->env, &manifest->branch_env);
+	pairs_free(&manifest->branch_env);
+	branch_env_inherit(&manifest->branch_env, &branch->env);
+	return 0;
+}
+
 static int describe(struct branch *branch, struct manifest *manifest)
 {
 	const struct branch_options *options = branch->options;
@@ -290,6 +365,8 @@ static int run(struct branch *branch)
 	if (!code)
 		code = filling_redeploy(&branch->filling, &branch->inventory, branch->source,
 					branch->what);
+	if (!code)
+		code = set_variables(branch, branch->filling.release->manifest);
 	if (!code)
 		code = describe(branch, branch->filling.release->manifest);
 	if (!code)

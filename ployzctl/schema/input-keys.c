@@ -23,6 +23,7 @@ static const struct input_key keys[] = {
 	  "{'maxProperties':1000}" },
 	{ "manifest", "volumes", "the volumes by name", "{'maxProperties':256}" },
 	{ "manifest", "grants", NULL, KEYS("^([*][.])?" HOST "[.]?$") },
+	{ "manifest", "branch_env", "variables that a branch keeps in every deploy", NULL },
 	{ "manifest", "variables", "variables that were set when a Compose project was translated",
 	  NULL },
 

@@ -20,6 +20,12 @@
 	"refused: cannot add the host path /srv/a: a branch must not write to a path of its "   \
 	"source, and deploy d9 of namespace other, which is open, may add the same one => run " \
 	"`ployzctl deploy attach d9` to wait for its end, then " NEXT_REPEAT "\n"
+#define WITH_ENV(value)                                                    \
+	"{'namespace':'shop','branch_env':{'A':'1'},'services':{" SERVICE( \
+		"db", ",'env':{'A':'" value "'}") "}}"
+#define CHANGES                                                                                 \
+	"refused: cannot change variable A: `branch --env` has set it => deploy the file with " \
+	"`--namespace shop`, and with the cluster's version of ployzctl\n"
 
 /* How the planned namespace, shop, is related to the namespace other. */
 enum relation { UNRELATED, BRANCH, GRANDCHILD, NEW_BRANCH, SOURCE };
@@ -73,6 +79,18 @@ static const struct branch_row {
 	{ CASE("it keeps a path during a deploy", BRANCH, OTHER(""), DB(BIND("/srv/a")),
 	       DB(BIND("/srv/a")), "no changes\n"),
 	  .open = "deploy" },
+
+	{ CASE("a branch keeps its variable", BRANCH, OTHER(""), WITH_ENV("1"), WITH_ENV("1"),
+	       "no changes\n") },
+	{ CASE("a deploy drops it", BRANCH, OTHER(""), WITH_ENV("1"), DB(""), CHANGES) },
+	{ CASE("or only its record", BRANCH, OTHER(""), WITH_ENV("1"), DB(",'env':{'A':'1'}"),
+	       CHANGES) },
+	{ CASE("a service has another value", BRANCH, OTHER(""), WITH_ENV("1"), WITH_ENV("2"),
+	       CHANGES) },
+	{ CASE("the source gets the manifest of its branch", SOURCE, OTHER(""), DB(""),
+	       WITH_ENV("1"),
+	       "refused: cannot use the variables of a branch: namespace shop is not a branch => "
+	       "deploy the namespace's own file\n") },
 
 	{ CASE("a source gains the path of its branch", SOURCE, OTHER(BIND("/srv/a")), DB(""),
 	       DB(BIND("/srv/a")), GAINS("/srv/a")) },
