@@ -1,6 +1,7 @@
 /* Reads a manifest or a Compose project, whichever the files are. */
 #include "ployzctl/project/project.h"
 
+#include "ployzctl/deploy/branch-variables.h"
 #include "ployzctl/deploy/brief.h"
 
 void project_clear(struct project *project)
@@ -190,9 +191,11 @@ static int open_namespace(struct project *project)
 		return code;
 	if (c->project)
 		adapt_to_members(project);
-	return manifest_file_adapt(
-		project->manifest, c->ns,
-		project->head && !head_is_empty(project->head) ? project->head->lineage : NULL);
+	if (!project->head || head_is_empty(project->head) || !project->head->lineage)
+		return manifest_file_adapt(project->manifest, c->ns, NULL);
+	pairs_free(&project->manifest->branch_env);
+	code = branch_variables_read(project->ctl, project->head, &project->manifest->branch_env);
+	return code ? code : manifest_file_adapt(project->manifest, c->ns, project->head->lineage);
 }
 
 /* --- the files */
