@@ -2,7 +2,7 @@
 import os
 
 SECRET_KEY = os.environ["SECRET_KEY"]
-ALLOWED_HOSTS = ["*"]
+ALLOWED_HOSTS = os.environ.get("ALLOWED_HOSTS", "*").split(",")
 INSTALLED_APPS = ["tickets"]
 ROOT_URLCONF = "desk.urls"
 MIDDLEWARE = [
