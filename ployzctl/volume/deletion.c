@@ -325,7 +325,10 @@ static int handle_new(const struct deletion *deletion, const struct inventory *c
 		if (!is_new(deletion, current, item))
 			continue;
 		if (was_written_at_stop(deletion, current, item)) {
-			code = delete_copy(deletion, item) ?: code;
+			const int result = delete_copy(deletion, item);
+
+			if (result)
+				code = result;
 			continue;
 		}
 		text = inventory_describe(item);
