@@ -60,14 +60,18 @@ void status_check_hosts(const struct status *status, struct problem_list *proble
 	const struct snapshot *snapshot = status->snapshot;
 	_cleanup_(strv_freep) char **lacking = lacking_machines(status);
 	_cleanup_(host_addresses_clear) struct host_addresses addresses = { 0 };
-	bool needed = lacking != NULL;
+	bool needed = lacking != NULL, any_removed = false;
 
-	for (size_t i = 0; !needed && i < snapshot->n_members; i++)
-		needed = absence(status, snapshot->members[i]) != NULL;
+	for (size_t i = 0; i < snapshot->n_members; i++) {
+		needed |= absence(status, snapshot->members[i]) != NULL;
+		any_removed |= snapshot->members[i]->life_cycle == MACHINE_REMOVED;
+	}
 	if (!needed)
 		return;
 	hosts_look_up(snapshot, &addresses);
-	hosts_warn_of_unanswered(&addresses);
+	/* Nothing else would show that a site is down. */
+	if (any_removed)
+		hosts_warn_of_unanswered(&addresses);
 	offer_ipv6(&addresses, lacking, notes);
 	for (size_t i = 0; i < snapshot->n_members; i++) {
 		const char *machine = snapshot->members[i]->id,
