@@ -15,7 +15,7 @@ void image_meter_show(struct image_meter *meter, const char *action, uint64_t do
 
 	if (now < meter->next_usec)
 		return;
-	animated = isatty(STDERR_FILENO) && !streq(getenv("TERM"), "dumb");
+	animated = terminal_animates();
 	meter->next_usec = now + (animated ? REDRAW_USEC : LINE_USEC);
 	if (!begun && !animated)
 		return;

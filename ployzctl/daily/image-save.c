@@ -1,5 +1,6 @@
 /* Reads an image with the user's own docker or podman, so their contexts and rootless stores apply.
- * The archive goes to a file, because only its last member says which of the others is which layer.
+ * The archive goes to a file, because only its last member states which of the others is which
+ * layer.
  */
 #include "ployzctl/daily/image-archive.h"
 

@@ -3,9 +3,9 @@
 #include "lib/model/layers.h"
 #include "ployzctl/daily/image-archive.h"
 
-#define OTHERS_USEC                                                                   \
-	(3 * 1000000ULL) /* a machine that has just failed delays an upload this long \
-			  */
+/* The time for the other machines to answer, if the session's machine has some layers, or none. */
+#define OTHERS_SHORT_USEC (2 * 1000000ULL)
+#define OTHERS_USEC (15 * 1000000ULL)
 #define COPY_POLL_USEC 200000ULL
 
 struct upload {
@@ -92,6 +92,29 @@ static void choose_all_layers(struct upload *upload)
 	upload->found = NULL;
 }
 
+static bool has_first_answer(const void *answers)
+{
+	return !((const struct answers *)answers)->items[0].asking;
+}
+
+static bool has_all_answers(const void *answers)
+{
+	return !((const struct answers *)answers)->pending;
+}
+
+static int await_layers(const struct upload *upload)
+{
+	const uint64_t begun = boot_now_usec();
+	const struct layers_found *own = NULL;
+
+	if (await_condition(upload->ctl, has_first_answer, &upload->answers, begun + CHANGE_USEC) <
+	    0)
+		return -EINTR;
+	own = upload->answers.items[0].value;
+	return await_condition(upload->ctl, has_all_answers, &upload->answers,
+			       begun + (own && own->count ? OTHERS_SHORT_USEC : OTHERS_USEC));
+}
+
 /* Asks the session's machine, and the active ones of `members`, which may be NULL. One that fails
  * counts as having no layers. So does one of another architecture: the archive may have an image
  * for it, but with other layers. */
@@ -108,7 +131,7 @@ static int choose_machine(struct upload *upload, const struct map *members)
 		if (member->life_cycle == MACHINE_ACTIVE && !streq(member->id, upload->machine))
 			ask_layers(upload, member->id, OTHERS_USEC);
 	}
-	if (await_answers(upload->ctl, &upload->answers) < 0)
+	if (await_layers(upload) < 0)
 		return -EINTR;
 	for (size_t i = 0; i < upload->answers.count; i++) {
 		const struct layers_found *found = upload->answers.items[i].value;
