@@ -115,6 +115,8 @@ int image_save_await(struct ployzctl *ctl, struct image_save *save, struct image
 		if (await_pause(ctl, 1000) < 0)
 			return -EINTR;
 	}
+	if (meter->drawn)
+		image_meter_clear(meter);
 	return r < 0 ? fail_to_keep(save, r, failure) : tool_finish(&save->tool, failure);
 }
 

@@ -69,7 +69,7 @@ before_load() {
 }
 
 hosts_start 'docker containerd podman-4'
-for kind in ${STATIONS-containerd podman-4 classic} docker; do
+for kind in containerd podman-4 classic docker; do
 	workstation "$kind"
 	for machine in m1 m2 m3; do
 		project "$kind-$machine" "$machine"
@@ -143,14 +143,21 @@ case_result 'layers that are deleted after the question are sent after all'
 
 project cut m1
 must here docker build -t cut:1 .
-printf '#!/bin/bash\nexec %s "$@" < <(exec stdbuf -o0 head -c 600000)\n' "$(command -v ssh)" >"$work/bin/ssh"
+cat >"$work/bin/ssh" <<END
+#!/bin/bash
+[[ \$* != *-G* ]] || exit 1
+# ssh makes its output non-blocking, and that is the same socket as the input of head.
+$(command -v ssh) "\$@" < <(exec stdbuf -o0 head -c 600000) | cat
+END
 chmod 755 "$work/bin/ssh"
 refuses here ployzctl --context ssh://root@m1 image push cut:1 --to m1
-must grep 'asks to load image cut:1' "$lab/m1/log/agentd.log"
+grep -q 'asks to load image cut:1' "$lab/m1/log/agentd.log" || wrong "no upload has begun: $(cat "$work/output")"
 refuses at m1 engine_api GET /images/cut:1/json
 rm "$work/bin/ssh"
-push cut:1
-case_result 'an interrupted upload leaves no image, and can be repeated'
+must here env TERM=xterm script -qec 'ployzctl --context ssh://root@m1 image push cut:1 --to m1' /dev/null
+prints 'sending \[=* +\] +[0-9]+ % of|loading \[=+\] 100 % of'
+prints '3 of 3 layers'
+case_result 'an interrupted upload leaves no image, and its repetition shows a bar on a terminal'
 
 project source m1
 must here on m1 deploy
