@@ -45,7 +45,7 @@ agentd.list all {"namespace":"shop"}
 agentd.logs reader {"stream":"a","namespace":"shop"}
 agentd.quotes reader {"namespace":"shop"}
 agentd.image.upload - {"namespace":"shop","image":"localhost/ployz/shop/web:0123456789abcdef"}
-agentd.image.layers reader {"layers":["$ID"]}
+agentd.image.layers - {"layers":["$ID"]}
 agentd.image.own-layers reader {"namespace":"shop","layers":["$ID"]}
 agentd.firewall all {}
 agentd.image.copy - {"image":"a:1","digest":"$ID","from":"$machine"}
