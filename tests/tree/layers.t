@@ -108,6 +108,7 @@ setup/serve.c sends one line of JSON to the ployzctl at the other end of ssh
 ssh.c passes an error to its parent through a file
 END
 only_listed 'terminal_(raw|control)' 'few files print control characters' <<'END'
+daily/image-meter.c redraws a progress bar
 deploy/live.c redraws the block of a deploy
 inspect/logs-print.c has the option --raw
 monitor/top.c clears the screen
