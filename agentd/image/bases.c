@@ -26,8 +26,10 @@ static void on_inspected(const struct engine_answer *answer, void *userdata)
 	struct base *base = &bases->items[bases->inspected++];
 	const json_t *layers = json_object_get(json_object_get(answer->json, "RootFS"), "Layers");
 
-	for (size_t i = 0; json_is_string(json_array_get(layers, i)); i++)
-		strv_push(&base->layers, xstrdup(json_string_value(json_array_get(layers, i))));
+	for (size_t i = 0; i < json_array_size(layers); i++)
+		if (json_is_string(json_array_get(layers, i)))
+			strv_push(&base->layers,
+				  xstrdup(json_string_value(json_array_get(layers, i))));
 	inspect_next(bases);
 }
 
