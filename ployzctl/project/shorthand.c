@@ -12,6 +12,7 @@ enum rule_flag {
 	SHOWS_NAMESPACE = 1 << 4,   /* the verb gets the target's namespace */
 	CHANGES_NAMESPACE = 1 << 5, /* a service is refused */
 	LOSES_DATA = 1 << 6,	    /* a short target is refused */
+	NOT_NAMESPACE = 1 << 7,	    /* the name of a namespace is refused */
 };
 /* `logs` is absent, because it also finds a service outside the project. */
 static const struct rule {
@@ -47,7 +48,7 @@ static const struct rule {
 	{ "volume adopt", "volumes", 0 },
 	{ "volume restore", "volumes", OR_NAMESPACE | LOSES_DATA },
 	{ "volume rm", "volumes", LOSES_DATA },
-	{ "secret set", NULL, 0 },
+	{ "secret set", NULL, NOT_NAMESPACE },
 	{ "secret seal", NULL, 0 },
 	{ "secret rm", NULL, LOSES_DATA },
 };
@@ -170,14 +171,20 @@ static int expand(struct ployzctl *ctl, const struct verb *verb, const struct ru
 	whole = whole_target(&c, rule->section, *word);
 	if (!whole || (or_namespace && streq(*word, c.ns)))
 		return 0;
-	if (rule->flags & (OR_NAMESPACE | OR_SCHEDULE) && name_valid(*word)) {
+	if (rule->flags & (OR_NAMESPACE | OR_SCHEDULE | NOT_NAMESPACE) && name_valid(*word)) {
 		code = session_open(ctl);
 		if (code)
 			return code;
-		taken = (or_namespace ? is_namespace : is_schedule)(ctl, *word, &failure);
+		taken = (rule->flags & OR_SCHEDULE ? is_schedule : is_namespace)(ctl, *word,
+										 &failure);
 	}
 	if (taken < 0)
 		return await_report(ctl, &failure);
+	if (taken && rule->flags & NOT_NAMESPACE)
+		return session_refuse(
+			FAILURE_INVALID,
+			compose_print(&c, "write %s/NAME, or %s if you mean that", *word, whole),
+			"cannot run `%s %s`: that is a namespace", verb->name, *word);
 	if (taken) {
 		terminal_line(stderr, "note: using %s %s, and not %s of this directory",
 			      or_namespace ? "namespace" : "schedule", *word, whole);
