@@ -149,6 +149,10 @@ static void check_routes(const struct deploy_task *task, const struct snapshot *
 	_cleanup_(answers_clear) struct answers answers = { 0 };
 
 	hosts_look_up(&own, &addresses);
+	if (addresses.unanswered)
+		strv_push(doubts, xasprintf("this computer's resolver does not answer for %zu of "
+					    "the hosts; check their DNS records",
+					    addresses.unanswered));
 	for (char **machine = machines; machine && *machine; machine++) {
 		_cleanup_free_ char *hosts = hosts_of_machine(&addresses, snapshot, *machine);
 
@@ -192,6 +196,20 @@ static char **find_doubts(const struct deploy_task *task)
 	return doubts;
 }
 
+/* No lookup shows which address the visitors of such a route use. */
+static void note_routes_without_host(const struct deploy_task *task)
+{
+	_cleanup_(head_freep) struct head *head = codec_new(&head_schema);
+	bool found = false;
+
+	head_take_routes(head, task->manifest);
+	for (size_t i = 0; i < head->n_routes; i++)
+		found |= !has_host(&head->routes[i]);
+	if (found)
+		terminal_line(stdout, "visitors of a lost machine's address must now use that of "
+				      "another machine");
+}
+
 static void print_verdict(const struct deploy_task *task, const char *noun)
 {
 	const uint64_t end_usec = boot_now_usec() + RECOVERY_USEC;
@@ -204,6 +222,7 @@ static void print_verdict(const struct deploy_task *task, const char *noun)
 	}
 	if (task->ctl->ended)
 		return;
+	note_routes_without_host(task);
 	if (!doubts) {
 		terminal_line(stdout, "%s %s is back: every service has a ready replica", noun,
 			      task->plan->ns);
