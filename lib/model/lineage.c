@@ -32,6 +32,8 @@ static const struct codec_field lineage_fields[] = {
 	FIELD(struct lineage, replicas, CODEC_INT, .flags = CODEC_OMIT, .max = MANIFEST_MAX_SLOTS,
 	      .note = "replicas of each service; absent: as in the manifest"),
 	FIELD(struct lineage, machine, CODEC_NAME, .note = "the machine that runs the branch"),
+	FIELD(struct lineage, has_env, CODEC_BOOL, .flags = CODEC_OMIT,
+	      .note = "the branch has variables of its own"),
 	FIELD_LIST(struct lineage, volumes, n_volumes, CODEC_LIST, &fill_schema,
 		   .note = "the volumes that were copied"),
 	FIELD(struct lineage, deploy, CODEC_STRING),

@@ -28,6 +28,7 @@ struct lineage {
 	struct pairs hosts; /* host of the source → host of the branch */
 	int64_t replicas;   /* of each service that may have several; 0: as in the manifest */
 	char *machine;	    /* the only machine that it runs on, or NULL */
+	bool has_env;	    /* its manifests have `branch_env`, except that of a removal */
 	struct fill *volumes;
 	size_t n_volumes;
 	char *deploy;

@@ -520,8 +520,6 @@ static const struct codec_field manifest_fields[] = {
 	FIELD(struct manifest, reachable_from, CODEC_CUSTOM, .custom = &reach_custom,
 	      .note = "default `reachable_from` for all services"),
 	FIELD(struct manifest, variables, CODEC_STRV, FOR_PROJECTS),
-	FIELD(struct manifest, build_args, CODEC_PAIRS, .flags = CODEC_OMIT,
-	      .feature = FEATURE_SHIP),
 	FIELD(struct manifest, branch_env, CODEC_PAIRS, .feature = FEATURE_SHIP),
 	FIELD_END,
 };

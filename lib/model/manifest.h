@@ -246,7 +246,6 @@ struct manifest {
 	struct reach reachable_from; /* the default for all services */
 	char **variables;	     /* those of a Compose project that had a value */
 	struct pairs branch_env;     /* see lib/model/branch-env.h */
-	struct pairs build_args; /* service → hash of the arguments and the target of its build */
 };
 extern const char *const volume_mode_names[];
 extern const char *const volume_driver_names[];

@@ -332,6 +332,33 @@ static void planning_clear(struct planning *planning)
 	map_clear(&planning->hashes, free);
 }
 
+/* A branch without services stays a branch while it has volumes. After that, its name is free. */
+static void check_removed_branch(struct planning *planning)
+{
+	const struct head *head = planning->input->head;
+	_cleanup_free_ char *hint = NULL;
+
+	if (!head->lineage || !head->lineage->has_env ||
+	    planning->input->manifest->branch_env.count)
+		return;
+	if (head_is_empty(head)) {
+		plan_warn(planning, WARNING_BRANCH_LOSES_ENV, OBJECT_OF(head->ns),
+			  next_step_new("if it needs them, create it with `ployzctl branch %s %s "
+					"--env KEY=VALUE`",
+					head->lineage->source, head->ns),
+			  "namespace %s does not get the variables of the removed branch with that "
+			  "name",
+			  head->ns);
+		return;
+	}
+	hint = xasprintf("deploy the file with `--namespace %s`, and with the cluster's version of "
+			 "ployzctl, or delete the branch with `ployzctl ns rm %s --volumes`",
+			 head->ns, head->ns);
+	plan_refuse(planning, NULL, hint,
+		    "cannot drop the variables of branch %s: `branch --env` has set them",
+		    head->ns);
+}
+
 /* An older ployzctl does not apply the variables of a branch, and a revision of an earlier branch
  * with this name may have others. */
 static void check_branch_env(struct planning *planning)
@@ -341,7 +368,11 @@ static void check_branch_env(struct planning *planning)
 	_cleanup_free_ char *hint = NULL;
 	const char *key = NULL;
 
-	if (!before || !before->n_services || !manifest->n_services || !input->head)
+	if (!manifest->n_services || !input->head)
+		return;
+	if (!input->head->n_services)
+		check_removed_branch(planning);
+	if (!before || !before->n_services)
 		return;
 	if (!input->head->lineage) {
 		if (manifest->branch_env.count && !before->branch_env.count)

@@ -301,6 +301,7 @@ static int describe(struct branch *branch, struct manifest *manifest)
 	lineage->source = xstrdup(branch->source);
 	lineage->revision = branch->head->revision;
 	lineage->replicas = options->replicas;
+	lineage->has_env = manifest->branch_env.count > 0;
 	lineage->machine = xstrdup(member ? member->id : NULL);
 	for (size_t i = 0; streq(options->volumes, "copy") && i < manifest->n_volumes; i++)
 		add_volume(branch, manifest, &manifest->volumes[i]);

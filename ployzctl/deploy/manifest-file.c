@@ -1,4 +1,5 @@
 /* Gives a manifest another namespace. */
+#include "lib/model/branch-env.h"
 #include "ployzctl/deploy/deploy.h"
 
 /* The firewall refuses such a connection, unless the source admits the branch by name. */
@@ -15,6 +16,20 @@ static void warn_of_source(const struct service *service, const char *source)
 				service->env.items[i].key, service->name, source);
 }
 
+/* The service may have been removed on purpose, so this is no error. */
+static void warn_of_unused(const struct manifest *manifest, const char *key, const char *source)
+{
+	_cleanup_free_ char *service = xstrndup(key, strcspn(key, "/"));
+
+	if (strchr(key, '/') && !manifest_service(manifest, service))
+		terminal_line(
+			stderr,
+			"warning: `--env %s` of the branch has no effect, because there is no "
+			"service %s; to set the variable in every service, run `ployzctl ns rm %s "
+			"--volumes`, then `ployzctl branch %s %s --env %s=VALUE`, and deploy again",
+			key, service, manifest->ns, source, manifest->ns, branch_env_name(key));
+}
+
 int manifest_file_adapt(struct manifest *manifest, const char *ns, const struct lineage *lineage)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
@@ -27,5 +42,7 @@ int manifest_file_adapt(struct manifest *manifest, const char *ns, const struct 
 		terminal_line(stderr, "left out of the branch: %s", *line);
 	for (size_t i = 0; lineage && i < manifest->n_services; i++)
 		warn_of_source(&manifest->services[i], lineage->source);
+	for (size_t i = 0; lineage && i < manifest->branch_env.count; i++)
+		warn_of_unused(manifest, manifest->branch_env.items[i].key, lineage->source);
 	return manifest_recheck(manifest, &failure) < 0 ? session_report(&failure) : 0;
 }

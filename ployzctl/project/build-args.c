@@ -7,7 +7,7 @@
 /* Changing one of these changes the hashes. */
 #define HASH_PASSES 2
 #define HASH_MEMORY_BYTES ((size_t)32 << 20)
-#define HASH_SALT "ployz build args" /* fixed, because a branch inherits the hashes */
+#define HASH_KEPT_BYTES 4
 
 /* Returns NULL if the build has neither arguments nor a target. */
 static char *describe(const struct node *build)
@@ -22,41 +22,52 @@ static char *describe(const struct node *build)
 	return json_object_size(all) ? json_sorted(all) : NULL;
 }
 
-static char *hash_slowly(const char *text)
+/* The tag is the salt, because it stays with the image in a branch, a promotion and a restore. */
+static char *hash_slowly(const char *text, const char *tag)
 {
-	unsigned char hash[crypto_pwhash_BYTES_MIN];
+	unsigned char hash[crypto_pwhash_BYTES_MIN], salt[crypto_pwhash_SALTBYTES] = { 0 };
 
-	_Static_assert(sizeof(HASH_SALT) - 1 == crypto_pwhash_SALTBYTES,
-		       "the salt has a fixed size");
+	memcpy(salt, tag, strnlen(tag, sizeof(salt)));
 	crypto_prepare();
-	if (crypto_pwhash(hash, sizeof(hash), text, strlen(text), (const unsigned char *)HASH_SALT,
-			  HASH_PASSES, HASH_MEMORY_BYTES, crypto_pwhash_ALG_ARGON2ID13) < 0)
+	if (crypto_pwhash(hash, sizeof(hash), text, strlen(text), salt, HASH_PASSES,
+			  HASH_MEMORY_BYTES, crypto_pwhash_ALG_ARGON2ID13) < 0)
 		mem_exhausted();
-	return hex_text(hash, sizeof(hash));
+	return hex_text(hash, HASH_KEPT_BYTES);
 }
 
-bool build_args_record(const struct project *project)
+/* No namespace or service has an underscore in its name. */
+char *build_args_name(const struct node *build, const char *image)
 {
-	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	_cleanup_(pairs_free) struct pairs hashes = { NULL, 0 }; /* description → hash */
-	struct pairs *recorded = &project->manifest->build_args;
+	_cleanup_(secret_text_freep) char *text = describe(build);
+	_cleanup_free_ char *repository = NULL, *tag = NULL, *hash = NULL;
 
-	NODE_EACH (build, project->compose.builds) {
-		_cleanup_(secret_text_freep) char *text = describe(build);
+	image_split(image, &repository, &tag);
+	*strchrnul(repository, '_') = '\0';
+	if (!text)
+		return xasprintf("%s:%s", repository, tag);
+	hash = hash_slowly(text, tag);
+	return xasprintf("%s_%s:%s", repository, hash, tag);
+}
 
-		if (!text || pairs_get(recorded, build->key))
-			continue;
-		/* The plan repeats the check, and reports any other failure. */
-		if (!hashes.count &&
-		    features_check(project->ctl, FEATURE_SHIP, "record the builds", &failure) < 0 &&
-		    failure.code == FAILURE_REFUSED)
-			return false;
-		if (!pairs_get(&hashes, text)) {
-			_cleanup_free_ char *hash = hash_slowly(text);
+static bool is_on_this_host(const char *image)
+{
+	static const char *const engines[] = { "docker", "podman" };
 
-			pairs_add(&hashes, text, hash);
-		}
-		pairs_add(recorded, build->key, pairs_get(&hashes, text));
+	for (size_t i = 0; i < ARRAY_SIZE(engines); i++) {
+		_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+		_cleanup_free_ char *id = NULL;
+
+		if (image_find_in(engines[i], image, &id, &failure) == 0 && id)
+			return true;
 	}
-	return true;
+	return false;
+}
+
+/* If other arguments gave the same image, the service has kept the old name, and only the builder
+ * has the new one. */
+bool build_args_changed(const struct node *build, const char *image)
+{
+	_cleanup_free_ char *name = strchr(image, '_') ? build_args_name(build, image) : NULL;
+
+	return name && !streq(name, image) && !is_on_this_host(name);
 }

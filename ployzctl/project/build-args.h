@@ -1,11 +1,14 @@
-/* Records the arguments of a project's builds in its manifest, so that a plan sees a change without
- * building. */
+/* Records the arguments and the target of a build in the name of its image, so that a plan sees a
+ * change without building. */
 #ifndef PLOYZ_PLOYZCTL_BUILD_ARGS_H
 #define PLOYZ_PLOYZCTL_BUILD_ARGS_H
 
 #include "ployzctl/project/project.h"
 
-/* Sets the manifest's `build_args`. Returns false if a member cannot take that key. */
-bool build_args_record(const struct project *project);
+/* Takes and returns IMAGE_BUILT NS/SERVICE[_HASH]:ID. The result has the hash of `build`, or none
+ * if that has neither arguments nor a target. The caller frees it. */
+char *build_args_name(const struct node *build, const char *image);
+/* Whether the built image is known to differ from `build` in them. */
+bool build_args_changed(const struct node *build, const char *image);
 
 #endif

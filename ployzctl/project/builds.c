@@ -7,6 +7,8 @@
 #include <sys/mman.h>
 #include <sys/utsname.h>
 
+#define IMAGE_UNBUILT "localhost/not-yet-built" /* in a plan that is only shown */
+
 struct building {
 	const struct project *project;
 	struct builder builder;
@@ -60,35 +62,24 @@ static const char *committed_image(const struct project *project, const char *na
 	return service && str_starts(service->image, IMAGE_BUILT) ? service->image : NULL;
 }
 
-/* Prints a note, and returns whether the arguments are known to have changed. A revision without a
- * hash may be that of an earlier version, which has recorded none. */
-static bool explain_build(const struct project *project, const char *service,
-			  const struct node *build, bool compare)
+static void explain_build(struct service *service, const struct node *build, const char *committed)
 {
-	const char *now = pairs_get(&project->manifest->build_args, build->key);
-	const char *before =
-		compare ? pairs_get(&project->release->manifest->build_args, build->key) : now;
-
-	if (streq(before, now))
+	if (committed && build_args_changed(build, committed)) {
+		set_image(service, IMAGE_UNBUILT);
 		terminal_line(stderr,
-			      "note: a plan does not build; if the build of service %s gives a new "
-			      "image, the deploy also replaces it",
-			      service);
-	else
-		terminal_line(
-			stderr,
-			"note: the build of service %s has %s; the deploy replaces the service if "
-			"that gives a new image",
-			service,
-			before ? "other arguments or another target"
-			       : "arguments or a target that the last revision does not record");
-	return before && !streq(before, now);
+			      "note: the build of service %s has other arguments or another "
+			      "target; the deploy replaces the service if that gives a new image",
+			      service->name);
+		return;
+	}
+	terminal_line(stderr,
+		      "note: a plan does not build; if the build of service %s gives a new "
+		      "image, the deploy also replaces it",
+		      service->name);
 }
 
 void builds_assume(const struct project *project, bool explain)
 {
-	const bool recorded = build_args_record(project);
-
 	for (size_t i = 0; i < project->manifest->n_services; i++) {
 		struct service *service = &project->manifest->services[i];
 		const struct node *build = build_of(project, service);
@@ -98,10 +89,10 @@ void builds_assume(const struct project *project, bool explain)
 			continue;
 		if (service->pull == PULL_NEVER)
 			service->pull = PULL_MISSING;
-		if (explain && explain_build(project, service->name, build, recorded && image))
-			continue;
 		if (image)
 			set_image(service, image);
+		if (explain)
+			explain_build(service, build, image);
 	}
 }
 
@@ -270,7 +261,8 @@ static int add_tag(const struct building *b, const struct node *build, const cha
 }
 
 /* Names the image `draft` after its id. */
-static int name_draft(const struct building *b, const char *draft, const char **ret)
+static int name_draft(const struct building *b, const struct node *build, const char *draft,
+		      const char **ret)
 {
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
 	_cleanup_free_ char *id = NULL;
@@ -279,10 +271,14 @@ static int name_draft(const struct building *b, const char *draft, const char **
 
 	if (r < 0)
 		return session_report(&failure);
-	if (id)
-		name = compose_print(&b->project->compose, "%.*s:%.*s", (int)strcspn(draft, ":"),
-				     draft, IMAGE_BUILT_DIGITS,
-				     strchr(id, ':') ? strchr(id, ':') + 1 : id);
+	if (id) {
+		_cleanup_free_ char *plain =
+			xasprintf("%.*s:%.*s", (int)strcspn(draft, ":"), draft, IMAGE_BUILT_DIGITS,
+				  strchr(id, ':') ? strchr(id, ':') + 1 : id);
+		_cleanup_free_ char *hashed = build_args_name(build, plain);
+
+		name = compose_print(&b->project->compose, "%s", hashed);
+	}
 	if (!id ||
 	    !builder_succeeds(&b->builder,
 			      (const char *[]){ b->builder.engine, "tag", draft, name, NULL }) ||
@@ -377,7 +373,7 @@ static int build_image(const struct building *b, const struct node *build, const
 			FAILURE_FAILED, builder_hint(&b->builder),
 			"cannot build service %s (%s:%d): %s has failed, so nothing was deployed",
 			build->key, build->file, build->line, b->builder.engine);
-	return name_draft(b, draft, ret);
+	return name_draft(b, build, draft, ret);
 }
 
 /* Returns a text that is the same for builds that differ only in the name of their result. */

@@ -95,6 +95,7 @@ must here on m2 plan
 sed -i 's/COLOUR: red/COLOUR: blue/' "$app/compose.yaml"
 refuses here on m2 plan
 prints 'service web has other arguments'
+! grep -q '~ digest' "$work/output" || wrong 'the plan shows a digest of the unbuilt image'
 prints 'replace +worker|worker.* replace'
 must here on m2 deploy
 prints '0 of 3 layers'
@@ -104,7 +105,7 @@ case_result 'a plan sees a changed argument until it is deployed'
 sed -i 's/^  web:/  api:/' "$app/compose.yaml"
 must here on m2 deploy
 must ctl ns manifest shop
-once 'image.*localhost/ployz/shop/web:'
+once 'image.*localhost/ployz/shop/web_[0-9a-f]+:'
 case_result 'a service keeps the name of an unchanged image'
 
 project far m3
