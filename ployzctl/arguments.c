@@ -293,9 +293,14 @@ static int refuse_surplus(const struct verb *verb, const char *word, bool first)
 {
 	const struct verb *nearest = first ? verbs_nearest(verb->name, word) : NULL;
 	_cleanup_free_ char *hint = NULL;
+	const bool takes_file = first && !nearest &&
+				(str_starts(verb->arguments, "-f FILE") ||
+				 str_starts(verb->arguments, "[-f FILE]"));
 
-	if (first && !nearest &&
-	    (str_starts(verb->arguments, "-f FILE") || str_starts(verb->arguments, "[-f FILE]")))
+	if (takes_file && name_valid(word) && access(word, F_OK) < 0)
+		hint = xasprintf("run `ployzctl %s` without it; it takes the whole project",
+				 verb->name);
+	else if (takes_file)
 		hint = xasprintf("use `ployzctl %s -f %s`", verb->name, word);
 	else
 		hint = usage_hint(nearest ? nearest : verb);
