@@ -284,7 +284,7 @@ static void on_tick(void *userdata)
 {
 	struct execution *execution = userdata;
 
-	timer_arm(execution->tick, REPEAT_USEC);
+	timer_arm(execution->tick, MIN2(TICK_USEC + execution->rollout->slack_usec, REPEAT_USEC));
 	on_poll(execution);
 }
 
@@ -326,7 +326,7 @@ struct execution *execution_new(struct leased *leased, const struct deploy_reque
 			    request->deploy, strerror(-error));
 	LIST_INSERT_HEAD(&leased->executions, execution, entry);
 	leased->executed++;
-	timer_arm(execution->tick, REPEAT_USEC);
+	timer_arm(execution->tick, TICK_USEC);
 	deferred_schedule(execution->poll);
 	projection_check(leased->projection);
 	bus_ask(leased->daemon->bus, SUBJECT_STORE_CHECK, leased->machine, NULL, STORE_CHECK_USEC,

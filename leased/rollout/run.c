@@ -4,6 +4,8 @@
 
 #include "lib/model/refit.h"
 
+#define SHORT_RUN_USEC (10 * 1000000ULL)
+
 void run_free(struct run *run)
 {
 	rpc_clear(&run->rpc);
@@ -105,6 +107,13 @@ static enum phase_result take(struct rollout *r, struct run *run)
 	return PHASE_DONE;
 }
 
+/* agentd has no event for the end of a command, and most migrations have nothing to do. */
+static bool may_end_soon(const struct rollout *r, const struct run *run)
+{
+	return run->rpc.state == RPC_ANSWERED && r->now_usec - r->phase_usec < SHORT_RUN_USEC &&
+	       r->now_usec - run->rpc.sent_usec >= TICK_USEC;
+}
+
 enum phase_result run_poll(struct rollout *r, struct run *run)
 {
 	const struct candidate *c = run->where;
@@ -137,7 +146,7 @@ enum phase_result run_poll(struct rollout *r, struct run *run)
 	case VERDICT_PENDING:
 		break;
 	}
-	if (rpc_is_due(&run->rpc, r->now_usec, false))
+	if (rpc_is_due(&run->rpc, r->now_usec, may_end_soon(r, run)))
 		ask(r, run);
 	return PHASE_WAIT;
 }

@@ -9,6 +9,8 @@
 
 /* Interval at which a request is repeated until it gets a final answer. */
 #define REPEAT_USEC 1000000ull
+/* How late a small deploy notices that a request is due, or that a wait has ended. */
+#define TICK_USEC 200000ULL
 /* Time limit for one plan: placerd reads the store and probes all machines. */
 #define PLAN_USEC (10 * 1000000ull)
 /* Time limit for a request to agentd, which replies at once and runs long operations in the
