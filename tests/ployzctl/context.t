@@ -53,7 +53,8 @@ ok 'a verb reads standard input' within 30 sh -c 'echo value | ployzctl secret s
 answers 0 'shop.*db.*alice' 'and acts as the new operator' secret ls
 is "$(echo unread | { ployzctl ns ls >/dev/null && cat; })" unread 'ssh leaves standard input alone'
 run ployzctl backup "$work/backup" --to "$(ployzctl backup key "$work/backup.key" 2>/dev/null | grep -oE '[A-Za-z0-9+/]{43}=' | head -n 1)"
-is "$code $err" '0 ' 'a backup has the secrets'
+is "$code $err" '0 note: this backup has no data of volumes; to save them too, run `ployzctl offsite set REPOSITORY`' \
+	'a backup has the secrets'
 ok 'no process is left' within 30 ssh_none_left
 is "$(find "$work" -name 'master-*')" '' 'and no master connection at the path of the user'
 

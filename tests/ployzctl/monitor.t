@@ -4,6 +4,8 @@
 . tests/lib/tap.sh
 . tests/lib/fixture.sh
 . tests/lib/bus.sh
+. tests/lib/apart.sh
+apart "$0" # no resolver answers there
 
 # shellcheck disable=SC2119 # the default streams
 { bus_start && streams_make; } || bail 'cannot start the bus'
