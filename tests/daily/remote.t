@@ -29,7 +29,12 @@ is "$(ployzctl exec own/web -- busybox cat /etc/version)" built-here 'and runs'
 mkdir "$work/short"
 cat >"$work/short/docker" <<END
 #!/bin/sh
-exec $(command -v docker) \$(echo "\$*" | sed 's,-- ,-- localhost/,')
+for word; do
+	shift
+	[ "\$word" != own:1 ] || word=localhost/own:1
+	set -- "\$@" "\$word"
+done
+exec $(command -v docker) "\$@"
 END
 chmod 755 "$work/short/docker"
 ok 'an image gets its name also if the archive has another' env PATH="$work/short:$PATH" ployzctl image push own:1

@@ -250,7 +250,7 @@ is "$(runtime_state; stored_state)" "$clean_runtime
 $clean_stored" 'purge in one step: nothing is left'
 
 if [ -z "${LAB_SHORT-}" ]; then
-	apt 'second purge of the servers' purge haproxy nats-server
+	apt 'second purge of HAProxy' purge haproxy
 	printf '[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n' \
 		>"$(lab_root m1)/etc/systemd/system/haproxy.service"
 	on m1 systemctl --quiet enable --now haproxy
