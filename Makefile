@@ -64,7 +64,7 @@
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, wan, switch, propagate, start, footprint, filter, dns,
 #                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, describe, exec, compose, migrate,
-#                        branch, freeze, volume-memory, plan, scale, ship, status or instructions;
+#                        branch, freeze, volume-memory, plan, scale, ship, status, instructions or release;
 #                        MACHINES=3 runs deploy and switch on three machines
 #   make bench-all       run every benchmark, or those in BENCHES, and print the table of docs/performance.md
 #
@@ -547,11 +547,11 @@ fuzz-corpus: setup-fuzz
 
 # The comment at the top of tests/bench/NAME describes the measurement. The last line of the output has the results.
 bench-peers: $(BUILD)/tests/meshd/device
-bench-failover bench-lease bench-quorum bench-fleet: setup-check
+bench-failover bench-lease bench-quorum bench-fleet bench-release: setup-check
 bench-all:
 	@BUILD=$(BUILD) tests/bench/all
 bench-%: tests/bench/%
-	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate branch ship,$*),example) \
+	@tests/setup/packages -l $(LOG) build run bench $(if $(filter migrate branch ship release,$*),example) \
 		$(filter offsite ship,$*)
 	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tools
 	@BUILD=$(BUILD) tests/bench/$*

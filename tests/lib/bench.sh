@@ -28,6 +28,14 @@ bench_machine() {
 		"$(uname -r)"
 }
 
+# tests/bench/release sets COMPARED to a directory of programs. A benchmark then runs these, measures only what is
+# compared, and ends with a line of NAME=INTEGER, for which less is better.
+bench_programs() {
+	[ -n "${COMPARED-}" ] || return 0
+	PATH=$COMPARED:$PATH
+	ployzctl dev --help | grep -q -e --keep-store || lab_store=
+}
+
 # bench_cluster: starts $MACHINES machines, each with its own engine. Sets $members (their names), $gateways and
 # $sockets (the engines' sockets, joined by commas). $gateway and $DOCKER_HOST refer to the first machine, which has the
 # image $image. Requires tap.sh, fixture.sh, engine.sh and cluster.sh; with several machines the script must call
