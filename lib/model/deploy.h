@@ -181,6 +181,7 @@ struct deploy_request {
 	struct pairs digests;	 /* with `manifest`: image id that each service must run */
 	struct pairs references; /* recover: NAME@DIGEST of those that a registry has */
 	char *backup;		 /* recover: the id of the off-site backup */
+	char *note_hashes;	 /* as in struct head; NULL keeps those of the last revision */
 	bool restart_followers;	 /* an older client restarts them itself */
 };
 DEFINE_MODEL(deploy_request);

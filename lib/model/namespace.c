@@ -202,6 +202,8 @@ static const struct codec_field head_fields[] = {
 	      .note = "the id of the last off-site backup that was restored"),
 	FIELD(struct head, held_jobs, CODEC_STRV,
 	      .note = "the jobs of a restored namespace, which begin paused"),
+	FIELD(struct head, note_hashes, CODEC_STRING,
+	      .note = "hashes of the notes that ployzctl has printed about the Compose files"),
 	FIELD_LIST(struct head, earlier, n_earlier, CODEC_LIST, &head_revision_schema,
 		   .note = "10 revisions before this one, for a rollback"),
 	FIELD(struct head, open, CODEC_POINTER, .schema = &open_deploy_schema,

@@ -150,12 +150,14 @@ struct head {
 	char *former_branch;
 	char *restored;	  /* the id of the last off-site backup that was restored; otherwise NULL */
 	char **held_jobs; /* the jobs of a restored namespace, which begin paused */
+	char *note_hashes; /* of the notes about the Compose files; only ployzctl reads them */
 	/* What a rollback needs of the last revisions, whose own entries the log may drop. */
 	struct head_revision *earlier; /* oldest first */
 	size_t n_earlier;
 	struct open_deploy *open; /* NULL: none */
 	char *outcome;		  /* outcome of the deploy that this entry closes, if any */
 };
+#define NOTE_HASHES_MAX 1024
 DEFINE_MODEL(slot);
 DEFINE_MODEL(open_deploy);
 DEFINE_MODEL(head_service);

@@ -146,6 +146,7 @@ static int execute(struct deploy_task *task, struct deploy **ret_record)
 		.n_fills = task->n_fills,
 		.digests = task->digests && !stored ? *task->digests : (struct pairs){ NULL, 0 },
 		.backup = task->backup,
+		.note_hashes = task->note_hashes,
 		.restart_followers =
 			task->relocation || task->plan->followers || task->plan->unready_followers,
 		.references = task->references ? *task->references : (struct pairs){ NULL, 0 },

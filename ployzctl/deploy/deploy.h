@@ -271,6 +271,7 @@ struct deploy_task {
 	const struct pairs *digests;	/* the images that the services must run, or NULL */
 	const struct pairs *references; /* as in struct deploy_request, or NULL */
 	char *backup;			/* as in struct deploy_request */
+	char *note_hashes;		/* likewise */
 	int64_t to;			/* target revision of a rollback */
 	struct relocation *relocation;	/* what a migration moves */
 	struct fill *fills;		/* what a restore gives to volumes; owned */

@@ -283,6 +283,7 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 		.replan = options->plan_seq >= 0 || options->approved ? NULL : &waiting,
 	};
 	_cleanup_(watch_clear) struct watch watch = { 0 };
+	_cleanup_free_ char *note_hashes = NULL;
 	int code = check_options(options);
 
 	if (!code)
@@ -299,9 +300,8 @@ int verb_deploy(struct ployzctl *ctl, const struct command *command)
 	task.source = project.compose.manifest;
 	task.supplied = project.supplied;
 	task.unnamed = is_unnamed(&project.compose);
+	task.note_hashes = note_hashes = notes_hash(&project);
 	code = attempt_all(&project, &task, &watch, options->build);
-	if (task.committed)
-		notes_remember(&project);
 	return watch_run(&watch, &task, code);
 }
 

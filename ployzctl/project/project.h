@@ -40,8 +40,8 @@ void project_clear(struct project *project);
 
 /* Prints the notes and warnings about the files. */
 void notes_print(const struct project *project);
-/* Records that a revision with these notes is committed. */
-void notes_remember(const struct project *project);
+/* Returns the `note_hashes` for its head, or NULL without a Compose file. The caller frees them. */
+char *notes_hash(const struct project *project);
 
 /* --- values.c */
 

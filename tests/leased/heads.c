@@ -73,7 +73,9 @@ static void test_heads(void)
 	}
 	rollout.candidates = list;
 	rollout.n_candidates = 2;
+	rollout.request->note_hashes = "0a1b2c";
 	committed = head_next(&rollout, "t2", "n2");
+	rollout.request->note_hashes = NULL;
 	ok(committed->revision == 1 && !committed->open && committed->n_services == 1 &&
 		   committed->services[0].n_slots == 2 &&
 		   streq(committed->services[0].slots[1].machine, "m2") &&
@@ -97,6 +99,7 @@ static void test_heads(void)
 	candidates[1].action = SLOT_REMOVE;
 	head_free(opened);
 	opened = head_next(&rollout, "t5", "n5");
+	is(opened->note_hashes, "0a1b2c", "a commit without a Compose file keeps the notes");
 	ok(opened->services[0].n_slots == 1 &&
 		   streq(opened->services[0].slots[0].address, "10.101.1.2") &&
 		   streq(opened->services[0].slots[0].hash, "h"),

@@ -15,7 +15,7 @@ says() {
 	like "$code $(cat "$work/run.out" "$work/run.err" | tr '\n' ' ')" "^$regex" "$name"
 }
 
-export PLOYZ_DIR="$cluster_dir" XDG_CACHE_HOME="$work/cache" DOCKER_HOST="unix://$work/engine.sock"
+export PLOYZ_DIR="$cluster_dir" DOCKER_HOST="unix://$work/engine.sock"
 start "$work/engine.log" engine "$work/engine.sock" "$work/engine.json" "$PWD/tests/lib/engine-link"
 within 30 engine_answers "$DOCKER_HOST" || bail 'no engine'
 cluster_start --name box

@@ -26,5 +26,5 @@ echo 'Connection timed out' >&2
 exit 255
 END
 chmod +x "$work/slow/ssh"
-PATH=$PATH:$PWD/tests/lib XDG_CACHE_HOME=$work/cache PLOYZ_CONTEXT=./context SUDO_USER=ada \
+PATH=$PATH:$PWD/tests/lib PLOYZ_CONTEXT=./context SUDO_USER=ada \
 	tests/lib/transcript.pl tests/transcripts/screen.txt "$work" "$bus_port"
