@@ -102,8 +102,8 @@ const struct verb verbs[] = {
 	  VERB_READS, VERB_LOCAL, VERBS_DEPLOYS, "-f compose.yaml" },
 	{ "diff", "NS A [B]", "Compare two revisions; exit with 1 if they differ", verb_diff, 2, 3,
 	  NULL, NULL, VERB_READS, 0, VERBS_DEPLOYS, "shop 3 4" },
-	{ "deploy ls", "[NS]", "List deploys, oldest first", verb_deploy_ls, 0, 1,
-	  namespace_argument, NULL, VERB_READS, 0, VERBS_DEPLOYS, "shop" },
+	{ "deploy ls", "[NS]", "List deploys, oldest first", verb_deploy_ls, 0, 1, NULL, NULL,
+	  VERB_READS, 0, VERBS_DEPLOYS, "shop" },
 	{ "deploy show", "ID", "Show a deploy's phases and outcome", verb_deploy_show, 1, 1,
 	  deploy_argument, NULL, VERB_READS, 0, VERBS_DEPLOYS, "cuj2f6vljwtz" },
 	{ "deploy attach", "ID [-v]", "Follow a deploy to its end, and resolve an unknown outcome",
@@ -116,7 +116,7 @@ const struct verb verbs[] = {
 	{ "lease ls", "", "List the holders of leases", verb_lease_ls, 0, 0, NULL, NULL, VERB_READS,
 	  0, VERBS_DEPLOYS, "" },
 	{ "lease show", "NS", "Show a namespace's lease: holder, verb, age, expiry",
-	  verb_lease_show, 1, 1, namespace_argument, NULL, VERB_READS, 0, VERBS_DEPLOYS, "shop" },
+	  verb_lease_show, 1, 1, NULL, NULL, VERB_READS, 0, VERBS_DEPLOYS, "shop" },
 	{ "lease break", "NS [--yes] [--why TEXT]", "Revoke a namespace's lease", verb_lease_break,
 	  1, 1, namespace_argument, &options_lease_break, VERB_CHANGES, 0, VERBS_DEPLOYS,
 	  "shop --why 'the deploy hangs'" },
@@ -124,8 +124,8 @@ const struct verb verbs[] = {
 	{ "secret set", "NS/NAME [-f FILE] [--raw]",
 	  "Store a secret; the value comes from standard input", verb_secret_set, 1, 1, NULL,
 	  &options_secret_set, VERB_WRITES, 0, VERBS_IMAGES, "shop/db-password -f password.txt" },
-	{ "secret ls", "[NS]", "List secrets, without their values", verb_secret_ls, 0, 1,
-	  namespace_argument, NULL, VERB_READS, 0, VERBS_IMAGES, "shop" },
+	{ "secret ls", "[NS]", "List secrets, without their values", verb_secret_ls, 0, 1, NULL,
+	  NULL, VERB_READS, 0, VERBS_IMAGES, "shop" },
 	{ "secret seal", "[NS/NAME]", "Seal stored secrets to every machine", verb_secret_seal, 0,
 	  1, NULL, NULL, VERB_WRITES, VERB_NEEDS(FEATURE_SECRET_SEAL), VERBS_IMAGES,
 	  "shop/db-password" },
@@ -139,7 +139,7 @@ const struct verb verbs[] = {
 	  verb_registry_logout, 1, 1, NULL, NULL, VERB_WRITES, 0, VERBS_IMAGES,
 	  "shop/registry.example.com" },
 	{ "registry ls", "[NS]", "List the registries that have credentials", verb_registry_ls, 0,
-	  1, namespace_argument, NULL, VERB_READS, 0, VERBS_IMAGES, "shop" },
+	  1, NULL, NULL, VERB_READS, 0, VERBS_IMAGES, "shop" },
 	{ "image ls", "", "List the images of all machines", verb_image_ls, 0, 0, NULL, NULL,
 	  VERB_READS, VERB_NEEDS(FEATURE_DAILY), VERBS_IMAGES, "" },
 	{ "image prune", "[--keep N] [--dry-run] [--yes]",
@@ -166,8 +166,8 @@ const struct verb verbs[] = {
 	  "Name the CA that issues certificates for tls: auto", verb_acme_set, 0, 0, NULL,
 	  &options_acme_set, VERB_WRITES, VERB_NEEDS(FEATURE_TLS), VERBS_ROUTES,
 	  "--email ada@example.com" },
-	{ "cert ls", "[NS]", "List certificates", verb_cert_ls, 0, 1, namespace_argument, NULL,
-	  VERB_READS, 0, VERBS_ROUTES, "shop" },
+	{ "cert ls", "[NS]", "List certificates", verb_cert_ls, 0, 1, NULL, NULL, VERB_READS, 0,
+	  VERBS_ROUTES, "shop" },
 	{ "cert renew", "HOST [--no-check]", "Obtain a new certificate now", verb_cert_renew, 1, 1,
 	  NULL, &options_cert_renew, VERB_WRITES, VERB_NEEDS(FEATURE_TLS), VERBS_ROUTES,
 	  "shop.example.com" },
@@ -181,9 +181,8 @@ const struct verb verbs[] = {
 	  "Show what the resolver would answer, and why", verb_dns_query, 1, 1, NULL,
 	  &options_dns_query, VERB_READS, 0, VERBS_ROUTES, "db --as shop" },
 
-	{ "volume ls", "[NS]", "List volumes and their copies", verb_volume_ls, 0, 1,
-	  namespace_argument, NULL, VERB_READS, VERB_NEEDS(FEATURE_VOLUMES), VERBS_VOLUMES,
-	  "shop" },
+	{ "volume ls", "[NS]", "List volumes and their copies", verb_volume_ls, 0, 1, NULL, NULL,
+	  VERB_READS, VERB_NEEDS(FEATURE_VOLUMES), VERBS_VOLUMES, "shop" },
 	{ "volume show", "NS/VOLUME", "Show a volume's copies, and the evidence of its moves",
 	  verb_volume_show, 1, 1, NULL, NULL, VERB_READS, VERB_NEEDS(FEATURE_VOLUMES),
 	  VERBS_VOLUMES, "shop/data" },
@@ -519,13 +518,18 @@ static bool wants_family_help(char *const *line)
 	return streq(line[1], "help");
 }
 
-/* A command that follows a log has no end to wait for. */
+/* A command that follows a log has no end to wait for. The output of a scheduled run is stored. */
 static void enable_status(const struct ployzctl *ctl, const struct command *command)
 {
 	_cleanup_free_ char *activity = xasprintf("`%s` to finish", ctl->verb->name);
 
-	if (!ctl->options.json && !(ctl->verb->flags & (VERB_HIDDEN | VERB_RAW)) &&
-	    !arguments_value(command, "follow"))
+	if (ctl->options.json || ctl->schedule || ctl->verb->flags & (VERB_HIDDEN | VERB_RAW) ||
+	    arguments_value(command, "follow"))
+		return;
+	/* A script takes stderr for that of the container's command. */
+	if (ctl->verb->flags & VERB_COMMAND && !fit_is_screen(stderr))
+		return;
+	if (ctl->verb->effect != VERB_READS || !terminal_status_disturbs())
 		terminal_status_enable(activity);
 }
 

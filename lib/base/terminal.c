@@ -177,7 +177,8 @@ char *terminal_text(const char *text)
 /* --- the status line */
 
 #define STATUS_AFTER_USEC (3 * 1000000ULL)
-#define STATUS_REDRAW_USEC 1000000ULL
+#define STATUS_REPEAT_USEC 4500000ULL /* for a line that cannot be erased */
+#define STATUS_REDRAW_USEC 250000ULL
 #define STATUS_COLUMNS 80 /* if the terminal states no width */
 #define ERASE_LINE "\r\x1b[K"
 #define ERASE_BELOW "\x1b[J"
@@ -185,7 +186,7 @@ char *terminal_text(const char *text)
 /* Any thread may write a log line. */
 static struct {
 	char *activity; /* NULL: disabled */
-	uint64_t begun_usec;
+	uint64_t begun_usec, after_usec;
 	_Atomic uint64_t output_usec;
 	atomic_bool drawn;
 	atomic_bool line_is_open; /* the cursor's line has other output */
@@ -198,15 +199,24 @@ bool terminal_animates(void)
 	return isatty(STDERR_FILENO) && !getenv("NO_COLOR") && term && !streq(term, "dumb");
 }
 
-/* The reader of a pipe, such as a pager, may be using the terminal. */
+bool terminal_status_disturbs(void)
+{
+	struct stat output, errors;
+
+	if (fstat(STDOUT_FILENO, &output) < 0 || fstat(STDERR_FILENO, &errors) < 0)
+		return true;
+	/* The reader of a pipe, such as a pager, may be using the terminal. */
+	if (isatty(STDERR_FILENO))
+		return S_ISFIFO(output.st_mode) || S_ISSOCK(output.st_mode);
+	return output.st_dev == errors.st_dev && output.st_ino == errors.st_ino;
+}
+
 void terminal_status_enable(const char *activity)
 {
-	struct stat output;
-
 	free(steal(status.activity));
-	if (!activity || !isatty(STDERR_FILENO) || fstat(STDOUT_FILENO, &output) < 0 ||
-	    S_ISFIFO(output.st_mode) || S_ISSOCK(output.st_mode))
+	if (!activity)
 		return;
+	status.after_usec = terminal_animates() ? STATUS_AFTER_USEC : STATUS_REPEAT_USEC;
 	status.activity = terminal_escape(activity);
 	status.output_usec = status.begun_usec = boot_now_usec();
 }
@@ -256,8 +266,8 @@ uint64_t terminal_status_show(uint64_t usec)
 	if (!status.activity)
 		return usec;
 	terminal_status_hide();
-	if (now_usec >= status.output_usec + STATUS_AFTER_USEC && !status.line_is_open &&
-	    terminal_is_free()) {
+	if (now_usec >= status.output_usec + status.after_usec && !status.line_is_open &&
+	    (!isatty(STDERR_FILENO) || terminal_is_free())) {
 		text = xasprintf("[%llu s] waiting for %s ",
 				 (unsigned long long)(now_usec - status.begun_usec) / 1000000,
 				 status.activity);
@@ -369,7 +379,7 @@ static ssize_t guard_write(void *cookie, const char *data, size_t size)
 	_cleanup_(strbuf_clear) struct strbuf in = STRBUF_INIT, out = STRBUF_INIT;
 	int r;
 
-	if (guard->is_terminal)
+	if (guard->is_terminal || !guards[1].is_terminal)
 		status_before_output(data, size);
 	if (guard->raw) {
 		r = fd_write(guard->fd, data, size);

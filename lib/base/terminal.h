@@ -67,7 +67,9 @@ bool terminal_animates(void);
 /* The status line shows that a program without recent output is still waiting. It exists only
  * during a wait, so it never mixes with other output. These functions are for the main thread. */
 
-/* Enables the line if stderr is a terminal; NULL disables it. `activity` is copied. */
+/* Whether the line would disturb a program that reads stdout. */
+bool terminal_status_disturbs(void);
+/* Enables the line; NULL disables it. `activity` is copied. */
 void terminal_status_enable(const char *activity);
 /* Replaces the activity of an enabled line. */
 void terminal_status_set(const char *format, ...) _printf_(1, 2);

@@ -246,6 +246,7 @@ sub mask {
 	s/\Q$directory\E/\$PWD/g;
 	s/\d{4}-\d\d-\d\dT[\d:.]+Z/TIME/g;
 	s{"?[A-Za-z0-9+/]{43,}=*"?}{KEY}g;
+	s/^[!|] \[\d+ s\] waiting for .*\n//mg;
 	s/^! +\d+\.\d s  /! ELAPSED  /mg;
 	s/(ready in|iB in) (?:\d+ ms|[\d.]+ s)/$1 ELAPSED/g;
 	s/^(\|   \S+ +\w+d  .*?) +\d+ ms$/$1/mg;

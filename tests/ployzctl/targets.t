@@ -80,6 +80,9 @@ for target in web shop/web; do
 	restart @ --dry-run|0|shop.*web
 	scale @=3 --dry-run|0|shop.*web
 	rollback @ -y|[12]|whole namespace; write shop if
+	route pause @|[12]|whole namespace; write shop if
+	deploy ls @|0|shows all of namespace shop
+	volume ls @|0|shows all of namespace shop
 	rollback @/1 -y|2|cannot use
 	restart @/1|2|write shop/web if you mean all
 	scale @/1=3|2|write NS/SERVICE=N
