@@ -16,6 +16,7 @@ void actual_clear(struct actual *actual)
 	}
 	free(actual->servers);
 	free(actual->version);
+	free(actual->backends_reply);
 	map_clear(&actual->backends, free);
 	map_clear(&actual->server_index, NULL);
 	map_clear(&actual->map, free);
@@ -93,6 +94,22 @@ int actual_read_backends(struct actual *actual, const char *reply)
 			return -EBADMSG;
 		free(map_put(&actual->backends, *line, xstrdup(*line)));
 	}
+	return 0;
+}
+
+/* The hundreds of backends change only with a reload, so most polls keep their set. */
+int actual_replace(struct actual *actual, struct actual *next, const char *reply)
+{
+	if (streq(reply, actual->backends_reply)) {
+		next->backends = actual->backends;
+		actual->backends = (struct map)MAP_INIT;
+	} else if (actual_read_backends(next, reply) < 0) {
+		return -EBADMSG;
+	}
+	next->backends_reply = xstrdup(reply);
+	actual_clear(actual);
+	*actual = *next;
+	*next = (struct actual){ 0 };
 	return 0;
 }
 

@@ -125,13 +125,23 @@ static int64_t value_slot(const char *value)
 	return slot > 0 && slot <= SLOT_MAX && *end == '|' ? slot : 0;
 }
 
+static int64_t highest_slot(const struct table *table)
+{
+	int64_t highest = 0;
+
+	for (size_t i = 0; i < table->n_backends; i++)
+		highest = MAX2(highest, table->backends[i].slot);
+	return highest;
+}
+
 /* Unassigns slots that HAProxy uses for another owner, because sharing a slot would mix the
  * requests of two services. This can happen if the slots come from a saved table that is older than
  * HAProxy's state. */
 static void release_slots(struct table *table, const struct actual *actual)
 {
+	const int64_t highest = highest_slot(table);
 	_cleanup_free_ struct table_backend **users =
-		xcalloc(SLOT_MAX + 1, sizeof(struct table_backend *));
+		xcalloc((size_t)highest + 1, sizeof(struct table_backend *));
 	struct numbers own = { 0 }; /* slots with the same owner in HAProxy's map */
 
 	for (size_t i = 0; i < table->n_backends; i++)
@@ -141,7 +151,7 @@ static void release_slots(struct table *table, const struct actual *actual)
 		const char *value = i->value, *owner = strrchr(value, '|');
 		int64_t slot = value_slot(value);
 
-		if (!slot || !users[slot])
+		if (!slot || slot > highest || !users[slot])
 			continue;
 		if (streq(owner + 1, users[slot]->owner))
 			numbers_add(&own, slot);
@@ -152,8 +162,8 @@ static void release_slots(struct table *table, const struct actual *actual)
 		const struct actual_server *server = &actual->servers[i];
 		int64_t slot = slot_number(server->backend);
 
-		if (slot && users[slot] && !numbers_has(&own, slot) && is_used(server) &&
-		    !has_server(users[slot], server->instance))
+		if (slot && slot <= highest && users[slot] && !numbers_has(&own, slot) &&
+		    is_used(server) && !has_server(users[slot], server->instance))
 			users[slot]->slot = 0;
 	}
 }

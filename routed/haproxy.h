@@ -49,7 +49,8 @@ struct actual {
 	char *version;
 	int64_t uptime_s;
 	bool stopping;
-	struct map backends; /* set of backend names */
+	struct map backends;  /* set of backend names */
+	char *backends_reply; /* what `backends` was parsed from */
 	struct actual_server *servers;
 	size_t n_servers;
 	struct map server_index; /* <backend>/<server> → 1 + index in `servers` */
@@ -67,6 +68,9 @@ int actual_read_backends(struct actual *actual, const char *reply);
 int actual_read_servers(struct actual *actual, const char *reply);
 int actual_read_connections(struct actual *actual, const char *reply);
 int actual_read_map(struct actual *actual, const char *reply);
+/* Replaces `actual` with `next`, which lacks only the backends in `reply`. Returns 0, or -EBADMSG
+ * and changes nothing in `actual`. The caller clears `next`. */
+int actual_replace(struct actual *actual, struct actual *next, const char *reply);
 /* Parses the master's reply to `show proc` and returns the command that reads the connections of
  * all old processes, or NULL if there are none. The caller owns the string. */
 char *actual_older_command(const char *reply);

@@ -382,22 +382,20 @@ static int take_replies(struct routed *routed)
 {
 	_cleanup_(actual_clear) struct actual actual = { 0 };
 	char *const *replies = routed->replies;
+	const int64_t last_pid = routed->actual.pid;
 
 	if (routed->session_error)
 		return routed->session_error;
 	routed->answered_usec = boot_now_usec();
 	if (actual_read_info(&actual, replies[READ_INFO]) < 0 ||
-	    actual_read_backends(&actual, replies[READ_BACKENDS]) < 0 ||
 	    actual_read_servers(&actual, replies[READ_SERVERS]) < 0 ||
 	    actual_read_connections(&actual, replies[READ_CONNECTIONS]) < 0 ||
-	    actual_read_map(&actual, replies[READ_MAP]) < 0)
+	    actual_read_map(&actual, replies[READ_MAP]) < 0 ||
+	    actual_replace(&routed->actual, &actual, replies[READ_BACKENDS]) < 0)
 		return -EBADMSG;
-	if (routed->actual.pid != actual.pid && !is_reloading(routed))
-		log_info("%s HAProxy %s, process %lld", routed->actual.pid ? "new" : "found",
-			 actual.version ? actual.version : "", (long long)actual.pid);
-	actual_clear(&routed->actual);
-	routed->actual = actual;
-	actual = (struct actual){ 0 };
+	if (routed->actual.pid != last_pid && !is_reloading(routed))
+		log_info("%s HAProxy %s, process %lld", last_pid ? "new" : "found",
+			 routed->actual.version ?: "", (long long)routed->actual.pid);
 	routed->known = true;
 	routed->sent = false;
 	return 0;
