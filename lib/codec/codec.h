@@ -83,21 +83,26 @@ struct codec_custom {
 };
 
 struct codec_schema;
+/* The rows contain pointers, so every process has its own copy of about 2,000. Keep them small. */
 struct codec_field {
 	const char *key;
 	const char *alias; /* another spelling of `key`, which is decoded but never encoded */
-	enum codec_type type;
-	unsigned flags;
-	size_t offset;
-	size_t count_offset; /* CODEC_LIST, CODEC_MAP */
+	enum codec_type type : 8;
+	unsigned flags : 8;
+	enum feature feature : 16; /* what every machine must support if the field is encoded */
+	uint16_t offset;
+	uint16_t count_offset; /* CODEC_LIST, CODEC_MAP */
 	const struct codec_schema *schema;
-	const struct codec_custom *custom;
-	const char *const *names; /* CODEC_ENUM: NULL-terminated, without gaps */
-	int64_t min, max;	  /* if both are 0, any non-negative value is allowed */
-	int64_t initial;	  /* default of a number, boolean or enum */
-	const char *text;	  /* default of a string or name */
-	const char *note;	  /* for the man page */
-	enum feature feature;	  /* what every machine must support if the field is encoded */
+	union {
+		const struct codec_custom *custom; /* CODEC_CUSTOM */
+		const char *const *names;	   /* CODEC_ENUM: NULL-terminated, without gaps */
+	};
+	int64_t min, max; /* if both are 0, any non-negative value is allowed */
+	union {
+		int64_t initial;  /* default of a number, boolean or enum */
+		const char *text; /* default of a string or name */
+	};
+	const char *note; /* for the man page */
 };
 struct codec_schema {
 	const char *name;
