@@ -20,27 +20,31 @@ static bool has_volumes(const struct snapshot *snapshot, const char *ns)
 }
 
 /* Unlike inventory_gather(), this does not wait again for a machine that has just been silent. */
-static int list_copies(const struct status *status, const char *ns, struct inventory *inventory)
+static void ask_copies(const struct status *status, const char *ns, struct answers *answers)
 {
 	const struct census *census = &status->census;
 	const struct volume_list request = { .ns = (char *)ns };
-	_cleanup_(answers_clear) struct answers answers = { 0 };
 
-	if (!has_volumes(status->snapshot, ns))
-		return 0;
 	for (size_t i = 0; i < census->n_responses; i++)
 		if (!census->responses[i].error || census->responses[i].contact == CONTACT_FACTS)
-			answers_ask(status->ctl, &answers, SUBJECT_COPY_LIST,
+			answers_ask(status->ctl, answers, SUBJECT_COPY_LIST,
 				    census->responses[i].machine, &request, status->wait_usec);
-	if (await_answers(status->ctl, &answers) < 0)
+}
+
+static int take_copies(const struct status *status, const char *ns, struct answers *answers,
+		       struct inventory *inventory)
+{
+	const struct census *census = &status->census;
+
+	if (await_answers(status->ctl, answers) < 0)
 		return -EINTR;
 	for (size_t i = 0, asked = 0; i < census->n_responses; i++) {
 		struct inventory_machine *machine =
 			array_add(inventory->machines, inventory->n_machines);
 
 		machine->id = xstrdup(census->responses[i].machine);
-		if (asked < answers.count && streq(answers.items[asked].machine, machine->id)) {
-			machine->listed = steal(answers.items[asked].value);
+		if (asked < answers->count && streq(answers->items[asked].machine, machine->id)) {
+			machine->listed = steal(answers->items[asked].value);
 			asked++;
 		}
 	}
@@ -116,7 +120,9 @@ int overview_gather(struct ployzctl *ctl, const char *ns, struct overview **ret,
 	_cleanup_(problem_list_freep) struct problem_list *problems = NULL;
 	_cleanup_(pairs_free) struct pairs written = { 0 };
 	_cleanup_(clear_traffic) struct overview_traffic traffic = { 0 };
+	_cleanup_(answers_clear) struct answers copies = { 0 };
 	struct overview *overview = NULL;
+	bool with_copies = false;
 	int r = 0;
 
 	status_check_local(ctl, &status.local);
@@ -128,9 +134,12 @@ int overview_gather(struct ployzctl *ctl, const char *ns, struct overview **ret,
 		return -ENOENT;
 	}
 	inventory.snapshot = status.snapshot;
-	r = list_copies(&status, ns, &inventory) ?: read_member_times(&status, &written);
-	if (r == 0)
-		r = read_traffic(&status, ns, &traffic);
+	with_copies = has_volumes(status.snapshot, ns);
+	if (with_copies)
+		ask_copies(&status, ns, &copies);
+	r = read_member_times(&status, &written) ?: read_traffic(&status, ns, &traffic);
+	if (r == 0 && with_copies)
+		r = take_copies(&status, ns, &copies, &inventory);
 	if (r < 0)
 		return r;
 	problems = status_problems(&status);
