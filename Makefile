@@ -42,7 +42,7 @@
 #   make check-daily     test exec, run, cp, port-forward, restart and scale on both engines, and under faults
 #   make check-unattended  run schedules, jobs, alerts and heal on three machines under faults
 #   make check-regions   send requests in two distant regions while replicas die; MINUTES= (10) must bring no alert
-#   make check-incidents  break three machines in 21 ways, and repair each through ployzctl mcp; NAMES= selects some
+#   make check-incidents  break three machines in 20 ways, and repair each through ployzctl mcp; NAMES= selects some
 #   make check-offsite   back up both examples over SFTP and S3, destroy their machines, and restore them on new ones;
 #                        inject faults into every step of a backup and a restore
 #   make check-agents    test narrow keys, approved plans, describe, route trace and the JSON Schemas, and call every tool
@@ -64,7 +64,7 @@
 #                        that increase coverage
 #   make bench-NAME      run tests/bench/NAME: deploy, overhead, wan, switch, propagate, start, footprint, filter, dns,
 #                        gateway, peers, lan, reach, stream, failover, lease, quorum, fleet, describe, exec, compose, migrate,
-#                        branch, freeze, volume-memory, plan, scale, ship, status, instructions or release;
+#                        branch, freeze, volume-memory, offsite, plan, scale, ship, status, instructions or release;
 #                        MACHINES=3 runs deploy and switch on three machines
 #   make bench-all       run every benchmark, or those in BENCHES, and print the table of docs/performance.md
 #
@@ -546,6 +546,7 @@ fuzz-corpus: setup-fuzz
 	@BUILD=$(BUILD) tests/fuzz/run keep
 
 # The comment at the top of tests/bench/NAME describes the measurement. The last line of the output has the results.
+bench-filter: $(BUILD)/tests/agentd/filter
 bench-peers: $(BUILD)/tests/meshd/device
 bench-failover bench-lease bench-quorum bench-fleet bench-release: setup-check
 bench-all:
