@@ -381,8 +381,7 @@ check-kernel: prepare-kernel
 	@BUILD=$(BUILD) PATIENCE_S=3000 tests/run tests/system/kernel-engines.t
 
 # Runs the attack tests. Prints one line per attempt, then the totals.
-check-hostile: setup-check lab-deb
-	@$(MAKE) --no-print-directory $(PARALLEL) TERSE=yes all tests
+check-hostile: prepare-hostile
 	@BUILD=$(BUILD) tests/hostile
 
 # Runs lib/bus under load, and the daemons, with ThreadSanitizer in a separate build. Each report fails a test.
