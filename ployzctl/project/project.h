@@ -1,7 +1,7 @@
 /* The verbs that read the operator's files, `plan`, `deploy` and `convert`, and what a Compose
  * project needs before it is deployed: its secrets and its images. watch.h has `deploy --watch`.
  *
- * It may use syntax/, ployzctl/, access/, diagnosis/, diagnosis/, deploy/, data/, daily/, compose/
+ * It may use syntax/, ployzctl/, access/, diagnosis/, deploy/, data/, daily/, compose/
  * and lib/.
  */
 #ifndef PLOYZ_PLOYZCTL_PROJECT_H
