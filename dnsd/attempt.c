@@ -140,13 +140,10 @@ int attempt_tcp(struct dnsd *dnsd, struct forward_query *query, size_t upstream)
 	stream->io = xmalloc(2 + ASKER_QUERY_MAX);
 	stream->size = 2 + form(dnsd, query, upstream, stream->io + 2);
 	knot_wire_write_u16(stream->io, (uint16_t)(stream->size - 2));
-	stream->fd = socket(to->socket.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	r = stream->fd < 0 || (connect(stream->fd, (const struct sockaddr *)&to->socket,
-				       to->length) < 0 &&
-			       errno != EINPROGRESS)
-		    ? -errno
-		    : sd_event_add_io(dnsd->loop, &stream->source, stream->fd, EPOLLOUT, on_stream,
-				      stream);
+	stream->fd = address_connect(to);
+	r = stream->fd < 0 ? stream->fd
+			   : sd_event_add_io(dnsd->loop, &stream->source, stream->fd, EPOLLOUT,
+					     on_stream, stream);
 	if (r < 0)
 		stream_free(steal(query->stream));
 	return r;

@@ -133,11 +133,9 @@ static int connect_to(struct forward *forward, const struct control *control, in
 		return -EMFILE;
 	if (!host || address_parse(host, port, &address) < 0)
 		return -EHOSTUNREACH;
-	forward->fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (forward->fd < 0 ||
-	    (connect(forward->fd, (struct sockaddr *)&address.socket, address.length) < 0 &&
-	     errno != EINPROGRESS))
-		return -errno;
+	forward->fd = address_connect(&address);
+	if (forward->fd < 0)
+		return forward->fd;
 	return sd_event_add_io(forward->agentd->daemon->loop, &forward->connecting, forward->fd,
 			       EPOLLOUT, on_connected, forward);
 }

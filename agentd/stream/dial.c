@@ -30,18 +30,11 @@ static bool may_connect(const struct agentd *agentd, const struct address *addre
 
 int dial_socket(const struct agentd *agentd, const char *text)
 {
-	_cleanup_close_ int fd = -1;
 	struct address address;
 
 	if (address_parse(text, 0, &address) < 0 || !may_connect(agentd, &address))
 		return -EADDRNOTAVAIL;
-	fd = socket(address.socket.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (fd < 0)
-		return -errno;
-	if (connect(fd, (struct sockaddr *)&address.socket, address.length) < 0 &&
-	    errno != EINPROGRESS)
-		return -errno;
-	return fd_steal(&fd);
+	return address_connect(&address);
 }
 
 static void finish(struct dial *dial, int error)

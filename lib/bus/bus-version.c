@@ -38,19 +38,6 @@ int bus_url_split(const char *url, char **ret_host, int64_t *ret_port)
 	return address_split(authority, NATS_PORT, ret_host, ret_port);
 }
 
-/* Returns without waiting for the connection; a failure to connect shows up in the first read. */
-static int open_socket(const struct addrinfo *address)
-{
-	_cleanup_close_ int fd =
-		socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-
-	if (fd < 0)
-		return -errno;
-	if (connect(fd, address->ai_addr, address->ai_addrlen) < 0 && errno != EINPROGRESS)
-		return -errno;
-	return fd_steal(&fd);
-}
-
 static int wait_readable(int fd, uint64_t deadline)
 {
 	struct pollfd p = { .fd = fd, .events = POLLIN };
@@ -91,6 +78,7 @@ int bus_server_version(const char *url, uint64_t timeout_usec, char **ret, char 
 	_cleanup_(json_decrefp) json_t *info = NULL;
 	const char *version, *name;
 	_cleanup_(freeaddrinfop) struct addrinfo *addresses = NULL;
+	struct address address = { 0 };
 	char line[INFO_MAX];
 	int64_t number;
 	_cleanup_close_ int fd = -1;
@@ -102,7 +90,10 @@ int bus_server_version(const char *url, uint64_t timeout_usec, char **ret, char 
 	port = xasprintf("%d", (int)number);
 	if (getaddrinfo(host, port, &hints, &addresses) != 0)
 		return -EADDRNOTAVAIL;
-	fd = open_socket(addresses);
+	address.length = addresses->ai_addrlen;
+	memcpy(&address.socket, addresses->ai_addr, address.length);
+	/* A failure to connect shows up in the first read. */
+	fd = address_connect(&address);
 	if (fd < 0)
 		return fd;
 	r = read_line(fd, deadline, line, sizeof(line));

@@ -31,12 +31,11 @@ static const char *obstacle_of(const struct route_list *list, const struct head 
 /* Returns NULL for a wildcard. */
 static char *host_of(const char *address)
 {
-	static char *const wildcards[] = { "", "*", "0.0.0.0", "::", NULL };
 	_cleanup_free_ char *host = NULL;
 	int64_t port = 0;
 
 	if (!address || address_split(address, ADDRESS_PORT_REQUIRED, &host, &port) < 0 ||
-	    strv_contains(wildcards, host))
+	    address_is_any(host))
 		return NULL;
 	return steal(host);
 }
