@@ -123,7 +123,9 @@ static void on_answer(int error, const struct bus_message *reply, void *userdata
 	if (ask->doubt &&
 	    (error == -ECONNRESET || error == -ETIMEDOUT || failure.code == FAILURE_BUG))
 		doubt_set(&failure, ask->subject, ask->doubt, failure.message);
-	ask->fn(failure_is_set(&failure) ? &failure : NULL, answer, ask->userdata);
+	/* A caller that does not need the answer passes no function. */
+	if (ask->fn)
+		ask->fn(failure_is_set(&failure) ? &failure : NULL, answer, ask->userdata);
 	codec_destroy(subjects[ask->subject].reply, answer);
 	ask_free(ask);
 }

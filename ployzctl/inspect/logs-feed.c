@@ -105,11 +105,6 @@ static void ask(struct source *source)
 }
 
 /* A stream that is not stopped expires. */
-static void on_stopped(_unused_ const struct failure *failure, _unused_ void *answer,
-		       _unused_ void *userdata)
-{
-}
-
 static void stop(const struct source *source)
 {
 	struct bus *bus = source->feed->query->ctl->bus;
@@ -117,8 +112,7 @@ static void stop(const struct source *source)
 					    .ns = source->output->wanted->target.ns,
 					    .stop = true };
 
-	bus_ask(bus, SUBJECT_AGENT_LOGS, source->machine, &request, REQUEST_USEC, on_stopped, NULL,
-		NULL);
+	bus_ask(bus, SUBJECT_AGENT_LOGS, source->machine, &request, REQUEST_USEC, NULL, NULL, NULL);
 }
 
 /* Stops the streams instead of letting them expire. Does not wait for answers. */

@@ -66,11 +66,6 @@ static void feeder_clear(struct feeder *feeder)
 }
 
 /* A task that fails makes its deploy fail, and is asked for the reason then. */
-static void on_kept(_unused_ const struct failure *failure, _unused_ void *answer,
-		    _unused_ void *userdata)
-{
-}
-
 static void keep_alive(void *userdata)
 {
 	const struct feeder *feeder = userdata;
@@ -78,7 +73,7 @@ static void keep_alive(void *userdata)
 
 	timer_arm(feeder->timer, KEEPALIVE_USEC);
 	bus_ask(task->ctl->bus, SUBJECT_OFFSITE_TASK, task->machine,
-		&(struct offsite_task){ .id = task->id }, REQUEST_USEC, on_kept, NULL, NULL);
+		&(struct offsite_task){ .id = task->id }, REQUEST_USEC, NULL, NULL, NULL);
 }
 
 /* Sets `failure` if the task is the cause of its deploy's failure. One that is interrupted still

@@ -38,12 +38,6 @@ static void on_renewed(const struct failure *failure, _unused_ void *answer, voi
 		lose(turn, FAILURE_LEASE_LOST, "another command has taken the repository");
 }
 
-/* The export itself reports what has become of a snapshot. */
-static void on_export(_unused_ const struct failure *failure, _unused_ void *answer,
-		      _unused_ void *userdata)
-{
-}
-
 static void on_timer(void *userdata)
 {
 	struct turn *turn = userdata;
@@ -55,9 +49,10 @@ static void on_timer(void *userdata)
 		return;
 	}
 	timer_arm(turn->timer, RENEW_USEC);
+	/* The export itself reports what has become of a snapshot. */
 	for (size_t i = 0; i < turn->n_exports; i++)
 		bus_ask(ctl->bus, SUBJECT_COPY_EXPORT, turn->exports[i].machine,
-			&turn->exports[i].request, REQUEST_USEC, on_export, NULL, NULL);
+			&turn->exports[i].request, REQUEST_USEC, NULL, NULL, NULL);
 	if (turn->renewal)
 		return;
 	record = next_record(turn);

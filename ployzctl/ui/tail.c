@@ -106,11 +106,6 @@ struct tail *tail_new(struct page *page, const char *ns, const char *service)
 }
 
 /* A stream that is not stopped expires. */
-static void on_stopped(_unused_ const struct failure *failure, _unused_ void *answer,
-		       _unused_ void *userdata)
-{
-}
-
 static void source_free(void *value)
 {
 	struct source *source = value;
@@ -119,7 +114,7 @@ static void source_free(void *value)
 	bus_request_cancel(source->request);
 	bus_ask(tail->page->ctl->bus, SUBJECT_AGENT_LOGS, source->machine,
 		&(struct agent_logs){ .stream = tail->id, .ns = tail->ns, .stop = true },
-		REQUEST_USEC, on_stopped, NULL, NULL);
+		REQUEST_USEC, NULL, NULL, NULL);
 	free(source->machine);
 	free(source);
 }
