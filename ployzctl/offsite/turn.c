@@ -2,7 +2,11 @@
  * other for debris.
  *
  * The holder renews the entry. It gives up, and its tasks on other machines end, before another
- * command may take an entry that it has seen unchanged for EXPIRY_USEC. */
+ * command may take an entry that it has seen unchanged for EXPIRY_USEC.
+ *
+ * This cannot be a held_lease. An older ployzctl reads only this entry, so it would run beside the
+ * holder of a lease; and operators may not write to the bucket of leases. The entry also has the
+ * results of the backups, so a command that has lost its turn cannot record any. */
 #include "ployzctl/offsite/offsite.h"
 
 #define SECOND_USEC 1000000ull

@@ -1,4 +1,8 @@
-/* Asks every machine for the output of a service or namespace, and sends the lines to a page. */
+/* Asks every machine for the output of a service or namespace, and sends the lines to a page.
+ *
+ * Unlike inspect/logs-feed.c, it has the machines publish their lines, which is all that an older
+ * agentd can do. The page sorts the lines itself, so a silent machine delays no other, and each
+ * renewal reports whether the machine's engine answers. */
 #include "ployzctl/ui/ui.h"
 
 #define LINES 200		    /* of each replica, at the start */
