@@ -94,13 +94,30 @@ static int ask_gateways(struct confirming *c)
 	return r;
 }
 
+/* Ends when no gateway is left in `waiting`, or after `timeout_usec` without progress. */
+static int poll_gateways(struct confirming *c, uint64_t timeout_usec)
+{
+	uint64_t deadline_usec = 0;
+	size_t fewest = SIZE_MAX;
+	int r = ask_gateways(c);
+
+	while (r == 0 && c->waiting) {
+		if (c->n_lacks < fewest) {
+			fewest = c->n_lacks;
+			deadline_usec = boot_now_usec() + timeout_usec;
+		}
+		if (boot_now_usec() >= deadline_usec)
+			break;
+		r = await_pause(c->ctl, REPEAT_USEC) ?: ask_gateways(c);
+	}
+	return r;
+}
+
 static int confirm(struct confirming *c)
 {
 	struct ployzctl *ctl = c->ctl;
 	_cleanup_(keyring_clear) struct keyring keyring = { .members = MAP_INIT };
 	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
-	uint64_t deadline_usec = 0;
-	size_t fewest = SIZE_MAX;
 
 	if (await_keyring(ctl, KEYRING_MACHINES, &keyring, &failure) < 0) {
 		const int code = await_report(ctl, &failure);
@@ -109,20 +126,12 @@ static int confirm(struct confirming *c)
 	}
 	for (struct map_item *i = NULL; (i = map_next(&keyring.members, i));)
 		strv_push(&c->waiting, xstrdup(i->key));
-	while (ask_gateways(c) == 0) {
-		if (!c->waiting)
-			return c->exit_code;
-		if (c->n_lacks < fewest) {
-			fewest = c->n_lacks;
-			deadline_usec = boot_now_usec() + TIMEOUT_USEC;
-		}
-		if (boot_now_usec() >= deadline_usec)
-			return session_refuse_details(FAILURE_NOT_READY, NEXT_STATUS, c->lacks,
-						      "not every gateway has made the change");
-		if (await_pause(ctl, REPEAT_USEC) < 0)
-			break;
-	}
-	return await_report(ctl, NULL);
+	if (poll_gateways(c, TIMEOUT_USEC) < 0)
+		return await_report(ctl, NULL);
+	if (c->waiting)
+		return session_refuse_details(FAILURE_NOT_READY, NEXT_STATUS, c->lacks,
+					      "not every gateway has made the change");
+	return c->exit_code;
 }
 
 int confirm_gateways(struct ployzctl *ctl, const char *ns, enum confirm_extent extent,
@@ -158,7 +167,6 @@ void confirm_leaving(struct ployzctl *ctl, char *const *machines)
 	_cleanup_(confirming_clear) struct confirming c = { .ctl = ctl, .extent = CONFIRM_SERVED };
 	const struct snapshot_tap tap = { take_last_state, &c.sequence, true };
 	_cleanup_(snapshot_freep) struct snapshot *snapshot = hosts_read(ctl, &tap);
-	const uint64_t deadline_usec = boot_now_usec() + ANSWER_USEC;
 
 	if (!snapshot)
 		return;
@@ -171,10 +179,8 @@ void confirm_leaving(struct ployzctl *ctl, char *const *machines)
 		if (facts && strv_contains(facts->features, feature_name(FEATURE_EDGE)))
 			strv_push(&c.waiting, xstrdup(*machine));
 	}
-	while (c.waiting && ask_gateways(&c) == 0)
-		if (!c.waiting || boot_now_usec() >= deadline_usec ||
-		    await_pause(ctl, REPEAT_USEC) < 0)
-			break;
+	if (c.waiting)
+		poll_gateways(&c, ANSWER_USEC);
 	for (char **lack = c.lacks; lack && *lack; lack++)
 		terminal_line(stderr, "warning: a balancer may still use %s; " NEXT_STATUS, *lack);
 }

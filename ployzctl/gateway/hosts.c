@@ -95,7 +95,15 @@ void host_addresses_clear(struct host_addresses *addresses)
 	*addresses = (struct host_addresses){ 0 };
 }
 
-static bool has_address(const struct snapshot *snapshot, const char *machine, const char *address)
+bool hosts_network_contains(const char *network, const char *other)
+{
+	struct prefix outer, inner;
+
+	return network && other && prefix_parse_masked(network, &outer) >= 0 &&
+	       prefix_parse_masked(other, &inner) >= 0 && prefix_contains(&outer, &inner);
+}
+
+bool hosts_has_endpoint(const struct snapshot *snapshot, const char *machine, const char *network)
 {
 	const struct machine_facts *facts = snapshot_machine_facts(snapshot, machine);
 
@@ -104,7 +112,7 @@ static bool has_address(const struct snapshot *snapshot, const char *machine, co
 		int64_t port = 0;
 
 		if (address_split(facts->endpoints[i], ADDRESS_PORT_REQUIRED, &host, &port) == 0 &&
-		    streq(host, address))
+		    hosts_network_contains(network, host))
 			return true;
 	}
 	return false;
@@ -112,13 +120,13 @@ static bool has_address(const struct snapshot *snapshot, const char *machine, co
 
 static bool is_only_owner(const struct snapshot *snapshot, const char *machine, const char *address)
 {
-	if (!has_address(snapshot, machine, address))
+	if (!hosts_has_endpoint(snapshot, machine, address))
 		return false;
 	for (size_t i = 0; i < snapshot->n_members; i++) {
 		const struct member *other = snapshot->members[i];
 
 		if (other->life_cycle == MACHINE_ACTIVE && !streq(other->id, machine) &&
-		    has_address(snapshot, other->id, address))
+		    hosts_has_endpoint(snapshot, other->id, address))
 			return false;
 	}
 	return true;

@@ -17,6 +17,9 @@ struct host_addresses {
 /* Blocks for at most a second. */
 void hosts_look_up(const struct snapshot *snapshot, struct host_addresses *ret);
 void host_addresses_clear(struct host_addresses *addresses);
+/* In these two, a network may be a single address. NULL and invalid text match nothing. */
+bool hosts_network_contains(const char *network, const char *other);
+bool hosts_has_endpoint(const struct snapshot *snapshot, const char *machine, const char *network);
 /* Returns "host A resolves to machine M (ADDRESS)", which the caller owns, or NULL. An address that
  * another active machine has too does not count. */
 char *hosts_of_machine(const struct host_addresses *addresses, const struct snapshot *snapshot,

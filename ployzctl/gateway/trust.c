@@ -3,6 +3,7 @@
 #include "lib/base/address.h"
 #include "lib/model/policy.h"
 #include "ployzctl/gateway/gateway.h"
+#include "ployzctl/gateway/hosts.h"
 
 #define NEXT_HELP "run `ployzctl route trust --help`"
 #define NEXT_NARROW "name only the addresses of the proxies"
@@ -48,30 +49,10 @@ static int show(struct ployzctl *ctl)
 	return EXIT_DONE;
 }
 
-static bool contains(const char *network, const char *other)
-{
-	struct prefix outer, inner;
-
-	return network && other && prefix_parse_masked(network, &outer) >= 0 &&
-	       prefix_parse_masked(other, &inner) >= 0 && prefix_contains(&outer, &inner);
-}
-
-static bool contains_endpoint(const char *network, const struct machine_facts *facts)
-{
-	for (size_t i = 0; facts && facts->endpoints && facts->endpoints[i]; i++) {
-		_cleanup_free_ char *host = NULL;
-		int64_t port = 0;
-
-		if (address_split(facts->endpoints[i], ADDRESS_PORT_REQUIRED, &host, &port) == 0 &&
-		    contains(network, host))
-			return true;
-	}
-	return false;
-}
-
 static int check_network(const struct snapshot *snapshot, const char *network, bool proxy_protocol)
 {
-	if (contains(network, "0.0.0.0/0") || contains(network, "::ffff:0:0/96"))
+	if (hosts_network_contains(network, "0.0.0.0/0") ||
+	    hosts_network_contains(network, "::ffff:0:0/96"))
 		return session_refuse(FAILURE_INVALID, NEXT_NARROW,
 				      "cannot trust %s: every visitor could claim any address",
 				      network);
@@ -80,13 +61,13 @@ static int check_network(const struct snapshot *snapshot, const char *network, b
 
 		if (member->life_cycle == MACHINE_REMOVED)
 			continue;
-		if (contains(network, member->subnet) || contains(member->subnet, network))
+		if (hosts_network_contains(network, member->subnet) ||
+		    hosts_network_contains(member->subnet, network))
 			return session_refuse(FAILURE_INVALID, NEXT_NARROW,
 					      "cannot trust %s: containers in %s could claim any "
 					      "address",
 					      network, member->subnet);
-		if (proxy_protocol &&
-		    contains_endpoint(network, snapshot_machine_facts(snapshot, member->id)))
+		if (proxy_protocol && hosts_has_endpoint(snapshot, member->id, network))
 			return session_refuse(FAILURE_INVALID, NEXT_NARROW,
 					      "cannot require the PROXY protocol from %s: machine "
 					      "%s is in that network, and does not send it",
@@ -102,7 +83,7 @@ static const char *dropped(const struct route_trust *old, const struct route_tru
 		bool kept = false;
 
 		for (char **network = trust->networks; !kept && *network; network++)
-			kept = contains(*network, old->networks[i]);
+			kept = hosts_network_contains(*network, old->networks[i]);
 		if (!kept)
 			return old->networks[i];
 	}
