@@ -18,19 +18,27 @@ static char **instances_on(const struct rollout *r, const char *machine)
 	return instances;
 }
 
+/* The phase uses an early answer only if its own request is the same. */
+static void ask(struct rollout *r, struct participant *p, bool ahead)
+{
+	_cleanup_(strv_freep) char **instances = instances_on(r, p->machine);
+	struct agent_probe probe = { .instances = instances };
+
+	if (!instances)
+		return;
+	rollout_command(r, &probe.command);
+	if (ahead)
+		ahead_ask(r, (struct ahead_use){ PHASE_QUERY, ANSWER_AGE_USEC },
+			  &(struct ahead_request){ SUBJECT_AGENT_PROBE, p->machine, &probe,
+						   AGENT_USEC });
+	else
+		rpc_ask(r, &p->rpc, SUBJECT_AGENT_PROBE, p->machine, &probe, AGENT_USEC);
+}
+
 void phase_query_ahead(struct rollout *r)
 {
-	for (size_t i = 0; !r->n_moves && i < r->n_participants; i++) {
-		const char *machine = r->participants[i]->machine;
-		_cleanup_(strv_freep) char **instances = instances_on(r, machine);
-		struct agent_probe probe = { .instances = instances };
-
-		rollout_command(r, &probe.command);
-		if (instances)
-			ahead_ask(r, (struct ahead_use){ PHASE_QUERY, ANSWER_AGE_USEC },
-				  &(struct ahead_request){ SUBJECT_AGENT_PROBE, machine, &probe,
-							   AGENT_USEC });
-	}
+	for (size_t i = 0; !r->n_moves && i < r->n_participants; i++)
+		ask(r, r->participants[i], true);
 }
 
 /* All answers must come from the same round, because earlier answers may be out of date. */
@@ -38,16 +46,8 @@ static void ask_all(struct rollout *r)
 {
 	for (size_t i = 0; i < r->n_candidates; i++)
 		r->candidates[i]->repoll = false;
-	for (size_t i = 0; i < r->n_participants; i++) {
-		struct participant *p = r->participants[i];
-		_cleanup_(strv_freep) char **instances = instances_on(r, p->machine);
-		struct agent_probe probe = { .instances = instances };
-
-		if (!instances)
-			continue;
-		rollout_command(r, &probe.command);
-		rpc_ask(r, &p->rpc, SUBJECT_AGENT_PROBE, p->machine, &probe, AGENT_USEC);
-	}
+	for (size_t i = 0; i < r->n_participants; i++)
+		ask(r, r->participants[i], false);
 }
 
 static enum phase_result check_locks(struct rollout *r)
