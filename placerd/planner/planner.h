@@ -139,6 +139,7 @@ struct placing *plan_placing(const struct planning *planning, const char *servic
 void dependencies_add(const struct manifest *manifest, const struct service *service,
 		      char ***names);
 bool plan_has(const struct placing *placing, int64_t slot);
+bool plan_starts(const struct plan *plan, const char *service);
 bool plan_keeps(const struct plan *plan, const char *instance);
 void plan_warn(struct planning *planning, enum warning_kind kind, const char *const *object,
 	       struct next_step next, const char *format, ...) _printf_(5, 6);

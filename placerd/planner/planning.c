@@ -32,6 +32,16 @@ bool plan_has(const struct placing *placing, int64_t slot)
 	return false;
 }
 
+bool plan_starts(const struct plan *plan, const char *service)
+{
+	for (size_t i = 0; i < plan->n_slots; i++)
+		if ((plan->slots[i].action == SLOT_START ||
+		     plan->slots[i].action == SLOT_REPLACE) &&
+		    streq(plan->slots[i].service, service))
+			return true;
+	return false;
+}
+
 bool plan_keeps(const struct plan *plan, const char *instance)
 {
 	for (size_t i = 0; i < plan->n_slots; i++)

@@ -66,16 +66,6 @@ bool quota_admits(const struct placing *placing, const char *machine)
 	return false;
 }
 
-static bool starts(const struct plan *plan, const struct service *service)
-{
-	for (size_t i = 0; i < plan->n_slots; i++)
-		if ((plan->slots[i].action == SLOT_START ||
-		     plan->slots[i].action == SLOT_REPLACE) &&
-		    streq(plan->slots[i].service, service->name))
-			return true;
-	return false;
-}
-
 static char *hint_for(const struct policy *policy, const struct policy *wanted, bool privileges)
 {
 	_cleanup_free_ char *arguments = policy_arguments(policy, wanted);
@@ -105,7 +95,7 @@ void quota_check(struct planning *planning)
 			privileges_missing(&policy->privileges, plan->ns, service, NULL, NULL);
 		struct reporting reporting = { planning, service, missing };
 
-		if (input->relocation && !(missing && starts(plan, service)))
+		if (input->relocation && !(missing && plan_starts(plan, service->name)))
 			continue;
 		policy_check(policy, plan->ns, service, on_refusal, &reporting);
 		if (plan->n_refusals < REFUSALS_MAX)

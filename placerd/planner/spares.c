@@ -169,20 +169,9 @@ static bool keeps_older_image(const struct placing *placing)
 	       !strv_contains(placing->planning->plan->unresolved, placing->service->name);
 }
 
-static bool is_supported(const struct planning *planning)
-{
-	for (size_t i = 0; i < planning->n_hosts; i++) {
-		const struct probe *probe = planning->hosts[i].view->probe;
-
-		if (probe && !strv_contains(probe->features, feature_name(FEATURE_RECOVERY)))
-			return false;
-	}
-	return true;
-}
-
 void spares_plan(struct planning *planning)
 {
-	if (planning->plan->n_refusals || !is_supported(planning))
+	if (planning->plan->n_refusals || !features_all_have(planning, FEATURE_RECOVERY))
 		return;
 	for (size_t i = 0; i < planning->n_placings; i++) {
 		struct placing placing = planning->placings[i];

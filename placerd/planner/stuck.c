@@ -202,17 +202,6 @@ bool stuck_plan(struct placing *placing, const struct slot *slot)
 	return true;
 }
 
-/* Whether the plan starts an instance of the service. */
-static bool starts(const struct plan *plan, const char *service)
-{
-	for (size_t i = 0; i < plan->n_slots; i++)
-		if ((plan->slots[i].action == SLOT_START ||
-		     plan->slots[i].action == SLOT_REPLACE) &&
-		    streq(plan->slots[i].service, service))
-			return true;
-	return false;
-}
-
 /* Whether the service has slots, and all of them stay without running. */
 static bool stays_down(const struct planning *planning, const char *service)
 {
@@ -239,7 +228,8 @@ void stuck_warn(struct planning *planning)
 		const struct service *service = planning->placings[i].service;
 
 		for (char **other = service->depends_on; other && *other; other++)
-			if (stays_down(planning, *other) && starts(planning->plan, service->name))
+			if (stays_down(planning, *other) &&
+			    plan_starts(planning->plan, service->name))
 				plan_warn(planning, WARNING_DEPENDENCY_UNCHECKED,
 					  OBJECT_OF(service->name, *other), NEXT_NONE,
 					  "service %s starts without waiting for service %s, which "
