@@ -112,6 +112,9 @@ char *mounts_state(const struct agentd *agentd, const struct volume_copy *copy)
 
 char *mounts_hint(const struct volume_copy *copy)
 {
+	if (copy->state == COPY_REPLACED || copy->state == COPY_KEPT)
+		return xasprintf(NEXT_SALVAGE, copy->ns, copy->volume);
+	/* The ranking is only for a lost volume, and a copy in an unsettled move is not lost. */
 	return xasprintf(
 		"find the standby or the newest copy with `ployzctl volume ls %s`, record it with "
 		"`ployzctl volume adopt %s/%s --on MACHINE`, and " NEXT_DEPLOY,

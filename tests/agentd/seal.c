@@ -293,11 +293,11 @@ static void late_commit(void)
 	agentd_restart();
 	pass(5 * SECOND);
 	is_copy(1, "replaced", "it stays replaced when a restored store names it");
-	has_part(problems_after(1), "`ployzctl volume adopt shop/data --on MACHINE`",
+	has_part(problems_after(1), "`ployzctl volume show shop/data` for the command",
 		 "that is a problem");
 	open_and_lock(&d2);
 	start(&d2, "");
-	has_part(answer.failure.hint, "volume adopt shop/data", "a start is refused");
+	has_part(answer.failure.hint, "volume show shop/data", "a start is refused");
 	start(&d2, ",'new_volumes':['data']");
 	has_part(answer.failure.hint, "volume rm shop/data --on m1 --generation 1",
 		 "a new volume does not get the old data");
