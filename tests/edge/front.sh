@@ -4,6 +4,7 @@
 #
 #   visitor ── shop.example, plain.example ───────────┬── balancer ── TCP with the PROXY protocol ── gateways
 #   visitor ── cdn.example ── CDN ── HTTP over TLS ───┘
+. tests/https/cdn.sh
 
 HEALTH=/.well-known/ployz/health
 BALANCER=10.198.0.1
@@ -17,9 +18,9 @@ for front in $BALANCER $CDN $VISITOR; do
 	ip addr add "$front/32" dev lo || bail "cannot add address $front"
 done
 
-# Nothing is retried, and the balancer keeps its connections to a gateway that fails the check. Port 80 of the CDN also
-# takes TLS, because some versions of pebble keep the port after a redirect.
+# Nothing is retried, and the balancer keeps its connections to a gateway that fails the check.
 front_start() {
+	pebble_certificate
 	supply_pem cdn.example
 	cat >"$work/front.cfg" <<-END
 	global
@@ -43,13 +44,7 @@ front_start() {
 	mode http
 	bind 127.0.0.1:82
 	stats uri /
-	listen either
-	bind $CDN:80
-	tcp-request inspect-delay 5s
-	tcp-request content accept if { req.len gt 10 }
-	use-server tls if { req.ssl_hello_type 1 }
-	server tls $CDN:443 weight 0
-	server plain 127.0.0.1:81
+	$(cdn_port_80 $CDN)
 	listen cdn
 	mode http
 	bind 127.0.0.1:81
@@ -65,16 +60,6 @@ front_start() {
 
 balancer_has() { # balancer_has MACHINE REGEX: matches `STATE CHECK STATUS-CODE CONNECTIONS`.
 	curl -s 'http://127.0.0.1:82/;csv' | awk -F, -v name="$1" '$2 == name { print $18, $37, $38, $5 }' | tee /dev/stderr | grep -Eq "$2"
-}
-
-pebble_start() {
-	supply_pem ca.example
-	cp "$work/certificate" "$work/ca.pem"
-	printf '{"pebble":{"listenAddress":":14000","managementListenAddress":":14001","certificate":"%s","privateKey":"%s","httpPort":80}}' \
-		"$work/ca.example.pem" "$work/ca.example.pem" >"$work/pebble.json"
-	start "$work/pebble.log" env PEBBLE_VA_NOSLEEP=1 PEBBLE_AUTHZREUSE=0 pebble -config "$work/pebble.json"
-	within 60 curl -sf --cacert "$work/ca.pem" -o "$work/root" https://ca.example:14001/roots/0 || bail "$(cat "$work/pebble.log")"
-	cat "$work/root" >>"$work/trusted.pem"
 }
 
 # --- visitors

@@ -7,6 +7,7 @@
 need_wireguard
 apart "$0"
 . tests/https/https.sh
+. tests/https/cdn.sh
 
 echo 127.0.0.1 localhost >"$work/hosts"
 mount --bind "$work/hosts" /etc/hosts || bail 'cannot replace /etc/hosts'
@@ -20,10 +21,8 @@ for name in ca shop away port ten eleven text closed late; do
 	echo "$outside $name.example"
 done >>"$work/hosts"
 echo '::1 six.example' >>"$work/hosts"
-supply_pem ca.example
-mv "$work/trusted.pem" "$work/ca.pem"
+pebble_certificate
 
-# Port 80 also takes TLS, because some versions of pebble keep the port after a redirect.
 cat >"$work/proxy.cfg" <<END
 global
 	maxconn 100
@@ -31,13 +30,7 @@ defaults
 	timeout connect 5s
 	timeout client 30s
 	timeout server 30s
-listen either
-	bind $outside:80
-	tcp-request inspect-delay 5s
-	tcp-request content accept if { req.len gt 10 }
-	use-server tls if { req.ssl_hello_type 1 }
-	server tls $outside:443 weight 0
-	server plain 127.0.0.1:81
+$(cdn_port_80 "$outside")
 listen proxy
 	mode http
 	bind 127.0.0.1:81,[::1]:80
@@ -112,10 +105,7 @@ reboots
 ok 'it is served after a reboot' within 60 is_temporary
 
 # --- the first certificate, and its renewal
-printf '{"pebble":{"listenAddress":":14000","managementListenAddress":":14001","certificate":"%s","privateKey":"%s","httpPort":80}}' \
-	"$work/ca.example.pem" "$work/ca.example.pem" >"$work/pebble.json"
-start "$work/pebble.log" env PEBBLE_VA_NOSLEEP=1 PEBBLE_AUTHZREUSE=0 pebble -config "$work/pebble.json"
-within 60 curl -sf --cacert "$work/ca.pem" -o "$work/trusted.pem" https://ca.example:14001/roots/0 || bail "$(cat "$work/pebble.log")"
+pebble_start
 within 60 ctl route trace http://shop.example/ || bail "$(ctl doctor 2>&1)"
 run ctl cert renew shop.example
 exits 0 'the first certificate is obtained through the proxy'
