@@ -13,11 +13,17 @@ await must(['branch', 'staging', 'pr-42', '--replicas', '1', '--host', 'staging.
 await must(['volume', 'snapshot', 'feeds', '--name', 'before-polling']);
 await must(['volume', 'standby', 'feeds']);
 await must(['deploy', '-f', '-', '--why', 'poll the feeds more often'], manifest.replace('POLLING_FREQUENCY: 60', 'POLLING_FREQUENCY: 30'));
-if ((await json('status'))[0].problems.length) throw new Error('the cluster has problems');
 
-// A visitor gives the plots of the route something to show.
-setInterval(() => request({ host: process.env.GATEWAY, headers: { Host: 'feeds.localhost' } }, response => response.resume()).end(), 200);
-await sleep(60000);
+// Visitors come at random times, five a second on average.
+function visit() {
+	request({ host: process.env.GATEWAY, headers: { Host: 'feeds.localhost' } }, response => response.resume()).end();
+	setTimeout(visit, -200 * Math.log(1 - Math.random()));
+}
+
+visit();
+await sleep(120000);
+const [{ problems }] = await json('status');
+if (problems.length) throw new Error(`the cluster has problems: ${JSON.stringify(problems)}`);
 
 const browser = await launch();
 const page = await browser.newPage({ viewport: { width: 1200, height: 600 }, deviceScaleFactor: 1.5 });
@@ -26,12 +32,28 @@ const page = await browser.newPage({ viewport: { width: 1200, height: 600 }, dev
 mkdirSync(`${process.env.HOME}/.config/ployz`, { recursive: true });
 symlinkSync(`${process.env.PLOYZ_DIR}/m1/run/operator.conf`, `${process.env.HOME}/.config/ployz/dev.conf`);
 await page.goto((await serve('--context', 'dev')).url);
-for (const [name, hash] of Object.entries({ cluster: '#/', namespace: '#/namespaces/feeds', deploys: '#/deploys/feeds?values', data: '#/data' })) {
-	await show(page, hash);
-	// The plots of usage are empty at first, so the picture of a namespace ends above them.
-	const plots = name === 'namespace' && await page.locator('section[data-key="Usage"]').boundingBox();
 
-	await page.screenshot({ path: `docs/images/${name}.png`, fullPage: true, ...plots && { clip: { x: 0, y: 0, width: 1200, height: plots.y } } });
+// Resolves to the picture of a view, which ends above the section `end` if that is given.
+async function picture(hash, { path, end }) {
+	await show(page, hash);
+	const box = end && await page.locator(`section[data-key="${end}"]`).boundingBox();
+
+	return page.screenshot({ path, fullPage: true, ...box && { clip: { x: 0, y: 0, width: 1200, height: box.y } } });
 }
+
+await picture('#/', { path: 'docs/images/cluster.png' });
+if (await page.locator('.machine .tag:text-is("store")').count() !== 3) throw new Error('the cluster does not have three stores');
+// The plots of usage are empty at first.
+await picture('#/namespaces/feeds', { path: 'docs/images/namespace.png', end: 'Usage' });
+await picture('#/deploys/feeds?values', { path: 'docs/images/deploys.png' });
+await picture('#/data', { path: 'docs/images/data.png' });
+
+// No view has both the stores and the requests, so the README's picture has the tops of two views.
+const tops = [await picture('#/', { end: 'Namespaces' }), await picture('#/namespaces/feeds', { end: 'Replicas' })];
+
+await page.goto('about:blank');
+await page.setContent(`<body style="margin: 0; display: grid; gap: 16px">${tops.map(top =>
+	`<img width="1200" style="outline: 1px solid #ccc; outline-offset: -1px" src="data:image/png;base64,${top.toString('base64')}">`).join('')}`);
+await page.screenshot({ path: 'docs/images/overview.png', fullPage: true, omitBackground: true });
 await browser.close();
 process.exit(0);
