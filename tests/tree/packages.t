@@ -106,4 +106,8 @@ begin
 touch "$work/fetch.may" "$work/install.may"
 ended
 ok 'one of a setup that was killed does not' test ! -e "$policy"
+# The purposes are read in their order, before anything is installed.
+# shellcheck disable=SC2046 # a list of words
+run tests/setup/packages $(sed -n 's/^\t\([a-z0-9]*\)) wanted=.*/\1/p' tests/setup/packages) last
+like "$err" "'last': no such purpose" 'every purpose has a list of packages'
 done_testing
