@@ -268,7 +268,7 @@ uint64_t terminal_status_show(uint64_t usec)
 	terminal_status_hide();
 	if (now_usec >= status.output_usec + status.after_usec && !status.line_is_open &&
 	    (!isatty(STDERR_FILENO) || terminal_is_free())) {
-		text = xasprintf("[%llu s] waiting for %s ",
+		text = xasprintf("[%llu s] waiting for %s",
 				 (unsigned long long)(now_usec - status.begun_usec) / 1000000,
 				 status.activity);
 		if (terminal_animates())

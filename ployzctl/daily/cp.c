@@ -235,6 +235,8 @@ static int download(struct copying *copying)
 		directory ? xstrdup(copying->local) : part_of(dirname, copying->local);
 	_cleanup_free_ char *stage = xasprintf("%s/.ployzctl-XXXXXX", parent), *tree = NULL;
 
+	if (streq(copying->local, STREAM) && terminal_status_disturbs())
+		terminal_status_enable(NULL);
 	/* The move would replace a device, or a link such as /dev/stdout. */
 	if (!directory && lstat(copying->local, &st) == 0 && !S_ISREG(st.st_mode))
 		return failure_set(&copying->failure, FAILURE_INVALID, "name a file or a directory",

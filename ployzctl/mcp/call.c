@@ -32,6 +32,7 @@ static char **environment(void)
 	char **variables = NULL;
 
 	strv_push(&variables, xstrdup("NO_COLOR=1"));
+	strv_push(&variables, xstrdup("PLOYZ_STATUS_LINE=no"));
 	/* The directory in which the agent has started the server must not decide a target. */
 	strv_push(&variables, xstrdup("COMPOSE_FILE=/dev/null"));
 	strv_push(&variables, xstrdup("COMPOSE_ENV_FILES=/dev/null"));

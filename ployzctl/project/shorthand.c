@@ -13,6 +13,7 @@ enum rule_flag {
 	CHANGES_NAMESPACE = 1 << 5, /* a service is refused */
 	LOSES_DATA = 1 << 6,	    /* a short target is refused */
 	NOT_NAMESPACE = 1 << 7,	    /* the name of a namespace is refused */
+	NO_SHORT_FORM = 1 << 8, /* the word may be a namespace that was never deployed */
 };
 /* `logs` is absent, because it also finds a service outside the project. */
 static const struct rule {
@@ -37,8 +38,8 @@ static const struct rule {
 	{ "ns manifest", "services", OR_NAMESPACE | SHOWS_NAMESPACE },
 	{ "deploy ls", "services", OR_NAMESPACE | SHOWS_NAMESPACE },
 	{ "lease show", "services", OR_NAMESPACE | SHOWS_NAMESPACE },
-	{ "secret ls", "services", OR_NAMESPACE | SHOWS_NAMESPACE },
-	{ "registry ls", "services", OR_NAMESPACE | SHOWS_NAMESPACE },
+	{ "secret ls", "services", NO_SHORT_FORM | SHOWS_NAMESPACE },
+	{ "registry ls", "services", NO_SHORT_FORM | SHOWS_NAMESPACE },
 	{ "cert ls", "services", OR_NAMESPACE | SHOWS_NAMESPACE },
 	{ "volume ls", "services", OR_NAMESPACE | SHOWS_NAMESPACE },
 	{ "route pause", "services", OR_NAMESPACE | CHANGES_NAMESPACE },
@@ -175,7 +176,7 @@ static int expand(struct ployzctl *ctl, const struct verb *verb, const struct ru
 	const char *whole = NULL;
 	int code = 0, taken = 0;
 
-	if (!target_short_name(*word) || (rule->flags & WITH_PATH && !strchr(*word, ':')) ||
+	if (rule->flags & NO_SHORT_FORM || !target_short_name(*word) || (rule->flags & WITH_PATH && !strchr(*word, ':')) ||
 	    !load(&c))
 		return 0;
 	whole = whole_target(&c, rule->section, *word);

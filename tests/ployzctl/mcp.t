@@ -146,7 +146,7 @@ is(ask({ id => 'ping', method => 'ping' })->{id}, 'ping', 'a ping is answered wh
 is(ask(call('help', {}, 'help'))->{id}, 'help', 'and so is another call');
 my @children = children();
 is(join(' ', sort map { /^(\w+)=/ } split /\0/, read_file("/proc/$children[0]/environ")) =~ s/ (PLOYZ_DIR|SSH_AUTH_SOCK)//gr,
-	'COMPOSE_ENV_FILES COMPOSE_FILE HOME NO_COLOR PATH PLOYZ_CONTEXT', 'the verb gets few variables');
+	'COMPOSE_ENV_FILES COMPOSE_FILE HOME NO_COLOR PATH PLOYZ_CONTEXT PLOYZ_STATUS_LINE', 'the verb gets few variables');
 send_line({ method => 'notifications/cancelled', params => { requestId => 'slow' } });
 ok(eventually(sub { !children() }), 'a cancellation ends the verb');
 is(finish(), 0, 'and gets no answer');
