@@ -407,7 +407,8 @@ const struct verb verbs[] = {
 	{ "offsite ls", "[--from FILE]", "List the off-site backups", verb_offsite_ls, 0, 0, NULL,
 	  &options_offsite_ls, VERB_READS, VERB_DECRYPTS, VERBS_UNATTENDED, "" },
 	{ "offsite verify", "[NS] [--from FILE] [--at TIME]", "Read an off-site backup back",
-	  verb_offsite_verify, 0, 1, namespace_argument, &options_offsite_verify, VERB_READS, VERB_DECRYPTS | VERB_SLOW, VERBS_UNATTENDED, "" },
+	  verb_offsite_verify, 0, 1, namespace_argument, &options_offsite_verify, VERB_READS,
+	  VERB_DECRYPTS | VERB_SLOW, VERBS_UNATTENDED, "" },
 	{ "offsite restore", "[NS[/VOLUME]] [--from FILE] [OPTION]...",
 	  "Bring back the cluster, a namespace or a volume", verb_offsite_restore, 0, 1,
 	  restore_argument, &options_offsite_restore, VERB_WRITES,
@@ -528,7 +529,8 @@ static void enable_status(const struct ployzctl *ctl, const struct command *comm
 	/* A script takes stderr for that of the container's command. */
 	if (ctl->verb->flags & VERB_COMMAND && !fit_is_screen(stderr))
 		return;
-	if (ctl->verb->effect != VERB_READS || ctl->verb->flags & VERB_SLOW || !terminal_status_disturbs())
+	if (ctl->verb->effect != VERB_READS || ctl->verb->flags & VERB_SLOW ||
+	    !terminal_status_disturbs())
 		terminal_status_enable(activity);
 }
 

@@ -381,7 +381,8 @@ struct head *head_next(const struct rollout *rollout, const char *now, const cha
 	head->from = xstrdup(request->from);
 	head->why = xstrdup(request->why);
 	head->note_hashes = xstrdup(request->note_hashes);
-	if (!head->note_hashes && rollout->base && rollout->manifest->n_services && !streq(request->verb, "rollback"))
+	if (!head->note_hashes && rollout->base && rollout->manifest->n_services &&
+	    !streq(request->verb, "rollback"))
 		head->note_hashes = xstrdup(rollout->base->note_hashes);
 	head->hash = manifest_hash(rollout->manifest);
 	manifest_features(rollout->manifest, &needs);

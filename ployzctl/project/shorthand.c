@@ -13,7 +13,7 @@ enum rule_flag {
 	CHANGES_NAMESPACE = 1 << 5, /* a service is refused */
 	LOSES_DATA = 1 << 6,	    /* a short target is refused */
 	NOT_NAMESPACE = 1 << 7,	    /* the name of a namespace is refused */
-	NO_SHORT_FORM = 1 << 8, /* the word may be a namespace that was never deployed */
+	NO_SHORT_FORM = 1 << 8,	    /* the word may be a namespace that was never deployed */
 };
 /* `logs` is absent, because it also finds a service outside the project. */
 static const struct rule {
@@ -176,8 +176,8 @@ static int expand(struct ployzctl *ctl, const struct verb *verb, const struct ru
 	const char *whole = NULL;
 	int code = 0, taken = 0;
 
-	if (rule->flags & NO_SHORT_FORM || !target_short_name(*word) || (rule->flags & WITH_PATH && !strchr(*word, ':')) ||
-	    !load(&c))
+	if (rule->flags & NO_SHORT_FORM || !target_short_name(*word) ||
+	    (rule->flags & WITH_PATH && !strchr(*word, ':')) || !load(&c))
 		return 0;
 	whole = whole_target(&c, rule->section, *word);
 	if (!whole || (or_namespace && streq(*word, c.ns)))
