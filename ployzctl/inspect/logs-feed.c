@@ -1,11 +1,10 @@
 /* Reads the output of services from all machines, and merges it by time. Each machine sends its
  * lines in order, one page for each request, so at most one page of each is in memory. An older
- * agentd publishes its lines instead, without times, and they are printed as they arrive. */
+ * agentd publishes its lines instead, without times, and they are passed on as they arrive. */
 #include "ployzctl/inspect/logs.h"
 
 #define RENEW_USEC (10 * 1000000ULL) /* a stream expires 30 s after the last request */
 #define PAGE_USEC (10 * 1000000ULL)  /* agentd waits up to 4 s for new lines */
-#define FLUSH_USEC 1000000ULL
 /* After this many renewals without output, assume that the end event was lost. */
 #define IDLE_RENEWALS_MAX 3
 
@@ -13,13 +12,13 @@ enum source_state {
 	SOURCE_BACKLOG, /* its next line may be older than those of the others */
 	SOURCE_FOLLOWING,
 	SOURCE_PUBLISHING, /* an older agentd */
-	SOURCE_FAILING,	   /* the error was printed, and the request is repeated */
+	SOURCE_FAILING,	   /* the error was reported, and the request is repeated */
 	SOURCE_ENDED,
 };
 
 /* One output on one machine. */
 struct source {
-	struct feed *feed;
+	struct logs_feed *feed;
 	struct feed_output *output;
 	const char *machine;
 	enum source_state state;
@@ -35,22 +34,22 @@ struct source {
 	uint64_t renewed_usec; /* if publishing: CLOCK_BOOTTIME of the last answer */
 };
 struct feed_output {
-	struct feed *feed;
+	struct logs_feed *feed;
 	struct logs_output *wanted;
 	char *id;
 	struct bus_subscription *events;
 	struct map
 		counts; /* SERVICE/SLOT → int64_t: lines of all machines that are still to come */
 };
-struct feed {
+struct logs_feed {
 	struct logs_query *query;
+	const struct logs_reader *reader;
+	void *userdata;
 	char **machines;
-	char **older; /* those that cannot send the requested history */
 	struct feed_output *outputs;
 	struct source *sources;
 	size_t n_sources;
 	struct timer *renew;
-	int code;
 };
 
 static void on_answer(const struct failure *failure, void *answer, void *userdata);
@@ -71,7 +70,6 @@ static void ask(struct source *source)
 {
 	const struct logs_query *query = source->feed->query;
 	const struct logs_output *wanted = source->output->wanted;
-	const struct snapshot_head *at = snapshot_head(query->snapshot, wanted->target.ns);
 	const uint64_t now = time_now_usec(),
 		       since_usec = MAX2(query->since_usec, source->resume_usec);
 	_cleanup_free_ char *since = since_usec ? agent_logs_time(since_usec) : NULL;
@@ -91,7 +89,7 @@ static void ask(struct source *source)
 		.since = since,
 		.until = until,
 		.grep = query->options.grep,
-		.removal = at ? agent_logs_removal(at->head) : 0,
+		.removal = wanted->removal,
 	};
 
 	/* If an older agentd has restarted, the renewal creates a new stream. */
@@ -115,21 +113,23 @@ static void stop(const struct source *source)
 	bus_ask(bus, SUBJECT_AGENT_LOGS, source->machine, &request, REQUEST_USEC, NULL, NULL, NULL);
 }
 
-/* Stops the streams instead of letting them expire. Does not wait for answers. */
-static void end_early(const struct feed *feed, int code)
+/* --- reports */
+
+static void notify(const struct source *source, enum logs_notice notice, const char *text)
 {
-	for (size_t i = 0; i < feed->n_sources; i++)
-		if (feed->sources[i].state != SOURCE_ENDED)
-			stop(&feed->sources[i]);
-	bus_flush(feed->query->ctl->bus, FLUSH_USEC);
-	session_end(feed->query->ctl, code);
+	source->feed->reader->notice(notice, source->machine, text, source->feed->userdata);
 }
 
-static void on_interrupt(void *userdata)
+static _printf_(4, 5) void fail(const struct source *source, enum failure_code code,
+				const char *hint, const char *format, ...)
 {
-	const struct feed *feed = userdata;
+	_cleanup_(failure_clear) struct failure failure = FAILURE_INIT;
+	va_list args;
 
-	end_early(feed, feed->query->options.follow ? EXIT_DONE : EXIT_NO);
+	va_start(args, format);
+	failure_vset(&failure, code, hint, format, args);
+	va_end(args);
+	source->feed->reader->failure(&failure, source->feed->userdata);
 }
 
 /* --- the merge */
@@ -149,7 +149,7 @@ static const char *next_time(const struct source *source)
 }
 
 /* Returns the source with the oldest line, or NULL if there is none or an older one may come. */
-static struct source *oldest(const struct feed *feed)
+static struct source *oldest(const struct logs_feed *feed)
 {
 	struct source *first = NULL;
 
@@ -191,10 +191,10 @@ static void print_selected(const struct feed_output *output, const struct progre
 	    !target_selects(target, line->service, line->slot, line->instance))
 		return;
 	output->wanted->printed = true;
-	logs_print(output->feed->query, line);
+	output->feed->reader->line(line, output->feed->userdata);
 }
 
-static void advance(struct feed *feed)
+static void advance(struct logs_feed *feed)
 {
 	struct source *source = NULL;
 	bool ended = true;
@@ -205,19 +205,15 @@ static void advance(struct feed *feed)
 		if (!is_before_tail(source, line))
 			print_selected(source->output, line);
 	}
-	/* main() reports a write error, unless the reader of the output has exited. */
-	if (fflush(stdout) != 0 || terminal_error(stdout) < 0) {
-		end_early(feed, EXIT_DONE);
+	for (size_t i = 0; i < feed->n_sources; i++)
+		ended &= feed->sources[i].state == SOURCE_ENDED;
+	if (feed->reader->wants_more && !feed->reader->wants_more(ended, feed->userdata))
 		return;
-	}
 	for (size_t i = 0; i < feed->n_sources; i++) {
 		source = &feed->sources[i];
-		ended &= source->state == SOURCE_ENDED;
 		if (source->state <= SOURCE_FOLLOWING && !source->request && !next_line(source))
 			ask(source);
 	}
-	if (ended)
-		session_end(feed->query->ctl, feed->code);
 }
 
 /* --- answers */
@@ -246,12 +242,10 @@ static void take_page(struct source *source, const struct agent_streaming *page)
 		*count_of(source->output, page->counts[i].service, page->counts[i].slot) +=
 			page->counts[i].lines;
 	for (char **gap = page->gaps; gap && *gap; gap++)
-		terminal_line(stderr, "ployzctl: %s", *gap);
-	for (char **error = page->errors; error && *error; error++) {
-		session_refuse(FAILURE_ENGINE, "repeat the command, or run `ployzctl doctor`", "%s",
-			       *error);
-		source->feed->code = EXIT_NO;
-	}
+		notify(source, LOGS_GAP, *gap);
+	for (char **error = page->errors; error && *error; error++)
+		fail(source, FAILURE_ENGINE, "repeat the command, or run `ployzctl doctor`", "%s",
+		     *error);
 	/* New lines of several instances are in the order of their arrival. */
 	for (size_t i = 0; i < page->n_lines; i++)
 		resume_after(source, page->lines[i].written);
@@ -262,39 +256,26 @@ static void take_page(struct source *source, const struct agent_streaming *page)
 	}
 }
 
-static bool needs_pages(const struct feed *feed)
+static bool needs_pages(const struct logs_feed *feed)
 {
 	return feed->query->options.grep || feed->query->options.until;
-}
-
-static void note_older(const char *machines)
-{
-	terminal_line(stderr,
-		      "ployzctl: the older agentd on %s sends only the lines of current instances, "
-		      "without their times",
-		      machines);
 }
 
 static void take_older(struct source *source)
 {
 	if (needs_pages(source->feed)) {
-		session_refuse(FAILURE_NOT_READY,
-			       "upgrade Ployz on that machine, or omit these options",
-			       "cannot show the output of machine %s: its agentd does not support "
-			       "--grep and --until",
-			       source->machine);
+		fail(source, FAILURE_NOT_READY,
+		     "upgrade Ployz on that machine, or omit these options",
+		     "cannot show the output of machine %s: its agentd does not support "
+		     "--grep and --until",
+		     source->machine);
 		stop(source);
-		bus_flush(source->feed->query->ctl->bus, FLUSH_USEC);
-		source->feed->code = EXIT_NO;
+		bus_flush(source->feed->query->ctl->bus, LOGS_FLUSH_USEC);
 		source->state = SOURCE_ENDED;
 		return;
 	}
-	if (history_of(source) != LOG_HISTORY_NONE &&
-	    !strv_contains(source->feed->older, source->machine)) {
-		strv_push(&source->feed->older, xstrdup(source->machine));
-		if (follows(source))
-			note_older(source->machine);
-	}
+	if (history_of(source) != LOG_HISTORY_NONE)
+		notify(source, LOGS_OLDER, NULL);
 	source->pages = 0;
 	source->renewed_usec = boot_now_usec();
 	source->state = source->published_all ? SOURCE_ENDED : SOURCE_PUBLISHING;
@@ -316,17 +297,13 @@ static void take_failure(struct source *source, const struct failure *failure)
 		return;
 	}
 	if (source->pages && failure->code == FAILURE_NOT_FOUND && follows(source)) {
-		terminal_line(stderr,
-			      "ployzctl: the stream from machine %s was interrupted; continuing "
-			      "after the time of its last line",
-			      source->machine);
+		notify(source, LOGS_RESUMED, NULL);
 		source->pages = 0;
 		ask(source);
 		return;
 	}
 	if (source->state != SOURCE_FAILING || source->refused)
-		session_report(failure);
-	source->feed->code = EXIT_NO;
+		source->feed->reader->failure(failure, source->feed->userdata);
 	source->state = source->feed->query->options.follow && !source->refused ? SOURCE_FAILING
 										: SOURCE_ENDED;
 }
@@ -343,7 +320,9 @@ static void on_answer(const struct failure *failure, void *answer, void *userdat
 		return;
 	}
 	if (source->state == SOURCE_FAILING)
-		terminal_line(stderr, "ployzctl: machine %s is reachable again", source->machine);
+		notify(source, LOGS_REACHABLE, NULL);
+	else if (!source->pages)
+		notify(source, LOGS_OPENED, NULL);
 	source->repeated = false;
 	source->refused = false;
 	source->output->wanted->instances += page->instances;
@@ -357,7 +336,7 @@ static void on_answer(const struct failure *failure, void *answer, void *userdat
 static void on_event(const struct bus_message *message, void *userdata)
 {
 	const struct feed_output *output = userdata;
-	struct feed *feed = output->feed;
+	struct logs_feed *feed = output->feed;
 	_cleanup_(progress_freep) struct progress *event = NULL;
 
 	/* Any client can request the output of another namespace under this stream's id. */
@@ -383,7 +362,7 @@ static void on_event(const struct bus_message *message, void *userdata)
 
 static void renew(void *userdata)
 {
-	struct feed *feed = userdata;
+	struct logs_feed *feed = userdata;
 
 	for (size_t i = 0; i < feed->n_sources; i++) {
 		struct source *source = &feed->sources[i];
@@ -395,10 +374,9 @@ static void renew(void *userdata)
 			ask(source);
 			continue;
 		}
-		session_refuse(FAILURE_TIMEOUT, "repeat the command",
-			       "cannot show all output from machine %s: the stream was interrupted",
-			       source->machine);
-		feed->code = EXIT_NO;
+		fail(source, FAILURE_TIMEOUT, "repeat the command",
+		     "cannot show all output from machine %s: the stream was interrupted",
+		     source->machine);
 		source->state = SOURCE_ENDED;
 	}
 	timer_arm(feed->renew, RENEW_USEC);
@@ -407,7 +385,7 @@ static void renew(void *userdata)
 
 /* --- start and end */
 
-static int open_output(struct feed *feed, size_t index)
+static int open_output(struct logs_feed *feed, size_t index)
 {
 	struct feed_output *output = &feed->outputs[index];
 	struct ployzctl *ctl = feed->query->ctl;
@@ -423,9 +401,13 @@ static int open_output(struct feed *feed, size_t index)
 	return bus_subscribe(ctl->bus, subject, on_event, output, &output->events);
 }
 
-static void feed_clear(struct feed *feed)
+void logs_feed_free(struct logs_feed *feed)
 {
+	if (!feed)
+		return;
 	for (size_t i = 0; i < feed->n_sources; i++) {
+		if (feed->sources[i].state != SOURCE_ENDED)
+			stop(&feed->sources[i]);
 		bus_request_cancel(feed->sources[i].request);
 		agent_streaming_free(feed->sources[i].page);
 	}
@@ -437,35 +419,28 @@ static void feed_clear(struct feed *feed)
 	free(feed->sources);
 	free(feed->outputs);
 	strv_free(feed->machines);
-	strv_free(feed->older);
 	timer_free(feed->renew);
-	feed->query->ctl->interrupted = NULL;
-	feed->query->ctl->interrupted_data = NULL;
+	free(feed);
 }
 
-int logs_feed(struct logs_query *query)
+struct logs_feed *logs_feed_new(struct logs_query *query, char *const *machines,
+				const struct logs_reader *reader, void *userdata)
 {
-	_cleanup_(feed_clear) struct feed feed = {
+	struct logs_feed *feed = xmalloc(sizeof(*feed));
+
+	*feed = (struct logs_feed){
 		.query = query,
-		.machines = snapshot_machines(query->snapshot),
+		.reader = reader,
+		.userdata = userdata,
+		.machines = strv_copy(machines),
 		.outputs = xcalloc(query->n_outputs, sizeof(struct feed_output)),
+		.renew = timer_new(query->ctl->loop, renew, feed),
 	};
-	int code = 0;
-
 	for (size_t i = 0; i < query->n_outputs; i++)
-		if (open_output(&feed, i) < 0)
-			return session_refuse(FAILURE_UNREACHABLE, NEXT_STATUS,
-					      "cannot subscribe to container output: the local bus "
-					      "is not connected");
-	query->ctl->interrupted = on_interrupt;
-	query->ctl->interrupted_data = &feed;
-	feed.renew = timer_new(query->ctl->loop, renew, &feed);
-	renew(&feed);
-	code = await_end(query->ctl);
-	if (feed.older && !query->options.follow) {
-		_cleanup_free_ char *machines = strv_join(feed.older, ", ");
-
-		note_older(machines);
-	}
-	return code;
+		if (open_output(feed, i) < 0) {
+			logs_feed_free(feed);
+			return NULL;
+		}
+	renew(feed);
+	return feed;
 }

@@ -392,6 +392,6 @@ int verb_logs(struct ployzctl *ctl, const struct command *command)
 	if (!code)
 		code = find_outputs(&logs);
 	if (!code)
-		code = options->gateway ? logs_gateway(&logs.query) : logs_feed(&logs.query);
+		code = options->gateway ? logs_gateway(&logs.query) : logs_containers(&logs.query);
 	return code ? code : explain_absence(&logs.query);
 }

@@ -42,6 +42,14 @@ static void note_member(struct page *page, const struct member *member)
 		strv_push(&page->machines, xstrdup(member->id));
 }
 
+static void note_head(struct page *page, const struct head *head)
+{
+	int64_t *removal = xmalloc(sizeof(*removal));
+
+	*removal = agent_logs_removal(head);
+	free(map_put(&page->removals, head->ns, removal));
+}
+
 /* Adds the words of `deploy show` for what a failed deploy has left. */
 static void add_effects(json_t *value, const struct deploy *record)
 {
@@ -64,6 +72,8 @@ static void send_entry(const struct feed *feed, enum subject_id subject,
 	value = codec_encode(schema, object);
 	if (subject == SUBJECT_MEMBER)
 		note_member(feed->page, object);
+	if (subject == SUBJECT_NAMESPACE)
+		note_head(feed->page, object);
 	if (subject == SUBJECT_DEPLOY_STATUS)
 		add_effects(value, object);
 	page_send(feed->page, json_pack("{s:s, s:s, s:s, s:o, s:o}", "type", "entry", "feed",

@@ -146,6 +146,7 @@ static void page_free(void *userdata)
 	bus_subscription_free(page->reach);
 	timer_free(page->beat);
 	strv_free(page->machines);
+	map_clear(&page->removals, free);
 	free(page->id);
 	free(page);
 }

@@ -77,7 +77,8 @@ struct page {
 	bool mirror; /* these two follow the local mirrors */
 	struct bus_subscription *reach;
 	struct timer *beat;
-	char **machines; /* the members that take part, as the page has got them */
+	char **machines;     /* the members that take part, as the page has got them */
+	struct map removals; /* namespace → int64_t: agent_logs_removal() of its head */
 	struct watch *watches;
 	size_t n_watches;
 };

@@ -150,7 +150,7 @@ migrate my_db --from-standby -y|2|write shop/my-db if
 secret set shop/MY_KEY|2|a name consists of
 secret set blog -f compose.yaml|2|write blog/NAME, or shop/blog if
 secret ls shop/web|0|key
-secret ls web|0||key
+secret ls web|1|cannot find namespace web
 secret rm key -y|2|write shop/key if
 secret remove shop/key -y|0|shop/key
 registry login registry.test|2|write NS/HOST

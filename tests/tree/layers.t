@@ -68,7 +68,7 @@ daily/forward.c passes on several connections at once
 deploy/follow-chain.c follows the progress of a deploy
 dev/dev.c supervises the development cluster
 inspect/events.c follows the log
-inspect/logs-feed.c follows the output of containers
+inspect/logs-containers.c follows the output of containers
 setup/process.c waits for a child process
 setup/remote.c works on several hosts at once
 web/server.c serves several HTTP clients at once
