@@ -120,7 +120,8 @@ below_volume() { # below_volume MACHINE OTHER
 	case_result "$1: a snapshot, a standby, an export and a branch say what they lack" "$work/out"
 
 	within 90 doctor_says "pg$1/db has data in its image's VOLUME /srv/db/rows" || wrong 'doctor is silent'
-	tr -s '\n ' ' ' <"$work/out" >"$work/advice"
+	# doctor also reports that the placement excludes the standby.
+	grep -A 2 "pg$1/db has data" "$work/out" | tr -s '\n ' ' ' >"$work/advice"
 	grep -o "ployzctl [a-z ]* pg$1/[^\`]*" "$work/advice" | cut -d ' ' -f 2- >"$work/steps"
 	while read -r step; do
 		# shellcheck disable=SC2086 # the words of the printed command

@@ -35,7 +35,8 @@ succeeds volume standby shop
 succeeds operator add reader --read-only --file "$work/reader.conf"
 log=$(ctl events --json)
 ployzctl --context "$work/reader.conf" risk m2 >"$work/out" 2>&1 || wrong "risk fails: $(cat "$work/out")"
-said 'stops shop.test .*changes continue .*from its standby.*everything back: ployzctl migrate shop/db --from-standby $'
+said 'stops shop.test .*changes continue .*from its standby.*everything back: ployzctl migrate shop/db --from-standby warning'
+said "from-standby warning: cannot look up 1 of the routes' hosts: [^:]* yourself \$" # the test's network has no resolver
 succeeds risk
 said 'm1 - stop - - complete m2 shop.test continue'
 [ "$(ctl events --json)" = "$log" ] || wrong 'risk has written to the log'
