@@ -403,7 +403,7 @@ const struct verb verbs[] = {
 	  "s3:s3.example/backups --env-file s3.env" },
 	{ "offsite backup", "[NS]", "Make an off-site backup now", verb_offsite_backup, 0, 1,
 	  namespace_argument, &options_offsite_backup, VERB_WRITES,
-	  VERB_DECRYPTS | VERB_NEEDS(FEATURE_OFFSITE), VERBS_UNATTENDED, "" },
+	  VERB_DECRYPTS | VERB_SLOW | VERB_NEEDS(FEATURE_OFFSITE), VERBS_UNATTENDED, "" },
 	{ "offsite ls", "[--from FILE]", "List the off-site backups", verb_offsite_ls, 0, 0, NULL,
 	  &options_offsite_ls, VERB_READS, VERB_DECRYPTS, VERBS_UNATTENDED, "" },
 	{ "offsite verify", "[NS] [--from FILE] [--at TIME]", "Read an off-site backup back",
@@ -412,7 +412,8 @@ const struct verb verbs[] = {
 	{ "offsite restore", "[NS[/VOLUME]] [--from FILE] [OPTION]...",
 	  "Bring back the cluster, a namespace or a volume", verb_offsite_restore, 0, 1,
 	  restore_argument, &options_offsite_restore, VERB_WRITES,
-	  VERB_DECRYPTS | VERB_NEEDS(FEATURE_OFFSITE), VERBS_UNATTENDED, "--from prod.recovery" },
+	  VERB_DECRYPTS | VERB_SLOW | VERB_NEEDS(FEATURE_OFFSITE), VERBS_UNATTENDED,
+	  "--from prod.recovery" },
 	{ "offsite task", "", "Run restic on this machine, for timerd", verb_offsite_task, 0, 0,
 	  NULL, NULL, VERB_CHANGES, VERB_HIDDEN, VERBS_UNATTENDED, NULL },
 	{ "alert add", "NAME [--webhook URL] [--format FORMAT] [--heartbeat URL]",
@@ -532,6 +533,8 @@ static void enable_status(const struct ployzctl *ctl, const struct command *comm
 	if (ctl->verb->effect != VERB_READS || ctl->verb->flags & VERB_SLOW ||
 	    !terminal_status_disturbs())
 		terminal_status_enable(activity);
+	if (ctl->verb->flags & VERB_SLOW)
+		terminal_status_set("%s", activity);
 }
 
 static int run_verb(struct ployzctl *ctl, int argc, char **argv)

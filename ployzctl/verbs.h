@@ -21,7 +21,7 @@ enum verb_flag {
 	VERB_LOCAL = 1 << 3,	/* acts on this host: --machine is refused */
 	VERB_LOG = 1 << 4,	/* relays other programs' output; lines are never wrapped */
 	VERB_DECRYPTS = 1 << 5, /* opens secrets, so over ssh it asks for the machine's key */
-	VERB_SLOW = 1 << 6,	/* only reads, but for minutes, so it always has the status line */
+	VERB_SLOW = 1 << 6,	/* may take minutes, so it always has the status line */
 };
 /* The exit code of a VERB_COMMAND that fails by itself; every other code may be the command's. */
 #define EXIT_OWN_FAILURE 125

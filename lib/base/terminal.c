@@ -189,6 +189,7 @@ static struct {
 	uint64_t begun_usec, after_usec;
 	_Atomic uint64_t output_usec;
 	atomic_bool drawn;
+	atomic_bool is_expected;  /* stderr already has progress, or the wait has a name */
 	atomic_bool line_is_open; /* the cursor's line has other output */
 } status;
 
@@ -234,6 +235,7 @@ void terminal_status_set(const char *format, ...)
 	safe = terminal_text(text);
 	free(status.activity);
 	status.activity = steal(safe);
+	status.is_expected = true;
 }
 
 /* False in the background, and while a child such as ssh waits for the answer to a prompt. Linux
@@ -267,7 +269,7 @@ uint64_t terminal_status_show(uint64_t usec)
 		return usec;
 	terminal_status_hide();
 	if (now_usec >= status.output_usec + status.after_usec && !status.line_is_open &&
-	    (!isatty(STDERR_FILENO) || terminal_is_free())) {
+	    (isatty(STDERR_FILENO) ? terminal_is_free() : status.is_expected)) {
 		text = xasprintf("[%llu s] waiting for %s",
 				 (unsigned long long)(now_usec - status.begun_usec) / 1000000,
 				 status.activity);
@@ -379,6 +381,8 @@ static ssize_t guard_write(void *cookie, const char *data, size_t size)
 	_cleanup_(strbuf_clear) struct strbuf in = STRBUF_INIT, out = STRBUF_INIT;
 	int r;
 
+	if (guard->fd == STDERR_FILENO)
+		status.is_expected = true;
 	if (guard->is_terminal || !guards[1].is_terminal)
 		status_before_output(data, size);
 	if (guard->raw) {

@@ -71,7 +71,9 @@ bool terminal_animates(void);
 bool terminal_status_disturbs(void);
 /* Enables the line; NULL disables it. `activity` is copied. */
 void terminal_status_enable(const char *activity);
-/* Replaces the activity of an enabled line. */
+/* Replaces the activity of an enabled line. In a file or pipe, the line appears only after this
+ * call or after other output on stderr, so that a script still gets an empty stderr, or an error of
+ * one line. */
 void terminal_status_set(const char *format, ...) _printf_(1, 2);
 /* Call it before a wait of `usec`. Returns how long to wait instead, which may be shorter. */
 uint64_t terminal_status_show(uint64_t usec);
