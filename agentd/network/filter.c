@@ -283,13 +283,29 @@ static void update(void *userdata)
 	pause_after(filter, began_usec);
 }
 
+static bool admits_others(const struct filter *filter, const char *subject)
+{
+	const struct filter_entry *entry = map_get(&filter->view.entries, subject);
+
+	for (size_t i = 0; entry && i < entry->n_items; i++)
+		if (entry->items[i].reach.all || strv_count(entry->items[i].reach.namespaces))
+			return true;
+	return false;
+}
+
 void filter_take(struct filter *filter, const char *subject, uint64_t sequence, const char *data,
 		 size_t size)
 {
+	const bool admitted = admits_others(filter, subject);
+
 	if (filter_view_take(&filter->view, subject, data, size) < 0)
 		log_warning("cannot decode entry %llu on %s: it is malformed; the packet filter "
 			    "keeps using the previous entry",
 			    (unsigned long long)sequence, subject);
+	/* A deploy does not wait for the filter, so a pause would delay its `reachable_from` past
+	 * its end. */
+	if (admitted || admits_others(filter, subject))
+		filter->next_usec = 0;
 }
 
 void filter_settled(struct filter *filter)
