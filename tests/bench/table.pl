@@ -43,6 +43,7 @@ sub ratio {
 	my $ratio = compute $figures, $expression;
 	my $text = sprintf '%.2f', $ratio;
 	return $text unless $bound;
+	$bound = fill $figures, $bound;
 	my ($side, $limit) = $bound =~ /^at (most|least) ([\d.]+)$/ or die "cannot read the bound '$bound'\n";
 	$text .= " ($bound)" if $limit != 1;
 	return ($side eq 'most' ? $ratio <= $limit : $ratio >= $limit) ? $text : "$text, **missed**";
@@ -122,7 +123,7 @@ offsite | the restore of {gb} GB, until the namespace serves | {restore_ms / 100
 = Traffic
 gateway | requests a second through the gateway, beside Caddy | {ours_rps} | Caddy: {caddy_rps} | ours_rps / caddy_rps | at least 2
 gateway | the same, beside a plain HAProxy | {ours_rps} | plain HAProxy: {plain_rps} | of_plain
-gateway | the gateway's latency, 99th percentile | {ours_p99_us} µs | plain HAProxy: {plain_p99_us} µs | ours_p99_us / plain_p99_us | at most 1.1
+gateway | the gateway's latency, 99th percentile | {ours_p99_us} µs | plain HAProxy: {plain_p99_us} µs | p99_of_plain | at most 1.1
 gateway | requests for each CPU second, on the route of a host | | plain HAProxy | per_cpu_of_plain | at least 0.87
 gateway | requests for each CPU second, on the route of a path | | plain HAProxy | path_per_cpu_of_plain | at least 0.85
 gateway | requests for each CPU second, over TLS | | Caddy | tls_of_caddy | at least 2
@@ -159,6 +160,17 @@ scale | the most memory of any daemon, with {slots} replicas | {peak_mb} MB | at
 scale | the daemons' CPU time for each of these replicas | | that in a small namespace | cpu_per_slot_ratio | at most 2
 plan | the memory of placerd, with {machines} machines | {mb} MB | at most 64 MB | mb / 64 | at most 1
 volume-memory | the memory for the copy of {files} files | {bytes_per_file} bytes a file | at most 300 bytes | bytes_per_file / 300 | at most 1
+
+= Beside the release 250c49b4
+release | the gateway's CPU time for a request, on the route of a host | | that release | host_cpu | at most {host_cpu_limit}
+release | the same on the route of a path | | that release | path_cpu | at most {path_cpu_limit}
+release | the memory of the idle daemons, without timerd | | that release | daemons_kb | at most {daemons_kb_limit}
+release | the memory of the idle nats-servers | | that release | nats_kb | at most {nats_kb_limit}
+release | the CPU use of the idle daemons, without timerd | | that release | daemons_cpu | at most {daemons_cpu_limit}
+release | the CPU use of the idle nats-servers | | that release | nats_cpu | at most {nats_cpu_limit}
+release | the time of the first pass of a move | | that release | first_pass_ms | at most {first_pass_ms_limit}
+release | the pause of changes while one store becomes three | | that release | three_stores_ms | at most {three_stores_ms_limit}
+release | a deploy of 30 replicas to three machines | | that release | deploy_ms | at most {deploy_ms_limit}
 
 = A simulated fleet
 fleet | machines that join in a minute | {joins_per_min}
