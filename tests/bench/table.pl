@@ -169,6 +169,8 @@ release | the memory of the idle nats-servers | | that release | nats_kb | at mo
 release | the CPU use of the idle daemons, without timerd | | that release | daemons_cpu | at most {daemons_cpu_limit}
 release | the CPU use of the idle nats-servers | | that release | nats_cpu | at most {nats_cpu_limit}
 release | the time of the first pass of a move | | that release | first_pass_ms | at most {first_pass_ms_limit}
+release | the pause of changes while one store becomes three | | that release | three_stores_ms | at most {three_stores_ms_limit}
+release | a deploy of 30 replicas to three machines | | that release | deploy_ms | at most {deploy_ms_limit}
 
 = A simulated fleet
 fleet | machines that join in a minute | {joins_per_min}
