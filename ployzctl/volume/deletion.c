@@ -355,7 +355,8 @@ static int conclude(const struct deletion *deletion, int code)
 	}
 	if (!deletion->prune)
 		result = handle_new(deletion, last);
-	if (!code)
+	/* A prune does not mean that a volume should do without a standby. */
+	if (!code && !deletion->prune)
 		code = deletion_release_guards(deletion, last);
 	if (lookup_report_silent(&deletion->inventory, deletion->machine,
 				 "its copies stay; repeat the command when the machine answers") &&

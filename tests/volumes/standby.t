@@ -81,6 +81,10 @@ case_result 'the old machine returns, and its copy is kept but never starts' "$w
 
 ctl doctor >"$work/out" 2>&1
 said 'shop/data no longer has a standby'
+for deleted in 'the used standby' nothing; do
+	succeeds volume prune shop --yes
+	ctl doctor 2>&1 | grep -q 'shop/data no longer has a standby' || wrong "doctor is silent after a prune of $deleted"
+done
 DOCKER_HOST=unix://$lab/m3/run/docker.sock
 engine_api GET "/containers/$(engine_containers ployz.namespace=shop)/json" | grep -q '"RestartPolicy":{"Name":"\(no\)\?"' ||
 	wrong 'the engine would start the new copy at boot'
